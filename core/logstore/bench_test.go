@@ -35,7 +35,7 @@ type benchGroup struct {
 
 func benchmarkAppend(b *testing.B, groups, bytes int) {
 	start := time.Now()
-	s, err := Open(b.TempDir(), Options{Monotonic: func() time.Duration { return time.Since(start) }})
+	s, err := Open(b.TempDir(), Options{MayUpgrade: always, Monotonic: func() time.Duration { return time.Since(start) }})
 	must(b, err)
 	ctx, cancel := context.WithCancel(b.Context())
 	ran := make(chan error, 1)
@@ -98,7 +98,7 @@ func report(b *testing.B, s *Store) {
 	b.ReportMetric(float64(st.FlushBytes+st.CompactionBytes)/float64(b.N), "SST-B/op")
 }
 
-// BenchmarkStep is what one step costs beside the disk: encode, commit, publish, Done, for one entry of each group, in the order in
+// BenchmarkStep is what one step costs: encode, commit, publish, Done, for one entry of each group, in the order in
 // which a busy node comes by them: any.
 func BenchmarkStep(b *testing.B) {
 	for _, groups := range []int{16, 1000} {
@@ -107,7 +107,7 @@ func BenchmarkStep(b *testing.B) {
 }
 
 func benchmarkStep(b *testing.B, groups int) {
-	s, err := Open(b.TempDir(), Options{})
+	s, err := Open(b.TempDir(), Options{MayUpgrade: always})
 	must(b, err)
 	rng := rand.New(rand.NewPCG(1, 10))
 	data := make([]byte, 256)
@@ -137,11 +137,11 @@ func benchmarkStep(b *testing.B, groups int) {
 	must(b, s.Close())
 }
 
-// BenchmarkRead reads 64 entries of 256 bytes, from memory and from Pebble.
+// BenchmarkRead reads 64 entries of 256 bytes, from memory and from disk.
 func BenchmarkRead(b *testing.B) {
-	for _, name := range []string{"memory", "memtable", "table"} {
+	for _, name := range []string{"memory", "segment", "table"} {
 		b.Run(name, func(b *testing.B) {
-			opts := Options{}
+			opts := Options{MayUpgrade: always}
 			if name != "memory" {
 				opts.EntryCacheBytes = -1
 			}
@@ -152,7 +152,7 @@ func BenchmarkRead(b *testing.B) {
 				must(b, write(s, Write{Log: l, Entries: run(i*100+1, 100, 1, 256)}))
 			}
 			if name == "table" {
-				must(b, s.db.Flush())
+				must(b, s.Reclaim())
 			}
 			b.ReportAllocs()
 			b.ResetTimer()
@@ -168,10 +168,10 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// BenchmarkOpen opens a store of 1,000 logs that hold 1 GiB, most of it in tables.
+// BenchmarkOpen opens a store of 1,000 logs that hold 1 GiB, most of it in segments.
 func BenchmarkOpen(b *testing.B) {
 	dir := b.TempDir()
-	s, err := Open(dir, Options{})
+	s, err := Open(dir, Options{MayUpgrade: always})
 	must(b, err)
 	const entries, groups, dataBytes = 1 << 20, 1000, 1000
 	for i := uint64(0); i < entries/groups; i += 8 {

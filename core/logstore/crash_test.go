@@ -73,7 +73,7 @@ func newCrashFS(n int64) *crashFS {
 func (c *crashFS) fs() vfs.FS {
 	return syncsAreSyncs{errorfs.Wrap(c.mem, errorfs.InjectorFunc(func(op errorfs.Op, name string) error {
 		switch op {
-		case errorfs.OpFileWrite, errorfs.OpFileSync, errorfs.OpCreate, errorfs.OpRename, errorfs.OpReuseForRewrite:
+		case errorfs.OpFileWrite, errorfs.OpFileWriteAt, errorfs.OpFileSync, errorfs.OpCreate, errorfs.OpRename, errorfs.OpReuseForRewrite:
 		default:
 			return nil
 		}
@@ -110,13 +110,20 @@ func (s syncsAreSyncs) ReuseForWrite(oldname, newname string) (vfs.File, error) 
 	return s.wrap(s.FS.ReuseForWrite(oldname, newname))
 }
 
+func (s syncsAreSyncs) OpenReadWrite(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	return s.wrap(s.FS.OpenReadWrite(name, opts...))
+}
+
 // play runs a script until its end or the failure, and keeps its history.
 func play(t *testing.T, g *script, s *Store, changes int) *history {
 	t.Helper()
 	h := &history{}
 	h.record(model{}, s.Sequence())
 	var planned model
-	for range changes {
+	for round := range changes {
+		if sealed := s.chain.sealed; len(sealed) > 1 && round%3 == 0 { // sooner than the cleaner would
+			_ = s.checkpointAll(sealed[0].end.segment) // a failure shows below
+		}
 		asked, failed := false, false
 		for range 1 + g.rng.IntN(4) {
 			g.change(s, func(err error) {
@@ -146,6 +153,8 @@ func play(t *testing.T, g *script, s *Store, changes int) *history {
 			if asked {
 				h.acked = len(h.after) - 1
 			}
+		} else if s.opts.MayUpgrade != nil { // an upgrade or a checkpoint writes what waits for a batch
+			h.record(planned, 0)
 		}
 	}
 	h.record(planned, 0) // Close writes what waits for a batch
@@ -157,10 +166,13 @@ func play(t *testing.T, g *script, s *Store, changes int) *history {
 //
 //suite:norace
 func TestCrashAtAnyWriteOrSync(t *testing.T) {
-	eachSeed(t, testenv.Soak(40, 400), func(t *testing.T, seed uint64) {
+	eachSeed(t, testenv.Soak(60, 800), func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 3))
 		disk := newCrashFS(1 + rng.Int64N(250))
 		opts := Options{FS: disk.fs(), MemTableBytes: 64 << 10 << (seed % 3), OnFatal: disk.onFatal}
+		if seed%2 == 0 {
+			opts = upgradedAfter(rng.IntN(20), opts)
+		}
 		s, err := Open("log", opts)
 		if err != nil {
 			if !disk.hit.Load() {
@@ -246,6 +258,28 @@ func checkImage(t *testing.T, name string, fs vfs.FS, h *history) {
 		}
 		mustClose(t, s)
 	}
+	if len(filesOf(t, fs, segmentSuffix)) > 0 {
+		checkContinues(t, name, fs, h)
+	}
+}
+
+// checkContinues writes over what a crash has torn, and retires the segments that Open has replayed.
+func checkContinues(t *testing.T, name string, fs vfs.FS, h *history) {
+	t.Helper()
+	s := mustOpen(t, segmented(Options{FS: fs, MemTableBytes: 64 << 10}))
+	i, _ := h.survivor(s)
+	g := newScript(uint64(i), 3)
+	g.m = h.after[i].clone()
+	play(t, g, s, 3)
+	if i%2 == 0 {
+		must(t, s.Reclaim())
+	}
+	mustClose(t, s)
+	s = mustOpen(t, Options{FS: fs, MemTableBytes: 64 << 10})
+	defer mustClose(t, s)
+	if err := g.m.diff(s); err != nil {
+		t.Fatalf("%s, continued: %v", name, err)
+	}
 }
 
 func cloneFS(t *testing.T, fs vfs.FS) *vfs.MemFS {
@@ -261,19 +295,23 @@ func cloneFS(t *testing.T, fs vfs.FS) *vfs.MemFS {
 	return c
 }
 
-// tear makes an image in which each sector of the newest write-ahead log that differs between what was synced and what was written
+// tear makes an image in which each sector of the newest write-ahead log or of a segment that differs between what was synced and what was written
 // is one or the other.
 func tear(t *testing.T, rng *rand.Rand, synced, written *vfs.MemFS) *vfs.MemFS {
 	t.Helper()
 	fs := cloneFS(t, synced)
 	logs := walFiles(t, fs)
-	if len(logs) == 0 {
-		return fs
+	for _, name := range append(logs[max(0, len(logs)-1):], filesOf(t, fs, segmentSuffix)...) {
+		if old, full := readFile(t, synced, name), readFile(t, written, name); len(full) > 0 {
+			writeFile(t, fs, name, mixSectors(rng, old, full))
+		}
 	}
-	name := logs[len(logs)-1]
-	old, full := readFile(t, synced, name), readFile(t, written, name)
-	if len(full) == 0 {
-		return fs
+	return fs
+}
+
+func mixSectors(rng *rand.Rand, old, full []byte) []byte {
+	if len(old) > len(full) { // another file has taken the name
+		return old
 	}
 	const sector = 512
 	image := slices.Clone(full[:max(len(old), len(full)-rng.IntN(len(full)-min(len(old), len(full)-1)))])
@@ -288,8 +326,7 @@ func tear(t *testing.T, rng *rand.Rand, synced, written *vfs.MemFS) *vfs.MemFS {
 		}
 		clear(image[at+n : end])
 	}
-	writeFile(t, fs, name, image)
-	return fs
+	return image
 }
 
 // walFiles are the paths of the files of the write-ahead log, oldest first.
@@ -340,12 +377,20 @@ func writeFile(t *testing.T, fs vfs.FS, name string, b []byte) {
 //suite:norace
 func TestEachWriteAndSyncFails(t *testing.T) {
 	testenv.Slow(t)
+	t.Run("format 1", func(t *testing.T) { eachFails(t, func(o Options) Options { return o }) })
+	t.Run("upgrade and format 2", func(t *testing.T) { eachFails(t, func(o Options) Options { return upgradedAfter(8, o) }) })
+}
+
+func eachFails(t *testing.T, format func(Options) Options) {
 	for n := int64(1); ; n++ {
 		disk := newCrashFS(n)
-		s, err := Open("log", Options{FS: disk.fs(), MemTableBytes: 64 << 10, OnFatal: disk.onFatal})
+		s, err := Open("log", format(Options{FS: disk.fs(), MemTableBytes: 64 << 10, OnFatal: disk.onFatal}))
 		h := &history{after: []model{{}}}
 		if err == nil {
-			h = play(t, newScript(7, 3), s, 25)
+			h = play(t, newScript(7, 3), s, 32)
+			if !disk.hit.Load() && s.segmented.Load() && s.retired.Load() < 3 {
+				t.Errorf("only %d segments were retired", s.retired.Load())
+			}
 			if disk.hit.Load() {
 				checkStopped(t, s, disk)
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 
@@ -33,9 +34,13 @@ func stopped(t *testing.T, seed uint64, changes int, opts Options) (*vfs.MemFS, 
 //suite:norace
 func TestFlippedBits(t *testing.T) {
 	outcomes := map[string]int{}
-	eachSeed(t, 150, func(t *testing.T, seed uint64) {
+	eachSeed(t, 250, func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 5))
-		fs, h := stopped(t, seed%20, 60, Options{MemTableBytes: 64 << 10 << (seed % 3)})
+		opts := Options{MemTableBytes: 64 << 10 << (seed % 3)}
+		if seed > 100 {
+			opts = segmented(opts)
+		}
+		fs, h := stopped(t, seed%20, 60, opts)
 		name := damageSomeFile(t, rng, fs)
 		if name == "" {
 			return
@@ -68,6 +73,11 @@ func survivorOrBroken(t *testing.T, s *Store, h *history) string {
 	}
 	for id, m := range h.after[len(h.after)-1] {
 		err := m.diff(s.Log(id))
+		for _, earlier := range h.after[h.acked:] { // a truncation may still have waited for a batch
+			if err != nil && s.segmented.Load() && earlier[id] != nil && earlier[id].diff(s.Log(id)) == nil {
+				err = nil
+			}
+		}
 		if err != nil && s.Log(id).Check() == nil {
 			t.Fatalf("log of %s: %v", id, err)
 		}
@@ -78,7 +88,7 @@ func survivorOrBroken(t *testing.T, s *Store, h *history) string {
 // damageSomeFile flips a few bits of one file that matters, and returns its name.
 func damageSomeFile(t *testing.T, rng *rand.Rand, fs *vfs.MemFS) string {
 	t.Helper()
-	names := append(filesOf(t, fs, ".sst"), walFiles(t, fs)...)
+	names := slices.Concat(filesOf(t, fs, ".sst"), walFiles(t, fs), filesOf(t, fs, segmentSuffix))
 	if rng.IntN(10) == 0 {
 		names = append(names, filesOf(t, fs, "MANIFEST-000001")...)
 	}
@@ -88,6 +98,9 @@ func damageSomeFile(t *testing.T, rng *rand.Rand, fs *vfs.MemFS) string {
 		return ""
 	}
 	at := rng.IntN(len(b))
+	if strings.HasSuffix(name, segmentSuffix) { // the ends of most blocks are padding
+		at = at/blockBytes*blockBytes + rng.IntN(500)
+	}
 	for i := range 1 + rng.IntN(4) {
 		b[min(at+i, len(b)-1)] ^= byte(1 + rng.IntN(255))
 	}
@@ -368,7 +381,7 @@ func TestRecordsOfTheStore(t *testing.T) {
 		"bad numbers":      func(b *pebble.Batch) { _ = b.Set(batchKey, []byte("garbage"), nil) },
 		"no format":        func(b *pebble.Batch) { _ = b.Delete(formatKey, nil) },
 		"a newer format": func(b *pebble.Batch) {
-			value := []byte{0, 0, 0, 0, formatVersion + 1}
+			value := []byte{0, 0, 0, 0, formatSegments + 1}
 			seal(formatKey, value)
 			_ = b.Set(formatKey, value, nil)
 		},

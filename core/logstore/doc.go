@@ -1,15 +1,16 @@
-// Package logstore stores the raft logs and hard states of all replicas of a node in one Pebble
-// instance. DESIGN.md has the reasoning.
+// Package logstore stores the raft logs and hard states of all replicas of a node: recent changes in
+// segment files, and what outlives those in one Pebble instance. Until Options.MayUpgrade allows
+// segments (format 2), everything is in Pebble (format 1). DESIGN.md has the reasoning.
 //
 // This package is not meant for applications, which use package core/client.
 //
 // Append and Truncate add changes to a bounded queue and return. Step validates the queued changes,
-// commits them as one Pebble batch with at most one sync, publishes the result to readers, and
+// writes them as one batch with at most one sync, publishes the result to readers, and
 // calls Done in queue order. Run repeats Step. Readers (raft.Storage) get positions, terms and
-// recent entries from memory, within the node's byte budget, and older entries from Pebble.
+// recent entries from memory, within the node's byte budget, and older entries from disk.
 //
 // A change of only the commit index is acknowledged from memory, and written with the next batch or
-// by Close. Raft relearns commit indexes after a crash.
+// by Close. Raft relearns commit indexes after a crash. In format 2 the same holds for truncations.
 //
 // # Invariants
 //
@@ -32,8 +33,11 @@
 // (logstore.I6) Corruption yields an error, never a different entry: each record's checksum covers
 // its key, which holds the replica and index. A corrupt record fails only its own log.
 //
-// (logstore.I7) Open never mistakes corruption inside the write-ahead log for a torn tail.
-// DESIGN.md lists the limits.
+// (logstore.I7) Open never mistakes corruption inside the segments or Pebble's write-ahead log
+// for a torn tail. DESIGN.md lists the limits.
+//
+// (logstore.I8) A segment is reused or removed only after a synced checkpoint has put into Pebble all
+// that is needed of it. Pebble never has a change that the segments have not synced.
 //
 // # Caller's obligations
 //

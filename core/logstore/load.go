@@ -2,8 +2,11 @@ package logstore
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 
 	"github.com/cockroachdb/pebble"
@@ -13,7 +16,7 @@ import (
 
 // load reads every record once. Corruption in the records of one log breaks only that log. Corruption
 // that cannot be attributed to a log, such as an unreadable state record, fails the store.
-func (s *Store) load() error {
+func (s *Store) load(segments []uint64) error {
 	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: []byte{spaceState}, UpperBound: []byte{spaceEnd}})
 	if err != nil {
 		return fmt.Errorf("read logs: %w", err)
@@ -22,16 +25,50 @@ func (s *Store) load() error {
 	if err := s.loadStates(it); err != nil {
 		return err
 	}
-	if err := s.loadEntries(it); err != nil {
+	r := &recovery{store: s, limits: map[*Log]uint64{}}
+	if s.segmented.Load() {
+		if err := r.replay(segments); err != nil {
+			return err
+		}
+	}
+	ends := map[*Log]uint64{} // of the extents
+	for _, l := range s.logs {
+		n := &l.next
+		n.extents = n.extents.dropTo(n.start.Index, n.last)
+		ends[l], n.last, n.sizes = n.last+1, n.start.Index, startAt(n.start.Index)
+	}
+	if err := s.loadEntries(it, r); err != nil {
 		return err
 	}
-	for _, l := range s.logs {
-		if err := l.next.check(); err != nil && l.Check() == nil {
-			l.markBroken(err)
+	reader := s.newReader()
+	defer reader.close()
+	for id, l := range s.logs {
+		if l.next.removed {
+			delete(s.logs, id)
+		} else if err := l.finishLoading(r, reader, ends[l]); err != nil {
+			return err
 		}
-		l.now = l.next
 	}
 	return nil
+}
+
+// finishLoading adds the entries in segments, which end before end, and publishes the log's state.
+func (l *Log) finishLoading(r *recovery, reader *segmentReader, end uint64) error {
+	n := &l.next
+	l.kept = span{n.start.Index + 1, n.last + 1}
+	if _, l.unsaved = r.limits[l]; l.unsaved {
+		l.kept = span{0, math.MaxUint64}
+	}
+	err := l.Check()
+	if err == nil && len(n.extents) > 0 {
+		err = reader.each(l, n.extents, span{n.split(), end}, n.loadEntry)
+	}
+	if err = cmp.Or(err, n.check()); errors.Is(err, ErrCorrupt) {
+		_ = l.markBroken(err)
+		n.extents, err = nil, nil
+	}
+	l.now = *n
+	return err
 }
 
 // check verifies the loaded state against logstore.I1.
@@ -75,9 +112,10 @@ func (l *Log) loadState(key, value []byte) (err error) {
 		n.hard, err = decodeHardState(key, value)
 		n.hasHard = err == nil
 	case namePosition:
-		if n.start, err = decodePosition(key, value); err == nil {
-			n.last, n.sizes, n.stored = n.start.Index, startAt(n.start.Index), true
-		}
+		n.start, err = decodePosition(key, value)
+		n.stored = err == nil
+	case nameBroken:
+		err = fmt.Errorf("%w: it was found damaged before this start", ErrCorrupt)
 	default:
 		err = fmt.Errorf("%w: state record of unknown name %q", ErrCorrupt, name)
 	}
@@ -85,15 +123,17 @@ func (l *Log) loadState(key, value []byte) (err error) {
 }
 
 // loadEntries loads the entries of all logs, seeking from one log to the next.
-func (s *Store) loadEntries(it *pebble.Iterator) error {
-	known := s.knownReplicas()
+func (s *Store) loadEntries(it *pebble.Iterator, r *recovery) error {
+	known := slices.SortedFunc(maps.Values(s.logs), (*Log).compare)
 	for at := []byte{spaceEntry}; ; {
 		l, err := s.seekLog(it, at, known)
 		if l == nil {
 			return err
 		}
-		if err == nil {
-			err = l.loadEntries(it)
+		if limit := r.limit(l); limit <= l.next.last+1 {
+			err = nil // nothing of it is needed
+		} else if err == nil {
+			err = l.loadEntries(it, limit)
 		}
 		if err != nil && !errors.Is(err, ErrCorrupt) {
 			return err
@@ -125,33 +165,34 @@ func (s *Store) seekLog(it *pebble.Iterator, at []byte, known []*Log) (*Log, err
 	return known[i], err
 }
 
-// knownReplicas returns the logs that have a state record, in key order.
-func (s *Store) knownReplicas() []*Log {
-	var logs []*Log
-	for _, l := range s.logs {
-		logs = append(logs, l)
+// loadEntries reads the log's entries below limit, starting at the iterator's position.
+func (l *Log) loadEntries(it *pebble.Iterator, limit uint64) error {
+	n, ok := &l.next, it.Valid()
+	if l.store.segmented.Load() { // truncated entries stay until a checkpoint
+		ok = it.SeekGE(entryKey(l.id, n.last+1))
 	}
-	slices.SortFunc(logs, (*Log).compare)
-	return logs
-}
-
-// loadEntries reads the log's entries, starting at the iterator's position.
-func (l *Log) loadEntries(it *pebble.Iterator) error {
-	n := &l.next
-	for ok := it.Valid(); ok && string(it.Key()[:min(replicaPrefixBytes, len(it.Key()))]) == string(l.prefix[:]); ok = it.Next() {
-		f, err := parseEntry(it.Key(), it.Value())
-		if err != nil {
+	for ; ok && bytes.HasPrefix(it.Key(), l.prefix[:]); ok = it.Next() {
+		if err := n.loadEntry(it.Key(), it.Value()); err != nil || n.last+1 >= limit {
 			return err
 		}
-		if before := n.terms.last(n.start.Term); f.index != n.last+1 || f.term < before {
-			return fmt.Errorf("%w: entry %d of term %d follows entry %d of term %d", ErrCorrupt, f.index, f.term, n.last, before)
-		}
-		n.last = f.index
-		n.terms = n.terms.push(f.index, f.term)
-		n.sizes = n.sizes.push(f.index, len(it.Key())+len(it.Value()))
 	}
 	if err := it.Error(); err != nil {
 		return fmt.Errorf("read entries after %d of %s: %w", n.last, l.id, named(err))
 	}
+	return nil
+}
+
+// loadEntry verifies the record of the next entry, and adds it.
+func (n *logState) loadEntry(key, value []byte) error {
+	f, err := parseEntry(key, value)
+	if err != nil {
+		return err
+	}
+	if before := n.terms.last(n.start.Term); f.index != n.last+1 || f.term < before {
+		return fmt.Errorf("%w: entry %d of term %d follows entry %d of term %d", ErrCorrupt, f.index, f.term, n.last, before)
+	}
+	n.last = f.index
+	n.terms = n.terms.push(f.index, f.term)
+	n.sizes = n.sizes.push(f.index, len(key)+len(value))
 	return nil
 }

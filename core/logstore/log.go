@@ -29,8 +29,11 @@ type Log struct {
 
 	// These belong to the goroutine that steps the store.
 	next                  logState // includes all planned changes
-	hardDirty, startDirty bool     // the record in Pebble is older than next
+	hardDirty, startDirty bool     // the record on disk is older than next
 	listed, touched       bool     // the log is in Store.dirty, and in Store.touched
+	unsaved               bool     // it has changed since the last checkpoint
+
+	kept span // contains every entry that Pebble has of this log in format 2; guarded by cleanMu
 
 	mu      sync.RWMutex // guards what follows
 	now     logState     // visible to readers: committed, and synced if requested
@@ -44,10 +47,22 @@ type logState struct {
 	last    uint64   // index of the newest entry, start.Index if there is none
 	terms   terms
 	sizes   sizes
+	extents extents // the entries in segments; Pebble has those before them
 	hard    hardState
 	hasHard bool
 	stored  bool // has records
 	removed bool
+}
+
+// span is the range of indexes [from, to).
+type span struct{ from, to uint64 }
+
+// split returns the first index that is not read from Pebble.
+func (n *logState) split() uint64 {
+	if len(n.extents) == 0 {
+		return n.last + 1
+	}
+	return max(n.extents[0].first, n.start.Index+1)
 }
 
 func newLog(s *Store, id keys.ReplicaID) *Log {

@@ -297,6 +297,9 @@ func TestRandomChangesAgainstModel(t *testing.T) {
 			MemTableBytes:   64 << 10 << (seed % 4),
 			EntryCacheBytes: []int64{-1, 4 << 10, 64 << 10, 0}[seed%4],
 		}
+		if seed%3 > 0 {
+			opts = upgradedAfter(g.rng.IntN(200), opts)
+		}
 		s := mustOpen(t, opts)
 		for range 30 {
 			for range g.rng.IntN(60) {
@@ -317,6 +320,9 @@ func TestRandomChangesAgainstModel(t *testing.T) {
 					t.Fatal(err)
 				}
 				delete(g.m, id)
+			}
+			if g.rng.IntN(10) == 0 {
+				must(t, errors.Join(s.Reclaim(), s.Trim(), s.Scrub(func(int) error { return nil })))
 			}
 			if g.rng.IntN(3) == 0 {
 				mustClose(t, s)
@@ -385,7 +391,8 @@ func write(s *Store, w Write) error {
 func TestEntriesAgainstMemoryStorage(t *testing.T) {
 	eachSeed(t, 40, func(t *testing.T, seed uint64) {
 		rng := rand.New(rand.NewPCG(seed, 2))
-		s := mustOpen(t, Options{FS: vfs.NewMem(), EntryCacheBytes: []int64{-1, 2 << 10, 0}[seed%3], MemTableBytes: 64 << 10})
+		opts := Options{FS: vfs.NewMem(), EntryCacheBytes: []int64{-1, 2 << 10, 0}[seed%3], MemTableBytes: 64 << 10}
+		s := mustOpen(t, upgradedAfter(rng.IntN(600), opts))
 		defer mustClose(t, s)
 		l, oracle := s.Log(replica(1)), raft.NewMemoryStorage()
 		for range 300 {

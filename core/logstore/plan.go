@@ -43,7 +43,7 @@ func (l *Log) planTruncate(o *op) error {
 	if index <= n.start.Index {
 		return nil
 	}
-	o.batch = true
+	o.batch = !l.store.segmented.Load() // there it would cost a sync, and frees nothing before a checkpoint
 	o.drop = [2]uint64{n.start.Index + 1, index + 1}
 	n.start = Position{Index: index, Term: n.terms.at(index)}
 	n.terms, n.sizes = n.terms.dropTo(index), n.sizes.dropTo(index)

@@ -1,6 +1,7 @@
 package logstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -59,66 +60,123 @@ func (l *Log) recent(lo, hi uint64, room *readRoom) (out []*raftpb.Entry, before
 	return out, lo, nil
 }
 
-// readStored reads [lo, hi) from Pebble. full reports whether the byte limit ended the read.
+// readExtents bounds one read from segments. A log that gets little of the node's traffic has each
+// entry in another block, and the caller is often a raft worker.
+const readExtents = 512
+
+// errEnough ends a read at its limit.
+var errEnough = errors.New("read limit reached")
+
+// readStored reads [lo, hi) from disk. full reports whether a limit ended the read.
 func (l *Log) readStored(lo, hi uint64, room *readRoom) (out []*raftpb.Entry, full bool, err error) {
 	if err := l.Check(); err != nil {
 		return nil, false, err
 	}
-	changes := l.changes.Load()
-	out, full, err = l.scan(lo, hi, room)
-	l.store.counts.misses.Add(uint64(len(out)))
-	if stopped := l.store.Err(); stopped != nil {
-		return nil, false, stopped // after a freeze, Pebble may show a compaction that lost rows
-	}
-	if err == nil && !full && lo+uint64(len(out)) != hi {
-		err = fmt.Errorf("%w: entry %d is missing", ErrCorrupt, lo+uint64(len(out)))
-	}
-	if err == nil || errors.Is(err, ErrClosed) {
-		return out, full, err
-	}
-	// A truncation or overwrite reaches Pebble before it is published, and may explain the error.
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	if now := l.changes.Load(); now != changes || now != l.settled {
-		if lo <= max(l.ahead.Load(), l.now.start.Index) {
+	for before := *room; ; *room = before {
+		retired := l.store.retired.Load()
+		l.mu.RLock()
+		n, settled := l.now, l.settled
+		l.mu.RUnlock()
+		if lo <= n.start.Index {
 			return nil, false, raft.ErrCompacted
+		} else if hi > n.last+1 {
+			return nil, false, raft.ErrUnavailable
 		}
-		return nil, false, raft.ErrUnavailable
+		out, err = l.collect(&n, span{lo, hi}, room)
+		l.store.counts.misses.Add(uint64(len(out)))
+		switch stopped := l.store.Err(); {
+		case stopped != nil:
+			return nil, false, stopped // after a freeze, Pebble may show a compaction that lost rows
+		case err == nil || errors.Is(err, errEnough):
+			return out, err != nil, nil
+		case errors.Is(err, ErrClosed):
+			return nil, false, err
+		case l.store.retired.Load() == retired: // else a checkpoint has moved entries
+			return nil, false, l.explain(err, lo, settled)
+		}
 	}
-	if errors.Is(err, ErrCorrupt) {
-		err = l.markBroken(err)
-	}
-	return nil, false, err
 }
 
-// scan reads entries from lo until hi, the byte limit, or the first error.
-func (l *Log) scan(lo, hi uint64, room *readRoom) (out []*raftpb.Entry, full bool, err error) {
+// explain returns the error for a failed read from lo that began when changes was settled. A
+// truncation or overwrite may reach the disk before it is published, and is no corruption.
+func (l *Log) explain(err error, lo, settled uint64) error {
+	switch {
+	case l.changes.Load() == settled && errors.Is(err, ErrCorrupt):
+		return l.markBroken(err)
+	case l.changes.Load() == settled:
+		return err
+	case lo <= max(l.ahead.Load(), l.state().start.Index):
+		return raft.ErrCompacted
+	}
+	return raft.ErrUnavailable
+}
+
+// collect reads entries of the state n, first from Pebble and then from segments.
+func (l *Log) collect(n *logState, want span, room *readRoom) (out []*raftpb.Entry, err error) {
 	l.store.dbMu.RLock()
 	defer l.store.dbMu.RUnlock()
 	if !l.store.dbOpen {
-		return nil, false, ErrClosed
+		return nil, ErrClosed
 	}
-	it, err := l.store.db.NewIter(&pebble.IterOptions{LowerBound: entryKey(l.id, lo), UpperBound: entryKey(l.id, hi)})
-	if err != nil {
-		return nil, false, fmt.Errorf("read entries [%d,%d) of %s: %w", lo, hi, l.id, named(err))
-	}
-	defer it.Close()
-	for ok := it.First(); ok; ok = it.Next() {
-		f, err := parseEntry(it.Key(), it.Value())
+	next := want.from
+	missing := func() error { return fmt.Errorf("%w: entry %d is missing", ErrCorrupt, next) }
+	take := func(key, value []byte) error {
+		f, err := parseEntry(key, value)
 		if err != nil {
-			return out, false, err
+			return err
 		}
-		if f.index != lo+uint64(len(out)) {
-			return out, false, fmt.Errorf("%w: entry %d is missing", ErrCorrupt, lo+uint64(len(out)))
+		if f.index != next || f.term != n.terms.at(next) {
+			return missing()
 		}
 		e := f.entry()
 		if !room.take(e) {
-			return out, true, nil
+			return errEnough
 		}
-		out = append(out, e)
+		out, next = append(out, e), next+1
+		return nil
 	}
-	if err := it.Error(); err != nil {
-		return out, false, fmt.Errorf("read entries [%d,%d) of %s: %w", lo, hi, l.id, named(err))
+	if split := min(n.split(), want.to); next < split {
+		if err = l.scanTables(span{next, split}, take); err == nil && next < split {
+			err = missing()
+		}
 	}
-	return out, false, nil
+	if err == nil && next < want.to {
+		err = l.scanSegments(n.extents, span{next, want.to}, room.left, take)
+	}
+	return out, err
+}
+
+// scanTables visits Pebble's records of the entries in want, up to the first error.
+func (l *Log) scanTables(want span, visit func(key, value []byte) error) error {
+	it, err := l.store.db.NewIter(&pebble.IterOptions{LowerBound: entryKey(l.id, want.from), UpperBound: entryKey(l.id, want.to)})
+	if err == nil {
+		defer it.Close()
+		for ok := it.First(); ok; ok = it.Next() {
+			if err := visit(it.Key(), it.Value()); err != nil {
+				return err
+			}
+		}
+		err = it.Error()
+	}
+	if err != nil {
+		return fmt.Errorf("read entries [%d,%d) of %s: %w", want.from, want.to, l.id, named(err))
+	}
+	return nil
+}
+
+// scanSegments is like scanTables, for a reader that takes about so many bytes.
+func (l *Log) scanSegments(x extents, want span, bytes uint64, visit func(key, value []byte) error) error {
+	x = x[x.find(want.from) : x.find(want.to-1)+1]
+	var limit error
+	if len(x) > readExtents {
+		x, want.to, limit = x[:readExtents], x[readExtents].first, errEnough
+	}
+	r := l.store.newReader()
+	defer r.close()
+	ahead := 1
+	for sum := uint64(0); ahead < len(x) && sum < bytes; ahead++ {
+		sum += uint64(x[ahead].bytes)
+	}
+	r.prefetch(x[1:ahead])
+	return cmp.Or(r.each(l, x, want, visit), limit)
 }

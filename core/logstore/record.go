@@ -10,8 +10,11 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// formatVersion is the version of all records below; see docs/formats/logstore.md.
-const formatVersion = 1
+// Versions of the store's format; see docs/formats/logstore.md.
+const (
+	formatTables   = 1 // everything is in Pebble
+	formatSegments = 2 // changes go to segment files, and Pebble has what outlives them
+)
 
 // The first byte of a key selects its key space. State records are separate from entries, so that
 // the small, often rewritten part of the store is dense, and listing replicas scans no entries.
@@ -26,6 +29,8 @@ const (
 const (
 	nameFormat    = 'f'
 	nameBatch     = 'b'
+	nameMark      = 's'
+	nameBroken    = 'x'
 	nameHardState = 'h'
 	namePosition  = 'p'
 )
@@ -50,6 +55,7 @@ var (
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)
 	formatKey  = []byte{spaceStore, nameFormat}
 	batchKey   = []byte{spaceStore, nameBatch}
+	markKey    = []byte{spaceStore, nameMark}
 )
 
 // checksum covers both key and value, so it detects flipped bits and a value under the wrong key.

@@ -31,7 +31,7 @@ func TestRecordsAreWhatTheFormatPageSays(t *testing.T) {
 	seal(positionKey, positionValue)
 	numbers := make([]byte, batchValueBytes)
 	putBatchNumbers(numbers, batchNumbers{batch: 258, synced: 7, sync: true})
-	format := []byte{0, 0, 0, 0, formatVersion}
+	format := []byte{0, 0, 0, 0, formatTables}
 	seal(formatKey, format)
 	for _, v := range []struct {
 		name       string

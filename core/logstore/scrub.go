@@ -1,9 +1,11 @@
 package logstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"github.com/cockroachdb/pebble"
 	"go.etcd.io/raft/v3"
@@ -11,11 +13,58 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/damage"
 )
 
-// Scrub reads and verifies every SSTable, and calls wait before each read to throttle. If it finds
+// Scrub reads and verifies every SSTable and sealed segment, and calls wait before each read to throttle. If it finds
 // corruption, it reads all logs so that the affected ones report it in Log.Check; corruption that
 // affects no log is returned. Scrub ends early with wait's error or with ErrClosed. It skips the
 // write-ahead log, whose content is also in the memtable and is flushed from there.
 func (s *Store) Scrub(wait func(bytes int) error) error {
+	if err := s.scrubTables(wait); err != nil {
+		return err
+	}
+	return s.scrubSegments(wait)
+}
+
+// scrubSegments verifies the sealed segments. A damaged one might fail the next Open, so it is retired
+// at once; that reads the entries which are needed of it.
+func (s *Store) scrubSegments(wait func(bytes int) error) (err error) {
+	s.stepMu.Lock()
+	id, segments := s.chain.id, slices.Clone(s.chain.sealed)
+	s.stepMu.Unlock()
+	var content []byte
+	for _, seg := range segments {
+		end := seg.end
+		if end.segment <= s.retired.Load() {
+			continue
+		}
+		if err := cmp.Or(s.usable(), wait(int(end.offset))); err != nil {
+			return err
+		}
+		content, err = s.files.content(end.segment, content)
+		at, whole := wholeFrames(content, id, end)
+		if whole || end.segment <= s.retired.Load() {
+			continue
+		} else if err != nil {
+			return fmt.Errorf("scrub log store: %w", err)
+		}
+		return errors.Join(fmt.Errorf("%w: the batch at byte %d of %s is damaged; the file is no longer used",
+			ErrCorrupt, at, s.files.path(end.segment)), s.checkpointAll(end.segment))
+	}
+	return nil
+}
+
+// wholeFrames reports whether a segment's frames are intact up to its end, or else where they break.
+func wholeFrames(content []byte, id uint64, end place) (offset uint32, whole bool) {
+	for offset < end.offset && int(offset) < len(content) {
+		f, ok := frameAt(content, id, place{end.segment, offset})
+		if !ok || !f.intact() {
+			break
+		}
+		offset += uint32(padded(f.bytes()))
+	}
+	return offset, offset == end.offset
+}
+
+func (s *Store) scrubTables(wait func(bytes int) error) error {
 	tables, err := s.tables()
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package logstore
 
 import (
+	"cmp"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -24,7 +25,7 @@ type Stats struct {
 	CacheBytes                             int64  // of recent entries
 	CacheHits, CacheMisses                 uint64 // entries read from memory, and from Pebble
 
-	WALBytes, FlushBytes, CompactionBytes uint64 // written by Pebble
+	WALBytes, FlushBytes, CompactionBytes uint64 // written to disk; the first includes the segments
 	DiskBytes                             uint64
 	TableBytes                            uint64 // the part of DiskBytes that Reclaim can shrink
 	Level0Tables                          int64
@@ -36,7 +37,10 @@ type counters struct {
 	batches, syncs, writes, entries, bytes atomic.Uint64
 	busy, hits, misses                     atomic.Uint64
 	cacheBytes                             atomic.Int64
-	committing                             atomic.Int64 // when the commit under way began, plus 1 ns; 0 = none
+	committing                             atomic.Int64  // when the commit under way began, plus 1 ns; 0 = none
+	helping                                atomic.Int64  // likewise for a step's wait for the cleaner
+	framed                                 atomic.Uint64 // bytes written to segments
+	segmentBytes                           atomic.Int64  // those that are not retired
 }
 
 func (c *counters) noteBatch(b BatchInfo) {
@@ -54,7 +58,7 @@ func (c *counters) noteCache(k *cache) { c.cacheBytes.Store(k.bytes) }
 // Committing returns how long the current commit has taken so far, which is the only sign of a hung
 // disk. It returns 0 if none is running, or without Options.Monotonic.
 func (s *Store) Committing() time.Duration {
-	begun := s.counts.committing.Load()
+	begun := cmp.Or(s.counts.helping.Load(), s.counts.committing.Load())
 	if begun == 0 || s.opts.Monotonic == nil {
 		return 0
 	}
@@ -87,8 +91,10 @@ func (s *Store) notePebble(st *Stats) {
 		st.FlushBytes += level.BytesFlushed
 		st.CompactionBytes += level.BytesCompacted
 	}
-	st.WALBytes = m.WAL.BytesWritten
-	st.DiskBytes = m.DiskSpaceUsage()
+	segments := uint64(s.counts.segmentBytes.Load())
+	st.TableBytes += segments
+	st.WALBytes = m.WAL.BytesWritten + s.counts.framed.Load()
+	st.DiskBytes = m.DiskSpaceUsage() + segments
 	st.Level0Tables = m.Levels[0].NumFiles
 }
 
@@ -98,6 +104,11 @@ func (s *Store) notePebble(st *Stats) {
 func (s *Store) Reclaim() error {
 	if err := s.Err(); err != nil {
 		return err
+	}
+	if s.segmented.Load() {
+		if err := s.checkpointAll(0); err != nil {
+			return err
+		}
 	}
 	s.dbMu.RLock()
 	defer s.dbMu.RUnlock()

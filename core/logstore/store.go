@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -41,6 +42,9 @@ type Options struct {
 	// is, the more entries are truncated before they reach an SSTable. At most four memtables exist
 	// at a time. Default: 64 MiB.
 	MemTableBytes uint64
+	// SegmentBytes is the size of a segment file in format 2, a multiple of 8 KiB. At most about 128
+	// exist at a time, and their index takes at most a quarter of MemTableBytes. Default: 8 MiB.
+	SegmentBytes int64
 	// EntryCacheBytes bounds the cached recent entries of all logs; negative = none. Default: 128 MiB.
 	EntryCacheBytes int64
 	// MaxOpenFiles bounds the open SSTables. Default: 1,000.
@@ -60,6 +64,10 @@ type Options struct {
 	// DisableAutomaticCompactions makes the files depend only on the calls made, for simulations.
 	DisableAutomaticCompactions bool
 
+	// MayUpgrade is asked at each step until it returns true. Then the store switches for good to
+	// format 2, in which a batch costs one write to a segment file. Releases up to 0.2.0 cannot open
+	// that. It must not call the store.
+	MayUpgrade func() bool
 	// OnFatal is called once, when the store has stopped (logstore.I5). It is called on the
 	// goroutine that met the error, which may be one of Pebble's and hold its locks: it must
 	// neither block nor call the store.
@@ -76,6 +84,7 @@ func (o Options) withDefaults() Options {
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	o.MemTableBytes = cmp.Or(o.MemTableBytes, 64<<20)
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, 8<<20)
 	o.EntryCacheBytes = cmp.Or(o.EntryCacheBytes, 128<<20)
 	o.QueueBytes = cmp.Or(o.QueueBytes, 256<<20)
 	o.BlockCacheBytes = cmp.Or(o.BlockCacheBytes, 16<<20)
@@ -103,14 +112,25 @@ type Store struct {
 
 	stepMu  sync.Mutex // held by Step and Close, guards what follows; taken before mu
 	spare   []op       // the previous step's slice, for reuse
-	batch   *pebble.Batch
-	numbers batchNumbers // of the newest batch
-	sorted  []*op        // ops that need a batch, in key order
-	touched []*Log       // logs changed in the current step
-	dirty   []*Log       // logs with state records that are not in Pebble
+	sorted  []*op      // ops that need a batch, in key order
+	touched []*Log     // logs changed in the current step
+	dirty   []*Log     // logs with state records that are not on disk
 	cache   cache
+	chain   chain
+	removed []keys.ReplicaID // since the last checkpoint
 
-	unflushed, flushAt uint64 // bytes, see flushEarly; guarded by stepMu
+	// cleanMu is held by a checkpoint and by Close, and taken before stepMu. It guards what follows,
+	// up to the blank line, except that in format 1 stepMu does.
+	cleanMu            sync.Mutex
+	batch              *pebble.Batch
+	numbers            batchNumbers // of Pebble's newest batch
+	mark               mark
+	unflushed, flushAt uint64 // bytes, see flushEarly
+
+	segmented atomic.Bool   // the format is 2
+	retired   atomic.Uint64 // no extent is in a segment up to this one
+	files     segmentFiles
+	cleaner   cleaner
 }
 
 // Open opens or creates the store in dir, whose parent must be durable. It fails if the store as a
@@ -119,6 +139,13 @@ type Store struct {
 func Open(dir string, opts Options) (_ *Store, err error) {
 	s := &Store{dir: dir, opts: opts.withDefaults(), logs: map[keys.ReplicaID]*Log{}, wake: make(chan struct{}, 1)}
 	s.disk = newFreezer(s.opts.FS, s.stopped)
+	s.cleaner.wake = make(chan struct{}, 1)
+	s.files = segmentFiles{fs: s.opts.FS, disk: s.disk, dir: dir, onRefusal: func(err error) {
+		s.opts.Logger.Info("the raft log uses buffered writes, because direct I/O is not supported", "error", err)
+	}}
+	if s.opts.FS == vfs.Default {
+		s.files.openDirect = openDirect
+	}
 	s.cache.init(s.opts.EntryCacheBytes)
 	defer func() {
 		if err != nil {
@@ -161,11 +188,20 @@ func (s *Store) start(end batchNumbers) (err error) {
 	}
 	s.counts.sequence.Store(s.numbers.synced)
 	s.batch = s.db.NewBatchWithSize(maxBatchBytes)
-	if err := s.checkFormat(); err != nil {
+	segments, err := s.files.list()
+	if err != nil {
 		return err
 	}
-	if err := s.load(); err != nil {
+	if err := s.checkFormat(len(segments) > 0); err != nil {
 		return err
+	}
+	if err := s.load(segments); err != nil {
+		return err
+	}
+	if s.segmented.Load() && !s.opts.ReadOnly {
+		if err := s.resume(segments); err != nil {
+			return err
+		}
 	}
 	s.dbOpen = true
 	s.opened.Store(true)
@@ -175,9 +211,12 @@ func (s *Store) start(end batchNumbers) (err error) {
 }
 
 // checkFormat reads the version of the format, and writes it into a new store.
-func (s *Store) checkFormat() error {
+func (s *Store) checkFormat(hasSegments bool) error {
 	value, closer, err := s.db.Get(formatKey)
 	if errors.Is(err, pebble.ErrNotFound) && s.numbers == (batchNumbers{}) && !s.opts.ReadOnly {
+		if hasSegments {
+			return errOrphans
+		}
 		return s.writeFormat()
 	}
 	if err != nil {
@@ -191,19 +230,24 @@ func (s *Store) checkFormat() error {
 	if s.numbers.batch == 0 {
 		return fmt.Errorf("%w: no batch record", ErrCorrupt)
 	}
-	if version[0] != formatVersion {
-		return fmt.Errorf("format version %d is not known, this release reads and writes %d: run the release that wrote it", version[0], formatVersion)
+	switch {
+	case version[0] != formatTables && version[0] != formatSegments:
+		return fmt.Errorf("format version %d is not known, this release reads up to %d: run the release that wrote it", version[0], formatSegments)
+	case version[0] == formatTables && hasSegments:
+		return errOrphans
 	}
+	s.segmented.Store(version[0] == formatSegments)
 	return nil
 }
 
+var errOrphans = fmt.Errorf("%w: there are segment files, but the records that belong to them are lost", ErrCorrupt)
+
 func (s *Store) writeFormat() error {
 	s.beginBatch(true)
-	value := []byte{0, 0, 0, 0, formatVersion}
-	seal(formatKey, value)
-	if err := s.batch.Set(formatKey, value, nil); err != nil {
+	if err := s.setNumbers(formatKey, formatTables); err != nil {
 		return fmt.Errorf("encode the format record: %w", err)
 	}
+	s.counts.sequence.Store(s.numbers.synced)
 	return s.commit(true)
 }
 
@@ -214,6 +258,8 @@ func (s *Store) writeFormat() error {
 func (s *Store) Close() error {
 	s.disk.space.End() // a step may be waiting for disk space
 	s.disk.smooth.on.Store(false)
+	s.cleanMu.Lock()
+	defer s.cleanMu.Unlock()
 	s.stepMu.Lock()
 	defer s.stepMu.Unlock()
 	s.mu.Lock()
@@ -227,27 +273,31 @@ func (s *Store) Close() error {
 	for i := range ops {
 		ops[i].done(ErrClosed)
 	}
-	var err error
-	if len(s.dirty) > 0 && s.Err() == nil {
-		err = s.writeDirty()
-	}
+	_ = s.writeDirty() // an error stops the store; in format 1, closing Pebble syncs the batch
 	s.dbMu.Lock()
 	defer s.dbMu.Unlock()
 	s.dbOpen = false
-	err = errors.Join(err, s.batch.Close(), s.db.Close(), s.Err())
+	err := errors.Join(s.files.close(), s.batch.Close(), s.db.Close(), s.Err())
 	if err != nil {
 		return fmt.Errorf("close log store: %w", err)
 	}
 	return nil
 }
 
-// writeDirty commits the state records that waited for a batch. Closing Pebble syncs them.
-func (s *Store) writeDirty() error {
-	s.beginBatch(false)
-	if err := s.encodeDirty(); err != nil {
-		return err
+// usable returns the error of a store that is closed or has stopped.
+func (s *Store) usable() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed {
+		return ErrClosed
 	}
-	return s.commit(false)
+	return s.Err()
+}
+
+func (s *Store) allLogs() []*Log {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Collect(maps.Values(s.logs))
 }
 
 // Replicas lists the replicas that have any record, in order.

@@ -193,7 +193,20 @@ func TestClosedStore(t *testing.T) {
 
 // TestRun appends from many goroutines while readers read and truncations go on.
 func TestRun(t *testing.T) {
-	s := mustOpen(t, Options{FS: vfs.NewMem(), MemTableBytes: 256 << 10, EntryCacheBytes: 64 << 10})
+	opts := Options{FS: vfs.NewMem(), MemTableBytes: 256 << 10, EntryCacheBytes: 64 << 10}
+	t.Run("format 1", func(t *testing.T) { runBusy(t, mustOpen(t, opts)) })
+	t.Run("upgrade and format 2, on a real disk", func(t *testing.T) {
+		opts.FS, opts.EntryCacheBytes = nil, -1
+		s, err := Open(t.TempDir(), upgradedAfter(20, opts))
+		must(t, err)
+		runBusy(t, s)
+		if s.retired.Load() == 0 {
+			t.Error("no segment was retired")
+		}
+	})
+}
+
+func runBusy(t *testing.T, s *Store) {
 	ctx, cancel := context.WithCancel(context.Background())
 	stopped := make(chan error)
 	go func() { stopped <- s.Run(ctx) }()

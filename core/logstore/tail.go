@@ -15,36 +15,34 @@ type tail struct{ chunks []*chunk }
 // chunk is a run of entries of one log, and an element of the cache's linked list.
 type chunk struct {
 	log        *Log
+	first      uint64 // index
 	entries    []*raftpb.Entry
 	bytes      int64
 	touched    bool // appended to since evict last examined it
 	prev, next *chunk
 }
 
-func (c *chunk) first() uint64 { return c.entries[0].GetIndex() }
-
 // first returns the oldest cached index, or false if the tail is empty.
 func (t *tail) first() (uint64, bool) {
 	if len(t.chunks) == 0 {
 		return 0, false
 	}
-	return t.chunks[0].first(), true
+	return t.chunks[0].first, true
 }
 
 // appendRange appends the entries [lo, hi), which must be cached, to dst. It always takes the first
 // entry of a read, and returns false if it stopped at the byte limit.
 func (t *tail) appendRange(dst []*raftpb.Entry, lo, hi uint64, room *readRoom) ([]*raftpb.Entry, bool) {
 	i := len(t.chunks) - 1
-	for i > 0 && t.chunks[i].first() > lo {
+	for i > 0 && t.chunks[i].first > lo {
 		i--
 	}
 	for ; i < len(t.chunks); i++ {
 		c := t.chunks[i]
-		first := c.first()
-		if first >= hi {
+		if c.first >= hi {
 			break
 		}
-		for _, e := range c.entries[max(lo, first)-first : min(hi-first, uint64(len(c.entries)))] {
+		for _, e := range c.entries[max(lo, c.first)-c.first : min(hi-c.first, uint64(len(c.entries)))] {
 			if !room.take(e) {
 				return dst, false
 			}
@@ -75,7 +73,7 @@ func (c *cache) append(l *Log, entries []*raftpb.Entry) {
 		return
 	}
 	for _, e := range entries {
-		k := c.open(l)
+		k := c.open(l, e.GetIndex())
 		size := int64(len(e.GetData()) + entryOverheadBytes)
 		k.entries = append(k.entries, e)
 		k.bytes += size
@@ -84,12 +82,12 @@ func (c *cache) append(l *Log, entries []*raftpb.Entry) {
 	}
 }
 
-// open returns the chunk of l for the next entry.
-func (c *cache) open(l *Log) *chunk {
+// open returns the chunk of l for the next entry, which has this index.
+func (c *cache) open(l *Log, index uint64) *chunk {
 	if n := len(l.tail.chunks); n > 0 && l.tail.chunks[n-1].bytes < chunkBytes {
 		return l.tail.chunks[n-1]
 	}
-	k := &chunk{log: l}
+	k := &chunk{log: l, first: index}
 	l.tail.chunks = append(l.tail.chunks, k)
 	c.link(k)
 	c.chunks++
@@ -101,7 +99,7 @@ func (c *cache) cut(l *Log, index uint64) {
 	t := &l.tail
 	for n := len(t.chunks); n > 0; n-- {
 		k := t.chunks[n-1]
-		if k.first() < index {
+		if k.first < index {
 			c.shorten(k, index)
 			return
 		}
@@ -112,7 +110,7 @@ func (c *cache) cut(l *Log, index uint64) {
 }
 
 func (c *cache) shorten(k *chunk, index uint64) {
-	keep := min(index-k.first(), uint64(len(k.entries)))
+	keep := min(index-k.first, uint64(len(k.entries)))
 	for i, e := range k.entries[keep:] {
 		size := int64(len(e.GetData()) + entryOverheadBytes)
 		k.bytes -= size
@@ -126,7 +124,7 @@ func (c *cache) shorten(k *chunk, index uint64) {
 func (c *cache) dropTo(l *Log, index uint64) {
 	for len(l.tail.chunks) > 0 {
 		k := l.tail.chunks[0]
-		if k.first()+uint64(len(k.entries)) > index+1 {
+		if k.first+uint64(len(k.entries)) > index+1 {
 			return
 		}
 		c.dropFirst(l)

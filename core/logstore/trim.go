@@ -26,6 +26,9 @@ func (s *Store) Trim() error {
 }
 
 func (s *Store) trim() error {
+	if err := s.files.dropSpares(); err != nil {
+		return err
+	}
 	names, err := s.disk.List(s.dir)
 	if err != nil {
 		return err

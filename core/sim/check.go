@@ -12,6 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/replica"
 )
 
@@ -119,9 +120,10 @@ func (p *Process) checkGroups() {
 	}
 }
 
-// mayHold says whether a replica may be out of work for that reason: it is on hold after the node has lost its disk.
+// mayHold says whether a replica may be out of work for that reason: it is on hold after the node has lost its disk,
+// or its log was damaged.
 func (n *Node) mayHold(why string) bool {
-	return n.replaced && strings.Contains(why, replica.ErrHeld.Error())
+	return n.replaced && strings.Contains(why, replica.ErrHeld.Error()) || n.damaged && strings.Contains(why, logstore.ErrCorrupt.Error())
 }
 
 func compareStrings(a, b string) int {

@@ -183,7 +183,7 @@ type Node struct {
 	oldAt    time.Duration
 	tookPart time.Duration // how long the process did that crashed last
 	replaced bool          // it has lost its disk: its replicas are held, removed and made anew
-	damaged  bool          // its log: it does not start before the disk was replaced
+	damaged  bool          // its log store: that breaks one log, or the node does not start before its disk is replaced
 }
 
 // epoch is when every world begins.
@@ -341,10 +341,17 @@ const oldEnough = 5 * time.Second
 func (n *Node) damageLog() bool {
 	names, err := n.Disk.FS.List(logDir)
 	must(err)
+	suffix := ".log"
+	if slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, ".seg") }) {
+		suffix = ".seg"
+	}
 	for _, name := range slices.Backward(names) {
 		path := n.Disk.FS.PathJoin(logDir, name)
-		if size := n.Disk.FS.syncs.witnessedBytes(path); strings.HasSuffix(path, ".log") && size > 0 {
+		if size := n.Disk.FS.syncs.witnessedBytes(path); strings.HasSuffix(path, suffix) && size > 0 {
 			at := n.c.W.Rand.IntN(size)
+			if suffix == ".seg" { // most of each block is padding
+				at = at&^4095 + at%128
+			}
 			n.c.W.Trace.Printf("log of node %d is damaged at byte %d of %s, of which %d have a witness", n.ID, at, name, size)
 			must(n.Disk.flip(path, at, uint(n.c.W.Rand.IntN(8))))
 			n.damaged = true

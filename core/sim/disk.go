@@ -56,6 +56,15 @@ func (o orderedFS) Create(name string) (vfs.File, error) {
 	return &syncedFile{File: file, name: name, syncs: o.syncs}, nil
 }
 
+// OpenReadWrite implements vfs.FS.
+func (o orderedFS) OpenReadWrite(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	file, err := o.MemFS.OpenReadWrite(name, opts...)
+	if err != nil {
+		return nil, err
+	}
+	return &syncedFile{File: file, name: name, syncs: o.syncs}, nil
+}
+
 // syncedFile is a file that is being written.
 type syncedFile struct {
 	vfs.File
@@ -68,6 +77,13 @@ type syncedFile struct {
 func (f *syncedFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
 	f.size += n
+	return n, err
+}
+
+// WriteAt implements vfs.File, for a file that is written in ascending order.
+func (f *syncedFile) WriteAt(p []byte, offset int64) (int, error) {
+	n, err := f.File.WriteAt(p, offset)
+	f.synced, f.size = int(offset), int(offset)+n
 	return n, err
 }
 

@@ -86,7 +86,9 @@ func (c *Cluster) open(n *Node) (p *Process, err error) {
 	p.shared = engine.NewShared(engine.SharedOptions{
 		CacheBytes: 4 << 20, MemTableBudgetBytes: 96 << 10, TableCacheFiles: 1000, MaxUnflushed: c.Options.MaxUnflushed, Now: n.Steady,
 	})
+	var identity *node.Identity
 	p.logs, err = logstore.Open(logDir, logstore.Options{
+		SegmentBytes: 64 << 10, MayUpgrade: func() bool { return identity.ClusterVersion() >= metaapi.Version3 },
 		FS: n.Disk.FS, Logger: logger, MemTableBytes: 1 << 20, EntryCacheBytes: c.Options.EntryCacheBytes, BlockCacheBytes: 1 << 20,
 		DisableAutomaticCompactions: true, OnBatch: func(b logstore.BatchInfo) { p.logBytes += b.Bytes }, OnFatal: func(err error) { c.W.Fail(CheckInvariants, "log store of node %d: %v", n.ID, err) },
 	})
@@ -94,7 +96,7 @@ func (c *Cluster) open(n *Node) (p *Process, err error) {
 		return p, err
 	}
 	startSequence := p.logs.Sequence()
-	identity, err := node.OpenIdentity(n.Disk, c.Options.Name, n.ID, n.newIncarnation)
+	identity, err = node.OpenIdentity(n.Disk, c.Options.Name, n.ID, n.newIncarnation)
 	if err != nil {
 		return p, err
 	}

@@ -72,12 +72,16 @@ func (s *Server) reclaim() error {
 	return errors.Join(errs...)
 }
 
-// A busy raft log is compacted as it grows. An idle one would keep up to a GiB of truncated entries,
+// A busy raft log frees its space as it grows. An idle one would keep up to a GiB of truncated entries,
 // so it is checked every idleLogEvery.
 const (
 	idleLogEvery        = 10 * time.Second
 	idleLogWrittenBytes = 4 << 20 // at most, between two checks
 	idleLogGarbageBytes = 8 << 20 // at least
+
+	// Even a busy one may keep more, once entries that a link has long retained are truncated: in
+	// format 2, Pebble then gets too few writes to compact.
+	busyLogGarbageBytes = 3 << 30
 
 	// Its spare write-ahead files are freed only when it is nearly silent, after a busy time.
 	silentLogWrittenBytes = 256 << 10
@@ -85,9 +89,12 @@ const (
 )
 
 // logIsWasteful reports whether most of the raft log's tables are truncated entries.
-func (s *Server) logIsWasteful(tableBytes uint64) bool {
+func (s *Server) logIsWasteful(tableBytes uint64, busy bool) bool {
 	var live uint64
 	s.host.Each(func(g *replica.Group) { live += g.Status().LogBytes })
+	if busy {
+		return tableBytes > 2*live+busyLogGarbageBytes
+	}
 	return tableBytes > 2*live+idleLogGarbageBytes
 }
 
@@ -96,7 +103,7 @@ func (s *Server) logIsWasteful(tableBytes uint64) bool {
 func (s *Server) runCompact(ctx context.Context) error {
 	tick := time.NewTicker(idleLogEvery)
 	defer tick.Stop()
-	var written, trimmed uint64
+	var written, trimmed, toDisk uint64
 	for {
 		select {
 		case <-ctx.Done():
@@ -111,7 +118,8 @@ func (s *Server) runCompact(ctx context.Context) error {
 					s.log.Warn("cannot free the spare write-ahead files of the raft log", "error", err)
 				}
 			}
-			if recent > idleLogWrittenBytes || !s.logIsWasteful(st.TableBytes) {
+			busy := st.WALBytes-toDisk > idleLogWrittenBytes // with the padding, which is garbage too
+			if toDisk = st.WALBytes; !s.logIsWasteful(st.TableBytes, busy) {
 				continue
 			}
 			trimmed = 0 // Reclaim leaves another spare file

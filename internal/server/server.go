@@ -224,6 +224,7 @@ func (s *Server) openStores() (err error) {
 		MaxOpenFiles:    s.files.LogFiles,
 		SmoothFlushes:   true,
 		GrowWithLogs:    true,
+		MayUpgrade:      func() bool { return s.identity.ClusterVersion() >= metaapi.Version3 },
 		OnFatal:         s.stopOn,
 		OnBatch:         func(b logstore.BatchInfo) { counted.Batch(b); s.syncs.note(b); s.observeBatch(b) },
 		Monotonic:       func() time.Duration { return time.Since(s.started) },

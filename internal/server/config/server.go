@@ -98,7 +98,7 @@ type Storage struct {
 	CacheBytes       Size `key:"cache_bytes" min:"8MiB" auto:"true" desc:"Size of the block cache that all replicas share. auto: three eighths of storage.memory_bytes."`
 	MemtableBytes    Size `key:"memtable_bytes" min:"16MiB" auto:"true" desc:"Most unflushed data of all replicas; small tables use less. At the limit, the replica with the oldest unflushed log is flushed. Memtables occupy up to four times as much memory. auto: a sixteenth of storage.memory_bytes, and at most 256MiB per core."`
 	TableCacheFiles  int  `key:"table_cache_files" min:"100" desc:"Maximum number of open data files. At most a quarter of the process's limit of open files is used."`
-	LogMemtableBytes Size `key:"log_memtable_bytes" min:"4MiB" max:"4095MiB" auto:"true" desc:"Memtable size of the raft log store. auto: an eighth of storage.memtable_bytes, within 64MiB to 256MiB, but at most 1/32 of storage.memory_bytes."`
+	LogMemtableBytes Size `key:"log_memtable_bytes" min:"4MiB" max:"4095MiB" auto:"true" desc:"Memtable size of the raft log store, whose index takes up to a quarter as much. auto: an eighth of storage.memtable_bytes, within 64MiB to 256MiB, but at most 1/32 of storage.memory_bytes."`
 	LogCacheBytes    Size `key:"log_cache_bytes" min:"1MiB" auto:"true" desc:"Size of the cache of recent raft entries, which all replicas share for replication and apply. auto: 1/32 of storage.memory_bytes, and at most 64MiB."`
 	Compactions      int  `key:"compactions" min:"1" max:"1024" auto:"true" desc:"Compactions that run at a time on this node while they keep up with the writes. Twice as many run when they fall behind, and a replica that would soon stall never waits. auto: half of the cores."`
 

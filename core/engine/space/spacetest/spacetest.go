@@ -82,6 +82,19 @@ func (f *FS) Create(name string) (vfs.File, error) {
 	return f.create(name, func() (vfs.File, error) { return f.FS.Create(name) })
 }
 
+// OpenReadWrite implements vfs.FS.
+func (f *FS) OpenReadWrite(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	open := func() (vfs.File, error) { return f.FS.OpenReadWrite(name, opts...) }
+	if _, err := f.FS.Stat(name); err != nil {
+		return f.create(name, open)
+	}
+	opened, err := open()
+	if err != nil {
+		return nil, err
+	}
+	return &file{File: opened, fs: f, name: name}, nil
+}
+
 // ReuseForWrite implements vfs.FS.
 func (f *FS) ReuseForWrite(oldname, newname string) (vfs.File, error) {
 	return f.create(newname, func() (vfs.File, error) { return f.FS.ReuseForWrite(oldname, newname) })
@@ -110,6 +123,20 @@ func (f *file) Write(p []byte) (int, error) {
 	room := f.fs.take(len(p))
 	n, err := f.File.Write(append([]byte(nil), p[:room]...))
 	if err == nil && room < len(p) {
+		err = &fs.PathError{Op: "write", Path: f.name, Err: syscall.ENOSPC}
+	}
+	return n, err
+}
+
+// WriteAt needs space only beyond the end of the file.
+func (f *file) WriteAt(p []byte, offset int64) (int, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	beyond := int(min(max(offset+int64(len(p))-info.Size(), 0), int64(len(p))))
+	n, err := f.File.WriteAt(p[:len(p)-beyond+f.fs.take(beyond)], offset)
+	if err == nil && n < len(p) {
 		err = &fs.PathError{Op: "write", Path: f.name, Err: syscall.ENOSPC}
 	}
 	return n, err
