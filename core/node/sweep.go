@@ -33,6 +33,7 @@ type sweeper struct {
 	turn   []keys.PartitionID // partitions whose turn is still to come in this round
 	idle   time.Time          // when a whole round found nothing due; zero while there is something
 
+	touched   int                // rows read since routine began
 	selective bool               // passes start only where the forecast expects something
 	assessed  int                // calls of assess
 	hurried   []keys.PartitionID // partitions that are swept without waiting for their turn
@@ -152,6 +153,7 @@ func (s *sweeper) chunk(g Group, p *pass) bool {
 		rows, next, err := v.Engine().Sweep(p.next, most, touched, func(row mutation.Value) bool {
 			n := engine.RowBytes(row)
 			all += n
+			s.touched++
 			switch {
 			case sweepable(row):
 				removed += n

@@ -28,6 +28,9 @@ const (
 	// sweepCostFactor is the cost of a chunk relative to finding it: three replicas read its rows again.
 	sweepCostFactor = 4
 
+	// sweepRoutineChunks bounds the bytes of one tick: a chunk has at most 1 MiB.
+	sweepRoutineChunks = 8
+
 	sweepAssessEvery = time.Second
 	sweepAssessIdle  = 4               // times as long for a partition that was idle
 	sweepHurryPause  = 5 * time.Second // between the starts of two hurried passes
@@ -55,7 +58,7 @@ func (s *sweeper) run(ctx context.Context, perSecond int) error {
 		case <-assess.C:
 			s.assess()
 		case <-routine.C:
-			s.step()
+			s.routine()
 		case <-s.settled:
 		}
 		worked, owed := s.hurry()
@@ -65,6 +68,16 @@ func (s *sweeper) run(ctx context.Context, perSecond int) error {
 		if rest += owed; rest >= sweepMinRest {
 			_ = retry.Sleep(ctx, min(rest, sweepMaxRest)) // the select sees the end of ctx
 			rest = 0
+		}
+	}
+}
+
+// routine reads the rows of one tick. A chunk of large rows ends early, so it may take several.
+func (s *sweeper) routine() {
+	s.touched = 0
+	for range sweepRoutineChunks {
+		if s.step() == 0 || s.touched >= sweepChunkTouched {
+			return
 		}
 	}
 }

@@ -13,10 +13,14 @@ import (
 
 // putRows commits n rows of 100 bytes.
 func putRows(r *fakeReplica, hashKey string, n int, expiry uint32) {
+	putRowsOf(r, hashKey, n, 100, expiry)
+}
+
+func putRowsOf(r *fakeReplica, hashKey string, n, bytes int, expiry uint32) {
 	b := r.eng.NewBatch()
 	defer b.Close()
 	for i := range n {
-		b.Put(enc(hashKey, fmt.Sprintf("%06d", i)), mutation.Value{ExpireTS: expiry, Data: make([]byte, 100)})
+		b.Put(enc(hashKey, fmt.Sprintf("%06d", i)), mutation.Value{ExpireTS: expiry, Data: make([]byte, bytes)})
 	}
 	b.SetApplied(engine.Applied{Index: r.eng.Applied().Index + 1, HLC: hlc.Of(r.clock())})
 	if err := r.eng.Commit(b); err != nil {
@@ -105,5 +109,15 @@ func TestSweepHurriesThroughExpiredRows(t *testing.T) {
 	putRows(r, "h", sweepChunkRows+5*sweepHurryRows, 1)
 	if routine, hurried := drain(&w.sweeper); routine != 1 || hurried != 5 {
 		t.Errorf("%d routine and %d hurried chunks", routine, hurried)
+	}
+}
+
+func TestRoutineSweepKeepsItsRateOfRows(t *testing.T) {
+	for _, bytes := range []int{100, 2000} {
+		w := newWorld(t)
+		putRowsOf(w.add(1), "live", 3*sweepChunkTouched, bytes, 0)
+		if w.sweeper.routine(); w.sweeper.touched < sweepChunkTouched || w.sweeper.touched >= 2*sweepChunkTouched {
+			t.Errorf("one tick read %d rows of %d bytes", w.sweeper.touched, bytes)
+		}
 	}
 }
