@@ -346,7 +346,7 @@ func (c *fakeCluster) heartbeat(n *fakeNode) *metaapi.Heartbeat {
 	hb := &metaapi.Heartbeat{
 		ClusterName: "fra1", Node: n.id, Incarnation: n.disk.incarnation, ClientAddr: fmt.Sprintf("10.0.0.%d:34801", n.id), PeerAddr: fmt.Sprintf("node%d:34701", n.id),
 		Labels: map[string]string{"rack": n.rack}, Version: "1", StartUnixMS: n.start, LogSequence: n.disk.sequence, Number: n.number,
-		CanHold: !n.simple, TablesVersion: n.tables, Links: n.links, Draining: n.draining, Impaired: n.impaired, Disks: n.disks,
+		CanHold: !n.simple, CanMergeTables: !n.simple, TablesVersion: n.tables, Links: n.links, Draining: n.draining, Impaired: n.impaired, Disks: n.disks,
 		Versions: metaapi.Versions{Supported: metaapi.NewestVersion, Stored: n.disk.version},
 	}
 	if n.old {
@@ -406,8 +406,17 @@ func (c *fakeCluster) obey(n *fakeNode, reply *metaapi.HeartbeatReply) {
 	for _, rid := range reply.Hold {
 		n.held[rid] = true
 	}
-	if reply.TablesVersion != n.tables {
-		n.tables, n.known = reply.TablesVersion, reply.Tables
+	has := map[int32]metaapi.Table{}
+	for _, t := range n.known {
+		has[t.ID] = t
+	}
+	if tables, ok := reply.MergeTables(n.tables, has); ok {
+		n.tables, n.known = reply.TablesVersion, tables
+	}
+	if s := c.leader(); s != nil && s.lead != nil && reply.TablesBase != 0 && s.lead.tables == n.tables {
+		if want := s.lead.tableList(); !reflect.DeepEqual(n.known, want) {
+			c.t.Fatalf("node %d has merged the tables %+v, want %+v", n.id, n.known, want)
+		}
 	}
 	if n.roles == nil {
 		n.roles = map[int32]time.Time{}

@@ -63,8 +63,9 @@ type leading struct {
 	flight      *tx                     // the write in flight, or nil
 	waiters     map[int32][]func(error) // by table: callers waiting until all its partitions are stored
 	tables      uint64                  // version of the table list that nodes get
-	dirty       bool                    // a report or write has changed something since the last reconcile
-	linksJudged time.Time               // for the event log
+	told        map[keys.NodeID]toldTables
+	dirty       bool      // a report or write has changed something since the last reconcile
+	linksJudged time.Time // for the event log
 	reconciled  time.Time
 	counted     time.Time // when log sequences were last stored
 }
@@ -184,6 +185,7 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 	parts := newPartitionTracker(t, nodes, f.Number<<32)
 	s.lead = &leading{
 		tenure: t, s: s, term: term, fence: fence, dirty: true, tables: f.Number << 32, waiters: map[int32][]func(error){},
+		told:  map[keys.NodeID]toldTables{},
 		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts), links: newLinkMonitor(t, nodes, parts),
 		splits: &splitter{t, nodes, parts},
 		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil),

@@ -30,7 +30,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	reply.ClusterVersion, reply.DiskMove = l.state.version.Finalized, l.balancer.pacer.diskMoveOf(hb.Node)
 	reply.Nodes, reply.Metas = l.state.addressBook(), l.s.memberAddrs()
 	if hb.TablesVersion != l.tables { // not "<": versions restart after a rebuild
-		reply.Tables = l.tableList()
+		l.tellTables(hb, reply)
 	}
 	reply.Roles, reply.Goals = l.leases.tellRoles(now), l.links.goals()
 	reply.Shares = l.nodes.shares(hb)
@@ -80,14 +80,6 @@ func (s *state) addressBook() []metaapi.NodeAddr {
 		}
 	}
 	return book
-}
-
-func (l *leading) tableList() []metaapi.Table {
-	list := make([]metaapi.Table, 0, len(l.state.tables))
-	for _, id := range l.state.tableIDs() {
-		list = append(list, l.startup.held(l.state.tables[id]))
-	}
-	return list
 }
 
 // order adds a node's orders to reply (meta.M4). overtaken says that its reports were not absorbed again.

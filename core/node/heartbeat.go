@@ -206,7 +206,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 		ClientAddr: n.clientAddr, PeerAddr: n.opts.PeerAddr, Labels: n.opts.Labels, Version: n.opts.Version,
 		StartUnixMS: n.started.UnixMilli(), LogSequence: sequence, ClockMicros: uint64(n.opts.Clock().UnixMicro()),
 		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, Slow: n.onlySlow, TablesVersion: n.tablesVersion,
-		CanHold: true, Number: n.number, ClusterID: n.opts.ClusterID, BackupKeys: n.opts.BackupKeys, MaxReplicas: n.opts.MaxReplicas,
+		CanHold: true, CanMergeTables: true, Number: n.number, ClusterID: n.opts.ClusterID, BackupKeys: n.opts.BackupKeys, MaxReplicas: n.opts.MaxReplicas,
 		Reloaded: n.reloaded, Era: n.handler.era.number(),
 		Versions: metaapi.Versions{Supported: metaapi.NewestVersion, Stored: n.ClusterVersion()},
 	}
@@ -313,19 +313,20 @@ func (n *Node) openGate(reply *metaapi.HeartbeatReply) {
 // takeTables puts the settings of all tables into effect where they are newer.
 func (n *Node) takeTables(reply *metaapi.HeartbeatReply) {
 	n.mu.Lock()
-	if reply.TablesVersion == n.tablesVersion || reply.Tables == nil {
+	tables, ok := reply.MergeTables(n.tablesVersion, n.tables)
+	if !ok {
 		n.mu.Unlock()
 		return
 	}
 	n.tablesVersion = reply.TablesVersion
-	n.tables = make(map[int32]metaapi.Table, len(reply.Tables))
-	for _, t := range reply.Tables {
+	n.tables = make(map[int32]metaapi.Table, len(tables))
+	for _, t := range tables {
 		n.tables[t.ID] = t
 	}
 	n.mu.Unlock()
-	n.handler.SetTables(reply.Tables)
+	n.handler.SetTables(tables)
 	if n.opts.OnTables != nil {
-		n.opts.OnTables(reply.Tables)
+		n.opts.OnTables(tables)
 	}
 }
 

@@ -468,6 +468,9 @@ func (p *Process) handle(path string, body []byte, answer func(any, error)) {
 			if reply != nil {
 				reply.TablesVersion += p.c.described
 			}
+			if reply != nil && reply.TablesBase != 0 {
+				reply.TablesBase += p.c.described
+			}
 			if reply != nil && p.c.describe != nil {
 				reply.Tables = slices.Clone(reply.Tables)
 				for i := range reply.Tables {

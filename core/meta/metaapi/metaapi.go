@@ -158,6 +158,8 @@ type Heartbeat struct {
 	// TablesVersion is the version of the node's table list. The reply has the tables only if the
 	// leader's version differs.
 	TablesVersion uint64 `json:"tables_version"`
+	// CanMergeTables means that the node understands HeartbeatReply.TablesBase.
+	CanMergeTables bool `json:"can_merge_tables,omitempty"`
 	// Links reports on all partitions that this node publishes or receives.
 	Links []LinkReport `json:"links,omitempty"`
 	// Versions are the cluster versions that the node supports and has stored.
@@ -311,6 +313,8 @@ type HeartbeatReply struct {
 	Resend        bool    `json:"resend,omitempty"`
 	TablesVersion uint64  `json:"tables_version"`
 	Tables        []Table `json:"tables,omitempty"` // all tables, if the node has another version
+	// TablesBase, if not 0, says that Tables has only those that are new or changed since that version.
+	TablesBase uint64 `json:"tables_base,omitempty"`
 	// Roles are write leases by table id, for tables with NeedsRole, in milliseconds from when the
 	// node sent the heartbeat. An earlier lease stays valid until it expires.
 	Roles map[int32]int64 `json:"roles,omitempty"`
