@@ -13,7 +13,7 @@ import (
 
 // TableSpec describes a table for [Client.CreateTable].
 type TableSpec struct {
-	Partitions int               // required: a power of two from 2 to 1,024
+	Partitions int               // required: a power of two from 2 to 4,096
 	Replicas   int               // replicas per partition; 0 means 3
 	Envs       map[string]string // table settings; see Client.SetTableEnvs
 	// IfNotExists makes CreateTable succeed if the table already exists with the same Partitions,

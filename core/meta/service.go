@@ -52,7 +52,7 @@ type Options struct {
 
 	Replicas      int    // default replica count of a table: 3
 	MaxReplicas   int    // per table: 5
-	MaxPartitions int32  // per table: 1024
+	MaxPartitions int32  // per table: 4096
 	FullPercent   int    // free share of a disk below which its node gets no new replicas, well before it refuses writes: 10
 	RackLabel     string // "rack"
 	MaxMoves      int    // replicas moved at once for balance: 4
@@ -122,7 +122,7 @@ func (o *Options) setDefaults() {
 	o.DropHold = cmp.Or(o.DropHold, 7*24*time.Hour)
 	o.Replicas = cmp.Or(o.Replicas, 3)
 	o.MaxReplicas = cmp.Or(o.MaxReplicas, 5)
-	o.MaxPartitions = cmp.Or(o.MaxPartitions, 1024)
+	o.MaxPartitions = cmp.Or(o.MaxPartitions, admin.MaxPartitions)
 	o.FullPercent = cmp.Or(o.FullPercent, 10)
 	o.RackLabel = cmp.Or(o.RackLabel, "rack")
 	o.MaxMoves = cmp.Or(o.MaxMoves, 4)

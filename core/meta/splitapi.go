@@ -55,6 +55,9 @@ func (l *leading) planSplit(t *metaapi.Table, count int32, by string) (admin.Spl
 	if err := l.requireVersion(metaapi.Version2, "a partition split"); err != nil {
 		return plan, failed(wire.ErrInvalidState, "%v", err)
 	}
+	if out := l.allowPartitions(count); !out.ok() {
+		return plan, out
+	}
 	if out := l.state.frozen(); !out.ok() {
 		return plan, out
 	}

@@ -102,6 +102,9 @@ func (tx *tx) checkNewTable(name string, o wire.CreateAppOptions) outcome {
 	if n := o.PartitionCount; n < 2 || n > s.opts.MaxPartitions || bits.OnesCount32(uint32(n)) != 1 {
 		return failed(wire.ErrInvalidParameters, "partition count %d: want a power of two from 2 to %d", n, s.opts.MaxPartitions)
 	}
+	if out := tx.l.allowPartitions(o.PartitionCount); !out.ok() {
+		return out
+	}
 	if out := tx.l.nodes.checkReplicas(o.ReplicaCount); !out.ok() {
 		return out
 	}

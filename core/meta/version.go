@@ -61,6 +61,14 @@ func (l *leading) requireVersion(v metaapi.ClusterVersion, what string) error {
 		"run pegasus cluster upgrade status, and start or remove the nodes that it names", what, v)
 }
 
+// allowPartitions refuses a table that earlier releases could not rebuild or link.
+func (l *leading) allowPartitions(count int32) outcome {
+	if err := l.requireVersion(metaapi.Version3, "a table of more than 1024 partitions"); count > 1024 && err != nil {
+		return failed(wire.ErrInvalidState, "%v", err)
+	}
+	return done
+}
+
 // allowJob refuses a kind of job that needs a higher cluster version.
 func (l *leading) allowJob(kind string) outcome {
 	if err := l.requireVersion(l.opts.JobVersions[kind], "a "+kind+" job"); err != nil {

@@ -151,3 +151,9 @@ func TestRebuildRecoversVersion(t *testing.T) {
 	c.step(3 * time.Second)
 	c.wantUpgrade(admin.UpgradeReady, "")
 }
+
+func TestLargeTablesNeedVersion3(t *testing.T) {
+	c, _ := oldCluster(t)
+	c.leader().opts.MaxPartitions = admin.MaxPartitions
+	c.wantPost("/api/v1/tables", `{"name":"t","partitions":2048,"replicas":1}`, http.StatusConflict, "needs cluster version 3")
+}

@@ -299,6 +299,9 @@ type Reason struct {
 	Reason string `json:"reason"`
 }
 
+// MaxPartitions is the most partitions that a table can have.
+const MaxPartitions = 4096
+
 // TableList lists tables by id.
 type TableList struct {
 	Tables []Table `json:"tables"`

@@ -22,8 +22,8 @@ func TableNames(ctx context.Context, c admin.Tables) ([]string, error) {
 
 // CheckCreate finds what any cluster would refuse.
 func CheckCreate(spec admin.Create) error {
-	if n := spec.Partitions; n < 2 || n > 1024 || n&(n-1) != 0 {
-		return Usagef("--partitions %d is not a power of two from 2 to 1024", n)
+	if n := spec.Partitions; n < 2 || n > admin.MaxPartitions || n&(n-1) != 0 {
+		return Usagef("--partitions %d is not a power of two from 2 to %d", n, admin.MaxPartitions)
 	}
 	return CheckReplicas(spec.Replicas)
 }

@@ -18,7 +18,7 @@ class ManifestBudgetTest {
 
     @Test
     void manifestHolds100TB() throws IOException {
-        int partitions = 1024;
+        int partitions = 4096;
         ManifestBudget budget = new ManifestBudget(partitions);
         SetManifest set = new SetManifest();
         set.partitions.add(new SetManifest.Partition(0));
