@@ -114,7 +114,9 @@ func (e *Engine) pushDown(ctx context.Context, t *pebble.SSTableInfo) error {
 	done := make(chan error, 1)
 	e.fence.merges.step.Store(s)
 	go func() { // outlives an abandoned call; release waits for it
+		e.fence.compaction.manual.Store(true)
 		err := e.db.Compact(start, end, false)
+		e.fence.compaction.manual.Store(false)
 		e.fence.merges.step.Store(nil)
 		<-e.stepping
 		done <- err

@@ -17,6 +17,11 @@ import (
 type compactions struct {
 	slots int // see SharedOptions.CompactionsAtOnce
 
+	// A compaction opens its input before it waits for a slot. On a node with very many replicas the
+	// waiting ones would use up the file descriptors, so only mostBegun start.
+	begun     atomic.Int32
+	mostBegun int32
+
 	mu        sync.Mutex // guards the fields below
 	running   []*compaction
 	waiting   []*compaction // in order of arrival
@@ -54,8 +59,21 @@ type compaction struct {
 	failed  <-chan struct{}
 	turn    chan struct{} // receives a token when a slot is granted
 
-	output atomic.Pointer[string] // path of the table being written
-	since  time.Time              // end of the last sleep; zero without a slot
+	refused atomic.Int32           // times since the last one began
+	manual  atomic.Bool            // a caller waits for one
+	output  atomic.Pointer[string] // path of the table being written
+	since   time.Time              // end of the last sleep; zero without a slot
+}
+
+// allowed is Pebble's MaxConcurrentCompactions. An engine that is refused asks again after its next
+// flush, so one that may be behind is never refused: depth can lag, but Pebble asks for each new sublevel.
+func (c *compaction) allowed() int {
+	depth := c.depth.Load()
+	if c.node.begun.Load() < c.node.mostBegun || depth == 0 || depth+c.refused.Load() >= behindDepth || c.manual.Load() {
+		return 1
+	}
+	c.refused.Add(1)
+	return -1 // Pebble divides by it
 }
 
 func (c *compaction) created(t *pebble.TableCreateInfo) {

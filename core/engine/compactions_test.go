@@ -88,6 +88,29 @@ func TestCompactionsQueueForASlot(t *testing.T) {
 	until(t, "level 0 to be compacted", func() bool { return engines[1].Metrics().L0Files+engines[2].Metrics().L0Files == 0 })
 }
 
+func TestWaitingCompactionsAreBounded(t *testing.T) {
+	shared := sharedWith(t, SharedOptions{CompactionsAtOnce: 1})
+	shared.compactions.mostBegun = 1
+	holder := joinAt(&shared.compactions, 0)
+	fill := func(e *Engine, flushes int) *Engine {
+		for range flushes {
+			change(t, e, 0, 100, putKiB)
+			must(t, e.Flush())
+		}
+		return e
+	}
+	fill(mustOpen(t, "first", Options{Shared: shared}), flushesPerMerge)
+	until(t, "a compaction to queue", func() bool { return shared.Metrics().QueuedCompactions == 1 })
+	second := fill(mustOpen(t, "second", Options{Shared: shared}), flushesPerMerge)
+	if n := second.db.Metrics().Compact.NumInProgress; n != 0 {
+		t.Errorf("%d more compactions have begun", n)
+	}
+	fill(second, behindDepth-flushesPerMerge)
+	until(t, "an engine that is behind to compact", func() bool { m := second.db.Metrics().Compact; return m.Count+m.NumInProgress > 0 })
+	shared.compactions.leave(holder)
+	until(t, "both to end", func() bool { return shared.compactions.begun.Load() == 0 })
+}
+
 func TestMemTablesShareTheBudget(t *testing.T) {
 	shared := sharedWith(t, SharedOptions{MemTableBudgetBytes: 256 << 20})
 	for engines, want := range map[int]uint64{0: 32 << 20, 17: 32 << 20, 33: 16 << 20, 1000: DefaultMemTableBytes} {

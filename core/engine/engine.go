@@ -143,6 +143,7 @@ func (e *Engine) open() (err error) {
 		return err
 	}
 	p := pebbleOptions(e.opts, e.fence, e.shared)
+	p.MaxConcurrentCompactions = e.fence.compaction.allowed
 	p.Logger = pebbleLogger{log: e.opts.Logger, fail: e.fail}
 	p.EventListener = e.listener()
 	if e.db, err = pebble.Open(e.dir, p); err != nil {

@@ -114,11 +114,14 @@ func (e *Engine) listener() *pebble.EventListener {
 		},
 		// Pause here too: a compaction that cannot read its input fails before it reaches the fence.
 		CompactionBegin: func(c pebble.CompactionInfo) {
+			e.shared.compactions.begun.Add(1)
+			e.fence.compaction.refused.Store(0)
 			e.fence.merges.begin(&c)
 			e.fence.pause()
 		},
 		TableCreated: e.tableCreated,
 		CompactionEnd: func(c pebble.CompactionInfo) {
+			e.shared.compactions.begun.Add(-1)
 			e.fence.merges.end(&c)
 			e.fence.compaction.release()
 			e.signalRoom()
