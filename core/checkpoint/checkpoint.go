@@ -69,7 +69,7 @@ type Options struct {
 	Checkpoint bool          // make checkpoints
 	Keep       time.Duration // of the checkpoints, until somebody asks to keep them longer: 10 min
 
-	Hold     time.Duration // of the first attempt, doubled from one to the next, up to 2 s: 250 ms
+	Hold     time.Duration // of the first attempt, doubled from one to the next, up to 2 s: 250 ms, more from 500 partitions
 	Attempts int           // 12
 	Pause    time.Duration // after the first attempt, doubled from one to the next, up to 5 s: 100 ms
 
@@ -79,15 +79,17 @@ type Options struct {
 }
 
 const (
-	maxHold  = 2 * time.Second
-	maxPause = 5 * time.Second
+	maxHold = 2 * time.Second
+	// holdPerPartition spares large cuts a failed attempt, which flushes every replica.
+	holdPerPartition = 500 * time.Microsecond
+	maxPause         = 5 * time.Second
 	// releaseTimeout bounds the last call of an attempt, which is made also when the caller has given up.
 	releaseTimeout = 3 * time.Second
 )
 
 func (o *Options) setDefaults() {
 	o.Keep = cmp.Or(o.Keep, 10*time.Minute)
-	o.Hold = cmp.Or(o.Hold, 250*time.Millisecond)
+	o.Hold = cmp.Or(o.Hold, min(max(firstHold, holdPerPartition*time.Duration(len(o.Partitions))), maxHold))
 	o.Attempts = cmp.Or(o.Attempts, 12)
 	o.Pause = cmp.Or(o.Pause, 100*time.Millisecond)
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
