@@ -1,6 +1,7 @@
 // Program torture runs a cluster of real processes under load, breaks it in every way that it knows, and checks what clients saw.
 //
 //	go run ./test/torture -minutes 20 -seed 7     # faults, and a checked history
+//	go run ./test/torture -from e0fe98f           # the same while nodes of that release and of this tree are mixed
 //	go run ./test/torture -loads 5                # kill -9 of all nodes at each step of a bulk load
 //	go run ./test/torture -splits 5               # the same at each step of a partition split
 //	go run ./test/torture -follows 5              # the same to a cluster that takes in what a linked one has loaded
@@ -32,6 +33,7 @@ type plan struct {
 	follows int
 	splits  int
 	race    bool
+	from    string
 }
 
 func runMain(ctx context.Context, args []string, out, _ io.Writer) int {
@@ -55,6 +57,7 @@ func parse(args []string) (p plan, err error) {
 	flags.Uint64Var(&p.seed, "seed", 0, "of the choices, 0 = by the clock")
 	flags.StringVar(&p.dir, "dir", "", "new directory for data, logs and report; \"\" = a temporary one, removed when nothing was wrong")
 	flags.BoolVar(&p.race, "race", false, "build the server with the race detector")
+	flags.StringVar(&p.from, "from", "", "commit of a release to start with; nodes then switch between it and this tree")
 	flags.IntVar(&p.loads, "loads", 0, "break bulk loads at each of their steps instead, so many times")
 	flags.IntVar(&p.splits, "splits", 0, "break partition splits at each of their steps instead, so many times")
 	flags.IntVar(&p.follows, "follows", 0, "break bulk loads in a cluster that gets them by a link instead, so many times")
@@ -103,7 +106,8 @@ func (p plan) act(ctx context.Context, out io.Writer) error {
 	}
 	report, err := torture(ctx, Options{
 		Seed: p.seed, Duration: time.Duration(p.minutes * float64(time.Minute)), Dir: p.dir, Bound: p.bound, CalmEvery: time.Minute, Race: p.race,
-		Say: func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) },
+		From: p.from,
+		Say:  func(format string, args ...any) { fmt.Fprintf(out, format+"\n", args...) },
 	})
 	if err != nil {
 		return err

@@ -27,6 +27,8 @@ type Options struct {
 	CalmEvery time.Duration
 	// Race builds the server with the race detector.
 	Race bool
+	// From is the commit of a release that the nodes start with, "" for none; see upgrade.go.
+	From string
 	// Say is told what happens.
 	Say func(format string, args ...any)
 }
@@ -65,6 +67,7 @@ const (
 type run struct {
 	opts    Options
 	cluster *cluster
+	upgrade *upgrade // nil without Options.From
 	client  *client.Client
 	load    *load
 	hot     *hot
@@ -85,12 +88,20 @@ type run struct {
 func torture(ctx context.Context, o Options) (_ *Report, err error) {
 	// The smallest logs that there are: followers fall behind them, and get snapshots.
 	const small = "raft: {retain_log_bytes: 1MiB}\nstorage: {memtable_bytes: 16MiB}\n"
-	c, err := startCluster(ctx, clusterOptions{dir: o.Dir, nodes: tortureNodes, proxied: true, points: true, race: o.Race, seed: o.Seed, extra: small})
+	start := clusterOptions{dir: o.Dir, nodes: tortureNodes, proxied: true, points: o.From == "", race: o.Race, seed: o.Seed, extra: small}
+	var upgrade *upgrade
+	if o.From != "" {
+		if upgrade, err = prepareUpgrade(ctx, o); err != nil {
+			return nil, err
+		}
+		start.build = upgrade.old
+	}
+	c, err := startCluster(ctx, start)
 	if err != nil {
 		return nil, err
 	}
 	defer c.stop()
-	r := &run{opts: o, cluster: c, report: &Report{
+	r := &run{opts: o, cluster: c, upgrade: upgrade, report: &Report{
 		Seed: o.Seed, Nodes: tortureNodes, Faults: map[string]int{}, Points: map[string]*PointTally{},
 		Outages: map[string]Summary{}, Problems: []string{},
 	}}
@@ -131,7 +142,11 @@ func (r *run) suffer(ctx context.Context) {
 		for wait := r.opts.Duration; retry.Sleep(breaking, wait) == nil && !r.enough(); wait = time.Second {
 		}
 	})
-	for i, d := range decks() {
+	all := decks()
+	if r.upgrade != nil {
+		all = r.upgrade.decks(all)
+	}
+	for i, d := range all {
 		playing.Go(func() { r.play(breaking, d, rand.New(rand.NewPCG(r.opts.Seed, 1<<32+uint64(i)))) })
 	}
 	if r.opts.CalmEvery > 0 {
@@ -139,7 +154,9 @@ func (r *run) suffer(ctx context.Context) {
 	}
 	playing.Wait()
 	r.report.Seconds = time.Since(r.report.Started).Seconds()
-	r.recover(ctx)
+	if r.recover(ctx) && r.upgrade != nil {
+		r.upgrade.finish(ctx, r)
+	}
 }
 
 func (r *run) enough() bool {
