@@ -31,11 +31,11 @@ func TestProcessesAreMeasured(t *testing.T) {
 
 func TestParsePerf(t *testing.T) {
 	text := "12,,syscalls:sys_enter_fsync,99,100.00,,\n30,,syscalls:sys_enter_fdatasync,99,100.00,,\n"
-	if n, ok := parsePerf(text); !ok || n != 42 {
+	if n, ok := parsePerf(text, syncEvents(systemEtcd)); !ok || n != 42 {
 		t.Errorf("%d, %v; want 42", n, ok)
 	}
 	for _, bad := range []string{"", "<not supported>,,syscalls:sys_enter_fsync,0,0,,\n", "12,,syscalls:sys_enter_fsync,9,9,,\n"} {
-		if _, ok := parsePerf(bad); ok {
+		if _, ok := parsePerf(bad, syncEvents(systemEtcd)); ok {
 			t.Errorf("%q counts as counted", bad)
 		}
 	}

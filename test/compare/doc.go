@@ -14,7 +14,7 @@
 // Besides throughput and latency, it records for the measured interval:
 //
 //   - CPU seconds of the servers and the load generator, from /proc.
-//   - The servers' fsync and fdatasync calls, from kernel tracepoints, if perf is available.
+//   - The servers' fsync and fdatasync calls and synchronous writes, from kernel tracepoints, if perf is available.
 //   - CPU used by other processes or stolen by the host. The page shows it, as it distorts results.
 //
 // The backup, restore and bulk-load rows use a real HDFS, started by package services like Kafka

@@ -180,7 +180,7 @@ func measure(ctx context.Context, d driver, o *loadOrder) (*Measure, error) {
 	opts.WarmUp = 0
 	var syncs *syncCounter
 	if o.CountSyncs {
-		syncs = countSyncs(ctx, o.PIDs)
+		syncs = countSyncs(ctx, o.System, o.PIDs)
 	}
 	before, err := takeSample(o.PIDs)
 	if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -78,22 +79,30 @@ func load1() (load float64) {
 	return load
 }
 
-// syncCounter counts the calls of fsync and fdatasync by some processes.
+// syncCounter counts the syncs of some processes.
 type syncCounter struct {
-	cmd *exec.Cmd
-	out bytes.Buffer
+	events []string
+	cmd    *exec.Cmd
+	out    bytes.Buffer
 }
 
-// syncEvents are the kernel's trace points for them.
-var syncEvents = []string{"syscalls:sys_enter_fsync", "syscalls:sys_enter_fdatasync"}
+// syncEvents are the kernel's trace points for the syncs of a system. Pegasus uses pwrite only for its
+// raft log, which it opens with O_DSYNC.
+func syncEvents(system string) []string {
+	events := []string{"syscalls:sys_enter_fsync", "syscalls:sys_enter_fdatasync"}
+	if strings.HasPrefix(strings.ToLower(system), "pegasus") {
+		events = append(events, "syscalls:sys_enter_pwrite64")
+	}
+	return events
+}
 
 // countSyncs starts to count, or returns nil where perf is missing or may not be used here.
-func countSyncs(ctx context.Context, pids []int) *syncCounter {
+func countSyncs(ctx context.Context, system string, pids []int) *syncCounter {
 	if _, err := exec.LookPath("perf"); err != nil {
 		return nil
 	}
-	c := &syncCounter{}
-	c.cmd = exec.CommandContext(ctx, "perf", "stat", "-x", ",", "-e", strings.Join(syncEvents, ","), "-p", joinInts(pids))
+	c := &syncCounter{events: syncEvents(system)}
+	c.cmd = exec.CommandContext(ctx, "perf", "stat", "-x", ",", "-e", strings.Join(c.events, ","), "-p", joinInts(pids))
 	c.cmd.Stderr = &c.out
 	if c.cmd.Start() != nil {
 		return nil
@@ -108,15 +117,15 @@ func (c *syncCounter) stop() (calls int64, ok bool) {
 	}
 	c.cmd.Process.Signal(os.Interrupt)
 	c.cmd.Wait() // perf ends with the signal's code; what it printed tells whether it has counted
-	return parsePerf(c.out.String())
+	return parsePerf(c.out.String(), c.events)
 }
 
 // parsePerf adds the first column of the lines that "perf stat -x ," prints for the events.
-func parsePerf(text string) (calls int64, ok bool) {
+func parsePerf(text string, events []string) (calls int64, ok bool) {
 	seen := 0
 	for line := range strings.Lines(text) {
 		fields := strings.Split(line, ",")
-		if len(fields) < 3 || !strings.HasPrefix(fields[2], "syscalls:sys_enter_f") {
+		if len(fields) < 3 || !slices.Contains(events, fields[2]) {
 			continue
 		}
 		n, err := strconv.ParseInt(fields[0], 10, 64)
@@ -126,7 +135,7 @@ func parsePerf(text string) (calls int64, ok bool) {
 		calls += n
 		seen++
 	}
-	return calls, seen == len(syncEvents)
+	return calls, seen == len(events)
 }
 
 func joinInts(all []int) string {

@@ -109,14 +109,14 @@ func (r *runner) runMixes(system string, open func() (ycsbStore, error), warmUp 
 	o := bench.Options{Workload: bench.Mixed, Clients: r.ycsb.clients, ReadPercent: ycsbMixes[0].readPercent, Duration: warmUp / warmUpParts}
 	for range warmUpParts {
 		o.Seed++
-		if _, err := r.runMix("warm-up", store, o); err != nil {
+		if _, err := r.runMix(system, "warm-up", store, o); err != nil {
 			return nil, err
 		}
 	}
 	for i, mix := range ycsbMixes {
 		got := MixResult{Mix: mix.name}
 		o.ReadPercent, o.Duration, o.Rate, o.Seed = mix.readPercent, r.ycsb.length, 0, o.Seed+1
-		if got.Peak, err = r.runMix(system+" "+mix.name, store, o); err != nil {
+		if got.Peak, err = r.runMix(system, system+" "+mix.name, store, o); err != nil {
 			return nil, err
 		}
 		got.Rate = max(1, math.Round(got.Peak.perSecond(false)/2))
@@ -124,7 +124,7 @@ func (r *runner) runMixes(system string, open func() (ycsbStore, error), warmUp 
 			got.Rate = peer[i].Rate
 		}
 		o.Rate, o.Seed = got.Rate, o.Seed+1
-		if got.Fixed, err = r.runMix(system+" "+mix.name, store, o); err != nil {
+		if got.Fixed, err = r.runMix(system, system+" "+mix.name, store, o); err != nil {
 			return nil, err
 		}
 		all = append(all, got)
@@ -134,7 +134,7 @@ func (r *runner) runMixes(system string, open func() (ycsbStore, error), warmUp 
 
 // runMix is one run. It fails if the kernel saw updates acknowledged with too few syncs: each client
 // waits for its update, so one sync can cover at most one of each.
-func (r *runner) runMix(name string, store ycsbStore, o bench.Options) (*Measure, error) {
+func (r *runner) runMix(system, name string, store ycsbStore, o bench.Options) (*Measure, error) {
 	pids := []int{store.server()}
 	before, err := cpuSeconds(pids)
 	if err != nil {
@@ -142,7 +142,7 @@ func (r *runner) runMix(name string, store ycsbStore, o bench.Options) (*Measure
 	}
 	var syncs *syncCounter
 	if o.Rate == 0 { // starting perf would disturb the latency
-		syncs = countSyncs(r.ctx, pids)
+		syncs = countSyncs(r.ctx, system, pids)
 	}
 	m, err := store.run(o)
 	calls, counted := syncs.stop()
