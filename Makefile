@@ -5,6 +5,9 @@ SHELL := /bin/bash
 BIN       := bin/pegasus
 VERSION   := $(shell deploy/dist/version)
 LDFLAGS    = -X main.buildVersion=$(VERSION)
+# Profile-guided optimization recompiles every package, so only releases and benchmarks use it.
+PGO       := off
+dist bench bench-headline: PGO := deploy/dist/cpu.pprof
 # Where `make dist` writes, and for which architectures (empty: all).
 DIST      ?= dist
 ARCHES    ?=
@@ -63,7 +66,11 @@ demo-spark: ## move rows from one cluster through HDFS and Spark into another; n
 
 .PHONY: build
 build: ## build bin/pegasus
-	go build -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/pegasus
+	go build -pgo=$(PGO) -ldflags '$(LDFLAGS)' -o $(BIN) ./cmd/pegasus
+
+.PHONY: pgo
+pgo: cluster-up ## record the CPU profile by which releases and benchmarks are optimized
+	deploy/dist/profile
 
 .PHONY: spark
 spark: ## build the Spark connector: spark/connector/target/pegasus-spark.jar
@@ -71,7 +78,7 @@ spark: ## build the Spark connector: spark/connector/target/pegasus-spark.jar
 
 .PHONY: dist
 dist: ## build archives, Debian packages, the Spark jar and checksums into dist/ (ARCHES="amd64 arm64")
-	VERSION='$(VERSION)' ARCHES='$(ARCHES)' deploy/dist/build release '$(DIST)'
+	VERSION='$(VERSION)' ARCHES='$(ARCHES)' PGO='$(PGO)' deploy/dist/build release '$(DIST)'
 
 # Tests choose their tier themselves: see docs/testing.md.
 .PHONY: quick
@@ -116,7 +123,7 @@ lint-python: tools ## ruff and mypy, in a virtual environment
 
 .PHONY: lint-shell
 lint-shell: tools ## shellcheck
-	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/version deploy/dist/debian/p* internal/server/console/lint/lint.sh
+	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/profile deploy/dist/version deploy/dist/debian/p* internal/server/console/lint/lint.sh
 
 .PHONY: lint-js
 lint-js: tools ## prettier, tsc and eslint on the console

@@ -27,7 +27,7 @@ func dist(t *testing.T, pattern string) string {
 		for _, older := range []string{"pegasus-v1.0.0-linux-amd64.tar.gz", "pegasus_1.0.0_arm64.deb", "pegasus-spark-v1.0.0.jar"} {
 			must(t, write(filepath.Join(dir, older), "", 0o644))
 		}
-		run(t, "make", "dist", "DIST="+dir, "VERSION="+version)
+		run(t, "make", "dist", "DIST="+dir, "VERSION="+version, "PGO=off") // which saves minutes for each architecture
 	})
 	files, _ := filepath.Glob(filepath.Join(dir, pattern))
 	if len(files) != 1 {

@@ -40,7 +40,7 @@ func buildImage(t *testing.T) image {
 		if command == nil {
 			t.Fatal("the Dockerfile has no RUN with mounts")
 		}
-		run(t, "env", "-C", work+"/src", "VERSION="+version, "sh", "-ec", strings.ReplaceAll(command[1], " /out", " "+work+"/stage/out"))
+		run(t, "env", "-C", work+"/src", "VERSION="+version, "PGO=off", "sh", "-ec", strings.ReplaceAll(command[1], " /out", " "+work+"/stage/out"))
 		must(t, os.MkdirAll(dir, 0o755))
 		buildah("build", "--isolation=chroot", "--pull-never", "--file", "deploy/Dockerfile", "--build-context", "build="+work+"/stage",
 			"--tag", "pegasus", "--output", dir+"/files", root)
