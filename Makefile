@@ -178,7 +178,7 @@ sim-splits: ## like sim, with a partition split in every seed
 	go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./core/sim -sim.split -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
 .PHONY: sim-links
-sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on (PROFILE=splits or witness)
+sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on (PROFILE=splits, switchover or witness)
 	go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./duplication/linksim -sim.profile='$(PROFILE)' -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
 .PHONY: torture
@@ -224,6 +224,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	$(MAKE) sim-splits SEEDS=2000
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS)
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=splits
+	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=switchover
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=witness
 	$(MAKE) site-drill
 	$(MAKE) overload

@@ -128,6 +128,10 @@ func (x *world) unseeded(w *way) string {
 
 // upset has operators and Kafka do something to the links of most runs.
 func (x *world) upset() {
+	if x.profile == switchovers {
+		x.After(x.Between(time.Second, x.eventful()), x.switchOver)
+		return
+	}
 	if x.disaster {
 		x.planDisaster()
 	}

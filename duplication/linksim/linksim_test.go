@@ -27,7 +27,7 @@ var (
 	tailFlag   = flag.Int("sim.tail", 60, "lines of the end of the trace that are printed of a seed that failed")
 	traceFlag  = flag.Bool("sim.trace", false, "print the whole trace of TestOneSeed")
 	workerFlag = flag.Bool("sim.worker", false, "run seeds that come on standard input")
-	profile    = flag.String("sim.profile", "", "witness, splits, or the cheaper light-splits; empty = runs without splits")
+	profile    = flag.String("sim.profile", "", "witness, switchover, splits, or the cheaper light-splits; empty = runs without splits")
 	wantFlag   = flag.String("sim.want", "", "stop at the first failure that one of these checkers finds; without one the test fails (used for planted faults)")
 )
 

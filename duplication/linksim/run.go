@@ -134,6 +134,9 @@ func Run(p Plan) *Result {
 		res.Trace, x.disaster, x.failover = w.Trace, p.Seed%4 != 3, p.Seed%8 == 7
 		x.switchover = p.Seed%16 == 11
 		x.disaster = x.disaster && p.Profile != LightSplits
+		if p.Profile == switchovers {
+			x.disaster, x.failover = false, false
+		}
 		defer x.end()
 		if p.Profile == Witnessed {
 			x.disaster, x.failover, x.switchover = false, false, false
@@ -177,7 +180,7 @@ func (x *world) run() {
 	if before {
 		x.writeAll()
 	}
-	if before && x.profile != NoSplits { // during the initial sync
+	if before && x.profile.splits() { // during the initial sync
 		x.split(x.sites[x.Rand.IntN(len(x.sites))], func() {})
 	}
 	if !x.await("tables that are linked", convergeLimit, x.linked) || x.Run(x.Now()+100*time.Millisecond) != nil { // what is on its way arrives
@@ -197,7 +200,7 @@ func (x *world) run() {
 	}
 	x.upset()
 	busy := x.Between(8*time.Second, 15*time.Second)
-	if x.profile != NoSplits {
+	if x.profile.splits() {
 		x.planSplits()
 	}
 	if x.profile == LightSplits {
@@ -223,7 +226,7 @@ var faults = []string{
 
 func (x *world) open() {
 	clusters := 2 + x.Rand.IntN(3)/2
-	if x.profile == LightSplits || x.profile == Witnessed {
+	if x.profile == LightSplits || x.profile == Witnessed || x.profile == switchovers {
 		clusters = 2
 	}
 	x.res.Clusters, x.direction = clusters, links.Both
@@ -235,7 +238,7 @@ func (x *world) open() {
 		counts[i] = []int32{2, 4, 8}[x.Rand.IntN(3)]
 		if x.profile == LightSplits {
 			counts[i] = 2 << (x.Rand.IntN(8) / 7)
-		} else if x.profile == Witnessed {
+		} else if x.profile == Witnessed || x.profile == switchovers {
 			counts[i] = 2
 		} else if x.profile == Splits {
 			counts[i] = max(2, counts[i]/2)

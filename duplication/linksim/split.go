@@ -20,9 +20,13 @@ const (
 	Splits Profile = "splits"
 	// LightSplits has two small clusters, no disaster, and ends soon after its splits.
 	LightSplits Profile = "light-splits"
+	// switchovers has two small clusters, and a switchover under faults, but neither splits nor upset links.
+	switchovers Profile = "switchover"
 	// Witnessed has two small clusters, a standby link with a strict fence, and a witness (witness.go).
 	Witnessed Profile = "witness"
 )
+
+func (p Profile) splits() bool { return p == Splits || p == LightSplits }
 
 // maxPartitions bounds a table's count, and with it the cost of a run.
 const maxPartitions = 8
