@@ -157,3 +157,26 @@ func (l *Log) Term(index uint64) (uint64, error) {
 	}
 	return n.terms.at(index), nil
 }
+
+// Contradicts reports whether a leader's log, which has prev and then these entries, differs from what
+// this log has committed. Raft rules that out, unless a majority has lost its data.
+func (l *Log) Contradicts(prev Position, entries []*raftpb.Entry) bool {
+	n := l.state()
+	differs := func(p Position) bool {
+		switch {
+		case p.Index > n.hard.commit:
+			return false
+		case p.Index < n.start.Index:
+			return p.Term > n.start.Term
+		case p.Index == n.start.Index:
+			return p.Term != n.start.Term
+		}
+		return p.Term != n.terms.at(p.Index)
+	}
+	for i := 0; i < len(entries) && entries[i].GetIndex() <= n.hard.commit; i++ {
+		if differs(Position{Index: entries[i].GetIndex(), Term: entries[i].GetTerm()}) {
+			return true
+		}
+	}
+	return differs(prev)
+}

@@ -218,3 +218,49 @@ func tables(t *testing.T, fs vfs.FS, dir string) (list []string) {
 	slices.Sort(list)
 	return list
 }
+
+// Two replicas that start from old disks elect a leader without the third one's committed entries.
+func TestReplicaWithAnotherHistoryIsQuarantined(t *testing.T) {
+	c := newCluster(t, 3)
+	c.create(3)
+	write := func(value string) {
+		for i := range 5 {
+			testenv.Await(t, "a write", func() bool { return put(c.leader(), key(i), value).Err == nil })
+		}
+	}
+	caughtUp := func() bool {
+		last := c.leader().Status().LastIndex
+		return !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.host.Group(c.p).applied.Load() < last })
+	}
+	write("first")
+	testenv.Await(t, "all to apply", caughtUp)
+	old := []vfs.FS{vfs.NewMem(), vfs.NewMem()}
+	for i, n := range c.nodes[1:] {
+		n.stop()
+		for _, top := range []string{"log", "replicas"} {
+			if _, err := vfs.Clone(n.fs, old[i], top, top); err != nil {
+				t.Fatal(err)
+			}
+		}
+		n.start()
+	}
+	write("lost")
+	testenv.Await(t, "all to apply", caughtUp)
+	term := c.leader().Status().Term
+	for _, n := range c.nodes {
+		n.stop()
+	}
+	for restarts := uint64(0); restarts == 0 || c.leader().Status().Term <= term; restarts++ { // else the third one might lead
+		for i, n := range c.nodes[1:] {
+			if n.stop != nil {
+				n.stop()
+			}
+			n.fs = old[i]
+			n.start()
+		}
+	}
+	write("other")
+	c.nodes[0].start()
+	g := c.nodes[0].host.Group(c.p)
+	testenv.Await(t, "the quarantine", func() bool { return errors.Is(g.Failure(), errDiverged) })
+}

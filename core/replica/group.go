@@ -233,8 +233,14 @@ func (g *Group) process(out *outbox) {
 	g.renewLease(g.host.opts.Lease())
 }
 
+var errDiverged = errors.New("the leader lacks entries that this replica has committed: acknowledged writes were lost, " +
+	"because the other replicas were started from old or incomplete disks; see docs/reference/failures.md")
+
 // raftFailure turns a raft panic into an error. Raft also panics if it cannot read entries to apply.
 func (g *Group) raftFailure(panicked any) error {
+	if panicked == errDiverged {
+		return errDiverged
+	}
 	if err := g.readErr; err != nil {
 		return fmt.Errorf("read raft log: %w", err)
 	}
@@ -256,6 +262,11 @@ func (g *Group) step(in *inMessage, now int64) {
 			g.host.removeDir(in.dir)
 		}
 		return
+	}
+	// Raft would acknowledge such entries without comparing them, and count towards their quorum.
+	if m.GetType() == raftpb.MsgApp && g.log.Contradicts(logstore.Position{Index: m.GetIndex(), Term: m.GetLogTerm()}, m.GetEntries()) &&
+		m.GetTerm() >= g.rn.BasicStatus().GetTerm() {
+		panic(errDiverged) // see process
 	}
 	g.beforeStep(m)
 	g.heardFrom(m.GetFrom(), in.from)
@@ -598,7 +609,7 @@ func (g *Group) quarantine(err error) {
 	if !g.broken.CompareAndSwap(nil, &err) {
 		return
 	}
-	g.logger.Error("replica quarantined: it has stopped and will be rebuilt from its peers", "error", err)
+	g.logger.Error("replica quarantined: it has stopped and will be rebuilt from its peers, if it has any", "error", err)
 	g.shut(ErrClosed)
 	g.host.changed()
 }

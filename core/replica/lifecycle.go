@@ -337,7 +337,7 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 		return fmt.Errorf("cannot open replica %s for a reason outside the data (check ulimit -n, file owners and free space): %w", id, err)
 	}
 	if err != nil {
-		h.opts.Logger.Error("replica quarantined: it does not open and will be rebuilt from its peers", "replica", id.String(), "error", err)
+		h.opts.Logger.Error("replica quarantined: it does not open and will be rebuilt from its peers, if it has any", "replica", id.String(), "error", err)
 		h.failed[id] = err.Error()
 		return nil
 	}
