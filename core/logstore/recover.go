@@ -61,7 +61,7 @@ func (r *recovery) replay(numbers []uint64) (err error) {
 			return err
 		}
 		if err := r.replaySegment(segment, content); err != nil {
-			return fmt.Errorf("read %s: %w", s.files.path(segment), err)
+			return err
 		}
 	}
 	if s.Sequence() < s.mark.ahead {
@@ -85,7 +85,8 @@ func (r *recovery) replaySegment(segment uint64, content []byte) error {
 			}
 		}
 		if f.sequence != s.Sequence()+1 {
-			return fmt.Errorf("%w: batch %d, at byte %d, follows batch %d", ErrCorrupt, f.sequence, offset, s.Sequence())
+			return fmt.Errorf("%w: batches %d to %d are missing or damaged; they belong from byte %d of %s up to byte %d of %s",
+				ErrCorrupt, s.Sequence()+1, f.sequence-1, s.chain.next.offset, s.files.path(s.chain.next.segment), offset, s.files.path(segment))
 		}
 		if !f.intact() {
 			r.doubtful = &frame{header: f.header, body: slices.Clone(f.body)}

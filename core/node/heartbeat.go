@@ -80,7 +80,7 @@ func (n *Node) warnAlone(err error) {
 		return
 	}
 	n.warnAt = now.Add(warnEvery)
-	n.log.Warn("no member of the control plane accepts this node's heartbeats: it keeps serving its replicas, but gets no new ones", "error", err)
+	n.log.Warn("no member of the control plane accepts this node's heartbeats: if it was ready, it keeps serving its replicas, but gets no new ones", "error", err)
 }
 
 // detailAfter is after how many heartbeats that nobody took a node tells all that it knows.

@@ -276,6 +276,11 @@ func (n *Node) Ready() error {
 	case refused != nil:
 		return refused
 	case !joined && waits != nil:
+		if n.opts.Ready != nil { // a member of the control plane may know why that has no leader
+			if err := n.opts.Ready(); err != nil {
+				waits = fmt.Errorf("%w; %w", waits, err)
+			}
+		}
 		return fmt.Errorf("waiting for the control plane to confirm that this node's disk was not replaced or rolled back: %w", waits)
 	case !joined:
 		return errors.New("waiting for the control plane to confirm that this node's disk was not replaced or rolled back")

@@ -65,7 +65,9 @@ const freeSpace = "free space on that disk, or enlarge it; writes resume by them
 func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
 	o := Outage{Table: group[0].Table, Command: "pegasus partition ls --down"}
 	causes, dead, survivors := map[uint32]string{}, map[uint32]bool{}, false
+	damaged := false // all replicas of some partition are
 	for _, p := range group {
+		damaged = damaged || len(p.Replicas) > 0 && !slices.ContainsFunc(p.Replicas, func(r Replica) bool { return r.Broken == "" })
 		if !p.DownSince.IsZero() && (o.Since.IsZero() || p.DownSince.Before(o.Since)) {
 			o.Since = p.DownSince
 		}
@@ -98,6 +100,10 @@ func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
 		o.Command = "pegasus unsafe recover --dry-run --table " + o.Table
 	case len(dead) > 0:
 		o.Fix = start + "; there is no other replica, so if the disk is gone, the table must be restored from the copy that this command shows"
+		o.Command = "pegasus cluster protection"
+	case damaged:
+		o.Fix = "no intact replica is left: if the reason is an old copy, follow docs/runbooks/quorum-lost.md; " +
+			"otherwise remove its cause and restart the node, or restore the table from the copy that this command shows"
 		o.Command = "pegasus cluster protection"
 	case o.Since.IsZero() && len(causes) > 0:
 		o.Fix = "the control plane does not confirm this yet: repeat in some seconds, and if it stays, check this machine's network and the nodes' certificates"

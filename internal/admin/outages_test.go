@@ -37,6 +37,13 @@ func TestDegradedPartitionsHideNoOutage(t *testing.T) {
 	}
 }
 
+func TestDamagedOnlyReplicaNamesARestore(t *testing.T) {
+	h := Judge(Info{}, []Node{{ID: 1, State: "alive"}}, []Partition{{Table: "t", Wanted: 1, Replicas: []Replica{{Node: 1, Alive: true, Broken: "checksum"}}}})
+	if len(h.Outages) != 1 || !strings.Contains(h.Outages[0].Fix, "restore the table") {
+		t.Errorf("got %+v", h.Outages)
+	}
+}
+
 // A wrong certificate or a firewall fails every probe of a sound cluster.
 func TestFailedProbesSuggestNothingDestructive(t *testing.T) {
 	c := newSurveyed()

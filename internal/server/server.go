@@ -229,10 +229,10 @@ func (s *Server) openStores() (err error) {
 		OnBatch:         func(b logstore.BatchInfo) { counted.Batch(b); s.syncs.note(b); s.observeBatch(b) },
 		Monotonic:       func() time.Duration { return time.Since(s.started) },
 	})
-	if err == nil {
-		s.startSequence = s.logs.Sequence()
+	if err != nil {
+		return explainLog(err)
 	}
-	return err
+	return s.checkLogEnd()
 }
 
 // makeDataDir makes the directory unless it is there. A new one is still there after a power failure: what the node promises from its
@@ -405,8 +405,10 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	base := context.WithoutCancel(ctx)
 	log, stopLog := layer(base, func(ctx context.Context, g *errgroup.Group) {
-		g.Go(func() error { return s.logs.Run(ctx) })
+		written, done := context.WithCancel(base)
+		g.Go(func() error { defer done(); return s.logs.Run(ctx) })
 		g.Go(func() error { return s.runCompact(ctx) })
+		g.Go(func() error { return s.runLogEnd(written) })
 	})
 	groups, stopGroups := layer(base, func(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return s.host.Run(ctx) })

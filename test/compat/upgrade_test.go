@@ -345,7 +345,7 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 	s.check("finalized, beside a released site")
 
 	for _, n := range east.Nodes[2:] {
-		east.expectRefused(n, old, "upgrade this node")
+		east.expectRefused(n, old, "format version 2 is not known")
 		must(t, n.Start())
 		east.expect(0, "", "cluster health --wait 2m")
 	}

@@ -135,7 +135,7 @@ func withoutControlPlane(ctx context.Context, a *app.App, c app.Cluster, err err
 		return errtext.Reword("no member answers: check that --meta names their meta listeners, and your network and certificates"+text, err)
 	}
 	return errtext.Reword("outage: the control plane has no leader; clients that know their routes keep working, and nothing is repaired"+text+
-		"\nstart a majority of the members with their disks; only if those are gone, follow docs/runbooks/quorum-lost.md", err)
+		"\nstart a majority of the members with their disks; only if those are gone or are old copies, follow docs/runbooks/quorum-lost.md", err)
 }
 
 // of is "2 of 3 alive".

@@ -1,0 +1,83 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/internal/wake"
+)
+
+// logEndFile has a sequence that the raft log has reached. No log can notice that its end was deleted,
+// or that it was replaced by an older copy, so this file is outside its directory. It is not synced:
+// whichever value reaches the disk was durable in the log before.
+const logEndFile = "log-sequence"
+
+// explainLog adds the remedy to the error of a raft log that does not open.
+func explainLog(err error) error {
+	if !errors.Is(err, logstore.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return fmt.Errorf("%w; if files of that directory were moved or deleted, put them back, and delete no others. "+
+		"Otherwise see \"A damaged raft log\" in docs/reference/failures.md", err)
+}
+
+// checkLogEnd sets startSequence. A log that has lost its end reports that of a new log, so that even
+// nodes which have long been down take the disk for an old copy. A single member has nobody to tell.
+func (s *Server) checkLogEnd() error {
+	s.startSequence = s.logs.Sequence()
+	text, err := os.ReadFile(s.path(logEndFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
+		return fmt.Errorf("node.data_dir: %w", err)
+	}
+	reached, _ := strconv.ParseUint(strings.TrimSpace(string(text)), 10, 64) // a crash may leave it empty
+	if reached <= s.startSequence {
+		return nil
+	}
+	lost := fmt.Sprintf("the raft log in %s ends with batch %d, but had reached %d: its newest files are deleted, damaged or from an old copy",
+		s.path("log"), s.startSequence, reached)
+	if s.cfg.HasRole("meta") && len(s.cfg.Meta.Members) == 1 {
+		return fmt.Errorf("%s. Put them back, or restore a backup into a new cluster. To start without the acknowledged writes "+
+			"that were in them, delete %s", lost, s.path(logEndFile))
+	}
+	s.log.Error("this node has lost data, and its replicas must be rebuilt from the other nodes", "reason", lost)
+	s.startSequence = 1
+	return nil
+}
+
+// runLogEnd updates logEndFile every second, and when ctx ends. It begins once the node is confirmed,
+// so that a restart before that finds the same loss again.
+func (s *Server) runLogEnd(ctx context.Context) error {
+	var written uint64
+	var confirmed, warned bool
+	update := func() {
+		data := s.data.Load()
+		confirmed = confirmed || (s.member == nil || s.member.Ready() == nil) && (data == nil || data.Ready() == nil)
+		sequence := s.logs.Sequence()
+		if !confirmed || sequence == written {
+			return
+		}
+		f, err := os.OpenFile(s.path(logEndFile), os.O_WRONLY|os.O_CREATE, 0o644)
+		if err == nil {
+			_, err = fmt.Fprintf(f, "%020d\n", sequence)
+			err = errors.Join(err, f.Close())
+		}
+		if err == nil {
+			written = sequence
+		} else if !warned {
+			warned = true
+			s.log.Warn("cannot record the end of the raft log", "error", err)
+		}
+	}
+	wake.Every(ctx, time.Second, nil, update)
+	update()
+	return nil
+}
