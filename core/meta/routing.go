@@ -233,6 +233,8 @@ func (pt *partitionTracker) broken(p *partition, m *member) string {
 	case r == nil:
 	case r.Quarantined != "":
 		return r.Quarantined
+	case len(r.History) > 0 && forks(r, pt.leaderReport(p)):
+		return forked
 	case !m.Learner && r.ConfIndex < p.ConfIndex && pt.nodes.alive(m.Node):
 		return admin.OldMembership
 	}

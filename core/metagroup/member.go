@@ -459,7 +459,7 @@ func (m *Member) make(spec replica.Spec, complete bool) error {
 func (m *Member) join(ctx context.Context, why string, self *metaapi.RollCall) error {
 	leader, ok := m.Leader(0)
 	if !ok {
-		return errors.New("no reachable member is the leader. If a majority of the control plane's disks is permanently lost, run pegasus unsafe rebuild-meta")
+		return errors.New("no reachable member is the leader: start the members that are down. If a majority of the control plane's disks is permanently lost, run pegasus unsafe rebuild-meta")
 	}
 	if m.number == 0 {
 		number, err := drawNumber(m.opts.Rand)

@@ -142,6 +142,9 @@ func contradiction(self *metaapi.RollCall, confIndex uint64, a *metaapi.RollCall
 	case self.Formed && a.Known != nil && a.Known.Incarnation != self.Incarnation:
 		return fmt.Sprintf("node %d remembers another disk: the disk was replaced by an older one", a.Node)
 	case self.Formed && a.Known != nil && older(self, a.Known):
+		if self.LogSequence == 1 {
+			return "its raft log has lost its end: the disk is an old copy, or files were deleted"
+		}
 		return fmt.Sprintf("its log store is at sequence %d, node %d remembers %d: the disk is an old copy", self.LogSequence, a.Node, a.Known.LogSequence)
 	case self.Formed && removed(self, confIndex, a):
 		return fmt.Sprintf("node %d knows that it was removed from the group", a.Node)

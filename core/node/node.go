@@ -278,7 +278,7 @@ func (n *Node) Ready() error {
 	case !joined && waits != nil:
 		if n.opts.Ready != nil { // a member of the control plane may know why that has no leader
 			if err := n.opts.Ready(); err != nil {
-				waits = fmt.Errorf("%w; %w", waits, err)
+				return fmt.Errorf("%w; waiting for the control plane to confirm that this node's disk was not replaced or rolled back: %w", err, waits)
 			}
 		}
 		return fmt.Errorf("waiting for the control plane to confirm that this node's disk was not replaced or rolled back: %w", waits)

@@ -12,6 +12,9 @@ import (
 // the abandoned ones in backups and log archives.
 const reportedTimelines = 16
 
+// comparedTimelines is how many a follower reports, so that a fork still shows after some elections.
+const comparedTimelines = 4
+
 // idler is a Group that can tell when its status need not be read; see replica.Group.Idle.
 type idler interface {
 	Idle() (revision uint64, idle bool)
@@ -78,6 +81,9 @@ func reportOf(st *replica.Status) metaapi.ReplicaReport {
 		SizeBytes: st.SizeBytes, LogBytes: st.LogBytes, ReceivedBytes: st.ReceivedBytes, RefusedBytes: st.RefusedBytes,
 		MovedBytes: st.MovedBytes,
 		Split:      metaapi.SplitReport{Count: st.SplitCount, Unborn: st.Unborn, HoldsChild: st.HoldsChild, Foreign: st.Foreign},
+	}
+	if !st.History.IsZero() {
+		r.History = st.History.Newest(comparedTimelines).Bytes()
 	}
 	if !st.Timelines.IsZero() {
 		r.Timelines = st.Timelines.Newest(reportedTimelines).Bytes()

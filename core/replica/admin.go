@@ -248,6 +248,8 @@ func (g *Group) Status() Status {
 	}
 	if st.Serving {
 		st.Timelines = g.LiveTimelines()
+	} else {
+		st.History = g.Timelines()
 	}
 	owner, _ := g.opened.Load().Owner()
 	st.SplitCount, st.Foreign, st.HoldsChild, st.Unborn = owner.Count, owner.Foreign, g.meta.Load().birth != nil, g.Unborn()

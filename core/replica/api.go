@@ -140,6 +140,8 @@ type Status struct {
 	HoldsChild bool // the child of the last split has not been released
 	Foreign    bool // rows of other partitions are still to be purged
 	Unborn     bool // see Group.Unborn
+	// History has the applied timelines of a replica that does not serve.
+	History stream.Timelines
 }
 
 // Member of a group.

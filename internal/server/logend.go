@@ -46,7 +46,7 @@ func (s *Server) checkLogEnd() error {
 		s.path("log"), s.startSequence, reached)
 	if s.cfg.HasRole("meta") && len(s.cfg.Meta.Members) == 1 {
 		return fmt.Errorf("%s. Put them back, or restore a backup into a new cluster. To start without the acknowledged writes "+
-			"that were in them, delete %s", lost, s.path(logEndFile))
+			"and new tables that were in them, delete %s", lost, s.path(logEndFile))
 	}
 	s.log.Error("this node has lost data, and its replicas must be rebuilt from the other nodes", "reason", lost)
 	s.startSequence = 1
