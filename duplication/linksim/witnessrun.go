@@ -168,6 +168,11 @@ func (x *world) planFaults(a, b *guard) time.Duration {
 		f.cut(0, 2*busy, a.party, b.party)
 		f.delay(0, x.Between(time.Second, 2*leaseLength), b.party, w.party)
 		x.later(near(0), func() { f.force(b) })
+	case 3: // the witness restarts between its last grant and a failover
+		if x.Chance(0.4) {
+			f.cut(0, 2*busy, a.party, b.party)
+			x.later(time.Second, func() { f.restartAtFence(a, b) })
+		}
 	}
 	for range x.Rand.IntN(6) {
 		f.any(a, b, x.Between(0, busy/2), x.Between(0, busy/2))
@@ -217,6 +222,19 @@ func (f *siteFaults) restartWitness(at time.Duration, wipe bool) {
 			x.later(x.Between(0, 3*time.Second), s.guard.enrol)
 		}
 	})
+}
+
+// restartAtFence forces a failover, and keeps it from the witness until the leases that the standby knows
+// of have ended. Then it restarts the witness, which the writer does not reach again.
+func (f *siteFaults) restartAtFence(writer, standby *guard) {
+	if x := f.x; standby.in.givenUp != "" {
+		f.drop(0, leaseLength, standby.party, x.witness.party)
+		f.drop(leaseLength, leaseLength, writer.party, x.witness.party)
+		f.restartWitness(leaseLength, false)
+	} else if !x.quiet {
+		f.force(standby) // again if a lost answer has failed the job
+		x.After(5*time.Millisecond, func() { f.restartAtFence(writer, standby) })
+	}
 }
 
 // force is an operator's failover, although the writer may be up.
