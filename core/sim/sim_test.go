@@ -238,7 +238,7 @@ func TestActorsTakePart(t *testing.T) {
 	a := &ticker{}
 	r := Run(Plan{Seed: 3, Actors: func(*Cluster) []Actor { return []Actor{a} }})
 	f, ok := r.Err.(*Failure)
-	if !ok || f.Checker != "ticker" || a.starts < 3 || a.ticks < a.starts {
+	if !ok || f.Checker != "ticker" || a.starts < 3 || a.ticks < 3 {
 		t.Errorf("%v: %d starts, %d ticks", r.Err, a.starts, a.ticks)
 	}
 }

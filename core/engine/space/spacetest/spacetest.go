@@ -21,7 +21,11 @@ type FS struct {
 }
 
 // New returns a file system with room bytes of free space.
-func New(base vfs.FS, room int64) *FS { return &FS{FS: base, left: room} }
+func New(base vfs.FS, room int64) *FS {
+	f := &FS{left: room}
+	f.FS = rewriting{FS: base, space: f}
+	return f
+}
 
 // Add changes the free space by bytes, which may be negative.
 func (f *FS) Add(bytes int64) {
@@ -82,17 +86,22 @@ func (f *FS) Create(name string) (vfs.File, error) {
 	return f.create(name, func() (vfs.File, error) { return f.FS.Create(name) })
 }
 
-// OpenReadWrite implements vfs.FS.
-func (f *FS) OpenReadWrite(name string, opts ...vfs.OpenOption) (vfs.File, error) {
-	open := func() (vfs.File, error) { return f.FS.OpenReadWrite(name, opts...) }
-	if _, err := f.FS.Stat(name); err != nil {
-		return f.create(name, open)
+// rewriting counts the space of files that are opened for reading and writing.
+type rewriting struct {
+	vfs.FS
+	space *FS
+}
+
+func (r rewriting) OpenReadWrite(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	open := func() (vfs.File, error) { return r.FS.OpenReadWrite(name, opts...) }
+	if _, err := r.Stat(name); err != nil {
+		return r.space.create(name, open)
 	}
 	opened, err := open()
 	if err != nil {
 		return nil, err
 	}
-	return &file{File: opened, fs: f, name: name}, nil
+	return &file{File: opened, fs: r.space, name: name}, nil
 }
 
 // ReuseForWrite implements vfs.FS.
