@@ -229,7 +229,7 @@ func (pt *partitionTracker) broken(p *partition, m *member) string {
 	case pt.state.lost(m):
 		return "its data is lost"
 	case !m.Confirmed:
-		return "not created yet"
+		return admin.NotCreated
 	case r == nil:
 	case r.Quarantined != "":
 		return r.Quarantined

@@ -67,7 +67,7 @@ func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
 	causes, dead, survivors := map[uint32]string{}, map[uint32]bool{}, false
 	damaged := false // all replicas of some partition are
 	for _, p := range group {
-		damaged = damaged || len(p.Replicas) > 0 && !slices.ContainsFunc(p.Replicas, func(r Replica) bool { return r.Broken == "" })
+		damaged = damaged || len(p.Replicas) > 0 && !slices.ContainsFunc(p.Replicas, func(r Replica) bool { return r.Broken == "" || r.Broken == NotCreated || r.Broken == OldMembership })
 		if !p.DownSince.IsZero() && (o.Since.IsZero() || p.DownSince.Before(o.Since)) {
 			o.Since = p.DownSince
 		}

@@ -44,6 +44,13 @@ func TestDamagedOnlyReplicaNamesARestore(t *testing.T) {
 	}
 }
 
+func TestNewTableNeedsNoRestore(t *testing.T) {
+	h := Judge(Info{}, []Node{{ID: 1, State: "alive"}}, []Partition{{Table: "t", Wanted: 1, Replicas: []Replica{{Node: 1, Alive: true, Broken: NotCreated}}}})
+	if len(h.Outages) != 1 || strings.Contains(h.Outages[0].Fix, "restore") {
+		t.Errorf("got %+v", h.Outages)
+	}
+}
+
 // A wrong certificate or a firewall fails every probe of a sound cluster.
 func TestFailedProbesSuggestNothingDestructive(t *testing.T) {
 	c := newSurveyed()

@@ -12,6 +12,9 @@ const (
 	Unavailable = "unavailable" // no leader takes requests
 )
 
+// NotCreated is the Replica.Broken of a replica that its node has not reported yet.
+const NotCreated = "not created yet"
+
 // OldMembership is the Replica.Broken of a voter that still counts votes by an earlier membership.
 const OldMembership = "its replica has not applied the last membership change"
 
