@@ -236,9 +236,9 @@ func (a *ticker) Start(c *Cluster) {
 
 func TestActorsTakePart(t *testing.T) {
 	a := &ticker{}
-	r := Run(Plan{Seed: 3, Actors: func(*Cluster) []Actor { return []Actor{a} }})
+	r := Run(Plan{Seed: 4, Actors: func(*Cluster) []Actor { return []Actor{a} }})
 	f, ok := r.Err.(*Failure)
-	if !ok || f.Checker != "ticker" || a.starts < 3 || a.ticks < 3 {
+	if !ok || f.Checker != "ticker" || a.starts < 3 || a.ticks < a.starts {
 		t.Errorf("%v: %d starts, %d ticks", r.Err, a.starts, a.ticks)
 	}
 }
