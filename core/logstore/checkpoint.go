@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
 // The cleaner keeps entries in segments as long as that is cheap, because most are truncated before
@@ -32,15 +33,10 @@ type cleaner struct {
 
 func (s *Store) runCleaner(ctx context.Context) {
 	defer s.cleaner.running.Store(false)
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-s.cleaner.wake:
-		}
+	wake.On(ctx, s.cleaner.wake, func() {
 		for ctx.Err() == nil && s.clean(true) {
 		}
-	}
+	})
 }
 
 // helpCleaner does the cleaner's work if Run has not started one, or if it is far behind.

@@ -90,7 +90,7 @@ type ReplicaReport struct {
 	MovedBytes uint64 `json:"moved_bytes,omitempty"`
 	// Timelines are the newest ones of a serving leader's log, as the bytes of a stream.Timelines.
 	Timelines []byte `json:"timelines,omitempty"`
-	// History is the same for any other replica.
+	// History is like Timelines, for a replica that is not a serving leader.
 	History []byte `json:"history,omitempty"`
 }
 
