@@ -109,8 +109,8 @@ func (sp *splitter) checkSpace(t *metaapi.Table) (total uint64, _ outcome) {
 			free := d.AvailableBytes - min(d.AvailableBytes, d.CapacityBytes/100*uint64(sp.opts.FullPercent))
 			if free < need {
 				return total, failed(wire.ErrInvalidState,
-					"node %d needs up to %d MiB in %s to split table %q, and has %d MiB to spare: free space or add nodes first",
-					id, (need-1)>>20+1, d.Dir, t.Name, free>>20)
+					"node %d needs up to %d MiB in %s to split table %q, and has %d MiB beyond the %d %% that must stay free: free space or add nodes first",
+					id, (need-1)>>20+1, d.Dir, t.Name, free>>20, sp.opts.FullPercent)
 			}
 		}
 	}

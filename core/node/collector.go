@@ -12,7 +12,7 @@ var (
 	descQuarantine = prometheus.NewDesc("pegasus_quarantined_replicas", "Replicas that have stopped and must be rebuilt from their peers.", nil, nil)
 	descTableBytes = prometheus.NewDesc("pegasus_table_bytes", "Size of the replicas of a table on this node.", []string{"table"}, nil)
 	descLogBytes   = prometheus.NewDesc("pegasus_raft_log_bytes", "Size of the raft logs of a table's replicas on this node.", []string{"table"}, nil)
-	descDiskTotal  = prometheus.NewDesc("pegasus_disk_capacity_bytes", "Size of the disk of a data directory.", []string{"dir"}, nil)
+	descDiskTotal  = prometheus.NewDesc("pegasus_disk_capacity_bytes", "Used plus available space of the disk of a data directory.", []string{"dir"}, nil)
 	descDiskFree   = prometheus.NewDesc("pegasus_disk_available_bytes", "Free space of the disk of a data directory.", []string{"dir"}, nil)
 	descDiskFull   = prometheus.NewDesc("pegasus_disk_full", "1 while writes are refused because a disk is nearly full.", nil, nil)
 	descDiskSlow   = prometheus.NewDesc("pegasus_disk_slow", "1 while the node transfers its leaderships away because the raft log's disk is slow.", nil, nil)

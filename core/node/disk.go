@@ -4,18 +4,14 @@ import (
 	"errors"
 	"math"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/storage/diskusage"
 )
 
 // DiskUsage says how full the disk of a directory is.
 func DiskUsage(dir string) (metaapi.Disk, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(dir, &st); err != nil {
-		return metaapi.Disk{Dir: dir}, err
-	}
-	return metaapi.Disk{Dir: dir, CapacityBytes: st.Blocks * uint64(st.Bsize), AvailableBytes: st.Bavail * uint64(st.Bsize)}, nil
+	u, err := diskusage.Of(dir)
+	return metaapi.Disk{Dir: dir, CapacityBytes: u.Capacity, AvailableBytes: u.Available}, err
 }
 
 // DiskRoom is how many bytes may be written to a directory before a node with the default reserve

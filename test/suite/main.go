@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/internal/storage/diskusage"
 )
 
 // tier is a set of tests.
@@ -42,13 +44,25 @@ func main() {
 	}
 	packages, err := readPackages(".")
 	commands, toolsErr := goTools()
-	if err := errors.Join(err, toolsErr); err != nil {
+	disk, diskErr := diskusage.Of(os.TempDir())
+	if err := errors.Join(err, toolsErr, diskErr, checkRoom(disk)); err != nil {
 		fmt.Fprintln(os.Stderr, "suite:", err)
 		os.Exit(1)
 	}
 	if !t.run(packages, os.Stdout, commands) {
 		os.Exit(1)
 	}
+}
+
+// checkRoom refuses a disk that the tests would fill beyond 90 %. Nodes then refuse splits and new
+// replicas, and many tests fail only after their timeouts.
+func checkRoom(disk diskusage.Usage) error {
+	const testBytes = 3 << 30
+	if need := disk.Capacity/10 + testBytes; disk.Available < need {
+		return fmt.Errorf("the disk of %s has %d MiB free, and the tests need %d MiB: free space (go clean -cache), or set TMPDIR",
+			os.TempDir(), disk.Available>>20, need>>20)
+	}
+	return nil
 }
 
 // run builds and runs every job, also after a failed one, and reports whether all passed.

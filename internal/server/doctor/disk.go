@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/pegasuskv/pegasus/internal/storage/diskusage"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -85,12 +86,11 @@ func Space(dir string) Check {
 		if err != nil {
 			return finding(check, Unknown, err.Error())
 		}
-		var stat unix.Statfs_t
-		if err := unix.Statfs(at, &stat); err != nil {
+		usage, err := diskusage.Of(at)
+		if err != nil {
 			return finding(check, Unknown, err.Error())
 		}
-		block := uint64(stat.Bsize)
-		return spaceFinding(check, at, stat.Bavail*block, stat.Blocks*block)
+		return spaceFinding(check, at, usage.Available, usage.Capacity)
 	}
 }
 
