@@ -25,6 +25,7 @@ func summarize(f *Figures) []summaryLine {
 	s := &summary{Figures: f}
 	s.add("writes relative to etcd, 64 / 2,048 clients", s.ratio("write64"), s.ratio("write2048"))
 	s.add("linearizable reads relative to etcd", s.ratio("read256"))
+	s.add("memory relative to etcd in those three runs", s.memory("write64"), s.memory("write2048"), s.memory("read256"))
 	s.add("writes with 64 / 1,024 partitions, relative to 1", s.relative("parts64", "parts1"), s.relative("parts1024", "parts1"))
 	s.add("failed writes in those runs", s.errors("parts1", "parts64", "parts1024"))
 	s.add("CPU of three idle nodes with 1,024 partitions", s.figure("idle", "cpu"))
@@ -82,6 +83,13 @@ func (s *summary) mixes(key string) (all []string) {
 func (s *summary) ratio(row string) string {
 	if c := s.comparison(row); c != nil {
 		return number(c.Ratio()) + "x"
+	}
+	return ""
+}
+
+func (s *summary) memory(row string) string {
+	if c := s.comparison(row); c != nil {
+		return number(quotient(float64(peakMemory(c.Ours)), float64(peakMemory(c.Rivals)))) + "x"
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -84,5 +85,16 @@ func TestZipfRow(t *testing.T) {
 	}
 	if len(seen) < draws/2 {
 		t.Errorf("%d draws hit only %d rows", draws, len(seen))
+	}
+}
+
+func TestSummaryComparesPeakMemory(t *testing.T) {
+	f := &Figures{Version: figuresVersion}
+	for _, row := range []string{"write64", "write2048", "read256"} {
+		f.put(&Comparison{Row: row, Ours: []*Measure{{MemoryBytes: 30}, {MemoryBytes: 10}}, Rivals: []*Measure{{MemoryBytes: 10}}})
+	}
+	want := summaryLine{"memory relative to etcd in those three runs", "3.00x / 3.00x / 3.00x"}
+	if got := summarize(f); !slices.Contains(got, want) {
+		t.Errorf("%v lacks %v", got, want)
 	}
 }

@@ -152,11 +152,14 @@ func costLine(r *row, system string, all []*Measure) string {
 	if s := median(all, syncsPerOp); s >= 0 {
 		syncs = fmt.Sprintf("%.3f", s)
 	}
-	var memory int64
+	return fmt.Sprintf("| %s | %s | %s | %.1f | %.1f | %d MiB |", r.what, system, syncs, median(all, cpuPerMillion), median(all, loadCPUPerMillion), peakMemory(all)>>20)
+}
+
+func peakMemory(all []*Measure) (peak int64) {
 	for _, m := range all {
-		memory = max(memory, m.MemoryBytes)
+		peak = max(peak, m.MemoryBytes)
 	}
-	return fmt.Sprintf("| %s | %s | %s | %.1f | %.1f | %d MiB |", r.what, system, syncs, median(all, cpuPerMillion), median(all, loadCPUPerMillion), memory>>20)
+	return peak
 }
 
 func (p *page) runLine(c *Comparison, r *row) string {
