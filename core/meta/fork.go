@@ -1,8 +1,6 @@
 package meta
 
 import (
-	"math"
-
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
@@ -20,8 +18,7 @@ func forks(r, leader *metaapi.ReplicaReport) bool {
 	theirs, _ := stream.DecodeTimelines(leader.Timelines) // empty if malformed
 	own, _ := stream.DecodeTimelines(r.History)
 	for t := range own.All {
-		const unnamed = math.MaxUint64 // the leader had logged nothing when it reported
-		if at := theirs.At(t.From); t.From <= leader.Applied && at.ID != 0 && at.ID != unnamed && at != t {
+		if at := theirs.At(t.From); t.From <= leader.Applied && at.ID != 0 && at.ID != stream.UnnamedTimeline && at != t {
 			return true
 		}
 	}

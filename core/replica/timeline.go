@@ -29,9 +29,6 @@ const (
 // Timelines implements stream.TimelineLog.
 func (g *Group) Timelines() stream.Timelines { return g.meta.Load().links.history.Timelines }
 
-// unnamedTimeline is a placeholder for the timeline of a leader that has not logged anything yet.
-const unnamedTimeline = stream.TimelineID(math.MaxUint64)
-
 // LiveTimelines is Timelines plus a placeholder for the timeline of an idle new leader. Without it,
 // entries that the previous leader wrote in another history would be mistaken for part of this one.
 func (g *Group) LiveTimelines() stream.Timelines {
@@ -39,7 +36,7 @@ func (g *Group) LiveTimelines() stream.Timelines {
 	if h.Branch == 0 {
 		return h.Timelines
 	}
-	return h.Timelines.Add(stream.Timeline{ID: unnamedTimeline, From: h.Branch})
+	return h.Timelines.Add(stream.Timeline{ID: stream.UnnamedTimeline, From: h.Branch})
 }
 
 // usesTimelines reports whether leaders begin timelines. A log that has one always continues with

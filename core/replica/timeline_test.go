@@ -63,7 +63,7 @@ func TestRolledBackDiskForksItsTimeline(t *testing.T) {
 	if idle := trailOf(t, c.leader()); idle != common {
 		t.Errorf("before its first write the new leader is at %v, want %v", idle, common)
 	}
-	if live := c.leader().LiveTimelines(); live.At(common.Index) != common.Timelines.At(common.Index) || live.At(common.Index+1).ID != unnamedTimeline {
+	if live := c.leader().LiveTimelines(); live.At(common.Index) != common.Timelines.At(common.Index) || live.At(common.Index+1).ID != stream.UnnamedTimeline {
 		t.Errorf("after %v, the idle leader reports %v", common, live)
 	}
 	kept := c.write()

@@ -12,6 +12,9 @@ import (
 // repeat it. 0 means that the timeline is unknown.
 type TimelineID uint64
 
+// UnnamedTimeline is a placeholder for the timeline of a leader that has not logged anything yet.
+const UnnamedTimeline = ^TimelineID(0)
+
 // String is 16 hex digits.
 func (id TimelineID) String() string { return fmt.Sprintf("%016x", uint64(id)) }
 
