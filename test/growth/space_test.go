@@ -20,13 +20,14 @@ import (
 )
 
 var (
-	spaceTTL    = flag.Duration("space.ttl", time.Minute, "TTL of expiring rows")
-	spaceWrite  = flag.Duration("space.write", 20*time.Minute, "how long BenchmarkTTLLevelsOff writes")
-	spacePeak   = flag.Duration("space.peak", 30*time.Second, "how long it first measures the peak rate")
-	spaceBatch  = flag.Int("space.batch", 1, "how many rows each of its writes has, of 1,000 bytes in all")
-	spaceMiB    = flag.Int("space.mib", 1024, "size of the table that BenchmarkSpaceComesBack empties")
-	spaceWait   = flag.Duration("space.wait", 10*time.Minute, "how long it waits for the space")
-	spaceSample = flag.Duration("space.sample", 10*time.Second, "pause between two measurements of disk use")
+	spaceTTL     = flag.Duration("space.ttl", time.Minute, "TTL of expiring rows")
+	spaceWrite   = flag.Duration("space.write", 20*time.Minute, "how long BenchmarkTTLLevelsOff writes")
+	spacePeak    = flag.Duration("space.peak", 30*time.Second, "how long it first measures the peak rate")
+	spaceBatch   = flag.Int("space.batch", 1, "how many rows each of its writes has, of 1,000 bytes in all")
+	spaceClients = flag.Int("space.clients", 64, "how many writes it may have in flight after the peak")
+	spaceMiB     = flag.Int("space.mib", 1024, "size of the table that BenchmarkSpaceComesBack empties")
+	spaceWait    = flag.Duration("space.wait", 10*time.Minute, "how long it waits for the space")
+	spaceSample  = flag.Duration("space.sample", 10*time.Second, "pause between two measurements of disk use")
 )
 
 // diskUse is the allocated bytes in the data directories of all nodes.
@@ -93,6 +94,7 @@ func BenchmarkTTLLevelsOff(b *testing.B) {
 	must(b, err)
 
 	load.Rate, load.Duration, load.WarmUp, load.Seed = peak.Total.OpsPerSecond/2, *spaceWrite, 0, 2
+	load.Clients = *spaceClients
 	ctx, stop := context.WithCancel(b.Context())
 	defer stop()
 	watched := make(chan []diskUse, 1)
@@ -116,6 +118,7 @@ func BenchmarkTTLLevelsOff(b *testing.B) {
 	b.ReportMetric(result.Total.RowsPerSecond, "rows/s")
 	b.ReportMetric(float64(result.Total.Latency.P50)/1000, "p50-ms")
 	b.ReportMetric(float64(result.Total.Latency.P99)/1000, "p99-ms")
+	b.ReportMetric(float64(result.Total.Latency.Max)/1000, "max-ms")
 	b.ReportMetric(3*float64(result.Total.ValueBytes)/(1<<20), "written-MiB")
 	b.ReportMetric(largest(last, diskUse.all)/(1<<20), "disk-MiB")
 	b.ReportMetric(largest(last, replicas)/(1<<20), "replicas-MiB")
