@@ -60,9 +60,10 @@ type task struct {
 
 const (
 	// syncsAtOnce bounds the partitions that a node syncs at the same time.
-	syncsAtOnce        = 4
-	scheduleEvery      = time.Second
-	minRetry, maxRetry = 2 * time.Second, time.Minute
+	syncsAtOnce   = 4
+	scheduleEvery = time.Second
+	// The first retry is quick, because a link is applied at one cluster just before the other.
+	minRetry, maxRetry = 200 * time.Millisecond, time.Minute
 	// divergedRecheck is how often a diverged partition compares the headers of both sides again.
 	divergedRecheck = 5 * time.Second
 	// resumeWithin is how long an applier may take to resume after a finished sync.
@@ -127,7 +128,7 @@ func (s *Scheduler) step(ctx context.Context, running *sync.WaitGroup, freed cha
 			busy++
 			ctx, cancel := context.WithCancel(ctx)
 			t.cancel, t.number, t.began, t.progress = cancel, j.Seed, now, Progress{}
-			running.Go(func() { s.attempt(ctx, t, &j); wake.Signal(freed) })
+			running.Go(func() { s.attempt(ctx, t, &j, freed); wake.Signal(freed) })
 		}
 		if t.done && now.Sub(t.ended) >= resumeWithin { // the applier needs another one
 			t.done = false
@@ -135,8 +136,8 @@ func (s *Scheduler) step(ctx context.Context, running *sync.WaitGroup, freed cha
 	}
 }
 
-// attempt syncs a partition and records the outcome in t.
-func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus) {
+// attempt syncs a partition and records the outcome in t. It signals due when a retry is due.
+func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus, due chan<- struct{}) {
 	result, err := s.sync(export.OnStall(ctx, func(err error) { s.stalled(t, err) }), t, j)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -155,9 +156,15 @@ func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus) 
 		}
 		t.err, t.pause = err, divergedRecheck
 	case !stopped:
-		t.err, t.pause = err, t.backoff.Next(minRetry, maxRetry)
+		t.failed(err, due)
 		log.Warn("cannot sync a partition; retrying", "error", err, "pause", t.pause)
 	}
+}
+
+// failed schedules the next attempt, and signals due at that time.
+func (t *task) failed(err error, due chan<- struct{}) {
+	t.err, t.pause = err, t.backoff.Next(minRetry, maxRetry)
+	time.AfterFunc(t.pause, func() { wake.Signal(due) })
 }
 
 // stalled shows why a running sync makes no progress, until it does.
