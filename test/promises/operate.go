@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -73,8 +74,17 @@ func (w *world) collect() {
 	must(err)
 	id := strings.TrimSuffix(filepath.Base(manifests[w.rng.IntN(len(manifests))]), ".json")
 	w.run(w.east, nil, "backup", "rm", w.folder(), id, "--yes")
+	for range manifests { // gc refuses while a manifest is damaged, and asks to remove that backup
+		damaged := damagedManifest.FindStringSubmatch(fmt.Sprint(w.try(w.east, nil, "backup", "gc", w.folder(), "--dry-run")))
+		if damaged == nil {
+			break
+		}
+		w.run(w.east, nil, "backup", "rm", w.folder(), damaged[1], "--yes")
+	}
 	w.run(w.east, nil, "backup", "gc", w.folder())
 }
+
+var damagedManifest = regexp.MustCompile(`/backups/([^/ ]+)\.json: .*remove that backup with pegasus backup rm`)
 
 // changeKey rotates the key. A careless operator removes the earlier ones at once.
 func (w *world) changeKey() {
