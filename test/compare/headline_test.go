@@ -2,6 +2,9 @@ package main
 
 import (
 	"math"
+	"bytes"
+	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -96,5 +99,21 @@ func TestSummaryComparesPeakMemory(t *testing.T) {
 	want := summaryLine{"memory relative to etcd in those three runs", "3.00x / 3.00x / 3.00x"}
 	if got := summarize(f); !slices.Contains(got, want) {
 		t.Errorf("%v lacks %v", got, want)
+	}
+}
+
+// An edit of a generated page would be lost at the next measurement.
+func TestCommittedPagesAreGenerated(t *testing.T) {
+	dir := t.TempDir()
+	args := []string{"--figures", "../../docs/benchmarks.json", "--page", filepath.Join(dir, "benchmarks.md")}
+	if err := runPage(args, io.Discard); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"benchmarks.md", "benchmarks/other.md"} {
+		want, wantErr := os.ReadFile(filepath.Join(dir, name))
+		got, err := os.ReadFile(filepath.Join("../../docs", name))
+		if err := errors.Join(wantErr, err); err != nil || !bytes.Equal(got, want) {
+			t.Errorf("docs/%s differs from its template (%v): edit page.md.tmpl, and run bin/compare page", name, err)
+		}
 	}
 }
