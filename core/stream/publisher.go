@@ -42,7 +42,8 @@ type Sink interface {
 	// After an error, no later record is delivered until Reset. The sink retries transient failures
 	// itself.
 	Publish(records []Record, done func(error))
-	// Reset discards unconfirmed records, and makes the sink accept records again.
+	// Reset discards unconfirmed records, and makes the sink accept records again. Their done
+	// functions must still be called.
 	Reset()
 	// Err returns the error that keeps the sink from confirming, or nil, and when it began.
 	Err() (since time.Time, err error)

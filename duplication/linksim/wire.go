@@ -51,8 +51,13 @@ func (s *sink) Publish(records []stream.Record, done func(error)) {
 	s.send()
 }
 
-// Reset implements stream.Sink.
-func (s *sink) Reset() { s.queue, s.flying, s.failed, s.round = nil, false, false, s.round+1 }
+// Reset implements stream.Sink. The publisher counts a request as in flight until it is answered.
+func (s *sink) Reset() {
+	for _, r := range s.queue {
+		r.done(errSink)
+	}
+	s.queue, s.flying, s.failed, s.round = nil, false, false, s.round+1
+}
 
 // Err implements stream.Sink.
 func (s *sink) Err() (time.Time, error) { return time.Time{}, nil }
