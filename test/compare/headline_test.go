@@ -1,10 +1,10 @@
 package main
 
 import (
-	"math"
 	"bytes"
 	"errors"
 	"io"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
