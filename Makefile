@@ -148,7 +148,7 @@ bench: build compare ## measure beside etcd, Redis and HBase, and write docs/ben
 # The figures carry the last commit that changed code, so that committing some of them does not prevent a resume.
 # The sizes and lengths make the run take about an hour and a half on two cores.
 CODE     := . ':!docs' ':!*.md'
-HEADLINE := --seconds 4s --warm-up 1s --try 1s --link-hold 20s --data 1GiB
+HEADLINE := --seconds 4s --warm-up 1s --try 1s --link-hold 50s --data 1GiB
 
 .PHONY: bench-headline
 bench-headline: VERSION = $(shell git log -1 --format=%h -- $(CODE))

@@ -69,8 +69,8 @@ func atRate(rate float64, d time.Duration) bench.Options {
 	return o
 }
 
-// peakRounds is how often the linked and the unlinked table take turns.
-const peakRounds = 2
+// turnLength is how long a table is written to before the other one has its turn.
+func (p *pair) turnLength() time.Duration { return p.links.hold / time.Duration(p.pairs) }
 
 // peak is what closed-loop writes achieved, summed over the rounds.
 type peak struct {
@@ -109,9 +109,9 @@ func (p *pair) peaks() (linked, other *peak, err error) {
 			return nil, nil, err
 		}
 	}
-	for range peakRounds {
+	for range p.pairs {
 		for _, table := range tables {
-			if err := p.flatOut(table, p.links.hold/peakRounds, peaks[table]); err != nil {
+			if err := p.flatOut(table, p.turnLength(), peaks[table]); err != nil {
 				return nil, nil, err
 			}
 		}
@@ -145,7 +145,7 @@ func measureLinkPeak(p *pair) ([]Figure, error) {
 		{Key: peakFigure, What: "peak of the linked table", Value: peak, Unit: "writes/s"},
 		{What: "peak of an unlinked table", Value: other.perSecond(), Unit: "writes/s"},
 		{Key: "relative", What: "linked relative to unlinked", Value: quotient(peak, other.perSecond()), Unit: "x"},
-		{What: fmt.Sprintf("lag after %s at peak", p.links.hold/peakRounds), Value: linked.drain.Seconds() * 1000, Unit: "ms"},
+		{What: fmt.Sprintf("lag after %s at peak", p.turnLength()), Value: linked.drain.Seconds() * 1000, Unit: "ms"},
 		{Key: "lag50", What: "lag at 50 % of peak, p50", Value: quantile(took, 0.5), Unit: "ms"},
 		{Key: "lag99", What: "the same, p99", Value: quantile(took, 0.99), Unit: "ms"},
 	}, nil
