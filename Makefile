@@ -270,7 +270,7 @@ cluster-wipe: ## stop them and delete their data
 SERVICES ?=
 
 .PHONY: services-up
-services-up: ## start a Kafka and an HDFS on this machine (state in .run/services/), and wait until they answer
+services-up: ## start a Kafka and an HDFS on this machine (state in .run/services/); SERVICES=-s3 adds a MinIO
 	@go run ./deploy/dev/services/cmd $(SERVICES) up
 
 .PHONY: services-down

@@ -26,8 +26,8 @@ var (
 // Store is one folder of remote files. Names are relative to it, with slashes (CheckName); folders below it come and go with the
 // files in them. Its methods may be called from several goroutines.
 type Store interface {
-	// Create stores a file. fs.ErrExist if the name is taken, also as a folder, or lies below a name that is a file. The content is asked
-	// for anew for each attempt.
+	// Create stores a file. fs.ErrExist if the name is taken. A file system also says so if the name is
+	// a folder, or lies below a file. The content is asked for anew for each attempt.
 	Create(ctx context.Context, name string, content Content) (Info, error)
 
 	// Open reads bytes bytes of a file from offset on, or up to its end if bytes is negative. A range that does not lie within the file

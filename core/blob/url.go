@@ -1,6 +1,7 @@
 package blob
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -8,15 +9,40 @@ import (
 
 // CheckURL says whether an address names remote files.
 func CheckURL(url string) error {
+	if rest, ok := strings.CutPrefix(url, "s3://"); ok {
+		return checkS3(rest)
+	}
 	if strings.HasPrefix(url, "file:///") || strings.HasPrefix(url, "hdfs://") || strings.HasPrefix(url, "viewfs://") {
 		return nil
 	}
-	return fmt.Errorf("%q is not a storage URL: use hdfs://HOST:PORT/PATH, viewfs://TABLE/PATH or file:///PATH",
+	return fmt.Errorf("%q is not a storage URL: use hdfs://HOST:PORT/PATH, viewfs://TABLE/PATH, s3://BUCKET/PATH or file:///PATH",
 		WithoutPassword(url))
 }
 
-var password = regexp.MustCompile(`^([^/]*//[^/:]*):[^/]*@`)
+// checkS3 refuses the forms in which other tools take keys, before a job stores the URL. Its errors
+// repeat nothing of it.
+func checkS3(rest string) error {
+	switch bucket, _, _ := strings.Cut(rest, "/"); {
+	case strings.Contains(bucket, "@") || strings.Contains(bucket, ":") && strings.Contains(rest, "@"):
+		return errors.New("an S3 URL takes no credentials: use s3://BUCKET/PATH, and set s3.credentials_file")
+	case strings.Contains(rest, "?"):
+		return errors.New("an S3 URL takes no query: use s3://BUCKET/PATH, and the s3 keys of the configuration")
+	case strings.Contains(bucket, ":"):
+		return errors.New("an S3 URL names a bucket, not a server: use s3://BUCKET/PATH, and set s3.endpoint")
+	}
+	return nil
+}
 
-// WithoutPassword turns SCHEME://USER:PASSWORD@HOST into SCHEME://USER@HOST. No store uses a password
-// in its URL, and no message may show one.
-func WithoutPassword(url string) string { return password.ReplaceAllString(url, "$1@") }
+var (
+	password = regexp.MustCompile(`^([^/]*//[^/:]*):[^/]*@`)
+	// A secret key may contain slashes, and some tools take it in the query.
+	s3Password = regexp.MustCompile(`^((?i:s3[an]?)://[^/:]*):.*@`)
+	s3Query    = regexp.MustCompile(`^((?i:s3[an]?)://[^?]*)\?.*`)
+)
+
+// WithoutPassword turns SCHEME://USER:PASSWORD@HOST into SCHEME://USER@HOST, and drops the query of an
+// S3 URL. No store takes a secret in its URL, and no message may show one.
+func WithoutPassword(url string) string {
+	url = s3Password.ReplaceAllString(s3Query.ReplaceAllString(url, "$1"), "$1@")
+	return password.ReplaceAllString(url, "$1@")
+}

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"net/url"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/storage/s3"
 )
 
 // mournFor is how long a folder that nothing writes to any more is still listed as missing.
@@ -120,6 +122,10 @@ func (f *facts) knownFolders(remembered map[string]time.Time) (folders []folder)
 }
 
 func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
+	if strings.HasPrefix(d.URL, s3.Scheme) { // its host is a bucket
+		endpoint, _ := m.opts.S3Endpoint(ctx) // reading the folder reports the error
+		d.Local = isLocal(endpoint)
+	}
 	state, url := m.folders.of(d.URL), d.URL
 	if state.expire(ctx, f.fresh); m.opts.Scheduled != nil {
 		d.expected = m.opts.Scheduled(url)

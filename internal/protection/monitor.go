@@ -54,6 +54,8 @@ type Options struct {
 	Scheduled func(url string) string
 	// Known returns the live histories and the nodes' keys.
 	Known func() restore.Known
+	// S3Endpoint returns the URL of the server behind s3:// folders, or "" for Amazon S3.
+	S3Endpoint func(context.Context) (string, error)
 	// Key is this node's, nil for none.
 	Key *store.Key
 }

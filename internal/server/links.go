@@ -44,7 +44,7 @@ func (s *Server) openLinker(metas []string) {
 		Host: s.host, Inbound: inbound, Control: s.control, Self: s.self("seeds"),
 		Archive: archive.Options{
 			Open: s.lasting(s.openRemote), Reopen: s.lasting(s.reopenRemote),
-			Node: uint32(s.cfg.Node.ID), Key: s.backupKey, Logger: s.log.With("part", "archive"),
+			Node: uint32(s.cfg.Node.ID), Key: s.backupKey, Every: s.cfg.Backup.ArchiveInterval, Logger: s.log.With("part", "archive"),
 			File: func(ctx context.Context, table, partition int32, load string, f stream.LoadedFile) (io.ReadCloser, error) {
 				return s.loads.OpenStaged(ctx, keys.PartitionID{Table: table, Index: partition}, load, f.XXH64)
 			},

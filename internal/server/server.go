@@ -50,6 +50,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/server/governor"
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
 	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 // Build describes the running build.
@@ -97,6 +98,7 @@ type Server struct {
 	registry      *prometheus.Registry
 	listeners     listeners
 	security      security
+	storage       *remote.Storage
 	unnested      sync.Map // URLs that checkNesting has accepted
 	syncs         syncWatch
 	truncated     chan struct{} // holds one token when the raft log is to be compacted
@@ -115,7 +117,7 @@ type Server struct {
 // holds; ctx bounds only these waits. On failure whatever was opened is closed.
 func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build) (_ *Server, err error) {
 	s := &Server{cfg: cfg, build: build, started: time.Now(), fatal: make(chan error, 1), killed: make(chan struct{}), truncated: make(chan struct{}, 1), registry: prometheus.NewRegistry()}
-	s.log = s.recentLog.beside(log)
+	s.log, s.storage = s.recentLog.beside(log), remote.New(cfg.HDFS, cfg.S3)
 	s.live.cfg, s.files = cfg, descriptors.Plan(cfg, descriptors.Limit())
 	defer func() {
 		if err != nil {

@@ -14,7 +14,6 @@ import (
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 // A node opens remote storage only through these functions, which apply its allow-list.
@@ -33,7 +32,7 @@ func (s *Server) openSource(ctx context.Context, url, part string) (blob.Store, 
 	if err := s.security.guard.CheckSource(url); err != nil {
 		return nil, err
 	}
-	return remote.OpenExisting(ctx, url, s.cfg.HDFS, s.log.With("part", part))
+	return s.storage.OpenExisting(ctx, url, s.log.With("part", part))
 }
 
 // openRemote opens a folder that backups or log archives are written to.
@@ -44,7 +43,7 @@ func (s *Server) openRemote(ctx context.Context, url string) (blob.Store, error)
 	if err := s.checkNesting(ctx, url); err != nil {
 		return nil, err
 	}
-	return remote.Open(ctx, url, s.cfg.HDFS, s.log.With("part", "backup"))
+	return s.storage.Open(ctx, url, s.log.With("part", "backup"))
 }
 
 // reopenRemote is openRemote for a folder that has been written to before. It creates nothing.
@@ -52,7 +51,7 @@ func (s *Server) reopenRemote(ctx context.Context, url string) (blob.Store, erro
 	if err := s.security.guard.CheckDestination(url); err != nil {
 		return nil, err
 	}
-	files, err := remote.OpenExisting(ctx, url, s.cfg.HDFS, s.log.With("part", "backup"))
+	files, err := s.storage.OpenExisting(ctx, url, s.log.With("part", "backup"))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%s: %w: it does not exist", url, store.ErrNotMounted)
 	}
@@ -66,7 +65,7 @@ func (s *Server) checkNesting(ctx context.Context, folder string) error {
 		return nil
 	}
 	for _, u.Path = range store.Enclosing(path.Clean(u.Path)) {
-		files, err := remote.OpenExisting(ctx, u.String(), s.cfg.HDFS, nil)
+		files, err := s.storage.OpenExisting(ctx, u.String(), nil)
 		if err == nil {
 			_, err = store.Open(ctx, files)
 			_ = files.Close() // nothing was written

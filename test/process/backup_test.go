@@ -21,7 +21,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
@@ -169,7 +168,7 @@ func TestBackupWithProcesses(t *testing.T) {
 	if code := run(t.Context(), []string{"backup", "verify", to, "latest"}, &said, &said); code != exitOK {
 		t.Errorf("verify: code %d: %s", code, &said)
 	}
-	files, err := remote.Open(t.Context(), to, config.HDFS{}, nil)
+	files, err := remote.Default().Open(t.Context(), to, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
@@ -19,7 +18,7 @@ import (
 func TestBuildFromHDFS(t *testing.T) {
 	server := services.RunHDFS(t, services.HDFSOptions{})
 	root := "hdfs://" + server.Address
-	files, err := remote.Open(t.Context(), root+"/exports", config.HDFS{}, nil)
+	files, err := remote.Default().Open(t.Context(), root+"/exports", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -46,7 +45,7 @@ func TestBuildFromHDFS(t *testing.T) {
 	}
 	// Only the root of a store can have a space in its name.
 	for _, city := range []string{"New York", "Zürich"} {
-		folder, err := remote.Open(t.Context(), root+"/my exports/sort_key="+city, config.HDFS{}, nil)
+		folder, err := remote.Default().Open(t.Context(), root+"/my exports/sort_key="+city, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -14,7 +14,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
@@ -99,7 +98,7 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	hadoop(dfsadmin, "-safemode leave")
 	o.await(exitOK, "running", "archive status")
 
-	files, err := remote.Open(t.Context(), "hdfs://"+hdfs.Address+"/q", config.HDFS{}, nil)
+	files, err := remote.Default().Open(t.Context(), "hdfs://"+hdfs.Address+"/q", nil)
 	succeed(t, err)
 	defer files.Close()
 	s, err := store.Create(t.Context(), files, backuptest.Owner)

@@ -41,18 +41,28 @@ var Checks = []Check{
 	{"many readers", checkManyReaders},
 	{"names", checkNames},
 	{"files and folders", checkFilesAndFolders},
+	{fileOrFolder, checkFileOrFolder},
 	{"list", checkList},
 	{"remove", checkRemove},
 	{"many at once", checkMany},
 	{"read all", checkReadAll},
 }
 
+const fileOrFolder = "a file or a folder"
+
 // checkLimit bounds one check.
 const checkLimit = 3 * time.Minute
 
 // Run runs all checks, each on a store that open makes, in an empty folder of its own.
-func Run(t *testing.T, open func(t *testing.T) blob.Store) {
-	for _, check := range Checks {
+func Run(t *testing.T, open func(t *testing.T) blob.Store) { run(t, Checks, open) }
+
+// RunFlat is Run for an object store, in which a name can be a file and a folder at once.
+func RunFlat(t *testing.T, open func(t *testing.T) blob.Store) {
+	run(t, slices.DeleteFunc(slices.Clone(Checks), func(c Check) bool { return c.Name == fileOrFolder }), open)
+}
+
+func run(t *testing.T, checks []Check, open func(t *testing.T) blob.Store) {
+	for _, check := range checks {
 		t.Run(strings.ReplaceAll(check.Name, " ", "_"), func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), checkLimit)
 			defer cancel()
@@ -442,13 +452,23 @@ func checkFilesAndFolders(ctx context.Context, s blob.Store) error {
 		wants("stat of a folder", statErr, fs.ErrNotExist),
 		wants("open of a folder", openErr, fs.ErrNotExist),
 		wants("remove of a folder", s.Remove(ctx, "folder"), fs.ErrNotExist),
-		wants("create of a name that is a folder", create(ctx, s, "folder", []byte("x")), fs.ErrExist),
-		wants("create below a file", create(ctx, s, "folder/file/below", []byte("x")), fs.ErrExist),
 		wants("stat below a file", belowErr, fs.ErrNotExist),
 		wants("open below a file", openBelowErr, fs.ErrNotExist),
 		wants("remove below a file", s.Remove(ctx, "folder/file/below"), fs.ErrNotExist),
 		wantNames(ctx, s, "folder/file"),
 		wantNames(ctx, s, "folder/file/below"),
+		wantNames(ctx, s, "", "folder/file"),
+		Verify(ctx, s, "folder/file", []byte("x")),
+	)
+}
+
+func checkFileOrFolder(ctx context.Context, s blob.Store) error {
+	if err := create(ctx, s, "folder/file", []byte("x")); err != nil {
+		return err
+	}
+	return errors.Join(
+		wants("create of a name that is a folder", create(ctx, s, "folder", []byte("x")), fs.ErrExist),
+		wants("create below a file", create(ctx, s, "folder/file/below", []byte("x")), fs.ErrExist),
 		wantNames(ctx, s, "", "folder/file"),
 		Verify(ctx, s, "folder/file", []byte("x")),
 	)

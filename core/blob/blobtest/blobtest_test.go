@@ -230,7 +230,7 @@ func TestPlantedFaults(t *testing.T) {
 		"reads from the start":      "ranges",
 		"takes any name":            "names",
 		"takes folders for files":   "files and folders",
-		"puts files below files":    "files and folders",
+		"puts files below files":    fileOrFolder,
 		"lists by prefix":           "list",
 		"lists without order":       "list",
 		"forgets one":               "list",

@@ -1,9 +1,9 @@
-// Package services runs real Kafka, HDFS and HBase servers on free loopback ports, for tests and
-// development. Only tests and their tools import it.
+// Package services runs real Kafka, HDFS, MinIO and HBase servers on free loopback ports, for tests
+// and development. Only tests and their tools import it.
 //
 // This package is not meant for applications, which use package core/client.
 //
-// The servers are the released jars from Maven Central, pinned by version and SHA-256 in jars/.
+// The Java servers are the released jars from Maven Central, pinned by version and SHA-256 in jars/.
 // Maven downloads them once into CacheDir, outside the source tree. PEGASUS_SERVICES_CACHE
 // overrides that location.
 //

@@ -25,6 +25,7 @@ type UpOptions struct {
 	Brokers   int  // Kafka brokers: 0, 1 or 3
 	Secure    bool // Kafka listens with TLS and SASL too
 	DataNodes int  // 0: no HDFS
+	S3        bool // a MinIO
 }
 
 // started is one process that Up left running.
@@ -79,6 +80,14 @@ func Up(ctx context.Context, dir string, opts UpOptions) (_ []string, err error)
 		}
 		daemons = append(daemons, h.daemons()...)
 		lines = append(lines, "HDFS_URL=hdfs://"+h.Address, "HADOOP_CONF_DIR="+h.ConfDir)
+	}
+	if opts.S3 {
+		m, err := StartMinIO(ctx, MinIOOptions{Dir: filepath.Join(dir, "minio"), detached: true})
+		if err != nil {
+			return nil, err
+		}
+		daemons = append(daemons, m.Server)
+		lines = append(append(lines, "S3_URL=s3://"+S3Bucket), m.Env()...)
 	}
 	return lines, errors.Join(writeState(dir, daemons), os.WriteFile(filepath.Join(dir, AddressFile), []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 }

@@ -131,7 +131,7 @@ func checkStorage(cfg *config.Server, folder string, strict, mayBeData bool) err
 		return err
 	}
 	if _, has := wanted.User.Password(); has { // it would be stored, and shown in the status of jobs
-		return fmt.Errorf("a password in the storage URL %s is %w: remove it; HDFS takes none", blob.WithoutPassword(folder), ErrNotAllowed)
+		return fmt.Errorf("a password in the storage URL %s is %w: remove it; no storage takes one", blob.WithoutPassword(folder), ErrNotAllowed)
 	}
 	if wanted.Scheme == "file" && !mayBeData && inDataDir(cfg, wanted.Path) {
 		return fmt.Errorf("%.512s is %w: it is inside a data directory of node %d; choose another folder", folder, ErrNotAllowed, cfg.Node.ID)

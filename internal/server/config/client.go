@@ -17,6 +17,7 @@ type ClientKeys struct {
 	Timeout time.Duration `key:"timeout" flag:"timeout" usage:"timeout of one request" min:"1ms" desc:"Timeout of one request."`
 	Output  string        `key:"output" flag:"output" short:"o" usage:"output 'FORMAT': table, json or yaml" oneof:"table json yaml" desc:"Output format of commands that print data."`
 	HDFS    HDFS          `key:"hdfs"`
+	S3      S3            `key:"s3"`
 
 	Context      string `key:"context" flag:"context" usage:"'NAME' of the cluster and credentials to use; see pegasus context" example:"east" desc:"Context that supplies the addresses and credentials, in place of the current one. Flags override its values, and so do variables unless it is given as a flag."`
 	ContextsFile string `key:"contexts_file" example:"/home/alice/contexts.yaml" desc:"File that pegasus context maintains (default: pegasus/contexts.yaml in the user's configuration directory)."`
@@ -36,6 +37,7 @@ func DefaultClient() Client {
 		Meta:    []string{"127.0.0.1:34601", "127.0.0.1:34602", "127.0.0.1:34603"},
 		Timeout: 10 * time.Second,
 		Output:  "table",
+		S3:      defaultS3(),
 	}}
 }
 
@@ -43,6 +45,7 @@ func DefaultClient() Client {
 func (c Client) Validate() error {
 	var found complaints
 	found.checkTags(c)
+	c.Client.S3.check(&found, "client.s3")
 	for _, address := range c.Client.Meta {
 		found.addError("client.meta", checkAddress(address))
 	}

@@ -32,6 +32,7 @@ type Server struct {
 	TLS       TLS       `key:"tls"`
 	Security  Security  `key:"security"`
 	HDFS      HDFS      `key:"hdfs"`
+	S3        S3        `key:"s3"`
 	Backup    Backup    `key:"backup"`
 	HTTP      HTTP      `key:"http"`
 	Log       Log       `key:"log"`
@@ -128,6 +129,8 @@ type Backup struct {
 	KeyFile            string   `key:"key_file" example:"/etc/pegasus/backup.key" desc:"File with the key that encrypts backups and decrypts them for restores. Create it with pegasus backup key, and use the same file on every node. If the key is lost, the backups cannot be restored. Without a key, backups are not encrypted. Read at startup."`
 	DecryptionKeyFiles []string `key:"decryption_key_files" example:"[/etc/pegasus/backup-2025.key]" desc:"Files with further keys, which only decrypt: earlier keys that backups or archived log still need, and the next key before any node encrypts with it. pegasus backup keys says when one can go. Read at startup."`
 	BytesPerSecond     Size     `key:"bytes_per_second" reload:"true" adaptive:"true" desc:"Total rate limit of this node for backup uploads, and likewise for restore downloads. 0: unlimited. auto: unlimited on an idle node, and otherwise 16MiB to 320MiB by foreground latency; 64MiB if limits.background_percent is a number."`
+
+	ArchiveInterval time.Duration `key:"archive_interval" min:"100ms" max:"20s" desc:"How long a log archive gathers a table's writes into one file. A lost site loses up to this much more. On S3 each file is a paid request."`
 }
 
 // Export bounds what other clusters read and write directly on the data listener, beside what Kafka brings them.
@@ -212,7 +215,8 @@ func DefaultServer() Server {
 		},
 		Balance:  Balance{ByLoad: true, MinLoad: 500, Sustain: 30 * time.Second, Cooldown: 5 * time.Minute, BytesPerHour: 100 << 30},
 		Snapshot: Snapshot{BytesPerSecond: 64 << 20, Parallel: 2},
-		Backup:   Backup{BytesPerSecond: Auto},
+		S3:       defaultS3(),
+		Backup:   Backup{BytesPerSecond: Auto, ArchiveInterval: 2 * time.Second},
 		Export:   Export{BytesPerSecond: 64 << 20, Parallel: 8},
 		Load:     Loads{BytesPerSecond: Auto, Parallel: 1},
 		Limits: Limits{

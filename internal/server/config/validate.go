@@ -121,6 +121,7 @@ func (s Server) Validate() error {
 	s.checkLimits(&found)
 	s.checkTLS(&found)
 	s.checkSecurity(&found)
+	s.S3.check(&found, "s3")
 	return found.err()
 }
 

@@ -1,5 +1,5 @@
 // Package remote opens remote storage by URL, for commands and nodes: file:///PATH,
-// hdfs://HOST:PORT/PATH or viewfs://TABLE/PATH.
+// hdfs://HOST:PORT/PATH, viewfs://TABLE/PATH or s3://BUCKET/PATH.
 package remote
 
 import (
@@ -14,34 +14,80 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob/hdfs"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/storage/s3"
 )
 
-// Open opens a folder of remote files, and makes it if it is missing. logger hears of what had to be repeated; nil for none. The caller
-// closes the store.
-func Open(ctx context.Context, url string, keys config.HDFS, logger *slog.Logger) (blob.Store, error) {
-	return open(ctx, hdfs.Options{URL: url, Logger: logger}, keys)
+// Storage opens folders with the settings of a node or a command. It is safe for concurrent use. The
+// caller closes each store.
+type Storage struct {
+	hdfs config.HDFS
+	s3   *s3.Client
 }
 
-func open(ctx context.Context, opts hdfs.Options, keys config.HDFS) (blob.Store, error) {
-	url := opts.URL
+// New contacts no server.
+func New(hdfsKeys config.HDFS, s3Keys config.S3) *Storage {
+	opts := s3.Options{
+		Endpoint: s3Keys.Endpoint, Region: s3Keys.Region, CAFile: s3Keys.CAFile,
+		CredentialsFile: s3Keys.CredentialsFile, Profile: s3Keys.Profile, KMSKey: s3Keys.KMSKey,
+	}
+	if style := s3Keys.AddressingStyle; style == "path" || style == "virtual" {
+		opts.PathStyle = new(style == "path")
+	}
+	if s3Keys.Encryption != "default" {
+		opts.Encryption = s3Keys.Encryption
+	}
+	return &Storage{hdfs: hdfsKeys, s3: s3.NewClient(opts)}
+}
+
+// Default is New with no key set.
+func Default() *Storage { return New(config.HDFS{}, config.S3{}) }
+
+// Open opens a folder, and makes it if it is missing. logger hears of repeated calls, and may be nil.
+func (s *Storage) Open(ctx context.Context, url string, logger *slog.Logger) (blob.Store, error) {
+	return s.open(ctx, url, s3.Make, logger)
+}
+
+// OpenExisting is Open for a folder that must exist.
+func (s *Storage) OpenExisting(ctx context.Context, url string, logger *slog.Logger) (blob.Store, error) {
+	return s.open(ctx, url, s3.Existing, logger)
+}
+
+// OpenForeign is OpenExisting for a folder that other tools wrote, whose files may have any name.
+func (s *Storage) OpenForeign(ctx context.Context, url string) (blob.Store, error) {
+	return s.open(ctx, url, s3.Foreign, nil)
+}
+
+func (s *Storage) open(ctx context.Context, url string, mode s3.Mode, logger *slog.Logger) (blob.Store, error) {
+	if strings.HasPrefix(url, s3.Scheme) {
+		return s.s3.Open(ctx, url, mode, logger)
+	}
 	if err := Check(url); err != nil {
 		return nil, err
 	}
 	if path, ok := strings.CutPrefix(url, "file://"); ok {
-		if _, err := os.Stat(path); err != nil && opts.MustExist {
+		if _, err := os.Stat(path); err != nil && mode != s3.Make {
 			return nil, fmt.Errorf("open remote files: %w", err)
 		}
 		return local.Open(url)
 	}
-	opts.User, opts.ConfDir, opts.Replication = keys.User, cmp.Or(keys.ConfDir, os.Getenv("HADOOP_CONF_DIR")), keys.Replication
-	opts.Kerberos = hdfs.Kerberos{
-		Principal: keys.Principal, Keytab: keys.Keytab, CredentialCache: keys.CredentialCache, Config: keys.KerberosConfig,
-	}
-	return hdfs.Open(ctx, opts)
+	keys := s.hdfs
+	return hdfs.Open(ctx, hdfs.Options{
+		URL: url, MustExist: mode != s3.Make, ReadAnyName: mode == s3.Foreign, Logger: logger,
+		User: keys.User, ConfDir: cmp.Or(keys.ConfDir, os.Getenv("HADOOP_CONF_DIR")), Replication: keys.Replication,
+		Kerberos: hdfs.Kerberos{
+			Principal: keys.Principal, Keytab: keys.Keytab, CredentialCache: keys.CredentialCache, Config: keys.KerberosConfig,
+		},
+	})
 }
+
+// S3Endpoint returns the URL of the server behind s3:// URLs, or "" for Amazon S3.
+func (s *Storage) S3Endpoint(ctx context.Context) (string, error) { return s.s3.Endpoint(ctx) }
 
 // Check says whether an address is one that Open takes.
 func Check(url string) error {
+	if strings.HasPrefix(url, s3.Scheme) {
+		return s3.CheckURL(url)
+	}
 	if i := strings.IndexAny(url, "?#"); strings.HasPrefix(url, "file:") && i >= 0 && i < len(url)-1 {
 		return fmt.Errorf("storage URL %q takes no query or fragment: remove it, or write ? as %%3F and # as %%23", url[:i+1]+"...")
 	}
@@ -51,14 +97,4 @@ func Check(url string) error {
 // Destroy removes an open folder with everything in it. The caller closes the store.
 func Destroy(ctx context.Context, files blob.Store) error {
 	return files.(interface{ Destroy(context.Context) error }).Destroy(ctx) // what Open returns has it
-}
-
-// OpenExisting opens a folder to read what is there. One that does not exist is an error, and not made.
-func OpenExisting(ctx context.Context, url string, keys config.HDFS, logger *slog.Logger) (blob.Store, error) {
-	return open(ctx, hdfs.Options{URL: url, MustExist: true, Logger: logger}, keys)
-}
-
-// OpenForeign is OpenExisting for a folder of HDFS that other tools wrote, whose files may have any name.
-func OpenForeign(ctx context.Context, url string, keys config.HDFS) (blob.Store, error) {
-	return open(ctx, hdfs.Options{URL: url, MustExist: true, ReadAnyName: true}, keys)
 }

@@ -7,12 +7,11 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
 func TestOpen(t *testing.T) {
 	dir := t.TempDir()
-	s, err := Open(t.Context(), "file://"+dir+"/folder", config.HDFS{}, nil)
+	s, err := Default().Open(t.Context(), "file://"+dir+"/folder", nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -23,8 +22,8 @@ func TestOpen(t *testing.T) {
 	if left, _ := os.ReadDir(dir); len(left) != 0 {
 		t.Errorf("left behind: %v", left)
 	}
-	for _, url := range []string{"", "/path", "s3://bucket", "file://host/path"} {
-		if _, err := Open(t.Context(), url, config.HDFS{}, nil); err == nil || !strings.Contains(err.Error(), "hdfs://HOST:PORT/PATH") {
+	for _, url := range []string{"", "/path", "gs://bucket/a", "file://host/path"} {
+		if _, err := Default().Open(t.Context(), url, nil); err == nil || !strings.Contains(err.Error(), "hdfs://HOST:PORT/PATH") {
 			t.Errorf("%q: %v", url, err)
 		}
 	}

@@ -9,10 +9,14 @@ import (
 // Mark stands for what was removed.
 const Mark = "REDACTED"
 
-var secrets = regexp.MustCompile(`(pgt_)[0-9A-Za-z]{16,}|(://[^/:@\s]*:)[^/@\s]*(@)|([?&](?i:password|secret|token)=(?:pgt_)?)[^&\s"]*[^&\s":]`)
+var secrets = regexp.MustCompile(`(pgt_)[0-9A-Za-z]{16,}|(://[^/:@\s]*:)[^/@\s]*(@)|` +
+	`([?&](?i:password|[\w-]*secret[\w-]*|[\w-]*token)=(?:pgt_)?)[^&\s"]*[^&\s":]|` +
+	`(s3[an]?://[^/:@\s]*:)[^@\s]*(@)`) // a secret key may contain slashes
 
 // Secrets removes tokens, and the passwords of URLs.
-func Secrets(text string) string { return secrets.ReplaceAllString(text, "${1}${2}${4}"+Mark+"${3}") }
+func Secrets(text string) string {
+	return secrets.ReplaceAllString(text, "${1}${2}${4}${5}"+Mark+"${3}${6}")
+}
 
 var (
 	// A quotation that is cut off runs to the end.

@@ -28,3 +28,16 @@ func TestSecretsInAQuery(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestSecretKeysInS3URLs(t *testing.T) {
+	for text, want := range map[string]string{
+		"to s3://KEY:a/b+c@bucket/x failed":               "to s3://KEY:REDACTED@bucket/x failed",
+		"s3://b/x?access-key=K&secret-access-key=a/b&c=d": "s3://b/x?access-key=K&secret-access-key=REDACTED&c=d",
+		"s3://b/x?AWS_SESSION_TOKEN=a":                    "s3://b/x?AWS_SESSION_TOKEN=REDACTED",
+		"s3://bucket/a@b":                                 "s3://bucket/a@b",
+	} {
+		if got := Secrets(text); got != want {
+			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}

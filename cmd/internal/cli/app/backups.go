@@ -16,13 +16,16 @@ import (
 // backupPreconditions are what a folder of backups may not fulfil.
 var backupPreconditions = []error{store.ErrNoStore, store.ErrForeign, store.ErrNoBackup, store.ErrPinned, store.ErrNoKey, os.ErrNotExist}
 
+// Storage opens remote folders with the client's settings.
+func (a *App) Storage() *remote.Storage { return remote.New(a.Client.HDFS, a.Client.S3) }
+
 // WithBackups runs a command's body with a folder of backups.
 func (a *App) WithBackups(ctx context.Context, url string, body func(s *store.Store) error) error {
 	key, err := store.ReadKeyList(a.Client.BackupKeyFile)
 	if err != nil {
 		return Preconditionf("%v", err)
 	}
-	files, err := remote.OpenExisting(ctx, url, a.Client.HDFS, nil)
+	files, err := a.Storage().OpenExisting(ctx, url, nil)
 	if err == nil {
 		var s *store.Store
 		if s, err = store.Open(ctx, files); err == nil {

@@ -11,16 +11,15 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/cmd/internal/progress"
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 // WithSet runs a command's body with the folder of a set. write makes the folder if it is missing.
 func (a *App) WithSet(ctx context.Context, url string, write bool, body func(files blob.Store) error) error {
-	open := remote.OpenExisting
+	open := a.Storage().OpenExisting
 	if write {
-		open = remote.Open
+		open = a.Storage().Open
 	}
-	files, err := open(ctx, url, a.Client.HDFS, nil)
+	files, err := open(ctx, url, nil)
 	if err == nil {
 		err = errors.Join(body(files), files.Close())
 	}

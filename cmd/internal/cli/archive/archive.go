@@ -90,7 +90,7 @@ a new folder there, add --new-folder.`,
 			})
 		})
 	}
-	cmd.Flags().StringVar(&to, "to", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&to, "to", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
 	cmd.Flags().StringVar(&retain, "retain-bytes", "10GiB", "maximum `SIZE` of log that a node retains while the folder is unavailable")
 	cmd.Flags().DurationVar(&retainTime, "retain-time", 24*time.Hour, "maximum `TIME` that a node retains log while the folder is unavailable")
 	cmd.Flags().DurationVar(&cutEvery, "cut-every", 5*time.Second, "`TIME` between consistent cuts, the points that restore --at can choose; 0 = no cuts")

@@ -23,7 +23,7 @@ type backupFlags struct {
 func (b *backupFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringSliceVar(&b.spec.Tables, "tables", nil, "tables to back up: `NAME,...`")
 	cmd.Flags().BoolVar(&b.spec.All, "cluster", false, "all tables")
-	cmd.Flags().StringArrayVar(&b.to, "to", nil, "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringArrayVar(&b.to, "to", nil, "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
 	cmd.Flags().StringVar(&b.rate, "rate", "0", "maximum `SIZE` that each node writes per second; 0 = the node's backup.bytes_per_second")
 	_ = cmd.MarkFlagRequired("to") // the flag is there
 }

@@ -19,7 +19,6 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -283,7 +282,7 @@ func exportBackup(ctx context.Context, a *app.App, s *store.Store, m *manifest.M
 		}
 		url = "file://" + path
 	}
-	to, err := remote.Open(ctx, url, a.Client.HDFS, nil)
+	to, err := a.Storage().Open(ctx, url, nil)
 	if err != nil {
 		return err
 	}

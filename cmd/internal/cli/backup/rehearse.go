@@ -41,7 +41,7 @@ pegasus_last_proven_restore_seconds reports the age of each table's last success
 			return a.RunJob(ctx, c, restore.RehearsalKind, &spec, wait)
 		})
 	}
-	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
 	cmd.Flags().StringSliceVar(&spec.Tables, "tables", nil, "tables to test: `NAME,...` (default: every table in the folder)")
 	cmd.Flags().StringVar(&spec.Schedule, "schedule", "", "test only backups created by the schedule `NAME`")
 	cmd.Flags().Int32Var(&spec.Replicas, "replicas", 1, "replica count `N` of the scratch tables")

@@ -185,7 +185,7 @@ made the backup.`,
 }
 
 func backupCopy(ctx context.Context, a *app.App, from *store.Store, m *manifest.Manifest, url string) error {
-	files, err := remote.Open(ctx, url, a.Client.HDFS, nil)
+	files, err := a.Storage().Open(ctx, url, nil)
 	if err != nil {
 		return err
 	}

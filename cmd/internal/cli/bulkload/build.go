@@ -57,8 +57,8 @@ func newBulkloadBuildCmd(a *app.App) *cobra.Command {
 		Short: "Build a dataset from CSV, JSON Lines or Parquet files, or from an Apache Pegasus backup",
 		Long: `Build a bulk-load dataset from CSV, JSON Lines or Parquet files, whose rows can be in
 any order. An input is a file, a folder or a quoted pattern, local or at a URL such as
-hdfs://HOST:PORT/PATH, or - for standard input. Folders named NAME=VALUE count as columns.
---preview shows how the input is read.
+hdfs://HOST:PORT/PATH or s3://BUCKET/PATH, or - for standard input. Folders named NAME=VALUE count
+as columns. --preview shows how the input is read.
 
 The dataset is partitioned like the table. The partition count comes from --partitions, from --like,
 or else from the cluster. A dataset can also be loaded into a table with a different count.
@@ -236,7 +236,7 @@ func bulkloadBuild(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 		}
 	}
 	f.rows.Now, f.rows.Warn = time.Now(), func(message string) { fmt.Fprintln(a.Stderr, "warning:", message) }
-	files := &inputFiles{hdfs: a.Client.HDFS, stdin: a.Stdin, scratch: shape.Scratch,
+	files := &inputFiles{storage: a.Storage(), stdin: a.Stdin, scratch: shape.Scratch,
 		spool: f.rows.Format == "parquet", warn: f.rows.Warn}
 	defer files.close()
 	if err := files.find(cmd.Context(), f.inputs); err != nil {

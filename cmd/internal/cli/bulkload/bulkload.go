@@ -23,7 +23,7 @@ func Command(a *app.App) *cobra.Command {
 		jobs.Status(), jobs.Watch(), jobs.Cancel("The table is left unchanged. A load that has committed runs to completion."))
 	cmd.Long = `A bulk load ingests a dataset (a "set": sorted SSTables and their manifest) into a
 table, either completely or not at all. The dataset is in a folder whose URL is
-hdfs://HOST:PORT/PATH or file:///PATH. See docs/guides/bulkload.md.`
+hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH. See docs/guides/bulkload.md.`
 	return cmd
 }
 

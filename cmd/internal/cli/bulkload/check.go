@@ -81,7 +81,7 @@ func bulkloadCheck(ctx context.Context, a *app.App, c app.Cluster, url, table st
 
 // checkSet reads the manifest, and looks whether all files are there.
 func checkSet(ctx context.Context, a *app.App, url string) (*set.Manifest, error) {
-	files, err := remote.OpenExisting(ctx, url, a.Client.HDFS, nil)
+	files, err := a.Storage().OpenExisting(ctx, url, nil)
 	if err != nil {
 		return nil, err
 	}

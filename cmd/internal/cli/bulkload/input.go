@@ -16,13 +16,12 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/rowfile"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 // inputFiles finds and opens the files of a build: local ones, remote ones and standard input.
 type inputFiles struct {
-	hdfs    config.HDFS
+	storage *remote.Storage
 	stdin   io.Reader
 	scratch string
 	spool   bool // standard input is Parquet, which needs random access

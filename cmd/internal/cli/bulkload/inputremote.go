@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/storage/s3"
 )
 
 type remoteFile struct {
@@ -42,8 +42,8 @@ func (f *inputFiles) addRemote(ctx context.Context, input string) error {
 
 func (f *inputFiles) addRemotePath(ctx context.Context, server, location string) error {
 	parent, name := path.Split(location)
-	if parent == "" {
-		err := f.addRemoteFolder(ctx, server+location+"/", nil)
+	if parent == "" && (name == "" || !strings.HasPrefix(server, s3.Scheme)) { // a bucket can be opened, the root of HDFS not
+		err := f.addRemoteFolder(ctx, strings.TrimSuffix(server+location, "/")+"/", nil)
 		if errors.Is(err, fs.ErrExist) {
 			return fmt.Errorf("%s is directly in the root folder: move it to another, or pipe it into --input -", server+location)
 		}
@@ -105,7 +105,7 @@ func (f *inputFiles) store(ctx context.Context, folder string) (blob.Store, erro
 	if files := f.stores[folder]; files != nil {
 		return files, nil
 	}
-	files, err := remote.OpenForeign(ctx, folder, f.hdfs)
+	files, err := f.storage.OpenForeign(ctx, folder)
 	if err == nil {
 		f.stores[folder] = files
 	}

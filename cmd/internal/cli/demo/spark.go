@@ -17,7 +17,6 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/backup"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/bulkload"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -74,7 +73,7 @@ func (d *sparkDemo) run(ctx context.Context) (err error) {
 		{"back up rome, compare its digest with Spark's", d.compare},
 	}
 	d.remote = strings.TrimSuffix(d.remote, "/") + "/pegasus-demo-" + strconv.FormatInt(time.Now().UnixNano(), 36)
-	files, err := remote.Open(ctx, d.remote, config.HDFS{}, nil)
+	files, err := remote.Default().Open(ctx, d.remote, nil)
 	if err != nil {
 		return err
 	}

@@ -103,7 +103,7 @@ if revoked since; --dry-run lists them. Tokens are not backed up: see pegasus se
 			return followAll(ctx, a, c, jobs, wait)
 		})
 	}
-	cmd.Flags().StringVar(&from, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&from, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
 	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup (default: the newest, if it has all tables that older ones have)")
 	cmd.Flags().Int32Var(&replicas, "replicas", 0, "replica count `N` for every table (default: as in the backup)")
 	cmd.Flags().BoolVar(&missing, "missing", false, "skip tables that the cluster already has")

@@ -102,7 +102,7 @@ restore cancel. See docs/guides/restore.md.`,
 		})
 	}
 	cmd.Flags().StringVar(&spec.Table, "table", "", "`NAME` of the new table")
-	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
 	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; with --at or --exact, the one to replay the log on (default: the newest that has the table)")
 	cmd.Flags().Int32Var(&spec.SourceID, "source-id", 0, "table `ID` of --source, if several tables have had that name")
 	at.flags(cmd)
@@ -273,7 +273,7 @@ docs/runbooks/bad-write.md.`,
 		})
 	}
 	cmd.Flags().StringVar(&spec.Table, "into", "", "`TABLE` to write to")
-	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&spec.From, "from", "", "`URL` of the backup folder: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
 	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup; with --at or --exact, the one to replay the log on (default: the newest that has the table)")
 	cmd.Flags().Int32Var(&spec.SourceID, "source-id", 0, "table `ID` of --source, if several tables have had that name")
 	at.flags(cmd)

@@ -23,27 +23,31 @@ import (
 
 // DoctorCommand returns `pegasus doctor`.
 func DoctorCommand(a *app.App) *cobra.Command {
+	var folders []string
 	cmd := &cobra.Command{
 		Use:   "doctor",
 		Short: "Check whether this machine can run a node",
 		Long: `Check whether this machine can run the node that a configuration describes: fsync
 latency, open file limit, memory, free space, ports, host names, key files, certificates, the data
 directory's identity, and clock skew against the control plane members. Without a configuration
-file the defaults are checked, with the data in the working directory. The command changes nothing,
-and exits with status 10 if a check fails.`,
+file the defaults are checked, with the data in the working directory. The command exits with status 10
+if a check fails. It changes nothing, except that --storage writes and removes a file of 8 MiB.`,
 		Example: `  pegasus doctor
   pegasus doctor --dev
-  pegasus doctor --config /etc/pegasus/node.yaml -o json`,
+  pegasus doctor --config /etc/pegasus/node.yaml -o json
+  pegasus doctor --config /etc/pegasus/node.yaml --storage s3://backups/east`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, _, err := loadServer(cmd)
 			if err != nil {
 				return err
 			}
-			return examine(cmd.Context(), a, checksOf(cfg, cmd.Flag("config").Value.String() != "" || isDev(cmd)))
+			checks := checksOf(cfg, cmd.Flag("config").Value.String() != "" || isDev(cmd))
+			return examine(cmd.Context(), a, append(checks, storageChecks(cfg, folders)...))
 		},
 	}
 	addServerFlags(cmd)
+	cmd.Flags().StringArrayVar(&folders, "storage", nil, "`URL` of a backup folder to test with the node's credentials; repeatable")
 	return cmd
 }
 

@@ -33,6 +33,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	brokers := flags.Int("brokers", 1, "Kafka brokers: 0, 1 or 3")
 	secure := flags.Bool("secure", false, "let Kafka listen with TLS and SASL too")
 	dataNodes := flags.Int("datanodes", 1, "HDFS DataNodes; 0 for no HDFS")
+	s3 := flags.Bool("s3", false, "start a MinIO too, which make release-tools installs")
 	limit := flags.Duration("wait", 10*time.Minute, "give up after this long")
 	if err := flags.Parse(args); err != nil {
 		return 2
@@ -49,7 +50,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	case "fetch":
 		err = services.Fetch(ctx)
 	case "up":
-		lines, err = services.Up(ctx, *dir, services.UpOptions{Brokers: *brokers, Secure: *secure, DataNodes: *dataNodes})
+		lines, err = services.Up(ctx, *dir, services.UpOptions{Brokers: *brokers, Secure: *secure, DataNodes: *dataNodes, S3: *s3})
 		lines = append(lines, "", "the lines above are in "+filepath.Join(*dir, services.AddressFile))
 	case "down":
 		lines, err = services.Down(ctx, *dir)

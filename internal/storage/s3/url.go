@@ -1,0 +1,66 @@
+package s3
+
+import (
+	"fmt"
+	"io/fs"
+	"path"
+	"regexp"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/core/blob"
+)
+
+// Scheme begins every URL of this package.
+const Scheme = "s3://"
+
+// maxKeyBytes is S3's limit, which includes the prefix.
+const maxKeyBytes = 1024
+
+// bucketName also admits the capitals and underscores of old buckets and other servers.
+var bucketName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{1,253}[A-Za-z0-9]$`)
+
+// folder is a parsed URL.
+type folder struct {
+	bucket string
+	prefix string // empty, or ends with a slash
+}
+
+// CheckURL says whether Open accepts the URL of a folder.
+func CheckURL(url string) error {
+	_, err := parseURL(url, Make)
+	return err
+}
+
+func parseURL(url string, mode Mode) (folder, error) {
+	if err := blob.CheckURL(url); err != nil {
+		return folder{}, err
+	}
+	rest, ok := strings.CutPrefix(url, Scheme)
+	bucket, prefix, _ := strings.Cut(rest, "/")
+	prefix = path.Clean("/" + prefix)[1:]
+	switch {
+	case !ok || !bucketName.MatchString(bucket):
+		return folder{}, fmt.Errorf("storage URL %q names no valid bucket: use s3://BUCKET/PATH", url)
+	case strings.HasSuffix(bucket, "--x-s3"):
+		return folder{}, fmt.Errorf("storage URL %q: directory buckets list their objects in no order: use a general purpose bucket", url)
+	case mode == Foreign:
+	case prefix == "": // gc would abort the uploads of the bucket's other users
+		return folder{}, fmt.Errorf("storage URL %q: name a folder in the bucket, such as %s%s/pegasus", url, Scheme, bucket)
+	case strings.ContainsAny(prefix, `:#%\`): // the allow-list would read them differently
+		return folder{}, fmt.Errorf(`storage URL %q: the path must not contain any of : ? # %% \`, url)
+	}
+	if prefix != "" {
+		prefix += "/"
+	}
+	return folder{bucket, prefix}, nil
+}
+
+func (f folder) String() string { return strings.TrimSuffix(Scheme+f.bucket+"/"+f.prefix, "/") }
+
+// checkLength says whether a name fits into a key.
+func (f folder) checkLength(name string) error {
+	if n := len(f.prefix) + len(name); n > maxKeyBytes {
+		return fmt.Errorf("%w: its key has %d bytes, and S3 allows %d: choose a shorter path", fs.ErrInvalid, n, maxKeyBytes)
+	}
+	return nil
+}
