@@ -227,6 +227,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=switchover
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=witness
 	$(MAKE) site-drill
+	$(MAKE) release-tools drill DRILL="-storage s3"
 	$(MAKE) overload
 	$(MAKE) promises SEEDS=200
 	PEGASUS_MOMENTS=100 go test -count=1 -timeout 30m -v -run '^TestAnyMomentComesBack$$' ./test/sites

@@ -54,6 +54,18 @@
         </dependency>
       </dependencies>
     </profile>
+    <!-- For the drill on S3. It brings the AWS SDK, which has 700 MB. -->
+    <profile>
+      <id>s3</id>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.hadoop</groupId>
+          <artifactId>hadoop-aws</artifactId>
+          <version>3.5.0</version>
+          <scope>test</scope>
+        </dependency>
+      </dependencies>
+    </profile>
   </profiles>
 
   <build>

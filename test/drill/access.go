@@ -97,7 +97,7 @@ func (d *drill) secureSite(ctx context.Context, s *site.Site) error {
 	sec := site.Security{
 		Dir: dir, Storage: d.url(rootPath), Links: d.linkSecrets(), ContextsFile: filepath.Join(d.clientsDir(), "contexts.yaml"),
 	}
-	sec.Settings, sec.Env = d.hdfsLogin()
+	sec.Settings, sec.Env = d.files.login()
 	if err := s.Secure(ctx, sec); err != nil {
 		return err
 	}
@@ -173,7 +173,7 @@ func (d *drill) restoreAccess(ctx context.Context) error {
 	if err := d.wantGrants(ctx, nil); err != nil {
 		return fmt.Errorf("before the restore: %w", err)
 	}
-	if err := d.east.Run(ctx, nil, "restore", "cluster", "--from", d.url(snapshotPath), "--missing", "--grants"); err != nil {
+	if err := d.east.Run(ctx, nil, "restore", "cluster", "--from", d.frozen, "--missing", "--grants"); err != nil {
 		return err
 	}
 	if err := d.wantGrants(ctx, d.grants); err != nil {

@@ -25,9 +25,8 @@ type drill struct {
 	usage    usage
 	cleanups []func()
 
-	kdc        *services.KDC // nil unless secure
 	kafka      *services.Kafka
-	hdfs       *services.HDFS
+	files      storage
 	east, west *site.Site // east is the one that is lost
 
 	writers    []*writer
@@ -42,6 +41,7 @@ type drill struct {
 	halfLinked []period
 
 	point    window // the point in time to restore is point.to
+	frozen   string // the URL of the backups that have it
 	restored tally
 }
 
@@ -59,6 +59,7 @@ func run(ctx context.Context, o options, out io.Writer) error {
 		options: o, out: out, oracle: newOracle(int(o.size / valueBytes)), usage: newUsage(),
 		stopWriter: map[*site.Site]func(){}, secrets: secrets{},
 	}
+	d.files = storages[o.storage](d)
 	defer d.close()
 	fmt.Fprintf(out, "%s in %d rows and %d partitions, in %s\n", o.size, d.oracle.loadedRows, o.partitions, o.dir)
 	began := time.Now()

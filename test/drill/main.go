@@ -1,6 +1,6 @@
 // Drill rehearses the loss of a site, with real pegasus processes at their default settings and real
-// Kafka, HDFS and Spark. Clients write throughout, and an oracle checks every row against what they
-// were told. It reports the duration of each step and the peak memory of each process.
+// Kafka, Spark, and HDFS or S3. Clients write throughout, and an oracle checks every row against what
+// they were told. It reports the duration of each step and the peak memory of each process.
 //
 // Unless -secure=false is given, everything is authenticated and encrypted, each client has only the
 // roles that it needs, and certificates and tokens are rotated under load.
@@ -23,6 +23,7 @@ import (
 
 type options struct {
 	binary, sparkPOM, dir string
+	storage               string // a key of storages
 	size                  bytesize.Size
 	partitions            int
 	stall                 time.Duration
@@ -37,12 +38,13 @@ func runMain(ctx context.Context, _ []string, stdout, stderr io.Writer) int {
 	flag.StringVar(&o.sparkPOM, "spark", "spark/pom.xml", "the Maven `project` of the Spark connector")
 	flag.StringVar(&o.dir, "dir", os.TempDir(), "`directory` with free space for five times the size")
 	flag.Func("size", "`bytes` to load (default 1GiB)", func(s string) error { return o.size.UnmarshalText([]byte(s)) })
+	flag.StringVar(&o.storage, "storage", "hdfs", "`kind` of storage for the dataset and the backups: hdfs, or s3 on MinIO")
 	flag.IntVar(&o.partitions, "partitions", 16, "partitions of the table")
 	flag.DurationVar(&o.stall, "stall", 15*time.Minute, "fail a step that makes no progress for this long")
 	flag.BoolVar(&o.secure, "secure", true, "secure both sites, Kafka and HDFS, and rotate credentials under load")
 	flag.Parse()
-	if flag.NArg() > 0 || o.size < valueBytes || o.stall <= 0 {
-		fmt.Fprintln(stderr, "drill: want no arguments, a -size of at least 4KiB and a positive -stall")
+	if flag.NArg() > 0 || o.size < valueBytes || o.stall <= 0 || storages[o.storage] == nil {
+		fmt.Fprintln(stderr, "drill: want no arguments, a -size of at least 4KiB, a positive -stall, and hdfs or s3 as -storage")
 		return 2
 	}
 	if err := runInTempDir(ctx, o, stdout); err != nil {

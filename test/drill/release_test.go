@@ -15,7 +15,7 @@ func TestDrill(t *testing.T) {
 		t.Fatal(err)
 	}
 	o := options{
-		binary: binary, sparkPOM: "../../spark/pom.xml", dir: t.TempDir(),
+		binary: binary, sparkPOM: "../../spark/pom.xml", dir: t.TempDir(), storage: "hdfs",
 		size: 16 << 20, partitions: 4, stall: 3 * time.Minute, secure: true,
 	}
 	if err := run(t.Context(), o, t.Output()); err != nil {

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
@@ -18,12 +17,10 @@ const (
 	table, restoredTable = "drill", "restored"
 	eastName             = "east"
 
-	// Paths in HDFS.
-	rootPath     = "/drill"
-	setPath      = rootPath + "/set"
-	backupsPath  = rootPath + "/backups"
-	snapshotName = "before-the-loss"
-	snapshotPath = backupsPath + "/.snapshot/" + snapshotName
+	// Paths in the storage.
+	rootPath    = "/drill"
+	setPath     = rootPath + "/set"
+	backupsPath = rootPath + "/backups"
 )
 
 type step struct {
@@ -39,7 +36,7 @@ func (d *drill) steps() []step {
 		return step{name, run}
 	}
 	return slices.DeleteFunc([]step{
-		{"start Kafka and HDFS", d.startServices},
+		{"start Kafka and the storage", d.startServices},
 		{"start both sites", d.startSites},
 		{"build the bulk-load set", d.buildSet},
 		{"load it at east", d.load},
@@ -49,7 +46,7 @@ func (d *drill) steps() []step {
 		{"roll east's disk back, and back it up", d.rollBack},
 		{"split the table at east", d.split},
 		{"rotate the backup key", d.rotateKey},
-		{"take an HDFS snapshot", d.snapshot},
+		{"choose a point in time", d.snapshot},
 		{"destroy east, and start it empty", d.destroy},
 		ifSecure("restore the grants, and add the tokens", d.restoreAccess),
 		{"link east, and refill it", func(ctx context.Context) error { return d.link(ctx, d.east) }},
@@ -124,7 +121,7 @@ func (d *drill) load(ctx context.Context) error {
 	if err := d.startWriter(ctx, d.east); err != nil {
 		return err
 	}
-	return d.hadoop(ctx, fsShell, "-rm", "-r", "-skipTrash", setPath)
+	return d.files.remove(ctx, setPath)
 }
 
 // link applies the links file, waits until the empty site is filled, and sends a writer there.
@@ -180,10 +177,7 @@ func (d *drill) split(ctx context.Context) error {
 }
 
 // snapshot chooses the point in time, and freezes the backups with writes on both sides of it.
-func (d *drill) snapshot(ctx context.Context) error {
-	if err := d.hadoop(ctx, dfsAdmin, "-allowSnapshot", backupsPath); err != nil {
-		return err
-	}
+func (d *drill) snapshot(ctx context.Context) (err error) {
 	d.point.from = time.Now()
 	if err := d.awaitLink(ctx, d.east, d.point.from); err != nil {
 		return err
@@ -192,7 +186,8 @@ func (d *drill) snapshot(ctx context.Context) error {
 	if err := d.awaitArchive(ctx, d.as(d.east, backupName), d.point.to.Add(time.Second)); err != nil {
 		return err
 	}
-	return d.hadoop(ctx, fsShell, "-createSnapshot", backupsPath, snapshotName)
+	d.frozen, err = d.files.freeze(ctx)
+	return err
 }
 
 // loseEast kills east under its writer. What west has not confirmed may then be lost.
@@ -220,7 +215,7 @@ func (d *drill) destroy(ctx context.Context) error {
 
 func (d *drill) restore(ctx context.Context) error {
 	return d.runJob(ctx, d.as(d.east, backupName), "restore", "start", "--table", restoredTable, "--source", table,
-		"--from", d.url(snapshotPath), "--exact", d.pointInTime())
+		"--from", d.frozen, "--exact", d.pointInTime())
 }
 
 func (d *drill) checkRestored(ctx context.Context) error {
@@ -239,13 +234,9 @@ func (d *drill) count(ctx context.Context) error {
 	// Other tests build in the same folder.
 	cmd := exec.Command("flock", d.sparkPOM, "mvn", "-q", "-B", "-ntp", "-f", d.sparkPOM, "test",
 		"-Dtest=DrillTest", "-Dsurefire.failIfNoSpecifiedTests=false", "-Dspark.local.dir="+d.dir,
-		"-Dpegasus.from="+d.url(snapshotPath), "-Dpegasus.at="+d.pointInTime(), "-Dpegasus.keys="+strings.Join(d.keyFiles, ","),
+		"-Dpegasus.from="+d.frozen, "-Dpegasus.at="+d.pointInTime(), "-Dpegasus.keys="+strings.Join(d.keyFiles, ","),
 		fmt.Sprint("-Dpegasus.rows=", d.restored.rows), fmt.Sprint("-Dpegasus.checksum=", d.restored.checksum))
-	if d.secure {
-		cmd.Args = append(cmd.Args, "-Dmaven.test.additionalClasspath="+d.hdfs.ConfDir, "-Djava.security.krb5.conf="+d.kdc.Config,
-			"-Dspark.kerberos.principal="+sparkUser+"@"+services.Realm, "-Dspark.kerberos.keytab="+d.kdc.Keytab)
-		cmd.Env = append(os.Environ(), d.kdc.HadoopLogin(sparkUser)...) // spark-submit would log in
-	}
+	d.files.forSpark(cmd)
 	out, err := d.runTool(ctx, "Spark", 1<<20, cmd)
 	if err == nil && !strings.Contains(out, fmt.Sprintf("counted %d rows", d.restored.rows)) {
 		err = fmt.Errorf("the Spark job did not run:\n%s", out)

@@ -130,6 +130,15 @@ func (m *MinIO) Env() []string {
 	}
 }
 
+// SetEnv sets those variables in this process.
+func (m *MinIO) SetEnv() (err error) {
+	for _, variable := range m.Env() {
+		name, value, _ := strings.Cut(variable, "=")
+		err = errors.Join(err, os.Setenv(name, value))
+	}
+	return err
+}
+
 // Close kills the server.
 func (m *MinIO) Close() error { return m.Server.Kill() }
 

@@ -72,7 +72,9 @@ func (r *resources) addCluster(c *links.Cluster) {
 func (r resources) check(cfg *config.Server, strict bool) error {
 	var errs []error
 	for i, folder := range slices.Concat(r.sources, r.destinations) {
-		if blob.CheckURL(folder) == nil { // anything else cannot be opened
+		if err := blob.CheckURL(folder); err != nil && blob.WithoutPassword(folder) != folder {
+			errs = append(errs, fmt.Errorf("a secret in a storage URL is %w: %w", ErrNotAllowed, err)) // it would be stored
+		} else if err == nil { // anything else cannot be opened
 			// Backups that an earlier release wrote into a data directory stay readable without security.
 			mayBeData := i < len(r.sources) && cfg.Security.Mode == config.ModeOff
 			errs = append(errs, checkStorage(cfg, folder, strict, mayBeData))

@@ -35,7 +35,7 @@ public final class Backups {
 
     /** Opens the folder. The error names it if no backups are kept there. */
     public Backups(String url, Configuration conf) throws IOException {
-        root = new Path(url);
+        root = new Path(StorageUrls.forHadoop(url, conf));
         files = root.getFileSystem(conf);
         if (!files.exists(new Path(root, "root.json"))) {
             throw new FileNotFoundException(root + ": not a backup folder: it has no root.json. Name the folder that "

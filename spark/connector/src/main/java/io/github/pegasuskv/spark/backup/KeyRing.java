@@ -103,8 +103,9 @@ final class KeyRing implements Serializable {
                 tried.add(path);
             }
         }
-        FileSystem system = new Path(name).getFileSystem(conf);
-        Path path = system.makeQualified(new Path(name));
+        Path given = new Path(StorageUrls.forHadoop(name, conf));
+        FileSystem system = given.getFileSystem(conf);
+        Path path = system.makeQualified(given);
         if (system.exists(path)) {
             return path;
         }

@@ -31,7 +31,8 @@ public final class Snapshot {
      * Finds the backup that a state starts from: for a time, the newest one before it. The table may be left out where
      * the backup has only one. Its rows can be read after {@link #open}.
      */
-    public static Snapshot find(String root, Configuration conf, String table, State state) throws IOException {
+    public static Snapshot find(String url, Configuration conf, String table, State state) throws IOException {
+        String root = StorageUrls.forHadoop(url, conf);
         Backups backups = new Backups(root, conf);
         Manifest m = state.backup != null ? backups.get(backups.complete(state.backup), table)
             : backups.newest(table, state.time);

@@ -1,5 +1,6 @@
 package io.github.pegasuskv.spark.write;
 
+import io.github.pegasuskv.spark.backup.StorageUrls;
 import java.io.FileNotFoundException;
 import java.io.IOException;
 import java.io.OutputStream;
@@ -26,7 +27,7 @@ final class SetFolder {
     private final Path building;
 
     SetFolder(String url, Configuration conf) throws IOException {
-        folder = new Path(url);
+        folder = new Path(StorageUrls.forHadoop(url, conf));
         files = folder.getFileSystem(conf);
         building = new Path(folder, BUILDING + "/" + UUID.randomUUID());
     }
