@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -56,6 +57,9 @@ func (a *Archive) openFolder(ctx context.Context, t *table) (s *store.Store, err
 		s, err = store.Create(ctx, files, t.config.Owner)
 	} else {
 		s, err = t.reopen(ctx, files, identity)
+	}
+	if err == nil && t.config.Lock != 0 { // no segment is confirmed where it would not be locked
+		err = s.LockRoot(ctx, t.config.Lock.Until(time.Now()))
 	}
 	if err != nil {
 		return nil, errors.Join(withRemedy(err), files.Close())

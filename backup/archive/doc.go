@@ -42,4 +42,7 @@
 // that any reader finds is recorded in the folder, where every planner sees it.
 //
 // (archive.A8) A segment is confirmed only if the folder had its identity before and after the write.
+//
+// (archive.A9) With a lock period, a segment is locked when it is confirmed. Its base and the log in
+// between are then locked for at least that period too, or will be within store.LockPeriod.Margin.
 package archive

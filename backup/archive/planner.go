@@ -40,11 +40,13 @@ type Planner struct {
 	verifications []store.Verification
 	looked        int             // objects that plans have looked for since Refresh
 	inventory     store.Inventory // nil until a plan since Refresh needs it
+	rootLock      *time.Time      // likewise
 
 	bases    recent[manifest.ID, bases]
 	loads    recent[keptLoad, objects]
 	loadRuns recent[runID, []keptLoad]
 	logs     recent[int32, tableLog]
+	locks    recent[string, lockAnswer]
 }
 
 type tableLog struct {
@@ -76,13 +78,14 @@ func (p *Planner) Refresh(ctx context.Context, s *store.Store) (err error) {
 	if p.verifications, err = s.Verifications(ctx); err != nil {
 		return err
 	}
-	p.store, p.looked, p.inventory = s, 0, nil
+	p.store, p.looked, p.inventory, p.rootLock = s, 0, nil, nil
 	slices.Sort(p.noted)
 	p.Catalog.retain(p.ids)
 	p.bases.age()
 	p.loads.age()
 	p.loadRuns.age()
 	p.logs.age()
+	p.locks.age()
 	return nil
 }
 

@@ -33,6 +33,8 @@ const StreamPrefix = "archive/"
 type Config struct {
 	To    string           `json:"to"` // address of the folder of backups
 	Owner manifest.Cluster `json:"owner"`
+	// Lock makes each write restorable for so long, whatever is deleted.
+	Lock store.LockPeriod `json:"lock_seconds,omitempty"`
 }
 
 // Options of an Archive. Open is required; zero values take the default named behind the field.
@@ -158,7 +160,13 @@ func (a *Archive) Open(w stream.Wanted, source stream.Source) (stream.Feed, erro
 	}
 	feed := stream.Feed{Sink: &sink{a: a, t: t, partition: source.Partition}, Options: stream.Options{Removals: true, Cuts: true}}
 	if source.Partition == 0 { // one node leads it, and does for the table what has to be done once
-		feed.Run = func(ctx context.Context) error { return a.tend(ctx, t) }
+		feed.Run = func(ctx context.Context) error {
+			var g errgroup.Group
+			if g.Go(func() error { return a.tend(ctx, t) }); t.config.Lock != 0 {
+				g.Go(func() error { return a.keepLocked(ctx, t) })
+			}
+			return g.Wait()
+		}
 	}
 	return feed, nil
 }
@@ -167,6 +175,9 @@ func (a *Archive) Open(w stream.Wanted, source stream.Source) (stream.Feed, erro
 func (a *Archive) table(w stream.Wanted, source stream.Source) (*table, error) {
 	var c Config
 	if err := json.Unmarshal(w.Config, &c); err != nil {
+		return nil, fmt.Errorf("settings of stream %s: %w", w.Name, err)
+	}
+	if err := c.Lock.Check(c.To); err != nil {
 		return nil, fmt.Errorf("settings of stream %s: %w", w.Name, err)
 	}
 	a.mu.Lock()
@@ -215,7 +226,7 @@ func (a *Archive) merge(ctx context.Context, t *table, m *merger) (done Merged, 
 		return done, err
 	}
 	defer func() { err = errors.Join(err, s.Files().Close()) }()
-	return m.run(ctx, s, t.id, time.Now())
+	return m.run(t.locking(ctx), s, t.id, time.Now())
 }
 
 // sink is that of one partition.
@@ -484,7 +495,7 @@ func (a *Archive) try(ctx context.Context, t *table, s *segment) error {
 		}
 		s.name, s.data = segmentName(t.id, a.opts.Node, from, to), data
 	}
-	if _, err := t.store.Files().Create(ctx, s.name, s.data.content()); err != nil && !errors.Is(err, fs.ErrExist) {
+	if _, err := t.store.Files().Create(t.locking(ctx), s.name, s.data.content()); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return withRemedy(t.present.Check(ctx, t.store)) // it may have been unmounted meanwhile

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/checkpoint"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -29,6 +30,8 @@ type Spec struct {
 	KeepSeconds int64  `json:"keep_seconds,omitempty"`
 	// NewFolder has the schedules that write to this address continue in the folder of this backup.
 	NewFolder bool `json:"new_folder,omitempty"`
+	// Lock makes the backup immutable for so many seconds, with every object that it reuses.
+	Lock store.LockPeriod `json:"lock_seconds,omitempty"`
 }
 
 func parseSpec(raw json.RawMessage) (s Spec, err error) {
@@ -51,7 +54,7 @@ func parseSpec(raw json.RawMessage) (s Spec, err error) {
 	case s.Schedule == "" && s.KeepLast+int(s.KeepSeconds) > 0:
 		return s, errors.New("retention applies only to the backups of a schedule")
 	}
-	return s, nil
+	return s, s.Lock.Check(s.To)
 }
 
 // Table is a table as the control plane has it.

@@ -206,6 +206,13 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 // that for a reason to make another cut.
 func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store.Store, state *saved, said string) error {
 	w.end(ctx, h.ID(), state)
+	if spec.Lock != 0 {
+		until, err := lock(ctx, h, s, state.Backup, spec.Lock)
+		if err != nil {
+			return fmt.Errorf("backup %s is stored, but not immutable: %w", state.Backup, err)
+		}
+		said += "; it is immutable until " + until.Format(time.RFC3339)
+	}
 	if err := unpin(ctx, s, h.ID()); err != nil {
 		return err
 	}
@@ -221,6 +228,17 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 	}
 	h.Progress(1, 1, "backups", said)
 	return state.incomplete(said)
+}
+
+// lock makes a stored backup immutable. The job's pin keeps its objects meanwhile.
+func lock(ctx context.Context, h *job.Handle, s *store.Store, id manifest.ID, period store.LockPeriod) (time.Time, error) {
+	h.Progress(0, 0, "bytes", "locking the files of "+string(id))
+	m, err := s.Manifest(ctx, id)
+	if err != nil {
+		return time.Time{}, err
+	}
+	until := period.Until(time.Now())
+	return until, s.LockBackup(ctx, until, id, m.Objects)
 }
 
 // record tells the cluster of a folder that has got a backup.
@@ -258,7 +276,11 @@ func (w *Worker) cut(ctx context.Context, h *job.Handle, spec *Spec, files blob.
 		return err
 	}
 	// The folder first: what cannot be used shall not cost the cluster anything.
-	if _, err := w.openFolder(ctx, spec, files, state); err != nil {
+	s, err := w.openFolder(ctx, spec, files, state)
+	if err == nil && spec.Lock != 0 {
+		err = s.LockRoot(ctx, spec.Lock.Until(time.Now()))
+	}
+	if err != nil {
 		return err
 	}
 	for i, t := range state.Tables {

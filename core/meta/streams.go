@@ -2,6 +2,8 @@ package meta
 
 import (
 	"bytes"
+	"encoding/json"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -94,8 +96,8 @@ func withStream(t *metaapi.Table, s metaapi.Stream) *metaapi.Table {
 	return &next
 }
 
-// putStream adds a standing stream to a table, or changes its settings. Only a changed Config
-// starts a new generation.
+// putStream adds a standing stream to a table, or changes its settings. Only a Config for another
+// sink starts a new generation, which does not continue where the last one stopped.
 func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	compact(&q.Config)
 	old, out := tx.named(table)
@@ -113,7 +115,7 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	if i >= 0 && !old.Streams[i].Standing {
 		return failed(wire.ErrInvalidState, "table %q already uses the stream %s for a link or a feed: choose another name", table, q.Name)
 	}
-	if i >= 0 && bytes.Equal(old.Streams[i].Config, q.Config) {
+	if i >= 0 && sameSink(old.Streams[i].Config, q.Config) {
 		was := &old.Streams[i]
 		s.Generation, s.Paused = was.Generation, was.Paused
 		if !q.NewDestination {
@@ -126,6 +128,17 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 	tx.putTable(withStream(old, s))
 	tx.l.log.Info("stream added to a table", "table", table, "stream", q.Name, "generation", s.Generation)
 	return done
+}
+
+// sameSink compares two Configs, but for the period for which an archive locks its files.
+func sameSink(a, b json.RawMessage) bool {
+	var x, y map[string]json.RawMessage
+	if json.Unmarshal(a, &x) != nil || json.Unmarshal(b, &y) != nil {
+		return bytes.Equal(a, b)
+	}
+	delete(x, "lock_seconds")
+	delete(y, "lock_seconds")
+	return maps.EqualFunc(x, y, func(a, b json.RawMessage) bool { return bytes.Equal(a, b) })
 }
 
 // nextGeneration assigns a stream generation. All calls in one tx return the same one.

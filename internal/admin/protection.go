@@ -92,6 +92,16 @@ type Recoverable struct {
 	VerifiedUntil time.Time `json:"verified_until,omitzero"`
 	LastVerified  time.Time `json:"last_verified,omitzero"` // when any backup of the table last was
 	Warnings      []string  `json:"warnings,omitempty"`     // about what does not affect the latest state
+	// Absent if the storage shows no locked backup of the table.
+	Immutable *Immutable `json:"immutable,omitempty"`
+}
+
+// Immutable is the newest state of a table that nobody can destroy, by the storage's own answers.
+type Immutable struct {
+	Base    string    `json:"base,omitempty"`    // the backup that it starts from
+	Reaches time.Time `json:"reaches,omitzero"`  // it has all writes up to this time
+	Until   time.Time `json:"until,omitzero"`    // when the first lock ends that a restore depends on
+	Unknown string    `json:"unknown,omitempty"` // why the other fields are absent
 }
 
 // RecoverableOf returns what a folder can restore of a table, or nil if that is not reported.

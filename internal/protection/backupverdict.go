@@ -28,6 +28,7 @@ func (v *verdict) judgeBackups(plans []plan) {
 		v.renewed = v.renewed || (scheduled || archived) && !d.Local
 		if d.State == admin.FolderOK {
 			v.countFolder(d, archived)
+			v.judgeLocks(d, plans)
 			continue
 		}
 		if v.judgeAbsent(d, scheduled || archived); archived {
@@ -76,7 +77,7 @@ func (f *facts) recoverableIn(d *folder, table int32) admin.Recoverable {
 		archived = &recoverable.Archived{Reached: out.Reached.Add(-f.now.Sub(d.Checked))}
 	}
 	r := recoverable.Of(d.URL, d.planOf(table), archived)
-	if r.State != admin.RecoverableNeedsKey {
+	if r.Immutable = d.locks[table].report(f.now); r.State != admin.RecoverableNeedsKey {
 		r.Warnings = append(r.Warnings, d.lacking[table]...)
 	} else if f.known.KeysDiffer != "" { // a new backup would not help
 		r.Why += "; " + f.known.KeysDiffer + ": add its file to backup.decryption_key_files there, and restart the node"

@@ -47,6 +47,9 @@ func (f *facts) moveCommand(p *plan, plans []plan) string {
 	if p.spec.KeepSeconds != 0 {
 		args = append(args, "--keep-for", (time.Duration(p.spec.KeepSeconds) * time.Second).String())
 	}
+	if p.spec.Lock != 0 {
+		args = append(args, "--lock", p.spec.Lock.Duration().String())
+	}
 	if p.spec.BytesPerSecond != 0 {
 		args = append(args, "--rate", fmt.Sprint(p.spec.BytesPerSecond))
 	}

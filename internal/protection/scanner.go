@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/restore"
@@ -21,6 +22,7 @@ type contents struct {
 	plans     map[int32]*archive.Plan     // for the latest state of the live tables that have a backup
 	lacking   map[int32][]string          // says of each key that their older backups need and a node lacks, or may
 	doubts    map[int32][]string          // why their plans may not hold
+	locks     map[int32]immutability
 }
 
 // planOf returns the plan for a table, which is empty if the folder has no backup of it.
@@ -30,6 +32,9 @@ func (c *contents) planOf(table int32) *archive.Plan {
 	}
 	return new(archive.Plan)
 }
+
+// askLocksFor is how long one reading asks about locks. The next one goes on where it stopped.
+const askLocksFor = 10 * time.Second
 
 // scanner reads one folder repeatedly.
 type scanner struct {
@@ -49,6 +54,7 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 	c := &contents{
 		identity: s.Identity(), backups: len(r.planner.IDs()), byName: map[string][]archive.Backup{}, byID: map[int32][]archive.Backup{},
 		plans: map[int32]*archive.Plan{}, lacking: map[int32][]string{}, doubts: map[int32][]string{},
+		locks: map[int32]immutability{},
 	}
 	for _, b := range backups {
 		c.scheduled = c.scheduled || b.Schedule != ""
@@ -57,6 +63,7 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 			c.byID[b.Table] = append(c.byID[b.Table], b)
 		}
 	}
+	stop := time.Now().Add(askLocksFor)
 	for id := range c.byID {
 		q := recoverable.Query(id)
 		q.Incarnation = known.Incarnations[id]
@@ -64,6 +71,8 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 		if c.plans[id], err = r.planner.Plan(ctx, q); err != nil {
 			return nil, err
 		}
+		found, err := r.planner.Immutable(ctx, q, c.plans[id], stop)
+		c.locks[id] = immutability{found, err}
 		unknown, unchecked := doubt.About(c.plans[id])
 		c.lacking[id], c.doubts[id] = append(lackingKeys(s, c.byID[id], q.HasKey), unchecked...), unknown
 	}

@@ -105,6 +105,9 @@ func (c checkedStore) Create(ctx context.Context, name string, content blob.Cont
 	return c.Store.Create(ctx, name, content)
 }
 
+// Unwrap is for blob.LockerOf.
+func (c checkedStore) Unwrap() blob.Store { return c.Store }
+
 // archiveFolders lists the folders of all log archives, as far as this node knows them.
 func (s *Server) archiveFolders() (folders []string) {
 	if s.data.Load() == nil {

@@ -170,10 +170,10 @@ func TestDoctorFindsMistakesBeforehand(t *testing.T) {
 		t.Errorf("it left %s", *left.Contents[0].Key)
 	}
 	for want, out := range map[string]string{
-		"bucket other does not exist": doctor("s3://other/east", "--s3.credentials_file", s.CredentialsFile),
-		"set s3.region":               doctor(root, "--s3.region", "eu-west-3"),
-		"need s3:PutObject":           doctor("s3://" + services.S3Bucket + "/west"),
-		"may not write there":         doctor(root, "--security.storage_urls", "s3://"+services.S3Bucket+"/west"),
+		"no such bucket: other": doctor("s3://other/east", "--s3.credentials_file", s.CredentialsFile),
+		"set s3.region":         doctor(root, "--s3.region", "eu-west-3"),
+		"need s3:PutObject":     doctor("s3://" + services.S3Bucket + "/west"),
+		"may not write there":   doctor(root, "--security.storage_urls", "s3://"+services.S3Bucket+"/west"),
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("want %q in: %s", want, out)

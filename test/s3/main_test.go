@@ -36,11 +36,18 @@ type storage struct {
 	keys, policy string
 }
 
-func newStorage(tb testing.TB, proxied bool) *storage {
+func documentedPolicies(tb testing.TB) (policies []string) {
 	page, err := os.ReadFile("../../docs/reference/s3.md")
 	testenv.Must(tb, err)
+	for _, m := range regexp.MustCompile("(?s)```json\n(.*?)```").FindAllSubmatch(page, -1) {
+		policies = append(policies, string(m[1]))
+	}
+	return policies
+}
+
+func newStorage(tb testing.TB, proxied bool) *storage {
 	s := &storage{MinIO: services.RunMinIO(tb), keys: filepath.Join(tb.TempDir(), "keys")}
-	s.policy = string(regexp.MustCompile("(?s)```json\n(.*?)```").FindSubmatch(page)[1])
+	s.policy = documentedPolicies(tb)[0]
 	if s.endpoint = s.Endpoint; proxied {
 		s.proxy = s3proxy.Start(tb, s.Endpoint)
 		s.endpoint = s.proxy.URL

@@ -112,6 +112,12 @@ func (m *MinIO) Client() *s3.Client {
 	})
 }
 
+// CreateLockingBucket creates a bucket with Object Lock.
+func (m *MinIO) CreateLockingBucket(ctx context.Context, name string) error {
+	_, err := m.Client().CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &name, ObjectLockEnabledForBucket: new(true)})
+	return err
+}
+
 // WriteLimitedCredentials writes a credentials file with temporary keys, which a policy restricts.
 func (m *MinIO) WriteLimitedCredentials(ctx context.Context, file, policy string) error {
 	client := sts.New(sts.Options{BaseEndpoint: &m.Endpoint, Region: S3Region, Credentials: m.Client().Options().Credentials})

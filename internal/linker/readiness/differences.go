@@ -207,6 +207,9 @@ func (c *comparison) schedules(ctx context.Context) error {
 		if spec.KeepSeconds > 0 {
 			command = append(command, "--keep-for", (time.Duration(spec.KeepSeconds) * time.Second).String())
 		}
+		if spec.Lock != 0 {
+			command = append(command, "--lock", spec.Lock.Duration().String())
+		}
 		if s.Kind == restore.RehearsalKind {
 			command = append(command, "--rehearse")
 		}

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -26,7 +27,10 @@ func tokenOf(object *sdk.HeadObjectOutput) string { return object.Metadata[token
 // Create implements blob.Store.
 func (s *Store) Create(ctx context.Context, name string, content blob.Content) (blob.Info, error) {
 	w := s.newWrite(name)
-	err := s.run(ctx, "create", name, s.checkName(name), func(ctx context.Context) error {
+	if w.lockUntil = blob.LockOf(ctx); !w.lockUntil.IsZero() {
+		w.call.action += " and " + lockAction
+	}
+	err := s.run(ctx, "create", name, cmp.Or(s.checkName(name), s.checkWritable()), func(ctx context.Context) error {
 		if err := s.provePut(ctx); err != nil {
 			return err
 		}
@@ -43,10 +47,11 @@ func (s *Store) Create(ctx context.Context, name string, content blob.Content) (
 // write is one Create.
 type write struct {
 	*Store
-	call     call
-	metadata map[string]string
-	part     *part
-	info     blob.Info
+	call      call
+	metadata  map[string]string
+	lockUntil time.Time
+	part      *part
+	info      blob.Info
 }
 
 func (s *Store) newWrite(name string) *write {
@@ -91,7 +96,7 @@ func (w *write) commit(ctx context.Context, send request) error {
 			}
 		}
 		sent = true
-		err := w.once(ctx, putAction, send)
+		err := w.once(ctx, w.call.action, send)
 		if !errors.Is(err, errCondition) && !errors.Is(err, errNoUpload) {
 			return err
 		}
@@ -144,6 +149,7 @@ func (w *write) put(ctx context.Context) request {
 			Body: w.part.body(), ContentMD5: w.part.md5,
 		}
 		in.ServerSideEncryption, in.SSEKMSKeyId = w.encryption()
+		in.ObjectLockMode, in.ObjectLockRetainUntilDate = w.lock()
 		out, err := c.PutObject(ctx, in)
 		if err == nil {
 			w.stored(out.ResultMetadata)
@@ -160,6 +166,7 @@ func (w *write) upload(ctx context.Context, rest io.Reader, finish func(completi
 	err := w.do(ctx, w.call, func(c *session) error {
 		in := &sdk.CreateMultipartUploadInput{Bucket: &w.bucket, Key: key, Metadata: w.metadata}
 		in.ServerSideEncryption, in.SSEKMSKeyId = w.encryption()
+		in.ObjectLockMode, in.ObjectLockRetainUntilDate = w.lock()
 		out, err := c.CreateMultipartUpload(ctx, in)
 		if err == nil {
 			id = out.UploadId

@@ -24,4 +24,7 @@
 // Stat and List too. Nobody can then count on it.
 //
 // (s3.O6) No error contains a secret key or a session token.
+//
+// (s3.O7) A view as of a time has each key's oldest version since its last delete marker before then.
+// Files are never overwritten, so a later version is damage, whatever its time.
 package s3

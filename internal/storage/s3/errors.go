@@ -26,8 +26,9 @@ type refusal struct {
 func (r *refusal) Error() string { return r.text }
 func (r *refusal) Unwrap() error { return r.kind }
 
+// refuse begins the text with the kind, because nodes report their errors as text.
 func refuse(kind error, format string, args ...any) error {
-	return &refusal{kind, fmt.Sprintf(format, args...)}
+	return &refusal{kind, kind.Error() + ": " + fmt.Sprintf(format, args...)}
 }
 
 // final makes a refusal of an error.
@@ -37,6 +38,12 @@ func final(err error) error { return &refusal{err, err.Error()} }
 func misconfigured(format string, args ...any) error {
 	return refuse(fs.ErrPermission, format, args...)
 }
+
+// The kinds of fs.ErrNotExist that are about a whole folder.
+var (
+	ErrNoBucket error = &refusal{fs.ErrNotExist, "no such bucket"}
+	ErrEmpty    error = &refusal{fs.ErrNotExist, "the bucket has no object with this prefix"}
+)
 
 // Answers that this package acts on.
 var (
@@ -92,9 +99,9 @@ func (s *session) explain(err error, bucket, action string) error {
 	case a.status == http.StatusConflict:
 		return errConflict
 	case a.status == http.StatusInsufficientStorage:
-		return refuse(blob.ErrFull, "%v (%v)", blob.ErrFull, a)
+		return refuse(blob.ErrFull, "%v", a)
 	case a.status == http.StatusForbidden:
-		return refuse(fs.ErrPermission, "%v: these credentials need %s in bucket %s (%v)", fs.ErrPermission, action, bucket, a)
+		return refuse(fs.ErrPermission, "these credentials need %s in bucket %s (%v)", action, bucket, a)
 	case a.status == http.StatusTooManyRequests:
 		return fmt.Errorf("%w (%v)", errThrottled, a)
 	case a.status < http.StatusMultipleChoices: // the body was cut, or holds an error
@@ -102,13 +109,17 @@ func (s *session) explain(err error, bucket, action string) error {
 	case a.status == http.StatusRequestTimeout, a.status >= http.StatusInternalServerError && a.status != http.StatusNotImplemented:
 		return fmt.Errorf("%s answered %v", s.server(), a)
 	}
-	return refuse(errors.ErrUnsupported, "%s refused the request (%v): check s3.endpoint, s3.path_style and s3.encryption", s.server(), a)
+	return refuse(errors.ErrUnsupported, "%s refused the request (%v): check s3.endpoint, s3.addressing_style and s3.encryption", s.server(), a)
 }
 
 // explainCode returns nil for a code that says no more than its status.
 func (s *session) explainCode(a answer, bucket string) error {
 	switch a.code {
-	case "NoSuchKey":
+	case "InvalidRequest", "InvalidBucketState", "ObjectLockConfigurationNotFoundError":
+		if strings.Contains(strings.ReplaceAll(a.message, " ", ""), "ObjectLock") {
+			return refuse(errors.ErrUnsupported, "bucket %s cannot lock objects: enable Object Lock, or use a bucket that has it (%v)", bucket, a)
+		}
+	case "NoSuchKey", "NoSuchVersion":
 		return final(fs.ErrNotExist)
 	case "PreconditionFailed": // the completion of an upload may report it with status 200
 		return final(errCondition)
@@ -117,7 +128,7 @@ func (s *session) explainCode(a answer, bucket string) error {
 	case "NoSuchUpload":
 		return final(errNoUpload)
 	case "NoSuchBucket":
-		return refuse(fs.ErrNotExist, "bucket %s does not exist at %s: create it, or correct the URL or s3.endpoint", bucket, s.server())
+		return refuse(ErrNoBucket, "%s does not exist at %s: create it, or correct the URL or s3.endpoint", bucket, s.server())
 	case "PermanentRedirect", "MovedPermanently", "AuthorizationHeaderMalformed", "IllegalLocationConstraintException", "InvalidRegion":
 		return misconfigured("bucket %s is not in region %s: set s3.region to %s (%v)", bucket, s.region,
 			cmp.Or(a.header.Get("X-Amz-Bucket-Region"), "the bucket's region"), a)
@@ -130,7 +141,7 @@ func (s *session) explainCode(a answer, bucket string) error {
 	case "RequestTimeTooSkewed":
 		return misconfigured("this machine's clock differs from that of %s%s: synchronize both with NTP (%s)", s.server(), skewOf(a.header), a.code)
 	case "QuotaExceeded", "XMinioAdminBucketQuotaExceeded":
-		return refuse(blob.ErrFull, "%v (%v)", blob.ErrFull, a)
+		return refuse(blob.ErrFull, "%v", a)
 	case "InvalidObjectState":
 		return errArchived
 	case "SlowDown", "SlowDownRead", "SlowDownWrite", "KMS.ThrottlingException":

@@ -64,6 +64,14 @@ func isListed(name string) bool {
 // objects yields all objects with a prefix, and ends after an error.
 func (s *Store) objects(ctx context.Context, c call, prefix string, perPage int32) iter.Seq2[types.Object, error] {
 	return func(yield func(types.Object, error) bool) {
+		if !s.asOf.IsZero() {
+			for v, err := range s.versions(ctx, c, prefix) {
+				if !yield(types.Object{Key: v.Key, Size: v.Size, LastModified: v.LastModified}, err) {
+					break
+				}
+			}
+			return
+		}
 		in := &sdk.ListObjectsV2Input{Bucket: &s.bucket, Prefix: &prefix, MaxKeys: &perPage}
 		for {
 			var page *sdk.ListObjectsV2Output
@@ -71,11 +79,7 @@ func (s *Store) objects(ctx context.Context, c call, prefix string, perPage int3
 				if page, err = c.ListObjectsV2(ctx, in); err != nil {
 					return err
 				}
-				// The SDK takes an empty body, or any other XML, for an empty folder.
-				if page.IsTruncated == nil || *page.IsTruncated && aws.ToString(page.NextContinuationToken) == "" {
-					return refuse(errors.ErrUnsupported, "%s did not answer with a complete S3 listing: check s3.endpoint", c.server())
-				}
-				return nil
+				return c.checkPage(page.IsTruncated, page.NextContinuationToken)
 			})
 			if err != nil {
 				yield(types.Object{}, err)
@@ -91,4 +95,12 @@ func (s *Store) objects(ctx context.Context, c call, prefix string, perPage int3
 			}
 		}
 	}
+}
+
+// checkPage is needed because the SDK takes an empty body, or any other XML, for an empty folder.
+func (s *session) checkPage(truncated *bool, next *string) error {
+	if truncated == nil || *truncated && aws.ToString(next) == "" {
+		return refuse(errors.ErrUnsupported, "%s did not answer with a complete S3 listing: check s3.endpoint", s.server())
+	}
+	return nil
 }

@@ -94,7 +94,7 @@ func TestOpenNamesTheMistake(t *testing.T) {
 		})
 	}
 	_, err := NewClient(options()).Open(t.Context(), "s3://no-such/folder", Make, nil)
-	if wantError(t, err, fs.ErrNotExist, "bucket no-such does not exist"); errors.Is(err, ErrEmpty) {
+	if wantError(t, err, fs.ErrNotExist, "no such bucket: no-such"); errors.Is(err, ErrEmpty) {
 		t.Error("a missing bucket passes for an empty folder")
 	}
 }

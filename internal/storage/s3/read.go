@@ -35,11 +35,15 @@ type reader struct {
 	at, end int64   // end is negative until the size is known, if the range has no length
 	size    int64   // of the object
 	etag    *string // O4
+	version *string // in a view
 	body    io.ReadCloser
 }
 
 // start makes the first request.
 func (r *reader) start(bytes int64) (err error) {
+	if r.version, err = r.store.versionOf(r.ctx, r.name); err != nil {
+		return err
+	}
 	err = errRange // HTTP cannot express the other ranges
 	if r.at >= 0 && bytes != 0 && bytes < math.MaxInt64-r.at {
 		if r.end = r.at + bytes; bytes < 0 {
@@ -60,13 +64,13 @@ func (r *reader) start(bytes int64) (err error) {
 
 // request is one attempt to get a body that begins at r.at.
 func (r *reader) request() error {
-	in := &sdk.GetObjectInput{Bucket: &r.store.bucket, Key: r.store.key(r.name), IfMatch: r.etag}
+	in := &sdk.GetObjectInput{Bucket: &r.store.bucket, Key: r.store.key(r.name), VersionId: r.version, IfMatch: r.etag}
 	if r.end >= 0 {
 		in.Range = aws.String(fmt.Sprintf("bytes=%d-%d", r.at, r.end-1))
 	} else {
 		in.Range = aws.String(fmt.Sprintf("bytes=%d-", r.at))
 	}
-	err := r.store.once(r.ctx, getAction, func(c *session) error {
+	err := r.store.once(r.ctx, r.store.readAction(), func(c *session) error {
 		out, err := c.GetObject(r.ctx, in)
 		if err != nil {
 			return err

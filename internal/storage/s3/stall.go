@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -22,6 +23,8 @@ func (w watched) Do(request *http.Request) (*http.Response, error) {
 	stall := func() { cancel(fmt.Errorf("the server did not answer for %v", w.timeout)) }
 	sending := time.AfterFunc(w.timeout, stall)
 	request = request.WithContext(ctx)
+	// MinIO resets a connection after it has refused a write, which would fail the request after each probe.
+	request.Close = strings.HasSuffix(request.URL.Path, "/"+probeName)
 	if request.Body != nil && request.Body != http.NoBody {
 		request.Body = &sentBody{request.Body, sending, w.timeout}
 	}

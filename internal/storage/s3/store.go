@@ -32,9 +32,6 @@ const (
 	Foreign
 )
 
-// ErrEmpty is the fs.ErrNotExist of a folder without objects, in a bucket that exists.
-var ErrEmpty = refuse(fs.ErrNotExist, "the bucket has no object with this prefix")
-
 // Store is a folder in a bucket.
 type Store struct {
 	folder
@@ -63,6 +60,12 @@ func (c *Client) Open(ctx context.Context, url string, mode Mode, logger *slog.L
 		return nil, fmt.Errorf("open remote storage: %w", err)
 	}
 	s := &Store{folder: f, client: c, mode: mode, logger: cmp.Or(logger, slog.New(slog.DiscardHandler))}
+	if err = s.checkPast(); mode == Make {
+		err = s.checkWritable()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("open remote storage %s: %w", s, err)
+	}
 	found := false
 	for _, err = range s.objects(ctx, call{op: "open", action: listAction, impatient: true}, s.prefix, 1) {
 		found = true
@@ -171,8 +174,12 @@ func isArchive(class string) bool { return class == "GLACIER" || class == "DEEP_
 
 // head is one attempt to get an object's metadata.
 func (s *Store) head(ctx context.Context, name string) (out *sdk.HeadObjectOutput, err error) {
-	err = s.once(ctx, getAction, func(c *session) error {
-		out, err = c.HeadObject(ctx, &sdk.HeadObjectInput{Bucket: &s.bucket, Key: s.key(name)})
+	version, err := s.versionOf(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	err = s.once(ctx, s.readAction(), func(c *session) error {
+		out, err = c.HeadObject(ctx, &sdk.HeadObjectInput{Bucket: &s.bucket, Key: s.key(name), VersionId: version})
 		switch status := answerOf(err).status; {
 		case status == http.StatusNotFound:
 			return final(fs.ErrNotExist)
@@ -182,7 +189,7 @@ func (s *Store) head(ctx context.Context, name string) (out *sdk.HeadObjectOutpu
 			return err
 		}
 		// The answer to HEAD has no body, so it cannot tell expired credentials from a denial.
-		got, why := c.GetObject(ctx, &sdk.GetObjectInput{Bucket: &s.bucket, Key: s.key(name), Range: aws.String("bytes=0-0")})
+		got, why := c.GetObject(ctx, &sdk.GetObjectInput{Bucket: &s.bucket, Key: s.key(name), VersionId: version, Range: aws.String("bytes=0-0")})
 		if why == nil {
 			_ = got.Body.Close() // it was only read
 		} else if answerOf(why).status != http.StatusRequestedRangeNotSatisfiable {
@@ -195,7 +202,7 @@ func (s *Store) head(ctx context.Context, name string) (out *sdk.HeadObjectOutpu
 
 // Remove implements blob.Store. In a versioned bucket it only hides the object.
 func (s *Store) Remove(ctx context.Context, name string) error {
-	return s.run(ctx, "remove", name, s.checkName(name), func(ctx context.Context) error {
+	return s.run(ctx, "remove", name, cmp.Or(s.checkName(name), s.checkWritable()), func(ctx context.Context) error {
 		var first *sdk.HeadObjectOutput
 		return s.repeat(ctx, call{op: "remove", name: name}, func() error {
 			// S3 does not report a missing object. And after a lost answer, the name may be another object's.
@@ -221,7 +228,7 @@ func (s *Store) deletion(ctx context.Context, key string) request {
 
 // Destroy removes every object of the folder, also the hidden ones.
 func (s *Store) Destroy(ctx context.Context) error {
-	return s.run(ctx, "remove", "", nil, func(ctx context.Context) error {
+	return s.run(ctx, "remove", "", s.checkWritable(), func(ctx context.Context) error {
 		for object, err := range s.objects(ctx, call{op: "list", action: listAction}, s.prefix, pageKeys) {
 			if err == nil {
 				err = s.do(ctx, call{op: "remove", action: deleteAction}, s.deletion(ctx, aws.ToString(object.Key)))
@@ -236,10 +243,20 @@ func (s *Store) Destroy(ctx context.Context) error {
 
 // The permissions that requests need.
 const (
-	listAction        = "s3:ListBucket"
-	getAction         = "s3:GetObject"
-	putAction         = "s3:PutObject"
-	deleteAction      = "s3:DeleteObject"
-	listUploadsAction = "s3:ListBucketMultipartUploads"
-	abortAction       = "s3:AbortMultipartUpload"
+	listAction         = "s3:ListBucket"
+	getAction          = "s3:GetObject"
+	putAction          = "s3:PutObject"
+	deleteAction       = "s3:DeleteObject"
+	listUploadsAction  = "s3:ListBucketMultipartUploads"
+	abortAction        = "s3:AbortMultipartUpload"
+	lockAction         = "s3:PutObjectRetention"
+	listVersionsAction = "s3:ListBucketVersions"
+	getVersionAction   = "s3:GetObjectVersion"
 )
+
+func (s *Store) readAction() string {
+	if s.asOf.IsZero() {
+		return getAction
+	}
+	return getVersionAction
+}

@@ -25,7 +25,7 @@ const (
 
 // Temporaries implements blob.TemporaryStore: it lists the unfinished multipart uploads, without sizes.
 func (s *Store) Temporaries(ctx context.Context) (all []blob.Info, err error) {
-	err = s.run(ctx, "list the uploads of", "", nil, func(ctx context.Context) error {
+	err = s.run(ctx, "list the uploads of", "", s.checkWritable(), func(ctx context.Context) error {
 		all, err = s.uploads(ctx)
 		return err
 	})
@@ -58,7 +58,7 @@ func (s *Store) uploads(ctx context.Context) (all []blob.Info, _ error) {
 // RemoveTemporary implements blob.TemporaryStore.
 func (s *Store) RemoveTemporary(ctx context.Context, name string) error {
 	file, id, ok := strings.Cut(name, uploadMark)
-	var check error
+	check := s.checkWritable()
 	if !ok || id == "" {
 		check = fmt.Errorf("%w: it names no upload", fs.ErrInvalid)
 	}

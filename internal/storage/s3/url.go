@@ -6,12 +6,17 @@ import (
 	"path"
 	"regexp"
 	"strings"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/blob"
 )
 
 // Scheme begins every URL of this package.
 const Scheme = "s3://"
+
+// asOfMark and a time make a read-only view of the folder before them, as it was then. It is below the
+// folder, so the allow-list covers it.
+const asOfMark = "/.as-of/"
 
 // maxKeyBytes is S3's limit, which includes the prefix.
 const maxKeyBytes = 1024
@@ -22,7 +27,8 @@ var bucketName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{1,253}[A-Za-z0-9
 // folder is a parsed URL.
 type folder struct {
 	bucket string
-	prefix string // empty, or ends with a slash
+	prefix string    // empty, or ends with a slash
+	asOf   time.Time // of a view; zero for the folder as it is
 }
 
 // CheckURL says whether Open accepts the URL of a folder.
@@ -37,12 +43,16 @@ func parseURL(url string, mode Mode) (folder, error) {
 	}
 	rest, ok := strings.CutPrefix(url, Scheme)
 	bucket, prefix, _ := strings.Cut(rest, "/")
-	prefix = path.Clean("/" + prefix)[1:]
+	prefix, when, isView := strings.Cut(path.Clean("/"+prefix)+"/", asOfMark)
+	prefix = strings.Trim(prefix, "/")
+	asOf, badTime := time.Parse(time.RFC3339, strings.TrimSuffix(when, "/"))
 	switch {
 	case !ok || !bucketName.MatchString(bucket):
 		return folder{}, fmt.Errorf("storage URL %q names no valid bucket: use s3://BUCKET/PATH", url)
 	case strings.HasSuffix(bucket, "--x-s3"):
 		return folder{}, fmt.Errorf("storage URL %q: directory buckets list their objects in no order: use a general purpose bucket", url)
+	case isView && (badTime != nil || asOf.IsZero()):
+		return folder{}, fmt.Errorf("storage URL %q: end it with a time and its zone, such as %s2026-12-01T10:15:00Z", url, asOfMark)
 	case mode == Foreign:
 	case prefix == "": // gc would abort the uploads of the bucket's other users
 		return folder{}, fmt.Errorf("storage URL %q: name a folder in the bucket, such as %s%s/pegasus", url, Scheme, bucket)
@@ -52,10 +62,16 @@ func parseURL(url string, mode Mode) (folder, error) {
 	if prefix != "" {
 		prefix += "/"
 	}
-	return folder{bucket, prefix}, nil
+	return folder{bucket, prefix, asOf}, nil
 }
 
-func (f folder) String() string { return strings.TrimSuffix(Scheme+f.bucket+"/"+f.prefix, "/") }
+func (f folder) String() string {
+	url := strings.TrimSuffix(Scheme+f.bucket+"/"+f.prefix, "/")
+	if f.asOf.IsZero() {
+		return url
+	}
+	return url + asOfMark + f.asOf.Format(time.RFC3339Nano)
+}
 
 // checkLength says whether a name fits into a key.
 func (f folder) checkLength(name string) error {

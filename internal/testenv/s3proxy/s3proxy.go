@@ -31,6 +31,7 @@ const (
 	Part        Operation = "UploadPart"
 	Complete    Operation = "CompleteMultipartUpload"
 	Abort       Operation = "AbortMultipartUpload"
+	Retain      Operation = "PutObjectRetention"
 	ListUploads Operation = "ListMultipartUploads"
 )
 
@@ -50,7 +51,7 @@ func describe(r *http.Request) Request {
 	case http.MethodHead:
 		op = Head
 	case http.MethodPut:
-		op = choose(upload, Part, Put)
+		op = choose(upload, Part, choose(query.Has("retention"), Retain, Put))
 	case http.MethodPost:
 		op = choose(upload, Complete, Begin)
 	case http.MethodDelete:

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/storage/s3"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
@@ -52,7 +53,7 @@ func (a *App) pollArchives(ctx context.Context, c Cluster, pending func(*admin.S
 
 // needsOperator reports whether waiting cannot cure a storage error. Nodes report errors as text.
 func needsOperator(why string) bool {
-	permanent := []error{fs.ErrPermission, errors.ErrUnsupported, blob.ErrFull, store.ErrForeign}
+	permanent := []error{fs.ErrPermission, errors.ErrUnsupported, blob.ErrFull, store.ErrForeign, s3.ErrNoBucket}
 	return slices.ContainsFunc(permanent, func(err error) bool { return strings.Contains(why, err.Error()) })
 }
 

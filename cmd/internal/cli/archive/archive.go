@@ -35,6 +35,7 @@ func newArchiveStartCmd(a *app.App) *cobra.Command {
 	var to, retain string
 	var retainTime, cutEvery time.Duration
 	var newFolder bool
+	var lock app.LockFlag
 	cmd := &cobra.Command{
 		Annotations: map[string]string{app.Waits: "archive"},
 		Use:         "start TABLE", Short: "Start archiving the log of a table, or change the settings of its archive", Args: cobra.ExactArgs(1),
@@ -47,7 +48,9 @@ Point-in-time recovery also needs a backup taken after that. From then on, pegas
 While the folder is unavailable, the nodes retain their log up to --retain-bytes and --retain-time.
 Past either limit the archive has a gap, and points in time from the gap to the next backup cannot
 be restored. An empty mount point or another folder at the same URL counts as unavailable. To accept
-a new folder there, add --new-folder.`,
+a new folder there, add --new-folder.
+
+With --lock, the log and its base backup stay immutable. It stays in force until --lock 0.`,
 		Example: `  pegasus archive start users --to hdfs://namenode:8020/backups/east
   pegasus backup create --tables users --to hdfs://namenode:8020/backups/east`,
 	}
@@ -74,12 +77,16 @@ a new folder there, add --new-folder.`,
 			if err != nil {
 				return err
 			}
-			return a.Change(*dryRun, fmt.Sprintf("archive the log of table %s to %s", args[0], to), func() error {
+			period, err := lockPeriod(ctx, c, &lock, args[0], to)
+			if err != nil {
+				return err
+			}
+			return a.Change(*dryRun, fmt.Sprintf("archive the log of table %s to %s%s", args[0], to, app.LockText(period)), func() error {
 				info, err := c.Info(ctx)
 				if err != nil {
 					return err
 				}
-				config, err := json.Marshal(archive.Config{To: to, Owner: manifest.Cluster{UUID: info.UUID, ID: uint8(info.ID), Name: info.Name}})
+				config, err := json.Marshal(archive.Config{To: to, Lock: period, Owner: manifest.Cluster{UUID: info.UUID, ID: uint8(info.ID), Name: info.Name}})
 				if err != nil {
 					return err
 				}
@@ -95,8 +102,22 @@ a new folder there, add --new-folder.`,
 	cmd.Flags().DurationVar(&retainTime, "retain-time", 24*time.Hour, "maximum `TIME` that a node retains log while the folder is unavailable")
 	cmd.Flags().DurationVar(&cutEvery, "cut-every", 5*time.Second, "`TIME` between consistent cuts, the points that restore --at can choose; 0 = no cuts")
 	cmd.Flags().BoolVar(&newFolder, "new-folder", false, "continue in the folder that is at the URL now, or create one, although the archive used another")
+	lock.Add(cmd)
 	_ = cmd.MarkFlagRequired("to") // the flag is there
 	return cmd
+}
+
+// lockPeriod returns that of the flag, or else that of the archive as it is.
+func lockPeriod(ctx context.Context, c app.Cluster, flag *app.LockFlag, table, to string) (store.LockPeriod, error) {
+	all, err := app.Archives(ctx, c, table)
+	if err != nil {
+		return 0, err
+	}
+	var before archive.Config
+	if i := slices.IndexFunc(all, func(s admin.Stream) bool { return s.Name == archive.StreamPrefix+to }); i >= 0 {
+		_ = json.Unmarshal(all[i].Config, &before) // unreadable settings are replaced
+	}
+	return flag.Period(before.Lock, to)
 }
 
 // startArchive starts or changes an archive and waits until it runs. A new one is removed again if the

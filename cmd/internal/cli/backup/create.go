@@ -18,6 +18,7 @@ type backupFlags struct {
 	spec create.Spec
 	to   []string // the first is that of spec
 	rate string
+	lock app.LockFlag
 }
 
 func (b *backupFlags) add(cmd *cobra.Command) {
@@ -25,6 +26,7 @@ func (b *backupFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&b.spec.All, "cluster", false, "all tables")
 	cmd.Flags().StringArrayVar(&b.to, "to", nil, "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
 	cmd.Flags().StringVar(&b.rate, "rate", "0", "maximum `SIZE` that each node writes per second; 0 = the node's backup.bytes_per_second")
+	b.lock.Add(cmd)
 	_ = cmd.MarkFlagRequired("to") // the flag is there
 }
 
@@ -50,7 +52,8 @@ func (b *backupFlags) check(folders int) error {
 		return app.Usagef("--rate: %v", err)
 	}
 	b.spec.BytesPerSecond = int64(size)
-	return nil
+	b.spec.Lock, err = b.lock.Period(0, b.to...)
+	return err
 }
 
 // what names the tables, which must be there.
@@ -97,7 +100,7 @@ func backupCreate(ctx context.Context, a *app.App, c app.Cluster, b *backupFlags
 		return err
 	}
 	if dryRun {
-		return a.Change(true, fmt.Sprintf("back up %s to %s", what, b.spec.To), nil)
+		return a.Change(true, fmt.Sprintf("back up %s to %s%s", what, b.spec.To, app.LockText(b.spec.Lock)), nil)
 	}
 	return a.RunJob(ctx, c, create.Kind, &b.spec, wait)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/job"
@@ -37,7 +38,7 @@ runs were missed because the schedule was paused or the cluster was down, one ba
 
 A backup is removed when neither --keep nor --keep-for retains it. --keep-for also retains the last
 backup from before that time, so that with a log archive all of it can be restored. Without either
-flag, all backups are kept.
+flag, all backups are kept. A --lock stays when the schedule is set again, until --lock 0.
 
 --to can be given twice. The second folder has independent jobs and is listed as NAME-2. Running
 set, pause, resume or rm on NAME applies to both.
@@ -65,8 +66,8 @@ pegasus backup rehearse.`,
 		b.spec.Schedule, b.spec.KeepSeconds = args[0], int64(keepFor/time.Second)
 		kind, spec, how := create.Kind, any(&b.spec), "back up %s to %s"
 		if rehearse {
-			if b.spec.KeepLast != 0 || keepFor != 0 || b.spec.BytesPerSecond != 0 {
-				return app.Usagef("--keep, --keep-for and --rate do not apply to --rehearse, which creates no backups")
+			if b.spec.KeepLast != 0 || keepFor != 0 || b.spec.BytesPerSecond != 0 || b.spec.Lock != 0 {
+				return app.Usagef("--keep, --keep-for, --lock and --rate do not apply to --rehearse, which creates no backups")
 			}
 			kind, spec, how = restore.RehearsalKind, &restore.RehearsalSpec{From: b.spec.To, Tables: b.spec.Tables}, "rehearse the restore of %s from %s"
 		}
@@ -79,11 +80,16 @@ pegasus backup rehearse.`,
 			if err != nil {
 				return err
 			}
+			if !rehearse {
+				if b.spec.Lock, err = b.lock.Period(old.lock(), b.to...); err != nil {
+					return err
+				}
+			}
 			second, err := old.planSecond(&b)
 			if err != nil {
 				return err
 			}
-			return a.Change(*dryRun, fmt.Sprintf("schedule %s: at %q "+how+"%s", args[0], cron, what, b.spec.To, second), func() error {
+			return a.Change(*dryRun, fmt.Sprintf("schedule %s: at %q "+how+"%s", args[0], cron, what, b.spec.To, app.LockText(b.spec.Lock)+second), func() error {
 				if err := c.PutSchedule(ctx, args[0], kind, cron, spec); err != nil {
 					return err
 				}
@@ -126,6 +132,15 @@ func findSchedule(ctx context.Context, c app.Cluster, name string) (p schedulePa
 		}
 	}
 	return p, err
+}
+
+// lock returns the period of the schedule as it is.
+func (p schedulePair) lock() store.LockPeriod {
+	var spec create.Spec
+	if p.first != nil {
+		_ = json.Unmarshal(p.first.Spec, &spec) // as it was checked
+	}
+	return spec.Lock
 }
 
 func isSecond(s *admin.Schedule) bool {
@@ -197,7 +212,7 @@ func scheduled(s *admin.Schedule) (what, folder, kept string) {
 	}
 	var spec create.Spec
 	_ = json.Unmarshal(s.Spec, &spec) // as it was checked
-	return tablesOf(&spec), spec.To, keeps(&spec)
+	return tablesOf(&spec), spec.To, keeps(&spec) + app.LockText(spec.Lock)
 }
 
 func tablesOf(spec *create.Spec) string {

@@ -44,6 +44,12 @@ func (p protectionView) Table() render.Table {
 			if r.Base != "" {
 				notes = append(notes, fmt.Sprintf("%s: in %s: %s", table.Table, r.Folder, recoverable.VerifiedText(r.VerifiedUntil, r.LastVerified)))
 			}
+			if i := r.Immutable; i != nil && i.Unknown != "" {
+				notes = append(notes, fmt.Sprintf("%s: in %s: whether it is immutable is unknown: %s", table.Table, r.Folder, i.Unknown))
+			} else if i != nil {
+				notes = append(notes, fmt.Sprintf("%s: in %s: its state of %s is immutable until %s",
+					table.Table, r.Folder, app.Stamp(i.Reaches), app.Stamp(i.Until)))
+			}
 			for _, w := range r.Warnings {
 				notes = append(notes, table.Table+": warning: "+w)
 			}

@@ -1,0 +1,166 @@
+package archive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// locker extends the locks of what a table's newest log depends on (A9): its base, and the log since.
+type locker struct {
+	t *table
+
+	// Of the last pass that succeeded.
+	at, until time.Time
+	newest    manifest.ID
+	locked    map[string]bool // until then
+}
+
+// keepLocked runs a table's locker until ctx ends.
+func (a *Archive) keepLocked(ctx context.Context, t *table) error {
+	l := &locker{t: t}
+	// A new backup is locked within a minute, or a thousandth of a short period.
+	for pause := min(t.config.Lock.Duration()/1000, time.Minute); retry.Sleep(ctx, pause) == nil; {
+		s, err := a.openFolder(ctx, t)
+		if err == nil {
+			err = errors.Join(l.step(ctx, s, time.Now()), s.Files().Close())
+		}
+		if err != nil && ctx.Err() == nil {
+			a.mu.Lock()
+			t.lastErr, t.lastErrAt = fmt.Errorf("extend locks: %w", err), time.Now()
+			a.mu.Unlock()
+			a.opts.Logger.Warn("cannot extend the locks of a log archive", "table", t.id, "folder", t.config.To, "error", err)
+		}
+	}
+	return ctx.Err()
+}
+
+// step makes a pass if there is a new backup or a new end for locks. One is also due within each
+// margin, for segments that were on their way during the last.
+func (l *locker) step(ctx context.Context, s *store.Store, now time.Time) error {
+	ids, err := s.Backups(ctx)
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	period, newest := l.t.config.Lock, ids[len(ids)-1]
+	until := period.Until(now)
+	if until.Equal(l.until) && newest == l.newest && now.Sub(l.at) < period.Margin()/2 {
+		return nil
+	}
+	if !until.Equal(l.until) {
+		l.locked = nil
+	}
+	locked, err := l.pass(ctx, s, until)
+	if err == nil {
+		l.at, l.until, l.newest, l.locked = now, until, newest, locked
+	}
+	return err
+}
+
+// pass returns the names that it has found locked.
+func (l *locker) pass(ctx context.Context, s *store.Store, until time.Time) (map[string]bool, error) {
+	p := &Planner{Incremental: true}
+	if err := p.Refresh(ctx, s); err != nil {
+		return nil, err
+	}
+	plan, err := p.Plan(ctx, Query{Table: l.t.id, At: Newest, Exact: true})
+	if err != nil || plan.Base == nil {
+		return nil, err
+	}
+	base, err := p.baseOf(ctx, *plan.Base)
+	if err != nil {
+		return nil, err
+	}
+	log, err := logFiles(ctx, s, l.t.id, base)
+	if err != nil {
+		return nil, err
+	}
+	// A merge may remove a segment meanwhile. Its successor is locked from the start.
+	if err := s.Lock(ctx, until, slices.Values(only(log, func(name string) bool { return !l.locked[name] })), false); err != nil {
+		return nil, err
+	}
+	if !l.locked[store.ManifestFile(plan.Base.ID)] {
+		if err := s.LockBackup(ctx, until, plan.Base.ID, base.names); err != nil {
+			return nil, err
+		}
+	}
+	locked := map[string]bool{store.ManifestFile(plan.Base.ID): true}
+	for _, name := range log {
+		locked[name] = true
+	}
+	return locked, nil
+}
+
+// names yields the objects.
+func (o *objects) names(yield func(string) bool) {
+	for _, f := range o.files {
+		if !yield(f.Object) {
+			return
+		}
+	}
+}
+
+// logFiles lists the segments after a base, newest first, and the files of their bulk loads.
+func logFiles(ctx context.Context, s *store.Store, table int32, b *base) (names []string, _ error) {
+	since := hlc.Of(Since(b.partitions))
+	segments, err := list(ctx, s.Files(), table, since)
+	if err != nil {
+		return nil, err
+	}
+	for _, segment := range slices.Backward(segments) {
+		names = append(names, segment.name)
+	}
+	loads, err := listKept(ctx, s, table)
+	if err != nil {
+		return nil, err
+	}
+	for _, k := range only(loads, func(k keptLoad) bool { return k.at >= since }) {
+		files, err := loadFiles(ctx, s, k.name)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // else it was retired
+			return nil, err
+		}
+		names = append(names, files...)
+	}
+	return names, nil
+}
+
+// loadFiles lists the objects of a kept load, and the file that names them.
+func loadFiles(ctx context.Context, s *store.Store, name string) (names []string, _ error) {
+	kept, err := s.Kept(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range kept.Files {
+		if f.Object != "" {
+			names = append(names, store.ObjectFile(f.Object))
+		}
+	}
+	return append(names, path.Join(store.KeptFolder, name)), nil
+}
+
+// locking returns the context for writing a table's segments.
+func (t *table) locking(ctx context.Context) context.Context {
+	return blob.WithLock(ctx, t.config.Lock.Until(time.Now()))
+}
+
+// lockLoad locks the files of a load before the segment that refers to them is written.
+func (t *table) lockLoad(ctx context.Context, l *loadedAt) error {
+	if t.config.Lock == 0 {
+		return nil
+	}
+	names, err := loadFiles(ctx, t.store, l.kept(t.id))
+	if err != nil {
+		return err
+	}
+	return t.store.Lock(ctx, t.config.Lock.Until(time.Now()), slices.Values(names), true)
+}

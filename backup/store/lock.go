@@ -1,0 +1,146 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"path"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/core/blob"
+)
+
+const (
+	// A lock cannot be undone, so a period beyond maxLock is taken for a mistake.
+	minLock, maxLock = time.Hour, 3660 * 24 * time.Hour
+	// locksAtOnce locks a million objects in about a quarter of an hour, at 30 ms a request.
+	locksAtOnce = 64
+)
+
+// LockPeriod is for how many seconds after a write the files that restore it stay immutable; 0 = never.
+type LockPeriod int64
+
+// Duration converts the period.
+func (p LockPeriod) Duration() time.Duration { return time.Duration(p) * time.Second }
+
+// Check says whether the folder at a URL can be locked for the period.
+func (p LockPeriod) Check(url string) error {
+	switch {
+	case p == 0:
+		return nil
+	case p < LockPeriod(minLock.Seconds()) || p > LockPeriod(maxLock.Seconds()):
+		return fmt.Errorf("a lock of %d s is out of range: want %v to %v", p, minLock, maxLock)
+	case !strings.HasPrefix(url, "s3://"):
+		return fmt.Errorf("%s cannot be locked: that needs an s3:// folder in a bucket with Object Lock", blob.WithoutPassword(url))
+	}
+	return nil
+}
+
+// step is the unit of Until.
+func (p LockPeriod) step() time.Duration { return min(p.Duration()/4, 24*time.Hour) }
+
+// Margin is how long after a write the files that it depends on may get their lock.
+func (p LockPeriod) Margin() time.Duration { return p.step() / 4 }
+
+// Until returns the end of the lock for what is written now, or zero for no period. It rises in steps
+// of up to a day, so that a shared file needs one extension per step.
+func (p LockPeriod) Until(now time.Time) time.Time {
+	if p == 0 {
+		return time.Time{}
+	}
+	return now.Add(p.Duration() + p.Margin() + p.step()).Truncate(p.step()).UTC()
+}
+
+// RootFile is the name in the folder of the file that identifies it.
+const RootFile = rootName
+
+// ManifestFile returns the name in the folder of a backup's manifest.
+func ManifestFile(id manifest.ID) string { return backupName(id) }
+
+// ObjectFile returns the name in the folder of an object.
+func ObjectFile(object string) string { return path.Join(objectsFolder, object) }
+
+// LockedUntil returns the storage's answer about a file, and zero if it has no locks.
+func (s *Store) LockedUntil(ctx context.Context, name string) (time.Time, error) {
+	if locker := blob.LockerOf(s.files); locker != nil {
+		return locker.LockedUntil(ctx, name)
+	}
+	return time.Time{}, nil
+}
+
+// Lock keeps files from being destroyed until a time. A missing file is an error only if required.
+func (s *Store) Lock(ctx context.Context, until time.Time, names iter.Seq[string], required bool) error {
+	locker := blob.LockerOf(s.files)
+	if locker == nil {
+		return fmt.Errorf("%s: %w: this storage has no locks", s, errors.ErrUnsupported)
+	}
+	g, inner := errgroup.WithContext(ctx)
+	g.SetLimit(locksAtOnce)
+	for name := range names {
+		if inner.Err() != nil {
+			break
+		}
+		g.Go(func() error {
+			if err := locker.Lock(inner, name, until); required || !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			return nil
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	return context.Cause(ctx)
+}
+
+// LockRoot locks the file that every restore needs, and makes sure that the storage shows the lock.
+func (s *Store) LockRoot(ctx context.Context, until time.Time) error {
+	if got, err := s.LockedUntil(ctx, rootName); err != nil || !got.Before(until) {
+		return err
+	}
+	if err := s.Lock(ctx, until, slices.Values([]string{rootName}), true); err != nil {
+		return err
+	}
+	got, err := s.LockedUntil(ctx, rootName)
+	if err == nil && got.Before(until) {
+		err = fmt.Errorf("%s: %w: the server accepted a lock, and does not show it: allow s3:GetObjectRetention, "+
+			"and check that it supports Object Lock", s, errors.ErrUnsupported)
+	}
+	return err
+}
+
+// LockBackup locks a backup with some or all of its objects. The manifest comes last, so that whoever
+// sees its lock extended can ask about the others.
+func (s *Store) LockBackup(ctx context.Context, until time.Time, id manifest.ID, objects iter.Seq[string]) error {
+	var holders []string
+	for info, err := range s.files.List(ctx, namesFolder) {
+		if err != nil {
+			return err
+		}
+		holders = append(holders, info.Name)
+	}
+	if err := s.LockRoot(ctx, until); err != nil {
+		return err
+	}
+	err := s.Lock(ctx, until, func(yield func(string) bool) {
+		for object := range objects {
+			if !yield(ObjectFile(object)) {
+				return
+			}
+		}
+	}, true)
+	if err != nil {
+		return err
+	}
+	if err := s.Lock(ctx, until, slices.Values(holders), false); err != nil {
+		return err
+	}
+	return s.Lock(ctx, until, slices.Values([]string{backupName(id)}), true)
+}

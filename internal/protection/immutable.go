@@ -1,0 +1,62 @@
+package protection
+
+import (
+	"encoding/json"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// immutability is what a reading has found of a table's locks.
+type immutability struct {
+	found   *archive.Immutable
+	unknown error
+}
+
+// report returns nil for a table without a locked copy.
+func (i immutability) report(now time.Time) *admin.Immutable {
+	switch {
+	case i.unknown != nil:
+		return &admin.Immutable{Unknown: i.unknown.Error()}
+	case i.found == nil || !i.found.Until.After(now):
+		return nil
+	}
+	return &admin.Immutable{Base: string(i.found.Base), Reaches: i.found.Reaches.Time().UTC(), Until: i.found.Until.UTC()}
+}
+
+// judgeLocks compares the locks that an archive or a schedule asks for with those that a folder has.
+func (v *verdict) judgeLocks(d *folder, plans []plan) {
+	plan, locks := d.planOf(v.TableID), d.locks[v.TableID]
+	if plan.Base == nil { // that is reported as such
+		return
+	}
+	logPeriod, wanted := v.facts.archiveLock(d, v.TableID), false
+	for i := range plans {
+		wanted = wanted || plans[i].spec.To == d.URL && plans[i].covers(v.Table) && plans[i].spec.Lock != 0
+	}
+	archiveStatus := v.facts.command("archive", "status", v.Table)
+	switch shown := locks.report(v.facts.now); {
+	case !wanted && logPeriod == 0:
+	case locks.unknown != nil:
+		v.complain("", "it is unknown whether its copy in %s is immutable: %v", d.URL, locks.unknown)
+	case shown == nil && logPeriod == 0:
+		v.complain("", "no backup in %s is immutable: the schedule has not run with its lock yet, or the lock ends before the next run", d.URL)
+	case logPeriod == 0:
+	case shown == nil || !locks.found.WithLog && plan.Until > plan.Base.At():
+		v.complain(archiveStatus, "the log archive in %s or its base backup is not immutable yet", d.URL)
+	case shown.Until.Before(v.facts.now.Add(logPeriod / 2)):
+		v.complain(archiveStatus, "the locks in %s are not being extended: the first ends at %s", d.URL, stamp(shown.Until))
+	}
+}
+
+// archiveLock returns the period for which a table's archive in a folder is to be locked, or 0.
+func (f *facts) archiveLock(d *folder, table int32) time.Duration {
+	var c archive.Config
+	for i := range f.streams {
+		if url, is := archiveFolder(&f.streams[i]); is && url == d.URL && f.streams[i].TableID == table {
+			_ = json.Unmarshal(f.streams[i].Config, &c) // the archive's state tells of unreadable settings
+		}
+	}
+	return c.Lock.Duration()
+}

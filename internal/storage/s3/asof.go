@@ -1,0 +1,136 @@
+package s3
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/aws/aws-sdk-go-v2/aws"
+	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
+	"github.com/aws/aws-sdk-go-v2/service/s3/types"
+
+	"github.com/pegasuskv/pegasus/core/blob"
+)
+
+// checkWritable refuses a change of a view.
+func (s *Store) checkWritable() error {
+	if s.asOf.IsZero() {
+		return nil
+	}
+	return fmt.Errorf("%w: %w: it is a view of the past", fs.ErrPermission, blob.ErrReadOnly)
+}
+
+// history is what happened to one key up to the time of a view.
+type history struct {
+	versions []types.ObjectVersion // newest first
+	deleted  time.Time             // by the newest delete marker
+	absent   bool                  // that marker is still the current version
+}
+
+// version returns the object that the key had, or nil (O7). Times may have whole seconds only, so a
+// version counts as later than a marker with the same time, unless that marker is current.
+func (h *history) version() *types.ObjectVersion {
+	for i, v := range slices.Backward(h.versions) {
+		if !h.absent && !aws.ToTime(v.LastModified).Before(h.deleted) {
+			return &h.versions[i]
+		}
+	}
+	return nil
+}
+
+// histories are those of the keys of a listing's page.
+type histories map[string]*history
+
+func (all histories) of(key *string) *history {
+	if all[aws.ToString(key)] == nil {
+		all[aws.ToString(key)] = new(history)
+	}
+	return all[aws.ToString(key)]
+}
+
+func (all histories) add(page *sdk.ListObjectVersionsOutput, asOf time.Time) {
+	for _, v := range page.Versions {
+		if h := all.of(v.Key); !aws.ToTime(v.LastModified).After(asOf) {
+			h.versions = append(h.versions, v)
+		}
+	}
+	for _, marker := range page.DeleteMarkers {
+		if h, at := all.of(marker.Key), aws.ToTime(marker.LastModified); !at.After(asOf) {
+			if h.absent = h.absent || aws.ToBool(marker.IsLatest); at.After(h.deleted) {
+				h.deleted = at
+			}
+		}
+	}
+}
+
+// versions yields the objects that a prefix had at the time of the view, and ends after an error.
+func (s *Store) versions(ctx context.Context, c call, prefix string) iter.Seq2[types.ObjectVersion, error] {
+	c.action = listVersionsAction
+	return func(yield func(types.ObjectVersion, error) bool) {
+		in, pending := &sdk.ListObjectVersionsInput{Bucket: &s.bucket, Prefix: &prefix}, histories{}
+		for more := true; more; {
+			var page *sdk.ListObjectVersionsOutput
+			err := s.do(ctx, c, func(c *session) (err error) {
+				if page, err = c.ListObjectVersions(ctx, in); err != nil {
+					return err
+				}
+				return c.checkPage(page.IsTruncated, page.NextKeyMarker)
+			})
+			if err != nil {
+				yield(types.ObjectVersion{}, err)
+				return
+			}
+			pending.add(page, s.asOf)
+			in.KeyMarker, in.VersionIdMarker, more = page.NextKeyMarker, page.NextVersionIdMarker, *page.IsTruncated
+			for _, key := range slices.Sorted(maps.Keys(pending)) {
+				if more && continues(page, key) {
+					continue
+				}
+				v := pending[key].version()
+				if delete(pending, key); v != nil && !yield(*v, nil) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// continues reports whether the next page may have more of a key. The marker for that page does not
+// tell, because MinIO appends to it.
+func continues(page *sdk.ListObjectVersionsOutput, key string) bool {
+	v, m := page.Versions, page.DeleteMarkers
+	lastVersion, lastMarker := "", ""
+	if len(v) > 0 {
+		lastVersion = aws.ToString(v[len(v)-1].Key)
+	}
+	if len(m) > 0 {
+		lastMarker = aws.ToString(m[len(m)-1].Key)
+	}
+	return key >= max(lastVersion, lastMarker)
+}
+
+// versionOf returns the id of a file's version in a view, and nil outside one.
+func (s *Store) versionOf(ctx context.Context, name string) (*string, error) {
+	if s.asOf.IsZero() {
+		return nil, nil
+	}
+	for v, err := range s.versions(ctx, call{op: "list the versions of", name: name}, s.prefix+name) {
+		if err != nil || aws.ToString(v.Key) == s.prefix+name {
+			return v.VersionId, err
+		}
+	}
+	return nil, final(fs.ErrNotExist)
+}
+
+// checkPast refuses a view of the future, in which a writer could still change anything.
+func (s *Store) checkPast() error {
+	if s.asOf.After(time.Now()) {
+		return errors.New("that time is in the future: give one before the damage, in UTC or with its offset")
+	}
+	return nil
+}
