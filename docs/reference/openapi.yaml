@@ -3591,6 +3591,24 @@ components:
       - outages
       - problems
       type: object
+    Immutable:
+      description: Immutable is the newest state of a table that nobody can destroy, by the storage's own answers.
+      properties:
+        base:
+          description: the backup that it starts from
+          type: string
+        reaches:
+          description: it has all writes up to this time
+          format: date-time
+          type: string
+        unknown:
+          description: why the other fields are absent
+          type: string
+        until:
+          description: when the first lock ends that a restore depends on
+          format: date-time
+          type: string
+      type: object
     InfoDetail:
       description: InfoDetail describes a cluster, with its settings and balance.
       properties:
@@ -4749,6 +4767,8 @@ components:
           type: string
         folder:
           type: string
+        immutable:
+          $ref: "#/components/schemas/Immutable"
         keys:
           description: IDs of the encryption keys that it needs
           items:
@@ -5542,6 +5562,9 @@ components:
           format: int64
           type: integer
         keep_seconds:
+          format: int64
+          type: integer
+        lock_seconds:
           format: int64
           type: integer
         new_folder:

@@ -47,7 +47,7 @@ Everything is stopped and removed at the end, including the remote files.
 		},
 	}
 	cmd.Flags().IntVar(&rows, "rows", rows, "number of rows to load")
-	cmd.Flags().StringVar(&folder, "remote", "", "`URL` of a folder that the nodes and Spark can access: hdfs://HOST:PORT/PATH or file:///PATH")
+	cmd.Flags().StringVar(&folder, "remote", "", "`URL` of a folder that the nodes and Spark can access: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
 	_ = cmd.MarkFlagRequired("remote") // the flag is there
 	return cmd
 }
