@@ -163,7 +163,8 @@ func parseFolder(folder string) (*url.URL, error) {
 
 func checkSecretFile(cfg *config.Server, file string, strict bool) error {
 	allowed, real := cfg.Security.SecretFiles, resolve(file)
-	own := append([]string{cfg.Backup.KeyFile, cfg.Security.KerberosKeytabFile, cfg.TLS.KeyFile}, cfg.Backup.DecryptionKeyFiles...)
+	own := append([]string{cfg.Backup.KeyFile, cfg.Security.KerberosKeytabFile, cfg.TLS.KeyFile, cfg.S3.CredentialsFile},
+		cfg.Backup.DecryptionKeyFiles...)
 	switch {
 	case !strict && len(allowed) == 0:
 		return nil

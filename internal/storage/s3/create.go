@@ -12,6 +12,7 @@ import (
 
 	"github.com/aws/aws-sdk-go-v2/aws"
 	awsmiddleware "github.com/aws/aws-sdk-go-v2/aws/middleware"
+	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	sdk "github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go/middleware"
@@ -141,6 +142,10 @@ func (w *write) encryption() (types.ServerSideEncryption, *string) {
 	return types.ServerSideEncryption(o.Encryption), &o.KMSKey
 }
 
+// hashedOnce leaves the body's SHA-256 out of the signature, as the SDK does with TLS. The signature
+// covers its MD5.
+var hashedOnce = sdk.WithAPIOptions(v4.SwapComputePayloadSHA256ForUnsignedPayloadMiddleware)
+
 // put stores the buffered part as the whole object.
 func (w *write) put(ctx context.Context) request {
 	return func(c *session) error {
@@ -150,7 +155,7 @@ func (w *write) put(ctx context.Context) request {
 		}
 		in.ServerSideEncryption, in.SSEKMSKeyId = w.encryption()
 		in.ObjectLockMode, in.ObjectLockRetainUntilDate = w.lock()
-		out, err := c.PutObject(ctx, in)
+		out, err := c.PutObject(ctx, in, hashedOnce)
 		if err == nil {
 			w.stored(out.ResultMetadata)
 		}
@@ -217,7 +222,7 @@ func (w *write) sendParts(ctx context.Context, id *string, rest io.Reader) (sent
 		err := w.do(ctx, w.call, func(c *session) error {
 			out, err := c.UploadPart(ctx, &sdk.UploadPartInput{
 				Bucket: &w.bucket, Key: w.key(w.info.Name), UploadId: id, PartNumber: &number, Body: w.part.body(), ContentMD5: w.part.md5,
-			})
+			}, hashedOnce)
 			if err == nil {
 				sent = append(sent, types.CompletedPart{ETag: out.ETag, PartNumber: aws.Int32(number)})
 			}
