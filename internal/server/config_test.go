@@ -42,6 +42,8 @@ func TestEveryKeyIsRead(t *testing.T) {
 			read = regexp.MustCompile(`\b(cfg\.Storage|sizes)\.` + name + `\b`)
 		case "HDFS":
 			read = regexp.MustCompile(`\bkeys\.` + name + `\b`)
+		case "S3":
+			read = regexp.MustCompile(`\bs3Keys\.` + name + `\b`)
 		}
 		if !read.MatchString(source.String()) {
 			t.Errorf("nothing reads %s", path)

@@ -127,6 +127,21 @@ func TestEveryJobSurvivesAFaultyServer(t *testing.T) {
 	}
 }
 
+func TestARestoreNeedsOnlyToRead(t *testing.T) {
+	s := newStorage(t, false)
+	c := rig.Start(t, 3, s.settings())
+	w := newWriter(t, c)
+	w.write(40, 10<<10)
+	c.Pegasus("backup", "create", "--cluster", "--to", root, "--wait")
+	c.Kill()
+	testenv.Must(t, s.WriteLimitedCredentials(t.Context(), s.keys,
+		`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:ListBucket","s3:GetObject"],"Resource":["arn:aws:s3:::*"]}]}`))
+	fresh := rig.Start(t, 3, s.settings())
+	fresh.Pegasus("backup", "verify", root, "latest")
+	fresh.Pegasus("restore", "cluster", "--from", root, "--wait")
+	wantRows(t, fresh, "users", w.rows)
+}
+
 func TestInputDirectlyInABucket(t *testing.T) {
 	s := newStorage(t, false)
 	t.Setenv("PEGASUS_CLIENT_S3_CREDENTIALS_FILE", s.CredentialsFile)
