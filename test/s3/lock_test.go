@@ -236,4 +236,18 @@ func TestWhatCannotBeLockedIsRefused(t *testing.T) {
 	if streams, err := c.Admin.Streams(t.Context()); err != nil || len(streams) > 0 {
 		t.Errorf("archives are left: %+v, %v", streams, err)
 	}
+
+	const running = root + "/running"
+	c.Pegasus("archive", "start", "users", "--to", running)
+	if _, err := c.Try(t.Context(), "archive", "start", "users", "--to", running, "--lock", "1h"); err == nil || !strings.Contains(err.Error(), "enable Object Lock") {
+		t.Errorf("a lock on a running archive: %v", err)
+	}
+	refused := time.Now()
+	testenv.Eventually(t, "the archive continues", func(ctx context.Context) error {
+		streams, err := c.Admin.Streams(ctx)
+		if err == nil && streams[0].Out.Reached.Before(refused) {
+			err = fmt.Errorf("%+v", streams[0].Out)
+		}
+		return err
+	})
 }

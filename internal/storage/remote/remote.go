@@ -5,11 +5,14 @@ package remote
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"log/slog"
 	"os"
 	"strings"
 
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/hdfs"
 	"github.com/pegasuskv/pegasus/core/blob/local"
@@ -58,6 +61,9 @@ func (s *Storage) OpenForeign(ctx context.Context, url string) (blob.Store, erro
 }
 
 func (s *Storage) open(ctx context.Context, url string, mode s3.Mode, logger *slog.Logger) (blob.Store, error) {
+	if s3.IsView(url) {
+		return s.openView(ctx, url, mode, logger)
+	}
 	if strings.HasPrefix(url, s3.Scheme) {
 		return s.s3.Open(ctx, url, mode, logger)
 	}
@@ -78,6 +84,30 @@ func (s *Storage) open(ctx context.Context, url string, mode s3.Mode, logger *sl
 			Principal: keys.Principal, Keytab: keys.Keytab, CredentialCache: keys.CredentialCache, Config: keys.KerberosConfig,
 		},
 	})
+}
+
+// openView accepts only a backup folder. A dataset's names can be reused, and a view would show the
+// first one that had them.
+func (s *Storage) openView(ctx context.Context, url string, mode s3.Mode, logger *slog.Logger) (blob.Store, error) {
+	files, err := s.s3.Open(ctx, url, mode, logger)
+	if err != nil {
+		return nil, err
+	}
+	if _, err = files.Stat(ctx, store.RootFile); errors.Is(err, fs.ErrNotExist) {
+		err = fmt.Errorf("%w: only backup folders have views; if it is one, choose a time before it was deleted", err)
+	}
+	if err != nil {
+		return nil, errors.Join(err, files.Close())
+	}
+	return files, nil
+}
+
+// CheckWritable is Check for a folder that is written to.
+func CheckWritable(url string) error {
+	if s3.IsView(url) {
+		return fmt.Errorf("%s is a view of the past, which is read-only: name a folder", blob.WithoutPassword(url))
+	}
+	return Check(url)
 }
 
 // S3Endpoint returns the URL of the server behind s3:// URLs, or "" for Amazon S3.

@@ -16,7 +16,7 @@ const tryBytes = 8<<20 + 1
 
 // Try does in a folder what backups and gc do. It works in a hidden folder below it, and removes that.
 func (s *Storage) Try(ctx context.Context, url string) (err error) {
-	if err := Check(url); err != nil {
+	if err := CheckWritable(url); err != nil {
 		return err
 	}
 	files, err := s.Open(ctx, strings.TrimRight(url, "/")+"/.doctor-"+strings.ToLower(rand.Text()[:8]), nil)

@@ -32,15 +32,13 @@ type history struct {
 	absent   bool                  // that marker is still the current version
 }
 
-// version returns the object that the key had, or nil (O7). Times may have whole seconds only, so a
-// version counts as later than a marker with the same time, unless that marker is current.
+// version returns the key's original, or nil if the key was hidden (O7). Times may have whole seconds
+// only, so a version counts as later than a marker with the same time, unless that marker is current.
 func (h *history) version() *types.ObjectVersion {
-	for i, v := range slices.Backward(h.versions) {
-		if !h.absent && !aws.ToTime(v.LastModified).Before(h.deleted) {
-			return &h.versions[i]
-		}
+	if len(h.versions) == 0 || h.absent || aws.ToTime(h.versions[0].LastModified).Before(h.deleted) {
+		return nil
 	}
-	return nil
+	return &h.versions[len(h.versions)-1]
 }
 
 // histories are those of the keys of a listing's page.
@@ -68,8 +66,8 @@ func (all histories) add(page *sdk.ListObjectVersionsOutput, asOf time.Time) {
 	}
 }
 
-// versions yields the objects that a prefix had at the time of the view, and ends after an error.
-func (s *Store) versions(ctx context.Context, c call, prefix string) iter.Seq2[types.ObjectVersion, error] {
+// versions yields the objects that a prefix had at a time, and ends after an error.
+func (s *Store) versions(ctx context.Context, c call, prefix string, asOf time.Time) iter.Seq2[types.ObjectVersion, error] {
 	c.action = listVersionsAction
 	return func(yield func(types.ObjectVersion, error) bool) {
 		in, pending := &sdk.ListObjectVersionsInput{Bucket: &s.bucket, Prefix: &prefix}, histories{}
@@ -85,7 +83,7 @@ func (s *Store) versions(ctx context.Context, c call, prefix string) iter.Seq2[t
 				yield(types.ObjectVersion{}, err)
 				return
 			}
-			pending.add(page, s.asOf)
+			pending.add(page, asOf)
 			in.KeyMarker, in.VersionIdMarker, more = page.NextKeyMarker, page.NextVersionIdMarker, *page.IsTruncated
 			for _, key := range slices.Sorted(maps.Keys(pending)) {
 				if more && continues(page, key) {
@@ -119,7 +117,12 @@ func (s *Store) versionOf(ctx context.Context, name string) (*string, error) {
 	if s.asOf.IsZero() {
 		return nil, nil
 	}
-	for v, err := range s.versions(ctx, call{op: "list the versions of", name: name}, s.prefix+name) {
+	return s.original(ctx, name, s.asOf)
+}
+
+// original returns the id of the version that a view as of a time reads.
+func (s *Store) original(ctx context.Context, name string, asOf time.Time) (*string, error) {
+	for v, err := range s.versions(ctx, call{op: "list the versions of", name: name}, s.prefix+name, asOf) {
 		if err != nil || aws.ToString(v.Key) == s.prefix+name {
 			return v.VersionId, err
 		}

@@ -25,6 +25,7 @@
 //
 // (s3.O6) No error contains a secret key or a session token.
 //
-// (s3.O7) A view as of a time has each key's oldest version since its last delete marker before then.
-// Files are never overwritten, so a later version is damage, whatever its time.
+// (s3.O7) A view as of a time has the oldest version of each key that was visible then, and that is
+// the version that is locked. A name in a backup folder never gets another content, so a later version
+// is a copy at best, even after a delete.
 package s3

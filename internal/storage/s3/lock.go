@@ -3,6 +3,8 @@ package s3
 import (
 	"cmp"
 	"context"
+	"errors"
+	"io/fs"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -19,7 +21,7 @@ var _ blob.Locker = (*Store)(nil)
 func (s *Store) Lock(ctx context.Context, name string, until time.Time) error {
 	return s.run(ctx, "lock", name, cmp.Or(s.checkName(name), s.checkWritable()), func(ctx context.Context) error {
 		return s.repeat(ctx, call{op: "lock", name: name}, func() error {
-			now, err := s.head(ctx, name)
+			now, err := s.headOriginal(ctx, name)
 			if err != nil || !lockOf(now).Before(until) {
 				return err
 			}
@@ -47,7 +49,7 @@ func (s *Store) extend(ctx context.Context, name string, object *sdk.HeadObjectO
 		return nil
 	}
 	// Another node may have locked it for longer meanwhile, and servers differ in how they refuse that.
-	if now, failed := s.head(ctx, name); failed == nil && !lockOf(now).Before(until) {
+	if now, failed := s.headOriginal(ctx, name); failed == nil && !lockOf(now).Before(until) {
 		return nil
 	}
 	return err
@@ -57,15 +59,35 @@ func (s *Store) extend(ctx context.Context, name string, object *sdk.HeadObjectO
 func (s *Store) LockedUntil(ctx context.Context, name string) (until time.Time, err error) {
 	err = s.run(ctx, "get the lock of", name, s.checkName(name), func(ctx context.Context) error {
 		return s.repeat(ctx, call{op: "get the lock of", name: name}, func() error {
-			object, err := s.head(ctx, name)
+			object, err := s.headOriginal(ctx, name)
 			if err == nil {
 				until = lockOf(object)
+			} else if errors.Is(err, fs.ErrPermission) { // credentials that are not meant for locks cannot list versions
+				if current, failed := s.head(ctx, name); failed == nil && lockOf(current).IsZero() {
+					return nil
+				}
 			}
 			return err
 		})
 	})
 	return until, err
 }
+
+// headOriginal is head for the version that a view reads (O7). The current one may be damage that was
+// put over it, and a lock on that would protect nothing.
+func (s *Store) headOriginal(ctx context.Context, name string) (*sdk.HeadObjectOutput, error) {
+	current, err := s.head(ctx, name)
+	if err != nil || !s.asOf.IsZero() || aws.ToString(current.VersionId) == "" { // the bucket has no versions
+		return current, err
+	}
+	version, err := s.original(ctx, name, endOfTime)
+	if err != nil || aws.ToString(version) == *current.VersionId {
+		return current, err
+	}
+	return s.headOf(ctx, name, version)
+}
+
+var endOfTime = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
 func lockOf(object *sdk.HeadObjectOutput) time.Time {
 	if object.ObjectLockMode != types.ObjectLockModeCompliance {

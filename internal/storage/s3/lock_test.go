@@ -71,6 +71,33 @@ func TestALockThatAnotherHasOutdone(t *testing.T) {
 	wantLock(t, direct, "a", long)
 }
 
+func TestTheLockGoesOnTheVersionThatAViewReads(t *testing.T) {
+	s, long := lockingFolder(t), inHours(2)
+	for _, name := range []string{"overwritten", "replaced"} {
+		create(t, s, name, []byte("intact"))
+		if name == "replaced" {
+			testenv.Must(t, s.Remove(t.Context(), name))
+		}
+		testenv.Must(t, overwrite(t, s, name))
+		_, err := minio.Client().PutObjectRetention(t.Context(), &sdk.PutObjectRetentionInput{
+			Bucket: &s.bucket, Key: s.key(name), Retention: &types.ObjectLockRetention{Mode: types.ObjectLockRetentionModeCompliance, RetainUntilDate: &long},
+		})
+		testenv.Must(t, err)
+		wantLock(t, s, name, time.Time{})
+		testenv.Must(t, s.Lock(t.Context(), name, long))
+		wantLock(t, s, name, long)
+
+		all, err := minio.Client().ListObjectVersions(t.Context(), &sdk.ListObjectVersionsInput{Bucket: &s.bucket, Prefix: s.key(name)})
+		testenv.Must(t, err)
+		for _, v := range all.Versions {
+			minio.Client().DeleteObject(t.Context(), &sdk.DeleteObjectInput{Bucket: &s.bucket, Key: v.Key, VersionId: v.VersionId})
+		}
+		view, err := NewClient(options()).Open(t.Context(), s.String()+instant(t), Existing, nil)
+		testenv.Must(t, err)
+		testenv.Must(t, errors.Join(blobtest.Verify(t.Context(), view, name, []byte("intact")), view.Close()))
+	}
+}
+
 func TestGovernanceModeIsNoLock(t *testing.T) {
 	s, long := lockingFolder(t), inHours(2)
 	create(t, s, "a", nil)
@@ -122,7 +149,7 @@ func TestAViewOfThePast(t *testing.T) {
 	if got, err := list(t.Context(), view); err != nil || !slices.Equal(got, []string{"a", "a.g2", "again", "overwritten", "removed"}) {
 		t.Errorf("listed %q, %v", got, err)
 	}
-	for name, want := range map[string]string{"a": "a", "again": "second", "overwritten": "overwritten", "removed": "removed"} {
+	for name, want := range map[string]string{"a": "a", "again": "again", "overwritten": "overwritten", "removed": "removed"} {
 		if got, err := blob.ReadAll(t.Context(), view, name, 100); err != nil || string(got) != want {
 			t.Errorf("%s has %q, %v", name, got, err)
 		}

@@ -70,7 +70,7 @@ func (r *reader) request() error {
 	} else {
 		in.Range = aws.String(fmt.Sprintf("bytes=%d-", r.at))
 	}
-	err := r.store.once(r.ctx, r.store.readAction(), func(c *session) error {
+	err := r.store.once(r.ctx, readAction(r.version), func(c *session) error {
 		out, err := c.GetObject(r.ctx, in)
 		if err != nil {
 			return err

@@ -173,12 +173,17 @@ func (s *Store) stat(ctx context.Context, name string) (blob.Info, error) {
 func isArchive(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
 
 // head is one attempt to get an object's metadata.
-func (s *Store) head(ctx context.Context, name string) (out *sdk.HeadObjectOutput, err error) {
+func (s *Store) head(ctx context.Context, name string) (*sdk.HeadObjectOutput, error) {
 	version, err := s.versionOf(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	err = s.once(ctx, s.readAction(), func(c *session) error {
+	return s.headOf(ctx, name, version)
+}
+
+// headOf is head for a version, or for the current one if that is nil.
+func (s *Store) headOf(ctx context.Context, name string, version *string) (out *sdk.HeadObjectOutput, err error) {
+	err = s.once(ctx, readAction(version), func(c *session) error {
 		out, err = c.HeadObject(ctx, &sdk.HeadObjectInput{Bucket: &s.bucket, Key: s.key(name), VersionId: version})
 		switch status := answerOf(err).status; {
 		case status == http.StatusNotFound:
@@ -254,8 +259,8 @@ const (
 	getVersionAction   = "s3:GetObjectVersion"
 )
 
-func (s *Store) readAction() string {
-	if s.asOf.IsZero() {
+func readAction(version *string) string {
+	if version == nil {
 		return getAction
 	}
 	return getVersionAction

@@ -37,6 +37,11 @@ func CheckURL(url string) error {
 	return err
 }
 
+// IsView reports whether a URL names a folder as of a time.
+func IsView(url string) bool {
+	return strings.HasPrefix(url, Scheme) && strings.Contains(url+"/", asOfMark)
+}
+
 func parseURL(url string, mode Mode) (folder, error) {
 	if err := blob.CheckURL(url); err != nil {
 		return folder{}, err

@@ -56,7 +56,7 @@ With --lock, the log and its base backup stay immutable. It stays in force until
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := remote.Check(to); err != nil {
+		if err := remote.CheckWritable(to); err != nil {
 			return app.Usagef("--to: %v", err)
 		}
 		size, err := bytesize.Parse(retain)
@@ -107,19 +107,6 @@ With --lock, the log and its base backup stay immutable. It stays in force until
 	return cmd
 }
 
-// lockPeriod returns that of the flag, or else that of the archive as it is.
-func lockPeriod(ctx context.Context, c app.Cluster, flag *app.LockFlag, table, to string) (store.LockPeriod, error) {
-	all, err := app.Archives(ctx, c, table)
-	if err != nil {
-		return 0, err
-	}
-	var before archive.Config
-	if i := slices.IndexFunc(all, func(s admin.Stream) bool { return s.Name == archive.StreamPrefix+to }); i >= 0 {
-		_ = json.Unmarshal(all[i].Config, &before) // unreadable settings are replaced
-	}
-	return flag.Period(before.Lock, to)
-}
-
 // startArchive starts or changes an archive and waits until it runs. A new one is removed again if the
 // folder refuses it, so that nodes do not retain their log for it.
 func startArchive(ctx context.Context, a *app.App, c app.Cluster, table string, s admin.LinkStream) error {
@@ -130,8 +117,12 @@ func startArchive(ctx context.Context, a *app.App, c app.Cluster, table string, 
 	if err := c.PutStream(ctx, table, s); err != nil {
 		return err
 	}
+	i := slices.IndexFunc(before, func(old admin.Stream) bool { return old.Name == s.Name })
+	existed := i >= 0
+	if existed && (lockOf(&before[i].LinkStream) == 0) != (lockOf(&s) == 0) {
+		return awaitLockChange(ctx, a, c, &before[i], lockOf(&s) != 0)
+	}
 	err = a.AwaitArchive(ctx, c, table, s.Name)
-	existed := slices.ContainsFunc(before, func(old admin.Stream) bool { return old.Name == s.Name })
 	if err == nil && (!existed || s.NewDestination) {
 		fmt.Fprintf(a.Stderr, "pegasus: point-in-time recovery starts at the next backup: %s\n",
 			app.BackupCommand(table, strings.TrimPrefix(s.Name, archive.StreamPrefix)))

@@ -36,7 +36,7 @@ func (b *backupFlags) check(folders int) error {
 		return app.Usagef("specify either --tables NAME,... or --cluster")
 	}
 	for i, to := range b.to {
-		if err := remote.Check(to); err != nil {
+		if err := remote.CheckWritable(to); err != nil {
 			return app.Usagef("--to: %v", err)
 		}
 		if i >= folders {

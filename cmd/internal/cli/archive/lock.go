@@ -1,0 +1,54 @@
+package archive
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+// settingsSpread is how long the nodes take to get new settings, with their next heartbeats.
+const settingsSpread = 3 * time.Second
+
+func lockOf(s *admin.LinkStream) store.LockPeriod {
+	var c archive.Config
+	_ = json.Unmarshal(s.Config, &c) // unreadable settings lock nothing
+	return c.Lock
+}
+
+// lockPeriod returns that of the flag, or else that of the archive as it is.
+func lockPeriod(ctx context.Context, c app.Cluster, flag *app.LockFlag, table, to string) (store.LockPeriod, error) {
+	all, err := app.Archives(ctx, c, table)
+	if err != nil {
+		return 0, err
+	}
+	var before store.LockPeriod
+	if i := slices.IndexFunc(all, func(s admin.Stream) bool { return s.Name == archive.StreamPrefix+to }); i >= 0 {
+		before = lockOf(&all[i].LinkStream)
+	}
+	return flag.Period(before, to)
+}
+
+// awaitLockChange waits until an archive has written under its new settings. If the folder refuses a
+// new lock, it brings the old ones back, since the archive would otherwise stop.
+func awaitLockChange(ctx context.Context, a *app.App, c app.Cluster, old *admin.Stream, added bool) error {
+	if err := retry.Sleep(ctx, settingsSpread); err != nil {
+		return err
+	}
+	_, err := a.AwaitFlushed(ctx, c, []admin.Stream{*old})
+	if !added || !errors.Is(err, app.ErrFolderRefuses) {
+		return err
+	}
+	if undoErr := c.PutStream(ctx, old.Table, old.LinkStream); undoErr != nil {
+		return errors.Join(err, undoErr)
+	}
+	return fmt.Errorf("%w. The archive continues without a lock", err)
+}
