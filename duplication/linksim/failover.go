@@ -204,7 +204,16 @@ func (r *runner) held(source stream.PartitionOf, key []byte) (stream.Position, b
 	if len(r.fenced) == 0 {
 		return stream.Position{}, false
 	}
-	in := r.fenced[keys.PartitionOf(keys.RouteHash(key), int32(len(r.fenced)))].Received(source)
+	hash := keys.RouteHash(key)
+	holder := r.fenced[keys.PartitionOf(hash, int32(len(r.fenced)))]
+	for _, in := range holder.Inbound {
+		// A child that was synced by itself has its parent's writes, wherever the parent's position stands.
+		if of := in.Source; of.Cluster == source.Cluster && of.Table == source.Table && of.Partition > source.Partition &&
+			in.Partitions > 0 && keys.PartitionOf(hash, in.Partitions) == of.Partition && in.Closed != 0 {
+			return stream.Position{}, false
+		}
+	}
+	in := holder.Received(source)
 	return in.Position, in.Source == source
 }
 
