@@ -119,6 +119,9 @@ func (p *Planner) firstUnlock(ctx context.Context, names []string, manifestLock,
 	answers := make([]*lockAnswer, len(names))
 	for i, name := range names { // all at once, so that none is forgotten if time runs out
 		answers[i], _ = p.locks.of(name)
+		if answers[i].until.Equal(never) { // it was missing, and is listed again
+			*answers[i] = lockAnswer{}
+		}
 	}
 	first := never
 	for from := 0; from < len(names); from += asksAtOnce {

@@ -3,6 +3,7 @@ package archive
 import (
 	"context"
 	"errors"
+	"io/fs"
 	"strings"
 	"sync"
 	"testing"
@@ -130,6 +131,34 @@ func TestLocksThatWereNotAskedAboutAreUnknown(t *testing.T) {
 	if got, err := f.immutable(status, 0); err != nil || *got != want {
 		t.Errorf("from earlier answers: %+v, %v", got, err)
 	}
+}
+
+// hiding answers that a file is missing when it is asked for its lock.
+type hiding struct {
+	*lockable
+	name string
+}
+
+func (h *hiding) LockedUntil(ctx context.Context, name string) (time.Time, error) {
+	if name == h.name {
+		return time.Time{}, fs.ErrNotExist
+	}
+	return h.lockable.LockedUntil(ctx, name)
+}
+
+func TestASegmentThatWasMissingOnceIsAskedAboutAgain(t *testing.T) {
+	f, status := newFixture(t), &Planner{Incremental: true}
+	files, l := f.lockable()
+	now := time.Now()
+	must(t, l.step(t.Context(), f.store, now))
+	hidden := &hiding{files, f.segment(f.record(7, 8))} // which has no lock
+	s, err := store.Open(t.Context(), hidden)
+	must(t, err)
+	f.store = s
+	_, err = f.immutable(status, time.Hour)
+	must(t, err)
+	hidden.name = ""
+	f.wantImmutable(status, Immutable{Base: f.base.ID, Reaches: Backup{ID: f.base.ID}.At(), Until: week.Until(now)})
 }
 
 func TestANewBaseIsLockedAndTheOldOneIsLetGo(t *testing.T) {
