@@ -18,7 +18,8 @@ import (
 
 // locker extends the locks of what a table's newest log depends on (A9): its base, and the log since.
 type locker struct {
-	t *table
+	t       *table
+	planner Planner // kept, so that a pass reads only new manifests and segment indexes
 
 	// Of the last pass that succeeded.
 	at, until time.Time
@@ -69,7 +70,8 @@ func (l *locker) step(ctx context.Context, s *store.Store, now time.Time) error 
 
 // pass returns the names that it has found locked.
 func (l *locker) pass(ctx context.Context, s *store.Store, until time.Time) (map[string]bool, error) {
-	p := &Planner{Incremental: true}
+	p := &l.planner
+	p.Incremental = true
 	if err := p.Refresh(ctx, s); err != nil {
 		return nil, err
 	}

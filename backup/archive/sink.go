@@ -162,7 +162,8 @@ func (a *Archive) Open(w stream.Wanted, source stream.Source) (stream.Feed, erro
 	if source.Partition == 0 { // one node leads it, and does for the table what has to be done once
 		feed.Run = func(ctx context.Context) error {
 			var g errgroup.Group
-			if g.Go(func() error { return a.tend(ctx, t) }); t.config.Lock != 0 {
+			g.Go(func() error { return a.tend(ctx, t) })
+			if t.config.Lock != 0 {
 				g.Go(func() error { return a.keepLocked(ctx, t) })
 			}
 			return g.Wait()

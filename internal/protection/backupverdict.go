@@ -77,7 +77,8 @@ func (f *facts) recoverableIn(d *folder, table int32) admin.Recoverable {
 		archived = &recoverable.Archived{Reached: out.Reached.Add(-f.now.Sub(d.Checked))}
 	}
 	r := recoverable.Of(d.URL, d.planOf(table), archived)
-	if r.Immutable = d.locks[table].report(f.now); r.State != admin.RecoverableNeedsKey {
+	r.Immutable = d.locks[table].report(f.now)
+	if r.State != admin.RecoverableNeedsKey {
 		r.Warnings = append(r.Warnings, d.lacking[table]...)
 	} else if f.known.KeysDiffer != "" { // a new backup would not help
 		r.Why += "; " + f.known.KeysDiffer + ": add its file to backup.decryption_key_files there, and restart the node"

@@ -60,8 +60,10 @@ func (c *Client) Open(ctx context.Context, url string, mode Mode, logger *slog.L
 		return nil, fmt.Errorf("open remote storage: %w", err)
 	}
 	s := &Store{folder: f, client: c, mode: mode, logger: cmp.Or(logger, slog.New(slog.DiscardHandler))}
-	if err = s.checkPast(); mode == Make {
+	if mode == Make {
 		err = s.checkWritable()
+	} else {
+		err = s.checkPast()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open remote storage %s: %w", s, err)
