@@ -98,20 +98,31 @@ func (h *Header) forksFrom(peer *Header, s *stream.Seeding) bool {
 		(h.Received(s.Source).Trail.Forks(peer.Trail) || !s.Done && s.Trail.Forks(peer.Trail))
 }
 
-// Overlap returns the time that two histories of peer's log share, if the partition holds one that
-// peer has lost, and peer's clock went back with its disks. Its holes then do not cover the lost
-// writes, and a timetag does not tell which history a row is from. The result counts as a hole (S6).
+// Overlap returns the time in which peer's log has entries that the partition's closed timestamp
+// covers, although they are not in the history that it has received. Peer's clock went back with its
+// disks, or the disks held uncommitted entries that the lost history had overwritten. A timetag then
+// does not tell which history a row is from, so the result counts as a hole (S6).
 func (h *Header) Overlap(peer *Header) (_ stream.History, found bool) {
 	s := h.LastSeed(peer)
 	if s == nil || !peer.isSourceOf(s) || !h.forksFrom(peer, s) {
 		return stream.History{}, false
 	}
 	in := h.Received(s.Source)
-	branched := peer.Holes.LastBefore(in.Trail.Shared(peer.Trail) + 1)
-	if in.Closed <= branched || peer.Holes.Contain(in.Closed) {
+	shared := in.Trail.Shared(peer.Trail)
+	hole := stream.Hole{After: peer.Holes.LastBefore(shared + 1), Before: max(h.HLC, in.Closed) + 1, Merged: true}
+	lost, branched := in.Trail.Leaves(peer.Trail)
+	if branched && peer.Trail.Timelines.At(shared+1).From <= shared { // no hole of peer's is at the fork
+		hole.After = max(peer.Holes.TermStart(shared), s.Branched(lost))
+	}
+	if idle, found := peer.Holes.At(in.Closed); found {
+		if !branched {
+			return stream.History{}, false
+		}
+		hole.Before = idle.After + 1
+	}
+	if in.Closed <= hole.After || hole.Before <= hole.After+1 {
 		return stream.History{}, false
 	}
-	hole := stream.Hole{After: branched, Before: max(h.HLC, in.Closed) + 1, Merged: true}
 	return stream.History{Cluster: peer.Cluster, Partition: peer.Partition, Partitions: peer.Partitions, Holes: stream.Holes{hole}}, true
 }
 

@@ -224,13 +224,11 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 		result.Stored = next.to
 		winners = append(winners, positionMutation(r.Source, next))
 	}
-	if r.Split != 0 {
-		records, err := p.followSplit(r, next)
-		if err != nil {
-			return fail(err)
-		}
-		winners = append(winners, records...)
+	records, err := p.followSource(r, stored, next)
+	if err != nil {
+		return fail(err)
 	}
+	winners = append(winners, records...)
 	if len(winners) == 0 {
 		return p.answerRead(done, nil, epoch, hit)
 	}
@@ -238,6 +236,38 @@ func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()
 	// the partition has received (replica.P1).
 	p.g.host.clock.Push(newest)
 	return p.append(winners, done, &epoch, received)
+}
+
+// followSource returns the mutations that record the elections and the split that a source has had
+// between two positions. The caller holds the source's latch.
+func (p *proposer) followSource(r *Received, stored, next advance) ([]mutation.Mutation, error) {
+	timelines := next.trail.Timelines
+	elected := !next.set && !stored.trail.Timelines.IsZero() && timelines.At(next.trail.Index).From > stored.trail.Index
+	if !elected && r.Split == 0 {
+		return nil, nil
+	}
+	seed, err := p.seed(r.Source)
+	if err != nil {
+		return nil, err
+	}
+	if elected {
+		var branches []stream.Branch
+		for t := range timelines.All {
+			if t.From > stored.trail.Index {
+				branches = append(branches, stream.Branch{Timeline: t.ID, After: stored.closed})
+			} else if i := slices.IndexFunc(seed.Branches, func(b stream.Branch) bool { return b.Timeline == t.ID }); i >= 0 {
+				branches = append(branches, seed.Branches[i])
+			}
+		}
+		seed.Branches = branches
+	}
+	switch {
+	case r.Split != 0:
+		return p.followSplit(r, seed, next)
+	case !seed.Done:
+		return nil, nil
+	}
+	return []mutation.Mutation{SeedMutation(&seed)}, nil
 }
 
 // position returns the proposed position of a source if there is one, and otherwise the stored one.

@@ -77,11 +77,7 @@ func (p *proposer) halve(r sourceRecords) (parent, child sourceRecords, err erro
 
 // followSplit returns the mutations that go with the advance to a split record. The caller holds
 // all latches.
-func (p *proposer) followSplit(r *Received, next advance) ([]mutation.Mutation, error) {
-	seed, err := p.seed(r.Source)
-	if err != nil {
-		return nil, err
-	}
+func (p *proposer) followSplit(r *Received, seed stream.Seeding, next advance) ([]mutation.Mutation, error) {
 	if seed.Partitions == 0 { // the position was set without a resync
 		seed = stream.Seeding{Source: r.Source, Partitions: r.Split / 2, Done: true}
 	}

@@ -2,10 +2,12 @@ package replica
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/cockroachdb/pebble/vfs"
 
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
@@ -119,4 +121,33 @@ func TestPositionKeepsItsSourcesTimelines(t *testing.T) {
 	want(deliver(20, 21, b), 21, a, b)
 	want(deliver(0, 30, fork), 30, fork)
 	want(deliver(30, 31), 0) // from an applier that does not know them
+}
+
+func TestTargetRemembersWhenItsSourcesTimelinesBegan(t *testing.T) {
+	c := newCluster(t, 1)
+	c.table = linkedTable
+	c.create(1)
+	c.nodes[0].restartWith(withTimelines)
+	stored := make(chan error, 1)
+	c.leader().StoreSeed(&stream.Seeding{Source: source, Partitions: 1, Done: true}, func(err error) { stored <- err })
+	if err := <-stored; err != nil {
+		t.Fatal(err)
+	}
+	var timelines stream.Timelines
+	var want []stream.Branch
+	for i := range uint64(heldTimelines + 3) {
+		timelines = timelines.Add(stream.Timeline{ID: stream.TimelineID(i + 1), From: 10*i + 1})
+		for _, from := range []uint64{10 * i, 10*i + 5} {
+			r := &Received{Source: source, From: place1(from), To: place1(from + 5), Set: from == 0, Closed: hlc.Timestamp(from + 5)}
+			r.Trail = stream.Trail{Timelines: timelines, Index: from + 5}
+			if err := receiveAll(c.leader(), r).Err; err != nil {
+				t.Fatal(err)
+			}
+		}
+		want = append(want, stream.Branch{Timeline: stream.TimelineID(i + 1), After: hlc.Timestamp(10 * i)})
+	}
+	c.nodes[0].restartWith(withTimelines)
+	if got := c.leader().Seeds()[0].Branches; !slices.Equal(got, want[3:]) {
+		t.Errorf("stored %v, want %v", got, want[3:])
+	}
 }

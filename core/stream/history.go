@@ -36,7 +36,16 @@ const (
 
 // Contain reports whether a timestamp lies in one of the holes.
 func (h Holes) Contain(ts hlc.Timestamp) bool {
-	return slices.ContainsFunc(h, func(o Hole) bool { return o.contains(ts) })
+	_, found := h.At(ts)
+	return found
+}
+
+// At returns the first hole in which a timestamp lies.
+func (h Holes) At(ts hlc.Timestamp) (_ Hole, found bool) {
+	if i := slices.IndexFunc(h, func(o Hole) bool { return o.contains(ts) }); i >= 0 {
+		return h[i], true
+	}
+	return Hole{}, false
 }
 
 // Exclude reports whether it is certain that the log has no entry with a timestamp.
@@ -63,6 +72,19 @@ func (h Holes) LastBefore(index uint64) hlc.Timestamp {
 		return h[i-1].After
 	}
 	return h[i].After
+}
+
+// TermStart returns a timestamp before all entries of the term that has the entry at index.
+func (h Holes) TermStart(index uint64) (start hlc.Timestamp) {
+	for _, o := range h {
+		if o.Index > index {
+			break
+		}
+		if start = o.After; !o.Merged {
+			start = max(start, o.Before, 1) - 1
+		}
+	}
+	return start
 }
 
 // Add appends a hole that follows all others. At the bound it merges the two holes around the
@@ -119,6 +141,10 @@ type Lineage struct {
 	// clusters that read the target's streams resync from it, and so get these writes.
 	Lost bool `json:"lost,omitempty"`
 
+	// Branches say when the timelines began that the target has received since the sync. While the
+	// sync runs, they are those at which the target's rows leave the source's history.
+	Branches []Branch `json:"branches,omitempty"`
+
 	// The remaining fields carry over from one sync to the next.
 
 	// Former describes the writes that the target received from the source's last lost history, or
@@ -135,6 +161,26 @@ type Lineage struct {
 	Abandoned Histories `json:"abandoned,omitempty"`
 	// Resolved is the Number of the last sync that carried out an operator's decision.
 	Resolved int64 `json:"resolved,omitempty"`
+}
+
+// Branch bounds the entries that a timeline may have overwritten: they are newer than After. A disk
+// image can still hold such entries, and commit them after a rollback.
+type Branch struct {
+	Timeline TimelineID    `json:"timeline"`
+	After    hlc.Timestamp `json:"after"`
+}
+
+// Branched returns Branch.After for a timeline of the source, 0 if it is not known.
+func (s *Seeding) Branched(t Timeline) (after hlc.Timestamp) {
+	if len(s.Histories) > 0 && s.Trail.Timelines.At(t.From) == t {
+		after = s.Histories[0].Holes.LastBefore(t.From)
+	}
+	for _, b := range s.Branches {
+		if b.Timeline == t.ID {
+			after = max(after, b.After)
+		}
+	}
+	return after
 }
 
 // HeldOf is the entry of Held for an origin, 0 if there is none.

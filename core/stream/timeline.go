@@ -218,6 +218,13 @@ func (t Trail) Shared(o Trail) uint64 {
 	return 0
 }
 
+// Leaves returns the timeline in which t goes on after the last entry that it shares with o. It is
+// not found unless the trails fork at a known place.
+func (t Trail) Leaves(o Trail) (_ Timeline, found bool) {
+	shared := t.Shared(o)
+	return t.Timelines.At(shared + 1), shared > 0 && t.Forks(o)
+}
+
 // Admits reports whether a stretch of log may belong to t's history. The stretch follows the entry
 // at prev, and lists all its timelines from there on. So if it has no timeline where t has one, it
 // belongs to another history: that of a disk image from before cluster version 3.

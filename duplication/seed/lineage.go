@@ -168,6 +168,11 @@ func (s *seeder) record() stream.Lineage {
 		if last := h.LastSeed(l.source); last != nil {
 			r.LostAt, r.Replaced = max(r.LostAt, last.LostAt), max(r.Replaced, last.Replaced)
 			r.Resolved = max(r.Resolved, last.Resolved)
+			if lost, found := h.Received(last.Source).Trail.Leaves(l.source.Trail); found {
+				if b := (stream.Branch{Timeline: lost.ID, After: last.Branched(lost)}); !slices.Contains(r.Branches, b) {
+					r.Branches = append(r.Branches, b)
+				}
+			}
 		}
 	}
 	if l.resolution != "" {
@@ -320,7 +325,7 @@ func (s *seeder) formerAt(h *export.Header) *stream.Former {
 		f.UpTo = min(f.UpTo, source.Holes.Start())
 	}
 	if overlap, found := h.Overlap(source); found { // and so has the history after a rollback
-		f.UpTo = min(f.UpTo, overlap.Holes[0].After)
+		f.Holes = slices.Concat(f.Holes, overlap.Holes)
 	}
 	for i := range h.Seeds { // rows of the stream may have been left to an unfinished seed
 		if o := &h.Seeds[i]; !o.Done && o.Bound(source.Cluster) != 0 && o.Source.Cluster != source.Cluster {
