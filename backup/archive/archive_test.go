@@ -94,12 +94,11 @@ func (f *fixture) segment(records ...stream.Record) string {
 			f.t.Fatal(follows, err)
 		}
 	}
-	data, from, to, err := encode(f.store, 1, []*growing{g})
+	data, made, err := encode(f.store, 1, 1, []*growing{g}, true)
 	must(f.t, err)
-	name := segmentName(1, 1, from, to)
-	_, err = f.files.Create(f.t.Context(), name, data.content())
+	_, err = f.files.Create(f.t.Context(), made.name, data.content())
 	must(f.t, err)
-	return name
+	return made.name
 }
 
 // written stores a segment, and returns its file as well.
@@ -217,7 +216,7 @@ func TestHostileIndex(t *testing.T) {
 		segment := append(bytes.Clone(good[:begin]), raw...)
 		segment = append(segment, trailer(raw)...)
 		must(t, os.WriteFile(path, segment, 0o644))
-		if _, err := readIndex(t.Context(), f.files, name, int64(len(segment))); !errors.Is(err, ErrDamaged) {
+		if _, err := readIndex(t.Context(), f.store, name, int64(len(segment))); !errors.Is(err, ErrDamaged) {
 			t.Errorf("%s: %v", bad, err)
 		}
 	}
@@ -228,7 +227,7 @@ func TestDamageIsFound(t *testing.T) {
 	f := newFixture(t)
 	name, path, good := f.written(f.record(7, 8), f.record(8, 9))
 	read := func() error {
-		ix, err := readIndex(t.Context(), f.files, name, int64(len(good)))
+		ix, err := readIndex(t.Context(), f.store, name, int64(len(good)))
 		if err != nil {
 			return err
 		}
@@ -353,7 +352,7 @@ func TestEncryptedSegments(t *testing.T) {
 	if strings.Contains(string(data), "new8") {
 		t.Error("a row stands there in the clear")
 	}
-	ix, err := readIndex(t.Context(), f.files, name, int64(len(data)))
+	ix, err := readIndex(t.Context(), f.store, name, int64(len(data)))
 	must(t, err)
 	if records, err := readRun(t.Context(), f.store, name, ix.KeyID, &ix.Runs[0]); err != nil || len(records) != 1 {
 		t.Errorf("%d records: %v", len(records), err)

@@ -28,6 +28,7 @@ type Backup struct {
 	Schedule    string
 	KeyIDs      []string // of the keys that it needs
 	Archived    bool     // its log went to this folder then; unknown before cluster version 3
+	Signed      bool     // its manifest has a MAC
 	Rows        uint64
 	Bytes       int64
 	// Completed is by the wall clock. It precedes the cut if a fast clock has left timestamps ahead.
@@ -94,7 +95,7 @@ func backupsOf(m *manifest.Manifest) (all []Backup) {
 func BackupOf(m *manifest.Manifest, t *manifest.Table) Backup {
 	b := Backup{
 		ID: m.ID, Table: t.ID, Incarnation: incarnationIn(m, t), Name: t.Name, Schedule: m.Schedule,
-		KeyIDs: m.KeyIDs(t), Archived: t.Archived,
+		KeyIDs: m.KeyIDs(t), Archived: t.Archived, Signed: m.Format >= manifest.AuthenticatedFormat,
 	}
 	if m.CompletedUnixMs != 0 {
 		b.Completed = time.UnixMilli(m.CompletedUnixMs).UTC()

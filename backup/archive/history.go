@@ -90,7 +90,7 @@ func (x *Indexes) of(ctx context.Context, s *store.Store, segment named) (*index
 
 // checkedIndex reads the index of a segment, which must account for its size.
 func checkedIndex(ctx context.Context, s *store.Store, segment named) (*index, error) {
-	ix, err := readIndex(ctx, s.Files(), segment.name, segment.bytes)
+	ix, err := readIndex(ctx, s, segment.name, segment.bytes)
 	if err == nil && ix.segmentBytes != segment.bytes {
 		return nil, fmt.Errorf("%s/%s: %w: it has %d bytes, want %d", s, segment.name, ErrDamaged, segment.bytes, ix.segmentBytes)
 	}

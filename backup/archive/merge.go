@@ -185,16 +185,17 @@ func merge(ctx context.Context, s *store.Store, table int32, some []named) (name
 	if len(runs) == 0 {
 		return named{}, nil
 	}
-	data, from, to, err := encode(s, table, runs)
+	// The result vouches for no more than its sources.
+	unsigned := slices.ContainsFunc(sources, func(w wholeSegment) bool { return w.Format < signedFormat })
+	data, merged, err := encode(s, table, 0, runs, !unsigned)
 	if err != nil {
 		return named{}, err
 	}
 	if err := new(store.Recognizer).Check(ctx, s); err != nil {
 		return named{}, err
 	}
-	name := segmentName(table, 0, from, to)
-	info, err := s.Files().Create(ctx, name, data.content())
-	return named{name: name, from: from, to: to, bytes: info.Bytes}, err
+	_, err = s.Files().Create(ctx, merged.name, data.content())
+	return merged, err
 }
 
 // join makes longer runs of those of a partition. If they are of several histories, where one position

@@ -207,9 +207,9 @@ func (l *randomLog) put(records []stream.Record) {
 	if len(tab.runs) == 0 {
 		return
 	}
-	data, from, to, err := encode(l.store, 1, tab.runs)
+	data, made, err := encode(l.store, 1, 1, tab.runs, true)
 	must(l.t, err)
-	_, err = l.files.Create(l.t.Context(), segmentName(1, 1, from, to), data.content())
+	_, err = l.files.Create(l.t.Context(), made.name, data.content())
 	must(l.t, err)
 }
 
@@ -258,9 +258,9 @@ func (f *fixture) wideSegments(count uint64, partitions int32) (names []string) 
 			r.Partition, r.Partitions = p, partitions
 			must(f.t, tab.add(&r))
 		}
-		data, from, to, err := encode(f.store, 1, tab.runs)
+		data, made, err := encode(f.store, 1, 1, tab.runs, true)
 		must(f.t, err)
-		names = append(names, segmentName(1, 1, from, to))
+		names = append(names, made.name)
 		_, err = f.files.Create(f.t.Context(), names[i], data.content())
 		must(f.t, err)
 	}

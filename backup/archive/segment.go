@@ -23,9 +23,10 @@ import (
 
 // NewestFormat is the newest version of segments. Each is written in the lowest version that can describe
 // it, so that an older reader stops only where it would go wrong: at a bulk load, at a split, or where
-// it could mix histories.
+// it could mix histories. One with timelines that is written with a key is also authenticated.
 const (
-	NewestFormat    = 4
+	NewestFormat    = 5
+	signedFormat    = 5
 	timelinesFormat = 4
 	splitsFormat    = 3
 	// Format is the newest version for a table that has never been split.
@@ -84,6 +85,16 @@ type run struct {
 	Splits    []splitMark `json:"splits,omitempty"`
 	// Timelines are those of the log from Prev to Last, none before cluster version 3.
 	Timelines stream.Timelines `json:"timelines,omitzero"`
+
+	signed bool // its index is
+}
+
+// associated returns the associated data of a run's ciphertext, which ties it to its place.
+func (r *run) associated(segment string) string {
+	if !r.signed {
+		return ""
+	}
+	return fmt.Sprint(segment, "@", r.Offset)
 }
 
 // trail is what the run says about its history.
@@ -97,6 +108,7 @@ type index struct {
 	// KeyID names the key that runs are encrypted with, "" = none.
 	KeyID string `json:"key_id,omitempty"`
 	Runs  []run  `json:"runs"`
+	MAC   string `json:"mac,omitempty"` // see store.Store.Sign
 
 	segmentBytes int64 // the size of a segment that has these runs and this index; set when it is read
 }
@@ -179,32 +191,41 @@ func (e encoded) content() blob.Content {
 	}
 }
 
-// encode makes a segment, encrypted with the key of s, and says from when to when its entries are. It may hold on to the data of the runs.
-func encode(s *store.Store, table int32, runs []*growing) (data encoded, from, to hlc.Timestamp, err error) {
-	data = encoded{[]byte(magic)}
-	size := int64(headerBytes)
+// encode makes a segment of a node, and names it. It is encrypted with the key of s, and signed if that
+// is wanted and possible. It may hold on to the data of the runs.
+func encode(s *store.Store, table int32, node uint32, runs []*growing, sign bool) (data encoded, n named, err error) {
 	ix := index{Format: plainFormat, Table: table}
+	n.from = hlc.MaxTimestamp
 	for _, g := range runs {
-		ix.Partitions = max(ix.Partitions, g.partitions)
+		if ix.Partitions = max(ix.Partitions, g.partitions); g.From != 0 {
+			n.from, n.to = min(n.from, g.From), max(n.to, g.To)
+		}
 	}
-	from = hlc.MaxTimestamp
+	if n.to == 0 { // nothing but hand-overs
+		n.from = hlc.Of(time.Now())
+	}
+	n.to = max(n.from, n.to)
+	n.name = segmentName(table, node, n.from, n.to)
+	if sign = sign && s.KeyID() != "" && slices.ContainsFunc(runs, func(g *growing) bool { return !g.Timelines.IsZero() }); sign {
+		ix.Format = signedFormat
+	}
+	data, n.bytes = encoded{[]byte(magic)}, int64(headerBytes)
 	for _, g := range runs {
 		var sealed []byte
-		if sealed, ix.KeyID, err = s.Seal(g.data); err != nil {
-			return nil, 0, 0, err
+		g.Offset, g.signed = n.bytes, sign
+		if sealed, ix.KeyID, err = s.SealFor(g.data, g.associated(n.name)); err != nil {
+			return nil, n, err
 		}
-		g.Offset, g.Bytes, g.CRC32C = size, int64(len(sealed)), crc32.Checksum(sealed, castagnoli)
-		data, size = append(data, sealed), size+g.Bytes
+		g.Bytes, g.CRC32C = int64(len(sealed)), crc32.Checksum(sealed, castagnoli)
+		data, n.bytes = append(data, sealed), n.bytes+g.Bytes
 		ix.add(g.run)
-		if g.From != 0 {
-			from, to = min(from, g.From), max(to, g.To)
-		}
-	}
-	if to == 0 { // nothing but hand-overs
-		from, to = hlc.Of(time.Now()), hlc.Of(time.Now())
 	}
 	raw, _ := json.Marshal(&ix) // of numbers
-	return append(data, raw, trailer(raw)), from, max(from, to), nil
+	if sign {
+		raw = s.Sign(n.name, raw)
+	}
+	n.bytes += int64(len(raw) + trailerBytes)
+	return append(data, raw, trailer(raw)), n, nil
 }
 
 // add lists a run, and raises the format as far as that needs.
@@ -237,8 +258,8 @@ func trailer(index []byte) []byte {
 }
 
 // readIndex reads the end of a segment of so many bytes.
-func readIndex(ctx context.Context, files blob.Store, name string, size int64) (*index, error) {
-	return decodeIndex(files, name, size, func(from, to int64) ([]byte, error) { return readRange(ctx, files, name, from, to) })
+func readIndex(ctx context.Context, s *store.Store, name string, size int64) (*index, error) {
+	return decodeIndex(s, name, size, func(from, to int64) ([]byte, error) { return readRange(ctx, s.Files(), name, from, to) })
 }
 
 // wholeSegment is a segment in memory.
@@ -256,7 +277,7 @@ func readWhole(ctx context.Context, s *store.Store, segment named) (wholeSegment
 	if err != nil {
 		return wholeSegment{}, err
 	}
-	ix, err := decodeIndex(s.Files(), segment.name, segment.bytes, func(from, to int64) ([]byte, error) { return data[from:to], nil })
+	ix, err := decodeIndex(s, segment.name, segment.bytes, func(from, to int64) ([]byte, error) { return data[from:to], nil })
 	if err != nil {
 		return wholeSegment{}, err
 	}
@@ -269,8 +290,8 @@ func readWhole(ctx context.Context, s *store.Store, segment named) (wholeSegment
 }
 
 // decodeIndex finds the index of a segment, whose bytes read returns.
-func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to int64) ([]byte, error)) (*index, error) {
-	damaged := func(what string) error { return fmt.Errorf("%s/%s: %w: %s", files, name, ErrDamaged, what) }
+func decodeIndex(s *store.Store, name string, size int64, read func(from, to int64) ([]byte, error)) (*index, error) {
+	damaged := func(what string) error { return fmt.Errorf("%s/%s: %w: %s", s, name, ErrDamaged, what) }
 	if size < int64(headerBytes+trailerBytes) {
 		return nil, damaged(fmt.Sprintf("it has %d bytes, too few for a segment", size))
 	}
@@ -303,7 +324,10 @@ func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to
 	}
 	if ix.Format < plainFormat || ix.Format > NewestFormat {
 		return nil, fmt.Errorf("%s/%s has format %d, and this release reads up to %d: use the release that wrote it, or a newer one",
-			files, name, ix.Format, NewestFormat)
+			s, name, ix.Format, NewestFormat)
+	}
+	if err := ix.authenticate(s, name, raw); err != nil {
+		return nil, damaged(err.Error())
 	}
 	if ix.Partitions < 1 || ix.Partitions > manifest.MaxPartitions {
 		return nil, damaged(fmt.Sprintf("its index claims %d partitions", ix.Partitions))
@@ -319,6 +343,28 @@ func decodeIndex(files fmt.Stringer, name string, size int64, read func(from, to
 		}
 	}
 	return ix, nil
+}
+
+// authenticate checks the bytes that an index was decoded from.
+func (ix *index) authenticate(s *store.Store, name string, raw []byte) error {
+	signed, keyID := ix.Format >= signedFormat, ""
+	if signed {
+		keyID = ix.KeyID
+	}
+	if signed && keyID == "" || !signed && ix.MAC != "" {
+		return errors.New("its authentication was altered")
+	}
+	err := s.Authenticate(name, keyID, raw)
+	unchecked := errors.Is(err, store.ErrNoKey)
+	for i := range ix.Runs {
+		if ix.Runs[i].signed = signed; unchecked { // readers then report the missing key
+			ix.Runs[i].Cuts = nil
+		}
+	}
+	if unchecked {
+		return nil
+	}
+	return err
 }
 
 // countsFit reports whether the counts in a run's marks are possible in a segment of so many partitions.
@@ -363,7 +409,7 @@ func (r *run) check(s *store.Store, segment string, data []byte) error {
 
 // decodeRun returns the records in the checked bytes of a run. They may alias data.
 func decodeRun(s *store.Store, name, keyID string, r *run, data []byte) ([]stream.Record, error) {
-	data, err := s.Unseal(data, keyID, name)
+	data, err := s.UnsealFor(data, keyID, name, r.associated(name))
 	if err != nil {
 		return nil, err
 	}

@@ -490,11 +490,11 @@ func (a *Archive) try(ctx context.Context, t *table, s *segment) error {
 		return err
 	}
 	if s.name == "" {
-		data, from, to, err := encode(t.store, t.id, s.runs)
+		data, made, err := encode(t.store, t.id, a.opts.Node, s.runs, true)
 		if err != nil {
 			return err
 		}
-		s.name, s.data = segmentName(t.id, a.opts.Node, from, to), data
+		s.name, s.data = made.name, data
 	}
 	if _, err := t.store.Files().Create(t.locking(ctx), s.name, s.data.content()); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err

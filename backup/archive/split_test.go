@@ -36,7 +36,7 @@ func TestOnlySplitsRaiseTheFormat(t *testing.T) {
 	segments, err := list(t.Context(), f.files, 1, f.cut)
 	must(t, err)
 	for _, s := range segments {
-		ix, err := readIndex(t.Context(), f.files, s.name, s.bytes)
+		ix, err := readIndex(t.Context(), f.store, s.name, s.bytes)
 		must(t, err)
 		if s.name == plain && (ix.Format != 1 || ix.Partitions != 2) || s.name == split && ix.Format != 3 {
 			t.Errorf("%s has format %d and %d partitions", s.name, ix.Format, ix.Partitions)

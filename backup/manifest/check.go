@@ -57,6 +57,9 @@ func (m *Manifest) check() error {
 	if m.Format < TimelinesFormat && m.OldestFormat() == TimelinesFormat {
 		return fmt.Errorf("it has timelines, which need format %d", TimelinesFormat)
 	}
+	if m.Format == AuthenticatedFormat && m.Encryption == nil || m.Format != AuthenticatedFormat && m.MAC != "" {
+		return fmt.Errorf("its authentication was altered: a MAC goes with format %d and a key", AuthenticatedFormat)
+	}
 	if len(m.Grants) > 0 && m.Format < GrantsFormat {
 		return fmt.Errorf("it has grants, which need format %d", GrantsFormat)
 	}

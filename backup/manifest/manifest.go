@@ -36,6 +36,8 @@ type Manifest struct {
 	Grants json.RawMessage `json:"grants,omitempty"`
 	// RevokedCertificates, a JSON array too, must be restored with the grants.
 	RevokedCertificates json.RawMessage `json:"revoked_certificates,omitempty"`
+	// MAC authenticates a manifest of AuthenticatedFormat. Package store writes and checks it.
+	MAC string `json:"mac,omitempty"`
 }
 
 // Schedule is one that begins jobs of a kind.

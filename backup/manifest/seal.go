@@ -13,12 +13,14 @@ import (
 // Format is the version of every file that this package writes, except for a manifest with foreign
 // rows. That has ForeignFormat, so that readers which would not skip them refuse it. A manifest
 // with grants has GrantsFormat, and may have foreign rows too. One with timelines has
-// TimelinesFormat, and may have both.
+// TimelinesFormat, and may have both. One that is authenticated has AuthenticatedFormat.
 const (
 	Format          = 1
 	ForeignFormat   = 2
 	GrantsFormat    = 3
 	TimelinesFormat = 4
+
+	AuthenticatedFormat = 5
 )
 
 // ErrInvalid is wrapped by every error about the content of a file.
@@ -62,7 +64,7 @@ func decode(data []byte, v Document) error {
 	}
 	newest := Format
 	if _, ok := v.(*Manifest); ok {
-		newest = TimelinesFormat
+		newest = AuthenticatedFormat
 	}
 	if version.Format < Format || version.Format > newest {
 		return fmt.Errorf("its format is %d, and this release reads up to %d: use the release that wrote it, or a newer one", version.Format, newest)

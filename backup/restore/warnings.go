@@ -19,6 +19,10 @@ func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings
 	for _, s := range plan.Skipped {
 		warn("backup %s is skipped, so more log is replayed: %v", s.ID, s.Why)
 	}
+	if !plan.Base.Signed && p.from != nil && p.from.KeyID() != "" {
+		warn("backup %s is not authenticated: it is from before the backup key or cluster version 3, or somebody "+
+			"else has written it", plan.Base.ID)
+	}
 	switch {
 	case plan.Abandoned && !p.timed():
 		warn("backup %s is not in the live table's history, so this restores writes that the table has lost; "+

@@ -47,7 +47,8 @@ func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts Uplo
 	for i := range m.Tables {
 		m.Tables[i].Archived = false // the log is not copied
 	}
-	if err := to.Commit(ctx, job, m); !errors.Is(err, fs.ErrExist) {
+	// A copy vouches for no more than its original.
+	if err := to.commit(ctx, job, m, m.Format == manifest.AuthenticatedFormat); !errors.Is(err, fs.ErrExist) {
 		return sum, err
 	}
 	return sum, nil // somebody else has copied it meanwhile

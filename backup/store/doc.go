@@ -24,4 +24,7 @@
 //
 // (store.B5) Sweep never removes what a listed backup needs, what Keep retains, or what a job has
 // pinned.
+//
+// (store.B6) With a key, a manifest or a segment's index that was altered, renamed or stripped of its
+// MAC yields no rows. One that never had a MAC is refused only by Key.RequiringAuthentication.
 package store

@@ -66,7 +66,7 @@ func (s *Store) fetch(ctx context.Context, f *manifest.File, to string, link boo
 	if err := os.Remove(to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if link && !encrypted(f) && s.link(ctx, f, to) == nil {
+	if link && !encrypted(f) && s.ring == nil && s.link(ctx, f, to) == nil {
 		return s.checkLinked(f, to)
 	}
 	return s.download(ctx, f, to)
@@ -140,9 +140,12 @@ func (s *Store) object(ctx context.Context, f *manifest.File, by func(*manifest.
 	if encrypted(f) && key == nil {
 		return nil, fmt.Errorf("%s: %w", s.address(name), ErrNoKey)
 	}
+	if !encrypted(f) && s.ring != nil { // XXH64 can be forged, and nothing else vouches for plain content
+		by = strict
+	}
 	from, err := s.files.Open(ctx, name, 0, -1)
 	if err == nil && encrypted(f) {
-		from, err = key.open(from, s.address(name))
+		from, err = key.open(from, s.address(name), "")
 	}
 	if err != nil {
 		return nil, err

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -62,6 +63,9 @@ func (s *Store) Kept(ctx context.Context, name string) (*manifest.Kept, error) {
 	k := new(manifest.Kept)
 	if err := s.read(ctx, path.Join(KeptFolder, name), manifest.MaxBytes, k); err != nil {
 		return nil, err
+	}
+	if s.ring.isStrict() && slices.ContainsFunc(k.Files, func(f manifest.File) bool { return !encrypted(&f) }) {
+		return nil, fmt.Errorf("%s: %w: %w", s.address(path.Join(KeptFolder, name)), manifest.ErrInvalid, errUnsigned)
 	}
 	return k, nil
 }

@@ -38,6 +38,8 @@ type Key struct {
 	id      string // "" in a ring that only decrypts
 	content *subtle.AESGCMHKDF
 	names   []byte
+	signs   []byte
+	strict  bool // see RequiringAuthentication
 	others  []*Key
 }
 
@@ -77,6 +79,10 @@ func newKey(secret []byte) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
+	signs, err := derive("authentication", secretBytes)
+	if err != nil {
+		return nil, err
+	}
 	id, err := derive("id", 4)
 	if err != nil {
 		return nil, err
@@ -85,7 +91,7 @@ func newKey(secret []byte) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Key{id: hex.EncodeToString(id), content: aead, names: names}, nil
+	return &Key{id: hex.EncodeToString(id), content: aead, names: names, signs: signs}, nil
 }
 
 // ID names the key that encrypts in manifests. It is "" if none does.
@@ -148,13 +154,13 @@ type sealing struct {
 	ended bool
 }
 
-func (k *Key) seal(from io.ReadCloser) (io.ReadCloser, error) {
+func (k *Key) seal(from io.ReadCloser, associated string) (io.ReadCloser, error) {
 	if k == nil {
 		return from, nil
 	}
 	s := &sealing{from: from, chunk: make([]byte, 64<<10)}
 	var err error
-	if s.to, err = k.content.NewEncryptingWriter(&s.out, nil); err != nil {
+	if s.to, err = k.content.NewEncryptingWriter(&s.out, []byte(associated)); err != nil {
 		return nil, errors.Join(err, from.Close())
 	}
 	return s, nil
@@ -189,7 +195,7 @@ type opening struct {
 	err   error // of from
 }
 
-func (k *Key) open(from io.ReadCloser, name string) (io.ReadCloser, error) {
+func (k *Key) open(from io.ReadCloser, name, associated string) (io.ReadCloser, error) {
 	o := &opening{from: from}
 	plain, err := k.content.NewDecryptingReader(readerFunc(func(p []byte) (int, error) {
 		n, err := from.Read(p)
@@ -197,7 +203,7 @@ func (k *Key) open(from io.ReadCloser, name string) (io.ReadCloser, error) {
 			o.err = err
 		}
 		return n, err
-	}), nil)
+	}), []byte(associated))
 	if err != nil {
 		return nil, errors.Join(o.failed(err, name), from.Close())
 	}
@@ -228,10 +234,15 @@ func (f readerFunc) Read(p []byte) (int, error) { return f(p) }
 
 // Seal encrypts what is kept beside backups with the store's key. keyID names the key, "" = there is none, and sealed is plain.
 func (s *Store) Seal(plain []byte) (sealed []byte, keyID string, err error) {
+	return s.SealFor(plain, "")
+}
+
+// SealFor is Seal with associated data, which UnsealFor must repeat.
+func (s *Store) SealFor(plain []byte, associated string) (sealed []byte, keyID string, err error) {
 	if s.key == nil {
 		return plain, "", nil
 	}
-	in, err := s.key.seal(io.NopCloser(bytes.NewReader(plain)))
+	in, err := s.key.seal(io.NopCloser(bytes.NewReader(plain)), associated)
 	if err != nil {
 		return nil, "", err
 	}
@@ -241,6 +252,11 @@ func (s *Store) Seal(plain []byte) (sealed []byte, keyID string, err error) {
 
 // Unseal decrypts what Seal made. name is that of the file, for the error, which is ErrNoKey if the store does not have that key.
 func (s *Store) Unseal(sealed []byte, keyID, name string) ([]byte, error) {
+	return s.UnsealFor(sealed, keyID, name, "")
+}
+
+// UnsealFor decrypts what SealFor made.
+func (s *Store) UnsealFor(sealed []byte, keyID, name, associated string) ([]byte, error) {
 	if keyID == "" {
 		return sealed, nil
 	}
@@ -248,21 +264,21 @@ func (s *Store) Unseal(sealed []byte, keyID, name string) ([]byte, error) {
 	if key == nil {
 		return nil, fmt.Errorf("%s: %w: it needs key %s", s.address(name), ErrNoKey, keyID)
 	}
-	in, err := key.open(io.NopCloser(bytes.NewReader(sealed)), name)
+	in, err := key.open(io.NopCloser(bytes.NewReader(sealed)), name, associated)
 	if err != nil {
 		return nil, err
 	}
 	return io.ReadAll(in)
 }
 
-// sealInline returns the manifest as it is stored. m stays as it is.
-func (k *Key) sealInline(m *manifest.Manifest) (*manifest.Manifest, error) {
-	sealed := m.Clone()
-	sealed.Encryption = k.encryption()
+// sealInline encrypts the files that stand in a manifest.
+func (k *Key) sealInline(m *manifest.Manifest) error {
 	if k == nil {
-		return sealed, nil
+		return nil
 	}
-	return sealed, changeInline(sealed, func(plain []byte) (io.ReadCloser, error) { return k.seal(io.NopCloser(bytes.NewReader(plain))) })
+	return changeInline(m, func(plain []byte) (io.ReadCloser, error) {
+		return k.seal(io.NopCloser(bytes.NewReader(plain)), inlineContext(m))
+	})
 }
 
 // openInline decrypts what stands in a manifest that was read, if the ring has its key.
@@ -275,11 +291,17 @@ func (k *Key) openInline(m *manifest.Manifest, name string) error {
 	}
 	if k = k.find(m.Encryption.KeyID); k == nil {
 		for f := range m.Files {
-			f.Sealed = f.Object == ""
+			f.Sealed = f.Sealed || f.Object == ""
 		}
 		return nil
 	}
-	return changeInline(m, func(sealed []byte) (io.ReadCloser, error) { return k.open(io.NopCloser(bytes.NewReader(sealed)), name) })
+	err := changeInline(m, func(sealed []byte) (io.ReadCloser, error) {
+		return k.open(io.NopCloser(bytes.NewReader(sealed)), name, inlineContext(m))
+	})
+	if err != nil {
+		return fmt.Errorf("%w: it was altered, or stripped of its authentication: %w", manifest.ErrInvalid, err)
+	}
+	return nil
 }
 
 func changeInline(m *manifest.Manifest, with func([]byte) (io.ReadCloser, error)) error {

@@ -31,7 +31,7 @@ func TestSealedBytes(t *testing.T) {
 	const first, next = segmentBytes - headerBytes - tagBytes, segmentBytes - tagBytes
 	for _, n := range []int{0, 1, first - 1, first, first + 1, first + next, first + next + 1} {
 		plain := bytes.Repeat([]byte{7}, n)
-		sealed, err := k.seal(io.NopCloser(bytes.NewReader(plain)))
+		sealed, err := k.seal(io.NopCloser(bytes.NewReader(plain)), "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -39,7 +39,7 @@ func TestSealedBytes(t *testing.T) {
 		if err != nil || int64(len(data)) != sealedBytes(int64(n)) {
 			t.Errorf("%d bytes become %d (%v), want %d", n, len(data), err, sealedBytes(int64(n)))
 		}
-		opened, err := k.open(io.NopCloser(bytes.NewReader(data)), "name")
+		opened, err := k.open(io.NopCloser(bytes.NewReader(data)), "name", "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -47,7 +47,7 @@ func TestSealedBytes(t *testing.T) {
 			t.Errorf("%d bytes come back as %d: %v", n, len(got), err)
 		}
 		data[len(data)-1] ^= 1
-		opened, err = k.open(io.NopCloser(bytes.NewReader(data)), "name")
+		opened, err = k.open(io.NopCloser(bytes.NewReader(data)), "name", "")
 		if err == nil {
 			_, err = io.ReadAll(opened)
 		}
@@ -71,7 +71,7 @@ func TestKeyVectors(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	r, err := k.open(io.NopCloser(bytes.NewReader(raw)), "vector")
+	r, err := k.open(io.NopCloser(bytes.NewReader(raw)), "vector", "")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -120,7 +120,7 @@ func (s *Store) Manifest(ctx context.Context, id manifest.ID) (*manifest.Manifes
 		return nil, err
 	}
 	m := new(manifest.Manifest)
-	err := s.read(ctx, backupName(id), manifest.MaxBytes, m)
+	data, err := s.readBytes(ctx, backupName(id), manifest.MaxBytes, m)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %s in %s", ErrNoBackup, id, s)
 	}
@@ -130,20 +130,23 @@ func (s *Store) Manifest(ctx context.Context, id manifest.ID) (*manifest.Manifes
 	if m.ID != id {
 		return nil, fmt.Errorf("%s: %w: it is the manifest of %s", s.address(backupName(id)), manifest.ErrInvalid, m.ID)
 	}
+	if err := s.authenticateManifest(m, data); err != nil {
+		return nil, fmt.Errorf("%s: %w: %w", s.address(backupName(id)), manifest.ErrInvalid, err)
+	}
 	return m, s.ring.openInline(m, s.address(backupName(id)))
 }
 
 // Commit writes the manifest, and by that the backup exists (B1). Every file of it came from an Upload under that pin. A backup that is
 // there already with the same content is a success, so that a job can repeat its last step.
 func (s *Store) Commit(ctx context.Context, pin string, m *manifest.Manifest) error {
+	return s.commit(ctx, pin, m, true)
+}
+
+func (s *Store) commit(ctx context.Context, pin string, m *manifest.Manifest, sign bool) error {
 	if m.Cluster.UUID != s.root.ClusterUUID {
 		return fmt.Errorf("%s: %w: %s", s, ErrForeign, s.root.ClusterName)
 	}
-	sealed, err := s.key.sealInline(m)
-	if err != nil {
-		return err
-	}
-	data, err := manifest.Encode(sealed)
+	data, err := s.encodeManifest(m, sign)
 	if err != nil {
 		return fmt.Errorf("manifest of backup %s: %w", m.ID, err)
 	}
@@ -169,10 +172,10 @@ func (s *Store) sameBackup(ctx context.Context, m *manifest.Manifest) error {
 		return err
 	}
 	there.CompletedUnixMs = m.CompletedUnixMs
-	mine := *m
+	mine := unsigned(m)
 	mine.Encryption = s.key.encryption()
-	a, errA := manifest.Encode(there)
-	b, errB := manifest.Encode(&mine)
+	a, errA := manifest.Encode(unsigned(there))
+	b, errB := manifest.Encode(mine)
 	if err := errors.Join(errA, errB); err != nil {
 		return err
 	}

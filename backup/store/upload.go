@@ -221,7 +221,7 @@ func (s *Store) sealed(content blob.Content) blob.Content {
 		if err != nil {
 			return nil, err
 		}
-		return s.key.seal(from)
+		return s.key.seal(from, "")
 	}
 }
 

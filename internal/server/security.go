@@ -59,6 +59,11 @@ func (s *Server) openKeys() (err error) {
 	if s.backupKey, err = store.ReadKeyRing(s.cfg.Backup.KeyFile, s.cfg.Backup.DecryptionKeyFiles...); err != nil {
 		return fmt.Errorf("backup.decryption_key_files: %w", err)
 	}
+	if s.cfg.Backup.RequireAuthentication {
+		if s.backupKey, err = s.backupKey.RequiringAuthentication(); err != nil {
+			return fmt.Errorf("backup.require_authentication: %w: set backup.key_file", err)
+		}
+	}
 	t, sec := s.cfg.TLS, &s.security
 	sec.plaintextPeers.Store(t.AllowPlaintextPeers)
 	if path := s.cfg.Security.KerberosKeytabFile; path != "" {

@@ -29,6 +29,8 @@ type ClientKeys struct {
 	ServerName   string `key:"server_name" example:"nodes.east.example" desc:"Name that the certificates of all nodes have (default: the address that is dialled)."`
 
 	BackupKeyFile string `key:"backup_key_file" flag:"key-file" repeat:"true" example:"/etc/pegasus/backup.key" desc:"File with the key of encrypted backups, the same as backup.key_file on the nodes. For several keys, separate their files with commas, or repeat the flag. A copy is encrypted with the first key of the last flag."`
+
+	BackupRequireAuthentication bool `key:"backup_require_authentication" desc:"Like backup.require_authentication on the nodes, for commands that read a backup folder themselves."`
 }
 
 // DefaultClient returns the configuration before anything was set.

@@ -130,6 +130,8 @@ type Backup struct {
 	DecryptionKeyFiles []string `key:"decryption_key_files" example:"[/etc/pegasus/backup-2025.key]" desc:"Files with further keys, which only decrypt: earlier keys that backups or archived log still need, and the next key before any node encrypts with it. pegasus backup keys says when one can go. Read at startup."`
 	BytesPerSecond     Size     `key:"bytes_per_second" reload:"true" adaptive:"true" desc:"Total rate limit of this node for backup uploads, and likewise for restore downloads. 0: unlimited. auto: unlimited on an idle node, and otherwise 16MiB to 320MiB by foreground latency; 64MiB if limits.background_percent is a number."`
 
+	RequireAuthentication bool `key:"require_authentication" desc:"Refuse backups and archived log that no backup key has authenticated. Without it, whoever can write to a folder can add unencrypted ones. Set it once nothing from before the key or cluster version 3 is needed. Read at startup."`
+
 	ArchiveInterval time.Duration `key:"archive_interval" min:"100ms" max:"20s" desc:"How long a log archive gathers a table's writes into one file. A lost site loses up to this much more. On S3 each file is a paid request."`
 }
 

@@ -25,6 +25,11 @@ func (a *App) WithBackups(ctx context.Context, url string, body func(s *store.St
 	if err != nil {
 		return Preconditionf("%v", err)
 	}
+	if a.Client.BackupRequireAuthentication {
+		if key, err = key.RequiringAuthentication(); err != nil {
+			return Preconditionf("client.backup_require_authentication: %v: add --key-file", err)
+		}
+	}
 	files, err := a.Storage().OpenExisting(ctx, url, nil)
 	if err == nil {
 		var s *store.Store

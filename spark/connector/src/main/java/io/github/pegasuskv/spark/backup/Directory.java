@@ -82,7 +82,7 @@ final class Directory implements Closeable {
     private static byte[] unpack(Rows.Source source, Manifest.File f) throws IOException {
         byte[] content = f.inline == null ? new byte[0] : f.inline;
         return source.key == null ? content
-            : source.key.open(new ByteArrayInputStream(content), f.name + " of " + source).readAllBytes();
+            : source.key.open(new ByteArrayInputStream(content), source.associated, f.name + " of " + source).readAllBytes();
     }
 
     private static void copy(Rows.Source source, Configuration conf, Manifest.File f, OutputStream out)

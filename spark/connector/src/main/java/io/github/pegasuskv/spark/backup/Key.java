@@ -23,6 +23,7 @@ public final class Key implements Serializable {
     private final String id;
     private final byte[] content;
     private final byte[] names;
+    private final byte[] signs;
 
     /** Reads a key file: 64 hex digits. */
     static Key read(Path path, Configuration conf) throws IOException {
@@ -44,6 +45,7 @@ public final class Key implements Serializable {
         id = Hex.of(derive(secret, new byte[BYTES], "pegasus backup id", 4));
         content = derive(secret, new byte[BYTES], "pegasus backup content", BYTES);
         names = derive(secret, new byte[BYTES], "pegasus backup names", BYTES);
+        signs = derive(secret, new byte[BYTES], "pegasus backup authentication", BYTES);
     }
 
     /** Names the key in manifests. */
@@ -58,7 +60,17 @@ public final class Key implements Serializable {
 
     /** The plain content of what in yields; name is for errors. */
     InputStream open(InputStream in, String name) {
-        return new PlainStream(in, content, name);
+        return open(in, "", name);
+    }
+
+    /** The same for a ciphertext with associated data. */
+    InputStream open(InputStream in, String associated, String name) {
+        return new PlainStream(in, content, associated, name);
+    }
+
+    /** The MAC of a file in a cluster's folder, in hex. sha256 is that of the bytes that it covers. */
+    String mac(String cluster, String name, String sha256) {
+        return Hex.of(hmac(signs, (cluster + "\n" + name + "\n" + sha256).getBytes(StandardCharsets.UTF_8)));
     }
 
     /** HKDF-SHA256, for up to 32 bytes. */

@@ -24,6 +24,7 @@ final class KeyRing implements Serializable {
     private final transient Configuration conf; // null in tasks
     private final List<String> found = new ArrayList<>(); // the files that were read, for errors
     private List<Key> keys;
+    private String cluster;
 
     /**
      * The files are separated by commas; null selects the setting pegasus.keyFile. That setting keeps its prefix when
@@ -39,13 +40,27 @@ final class KeyRing implements Serializable {
         if (id == null || id.isEmpty()) {
             return null;
         }
-        for (Key key : keys()) {
-            if (key.id().equals(id)) {
-                return key;
-            }
+        Key key = find(id);
+        if (key != null) {
+            return key;
         }
         throw new IOException(what + " is encrypted with key " + id + ": option keyFile must name the file with that key"
             + (files.isBlank() ? "" : "; " + files + " has another: " + String.join(", ", found)));
+    }
+
+    /** The key of that ID, null if it is missing or there is none. */
+    Key find(String id) throws IOException {
+        return id == null ? null : keys().stream().filter(key -> key.id().equals(id)).findFirst().orElse(null);
+    }
+
+    /** Says which cluster's folder is read. MACs cover its UUID. */
+    void useFor(String uuid) {
+        cluster = uuid;
+    }
+
+    /** The UUID that {@link #useFor} was given. */
+    String cluster() {
+        return cluster;
     }
 
     /** The key of a file's object, null if that is named by its plain hash and so is not encrypted. */
@@ -75,7 +90,7 @@ final class KeyRing implements Serializable {
         return keys != null && !keys.isEmpty();
     }
 
-    private List<Key> keys() throws IOException {
+    private synchronized List<Key> keys() throws IOException {
         if (keys == null && conf != null) {
             List<Key> read = new ArrayList<>();
             for (String file : files.split(",")) {

@@ -39,7 +39,7 @@ final class LogArchive {
         .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES).build();
     private static final byte[] MAGIC = "PGSUSLOG".getBytes(StandardCharsets.US_ASCII);
     private static final int TRAILER_BYTES = 8 + MAGIC.length; // length of the index, its CRC32C
-    private static final int FORMAT = 4; // the newest that is known
+    private static final int FORMAT = 5; // the newest that is known
     private static final int INDEXES_AT_ONCE = 32;
     /** How much earlier than the time that was asked for a cut may be. Archived tables have one every few seconds. */
     private static final Duration MOST_BEHIND = Duration.ofMinutes(1);
@@ -74,6 +74,7 @@ final class LogArchive {
         public int partitions;
         public String keyId;
         public List<Run> runs;
+        public String mac;
     }
 
     /** Records of one partition in a segment. */
@@ -95,6 +96,7 @@ final class LogArchive {
 
         String segment; // its address
         String keyId; // null: not encrypted
+        String associated = ""; // with its ciphertext
         transient List<Cuts.Mark> marks = List.of(); // its cuts, which tasks do not need
         transient int partitions; // the largest count in its segment
 
@@ -459,8 +461,27 @@ final class LogArchive {
                 require(r.splits.stream().allMatch(split -> split.partitions / 2 > r.partition && split.partitions <= index.partitions), s,
                     "partition " + r.partition + " has an impossible split");
             }
+            authenticate(s, index, text);
             return index;
         }
+    }
+
+    /** An index whose key is missing is not checked, since none of its runs can be read. */
+    private void authenticate(Segment s, Index index, byte[] text) throws IOException {
+        String name = "archive/" + folder.getName() + "/" + s.path.getParent().getName() + "/" + s.path.getName();
+        Key key = keys.find(index.keyId);
+        try {
+            Signature signature = Signature.of(index.format, index.keyId, index.mac, text, text.length - 1);
+            if (signature == null) {
+                return;
+            }
+            if (key != null) {
+                signature.check(key, keys.cluster(), name);
+            }
+        } catch (IOException e) {
+            require(false, s, e.getMessage());
+        }
+        index.runs.forEach(run -> run.associated = name + "@" + run.offset);
     }
 
     private static void require(boolean holds, Segment s, String what) throws IOException {

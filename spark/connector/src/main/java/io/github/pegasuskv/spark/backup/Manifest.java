@@ -19,7 +19,7 @@ import java.util.stream.Collectors;
 
 /** What a backup says of itself. Fields are named as in its JSON. */
 public final class Manifest {
-    private static final int FORMAT = 4; // the newest that is known
+    private static final int FORMAT = 5; // the newest that is known
     private static final ObjectMapper JSON = JsonMapper.builder().propertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE).build();
     private static final Pattern OBJECT = Pattern.compile("([0-9a-f]{2})/\\1[0-9a-f]{62}(\\.g[1-9][0-9]{0,5})?");
     private static final Pattern FILE = Pattern.compile("[0-9A-Za-z][0-9A-Za-z._-]{0,199}");
@@ -36,7 +36,10 @@ public final class Manifest {
     public JsonNode schedules;
     public JsonNode grants;
     public JsonNode revokedCertificates;
+    public String mac;
     public String sha256;
+
+    private Signature signature; // null: it is not authenticated
 
     /** Who made the backup. */
     public static final class Cluster {
@@ -137,6 +140,7 @@ public final class Manifest {
             }
             Manifest m = JSON.readValue(data, Manifest.class);
             m.check();
+            m.signature = Signature.of(format, m.encryption == null ? null : m.encryption.keyId, m.mac, data, data.length - Seal.BYTES);
             return m;
         } catch (IOException | RuntimeException e) {
             throw new IOException(name + ": not a valid backup manifest: " + e.getMessage(), e);
@@ -194,6 +198,18 @@ public final class Manifest {
     private static void require(boolean holds, String message) throws IOException {
         if (!holds) {
             throw new IOException(message);
+        }
+    }
+
+    /** The associated data of its inline files. */
+    String associated() {
+        return signature == null ? "" : "backups/" + id + ".json";
+    }
+
+    /** Checks its MAC, if it has one. */
+    void authenticate(Key key) throws IOException {
+        if (signature != null) {
+            signature.check(key, cluster.uuid, associated());
         }
     }
 

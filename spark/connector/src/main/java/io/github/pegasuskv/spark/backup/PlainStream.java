@@ -23,6 +23,7 @@ final class PlainStream extends InputStream {
 
     private final InputStream in;
     private final byte[] key;
+    private final String associated;
     private final String name;
     private SecretKeySpec own; // of this content, from its header
     private byte[] noncePrefix;
@@ -31,8 +32,9 @@ final class PlainStream extends InputStream {
     private byte[] plain = new byte[0];
     private int at;
 
-    PlainStream(InputStream in, byte[] key, String name) {
+    PlainStream(InputStream in, byte[] key, String associated, String name) {
         this.in = in;
+        this.associated = associated;
         this.key = key;
         this.name = name;
     }
@@ -46,7 +48,7 @@ final class PlainStream extends InputStream {
         byte[] salt = new byte[Key.BYTES];
         noncePrefix = new byte[NONCE_PREFIX_BYTES];
         fields.get(salt).get(noncePrefix);
-        own = new SecretKeySpec(Key.derive(key, salt, "", Key.BYTES), "AES");
+        own = new SecretKeySpec(Key.derive(key, salt, associated, Key.BYTES), "AES");
         next = in.readNBytes(SEGMENT_BYTES - HEADER_BYTES);
     }
 

@@ -133,7 +133,8 @@ final class Replay implements LogRecord.Changes, Closeable {
                 + " was changed");
         }
         Key key = keys.get(run.keyId, run.segment);
-        return ByteBuffer.wrap(key == null ? data : key.open(new ByteArrayInputStream(data), run.segment).readAllBytes());
+        return ByteBuffer.wrap(key == null ? data
+            : key.open(new ByteArrayInputStream(data), run.associated, run.segment).readAllBytes());
     }
 
     /** Applies the records behind the last one that are of the moment. Those after end are of another history. */

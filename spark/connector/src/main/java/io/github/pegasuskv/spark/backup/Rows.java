@@ -83,12 +83,14 @@ public final class Rows implements Closeable {
         public final String table;
         public final Manifest.Partition partition;
         final Key key; // of the files in the manifest, null: not encrypted
+        final String associated; // with those files
         final KeyRing keys; // of objects
         final LogArchive.Chain log; // what was written after the backup
 
-        Source(String root, String backup, String table, Manifest.Partition partition, Key key, KeyRing keys, LogArchive.Chain log) {
+        Source(String root, Manifest backup, String table, Manifest.Partition partition, Key key, KeyRing keys, LogArchive.Chain log) {
             this.root = root;
-            this.backup = backup;
+            this.backup = backup.id;
+            this.associated = backup.associated();
             this.table = table;
             this.partition = partition;
             this.key = key;

@@ -94,12 +94,14 @@ public final class Snapshot {
 
     private void readKeys(KeyRing ring) throws IOException {
         keys = ring;
+        keys.useFor(manifest.cluster.uuid);
         if (manifest.encryption != null) {
             if (!Key.SCHEME.equals(manifest.encryption.scheme)) {
                 throw new IOException(backupName() + " is encrypted with " + manifest.encryption.scheme + ", and this connector knows "
                     + Key.SCHEME + " only: use a newer one");
             }
             key = keys.get(manifest.encryption.keyId, backupName());
+            manifest.authenticate(key);
         }
         for (Manifest.Partition p : table.partitions) {
             keys.get(p.keyId, "partition " + p.index + " of " + backupName());
@@ -127,7 +129,7 @@ public final class Snapshot {
 
     /** Where the rows of a partition are. */
     public Rows.Source source(int partition) {
-        return new Rows.Source(root, manifest.id, table.name, table.partitions.get(partition), key, keys,
+        return new Rows.Source(root, manifest, table.name, table.partitions.get(partition), key, keys,
             log == null ? LogArchive.Chain.NONE : log.chains.get(partition));
     }
 

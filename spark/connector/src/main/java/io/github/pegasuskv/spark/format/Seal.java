@@ -9,7 +9,8 @@ import java.security.MessageDigest;
 public final class Seal {
     private static final String START = ",\"sha256\":\"";
     private static final String END = "\"}\n";
-    private static final int BYTES = START.length() + 64 + END.length();
+    /** The length of the seal. */
+    public static final int BYTES = START.length() + 64 + END.length();
 
     private Seal() {}
 
