@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -45,7 +47,8 @@ func Retire(ctx context.Context, s *store.Store, dryRun bool) (Retired, error) {
 		return r, err
 	}
 	if !dryRun { // those of what goes now are left to the next run
-		if err := s.TidyChecks(ctx); err != nil {
+		oldest := slices.Min(slices.AppendSeq([]hlc.Timestamp{otherwise}, maps.Values(since)))
+		if err := errors.Join(s.TidyChecks(ctx), s.RetireTableLists(ctx, oldest.Time())); err != nil {
 			return r, err
 		}
 	}

@@ -37,6 +37,21 @@ type Config struct {
 	Lock store.LockPeriod `json:"lock_seconds,omitempty"`
 }
 
+// LockOf returns the Lock of an encoded Config. Unreadable settings lock nothing; the archive's state
+// tells of them.
+func LockOf(config json.RawMessage) store.LockPeriod {
+	var c Config
+	_ = json.Unmarshal(config, &c)
+	return c.Lock
+}
+
+// The default settings of an archive's stream.
+const (
+	DefaultRetainBytes = 10 << 30
+	DefaultRetainTime  = 24 * time.Hour
+	DefaultCutEvery    = 5 * time.Second
+)
+
 // Options of an Archive. Open is required; zero values take the default named behind the field.
 type Options struct {
 	Open func(ctx context.Context, url string) (blob.Store, error) // a folder of remote files

@@ -23,8 +23,22 @@ func (w *Worker) retire(ctx context.Context, s *store.Store, spec *Spec, leftOut
 	if err := p.Refresh(ctx, s); err != nil {
 		return err
 	}
+	if err := w.removeOutlived(ctx, s, p, spec, leftOut, now); err != nil {
+		return err
+	}
+	if _, err := archive.Retire(ctx, s, false); err != nil { // it lets go of objects
+		return err
+	}
+	_, err := s.Sweep(ctx, false)
+	return err
+}
+
+// removeOutlived removes the manifests of those backups. p is a planner of s.
+func (w *Worker) removeOutlived(
+	ctx context.Context, s *store.Store, p *archive.Planner, spec *Spec, leftOut map[string]string, now time.Time,
+) error {
 	var own []manifest.ID // of this schedule, oldest first
-	var tables []archive.Backup
+	var tables, firsts []archive.Backup
 	needed := map[manifest.ID]bool{}
 	for b, err := range p.After(ctx, 0) {
 		switch {
@@ -34,6 +48,8 @@ func (w *Worker) retire(ctx context.Context, s *store.Store, spec *Spec, leftOut
 			}
 		case err != nil:
 			return err
+		case b.Schedule == spec.Schedule+firstSuffix:
+			firsts = append(firsts, b)
 		case b.Schedule == spec.Schedule:
 			if tables = append(tables, b); len(own) == 0 || own[len(own)-1] != b.ID {
 				own = append(own, b.ID)
@@ -47,19 +63,18 @@ func (w *Worker) retire(ctx context.Context, s *store.Store, spec *Spec, leftOut
 	if err := w.noteAbandoned(ctx, p, tables, gone, now, needed); err != nil {
 		return err
 	}
-	for _, id := range gone {
-		if needed[id] {
-			continue
-		}
+	gone = slices.DeleteFunc(gone, func(id manifest.ID) bool { return needed[id] })
+	kept := slices.DeleteFunc(tables, func(b archive.Backup) bool { _, goes := slices.BinarySearch(gone, b.ID); return goes })
+	more, err := w.outlivedFirsts(ctx, p, firsts, kept, now)
+	if err != nil {
+		return err
+	}
+	for _, id := range append(gone, more...) {
 		if err := s.Remove(ctx, id); err != nil && !errors.Is(err, store.ErrPinned) && !errors.Is(err, store.ErrNoBackup) {
 			return err
 		}
 	}
-	if _, err := archive.Retire(ctx, s, false); err != nil { // it lets go of objects
-		return err
-	}
-	_, err := s.Sweep(ctx, false)
-	return err
+	return nil
 }
 
 // noteBases adds to needed the backups that restores would start from: for each table that the

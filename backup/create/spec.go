@@ -32,6 +32,13 @@ type Spec struct {
 	NewFolder bool `json:"new_folder,omitempty"`
 	// Lock makes the backup immutable for so many seconds, with every object that it reuses.
 	Lock store.LockPeriod `json:"lock_seconds,omitempty"`
+	// Archive first starts a log archive in the folder for each table that has none, under the same Lock.
+	Archive bool `json:"archive,omitempty"`
+	// First marks a run between those of the schedule, for tables whose archives need a base. Its backup
+	// does not count towards KeepLast.
+	First bool `json:"first,omitempty"`
+	// Settings adds the cluster's links, schedules and grants, as All does.
+	Settings bool `json:"settings,omitempty"`
 }
 
 func parseSpec(raw json.RawMessage) (s Spec, err error) {
@@ -51,6 +58,8 @@ func parseSpec(raw json.RawMessage) (s Spec, err error) {
 		return s, fmt.Errorf("retention cannot be negative: the number of backups to keep is %d, and the time %d s", s.KeepLast, s.KeepSeconds)
 	case s.Schedule != "" && s.NewFolder:
 		return s, errors.New("only a single backup can accept a new folder, not a schedule")
+	case s.Archive && s.Schedule == "" || s.First && !s.Archive:
+		return s, errors.New("only the backups of a schedule can start log archives")
 	case s.Schedule == "" && s.KeepLast+int(s.KeepSeconds) > 0:
 		return s, errors.New("retention applies only to the backups of a schedule")
 	}
@@ -84,6 +93,7 @@ type saved struct {
 	Cuts    int               `json:"cuts"`               // made since a partition was last stored
 	Folder  string            `json:"folder,omitempty"`   // its identity
 	LeftOut map[string]string `json:"left_out,omitempty"` // why, by table name
+	Bases   map[int32]string  `json:"bases,omitempty"`    // from Archives.Start
 }
 
 // BackupOf is the backup that a job of kind Kind makes, "" before its cut was made.

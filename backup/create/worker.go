@@ -59,7 +59,9 @@ type Worker struct {
 	// Incarnations, if set, returns the tables that exist or can be recalled, by id. Retention spares the
 	// backups of other tables for a time.
 	Incarnations func() (map[int32]archive.Incarnation, error)
-	Logger       *slog.Logger
+	// Archives, if set, allows jobs with Spec.Archive.
+	Archives Archives
+	Logger   *slog.Logger
 }
 
 var _ job.Worker = (*Worker)(nil)
@@ -76,8 +78,11 @@ const (
 
 // Check implements job.Worker.
 func (w *Worker) Check(raw json.RawMessage) error {
-	_, err := parseSpec(raw)
-	return err
+	spec, err := parseSpec(raw)
+	if err != nil {
+		return err
+	}
+	return w.checkArchives(&spec)
 }
 
 // errLost: no voter has the checkpoint of a partition any more.
@@ -170,7 +175,7 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 	}
 	var settings Settings
 	var unsettled error // rows count for more: the backup is made all the same
-	if spec.All {
+	if spec.All || spec.Settings {
 		settings, unsettled = w.Cluster.Settings(ctx)
 	}
 	parts, err := w.store(ctx, h, spec, s, state)
@@ -188,7 +193,7 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 		return fmt.Errorf("node %d encrypts backups, but the control plane's leader has no key: set backup.key_file on every node", parts[i].at)
 	}
 	m := compose(stored, parts, w.Key.ID())
-	m.Schedule, m.Links, m.Schedules = spec.Schedule, settings.Links, settings.Schedules
+	m.Schedule, m.Links, m.Schedules = spec.madeBy(), settings.Links, settings.Schedules
 	m.Grants, m.RevokedCertificates = settings.Grants, settings.RevokedCertificates
 	m.Format = m.OldestFormat()
 	w.awaitReports(ctx, m)
@@ -227,7 +232,7 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 		said += "; its folder was not recorded for pegasus cluster protection: " + err.Error()
 	}
 	h.Progress(1, 1, "backups", said)
-	return state.incomplete(said)
+	return errors.Join(state.incomplete(said), w.noteBased(ctx, spec, state))
 }
 
 // lock makes a stored backup immutable. The job's pin keeps its objects meanwhile.
@@ -279,6 +284,9 @@ func (w *Worker) cut(ctx context.Context, h *job.Handle, spec *Spec, files blob.
 	s, err := w.openFolder(ctx, spec, files, state)
 	if err == nil && spec.Lock != 0 {
 		err = s.LockRoot(ctx, spec.Lock.Until(time.Now()))
+	}
+	if err == nil {
+		err = w.startArchives(ctx, h, spec, state)
 	}
 	if err != nil {
 		return err

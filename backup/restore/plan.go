@@ -55,8 +55,10 @@ func (s *Spec) at() hlc.Timestamp {
 }
 
 func (p *planning) plan(ctx context.Context) (_ *Plan, err error) {
-	if p.planner, err = archive.NewPlanner(ctx, p.from); err != nil {
-		return nil, err
+	if p.planner == nil {
+		if p.planner, err = archive.NewPlanner(ctx, p.from); err != nil {
+			return nil, err
+		}
 	}
 	if p.known.ClusterUUID != p.from.Root().ClusterUUID {
 		p.known.Tables, p.known.Incarnations, p.known.Live = nil, nil, nil
@@ -76,6 +78,8 @@ func (p *planning) plan(ctx context.Context) (_ *Plan, err error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case found.Refusal == nil && p.Cut != "" && (found.Moment == nil || found.Moment.Cut != p.Cut):
+		return nil, fmt.Errorf("%w: %w", archive.ErrOutside, errOtherCut)
 	case found.Refusal == nil:
 		more, err := p.warningsOf(ctx, found)
 		unknown, unchecked := doubt.About(found)

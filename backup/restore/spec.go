@@ -36,6 +36,9 @@ type Spec struct {
 	// Histories chooses where the log archive has several; none = that of the live table, or the only
 	// one that covers the time.
 	Histories []archive.HistoryID `json:"histories,omitempty"`
+	// Cut is set for one table of a ClusterPlan: the consistent cut that AtMicros must lead to. The table
+	// then gets the envs that it had at that cut.
+	Cut string `json:"cut,omitempty"`
 	// HashPrefix leaves out rows whose hash key does not begin with it.
 	HashPrefix []byte `json:"hash_prefix,omitempty"`
 }
@@ -56,6 +59,9 @@ func (s *Spec) Check() error {
 	}
 	if (s.Exact || len(s.Histories) > 0) && !s.timed() {
 		return errors.New("exact and histories need at_micros or latest")
+	}
+	if s.Cut != "" && (s.AtMicros == 0 || s.Exact || archive.TableListOf(s.Cut) == "") {
+		return errors.New("cut must be one of a whole cluster, and needs at_micros without exact")
 	}
 	if s.Backup == "" {
 		return nil

@@ -268,6 +268,13 @@ func (r *run) fill(ctx context.Context, s *store.Store) error {
 		return err
 	}
 	t := Table{Name: r.spec.Table, Partitions: r.spec.Partitions, Replicas: r.spec.Replicas, Envs: r.source.Envs}
+	if r.spec.Cut != "" {
+		listed, err := listedAt(ctx, s, r.spec.Cut, r.source.ID)
+		if err != nil {
+			return err
+		}
+		t.Envs, t.Replicas = listed.Envs, cmp.Or(t.Replicas, listed.ReplicaCount)
+	}
 	if t.Partitions == 0 {
 		t.Partitions = r.saved.Moment.PartitionsOf(r.source)
 	}

@@ -24,7 +24,9 @@ type Table struct {
 // RegularOptions are the ports of a Regular. Tables and Leaders are required; zero values take the default named behind the field.
 type RegularOptions struct {
 	// Tables are those that want cuts: none where this node does not lead the control plane. It must be cheap: it is called several times a second.
-	Tables  func() []Table
+	Tables func() []Table
+	// Groups are sets of those tables that also want common cuts. It is called like Tables, and may be nil.
+	Groups  func() []Group
 	Leaders Leaders
 	AtOnce  int // cuts that are made at the same time: 4
 	Logger  *slog.Logger
@@ -37,8 +39,9 @@ type RegularOptions struct {
 type Regular struct {
 	opts RegularOptions
 
-	mu     sync.Mutex // guards tables and what is in them
+	mu     sync.Mutex // guards what follows, and what is in it
 	tables map[int32]*regular
+	groups map[string]*regular // by label
 }
 
 // regular is a table that is cut.
@@ -80,6 +83,9 @@ const (
 func NewRegular(opts RegularOptions) *Regular {
 	opts.AtOnce = cmp.Or(opts.AtOnce, 4)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+	if opts.Groups == nil {
+		opts.Groups = func() []Group { return nil }
+	}
 	return &Regular{opts: opts, tables: map[int32]*regular{}}
 }
 
@@ -88,7 +94,11 @@ func (r *Regular) Run(ctx context.Context) error {
 	var g errgroup.Group
 	g.SetLimit(r.opts.AtOnce)
 	wake.Every(ctx, lookEvery, nil, func() {
-		for _, t := range r.turns(time.Now()) {
+		groups, tables := r.turns(time.Now())
+		for _, t := range groups {
+			g.Go(func() error { r.cutGroup(ctx, t); return nil })
+		}
+		for _, t := range tables {
 			g.Go(func() error { r.cut(ctx, t); return nil }) // waits while as many as may are under way
 		}
 	})
@@ -96,12 +106,12 @@ func (r *Regular) Run(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// turns takes the tables whose turn it is.
-func (r *Regular) turns(now time.Time) (list []turn) {
-	wanted := r.opts.Tables()
+// turns takes the groups and the tables whose turn it is.
+func (r *Regular) turns(now time.Time) (together []groupTurn, alone []turn) {
+	wanted, groups := r.opts.Tables(), r.opts.Groups()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	known := r.tables
+	known, all := r.tables, make(map[int32]turn, len(wanted))
 	r.tables = make(map[int32]*regular, len(wanted))
 	for _, t := range wanted {
 		k := known[t.ID]
@@ -109,20 +119,27 @@ func (r *Regular) turns(now time.Time) (list []turn) {
 			k = &regular{due: now, hold: firstHold, status: RegularStatus{Table: t.ID, Last: now}}
 		}
 		k.status.Every = t.Every
-		r.tables[t.ID] = k
-		if !k.busy && !now.Before(k.due) {
+		r.tables[t.ID], all[t.ID] = k, turn{t, k}
+	}
+	together, awaited := r.groupTurns(groups, all, now)
+	for _, t := range wanted {
+		if k := r.tables[t.ID]; !k.busy && !awaited[t.ID] && !now.Before(k.due) {
 			k.busy = true
-			list = append(list, turn{t, k})
+			alone = append(alone, turn{t, k})
 		}
 	}
-	return list
+	return together, alone
+}
+
+func (t *Table) partitions() (all []keys.PartitionID) {
+	for i := range t.Partitions {
+		all = append(all, keys.PartitionID{Table: t.ID, Index: i})
+	}
+	return all
 }
 
 func (r *Regular) cut(ctx context.Context, t turn) {
-	opts := Options{Attempts: 1, Hold: t.hold} // nobody changes it while the table is busy
-	for i := range t.Partitions {
-		opts.Partitions = append(opts.Partitions, keys.PartitionID{Table: t.ID, Index: i})
-	}
+	opts := Options{Attempts: 1, Hold: t.hold, Partitions: t.partitions()} // nobody changes hold while the table is busy
 	began := time.Now()
 	cut, err := Make(ctx, r.opts.Leaders, opts)
 	r.mu.Lock()

@@ -47,6 +47,31 @@ func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, ident
 	})
 }
 
+// NoteBased sets the Based of a standing stream in some tables, by their ids.
+func (s *Service) NoteBased(ctx context.Context, stream string, bases map[int32]string) error {
+	return s.ask(ctx, "record the base of stream "+stream, func(tx *tx) outcome {
+		for _, t := range tx.state().availableTables() {
+			for _, own := range standing(t) {
+				if base := bases[t.ID]; own.Name == stream && own.Based != base && own.Base(t.Name) == base {
+					own.Based = base
+					tx.putTable(withStream(t, own))
+				}
+			}
+		}
+		return done
+	})
+}
+
+// AvailableTables lists the tables that serve clients, by id. The caller must not change them: a table
+// that changes is replaced. It is empty on members that do not lead.
+func (s *Service) AvailableTables() (list []*metaapi.Table) {
+	s.view(func(l *leading) outcome {
+		list = l.state.availableTables()
+		return done
+	})
+	return list
+}
+
 // Timelines returns metaapi.ReplicaReport.Timelines for the partitions of a table that report any.
 // For an available or dropped table, silent lists the partitions without a serving leader. A member
 // that does not lead has no reports, and lists partition 0 as silent.

@@ -69,7 +69,7 @@ func (lm *linkMonitor) apiStream(t *metaapi.Table, s *metaapi.Stream) admin.Stre
 		out.State = streamLagging
 	}
 	return admin.Stream{
-		Table: t.Name, TableID: t.ID, Out: *out, Dropped: s.Draining,
+		Table: t.Name, TableID: t.ID, Out: *out, Dropped: s.Draining, BackedUp: s.Based == s.Base(t.Name),
 		LinkStream: admin.LinkStream{Name: s.Name, RetainBytes: s.RetainBytes, RetainSeconds: s.RetainSeconds, CutEveryMS: s.CutEveryMS, Config: s.Config},
 	}
 }
@@ -119,7 +119,7 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 		was := &old.Streams[i]
 		s.Generation, s.Paused = was.Generation, was.Paused
 		if !q.NewDestination {
-			s.Destination = was.Destination
+			s.Destination, s.Based = was.Destination, was.Based
 		}
 		tx.putTable(withStream(old, s))
 		return done

@@ -240,10 +240,17 @@ type Stream struct {
 	LinkStream
 	Out     LinkSide `json:"out"`
 	Dropped bool     `json:"dropped,omitempty"` // the rest of a dropped table's log is being published
+	// A schedule that archives the table has backed it up since the archive started.
+	BackedUp bool `json:"backed_up,omitempty"`
 }
 
 // Live reports whether the stream belongs to a table that exists and is not dropped.
 func (s *Stream) Live() bool { return !s.Dropped && s.Out.State != StreamNoTable }
+
+// Started reports whether every partition has written to the stream's sink, and keeps up.
+func (s *Stream) Started() bool {
+	return s.Live() && !s.Out.Reached.IsZero() && s.Out.States[LinkRunning] == s.Out.Partitions
+}
 
 // Because says who asks for a change, and why.
 type Because struct {

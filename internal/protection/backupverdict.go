@@ -59,7 +59,16 @@ func (v *verdict) judgeRestoreTests() {
 }
 
 func (v *verdict) backUpTo(d *folder) string {
-	return v.facts.command("backup", "create", "--tables", v.Table, "--to", d.URL)
+	args, lock := []string{"backup", "create", "--tables", v.Table, "--to", d.URL}, store.LockPeriod(0)
+	for _, p := range v.plans {
+		if p.spec.To == d.URL && p.covers(v.Table) {
+			lock = max(lock, p.spec.Lock)
+		}
+	}
+	if lock != 0 {
+		args = append(args, "--lock", lock.Duration().String())
+	}
+	return v.facts.command(args...)
 }
 
 // recoverableIn says what a folder can restore of a table.
@@ -165,6 +174,8 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 			v.complain(fix, "the last backup of schedule %s %s (job %s): %s", p.Name, p.failed.Phase, p.failed.ID, p.failed.Why)
 		case overdue && newest.Before(due):
 			v.complain(v.backUpTo(d), "schedule %s is overdue: its run of %s has not started%s", p.Name, stamp(due), p.holdUp())
+		case p.spec.Archive && !v.facts.backedUp(d, v.TableID):
+			v.complainOfFirst(p, d, plans)
 		case d.State != admin.FolderOK:
 		case d.replaced():
 			v.complain(v.backUpTo(d)+" --new-folder", "schedule %s cannot continue in %s, because %v: mount that again, "+
@@ -173,9 +184,24 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 			v.complain(v.backUpTo(d), "schedule %s has no backup of this table in %s", p.Name, d.URL)
 		case newest.Before(time.Unix(p.GoodUnix, 0).Add(-slack)):
 			v.complain(v.backUpTo(d), "the last backup of schedule %s is not in %s, or lacks this table", p.Name, d.URL)
+		case p.spec.Archive && d.uncut != nil:
+			v.complain(v.facts.command("cluster", "health"), "it can be restored from %s only by itself, because %v", d.URL, d.uncut)
 		}
 	}
 	return scheduled
+}
+
+// complainOfFirst reports that a schedule has yet to give the table an archive with a base.
+func (v *verdict) complainOfFirst(p *plan, d *folder, plans []plan) {
+	const lacks = "schedule %s has not archived and backed it up in %s yet"
+	switch j := p.firsts[v.Table]; {
+	case j == nil || j.Phase == "done":
+		v.complain("", lacks, p.Name, d.URL)
+	case j.Ended(): // setting the schedule again repeats it at once
+		v.complain(v.facts.moveCommand(p, plans), lacks+": job %s %s: %s", p.Name, d.URL, j.ID, j.Phase, j.Why)
+	default:
+		v.complain(v.facts.command("job", "watch", j.ID), lacks+": %s", p.Name, d.URL, j.Why)
+	}
 }
 
 // judgeArchive reports whether the table's log is archived to a folder.

@@ -34,6 +34,7 @@ type folder struct {
 	lastRead  *contents   // by the last reading that succeeded; nil if none has
 	expected  string      // the identity that its schedules insist on; "" = none
 	foreign   bool        // it belongs to another cluster
+	uncut     error       // Options.ClusterCuts
 }
 
 // replaced reports whether a folder that was read is another one than its schedules have used.
@@ -132,6 +133,9 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 	}
 	if m.opts.Remembered != nil {
 		d.Identity = m.opts.Remembered(url)
+	}
+	if m.opts.ClusterCuts != nil {
+		d.uncut = m.opts.ClusterCuts(url)
 	}
 	// A new backup, a recalled table, or a report that was missing shows at once.
 	version := fmt.Sprint(d.written.Unix(), d.writtenBy, d.expected, f.known.Incarnations, f.known.KeysUnknown, f.known.KeysDiffer, f.silentTables())

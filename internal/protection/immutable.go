@@ -1,7 +1,8 @@
 package protection
 
 import (
-	"encoding/json"
+	"cmp"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
@@ -33,7 +34,11 @@ func (v *verdict) judgeLocks(d *folder, plans []plan) {
 	}
 	logPeriod, wanted := v.facts.archiveLock(d, v.TableID), false
 	for i := range plans {
-		wanted = wanted || plans[i].spec.To == d.URL && plans[i].covers(v.Table) && plans[i].spec.Lock != 0
+		if p := &plans[i]; p.spec.To == d.URL && p.covers(v.Table) && p.spec.Lock != 0 {
+			if wanted = true; locks.unknown == nil && locks.report(v.facts.now) != nil {
+				v.judgeScheduledLock(d, p, locks.report(v.facts.now))
+			}
+		}
 	}
 	archiveStatus := v.facts.command("archive", "status", v.Table)
 	switch shown := locks.report(v.facts.now); {
@@ -52,11 +57,24 @@ func (v *verdict) judgeLocks(d *folder, plans []plan) {
 
 // archiveLock returns the period for which a table's archive in a folder is to be locked, or 0.
 func (f *facts) archiveLock(d *folder, table int32) time.Duration {
-	var c archive.Config
-	for i := range f.streams {
-		if url, is := archiveFolder(&f.streams[i]); is && url == d.URL && f.streams[i].TableID == table {
-			_ = json.Unmarshal(f.streams[i].Config, &c) // the archive's state tells of unreadable settings
-		}
+	if s := f.streamIn(d, table); s != nil {
+		return archive.LockOf(s.Config).Duration()
 	}
-	return c.Lock.Duration()
+	return 0
+}
+
+// judgeScheduledLock requires that what a schedule has last backed up is immutable for its period.
+func (v *verdict) judgeScheduledLock(d *folder, p *plan, shown *admin.Immutable) {
+	for _, b := range slices.Backward(d.byID[v.TableID]) {
+		// A job locks its backup after it has stored it.
+		if b.Schedule != cmp.Or(p.spec.Schedule, p.Name) || p.running != nil && b.Completed.Unix() >= p.running.CreateUnix {
+			continue
+		}
+		due := b.Completed.Add(p.spec.Lock.Duration())
+		if shown.Reaches.Before(b.ID.Time()) || shown.Until.Before(due.Add(-slack)) {
+			v.complain(v.backUpTo(d), "the last backup of schedule %s is not immutable until %s, as its lock requires: "+
+				"the locked copy in %s is from %s, and is released at %s", p.Name, stamp(due), d.URL, stamp(shown.Reaches), stamp(shown.Until))
+		}
+		return
+	}
 }

@@ -36,7 +36,7 @@ type Control interface {
 	Jobs(ctx context.Context) ([]admin.Job, error)
 }
 
-// Options are a Monitor's sources of facts. All but the last three are required.
+// Options are a Monitor's sources of facts. They are required unless their comments say otherwise.
 type Options struct {
 	Control func() Control
 	// Dial returns a linked cluster. Its calls must time out within a few seconds.
@@ -56,6 +56,8 @@ type Options struct {
 	Known func() restore.Known
 	// S3Endpoint returns the URL of the server behind s3:// folders, or "" for Amazon S3.
 	S3Endpoint func(context.Context) (string, error)
+	// ClusterCuts says why a folder gets no usable cuts of all tables. It may be nil.
+	ClusterCuts func(url string) error
 	// Key is this node's, nil for none.
 	Key *store.Key
 }

@@ -20,6 +20,7 @@ type plan struct {
 	spec    create.Spec
 	failed  *admin.Job // its newest job that has ended, if that one did not succeed
 	running *admin.Job
+	firsts  map[string]*admin.Job // the newest first backup of each table name
 }
 
 func (p *plan) covers(table string) bool { return p.spec.All || slices.Contains(p.spec.Tables, table) }
@@ -47,6 +48,9 @@ func (f *facts) moveCommand(p *plan, plans []plan) string {
 	if p.spec.KeepSeconds != 0 {
 		args = append(args, "--keep-for", (time.Duration(p.spec.KeepSeconds) * time.Second).String())
 	}
+	if p.spec.Archive {
+		args = append(args, "--archive")
+	}
 	if p.spec.Lock != 0 {
 		args = append(args, "--lock", p.spec.Lock.Duration().String())
 	}
@@ -67,11 +71,22 @@ func (p *plan) holdUp() string {
 func (f *facts) backupPlans() (plans []plan) {
 	type source struct{ schedule, to string } // a schedule's second folder has the name of the first
 	lastEnded, running := map[source]*admin.Job{}, map[source]*admin.Job{}
+	firsts := map[source]map[string]*admin.Job{}
 	for i, j := range slices.Backward(f.jobs) {
-		if spec, is := backupSpec(j.Kind, j.Spec); is && j.Ended() {
-			lastEnded[source{spec.Schedule, spec.To}] = &f.jobs[i]
-		} else if is {
-			running[source{spec.Schedule, spec.To}] = &f.jobs[i]
+		spec, is := backupSpec(j.Kind, j.Spec)
+		switch own := (source{spec.Schedule, spec.To}); {
+		case !is:
+		case spec.First:
+			if firsts[own] == nil {
+				firsts[own] = map[string]*admin.Job{}
+			}
+			for _, name := range spec.Tables {
+				firsts[own][name] = &f.jobs[i]
+			}
+		case j.Ended():
+			lastEnded[own] = &f.jobs[i]
+		default:
+			running[own] = &f.jobs[i]
 		}
 	}
 	for _, s := range f.schedules {
@@ -80,7 +95,7 @@ func (f *facts) backupPlans() (plans []plan) {
 			continue
 		}
 		own := source{cmp.Or(spec.Schedule, s.Name), spec.To}
-		p := plan{Schedule: s, spec: spec, running: running[own]}
+		p := plan{Schedule: s, spec: spec, running: running[own], firsts: firsts[own]}
 		if j := lastEnded[own]; j != nil && j.Phase != "done" {
 			p.failed = j
 		}
@@ -106,14 +121,28 @@ func archiveFolder(s *admin.Stream) (url string, is bool) {
 	return strings.CutPrefix(s.Name, archive.StreamPrefix)
 }
 
-// archiveIn returns the state of a table's log archive in a folder, or nil if it has none.
-func (f *facts) archiveIn(d *folder, table int32) *admin.LinkSide {
+// streamIn returns a table's log archive in a folder, or nil if it has none.
+func (f *facts) streamIn(d *folder, table int32) *admin.Stream {
 	for i := range f.streams {
 		if url, is := archiveFolder(&f.streams[i]); is && url == d.URL && f.streams[i].TableID == table {
-			return &f.streams[i].Out
+			return &f.streams[i]
 		}
 	}
 	return nil
+}
+
+// archiveIn returns the state of that archive, or nil.
+func (f *facts) archiveIn(d *folder, table int32) *admin.LinkSide {
+	if s := f.streamIn(d, table); s != nil {
+		return &s.Out
+	}
+	return nil
+}
+
+// backedUp reports whether a schedule has given that archive its base.
+func (f *facts) backedUp(d *folder, table int32) bool {
+	s := f.streamIn(d, table)
+	return s != nil && s.BackedUp
 }
 
 // plansFor reports whether a schedule or a log archive is meant to put a table into a folder.

@@ -14,6 +14,7 @@ type verdict struct {
 	admin.TableProtection
 	facts *facts
 	table admin.Table
+	plans []plan
 
 	renewed   bool // a link, an archive or a schedule is meant to keep a copy outside the site current
 	unchecked bool // a place outside the site may have a copy, and does not say
@@ -22,7 +23,7 @@ type verdict struct {
 }
 
 func (f *facts) judge(t admin.Table, plans []plan) admin.TableProtection {
-	v := &verdict{facts: f, table: t}
+	v := &verdict{facts: f, table: t, plans: plans}
 	v.Table, v.TableID, v.Problems = t.Name, t.ID, []admin.Problem{}
 	v.judgeLinks()
 	v.judgeBackups(plans)

@@ -32,7 +32,7 @@ func (s *Server) backupJobs() *job.BackgroundRunner {
 	return job.Background(&create.Worker{
 		Cluster: backedUp{s}, Open: s.openRemote, Patience: s.cfg.Meta.NodeTimeout, Key: s.backupKey, Logger: s.log.With("part", "backup"),
 		Reopen: s.reopenRemote, Expected: s.scheduledFolder, Remembered: s.rememberedFolder, Live: s.liveHistory,
-		Incarnations: s.incarnations,
+		Incarnations: s.incarnations, Archives: s.scheduledArchives(),
 		Identified: func(ctx context.Context, url, identity string) error {
 			return s.meta.NoteBackupFolderIdentity(ctx, url, identity)
 		},

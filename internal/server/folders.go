@@ -98,7 +98,11 @@ func (s *Server) scheduledFolder(url string) string {
 		var spec create.Spec
 		return kind == create.Kind && json.Unmarshal(raw, &spec) == nil && spec.To == url
 	}
-	if !slices.ContainsFunc(s.meta.Schedules(), func(c job.Schedule) bool { return c.GoodUnix != 0 && writesThere(c.Kind, c.Spec) }) {
+	hasSucceeded := func(c job.Schedule) bool { // perhaps only with first backups, which are no runs of it
+		var spec create.Spec
+		return c.GoodUnix != 0 || json.Unmarshal(c.Spec, &spec) == nil && spec.Archive && s.hasBasedArchive(url)
+	}
+	if !slices.ContainsFunc(s.meta.Schedules(), func(c job.Schedule) bool { return writesThere(c.Kind, c.Spec) && hasSucceeded(c) }) {
 		return ""
 	}
 	_, used := s.meta.BackupFolders()[url] // release 0.1.0 has only its jobs to show that
@@ -106,6 +110,12 @@ func (s *Server) scheduledFolder(url string) string {
 		return ""
 	}
 	return cmp.Or(s.meta.BackupFolderIdentity(url), create.UsedFolder)
+}
+
+func (s *Server) hasBasedArchive(url string) bool {
+	return slices.ContainsFunc(s.meta.StandingStreams(), func(stream meta.StandingStream) bool {
+		return stream.Name == archive.StreamPrefix+url && stream.Based != ""
+	})
 }
 
 // rememberedFolder returns the identity of the folder that archives write to at an address, or else of

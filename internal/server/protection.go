@@ -25,7 +25,7 @@ func (s *Server) openProtection() {
 		Dial:    dialLinked, Open: s.openExisting, BackupFolders: s.meta.BackupFolders, Verified: s.meta.LastProven,
 		VerifiedOthers: s.meta.LastProvenOthers, Remembered: s.rememberedFolder,
 		Scheduled: s.scheduledFolder, Known: func() restore.Known { return s.reported(s.meta.BackupKeys()) }, Key: s.backupKey,
-		S3Endpoint: s.storage.S3Endpoint,
+		S3Endpoint: s.storage.S3Endpoint, ClusterCuts: s.tableLists.Trouble,
 	})
 }
 

@@ -41,6 +41,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/jobs/clusterbackup"
 	"github.com/pegasuskv/pegasus/internal/linker"
 	"github.com/pegasuskv/pegasus/internal/logqueue"
 	"github.com/pegasuskv/pegasus/internal/protection"
@@ -84,9 +85,10 @@ type Server struct {
 	loads         *node.Loads
 	jobs          map[string]*job.BackgroundRunner
 	cuts          *node.Cuts
-	verifier      *verify.Scheduler   // nil without the meta role
-	regular       *checkpoint.Regular // nil without the meta role
-	protection    *protection.Monitor // nil without the meta role
+	verifier      *verify.Scheduler    // nil without the meta role
+	regular       *checkpoint.Regular  // nil without the meta role
+	protection    *protection.Monitor  // nil without the meta role
+	tableLists    *clusterbackup.Lists // likewise
 	backups       *create.Node
 	backupKey     *store.Key  // nil: backups are not encrypted
 	background    *pace.Share // of the work for backups and bulk loads
@@ -380,8 +382,11 @@ func (s *Server) openMeta() (err error) {
 	})
 	if err == nil {
 		s.remotes.ClusterID, s.remotes.At = uint8(s.cfg.Cluster.ID), s.meta.RemoteAt
+		s.tableLists = s.newTableLists()
 		s.openProtection()
-		s.regular = checkpoint.NewRegular(checkpoint.RegularOptions{Tables: s.meta.CutTables, Leaders: s.cuts, Logger: s.log.With("part", "cuts")})
+		s.regular = checkpoint.NewRegular(checkpoint.RegularOptions{
+			Tables: s.meta.CutTables, Groups: s.tableLists.Groups, Leaders: s.cuts, Logger: s.log.With("part", "cuts"),
+		})
 		s.transport.Handle(metaapi.PathHeartbeat, s.heartbeatHandler())
 		s.transport.Handle(metaapi.PathLeaders, s.leadersHandler())
 		s.transport.Handle(metaapi.PathRollCall, transport.HandleCall(func(ctx context.Context, _ keys.NodeID, q *metaapi.RollCall) (*metaapi.RollCallReply, error) {

@@ -2,6 +2,7 @@ package metaapi
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -36,9 +37,14 @@ type Stream struct {
 	// to; "" = an earlier release started the stream. See also Undecided. Unlike Config, it changes
 	// without a new generation.
 	Destination string `json:"destination,omitempty"`
+	// Based is what Base returned when a standing stream's sink last got a full copy of the table.
+	Based string `json:"based,omitempty"`
 	// Feed is set if the stream is a change feed. It is then not Standing, and belongs to no link.
 	Feed *Feed `json:"feed,omitempty"`
 }
+
+// Base changes whenever the stream's sink needs a new full copy of its table, which has a name.
+func (s *Stream) Base(table string) string { return fmt.Sprint(s.Generation, "/", table) }
 
 // NewDestination is the prefix of a Destination that accepts whichever sink the stream finds next.
 // The suffix distinguishes one such request from another.

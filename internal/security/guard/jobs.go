@@ -61,7 +61,7 @@ func (q *request) mayRun(kind string, spec []byte) error {
 	switch kind {
 	case create.Kind:
 		s := decoded[create.Spec](spec)
-		if s.All || s.Schedule != "" || s.KeepLast != 0 || s.KeepSeconds != 0 { // retention removes other backups
+		if s.All || s.Settings || s.Schedule != "" || s.KeepLast != 0 || s.KeepSeconds != 0 { // retention removes other backups
 			return allBackups(q)
 		}
 		return q.mayOnAll(access.Backup, s.Tables...)

@@ -2,14 +2,17 @@ package app
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -65,7 +68,7 @@ func (a *App) AwaitArchive(ctx context.Context, c Cluster, table, name string) e
 		if !s.Live() || s.Table != table || s.Name != name {
 			return false
 		}
-		started = !s.Out.Reached.IsZero() && s.Out.States[admin.LinkRunning] == s.Out.Partitions
+		started = s.Started()
 		return !started
 	})
 	if err == nil && !started {
@@ -112,7 +115,7 @@ func (a *App) AwaitFlushed(ctx context.Context, c Cluster, list []admin.Stream) 
 func (a *App) NoteArchives(ctx context.Context, c Cluster, table string) {
 	list, _ := Archives(ctx, c, table)
 	for _, s := range list {
-		if s.Live() {
+		if schedule, _, _ := ArchivingSchedule(ctx, c, table, ArchiveFolder(&s)); s.Live() && schedule == "" {
 			fmt.Fprintf(a.Stderr, "pegasus: the log of table %s is archived. Point-in-time recovery needs a backup of it "+
 				"under this name: %s\n", table, BackupCommand(table, ArchiveFolder(&s)))
 		}
@@ -128,6 +131,23 @@ func Archives(ctx context.Context, c Cluster, table string) (list []admin.Stream
 		}
 	}
 	return list, err
+}
+
+// ArchivingSchedule returns the schedule that keeps a table archived to a folder, and "" if there is
+// none or the caller may not know.
+func ArchivingSchedule(ctx context.Context, c Cluster, table, url string) (name string, _ create.Spec, _ error) {
+	all, err := c.Schedules(ctx)
+	for _, s := range all {
+		var spec create.Spec
+		if s.Kind == create.Kind && s.Paused == "" && json.Unmarshal(s.Spec, &spec) == nil && spec.Archive && spec.To == url &&
+			(spec.All || slices.Contains(spec.Tables, table)) {
+			return s.Name, spec, nil
+		}
+	}
+	if admin.Refused(err, http.StatusForbidden) {
+		err = nil
+	}
+	return "", create.Spec{}, err
 }
 
 // ArchiveFolder returns the URL that an archive is written to.

@@ -81,6 +81,11 @@ With --lock, the log and its base backup stay immutable. It stays in force until
 			if err != nil {
 				return err
 			}
+			if s, spec, err := app.ArchivingSchedule(ctx, c, args[0], to); err != nil {
+				return err
+			} else if s != "" && period < spec.Lock {
+				return app.Preconditionf("schedule %s locks this archive for %v: change the schedule's --lock first", s, spec.Lock.Duration())
+			}
 			return a.Change(*dryRun, fmt.Sprintf("archive the log of table %s to %s%s", args[0], to, app.LockText(period)), func() error {
 				info, err := c.Info(ctx)
 				if err != nil {
@@ -99,8 +104,8 @@ With --lock, the log and its base backup stay immutable. It stays in force until
 	}
 	cmd.Flags().StringVar(&to, "to", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
 	cmd.Flags().StringVar(&retain, "retain-bytes", "10GiB", "maximum `SIZE` of log that a node retains while the folder is unavailable")
-	cmd.Flags().DurationVar(&retainTime, "retain-time", 24*time.Hour, "maximum `TIME` that a node retains log while the folder is unavailable")
-	cmd.Flags().DurationVar(&cutEvery, "cut-every", 5*time.Second, "`TIME` between consistent cuts, the points that restore --at can choose; 0 = no cuts")
+	cmd.Flags().DurationVar(&retainTime, "retain-time", archive.DefaultRetainTime, "maximum `TIME` that a node retains log while the folder is unavailable")
+	cmd.Flags().DurationVar(&cutEvery, "cut-every", archive.DefaultCutEvery, "`TIME` between consistent cuts, the points that restore --at can choose; 0 = no cuts")
 	cmd.Flags().BoolVar(&newFolder, "new-folder", false, "continue in the folder that is at the URL now, or create one, although the archive used another")
 	lock.Add(cmd)
 	_ = cmd.MarkFlagRequired("to") // the flag is there
@@ -279,63 +284,4 @@ pegasus backup verify or rehearse has not read back is shown as unverified.`,
 			})
 		},
 	}
-}
-
-func newArchiveStopCmd(a *app.App) *cobra.Command {
-	var to string
-	var force bool
-	cmd := &cobra.Command{
-		Use: "stop TABLE", Short: "Stop archiving the log of a table", Args: cobra.ExactArgs(1),
-		Long: `Stop archiving the log of a table. The command, and its dry run, first wait up to 30
-seconds until all writes so far are in the folder. If they are not, it exits with status 3 and the
-archive continues; --force stops it anyway and discards the unarchived log.
-
-Archived writes can be restored as long as the backup before them is kept. No final consistent cut
-is made, so the last writes need restore start --exact rather than --at. A restarted archive needs a
-new backup.`,
-		Example: "  pegasus archive stop users",
-	}
-	dryRun := app.DryRunFlag(cmd)
-	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
-		list, err := app.Archives(ctx, c, args[0])
-		if err == nil && (len(list) == 0 || args[0] == "") { // an archive can outlive its table
-			_, err = app.FindTable(ctx, c, args[0])
-		}
-		if err != nil {
-			return err
-		}
-		list = slices.DeleteFunc(list, func(s admin.Stream) bool { return to != "" && s.Name != archive.StreamPrefix+to })
-		if len(list) == 0 {
-			return app.Preconditionf("table %s has no such archive: see pegasus archive status", args[0])
-		}
-		behind, err := a.AwaitFlushed(ctx, c, list)
-		if len(behind) == 0 && err != nil {
-			return err
-		}
-		if len(behind) > 0 && !force {
-			return app.Preconditionf("the archive of table %s was not stopped, because it may lack the latest writes: %v. "+
-				"Fix that and run this again, or add --force to discard the unarchived log", args[0], err)
-		}
-		slices.SortFunc(list, func(x, y admin.Stream) int { return strings.Compare(x.Name, y.Name) })
-		for _, s := range slices.CompactFunc(list, func(x, y admin.Stream) bool { return x.Name == y.Name }) {
-			what := fmt.Sprintf("stop archiving table %s to %s", s.Table, app.ArchiveFolder(&s))
-			if reached, lost := behind[s.Name]; lost {
-				what += ", and discard its unarchived log: " + lostWrites(reached) + " cannot be restored from it"
-			}
-			if err := a.Change(*dryRun, what, func() error { return c.RemoveStream(ctx, s.Table, s.Name) }); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
-	cmd.Flags().StringVar(&to, "to", "", "stop only the archive in the folder at `URL`")
-	cmd.Flags().BoolVar(&force, "force", false, "stop even if the latest writes cannot be archived, and discard their log")
-	return cmd
-}
-
-func lostWrites(reached time.Time) string {
-	if reached.IsZero() {
-		return "an unknown number of writes"
-	}
-	return "writes after " + app.Stamp(reached)
 }

@@ -2,7 +2,6 @@ package archive
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,11 +17,7 @@ import (
 // settingsSpread is how long the nodes take to get new settings, with their next heartbeats.
 const settingsSpread = 3 * time.Second
 
-func lockOf(s *admin.LinkStream) store.LockPeriod {
-	var c archive.Config
-	_ = json.Unmarshal(s.Config, &c) // unreadable settings lock nothing
-	return c.Lock
-}
+func lockOf(s *admin.LinkStream) store.LockPeriod { return archive.LockOf(s.Config) }
 
 // lockPeriod returns that of the flag, or else that of the archive as it is.
 func lockPeriod(ctx context.Context, c app.Cluster, flag *app.LockFlag, table, to string) (store.LockPeriod, error) {

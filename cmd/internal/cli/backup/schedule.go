@@ -12,7 +12,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
-	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/job"
@@ -29,7 +28,7 @@ func newScheduleSetCmd(a *app.App) *cobra.Command {
 	var b backupFlags
 	var cron string
 	var keepFor time.Duration
-	var rehearse bool
+	var rehearse, wait bool
 	cmd := &cobra.Command{
 		Use: "set NAME", Short: "Create or change a backup schedule", Args: cobra.ExactArgs(1),
 		Long: `Create or change a backup schedule. --cron has five fields, in UTC: minute, hour, day
@@ -40,12 +39,17 @@ A backup is removed when neither --keep nor --keep-for retains it. --keep-for al
 backup from before that time, so that with a log archive all of it can be restored. Without either
 flag, all backups are kept. A --lock stays when the schedule is set again, until --lock 0.
 
+With --archive the schedule also archives the log of its tables, including future ones, and backs up
+each at once when it is new, renamed or recalled. pegasus restore cluster --at can then restore all of
+them to any time. The command returns once the archives run, or with --wait once they have their
+backups. The setting stays until --archive=false, and the archives until pegasus archive stop.
+
 --to can be given twice. The second folder has independent jobs and is listed as NAME-2. Running
 set, pause, resume or rm on NAME applies to both.
 
 With --rehearse the schedule creates no backups. It runs a restore test of the folder in --to, like
 pegasus backup rehearse.`,
-		Example: `  pegasus backup schedule set nightly --cron "0 2 * * *" --cluster --to hdfs://namenode:8020/backups/east --keep 14
+		Example: `  pegasus backup schedule set nightly --cron "0 2 * * *" --cluster --archive --to hdfs://namenode:8020/backups/east --keep 14
   pegasus backup schedule set hourly --cron "15 * * * *" --tables orders --to hdfs://nn:8020/backups/orders --keep-for 72h
   pegasus backup schedule set proof --cron "0 6 * * 0" --rehearse --cluster --to hdfs://namenode:8020/backups/east`,
 	}
@@ -66,8 +70,8 @@ pegasus backup rehearse.`,
 		b.spec.Schedule, b.spec.KeepSeconds = args[0], int64(keepFor/time.Second)
 		kind, spec, how := create.Kind, any(&b.spec), "back up %s to %s"
 		if rehearse {
-			if b.spec.KeepLast != 0 || keepFor != 0 || b.spec.BytesPerSecond != 0 || b.spec.Lock != 0 {
-				return app.Usagef("--keep, --keep-for, --lock and --rate do not apply to --rehearse, which creates no backups")
+			if b.spec.KeepLast != 0 || keepFor != 0 || b.spec.BytesPerSecond != 0 || b.spec.Lock != 0 || b.spec.Archive {
+				return app.Usagef("--archive, --keep, --keep-for, --lock and --rate do not apply to --rehearse, which creates no backups")
 			}
 			kind, spec, how = restore.RehearsalKind, &restore.RehearsalSpec{From: b.spec.To, Tables: b.spec.Tables}, "rehearse the restore of %s from %s"
 		}
@@ -81,22 +85,25 @@ pegasus backup rehearse.`,
 				return err
 			}
 			if !rehearse {
-				if b.spec.Lock, err = b.lock.Period(old.lock(), b.to...); err != nil {
+				if err := b.inherit(ctx, cmd, c, specOf(old.first)); err != nil {
 					return err
 				}
+			}
+			if wait && !b.spec.Archive {
+				return app.Usagef("--wait needs --archive: other schedules make their first backup at the time in --cron")
 			}
 			second, err := old.planSecond(&b)
 			if err != nil {
 				return err
 			}
-			return a.Change(*dryRun, fmt.Sprintf("schedule %s: at %q "+how+"%s", args[0], cron, what, b.spec.To, app.LockText(b.spec.Lock)+second), func() error {
+			return a.Change(*dryRun, fmt.Sprintf("schedule %s: at %q "+how+"%s", args[0], cron, what, b.spec.To, archiveText(&b.spec)+app.LockText(b.spec.Lock)+second), func() error {
 				if err := c.PutSchedule(ctx, args[0], kind, cron, spec); err != nil {
 					return err
 				}
 				if err := old.setSecond(ctx, c, &b, cron); err != nil {
 					return fmt.Errorf("schedule %s was set, but not its second folder; run the command again: %w", args[0], err)
 				}
-				return nil
+				return b.settleArchives(ctx, a, c, old, wait)
 			})
 		})
 	}
@@ -104,6 +111,8 @@ pegasus backup rehearse.`,
 	cmd.Flags().StringVar(&cron, "cron", "", "cron `EXPRESSION`, in UTC")
 	cmd.Flags().IntVar(&b.spec.KeepLast, "keep", 0, "keep the newest `N` backups of this schedule")
 	cmd.Flags().DurationVar(&keepFor, "keep-for", 0, "recovery window: keep the backups of the last `TIME`, such as 720h, and the one before")
+	cmd.Flags().BoolVar(&b.spec.Archive, "archive", false, "also archive the log of the tables, and back up new ones at once")
+	cmd.Flags().BoolVar(&wait, "wait", false, "with --archive, wait until every table has a backup")
 	cmd.Flags().BoolVar(&rehearse, "rehearse", false, "schedule restore tests instead of backups")
 	_ = cmd.MarkFlagRequired("cron") // the flag is there
 	return cmd
@@ -134,13 +143,12 @@ func findSchedule(ctx context.Context, c app.Cluster, name string) (p schedulePa
 	return p, err
 }
 
-// lock returns the period of the schedule as it is.
-func (p schedulePair) lock() store.LockPeriod {
-	var spec create.Spec
-	if p.first != nil {
-		_ = json.Unmarshal(p.first.Spec, &spec) // as it was checked
+// specOf returns the spec of a schedule of backups, and the zero value for another or none.
+func specOf(s *admin.Schedule) (spec create.Spec) {
+	if s != nil && s.Kind == create.Kind {
+		_ = json.Unmarshal(s.Spec, &spec) // as it was checked
 	}
-	return spec.Lock
+	return spec
 }
 
 func isSecond(s *admin.Schedule) bool {
@@ -210,9 +218,8 @@ func scheduled(s *admin.Schedule) (what, folder, kept string) {
 		_ = json.Unmarshal(s.Spec, &spec) // as it was checked
 		return "rehearse " + tablesOf(&create.Spec{Tables: spec.Tables, All: len(spec.Tables) == 0}), spec.From, ""
 	}
-	var spec create.Spec
-	_ = json.Unmarshal(s.Spec, &spec) // as it was checked
-	return tablesOf(&spec), spec.To, keeps(&spec) + app.LockText(spec.Lock)
+	spec := specOf(s)
+	return tablesOf(&spec) + archiveText(&spec), spec.To, keeps(&spec) + app.LockText(spec.Lock)
 }
 
 func tablesOf(spec *create.Spec) string {
@@ -292,6 +299,7 @@ func scheduleChange(a *app.App, cmd *cobra.Command, do func(ctx context.Context,
 						return err
 					}
 				}
+				defer noteLeftArchives(ctx, a, c, p)
 				return do(ctx, c, args[0])
 			})
 		})

@@ -24,94 +24,148 @@ import (
 	"github.com/pegasuskv/pegasus/internal/text/yamltext"
 )
 
-func newRestoreClusterCmd(a *app.App) *cobra.Command {
-	var from, backup string
-	var missing, schedules, grants, wait bool
-	var linksFile string
-	var replicas int32
-	cmd := &cobra.Command{
-		Use: "cluster", Short: "Restore all tables of a backup under their original names", Args: cobra.NoArgs,
-		Long: `Restore all tables of a backup under their original names, typically on a new cluster
-after the old one was lost. Writes made after the backup are not restored. One job is started per
-table.
+// clusterFlags are those of `pegasus restore cluster`.
+type clusterFlags struct {
+	from, backup, linksFile                    string
+	at                                         moment
+	missing, schedules, grants, wait, skipLost bool
+	replicas                                   int32
+	dryRun                                     *bool
+}
 
-If the newest backup lacks tables that older ones have, because it is partial or they were dropped,
-the command lists them and requires --backup.
+func newRestoreClusterCmd(a *app.App) *cobra.Command {
+	var f clusterFlags
+	cmd := &cobra.Command{
+		Use: "cluster", Short: "Restore all tables under their original names, from a backup or to a point in time", Args: cobra.NoArgs,
+		Long: `Restore all tables under their original names, typically on a new cluster after the
+old one was lost. One job is started per table.
+
+--at replays the log archives to the last consistent cut of all tables up to TIME. The cluster gets
+the tables that existed then, with their names, envs and replica counts of that time. If one cannot be
+restored, the command refuses unless --skip-unrestorable is given. --dry-run lists them all.
+
+Without --at, writes made after the backup are not restored. If the newest backup lacks tables that
+older ones have, because it is partial or they were dropped, the command lists them and requires
+--backup.
 
 A backup made with --cluster also contains links, schedules and grants, which are restored only on
-request. --links writes the links to a file: review it, and run pegasus link apply once the tables are
-restored. --schedules creates the schedules, paused. --grants adds the roles as they were, even
-if revoked since; --dry-run lists them. Tokens are not backed up: see pegasus security token add.`,
-		Example: `  pegasus restore cluster --from hdfs://namenode:8020/backups/east --dry-run
-  pegasus restore cluster --from hdfs://namenode:8020/backups/east --wait
+request; with --at, those of the last such backup. --links writes the links to a file: review it, and
+run pegasus link apply once the tables are restored. --schedules creates the schedules, paused.
+--grants adds the roles as they were, even if revoked since; --dry-run lists them. Tokens are not
+backed up: see pegasus security token add.`,
+		Example: `  pegasus restore cluster --from hdfs://namenode:8020/backups/east --at latest --dry-run
+  pegasus restore cluster --from hdfs://namenode:8020/backups/east --at 2026-12-01T10:14:59Z --wait
   pegasus restore cluster --from hdfs://namenode:8020/backups/east --links links.yaml --schedules --wait`,
 	}
-	dryRun := app.DryRunFlag(cmd)
+	f.dryRun = app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if err := remote.Check(from); err != nil {
+		if err := remote.Check(f.from); err != nil {
 			return app.Usagef("--from: %v", err)
 		}
-		if err := app.CheckReplicas(int(replicas)); err != nil {
+		if err := app.CheckReplicas(int(f.replicas)); err != nil {
 			return err
 		}
-		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			m, names, err := tablesToRestore(ctx, a, c, from, backup, missing)
-			if err == nil && len(names) == 0 && linksFile == "" && !schedules && !grants {
-				err = app.Preconditionf("the cluster already has all tables of backup %s", m.ID)
-			}
-			if err != nil {
-				return err
-			}
-			for _, name := range names {
-				if _, err := nodesFor(ctx, c, name, cmp.Or(replicas, m.Table(name).ReplicaCount)); err != nil {
-					return err
-				}
-			}
-			roles, said, err := policyOf(m, grants, *dryRun)
-			if err != nil {
-				return err
-			}
-			rest := restOf(m, linksFile, schedules) + said
-			if *dryRun {
-				err := a.Change(true, fmt.Sprintf("restore %s of %s%s", cmp.Or(strings.Join(names, ", "), "no table"), m.ID, rest), nil)
-				return errors.Join(err, refusals(ctx, a, c, from, m.ID, names))
-			}
-			if err := restoreLinks(a, m, linksFile); err != nil {
-				return err
-			}
-			if len(roles.Grant)+len(roles.RevokeCertificates) > 0 {
-				if err := a.ChangePolicy(ctx, c, roles); err != nil {
-					return fmt.Errorf("restore the grants: %w", err)
-				}
-			}
-			if schedules {
-				if err := restoreSchedules(ctx, c, m); err != nil {
-					return err
-				}
-			}
-			if rest != "" {
-				fmt.Fprintf(a.Stderr, "backup %s%s\n", m.ID, rest)
-			}
-			jobs := app.JobList{}
-			for _, name := range names {
-				j, err := c.CreateJob(ctx, "", restore.Kind, &restore.Spec{From: from, Backup: m.ID, Source: name, Table: name, Replicas: replicas})
-				if err != nil {
-					return fmt.Errorf("restore table %s, after starting %s: %w", name, units.Plural(len(jobs), "other restore"), err)
-				}
-				jobs = append(jobs, j)
-			}
-			return followAll(ctx, a, c, jobs, wait)
-		})
+		var when restore.Spec
+		switch err := f.at.set(&when); {
+		case err != nil:
+			return err
+		case f.at.at == "" && f.skipLost:
+			return app.Usagef("--skip-unrestorable needs --at")
+		case f.at.at == "":
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return f.fromBackup(ctx, a, c) })
+		case f.backup != "":
+			return app.Usagef("specify --at or --backup, not both: each table starts from its own newest backup")
+		}
+		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return f.toTime(ctx, a, c, &when) })
 	}
-	cmd.Flags().StringVar(&from, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
-	cmd.Flags().StringVar(&backup, "backup", "", "`ID` of the backup (default: the newest, if it has all tables that older ones have)")
-	cmd.Flags().Int32Var(&replicas, "replicas", 0, "replica count `N` for every table (default: as in the backup)")
-	cmd.Flags().BoolVar(&missing, "missing", false, "skip tables that the cluster already has")
-	cmd.Flags().StringVar(&linksFile, "links", "", "write the backed-up links to this new `FILE`")
-	cmd.Flags().BoolVar(&schedules, "schedules", false, "create the backed-up schedules, paused")
-	cmd.Flags().BoolVar(&grants, "grants", false, "add the backed-up grants to those of the cluster")
-	cmd.Flags().BoolVar(&wait, "wait", false, "wait until all tables are restored")
+	cmd.Flags().StringVar(&f.from, "from", "", "`URL` of the backup folder, as the nodes see it: hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH")
+	cmd.Flags().StringVar(&f.backup, "backup", "", "`ID` of the backup (default: the newest, if it has all tables that older ones have)")
+	cmd.Flags().StringVar(&f.at.at, "at", "", atUsage)
+	cmd.Flags().StringSliceVar(&f.at.histories, "history", nil, "history to follow for each table whose log archive has several: `ID,...`")
+	cmd.Flags().BoolVar(&f.skipLost, "skip-unrestorable", false, "with --at, leave out the tables that cannot be restored to the cut")
+	cmd.Flags().Int32Var(&f.replicas, "replicas", 0, "replica count `N` for every table (default: as it was)")
+	cmd.Flags().BoolVar(&f.missing, "missing", false, "skip tables that the cluster already has")
+	cmd.Flags().StringVar(&f.linksFile, "links", "", "write the backed-up links to this new `FILE`")
+	cmd.Flags().BoolVar(&f.schedules, "schedules", false, "create the backed-up schedules, paused")
+	cmd.Flags().BoolVar(&f.grants, "grants", false, "add the backed-up grants to those of the cluster")
+	cmd.Flags().BoolVar(&f.wait, "wait", false, "wait until all tables are restored")
 	return cmd
+}
+
+func (f *clusterFlags) wantsSettings() bool { return f.linksFile != "" || f.schedules || f.grants }
+
+// fromBackup restores the tables of one backup.
+func (f *clusterFlags) fromBackup(ctx context.Context, a *app.App, c app.Cluster) error {
+	m, names, err := tablesToRestore(ctx, a, c, f.from, f.backup, f.missing)
+	if err == nil && len(names) == 0 && !f.wantsSettings() {
+		err = app.Preconditionf("the cluster already has all tables of backup %s", m.ID)
+	}
+	if err != nil {
+		return err
+	}
+	var specs []*restore.Spec
+	for _, name := range names {
+		if _, err := nodesFor(ctx, c, name, cmp.Or(f.replicas, m.Table(name).ReplicaCount)); err != nil {
+			return err
+		}
+		specs = append(specs, &restore.Spec{From: f.from, Backup: m.ID, Source: name, Table: name, Replicas: f.replicas})
+	}
+	if f.backup == "" && slices.ContainsFunc(m.Tables, func(t manifest.Table) bool { return t.Archived }) {
+		fmt.Fprintln(a.Stderr, "pegasus: this restores the newest backup only. For later writes in the log archive, add --at latest")
+	}
+	roles, rest, err := f.settingsOf(m)
+	if err != nil {
+		return err
+	}
+	if *f.dryRun {
+		err := a.Change(true, fmt.Sprintf("restore %s of %s%s", cmp.Or(strings.Join(names, ", "), "no table"), m.ID, rest), nil)
+		return errors.Join(err, refusals(ctx, a, c, f.from, m.ID, names))
+	}
+	if err := f.restoreSettings(ctx, a, c, m, roles, rest); err != nil {
+		return err
+	}
+	return f.start(ctx, a, c, specs)
+}
+
+// settingsOf returns the roles to restore, and says what becomes of all that a backup has beside tables.
+func (f *clusterFlags) settingsOf(m *manifest.Manifest) (roles access.Change, said string, err error) {
+	roles, said, err = policyOf(m, f.grants, *f.dryRun)
+	return roles, restOf(m, f.linksFile, f.schedules) + said, err
+}
+
+func (f *clusterFlags) restoreSettings(
+	ctx context.Context, a *app.App, c app.Cluster, m *manifest.Manifest, roles access.Change, said string,
+) error {
+	if err := restoreLinks(a, m, f.linksFile); err != nil {
+		return err
+	}
+	if len(roles.Grant)+len(roles.RevokeCertificates) > 0 {
+		if err := a.ChangePolicy(ctx, c, roles); err != nil {
+			return fmt.Errorf("restore the grants: %w", err)
+		}
+	}
+	if f.schedules {
+		if err := restoreSchedules(ctx, c, m); err != nil {
+			return err
+		}
+	}
+	if said != "" {
+		fmt.Fprintf(a.Stderr, "backup %s%s\n", m.ID, said)
+	}
+	return nil
+}
+
+// start creates one job per table.
+func (f *clusterFlags) start(ctx context.Context, a *app.App, c app.Cluster, specs []*restore.Spec) error {
+	jobs := app.JobList{}
+	for _, spec := range specs {
+		j, err := c.CreateJob(ctx, "", restore.Kind, spec)
+		if err != nil {
+			return fmt.Errorf("restore table %s, after starting %s: %w", spec.Table, units.Plural(len(jobs), "other restore"), err)
+		}
+		jobs = append(jobs, j)
+	}
+	return followAll(ctx, a, c, jobs, f.wait)
 }
 
 // refusals returns why the jobs of some tables would fail, or nil.
@@ -284,7 +338,8 @@ func lacksNothing(ctx context.Context, s *store.Store, newest *manifest.Manifest
 	for _, name := range slices.Sorted(maps.Keys(last)) {
 		lost = append(lost, fmt.Sprintf("%s (last in %s)", name, last[name]))
 	}
-	return app.Preconditionf("the newest backup, %s, lacks tables that older ones have: %s. Choose a backup with --backup ID, then restore the other tables with --missing",
+	return app.Preconditionf("the newest backup, %s, lacks tables that older ones have: %s. Choose a backup with --backup ID, then restore the other tables with --missing. "+
+		"With log archives, --at latest restores all tables",
 		newest.ID, strings.Join(lost, ", "))
 }
 

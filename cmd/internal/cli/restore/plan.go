@@ -43,7 +43,8 @@ type RestorePlan struct {
 	LastVerified  time.Time `json:"last_verified,omitzero"`
 	Warnings      []string  `json:"warnings,omitempty"`
 
-	freeUnknown bool // a node has not reported its disk, as just after a change of leader
+	logDisk     int64 // the log's share of Disk
+	freeUnknown bool  // a node has not reported its disk, as just after a change of leader
 }
 
 func (p RestorePlan) Table() render.Table {
@@ -151,7 +152,7 @@ func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.
 		err = a.Out.Print(p)
 	}
 	if err == nil {
-		err = checkRoom(a, spec, o, &p)
+		err = checkRoom(a, spec, &p)
 	}
 	if err != nil || dryRun {
 		return err
@@ -161,9 +162,9 @@ func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.
 
 // checkRoom refuses a restore whose base does not fit. The size of the log is only an upper bound:
 // most of its writes may replace each other.
-func checkRoom(a *app.App, spec *restore.Spec, o *restore.Outline, p *RestorePlan) error {
+func checkRoom(a *app.App, spec *restore.Spec, p *RestorePlan) error {
 	const short = "pegasus: warning: the nodes have too little free disk space if "
-	switch base := uint64(p.Disk - o.LogBytes*int64(o.Replicas+1)); {
+	switch base := uint64(p.Disk - p.logDisk); {
 	case uint64(p.Disk) <= p.Free:
 	case p.freeUnknown:
 		fmt.Fprintln(a.Stderr, "pegasus: warning: it is unknown whether the restore fits: a node has not reported its disk yet")
@@ -193,7 +194,7 @@ func estimate(ctx context.Context, c app.Cluster, spec *restore.Spec, o *restore
 	p := RestorePlan{
 		Backup: o.Backup, At: o.Backup.Time(), Cut: o.Backup.Time(), Moment: restore.Describe(o.Backup, o.Moment),
 		Source: o.Source, SourceID: o.SourceID, New: spec.Table, Partitions: o.Partitions, Replicas: o.Replicas,
-		Rows: o.Rows, Bytes: o.Bytes, Disk: o.Bytes * int64(o.Replicas+1),
+		Rows: o.Rows, Bytes: o.Bytes, Disk: o.Bytes * int64(o.Replicas+1), logDisk: o.LogBytes * int64(o.Replicas+1),
 		Objects: o.Objects, Segments: o.Segments, Keys: o.Keys,
 		VerifiedUntil: o.VerifiedUntil, LastVerified: o.LastVerified, Warnings: o.Warnings,
 	}

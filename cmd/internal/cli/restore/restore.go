@@ -121,8 +121,10 @@ type moment struct {
 	histories []string
 }
 
+const atUsage = "restore to the last consistent cut up to `TIME`: 2026-12-01T10:14:59Z, local \"2026-12-01 10:14:59\", an age such as 10m or 7d, or latest"
+
 func (m *moment) flags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&m.at, "at", "", "restore to the last consistent cut up to `TIME`: 2026-12-01T10:14:59Z, local \"2026-12-01 10:14:59\", an age such as 10m or 7d, or latest")
+	cmd.Flags().StringVar(&m.at, "at", "", atUsage)
 	cmd.Flags().StringVar(&m.exact, "exact", "", "restore to exactly `TIME`; partitions can differ by the clock skew of their leaders")
 	cmd.Flags().StringSliceVar(&m.histories, "history", nil, "history to follow where the log archive has several: `ID,...` (default: that of the live table)")
 }

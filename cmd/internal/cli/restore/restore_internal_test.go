@@ -30,7 +30,7 @@ func TestMomentIsTakenAsPrinted(t *testing.T) {
 func TestOnlyTheBaseMustFit(t *testing.T) {
 	for free, want := range map[uint64]string{4000: "", 400: "different rows", 399: "it needs 400 B"} {
 		var said bytes.Buffer
-		err := checkRoom(&app.App{Stderr: &said}, &restore.Spec{}, &restore.Outline{LogBytes: 900, Replicas: 3}, &RestorePlan{Disk: 4000, Free: free})
+		err := checkRoom(&app.App{Stderr: &said}, &restore.Spec{}, &RestorePlan{Disk: 4000, logDisk: 3600, Free: free})
 		if err != nil {
 			said.WriteString(err.Error())
 		}

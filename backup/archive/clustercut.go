@@ -1,0 +1,106 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/checkpoint"
+	"github.com/pegasuskv/pegasus/core/hlc"
+)
+
+// ClusterCut is a valid cut of all tables that were archived to a folder.
+type ClusterCut struct {
+	ID string
+	At hlc.Timestamp // of its last barrier
+	// Tables has the time of the last barrier in each table's log. A table whose log lacks the cut is absent.
+	Tables map[int32]hlc.Timestamp
+
+	counted bool
+}
+
+// TableListOf returns the hash of the store's table list that a cut names, "" if it is no ClusterCut.
+func TableListOf(cut string) string { return checkpoint.LabelOf(cut) }
+
+// ClusterCuts returns the cuts within MostBehind before a time or Newest, newest first, and the end of
+// the log that reaches furthest. Whether a table can be restored to a cut is for a Planner to say.
+func ClusterCuts(ctx context.Context, s *store.Store, at hlc.Timestamp) (all []ClusterCut, end hlc.Timestamp, err error) {
+	found := map[string]*ClusterCut{}
+	for range looks {
+		var segments []named
+		if segments, end, err = listAround(ctx, s, at); err == nil {
+			err = noteClusterCuts(ctx, s, segments, found)
+		}
+		if !errors.Is(err, fs.ErrNotExist) { // else it was merged meanwhile
+			break
+		}
+	}
+	at = min(at, end)
+	for c := range maps.Values(found) {
+		if c.counted && c.At <= at && at.Time().Sub(c.At.Time()) <= MostBehind {
+			all = append(all, *c)
+		}
+	}
+	slices.SortFunc(all, func(a, b ClusterCut) int { return cmp.Compare(b.At, a.At) })
+	return all, end, err
+}
+
+// listAround returns the segments of all tables that can have a cut shortly before a time, or before
+// the end of the log if that is earlier.
+func listAround(ctx context.Context, s *store.Store, at hlc.Timestamp) (near []named, end hlc.Timestamp, _ error) {
+	early := func(n named) bool { return min(at, end).Time().Sub(n.to.Time()) > MostBehind+releasedWithin }
+	for info, err := range s.Files().List(ctx, Folder) {
+		if err != nil {
+			return nil, 0, err
+		}
+		segment, err := parseName(info.Name, info.Bytes)
+		if err != nil { // the planner reports it, if it is in the way
+			continue
+		}
+		if end = max(end, segment.to); !early(segment) && (segment.from <= at || segment.from.Time().Sub(at.Time()) <= releasedWithin) {
+			near = append(near, segment)
+		}
+	}
+	return slices.DeleteFunc(near, early), end, nil
+}
+
+func noteClusterCuts(ctx context.Context, s *store.Store, segments []named, found map[string]*ClusterCut) error {
+	var mu sync.Mutex // guards found
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(readAtOnce)
+	for _, segment := range segments {
+		g.Go(func() error {
+			ix, err := checkedIndex(ctx, s, segment)
+			if errors.Is(err, ErrDamaged) { // likewise
+				return nil
+			} else if err != nil {
+				return err
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			for _, r := range ix.Runs {
+				for _, m := range only(r.Cuts, func(m cutMark) bool { return TableListOf(m.ID) != "" }) {
+					if found[m.ID] == nil {
+						found[m.ID] = &ClusterCut{ID: m.ID, Tables: map[int32]hlc.Timestamp{}}
+					}
+					found[m.ID].note(ix.Table, m)
+				}
+			}
+			return nil
+		})
+	}
+	return g.Wait()
+}
+
+func (c *ClusterCut) note(table int32, m cutMark) {
+	if c.counted = c.counted || m.Counted; !m.Counted {
+		c.At, c.Tables[table] = max(c.At, m.At), max(c.Tables[table], m.At)
+	}
+}

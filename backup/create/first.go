@@ -1,0 +1,131 @@
+package create
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/core/job"
+)
+
+// Archives are the cluster's log archives, for jobs with Spec.Archive.
+type Archives interface {
+	// Allowed says why the cluster cannot run such jobs yet, or is nil. It must not block.
+	Allowed() error
+	// Start archives some tables to the spec's folder, and waits a while for those that need a base. It
+	// returns a token for each table that is archived from now on, by id.
+	Start(ctx context.Context, spec *Spec, tables []int32) (map[int32]string, error)
+	// Based is given the tokens of the tables that a backup has stored.
+	Based(ctx context.Context, url string, tokens map[int32]string) error
+}
+
+// firstSuffix follows the schedule's name in the manifest of a run with Spec.First.
+const firstSuffix = "/first"
+
+// madeBy returns manifest.Manifest.Schedule.
+func (s *Spec) madeBy() string {
+	if s.First {
+		return s.Schedule + firstSuffix
+	}
+	return s.Schedule
+}
+
+func (w *Worker) checkArchives(spec *Spec) error {
+	switch {
+	case !spec.Archive:
+		return nil
+	case w.Archives == nil:
+		return errors.New("this cluster cannot start log archives")
+	}
+	return w.Archives.Allowed()
+}
+
+// startArchives runs before the cut, and after the folder has proved usable: an archive in a folder
+// that refuses it would have the nodes retain their log.
+func (w *Worker) startArchives(ctx context.Context, h *job.Handle, spec *Spec, state *saved) (err error) {
+	if !spec.Archive {
+		return nil
+	}
+	h.Progress(0, 0, "bytes", "starting log archives")
+	var ids []int32
+	for i := range state.Tables {
+		ids = append(ids, state.Tables[i].ID)
+	}
+	if state.Bases, err = w.Archives.Start(ctx, spec, ids); err != nil {
+		return fmt.Errorf("start log archives: %w", err)
+	}
+	for i := range state.Tables {
+		if t := &state.Tables[i]; state.Bases[t.ID] != "" {
+			t.Archives = append(t.Archives, spec.To)
+		}
+	}
+	return nil
+}
+
+// noteBased tells the archives of their base. A first backup has failed if it is none for some table.
+func (w *Worker) noteBased(ctx context.Context, spec *Spec, state *saved) error {
+	if !spec.Archive {
+		return nil
+	}
+	tokens, late := maps.Clone(state.Bases), error(nil)
+	for i := range state.Tables {
+		if t := &state.Tables[i]; state.LeftOut[t.Name] != "" {
+			delete(tokens, t.ID)
+		} else if spec.First && tokens[t.ID] == "" {
+			late = fmt.Errorf("backup %s is stored, but the log archive of table %s has not started: see pegasus archive status",
+				state.Backup, t.Name)
+		}
+	}
+	return errors.Join(w.Archives.Based(ctx, spec.To, tokens), late)
+}
+
+// outlivedFirsts picks the first backups that nothing needs. kept are the tables of the schedule's
+// other backups that stay. One goes once it is older than all of those, and each of its tables is either
+// restorable from them or has long been gone.
+func (w *Worker) outlivedFirsts(
+	ctx context.Context, p *archive.Planner, firsts, kept []archive.Backup, now time.Time,
+) (gone []manifest.ID, err error) {
+	if len(kept) == 0 {
+		return nil, nil
+	}
+	firsts = slices.DeleteFunc(firsts, func(b archive.Backup) bool { return b.ID > kept[0].ID })
+	vanished, err := w.vanished(firsts)
+	if err != nil {
+		return nil, err
+	}
+	needed := map[manifest.ID]bool{}
+	for _, b := range firsts {
+		gone = append(gone, b.ID)
+		if slices.ContainsFunc(vanished, func(of []archive.Backup) bool { return of[0].SameTable(b) }) &&
+			now.Sub(b.Completed) > keepAbandoned {
+			continue
+		}
+		replaced, err := w.replaced(ctx, p, b, kept)
+		if err != nil {
+			return nil, err
+		}
+		needed[b.ID] = needed[b.ID] || !replaced
+	}
+	return slices.DeleteFunc(slices.Compact(gone), func(id manifest.ID) bool { return needed[id] }), nil
+}
+
+// replaced reports whether the oldest of some later backups that has a table can restore it, in its
+// live history.
+func (w *Worker) replaced(ctx context.Context, p *archive.Planner, b archive.Backup, later []archive.Backup) (bool, error) {
+	i := slices.IndexFunc(later, b.SameTable)
+	if i < 0 {
+		return false, nil
+	}
+	plan, known, err := w.planOf(ctx, p, later[i])
+	if err != nil || !known || plan.Refusal != nil || plan.Abandoned {
+		return false, err
+	}
+	live, _ := w.live(b.Table)
+	lost, err := p.Abandoned(ctx, b, live)
+	return !lost || time.Since(later[i].Completed) > keepAbandoned, err
+}

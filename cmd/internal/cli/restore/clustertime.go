@@ -1,0 +1,203 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+)
+
+// clusterPlan is what `pegasus restore cluster --at --dry-run` prints.
+type clusterPlan struct {
+	At       time.Time      `json:"at"` // of the cut
+	Tables   []plannedTable `json:"tables"`
+	Warnings []string       `json:"warnings,omitempty"`
+
+	settings *manifest.Manifest // the last backup before the cut that has any, or nil
+}
+
+// plannedTable is a table that existed at the cut. It has a Plan or a Refusal, or Exists.
+type plannedTable struct {
+	Name    string       `json:"table"`
+	Plan    *RestorePlan `json:"plan,omitempty"`
+	Refusal string       `json:"refusal,omitempty"`
+	Exists  bool         `json:"exists,omitempty"` // the cluster has a table of that name
+
+	spec restore.Spec
+}
+
+func (p *clusterPlan) Table() render.Table {
+	t := render.Table{Columns: []string{"TABLE", "POINT IN TIME", "BACKUP", "PARTITIONS", "REPLICAS", "TO READ"}, Right: []int{3, 4, 5}}
+	notes := []string{"The tables are consistent with each other, at the cut of " + hlc.Of(p.At).String() + "."}
+	for _, one := range p.Tables {
+		switch {
+		case one.Plan != nil:
+			t.Rows = append(t.Rows, []string{
+				one.Name, hlc.Of(one.Plan.At).String(), string(one.Plan.Backup), fmt.Sprint(one.Plan.Partitions),
+				fmt.Sprint(one.Plan.Replicas), units.Bytes(uint64(one.Plan.Bytes)),
+			})
+		case one.Exists:
+			t.Rows = append(t.Rows, []string{one.Name, "skipped: it exists", "", "", "", ""})
+		default:
+			t.Rows = append(t.Rows, []string{one.Name, "cannot be restored", "", "", "", ""})
+			notes = append(notes, one.Name+": "+one.Refusal)
+		}
+	}
+	t.Note = strings.Join(notes, "\n")
+	return t
+}
+
+// toTime restores all tables to one cut. when has the time and the histories.
+func (f *clusterFlags) toTime(ctx context.Context, a *app.App, c app.Cluster, when *restore.Spec) error {
+	p, err := f.planTime(ctx, a, c, when)
+	if err != nil {
+		return err
+	}
+	for _, w := range p.Warnings {
+		fmt.Fprintf(a.Stderr, "pegasus: warning: %s\n", w)
+	}
+	if *f.dryRun {
+		if err := a.Out.Print(p); err != nil {
+			return err
+		}
+	}
+	specs, err := f.specsOf(a, p)
+	if err != nil {
+		return err
+	}
+	if p.settings != nil {
+		roles, said, err := f.settingsOf(p.settings)
+		if err == nil && *f.dryRun {
+			fmt.Fprintf(a.Stderr, "dry run: backup %s%s\n", p.settings.ID, said)
+		} else if err == nil {
+			err = f.restoreSettings(ctx, a, c, p.settings, roles, said)
+		}
+		if err != nil {
+			return err
+		}
+	} else if f.wantsSettings() {
+		fmt.Fprintln(a.Stderr, "pegasus: warning: no backup before the cut has links, schedules or grants")
+	}
+	if *f.dryRun {
+		return nil
+	}
+	fmt.Fprintf(a.Stderr, "pegasus: restoring %s to the cut of %s; if some fail, repeat this with --missing --at %[2]s\n",
+		units.Plural(len(specs), "table"), hlc.Of(p.At))
+	return f.start(ctx, a, c, specs)
+}
+
+// specsOf returns the jobs of a plan, or why it is refused.
+func (f *clusterFlags) specsOf(a *app.App, p *clusterPlan) (specs []*restore.Spec, _ error) {
+	var lost []string
+	var room RestorePlan // sums up the tables
+	for i := range p.Tables {
+		switch t := &p.Tables[i]; {
+		case t.Exists && !f.missing:
+			return nil, app.Preconditionf("the cluster already has table %s: add --missing to restore only the others", t.Name)
+		case t.Refusal != "":
+			lost = append(lost, fmt.Sprintf("table %s cannot be restored: %s", t.Name, t.Refusal))
+		case t.Plan != nil:
+			specs = append(specs, &t.spec)
+			room.Disk, room.Free, room.freeUnknown = room.Disk+t.Plan.Disk, t.Plan.Free, t.Plan.freeUnknown
+			room.logDisk += t.Plan.logDisk
+		}
+	}
+	switch {
+	case len(lost) > 0 && len(specs) == 0:
+		return nil, app.Preconditionf("%s", strings.Join(lost, "\n"))
+	case len(lost) > 0 && !f.skipLost:
+		return nil, app.Preconditionf("%s\nChoose another time, or restore the other tables with --skip-unrestorable", strings.Join(lost, "\n"))
+	case len(specs) == 0 && !f.wantsSettings():
+		return nil, app.Preconditionf("the cluster already has all tables of %s", hlc.Of(p.At))
+	}
+	for _, why := range lost {
+		fmt.Fprintf(a.Stderr, "pegasus: warning: %s\n", why)
+	}
+	return specs, checkRoom(a, new(restore.Spec), &room)
+}
+
+// planTime chooses the cut on this machine, and has the control plane check each table with its keys.
+func (f *clusterFlags) planTime(ctx context.Context, a *app.App, c app.Cluster, when *restore.Spec) (p *clusterPlan, _ error) {
+	there, err := app.TableNames(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	spec := restore.ClusterSpec{From: f.from, At: cmp.Or(hlc.Timestamp(when.AtMicros), archive.Newest), Histories: when.Histories}
+	err = a.WithBackups(ctx, f.from, func(s *store.Store) error {
+		done := a.Waiting("looking for a cut of all tables")
+		found, err := spec.Plan(ctx, s)
+		if done(); errors.Is(err, archive.ErrOutside) {
+			return app.Preconditionf("%v", err)
+		} else if err != nil {
+			return err
+		}
+		p = &clusterPlan{At: found.At.Time().UTC(), Warnings: found.Warnings}
+		for _, t := range found.Tables {
+			one := plannedTable{Name: t.Table, Exists: slices.Contains(there, t.Table), spec: t.Spec}
+			one.spec.Replicas = cmp.Or(f.replicas, t.Replicas)
+			if t.Refusal != nil && !one.Exists {
+				one.Refusal = t.Refusal.Error()
+			} else if !one.Exists {
+				if err := p.check(ctx, a, c, s, &one); err != nil {
+					return err
+				}
+			}
+			p.Tables = append(p.Tables, one)
+		}
+		p.settings, err = lastSettings(ctx, s, found.At)
+		return err
+	})
+	return p, err
+}
+
+// check gives a table its Plan or its Refusal.
+func (p *clusterPlan) check(ctx context.Context, a *app.App, c app.Cluster, s *store.Store, t *plannedTable) error {
+	o, err := askPlan(ctx, a, c, &t.spec)
+	if errors.Is(err, errNoPlan) {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("table %s: %v", t.Name, err))
+		o, err = planHere(ctx, c, s, &t.spec)
+	}
+	if err != nil {
+		return err
+	}
+	if t.Refusal = o.Refusal; t.Refusal != "" {
+		return nil
+	}
+	for _, w := range o.Warnings {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("table %s: %s", t.Name, w))
+	}
+	plan, err := estimate(ctx, c, &t.spec, o)
+	t.Plan = &plan
+	return err
+}
+
+// settingsWithin bounds the manifests that are read for a cluster's settings.
+const settingsWithin = 100
+
+// lastSettings returns the newest backup up to a time that has links, schedules or grants, or nil.
+func lastSettings(ctx context.Context, s *store.Store, at hlc.Timestamp) (*manifest.Manifest, error) {
+	ids, err := s.Backups(ctx)
+	ids = slices.DeleteFunc(ids, func(id manifest.ID) bool { return hlc.Of(id.Time()) > at })
+	for _, id := range slices.Backward(ids[max(0, len(ids)-settingsWithin):]) {
+		switch m, err := s.Manifest(ctx, id); {
+		case errors.Is(err, manifest.ErrInvalid) || errors.Is(err, store.ErrNoBackup):
+		case err != nil:
+			return nil, err
+		case len(m.Links)+len(m.Schedules)+len(m.Grants) > 0:
+			return m, nil
+		}
+	}
+	return nil, err
+}

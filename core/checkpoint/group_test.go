@@ -1,0 +1,116 @@
+package checkpoint_test
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/checkpoint"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+)
+
+// grouped has three tables, and counts the valid cuts by their labels.
+type grouped struct {
+	t          *testing.T
+	mu         sync.Mutex // guards what follows
+	groups     []checkpoint.Group
+	leaderless int32
+	atBarrier  func()
+	paused     map[int32]string
+	counted    map[string]int
+}
+
+func (g *grouped) Clock(_ context.Context, partitions []keys.PartitionID) (hlc.Timestamp, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if slices.ContainsFunc(partitions, func(p keys.PartitionID) bool { return p.Table == g.leaderless }) {
+		return 0, errors.New("no leader")
+	}
+	return hlc.Of(time.Now()), nil
+}
+
+func (g *grouped) Barrier(_ context.Context, partitions []keys.PartitionID, b checkpoint.Barrier) ([]checkpoint.Place, error) {
+	defer time.Sleep(150 * time.Millisecond)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, p := range partitions {
+		if other := g.paused[p.Table]; other != "" {
+			g.t.Errorf("cuts %s and %s overlap in table %d", other, b.Cut, p.Table)
+		}
+		g.paused[p.Table] = b.Cut
+	}
+	if g.atBarrier != nil {
+		g.atBarrier()
+	}
+	return make([]checkpoint.Place, len(partitions)), nil
+}
+
+func (g *grouped) Confirm(context.Context, []keys.PartitionID, string) error { return nil }
+
+func (g *grouped) Release(_ context.Context, partitions []keys.PartitionID, cut string, counted bool) (time.Duration, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, p := range partitions {
+		delete(g.paused, p.Table)
+	}
+	if counted {
+		g.counted[checkpoint.LabelOf(cut)]++
+	}
+	return 150 * time.Millisecond, nil
+}
+
+// minute returns the cuts of the first minute.
+func (g *grouped) minute(t *testing.T) map[string]int {
+	g.paused, g.counted = map[int32]string{}, map[string]int{}
+	synctest.Test(t, func(t *testing.T) {
+		g.t = t
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute-time.Second)
+		defer stop()
+		_ = checkpoint.NewRegular(checkpoint.RegularOptions{
+			Leaders: g,
+			Tables: func() (all []checkpoint.Table) {
+				for id := range int32(3) {
+					all = append(all, checkpoint.Table{ID: id + 1, Partitions: 1, Every: 5 * time.Second})
+				}
+				return all
+			},
+			Groups: func() []checkpoint.Group {
+				g.mu.Lock()
+				defer g.mu.Unlock()
+				return g.groups
+			},
+		}).Run(ctx)
+	})
+	return g.counted
+}
+
+func group(label string, tables ...int32) checkpoint.Group {
+	return checkpoint.Group{Label: label, Tables: tables, Every: 5 * time.Second}
+}
+
+func TestGroupsReplaceTheCutsOfTheirTables(t *testing.T) {
+	g := &grouped{groups: []checkpoint.Group{group("a", 1, 2), group("b", 2, 3)}}
+	if got := g.minute(t); got["a"] != 12 || got["b"] != 12 || got[""] != 0 {
+		t.Errorf("cuts by label: %v", got)
+	}
+}
+
+func TestTablesAreCutAloneWhileTheirGroupFails(t *testing.T) {
+	g := &grouped{groups: []checkpoint.Group{group("a", 1, 2, 3)}, leaderless: 3}
+	if got := g.minute(t); got["a"] != 0 || got[""] < 22 {
+		t.Errorf("cuts by label: %v", got)
+	}
+}
+
+func TestCutOfAChangedGroupIsInvalid(t *testing.T) {
+	g := &grouped{groups: []checkpoint.Group{group("old", 1, 2, 3)}}
+	g.atBarrier = func() { g.groups = []checkpoint.Group{group("new", 1, 2, 3)} }
+	if got := g.minute(t); got["old"] != 0 || got["new"] != 12 {
+		t.Errorf("cuts by label: %v", got)
+	}
+}

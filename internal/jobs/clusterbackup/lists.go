@@ -1,0 +1,217 @@
+package clusterbackup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/checkpoint"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+const (
+	// recheckEvery is how often a folder's current list is read back, and its lock extended.
+	recheckEvery = time.Minute
+	// putWithin bounds one attempt to store a list, and putAgain is the pause after a failure.
+	putWithin, putAgain = time.Minute, 2 * time.Second
+	// maxUnstored bounds the lists that wait for a folder. The cuts of older ones become unusable.
+	maxUnstored = 256
+	// troubleAfter is how long cuts or lists may fail before that is reported. Restores look back as far.
+	troubleAfter = archive.MostBehind
+)
+
+// Lists has the tables of each archive folder cut together, and stores the lists that those cuts name
+// (W1). All exported fields are required. It is safe for concurrent use.
+type Lists struct {
+	// Tables is empty on members that do not lead, and before cluster version 3.
+	Tables func() []*metaapi.Table
+	// ClusterCreated returns when the control plane was created, in seconds since 1970.
+	ClusterCreated func() (int64, error)
+	// Reopen opens a folder that must exist.
+	Reopen func(ctx context.Context, url string) (blob.Store, error)
+
+	mu      sync.Mutex       // guards what follows, and the folders
+	tables  []*metaapi.Table // that groups were made of
+	groups  []checkpoint.Group
+	folders map[string]*folder // by URL
+}
+
+// folder is one that tables are archived to, with cuts.
+type folder struct {
+	identity string // "" until an archive has written there
+	lock     store.LockPeriod
+	label    string   // of the current list
+	lists    [][]byte // those that are still to be stored, and then the current one
+
+	busy     bool
+	putDue   time.Time
+	cutAt    time.Time // of the last valid cut, or when the folder was first seen
+	cutErr   error
+	putErr   error
+	putSince time.Time // when putErr began
+}
+
+// Groups is checkpoint.RegularOptions.Groups. Folders with the same tables share a group.
+func (l *Lists) Groups() []checkpoint.Group {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	tables := l.Tables()
+	if slices.Equal(tables, l.tables) {
+		return l.groups
+	}
+	known := l.folders
+	l.tables, l.groups, l.folders = nil, nil, map[string]*folder{}
+	created, err := l.ClusterCreated()
+	if err != nil { // this member does not lead
+		return nil
+	}
+	l.tables = tables
+	for _, url := range archiveFolders(tables) {
+		f := known[url]
+		if f == nil {
+			f = &folder{cutAt: time.Now()}
+		}
+		l.folders[url] = f
+		g, ok := f.update(url, tables, created)
+		if ok && !slices.ContainsFunc(l.groups, func(o checkpoint.Group) bool { return o.Label == g.Label }) {
+			g.Done = func(err error) { l.noteCut(g.Label, err) }
+			l.groups = append(l.groups, g)
+		}
+	}
+	return l.groups
+}
+
+// joins reports whether an archive takes part in the cuts of all tables. One with rarer cuts would
+// make them useless for the others.
+func joins(s *metaapi.Stream) bool {
+	return s != nil && s.CutEveryMS > 0 && s.CutEveryMS <= archive.MostBehind.Milliseconds()
+}
+
+func archiveFolders(tables []*metaapi.Table) []string {
+	urls := map[string]bool{}
+	for _, t := range tables {
+		for i := range t.Streams {
+			if url, is := strings.CutPrefix(t.Streams[i].Name, archive.StreamPrefix); is && joins(&t.Streams[i]) {
+				urls[url] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(urls))
+}
+
+// update makes the folder's current list, and returns the group whose cuts name it.
+func (f *folder) update(url string, tables []*metaapi.Table, clusterCreated int64) (g checkpoint.Group, ok bool) {
+	list, identity, lock := &manifest.TableList{Format: manifest.Format}, "", store.LockPeriod(0)
+	for _, t := range tables {
+		s := archiveOf(t, url)
+		if !joins(s) {
+			list.Others = append(list.Others, t.Name)
+			continue
+		}
+		list.Tables = append(list.Tables, manifest.ListedTable{
+			ID: t.ID, Name: t.Name, CreatedUnix: archive.LiveIncarnation(clusterCreated, t.CreateUnix).Created,
+			ReplicaCount: t.ReplicaCount, Envs: t.Envs,
+		})
+		g.Tables, g.Every = append(g.Tables, t.ID), max(g.Every, time.Duration(s.CutEveryMS)*time.Millisecond)
+		if lock = max(lock, archive.LockOf(s.Config)); s.Identified() {
+			identity = s.Destination
+		}
+	}
+	data, err := manifest.Encode(list)
+	if err != nil {
+		f.cutErr = err
+		return g, false
+	}
+	if g.Label = store.TableListSum(data); g.Label != f.label || identity != f.identity || lock != f.lock {
+		f.lists = append(f.lists[max(0, len(f.lists)-maxUnstored):], data)
+		f.label, f.identity, f.lock, f.putDue = g.Label, identity, lock, time.Time{}
+	}
+	return g, true
+}
+
+func (l *Lists) noteCut(label string, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, f := range l.folders {
+		if f.label == label {
+			if f.cutErr = err; err == nil {
+				f.cutAt = time.Now()
+			}
+		}
+	}
+}
+
+// Trouble says why a folder gets no usable cuts of all tables, or is nil.
+func (l *Lists) Trouble(url string) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch f := l.folders[url]; {
+	case f == nil:
+	case f.putErr != nil && time.Since(f.putSince) > troubleAfter:
+		return fmt.Errorf("the list of tables cannot be stored: %w", f.putErr)
+	case time.Since(f.cutAt) > troubleAfter+archive.DefaultCutEvery:
+		why := f.cutErr
+		if why == nil {
+			why = errors.New("a table is being split")
+		}
+		return fmt.Errorf("there has been no cut of all tables since %s: %w", f.cutAt.UTC().Format(time.RFC3339), why)
+	}
+	return nil
+}
+
+// Run stores lists until ctx ends. A folder that hangs does not hold up the others.
+func (l *Lists) Run(ctx context.Context) {
+	var puts sync.WaitGroup
+	defer puts.Wait()
+	for retry.Sleep(ctx, lookEvery) == nil {
+		l.mu.Lock()
+		for url, f := range l.folders {
+			if !f.busy && f.identity != "" && len(f.lists) > 0 && !time.Now().Before(f.putDue) {
+				f.busy, f.putDue = true, time.Now().Add(recheckEvery)
+				was := *f
+				puts.Go(func() { l.stored(f, &was, l.put(ctx, url, &was)) })
+			}
+		}
+		l.mu.Unlock()
+	}
+}
+
+func (l *Lists) put(ctx context.Context, url string, f *folder) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, putWithin)
+	defer cancel()
+	files, err := l.Reopen(ctx, url)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, files.Close()) }()
+	s, err := store.Reopen(ctx, files, f.identity)
+	for i := len(f.lists) - 1; i >= 0 && err == nil; i-- {
+		err = s.PutTableList(ctx, f.lists[i], f.lock)
+	}
+	return err
+}
+
+// stored takes in the result of storing the lists that a folder had.
+func (l *Lists) stored(f, was *folder, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if err != nil && f.putErr == nil {
+		f.putSince = time.Now()
+	}
+	switch f.busy, f.putErr = false, err; {
+	case err != nil:
+		f.putDue = time.Now().Add(putAgain)
+	case !f.putDue.IsZero(): // nothing has changed meanwhile
+		f.lists = was.lists[len(was.lists)-1:]
+	}
+}
