@@ -45,4 +45,7 @@
 //
 // (archive.A9) With a lock period, a segment is locked when it is confirmed. Its base and the log in
 // between are then locked for at least that period too, or will be within store.LockPeriod.Margin.
+//
+// (archive.A10) A mirror gets only segments that pass their checksums and authentication, and loses
+// records only to its own retention. A Follower copies them, and merges them there.
 package archive

@@ -102,7 +102,7 @@ func (a *Archive) keepLoads(ctx context.Context, t *table, seg *segment) error {
 					}
 					return fmt.Errorf("archive the files of load %s in partition %d: %w", l.ID, l.partition, err)
 				}
-				if err := t.lockLoad(ctx, l); err != nil {
+				if err := t.lockKept(ctx, l.kept(t.id)); err != nil {
 					return err
 				}
 			}

@@ -27,11 +27,15 @@ type locker struct {
 	locked    map[string]bool // until then
 }
 
+// lockEvery is how soon a new backup is locked: within a minute, or a thousandth of a short period.
+func lockEvery(period store.LockPeriod) time.Duration {
+	return min(period.Duration()/1000, time.Minute)
+}
+
 // keepLocked runs a table's locker until ctx ends.
 func (a *Archive) keepLocked(ctx context.Context, t *table) error {
 	l := &locker{t: t}
-	// A new backup is locked within a minute, or a thousandth of a short period.
-	for pause := min(t.config.Lock.Duration()/1000, time.Minute); retry.Sleep(ctx, pause) == nil; {
+	for pause := lockEvery(t.config.Lock); retry.Sleep(ctx, pause) == nil; {
 		s, err := a.openFolder(ctx, t)
 		if err == nil {
 			err = errors.Join(l.step(ctx, s, time.Now()), s.Files().Close())
@@ -155,12 +159,12 @@ func (t *table) locking(ctx context.Context) context.Context {
 	return blob.WithLock(ctx, t.config.Lock.Until(time.Now()))
 }
 
-// lockLoad locks the files of a load before the segment that refers to them is written.
-func (t *table) lockLoad(ctx context.Context, l *loadedAt) error {
+// lockKept locks the files of a load before the segment that refers to them is written.
+func (t *table) lockKept(ctx context.Context, name string) error {
 	if t.config.Lock == 0 {
 		return nil
 	}
-	names, err := loadFiles(ctx, t.store, l.kept(t.id))
+	names, err := loadFiles(ctx, t.store, name)
 	if err != nil {
 		return err
 	}

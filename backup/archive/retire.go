@@ -32,23 +32,55 @@ type Retired struct {
 // Retire removes the segments that no moment needs: those from before the oldest backup that is kept of their table. Where there is none, those
 // stay that a backup needs which is being made. dryRun changes nothing.
 func Retire(ctx context.Context, s *store.Store, dryRun bool) (Retired, error) {
-	var r Retired
-	since, otherwise, err := needed(ctx, s)
+	h, err := horizonOf(ctx, s)
 	if err != nil {
-		return r, err
+		return Retired{}, err
 	}
-	keepFrom := func(table int32) hlc.Timestamp {
-		if from, backedUp := since[table]; backedUp {
-			return from
-		}
-		return otherwise
+	return h.Retire(ctx, s, dryRun)
+}
+
+// Horizon says from when on each table's log is needed.
+type Horizon struct {
+	since     map[int32]hlc.Timestamp
+	otherwise hlc.Timestamp // for the tables without a backup
+}
+
+func (h *Horizon) of(table int32) hlc.Timestamp {
+	if from, backedUp := h.since[table]; backedUp {
+		return from
 	}
-	if r.Loads, err = retireLoads(ctx, s, keepFrom, dryRun); err != nil {
+	return h.otherwise
+}
+
+func (h *Horizon) oldest() time.Time {
+	return slices.Min(slices.AppendSeq([]hlc.Timestamp{h.otherwise}, maps.Values(h.since))).Time()
+}
+
+// MirrorHorizon is that of a mirror. Beyond its own backups, it allows for those that it has yet to
+// copy, and those that its origin is making.
+func MirrorHorizon(ctx context.Context, origin, mirror *store.Store, wanted []Backup) (*Horizon, error) {
+	making, err := makingSince(ctx, origin)
+	if err != nil {
+		return nil, err
+	}
+	h, err := horizonOf(ctx, mirror)
+	if err != nil {
+		return nil, err
+	}
+	h.otherwise = min(h.otherwise, making)
+	for _, b := range wanted {
+		h.since[b.Table] = min(h.of(b.Table), h.otherwise, hlc.Of(b.ID.Time().Add(-slack)))
+	}
+	return h, nil
+}
+
+// Retire is the function of that name, for this horizon.
+func (h *Horizon) Retire(ctx context.Context, s *store.Store, dryRun bool) (r Retired, err error) {
+	if r.Loads, err = retireLoads(ctx, s, h.of, dryRun); err != nil {
 		return r, err
 	}
 	if !dryRun { // those of what goes now are left to the next run
-		oldest := slices.Min(slices.AppendSeq([]hlc.Timestamp{otherwise}, maps.Values(since)))
-		if err := errors.Join(s.TidyChecks(ctx), s.RetireTableLists(ctx, oldest.Time())); err != nil {
+		if err := errors.Join(s.TidyChecks(ctx), s.RetireTableLists(ctx, h.oldest())); err != nil {
 			return r, err
 		}
 	}
@@ -66,7 +98,7 @@ func Retire(ctx context.Context, s *store.Store, dryRun bool) (Retired, error) {
 		if err != nil {
 			return r, errors.Join(fmt.Errorf("%s/%s is not in a table's folder: move it out of the archive", s, info.Name), g.Wait())
 		}
-		if segment.to >= keepFrom(int32(table)) {
+		if segment.to >= h.of(int32(table)) {
 			continue
 		}
 		r.Segments, r.Bytes = r.Segments+1, r.Bytes+info.Bytes
@@ -82,32 +114,37 @@ func Retire(ctx context.Context, s *store.Store, dryRun bool) (Retired, error) {
 	return r, g.Wait()
 }
 
-// needed says, of each table that has backups, from when on its log is needed, and what holds for others. Pins are read before backups: what a job
-// commits meanwhile is in one of the two.
-func needed(ctx context.Context, s *store.Store) (since map[int32]hlc.Timestamp, otherwise hlc.Timestamp, err error) {
+// makingSince returns from when on the backups that are being made need the log.
+func makingSince(ctx context.Context, s *store.Store) (hlc.Timestamp, error) {
 	pins, err := s.Pins(ctx)
-	if err != nil {
-		return nil, 0, err
-	}
 	making := hlc.Of(time.Now().Add(-slack))
 	for _, p := range pins {
 		making = min(making, hlc.Of(time.UnixMilli(p.CreatedUnixMs).Add(-slack)))
 	}
+	return making, err
+}
+
+// horizonOf reads pins before backups: what a job commits meanwhile is in one of the two.
+func horizonOf(ctx context.Context, s *store.Store) (*Horizon, error) {
+	making, err := makingSince(ctx, s)
+	if err != nil {
+		return nil, err
+	}
 	ids, err := s.Backups(ctx)
 	if err != nil {
-		return nil, 0, err
+		return nil, err
 	}
-	since = map[int32]hlc.Timestamp{}
+	since := map[int32]hlc.Timestamp{}
 	for _, id := range ids { // oldest first
 		m, err := s.Manifest(ctx, id)
 		if errors.Is(err, store.ErrNoBackup) {
 			continue
 		}
 		if errors.Is(err, manifest.ErrInvalid) { // it may be the oldest of every table that had none so far
-			return since, min(making, hlc.Of(id.Time().Add(-slack))), nil
+			return &Horizon{since, min(making, hlc.Of(id.Time().Add(-slack)))}, nil
 		}
 		if err != nil {
-			return nil, 0, err
+			return nil, err
 		}
 		for _, t := range m.Tables {
 			if _, older := since[t.ID]; !older {
@@ -115,5 +152,5 @@ func needed(ctx context.Context, s *store.Store) (since map[int32]hlc.Timestamp,
 			}
 		}
 	}
-	return since, making, nil
+	return &Horizon{since, making}, nil
 }

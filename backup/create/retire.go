@@ -23,7 +23,7 @@ func (w *Worker) retire(ctx context.Context, s *store.Store, spec *Spec, leftOut
 	if err := p.Refresh(ctx, s); err != nil {
 		return err
 	}
-	if err := w.removeOutlived(ctx, s, p, spec, leftOut, now); err != nil {
+	if err := w.removeOutlived(ctx, s, p, spec, leftOut, now, map[manifest.ID]bool{}); err != nil {
 		return err
 	}
 	if _, err := archive.Retire(ctx, s, false); err != nil { // it lets go of objects
@@ -33,13 +33,14 @@ func (w *Worker) retire(ctx context.Context, s *store.Store, spec *Spec, leftOut
 	return err
 }
 
-// removeOutlived removes the manifests of those backups. p is a planner of s.
+// removeOutlived removes the manifests of those backups, but for the needed ones, to which it adds. p is
+// a planner of s.
 func (w *Worker) removeOutlived(
 	ctx context.Context, s *store.Store, p *archive.Planner, spec *Spec, leftOut map[string]string, now time.Time,
+	needed map[manifest.ID]bool,
 ) error {
 	var own []manifest.ID // of this schedule, oldest first
 	var tables, firsts []archive.Backup
-	needed := map[manifest.ID]bool{}
 	for b, err := range p.After(ctx, 0) {
 		switch {
 		case errors.Is(err, manifest.ErrInvalid): // if it is young, the times after it are reached from the one before
@@ -69,7 +70,7 @@ func (w *Worker) removeOutlived(
 	if err != nil {
 		return err
 	}
-	for _, id := range append(gone, more...) {
+	for _, id := range append(gone, slices.DeleteFunc(more, func(id manifest.ID) bool { return needed[id] })...) {
 		if err := s.Remove(ctx, id); err != nil && !errors.Is(err, store.ErrPinned) && !errors.Is(err, store.ErrNoBackup) {
 			return err
 		}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"slices"
 	"sync"
 
@@ -18,19 +19,26 @@ import (
 // Copy copies a backup into another folder, which must belong to the same cluster: Create it with the cluster of from.Root. What is there is
 // not sent again, and a backup of that ID that is there already is left as it is: the error is ErrDamaged if
 // it is known to be. The source may be read-only.
-func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts UploadOptions) (_ Uploaded, err error) {
+func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts UploadOptions) (Uploaded, error) {
 	if there, err := to.Manifest(ctx, id); err == nil {
 		return Uploaded{}, to.checkCopy(ctx, there, from)
 	} else if !errors.Is(err, ErrNoBackup) {
 		return Uploaded{}, err
 	}
-	job := "copy-" + rand.Text()
+	return copyBackup(ctx, from, id, to, "copy-"+rand.Text(), false, opts)
+}
+
+// copyBackup copies under the pin job. A mirror's copy is read back, and replaces one that is there.
+func copyBackup(ctx context.Context, from *Store, id manifest.ID, to *Store, job string, mirror bool, opts UploadOptions) (_ Uploaded, err error) {
 	source, err := from.Borrow(ctx, job, "copy to "+to.String(), id)
 	if err != nil {
 		return Uploaded{}, err
 	}
 	defer func() { err = errors.Join(err, source.Return(ctx)) }()
 	m := source.Manifest
+	if mirror && m.Encryption != nil && to.key == nil {
+		return Uploaded{}, fmt.Errorf("backup %s: %w: its copy would be in the clear: set backup.key_file", id, ErrNoKey)
+	}
 	if err := to.Pin(ctx, job, "copy from "+from.String()); err != nil {
 		return Uploaded{}, err
 	}
@@ -39,13 +47,19 @@ func Copy(ctx context.Context, from *Store, id manifest.ID, to *Store, opts Uplo
 	if err != nil {
 		return Uploaded{}, err
 	}
-	sum, err := w.copyFiles(ctx, from, m, opts)
+	w.mirrors = mirror
+	sum, err := w.copyFiles(ctx, from, m.Files, opts)
 	if err != nil {
 		return Uploaded{}, fmt.Errorf("copy backup %s to %s: %w", id, to, source.Explain(ctx, err))
 	}
 	m.ForgetPartitionKeys()
 	for i := range m.Tables {
-		m.Tables[i].Archived = false // the log is not copied
+		m.Tables[i].Archived = m.Tables[i].Archived && mirror // else the log is not copied
+	}
+	if mirror {
+		if err := errors.Join(to.removeCheck(ctx, backupName(id)), to.RetractFinding(ctx, RecheckFinding(id))); err != nil {
+			return Uploaded{}, err
+		}
 	}
 	// A copy vouches for no more than its original.
 	if err := to.commit(ctx, job, m, m.Format == manifest.AuthenticatedFormat); !errors.Is(err, fs.ErrExist) {
@@ -85,8 +99,8 @@ func (s *Store) knownDamaged(ctx context.Context, m *manifest.Manifest) (bool, e
 	return len(problems) > 0, err
 }
 
-// copyFiles stores the content of every file, and puts the objects' new names into m.
-func (w *Writer) copyFiles(ctx context.Context, from *Store, m *manifest.Manifest, opts UploadOptions) (Uploaded, error) {
+// copyFiles stores the content of every file, and puts the objects' new names into the files.
+func (w *Writer) copyFiles(ctx context.Context, from *Store, files iter.Seq[*manifest.File], opts UploadOptions) (Uploaded, error) {
 	ctx, cancel, err := w.store.under(ctx, w.pin)
 	if err != nil {
 		return Uploaded{}, err
@@ -96,7 +110,7 @@ func (w *Writer) copyFiles(ctx context.Context, from *Store, m *manifest.Manifes
 	var sum Uploaded
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(atOnce(opts.AtOnce))
-	for f := range m.Files {
+	for f := range files {
 		g.Go(func() error {
 			u, err := w.copyFile(ctx, from, f)
 			if err == nil && opts.Progress != nil {
@@ -121,9 +135,16 @@ func (w *Writer) copyFile(ctx context.Context, from *Store, f *manifest.File) (U
 	}
 	source := *f
 	object, err := w.place(ctx, source, func() (io.ReadCloser, error) { return from.object(ctx, &source, strict) })
+	if w.mirrors && errors.Is(err, ErrDamaged) { // so that the next backup stores it again
+		_ = from.NoteDamaged(ctx, from.Problem(&source, err.Error())) // the origin may be read-only
+	}
 	if err != nil {
 		return Uploaded{}, err
 	}
 	f.Object = object
-	return w.count(f), nil
+	stored := w.count(f)
+	if w.mirrors && stored.NewObjects > 0 {
+		err = w.store.readBack(ctx, f)
+	}
+	return stored, err
 }

@@ -35,10 +35,10 @@ func TableListSum(data []byte) string {
 
 // PutTableList makes sure that the folder has an encoded list, intact and locked for a period.
 func (s *Store) PutTableList(ctx context.Context, data []byte, lock LockPeriod) error {
-	return s.putList(ctx, path.Join(listsFolder, time.Now().UTC().Format(listDay), TableListSum(data)+jsonSuffix), data, lock)
+	return s.putList(ctx, path.Join(listsFolder, time.Now().UTC().Format(listDay), TableListSum(data)+jsonSuffix), data, lock.Until(time.Now()))
 }
 
-func (s *Store) putList(ctx context.Context, name string, data []byte, lock LockPeriod) error {
+func (s *Store) putList(ctx context.Context, name string, data []byte, until time.Time) error {
 	there, err := blob.ReadAll(ctx, s.files, name, manifest.MaxBytes)
 	if err == nil && !bytes.Equal(there, data) || errors.Is(err, blob.ErrCorrupt) {
 		if err = s.files.Remove(ctx, name); err == nil {
@@ -51,10 +51,10 @@ func (s *Store) putList(ctx context.Context, name string, data []byte, lock Lock
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if lock == 0 {
+	if !until.After(time.Now().Add(time.Minute)) {
 		return nil
 	}
-	return s.Lock(ctx, lock.Until(time.Now()), slices.Values([]string{name}), true)
+	return s.Lock(ctx, until, slices.Values([]string{name}), true)
 }
 
 // storedList is the file of a table list.

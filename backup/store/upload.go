@@ -31,6 +31,7 @@ type Writer struct {
 	store   *Store
 	pin     string
 	shunned map[string]bool // objects that a sweep may remove, or that are damaged: they count as absent
+	mirrors bool            // what it copies is read back
 
 	mu      sync.Mutex                  // guards what follows
 	folders map[string]map[string]int64 // first two digits of a hash -> object -> bytes, as listed when first needed, and what was stored since

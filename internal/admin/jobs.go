@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"strings"
 )
 
 // Jobs are long tasks that the control plane carries on whatever dies: backups, restores, bulk loads.
@@ -45,6 +46,9 @@ type Job struct {
 
 // Ended says whether the job does nothing any more.
 func (j *Job) Ended() bool { return j.Phase == "done" || j.Phase == "failed" || j.Phase == "cancelled" }
+
+// Retrying reports whether Why ends with an error that the job is retrying.
+func (j *Job) Retrying() bool { return strings.Contains(j.Why, "; retrying after: ") }
 
 // Jobs implements Jobs.
 func (h *HTTP) Jobs(ctx context.Context) ([]Job, error) {

@@ -94,6 +94,17 @@ type Recoverable struct {
 	Warnings      []string  `json:"warnings,omitempty"`     // about what does not affect the latest state
 	// Absent if the storage shows no locked backup of the table.
 	Immutable *Immutable `json:"immutable,omitempty"`
+	// Absent unless a running job mirrors another folder to this one.
+	Mirror *Mirror `json:"mirror,omitempty"`
+}
+
+// Mirror compares a table in a mirror with the same table at its origin.
+type Mirror struct {
+	Origin string `json:"origin"` // the URL of the folder that is mirrored
+	Job    string `json:"job"`
+	// LagMS is how much later the origin reaches. It is absent if either has no backup or cannot be read.
+	LagMS   *int64 `json:"lag_ms,omitempty"`
+	Problem string `json:"problem,omitempty"` // absent if the mirror is current
 }
 
 // Immutable is the newest state of a table that nobody can destroy, by the storage's own answers.

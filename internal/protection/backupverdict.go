@@ -23,6 +23,10 @@ const startsWithin = 15 * time.Second
 func (v *verdict) judgeBackups(plans []plan) {
 	for i := range v.facts.folders {
 		d := &v.facts.folders[i]
+		if d.mirror != nil && !v.facts.plansFor(d, v.table) {
+			v.judgeMirror(d)
+			continue
+		}
 		scheduled := v.judgeSchedules(d, plans)
 		archived := v.judgeArchive(d)
 		v.renewed = v.renewed || (scheduled || archived) && !d.Local
@@ -121,6 +125,11 @@ func (v *verdict) countFolder(d *folder, archived bool) {
 	default:
 		v.complain(cmp.Or(r.Fix, v.backUpTo(d)), "%s", r.Why)
 	}
+	v.countPlan(d, &r, archived)
+}
+
+// countPlan counts what a folder can restore as a copy.
+func (v *verdict) countPlan(d *folder, r *admin.Recoverable, archived bool) {
 	if plan := d.planOf(v.TableID); plan.Base != nil {
 		c := admin.Copy{Kind: admin.CopyBackup, Where: d.URL, Reaches: r.Until, Local: d.Local}
 		if plan.Until > plan.Base.At() {

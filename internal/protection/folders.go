@@ -35,6 +35,7 @@ type folder struct {
 	expected  string      // the identity that its schedules insist on; "" = none
 	foreign   bool        // it belongs to another cluster
 	uncut     error       // Options.ClusterCuts
+	mirror    *mirrorJob  // that writes to it, or nil
 }
 
 // replaced reports whether a folder that was read is another one than its schedules have used.
@@ -113,6 +114,12 @@ func (f *facts) knownFolders(remembered map[string]time.Time) (folders []folder)
 		if url, is := archiveFolder(&f.streams[i]); is {
 			use(url)
 		}
+	}
+	for _, m := range f.mirrorJobs() {
+		use(m.spec.From)
+		d := known[m.spec.To]
+		d.inUse, d.mirror = true, &m
+		known[m.spec.To] = d
 	}
 	for _, url := range slices.Sorted(maps.Keys(known)) {
 		d := known[url]

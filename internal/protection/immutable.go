@@ -41,12 +41,20 @@ func (v *verdict) judgeLocks(d *folder, plans []plan) {
 		}
 	}
 	archiveStatus := v.facts.command("archive", "status", v.Table)
+	if m := d.mirror; m != nil && m.spec.Lock != 0 {
+		if wanted, archiveStatus = true, v.facts.command("job", "show", m.ID); v.facts.archiveIn(v.facts.folderAt(v.facts.originOf(d.URL)), v.TableID) != nil {
+			logPeriod = m.spec.Lock.Duration()
+		} else if shown := locks.report(v.facts.now); shown != nil && locks.unknown == nil && !m.copying() &&
+			!locksFor(shown, plan.Base, m.spec.Lock.Duration()) {
+			v.complain(archiveStatus, "its newest backup in the mirror %s is not immutable for %v", d.URL, m.spec.Lock.Duration())
+		}
+	}
 	switch shown := locks.report(v.facts.now); {
 	case !wanted && logPeriod == 0:
 	case locks.unknown != nil:
 		v.complain("", "it is unknown whether its copy in %s is immutable: %v", d.URL, locks.unknown)
 	case shown == nil && logPeriod == 0:
-		v.complain("", "no backup in %s is immutable: the schedule has not run with its lock yet, or the lock ends before the next run", d.URL)
+		v.complain("", "no backup in %s is immutable: none was made with its lock yet, or the lock ends before the next one", d.URL)
 	case logPeriod == 0:
 	case shown == nil || !locks.found.WithLog && plan.Until > plan.Base.At():
 		v.complain(archiveStatus, "the log archive in %s or its base backup is not immutable yet", d.URL)
@@ -70,11 +78,15 @@ func (v *verdict) judgeScheduledLock(d *folder, p *plan, shown *admin.Immutable)
 		if b.Schedule != cmp.Or(p.spec.Schedule, p.Name) || p.running != nil && b.Completed.Unix() >= p.running.CreateUnix {
 			continue
 		}
-		due := b.Completed.Add(p.spec.Lock.Duration())
-		if shown.Reaches.Before(b.ID.Time()) || shown.Until.Before(due.Add(-slack)) {
+		if due := b.Completed.Add(p.spec.Lock.Duration()); !locksFor(shown, &b, p.spec.Lock.Duration()) {
 			v.complain(v.backUpTo(d), "the last backup of schedule %s is not immutable until %s, as its lock requires: "+
 				"the locked copy in %s is from %s, and is released at %s", p.Name, stamp(due), d.URL, stamp(shown.Reaches), stamp(shown.Until))
 		}
 		return
 	}
+}
+
+// locksFor reports whether an immutable copy has a backup's state, for a period from its end.
+func locksFor(shown *admin.Immutable, b *archive.Backup, period time.Duration) bool {
+	return !shown.Reaches.Before(b.ID.Time()) && !shown.Until.Before(b.Completed.Add(period-slack))
 }

@@ -31,7 +31,7 @@ func (v *verdict) judgeObjective() {
 	}
 	fix := v.facts.command("link", "status")
 	if newest.Kind == admin.CopyArchive || newest.Kind == admin.CopyBackup {
-		fix = v.facts.command("backup", "create", "--tables", v.Table, "--to", newest.Where)
+		fix = v.facts.command("backup", "create", "--tables", v.Table, "--to", v.facts.originOf(newest.Where))
 	}
 	v.complain(fix, "its newest copy is %s old, which exceeds its recovery point objective of %s", age.Round(time.Second), objective)
 }

@@ -84,7 +84,7 @@ func (v *verdict) scheduleCommand() string {
 		return slices.ContainsFunc(v.facts.schedules, func(s admin.Schedule) bool { return s.Name == name })
 	})
 	return v.facts.command("backup", "schedule", "set", name, "--cron", "0 3 * * *", "--keep", "7",
-		"--tables", v.Table, "--to", v.Survivor.Where)
+		"--tables", v.Table, "--to", v.facts.originOf(v.Survivor.Where))
 }
 
 // verified returns the time of the table's last restore test. The control plane records tests by

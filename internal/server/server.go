@@ -42,6 +42,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/jobs/clusterbackup"
+	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 	"github.com/pegasuskv/pegasus/internal/linker"
 	"github.com/pegasuskv/pegasus/internal/logqueue"
 	"github.com/pegasuskv/pegasus/internal/protection"
@@ -365,6 +366,7 @@ func (s *Server) openMeta() (err error) {
 		create.Kind: s.backupJobs(), intake.Kind: s.bulkloadJobs(), intake.FollowKind: s.bulkloadJobs(), restore.Kind: s.restoreJobs(),
 		restore.RehearsalKind: s.rehearsalJobs(), restore.ImportKind: s.importJobs(), verify.Kind: job.Background(&verify.Worker{Find: s.verifier.Find}),
 	}
+	s.jobs[mirror.Kind] = s.mirrorJobs()
 	s.jobs[admin.SplitKind] = s.splitJobs()
 	s.jobs[admin.CompactKind] = s.compactionJobs()
 	for _, kind := range []string{handover.KindSwitchover, handover.KindFailover, handover.KindFailback, handover.KindSite} {

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 )
 
 // firstJobKinds are the kinds of job that the first release can run.
@@ -25,6 +26,6 @@ func jobVersions(jobs map[string]*job.BackgroundRunner) map[string]metaapi.Clust
 			versions[kind] = metaapi.Version2
 		}
 	}
-	versions[handover.KindSite] = metaapi.Version3
+	versions[handover.KindSite], versions[mirror.Kind] = metaapi.Version3, metaapi.Version3
 	return versions
 }

@@ -173,12 +173,21 @@ func (w *world) unmount() {
 	must(errors.Join(os.Rename(folder, w.path(w.unique("hidden"))), os.Rename(share, folder)))
 }
 
-// damage deletes, truncates or changes one file of the folder. A changed byte shows only when the file
+// damage deletes, truncates or changes one file of the folder or its mirror. A changed byte shows only when the file
 // is read, so the operator's routine verification follows.
 func (w *world) damage() {
+	if w.chance(0.3) {
+		w.damageIn(w.path("mirror"))
+	} else {
+		w.damageIn(w.path("backups"))
+		w.wantMirrorIntact()
+	}
+}
+
+func (w *world) damageIn(dir string) {
 	var files []string
 	kind := []string{"archive", "archive", "objects", "backups", "kept"}[w.rng.IntN(5)]
-	_ = filepath.WalkDir(w.path("backups/"+kind), func(path string, d fs.DirEntry, err error) error { // it may not exist
+	_ = filepath.WalkDir(filepath.Join(dir, kind), func(path string, d fs.DirEntry, err error) error { // it may not exist
 		if err == nil && d.Type().IsRegular() && d.Name()[0] != '.' {
 			files = append(files, path)
 		}
@@ -200,7 +209,7 @@ func (w *world) damage() {
 		w.say("%s has a wrong byte", file)
 		data[w.rng.IntN(len(data))] ^= 0x10
 		must(os.WriteFile(file, data, 0o644))
-		w.say("verification: %v", w.try(w.east, nil, "backup", "verify", w.folder(), w.keyFlag()))
+		w.say("verification: %v", w.try(w.east, nil, "backup", "verify", "file://"+dir, w.keyFlag()))
 	}
 }
 

@@ -40,7 +40,7 @@ var steps = []step{
 	{"backup", (*world).backUp}, {"gc", (*world).collect}, {"key", (*world).changeKey}, {"resync", (*world).resync},
 	{"restart", (*world).restart}, {"rollback", (*world).rollBack}, {"clone", (*world).clone}, {"clock", (*world).jumpClock},
 	{"unmount", (*world).unmount}, {"damage", (*world).damage}, {"tail", (*world).loseTail}, {"quota", (*world).underQuota},
-	{"reuse", (*world).reuseID}, {"witness", (*world).witness},
+	{"reuse", (*world).reuseID}, {"witness", (*world).witness}, {"cluster", (*world).restoreCluster},
 }
 
 type options struct {
@@ -51,10 +51,13 @@ type options struct {
 }
 
 // counts show that the promises were put to the test.
-type counts struct{ Steps, Writes, Restores, Rebuilds, Cures, Failovers int }
+type counts struct{ Steps, Writes, Restores, Rebuilds, Cures, Failovers, Mirrors, Clusters int }
 
 func (c *counts) add(o counts) {
-	*c = counts{c.Steps + o.Steps, c.Writes + o.Writes, c.Restores + o.Restores, c.Rebuilds + o.Rebuilds, c.Cures + o.Cures, c.Failovers + o.Failovers}
+	*c = counts{
+		c.Steps + o.Steps, c.Writes + o.Writes, c.Restores + o.Restores, c.Rebuilds + o.Rebuilds, c.Cures + o.Cures,
+		c.Failovers + o.Failovers, c.Mirrors + o.Mirrors, c.Clusters + o.Clusters,
+	}
 }
 
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {

@@ -82,6 +82,7 @@ func (w *world) collect() {
 		w.run(w.east, nil, "backup", "rm", w.folder(), damaged[1], "--yes")
 	}
 	w.run(w.east, nil, "backup", "gc", w.folder())
+	w.wantMirrorIntact()
 }
 
 var damagedManifest = regexp.MustCompile(`/backups/([^/ ]+)\.json: .*remove that backup with pegasus backup rm`)

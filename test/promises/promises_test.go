@@ -22,7 +22,7 @@ func TestPromises(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if total.Restores == 0 || total.Rebuilds == 0 || total.Cures == 0 || total.Failovers != 2 {
+	if total.Restores == 0 || total.Rebuilds == 0 || total.Cures == 0 || total.Mirrors == 0 || total.Failovers != 2 {
 		t.Errorf("the seeds did not test every promise: %+v", total)
 	}
 }

@@ -27,7 +27,7 @@ func (w *world) watchArchive(name string) *watch {
 			return verdict{lagging: fmt.Errorf("it reaches only %s", stamp(r.Until))}
 		}
 		tried = r.Until
-		got, c, err := w.restore(name, h.table, r.Until)
+		got, c, err := w.restore(w.folder(), name, h.table, r.Until)
 		if err == nil {
 			err = h.check(got, c)
 		}
@@ -94,10 +94,10 @@ func (w *world) restoreFromThePast(name string) {
 	lane := lanes[w.rng.IntN(len(lanes))]
 	r := lane.Ranges[w.rng.IntN(len(lane.Ranges))]
 	at := r.From.Add(time.Duration(w.rng.Float64() * float64(r.To.Sub(r.From)))).Truncate(time.Microsecond)
-	got, c, err := w.restore(lane.Source, lane.TableID, at)
+	got, c, err := w.restore(lane.Folder, lane.Source, lane.TableID, at)
 	if err != nil && lane.Former { // without a live table to follow, a restore lists the histories and asks
 		for _, listed := range listedHistories.FindAllStringSubmatch(err.Error(), -1) {
-			if got, c, err = w.restore(lane.Source, lane.TableID, at, "--history", listed[1]); err == nil {
+			if got, c, err = w.restore(lane.Folder, lane.Source, lane.TableID, at, "--history", listed[1]); err == nil {
 				break
 			}
 		}
@@ -106,7 +106,8 @@ func (w *world) restoreFromThePast(name string) {
 		err = w.checkAnyHistory(lane.TableID, got, c)
 	}
 	if err != nil {
-		fail(promiseRestore, "%s is shown as restorable from %s to %s, but at %s: %v", name, stamp(r.From), stamp(r.To), stamp(at), err)
+		fail(promiseRestore, "%s is shown as restorable in %s from %s to %s, but at %s: %v",
+			name, lane.Folder, stamp(r.From), stamp(r.To), stamp(at), err)
 	}
 }
 
@@ -128,10 +129,10 @@ func (w *world) checkAnyHistory(table int32, got rows, c claim) error {
 }
 
 // restore returns the rows of a table at a time, and what that claims about them.
-func (w *world) restore(name string, id int32, at time.Time, flags ...string) (rows, claim, error) {
+func (w *world) restore(folder, name string, id int32, at time.Time, flags ...string) (rows, claim, error) {
 	w.counts.Restores++
 	table := w.unique("restored")
-	err := w.try(w.east, nil, append([]string{"restore", "start", "--table", table, "--from", w.folder(), "--source", name,
+	err := w.try(w.east, nil, append([]string{"restore", "start", "--table", table, "--from", folder, "--source", name,
 		"--source-id", fmt.Sprint(id), "--exact", stamp(at), "--partitions", "2", "--wait"}, flags...)...)
 	if err != nil {
 		return nil, claim{}, err

@@ -47,7 +47,7 @@ type watch struct {
 
 // settle holds every status to its word, and runs the commands of red ones, until all are green.
 func (w *world) settle() {
-	watches := []*watch{w.watchLink(), w.watchFeed()}
+	watches := []*watch{w.watchLink(), w.watchFeed(), w.watchMirror(w.anyTable())}
 	for _, name := range tableNames {
 		watches = append(watches, w.watchArchive(name))
 	}

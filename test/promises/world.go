@@ -44,10 +44,11 @@ type world struct {
 	kafka      *embedded.Kafka
 	keyFiles   []string // of east, the one that encrypts first
 
-	live   map[string]*history // by table name
-	former []*history          // of replaced tables, and those that a rollback has abandoned
-	serial int                 // makes values and names unique
-	counts counts
+	live     map[string]*history // by table name
+	former   []*history          // of replaced tables, and those that a rollback has abandoned
+	mirrored mirrored            // the last time that was restored from the mirror
+	serial   int                 // makes values and names unique
+	counts   counts
 }
 
 // failure is a broken promise, or a step that could not be taken.
@@ -61,6 +62,8 @@ func (f *failure) Error() string { return f.promise + ": " + f.err.Error() }
 // The promises. promiseSetUp is none: the checker could not do its own part.
 const (
 	promiseRestore  = "restore"
+	promiseMirror   = "mirror"
+	promiseCluster  = "cluster"
 	promiseLink     = "link"
 	promiseFailover = "failover"
 	promiseFeed     = "feed"
@@ -83,6 +86,7 @@ func (w *world) say(format string, args ...any) {
 
 func (w *world) path(name string) string { return filepath.Join(w.dir, name) }
 func (w *world) folder() string          { return "file://" + w.path("backups") }
+func (w *world) mirror() string          { return "file://" + w.path("mirror") }
 func (w *world) chance(p float64) bool   { return w.rng.Float64() < p }
 func (w *world) anyTable() string        { return tableNames[w.rng.IntN(len(tableNames))] }
 
@@ -180,6 +184,7 @@ feeds:
 	must(harness.WriteLinks(w.path("links.yaml"), broker, ", at: west", flows, w.east.Cluster, w.west.Cluster))
 	w.run(w.east, nil, "link", "apply", "-f", w.path("links.yaml"), "--all")
 	w.run(w.east, nil, "backup", "create", "--cluster", "--to", w.folder(), "--wait")
+	w.run(w.east, nil, "backup", "mirror", "start", w.folder(), w.mirror(), "--every", "1s")
 }
 
 func (w *world) tearDown() error {

@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
@@ -65,6 +66,8 @@ func (q *request) mayRun(kind string, spec []byte) error {
 			return allBackups(q)
 		}
 		return q.mayOnAll(access.Backup, s.Tables...)
+	case mirror.Kind:
+		return allBackups(q)
 	case restore.Kind:
 		s := decoded[restore.Spec](spec)
 		return cmp.Or(q.mayReadSource(s.Source), q.mayOnAll(access.Backup, s.Table))

@@ -23,3 +23,11 @@ func (a *App) AwaitProtection(ctx context.Context, c Cluster, matters func(url s
 	})
 	return p, err
 }
+
+// MirrorLag formats the lag of a mirror.
+func MirrorLag(m *admin.Mirror) string {
+	if m.LagMS == nil {
+		return "unknown"
+	}
+	return (time.Duration(*m.LagMS) * time.Millisecond).Round(100 * time.Millisecond).String()
+}

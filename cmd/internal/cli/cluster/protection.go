@@ -50,6 +50,9 @@ func (p protectionView) Table() render.Table {
 				notes = append(notes, fmt.Sprintf("%s: in %s: its state of %s is immutable until %s",
 					table.Table, r.Folder, app.Stamp(i.Reaches), app.Stamp(i.Until)))
 			}
+			if m := r.Mirror; m != nil && m.LagMS != nil {
+				notes = append(notes, fmt.Sprintf("%s: in %s: a mirror of %s, which lags by %s", table.Table, r.Folder, m.Origin, app.MirrorLag(m)))
+			}
 			for _, w := range r.Warnings {
 				notes = append(notes, table.Table+": warning: "+w)
 			}

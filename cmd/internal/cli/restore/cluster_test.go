@@ -1,0 +1,262 @@
+package restore_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/core/blob/local"
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+)
+
+// newCluster is a node without tables, and a folder that does not exist yet.
+func newCluster(t *testing.T) *archived {
+	testenv.Slow(t)
+	a := &archived{t: t, dir: filepath.Join(t.TempDir(), "backups")}
+	a.url = "file://" + a.dir
+	a.pegasus, a.look = clitest.OnANode(t)
+	return a
+}
+
+// protect sets the schedule, waits for it, and has its tables cut often.
+func (a *archived) protect() {
+	a.ok("backup schedule set all --cron 0␣0␣29␣2␣* --cluster --archive --wait --to "+a.url, "")
+	for name := range a.tables() {
+		a.ok("archive start "+name+" --cut-every 200ms --to "+a.url, "")
+	}
+}
+
+func (a *archived) tables() map[string]admin.Table {
+	all, err := a.look.Tables(a.t.Context(), false)
+	testenv.Must(a.t, err)
+	byName := map[string]admin.Table{}
+	for _, t := range all {
+		byName[t.Name] = t
+	}
+	return byName
+}
+
+func (a *archived) wantTables(names ...string) {
+	a.t.Helper()
+	if got := slices.Sorted(maps.Keys(a.tables())); !slices.Equal(got, names) {
+		a.t.Fatalf("the cluster has %v, want %v", got, names)
+	}
+}
+
+// awaitCut returns a time after everything so far, once the folder at dir can restore all tables to it.
+func awaitCut(t *testing.T, dir string) (at string) {
+	since := hlc.Of(time.Now())
+	testenv.Eventually(t, "a cut of all tables", func(ctx context.Context) error {
+		files, err := local.Open(dir)
+		if err != nil {
+			return err
+		}
+		defer files.Close()
+		s, err := store.Open(ctx, files)
+		if err != nil {
+			return err
+		}
+		plan, err := (&restore.ClusterSpec{At: hlc.MaxTimestamp}).Plan(ctx, s)
+		if err != nil {
+			return err
+		}
+		for _, table := range plan.Tables {
+			if table.Refusal != nil && !strings.Contains(table.Refusal.Error(), "not archived") {
+				return table.Refusal
+			}
+		}
+		if at = plan.At.String(); plan.At.Time().Sub(since.Time()) < 100*time.Millisecond {
+			return fmt.Errorf("the last is at %s", plan.At)
+		}
+		return nil
+	})
+	return at
+}
+
+// count increments a row in each table in turn, until stop is called.
+func (a *archived) count(tables ...string) (stop func()) {
+	c, err := client.Open(a.t.Context(), client.Options{Metas: a.look.Members})
+	testenv.Must(a.t, err)
+	ctx, cancel := context.WithCancel(a.t.Context())
+	var writer sync.WaitGroup
+	writer.Go(func() {
+		for i := 0; ctx.Err() == nil; i++ {
+			table, err := c.Table(ctx, tables[i%len(tables)])
+			if err == nil {
+				err = table.Set(ctx, []byte("n"), []byte("s"), []byte(strconv.Itoa(i)))
+			}
+			if err != nil && ctx.Err() == nil {
+				a.t.Error(err)
+				return
+			}
+		}
+	})
+	stop = func() { cancel(); writer.Wait(); _ = c.Close() }
+	a.t.Cleanup(stop)
+	return stop
+}
+
+func (a *archived) counter(table string) int {
+	n, err := strconv.Atoi(strings.TrimSpace(a.ok("kv get "+table+" n s", "")))
+	testenv.Must(a.t, err)
+	return n
+}
+
+func TestClusterIsRestoredToAPointInTime(t *testing.T) {
+	t.Parallel()
+	old := newCluster(t)
+	for _, name := range []string{"a", "b", "dropped"} {
+		old.ok("table create "+name+" --partitions 2", "")
+	}
+	old.protect()
+	old.ok("kv set dropped k s v", "")
+	stop := old.count("a", "b")
+	early := awaitCut(t, old.dir)
+	stop()
+
+	old.ok("table drop dropped --yes", "")
+	old.ok("table create late --partitions 4", "")
+	old.ok("kv set late k s v", "")
+	old.protect()
+	old.ok("table rename b renamed", "")
+	old.ok("table env set a default_ttl=86400", "")
+	awaitCut(t, old.dir)
+	old.pegasus("archive stop a", app.ExitPrecondition, "schedule all would archive table a again")
+	old.pegasus("restore cluster --at latest --from "+old.url, app.ExitPrecondition, "already has table a")
+
+	then := newCluster(t)
+	then.pegasus("restore cluster --at 2020-01-01T00:00:00Z --from "+old.url, app.ExitPrecondition, "no cut of all tables")
+	then.ok("restore cluster --dry-run --at "+early+" --from "+old.url, "consistent with each other, at the cut of "+early)
+	then.wantTables()
+	then.ok("restore cluster --wait --at "+early+" --from "+old.url, "")
+	then.wantTables("a", "b", "dropped")
+	then.ok("kv get dropped k s", "v")
+	if a, b := then.counter("a"), then.counter("b"); a-b != 1 && b-a != 1 || len(then.tables()["a"].Envs) != 0 {
+		t.Errorf("the tables have counted to %d and %d, and the envs are %v", a, b, then.tables()["a"].Envs)
+	}
+
+	now := newCluster(t)
+	now.ok("restore cluster --wait --schedules --at latest --from "+old.url, "its schedules (1) are created, paused")
+	now.wantTables("a", "late", "renamed")
+	now.ok("kv get late k s", "v")
+	if tables := now.tables(); now.counter("renamed") != old.counter("renamed") || tables["a"].Envs["default_ttl"] != "86400" || tables["late"].Partitions != 4 {
+		t.Errorf("%+v", tables)
+	}
+
+	old.ok("backup schedule rm all", "pegasus archive stop --all --to")
+	old.ok("archive stop --all --to "+old.url, "")
+	old.ok("archive status", "no table is archived")
+}
+
+func TestClusterRestoreNamesWhatIsLost(t *testing.T) {
+	t.Parallel()
+	old := newCluster(t)
+	for _, name := range []string{"good", "unarchived", "unbased"} {
+		old.ok("table create "+name+" --partitions 2", "")
+	}
+	old.ok("archive start good --cut-every 200ms --to "+old.url, "")
+	old.ok("backup create --tables good,unarchived --wait --to "+old.url, "")
+	old.ok("kv set good k s v", "")
+	at := awaitCut(t, old.dir)
+	old.ok("archive start unbased --cut-every 200ms --to "+old.url, "")
+
+	fresh := newCluster(t)
+	testenv.Eventually(t, "the archive without a backup is listed", func(ctx context.Context) error {
+		lists, _ := filepath.Glob(filepath.Join(old.dir, "table-lists/*/*.json"))
+		if said := fresh.pegasus("restore cluster --dry-run --at latest --from "+old.url, app.ExitPrecondition, "--skip-unrestorable"); len(lists) < 2 ||
+			!strings.Contains(said, "unbased: the folder has no backup of it") {
+			return errors.New(said)
+		}
+		return nil
+	})
+	fresh.pegasus("restore cluster --at latest --from "+old.url, app.ExitPrecondition, "table unarchived cannot be restored: its log was not archived")
+	fresh.wantTables()
+
+	old.ok("archive stop --all --to "+old.url, "")
+	lists := filepath.Join(old.dir, "table-lists")
+	testenv.Must(t, os.Rename(lists, lists+".away"))
+	fresh.pegasus("restore cluster --skip-unrestorable --at "+at+" --from "+old.url, app.ExitFailed, "are unknown")
+	testenv.Must(t, os.Rename(lists+".away", lists))
+	fresh.ok("restore cluster --wait --skip-unrestorable --at "+at+" --from "+old.url, "warning: table unarchived cannot be restored")
+	fresh.wantTables("good")
+	fresh.ok("kv get good k s", "v")
+}
+
+func TestScheduleDoesNotArchiveToAFolderThatRefuses(t *testing.T) {
+	t.Parallel()
+	other, a := newArchived(t), newCluster(t)
+	a.ok("table create t --partitions 2", "")
+	a.pegasus("backup schedule set all --cron 0␣0␣29␣2␣* --cluster --archive --to "+other.url, app.ExitFailed, "belongs to another cluster")
+	a.ok("archive status", "no table is archived")
+	a.ok("backup schedule set all --cron 0␣0␣29␣2␣* --cluster --wait --to "+a.url, "with their log")
+	a.ok("backup ls "+a.url, " t ")
+}
+
+// awaitMirror waits for what protection says of table t in a mirror.
+func (a *archived) awaitMirror(url, what string, met func(*admin.Recoverable) bool) {
+	a.t.Helper()
+	testenv.Eventually(a.t, what, func(ctx context.Context) error {
+		p, err := a.look.Protection(ctx)
+		if r := p.RecoverableOf(a.tables()["t"].ID, url); err == nil && (r == nil || r.Mirror == nil || !met(r)) {
+			text, _ := json.Marshal(p.Tables)
+			err = errors.New(string(text))
+		}
+		return err
+	})
+}
+
+func TestMirrorRestoresWithoutItsOrigin(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t)
+	dir := filepath.Join(t.TempDir(), "mirror")
+	url := "file://" + dir
+	a.ok("table create t --partitions 2", "")
+	a.pegasus("backup mirror start "+a.url+" "+url, app.ExitFailed, "open the origin")
+	a.protect()
+	a.ok("backup mirror start --every 200ms --keep 2 "+a.url+" "+url, "")
+	a.pegasus("backup mirror start "+url+" "+a.url, app.ExitFailed, "is written by schedule all")
+
+	csv := filepath.Join(t.TempDir(), "rows.csv")
+	testenv.Must(t, os.WriteFile(csv, []byte("hash_key,sort_key,value\nloaded,s,yes\n"), 0o600))
+	a.ok("bulkload build --table t --input "+csv+" --to file://"+csv+".set", "")
+	a.ok("bulkload start --table t --wait file://"+csv+".set", "")
+	a.ok("kv set t k s v", "")
+	awaitCut(t, dir)
+	a.awaitMirror(url, "it is current", func(r *admin.Recoverable) bool { return r.Mirror.Problem == "" && r.Mirror.LagMS != nil })
+	a.ok("backup mirror status", "current")
+
+	testenv.Must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o755)))
+	a.ok("backup mirror start --every 200ms "+a.url+" "+url, "")
+	a.awaitMirror(url, "it is unmounted", func(r *admin.Recoverable) bool { return strings.Contains(r.Mirror.Problem, "cannot be checked") })
+	a.pegasus("backup mirror status", app.ExitUnhealthy, "not current")
+	a.ok("kv set t later s v", "")
+	testenv.Must(t, errors.Join(os.Remove(dir), os.Rename(dir+".away", dir))) // nothing was written there
+	at := awaitCut(t, dir)
+
+	testenv.Must(t, os.Rename(a.dir, a.dir+".lost"))
+	a.awaitMirror(url, "its origin is lost", func(r *admin.Recoverable) bool { return r.Mirror.Problem != "" && r.Base != "" })
+	fresh := newCluster(t)
+	fresh.ok("restore cluster --wait --at "+at+" --from "+url, "")
+	for key, value := range map[string]string{"k": "v", "later": "v", "loaded": "yes"} {
+		fresh.ok("kv get t "+key+" s", value)
+	}
+	a.ok("backup mirror stop "+url, "")
+	a.ok("backup mirror status", "no folder is mirrored")
+}

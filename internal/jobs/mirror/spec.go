@@ -1,0 +1,95 @@
+// Package mirror keeps a second copy of a backup folder current, with its log.
+//
+// A mirror is one job that runs until it is cancelled, on the control plane's leader. Its state is the
+// two folders, so a new leader compares them and goes on. Backups and log are copied side by side: a
+// large backup does not delay the log.
+//
+// # Invariants
+//
+// (mirror.M1) Nothing is removed from a mirror, or replaced in it, because of what the origin lacks or
+// has. Only the mirror's own retention removes, and only damaged files are replaced.
+//
+// (mirror.M2) What is copied was checked at the origin and read back from the mirror.
+package mirror
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob"
+)
+
+// Kind is that of the job, and Running its state once both folders have proved usable.
+const (
+	Kind    = "mirror"
+	Running = "mirroring"
+)
+
+// The pause between two looks at the origin.
+const (
+	DefaultEvery       = 5 * time.Second
+	minEvery, maxEvery = 100 * time.Millisecond, time.Hour
+)
+
+// Spec says which folder is mirrored, and where to.
+type Spec struct {
+	From string `json:"from"`
+	To   string `json:"to"`
+	// KeepLast and KeepSeconds are those of create.Spec, for each schedule's backups in the mirror.
+	KeepLast    int              `json:"keep_last,omitempty"`
+	KeepSeconds int64            `json:"keep_seconds,omitempty"`
+	Lock        store.LockPeriod `json:"lock_seconds,omitempty"`
+	// BytesPerSecond limits the copying of backups and bulk loads; 0 = by the node's own setting.
+	BytesPerSecond int64 `json:"bytes_per_second,omitempty"`
+	EveryMS        int64 `json:"every_ms,omitempty"` // 0 = DefaultEvery
+	// Folder is the identity that the mirror must have, "" = it may be any or a new one.
+	Folder string `json:"folder,omitempty"`
+}
+
+// Every returns the pause between two looks at the origin.
+func (s *Spec) Every() time.Duration {
+	if s.EveryMS == 0 {
+		return DefaultEvery
+	}
+	return time.Duration(s.EveryMS) * time.Millisecond
+}
+
+// Same reports whether two URLs name one folder, as far as their spelling shows.
+func Same(a, b string) bool { return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") }
+
+// Check says what is wrong with the spec.
+func (s *Spec) Check() error {
+	switch {
+	case s.From == "" || s.To == "":
+		return errors.New(`a mirror needs "from" and "to"`)
+	case Same(s.From, s.To):
+		return fmt.Errorf("%s cannot be its own mirror: choose another folder", blob.WithoutPassword(s.To))
+	case s.KeepLast < 0 || s.KeepSeconds < 0 || s.BytesPerSecond < 0:
+		return errors.New("the retention and the rate of a mirror cannot be negative")
+	case s.EveryMS != 0 && (s.EveryMS < minEvery.Milliseconds() || s.EveryMS > maxEvery.Milliseconds()):
+		return fmt.Errorf("a mirror looks at its origin every %v to %v, not every %d ms", minEvery, maxEvery, s.EveryMS)
+	}
+	return s.Lock.Check(s.To)
+}
+
+// SpecOf decodes the spec of a job, if it is a mirror.
+func SpecOf(kind string, raw json.RawMessage) (spec Spec, is bool) {
+	is = kind == Kind && json.Unmarshal(raw, &spec) == nil
+	return spec, is
+}
+
+// saved is what the job remembers.
+type saved struct {
+	Folder string `json:"folder"` // the mirror's identity
+}
+
+// FolderOf returns the mirror's identity in the data of its job, "" before it was opened.
+func FolderOf(data json.RawMessage) string {
+	var s saved
+	_ = json.Unmarshal(data, &s) // there is none at first
+	return s.Folder
+}

@@ -1,0 +1,106 @@
+package protection
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
+)
+
+// mirrorJob is a running job that keeps a folder current.
+type mirrorJob struct {
+	*admin.Job
+	spec mirror.Spec
+}
+
+// copying reports whether the job is at work on a backup. That can take hours.
+func (m *mirrorJob) copying() bool { return m.Total > 0 && !m.Retrying() }
+
+func (f *facts) mirrorJobs() (all []mirrorJob) {
+	for i := range f.jobs {
+		if spec, is := mirror.SpecOf(f.jobs[i].Kind, f.jobs[i].Spec); is && !f.jobs[i].Ended() && f.jobs[i].State == mirror.Running {
+			all = append(all, mirrorJob{&f.jobs[i], spec})
+		}
+	}
+	return all
+}
+
+// originOf returns the folder that backups are made in so that they reach one at a URL.
+func (f *facts) originOf(url string) string {
+	for range f.folders { // mirrors can form a chain
+		i := slices.IndexFunc(f.folders, func(d folder) bool { return d.URL == url && d.mirror != nil })
+		if i < 0 {
+			break
+		}
+		url = f.folders[i].mirror.spec.From
+	}
+	return url
+}
+
+func (f *facts) folderAt(url string) *folder {
+	return &f.folders[slices.IndexFunc(f.folders, func(d folder) bool { return d.URL == url })]
+}
+
+// judgeMirror counts the table's copy in a mirror. Like any other folder's, it rests on the plan that a
+// restore from there would follow.
+func (v *verdict) judgeMirror(d *folder) {
+	origin := v.facts.folderAt(v.facts.originOf(d.URL))
+	planned := v.facts.plansFor(origin, v.table)
+	if !planned && len(origin.byID[v.TableID])+len(d.byID[v.TableID]) == 0 && !d.mayHold(v.table) {
+		return
+	}
+	v.renewed = v.renewed || planned && !d.Local
+	v.unchecked = v.unchecked || d.State != admin.FolderOK && d.State != admin.FolderMissing && !d.Local
+	r := v.facts.recoverableIn(d, v.TableID)
+	r.Mirror = &admin.Mirror{Origin: d.mirror.spec.From, Job: d.mirror.ID}
+	fix := v.compareMirror(d, origin, &r)
+	if v.Recoverable = append(v.Recoverable, r); r.Mirror.Problem != "" {
+		v.complain(fix, "its mirror in %s %s", d.URL, r.Mirror.Problem)
+	}
+	v.countPlan(d, &r, v.facts.archiveIn(origin, v.TableID) != nil)
+	if d.State == admin.FolderOK {
+		v.judgeLocks(d, nil)
+	}
+}
+
+// compareMirror sets the lag and the problem in r, and returns what to do about that.
+func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix string) {
+	own, theirs, job := d.planOf(v.TableID), origin.planOf(v.TableID), d.mirror
+	log := v.facts.archiveIn(origin, v.TableID)
+	var lag time.Duration
+	if own.Base != nil && theirs.Base != nil {
+		reach := theirs.Until.Time()
+		if log != nil && v.facts.recoverableIn(origin, v.TableID).State == admin.RecoverableOK {
+			reach = log.Reached.Add(-v.facts.now.Sub(d.Checked)) // as it was when the mirror was read
+		}
+		lag = max(0, reach.Sub(r.Until))
+		r.Mirror.LagMS = new(lag.Milliseconds())
+	}
+	limit, problem := slack+job.spec.Every(), ""
+	fix = v.facts.command("job", "show", job.ID)
+	switch {
+	case d.State != admin.FolderOK:
+		problem = "cannot be checked: " + d.Error
+	case r.State == admin.RecoverableUnknown:
+		problem, fix = "cannot be checked: "+r.Why, v.facts.command("cluster", "health")
+	case r.State != admin.RecoverableOK:
+		problem, fix = "cannot restore the latest writes: "+r.Why, v.backUpTo(origin)
+	case own.Base == nil:
+		if r.State, problem = admin.RecoverableNeedsBackup, "has no backup of it yet: "+job.Why; !job.copying() && job.Retrying() {
+			fix = v.backUpTo(origin)
+		}
+		r.Why = "the mirror has no backup of the table yet"
+	case log != nil && own.Gap != nil:
+		r.State, r.Why = admin.RecoverableNeedsBackup, "its log has a gap after "+stamp(r.Until)
+		problem, fix = "cannot restore the latest writes: "+r.Why, v.backUpTo(origin)
+	case origin.State != admin.FolderOK:
+		problem = fmt.Sprintf("cannot be compared with %s: %s", origin.URL, origin.Error)
+	case log != nil && lag > limit,
+		log == nil && lag > 0 && d.Checked.Sub(theirs.Base.Completed) > limit && !job.copying():
+		problem = fmt.Sprintf("lags by %s: %s", lag.Round(time.Second), job.Why)
+	}
+	r.Mirror.Problem = problem
+	return fix
+}

@@ -1,0 +1,50 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
+)
+
+// mirrorJobs is the runner of mirrors, on the control plane's leader.
+func (s *Server) mirrorJobs() *job.BackgroundRunner {
+	return job.Background(&mirror.Worker{
+		OpenOrigin: s.openExisting, Create: s.openRemote, Reopen: mirror.Open(s.lasting(s.reopenRemote)),
+		Self: restored{s}.Self, Key: s.backupKey, Writer: s.writerOf,
+		Backups: &create.Worker{Live: s.liveHistory, Incarnations: s.incarnations},
+		Stored: func(ctx context.Context, url, identity string) error {
+			if err := s.meta.NoteBackup(ctx, url); err != nil {
+				return err
+			}
+			return s.meta.NoteBackupFolderIdentity(ctx, url, identity)
+		},
+		Meter: blob.Meter{WriteLimit: s.backupLimit(), Rest: s.background.Rest}, Logger: s.log.With("part", "mirror"),
+	})
+}
+
+// writerOf is mirror.Worker.Writer.
+func (s *Server) writerOf(url, own string) string {
+	for _, c := range s.meta.Schedules() {
+		var spec create.Spec
+		if c.Kind == create.Kind && json.Unmarshal(c.Spec, &spec) == nil && mirror.Same(spec.To, url) {
+			return "schedule " + c.Name
+		}
+	}
+	for _, stream := range s.meta.StandingStreams() {
+		if to, is := strings.CutPrefix(stream.Name, archive.StreamPrefix); is && mirror.Same(to, url) {
+			return "the log archive of table " + stream.TableName
+		}
+	}
+	for _, j := range s.meta.Jobs().List() {
+		if spec, is := mirror.SpecOf(j.Kind, j.Spec); is && j.ID != own && !j.Ended() && mirror.Same(spec.To, url) {
+			return "job " + j.ID
+		}
+	}
+	return ""
+}
