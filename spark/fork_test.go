@@ -25,7 +25,8 @@ import (
 // forks describes a folder whose cluster went back to a disk image, and changed its key then.
 type forks struct {
 	Root     string `json:"root"`
-	Legacy   string `json:"legacy"` // the same, written without timelines
+	Legacy   string `json:"legacy"`  // the same, written without timelines
+	Renamed  string `json:"renamed"` // the same as Root, in segments of other names
 	KeyFiles string `json:"key_files"`
 	LostID   string `json:"lost_id"`
 	KeptID   string `json:"kept_id"`
@@ -143,18 +144,19 @@ func makeForks(t *testing.T, dir, oldKey string) forks {
 	must(t, os.WriteFile(newKey, []byte(store.NewKeyText()), 0o600))
 	f := forks{
 		Root: filepath.Join(dir, "forks"), Legacy: filepath.Join(dir, "legacy-forks"), KeyFiles: newKey + "," + oldKey,
-		LostID: stream.TimelineID(0xb0).String(), KeptID: stream.TimelineID(0xc1).String(),
+		Renamed: filepath.Join(dir, "renamed-forks"),
+		LostID:  stream.TimelineID(0xb0).String(), KeptID: stream.TimelineID(0xc1).String(),
 	}
 	before, err := store.ReadKey(oldKey)
 	must(t, err)
 	after, err := store.ReadKey(newKey)
 	must(t, err)
 	since := hlc.Of(time.Now().Add(-time.Hour))
-	for _, root := range []string{f.Legacy, f.Root} {
+	for _, root := range []string{f.Legacy, f.Renamed, f.Root} {
 		s, err := store.Create(t.Context(), open(t, "file://"+root), backuptest.Owner)
 		must(t, err)
 		elect := func(b *branch, id stream.TimelineID) {
-			if root == f.Root {
+			if root != f.Legacy {
 				b.elect(id)
 			}
 		}

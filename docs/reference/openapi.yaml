@@ -1923,6 +1923,8 @@ paths:
                   type: integer
                 backup:
                   type: string
+                cut:
+                  type: string
                 exact:
                   type: boolean
                 from:
@@ -4290,6 +4292,25 @@ components:
       - leader
       - alive
       type: object
+    Mirror:
+      description: Mirror compares a table in a mirror with the same table at its origin.
+      properties:
+        job:
+          type: string
+        lag_ms:
+          description: LagMS is how much later the origin reaches. It is absent if either has no backup or cannot be read.
+          format: int64
+          type: integer
+        origin:
+          description: the URL of the folder that is mirrored
+          type: string
+        problem:
+          description: absent if the mirror is current
+          type: string
+      required:
+      - origin
+      - job
+      type: object
     Move:
       description: Move is one step of placement.
       properties:
@@ -4778,6 +4799,8 @@ components:
           description: when any backup of the table last was
           format: date-time
           type: string
+        mirror:
+          $ref: "#/components/schemas/Mirror"
         state:
           description: ok, needs-backup, needs-key, damaged, clock-ahead or unknown
           type: string
@@ -5089,6 +5112,9 @@ components:
     Stream:
       description: Stream is a stream that belongs to no link, such as a log archive.
       properties:
+        backed_up:
+          description: A schedule that archives the table has backed it up since the archive started.
+          type: boolean
         carries:
           description: the filter; changing it causes a resync
           type: string
@@ -5555,9 +5581,13 @@ components:
       properties:
         all:
           type: boolean
+        archive:
+          type: boolean
         bytes_per_second:
           format: int64
           type: integer
+        first:
+          type: boolean
         keep_last:
           format: int64
           type: integer
@@ -5571,6 +5601,8 @@ components:
           type: boolean
         schedule:
           type: string
+        settings:
+          type: boolean
         tables:
           items:
             type: string
@@ -5754,6 +5786,8 @@ components:
           format: int64
           type: integer
         backup:
+          type: string
+        cut:
           type: string
         exact:
           type: boolean

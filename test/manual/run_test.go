@@ -55,6 +55,9 @@ var preconditions = map[string][]action{
 // events are what pages ask for with <!-- test: EVENT -->.
 var events = map[string]action{
 	"time passes": noteTime,
+	"the restored tables are dropped": func(s *sandbox) {
+		s.sh("pegasus table drop users_back --yes", "pegasus table drop users_then --yes")
+	},
 	"alice is overwritten and bob deleted": func(s *sandbox) {
 		s.sh("pegasus kv set users bob name Bob")
 		noteTime(s)

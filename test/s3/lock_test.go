@@ -15,6 +15,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob/blobtest"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -250,4 +251,68 @@ func TestWhatCannotBeLockedIsRefused(t *testing.T) {
 		}
 		return err
 	})
+}
+
+// One folder is locked by its schedule. The other is the locked mirror of a local folder.
+func TestALockedClusterSurvivesStolenCredentials(t *testing.T) {
+	for name, protect := range map[string]func(c *rig.Cluster, schedule []string, local string){
+		"schedule": func(c *rig.Cluster, schedule []string, _ string) {
+			c.Pegasus(append(schedule, vaultFolder, "--lock", "1h")...)
+		},
+		"mirror": func(c *rig.Cluster, schedule []string, local string) {
+			c.Pegasus(append(schedule, local)...)
+			c.Pegasus("backup", "mirror", "start", local, vaultFolder, "--lock", "1h", "--every", "1s", "--keep-for", "1h")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s, key := newVault(t), filepath.Join(t.TempDir(), "key")
+			testenv.Must(t, os.WriteFile(key, []byte(store.NewKeyText()), 0o600))
+			settings := fmt.Sprintf("%s\nbackup: {key_file: %q, require_authentication: true}", s.settings(), key)
+			c := rig.Start(t, 3, settings)
+			w := newWriter(t, c)
+			w.write(40, 10<<10)
+			schedule := []string{"backup", "schedule", "set", "all", "--cron", "0 0 29 2 *", "--cluster", "--archive", "--wait", "--to"}
+			protect(c, schedule, "file://"+t.TempDir())
+			c.CreateTable("late", 2)
+			c.Pegasus("kv", "set", "late", "k", "s", "v")
+			w.write(10, 100)
+			var reaches time.Time // a cut after the writes, with time for its list
+			testenv.Eventually(t, "both tables are immutable", func(ctx context.Context) error {
+				p, err := status[admin.Protection](ctx, c, "cluster", "protection")
+				for _, table := range p.Tables {
+					r := p.RecoverableOf(table.TableID, vaultFolder)
+					if r == nil || r.Immutable == nil || strings.Contains(fmt.Sprint(table.Problems), "immutable") {
+						return fmt.Errorf("%+v", table)
+					}
+					if table.Table == "late" && reaches.IsZero() {
+						reaches = time.Now().Add(8 * time.Second)
+					}
+					if reaches.IsZero() || r.Immutable.Reaches.Before(reaches) {
+						err = fmt.Errorf("%+v", r.Immutable)
+					}
+				}
+				return err
+			})
+
+			c.Kill()
+			view := vaultFolder + "/.as-of/" + time.Now().UTC().Format(time.RFC3339Nano)
+			vandalize(t, s.Client())
+			fresh := rig.Start(t, 3, settings)
+			fresh.Pegasus("restore", "cluster", "--at", "latest", "--from", view, "--wait")
+			wantRows(t, fresh, "users", w.rows)
+			wantRows(t, fresh, "late", map[string]string{"k": "v"})
+		})
+	}
+}
+
+func TestAScheduleDoesNotArchiveWhereItCannotLock(t *testing.T) {
+	s := newStorage(t, false)
+	c := rig.Start(t, 3, s.settings())
+	newWriter(t, c)
+	_, err := c.Try(t.Context(), "backup", "schedule", "set", "all", "--cron", "0 0 29 2 *", "--cluster", "--archive", "--lock", "1h",
+		"--to", "s3://"+services.S3Bucket+"/east")
+	if said := c.Pegasus("archive", "status"); err == nil || !strings.Contains(err.Error(), "cannot protect table users") ||
+		!strings.Contains(said, "no table is archived") {
+		t.Errorf("%v\n%s", err, said)
+	}
 }

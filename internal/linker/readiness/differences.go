@@ -207,6 +207,9 @@ func (c *comparison) schedules(ctx context.Context) error {
 		if spec.KeepSeconds > 0 {
 			command = append(command, "--keep-for", (time.Duration(spec.KeepSeconds) * time.Second).String())
 		}
+		if spec.Archive {
+			command = append(command, "--archive")
+		}
 		if spec.Lock != 0 {
 			command = append(command, "--lock", spec.Lock.Duration().String())
 		}
@@ -221,6 +224,8 @@ func (c *comparison) schedules(ctx context.Context) error {
 			c.add(fmt.Sprintf("schedule %s is paused at %s", s.Name, c.standby.Name), "backup", "schedule", "resume", s.Name)
 		case json.Unmarshal(there[i].Spec, &own) != nil || there[i].Kind != s.Kind || there[i].Cron != s.Cron || len(own.Tables) != 0 && !c.backsUp(&own, &spec):
 			c.add(fmt.Sprintf("schedule %s has other times or tables at %s", s.Name, c.standby.Name), command...)
+		case spec.Archive && !own.Archive:
+			c.add(fmt.Sprintf("schedule %s archives no log at %s", s.Name, c.standby.Name), command...)
 		}
 	}
 	return err

@@ -24,7 +24,7 @@ func newBackupRmCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rm URL ID...",
 		Short: "Remove backups",
-		Long: `Remove backups permanently. Other backups are unaffected, but points in time that
+		Long: `Remove backups permanently; in a bucket with versioning, hide them. Other backups are unaffected, but points in time that
 depend on a removed backup can no longer be restored. A backup that a job is reading cannot be
 removed. Run pegasus backup gc afterwards to free the space.`,
 		Example: `  pegasus backup rm hdfs://namenode:8020/backups/east 20261201T101500`,
