@@ -29,46 +29,54 @@ type ClusterCut struct {
 // TableListOf returns the hash of the store's table list that a cut names, "" if it is no ClusterCut.
 func TableListOf(cut string) string { return checkpoint.LabelOf(cut) }
 
-// ClusterCuts returns the cuts within MostBehind before a time or Newest, newest first, and the end of
-// the log that reaches furthest. Whether a table can be restored to a cut is for a Planner to say.
-func ClusterCuts(ctx context.Context, s *store.Store, at hlc.Timestamp) (all []ClusterCut, end hlc.Timestamp, err error) {
+// CutsWithCluster reports whether an archive with an interval of cuts takes part in those of all tables.
+// One with rarer cuts would make them useless for the others.
+func CutsWithCluster(everyMS int64) bool { return everyMS > 0 && everyMS <= MostBehind.Milliseconds() }
+
+// Extent is from when to when a folder has log of any table. It is zero if there is none.
+type Extent struct{ From, To hlc.Timestamp }
+
+// ClusterCuts returns the cuts within MostBehind before a time or Newest, newest first, and the extent
+// of the log. Whether a table can be restored to a cut is for a Planner to say.
+func ClusterCuts(ctx context.Context, s *store.Store, at hlc.Timestamp) (all []ClusterCut, log Extent, err error) {
 	found := map[string]*ClusterCut{}
 	for range looks {
 		var segments []named
-		if segments, end, err = listAround(ctx, s, at); err == nil {
+		if segments, log, err = listAround(ctx, s, at); err == nil {
 			err = noteClusterCuts(ctx, s, segments, found)
 		}
 		if !errors.Is(err, fs.ErrNotExist) { // else it was merged meanwhile
 			break
 		}
 	}
-	at = min(at, end)
+	at = min(at, log.To)
 	for c := range maps.Values(found) {
 		if c.counted && c.At <= at && at.Time().Sub(c.At.Time()) <= MostBehind {
 			all = append(all, *c)
 		}
 	}
 	slices.SortFunc(all, func(a, b ClusterCut) int { return cmp.Compare(b.At, a.At) })
-	return all, end, err
+	return all, log, err
 }
 
 // listAround returns the segments of all tables that can have a cut shortly before a time, or before
 // the end of the log if that is earlier.
-func listAround(ctx context.Context, s *store.Store, at hlc.Timestamp) (near []named, end hlc.Timestamp, _ error) {
-	early := func(n named) bool { return min(at, end).Time().Sub(n.to.Time()) > MostBehind+releasedWithin }
+func listAround(ctx context.Context, s *store.Store, at hlc.Timestamp) (near []named, log Extent, _ error) {
+	early := func(n named) bool { return min(at, log.To).Time().Sub(n.to.Time()) > MostBehind+releasedWithin }
 	for info, err := range s.Files().List(ctx, Folder) {
 		if err != nil {
-			return nil, 0, err
+			return nil, log, err
 		}
 		segment, err := parseName(info.Name, info.Bytes)
 		if err != nil { // the planner reports it, if it is in the way
 			continue
 		}
-		if end = max(end, segment.to); !early(segment) && (segment.from <= at || segment.from.Time().Sub(at.Time()) <= releasedWithin) {
+		log = Extent{min(cmp.Or(log.From, segment.from), segment.from), max(log.To, segment.to)}
+		if !early(segment) && (segment.from <= at || segment.from.Time().Sub(at.Time()) <= releasedWithin) {
 			near = append(near, segment)
 		}
 	}
-	return slices.DeleteFunc(near, early), end, nil
+	return slices.DeleteFunc(near, early), log, nil
 }
 
 func noteClusterCuts(ctx context.Context, s *store.Store, segments []named, found map[string]*ClusterCut) error {

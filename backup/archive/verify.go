@@ -1,12 +1,16 @@
 package archive
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -46,7 +50,7 @@ func (p *Planner) VerifyLog(ctx context.Context, b Backup, opts store.VerifyOpti
 	if err != nil {
 		return nil, err
 	}
-	v := &logVerifier{store: p.store, opts: opts, read: map[string]bool{}, LogCheck: LogCheck{Superseded: until != Newest}}
+	v := &logVerifier{store: p.store, opts: opts, read: map[string]bool{}, lists: map[string]Extent{}, LogCheck: LogCheck{Superseded: until != Newest}}
 	if v.findings, err = p.store.Findings(ctx, tableFolder(b.Table)); err != nil {
 		return nil, err
 	}
@@ -58,6 +62,9 @@ func (p *Planner) VerifyLog(ctx context.Context, b Backup, opts store.VerifyOpti
 		}
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := v.checkLists(ctx); err != nil {
 		return nil, err
 	}
 	l := &linker{log: &Coverage{Table: b.Table, avoid: v.found}, base: base.partitions}
@@ -127,6 +134,36 @@ type logVerifier struct {
 	LogCheck
 	read  map[string]bool
 	found []store.Finding
+	lists map[string]Extent // the times of the cuts that name a table list, by its hash
+}
+
+func (v *logVerifier) noteLists(ix *index) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for _, r := range ix.Runs {
+		for _, m := range r.Cuts {
+			if sum := TableListOf(m.ID); sum != "" && m.Counted && v.lists != nil {
+				v.lists[sum] = Extent{min(cmp.Or(v.lists[sum].From, m.At), m.At), max(v.lists[sum].To, m.At)}
+			}
+		}
+	}
+}
+
+// checkLists reads the table lists that the log names. A leader can fail between a cut and its list, and
+// restores then take the cut before, so a list that was current for only a moment may be missing.
+func (v *logVerifier) checkLists(ctx context.Context) error {
+	for _, sum := range slices.Sorted(maps.Keys(v.lists)) {
+		cuts := v.lists[sum]
+		if cuts.To.Time().Sub(cuts.From.Time()) < time.Second {
+			continue
+		}
+		if _, err := v.store.TableList(ctx, sum); errors.Is(err, store.ErrDamaged) {
+			v.Damage = append(v.Damage, fmt.Errorf("from %s to %s, tables can be restored only one by one: %w", cuts.From, cuts.To, err))
+		} else if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // readAll checks the segments that it has not checked yet, and returns the time of the newest entry.
@@ -155,6 +192,9 @@ func (v *logVerifier) readAll(ctx context.Context, table int32, wanted span) (ne
 
 func (v *logVerifier) check(ctx context.Context, segment named) (damage []*runError, _ error) {
 	ix, err := checkedIndex(ctx, v.store, segment)
+	if err == nil {
+		v.noteLists(ix)
+	}
 	data, part := []byte(nil), indexPart
 	if err == nil && !v.opts.Quick {
 		part = wholeFile

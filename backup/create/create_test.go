@@ -622,3 +622,16 @@ func TestChoose(t *testing.T) {
 		t.Errorf("a partition without a checkpoint: %v", err)
 	}
 }
+
+func TestOnlyAnAuthenticatedBackupIsCarriedForward(t *testing.T) {
+	key, err := store.ReadKey("../archive/testdata/format4/newer.key")
+	must(t, err)
+	for format, want := range map[int]bool{manifest.TimelinesFormat: false, manifest.AuthenticatedFormat: true} {
+		all := map[keys.PartitionID]*backedUp{}
+		m := &manifest.Manifest{Format: format, Encryption: &manifest.Encryption{KeyID: key.ID()}}
+		(&Worker{Key: key}).note(all, m, &manifest.Table{ID: 1, PartitionCount: 1, Partitions: make([]manifest.Partition, 1)}, 1)
+		if got := all[keys.PartitionID{Table: 1}].usable; got != want {
+			t.Errorf("format %d: usable is %t", format, got)
+		}
+	}
+}

@@ -220,6 +220,8 @@ func (w *Worker) newest(ctx context.Context, job string, s *store.Store, tables 
 // note adds the partitions of a table in a backup. partitions is its count now.
 func (w *Worker) note(all map[keys.PartitionID]*backedUp, m *manifest.Manifest, t *manifest.Table, partitions int32) {
 	usable := m.Encryption == nil && w.Key.ID() == "" || m.Encryption != nil && m.Encryption.KeyID == w.Key.ID()
+	// The new backup will be authenticated, and must not vouch for a manifest that anybody could have changed.
+	usable = usable && (m.Encryption == nil || m.Format != manifest.TimelinesFormat)
 	for _, p := range t.Partitions {
 		b := &backedUp{Partition: p, files: map[File]bool{}, usable: usable && p.KeyID == ""}
 		for _, f := range p.Files {

@@ -8,7 +8,7 @@ import (
 // TableList says which tables a cluster had at the consistent cuts that name it.
 type TableList struct {
 	Format int `json:"format"`
-	// Tables are part of those cuts, and archived to the folder. They are sorted by id.
+	// Tables are part of those cuts, sorted by id. Some may be archived only to another folder.
 	Tables []ListedTable `json:"tables"`
 	// Others are the names of the remaining tables.
 	Others []string `json:"others,omitempty"`

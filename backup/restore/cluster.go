@@ -57,21 +57,48 @@ func (p *ClusterPlan) refused() (n int) {
 // Plan chooses the cut from the folder alone, and needs no key. An error that wraps archive.ErrOutside
 // means that there is no such cut.
 func (s *ClusterSpec) Plan(ctx context.Context, from *store.Store) (*ClusterPlan, error) {
-	cuts, end, err := archive.ClusterCuts(ctx, from, s.At)
+	cuts, log, err := archive.ClusterCuts(ctx, from, s.At)
 	switch {
 	case err != nil:
 		return nil, err
-	case end == 0:
+	case log.To == 0:
 		return nil, precondition{archive.ErrOutside, fmt.Errorf("%s has no log archive: without --at, its newest backup is restored", from)}
-	case s.At != archive.Newest && s.At > end:
-		return nil, precondition{archive.ErrOutside, fmt.Errorf("the log archive ends at %s, before %s: use --at latest", end, s.At)}
+	case s.At != archive.Newest && (s.At > log.To || s.At < log.From):
+		return nil, precondition{archive.ErrOutside, fmt.Errorf("the log archive reaches from %s to %s, and not to %s: "+
+			"choose a time in between, or --at latest", log.From, log.To, s.At)}
 	}
 	planner, err := archive.NewPlanner(ctx, from)
 	if err != nil {
 		return nil, err
 	}
-	c := &clusterPlanning{ClusterSpec: s, from: from, planner: planner, until: min(s.At, end)}
-	return c.choose(ctx, cuts)
+	c := &clusterPlanning{ClusterSpec: s, from: from, planner: planner, until: min(s.At, log.To)}
+	plan, err := c.choose(ctx, cuts)
+	if err == nil && s.At == archive.Newest {
+		err = c.checkLatest(ctx, plan)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return plan, nil
+}
+
+// checkLatest refuses a plan for the latest state if the folder has a backup from after the end of its
+// log. One that only the archive's lag explains gets a warning.
+func (c *clusterPlanning) checkLatest(ctx context.Context, plan *ClusterPlan) error {
+	var newer manifest.ID
+	for b, err := range c.planner.After(ctx, c.until) {
+		if err != nil && !errors.Is(err, manifest.ErrInvalid) {
+			return err
+		}
+		if newer = b.ID; !b.Archived || b.ID.Time().Sub(c.until.Time()) > oldCut {
+			return precondition{archive.ErrOutside, fmt.Errorf("the log archive ends at %s, and backup %s is newer: restore "+
+				"that one with --backup, or the end of the log with --at %s", c.until, c.planner.IDs()[len(c.planner.IDs())-1], plan.At)}
+		}
+	}
+	if newer != "" {
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("backup %s is a few seconds newer than the log: --backup restores its tables", newer))
+	}
+	return nil
 }
 
 // clusterPlanning is one call of ClusterSpec.Plan.

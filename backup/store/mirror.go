@@ -118,8 +118,8 @@ func asBackup(k *manifest.Kept) *manifest.Manifest {
 	return &manifest.Manifest{Tables: []manifest.Table{{Partitions: []manifest.Partition{{Files: k.Files}}}}}
 }
 
-// Notes copies the holders of names, and the table lists that the log after a time may name. It skips
-// the files in done, and adds to it.
+// Notes copies the holders of names, and the table lists that the log after a time may name. It does not
+// compare the files in done again, and adds to it.
 func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]bool) error {
 	for info, err := range m.From.files.List(ctx, namesFolder) {
 		if err == nil && !done[info.Name] {
@@ -130,10 +130,16 @@ func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]boo
 		}
 		done[info.Name] = true
 	}
+	there := map[string]bool{}
+	for file, err := range m.To.storedLists(ctx) {
+		if there[file.name] = true; err != nil {
+			return err
+		}
+	}
 	for file, err := range m.From.storedLists(ctx) {
 		if err != nil {
 			return err
-		} else if done[file.name] || file.day < firstListDay(since) {
+		} else if done[file.name] && there[file.name] || file.day < firstListDay(since) {
 			continue
 		}
 		_, data, err := m.From.readList(ctx, file)

@@ -56,9 +56,9 @@ func archiveOf(t *metaapi.Table, url string) *metaapi.Stream {
 	return nil
 }
 
-// settled reports whether an archive exists, and locks for as long as a schedule does.
+// settled reports whether an archive exists, is cut with all others, and locks for as long as a schedule does.
 func settled(s *metaapi.Stream, spec *create.Spec) bool {
-	return s != nil && archive.LockOf(s.Config) >= spec.Lock
+	return s != nil && archive.CutsWithCluster(s.CutEveryMS) && archive.LockOf(s.Config) >= spec.Lock
 }
 
 // Start implements create.Archives.
@@ -85,7 +85,7 @@ func (a *Archives) Start(ctx context.Context, spec *create.Spec, ids []int32) (m
 	}
 }
 
-// put starts an archive with the default settings, or raises the lock of an old one.
+// put starts an archive with the default settings, or makes an old one settled.
 func (a *Archives) put(ctx context.Context, table string, old *metaapi.Stream, spec *create.Spec) error {
 	owner, err := a.Owner()
 	if err != nil {
@@ -95,10 +95,14 @@ func (a *Archives) put(ctx context.Context, table string, old *metaapi.Stream, s
 		Name: archive.StreamPrefix + spec.To, RetainBytes: archive.DefaultRetainBytes,
 		RetainSeconds: int64(archive.DefaultRetainTime / time.Second), CutEveryMS: archive.DefaultCutEvery.Milliseconds(),
 	}
+	lock := spec.Lock
 	if old != nil {
-		s.RetainBytes, s.RetainSeconds, s.CutEveryMS = old.RetainBytes, old.RetainSeconds, old.CutEveryMS
+		s.RetainBytes, s.RetainSeconds, lock = old.RetainBytes, old.RetainSeconds, max(lock, archive.LockOf(old.Config))
+		if archive.CutsWithCluster(old.CutEveryMS) {
+			s.CutEveryMS = old.CutEveryMS
+		}
 	}
-	s.Config, _ = json.Marshal(archive.Config{To: spec.To, Owner: owner, Lock: spec.Lock}) // plain fields
+	s.Config, _ = json.Marshal(archive.Config{To: spec.To, Owner: owner, Lock: lock}) // plain fields
 	return a.Control().PutStream(ctx, table, s)
 }
 

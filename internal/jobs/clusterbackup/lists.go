@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -21,7 +20,7 @@ import (
 
 const (
 	// recheckEvery is how often a folder's current list is read back, and its lock extended.
-	recheckEvery = time.Minute
+	recheckEvery = 10 * time.Second
 	// putWithin bounds one attempt to store a list, and putAgain is the pause after a failure.
 	putWithin, putAgain = time.Minute, 2 * time.Second
 	// maxUnstored bounds the lists that wait for a folder. The cuts of older ones become unusable.
@@ -42,6 +41,7 @@ type Lists struct {
 
 	mu      sync.Mutex       // guards what follows, and the folders
 	tables  []*metaapi.Table // that groups were made of
+	created int64
 	groups  []checkpoint.Group
 	folders map[string]*folder // by URL
 }
@@ -61,7 +61,8 @@ type folder struct {
 	putSince time.Time // when putErr began
 }
 
-// Groups is checkpoint.RegularOptions.Groups. Folders with the same tables share a group.
+// Groups is checkpoint.RegularOptions.Groups. A cut is in every archive of its tables, so folders that
+// share a table form one group, and all get its list.
 func (l *Lists) Groups() []checkpoint.Group {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -69,74 +70,106 @@ func (l *Lists) Groups() []checkpoint.Group {
 	if slices.Equal(tables, l.tables) {
 		return l.groups
 	}
-	known := l.folders
-	l.tables, l.groups, l.folders = nil, nil, map[string]*folder{}
-	created, err := l.ClusterCreated()
-	if err != nil { // this member does not lead
-		return nil
-	}
-	l.tables = tables
-	for _, url := range archiveFolders(tables) {
-		f := known[url]
-		if f == nil {
-			f = &folder{cutAt: time.Now()}
+	if len(l.tables) == 0 { // this member has begun to lead
+		var err error
+		if l.created, err = l.ClusterCreated(); err != nil {
+			return nil
 		}
-		l.folders[url] = f
-		g, ok := f.update(url, tables, created)
-		if ok && !slices.ContainsFunc(l.groups, func(o checkpoint.Group) bool { return o.Label == g.Label }) {
+	}
+	known := l.folders
+	l.tables, l.groups, l.folders = tables, nil, map[string]*folder{}
+	for _, urls := range sharingFolders(tables) {
+		g, list := l.groupOf(urls)
+		data, err := manifest.Encode(list)
+		if g.Label = store.TableListSum(data); err == nil {
 			g.Done = func(err error) { l.noteCut(g.Label, err) }
 			l.groups = append(l.groups, g)
+		}
+		for _, url := range urls {
+			f := known[url]
+			if f == nil {
+				f = &folder{cutAt: time.Now()}
+			}
+			if l.folders[url] = f; err != nil {
+				f.cutErr = err
+			} else {
+				f.update(url, tables, data)
+			}
 		}
 	}
 	return l.groups
 }
 
-// joins reports whether an archive takes part in the cuts of all tables. One with rarer cuts would
-// make them useless for the others.
-func joins(s *metaapi.Stream) bool {
-	return s != nil && s.CutEveryMS > 0 && s.CutEveryMS <= archive.MostBehind.Milliseconds()
-}
-
-func archiveFolders(tables []*metaapi.Table) []string {
-	urls := map[string]bool{}
-	for _, t := range tables {
-		for i := range t.Streams {
-			if url, is := strings.CutPrefix(t.Streams[i].Name, archive.StreamPrefix); is && joins(&t.Streams[i]) {
-				urls[url] = true
+// cutsOf returns the folders that a table is archived to and the interval of its cuts, unless those are
+// too rare to be made together with other tables'.
+func cutsOf(t *metaapi.Table) (urls []string, every time.Duration) {
+	for i := range t.Streams {
+		s := &t.Streams[i]
+		if url, is := strings.CutPrefix(s.Name, archive.StreamPrefix); is {
+			if urls = append(urls, url); archive.CutsWithCluster(s.CutEveryMS) {
+				every = max(every, time.Duration(s.CutEveryMS)*time.Millisecond)
 			}
 		}
 	}
-	return slices.Sorted(maps.Keys(urls))
+	if every == 0 {
+		return nil, 0
+	}
+	return urls, every
 }
 
-// update makes the folder's current list, and returns the group whose cuts name it.
-func (f *folder) update(url string, tables []*metaapi.Table, clusterCreated int64) (g checkpoint.Group, ok bool) {
-	list, identity, lock := &manifest.TableList{Format: manifest.Format}, "", store.LockPeriod(0)
+// sharingFolders divides the folders into sets that have no table in common.
+func sharingFolders(tables []*metaapi.Table) (sets [][]string) {
 	for _, t := range tables {
-		s := archiveOf(t, url)
-		if !joins(s) {
+		urls, _ := cutsOf(t)
+		if urls == nil {
+			continue
+		}
+		merged := slices.Clone(urls)
+		sets = slices.DeleteFunc(sets, func(set []string) bool {
+			shares := slices.ContainsFunc(urls, func(url string) bool { return slices.Contains(set, url) })
+			if shares {
+				merged = append(merged, set...)
+			}
+			return shares
+		})
+		slices.Sort(merged)
+		sets = append(sets, slices.Compact(merged))
+	}
+	return sets
+}
+
+// groupOf returns the tables of some folders, without a label. The caller holds mu.
+func (l *Lists) groupOf(urls []string) (g checkpoint.Group, _ *manifest.TableList) {
+	list := &manifest.TableList{Format: manifest.Format}
+	for _, t := range l.tables {
+		own, every := cutsOf(t)
+		if own == nil || !slices.Contains(urls, own[0]) {
 			list.Others = append(list.Others, t.Name)
 			continue
 		}
 		list.Tables = append(list.Tables, manifest.ListedTable{
-			ID: t.ID, Name: t.Name, CreatedUnix: archive.LiveIncarnation(clusterCreated, t.CreateUnix).Created,
+			ID: t.ID, Name: t.Name, CreatedUnix: archive.LiveIncarnation(l.created, t.CreateUnix).Created,
 			ReplicaCount: t.ReplicaCount, Envs: t.Envs,
 		})
-		g.Tables, g.Every = append(g.Tables, t.ID), max(g.Every, time.Duration(s.CutEveryMS)*time.Millisecond)
-		if lock = max(lock, archive.LockOf(s.Config)); s.Identified() {
-			identity = s.Destination
+		g.Tables, g.Every = append(g.Tables, t.ID), max(g.Every, every)
+	}
+	return g, list
+}
+
+// update gives the folder at a URL its current list.
+func (f *folder) update(url string, tables []*metaapi.Table, list []byte) {
+	label, identity, lock := store.TableListSum(list), "", store.LockPeriod(0)
+	for _, t := range tables {
+		if s := archiveOf(t, url); s != nil {
+			if lock = max(lock, archive.LockOf(s.Config)); s.Identified() {
+				identity = s.Destination
+			}
 		}
 	}
-	data, err := manifest.Encode(list)
-	if err != nil {
-		f.cutErr = err
-		return g, false
+	if label != f.label || identity != f.identity || lock != f.lock {
+		f.lists = append(f.lists[max(0, len(f.lists)-maxUnstored):], list)
+		f.label, f.identity, f.lock, f.putDue = label, identity, lock, time.Time{}
 	}
-	if g.Label = store.TableListSum(data); g.Label != f.label || identity != f.identity || lock != f.lock {
-		f.lists = append(f.lists[max(0, len(f.lists)-maxUnstored):], data)
-		f.label, f.identity, f.lock, f.putDue = g.Label, identity, lock, time.Time{}
-	}
-	return g, true
 }
 
 func (l *Lists) noteCut(label string, err error) {

@@ -17,6 +17,9 @@ const (
 	Running = "mirroring"
 )
 
+// Away begins the Why of a job that has started although its folders cannot be opened now.
+const Away = "waiting for the folders: "
+
 // The pause between two looks at the origin.
 const (
 	DefaultEvery       = 5 * time.Second
@@ -49,6 +52,8 @@ func (s *Spec) Every() time.Duration {
 // Same reports whether two URLs name one folder, as far as their spelling shows.
 func Same(a, b string) bool { return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") }
 
+func inside(url, outer string) bool { return strings.HasPrefix(url, strings.TrimRight(outer, "/")+"/") }
+
 // Check says what is wrong with the spec.
 func (s *Spec) Check() error {
 	switch {
@@ -56,6 +61,8 @@ func (s *Spec) Check() error {
 		return errors.New(`a mirror needs "from" and "to"`)
 	case Same(s.From, s.To):
 		return fmt.Errorf("%s cannot be its own mirror: choose another folder", blob.WithoutPassword(s.To))
+	case inside(s.From, s.To) || inside(s.To, s.From):
+		return errors.New("a mirror and its origin cannot be inside one another: choose a folder elsewhere")
 	case s.KeepLast < 0 || s.KeepSeconds < 0 || s.BytesPerSecond < 0:
 		return errors.New("the retention and the rate of a mirror cannot be negative")
 	case s.EveryMS != 0 && (s.EveryMS < minEvery.Milliseconds() || s.EveryMS > maxEvery.Milliseconds()):

@@ -132,7 +132,11 @@ func (r *run) start(ctx context.Context) error {
 	if err != nil && (r.spec.Folder == "" || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, fs.ErrPermission)) {
 		return err
 	}
-	return r.h.Enter(ctx, Running, forever, "comparing the folders", saved{r.folder})
+	why := "comparing the folders"
+	if err != nil {
+		why = Away + err.Error()
+	}
+	return r.h.Enter(ctx, Running, forever, why, saved{r.folder})
 }
 
 // checkWriter keeps the mirror's retention away from backups that are not its own.
@@ -165,7 +169,9 @@ func (r *run) withFolders(ctx context.Context, fn func(m, metered store.Mirror) 
 		return err
 	}
 	origin, err := r.OpenOrigin(ctx, r.spec.From)
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("open the origin: %w; a folder exists from its first backup on", err)
+	} else if err != nil {
 		return fmt.Errorf("open the origin: %w", err)
 	}
 	defer origin.Close() // only pins and notes are written

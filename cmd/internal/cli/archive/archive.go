@@ -85,6 +85,8 @@ With --lock, the log and its base backup stay immutable. It stays in force until
 				return err
 			} else if s != "" && period < spec.Lock {
 				return app.Preconditionf("schedule %s locks this archive for %v: change the schedule's --lock first", s, spec.Lock.Duration())
+			} else if s != "" && !archive.CutsWithCluster(cutEvery.Milliseconds()) {
+				return app.Preconditionf("schedule %s cuts all its tables together, which needs a --cut-every between 100ms and %v", s, archive.MostBehind)
 			}
 			return a.Change(*dryRun, fmt.Sprintf("archive the log of table %s to %s%s", args[0], to, app.LockText(period)), func() error {
 				info, err := c.Info(ctx)

@@ -144,6 +144,9 @@ func startMirror(ctx context.Context, a *app.App, c app.Cluster, spec *mirror.Sp
 	defer a.Waiting("opening the folders")()
 	err = a.Await(ctx, mirrorPoll, mirrorWithin, func() (pending string, err error) {
 		switch j, err = c.Job(ctx, j.ID); {
+		case err == nil && !j.Ended() && strings.HasPrefix(j.Why, mirror.Away):
+			why, _, _ := strings.Cut(j.Why, "; retrying after: ")
+			return "", fmt.Errorf("job %s has the new settings, but is %s", j.ID, why)
 		case err != nil || j.State == mirror.Running && !j.Ended():
 			return "", err
 		case j.Ended():
@@ -198,6 +201,7 @@ type mirrorStatus struct {
 	Job    string          `json:"job"`
 	Why    string          `json:"why"`
 	Tables []mirroredTable `json:"tables"`
+	Lacks  []string        `json:"lacks,omitempty"` // tables that its origin does not have
 
 	healthy bool
 }
@@ -219,6 +223,9 @@ func (l mirrorList) Table() render.Table {
 	for _, m := range l {
 		kept := keeps(&create.Spec{KeepLast: m.KeepLast, KeepSeconds: m.KeepSeconds}) + app.LockText(m.Lock)
 		notes = append(notes, fmt.Sprintf("%s: job %s: %s", m.To, m.Job, m.Why))
+		if len(m.Lacks) > 0 {
+			notes = append(notes, fmt.Sprintf("%s: it lacks the tables that are not backed up to its origin: %s", m.To, strings.Join(m.Lacks, ", ")))
+		}
 		if len(m.Tables) == 0 {
 			t.Rows = append(t.Rows, []string{m.From, m.To, kept, "-", "no table", "-", "-"})
 		}
@@ -243,6 +250,7 @@ func statusOf(m *runningMirror, p *admin.Protection) mirrorStatus {
 	for _, t := range p.Tables {
 		r := p.RecoverableOf(t.TableID, m.spec.To)
 		if r == nil || r.Mirror == nil {
+			s.Lacks = append(s.Lacks, t.Table)
 			continue
 		}
 		one := mirroredTable{Table: t.Table, Recoverable: *r}

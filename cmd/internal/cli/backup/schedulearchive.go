@@ -63,16 +63,56 @@ func (b *backupFlags) settleArchives(ctx context.Context, a *app.App, c app.Clus
 		return fmt.Errorf("the schedule was set, but its archives keep their longer lock; change it with pegasus archive start: %w", err)
 	}
 	if old.first != nil && old.first.Paused != "" {
-		fmt.Fprintf(a.Stderr, "pegasus: the schedule is paused, and archives no further tables until: pegasus backup schedule resume %s\n",
-			old.first.Name)
+		paused := "the schedule was set, but is paused, and protects no further tables until: pegasus backup schedule resume " + old.first.Name
+		if wait {
+			return app.Preconditionf("%s", paused)
+		}
+		fmt.Fprintln(a.Stderr, "pegasus:", paused)
 		return nil
 	}
 	limit := archivesWithin
 	if wait {
 		limit = 0
 	}
-	defer a.Waiting("waiting for the log archives")()
-	return a.Await(ctx, archivesPoll, limit, func() (string, error) { return b.pendingArchive(ctx, c, wait) })
+	done := a.Waiting("waiting for the log archives")
+	err := a.Await(ctx, archivesPoll, limit, func() (string, error) { return b.pendingArchive(ctx, c, wait) })
+	if done(); err != nil || !wait {
+		return err
+	}
+	return b.replaceLostBases(ctx, a, c)
+}
+
+// replaceLostBases backs up the tables that had their first backup, but that a folder cannot restore now.
+func (b *backupFlags) replaceLostBases(ctx context.Context, a *app.App, c app.Cluster) error {
+	p, err := a.AwaitProtection(ctx, c, func(url string) bool { return slices.Contains(b.to, url) })
+	if err != nil {
+		return err
+	}
+	lost := []string{admin.RecoverableNeedsBackup, admin.RecoverableDamaged, admin.RecoverableNeedsKey}
+	for _, to := range b.to {
+		spec := create.Spec{
+			To: to, BytesPerSecond: b.spec.BytesPerSecond, Schedule: b.spec.Schedule, Lock: b.spec.Lock,
+			Archive: true, First: true, Settings: b.spec.All,
+		}
+		for _, t := range p.Tables {
+			if r := p.RecoverableOf(t.TableID, to); r != nil && b.covers(t.Table) && slices.Contains(lost, r.State) {
+				spec.Tables = append(spec.Tables, t.Table)
+			}
+		}
+		if len(spec.Tables) == 0 {
+			continue
+		}
+		j, err := c.CreateJob(ctx, "", create.Kind, &spec)
+		if err == nil {
+			j, err = a.FollowJob(ctx, c, j.ID)
+		}
+		if err != nil {
+			return err
+		} else if j.Phase != "done" {
+			return fmt.Errorf("the schedule was set, but job %s %s: %s", j.ID, j.Phase, j.Why)
+		}
+	}
+	return nil
 }
 
 // lowerLocks passes a shorter period on to the archives that had the schedule's. The control plane only
@@ -159,6 +199,12 @@ func noteLeftArchives(ctx context.Context, a *app.App, c app.Cluster, old schedu
 		if err == nil && spec.Archive && runs && !kept {
 			fmt.Fprintf(a.Stderr, "pegasus: the log archives in %s continue. To stop them: pegasus archive stop --all --to %s\n",
 				spec.To, quote.Word(spec.To))
+			all, _ := mirrors(ctx, c, "")
+			for _, m := range all {
+				if m.spec.From == spec.To {
+					fmt.Fprintf(a.Stderr, "pegasus: the mirror in %s still follows that folder, and will lack new tables\n", m.spec.To)
+				}
+			}
 		}
 	}
 }

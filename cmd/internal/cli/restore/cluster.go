@@ -269,7 +269,7 @@ func restoreSchedules(ctx context.Context, c app.Cluster, m *manifest.Manifest) 
 		if err := c.PutSchedule(ctx, s.Name, s.Kind, s.Cron, s.Spec); err != nil {
 			return fmt.Errorf("schedule %s: %w", s.Name, err)
 		}
-		why := cmp.Or(s.Paused, fmt.Sprintf("restored from %s: set it again with a folder for this cluster", m.ID))
+		why := cmp.Or(s.Paused, fmt.Sprintf("restored from %s: set it again with a folder for this cluster, and resume it", m.ID))
 		if err := c.PauseSchedule(ctx, s.Name, why); err != nil {
 			return fmt.Errorf("pause schedule %s: %w", s.Name, err)
 		}
@@ -302,12 +302,22 @@ func tablesToRestore(ctx context.Context, a *app.App, c app.Cluster, from, backu
 			case !has[t.Name]:
 				names = append(names, t.Name)
 			case !missing:
-				return app.Preconditionf("the cluster already has table %s: add --missing to restore only the others", t.Name)
+				return alreadyHas(t.Name)
+			default:
+				noteSkipped(a, t.Name)
 			}
 		}
 		return nil
 	})
 	return m, names, err
+}
+
+func alreadyHas(table string) error {
+	return app.Preconditionf("the cluster already has table %s: drop or rename it, or add --missing to restore only the others", table)
+}
+
+func noteSkipped(a *app.App, table string) {
+	fmt.Fprintf(a.Stderr, "pegasus: table %s is skipped, because the cluster has one of that name; its rows are not compared\n", table)
 }
 
 // lacksNothing refuses the newest backup if older ones have more tables: whoever has lost a cluster would take what it has for all.

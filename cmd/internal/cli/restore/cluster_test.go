@@ -139,10 +139,11 @@ func TestClusterIsRestoredToAPointInTime(t *testing.T) {
 	old.ok("table env set a default_ttl=86400", "")
 	awaitCut(t, old.dir)
 	old.pegasus("archive stop a", app.ExitPrecondition, "schedule all would archive table a again")
+	old.pegasus("archive start a --cut-every 2m --to "+old.url, app.ExitPrecondition, "cuts all its tables together")
 	old.pegasus("restore cluster --at latest --from "+old.url, app.ExitPrecondition, "already has table a")
 
 	then := newCluster(t)
-	then.pegasus("restore cluster --at 2020-01-01T00:00:00Z --from "+old.url, app.ExitPrecondition, "no cut of all tables")
+	then.pegasus("restore cluster --at 2020-01-01T00:00:00Z --from "+old.url, app.ExitPrecondition, "the log archive reaches from")
 	then.ok("restore cluster --dry-run --at "+early+" --from "+old.url, "consistent with each other, at the cut of "+early)
 	then.wantTables()
 	then.ok("restore cluster --wait --at "+early+" --from "+old.url, "")
@@ -163,6 +164,40 @@ func TestClusterIsRestoredToAPointInTime(t *testing.T) {
 	old.ok("backup schedule rm all", "pegasus archive stop --all --to")
 	old.ok("archive stop --all --to "+old.url, "")
 	old.ok("archive status", "no table is archived")
+	old.ok("backup create --cluster --wait --to "+old.url, "")
+	now.pegasus("restore cluster --missing --at latest --from "+old.url, app.ExitPrecondition, "is newer: restore that one with --backup")
+	now.pegasus("restore cluster --missing --dry-run --at "+early+" --from "+old.url, app.ExitOK, "table a is skipped")
+	now.pegasus("backup schedule set all --cron 0␣0␣29␣2␣* --cluster --wait --to "+now.url, app.ExitPrecondition, "is paused")
+}
+
+// The cuts for one folder are in the other's log too.
+func TestFoldersThatShareATable(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t)
+	other := "file://" + filepath.Join(t.TempDir(), "other")
+	a.ok("table create shared --partitions 2", "")
+	a.ok("table create own --partitions 2", "")
+	a.ok("archive start shared --cut-every 200ms --to "+other, "")
+	a.protect()
+	awaitCut(t, a.dir)
+	fresh := newCluster(t)
+	for range 10 {
+		if said := fresh.ok("restore cluster --dry-run --at latest --from "+a.url, "own "); strings.Contains(said, "warning") {
+			t.Fatal(said)
+		}
+	}
+	fresh.pegasus("restore cluster --dry-run --at latest --from "+other, app.ExitPrecondition, "own: the folder has no backup of it")
+
+	a.ok("backup rm --yes "+a.url+" latest", "")
+	testenv.Eventually(t, "the base is missed", func(ctx context.Context) error {
+		p, err := a.look.Protection(ctx)
+		if r := p.RecoverableOf(a.tables()["own"].ID, a.url); err == nil && r.State != admin.RecoverableNeedsBackup {
+			err = fmt.Errorf("%+v", r)
+		}
+		return err
+	})
+	a.protect()
+	a.ok("backup ls "+a.url, "own shared")
 }
 
 func TestClusterRestoreNamesWhatIsLost(t *testing.T) {
@@ -193,6 +228,7 @@ func TestClusterRestoreNamesWhatIsLost(t *testing.T) {
 	lists := filepath.Join(old.dir, "table-lists")
 	testenv.Must(t, os.Rename(lists, lists+".away"))
 	fresh.pegasus("restore cluster --skip-unrestorable --at "+at+" --from "+old.url, app.ExitFailed, "are unknown")
+	fresh.pegasus("backup verify "+old.url, app.ExitUnhealthy, "can be restored only one by one")
 	testenv.Must(t, os.Rename(lists+".away", lists))
 	fresh.ok("restore cluster --wait --skip-unrestorable --at "+at+" --from "+old.url, "warning: table unarchived cannot be restored")
 	fresh.wantTables("good")
@@ -233,6 +269,8 @@ func TestMirrorRestoresWithoutItsOrigin(t *testing.T) {
 	a.ok("backup mirror start --every 200ms --keep 2 "+a.url+" "+url, "")
 	a.pegasus("backup mirror start "+url+" "+a.url, app.ExitFailed, "is written by schedule all")
 
+	a.pegasus("backup mirror start "+a.url+" "+a.url+"/sub", app.ExitUsage, "inside one another")
+
 	csv := filepath.Join(t.TempDir(), "rows.csv")
 	testenv.Must(t, os.WriteFile(csv, []byte("hash_key,sort_key,value\nloaded,s,yes\n"), 0o600))
 	a.ok("bulkload build --table t --input "+csv+" --to file://"+csv+".set", "")
@@ -243,7 +281,7 @@ func TestMirrorRestoresWithoutItsOrigin(t *testing.T) {
 	a.ok("backup mirror status", "current")
 
 	testenv.Must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o755)))
-	a.ok("backup mirror start --every 200ms "+a.url+" "+url, "")
+	a.pegasus("backup mirror start --every 200ms "+a.url+" "+url, app.ExitFailed, "--new-folder")
 	a.awaitMirror(url, "it is unmounted", func(r *admin.Recoverable) bool { return strings.Contains(r.Mirror.Problem, "cannot be checked") })
 	a.pegasus("backup mirror status", app.ExitUnhealthy, "not current")
 	a.ok("kv set t later s v", "")

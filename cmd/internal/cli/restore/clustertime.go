@@ -105,7 +105,11 @@ func (f *clusterFlags) specsOf(a *app.App, p *clusterPlan) (specs []*restore.Spe
 	for i := range p.Tables {
 		switch t := &p.Tables[i]; {
 		case t.Exists && !f.missing:
-			return nil, app.Preconditionf("the cluster already has table %s: add --missing to restore only the others", t.Name)
+			return nil, alreadyHas(t.Name)
+		case t.Exists:
+			noteSkipped(a, t.Name)
+		case t.Refusal != "" && *f.dryRun: // the plan has said why
+			lost = append(lost, fmt.Sprintf("table %s cannot be restored", t.Name))
 		case t.Refusal != "":
 			lost = append(lost, fmt.Sprintf("table %s cannot be restored: %s", t.Name, t.Refusal))
 		case t.Plan != nil:
