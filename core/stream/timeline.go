@@ -242,7 +242,11 @@ func (t Trail) Extend(stretch Trail) Trail {
 	if stretch.Index < t.Index {
 		return t
 	}
-	return Trail{t.Timelines.Join(stretch.Timelines), stretch.Index}
+	known := t.Timelines
+	if later := stretch.Timelines; !later.IsZero() && later.get(0).From == t.Index+1 { // no entry is between the two
+		known = known.Add(later.get(0))
+	}
+	return Trail{known.Join(stretch.Timelines), stretch.Index}
 }
 
 // Trail returns the record's history.

@@ -99,6 +99,19 @@ func TestTrailsAgainstWholeLogs(t *testing.T) {
 	}
 }
 
+// A resync can end just before a new leader's first entry. Its trail must keep the older timelines,
+// or a late repeat of an old record looks like a rollback of the source.
+func TestExtendKeepsTimelinesThatEndWhereTheStretchBegins(t *testing.T) {
+	held, whole := modelLog{1, 1, 2}.trail(), modelLog{1, 1, 2, 3, 3}.trail()
+	if got := held.Extend(stream.Trail{Timelines: whole.Timelines.Newest(1), Index: whole.Index}); got != whole {
+		t.Errorf("extended to %v, want %v", got, whole)
+	}
+	short := modelLog{1, 1}.trail()
+	if got := short.Extend(stream.Trail{Timelines: whole.Timelines.Newest(1), Index: whole.Index}); got.Timelines.Len() != 1 {
+		t.Errorf("extended across an unknown entry to %v", got)
+	}
+}
+
 func TestUnknownTimelines(t *testing.T) {
 	known, unknown := modelLog{1, 1, 2, 2}.trail(), stream.Trail{Index: 5}
 	if known.Forks(unknown) || unknown.Contains(known) || known.Shared(unknown) != 0 {

@@ -172,7 +172,7 @@ func (r *runner) start() {
 func (r *runner) checkLoss(report *handover.FailoverReport) {
 	x, lacking := r.x, int64(0)
 	if !r.spec.Now && !report.Kafka.Empty() {
-		x.Fail(CheckDrained, "cluster %d failed over without --now, and lost %s", r.at.id, report.Kafka)
+		x.Fail(CheckDrained, "cluster %d failed over without --now, and lost %s %s", r.at.id, report.Kafka, report.Kafka.Unknown)
 	}
 	if report.Kafka.Unknown != "" || report.Kafka.Uncounted > 0 {
 		return
