@@ -9,7 +9,10 @@ import (
 	"io/fs"
 	"log/slog"
 	"strconv"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
@@ -79,8 +82,10 @@ type maker struct {
 	fs    engine.FS
 	dir   string
 	total int64 // bytes to fetch, and as many to write
-	done  int64
 	tell  func(completed, total int64)
+
+	mu   sync.Mutex // guards done
+	done int64
 }
 
 func (m *maker) makeFiles(ctx context.Context, open Open, key *store.Key) (_ load.Files, err error) {
@@ -217,20 +222,34 @@ func (m *maker) fetch(ctx context.Context, from *store.Store, p *manifest.Partit
 	if err := m.fs.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	for i := range p.Files {
-		f := &p.Files[i]
-		path := m.fs.PathJoin(dir, f.Name)
-		if !m.whole(f, path) {
-			if err := m.fetchFile(ctx, from, f, path); err != nil {
-				return "", fmt.Errorf("fetch %s of partition %d: %w", f.Name, p.Index, err)
-			}
-		}
-		m.progress(f.Bytes)
+	g, ctx := errgroup.WithContext(ctx)
+	if g.SetLimit(fetchesAtOnce); m.share.Bounded() {
+		g.SetLimit(1)
 	}
-	return dir, nil
+	for i := range p.Files {
+		g.Go(func() error {
+			f := &p.Files[i]
+			if ctx.Err() != nil {
+				return context.Cause(ctx)
+			}
+			if path := m.fs.PathJoin(dir, f.Name); !m.whole(f, path) {
+				if err := m.fetchFile(ctx, from, f, path); err != nil {
+					return fmt.Errorf("fetch %s of partition %d: %w", f.Name, p.Index, err)
+				}
+			}
+			m.progress(f.Bytes)
+			return nil
+		})
+	}
+	return dir, g.Wait()
 }
 
+// fetchesAtOnce hides the latency of an object store, where one stream is much slower than the network.
+const fetchesAtOnce = 4
+
 func (m *maker) progress(bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	m.done = min(m.done+bytes, m.total)
 	m.tell(m.done, m.total)
 }
