@@ -117,6 +117,33 @@ func TestTheWeakestFileDecidesWhatIsImmutable(t *testing.T) {
 	}
 }
 
+func TestLocksFollowTheHistoryThatTookOver(t *testing.T) {
+	f := newFixture(t)
+	old := f.newDisk(0xa).write("both", 1).archive(0)
+	image := old.snapshot()
+	old.write("undone", 2).archive(0).backUp(f.stamp(2))
+	_, l := f.lockable()
+	live, now := image.elect(0xb), time.Now()
+	status := func() *Immutable {
+		p, err := NewPlanner(t.Context(), f.store)
+		must(t, err)
+		q := Query{Table: 1, At: Newest, Exact: true, Live: live.live()}
+		found, err := p.Immutable(t.Context(), q, f.plan(q), now.Add(time.Hour))
+		must(t, err)
+		return found
+	}
+	must(t, l.step(t.Context(), f.store, now))
+	if got := status(); got != nil {
+		t.Errorf("only the abandoned backup is locked, and the table is immutable: %+v", got)
+	}
+	live.write("kept", 100).archive(0)
+	now = now.Add(week.Margin())
+	must(t, l.step(t.Context(), f.store, now))
+	if got, want := status(), (Immutable{Base: f.base.ID, Reaches: f.stamp(100), WithLog: true, Until: week.Until(now)}); got == nil || *got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
 func TestLocksThatWereNotAskedAboutAreUnknown(t *testing.T) {
 	f, status := newFixture(t), &Planner{Incremental: true}
 	_, l := f.lockable()
