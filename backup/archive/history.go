@@ -81,6 +81,7 @@ func (x *Indexes) of(ctx context.Context, s *store.Store, segment named) (*index
 	if err != nil {
 		return nil, err
 	}
+	found.lastCut = found.lastClusterCut()
 	for i := range found.Runs {
 		found.Runs[i].Cuts = nil
 	}

@@ -40,6 +40,8 @@ func (l *lockable) LockedUntil(ctx context.Context, name string) (time.Time, err
 	return l.until[name], err
 }
 
+func (l *lockable) Recreated(context.Context, string) (bool, error) { return false, nil }
+
 const week = store.LockPeriod(7 * 24 * 3600)
 
 func (f *fixture) lockable() (*lockable, *locker) {

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/job"
 )
 
@@ -33,6 +35,42 @@ func (s *Spec) madeBy() string {
 		return s.Schedule + firstSuffix
 	}
 	return s.Schedule
+}
+
+// Supplemented returns a backup with those that it supplements, oldest first. The first backup of a new table
+// supplements its schedule's last regular backup, and the other first backups since. Others stand alone.
+func Supplemented(ctx context.Context, s *store.Store, id manifest.ID) ([]manifest.ID, error) {
+	ids, err := s.Backups(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var all []manifest.ID
+	schedule := ""
+	for _, older := range slices.Backward(ids[:slices.Index(ids, id)+1]) {
+		m, err := s.Manifest(ctx, older)
+		switch {
+		case errors.Is(err, manifest.ErrInvalid) && older != id: // it may be one of them
+			all = append(all, older)
+			continue
+		case errors.Is(err, manifest.ErrInvalid):
+			return []manifest.ID{id}, nil
+		case errors.Is(err, store.ErrNoBackup):
+			continue
+		case err != nil:
+			return nil, err
+		}
+		name, first := strings.CutSuffix(m.Schedule, firstSuffix)
+		if older == id || name == schedule {
+			if all, schedule = append(all, older), name; !first {
+				break
+			}
+		}
+	}
+	if len(all) == 0 || all[0] != id {
+		return nil, fmt.Errorf("%w: %s in %s", store.ErrNoBackup, id, s)
+	}
+	slices.Reverse(all)
+	return all, nil
 }
 
 func (w *Worker) checkArchives(spec *Spec) error {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ var (
 	errOtherCut    = errors.New("its log lacks the cut that the other tables are restored to")
 	errNotArchived = errors.New("its log was not archived to this folder then, or without cuts every minute; " +
 		"pegasus restore start can restore a backup of it")
+	errUnlisted = errors.New("it is only in later cuts, whose list of tables is lost; pegasus restore start can restore it by itself")
 )
 
 // ClusterSpec asks for all tables of a folder's cluster, as they were at one consistent cut.
@@ -114,10 +116,14 @@ type clusterPlanning struct {
 func (c *clusterPlanning) choose(ctx context.Context, cuts []archive.ClusterCut) (*ClusterPlan, error) {
 	var newest, best *ClusterPlan
 	var unlisted error
+	later := map[int32]bool{} // the tables of the newer cuts whose lists are lost
 	for i := range cuts {
 		list, err := c.from.TableList(ctx, archive.TableListOf(cuts[i].ID))
 		if errors.Is(err, store.ErrDamaged) && newest == nil {
 			unlisted = cmp.Or(unlisted, fmt.Errorf("the tables at %s are unknown: %w", cuts[i].At, err))
+			for table := range cuts[i].Tables {
+				later[table] = true
+			}
 			continue
 		} else if errors.Is(err, store.ErrDamaged) {
 			continue
@@ -126,6 +132,9 @@ func (c *clusterPlanning) choose(ctx context.Context, cuts []archive.ClusterCut)
 		}
 		plan, err := c.planCut(ctx, &cuts[i], list)
 		if err != nil {
+			return nil, err
+		}
+		if err := c.addUnlisted(ctx, plan, list, later); err != nil {
 			return nil, err
 		}
 		if newest = cmp.Or(newest, plan); best == nil || plan.refused() < best.refused() {
@@ -145,6 +154,28 @@ func (c *clusterPlanning) choose(ctx context.Context, cuts []archive.ClusterCut)
 	return nil, precondition{archive.ErrOutside, fmt.Errorf("the log archive has no cut of all tables within %s before %s. None is made "+
 		"before cluster version 3, while a table splits, or while a partition has no leader: choose another time, or "+
 		"restore each table with pegasus restore start --at", archive.MostBehind, c.until)}
+}
+
+// addUnlisted gives a plan a refusal for each table of a later cut that its own list lacks, and sorts it.
+func (c *clusterPlanning) addUnlisted(ctx context.Context, plan *ClusterPlan, list *manifest.TableList, later map[int32]bool) error {
+	for _, id := range slices.Sorted(maps.Keys(later)) {
+		if list.Table(id) != nil {
+			continue
+		}
+		b, err := archive.First(c.planner.Before(ctx, archive.Newest), func(b archive.Backup) bool { return b.Table == id })
+		if err != nil && !errors.Is(err, manifest.ErrInvalid) {
+			return err
+		}
+		name := fmt.Sprintf("with id %d", id)
+		if b != nil && slices.Contains(list.Others, b.Name) { // it has a refusal
+			continue
+		} else if b != nil && !slices.ContainsFunc(plan.Tables, func(t TablePlan) bool { return t.Table == b.Name }) {
+			name = b.Name
+		}
+		plan.Tables = append(plan.Tables, TablePlan{Spec{Table: name}, errUnlisted})
+	}
+	slices.SortFunc(plan.Tables, func(a, b TablePlan) int { return strings.Compare(a.Table, b.Table) })
+	return nil
 }
 
 func (c *clusterPlanning) mayHaveEarlierCut(t TablePlan) bool {
@@ -184,7 +215,6 @@ func (c *clusterPlanning) planCut(ctx context.Context, cut *archive.ClusterCut, 
 		}
 		plan.Tables = append(plan.Tables, TablePlan{spec, err})
 	}
-	slices.SortFunc(plan.Tables, func(a, b TablePlan) int { return strings.Compare(a.Table, b.Table) })
 	return plan, nil
 }
 

@@ -69,10 +69,33 @@ func ObjectFile(object string) string { return path.Join(objectsFolder, object) 
 
 // LockedUntil returns the storage's answer about a file, and zero if it has no locks.
 func (s *Store) LockedUntil(ctx context.Context, name string) (time.Time, error) {
-	if locker := blob.LockerOf(s.files); locker != nil {
-		return locker.LockedUntil(ctx, name)
+	locker := blob.LockerOf(s.files)
+	if locker == nil {
+		return time.Time{}, nil
 	}
-	return time.Time{}, nil
+	until, err := locker.LockedUntil(ctx, name)
+	if err != nil || until.IsZero() || name != rootName {
+		return until, err
+	}
+	if again, err := locker.Recreated(ctx, name); err != nil || again { // the lock is an earlier folder's
+		return time.Time{}, err
+	}
+	return until, nil
+}
+
+// checkFirstUse refuses locks in a folder that has replaced another. Its root is the one file that
+// differs from its original, so a view would show the earlier folder's.
+func (s *Store) checkFirstUse(ctx context.Context) error {
+	locker := blob.LockerOf(s.files)
+	if locker == nil {
+		return nil
+	}
+	again, err := locker.Recreated(ctx, rootName)
+	if again {
+		err = fmt.Errorf("%s: %w: it was emptied and used again, and the bucket keeps the earlier folder's versions: "+
+			"lock a folder with a new name", s, errors.ErrUnsupported)
+	}
+	return err
 }
 
 // Lock keeps files from being destroyed until a time. A missing file is an error only if required.
@@ -103,6 +126,9 @@ func (s *Store) Lock(ctx context.Context, until time.Time, names iter.Seq[string
 // LockRoot locks the file that every restore needs, and makes sure that the storage shows the lock.
 func (s *Store) LockRoot(ctx context.Context, until time.Time) error {
 	if got, err := s.LockedUntil(ctx, rootName); err != nil || !got.Before(until) {
+		return err
+	}
+	if err := s.checkFirstUse(ctx); err != nil {
 		return err
 	}
 	if err := s.Lock(ctx, until, slices.Values([]string{rootName}), true); err != nil {

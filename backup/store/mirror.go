@@ -119,7 +119,7 @@ func asBackup(k *manifest.Kept) *manifest.Manifest {
 }
 
 // Notes copies the holders of names, and the table lists that the log after a time may name. It does not
-// compare the files in done again, and adds to it.
+// compare the files in done again, but for the newest list, and adds to it.
 func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]bool) error {
 	for info, err := range m.From.files.List(ctx, namesFolder) {
 		if err == nil && !done[info.Name] {
@@ -136,10 +136,15 @@ func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]boo
 			return err
 		}
 	}
+	var lists []storedList
 	for file, err := range m.From.storedLists(ctx) {
-		if err != nil {
+		if lists = append(lists, file); err != nil {
 			return err
-		} else if done[file.name] && there[file.name] || file.day < firstListDay(since) {
+		}
+	}
+	slices.SortFunc(lists, func(a, b storedList) int { return b.modified.Compare(a.modified) })
+	for i, file := range lists {
+		if i > 0 && done[file.name] && there[file.name] || file.day < firstListDay(since) {
 			continue
 		}
 		_, data, err := m.From.readList(ctx, file)

@@ -58,7 +58,10 @@ func (s *Store) putList(ctx context.Context, name string, data []byte, until tim
 }
 
 // storedList is the file of a table list.
-type storedList struct{ name, day, sum string }
+type storedList struct {
+	name, day, sum string
+	modified       time.Time
+}
 
 func (s *Store) storedLists(ctx context.Context) iter.Seq2[storedList, error] {
 	return func(yield func(storedList, error) bool) {
@@ -67,7 +70,7 @@ func (s *Store) storedLists(ctx context.Context) iter.Seq2[storedList, error] {
 				yield(storedList{}, err)
 				return
 			}
-			if m := listPattern.FindStringSubmatch(info.Name); m != nil && !yield(storedList{m[0], m[1], m[2]}, nil) {
+			if m := listPattern.FindStringSubmatch(info.Name); m != nil && !yield(storedList{m[0], m[1], m[2], info.Modified}, nil) {
 				return
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/job"
@@ -64,6 +65,9 @@ func (v *verdict) judgeRestoreTests() {
 
 func (v *verdict) backUpTo(d *folder) string {
 	args, lock := []string{"backup", "create", "--tables", v.Table, "--to", d.URL}, store.LockPeriod(0)
+	if s := v.facts.streamIn(d, v.TableID); s != nil {
+		lock = archive.LockOf(s.Config)
+	}
 	for _, p := range v.plans {
 		if p.spec.To == d.URL && p.covers(v.Table) {
 			lock = max(lock, p.spec.Lock)
@@ -195,6 +199,8 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 			v.complain(v.backUpTo(d), "the last backup of schedule %s is not in %s, or lacks this table", p.Name, d.URL)
 		case p.spec.Archive && d.uncut != nil:
 			v.complain(v.facts.command("cluster", "health"), "it can be restored from %s only by itself, because %v", d.URL, d.uncut)
+		case p.spec.Archive && d.unlisted != nil:
+			v.complain(v.facts.command("backup", "verify", d.URL, "latest"), "it can be restored from %s only by itself: %v", d.URL, d.unlisted)
 		}
 	}
 	return scheduled

@@ -95,6 +95,8 @@ func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix st
 	case log != nil && own.Gap != nil:
 		r.State, r.Why = admin.RecoverableNeedsBackup, "its log has a gap after "+stamp(r.Until)
 		problem, fix = "cannot restore the latest writes: "+r.Why, v.backUpTo(origin)
+	case log != nil && d.unlisted != nil:
+		problem = fmt.Sprintf("can restore it only by itself: %v", d.unlisted)
 	case origin.State != admin.FolderOK:
 		problem = fmt.Sprintf("cannot be compared with %s: %s", origin.URL, origin.Error)
 	case log != nil && lag > limit,

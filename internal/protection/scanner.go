@@ -3,6 +3,7 @@ package protection
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -23,6 +24,7 @@ type contents struct {
 	lacking   map[int32][]string          // says of each key that their older backups need and a node lacks, or may
 	doubts    map[int32][]string          // why their plans may not hold
 	locks     map[int32]immutability
+	unlisted  error // why the tables of the newest cut are unknown
 }
 
 // planOf returns the plan for a table, which is empty if the folder has no backup of it.
@@ -76,6 +78,7 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 		unknown, unchecked := doubt.About(c.plans[id])
 		c.lacking[id], c.doubts[id] = append(lackingKeys(s, c.byID[id], q.HasKey), unchecked...), unknown
 	}
+	c.unlisted = r.planner.CheckTableList(ctx, maps.Keys(c.plans))
 	return c, nil
 }
 

@@ -215,6 +215,27 @@ func TestProtectionBelievesOnlyTheServer(t *testing.T) {
 	})
 }
 
+func TestAFolderThatWasEmptiedIsNotLockedAgain(t *testing.T) {
+	s := newVault(t)
+	c := rig.Start(t, 3, s.settings())
+	newWriter(t, c).write(10, 100)
+	backUp := []string{"backup", "create", "--cluster", "--to", vaultFolder, "--wait"}
+	c.Pegasus(append(backUp, "--lock", "1h")...)
+	all, err := s.Client().ListObjectsV2(t.Context(), &s3.ListObjectsV2Input{Bucket: new(vault)})
+	testenv.Must(t, err)
+	for _, object := range all.Contents {
+		_, err := s.Client().DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: new(vault), Key: object.Key})
+		testenv.Must(t, err)
+	}
+	if _, err := c.Try(t.Context(), "restore", "cluster", "--from", vaultFolder); err == nil || !strings.Contains(err.Error(), "/.as-of/TIME") {
+		t.Errorf("a restore does not point to the view: %v", err)
+	}
+	if _, err := c.Try(t.Context(), append(backUp, "--lock", "1h", "--new-folder")...); err == nil || !strings.Contains(err.Error(), "emptied and used again") {
+		t.Errorf("a locked backup: %v", err)
+	}
+	c.Pegasus(append(backUp, "--new-folder")...)
+}
+
 func TestWhatCannotBeLockedIsRefused(t *testing.T) {
 	s := newStorage(t, false)
 	s.keys = s.CredentialsFile

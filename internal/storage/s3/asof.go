@@ -41,6 +41,18 @@ func (h *history) version() *types.ObjectVersion {
 	return &h.versions[len(h.versions)-1]
 }
 
+// needed returns the ids of the versions that a view depends on: the original, and after a delete also
+// one that made the key visible again.
+func (h *history) needed() []string {
+	original, back := h.version(), &h.versions[0]
+	for i := range h.versions {
+		if aws.ToTime(h.versions[i].LastModified).After(h.deleted) {
+			back = &h.versions[i]
+		}
+	}
+	return slices.Compact([]string{aws.ToString(original.VersionId), aws.ToString(back.VersionId)})
+}
+
 // histories are those of the keys of a listing's page.
 type histories map[string]*history
 
@@ -66,10 +78,10 @@ func (all histories) add(page *sdk.ListObjectVersionsOutput, asOf time.Time) {
 	}
 }
 
-// versions yields the objects that a prefix had at a time, and ends after an error.
-func (s *Store) versions(ctx context.Context, c call, prefix string, asOf time.Time) iter.Seq2[types.ObjectVersion, error] {
+// versions yields the histories of the objects that a prefix had at a time, and ends after an error.
+func (s *Store) versions(ctx context.Context, c call, prefix string, asOf time.Time) iter.Seq2[*history, error] {
 	c.action = listVersionsAction
-	return func(yield func(types.ObjectVersion, error) bool) {
+	return func(yield func(*history, error) bool) {
 		in, pending := &sdk.ListObjectVersionsInput{Bucket: &s.bucket, Prefix: &prefix}, histories{}
 		for more := true; more; {
 			var page *sdk.ListObjectVersionsOutput
@@ -80,7 +92,7 @@ func (s *Store) versions(ctx context.Context, c call, prefix string, asOf time.T
 				return c.checkPage(page.IsTruncated, page.NextKeyMarker)
 			})
 			if err != nil {
-				yield(types.ObjectVersion{}, err)
+				yield(nil, err)
 				return
 			}
 			pending.add(page, asOf)
@@ -89,8 +101,8 @@ func (s *Store) versions(ctx context.Context, c call, prefix string, asOf time.T
 				if more && continues(page, key) {
 					continue
 				}
-				v := pending[key].version()
-				if delete(pending, key); v != nil && !yield(*v, nil) {
+				h := pending[key]
+				if delete(pending, key); h.version() != nil && !yield(h, nil) {
 					return
 				}
 			}
@@ -117,14 +129,18 @@ func (s *Store) versionOf(ctx context.Context, name string) (*string, error) {
 	if s.asOf.IsZero() {
 		return nil, nil
 	}
-	return s.original(ctx, name, s.asOf)
+	h, err := s.historyOf(ctx, name, s.asOf)
+	if err != nil {
+		return nil, err
+	}
+	return h.version().VersionId, nil
 }
 
-// original returns the id of the version that a view as of a time reads.
-func (s *Store) original(ctx context.Context, name string, asOf time.Time) (*string, error) {
-	for v, err := range s.versions(ctx, call{op: "list the versions of", name: name}, s.prefix+name, asOf) {
-		if err != nil || aws.ToString(v.Key) == s.prefix+name {
-			return v.VersionId, err
+// historyOf returns that of a file which a view as of a time has.
+func (s *Store) historyOf(ctx context.Context, name string, asOf time.Time) (*history, error) {
+	for h, err := range s.versions(ctx, call{op: "list the versions of", name: name}, s.prefix+name, asOf) {
+		if err != nil || aws.ToString(h.version().Key) == s.prefix+name {
+			return h, err
 		}
 	}
 	return nil, final(fs.ErrNotExist)

@@ -27,5 +27,5 @@
 //
 // (s3.O7) A view as of a time has the oldest version of each key that was visible then, and that is
 // the version that is locked. A name in a backup folder never gets another content, so a later version
-// is a copy at best, even after a delete.
+// is a copy at best. After a delete, the one that made the key visible again is locked too.
 package s3

@@ -65,8 +65,10 @@ func isListed(name string) bool {
 func (s *Store) objects(ctx context.Context, c call, prefix string, perPage int32) iter.Seq2[types.Object, error] {
 	return func(yield func(types.Object, error) bool) {
 		if !s.asOf.IsZero() {
-			for v, err := range s.versions(ctx, c, prefix, s.asOf) {
-				if !yield(types.Object{Key: v.Key, Size: v.Size, LastModified: v.LastModified}, err) {
+			for h, err := range s.versions(ctx, c, prefix, s.asOf) {
+				if err != nil {
+					yield(types.Object{}, err)
+				} else if v := h.version(); !yield(types.Object{Key: v.Key, Size: v.Size, LastModified: v.LastModified}, nil) {
 					break
 				}
 			}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"slices"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -21,11 +22,13 @@ var _ blob.Locker = (*Store)(nil)
 func (s *Store) Lock(ctx context.Context, name string, until time.Time) error {
 	return s.run(ctx, "lock", name, cmp.Or(s.checkName(name), s.checkWritable()), func(ctx context.Context) error {
 		return s.repeat(ctx, call{op: "lock", name: name}, func() error {
-			now, err := s.headOriginal(ctx, name)
-			if err != nil || !lockOf(now).Before(until) {
-				return err
+			needed, err := s.headNeeded(ctx, name)
+			for _, version := range needed {
+				if err == nil && lockOf(version).Before(until) {
+					err = s.extend(ctx, name, version, until)
+				}
 			}
-			return s.extend(ctx, name, now, until)
+			return err
 		})
 	})
 }
@@ -49,7 +52,7 @@ func (s *Store) extend(ctx context.Context, name string, object *sdk.HeadObjectO
 		return nil
 	}
 	// Another node may have locked it for longer meanwhile, and servers differ in how they refuse that.
-	if now, failed := s.headOriginal(ctx, name); failed == nil && !lockOf(now).Before(until) {
+	if now, failed := s.headOf(ctx, name, object.VersionId); failed == nil && !lockOf(now).Before(until) {
 		return nil
 	}
 	return err
@@ -59,9 +62,9 @@ func (s *Store) extend(ctx context.Context, name string, object *sdk.HeadObjectO
 func (s *Store) LockedUntil(ctx context.Context, name string) (until time.Time, err error) {
 	err = s.run(ctx, "get the lock of", name, s.checkName(name), func(ctx context.Context) error {
 		return s.repeat(ctx, call{op: "get the lock of", name: name}, func() error {
-			object, err := s.headOriginal(ctx, name)
+			needed, err := s.headNeeded(ctx, name)
 			if err == nil {
-				until = lockOf(object)
+				until = lockOf(slices.MinFunc(needed, func(a, b *sdk.HeadObjectOutput) int { return lockOf(a).Compare(lockOf(b)) }))
 			} else if errors.Is(err, fs.ErrPermission) { // credentials that are not meant for locks cannot list versions
 				if current, failed := s.head(ctx, name); failed == nil && lockOf(current).IsZero() {
 					return nil
@@ -73,18 +76,41 @@ func (s *Store) LockedUntil(ctx context.Context, name string) (until time.Time, 
 	return until, err
 }
 
-// headOriginal is head for the version that a view reads (O7). The current one may be damage that was
-// put over it, and a lock on that would protect nothing.
-func (s *Store) headOriginal(ctx context.Context, name string) (*sdk.HeadObjectOutput, error) {
+// Recreated implements blob.Locker by the tokens of O2, which a copy of a version keeps.
+func (s *Store) Recreated(ctx context.Context, name string) (again bool, err error) {
+	err = s.run(ctx, "list the versions of", name, s.checkName(name), func(ctx context.Context) error {
+		return s.repeat(ctx, call{op: "list the versions of", name: name}, func() error {
+			needed, err := s.headNeeded(ctx, name)
+			again = err == nil && tokenOf(needed[0]) != tokenOf(needed[len(needed)-1])
+			return err
+		})
+	})
+	return again, err
+}
+
+// headNeeded is head for the versions that a view depends on, the original first (O7). The current one
+// may be damage that was put over them, and a lock on that would protect nothing.
+func (s *Store) headNeeded(ctx context.Context, name string) (needed []*sdk.HeadObjectOutput, _ error) {
 	current, err := s.head(ctx, name)
-	if err != nil || !s.asOf.IsZero() || aws.ToString(current.VersionId) == "" { // the bucket has no versions
-		return current, err
+	if err != nil {
+		return nil, err
+	} else if !s.asOf.IsZero() || aws.ToString(current.VersionId) == "" { // the bucket has no versions
+		return append(needed, current), nil
 	}
-	version, err := s.original(ctx, name, endOfTime)
-	if err != nil || aws.ToString(version) == *current.VersionId {
-		return current, err
+	h, err := s.historyOf(ctx, name, endOfTime)
+	if err != nil {
+		return nil, err
 	}
-	return s.headOf(ctx, name, version)
+	for _, id := range h.needed() {
+		version := current
+		if id != *current.VersionId {
+			if version, err = s.headOf(ctx, name, &id); err != nil {
+				return nil, err
+			}
+		}
+		needed = append(needed, version)
+	}
+	return needed, nil
 }
 
 var endOfTime = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)

@@ -98,6 +98,33 @@ func TestTheLockGoesOnTheVersionThatAViewReads(t *testing.T) {
 	}
 }
 
+func TestAFileThatWasCreatedAgainStaysInTheView(t *testing.T) {
+	s, long := lockingFolder(t), inHours(2)
+	create(t, s, "a", []byte("intact"))
+	testenv.Must(t, errors.Join(s.Lock(t.Context(), "a", long), overwrite(t, s, "a")))
+	if again, err := s.Recreated(t.Context(), "a"); again || err != nil {
+		t.Errorf("an overwrite counts as a new file: %v", err)
+	}
+	testenv.Must(t, s.Remove(t.Context(), "a"))
+	create(t, s, "a", []byte("intact"))
+	if again, err := s.Recreated(t.Context(), "a"); !again || err != nil {
+		t.Errorf("it does not count as a new file: %v", err)
+	}
+	wantLock(t, s, "a", time.Time{})
+	testenv.Must(t, s.Lock(t.Context(), "a", long))
+	wantLock(t, s, "a", long)
+
+	url := s.String() + instant(t)
+	all, err := minio.Client().ListObjectVersions(t.Context(), &sdk.ListObjectVersionsInput{Bucket: &s.bucket, Prefix: s.key("a")})
+	testenv.Must(t, err)
+	for _, v := range all.Versions {
+		minio.Client().DeleteObject(t.Context(), &sdk.DeleteObjectInput{Bucket: &s.bucket, Key: v.Key, VersionId: v.VersionId})
+	}
+	view, err := NewClient(options()).Open(t.Context(), url, Existing, nil)
+	testenv.Must(t, err)
+	testenv.Must(t, errors.Join(blobtest.Verify(t.Context(), view, "a", []byte("intact")), view.Close()))
+}
+
 func TestGovernanceModeIsNoLock(t *testing.T) {
 	s, long := lockingFolder(t), inHours(2)
 	create(t, s, "a", nil)

@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
+	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/storage/s3"
 )
 
 // backupPreconditions are what a folder of backups may not fulfil.
@@ -38,6 +41,10 @@ func (a *App) WithBackups(ctx context.Context, url string, body func(s *store.St
 		}
 		err = errors.Join(err, files.Close())
 	}
+	lost := []error{os.ErrNotExist, store.ErrNoStore, store.ErrDamaged, manifest.ErrInvalid}
+	if slices.ContainsFunc(lost, func(cause error) bool { return errors.Is(err, cause) }) {
+		err = fmt.Errorf("%w%s", err, ViewHint(url))
+	}
 	if coded, ok := errors.AsType[*CodeError](err); ok {
 		return coded
 	}
@@ -47,6 +54,15 @@ func (a *App) WithBackups(ctx context.Context, url string, body func(s *store.St
 		}
 	}
 	return err
+}
+
+// ViewHint ends a message about damage in the folder at a URL. It is empty unless that may have versions.
+func ViewHint(url string) string {
+	if !strings.HasPrefix(url, s3.Scheme) || s3.IsView(url) {
+		return ""
+	}
+	return fmt.Sprintf("\nIf files were deleted or overwritten in a bucket with versions, use the folder as it was before: %s/.as-of/TIME",
+		strings.TrimRight(url, "/"))
 }
 
 // WithPin runs body while a backup is marked as in use: nothing removes it then. Who may not write to the folder reads all the same.
@@ -102,6 +118,19 @@ func FindBackups(ctx context.Context, s *store.Store, words ...string) ([]manife
 		}
 	}
 	return found, nil
+}
+
+// FindWholeBackups is FindBackups, in which latest also means the backups that the newest supplements.
+func FindWholeBackups(ctx context.Context, s *store.Store, words ...string) (all []manifest.ID, _ error) {
+	ids, err := FindBackups(ctx, s, words...)
+	for i := 0; i < len(ids) && err == nil; i++ {
+		whole := ids[i : i+1]
+		if words[i] == "latest" {
+			whole, err = create.Supplemented(ctx, s, ids[i])
+		}
+		all = append(all, whole...)
+	}
+	return all, err
 }
 
 // BackedUpTable returns a table of a backup.

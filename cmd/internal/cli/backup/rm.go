@@ -163,22 +163,32 @@ func newBackupCopyCmd(a *app.App) *cobra.Command {
 		Short: "Copy a backup to another folder",
 		Long: `Copy a backup to the folder TO, for example in another datacentre. The copy is
 self-contained, and only files that TO lacks are transferred. TO then belongs to the cluster that
-made the backup.`,
+made the backup. If the newest backup is a schedule's first of a new table, latest means all of that
+schedule's since its last regular run.`,
 		Example: `  pegasus backup copy hdfs://namenode:8020/backups/east latest file:///mnt/vault/east`,
 		Args:    cobra.ExactArgs(3),
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
-			m, err := app.FindBackup(cmd.Context(), s, args[1])
+			ids, err := app.FindWholeBackups(cmd.Context(), s, args[1])
 			if err != nil {
 				return err
 			}
 			if err := remote.Check(args[2]); err != nil {
 				return app.Usagef("%v", err)
 			}
-			what := fmt.Sprintf("copy %s from %s to %s", m.ID, s, args[2])
-			return a.Change(*dryRun, what, func() error { return backupCopy(cmd.Context(), a, s, m, args[2]) })
+			for _, id := range ids {
+				m, err := s.Manifest(cmd.Context(), id)
+				if err != nil {
+					return err
+				}
+				what := fmt.Sprintf("copy %s from %s to %s", id, s, args[2])
+				if err := a.Change(*dryRun, what, func() error { return backupCopy(cmd.Context(), a, s, m, args[2]) }); err != nil {
+					return err
+				}
+			}
+			return nil
 		})
 	}
 	return cmd

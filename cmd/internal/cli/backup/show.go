@@ -166,7 +166,8 @@ func newBackupVerifyCmd(a *app.App) *cobra.Command {
 		Short: "Check backups for damaged or missing files",
 		Long: `Read every file of the given backups (default: all) and check it against the
 manifest. Then read the log archive from each of them up to the next backup. Damaged, missing,
-truncated and swapped files are listed, and the command exits with status 10.
+truncated and swapped files are listed, and the command exits with status 10. If the newest backup is
+a schedule's first of a new table, latest means all of that schedule's since its last regular run.
 
 The results are recorded in the folder. Statuses show them, restores go around the damage, and the
 next backup uploads damaged files again. After repairing a file, verify again to clear its record.`,
@@ -179,7 +180,7 @@ next backup uploads damaged files again. After repairing a file, verify again to
 	deep := cmd.Flags().Bool("rows", false, "also read the rows, and check their digests against the manifest")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
-			ids, err := app.FindBackups(cmd.Context(), s, args[1:]...)
+			ids, err := app.FindWholeBackups(cmd.Context(), s, args[1:]...)
 			if err == nil && len(args) == 1 {
 				ids, err = s.Backups(cmd.Context())
 			}

@@ -235,6 +235,78 @@ func TestClusterRestoreNamesWhatIsLost(t *testing.T) {
 	fresh.ok("kv get good k s", "v")
 }
 
+func TestANewTableIsNeitherAllThatIsCheckedNorLeftOut(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t)
+	a.ok("table create old --partitions 2", "")
+	a.protect()
+	awaitCut(t, a.dir)
+	before, err := filepath.Glob(filepath.Join(a.dir, "table-lists/*/*.json"))
+	testenv.Must(t, err)
+	a.ok("table create young --partitions 2", "")
+	a.protect()
+	awaitCut(t, a.dir)
+
+	if said := a.ok("backup verify "+a.url+" latest", ""); !strings.Contains(said, "table old") || !strings.Contains(said, "table young") {
+		t.Errorf("it has not checked both tables: %s", said)
+	}
+	copied := "file://" + filepath.Join(t.TempDir(), "copy")
+	a.ok("backup copy "+a.url+" latest "+copied, "")
+	a.ok("backup ls "+copied, " old ")
+
+	// The cluster would store its current list again.
+	a.ok("backup schedule rm all", "")
+	a.ok("archive stop --all --to "+a.url, "")
+	left := filepath.Join(t.TempDir(), "left")
+	testenv.Eventually(t, "a copy of the folder", func(context.Context) error {
+		return errors.Join(os.RemoveAll(left), os.CopyFS(left, os.DirFS(a.dir)))
+	})
+	lists, err := filepath.Glob(filepath.Join(left, "table-lists/*/*.json"))
+	testenv.Must(t, err)
+	for _, list := range lists {
+		if !slices.ContainsFunc(before, func(path string) bool { return filepath.Base(path) == filepath.Base(list) }) {
+			testenv.Must(t, os.Remove(list))
+		}
+	}
+	newCluster(t).pegasus("restore cluster --at latest --from file://"+left, app.ExitPrecondition, "table young cannot be restored: it is only in later cuts")
+}
+
+func TestProtectionReadsTheListOfTables(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t)
+	dir := filepath.Join(t.TempDir(), "mirror")
+	url := "file://" + dir
+	a.ok("table create t --partitions 2", "")
+	a.protect()
+	a.ok("backup mirror start --every 200ms "+a.url+" "+url, "")
+	current := func(r *admin.Recoverable) bool { return r.Mirror.Problem == "" }
+	awaitCut(t, dir)
+	a.awaitMirror(url, "it is current", current)
+
+	lists, err := filepath.Glob(filepath.Join(dir, "table-lists/*/*.json"))
+	testenv.Must(t, err)
+	for _, list := range lists {
+		testenv.Must(t, os.WriteFile(list, []byte("{}"), 0o644))
+	}
+	awaitCut(t, dir) // the mirror repairs it
+
+	for _, dir := range []string{dir, a.dir} {
+		lists := filepath.Join(dir, "table-lists")
+		testenv.Eventually(t, "a file in its place", func(context.Context) error {
+			return errors.Join(os.RemoveAll(lists), os.WriteFile(lists, nil, 0o644))
+		})
+		testenv.Eventually(t, "protection misses the list in "+dir, func(ctx context.Context) error {
+			p, err := a.look.Protection(ctx)
+			missed := func(p admin.Problem) bool { return strings.Contains(p.What, "only by itself: file://"+lists) }
+			if err == nil && !slices.ContainsFunc(p.Tables[0].Problems, missed) {
+				err = fmt.Errorf("%+v", p.Tables[0].Problems)
+			}
+			return err
+		})
+	}
+	a.pegasus("backup mirror status", app.ExitUnhealthy, "not current")
+}
+
 func TestScheduleDoesNotArchiveToAFolderThatRefuses(t *testing.T) {
 	t.Parallel()
 	other, a := newArchived(t), newCluster(t)

@@ -120,9 +120,10 @@ func (f *clusterFlags) specsOf(a *app.App, p *clusterPlan) (specs []*restore.Spe
 	}
 	switch {
 	case len(lost) > 0 && len(specs) == 0:
-		return nil, app.Preconditionf("%s", strings.Join(lost, "\n"))
+		return nil, app.Preconditionf("%s%s", strings.Join(lost, "\n"), app.ViewHint(f.from))
 	case len(lost) > 0 && !f.skipLost:
-		return nil, app.Preconditionf("%s\nChoose another time, or restore the other tables with --skip-unrestorable", strings.Join(lost, "\n"))
+		return nil, app.Preconditionf("%s\nChoose another time, or restore the other tables with --skip-unrestorable%s",
+			strings.Join(lost, "\n"), app.ViewHint(f.from))
 	case len(specs) == 0 && !f.wantsSettings():
 		return nil, app.Preconditionf("the cluster already has all tables of %s", hlc.Of(p.At))
 	}
@@ -143,7 +144,7 @@ func (f *clusterFlags) planTime(ctx context.Context, a *app.App, c app.Cluster, 
 		done := a.Waiting("looking for a cut of all tables")
 		found, err := spec.Plan(ctx, s)
 		if done(); errors.Is(err, archive.ErrOutside) {
-			return app.Preconditionf("%v", err)
+			return app.Preconditionf("%v%s", err, app.ViewHint(f.from))
 		} else if err != nil {
 			return err
 		}
