@@ -53,16 +53,22 @@ func (p *Planner) damage(ctx context.Context, o *objects) (damage, err error) {
 
 // unlisted returns the files that must be looked for one by one. A listing proves only presence: it
 // can miss an object that is stored or renamed meanwhile.
-func (p *Planner) unlisted(ctx context.Context, files []manifest.File) (_ []manifest.File, err error) {
+func (p *Planner) unlisted(ctx context.Context, files []manifest.File) ([]manifest.File, error) {
 	if p.looked += len(files); !p.Incremental || p.looked <= statsPerReading {
 		return files, nil
 	}
-	if p.inventory == nil {
-		if p.inventory, err = p.store.Inventory(ctx); err != nil {
-			return nil, err
-		}
+	if err := p.takeInventory(ctx); err != nil {
+		return nil, err
 	}
 	return only(files, func(f manifest.File) bool { return !p.inventory.Has(&f) }), nil
+}
+
+// takeInventory lists the objects, once between two calls of Refresh.
+func (p *Planner) takeInventory(ctx context.Context) (err error) {
+	if p.inventory == nil {
+		p.inventory, err = p.store.Inventory(ctx)
+	}
+	return err
 }
 
 // repaired reads an object that was found damaged. If it is intact now, that also removes its note.

@@ -177,7 +177,7 @@ func listAny(ctx context.Context, files blob.Store, table int32, since hlc.Times
 		if err != nil {
 			return nil, false, fmt.Errorf("%s: %w", files, err)
 		}
-		if s.to > since {
+		if s.modified = info.Modified; s.to > since {
 			segments = append(segments, s)
 		}
 	}

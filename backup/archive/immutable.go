@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -26,8 +27,8 @@ type Immutable struct {
 var ErrLocksUnknown = errors.New("the locks of its files are still being checked")
 
 const (
-	// A lock only grows, so an old answer stays true. A file is asked about again after a pause that
-	// doubles while the answer stays the same.
+	// A lock only grows, so an old answer stays true until its file is stored again. A file is asked
+	// about again after a pause that doubles while the answer stays the same.
 	firstRecheck, lastRecheck = 5 * time.Second, time.Hour
 	asksAtOnce                = 32
 )
@@ -37,6 +38,7 @@ type lockAnswer struct {
 	until, asked time.Time
 	pause        time.Duration
 	manifest     time.Time // the lock of its base's manifest then, which is extended after all others
+	stored       time.Time // when the file was, by the listing before the answer; zero if unknown
 }
 
 // Immutable returns nil if the folder has no locked backup of the table. plan is the answer to q, for
@@ -51,6 +53,9 @@ func (p *Planner) Immutable(ctx context.Context, q Query, plan *Plan, stop time.
 	}
 	if plan.Base == nil || !p.rootLock.After(time.Now()) {
 		return nil, nil
+	}
+	if err := p.takeInventory(ctx); err != nil {
+		return nil, err
 	}
 	for b, err := range p.Before(ctx, plan.Base.At()) {
 		if errors.Is(err, manifest.ErrInvalid) || err == nil && !q.covers(b) {
@@ -71,7 +76,7 @@ func (p *Planner) immutableFrom(ctx context.Context, q Query, b Backup, plan *Pl
 		known.pause = 0
 	}
 	var none time.Time
-	manifestLock, err := p.firstUnlock(ctx, []string{name}, none, stop)
+	manifestLock, err := p.firstUnlock(ctx, []string{name}, nil, none, stop)
 	if err != nil || manifestLock.IsZero() {
 		return nil, err
 	}
@@ -83,7 +88,7 @@ func (p *Planner) immutableFrom(ctx context.Context, q Query, b Backup, plan *Pl
 	for object := range base.names {
 		names = append(names, store.ObjectFile(object))
 	}
-	baseLock, err := p.firstUnlock(ctx, names, manifestLock, stop)
+	baseLock, err := p.firstUnlock(ctx, names, nil, manifestLock, stop)
 	if err != nil || baseLock.IsZero() {
 		return nil, err
 	}
@@ -91,10 +96,11 @@ func (p *Planner) immutableFrom(ctx context.Context, q Query, b Backup, plan *Pl
 	if plan.Until == plan.Base.At() {
 		return found, nil
 	}
-	if names, err = logFiles(ctx, p.store, q.Table, base); err != nil {
+	names, stored, err := logFiles(ctx, p.store, q.Table, base)
+	if err != nil {
 		return nil, err
 	}
-	logLock, err := p.firstUnlock(ctx, names, manifestLock, stop)
+	logLock, err := p.firstUnlock(ctx, names, stored, manifestLock, stop)
 	if err != nil || logLock.IsZero() {
 		return found, err
 	}
@@ -114,13 +120,20 @@ func earliest(times ...time.Time) time.Time { return slices.MinFunc(times, time.
 // never is later than every lock.
 var never = time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)
 
-// firstUnlock returns when the first of some files' locks ends, and zero if one has none now.
-func (p *Planner) firstUnlock(ctx context.Context, names []string, manifestLock, stop time.Time) (time.Time, error) {
+// firstUnlock returns when the first of some files' locks ends, and zero if one has none now. stored
+// says when those that are no objects were stored, if that is known.
+func (p *Planner) firstUnlock(
+	ctx context.Context, names []string, stored map[string]time.Time, manifestLock, stop time.Time,
+) (time.Time, error) {
 	answers := make([]*lockAnswer, len(names))
 	for i, name := range names { // all at once, so that none is forgotten if time runs out
 		answers[i], _ = p.locks.of(name)
-		if answers[i].until.Equal(never) { // it was missing, and is listed again
-			*answers[i] = lockAnswer{}
+		at := stored[name]
+		if object, is := strings.CutPrefix(name, store.ObjectFile("")+"/"); is {
+			at = p.inventory[object].Modified
+		}
+		if answers[i].until.Equal(never) || !answers[i].stored.Equal(at) { // it was missing, or has been replaced
+			*answers[i] = lockAnswer{stored: at}
 		}
 	}
 	first := never
@@ -149,6 +162,9 @@ func (p *Planner) firstUnlock(ctx context.Context, names []string, manifestLock,
 }
 
 func (a *lockAnswer) due(manifestLock time.Time) bool {
+	if a.until.After(time.Now()) && a.stored.IsZero() {
+		return true // it may have been replaced
+	}
 	if a.until.After(time.Now()) && !a.until.Before(manifestLock) && !manifestLock.IsZero() {
 		return false // it cannot be the first to end
 	}

@@ -87,7 +87,7 @@ func (l *locker) pass(ctx context.Context, s *store.Store, until time.Time) (map
 	if err != nil {
 		return nil, err
 	}
-	log, err := logFiles(ctx, s, l.t.id, base)
+	log, _, err := logFiles(ctx, s, l.t.id, base)
 	if err != nil {
 		return nil, err
 	}
@@ -116,28 +116,30 @@ func (o *objects) names(yield func(string) bool) {
 	}
 }
 
-// logFiles lists the segments after a base, newest first, and the files of their bulk loads.
-func logFiles(ctx context.Context, s *store.Store, table int32, b *base) (names []string, _ error) {
+// logFiles lists the segments after a base, newest first, and the files of their bulk loads. It also
+// returns when each segment was stored.
+func logFiles(ctx context.Context, s *store.Store, table int32, b *base) (names []string, stored map[string]time.Time, _ error) {
 	since := hlc.Of(Since(b.partitions))
 	segments, err := list(ctx, s.Files(), table, since)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	stored = map[string]time.Time{}
 	for _, segment := range slices.Backward(segments) {
-		names = append(names, segment.name)
+		names, stored[segment.name] = append(names, segment.name), segment.modified
 	}
 	loads, err := listKept(ctx, s, table)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, k := range only(loads, func(k keptLoad) bool { return k.at >= since }) {
 		files, err := loadFiles(ctx, s, k.name)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // else it was retired
-			return nil, err
+			return nil, nil, err
 		}
 		names = append(names, files...)
 	}
-	return names, nil
+	return names, stored, nil
 }
 
 // loadFiles lists the objects of a kept load, and the file that names them.

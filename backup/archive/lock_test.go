@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -115,6 +117,27 @@ func TestTheWeakestFileDecidesWhatIsImmutable(t *testing.T) {
 					t.Errorf("with an unlocked file in %s: %+v, %v", folder, got, err)
 				}
 			}
+		}
+	}
+}
+
+func TestAFileThatWasStoredAgainIsAskedAboutAgain(t *testing.T) {
+	for _, folder := range []string{"backups", "objects", Folder} {
+		f, status, now := newFixture(t), &Planner{Incremental: true}, time.Now()
+		f.addObjects(3)
+		files, l := f.lockable()
+		f.segment(f.record(7, 8))
+		must(t, l.step(t.Context(), f.store, now))
+		f.wantImmutable(status, Immutable{Base: f.base.ID, Reaches: f.stamp(8), WithLog: true, Until: week.Until(now)})
+		for name := range files.until {
+			if strings.HasPrefix(name, folder) {
+				delete(files.until, name)
+				must(t, os.Chtimes(filepath.Join(f.dir, name), now, now.Add(time.Minute)))
+				break
+			}
+		}
+		if got, err := f.immutable(status, time.Hour); err != nil || got != nil && got.WithLog {
+			t.Errorf("with an unlocked copy in %s: %+v, %v", folder, got, err)
 		}
 	}
 }

@@ -25,6 +25,7 @@ type named struct {
 	name     string // in the folder of backups
 	from, to hlc.Timestamp
 	bytes    int64
+	modified time.Time // if it was listed
 }
 
 var namePattern = regexp.MustCompile(`^(\d{8}T\d{6}\.\d{6}Z)_(\d{8}T\d{6}\.\d{6}Z)-n\d+-[0-9a-f]{16}\.log$`)

@@ -5,10 +5,11 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/core/blob"
 )
 
-// Inventory has the sizes of a folder's objects, by name.
-type Inventory map[string]int64
+// Inventory describes a folder's objects, by name.
+type Inventory map[string]blob.Info
 
 // Inventory lists the objects. They are in 256 subfolders, so it takes few calls however many they are.
 func (s *Store) Inventory(ctx context.Context) (Inventory, error) {
@@ -17,15 +18,15 @@ func (s *Store) Inventory(ctx context.Context) (Inventory, error) {
 		if err != nil {
 			return nil, err
 		}
-		all[strings.TrimPrefix(info.Name, objectsFolder+"/")] = info.Bytes
+		all[strings.TrimPrefix(info.Name, objectsFolder+"/")] = info
 	}
 	return all, nil
 }
 
 // Has reports whether the object of a file was listed with the right size.
 func (i Inventory) Has(f *manifest.File) bool {
-	bytes, listed := i[f.Object]
-	return listed && bytes == objectBytes(f)
+	info, listed := i[f.Object]
+	return listed && info.Bytes == objectBytes(f)
 }
 
 // objectBytes is the size of a file's object.

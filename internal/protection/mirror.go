@@ -96,7 +96,7 @@ func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix st
 		r.State, r.Why = admin.RecoverableNeedsBackup, "its log has a gap after "+stamp(r.Until)
 		problem, fix = "cannot restore the latest writes: "+r.Why, v.backUpTo(origin)
 	case log != nil && d.unlisted != nil:
-		problem = fmt.Sprintf("can restore it only by itself: %v", d.unlisted)
+		problem = fmt.Sprintf("can restore it only by itself: %v; repeat pegasus backup mirror start to copy it again", d.unlisted)
 	case origin.State != admin.FolderOK:
 		problem = fmt.Sprintf("cannot be compared with %s: %s", origin.URL, origin.Error)
 	case log != nil && lag > limit,
