@@ -39,7 +39,7 @@ func TestRestoreVerbs(t *testing.T) {
 		{"start --table users --from URL", 3, "table users already exists: restore under another name", ""},
 		{"start --table back --from URL --partitions 7", 2, "--partitions 7 is not a power of two", ""},
 		{"start --table back", 2, "--from: ", ""},
-		{"cluster --from URL --dry-run", 3, "the cluster already has table users: add --missing", ""},
+		{"cluster --from URL --dry-run", 3, "the cluster already has table users: drop or rename it, or add --missing", ""},
 		{"cluster --from URL --missing --dry-run", 0, "would: restore visits of", ""},
 		{"cluster --from URL --missing", 0, "restore", `"source":"visits","table":"visits"`},
 		{"cluster --from URL --missing --replicas 1", 0, "restore", `"table":"visits","replicas":1`},
