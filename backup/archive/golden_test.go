@@ -35,14 +35,7 @@ func TestGoldenFormat4(t *testing.T) {
 			if _, err := os.Stat(dir); err != nil && *record {
 				recordFormat4(t, dir, ring, older)
 			}
-			f := &fixture{t: t, dir: t.TempDir()}
-			must(t, os.CopyFS(f.dir, os.DirFS(dir)))
-			f.store = backuptest.Open(t, f.dir).WithKey(ring)
-			ids, err := f.store.Backups(t.Context())
-			must(t, err)
-			f.base, err = f.store.Manifest(t.Context(), ids[0])
-			must(t, err)
-			f.cut = hlc.Timestamp(f.base.CutMicros)
+			f := openCopy(t, dir, ring)
 
 			if p := users(f.base).Partitions[0]; f.base.Format != 4 || p.Timeline != "000000000000000a" || p.KeyID != older.ID() {
 				t.Errorf("format %d, timeline %q, key %q", f.base.Format, p.Timeline, p.KeyID)

@@ -163,8 +163,10 @@ func newBackupCopyCmd(a *app.App) *cobra.Command {
 		Short: "Copy a backup to another folder",
 		Long: `Copy a backup to the folder TO, for example in another datacentre. The copy is
 self-contained, and only files that TO lacks are transferred. TO then belongs to the cluster that
-made the backup. If the newest backup is a schedule's first of a new table, latest means all of that
-schedule's since its last regular run.`,
+made the backup.
+
+A schedule with --archive backs up new tables between its runs. If the newest backup is one of those,
+latest means the schedule's last regular backup and all that it has made since.`,
 		Example: `  pegasus backup copy hdfs://namenode:8020/backups/east latest file:///mnt/vault/east`,
 		Args:    cobra.ExactArgs(3),
 	}

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -14,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
@@ -44,7 +44,7 @@ func (b *backupFlags) inherit(ctx context.Context, cmd *cobra.Command, c app.Clu
 	archives, err := app.Archives(ctx, c, "")
 	for i, to := range b.to {
 		for j := range archives {
-			if url := app.ArchiveFolder(&archives[j]); strings.TrimRight(url, "/") == strings.TrimRight(to, "/") {
+			if url := app.ArchiveFolder(&archives[j]); mirror.Same(url, to) {
 				b.to[i] = url
 			}
 		}

@@ -166,8 +166,10 @@ func newBackupVerifyCmd(a *app.App) *cobra.Command {
 		Short: "Check backups for damaged or missing files",
 		Long: `Read every file of the given backups (default: all) and check it against the
 manifest. Then read the log archive from each of them up to the next backup. Damaged, missing,
-truncated and swapped files are listed, and the command exits with status 10. If the newest backup is
-a schedule's first of a new table, latest means all of that schedule's since its last regular run.
+truncated and swapped files are listed, and the command exits with status 10.
+
+A schedule with --archive backs up new tables between its runs. If the newest backup is one of those,
+latest means the schedule's last regular backup and all that it has made since.
 
 The results are recorded in the folder. Statuses show them, restores go around the damage, and the
 next backup uploads damaged files again. After repairing a file, verify again to clear its record.`,
