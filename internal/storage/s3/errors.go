@@ -91,6 +91,7 @@ func (s *session) explain(err error, bucket, action string) error {
 	if known := s.explainCode(a, bucket); known != nil {
 		return known
 	}
+	_, cut := errors.AsType[cutAnswer](err)
 	switch {
 	case a.status == http.StatusPreconditionFailed:
 		return final(errCondition)
@@ -98,14 +99,14 @@ func (s *session) explain(err error, bucket, action string) error {
 		return final(errRange)
 	case a.status == http.StatusConflict:
 		return errConflict
+	case cut, a.status < http.StatusMultipleChoices: // the error's code is lost, or a success holds an error
+		return fmt.Errorf("read the answer of %s: %v", s.server(), errors.Unwrap(err))
 	case a.status == http.StatusInsufficientStorage:
 		return refuse(blob.ErrFull, "%v", a)
 	case a.status == http.StatusForbidden:
 		return refuse(fs.ErrPermission, "these credentials need %s in bucket %s (%v)", action, bucket, a)
 	case a.status == http.StatusTooManyRequests:
 		return fmt.Errorf("%w (%v)", errThrottled, a)
-	case a.status < http.StatusMultipleChoices: // the body was cut, or holds an error
-		return fmt.Errorf("read the answer of %s: %v", s.server(), errors.Unwrap(err))
 	case a.status == http.StatusRequestTimeout, a.status >= http.StatusInternalServerError && a.status != http.StatusNotImplemented:
 		return fmt.Errorf("%s answered %v", s.server(), a)
 	}

@@ -80,6 +80,18 @@ func TestConformanceUnderFaults(t *testing.T) {
 	})
 }
 
+func TestARefusalThatIsCutIsAskedAgain(t *testing.T) {
+	s, proxy, direct := proxied(t)
+	proxy.Set(s3proxy.First(s3proxy.Get, s3proxy.CutBody))
+	_, err := s.Open(t.Context(), "a", 0, -1)
+	wantError(t, err, fs.ErrNotExist)
+
+	proxy.Set(s3proxy.First(s3proxy.Put, func(w http.ResponseWriter, r *http.Request, _ http.Handler) {
+		s3proxy.CutBody(w, r, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s3proxy.Expired(w, r, nil) }))
+	}))
+	lifeOfAFile(t, s, direct, large[:1000])
+}
+
 func TestASilentServerIsLeft(t *testing.T) {
 	for _, op := range []s3proxy.Operation{s3proxy.Put, s3proxy.Get} {
 		s, proxy, direct := proxied(t, func(o *Options) { o.CallTimeout = time.Second })

@@ -63,8 +63,17 @@ type receivedBody struct {
 func (b *receivedBody) Read(p []byte) (int, error) {
 	b.stall.Reset(b.timeout)
 	defer b.stall.Stop()
-	return b.ReadCloser.Read(p)
+	n, err := b.ReadCloser.Read(p)
+	if err != nil && err != io.EOF {
+		err = cutAnswer{err}
+	}
+	return n, err
 }
+
+// cutAnswer is the error of a body that did not arrive whole.
+type cutAnswer struct{ error }
+
+func (c cutAnswer) Unwrap() error { return c.error }
 
 func (b *receivedBody) Close() error {
 	defer b.cancel(nil)
