@@ -84,17 +84,21 @@ func (s *ClusterSpec) Plan(ctx context.Context, from *store.Store) (*ClusterPlan
 	return plan, nil
 }
 
-// checkLatest refuses a plan for the latest state if the folder has a backup from after the end of its
-// log. One that only the archive's lag explains gets a warning.
+// checkLatest refuses a plan for the latest state if the folder has a backup from after its cut, and
+// the log no longer followed by then. One that only the archive's lag explains gets a warning.
 func (c *clusterPlanning) checkLatest(ctx context.Context, plan *ClusterPlan) error {
 	var newer manifest.ID
-	for b, err := range c.planner.After(ctx, c.until) {
+	for b, err := range c.planner.After(ctx, plan.At) { // a stopped log goes on briefly after its last cut
 		if err != nil && !errors.Is(err, manifest.ErrInvalid) {
 			return err
 		}
-		if newer = b.ID; !b.Archived || b.ID.Time().Sub(c.until.Time()) > oldCut {
-			return precondition{archive.ErrOutside, fmt.Errorf("the log archive ends at %s, and backup %s is newer: restore "+
-				"that one with --backup, or the end of the log with --at %s", c.until, c.planner.IDs()[len(c.planner.IDs())-1], plan.At)}
+		ahead := b.ID.Time().Sub(c.until.Time())
+		if !b.Archived || ahead > oldCut {
+			return precondition{archive.ErrOutside, fmt.Errorf("the last cut in the log archive is at %s, and backup %s is newer: "+
+				"restore that one with --backup, or the cut with --at %[1]s", plan.At, c.planner.IDs()[len(c.planner.IDs())-1])}
+		}
+		if ahead > 0 {
+			newer = b.ID
 		}
 	}
 	if newer != "" {
