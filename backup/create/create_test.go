@@ -626,12 +626,14 @@ func TestChoose(t *testing.T) {
 func TestOnlyAnAuthenticatedBackupIsCarriedForward(t *testing.T) {
 	key, err := store.ReadKey("../archive/testdata/format4/newer.key")
 	must(t, err)
-	for format, want := range map[int]bool{manifest.TimelinesFormat: false, manifest.AuthenticatedFormat: true} {
-		all := map[keys.PartitionID]*backedUp{}
-		m := &manifest.Manifest{Format: format, Encryption: &manifest.Encryption{KeyID: key.ID()}}
-		(&Worker{Key: key}).note(all, m, &manifest.Table{ID: 1, PartitionCount: 1, Partitions: make([]manifest.Partition, 1)}, 1)
-		if got := all[keys.PartitionID{Table: 1}].usable; got != want {
-			t.Errorf("format %d: usable is %t", format, got)
+	for format := manifest.Format; format <= manifest.AuthenticatedFormat; format++ {
+		for _, signed := range []bool{false, true} {
+			all := map[keys.PartitionID]*backedUp{}
+			m := &manifest.Manifest{Format: format, Encryption: &manifest.Encryption{KeyID: key.ID()}}
+			(&Worker{Key: key}).note(all, m, &manifest.Table{ID: 1, PartitionCount: 1, Partitions: make([]manifest.Partition, 1)}, 1, signed)
+			if got := all[keys.PartitionID{Table: 1}].usable; got != (!signed || format == manifest.AuthenticatedFormat) {
+				t.Errorf("format %d, signed %t: usable is %t", format, signed, got)
+			}
 		}
 	}
 }

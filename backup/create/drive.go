@@ -189,8 +189,10 @@ func (w *Worker) newest(ctx context.Context, job string, s *store.Store, tables 
 		return nil, err
 	}
 	wanted, all := map[int32]int32{}, map[keys.PartitionID]*backedUp{} // wanted: partitions by table
+	signed := false // from cluster version 3 on
 	for i := range tables {
 		wanted[tables[i].ID] = tables[i].PartitionCount
+		signed = signed || tables[i].CreatedUnix != 0 || tables[i].Archived
 	}
 	s = s.WithKey(w.Key)
 	for _, id := range slices.Backward(ids[max(0, len(ids)-lookedAt):]) {
@@ -210,18 +212,19 @@ func (w *Worker) newest(ctx context.Context, job string, s *store.Store, tables 
 		for i := range m.Tables {
 			if partitions := wanted[m.Tables[i].ID]; partitions > 0 {
 				delete(wanted, m.Tables[i].ID)
-				w.note(all, m, &m.Tables[i], partitions)
+				w.note(all, m, &m.Tables[i], partitions, signed)
 			}
 		}
 	}
 	return all, nil
 }
 
-// note adds the partitions of a table in a backup. partitions is its count now.
-func (w *Worker) note(all map[keys.PartitionID]*backedUp, m *manifest.Manifest, t *manifest.Table, partitions int32) {
+// note adds the partitions of a table in a backup. partitions is its count now. signed says
+// that a key would authenticate the new backup.
+func (w *Worker) note(all map[keys.PartitionID]*backedUp, m *manifest.Manifest, t *manifest.Table, partitions int32, signed bool) {
 	usable := m.Encryption == nil && w.Key.ID() == "" || m.Encryption != nil && m.Encryption.KeyID == w.Key.ID()
-	// The new backup will be authenticated, and must not vouch for a manifest that anybody could have changed.
-	usable = usable && (m.Encryption == nil || m.Format != manifest.TimelinesFormat)
+	// An authenticated backup must not vouch for a manifest that anybody could have changed.
+	usable = usable && (m.Encryption == nil || !signed || m.Format >= manifest.AuthenticatedFormat)
 	for _, p := range t.Partitions {
 		b := &backedUp{Partition: p, files: map[File]bool{}, usable: usable && p.KeyID == ""}
 		for _, f := range p.Files {
