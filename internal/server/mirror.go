@@ -29,20 +29,24 @@ func (s *Server) mirrorJobs() *job.BackgroundRunner {
 }
 
 // writerOf is mirror.Worker.Writer.
-func (s *Server) writerOf(url, own string) string {
+func (s *Server) writerOf(url, identity, own string) string {
+	is := func(other string) bool {
+		return mirror.Same(other, url) || identity != "" && s.rememberedFolder(other) == identity
+	}
 	for _, c := range s.meta.Schedules() {
 		var spec create.Spec
-		if c.Kind == create.Kind && json.Unmarshal(c.Spec, &spec) == nil && mirror.Same(spec.To, url) {
+		if c.Kind == create.Kind && json.Unmarshal(c.Spec, &spec) == nil && is(spec.To) {
 			return "schedule " + c.Name
 		}
 	}
 	for _, stream := range s.meta.StandingStreams() {
-		if to, is := strings.CutPrefix(stream.Name, archive.StreamPrefix); is && mirror.Same(to, url) {
+		if to, archives := strings.CutPrefix(stream.Name, archive.StreamPrefix); archives && is(to) {
 			return "the log archive of table " + stream.TableName
 		}
 	}
 	for _, j := range s.meta.Jobs().List() {
-		if spec, is := mirror.SpecOf(j.Kind, j.Spec); is && j.ID != own && !j.Ended() && mirror.Same(spec.To, url) {
+		spec, mirrors := mirror.SpecOf(j.Kind, j.Spec)
+		if mirrors && j.ID != own && !j.Ended() && (is(spec.To) || identity != "" && mirror.FolderOf(j.Data) == identity) {
 			return "job " + j.ID
 		}
 	}

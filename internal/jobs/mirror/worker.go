@@ -47,8 +47,9 @@ type Worker struct {
 	Key                        *store.Key
 	// Backups tells retention about the live tables.
 	Backups *create.Worker
-	// Writer names what writes to a folder beside a job, or is "".
-	Writer func(url, job string) string
+	// Writer names what writes to a folder beside a job, or is "". The identity, if known, finds the
+	// folder under other URLs.
+	Writer func(url, identity, job string) string
 	// Stored records that a folder with an identity has got a backup.
 	Stored func(ctx context.Context, url, identity string) error
 	// Meter is the node's limit for backups.
@@ -132,6 +133,9 @@ func (r *run) start(ctx context.Context) error {
 	if err != nil && (r.spec.Folder == "" || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, fs.ErrPermission)) {
 		return err
 	}
+	if err := r.checkWriter(); err != nil { // now with the identity
+		return err
+	}
 	why := "comparing the folders"
 	if err != nil {
 		why = Away + err.Error()
@@ -141,7 +145,7 @@ func (r *run) start(ctx context.Context) error {
 
 // checkWriter keeps the mirror's retention away from backups that are not its own.
 func (r *run) checkWriter() error {
-	if other := r.Writer(r.spec.To, r.h.ID()); other != "" {
+	if other := r.Writer(r.spec.To, r.folder, r.h.ID()); other != "" {
 		return fmt.Errorf("%s is written by %s, and a mirror needs a folder of its own: check the order of FROM and TO", r.spec.To, other)
 	}
 	return nil
@@ -187,6 +191,9 @@ func (r *run) withFolders(ctx context.Context, fn func(m, metered store.Mirror) 
 		return err
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
+	if to.Identity() == from.Identity() {
+		return fmt.Errorf("%s is the origin under another name, or a copy of its files: choose an empty folder", to)
+	}
 	limited, err := store.Reopen(ctx, blob.Metered(files, r.meter), to.Identity())
 	if err != nil {
 		return err

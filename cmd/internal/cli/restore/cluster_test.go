@@ -330,6 +330,25 @@ func (a *archived) awaitMirror(url, what string, met func(*admin.Recoverable) bo
 	})
 }
 
+func TestMirrorKnowsAFolderUnderAnotherName(t *testing.T) {
+	t.Parallel()
+	a := newCluster(t)
+	alias := func(dir string) string {
+		link := filepath.Join(t.TempDir(), "alias")
+		testenv.Must(t, os.Symlink(dir, link))
+		return "file://" + link
+	}
+	manual, mirror := t.TempDir(), t.TempDir()
+	a.ok("table create t --partitions 2", "")
+	a.ok("backup create --tables t --wait --to file://"+manual, "")
+	a.pegasus("backup mirror start --keep 1 file://"+manual+" "+alias(manual), app.ExitFailed, "is the origin under another name")
+
+	a.protect()
+	a.pegasus("backup mirror start --keep 1 file://"+manual+" "+alias(a.dir), app.ExitFailed, "is written by schedule all")
+	a.ok("backup mirror start "+a.url+" file://"+mirror, "")
+	a.pegasus("backup mirror start --keep 1 file://"+manual+" "+alias(mirror), app.ExitFailed, "is written by job")
+}
+
 func TestMirrorRestoresWithoutItsOrigin(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t)
