@@ -43,4 +43,7 @@
 //
 // (node.N10) One table's requests do not keep another's from a worker, a place in a queue, or a
 // processor.
+//
+// (node.N11) Writes to a hash key wait, in order, for the next attempt of a swap that has lost to one
+// of them. Each waits at most half a second for each swap ahead of it.
 package node

@@ -79,6 +79,7 @@ type Handler struct {
 	aliases    aliases
 	registry   *metrics.Registry
 	contexts   *kv.Contexts
+	bookmarks  kv.Bookmarks
 	reads      *pool // long reads
 	waits      *pool // reads that wait for a quorum
 	diskReads  *diskReads

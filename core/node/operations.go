@@ -50,6 +50,12 @@ func operationOf(name string) operation {
 		return checkAndSetCalls
 	case wire.RPCCheckAndMutate:
 		return checkAndMutateCalls
+	case wire.RPCGetVersion:
+		return getVersionCalls
+	case wire.RPCSwap:
+		return swapCalls
+	case wire.RPCScanPage:
+		return pageCalls
 	case wire.RPCBatchGet:
 		return batchGetCalls
 	case wire.RPCSortkeyCount:
@@ -119,6 +125,19 @@ var ttlCalls = newRead(metrics.TTL, false, ownsKey,
 		return answer.Error, len(args.Key)
 	})
 
+var getVersionCalls = newRead(metrics.Get, false, ownsKey,
+	func(c *readState, v replica.View, args *wire.KeyRequest, answer *wire.VersionResponse) error {
+		return kv.GetVersion(v, c.reading(), args.Key, answer)
+	},
+	func(c *call, args *wire.KeyRequest, answer *wire.VersionResponse) (int32, int) {
+		return sealVersion(c, 0, answer), len(args.Key) + len(answer.Value)
+	})
+
+func sealVersion(c *call, _ int64, answer *wire.VersionResponse) int32 {
+	answer.NowMicros = c.h.opts.Clock().UnixMicro()
+	return answer.Error
+}
+
 // inOneState has several rows read as they stood at one moment, so that what one write changes together is seen together: each row
 // alone would be read as it stands when its turn comes.
 func inOneState(v replica.View, rows int, read func(kv.Reader) error) error {
@@ -165,6 +184,12 @@ var sortKeyCountCalls = newRead(metrics.SortKeyCount, true, ownsCounted,
 var getScannerCalls = newRead(metrics.Scan, true, ownsScan, startScan, sealScan[wire.GetScannerRequest])
 
 var scanCalls = newRead(metrics.Scan, true, nil, goOnScanning, sealScan[wire.ScanRequest])
+
+var pageCalls = newRead(metrics.Scan, true,
+	func(c *call, args *wire.PageRequest) bool { return ownsScan(c, &args.Scan) }, readPage,
+	func(_ *call, _ *wire.PageRequest, answer *wire.PageResponse) (int32, int) {
+		return answer.Error, kvBytes(answer.KVs)
+	})
 
 func sealScan[Q any](c *call, _ *Q, answer *wire.ScanResponse) (int32, int) {
 	answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
@@ -281,4 +306,13 @@ var checkAndMutateCalls = newWrite(&writeKind[wire.CheckAndMutateRequest, wire.C
 		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
 		return answer.Error
 	},
+})
+
+var swapCalls = newWrite(&writeKind[wire.SwapRequest, wire.VersionResponse, *wire.SwapRequest, *wire.VersionResponse]{
+	op:       metrics.CheckAndSet,
+	route:    func(args *wire.SwapRequest) []byte { return args.HashKey },
+	evaluate: kv.Writing.Swap,
+	ticket:   func(args *wire.SwapRequest) int64 { return args.Ticket },
+	lost:     func(answer *wire.VersionResponse) bool { return answer.Error == wire.StatusTryAgain },
+	seal:     sealVersion,
 })

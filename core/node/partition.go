@@ -39,6 +39,7 @@ type partition struct {
 	// learner says that the replica does not hold the whole state yet: it answers nobody, not even who would take old rows.
 	learner atomic.Bool
 
+	turns               turns
 	meter               meter
 	readKeys, writeKeys keySummary
 }

@@ -41,9 +41,8 @@ func (c *call) scansMayBeOutdated() bool {
 	return t.Dividing() || c.began.Unix() < t.RefuseScansUnix || c.p.splitCount() > t.PartitionCount
 }
 
-// startScan answers GET_SCANNER from a snapshot, which the following calls see too.
-func startScan(c *readState, v replica.View, args *wire.GetScannerRequest, answer *wire.ScanResponse) error {
-	var owner *kv.Owner
+// scanOwner returns the partition whose rows a new scan hands out, or nil for all that it meets.
+func (c *call) scanOwner(v replica.View, args *wire.GetScannerRequest) (owner *kv.Owner) {
 	if c.policy.env.ValidateHash {
 		owner = &c.policy.owner
 	}
@@ -53,8 +52,21 @@ func startScan(c *readState, v replica.View, args *wire.GetScannerRequest, answe
 	if !hashScan && count > max(c.policy.table.OriginalCount(), applied.Count) { // a parent answers for one of its halves
 		owner, args.ValidatePartitionHash = &kv.Owner{Index: c.req.PartitionIndex, Count: count}, nil
 	}
+	return owner
+}
+
+// readPage answers SCAN_PAGE.
+func readPage(c *readState, v replica.View, args *wire.PageRequest, answer *wire.PageResponse) error {
+	asked := keys.PartitionID{Table: c.table(), Index: c.req.PartitionIndex}
+	count, owner := wire.ScanCount(c.req.PartitionHash), c.scanOwner(v, &args.Scan)
+	return c.h.bookmarks.Page(engineRows{v.Engine()}, c.reading(), asked, count, owner, args, answer)
+}
+
+// startScan answers GET_SCANNER from a snapshot, which the following calls see too.
+func startScan(c *readState, v replica.View, args *wire.GetScannerRequest, answer *wire.ScanResponse) error {
+	_, hashScan := scannedHashKey(args)
 	at := c.reading()
-	scan, ok := kv.NewScan(args, at.Limits, owner)
+	scan, ok := kv.NewScan(args, at.Limits, c.scanOwner(v, args))
 	switch {
 	case !ok:
 		answer.Error, answer.ContextID = wire.StatusInvalidArgument, wire.ScanCompleted
@@ -66,7 +78,7 @@ func startScan(c *readState, v replica.View, args *wire.GetScannerRequest, answe
 	snapshot := v.Engine().NewSnapshot()
 	ctx := kv.Context{
 		Partition: c.p.id, Scan: scan, Rows: engineRows{snapshot}, Source: v.Engine(), Close: func() { _ = snapshot.Close() },
-		Uncounted: !hashScan && count == 0,
+		Uncounted: !hashScan && wire.ScanCount(c.req.PartitionHash) == 0,
 	}
 	more, err := scan.First(ctx.Rows, at, answer)
 	c.goOnWith(ctx, more)

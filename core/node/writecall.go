@@ -28,6 +28,9 @@ type writeKind[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 	resolve func(w kv.Writing, dst []mutation.Mutation, args *Q, answer *A) []mutation.Mutation
 	// evaluate makes them of what is stored.
 	evaluate func(w kv.Writing, dst []mutation.Mutation, r kv.Reader, args *Q, answer *A) ([]mutation.Mutation, error)
+	// ticket and lost are set for writes that take turns. lost says that the answer earns one.
+	ticket func(args *Q) int64
+	lost   func(answer *A) bool
 	// seal completes the answer with where it comes from and the index that holds it, and returns its status.
 	seal  func(c *call, decree int64, answer *A) (status int32)
 	calls sync.Pool // of *writeCall
@@ -41,7 +44,11 @@ type writeCall[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 	write  replica.Write
 	one    [1]mutation.Mutation // room for the usual case
 	broken error                // what broke the storage under an evaluation
+	ticket int64
+	// hadTurn keeps a write from getting two turns in a row, which would starve the others.
+	hadTurn bool
 
+	waited    func()               // the method afterTurn, bound once
 	done      func(replica.Result) // the method finish, bound once
 	eval      func(replica.Reader, replica.Now) ([]mutation.Mutation, error)
 	nothing   func(replica.Reader, replica.Now) ([]mutation.Mutation, error)
@@ -53,7 +60,7 @@ type writeCall[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 func newWrite[Q, A any, QP messageOf[Q], AP messageOf[A]](k *writeKind[Q, A, QP, AP]) *writeKind[Q, A, QP, AP] {
 	k.calls.New = func() any {
 		c := &writeCall[Q, A, QP, AP]{kind: k}
-		c.done, c.eval, c.nothing, c.task = c.finish, c.evaluate, resolveNothing, c
+		c.done, c.eval, c.nothing, c.waited, c.task = c.finish, c.evaluate, resolveNothing, c.afterTurn, c
 		return c
 	}
 	return k
@@ -129,6 +136,16 @@ func (c *writeCall[Q, A, QP, AP]) unpackAndGo() {
 		c.release()
 		return
 	}
+	if c.write.RouteKey = c.kind.route(&c.args); c.kind.ticket != nil {
+		c.ticket = c.kind.ticket(&c.args)
+	}
+	if !c.p.turns.await(c.write.RouteKey, c.ticket, &c.hadTurn, c.waited) {
+		c.propose()
+	}
+}
+
+func (c *writeCall[Q, A, QP, AP]) afterTurn() {
+	c.resume()
 	c.propose()
 }
 
@@ -144,7 +161,7 @@ func (c *writeCall[Q, A, QP, AP]) run(context.Context) { c.proceed() }
 // propose hands the write to the replica, which calls finish, possibly before it returns.
 func (c *writeCall[Q, A, QP, AP]) propose() {
 	c.holders.Store(2)
-	c.write.RouteKey, c.write.Done = c.kind.route(&c.args), c.done
+	c.write.Done = c.done
 	if c.kind.resolve == nil {
 		c.write.Evaluate = c.eval
 	} else {
@@ -188,6 +205,9 @@ func (c *writeCall[Q, A, QP, AP]) evaluate(r replica.Reader, now replica.Now) ([
 	c.evaluated = c.h.opts.Clock().Sub(c.began)
 	if c.misplaced(muts) || c.everSplit() && !c.ownsHashKey(c.write.RouteKey) {
 		return nil, replica.ErrMoved
+	}
+	if c.ticket != 0 && !c.hadTurn && c.kind.lost(&c.answer) {
+		c.p.turns.give(c.write.RouteKey, c.ticket)
 	}
 	return muts, nil
 }
@@ -243,6 +263,7 @@ func (c *writeCall[Q, A, QP, AP]) release() {
 	var noArgs Q
 	var noAnswer A
 	c.args, c.answer, c.broken, c.evaluated = noArgs, noAnswer, nil, 0
+	c.ticket, c.hadTurn = 0, false
 	c.call, c.write, c.one = call{}, replica.Write{}, [1]mutation.Mutation{}
 	c.kind.calls.Put(c)
 }

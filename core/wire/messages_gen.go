@@ -2484,6 +2484,7 @@ type MultiGetResponse struct {
 	AppID          int32
 	PartitionIndex int32
 	Server         string
+	Resume         string // of an incomplete range without rows: the next encoded key
 }
 
 // Encode implements Message.
@@ -2497,6 +2498,7 @@ func (m *MultiGetResponse) Encode(w *Writer) {
 	w.i32(3, m.AppID)
 	w.i32(4, m.PartitionIndex)
 	w.string(6, m.Server)
+	unlessZero(w.string, 100, m.Resume)
 	w.stop()
 }
 
@@ -2518,6 +2520,8 @@ func (m *MultiGetResponse) Decode(r *Reader) {
 			m.PartitionIndex = r.i32()
 		case 6:
 			m.Server = r.string()
+		case 100:
+			m.Resume = r.string()
 		default:
 			r.skip()
 		}
@@ -2815,6 +2819,159 @@ func (m *ScanResponse) Decode(r *Reader) {
 			m.Server = r.string()
 		case 7:
 			m.KVCount = pointer(r.i32())
+		default:
+			r.skip()
+		}
+	}
+}
+
+// VersionResponse answers GET_VERSION, and SWAP. If that has failed, it has the row that was found.
+type VersionResponse struct {
+	Error           int32
+	Version         int64 // changes with every write; 0 = no row
+	Value           []byte
+	ExpireTSSeconds int32
+	NowMicros       int64 // since 1970, by the leader's clock
+}
+
+// Encode implements Message.
+func (m *VersionResponse) Encode(w *Writer) {
+	w.i32(1, m.Error)
+	w.i64(2, m.Version)
+	w.blob(3, m.Value)
+	w.i32(4, m.ExpireTSSeconds)
+	w.i64(5, m.NowMicros)
+	w.stop()
+}
+
+// Decode implements Message.
+func (m *VersionResponse) Decode(r *Reader) {
+	*m = VersionResponse{}
+	for r.next() {
+		switch r.id {
+		case 1:
+			m.Error = r.i32()
+		case 2:
+			m.Version = r.i64()
+		case 3:
+			m.Value = r.blob()
+		case 4:
+			m.ExpireTSSeconds = r.i32()
+		case 5:
+			m.NowMicros = r.i64()
+		default:
+			r.skip()
+		}
+	}
+}
+
+// SwapRequest is the argument of SWAP, which changes a row if it still has a version.
+type SwapRequest struct {
+	HashKey []byte
+	SortKey []byte
+	Version int64
+	Change  Mutate // its SortKey is ignored
+	Ticket  int64  // if not 0, a failure reserves the next write to the hash key for this ticket
+	GiveUp  bool   // only ends the ticket's reservation
+}
+
+// Encode implements Message.
+func (m *SwapRequest) Encode(w *Writer) {
+	w.blob(1, m.HashKey)
+	w.blob(2, m.SortKey)
+	w.i64(3, m.Version)
+	w.field(4, typeStruct)
+	m.Change.Encode(w)
+	w.i64(5, m.Ticket)
+	w.bool(6, m.GiveUp)
+	w.stop()
+}
+
+// Decode implements Message.
+func (m *SwapRequest) Decode(r *Reader) {
+	*m = SwapRequest{}
+	for r.next() {
+		switch r.id {
+		case 1:
+			m.HashKey = r.blob()
+		case 2:
+			m.SortKey = r.blob()
+		case 3:
+			m.Version = r.i64()
+		case 4:
+			r.structure(&m.Change)
+		case 5:
+			m.Ticket = r.i64()
+		case 6:
+			m.GiveUp = r.bool()
+		default:
+			r.skip()
+		}
+	}
+}
+
+// PageRequest is the argument of SCAN_PAGE.
+type PageRequest struct {
+	Scan     GetScannerRequest
+	Bookmark int64 // of the previous page; 0, or one that the node has lost, starts at the beginning
+}
+
+// Encode implements Message.
+func (m *PageRequest) Encode(w *Writer) {
+	w.field(1, typeStruct)
+	m.Scan.Encode(w)
+	w.i64(2, m.Bookmark)
+	w.stop()
+}
+
+// Decode implements Message.
+func (m *PageRequest) Decode(r *Reader) {
+	*m = PageRequest{}
+	for r.next() {
+		switch r.id {
+		case 1:
+			r.structure(&m.Scan)
+		case 2:
+			m.Bookmark = r.i64()
+		default:
+			r.skip()
+		}
+	}
+}
+
+// PageResponse answers SCAN_PAGE. Keys are encoded keys.
+type PageResponse struct {
+	Error    int32
+	KVs      []KeyValue
+	Bookmark int64 // below 2^40; 0 = the end
+}
+
+// Encode implements Message.
+func (m *PageResponse) Encode(w *Writer) {
+	w.i32(1, m.Error)
+	w.field(2, typeList)
+	w.rawList(typeStruct, len(m.KVs))
+	for i0 := range m.KVs {
+		m.KVs[i0].Encode(w)
+	}
+	w.i64(3, m.Bookmark)
+	w.stop()
+}
+
+// Decode implements Message.
+func (m *PageResponse) Decode(r *Reader) {
+	*m = PageResponse{}
+	for r.next() {
+		switch r.id {
+		case 1:
+			m.Error = r.i32()
+		case 2:
+			m.KVs = make([]KeyValue, r.list(typeStruct, 1))
+			for i0 := range m.KVs {
+				m.KVs[i0].Decode(r)
+			}
+		case 3:
+			m.Bookmark = r.i64()
 		default:
 			r.skip()
 		}

@@ -22,6 +22,10 @@ const (
 	RPCClearScanner   = "RPC_RRDB_RRDB_CLEAR_SCANNER"
 	// RPCIncrShare is not part of Apache Pegasus. It is RPCIncr on a row that only this site writes.
 	RPCIncrShare = "RPC_PEGASUS_INCR_SHARE"
+	// RPCGetVersion, RPCSwap and RPCScanPage are not part of it either; see docs/formats/wire.md.
+	RPCGetVersion = "RPC_PEGASUS_GET_VERSION"
+	RPCSwap       = "RPC_PEGASUS_SWAP"
+	RPCScanPage   = "RPC_PEGASUS_SCAN_PAGE"
 )
 
 // Names of the questions to meta.
@@ -92,6 +96,9 @@ var interned = intern(
 	RPCMultiRemove,
 	RPCIncr,
 	RPCIncrShare,
+	RPCGetVersion,
+	RPCSwap,
+	RPCScanPage,
 	RPCCheckAndSet,
 	RPCCheckAndMutate,
 	RPCGet,

@@ -14,3 +14,6 @@ func ScanCount(hash uint64) int32 {
 	}
 	return int32(hash >> 24 & (1<<24 - 1))
 }
+
+// BookmarkBits is the width of PageResponse.Bookmark.
+const BookmarkBits = 40

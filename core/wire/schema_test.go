@@ -138,6 +138,27 @@ MultiGetResponse
 	3 i32 AppID
 	4 i32 PartitionIndex
 	6 string Server
+	100 string~ Resume
+VersionResponse
+	1 i32 Error
+	2 i64 Version
+	3 blob Value
+	4 i32 ExpireTSSeconds
+	5 i64 NowMicros
+SwapRequest
+	1 blob HashKey
+	2 blob SortKey
+	3 i64 Version
+	4 Mutate Change
+	5 i64 Ticket
+	6 bool GiveUp
+PageRequest
+	1 GetScannerRequest Scan
+	2 i64 Bookmark
+PageResponse
+	1 i32 Error
+	2 []KeyValue KVs
+	3 i64 Bookmark
 FullKey
 	1 blob HashKey
 	2 blob SortKey
@@ -679,6 +700,10 @@ var samples = []Message{
 	new(BatchGetRequest),
 	new(FullData),
 	new(BatchGetResponse),
+	new(VersionResponse),
+	new(SwapRequest),
+	new(PageRequest),
+	new(PageResponse),
 	new(GetScannerRequest),
 	new(ScanRequest),
 	new(ScanResponse),

@@ -22,4 +22,7 @@
 // covers tombstones.
 //
 // (kv.K6) One request at a time uses a scan context. Its id is random, positive and never reused.
+//
+// (kv.K7) Clients continue a range behind its last row. So a range that has found none searches on
+// for a second, beyond its limit of rows, and then says where it has stopped.
 package kv

@@ -3,6 +3,7 @@ package kv
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -127,6 +128,9 @@ type rangeGet struct {
 	span   span
 	copies arena
 	kvs    []wire.KeyValue
+
+	searching time.Time // since when it has gone beyond its limit of rows, for a first one to return
+	resume    string    // where it has stopped without one
 }
 
 func multiGetRange(rows Rows, at Reading, sortFilter filter, req *wire.MultiGetRequest, resp *wire.MultiGetResponse) error {
@@ -144,7 +148,7 @@ func multiGetRange(rows Rows, at Reading, sortFilter filter, req *wire.MultiGetR
 	if req.Reverse { // the last rows were taken from the end, and are handed out in key order
 		slices.Reverse(g.kvs)
 	}
-	resp.KVs = g.kvs
+	resp.KVs, resp.Resume = g.kvs, g.resume
 	return nil
 }
 
@@ -180,7 +184,7 @@ func (g *rangeGet) run(rows Rows) (incomplete bool, _ error) {
 		return false, err
 	}
 	complete := false
-	for w.ok && !b.spent() {
+	for w.ok && (!b.spent() || g.searchOn(b)) {
 		distance, inside := g.distance(w.key)
 		if !inside {
 			complete = true
@@ -194,7 +198,24 @@ func (g *rangeGet) run(rows Rows) (incomplete bool, _ error) {
 		w.next()
 	}
 	incomplete = !complete && (w.ok || b.late)
+	if incomplete && len(g.kvs) == 0 {
+		if _, incomplete = g.distance(w.it.Key()); incomplete {
+			g.resume = string(w.it.Key())
+		}
+	}
 	return incomplete, w.close()
+}
+
+// searchOn renews the budget of a walk that has met only expired or filtered rows (K7).
+func (g *rangeGet) searchOn(b *budget) bool {
+	if len(g.kvs) > 0 {
+		return false
+	}
+	if g.searching.IsZero() {
+		g.searching = g.at.Clock()
+	}
+	b.touched = 0
+	return g.at.Clock().Sub(g.searching) < scanTime
 }
 
 // distance is how far the far end of the span is, 0 when key is just that, and whether key is still inside.

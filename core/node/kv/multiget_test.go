@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -227,4 +228,24 @@ func FuzzMultiGetSpan(f *testing.F) {
 			t.Fatalf("span [%x, %x) leaves [%x, %x)", s.first(), s.end(), lower, upper)
 		}
 	})
+}
+
+// K7
+func TestMultiGetSaysWhereItFoundNothing(t *testing.T) {
+	m := filled("h", 1000)
+	for i := range 999 {
+		m.put("h", fmt.Sprintf("s%03d", i), "", testNow)
+	}
+	at := reading()
+	at.Limits.MultiGetRows = 10
+	if rows, status := multiGet(t, m, at, wire.MultiGetRequest{}); rows != "s999=999" || status != 0 {
+		t.Errorf("got %q status %d", rows, status)
+	}
+	clock := time.Now()
+	at.Limits.Time, at.Clock = 0, func() time.Time { clock = clock.Add(scanTime / 2); return clock }
+	var resp wire.MultiGetResponse
+	if err := MultiGet(m, m, at, &wire.MultiGetRequest{HashKey: []byte("h")}, &resp); err != nil ||
+		resp.Error != wire.StatusIncomplete || resp.Resume != "\x00\x01hs020" {
+		t.Errorf("%+v, %v", resp, err)
+	}
 }

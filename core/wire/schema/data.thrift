@@ -180,6 +180,7 @@ struct MultiGetResponse {
   3: i32 AppID
   4: i32 PartitionIndex
   6: string Server
+  100: string Resume (omit = "zero") // of an incomplete range without rows: the next encoded key
 }
 
 // FullKey is one key of a BATCH_GET.
@@ -241,4 +242,36 @@ struct ScanResponse {
   5: i32 PartitionIndex
   6: string Server
   7: optional i32 KVCount // only where only the count was asked for
+}
+
+// VersionResponse answers GET_VERSION, and SWAP. If that has failed, it has the row that was found.
+struct VersionResponse {
+  1: i32 Error
+  2: i64 Version // changes with every write; 0 = no row
+  3: blob Value
+  4: i32 ExpireTSSeconds
+  5: i64 NowMicros // since 1970, by the leader's clock
+}
+
+// SwapRequest is the argument of SWAP, which changes a row if it still has a version.
+struct SwapRequest {
+  1: blob HashKey
+  2: blob SortKey
+  3: i64 Version
+  4: Mutate Change // its SortKey is ignored
+  5: i64 Ticket // if not 0, a failure reserves the next write to the hash key for this ticket
+  6: bool GiveUp // only ends the ticket's reservation
+}
+
+// PageRequest is the argument of SCAN_PAGE.
+struct PageRequest {
+  1: GetScannerRequest Scan
+  2: i64 Bookmark // of the previous page; 0, or one that the node has lost, starts at the beginning
+}
+
+// PageResponse answers SCAN_PAGE. Keys are encoded keys.
+struct PageResponse {
+  1: i32 Error
+  2: list<KeyValue> KVs
+  3: i64 Bookmark // below 2^40; 0 = the end
 }

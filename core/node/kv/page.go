@@ -1,0 +1,84 @@
+package kv
+
+import (
+	"math/rand/v2"
+	"sync"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/wire"
+)
+
+const (
+	// generationBytes of new bookmarks make Bookmarks forget those from before the last such amount.
+	generationBytes       = 8 << 20
+	bookmarkOverheadBytes = 96
+)
+
+// Bookmarks remembers where paged scans stand, so that their cursors are short. It holds no
+// snapshots. The zero value is empty, and it is safe for concurrent use.
+type Bookmarks struct {
+	mu         sync.Mutex // guards what follows
+	young, old map[bookmarkID]bookmark
+	bytes      int // in young
+}
+
+type bookmarkID struct {
+	partition keys.PartitionID
+	number    int64
+}
+
+type bookmark struct {
+	next     []byte
+	count    int32 // of the table's partitions, as the scan saw it
+	previous int64 // is kept until this one is used, so that a page can be asked for again
+}
+
+// Page answers SCAN_PAGE for a partition of a table that the client takes to have count of them.
+// owner is as for NewScan.
+func (b *Bookmarks) Page(rows Rows, at Reading, p keys.PartitionID, count int32, owner *Owner, req *wire.PageRequest, resp *wire.PageResponse) error {
+	args := req.Scan
+	// With a larger count, the earlier pages have covered only a part of this partition.
+	if mark, ok := b.use(bookmarkID{p, req.Bookmark}); ok && mark.count <= count {
+		args.StartKey, args.StartInclusive = mark.next, true
+	}
+	scan, ok := NewScan(&args, at.Limits, owner)
+	if !ok {
+		resp.Error = wire.StatusInvalidArgument
+	}
+	if scan == nil {
+		return nil
+	}
+	var batch wire.ScanResponse
+	more, err := scan.First(rows, at, &batch)
+	resp.Error, resp.KVs = batch.Error, batch.KVs
+	if more {
+		resp.Bookmark = b.add(p, bookmark{next: scan.next, count: count, previous: req.Bookmark})
+	}
+	return err
+}
+
+func (b *Bookmarks) use(id bookmarkID) (bookmark, bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	mark, ok := b.young[id]
+	if !ok {
+		mark, ok = b.old[id]
+	}
+	id.number = mark.previous
+	if previous, there := b.young[id]; there {
+		b.bytes -= bookmarkOverheadBytes + len(previous.next)
+		delete(b.young, id)
+	}
+	return mark, ok
+}
+
+func (b *Bookmarks) add(p keys.PartitionID, mark bookmark) int64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.young == nil || b.bytes > generationBytes {
+		b.old, b.young, b.bytes = b.young, map[bookmarkID]bookmark{}, 0
+	}
+	id := bookmarkID{p, 1 + rand.Int64N(1<<wire.BookmarkBits-1)}
+	b.young[id], b.bytes = mark, b.bytes+bookmarkOverheadBytes+len(mark.next)
+	return id.number
+}
