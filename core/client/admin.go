@@ -14,12 +14,16 @@ import (
 // TableSpec describes a table for [Client.CreateTable].
 type TableSpec struct {
 	Partitions int               // required: a power of two from 2 to 4,096
-	Replicas   int               // replicas per partition; 0 means 3
+	Replicas   int               // replicas per partition, or ClusterDefault; 0 means 3
 	Envs       map[string]string // table settings; see Client.SetTableEnvs
 	// IfNotExists makes CreateTable succeed if the table already exists with the same Partitions,
 	// Replicas and Envs.
 	IfNotExists bool
 }
+
+// ClusterDefault as [TableSpec.Replicas] leaves the count to the cluster. It is 1 on a node that was
+// started with --dev, so the same program runs there and in production.
+const ClusterDefault = -1
 
 // TableStatus is the lifecycle state of a table.
 type TableStatus string
@@ -69,8 +73,7 @@ type NodeInfo struct {
 func (c *Client) CreateTable(ctx context.Context, name string, spec TableSpec) (*Table, error) {
 	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx))
 	defer cancel()
-	replicas := spec.Replicas
-	replicas = cmp.Or(replicas, 3)
+	replicas := cmp.Or(spec.Replicas, 3) // ClusterDefault is sent as 0
 	args := &wire.CreateAppRequest{AppName: name, Options: wire.CreateAppOptions{
 		PartitionCount: clampInt32(spec.Partitions), ReplicaCount: clampInt32(replicas), SuccessIfExist: spec.IfNotExists,
 		AppType: "pegasus", IsStateful: true, Envs: spec.Envs,
@@ -93,7 +96,7 @@ func (c *Client) CreateTable(ctx context.Context, name string, spec TableSpec) (
 func createAnswer(r *wire.CreateAppResponse) (wire.ErrorCode, string) {
 	if r.Err == wire.ErrInvalidParameters {
 		return r.Err, "check the name, the envs, that Partitions is a power of two, that the cluster has as many nodes " +
-			"as Replicas (default 3), and that an existing table has the same shape"
+			"as Replicas (default 3; see ClusterDefault), and that an existing table has the same shape"
 	}
 	return r.Err, ""
 }
@@ -325,11 +328,13 @@ func command[T any, P message[T]](ctx context.Context, c *Client, op, table, rpc
 }
 
 func consult[T any, P message[T]](ctx context.Context, c *Client, op, table, rpc string, args wire.Message, of answer[P],
-	put func(context.Context, string, *question) (*reply, error)) (P, error) {
+	put func(context.Context, string, *question) (*reply, error)) (_ P, err error) {
+	ctx, end := c.begin(ctx, Call{Op: op, Table: table})
+	defer end.with(&err)
 	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx))
 	defer cancel()
 	r, err := put(ctx, op, &question{
-		rpc: rpc, args: args,
+		rpc: rpc, args: args, observed: callOf(ctx, c.opts.Observer.Attempt != nil),
 		result: func() wire.Message { return P(new(T)) },
 		judge: func(m wire.Message) (wire.ErrorCode, string) {
 			if cfg, ok := m.(*wire.QueryCfgResponse); ok {

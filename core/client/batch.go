@@ -22,7 +22,9 @@ const (
 //
 // BatchGet is not atomic: each row is read at some time during the call. If some reads fail, the
 // error is a [*BatchError], and the other values are still valid.
-func (t *Table) BatchGet(ctx context.Context, ks []Key) ([][]byte, error) {
+func (t *Table) BatchGet(ctx context.Context, ks []Key) (_ [][]byte, err error) {
+	ctx, end := t.begin(ctx, "batch_get")
+	defer end.with(&err)
 	ctx, cancel := context.WithDeadline(ctx, t.client.deadline(ctx))
 	defer cancel()
 	b := &batchGet{table: t, keys: ks, values: make([][]byte, len(ks)), errs: make([]error, len(ks))}
@@ -157,7 +159,9 @@ func (b *batchGet) match(items []int, data []wire.FullData) (behind int, ok bool
 // ignored. If a key appears more than once, which value wins is undefined.
 //
 // BatchSet is not atomic. If some writes fail, the error is a [*BatchError].
-func (t *Table) BatchSet(ctx context.Context, rows []Row, opts ...WriteOption) error {
+func (t *Table) BatchSet(ctx context.Context, rows []Row, opts ...WriteOption) (err error) {
+	ctx, end := t.begin(ctx, "batch_set")
+	defer end.with(&err)
 	runs := runsOf(len(rows), func(i int) ([]byte, int) { return rows[i].HashKey, len(rows[i].SortKey) + len(rows[i].Value) })
 	return t.batchWrite(ctx, len(rows), runs, func(ctx context.Context, from, to int) error {
 		if to-from == 1 {
@@ -175,7 +179,9 @@ func (t *Table) BatchSet(ctx context.Context, rows []Row, opts ...WriteOption) e
 // requests, and ignores rows that do not exist.
 //
 // BatchDelete is not atomic. If some deletes fail, the error is a [*BatchError].
-func (t *Table) BatchDelete(ctx context.Context, ks []Key) error {
+func (t *Table) BatchDelete(ctx context.Context, ks []Key) (err error) {
+	ctx, end := t.begin(ctx, "batch_delete")
+	defer end.with(&err)
 	runs := runsOf(len(ks), func(i int) ([]byte, int) { return ks[i].HashKey, len(ks[i].SortKey) })
 	return t.batchWrite(ctx, len(ks), runs, func(ctx context.Context, from, to int) error {
 		if to-from == 1 {

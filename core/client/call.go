@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -147,6 +148,24 @@ func (t *Table) moved(q *request, old *route) bool {
 
 // try makes one attempt. It returns nil when q.result holds the answer.
 func (t *Table) try(ctx context.Context, deadline time.Time, q *request) *failure {
+	call := callOf(ctx, t.client.opts.Observer.Attempt != nil)
+	if call == nil {
+		return t.send(ctx, deadline, q)
+	}
+	began := time.Now()
+	f := t.send(ctx, deadline, q)
+	a := Attempt{Partition: q.partition, Number: q.attempt, Began: began}
+	if q.node != nil {
+		a.Addr = q.node.addr
+	}
+	if f != nil {
+		a.Code, a.Err = cmp.Or(f.code, CodeNotSent), f.cause
+	}
+	call.report(ctx, a)
+	return f
+}
+
+func (t *Table) send(ctx context.Context, deadline time.Time, q *request) *failure {
 	r := t.router.current.Load()
 	if q.bytes > maxRequestBytes {
 		return &failure{code: CodeTooLarge, cause: fmt.Errorf("the request has %d bytes, and the limit is %d", q.bytes, maxRequestBytes), route: r}

@@ -55,6 +55,8 @@ type Options struct {
 	// Logger receives debug messages about route refreshes and a missing meta leader, and warnings
 	// about sites that cannot be used. The default discards them.
 	Logger *slog.Logger
+	// Observer is told of calls and attempts, for metrics and tracing.
+	Observer Observer
 }
 
 // withDefaults returns o with defaults in place of zero fields.
@@ -177,11 +179,13 @@ func (c *Client) deadline(ctx context.Context) time.Time {
 //
 // A handle is valid until the client is closed. It follows the table when partitions move or split,
 // and when the table is dropped and recreated. For renames, see [Table.FollowName].
-func (c *Client) Table(ctx context.Context, name string) (*Table, error) {
+func (c *Client) Table(ctx context.Context, name string) (_ *Table, err error) {
 	t := c.table(name)
 	if t.router.current.Load() != nil {
 		return t, nil
 	}
+	ctx, end := t.begin(ctx, "open_table")
+	defer end.with(&err)
 	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx))
 	defer cancel()
 	if err := t.load(ctx); err != nil {

@@ -22,8 +22,10 @@
 //   - Rows of one hash key, atomically: [Table.MultiGet], [Table.MultiGetRange], [Table.MultiSet],
 //     [Table.MultiDelete].
 //   - Conditional writes within one hash key: [Table.CheckAndSet], [Table.CheckAndMutate].
+//   - Any change to one row, atomically: [Table.Update].
 //   - Any rows, not atomically: [Table.BatchGet], [Table.BatchSet], [Table.BatchDelete].
-//   - Iteration: [Table.Scan] for one hash key, [Table.ScanAll] for the table.
+//   - Iteration: [Table.Range] and [Table.Scan] for one hash key, [Table.ScanAll] for the table, and
+//     [Table.ScanPage] for pages that another process can continue.
 //
 // A row with an empty hash key is placed by its sort key. The operations on one hash key, including
 // conditional writes, reject an empty one with [ErrInvalid].
@@ -46,7 +48,7 @@
 //
 // Set, Delete, MultiSet and MultiDelete are idempotent, but retrying one after an unknown outcome
 // can overwrite another client's later write, which breaks linearizability. [Options.RepeatUnknown]
-// enables such retries for callers whose rows have a single writer. Incr, CheckAndSet and
+// enables such retries for callers whose rows have a single writer. Incr, Update, CheckAndSet and
 // CheckAndMutate always keep client.I2.
 //
 // (client.I5) Every operation has a deadline, and stops when its context ends. If the context has
@@ -91,6 +93,10 @@
 // client certificate or [Options.Token]. [TLSFiles] and [TokenFile] read their files for each new
 // connection, so credentials can be rotated without a restart. A request with missing or
 // insufficient credentials fails with [ErrDenied].
+//
+// # Metrics and tracing
+//
+// [Options.Observer] is told of every call and attempt.
 //
 // # Testing with clienttest
 //

@@ -44,6 +44,8 @@ type question struct {
 	args   wire.Message
 	result func() wire.Message // allocates a result for each server
 	judge  func(result wire.Message) (code wire.ErrorCode, leader string)
+
+	observed *observedCall // nil unless an Observer wants its attempts
 }
 
 // reply is the result of a request to one meta server.
@@ -225,9 +227,16 @@ func (m *metas) one(ctx context.Context, addr string, q *question) *reply {
 	x := exchange{request: wire.Request{Name: q.rpc}, args: q.args, result: r.result}
 	x.end, _ = ctx.Deadline()
 	x.request.TimeoutMS = timeoutMS(time.Until(x.end))
+	a := Attempt{Partition: -1, Addr: addr, Began: time.Now()}
 	r.err = m.pool.node(addr).Call(ctx, x)
-	if r.err == nil {
-		r.code, r.leader = q.judge(r.result)
+	if a.Err = r.err; r.err != nil {
+		a.Code = codeOf(r.err)
+	} else if r.code, r.leader = q.judge(r.result); notLeading(r.code) {
+		a.Code = Code(r.code)
+	}
+	if call := q.observed; call != nil {
+		a.Number = int(call.attempts.Add(1))
+		call.report(call.ctx, a)
 	}
 	return r
 }

@@ -1,6 +1,63 @@
 package client
 
-import "context"
+import (
+	"bytes"
+	"context"
+	"iter"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/wire"
+)
+
+// Range returns an iterator over the rows of hashKey whose sort keys are in r, in ascending order,
+// or descending with opts.Reverse. It ends only with the range or an error, which is yielded once.
+//
+// The limits in opts are those of each request, and by default it asks for 500 rows. Each request
+// is atomic, and the whole is not (client.I4). If ctx has no deadline, [Options.Timeout] applies to
+// each request.
+func (t *Table) Range(ctx context.Context, hashKey []byte, r SortKeyRange, opts ReadOptions) iter.Seq2[KeyValue, error] {
+	if opts.MaxRows <= 0 {
+		opts.MaxRows = defaultBatchRows
+	}
+	return observed(ctx, t, "range", func(ctx context.Context, yield func(KeyValue, error) bool) {
+		for r, more := r, true; more; {
+			resp, err := t.multiGetPage(ctx, r.request(hashKey, opts.Reverse), opts, true)
+			if err != nil {
+				yield(KeyValue{}, err)
+				return
+			}
+			if opts.Reverse {
+				slices.Reverse(resp.KVs)
+			}
+			more = resp.Error != wire.StatusOK && r.skip(resp, opts.Reverse)
+			for _, row := range ownRows(resp.KVs) {
+				if !yield(row, nil) {
+					return
+				}
+			}
+		}
+	})
+}
+
+// skip narrows r to what follows an incomplete response, and returns false if nothing does.
+func (r *SortKeyRange) skip(resp *wire.MultiGetResponse, reverse bool) bool {
+	_, at, _ := keys.Split([]byte(resp.Resume)) // there is none beside rows
+	read := len(resp.KVs) > 0
+	if read {
+		at = bytes.Clone(resp.KVs[len(resp.KVs)-1].Key)
+	}
+	switch {
+	case !reverse:
+		r.Start, r.StartExclusive = at, read
+	case read:
+		r.Stop, r.StopInclusive = at, false
+		return len(at) > 0 // an empty Stop would be no bound
+	default:
+		r.Stop, r.StopInclusive = append(at, 0), false
+	}
+	return true
+}
 
 // deleteChunk is the maximum number of rows that DeleteRange deletes in one request.
 const deleteChunk = 200
@@ -10,7 +67,9 @@ const deleteChunk = 200
 // DeleteRange is not atomic: it scans the sort keys and deletes up to 200 rows per request. Rows
 // written concurrently may or may not be deleted. After an error, the count covers the requests
 // that succeeded. If ctx has no deadline, [Options.Timeout] applies to each request.
-func (t *Table) DeleteRange(ctx context.Context, hashKey []byte, r SortKeyRange) (int64, error) {
+func (t *Table) DeleteRange(ctx context.Context, hashKey []byte, r SortKeyRange) (_ int64, err error) {
+	ctx, end := t.begin(ctx, "delete_range")
+	defer end.with(&err)
 	deleted := int64(0)
 	var chunk [][]byte
 	flush := func() error {
@@ -38,7 +97,7 @@ func (t *Table) DeleteRange(ctx context.Context, hashKey []byte, r SortKeyRange)
 			}
 		}
 	}
-	err := flush() // before deleted is read
+	err = flush() // before deleted is read
 	return deleted, err
 }
 

@@ -11,7 +11,9 @@ import (
 
 // Get returns the value of a row, or [ErrNotFound] if the row does not exist or has expired. An
 // empty value is returned as a non-nil slice.
-func (t *Table) Get(ctx context.Context, hashKey, sortKey []byte) ([]byte, error) {
+func (t *Table) Get(ctx context.Context, hashKey, sortKey []byte) (_ []byte, err error) {
+	ctx, end := t.begin(ctx, "get")
+	defer end.with(&err)
 	key, err := t.encode("get", hashKey, sortKey)
 	if err != nil {
 		return nil, err
@@ -34,9 +36,12 @@ func own(b []byte) []byte { return append(make([]byte, 0, len(b)), b...) }
 // NoTTL is the result of [Table.TTL] for a row that does not expire.
 const NoTTL time.Duration = -1
 
-// TTL returns a row's remaining time to live, in whole seconds, or [NoTTL]. It returns
-// [ErrNotFound] if the row does not exist.
-func (t *Table) TTL(ctx context.Context, hashKey, sortKey []byte) (time.Duration, error) {
+// TTL returns a row's remaining time to live, or [NoTTL]. It is rounded down to whole seconds, but is
+// at least one, so a write with that TTL keeps the expiry. TTL returns [ErrNotFound] if the row does
+// not exist.
+func (t *Table) TTL(ctx context.Context, hashKey, sortKey []byte) (_ time.Duration, err error) {
+	ctx, end := t.begin(ctx, "ttl")
+	defer end.with(&err)
 	key, err := t.encode("ttl", hashKey, sortKey)
 	if err != nil {
 		return 0, err
@@ -52,7 +57,7 @@ func (t *Table) TTL(ctx context.Context, hashKey, sortKey []byte) (time.Duration
 	if resp.TTLSeconds < 0 {
 		return NoTTL, nil
 	}
-	return time.Duration(resp.TTLSeconds) * time.Second, nil
+	return time.Duration(max(resp.TTLSeconds-1, 1)) * time.Second, nil // a node counts the current second
 }
 
 // Exists reports whether a row exists, without transferring its value.
@@ -66,8 +71,10 @@ func (t *Table) Exists(ctx context.Context, hashKey, sortKey []byte) (bool, erro
 
 // SortKeyCount returns the number of rows with hashKey. The error matches [ErrUnavailable] if the
 // server cannot count them within its time limit for one request; use [Table.Scan] then.
-func (t *Table) SortKeyCount(ctx context.Context, hashKey []byte) (int64, error) {
+func (t *Table) SortKeyCount(ctx context.Context, hashKey []byte) (_ int64, err error) {
 	const op = "sort_key_count"
+	ctx, end := t.begin(ctx, op)
+	defer end.with(&err)
 	if err := t.checkHashKey(op, hashKey); err != nil {
 		return 0, err
 	}
@@ -114,8 +121,8 @@ type SortKeyRange struct {
 	Filter         Filter // applied to the sort keys in the range
 }
 
-// ReadOptions configures [Table.MultiGet] and [Table.MultiGetRange]. The server also limits each
-// response, by default to 3,000 rows, and to 64 MiB for MultiGet or 30 MiB for MultiGetRange.
+// ReadOptions configures [Table.MultiGet], [Table.MultiGetRange] and [Table.Range]. The server also
+// limits each response, by default to 3,000 rows, and to 64 MiB for MultiGet or 30 MiB otherwise.
 type ReadOptions struct {
 	MaxRows  int  // maximum number of rows; 0 means the server's limit
 	MaxBytes int  // approximate limit on sort keys and values; 0 means the server's limit
@@ -136,34 +143,54 @@ func (t *Table) MultiGet(ctx context.Context, hashKey []byte, sortKeys [][]byte,
 }
 
 // MultiGetRange atomically reads the rows of hashKey whose sort keys are in r, in ascending order.
-// complete is false if a limit in opts or on the server may have truncated the result. To continue,
-// read after the last row, or before the first one if opts.Reverse is set.
+// complete is false if a limit in opts or on the server may have truncated the result. There is
+// then at least one row. [Table.Range] reads the rest too.
+//
+// The error matches [ErrUnavailable] if the server finds no row among the millions of expired or
+// filtered ones that it can pass in a second. Range gets past those.
 func (t *Table) MultiGetRange(ctx context.Context, hashKey []byte, r SortKeyRange, opts ReadOptions) (rows []KeyValue, complete bool, err error) {
-	return t.multiGet(ctx, &wire.MultiGetRequest{
-		HashKey: hashKey, StartSortKey: r.Start, StopSortKey: r.Stop, StartInclusive: !r.StartExclusive, StopInclusive: r.StopInclusive,
-		SortKeyFilterType: wire.FilterType(r.Filter.Kind), SortKeyFilterPattern: r.Filter.Pattern, Reverse: opts.Reverse,
-	}, opts)
+	return t.multiGet(ctx, r.request(hashKey, opts.Reverse), opts)
 }
 
-func (t *Table) multiGet(ctx context.Context, args *wire.MultiGetRequest, opts ReadOptions) ([]KeyValue, bool, error) {
+func (r SortKeyRange) request(hashKey []byte, reverse bool) *wire.MultiGetRequest {
+	return &wire.MultiGetRequest{
+		HashKey: hashKey, StartSortKey: r.Start, StopSortKey: r.Stop, StartInclusive: !r.StartExclusive, StopInclusive: r.StopInclusive,
+		SortKeyFilterType: wire.FilterType(r.Filter.Kind), SortKeyFilterPattern: r.Filter.Pattern, Reverse: reverse,
+	}
+}
+
+func (t *Table) multiGet(ctx context.Context, args *wire.MultiGetRequest, opts ReadOptions) (_ []KeyValue, _ bool, err error) {
+	ctx, end := t.begin(ctx, "multi_get")
+	defer end.with(&err)
+	resp, err := t.multiGetPage(ctx, args, opts, false)
+	if err != nil {
+		return nil, false, err
+	}
+	return ownRows(resp.KVs), resp.Error == wire.StatusOK, nil
+}
+
+var foundNoRow = rule{outcome: ErrUnavailable, hint: "the server stopped at its limit before it found a row: use Range or Scan"}
+
+// multiGetPage returns a response that is complete, has rows, or if resumable, says where to go on.
+func (t *Table) multiGetPage(ctx context.Context, args *wire.MultiGetRequest, opts ReadOptions, resumable bool) (*wire.MultiGetResponse, error) {
 	const op = "multi_get"
 	if err := t.checkHashKey(op, args.HashKey); err != nil {
-		return nil, false, err
+		return nil, err
 	}
 	args.MaxKVCount, args.MaxKVSize, args.NoValue = clampInt32(opts.MaxRows), clampInt32(opts.MaxBytes), opts.NoValues
 	var resp wire.MultiGetResponse
 	q := keyed(op, wire.RPCMultiGet, read, args.HashKey, nil, args, &resp)
 	q.bytes = bytesOf(args.SortKeys)
 	if err := t.do(ctx, q); err != nil {
-		return nil, false, err
+		return nil, err
 	}
-	if resp.Error == wire.StatusIncomplete {
-		return ownRows(resp.KVs), false, nil
+	switch {
+	case resp.Error != wire.StatusIncomplete:
+		return &resp, t.status(q, resp.Error)
+	case len(resp.KVs) > 0 || resumable && resp.Resume != "":
+		return &resp, nil
 	}
-	if err := t.status(q, resp.Error); err != nil {
-		return nil, false, err
-	}
-	return ownRows(resp.KVs), true, nil
+	return nil, t.failed(q, &failure{code: statusCode(resp.Error)}, verdict{rule: foundNoRow}, errNoMore)
 }
 
 // ownRows copies rows out of a response buffer; see own.

@@ -42,14 +42,14 @@ const (
 // An error is yielded once, with a zero Row, and ends the iteration. If ctx has no deadline,
 // [Options.Timeout] applies to each request.
 func (t *Table) Scan(ctx context.Context, hashKey []byte, r SortKeyRange, opts ScanOptions) iter.Seq2[Row, error] {
-	return func(yield func(Row, error) bool) {
+	return observed(ctx, t, "scan", func(ctx context.Context, yield func(Row, error) bool) {
 		c, err := t.hashCursor(hashKey, r, opts)
 		if err != nil {
 			yield(Row{}, err)
 			return
 		}
 		c.run(ctx, yield)
-	}
+	})
 }
 
 // ScanAll returns an iterator over all rows of the table. The rows of each hash key are in sort key
@@ -89,7 +89,7 @@ func (t *Table) scanTable(ctx context.Context, opts tableScan) iter.Seq2[Row, er
 	if opts.Parallel <= 1 {
 		return t.scanPartitions(ctx, opts, 0, 1)
 	}
-	return func(yield func(Row, error) bool) { t.scanParallel(ctx, opts, yield) }
+	return observed(ctx, t, "scan_all", func(ctx context.Context, yield func(Row, error) bool) { t.scanParallel(ctx, opts, yield) })
 }
 
 // ScanSplits divides the table's partitions among n iterators (at least one), which together yield
@@ -108,13 +108,13 @@ func (t *Table) ScanSplits(ctx context.Context, n int, opts ScanOptions) []iter.
 
 // scanPartitions yields the rows of partitions first, first+step and so on, sequentially.
 func (t *Table) scanPartitions(ctx context.Context, opts tableScan, first, step int) iter.Seq2[Row, error] {
-	return func(yield func(Row, error) bool) {
+	return observed(ctx, t, "scan_all", func(ctx context.Context, yield func(Row, error) bool) {
 		for _, c := range t.cursors(ctx, opts, first, step) {
 			if !c.run(ctx, yield) {
 				return
 			}
 		}
-	}
+	})
 }
 
 // stopGrace is how long a stopped scan lets its requests finish. A cancelled request leaves a scan
@@ -202,7 +202,9 @@ func (p *parallelScan) send(rows []Row) error {
 // Count returns the number of rows in the table that pass the filters in opts. The nodes scan and
 // count the rows without transferring them. As with a scan, the result is not a snapshot, and
 // [Options.Timeout] applies to each request if ctx has no deadline.
-func (t *Table) Count(ctx context.Context, opts ScanOptions) (int64, error) {
+func (t *Table) Count(ctx context.Context, opts ScanOptions) (_ int64, err error) {
+	ctx, end := t.begin(ctx, "count")
+	defer end.with(&err)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(max(opts.Parallel, 1))
 	cursors := t.cursors(ctx, wholeTable(opts), 0, 1)
@@ -210,7 +212,7 @@ func (t *Table) Count(ctx context.Context, opts ScanOptions) (int64, error) {
 		c.args.OnlyReturnCount = true
 		g.Go(func() error { return c.each(ctx, func([]Row) error { return nil }) })
 	}
-	err := g.Wait()
+	err = g.Wait()
 	total := int64(0)
 	for _, c := range cursors {
 		total += c.counted

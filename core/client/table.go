@@ -142,18 +142,17 @@ type writeOptions struct {
 	clear bool
 }
 
-// WithTTL makes the written rows expire after d, rounded up to whole seconds and counted from the
-// start of the current second on the client's clock. A d of 0 sets no expiry, and makes
+// WithTTL makes the written rows expire after d on the client's clock. The expiry is rounded up to a
+// whole second, so they live up to a second longer, and never shorter. A d of 0 sets no expiry, and makes
 // [Table.Incr] keep the existing one. If d is negative or over 40 years, the write fails with
 // [ErrInvalid].
 func WithTTL(d time.Duration) WriteOption {
 	return func(o *writeOptions) { o.ttl, o.at = d, time.Time{} }
 }
 
-// WithExpiry makes the written rows expire at t, rounded up to a whole second. Unlike with
-// [WithTTL], the rows never expire early. If t has passed, they expire immediately; if it is over
-// 40 years away, the write fails with [ErrInvalid]. The zero time, as in [Row.Expires], is
-// equivalent to WithTTL(0).
+// WithExpiry makes the written rows expire at t, rounded up to a whole second. If t has passed,
+// they expire immediately; if it is over 40 years away, the write fails with [ErrInvalid]. The zero
+// time, as in [Row.Expires], is equivalent to WithTTL(0).
 func WithExpiry(t time.Time) WriteOption { return func(o *writeOptions) { o.ttl, o.at = 0, t } }
 
 // ClearTTL makes [Table.Incr] remove the counter's expiry, and overrides the other options there.
@@ -175,7 +174,7 @@ func (t *Table) expiry(op string, opts []WriteOption) (int32, writeOptions, erro
 		set(&o)
 	}
 	if !o.at.IsZero() {
-		expires, err := t.expiryAt(op, o.at)
+		expires, err := t.expiryAt(op, o.at, time.Now())
 		return expires, o, err
 	}
 	if o.ttl < 0 || o.ttl > maxTTL {
@@ -184,19 +183,20 @@ func (t *Table) expiry(op string, opts []WriteOption) (int32, writeOptions, erro
 	if o.ttl == 0 {
 		return 0, o, nil
 	}
-	seconds := uint32((o.ttl + time.Second - 1) / time.Second)
-	return int32(keys.ExpiryNow(time.Now()) + seconds), o, nil
+	return roundUp(time.Now().Add(o.ttl)), o, nil
 }
 
+func roundUp(at time.Time) int32 { return int32(keys.ExpiryNow(at.Add(time.Second - 1))) }
+
 // expiryAt returns the expiry of rows that must live until at.
-func (t *Table) expiryAt(op string, at time.Time) (int32, error) {
-	switch left := time.Until(at); {
+func (t *Table) expiryAt(op string, at, now time.Time) (int32, error) {
+	switch left := at.Sub(now); {
 	case left <= 0:
 		return 1, nil // the earliest, since 0 is never
 	case left > maxTTL:
 		return 0, invalid(op, t.name, "the expiry is more than %d years away", maxTTL/(365*24*time.Hour))
 	}
-	return int32(keys.ExpiryNow(at.Add(time.Second - 1))), nil
+	return roundUp(at), nil
 }
 
 // encode validates and encodes the key of a row.

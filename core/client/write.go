@@ -9,7 +9,9 @@ import (
 )
 
 // Set writes a row, replacing any existing value and expiry.
-func (t *Table) Set(ctx context.Context, hashKey, sortKey, value []byte, opts ...WriteOption) error {
+func (t *Table) Set(ctx context.Context, hashKey, sortKey, value []byte, opts ...WriteOption) (err error) {
+	ctx, end := t.begin(ctx, "set")
+	defer end.with(&err)
 	key, err := t.encode("set", hashKey, sortKey)
 	if err != nil {
 		return err
@@ -29,7 +31,9 @@ func (t *Table) Set(ctx context.Context, hashKey, sortKey, value []byte, opts ..
 }
 
 // Delete deletes a row. Deleting a row that does not exist is not an error.
-func (t *Table) Delete(ctx context.Context, hashKey, sortKey []byte) error {
+func (t *Table) Delete(ctx context.Context, hashKey, sortKey []byte) (err error) {
+	ctx, end := t.begin(ctx, "delete")
+	defer end.with(&err)
 	key, err := t.encode("delete", hashKey, sortKey)
 	if err != nil {
 		return err
@@ -44,8 +48,10 @@ func (t *Table) Delete(ctx context.Context, hashKey, sortKey []byte) error {
 
 // MultiSet atomically writes rows of one hash key. If a sort key appears more than once, its last
 // value wins. The error matches [ErrInvalid] if hashKey or rows is empty.
-func (t *Table) MultiSet(ctx context.Context, hashKey []byte, rows []KeyValue, opts ...WriteOption) error {
+func (t *Table) MultiSet(ctx context.Context, hashKey []byte, rows []KeyValue, opts ...WriteOption) (err error) {
 	const op = "multi_set"
+	ctx, end := t.begin(ctx, op)
+	defer end.with(&err)
 	if err := t.checkHashKey(op, hashKey); err != nil {
 		return err
 	}
@@ -71,8 +77,10 @@ func (t *Table) MultiSet(ctx context.Context, hashKey []byte, rows []KeyValue, o
 
 // MultiDelete atomically deletes rows of one hash key, and ignores those that do not exist. The
 // error matches [ErrInvalid] if hashKey or sortKeys is empty.
-func (t *Table) MultiDelete(ctx context.Context, hashKey []byte, sortKeys [][]byte) error {
+func (t *Table) MultiDelete(ctx context.Context, hashKey []byte, sortKeys [][]byte) (err error) {
 	const op = "multi_delete"
+	ctx, end := t.begin(ctx, op)
+	defer end.with(&err)
 	if err := t.checkHashKey(op, hashKey); err != nil {
 		return err
 	}
@@ -88,9 +96,12 @@ func (t *Table) MultiDelete(ctx context.Context, hashKey []byte, sortKeys [][]by
 	return t.status(q, resp.Error)
 }
 
-// Incr atomically adds delta, which may be negative, to a counter and returns the new value. A
-// counter is stored as decimal text, and a missing or empty row counts as 0. An existing expiry is
-// kept unless opts change it.
+// Incr atomically adds delta, which may be negative, to a counter and returns the new value. An
+// existing expiry is kept unless opts change it.
+//
+// The sum is stored as decimal text, and a missing or empty row counts as 0. As in Apache Pegasus,
+// other text is read like a C literal: "010" is 8, "0x10" is 16, "08" is no integer, and leading
+// white space and a plus sign are allowed. Do not pad counters with zeros.
 //
 // If the value is not an integer or the sum overflows an int64, the row is unchanged and the error
 // matches [ErrInvalid].
@@ -118,6 +129,8 @@ func (t *Table) IncrShare(ctx context.Context, hashKey, sortKeyPrefix []byte, de
 }
 
 func (t *Table) incr(ctx context.Context, op, rpc string, hashKey, sortKey []byte, delta int64, opts []WriteOption) (none wire.IncrResponse, err error) {
+	ctx, end := t.begin(ctx, op)
+	defer end.with(&err)
 	key, err := t.encode(op, hashKey, sortKey)
 	if err != nil {
 		return none, err
@@ -151,8 +164,8 @@ type CheckType int32
 
 // The conditions have the row's value on the left and [Check.Operand] on the right: CheckIntLess
 // holds if value < operand, and CheckPrefix if the value begins with the operand. The CheckBytes
-// conditions compare lexicographically. The CheckInt conditions compare decimal 64-bit integers,
-// and fail with [ErrInvalid] if the value or the operand is not one.
+// conditions compare lexicographically. The CheckInt conditions compare 64-bit integers, read as
+// by [Table.Incr], and fail with [ErrInvalid] if the value or the operand is not one.
 const (
 	CheckAlways              = CheckType(wire.CheckNone)
 	CheckAbsent              = CheckType(wire.CheckValueNotExist)
@@ -194,8 +207,10 @@ type Checked struct {
 // CheckAndSet atomically tests check and, if it holds, writes the row at sortKey. The tested row
 // and the written row both belong to hashKey, and may be the same. If the check does not hold,
 // CheckAndSet returns [ErrConditionFailed].
-func (t *Table) CheckAndSet(ctx context.Context, hashKey []byte, check Check, sortKey, value []byte, opts ...WriteOption) (Checked, error) {
+func (t *Table) CheckAndSet(ctx context.Context, hashKey []byte, check Check, sortKey, value []byte, opts ...WriteOption) (_ Checked, err error) {
 	const op = "check_and_set"
+	ctx, end := t.begin(ctx, op)
+	defer end.with(&err)
 	if err := t.checkHashKey(op, hashKey); err != nil {
 		return Checked{}, err
 	}
@@ -243,8 +258,10 @@ func DeleteRow(sortKey []byte) Mutation { return Mutation{sortKey: sortKey, dele
 // CheckAndMutate atomically tests check and, if it holds, applies the mutations in order. All rows
 // belong to hashKey. If the check does not hold, CheckAndMutate returns [ErrConditionFailed]. The
 // error matches [ErrInvalid] if hashKey or mutations is empty.
-func (t *Table) CheckAndMutate(ctx context.Context, hashKey []byte, check Check, mutations []Mutation) (Checked, error) {
+func (t *Table) CheckAndMutate(ctx context.Context, hashKey []byte, check Check, mutations []Mutation) (_ Checked, err error) {
 	const op = "check_and_mutate"
+	ctx, end := t.begin(ctx, op)
+	defer end.with(&err)
 	if err := t.checkHashKey(op, hashKey); err != nil {
 		return Checked{}, err
 	}

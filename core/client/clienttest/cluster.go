@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
@@ -38,7 +39,8 @@ type Cluster struct {
 	leader int // index into metas, -1 for none
 	tables map[int32]*table
 	lastID int32
-	lastCX int64 // scan context id
+	lastCX int64         // scan context id
+	writes hlc.Timestamp // counts them, for their timetags
 }
 
 // server is one listening process of the cluster.

@@ -14,6 +14,7 @@
 //
 // # Differences from a real cluster
 //
+// It evaluates requests with the code of a real node, and so has its results and default limits.
 // The fake has no replicas, log, disk, TLS or access control, and never elects a leader by itself.
 // It stores table settings but does not apply them, and accepts any positive partition count.
 package clienttest

@@ -130,10 +130,10 @@ func (c *Cluster) createApp(args *wire.CreateAppRequest) wire.Message {
 		}
 		return &wire.CreateAppResponse{Err: wire.ErrOK, AppID: t.id}
 	}
-	if o.PartitionCount < 1 || o.ReplicaCount < 1 || args.AppName == "" {
+	if o.PartitionCount < 1 || o.ReplicaCount < 0 || args.AppName == "" {
 		return &wire.CreateAppResponse{Err: wire.ErrInvalidParameters}
 	}
-	return &wire.CreateAppResponse{Err: wire.ErrOK, AppID: c.create(args.AppName, int(o.PartitionCount), o.ReplicaCount, o.Envs).id}
+	return &wire.CreateAppResponse{Err: wire.ErrOK, AppID: c.create(args.AppName, int(o.PartitionCount), cmp.Or(o.ReplicaCount, 3), o.Envs).id}
 }
 
 func (c *Cluster) dropApp(args *wire.DropAppRequest) wire.Message {

@@ -4,224 +4,116 @@ import (
 	"bytes"
 	"maps"
 	"slices"
-	"strconv"
-	"time"
+	"sort"
 
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/node/kv"
 )
-
-// row is a stored value. expires is 0 for never.
-type row struct {
-	value   []byte
-	expires uint32
-}
-
-func (r row) live() bool { return !keys.Expired(r.expires, keys.ExpiryNow(time.Now())) }
 
 // partition holds rows by encoded key. The cluster's mutex guards it.
 type partition struct {
-	leader int
-	rows   map[string]row
-	order  []string // sorted keys of rows; nil if they must be sorted again
-	scans  map[int64]*scan
+	leader    int
+	rows      map[string]mutation.Value
+	sorted    snapshot // of rows; nil after a change
+	scans     map[int64]scan
+	bookmarks *kv.Bookmarks
+}
+
+// scan is a scan context.
+type scan struct {
+	*kv.Scan
+	rows snapshot
 }
 
 func newPartition(leader int) *partition {
-	return &partition{leader: leader, rows: map[string]row{}, scans: map[int64]*scan{}}
+	return &partition{leader: leader, rows: map[string]mutation.Value{}, scans: map[int64]scan{}, bookmarks: new(kv.Bookmarks)}
 }
 
-func (p *partition) forgetScans() { clear(p.scans) }
+func (p *partition) forgetScans() {
+	clear(p.scans)
+	p.bookmarks = new(kv.Bookmarks)
+}
 
 func partitionOf(key string, count int) int {
 	return int(keys.PartitionOf(keys.RouteHash([]byte(key)), int32(count)))
 }
 
-func (p *partition) get(key []byte) (row, bool) {
-	r, ok := p.rows[string(key)]
-	return r, ok && r.live()
+// Get implements kv.Reader.
+func (p *partition) Get(key []byte) (mutation.Value, bool, error) {
+	v, ok := p.rows[string(key)]
+	return v, ok, nil
 }
 
-func (p *partition) put(key string, r row) {
-	if _, ok := p.rows[key]; !ok {
-		p.order = nil
-	}
-	p.rows[key] = r
+// Iter implements kv.Rows.
+func (p *partition) Iter(lower, upper []byte) (kv.Iter, error) {
+	return p.snapshot().Iter(lower, upper)
 }
+
+func (p *partition) put(key string, v mutation.Value) { p.rows[key], p.sorted = v, nil }
 
 func (p *partition) remove(key string) {
-	if _, ok := p.rows[key]; ok {
-		p.order = nil
-		delete(p.rows, key)
-	}
+	delete(p.rows, key)
+	p.sorted = nil
 }
 
-// set stores a copy of value.
-func (p *partition) set(key, value []byte, expires int32) {
-	p.put(string(key), row{value: bytes.Clone(value), expires: uint32(expires)})
-}
-
-// span is a range of keys in order.
-type span struct {
-	start, stop                   []byte
-	startInclusive, stopInclusive bool
-	hashFilter, sortFilter        filter
-}
-
-// filter matches a hash key or a sort key.
-type filter struct {
-	kind    wire.FilterType
-	pattern []byte
-}
-
-func (f filter) match(part []byte) bool {
-	switch f.kind {
-	case wire.FilterMatchAnywhere:
-		return bytes.Contains(part, f.pattern)
-	case wire.FilterMatchPrefix:
-		return bytes.HasPrefix(part, f.pattern)
-	case wire.FilterMatchPostfix:
-		return bytes.HasSuffix(part, f.pattern)
-	}
-	return true
-}
-
-func (s *span) holds(key []byte) bool {
-	from, to := bytes.Compare(key, s.start), bytes.Compare(key, s.stop)
-	if from < 0 || from == 0 && !s.startInclusive || to > 0 || to == 0 && !s.stopInclusive {
-		return false
-	}
-	hashKey, sortKey, err := keys.Split(key)
-	return err == nil && s.hashFilter.match(hashKey) && s.sortFilter.match(sortKey)
-}
-
-// pick returns the keys of the rows in a span that have not expired, in order.
-func (p *partition) pick(s *span) []string {
-	if p.order == nil {
-		p.order = slices.Sorted(maps.Keys(p.rows))
-	}
-	var all []string
-	at, _ := slices.BinarySearch(p.order, string(s.start))
-	for _, key := range p.order[at:] {
-		if key > string(s.stop) {
-			break
-		}
-		if s.holds([]byte(key)) && p.rows[key].live() {
-			all = append(all, key)
+func (p *partition) apply(muts []mutation.Mutation, tag hlc.Timetag) {
+	for _, m := range muts {
+		if m.Op == mutation.OpDelete {
+			p.remove(string(m.Key))
+		} else {
+			p.put(string(m.Key), mutation.Value{ExpireTS: m.ExpireTS, Timetag: tag, Data: bytes.Clone(m.Value)})
 		}
 	}
-	return all
 }
 
-// scan is a scan context: the unsent rows, as they were when the scan began.
-type scan struct {
-	req  wire.GetScannerRequest
-	keys []string
-	rows []row
-}
-
-// batch moves the next rows of a scan into resp.
-func (s *scan) batch(resp *wire.ScanResponse) {
-	n := min(len(s.keys), int(s.req.BatchSize))
-	if s.req.OnlyReturnCount {
-		count := int32(n)
-		resp.KVCount = &count
-	} else {
-		for i := range n {
-			resp.KVs = append(resp.KVs, s.row(i))
+func (p *partition) snapshot() snapshot {
+	if p.sorted == nil {
+		for _, key := range slices.Sorted(maps.Keys(p.rows)) {
+			p.sorted = append(p.sorted, row{[]byte(key), p.rows[key]})
 		}
 	}
-	s.keys, s.rows = s.keys[n:], s.rows[n:]
+	return p.sorted
 }
 
-func (s *scan) row(i int) wire.KeyValue {
-	kv := wire.KeyValue{Key: []byte(s.keys[i])}
-	if !s.req.NoValue {
-		kv.Value = s.rows[i].value
-	}
-	if s.req.ReturnExpireTS {
-		expires := int32(s.rows[i].expires)
-		kv.ExpireTSSeconds = &expires
-	}
-	return kv
+type row struct {
+	key   []byte
+	value mutation.Value
 }
 
-// number parses a counter. An empty value is 0.
-func number(value []byte) (int64, bool) {
-	if len(value) == 0 {
-		return 0, true
-	}
-	n, err := strconv.ParseInt(string(value), 10, 64)
-	return n, err == nil
+// snapshot is rows in key order. It never changes.
+type snapshot []row
+
+// find returns the index of the first row at or after key.
+func (s snapshot) find(key []byte) int {
+	return sort.Search(len(s), func(i int) bool { return bytes.Compare(s[i].key, key) >= 0 })
 }
 
-// check evaluates a condition and returns a status.
-func check(kind wire.CheckType, r row, exists bool, operand []byte) int32 {
-	if kind < wire.CheckNone || kind > wire.CheckIntGreater {
-		return wire.StatusInvalidArgument
+// Iter implements kv.Rows.
+func (s snapshot) Iter(lower, upper []byte) (kv.Iter, error) {
+	if upper != nil {
+		s = s[:s.find(upper)]
 	}
-	if exists && kind >= wire.CheckIntLess {
-		return checkInt(kind, r.value, operand)
-	}
-	if holds(kind, r.value, exists, operand) {
-		return wire.StatusOK
-	}
-	return wire.StatusTryAgain
+	return &iterator{rows: s[s.find(lower):]}, nil
 }
 
-func holds(kind wire.CheckType, value []byte, exists bool, operand []byte) bool {
-	switch kind {
-	case wire.CheckNone:
-		return true
-	case wire.CheckValueNotExist:
-		return !exists
-	case wire.CheckValueNotExistOrEmpty:
-		return !exists || len(value) == 0
-	}
-	switch {
-	case !exists:
-		return false
-	case kind == wire.CheckValueExist:
-		return true
-	case kind == wire.CheckValueNotEmpty:
-		return len(value) > 0
-	case kind <= wire.CheckMatchPostfix:
-		return filter{kind: wire.FilterType(kind - wire.CheckMatchAnywhere + 1), pattern: operand}.match(value)
-	}
-	return compares(kind-wire.CheckBytesLess, bytes.Compare(value, operand))
+// iterator implements kv.Iter.
+type iterator struct {
+	rows snapshot
+	at   int
 }
 
-func checkInt(kind wire.CheckType, value, operand []byte) int32 {
-	a, err := strconv.ParseInt(string(value), 10, 64)
-	b, err2 := strconv.ParseInt(string(operand), 10, 64)
-	if err != nil || err2 != nil {
-		return wire.StatusInvalidArgument
-	}
-	order := 0
-	if a != b {
-		order = 1
-		if a < b {
-			order = -1
-		}
-	}
-	if compares(kind-wire.CheckIntLess, order) {
-		return wire.StatusOK
-	}
-	return wire.StatusTryAgain
+func (it *iterator) move(to int) bool {
+	it.at = to
+	return to >= 0 && to < len(it.rows)
 }
 
-// compares reports whether order satisfies relation, which runs from 0 (less) to 4 (greater) in the
-// order of the check types.
-func compares(relation wire.CheckType, order int) bool {
-	switch relation {
-	case 0:
-		return order < 0
-	case 1:
-		return order <= 0
-	case 2:
-		return order == 0
-	case 3:
-		return order >= 0
-	}
-	return order > 0
-}
+func (it *iterator) SeekGE(key []byte) bool         { return it.move(it.rows.find(key)) }
+func (it *iterator) SeekLT(key []byte) bool         { return it.move(it.rows.find(key) - 1) }
+func (it *iterator) Next() bool                     { return it.move(it.at + 1) }
+func (it *iterator) Prev() bool                     { return it.move(it.at - 1) }
+func (it *iterator) Key() []byte                    { return it.rows[it.at].key }
+func (it *iterator) Value() (mutation.Value, error) { return it.rows[it.at].value, nil }
+func (it *iterator) Error() error                   { return nil }
+func (it *iterator) Close() error                   { return nil }
