@@ -112,7 +112,7 @@ lint: vet ## vet and staticcheck
 
 # The folders of fixtures beside the script are named like the packages that it imports.
 PYTHON_SOURCE := bulkload/rowfile/testdata/generate.py
-PYTHON_TESTS  := test/redis/testdata/client.py cmd/internal/cli/scenarios/testdata/smoke.py
+PYTHON_TESTS  := test/redis/testdata/client.py test/redis/testdata/libraries.py cmd/internal/cli/scenarios/testdata/smoke.py
 PYTHON_TOOLS  := .cache/python-lint
 
 .PHONY: lint-python

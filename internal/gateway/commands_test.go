@@ -1,12 +1,10 @@
 package gateway
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -34,11 +32,11 @@ func TestRefusedCommandsHaveNoEffect(t *testing.T) {
 	for name := range refusals {
 		p.want(name+" a 1", "-ERR "+strings.ToUpper(name)+" is not supported: ...")
 	}
-	p.want("SET a 1 KEEPTTL\nEXPIRE a 1 NX\nLPUSH a 1\nSELECT 1", "-ERR SET with KEEPTTL is not supported...",
-		"-ERR expire with NX, XX, GT or LT is not supported...", "-ERR unknown command 'LPUSH'...",
-		"-ERR DB index is out...")
-	p.want("MULTI\nSET a 1\nINCR b\nEXEC\nGET a", "+OK", "-ERR MULTI is not...", "-ERR MULTI is not...",
-		"-EXECABORT...", "$-1")
+	p.want("LPUSH a 1\nSUBSCRIBE a\nNOPE\nSELECT 1", "-ERR unknown command 'LPUSH': lists are out of scope...",
+		"-ERR unknown command 'SUBSCRIBE': publish and subscribe are out of scope...", "-ERR unknown command 'NOPE'...", "-ERR DB index is out...")
+	p.want("MSET a 1 b 2\nMSETNX a 1 b 2\nFLUSHDB", "-"+errSeveralValues.Error(), "-CROSSSLOT...", "-ERR flushdb deletes all keys of table t, and is disabled...")
+	p.want("MULTI\nSET a 1\nINCR b\nEXEC\nGET a", "+OK", "+QUEUED", "-"+errSeveralKeys.Error(),
+		"-EXECABORT Transaction discarded: "+errSeveralKeys.Error(), "$-1")
 	p.want("GEOADD a 1 1 x", "-ERR geoadd needs a geo index: start the gateway with --geo-table")
 	p.want("MULTI\nDISCARD\nGET a", "+OK", "+OK", "$-1")
 	if f.Rows("t") != 0 {
@@ -55,7 +53,8 @@ func TestSizeLimits(t *testing.T) {
 	p.want(encode("SET", "a", x(2<<20)), "-ERR set ...")
 	p.want(encode("SET", "a", x(maxCommandBytes)), "-ERR command is too large...")
 	p.want(encode(make([]string, maxArguments+1)...), "-ERR command is too large...")
-	p.want(encode("SET", "a", x(900<<10))+"EXPIRE a 100\nTTL a", "+OK", "-ERR expire sends the value twice...", ":-1")
+	p.want(encode("SET", "a", x(900<<10))+"EXPIRE a 100\nTTL a", "+OK", ":1", ":...")
+	p.want(encode("APPEND", "a", x(900<<10))+"SETBIT a 4294967295 1", "-ERR update ...", "-ERR string exceeds...")
 	p.want("MGET"+strings.Repeat(" a", 80), "-ERR the reply exceeds 64 MiB...")
 	p.want("SET a 1 EX 2000000000\nEXPIREAT b 9000000000000000\nSTRLEN a", "-ERR set ...", ":0", ":921600")
 }
@@ -136,7 +135,7 @@ func TestExpireRacingWithAWrite(t *testing.T) {
 	} {
 		f := start(t, Options{})
 		write := sync.OnceValue(func() error { return c.write(f.table) })
-		f.on(wire.RPCCheckAndSet, func(clienttest.Request) clienttest.Action {
+		f.on(wire.RPCSwap, func(clienttest.Request) clienttest.Action {
 			if err := write(); err != nil {
 				t.Error(err)
 			}
@@ -148,28 +147,11 @@ func TestExpireRacingWithAWrite(t *testing.T) {
 	}
 }
 
-// Every attempt of EXPIRE is slow enough for an INCR to overtake it, unless that is paused.
-func TestExpireOfABusyCounter(t *testing.T) {
+func TestOldNodes(t *testing.T) {
 	f := start(t, Options{})
-	counter, other := f.dial(), f.dial()
-	counter.want("INCR a", ":1")
-	var attempts atomic.Int32
-	f.on(wire.RPCCheckAndSet, func(clienttest.Request) clienttest.Action {
-		if attempts.Add(1) > 20 {
-			return clienttest.Answer(wire.ErrOperationDisabled)
-		}
-		return clienttest.Action{Delay: 20 * time.Millisecond}
-	})
-	var expired atomic.Bool
-	other.send("EXPIRE a 990\n")
-	go func() {
-		_, _ = other.replies.Peek(1)
-		expired.Store(true)
-	}()
-	for n := 2; !expired.Load(); n++ {
-		counter.want("INCR a", fmt.Sprint(":", n))
-	}
-	other.want("TTL a", ":1", ":9...")
+	f.on(wire.RPCGetVersion, func(clienttest.Request) clienttest.Action { return clienttest.Answer(wire.ErrHandlerNotFound) })
+	f.dial().want("SET a 1\nEXPIRE a 990\nTTL a\nAPPEND a 1\nEXPIRE a 0\nEXISTS a",
+		"+OK", ":1", ":9...", "-ERR this command needs nodes of release 0.3.0...", ":1", ":0")
 }
 
 // Redis has these since 8.4, so test/redis cannot compare them.

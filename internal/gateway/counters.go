@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 	"math"
+	"math/big"
+	"regexp"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/core/client"
 )
@@ -21,7 +24,7 @@ func increment(sign int64) func(context.Context, *call) error {
 		if sign < 0 && amount == math.MinInt64 {
 			return errorf("decrement would overflow")
 		}
-		sum, err := c.table.Incr(ctx, c.key(), nil, sign*amount)
+		sum, err := c.add(ctx, sign*amount)
 		if errors.Is(err, client.ErrInvalid) {
 			return c.explainIncrement(ctx)
 		}
@@ -37,4 +40,47 @@ func (c *call) explainIncrement(ctx context.Context) error {
 		return errorf("increment or decrement would overflow")
 	}
 	return errNotInteger
+}
+
+// Redis computes with the long double of x86, which decides the digits that clients see.
+const (
+	floatBits        = 64
+	floatMaxExponent = 16384
+	maxFloatBytes    = 5 << 10
+)
+
+var floatSyntax = regexp.MustCompile(`^[-+]?((\d+\.?\d*|\.\d+)([eE][-+]?\d{1,5})?|[iI]nf)$`)
+
+func parseLongDouble(text []byte) (*big.Float, error) {
+	if len(text) < maxFloatBytes && floatSyntax.Match(text) {
+		f, _, err := big.ParseFloat(string(text), 10, floatBits, big.ToNearestEven)
+		if err == nil && max(f.MantExp(nil), -f.MantExp(nil)) <= floatMaxExponent {
+			return f, nil
+		}
+	}
+	return nil, errorf("value is not a valid float")
+}
+
+func incrementFloat(ctx context.Context, c *call) error {
+	amount, err := parseLongDouble(c.args[1])
+	if err != nil {
+		return err
+	}
+	return c.rewrite(ctx, func(r *row) (err error) {
+		sum := new(big.Float)
+		if r.Value != nil {
+			if sum, err = parseLongDouble(r.Value); err != nil {
+				return err
+			}
+		}
+		if sum.IsInf() || amount.IsInf() || sum.Add(sum, amount).MantExp(nil) > floatMaxExponent {
+			return errorf("increment would produce NaN or Infinity")
+		}
+		text := strings.TrimSuffix(strings.TrimRight(sum.Text('f', 17), "0"), ".")
+		if text == "-0" {
+			text = "0"
+		}
+		c.text(text)
+		return r.set([]byte(text), r.Expires)
+	})
 }

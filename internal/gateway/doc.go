@@ -6,13 +6,17 @@
 // runs them in stages, and writes the replies. A stage is a run of commands that have arrived
 // together and have one key each, or any single other command.
 //
+// What no single request of the SDK can do runs on a copy of the key's row, which client.Table.Update
+// then stores if the key has not changed meanwhile. Otherwise it runs again.
+//
 // (gateway.R1) Replies are in the order of the commands, and a connection's commands on one key
 // take effect in that order. Commands of one stage on different keys run concurrently.
 //
-// (gateway.R2) A string command is atomic for each key. A command that needs more is refused and
-// has no effect.
+// (gateway.R2) A string command is atomic for each key, and so are a script and a transaction on
+// one key. What needs more is refused and has no effect, unless Options.AtomicPerKey accepts it.
 //
-// (gateway.R3) After an error other than OUTCOMEUNKNOWN, a command has changed nothing.
+// (gateway.R3) After an error other than OUTCOMEUNKNOWN, a command has changed nothing. An error that
+// a script returns as its result is no such error.
 //
 // (gateway.R4) A key never expires before the time that was asked for, given synchronized clocks.
 //
@@ -22,7 +26,6 @@
 // (gateway.R6) A command uses the tables that have the configured names, or had them within the last
 // two seconds, given a control plane that answers.
 //
-// Replies are encoded, and inline commands split, by github.com/tidwall/redcon. Its server and its
-// array parsers are not used, because they trust the lengths that a client declares: they buffer
-// without a limit, panic on a length that overflows, and spin on a huge count.
+// Replies are encoded by github.com/tidwall/redcon. Its server and its parsers are not used for
+// clients, because they trust the lengths that a client declares, and read escapes unlike Redis.
 package gateway

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -34,14 +35,18 @@ func errorText(err error) string {
 		return string(own)
 	}
 	switch {
+	case errors.As(err, new(keyNeeded)):
+		return errSecondKey.Error()
 	case errors.Is(err, client.ErrOutcomeUnknown):
 		return "OUTCOMEUNKNOWN the write may or may not take effect: " + err.Error()
 	case errors.Is(err, client.ErrTableNotFound):
 		return "ERR " + ExplainMissingTable(err).Error()
 	case errors.Is(err, client.ErrDenied):
 		return "NOPERM " + explainDenial(err)
-	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrBusy):
+	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrBusy), errors.Is(err, context.DeadlineExceeded):
 		return "UNAVAILABLE " + err.Error()
+	case errors.Is(err, client.ErrUnsupported):
+		return "ERR this command needs nodes of release 0.3.0 or later: " + err.Error()
 	}
 	return "ERR " + err.Error()
 }
@@ -59,7 +64,7 @@ func explainDenial(err error) string {
 	switch failed.Op {
 	case "set", "delete":
 		roles = "the role write"
-	case "incr", "check_and_set", "check_and_mutate":
+	case "incr", "check_and_set", "check_and_mutate", "update":
 		roles = "the roles read and write"
 	case "open_table":
 		roles = "the role read or write"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strconv"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
@@ -38,94 +39,134 @@ func (f timeFormat) parse(command string, arg []byte, mustBePositive bool) (time
 	return time.UnixMilli(base + n*f.unitMillis), nil
 }
 
-// writeOptions returns the expiry of a new value. It is a point in time because client.WithTTL counts
-// from the start of the current second, and a lock must not be released early (R4).
-func (f timeFormat) writeOptions(command string, arg []byte) ([]client.WriteOption, error) {
-	at, err := f.parse(command, arg, true)
-	return []client.WriteOption{client.WithExpiry(at)}, err
-}
-
-// What TTL and PTTL answer instead of a time.
+// What TTL and its variants answer instead of a time.
 const (
 	ttlOfMissingKey   = -2
 	ttlOfPermanentKey = -1
 )
 
-func secondsToLive(ctx context.Context, c *call) error {
-	ttl, err := c.table.TTL(ctx, c.key(), nil)
-	switch {
-	case errors.Is(err, client.ErrNotFound):
-		c.integer(ttlOfMissingKey)
-		return nil
-	case ttl == client.NoTTL:
-		c.integer(ttlOfPermanentKey)
-	default:
-		// A node counts the current second as a whole one. Only the others are certain to remain.
-		c.integer(int64(max(ttl-time.Second, 0) / time.Second))
+// showExpiry returns TTL, PTTL, EXPIRETIME or PEXPIRETIME.
+func showExpiry(f timeFormat) func(context.Context, *call) error {
+	return func(ctx context.Context, c *call) error {
+		at, exists, err := c.expiry(ctx)
+		switch {
+		case !exists:
+			c.integer(ttlOfMissingKey)
+		case at.IsZero():
+			c.integer(ttlOfPermanentKey)
+		case f.relative:
+			c.integer(max(time.Until(at).Milliseconds(), 1) / f.unitMillis) // it was alive at the node
+		default:
+			c.integer(at.UnixMilli() / f.unitMillis)
+		}
+		return err
 	}
-	return err
 }
 
-// millisecondsToLive scans the key's one row, because only a scan returns the time of an expiry.
-func millisecondsToLive(ctx context.Context, c *call) error {
-	left := int64(ttlOfMissingKey)
-	emptySortKey := client.SortKeyRange{Stop: []byte{0}}
-	for row, err := range c.table.Scan(ctx, c.key(), emptySortKey, client.ScanOptions{NoValues: true, WithTTL: true}) {
-		switch {
-		case err != nil:
-			return err
-		case row.Expires.IsZero():
-			left = ttlOfPermanentKey
-		default:
-			left = max(time.Until(row.Expires).Milliseconds(), 1) // it was alive at the node
+// expiryConditions are the options of EXPIRE.
+type expiryConditions struct{ nx, xx, gt, lt bool }
+
+func parseConditions(options [][]byte) (e expiryConditions, _ error) {
+	flags := map[string]*bool{"nx": &e.nx, "xx": &e.xx, "gt": &e.gt, "lt": &e.lt}
+	for _, option := range options {
+		flag := flags[keyword(option)]
+		if flag == nil {
+			return e, errorf("Unsupported option %s", clip(option))
 		}
+		*flag = true
 	}
-	c.integer(left)
-	return nil
+	switch {
+	case e.nx && (e.xx || e.gt || e.lt):
+		return e, errorf("NX and XX, GT or LT options at the same time are not compatible")
+	case e.gt && e.lt:
+		return e, errorf("GT and LT options at the same time are not compatible")
+	}
+	return e, nil
+}
+
+func (e expiryConditions) allow(old, next time.Time) bool {
+	if old.IsZero() { // it counts as infinite
+		return !e.xx && !e.gt
+	}
+	next = roundUp(next)
+	return !e.nx && (!e.gt || next.After(old)) && (!e.lt || next.Before(old))
 }
 
 // expire returns EXPIRE or one of its variants.
 func expire(format timeFormat) func(context.Context, *call) error {
 	return func(ctx context.Context, c *call) error {
-		if len(c.args) > 2 {
-			return errorf("%s with NX, XX, GT or LT is not supported: %s", c.command.name, readsExpiry)
+		conditions, err := parseConditions(c.args[2:])
+		if err != nil {
+			return err
 		}
 		at, err := format.parse(c.command.name, c.args[1], false)
 		if err != nil {
 			return err
 		}
-		var existed bool
-		if at.After(time.Now()) {
-			existed, err = c.setExpiry(ctx, at)
-		} else {
-			_, existed, err = remove(ctx, c.table, c.key(), false)
+		if past := time.UnixMilli(0); at.Before(past) { // the zero time would mean never
+			at = past
 		}
-		c.flag(existed)
+		var done bool
+		err = c.rewrite(ctx, func(r *row) error {
+			if done = r.Value != nil && conditions.allow(r.Expires, at); !done {
+				return nil
+			}
+			return r.set(r.Value, at)
+		})
+		if errors.Is(err, client.ErrUnsupported) && len(c.args) == 2 {
+			done, err = c.expireOnOldNode(ctx, at)
+		}
+		c.flag(done)
 		return err
 	}
 }
 
-// setExpiry rewrites a value with another expiry, which is the only way to change it. The write is
-// conditional on the value, so it neither undoes a concurrent write nor revives a deleted key.
-func (c *call) setExpiry(ctx context.Context, at time.Time) (existed bool, err error) {
+// expireOnOldNode serves release 0.2.0, which has no client.Table.Update. The write is conditional on
+// the value, so it neither undoes a concurrent write nor revives a deleted key.
+func (c *call) expireOnOldNode(ctx context.Context, at time.Time) (existed bool, err error) {
 	value, err := c.load(ctx)
-	var resume func()
-	for lost := false; err == nil && value != nil && !existed; lost = true { // until ctx ends
-		if lost && resume == nil {
-			resume = c.session.gateway.pauses.begin(c.key())
-		}
-		value, existed, err = c.assign(ctx, assignment{
-			value:  value,
-			check:  client.Check{Type: client.CheckBytesEqual, Operand: value, ReturnValue: true},
-			expiry: []client.WriteOption{client.WithExpiry(at)},
-		})
-	}
-	if resume != nil {
-		resume()
-	}
-	if errors.Is(err, client.ErrTooLarge) {
-		return false, errorf("%s sends the value twice, which exceeds limits.write_request_bytes: use SET with EX",
-			c.command.name)
+	for err == nil && value != nil && !existed { // until ctx ends
+		unchanged := client.Check{Type: client.CheckBytesEqual, Operand: value, ReturnValue: true}
+		value, existed, err = c.assign(ctx, c.key(), assignment{value: value, check: unchanged, expires: at})
 	}
 	return existed, err
+}
+
+func persist(ctx context.Context, c *call) error {
+	return c.rewrite(ctx, func(r *row) error {
+		if c.flag(!r.Expires.IsZero()); r.Expires.IsZero() {
+			return nil
+		}
+		return r.set(r.Value, time.Time{})
+	})
+}
+
+func getExpiring(ctx context.Context, c *call) error {
+	if len(c.args) == 1 {
+		return get(ctx, c)
+	}
+	format, timed := setExpiries[keyword(c.args[1])]
+	if !(timed && len(c.args) == 3 || keyword(c.args[1]) == "persist" && len(c.args) == 2) {
+		return errSyntax
+	}
+	return c.rewrite(ctx, func(r *row) (err error) {
+		if c.value(r.Value); r.Value == nil || !timed && r.Expires.IsZero() {
+			return nil
+		}
+		var at time.Time
+		if timed {
+			if at, err = format.parse(c.command.name, c.args[2], true); err != nil {
+				return err
+			}
+		}
+		return r.set(r.Value, at)
+	})
+}
+
+func serverTime(_ context.Context, c *call) error {
+	now := time.Now()
+	c.array(2)
+	c.text(strconv.FormatInt(now.Unix(), 10))
+	c.text(strconv.Itoa(now.Nanosecond() / 1000))
+	return nil
 }

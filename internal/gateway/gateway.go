@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/gateway/script"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -43,6 +44,11 @@ type Options struct {
 	MaxConnections int
 	// Pipeline bounds the commands of a stage. With 1, all commands of a connection run in order.
 	Pipeline int
+	// AtomicPerKey accepts MSET, and transactions without WATCH, on several keys. They are then atomic
+	// for each key only.
+	AtomicPerKey bool
+	// AllowFlush accepts FLUSHDB and FLUSHALL. They leave geo sets, so it excludes GeoTable.
+	AllowFlush bool
 	// Version is reported by INFO.
 	Version string
 	// Logger receives failed logins, refused connections and outages. Default: none.
@@ -56,7 +62,9 @@ type Gateway struct {
 	shared  *client.Client // of all connections; nil if they bring tokens
 	logins  *logins        // nil if they do not
 	workers *workers
-	pauses  pauses
+	updates updates
+	scripts scripts
+	lua     *script.Pool
 	monitor monitor
 	warning rate.Sometimes
 
@@ -67,6 +75,7 @@ type Gateway struct {
 	rejected    atomic.Int64
 	commands    atomic.Int64
 	inboxBytes  atomic.Int64 // in all inboxes
+	queuedBytes atomic.Int64 // in all transactions
 }
 
 // Open returns a gateway, which the caller closes. The tables need not exist yet.
@@ -79,7 +88,7 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	opts.Cluster.OnMove = func(m client.Move) {
 		opts.Logger.Warn("the table has moved to another site", "table", m.Table, "from", m.From, "to", m.To, "all_writes_kept", m.Complete)
 	}
-	g := &Gateway{opts: opts, began: time.Now(), workers: newWorkers()}
+	g := &Gateway{opts: opts, began: time.Now(), workers: newWorkers(), lua: script.NewPool()}
 	g.openMonitor()
 	g.warning.First, g.warning.Interval = 10, time.Second
 	g.keyOutages.log = opts.Logger.With("table", opts.Table)
@@ -100,6 +109,7 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 // Close closes the connections to the cluster. Call it once, after Serve has returned.
 func (g *Gateway) Close() error {
 	g.workers.close()
+	g.lua.Close()
 	if g.logins != nil {
 		return g.logins.close()
 	}

@@ -78,7 +78,7 @@ func describeCommands(_ context.Context, c *call) error {
 }
 
 // keyPositions are the first key, the last key and the step between keys, as COMMAND reports them.
-var keyPositions = map[scope][3]int64{oneKey: {1, 1, 1}, allKeys: {1, -1, 1}, geoSet: {1, 1, 1}}
+var keyPositions = map[scope][3]int64{oneKey: {1, 1, 1}, allKeys: {1, -1, 1}, keysAndValues: {1, -1, 2}, geoSet: {1, 1, 1}}
 
 func (r *reply) describe(cmd *command) {
 	if cmd == nil {

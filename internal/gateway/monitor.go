@@ -78,6 +78,7 @@ func (g *Gateway) observe(stage []call, began time.Time) {
 		c := &stage[i]
 		g.count(c)
 		switch {
+		case c.local:
 		case c.err == nil && c.command.writes:
 			succeeded, opened = true, true
 		case c.err == nil:

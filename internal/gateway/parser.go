@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"math"
 	"strconv"
-
-	"github.com/tidwall/redcon"
 )
 
 const (
@@ -146,14 +144,13 @@ func (p *parser) inline() (progress bool, err error) {
 	}
 	line := p.buf[:end+1]
 	p.buf = p.buf[end+1:]
-	if len(bytes.TrimSpace(line)) == 0 {
-		return true, nil
-	}
-	command, err := redcon.Parse(line)
-	if err != nil {
+	args, ok := splitInline(line)
+	if !ok {
 		return false, protocolError("unbalanced quotes in request")
 	}
-	p.partial = request{args: command.Args, bytes: len(line) + len(command.Args)*argumentOverheadBytes}
+	if len(args) > 0 {
+		p.partial = request{args: args, bytes: len(line) + len(args)*argumentOverheadBytes}
+	}
 	return true, nil
 }
 

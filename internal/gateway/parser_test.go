@@ -34,8 +34,10 @@ var parserCases = map[string][]string{
 	"*2\r\n$3\r\nGET\r\n$0\r\n\r\n*1\r\n$2\r\n\r\n\r\n": {`["GET" ""]`, `["\r\n"]`},
 	"*0\r\n*-1\r\n\r\n  \nPING\n":                       {`["PING"]`},
 	"set k \"a b\"\r\n$5 x\r\n":                         {`["set" "k" "a b"]`, `["$5" "x"]`},
-	"*2\r\n$3\r\nGET\r\n":                               nil,
-	"*2147483647\r\n$536870912\r\nabc":                  nil,
+	`a"\xc3\xa9\xg\a\"\q" '\n\'' ""` + "\tb\n":          {`["aéxg\a\"q" "\\n'" "" "b"]`},
+	"'a'b\n":                           {"unbalanced quotes in request"},
+	"*2\r\n$3\r\nGET\r\n":              nil,
+	"*2147483647\r\n$536870912\r\nabc": nil,
 
 	"*2\r\n$200\r\n" + strings.Repeat("x", 200) + "\r\n$1\r\ny\r\nPING\n": {"too large", `["PING"]`},
 	"*9\r\n" + strings.Repeat("$0\r\n\r\n", 9) + "PING\n":                 {"too large", `["PING"]`},

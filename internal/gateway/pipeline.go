@@ -20,25 +20,64 @@ type call struct {
 	args    [][]byte      // without the command's name
 	table   *client.Table // nil for a command that does not reach the cluster
 	err     error         // what the reply reports, if anything
+	local   bool          // its success says nothing about the cluster
+
+	row            *row         // of the script or transaction that it is part of, if any
+	transaction    *transaction // of EXEC
+	digest, script string       // of EVAL; both empty if the script is unknown
 }
 
-// key is the first argument, which the stage is ordered by.
+// key is the first argument.
 func (c *call) key() []byte { return c.args[0] }
+
+// onlyKey returns the key of a command that has at most one, or nil.
+func (c *call) onlyKey() []byte {
+	if keys := c.command.keys(c.args); len(keys) > 0 {
+		return keys[0]
+	}
+	return nil
+}
 
 // submit adds a request to the stage if it can join it, and otherwise runs it after the stage.
 func (s *session) submit(ctx context.Context, r request) {
 	s.gateway.commands.Add(1)
 	c, err := s.prepare(r)
-	if err == nil && c.command.hasOneKey(c.args) {
-		s.stage, s.stageBytes = append(s.stage, c), s.stageBytes+r.bytes
-		if len(s.stage) >= s.gateway.opts.Pipeline || s.stageBytes >= maxStageBytes {
-			s.runStage(ctx)
-		}
+	if err == nil && c.command.before == nil && !s.transaction.open && c.command.hasOneKey(c.args) {
+		s.join(ctx, c, r)
+	} else {
+		s.submitOther(ctx, c, r, err)
+	}
+}
+
+func (s *session) join(ctx context.Context, c call, r request) {
+	s.stage, s.stageBytes = append(s.stage, c), s.stageBytes+r.bytes
+	if len(s.stage) >= s.gateway.opts.Pipeline || s.stageBytes >= maxStageBytes {
+		s.runStage(ctx)
+	}
+}
+
+// submitOther is apart from submit because here c escapes to the heap. err is that of prepare.
+func (s *session) submitOther(ctx context.Context, c call, r request, err error) {
+	queued := s.transaction.open && (err != nil || !c.command.controls)
+	if err == nil && c.command.before != nil {
+		err = c.command.before(&c)
+	}
+	if queued && err == nil {
+		err = s.queue(c, r)
+	}
+	if queued && err != nil {
+		s.transaction.refuse(err)
+	}
+	if err == nil && !queued && c.command.hasOneKey(c.args) {
+		s.join(ctx, c, r)
 		return
 	}
 	s.runStage(ctx)
 	switch {
 	case s.ended || ctx.Err() != nil:
+	case queued && err == nil:
+		s.send([]byte("+QUEUED\r\n"))
+		s.gateway.count(&c)
 	case err != nil:
 		s.send(c.finish(err))
 		s.gateway.count(&c)
@@ -68,15 +107,22 @@ func (s *session) runStage(ctx context.Context) {
 	case len(s.stage) > 1 && !slices.ContainsFunc(s.stage, isNotGet):
 		getTogether(ctx, table, s.stage)
 	default:
-		s.gateway.workers.inKeyOrder(len(s.stage), len(s.stage), func(i int) []byte { return s.stage[i].key() },
+		s.gateway.workers.inKeyOrder(len(s.stage), len(s.stage), func(i int) []byte { return s.stage[i].onlyKey() },
 			func(i int) {
 				s.stage[i].execute(ctx, table)
 			})
 	}
 	s.gateway.observe(s.stage, began)
 	for i := range s.stage {
-		s.gateway.outagesOf(s.stage[i].command).observe(s.stage[i].err)
-		s.send(s.stage[i].buf)
+		c := &s.stage[i]
+		if !c.local {
+			s.gateway.outagesOf(c.command).observe(c.err)
+		}
+		if c.hangsUp() {
+			s.ended = true
+			break
+		}
+		s.send(c.buf)
 	}
 	s.flush()
 	clear(s.stage)
@@ -84,9 +130,6 @@ func (s *session) runStage(ctx context.Context) {
 }
 
 func (c *call) execute(ctx context.Context, table *client.Table) {
-	if c.command.writes {
-		c.session.gateway.pauses.wait(ctx, c.key())
-	}
 	c.table = table
 	c.finish(c.command.run(ctx, c))
 }

@@ -1,54 +1,49 @@
 package gateway
 
-import "context"
+import (
+	"slices"
+	"strings"
+)
 
-// Why commands cannot keep the atomicity that they have in Redis (R2).
+// Why commands are missing.
 const (
-	acrossKeys  = "Pegasus cannot write several keys atomically; send one command for each key, in a pipeline"
-	keepsExpiry = "Pegasus cannot rewrite a value and keep its expiry atomically; use SET with EX"
-	readsExpiry = "Pegasus cannot check a key's expiry and change it atomically; use plain EXPIRE, or SET"
-	noScripts   = "Pegasus runs no scripts; for a lock, use SET with NX, SET with IFEQ and DELEX with IFEQ"
-	noMulti     = "Pegasus has no transactions; use a pipeline without MULTI, such as pipeline(transaction=False)"
-	noListing   = "use pegasus kv scan or pegasus kv count"
-	noStore     = "Pegasus cannot write a set atomically"
-	noFlush     = "drop the table and create it again"
+	acrossKeys = "Pegasus is atomic for one key, and this command needs several; send one command for each key"
+	noStore    = "Pegasus cannot write a set atomically"
+	noFunction = "the gateway stores no functions; use EVAL"
 )
 
 // refusals explains the missing commands that an application of strings is likely to try.
 var refusals = map[string]string{
-	"mset": acrossKeys, "msetnx": acrossKeys, "rename": acrossKeys, "renamenx": acrossKeys, "copy": acrossKeys,
-	"append": keepsExpiry, "setrange": keepsExpiry, "setbit": keepsExpiry, "incrbyfloat": keepsExpiry,
-	"persist": readsExpiry,
-	"eval":    noScripts, "evalsha": noScripts, "script": noScripts, "fcall": noScripts,
-	"watch": noMulti,
-	"keys":  noListing, "scan": noListing, "dbsize": noListing,
+	"rename": acrossKeys, "renamenx": acrossKeys, "copy": acrossKeys, "bitop": acrossKeys, "lcs": acrossKeys,
+	"fcall": noFunction, "fcall_ro": noFunction, "function": noFunction,
 	"geosearchstore": noStore,
-	"flushdb":        noFlush, "flushall": noFlush,
 }
 
-const errNoTransactions = redisError("ERR MULTI is not supported: " + noMulti)
-
-// multi begins a transaction in which every command is refused. Refusing MULTI itself would not do:
-// clients send the whole transaction at once, and its commands would then run one by one.
-func multi(_ context.Context, c *call) error {
-	c.session.inMulti = true
-	c.ok()
-	return nil
+// outOfScope has the commands of the other types of Redis.
+var outOfScope = map[string]string{
+	"hashes": "hdel hexists hexpire hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hsetnx hstrlen hvals",
+	"lists": "blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim " +
+		"rpop rpoplpush rpush rpushx",
+	"sets": "sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove spop srandmember srem " +
+		"sscan sunion sunionstore",
+	"sorted sets": "bzmpop bzpopmax bzpopmin zadd zcard zcount zdiff zdiffstore zincrby zinter zintercard zinterstore zlexcount zmpop " +
+		"zmscore zpopmax zpopmin zrandmember zrange zrangebylex zrangebyscore zrangestore zrank zremrangebylex zremrangebyrank " +
+		"zremrangebyscore zrevrange zrevrangebylex zrevrangebyscore zrevrank zscan zscore zunion zunionstore",
+	"streams":               "xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim",
+	"HyperLogLogs":          "pfadd pfcount pfmerge",
+	"publish and subscribe": "psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe",
 }
 
-func exec(_ context.Context, c *call) error {
-	if !c.session.inMulti {
-		return errorf("EXEC without MULTI")
+// unknownCommand says why a command is refused. For one without a reason of its own, the error begins
+// like that of Redis, which clients match to detect features.
+func unknownCommand(name string, typed []byte) error {
+	if reason, known := refusals[name]; known {
+		return errorf("%s is not supported: %s", strings.ToUpper(name), reason)
 	}
-	c.session.inMulti = false
-	return redisError("EXECABORT Transaction discarded: " + noMulti)
-}
-
-func discard(_ context.Context, c *call) error {
-	if !c.session.inMulti {
-		return errorf("DISCARD without MULTI")
+	for kind, names := range outOfScope {
+		if slices.Contains(strings.Fields(names), name) {
+			return errorf("unknown command '%s': %s are out of scope for the Pegasus gateway, which has only strings", clip(typed), kind)
+		}
 	}
-	c.session.inMulti = false
-	c.ok()
-	return nil
+	return errorf("unknown command '%s': the Pegasus gateway implements those in COMMAND LIST", clip(typed))
 }

@@ -42,7 +42,8 @@ type session struct {
 	logout  func()         // releases cluster
 	resp3   bool
 	name    []byte
-	inMulti bool
+
+	transaction transaction
 }
 
 func newSession(g *Gateway, id int64, conn net.Conn) *session {
@@ -73,6 +74,7 @@ func (s *session) run(ctx context.Context) {
 	s.serve(ctx)
 
 	close(served)
+	s.endTransaction()
 	s.logout()
 	s.inbox.discard()
 	if conn, ok := s.conn.(interface{ CloseWrite() error }); ok {

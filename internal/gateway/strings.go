@@ -2,20 +2,10 @@ package gateway
 
 import (
 	"context"
-	"errors"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/client"
 )
-
-// load returns the value of the call's key, or nil if it does not exist.
-func (c *call) load(ctx context.Context) ([]byte, error) {
-	value, err := c.table.Get(ctx, c.key(), nil)
-	if errors.Is(err, client.ErrNotFound) {
-		return nil, nil
-	}
-	return value, err
-}
 
 func get(ctx context.Context, c *call) error {
 	value, err := c.load(ctx)
@@ -30,7 +20,7 @@ func strlen(ctx context.Context, c *call) error {
 }
 
 func keyType(ctx context.Context, c *call) error {
-	found, err := c.table.Exists(ctx, c.key(), nil)
+	found, err := c.exists(ctx, c.key())
 	if found {
 		c.status("string")
 	} else {
@@ -39,38 +29,9 @@ func keyType(ctx context.Context, c *call) error {
 	return err
 }
 
-// assignment is a write of one value.
-type assignment struct {
-	value  []byte
-	check  client.Check // the zero Check always holds
-	expiry []client.WriteOption
-}
-
 // allows reports whether a has no condition other than this one.
 func (a assignment) allows(condition client.CheckType) bool {
 	return a.check.Type == client.CheckAlways || a.check.Type == condition
-}
-
-// assign returns whether the check held, and the previous value if the check asks for it.
-func (c *call) assign(ctx context.Context, a assignment) (previous []byte, done bool, err error) {
-	if a.check.Type == client.CheckAlways && !a.check.ReturnValue { // this needs no role to read
-		return nil, true, c.table.Set(ctx, c.key(), nil, a.value, a.expiry...)
-	}
-	return conditional(c.table.CheckAndSet(ctx, c.key(), a.check, nil, a.value, a.expiry...))
-}
-
-// remove deletes a key, and returns its value if that is wanted.
-func remove(ctx context.Context, t *client.Table, key []byte, wantValue bool) (value []byte, existed bool, err error) {
-	check := client.Check{Type: client.CheckPresent, ReturnValue: wantValue}
-	return conditional(t.CheckAndMutate(ctx, key, check, []client.Mutation{client.DeleteRow(nil)}))
-}
-
-// conditional turns a failed condition from an error into a result.
-func conditional(checked client.Checked, err error) (previous []byte, held bool, _ error) {
-	if errors.Is(err, client.ErrConditionFailed) {
-		return checked.Value, false, nil
-	}
-	return checked.Value, err == nil, err
 }
 
 func set(ctx context.Context, c *call) error {
@@ -78,7 +39,7 @@ func set(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	previous, done, err := c.assign(ctx, a)
+	previous, done, err := c.assign(ctx, c.key(), a)
 	switch {
 	case a.check.ReturnValue:
 		c.value(previous)
@@ -112,9 +73,9 @@ func parseSet(value []byte, options [][]byte) (a assignment, err error) {
 			a.check.Type, a.check.Operand = client.CheckBytesEqual, options[i]
 		case option == "get":
 			a.check.ReturnValue = true
-		case option == "keepttl":
-			return a, errorf("SET with KEEPTTL is not supported: %s", keepsExpiry)
-		case isExpiry && i+1 < len(options) && (format == timeFormat{} || format == given):
+		case option == "keepttl" && format == timeFormat{}:
+			a.keepTTL = true
+		case isExpiry && !a.keepTTL && i+1 < len(options) && (format == timeFormat{} || format == given):
 			i++
 			format, when = given, options[i]
 		default:
@@ -122,13 +83,13 @@ func parseSet(value []byte, options [][]byte) (a assignment, err error) {
 		}
 	}
 	if format != (timeFormat{}) {
-		a.expiry, err = format.writeOptions("set", when)
+		a.expires, err = format.parse("set", when, true)
 	}
 	return a, err
 }
 
 func setNX(ctx context.Context, c *call) error {
-	_, done, err := c.assign(ctx, assignment{value: c.args[1], check: client.Check{Type: client.CheckAbsent}})
+	_, done, err := c.assign(ctx, c.key(), assignment{value: c.args[1], check: client.Check{Type: client.CheckAbsent}})
 	c.flag(done)
 	return err
 }
@@ -136,24 +97,24 @@ func setNX(ctx context.Context, c *call) error {
 // setExpiring returns SETEX or PSETEX.
 func setExpiring(format timeFormat) func(context.Context, *call) error {
 	return func(ctx context.Context, c *call) error {
-		expiry, err := format.writeOptions(c.command.name, c.args[1])
+		at, err := format.parse(c.command.name, c.args[1], true)
 		if err != nil {
 			return err
 		}
-		_, _, err = c.assign(ctx, assignment{value: c.args[2], expiry: expiry})
+		_, _, err = c.assign(ctx, c.key(), assignment{value: c.args[2], expires: at})
 		c.ok()
 		return err
 	}
 }
 
 func getSet(ctx context.Context, c *call) error {
-	previous, _, err := c.assign(ctx, assignment{value: c.args[1], check: client.Check{ReturnValue: true}})
+	previous, _, err := c.assign(ctx, c.key(), assignment{value: c.args[1], check: client.Check{ReturnValue: true}})
 	c.value(previous)
 	return err
 }
 
 func getDel(ctx context.Context, c *call) error {
-	value, _, err := remove(ctx, c.table, c.key(), true)
+	value, _, err := c.remove(ctx, c.key(), client.Check{Type: client.CheckPresent, ReturnValue: true})
 	c.value(value)
 	return err
 }
@@ -170,7 +131,7 @@ func delEx(ctx context.Context, c *call) error {
 	default:
 		return unknownOption(keyword(c.args[1]))
 	}
-	_, deleted, err := conditional(c.table.CheckAndMutate(ctx, c.key(), check, []client.Mutation{client.DeleteRow(nil)}))
+	_, deleted, err := c.remove(ctx, c.key(), check)
 	c.flag(deleted)
 	return err
 }

@@ -2,6 +2,7 @@ package redis
 
 import (
 	"fmt"
+	"hash/crc32"
 	"net"
 	"os"
 	"os/exec"
@@ -83,35 +84,44 @@ func (s servers) testGoRedis(t *testing.T) {
 	}
 	c := goRedis(t, goredis.Options{Addr: s.gateway})
 	_, err := c.TxPipelined(ctx, func(p goredis.Pipeliner) error { return p.Set(ctx, "go:tx", "1", 0).Err() })
-	if err == nil || !strings.Contains(err.Error(), "no transactions") || c.Get(ctx, "go:tx").Err() != goredis.Nil {
+	if err != nil || c.Get(ctx, "go:tx").Val() != "1" {
 		t.Errorf("a transaction: %v, and then %v", err, c.Get(ctx, "go:tx"))
 	}
 }
 
-// python returns an interpreter that has redis-py. The first run installs it below .cache.
+// python returns an interpreter that has the libraries. The first run installs it below .cache.
 func python(t *testing.T) string {
-	const version = "8.2.1"
-	dir, err := filepath.Abs("../../.cache/redis-py-" + version)
+	dir := installed(t, "python", "testdata/requirements.txt", "PyPI, and Python with venv: sudo apt-get install python3-venv", func(dir string) [][]string {
+		return [][]string{
+			{"python3", "-m", "venv", "--clear", dir},
+			{dir + "/bin/python3", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile", "-r", "testdata/requirements.txt"},
+		}
+	})
+	return dir + "/bin/python3"
+}
+
+// installed returns a folder below .cache in which commands have run, once for each content of a list.
+func installed(t *testing.T, name, list, needs string, commands func(dir string) [][]string) string {
+	content, err := os.ReadFile(list)
+	testenv.Must(t, err)
+	dir, err := filepath.Abs(fmt.Sprintf("../../.cache/redis-%s-%08x", name, crc32.ChecksumIEEE(content)))
 	testenv.Must(t, err)
 	testenv.Must(t, os.MkdirAll(filepath.Dir(dir), 0o755))
 	lock, err := os.Create(dir + ".lock")
 	testenv.Must(t, err)
 	defer lock.Close()
 	testenv.Must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
-	python, complete := filepath.Join(dir, "bin", "python3"), filepath.Join(dir, "complete")
+	complete := filepath.Join(dir, "complete")
 	if _, err := os.Stat(complete); err == nil {
-		return python
+		return dir
 	}
-	for _, command := range [][]string{
-		{"python3", "-m", "venv", "--clear", dir},
-		{python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "redis==" + version},
-	} {
+	for _, command := range commands(dir) {
 		if _, err := harness.Output(exec.CommandContext(t.Context(), command[0], command[1:]...)); err != nil {
-			t.Fatalf("%v\nthe tests need PyPI, and Python with venv: sudo apt-get install python3-venv", err)
+			t.Fatalf("%v\nthe tests need %s", err, needs)
 		}
 	}
 	testenv.Must(t, os.WriteFile(complete, nil, 0o644))
-	return python
+	return dir
 }
 
 func (s servers) testRedisPy(t *testing.T) {
@@ -121,10 +131,6 @@ func (s servers) testRedisPy(t *testing.T) {
 	}
 	s.sameTranscript(t, "[1, None, 42]", func(addr string) string { return run(addr, "strings") })
 	s.sameTranscript(t, "166.27", func(addr string) string { return run(addr, "geo") })
-	got := run(s.gateway, "transaction")
-	if !strings.Contains(got, "transaction=False") || !strings.HasSuffix(got, "None\n") {
-		t.Errorf("a transaction: %s", got)
-	}
 }
 
 // Clients of two gateways increment one counter and change its expiry. No increment is lost.

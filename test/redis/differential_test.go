@@ -10,7 +10,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 )
 
 var seedFlag = flag.Uint64("seed", 0, "seed of the random commands; 0 = a new one")
@@ -27,6 +26,10 @@ func TestAgainstRedis(t *testing.T) {
 	t.Run("random commands", both.testRandomCommands)
 	t.Run("planted faults", both.testPlantedFaults)
 	t.Run("known differences", both.testKnownDifferences)
+	t.Run("scripts", both.testScripts)
+	t.Run("patterns", both.testPatterns)
+	batches := servers{both.redis, startGateway(t, s, "batches", "--atomic-per-key")}
+	t.Run("random batches", batches.testRandomBatches)
 	t.Run("geo edge cases", both.testGeoEdgeCases)
 	t.Run("random geo", both.testRandomGeo)
 	t.Run("reindex", func(t *testing.T) { testReindex(t, s, both.gateway) })
@@ -57,14 +60,17 @@ func (s servers) compare(t *testing.T, version string, pipelines [][][]string,
 	return nil
 }
 
-// agree requires equal bytes, with two exceptions. The servers run a command at different times, so a
+// agree requires equal bytes, but for these exceptions. The servers run a command at different times, so a
 // TTL may differ by less than those in these tests do. And Redis rounds the positions that it stores.
 func agree(command, got, want []string) bool {
 	name := strings.ToUpper(command[0])
 	return slices.EqualFunc(got, want, func(a, b string) bool {
+		if strings.Contains(b, " script: ") || strings.Contains(b, "user_script") { // the place is worded differently
+			return strings.Fields(a)[0] == strings.Fields(b)[0]
+		}
 		x, errX := strconv.ParseFloat(strings.TrimLeft(a, `:,$"`), 64)
 		y, errY := strconv.ParseFloat(strings.TrimLeft(b, `:,$"`), 64)
-		tolerance := map[string]float64{"TTL": 200, "PTTL": 200_000}[name]
+		tolerance := map[string]float64{"TTL": 200, "PTTL": 200_000, "EXPIRETIME": 200, "PEXPIRETIME": 200_000}[name]
 		if strings.HasPrefix(name, "GEO") {
 			tolerance = 1e-5 * y
 		}
@@ -104,6 +110,25 @@ const edgeCases = `
 	SET a 9223372036854775807; INCR a; DECR a; INCRBY a 2; SET a -9223372036854775808; DECR a; INCRBY a 0
 	DECRBY a -9223372036854775808; INCRBY a 9223372036854775808; INCRBY a +1; INCRBY a -0; INCRBY a 1.0; INCRBY a ""
 	SET a 9223372036854775808; INCR a; SET a 1.5; INCR a; DEL a
+	APPEND a ""; EXISTS a; BITPOS a 0; BITPOS a 1 0; BITCOUNT a; SETRANGE a 3 ""; DEL a; SETRANGE a 3 ""; EXISTS a
+	SETRANGE a -1 x; SETRANGE a x x; GETRANGE a x 1; GETRANGE a 0 -1; SETBIT a -1 1; SETBIT a 1 2; GETBIT a 4294967296
+	BITPOS a 2; BITPOS a x; BITPOS a 0 x; BITCOUNT a x; SET a abc; BITCOUNT a 1; BITCOUNT a 0 1 NOPE; BITPOS a 1 0 1 BIT x
+	BITFIELD a; BITFIELD a GET u64 0; BITFIELD a GET x8 0; BITFIELD a GET i8; BITFIELD a SET i8 -1 1; BITFIELD a SET i8 0 x
+	BITFIELD a OVERFLOW x; BITFIELD_RO a SET i8 0 1; BITFIELD_RO a GET i64 #0 GET u3 5; DEL a; BITFIELD a GET u8 0; EXISTS a
+	INCRBYFLOAT a x; INCRBYFLOAT a inf; INCRBYFLOAT a nan; INCRBYFLOAT a ""; INCRBYFLOAT a 1e99999; INCRBYFLOAT a 1_0
+	INCRBYFLOAT a 10.5; INCRBYFLOAT a 0.1; INCRBYFLOAT a 5.0e3; INCRBYFLOAT a 1e30; SET a -0; INCRBYFLOAT a -0; INCRBYFLOAT a .5
+	GETEX a EX; GETEX a EX 0; GETEX a EX x; GETEX a PERSIST EX 1; GETEX a NOPE; GETEX a KEEPTTL; GETEX a PXAT 1; GETEX a EX 0
+	SET a 1 KEEPTTL EX 1; SET a 1 EX 1 KEEPTTL; SET a 1; EXPIRE a 1 NX XX; EXPIRE a 1 GT LT; EXPIRE a 1 NOPE; EXPIRE a x NOPE
+	EXPIRE a -1 GT; EXPIRE a -1 LT; EXISTS a; SET a 1; PEXPIREAT a -62135596800000; EXISTS a
+	MSET a; MSET a 1 a; MSET a 1 a 2; GET a; MSETNX a 3; DEL a; MSETNX a 3 a 4; GET a; TOUCH a a missing
+	MULTI; MULTI; WATCH a; EXEC; MULTI; PING; ECHO x; UNWATCH; EXEC; MULTI; GET; SET a 5; EXEC; GET a
+	MULTI; SET a x; INCR a; APPEND a y; MGET a a; DEL a a; EXEC
+	WATCH a a; SET a 1; MULTI; GET a; EXEC; WATCH a; SET a 1; UNWATCH; MULTI; GET a; EXEC
+	WATCH a; SET a 1; EXEC; MULTI; EXEC; WATCH a; SET a 1; MULTI; DISCARD; MULTI; EXEC; WATCH a; EXPIRE a 1000; MULTI; EXEC; DEL a
+	SCAN x; SCAN 0 COUNT 0; SCAN 0 COUNT x; SCAN 0 MATCH; SCAN 0 NOPE 1; KEYS
+	EVAL x; EVAL return 1; EVAL return -1; EVAL return x; EVALSHA nothing 0; EVAL return 0; SCRIPT KILL; SCRIPT FLUSH x
+	SCRIPT EXISTS; SCRIPT FLUSH; SCRIPT EXISTS 63143b6f8007b98c53ca2149822777b3566f9241; SCRIPT LOAD return
+	SCRIPT EXISTS 63143B6F8007B98C53CA2149822777B3566F9241 x; EVALSHA 63143b6f8007b98c53ca2149822777b3566f9241 0
 `
 
 func (s servers) testEdgeCases(t *testing.T) {
@@ -112,38 +137,6 @@ func (s servers) testEdgeCases(t *testing.T) {
 			t.Error(err)
 		}
 	}
-}
-
-// randomPipelines returns commands on a few keys that begin with prefix.
-func randomPipelines(r *rand.Rand, prefix string, count int) (pipelines [][][]string) {
-	pick := func(words ...string) string { return words[r.IntN(len(words))] }
-	now := time.Now().Unix()
-	templates := script(`GET k; GET k; SET k v; SET k v c; SET k v c GET; SET k v EX s; SET k v PX ms c
-		SET k v GET EXAT at
-		SETNX k v; SETEX k s v; PSETEX k ms v; GETSET k v; GETDEL k; MGET k; MGET k k k; DEL k; DEL k k k; UNLINK k
-		EXISTS k; EXISTS k k k; STRLEN k; TYPE k; INCR k; DECR k; INCRBY k v; DECRBY k v; TTL k; TTL k; PTTL k
-		EXPIRE k s; PEXPIRE k ms; EXPIREAT k at; PING`)
-	fill := map[string]func() string{
-		"k":  func() string { return prefix + pick("a", "b", "c", "\x00\xff\r\n", "long key") },
-		"v":  func() string { return pick("0", "7", "-12", "9223372036854775807", "text", "\r\n\x00\xfe") },
-		"c":  func() string { return pick("NX", "xx") },
-		"s":  func() string { return pick("1000", "5000", "90000", "0") },
-		"ms": func() string { return pick("2000500", "7000000", "-1") },
-		"at": func() string { return fmt.Sprint(now + []int64{3000, 20000, -1000}[r.IntN(3)]) },
-	}
-	for count > 0 {
-		commands := make([][]string, min(count, 1<<r.IntN(9)))
-		for i := range commands {
-			for _, word := range templates[r.IntN(len(templates))] {
-				if random := fill[word]; random != nil {
-					word = random()
-				}
-				commands[i] = append(commands[i], word)
-			}
-		}
-		pipelines, count = append(pipelines, commands), count-len(commands)
-	}
-	return pipelines
 }
 
 func (s servers) testRandomCommands(t *testing.T) {
@@ -197,25 +190,24 @@ func (s servers) testPlantedFaults(t *testing.T) {
 func (s servers) testKnownDifferences(t *testing.T) {
 	redis, gateway := dial(t, s.redis, "2"), dial(t, s.gateway, "2")
 	for text, want := range map[string]string{
-		`SET d 010; INCR d`:             ":9",
-		`SET d 0x10; INCR d`:            ":17",
-		`SET d +1; INCR d`:              ":2",
-		`SET d ""; INCR d`:              ":1",
-		`GET ""`:                        "-ERR the key is empty",
-		`SET d 1 EX 2000000000`:         "-ERR set",
-		`SET d 1 KEEPTTL`:               "-ERR SET with KEEPTTL is not supported",
-		`MSET d 1 f 2`:                  "-ERR MSET is not supported",
-		`MULTI; SET d 1; EXEC`:          "-EXECABORT",
-		`SET d 1; EXPIRE d 100 NX`:      "-ERR expire with NX",
-		`SET d 1; INCRBYFLOAT d 0.5`:    "-ERR INCRBYFLOAT is not supported",
-		`DEL d; HSET d field 1`:         "-ERR unknown command 'HSET'",
-		`GEOADD d 0 89 north`:           ":1",
-		`GEOADD d 1 1 x; EXISTS d`:      ":0",
-		`GEORADIUSBYMEMBER e x 1 m`:     "-ERR could not decode",
-		`GEORADIUS d 1 1 1 m WITHHASH`:  "-ERR WITHHASH is not supported",
-		`GEORADIUS d 1 1 1 m STORE f`:   "-ERR STORE and STOREDIST are not supported",
-		`SET d 1 EX 100; PERSIST d`:     "-ERR PERSIST is not supported",
-		`SET d 1 EX 100; APPEND d more`: "-ERR APPEND is not supported",
+		`SET d 010; INCR d`:                               ":9",
+		`SET d 0x10; INCR d`:                              ":17",
+		`SET d +1; INCR d`:                                ":2",
+		`SET d ""; INCR d`:                                ":1",
+		`GET ""`:                                          "-ERR the key is empty",
+		`SET d 1 EX 2000000000`:                           "-ERR set",
+		`MSET d 1 f 2`:                                    "-CROSSSLOT",
+		`MULTI; SET d 1; SET f 1; EXEC`:                   "-EXECABORT",
+		`WATCH d; SET d 1; DEL d; MULTI; EXEC`:            "*0",
+		`SET d 1 PXAT 3000000000001; PEXPIRETIME d`:       ":3000000001000",
+		`EVAL return(1/3)..'' 0`:                          `$"0.3333333333333333`,
+		`EVAL redis.call('set','d',1)error() 0; EXISTS d`: ":0",
+		`DEL d; HSET d field 1`:                           "-ERR unknown command 'HSET'",
+		`GEOADD d 0 89 north`:                             ":1",
+		`GEOADD d 1 1 x; EXISTS d`:                        ":0",
+		`GEORADIUSBYMEMBER e x 1 m`:                       "-ERR could not decode",
+		`GEORADIUS d 1 1 1 m WITHHASH`:                    "-ERR WITHHASH is not supported",
+		`GEORADIUS d 1 1 1 m STORE f`:                     "-ERR STORE and STOREDIST are not supported",
 	} {
 		commands := script("DEL d;" + text)
 		last := len(commands) - 1

@@ -26,14 +26,6 @@ def geo(r: redis.Redis) -> None:
     print(r.georadiusbymember("py:geo", "Palermo", 10, "km"), r.zrem("py:geo", "Palermo", "Catania"))
 
 
-def transaction(r: redis.Redis) -> None:
-    try:
-        r.pipeline().set("py:tx", "1").execute()
-    except redis.ResponseError as error:
-        print(error)
-    print(r.get("py:tx"))
-
-
-part = {"strings": strings, "geo": geo, "transaction": transaction}[sys.argv[2]]
+part = {"strings": strings, "geo": geo}[sys.argv[2]]
 for options in ({}, {"protocol": 2}, {"protocol": 3}):
     part(redis.Redis.from_url(f"redis://{sys.argv[1]}/0", client_name="shop", socket_timeout=180, **options))

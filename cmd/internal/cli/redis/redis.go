@@ -96,6 +96,9 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 		"most client connections at a time")
 	flags.IntVar(&p.Pipeline, "pipeline", gateway.DefaultPipeline,
 		"most pipelined commands of a connection that run at a time; 1 keeps their order across keys too")
+	flags.BoolVar(&p.AtomicPerKey, "atomic-per-key", false,
+		"accept MSET and MULTI on several keys as batches, which are atomic for each key only")
+	flags.BoolVar(&p.AllowFlush, "allow-flush", false, "accept FLUSHDB and FLUSHALL, which delete all keys of the table")
 	cmd.AddCommand(reindexCommand(a))
 	return cmd
 }
@@ -160,6 +163,8 @@ func (p *plan) checkFlags(secured bool) error {
 		return app.Usagef("--table is required: name the table to serve")
 	case p.GeoTable == p.Table:
 		return errSameTable
+	case p.AllowFlush && p.GeoTable != "":
+		return app.Usagef("--allow-flush excludes --geo-table, because FLUSHDB would leave the geo sets: serve those from another table")
 	case p.MaxConnections < 1:
 		return app.Usagef("--max-connections %d: want at least 1", p.MaxConnections)
 	case p.Pipeline < 1 || p.Pipeline > maxPipeline:

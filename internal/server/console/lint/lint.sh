@@ -6,6 +6,7 @@ set -eu
 here=internal/server/console/lint
 tools=.cache/console-lint
 bin=$tools/node_modules/.bin
+tests=test/redis/testdata/node/libraries.js # the only script outside the console
 
 if ! printf 'v18.18\n%s\n' "$(node --version)" | sort --check=quiet --version-sort; then
 	echo "the console's linters need Node.js 18.18 or later, and node is $(node --version): upgrade it, or put a newer one first in PATH" >&2
@@ -19,6 +20,6 @@ if ! cmp -s $here/package-lock.json $tools/installed.json; then
 fi
 cp $here/eslint.config.js $tools # it imports packages from its own directory
 $bin/openapi-typescript docs/reference/openapi.yaml --output $tools/api.d.ts >/dev/null
-$bin/prettier --config $here/prettier.json --log-level warn "${1:---check}" 'internal/server/console/assets/*.{js,css}'
+$bin/prettier --config $here/prettier.json --log-level warn "${1:---check}" 'internal/server/console/assets/*.{js,css}' $tests
 $bin/tsc --project $here
-$bin/eslint --config $tools/eslint.config.js --max-warnings 0 internal/server/console/assets
+$bin/eslint --config $tools/eslint.config.js --max-warnings 0 internal/server/console/assets $tests

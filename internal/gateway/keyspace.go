@@ -1,0 +1,175 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strconv"
+
+	"github.com/pegasuskv/pegasus/core/client"
+)
+
+const (
+	// maxListedKeys fail KEYS.
+	maxListedKeys = 100_000
+	// maxPages are read for one SCAN. Most partitions of a small table are empty.
+	maxPages = 16
+	// parallelScans is how many partitions are read at a time for all keys.
+	parallelScans = 8
+	flushBatch    = 1000
+)
+
+// isKey tells the rows of Redis keys from others, such as the members of geo sets.
+func isKey(r client.Row) bool { return len(r.HashKey) > 0 && len(r.SortKey) == 0 }
+
+func (g glob) scanOptions() client.ScanOptions {
+	return client.ScanOptions{NoValues: true, HashKeys: client.Filter{Kind: client.Prefix, Pattern: g.prefix()}}
+}
+
+// scanning is the options of SCAN.
+type scanning struct {
+	pattern glob
+	count   int
+	strings bool // are of the wanted type
+}
+
+func parseScan(options [][]byte) (s scanning, err error) {
+	s = scanning{pattern: glob("*"), count: 10, strings: true}
+	for ; len(options) >= 2 && err == nil; options = options[2:] {
+		switch value := options[1]; keyword(options[0]) {
+		case "match":
+			s.pattern, err = newGlob(value)
+		case "type":
+			s.strings = keyword(value) == "string"
+		case "count":
+			n, ok := parseInteger(value)
+			if s.count = int(min(n, maxListedKeys)); !ok {
+				err = errNotInteger
+			} else if n < 1 {
+				err = errSyntax
+			}
+		default:
+			err = errSyntax
+		}
+	}
+	if err == nil && len(options) > 0 {
+		err = errSyntax
+	}
+	return s, err
+}
+
+func scan(ctx context.Context, c *call) error {
+	cursor, err := strconv.ParseUint(string(c.args[0]), 10, 53)
+	if err != nil {
+		return errorf("invalid cursor")
+	}
+	s, err := parseScan(c.args[1:])
+	if err != nil {
+		return err
+	}
+	var found reply
+	opts, n := s.pattern.scanOptions(), 0
+	for page, read := 0, 0; page == 0 || cursor != 0 && page < maxPages && read < s.count && len(found.buf) < maxStageBytes; page++ {
+		var rows []client.Row
+		opts.BatchRows = s.count - read
+		if rows, cursor, err = c.table.ScanPage(ctx, cursor, opts); err != nil {
+			return err
+		}
+		for _, r := range rows {
+			if read++; s.strings && isKey(r) && s.pattern.matches(r.HashKey) {
+				found.bulk(r.HashKey)
+				n++
+			}
+		}
+	}
+	c.array(2)
+	c.text(strconv.FormatUint(cursor, 10))
+	c.array(n)
+	c.buf = append(c.buf, found.buf...)
+	return nil
+}
+
+// allKeys yields the keys that match a pattern. instead is what to do if there is no time for all.
+func (c *call) allKeys(ctx context.Context, pattern glob, instead string) iter.Seq2[[]byte, error] {
+	opts := pattern.scanOptions()
+	opts.Parallel, opts.BatchRows = parallelScans, flushBatch
+	return func(yield func([]byte, error) bool) {
+		progress := false
+		for r, err := range c.table.ScanAll(ctx, opts) {
+			if progress && errors.Is(err, context.DeadlineExceeded) {
+				err = errorf("%s could not read all keys within the gateway's --timeout: %s", c.command.name, instead)
+			}
+			if progress = true; (err != nil || isKey(r) && pattern.matches(r.HashKey)) && !yield(r.HashKey, err) {
+				return
+			}
+		}
+	}
+}
+
+func listKeys(ctx context.Context, c *call) error {
+	pattern, err := newGlob(c.args[0])
+	if err != nil {
+		return err
+	}
+	var found reply
+	n := 0
+	for key, err := range c.allKeys(ctx, pattern, "use SCAN") {
+		if err != nil {
+			return err
+		}
+		found.bulk(key)
+		if n++; n > maxListedKeys || len(found.buf) > maxReplyBytes {
+			return errorf("more than %d keys or %d MiB match: use SCAN", maxListedKeys, maxReplyBytes>>20)
+		}
+	}
+	c.array(n)
+	c.buf = append(c.buf, found.buf...)
+	return nil
+}
+
+func countKeys(ctx context.Context, c *call) error {
+	var n int64
+	for _, err := range c.allKeys(ctx, glob("*"), "use pegasus kv count") {
+		if n++; err != nil {
+			return err
+		}
+	}
+	c.integer(n)
+	return nil
+}
+
+func isFlushMode(args [][]byte) bool {
+	return len(args) == 0 || len(args) == 1 && (keyword(args[0]) == "sync" || keyword(args[0]) == "async")
+}
+
+// flush deletes the keys one by one.
+func flush(ctx context.Context, c *call) error {
+	if !c.session.gateway.opts.AllowFlush {
+		return errorf("%s deletes all keys of table %s, and is disabled: start the gateway with --allow-flush", c.command.name, c.table.Name())
+	}
+	if !isFlushMode(c.args) {
+		return errSyntax
+	}
+	var batch []client.Key
+	var failed error
+	begun := false
+	remove := func() {
+		if failed == nil && len(batch) > 0 {
+			begun, failed, batch = true, c.table.BatchDelete(ctx, batch), nil
+		}
+	}
+	for key, err := range c.allKeys(ctx, glob("*"), "repeat it") {
+		if batch, failed = append(batch, client.Key{HashKey: key}), err; len(batch) == flushBatch {
+			remove()
+		}
+		if failed != nil {
+			break
+		}
+	}
+	if remove(); failed != nil && begun && !errors.Is(failed, client.ErrDenied) { // R3
+		return redisError(fmt.Sprintf("OUTCOMEUNKNOWN only some keys were deleted, so repeat the command: %v", failed))
+	}
+	c.ok()
+	return failed
+}
