@@ -30,3 +30,6 @@ func (s *Service) Leaders(q *metaapi.LeadersQuery) (*metaapi.LeadersReply, error
 
 // Leading reports whether this member leads the control plane and has loaded its state.
 func (s *Service) Leading() bool { return s.view(func(*leading) outcome { return done }).ok() }
+
+// Leader returns the member that this one takes for the leader, which may be itself, or nil.
+func (s *Service) Leader() *MetaMember { return s.leader() }

@@ -350,7 +350,7 @@ type dropper struct{ echo }
 func (d *dropper) Serve(c *Conn, req *wire.Request) {
 	switch rand.IntN(500) {
 	case 0:
-		c.close()
+		c.Close()
 	case 1, 2:
 		c.Drop(req)
 	default:

@@ -52,6 +52,7 @@ type Conn struct {
 
 	// Of the reading goroutine.
 	in       frames
+	parse    func(frame []byte, req *wire.Request) error
 	begun    bool  // a frame that is not there as a whole
 	room     claim // of Server.large
 	slab     []wire.Request
@@ -129,7 +130,11 @@ func (c *Conn) Reply(req *wire.Request, err wire.ErrorCode, result wire.Message)
 		return
 	}
 	before := len(c.out.Bytes())
-	wire.AppendResponse(&c.out, req.Name, req.Seq, err, result)
+	if req.RDSN() {
+		wire.AppendRDSNResponse(&c.out, req, err, result)
+	} else {
+		wire.AppendResponse(&c.out, req.Name, req.Seq, err, result)
+	}
 	n := len(c.out.Bytes()) - before
 	c.unsent += n
 	c.server.held.Add(int64(n))
@@ -176,7 +181,10 @@ func cost(req *wire.Request) int { return req.FrameBytes + requestOverheadBytes 
 
 // run serves the connection, whose first bytes are head, until it is closed.
 func (c *Conn) run(head []byte) {
-	c.in = frames{src: c.stream, size: wire.RequestBytes, buf: head}
+	c.in, c.parse = frames{src: c.stream, size: wire.RequestBytes, buf: head}, wire.ParseRequest
+	if string(head) == wire.MagicRDSN {
+		c.in.size, c.parse = wire.RDSNRequestBytes, wire.ParseRDSNRequest
+	}
 	var writer sync.WaitGroup
 	writer.Go(c.write)
 	c.explain(c.read())
@@ -184,7 +192,7 @@ func (c *Conn) run(head []byte) {
 	if c.eviction != nil {
 		c.eviction.Stop()
 	}
-	c.close()
+	c.Close()
 	writer.Wait()
 }
 
@@ -276,7 +284,7 @@ func (c *Conn) readDeadline(begun bool) {
 
 func (c *Conn) serve(frame []byte) error {
 	req := c.newRequest(len(frame))
-	if err := wire.ParseRequest(frame, req); err != nil {
+	if err := c.parse(frame, req); err != nil {
 		return err
 	}
 	if err := c.hold(req); err != nil {
@@ -357,7 +365,7 @@ func (c *Conn) write() {
 		}
 		if err := c.send(batch); err != nil {
 			c.explain(err)
-			c.close()
+			c.Close()
 			return
 		}
 		spare = batch
@@ -400,7 +408,7 @@ func (c *Conn) sent(n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
-		return // close has given back everything
+		return // Close has given back everything
 	}
 	c.unsent -= n
 	c.server.held.Add(int64(-n))
@@ -427,8 +435,8 @@ func (c *Conn) awaitAnswers() bool {
 	return c.draining
 }
 
-// close closes the connection and gives back what it holds. Answers that come later go nowhere.
-func (c *Conn) close() {
+// Close closes the connection and gives back what it holds. Answers that were not sent yet go nowhere.
+func (c *Conn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {

@@ -1,5 +1,6 @@
 // Package rpc carries package wire over TCP. It has a server that speaks the client protocol and
-// HTTP on one port, both with or without TLS, and a pipelined client.
+// HTTP on one port, both with or without TLS, and a pipelined client. The first bytes of a connection
+// choose its framing, THFT or RDSN. Handlers and limits are the same for both.
 //
 // This package is not meant for applications, which use package core/client.
 //

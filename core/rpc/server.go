@@ -208,12 +208,10 @@ func (s *Server) run(c *Conn, web *web) {
 	switch {
 	case err != nil:
 		c.nc.Close()
-	case proto == protocolTHFT && !s.leaveReserve(c.nc):
+	case proto == protocolClient && !s.leaveReserve(c.nc):
 		s.refuse(c.nc, "too many connections: find the client that leaks them with pegasus cluster health", "max", s.Stats().MaxConns)
-	case proto == protocolTHFT:
+	case proto == protocolClient:
 		c.run(head)
-	case proto == protocolRDSN:
-		s.refuse(c.nc, "connection refused: it speaks RDSN, the framing of C++ clients, which is not supported yet")
 	case proto == protocolTLS && c.tls == nil:
 		s.refuse(c.nc, "connection refused: it speaks TLS, and this node has no certificate (tls.cert_file)")
 	default:
@@ -265,7 +263,7 @@ func (s *Server) forget(c *Conn) {
 // drain ends every connection: at first by not reading from it, then by force. It returns when their goroutines have ended.
 func (s *Server) drain() {
 	s.eachConn((*Conn).drain)
-	force := time.AfterFunc(s.opts.DrainTimeout, func() { s.eachConn((*Conn).close) })
+	force := time.AfterFunc(s.opts.DrainTimeout, func() { s.eachConn((*Conn).Close) })
 	s.running.Wait()
 	force.Stop()
 }

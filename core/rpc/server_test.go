@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv/rdsn"
 )
 
 func TestServe(t *testing.T) {
@@ -66,7 +67,9 @@ func TestHTTPOnTheSamePort(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	put := request(wire.RPCPut, 1, &wire.UpdateRequest{})
 	for name, c := range map[string]struct{ sent, logged string }{
-		"RDSN":               {"RDSN\x00\x00\x00\x00", "RDSN, the framing of C++ clients, which is not supported yet"},
+		"RDSN, big-endian":   {"RDSN\x00\x00\x00\x00\x00\x00\x00\xc0" + strings.Repeat("\x00", 8), "little-endian client"},
+		"RDSN, too long":     {string(rdsn.Request(wire.RPCGet, 1, make([]byte, 1000)).Bytes()), "at most 1000 are allowed"},
+		"RDSN, stalled":      {string(rdsn.Request(wire.RPCGet, 1, nil).Bytes()[:100]), "timeout"},
 		"TLS":                {"\x16\x03\x01\x02\x00", "speaks TLS, and this node has no certificate"},
 		"HTTP without HTTP":  {"GET / HTTP/1.1\r\n\r\n", "speaks no protocol of this port"},
 		"other version":      {"THFT\x00\x00\x00\x07\x00\x00\x00\x30", "header version 7"},

@@ -16,9 +16,8 @@ const sniffBytes = 4
 type protocol int
 
 const (
-	protocolNone protocol = iota
-	protocolTHFT          // the client protocol
-	protocolRDSN          // the framing of C++ clients
+	protocolNone   protocol = iota
+	protocolClient          // in either framing
 	protocolHTTP
 	protocolTLS // with one of the others inside
 )
@@ -26,10 +25,8 @@ const (
 // protocolOf says what a connection speaks that starts with these bytes.
 func protocolOf(head []byte) protocol {
 	switch string(head) {
-	case wire.Magic:
-		return protocolTHFT
-	case "RDSN":
-		return protocolRDSN
+	case wire.Magic, wire.MagicRDSN:
+		return protocolClient
 	case "GET ", "POST", "HEAD", "PUT ", "DELE", "OPTI":
 		return protocolHTTP
 	}

@@ -8,6 +8,9 @@
 // declared as structs but have neither field headers nor a stop byte on the wire: blob, error_code,
 // task_code, gpid, rpc_address and host_port.
 //
+// The C++ client puts the same messages into frames with another header, called RDSN. Only the
+// server's side of that framing is here.
+//
 // The messages and their codecs are generated from schema/*.thrift. Decoded byte slices alias the
 // frame, so keeping a slice keeps the frame.
 //

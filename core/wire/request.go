@@ -6,7 +6,7 @@ import (
 	"sync"
 )
 
-// Magic starts every request.
+// Magic starts every request, except those with MagicRDSN.
 const Magic = "THFT"
 
 // DefaultMaxFrameBytes is a bound for a whole frame that leaves room for what clients legitimately send and get.
@@ -32,23 +32,22 @@ type Request struct {
 	// TimeoutMS is what the client says; some clients send garbage or 0.
 	TimeoutMS     int32
 	PartitionHash uint64
-	Backup        bool // version 1 only: any replica may answer
+	Backup        bool // not in version 0: any replica may answer
 	Name          string
 	Seq           int32
 	// Body is the args struct; see DecodeArgs. After ParseRequest it aliases the frame.
 	Body []byte
 	// FrameBytes is the length of the frame.
 	FrameBytes int
+
+	rdsn *[rdsnHeaderBytes]byte // the header of an RDSN frame, which it aliases
 }
 
 // RequestBytes returns how long the request frame is whose first bytes are b, or 0 when b is too short to tell. It fails when b cannot
 // be the start of a request, and when the frame is longer than maxBytes: then the connection is of no more use.
 func RequestBytes(b []byte, maxBytes int) (int, error) {
-	if len(b) < 12 {
-		return 0, checkMagic(b)
-	}
-	if err := checkMagic(b); err != nil {
-		return 0, err
+	if len(b) < 12 || string(b[:len(Magic)]) != Magic {
+		return 0, checkMagic(b, Magic)
 	}
 	switch version := binary.BigEndian.Uint32(b[4:]); version {
 	case 0:
@@ -60,10 +59,10 @@ func RequestBytes(b []byte, maxBytes int) (int, error) {
 	}
 }
 
-func checkMagic(b []byte) error {
-	n := min(len(b), len(Magic))
-	if string(b[:n]) != Magic[:n] {
-		return fmt.Errorf("%w: request starts with %q, not with %q", ErrMalformed, b[:n], Magic)
+func checkMagic(b []byte, magic string) error {
+	n := min(len(b), len(magic))
+	if string(b[:n]) != magic[:n] {
+		return fmt.Errorf("%w: request starts with %q, not with %q", ErrMalformed, b[:n], magic)
 	}
 	return nil
 }

@@ -138,10 +138,11 @@ const drainTimeout = 2 * time.Second
 // runListeners serves clients and tools.
 func (s *Server) runListeners(ctx context.Context, g *errgroup.Group) {
 	if s.meta != nil {
-		tools := tooljobs.New(tooljobs.Options{
+		spawn := func(f func(context.Context)) { g.Go(func() error { f(ctx); return nil }) }
+		tools := s.followRDSN(tooljobs.New(tooljobs.Options{
 			Meta: s.meta, Providers: s.cfg.Providers(), Open: s.openExisting, Logger: s.log.With("part", "tools"),
-			Go: func(f func(context.Context)) { g.Go(func() error { f(ctx); return nil }) },
-		})
+			Go: spawn,
+		}), spawn)
 		web := s.withStatus(s.metaHTTP())
 		srv := s.newRPC("meta", tools, web)
 		g.Go(func() error { return srv.Serve(ctx, s.metaLn) })

@@ -391,6 +391,7 @@ func (s *Server) openMeta() (err error) {
 		})
 		s.transport.Handle(metaapi.PathHeartbeat, s.heartbeatHandler())
 		s.transport.Handle(metaapi.PathLeaders, s.leadersHandler())
+		s.transport.Handle(pathRoutes, transport.HandleBytes(s.answerRoutes))
 		s.transport.Handle(metaapi.PathRollCall, transport.HandleCall(func(ctx context.Context, _ keys.NodeID, q *metaapi.RollCall) (*metaapi.RollCallReply, error) {
 			return s.member.RollCall(ctx, q)
 		}))
