@@ -124,7 +124,7 @@ func TestEndlessRow(t *testing.T) {
 		{"hash_key,value\na,\"open\n", "b,x\n", "line 2: a quote is not closed within 32 MiB"},
 		{"hash_key,value\na,", "x,", "line 2: the row is longer than 32 MiB"},
 		{"hash_key,value,", "x", "does not end within"},
-		{`{"hash_key":"`, "x", "line 1 is longer than 32 MiB"},
+		{`{"hash_key":"`, "x", "line 1 is longer than 50 MiB"},
 	} {
 		open := func(string) (File, error) {
 			return &endless{text: c.start, repeat: strings.Repeat(c.repeat, 1<<16)}, nil

@@ -60,7 +60,7 @@ func (r *csvReader) readHeader() (*header, error) {
 		}
 	}
 	if err != nil {
-		return nil, err
+		return nil, withFormatHint(err, r.text.data)
 	}
 	r.consume(h.size)
 	return h, nil

@@ -7,6 +7,9 @@
 // unit of a Parquet duration, and the NAME=VALUE folders in its path. Where a file has two readings,
 // the error or warning names the option that chooses one. Columns that are not loaded are named.
 //
+// The JSON Lines that Pegasus prints or saves are recognized by their members, and read with their
+// binary data and expiries.
+//
 // A row that cannot be read is reported with its line and the reason. An error that puts several
 // rows in doubt, such as an unclosed quote or a missing column, ends the read. Such an error can
 // come at the end of a file, so callers must not commit to any row before io.EOF.

@@ -23,9 +23,9 @@ func (in *input) expiry(got *fields) (uint32, error) {
 	if len(ttl) > 0 && len(expires) > 0 {
 		// A job that adds a ttl to rows from the Spark connector means to replace their expiry.
 		if in.opts.Columns[Expires].Name != "" || !in.expiresByAlias() {
-			return 0, errors.New("it has both ttl and expires_at")
+			return 0, errors.New("it has both ttl and expires_at: drop one with --ignore-column")
 		}
-		in.warn("ttl", "rows have both ttl and %s, and the ttl was used: choose with --ignore-column", expiresAlias)
+		in.warn("ttl", "rows have both ttl and %s, and the ttl was used: choose with --ignore-column", in.Columns[Expires])
 	}
 	switch {
 	case len(ttl) > 0:
@@ -36,7 +36,9 @@ func (in *input) expiry(got *fields) (uint32, error) {
 	return 0, nil
 }
 
-func (in *input) expiresByAlias() bool { return plainName(in.Columns[Expires]) == "expirets" }
+func (in *input) expiresByAlias() bool {
+	return plainName(in.Columns[Expires]) == "expirets" || in.Columns[Expires] == ownExpires
+}
 
 // wholeSeconds reads an integer, also one that a spreadsheet or a data frame has written as 3600.0.
 func wholeSeconds(text string) (int64, bool) {
@@ -83,10 +85,11 @@ func (in *input) expiryAt(text string) (uint32, error) {
 	if err != nil {
 		return 0, fmt.Errorf("%s: %w%s", column, err, nullHint(text))
 	}
-	if at := t.Unix() - keys.EpochUnixSeconds; at >= 1 && at <= math.MaxInt32 {
+	// A table can hold all 32 bits, because the sum that a client makes of a long TTL overflows into them.
+	if at := t.Unix() - keys.EpochUnixSeconds; at >= 1 && at <= math.MaxUint32 {
 		return uint32(at), nil
 	}
-	return 0, fmt.Errorf("%s %.40q: want a time from 2016 to 2084, or nothing for a row that never expires", column, text)
+	return 0, fmt.Errorf("%s %.40q: want a time from 2016 to 2152, or nothing for a row that never expires", column, text)
 }
 
 // nullHint is for the ways in which tools spell a missing value.

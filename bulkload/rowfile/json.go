@@ -21,23 +21,45 @@ type jsonReader struct {
 	text  *window
 	names map[string]*jsonName // by their text between the quotes
 	at    int64
+	row   jsonRow
+
+	stored          storedRows
+	takesOwnExpires bool // no option gives that member or the expiry another meaning
 }
 
 type jsonName struct {
-	text    string
-	matches [fieldCount]match
+	text       string
+	matches    [fieldCount]match
+	unreported bool // it matches no field, and is not in Layout.Unused yet
+}
+
+// jsonRow is the line that is being read.
+type jsonRow struct {
+	names  [fieldCount]*jsonName // of the member that holds each field, or nil
+	values [fieldCount][]byte    // of those members, as they are written
+	unused []*jsonName
+	own    ownLine
+	stored bool // own.isStored()
 }
 
 func newJSONReader(in *input, text *window) (*jsonReader, error) {
 	if bytes.HasPrefix(bytes.TrimSpace(text.data), []byte("[")) {
 		return nil, errors.New("the file is one JSON array: want one object per line (jq -c '.[]' converts it)")
 	}
-	return &jsonReader{in: in, text: text, names: map[string]*jsonName{}}, nil
+	text.limit = maxJSONBytes
+	r := &jsonReader{in: in, text: text, names: map[string]*jsonName{}}
+	r.takesOwnExpires = in.opts.Columns[Expires].Name == "" && !slices.Contains(in.opts.Ignore, ownExpires) &&
+		in.opts.matches(ownExpires) == [fieldCount]match{}
+	return r, nil
 }
 
-func (r *jsonReader) line() int64      { return r.at }
-func (r *jsonReader) dialect() string  { return "" }
-func (r *jsonReader) unsettled() error { return nil }
+func (r *jsonReader) line() int64     { return r.at }
+func (r *jsonReader) dialect() string { return "" }
+
+func (r *jsonReader) unsettled() error {
+	r.stored.warnIfAmbiguous(r.in)
+	return nil
+}
 
 func (r *jsonReader) read(got *fields) error {
 	for {
@@ -49,10 +71,12 @@ func (r *jsonReader) read(got *fields) error {
 		if line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte(byteOrderMark))); len(line) == 0 {
 			continue
 		}
-		if err := r.object(line, got); err != nil {
+		if err := r.object(line, got); err == errMixedRows {
+			return fmt.Errorf("line %d: %w", r.at, err)
+		} else if err != nil {
 			return &BadRow{Line: r.at, Reason: err.Error(), Text: fmt.Sprintf("%.200q", line)}
 		}
-		if r.at == 1 && len(bytes.TrimSpace(r.text.data)) == 0 && isTableOfColumns(got) {
+		if r.at == 1 && len(bytes.TrimSpace(r.text.data)) == 0 && !r.row.own.hasKeys() && isTableOfColumns(got) {
 			return errors.New("the file is one object of columns: want one object per row " +
 				`(in pandas, to_json(orient="records", lines=True))`)
 		}
@@ -73,23 +97,18 @@ func (r *jsonReader) object(line []byte, got *fields) error {
 		return errors.New("it is not UTF-8")
 	}
 	if line[0] != '{' || !json.Valid(line) {
-		return notAnObject(line)
+		return withFormatHint(notAnObject(line), line)
 	}
-	var values [fieldCount][]byte
-	var names [fieldCount]*jsonName
-	for quoted, value := range members(line) {
-		name, err := r.name(quoted)
-		if err != nil {
+	if err := r.split(line); err != nil {
+		return err
+	}
+	if r.row.stored {
+		if err := r.completeStored(); err != nil {
 			return err
 		}
-		for field, m := range name.matches {
-			if m != noMatch && (names[field] == nil || r.prefer(name, names[field], field)) {
-				names[field], values[field] = name, value
-			}
-		}
 	}
-	for field, name := range names {
-		got.given[field], got.present[field] = name != nil, false
+	for field, name := range r.row.names {
+		got.given[field], got.present[field], got.encoding[field] = name != nil, false, ""
 		if name == nil {
 			// Spark omits nulls. Files.Next checks that some row had an expiry column that was asked for.
 			if r.in.needs(field) && Field(field) < TTL {
@@ -98,13 +117,94 @@ func (r *jsonReader) object(line []byte, got *fields) error {
 			}
 			continue
 		}
-		text, err := textOf(values[field])
+		text, err := textOf(r.row.values[field])
 		if err != nil {
 			return fmt.Errorf("%q: %w", name.text, err)
 		}
 		r.in.Columns[field], got.text[field], got.present[field] = name.text, text, text != nil
+		if Field(field) < TTL {
+			r.chooseEncoding(Field(field), got)
+		}
 	}
 	return nil
+}
+
+// split fills r.row from a valid object, and reports the members that no field takes.
+func (r *jsonReader) split(line []byte) error {
+	row := &r.row
+	*row = jsonRow{unused: row.unused[:0]}
+	for quoted, value := range members(line) {
+		name, err := r.name(quoted)
+		if err != nil {
+			return err
+		}
+		row.own.add(quoted, value)
+		if name.unreported {
+			row.unused = append(row.unused, name)
+		}
+		for field, m := range name.matches {
+			if m != noMatch && (row.names[field] == nil || r.prefer(name, row.names[field], field)) {
+				row.names[field], row.values[field] = name, value
+			}
+		}
+	}
+	row.stored = row.own.isStored()
+	for _, name := range row.unused {
+		if !row.stored || !isOwnMetadata(name.text) {
+			r.in.leaveUnused(fmt.Sprintf("%.200s", name.text))
+			name.unreported = false
+		}
+	}
+	return nil
+}
+
+// completeStored adds the expiry of a stored line, and the empty value that a saved row omits. The
+// options take precedence.
+func (r *jsonReader) completeStored() error {
+	row, opts := &r.row, r.in.opts
+	if err := r.stored.check(r.in, &row.own, r.text.data); err != nil {
+		return err
+	}
+	if row.own.deleted != nil {
+		return errSavedDelete
+	}
+	if row.own.expires != nil && r.takesOwnExpires {
+		row.names[Expires], row.values[Expires] = &jsonName{text: ownExpires}, row.own.expires
+	}
+	isBase64 := r.stored.base64 || opts.Columns[Value].Encoding == Base64
+	if row.names[Value] == nil && isBase64 && opts.nameOf(int(Value)) == Fields[Value] && r.in.needs(int(Value)) {
+		row.names[Value], row.values[Value] = &jsonName{text: Fields[Value]}, []byte(`""`)
+	}
+	return nil
+}
+
+// chooseEncoding decodes a key or value that is {"base64": "..."}, and marks one of a saved row as base64.
+func (r *jsonReader) chooseEncoding(field Field, got *fields) {
+	row, told := &r.row, r.in.opts.Columns[field].Encoding
+	name, raw := row.names[field].text, row.values[field]
+	if row.stored && r.stored.base64 && told == "" && !isOwnMetadata(name) {
+		got.encoding[field] = Base64
+	}
+	if !looksWrapped(raw) || told == Hex || told == Base64 {
+		return
+	}
+	data, ok := unwrap(raw)
+	switch {
+	case ok && told == TextOrBase64:
+	case !ok || utf8.Valid(data): // Pegasus would have written a string
+		return
+	case row.stored:
+	case told != "":
+		return
+	case !row.own.isScanned():
+		r.in.warn("kept base64", `%q in line %d is {"base64": ...}, and was loaded as that JSON text: `+
+			"decode it with --encoding %s=%s, or confirm with --encoding %[3]s=utf8", name, r.at, Fields[field], TextOrBase64)
+		return
+	case field == Value: // unlike a key, it could be someone's JSON document
+		r.in.warn("decoded base64", `%q in line %d is {"base64": ...}, and was decoded as kv scan means it: `+
+			"confirm with --encoding value=%s, or keep the JSON text with --encoding value=utf8", name, r.at, TextOrBase64)
+	}
+	got.text[field], got.encoding[field] = data, Raw
 }
 
 func notAnObject(line []byte) error {
@@ -142,9 +242,8 @@ func (r *jsonReader) name(quoted []byte) (*jsonName, error) {
 	if err := json.Unmarshal(quoted, &name.text); err != nil {
 		return nil, err
 	}
-	if name.matches = r.in.opts.matches(name.text); name.matches == [fieldCount]match{} {
-		r.in.leaveUnused(fmt.Sprintf("%.200s", name.text))
-	}
+	name.matches = r.in.opts.matches(name.text)
+	name.unreported = name.matches == [fieldCount]match{}
 	if len(r.names) < maxCachedNames && len(quoted) < 1<<10 {
 		r.names[string(quoted)] = name
 	}

@@ -43,10 +43,12 @@ const (
 	Raw    Encoding = "raw"
 	Hex    Encoding = "hex"
 	Base64 Encoding = "base64"
+	// TextOrBase64 is UTF8, but decodes the JSON object {"base64": "..."}.
+	TextOrBase64 Encoding = "text-or-base64"
 )
 
 // Encodings are all of them.
-var Encodings = []Encoding{UTF8, Raw, Hex, Base64}
+var Encodings = []Encoding{UTF8, Raw, Hex, Base64, TextOrBase64}
 
 // Column says where a field is.
 type Column struct {
@@ -211,10 +213,11 @@ type reader interface {
 
 // fields of a row. present says which of them the row has; a null is not.
 type fields struct {
-	text    [fieldCount][]byte
-	present [fieldCount]bool
-	buf     [fieldCount][]byte // for readers
-	given   [fieldCount]bool   // present, or null
+	text     [fieldCount][]byte
+	present  [fieldCount]bool
+	buf      [fieldCount][]byte   // for readers
+	given    [fieldCount]bool     // present, or null
+	encoding [fieldCount]Encoding // of text, where the reader has found it out; it overrides the options
 }
 
 // value is a field's text, or nil for a null.
@@ -409,6 +412,7 @@ func (f *Files) openNext() error {
 	}
 	f.next++
 	f.in, f.open = &input{Layout: Layout{File: name, Format: format}, opts: &f.opts, warned: f.warned}, nil
+	clear(f.got.encoding[:])
 	f.in.readFolders()
 	file, err := f.opts.Open(name)
 	if err != nil {
@@ -452,7 +456,7 @@ func (f *Files) parse(got *fields) (row build.Row, err error) {
 			got.text[field] = nil
 			continue
 		}
-		if got.text[field], err = decode(got.text[field], cmp.Or(f.opts.Columns[field].Encoding, plain)); err != nil {
+		if got.text[field], err = decode(got.text[field], cmp.Or(got.encoding[field], f.opts.Columns[field].Encoding, plain)); err != nil {
 			return row, fmt.Errorf("%s: %w", Fields[field], err)
 		}
 	}

@@ -11,34 +11,37 @@ import (
 const (
 	// peekBytes is the least that a window holds after fill. A header must end within it.
 	peekBytes = 256 << 10
-	// maxRecordBytes bounds the text of one row: the largest row in hex, and as much in unused columns.
+	// maxRecordBytes bounds the text of one CSV row: the largest row in hex, and as much in unused columns.
 	maxRecordBytes = 4 * set.MaxRowBytes
+	// maxJSONBytes bounds one line of JSON, in which a control character takes six bytes.
+	maxJSONBytes = 6*set.MaxRowBytes + 2<<20
 )
 
-// window buffers the unread part of a text, up to maxRecordBytes of it.
+// window buffers the unread part of a text, up to limit bytes of it.
 type window struct {
-	from io.Reader
-	buf  []byte
-	data []byte // the unread part of buf
-	eof  bool   // data reaches the end of the text
+	from  io.Reader
+	limit int
+	buf   []byte
+	data  []byte // the unread part of buf
+	eof   bool   // data reaches the end of the text
 }
 
 // reset starts another text and keeps the buffer.
 func (w *window) reset(from io.Reader) error {
-	w.from, w.data, w.eof = from, nil, false
+	w.from, w.limit, w.data, w.eof = from, maxRecordBytes, nil, false
 	return w.fill()
 }
 
 // full reports whether fill cannot add to the data, although the text continues.
-func (w *window) full() bool { return !w.eof && len(w.data) >= maxRecordBytes }
+func (w *window) full() bool { return !w.eof && len(w.data) >= w.limit }
 
 // fill reads more text. It invalidates slices of the data.
 func (w *window) fill() error {
 	if w.eof {
 		return nil
 	}
-	if size := min(max(2*len(w.data), peekBytes), maxRecordBytes); size > len(w.buf) {
-		w.buf = make([]byte, min(max(size, 2*len(w.buf)), maxRecordBytes))
+	if size := min(max(2*len(w.data), peekBytes), w.limit); size > len(w.buf) {
+		w.buf = make([]byte, min(max(size, 2*len(w.buf)), w.limit))
 	}
 	n := copy(w.buf, w.data)
 	var err error
@@ -69,7 +72,7 @@ func (w *window) line(number int64) ([]byte, error) {
 		}
 		if w.full() {
 			return nil, fmt.Errorf("line %d is longer than %d MiB: want one row per line, ending in a line feed",
-				number, maxRecordBytes>>20)
+				number, w.limit>>20)
 		}
 		if err := w.fill(); err != nil {
 			return nil, err

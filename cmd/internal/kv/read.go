@@ -38,7 +38,7 @@ for a file or a pipe.`,
 		{
 			Name: "scan", Others: []string{"list", "ls", "keys", "range", "hgetall"}, Args: "[HASH]", Short: "Print the rows of a hash key, or of the whole table", min: 0, max: 1,
 			Long: "Print the rows of a hash key in sort key order. Without a hash key, print all rows of the table, unordered.\n" +
-				"With -o json, each row is one line (JSON Lines).",
+				"With -o json, each row is one line (JSON Lines) with its expiry, which bulkload build can load.",
 			Example: []string{"scan alice", "scan alice --start a --stop c", "scan --sort-prefix 2024- --limit 10", "scan --keys-only"},
 			flags:   scanFlags,
 			run:     scan,
@@ -202,6 +202,7 @@ func scan(ctx context.Context, env *Env, in *input) error {
 		return err
 	}
 	s.NoValues = in.flag("keys-only") == "true"
+	s.WithTTL = !s.NoValues && env.Out.Form != render.FormTable
 	limit, err := in.flags.GetInt64("limit")
 	if err != nil {
 		return err

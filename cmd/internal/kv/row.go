@@ -3,6 +3,7 @@ package kv
 import (
 	"encoding/json"
 	"fmt"
+	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
@@ -23,10 +24,12 @@ type rowOut struct {
 	Hash  quote.Text  `json:"hash_key"`
 	Sort  quote.Text  `json:"sort_key"`
 	Value *quote.Text `json:"value,omitempty"`
+	// Expires is known only to scans. It has the name under which bulkload build reads it.
+	Expires time.Time `json:"expires_at,omitzero"`
 }
 
 func newRowOut(row client.Row, keysOnly bool) rowOut {
-	out := rowOut{Hash: row.HashKey, Sort: row.SortKey}
+	out := rowOut{Hash: row.HashKey, Sort: row.SortKey, Expires: row.Expires.UTC()}
 	if !keysOnly {
 		value := quote.Text(row.Value)
 		out.Value = &value

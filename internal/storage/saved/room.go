@@ -15,7 +15,7 @@ var ErrNoRoom = errors.New("not enough free space to save rows")
 
 const (
 	// lineBytes bounds what a line has beside its keys and value.
-	lineBytes = 220
+	lineBytes = 240
 	// spareBytes stay free, so that saved rows never stop the node's other tables.
 	spareBytes = 32 << 20
 )

@@ -27,6 +27,9 @@ type Row struct {
 	Written time.Time `json:"written"`
 	Expires time.Time `json:"expires,omitzero"`
 	Removed time.Time `json:"removed,omitzero"`
+	// Encoding is "base64", or absent up to release 0.2.0. It tells a bulk load that the line is not
+	// one of backup cat, which has the same fields as text.
+	Encoding string `json:"encoding,omitempty"`
 }
 
 // Append adds rows to a file, creating it and its folder if needed, and returns once they are
@@ -61,7 +64,7 @@ func write(w io.Writer, rows []export.Row, removed time.Time) error {
 		}
 		line := Row{
 			HashKey: hashKey, SortKey: sortKey, Value: r.Data, Deleted: r.Timetag.Deleted(),
-			Written: r.Timetag.Timestamp().Time(), Removed: removed.UTC(),
+			Written: r.Timetag.Timestamp().Time(), Removed: removed.UTC(), Encoding: "base64",
 		}
 		if r.ExpireTS != 0 {
 			line.Expires = time.Unix(int64(r.ExpireTS)+keys.EpochUnixSeconds, 0).UTC()

@@ -37,7 +37,8 @@ func newBackupCatCmd(a *app.App) *cobra.Command {
 		Use:   "cat URL ID TABLE [HASH]",
 		Short: "Print the rows of a table in a backup",
 		Long: `Print the rows of a table as of the backup. With HASH, print only that hash key,
-which reads a single partition. Each partition is downloaded to $TMPDIR while it is read.`,
+which reads a single partition. Each partition is downloaded to $TMPDIR while it is read.
+With -o json, each row is one line (JSON Lines) with its expiry, which bulkload build can load.`,
 		Example: `  pegasus backup cat hdfs://namenode:8020/backups/east latest users alice
   pegasus backup cat hdfs://namenode:8020/backups/east latest users --limit 10 -o json`,
 		Args: cobra.RangeArgs(3, 4),

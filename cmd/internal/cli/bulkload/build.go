@@ -70,6 +70,9 @@ name. --encoding declares a column as hex, base64 or raw bytes. Other columns ar
 The separator, quoting and escapes of CSV are detected. If a file has two readings, the error or
 warning names the flag that chooses one.
 
+What Pegasus writes is loaded with its binary data and expiries: the output of kv scan -o json and
+backup cat -o json, both formats of backup export, and a node's saved rows.
+
 --from-pegasus reads the rows and the partition count from a cold backup of Apache Pegasus 2.x. URL
 is the backup's folder, whose name is a number, or the folder of a table in it.
 
@@ -106,7 +109,7 @@ func (f *buildFlags) add(cmd *cobra.Command) {
 	flags.Int32VarP(&f.partitions, "partitions", "p", 0, "partition count of the table; 0 = query the cluster")
 	flags.StringVar(&f.like, "like", "", "use the partition count from the newest backup in the folder at `URL`")
 	flags.StringArrayVar(&f.columns, "column", nil, "map a field to a column, `FIELD=NAME`; repeatable")
-	flags.StringArrayVar(&f.encodings, "encoding", nil, "encoding of a field, `FIELD=utf8|raw|hex|base64`; repeatable")
+	flags.StringArrayVar(&f.encodings, "encoding", nil, "encoding of a field, `FIELD=utf8|raw|hex|base64|text-or-base64`; repeatable")
 	flags.StringVar(&f.separator, "separator", "", "CSV column separator (default: detected from the first line)")
 	flags.StringVar((*string)(&f.rows.Spaces), "spaces", "", "keep or trim white space around CSV values (default: keep, but reject it in the first line)")
 	flags.BoolVar(&f.rows.NoHeader, "no-header", false, "the CSV has no header line; its columns are named 1, 2, 3")
@@ -243,6 +246,10 @@ func bulkloadBuild(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 		return err
 	}
 	f.rows.Open = func(name string) (rowfile.File, error) { return files.openFile(cmd.Context(), name) }
+	rocksDB := f.rows.Format == "" && files.hasRocksDB()
+	if rocksDB && (f.preview || len(f.columns)+len(f.encodings)+len(f.rows.Ignore) > 0) {
+		return app.Usagef("a RocksDB directory has no columns: omit --preview, --column, --encoding and --ignore-column")
+	}
 	if f.preview {
 		return showPreview(cmd.Context(), a, files.names, f.rows)
 	}
@@ -252,9 +259,9 @@ func bulkloadBuild(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 	}
 	reading := a.Progress("reading", files.bytes)
 	f.rows.Bad, f.rows.Read = bad.add, reading.Add
-	source, err := rowfile.Open(files.names, f.rows)
+	source, err := openRows(cmd.Context(), files, rocksDB, f.rows)
 	if err != nil {
-		return app.Usagef("%w", err)
+		return err
 	}
 	defer source.Close()
 	if f.dryRun {
@@ -263,6 +270,23 @@ func bulkloadBuild(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 		return errors.Join(err, bad.close())
 	}
 	return buildSet(cmd.Context(), a, f, source, reading, bad)
+}
+
+// rowSource is a build.Source that holds files.
+type rowSource interface {
+	build.Source
+	io.Closer
+}
+
+func openRows(ctx context.Context, files *inputFiles, rocksDB bool, opts rowfile.Options) (rowSource, error) {
+	if rocksDB {
+		return files.openRocksDB(ctx, opts.Now, opts.Read)
+	}
+	source, err := rowfile.Open(files.names, opts)
+	if err != nil {
+		return nil, app.Usagef("%w", err)
+	}
+	return source, nil
 }
 
 // importBackup builds a set of a backup of Apache Pegasus.
@@ -300,7 +324,7 @@ func buildSet(ctx context.Context, a *app.App, f *buildFlags, source build.Sourc
 }
 
 // tryRows reads all rows.
-func tryRows(ctx context.Context, a *app.App, source *rowfile.Files, bad *badRows) error {
+func tryRows(ctx context.Context, a *app.App, source build.Source, bad *badRows) error {
 	for n := 0; ; n++ {
 		_, err := source.Next()
 		if err == io.EOF {
