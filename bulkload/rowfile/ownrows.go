@@ -18,6 +18,8 @@ import (
 	"regexp"
 	"slices"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/timetext"
 )
 
 // ownExpires is the name of the expiry in a line that has "written".
@@ -97,7 +99,17 @@ func (l *ownLine) isBase64() bool {
 
 func isData(raw []byte) bool { return len(raw) > 0 && raw[0] == '"' || looksWrapped(raw) }
 
-func isTime(raw []byte) bool { return raw[0] == '"' && new(time.Time).UnmarshalJSON(raw) == nil }
+// isTime also accepts the spellings of a program that has rewritten the file.
+func isTime(raw []byte) bool {
+	if raw[0] != '"' {
+		return false
+	}
+	if new(time.Time).UnmarshalJSON(raw) == nil { // the usual case, and much faster
+		return true
+	}
+	_, err := timetext.Time(string(raw[1:len(raw)-1]), timetext.Options{})
+	return err == nil
+}
 
 func looksWrapped(raw []byte) bool {
 	return len(raw) > 0 && raw[0] == '{' && bytes.HasPrefix(bytes.TrimSpace(raw[1:]), []byte(`"base64"`))
