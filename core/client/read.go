@@ -128,7 +128,7 @@ type ReadOptions struct {
 	MaxBytes int  // approximate limit on sort keys and values; 0 means the server's limit
 	NoValues bool // return only sort keys, with empty values
 	// Reverse makes MultiGetRange return the last rows of the range, instead of the first, when it
-	// reaches a limit. The rows are still in ascending order.
+	// reaches a limit. The rows are still in ascending order. Range returns them in descending order.
 	Reverse bool
 }
 

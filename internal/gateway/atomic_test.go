@@ -39,6 +39,13 @@ func TestScriptTakesEffectWholeOrNotAtAll(t *testing.T) {
 	}
 }
 
+func TestExpiryThatIsWrittenBackStays(t *testing.T) {
+	const again = `local at = redis.call('pexpiretime', 'a')
+		for i = 1, 200 do redis.call('set', 'a', i, 'px', redis.call('pttl', 'a')) end
+		return redis.call('pexpiretime', 'a') - at`
+	start(t, Options{}).dial().want("SET a 1 EX 1000\n"+encode("EVAL", again, "0"), "+OK", ":0")
+}
+
 func TestScriptsAreConfined(t *testing.T) {
 	p := start(t, Options{}).dial()
 	for _, name := range strings.Fields("os io package require module dofile loadfile load print debug getfenv setfenv") {
@@ -56,7 +63,7 @@ func TestScriptLimits(t *testing.T) {
 		`while true do pcall(function() while true do end end) end`,
 		`string.find(('a'):rep(5000), ('a*'):rep(20) .. 'b')`,
 		`local s = 'x' while true do s = s .. s end`,
-		`local t = {} for i = 1, 100 do t[i] = {} t[i][6e7] = 1 end`,
+		`local t = {} for i = 1, 100 do t[i] = {} t[i][2e6] = 1 end`,
 	} {
 		p.want(encode("EVAL", "redis.call('set', 'a', 1) "+runaway, "1", "a")+"EXISTS a", "-ERR the script was stopped...", ":0")
 	}

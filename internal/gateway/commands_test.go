@@ -114,7 +114,7 @@ func TestKeysNeverExpireEarly(t *testing.T) {
 		p.send("PTTL a\n")
 		left, err := strconv.Atoi(p.line()[1:])
 		must(t, err)
-		if d := time.Duration(left) * time.Millisecond; d > expires.Sub(asked) || d < time.Until(expires)-time.Millisecond {
+		if d := time.Duration(left) * time.Millisecond; d > expires.Sub(asked)+time.Millisecond || d < time.Until(expires)-time.Millisecond {
 			t.Errorf("%s: PTTL %s, but %s remain", command, d, time.Until(expires))
 		}
 	}

@@ -24,17 +24,17 @@ var (
 )
 
 // parse returns the time that an argument means.
-func (f timeFormat) parse(command string, arg []byte, mustBePositive bool) (time.Time, error) {
+func (f timeFormat) parse(c *call, arg []byte, mustBePositive bool) (time.Time, error) {
 	n, ok := parseInteger(arg)
 	if !ok {
 		return time.Time{}, errNotInteger
 	}
 	var base int64
 	if f.relative {
-		base = time.Now().UnixMilli()
+		base = c.now().UnixMilli()
 	}
 	if n > (math.MaxInt64-base)/f.unitMillis || n < math.MinInt64/f.unitMillis || mustBePositive && n <= 0 {
-		return time.Time{}, errorf("invalid expire time in '%s' command", command)
+		return time.Time{}, errorf("invalid expire time in '%s' command", c.command.name)
 	}
 	return time.UnixMilli(base + n*f.unitMillis), nil
 }
@@ -55,7 +55,7 @@ func showExpiry(f timeFormat) func(context.Context, *call) error {
 		case at.IsZero():
 			c.integer(ttlOfPermanentKey)
 		case f.relative:
-			c.integer(max(time.Until(at).Milliseconds(), 1) / f.unitMillis) // it was alive at the node
+			c.integer(max(at.Sub(c.now()).Milliseconds(), 1) / f.unitMillis) // it was alive at the node
 		default:
 			c.integer(at.UnixMilli() / f.unitMillis)
 		}
@@ -99,7 +99,7 @@ func expire(format timeFormat) func(context.Context, *call) error {
 		if err != nil {
 			return err
 		}
-		at, err := format.parse(c.command.name, c.args[1], false)
+		at, err := format.parse(c, c.args[1], false)
 		if err != nil {
 			return err
 		}
@@ -155,7 +155,7 @@ func getExpiring(ctx context.Context, c *call) error {
 		}
 		var at time.Time
 		if timed {
-			if at, err = format.parse(c.command.name, c.args[2], true); err != nil {
+			if at, err = format.parse(c, c.args[2], true); err != nil {
 				return err
 			}
 		}

@@ -3,10 +3,9 @@ package gateway
 import (
 	"bytes"
 	"context"
-)
 
-// redisVersion is the release of Redis whose replies the gateway follows. Clients choose commands by it.
-const redisVersion = "7.0.0"
+	"github.com/pegasuskv/pegasus/internal/gateway/script"
+)
 
 // maxNameBytes bounds the name of a connection.
 const maxNameBytes = 1024
@@ -33,7 +32,7 @@ func hello(ctx context.Context, c *call) error {
 		version = 3
 	}
 	c.pairs(7)
-	for _, text := range []string{"server", "pegasus", "version", redisVersion, "proto"} {
+	for _, text := range []string{"server", "pegasus", "version", script.RedisVersion, "proto"} {
 		c.text(text)
 	}
 	c.integer(version)

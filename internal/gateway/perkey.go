@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"sync/atomic"
+
+	"github.com/pegasuskv/pegasus/core/client"
 )
 
 // execPerKey runs the commands on each key as a transaction of their own (Options.AtomicPerKey).
@@ -69,7 +71,7 @@ func (c *call) runGroup(ctx context.Context, key []byte, group []*call, replyByt
 		return nil
 	}
 	if key == nil {
-		err = run(&row{})
+		err = run(newRow(nil, client.Current{}))
 	} else {
 		err = c.session.gateway.updates.do(ctx, c.table, key, run)
 	}

@@ -23,11 +23,25 @@ type row struct {
 	key []byte // nil until a command names one
 	client.Current
 	changed bool
+	// began is the time of all its commands, so that a PTTL that is written back keeps the expiry.
+	began time.Time
+}
+
+func newRow(key []byte, current client.Current) *row {
+	return &row{key: key, Current: current, began: time.Now()}
+}
+
+// now is the time of a call, in whole milliseconds.
+func (c *call) now() time.Time {
+	if c.row != nil {
+		return c.row.began.Truncate(time.Millisecond)
+	}
+	return time.Now().Truncate(time.Millisecond)
 }
 
 // set replaces the value and the expiry, which it rounds as the SDK does.
 func (r *row) set(value []byte, expires time.Time) error {
-	switch left := time.Until(expires); {
+	switch left := expires.Sub(r.began.Truncate(time.Millisecond)); {
 	case len(value) > maxCommandBytes:
 		return errValueTooLarge
 	case expires.IsZero(), expires.Equal(r.Expires):
@@ -195,7 +209,7 @@ func (c *call) atomically(ctx context.Context, key []byte, change func(*row) err
 	case c.row != nil:
 		return change(c.row)
 	case key == nil:
-		err := change(&row{})
+		err := change(newRow(nil, client.Current{}))
 		needed, ok := errors.AsType[keyNeeded](err)
 		if c.local = !ok; !ok {
 			return err

@@ -35,7 +35,7 @@ func (a assignment) allows(condition client.CheckType) bool {
 }
 
 func set(ctx context.Context, c *call) error {
-	a, err := parseSet(c.args[1], c.args[2:])
+	a, err := c.parseSet(c.args[1], c.args[2:])
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ var setExpiries = map[string]timeFormat{
 }
 
 // parseSet reads the options of SET. As in Redis, one may be repeated, but not contradicted.
-func parseSet(value []byte, options [][]byte) (a assignment, err error) {
+func (c *call) parseSet(value []byte, options [][]byte) (a assignment, err error) {
 	a.value = value
 	var format timeFormat
 	var when []byte
@@ -83,7 +83,7 @@ func parseSet(value []byte, options [][]byte) (a assignment, err error) {
 		}
 	}
 	if format != (timeFormat{}) {
-		a.expires, err = format.parse("set", when, true)
+		a.expires, err = format.parse(c, when, true)
 	}
 	return a, err
 }
@@ -97,7 +97,7 @@ func setNX(ctx context.Context, c *call) error {
 // setExpiring returns SETEX or PSETEX.
 func setExpiring(format timeFormat) func(context.Context, *call) error {
 	return func(ctx context.Context, c *call) error {
-		at, err := format.parse(c.command.name, c.args[1], true)
+		at, err := format.parse(c, c.args[1], true)
 		if err != nil {
 			return err
 		}

@@ -107,7 +107,7 @@ func (k updatedKey) run(batch []*update) {
 	})
 	key := []byte(k.key)
 	err := k.table.Update(first.ctx, key, nil, func(current *client.Current) (bool, error) {
-		r := row{key: key, Current: *current}
+		r := *newRow(key, *current)
 		for _, u := range batch {
 			before := r
 			if u.err = u.change(&r); u.err != nil {

@@ -27,6 +27,7 @@ func TestAgainstRedis(t *testing.T) {
 	t.Run("planted faults", both.testPlantedFaults)
 	t.Run("known differences", both.testKnownDifferences)
 	t.Run("scripts", both.testScripts)
+	t.Run("random programs", both.testRandomPrograms)
 	t.Run("patterns", both.testPatterns)
 	batches := servers{both.redis, startGateway(t, s, "batches", "--atomic-per-key")}
 	t.Run("random batches", batches.testRandomBatches)
@@ -200,7 +201,7 @@ func (s servers) testKnownDifferences(t *testing.T) {
 		`MULTI; SET d 1; SET f 1; EXEC`:                   "-EXECABORT",
 		`WATCH d; SET d 1; DEL d; MULTI; EXEC`:            "*0",
 		`SET d 1 PXAT 3000000000001; PEXPIRETIME d`:       ":3000000001000",
-		`EVAL return(1/3)..'' 0`:                          `$"0.3333333333333333`,
+		`EVAL return#{[9]=1} 0`:                           ":9",
 		`EVAL redis.call('set','d',1)error() 0; EXISTS d`: ":0",
 		`DEL d; HSET d field 1`:                           "-ERR unknown command 'HSET'",
 		`GEOADD d 0 89 north`:                             ":1",

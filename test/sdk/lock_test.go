@@ -150,7 +150,7 @@ func TestLockIsRenewedUntilAnOutage(t *testing.T) {
 	testenv.Must(t, table.Delete(ctx, b("l"), b("lock")))
 	next, err := lock.TryAcquire(ctx, table, b("l"), lock.Options{})
 	testenv.Must(t, err)
-	if next.Token() <= l.Token() || !errors.Is(l.Release(ctx), lock.ErrLost) || next.Release(ctx) != nil {
+	if next.Token() <= l.Token() || !errors.Is(l.Release(ctx), lock.ErrLost) || next.Release(l.Context()) != nil {
 		t.Errorf("token %d after %d", next.Token(), l.Token())
 	}
 	testenv.Must(t, table.Set(ctx, b("data"), b("lock"), b("{}")))

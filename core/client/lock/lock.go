@@ -139,7 +139,12 @@ func (l *Lock) Context() context.Context { return l.ctx }
 // Release ends the context, and lets others acquire the lock. The error matches [ErrLost] if the lock
 // was lost before. After any other error, it is free within its TTL. Release never frees the lock of
 // another holder, and may be called again.
+//
+// If ctx has already ended, as in a deferred call, [client.Options.Timeout] applies instead.
 func (l *Lock) Release(ctx context.Context) error {
+	if ctx.Err() != nil || ctx == l.ctx {
+		ctx = context.WithoutCancel(ctx)
+	}
 	l.end(ErrReleased)
 	<-l.stopped
 	err := l.update(ctx, func(s *state, _ time.Time) (bool, error) {

@@ -24,7 +24,7 @@ func openJSON(L *lua.LState) {
 			return lua.LString(cjson{L, null}.encode(nil, L.CheckAny(1), 0))
 		}),
 		"decode": returning(func(L *lua.LState) lua.LValue {
-			text := L.CheckString(1)
+			text := textAt(L, 1)
 			if err := json.Unmarshal([]byte(text), new(json.RawMessage)); err != nil {
 				L.RaiseError("cannot decode JSON: %v", err)
 			}
@@ -43,7 +43,7 @@ func (j cjson) encode(b []byte, v lua.LValue, depth int) []byte {
 		if math.IsInf(float64(v), 0) || math.IsNaN(float64(v)) {
 			j.RaiseError("Cannot serialise number: must not be NaN or Inf")
 		}
-		return append(b, formatNumber(v, 14)...)
+		return append(b, formatNumber(v, textDigits)...)
 	case lua.LBool:
 		return append(b, v.String()...)
 	case *lua.LTable:

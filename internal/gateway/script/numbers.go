@@ -1,8 +1,7 @@
 package script
 
 import (
-	"cmp"
-	"fmt"
+	"errors"
 	"math"
 	"regexp"
 	"strconv"
@@ -14,10 +13,10 @@ import (
 // The interpreter converts between numbers and strings as Go does: "010" would be 8, and "1e3" no
 // number. This file replaces that by the conversions of C, which Redis has.
 
-var (
-	numeral = regexp.MustCompile(`^[-+]?((\d+\.?\d*|\.\d+)([eE][-+]?\d+)?|0[xX][[:xdigit:]]+|(?i:inf))$`)
-	verb    = regexp.MustCompile(`(?s)%([-+ #0]{0,5}\d{0,2})(\.\d{0,2})?(.?)`)
-)
+var numeral = regexp.MustCompile(`^[-+]?((\d+\.?\d*|\.\d+)([eE][-+]?\d+)?|0[xX][[:xdigit:]]+|(?i:inf))$`)
+
+// textDigits are those of a number that a script turns into a string.
+const textDigits = 14
 
 func parseNumber(v lua.LValue) (_ lua.LNumber, ok bool) {
 	s, isString := v.(lua.LString)
@@ -49,12 +48,13 @@ func numberAt(L *lua.LState, i int) float64 {
 	return float64(n)
 }
 
+func mod(a, b float64) float64 { return a - float64(math.Floor(a/b)*b) } // the conversion prevents a fused multiply
+
 var operators = map[string]func(a, b float64) float64{
 	"__add": func(a, b float64) float64 { return a + b },
 	"__sub": func(a, b float64) float64 { return a - b },
 	"__mul": func(a, b float64) float64 { return a * b },
 	"__div": func(a, b float64) float64 { return a / b },
-	"__mod": func(a, b float64) float64 { return a - math.Floor(a/b)*b },
 	"__pow": math.Pow,
 }
 
@@ -65,10 +65,7 @@ func openNumbers(L *lua.LState) {
 			return lua.LNumber(op(numberAt(L, 1), numberAt(L, 2)))
 		})))
 	}
-	L.SetFuncs(strs, map[string]lua.LGFunction{
-		"__unm":  returning(func(L *lua.LState) lua.LValue { return lua.LNumber(-numberAt(L, 1)) }),
-		"format": returning(format),
-	})
+	strs.RawSetString("__unm", L.NewFunction(returning(func(L *lua.LState) lua.LValue { return lua.LNumber(-numberAt(L, 1)) })))
 	maths := L.GetGlobal("math").(*lua.LTable)
 	maths.ForEach(func(_, v lua.LValue) {
 		if f, ok := v.(*lua.LFunction); ok {
@@ -77,19 +74,29 @@ func openNumbers(L *lua.LState) {
 	})
 	maths.RawSetString("huge", lua.LNumber(math.Inf(1)))
 
-	inBase := L.GetGlobal("tonumber").(*lua.LFunction).GFunction
-	L.Register("tonumber", func(L *lua.LState) int {
-		if L.OptInt(2, 10) != 10 {
-			return inBase(L)
-		}
-		if n, ok := parseNumber(L.CheckAny(1)); ok {
-			L.Push(n)
-		} else {
-			L.Push(lua.LNil)
-		}
-		return 1
-	})
+	L.Register("tonumber", returning(toNumber))
 	L.Register("tostring", returning(func(L *lua.LState) lua.LValue { return lua.LString(textOf(L, L.CheckAny(1))) }))
+}
+
+func toNumber(L *lua.LState) lua.LValue {
+	base := intAt(L, 2, 10)
+	if base == 10 {
+		if n, ok := parseNumber(L.CheckAny(1)); ok {
+			return n
+		}
+		return lua.LNil
+	}
+	if base < 2 || base > 36 {
+		L.ArgError(2, "base out of range")
+	}
+	digits := strings.ToLower(strings.TrimSpace(textAt(L, 1)))
+	if base == 16 {
+		digits = strings.TrimPrefix(digits, "0x")
+	}
+	if n, err := strconv.ParseUint(digits, base, 64); !errors.Is(err, strconv.ErrSyntax) { // the largest for an overflow
+		return lua.LNumber(n)
+	}
+	return lua.LNil
 }
 
 // onNumbers converts all arguments of a function first.
@@ -104,38 +111,21 @@ func onNumbers(f lua.LGFunction) lua.LGFunction {
 
 func textOf(L *lua.LState, v lua.LValue) string {
 	if n, ok := v.(lua.LNumber); ok {
-		return formatNumber(n, 14)
+		return formatNumber(n, textDigits)
 	}
 	return L.ToStringMeta(v).String()
 }
 
-var quoted = strings.NewReplacer(`"`, `\"`, `\`, `\\`, "\n", "\\\n", "\r", `\r`, "\x00", `\000`)
+// textAt returns an argument that is a string or a number, or raises an error.
+func textAt(L *lua.LState, i int) string {
+	L.CheckTypes(i, lua.LTString, lua.LTNumber)
+	return textOf(L, L.Get(i))
+}
 
-// format is string.format.
-func format(L *lua.LState) lua.LValue {
-	at := 1
-	return lua.LString(verb.ReplaceAllStringFunc(L.CheckString(1), func(spec string) string {
-		if spec == "%%" {
-			return "%"
-		}
-		at++
-		parts := verb.FindStringSubmatch(spec)
-		flags, precision, letter := "%"+parts[1], parts[2], parts[3]
-		switch letter {
-		case "d", "i", "u":
-			return fmt.Sprintf(flags+precision+"d", int64(numberAt(L, at)))
-		case "o", "x", "X":
-			return fmt.Sprintf(spec, uint64(int64(numberAt(L, at))))
-		case "e", "E", "f", "g", "G":
-			return fmt.Sprintf(flags+cmp.Or(precision, ".6")+letter, numberAt(L, at))
-		case "c":
-			return string([]byte{byte(numberAt(L, at))})
-		case "s":
-			return fmt.Sprintf(spec, textOf(L, L.CheckAny(at)))
-		case "q":
-			return `"` + quoted.Replace(L.CheckString(at)) + `"`
-		}
-		L.RaiseError("invalid option '%s' to 'format'", spec)
-		return ""
-	}))
+// intAt returns an optional argument.
+func intAt(L *lua.LState, i, otherwise int) int {
+	if L.Get(i) == lua.LNil {
+		return otherwise
+	}
+	return int(numberAt(L, i))
 }

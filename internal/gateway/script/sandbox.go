@@ -11,17 +11,25 @@ import (
 	lua "github.com/yuin/gopher-lua"
 )
 
+// RedisVersion is the release of Redis whose replies the gateway follows. Clients choose commands by it.
+const RedisVersion = "7.0.0"
+
 // Digest returns the name by which EVALSHA knows a script.
 func Digest(source []byte) string { return fmt.Sprintf("%x", sha1.Sum(source)) }
 
-// standard are the globals of Lua that scripts keep. The others reach files or the process.
-var standard = strings.Fields(`_G _VERSION assert error getmetatable ipairs loadstring math next pairs pcall
+// standard are the globals of Lua that scripts keep. The others reach files or the process, or
+// compile code without rewrite.
+var standard = strings.Fields(`_G _VERSION assert error getmetatable ipairs math next pairs pcall
 	rawequal rawget rawset select setmetatable string table tonumber tostring type unpack xpcall`)
+
+// maxCalls is the depth of recursion.
+const maxCalls = 8000
 
 // run runs a script in a new interpreter.
 func run(proto *lua.FunctionProto, s *Script, call func([][]byte) []byte) (reply []byte, _ *Error) {
 	L := lua.NewState(lua.Options{
 		SkipOpenLibs: true, MinimizeStackMemory: true, RegistrySize: 256, RegistryMaxSize: 1 << 18, RegistryGrowStep: 4096,
+		CallStackSize: maxCalls,
 	})
 	defer L.Close()
 	openStandard(L)
@@ -69,14 +77,46 @@ func openStandard(L *lua.LState) {
 			L.G.Global.RawSet(name, lua.LNil)
 		}
 	})
-	pcall := L.GetGlobal("pcall").(*lua.LFunction).GFunction
-	L.Register("pcall", func(L *lua.LState) int { // in Redis it returns the text of a command's error
-		n := pcall(L)
-		if text, ok := field(L.Get(-1), "err"); ok && n == 2 && L.Get(-2) == lua.LFalse {
-			L.Replace(-1, lua.LString(text))
+	L.SetFuncs(L.GetGlobal("string").(*lua.LTable), stringLibrary)
+	L.SetFuncs(L.GetGlobal("table").(*lua.LTable), tableLibrary)
+	L.SetFuncs(L.G.Global, helpers)
+	L.Register("unpack", unpack)
+	L.Register("pcall", func(L *lua.LState) int {
+		n, raised := protected(L, L.GetTop())
+		if text, ok := field(raised, "err"); ok { // Redis returns the text of a command's error
+			raised = lua.LString(text)
+		}
+		if raised != nil {
+			return push(L, lua.LFalse, raised)
 		}
 		return n
 	})
+	L.Register("xpcall", func(L *lua.LState) int {
+		n, raised := protected(L, 1)
+		if raised == nil {
+			return n
+		}
+		L.Call(push(L, lua.LFalse, L.Get(2), raised)-2, 1)
+		return 2
+	})
+}
+
+// protected calls the first of n arguments with the others, and pushes true and the results. It uses
+// a new thread, because an error detaches all closures of its thread from their variables.
+func protected(L *lua.LState, n int) (pushed int, raised lua.LValue) {
+	L.CheckAny(1)
+	thread, _ := L.NewThread() // without a context, there is nothing to cancel
+	for i := range n {
+		thread.Push(L.Get(i + 1))
+	}
+	if failed, ok := errors.AsType[*lua.ApiError](thread.PCall(n-1, lua.MultRet, nil)); ok {
+		return 0, failed.Object
+	}
+	L.Push(lua.LTrue)
+	for i := range thread.GetTop() {
+		L.Push(thread.Get(i + 1))
+	}
+	return 1 + thread.GetTop(), nil
 }
 
 // returning adapts a function with one result.
@@ -105,20 +145,21 @@ func openRedis(L *lua.LState, call func([][]byte) []byte) {
 			}
 			return reply
 		}),
-		"status_reply": returning(func(L *lua.LState) lua.LValue { return tagged(L, "ok", L.CheckString(1)) }),
+		"status_reply": returning(func(L *lua.LState) lua.LValue { return tagged(L, "ok", textAt(L, 1)) }),
 		"error_reply": returning(func(L *lua.LState) lua.LValue {
-			text := strings.TrimPrefix(L.CheckString(1), "-")
+			text := strings.TrimPrefix(textAt(L, 1), "-")
 			if !strings.Contains(text, " ") { // it has no code
 				text = "ERR " + text
 			}
 			return tagged(L, "err", text)
 		}),
-		"sha1hex":            returning(func(L *lua.LState) lua.LValue { return lua.LString(Digest([]byte(L.CheckString(1)))) }),
+		"sha1hex":            returning(func(L *lua.LState) lua.LValue { return lua.LString(Digest([]byte(textAt(L, 1)))) }),
 		"replicate_commands": returning(func(*lua.LState) lua.LValue { return lua.LTrue }),
 		"log":                func(*lua.LState) int { return 0 }, // the gateway's log has no data of clients
 	})
 	for level, name := range []string{"LOG_DEBUG", "LOG_VERBOSE", "LOG_NOTICE", "LOG_WARNING"} {
 		redis.RawSetString(name, lua.LNumber(level))
 	}
+	redis.RawSetString("REDIS_VERSION", lua.LString(RedisVersion))
 	L.SetGlobal("redis", redis)
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/gob"
 	"os"
 	"os/signal"
+	"reflect"
 	"runtime/debug"
 	"runtime/metrics"
 	"strings"
@@ -43,6 +44,7 @@ func work() {
 	signal.Ignore(os.Interrupt, syscall.SIGTERM) // a gateway that stops still needs it
 	debug.SetMemoryLimit(MaxMemoryBytes * 3 / 4) // so that garbage does not count
 	debug.SetMaxStack(MaxMemoryBytes / 2)
+	lua.MaxArrayIndex = maxArrayIndex
 	requests, messages := gob.NewDecoder(os.Stdin), gob.NewEncoder(os.Stdout)
 	exitUnless := func(err error) {
 		if err != nil {
@@ -119,6 +121,7 @@ func (c *compiler) compile(source string) (*lua.FunctionProto, *Error) {
 	var proto *lua.FunctionProto
 	chunk, err := parse.Parse(strings.NewReader(source), name)
 	if err == nil {
+		rewrite(reflect.ValueOf(chunk))
 		proto, err = lua.Compile(chunk, name)
 	}
 	if err != nil {
