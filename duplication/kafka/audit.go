@@ -19,8 +19,6 @@ const (
 	idleCheck = 3 * time.Second
 	// adoptOffsets is how much of its end a topic is searched for abandoned records without a receipt.
 	adoptOffsets = 1000
-	// auditFetchBytes is the size of a fetch that searches the topic.
-	auditFetchBytes = 1 << 20
 )
 
 // audit keeps the receipt of a change feed's sink, and compares the topic with it (K6).
@@ -79,7 +77,8 @@ func (a *audit) caveat() string {
 	if !a.denied {
 		return ""
 	}
-	return "only the topic's ids and length are checked: allow " + a.client.topicACL(kafka.ACLOperationTypeRead).String()
+	return "only the topic's ids and length are checked, and a resync publishes no deletes for lost changes: allow " +
+		a.client.topicACL(kafka.ACLOperationTypeRead).String()
 }
 
 // recognize fails unless the cached metadata is of the receipt's topic. That is not final: the
@@ -236,7 +235,7 @@ func (a *audit) compare(ctx context.Context, session *tenure, r stream.Receipt, 
 			return err
 		}
 	}
-	return a.each(ctx, max(r.End, first), end, auditFetchBytes, func(m fetchedRecord) error {
+	return a.each(ctx, max(r.End, first), end, pageBytes, func(m fetchedRecord) error {
 		o, ok := parseOrigin(string(m.origin()))
 		if !ok || adopted && o.generation < session.Generation {
 			return nil

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -232,6 +233,9 @@ func TestFeedWithoutReadStillChecksTheLength(t *testing.T) {
 	if a.must(a.send(2)); !strings.Contains(a.leader.Caveat(), "allow Read on topic changes") {
 		t.Errorf("the caveat is %q", a.leader.Caveat())
 	}
+	if _, err := a.leader.client.ReadPage(t.Context(), 0, 0, nil); !errors.Is(err, ErrDenied) {
+		t.Errorf("a page that is denied: %v", err)
+	}
 	r := a.leader.Receipt()
 	r.End++
 	if a.lead(r); !errors.Is(a.send(3), stream.ErrDiverged) {
@@ -262,6 +266,9 @@ func testCleaningIsNoLoss(t *testing.T, brokers []string) {
 		_ = l.try(t, "value", nil)
 		return a.each(t.Context(), early.After-1, early.After, 1, func(fetchedRecord) error { return errFound }) == nil
 	})
+	if values := valuesOf(t, l.client, 0); len(values) == 0 || slices.Contains(values, "removed") {
+		t.Errorf("the pages of a compacted topic have %q", values)
+	}
 	continues("compaction")
 	for _, setting := range [][2]string{{"cleanup.policy", "delete"}, {"retention.ms", "1"}} {
 		alter(t, l.client, setting[0], setting[1])

@@ -43,6 +43,10 @@
 // that could have cost the partition records (vantage). The partition's end is requested before each
 // resolved timestamp and while the feed is idle, and each batch must land at or after it.
 //
+// (kafka.K7) A resolved timestamp goes to a topic of its own only after the brokers have confirmed
+// all earlier changes. It names an offset of their partition that they are all below, so it is true
+// whenever it lands, and needs no fencing.
+//
 // # Positions and offsets
 //
 // A position is an index in the source's log. An offset is only a hint, because a topic may be

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -31,6 +32,9 @@ type KeyedOptions struct {
 	// Resolves reports whether the message with a key tells readers that they have all earlier ones.
 	// The topic is checked just before it is sent. nil = no message does.
 	Resolves func(key []byte) bool
+	// Locate adds to the value of such a message the offset that the earlier ones are below. It is
+	// called only for a feed with a ResolvedTopic.
+	Locate func(value []byte, end int64) []byte
 }
 
 // keyedSink is a Sink that converts records to keyed messages as it sends them, and whose sessions
@@ -43,6 +47,7 @@ type keyed struct {
 	begun           *tenure            // the current session; guarded by Sink.mu
 	next            stream.FeedSession // for Begin; guarded by Sink.mu
 	audit           audit
+	resolved        *Sink // nil unless resolved timestamps have their own topic
 	messages, bytes atomic.Uint64
 
 	// Of Run alone.
@@ -60,7 +65,8 @@ type tenure struct {
 // from expiring the transactional id (after 7 days by default), which would end the fencing.
 const epochLifetime = time.Hour
 
-// OpenKeyed returns the sink of a change feed, and the function that runs it (see stream.Feed).
+// OpenKeyed returns the sink of a change feed, and the function that runs it (see stream.Feed). The
+// sink has a method Client, by which the feed can read its topic.
 func (f *Feeds) OpenKeyed(c *links.FeedConfig, opts KeyedOptions) (stream.Sink, func(context.Context) error, error) {
 	t, err := f.acquire(string(links.Encode(c)), &c.StreamConfig, FeedTopicSpec(c))
 	if err != nil {
@@ -83,8 +89,14 @@ func (f *Feeds) OpenKeyed(c *links.FeedConfig, opts KeyedOptions) (stream.Sink, 
 		return nil, nil, err
 	}
 	sink.keyed = &keyed{KeyedOptions: opts, audit: audit{client: t.client, partition: opts.Partition, feed: c.Name}}
+	releaseResolved, err := f.openResolved(c, sink)
+	if err != nil {
+		f.release(t)
+		return nil, nil, err
+	}
 	return keyedSink{sink}, func(ctx context.Context) error {
 		defer f.release(t)
+		defer releaseResolved()
 		return sink.Run(ctx)
 	}, nil
 }
@@ -121,6 +133,9 @@ func (s keyedSink) Continue(session stream.FeedSession) {
 
 // Receipt implements stream.CheckedSink.
 func (s keyedSink) Receipt() stream.Receipt { return s.keyed.audit.get() }
+
+// Client returns the connection to the topic, which is open while the sink runs.
+func (s keyedSink) Client() *Client { return s.client }
 
 // Caveat implements stream.CheckedSink.
 func (s keyedSink) Caveat() string { return s.keyed.audit.caveat() }
@@ -161,7 +176,12 @@ func (s *Sink) sendKeyed(ctx context.Context, session *tenure, jobs []job) error
 		return buf[len(buf)-len(data):]
 	}
 	trail, _ := session.History()
+	var resolved message // the newest one for a topic of its own
 	emit := func(key, value []byte) error {
+		if k.resolved != nil && k.Resolves(key) {
+			resolved = message{bytes.Clone(key), bytes.Clone(value), header}
+			return nil
+		}
 		if len(messages) > 0 && len(buf)+len(key)+len(value)+(len(messages)+1)*len(header) > s.opts.BatchBytes {
 			if err := flush(); err != nil {
 				return err
@@ -178,7 +198,15 @@ func (s *Sink) sendKeyed(ctx context.Context, session *tenure, jobs []job) error
 			}
 		}
 	}
-	return flush()
+	if resolved.key == nil {
+		return flush()
+	}
+	if len(messages) > 0 {
+		if err := flush(); err != nil {
+			return err
+		}
+	}
+	return s.sendResolved(ctx, resolved)
 }
 
 // describe notes in a batch what the checks need to know of its messages.

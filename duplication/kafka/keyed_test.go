@@ -22,14 +22,18 @@ type feedLeader struct {
 	deposed atomic.Bool
 }
 
-func newFeedLeader(t *testing.T, brokers []string, mayCreate bool) *feedLeader {
+func newFeedLeader(t *testing.T, brokers []string, mayCreate bool, changes ...func(*links.FeedConfig, *KeyedOptions)) *feedLeader {
 	config := &links.FeedConfig{Name: "changes", Partitions: 1, Cleanup: links.CleanupCompact, StreamConfig: links.StreamConfig{
 		Kafka: links.Kafka{Brokers: brokers}, Topic: "changes", ReplicationFactor: 1, MinInSync: 1,
 	}}
-	sink, run, err := NewFeeds(slog.New(slog.DiscardHandler)).OpenKeyed(config, KeyedOptions{
+	opts := KeyedOptions{
 		TransactionalID: "changes.east.0", MayCreate: func() bool { return mayCreate }, Resolves: func([]byte) bool { return true },
 		Encode: func(r *stream.Record, emit func(key, value []byte) error) error { return emit([]byte("key"), r.Body) },
-	})
+	}
+	for _, change := range changes {
+		change(config, &opts)
+	}
+	sink, run, err := NewFeeds(slog.New(slog.DiscardHandler)).OpenKeyed(config, opts)
 	if err != nil {
 		t.Fatal(err)
 	}

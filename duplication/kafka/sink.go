@@ -36,6 +36,7 @@ type Sink struct {
 	partition int
 	opts      SinkOptions
 	keyed     *keyed // nil unless it is the sink of a change feed
+	owner     *Sink  // of a sink for resolved timestamps: it sends through this one, and shows its errors
 
 	wake chan struct{} // capacity 1
 
@@ -272,7 +273,7 @@ func (s *Sink) sendOne(ctx context.Context, records []message) error {
 		default:
 			err = fmt.Errorf("topic %s at %s, partition %d: %w: it has %d bytes, %d as sent: raise the topic's max.message.bytes",
 				s.client.topic, s.client.brokers, s.partition, ErrTooLarge, records[0].bytes(), len(data))
-			if s.keyed == nil { // a feed would resend the messages before it at each attempt
+			if s.keyed == nil && s.owner == nil { // a feed would resend the messages before it at each attempt
 				s.note(err)
 				return err
 			}
@@ -293,6 +294,9 @@ func (s *Sink) failing() bool {
 
 // note keeps the newest error for Err.
 func (s *Sink) note(err error) {
+	if s.owner != nil {
+		s.owner.note(err)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil && s.err == nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 )
@@ -18,10 +17,15 @@ type Feed struct {
 	Topic string `yaml:"topic"` // default pegasus.feed.NAME
 	// Snapshot says whether the feed begins with the existing rows.
 	Snapshot Snapshot `yaml:"snapshot"`
+	// Format of the records; "" = FormatDebezium, so that the feeds of earlier releases keep their Spec.
+	Format   Format   `yaml:"format,omitempty"`
 	Encoding Encoding `yaml:"encoding"`
 	// Resolved is the interval of resolved timestamps. 0 = none are published.
-	Resolved        time.Duration `yaml:"resolved,omitempty"`
-	HashKeyPrefixes []string      `yaml:"hash_key_prefixes,omitempty"`
+	Resolved time.Duration `yaml:"resolved,omitempty"`
+	// ResolvedTopic takes the resolved timestamps. "" = they are among the changes, which only
+	// FormatDebezium allows; the others default to TOPIC.resolved.
+	ResolvedTopic   string   `yaml:"resolved_topic,omitempty"`
+	HashKeyPrefixes []string `yaml:"hash_key_prefixes,omitempty"`
 
 	// Partitions of the topic that the feed writes to; it must divide the table's count. 0 = the
 	// table's count when the feed is added.
@@ -43,14 +47,19 @@ type Feed struct {
 // The settings of a feed that choose from words.
 type (
 	Snapshot string
+	Format   string
 	Encoding string
 	Cleanup  string
 )
 
-// Their values. The first of each is the default.
+// Their values. The first of each is the default, except that flat and connect default to compact.
 const (
 	SnapshotInitial Snapshot = "initial"
 	SnapshotNever   Snapshot = "never"
+
+	FormatDebezium Format = "debezium" // events in Debezium's envelope
+	FormatFlat     Format = "flat"     // rows, and tombstones
+	FormatConnect  Format = "connect"  // the same, with the schema of Kafka Connect's JsonConverter
 
 	EncodingBase64 Encoding = "base64"
 	EncodingText   Encoding = "text" // bytes that are not text go to a field of their own, in base64
@@ -69,7 +78,13 @@ type FeedConfig struct {
 	Cleanup    Cleanup  `json:"cleanup"`
 	Encoding   Encoding `json:"encoding"`
 	ResolvedMS int64    `json:"resolved_ms,omitempty"`
+	// These are as in a Feed. Releases up to 0.2.0 refuse a configuration that has either.
+	Format        Format `json:"format,omitempty"`
+	ResolvedTopic string `json:"resolved_topic,omitempty"`
 }
+
+// NeedsVersion3 reports whether the feed writes records that are new in cluster version 3.
+func (c *FeedConfig) NeedsVersion3() bool { return c.Format != "" || c.ResolvedTopic != "" }
 
 // ParseFeedConfig reads what Encode made of a FeedConfig.
 func ParseFeedConfig(data []byte) (*FeedConfig, error) { return decode[FeedConfig](data, "feed") }
@@ -79,6 +94,7 @@ func (f *File) FeedConfig(x *Feed, partitions int32) *FeedConfig {
 	return &FeedConfig{
 		StreamConfig: *streamConfig(*f.kafka(x.Kafka), x.Topic, x.asLink()), Name: x.Name, Cluster: x.From, Table: x.Table,
 		Partitions: partitions, Cleanup: x.Cleanup, Encoding: x.Encoding, ResolvedMS: x.Resolved.Milliseconds(),
+		Format: x.Format, ResolvedTopic: x.ResolvedTopic,
 	}
 }
 
@@ -88,6 +104,9 @@ func (c *FeedConfig) TransactionalPrefix() string { return c.Topic + "." + c.Clu
 // Carries describes the settings that decide what a feed's consumers get, and so cannot change.
 func (c *FeedConfig) Carries() string {
 	text := fmt.Sprintf("kafka: %s, topic: %s, partitions: %d, encoding: %s", c.Kafka.Name, c.Topic, c.Partitions, c.Encoding)
+	if c.Format != "" {
+		text += fmt.Sprintf(", format: %s", c.Format)
+	}
 	if len(c.HashKeyPrefixes) > 0 {
 		text += fmt.Sprintf(", hash_key_prefixes: %q", c.HashKeyPrefixes)
 	}
@@ -117,34 +136,69 @@ func (c *checker) feed(at string, x *Feed, names, clusters, kafkas map[string]st
 	c.known(at+".from", x.From, "cluster", clusters)
 	c.known(at+".kafka", x.Kafka, "kafka", kafkas)
 	x.Topic = cmp.Or(x.Topic, "pegasus.feed."+x.Name)
-	if strings.HasPrefix(x.Topic, "__") {
-		c.add(at+".topic", "%q begins like Kafka's internal topics: name another", x.Topic)
-	}
+	c.feedFormat(at, x)
 	x.Snapshot, x.Encoding, x.Cleanup = cmp.Or(x.Snapshot, SnapshotInitial), cmp.Or(x.Encoding, EncodingBase64), cmp.Or(x.Cleanup, CleanupDelete)
 	c.oneOf(at+".snapshot", string(x.Snapshot), string(SnapshotInitial), string(SnapshotNever))
 	c.oneOf(at+".encoding", string(x.Encoding), string(EncodingBase64), string(EncodingText))
 	c.oneOf(at+".cleanup", string(x.Cleanup), string(CleanupDelete), string(CleanupCompact))
 	between(c, at+".partitions", x.Partitions, 0, 1<<16)
-	if x.Resolved != 0 {
-		between(c, at+".resolved", x.Resolved, time.Second, 24*time.Hour)
-	}
+	c.feedResolved(at, x)
 	l := x.asLink()
 	c.publishing(at, l)
 	x.ReplicationFactor, x.MinInSync, x.BatchBytes, x.Linger = l.ReplicationFactor, l.MinInSync, l.BatchBytes, l.Linger
 	x.Compression, x.RetainBytes, x.RetainTime = l.Compression, l.RetainBytes, l.RetainTime
 }
 
-// feedTopics checks that each feed has a topic to itself.
-func (c *checker) feedTopics() {
-	for i := range c.file.Feeds {
-		x, at := &c.file.Feeds[i], fmt.Sprintf("feeds[%d].topic", i)
-		if j := slices.IndexFunc(c.file.Feeds[:i], func(o Feed) bool { return o.Kafka == x.Kafka && o.Topic == x.Topic }); j >= 0 {
-			c.add(at, "%q is already the topic of feed %s: name another", x.Topic, c.file.Feeds[j].Name)
+// feedFormat checks the format of a feed. The consumers of rows keep the last one of each key, so
+// its topic must not drop that by age.
+func (c *checker) feedFormat(at string, x *Feed) {
+	if x.Format == "" || x.Format == FormatDebezium {
+		x.Format = ""
+		return
+	}
+	c.oneOf(at+".format", string(x.Format), string(FormatDebezium), string(FormatFlat), string(FormatConnect))
+	x.Cleanup = cmp.Or(x.Cleanup, CleanupCompact)
+}
+
+// feedResolved checks the resolved timestamps of a feed, and keeps them out of a topic of rows.
+func (c *checker) feedResolved(at string, x *Feed) {
+	if x.Resolved == 0 {
+		if x.ResolvedTopic != "" {
+			c.add(at+".resolved_topic", "would stay empty: add an interval such as resolved: 10s, or omit it")
 		}
-		for _, k := range c.file.Links {
-			if k.Kafka == x.Kafka && k.Topic == x.Topic || k.ReverseKafka == x.Kafka && k.ReverseTopic == x.Topic {
-				c.add(at, "%q is already the topic of link %s: name another", x.Topic, k.Name)
+		return
+	}
+	between(c, at+".resolved", x.Resolved, time.Second, 24*time.Hour)
+	if x.Format != "" {
+		x.ResolvedTopic = cmp.Or(x.ResolvedTopic, x.Topic+".resolved")
+	}
+	if x.ResolvedTopic != "" {
+		c.topic(at+".resolved_topic", x.ResolvedTopic)
+	}
+}
+
+// feedTopics checks that each feed has its topics to itself.
+func (c *checker) feedTopics() {
+	type topic struct{ kafka, name string }
+	owners := map[topic]string{}
+	for _, k := range c.file.Links {
+		owners[topic{k.Kafka, k.Topic}] = "topic of link " + k.Name
+		owners[topic{k.ReverseKafka, k.ReverseTopic}] = "topic of link " + k.Name
+	}
+	for i, x := range c.file.Feeds {
+		claim := func(field, name string) {
+			at, t := fmt.Sprintf("feeds[%d].%s", i, field), topic{x.Kafka, name}
+			if strings.HasPrefix(name, "__") {
+				c.add(at, "%q begins like Kafka's internal topics: name another", name)
 			}
+			if owner, taken := owners[t]; taken {
+				c.add(at, "%q is already the %s: name another", name, owner)
+				return
+			}
+			owners[t] = field + " of feed " + x.Name
+		}
+		if claim("topic", x.Topic); x.ResolvedTopic != "" {
+			claim("resolved_topic", x.ResolvedTopic)
 		}
 	}
 }

@@ -19,7 +19,8 @@ const feedStatusTimeout = 5 * time.Second
 
 func (l *Linker) newChangeFeeds(topics *kafka.Feeds) *changefeed.Feeds {
 	return changefeed.New(changefeed.Options{
-		Topics: topics, ReadBytesPerSecond: l.opts.FeedBytesPerSecond,
+		Topics: topics, ReadBytesPerSecond: l.opts.FeedBytesPerSecond, ClusterVersion: l.opts.ClusterVersion,
+		Logger: l.opts.Logger.With("part", "streams"),
 		Status: func(ctx context.Context, feed string) (admin.Feed, error) {
 			return l.opts.Control(feedStatusTimeout).Feed(ctx, feed)
 		},

@@ -18,8 +18,15 @@ import (
 
 const at = hlc.Timestamp(1_700_000_000_123_456)
 
-func testEncoder(encoding links.Encoding) *encoder {
-	e := newEncoder(&links.FeedConfig{Name: "changes", Cluster: "paris", Table: "users", Encoding: encoding, ResolvedMS: 10_000})
+func testEncoder(encoding links.Encoding) *encoder { return formatEncoder("", encoding) }
+
+func formatEncoder(format links.Format, encoding links.Encoding) *encoder {
+	c := &links.FeedConfig{Name: "changes", Cluster: "paris", Table: "users", Format: format, Encoding: encoding, ResolvedMS: 10_000}
+	codec, err := NewCodec(c)
+	if err != nil {
+		panic(err)
+	}
+	e := newEncoder(c, codec)
 	e.now = func() time.Time { return time.UnixMilli(1_700_000_000_170) }
 	return e
 }
@@ -58,7 +65,17 @@ func TestRecordsAreAsDocumented(t *testing.T) {
 	put := mutation.Mutation{Op: mutation.OpPut, Key: key, Value: []byte("Ada")}
 	binary := mutation.Mutation{Op: mutation.OpPut, Key: key, Value: []byte{0xff, 0}, ExpireTS: 300_000_000}
 	text := func() *encoder { return testEncoder(links.EncodingText) }
+	flat := func() *encoder { return formatEncoder(links.FormatFlat, links.EncodingText) }
+	remove := mutation.Mutation{Op: mutation.OpDelete, Key: key}
+	binaryKeyed := binary
+	binaryKeyed.Key = keys.Encode([]byte{0xff, 0}, nil)
+	_, resolved, _ := strings.Cut(strings.TrimSpace(lines(t, flat(), record(stream.KindEntry, at))), " ")
 	for _, got := range []string{
+		lines(t, flat(), record(stream.KindEntry, 0, put, remove)),
+		lines(t, flat(), record(stream.KindSnapshot, 0, binaryKeyed)),
+		strings.Replace(lines(t, formatEncoder(links.FormatConnect, links.EncodingText), record(stream.KindEntry, 0, put)), " ", "\n", 1),
+		strings.Replace(lines(t, formatEncoder(links.FormatConnect, links.EncodingBase64), record(stream.KindEntry, 0, put)), " ", "\n", 1),
+		string(locate([]byte(resolved), 2, 1041)),
 		lines(t, testEncoder(links.EncodingBase64), record(stream.KindEntry, 0, put)),
 		lines(t, text(), record(stream.KindSnapshot, 0, put)),
 		lines(t, text(), record(stream.KindLoaded, 0, binary)),
@@ -105,7 +122,7 @@ func FuzzBytesSurvive(f *testing.F) {
 			Binary []byte `json:"v_base64"`
 		}
 		for encoding, into := range map[links.Encoding]any{links.EncodingBase64: &plain, links.EncodingText: &text} {
-			object := append(testEncoder(encoding).appendBytes([]byte("{"), "v", data), '}')
+			object := append(testEncoder(encoding).codec.appendBytes([]byte("{"), "v", data), '}')
 			if err := json.Unmarshal(object, into); err != nil {
 				t.Fatalf("%s: %v", object, err)
 			}

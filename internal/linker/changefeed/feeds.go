@@ -3,10 +3,12 @@ package changefeed
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"sync"
 
 	"golang.org/x/time/rate"
 
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -18,8 +20,10 @@ type Options struct {
 	Topics *kafka.Feeds
 	// Status asks the control plane for the reports of a feed's partitions. It must time out.
 	Status func(ctx context.Context, feed string) (admin.Feed, error)
-	// ReadBytesPerSecond bounds what snapshots and bulk loads read together.
+	// ReadBytesPerSecond bounds what snapshots, bulk loads and resyncs read together.
 	ReadBytesPerSecond int
+	ClusterVersion     func() metaapi.ClusterVersion
+	Logger             *slog.Logger
 }
 
 // Partition is a table partition that this node leads.
@@ -33,7 +37,7 @@ type Partition struct {
 
 // Feeds opens the change feeds of a node. It is safe for concurrent use.
 type Feeds struct {
-	topics  *kafka.Feeds
+	opts    Options
 	parents *parents
 	reads   *rate.Limiter
 }
@@ -41,7 +45,7 @@ type Feeds struct {
 // New returns a Feeds that has connected to nothing.
 func New(opts Options) *Feeds {
 	return &Feeds{
-		topics: opts.Topics, parents: newParents(opts.Status), reads: rate.NewLimiter(rate.Limit(opts.ReadBytesPerSecond), readBurst),
+		opts: opts, parents: newParents(opts.Status), reads: rate.NewLimiter(rate.Limit(opts.ReadBytesPerSecond), readBurst),
 	}
 }
 
@@ -61,11 +65,20 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 		return stream.Feed{}, fmt.Errorf("the feed's %d partitions do not divide the table's %d: remove it, and add it with a new topic",
 			c.Partitions, p.Partitions)
 	}
-	sink, send, err := f.topics.OpenKeyed(c, kafka.KeyedOptions{
-		Partition:       int(p.Partition % c.Partitions),
+	if c.NeedsVersion3() && f.opts.ClusterVersion() < metaapi.Version3 {
+		return stream.Feed{}, fmt.Errorf("the feed's format or resolved_topic needs cluster version %d: run pegasus cluster upgrade finalize", metaapi.Version3)
+	}
+	codec, err := NewCodec(c)
+	if err != nil {
+		return stream.Feed{}, err
+	}
+	partition := int(p.Partition % c.Partitions)
+	sink, send, err := f.opts.Topics.OpenKeyed(c, kafka.KeyedOptions{
+		Partition:       partition,
 		TransactionalID: fmt.Sprintf("%s%d", c.TransactionalPrefix(), p.Partition),
-		Encode:          newEncoder(c).encode,
+		Encode:          newEncoder(c, codec).encode,
 		Resolves:        isResolved,
+		Locate:          func(value []byte, end int64) []byte { return locate(value, partition, end) },
 		MayCreate:       func() bool { return p.Partition < p.Original && !p.Begun() },
 	})
 	if err != nil {

@@ -51,6 +51,10 @@ func (p *Planner) feed(ctx context.Context, out *Plan, s *site, x *links.Feed) {
 		return
 	}
 	config := p.opts.File.FeedConfig(x, partitions)
+	if config.NeedsVersion3() && s.info.ClusterVersion < metaapi.Version3 {
+		out.failFeed(x.Name, "format and resolved_topic need cluster version %d: upgrade all nodes, then run pegasus cluster upgrade finalize", metaapi.Version3)
+		return
+	}
 	p.checkFeedTopic(ctx, out, s, config, applied == nil)
 	spec, err := x.Spec()
 	if err != nil {
@@ -65,17 +69,25 @@ func (p *Planner) feed(ctx context.Context, out *Plan, s *site, x *links.Feed) {
 	})
 }
 
-// checkFeedTopic checks that the topic is usable, and that no applied feed or link writes to it.
-func (p *Planner) checkFeedTopic(ctx context.Context, out *Plan, s *site, c *links.FeedConfig, added bool) {
+// checkTopicIsFree checks that no other applied feed or link writes to a topic of a feed.
+func checkTopicIsFree(out *Plan, s *site, c *links.FeedConfig, topic string) {
 	for _, f := range s.feeds {
-		if o := s.feedConfig(f.Name); o != nil && f.Name != c.Name && o.Kafka.Name == c.Kafka.Name && o.Topic == c.Topic {
-			out.failFeed(c.Name, "feed %s already writes to topic %s: name another topic, or run pegasus link rm %[1]s", f.Name, c.Topic)
+		o := s.feedConfig(f.Name)
+		if o != nil && f.Name != c.Name && o.Kafka.Name == c.Kafka.Name && (o.Topic == topic || o.ResolvedTopic == topic) {
+			out.failFeed(c.Name, "feed %s already writes to topic %s: name another topic, or run pegasus link rm %[1]s", f.Name, topic)
 		}
 	}
 	for _, k := range s.links {
-		if k.Stream != nil && k.Stream.Name == links.StreamName(c.Kafka.Name, c.Topic) {
-			out.failFeed(c.Name, "link %s already writes to topic %s: name another topic", k.Name, c.Topic)
+		if k.Stream != nil && k.Stream.Name == links.StreamName(c.Kafka.Name, topic) {
+			out.failFeed(c.Name, "link %s already writes to topic %s: name another topic", k.Name, topic)
 		}
+	}
+}
+
+// checkFeedTopic checks that the topics of a feed are usable, and its own.
+func (p *Planner) checkFeedTopic(ctx context.Context, out *Plan, s *site, c *links.FeedConfig, added bool) {
+	if checkTopicIsFree(out, s, c, c.Topic); c.ResolvedTopic != "" {
+		checkTopicIsFree(out, s, c, c.ResolvedTopic)
 	}
 	if p.opts.CheckFeedTopic == nil {
 		return
@@ -87,7 +99,11 @@ func (p *Planner) checkFeedTopic(ctx context.Context, out *Plan, s *site, c *lin
 	if err != nil {
 		out.failFeed(c.Name, "%v", err)
 	} else if exists && added {
-		out.noteFeed(c.Name, "topic %s exists. If an earlier feed wrote to it, its consumers get no delete for the rows deleted since", c.Topic)
+		remedy := ""
+		if s.info.ClusterVersion >= metaapi.Version3 {
+			remedy = ", until you run pegasus link resync " + c.Name
+		}
+		out.noteFeed(c.Name, "topic %s exists. If an earlier feed wrote to it, its consumers get no delete for the rows deleted since%s", c.Topic, remedy)
 	}
 }
 

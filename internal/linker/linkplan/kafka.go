@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -72,9 +73,15 @@ func CheckTopic(ctx context.Context, c *links.StreamConfig, partitions int) (war
 	return warnings, err
 }
 
-// CheckFeedTopic is CheckTopic for a change feed.
+// CheckFeedTopic is CheckTopic for the topics of a change feed. exists is about that of its changes.
 func CheckFeedTopic(ctx context.Context, c *links.FeedConfig) (warnings []string, exists bool, err error) {
-	return inspectTopic(ctx, &c.StreamConfig, kafka.FeedTopicSpec(c))
+	warnings, exists, err = inspectTopic(ctx, &c.StreamConfig, kafka.FeedTopicSpec(c))
+	if err != nil || c.ResolvedTopic == "" {
+		return warnings, exists, err
+	}
+	config, spec := kafka.ResolvedTopic(c)
+	more, _, err := inspectTopic(ctx, config, spec)
+	return slices.Compact(append(warnings, more...)), exists, err
 }
 
 func inspectTopic(ctx context.Context, c *links.StreamConfig, spec kafka.TopicSpec) (warnings []string, exists bool, err error) {

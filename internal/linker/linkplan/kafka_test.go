@@ -68,3 +68,22 @@ func TestPlanChecksTheTargetsACLs(t *testing.T) {
 		t.Errorf("source %+v, target %+v", source, target)
 	}
 }
+
+func TestNewFeedFormatsWaitForTheUpgrade(t *testing.T) {
+	for settings, refused := range map[string]bool{
+		"format: debezium": false, "format: flat": true, "format: connect": true, "resolved: 1s, resolved_topic: t": true,
+	} {
+		file, err := links.Parse("links.yaml", []byte(`
+clusters: [{name: paris, id: 1, meta: ["paris:1"]}]
+kafka: [{name: k, brokers: ["k:1"]}]
+feeds: [{name: f, table: users, from: paris, kafka: k, `+settings+`}]`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		connect := func(*links.Cluster) Control { return emptyCluster{admin.Info{ID: 1, ClusterVersion: metaapi.Version2}} }
+		plan, err := New(Options{File: file, Connect: connect}).Plan(t.Context(), &file.Clusters[0])
+		if err != nil || strings.Contains(fmt.Sprint(plan.Errors), "need cluster version 3") != refused {
+			t.Errorf("%s: %+v, %v", settings, plan, err)
+		}
+	}
+}
