@@ -189,10 +189,14 @@ func (tx *tx) pauseFeed(name, by string) outcome {
 
 // resyncLoss says which deletes a resync of a feed would not publish, or is "".
 func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) string {
-	if stopped := max(out.States[metaapi.FeedStopped], len(s.Feed.Recovered)); stopped > 0 {
+	stopped, continues := max(out.States[metaapi.FeedStopped], len(s.Feed.Recovered)), lm.state.continuesFeeds()
+	switch {
+	case stopped > 0 && continues:
+		return fmt.Sprintf("%d of %d partitions have stopped: consumers miss their lost changes, and get deletes only for rows that the topic still has",
+			stopped, out.Partitions)
+	case stopped > 0:
 		return fmt.Sprintf("%d of %d partitions have stopped, and their lost deletes cannot be published", stopped, out.Partitions)
-	}
-	if !lm.state.continuesFeeds() {
+	case !continues:
 		return admin.ResyncDropsDeletes
 	}
 	return ""

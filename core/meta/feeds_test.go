@@ -94,7 +94,7 @@ func TestForcedRecoveryMarksFeeds(t *testing.T) {
 		t.Errorf("recovered partitions %v", got)
 	}
 	accept := fmt.Sprintf(`{"accept_loss":%d}`, c.table("u").Streams[0].Generation)
-	c.refused("POST", "/api/v1/feeds/f/resync", `{}`, 409, "4 of 4 partitions have stopped, and their lost deletes cannot be published")
+	c.refused("POST", "/api/v1/feeds/f/resync", `{}`, 409, "4 of 4 partitions have stopped: consumers miss their lost changes")
 	c.ok("POST", "/api/v1/feeds/f/resync", accept)
 	if got := c.table("u").Streams[0].Feed; got.Recovered != nil || got.Resync != metaapi.ResyncSkip {
 		t.Errorf("after a resync: %+v", got)

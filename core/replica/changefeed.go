@@ -33,6 +33,7 @@ func resyncedFeed(named *metaapi.Stream, old *stream.State, fresh stream.State) 
 	next := old.Resynced(named.Generation)
 	if named.Feed.Resync == metaapi.ResyncSkip {
 		if old.Stopped() {
+			fresh.ChangeFeed = stream.ResyncedChangeFeed()
 			return fresh
 		}
 		next.Progress.Receipt = stream.Receipt{}
@@ -56,17 +57,24 @@ func childStream(parent *stream.State, epoch uint32) stream.State {
 	return s
 }
 
+// appliedSnapshot returns a snapshot, which the caller must close, and its last entry.
+func (g *Group) appliedSnapshot() (snap *engine.Snapshot, applied engine.Applied, err error) {
+	if err := g.ReadApplied(func(v View) error { snap = v.Engine().NewSnapshot(); return nil }); err != nil {
+		return nil, applied, err
+	}
+	if applied, err = snap.Applied(); err != nil {
+		return nil, applied, errors.Join(err, snap.Close())
+	}
+	return snap, applied, nil
+}
+
 // Rows implements stream.RowLog.
 func (g *Group) Rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows, error) {
-	var snap *engine.Snapshot
-	if err := g.ReadApplied(func(v View) error { snap = v.Engine().NewSnapshot(); return nil }); err != nil {
-		return stream.Rows{}, err
-	}
-	defer snap.Close()
-	applied, err := snap.Applied()
+	snap, applied, err := g.appliedSnapshot()
 	if err != nil {
 		return stream.Rows{}, err
 	}
+	defer snap.Close()
 	it, err := snap.NewIter(engine.IterOptions{Lower: from})
 	if err != nil {
 		return stream.Rows{}, err
@@ -86,6 +94,38 @@ func (g *Group) Rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows,
 			v.Data = bytes.Clone(v.Data)
 			rows.Mutations = append(rows.Mutations, repairPut(&Repair{Key: bytes.Clone(it.Key()), Put: &v}))
 		}
+	}
+	return rows, cmp.Or(err, it.Error(), it.Close())
+}
+
+// Absent implements stream.KeyLog.
+func (g *Group) Absent(wanted [][]byte) (stream.Rows, error) {
+	snap, applied, err := g.appliedSnapshot()
+	if err != nil {
+		return stream.Rows{}, err
+	}
+	defer snap.Close()
+	it, err := snap.NewIter(engine.IterOptions{})
+	if err != nil {
+		return stream.Rows{}, err
+	}
+	// The snapshot hides the rows that a split has moved. Their keys are not missing, but the child's.
+	owner, split := snap.Owner()
+	rows, now := stream.Rows{Index: applied.Index, HLC: applied.HLC}, keys.ExpiryNow(g.host.opts.Wall())
+	it.First()
+	for _, key := range wanted {
+		if split && !owner.Keeps(key) {
+			continue
+		}
+		if it.Find(key) {
+			var v mutation.Value
+			if v, err = it.Value(); err != nil {
+				break
+			} else if v.Live(now) {
+				continue
+			}
+		}
+		rows.Mutations = append(rows.Mutations, mutation.Mutation{Op: mutation.OpDelete, Key: key})
 	}
 	return rows, cmp.Or(err, it.Error(), it.Close())
 }

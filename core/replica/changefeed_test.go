@@ -142,6 +142,32 @@ func TestSplitHandsTheBackfillToTheChild(t *testing.T) {
 	}
 }
 
+// (stream.F9) The rows that a split has moved are not absent, although the parent no longer has them.
+func TestAbsentKeysAreThoseOfThePartition(t *testing.T) {
+	s := newSplitting(t)
+	g := s.parent.leader()
+	var all [][]byte
+	for i := range 10 {
+		if all = append(all, key(i)); i < 6 {
+			testenv.Must(t, del(g, key(i)).Err)
+		}
+	}
+	g.ProposeSplit(2, s.members, func(error) {})
+	child := s.child.leader()
+	testenv.Await(t, "the split", func() bool { return g.Owner().Count == 2 })
+	for g, parent := range map[*Group]bool{g: true, child: false} {
+		var want []mutation.Mutation
+		for i := range 6 {
+			if staying(i) == parent {
+				want = append(want, mutation.Mutation{Op: mutation.OpDelete, Key: key(i)})
+			}
+		}
+		if rows, err := g.Absent(all); err != nil || len(want) == 0 || !reflect.DeepEqual(rows.Mutations, want) {
+			t.Errorf("parent %t: %v, %v; want %v", parent, rows.Mutations, err, want)
+		}
+	}
+}
+
 func TestStoppedFeedRetainsNoLog(t *testing.T) {
 	c := newTruncating(t, 1, 1, tableWithFeed)
 	g := c.leader()
@@ -215,8 +241,12 @@ func TestResyncContinuesTheLogOfAFeed(t *testing.T) {
 
 	s, want := resync(2, "continue"), before
 	want.Sent.Generation, want.Backfill, want.Receipt.Resynced = 2, stream.Cursor{}, true
-	if s.Progress != want || !reflect.DeepEqual(s.ChangeFeed, stream.NewChangeFeed(true)) {
+	if s.Progress != want || !reflect.DeepEqual(s.ChangeFeed, stream.ResyncedChangeFeed()) {
 		t.Errorf("continued as %+v with %+v, want %+v", s.Progress, s.ChangeFeed, want)
+	}
+	const pruning = `"feed":{"backfills":[{"number":0,"prune":true},{"number":1,"snapshot":true}]}`
+	if text := encodeStream(s); !strings.Contains(string(text), pruning) {
+		t.Errorf("stored as %s, want %s in it", text, pruning)
 	}
 	if s = resync(3, "skip"); s.Progress.Scanned != before.Scanned || s.Progress.Receipt != (stream.Receipt{}) {
 		t.Errorf("a partition that has its log skipped to %+v", s.Progress)
@@ -226,7 +256,7 @@ func TestResyncContinuesTheLogOfAFeed(t *testing.T) {
 	if s = resync(4, "continue"); !s.Stopped() {
 		t.Error("a loss that nobody has accepted was passed")
 	}
-	if s = resync(5, "skip"); s.Stopped() || s.Progress.Scanned <= before.Scanned {
+	if s = resync(5, "skip"); s.Stopped() || s.Progress.Scanned <= before.Scanned || !s.ChangeFeed.Backfills[0].Prune {
 		t.Errorf("after an accepted loss: %+v", s)
 	}
 }

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -16,7 +17,7 @@ import (
 // body is a mutation entry with the timestamp of the state that its rows were read from.
 const (
 	KindSnapshot Kind = 128 // rows that existed before the feed
-	KindLoaded   Kind = 129 // rows of a bulk load
+	KindLoaded   Kind = 129 // rows of a bulk load, or the deletes of a Backfill.Prune
 )
 
 // The states that only the publisher of a change feed has.
@@ -52,6 +53,9 @@ type FeedOptions struct {
 	AwaitParent func() string
 	// ReadLimit bounds the bytes that backfills read, and may be shared. nil = unbounded.
 	ReadLimit *rate.Limiter
+	// PublishedKeys reads about maxBytes of keys from the topic, at a cursor that is nil for the first
+	// page. It may block. A Backfill.Prune needs it, and a Log that is a KeyLog.
+	PublishedKeys func(ctx context.Context, from []byte, maxBytes int) (KeyPage, error)
 }
 
 // FencedSink is a Sink that can keep late requests of earlier sessions from landing (F3).
@@ -68,6 +72,8 @@ type backfiller struct {
 	held      *Rows  // read, and waiting for the log to reach its index
 	of        Backfill
 	notBefore time.Time // for FeedOptions.ReadLimit
+	keys      *keyRead  // of a Backfill.Prune, or nil
+	failed    error     // of the last keyRead
 }
 
 // feedBlocked returns the state of a change feed that must not publish, and the reason.
@@ -108,9 +114,13 @@ func (p *Publisher) settledCount(st *State) int32 {
 	return p.opts.Log.(RowLog).CountAt(st.Progress.Scanned + 1)
 }
 
-// backfillPending reports whether a range is still to be read.
+// backfillPending reports whether a range is ready to be read.
 func (p *Publisher) backfillPending() bool {
-	return p.feed != nil && p.backfill.held == nil && len(p.feed.pending(p.backfill.cursor)) > 0
+	if p.feed == nil || p.backfill.held != nil {
+		return false
+	}
+	pending := p.feed.pending(p.backfill.cursor)
+	return len(pending) > 0 && !(pending[0].Prune && p.pruneWaits())
 }
 
 // readBackfill reads the next range, if one is due. Its index is at or after the cutter's position,
@@ -124,6 +134,10 @@ func (p *Publisher) readBackfill(now time.Time) error {
 	var from []byte
 	if b.of.Number == b.cursor.Number && b.cursor.Next != "" {
 		from = []byte(b.cursor.Next)
+	}
+	if b.of.Prune {
+		p.readPrune(now, from)
+		return nil
 	}
 	rows, err := p.opts.Log.(RowLog).Rows(b.of, from, p.opts.ChunkBytes)
 	if err != nil {

@@ -112,7 +112,8 @@ func (f *fedPartition) load(rnd *rand.Rand) {
 // runFeed publishes a random history through failures and leader changes, and checks what a consumer
 // sees: each event is the row as of its timestamp, none arrives after a newer one or after its time
 // was resolved unless it is a repeat, and the last resolved timestamp leaves the table's state.
-func runFeed(seed, misplaced uint64) error {
+// If published is not nil, the feed was resynced, and its topic has those of earlierKeys.
+func runFeed(seed, misplaced uint64, published [][]byte) error {
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	f := &fedPartition{term: 1, rows: map[string]mutation.Mutation{}, misplaced: misplaced}
 	for row := range 25 {
@@ -120,10 +121,17 @@ func runFeed(seed, misplaced uint64) error {
 	}
 	start := stream.Progress{Sent: stream.Position{Generation: 1, Epoch: 1, Index: 25}, Scanned: 25}
 	f.state = stream.State{Name: "kafka/t", Generation: 1, Progress: start, ChangeFeed: stream.NewChangeFeed(true)}
-	sink, now := &fakeSink{topic: &fakeTopic{}}, time.Unix(0, 0)
+	rows := map[string]mutation.Mutation{}
+	if published != nil {
+		f.state.ChangeFeed = stream.ResyncedChangeFeed()
+		for _, key := range earlierKeys() {
+			rows[string(key)] = mutation.Mutation{}
+		}
+	}
+	sink, now, pages := &fakeSink{topic: &fakeTopic{}}, time.Unix(0, 0), pagesOf(published)
 	restart := func() *stream.Publisher {
 		return publisher(f, sink, func(o *stream.PublisherOptions) {
-			o.Options, o.Feed = stream.Options{}, &stream.FeedOptions{AwaitParent: func() string { return "" }}
+			o.Options, o.Feed = stream.Options{}, &stream.FeedOptions{AwaitParent: func() string { return "" }, PublishedKeys: pages}
 		})
 	}
 	p := restart()
@@ -141,6 +149,7 @@ func runFeed(seed, misplaced uint64) error {
 			f.tick()
 		case n < 65:
 			p.Step(now)
+			p.Wait() // for a page of keys
 		case n < 95:
 			sink.deliver(true, n < 90)
 		case n < 96:
@@ -151,11 +160,12 @@ func runFeed(seed, misplaced uint64) error {
 			f.term, f.pending = f.term+1, nil
 		}
 	}
-	return checkFeed(f, sink.topic.records)
+	return checkFeed(f, rows, sink.topic.records)
 }
 
-func checkFeed(f *fedPartition, records []stream.Record) error {
-	rows, newest, seen := map[string]mutation.Mutation{}, map[string]hlc.Timestamp{}, map[string]bool{}
+// checkFeed applies records to the rows that a consumer has.
+func checkFeed(f *fedPartition, rows map[string]mutation.Mutation, records []stream.Record) error {
+	newest, seen := map[string]hlc.Timestamp{}, map[string]bool{}
 	var resolved hlc.Timestamp
 	for _, r := range records {
 		var e mutation.Entry
@@ -196,10 +206,10 @@ func TestBackfillsKeepTheOrderOfEachKey(t *testing.T) {
 	testenv.Slow(t)
 	caught := 0
 	for seed := range uint64(300) {
-		if err := runFeed(seed, 0); err != nil {
+		if err := runFeed(seed, 0, nil); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		if seed < 10 && runFeed(seed, 10) != nil {
+		if seed < 10 && runFeed(seed, 10, nil) != nil {
 			caught++
 		}
 	}

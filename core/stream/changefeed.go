@@ -14,7 +14,7 @@ type ChangeFeed struct {
 	// Begun is set by the first progress. Until then the partition's parent may still be publishing
 	// older changes of the same keys (stream.F2).
 	Begun bool `json:"begun,omitempty"`
-	// Backfills are the scans still to do, in order. There are at most two.
+	// Backfills are the scans still to do, in order. There are at most three.
 	Backfills []Backfill `json:"backfills,omitempty"`
 }
 
@@ -23,8 +23,10 @@ type Backfill struct {
 	Number uint64 `json:"number"` // increases within a generation
 	// Snapshot selects all live rows: those that existed before the feed.
 	Snapshot bool `json:"snapshot,omitempty"`
-	// Loads selects the rows of these bulk loads. If it is empty and Snapshot is not set, the
-	// backfill selects every stored row.
+	// Prune scans the topic instead of the partition, and selects the keys without a live row (F9).
+	Prune bool `json:"prune,omitempty"`
+	// Loads selects the rows of these bulk loads. If it is empty and neither Snapshot nor Prune is
+	// set, the backfill selects every stored row.
 	Loads []hlc.Timetag `json:"loads,omitempty"`
 }
 
@@ -40,7 +42,7 @@ func (b *Backfill) Takes(tag hlc.Timetag, live bool) bool {
 }
 
 // Cursor is the progress of a feed's backfills: those with a lower number are complete, and the one
-// with this number has published the keys below Next.
+// with this number has published the keys below Next. For Backfill.Prune, Next is a KeyPage.Next.
 type Cursor struct {
 	Number uint64
 	Next   string
@@ -59,6 +61,12 @@ func NewChangeFeed(snapshot bool) *ChangeFeed {
 	return &ChangeFeed{Backfills: []Backfill{{Snapshot: true}}}
 }
 
+// ResyncedChangeFeed returns the state of a feed after a resync. It prunes before its snapshot makes
+// the topic longer.
+func ResyncedChangeFeed() *ChangeFeed {
+	return &ChangeFeed{Backfills: []Backfill{{Prune: true}, {Number: 1, Snapshot: true}}}
+}
+
 // maxBackfillLoads bounds Backfill.Loads. Beyond it, the backfill publishes all rows.
 const maxBackfillLoads = 64
 
@@ -72,9 +80,9 @@ func (f *ChangeFeed) WithLoad(tag hlc.Timetag, at Cursor) *ChangeFeed {
 	if n := len(kept); n > 0 {
 		next.Number = kept[n-1].Number + 1
 	}
-	if len(kept) > 1 {
-		everything = everything || len(kept[1].Loads) == 0
-		next.Loads, kept = slices.Concat(kept[1].Loads, next.Loads), kept[:1]
+	if last := len(kept) - 1; last > 0 && !kept[last].Snapshot {
+		everything = everything || len(kept[last].Loads) == 0
+		next.Loads, kept = slices.Concat(kept[last].Loads, next.Loads), kept[:last]
 	}
 	if everything || len(next.Loads) > maxBackfillLoads {
 		next.Loads = nil
@@ -96,8 +104,8 @@ func (f *ChangeFeed) pending(at Cursor) []Backfill {
 	return f.Backfills[i:]
 }
 
-// Resynced returns the state of a feed in a new generation, which publishes a snapshot alongside
-// the rest of its log (F8). A stopped feed remains stopped.
+// Resynced returns the state of a feed in a new generation, which prunes and publishes a snapshot
+// alongside the rest of its log (F8). A stopped feed remains stopped.
 func (s *State) Resynced(generation uint32) State {
 	next := *s
 	next.Generation, next.Progress.Sent.Generation, next.Progress.Backfill = generation, generation, Cursor{}
@@ -107,9 +115,9 @@ func (s *State) Resynced(generation uint32) State {
 		gap.From.Generation, gap.To.Generation, next.Gap = generation, generation, &gap
 	}
 	// A snapshot omits the rows that a load has replaced with expired ones.
-	next.ChangeFeed = NewChangeFeed(true)
+	next.ChangeFeed = ResyncedChangeFeed()
 	for _, b := range s.ChangeFeed.Backfills {
-		if !b.Snapshot && len(b.Loads) == 0 {
+		if !b.Snapshot && !b.Prune && len(b.Loads) == 0 {
 			next.ChangeFeed = next.ChangeFeed.WithLoad(0, Cursor{})
 		}
 		for _, tag := range b.Loads {

@@ -68,4 +68,8 @@
 //
 // (stream.F8) A resync continues the log from the previous generation's progress, so no delete is
 // dropped. Only a stopped partition skips entries, and only once an operator has accepted the loss.
+//
+// (stream.F9) A resync first prunes: it reads the topic up to its present end, and publishes a delete
+// for each key of the partition that has no live row. Like a range of F1, the deletes are published
+// at the index at which their rows were missing, so none overtakes a write.
 package stream

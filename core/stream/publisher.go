@@ -219,6 +219,7 @@ func NewPublisher(opts PublisherOptions) *Publisher {
 func (p *Publisher) Run(ctx context.Context) error {
 	defer func() {
 		p.endPast()
+		p.endPrune()
 		p.opts.Sink.Reset()
 	}()
 	for {
@@ -343,7 +344,7 @@ func (p *Publisher) running(wait time.Duration) (state, why string, _ time.Durat
 	if _, err := p.opts.Sink.Err(); err != nil {
 		return StateFailing, err.Error(), wait
 	}
-	if err := cmp.Or(p.failed, p.broken); err != nil {
+	if err := cmp.Or(p.failed, p.broken, p.backfill.failed); err != nil {
 		return StateFailing, err.Error(), wait
 	}
 	if a := p.archived; a != nil {
@@ -363,7 +364,10 @@ func (p *Publisher) running(wait time.Duration) (state, why string, _ time.Durat
 		return StateWaiting, "checking that the topic has the records that were confirmed", wait
 	}
 	if p.feed != nil && len(p.feed.Backfills) > 0 {
-		if p.feed.Backfills[0].Snapshot {
+		switch b := p.feed.Backfills[0]; {
+		case b.Prune:
+			return StateBackfilling, "publishing deletes for the rows that the topic has and the table lacks", wait
+		case b.Snapshot:
 			return StateBackfilling, "publishing the snapshot of the existing rows", wait
 		}
 		return StateBackfilling, "publishing the rows of a bulk load", wait
@@ -419,6 +423,7 @@ func (p *Publisher) fail(now time.Time, err error) {
 // end ends the session, and discards its unconfirmed records.
 func (p *Publisher) end() {
 	p.endPast()
+	p.endPrune()
 	if p.active {
 		p.opts.Sink.Reset()
 	}

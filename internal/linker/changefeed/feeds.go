@@ -6,8 +6,10 @@ import (
 	"log/slog"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
 	"golang.org/x/time/rate"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
@@ -40,12 +42,14 @@ type Feeds struct {
 	opts    Options
 	parents *parents
 	reads   *rate.Limiter
+	pages   *semaphore.Weighted // see pagesAtOnce
 }
 
 // New returns a Feeds that has connected to nothing.
 func New(opts Options) *Feeds {
 	return &Feeds{
 		opts: opts, parents: newParents(opts.Status), reads: rate.NewLimiter(rate.Limit(opts.ReadBytesPerSecond), readBurst),
+		pages: semaphore.NewWeighted(pagesAtOnce),
 	}
 }
 
@@ -85,9 +89,16 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 		return stream.Feed{}, err
 	}
 	gate := newGate(c.Name, w.Generation, p)
+	published := &publishedKeys{
+		topic: sink.(interface{ Client() *kafka.Client }).Client(), partition: partition, codec: codec, pages: f.pages,
+		takes: func(key []byte) bool {
+			return keys.PartitionOf(keys.RouteHash(key), p.Original) == p.Partition%p.Original
+		},
+		log: f.opts.Logger.With("feed", c.Name, "partition", p.Partition),
+	}
 	return stream.Feed{
 		Sink: sink, RateBytes: c.RateBytes, Gather: c.Linger(), Options: stream.Options{Take: c.Filter(), Removals: true},
-		ChangeFeed: &stream.FeedOptions{AwaitParent: gate.reason, ReadLimit: f.reads},
+		ChangeFeed: &stream.FeedOptions{AwaitParent: gate.reason, ReadLimit: f.reads, PublishedKeys: published.read},
 		Run: func(ctx context.Context) error {
 			var waiting sync.WaitGroup
 			defer waiting.Wait()

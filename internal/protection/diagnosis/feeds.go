@@ -40,8 +40,8 @@ func (w Wording) stoppedText(k admin.Link) string {
 	if !Stopped(k) {
 		return ""
 	}
-	return fmt.Sprintf("%d of %d partitions have STOPPED, and consumers miss their changes. To restart the feed with a snapshot, "+
-		"which has no deletes for the rows that are gone: pegasus link resync %s", k.Out.States[stream.StateStopped], k.Out.Partitions, k.Name+" --yes"+metaFlag(w.Metas))
+	return fmt.Sprintf("%d of %d partitions have STOPPED, and consumers miss their changes. To restart the feed with a snapshot "+
+		"(--dry-run says which deletes it lacks): pegasus link resync %s", k.Out.States[stream.StateStopped], k.Out.Partitions, k.Name+" --yes"+metaFlag(w.Metas))
 }
 
 // OfFeed diagnoses a change feed of the cluster whose control plane is at metas.

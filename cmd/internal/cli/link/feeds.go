@@ -56,7 +56,9 @@ func resyncFeed(ctx context.Context, a *app.App, c app.Cluster, name, why string
 	if loss == "" {
 		return a.Change(dryRun, what+"; its pending changes are still published", func() error { return c.ResyncFeed(ctx, name, q) })
 	}
-	what += "; " + loss + ", so consumers must discard the rows that the snapshot does not repeat"
+	if what += "; " + loss; info.ClusterVersion < metaapi.Version3 {
+		what += ", so consumers must discard the rows that the snapshot does not repeat"
+	}
 	return a.Change(dryRun, what, func() error {
 		if err := a.Confirm(ctx, yes, what, name); err != nil {
 			return err

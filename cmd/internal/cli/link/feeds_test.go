@@ -18,7 +18,8 @@ func TestFeedResyncAsksOnlyAboutALoss(t *testing.T) {
 	}{
 		{3, "", "", "are still published", 0, "resync feed f accepting 0"},
 		{3, "", "--yes", "are still published", 0, "resync feed f accepting 0"}, // no later loss is accepted
-		{3, "some are lost", "", "some are lost, so consumers must discard", 3, ""},
+		{3, "some are lost", "", "some are lost", 3, ""},
+		{2, "some are lost", "", "some are lost, so consumers must discard", 3, ""},
 		{3, "some are lost", "--dry-run", "some are lost", 0, ""},
 		{3, "some are lost", "--yes", "some are lost", 0, "resync feed f accepting 7"},
 		{2, "", "", admin.ResyncDropsDeletes, 3, ""}, // an earlier release names no loss

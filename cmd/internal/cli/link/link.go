@@ -478,9 +478,10 @@ Use this command when a link is stuck at an unreadable record, or when you do no
 A resync can DELETE rows at the target: those that the source has seen and no longer has. The nodes
 save them first, and pegasus link undelete restores them.
 
-For a change feed, this starts a new generation with a snapshot of all rows, and ends a pause. Changes
-that were not published yet are still published. If that is impossible, as for a feed that has
-stopped, the command asks first, and consumers must discard the rows that the snapshot does not repeat.`,
+For a change feed, this starts a new generation with a snapshot of all rows, and ends a pause. It first
+publishes a delete for each row that the topic has and the table lacks. Changes that were not
+published yet are still published. If that is impossible, as for a feed that has stopped, the command
+asks first. Below cluster version 3 it always asks, and publishes only the snapshot.`,
 		Example: `  pegasus link seed users-to-rome --reason "another program wrote to the topic"`,
 		Args:    cobra.ExactArgs(1),
 	}
