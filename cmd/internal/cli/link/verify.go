@@ -31,7 +31,7 @@ type verifyFlags struct {
 func newLinkVerifyCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify [LINK]",
-		Short: "Compare a live table with its copy, and list the keys that differ",
+		Short: "Compare a live table with its copy or its feed, and list the keys that differ",
 		Long: `Compare a table with its copy while both accept writes, and list the keys that
 differ. Both sides read all their rows once. With -f FILE the clusters come from the links file, and
 LINK defaults to all its links. Without a file, run this at the target (--meta).
@@ -43,7 +43,11 @@ undecided, or if the link lags by more than 10 seconds.
 With -f, a standby or active-active link is compared and repaired in both directions. Resolve a
 diverged link first: --repair would copy the lost writes back, as pegasus link resolve --keep does.
 
-For regular automatic checks, set verify_every in the links file.`,
+For regular automatic checks, set verify_every in the links file.
+
+If LINK names a change feed, this machine reads its topic, and compares the last record of each key
+with the table. Keys that are written meanwhile are left out. It keeps the keys of --parallel topic
+partitions in the temporary directory (TMPDIR). To repair a feed, use pegasus link resync.`,
 		Example: `  pegasus link verify users-to-rome
   pegasus link verify -f links.yaml
   pegasus link verify users-to-rome -f links.yaml --repair   # copy the source's rows to the target`,
@@ -70,11 +74,12 @@ For regular automatic checks, set verify_every in the links file.`,
 	return cmd
 }
 
-// comparison is one direction of a link.
+// comparison is one direction of a link, or a change feed.
 type comparison struct {
 	name string
 	way  string // from which cluster to which, as far as that is known
 	link verify.Link
+	feed *fedTable // in place of way and link
 }
 
 func runVerify(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) error {
@@ -84,17 +89,16 @@ func runVerify(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) erro
 	}
 	view := verifyView{}
 	for i := range list {
-		began := time.Now()
-		r, err := compare(cmd.Context(), a, &list[i], f)
+		v, err := compare(cmd.Context(), a, &list[i], f)
 		if err != nil {
 			return app.Classify(fmt.Errorf("verify link %s: %w", list[i].name, err))
 		}
-		view = append(view, verified{Link: list[i].name, Way: list[i].way, Report: *r, Behind: behind(began, r), table: list[i].link.Table})
+		view = append(view, v)
 	}
 	if err := a.Out.Print(view); err != nil {
 		return err
 	}
-	if slices.ContainsFunc(view, func(v verified) bool { return !v.Report.Equal() || v.Behind > 0 }) {
+	if slices.ContainsFunc(view, func(v verified) bool { return !v.Report.Equal() || v.Behind > 0 || v.Foreign > 0 }) {
 		return app.ErrUnhealthy
 	}
 	return nil
@@ -113,6 +117,9 @@ func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (l
 	if err != nil {
 		return nil, err
 	}
+	if feed, ok := feedInFile(a, file, name); ok {
+		return []comparison{feed}, nil
+	}
 	for i := range file.Clusters {
 		c := &file.Clusters[i]
 		a.AsOperator(c)
@@ -120,7 +127,9 @@ func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (l
 			if p.Receive == nil || name != "" && p.Link.Name != name {
 				continue
 			}
-			list = append(list, comparison{p.Link.Name, "from " + p.Receive.Source.Name + " to " + c.Name, verify.Link{In: p.Receive, Table: p.Table, Target: direct.To(c)}})
+			list = append(list, comparison{
+				name: p.Link.Name, way: "from " + p.Receive.Source.Name + " to " + c.Name, link: verify.Link{In: p.Receive, Table: p.Table, Target: direct.To(c)},
+			})
 		}
 	}
 	if len(list) == 0 {
@@ -129,11 +138,16 @@ func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (l
 	return list, nil
 }
 
-// comparisonAt asks the target for what it receives.
+// comparisonAt asks the cluster for a link that it receives, or for a feed.
 func comparisonAt(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (out comparison, err error) {
 	err = a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-		k, err := onlyLink(ctx, c, name)
+		k, err := findLink(ctx, c, name)
 		if err != nil {
+			return err
+		}
+		target, err := a.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
+		if err != nil || k.Feed {
+			out = comparison{name: name, feed: &fedTable{cluster: target}}
 			return err
 		}
 		if k.Inbound == nil {
@@ -143,14 +157,17 @@ func comparisonAt(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (
 		if err != nil {
 			return err
 		}
-		target, err := a.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
-		out = comparison{name, "from " + in.Source.Name, verify.Link{In: in, Table: k.Table, Target: target}}
-		return err
+		out = comparison{name: name, way: "from " + in.Source.Name, link: verify.Link{In: in, Table: k.Table, Target: target}}
+		return nil
 	})
 	return out, err
 }
 
-func compare(ctx context.Context, a *app.App, c *comparison, f *verifyFlags) (*verify.Report, error) {
+func compare(ctx context.Context, a *app.App, c *comparison, f *verifyFlags) (verified, error) {
+	if c.feed != nil {
+		return c.feed.compare(ctx, a, c.name, f)
+	}
+	began := time.Now()
 	a.AsOperator(&c.link.In.Source)
 	bar := a.Progress("compare "+c.name, 0)
 	defer bar.Done()
@@ -162,7 +179,11 @@ func compare(ctx context.Context, a *app.App, c *comparison, f *verifyFlags) (*v
 			seen = p.Rows
 		},
 	}
-	return c.link.Compare(ctx, opts, *f.repair && !*f.dryRun)
+	r, err := c.link.Compare(ctx, opts, *f.repair && !*f.dryRun)
+	if err != nil {
+		return verified{}, err
+	}
+	return verified{Link: c.name, Way: c.way, Report: *r, Behind: behind(began, r), table: c.link.Table}, nil
 }
 
 // verified is one link with what was found.
@@ -172,6 +193,9 @@ type verified struct {
 	Report verify.Report `json:"report"`
 	// Behind is how old what was compared was when the comparison began, if that is more than behindLimit: the rest could not be decided.
 	Behind time.Duration `json:"behind_ns,omitempty"`
+	Feed   bool          `json:"feed,omitempty"`
+	// Foreign counts the records in a feed's topic that the feed would not have written.
+	Foreign int `json:"foreign_records,omitempty"`
 
 	table string // at the target
 }
@@ -205,6 +229,10 @@ func (v verifyView) Table() render.Table {
 			verdict = fmt.Sprintf("DIFFERENT: at least %d keys; too many to check them all", r.Different)
 		case r.Different > r.Repaired:
 			verdict = "DIFFERENT: " + units.Plural(r.Different-r.Repaired, "key")
+		case v[i].Foreign > 0:
+			verdict = "DIFFERENT: " + units.Plural(v[i].Foreign, "foreign record")
+		case r.Undecided > 0 && v[i].Feed:
+			verdict = "UNDECIDED: " + units.Plural(r.Undecided, "key")
 		case r.Undecided > 0:
 			verdict = fmt.Sprintf("UNDECIDED: %s did not arrive within --patience", units.Plural(r.Undecided, "key"))
 		}
@@ -220,6 +248,9 @@ func (v verifyView) Table() render.Table {
 		}
 		add(v[i].Link, strings.TrimSpace(v[i].Way+" "+verdict))
 		add("", fmt.Sprintf("%s in %s%s; %d rechecked", units.Plural(r.Rows, "row"), r.Elapsed.Round(time.Millisecond), asOf, r.Suspects))
+		for _, line := range v[i].feedNotes() {
+			add("", line)
+		}
 		if r.Removable > 0 {
 			add("", fmt.Sprintf("--repair DELETES %d of these rows at the target (%s)", r.Removable, savedHint(v[i].table)))
 		}

@@ -1,0 +1,106 @@
+package link
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/kafka"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linker/feedverify"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+)
+
+// fedTable is the table of a change feed, to be compared with its topic.
+type fedTable struct {
+	cluster direct.Options
+	kafka   *links.Kafka // of a links file; nil = as the feed was applied
+}
+
+// feedInFile returns the comparison of a file's feed, if it has one of that name.
+func feedInFile(a *app.App, file *links.File, name string) (comparison, bool) {
+	i := slices.IndexFunc(file.Feeds, func(x links.Feed) bool { return x.Name == name })
+	if i < 0 {
+		return comparison{}, false
+	}
+	x := &file.Feeds[i]
+	from := &file.Clusters[slices.IndexFunc(file.Clusters, func(c links.Cluster) bool { return c.Name == x.From })]
+	a.AsOperator(from)
+	return comparison{name: name, feed: &fedTable{direct.To(from), &file.FeedConfig(x, 0).Kafka}}, true
+}
+
+// compare reads the topic and the table of a feed from this machine.
+func (t *fedTable) compare(ctx context.Context, a *app.App, name string, f *verifyFlags) (_ verified, err error) {
+	if *f.repair {
+		return verified{}, app.Preconditionf("%s is a change feed, and only its nodes write to its topic: to repair that, run pegasus link resync %[1]s", name)
+	}
+	control := t.cluster.Control(a.Client.Timeout)
+	opts := feedverify.Options{
+		Parallel: *f.parallel, Patience: *f.patience, MaxNamed: *f.named,
+		Status: func(ctx context.Context) (admin.Feed, error) { return control.Feed(ctx, name) },
+	}
+	if opts.Feed, err = opts.Status(ctx); err != nil {
+		return verified{}, err
+	}
+	topic, err := t.openTopic(&opts.Feed)
+	if err != nil {
+		return verified{}, err
+	}
+	defer topic.Close()
+	cluster, err := direct.Open(ctx, t.cluster)
+	if err != nil {
+		return verified{}, err
+	}
+	defer func() { err = errors.Join(err, cluster.Close()) }()
+	table, err := cluster.Table(ctx, opts.Feed.Table)
+	if err != nil {
+		return verified{}, err
+	}
+	bar := a.Progress("compare "+name, 0)
+	defer bar.Done()
+	var drawing sync.Mutex
+	opts.Topic, opts.Table = topic, verify.Side{Reader: cluster, Table: table.ID, Partitions: table.Partitions}
+	opts.Progress = func(rows int) {
+		drawing.Lock()
+		defer drawing.Unlock()
+		bar.Add(int64(rows))
+	}
+	r, err := feedverify.Run(ctx, opts)
+	if err != nil {
+		return verified{}, err
+	}
+	return verified{Link: name, Way: "to topic " + topic.Topic(), Report: r.Report, Feed: true, Foreign: r.Foreign}, nil
+}
+
+func (t *fedTable) openTopic(f *admin.Feed) (*kafka.Client, error) {
+	config, err := links.ParseFeedConfig(f.Stream.Config)
+	if err != nil {
+		return nil, err
+	}
+	if t.kafka != nil {
+		config.Kafka = *t.kafka
+	}
+	if err := config.Kafka.Readable(); err != nil {
+		return nil, app.Preconditionf("this machine lacks the credentials of Kafka %s: %v; run this on a node, or name others in a links file (-f)",
+			config.Kafka.Name, err)
+	}
+	return kafka.Open(config.Kafka, config.Topic)
+}
+
+// feedNotes are the lines that only the comparison of a feed has.
+func (v *verified) feedNotes() (lines []string) {
+	if v.Foreign > 0 {
+		lines = append(lines, fmt.Sprintf("the topic has %s of another producer, format or encoding: add a feed with a new topic",
+			units.Plural(v.Foreign, "record")))
+	}
+	if v.Feed && v.Report.Different > 0 {
+		lines = append(lines, "to publish the table's rows and the missing deletes: pegasus link resync "+v.Link)
+	}
+	return lines
+}
