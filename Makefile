@@ -103,12 +103,12 @@ format:
 
 .PHONY: vet
 vet:
-	go vet -tags release ./...
+	go vet -tags release,soak ./...
 
 .PHONY: lint
 lint: vet ## vet and staticcheck
 	go vet -C test/compare .
-	go tool staticcheck -tags release ./...
+	go tool staticcheck -tags release,soak ./...
 
 # The folders of fixtures beside the script are named like the packages that it imports.
 PYTHON_SOURCE := bulkload/rowfile/testdata/generate.py
@@ -211,6 +211,11 @@ bench-failover: ## kill the leader under load TRIES times (default 100), and mea
 overload: ## overload a cluster of real processes, and check its latency and memory bounds
 	go run ./test/overload -seconds 20s
 
+.PHONY: feed-consumers
+feed-consumers: ## follow change feeds with real Flink SQL and Kafka Connect, by the recipes of the guide
+	@deploy/dev/tools soak
+	go test -count=1 -timeout 30m -v -tags release,soak -run '^TestFlinkAndConnect' ./test/feeds
+
 .PHONY: soak
 soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERIFYROWS, KAFKAROUNDS, ... in the Makefile)
 	go test -race -p 2 -count=1 -timeout 0 ./...
@@ -238,6 +243,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	go test -count=1 -timeout 60m -v -tags release ./spark -spark.version 4.0.2
 	go test -count=1 -timeout 60m -v -tags release ./spark -run TestStandaloneCluster -spark.version 4.2.0
 	go test -count=1 -timeout 120m -v -tags release -run '^TestSparkRebuilds' ./test/feeds -feed.rounds 20
+	$(MAKE) feed-consumers
 	PEGASUS_VERIFY_ROWS=$(VERIFYROWS) go test -count=1 -timeout 120m -v -run 'TestVerifyFindsWhatIsPlanted/.4_8.' ./test/sites
 	PEGASUS_SOAK=1 PEGASUS_KAFKA_ROUNDS=$(KAFKAROUNDS) go test -race -count=1 -timeout 120m -v -run '^TestRealKafka' ./duplication/kafka
 

@@ -4,14 +4,18 @@ package feeds
 import (
 	"context"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
@@ -24,28 +28,32 @@ const topic = "pegasus.feed.changes"
 type fed struct {
 	*rig.Cluster
 	broker string
+	feed   string // that await looks at
 	table  *client.Table
 }
 
 func start(tb testing.TB, broker string, partitions int) *fed {
 	needTool(tb, "kcat")
-	c := &fed{Cluster: rig.Start(tb, 3, ""), broker: broker}
+	c := &fed{Cluster: rig.Start(tb, 3, ""), broker: broker, feed: "changes"}
 	c.table = c.CreateTable("users", partitions)
 	return c
 }
 
 // file writes a links file whose feed has further settings.
 func (c *fed) file(settings string) string {
+	return c.fileOf("east", "feeds:\n  - {name: changes, table: users, from: east, kafka: main, replication_factor: 1, "+settings+"}\n")
+}
+
+// fileOf writes a links file with some feeds, in which this cluster has a name.
+func (c *fed) fileOf(cluster, feeds string) string {
 	info, err := c.Admin.Info(c.TB.Context())
 	testenv.Must(c.TB, err)
 	path := filepath.Join(c.TB.TempDir(), "links.yaml")
 	testenv.Must(c.TB, os.WriteFile(path, fmt.Appendf(nil, `clusters:
-  - {name: east, id: %d, meta: [%s]}
+  - {name: %s, id: %d, meta: [%s]}
 kafka:
   - {name: main, brokers: [%q]}
-feeds:
-  - {name: changes, table: users, from: east, kafka: main, replication_factor: 1, %s}
-`, info.ID, `"`+strings.Join(c.Metas(), `", "`)+`"`, c.broker, settings), 0o644))
+%s`, cluster, info.ID, `"`+strings.Join(c.Metas(), `", "`)+`"`, c.broker, feeds), 0o644))
 	return path
 }
 
@@ -53,7 +61,7 @@ feeds:
 func (c *fed) await(what string, ok func(*admin.LinkSide) bool) (status admin.LinkSide) {
 	c.TB.Helper()
 	testenv.Eventually(c.TB, what, func(ctx context.Context) error {
-		f, err := c.Admin.Feed(ctx, "changes")
+		f, err := c.Admin.Feed(ctx, c.feed)
 		if status = f.Out; err == nil && !ok(&status) {
 			err = fmt.Errorf("states %v, lag %d ms, worst %+v", status.States, status.LagMS, status.Worst)
 		}
@@ -99,4 +107,42 @@ func (c *fed) fill(prefix string, hashKeys int, value string, opts ...client.Wri
 		rows = append(rows, client.Row{HashKey: fmt.Append(nil, prefix, i/10), SortKey: fmt.Append(nil, i%10), Value: []byte(value)})
 	}
 	testenv.Must(c.TB, c.table.BatchSet(c.TB.Context(), rows, opts...))
+}
+
+func (c *fed) split(partitions int) {
+	testenv.Eventually(c.TB, "a table that can be split", func(ctx context.Context) error {
+		_, err := c.Admin.PlanSplit(ctx, "users", partitions)
+		return err
+	})
+	c.Pegasus("table", "split", "users", "--partitions", fmt.Sprint(partitions), "--yes", "--wait")
+}
+
+// startWriters overwrites and deletes rows, some of them those of the snapshot. stop returns the
+// acknowledged values of each row, in order.
+func (c *fed) startWriters() (stop func() map[string][]string) {
+	ctx, cancel := context.WithCancel(c.TB.Context())
+	var writers sync.WaitGroup
+	acked := make([]map[string][]string, 4)
+	for w := range acked {
+		acked[w] = map[string][]string{}
+		writers.Go(func() {
+			for n := 0; retry.Sleep(ctx, 15*time.Millisecond) == nil; n++ {
+				hashKey, sortKey, value := fmt.Sprint("old", rand.IntN(60)*25), fmt.Sprint(w+1), fmt.Sprint(n)
+				if n%5 == 4 {
+					_ = c.table.Delete(c.TB.Context(), []byte(hashKey), []byte(sortKey)) // the scan has its outcome
+				} else if c.table.Set(c.TB.Context(), []byte(hashKey), []byte(sortKey), []byte(value)) == nil {
+					acked[w][hashKey+"/"+sortKey] = append(acked[w][hashKey+"/"+sortKey], value)
+				}
+			}
+		})
+	}
+	c.TB.Cleanup(writers.Wait)
+	return func() map[string][]string {
+		cancel()
+		writers.Wait()
+		for _, other := range acked[1:] {
+			maps.Copy(acked[0], other)
+		}
+		return acked[0]
+	}
 }

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,7 +24,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
@@ -124,44 +122,6 @@ func (c *fed) bulkLoad() {
 	testenv.Must(c.TB, os.WriteFile(input, text, 0o644))
 	c.Pegasus("bulkload", "build", "--input", input, "--table", "users", "--to", dataset)
 	c.Pegasus("bulkload", "start", dataset, "--table", "users", "--wait")
-}
-
-func (c *fed) split(partitions int) {
-	testenv.Eventually(c.TB, "a table that can be split", func(ctx context.Context) error {
-		_, err := c.Admin.PlanSplit(ctx, "users", partitions)
-		return err
-	})
-	c.Pegasus("table", "split", "users", "--partitions", fmt.Sprint(partitions), "--yes", "--wait")
-}
-
-// startWriters overwrites and deletes rows, some of them those of the snapshot. stop returns the
-// acknowledged values of each row, in order.
-func (c *fed) startWriters() (stop func() map[string][]string) {
-	ctx, cancel := context.WithCancel(c.TB.Context())
-	var writers sync.WaitGroup
-	acked := make([]map[string][]string, 4)
-	for w := range acked {
-		acked[w] = map[string][]string{}
-		writers.Go(func() {
-			for n := 0; retry.Sleep(ctx, 15*time.Millisecond) == nil; n++ {
-				hashKey, sortKey, value := fmt.Sprint("old", rand.IntN(60)*25), fmt.Sprint(w+1), fmt.Sprint(n)
-				if n%5 == 4 {
-					_ = c.table.Delete(c.TB.Context(), []byte(hashKey), []byte(sortKey)) // the scan has its outcome
-				} else if c.table.Set(c.TB.Context(), []byte(hashKey), []byte(sortKey), []byte(value)) == nil {
-					acked[w][hashKey+"/"+sortKey] = append(acked[w][hashKey+"/"+sortKey], value)
-				}
-			}
-		})
-	}
-	c.TB.Cleanup(writers.Wait)
-	return func() map[string][]string {
-		cancel()
-		writers.Wait()
-		for _, other := range acked[1:] {
-			maps.Copy(acked[0], other)
-		}
-		return acked[0]
-	}
 }
 
 // startSpark runs the example in spark/feed until it has caught up. finish has it read the rest, and returns its table.

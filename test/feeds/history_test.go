@@ -64,6 +64,7 @@ func TestFeedKeepsDeletesAndNoticesARollback(t *testing.T) {
 	}
 	c.cure()
 	report(t, "after the rollback", differences(c.drain().rows, c.scan()))
+	c.expect(0, "equal", "link", "verify", "changes") // the abandoned rows are deleted
 
 	testenv.Must(t, kafka.Cluster.DeleteTopic(topic))
 	c.await("the feed misses its topic", func(s *admin.LinkSide) bool { // at first it has only the broker's error

@@ -14,8 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-// expect runs a command, and checks its exit status and that it prints want.
-func (c *fed) expect(status int, want string, args ...string) {
+// expect runs a command, and checks its exit status and that it prints want. It returns the output.
+func (c *fed) expect(status int, want string, args ...string) string {
 	c.TB.Helper()
 	out, err := c.Try(c.TB.Context(), args...)
 	got := 0
@@ -25,6 +25,7 @@ func (c *fed) expect(status int, want string, args ...string) {
 	if got != status || !strings.Contains(out, want) {
 		c.TB.Errorf("%v: status %d, want %d and %q in:\n%s", args, got, status, want, out)
 	}
+	return out
 }
 
 // cure runs the command that link why prints.
@@ -55,7 +56,7 @@ func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 	c.expect(10, "config.kafka.brokers", "link", "diff", "-f", moved.file(settings+"encoding: text, linger: 30ms"))
 	c.expect(3, "does not divide", "link", "plan", "-f", c.file("partitions: 3"))
 	c.expect(3, "has the change feed changes", "table", "drop", "users", "--yes")
-	c.expect(3, "is a change feed", "link", "verify", "changes")
+	c.expect(3, "is a change feed", "link", "resolve", "changes", "--keep")
 	c.await("the feed runs", inState(admin.LinkRunning))
 	c.fill("first", 1, "published")
 	first := c.drain()
@@ -63,8 +64,11 @@ func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 		t.Fatalf("without a snapshot: %v", first.rows)
 	}
 
+	c.expect(10, "UNDECIDED: 10 keys", "link", "verify", "changes") // those from before the feed
+
 	c.Pegasus("link", "pause", "changes", "--why", "a test")
 	c.await("the pause", inState(admin.LinkPaused))
+	testenv.Must(t, c.table.Delete(t.Context(), []byte("first0"), []byte("0")))
 	c.fill("lost", 40, strings.Repeat("x", 10_000))
 	stopped := c.await("the gap", inState(stream.StateStopped))
 	c.Pegasus("link", "resume", "changes")
@@ -72,7 +76,8 @@ func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 	c.expect(10, "pegasus link resync changes --yes", "link", "status")
 	c.expect(10, "were lost before they were published", "link", "why", "changes")
 
-	c.expect(3, "their lost deletes cannot be published", "link", "resync", "changes")
+	c.expect(10, "DIFFERENT: 1 key", "link", "verify", "changes")
+	c.expect(3, "consumers miss their lost changes", "link", "resync", "changes")
 	c.cure()
 	c.await("the new generation", func(s *admin.LinkSide) bool {
 		if s.Generation == stopped.Generation || s.States[stream.StateStopped] > 0 {
@@ -83,6 +88,10 @@ func TestFeedStopsAtAGapUntilItIsResynced(t *testing.T) {
 	r := c.drain()
 	report(t, "order", r.faults)
 	report(t, "after the resync", differences(r.rows, c.scan()))
+	if r.ops["d"] != 1 {
+		t.Errorf("the resync has not published the lost delete alone: %v", r.ops)
+	}
+	c.expect(0, "equal", "link", "verify", "changes")
 	messages, err := readTopic(t.Context(), c.broker, topic)
 	testenv.Must(t, err)
 	report(t, "the stopped generation", differences(consume(messages, stopped.Generation).rows, first.rows))

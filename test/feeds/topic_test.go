@@ -48,6 +48,8 @@ type resolved struct {
 	Micros                int64 `json:"ts_us"`
 	Partition, Partitions int
 	Generation            uint32
+	TopicPartition        int   `json:"topic_partition"`
+	EndOffset             int64 `json:"end_offset"`
 }
 
 func needTool(tb testing.TB, name string) {

@@ -33,6 +33,7 @@ var preconditions = map[string][]action{
 	"docs/guides/duplication.md":        {paris, rome},
 	"docs/guides/site-failover.md":      {paris, rome, users, linked("standby"), gatewayOnFreePorts, witnessOnAFreePort},
 	"docs/guides/change-feeds.md":       {paris, users},
+	"docs/guides/feed-consumers.md":     {paris, users},
 	"docs/guides/backup.md":             {paris, users},
 	"docs/guides/restore.md":            {paris, rome, users, archived},
 	"docs/guides/bulkload.md":           {paris, users},

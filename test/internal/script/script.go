@@ -40,7 +40,7 @@ func Parse(text string) (steps []Step, skipped int, err error) {
 		}
 		m := marker.FindStringSubmatch(strings.TrimSpace(lines[max(first-2, 0)]))
 		switch {
-		case language == "go" || language == "python" || language == "sql" || language == "text":
+		case language == "go" || language == "properties" || language == "python" || language == "sql" || language == "text":
 			continue
 		case language != "sh":
 			return nil, 0, fmt.Errorf("line %d: unknown block language %q: shell commands need sh", first, language)
