@@ -71,7 +71,7 @@ func (r *jsonReader) read(got *fields) error {
 		if line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte(byteOrderMark))); len(line) == 0 {
 			continue
 		}
-		if err := r.object(line, got); err == errMixedRows {
+		if err := r.object(line, got); err == errMixedRows || err == errFlatFeed {
 			return fmt.Errorf("line %d: %w", r.at, err)
 		} else if err != nil {
 			return &BadRow{Line: r.at, Reason: err.Error(), Text: fmt.Sprintf("%.200q", line)}
@@ -101,6 +101,9 @@ func (r *jsonReader) object(line []byte, got *fields) error {
 	}
 	if err := r.split(line); err != nil {
 		return err
+	}
+	if r.row.own.isFlatFeed() && !r.in.opts.namesAllEncodings() {
+		return errFlatFeed
 	}
 	if r.row.stored {
 		if err := r.completeStored(); err != nil {

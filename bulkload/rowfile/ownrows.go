@@ -30,6 +30,7 @@ type ownLine struct {
 	data                                                    [TTL][]byte // by Field
 	expiresAt, written, expires, removed, deleted, encoding []byte
 	foreign                                                 bool // it has another member, or one twice
+	ofFeed                                                  int  // how many it has of the members that only a feed's flat rows have
 }
 
 func (l *ownLine) add(quotedName, value []byte) {
@@ -53,6 +54,8 @@ func (l *ownLine) add(quotedName, value []byte) {
 		member = &l.deleted
 	case "encoding":
 		member = &l.encoding
+	case "expire_at", "ts_us", "generation":
+		l.ofFeed++
 	}
 	if member == nil || *member != nil {
 		l.foreign = true
@@ -200,6 +203,11 @@ func (o *Options) namesAllEncodings() bool {
 func isOwnMetadata(name string) bool {
 	return slices.Contains([]string{"written", ownExpires, "removed", "deleted", "encoding"}, name)
 }
+
+func (l *ownLine) isFlatFeed() bool { return l.ofFeed == 3 }
+
+var errFlatFeed = errors.New("the file has the records of a change feed, without its deletes and its encoding: " +
+	"load a backup export instead, or give --encoding FIELD=base64 or FIELD=utf8 for hash_key, sort_key and value")
 
 var errSavedDelete = errors.New("it records a rolled-back delete, which a bulk load cannot apply: " +
 	"skip such lines with --max-bad-rows -1")

@@ -74,6 +74,7 @@ func TestOwnRows(t *testing.T) {
 		"foreign expires":        {"a.json", text + expires + end, Options{}, rows("a|s|x").warns(`"expires"`)},
 		"foreign written":        {lost, encoded + `,"written":"by me"` + expires + end, Options{}, rows("a/8=||dg==").warns(`"written", "expires"`)},
 		"foreign, after our own": {"a.json", text + written + expires + end + text + expires + end, Options{}, rows("a|s|x|3600", "a|s|x").warns(`"expires"`)},
+		"flat feed":              {"a.json", encoded + `,"expire_at":null,"ts_us":1,"generation":1` + end, Options{}, fails("records of a change feed")},
 		"change feed":            {"a.json", `{"before":null,"after":` + encoded + `},"op":"c"}`, Options{}, fails(`no "hash_key"`)},
 	} {
 		c.opts.Open = func(string) (File, error) { return textFile{strings.NewReader(c.content)}, nil }
