@@ -22,9 +22,9 @@ type call struct {
 	err     error         // what the reply reports, if anything
 	local   bool          // its success says nothing about the cluster
 
-	row            *row         // of the script or transaction that it is part of, if any
-	transaction    *transaction // of EXEC
-	digest, script string       // of EVAL; both empty if the script is unknown
+	row         *row         // of the script or transaction that it is part of, if any
+	transaction *transaction // of EXEC
+	script      *source      // of EVAL; nil if it is unknown
 }
 
 // key is the first argument.

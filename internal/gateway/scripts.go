@@ -25,6 +25,8 @@ const errNoScript = redisError("NOSCRIPT No matching script. Please use EVAL.")
 // cluster fails them, the gateway closes the connection instead, and the application gets an exception.
 var fallingBack = []string{"f4a7da3e5d8ea3b46642af08427151cae0190400", "4d15273b16b10c15e1d9202cbe93c959ab7d250b"}
 
+type source struct{ digest, text string }
+
 // scripts has sources by their digests. The zero value is empty.
 type scripts struct {
 	mu      sync.Mutex // guards the following
@@ -87,14 +89,14 @@ func beforeEval(c *call) error {
 	if err := checkScriptSize(c.args[0]); err != nil {
 		return err
 	}
-	c.digest, c.script = script.Digest(c.args[0]), string(c.args[0])
-	c.session.gateway.scripts.add(c.digest, c.script)
+	c.script = &source{script.Digest(c.args[0]), string(c.args[0])}
+	c.session.gateway.scripts.add(c.script.digest, c.script.text)
 	return nil
 }
 
 func beforeEvalSHA(c *call) error {
-	if source, known := c.session.gateway.scripts.find(keyword(c.args[0])); known {
-		c.digest, c.script = keyword(c.args[0]), source
+	if text, known := c.session.gateway.scripts.find(keyword(c.args[0])); known {
+		c.script = &source{keyword(c.args[0]), text}
 	}
 	return nil
 }
@@ -114,13 +116,14 @@ func splitKeys(args [][]byte) (keys, rest [][]byte, _ error) {
 }
 
 func eval(ctx context.Context, c *call) (err error) {
-	s := script.Script{Source: c.script, RESP3: c.resp3}
-	if s.Keys, s.Args, err = splitKeys(c.args[1:]); err == nil && c.digest == "" {
+	s := script.Script{RESP3: c.resp3}
+	if s.Keys, s.Args, err = splitKeys(c.args[1:]); err == nil && c.script == nil {
 		err = errNoScript
 	}
 	if err != nil {
 		return err
 	}
+	s.Source = c.script.text
 	return c.atomically(ctx, c.onlyKey(), func(r *row) (err error) {
 		var fatal error // which the script cannot catch
 		c.buf, err = c.runScript(ctx, s, func(args [][]byte) (reply []byte) {
@@ -145,8 +148,8 @@ func eval(ctx context.Context, c *call) (err error) {
 func (c *call) runScript(ctx context.Context, s script.Script, call func([][]byte) []byte) ([]byte, error) {
 	reply, err := c.session.gateway.lua.Run(ctx, s, call)
 	if fault, ok := errors.AsType[*script.Error](err); ok {
-		if fault.Syntax {
-			c.session.gateway.scripts.forget(c.digest)
+		if fault.Syntax && c.script != nil {
+			c.session.gateway.scripts.forget(c.script.digest)
 		}
 		return nil, redisError(fault.Text)
 	}
@@ -172,7 +175,7 @@ func (c *call) commandOfScript(args [][]byte) (call, error) {
 
 // hangsUp reports whether the connection must be closed in place of the call's reply.
 func (c *call) hangsUp() bool {
-	if c.err == nil || !slices.Contains(fallingBack, c.digest) {
+	if c.err == nil || c.script == nil || !slices.Contains(fallingBack, c.script.digest) {
 		return false
 	}
 	_, own := errors.AsType[redisError](c.err)

@@ -70,7 +70,10 @@ func (s *session) queue(c call, r request) error {
 	if t.refused != nil {
 		return nil
 	}
-	size := int64(r.bytes + len(c.script) + queuedOverheadBytes)
+	size := int64(r.bytes + queuedOverheadBytes)
+	if c.script != nil {
+		size += int64(len(c.script.text))
+	}
 	if t.bytes+size > maxTransactionBytes || s.gateway.queuedBytes.Load()+size > maxQueuedBytes {
 		return errorf("the transaction is too large: the gateway holds %d MiB for one, and %d MiB for all",
 			maxTransactionBytes>>20, maxQueuedBytes>>20)
