@@ -50,6 +50,9 @@ const luaCases = `
 	local t = {3, 1, 2, 9} t[#t] = nil table.sort(t) table.remove(t, 0) table.insert(t, 1, 7) return {table.remove(t), t, table.concat({1/3, 2}, 0)}
 	local t, n = {}, 0 t[20261231] = 1 for i = 1, ARGV[1] do n = n + i end return {n, t[20261231], ('abc'):sub(ARGV[1] - 8), 010, unpack({1}, '1')}
 	local function depth(n) return n > 0 and 1 + depth(n - 1) or 0 end return {depth(3000), tostring(1 % 0.1), 1 / 3 .. '', 2^53 .. ''}
+	local tonumber = function(x) return tonumber(x) or 0 end local function f(n) return n > 0 and f(n - 1) or 9 end return {tonumber(ARGV[1]), f(2)}
+	local n = 0 repeat local function f(k) return k > 0 and f(k - 1) or 1 end n = f(2) until (function() local n = function() return n end return n() end)() return n
+	for _ in pairs(ARGV) do break end while true do if false then return 1 end break end return {math.floor(math.log10(1e15)), cjson.decode('"a\tb"')}
 	x = 1
 	return x
 	error({err = 'MY error'})
@@ -100,6 +103,11 @@ var grammar = map[string][]string{
 		"for i = 1, INT % 3 do BLOCK keep(function() return i, a end); end;", "for i = 2, 1, -1 do local c = i; keep(function() c = c + 1 return c end); if BOOL then break end; BLOCK end;",
 		"for _, b in ipairs({INT, INT}) do BLOCK end;", "local n = 0; repeat local c = n; n = n + 1; keep(function() return c end); until c > 0 or BOOL;",
 		"local n = 0; while n < 2 and BOOL do n = n + 1; do BLOCK end; end;", "note(pcall(function() BLOCK if BOOL then error(nil) end return LIST end));",
+		"for k, x in next, {INT, INT} do note(k, x); BLOCK end;", "for k in next, {1, 2, 3}, 1 do note(k) end;",
+		"for i = 1, 2 do if BOOL then local c = INT; keep(function() return c end); break end; end;",
+		"while true do do local b = INT; keep(function() return b end); BLOCK break end; end;",
+		"local two = function(n) return two(n + 1) end;", "local function two(n) if n == 0 then return two(1) end return n, 2 end;",
+		"note((function(a, b) BLOCK b = two(a); return a, b end)(INT, INT));", "local o = {x = INT}; function o:m(a) BLOCK return self.x + a end; note(o:m(INT));",
 		"keep(function() a = a + 1 return a, b, v end);", "note((function(...) BLOCK return ... end)(LIST));",
 	},
 }

@@ -17,6 +17,9 @@ type cjson struct {
 	null lua.LValue
 }
 
+// lineBreaks are allowed within strings too.
+var lineBreaks = strings.NewReplacer("\t", " ", "\r", " ", "\n", " ")
+
 func openJSON(L *lua.LState) {
 	null := L.NewUserData()
 	lib := L.SetFuncs(L.CreateTable(0, 3), map[string]lua.LGFunction{
@@ -25,7 +28,7 @@ func openJSON(L *lua.LState) {
 		}),
 		"decode": returning(func(L *lua.LState) lua.LValue {
 			text := textAt(L, 1)
-			if err := json.Unmarshal([]byte(text), new(json.RawMessage)); err != nil {
+			if err := json.Unmarshal([]byte(lineBreaks.Replace(text)), new(json.RawMessage)); err != nil {
 				L.RaiseError("cannot decode JSON: %v", err)
 			}
 			return cjson{L, null}.decode(&text)

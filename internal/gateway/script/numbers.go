@@ -72,6 +72,13 @@ func openNumbers(L *lua.LState) {
 			f.GFunction = onNumbers(f.GFunction)
 		}
 	})
+	maths.RawSetString("log10", L.NewFunction(returning(func(L *lua.LState) lua.LValue {
+		x := numberAt(L, 1)
+		if whole := math.Round(math.Log10(x)); math.Pow10(int(whole)) == x { // which math.Log10 can miss
+			return lua.LNumber(whole)
+		}
+		return lua.LNumber(math.Log10(x))
+	})))
 	maths.RawSetString("huge", lua.LNumber(math.Inf(1)))
 
 	L.Register("tonumber", returning(toNumber))

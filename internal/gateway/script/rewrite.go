@@ -4,9 +4,11 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+	"strings"
 
 	lua "github.com/yuin/gopher-lua"
 	"github.com/yuin/gopher-lua/ast"
+	"github.com/yuin/gopher-lua/parse"
 )
 
 // The compiler translates some constructs of Lua 5.1 wrongly: after "a, b = b, a" both are b. rewrite
@@ -37,26 +39,60 @@ var helpers = map[string]lua.LGFunction{
 	}),
 }
 
-// rewrite changes a syntax tree in place, from its leaves up.
-func rewrite(v reflect.Value) {
+// rewriter changes the syntax tree of one script in place.
+type rewriter struct {
+	// recursive has an item for each "local" that is still to come, and says whether "function" follows.
+	// The parser gives "local f = function" the same node, although f is not in scope there.
+	recursive []bool
+}
+
+// rewrite takes a script and its tree.
+func rewrite(source string, chunk []ast.Stmt) {
+	var r rewriter
+	scanner, lexer := parse.NewScanner(strings.NewReader(source), ""), new(parse.Lexer)
+	for {
+		token, err := scanner.Scan(lexer)
+		if err != nil || token.Type < 0 { // it has been parsed, so this is its end
+			break
+		}
+		if lexer.PrevTokenType == parse.TLocal {
+			r.recursive = append(r.recursive, token.Type == parse.TFunction)
+		}
+		lexer.PrevTokenType = token.Type
+	}
+	r.walk(reflect.ValueOf(chunk))
+}
+
+// walk visits nodes in the order of the source, and replaces them from the leaves up.
+func (r *rewriter) walk(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Slice:
 		for i := range v.Len() {
-			rewrite(v.Index(i))
+			r.walk(v.Index(i))
 		}
 	case reflect.Struct:
 		for i := range v.NumField() {
+			if v.Type() == reflect.TypeFor[ast.RepeatStmt]() { // its condition is declared before its body
+				i = v.NumField() - 1 - i
+			}
 			if v.Field(i).CanSet() {
-				rewrite(v.Field(i))
+				r.walk(v.Field(i))
 			}
 		}
-	case reflect.Pointer, reflect.Interface:
+	case reflect.Pointer:
+		r.walk(v.Elem())
+	case reflect.Interface:
 		if v.IsNil() {
 			return
 		}
-		if rewrite(v.Elem()); v.Kind() == reflect.Interface {
-			v.Set(reflect.ValueOf(replacement(v.Interface())))
+		if local, ok := v.Interface().(*ast.LocalAssignStmt); ok {
+			if !r.recursive[0] && len(local.Exprs) == 1 && !hasSeveralValues(local.Exprs[0]) {
+				local.Exprs = append(local.Exprs, at(local, &ast.NilExpr{}))
+			}
+			r.recursive = r.recursive[1:]
 		}
+		r.walk(v.Elem())
+		v.Set(reflect.ValueOf(replacement(v.Interface())))
 	}
 }
 
@@ -70,7 +106,14 @@ func replacement(node any) any {
 		if value, ok := parseNumber(lua.LString(n.Value)); ok {
 			n.Value = strconv.FormatFloat(float64(value), 'e', -1, 64)
 		}
+	case *ast.WhileStmt:
+		n.Stmts = loopBody(n, n.Stmts)
+	case *ast.RepeatStmt:
+		n.Stmts = loopBody(n, n.Stmts)
+	case *ast.GenericForStmt:
+		return withThreeValues(n)
 	case *ast.NumberForStmt:
+		n.Stmts = loopBody(n, n.Stmts)
 		if n.Init, n.Limit = helperCall(asNumber, n.Init), helperCall(asNumber, n.Limit); n.Step != nil {
 			n.Step = helperCall(asNumber, n.Step)
 		}
@@ -101,6 +144,30 @@ func textOperand(e ast.Expr) ast.Expr {
 		return e
 	}
 	return helperCall(asText, e)
+}
+
+// loopBody begins a body with a variable that a function would capture. Only then does a break close
+// the variables of inner blocks. It also keeps the body from starting with a jump, which the compiler
+// follows wrongly.
+func loopBody(loop ast.Stmt, body []ast.Stmt) []ast.Stmt {
+	const name = "(captured)"
+	captures := at(loop, &ast.FunctionExpr{ParList: &ast.ParList{}, Stmts: []ast.Stmt{
+		at(loop, &ast.ReturnStmt{Exprs: []ast.Expr{at(loop, &ast.IdentExpr{Value: name})}}),
+	}})
+	return append([]ast.Stmt{
+		at(loop, &ast.LocalAssignStmt{Names: []string{name}}),
+		at(loop, &ast.IfStmt{Condition: at(loop, &ast.FalseExpr{}), Then: []ast.Stmt{at(loop, &ast.ReturnStmt{Exprs: []ast.Expr{captures}})}}),
+	}, body...)
+}
+
+// withThreeValues evaluates the iterator of a loop first. The compiler leaves a missing value as it was.
+func withThreeValues(loop *ast.GenericForStmt) ast.Stmt {
+	iterator := at(loop, &ast.LocalAssignStmt{Names: []string{"(next)", "(state)", "(control)"}, Exprs: loop.Exprs})
+	loop.Exprs, loop.Stmts = nil, loopBody(loop, loop.Stmts)
+	for _, name := range iterator.Names {
+		loop.Exprs = append(loop.Exprs, at(loop, &ast.IdentExpr{Value: name}))
+	}
+	return at(loop, &ast.DoBlockStmt{Stmts: []ast.Stmt{iterator, loop}})
 }
 
 // assignInSteps evaluates all that an assignment reads into new locals, and then assigns from the right.

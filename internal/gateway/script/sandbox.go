@@ -161,5 +161,6 @@ func openRedis(L *lua.LState, call func([][]byte) []byte) {
 		redis.RawSetString(name, lua.LNumber(level))
 	}
 	redis.RawSetString("REDIS_VERSION", lua.LString(RedisVersion))
+	redis.RawSetString("REDIS_VERSION_NUM", lua.LNumber(7<<16))
 	L.SetGlobal("redis", redis)
 }

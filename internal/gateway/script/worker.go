@@ -4,7 +4,6 @@ import (
 	"encoding/gob"
 	"os"
 	"os/signal"
-	"reflect"
 	"runtime/debug"
 	"runtime/metrics"
 	"strings"
@@ -121,7 +120,7 @@ func (c *compiler) compile(source string) (*lua.FunctionProto, *Error) {
 	var proto *lua.FunctionProto
 	chunk, err := parse.Parse(strings.NewReader(source), name)
 	if err == nil {
-		rewrite(reflect.ValueOf(chunk))
+		rewrite(source, chunk)
 		proto, err = lua.Compile(chunk, name)
 	}
 	if err != nil {
