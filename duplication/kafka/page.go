@@ -1,11 +1,14 @@
 package kafka
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 
 	"github.com/segmentio/kafka-go"
+
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // These methods read the keyed messages of a change feed.
@@ -35,6 +38,33 @@ func (c *Client) Bounds(ctx context.Context, partition int) (first, end int64, e
 	return first, end, nil
 }
 
+// Partitions returns how many the topic has.
+func (c *Client) Partitions(ctx context.Context) (int, error) {
+	partitions, err := c.reached(ctx)
+	return len(partitions), err
+}
+
+// Message is a record of a feed's topic.
+type Message struct {
+	Offset     int64
+	Key, Value []byte // a tombstone has an empty value
+	// Source has published it. It is zero if the record does not say, as below cluster version 3.
+	Source stream.PartitionOf
+}
+
+// IsForeign reports whether the message is known to be of another table than one of a cluster.
+func (m *Message) IsForeign(cluster uint8, table int32) bool {
+	return m.Source.Cluster != 0 && (m.Source.Cluster != cluster || m.Source.Table != table)
+}
+
+func messageOf(r fetchedRecord) Message {
+	m := Message{Offset: r.offset, Key: r.key, Value: r.value}
+	if source, _, ok := bytes.Cut(r.origin(), []byte(" ")); ok {
+		m.Source, _ = stream.ParsePartitionOf(string(source)) // a header of another producer says nothing
+	}
+	return m
+}
+
 // Page is the outcome of [Client.ReadPage].
 type Page struct {
 	Next int64 // the offset to continue at
@@ -43,8 +73,8 @@ type Page struct {
 
 // ReadPage fetches about a MiB of a partition from an offset on, or from its first if retention has
 // passed that. It calls take for each message, until that returns false: the next page then starts
-// with that message. A tombstone has an empty value. key and value are valid only during the call.
-func (c *Client) ReadPage(ctx context.Context, partition int, from int64, take func(offset int64, key, value []byte) bool) (Page, error) {
+// with that message. Its key and value are valid only during the call.
+func (c *Client) ReadPage(ctx context.Context, partition int, from int64, take func(Message) bool) (Page, error) {
 	got, err := c.fetchPage(ctx, partition, from)
 	if errors.Is(err, kafka.OffsetOutOfRange) {
 		if first, _, boundsErr := c.Bounds(ctx, partition); boundsErr == nil && first > from {
@@ -58,7 +88,7 @@ func (c *Client) ReadPage(ctx context.Context, partition int, from int64, take f
 	}
 	if err == nil {
 		err = eachRecord(got.batches, func(m fetchedRecord) bool {
-			if m.offset < from || m.control || take(m.offset, m.key, m.value) {
+			if m.offset < from || m.control || take(messageOf(m)) {
 				return true
 			}
 			page.Next = m.offset

@@ -17,11 +17,11 @@ import (
 func valuesOf(t *testing.T, c *Client, from int64) (values []string) {
 	for {
 		taken := len(values)
-		page, err := c.ReadPage(t.Context(), 0, from, func(_ int64, _, value []byte) bool {
+		page, err := c.ReadPage(t.Context(), 0, from, func(m Message) bool {
 			if len(values) > taken {
 				return false
 			}
-			values = append(values, string(value))
+			values = append(values, string(m.Value))
 			return true
 		})
 		if testenv.Must(t, err); page.Next >= page.End {

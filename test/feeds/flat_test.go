@@ -169,3 +169,37 @@ func TestVerifyFindsWhatAResyncRepairs(t *testing.T) {
 	c.plant(1-home("row5"), keyOf("row5"), `{"value":"right"}`)
 	c.expect(10, "in the wrong partition", "link", "verify", "changes")
 }
+
+func TestFeedOnATopicThatWasUsed(t *testing.T) {
+	kafka, err := embedded.Start(embedded.Options{})
+	testenv.Must(t, err)
+	defer kafka.Close()
+	c := start(t, kafka.Addresses[0], 2)
+	c.fill("row", 6, "right")
+	again := func(file string) {
+		c.Pegasus("link", "rm", "changes", "--yes")
+		c.Pegasus("link", "apply", "-f", file)
+		c.Pegasus("link", "resync", "changes", "--yes")
+		c.await("the resync", inState(admin.LinkRunning))
+	}
+	c.Pegasus("link", "apply", "-f", c.file("format: flat"))
+	c.await("the snapshot", inState(admin.LinkRunning))
+	other := func(table, settings string) string {
+		return c.fileOf("east", "feeds:\n  - {name: changes, table: "+table+", from: east, kafka: main, replication_factor: 1, "+settings+"}\n")
+	}
+
+	c.CreateTable("empty", 2)
+	again(other("empty", "format: flat"))
+	c.expect(10, "from another cluster or table", "link", "verify", "changes")
+	again(c.file("format: flat, hash_key_prefixes: [x]"))
+	c.expect(10, "hash_key_prefixes exclude it", "link", "verify", "changes") // so the other table's feed has left them
+	again(c.file("format: flat, partitions: 1"))
+	c.expect(10, "in the wrong partition", "link", "verify", "changes")
+
+	c.Pegasus("link", "rm", "changes", "--yes")
+	c.expect(3, "another format or encoding", "link", "plan", "-f", c.file("format: connect"))
+	c.expect(3, "other records than resolved", "link", "plan", "-f", c.file("topic: new, resolved: 1s, resolved_topic: "+topic))
+	if out, _ := c.Command(t.Context(), "link", "plan", "-f", other("empty", "format: flat")).CombinedOutput(); !strings.Contains(string(out), "the rows of another table") {
+		t.Errorf("%s", out)
+	}
+}

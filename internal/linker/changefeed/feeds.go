@@ -91,6 +91,7 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 	gate := newGate(c.Name, w.Generation, p)
 	published := &publishedKeys{
 		topic: sink.(interface{ Client() *kafka.Client }).Client(), partition: partition, codec: codec, pages: f.pages,
+		cluster: p.Cluster, table: p.Table,
 		takes: func(key []byte) bool {
 			return keys.PartitionOf(keys.RouteHash(key), p.Original) == p.Partition%p.Original
 		},

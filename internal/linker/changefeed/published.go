@@ -21,7 +21,7 @@ const pagesAtOnce = 4
 // Topic is the topic of a feed's changes. A *kafka.Client is one.
 type Topic interface {
 	Bounds(ctx context.Context, partition int) (first, end int64, err error)
-	ReadPage(ctx context.Context, partition int, from int64, take func(offset int64, key, value []byte) bool) (kafka.Page, error)
+	ReadPage(ctx context.Context, partition int, from int64, take func(kafka.Message) bool) (kafka.Page, error)
 }
 
 // publishedKeys lists the keys that a table partition's consumers may hold (stream.F9). It remembers
@@ -30,6 +30,8 @@ type publishedKeys struct {
 	topic     Topic
 	partition int // of the topic
 	codec     *Codec
+	cluster   uint8
+	table     int32
 	takes     func(key []byte) bool // false for the keys of partitions that no split relates to this one
 	pages     *semaphore.Weighted
 	log       *slog.Logger
@@ -67,14 +69,14 @@ func (p *publishedKeys) read(ctx context.Context, cursor []byte, maxBytes int) (
 		return out, err
 	}
 	held, size := map[string]bool{}, 0
-	page, err := p.topic.ReadPage(ctx, p.partition, left.from, func(offset int64, encoded, value []byte) bool {
-		if offset >= left.end || size >= maxBytes {
+	page, err := p.topic.ReadPage(ctx, p.partition, left.from, func(m kafka.Message) bool {
+		if m.Offset >= left.end || size >= maxBytes {
 			return false
 		}
-		out.ReadBytes += len(encoded) + len(value)
-		switch key, err := p.codec.Key(encoded); {
+		out.ReadBytes += len(m.Key) + len(m.Value)
+		switch key, err := p.codec.Key(m.Key); {
 		case err != nil || !p.takes(key):
-		case len(value) == 0:
+		case len(m.Value) == 0, m.IsForeign(p.cluster, p.table): // by mistake, the topic may be another feed's too
 			delete(held, string(key))
 		case !held[string(key)]:
 			held[string(key)], size = true, size+len(key)

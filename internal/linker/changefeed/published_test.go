@@ -24,7 +24,7 @@ func (l *listedTopic) Bounds(context.Context, int) (first, end int64, err error)
 	return 0, int64(len(l.names)), nil
 }
 
-func (l *listedTopic) ReadPage(_ context.Context, _ int, from int64, take func(int64, []byte, []byte) bool) (kafka.Page, error) {
+func (l *listedTopic) ReadPage(_ context.Context, _ int, from int64, take func(kafka.Message) bool) (kafka.Page, error) {
 	page := kafka.Page{Next: from, End: int64(len(l.names))}
 	for ; page.Next < page.End && l.err == nil; page.Next++ {
 		name, deleted := strings.CutPrefix(l.names[page.Next], "-")
@@ -32,7 +32,11 @@ func (l *listedTopic) ReadPage(_ context.Context, _ int, from int64, take func(i
 		if deleted {
 			value = nil
 		}
-		if !take(page.Next, fmt.Appendf(nil, `{"hash_key":%q,"sort_key":""}`, name), value) {
+		m := kafka.Message{Offset: page.Next, Key: fmt.Appendf(nil, `{"hash_key":%q,"sort_key":""}`, name), Value: value}
+		if name == "foreign" {
+			m.Source.Cluster = 2
+		}
+		if !take(m) {
 			break
 		}
 	}
@@ -65,7 +69,8 @@ func TestPublishedKeysComeInBoundedPages(t *testing.T) {
 	if next := read(cursor, "e"); next != nil {
 		t.Errorf("it follows the topic beyond its former end: %x", next)
 	}
-	topic.names = topic.names[:3]
+	topic.names = []string{"foreign", "own"}
+	read(nil, "own")
 	if _, err := p.read(t.Context(), cursor, 9); err == nil {
 		t.Error("a topic that has lost its tail passes for read")
 	}

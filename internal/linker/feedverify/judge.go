@@ -19,7 +19,10 @@ const (
 	otherValue
 	otherExpiry
 	unreadable
+	// A resync repairs those above, and not the following.
 	misplaced
+	excluded
+	foreign
 )
 
 func (f finding) String() string {
@@ -32,6 +35,8 @@ func (f finding) String() string {
 		otherExpiry: "the topic has another expiry",
 		unreadable:  "the topic's last record is not in the feed's format",
 		misplaced:   "the topic has the row in the wrong partition",
+		excluded:    "the topic has the row, and hash_key_prefixes exclude it",
+		foreign:     "the topic has the row from another cluster or table",
 	}[f]
 }
 
@@ -40,6 +45,7 @@ func (f finding) String() string {
 const (
 	summaryOfDelete     = ""
 	summaryOfUnreadable = "?"
+	summaryOfForeign    = "!"
 )
 
 func summaryOf(data []byte) []byte {
@@ -57,6 +63,8 @@ func judge(record, row *mutation.Value, now uint32) finding {
 	switch {
 	case record != nil && string(record.Data) == summaryOfUnreadable:
 		return unreadable
+	case record != nil && string(record.Data) == summaryOfForeign:
+		return foreign
 	case record == nil && live:
 		return unpublished
 	case record == nil:

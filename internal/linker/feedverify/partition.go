@@ -55,6 +55,9 @@ func (p *partition) run(ctx context.Context) error {
 	if err := p.readTopic(ctx); err != nil {
 		return err
 	}
+	if p.index >= int(p.config.Partitions) { // the feed does not write to it, so its rows are all misplaced
+		return p.tell("")
+	}
 	for i := p.index; i < int(p.Table.Partitions); i += int(p.config.Partitions) {
 		if err := p.readTable(ctx, i); err != nil {
 			return fmt.Errorf("partition %d of the table: %w", i, err)
@@ -87,7 +90,7 @@ func (p *partition) bounds(ctx context.Context) (first, end int64, err error) {
 	return first, end, err
 }
 
-func (p *partition) readPage(ctx context.Context, take func(offset int64, key, value []byte) bool) (page kafka.Page, err error) {
+func (p *partition) readPage(ctx context.Context, take func(kafka.Message) bool) (page kafka.Page, err error) {
 	err = p.insist(ctx, func() error { page, err = p.Topic.ReadPage(ctx, p.index, p.next, take); return err })
 	return page, err
 }
@@ -99,11 +102,11 @@ func (p *partition) readTopic(ctx context.Context) error {
 		return err
 	}
 	for p.next = first; p.next < end; {
-		page, err := p.readPage(ctx, func(offset int64, key, value []byte) bool {
-			if offset < end {
-				p.store(key, value)
+		page, err := p.readPage(ctx, func(m kafka.Message) bool {
+			if m.Offset < end {
+				p.store(m)
 			}
-			return offset < end
+			return m.Offset < end
 		})
 		switch {
 		case err != nil || p.records.err != nil:
@@ -118,8 +121,8 @@ func (p *partition) readTopic(ctx context.Context) error {
 	return err
 }
 
-func (p *partition) store(encoded, value []byte) {
-	key, err := p.codec.Key(encoded)
+func (p *partition) store(m kafka.Message) {
+	key, err := p.codec.Key(m.Key)
 	if err != nil {
 		if errors.Is(err, changefeed.ErrForeign) {
 			p.foreign++
@@ -127,8 +130,10 @@ func (p *partition) store(encoded, value []byte) {
 		return
 	}
 	record := mutation.Value{Data: []byte(summaryOfDelete)}
-	if row, err := p.codec.Row(value); err != nil {
+	if row, err := p.codec.Row(m.Value); err != nil {
 		record.Data = []byte(summaryOfUnreadable)
+	} else if row != nil && m.IsForeign(p.Cluster, p.Table.Table) {
+		record.Data = []byte(summaryOfForeign)
 	} else if row != nil {
 		record = mutation.Value{ExpireTS: row.ExpireTS, Data: summaryOf(row.Data)}
 	}
@@ -143,6 +148,11 @@ func (p *partition) store(encoded, value []byte) {
 }
 
 func (p *partition) note(key []byte, f finding) {
+	if takes := p.config.Filter(); f == stale && takes != nil {
+		if hashKey, _, _ := keys.Split(key); !takes(hashKey) {
+			f = excluded
+		}
+	}
 	if f != equal {
 		p.suspect++
 		p.suspects.put(key, mutation.Value{Data: []byte{byte(f)}})
@@ -209,8 +219,8 @@ func (p *partition) dropChanged(ctx context.Context) (open string, err error) {
 	}
 	// It reads up to the very end, because compaction may have dropped a record for a later one.
 	for passed := time.Now(); ; {
-		page, err := p.readPage(ctx, func(_ int64, encoded, _ []byte) bool {
-			if key, err := p.codec.Key(encoded); err == nil {
+		page, err := p.readPage(ctx, func(m kafka.Message) bool {
+			if key, err := p.codec.Key(m.Key); err == nil && !m.IsForeign(p.Cluster, p.Table.Table) {
 				p.suspects.delete(key)
 			}
 			return true

@@ -28,7 +28,10 @@ import (
 type Options struct {
 	Feed  admin.Feed
 	Topic changefeed.Topic
-	Table verify.Side
+	// TopicPartitions may be more than the feed writes to.
+	TopicPartitions int
+	Cluster         uint8 // the id of the feed's
+	Table           verify.Side
 	// Status returns the feed's present status, with its reports.
 	Status func(ctx context.Context) (admin.Feed, error)
 
@@ -44,6 +47,8 @@ type Report struct {
 	verify.Report
 	// Foreign counts the records with a key that the feed would not have written.
 	Foreign int
+	// Lasting counts the differences that a resync may leave.
+	Lasting int
 }
 
 // pollEvery is the pause between two requests for the feed's status.
@@ -71,7 +76,7 @@ func Run(ctx context.Context, opts Options) (_ *Report, err error) {
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(max(opts.Parallel, 1))
-	for i := 0; i < int(c.config.Partitions) && ctx.Err() == nil; i++ {
+	for i := 0; i < max(int(c.config.Partitions), opts.TopicPartitions) && ctx.Err() == nil; i++ {
 		g.Go(func() error { return c.comparePartition(ctx, i) })
 	}
 	canceled := ctx.Err()
@@ -147,7 +152,7 @@ func (p *partition) tell(open string) error {
 	defer p.mu.Unlock()
 	r := &p.report
 	r.Suspects, r.Foreign = r.Suspects+p.suspect, r.Foreign+p.foreign
-	if r.AsOf == 0 || p.asOf < r.AsOf {
+	if p.asOf != 0 && (r.AsOf == 0 || p.asOf < r.AsOf) {
 		r.AsOf = p.asOf
 	}
 	return p.suspects.each(func(key []byte, v *mutation.Value) error {
@@ -155,6 +160,8 @@ func (p *partition) tell(open string) error {
 		count, list, why := &r.Different, &r.Differences, f.String()
 		if doubt := cmp.Or(open, p.excuse(f)); doubt != "" {
 			count, list, why = &r.Undecided, &r.Open, why+", but "+doubt
+		} else if f >= misplaced {
+			r.Lasting++
 		}
 		if *count++; len(*list) < p.MaxNamed {
 			*list = append(*list, verify.Difference{Key: bytes.Clone(key), Why: why})

@@ -56,6 +56,9 @@ func (p *Planner) feed(ctx context.Context, out *Plan, s *site, x *links.Feed) {
 		return
 	}
 	p.checkFeedTopic(ctx, out, s, config, applied == nil)
+	if applied == nil {
+		p.checkEarlierUse(ctx, out, config, uint8(s.info.ID), table.ID)
+	}
 	spec, err := x.Spec()
 	if err != nil {
 		out.failFeed(x.Name, "%v", err)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -42,6 +43,8 @@ type Options struct {
 	CheckTopic func(ctx context.Context, c *links.StreamConfig, partitions int) (warnings []string, err error)
 	// CheckFeedTopic does the same for a change feed, and reports whether the topic exists.
 	CheckFeedTopic func(ctx context.Context, c *links.FeedConfig) (warnings []string, exists bool, err error)
+	// LastRecords returns some from the end of a topic. nil skips the look at what a new feed would follow.
+	LastRecords func(ctx context.Context, k links.Kafka, topic string) []kafka.Message
 	// CheckReader returns warnings about what a link's target may not do with its topic and consumer
 	// group. The function CheckReader does that with the brokers.
 	CheckReader func(ctx context.Context, c *links.InboundConfig, group string) (warnings []string)

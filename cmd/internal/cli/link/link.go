@@ -182,6 +182,7 @@ func withPlans(a *app.App, cmd *cobra.Command, path string, all, checkTopics boo
 		opts := linkplan.Options{File: f, Connect: p.connect(own), WitnessID: linkplan.WitnessID}
 		if checkTopics {
 			opts.CheckTopic, opts.CheckFeedTopic, opts.CheckReader = linkplan.CheckTopic, linkplan.CheckFeedTopic, linkplan.CheckReader
+			opts.LastRecords = linkplan.LastRecords
 			opts.AskNodes = true
 		}
 		planner := linkplan.New(opts)

@@ -132,6 +132,9 @@ func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (l
 			})
 		}
 	}
+	if len(list) == 0 && name == "" && len(file.Feeds) > 0 {
+		return nil, app.Preconditionf("%s has only change feeds: name one, such as %s", *f.file, file.Feeds[0].Name)
+	}
 	if len(list) == 0 {
 		return nil, app.Preconditionf("%s describes no such link: %q", *f.file, name)
 	}
@@ -196,6 +199,7 @@ type verified struct {
 	Feed   bool          `json:"feed,omitempty"`
 	// Foreign counts the records in a feed's topic that the feed would not have written.
 	Foreign int `json:"foreign_records,omitempty"`
+	lasting int // differences of a feed that a resync may leave
 
 	table string // at the target
 }

@@ -53,6 +53,16 @@ func (t *fedTable) compare(ctx context.Context, a *app.App, name string, f *veri
 		return verified{}, err
 	}
 	defer topic.Close()
+	if opts.TopicPartitions, err = topic.Partitions(ctx); errors.Is(err, kafka.ErrDeleted) {
+		return verified{}, fmt.Errorf("topic %s does not exist: pegasus link resync %s creates it", topic.Topic(), name)
+	} else if err != nil {
+		return verified{}, err
+	}
+	info, err := control.Info(ctx)
+	if err != nil {
+		return verified{}, err
+	}
+	opts.Cluster = uint8(info.ID)
 	cluster, err := direct.Open(ctx, t.cluster)
 	if err != nil {
 		return verified{}, err
@@ -75,7 +85,7 @@ func (t *fedTable) compare(ctx context.Context, a *app.App, name string, f *veri
 	if err != nil {
 		return verified{}, err
 	}
-	return verified{Link: name, Way: "to topic " + topic.Topic(), Report: r.Report, Feed: true, Foreign: r.Foreign}, nil
+	return verified{Link: name, Way: "to topic " + topic.Topic(), Report: r.Report, Feed: true, Foreign: r.Foreign, lasting: r.Lasting}, nil
 }
 
 func (t *fedTable) openTopic(f *admin.Feed) (*kafka.Client, error) {
@@ -99,7 +109,10 @@ func (v *verified) feedNotes() (lines []string) {
 		lines = append(lines, fmt.Sprintf("the topic has %s of another producer, format or encoding: add a feed with a new topic",
 			units.Plural(v.Foreign, "record")))
 	}
-	if v.Feed && v.Report.Different > 0 {
+	if v.lasting > 0 {
+		lines = append(lines, "a resync deletes no row of another source, partition or prefix: add a feed with a new topic")
+	}
+	if v.Feed && v.Report.Different > v.lasting {
 		lines = append(lines, "to publish the table's rows and the missing deletes: pegasus link resync "+v.Link)
 	}
 	return lines
