@@ -189,7 +189,7 @@ func (w *Worker) newest(ctx context.Context, job string, s *store.Store, tables 
 		return nil, err
 	}
 	wanted, all := map[int32]int32{}, map[keys.PartitionID]*backedUp{} // wanted: partitions by table
-	signed := false // from cluster version 3 on
+	signed := false                                                    // from cluster version 3 on
 	for i := range tables {
 		wanted[tables[i].ID] = tables[i].PartitionCount
 		signed = signed || tables[i].CreatedUnix != 0 || tables[i].Archived
