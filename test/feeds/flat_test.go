@@ -1,7 +1,6 @@
 package feeds
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -60,7 +59,10 @@ func replayFlat(tb testing.TB, messages []message, ends map[int]int64) map[strin
 			continue
 		}
 		var r flatRow
-		testenv.Must(tb, json.Unmarshal([]byte(*cmp.Or(m.Payload, &m.Key)), &r))
+		testenv.Must(tb, json.Unmarshal([]byte(m.Key), &r))
+		if m.Payload != nil && json.Unmarshal([]byte(*m.Payload), &r) != nil {
+			r.Value = m.Payload // a planted record, which a later one must replace
+		}
 		if key, value := r.decoded(); m.Payload == nil {
 			delete(rows, key)
 		} else {
