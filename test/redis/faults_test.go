@@ -189,6 +189,7 @@ func testScanAcrossASplit(t *testing.T, c *rig.Cluster, table *client.Table, gat
 		rows = append(rows, client.Row{HashKey: fmt.Appendf(nil, "key:%d", i)})
 	}
 	testenv.Eventually(t, "write", func(ctx context.Context) error { return table.BatchSet(ctx, rows) })
+	c.Pegasus("cluster", "health", "--wait", testenv.Patience.String()) // a split needs all replicas
 	var conns []*conn
 	for _, addr := range gateways {
 		conns = append(conns, dial(t, addr, "2"))
