@@ -189,7 +189,6 @@ func testScanAcrossASplit(t *testing.T, c *rig.Cluster, table *client.Table, gat
 		rows = append(rows, client.Row{HashKey: fmt.Appendf(nil, "key:%d", i)})
 	}
 	testenv.Eventually(t, "write", func(ctx context.Context) error { return table.BatchSet(ctx, rows) })
-	c.Pegasus("cluster", "health", "--wait", testenv.Patience.String()) // a split needs all replicas
 	var conns []*conn
 	for _, addr := range gateways {
 		conns = append(conns, dial(t, addr, "2"))
@@ -198,7 +197,10 @@ func testScanAcrossASplit(t *testing.T, c *rig.Cluster, table *client.Table, gat
 	found := scanAll(conns, func() {
 		switch page++; page {
 		case 10:
-			c.Pegasus("table", "split", "cache", "--partitions", "4", "--wait", "--yes")
+			testenv.Eventually(t, "split", func(ctx context.Context) error { // it is refused while a follower catches up
+				_, err := c.Try(ctx, "table", "split", "cache", "--partitions", "4", "--wait", "--yes")
+				return err
+			})
 		case 25:
 			killLeader(t, c, "list", func() {})
 		}
