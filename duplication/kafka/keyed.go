@@ -32,6 +32,8 @@ type KeyedOptions struct {
 	// Resolves reports whether the message with a key tells readers that they have all earlier ones.
 	// The topic is checked just before it is sent. nil = no message does.
 	Resolves func(key []byte) bool
+	// ClusterUUID tells the messages from those of a cluster with the same ids. It may be "".
+	ClusterUUID string
 	// Locate adds to the value of such a message the offset that the earlier ones are below. It is
 	// called only for a feed with a ResolvedTopic.
 	Locate func(value []byte, end int64) []byte
@@ -192,7 +194,7 @@ func (s *Sink) sendKeyed(ctx context.Context, session *tenure, jobs []job) error
 	}
 	for _, j := range jobs {
 		for i := range j.source {
-			header = encodeHeader(originHeader, originOf(&session.FeedSession, trail, j.source[i].Index))
+			header = encodeHeader(originHeader, withCluster(originOf(&session.FeedSession, trail, j.source[i].Index), k.ClusterUUID))
 			if err := k.Encode(&j.source[i], emit); err != nil {
 				return err
 			}

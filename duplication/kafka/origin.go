@@ -56,3 +56,14 @@ func (o origin) abandoned(of stream.PartitionOf, trail stream.Trail, partitions 
 	ours := trail.Timelines.At(o.index).ID // 0: the partition has forgotten it
 	return ours != 0 && ours != o.timeline
 }
+
+// clusterTag is the part of a cluster's UUID that ends the header.
+func clusterTag(uuid string) string { return uuid[:min(len(uuid), 8)] }
+
+// withCluster completes the value of the header, if there is one.
+func withCluster(origin []byte, uuid string) []byte {
+	if origin == nil || uuid == "" {
+		return origin
+	}
+	return append(append(origin, ' '), clusterTag(uuid)...)
+}

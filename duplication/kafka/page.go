@@ -50,17 +50,23 @@ type Message struct {
 	Key, Value []byte // a tombstone has an empty value
 	// Source has published it. It is zero if the record does not say, as below cluster version 3.
 	Source stream.PartitionOf
+	tag    string // of that cluster, or ""
 }
 
 // IsForeign reports whether the message is known to be of another table than one of a cluster.
-func (m *Message) IsForeign(cluster uint8, table int32) bool {
-	return m.Source.Cluster != 0 && (m.Source.Cluster != cluster || m.Source.Table != table)
+func (m *Message) IsForeign(cluster uint8, uuid string, table int32) bool {
+	return m.Source.Cluster != 0 && (m.Source.Cluster != cluster || m.Source.Table != table) ||
+		m.tag != "" && uuid != "" && m.tag != clusterTag(uuid)
 }
 
 func messageOf(r fetchedRecord) Message {
 	m := Message{Offset: r.offset, Key: r.key, Value: r.value}
-	if source, _, ok := bytes.Cut(r.origin(), []byte(" ")); ok {
-		m.Source, _ = stream.ParsePartitionOf(string(source)) // a header of another producer says nothing
+	fields := bytes.Fields(r.origin())
+	if len(fields) > 0 {
+		m.Source, _ = stream.ParsePartitionOf(string(fields[0])) // a header of another producer says nothing
+	}
+	if len(fields) > 3 {
+		m.tag = string(fields[3])
 	}
 	return m
 }

@@ -35,7 +35,7 @@ func (l *Linker) openFeed(w stream.Wanted, source stream.Source) (stream.Feed, e
 	if t == nil || g == nil {
 		return stream.Feed{}, errors.New("the partition has just left this node")
 	}
-	return l.feeds.Open(w, changefeed.Partition{Source: source, Original: t.OriginalCount(), Begun: func() bool {
+	return l.feeds.Open(w, changefeed.Partition{Source: source, ClusterUUID: l.opts.ClusterUUID(), Original: t.OriginalCount(), Begun: func() bool {
 		return slices.ContainsFunc(g.Streams(), func(s stream.State) bool {
 			return s.Name == w.Name && s.Generation == w.Generation && s.ChangeFeed != nil && s.ChangeFeed.Begun
 		})

@@ -37,6 +37,7 @@ import (
 type Options struct {
 	Cluster        string
 	ClusterID      uint8
+	ClusterUUID    func() string
 	ClusterVersion func() metaapi.ClusterVersion
 	Host           *replica.Host
 	Inbound        *node.Inbound // delivers received rows to the leaders of their partitions

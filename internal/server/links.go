@@ -41,7 +41,8 @@ func (s *Server) openLinker(metas []string) {
 	}
 	s.links = linker.New(linker.Options{
 		Cluster: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID), ClusterVersion: s.identity.ClusterVersion,
-		Host: s.host, Inbound: inbound, Control: s.control, Self: s.self("seeds"),
+		ClusterUUID: s.identity.ClusterUUID,
+		Host:        s.host, Inbound: inbound, Control: s.control, Self: s.self("seeds"),
 		Archive: archive.Options{
 			Open: s.lasting(s.openRemote), Reopen: s.lasting(s.reopenRemote),
 			Node: uint32(s.cfg.Node.ID), Key: s.backupKey, Every: s.cfg.Backup.ArchiveInterval, Logger: s.log.With("part", "archive"),

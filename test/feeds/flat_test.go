@@ -190,6 +190,13 @@ func TestFeedOnATopicThatWasUsed(t *testing.T) {
 		return c.fileOf("east", "feeds:\n  - {name: changes, table: "+table+", from: east, kafka: main, replication_factor: 1, "+settings+"}\n")
 	}
 
+	twin := start(t, kafka.Addresses[0], 2) // its cluster and its table have the same ids
+	twin.Pegasus("link", "apply", "-f", twin.file("format: flat"))
+	twin.Pegasus("link", "resync", "changes", "--yes")
+	twin.await("the resync", inState(admin.LinkRunning))
+	twin.expect(10, "from another cluster or table", "link", "verify", "changes")
+	twin.Pegasus("link", "rm", "changes", "--yes")
+
 	c.CreateTable("empty", 2)
 	again(other("empty", "format: flat"))
 	c.expect(10, "from another cluster or table", "link", "verify", "changes")

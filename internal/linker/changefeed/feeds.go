@@ -31,6 +31,7 @@ type Options struct {
 // Partition is a table partition that this node leads.
 type Partition struct {
 	stream.Source
+	ClusterUUID string
 	// Original is the partition count that its table was created with.
 	Original int32
 	// Begun returns stream.ChangeFeed.Begun, as applied.
@@ -81,6 +82,7 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 		Partition:       partition,
 		TransactionalID: fmt.Sprintf("%s%d", c.TransactionalPrefix(), p.Partition),
 		Encode:          newEncoder(c, codec).encode,
+		ClusterUUID:     p.ClusterUUID,
 		Resolves:        isResolved,
 		Locate:          func(value []byte, end int64) []byte { return locate(value, partition, end) },
 		MayCreate:       func() bool { return p.Partition < p.Original && !p.Begun() },
@@ -91,7 +93,7 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 	gate := newGate(c.Name, w.Generation, p)
 	published := &publishedKeys{
 		topic: sink.(interface{ Client() *kafka.Client }).Client(), partition: partition, codec: codec, pages: f.pages,
-		cluster: p.Cluster, table: p.Table,
+		cluster: p.Cluster, uuid: p.ClusterUUID, table: p.Table,
 		takes: func(key []byte) bool {
 			return keys.PartitionOf(keys.RouteHash(key), p.Original) == p.Partition%p.Original
 		},

@@ -31,6 +31,7 @@ type Options struct {
 	// TopicPartitions may be more than the feed writes to.
 	TopicPartitions int
 	Cluster         uint8 // the id of the feed's
+	ClusterUUID     string
 	Table           verify.Side
 	// Status returns the feed's present status, with its reports.
 	Status func(ctx context.Context) (admin.Feed, error)

@@ -57,7 +57,7 @@ func (p *Planner) feed(ctx context.Context, out *Plan, s *site, x *links.Feed) {
 	}
 	p.checkFeedTopic(ctx, out, s, config, applied == nil)
 	if applied == nil {
-		p.checkEarlierUse(ctx, out, config, uint8(s.info.ID), table.ID)
+		p.checkEarlierUse(ctx, out, config, s, table.ID)
 	}
 	spec, err := x.Spec()
 	if err != nil {
@@ -104,7 +104,7 @@ func (p *Planner) checkFeedTopic(ctx context.Context, out *Plan, s *site, c *lin
 	} else if exists && added {
 		remedy := ""
 		if s.info.ClusterVersion >= metaapi.Version3 {
-			remedy = ", until you run pegasus link resync " + c.Name + ". If a feed of another cluster writes to it, name a new topic instead"
+			remedy = ", until you run pegasus link resync " + c.Name
 		}
 		out.noteFeed(c.Name, "topic %s exists. If an earlier feed wrote to it, its consumers get no delete for the rows deleted since%s", c.Topic, remedy)
 	}

@@ -41,7 +41,7 @@ func LastRecords(ctx context.Context, k links.Kafka, topic string) (last []kafka
 }
 
 // checkEarlierUse looks at the topics of a feed that is being added.
-func (p *Planner) checkEarlierUse(ctx context.Context, out *Plan, c *links.FeedConfig, cluster uint8, table int32) {
+func (p *Planner) checkEarlierUse(ctx context.Context, out *Plan, c *links.FeedConfig, s *site, table int32) {
 	codec, err := changefeed.NewCodec(c)
 	if p.opts.LastRecords == nil || err != nil {
 		return
@@ -66,8 +66,8 @@ func (p *Planner) checkEarlierUse(ctx context.Context, out *Plan, c *links.FeedC
 		}
 		tell(c.Name, "topic %s has records in another format or encoding: name a new topic", c.Topic)
 	}
-	if i := slices.IndexFunc(last, func(m kafka.Message) bool { return m.IsForeign(cluster, table) }); i >= 0 {
-		out.noteFeed(c.Name, "topic %s has the rows of another table, with id %d in cluster %d. If that still has a feed, "+
+	if i := slices.IndexFunc(last, func(m kafka.Message) bool { return m.IsForeign(uint8(s.info.ID), s.info.UUID, table) }); i >= 0 {
+		out.noteFeed(c.Name, "topic %s has the rows of another table, with id %d in a cluster with id %d. If that still has a feed, "+
 			"consumers get the rows of both, and no resync deletes any of the other's: name a new topic", c.Topic, last[i].Source.Table, last[i].Source.Cluster)
 	}
 }

@@ -62,7 +62,7 @@ func (t *fedTable) compare(ctx context.Context, a *app.App, name string, f *veri
 	if err != nil {
 		return verified{}, err
 	}
-	opts.Cluster = uint8(info.ID)
+	opts.Cluster, opts.ClusterUUID = uint8(info.ID), info.UUID
 	cluster, err := direct.Open(ctx, t.cluster)
 	if err != nil {
 		return verified{}, err
