@@ -91,7 +91,9 @@ func withoutFeeds(t *metaapi.Table) outcome {
 func (lm *linkMonitor) apiFeed(t *metaapi.Table, s *metaapi.Stream, detail bool) admin.Feed {
 	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
 	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, lm.retention(t, s, out)
-	f := admin.Feed{FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out, ResyncLoss: lm.resyncLoss(s, out)}
+	f := admin.Feed{
+		FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out, ResyncLoss: lm.resyncLoss(s, out), FormerGenerations: s.Feed.Former,
+	}
 	if s.Feed.PausedUnix != 0 {
 		f.PausedAt = time.Unix(s.Feed.PausedUnix, 0).UTC()
 	}
@@ -205,6 +207,9 @@ func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) string
 // continuesFeeds reports whether all nodes know metaapi.Feed.Resync.
 func (s *state) continuesFeeds() bool { return s.version.Acknowledged >= metaapi.Version3 }
 
+// maxFormerGenerations bounds metaapi.Feed.Former, which every replica stores.
+const maxFormerGenerations = 16
+
 // resyncFeed restarts a feed in a new generation, with a snapshot. That also ends a pause.
 func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 	t, s, out := tx.state().feedNamed(name)
@@ -225,6 +230,11 @@ func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 		feed.Resync = metaapi.ResyncSkip
 	default:
 		feed.Resync = metaapi.ResyncContinue
+	}
+	if feed.Resync != "" {
+		if feed.Former = append(slices.Clone(feed.Former), s.Generation); len(feed.Former) > maxFormerGenerations {
+			feed.Former = slices.Delete(feed.Former, 1, 2) // the first has the records from before the upgrade
+		}
 	}
 	s.Generation, s.Paused, s.Feed = tx.nextGeneration(), "", &feed
 	tx.putTable(withStream(t, s))

@@ -44,6 +44,14 @@ func TestFeedKeepsItsGenerationUntilAResync(t *testing.T) {
 		s.Feed.Resync != metaapi.ResyncContinue {
 		t.Errorf("after a resync: %+v", s)
 	}
+	var latest uint32
+	for range maxFormerGenerations {
+		latest = c.table("u").Streams[0].Generation
+		c.ok("POST", "/api/v1/feeds/f/resync", `{}`)
+	}
+	if f := c.table("u").Streams[0].Feed.Former; len(f) != maxFormerGenerations || f[0] != first.Streams[0].Generation || f[len(f)-1] != latest {
+		t.Errorf("the former generations are %v", f)
+	}
 	for _, path := range []string{"/api/v1/feeds", "/api/v1/feeds/f"} {
 		if text := c.ok("GET", path, ""); !strings.Contains(text, `"name":"f","table":"u"`) {
 			t.Errorf("%s: %s", path, text)

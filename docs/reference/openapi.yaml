@@ -3350,6 +3350,12 @@ components:
     Feed:
       description: Feed is the status of a change feed.
       properties:
+        former_generations:
+          description: "Generations that a resync has ended from cluster version 3 on: the first, and the latest others."
+          items:
+            format: int64
+            type: integer
+          type: array
         name:
           type: string
         out:

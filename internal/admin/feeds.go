@@ -26,6 +26,8 @@ type Feed struct {
 	Out      LinkSide  `json:"out"`
 	// ResyncLoss says which deletes a resync would not publish; absent if it would publish all.
 	ResyncLoss string `json:"resync_loss,omitempty"`
+	// Generations that a resync has ended from cluster version 3 on: the first, and the latest others.
+	FormerGenerations []uint32 `json:"former_generations,omitempty"`
 }
 
 // ResyncDropsDeletes is Feed.ResyncLoss below cluster version 3.

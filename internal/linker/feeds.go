@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -35,9 +36,15 @@ func (l *Linker) openFeed(w stream.Wanted, source stream.Source) (stream.Feed, e
 	if t == nil || g == nil {
 		return stream.Feed{}, errors.New("the partition has just left this node")
 	}
-	return l.feeds.Open(w, changefeed.Partition{Source: source, ClusterUUID: l.opts.ClusterUUID(), Original: t.OriginalCount(), Begun: func() bool {
+	i := slices.IndexFunc(t.Streams, func(s metaapi.Stream) bool { return s.Name == w.Name && s.Generation == w.Generation })
+	if i < 0 || t.Streams[i].Feed == nil {
+		return stream.Feed{}, errors.New("the feed has just been resynced or removed")
+	}
+	p := changefeed.Partition{Source: source, ClusterUUID: l.opts.ClusterUUID(), Original: t.OriginalCount(), Former: t.Streams[i].Feed.Former}
+	p.Begun = func() bool {
 		return slices.ContainsFunc(g.Streams(), func(s stream.State) bool {
 			return s.Name == w.Name && s.Generation == w.Generation && s.ChangeFeed != nil && s.ChangeFeed.Begun
 		})
-	}})
+	}
+	return l.feeds.Open(w, p)
 }

@@ -68,6 +68,9 @@ type Feed struct {
 	// Resync says how the current generation follows the one before, from cluster version 3 on.
 	// "" = it begins at the end of the log.
 	Resync FeedResync `json:"resync,omitempty"`
+	// Former lists the generations that a resync has ended from cluster version 3 on: the first, and
+	// the latest others. They identify the feed's records that have no origin header.
+	Former []uint32 `json:"former,omitempty"`
 }
 
 // FeedResync is how a feed's generation follows the one before.

@@ -19,11 +19,21 @@ type Codec struct {
 	flat bool // a value is a row, not an event
 	// With format: connect, these begin a key and a value, and suffix ends both.
 	keyPrefix, valuePrefix, suffix string
+	names                          names
+}
+
+// names are the constant fields of an event's "source".
+type names struct {
+	Connector string `json:"connector"`
+	Name      string `json:"name"`
+	DB        string `json:"db"`
+	Table     string `json:"table"`
 }
 
 // NewCodec returns the codec of a feed. It fails for a format of a later release.
 func NewCodec(config *links.FeedConfig) (*Codec, error) {
 	c := &Codec{text: config.Encoding == links.EncodingText, flat: config.Format != ""}
+	c.names = names{"pegasus", config.Name, config.Cluster, config.Table}
 	switch config.Format {
 	case "", links.FormatFlat:
 	case links.FormatConnect:

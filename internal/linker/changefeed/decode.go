@@ -23,8 +23,12 @@ type object struct {
 	ValueBase64   []byte  `json:"value_base64"`
 	ExpireAt      int64   `json:"expire_at"`
 
-	Op    string  `json:"op"`
-	After *object `json:"after"`
+	Op     string  `json:"op"`
+	After  *object `json:"after"`
+	Source *struct {
+		names
+		Generation uint32 `json:"generation"`
+	} `json:"source"`
 }
 
 // Errors of Codec.Key.

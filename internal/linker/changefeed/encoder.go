@@ -30,12 +30,7 @@ type encoder struct {
 type emitFunc = func(key, value []byte) error
 
 func newEncoder(c *links.FeedConfig, codec *Codec) *encoder {
-	names, _ := json.Marshal(struct { // strings cannot fail
-		Connector string `json:"connector"`
-		Name      string `json:"name"`
-		DB        string `json:"db"`
-		Table     string `json:"table"`
-	}{"pegasus", c.Name, c.Cluster, c.Table})
+	names, _ := json.Marshal(codec.names) // strings cannot fail
 	return &encoder{
 		codec: codec, interval: hlc.Timestamp(c.ResolvedMS * 1000), names: names[:len(names)-1], now: time.Now,
 	}

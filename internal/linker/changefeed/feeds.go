@@ -34,6 +34,7 @@ type Partition struct {
 	ClusterUUID string
 	// Original is the partition count that its table was created with.
 	Original int32
+	Former   []uint32 // metaapi.Feed.Former
 	// Begun returns stream.ChangeFeed.Begun, as applied.
 	Begun func() bool
 }
@@ -93,7 +94,7 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 	gate := newGate(c.Name, w.Generation, p)
 	published := &publishedKeys{
 		topic: sink.(interface{ Client() *kafka.Client }).Client(), partition: partition, codec: codec, pages: f.pages,
-		cluster: p.Cluster, uuid: p.ClusterUUID, table: p.Table,
+		identity: Identity{Cluster: p.Cluster, ClusterUUID: p.ClusterUUID, Table: p.Table, Generations: append([]uint32{w.Generation}, p.Former...)},
 		takes: func(key []byte) bool {
 			return keys.PartitionOf(keys.RouteHash(key), p.Original) == p.Partition%p.Original
 		},

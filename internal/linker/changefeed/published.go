@@ -30,9 +30,7 @@ type publishedKeys struct {
 	topic     Topic
 	partition int // of the topic
 	codec     *Codec
-	cluster   uint8
-	uuid      string
-	table     int32
+	identity  Identity
 	takes     func(key []byte) bool // false for the keys of partitions that no split relates to this one
 	pages     *semaphore.Weighted
 	log       *slog.Logger
@@ -77,7 +75,7 @@ func (p *publishedKeys) read(ctx context.Context, cursor []byte, maxBytes int) (
 		out.ReadBytes += len(m.Key) + len(m.Value)
 		switch key, err := p.codec.Key(m.Key); {
 		case err != nil || !p.takes(key):
-		case len(m.Value) == 0, m.IsForeign(p.cluster, p.uuid, p.table): // by mistake, the topic may be another feed's too
+		case len(m.Value) == 0, p.codec.Publisher(&m, &p.identity) != ThisFeed:
 			delete(held, string(key))
 		case !held[string(key)]:
 			held[string(key)], size = true, size+len(key)

@@ -23,6 +23,7 @@ const (
 	misplaced
 	excluded
 	foreign
+	unclaimed
 )
 
 func (f finding) String() string {
@@ -37,6 +38,7 @@ func (f finding) String() string {
 		misplaced:   "the topic has the row in the wrong partition",
 		excluded:    "the topic has the row, and hash_key_prefixes exclude it",
 		foreign:     "the topic has the row from another cluster or table",
+		unclaimed:   "the topic has the row from another feed or an earlier generation, and the table lacks it",
 	}[f]
 }
 
@@ -48,9 +50,14 @@ const (
 	summaryOfForeign    = "!"
 )
 
+// markOfUnclaimed follows the hash of a value from a changefeed.UnknownFeed.
+const markOfUnclaimed = "u"
+
+const hashBytes = 16
+
 func summaryOf(data []byte) []byte {
 	sum := sha256.Sum256(data)
-	return sum[:16]
+	return sum[:hashBytes]
 }
 
 // judge compares the last record of a key with its stored row, at a time of the table. Either may
@@ -73,11 +80,13 @@ func judge(record, row *mutation.Value, now uint32) finding {
 		return deleted
 	case string(record.Data) == summaryOfDelete:
 		return equal
+	case row == nil && len(record.Data) > hashBytes:
+		return unclaimed
 	case row == nil:
 		return stale
 	case !live && keys.Expired(record.ExpireTS, now):
 		return equal
-	case !bytes.Equal(record.Data, summaryOf(row.Data)):
+	case !bytes.HasPrefix(record.Data, summaryOf(row.Data)):
 		return otherValue
 	case record.ExpireTS != row.ExpireTS:
 		return otherExpiry

@@ -132,10 +132,14 @@ func (p *partition) store(m kafka.Message) {
 	record := mutation.Value{Data: []byte(summaryOfDelete)}
 	if row, err := p.codec.Row(m.Value); err != nil {
 		record.Data = []byte(summaryOfUnreadable)
-	} else if row != nil && m.IsForeign(p.Cluster, p.ClusterUUID, p.Table.Table) {
-		record.Data = []byte(summaryOfForeign)
 	} else if row != nil {
 		record = mutation.Value{ExpireTS: row.ExpireTS, Data: summaryOf(row.Data)}
+		switch p.codec.Publisher(&m, &p.identity) {
+		case changefeed.OtherTable:
+			record.Data = []byte(summaryOfForeign)
+		case changefeed.UnknownFeed:
+			record.Data = append(record.Data, markOfUnclaimed...)
+		}
 	}
 	switch {
 	case int(keys.PartitionOf(keys.RouteHash(key), p.config.Partitions)) == p.index:
@@ -220,7 +224,7 @@ func (p *partition) dropChanged(ctx context.Context) (open string, err error) {
 	// It reads up to the very end, because compaction may have dropped a record for a later one.
 	for passed := time.Now(); ; {
 		page, err := p.readPage(ctx, func(m kafka.Message) bool {
-			if key, err := p.codec.Key(m.Key); err == nil && !m.IsForeign(p.Cluster, p.ClusterUUID, p.Table.Table) {
+			if key, err := p.codec.Key(m.Key); err == nil && p.codec.Publisher(&m, &p.identity) == changefeed.ThisFeed {
 				p.suspects.delete(key)
 			}
 			return true

@@ -59,6 +59,7 @@ type comparison struct {
 	Options
 	config      *links.FeedConfig
 	codec       *changefeed.Codec
+	identity    changefeed.Identity
 	rows, bytes atomic.Uint64
 	late        atomic.Bool // the feed has outlasted Patience once, and is not waited for again
 
@@ -74,6 +75,10 @@ func Run(ctx context.Context, opts Options) (_ *Report, err error) {
 	}
 	if c.codec, err = changefeed.NewCodec(c.config); err != nil {
 		return nil, err
+	}
+	c.identity = changefeed.Identity{
+		Cluster: opts.Cluster, ClusterUUID: opts.ClusterUUID, Table: opts.Table.Table,
+		Generations: append([]uint32{opts.Feed.Out.Generation}, opts.Feed.FormerGenerations...),
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(max(opts.Parallel, 1))
@@ -115,6 +120,8 @@ func (c *comparison) awaitFeed(ctx context.Context, states map[int]hlc.Timestamp
 			open = "the feed's status is unknown: " + err.Error()
 		} else if open = pending(&f.Out, states); f.Out.Partitions > int(c.Table.Partitions) {
 			return "the table was split meanwhile", nil // and a child may have the changes to publish
+		} else if f.Out.Generation != c.Feed.Out.Generation {
+			return "the feed was resynced meanwhile", nil
 		}
 		if open == "" {
 			return "", nil

@@ -66,8 +66,15 @@ func (p *Planner) checkEarlierUse(ctx context.Context, out *Plan, c *links.FeedC
 		}
 		tell(c.Name, "topic %s has records in another format or encoding: name a new topic", c.Topic)
 	}
-	if i := slices.IndexFunc(last, func(m kafka.Message) bool { return m.IsForeign(uint8(s.info.ID), s.info.UUID, table) }); i >= 0 {
+	identity := &changefeed.Identity{Cluster: uint8(s.info.ID), ClusterUUID: s.info.UUID, Table: table}
+	find := func(p changefeed.Publisher) int {
+		return slices.IndexFunc(last, func(m kafka.Message) bool { return codec.Publisher(&m, identity) == p })
+	}
+	if i := find(changefeed.OtherTable); i >= 0 {
 		out.noteFeed(c.Name, "topic %s has the rows of another table, with id %d in a cluster with id %d. If that still has a feed, "+
 			"consumers get the rows of both, and no resync deletes any of the other's: name a new topic", c.Topic, last[i].Source.Table, last[i].Source.Cluster)
+	} else if find(changefeed.UnknownFeed) >= 0 {
+		out.noteFeed(c.Name, "topic %s has the records of a feed from below cluster version 3. If that still runs, "+
+			"consumers get the rows of both, and no resync deletes any of the other's: name a new topic", c.Topic)
 	}
 }

@@ -1,0 +1,46 @@
+package changefeed
+
+import (
+	"slices"
+
+	"github.com/pegasuskv/pegasus/duplication/kafka"
+)
+
+// Identity tells a feed's own messages from those of other feeds that, by mistake, share its topic.
+type Identity struct {
+	Cluster     uint8
+	ClusterUUID string
+	Table       int32
+	// Generations are the present one and metaapi.Feed.Former. They begin as times in seconds, so
+	// two feeds hardly ever share one.
+	Generations []uint32
+}
+
+// Publisher is who has written a message.
+type Publisher int
+
+// The outcomes of Codec.Publisher.
+const (
+	ThisFeed   Publisher = iota // or no feed at all: then no other table has the row
+	OtherTable                  // of this cluster or another
+	// UnknownFeed has written it below cluster version 3. That is another feed, or this one in a
+	// generation that it does not remember.
+	UnknownFeed
+)
+
+// Publisher judges a message by its origin header or, if it has none, by the source in its value.
+func (c *Codec) Publisher(m *kafka.Message, id *Identity) Publisher {
+	switch {
+	case m.IsForeign(id.Cluster, id.ClusterUUID, id.Table):
+		return OtherTable
+	case m.Source.Cluster != 0:
+		return ThisFeed
+	case isResolved(m.Key), len(m.Value) == 0 && !c.flat: // only events have a source
+		return UnknownFeed
+	}
+	o, err := c.parse(m.Value)
+	if err != nil || o.Source == nil || o.Source.names == c.names && slices.Contains(id.Generations, o.Source.Generation) {
+		return ThisFeed
+	}
+	return UnknownFeed
+}
