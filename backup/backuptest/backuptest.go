@@ -62,10 +62,10 @@ func Rows(seed uint64, n, dataBytes int) map[string]mutation.Value {
 // Checkpoint writes rows, and own records, into a new engine and makes dir its checkpoint.
 func Checkpoint(t testing.TB, dir string, stored map[string]mutation.Value) {
 	t.Helper()
-	checkpoint(t, dir, stored, nil)
+	checkpoint(t, dir, stored, nil, 0)
 }
 
-func checkpoint(t testing.TB, dir string, stored map[string]mutation.Value, owner *keys.Owner) {
+func checkpoint(t testing.TB, dir string, stored map[string]mutation.Value, owner *keys.Owner, partitions int32) {
 	t.Helper()
 	e, err := engine.Open(filepath.Join(t.TempDir(), "engine"), engine.Options{})
 	if err != nil {
@@ -80,6 +80,9 @@ func checkpoint(t testing.TB, dir string, stored map[string]mutation.Value, owne
 			continue
 		}
 		b.Put([]byte(key), v)
+	}
+	if partitions > 0 {
+		b.PutOwn("table", fmt.Appendf(nil, `{"partition_count":%d}`, partitions))
 	}
 	if owner != nil {
 		b.SetOwner(*owner)
@@ -139,7 +142,7 @@ func makeTable(t testing.TB, w *store.Writer, id int32, table Table, atSeconds u
 			part = maps.Clone(part)
 			maps.Copy(part, parts[(int32(i)+half)%table.Partitions])
 		}
-		checkpoint(t, dir, part, owner)
+		checkpoint(t, dir, part, owner, table.Partitions)
 		p := Describe(t, dir, atSeconds)
 		p.Index, p.Node = int32(i), 1
 		var err error

@@ -90,7 +90,7 @@ func Parquet(ctx context.Context, s *store.Store, t *manifest.Table, to blob.Sto
 	for i := range t.Partitions {
 		g.Go(func() error {
 			p := &t.Partitions[i]
-			if err := parquetFile(ctx, s, p, to, path.Join(Folder(t.Name), fmt.Sprintf("part-%05d.parquet", p.Index)), opts.Work); err != nil {
+			if err := parquetFile(ctx, s, p, len(t.Partitions), to, path.Join(Folder(t.Name), fmt.Sprintf("part-%05d.parquet", p.Index)), opts.Work); err != nil {
 				return err
 			}
 			for _, f := range p.Files {
@@ -102,7 +102,7 @@ func Parquet(ctx context.Context, s *store.Store, t *manifest.Table, to blob.Sto
 	return g.Wait()
 }
 
-func parquetFile(ctx context.Context, s *store.Store, p *manifest.Partition, to blob.Store, name, work string) (err error) {
+func parquetFile(ctx context.Context, s *store.Store, p *manifest.Partition, partitions int, to blob.Store, name, work string) (err error) {
 	open, err := rows.Fetch(ctx, s, p, work)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func parquetFile(ctx context.Context, s *store.Store, p *manifest.Partition, to 
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	file := filepath.Join(dir, "rows.parquet")
-	if err := writeParquet(ctx, open, p.Digest.AtSeconds, file); err != nil {
+	if err := writeParquet(ctx, open, p.Digest.AtSeconds, partitions, file); err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
 	_, err = to.Create(ctx, name, blob.File(file))

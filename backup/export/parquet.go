@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"os"
+	"strconv"
 
 	"github.com/parquet-go/parquet-go"
 
 	"github.com/pegasuskv/pegasus/backup/rows"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/storage/exported"
 )
 
 // Row is a row of the Parquet files.
@@ -24,13 +26,13 @@ type Row struct {
 // groupBytes is the size of a row group, about: a reader holds one at a time, and so does the writer.
 const groupBytes = 64 << 20
 
-func writeParquet(ctx context.Context, from *rows.Partition, atSeconds uint32, file string) (err error) {
+func writeParquet(ctx context.Context, from *rows.Partition, atSeconds uint32, partitions int, file string) (err error) {
 	f, err := os.Create(file)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	w := parquet.NewGenericWriter[Row](f, parquet.Compression(&parquet.Snappy))
+	w := parquet.NewGenericWriter[Row](f, parquet.Compression(&parquet.Snappy), parquet.KeyValueMetadata(exported.PartitionsKey, strconv.Itoa(partitions)))
 	held := 0
 	for stored, err := range from.Rows(ctx, rows.Range{AtSeconds: atSeconds}) {
 		if err != nil {

@@ -8,6 +8,7 @@ package rows
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"iter"
 	"os"
@@ -83,6 +84,20 @@ func (p *Partition) Applied() engine.Applied { return p.engine.Applied() }
 func (p *Partition) HasForeignRows() bool {
 	owner, _ := p.engine.Owner()
 	return owner.Foreign
+}
+
+// TablePartitions returns how many partitions its table had, or 0 if the files do not say.
+func (p *Partition) TablePartitions() int32 {
+	if owner, split := p.engine.Owner(); split {
+		return owner.Count
+	}
+	var descriptor struct {
+		Count int32 `json:"partition_count"`
+	}
+	if raw, _, err := p.engine.Own("table"); err != nil || json.Unmarshal(raw, &descriptor) != nil {
+		return 0
+	}
+	return descriptor.Count
 }
 
 // Rows yields the rows of a range in the order of their keys. It ends after the first error, ctx's among them.

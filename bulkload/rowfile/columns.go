@@ -35,6 +35,8 @@ type input struct {
 	opts    *Options
 	warned  map[string]bool // kinds of warnings, for all files
 	folders fields          // values from the path
+	// partitions is how many the table has that the file is exported from, or 0.
+	partitions int
 }
 
 // warn reports the first occurrence of each kind of problem in any file.

@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 
 	"github.com/parquet-go/parquet-go"
 	"github.com/parquet-go/parquet-go/compress"
+
+	"github.com/pegasuskv/pegasus/internal/storage/exported"
 )
 
 // readBytes are read of a column at a time: each read of a remote file takes a round trip.
@@ -67,6 +70,9 @@ func openParquet(in *input, f File) (_ reader, err error) {
 		parquet.ReadBufferSize(readBytes), parquetCodecs)
 	if err != nil {
 		return nil, fmt.Errorf("it is not a Parquet file, or is truncated: %w", err)
+	}
+	if text, ok := file.Lookup(exported.PartitionsKey); ok {
+		in.partitions, _ = strconv.Atoi(text)
 	}
 	r := &parquetReader{told: in.opts.Read, groups: file.RowGroups(), perRow: size / max(file.NumRows(), 1)}
 	return r, r.find(in, file)

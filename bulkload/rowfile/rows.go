@@ -16,6 +16,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/storage/exported"
 )
 
 // Field is a part of a row that a column holds.
@@ -184,17 +185,18 @@ func (f localFile) Size() (int64, error) {
 
 // Files is a build.Source of the rows of files, one after the other.
 type Files struct {
-	opts   Options
-	names  []string
-	next   int    // index of the next file
-	in     *input // the file that is open, or was last
-	file   File   // nil between files
-	open   reader // of in
-	text   window // shared by the files
-	got    fields // of the row that is being read
-	warned map[string]bool
-	unused []string         // columns of the files that have ended
-	seen   [fieldCount]bool // fields that some file had
+	opts    Options
+	names   []string
+	next    int    // index of the next file
+	in      *input // the file that is open, or was last
+	file    File   // nil between files
+	open    reader // of in
+	text    window // shared by the files
+	got     fields // of the row that is being read
+	warned  map[string]bool
+	unused  []string         // columns of the files that have ended
+	seen    [fieldCount]bool // fields that some file had
+	exports exported.Tally
 }
 
 var _ build.Source = (*Files)(nil)
@@ -364,6 +366,9 @@ func (f *Files) endFile() error {
 	if err := f.open.unsettled(); err != nil {
 		return err
 	}
+	if f.in.partitions > 0 {
+		f.exports.Add(f.in.File, f.in.partitions)
+	}
 	before := len(f.unused)
 	for _, name := range f.in.Unused {
 		if len(f.unused) < maxUnused && !slices.Contains(f.unused, name) {
@@ -386,6 +391,7 @@ func (f *Files) endFile() error {
 
 // end returns io.EOF, unless rows were read and none had a column that the options name.
 func (f *Files) end() error {
+	f.exports.Warn(f.opts.Warn)
 	for field, c := range f.opts.Columns {
 		if c.Name != "" && f.seen[HashKey] && !f.seen[field] {
 			return fmt.Errorf("no row has the column %q for the %s: check --column", c.Name, Fields[field])

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/storage/exported"
 )
 
 // rocksDBMark is a file that every RocksDB directory has.
@@ -30,6 +31,7 @@ type rocksDBRows struct {
 	folders []string            // with their final slash
 	names   map[string][]string // of the files in each folder
 	next    int                 // index of the next folder
+	exports exported.Tally
 
 	copied    string // "" between folders
 	partition *rows.Partition
@@ -72,6 +74,7 @@ func (r *rocksDBRows) Next() (row build.Row, err error) {
 			return row, err
 		}
 		if r.next == len(r.folders) {
+			r.exports.Warn(r.files.warn)
 			return row, io.EOF
 		}
 		r.next++
@@ -107,6 +110,7 @@ func (r *rocksDBRows) open(folder string) (err error) {
 	if r.partition.Applied().Index == 0 { // another program's keys and values could pass for ours
 		return errors.New("it was not written by Pegasus")
 	}
+	r.exports.Add(folder, int(r.partition.TablePartitions()))
 	r.cursor = rows.Merge(r.ctx, []*rows.Partition{r.partition}, rows.Range{AtSeconds: r.now})
 	return nil
 }

@@ -240,3 +240,17 @@ func TestDamagedRocksDBExportIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestInterruptedExportGetsAWarning(t *testing.T) {
+	backup := backUp(t, randomTable(1))
+	for format, last := range map[string]string{"rocksdb": "1", "parquet": "part-00001.parquet"} {
+		dir := exportAs(t, backup, format)
+		for _, whole := range []bool{true, false} {
+			got := clitest.Run(t, nil, "", "bulkload build --table t -p 2 --dry-run --max-bad-rows -1 -i "+dir)
+			if got.Code != app.ExitOK || strings.Contains(got.Stderr, "only 1 of the 2 partitions") == whole {
+				t.Errorf("%s, whole is %t: exit status %d\n%s", format, whole, got.Code, got.Stderr)
+			}
+			testenv.Must(t, os.RemoveAll(filepath.Join(dir, "t", last)))
+		}
+	}
+}
