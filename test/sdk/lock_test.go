@@ -85,7 +85,9 @@ func TestPausedHolderIsFenced(t *testing.T) {
 	if _, err := lock.TryAcquire(ctx, table, b("l"), lock.Options{}); !errors.Is(err, lock.ErrHeld) {
 		t.Errorf("after the old holder's release: %v", err)
 	}
-	testenv.Must(t, l.Release(ctx))
+	derived, cancel := context.WithCancel(l.Context())
+	defer cancel()
+	testenv.Must(t, l.Release(derived))
 }
 
 func TestLockExcludesAndCounts(t *testing.T) {

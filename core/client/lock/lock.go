@@ -142,11 +142,11 @@ func (l *Lock) Context() context.Context { return l.ctx }
 //
 // If ctx has already ended, as in a deferred call, [client.Options.Timeout] applies instead.
 func (l *Lock) Release(ctx context.Context) error {
-	if ctx.Err() != nil || ctx == l.ctx {
+	l.end(ErrReleased) // which also ends ctx if that derives from Context
+	<-l.stopped
+	if ctx.Err() != nil {
 		ctx = context.WithoutCancel(ctx)
 	}
-	l.end(ErrReleased)
-	<-l.stopped
 	err := l.update(ctx, func(s *state, _ time.Time) (bool, error) {
 		held := s.Holder == l.holder && s.UntilMicros != 0
 		s.UntilMicros = 0
