@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"context"
 	"slices"
 	"strconv"
 	"strings"
@@ -215,4 +216,15 @@ func TestInfoHasTheFieldsOfStat(t *testing.T) {
 
 func TestPasswordMayEndInANewline(t *testing.T) {
 	start(t, Options{Password: "sesame"}).dial().want(encode("AUTH", "\n")+encode("AUTH", "sesame\n"), "-WRONGPASS...", "+OK")
+}
+
+func TestKeysThatFindsNothingInTimeNamesScan(t *testing.T) {
+	f := start(t, Options{})
+	f.on(wire.RPCGetScanner, func(clienttest.Request) clienttest.Action { return clienttest.Action{Silent: true} })
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+	defer cancel()
+	err := listKeys(ctx, &call{table: f.table, command: commands["keys"], args: [][]byte{[]byte("rare*")}})
+	if text := errorText(err); !strings.HasPrefix(text, "UNAVAILABLE ") || !strings.HasSuffix(text, "use SCAN") {
+		t.Error(text)
+	}
 }

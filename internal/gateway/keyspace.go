@@ -97,8 +97,10 @@ func (c *call) allKeys(ctx context.Context, pattern glob, instead string) iter.S
 	return func(yield func([]byte, error) bool) {
 		progress := false
 		for r, err := range c.table.ScanAll(ctx, opts) {
-			if progress && errors.Is(err, context.DeadlineExceeded) {
+			if late := errors.Is(err, context.DeadlineExceeded); late && progress {
 				err = errorf("%s could not read all keys within the gateway's --timeout: %s", c.command.name, instead)
+			} else if late { // an outage, or the nodes have found no key with the prefix yet
+				err = fmt.Errorf("%w; if the table is large, %s", err, instead)
 			}
 			if progress = true; (err != nil || isKey(r) && pattern.matches(r.HashKey)) && !yield(r.HashKey, err) {
 				return
