@@ -170,6 +170,9 @@ func TestVerifyFindsWhatAResyncRepairs(t *testing.T) {
 	c.expect(10, "DIFFERENT: 1 foreign record", "link", "verify", "changes")
 	c.plant(1-home("row5"), keyOf("row5"), `{"value":"right"}`)
 	c.expect(10, "in the wrong partition", "link", "verify", "changes")
+
+	c.Pegasus("link", "rm", "changes", "--yes")
+	c.expect(3, "another format or encoding", "link", "plan", "-f", c.file("format: flat, topic: "+topic+".resolved"))
 }
 
 func TestFeedOnATopicThatWasUsed(t *testing.T) {

@@ -57,7 +57,10 @@ func (p *Planner) checkEarlierUse(ctx context.Context, out *Plan, c *links.FeedC
 	unreadable := func(m kafka.Message) bool {
 		_, keyErr := codec.Key(m.Key)
 		_, rowErr := codec.Row(m.Value)
-		return isChange(m) && (keyErr != nil || rowErr != nil)
+		if !isChange(m) {
+			return c.Format != "" // its consumers fail on a resolved timestamp
+		}
+		return keyErr != nil || rowErr != nil
 	}
 	if slices.ContainsFunc(last, unreadable) {
 		tell := out.failFeed
