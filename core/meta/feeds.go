@@ -92,7 +92,8 @@ func (lm *linkMonitor) apiFeed(t *metaapi.Table, s *metaapi.Stream, detail bool)
 	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
 	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, lm.retention(t, s, out)
 	f := admin.Feed{
-		FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out, ResyncLoss: lm.resyncLoss(s, out), FormerGenerations: s.Feed.Former,
+		FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out, ResyncLoss: lm.resyncLoss(s, out),
+		UnnamedGeneration: s.UnnamedGeneration(),
 	}
 	if s.Feed.PausedUnix != 0 {
 		f.PausedAt = time.Unix(s.Feed.PausedUnix, 0).UTC()
@@ -128,7 +129,7 @@ func (e *linkEdit) putFeed(q *admin.FeedPart) outcome {
 		if q.Snapshot {
 			what = "table " + t.Name + ", with a snapshot of its existing rows"
 		}
-		s.Generation = uint32(e.number())
+		s.Generation, s.Feed.Named = uint32(e.number()), e.tx.state().continuesFeeds()
 		e.note("feed", q.Name, "add", what)
 	case owner.ID != t.ID || old.Name != s.Name || old.Carries != s.Carries:
 		return failed(wire.ErrInvalidState, "feed %q: (table: %s, %s) cannot change to (table: %s, %s) while consumers read it: "+
@@ -204,11 +205,8 @@ func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) string
 	return ""
 }
 
-// continuesFeeds reports whether all nodes know metaapi.Feed.Resync.
+// continuesFeeds reports whether all nodes know metaapi.Feed.Resync and Named.
 func (s *state) continuesFeeds() bool { return s.version.Acknowledged >= metaapi.Version3 }
-
-// maxFormerGenerations bounds metaapi.Feed.Former, which every replica stores.
-const maxFormerGenerations = 16
 
 // resyncFeed restarts a feed in a new generation, with a snapshot. That also ends a pause.
 func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
@@ -232,9 +230,7 @@ func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 		feed.Resync = metaapi.ResyncContinue
 	}
 	if feed.Resync != "" {
-		if feed.Former = append(slices.Clone(feed.Former), s.Generation); len(feed.Former) > maxFormerGenerations {
-			feed.Former = slices.Delete(feed.Former, 1, 2) // the first has the records from before the upgrade
-		}
+		feed.Named, feed.Former = true, s.UnnamedGeneration()
 	}
 	s.Generation, s.Paused, s.Feed = tx.nextGeneration(), "", &feed
 	tx.putTable(withStream(t, s))

@@ -44,14 +44,6 @@ func TestFeedKeepsItsGenerationUntilAResync(t *testing.T) {
 		s.Feed.Resync != metaapi.ResyncContinue {
 		t.Errorf("after a resync: %+v", s)
 	}
-	var latest uint32
-	for range maxFormerGenerations {
-		latest = c.table("u").Streams[0].Generation
-		c.ok("POST", "/api/v1/feeds/f/resync", `{}`)
-	}
-	if f := c.table("u").Streams[0].Feed.Former; len(f) != maxFormerGenerations || f[0] != first.Streams[0].Generation || f[len(f)-1] != latest {
-		t.Errorf("the former generations are %v", f)
-	}
 	for _, path := range []string{"/api/v1/feeds", "/api/v1/feeds/f"} {
 		if text := c.ok("GET", path, ""); !strings.Contains(text, `"name":"f","table":"u"`) {
 			t.Errorf("%s: %s", path, text)
@@ -108,4 +100,21 @@ func TestForcedRecoveryMarksFeeds(t *testing.T) {
 		t.Errorf("after a resync: %+v", got)
 	}
 	c.refused("POST", "/api/v1/feeds/f/resync", accept, 409, "the loss was accepted for generation")
+}
+
+func TestFeedRemembersItsGenerationFromBeforeVersion3(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", feedSet("f", "u", ""))
+	feed := func() *metaapi.Stream { return &c.table("u").Streams[0] }
+	if s := feed(); !s.Feed.Named || s.UnnamedGeneration() != 0 {
+		t.Errorf("a feed that was added at version 3: %+v", s.Feed)
+	}
+	feed().Feed.Named = false // as an earlier release has stored it
+	first := feed().Generation
+	for range 3 {
+		if s := feed(); s.UnnamedGeneration() != first || s.Feed.Named == (s.Generation == first) {
+			t.Errorf("in generation %d, after %d: %+v", s.Generation, first, s.Feed)
+		}
+		c.ok("POST", "/api/v1/feeds/f/resync", `{}`)
+	}
 }

@@ -3350,12 +3350,6 @@ components:
     Feed:
       description: Feed is the status of a change feed.
       properties:
-        former_generations:
-          description: "Generations that a resync has ended from cluster version 3 on: the first, and the latest others."
-          items:
-            format: int64
-            type: integer
-          type: array
         name:
           type: string
         out:
@@ -3380,6 +3374,10 @@ components:
         table:
           type: string
         table_id:
+          format: int64
+          type: integer
+        unnamed_generation:
+          description: The last generation that began below cluster version 3, whose records may lack the origin header.
           format: int64
           type: integer
       required:

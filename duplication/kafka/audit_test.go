@@ -219,8 +219,13 @@ func TestOriginOfAnotherHistory(t *testing.T) {
 		}
 	}
 	const golden = "1.7.3 1798000000 000000000000000b@30"
-	if got := originOf(&stream.FeedSession{Source: of(3), Generation: 1798000000}, trail, 31); string(got) != golden {
+	if got := originOf(&stream.FeedSession{Source: of(3), Generation: 1798000000}, trail, 31, false); string(got) != golden {
 		t.Errorf("the header is %q, want %q", got, golden)
+	}
+	before := stream.Trail{Index: 9} // cluster version 3
+	named := string(originOf(&stream.FeedSession{Source: of(3), Generation: 7}, before, 5, true))
+	if _, ok := parseOrigin(named); ok || named != "1.7.3 7 0000000000000000@5" || originOf(&stream.FeedSession{}, before, 5, false) != nil {
+		t.Errorf("without a timeline, the header is %q", named)
 	}
 }
 

@@ -34,6 +34,8 @@ type KeyedOptions struct {
 	Resolves func(key []byte) bool
 	// ClusterUUID tells the messages from those of a cluster with the same ids. It may be "".
 	ClusterUUID string
+	// Named gives the origin header also to the messages of entries that have no timeline.
+	Named bool
 	// Locate adds to the value of such a message the offset that the earlier ones are below. It is
 	// called only for a feed with a ResolvedTopic.
 	Locate func(value []byte, end int64) []byte
@@ -194,7 +196,7 @@ func (s *Sink) sendKeyed(ctx context.Context, session *tenure, jobs []job) error
 	}
 	for _, j := range jobs {
 		for i := range j.source {
-			header = encodeHeader(originHeader, withCluster(originOf(&session.FeedSession, trail, j.source[i].Index), k.ClusterUUID))
+			header = encodeHeader(originHeader, withCluster(originOf(&session.FeedSession, trail, j.source[i].Index, k.Named), k.ClusterUUID))
 			if err := k.Encode(&j.source[i], emit); err != nil {
 				return err
 			}

@@ -23,20 +23,22 @@ func (o origin) String() string {
 	return fmt.Sprintf("%s %d %s@%d", o.source, o.generation, o.timeline, o.index)
 }
 
+// parseOrigin fails unless the text names a position on a timeline.
 func parseOrigin(text string) (o origin, ok bool) {
 	source, rest, _ := strings.Cut(text, " ")
 	var err error
 	if o.source, err = stream.ParsePartitionOf(source); err == nil {
 		_, err = fmt.Sscanf(rest, "%d %x@%d", &o.generation, &o.timeline, &o.index)
 	}
-	return o, err == nil
+	return o, err == nil && o.timeline != 0
 }
 
-// originOf returns the value of the header for the messages of a log entry, nil before cluster version 3.
+// originOf returns the value of the header for the messages of a log entry. For one without a
+// timeline, as before cluster version 3, it is nil unless named is set.
 // Rows of a snapshot may be read after an entry whose timeline is still open; they name an earlier one.
-func originOf(s *stream.FeedSession, trail stream.Trail, index uint64) []byte {
+func originOf(s *stream.FeedSession, trail stream.Trail, index uint64, named bool) []byte {
 	o := origin{source: s.Source, generation: s.Generation, index: min(index, trail.Index)}
-	if o.timeline = trail.Timelines.At(o.index).ID; o.timeline == 0 {
+	if o.timeline = trail.Timelines.At(o.index).ID; o.timeline == 0 && !named {
 		return nil
 	}
 	return []byte(o.String())

@@ -26,12 +26,13 @@ type Feed struct {
 	Out      LinkSide  `json:"out"`
 	// ResyncLoss says which deletes a resync would not publish; absent if it would publish all.
 	ResyncLoss string `json:"resync_loss,omitempty"`
-	// Generations that a resync has ended from cluster version 3 on: the first, and the latest others.
-	FormerGenerations []uint32 `json:"former_generations,omitempty"`
+	// The last generation that began below cluster version 3, whose records may lack the origin header.
+	UnnamedGeneration uint32 `json:"unnamed_generation,omitempty"`
 }
 
 // ResyncDropsDeletes is Feed.ResyncLoss below cluster version 3.
-const ResyncDropsDeletes = "before pegasus cluster upgrade finalize, a resync drops the deletes that are not published yet"
+const ResyncDropsDeletes = "before pegasus cluster upgrade finalize, a resync drops the deletes that are not published yet, " +
+	"and no later one makes up for that"
 
 // FeedResync restarts a change feed in a new generation, with a snapshot.
 type FeedResync struct {

@@ -4,13 +4,18 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/segmentio/kafka-go"
+
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/security/access"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
@@ -76,6 +81,22 @@ func continueFeed(ctx context.Context, t *testing.T, s *site.Site, want *version
 	must(t, applyFeed(ctx, s, t.TempDir(), broker.Addresses[0]))
 	must(t, s.Run(ctx, nil, "link", "resume", feedName))
 	must(t, s.Run(ctx, nil, "link", "resync", feedName, "--yes"))
+	values, err := awaitFeed(ctx, broker.Addresses[0], want.Latest)
+	must(t, err)
+
+	// After the upgrade, a resync deletes a row that the feed has published without an origin header.
+	fields := regexp.MustCompile(`"hash_key":"[^"]*","sort_key":"`).Find(values[0])
+	conn, err := kafka.DialLeader(ctx, "tcp", broker.Addresses[0], "pegasus.feed."+feedName, 0)
+	must(t, err)
+	defer conn.Close()
+	lost := regexp.MustCompile(`"sort_key":"[^"]*"`).ReplaceAll(values[0], []byte(`"sort_key":"bG9zdA=="`))
+	_, err = conn.WriteMessages(kafka.Message{Key: fmt.Appendf(nil, `{%sbG9zdA=="}`, fields), Value: lost})
+	must(t, err)
+	if checkFeed(append(values, lost), want.Latest) == nil {
+		t.Fatal("the planted row makes no difference")
+	}
+	must(t, s.Run(ctx, nil, "cluster", "upgrade", "finalize", "--yes"))
+	must(t, testenv.Retry(ctx, time.Minute, func(ctx context.Context) error { return s.Run(ctx, nil, "link", "resync", feedName) }))
 	_, err = awaitFeed(ctx, broker.Addresses[0], want.Latest)
 	must(t, err)
 }

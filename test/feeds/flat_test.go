@@ -216,44 +216,34 @@ func TestFeedOnATopicThatWasUsed(t *testing.T) {
 	}
 }
 
-// Below cluster version 3, records have no header that names their cluster and table.
-func TestResyncTellsWhoseRecordsFromBeforeVersion3Are(t *testing.T) {
+// Below cluster version 3, records have no header that names their cluster and table. A feed that was
+// added later has written none of those, even if they have its names and its generation.
+func TestResyncLeavesRowsFromBeforeVersion3(t *testing.T) {
 	kafka, err := embedded.Start(embedded.Options{})
 	testenv.Must(t, err)
 	defer kafka.Close()
 	c := start(t, kafka.Addresses[0], 2)
-	c.Pegasus("link", "apply", "-f", c.file("encoding: text, partitions: 1"))
+	file := c.file("encoding: text, partitions: 1")
+	c.Pegasus("link", "apply", "-f", file)
 	generation := c.await("the snapshot", inState(admin.LinkRunning)).Generation
-	plant := func(hashKey, cluster string, generation uint32) {
-		fields := fmt.Sprintf(`"hash_key":%q,"sort_key":"0"`, hashKey)
+	plant := func() {
+		const fields = `"hash_key":"production","sort_key":"0"`
 		c.plant(0, "{"+fields+"}", fmt.Sprintf(`{"after":{%s,"value":"v"},"op":"c",`+
-			`"source":{"connector":"pegasus","name":"changes","db":%q,"table":"users","generation":%d}}`, fields, cluster, generation))
+			`"source":{"connector":"pegasus","name":"changes","db":"east","table":"users","generation":%d}}`, fields, generation))
 	}
-	plant("own", "east", generation)
-	plant("of a copied file", "east", generation-100)
-	plant("of the same second", "production", generation)
-	c.Pegasus("link", "resync", "changes")
-	c.await("the resync", func(s *admin.LinkSide) bool { return s.Generation > generation && s.State == admin.LinkRunning })
-	plant("own, from two generations ago", "east", generation)
+	plant()
 	c.Pegasus("link", "resync", "changes")
 	c.await("the resync", inState(admin.LinkRunning))
+	c.expect(10, "another feed or an earlier generation", "link", "verify", "changes")
 
-	out := c.expect(10, "DIFFERENT: 2 keys", "link", "verify", "changes")
-	for _, hashKey := range []string{"of a copied file", "of the same second"} {
-		if !regexp.MustCompile(`"` + hashKey + `" "0" .*another feed or an earlier generation`).MatchString(out) {
-			t.Errorf("%s is not reported:\n%s", hashKey, out)
-		}
-	}
 	// What counts is that the topic equals the table, whoever has published it.
-	for _, hashKey := range []string{"of a copied file", "of the same second"} {
-		testenv.Must(t, c.table.Set(t.Context(), []byte(hashKey), []byte("0"), []byte("v")))
-	}
+	testenv.Must(t, c.table.Set(t.Context(), []byte("production"), []byte("0"), []byte("v")))
 	c.expect(0, "equal", "link", "verify", "changes")
-	plant("of a copied file", "east", generation-100)
+	plant()
 	c.expect(0, "equal", "link", "verify", "changes")
 
 	c.Pegasus("link", "rm", "changes", "--yes")
-	plan, _ := c.Command(t.Context(), "link", "plan", "-f", c.file("encoding: text, partitions: 1")).CombinedOutput()
+	plan, _ := c.Command(t.Context(), "link", "plan", "-f", file).CombinedOutput()
 	if !strings.Contains(string(plan), "from below cluster version 3") {
 		t.Errorf("the plan does not warn:\n%s", plan)
 	}

@@ -68,9 +68,19 @@ type Feed struct {
 	// Resync says how the current generation follows the one before, from cluster version 3 on.
 	// "" = it begins at the end of the log.
 	Resync FeedResync `json:"resync,omitempty"`
-	// Former lists the generations that a resync has ended from cluster version 3 on: the first, and
-	// the latest others. They identify the feed's records that have no origin header.
-	Former []uint32 `json:"former,omitempty"`
+	// Named is set if the current generation began at cluster version 3 or later. All of its records
+	// then have the origin header.
+	Named bool `json:"named,omitempty"`
+	// Former is the last generation that was not Named, if the current one is. 0 = there was none.
+	Former uint32 `json:"former,omitempty"`
+}
+
+// UnnamedGeneration returns the generation of a feed whose records may lack the origin header, or 0.
+func (s *Stream) UnnamedGeneration() uint32 {
+	if s.Feed.Named {
+		return s.Feed.Former
+	}
+	return s.Generation
 }
 
 // FeedResync is how a feed's generation follows the one before.

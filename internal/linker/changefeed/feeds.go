@@ -34,7 +34,7 @@ type Partition struct {
 	ClusterUUID string
 	// Original is the partition count that its table was created with.
 	Original int32
-	Former   []uint32 // metaapi.Feed.Former
+	Unnamed  uint32 // metaapi.Stream.UnnamedGeneration
 	// Begun returns stream.ChangeFeed.Begun, as applied.
 	Begun func() bool
 }
@@ -84,6 +84,7 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 		TransactionalID: fmt.Sprintf("%s%d", c.TransactionalPrefix(), p.Partition),
 		Encode:          newEncoder(c, codec).encode,
 		ClusterUUID:     p.ClusterUUID,
+		Named:           w.Generation != p.Unnamed,
 		Resolves:        isResolved,
 		Locate:          func(value []byte, end int64) []byte { return locate(value, partition, end) },
 		MayCreate:       func() bool { return p.Partition < p.Original && !p.Begun() },
@@ -94,7 +95,7 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 	gate := newGate(c.Name, w.Generation, p)
 	published := &publishedKeys{
 		topic: sink.(interface{ Client() *kafka.Client }).Client(), partition: partition, codec: codec, pages: f.pages,
-		identity: Identity{Cluster: p.Cluster, ClusterUUID: p.ClusterUUID, Table: p.Table, Generations: append([]uint32{w.Generation}, p.Former...)},
+		identity: Identity{Cluster: p.Cluster, ClusterUUID: p.ClusterUUID, Table: p.Table, Unnamed: p.Unnamed},
 		takes: func(key []byte) bool {
 			return keys.PartitionOf(keys.RouteHash(key), p.Original) == p.Partition%p.Original
 		},

@@ -1,19 +1,14 @@
 package changefeed
 
-import (
-	"slices"
-
-	"github.com/pegasuskv/pegasus/duplication/kafka"
-)
+import "github.com/pegasuskv/pegasus/duplication/kafka"
 
 // Identity tells a feed's own messages from those of other feeds that, by mistake, share its topic.
 type Identity struct {
 	Cluster     uint8
 	ClusterUUID string
 	Table       int32
-	// Generations are the present one and metaapi.Feed.Former. They begin as times in seconds, so
-	// two feeds hardly ever share one.
-	Generations []uint32
+	// Unnamed is metaapi.Stream.UnnamedGeneration. A generation is the time in seconds at which it began.
+	Unnamed uint32
 }
 
 // Publisher is who has written a message.
@@ -35,11 +30,11 @@ func (c *Codec) Publisher(m *kafka.Message, id *Identity) Publisher {
 		return OtherTable
 	case m.Source.Cluster != 0:
 		return ThisFeed
-	case isResolved(m.Key), len(m.Value) == 0 && !c.flat: // only events have a source
+	case isResolved(m.Key), len(m.Value) == 0: // only events have a source
 		return UnknownFeed
 	}
 	o, err := c.parse(m.Value)
-	if err != nil || o.Source == nil || o.Source.names == c.names && slices.Contains(id.Generations, o.Source.Generation) {
+	if err != nil || o.Source == nil || o.Source.names == c.names && o.Source.Generation == id.Unnamed {
 		return ThisFeed
 	}
 	return UnknownFeed

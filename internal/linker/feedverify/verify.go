@@ -78,7 +78,7 @@ func Run(ctx context.Context, opts Options) (_ *Report, err error) {
 	}
 	c.identity = changefeed.Identity{
 		Cluster: opts.Cluster, ClusterUUID: opts.ClusterUUID, Table: opts.Table.Table,
-		Generations: append([]uint32{opts.Feed.Out.Generation}, opts.Feed.FormerGenerations...),
+		Unnamed: opts.Feed.UnnamedGeneration,
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(max(opts.Parallel, 1))

@@ -104,7 +104,7 @@ func (p *Planner) checkFeedTopic(ctx context.Context, out *Plan, s *site, c *lin
 	} else if exists && added {
 		remedy := ""
 		if s.info.ClusterVersion >= metaapi.Version3 {
-			remedy = ", until you run pegasus link resync " + c.Name
+			remedy = ". For rows from cluster version 3 on, pegasus link resync " + c.Name + " publishes those"
 		}
 		out.noteFeed(c.Name, "topic %s exists. If an earlier feed wrote to it, its consumers get no delete for the rows deleted since%s", c.Topic, remedy)
 	}

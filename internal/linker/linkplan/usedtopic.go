@@ -77,7 +77,7 @@ func (p *Planner) checkEarlierUse(ctx context.Context, out *Plan, c *links.FeedC
 		out.noteFeed(c.Name, "topic %s has the rows of another table, with id %d in a cluster with id %d. If that still has a feed, "+
 			"consumers get the rows of both, and no resync deletes any of the other's: name a new topic", c.Topic, last[i].Source.Table, last[i].Source.Cluster)
 	} else if find(changefeed.UnknownFeed) >= 0 {
-		out.noteFeed(c.Name, "topic %s has the records of a feed from below cluster version 3. If that still runs, "+
-			"consumers get the rows of both, and no resync deletes any of the other's: name a new topic", c.Topic)
+		out.noteFeed(c.Name, "topic %s has the records of a feed from below cluster version 3. No resync deletes their rows, "+
+			"and if that feed still runs, consumers get the rows of both: name a new topic", c.Topic)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -63,6 +64,9 @@ func (t *fedTable) compare(ctx context.Context, a *app.App, name string, f *veri
 		return verified{}, err
 	}
 	opts.Cluster, opts.ClusterUUID = uint8(info.ID), info.UUID
+	if info.ClusterVersion < metaapi.Version3 { // release 0.2.0 does not report it
+		opts.Feed.UnnamedGeneration = opts.Feed.Out.Generation
+	}
 	cluster, err := direct.Open(ctx, t.cluster)
 	if err != nil {
 		return verified{}, err
@@ -110,7 +114,8 @@ func (v *verified) feedNotes() (lines []string) {
 			units.Plural(v.Foreign, "record")))
 	}
 	if v.lasting > 0 {
-		lines = append(lines, "a resync deletes no row of another source, partition or prefix: add a feed with a new topic")
+		lines = append(lines, fmt.Sprintf("a resync leaves %s of another source, generation, partition or prefix: add a feed with a new topic",
+			units.Plural(v.lasting, "key")))
 	}
 	if v.Feed && v.Report.Different > v.lasting {
 		lines = append(lines, "to publish the table's rows and the missing deletes: pegasus link resync "+v.Link)
