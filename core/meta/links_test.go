@@ -237,7 +237,7 @@ func TestLinksStatus(t *testing.T) {
 		}
 		return k
 	}
-	if a, b := side("a"), side("b"); a.Out.State != "unreported" || a.Out.States["unreported"] != 4 || a.In != nil || b.In.State != "unreported" || b.In.Partitions != 0 || b.Out != nil {
+	if a, b := side("a"), side("b"); a.Out.State != "unreported" || a.Out.States["unreported"] != 4 || !a.Out.Retention.Unknown || a.In != nil || b.In.State != "unreported" || b.In.Partitions != 0 || b.Out != nil {
 		t.Errorf("%+v %+v", a.Out, b.In)
 	}
 	u, v := c.table("u").ID, c.table("v").ID
@@ -257,7 +257,7 @@ func TestLinksStatus(t *testing.T) {
 	}
 	a := side("a")
 	if s := a.Out; s.State != "running" || s.States["running"] != 4 || s.Worst.Partition != 2 || s.LagMS < 9000 || s.Records != 8 || s.HeldBytes != 120 ||
-		s.Reached.UnixMicro() != 10 || len(s.Reports) != 4 || *s.Retention.BytesLeft != 0 || *s.Retention.SecondsLeft > 51 || *s.Retention.SecondsLeft < 45 {
+		s.Reached.UnixMicro() != 10 || len(s.Reports) != 4 || s.Retention.Unknown || *s.Retention.BytesLeft != 0 || *s.Retention.SecondsLeft > 51 || *s.Retention.SecondsLeft < 45 {
 		t.Errorf("%+v %+v", s, s.Worst)
 	}
 	c.nodes[leader].links[3] = out(3, "gap", func(r *metaapi.LinkReport) { r.Why, r.LastError, r.LastErrorUnixMS = "it was seen", "no", 5 })

@@ -251,7 +251,9 @@ func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name
 			here := keys.PartitionID{Table: t.ID, Index: r.Partition.Index % max(1, t.PartitionCount)}
 			p := lm.parts.last(here)
 			got, led := newLinkReport(r, id), p != nil && p.node == id
-			got.LagMS += now.Sub(seen.at).Milliseconds()
+			if r.LagMS != 0 || r.ReachedMicros != 0 { // otherwise the lag is unknown, and must not look small
+				got.LagMS += now.Sub(seen.at).Milliseconds()
+			}
 			old, oldLed := out[got.Partition], byLeader[got.Partition]
 			if old == nil || led && !oldLed || led == oldLed && got.ReachedMicros > old.ReachedMicros {
 				out[got.Partition], byLeader[got.Partition] = got, led
@@ -285,7 +287,7 @@ func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
 
 // retention returns what is left of a stream's retention limits.
 func (lm *linkMonitor) retention(t *metaapi.Table, s *metaapi.Stream, side *admin.LinkSide) *admin.Retention {
-	out := &admin.Retention{}
+	out := &admin.Retention{Unknown: side.States[admin.LinkUnreported] > 0}
 	if s.RetainBytes > 0 {
 		held := map[uint32]uint64{}
 		most := uint64(0)
@@ -298,6 +300,9 @@ func (lm *linkMonitor) retention(t *metaapi.Table, s *metaapi.Stream, side *admi
 	}
 	if s.RetainSeconds > 0 && side.State != metaapi.LinkCatchingUp { // while catching up the log is released, so the lag is no measure
 		left := max(0, s.RetainSeconds-side.LagMS/1000)
+		if side.State == metaapi.FeedStopped {
+			left = 0
+		}
 		out.SecondsLeft = &left
 	}
 	return out

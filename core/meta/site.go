@@ -49,7 +49,7 @@ func (l *leading) peerOf(t *metaapi.Table, k *link) wire.SitePeer {
 	}
 	if k.Inbound != nil && k.serving() {
 		in := l.links.linkSide(t, metaapi.SideIn, k.Name, 0, false)
-		peer.CaughtUp = in.State == metaapi.LinkRunning && in.LagMS <= caughtUpLag.Milliseconds()
+		peer.CaughtUp = in.State == metaapi.LinkRunning && !in.Reached.IsZero() && in.LagMS <= caughtUpLag.Milliseconds()
 		peer.Syncing = in.Partitions == 0 || in.States[metaapi.LinkUnseeded] > 0
 	}
 	return peer

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -94,9 +95,37 @@ type feeding struct {
 	log       Log
 	publisher *Publisher // nil if Open failed
 	failed    error
-	since     time.Time // of failed
+	since     time.Time     // of failed
+	state     State         // at that time
+	oldest    hlc.Timestamp // of the first entry that state lacks, or 0
 	cancel    context.CancelFunc
 	ended     chan struct{}
+}
+
+// fail records why Open has failed. The backlog grows meanwhile, and counts against its retention.
+func (f *feeding) fail(err error) {
+	f.failed = err
+	for _, s := range f.log.Streams() {
+		if s.Name != f.wanted.Name || s.Generation != f.wanted.Generation || s.Stopped() {
+			continue
+		}
+		if f.state = s; s.Archived != nil {
+			f.oldest = s.Archived.Since
+		} else {
+			f.oldest = timeAfter(f.log, s.Progress.Scanned)
+		}
+	}
+}
+
+func (f *feeding) failure() Status {
+	s := Status{
+		Source: f.source, Name: f.wanted.Name, Generation: f.wanted.Generation, State: StateFailing, Why: f.failed.Error(), Since: f.since,
+		Confirmed: f.state.Progress, Read: f.state.Progress.Scanned, Archived: f.state.Archived,
+	}
+	if f.oldest != 0 {
+		s.Lag = max(time.Since(f.oldest.Time()), 0)
+	}
+	return s
 }
 
 // listeners are the publishers that a log wakes.
@@ -164,7 +193,7 @@ func (m *Manager) Status() []Status {
 			out = append(out, f.publisher.Status())
 			continue
 		}
-		out = append(out, Status{Source: f.source, Name: f.wanted.Name, Generation: f.wanted.Generation, State: StateFailing, Why: f.failed.Error(), Since: f.since})
+		out = append(out, f.failure())
 	}
 	slices.SortFunc(out, func(a, b Status) int {
 		return cmp.Or(cmp.Compare(a.Source.Table, b.Source.Table), cmp.Compare(a.Source.Partition, b.Source.Partition), cmp.Compare(a.Name, b.Name))
@@ -266,7 +295,7 @@ func (m *Manager) start(ctx context.Context, now time.Time, t task) *feeding {
 	feed, err := m.opts.Open(t.wanted, t.Source)
 	if err != nil {
 		m.opts.Log.Warn("cannot start a stream", "table", t.Source.Table, "partition", t.Source.Partition, "stream", t.wanted.Name, "error", err)
-		f.failed = err
+		f.fail(err)
 		close(f.ended)
 		return f
 	}

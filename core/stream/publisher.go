@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
@@ -165,6 +166,7 @@ type Publisher struct {
 	logFailed error // of reading the log, until it succeeds
 	broken    error // the next entry can't be read
 	oldest    hlc.Timestamp
+	inherited hlc.Timestamp // of the first entry that was unconfirmed when this term began; see dateBacklog
 	records   uint64
 	bytes     uint64
 	gap       *Gap
@@ -300,12 +302,15 @@ func (p *Publisher) step(now time.Time) (state, why string, wait time.Duration) 
 	pause, maxBytes := p.pause, p.maxBytes
 	p.mu.Unlock()
 	if state, why := p.feedBlocked(pause != ""); state != "" {
-		p.end()
+		if p.end(); state != StateStopped { // which retains no log
+			p.dateBacklog()
+		}
 		return state, why, idleWait
 	}
 	if pause != "" {
 		p.endPast()
 		p.caughtUp, p.pastSince = false, time.Time{}
+		p.dateBacklog()
 		return StatePaused, pause, idleWait
 	}
 	if wait := p.notBefore.Sub(now); wait > 0 {
@@ -337,6 +342,26 @@ func (p *Publisher) step(now time.Time) (state, why string, wait time.Duration) 
 		return p.running(max(p.notBefore.Sub(now), p.opts.Beat.Wait(now, p.opts.Gather)))
 	}
 	return p.running(idleWait)
+}
+
+// dateBacklog gives a lag to a leader that may not publish, and has read nothing in its term.
+func (p *Publisher) dateBacklog() {
+	if cmp.Or(p.oldest, p.reached, p.inherited) == 0 {
+		p.inherited = timeAfter(p.opts.Log, p.confirmed.Scanned)
+	}
+}
+
+// timeAfter returns the timestamp of the first entry after an index, or 0 if the log has none.
+func timeAfter(log Log, index uint64) hlc.Timestamp {
+	for ; ; index++ {
+		entries, err := log.Entries(index+1, 1)
+		if err != nil || len(entries) == 0 {
+			return 0
+		}
+		if header, err := mutation.ParseHeader(entries[0].Data); err == nil { // raft's own entries have none
+			return header.HLC
+		}
+	}
 }
 
 // running returns the state of a publisher that leads its stream and is not paused.
@@ -458,6 +483,7 @@ func (p *Publisher) follow() (why string) {
 	}
 	p.end()
 	p.term, p.confirmed, p.reached, p.oldest, p.notBefore, p.failed = term, st.Progress, 0, 0, time.Time{}, nil
+	p.inherited = 0
 	if p.opts.Feed != nil {
 		p.confirmed = p.opts.Log.(RowLog).FeedProgress(term, st)
 	}
@@ -608,7 +634,7 @@ func (p *Publisher) report(now time.Time, state, why string) {
 	if p.cutter != nil {
 		s.Read = p.cutter.Next() - 1
 	}
-	oldest := cmp.Or(p.oldest, p.reached)
+	oldest := cmp.Or(p.oldest, p.reached, p.inherited)
 	if len(p.window) > 0 {
 		oldest = p.window[0].first
 	} else if p.archived != nil && oldest == 0 { // this leader has published nothing yet

@@ -383,8 +383,9 @@ func TestPublisherStates(t *testing.T) {
 	part.states = states
 	p.Pause("by anna: maintenance")
 	check("paused", stream.StatePaused, "maintenance")
-	if m.asked > 0 {
-		t.Error("a paused publisher read the log")
+	p.Step(now)
+	if got := p.Status(); m.asked != 1 || got.Read != 0 || got.Lag != 20*time.Second { // as after a restart
+		t.Errorf("a paused publisher has read the log %d times, up to %d, and its lag is %v", m.asked, got.Read, got.Lag)
 	}
 	p.Pause("")
 	check("running", stream.StateRunning, "")
@@ -706,5 +707,27 @@ func TestManagerBesideASinkThatHangs(t *testing.T) {
 		}
 		close(hangs)
 		<-done
+	})
+}
+
+func TestStreamThatCannotBeOpenedHasALag(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		part := newPartition(writes(10, 100))
+		m := &fakeMember{part: part, applied: 10, term: 1}
+		manager := stream.NewManager(stream.ManagerOptions{
+			Partitions: func() []stream.Partition { return []stream.Partition{{Source: source, Log: m}} },
+			Wanted:     func(int32) []stream.Wanted { return []stream.Wanted{{Name: "kafka/t", Generation: 1}} },
+			Open:       func(stream.Wanted, stream.Source) (stream.Feed, error) { return stream.Feed{}, errors.New("no key") },
+			Log:        slog.New(slog.DiscardHandler),
+		})
+		time.Sleep(time.Until(start.Time()))
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		go func() { _ = manager.Run(ctx) }()
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if all := manager.Status(); len(all) != 1 || all[0].State != stream.StateFailing || all[0].Lag != time.Minute {
+			t.Errorf("%+v", all)
+		}
 	})
 }

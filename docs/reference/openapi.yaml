@@ -4962,6 +4962,9 @@ components:
         seconds_left:
           format: int64
           type: integer
+        unknown:
+          description: a partition is unreported, so less may be left
+          type: boolean
       type: object
     Role:
       description: Role is the write lease of a link with a strict fence.

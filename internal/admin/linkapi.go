@@ -197,6 +197,7 @@ type LinkSide struct {
 type Retention struct {
 	BytesLeft   *int64 `json:"bytes_left,omitempty"` // on the node with the least
 	SecondsLeft *int64 `json:"seconds_left,omitempty"`
+	Unknown     bool   `json:"unknown,omitempty"` // a partition is unreported, so less may be left
 }
 
 // LinkReport is the status of one partition of a stream or link.

@@ -104,6 +104,9 @@ func TestValues(t *testing.T) {
 			t.Errorf("no %q in:\n%s", want, got)
 		}
 	}
+	if strings.Contains(got, `pegasus_link_lag_seconds{name="u"`) {
+		t.Error("a target that does not know its lag reports one")
+	}
 }
 
 // Names and helps follow the conventions that Prometheus' own linter knows.

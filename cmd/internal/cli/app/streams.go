@@ -41,6 +41,8 @@ func RetentionText(r *admin.Retention) string {
 	}
 	if len(left) == 0 {
 		return "-"
+	} else if r.Unknown {
+		return "unknown"
 	}
 	return strings.Join(left, ", ")
 }

@@ -55,7 +55,7 @@ func (t *fedTable) compare(ctx context.Context, a *app.App, name string, f *veri
 	}
 	defer topic.Close()
 	if opts.TopicPartitions, err = topic.Partitions(ctx); errors.Is(err, kafka.ErrDeleted) {
-		return verified{}, fmt.Errorf("topic %s does not exist: pegasus link resync %s creates it", topic.Topic(), name)
+		return verified{}, fmt.Errorf("topic %s does not exist: a new feed creates it within seconds; if it was deleted, run pegasus link resync %s", topic.Topic(), name)
 	} else if err != nil {
 		return verified{}, err
 	}

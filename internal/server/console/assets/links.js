@@ -89,7 +89,8 @@ function sideText(side) {
 
 /** @param {LinkSide | undefined} side */
 function retentionText(side) {
-  const {bytes_left: size, seconds_left: seconds} = side?.retention ?? {};
+  const {bytes_left: size, seconds_left: seconds, unknown} = side?.retention ?? {};
+  if (unknown) return 'unknown';
   return [size !== undefined && bytes(size), seconds !== undefined && duration(seconds * 1000)]
     .filter(Boolean)
     .join(', ');
