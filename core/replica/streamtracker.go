@@ -258,20 +258,7 @@ func (t *streamTracker) oldestHeld(name string, scanned uint64) hlc.Timestamp {
 	if known, ok := t.oldest[name]; ok && known.scanned == scanned && known.at != 0 {
 		return known.at
 	}
-	at := hlc.Timestamp(0)
-	for from := scanned + 1; at == 0; from++ { // skips raft's own entries, which have no timestamp
-		entries, err := t.entries(from, 0)
-		if err != nil || len(entries) == 0 {
-			return 0
-		}
-		if len(entries[0].Data) > 0 {
-			h, err := mutation.ParseHeader(entries[0].Data)
-			if err != nil {
-				return 0 // the publisher reports the error
-			}
-			at = h.HLC
-		}
-	}
+	at := stream.TimeAfter(t.entries, scanned)
 	t.oldest[name] = oldestHeld{scanned: scanned, at: at}
 	return at
 }

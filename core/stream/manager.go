@@ -112,7 +112,7 @@ func (f *feeding) fail(err error) {
 		if f.state = s; s.Archived != nil {
 			f.oldest = s.Archived.Since
 		} else {
-			f.oldest = timeAfter(f.log, s.Progress.Scanned)
+			f.oldest = TimeAfter(f.log.Entries, s.Progress.Scanned)
 		}
 	}
 }

@@ -347,14 +347,15 @@ func (p *Publisher) step(now time.Time) (state, why string, wait time.Duration) 
 // dateBacklog gives a lag to a leader that may not publish, and has read nothing in its term.
 func (p *Publisher) dateBacklog() {
 	if cmp.Or(p.oldest, p.reached, p.inherited) == 0 {
-		p.inherited = timeAfter(p.opts.Log, p.confirmed.Scanned)
+		p.inherited = TimeAfter(p.opts.Log.Entries, p.confirmed.Scanned)
 	}
 }
 
-// timeAfter returns the timestamp of the first entry after an index, or 0 if the log has none.
-func timeAfter(log Log, index uint64) hlc.Timestamp {
+// TimeAfter returns the timestamp of the first entry after an index, or 0 if the log has none. read
+// is like Log.Entries.
+func TimeAfter(read func(from uint64, maxBytes int) ([]LogEntry, error), index uint64) hlc.Timestamp {
 	for ; ; index++ {
-		entries, err := log.Entries(index+1, 1)
+		entries, err := read(index+1, 1)
 		if err != nil || len(entries) == 0 {
 			return 0
 		}
