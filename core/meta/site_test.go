@@ -1,0 +1,26 @@
+package meta
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+)
+
+// Clients return to a site that has caught up. An applier that has reached nothing reports no lag.
+func TestUnknownLagIsNotCaughtUp(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, `{"name":"a","table":"u","remote":"rome","stream":{"name":"kafka/k/u"},"inbound":{"source":"u"}}`))
+	for _, reached := range []uint64{0, 1} {
+		c.nodes[1].links = []metaapi.LinkReport{{
+			Side: metaapi.SideIn, Name: "a", Partition: keys.PartitionID{Table: c.table("u").ID}, Partitions: 1,
+			State: metaapi.LinkRunning, ReachedMicros: reached,
+		}}
+		c.step(2 * time.Second)
+		lead := c.leader().lead
+		if peer := lead.peerOf(lead.state.tables[c.table("u").ID], lead.state.links["a"]); peer.CaughtUp != (reached != 0) {
+			t.Errorf("at %d: %+v", reached, peer)
+		}
+	}
+}
