@@ -195,8 +195,12 @@ func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) string
 	stopped, continues := max(out.States[metaapi.FeedStopped], len(s.Feed.Recovered)), lm.state.continuesFeeds()
 	switch {
 	case stopped > 0 && continues:
-		return fmt.Sprintf("%d of %d partitions have stopped: consumers miss their lost changes, and get deletes only for rows that the topic still has",
+		loss := fmt.Sprintf("%d of %d partitions have stopped: consumers miss their lost changes, and get deletes only for rows that the topic still has",
 			stopped, out.Partitions)
+		if s.UnnamedGeneration() != 0 {
+			loss += "; rows last published below cluster version 3 get theirs only with --sole-publisher"
+		}
+		return loss
 	case stopped > 0:
 		return fmt.Sprintf("%d of %d partitions have stopped, and their lost deletes cannot be published", stopped, out.Partitions)
 	case !continues:
@@ -205,7 +209,7 @@ func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) string
 	return ""
 }
 
-// continuesFeeds reports whether all nodes know metaapi.Feed.Resync and Named.
+// continuesFeeds reports whether all nodes know metaapi.Feed.Resync and the fields after it.
 func (s *state) continuesFeeds() bool { return s.version.Acknowledged >= metaapi.Version3 }
 
 // resyncFeed restarts a feed in a new generation, with a snapshot. That also ends a pause.
@@ -216,7 +220,10 @@ func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 	}
 	feed, loss := *s.Feed, tx.l.links.apiFeed(t, &s, false).ResyncLoss
 	feed.Snapshot, feed.PausedUnix, feed.Recovered, feed.Resync = true, 0, nil, ""
+	feed.SolePublisher = q.SolePublisher
 	switch {
+	case q.SolePublisher && !tx.state().continuesFeeds():
+		return failed(wire.ErrInvalidVersion, "feed %q: %s", name, admin.SolePublisherNeedsVersion3)
 	case q.AcceptLoss != 0 && q.AcceptLoss != s.Generation:
 		return failed(wire.ErrInvalidState, "feed %q is in generation %d, but the loss was accepted for generation %d: see pegasus link status %[1]s",
 			name, s.Generation, q.AcceptLoss)
@@ -234,7 +241,8 @@ func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 	}
 	s.Generation, s.Paused, s.Feed = tx.nextGeneration(), "", &feed
 	tx.putTable(withStream(t, s))
-	tx.l.log.Info("feeds: resync feed", "name", name, "generation", s.Generation, "by", attribution(q.By, q.Why), "loss", loss)
+	tx.l.log.Info("feeds: resync feed", "name", name, "generation", s.Generation, "by", attribution(q.By, q.Why), "loss", loss,
+		"sole_publisher", q.SolePublisher)
 	return done
 }
 

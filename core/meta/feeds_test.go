@@ -118,3 +118,16 @@ func TestFeedRemembersItsGenerationFromBeforeVersion3(t *testing.T) {
 		c.ok("POST", "/api/v1/feeds/f/resync", `{}`)
 	}
 }
+
+func TestSolePublisherHoldsForOneResync(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", feedSet("f", "u", ""))
+	for _, sole := range []bool{true, false} {
+		c.ok("POST", "/api/v1/feeds/f/resync", fmt.Sprintf(`{"sole_publisher":%t}`, sole))
+		if got := c.table("u").Streams[0].Feed; got.SolePublisher != sole {
+			t.Errorf("after a resync with %t: %+v", sole, got)
+		}
+	}
+	c.leader().lead.state.version.Acknowledged = metaapi.Version2
+	c.refused("POST", "/api/v1/feeds/f/resync", `{"sole_publisher":true}`, 409, "upgrade finalize first")
+}

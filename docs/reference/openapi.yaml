@@ -650,6 +650,9 @@ paths:
                   type: integer
                 by:
                   type: string
+                sole_publisher:
+                  description: States that no other feed has published to the topic. The resync then also deletes the rows of unnamed_generation that the table lacks. It needs cluster version 3.
+                  type: boolean
                 why:
                   type: string
               type: object

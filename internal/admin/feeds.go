@@ -34,11 +34,18 @@ type Feed struct {
 const ResyncDropsDeletes = "before pegasus cluster upgrade finalize, a resync drops the deletes that are not published yet, " +
 	"and no later one makes up for that"
 
+// SolePublisherNeedsVersion3 refuses FeedResync.SolePublisher below cluster version 3.
+const SolePublisherNeedsVersion3 = "a resync reads the topic only from cluster version 3 on: " +
+	"upgrade all nodes, and run pegasus cluster upgrade finalize first"
+
 // FeedResync restarts a change feed in a new generation, with a snapshot.
 type FeedResync struct {
 	Because
 	// The generation whose resync_loss is accepted. Without it, a resync with a loss is refused.
 	AcceptLoss uint32 `json:"accept_loss,omitempty"`
+	// States that no other feed has published to the topic. The resync then also deletes the rows of
+	// unnamed_generation that the table lacks. It needs cluster version 3.
+	SolePublisher bool `json:"sole_publisher,omitempty"`
 }
 
 // FeedList lists change feeds by name.

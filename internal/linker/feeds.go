@@ -40,7 +40,10 @@ func (l *Linker) openFeed(w stream.Wanted, source stream.Source) (stream.Feed, e
 	if i < 0 || t.Streams[i].Feed == nil {
 		return stream.Feed{}, errors.New("the feed has just been resynced or removed")
 	}
-	p := changefeed.Partition{Source: source, ClusterUUID: l.opts.ClusterUUID(), Original: t.OriginalCount(), Unnamed: t.Streams[i].UnnamedGeneration()}
+	p := changefeed.Partition{
+		Source: source, ClusterUUID: l.opts.ClusterUUID(), Original: t.OriginalCount(),
+		Unnamed: t.Streams[i].UnnamedGeneration(), Sole: t.Streams[i].Feed.SolePublisher,
+	}
 	p.Begun = func() bool {
 		return slices.ContainsFunc(g.Streams(), func(s stream.State) bool {
 			return s.Name == w.Name && s.Generation == w.Generation && s.ChangeFeed != nil && s.ChangeFeed.Begun

@@ -84,7 +84,8 @@ func continueFeed(ctx context.Context, t *testing.T, s *site.Site, want *version
 	values, err := awaitFeed(ctx, broker.Addresses[0], want.Latest)
 	must(t, err)
 
-	// After the upgrade, a resync deletes a row that the feed has published without an origin header.
+	// A row without an origin header may be of another cluster that was given the same links file in
+	// the same second. A resync deletes it only if the operator rules that out.
 	fields := regexp.MustCompile(`"hash_key":"[^"]*","sort_key":"`).Find(values[0])
 	conn, err := kafka.DialLeader(ctx, "tcp", broker.Addresses[0], "pegasus.feed."+feedName, 0)
 	must(t, err)
@@ -97,6 +98,16 @@ func continueFeed(ctx context.Context, t *testing.T, s *site.Site, want *version
 	}
 	must(t, s.Run(ctx, nil, "cluster", "upgrade", "finalize", "--yes"))
 	must(t, testenv.Retry(ctx, time.Minute, func(ctx context.Context) error { return s.Run(ctx, nil, "link", "resync", feedName) }))
+	must(t, testenv.Retry(ctx, time.Minute, func(ctx context.Context) error { return s.Run(ctx, nil, "link", "status", feedName) }))
+	var verified []struct {
+		Report       struct{ Different int }
+		Unattributed int `json:"unattributed_keys"`
+	}
+	must(t, s.Status(ctx, &verified, "link", "verify", feedName))
+	if got := fmt.Sprint(verified); got != "[{{1} 1}]" {
+		t.Fatalf("after a plain resync, verify counts %s different and unattributed keys, want one of each", got)
+	}
+	must(t, s.Run(ctx, nil, "link", "resync", feedName, "--sole-publisher", "--yes"))
 	_, err = awaitFeed(ctx, broker.Addresses[0], want.Latest)
 	must(t, err)
 }

@@ -73,6 +73,9 @@ type Feed struct {
 	Named bool `json:"named,omitempty"`
 	// Former is the last generation that was not Named, if the current one is. 0 = there was none.
 	Former uint32 `json:"former,omitempty"`
+	// SolePublisher is an operator's statement that no other feed has published to the topic. The
+	// resync of this generation may then delete the rows of Former, which have no origin header.
+	SolePublisher bool `json:"sole_publisher,omitempty"`
 }
 
 // UnnamedGeneration returns the generation of a feed whose records may lack the origin header, or 0.

@@ -35,6 +35,7 @@ type Partition struct {
 	// Original is the partition count that its table was created with.
 	Original int32
 	Unnamed  uint32 // metaapi.Stream.UnnamedGeneration
+	Sole     bool   // metaapi.Feed.SolePublisher
 	// Begun returns stream.ChangeFeed.Begun, as applied.
 	Begun func() bool
 }
@@ -96,6 +97,7 @@ func (f *Feeds) Open(w stream.Wanted, p Partition) (stream.Feed, error) {
 	published := &publishedKeys{
 		topic: sink.(interface{ Client() *kafka.Client }).Client(), partition: partition, codec: codec, pages: f.pages,
 		identity: Identity{Cluster: p.Cluster, ClusterUUID: p.ClusterUUID, Table: p.Table, Unnamed: p.Unnamed},
+		sole:     p.Sole,
 		takes: func(key []byte) bool {
 			return keys.PartitionOf(keys.RouteHash(key), p.Original) == p.Partition%p.Original
 		},

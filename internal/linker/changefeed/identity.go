@@ -21,6 +21,9 @@ const (
 	// UnknownFeed has written it below cluster version 3. That is another feed, or this one in a
 	// generation that it does not remember.
 	UnknownFeed
+	// Unattributed is a message from below cluster version 3 with this feed's names and generation.
+	// Another cluster that got the same links file in the same second writes the very same fields.
+	Unattributed
 )
 
 // Publisher judges a message by its origin header or, if it has none, by the source in its value.
@@ -33,9 +36,11 @@ func (c *Codec) Publisher(m *kafka.Message, id *Identity) Publisher {
 	case isResolved(m.Key), len(m.Value) == 0: // only events have a source
 		return UnknownFeed
 	}
-	o, err := c.parse(m.Value)
-	if err != nil || o.Source == nil || o.Source.names == c.names && o.Source.Generation == id.Unnamed {
+	switch o, err := c.parse(m.Value); {
+	case err != nil || o.Source == nil:
 		return ThisFeed
+	case o.Source.names == c.names && o.Source.Generation == id.Unnamed:
+		return Unattributed
 	}
 	return UnknownFeed
 }

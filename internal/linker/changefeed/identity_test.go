@@ -23,7 +23,7 @@ func TestPublisher(t *testing.T) {
 	}{
 		"its header":                {kafka.Message{Source: stream.PartitionOf{Cluster: 1, Table: 7}}, ThisFeed},
 		"another table's header":    {kafka.Message{Source: stream.PartitionOf{Cluster: 1, Table: 8}, Value: event("east", 100)}, OtherTable},
-		"from before the upgrade":   {kafka.Message{Value: event("east", 100)}, ThisFeed},
+		"from before the upgrade":   {kafka.Message{Value: event("east", 100)}, Unattributed},
 		"of a copied links file":    {kafka.Message{Value: event("east", 99)}, UnknownFeed},
 		"of the same second":        {kafka.Message{Value: event("west", 100)}, UnknownFeed},
 		"a tombstone":               {kafka.Message{}, UnknownFeed},

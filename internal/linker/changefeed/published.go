@@ -31,6 +31,7 @@ type publishedKeys struct {
 	partition int // of the topic
 	codec     *Codec
 	identity  Identity
+	sole      bool                  // metaapi.Feed.SolePublisher
 	takes     func(key []byte) bool // false for the keys of partitions that no split relates to this one
 	pages     *semaphore.Weighted
 	log       *slog.Logger
@@ -57,6 +58,11 @@ func (p *publishedKeys) remaining(ctx context.Context, cursor []byte) (s span, e
 	return s, fmt.Errorf("the cursor %x has %d bytes, want %d: resync the feed", cursor, len(cursor), spanBytes)
 }
 
+func (p *publishedKeys) owns(m *kafka.Message) bool {
+	publisher := p.codec.Publisher(m, &p.identity)
+	return publisher == ThisFeed || publisher == Unattributed && p.sole
+}
+
 // read implements stream.FeedOptions.PublishedKeys.
 func (p *publishedKeys) read(ctx context.Context, cursor []byte, maxBytes int) (out stream.KeyPage, _ error) {
 	if err := p.pages.Acquire(ctx, 1); err != nil {
@@ -75,7 +81,7 @@ func (p *publishedKeys) read(ctx context.Context, cursor []byte, maxBytes int) (
 		out.ReadBytes += len(m.Key) + len(m.Value)
 		switch key, err := p.codec.Key(m.Key); {
 		case err != nil || !p.takes(key):
-		case len(m.Value) == 0, p.codec.Publisher(&m, &p.identity) != ThisFeed:
+		case len(m.Value) == 0, !p.owns(&m):
 			delete(held, string(key))
 		case !held[string(key)]:
 			held[string(key)], size = true, size+len(key)

@@ -78,3 +78,20 @@ func TestPublishedKeysComeInBoundedPages(t *testing.T) {
 		t.Error("a feed that may not read its topic never gets to its snapshot")
 	}
 }
+
+func TestRowsWithoutAnOriginAreListedOnlyForASolePublisher(t *testing.T) {
+	codec, err := NewCodec(&links.FeedConfig{Name: "changes", Cluster: "east", Table: "users"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		generation int
+		sole, want bool
+	}{{100, false, false}, {100, true, true}, {99, true, false}} {
+		p := &publishedKeys{codec: codec, identity: Identity{Unnamed: 100}, sole: c.sole}
+		m := kafka.Message{Value: fmt.Appendf(nil, `{"source":{"connector":"pegasus","name":"changes","db":"east","table":"users","generation":%d}}`, c.generation)}
+		if p.owns(&m) != c.want {
+			t.Errorf("%+v", c)
+		}
+	}
+}

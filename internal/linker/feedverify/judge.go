@@ -19,7 +19,9 @@ const (
 	otherValue
 	otherExpiry
 	unreadable
-	// A resync repairs those above, and not the following.
+	// A resync repairs those above, and this one if it is told that no other feed shares the topic.
+	unattributed
+	// No resync repairs the following.
 	misplaced
 	excluded
 	foreign
@@ -28,17 +30,18 @@ const (
 
 func (f finding) String() string {
 	return [...]string{
-		equal:       "equal",
-		unpublished: "the table has the row, and the topic has no record of it",
-		deleted:     "the table has the row, and the topic's last record deletes it",
-		stale:       "the topic has the row, and the table lacks it",
-		otherValue:  "the topic has another value",
-		otherExpiry: "the topic has another expiry",
-		unreadable:  "the topic's last record is not in the feed's format",
-		misplaced:   "the topic has the row in the wrong partition",
-		excluded:    "the topic has the row, and hash_key_prefixes exclude it",
-		foreign:     "the topic has the row from another cluster or table",
-		unclaimed:   "the topic has the row from another feed or an earlier generation, and the table lacks it",
+		equal:        "equal",
+		unpublished:  "the table has the row, and the topic has no record of it",
+		deleted:      "the table has the row, and the topic's last record deletes it",
+		stale:        "the topic has the row, and the table lacks it",
+		otherValue:   "the topic has another value",
+		otherExpiry:  "the topic has another expiry",
+		unreadable:   "the topic's last record is not in the feed's format",
+		unattributed: "the topic has the row from below cluster version 3, and the table lacks it",
+		misplaced:    "the topic has the row in the wrong partition",
+		excluded:     "the topic has the row, and hash_key_prefixes exclude it",
+		foreign:      "the topic has the row from another cluster or table",
+		unclaimed:    "the topic has the row from another feed or an earlier generation, and the table lacks it",
 	}[f]
 }
 
@@ -50,9 +53,8 @@ const (
 	summaryOfForeign    = "!"
 )
 
-// markOfUnclaimed follows the hash of a value from a changefeed.UnknownFeed.
-const markOfUnclaimed = "u"
-
+// hashBytes of a summary may be followed by one more: the finding if the table lacks the row, where
+// that is not stale.
 const hashBytes = 16
 
 func summaryOf(data []byte) []byte {
@@ -81,7 +83,7 @@ func judge(record, row *mutation.Value, now uint32) finding {
 	case string(record.Data) == summaryOfDelete:
 		return equal
 	case row == nil && len(record.Data) > hashBytes:
-		return unclaimed
+		return finding(record.Data[hashBytes])
 	case row == nil:
 		return stale
 	case !live && keys.Expired(record.ExpireTS, now):

@@ -138,7 +138,9 @@ func (p *partition) store(m kafka.Message) {
 		case changefeed.OtherTable:
 			record.Data = []byte(summaryOfForeign)
 		case changefeed.UnknownFeed:
-			record.Data = append(record.Data, markOfUnclaimed...)
+			record.Data = append(record.Data, byte(unclaimed))
+		case changefeed.Unattributed:
+			record.Data = append(record.Data, byte(unattributed))
 		}
 	}
 	switch {
@@ -152,7 +154,7 @@ func (p *partition) store(m kafka.Message) {
 }
 
 func (p *partition) note(key []byte, f finding) {
-	if takes := p.config.Filter(); f == stale && takes != nil {
+	if takes := p.config.Filter(); (f == stale || f == unattributed) && takes != nil {
 		if hashKey, _, _ := keys.Split(key); !takes(hashKey) {
 			f = excluded
 		}
@@ -224,7 +226,7 @@ func (p *partition) dropChanged(ctx context.Context) (open string, err error) {
 	// It reads up to the very end, because compaction may have dropped a record for a later one.
 	for passed := time.Now(); ; {
 		page, err := p.readPage(ctx, func(m kafka.Message) bool {
-			if key, err := p.codec.Key(m.Key); err == nil && p.codec.Publisher(&m, &p.identity) == changefeed.ThisFeed {
+			if key, err := p.codec.Key(m.Key); err == nil && p.mayHaveSent(&m) {
 				p.suspects.delete(key)
 			}
 			return true
@@ -238,4 +240,10 @@ func (p *partition) dropChanged(ctx context.Context) (open string, err error) {
 			return "the topic grows faster than it can be read", nil
 		}
 	}
+}
+
+// mayHaveSent reports whether the feed's present generation can have written a message.
+func (p *partition) mayHaveSent(m *kafka.Message) bool {
+	publisher := p.codec.Publisher(m, &p.identity)
+	return publisher == changefeed.ThisFeed || publisher == changefeed.Unattributed && p.identity.Unnamed == p.Feed.Out.Generation
 }

@@ -50,6 +50,8 @@ type Report struct {
 	Foreign int
 	// Lasting counts the differences that a resync may leave.
 	Lasting int
+	// Unattributed counts those that only a resync with admin.FeedResync.SolePublisher repairs.
+	Unattributed int
 }
 
 // pollEvery is the pause between two requests for the feed's status.
@@ -170,6 +172,8 @@ func (p *partition) tell(open string) error {
 			count, list, why = &r.Undecided, &r.Open, why+", but "+doubt
 		} else if f >= misplaced {
 			r.Lasting++
+		} else if f == unattributed {
+			r.Unattributed++
 		}
 		if *count++; len(*list) < p.MaxNamed {
 			*list = append(*list, verify.Difference{Key: bytes.Clone(key), Why: why})

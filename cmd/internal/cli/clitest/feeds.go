@@ -26,6 +26,9 @@ func (f *Fake) ResumeFeed(_ context.Context, name string) error {
 }
 
 func (f *Fake) ResyncFeed(_ context.Context, name string, q admin.FeedResync) error {
+	if q.SolePublisher {
+		name += " as the sole publisher"
+	}
 	return f.note("resync feed %s accepting %d %s", name, q.AcceptLoss, q.Why)
 }
 

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"net/http"
 
@@ -36,8 +37,9 @@ func onlyLink(ctx context.Context, c app.Cluster, name string) (admin.Link, erro
 	return k, err
 }
 
-// resyncFeed restarts a feed with a snapshot, and asks first if its consumers would miss deletes.
-func resyncFeed(ctx context.Context, a *app.App, c app.Cluster, name, why string, dryRun, yes bool) error {
+// resyncFeed restarts a feed with a snapshot. It asks first if its consumers would miss deletes, or
+// could get those of another cluster's rows.
+func resyncFeed(ctx context.Context, a *app.App, c app.Cluster, name string, q admin.FeedResync, dryRun, yes bool) error {
 	f, err := c.Feed(ctx, name)
 	if err != nil {
 		return err
@@ -46,21 +48,25 @@ func resyncFeed(ctx context.Context, a *app.App, c app.Cluster, name, why string
 	if err != nil {
 		return err
 	}
-	q, loss := admin.FeedResync{Because: admin.Because{By: operator(), Why: why}}, f.ResyncLoss
-	if loss != "" {
+	if f.ResyncLoss != "" {
 		q.AcceptLoss = f.Out.Generation
-	} else if info.ClusterVersion < metaapi.Version3 { // a release that neither tells nor asks
-		loss = admin.ResyncDropsDeletes
 	}
-	what := "restart feed " + name + " with a snapshot, in a new generation"
-	if loss == "" {
-		return a.Change(dryRun, what+"; its pending changes are still published", func() error { return c.ResyncFeed(ctx, name, q) })
+	what, ask := "restart feed "+name+" with a snapshot, in a new generation; ", true
+	switch earlier := info.ClusterVersion < metaapi.Version3; {
+	case earlier && q.SolePublisher:
+		return app.Preconditionf("--sole-publisher: %s", admin.SolePublisherNeedsVersion3)
+	case earlier: // release 0.2.0 neither tells nor asks
+		what += cmp.Or(f.ResyncLoss, admin.ResyncDropsDeletes) + ", so consumers must discard the rows that the snapshot does not repeat"
+	case f.ResyncLoss != "":
+		what += f.ResyncLoss
+	default:
+		what, ask = what+"its pending changes are still published", false
 	}
-	if what += "; " + loss; info.ClusterVersion < metaapi.Version3 {
-		what += ", so consumers must discard the rows that the snapshot does not repeat"
+	if q.SolePublisher && f.UnnamedGeneration != 0 {
+		what, ask = what+"; if another cluster has used its topic, consumers may get DELETES for that cluster's rows", true
 	}
 	return a.Change(dryRun, what, func() error {
-		if err := a.Confirm(ctx, yes, what, name); err != nil {
+		if err := a.Confirm(ctx, yes || !ask, what, name); err != nil {
 			return err
 		}
 		return c.ResyncFeed(ctx, name, q)

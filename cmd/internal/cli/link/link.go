@@ -482,19 +482,26 @@ save them first, and pegasus link undelete restores them.
 For a change feed, this starts a new generation with a snapshot of all rows, and ends a pause. It first
 publishes a delete for each row that the topic has and the table lacks. Changes that were not
 published yet are still published. If that is impossible, as for a feed that has stopped, the command
-asks first. Below cluster version 3 it always asks, and publishes only the snapshot.`,
+asks first. Below cluster version 3 it always asks, and publishes only the snapshot.
+
+Records from below cluster version 3 do not identify their cluster, so their rows get a delete only
+with --sole-publisher. pegasus link verify lists those rows.`,
 		Example: `  pegasus link seed users-to-rome --reason "another program wrote to the topic"`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.Flags().StringVar(&why, "why", "", "reason, shown in the log")
+	sole := cmd.Flags().Bool("sole-publisher", false, "for a feed: state that no other cluster or feed has ever published to its topic")
 	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
 		k, err := findLink(ctx, c, args[0])
 		switch {
 		case err != nil:
 			return err
 		case k.Feed:
-			return resyncFeed(ctx, a, c, args[0], why, *dryRun, *yes)
+			q := admin.FeedResync{Because: admin.Because{By: operator(), Why: why}, SolePublisher: *sole}
+			return resyncFeed(ctx, a, c, args[0], q, *dryRun, *yes)
+		case *sole:
+			return app.Preconditionf("%s is a link between clusters, and --sole-publisher is for change feeds: omit it", args[0])
 		}
 		what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint(k.Table) + ")"
 		return a.Change(*dryRun, what, func() error { return c.SeedLink(ctx, args[0], operator(), why) })

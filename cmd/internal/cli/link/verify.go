@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/verify"
@@ -199,7 +200,10 @@ type verified struct {
 	Feed   bool          `json:"feed,omitempty"`
 	// Foreign counts the records in a feed's topic that the feed would not have written.
 	Foreign int `json:"foreign_records,omitempty"`
-	lasting int // differences of a feed that a resync may leave
+	// Unattributed counts the rows in a feed's topic that the table lacks, and that may be another cluster's.
+	Unattributed int                    `json:"unattributed_keys,omitempty"`
+	lasting      int                    // differences of a feed that a resync may leave
+	version      metaapi.ClusterVersion // of a feed's cluster
 
 	table string // at the target
 }

@@ -89,7 +89,10 @@ func (t *fedTable) compare(ctx context.Context, a *app.App, name string, f *veri
 	if err != nil {
 		return verified{}, err
 	}
-	return verified{Link: name, Way: "to topic " + topic.Topic(), Report: r.Report, Feed: true, Foreign: r.Foreign, lasting: r.Lasting}, nil
+	return verified{
+		Link: name, Way: "to topic " + topic.Topic(), Report: r.Report, Feed: true,
+		Foreign: r.Foreign, Unattributed: r.Unattributed, lasting: r.Lasting, version: info.ClusterVersion,
+	}, nil
 }
 
 func (t *fedTable) openTopic(f *admin.Feed) (*kafka.Client, error) {
@@ -117,8 +120,17 @@ func (v *verified) feedNotes() (lines []string) {
 		lines = append(lines, fmt.Sprintf("a resync leaves %s of another source, generation, partition or prefix: add a feed with a new topic",
 			units.Plural(v.lasting, "key")))
 	}
-	if v.Feed && v.Report.Different > v.lasting {
-		lines = append(lines, "to publish the table's rows and the missing deletes: pegasus link resync "+v.Link)
+	resync := "pegasus link resync " + v.Link
+	if v.version < metaapi.Version3 { // an earlier resync would put the missing deletes out of reach
+		resync = "pegasus cluster upgrade finalize, then " + resync
+	}
+	if v.Unattributed > 0 {
+		lines = append(lines,
+			units.Plural(v.Unattributed, "key")+" may be of another cluster that has the same links file: if so, add a feed with a new topic",
+			"only if this table once had those rows, publish their deletes: "+resync+" --sole-publisher")
+	}
+	if v.Feed && v.Report.Different > v.lasting+v.Unattributed {
+		lines = append(lines, "to publish the table's rows and the missing deletes: "+resync)
 	}
 	return lines
 }
