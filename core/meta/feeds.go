@@ -201,8 +201,6 @@ func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) string
 			loss += "; rows last published below cluster version 3 get theirs only with --sole-publisher"
 		}
 		return loss
-	case stopped > 0:
-		return fmt.Sprintf("%d of %d partitions have stopped, and their lost deletes cannot be published", stopped, out.Partitions)
 	case !continues:
 		return admin.ResyncDropsDeletes
 	}
@@ -232,7 +230,7 @@ func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 			name, loss, s.Generation)
 	case !tx.state().continuesFeeds():
 	case loss != "":
-		feed.Resync = metaapi.ResyncSkip
+		feed.Resync, feed.Accepted = metaapi.ResyncSkip, s.Generation
 	default:
 		feed.Resync = metaapi.ResyncContinue
 	}

@@ -100,6 +100,10 @@ func TestForcedRecoveryMarksFeeds(t *testing.T) {
 		t.Errorf("after a resync: %+v", got)
 	}
 	c.refused("POST", "/api/v1/feeds/f/resync", accept, 409, "the loss was accepted for generation")
+	c.ok("POST", "/api/v1/feeds/f/resync", `{}`)
+	if got := c.table("u").Streams[0].Feed; got.Resync != metaapi.ResyncContinue || accept != fmt.Sprintf(`{"accept_loss":%d}`, got.Accepted) {
+		t.Errorf("a second resync has forgotten %s: %+v", accept, got)
+	}
 }
 
 func TestFeedRemembersItsGenerationFromBeforeVersion3(t *testing.T) {

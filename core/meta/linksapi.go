@@ -281,29 +281,29 @@ func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
 		ReachedMicros: r.ReachedMicros, LagMS: r.LagMS, BehindEntries: r.BehindEntries, HeldBytes: r.HeldBytes,
 		Bytes: r.Bytes, Records: r.Records, Mutations: r.Mutations, Conflicts: r.Conflicts, SinceUnixMS: r.SinceUnixMS,
 		LastError: r.LastError, LastErrorUnixMS: r.LastErrorUnixMS, Point: r.Point, Ahead: r.Ahead, Cuts: r.Cuts,
-		Generation: r.Generation, Settled: r.Settled, Throttled: r.Throttled,
+		Generation: r.Generation, Settled: r.Settled, Throttled: r.Throttled, Discarded: r.Discarded,
 	}
 }
 
 // retention returns what is left of a stream's retention limits.
 func (lm *linkMonitor) retention(t *metaapi.Table, s *metaapi.Stream, side *admin.LinkSide) *admin.Retention {
 	out := &admin.Retention{Unknown: side.States[admin.LinkUnreported] > 0}
-	if s.RetainBytes > 0 {
-		held := map[uint32]uint64{}
-		most := uint64(0)
-		for _, r := range lm.linkReports(t, metaapi.SideOut, s.Name) {
-			held[r.Node] += r.HeldBytes
-			most = max(most, held[r.Node])
+	held, most, spent := map[uint32]uint64{}, uint64(0), false
+	for _, r := range lm.linkReports(t, metaapi.SideOut, s.Name) {
+		held[r.Node] += r.HeldBytes
+		most, spent = max(most, held[r.Node]), spent || r.Discarded || r.State == metaapi.FeedStopped
+	}
+	left := func(n int64) *int64 {
+		if spent {
+			n = 0
 		}
-		left := max(0, int64(s.RetainBytes)-int64(most))
-		out.BytesLeft = &left
+		return new(max(0, n))
+	}
+	if s.RetainBytes > 0 {
+		out.BytesLeft = left(int64(s.RetainBytes) - int64(most))
 	}
 	if s.RetainSeconds > 0 && side.State != metaapi.LinkCatchingUp { // while catching up the log is released, so the lag is no measure
-		left := max(0, s.RetainSeconds-side.LagMS/1000)
-		if side.State == metaapi.FeedStopped {
-			left = 0
-		}
-		out.SecondsLeft = &left
+		out.SecondsLeft = left(s.RetainSeconds - side.LagMS/1000)
 	}
 	return out
 }

@@ -31,7 +31,7 @@ func resyncedFeed(named *metaapi.Stream, old *stream.State, fresh stream.State) 
 		return fresh
 	}
 	next := old.Resynced(named.Generation)
-	if named.Feed.Resync == metaapi.ResyncSkip {
+	if named.Feed.Resync == metaapi.ResyncSkip || old.Generation <= named.Feed.Accepted {
 		if old.Stopped() {
 			fresh.ChangeFeed = stream.ResyncedChangeFeed()
 			return fresh

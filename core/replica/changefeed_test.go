@@ -259,4 +259,14 @@ func TestResyncContinuesTheLogOfAFeed(t *testing.T) {
 	if s = resync(5, "skip"); s.Stopped() || s.Progress.Scanned <= before.Scanned || !s.ChangeFeed.Backfills[0].Prune {
 		t.Errorf("after an accepted loss: %+v", s)
 	}
+	// A generation that accepts a loss may be replaced before the partition hears of it.
+	g.GiveUpStream("feed/a", 5, math.MaxUint64, "a test")
+	testenv.Await(t, "the gap", func() bool { s := state(t, g, "feed/a"); return s.Stopped() })
+	for i, stopped := range []bool{true, false} {
+		accepted := 4 + 3*i
+		setTable(t, g, strings.Replace(tableWithFeed, `"generation":1,"feed":{`, fmt.Sprintf(`"generation":%d,"feed":{"resync":"continue","accepted":%d,`, 7+2*i, accepted), 1))
+		if s := state(t, g, "feed/a"); s.Stopped() != stopped {
+			t.Errorf("with the loss of generation %d accepted: %+v", accepted, s)
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -43,8 +44,8 @@ func (set streamSet) held() uint64 {
 	return index
 }
 
-// storedStream is the JSON under a stream's metadata key. In a log entry, a new Gap has only its
-// Reason and a new Archived lacks UpTo: both depend on the entry's index, and apply fills them in.
+// storedStream is the JSON under a stream's metadata key. In a log entry, a new Gap lacks From
+// and To, and a new Archived lacks UpTo: they depend on the entry's index, and apply fills them in.
 type storedStream struct {
 	Generation uint32          `json:"generation"`
 	Sent       place           `json:"sent"`
@@ -71,9 +72,10 @@ type place struct {
 }
 
 type storedGap struct {
-	Reason string `json:"reason"`
-	From   *place `json:"from,omitempty"`
-	To     *place `json:"to,omitempty"`
+	Reason string        `json:"reason"`
+	From   *place        `json:"from,omitempty"`
+	To     *place        `json:"to,omitempty"`
+	Since  hlc.Timestamp `json:"since_micros,omitempty"`
 }
 
 func placeOf(p stream.Position) place { return place{Epoch: p.Epoch, Index: p.Index, Part: p.Part} }
@@ -87,7 +89,7 @@ func encodeStream(s stream.State) []byte {
 	out.Feed, out.Backfill, out.Next = s.ChangeFeed, s.Progress.Backfill.Number, []byte(s.Progress.Backfill.Next)
 	out.Receipt = s.Progress.Receipt
 	if s.Gap != nil {
-		out.Gap = &storedGap{Reason: s.Gap.Reason}
+		out.Gap = &storedGap{Reason: s.Gap.Reason, Since: s.Gap.Since}
 		if s.Gap.To != (stream.Position{}) {
 			from, to := placeOf(s.Gap.From), placeOf(s.Gap.To)
 			out.Gap.From, out.Gap.To = &from, &to
@@ -109,7 +111,7 @@ func decodeStream(name string, raw []byte) (stream.State, error) {
 	s.ChangeFeed, s.Progress.Backfill = in.Feed, stream.Cursor{Number: in.Backfill, Next: string(in.Next)}
 	s.Progress.Receipt = in.Receipt
 	if in.Gap != nil {
-		s.Gap = &stream.Gap{Reason: in.Gap.Reason}
+		s.Gap = &stream.Gap{Reason: in.Gap.Reason, Since: in.Gap.Since}
 		if in.Gap.From != nil && in.Gap.To != nil {
 			s.Gap.From, s.Gap.To = in.Gap.From.at(in.Generation), in.Gap.To.at(in.Generation)
 		}
@@ -256,6 +258,9 @@ func startStream(name string, generation, epoch uint32, index uint64) stream.Sta
 func afterGap(s *stream.State, reason string, epoch uint32, index uint64) stream.State {
 	next := startStream(s.Name, s.Generation, epoch, index)
 	next.Gap, next.ChangeFeed = &stream.Gap{Reason: reason, From: s.Progress.Sent, To: next.Progress.Sent}, s.ChangeFeed
+	if s.Gap != nil && s.Gap.To == s.Progress.Sent { // the sink still lacks what the last gap took
+		next.Gap.Since = s.Gap.Since
+	}
 	return next
 }
 
@@ -294,6 +299,7 @@ func (a *applier) setStream(name string, raw []byte) error {
 	switch {
 	case want.Gap != nil && want.Gap.To == (stream.Position{}):
 		next := afterGap(&s, want.Gap.Reason, a.epoch(), a.index)
+		next.Gap.Since = cmp.Or(next.Gap.Since, want.Gap.Since)
 		if s.Gap != nil && s.Gap.To == s.Progress.Sent { // nothing was sent since the last gap: merge the two
 			next.Gap.From = s.Gap.From
 		}

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -249,7 +250,7 @@ func TestRetentionMakesAGap(t *testing.T) {
 			}
 			testenv.Await(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
 			s := state(t, g, "kafka/a")
-			if s.Gap.From != place1(1) || s.Gap.Reason == "" || s.Gap.To.Index < 2 || s.Progress.Sent.Compare(s.Gap.To) < 0 {
+			if s.Gap.From != place1(1) || s.Gap.Reason == "" || s.Gap.Since != 0 || s.Gap.To.Index < 2 || s.Progress.Sent.Compare(s.Gap.To) < 0 {
 				t.Fatalf("%+v of %+v", s.Gap, s)
 			}
 			// A reader that had everything up to the gap sees it in the next record.
@@ -451,7 +452,7 @@ func TestRecordsOfThePort(t *testing.T) {
 		if err != nil || got.Progress != s.Progress || got.Generation != 3 || (got.Gap == nil) != (s.Gap == nil) || got.Gap != nil && *got.Gap != *s.Gap {
 			t.Fatalf("%+v (%v), want %+v", got, err, s)
 		}
-		s.Gap = &stream.Gap{Reason: "r", From: place3(7), To: place3(30)}
+		s.Gap = &stream.Gap{Reason: "r", From: place3(7), To: place3(30), Since: 5}
 	}
 	a := advance{from: place3(1), to: place3(2), closed: 77, set: true}
 	for _, a.refused = range []int64{0, 5} {
@@ -594,4 +595,24 @@ func TestStreamGoesOnUnderOtherLeaders(t *testing.T) {
 		}
 	}
 	c.equalDigests()
+}
+
+func TestGapRemembersItsFirstEntry(t *testing.T) {
+	testenv.Slow(t)
+	c := newCluster(t, 1)
+	for _, n := range c.nodes {
+		n.stop()
+		n.opts = withTimelines
+		n.start()
+	}
+	c.table = publishing(`{"name":"kafka/a","generation":1,"retain_seconds":1}`)
+	c.create(1)
+	g := c.leader()
+	testenv.Await(t, "a gap", func() bool { return state(t, g, "kafka/a").Gap != nil })
+	first := *state(t, g, "kafka/a").Gap
+	testenv.Await(t, "another gap", func() bool { return state(t, g, "kafka/a").Gap.To != first.To })
+	s := state(t, g, "kafka/a")
+	if stored := fmt.Sprintf(`"since_micros":%d}`, first.Since); first.Since == 0 || !strings.Contains(string(encodeStream(s)), stored) {
+		t.Errorf("after %+v: %s", first, encodeStream(s))
+	}
 }

@@ -46,6 +46,7 @@ type tickTime struct {
 	mono     int64
 	wall     time.Time
 	diskFull bool
+	version3 bool // every member stores stream.Gap.Since
 }
 
 type confirmation struct {
@@ -187,17 +188,19 @@ const leastRetained = 1 << 20
 // release stops retaining the log for a stream that is over its limits. It records in s that the
 // stream continues from a log archive, or has a gap. The caller holds mu.
 func (t *streamTracker) release(s *stream.State, state *metadata, at tickTime) bool {
-	if u, ok := t.givenUp[s.Name]; ok && u.generation == s.Generation && u.index > s.Progress.Scanned {
-		s.Gap = &stream.Gap{Reason: u.reason}
-		return true
+	u, givenUp := t.givenUp[s.Name]
+	why := u.reason
+	if givenUp = givenUp && u.generation == s.Generation && u.index > s.Progress.Scanned; !givenUp {
+		if why = t.overdue(s, &state.table, at); why == "" {
+			return false
+		}
 	}
-	why := t.overdue(s, &state.table, at)
-	if why == "" {
-		return false
-	}
-	if since := t.lackingSince(s); since != 0 && t.archived(s, state, at) {
+	switch since := t.lackingSince(s); {
+	case !givenUp && since != 0 && t.archived(s, state, at):
 		s.Archived = &stream.Archived{Reason: why, Since: since}
-	} else {
+	case at.version3:
+		s.Gap = &stream.Gap{Reason: why, Since: since}
+	default:
 		s.Gap = &stream.Gap{Reason: why}
 	}
 	return true

@@ -39,7 +39,7 @@ func (g *Group) tickStreams() {
 	if !ok {
 		return
 	}
-	at := tickTime{term: term, mono: g.host.opts.Mono(), wall: g.host.opts.Wall(), diskFull: g.host.diskFull.Load()}
+	at := tickTime{term: term, mono: g.host.opts.Mono(), wall: g.host.opts.Wall(), diskFull: g.host.diskFull.Load(), version3: g.usesTimelines()}
 	muts, ok := g.streams.beginTick(state, at)
 	if !ok {
 		return

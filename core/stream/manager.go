@@ -120,11 +120,12 @@ func (f *feeding) fail(err error) {
 func (f *feeding) failure() Status {
 	s := Status{
 		Source: f.source, Name: f.wanted.Name, Generation: f.wanted.Generation, State: StateFailing, Why: f.failed.Error(), Since: f.since,
-		Confirmed: f.state.Progress, Read: f.state.Progress.Scanned, Archived: f.state.Archived,
+		Confirmed: f.state.Progress, Read: f.state.Progress.Scanned, Archived: f.state.Archived, Gap: f.state.Gap,
 	}
 	if f.oldest != 0 {
 		s.Lag = max(time.Since(f.oldest.Time()), 0)
 	}
+	s.countDiscarded(time.Now(), 0)
 	return s
 }
 

@@ -128,6 +128,22 @@ type Status struct {
 	Throttled bool
 }
 
+// Discarded reports whether the sink has confirmed nothing since its log was discarded.
+func (s *Status) Discarded() bool { return s.Gap != nil && s.Gap.To == s.Confirmed.Sent }
+
+// countDiscarded extends Lag to the discarded entries, which the sink still lacks. seen is the
+// timestamp of the first one, or 0 if the caller has not seen it. A stopped feed has no lag.
+func (s *Status) countDiscarded(now time.Time, seen hlc.Timestamp) {
+	if !s.Discarded() || s.State == StateStopped {
+		return
+	}
+	for _, since := range [...]hlc.Timestamp{s.Gap.Since, seen} {
+		if since != 0 {
+			s.Lag = max(s.Lag, now.Sub(since.Time()))
+		}
+	}
+}
+
 // Publisher tails one partition's log from a stream's progress, and sends the records to a sink.
 // Only one goroutine may call Run or Step; Status, Pause and Wake are safe for concurrent use.
 //
@@ -167,6 +183,7 @@ type Publisher struct {
 	broken    error // the next entry can't be read
 	oldest    hlc.Timestamp
 	inherited hlc.Timestamp // of the first entry that was unconfirmed when this term began; see dateBacklog
+	skipped   hlc.Timestamp // of the first entry that a gap has taken from this term, until one is confirmed
 	records   uint64
 	bytes     uint64
 	gap       *Gap
@@ -429,7 +446,7 @@ func (p *Publisher) confirm(now time.Time) {
 		p.confirmed, p.reached = s.progress, max(p.reached, s.hlc)
 		p.records += s.records
 		p.bytes += uint64(s.bytes)
-		p.failed, p.backoff, p.oldest, p.unchecked = nil, retry.Backoff{}, 0, false
+		p.failed, p.backoff, p.oldest, p.skipped, p.unchecked = nil, retry.Backoff{}, 0, 0, false
 	}
 	if p.confirmed != before {
 		p.confirmLog()
@@ -483,6 +500,9 @@ func (p *Publisher) follow() (why string) {
 		return ""
 	}
 	p.end()
+	if p.skipped = cmp.Or(p.skipped, p.oldest, p.reached, p.inherited); term != p.term {
+		p.skipped = 0
+	}
 	p.term, p.confirmed, p.reached, p.oldest, p.notBefore, p.failed = term, st.Progress, 0, 0, time.Time{}, nil
 	p.inherited = 0
 	if p.opts.Feed != nil {
@@ -644,6 +664,7 @@ func (p *Publisher) report(now time.Time, state, why string) {
 	if oldest != 0 && (!p.caughtUp || len(p.window) > 0) {
 		s.Lag = max(now.Sub(oldest.Time()), 0)
 	}
+	s.countDiscarded(now, p.skipped)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.status.State == state {

@@ -731,3 +731,32 @@ func TestStreamThatCannotBeOpenedHasALag(t *testing.T) {
 		}
 	})
 }
+
+// The sink still lacks what was discarded, so a gap must not make a paused stream look fresh.
+func TestLagCountsTheDiscardedLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		recorded  hlc.Timestamp
+		restarted bool
+	}{"below cluster version 3": {}, "after a restart": {start, true}} {
+		part := newPartition(writes(10, 100))
+		m := &fakeMember{part: part, applied: 10, term: 1}
+		paused := func() *stream.Publisher {
+			p := publisher(m, &fakeSink{}, nil)
+			p.Pause("maintenance")
+			return p
+		}
+		p, now := paused(), start.Time().Add(time.Hour)
+		p.Step(now)
+		for _, index := range []uint64{9, 10} {
+			gap := &stream.Gap{Reason: "too old", To: stream.Position{Generation: 1, Epoch: 1, Index: index}, Since: c.recorded}
+			part.states = append(part.states, fakeState{index, stream.State{Name: "kafka/t", Generation: 1, Progress: stream.Progress{Sent: gap.To, Scanned: index}, Gap: gap}})
+			if c.restarted {
+				p = paused()
+			}
+			p.Step(now)
+			if got := p.Status(); !got.Discarded() || got.Lag != time.Hour {
+				t.Errorf("%s, with the log discarded up to %d: %+v", name, index, got)
+			}
+		}
+	}
+}

@@ -4062,6 +4062,9 @@ components:
           items:
             $ref: "#/components/schemas/LinkCut"
           type: array
+        discarded:
+          description: its log was given up, and nothing is published since
+          type: boolean
         generation:
           description: of the stream; at the target, the number of the sync
           format: int64

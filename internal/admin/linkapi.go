@@ -135,6 +135,8 @@ type Link struct {
 	Automatic *Automatic `json:"automatic,omitempty"`
 	// Set only by pegasus link status, which lists change feeds among the links.
 	Feed bool `json:"feed,omitempty"`
+	// ResyncLoss is that of a Feed.
+	ResyncLoss string `json:"-"`
 }
 
 // Writable reports whether the link lets clients write at this cluster.
@@ -214,6 +216,7 @@ type LinkReport struct {
 	QueuedBytes     int               `json:"queued_bytes,omitempty"`  // read from Kafka and not stored yet
 	Unread          bool              `json:"unread,omitempty"`        // Kafka may have more records
 	Throttled       bool              `json:"throttled,omitempty"`     // a Kafka quota delays it; that is no failure
+	Discarded       bool              `json:"discarded,omitempty"`     // its log was given up, and nothing is published since
 	ReachedMicros   uint64            `json:"reached_micros,omitempty"`
 	LagMS           int64             `json:"lag_ms,omitempty"`
 	BehindEntries   uint64            `json:"behind_entries,omitempty"`

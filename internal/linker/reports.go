@@ -27,18 +27,21 @@ func (l *Linker) published(st *stream.Status) metaapi.LinkReport {
 		Side: metaapi.SideOut, Name: st.Name, Partition: keys.PartitionID{Table: st.Source.Table, Index: st.Source.Partition}, Partitions: st.Source.Partitions,
 		State: st.State, Why: st.Why, Index: st.Confirmed.Scanned, ReadIndex: st.Read, ReachedMicros: uint64(st.Reached), LagMS: st.Lag.Milliseconds(),
 		Bytes: st.Bytes, Records: st.Records, Throttled: st.Throttled, Generation: st.Generation, Settled: st.Settled,
+		Discarded: st.Discarded(),
 	}
 	if at, err := l.archive.LastError(st.Source.Table, st.Name); err != nil {
 		r.LastError, r.LastErrorUnixMS = err.Error(), at.UnixMilli()
 	}
-	if st.State == stream.StateGap { // the target has to resync
+	switch {
+	case st.State == stream.StateGap: // the target has to resync
 		r.State, r.Why = metaapi.LinkRunning, ""
 		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()
 		if strings.HasPrefix(st.Name, archive.StreamPrefix) {
 			r.LastError = "the log has a gap: " + st.Gap.Reason + "; run pegasus backup create, unless a backup was made since"
 		}
-	}
-	if st.State == stream.StateFailing {
+	case r.Discarded && st.State != stream.StateStopped:
+		r.LastError, r.LastErrorUnixMS = discardedText(st), st.Since.UnixMilli()
+	case st.State == stream.StateFailing:
 		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()
 	}
 	g := l.opts.Host.Group(r.Partition)
@@ -50,4 +53,16 @@ func (l *Linker) published(st *stream.Status) metaapi.LinkReport {
 		r.BehindEntries, r.HeldBytes = s.Applied-st.Confirmed.Scanned, g.LogBytesBehind(held.Released())
 	}
 	return r
+}
+
+// discardedText describes a stream that has lost log, and has published nothing since.
+func discardedText(st *stream.Status) string {
+	text := "the log was discarded (" + st.Gap.Reason + "), so "
+	if st.State == stream.StateFailing {
+		text = st.Why + "; " + text
+	}
+	if strings.HasPrefix(st.Name, archive.StreamPrefix) {
+		return text + "the archive will have a gap: run pegasus backup create once it works again"
+	}
+	return text + "the target will need a resync"
 }

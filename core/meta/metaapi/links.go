@@ -68,6 +68,9 @@ type Feed struct {
 	// Resync says how the current generation follows the one before, from cluster version 3 on.
 	// "" = it begins at the end of the log.
 	Resync FeedResync `json:"resync,omitempty"`
+	// Accepted is the last generation whose loss was accepted. A partition that is still in it, or
+	// in an earlier one, has missed a ResyncSkip.
+	Accepted uint32 `json:"accepted,omitempty"`
 	// Named is set if the current generation began at cluster version 3 or later. All of its records
 	// then have the origin header.
 	Named bool `json:"named,omitempty"`
@@ -195,6 +198,8 @@ type LinkReport struct {
 	Unread bool `json:"unread,omitempty"`
 	// Throttled: a quota of the brokers delays the partition. That is no failure, and does not change State.
 	Throttled bool `json:"throttled,omitempty"`
+	// Discarded: the log was given up, and nothing is published since. SideOut only.
+	Discarded bool `json:"discarded,omitempty"`
 	// ReachedMicros is the frontier: the source time (microseconds since 1970) up to which all writes
 	// have arrived. It advances even while the source is idle.
 	ReachedMicros uint64 `json:"reached_micros,omitempty"`

@@ -13,7 +13,7 @@ import (
 func FeedAsLink(f admin.Feed) admin.Link {
 	return admin.Link{
 		LinkPart: admin.LinkPart{Name: f.Name, Table: f.Table, Spec: f.Spec, Stream: &f.Stream},
-		TableID:  f.TableID, Paused: f.Paused, PausedAt: f.PausedAt, Out: &f.Out, Feed: true,
+		TableID:  f.TableID, Paused: f.Paused, PausedAt: f.PausedAt, Out: &f.Out, Feed: true, ResyncLoss: f.ResyncLoss,
 	}
 }
 
@@ -41,7 +41,16 @@ func (w Wording) stoppedText(k admin.Link) string {
 		return ""
 	}
 	return fmt.Sprintf("%d of %d partitions have STOPPED, and consumers miss their changes. To restart the feed with a snapshot "+
-		"(--dry-run says which deletes it lacks): pegasus link resync %s", k.Out.States[stream.StateStopped], k.Out.Partitions, k.Name+" --yes"+metaFlag(w.Metas))
+		"(--dry-run says which deletes it lacks): %s", k.Out.States[stream.StateStopped], k.Out.Partitions, restartCommand(k, w.Metas))
+}
+
+// restartCommand restarts a feed that has stopped. Below cluster version 3, the order matters.
+func restartCommand(k admin.Link, metas []string) string {
+	if k.ResyncLoss == "" || k.ResyncLoss == admin.ResyncDropsDeletes { // release 0.2.0 names no loss
+		return "pegasus link resync " + k.Name + metaFlag(metas) + ", if possible after pegasus cluster upgrade finalize: " +
+			"an earlier resync loses the missing deletes for good"
+	}
+	return "pegasus link resync " + k.Name + " --yes" + metaFlag(metas)
 }
 
 // OfFeed diagnoses a change feed of the cluster whose control plane is at metas.
@@ -64,7 +73,7 @@ func OfFeed(cluster string, metas []string, k admin.Link) admin.Diagnosis {
 	case admin.LinkPaused:
 		d.Fix = "pegasus link resume " + k.Name + metaFlag(metas)
 	case stream.StateStopped:
-		d.Fix = "pegasus link resync " + k.Name + " --yes" + metaFlag(metas)
+		d.Fix = restartCommand(k, metas)
 	case stream.StateFailing:
 		d.Stage, d.Fix = stageProduce, "correct the error; the feed retries by itself while its log is retained"
 		if resync := "pegasus link resync " + k.Name; strings.HasSuffix(s.Worst.Why, resync) { // its topic is gone

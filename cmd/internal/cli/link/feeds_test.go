@@ -49,3 +49,17 @@ func TestThrottledFeedIsHealthy(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+func TestStoppedFeedIsResyncedAfterFinalize(t *testing.T) {
+	for loss, early := range map[string]bool{"": true, admin.ResyncDropsDeletes: true, "some are lost": false} {
+		f := clitest.NewFake()
+		f.FeedList = []admin.Feed{{FeedPart: admin.FeedPart{Name: "f"}, ResyncLoss: loss, Out: admin.LinkSide{
+			State: metaapi.FeedStopped, States: map[string]int{metaapi.FeedStopped: 2}, Partitions: 2, Worst: &admin.LinkReport{},
+		}}}
+		for _, command := range []string{"link status f", "link why f"} {
+			if got := clitest.Run(t, f, "", command).Stdout; strings.Contains(got, "finalize") != early || strings.Contains(got, "--yes") == early {
+				t.Errorf("%s with the loss %q:\n%s", command, loss, got)
+			}
+		}
+	}
+}

@@ -127,7 +127,7 @@ func (v *verified) feedNotes() (lines []string) {
 	if v.Unattributed > 0 {
 		lines = append(lines,
 			units.Plural(v.Unattributed, "key")+" may be of another cluster that has the same links file: if so, add a feed with a new topic",
-			"only if this table once had those rows, publish their deletes: "+resync+" --sole-publisher")
+			"only if this table once had those rows, and no other cluster has used the topic: "+resync+" --sole-publisher")
 	}
 	if v.Feed && v.Report.Different > v.lasting+v.Unattributed {
 		lines = append(lines, "to publish the table's rows and the missing deletes: "+resync)
