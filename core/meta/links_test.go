@@ -260,10 +260,12 @@ func TestLinksStatus(t *testing.T) {
 		s.Reached.UnixMicro() != 10 || len(s.Reports) != 4 || s.Retention.Unknown || *s.Retention.BytesLeft != 0 || *s.Retention.SecondsLeft > 51 || *s.Retention.SecondsLeft < 45 {
 		t.Errorf("%+v %+v", s, s.Worst)
 	}
-	c.nodes[leader].links[3] = out(3, "paused", func(r *metaapi.LinkReport) { r.Discarded = true })
-	if left := side("a").Out.Retention; *left.SecondsLeft != 0 {
-		t.Errorf("%d seconds are left of a log that was discarded", *left.SecondsLeft)
+	c.nodes[leader].links[3] = out(3, "paused", func(r *metaapi.LinkReport) { r.LastError, r.LastErrorUnixMS = "later", 9 })
+	c.nodes[leader].links[0] = out(0, "paused", func(r *metaapi.LinkReport) { r.Discarded, r.LastError = true, "discarded" })
+	if s := side("a").Out; *s.Retention.SecondsLeft != 0 || s.LastError.LastError != "discarded" {
+		t.Errorf("%d seconds are left of a log that was discarded: %+v", *s.Retention.SecondsLeft, s.LastError)
 	}
+	c.nodes[leader].links[0] = out(0, "running", nil)
 	c.nodes[leader].links[3] = out(3, "gap", func(r *metaapi.LinkReport) { r.Why, r.LastError, r.LastErrorUnixMS = "it was seen", "no", 5 })
 	if s := side("a").Out; s.State != "gap" || s.Worst.Why != "it was seen" || s.LastError.LastError != "no" || s.States["gap"] != 1 {
 		t.Errorf("%+v", s)

@@ -209,7 +209,9 @@ func addReport(s *admin.LinkSide, r *admin.LinkReport) {
 	if s.Worst == nil || linkRank(r.State) > linkRank(s.Worst.State) || linkRank(r.State) == linkRank(s.Worst.State) && r.LagMS > s.Worst.LagMS {
 		s.Worst = r
 	}
-	if r.LastError != "" && (s.LastError == nil || r.LastErrorUnixMS > s.LastError.LastErrorUnixMS) {
+	// A discarded log comes before any later error.
+	if last := s.LastError; r.LastError != "" && (last == nil || r.Discarded && !last.Discarded ||
+		r.Discarded == last.Discarded && r.LastErrorUnixMS > last.LastErrorUnixMS) {
 		s.LastError = r
 	}
 }

@@ -76,6 +76,7 @@ type storedGap struct {
 	From   *place        `json:"from,omitempty"`
 	To     *place        `json:"to,omitempty"`
 	Since  hlc.Timestamp `json:"since_micros,omitempty"`
+	At     hlc.Timestamp `json:"at_micros,omitempty"`
 }
 
 func placeOf(p stream.Position) place { return place{Epoch: p.Epoch, Index: p.Index, Part: p.Part} }
@@ -89,7 +90,7 @@ func encodeStream(s stream.State) []byte {
 	out.Feed, out.Backfill, out.Next = s.ChangeFeed, s.Progress.Backfill.Number, []byte(s.Progress.Backfill.Next)
 	out.Receipt = s.Progress.Receipt
 	if s.Gap != nil {
-		out.Gap = &storedGap{Reason: s.Gap.Reason, Since: s.Gap.Since}
+		out.Gap = &storedGap{Reason: s.Gap.Reason, Since: s.Gap.Since, At: s.Gap.At}
 		if s.Gap.To != (stream.Position{}) {
 			from, to := placeOf(s.Gap.From), placeOf(s.Gap.To)
 			out.Gap.From, out.Gap.To = &from, &to
@@ -111,7 +112,7 @@ func decodeStream(name string, raw []byte) (stream.State, error) {
 	s.ChangeFeed, s.Progress.Backfill = in.Feed, stream.Cursor{Number: in.Backfill, Next: string(in.Next)}
 	s.Progress.Receipt = in.Receipt
 	if in.Gap != nil {
-		s.Gap = &stream.Gap{Reason: in.Gap.Reason, Since: in.Gap.Since}
+		s.Gap = &stream.Gap{Reason: in.Gap.Reason, Since: in.Gap.Since, At: in.Gap.At}
 		if in.Gap.From != nil && in.Gap.To != nil {
 			s.Gap.From, s.Gap.To = in.Gap.From.at(in.Generation), in.Gap.To.at(in.Generation)
 		}
@@ -299,7 +300,7 @@ func (a *applier) setStream(name string, raw []byte) error {
 	switch {
 	case want.Gap != nil && want.Gap.To == (stream.Position{}):
 		next := afterGap(&s, want.Gap.Reason, a.epoch(), a.index)
-		next.Gap.Since = cmp.Or(next.Gap.Since, want.Gap.Since)
+		next.Gap.Since, next.Gap.At = cmp.Or(next.Gap.Since, want.Gap.Since), want.Gap.At
 		if s.Gap != nil && s.Gap.To == s.Progress.Sent { // nothing was sent since the last gap: merge the two
 			next.Gap.From = s.Gap.From
 		}

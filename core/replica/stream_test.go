@@ -452,7 +452,7 @@ func TestRecordsOfThePort(t *testing.T) {
 		if err != nil || got.Progress != s.Progress || got.Generation != 3 || (got.Gap == nil) != (s.Gap == nil) || got.Gap != nil && *got.Gap != *s.Gap {
 			t.Fatalf("%+v (%v), want %+v", got, err, s)
 		}
-		s.Gap = &stream.Gap{Reason: "r", From: place3(7), To: place3(30), Since: 5}
+		s.Gap = &stream.Gap{Reason: "r", From: place3(7), To: place3(30), Since: 5, At: 6}
 	}
 	a := advance{from: place3(1), to: place3(2), closed: 77, set: true}
 	for _, a.refused = range []int64{0, 5} {
@@ -612,7 +612,7 @@ func TestGapRemembersItsFirstEntry(t *testing.T) {
 	first := *state(t, g, "kafka/a").Gap
 	testenv.Await(t, "another gap", func() bool { return state(t, g, "kafka/a").Gap.To != first.To })
 	s := state(t, g, "kafka/a")
-	if stored := fmt.Sprintf(`"since_micros":%d}`, first.Since); first.Since == 0 || !strings.Contains(string(encodeStream(s)), stored) {
+	if stored := fmt.Sprintf(`"since_micros":%d,"at_micros":%d}`, first.Since, s.Gap.At); first.Since == 0 || s.Gap.At <= first.At || !strings.Contains(string(encodeStream(s)), stored) {
 		t.Errorf("after %+v: %s", first, encodeStream(s))
 	}
 }

@@ -46,7 +46,7 @@ type tickTime struct {
 	mono     int64
 	wall     time.Time
 	diskFull bool
-	version3 bool // every member stores stream.Gap.Since
+	version3 bool // every member stores the times of a stream.Gap
 }
 
 type confirmation struct {
@@ -199,7 +199,7 @@ func (t *streamTracker) release(s *stream.State, state *metadata, at tickTime) b
 	case !givenUp && since != 0 && t.archived(s, state, at):
 		s.Archived = &stream.Archived{Reason: why, Since: since}
 	case at.version3:
-		s.Gap = &stream.Gap{Reason: why, Since: since}
+		s.Gap = &stream.Gap{Reason: why, Since: since, At: hlc.Of(at.wall)}
 	default:
 		s.Gap = &stream.Gap{Reason: why}
 	}

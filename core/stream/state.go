@@ -49,8 +49,9 @@ type Gap struct {
 	Reason string
 	From   Position // the sink confirmed all records up to here
 	To     Position // the stream resumes after here; no record has this position
-	// Since is the timestamp of the first discarded entry, or 0 if it was not recorded.
-	Since hlc.Timestamp
+	// Since is the timestamp of the first discarded entry, and At the time of the last discard. Each
+	// is 0 if it was not recorded.
+	Since, At hlc.Timestamp
 }
 
 // LogEntry is an applied entry of a partition's log. Data is the input to [Cutter.Cut]; it is

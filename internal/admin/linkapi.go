@@ -135,8 +135,8 @@ type Link struct {
 	Automatic *Automatic `json:"automatic,omitempty"`
 	// Set only by pegasus link status, which lists change feeds among the links.
 	Feed bool `json:"feed,omitempty"`
-	// ResyncLoss is that of a Feed.
-	ResyncLoss string `json:"-"`
+	// FeedStatus is the feed that this stands for, if Feed is set in this process.
+	FeedStatus *Feed `json:"-"`
 }
 
 // Writable reports whether the link lets clients write at this cluster.

@@ -35,12 +35,12 @@ func (l *Linker) published(st *stream.Status) metaapi.LinkReport {
 	switch {
 	case st.State == stream.StateGap: // the target has to resync
 		r.State, r.Why = metaapi.LinkRunning, ""
-		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()
+		r.LastError, r.LastErrorUnixMS = st.Why, discardedAt(st)
 		if strings.HasPrefix(st.Name, archive.StreamPrefix) {
 			r.LastError = "the log has a gap: " + st.Gap.Reason + "; run pegasus backup create, unless a backup was made since"
 		}
 	case r.Discarded && st.State != stream.StateStopped:
-		r.LastError, r.LastErrorUnixMS = discardedText(st), st.Since.UnixMilli()
+		r.LastError, r.LastErrorUnixMS = discardedText(st), discardedAt(st)
 	case st.State == stream.StateFailing:
 		r.LastError, r.LastErrorUnixMS = st.Why, st.Since.UnixMilli()
 	}
@@ -53,6 +53,14 @@ func (l *Linker) published(st *stream.Status) metaapi.LinkReport {
 		r.BehindEntries, r.HeldBytes = s.Applied-st.Confirmed.Scanned, g.LogBytesBehind(held.Released())
 	}
 	return r
+}
+
+// discardedAt dates a stream's gap. One that has no time of its own looks new after each restart.
+func discardedAt(st *stream.Status) (unixMS int64) {
+	if st.Gap.At == 0 {
+		return st.Since.UnixMilli()
+	}
+	return st.Gap.At.Time().UnixMilli()
 }
 
 // discardedText describes a stream that has lost log, and has published nothing since.

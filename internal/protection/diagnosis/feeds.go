@@ -13,7 +13,7 @@ import (
 func FeedAsLink(f admin.Feed) admin.Link {
 	return admin.Link{
 		LinkPart: admin.LinkPart{Name: f.Name, Table: f.Table, Spec: f.Spec, Stream: &f.Stream},
-		TableID:  f.TableID, Paused: f.Paused, PausedAt: f.PausedAt, Out: &f.Out, Feed: true, ResyncLoss: f.ResyncLoss,
+		TableID:  f.TableID, Paused: f.Paused, PausedAt: f.PausedAt, Out: &f.Out, Feed: true, FeedStatus: &f,
 	}
 }
 
@@ -44,13 +44,19 @@ func (w Wording) stoppedText(k admin.Link) string {
 		"(--dry-run says which deletes it lacks): %s", k.Out.States[stream.StateStopped], k.Out.Partitions, restartCommand(k, w.Metas))
 }
 
-// restartCommand restarts a feed that has stopped. Below cluster version 3, the order matters.
+// restartCommand restarts a feed that has stopped. A resync below cluster version 3 puts the missing
+// deletes out of reach.
 func restartCommand(k admin.Link, metas []string) string {
-	if k.ResyncLoss == "" || k.ResyncLoss == admin.ResyncDropsDeletes { // release 0.2.0 names no loss
-		return "pegasus link resync " + k.Name + metaFlag(metas) + ", if possible after pegasus cluster upgrade finalize: " +
-			"an earlier resync loses the missing deletes for good"
+	resync := "pegasus link resync " + k.Name + " --yes" + metaFlag(metas)
+	const sole = "; add --sole-publisher if no other cluster has used the topic, or rows from below cluster version 3 get no delete"
+	switch f := k.FeedStatus; {
+	case f == nil:
+	case f.ResyncLoss == "" || f.ResyncLoss == admin.ResyncDropsDeletes: // release 0.2.0 names no loss
+		return "first pegasus cluster upgrade finalize, or the missing deletes are lost for good; then " + resync + sole
+	case f.UnnamedGeneration != 0:
+		return resync + sole
 	}
-	return "pegasus link resync " + k.Name + " --yes" + metaFlag(metas)
+	return resync
 }
 
 // OfFeed diagnoses a change feed of the cluster whose control plane is at metas.

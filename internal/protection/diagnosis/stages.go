@@ -41,6 +41,9 @@ func diagnose(out, in *admin.LinkSide) (d admin.Diagnosis) {
 			cure := cureOf(s.Worst)
 			d.Stage, d.What, d.Fix = cmp.Or(cure.stage, stageApply), fmt.Sprintf("partition %d is %s: %s", s.Worst.Partition, s.State, s.Worst.Why), cure.Fix
 		}
+		if s.LastError != nil && s.LastError.Discarded {
+			d.What += "; the log was discarded meanwhile, so a resync will follow"
+		}
 		d.LagMS = s.LagMS
 		return d
 	}

@@ -15,7 +15,7 @@ var linkLabels = []string{"side", "name", "table", "partition"}
 
 var (
 	linkState = gauge("pegasus_link_state", "1 for the current state of a partition of a link.", append(linkLabels, "state")...)
-	linkLag   = gauge("pegasus_link_lag_seconds", "Replication lag of a link, valid even without writes. Compare it with your recovery point objective (RPO). A target has none while it does not know, nor has a feed that has stopped.", linkLabels...)
+	linkLag   = gauge("pegasus_link_lag_seconds", "Replication lag of a link, valid even without writes. Compare it with your recovery point objective (RPO). A target has none while it does not know, nor has a stopped partition of a feed.", linkLabels...)
 	linkHeld  = gauge("pegasus_link_held_bytes", "Bytes of log retained for a stream because they are not published yet.", linkLabels...)
 	linkLeft  = gauge("pegasus_link_behind_entries", "Backlog of log entries that are not published yet.", linkLabels...)
 	linkBytes = counter("pegasus_link_bytes_total", "Bytes published by the source or applied by the target.", linkLabels...)

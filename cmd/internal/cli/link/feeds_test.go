@@ -53,11 +53,11 @@ func TestThrottledFeedIsHealthy(t *testing.T) {
 func TestStoppedFeedIsResyncedAfterFinalize(t *testing.T) {
 	for loss, early := range map[string]bool{"": true, admin.ResyncDropsDeletes: true, "some are lost": false} {
 		f := clitest.NewFake()
-		f.FeedList = []admin.Feed{{FeedPart: admin.FeedPart{Name: "f"}, ResyncLoss: loss, Out: admin.LinkSide{
+		f.FeedList = []admin.Feed{{FeedPart: admin.FeedPart{Name: "f"}, ResyncLoss: loss, UnnamedGeneration: 7, Out: admin.LinkSide{
 			State: metaapi.FeedStopped, States: map[string]int{metaapi.FeedStopped: 2}, Partitions: 2, Worst: &admin.LinkReport{},
 		}}}
 		for _, command := range []string{"link status f", "link why f"} {
-			if got := clitest.Run(t, f, "", command).Stdout; strings.Contains(got, "finalize") != early || strings.Contains(got, "--yes") == early {
+			if got := clitest.Run(t, f, "", command).Stdout; strings.Contains(got, "finalize") != early || !strings.Contains(got, "--sole-publisher") {
 				t.Errorf("%s with the loss %q:\n%s", command, loss, got)
 			}
 		}
