@@ -373,7 +373,7 @@ func TestLossIsCountedFromWhatTheTargetHasApplied(t *testing.T) {
 
 func TestFeedIsShownButProtectsNothing(t *testing.T) {
 	w := newWorld(t)
-	w.feeds = []admin.Feed{{FeedPart: admin.FeedPart{Name: "f", Table: "users"}, TableID: 1, Out: *side("stopped", 0)}}
+	w.feeds = []admin.Feed{{FeedPart: admin.FeedPart{Name: "f", Table: "users"}, TableID: 1, Out: *side("stopped", 0), ResyncLoss: "some are lost"}}
 	p := w.ask(w.monitor())
 	if len(p.Flows) != 1 || p.Flows[0].Fix != "pegasus link resync f --yes --meta paris:1" || p.Tables[0].Status != admin.Unprotected {
 		t.Errorf("got %+v", p)
