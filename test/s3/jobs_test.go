@@ -87,7 +87,8 @@ func TestEveryJobSurvivesAFaultyServer(t *testing.T) {
 
 	c.Pegasus("backup", "verify", backups, "latest", "--rows")
 	c.Pegasus("backup", "rehearse", "--from", backups, "--wait")
-	c.Pegasus("restore", "start", "--table", "latest", "--source", "users", "--from", backups, "--at", "latest", "--wait")
+	// The status promises --exact. The last cut may be before the writes.
+	c.Pegasus("restore", "start", "--table", "latest", "--source", "users", "--from", backups, "--exact", "latest", "--wait")
 	wantRows(t, c, "latest", rows)
 
 	local := "file://" + filepath.Join(t.TempDir(), "copy")
