@@ -132,6 +132,17 @@ func TestSolePublisherHoldsForOneResync(t *testing.T) {
 			t.Errorf("after a resync with %t: %+v", sole, got)
 		}
 	}
-	c.leader().lead.state.version.Acknowledged = metaapi.Version2
+}
+
+func TestSolePublisherNeedsClusterVersion3(t *testing.T) {
+	old, third := oldCluster(t)
+	c := linkCluster{old}
+	c.restartWith(1, false)
+	c.restartWith(2, false)
+	*third = metaapi.Versions{Supported: metaapi.Version3, Stored: metaapi.Version2}
+	c.ok("POST", finalize, `{"cluster_version":2}`)
+	c.ok("POST", "/api/v1/tables", `{"name":"u","partitions":2,"replicas":1}`)
+	c.step(5 * time.Second)
+	c.ok("PUT", "/api/v1/links", feedSet("f", "u", ""))
 	c.refused("POST", "/api/v1/feeds/f/resync", `{"sole_publisher":true}`, 409, "upgrade finalize first")
 }
