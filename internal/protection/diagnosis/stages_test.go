@@ -123,3 +123,15 @@ func TestBacklogIsNotBlamedOnTheSource(t *testing.T) {
 		t.Error(note)
 	}
 }
+
+func TestDiagnosisNamesADiscardedLog(t *testing.T) {
+	for _, state := range []string{admin.LinkPaused, "failing"} {
+		for _, discarded := range []bool{false, true} {
+			r := &admin.LinkReport{State: state, Discarded: discarded}
+			d := diagnose(&admin.LinkSide{State: state, Worst: r, LastError: r}, nil)
+			if strings.Contains(d.What, "discarded") != discarded {
+				t.Errorf("%+v: %s", r, d.What)
+			}
+		}
+	}
+}
