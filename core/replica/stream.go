@@ -259,11 +259,14 @@ func startStream(name string, generation, epoch uint32, index uint64) stream.Sta
 func afterGap(s *stream.State, reason string, epoch uint32, index uint64) stream.State {
 	next := startStream(s.Name, s.Generation, epoch, index)
 	next.Gap, next.ChangeFeed = &stream.Gap{Reason: reason, From: s.Progress.Sent, To: next.Progress.Sent}, s.ChangeFeed
-	if s.Gap != nil && s.Gap.To == s.Progress.Sent { // the sink still lacks what the last gap took
+	if atGap(s) {
 		next.Gap.Since = s.Gap.Since
 	}
 	return next
 }
+
+// atGap reports whether a stream has sent nothing since its last gap.
+func atGap(s *stream.State) bool { return s.Gap != nil && s.Gap.To == s.Progress.Sent }
 
 // epoch returns the partition's stream epoch at the entry that is being applied.
 func (a *applier) epoch() uint32 {
@@ -301,7 +304,7 @@ func (a *applier) setStream(name string, raw []byte) error {
 	case want.Gap != nil && want.Gap.To == (stream.Position{}):
 		next := afterGap(&s, want.Gap.Reason, a.epoch(), a.index)
 		next.Gap.Since, next.Gap.At = cmp.Or(next.Gap.Since, want.Gap.Since), want.Gap.At
-		if s.Gap != nil && s.Gap.To == s.Progress.Sent { // nothing was sent since the last gap: merge the two
+		if atGap(&s) { // merge the two
 			next.Gap.From = s.Gap.From
 		}
 		a.g.logger.Warn("stream has a gap", "stream", name, "reason", next.Gap.Reason, "from", next.Gap.From.String(), "to", next.Gap.To.String())

@@ -188,15 +188,16 @@ const leastRetained = 1 << 20
 // release stops retaining the log for a stream that is over its limits. It records in s that the
 // stream continues from a log archive, or has a gap. The caller holds mu.
 func (t *streamTracker) release(s *stream.State, state *metadata, at tickTime) bool {
-	u, givenUp := t.givenUp[s.Name]
+	u, ok := t.givenUp[s.Name]
+	unreadable := ok && u.generation == s.Generation && u.index > s.Progress.Scanned
 	why := u.reason
-	if givenUp = givenUp && u.generation == s.Generation && u.index > s.Progress.Scanned; !givenUp {
+	if !unreadable {
 		if why = t.overdue(s, &state.table, at); why == "" {
 			return false
 		}
 	}
 	switch since := t.lackingSince(s); {
-	case !givenUp && since != 0 && t.archived(s, state, at):
+	case !unreadable && since != 0 && t.archived(s, state, at):
 		s.Archived = &stream.Archived{Reason: why, Since: since}
 	case at.version3:
 		s.Gap = &stream.Gap{Reason: why, Since: since, At: hlc.Of(at.wall)}
