@@ -4063,7 +4063,7 @@ components:
             $ref: "#/components/schemas/LinkCut"
           type: array
         discarded:
-          description: its log was given up, and nothing is published since
+          description: log was discarded, and nothing has been published since
           type: boolean
         generation:
           description: of the stream; at the target, the number of the sync

@@ -216,7 +216,7 @@ type LinkReport struct {
 	QueuedBytes     int               `json:"queued_bytes,omitempty"`  // read from Kafka and not stored yet
 	Unread          bool              `json:"unread,omitempty"`        // Kafka may have more records
 	Throttled       bool              `json:"throttled,omitempty"`     // a Kafka quota delays it; that is no failure
-	Discarded       bool              `json:"discarded,omitempty"`     // its log was given up, and nothing is published since
+	Discarded       bool              `json:"discarded,omitempty"`     // log was discarded, and nothing has been published since
 	ReachedMicros   uint64            `json:"reached_micros,omitempty"`
 	LagMS           int64             `json:"lag_ms,omitempty"`
 	BehindEntries   uint64            `json:"behind_entries,omitempty"`

@@ -198,7 +198,7 @@ type LinkReport struct {
 	Unread bool `json:"unread,omitempty"`
 	// Throttled: a quota of the brokers delays the partition. That is no failure, and does not change State.
 	Throttled bool `json:"throttled,omitempty"`
-	// Discarded: the log was given up, and nothing is published since. SideOut only.
+	// Discarded: log was discarded, and nothing has been published since. SideOut only.
 	Discarded bool `json:"discarded,omitempty"`
 	// ReachedMicros is the frontier: the source time (microseconds since 1970) up to which all writes
 	// have arrived. It advances even while the source is idle.

@@ -48,11 +48,12 @@ func (w Wording) stoppedText(k admin.Link) string {
 // deletes out of reach.
 func restartCommand(k admin.Link, metas []string) string {
 	resync := "pegasus link resync " + k.Name + " --yes" + metaFlag(metas)
-	const sole = "; add --sole-publisher if no other cluster has used the topic, or rows from below cluster version 3 get no delete"
+	const sole = ". Rows from below cluster version 3 get a delete only with --sole-publisher. " +
+		"Never add it if another cluster has used the topic: consumers could lose that cluster's rows"
 	switch f := k.FeedStatus; {
 	case f == nil:
 	case f.ResyncLoss == "" || f.ResyncLoss == admin.ResyncDropsDeletes: // release 0.2.0 names no loss
-		return "first pegasus cluster upgrade finalize, or the missing deletes are lost for good; then " + resync + sole
+		return "first run pegasus cluster upgrade finalize, because an earlier resync loses deletes for good; then " + resync + sole
 	case f.UnnamedGeneration != 0:
 		return resync + sole
 	}
