@@ -60,6 +60,16 @@ func (a *archived) wantTables(names ...string) {
 	}
 }
 
+// copyFolder returns a copy of the folder for a test to damage. The cluster would store a missing
+// list of tables again, even shortly after archive stop.
+func (a *archived) copyFolder() string {
+	dir := filepath.Join(a.t.TempDir(), "copy")
+	testenv.Eventually(a.t, "a copy of the folder", func(context.Context) error { // a temporary file can vanish
+		return errors.Join(os.RemoveAll(dir), os.CopyFS(dir, os.DirFS(a.dir)))
+	})
+	return dir
+}
+
 // awaitCut returns a time after everything so far, once the folder at dir can restore all tables to it.
 func awaitCut(t *testing.T, dir string) (at string) {
 	since := hlc.Of(time.Now())
@@ -225,11 +235,10 @@ func TestClusterRestoreNamesWhatIsLost(t *testing.T) {
 	fresh.wantTables()
 
 	old.ok("archive stop --all --to "+old.url, "")
-	lists := filepath.Join(old.dir, "table-lists")
-	testenv.Must(t, os.Rename(lists, lists+".away"))
-	fresh.pegasus("restore cluster --skip-unrestorable --at "+at+" --from "+old.url, app.ExitFailed, "are unknown")
-	fresh.pegasus("backup verify "+old.url, app.ExitUnhealthy, "can be restored only one by one")
-	testenv.Must(t, os.Rename(lists+".away", lists))
+	unlisted := old.copyFolder()
+	testenv.Must(t, os.RemoveAll(filepath.Join(unlisted, "table-lists")))
+	fresh.pegasus("restore cluster --skip-unrestorable --at "+at+" --from file://"+unlisted, app.ExitFailed, "are unknown")
+	fresh.pegasus("backup verify file://"+unlisted, app.ExitUnhealthy, "can be restored only one by one")
 	fresh.ok("restore cluster --wait --skip-unrestorable --at "+at+" --from "+old.url, "warning: table unarchived cannot be restored")
 	fresh.wantTables("good")
 	fresh.ok("kv get good k s", "v")
@@ -254,13 +263,9 @@ func TestANewTableIsNeitherAllThatIsCheckedNorLeftOut(t *testing.T) {
 	a.ok("backup copy "+a.url+" latest "+copied, "")
 	a.ok("backup ls "+copied, " old ")
 
-	// The cluster would store its current list again.
 	a.ok("backup schedule rm all", "")
 	a.ok("archive stop --all --to "+a.url, "")
-	left := filepath.Join(t.TempDir(), "left")
-	testenv.Eventually(t, "a copy of the folder", func(context.Context) error {
-		return errors.Join(os.RemoveAll(left), os.CopyFS(left, os.DirFS(a.dir)))
-	})
+	left := a.copyFolder()
 	lists, err := filepath.Glob(filepath.Join(left, "table-lists/*/*.json"))
 	testenv.Must(t, err)
 	for _, list := range lists {
