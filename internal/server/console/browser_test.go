@@ -37,7 +37,16 @@ var browser = sync.OnceValues(func() (context.Context, error) {
 	)
 	allocator, stop := chromedp.NewExecAllocator(context.Background(), options...)
 	ctx, cancel := chromedp.NewContext(allocator)
-	closeBrowser = func() { cancel(); stop() }
+	closeBrowser = func() {
+		// A browser that is killed leaves its temporary files behind.
+		closing, done := context.WithTimeout(ctx, patience)
+		defer done()
+		if err := chromedp.Cancel(closing); err != nil {
+			fmt.Fprintln(os.Stderr, "close the browser:", err)
+		}
+		cancel()
+		stop()
+	}
 	return ctx, chromedp.Do(ctx)
 })
 

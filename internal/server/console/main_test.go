@@ -13,7 +13,8 @@ var (
 	shots  = flag.String("screenshots", "", "directory for a screenshot of each page that a test sees")
 )
 
-func TestMain(m *testing.M) { rig.Main(m, closeBrowser) }
+// closeBrowser gets its value only when a test starts the browser.
+func TestMain(m *testing.M) { rig.Main(m, func() { closeBrowser() }) }
 
 func must(t *testing.T, err error) {
 	t.Helper()
