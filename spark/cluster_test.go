@@ -53,7 +53,9 @@ func TestStandaloneCluster(t *testing.T) {
 		"--jars", absolute(t, "connector/target/pegasus-spark.jar"), "--files", filepath.Join(dir, "backup.key"),
 	}
 	for _, setting := range []string{
-		"spark.executor.cores=1", "spark.executor.memory=512m", "spark.executor.extraJavaOptions=" + jvmOptions,
+		"spark.executor.cores=1", "spark.executor.memory=512m",
+		// A killed executor leaves the native libraries that it has unpacked.
+		"spark.executor.extraJavaOptions=" + jvmOptions + " -Djava.io.tmpdir=" + c.home,
 		"spark.ui.enabled=false", "spark.driver.host=127.0.0.1", "spark.locality.wait=0", "spark.sql.shuffle.partitions=2",
 		"spark.sql.warehouse.dir=" + filepath.Join(out, "warehouse"), "spark.hadoop.fs.defaultFS=" + remote,
 		"spark.sql.catalog.east=io.github.pegasuskv.spark.PegasusCatalog",
