@@ -24,6 +24,7 @@ func TestEvictedEntriesStayReadable(t *testing.T) {
 	}
 }
 
+//suite:norace
 func TestShortLogsAreFlushedEarly(t *testing.T) {
 	opts := Options{FS: vfs.NewMem(), GrowWithLogs: true}
 	s := mustOpen(t, opts)
