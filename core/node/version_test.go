@@ -22,15 +22,19 @@ func TestClusterVersionIsStoredAndNeverFalls(t *testing.T) {
 	}
 }
 
-func TestGoldenIdentity3(t *testing.T) {
-	const golden = `{"version":3,"cluster":"c1","node":3,"incarnation":"inc","cluster_uuid":"uuid","cluster_id":7}`
-	files := newMemFiles()
-	if err := files.Replace("identity.json", []byte(golden+"\n")); err != nil {
-		t.Fatal(err)
-	}
-	id, err := OpenIdentity(files, "c1", 3, nil)
-	want := identityRecord{Version: 3, Cluster: "c1", Node: 3, Incarnation: "inc", ClusterUUID: "uuid", ClusterID: 7}
-	if err != nil || id.rec != want {
-		t.Errorf("%+v, %v", id, err)
+func TestGoldenIdentity3And4(t *testing.T) {
+	for version, golden := range map[metaapi.ClusterVersion]string{
+		3: `{"version":3,"cluster":"c1","node":3,"incarnation":"inc","cluster_uuid":"uuid","cluster_id":7}`,
+		4: `{"version":4,"cluster":"c1","node":3,"incarnation":"inc","cluster_uuid":"uuid","cluster_id":7}`,
+	} {
+		files := newMemFiles()
+		if err := files.Replace("identity.json", []byte(golden+"\n")); err != nil {
+			t.Fatal(err)
+		}
+		id, err := OpenIdentity(files, "c1", 3, nil)
+		want := identityRecord{Version: version, Cluster: "c1", Node: 3, Incarnation: "inc", ClusterUUID: "uuid", ClusterID: 7}
+		if err != nil || id.rec != want {
+			t.Errorf("%+v, %v", id, err)
+		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // Protocol versions that this build speaks. Both sides use the highest that both know. They
-// are the cluster versions that it supports; the frames of versions 1 and 2 are the same.
+// are the cluster versions that it supports; the frames of all versions are the same.
 const (
 	protocolNewest = int(metaapi.NewestVersion)
 	protocolOldest = 1

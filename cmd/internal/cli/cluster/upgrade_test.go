@@ -1,6 +1,7 @@
 package cluster_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -11,18 +12,18 @@ import (
 )
 
 func TestFinalizeNeedsConfirmation(t *testing.T) {
-	f := clitest.NewFake()
+	f, finalize := clitest.NewFake(), fmt.Sprint("finalize version ", metaapi.NewestVersion)
 	for _, row := range []struct {
 		line, want string
 		code       int
 		version    metaapi.ClusterVersion
 	}{
 		{"cluster upgrade status", "ready", 0, 1},
-		{"cluster upgrade finalize --dry-run", "finalize version 3", 0, 1},
+		{"cluster upgrade finalize --dry-run", finalize, 0, 1},
 		{"cluster upgrade finalize", "no node can be rolled back: add --yes", 3, 1},
-		{"cluster upgrade finalize --yes", "finalize version 3", 0, 3},
-		{"cluster upgrade finalize", "already finalized", 0, 3},
-		{"cluster upgrade status", "finalized", 0, 3},
+		{"cluster upgrade finalize --yes", finalize, 0, metaapi.NewestVersion},
+		{"cluster upgrade finalize", "already finalized", 0, metaapi.NewestVersion},
+		{"cluster upgrade status", "finalized", 0, metaapi.NewestVersion},
 	} {
 		got := clitest.Run(t, f, "", row.line)
 		version := f.ClusterInfo.ClusterVersion.OrFirst()
