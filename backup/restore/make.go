@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/internal/pacer"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // tableBytes is about the size of the files that are made: what is repeated after a crash. Tests make smaller ones.
@@ -194,7 +195,7 @@ func (m *maker) source(ctx context.Context, from *store.Store, p *manifest.Parti
 }
 
 // errBase marks damage in the backup, which an older one may not have.
-var errBase = errors.New("the base backup cannot be used")
+var errBase = errcode.New(errcode.BaseDamaged, "the base backup cannot be used")
 
 // noteRows records that the backup's rows are damaged, if err says so.
 func (m *maker) noteRows(ctx context.Context, from *store.Store, err error) error {

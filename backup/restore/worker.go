@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -248,9 +249,9 @@ func (r *run) bring(ctx context.Context, s *store.Store) error {
 	return r.h.Enter(ctx, "opening", openWithin, "the digests match; opening the table to clients", &r.saved)
 }
 
-// blamesBase reports whether a node has found the backup damaged. Nodes send errors as text.
+// blamesBase reports whether a node has found the backup damaged.
 func blamesBase(err error) bool {
-	return errors.Is(err, load.ErrRefused) && strings.Contains(err.Error(), errBase.Error())
+	return errors.Is(err, load.ErrRefused) && errcode.Of(err) == errcode.BaseDamaged
 }
 
 // fallBack removes what was made from a damaged base, and chooses an older one.

@@ -7,11 +7,12 @@ import (
 	"io/fs"
 
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // ErrNotMounted means that an address does not lead to the folder that it led to before, as when a
 // share is unmounted and leaves an empty mount point. It is an outage: the folder may come back.
-var ErrNotMounted = errors.New("it is not the backup folder that was there before")
+var ErrNotMounted = errcode.New(errcode.NotMounted, "it is not the backup folder that was there before")
 
 // Identity tells this folder from others that have been at its address. A copy of a folder shares it.
 func (s *Store) Identity() string {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Names of the folder.
@@ -29,7 +30,7 @@ var (
 	// ErrNoStore: the folder holds no backups.
 	ErrNoStore = errors.New("not a backup folder")
 	// ErrForeign: the folder belongs to another cluster (B4).
-	ErrForeign = errors.New("the folder belongs to another cluster")
+	ErrForeign = errcode.New(errcode.ForeignFolder, "the folder belongs to another cluster")
 	// ErrNoBackup: there is no backup of that ID.
 	ErrNoBackup = errors.New("no such backup")
 )

@@ -8,6 +8,8 @@ import (
 	"iter"
 	"os"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 var (
@@ -15,7 +17,7 @@ var (
 	// again later; nothing has been done, or it is as if it had not.
 	ErrUnavailable = errors.New("remote files are unavailable")
 	// ErrFull: a quota or the space is used up. It takes an operator.
-	ErrFull = errors.New("no space is left, or a quota is reached")
+	ErrFull = errcode.New(errcode.StorageFull, "no space is left, or a quota is reached")
 	// ErrReadOnly: the storage serves reads and refuses all writes. The error also wraps fs.ErrPermission
 	// if that is permanent (a snapshot, a read-only mount), or ErrUnavailable if it may pass (safe mode).
 	ErrReadOnly = errors.New("the storage is read-only")

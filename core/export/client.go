@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Leaders finds the data port of the node that leads a partition. Known may be what was found before and is not right any more, "" = nothing.
@@ -93,7 +94,7 @@ func (e *RefusedError) Error() string {
 }
 
 // errToken is wrapped if Options.Token fails. Retrying would only hide that.
-var errToken = errors.New("read the token of the link")
+var errToken = errcode.New(errcode.TokenRefused, "read the token of the link")
 
 // stallAfter is how long a request may fail before that is worth showing: longer than an election.
 const stallAfter = 10 * time.Second

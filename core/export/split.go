@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // PathSkipSplits takes a SkipSplitsQuery.
@@ -56,7 +57,7 @@ func (e *SplitError) Error() string {
 
 // Unwrap makes it a refusal, which a Client does not retry.
 func (e *SplitError) Unwrap() error {
-	return &RefusedError{Status: http.StatusConflict, Message: e.Error()}
+	return errcode.With(errcode.Splitting, &RefusedError{Status: http.StatusConflict, Message: e.Error()})
 }
 
 // Class returns the keys of the partition.

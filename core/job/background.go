@@ -1,6 +1,7 @@
 package job
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Worker does the jobs of one kind in goroutines: Background makes a Runner of it. Its methods are called on the member that leads, for
@@ -121,6 +124,12 @@ func (h *Handle) Retrying(err error) {
 	h.retrying = err
 }
 
+func (h *Handle) retryCode() errcode.Code {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return errcode.Of(h.retrying)
+}
+
 // Stoppable says whether a decided job has a point ahead at which it can stop, and reports whether
 // it was cancelled. Run then returns ErrStopped at that point.
 func (h *Handle) Stoppable(ahead bool) (cancelled bool) {
@@ -162,9 +171,13 @@ func (h *Handle) fold(j *Job, last bool) {
 		j.ProgressUnix = j.now.Unix()
 		h.progress = nil
 	}
-	j.Why, _, _ = strings.Cut(j.Why, retryingNote)
+	if j.Retry == "" {
+		j.Why, _ = errcode.CutOlderRetry(j.Why)
+	}
+	j.Why, j.Retry = strings.TrimSuffix(j.Why, retryingNote+j.Retry), ""
 	if h.retrying != nil && !last {
-		j.Why += retryingNote + h.retrying.Error()
+		j.Retry = h.retrying.Error()
+		j.Why += retryingNote + j.Retry
 	}
 }
 
@@ -273,7 +286,10 @@ func (b *BackgroundRunner) Overdue(j *Job, why error) {
 		return
 	}
 	if j.Phase != Cancelling && j.Failure == "" {
-		j.Failure = why.Error()
+		j.Failure, j.Code = why.Error(), errcode.Other
+		if r != nil { // the error that it was retrying has made it late
+			j.Code = cmp.Or(r.h.retryCode(), j.Code)
+		}
 	}
 	j.Enter(stateUndo, undoWithin, j.cleaning())
 	if r != nil {
@@ -330,7 +346,7 @@ func (b *BackgroundRunner) finish(j *Job, r *run) {
 	case r.undo && r.err == nil:
 		delete(b.runs, j.ID)
 		if j.Failure != "" {
-			j.Fail(errors.New(j.Failure))
+			j.end(Failed, j.Failure)
 		} else {
 			j.Cancelled()
 		}
@@ -357,7 +373,7 @@ func (b *BackgroundRunner) finish(j *Job, r *run) {
 		}
 	default:
 		if j.Phase != Cancelling && j.Failure == "" {
-			j.Failure = r.err.Error()
+			j.Failure, j.Code = r.err.Error(), errcode.Of(r.err)
 		}
 		b.runs[j.ID] = b.begin(j, r)
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Runner moves the jobs of one kind on. Its methods are called with the board locked: they must not block and not call the board.
@@ -37,7 +39,7 @@ type Store interface {
 
 // Outcomes of the board's methods.
 var (
-	ErrUnknownKind = errors.New("no such kind of job")
+	ErrUnknownKind = errcode.New(errcode.UnknownJobKind, "no such kind of job")
 	ErrNotFound    = errors.New("no such job")
 	ErrEnded       = errors.New("job has ended")
 	// ErrRefused: a new job was asked for that cannot be; there is none.

@@ -1,9 +1,12 @@
 package job
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Phase is where a job stands in its life, the same for all kinds.
@@ -29,6 +32,10 @@ type Job struct {
 	DeadlineUnix int64  `json:"deadline_unix"` // until when the state may last
 	// Why is a sentence for people: what the job waits for or does now, or why it ended as it did.
 	Why string `json:"why"`
+	// Code is that of the error for which the job has failed, or is being undone.
+	Code errcode.Code `json:"code,omitempty"`
+	// Retry is the error that the job is retrying. Why ends with it.
+	Retry string `json:"retry,omitempty"`
 	// Spec is what was asked for and never changes; Data is what the runner remembers.
 	Spec json.RawMessage `json:"spec,omitempty"`
 	Data json.RawMessage `json:"data,omitempty"`
@@ -71,13 +78,16 @@ func (j *Job) Progress(completed, total int64, unit, why string) {
 func (j *Job) Finish(why string) { j.end(Done, why) }
 
 // Fail ends the job; the error is what people are told.
-func (j *Job) Fail(err error) { j.end(Failed, err.Error()) }
+func (j *Job) Fail(err error) {
+	j.Code = cmp.Or(j.Code, errcode.Of(err))
+	j.end(Failed, err.Error())
+}
 
 // Cancelled ends a job that was asked to cancel and has cleaned up.
 func (j *Job) Cancelled() { j.end(Cancelled, "cancelled: "+j.CancelReason) }
 
 func (j *Job) end(phase Phase, why string) {
-	j.Phase, j.Why, j.EndUnix = phase, why, j.now.Unix()
+	j.Phase, j.Why, j.Retry, j.EndUnix = phase, why, "", j.now.Unix()
 }
 
 // overdue is why a job has to fail whose state has outlived its deadline (J2), nil while it has not.

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/errtext"
 )
 
@@ -56,8 +58,9 @@ type Reply struct {
 
 	Making *Making `json:"making,omitempty"`
 
-	Code  string `json:"code,omitempty"` // of Error, if callers tell it apart
-	Error string `json:"error,omitempty"`
+	Code  string       `json:"code,omitempty"` // of Error, if callers tell it apart
+	Error string       `json:"error,omitempty"`
+	Cause errcode.Code `json:"cause,omitempty"` // of the Maker's error within Error
 }
 
 // Making is how far a replica is with the files of a partition.
@@ -134,7 +137,7 @@ func (r *Reply) SetError(err error) {
 	if err == nil {
 		return
 	}
-	r.Error = err.Error()
+	r.Error, r.Cause = err.Error(), errcode.Of(err)
 	if late := (*LateError)(nil); errors.As(err, &late) {
 		r.Code, r.Clock = lateCode, late.Newest
 		return
@@ -153,7 +156,7 @@ func (r *Reply) err() error {
 	case r.Code == lateCode:
 		return &LateError{Newest: r.Clock}
 	case is != nil:
-		return errtext.Reword(r.Error, is)
+		return errcode.With(cmp.Or(r.Cause, errcode.OfOlder(r.Error)), errtext.Reword(r.Error, is))
 	}
 	return errors.New(r.Error)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Routes adds the control plane's HTTP routes to mux: /meta/..., /envs/list and /api/v1/...
@@ -163,7 +164,7 @@ func (s *Service) respond(w http.ResponseWriter, r *http.Request, body any, out 
 	}
 	status := cmp.Or(httpStatus[out.code], http.StatusInternalServerError)
 	if !out.ok() {
-		body = admin.Failure{Error: cmp.Or(out.hint, string(out.code)), Code: string(out.code)}
+		body = admin.Failure{Error: cmp.Or(out.hint, string(out.code)), Code: string(out.code), Cause: out.cause}
 	}
 	if body == nil {
 		body = struct{}{}
@@ -399,6 +400,7 @@ func (s *Service) createJobAPI(w http.ResponseWriter, r *http.Request) {
 	out = jobOutcome(a.err, waited)
 	if errors.Is(a.err, job.ErrRefused) {
 		out = failed(wire.ErrInvalidParameters, "%v", a.err)
+		out.cause = errcode.Of(a.err)
 	}
 	s.respond(w, r, a.j, out)
 }

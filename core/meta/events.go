@@ -188,6 +188,8 @@ func (tx *tx) noteCondition(id keys.NodeID, hb *metaapi.Heartbeat) {
 		before := len(tx.events)
 		if tx.event(admin.EventNode, node, action, nil, "node %d %s", id, what); tx.events[before].What == last[aspect{node, action}].What {
 			tx.events = tx.events[:before]
+		} else if action == admin.EventImpaired && hb.Impaired == admin.DiskFull {
+			tx.events[before].Code = admin.CodeDiskFull
 		}
 	}
 	if hb.Impaired != "" {

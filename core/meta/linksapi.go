@@ -278,7 +278,7 @@ func staleReport(t *metaapi.Table, r *metaapi.LinkReport) bool {
 func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
 	return &admin.LinkReport{
 		Side: string(r.Side), Name: r.Name, Partition: r.Partition.Index, Partitions: r.Partitions, Node: uint32(node),
-		State: r.State, Why: r.Why, Index: r.Index, ReadIndex: r.ReadIndex, ScannedIndex: r.ScannedIndex,
+		State: r.State, Why: r.Why, Code: r.Code, Index: r.Index, ReadIndex: r.ReadIndex, ScannedIndex: r.ScannedIndex,
 		QueuedBytes: r.QueuedBytes, Unread: r.Unread,
 		ReachedMicros: r.ReachedMicros, LagMS: r.LagMS, BehindEntries: r.BehindEntries, HeldBytes: r.HeldBytes,
 		Bytes: r.Bytes, Records: r.Records, Mutations: r.Mutations, Conflicts: r.Conflicts, SinceUnixMS: r.SinceUnixMS,

@@ -12,12 +12,14 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // outcome is the result of a client's request.
 type outcome struct {
-	code wire.ErrorCode
-	hint string
+	code  wire.ErrorCode
+	hint  string
+	cause errcode.Code // admin.Failure.Cause
 }
 
 func (o outcome) ok() bool { return o.code == wire.ErrOK }

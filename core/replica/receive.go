@@ -11,11 +11,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // ErrClockSkew: a received mutation is ahead of this node's clock by more than HostOptions.MaxSkew.
 // Nothing was done; retry once the clocks agree.
-var ErrClockSkew = errors.New("a received mutation is ahead of this node's clock")
+var ErrClockSkew = errcode.New(errcode.ClockAhead, "a received mutation is ahead of this node's clock")
 
 // ErrNotLinked: the table does not keep tombstones, so received rows cannot be compared with
 // deletes. Nothing was done.

@@ -2,12 +2,12 @@ package replica
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // This file handles splits in a partition that receives another cluster's rows.
@@ -18,7 +18,7 @@ import (
 
 // ErrSplitting: the sender expects a partition count that this partition has not reached yet.
 // Nothing was done, and the request can be repeated.
-var ErrSplitting = errors.New("the partition has not split yet")
+var ErrSplitting = errcode.New(errcode.Splitting, "the partition has not split yet")
 
 // CountAt implements stream.SplitLog.
 func (g *Group) CountAt(index uint64) int32 { return g.Owner().CountAt(index) }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // The parent's side of a partition split. One log entry narrows the keys that the partition owns,
@@ -16,7 +17,7 @@ import (
 // hidden and unchanged, until every voter of the child has them; then they are purged (purge.go).
 
 // ErrMoved: a key belongs to another partition since a split. Nothing was done.
-var ErrMoved = errors.New("the key belongs to another partition since a split")
+var ErrMoved = errcode.New(errcode.Splitting, "the key belongs to another partition since a split")
 
 // splitOrder is the content of a split entry.
 type splitOrder struct {

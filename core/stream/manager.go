@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -119,7 +120,8 @@ func (f *feeding) fail(err error) {
 
 func (f *feeding) failure() Status {
 	s := Status{
-		Source: f.source, Name: f.wanted.Name, Generation: f.wanted.Generation, State: StateFailing, Why: f.failed.Error(), Since: f.since,
+		Source: f.source, Name: f.wanted.Name, Generation: f.wanted.Generation, State: StateFailing, Since: f.since,
+		Why: f.failed.Error(), Code: errcode.Of(f.failed),
 		Confirmed: f.state.Progress, Read: f.state.Progress.Scanned, Archived: f.state.Archived, Gap: f.state.Gap,
 	}
 	if f.oldest != 0 {

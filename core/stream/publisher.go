@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -106,8 +107,9 @@ type Status struct {
 	Name       string
 	Generation uint32
 	State      string
-	Why        string    // explanation of State
-	Since      time.Time // when State was entered
+	Why        string       // explanation of State
+	Code       errcode.Code // of the error in Why, if there is one
+	Since      time.Time    // when State was entered
 	Confirmed  Progress
 	Read       uint64 // index of the newest entry that was read
 	// Reached is the timestamp of the newest entry up to which all records are confirmed, or 0 if
@@ -178,9 +180,10 @@ type Publisher struct {
 	full      bool      // the in-flight limit is reached
 	notBefore time.Time // end of the rate limit's delay, or of the backoff
 	backoff   retry.Backoff
-	failed    error // of the sink, until something is confirmed
-	logFailed error // of reading the log, until it succeeds
-	broken    error // the next entry can't be read
+	failed    error        // of the sink, until something is confirmed
+	logFailed error        // of reading the log, until it succeeds
+	code      errcode.Code // Status.Code of the current step
+	broken    error        // the next entry can't be read
 	oldest    hlc.Timestamp
 	inherited hlc.Timestamp // of the first entry that was unconfirmed when this term began; see dateBacklog
 	skipped   hlc.Timestamp // of the first entry that a gap has taken from this term, until one is confirmed
@@ -306,6 +309,7 @@ func (p *Publisher) Status() Status {
 // Step publishes at most one chunk, and returns how long the caller may sleep unless Wake is called.
 func (p *Publisher) Step(now time.Time) time.Duration {
 	p.confirm(now)
+	p.code = ""
 	state, why, wait := p.step(now)
 	p.report(now, state, why)
 	return wait
@@ -382,23 +386,29 @@ func TimeAfter(read func(from uint64, maxBytes int) ([]LogEntry, error), index u
 	}
 }
 
+// failing returns the state of a publisher that retries after err.
+func (p *Publisher) failing(err error, wait time.Duration) (state, why string, _ time.Duration) {
+	p.code = errcode.Of(err)
+	return StateFailing, err.Error(), wait
+}
+
 // running returns the state of a publisher that leads its stream and is not paused.
 func (p *Publisher) running(wait time.Duration) (state, why string, _ time.Duration) {
 	if _, err := p.opts.Sink.Err(); err != nil {
-		return StateFailing, err.Error(), wait
+		return p.failing(err, wait)
 	}
 	if err := cmp.Or(p.failed, p.broken, p.backfill.failed); err != nil {
-		return StateFailing, err.Error(), wait
+		return p.failing(err, wait)
 	}
 	if a := p.archived; a != nil {
 		why := fmt.Sprintf("reading entries up to %d from the log archive: %s", a.UpTo, a.Reason)
 		if p.logFailed != nil {
-			why += "; " + p.logFailed.Error()
+			why, p.code = why+"; "+p.logFailed.Error(), errcode.Of(p.logFailed)
 		}
 		return StateCatchingUp, why, wait
 	}
 	if p.logFailed != nil {
-		return StateFailing, p.logFailed.Error(), wait
+		return p.failing(p.logFailed, wait)
 	}
 	if g := p.gap; g != nil {
 		return StateGap, fmt.Sprintf("log discarded after %s, resuming after %s: %s; readers need a resync", g.From, g.To, g.Reason), wait
@@ -642,7 +652,7 @@ func reserve(l *rate.Limiter, now time.Time, bytes int) (next time.Time) {
 
 func (p *Publisher) report(now time.Time, state, why string) {
 	s := Status{
-		Source: p.opts.Source, Name: p.opts.Name, Generation: p.opts.Generation, State: state, Why: why, Since: now,
+		Source: p.opts.Source, Name: p.opts.Name, Generation: p.opts.Generation, State: state, Why: why, Code: p.code, Since: now,
 		Confirmed: p.confirmed, Reached: p.reached, Records: p.records, Bytes: p.bytes, InFlightBytes: p.inFlight, Gap: p.gap, Archived: p.archived, Read: p.confirmed.Scanned,
 	}
 	s.Settled = p.settled

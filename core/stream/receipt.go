@@ -3,7 +3,8 @@ package stream
 import (
 	"errors"
 	"math"
-	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Receipts let a change feed verify that its topic has the confirmed records, and no others (F7).
@@ -25,7 +26,7 @@ type Receipt struct {
 
 // ErrDiverged means that a feed's topic has lost confirmed records, or has records of a history
 // that its table has lost. The feed stops permanently.
-var ErrDiverged = errors.New("the topic no longer matches the table")
+var ErrDiverged = errcode.New(errcode.TopicDiverged, "the topic no longer matches the table")
 
 // FeedSession describes the published partition to a [CheckedSink].
 type FeedSession struct {
@@ -93,5 +94,5 @@ func (p *Publisher) stopIfDiverged() error {
 	return err
 }
 
-// diverged reports whether a gap was declared by stopIfDiverged.
-func (g *Gap) diverged() bool { return strings.HasPrefix(g.Reason, ErrDiverged.Error()) }
+// diverged reports whether a gap was declared by stopIfDiverged. The log stores only the text.
+func (g *Gap) diverged() bool { return errcode.OfOlder(g.Reason) == errcode.TopicDiverged }

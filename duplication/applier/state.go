@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // State says how an applier does. All but Running wait for something, see Status.Why.
@@ -45,7 +46,7 @@ var (
 	ErrClockSkew = errors.New("the source's clock is ahead of the target's")
 	ErrNotLinked = errors.New("the target's table is not linked")
 	ErrUnseeded  = errors.New("the target needs a resync")
-	ErrSplitting = errors.New("the target's table is being split")
+	ErrSplitting = errcode.New(errcode.Splitting, "the target's table is being split")
 	// ErrNoLoad is one of Options.Load.
 	ErrNoLoad = errors.New("this cluster cannot ingest the load from that location")
 )

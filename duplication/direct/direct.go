@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/security/access"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Options of Open. Metas is required.
@@ -113,7 +114,7 @@ func (o Options) token() func() (string, error) {
 	return func() (string, error) {
 		token, err := o.Token()
 		if access.LooksLikeToken(token) {
-			return "", fmt.Errorf("the token for cluster %s is never sent in plaintext: add tls and secured: true to its entry", o.Name)
+			return "", errcode.Errorf(errcode.TokenPlaintext, "the token for cluster %s is never sent in plaintext: add tls and secured: true to its entry", o.Name)
 		}
 		return token, err
 	}
@@ -223,7 +224,7 @@ func (c *Cluster) heads(ctx context.Context, t Table, refresh bool) ([]export.He
 
 var (
 	errNoLeader  = errors.New("no leader is known")
-	errSplitting = errors.New("is being split")
+	errSplitting = errcode.New(errcode.Splitting, "is being split")
 )
 
 // Leader implements export.Leaders.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
@@ -218,8 +217,8 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64)
 func resyncText(to, from *Site) string {
 	text := fmt.Sprintf("resyncing %s from %s", to.Name, from.Name)
 	for _, r := range reports(&to.Link) {
-		if _, cause, fails := strings.Cut(r.Why, admin.SeedFails); fails {
-			return fmt.Sprintf("%s, retrying after an error: %s. If this lasts, run pegasus link why %s", text, cause, to.Link.Name)
+		if r.SyncFailure() != "" {
+			return fmt.Sprintf("%s, retrying after an error: %s. If this lasts, run pegasus link why %s", text, r.LastError, to.Link.Name)
 		}
 	}
 	return text

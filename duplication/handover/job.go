@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -101,7 +102,7 @@ type Job struct {
 }
 
 // ErrRestarted is wrapped by the error of a switchover that was restarted before it changed anything.
-var ErrRestarted = errors.New("its job was restarted, as after an election in the control plane")
+var ErrRestarted = errcode.New(errcode.JobRestarted, "its job was restarted, as after an election in the control plane")
 
 // step is a part of a job. It can be repeated after an interruption at any point (handover.T3).
 type step struct {

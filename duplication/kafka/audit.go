@@ -12,6 +12,7 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 const (
@@ -112,6 +113,9 @@ func (a *audit) recognizeIn(l *listing, r stream.Receipt) error {
 type replacedError string
 
 func (e replacedError) Error() string { return string(e) }
+
+// ErrorCode implements errcode.Coder.
+func (replacedError) ErrorCode() errcode.Code { return errcode.TopicReplaced }
 
 // sameTopic compares topic ids, of which brokers may have none.
 func sameTopic(a, b string) bool { return a == "" || b == "" || a == b }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // KeyedOptions describe the sink of one table partition of a change feed.
@@ -80,7 +81,7 @@ func (f *Feeds) OpenKeyed(c *links.FeedConfig, opts KeyedOptions) (stream.Sink, 
 		create := opts.MayCreate()
 		err := t.ensure(ctx, create)
 		if errors.Is(err, ErrDeleted) && !create {
-			return fmt.Errorf("topic %s at %s was deleted with the feed's earlier records: run pegasus link resync %s",
+			return errcode.Errorf(errcode.TopicReplaced, "topic %s at %s was deleted with the feed's earlier records: run pegasus link resync %s",
 				c.Topic, t.client.brokers, c.Name)
 		}
 		return err

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"log/slog"
+	"net/http"
 	"sync"
 	"time"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -188,7 +190,7 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 		return Result{}, err
 	}
 	if far.ID != c.SourceTableID {
-		return Result{}, fmt.Errorf("table %s of cluster %s has id %d, but had %d when the link was applied: it was recreated; apply the link again",
+		return Result{}, errcode.Errorf(errcode.LinkOutdated, "table %s of cluster %s has id %d, but had %d when the link was applied: it was recreated; apply the link again",
 			c.SourceTable, c.Source.Name, far.ID, c.SourceTableID)
 	}
 	if _, err := own.Table(ctx, j.TableName); err != nil {
@@ -293,6 +295,21 @@ func divergedState(err error) string {
 	return ""
 }
 
+// failureCode returns the code of a sync's error. The source's refusals have only an HTTP status.
+func failureCode(err error) errcode.Code {
+	refused := func(status int) bool {
+		byNode, ok := errors.AsType[*export.RefusedError](err)
+		return ok && byNode.Status == status || admin.Refused(err, status)
+	}
+	switch {
+	case refused(http.StatusUnauthorized):
+		return errcode.TokenRefused
+	case refused(http.StatusForbidden):
+		return errcode.PeerForbids
+	}
+	return errcode.Of(err)
+}
+
 // stateSeeding is the state of a partition that is being synced.
 const stateSeeding = "seeding"
 
@@ -316,7 +333,7 @@ func (s *Scheduler) Report(r *metaapi.LinkReport) {
 	case t.done:
 		r.State, r.Why = stateSeeding, "synced; duplication is about to resume"
 	case t.err != nil:
-		r.Why += admin.SeedFails + t.err.Error()
+		r.Why, r.Code = r.Why+admin.SeedFails+t.err.Error(), failureCode(t.err)
 		r.LastError, r.LastErrorUnixMS = t.err.Error(), t.ended.UnixMilli()
 	default:
 		r.State = stateSeeding

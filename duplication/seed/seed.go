@@ -24,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -136,16 +137,16 @@ func (p Progress) String() string {
 }
 
 // ErrExisting: the target has rows, and is to be empty for a first seed.
-var ErrExisting = errors.New("the target already has rows: set on_existing: replace or merge")
+var ErrExisting = errcode.New(errcode.ExistingRows, "the target already has rows: set on_existing: replace or merge")
 
 // ErrNotRestored: one of the two tables is to have been restored, and neither was.
-var ErrNotRestored = errors.New("neither table was restored: set on_existing: refuse or merge")
+var ErrNotRestored = errcode.New(errcode.ExistingRows, "neither table was restored: set on_existing: refuse or merge")
 
 // ErrNoStream: the source does not publish the stream, or its table is another one by now.
-var ErrNoStream = errors.New("the source does not publish the stream")
+var ErrNoStream = errcode.New(errcode.LinkOutdated, "the source does not publish the stream")
 
 // ErrOtherRows: the link has another filter at the source.
-var ErrOtherRows = errors.New("the source publishes with a different row filter than this link expects")
+var ErrOtherRows = errcode.New(errcode.LinkOutdated, "the source publishes with a different row filter than this link expects")
 
 // ErrWritable: the target was given up, and its clients still write.
 var ErrWritable = errors.New("cannot resync for failback: the target still accepts client writes")

@@ -3,11 +3,11 @@ package seed
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // splitSkipper is what a Target needs to be seeded from a table that has split. A *export.Client is one.
@@ -15,7 +15,7 @@ type splitSkipper interface {
 	SkipSplits(ctx context.Context, q export.SkipSplitsQuery) error
 }
 
-var errSplitting = errors.New("the source partition is about to split, and is synced afterwards")
+var errSplitting = errcode.New(errcode.Splitting, "the source partition is about to split, and is synced afterwards")
 
 // headers reads the headers of the holders and then that of the source. If the source has split, the
 // seed covers only the keys that it has now, and the holders learn that the others need a seed too.
@@ -27,12 +27,12 @@ func (s *seeder) headers(ctx context.Context) (source *export.Header, heads []*e
 	split := stream.SplitsTo(original, s.opts.Sources)
 	switch {
 	case source.Cluster != s.opts.Of.Cluster || !split && count != s.opts.Sources:
-		return nil, nil, fmt.Errorf("the source has cluster id %d and partition count %d, but the link says %d and %d: apply the link again",
+		return nil, nil, errcode.Errorf(errcode.LinkOutdated, "the source has cluster id %d and partition count %d, but the link says %d and %d: apply the link again",
 			source.Cluster, count, s.opts.Of.Cluster, s.opts.Sources)
 	case source.Splitting:
 		return nil, nil, errSplitting
 	case count < s.opts.Sources:
-		return nil, nil, fmt.Errorf("the source's partition count is %d, but the link says %d: apply the link again", count, s.opts.Sources)
+		return nil, nil, errcode.Errorf(errcode.LinkOutdated, "the source's partition count is %d, but the link says %d: apply the link again", count, s.opts.Sources)
 	case !split || count == s.opts.Sources && !holdsAncestor(heads, source):
 		return source, heads, nil
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // The bodies of /api/v1, for both core/meta and the client. Their comments become the descriptions
@@ -14,8 +15,9 @@ import (
 
 // Failure is the body of every response with a status of 400 or above.
 type Failure struct {
-	Error string `json:"error"` // for people; the wording may change
-	Code  string `json:"code"`  // for programs, such as ERR_APP_NOT_EXIST
+	Error string       `json:"error"`           // for people; the wording may change
+	Code  string       `json:"code"`            // for programs, such as ERR_APP_NOT_EXIST
+	Cause errcode.Code `json:"cause,omitempty"` // tells refusals with the same code apart
 }
 
 // Info describes a cluster.

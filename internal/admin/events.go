@@ -16,6 +16,7 @@ type Event struct {
 	Kind    string   `json:"kind"`
 	Subject string   `json:"subject"`          // the name or id within that kind
 	Action  string   `json:"action"`           // a word for programs, such as created, set, down or failed
+	Code    string   `json:"code,omitempty"`   // for programs: why a table refuses writes, or a node is impaired
 	Tables  []string `json:"tables,omitempty"` // by their names at the time
 	What    string   `json:"what"`             // for people; the wording may change
 	By      string   `json:"by,omitempty"`     // the caller and its address; absent if the cluster acted by itself
@@ -27,6 +28,9 @@ const (
 	EventNode     = "node"
 	EventImpaired = "impaired"
 )
+
+// CodeDiskFull is the code of events and outages that a full disk causes.
+const CodeDiskFull = "disk-full"
 
 // EventList has the newest events that match a query, oldest first.
 type EventList struct {

@@ -31,6 +31,7 @@ type Health struct {
 // Outage is something that clients cannot do now.
 type Outage struct {
 	What    string    `json:"what"`
+	Code    string    `json:"code,omitempty"` // the cause, for programs
 	Table   string    `json:"table,omitempty"`
 	Since   time.Time `json:"since,omitzero"` // absent if that is unknown
 	Why     string    `json:"why"`

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // RefusedError is an answer of the control plane that says no: nothing was done.
@@ -26,9 +28,13 @@ type RefusedError struct {
 	Code    string // ERR_APP_NOT_EXIST and so on
 	Message string
 	Status  int // of HTTP
+	Cause   errcode.Code
 }
 
 func (e *RefusedError) Error() string { return e.Message }
+
+// ErrorCode implements errcode.Coder.
+func (e *RefusedError) ErrorCode() errcode.Code { return cmp.Or(e.Cause, errcode.OfOlder(e.Message)) }
 
 // Refused reports whether err wraps a RefusedError with an HTTP status.
 func Refused(err error, status int) bool {
@@ -210,7 +216,7 @@ func refusal(status int, raw []byte) error {
 	if status == http.StatusGatewayTimeout {
 		return fmt.Errorf("%w: %s", ErrOutcomeUnknown, body.Error)
 	}
-	return &RefusedError{Code: body.Code, Message: body.Error, Status: status}
+	return &RefusedError{Code: body.Code, Message: body.Error, Status: status, Cause: body.Cause}
 }
 
 // The paths of the API.

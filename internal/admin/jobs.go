@@ -1,12 +1,14 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Jobs are long tasks that the control plane carries on whatever dies: backups, restores, bulk loads.
@@ -22,11 +24,13 @@ type Jobs interface {
 
 // Job is a long task.
 type Job struct {
-	ID    string `json:"id"`
-	Kind  string `json:"kind"`
-	Phase string `json:"phase"` // running, cancelling, done, failed, cancelled
-	State string `json:"state"` // what it is at: a word of its kind
-	Why   string `json:"why"`   // what it waits for or does now, or why it ended
+	ID    string       `json:"id"`
+	Kind  string       `json:"kind"`
+	Phase string       `json:"phase"`           // running, cancelling, done, failed, cancelled
+	State string       `json:"state"`           // what it is at: a word of its kind
+	Why   string       `json:"why"`             // what it waits for or does now, or why it ended
+	Code  errcode.Code `json:"code,omitempty"`  // of the error for which it has failed
+	Retry string       `json:"retry,omitempty"` // the error that it is retrying
 	// Decided: it is past its point of no return, and cannot be cancelled.
 	Decided bool `json:"decided,omitempty"`
 	// Stoppable: although it is decided, a cancel ends it after its current step.
@@ -48,7 +52,13 @@ type Job struct {
 func (j *Job) Ended() bool { return j.Phase == "done" || j.Phase == "failed" || j.Phase == "cancelled" }
 
 // Retrying reports whether Why ends with an error that the job is retrying.
-func (j *Job) Retrying() bool { return strings.Contains(j.Why, "; retrying after: ") }
+func (j *Job) Retrying() bool {
+	_, older := errcode.CutOlderRetry(j.Why)
+	return j.Retry != "" || older != ""
+}
+
+// Cause returns the code of the error for which the job has failed, or "".
+func (j *Job) Cause() errcode.Code { return cmp.Or(j.Code, errcode.OfOlder(j.Why)) }
 
 // Jobs implements Jobs.
 func (h *HTTP) Jobs(ctx context.Context) ([]Job, error) {

@@ -1,10 +1,12 @@
 package admin
 
 import (
+	"cmp"
 	"encoding/json"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // The bodies of /api/v1 for links and streams. Remote, LinkPart, LinkStream and LinkInbound are also
@@ -210,6 +212,7 @@ type LinkReport struct {
 	Partitions      int32             `json:"partitions,omitempty"`
 	State           string            `json:"state"`
 	Why             string            `json:"why,omitempty"`           // what a state other than running waits for
+	Code            errcode.Code      `json:"code,omitempty"`          // of the error in why: a publisher's, or a failing sync's
 	Index           uint64            `json:"index,omitempty"`         // log index published or applied
 	ReadIndex       uint64            `json:"read_index,omitempty"`    // log index read
 	ScannedIndex    uint64            `json:"scanned_index,omitempty"` // log index searched for consistent cuts
@@ -235,6 +238,17 @@ type LinkReport struct {
 	Generation      uint32            `json:"generation,omitempty"` // of the stream; at the target, the number of the sync
 	// The partition count at a change feed's durable progress; absent before it begins and after it stops.
 	Settled int32 `json:"settled,omitempty"`
+}
+
+// Cause returns the code of a publisher's error, or "".
+func (r *LinkReport) Cause() errcode.Code { return cmp.Or(r.Code, errcode.OfOlder(r.Why)) }
+
+// SyncFailure returns the code of LastError if the sync of a receiving partition is failing, or "".
+func (r *LinkReport) SyncFailure() errcode.Code {
+	if r.Side == string(metaapi.SideOut) {
+		return ""
+	}
+	return cmp.Or(r.Code, errcode.OfOlderSync(r.Why))
 }
 
 // Stream is a stream that belongs to no link, such as a log archive.

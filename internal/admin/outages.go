@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // DiskFull is the Node.Impaired of a node that refuses writes.
@@ -53,7 +55,7 @@ func outagesOf(nodes []Node, partitions []Partition) []Outage {
 		}
 		list = append(list, Outage{
 			What: fmt.Sprintf("table %s refuses writes %s", group[0].Table, where(group)), Table: group[0].Table, Why: strings.Join(full, "; ") + ", and no other replica has taken over",
-			Fix: freeSpace, Command: "pegasus node ls",
+			Code: CodeDiskFull, Fix: freeSpace, Command: "pegasus node ls",
 		})
 	}
 	return list
@@ -150,10 +152,12 @@ func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 			}
 		}
 	}
-	if slices.ContainsFunc(h.Outages, func(o Outage) bool { return o.Fix == freeSpace }) {
-		e := lastEvent(ctx, c, "", func(e Event) bool { return e.Action == EventImpaired && strings.HasSuffix(e.What, DiskFull) })
+	if slices.ContainsFunc(h.Outages, func(o Outage) bool { return o.Code == CodeDiskFull }) {
+		e := lastEvent(ctx, c, "", func(e Event) bool {
+			return e.Action == EventImpaired && (e.Code == CodeDiskFull || errcode.OlderDiskFull(e.What))
+		})
 		for i := range h.Outages {
-			if h.Outages[i].Fix == freeSpace {
+			if h.Outages[i].Code == CodeDiskFull {
 				h.Outages[i].Since = e.Time
 			}
 		}

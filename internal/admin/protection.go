@@ -4,6 +4,8 @@ import (
 	"context"
 	"net/http"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Protections reports what the loss of a site would cost.
@@ -138,8 +140,18 @@ type Copy struct {
 
 // Problem is something that weakens the protection of a table.
 type Problem struct {
-	What string `json:"what"`
-	Fix  string `json:"fix,omitempty"`
+	What   string `json:"what"`
+	Fix    string `json:"fix,omitempty"`
+	Code   string `json:"code,omitempty"`   // mirror, or that of a finding about a link
+	Folder string `json:"folder,omitempty"` // the URL of that mirror
+}
+
+// ProblemMirror is the Problem.Code of a mirror that is not current.
+const ProblemMirror = "mirror"
+
+// OfMirror reports whether the problem is about the mirror in a folder.
+func (p *Problem) OfMirror(folder string) bool {
+	return p.Code == ProblemMirror && p.Folder == folder || p.Code == "" && errcode.OlderMirrorProblem(p.What, folder)
 }
 
 // Diagnosis says which stage holds up one direction of a link, or a change feed.

@@ -27,7 +27,7 @@ func (l *Linker) published(st *stream.Status) metaapi.LinkReport {
 		Side: metaapi.SideOut, Name: st.Name, Partition: keys.PartitionID{Table: st.Source.Table, Index: st.Source.Partition}, Partitions: st.Source.Partitions,
 		State: st.State, Why: st.Why, Index: st.Confirmed.Scanned, ReadIndex: st.Read, ReachedMicros: uint64(st.Reached), LagMS: st.Lag.Milliseconds(),
 		Bytes: st.Bytes, Records: st.Records, Throttled: st.Throttled, Generation: st.Generation, Settled: st.Settled,
-		Discarded: st.Discarded(),
+		Discarded: st.Discarded(), Code: st.Code,
 	}
 	if at, err := l.archive.LastError(st.Source.Table, st.Name); err != nil {
 		r.LastError, r.LastErrorUnixMS = err.Error(), at.UnixMilli()

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/protection/recoverable"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // slack is how much older than the control plane expects a folder's contents may be. It covers
@@ -181,7 +182,7 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 				"schedule %s is paused: %s", p.Name, p.Paused)
 		case p.failed != nil && newest.Unix() < p.failed.CreateUnix:
 			fix := v.backUpTo(d)
-			if strings.Contains(p.failed.Why, store.ErrNotMounted.Error()) { // jobs report errors as text
+			if p.failed.Cause() == errcode.NotMounted {
 				fix += " --new-folder"
 			}
 			v.complain(fix, "the last backup of schedule %s %s (job %s): %s", p.Name, p.failed.Phase, p.failed.ID, p.failed.Why)

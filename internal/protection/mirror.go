@@ -57,7 +57,9 @@ func (v *verdict) judgeMirror(d *folder) {
 	r.Mirror = &admin.Mirror{Origin: d.mirror.spec.From, Job: d.mirror.ID}
 	fix := v.compareMirror(d, origin, &r)
 	if v.Recoverable = append(v.Recoverable, r); r.Mirror.Problem != "" {
-		v.complain(fix, "its mirror in %s %s", d.URL, r.Mirror.Problem)
+		v.Problems = append(v.Problems, admin.Problem{
+			What: "its mirror in " + d.URL + " " + r.Mirror.Problem, Fix: fix, Code: admin.ProblemMirror, Folder: d.URL,
+		})
 	}
 	v.countPlan(d, &r, v.facts.archiveIn(origin, v.TableID) != nil)
 	if d.State == admin.FolderOK {

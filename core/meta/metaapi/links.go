@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Stream is a named log stream that a table's partitions publish. Links that use the same stream
@@ -185,6 +186,8 @@ type LinkReport struct {
 	// partition that is not running waits for.
 	State string `json:"state"`
 	Why   string `json:"why,omitempty"`
+	// Code is that of the error in Why: a publisher's, or for SideIn that of a failing sync.
+	Code errcode.Code `json:"code,omitempty"`
 	// Index is the raft index at the source up to which everything is published, or applied.
 	Index uint64 `json:"index,omitempty"`
 	// ReadIndex is how far the log or topic has been read, 0 = unknown. Entries between Index and

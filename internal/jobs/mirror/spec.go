@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Kind is that of the job, and Running its state once both folders have proved usable.
@@ -16,9 +19,6 @@ const (
 	Kind    = "mirror"
 	Running = "mirroring"
 )
-
-// Away begins the Why of a job that has started although its folders cannot be opened now.
-const Away = "waiting for the folders: "
 
 // The pause between two looks at the origin.
 const (
@@ -80,6 +80,14 @@ func SpecOf(kind string, raw json.RawMessage) (spec Spec, is bool) {
 // saved is what the job remembers.
 type saved struct {
 	Folder string `json:"folder"` // the mirror's identity
+	Away   string `json:"away,omitempty"`
+}
+
+// Away returns why a job could not open its folders when it started, or "".
+func Away(j *admin.Job) string {
+	var s saved
+	_ = json.Unmarshal(j.Data, &s) // a job that has not begun has no data
+	return cmp.Or(s.Away, errcode.OlderMirrorAway(j.Why))
 }
 
 // FolderOf returns the mirror's identity in the data of its job, "" before it was opened.

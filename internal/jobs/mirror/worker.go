@@ -136,11 +136,11 @@ func (r *run) start(ctx context.Context) error {
 	if err := r.checkWriter(); err != nil { // now with the identity
 		return err
 	}
-	why := "comparing the folders"
+	why, data := "comparing the folders", saved{Folder: r.folder}
 	if err != nil {
-		why = Away + err.Error()
+		why, data.Away = "waiting for the folders: "+err.Error(), err.Error()
 	}
-	return r.h.Enter(ctx, Running, forever, why, saved{r.folder})
+	return r.h.Enter(ctx, Running, forever, why, data)
 }
 
 // checkWriter keeps the mirror's retention away from backups that are not its own.

@@ -1,11 +1,13 @@
 package diagnosis
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // cure says at which stage a state holds a link up, and what to do. A command in fix runs to the end
@@ -53,32 +55,25 @@ var Cures = map[string]cure{
 	admin.LinkUnreported: {stageLog, "wait for a node that has just started, and start those that cluster health shows as down"},
 }
 
-const awaitSplit = "nothing: the resync starts again once the table's partitions have split"
-
-// seedFixes are for a resync that fails, by a part of its error. The first match counts.
-var seedFixes = []struct{ cause, fix string }{
-	{"the token", "the token is missing or wrong. Put the content of the source's export.token_file on the target's nodes, " +
-		"name it as the source's token in the file, then: " + applyAll},
-	{"is ahead of this node's clock", acceptClock},
-	{"free space to save rows", "no row is removed unless it is saved. Free space on that node of the target, for example by moving " +
-		"old files out of removed/ and lost/ in its data directory. The resync is retried automatically"},
-	{"on_existing", "set on_existing in the links file as the error describes, then: " + applyAll},
-	{"apply the link", applyAll},
-	{"is being split", awaitSplit},
-	{"is about to split", awaitSplit},
-	{"has not split yet", awaitSplit},
-	{"since a split", awaitSplit},
-	{"", "fix the reported error; the target's nodes must be able to reach the source's. The resync is retried automatically"},
+// syncFixes are for a resync that fails, by the code of its error.
+var syncFixes = map[errcode.Code]string{
+	errcode.TokenRefused: "the token is missing or wrong. Put the content of the source's export.token_file on the target's nodes, " +
+		"name it as the source's token in the file, then: " + applyAll,
+	errcode.TokenPlaintext: "add tls and secured: true to the source's entry in the links file, then: " + applyAll,
+	errcode.PeerForbids:    "check that the source grants the role link-peer for the target's cluster, then: " + applyAll,
+	errcode.ClockAhead:     acceptClock,
+	errcode.NoRoomToSave: "no row is removed unless it is saved. Free space on that node of the target, for example by moving " +
+		"old files out of removed/ and lost/ in its data directory. The resync is retried automatically",
+	errcode.ExistingRows: "set on_existing in the links file as the error describes, then: " + applyAll,
+	errcode.LinkOutdated: applyAll,
+	errcode.Splitting:    "nothing: the resync starts again once the table's partitions have split",
+	errcode.Other:        "fix the reported error; the target's nodes must be able to reach the source's. The resync is retried automatically",
 }
 
 // cureOf is the cure for the partition that holds a link up.
 func cureOf(r *admin.LinkReport) cure {
-	if _, cause, fails := strings.Cut(r.Why, admin.SeedFails); fails {
-		for _, f := range seedFixes {
-			if strings.Contains(cause, f.cause) {
-				return cure{stageSeed, f.fix}
-			}
-		}
+	if code := r.SyncFailure(); code != "" {
+		return cure{stageSeed, cmp.Or(syncFixes[code], syncFixes[errcode.Other])}
 	}
 	return Cures[r.State]
 }

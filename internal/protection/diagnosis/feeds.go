@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // FeedAsLink presents a feed as a link that only publishes.
@@ -83,8 +84,8 @@ func OfFeed(cluster string, metas []string, k admin.Link) admin.Diagnosis {
 		d.Fix = restartCommand(k, metas)
 	case stream.StateFailing:
 		d.Stage, d.Fix = stageProduce, "correct the error; the feed retries by itself while its log is retained"
-		if resync := "pegasus link resync " + k.Name; strings.HasSuffix(s.Worst.Why, resync) { // its topic is gone
-			d.Fix = resync + metaFlag(metas)
+		if s.Worst.Cause() == errcode.TopicReplaced {
+			d.Fix = "pegasus link resync " + k.Name + metaFlag(metas)
 		}
 	case admin.LinkUnreported:
 		d.Fix = "pegasus cluster health" + metaFlag(metas)

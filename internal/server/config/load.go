@@ -39,8 +39,8 @@ func (o Origins) Locate(err error) error {
 	}
 	var located []error
 	for _, problem := range joined.Unwrap() {
-		key, _, _ := strings.Cut(problem.Error(), ": ")
-		key, _, _ = strings.Cut(key, "[")
+		about, _ := errors.AsType[keyError](problem)
+		key, _, _ := strings.Cut(about.key, "[")
 		if origin := o[key]; origin != "" && origin != "default" {
 			problem = fmt.Errorf("%w (%s)", problem, origin)
 		}

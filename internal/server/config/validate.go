@@ -21,8 +21,17 @@ var ErrNotSet = errors.New("is not set")
 type complaints []error
 
 func (c *complaints) add(key, format string, args ...any) {
-	*c = append(*c, fmt.Errorf(key+": "+format, args...))
+	*c = append(*c, keyError{key, fmt.Errorf(format, args...)})
 }
+
+// keyError is a complaint about one key.
+type keyError struct {
+	key string
+	err error
+}
+
+func (e keyError) Error() string { return e.key + ": " + e.err.Error() }
+func (e keyError) Unwrap() error { return e.err }
 
 func (c *complaints) addError(key string, err error) {
 	if err != nil {

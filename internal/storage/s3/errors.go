@@ -15,6 +15,7 @@ import (
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // refusal is an error that another attempt would not change. kind is its meaning in package blob.
@@ -41,7 +42,7 @@ func misconfigured(format string, args ...any) error {
 
 // The kinds of fs.ErrNotExist that are about a whole folder.
 var (
-	ErrNoBucket error = &refusal{fs.ErrNotExist, "no such bucket"}
+	ErrNoBucket error = errcode.With(errcode.NoBucket, &refusal{fs.ErrNotExist, "no such bucket"})
 	ErrEmpty    error = &refusal{fs.ErrNotExist, "the bucket has no object with this prefix"}
 )
 

@@ -1,17 +1,17 @@
 package saved
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Room returns how many bytes may be written before the node refuses writes for lack of space.
 type Room func() uint64
 
 // ErrNoRoom is wrapped if saving rows would fill the disk. They are then not removed.
-var ErrNoRoom = errors.New("not enough free space to save rows")
+var ErrNoRoom = errcode.New(errcode.NoRoomToSave, "not enough free space to save rows")
 
 const (
 	// lineBytes bounds what a line has beside its keys and value.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/http"
 	"slices"
 	"strings"
@@ -14,10 +13,8 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
-	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/storage/s3"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
@@ -43,7 +40,7 @@ func (a *App) pollArchives(ctx context.Context, c Cluster, pending func(*admin.S
 		if worst != nil && worst.Why != "" {
 			why = worst.Why
 		}
-		if needsOperator(why) {
+		if worst != nil && slices.Contains(needOperator, worst.Cause()) {
 			return "", fmt.Errorf("%w: %s", ErrFolderRefuses, why)
 		}
 		if !told && worst != nil && worst.LastError == why {
@@ -54,10 +51,9 @@ func (a *App) pollArchives(ctx context.Context, c Cluster, pending func(*admin.S
 	})
 }
 
-// needsOperator reports whether waiting cannot cure a storage error. Nodes report errors as text.
-func needsOperator(why string) bool {
-	permanent := []error{fs.ErrPermission, errors.ErrUnsupported, blob.ErrFull, store.ErrForeign, s3.ErrNoBucket}
-	return slices.ContainsFunc(permanent, func(err error) bool { return strings.Contains(why, err.Error()) })
+// needOperator are the storage errors that waiting cannot cure.
+var needOperator = []errcode.Code{
+	errcode.PermissionDenied, errcode.Unsupported, errcode.StorageFull, errcode.ForeignFolder, errcode.NoBucket,
 }
 
 // AwaitArchive returns once every partition has written to the archive. A backup made after that is a

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
-	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -143,7 +143,7 @@ func (a *App) FollowJob(ctx context.Context, c Cluster, id string) (j admin.Job,
 // RunJob creates a job, follows it if wait is set, and prints it.
 func (a *App) RunJob(ctx context.Context, c Cluster, kind string, spec any, wait bool) error {
 	j, err := c.CreateJob(ctx, "", kind, spec)
-	if err != nil && strings.Contains(err.Error(), job.ErrUnknownKind.Error()) {
+	if errcode.Of(err) == errcode.UnknownJobKind {
 		return fmt.Errorf("%w: the control plane's leader runs an older release; see pegasus cluster upgrade status", err)
 	}
 	if err == nil && wait {

@@ -15,13 +15,13 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
-	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/bytesize"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/protection/recoverable"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -198,7 +198,7 @@ func (l archiveList) Table() render.Table {
 		})
 		if w := s.Out.Worst; w != nil && w.Why != "" {
 			notes = append(notes, s.Table+": partition "+strconv.Itoa(int(w.Partition))+": "+w.Why)
-			if strings.Contains(w.Why, store.ErrNotMounted.Error()) {
+			if w.Cause() == errcode.NotMounted {
 				notes = append(notes, s.Table+": if the folder is lost for good, continue in a new one: "+newFolderCommand(&s.Stream))
 			}
 		}

@@ -144,9 +144,8 @@ func startMirror(ctx context.Context, a *app.App, c app.Cluster, spec *mirror.Sp
 	defer a.Waiting("opening the folders")()
 	err = a.Await(ctx, mirrorPoll, mirrorWithin, func() (pending string, err error) {
 		switch j, err = c.Job(ctx, j.ID); {
-		case err == nil && !j.Ended() && strings.HasPrefix(j.Why, mirror.Away):
-			why, _, _ := strings.Cut(j.Why, "; retrying after: ")
-			return "", fmt.Errorf("job %s has the new settings, but is %s", j.ID, why)
+		case err == nil && !j.Ended() && mirror.Away(&j) != "":
+			return "", fmt.Errorf("job %s has the new settings, but is waiting for the folders: %s", j.ID, mirror.Away(&j))
 		case err != nil || j.State == mirror.Running && !j.Ended():
 			return "", err
 		case j.Ended():
@@ -255,7 +254,7 @@ func statusOf(m *runningMirror, p *admin.Protection) mirrorStatus {
 		}
 		one := mirroredTable{Table: t.Table, Recoverable: *r}
 		for _, problem := range t.Problems {
-			if r.Mirror.Problem != "" && strings.HasSuffix(problem.What, m.spec.To+" "+r.Mirror.Problem) {
+			if problem.OfMirror(m.spec.To) {
 				one.Fixes = append(one.Fixes, problem.Fix)
 			}
 		}

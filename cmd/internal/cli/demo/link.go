@@ -21,9 +21,10 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // demoLimit is how long the demonstration waits for something to become so: machines may be busy.
@@ -189,6 +190,13 @@ func (c *demoCluster) awaitAllowed(ctx context.Context, args []string) error {
 	})
 }
 
+// jobRestarted reports whether a job has failed because it was restarted.
+func (c *demoCluster) jobRestarted(ctx context.Context) bool {
+	var jobs []admin.Job
+	return c.query(ctx, &jobs, "job", "ls") == nil &&
+		slices.ContainsFunc(jobs, func(j admin.Job) bool { return j.Cause() == errcode.JobRestarted })
+}
+
 // switchOver has the second cluster take the writes, while a client counts that was only ever told of the first.
 func (d *demo) switchOver(ctx context.Context) (string, error) {
 	turn := []string{"link", "switch", "demo", "--to", d.second.name}
@@ -215,7 +223,7 @@ func (d *demo) switchOver(ctx context.Context) (string, error) {
 	var v link.SwitchView
 	err := d.query(ctx, &v, turn...)
 	repeated := ""
-	if err != nil && strings.Contains(err.Error(), handover.ErrRestarted.Error()) { // on a busy machine; nothing has changed
+	if err != nil && d.jobRestarted(ctx) { // on a busy machine; nothing has changed
 		repeated = " (repeated after an interruption)"
 		err = d.query(ctx, &v, turn...)
 	}

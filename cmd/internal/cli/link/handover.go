@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // accessFlags adds the credentials for requests that the CLI sends to data nodes.
@@ -76,8 +76,7 @@ func handoverError(err error) error {
 // It leaves the result in h.State.
 func (h handoverCmd) run(ctx context.Context) error {
 	id, err := h.start(ctx)
-	var refused *admin.RefusedError
-	if admin.NeedsUpgrade(err) || errors.As(err, &refused) && strings.Contains(refused.Message, job.ErrUnknownKind.Error()) {
+	if admin.NeedsUpgrade(err) || errcode.Of(err) == errcode.UnknownJobKind {
 		if h.Site != nil {
 			return app.Preconditionf("site commands need cluster version 3: finalize the upgrade, or use the link commands: %w", err)
 		}
