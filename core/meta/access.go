@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/security/access"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // The control plane stores grants and tokens, and distributes them to the nodes. It does not
@@ -23,6 +24,7 @@ import (
 func (s *Service) accessRoutes(mux *http.ServeMux) {
 	mux.HandleFunc(routes.Policy.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) {
 		policy, _ := l.state.policy.Apply(access.Change{}) // with empty lists in place of null
+		policy.RememberRevoked(l.state.revokedTokens())
 		return policy, done
 	}))
 	mux.HandleFunc(routes.ChangePolicy.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
@@ -43,10 +45,28 @@ func (tx *tx) changePolicy(c *access.Change) (any, outcome) {
 	if err != nil {
 		return nil, failed(wire.ErrInvalidParameters, "%v", err)
 	}
+	if tx.state().version.Acknowledged >= metaapi.Version4 {
+		ids := tx.state().revokedTokens()
+		for _, t := range added(next.Tokens, tx.state().policy.Tokens) {
+			ids = append(ids, t.ID())
+		}
+		next.RememberRevoked(ids)
+	}
 	next.Revision = max(next.Revision+1, tx.now.UnixMilli()) // so it also grows across a rebuild
 	tx.stage(rowAccess, put(rowAccess, encodeRow(next)), func(st *state) { st.policy = next })
 	tx.unlist(c.Unlist)
 	return admin.PolicyRevision{Revision: next.Revision}, done
+}
+
+// revokedTokens lists the ids of revoked tokens. Below cluster version 4, only events record them.
+func (s *state) revokedTokens() []string {
+	ids := slices.Clone(s.policy.RevokedTokens)
+	for _, e := range s.events.list {
+		if id := errcode.OlderRevokedToken(e.What); id != "" && e.Kind == "security" {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // accessFeed caches the snapshot of one leadership.

@@ -14,13 +14,12 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
 // Kinds of Difference.
 var Kinds = []string{"tables", "envs", "grants", "schedules", "archives", "feeds"}
 
-// Difference is something that the writer has, and that no link brings to its standby.
+// Difference is something that no link copies, and in which a writer and its standby differ.
 type Difference struct {
 	Kind string `json:"kind"`
 	What string `json:"what"`
@@ -42,11 +41,12 @@ type comparison struct {
 	*direction
 	onlyLinked bool
 	kind       string
+	told       map[string]bool // see once
 	found      []Difference
 }
 
-func (r *Report) compare(ctx context.Context, d *direction, q *Query) {
-	c := &comparison{direction: d, onlyLinked: q.OnlyLinked}
+func (r *Report) compare(ctx context.Context, d *direction, q *Query, told map[string]bool) {
+	c := &comparison{direction: d, onlyLinked: q.OnlyLinked, told: told}
 	checks := []func(context.Context) error{c.unlinked, c.envs, c.grants, c.schedules, c.archives, c.feeds}
 	for i, kind := range Kinds {
 		if slices.Contains(q.Ignore, kind) {
@@ -70,10 +70,16 @@ func (r *Report) compare(ctx context.Context, d *direction, q *Query) {
 
 // add records a difference that a command at the standby fixes.
 func (c *comparison) add(what string, command ...string) {
-	for i := range command {
-		command[i] = Word(command[i])
+	c.found = append(c.found, Difference{c.kind, what, c.standby.command(command...)})
+}
+
+// command returns a command line for the cluster.
+func (s *Site) command(args ...string) string {
+	line := "pegasus"
+	for _, arg := range args {
+		line += " " + Word(arg)
 	}
-	c.found = append(c.found, Difference{c.kind, what, "pegasus " + strings.Join(command, " ") + " " + c.standby.Flag})
+	return line + " " + s.Flag
 }
 
 // both reads the same of the writer and of the standby.
@@ -152,41 +158,6 @@ func (c *comparison) envs(ctx context.Context) error {
 // covers reports whether something that is about those tables matters.
 func (c *comparison) covers(is func(table string) bool) bool {
 	return !c.onlyLinked || slices.ContainsFunc(slices.Collect(maps.Keys(c.tables)), is)
-}
-
-func (c *comparison) grants(ctx context.Context) error {
-	policy, there, err := both(c, func(s Control) (access.Policy, error) { return s.Policy(ctx) })
-	if err != nil {
-		return err
-	}
-	var principals []string
-	for _, g := range policy.Grants {
-		if g.Role == access.LinkPeer || !c.covers(func(table string) bool { return g.Table == "" || g.Covers(table) }) {
-			continue
-		}
-		if renamed, linked := c.tables[g.Table]; linked {
-			g.Table = renamed
-		}
-		principals = append(principals, g.Principal)
-		if !slices.ContainsFunc(there.Grants, func(o access.Grant) bool {
-			return o.Principal == g.Principal && (o.Role == access.Admin || o.Role == g.Role && (o.Table == g.Table || o.Covers(g.Table)))
-		}) {
-			command := []string{"security", "grant", g.Principal, "--role", string(g.Role)}
-			if g.Table != "" {
-				command = append(command, "--table", g.Table)
-			}
-			c.add(fmt.Sprintf("%s lacks the grant of %s", c.standby.Name, g), command...)
-		}
-	}
-	for _, principal := range slices.Compact(slices.Sorted(slices.Values(principals))) {
-		valid := func(t access.Token) bool {
-			return t.Principal == principal && (t.ExpiresUnix == 0 || t.ExpiresUnix > time.Now().Unix())
-		}
-		if slices.ContainsFunc(policy.Tokens, valid) && !slices.ContainsFunc(there.Tokens, valid) {
-			c.add(fmt.Sprintf("%s has a valid token at %s, and none at %s", principal, c.writer.Name, c.standby.Name), "security", "token", "create", principal, "FILE")
-		}
-	}
-	return nil
 }
 
 func (c *comparison) schedules(ctx context.Context) error {

@@ -136,9 +136,10 @@ func Check(ctx context.Context, q Query) Report {
 	for _, k := range r.Links {
 		r.TakeOver = worse(r.TakeOver, k.TakeOver)
 	}
+	told := map[string]bool{}
 	for _, d := range []*direction{out, in} {
 		if len(d.tables) > 0 {
-			r.compare(ctx, d, &q)
+			r.compare(ctx, d, &q, told)
 		}
 	}
 	if len(r.Differences) > 0 {

@@ -125,6 +125,8 @@ type Policy struct {
 	Grants   []Grant       `json:"grants"`
 	Tokens   []Token       `json:"tokens"`
 	Revoked  []Certificate `json:"revoked_certificates,omitempty"`
+	// RevokedTokens has the ids of the latest revoked tokens, for a comparison with linked clusters.
+	RevokedTokens []string `json:"revoked_tokens,omitempty"`
 }
 
 // Change is an atomic edit of a Policy. Repeating it changes nothing.

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
+	"time"
 )
 
 // tokenPrefix lets secret scanners, and nodes, tell a token from other text.
@@ -53,4 +55,23 @@ func (t Token) check() error {
 		return fmt.Errorf("%s is a network, which cannot own a token: give a name", t.Principal)
 	}
 	return CheckPrincipal(t.Principal)
+}
+
+// ValidAt reports whether the token has not expired at a time.
+func (t Token) ValidAt(now time.Time) bool { return t.ExpiresUnix == 0 || t.ExpiresUnix > now.Unix() }
+
+// RememberRevoked sets RevokedTokens from ids, which are oldest first. It leaves out the tokens that
+// were added again.
+func (p *Policy) RememberRevoked(ids []string) {
+	skip := map[string]bool{}
+	for _, t := range p.Tokens {
+		skip[t.ID()] = true
+	}
+	p.RevokedTokens = nil
+	for _, id := range slices.Backward(ids) {
+		if !skip[id] && len(p.RevokedTokens) < maxRevoked {
+			p.RevokedTokens, skip[id] = append(p.RevokedTokens, id), true
+		}
+	}
+	slices.Reverse(p.RevokedTokens)
 }

@@ -84,3 +84,11 @@ func OlderMirrorProblem(what, folder string) bool {
 
 // OlderDiskFull reports whether the event of an impaired node blames a full disk.
 func OlderDiskFull(what string) bool { return strings.HasSuffix(what, "its disk is full") }
+
+// OlderRevokedToken returns the id of the token whose revocation an event describes, or "".
+func OlderRevokedToken(what string) (id string) {
+	if rest, is := strings.CutPrefix(what, "revoked: token "); is {
+		id, _, _ = strings.Cut(rest, " ")
+	}
+	return id
+}

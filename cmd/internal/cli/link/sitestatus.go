@@ -13,7 +13,6 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/linker/readiness"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
 // readinessView is what `pegasus site status` prints.
@@ -100,11 +99,4 @@ for differences that you intend. Grants are compared only if you may read them a
 }
 
 // addressing returns the flag that selects a cluster in a suggested command.
-func addressing(a *app.App, name string, metas []string) string {
-	for _, context := range append([]string{name}, a.Contexts.Names()...) {
-		if config.Overlap(a.Contexts.Contexts[context].Meta, metas) {
-			return "--context " + readiness.Word(context)
-		}
-	}
-	return "--meta " + readiness.Word(strings.Join(metas, ","))
-}
+func addressing(a *app.App, name string, metas []string) string { return a.Addressing(name, metas) }

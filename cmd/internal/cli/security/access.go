@@ -29,7 +29,8 @@ type heldAccess struct {
 	Revoked      []string       `json:"revoked_certificates"`
 	Warnings     []string       `json:"warnings"`
 
-	listedAs []string
+	listedAs   []string
+	unenforced []uint32 // nodes that serve callers without a role
 }
 
 func readAccess(ctx context.Context, c app.Cluster, name string) (*heldAccess, error) {
@@ -72,8 +73,8 @@ func readAccess(ctx context.Context, c app.Cluster, name string) (*heldAccess, e
 			h.ExcludedFrom = append(h.ExcludedFrom, t.Name)
 		}
 	}
-	if nodes := survey.NotEnforcing(); len(nodes) > 0 {
-		h.Warnings = append(h.Warnings, fmt.Sprintf("nodes %v let anyone do anything, because their security.mode is not enforce", nodes))
+	if h.unenforced = survey.NotEnforcing(); len(h.unenforced) > 0 {
+		h.Warnings = append(h.Warnings, fmt.Sprintf("nodes %v let anyone do anything, because their security.mode is not enforce", h.unenforced))
 	}
 	if _, silent := survey.Behind(0); len(silent) > 0 {
 		h.Warnings = append(h.Warnings, fmt.Sprintf("the security.admins of nodes %v are unknown, because they did not answer", silent))

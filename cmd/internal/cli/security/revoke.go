@@ -22,7 +22,10 @@ func newRevokeCmd(a *app.App) *cobra.Command {
 --all, which also revokes its tokens and removes it from the allowed_users of every table.
 
 A certificate works again once its name gets a role. To end a stolen one for good, revoke it with
---certificate or --serial. That cannot be undone, and leaves the principal's roles as they are.`,
+--certificate or --serial. That cannot be undone, and leaves the principal's roles as they are.
+
+Each cluster has its own grants. The command warns of every linked cluster at which the access remains,
+or which it cannot ask with your contexts.`,
 		Example: `  pegasus security revoke shop --role write --table carts
   pegasus security revoke mallory --all
   pegasus security revoke alice --certificate stolen.crt`,
@@ -56,7 +59,8 @@ A certificate works again once its name gets a role. To end a stolen one for goo
 			if err != nil {
 				return err
 			}
-			if err := a.Change(*dryRun, what, func() error { return a.ChangePolicy(ctx, c, change) }); err != nil {
+			revoke := func() error { return a.Change(*dryRun, what, func() error { return a.ChangePolicy(ctx, c, change) }) }
+			if err := revokeAndCompare(ctx, a, c, name, revoke, remainderOf(name, &change, *all)); err != nil {
 				return err
 			}
 			for _, warning := range held.remains(&change, *all, len(*serials) > 0) {

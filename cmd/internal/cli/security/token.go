@@ -189,9 +189,12 @@ func newTokenRevokeCmd(a *app.App) *cobra.Command {
 			if i < 0 {
 				return app.Preconditionf("there is no token with the id %q: see pegasus security token ls", id)
 			}
-			return a.Change(*dryRun, fmt.Sprintf("revoke token %s of %s", id, policy.Tokens[i].Principal), func() error {
-				return a.ChangePolicy(ctx, c, access.Change{RevokeTokens: []string{id}})
-			})
+			owner := policy.Tokens[i].Principal
+			return revokeAndCompare(ctx, a, c, owner, func() error {
+				return a.Change(*dryRun, fmt.Sprintf("revoke token %s of %s", id, owner), func() error {
+					return a.ChangePolicy(ctx, c, access.Change{RevokeTokens: []string{id}})
+				})
+			}, tokenRemainder(id))
 		})
 	}
 	return cmd
