@@ -69,6 +69,9 @@ type Conn struct {
 	watchers map[*wire.Request]func(wire.ErrorCode, wire.Message)
 	readable sync.Cond // held or unsent fell, or a flag was set
 	writable sync.Cond // out is not empty any more, or closed was set
+
+	writes    map[*wire.Request]struct{} // unanswered ones that need a status (R8); nil before the first
+	lingering *time.Timer                // set by hangUp: no request is served any more
 }
 
 func newConn(s *Server, nc net.Conn) *Conn {
@@ -116,18 +119,29 @@ func (c *Conn) Watch(req *wire.Request, f func(wire.ErrorCode, wire.Message)) {
 
 // Reply answers a request. With an err other than ErrOK, result is usually nil. A second answer to a request, and one on a connection that
 // is closed, go nowhere. result is encoded before Reply returns. An err that some client does not know in a frame is sent as ErrUnknown.
+// ErrTimeout for a write means that its outcome is unknown, and is sent as R8 requires.
 func (c *Conn) Reply(req *wire.Request, err wire.ErrorCode, result wire.Message) {
 	if err != wire.ErrOK && !err.InFrames() {
 		err = wire.ErrUnknown
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.replyLocked(req, err, result)
+}
+
+func (c *Conn) replyLocked(req *wire.Request, err wire.ErrorCode, result wire.Message) {
 	if f := c.watchers[req]; f != nil {
 		delete(c.watchers, req)
 		f(err, result)
 	}
 	if !c.settle(req) {
 		return
+	}
+	if err == wire.ErrTimeout && result == nil {
+		var send bool
+		if err, result, send = timeoutAnswer(req); !send {
+			return
+		}
 	}
 	before := len(c.out.Bytes())
 	if req.RDSN() {
@@ -171,6 +185,7 @@ func (c *Conn) settle(req *wire.Request) bool {
 	}
 	n := cost(req)
 	req.FrameBytes = 0
+	delete(c.writes, req)
 	c.held -= n
 	c.server.held.Add(int64(-n))
 	c.readable.Signal()
@@ -192,6 +207,8 @@ func (c *Conn) run(head []byte) {
 	if c.eviction != nil {
 		c.eviction.Stop()
 	}
+	c.hangUp()
+	c.linger()
 	c.Close()
 	writer.Wait()
 }
@@ -316,9 +333,10 @@ func (c *Conn) hold(req *wire.Request) error {
 		c.uncork()
 		c.readable.Wait()
 	}
-	if c.closed {
+	if c.closed || c.lingering != nil {
 		return net.ErrClosed
 	}
+	c.track(req)
 	c.serving = req
 	c.held += n
 	c.server.held.Add(int64(n))
@@ -329,7 +347,7 @@ func (c *Conn) hold(req *wire.Request) error {
 // connection; but it waits only while it holds something itself, and is woken when that falls.
 func (c *Conn) mayHold() bool {
 	mine := c.held + c.unsent
-	if mine == 0 || c.closed {
+	if mine == 0 || c.closed || c.lingering != nil {
 		return true
 	}
 	o := &c.server.opts
@@ -419,9 +437,15 @@ func (c *Conn) sent(n int) {
 func (c *Conn) drain() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.drainLocked()
+}
+
+func (c *Conn) drainLocked() {
+	if !c.draining {
+		c.nc.SetReadDeadline(time.Unix(1, 0))
+	}
 	c.draining = true
 	c.stop()
-	c.nc.SetReadDeadline(time.Unix(1, 0))
 	c.readable.Signal()
 }
 
@@ -429,7 +453,7 @@ func (c *Conn) drain() {
 func (c *Conn) awaitAnswers() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.draining && !c.closed && c.held+c.unsent > 0 {
+	for c.draining && !c.closed && c.lingering == nil && c.held+c.unsent > 0 {
 		c.readable.Wait()
 	}
 	return c.draining
@@ -439,8 +463,15 @@ func (c *Conn) awaitAnswers() bool {
 func (c *Conn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.closeLocked()
+}
+
+func (c *Conn) closeLocked() {
 	if c.closed {
 		return
+	}
+	if c.lingering != nil {
+		c.lingering.Stop()
 	}
 	c.closed = true
 	c.stop()

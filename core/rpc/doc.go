@@ -38,4 +38,8 @@
 //
 // (rpc.R7) Beyond MaxConns the client protocol is refused. ReservedConns further connections are
 // accepted for HTTP, and another one closes one of them, so that operators always get in.
+//
+// (rpc.R8) A write of unknown outcome gets no answer after which its client would resend the write.
+// Before the server ends a connection of the Java or C++ client, it answers every write that it has
+// given to the handler. docs/formats/wire.md lists the clients' rules.
 package rpc

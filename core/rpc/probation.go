@@ -93,7 +93,7 @@ func (c *Conn) Trust() {
 // stay, so that requests which are already on their way get their answers.
 func (c *Conn) Distrust() {
 	if c.eviction == nil {
-		c.eviction = time.AfterFunc(c.server.opts.ProbationTimeout, c.Close)
+		c.eviction = time.AfterFunc(c.server.opts.ProbationTimeout, c.hangUp)
 	}
 }
 

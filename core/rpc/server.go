@@ -263,7 +263,7 @@ func (s *Server) forget(c *Conn) {
 // drain ends every connection: at first by not reading from it, then by force. It returns when their goroutines have ended.
 func (s *Server) drain() {
 	s.eachConn((*Conn).drain)
-	force := time.AfterFunc(s.opts.DrainTimeout, func() { s.eachConn((*Conn).Close) })
+	force := time.AfterFunc(s.opts.DrainTimeout, func() { s.eachConn((*Conn).hangUp) })
 	s.running.Wait()
 	force.Stop()
 }
