@@ -89,7 +89,8 @@ func (c Counter) Value(ctx context.Context) (int64, error) {
 }
 
 // Reset takes back the increments that the current site has. Those that other sites have not
-// delivered yet still count, and so do concurrent ones.
+// delivered yet still count, and so do concurrent ones. Reset also repairs a counter that ignores the
+// current site's increments because one of its rows was deleted or overwritten.
 func (c Counter) Reset(ctx context.Context) error {
 	expiry := client.WithExpiry(c.expires)
 	share, err := c.table.IncrShare(ctx, c.key, []byte(c.prefix()+plus), 0, expiry) // for its name
@@ -109,6 +110,12 @@ func (c Counter) Reset(ctx context.Context) error {
 		mutations := []client.Mutation{client.PutRow(own, s.copies(), expiry)}
 		for _, earlier := range s.earlierResets(share) {
 			mutations = append(mutations, client.DeleteRow([]byte(c.prefix()+reset+earlier)))
+		}
+		// A site's own share is below its copy only if its row was overwritten or deleted.
+		for _, name := range []string{plus + share, minus + share} {
+			if seen := s.seen[name]; s.shares[name] < seen {
+				mutations = append(mutations, client.PutRow([]byte(c.prefix()+name), strconv.AppendInt(nil, seen, 10), expiry))
+			}
 		}
 		// Each failed condition is another reset that has succeeded.
 		if _, err := c.table.CheckAndMutate(ctx, c.key, unchanged, mutations); !errors.Is(err, client.ErrConditionFailed) {

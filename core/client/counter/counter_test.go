@@ -121,3 +121,13 @@ func TestCountersRefuseWhatTheyCannotCount(t *testing.T) {
 		}
 	}
 }
+
+func TestResetRepairsAShareBelowItsCopy(t *testing.T) {
+	ctx, table := t.Context(), newSite(t, 1)
+	c := counter.New(table, key)
+	share, err := table.IncrShare(ctx, key, []byte("counter/0/+"), 150)
+	testenv.Must(t, errors.Join(err, c.Add(ctx, -20), c.Reset(ctx),
+		table.Set(ctx, key, []byte("counter/0/+"+share), []byte("100")), table.Delete(ctx, key, []byte("counter/0/-"+share)),
+		c.Reset(ctx), c.Add(ctx, 10), c.Add(ctx, -3)))
+	wantValue(t, c, 7)
+}

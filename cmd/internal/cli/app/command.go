@@ -126,3 +126,10 @@ func (a *App) Change(dryRun bool, what string, do func() error) error {
 	}
 	return a.Out.Print(Done{DryRun: dryRun, What: what})
 }
+
+// Warn prints warnings beside a command's result.
+func (a *App) Warn(warnings ...string) {
+	for _, text := range warnings {
+		fmt.Fprintln(a.Stderr, "warning:", text)
+	}
+}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
@@ -87,29 +86,4 @@ func (l *live) Close() error {
 		return nil
 	}
 	return l.sdk.Close()
-}
-
-// PutRow writes a row, unless it exists and overwrite is false, and reports whether it did or, in a
-// dry run, would. It reads first where a conditional write is impossible, because the row has no hash
-// key or leaves no room for the condition.
-func PutRow(ctx context.Context, t *client.Table, row client.Row, ttl time.Duration, overwrite, dryRun bool) (bool, error) {
-	if !overwrite && !dryRun && len(row.HashKey) > 0 {
-		absent := client.Check{SortKey: row.SortKey, Type: client.CheckAbsent}
-		_, err := t.CheckAndSet(ctx, row.HashKey, absent, row.SortKey, row.Value, client.WithTTL(ttl))
-		if errors.Is(err, client.ErrConditionFailed) {
-			return false, nil
-		} else if !errors.Is(err, client.ErrTooLarge) {
-			return err == nil, err
-		}
-	}
-	if !overwrite {
-		if exists, err := t.Exists(ctx, row.HashKey, row.SortKey); exists || err != nil {
-			return false, err
-		}
-	}
-	if dryRun {
-		return true, nil
-	}
-	err := t.Set(ctx, row.HashKey, row.SortKey, row.Value, client.WithTTL(ttl))
-	return err == nil, err
 }

@@ -265,7 +265,7 @@ func bulkloadBuild(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 	}
 	defer source.Close()
 	if f.dryRun {
-		err = tryRows(cmd.Context(), a, source, bad)
+		err = tryRows(cmd.Context(), a, &watchedRows{Source: source, app: a}, bad)
 		reading.Done()
 		return errors.Join(err, bad.close())
 	}
@@ -311,7 +311,7 @@ func importBackup(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 // buildSet builds and prints. reading is the bar that the source moves.
 func buildSet(ctx context.Context, a *app.App, f *buildFlags, source build.Source, reading *progress.Bar, bad *badRows) error {
 	began := time.Now()
-	report, err := a.WriteSet(ctx, f.to, f.build, source, reading)
+	report, err := a.WriteSet(ctx, f.to, f.build, &watchedRows{Source: source, app: a}, reading)
 	if err = errors.Join(err, bad.close()); err != nil {
 		return err
 	}

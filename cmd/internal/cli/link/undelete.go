@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/storage/putback"
 	"github.com/pegasuskv/pegasus/internal/storage/saved"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -37,7 +38,8 @@ directories.
 
 The rows are written as new writes with their remaining TTL, so links duplicate them. If the table
 is read-only here, they are written at the source of its link. Keys that have a value keep it,
-unless --overwrite is given.
+unless --overwrite is given. A counter gets back only resets that fit its current rows, and an
+existing lock is always kept.
 
 A resync also removes rows that clients deleted on purpose. Use --dry-run to see when rows were
 removed, and --since to restore only those of one incident.`,
@@ -189,12 +191,21 @@ func writeBack(ctx context.Context, a *app.App, r *saved.Restore, to undeleteTar
 	bar := a.Progress("restore rows", rows)
 	defer bar.Done()
 	r.Progress = func() { bar.Add(1) }
-	return r.Run(ctx, savedTable{store})
+	w := &putback.Writer{Table: store, Overwrite: r.Overwrite}
+	defer w.Close()
+	report, err := r.Run(ctx, savedTable{w})
+	if err != nil {
+		return report, err
+	}
+	counterRows, err := w.Finish(ctx)
+	report.Restored, report.Present = report.Restored+counterRows, report.Present-counterRows
+	a.Warn(w.Notes()...)
+	return report, err
 }
 
 // savedTable adapts a table to saved.Table.
-type savedTable struct{ *client.Table }
+type savedTable struct{ writer *putback.Writer }
 
-func (t savedTable) Put(ctx context.Context, row *saved.Row, ttl time.Duration, overwrite bool) (bool, error) {
-	return app.PutRow(ctx, t.Table, client.Row{HashKey: row.HashKey, SortKey: row.SortKey, Value: row.Value}, ttl, overwrite, false)
+func (t savedTable) Put(ctx context.Context, row *saved.Row, ttl time.Duration, _ bool) (bool, error) {
+	return t.writer.Put(ctx, client.Row{HashKey: row.HashKey, SortKey: row.SortKey, Value: row.Value}, ttl)
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/storage/putback"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/text/timetext"
 	"github.com/pegasuskv/pegasus/internal/text/units"
@@ -214,8 +215,8 @@ func newRestoreRowsCmd(a *app.App) *cobra.Command {
 range that was deleted by mistake. The rows are written as ordinary writes, so links and later
 backups include them. This machine reads the folder.
 
-Existing rows are kept. With --overwrite they are replaced, and their current values are LOST. See
-docs/runbooks/bad-write.md.`,
+Existing rows are kept. With --overwrite they are replaced, and their current values are LOST. A
+counter is then replaced as a whole, but an existing lock is kept. See docs/runbooks/bad-write.md.`,
 		Example: `  pegasus restore rows --prefix user0 --from hdfs://namenode:8020/backups/east --into users --dry-run
   pegasus restore rows --prefix user0 --from hdfs://namenode:8020/backups/east --into users --at 10m`,
 	}
@@ -258,11 +259,14 @@ docs/runbooks/bad-write.md.`,
 				}
 				bar := a.Progress("restoring rows", 0)
 				defer bar.Done()
+				w := &putback.Writer{Table: into, Overwrite: overwrite, Whole: true, DryRun: *dryRun}
+				defer w.Close()
 				var written restore.Written
 				err = a.WithPin(ctx, s, m.ID, "write rows back into table "+spec.Table, func() (err error) {
-					written, err = restore.WriteBack(ctx, s, want, "", putBack(into, overwrite, *dryRun), bar.Add)
+					written, err = writeBack(ctx, s, want, w, bar.Add)
 					return err
 				})
+				a.Warn(w.Notes()...)
 				if errors.Is(err, restore.ErrTooLarge) {
 					return fmt.Errorf("%w. All other rows are done (%d written). Raise limits.write_request_bytes on the nodes and run this again, "+
 						"or use pegasus restore start --prefix, which has no such limit", err, written.Rows)
@@ -286,10 +290,23 @@ docs/runbooks/bad-write.md.`,
 	return cmd
 }
 
-// putBack writes a row if the table lacks it.
-func putBack(into *client.Table, overwrite, dryRun bool) restore.Put {
+// writeBack writes the wanted rows, and those of counters last.
+func writeBack(ctx context.Context, s *store.Store, want restore.Wanted, w *putback.Writer, progress func(int64)) (restore.Written, error) {
+	written, err := restore.WriteBack(ctx, s, want, "", putBack(w), progress)
+	if err != nil && !errors.Is(err, restore.ErrTooLarge) {
+		return written, err
+	}
+	counterRows, failed := w.Finish(ctx)
+	written.Rows, written.Kept = written.Rows+counterRows, written.Kept-counterRows
+	if failed != nil {
+		return written, failed
+	}
+	return written, err
+}
+
+func putBack(w *putback.Writer) restore.Put {
 	return func(ctx context.Context, r restore.Row) (bool, error) {
-		written, err := app.PutRow(ctx, into, client.Row{HashKey: r.HashKey, SortKey: r.SortKey, Value: r.Value}, r.TTL, overwrite, dryRun)
+		written, err := w.Put(ctx, client.Row{HashKey: r.HashKey, SortKey: r.SortKey, Value: r.Value}, r.TTL)
 		if errors.Is(err, client.ErrTooLarge) {
 			err = restore.ErrTooLarge
 		}
