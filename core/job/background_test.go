@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -261,4 +263,21 @@ func TestWorkerRefusesASpec(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	})
+}
+
+func TestCodesOutliveTheUndo(t *testing.T) {
+	cause, fail := errcode.New(errcode.NotMounted, "any text"), make(chan struct{})
+	b := newBench(t, script{run: func(ctx context.Context, h *Handle) error {
+		h.Retrying(cause)
+		select {
+		case <-fail:
+		case <-ctx.Done():
+		}
+		return fmt.Errorf("upload: %w", cause)
+	}})
+	b.until("the retry", func(j *Job) bool { return j.Retry == cause.Error() })
+	close(fail)
+	if j := b.until("the end", (*Job).Ended); j.Code != errcode.NotMounted || j.Retry != "" {
+		t.Errorf("got %+v", j)
+	}
 }

@@ -109,6 +109,10 @@ func (l *leading) recordEvents(tx *tx) {
 	for _, e := range tx.events {
 		l.state.events.add(e)
 		l.log.Info("event", "kind", e.Kind, "what", e.What, "by", e.By)
+		l.refusals.recorded(e)
+	}
+	if len(tx.events) > 0 { // each change of a table or link has one
+		l.observeStoredRefusals(tx.now)
 	}
 }
 
@@ -130,6 +134,7 @@ func (l *leading) reconcileEvents(tx *tx) {
 			tx.noteCondition(id, &seen.hb)
 		}
 	}
+	l.reconcileRefusals(tx)
 	if tx.now.Sub(l.since) < l.opts.NodeTimeout { // members have yet to answer
 		return
 	}

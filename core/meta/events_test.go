@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/meta/transcript"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
@@ -151,5 +152,34 @@ func TestLagIsReportedOnce(t *testing.T) {
 	}
 	if _, got := c.events("table=t"); !slices.Equal(got, []string{"link l is running, and lags by 31s", "link l has caught up"}) {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestRevokedTokensAreRemembered(t *testing.T) {
+	c := newFakeCluster(t, 1, 3)
+	c.step(3 * time.Second)
+	st, token := c.leader().lead.state, access.Token{SHA256: access.Hash("secret"), Principal: "bob"}
+	change := func(change access.Change, listed, stored int) {
+		t.Helper()
+		var p access.Policy
+		body, _ := json.Marshal(change)
+		c.callAsAlice("POST", "/security/policy", string(body), nil)
+		if c.callAsAlice("GET", "/security/policy", "", &p); len(p.RevokedTokens) != listed || len(st.policy.RevokedTokens) != stored {
+			t.Errorf("listed %v, and stored %v", p.RevokedTokens, st.policy.RevokedTokens)
+		}
+	}
+	add, revoke := access.Change{AddTokens: []access.Token{token}}, access.Change{RevokeTokens: []string{token.ID()}}
+	st.version = versionRow{metaapi.Version3, metaapi.Version3}
+	change(add, 0, 0)
+	change(revoke, 1, 0)
+	st.version = versionRow{metaapi.Version4, metaapi.Version4}
+	change(access.Change{}, 1, 1)
+	change(add, 0, 0)
+	st.events.list = nil
+	change(revoke, 1, 1)
+
+	const row = `{"v":1,"row":{"revision":7,"grants":[],"tokens":[],"revoked_tokens":["3f9a1c07be52"]}}`
+	if err := st.load(rowAccess, []byte(row)); err != nil || string(encodeRow(st.policy)) != row {
+		t.Errorf("got %+v, %v", st.policy, err)
 	}
 }

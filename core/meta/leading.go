@@ -58,6 +58,7 @@ type leading struct {
 	witnesses *witnesses
 	startup   *startupFence
 	access    accessFeed
+	refusals  *openRefusals
 
 	queue       []*command
 	flight      *tx                     // the write in flight, or nil
@@ -191,6 +192,7 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil),
 	}
 	s.lead.witnesses = newWitnesses(s.lead)
+	s.lead.refusals = resumeRefusals(st.events.list)
 	s.wakeWitnesses()
 	s.board.Load(slices.Collect(maps.Values(st.jobs)))
 	s.log.Info("lead the control plane", "term", term, "tables", len(st.tables), "nodes", len(st.nodes))

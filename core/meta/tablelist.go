@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // toldTables is the table list that a node was sent last.
@@ -34,6 +35,7 @@ func (l *leading) tellTables(hb *metaapi.Heartbeat, reply *metaapi.HeartbeatRepl
 		}
 		if now.rows[t.ID] = l.state.tables[t.ID]; t.ReadOnly != now.rows[t.ID].ReadOnly {
 			now.rows[t.ID] = nil
+			l.refusals.begin(admin.CodeStartupFence, t.Name, l.opts.Now())
 		}
 	}
 	l.told[hb.Node] = now

@@ -30,6 +30,7 @@ const rollEvery = 10 * time.Second
 func (n *Node) Beat(ctx context.Context) error {
 	n.housekeep()
 	hb := n.report()
+	hb.LapsedMS = n.handler.partitions.lapses()
 	n.silent = true
 	var last error
 	for range 2 * len(n.opts.Book.metaPeers(n.opts.Metas)) {

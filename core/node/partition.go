@@ -55,7 +55,10 @@ type policy struct {
 }
 
 // role is until when the table's writes may be taken; see metaapi.Table.NeedsRole. The zero value is over.
-type role struct{ until atomic.Pointer[time.Time] }
+type role struct {
+	until  atomic.Pointer[time.Time]
+	needed bool // clients' writes have depended on it since it was last extended; guarded by partitions.mu
+}
 
 func (r *role) extend(until time.Time) {
 	if old := r.until.Load(); old == nil || until.After(*old) {
@@ -112,6 +115,7 @@ type partitions struct {
 	tables map[int32]metaapi.Table
 	shared map[int32]tableShared
 	roles  map[int32]*role // by table, also of those that need none now
+	lapsed map[int32]int64 // metaapi.Heartbeat.LapsedMS; replaced, never changed
 }
 
 func newPartitions(find func(keys.PartitionID) Replica, registry *metrics.Registry, log *slog.Logger) *partitions {
@@ -222,9 +226,25 @@ func (ps *partitions) roleOf(table int32) *role {
 func (ps *partitions) setRoles(since time.Time, roles map[int32]int64) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
+	ps.lapsed = map[int32]int64{}
 	for table, ms := range roles {
-		ps.roleOf(table).extend(since.Add(time.Duration(ms) * time.Millisecond))
+		r := ps.roleOf(table)
+		if old := r.until.Load(); r.needed && since.After(*old) {
+			ps.lapsed[table] = since.Sub(*old).Milliseconds()
+		}
+		r.extend(since.Add(time.Duration(ms) * time.Millisecond))
+		r.needed = true
 	}
+	for table, r := range ps.roles {
+		r.needed = r.needed && ps.tables[table].NeedsRole && ps.tables[table].ReadOnly == ""
+	}
+}
+
+// lapses returns how long the leases had been over that the last setRoles has renewed.
+func (ps *partitions) lapses() map[int32]int64 {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	return ps.lapsed
 }
 
 // sameTable compares what a policy is made from: throttles go on counting when something else changes.

@@ -12,7 +12,7 @@ import (
 type Event struct {
 	ID   int64     `json:"id"`   // grows with each event
 	Time time.Time `json:"time"` // by the clock of the control plane's leader
-	// What it is about: table, env, stream, link, node, member, security, setting, schedule or job.
+	// What it is about: table, writes, env, stream, link, node, member, security, setting, schedule or job.
 	Kind    string   `json:"kind"`
 	Subject string   `json:"subject"`          // the name or id within that kind
 	Action  string   `json:"action"`           // a word for programs, such as created, set, down or failed
@@ -29,8 +29,25 @@ const (
 	EventImpaired = "impaired"
 )
 
-// CodeDiskFull is the code of events and outages that a full disk causes.
-const CodeDiskFull = "disk-full"
+// Events of the kind EventWrites mark the start and the end of a period in which tables refuse writes.
+const (
+	EventWrites  = "writes"
+	EventRefused = "refused"
+	EventEnded   = "ended"
+)
+
+// Why a table refuses writes: the codes of those events, and of outages.
+const (
+	CodeDiskFull     = "disk-full"
+	CodeNoLeader     = "no-leader"
+	CodeDenied       = "denied"
+	CodeFilling      = "filling"
+	CodeLeaseLapsed  = "lease-lapsed"
+	CodeStartupFence = "startup-fence"
+	CodeSwitchover   = "switchover"
+	CodeFencedOff    = "fenced-off"
+	CodeStandby      = "standby"
+)
 
 // EventList has the newest events that match a query, oldest first.
 type EventList struct {

@@ -65,7 +65,7 @@ const freeSpace = "free space on that disk, or enlarge it; writes resume by them
 
 // explainUnavailable names a recovery only for nodes that the control plane itself finds dead.
 func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
-	o := Outage{Table: group[0].Table, Command: "pegasus partition ls --down"}
+	o := Outage{Table: group[0].Table, Code: CodeNoLeader, Command: "pegasus partition ls --down"}
 	causes, dead, survivors := map[uint32]string{}, map[uint32]bool{}, false
 	damaged := false // all replicas of some partition are
 	for _, p := range group {
@@ -230,24 +230,31 @@ func (s *LinkSide) trouble() string {
 // A throttle that rejects above a rate of 0.
 var zeroRate = regexp.MustCompile(`(^|,)\s*0+[KM]?\*reject`)
 
+var deniable = map[string]string{"read": "reads", "write": "writes", "all": "all requests"}
+
 // denied says which requests an env refuses altogether, "" if none.
 func denied(name, value string) string {
-	requests := map[string]string{"read": "reads", "write": "writes", "all": "all requests"}
 	if name == denyEnv {
 		_, kind, _ := strings.Cut(value, "*")
-		return requests[kind]
+		return deniable[kind]
 	}
 	kind, _, throttles := strings.Cut(strings.TrimPrefix(name, "replica."), "_throttling")
 	if throttles && zeroRate.MatchString(value) {
-		return requests[kind]
+		return deniable[kind]
 	}
 	return ""
+}
+
+// DeniesWrites reports whether an env makes a table refuse all writes.
+func DeniesWrites(name, value string) bool {
+	what := denied(name, value)
+	return what != "" && what != deniable["read"]
 }
 
 func (h *Health) addDenial(ctx context.Context, c Observed, t Table, env, what string) {
 	h.Outages = append(h.Outages, Outage{
 		What:  fmt.Sprintf("table %s denies %s", t.Name, what),
-		Table: t.Name, Why: fmt.Sprintf("its env %s is %s", env, t.Envs[env]), Intended: true,
+		Table: t.Name, Why: fmt.Sprintf("its env %s is %s", env, t.Envs[env]), Code: CodeDenied, Intended: true,
 		Since: lastEvent(ctx, c, t.Name, func(e Event) bool { return e.Kind == EventEnv && e.Subject == env }).Time,
 		Fix:   "if that is no longer wanted, unset the env", Command: fmt.Sprintf("pegasus table env unset %s %s", t.Name, env),
 	})
