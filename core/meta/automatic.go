@@ -22,11 +22,6 @@ func groupOf(k *link) string {
 	return strings.TrimSuffix(k.Remote+"/"+k.Witness.Name+"/"+k.Group, "/")
 }
 
-// standsBy reports whether a link's table could be taken over here.
-func (k *link) standsBy() bool {
-	return k.Witness != nil && k.Inbound != nil && !k.serving() && k.GivenUp == "" && k.Owed <= k.Yield
-}
-
 // judge returns the state of a link's automatic failover by itself, nil if it has no witness. in is
 // its inbound side.
 func (ws *witnesses) judge(k *link, in *admin.LinkSide) *admin.Automatic {
@@ -36,17 +31,17 @@ func (ws *witnesses) judge(k *link, in *admin.LinkSide) *admin.Automatic {
 	site, terms, now := ws.lead.leases.site(k.Name), ws.lead.leases.terms(k), ws.opts.Now()
 	a := &admin.Automatic{Unconfirmable: site.Unconfirmable(terms, now)}
 	switch {
-	case k.GivenUp != "" || k.Owed > k.Yield:
+	case k.RemoteLost() || k.AwaitsFailback():
 		a.State, a.Why = admin.AutoFailedOver, "no further failover is automatic until pegasus site failback"
 		return a
-	case !k.standsBy():
+	case !k.StandsBy():
 		if a.State, a.Why = admin.AutoLeased, site.Unleased(terms, now); a.Why != "" {
 			a.State = admin.AutoNotReady
 		}
 		return a
 	}
 	recovery, obstacle := ws.recoveryPoint(k, in)
-	if a.Why = cmp.Or(terms.Disagreement(), a.Unconfirmable, obstacle); a.Why == "" {
+	if a.Why = cmp.Or(terms.Disagreement(), a.Unconfirmable, obstacle, ws.lead.leases.rolesOf(k.TableID).Obstacle(k.Name, k.Witness.Cluster)); a.Why == "" {
 		var loss time.Duration
 		loss, a.Why = site.Loss(terms, recovery, now)
 		a.LossMS = loss.Milliseconds()
@@ -80,7 +75,7 @@ func (ws *witnesses) recoveryPoint(k *link, in *admin.LinkSide) (_ time.Time, ob
 		return time.Time{}, "a partition of table " + k.Table + " has no leader here"
 	case k.Paused != "":
 		return time.Time{}, "the link is paused here"
-	case k.Turn == metaapi.TurnLeaving:
+	case k.Draining():
 		return time.Time{}, "a switchover from this cluster is running"
 	}
 	for _, state := range sortedKeys(in.States) {
@@ -156,7 +151,7 @@ func (s *Service) LostSites() (list []LostSite) {
 	if l == nil {
 		return nil
 	}
-	for _, g := range l.witnesses.groups((*link).standsBy) {
+	for _, g := range l.witnesses.groups((*link).StandsBy) {
 		if !slices.ContainsFunc(g.links, func(k *link) bool { return l.leases.site(k.Name).PeerLost(l.leases.terms(k), s.opts.Now()) != "" }) {
 			delete(l.witnesses.failures, g.name)
 		} else if a, obstacle := l.witnesses.judgeGroup(g); obstacle == "" {
@@ -186,7 +181,7 @@ type claimOfSite struct {
 // claim stops granting leases on the links of a lost group, and prepares the question to its witness.
 func (ws *witnesses) claim(links []admin.FencedLink) (*claimOfSite, outcome) {
 	groups := ws.groups(func(k *link) bool {
-		return k.standsBy() && slices.ContainsFunc(links, func(f admin.FencedLink) bool { return f.Name == k.Name })
+		return k.StandsBy() && slices.ContainsFunc(links, func(f admin.FencedLink) bool { return f.Name == k.Name })
 	})
 	if len(groups) != 1 || len(groups[0].links) != len(links) {
 		return nil, failed(wire.ErrInvalidState, "an automatic failover needs standby links of one group and one witness")
@@ -231,7 +226,7 @@ func (ws *witnesses) reconcile(tx *tx) {
 		return
 	}
 	states := map[string]groupState{}
-	for _, g := range ws.groups((*link).standsBy) {
+	for _, g := range ws.groups((*link).StandsBy) {
 		a, _ := ws.judgeGroup(g)
 		state := groupState{a, tx.now}
 		if old := ws.states[g.name]; old.State == a.State {
@@ -254,7 +249,7 @@ func (ws *witnesses) reconcile(tx *tx) {
 // status is judge, with what the other links of the group add.
 func (ws *witnesses) status(k *link, in *admin.LinkSide) *admin.Automatic {
 	a := ws.judge(k, in)
-	if a != nil && k.standsBy() {
+	if a != nil && k.StandsBy() {
 		group := ws.states[groupOf(k)]
 		a.Lost, a.Why = cmp.Or(a.Lost, group.Lost), cmp.Or(a.Why, group.Why)
 		ws.conclude(a, groupOf(k))

@@ -193,6 +193,7 @@ func (tx *tx) linkChanged(old, k *link) {
 		note("created", fmt.Sprintf("was created, for table %s and cluster %s", k.Table, k.Remote))
 		return
 	}
+	tx.roleChanged(old, k)
 	if !same(old.LinkPart, k.LinkPart) {
 		note("changed", "was changed")
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // testTenure has node 1, and a strictly fenced link "a" by which this cluster serves table 1.
@@ -47,13 +48,13 @@ func TestLivenessDecaysWithSilence(t *testing.T) {
 func TestWriteLeasesOfANewLeader(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	w := newWriteLeases(testTenure(&now))
-	if got := w.grantedFor(w.state.links["a"], now); got != 11*time.Second {
+	if got := w.rolesOf(1).Outstanding(w.state.links["a"]); got != 11*time.Second {
 		t.Errorf("a failover waits for %s, want the whole lease and the drift", got)
 	}
 	if got := w.tellRoles(now); got != nil {
 		t.Errorf("writes are allowed without a lease: %v", got)
 	}
-	w.holdRoles([]string{"a"}, now, PeerWord{Roles: map[string]int64{"a": 60_000}})
+	w.rolesOf(1).Heard("a", linkrole.Word{Lease: time.Minute}, now)
 	if got := w.tellRoles(now.Add(4 * time.Second))[1]; got != 6000 {
 		t.Errorf("%d ms left, want what remains of the link's own limit since the request", got)
 	}

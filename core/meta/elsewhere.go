@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
@@ -56,7 +55,7 @@ type farTable struct {
 	name  string // in the other cluster
 }
 
-func (k *link) farName() string {
+func farName(k *link) string {
 	if k.Inbound != nil {
 		return k.Inbound.Source
 	}
@@ -73,10 +72,10 @@ func (s *Service) farTables() (list []farTable) {
 	st, known := s.lead.state, map[int32]*wire.QueryCfgResponse{}
 	for _, name := range sortedKeys(st.links) {
 		k := st.links[name]
-		if k.Turn != metaapi.TurnGone && !k.Turn.Leaves() {
+		if k != s.lead.leases.rolesOf(k.TableID).Successor() {
 			continue
 		}
-		list = append(list, farTable{id: k.TableID, metas: st.remotes[k.Remote].Meta, name: k.farName()})
+		list = append(list, farTable{id: k.TableID, metas: st.remotes[k.Remote].Meta, name: farName(k)})
 		if old := s.far[k.TableID]; old != nil {
 			known[k.TableID] = old
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // A change feed is stored only as a stream in its table's descriptor, so it survives a rebuild of
@@ -42,7 +43,7 @@ func (s *Service) feedRoutes(mux *http.ServeMux) {
 	}))
 	mux.HandleFunc(routes.PauseFeed.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Because) (any, outcome) {
-			return nil, tx.pauseFeed(r.PathValue("feed"), attribution(q.By, q.Why))
+			return nil, tx.pauseFeed(r.PathValue("feed"), linkrole.Attribution(q.By, q.Why))
 		})
 	}))
 	mux.HandleFunc(routes.ResumeFeed.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
@@ -239,7 +240,7 @@ func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 	}
 	s.Generation, s.Paused, s.Feed = tx.nextGeneration(), "", &feed
 	tx.putTable(withStream(t, s))
-	tx.l.log.Info("feeds: resync feed", "name", name, "generation", s.Generation, "by", attribution(q.By, q.Why), "loss", loss,
+	tx.l.log.Info("feeds: resync feed", "name", name, "generation", s.Generation, "by", linkrole.Attribution(q.By, q.Why), "loss", loss,
 		"sole_publisher", q.SolePublisher)
 	return done
 }

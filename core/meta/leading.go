@@ -42,7 +42,8 @@ type tenure struct {
 // writes, runs reconcile and assembles replies. State learned from heartbeats and from other
 // clusters belongs to its components, each of which knows only those listed before it.
 type leading struct {
-	era uint64 // see metaapi.HeartbeatReply.Era; 0 before the first heartbeat
+	rolesUpgraded bool   // see upgradeRoles
+	era           uint64 // see metaapi.HeartbeatReply.Era; 0 before the first heartbeat
 
 	*tenure
 	s     *Service
@@ -435,7 +436,7 @@ func (tx *tx) putRemote(r *admin.Remote) {
 }
 
 func (tx *tx) putLink(k *link) {
-	tx.stage(linkRow(k.Name), put(linkRow(k.Name), encodeRow(k)), func(st *state) { st.links[k.Name] = k })
+	tx.stage(linkRow(k.Name), put(linkRow(k.Name), encodeRow(k)), func(st *state) { st.links[k.Name], st.linksByTable = k, nil })
 }
 
 func (tx *tx) delete(name string, apply func(*state)) {

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // One slow disk sync outlasts the lease, and the write that caused it still commits.
@@ -13,7 +14,9 @@ func TestWriteThatOutlastsTheLeaseIsAnsweredWithItsOutcome(t *testing.T) {
 		s := c.leader()
 		var answers []outcome
 		c.store.now = false
-		s.command(func(tx *tx) { tx.seedLink("a", new(admin.Because)) }, func(o outcome) { answers = append(answers, o) })
+		s.command(func(tx *tx) {
+			tx.transition(func(t *linkrole.Table, link string) error { return t.Resync(link, new(admin.Because)) }, "a")
+		}, func(o outcome) { answers = append(answers, o) })
 		c.store.lapsed = true
 		if s.Step(c.now); s.lead != nil || len(answers) > 0 {
 			t.Fatalf("without a lease: leads %t, answers %v", s.lead != nil, answers)

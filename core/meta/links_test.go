@@ -339,7 +339,7 @@ func TestSeedNumbers(t *testing.T) {
 		t.Errorf("numbers %d, %d, %d", first, second, third)
 	}
 	l := c.leader().lead
-	l.state.links = map[string]*link{}
+	l.state.links, l.state.linksByTable = map[string]*link{}, nil
 	if rebuilt := add("w"); rebuilt != third {
 		t.Errorf("number %d after a rebuild, was %d", rebuilt, third)
 	}
@@ -364,6 +364,7 @@ func TestLinksAfterRebuild(t *testing.T) {
 		t.Errorf("%+v %+v", got.out.Problems, got.state.settings)
 	}
 	l := c.leader().lead
+	l.state.linksByTable = nil
 	l.state.links, l.state.remotes, l.state.settings = map[string]*link{}, map[string]*admin.Remote{}, got.state.settings
 	c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", "")))
 	if now := c.table("u").Streams[0].Generation; now != generation {
@@ -419,7 +420,7 @@ func TestDecisionIsBoundOnce(t *testing.T) {
 		t.Errorf("bound to %+v", h)
 	}
 	c.ok("PUT", "/api/v1/links", set(rome, strings.Replace(target, `"read_only":"a target",`, "", 1)))
-	if r := link().resolution(); r != "" {
+	if r := link().Resolution; r != "" {
 		t.Errorf("%s holds for the rows that clients write later", r)
 	}
 	c.ok("POST", "/api/v1/links/b/resolve", `{"resolution":"keep"}`)

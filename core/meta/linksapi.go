@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // linkRoutes adds the routes for links, feeds and remote clusters.
@@ -41,9 +41,7 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 		}
 		return l.peerWord(uint8(id)), done
 	}))
-	mux.HandleFunc(routes.PutLinks.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *linksBody) (any, outcome) { return tx.applyLinks(q) })
-	}))
+	mux.HandleFunc(routes.PutLinks.Pattern, s.servePutLinks)
 	mux.HandleFunc(routes.Link.Pattern, s.get(func(l *leading, r *http.Request) (any, outcome) {
 		k, out := l.state.linkNamed(r.PathValue("link"))
 		if !out.ok() {
@@ -51,40 +49,22 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 		}
 		return l.apiLink(k, true), done
 	}))
-	mux.HandleFunc(routes.RemoveLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return func(tx *tx) (any, outcome) { return nil, tx.removeLink(r.PathValue("link")) }, nil
-	}))
-	mux.HandleFunc(routes.PauseLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.Because) (any, outcome) {
-			by := cmp.Or(q.By, "an operator")
-			if q.Why != "" {
-				by += ": " + q.Why
-			}
-			return nil, tx.pauseLink(r.PathValue("link"), by)
-		})
+	mux.HandleFunc(routes.RemoveLink.Pattern, s.serveRemoveLink)
+	mux.HandleFunc(routes.PauseLink.Pattern, onLink(s, func(t *linkrole.Table, link string, q *admin.Because) error {
+		t.Pause(link, linkrole.Attribution(q.By, q.Why))
+		return nil
 	}))
 	mux.HandleFunc(routes.ResumeLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return func(tx *tx) (any, outcome) { return nil, tx.pauseLink(r.PathValue("link"), "") }, nil
+		resume := func(t *linkrole.Table, link string) error { t.Pause(link, ""); return nil }
+		return func(tx *tx) (any, outcome) { return nil, tx.transition(resume, r.PathValue("link")) }, nil
 	}))
-	mux.HandleFunc(routes.TurnLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.TurnQuery) (any, outcome) { return nil, tx.turnLink(r.PathValue("link"), q) })
-	}))
-	mux.HandleFunc(routes.GiveUpLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.GiveUp) (any, outcome) { return nil, tx.giveUp(r.PathValue("link"), q) })
-	}))
+	mux.HandleFunc(routes.TurnLink.Pattern, onLink(s, (*linkrole.Table).Turn))
+	mux.HandleFunc(routes.GiveUpLink.Pattern, onLink(s, (*linkrole.Table).GiveUp))
 	mux.HandleFunc(routes.Fence.Pattern, s.serveFence)
-	mux.HandleFunc(routes.YieldLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.Yield) (any, outcome) { return nil, tx.yieldTo(r.PathValue("link"), q) })
-	}))
-	mux.HandleFunc(routes.SeedLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.Because) (any, outcome) { return nil, tx.seedLink(r.PathValue("link"), q) })
-	}))
-	mux.HandleFunc(routes.ResolveLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.Resolve) (any, outcome) { return nil, tx.resolveLink(r.PathValue("link"), q) })
-	}))
-	mux.HandleFunc(routes.BindLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.Bind) (any, outcome) { return nil, tx.bindLink(r.PathValue("link"), q) })
-	}))
+	mux.HandleFunc(routes.YieldLink.Pattern, onLink(s, (*linkrole.Table).RollBack))
+	mux.HandleFunc(routes.SeedLink.Pattern, onLink(s, (*linkrole.Table).Resync))
+	mux.HandleFunc(routes.ResolveLink.Pattern, onLink(s, (*linkrole.Table).Resolve))
+	mux.HandleFunc(routes.BindLink.Pattern, onLink(s, (*linkrole.Table).Bind))
 	mux.HandleFunc(routes.RenewLink.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return act(r, func(tx *tx, q *admin.Renew) (any, outcome) { return nil, tx.renewStreams(r.PathValue("link"), q) })
 	}))
@@ -97,24 +77,15 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 }
 
 func (l *leading) apiLink(k *link, detail bool) admin.Link {
-	out := admin.Link{
-		LinkPart: k.LinkPart, TableID: k.TableID, RemoteID: l.state.remotes[k.Remote].ID,
-		Paused: k.Paused, Created: time.Unix(k.CreatedUnix, 0).UTC(), Changed: time.Unix(k.ChangedUnix, 0).UTC(),
+	out := l.leases.rolesOf(k.TableID).Describe(k.Name)
+	if out.Point = l.links.apiPoint(k); out.Role != nil {
+		out.Role.Holds = l.leases.roleUntil(k.Name).After(l.opts.Now())
 	}
-	if out.Turn, out.TurnWhy = k.Turn, k.TurnWhy; k.TurnUnix != 0 {
-		out.TurnedAt = time.Unix(k.TurnUnix, 0).UTC()
-	}
-	out.GivenUp, out.GivenUps, out.Yield, out.Seed, out.Role = k.GivenUp, k.GivenUps, k.Yield, k.Seed, l.leases.apiRole(k)
-	out.Failovers = k.apiFailovers()
-	out.Point, out.AwaitsFailback = l.links.apiPoint(k), k.Owed > k.Yield
 	if detail {
 		out.DecidedFor = k.DecidedFor
 	}
 	if l.opts.PeerRefusal != nil {
 		out.CredentialsRefused = l.opts.PeerRefusal(k.Remote)
-	}
-	if k.PausedUnix != 0 {
-		out.PausedAt = time.Unix(k.PausedUnix, 0).UTC()
 	}
 	t := l.state.tables[k.TableID]
 	if t == nil {
@@ -308,11 +279,4 @@ func (lm *linkMonitor) retention(t *metaapi.Table, s *metaapi.Stream, side *admi
 		out.SecondsLeft = left(s.RetainSeconds - side.LagMS/1000)
 	}
 	return out
-}
-
-func (k *link) apiFailovers() *admin.Failovers {
-	if len(k.Repeats)+len(k.reverted()) == 0 {
-		return nil
-	}
-	return &admin.Failovers{Repeats: k.Repeats, Reverted: k.reverted()}
 }

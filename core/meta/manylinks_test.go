@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // twoLinks returns a cluster whose writes end only at stepMetas.
@@ -29,7 +30,9 @@ func TestCommandsOnLinksOfOtherTablesShareAWrite(t *testing.T) {
 	}{{"u", true}, {"v", true}, {"v", false}, {"u", false}, {"absent", true}} {
 		caller{Service: s, link: command.link}.decide(func(tx *tx) outcome {
 			txs = append(txs, tx)
-			return tx.giveUp(command.link, &admin.GiveUp{GivenUp: command.fence})
+			return tx.transition(func(t *linkrole.Table, link string) error {
+				return t.GiveUp(link, &admin.GiveUp{GivenUp: command.fence})
+			}, command.link)
 		}, func(o outcome) { ends = append(ends, o.ok()) })
 	}
 	for range 5 {

@@ -3,15 +3,15 @@ package meta
 import (
 	"cmp"
 	"context"
-	"errors"
+	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -43,32 +43,36 @@ type PeerWord struct {
 	Serving []string           `json:"serving,omitempty"` // links of Roles whose writes the answering cluster accepts
 	// Terms has the links with a strict fence. It is absent if the caller is unknown, as after a rebuild.
 	Terms map[string]admin.LeaseTerms `json:"terms,omitzero"`
+	// Tables has every link with the caller. It is absent in earlier releases.
+	Tables map[string]admin.LinkWord `json:"tables,omitempty"`
 }
 
 // peerWord answers a remote cluster.
-func (l *leading) peerWord(cluster uint8) PeerWord {
-	word := PeerWord{GivenUp: l.state.givenUp(cluster), Roles: l.leases.grantRoles(cluster)}
-	word.Serving = slices.DeleteFunc(sortedKeys(word.Roles), func(name string) bool { return !l.state.links[name].serving() })
-	word.Terms = l.state.leaseTerms(cluster)
+func (l *leading) peerWord(cluster uint8) admin.PeerWord {
+	word := admin.PeerWord{GivenUp: map[string]admin.GivenUp{}, Roles: map[string]int64{}, Tables: map[string]admin.LinkWord{}}
+	for _, remote := range l.state.remotes {
+		if remote.ID == cluster {
+			word.Terms = map[string]admin.LeaseTerms{}
+		}
+	}
+	for _, name := range sortedKeys(l.state.links) {
+		if k := l.state.links[name]; l.leases.RemoteID(k.Remote) == cluster {
+			l.leases.rolesOf(k.TableID).Answer(name).AddTo(&word, name)
+		}
+	}
 	return word
 }
 
-// givenUp returns the links on which this cluster has fenced off another.
-func (s *state) givenUp(cluster uint8) map[string]GivenUp {
-	out := map[string]GivenUp{}
-	for name, k := range s.links {
-		if k.GivenUp != "" && s.remotes[k.Remote].ID == cluster {
-			out[name] = GivenUp{Number: k.GivenUps, Why: k.GivenUp}
-		}
+func (w *PeerWord) api() *admin.PeerWord {
+	out := &admin.PeerWord{GivenUp: map[string]admin.GivenUp{}, Roles: w.Roles, Serving: w.Serving, Terms: w.Terms, Tables: w.Tables}
+	for name, g := range w.GivenUp {
+		out.GivenUp[name] = admin.GivenUp(g)
 	}
 	return out
 }
 
-// serving reports whether the link publishes and allows writes here, so that the other cluster
-// could fail over.
-func (k *link) serving() bool {
-	return k.Stream != nil && (k.Turn == metaapi.TurnServing || k.Turn == "" && k.ReadOnly == "")
-}
+// writesFor reports whether this cluster accepts writes that the other cluster of a link could take over.
+func (s *state) writesFor(k *link) bool { return k.Serving() && s.tableLinks(k.TableID).Writer() }
 
 // startupFence keeps linked tables read-only after a cluster start, until each remote cluster that
 // could have taken them over has answered.
@@ -80,7 +84,7 @@ type startupFence struct {
 func newStartupFence(st *state, canAsk bool) *startupFence {
 	f := &startupFence{state: st, unheard: map[string]bool{}}
 	for _, k := range st.links {
-		if canAsk && k.serving() {
+		if canAsk && st.writesFor(k) {
 			f.unheard[k.Remote] = true
 		}
 	}
@@ -106,8 +110,8 @@ func (l *leading) hear(name string) {
 // held returns the descriptor to send to nodes: read-only until it is known whether another cluster
 // has taken the table over.
 func (f *startupFence) held(t *metaapi.Table) metaapi.Table {
-	for _, name := range f.state.linksOf(t.ID) {
-		if k := f.state.links[name]; k.serving() && f.unheard[k.Remote] {
+	for _, k := range f.state.tableLinks(t.ID) {
+		if f.unheard[k.Remote] && f.state.writesFor(k) {
 			c := *t
 			c.Inbound = slices.Clone(t.Inbound)
 			for i := range c.Inbound { // incoming rows would mix with those that a failback must roll back
@@ -124,8 +128,7 @@ func (f *startupFence) held(t *metaapi.Table) metaapi.Table {
 type peer struct {
 	name  string
 	metas []string
-	links []string // links on which it may have fenced this cluster off
-	roles []string // links that need a write lease from it
+	links []string
 }
 
 func (s *Service) peers() (list []peer) {
@@ -143,127 +146,84 @@ func (s *Service) peers() (list []peer) {
 	}
 	for _, name := range sortedKeys(l.state.links) {
 		k := l.state.links[name]
-		if !k.serving() && !k.Turn.Leaves() && !k.asksForRole() && k.Witness == nil {
-			continue
-		}
 		i := slices.IndexFunc(list, func(p peer) bool { return p.name == k.Remote })
 		if i < 0 {
 			i, list = len(list), append(list, peer{name: k.Remote, metas: l.state.remotes[k.Remote].Meta})
 		}
-		if k.serving() || k.Turn.Leaves() {
-			list[i].links = append(list[i].links, name)
-		}
-		if k.asksForRole() {
-			list[i].roles = append(list[i].roles, name)
-		}
+		list[i].links = append(list[i].links, name)
 	}
 	return list
 }
 
-// watchPeers polls remote clusters for failovers and write leases, until ctx ends.
+// watchPeers polls remote clusters for roles, failovers and write leases, until ctx ends. One that is
+// silent delays no other.
 func (s *Service) watchPeers(ctx context.Context) error {
+	var asking sync.Map // by cluster
+	var requests sync.WaitGroup
+	defer requests.Wait()
 	for {
-		g, ask := errgroup.WithContext(ctx)
 		pause := lookAgain
 		for _, p := range s.peers() {
 			pause = askPeersEvery
-			g.Go(func() error { s.askPeer(ask, p); return nil })
+			if _, busy := asking.LoadOrStore(p.name, true); !busy {
+				requests.Go(func() { s.askPeer(ctx, p); asking.Delete(p.name) })
+			}
 		}
-		_ = g.Wait() // the goroutines return no errors
 		if wake.Pause(ctx, pause) != nil {
 			return nil
 		}
 	}
 }
 
+// askPeer stores what follows from a remote cluster's answer. Only then does it take the leases in the
+// answer, and lift the startup fence.
 func (s *Service) askPeer(ctx context.Context, p peer) {
 	ctx, cancel := context.WithTimeout(ctx, peerPatience)
 	defer cancel()
 	asked := s.opts.Now()
-	word, err := s.opts.AskPeer(ctx, p.metas)
+	answer, err := s.opts.AskPeer(ctx, p.metas)
 	if err != nil {
 		s.log.Debug("cannot ask a remote cluster whether it has fenced this one off", "cluster", p.name, "error", err)
 		return
 	}
-	var givingWay errgroup.Group
-	for _, name := range p.links {
-		if g, is := word.GivenUp[name]; is {
-			givingWay.Go(func() error { return s.giveWay(ctx, name, p.name, g) })
-		}
-	}
-	if givingWay.Wait() != nil { // the startup fence stays
-		return
-	}
-	s.notePeerTerms(p.name, word.Terms)
-	s.mu.Lock()
-	defer s.unlock()
-	if s.lead != nil {
-		s.lead.leases.holdRoles(p.roles, asked, word)
-		s.lead.hear(p.name)
-	}
-}
-
-// Bounds of link.Reverted and link.Repeats. Disks that name an older failover fence a cluster off again.
-const maxReverted, maxRepeats = 64, 16
-
-// prepend returns a new list of at most limit numbers.
-func prepend(first int64, rest []int64, limit int) []int64 {
-	return append([]int64{first}, rest[:min(len(rest), limit-1)]...)
-}
-
-// reverted is Reverted, or the one failover that an earlier release has remembered.
-func (k *link) reverted() []int64 {
-	if len(k.Reverted) == 0 && k.Yield != 0 {
-		return []int64{k.Yield}
-	}
-	return k.Reverted
-}
-
-// failedBack reports whether a failback has reverted a failover. A cluster that still reports that
-// failover was rolled back to older disks, and must not get the clients again.
-func (k *link) failedBack(number int64) bool { return slices.Contains(k.reverted(), number) }
-
-// nextFailover numbers a failover above all that this cluster knows of. The clock orders only
-// failovers that two clusters made without knowing of each other's.
-func (k *link) nextFailover(now time.Time) int64 {
-	return max(k.GivenUps+1, k.Owed+1, k.Yield+1, now.Unix())
-}
-
-// overrules reports whether this cluster's own failover wins over the remote cluster's.
-func (s *state) overrules(k *link, number int64) bool {
-	return k.GivenUp != "" && admin.Overrules(k.GivenUps, s.cluster.ID, number, s.remotes[k.Remote].ID)
-}
-
-// giveWay redirects a table's clients to the cluster that has failed over, and waits until that is
-// durable. It does not roll back any rows; see yieldTo.
-func (s *Service) giveWay(ctx context.Context, link, cluster string, g GivenUp) error {
-	ended := make(chan outcome, 1)
-	var ignored bool
-	caller{Service: s, link: link}.decide(func(tx *tx) outcome {
-		k := tx.state().links[link]
-		if ignored = k == nil || k.failedBack(g.Number) || tx.state().overrules(k, g.Number); ignored {
-			return done
-		}
-		why := "it took over while this cluster was unreachable (" + g.Why + ")"
-		if k.GivenUp != "" {
-			why += ", and overruled this cluster's own failover"
-		}
-		return tx.turnLink(link, &admin.TurnQuery{
-			Turn: metaapi.TurnGone, If: metaapi.AnyTurn, Owed: max(g.Number, k.Yield+1), By: "cluster " + cluster, Why: why,
-		})
-	}, func(o outcome) { ended <- o })
-	select {
-	case o := <-ended:
-		if ignored {
-			return nil
-		}
-		if !o.ok() {
-			s.log.Warn("another cluster has taken a table over, and this cluster could not stop accepting its writes yet", "link", link, "reason", o.hint)
-			return errors.New(o.hint)
-		}
-		s.log.Warn("another cluster took a table over while this one was unreachable: run pegasus link failback, which rolls back writes that were not replicated", "link", link, "cluster", cluster)
+	word := answer.api()
+	hear := func(t *linkrole.Table, link string) error {
+		t.Hear(link, linkrole.WordOn(word, link), asked)
 		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
+	news := s.heard(p, p.links, word, asked)
+	for links := range slices.Chunk(news, linksPerWrite) {
+		ended := make(chan outcome, 1)
+		s.decide(func(tx *tx) outcome { return tx.transition(hear, links...) }, func(o outcome) { ended <- o })
+		if out, err := wait(ctx, ended); err != nil || !out.ok() {
+			s.log.Warn("cannot store what a remote cluster reports; if it has taken tables over, this cluster may still accept their writes",
+				"cluster", p.name, "reason", cmp.Or(out.hint, fmt.Sprint(err)))
+			return
+		}
+	}
+	if len(news) > 0 {
+		s.heard(p, news, word, asked)
+	}
+}
+
+// heard records an answer for some links, and returns those that must change first.
+func (s *Service) heard(p peer, links []string, word *admin.PeerWord, asked time.Time) (news []string) {
+	s.view(func(l *leading) outcome {
+		for _, name := range links {
+			k := l.state.links[name]
+			if k == nil || k.Remote != p.name {
+				continue
+			}
+			if t, w := l.leases.rolesOf(k.TableID), linkrole.WordOn(word, name); t.IsNews(name, w, asked) {
+				news = append(news, name)
+			} else {
+				t.Heard(name, w, asked)
+			}
+		}
+		if len(news) == 0 {
+			l.hear(p.name)
+		}
+		return done
+	})
+	return news
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // A target with LinkInbound.Points advances from one consistent cut of the source's table to the
@@ -60,7 +61,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("no node reports partition %d", i)
 		case point != nil && int(i) >= len(point.Places): // a resync has skipped its split
 			cuts[i], s.exact = r.Cuts, false
-		case k.finishing() && r.State == metaapi.LinkUnseeded: // its resync needs the lost source
+		case k.Finishing() && r.State == metaapi.LinkUnseeded: // its resync needs the lost source
 			s.exact = false
 		case point != nil && r.Point != point.ID:
 			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("partition %d has not reached the consistent point: %s", i, stateOf(r))
@@ -109,33 +110,21 @@ func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 	return fmt.Sprintf("partition %d has no cut after %s in its stream yet: %s", slowest, time.UnixMicro(int64(oldest)).UTC().Format("15:04:05.000"), stateOf(reports[slowest]))
 }
 
-// goesByPoints reports whether the link is in consistent mode at this target.
-func (k *link) goesByPoints() bool { return k.Inbound != nil && k.Inbound.Points }
-
-// finishing reports whether the source is fenced off and the last step has not ended yet.
-func (k *link) finishing() bool {
-	return k.goesByPoints() && k.Point != nil && k.GivenUp != "" && !k.Finished
-}
-
 // reconcilePoints picks the next point of each link that has reached its current one. After a
 // failover it instead marks the link as finished, which stops it from applying.
 func (lm *linkMonitor) reconcilePoints(tx *tx) {
 	clear(lm.earliest)
 	for _, name := range sortedKeys(lm.state.links) {
 		k := lm.state.links[name]
-		if !k.goesByPoints() || k.GivenUp != "" && !k.finishing() || tx.full() {
+		if !k.Consistent() || k.Fences() && !k.Finishing() || tx.full() {
 			continue
 		}
 		s, next := lm.pointOf(k), *k
 		lm.earliest[name] = s.earliest
 		switch {
-		case s.reached && k.finishing():
-			next.Finished, next.PointBefore = true, 0
-			if s.exact {
-				next.PointBefore = k.Point.Micros
-			}
-			tx.changeLink(&next, "finish", "the last step")
-		case s.next != nil && k.GivenUp == "":
+		case s.reached && k.Finishing():
+			tx.transition(func(t *linkrole.Table, link string) error { t.Finish(link, s.exact); return nil }, name)
+		case s.next != nil && !k.Fences():
 			next.Point = s.next
 			if next.PointBefore = 0; s.exact {
 				next.PointBefore = k.Point.Micros
@@ -149,7 +138,7 @@ func (lm *linkMonitor) reconcilePoints(tx *tx) {
 func (lm *linkMonitor) goals() (list []metaapi.LinkGoal) {
 	for _, name := range sortedKeys(lm.state.links) {
 		k := lm.state.links[name]
-		if !k.goesByPoints() {
+		if !k.Consistent() {
 			continue
 		}
 		g := metaapi.LinkGoal{Table: k.TableID, Link: name, Earliest: lm.earliest[name]}
@@ -169,14 +158,14 @@ func moment(micros uint64) time.Time {
 }
 
 func (lm *linkMonitor) apiPoint(k *link) *admin.Point {
-	if !k.goesByPoints() {
+	if !k.Consistent() {
 		return nil
 	}
-	if k.GivenUp != "" && k.Finished { // nodes no longer report on the link
+	if k.Fences() && k.Finished { // nodes no longer report on the link
 		return &admin.Point{At: moment(k.PointBefore)}
 	}
 	s := lm.pointOf(k)
-	out := &admin.Point{More: s.next != nil, Waits: s.waits, Ending: k.finishing()}
+	out := &admin.Point{More: s.next != nil, Waits: s.waits, Ending: k.Finishing()}
 	switch {
 	case k.Point == nil:
 	case s.exact:

@@ -36,6 +36,10 @@ func (l *leading) reconcile(now time.Time) {
 			l.log.Debug("reconcile was not written", "err", err)
 		}
 	}
+	if l.upgradeRoles(tx) { // alone, because the rest may change the same tables
+		l.s.write(tx)
+		return
+	}
 	l.reconcilePartitions(tx)
 	l.reconcileTables(tx)
 	l.links.reconcilePoints(tx)

@@ -48,7 +48,7 @@ func TestRefusedWritesLeaveEvents(t *testing.T) {
 			if on {
 				apply(`,"role_ms":10000`)(c, on)
 			} else {
-				c.leader().lead.leases.holdRoles([]string{"a"}, c.now, PeerWord{Roles: map[string]int64{"a": 10000}})
+				c.hear(PeerWord{Roles: map[string]int64{"a": 10_000}})
 			}
 		},
 		admin.CodeSwitchover: func(c linkCluster, on bool) {

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -46,6 +47,7 @@ func newFencedPair(t *testing.T, seed uint64) *fencedPair {
 	}
 	p.source.ok("PUT", "/api/v1/links", set(rome, strictSource))
 	p.target.ok("PUT", "/api/v1/links", set(rome, `{"name":"a","table":"u","remote":"rome","inbound":{"source":"u"},"read_only":"target","role_ms":10000}`))
+	p.target.hear(wordOf(p.source.leader().lead))
 	return p
 }
 
@@ -54,13 +56,49 @@ func (p *fencedPair) ask(context.Context, []string) (word PeerWord, err error) {
 		return word, errors.New("no route")
 	}
 	if out := p.target.leader().view(func(l *leading) outcome {
-		word = l.peerWord(2)
+		word = wordOf(l)
 		return done
 	}); !out.ok() || p.rand.IntN(10) == 0 {
 		return word, errors.New("no answer") // it may have been given all the same
 	}
 	return word, nil
 }
+
+func wordOf(l *leading) (word PeerWord) {
+	data, _ := json.Marshal(l.peerWord(2))
+	_ = json.Unmarshal(data, &word)
+	return word
+}
+
+// poll has a cluster's leader ask its peers once.
+func (c linkCluster) poll() {
+	s := c.leader()
+	for _, peer := range s.peers() {
+		asked := make(chan struct{})
+		go func() { defer close(asked); s.askPeer(context.Background(), peer) }()
+		for waits := true; waits; {
+			select {
+			case <-asked:
+				waits = false
+			case <-time.After(time.Millisecond): // it waits for what it has written
+				c.stepMetas()
+			}
+		}
+	}
+}
+
+func (c linkCluster) hear(word PeerWord) {
+	c.leader().opts.AskPeer = func(context.Context, []string) (PeerWord, error) { return word, nil }
+	c.poll()
+	c.leader().opts.AskPeer = nil
+}
+
+func (c linkCluster) link(name string) admin.Link {
+	l := c.leader().lead
+	return l.apiLink(l.state.links[name], false)
+}
+
+func overriding(body string) string { return `{"risk_two_writers":true,` + body[1:] }
 
 // step lets a second pass; the target's clock runs faster by up to a twentieth.
 func (p *fencedPair) step(i int) {
@@ -73,19 +111,7 @@ func (p *fencedPair) step(i int) {
 	if i%20 == 19 {
 		p.target.step(time.Second)
 	}
-	s := p.source.leader()
-	for _, peer := range s.peers() {
-		asked := make(chan struct{})
-		go func() { defer close(asked); s.askPeer(context.Background(), peer) }()
-		for waits := true; waits; {
-			select {
-			case <-asked:
-				waits = false
-			case <-time.After(time.Millisecond): // it waits for what it has written
-				p.source.stepMetas()
-			}
-		}
-	}
+	p.source.poll()
 }
 
 // takeOver tries what a failover does, and says whether the target takes writes.
@@ -95,7 +121,7 @@ func (p *fencedPair) takeOver() bool {
 		return false
 	}
 	if l := p.target.leader().lead; l != nil && p.forgetful {
-		clear(l.leases.sites)
+		clear(l.leases.sessions)
 	}
 	status, _ := p.target.request(leader, "POST", "/api/v1/links/a/turn", `{"turn":"serving","if":[""]}`)
 	return status == http.StatusOK
@@ -155,7 +181,7 @@ func TestRoles(t *testing.T) {
 	p.calm = true
 	c := p.source
 	role := func() *admin.Role {
-		return c.leader().lead.leases.apiRole(c.leader().lead.state.links["a"])
+		return c.link("a").Role
 	}
 	if r := role(); !r.Holds || !r.Serving {
 		t.Errorf("at once after the link was made: %+v", r)
@@ -170,14 +196,14 @@ func TestRoles(t *testing.T) {
 	if list := c.leader().Roles(); len(list) != 1 || list[0].Left > 0 {
 		t.Errorf("%+v", list)
 	}
-	c.ok("PUT", "/api/v1/links", set("", strings.Replace(strictSource, `,"role_ms":10000`, "", 1)))
+	c.ok("PUT", "/api/v1/links", overriding(set("", strings.Replace(strictSource, `,"role_ms":10000`, "", 1))))
 	c.step(2 * time.Second)
 	if !c.nodes[1].takesWrites(c.now) {
 		t.Error("without a strict fence it takes no writes")
 	}
 	c.refused("PUT", "/api/v1/links", set("", strings.Replace(strictSource, "10000", "-1", 1)), 400, "-1 ms")
 	c.ok("PUT", "/api/v1/links", set("", fmt.Sprintf(`{"name":"b","table":"v","remote":"rome","stream":{"name":"k"},"inbound":{"source":"v"},"role_ms":%d}`, 10000)))
-	c.refused("POST", "/api/v1/links/b/given-up", `{"given_up":true}`, http.StatusConflict, "fence: best-effort")
+	c.refused("POST", "/api/v1/links/b/given-up", `{"given_up":true}`, http.StatusConflict, "--risk-two-writers")
 }
 
 // Disks from before a switchover make the remote cluster serve too.
@@ -188,7 +214,7 @@ func TestOnlyTheEarlierOfTwoWritersHasALease(t *testing.T) {
 		for i := range 15 {
 			p.step(i)
 		}
-		p.target.ok("PUT", "/api/v1/links", set("", strictSource))
+		p.target.ok("PUT", "/api/v1/links", overriding(set("", strictSource)))
 		p.cut = false
 		for i := range 15 {
 			p.step(i)
@@ -212,7 +238,7 @@ func TestOnlyAFailoverThatWasRevertedFencesNoMore(t *testing.T) {
 	} {
 		p := newFencedPair(t, 1)
 		p.calm = true
-		p.source.ok("PUT", "/api/v1/links", set("", standby))
+		p.source.ok("PUT", "/api/v1/links", overriding(set("", standby)))
 		settle := func(want metaapi.Turn) *link {
 			t.Helper()
 			for i := range 10 {
@@ -220,7 +246,7 @@ func TestOnlyAFailoverThatWasRevertedFencesNoMore(t *testing.T) {
 			}
 			k := p.source.leader().lead.state.links["a"]
 			if k.Turn != want || k.Owed > k.Yield != (want == metaapi.TurnGone) {
-				t.Fatalf("%s: the source is %+v, want %q", name, k.linkKept, want)
+				t.Fatalf("%s: the source is %+v, want %q", name, k.State, want)
 			}
 			return k
 		}
@@ -242,14 +268,14 @@ func TestOnlyAFailoverThatWasRevertedFencesNoMore(t *testing.T) {
 // Old disks of the target may name any of these numbers.
 func TestFailbackRemembersEveryNumber(t *testing.T) {
 	p := newFencedPair(t, 1)
-	p.source.ok("PUT", "/api/v1/links", set("", standby))
+	p.source.ok("PUT", "/api/v1/links", overriding(set("", standby)))
 	linkAt := func(c linkCluster) *link { return c.leader().lead.state.links["a"] }
 	var numbers []int64
 	for range 3 {
 		p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
 		numbers = slices.Insert(numbers, 0, linkAt(p.target).GivenUps)
 	}
-	if got := linkAt(p.target).apiFailovers(); !slices.Equal(got.Repeats, numbers[1:]) {
+	if got := p.target.link("a").Failovers; !slices.Equal(got.Repeats, numbers[1:]) {
 		t.Errorf("%+v after the failovers %v", got, numbers)
 	}
 	const beforeUpgrade = 7
@@ -259,8 +285,8 @@ func TestFailbackRemembersEveryNumber(t *testing.T) {
 		p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, n))
 	}
 	for _, n := range append(numbers, beforeUpgrade) {
-		if k := linkAt(p.source); !k.failedBack(n) || k.Yield != numbers[0] {
-			t.Errorf("failover %d: %+v", n, k.linkKept)
+		if k := linkAt(p.source); !k.FailedBack(n) || k.Yield != numbers[0] {
+			t.Errorf("failover %d: %+v", n, k.State)
 		}
 	}
 }
@@ -282,7 +308,7 @@ func TestOneOfTwoFailoversCounts(t *testing.T) {
 	for ahead, want := range map[int64]metaapi.Turn{-5: "", 0: "", 1: metaapi.TurnGone} { // 0: the lower id
 		p := newFencedPair(t, 1)
 		p.calm = true
-		p.source.ok("PUT", "/api/v1/links", set("", standby))
+		p.source.ok("PUT", "/api/v1/links", overriding(set("", standby)))
 		linkAt := func(c linkCluster) *link { return c.leader().lead.state.links["a"] }
 		reverted := p.source.now.Add(time.Hour).Unix()
 		linkAt(p.source).Yield, p.source.leader().lead.state.remotes["rome"].ID = reverted, 127
@@ -295,7 +321,7 @@ func TestOneOfTwoFailoversCounts(t *testing.T) {
 		}
 		k := linkAt(p.source)
 		if k.Turn != want || k.GivenUps <= reverted || strings.Contains(k.TurnWhy, "overruled") != (want != "") {
-			t.Errorf("the target's is %d ahead: %+v", ahead, k.linkKept)
+			t.Errorf("the target's is %d ahead: %+v", ahead, k.State)
 		}
 	}
 }
@@ -325,10 +351,10 @@ func TestSilenceUnderOtherTermsDoesNotCount(t *testing.T) {
 		`"role_ms":10000,"witness":{"name":"third","cluster":"here","id":"w","max_loss_ms":5000}}`))
 	s := c.leader()
 	hear := func(terms admin.LeaseTerms) (unheard bool, lease time.Duration) {
-		s.notePeerTerms("rome", map[string]admin.LeaseTerms{"a": terms})
+		c.hear(PeerWord{Terms: map[string]admin.LeaseTerms{"a": terms}})
 		c.step(time.Second)
 		k := s.lead.state.links["a"]
-		return s.lead.leases.site("a").Unheard(s.lead.leases.terms(k), c.now), s.lead.leases.grantedFor(k, c.now)
+		return s.lead.leases.site("a").Unheard(s.lead.leases.terms(k), c.now), s.lead.leases.rolesOf(k.TableID).Outstanding(k)
 	}
 	hear(admin.LeaseTerms{})
 	c.step(time.Minute)

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // caughtUpLag is the lag up to which clients return to their own site of an active-active link.
@@ -16,14 +17,12 @@ func (l *leading) siteOf(t *metaapi.Table) *wire.TableSite {
 		Cluster: l.state.cluster.Name, ClusterID: int32(l.state.cluster.ID), CreateSecond: t.CreateUnix,
 		State: wire.SiteWriter, Serving: l.parts.serves(t),
 	}
-	lapsed := false
-	for _, name := range l.state.linksOf(t.ID) {
-		k := l.state.links[name]
-		site.Peers = append(site.Peers, l.peerOf(t, k))
-		lapsed = lapsed || k.needsRole() && l.leases.roleUntil(name).Before(l.opts.Now())
-		if k.Turn == metaapi.TurnServing {
-			site.State = wire.SitePromoted
-		}
+	roles := l.leases.rolesOf(t.ID)
+	for _, k := range roles.Links {
+		site.Peers = append(site.Peers, l.peerOf(t, roles, k))
+	}
+	if roles.Promoted() {
+		site.State = wire.SitePromoted
 	}
 	switch held := l.startup.held(t); {
 	case !t.Linked:
@@ -32,22 +31,22 @@ func (l *leading) siteOf(t *metaapi.Table) *wire.TableSite {
 		site.State = wire.SiteRedirects
 	case held.Turn == "" && held.ReadOnly != "":
 		site.State = wire.SiteStandby
-	case held.Turn != "" || lapsed:
+	case held.Turn != "" || l.leases.lapsed(t.ID, roles.Now) != nil:
 		site.State = wire.SitePaused
 	}
 	return site
 }
 
-func (l *leading) peerOf(t *metaapi.Table, k *link) wire.SitePeer {
+func (l *leading) peerOf(t *metaapi.Table, roles *linkrole.Table, k *link) wire.SitePeer {
 	remote := l.state.remotes[k.Remote]
 	peer := wire.SitePeer{Cluster: remote.Name, ClusterID: int32(remote.ID), Reverted: k.Yield}
-	if k.GivenUp != "" {
+	if k.Fences() {
 		peer.Fence = k.GivenUps
 	}
-	if k.Turn == metaapi.TurnGone {
-		peer.Metas, peer.Table = remote.Meta, k.farName()
+	if t.Turn == metaapi.TurnGone && k == roles.Successor() {
+		peer.Metas, peer.Table = remote.Meta, farName(k)
 	}
-	if k.Inbound != nil && k.serving() {
+	if k.Inbound != nil && k.Serving() && roles.Writer() {
 		in := l.links.linkSide(t, metaapi.SideIn, k.Name, 0, false)
 		peer.CaughtUp = in.State == metaapi.LinkRunning && !in.Reached.IsZero() && in.LagMS <= caughtUpLag.Milliseconds()
 		peer.Syncing = in.Partitions == 0 || in.States[metaapi.LinkUnseeded] > 0

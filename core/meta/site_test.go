@@ -19,7 +19,7 @@ func TestUnknownLagIsNotCaughtUp(t *testing.T) {
 		}}
 		c.step(2 * time.Second)
 		lead := c.leader().lead
-		if peer := lead.peerOf(lead.state.tables[c.table("u").ID], lead.state.links["a"]); peer.CaughtUp != (reached != 0) {
+		if peer := lead.peerOf(lead.state.tables[c.table("u").ID], lead.leases.rolesOf(lead.state.tables[c.table("u").ID].ID), lead.state.links["a"]); peer.CaughtUp != (reached != 0) {
 			t.Errorf("at %d: %+v", reached, peer)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // This file handles future timestamps left by a fast clock. See metaapi.Table.ClockAcceptedMicros.
@@ -73,7 +74,7 @@ func (tx *tx) raiseAcceptedClock(tables []*metaapi.Table, q *admin.AcceptClock, 
 		tx.putTable(&t)
 	}
 	tx.l.log.Warn("accepting timestamps that are ahead of this cluster's clock", "command", command,
-		"until", limit, "by", attribution(q.By, q.Why))
+		"until", limit, "by", linkrole.Attribution(q.By, q.Why))
 	return done
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/placement"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
@@ -165,7 +166,9 @@ type state struct {
 	remotes    map[string]*admin.Remote
 	links      map[string]*link
 	schedules  map[string]*job.Schedule
-	events     eventLog // below cluster version 3 also those that have no row
+	// linksByTable caches tableLinks; nil after a change of links.
+	linksByTable map[int32]linkrole.Links
+	events       eventLog // below cluster version 3 also those that have no row
 }
 
 func newState() *state {

@@ -64,48 +64,6 @@ func (e *linkEdit) checkWitness(k *link) outcome {
 	return done
 }
 
-// leaseTerms returns PeerWord.Terms for a cluster.
-func (s *state) leaseTerms(cluster uint8) (terms map[string]admin.LeaseTerms) {
-	for _, remote := range s.remotes {
-		if remote.ID == cluster {
-			terms = map[string]admin.LeaseTerms{}
-		}
-	}
-	for name, k := range s.links {
-		if k.RoleMS > 0 && s.remotes[k.Remote].ID == cluster {
-			terms[name] = k.LeaseTerms()
-		}
-	}
-	return terms
-}
-
-// notePeerTerms stores what has changed in a remote cluster's terms. Its next answer repeats a write
-// that has failed.
-func (s *Service) notePeerTerms(remote string, terms map[string]admin.LeaseTerms) {
-	outdated := func(st *state) (list []*link) {
-		for name, k := range st.links {
-			if terms != nil && k.Remote == remote && k.Witness != nil && (k.PeerTerms == nil || *k.PeerTerms != terms[name]) {
-				list = append(list, k)
-			}
-		}
-		slices.SortFunc(list, func(a, b *link) int { return cmp.Compare(a.Name, b.Name) })
-		return list[:min(len(list), linksPerWrite)]
-	}
-	changed := false
-	s.view(func(l *leading) outcome { changed = len(outdated(l.state)) > 0; return done })
-	if changed {
-		s.decide(func(tx *tx) outcome {
-			for _, old := range outdated(tx.state()) {
-				k, theirs := *old, terms[old.Name]
-				k.PeerTerms = &theirs
-				tx.putLink(&k)
-				tx.l.leases.site(k.Name).PeerChanged(tx.l.leases.terms(&k), tx.now)
-			}
-			return done
-		}, func(outcome) {})
-	}
-}
-
 // witnessCall is one query to a witness.
 type witnessCall struct {
 	lead    *leading

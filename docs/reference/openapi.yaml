@@ -701,6 +701,9 @@ paths:
                   items:
                     $ref: "#/components/schemas/FencedLink"
                   type: array
+                risk_two_writers:
+                  description: Fence although a strict fence cannot rule out a second writer.
+                  type: boolean
                 why:
                   type: string
               type: object
@@ -1033,6 +1036,14 @@ paths:
                   items:
                     $ref: "#/components/schemas/Remote"
                   type: array
+                remove:
+                  description: names of links to remove here
+                  items:
+                    type: string
+                  type: array
+                risk_two_writers:
+                  description: Remove or weaken a strict fence although that could leave two writers.
+                  type: boolean
               type: object
       responses:
         "200":
@@ -1540,6 +1551,9 @@ paths:
               properties:
                 by:
                   type: string
+                claim:
+                  description: A step of a claim, by which a cluster that is about to take over gets the link's write token from a standby.
+                  type: boolean
                 if:
                   description: states that may be changed; "" = as applied
                   items:
@@ -3226,6 +3240,18 @@ components:
       required:
       - unix_micros
       type: object
+    ClusterRef:
+      description: ClusterRef names a cluster to a third one.
+      properties:
+        id:
+          format: int64
+          type: integer
+        name:
+          type: string
+      required:
+      - name
+      - id
+      type: object
     CompactSpec:
       description: CompactSpec asks to remove a table's expired rows and to compact all its replicas.
       properties:
@@ -3274,12 +3300,15 @@ components:
         by:
           description: the caller and its address; absent if the cluster acted by itself
           type: string
+        code:
+          description: "for programs: why a table refuses writes, or a node is impaired"
+          type: string
         id:
           description: grows with each event
           format: int64
           type: integer
         kind:
-          description: "What it is about: table, env, stream, link, node, member, security, setting, schedule or job."
+          description: "What it is about: table, writes, env, stream, link, node, member, security, setting, schedule or job."
           type: string
         subject:
           description: the name or id within that kind
@@ -3340,6 +3369,9 @@ components:
     Failure:
       description: Failure is the body of every response with a status of 400 or above.
       properties:
+        cause:
+          description: tells refusals with the same code apart
+          type: string
         code:
           description: for programs, such as ERR_APP_NOT_EXIST
           type: string
@@ -3679,6 +3711,8 @@ components:
       properties:
         cancel_reason:
           type: string
+        code:
+          type: string
         completed:
           format: int64
           type: integer
@@ -3706,6 +3740,8 @@ components:
         progress_unix:
           format: int64
           type: integer
+        retry:
+          type: string
         seq:
           format: int64
           type: integer
@@ -3884,7 +3920,7 @@ components:
         point:
           $ref: "#/components/schemas/Point"
         read_only:
-          description: Why clients may not write. A table accepts writes if any of its links allows them.
+          description: Why clients may not write, as the link was applied. All links of a table decide its role together.
           type: string
         remote:
           description: name of the remote cluster
@@ -3915,6 +3951,8 @@ components:
         table_id:
           format: int64
           type: integer
+        table_role:
+          $ref: "#/components/schemas/TableRole"
         turn:
           description: "switchover state: leaving, left, gone or serving"
           type: string
@@ -4016,7 +4054,7 @@ components:
         name:
           type: string
         read_only:
-          description: Why clients may not write. A table accepts writes if any of its links allows them.
+          description: Why clients may not write, as the link was applied. All links of a table decide its role together.
           type: string
         remote:
           description: name of the remote cluster
@@ -4054,6 +4092,9 @@ components:
         bytes:
           format: int64
           type: integer
+        code:
+          description: "of the error in why: a publisher's, or a failing sync's"
+          type: string
         conflicts:
           format: int64
           type: integer
@@ -4280,6 +4321,57 @@ components:
       - id
       - max_loss_ms
       type: object
+    LinkWord:
+      description: LinkWord is what a cluster tells its peer about one link and its table.
+      properties:
+        claims:
+          description: It has written without that token since an earlier release promoted it, and asks for the token.
+          type: boolean
+        fences:
+          additionalProperties:
+            format: int64
+            type: integer
+          description: "By cluster id: its failovers from third clusters that are in effect."
+          type: object
+        follows:
+          additionalProperties:
+            format: int64
+            type: integer
+          description: "By cluster id: the asking cluster's failovers for which it has stopped applying that cluster. 0 = it would."
+          type: object
+        holds:
+          description: it has the link's write token
+          type: boolean
+        lifted:
+          additionalProperties:
+            format: int64
+            type: integer
+          description: "By cluster id: its latest failovers from third clusters, if they have ended."
+          type: object
+        partners:
+          description: Third clusters whose rows it receives, or with which it has a strict fence.
+          items:
+            $ref: "#/components/schemas/ClusterRef"
+          type: array
+        released:
+          description: It does not rely on the asking cluster's strict fence.
+          type: boolean
+        releasing:
+          description: It is about to drop the strict fence, and waits for Released.
+          type: boolean
+        rivals:
+          description: Third clusters that may take over from it ahead of the asking one.
+          items:
+            $ref: "#/components/schemas/ClusterRef"
+          type: array
+        role:
+          type: string
+        shared:
+          description: see TableRole
+          type: boolean
+      required:
+      - role
+      type: object
     Meta:
       description: Meta is a member of the control plane.
       properties:
@@ -4359,6 +4451,24 @@ components:
       - goal
       - reason
       - running
+      type: object
+    Need:
+      description: Need is what a cluster lacks on one link to become the writer.
+      properties:
+        kind:
+          description: claim, fence, failback, upstream, lease or target-lease
+          type: string
+        link:
+          type: string
+        remote:
+          type: string
+        risk:
+          description: of fencing that cluster off
+          type: string
+      required:
+      - kind
+      - link
+      - remote
       type: object
     NodeBalance:
       description: NodeBalance is what a data node carries.
@@ -4505,6 +4615,9 @@ components:
     Outage:
       description: Outage is something that clients cannot do now.
       properties:
+        code:
+          description: the cause, for programs
+          type: string
         command:
           description: to run next; it loses no data
           type: string
@@ -4632,6 +4745,11 @@ components:
           items:
             type: string
           type: array
+        tables:
+          additionalProperties:
+            $ref: "#/components/schemas/LinkWord"
+          description: Tables has every link with the caller. It is absent in earlier releases.
+          type: object
         terms:
           additionalProperties:
             $ref: "#/components/schemas/LeaseTerms"
@@ -4673,7 +4791,13 @@ components:
     Problem:
       description: Problem is something that weakens the protection of a table.
       properties:
+        code:
+          description: mirror, or that of a finding about a link
+          type: string
         fix:
+          type: string
+        folder:
+          description: the URL of that mirror
           type: string
         what:
           type: string
@@ -5303,6 +5427,50 @@ components:
       - status
       - problems
       type: object
+    TableRole:
+      description: TableRole is the role of a table at one cluster, as seen from one of its links.
+      properties:
+        follows:
+          description: The cluster that has taken over from the link's remote one, which is not applied here until its failback.
+          type: string
+        needs:
+          description: What this cluster needs on its other links to take over by this one.
+          items:
+            $ref: "#/components/schemas/Need"
+          type: array
+        peer:
+          description: The role that the link's remote cluster has reported within the last seconds; absent = unknown.
+          type: string
+        risk:
+          description: Why a failover from the remote cluster could leave two writers, and so needs risk_two_writers.
+          type: string
+        role:
+          description: writer, standby, promoting, draining, redirecting or awaits-failback
+          type: string
+        shared:
+          description: The link is one-way, and its target is meant to write beside its source, as in a chain.
+          type: boolean
+        third_site:
+          description: The table has links with more than one other cluster.
+          type: boolean
+        two_writers_until:
+          description: Until when an earlier release let this standby accept writes. A resync of the link clears it.
+          format: date-time
+          type: string
+        unconfirmed:
+          description: The remote cluster has not been heard since this link's last change of role. It is a cause of risk.
+          type: boolean
+        unreconciled:
+          description: Clusters whose rows of the fenced-off remote one have yet to be requested. A failback waits for them.
+          items:
+            type: string
+          type: array
+        writer:
+          description: Another cluster that has said within the last seconds that it is a writer.
+          type: string
+      required:
+      - role
+      type: object
     TimeRange:
       description: TimeRange includes both of its ends.
       properties:
@@ -5529,6 +5697,10 @@ components:
         revoked_certificates:
           items:
             $ref: "#/components/schemas/access.Certificate"
+          type: array
+        revoked_tokens:
+          items:
+            type: string
           type: array
         tokens:
           items:

@@ -45,6 +45,9 @@ type LinkSet struct {
 	Feeds   []FeedPart `json:"feeds,omitempty"`
 	// By link: the source history for which on_existing may remove rows.
 	DecidedFor map[string]SourceHistory `json:"decided_for,omitempty"`
+	Remove     []string                 `json:"remove,omitempty"` // names of links to remove here
+	// Remove or weaken a strict fence although that could leave two writers.
+	RiskTwoWriters bool `json:"risk_two_writers,omitempty"`
 }
 
 // Remote is another cluster. It outlives its links, because rows that it wrote carry its id.
@@ -63,7 +66,7 @@ type LinkPart struct {
 	Spec    json.RawMessage `json:"spec,omitempty"`    // the whole link as it was applied
 	Stream  *LinkStream     `json:"stream,omitempty"`  // what the table publishes
 	Inbound *LinkInbound    `json:"inbound,omitempty"` // what the table receives
-	// Why clients may not write. A table accepts writes if any of its links allows them.
+	// Why clients may not write, as the link was applied. All links of a table decide its role together.
 	ReadOnly    string       `json:"read_only,omitempty"`
 	RemoteTable string       `json:"remote_table,omitempty"` // name at the remote cluster, if it differs
 	RoleMS      int64        `json:"role_ms,omitempty"`      // length of the write lease; 0 = no strict fence
@@ -119,6 +122,8 @@ type Link struct {
 	Changed  time.Time `json:"changed"`
 	Out      *LinkSide `json:"out,omitempty"` // what is published here
 	In       *LinkSide `json:"in,omitempty"`  // what is received here
+	// The role of the table here, from all its links; absent in earlier releases.
+	TableRole *TableRole `json:"table_role,omitempty"`
 	// Absent if there are none, and in earlier releases.
 	Failovers *Failovers `json:"failovers,omitempty"`
 	// The remote cluster took over, and its writes are not applied here until a failback.
@@ -140,9 +145,6 @@ type Link struct {
 	// FeedStatus is the feed that this stands for, if Feed is set in this process.
 	FeedStatus *Feed `json:"-"`
 }
-
-// Writable reports whether the link lets clients write at this cluster.
-func (k *Link) Writable() bool { return k.Turn == TurnServing || k.Turn == "" && k.ReadOnly == "" }
 
 // Failovers are the numbers of a link's past failovers, which old disks may still name.
 type Failovers struct {
@@ -285,6 +287,8 @@ type TurnQuery struct {
 	By   string `json:"by"`
 	Why  string `json:"why"`
 	Owed int64  `json:"owed,omitempty"` // number of a failover that this cluster has missed
+	// A step of a claim, by which a cluster that is about to take over gets the link's write token from a standby.
+	Claim bool `json:"claim,omitempty"`
 }
 
 // GiveUp fences off the remote cluster of a link, or ends that.
@@ -320,6 +324,8 @@ type PeerWord struct {
 	Serving []string           `json:"serving,omitempty"` // links of Roles whose writes the answering cluster accepts
 	// Terms has the links with a strict fence. It is absent if the caller is unknown, as after a rebuild.
 	Terms map[string]LeaseTerms `json:"terms,omitzero"`
+	// Tables has every link with the caller. It is absent in earlier releases.
+	Tables map[string]LinkWord `json:"tables,omitempty"`
 }
 
 // GivenUp records that a cluster was fenced off.

@@ -47,6 +47,8 @@ type Fence struct {
 	Links []FencedLink `json:"links"`
 	// Fence only if that cluster is lost, and the witness agrees.
 	Automatic bool `json:"automatic,omitempty"`
+	// Fence although a strict fence cannot rule out a second writer.
+	RiskTwoWriters bool `json:"risk_two_writers,omitempty"`
 	Because
 }
 

@@ -1,0 +1,93 @@
+package meta
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/wake"
+)
+
+// An edit that removes or weakens a strict fence needs new answers of the peer (linkrole.R3).
+
+const (
+	// releaseWithin is how long such an edit waits. The peer must ask this cluster once, and store the answer.
+	releaseWithin = 3 * askPeersEvery
+	releasePoll   = 200 * time.Millisecond
+)
+
+// checkFences refuses an edit that could leave two writers. If the peers' next answers may lift every
+// refusal, it returns their links.
+func (e *linkEdit) checkFences(edit linkrole.Edit) (unheard []string, out outcome) {
+	out = done
+	for _, id := range slices.Sorted(maps.Keys(e.roles)) {
+		for _, err := range e.rolesOf(id).CheckEdit(e.tx.state().tableLinks(id), edit) {
+			if out, unheard = refusedBy(err), append(unheard, err.Link); !err.Unheard {
+				return nil, out
+			}
+		}
+	}
+	return unheard, out
+}
+
+func (s *Service) servePutLinks(w http.ResponseWriter, r *http.Request) {
+	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
+	var q linksBody
+	if err := readBody(r, &q); err != nil {
+		s.respond(w, r, nil, failed(wire.ErrInvalidParameters, "%v", err))
+		return
+	}
+	changes, out := s.callerOf(r).editLinks(r.Context(), &q)
+	s.respond(w, r, admin.ChangeList{Changes: changes}, out)
+}
+
+func (s *Service) serveRemoveLink(w http.ResponseWriter, r *http.Request) {
+	_, out := s.callerOf(r).editLinks(r.Context(), &linksBody{LinkSet: admin.LinkSet{Remove: []string{r.PathValue("link")}}})
+	s.respond(w, r, nil, out)
+}
+
+// editLinks applies q. While it is refused only for lack of answers, it asks the peers and tries again.
+func (s caller) editLinks(ctx context.Context, q *linksBody) ([]admin.LinkChange, outcome) {
+	since, releasing := s.opts.Now(), map[*linkrole.Session]bool{}
+	// A command runs after the edit's write, even if ctx has ended first.
+	defer s.decide(func(*tx) outcome {
+		for session := range releasing {
+			session.Releasing--
+		}
+		return done
+	}, func(outcome) {})
+	asking, cancel := context.WithTimeout(ctx, releaseWithin)
+	defer cancel()
+	for pause := time.Duration(0); ; pause = releasePoll {
+		var changes []admin.LinkChange
+		var unheard []string
+		ended := make(chan outcome, 1)
+		s.decide(func(tx *tx) (out outcome) {
+			changes, unheard, out = tx.applyLinks(q, since)
+			for _, name := range unheard {
+				if session := tx.l.leases.Session(name); !q.DryRun && !releasing[session] {
+					session.Releasing++
+					releasing[session] = true
+				}
+			}
+			return out
+		}, func(out outcome) { ended <- out })
+		out, err := wait(ctx, ended)
+		if err != nil {
+			return nil, failed(wire.ErrTimeout, "%v", err)
+		}
+		if len(unheard) == 0 || s.opts.AskPeer == nil || wake.Pause(asking, pause) != nil {
+			return changes, out
+		}
+		for _, p := range s.peers() {
+			if slices.ContainsFunc(p.links, func(name string) bool { return slices.Contains(unheard, name) }) {
+				s.askPeer(asking, p)
+			}
+		}
+	}
+}

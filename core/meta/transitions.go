@@ -1,0 +1,119 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
+)
+
+// Package linkrole decides the roles of linked tables. This file runs its transitions, and stores their results.
+
+// RemoteID implements linkrole.Cluster.
+func (e *linkEdit) RemoteID(name string) uint8 { return remoteID(e.remotes, name) }
+
+// Session implements linkrole.Cluster.
+func (e *linkEdit) Session(link string) *linkrole.Session { return e.tx.l.leases.Session(link) }
+
+// rolesOf returns the state machine of a table, with the changes so far.
+func (e *linkEdit) rolesOf(table int32) *linkrole.Table {
+	t := e.tx.l.leases.rolesOf(table)
+	if changed, ok := e.roles[table]; ok {
+		t.Links = changed
+	}
+	t.Cluster, t.Now, t.Number = e, e.tx.now, e.number
+	return t
+}
+
+// adopt adds the results of a table's transitions to the edit.
+func (e *linkEdit) adopt(table int32, t *linkrole.Table) {
+	if slices.Equal(t.Links, e.rolesOf(table).Links) {
+		return
+	}
+	for _, k := range t.Links {
+		e.links[k.Name] = k
+	}
+	e.roles[table], e.touched[table], e.changes = t.Links, true, append(e.changes, t.Changes...)
+}
+
+// A transition changes the link with a name, and perhaps other links of its table.
+type transition func(t *linkrole.Table, link string) error
+
+func (e *linkEdit) run(name string, step transition) outcome {
+	k, out := e.tx.state().linkNamed(name)
+	if !out.ok() {
+		return out
+	}
+	t := e.rolesOf(k.TableID)
+	if err := step(t, name); errors.Is(err, linkrole.ErrFinishing) {
+		return refusedBy(fmt.Errorf("%w: %s. If it cannot, apply the link with mode: fresh", err, e.tx.l.links.pointOf(k).waits))
+	} else if err != nil {
+		return refusedBy(err)
+	}
+	e.adopt(k.TableID, t)
+	return done
+}
+
+// transition stages the results of one transition on each of some links, or nothing.
+func (tx *tx) transition(step transition, links ...string) outcome {
+	e := tx.editLinks()
+	for _, name := range links {
+		if out := e.run(name, step); !out.ok() {
+			return out
+		}
+	}
+	return e.finish(false)
+}
+
+// refusedBy converts an error of package linkrole.
+func refusedBy(err error) outcome {
+	if errors.Is(err, linkrole.ErrInvalid) {
+		return failed(wire.ErrInvalidParameters, "%v", err)
+	}
+	return failed(wire.ErrInvalidState, "%v", err)
+}
+
+// onLink serves a route whose body is the argument of a transition.
+func onLink[Q any](s *Service, step func(t *linkrole.Table, link string, q *Q) error) http.HandlerFunc {
+	return s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
+		return act(r, func(tx *tx, q *Q) (any, outcome) {
+			return nil, tx.transition(func(t *linkrole.Table, link string) error { return step(t, link, q) }, r.PathValue("link"))
+		})
+	})
+}
+
+// roleChanged records the transitions that no operator has asked for as events.
+func (tx *tx) roleChanged(old, k *link) {
+	if k.TwoWritersUnix > old.TwoWritersUnix {
+		tx.event("link", k.Name, "two-writers", []string{k.Table}, "table %s had TWO WRITERS until now: an earlier release let this standby "+
+			"accept writes beside cluster %s. Compare the copies with pegasus link verify", k.Table, k.Remote)
+	}
+	if k.Follows != nil && k.Follows != old.Follows {
+		tx.event("link", k.Name, "follows", []string{k.Table}, "link %s stops until the failback: cluster %s has taken over from %s",
+			k.Name, k.Follows.By, k.Remote)
+	}
+	if k.AwaitsFailback() && !old.AwaitsFailback() {
+		tx.l.log.Warn("another cluster took a table over while this one was unreachable: run pegasus link failback, which rolls back "+
+			"writes that were not replicated", "link", k.Name, "cluster", k.Remote)
+	}
+}
+
+// upgradeRoles corrects the tables that an earlier release has left with two writers. It reports whether
+// it has staged anything.
+func (l *leading) upgradeRoles(tx *tx) bool {
+	if l.rolesUpgraded {
+		return false
+	}
+	e := tx.editLinks()
+	for _, id := range l.state.tableIDs() {
+		if t := e.rolesOf(id); len(e.changes) < linksPerWrite {
+			t.Upgrade(l.state.tables[id])
+			e.adopt(id, t)
+		}
+	}
+	l.rolesUpgraded = len(e.changes) == 0 || !e.finish(false).ok()
+	return !l.rolesUpgraded
+}

@@ -1,0 +1,142 @@
+package admin
+
+import "time"
+
+// SiteRole is what a cluster does for a linked table. Package linkrole derives it from all links of the table.
+type SiteRole string
+
+// The roles. Only a writer accepts client writes, and under a strict fence it also needs its leases.
+const (
+	RoleWriter         SiteRole = "writer"
+	RoleStandby        SiteRole = "standby"         // serves reads of its copy
+	RolePromoting      SiteRole = "promoting"       // has fenced off a cluster, and its failover is unfinished
+	RoleDraining       SiteRole = "draining"        // a switchover from this cluster is unfinished
+	RoleRedirecting    SiteRole = "redirecting"     // sends its clients to the writer
+	RoleAwaitsFailback SiteRole = "awaits-failback" // redirects, and may have writes that must be rolled back
+)
+
+// TableRole is the role of a table at one cluster, as seen from one of its links.
+type TableRole struct {
+	Role SiteRole `json:"role"` // writer, standby, promoting, draining, redirecting or awaits-failback
+	// Another cluster that has said within the last seconds that it is a writer.
+	Writer string `json:"writer,omitempty"`
+	// The role that the link's remote cluster has reported within the last seconds; absent = unknown.
+	Peer SiteRole `json:"peer,omitempty"`
+	// The table has links with more than one other cluster.
+	ThirdSite bool `json:"third_site,omitempty"`
+	// The link is one-way, and its target is meant to write beside its source, as in a chain.
+	Shared bool `json:"shared,omitempty"`
+	// The cluster that has taken over from the link's remote one, which is not applied here until its failback.
+	Follows string `json:"follows,omitempty"`
+	// Until when an earlier release let this standby accept writes. A resync of the link clears it.
+	TwoWritersUntil time.Time `json:"two_writers_until,omitzero"`
+	// Why a failover from the remote cluster could leave two writers, and so needs risk_two_writers.
+	Risk string `json:"risk,omitempty"`
+	// The remote cluster has not been heard since this link's last change of role. It is a cause of risk.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	// What this cluster needs on its other links to take over by this one.
+	Needs []Need `json:"needs,omitempty"`
+	// Clusters whose rows of the fenced-off remote one have yet to be requested. A failback waits for them.
+	Unreconciled []string `json:"unreconciled,omitempty"`
+}
+
+// Need is what a cluster lacks on one link to become the writer.
+type Need struct {
+	Kind   NeedKind `json:"kind"` // claim, fence, failback, upstream, lease or target-lease
+	Link   string   `json:"link"`
+	Remote string   `json:"remote"`
+	Risk   string   `json:"risk,omitempty"` // of fencing that cluster off
+}
+
+// NeedKind says how a Need is met.
+type NeedKind string
+
+// The kinds of Need.
+const (
+	NeedClaim       NeedKind = "claim"        // the remote cluster gives up the link's write token
+	NeedFence       NeedKind = "fence"        // it is known to be lost, and is fenced off here too
+	NeedFailback    NeedKind = "failback"     // it has failed over from this cluster
+	NeedUpstream    NeedKind = "upstream"     // it would receive none of the writes, so it must be lost
+	NeedLease       NeedKind = "lease"        // it grants write leases, or is fenced off
+	NeedTargetLease NeedKind = "target-lease" // it grants write leases, and cannot be fenced off
+)
+
+// ClusterRef names a cluster to a third one.
+type ClusterRef struct {
+	Name string `json:"name"`
+	ID   uint8  `json:"id"`
+}
+
+// LinkWord is what a cluster tells its peer about one link and its table.
+type LinkWord struct {
+	Role   SiteRole `json:"role"`
+	Holds  bool     `json:"holds,omitempty"`  // it has the link's write token
+	Shared bool     `json:"shared,omitempty"` // see TableRole
+	// It has written without that token since an earlier release promoted it, and asks for the token.
+	Claims bool `json:"claims,omitempty"`
+	// It is about to drop the strict fence, and waits for Released.
+	Releasing bool `json:"releasing,omitempty"`
+	// It does not rely on the asking cluster's strict fence.
+	Released bool `json:"released,omitempty"`
+	// By cluster id: its failovers from third clusters that are in effect.
+	Fences map[uint8]int64 `json:"fences,omitempty"`
+	// By cluster id: the asking cluster's failovers for which it has stopped applying that cluster. 0 = it would.
+	Follows map[uint8]int64 `json:"follows,omitempty"`
+	PeerFacts
+}
+
+// PeerFacts is the part of a LinkWord that the peer stores, because it needs them when the cluster is lost.
+type PeerFacts struct {
+	// Third clusters whose rows it receives, or with which it has a strict fence.
+	Partners []ClusterRef `json:"partners,omitempty"`
+	// Third clusters that may take over from it ahead of the asking one.
+	Rivals []ClusterRef `json:"rivals,omitempty"`
+	// By cluster id: its latest failovers from third clusters, if they have ended.
+	Lifted map[uint8]int64 `json:"lifted,omitempty"`
+}
+
+// SiteRole returns the role of the link's table. For the answer of an earlier release, that is the role
+// which this link alone gives it.
+func (k *Link) SiteRole() SiteRole {
+	switch {
+	case k.TableRole != nil:
+		return k.TableRole.Role
+	case k.Holds():
+		return RoleWriter
+	case k.AwaitsFailback:
+		return RoleAwaitsFailback
+	case k.Fences():
+		return RolePromoting
+	case k.Turn.Leaves():
+		return RoleDraining
+	case k.Turn == TurnGone:
+		return RoleRedirecting
+	}
+	return RoleStandby
+}
+
+// Roles returns TableRole, or as much of it as the answer of an earlier release has.
+func (k *Link) Roles() TableRole {
+	if k.TableRole != nil {
+		return *k.TableRole
+	}
+	return TableRole{Role: k.SiteRole()}
+}
+
+// Writable reports whether this cluster is a writer of the link's table.
+func (k *Link) Writable() bool { return k.SiteRole() == RoleWriter }
+
+// Holds reports whether this cluster has the link's write token. A writer needs those of all its links.
+func (k *Link) Holds() bool { return k.HoldsIn(k.Turn) }
+
+// HoldsIn reports whether the cluster has the link's write token in a switchover state.
+func (k *LinkPart) HoldsIn(turn Turn) bool {
+	return turn == TurnServing || turn == "" && k.ReadOnly == ""
+}
+
+// Fences reports whether this cluster has failed over from the remote one, and has not failed it back.
+func (k *Link) Fences() bool { return k.GivenUp != "" }
+
+// RemoteLost reports whether nothing of the remote cluster is applied here, because this cluster or a
+// third one has failed over from it.
+func (k *Link) RemoteLost() bool { return k.Fences() || k.Roles().Follows != "" }

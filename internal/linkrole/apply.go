@@ -1,0 +1,133 @@
+package linkrole
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// MaxLease bounds a write lease, which a failover must wait out.
+const MaxLease = time.Hour
+
+// Edit describes an operator's request to change or remove links.
+type Edit struct {
+	Since    time.Time // when it arrived; older answers of peers prove nothing
+	DryRun   bool      // no peer was asked to release its fence
+	Override bool      // see OverrideFlag
+}
+
+// Apply adds a link, or changes its configuration. The caller ends the edit with CheckEdit.
+func (t *Table) Apply(part admin.LinkPart, table int32, e Edit) error {
+	old := t.Named(part.Name)
+	if old == nil {
+		old = &Link{State: State{CreatedUnix: t.Now.Unix()}}
+	}
+	k := t.put(Link{LinkPart: part, State: old.State})
+	k.TableID, k.ChangedUnix, k.LongestRoleMS = table, t.Now.Unix(), max(k.LongestRoleMS, k.RoleMS)
+	if k.Inbound != nil && old.Inbound == nil {
+		k.Seed = t.Number()
+	}
+	if k.Witness != nil && old.LeaseTerms().Witness != k.Witness.ID {
+		k.Enrolment = t.Number()
+	}
+	if k.Inbound == nil || old.Inbound == nil || old.Remote != k.Remote || old.Inbound.Source != k.Inbound.Source {
+		k.Point, k.PointBefore, k.Resolution, k.Follows = nil, 0, "", nil
+	}
+	if k.ReadOnly != old.ReadOnly { // clients may write rows that the decision did not cover
+		k.Resolution = ""
+	}
+	t.applyFence(old, k, e)
+	if promoted(k) && !k.Fences() && old.Stream != nil && k.Stream == nil && t.Writer() {
+		return fmt.Errorf("link %q: this cluster accepts the table's writes, and would stop duplicating them: "+
+			"first run pegasus link switch %s --to %s", k.Name, k.Name, old.Remote)
+	}
+	return nil
+}
+
+// applyFence keeps R2 and R3 when the configuration changes from old to k.
+func (t *Table) applyFence(old, k *Link, e Edit) {
+	switch {
+	case !k.strict(), dropsWitness(old, k) && e.Override && !k.Holds():
+		k.Doubt = ""
+	case !old.strict() || old.Remote != k.Remote || dropsWitness(old, k):
+		if k.Doubt = unfenced; !e.DryRun {
+			t.Session(k.Name).changed = t.Now
+		}
+	}
+	if old.strict() && k.strict() && old.Holds() != k.Holds() && !e.Override {
+		k.Turn, k.TurnUnix, k.TurnWhy = metaapi.TurnServing, t.Now.Unix(), "the links file: under a strict fence, only a switchover moves the writes"
+		if !old.Holds() {
+			k.Turn, k.Ceded = metaapi.TurnGone, true
+		}
+	}
+}
+
+func dropsWitness(old, k *Link) bool { return old.Witness != nil && k.Witness == nil }
+
+// Remove removes this cluster's part of a link. The caller ends the edit with CheckEdit.
+func (t *Table) Remove(name string) {
+	remote := t.Named(name).Remote
+	t.Links = t.without(name)
+	for _, k := range t.Links {
+		if k.Follows != nil && k.Follows.By == remote && t.with(t.RemoteID(remote)) == nil {
+			t.unfence(t.edit(k.Name, "follow", "no more: link "+name+" is removed"))
+		}
+	}
+}
+
+// CheckEdit keeps R3. It returns the refusals of an edit that has begun with the links before.
+func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
+	for _, old := range before {
+		if !old.strict() || e.Override {
+			continue
+		}
+		k := t.Named(old.Name)
+		if k != nil && k.Remote != old.Remote {
+			k = nil
+		}
+		risk, unheard := t.riskOfEdit(old, k, e)
+		if k != nil && k.strict() && before.blocks(old) && !t.blocks(k) {
+			risk, unheard = "with a one-way link in each direction, this cluster would write beside "+k.Remote, false
+		}
+		if risk != "" {
+			refusals = append(refusals, &RiskError{Link: old.Name, Risk: risk, Unheard: unheard})
+		}
+	}
+	return refusals
+}
+
+// riskOfEdit judges the change of a strict link to k, which is nil if the link is removed.
+func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, unheard bool) {
+	s, remote := t.Session(old.Name), "cluster "+old.Remote
+	w := s.heard
+	peerStrict := w.Lease > 0 || w.Terms != nil && w.Terms.LeaseMS > 0
+	switch {
+	case k != nil && k.strict() && (!dropsWitness(old, k) || old.Holds()):
+	case old.Fences() && old.Holds(): // the other cluster gets no lease any more
+	case old.Fences():
+		return "the failover is unfinished, and " + remote + " may still have a write lease", false
+	case k != nil && t.blocks(k) && old.Witness == nil && t.risk(old) == "" && !old.Holds(): // a failover still waits for the last lease
+	case s.asked.Before(e.Since):
+		return remote + " does not answer, and may accept writes or take over", true
+	case old.Holds() && (w.Serving && old.Stream != nil || w.Fence != nil):
+		return remote + " is set to accept writes too; see pegasus link why " + old.Name, false
+	case old.Holds() && peerStrict && w.Link != nil && !w.Link.Released && !e.DryRun:
+		return remote + " has not confirmed the change, so its failover would still rely on the fence", true
+	case !old.Holds() && peerStrict && k == nil:
+		return remote + " still has the link; run pegasus link rm " + old.Name + " there first", false
+	}
+	return "", false
+}
+
+// BeginLeases gives the links that an edit has made strict their first lease, so that the writes go on.
+// A table that was read-only, as after a switchover that a rebuilt control plane has forgotten, waits for
+// the peer's answer.
+func (t *Table) BeginLeases(before Links, wasWritable bool) {
+	for _, k := range t.Links {
+		if old := before.Named(k.Name); k.strict() && (old == nil || !old.strict()) && (wasWritable || !k.Holds()) {
+			t.Session(k.Name).Leases.Begin(t.terms(k), t.Now)
+		}
+	}
+}

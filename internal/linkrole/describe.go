@@ -1,0 +1,60 @@
+package linkrole
+
+import (
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Describe returns the part of a link's status that follows from the stored state, the leases and the
+// peers' answers.
+func (t *Table) Describe(name string) admin.Link {
+	k := t.Named(name)
+	out := admin.Link{
+		LinkPart: k.LinkPart, TableID: k.TableID, RemoteID: t.RemoteID(k.Remote), Paused: k.Paused, PausedAt: unix(k.PausedUnix),
+		Created: time.Unix(k.CreatedUnix, 0).UTC(), Changed: time.Unix(k.ChangedUnix, 0).UTC(),
+		Turn: k.Turn, TurnWhy: k.TurnWhy, TurnedAt: unix(k.TurnUnix), GivenUp: k.GivenUp, GivenUps: k.GivenUps, Yield: k.Yield,
+		AwaitsFailback: k.AwaitsFailback(), Seed: k.Seed, TableRole: t.describeRole(k),
+	}
+	if len(k.Repeats)+len(k.reverted()) > 0 {
+		out.Failovers = &admin.Failovers{Repeats: k.Repeats, Reverted: k.reverted()}
+	}
+	if granted := t.Outstanding(k); k.strict() || granted > 0 {
+		until := t.Session(name).Leases.HeldUntil()
+		out.Role = &admin.Role{
+			Serving: k.NeedsLease() && t.Writer(), Until: until.UTC(), Holds: until.After(t.Now),
+			GrantedMS: (granted + time.Millisecond - 1).Milliseconds(),
+		}
+	}
+	return out
+}
+
+func (t *Table) describeRole(k *Link) *admin.TableRole {
+	r := &admin.TableRole{
+		Role: t.Role(), Peer: t.peer(k).Role, ThirdSite: t.any(func(o *Link) bool { return o.Remote != k.Remote }),
+		Shared:          t.shared(k) || t.peer(k).Shared,
+		TwoWritersUntil: unix(k.TwoWritersUnix), Risk: t.risk(k), Unconfirmed: k.Doubt != "" && !k.Holds(),
+		Needs: t.needs(k), Unreconciled: t.unreconciled(k),
+	}
+	if t.peerWrites(k) {
+		r.Writer = k.Remote
+	} else if writer := t.find(t.peerWrites); writer != nil {
+		r.Writer = writer.Remote
+	}
+	if k.Follows != nil {
+		r.Follows = k.Follows.By
+	}
+	return r
+}
+
+// shared reports whether this cluster is the target of a one-way link, and is meant to write all the same.
+func (t *Table) shared(k *Link) bool {
+	return k.ReadOnly != "" && (t.declaredWriter() || k.Waived && !t.lacksToken(k))
+}
+
+func unix(seconds int64) time.Time {
+	if seconds == 0 {
+		return time.Time{}
+	}
+	return time.Unix(seconds, 0).UTC()
+}

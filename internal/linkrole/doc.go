@@ -1,0 +1,36 @@
+// Package linkrole decides the role of a table at one cluster from all its links, and has every
+// transition of their stored state. It does no I/O and reads no clock: the control plane stores its
+// results, and linksim and the exploration in test/topologies call the same functions.
+//
+// # Write tokens
+//
+// A link has one write token, which the links file gives to its source. A cluster is the writer only
+// while it holds the tokens of all its links, so two linked clusters never both are, whatever a third
+// one does. An active-active link has a token for each end. A token is the link's switchover state, and
+// moves in three ways:
+//
+//	switchover  the writer drains, and hands its token over (Table.Turn)
+//	claim       a cluster that is not the writer gives its token to the next one (Table.Turn with Claim)
+//	failover    a cluster fences the holder off, waits for its write lease, and takes the token (Table.Fence)
+//
+// Package writelease has the rules of those leases. Each cluster asks its peers for their Word every
+// second, and Table.Hear has the transitions that follow from the answer.
+//
+// # Invariants
+//
+// (linkrole.R1) Apart from a failover, a token is given up durably before it is taken. Of two
+// concurrent claims at most one succeeds, because each marks both ends before it takes the token.
+//
+// (linkrole.R2) Under a strict fence, at most one end of a link may fence off the other: the one that
+// has heard, since it last held the token, that the other holds it and needs a lease. A witness
+// decides in place of that rule. Of several targets that are not linked with each other, only one may.
+//
+// (linkrole.R3) The holder of a token drops a strict fence only after its peer has stopped relying on
+// the fence, and the peer removes the link only after that. Applying a file never moves such a token.
+//
+// (linkrole.R4) A standby that hears of a third cluster's failover stops applying the lost cluster,
+// and resyncs with the new writer. It resyncs from the lost cluster after the failback, also if it has
+// missed the failover. Neither changes a token.
+//
+// An operator can override R2 and R3, with a flag that does nothing else.
+package linkrole

@@ -1,0 +1,164 @@
+package linkrole
+
+import (
+	"fmt"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Bounds of State.Reverted and State.Repeats. Disks that name an older failover fence a cluster off again.
+const maxReverted, maxRepeats = 64, 16
+
+// prepend returns a new list of at most limit numbers.
+func prepend(first int64, rest []int64, limit int) []int64 {
+	return append([]int64{first}, rest[:min(len(rest), limit-1)]...)
+}
+
+// OverrideFlag is the operator's override of R2 and R3.
+const OverrideFlag = "--risk-two-writers"
+
+// RiskError refuses a change that could leave two writers under a strict fence.
+type RiskError struct {
+	Link, Risk string
+	// Unheard is set if a new answer of the other cluster may lift the refusal.
+	Unheard bool
+}
+
+func (e *RiskError) Error() string {
+	return fmt.Sprintf("link %s has a strict fence, and this risks TWO WRITERS: %s. If you know that no other cluster accepts "+
+		"the table's writes, or will, add %s", e.Link, e.Risk, OverrideFlag)
+}
+
+// risk says why fencing off the other cluster of a link could leave two writers, "" if it cannot (R2).
+func (t *Table) risk(k *Link) string {
+	switch {
+	case !k.strict() || k.Fences() || k.Inbound == nil:
+		return ""
+	case k.Serving():
+		return "cluster " + k.Remote + " is the standby of this link, and may have been told to take over"
+	case k.Doubt == unfenced:
+		return "cluster " + k.Remote + " is not known to have the same fence, so it may write without a lease from here"
+	case k.Witness != nil && !k.termsDiffer(): // it confirms the fence of only one of the two
+	case k.AwaitsFailback():
+		return "cluster " + k.Remote + " has failed over from this one, and needs no write lease until the failback"
+	case k.Doubt != "" || leaves(k):
+		return "cluster " + k.Remote + " has not confirmed the last switchover or failback, and may have been told to take over"
+	}
+	if k.Peer != nil {
+		for _, rival := range k.Peer.Rivals {
+			if t.with(rival.ID) == nil {
+				return "cluster " + rival.Name + " may take over from " + k.Remote + " too, and has no link with this one"
+			}
+		}
+	}
+	return ""
+}
+
+// with returns a link with the cluster that has an id, or nil.
+func (t *Table) with(id uint8) *Link {
+	return t.find(func(k *Link) bool { return t.RemoteID(k.Remote) == id })
+}
+
+// MayFence returns the error that Fence would.
+func (t *Table) MayFence(name string, override bool) error {
+	k := t.Named(name)
+	if k.Inbound == nil && !k.Fences() {
+		return notATarget(k)
+	}
+	if risk := t.risk(k); risk != "" && !override {
+		return &RiskError{Link: name, Risk: risk}
+	}
+	return nil
+}
+
+// Fence fences off the other cluster of a link. A repeated failover gets a new number: on old disks,
+// the other cluster has already failed the last one back.
+func (t *Table) Fence(name, why string, override bool) error {
+	if err := t.MayFence(name, override); err != nil {
+		return err
+	}
+	if t.risk(t.Named(name)) != "" {
+		why += " (" + OverrideFlag + ")"
+	}
+	number, k := t.nextFailover(), t.edit(name, "given up", why)
+	if k.Fences() {
+		k.Repeats = prepend(k.GivenUps, k.Repeats, maxRepeats)
+	} else { // cancels any failback owed here: the other cluster rolls back when it returns
+		k.GivenUp, k.Finished, k.Owed, k.Follows = why, false, 0, nil
+	}
+	k.GivenUps, k.Withdrawn = number, k.Yield != 0 // an earlier release may have made the first failover
+	return nil
+}
+
+// nextFailover numbers a failover above all that this cluster knows of. The clock orders only
+// failovers that two clusters made without knowing of each other's.
+func (t *Table) nextFailover() int64 {
+	number := t.Now.Unix()
+	for _, k := range t.Links {
+		number = max(number, k.GivenUps+1, k.Owed+1, k.Yield+1)
+	}
+	return number
+}
+
+// GiveUp is Fence without an override, or lifts the fence: the last step of a failback.
+func (t *Table) GiveUp(name string, q *admin.GiveUp) error {
+	if q.GivenUp {
+		return t.Fence(name, Attribution(q.By, q.Why), false)
+	}
+	if t.Named(name).Fences() {
+		t.unfence(t.edit(name, "given up", "no more, "+Attribution(q.By, q.Why)))
+	}
+	return nil
+}
+
+// Finish ends the last step of a consistent link whose source is fenced off. exact says that the table is
+// at that step's point.
+func (t *Table) Finish(name string, exact bool) {
+	k := t.edit(name, "finish", "the last step")
+	if k.Finished, k.PointBefore = true, 0; exact {
+		k.PointBefore = k.Point.Micros
+	}
+}
+
+// unfence applies the other cluster again. It requires a new resync, which supersedes any requested before.
+func (t *Table) unfence(k *Link) {
+	if k.RemoteLost() {
+		k.GivenUp, k.Follows, k.Repeats, k.Finished, k.Seed = "", nil, nil, false, t.Number()
+	}
+}
+
+// giveWay redirects the table's clients to the cluster that has failed over. It rolls back no rows.
+func (t *Table) giveWay(k *Link, g *admin.GivenUp) {
+	overruled := k.Fences() && admin.Overrules(k.GivenUps, t.ID, g.Number, t.RemoteID(k.Remote))
+	if !k.Serving() && !leaves(k) || k.FailedBack(g.Number) || overruled {
+		return
+	}
+	why := "it took over while this cluster was unreachable (" + g.Why + ")"
+	if k.Fences() {
+		why += ", and overruled this cluster's own failover"
+	}
+	k = t.setTurn(k.Name, metaapi.TurnGone, "", Attribution("cluster "+k.Remote, why))
+	k.Owed = max(k.Owed, g.Number, k.Yield+1)
+	t.unfence(k)
+}
+
+// RollBack starts a failback: this cluster rolls back the writes that the other one, which had fenced it
+// off, never received.
+func (t *Table) RollBack(name string, q *admin.Yield) error {
+	old := t.Named(name)
+	if old.Inbound == nil || old.Turn != metaapi.TurnGone {
+		return fmt.Errorf("link %q: cannot roll back: the link must write to this cluster, and this cluster must redirect its "+
+			"clients to the other one", name)
+	}
+	if old.FailedBack(q.Number) {
+		return nil
+	}
+	k := t.edit(name, "yield", Attribution(q.By, q.Why))
+	k.Reverted = prepend(q.Number, old.reverted(), maxReverted)
+	if k.doubt(); k.Yield < max(q.Number, k.Owed) { // else the rollback for a higher number covers it
+		k.Yield, k.Withdrawn, k.Resolution, k.DecidedFor = max(q.Number, k.Yield+1, k.Owed), false, "", nil
+		t.unfence(k)
+	}
+	return nil
+}

@@ -1,0 +1,76 @@
+package linkrole
+
+import "github.com/pegasuskv/pegasus/internal/admin"
+
+// This file keeps R4. No cluster forwards another's rows, so the survivors of a lost writer hold different
+// parts of its last writes, and its failback rolls rows back without a record in any stream.
+
+// wouldFollow reports whether a third cluster's failover would stop a link.
+func (t *Table) wouldFollow(k *Link) bool {
+	return t.CanFollow && !t.Writer() && k.Inbound != nil && !k.Fences() && !k.AwaitsFailback()
+}
+
+// follow acts on the failovers and failbacks of the cluster of k.
+func (t *Table) follow(k *Link, w Word) {
+	if k.Fences() || k.Follows != nil && !t.overrulesFollowed(k, w.Link) {
+		return // it is a former writer
+	}
+	if k.Follows != nil {
+		t.unfence(t.edit(k.Name, "follow", "no more: cluster "+k.Remote+" has failed over later"))
+	}
+	for _, o := range t.Links {
+		id := t.RemoteID(o.Remote)
+		failover, lifted := Failover{By: k.Remote, Number: w.Link.Fences[id]}, w.Link.Lifted[id]
+		switch {
+		case o.Remote == k.Remote || o.Inbound == nil:
+		case failover.Number != 0:
+			if w.Link.Role == admin.RoleWriter && t.wouldFollow(o) && t.supersedes(failover, o.Follows) {
+				t.edit(o.Name, "follow", "cluster "+k.Remote+" has taken over from "+o.Remote).Follows = &failover
+				t.resyncFrom(k.Remote, "failover from cluster "+o.Remote)
+			}
+		case o.Follows != nil && o.Follows.By == k.Remote:
+			t.unfence(t.edit(o.Name, "follow", "no more: cluster "+k.Remote+" applies "+o.Remote+" again"))
+		case lifted != 0 && k.Peer != nil && lifted != k.Peer.Lifted[id]:
+			t.resyncFrom(o.Remote, "failback at cluster "+k.Remote)
+		}
+	}
+}
+
+// overrulesFollowed reports whether the lost cluster of k has since failed over from its successor.
+func (t *Table) overrulesFollowed(k *Link, w *admin.LinkWord) bool {
+	return t.supersedes(Failover{By: k.Remote, Number: w.Fences[t.RemoteID(k.Follows.By)]}, k.Follows)
+}
+
+func (t *Table) supersedes(f Failover, old *Failover) bool {
+	return old == nil || admin.Overrules(f.Number, t.RemoteID(f.By), old.Number, t.RemoteID(old.By))
+}
+
+func (t *Table) resyncFrom(remote, why string) {
+	if k := t.from(remote); k != nil && !k.RemoteLost() {
+		t.edit(k.Name, "seed", why).Seed = t.Number()
+	}
+}
+
+// reconcile fetches the rows of a lost cluster from the standby of k, once that has stopped applying it.
+func (t *Table) reconcile(k *Link, w *admin.LinkWord) {
+	for _, lost := range t.Links {
+		if k = t.Named(k.Name); unreconciled(k, lost) && w.Follows[t.RemoteID(lost.Remote)] == lost.GivenUps {
+			t.put(*k).Reconciled = lost.GivenUps
+			t.resyncFrom(k.Remote, "failover from cluster "+lost.Remote)
+		}
+	}
+}
+
+func unreconciled(k, lost *Link) bool {
+	return lost.Fences() && k.Inbound != nil && !k.RemoteLost() && k.Reconciled < lost.GivenUps
+}
+
+// unreconciled names the standbys that answer, and may have rows of a lost cluster that were not requested yet.
+func (t *Table) unreconciled(lost *Link) (names []string) {
+	for _, k := range t.Links {
+		if _, follows := t.peer(k).Follows[t.RemoteID(lost.Remote)]; follows && unreconciled(k, lost) && t.Writer() {
+			names = append(names, k.Remote)
+		}
+	}
+	return names
+}

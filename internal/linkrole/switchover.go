@@ -1,0 +1,148 @@
+package linkrole
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Turn changes a link's switchover state: one step of a switchover, a claim or a failover.
+func (t *Table) Turn(name string, q *admin.TurnQuery) error {
+	old := t.Named(name)
+	switch {
+	case q.Claim:
+		return t.claim(old, q)
+	case old.Turn == q.Turn && old.Owed >= q.Owed && (q.Turn != metaapi.TurnLeaving || old.TurnRun == q.Run):
+		if promoted(old) {
+			t.takeOverBy(old)
+		}
+		return nil
+	case q.Owed > 0 && old.Fences() && old.GivenUps > q.Owed: // this cluster's own failover is newer
+		return nil
+	}
+	if err := t.checkTurn(old, q); err != nil {
+		return err
+	}
+	turn, undone := q.Turn, old.Draining() && !old.Fences()
+	if turn == metaapi.TurnServing && undone && old.Unheld { // R1
+		turn = metaapi.TurnGone
+	}
+	k := t.setTurn(name, turn, q.Run, Attribution(q.By, q.Why))
+	if k.Owed = max(k.Owed, q.Owed); q.Owed > 0 {
+		k.doubt()
+		t.unfence(k)
+	}
+	if promoted(k) && !undone {
+		t.Session(name).Leases.TookOver()
+		t.takeOverBy(k)
+	}
+	return nil
+}
+
+// ErrFinishing is wrapped if a failover must wait for the last step of a consistent link.
+var ErrFinishing = errors.New("the table has not reached its consistent point")
+
+func (t *Table) checkTurn(k *Link, q *admin.TurnQuery) error {
+	switch {
+	case !slices.Contains(metaapi.AnyTurn, q.Turn):
+		return invalidf("turn %q: want leaving, left, gone or serving", q.Turn)
+	case k.Draining() && q.Turn != metaapi.TurnLeaving && q.Run != "" && q.Run != k.TurnRun:
+		return fmt.Errorf("another switchover of link %q has started since (%s) and is in progress", k.Name, k.TurnWhy)
+	case !slices.Contains(q.If, k.Turn) && k.Turn != q.Turn:
+		return fmt.Errorf("link %q is %s here since %s (%s): another switchover or failover has changed it", k.Name,
+			cmp.Or(string(k.Turn), "as it was applied"), time.Unix(k.TurnUnix, 0).UTC().Format(time.DateTime), k.TurnWhy)
+	case q.Turn == metaapi.TurnServing && k.Finishing():
+		return fmt.Errorf("link %q: %w", k.Name, ErrFinishing)
+	case q.Turn == metaapi.TurnServing && k.Fences() && t.Outstanding(k) > 0:
+		return fmt.Errorf("link %q has a strict fence, and the write lease of cluster %q lasts another %s: retry after that",
+			k.Name, k.Remote, t.Outstanding(k).Round(time.Millisecond))
+	}
+	return nil
+}
+
+// setTurn is the only place that moves a token. It returns the changed link.
+func (t *Table) setTurn(name string, turn metaapi.Turn, run, why string) *Link {
+	for _, o := range t.Links {
+		if o.Waived && turn == metaapi.TurnGone { // a waiver lasts while this cluster is the writer
+			t.put(*o).Waived = false
+		}
+	}
+	k := t.edit(name, "turn", cmp.Or(string(turn), "as applied")+", "+why)
+	if k.Holds() {
+		k.doubt()
+	}
+	k.Unheld = turn == metaapi.TurnLeaving && (k.Unheld || !k.Holds() && !k.Draining())
+	k.Turn, k.TurnRun, k.TurnUnix, k.TurnWhy, k.Ceded, k.Waived = turn, run, t.Now.Unix(), why, false, false
+	t.Session(name).changed = t.Now
+	return k
+}
+
+// doubt withdraws this cluster's right to fail over, until the other one confirms that it holds the token (R2).
+func (k *Link) doubt() {
+	if k.strict() {
+		k.Doubt = cmp.Or(k.Doubt, unconfirmed)
+	}
+}
+
+// claim is one of the three steps of a claim (R1): the claimant marks its own end as gone, then the
+// other end, and then takes the token if its own mark is still there.
+func (t *Table) claim(k *Link, q *admin.TurnQuery) error {
+	why := Attribution(q.By, q.Why)
+	switch {
+	case q.Run == "" || q.Turn != metaapi.TurnGone && q.Turn != metaapi.TurnServing:
+		return invalidf("a claim needs a run, and the turn gone or serving")
+	case k.Turn == q.Turn && k.TurnRun == q.Run:
+	case k.Fences() || k.AwaitsFailback():
+		return fmt.Errorf("link %q has failed over: run pegasus link failback %s first", k.Name, k.Name)
+	case q.Turn == metaapi.TurnServing && k.TurnRun != q.Run:
+		return fmt.Errorf("cluster %q is taking over too (%s): see pegasus link status %s", k.Remote, k.TurnWhy, k.Name)
+	case q.Turn == metaapi.TurnServing:
+		t.setTurn(k.Name, q.Turn, q.Run, why)
+		t.Session(k.Name).Leases.TookOver()
+	case leaves(k) || keepsToken(t.Role(), k.Holds()):
+		return fmt.Errorf("link %q: the role of this cluster is %s, so cluster %q cannot take over: see pegasus link status %s",
+			k.Name, t.Role(), k.Remote, k.Name)
+	default:
+		t.cede(k, q.Run, why)
+	}
+	return nil
+}
+
+// keepsToken reports whether a cluster refuses a claim, because it accepts writes or may do so at any time.
+func keepsToken(role admin.SiteRole, holds bool) bool {
+	return holds && (role == admin.RoleWriter || role == admin.RolePromoting || role == admin.RoleDraining)
+}
+
+func (t *Table) cede(k *Link, run, why string) {
+	t.setTurn(k.Name, metaapi.TurnGone, run, why).Ceded = !redirects(k)
+}
+
+// takeOverBy settles the links whose tokens come with that of k.
+func (t *Table) takeOverBy(k *Link) {
+	for _, o := range t.Links {
+		switch {
+		case !t.blocks(o):
+		case o.Remote == k.Remote && k.Fences() && !o.AwaitsFailback(): // the opposite one-way link
+			t.setTurn(o.Name, metaapi.TurnServing, "", k.TurnWhy)
+		case t.independent(o, k):
+			t.put(*o).Waived = true
+		}
+	}
+}
+
+// independent reports whether o comes from a source that writes beside the cluster of k, as in a fan-in.
+// A cluster that takes the place of the latter then writes beside that source too.
+func (t *Table) independent(o, k *Link) bool {
+	switch {
+	case o.Turn != "" || o.Remote == k.Remote || t.publishesTo(o.Remote):
+		return false
+	case o.Peer == nil:
+		return !o.strict()
+	}
+	return !slices.ContainsFunc(o.Peer.Partners, func(c admin.ClusterRef) bool { return c.ID == t.RemoteID(k.Remote) })
+}

@@ -1,0 +1,144 @@
+package linkrole
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// needs lists what this cluster lacks on its other links to become the writer by k.
+func (t *Table) needs(k *Link) (list []admin.Need) {
+	if t.Writer() {
+		return nil
+	}
+	for _, o := range t.without(k.Name) {
+		if kind := t.need(o, k); kind != "" {
+			list = append(list, admin.Need{Kind: kind, Link: o.Name, Remote: o.Remote, Risk: t.risk(o)})
+		}
+		if o.NeedsLease() && o.Inbound == nil {
+			list = append(list, admin.Need{Kind: admin.NeedTargetLease, Link: o.Name, Remote: o.Remote})
+		}
+	}
+	return list
+}
+
+func (t *Table) need(o, k *Link) admin.NeedKind {
+	switch in := t.from(o.Remote); {
+	case o.Follows != nil || o.Fences() && t.blocks(o):
+		return admin.NeedFence
+	case !t.blocks(o) && o.NeedsLease() && o.Inbound != nil:
+		return admin.NeedLease
+	case !t.blocks(o) || t.independent(o, k):
+		return ""
+	case o.AwaitsFailback():
+		return admin.NeedFailback
+	case in != nil && in.RemoteLost(): // see takeOverBy
+		return ""
+	case !t.publishesTo(o.Remote):
+		return admin.NeedUpstream
+	}
+	return admin.NeedClaim
+}
+
+// Peer is what another cluster says of one link. The zero value is that of a cluster that does not answer.
+type Peer struct {
+	Role  admin.SiteRole
+	Holds bool
+	// FailedOver says that the link itself needs a failback, and Switching that its switchover is unfinished.
+	FailedOver, Switching bool
+	Outdated              bool // its release knows no claims
+}
+
+// PeerOf converts the other cluster's status of a link.
+func PeerOf(k *admin.Link) Peer {
+	return Peer{
+		Role: k.SiteRole(), Holds: k.Holds(), FailedOver: k.Fences() || k.AwaitsFailback, Switching: k.Turn.Leaves(), Outdated: k.TableRole == nil,
+	}
+}
+
+// OtherWriterError refuses a takeover from a cluster that is not the writer.
+type OtherWriterError struct{ Writer, Link, Here string }
+
+func (e *OtherWriterError) Error() string {
+	return fmt.Sprintf("cluster %s accepts the table's writes. To move them, run pegasus link switch %s --to %s", e.Writer, e.Link, e.Here)
+}
+
+// Takeover is a cluster's attempt to become the writer of a table, by a switchover or a failover.
+type Takeover struct {
+	Here string
+	// Lost are the clusters that a failover fences off, and Links the links on which it does.
+	Lost, Links []string
+	Override    bool
+	// Ask returns what the other cluster of a link says.
+	Ask func(admin.Need) Peer
+}
+
+// Plan returns the claims and fences that the takeover must make on other links, or why it cannot succeed.
+func (x Takeover) Plan(needs []admin.Need) (steps []admin.Need, refusal error) {
+	for _, n := range needs {
+		lost := slices.Contains(x.Lost, n.Remote)
+		if slices.Contains(x.Links, n.Link) || lost && n.Kind == admin.NeedClaim {
+			continue
+		}
+		var peer Peer
+		if !lost && n.Kind != admin.NeedFence {
+			peer = x.Ask(n)
+		}
+		if peer.Role == admin.RoleWriter && peer.Holds && !peer.Outdated && !peer.FailedOver {
+			return nil, &OtherWriterError{Writer: n.Remote, Link: n.Link, Here: x.Here}
+		}
+		if err := x.obstacle(n, peer); refusal == nil {
+			refusal = err
+		}
+		if n.Kind == admin.NeedClaim || n.Kind == admin.NeedFence {
+			steps = append(steps, n)
+		}
+	}
+	return steps, refusal
+}
+
+func (x Takeover) obstacle(n admin.Need, peer Peer) error {
+	both := "pegasus site failover --peer " + strings.Join(append(slices.Clone(x.Lost), n.Remote), ",")
+	switch lost := slices.Contains(x.Lost, n.Remote); {
+	case n.Kind == admin.NeedFence && n.Risk != "" && !x.Override:
+		return &RiskError{Link: n.Link, Risk: n.Risk}
+	case n.Kind == admin.NeedFence:
+	case peer.Role == "" && (lost || len(x.Lost) == 0 || n.Kind == admin.NeedTargetLease):
+		return fmt.Errorf("%s cannot accept writes without cluster %s, which does not answer. If that is lost, run pegasus link rm %s at %[1]s",
+			x.Here, n.Remote, n.Link)
+	case peer.Role == "":
+		return fmt.Errorf("cluster %s could take over too, and does not answer. If it is lost as well, run %s", n.Remote, both)
+	case n.Kind == admin.NeedFailback || peer.FailedOver:
+		return fmt.Errorf("the link between %s and %s has failed over: first run pegasus link failback %s", x.Here, n.Remote, n.Link)
+	case n.Kind == admin.NeedUpstream && len(x.Lost) > 0:
+		return fmt.Errorf("cluster %s answers, and would get none of the writes, because link %s is one-way: fail over at %[1]s, "+
+			"which %[3]s then follows. To give up that cluster too, run %[4]s --force", n.Remote, n.Link, x.Here, both)
+	case n.Kind == admin.NeedUpstream:
+		return fmt.Errorf("link %s is one-way, so cluster %s would get none of the writes: apply it with direction: standby first", n.Link, n.Remote)
+	case n.Kind != admin.NeedClaim:
+	case peer.Outdated:
+		return fmt.Errorf("cluster %s runs an earlier release, in which it may accept writes as well: upgrade it first, or move the writes there", n.Remote)
+	case peer.Switching || keepsToken(peer.Role, peer.Holds):
+		return fmt.Errorf("cluster %s is %s: finish its switchover or failover first, as pegasus link why says there", n.Remote, peer.Role)
+	}
+	return nil
+}
+
+// Obstacle says why a failover from the other cluster of a link would be refused, by what the other
+// clusters have said recently; "" if it would not.
+func (t *Table) Obstacle(name, here string) string {
+	k := t.Named(name)
+	_, err := Takeover{Here: here, Lost: []string{k.Remote}, Ask: func(n admin.Need) Peer {
+		s, w := t.Session(n.Link), t.peer(t.Named(n.Link))
+		if w.Role == "" && s.heard.Lease > 0 && t.Now.Sub(s.asked) <= hearsay {
+			return Peer{Role: admin.RoleStandby, Outdated: true}
+		}
+		return Peer{Role: w.Role, Holds: w.Holds, FailedOver: s.heard.Fence != nil}
+	}}.Plan(t.needs(k))
+	if err != nil {
+		return err.Error()
+	}
+	return t.risk(k)
+}

@@ -1,0 +1,196 @@
+package linkrole
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Word is the part of a peer's answer that is about one link.
+type Word struct {
+	Fence   *admin.GivenUp // it has fenced off the asking cluster
+	Lease   time.Duration  // granted, from the request
+	Serving bool           // see Link.Serving; only with a lease
+	// Terms is nil if the peer does not know the asking cluster, or its release says nothing.
+	Terms *admin.LeaseTerms
+	// Link is nil if the peer lacks the link, or its release says nothing.
+	Link *admin.LinkWord
+}
+
+// WordOn returns one link's part of an answer.
+func WordOn(all *admin.PeerWord, link string) Word {
+	w := Word{Lease: millis(all.Roles[link]), Serving: slices.Contains(all.Serving, link)}
+	if g, is := all.GivenUp[link]; is {
+		w.Fence = &g
+	}
+	if all.Terms != nil {
+		w.Terms = new(all.Terms[link])
+	}
+	if k, is := all.Tables[link]; is {
+		w.Link = &k
+	}
+	return w
+}
+
+// AddTo is the reverse of WordOn. The maps of all must exist.
+func (w Word) AddTo(all *admin.PeerWord, link string) {
+	if all.Tables[link] = *w.Link; w.Fence != nil {
+		all.GivenUp[link] = *w.Fence
+	}
+	if w.Lease > 0 {
+		all.Roles[link] = w.Lease.Milliseconds()
+	}
+	if w.Serving {
+		all.Serving = append(all.Serving, link)
+	}
+	if w.Terms.LeaseMS > 0 {
+		all.Terms[link] = *w.Terms
+	}
+}
+
+// Answer answers the other cluster of a link, and grants its write lease.
+func (t *Table) Answer(name string) Word {
+	k, s := t.Named(name), t.Session(name)
+	w := Word{Terms: new(k.LeaseTerms()), Link: &admin.LinkWord{
+		Role: t.Role(), Holds: k.Holds(), Shared: t.shared(k), Claims: t.lacksToken(k),
+		Releasing: s.Releasing > 0, Released: k.Doubt == unfenced,
+	}}
+	if k.Fences() {
+		w.Fence = &admin.GivenUp{Number: k.GivenUps, Why: k.GivenUp}
+	}
+	if s.Leases.Grant(t.terms(k), t.Now) {
+		w.Lease, w.Serving = millis(k.RoleMS), k.Serving()
+	}
+	for _, o := range t.Links {
+		if o.Remote != k.Remote {
+			t.describeThird(w.Link, k, o)
+		}
+	}
+	return w
+}
+
+// describeThird tells the cluster of k about that of o.
+func (t *Table) describeThird(w *admin.LinkWord, k, o *Link) {
+	third := admin.ClusterRef{Name: o.Remote, ID: t.RemoteID(o.Remote)}
+	set := func(m *map[uint8]int64, number int64) {
+		if *m == nil {
+			*m = map[uint8]int64{}
+		}
+		(*m)[third.ID] = number
+	}
+	if o.Inbound != nil || o.strict() {
+		w.Partners = append(w.Partners, third)
+	}
+	if o.strict() && (t.blocks(o) || o.Stream != nil && precedes(o, k)) {
+		w.Rivals = append(w.Rivals, third)
+	}
+	if o.Fences() {
+		set(&w.Fences, o.GivenUps)
+	} else if o.GivenUps != 0 {
+		set(&w.Lifted, o.GivenUps)
+	}
+	if o.Follows != nil && o.Follows.By == k.Remote {
+		set(&w.Follows, o.Follows.Number)
+	} else if t.wouldFollow(o) {
+		set(&w.Follows, 0)
+	}
+}
+
+// precedes orders the targets of a table for a failover: the one with the witness, and then by age.
+func precedes(a, b *Link) bool {
+	if (a.Witness == nil) != (b.Witness == nil) {
+		return a.Witness != nil
+	}
+	return cmp.Or(cmp.Compare(a.CreatedUnix, b.CreatedUnix), cmp.Compare(a.Name, b.Name)) < 0
+}
+
+// Hear makes the transitions that follow from the answer to a request that was sent at asked. Once they
+// are durable, the caller calls Heard.
+func (t *Table) Hear(name string, w Word, asked time.Time) {
+	if asked.Before(t.Session(name).asked) { // a later answer has overtaken it
+		return
+	}
+	current := !asked.Before(t.Session(name).changed)
+	if w.Fence != nil {
+		t.giveWay(t.Named(name), w.Fence)
+	}
+	t.hearTerms(t.Named(name), w, current)
+	if w.Link == nil {
+		return
+	}
+	t.follow(t.Named(name), w)
+	t.reconcile(t.Named(name), w.Link)
+	if k := t.Named(name); k.Peer == nil || !sameFacts(k.Peer, &w.Link.PeerFacts) {
+		t.edit(name, "hear", "the other links of cluster "+k.Remote).Peer = &w.Link.PeerFacts
+	}
+	if current {
+		t.settleWaiver(t.Named(name), w.Link)
+	}
+}
+
+// IsNews reports whether Hear would change a link. It changes nothing itself.
+func (t *Table) IsNews(name string, w Word, asked time.Time) bool {
+	trial := Table{Links: t.Links, Cluster: unchanged{t.Cluster}, ID: t.ID, Now: t.Now, Number: func() int64 { return 0 }, CanFollow: t.CanFollow}
+	trial.Hear(name, w, asked)
+	return !slices.Equal(trial.Links, t.Links)
+}
+
+// unchanged hands out copies of a cluster's sessions.
+type unchanged struct{ Cluster }
+
+func (c unchanged) Session(link string) *Session { return new(*c.Cluster.Session(link)) }
+
+func sameFacts(a, b *admin.PeerFacts) bool {
+	return slices.Equal(a.Partners, b.Partners) && slices.Equal(a.Rivals, b.Rivals) && maps.Equal(a.Lifted, b.Lifted)
+}
+
+// Heard records an answer and its write lease.
+func (t *Table) Heard(name string, w Word, asked time.Time) {
+	k, s := t.Named(name), t.Session(name)
+	if asked.Before(s.asked) {
+		return
+	}
+	if s.heard, s.asked = w, asked; k.asksForLease() {
+		s.Leases.FromPeer(t.terms(k), asked, w.Lease, w.Serving)
+	}
+}
+
+// hearTerms keeps R2 and writelease.W5. current says that the answer is newer than the link's last change.
+func (t *Table) hearTerms(old *Link, w Word, current bool) {
+	doubt := old.doubtAfter(w, current)
+	differ := old.Witness != nil && w.Terms != nil && (old.PeerTerms == nil || *old.PeerTerms != *w.Terms)
+	if doubt == old.Doubt && !differ {
+		return
+	}
+	k := t.edit(old.Name, "hear", "the fence of cluster "+old.Remote+" is "+cmp.Or(string(doubt), "confirmed"))
+	if k.Doubt = doubt; differ {
+		k.PeerTerms = w.Terms
+	}
+	if differ || old.Doubt == unfenced {
+		if w.Terms != nil { // the peer has given itself a first lease of its own length
+			k.LongestRoleMS = max(k.LongestRoleMS, min(w.Terms.LeaseMS, MaxLease.Milliseconds()))
+		}
+		t.Session(k.Name).Leases.PeerChanged(t.terms(k), t.Now)
+	}
+}
+
+func (k *Link) doubtAfter(w Word, current bool) Doubt {
+	switch terms := w.Terms; {
+	case !k.strict():
+		return ""
+	case w.Link != nil && w.Link.Releasing,
+		terms != nil && (terms.LeaseMS == 0 || terms.Witness != "" && terms.Witness != k.LeaseTerms().Witness):
+		return unfenced
+	case w.Fence != nil:
+		return cmp.Or(k.Doubt, unconfirmed)
+	case !current || w.Lease == 0:
+	case !k.Holds() && (w.Serving || terms == nil): // releases without terms do not say who serves
+		return ""
+	case k.Doubt == unfenced:
+		return unconfirmed
+	}
+	return k.Doubt
+}
