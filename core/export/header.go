@@ -27,6 +27,8 @@ type Header struct {
 	Splitting bool `json:"splitting,omitempty"`
 	// ReadOnly says why clients may not write as of the snapshot, "" = they may: where it is set, Closed covers all that they wrote, unless Loading.
 	ReadOnly string `json:"read_only,omitempty"`
+	// DiskFull says that the leader refuses writes for lack of space. Closed and Inbound then stand still.
+	DiskFull bool `json:"disk_full,omitempty"`
 
 	// Incarnation tells the table from every other one that has had its name or id, in this cluster or
 	// in an earlier one with the same configuration. It is opaque. "" = the node is too old to say.

@@ -221,8 +221,8 @@ func (g *Group) SetTable(table json.RawMessage, done func(error)) {
 		err = fmt.Errorf("set table of %s: %w", g.id.Partition, err)
 	case g.closed.Load():
 		err = ErrClosed
-	case g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition):
-		err = ErrDiskFull
+	case g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition) && t.ReadOnly == g.meta.Load().table.ReadOnly:
+		err = ErrDiskFull // a switchover's few entries may use the disk's reserve
 	default:
 		err = g.prop.appendTable(table, len(t.Streams) > 0, func(r Result) { done(r.Err) })
 	}

@@ -561,6 +561,17 @@ func TestLimits(t *testing.T) {
 	if _, err := get(g, key(1)); err != nil {
 		t.Fatalf("a read from a full disk: %v", err)
 	}
+	for _, c := range []struct {
+		readOnly string
+		want     error
+	}{{"", ErrDiskFull}, {"a switchover", nil}, {"", nil}} {
+		table, done := g.meta.Load().table, make(chan error, 1)
+		table.ReadOnly = c.readOnly
+		g.SetTable(mustJSON(table), func(err error) { done <- err })
+		if err := <-done; !errors.Is(err, c.want) {
+			t.Fatalf("a descriptor with read_only %q on a full disk: %v", c.readOnly, err)
+		}
+	}
 	g.host.SetDiskFull(false)
 	if r := put(g, key(1), "x"); r.Err != nil {
 		t.Fatal(r.Err)

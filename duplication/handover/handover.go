@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
@@ -87,6 +88,9 @@ func Check(ctx context.Context, opts Options) (there, back time.Duration, err er
 	target, err := opts.Target.Heads(ctx, false)
 	if err != nil {
 		return 0, 0, err
+	}
+	if i := slices.IndexFunc(target, func(h export.Header) bool { return h.DiskFull }); i >= 0 {
+		return 0, 0, fmt.Errorf("%w: the leader of partition %d at %s has a full disk: free space there", ErrBehind, i, target[i].ClusterName)
 	}
 	if there, err = behind(source, target); err != nil {
 		return 0, 0, err
@@ -313,7 +317,13 @@ func behind(from, to []export.Header) (most time.Duration, err error) {
 			return fmt.Errorf("%w: partition %d of cluster %s has applied nothing of partition %d of cluster %s yet: the link must be two-way (direction: standby), and its initial sync complete",
 				ErrBehind, q.Partition, q.ClusterName, p.Partition, p.ClusterName)
 		}
-		most = max(most, p.HLC.Time().Sub(in.Closed.Time()))
+		switch {
+		case q.DiskFull: // it applies nothing until it has space, which must not keep the writes there
+		case p.DiskFull: // its clock may have advanced without a write
+			most = max(most, p.Closed.Time().Sub(in.Closed.Time()))
+		default:
+			most = max(most, p.HLC.Time().Sub(in.Closed.Time()))
+		}
 		return nil
 	})
 	return most, err
