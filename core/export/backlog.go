@@ -11,6 +11,9 @@ import (
 // PathBacklog has a node of a link's target compare a Kafka partition with what the table holds.
 const PathBacklog = "/replica/backlog" // BacklogQuery -> Backlog
 
+// PathSaveBacklog is PathBacklog, and has the node save the rows that it counts.
+const PathSaveBacklog = "/replica/save-backlog"
+
 // BacklogQuery asks what Kafka has of a source partition that the target has not applied.
 type BacklogQuery struct {
 	// Partition is one of the target table. Its leader reads the topic.
@@ -26,6 +29,8 @@ type BacklogQuery struct {
 	Closed hlc.Timestamp `json:"closed,omitempty"`
 	// End is the offset before which records count. nil = the topic's end offset, read now.
 	End *int64 `json:"end,omitempty"`
+	// From is the offset at which an earlier query has stopped. It needs cluster version 4.
+	From *int64 `json:"from,omitempty"`
 	// CountBytes is how much is read on after the first record that the target lacks.
 	CountBytes int64 `json:"count_bytes,omitempty"`
 	// Cuts asks for the next consistent cuts, which are looked for beyond CountBytes too.
@@ -77,9 +82,18 @@ func (b *Backlog) Empty() bool {
 
 // Backlog asks the leader of q.Partition. A node of an older release refuses with status 404.
 func (c *Client) Backlog(ctx context.Context, q BacklogQuery) (*Backlog, error) {
+	return c.backlog(ctx, PathBacklog, q)
+}
+
+// SaveBacklog is Backlog at PathSaveBacklog.
+func (c *Client) SaveBacklog(ctx context.Context, q BacklogQuery) (*Backlog, error) {
+	return c.backlog(ctx, PathSaveBacklog, q)
+}
+
+func (c *Client) backlog(ctx context.Context, path string, q BacklogQuery) (*Backlog, error) {
 	body, err := json.Marshal(&q)
 	if err != nil {
 		return nil, err
 	}
-	return ask[Backlog](ctx, c, q.Partition, PathBacklog, nil, body)
+	return ask[Backlog](ctx, c, q.Partition, path, nil, body)
 }

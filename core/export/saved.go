@@ -16,25 +16,34 @@ const PathSaved = "/replica/saved" // SavedQuery -> SavedFiles, or the lines of 
 type SavedQuery struct {
 	Table int32     `json:"table"`
 	File  time.Time `json:"file,omitzero"` // zero = the list
+	// Unapplied says that File is one of SavedFiles.Unapplied.
+	Unapplied bool `json:"unapplied,omitempty"`
 }
 
 // SavedFiles lists files by the time at which each was started.
 type SavedFiles struct {
 	Files []time.Time `json:"files"`
+	// Unapplied have the writes that a failover has left in Kafka.
+	Unapplied []time.Time `json:"unapplied,omitempty"`
 }
 
 // SavedFiles lists the files that the node at addr has for a table.
 func (c *Client) SavedFiles(ctx context.Context, addr string, table int32) ([]time.Time, error) {
+	all, err := c.AllSavedFiles(ctx, addr, table)
+	return all.Files, err
+}
+
+// AllSavedFiles is SavedFiles for both kinds of file.
+func (c *Client) AllSavedFiles(ctx context.Context, addr string, table int32) (answer SavedFiles, err error) {
 	body, err := c.OpenSaved(ctx, addr, SavedQuery{Table: table})
 	if err != nil {
-		return nil, err
+		return answer, err
 	}
 	defer body.Close()
-	var answer SavedFiles
 	if err := json.NewDecoder(body).Decode(&answer); err != nil {
-		return nil, fmt.Errorf("list the saved rows of node %s: %w", addr, err)
+		return answer, fmt.Errorf("list the saved rows of node %s: %w", addr, err)
 	}
-	return answer.Files, nil
+	return answer, nil
 }
 
 // OpenSaved returns the answer of the node at addr. The caller closes it.

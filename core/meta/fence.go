@@ -57,7 +57,7 @@ func (s caller) fence(ctx context.Context, q *admin.Fence) (answer admin.Fenced,
 			return answer, failed(wire.ErrInvalidState, "witness %s does not agree to the failover: %s", c.call.witness.Name, cmp.Or(verdict.Refused, fmt.Sprint(err)))
 		}
 		answer.LossMS = verdict.LossMS
-		why = fmt.Sprintf("%s; witness %s agrees, and the writes of at most %s are lost", linkrole.Attribution(q.By, c.lost), c.call.witness.Name,
+		why = fmt.Sprintf("%s; witness %s agrees, and the writes of at most %s are lost", linkrole.Attribution(q.By, cmp.Or(q.Why, c.lost)), c.call.witness.Name,
 			(time.Duration(answer.LossMS) * time.Millisecond).String())
 	}
 	defer s.wakeWitnesses()

@@ -58,6 +58,7 @@ type leading struct {
 	leases    *writeLeases
 	witnesses *witnesses
 	startup   *startupFence
+	drains    []*fencedDrain
 	access    accessFeed
 	refusals  *openRefusals
 

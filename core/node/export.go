@@ -46,6 +46,9 @@ type ExportOptions struct {
 	Saver RowSaver
 	// Backlog compares a link's topic with what its target holds. None: such requests are refused.
 	Backlog func(context.Context, *export.BacklogQuery) *export.Backlog
+	// SaveBacklog is Backlog, and saves the rows that it counts in Unapplied. None: such requests are refused.
+	SaveBacklog func(context.Context, *export.BacklogQuery) *export.Backlog
+	Unapplied   RowSaver
 	// Await calls start, and returns when done was called, or with an error when there is no more to wait for. Default: it blocks the goroutine until
 	// ctx ends. A simulation lets the others go on.
 	Await func(ctx context.Context, start func(done func())) error
@@ -102,6 +105,7 @@ func (e *exporter) pages() []Page {
 		{export.PathHeads, "Log positions of the partitions of a table that this node leads, for other clusters (POST).", e.guard(e.heads, withQuery(e.serveHeads))},
 		{export.PathSaved, "Rows that resyncs and repairs have removed on this node (POST).", e.guard(e.lookups, withQuery(e.serveSaved))},
 		{export.PathBacklog, "What a link's topic has that its target has not applied (POST).", e.guard(e.lookups, withQuery(e.serveBacklog))},
+		{export.PathSaveBacklog, "Saves the rows that a failover has left in a link's topic (POST).", e.guard(e.lookups, withQuery(e.serveBacklog))},
 	}
 }
 
@@ -311,7 +315,7 @@ func (s *source) describe(n *Node) error {
 		Applied: c.Applied.Index, HLC: c.Applied.HLC, Closed: c.Closed, Loading: c.Loading, Follows: c.Follows, SweptTo: c.SweptTo, Now: keys.ExpiryNow(n.opts.Clock()),
 	}
 	s.header.Incarnation = export.IncarnationOf(n.opts.Identity.ClusterUUID(), s.id.Table, table.CreateUnix)
-	s.header.Holes, s.header.Trail = c.Holes, c.Trail
+	s.header.Holes, s.header.Trail, s.header.DiskFull = c.Holes, c.Trail, n.handler.diskFull.Load()
 	if c.Owner.Original < max(c.Owner.Count, table.PartitionCount) {
 		s.header.OriginalPartitions, s.header.Splitting = c.Owner.Original, c.Owner.Count < table.PartitionCount
 	}

@@ -80,17 +80,25 @@ func (e *exporter) save(ctx context.Context, id keys.PartitionID, repairs []repl
 }
 
 func (e *exporter) serveSaved(w http.ResponseWriter, r *http.Request, q *export.SavedQuery) error {
-	if e.opts.Saver == nil {
+	saver := e.opts.Saver
+	if q.Unapplied {
+		saver = e.opts.Unapplied
+	}
+	if saver == nil {
 		return badQuery{errors.New("this node does not save removed rows")}
 	}
 	if q.File.IsZero() {
-		files, err := e.opts.Saver.List(q.Table)
+		files, err := saver.List(q.Table)
+		answer := export.SavedFiles{Files: files}
+		if err == nil && e.opts.Unapplied != nil {
+			answer.Unapplied, err = e.opts.Unapplied.List(q.Table)
+		}
 		if err == nil {
-			serving.JSON(w, http.StatusOK, export.SavedFiles{Files: files})
+			serving.JSON(w, http.StatusOK, answer)
 		}
 		return err
 	}
-	file, err := e.opts.Saver.Open(q.Table, q.File)
+	file, err := saver.Open(q.Table, q.File)
 	if err != nil {
 		return badQuery{err}
 	}

@@ -181,7 +181,9 @@ func (c *Cluster) expired(err error) bool {
 		failed != nil && failed.Code == client.Code(wire.ErrUnauthenticated))
 }
 
-func (c *Cluster) heads(ctx context.Context, t Table, refresh bool) ([]export.Header, error) {
+// ReachableHeads is one attempt of Heads, which leaves the header of a partition zero if it has no
+// leader that answers. It returns the other headers also with the error of a node.
+func (c *Cluster) ReachableHeads(ctx context.Context, t Table, refresh bool) ([]export.Header, error) {
 	all, err := c.sdk.TablePartitions(ctx, t.Name)
 	if err != nil {
 		return nil, fmt.Errorf("find the leaders of table %s in cluster %s: %w", t.Name, c.opts.Name, err)
@@ -189,7 +191,7 @@ func (c *Cluster) heads(ctx context.Context, t Table, refresh bool) ([]export.He
 	asked := map[string]bool{}
 	var mu sync.Mutex // guards heads
 	heads := make([]export.Header, len(all))
-	g, ctx := errgroup.WithContext(ctx)
+	var g errgroup.Group
 	for i := range all {
 		addr := all[i].Leader
 		if addr == "" || asked[addr] {
@@ -208,7 +210,12 @@ func (c *Cluster) heads(ctx context.Context, t Table, refresh bool) ([]export.He
 			return err
 		})
 	}
-	if err := g.Wait(); err != nil {
+	return heads, g.Wait()
+}
+
+func (c *Cluster) heads(ctx context.Context, t Table, refresh bool) ([]export.Header, error) {
+	heads, err := c.ReachableHeads(ctx, t, refresh)
+	if err != nil {
 		return nil, err
 	}
 	for p := range heads {

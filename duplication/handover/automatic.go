@@ -9,10 +9,11 @@ import (
 )
 
 // An automatic failover applies the backlog as long as that makes progress. It does without the rest,
-// because the witness agrees only if the recovery point is recent enough.
+// because applications are waiting, and the witness agrees only if the recovery point is recent enough.
 const (
-	automaticWithin = time.Second // to reach Kafka
-	automaticStall  = 2 * time.Second
+	automaticWithin = 3 * time.Second // of one attempt to read Kafka
+	// automaticStall is how long it waits without progress: enough for Kafka to replace a dead broker.
+	automaticStall = 30 * time.Second
 )
 
 func (f *failover) automatic() bool { return f.group != nil && f.group.Site.Automatic }
@@ -24,10 +25,14 @@ func (f *failover) checkAutomatic(ctx context.Context) error {
 	if k.Paused != "" || k.GivenUp != "" {
 		return refusef("the link is paused, or has failed over")
 	}
-	if err := f.drain(ctx); err != nil {
-		return err
+	// While the source still gets leases, each second before the fence adds to the bound on the loss.
+	// Its backlog is applied after the fence instead.
+	if f.State.Drains = f.mayDrainSource(new(FailoverReport)); !f.State.Drains {
+		if err := f.drain(ctx); err != nil {
+			return err
+		}
 	}
-	r, err := f.report(ctx, effort{bytes: hurried.bytes, count: automaticWithin, within: automaticWithin})
+	r, err := f.report(ctx, effort{bytes: hurried.bytes, count: time.Second, within: automaticWithin})
 	if err != nil {
 		return err
 	}

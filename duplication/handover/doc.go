@@ -35,8 +35,13 @@
 // (handover.T5) Without Spec.Now, a failover fences the source only once a node of the target has
 // found no unapplied row before the end offsets that Kafka had when the failover began; with mode:
 // consistent, no further point. If that is unknown it refuses. No clock takes part in the decision.
-// An automatic failover is bounded by its witness instead (writelease.W4).
+// An automatic failover goes ahead after 30 s without progress, within the bound of its witness
+// (writelease.W4).
 //
 // (handover.T6) A job of several links checks all before it changes any. A failover fences all or
 // none, and a switchover marks no source as drained before all are.
+//
+// (handover.T7) A fence stops a source that is still running. Without Spec.Now, a failover ends the
+// streams only once it has applied the last write of each partition that the source still leads, or
+// that has stalled. Before it ends them, it starts the job that saves what is left in Kafka.
 package handover

@@ -55,11 +55,9 @@ func (f *failover) drain(ctx context.Context) error {
 		if backlog.Unknown != "" {
 			limit, why = unknownLimit, "cannot count the writes of cluster "+f.source.Name+" in Kafka: "+backlog.Unknown
 		}
-		if f.automatic() { // its loss is bounded, and applications are waiting
-			if limit = automaticStall; backlog.Unknown != "" {
-				f.left = backlog
-				return nil
-			}
+		shortcut := "interrupt and add --now"
+		if f.automatic() {
+			limit, shortcut = automaticStall, "run pegasus site failover --now"
 		}
 		if !f.pending(backlog) {
 			if backlog.Uncounted == 0 {
@@ -67,10 +65,13 @@ func (f *failover) drain(ctx context.Context) error {
 			}
 			return nil
 		}
-		f.Journal.Progress(0, 0, "", why+". To fail over without them, interrupt and add --now")
+		f.Journal.Progress(0, 0, "", why+". To fail over without them, "+shortcut)
 		if err := f.follow(ctx, backlog, &w, limit); errors.Is(err, errAwaitsClock) {
 			return nil
 		} else if err != nil || f.since(w.at) >= limit {
+			if f.automatic() && backlog.Unknown != "" { // its report need not try again
+				f.left = backlog
+			}
 			return err
 		}
 	}

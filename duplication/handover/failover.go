@@ -152,7 +152,7 @@ func (f *failover) check(ctx context.Context) (err error) {
 			return refusef("link %s has failed over here before, and cluster %s answers again: run pegasus link failback %s. "+
 				"--force repeats the failover, and overrules one that was made there since", f.Link, f.source.Name, f.Link)
 		}
-		return refusef("cluster %s answers: use pegasus link switch %s, which loses no writes. Add --force if its clients cannot reach it or it has lost its rows",
+		return refusef("cluster %s answers: use pegasus link switch %s, which loses no writes. Add --force if its clients cannot reach it, or it has lost a partition or its rows",
 			f.source.Name, f.Link)
 	}
 	if a := f.target.Link.Automatic; a != nil && a.Unconfirmable != "" {
@@ -175,7 +175,7 @@ func (f *failover) check(ctx context.Context) (err error) {
 	if r.ToCome != "" && !f.Now && !(f.planning && skewed(&f.target.Link)) { // the job accepts the timestamps
 		return refusef("%s. --now fails over without these writes", r.ToCome)
 	}
-	f.State.Failover, f.State.FenceBefore = r, f.target.Link.GivenUps
+	f.State.Failover, f.State.FenceBefore, f.State.Drains = r, f.target.Link.GivenUps, f.mayDrainSource(r)
 	return nil
 }
 
@@ -255,7 +255,7 @@ func (f *failover) fence(ctx context.Context) error {
 		if err := f.beforeFence(ctx); err != nil {
 			return err
 		}
-		if err := f.target.control.GiveUp(ctx, f.Link, true, f.By, f.Why); IsRefused(err) {
+		if err := f.target.control.GiveUp(ctx, f.Link, true, f.By, withBacklog(f.Why, f)); IsRefused(err) {
 			return &stopError{err, true}
 		} else if err != nil {
 			return err
@@ -353,6 +353,9 @@ func (f *failover) promote(ctx context.Context) error {
 		return err
 	}
 	f.State.Failover.endAt(f.target.Link.Point)
+	if err := f.salvage(ctx); err != nil {
+		return err
+	}
 	f.lost.Seed = f.target.Link.Seed
 	if err := f.lost.end(ctx, f.target.nodes, f.target.Table.ID, f.target.Table.Partitions, f.Clock == nil); err != nil {
 		return err

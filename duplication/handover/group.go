@@ -86,7 +86,7 @@ func newGroup(j *Job) *group {
 	}
 	for _, name := range j.Site.Links {
 		m := &member{Job: Job{Kind: j.Site.Action, Spec: j.Spec, Here: j.Here, Network: network, LoadLink: j.LoadLink, Clock: j.Clock, group: g}}
-		m.Link, m.Reverts, m.Site, m.Journal = name, j.Site.Reverts[name], nil, m
+		m.Link, m.Reverts, m.Site, m.Journal, m.Salvage = name, j.Site.Reverts[name], nil, m, j.Salvage
 		if stored := j.State.Site.Links[name]; stored != nil {
 			m.State = *stored
 		}
@@ -243,7 +243,7 @@ func (g *group) fence(ctx context.Context) error {
 			return err
 		}
 	}
-	q := admin.Fence{Automatic: g.Site.Automatic && !begun, Because: admin.Because{By: g.By, Why: g.Why}}
+	q := admin.Fence{Automatic: g.Site.Automatic && !begun, Because: admin.Because{By: g.By, Why: g.fenceReason()}}
 	for _, m := range g.members {
 		if !m.failover.fenced() {
 			q.Links = append(q.Links, admin.FencedLink{Name: m.Link, RecoveryPoint: m.failover.recoveryPoint()})

@@ -62,6 +62,8 @@ type State struct {
 	FenceBefore int64 `json:"fence_before,omitempty"`
 	// Fence is the number of the failover that the job makes or reverts: admin.Link.GivenUps.
 	Fence int64 `json:"fence,omitempty"`
+	// Drains is set if a failover applies its source's last writes after the fence (handover.T7).
+	Drains bool `json:"drains,omitempty"`
 	// Refused is set if the job failed because a precondition did not hold.
 	Refused    bool              `json:"refused,omitempty"`
 	Switchover *SwitchoverReport `json:"switchover,omitempty"`
@@ -91,6 +93,7 @@ type Job struct {
 	// LoadLink returns the link whose bulk load a job of the cluster ingests, "" for other jobs.
 	LoadLink func(kind string, spec json.RawMessage) string
 	Clock    Clock // nil = real time. With another one the job starts no goroutines.
+	Salvage  Salvage
 
 	// resumed is set unless this is the first attempt of a new job. Then an unknown time has passed,
 	// in which operators may have moved the writes themselves (handover.T4).

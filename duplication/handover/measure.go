@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"maps"
@@ -34,10 +35,17 @@ const (
 // Measure answers a query at a node of the target. open returns the topic partition at a position.
 // It counts records whether or not an applier could take them: those after a gap are lost too.
 func Measure(ctx context.Context, q *export.BacklogQuery, open func(after stream.Position) Topic) *export.Backlog {
+	return MeasureAndSave(ctx, q, nil, open)
+}
+
+// MeasureAndSave is Measure, and passes the counted writes and deletes to save, unless that is nil.
+func MeasureAndSave(
+	ctx context.Context, q *export.BacklogQuery, save func([]export.Row) error, open func(after stream.Position) Topic,
+) *export.Backlog {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(q.WithinMS)*time.Millisecond)
 	defer cancel()
 	lowest := slices.MinFunc(slices.Collect(maps.Values(q.Held)), stream.Position.Compare)
-	m := &measurement{query: q, seen: lowest, log: history.New(q.Trails, q.Closed)}
+	m := &measurement{query: q, seen: lowest, save: save, log: history.New(q.Trails, q.Closed)}
 	if err := m.read(ctx, open(m.seen)); err != nil {
 		m.Backlog = export.Backlog{Unknown: err.Error()}
 	}
@@ -52,6 +60,9 @@ type measurement struct {
 	log   *history.Log    // that those are of
 	bytes int64           // of the records counted
 	entry mutation.Entry
+
+	save    func([]export.Row) error
+	unsaved []export.Row // of one fetch
 }
 
 func (m *measurement) read(ctx context.Context, t Topic) error {
@@ -69,6 +80,11 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 	if m.Gap = first >= m.End; m.Gap {
 		return nil
 	}
+	if from := m.query.From; from != nil {
+		err := m.scan(ctx, t, max(first, *from))
+		m.Gap = first > *from // the positions are those of the first query
+		return err
+	}
 	tail, _, err := t.Read(ctx, m.End-1, m.End)
 	offset := first
 	if err == nil {
@@ -79,20 +95,9 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 	} else if err != nil {
 		return err
 	}
-	for offset < m.End && !m.enough() && ctx.Err() == nil {
-		records, next, err := t.Read(ctx, offset, m.End)
-		if ctx.Err() != nil {
-			break
-		}
-		for i := 0; i < len(records) && err == nil; i++ {
-			err = m.count(&records[i])
-		}
-		if err != nil {
-			return err
-		}
-		offset = next
+	if err := m.scan(ctx, t, offset); err != nil {
+		return err
 	}
-	m.Uncounted = m.End - offset
 	for i := range tail {
 		m.noteTime(&tail[i])
 		if m.noteHistory(&tail[i]) == history.Stray { // a search by position passes the records of a rollback
@@ -102,6 +107,28 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 			m.Last = tail[i].Position
 		}
 	}
+	return nil
+}
+
+// scan counts the records from an offset on, until it has enough or its time is over.
+func (m *measurement) scan(ctx context.Context, t Topic, offset int64) error {
+	for offset < m.End && !m.enough() && ctx.Err() == nil {
+		records, next, err := t.Read(ctx, offset, m.End)
+		if ctx.Err() != nil {
+			break
+		}
+		for i := 0; i < len(records) && err == nil; i++ {
+			err = m.count(&records[i])
+		}
+		if err == nil && len(m.unsaved) > 0 {
+			err, m.unsaved = m.save(m.unsaved), nil
+		}
+		if err != nil {
+			return err
+		}
+		offset = next
+	}
+	m.Uncounted = m.End - offset
 	return nil
 }
 
@@ -153,6 +180,7 @@ func (m *measurement) countRows(r *stream.Record) error {
 		for _, row := range m.entry.Batches[i].Mutations {
 			if r.Compare(m.query.Held[keys.PartitionOf(keys.RouteHash(row.Key), m.query.Targets)]) > 0 {
 				m.Rows++
+				m.keep(&row)
 			}
 		}
 	}
@@ -163,6 +191,13 @@ func (m *measurement) countRows(r *stream.Record) error {
 		m.Last = r.Position
 	}
 	return nil
+}
+
+func (m *measurement) keep(row *mutation.Mutation) {
+	if m.save != nil {
+		value := mutation.Value{ExpireTS: row.ExpireTS, Timetag: row.Timetag, Data: bytes.Clone(row.Value)}
+		m.unsaved = append(m.unsaved, export.Row{Key: bytes.Clone(row.Key), Value: value})
+	}
 }
 
 func (m *measurement) noteCut(r *stream.Record) error {

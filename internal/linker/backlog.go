@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
@@ -13,6 +14,17 @@ import (
 // Backlog is node.ExportOptions.Backlog. It reads the topic with the credentials of the appliers,
 // which the CLI and the control plane need not have.
 func (l *Linker) Backlog(ctx context.Context, q *export.BacklogQuery) *export.Backlog {
+	return l.readBacklog(ctx, q, nil)
+}
+
+// SaveBacklog returns node.ExportOptions.SaveBacklog.
+func (l *Linker) SaveBacklog(to node.RowSaver) func(context.Context, *export.BacklogQuery) *export.Backlog {
+	return func(ctx context.Context, q *export.BacklogQuery) *export.Backlog {
+		return l.readBacklog(ctx, q, func(rows []export.Row) error { return to.Save(q.Table, rows) })
+	}
+}
+
+func (l *Linker) readBacklog(ctx context.Context, q *export.BacklogQuery, save func([]export.Row) error) *export.Backlog {
 	unknown := func(err error) *export.Backlog {
 		return &export.Backlog{Partition: q.Source.Partition, Unknown: err.Error()}
 	}
@@ -25,7 +37,7 @@ func (l *Linker) Backlog(ctx context.Context, q *export.BacklogQuery) *export.Ba
 		return unknown(err)
 	}
 	defer t.close()
-	return handover.Measure(ctx, q, func(after stream.Position) handover.Topic {
+	return handover.MeasureAndSave(ctx, q, save, func(after stream.Position) handover.Topic {
 		return t.client.Source(kafka.SourceOptions{Of: q.Source, After: after, Group: links.ConsumerGroup(l.opts.Cluster, q.Link)})
 	})
 }

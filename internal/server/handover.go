@@ -1,11 +1,15 @@
 package server
 
 import (
+	"context"
+
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 )
 
 // handoverJobs runs the switchovers, failovers or failbacks of links.
@@ -18,6 +22,24 @@ func (s *Server) handoverJobs(kind string) *job.BackgroundRunner {
 			}
 			return direct.Reach(cluster, direct.Access{})
 		}}
-		return &handover.Job{Kind: kind, Here: here, Network: network, LoadLink: intake.FollowedLink}, network.Close
+		salvage := handover.Salvage{KeepApplying: s.meta.KeepApplying}
+		if s.identity.ClusterVersion() >= metaapi.Version4 {
+			salvage.SaveBacklog = s.saveBacklog
+		}
+		return &handover.Job{Kind: kind, Here: here, Network: network, LoadLink: intake.FollowedLink, Salvage: salvage}, network.Close
 	}})
+}
+
+// saveBacklog is handover.Salvage.SaveBacklog.
+func (s *Server) saveBacklog(ctx context.Context, target *handover.Site, lost handover.Table, held []handover.Origin) (string, error) {
+	id, spec := backlogjob.For(target, lost, held)
+	if _, err := s.meta.Jobs().Get(id); err == nil { // an earlier attempt has started it, perhaps at lower positions
+		return id, nil
+	}
+	_, err := s.control(settingsTimeout).CreateJob(ctx, id, backlogjob.Kind, spec)
+	return id, err
+}
+
+func backlogJobs(self func() direct.Options) *job.BackgroundRunner {
+	return job.Background(backlogjob.Worker{Open: func(ctx context.Context) (backlogjob.Nodes, error) { return direct.Open(ctx, self()) }})
 }

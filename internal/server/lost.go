@@ -11,8 +11,9 @@ import (
 
 // Folders of the data directory.
 const (
-	lostDir    = "lost"    // writes that a failback has rolled back
-	removedDir = "removed" // rows that any resync or repair has removed, see package saved
+	lostDir      = "lost"      // writes that a failback has rolled back
+	removedDir   = "removed"   // rows that any resync or repair has removed, see package saved
+	unappliedDir = "unapplied" // writes that a failover has left in Kafka
 )
 
 // saveRolledBack is seed.Scheduler.SaveRolledBack.
@@ -24,5 +25,5 @@ func (s *Server) saveRolledBack(name string, rows []export.Row) (string, error) 
 	return path, saved.Append(path, rows, time.Time{})
 }
 
-// roomToSave is the saved.Room of both folders.
+// roomToSave is the saved.Room of these folders.
 func (s *Server) roomToSave() uint64 { return node.DiskRoom(s.cfg.Node.DataDir) }

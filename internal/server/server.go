@@ -41,6 +41,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 	"github.com/pegasuskv/pegasus/internal/jobs/clusterbackup"
 	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 	"github.com/pegasuskv/pegasus/internal/linker"
@@ -366,6 +367,7 @@ func (s *Server) openMeta() (err error) {
 		create.Kind: s.backupJobs(), intake.Kind: s.bulkloadJobs(), intake.FollowKind: s.bulkloadJobs(), restore.Kind: s.restoreJobs(),
 		restore.RehearsalKind: s.rehearsalJobs(), restore.ImportKind: s.importJobs(), verify.Kind: job.Background(&verify.Worker{Find: s.verifier.Find}),
 	}
+	s.jobs[backlogjob.Kind] = backlogJobs(s.self(backlogjob.Kind))
 	s.jobs[mirror.Kind] = s.mirrorJobs()
 	s.jobs[admin.SplitKind] = s.splitJobs()
 	s.jobs[admin.CompactKind] = s.compactionJobs()

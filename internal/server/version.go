@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 )
 
@@ -18,7 +19,7 @@ var firstJobKinds = []string{
 	create.Kind, intake.Kind, intake.FollowKind, restore.Kind, restore.RehearsalKind, restore.ImportKind, verify.Kind,
 }
 
-// jobVersions requires cluster version 2 or 3 for all other kinds, so that none is running at a rollback.
+// jobVersions requires cluster version 2 or later for all other kinds, so that none is running at a rollback.
 func jobVersions(jobs map[string]*job.BackgroundRunner) map[string]metaapi.ClusterVersion {
 	versions := map[string]metaapi.ClusterVersion{}
 	for kind := range jobs {
@@ -27,5 +28,6 @@ func jobVersions(jobs map[string]*job.BackgroundRunner) map[string]metaapi.Clust
 		}
 	}
 	versions[handover.KindSite], versions[mirror.Kind] = metaapi.Version3, metaapi.Version3
+	versions[backlogjob.Kind] = metaapi.Version4
 	return versions
 }

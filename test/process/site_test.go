@@ -194,7 +194,7 @@ func (p *pair) fixesDifferences() {
 func TestWitnessRefusesALossOverItsBound(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, LinkKeys: ", fence_timeout: 5s, max_loss: 12s"})
-	p.kafka.stop()
+	p.leaveInKafka()
 	p.await("west", "site status", exitUnhealthy, "would not be automatic", "max_loss is 12s")
 	p.await("east", "kv set t0 k s lost", exitOK)
 	p.node(east).Kill()
@@ -208,6 +208,7 @@ func TestWitnessRefusesALossOverItsBound(t *testing.T) {
 
 	p.want("west", "site failover --yes --now", exitOK, "accepts the writes of 1 link")
 	p.want(twosites.Both, "kv set t0 k s decided", exitOK)
+	p.recoversFromKafka()
 }
 
 // A change at one site must not leave the other one relying on the witness (writelease.W5).
@@ -242,6 +243,7 @@ func TestSiteWithoutAPartitionIsLost(t *testing.T) {
 	table := p.open(client.Options{Sites: p.both()})
 	at, err := table.Locate(t.Context())
 	testenv.Must(t, err)
+	nothingIsLost := p.keepWriting(p.open(client.Options{Metas: p.Clusters[east].Metas()}), 1)
 	for _, n := range p.Clusters[east].Nodes {
 		if n.Data == at.Partitions[0].Leader {
 			n.Kill()
@@ -249,6 +251,7 @@ func TestSiteWithoutAPartitionIsLost(t *testing.T) {
 	}
 	p.awaitSite(table, west)
 	testenv.Must(t, table.Set(t.Context(), []byte("k"), nil, []byte("v")))
+	nothingIsLost()
 	p.want("west", "events", exitOK, "cluster east reports that partition", "witness third agrees")
 	testenv.Eventually(t, "east has stepped down", func(ctx context.Context) error {
 		k, err := p.Control(east).Link(ctx, twosites.Table(0))

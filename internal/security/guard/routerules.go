@@ -93,7 +93,7 @@ var pageRules = map[string]rule{
 	export.PathRows: exportReads, export.PathDigests: exportReads, export.PathHeads: exportReads,
 	export.PathApply: exportWrites, export.PathSeed: exportWrites, export.PathEnd: exportWrites,
 	export.PathSkipSplits: exportWrites, export.PathRepair: exportWrites, export.PathSaved: adminReads,
-	export.PathBacklog: exportReads,
+	export.PathBacklog: exportReads, export.PathSaveBacklog: exportWrites,
 
 	"POST /meta/app/start_compaction": adminChange,
 	"POST /meta/app/start_bulk_load":  adminChange,

@@ -18,9 +18,12 @@ const writers = 64
 
 // Restore writes the saved rows of a table back. Repeating it does no harm.
 type Restore struct {
-	Client *export.Client
-	Nodes  []string // addresses of their data listeners
-	Table  int32
+	Client     *export.Client
+	Nodes      []string // addresses of their data listeners
+	Table      int32
+	Partitions int32 // of the table
+	// Elsewhere says that the rows go to an unrelated table.
+	Elsewhere bool
 	// Since leaves out rows that were removed earlier.
 	Since time.Time
 	// Overwrite replaces current values. Without it only absent keys are written.
@@ -31,6 +34,7 @@ type Restore struct {
 
 // Table is the destination of a Restore.
 type Table interface {
+	Replacer
 	// Put writes a row, and reports whether it did. Without overwrite it skips a key that exists.
 	Put(ctx context.Context, row *Row, ttl time.Duration, overwrite bool) (bool, error)
 }
@@ -71,6 +75,9 @@ type file struct {
 func (r *Restore) Run(ctx context.Context, to Table) (Report, error) {
 	report := Report{Minutes: []Minute{}}
 	files, err := r.files(ctx)
+	if err == nil { // first, or a restored older row would count as a newer write
+		err = r.restoreUnapplied(ctx, to, &report)
+	}
 	if err != nil {
 		return report, err
 	}

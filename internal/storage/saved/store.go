@@ -54,7 +54,7 @@ func (s *Store) Save(table int32, rows []export.Row) error {
 	now := time.Now()
 	if now.Sub(s.opened[table]) >= FileSpan {
 		s.opened[table] = now
-		s.log.Warn("a resync or repair is removing rows; pegasus link undelete restores them",
+		s.log.Warn("saving rows that a resync, repair or failover discards; pegasus link undelete restores them",
 			"table", table, "file", s.path(table, now))
 	}
 	return Append(s.path(table, s.opened[table]), rows, now)

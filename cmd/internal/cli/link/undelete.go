@@ -41,6 +41,9 @@ is read-only here, they are written at the source of its link. Keys that have a 
 unless --overwrite is given. A counter gets back only resets that fit its current rows, and an
 existing lock is always kept.
 
+This also restores the writes and deletes that a failover has left in Kafka, once its save-backlog
+job is done. They replace older values, but never those written since: use --into to see them all.
+
 A resync also removes rows that clients deleted on purpose. Use --dry-run to see when rows were
 removed, and --since to restore only those of one incident.`,
 		Example: "  pegasus link undelete users --dry-run\n  pegasus link undelete users --since 2h",
@@ -111,7 +114,11 @@ func undelete(ctx context.Context, a *app.App, c app.Cluster, name string, r *sa
 		return err
 	}
 	defer func() { err = errors.Join(err, nodes.Close()) }()
-	r.Client, r.Table = nodes.Client, table.ID
+	found, err := nodes.Table(ctx, table.Name)
+	if err != nil {
+		return err
+	}
+	r.Client, r.Table, r.Partitions, r.Elsewhere = nodes.Client, table.ID, found.Partitions, *f.into != "" && *f.into != table.Name
 	down, err := addLiveNodes(ctx, c, r)
 	if err != nil {
 		return err

@@ -1,0 +1,210 @@
+package handover
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+)
+
+// Salvage is what a failover needs of its control plane to keep handover.T7. It does without a nil
+// function.
+type Salvage struct {
+	// KeepApplying runs a link's appliers despite the fence with that number, until stop is called.
+	KeepApplying func(link string, fence int64) (stop func())
+	// SaveBacklog starts the job that saves the writes in Kafka after held, unless it exists.
+	SaveBacklog func(ctx context.Context, target *Site, lost Table, held []Origin) (job string, err error)
+}
+
+// mayDrainSource reports whether the source may be accepting writes that the target could still apply.
+// A consistent link has no point without all partitions, and after an earlier failover at either
+// cluster the two have different histories.
+func (f *failover) mayDrainSource(r *FailoverReport) bool {
+	k := &f.target.Link
+	if f.Salvage.KeepApplying == nil || f.Now || r.Repeated || k.Point != nil || k.AwaitsFailback || forked(k) || r.Kafka != nil && r.Kafka.Forked() {
+		return false
+	}
+	// A lease of which more than half is left was renewed just now. Asking a dead source would take longer.
+	return f.Force || k.Role != nil && 2*k.Role.GrantedMS > k.RoleMS
+}
+
+// salvage runs between the fence and the end of the streams.
+func (f *failover) salvage(ctx context.Context) error {
+	if !f.State.Drains && !f.leavesBacklog() {
+		return nil
+	}
+	heads, err := f.look(ctx)
+	if err != nil || f.lost.holdings(heads).ended() { // an earlier attempt has come further
+		return err
+	}
+	if f.State.Drains {
+		if heads, err = f.drainFenced(ctx); err != nil {
+			return err
+		}
+	}
+	if !f.leavesBacklog() || f.Salvage.SaveBacklog == nil {
+		return nil
+	}
+	held, err := f.lost.Held(heads)
+	if err != nil {
+		return err
+	}
+	switch job, err := f.Salvage.SaveBacklog(ctx, f.target, f.lost, held); {
+	case IsRefused(err):
+		f.note("WARNING: the writes that are left in Kafka are not saved: %v.", err)
+	case err != nil:
+		return err
+	default:
+		f.note("Job %s saves the writes that are left in Kafka, once it can read them. Then pegasus link undelete %s restores them.",
+			job, f.target.Table.Name)
+	}
+	return nil
+}
+
+func (f *failover) leavesBacklog() bool {
+	r := f.State.Failover
+	return !r.Repeated && r.Kafka != nil && !r.Kafka.Empty()
+}
+
+// note adds a sentence to the report, once however often the step is retried.
+func (f *failover) note(format string, args ...any) {
+	if r, text := f.State.Failover, fmt.Sprintf(format, args...); !slices.Contains(r.Others, text) {
+		r.Others = append(r.Others, text)
+	}
+}
+
+// drainFenced applies the source's writes until it has stopped, and updates the report. Fencing first
+// leaves nothing to undo at the source, and the wait overlaps with that for its lease.
+func (f *failover) drainFenced(ctx context.Context) ([]export.Header, error) {
+	defer f.Salvage.KeepApplying(f.Link, f.State.Fence)()
+	if err := f.await(ctx, controlPoll, pendingLease); err != nil {
+		return nil, err
+	}
+	stalled, err := f.awaitLastWrites(ctx)
+	if f.ends, f.left = nil, nil; err == nil && !stalled { // Kafka may have more of the other partitions
+		if err = f.drain(ctx); IsRefused(err) { // it is too late to refuse
+			err = nil
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	heads, err := f.look(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r := f.State.Failover
+	if r.Partitions, err = f.lost.Held(heads); err != nil {
+		return nil, err
+	}
+	if r.ClockAhead == 0 {
+		r.Oldest = f.recoveryPoint().UTC()
+	}
+	return heads, f.reportBacklog(ctx, r, heads, hurried)
+}
+
+// awaitLastWrites waits until the target has the last write of each partition that the source leads.
+// A partition that keeps accepting writes makes no progress towards that.
+func (f *failover) awaitLastWrites(ctx context.Context) (stalled bool, err error) {
+	seen, pending := map[int32]export.Header{}, 0
+	w, limit := progress{at: f.now()}, stallLimit
+	if f.automatic() {
+		limit = automaticStall
+	}
+	err = f.await(ctx, controlPoll, func(*admin.Link) (string, error) {
+		for _, h := range f.sourceHeads(ctx) {
+			if h.Version != 0 && h.Table == f.lost.ID && seen[h.Partition].ReadOnly == "" { // the first read-only header is the goal
+				seen[h.Partition] = h
+			}
+		}
+		target, err := f.target.Heads(ctx, false)
+		if err != nil {
+			return "", err
+		}
+		var mark uint64
+		if pending, mark = undrained(seen, target); mark != w.mark {
+			w = progress{mark, f.now()}
+		}
+		if pending == 0 || f.since(w.at) >= limit {
+			return "", nil
+		}
+		return fmt.Sprintf("applying the last writes of %s that cluster %s still leads", units.Plural(pending, "partition"), f.source.Name), nil
+	})
+	if err == nil && len(seen) > 0 {
+		f.note("Cluster %s still led %s; %d of them stopped and were drained, and have lost no write.",
+			f.source.Name, units.Plural(len(seen), "partition"), len(seen)-pending)
+	}
+	return pending > 0, err
+}
+
+// undrained counts the source partitions whose last write the target may lack. mark changes while the
+// target approaches that of one which has stopped.
+func undrained(source map[int32]export.Header, target []export.Header) (pending int, mark uint64) {
+	for _, p := range source {
+		if p.ReadOnly == "" || p.Closed == 0 || p.Loading {
+			pending++
+			continue
+		}
+		reached := p.Closed
+		for _, q := range (position.Shape{Sources: p.Partitions, Targets: int32(len(target))}).Holders(p.Partition) {
+			reached = min(reached, target[q].ClosedOf(&p))
+		}
+		if mark += uint64(reached); reached < p.Closed {
+			pending++
+		}
+	}
+	return pending, mark
+}
+
+// reachable is implemented by Nodes that can leave lost partitions out; a *direct.Cluster is one.
+type reachable interface {
+	ReachableHeads(ctx context.Context, t direct.Table, refresh bool) ([]export.Header, error)
+}
+
+// sourceHeads returns what the source says of its partitions. A failover must not depend on its
+// source, so errors only leave headers out.
+func (f *failover) sourceHeads(ctx context.Context) (heads []export.Header) {
+	if !f.Network.Answers(ctx, f.source) {
+		return nil
+	}
+	ctx, cancel := orReal(f.Clock).WithTimeout(ctx, 2*answerTimeout, context.DeadlineExceeded)
+	defer cancel()
+	nodes, err := f.Network.Nodes(ctx, f.source)
+	if some, ok := nodes.(reachable); ok && err == nil {
+		heads, _ = some.ReachableHeads(ctx, direct.Table{Name: f.target.Link.Inbound.Source, ID: f.lost.ID}, true)
+	}
+	return heads
+}
+
+func (g *group) fenceReason() string {
+	var all []*failover
+	for _, m := range g.members {
+		all = append(all, m.failover)
+	}
+	return withBacklog(g.Why, all...)
+}
+
+// withBacklog adds to the reason for a fence, which its event shows, what the failovers leave in Kafka.
+func withBacklog(why string, all ...*failover) string {
+	left := slices.DeleteFunc(all, func(f *failover) bool {
+		return !f.leavesBacklog() || f.State.Drains && f.State.Failover.Kafka.Unknown == ""
+	})
+	if len(left) == 0 {
+		return why
+	}
+	f := left[0]
+	text := fmt.Sprintf("Kafka has %s of link %s that were not applied", f.State.Failover.Kafka, f.Link)
+	if len(left) > 1 {
+		text += ", and more of " + units.Plural(len(left)-1, "other link")
+	}
+	if f.Salvage.SaveBacklog != nil {
+		text += " (a save-backlog job keeps them for pegasus link undelete)"
+	}
+	return strings.TrimPrefix(why+"; "+text, "; ")
+}

@@ -1,0 +1,209 @@
+// Package backlogjob saves the writes that a failover has left in Kafka, as soon as Kafka can be read.
+// The nodes keep them in files, which outlast the topic's retention and need nothing of the lost
+// cluster. The job never changes the table: pegasus link undelete does.
+package backlogjob
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+)
+
+// Kind is the kind of the job. It needs cluster version 4.
+const Kind = "save-backlog"
+
+const (
+	// within is how long the job waits for Kafka: longer than any usual retention.
+	within = 30 * 24 * time.Hour
+	// One request reads at most so much. The job stores its offset after each.
+	requestBytes = 256 << 20
+	requestTime  = 20 * time.Second
+
+	minRetry, maxRetry = time.Second, 15 * time.Second
+)
+
+// Spec says where a failover has ended the streams of a link.
+type Spec struct {
+	Link    string   `json:"link"`
+	Table   string   `json:"table"`
+	TableID int32    `json:"table_id"`
+	Streams []Stream `json:"streams"`
+}
+
+// Stream is a source partition, and the position up to which the table has all its writes.
+type Stream struct {
+	Source stream.PartitionOf `json:"source"`
+	After  stream.Position    `json:"after"`
+}
+
+// For returns the id and the spec of the job for a failover.
+func For(target *handover.Site, lost handover.Table, held []handover.Origin) (id string, spec Spec) {
+	spec = Spec{Link: target.Link.Name, Table: target.Table.Name, TableID: target.Table.ID}
+	for _, o := range held {
+		spec.Streams = append(spec.Streams, Stream{stream.PartitionOf{Cluster: lost.Cluster, Table: lost.ID, Partition: o.Partition}, o.Position})
+	}
+	return fmt.Sprintf("%s-%d-%d-%d", Kind, target.Link.GivenUps, spec.TableID, lost.Cluster), spec
+}
+
+// state is the job's stored data.
+type state struct {
+	Began time.Time `json:"began"`
+	// Children are the streams that have split off since. They follow Spec.Streams.
+	Children []Stream `json:"children,omitempty"`
+	Done     int      `json:"done"` // streams
+	// From and End are the offsets that are left of the next stream, nil before its first request.
+	From *int64 `json:"from,omitempty"`
+	End  *int64 `json:"end,omitempty"`
+	Rows int64  `json:"rows"`
+	// Incomplete is set if the source has had writes that Kafka cannot supply.
+	Incomplete bool `json:"incomplete,omitempty"`
+}
+
+// Nodes are the data nodes of the cluster; a *direct.Cluster is one.
+type Nodes interface {
+	Table(ctx context.Context, name string) (direct.Table, error)
+	SaveBacklog(ctx context.Context, q export.BacklogQuery) (*export.Backlog, error)
+	Close() error
+}
+
+// Worker is the job.Worker of Kind.
+type Worker struct {
+	Open func(context.Context) (Nodes, error)
+}
+
+// Check implements job.Worker.
+func (Worker) Check(raw json.RawMessage) error {
+	var spec Spec
+	if err := json.Unmarshal(raw, &spec); err != nil {
+		return fmt.Errorf("read the spec: %w", err)
+	}
+	if spec.Link == "" || spec.Table == "" || len(spec.Streams) == 0 ||
+		slices.ContainsFunc(spec.Streams, func(s Stream) bool { return s.Source.Partition < 0 }) {
+		return errors.New(`the spec needs a "link", a "table" and "streams" of its source's partitions`)
+	}
+	return nil
+}
+
+// Undo implements job.Worker. The rows that were saved stay.
+func (Worker) Undo(context.Context, *job.Handle) error { return nil }
+
+// Run implements job.Worker.
+func (w Worker) Run(ctx context.Context, h *job.Handle) error {
+	r := &run{Worker: w, journal: h}
+	if err := r.load(h.Spec(), h.Data()); err != nil {
+		return fmt.Errorf("%w: read job %s: %w", job.ErrHopeless, h.ID(), err)
+	}
+	return r.finish(ctx)
+}
+
+type run struct {
+	Worker
+	state
+	spec    Spec
+	journal handover.Journal
+}
+
+func (r *run) load(spec, data []byte) error {
+	if err := json.Unmarshal(spec, &r.spec); err != nil || data == nil {
+		return err
+	}
+	return json.Unmarshal(data, &r.state)
+}
+
+func (r *run) streams() []Stream { return slices.Concat(r.spec.Streams, r.Children) }
+
+// finish retries after every error: Kafka, disk space and a removed link can all come back.
+func (r *run) finish(ctx context.Context) error {
+	r.Began = cmp.Or(r.Began, time.Now())
+	if err := r.store(ctx); err != nil {
+		return err
+	}
+	for backoff := (retry.Backoff{}); ; {
+		err := r.saveAll(ctx)
+		if r.journal.Retrying(err); err == nil {
+			r.journal.Progress(int64(r.Done), int64(r.Done), "partitions", r.result())
+			return nil
+		}
+		if retry.Sleep(ctx, backoff.Next(minRetry, maxRetry)) != nil {
+			return err
+		}
+	}
+}
+
+func (r *run) store(ctx context.Context) error {
+	why := "saving the writes that the failover of link " + r.spec.Link + " has left in Kafka"
+	r.journal.Progress(int64(r.Done), int64(len(r.streams())), "partitions", why)
+	return r.journal.Enter(ctx, "saving", within, why, &r.state)
+}
+
+func (r *run) saveAll(ctx context.Context) error {
+	nodes, err := r.Open(ctx)
+	if err != nil {
+		return err
+	}
+	defer nodes.Close()
+	table, err := nodes.Table(ctx, r.spec.Table)
+	if err == nil && table.ID != r.spec.TableID {
+		err = fmt.Errorf("table %s is no longer the one that has failed over: cancel this job", table.Name)
+	}
+	for err == nil && r.Done < len(r.streams()) {
+		if err = r.saveSome(ctx, nodes, table); err == nil {
+			r.journal.Retrying(nil)
+			err = r.store(ctx)
+		}
+	}
+	return err
+}
+
+// saveSome makes one request. Repeating it saves rows twice, which does no harm.
+func (r *run) saveSome(ctx context.Context, nodes Nodes, table direct.Table) error {
+	s := r.streams()[r.Done]
+	b, err := nodes.SaveBacklog(ctx, export.BacklogQuery{
+		Partition: export.Partition{Table: table.ID, Partition: s.Source.Partition % table.Partitions}, Link: r.spec.Link, Source: s.Source,
+		Held: map[int32]stream.Position{0: s.After}, Targets: 1, From: r.From, End: r.End,
+		CountBytes: requestBytes, WithinMS: requestTime.Milliseconds(),
+	})
+	if err != nil || b.Unknown != "" {
+		r.End = nil // Kafka may come back with fewer records
+		if err == nil {
+			err = errors.New(b.Unknown)
+		}
+		return err
+	}
+	r.Rows, r.Incomplete = r.Rows+b.Rows, r.Incomplete || b.Gap || b.Forked || b.Loads > 0 || b.Uncounted < 0
+	for _, count := range b.Splits {
+		child := Stream{s.Source, stream.ChildStart(b.Last.Generation)}
+		child.Source.Partition += count / 2
+		if !slices.ContainsFunc(r.streams(), func(o Stream) bool { return o.Source == child.Source }) {
+			r.Children = append(r.Children, child)
+		}
+	}
+	if r.From, r.End = new(b.End-b.Uncounted), &b.End; b.Uncounted <= 0 {
+		r.From, r.End, r.Done = nil, nil, r.Done+1
+	}
+	return nil
+}
+
+func (r *run) result() string {
+	since := r.Began.Add(-time.Minute).UTC().Format(time.RFC3339) // the nodes that save have clocks of their own
+	text := fmt.Sprintf("saved %s from Kafka: pegasus link undelete %s --since %s restores them", units.Plural(r.Rows, "row write"), r.spec.Table, since)
+	if r.Rows == 0 {
+		text = "Kafka has no row write that table " + r.spec.Table + " lacks"
+	}
+	if r.Incomplete {
+		text += ". Other writes may be LOST: the topic has a gap, a bulk load or a rollback of the source"
+	}
+	return text
+}

@@ -1,0 +1,69 @@
+package backlogjob
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+)
+
+// scripted is a cluster that gives one answer after the other, and the job's journal.
+type scripted struct {
+	handover.Journal
+	answers []export.Backlog
+	asked   []string
+	why     string
+}
+
+func (*scripted) Table(context.Context, string) (direct.Table, error) {
+	return direct.Table{ID: 7, Partitions: 2}, nil
+}
+func (*scripted) Close() error                                                    { return nil }
+func (*scripted) Retrying(error)                                                  {}
+func (*scripted) Enter(context.Context, string, time.Duration, string, any) error { return nil }
+func (s *scripted) Progress(_, _ int64, _, why string)                            { s.why = why }
+
+func (s *scripted) SaveBacklog(_ context.Context, q export.BacklogQuery) (*export.Backlog, error) {
+	from, _ := json.Marshal(q.From)
+	s.asked = append(s.asked, fmt.Sprintf("%d after %d from %s", q.Source.Partition, q.Held[0].Index, from))
+	return &s.answers[len(s.asked)-1], nil
+}
+
+func TestStoredJobResumesThroughAnOutageAndASplit(t *testing.T) {
+	raw, err := os.ReadFile("testdata/version4.json")
+	testenv.Must(t, err)
+	var stored struct{ Spec, Data json.RawMessage }
+	testenv.Must(t, json.Unmarshal(raw, &stored))
+	testenv.Must(t, Worker{}.Check(stored.Spec))
+	synctest.Test(t, func(t *testing.T) {
+		s := &scripted{answers: []export.Backlog{
+			{Unknown: "no broker"},
+			{End: 90, Uncounted: 10, Rows: 1, Splits: []int32{4}},
+			{End: 90, Rows: 2, Splits: []int32{4}}, // a new leader has sent the split again
+			{End: 5, Rows: 4, Gap: true},
+		}}
+		r := &run{Worker: Worker{Open: func(context.Context) (Nodes, error) { return s, nil }}, journal: s}
+		testenv.Must(t, r.load(stored.Spec, stored.Data))
+		testenv.Must(t, r.finish(t.Context()))
+		child := fmt.Sprintf("3 after %d from null", stream.ChildStart(0).Index)
+		if want := []string{"1 after 20 from 50", "1 after 20 from 50", "1 after 20 from 80", child}; !slices.Equal(s.asked, want) {
+			t.Errorf("asked for %q, want %q", s.asked, want)
+		}
+		for _, want := range []string{"107 row writes", "link undelete users --since 2026-12-31T09:59:00Z", "may be LOST"} {
+			if !strings.Contains(s.why, want) {
+				t.Errorf("%q lacks %q", s.why, want)
+			}
+		}
+	})
+}

@@ -1,0 +1,182 @@
+package saved
+
+import (
+	"bytes"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
+)
+
+// The files under unapplied/ have the writes and deletes that a failover has left in Kafka. They are a
+// log, so only the last line of each key counts, and only if nobody has written the key since. That is
+// last-write-wins, as on an active-active link, which keeps the rows of counters and locks consistent.
+
+// Replacer is the destination of unapplied writes.
+type Replacer interface {
+	// Replace writes or deletes a row if allowed accepts its current value, which is nil if there is
+	// none. It reports whether it did.
+	Replace(ctx context.Context, row *Row, allowed func(current []byte) bool) (bool, error)
+}
+
+// Rows are looked up and written in batches of at most so many rows and bytes.
+const batchRows, batchBytes = 1024, 16 << 20
+
+// line identifies a line of the files, and has its timestamp.
+type line struct {
+	file, number uint32
+	micros       int64
+}
+
+// restoreUnapplied is Run for those files. It needs about 100 bytes of memory for each key.
+func (r *Restore) restoreUnapplied(ctx context.Context, to Replacer, report *Report) error {
+	var files []file
+	for _, node := range r.Nodes {
+		all, err := r.Client.AllSavedFiles(ctx, node, r.Table)
+		if err != nil {
+			return err
+		}
+		for _, started := range all.Unapplied {
+			files = append(files, file{node, started})
+		}
+	}
+	last := map[[16]byte]line{}
+	if err := r.eachUnapplied(ctx, files, func(row *Row, at line) error {
+		if id := row.id(); at.micros >= last[id].micros {
+			last[id] = at
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	batch, size := []*Row(nil), 0
+	if err := r.eachUnapplied(ctx, files, func(row *Row, at line) (err error) {
+		if last[row.id()] != at || row.Deleted && r.Elsewhere {
+			return nil
+		}
+		if row.Removed.Before(r.Since) {
+			report.Earlier = true
+		} else if batch, size = append(batch, row), size+len(row.HashKey)+len(row.SortKey)+len(row.Value); len(batch) >= batchRows || size >= batchBytes {
+			batch, size, err = nil, 0, r.replay(ctx, batch, to, report)
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	return r.replay(ctx, batch, to, report)
+}
+
+func (row *Row) encodedKey() []byte { return keys.Encode(row.HashKey, row.SortKey) }
+
+func (row *Row) id() [16]byte {
+	sum := sha256.Sum256(row.encodedKey())
+	return [16]byte(sum[:16])
+}
+
+func (r *Restore) eachUnapplied(ctx context.Context, files []file, visit func(*Row, line) error) error {
+	read := func(f file, at line) error {
+		body, err := r.Client.OpenSaved(ctx, f.node, export.SavedQuery{Table: r.Table, File: f.started, Unapplied: true})
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		for row, err := range Read(body) {
+			if at.number, at.micros = at.number+1, row.Written.UnixMicro(); err == nil {
+				err = visit(&row, at)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	for i, f := range files {
+		if err := read(f, line{file: uint32(i)}); err != nil {
+			return fmt.Errorf("restore unapplied/%s%s of node %s: %w", prefix(r.Table), f.started.Format(nameLayout), f.node, err)
+		}
+	}
+	return nil
+}
+
+func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report *Report) error {
+	stored, err := r.lookUp(ctx, batch)
+	if err != nil {
+		return err
+	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(writers)
+	for _, row := range batch {
+		old := stored[string(row.encodedKey())]
+		order := old.Timetag.Timestamp().Time().Compare(row.Written)
+		if order == 0 { // it was applied after all
+			continue
+		}
+		if report.count(row.Removed); r.Progress != nil {
+			r.Progress()
+		}
+		switch {
+		case !row.Expires.IsZero() && time.Until(row.Expires) <= 0:
+			report.Expired++
+		case order > 0:
+			atomic.AddInt64(&report.Present, 1)
+		case to != nil:
+			g.Go(func() error { return r.replace(ctx, to, row, old, report) })
+		}
+	}
+	return g.Wait()
+}
+
+// replace leaves a row alone that a client has changed since old was looked up.
+func (r *Restore) replace(ctx context.Context, to Replacer, row *Row, old mutation.Value, report *Report) error {
+	existed := old.Timetag != 0 && old.Live(keys.ExpiryNow(time.Now()))
+	written, err := to.Replace(ctx, row, func(current []byte) bool {
+		return r.Overwrite && r.Elsewhere || !existed && current == nil || existed && current != nil && bytes.Equal(current, old.Data)
+	})
+	switch {
+	case err != nil:
+		return fmt.Errorf("write row %q %q: %w", row.HashKey, row.SortKey, err)
+	case written:
+		atomic.AddInt64(&report.Restored, 1)
+	default:
+		atomic.AddInt64(&report.Present, 1)
+	}
+	return nil
+}
+
+// lookUp returns the table's rows and tombstones under the keys of a batch.
+func (r *Restore) lookUp(ctx context.Context, batch []*Row) (map[string]mutation.Value, error) {
+	if r.Elsewhere {
+		return nil, nil
+	}
+	stored, wanted := map[string]mutation.Value{}, map[int32][][]byte{}
+	for _, row := range batch {
+		key := row.encodedKey()
+		p := keys.PartitionOf(keys.RouteHash(key), r.Partitions)
+		wanted[p] = append(wanted[p], key)
+	}
+	for p, list := range wanted {
+		slices.SortFunc(list, bytes.Compare)
+		rows, err := r.Client.Rows(ctx, export.RowsQuery{Partition: export.Partition{Table: r.Table, Partition: p, Count: r.Partitions}, Keys: list})
+		if err != nil {
+			return nil, err
+		}
+		cursor := export.NewCursor(rows)
+		row, err := cursor.Peek()
+		for ; row != nil && err == nil; row, err = cursor.Peek() {
+			stored[string(row.Key)] = mutation.Value{ExpireTS: row.ExpireTS, Timetag: row.Timetag, Data: bytes.Clone(row.Data)}
+			cursor.Skip()
+		}
+		if cursor.Close(); err != nil {
+			return nil, err
+		}
+	}
+	return stored, nil
+}
