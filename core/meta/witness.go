@@ -163,14 +163,18 @@ func (s *Service) askWitness(ctx context.Context, c *witnessCall) (answer admin.
 	}
 	s.mu.Lock()
 	defer s.unlock()
-	l := c.lead
+	l, next := c.lead, time.Duration(0)
 	for i := range c.query.Links {
 		r := &c.query.Links[i]
 		if k := l.state.links[r.Link]; k != nil && err != nil {
 			l.leases.site(r.Link).WitnessFailed(err)
 		} else if k != nil {
 			l.leases.site(r.Link).FromWitness(l.leases.terms(k), r, c.asked, s.opts.Now(), answer.Links[i])
+			next = max(next, l.leases.site(r.Link).ConfirmIn(l.leases.terms(k), s.opts.Now()))
 		}
+	}
+	if next > 0 && next < writelease.Every { // applications wait for that report
+		time.AfterFunc(next, s.wakeWitnesses)
 	}
 	return answer, err
 }

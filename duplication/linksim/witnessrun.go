@@ -153,7 +153,7 @@ func (x *world) planFaults(a, b *guard) time.Duration {
 	near := func(after time.Duration) time.Duration {
 		return max(0, turn+after+x.Between(-2*time.Second, 2*time.Second))
 	}
-	switch x.Rand.IntN(4) {
+	switch x.Rand.IntN(5) {
 	case 0: // the writer lives on the witness's leases, and an operator does not wait
 		f.cut(0, busy, a.party, b.party)
 		x.later(turn, func() { f.force(b) })
@@ -173,6 +173,12 @@ func (x *world) planFaults(a, b *guard) time.Duration {
 			f.cut(0, 2*busy, a.party, b.party)
 			x.later(time.Second, func() { f.restartAtFence(a, b) })
 		}
+	case 4: // the writer returns to a witness that was restored from before its failover
+		back := near(2 * leaseLength)
+		f.cut(0, 2*busy, a.party, b.party)
+		f.cut(0, back, a.party, w.party)
+		f.cut(back, long(), b.party, w.party)
+		f.restoreWitness(0, back)
 	}
 	for range x.Rand.IntN(6) {
 		f.any(a, b, x.Between(0, busy/2), x.Between(0, busy/2))
@@ -224,6 +230,19 @@ func (f *siteFaults) restartWitness(at time.Duration, wipe bool) {
 	})
 }
 
+// restoreWitness copies the witness's disk, and starts it on that copy after a while.
+func (f *siteFaults) restoreWitness(at, age time.Duration) {
+	var disk []byte
+	var id string
+	w := f.x.witness
+	f.during("keep a copy of the witness, and restore it", at, age, func() { disk, id = w.disk, w.id }, func() {
+		if w.id == id { // the clusters believe no witness that was replaced since
+			w.disk = disk
+			w.start()
+		}
+	})
+}
+
 // restartAtFence forces a failover, and keeps it from the witness until the leases that the standby knows
 // of have ended. Then it restarts the witness, which the writer does not reach again.
 func (f *siteFaults) restartAtFence(writer, standby *guard) {
@@ -258,7 +277,7 @@ func (f *siteFaults) any(a, b *guard, at, length time.Duration) {
 	parties := []*party{a.party, b.party, x.witness.party}
 	x.Rand.Shuffle(len(parties), func(i, j int) { parties[i], parties[j] = parties[j], parties[i] })
 	p, q := parties[0], parties[1]
-	switch x.Rand.IntN(9) {
+	switch x.Rand.IntN(10) {
 	case 0:
 		f.cut(at, length, p, q)
 	case 1:
@@ -274,6 +293,8 @@ func (f *siteFaults) any(a, b *guard, at, length time.Duration) {
 	case 6: // the standby falls behind, perhaps by more than max_loss
 		publish := func(paused string) func() { return func() { a.site.out.paused = paused; a.site.Described() } }
 		f.during("stop publishing", at/4, 3*length, publish("Kafka is away"), publish(""))
+	case 7:
+		f.restoreWitness(at, length)
 	default:
 		f.cut(at, length+leaseLength, a.party, b.party)
 		f.cut(at, length+leaseLength, a.party, x.witness.party)

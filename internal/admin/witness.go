@@ -89,7 +89,7 @@ type WitnessQuery struct {
 
 // WitnessStamp is a reading of a witness's clock. A report that repeats one was made after it.
 type WitnessStamp struct {
-	Start int64 `json:"start"` // counts the witness's starts
+	Start int64 `json:"start"` // identifies the witness's start
 	MS    int64 `json:"ms"`    // since that start
 }
 
@@ -143,6 +143,9 @@ type WitnessVerdict struct {
 	LeaseMS  int64        `json:"lease_ms,omitempty"` // granted, from when the query was sent
 	Fenced   uint8        `json:"fenced,omitempty"`   // the cluster that gets no leases
 	Failover int64        `json:"failover,omitempty"` // for which it is fenced off; 0 = for a claim
+	// RenewMS replaces LeaseMS until the witness has heard the peer since its start. It extends only a
+	// lease that has not expired when the verdict arrives.
+	RenewMS int64 `json:"renew_ms,omitempty"`
 
 	PeerLeaseMS  int64  `json:"peer_lease_ms,omitempty"` // left, with the margin for drift
 	PeerSilentMS int64  `json:"peer_silent_ms"`

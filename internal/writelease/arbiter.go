@@ -41,6 +41,7 @@ type presence struct {
 	heard, granted time.Time // when it last reported, and last got a lease
 	serving        bool
 	down           string
+	unfencing      bool // it has said since the start that it does not fence off its peer (W6)
 	// Its clock showed at most newest at stamped, which is zero until that is known.
 	newest, stamped time.Time
 }
@@ -78,6 +79,9 @@ func NewArbiter(l *Ledger, store func(*Ledger) error, now time.Time) (*Arbiter, 
 	}
 	return &Arbiter{ledger: l, store: store, start: now, present: map[string]*[2]presence{}, Decided: func(Decision) {}}, store(l)
 }
+
+// run identifies this start. The count alone would repeat on an old copy of the ledger.
+func (a *Arbiter) run() int64 { return a.start.UnixNano() + a.ledger.Starts }
 
 // hearing is one report with the state that it is about.
 type hearing struct {
@@ -155,6 +159,10 @@ func (h *hearing) decided(kind, format string, args ...any) {
 	h.Decided(Decision{Kind: kind, Link: h.key, What: fmt.Sprintf(format, args...)})
 }
 
+// fresh reports whether the report was made after this start. Only then does its round mean anything,
+// because an old copy of the ledger uses rounds again.
+func (h *hearing) fresh() bool { return h.Stamp.Start == h.run() }
+
 // enrol keeps W2.
 func (h *hearing) enrol() {
 	r := h.record
@@ -163,7 +171,7 @@ func (h *hearing) enrol() {
 		h.end.Enrolment = h.Enrolment
 	}
 	r.LongestMS = max(r.LongestMS, h.LongestMS)
-	if !h.end.Confirmed && h.Round == r.Round {
+	if !h.end.Confirmed && h.fresh() && h.Round == r.Round {
 		if h.end.Confirmed = true; r.enrolled() {
 			h.own.granted, h.peer.granted = h.now, h.now // an earlier witness may have just granted one
 			h.decided("enrolled", "both clusters have enrolled")
@@ -177,7 +185,7 @@ func (h *hearing) followFence() {
 	case h.Fencing && h.Failover > max(h.end.Lifted, r.Failover) && r.Fenced != h.from.ID:
 		r.Fenced, r.Failover, r.Writer = h.Peer.ID, h.Failover, h.from.ID
 		h.decided("fenced", "cluster %s has fenced off %s in failover %d", h.from.Name, h.Peer.Name, h.Failover)
-	case r.Fenced == h.Peer.ID && !h.Fencing && !h.Claiming && h.Round == r.Round && h.Failover >= r.Failover:
+	case r.Fenced == h.Peer.ID && !h.Fencing && !h.Claiming && h.fresh() && h.Round == r.Round && h.Failover >= r.Failover:
 		r.Fenced, r.Failover, h.end.Lifted = 0, 0, h.Failover
 		h.decided("lifted", "cluster %s no longer fences off %s", h.from.Name, h.Peer.Name)
 	}
@@ -186,7 +194,8 @@ func (h *hearing) followFence() {
 // note records the cluster's condition, and whether it is the writer.
 func (h *hearing) note() {
 	h.own.heard, h.own.serving, h.own.down = h.now, h.Serving, h.Down
-	if stamped := h.start.Add(millis(h.Stamp.MS)); h.Stamp.Start == h.ledger.Starts && !stamped.Before(h.own.stamped) {
+	h.own.unfencing = h.own.unfencing || h.fresh() && !h.Fencing && !h.Claiming
+	if stamped := h.start.Add(millis(h.Stamp.MS)); h.fresh() && !stamped.Before(h.own.stamped) {
 		h.own.newest, h.own.stamped = time.UnixMicro(h.NewestMicros), stamped
 	}
 	first := h.record.Writer == 0 && h.peer.heard.After(h.start) && !h.peer.serving
@@ -246,13 +255,17 @@ func (h *hearing) loss() (_ time.Duration, refused string) {
 // verdict grants the lease, if any.
 func (h *hearing) verdict() admin.WitnessVerdict {
 	r := h.record
-	v := admin.WitnessVerdict{Round: r.Round, Stamp: admin.WitnessStamp{Start: h.ledger.Starts, MS: h.now.Sub(h.start).Milliseconds()}}
+	v := admin.WitnessVerdict{Round: r.Round, Stamp: admin.WitnessStamp{Start: h.run(), MS: h.now.Sub(h.start).Milliseconds()}}
 	if !r.enrolled() {
 		return v
 	}
 	v.Enrolled, v.Fenced, v.Failover = true, r.Fenced, r.Failover
 	if r.Writer == h.from.ID && r.Fenced != h.from.ID {
-		v.LeaseMS, h.own.granted = h.LeaseMS, h.now
+		if h.own.granted = h.now; h.peer.unfencing {
+			v.LeaseMS = h.LeaseMS
+		} else {
+			v.RenewMS = h.LeaseMS
+		}
 	}
 	longest := millis(r.LongestMS)
 	if left := h.peer.granted.Add(longest + longest/drift).Sub(h.now); left > 0 {

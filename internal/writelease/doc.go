@@ -12,7 +12,8 @@
 //	                             <--------  stores its promise, and stops granting
 //	  stores its fence, and reports it -->  stores the fence
 //	                             <--------  says when its last lease ends
-//	  waits for both leases, and opens
+//	  waits for both leases, and reports ->  still has the fence
+//	  opens
 //
 // A manual failover begins with the standby's fence. Only durations pass between the three, and the
 // loss compares two timestamps of the writer, so their clocks need not agree.
@@ -36,4 +37,9 @@
 // (writelease.W5) A cluster that has heard of other terms at its peer takes no lease from the witness,
 // and makes no claim: the peer may write without a lease, or fail over without the witness. When
 // the terms agree again, the peer counts as having just been granted a lease.
+//
+// (writelease.W6) Any start of a witness may be on an old copy of its ledger. A sequence number cannot
+// show that, because a writer that was cut off has seen nothing newer than the copy. So until the
+// standby has reported without a fence, the witness only renews a lease that has not expired. And the
+// standby opens only on a verdict from after the end of all leases, which leaves none to renew.
 package writelease

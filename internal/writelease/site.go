@@ -54,7 +54,7 @@ type Site struct {
 	enrolment int64 // that it is about
 	trouble   error // of the last query
 
-	confirmed   int64     // the newest failover that the witness has stored
+	confirmed   int64     // the newest failover that the witness still knew after all leases had ended
 	witnessEnds time.Time // when the peer's last lease from the witness has ended
 }
 
@@ -112,7 +112,7 @@ func (s *Site) FromPeer(k Link, asked time.Time, lease time.Duration, peerServes
 func (s *Site) TookOver() { s.alone, s.contested = true, false }
 
 // Outstanding returns how long the peer may still accept writes. confirmed is false while that is
-// unknown, because the witness has not answered since the fence (W1).
+// unknown, because the witness has not confirmed the fence since the leases ended (W1, W6).
 func (s *Site) Outstanding(k Link, now time.Time) (left time.Duration, confirmed bool) {
 	if !s.granted.IsZero() {
 		left = max(0, s.granted.Add(k.Longest/drift).Sub(now))
@@ -122,6 +122,8 @@ func (s *Site) Outstanding(k Link, now time.Time) (left time.Duration, confirmed
 		return left, true
 	case k.Fencing && s.confirmed != k.Failover:
 		return max(left, k.Longest), false
+	case k.Fencing:
+		return left, true
 	}
 	return max(left, s.witnessEnds.Sub(now)), true
 }
@@ -145,15 +147,28 @@ func (s *Site) FromWitness(k Link, r *admin.WitnessReport, asked, now time.Time,
 		return
 	}
 	s.verdict, s.verdictAt, s.enrolment, s.trouble = v, now, r.Enrolment, nil
-	if v.LeaseMS > 0 && !s.contested && !k.Differs {
-		s.held = later(s.held, asked.Add(min(k.Length, millis(v.LeaseMS))))
+	if now.Before(s.held) && now.Round(0).Before(s.held) { // the monotonic clock stops during a suspend
+		s.verdict.LeaseMS = max(v.LeaseMS, v.RenewMS)
+	}
+	if s.verdict.LeaseMS > 0 && !s.contested && !k.Differs {
+		s.held = later(s.held, asked.Add(min(k.Length, millis(s.verdict.LeaseMS))))
 	}
 	if v.PeerLeaseMS > 0 {
 		s.witnessEnds = later(s.witnessEnds, now.Add(millis(v.PeerLeaseMS)))
 	}
-	if r.Fencing && v.Fenced == k.Peer.ID && v.Failover >= r.Failover {
+	expired := v.PeerLeaseMS == 0 && !asked.Before(s.granted.Add(k.Longest/drift))
+	if expired && r.Fencing && v.Fenced == k.Peer.ID && v.Failover >= r.Failover {
 		s.confirmed = max(s.confirmed, r.Failover)
 	}
+}
+
+// ConfirmIn returns how soon a report could get the verdict that a failover waits for, 0 if none does
+// or that is not known.
+func (s *Site) ConfirmIn(k Link, now time.Time) time.Duration {
+	if !k.Fencing || s.confirmed == k.Failover || s.verdict.Fenced != k.Peer.ID || s.verdict.Failover < k.Failover {
+		return 0
+	}
+	return max(time.Millisecond, later(s.granted.Add(k.Longest/drift), s.witnessEnds).Sub(now))
 }
 
 // WitnessFailed records why a query got no answer.
@@ -177,6 +192,9 @@ func (s *Site) Unconfirmable(k Link, now time.Time) string {
 // Unleased says why the writer has no lease from the witness, "" if it has.
 func (s *Site) Unleased(k Link, now time.Time) string {
 	why := cmp.Or(k.Disagreement(), s.Unconfirmable(k, now))
+	if why == "" && s.verdict.LeaseMS == 0 && s.verdict.RenewMS > 0 {
+		why = fmt.Sprintf("the witness has not heard from cluster %s since it started, and cannot rule out a failover there", k.Peer.Name)
+	}
 	if why == "" && (s.verdict.LeaseMS == 0 || s.contested) {
 		why = "the witness does not know this cluster as the writer"
 	}

@@ -123,8 +123,8 @@ func TestFenceOutlivesLateReportsAndTheWitnessesDisk(t *testing.T) {
 		t.Fatal("the standby opens without the witness") // W1
 	}
 	x.run(1, b)
-	if left, confirmed := b.Outstanding(b.link, x.now); !confirmed || x.now.Add(left).Before(x.writer.HeldUntil()) {
-		t.Fatalf("the standby opens in %s: %t", left, confirmed)
+	if left := b.ConfirmIn(b.link, x.now); x.now.Add(left).Before(x.writer.HeldUntil()) {
+		t.Fatalf("the standby opens in %s", left)
 	}
 	_, err := x.send(b, late)
 	testenv.Must(t, err)
