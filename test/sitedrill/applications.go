@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,55 +117,63 @@ func (a *applications) resume(ctx context.Context, after time.Time) (last time.T
 	return last, err
 }
 
+// loss counts the acknowledged writes of a round.
+type loss struct {
+	lost, written int
+	span          time.Duration // the longest time from an application's first lost write to its last
+}
+
 // check reads all tables, and holds the failover to what it has stated.
-func (a *applications) check(ctx context.Context, failover *handover.SiteState) (lost, written int, err error) {
+func (a *applications) check(ctx context.Context, failover *handover.SiteState) (all loss, err error) {
 	for _, w := range a.writers {
 		table, err := a.sdk.Table(ctx, w.table)
 		if err != nil {
-			return 0, 0, err
+			return loss{}, err
 		}
 		read, rows := time.Now(), map[string]bool{}
 		for row, err := range table.ScanAll(ctx, client.ScanOptions{NoValues: true}) {
 			if err != nil {
-				return 0, 0, err
+				return loss{}, err
 			}
 			rows[string(row.HashKey)] = true
 		}
 		w.mu.Lock()
-		l, n, err := w.judge(rows, read, failover.Links[w.table].Failover.Oldest, failover.MaxLoss)
+		l, err := w.judge(rows, read, failover.Links[w.table].Failover.Oldest, failover.MaxLoss)
 		w.mu.Unlock()
-		if lost, written = lost+l, written+n; err != nil {
-			return 0, 0, err
+		if all = (loss{all.lost + l.lost, all.written + l.written, max(all.span, l.span)}); err != nil {
+			return loss{}, err
 		}
 	}
-	return lost, written, nil
+	return all, nil
 }
 
 // judge accepts only the loss of writes that were made within bound after the recovery point. It
 // forgets them, and counts the writes since the last call. The caller holds mu.
-func (w *writer) judge(rows map[string]bool, read, recovery time.Time, bound time.Duration) (lost, written int, err error) {
+func (w *writer) judge(rows map[string]bool, read, recovery time.Time, bound time.Duration) (l loss, err error) {
 	var kept []write
+	var first time.Time
 	for _, x := range w.writes {
 		if x.ended.After(read) {
 			kept = append(kept, x)
 			continue
 		}
 		if !x.checked {
-			written++
+			l.written++
 		}
 		switch {
 		case rows[x.key]:
 			x.checked = true
 			kept = append(kept, x)
 		case x.checked || x.ended.Before(recovery) || x.began.After(recovery.Add(bound)):
-			return 0, 0, fmt.Errorf("LOST: row %s of table %s, written at %s; the failover has stated a loss from %s, of %s",
+			return loss{}, fmt.Errorf("LOST: row %s of table %s, written at %s; the failover has stated a loss from %s, of %s",
 				x.key, w.table, x.ended.UTC().Format(time.StampMilli), recovery.UTC().Format(time.StampMilli), bound)
 		default:
-			lost++
+			first = cmp.Or(first, x.began)
+			l.lost, l.span = l.lost+1, x.ended.Sub(first)
 		}
 	}
 	w.writes = kept
-	return lost, written, nil
+	return l, nil
 }
 
 func (a *applications) close() (err error) {

@@ -37,6 +37,7 @@ var faults = []fault{
 	}},
 	{"cut off", func(s *twosites.Sites, site int) func() error { // applications still reach it
 		connect := func(p harness.Passing) error {
+			s.ToKafka[site].Set(p)
 			s.Connect(site, p, p)
 			s.Connect(1-site, p, harness.PassAll)
 			return nil
@@ -58,8 +59,8 @@ type drill struct {
 	writer int
 }
 
-// runDrill returns, by fault, how long the slowest application paused in each round.
-func runDrill(ctx context.Context, opts twosites.Options, rounds int, out io.Writer) (pauses map[string][]time.Duration, err error) {
+// runDrill returns the rounds of each fault.
+func runDrill(ctx context.Context, opts twosites.Options, rounds int, out io.Writer) (results map[string][]result, err error) {
 	d := new(drill)
 	d.Sites, err = twosites.Start(ctx, opts)
 	defer func() { err = errors.Join(err, d.Close()) }()
@@ -68,23 +69,23 @@ func runDrill(ctx context.Context, opts twosites.Options, rounds int, out io.Wri
 	}
 	d.apps, err = startApplications(ctx, d.Sites)
 	defer func() { err = errors.Join(err, d.apps.close()) }()
-	pauses = map[string][]time.Duration{}
+	results = map[string][]result{}
 	for i := 0; i < rounds*len(faults) && err == nil; i++ {
 		f, site := faults[i%len(faults)], twosites.Names[d.writer]
 		var r result
 		if r, err = d.round(ctx, f); err != nil {
-			return pauses, fmt.Errorf("round %d, %s is %s: %w", i+1, site, f.name, err)
+			return results, fmt.Errorf("round %d, %s is %s: %w", i+1, site, f.name, err)
 		}
-		pauses[f.name] = append(pauses[f.name], r.pause)
-		fmt.Fprintf(out, "round %d: %s is %s: writes resume after %.1f s; %d of %d are lost; the stated bound is %.1f s\n",
-			i+1, site, f.name, r.pause.Seconds(), r.lost, r.written, r.bound.Seconds())
+		results[f.name] = append(results[f.name], r)
+		fmt.Fprintf(out, "round %d: %s is %s: writes resume after %.1f s; %d of %d are lost, those of %.1f s; the stated bound is %.1f s\n",
+			i+1, site, f.name, r.pause.Seconds(), r.lost, r.written, r.span.Seconds(), r.bound.Seconds())
 	}
-	return pauses, err
+	return results, err
 }
 
 type result struct {
-	pause, bound  time.Duration
-	lost, written int
+	pause, bound time.Duration
+	loss
 }
 
 // round loses the writer, and ends when it is the other site's standby.
@@ -130,6 +131,6 @@ func (d *drill) round(ctx context.Context, f fault) (r result, err error) {
 	if err := errors.Join(d.AwaitReady(ctx, lost), twosites.SecondWriter(probes.Stop(), lost)); err != nil {
 		return r, err
 	}
-	r.lost, r.written, err = d.apps.check(ctx, &state)
+	r.loss, err = d.apps.check(ctx, &state)
 	return r, err
 }

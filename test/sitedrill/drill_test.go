@@ -16,7 +16,10 @@ func TestMain(m *testing.M) { rig.Main(m) }
 func TestOneRoundOfEachFault(t *testing.T) {
 	testenv.Must(t, withKafka(t.Context(), rig.Binary(t), t.TempDir(), func(opts twosites.Options) error {
 		opts.LinkKeys, opts.Settings = ", max_loss: 10m", opts.Settings+"\nraft: {election_ticks: 30}"
-		_, err := runDrill(t.Context(), opts, 1, t.Output())
+		results, err := runDrill(t.Context(), opts, 1, t.Output())
+		if err == nil && results["cut off"][0].lost == 0 {
+			t.Error("a site that was cut off has lost nothing, so it must have reached Kafka")
+		}
 		return err
 	}))
 }
@@ -25,8 +28,8 @@ func TestOraclesFindPlantedFaults(t *testing.T) {
 	at := func(second int) time.Time { return time.Unix(1e9+int64(second), 0) }
 	for second, excused := range map[int]bool{5: false, 15: true, 25: false} {
 		w := &writer{writes: []write{{key: "kept"}, {key: "lost", began: at(second), ended: at(second + 1)}}}
-		if lost, _, err := w.judge(map[string]bool{"kept": true}, at(100), at(10), 10*time.Second); (err == nil && lost == 1) != excused {
-			t.Errorf("the loss of a write at second %d: %d, %v", second, lost, err)
+		if l, err := w.judge(map[string]bool{"kept": true}, at(100), at(10), 10*time.Second); (err == nil && l.lost == 1 && l.span == time.Second) != excused {
+			t.Errorf("the loss of a write at second %d: %+v, %v", second, l, err)
 		}
 	}
 	for second, overlaps := range map[int]bool{1: false, 3: true} {

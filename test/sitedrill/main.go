@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
 )
@@ -44,8 +45,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 			if *scale > 0 {
 				return timeCommands(ctx, opts, *scale, stdout)
 			}
-			pauses, err := runDrill(ctx, opts, *rounds, stdout)
-			return errors.Join(err, report(pauses, stdout))
+			results, err := runDrill(ctx, opts, *rounds, stdout)
+			return errors.Join(err, report(results, stdout))
 		})
 	}
 	if err != nil {
@@ -61,26 +62,46 @@ func withKafka(ctx context.Context, binary, dir string, use func(twosites.Option
 	if binary, err = filepath.Abs(binary); err != nil {
 		return err
 	}
-	kafka, err := services.StartKafka(ctx, services.KafkaOptions{Dir: filepath.Join(dir, "kafka")})
+	var toKafka [2]*harness.Proxy
+	proxied := map[string]string{}
+	for site := range toKafka {
+		addr, err := testenv.ReserveAddr()
+		if err == nil {
+			toKafka[site], err = harness.NewProxy(addr)
+		}
+		if err != nil {
+			return err
+		}
+		defer toKafka[site].Close()
+		proxied[addr] = toKafka[site].Addr
+	}
+	kafka, err := services.StartKafka(ctx, services.KafkaOptions{Dir: filepath.Join(dir, "kafka"), Proxied: proxied})
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, kafka.Close()) }()
 	return use(twosites.Options{
-		Binary: binary, Dir: dir, Broker: kafka.Addresses[0], Nodes: 3, Tables: 10, Settings: "storage: {memory_bytes: 256MiB}",
+		Binary: binary, Dir: dir, Broker: kafka.Addresses[0], ToKafka: toKafka, Nodes: 3, Tables: 10, Settings: "storage: {memory_bytes: 256MiB}",
 	})
 }
 
 // report prints the median and the worst of each fault, and fails if the goal was missed.
-func report(pauses map[string][]time.Duration, out io.Writer) (err error) {
+func report(results map[string][]result, out io.Writer) (err error) {
 	for _, f := range faults {
-		if list := slices.Sorted(slices.Values(pauses[f.name])); len(list) > 0 {
-			worst := list[len(list)-1]
-			fmt.Fprintf(out, "%-8s %d rounds: all applications wrote again after %.1f s at the median, and %.1f s at worst\n",
-				f.name, len(list), list[len(list)/2].Seconds(), worst.Seconds())
-			if worst > goal {
-				err = fmt.Errorf("applications paused for more than %s", goal)
-			}
+		var pauses, spans []time.Duration
+		var rows []int
+		for _, r := range results[f.name] {
+			pauses, spans, rows = append(pauses, r.pause), append(spans, r.span), append(rows, r.lost)
+		}
+		if len(pauses) == 0 {
+			continue
+		}
+		slices.Sort(pauses)
+		fmt.Fprintf(out, "%-8s %d rounds: all applications wrote again after %.1f s at the median, and %.1f s at worst; "+
+			"%d to %d rows were lost, the writes of at most %.1f s\n", f.name, len(pauses), pauses[len(pauses)/2].Seconds(),
+			slices.Max(pauses).Seconds(), slices.Min(rows), slices.Max(rows), slices.Max(spans).Seconds())
+		if slices.Max(pauses) > goal {
+			err = fmt.Errorf("applications paused for more than %s", goal)
 		}
 	}
 	return err

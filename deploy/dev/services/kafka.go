@@ -37,6 +37,9 @@ type KafkaOptions struct {
 	Hardened *HardenedKafka
 	// Defaults leaves out the settings that only make tests faster or more predictable: see testSettings.
 	Defaults bool
+	// Proxied adds listeners to a single broker. It maps the address of each to that of a proxy in front
+	// of it, which the listener advertises.
+	Proxied map[string]string
 	// Properties are added to each broker's settings, and win over ours.
 	Properties map[string]string
 
@@ -179,6 +182,12 @@ func (n kafkaNode) settings(opts KafkaOptions, all []kafkaNode) map[string]strin
 		"controller.listener.names":      "CONTROLLER",
 		"inter.broker.listener.name":     "PLAINTEXT",
 		"log.dirs":                       n.dir,
+	}
+	for i, addr := range sortedKeys(opts.Proxied) {
+		name := fmt.Sprint(",PROXIED", i)
+		settings["listeners"] += name + "://" + addr
+		settings["advertised.listeners"] += name + "://" + opts.Proxied[addr]
+		settings["listener.security.protocol.map"] += name + ":PLAINTEXT"
 	}
 	if !opts.Defaults {
 		maps.Copy(settings, testSettings(len(all)))

@@ -25,6 +25,8 @@ import (
 type Options struct {
 	Binary, Dir, Broker string
 	Nodes, Tables       int
+	// ToKafka, if set, are the proxies through which each site reaches Broker. The caller owns them.
+	ToKafka [2]*harness.Proxy
 	// Topics begins the names of the links' topics.
 	Topics string
 	// Replicas is that of each table, by default Nodes.
@@ -49,7 +51,7 @@ var Names = [2]string{"east", "west"}
 const Both = "both"
 
 // Sites are two clusters with standby links from the first to the second, and a witness. Each reaches
-// the other's control plane and the witness through proxies. Clients and Kafka are reached directly.
+// the other's control plane and the witness through proxies. Clients reach them directly.
 type Sites struct {
 	Options
 	Clusters [2]*harness.Cluster
@@ -166,7 +168,11 @@ func (s *Sites) ApplyAt(ctx context.Context, site int) error {
 		peer.Members = append(peer.Members, &harness.Node{Meta: p.Addr})
 	}
 	file := filepath.Join(s.Dir, Names[site]+".yaml")
-	if err := harness.WriteLinks(file, s.Broker, "", flows, s.Clusters[site], peer); err != nil {
+	broker := s.Broker
+	if p := s.ToKafka[site]; p != nil {
+		broker = p.Addr
+	}
+	if err := harness.WriteLinks(file, broker, "", flows, s.Clusters[site], peer); err != nil {
 		return err
 	}
 	return testenv.Retry(ctx, testenv.Patience, func(ctx context.Context) error { return s.Run(ctx, site, nil, "link", "apply", "-f", file) })
