@@ -192,6 +192,9 @@ func (t *Table) exchange(r *route, deadline time.Time, q *request) exchange {
 	x.request = wire.Request{
 		AppID: r.table, PartitionIndex: q.partition, PartitionHash: q.wireHash(), TimeoutMS: timeoutMS(x.end.Sub(now)), Name: q.rpc,
 	}
+	if q.class == read && (t.client.opts.LeasedReads || q.rpc == wire.RPCGetVersion) { // an update, as of a lock, decides by that read
+		x.request.Version, x.request.Leased = 1, true
+	}
 	if x.worryAt = now.Add(t.client.opts.AttemptTimeout); x.worryAt.Before(x.end) {
 		x.worry = q
 	}

@@ -62,7 +62,7 @@ func (c *choice) choose() *siteState {
 	if relays := keep(c.sites, func(s *siteState) bool { return c.relays && s.is(wire.SiteRedirects) && c.works(s) }); len(relays) > 0 {
 		return relays[0]
 	}
-	// Rows stay reachable without a control plane, and readable without a write lease.
+	// Rows stay reachable without a control plane, and readable during a switchover.
 	if s := c.current; s != nil && (slices.Contains(writers, s) || s.is(wire.SitePaused) && !c.fenced(s) || c.relays && s.is(wire.SiteRedirects)) {
 		return s
 	}

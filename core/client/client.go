@@ -39,6 +39,10 @@ type Options struct {
 	// whose outcome is unknown. Fewer writes then fail when a leader is lost, but a write may be
 	// applied twice (see client.I2). Set it only if each row has a single writer.
 	RepeatUnknown bool
+	// LeasedReads makes reads fail with [ErrDisabled], as writes do, at a writer that has lost the write
+	// lease of a strict fence. Without it they succeed, and miss the writes of a site that has taken
+	// over. Sites implies it. Nodes up to release 0.3.0 ignore it.
+	LeasedReads bool
 	// BatchParallel limits the concurrent requests of one call to BatchGet, BatchSet or
 	// BatchDelete. The default is 64.
 	BatchParallel int
@@ -65,6 +69,7 @@ func (o Options) withDefaults() Options {
 	o.AttemptTimeout = cmp.Or(o.AttemptTimeout, 2*time.Second)
 	o.DialTimeout = cmp.Or(o.DialTimeout, 3*time.Second)
 	o.BatchParallel = cmp.Or(o.BatchParallel, 64)
+	o.LeasedReads = o.LeasedReads || len(o.Sites) > 0
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	return o
 }

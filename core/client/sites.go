@@ -154,7 +154,9 @@ type Location struct {
 	Partitions []PartitionInfo
 	// Serving is true if the site has said at Time that every partition has a leader.
 	Serving bool
-	Time    time.Time
+	// Paused is true if the site has said that it accepts no writes for now: another may have taken over.
+	Paused bool
+	Time   time.Time
 }
 
 // Locate refreshes the table's route, and returns it. If the meta servers do not respond within half
@@ -172,6 +174,7 @@ func (t *Table) Locate(ctx context.Context) (Location, error) {
 	at := Location{Site: r.site.name, TableID: r.table, Partitions: partitionInfos(r.answer), Time: r.asked}
 	if site != nil {
 		at.Alias, at.Serving = site.Alias, site.Serving && redirection(site) == nil
+		at.Paused = site.State == wire.SitePaused
 	}
 	return at, nil
 }

@@ -200,6 +200,19 @@ func TestRole(t *testing.T) {
 	want("once it needs none", wire.ErrOK)
 }
 
+func TestOnlyAWriterWithoutItsLeaseIsDeposed(t *testing.T) {
+	now := time.Now()
+	for name, table := range map[string]metaapi.Table{
+		"writer": {}, "restarted writer": {ReadOnly: "just started", Turn: metaapi.TurnLeaving}, "standby": {ReadOnly: "a target"},
+	} {
+		p := policy{table: table, role: new(role)}
+		p.role.extend(now.Add(time.Second))
+		if held, expired := p.deposed(now), p.deposed(now.Add(time.Second)); held || expired == (name == "standby") {
+			t.Errorf("%s: deposed with a lease: %t, and without: %t", name, held, expired)
+		}
+	}
+}
+
 // later is t, which is of time.Now, after its two clocks have moved apart. Package time has no way to make such a one.
 func later(t time.Time, wall, mono time.Duration) time.Time {
 	t = t.Add(wall)

@@ -77,6 +77,12 @@ func (p *policy) over(now time.Time) bool {
 	return until == nil || !now.Before(*until) || !now.Round(0).Before(*until)
 }
 
+// deposed reports whether this cluster was the table's writer, and another may have taken over. That
+// includes one that is read-only only because it has just started, or is in a switchover.
+func (p *policy) deposed(now time.Time) bool {
+	return p.over(now) && (p.table.ReadOnly == "" || p.table.Turn != "")
+}
+
 // newPolicy reads a table's settings. What cannot be read of them is logged and counts as absent.
 // The caller holds mu.
 func (ps *partitions) newPolicy(table metaapi.Table, index int32) *policy {

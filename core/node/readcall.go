@@ -218,6 +218,10 @@ func (c *readCall[Q, A, QP, AP]) finish(err error) {
 		c.fail(frameError(err))
 		return
 	}
+	if c.req.Leased && c.policy.deposed(c.began) {
+		c.fail(wire.ErrOperationDisabled)
+		return
+	}
 	if owns := c.kind.owns; owns != nil && c.everSplit() && !owns(&c.call, &c.args) { // after the read (N9)
 		c.moved()
 		c.release()

@@ -16,6 +16,7 @@ const (
 	headerBytesV0  = 48
 	headerBytesV1  = 16
 	maxMetaBytesV1 = 4096
+	metaLeased     = 100 // a field of our own, far from those of Apache Pegasus
 
 	strictVersion   = 0x80010000
 	messageCall     = 1
@@ -33,6 +34,7 @@ type Request struct {
 	TimeoutMS     int32
 	PartitionHash uint64
 	Backup        bool // not in version 0: any replica may answer
+	Leased        bool // not in version 0: a writer whose write lease has expired must refuse the read
 	Name          string
 	Seq           int32
 	// Body is the args struct; see DecodeArgs. After ParseRequest it aliases the frame.
@@ -150,6 +152,8 @@ func (q *Request) parseMetaV1(b []byte) error {
 			q.PartitionHash = uint64(r.i64())
 		case 5:
 			q.Backup = r.bool()
+		case metaLeased:
+			q.Leased = r.bool()
 		default:
 			r.skip()
 		}
@@ -256,6 +260,9 @@ func (q *Request) appendHeaderV1(w *Writer) int {
 	w.i32(3, q.TimeoutMS)
 	w.i64(4, int64(q.PartitionHash))
 	w.bool(5, q.Backup)
+	if q.Leased {
+		w.bool(metaLeased, true)
+	}
 	w.stop()
 	binary.BigEndian.PutUint32(w.b[at:], uint32(len(w.b)-at-8))
 	return len(w.b)

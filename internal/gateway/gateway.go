@@ -84,7 +84,7 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	opts.Pipeline = cmp.Or(opts.Pipeline, DefaultPipeline)
 	opts.Cluster.Timeout = cmp.Or(opts.Cluster.Timeout, DefaultTimeout)
 	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	opts.Cluster.Logger = opts.Logger
+	opts.Cluster.Logger, opts.Cluster.LeasedReads = opts.Logger, true
 	opts.Cluster.OnMove = func(m client.Move) {
 		opts.Logger.Warn("the table has moved to another site", "table", m.Table, "from", m.From, "to", m.To, "all_writes_kept", m.Complete)
 	}

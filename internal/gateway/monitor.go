@@ -39,7 +39,7 @@ type monitor struct {
 	answered atomic.Int64 // when the cluster last answered a command, since Gateway.began
 	serving  atomic.Bool
 	reader   atomic.Pointer[client.Client] // of the last read that succeeded
-	opener   atomic.Pointer[client.Client] // of the last other command that succeeded, or missed the table
+	opener   atomic.Pointer[client.Client] // of the last other command that succeeded, or missed the table or its writer
 }
 
 func (g *Gateway) openMonitor() {
@@ -73,7 +73,7 @@ func (g *Gateway) openMonitor() {
 func (g *Gateway) observe(stage []call, began time.Time) {
 	m, now := &g.monitor, time.Now()
 	m.stages.Observe(now.Sub(began).Seconds())
-	var succeeded, read, opened bool
+	var succeeded, read, opened, refused bool
 	for i := range stage {
 		c := &stage[i]
 		g.count(c)
@@ -85,10 +85,14 @@ func (g *Gateway) observe(stage []call, began time.Time) {
 			succeeded, read = true, true
 		case errors.Is(c.err, client.ErrTableNotFound):
 			opened = true
+		case withoutWriter(c.err):
+			refused, opened = true, true
 		}
 	}
 	// All connections share these words, so a pipeline writes each of them once.
-	if succeeded {
+	if refused { // the next probe finds out whether reads fail too
+		m.answered.Store(0)
+	} else if succeeded {
 		m.answered.Store(int64(now.Sub(g.began)))
 	}
 	if read {
@@ -97,6 +101,12 @@ func (g *Gateway) observe(stage []call, began time.Time) {
 	if opened {
 		m.opener.Store(stage[0].session.cluster)
 	}
+}
+
+// withoutWriter reports whether a command has failed because its site is not the table's writer.
+func withoutWriter(err error) bool {
+	failed, ok := errors.AsType[*client.Error](err)
+	return ok && (failed.Code == client.CodeNoWriter || errors.Is(err, client.ErrDisabled))
 }
 
 func (g *Gateway) count(c *call) {
@@ -186,8 +196,8 @@ func (g *Gateway) probeTable(ctx context.Context, reader *client.Client) error {
 
 // probeRoutes asks the control plane whether any partition has a live leader and a majority.
 func (g *Gateway) probeRoutes(ctx context.Context, c *client.Client) error {
-	if len(g.opts.Cluster.Sites) > 0 {
-		return g.probeSite(ctx, c)
+	if err := g.probeSite(ctx, c); err != nil || len(g.opts.Cluster.Sites) > 0 {
+		return err
 	}
 	table, err := c.TableInfo(ctx, g.opts.Table)
 	if err != nil {
@@ -206,14 +216,18 @@ func (g *Gateway) probeRoutes(ctx context.Context, c *client.Client) error {
 	return err
 }
 
-// probeSite asks the table's writable site whether all partitions have a leader.
+// probeSite asks the table's site whether it may still write and, if it is one of several, whether all
+// partitions have a leader.
 func (g *Gateway) probeSite(ctx context.Context, c *client.Client) error {
 	table, err := c.Table(ctx, g.opts.Table)
 	if err != nil {
 		return err
 	}
 	at, err := table.Locate(ctx)
-	if err == nil && (!at.Serving || time.Since(at.Time) > provenFor) {
+	if at.Paused {
+		return fmt.Errorf("site %s has no write lease for table %s, or is handing it over: see pegasus site status", at.Site, g.opts.Table)
+	}
+	if err == nil && len(g.opts.Cluster.Sites) > 0 && (!at.Serving || time.Since(at.Time) > provenFor) {
 		err = fmt.Errorf("site %s does not confirm that it serves table %s", at.Site, g.opts.Table)
 	}
 	return err

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/client/clienttest"
+	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -97,4 +99,19 @@ func TestMemberThatIgnoresTheQuorumProvesNothing(t *testing.T) {
 		}
 		member.Close()
 	}
+}
+
+func TestFencedGatewayWithoutAReaderIsNotReady(t *testing.T) {
+	f := start(t, Options{})
+	p := f.dial()
+	p.want("SET a x", "+OK")
+	f.SetSite("t", wire.TableSite{Cluster: "paris", State: wire.SitePaused, Serving: true})
+	f.SetFault(func(r clienttest.Request) clienttest.Action {
+		return clienttest.Action{Skip: !r.Meta, Code: wire.ErrOperationDisabled}
+	})
+	p.want("SET a y", "-ERR...")
+	shared := f.gateway.shared
+	f.gateway.shared = nil
+	defer func() { f.gateway.shared = shared }()
+	f.get("/readyz", http.StatusServiceUnavailable, "no write lease")
 }

@@ -79,7 +79,7 @@ func (r *router) route(name string, aliases bool) *wire.QueryCfgResponse {
 		return refusal(wire.ErrACLDeny)
 	case errors.Is(err, client.ErrTableNotFound):
 		return refusal(wire.ErrObjectNotFound)
-	case err != nil:
+	case err != nil, at.Paused:
 		return refusal(wire.ErrServiceNotActive)
 	}
 	resp := response(&at)

@@ -231,10 +231,12 @@ func TestWitnessNeedsTheSameTermsAtBothSites(t *testing.T) {
 	p.Connect(west, harness.PassAll, harness.PassAll)
 	testenv.Must(t, p.Apply(t.Context()))
 	testenv.Must(t, p.AwaitReady(t.Context(), west))
-	p.want("west", "link rm t0 --yes", exitOK) // which makes it writable
+	readersRefuse := p.watchReaders()
+	p.want("west", "link rm t0 --yes --risk-two-writers", exitOK) // which makes it writable
 	p.await("east", "cluster health", exitUnhealthy, "table t0 refuses writes", "no write lease")
 	p.want("east", "site status", exitUnhealthy, "east REJECTS WRITES")
 	p.await("east", "kv set t0 k s v --timeout 1s", exitPrecondition, "write lease")
+	readersRefuse()
 }
 
 func TestSiteWithoutAPartitionIsLost(t *testing.T) {

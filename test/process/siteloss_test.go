@@ -3,11 +3,17 @@ package process
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/rpc"
+	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
 )
 
@@ -86,5 +92,51 @@ func (p *pair) keepWriting(table *client.Table, partition int32) (check func()) 
 		if lost > 0 || len(acknowledged) == 0 {
 			p.t.Errorf("the healthy partition has lost %d of %d writes", lost, len(acknowledged))
 		}
+	}
+}
+
+// watchReaders starts readers that reach only east. check expects each to refuse, since east has lost
+// its write lease.
+func (p *pair) watchReaders() (check func()) {
+	t, key, metas := p.t, []byte("flag"), p.Clusters[east].Metas()
+	plain, follows := p.open(client.Options{Metas: metas}), p.open(client.Options{Sites: p.both()[:1]})
+	gateway, addr, web := new(harness.Process), testenv.FreeAddr(t), testenv.FreeAddr(t)
+	testenv.Must(t, gateway.Exec("the gateway", filepath.Join(p.Dir, "gateway.log"),
+		p.Command(context.Background(), "redis", "--context", "east", "--table", "t0", "--listen", addr, "--http-listen", web)))
+	t.Cleanup(gateway.Kill)
+	cache := redis.NewClient(&redis.Options{Addr: addr})
+	t.Cleanup(func() { _ = cache.Close() })
+	router := rpc.NewClient(p.startRouter(), rpc.ClientOptions{})
+	t.Cleanup(func() { router.Close() })
+	readers := map[string]func(context.Context) error{
+		"GET":               func(ctx context.Context) error { return cache.Get(ctx, string(key)).Err() },
+		"/readyz":           func(ctx context.Context) error { _, err := harness.Get(ctx, "http://"+web+"/readyz"); return err },
+		"a client of sites": func(ctx context.Context) error { _, err := follows.Get(ctx, key, nil); return err },
+		"an update, as of a lock": func(ctx context.Context) error {
+			return plain.Update(ctx, key, nil, func(*client.Current) (bool, error) { return false, nil })
+		},
+		"the router": func(ctx context.Context) error {
+			var route wire.QueryCfgResponse
+			err := router.Call(ctx, &wire.Request{Name: wire.RPCQueryCfg}, &wire.QueryCfgRequest{AppName: "t0"}, &route)
+			if err == nil && (route.Err != wire.ErrOK || route.Partitions[0].Primary.String() != p.node(east).Data) {
+				err = fmt.Errorf("the route is %+v", route)
+			}
+			return err
+		},
+	}
+	testenv.Eventually(t, "a write", func(ctx context.Context) error { return plain.Set(ctx, key, nil, key) })
+	for name, read := range readers {
+		testenv.Eventually(t, name, read)
+	}
+	return func() {
+		for name, read := range readers {
+			testenv.Await(t, name+" refuses", func() bool {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				return read(ctx) != nil
+			})
+		}
+		_, err := plain.Get(t.Context(), key, nil) // as in earlier releases
+		testenv.Must(t, err)
 	}
 }
