@@ -11,11 +11,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/writelease"
 )
-
-// standbyStates are the states of a link's appliers in which what they have applied can be trusted.
-var standbyStates = []string{metaapi.LinkRunning, "silent", "source-unreachable", "target-busy", "splitting"}
 
 // groupOf names the links that fail over together: those of one group, remote cluster and witness.
 func groupOf(k *link) string {
@@ -79,7 +77,7 @@ func (ws *witnesses) recoveryPoint(k *link, in *admin.LinkSide) (_ time.Time, ob
 		return time.Time{}, "a switchover from this cluster is running"
 	}
 	for _, state := range sortedKeys(in.States) {
-		if !slices.Contains(standbyStates, state) {
+		if !linkverdict.StateOf(state).AllowsFailover() {
 			return time.Time{}, fmt.Sprintf("the link is %s: see pegasus link why %s", state, k.Name)
 		}
 	}

@@ -140,9 +140,11 @@ func (l *leading) reconcileEvents(tx *tx) {
 	}
 	if tx.now.Sub(l.linksJudged) >= judgeLinksEvery {
 		l.linksJudged = tx.now
+		l.described = nil
 		for _, name := range sortedKeys(l.state.links) {
-			if k := l.state.links[name]; k.Paused == "" && k.GivenUp == "" && len(tx.events) < maxEventsAtOnce/2 {
-				tx.noteLag(l.apiLink(k, false))
+			k := l.apiLink(l.state.links[name], false)
+			if l.described = append(l.described, k); k.Paused == "" && !k.RemoteLost() && len(tx.events) < maxEventsAtOnce/2 {
+				tx.noteLag(k)
 			}
 		}
 	}
@@ -155,6 +157,13 @@ func (l *leading) reconcileEvents(tx *tx) {
 }
 
 const judgeLinksEvery = 5 * time.Second
+
+// RecentLinks returns the status of all links as of the last seconds. It is empty on members that do not
+// lead. The caller must not change it.
+func (s *Service) RecentLinks() (list []admin.Link) {
+	s.view(func(l *leading) outcome { list = l.described; return done })
+	return list
+}
 
 // noteLag reports a recovery only well below the lag that it reports, so that a link cannot fill the log.
 func (tx *tx) noteLag(k admin.Link) {

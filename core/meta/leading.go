@@ -67,8 +67,9 @@ type leading struct {
 	waiters     map[int32][]func(error) // by table: callers waiting until all its partitions are stored
 	tables      uint64                  // version of the table list that nodes get
 	told        map[keys.NodeID]toldTables
-	dirty       bool      // a report or write has changed something since the last reconcile
-	linksJudged time.Time // for the event log
+	dirty       bool         // a report or write has changed something since the last reconcile
+	linksJudged time.Time    // for the event log
+	described   []admin.Link // at that time
 	reconciled  time.Time
 	counted     time.Time // when log sequences were last stored
 }

@@ -167,6 +167,22 @@ groups:
           summary: "clients' writes to the table of link {{ $labels.link }} are refused: its fence is strict, and the other cluster does not answer"
           action: "pegasus link why {{ $labels.link }}"
 
+      - alert: PegasusNotOneWriter
+        expr: max by (link, code) (pegasus_link_finding{code=~"two-writers|no-writer"}) == 1
+        for: 30s
+        labels: {severity: page}
+        annotations:
+          summary: "the table of link {{ $labels.link }} has the finding {{ $labels.code }}"
+          action: "pegasus link why {{ $labels.link }}"
+
+      - alert: PegasusLinkNeedsAttention
+        expr: max by (link, code) (pegasus_link_finding{code=~"had-two-writers|witness-missing|clock-ahead|switchover|failing-over|failed-over"}) == 1
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "link {{ $labels.link }} has the finding {{ $labels.code }}"
+          action: "pegasus link why {{ $labels.link }}"
+
       - alert: PegasusFailoverRefused
         expr: max by (link) (pegasus_link_automatic_failover{state="refused"}) == 1
         labels: {severity: page}

@@ -163,6 +163,12 @@ func (h *Health) complain(format string, args ...any) {
 	}
 }
 
+// Fail adds a problem, which makes the cluster unhealthy.
+func (h *Health) Fail(problem string) {
+	h.Healthy = false
+	h.complain("%s", problem)
+}
+
 func (h *Health) warn(format string, args ...any) {
 	h.Warnings = append(h.Warnings, fmt.Sprintf(format, args...))
 }

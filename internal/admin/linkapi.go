@@ -142,6 +142,8 @@ type Link struct {
 	Automatic *Automatic `json:"automatic,omitempty"`
 	// Set only by pegasus link status, which lists change feeds among the links.
 	Feed bool `json:"feed,omitempty"`
+	// Set only by pegasus link status.
+	Findings []Finding `json:"findings,omitempty"`
 	// FeedStatus is the feed that this stands for, if Feed is set in this process.
 	FeedStatus *Feed `json:"-"`
 }

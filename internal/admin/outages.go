@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"net/http"
 	"regexp"
 	"slices"
 	"strings"
@@ -137,8 +136,7 @@ const denyEnv = "replica.deny_client_request"
 // StalledLag is the lag from which health and the event log point at a link.
 const StalledLag = 30 * time.Second
 
-// Explain is Health, with what the envs of tables, the links and the event log add. Only a
-// table without its write lease changes the verdict.
+// Explain is Health, with what the envs of tables and the event log add. diagnosis.Health adds the links.
 func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 	h := s.Health()
 	tables, err := c.Tables(ctx, false)
@@ -162,69 +160,7 @@ func (s *Survey) Explain(ctx context.Context, c Observed) Health {
 			}
 		}
 	}
-	links, err := c.Links(ctx)
-	if err != nil {
-		h.warn("the state of links is unknown: %v", err)
-	}
-	for _, k := range links {
-		if trouble := cmp.Or(k.Out.trouble(), k.In.trouble()); trouble != "" {
-			h.warn("link %s is %s: see pegasus link why %[1]s", k.Name, trouble)
-		}
-		if k.Role != nil && k.Role.Serving && !k.Role.Holds {
-			h.addLapsedLease(&k)
-		}
-		if a := k.Automatic; a != nil && a.State != AutoReady && a.State != AutoLeased {
-			h.warn("automatic failover of link %s is %s: see pegasus site status", k.Name, a.State)
-		}
-	}
-	feeds, err := c.Feeds(ctx)
-	if err != nil && !Refused(err, http.StatusNotFound) { // an older release has none
-		h.warn("the state of change feeds is unknown: %v", err)
-	}
-	for _, f := range feeds {
-		if trouble := f.Out.trouble(); trouble != "" {
-			h.warn("change feed %s is %s: see pegasus link status %[1]s", f.Name, trouble)
-		}
-	}
-	streams, err := c.Streams(ctx)
-	if err != nil {
-		h.warn("the state of log archives is unknown: %v", err)
-	}
-	for _, s := range streams {
-		if trouble := s.Out.trouble(); trouble != "" && s.Live() && strings.HasPrefix(s.Name, "archive/") {
-			h.warn("the log archive of table %s is %s: see pegasus archive status", s.Table, trouble)
-		}
-	}
 	return h
-}
-
-func (h *Health) addLapsedLease(k *Link) {
-	o := Outage{
-		What: fmt.Sprintf("table %s refuses writes", k.Table), Table: k.Table, Since: k.Role.Until,
-		Why:     fmt.Sprintf("link %s has a strict fence, and no write lease from cluster %s", k.Name, k.Remote),
-		Fix:     "restore the way to that cluster, and apply the same links file at both; if it is lost, follow docs/runbooks/site-lost.md",
-		Command: "pegasus site status --peer " + k.Remote,
-	}
-	if k.Witness != nil {
-		o.Why += " or witness " + k.Witness.Name
-	}
-	h.Outages, h.Healthy = append(h.Outages, o), false
-	h.complain("%s: %s", o.What, o.Why)
-}
-
-// trouble describes a side that does not keep up; "" for one that does, or nil.
-func (s *LinkSide) trouble() string {
-	if s == nil {
-		return ""
-	}
-	switch lag := time.Duration(s.LagMS) * time.Millisecond; {
-	case s.State == LinkRunning && lag <= StalledLag:
-		return ""
-	case lag < time.Second:
-		return s.State
-	default:
-		return fmt.Sprintf("%s, with a lag of %s", s.State, lag.Round(time.Second))
-	}
 }
 
 // A throttle that rejects above a rate of 0.

@@ -141,21 +141,3 @@ func TestElectionDuringAProbeIsNoOutage(t *testing.T) {
 		t.Errorf("got %+v", h)
 	}
 }
-
-// unreadable is a cluster of which only the tables and links can be read.
-type unreadable struct{ Observed }
-
-func (unreadable) Tables(context.Context, bool) ([]Table, error) { return nil, nil }
-func (unreadable) Links(context.Context) ([]Link, error)         { return nil, nil }
-func (unreadable) Feeds(context.Context) ([]Feed, error)         { return nil, ErrNoLeader }
-func (unreadable) Streams(context.Context) ([]Stream, error)     { return nil, ErrNoLeader }
-
-func TestUnreadableStreamsAreUnknown(t *testing.T) {
-	s, err := TakeSurvey(t.Context(), newSurveyed())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if text := fmt.Sprint(s.Explain(t.Context(), unreadable{})); !strings.Contains(text, "feeds is unknown") || !strings.Contains(text, "archives is unknown") {
-		t.Errorf("got %s", text)
-	}
-}

@@ -156,12 +156,16 @@ func (p *Problem) OfMirror(folder string) bool {
 
 // Diagnosis says which stage holds up one direction of a link, or a change feed.
 type Diagnosis struct {
-	Link  string `json:"link"`
-	From  string `json:"from"`
-	To    string `json:"to"`
-	Stage string `json:"stage,omitempty"` // absent if nothing holds it up
-	What  string `json:"what"`
-	Fix   string `json:"fix,omitempty"`
+	Link    string    `json:"link"`
+	From    string    `json:"from"`
+	To      string    `json:"to"`
+	Stage   string    `json:"stage,omitempty"` // absent if nothing holds it up
+	What    string    `json:"what"`
+	Fix     string    `json:"fix,omitempty"`
+	Code    string    `json:"code,omitempty"`    // of the finding that holds it up
+	Since   time.Time `json:"since,omitzero"`    // of that finding, if known
+	Also    []Finding `json:"also,omitempty"`    // the other findings
+	Writers []string  `json:"writers,omitempty"` // the clusters that are known to be writers of the table
 	// The backlog before each stage, in the partition that lags most.
 	Behind map[string]uint64 `json:"behind_entries,omitempty"`
 	LagMS  int64             `json:"lag_ms"`
@@ -169,6 +173,15 @@ type Diagnosis struct {
 	LagUnknown bool `json:"lag_unknown,omitempty"`
 	// How Kafka looks from the caller's machine. Set only by pegasus link why.
 	Broker string `json:"broker,omitempty"`
+}
+
+// Finding is one thing that is wrong with a link.
+type Finding struct {
+	Code     string    `json:"code"`
+	Severity string    `json:"severity"` // notice, warning, blocked or critical
+	Since    time.Time `json:"since,omitzero"`
+	What     string    `json:"what"`
+	Fix      string    `json:"fix,omitempty"`
 }
 
 // Flow is one direction of a link, or a change feed, as its two ends report it.

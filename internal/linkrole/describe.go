@@ -31,10 +31,13 @@ func (t *Table) Describe(name string) admin.Link {
 
 func (t *Table) describeRole(k *Link) *admin.TableRole {
 	r := &admin.TableRole{
-		Role: t.Role(), Peer: t.peer(k).Role, ThirdSite: t.any(func(o *Link) bool { return o.Remote != k.Remote }),
+		Role: t.Role(), ThirdSite: t.any(func(o *Link) bool { return o.Remote != k.Remote }),
 		Shared:          t.shared(k) || t.peer(k).Shared,
 		TwoWritersUntil: unix(k.TwoWritersUnix), Risk: t.risk(k), Unconfirmed: k.Doubt != "" && !k.Holds(),
 		Needs: t.needs(k), Unreconciled: t.unreconciled(k),
+	}
+	if s := t.Session(k.Name); !s.asked.Before(s.changed) { // an answer from before a switchover would show two writers
+		r.Peer, r.PeerThirdSite = t.peer(k).Role, len(t.peer(k).Partners) > 0
 	}
 	if t.peerWrites(k) {
 		r.Writer = k.Remote

@@ -3,7 +3,7 @@ package protection
 import (
 	"context"
 	"fmt"
-	"net/http"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 )
 
@@ -21,19 +22,19 @@ func wordingOf(info admin.Info) diagnosis.Wording {
 
 func stamp(t time.Time) string { return t.UTC().Format(time.DateTime + " UTC") }
 
-// flow is one direction of a link, with its ends. They are nil for a change feed.
-type flow struct {
-	admin.Flow
-	tableID        int32 // in this cluster
-	outbound       bool
-	source, target *diagnosis.End
+// flowOf presents a direction.
+func flowOf(w diagnosis.Wording, d *linkverdict.Direction) admin.Flow {
+	return admin.Flow{
+		Diagnosis: w.Diagnose(d), Table: d.Near.Table, Feed: d.Near.Feed, Notes: w.Notes(d.Near.Link),
+		Out: summary(d.Source.Out), In: summary(d.Target.In),
+	}
 }
 
 // peerLinks are the links of another cluster, by name.
 type peerLinks map[string]admin.Link
 
-// readFlows diagnoses all links and feeds.
-func (m *Monitor) readFlows(ctx context.Context, c Control, info admin.Info) (flows []flow, err error) {
+// readFlows judges all links and feeds.
+func (m *Monitor) readFlows(ctx context.Context, c Control, info admin.Info) ([]*linkverdict.Direction, error) {
 	var links []admin.Link
 	var remotes []admin.Remote
 	var feeds []admin.Feed
@@ -44,62 +45,43 @@ func (m *Monitor) readFlows(ctx context.Context, c Control, info admin.Info) (fl
 	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	byRemote := make([][]flow, len(remotes))
+	here := &linkverdict.Site{Name: info.Name, ID: info.ID, Flag: linkverdict.MetaFlag(metasOf(info)), Links: slices.Clone(links)}
+	var others []*linkverdict.Site
 	var peers sync.WaitGroup
-	for i, remote := range remotes {
+	for _, remote := range remotes {
 		shared := slices.DeleteFunc(slices.Clone(links), func(k admin.Link) bool { return k.Remote != remote.Name })
-		if len(shared) > 0 {
-			peers.Go(func() { byRemote[i] = m.flowsWith(ctx, c, info, remote, shared) })
+		if len(shared) == 0 {
+			continue
 		}
+		far := &linkverdict.Site{Name: remote.Name, ID: remote.ID, Flag: linkverdict.MetaFlag(remote.Meta)}
+		others = append(others, far)
+		peers.Go(func() {
+			there, err := m.readPeer(ctx, remote, shared)
+			far.Links, far.Err = slices.Collect(maps.Values(there)), err
+			for i, k := range links {
+				if k.Remote == remote.Name && linkverdict.NeedsReports(there[k.Name].In) {
+					here.Links[i] = detailed(ctx, c, k)
+				}
+			}
+		})
 	}
 	peers.Wait()
-	flows = slices.Concat(byRemote...)
 	for _, feed := range feeds {
-		k := diagnosis.FeedAsLink(feed)
-		flows = append(flows, flow{Flow: admin.Flow{
-			Diagnosis: diagnosis.OfFeed(info.Name, metasOf(info), k),
-			Table:     k.Table, Feed: true, Out: k.Out, Notes: wordingOf(info).Notes(k),
-		}})
+		here.Links = append(here.Links, diagnosis.FeedAsLink(feed))
 	}
-	return flows, nil
+	return linkverdict.Judge(here, others, nil), nil
 }
 
-// flowsWith asks one linked cluster about the links that it shares with this one.
-func (m *Monitor) flowsWith(
-	ctx context.Context,
-	c Control,
-	info admin.Info,
-	remote admin.Remote,
-	links []admin.Link,
-) (flows []flow) {
-	wording := wordingOf(info)
-	var names []string
-	for _, k := range links {
-		names = append(names, k.Name)
+// readPeer returns a recent answer of a linked cluster. It asks again when a role here has changed: an
+// answer from before a switchover would show two writers.
+func (m *Monitor) readPeer(ctx context.Context, remote admin.Remote, shared []admin.Link) (peerLinks, error) {
+	var version []string
+	for _, k := range shared {
+		version = append(version, k.Name, string(k.SiteRole()))
 	}
-	ask := func(ctx context.Context) (peerLinks, error) { return m.askPeer(ctx, remote, links) }
-	there, _, err := m.peers.of(remote.Name).get(ctx, m.tasks, fmt.Sprint(names), ask)
-	for _, k := range links {
-		near := diagnosis.End{Link: k, Cluster: info.Name, Metas: metasOf(info)}
-		far := diagnosis.End{Link: there[k.Name], Cluster: remote.Name, Metas: remote.Meta, Err: err}
-		if err == nil && far.Remote != info.Name {
-			missing := fmt.Sprintf("it has no link %s with %s", k.Name, info.Name)
-			far.Link, far.Err = admin.Link{}, &admin.RefusedError{Status: http.StatusNotFound, Message: missing}
-		}
-		if diagnosis.NeedsReports(far.In) {
-			near.Link = detailed(ctx, c, k)
-		}
-		for source, target := range diagnosis.Directions(&near, &far) {
-			flows = append(flows, flow{
-				tableID: k.TableID, outbound: source == &near, source: source, target: target,
-				Flow: admin.Flow{
-					Diagnosis: wording.Diagnose(source, target), Table: k.Table, Notes: wording.Notes(k),
-					Out: summary(source.Out), In: summary(target.In),
-				},
-			})
-		}
-	}
-	return flows
+	ask := func(ctx context.Context) (peerLinks, error) { return m.askPeer(ctx, remote, shared) }
+	there, _, err := m.peers.of(remote.Name).get(ctx, m.tasks, fmt.Sprint(version), ask)
+	return there, err
 }
 
 // askPeer fetches a cluster's ends of the given links.
@@ -117,7 +99,7 @@ func (m *Monitor) askPeer(ctx context.Context, remote admin.Remote, here []admin
 		there[k.Name] = k
 	}
 	for _, k := range here {
-		if far, known := there[k.Name]; known && diagnosis.NeedsReports(k.In) {
+		if far, known := there[k.Name]; known && linkverdict.NeedsReports(k.In) {
 			there[k.Name] = detailed(ctx, peer, far)
 		}
 	}

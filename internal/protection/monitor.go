@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
 
 // Peer is the control plane of a linked cluster.
@@ -108,7 +109,7 @@ type facts struct {
 	others    map[string]time.Time // Options.VerifiedOthers
 	known     restore.Known
 	folders   []folder
-	flows     []flow
+	flows     []*linkverdict.Direction
 }
 
 // describe collects the control plane's own facts, but for those of links.
@@ -182,8 +183,8 @@ func (f *facts) report() admin.Protection {
 			strings.Compare(a.Table, b.Table),
 		)
 	})
-	for i := range f.flows {
-		p.Flows = append(p.Flows, f.flows[i].Flow)
+	for _, d := range f.flows {
+		p.Flows = append(p.Flows, flowOf(wordingOf(f.info), d))
 	}
 	for i := range f.folders {
 		p.Folders = append(p.Folders, f.folders[i].BackupFolder)

@@ -294,7 +294,7 @@ func TestVerdicts(t *testing.T) {
 		{"the target is down", func(w *world) {
 			w.link(admin.LinkRunning, 0)
 			w.farErr = admin.ErrUnreachable
-		}, admin.ProtectionUnknown, "", "Cluster rome"},
+		}, admin.ProtectionUnknown, "", "cluster rome cannot be read"},
 		{"the target lacks the link", func(w *world) { w.link(admin.LinkRunning, 0); w.far = nil }, admin.ProtectionUnknown, "", "missing at one end"},
 		{"the target's link is with a third cluster", func(w *world) {
 			w.link(admin.LinkRunning, 0)
@@ -302,13 +302,13 @@ func TestVerdicts(t *testing.T) {
 		}, admin.ProtectionUnknown, "", "no link l with paris"},
 		{"the target has taken over", func(w *world) {
 			w.link(admin.LinkRunning, 0)
-			w.far[0].GivenUp = "lost"
+			w.far[0].GivenUp, w.far[0].Turn = "lost", admin.TurnServing
 		}, admin.ProtectionUnknown, "", "failed over"},
 		{"the target has forgotten that it took over", func(w *world) {
 			w.link(admin.LinkRunning, 0)
 			near, far := &w.links[0], &w.far[0]
 			near.Inbound, near.In, far.Stream, far.Out = far.Inbound, side("paused", 0), near.Stream, near.Out
-			near.AwaitsFailback = true
+			near.AwaitsFailback, near.Turn = true, admin.TurnGone
 		}, admin.AtRisk, admin.CopyLink, "has lost its state"},
 		{"a cluster that was fenced off accepts writes", func(w *world) {
 			w.link(admin.LinkRunning, 0)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
+	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 	"github.com/pegasuskv/pegasus/internal/serving"
 )
 
@@ -22,7 +23,7 @@ func (s *Server) clusterRoutes(mux *http.ServeMux) {
 		if err != nil {
 			return nil, err
 		}
-		return survey.Explain(ctx, own), nil
+		return diagnosis.Health(ctx, survey, own), nil
 	}})
 	mux.Handle(routes.Traffic.Pattern, &sharedAnswer{read: func(ctx context.Context) (any, error) {
 		return admin.GatherTraffic(ctx, s.control(ownTimeout), admin.TrafficQuery{Rows: consoleRows, History: true})

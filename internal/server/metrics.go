@@ -23,7 +23,7 @@ func (s *Server) registerMetrics() {
 	if s.meta != nil {
 		s.registry.MustRegister(
 			metrics.Schedules(s.meta.Schedules), metrics.Rehearsals(s.lastRehearsed), metrics.Roles(s.meta.Roles), metrics.Automatic(s.meta.AutomaticStates),
-			metrics.Cuts(s.regular.Status),
+			metrics.Cuts(s.regular.Status), metrics.Findings(s.meta.RecentLinks),
 			metrics.Partitions(s.meta.Stats), metrics.Objectives(func() map[string]admin.Objective { return s.protection.Objectives() }),
 			metrics.Verifications(func() (list []metrics.Verified) {
 				for _, v := range s.verifier.Status() {

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -101,9 +101,9 @@ func TestLinkWhyCuresWithProcesses(t *testing.T) {
 	cured()
 
 	// The remaining states print one of the commands above, or one that changes nothing in a healthy link.
-	for state, c := range diagnosis.Cures {
+	for state, c := range linkverdict.States {
 		if strings.Contains(c.Fix, "pegasus ") && state != "unreadable" {
-			obey(t, strings.NewReplacer("{link}", "one", "{source}", a.metas[0], "{target}", b.metas[0]).Replace(c.Fix), "", file)
+			obey(t, strings.NewReplacer("{link}", "one", "{source}", "--meta "+a.metas[0], "{target}", "--meta "+b.metas[0]).Replace(c.Fix), "", file)
 		}
 	}
 }

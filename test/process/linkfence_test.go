@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
@@ -123,7 +123,7 @@ func TestLinkStrictFenceWithProcesses(t *testing.T) {
 	if code, out := a.link("status"); code != exitUnhealthy || !strings.Contains(out, "WRITES ARE REJECTED") {
 		t.Errorf("status: code %d\n%s", code, out)
 	}
-	if code, out := a.link("why", "one"); code != exitUnhealthy || !strings.Contains(out, "blocked at: "+diagnosis.StageWrite) {
+	if code, out := a.link("why", "one"); code != exitUnhealthy || !strings.Contains(out, "blocked at: "+linkverdict.StageWrite) {
 		t.Errorf("why: code %d\n%s", code, out)
 	}
 

@@ -228,7 +228,7 @@ func TestForgottenFailoverWithProcesses(t *testing.T) {
 	obey(t, b.remedy("has lost its state"), "--keep", file)
 	a.runs("one")
 	b.runs("one")
-	_, command, _ := strings.Cut(a.remedy("neither cluster"), "pegasus link ")
+	_, command, _ := strings.Cut(a.remedy("NO WRITER"), "pegasus link ")
 	a.does(strings.Fields(command)...)
 	a.set(10, 15, "v")
 	equal(t, 15, a, b)

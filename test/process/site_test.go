@@ -234,7 +234,7 @@ func TestWitnessNeedsTheSameTermsAtBothSites(t *testing.T) {
 	readersRefuse := p.watchReaders()
 	p.want("west", "link rm t0 --yes --risk-two-writers", exitOK) // which makes it writable
 	p.await("east", "cluster health", exitUnhealthy, "table t0 refuses writes", "no write lease")
-	p.want("east", "site status", exitUnhealthy, "east REJECTS WRITES")
+	p.want("east", "site status", exitUnhealthy, "WRITES ARE REJECTED at east")
 	p.await("east", "kv set t0 k s v --timeout 1s", exitPrecondition, "write lease")
 	readersRefuse()
 }

@@ -5,31 +5,24 @@ package readiness
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
-	"github.com/pegasuskv/pegasus/duplication/applier"
-	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
-// Verdicts, from the best to the worst.
+// The texts of linkverdict.Answer, from the best to the worst.
 const (
 	Yes     = "yes"
 	Partly  = "partly" // the rows are there, and something else is missing
 	Unknown = "unknown"
 	No      = "no"
 )
-
-func worse(a, b string) string {
-	order := []string{Yes, Partly, Unknown, No}
-	return order[max(slices.Index(order, a), slices.Index(order, b))]
-}
 
 // Control is what is read of a cluster.
 type Control interface {
@@ -45,6 +38,7 @@ type Control interface {
 // Site is one of the two clusters.
 type Site struct {
 	Name    string
+	ID      uint8
 	Flag    string // selects it on a command line
 	Control Control
 }
@@ -52,9 +46,10 @@ type Site struct {
 // Query is what Check looks at.
 type Query struct {
 	Here, There Site
-	Links       []admin.Link // as Here has them
-	OnlyLinked  bool         // leave out what is about no table of Links
-	Ignore      []string     // of Kinds
+	Third       []*linkverdict.Site // the other clusters that the tables are linked with
+	Links       []admin.Link        // as Here has them
+	OnlyLinked  bool                // leave out what is about no table of Links
+	Ignore      []string            // of Kinds
 }
 
 // Report answers whether the standby of every link could take over.
@@ -76,6 +71,8 @@ type Link struct {
 	// Automatic is the admin.Automatic.State of the standby, or else of the writer; absent without a witness.
 	Automatic string   `json:"automatic,omitempty"`
 	Problems  []string `json:"problems,omitempty"`
+	Codes     []string `json:"codes,omitempty"` // of Problems
+	Summaries []string `json:"-"`               // Problems, for a linkverdict.Digest
 }
 
 // site is what was read of a cluster.
@@ -106,6 +103,11 @@ func (s *site) read(ctx context.Context) {
 	}
 }
 
+func (s *site) reported() *linkverdict.Site {
+	list := slices.SortedFunc(maps.Values(s.links), func(a, b admin.Link) int { return cmp.Compare(a.Name, b.Name) })
+	return &linkverdict.Site{Name: s.Name, ID: s.ID, Flag: s.Flag, Links: list, Err: s.err, Down: s.down}
+}
+
 // direction is a writer and its standby, with the standby's name of each linked table.
 type direction struct {
 	writer, standby *site
@@ -119,22 +121,27 @@ func Check(ctx context.Context, q Query) Report {
 	reading.Go(func() { here.read(ctx) })
 	there.read(ctx)
 	reading.Wait()
-	r := Report{TakeOver: Yes, Differences: []Difference{}}
+	r := Report{Differences: []Difference{}}
 	out, in := &direction{here, there, map[string]string{}}, &direction{there, here, map[string]string{}}
+	selected, worst := map[string]bool{}, linkverdict.Yes
 	for _, k := range q.Links {
-		far, known := there.links[k.Name]
-		farTable := cmp.Or(k.RemoteTable, k.Table)
-		if k.Writable() || k.Inbound == nil {
-			out.tables[k.Table] = farTable
-			r.Links = append(r.Links, out.judge(k.Name, k.Table))
-		}
-		if k.Inbound != nil && (!k.Writable() || known && far.Writable() && k.GivenUp == "") {
-			in.tables[farTable] = k.Table
-			r.Links = append(r.Links, in.judge(k.Name, farTable))
-		}
+		selected[k.Name] = true
 	}
-	for _, k := range r.Links {
-		r.TakeOver = worse(r.TakeOver, k.TakeOver)
+	near := here.reported()
+	if near.Err != nil { // it has answered a moment ago
+		near.Links, near.Err, worst = q.Links, nil, linkverdict.Unknown
+	}
+	others := append([]*linkverdict.Site{there.reported()}, q.Third...)
+	for _, d := range linkverdict.Judge(near, others, func(k *admin.Link) bool { return selected[k.Name] }) {
+		if !d.ToStandby() {
+			continue
+		}
+		way, table, copied := out, d.Near.Table, cmp.Or(d.Near.RemoteTable, d.Near.Table)
+		if !d.Outbound() {
+			way, table, copied = in, copied, table
+		}
+		way.tables[table], worst = copied, max(worst, d.TakeOver())
+		r.Links = append(r.Links, linkOf(d, table))
 	}
 	told := map[string]bool{}
 	for _, d := range []*direction{out, in} {
@@ -143,106 +150,29 @@ func Check(ctx context.Context, q Query) Report {
 		}
 	}
 	if len(r.Differences) > 0 {
-		r.TakeOver = worse(r.TakeOver, Partly)
+		worst = max(worst, linkverdict.Partly)
 	}
 	if len(r.Unknown) > 0 {
-		r.TakeOver = worse(r.TakeOver, Unknown)
+		worst = max(worst, linkverdict.Unknown)
 	}
+	r.TakeOver = worst.String()
 	return r
 }
 
-// judge decides by the standby's own state, as a failover would.
-func (d *direction) judge(name, table string) Link {
-	out := Link{Link: name, Table: table, Writer: d.writer.Name, Standby: d.standby.Name, TakeOver: Yes}
-	problem := func(verdict, format string, args ...any) {
-		out.TakeOver, out.Problems = worse(out.TakeOver, verdict), append(out.Problems, fmt.Sprintf(format, args...))
-	}
-	k, applied := d.standby.links[name]
-	source, known := d.writer.links[name]
-	if a := cmp.Or(k.Automatic, source.Automatic); a != nil {
+// linkOf shows the findings that limit a failover in one direction.
+func linkOf(d *linkverdict.Direction, table string) Link {
+	out := Link{Link: d.Near.Name, Table: table, Writer: d.Writer(), Standby: d.Target.Cluster, TakeOver: d.TakeOver().String()}
+	if a := cmp.Or(d.Target.Automatic, d.Source.Automatic); a != nil {
 		out.Automatic = a.State
 	}
-	if diagnosis.WritesRefused(source) {
-		problem(Partly, "%s REJECTS WRITES, because it has no write lease: see docs/runbooks/site-lost.md", d.writer.Name)
+	if d.Target.In != nil {
+		out.LagMS = d.Target.In.LagMS
 	}
-	if applied && d.writer.err == nil && (!known || source.LeaseTerms() != k.LeaseTerms()) && source.RoleMS+k.RoleMS > 0 {
-		problem(Partly, "the clusters differ in fence, fence_timeout or witness: pegasus link apply -f FILE --all")
-	}
-	switch {
-	case source.GivenUp != "" || k.AwaitsFailback:
-		problem(No, "cluster %s has taken over, and %s must be resynced: pegasus site failback", d.writer.Name, d.standby.Name)
-		return out
-	case d.standby.err != nil:
-		problem(Unknown, "cluster %s cannot be read: %v", d.standby.Name, d.standby.err)
-		return out
-	case !applied || k.In == nil:
-		problem(No, "cluster %s does not receive the link: pegasus link apply -f FILE --all", d.standby.Name)
-		return out
-	case k.GivenUp != "" && k.Automatic != nil && k.Automatic.Unconfirmable != "":
-		problem(No, "a failover to %s waits for the witness, and %s", d.standby.Name, k.Automatic.Unconfirmable)
-		return out
-	case k.GivenUp != "" && k.Role != nil && k.Role.GrantedMS > 0:
-		problem(Partly, "a failover to %s waits for the write lease of %s, which ends within %s", d.standby.Name, d.writer.Name,
-			(time.Duration(k.Role.GrantedMS)*time.Millisecond + time.Second - 1).Truncate(time.Second))
-		return out
-	case k.GivenUp != "":
-		problem(Unknown, "a failover to %s is unfinished: see pegasus job ls %s, or repeat pegasus site failover", d.standby.Name, d.standby.Flag)
-		return out
-	case k.Paused != "":
-		problem(No, "the link is paused at %s: pegasus link resume %s %s", d.standby.Name, Word(name), d.standby.Flag)
-	case source.Paused != "":
-		problem(Partly, "the link is paused at %s, so a failover loses the writes since: pegasus link resume %s %s", d.writer.Name, Word(name), d.writer.Flag)
-	}
-	out.LagMS = k.In.LagMS
-	if d.standby.down[k.Table] {
-		problem(No, "a partition has no leader at %s: pegasus cluster health %s", d.standby.Name, d.standby.Flag)
-	}
-	d.judgeStream(&k, problem)
-	if refused := cmp.Or(k.CredentialsRefused, source.CredentialsRefused); refused != "" {
-		problem(Partly, "a switchover or failback would fail, because credentials are refused: %s", refused)
-	}
-	if a := k.Automatic; a != nil {
-		switch {
-		case a.Unconfirmable != "":
-			problem(No, "a failover needs the witness, and %s", a.Unconfirmable)
-		case a.State == admin.AutoFailingOver:
-			problem(Partly, "failing over, because %s", a.Lost)
-		case a.State == admin.AutoRefused:
-			problem(Partly, "no automatic failover, although %s: %s. See pegasus site failover --dry-run %s", a.Lost, a.Why, d.standby.Flag)
-		case a.State != admin.AutoReady:
-			problem(Partly, "a failover would not be automatic: %s", a.Why)
+	for _, f := range d.Findings {
+		if f.TakeOver != linkverdict.Yes {
+			out.Codes, out.Summaries = append(out.Codes, f.Code), append(out.Summaries, f.Summary)
+			out.Problems = append(out.Problems, strings.ReplaceAll(f.Summary, linkverdict.AnyLink, out.Link))
 		}
-	}
-	if a := source.Automatic; a != nil && a.State == admin.AutoNotReady {
-		problem(Partly, "the loss of %s would stop the writes at %s: %s", d.standby.Name, d.writer.Name, a.Why)
 	}
 	return out
-}
-
-func (d *direction) judgeStream(k *admin.Link, problem func(verdict, format string, args ...any)) {
-	why := fmt.Sprintf("see pegasus link why LINK %s", d.standby.Flag)
-	for _, state := range slices.Sorted(maps.Keys(k.In.States)) {
-		switch applier.State(state) {
-		case applier.Running, admin.LinkPaused:
-		case applier.Silent:
-			problem(Partly, "nothing arrives from %s, so a failover would lose whatever it has accepted since: %s", d.writer.Name, why)
-		case applier.SourceUnreachable:
-			problem(Partly, "%s cannot read Kafka, so a failover needs --now and loses what is there: %s", d.standby.Name, why)
-		case admin.LinkUnreported:
-			problem(Unknown, "no node of %s reports the link: %s", d.standby.Name, why)
-		default:
-			problem(No, "the link is %s at %s: %s", state, d.standby.Name, why)
-		}
-	}
-	if len(k.In.States) == 0 {
-		problem(Unknown, "no node of %s reports the link: %s", d.standby.Name, why)
-	} else if k.In.State == admin.LinkRunning && time.Duration(k.In.LagMS)*time.Millisecond > admin.StalledLag {
-		problem(Partly, "%s lags by more than %s, which a failover must wait for or lose: %s", d.standby.Name, admin.StalledLag, why)
-	}
-	if k.Point != nil && k.Point.At.IsZero() {
-		problem(No, "the table is at no consistent point: %s", why)
-	}
-	if in, err := links.ParseInboundConfig(k.Inbound.Config); err == nil && len(in.HashKeyPrefixes) > 0 {
-		problem(Partly, "the link has hash_key_prefixes, so %s lacks all other rows", d.standby.Name)
-	}
 }

@@ -1,12 +1,13 @@
 package diagnosis
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
 
 // Wording says how the times and commands in texts are written.
@@ -15,69 +16,38 @@ type Wording struct {
 	Metas              []string // if set, the commands in notes name the cluster with these addresses
 }
 
-// metaFlag returns what makes a command go to a cluster, or "" without addresses.
-func metaFlag(metas []string) string {
-	if len(metas) == 0 {
-		return ""
-	}
-	return " --meta " + strings.Join(metas, ",")
-}
-
-// Notes describes a link's switchover state, fence, credentials, clock and consistent point.
+// Notes describes a link's switchover state, write lease and consistent point.
 func (w Wording) Notes(k admin.Link) []string {
-	all := []string{w.turnText(k), w.roleText(k), credentialsText(k), w.clockText(k), w.pointText(k), w.stoppedText(k)}
+	all := []string{w.turnText(k), w.roleText(k), w.pointText(k), w.stoppedText(k)}
 	return slices.DeleteFunc(all, func(text string) bool { return text == "" })
 }
 
-// turnText says who serves the table's clients, where somebody has turned that.
+// turnText describes the table's role, if a switchover or failover has changed the link.
 func (w Wording) turnText(k admin.Link) string {
+	if k.TurnedAt.IsZero() {
+		return ""
+	}
 	at := " since " + w.Stamp(k.TurnedAt) + " (" + k.TurnWhy + ")"
-	text, meta := "", metaFlag(w.Metas)
-	switchTo := "pegasus link switch " + k.Name + " --to " + k.Remote + meta
-	switch k.Turn {
-	case admin.TurnLeaving:
-		text = "draining" + at + ": a switchover is running, and neither cluster accepts writes. " +
-			"See pegasus job ls" + meta + ", or: " + switchTo
-	case admin.TurnLeft:
-		text = "drained" + at + ": " + k.Remote + " has all writes and is about to take over. If it does not: " + switchTo
-	case admin.TurnGone:
-		text = "redirecting" + at + ": clients of this cluster are redirected to " + k.Remote
-	case admin.TurnServing:
-		text = "serving" + at
+	switch role := k.Roles(); role.Role {
+	case admin.RoleWriter:
+		return "serving" + at
+	case admin.RoleRedirecting, admin.RoleAwaitsFailback:
+		return "redirecting" + at + ": clients of this cluster are redirected to " + cmp.Or(role.Writer, k.Remote)
+	default:
+		return string(role.Role) + at
 	}
-	if k.GivenUp != "" {
-		text += "; " + k.Remote + " is fenced off after a failover. Once it is back: pegasus link failback " + k.Name + meta
-	}
-	return strings.TrimPrefix(text, "; ")
 }
 
-// WritesRefused says whether a strict fence has clients' writes refused.
-func WritesRefused(k admin.Link) bool { return k.Role != nil && k.Role.Serving && !k.Role.Holds }
-
-// roleText says what a strict fence does to clients' writes.
+// roleText describes the valid write lease of a strict fence.
 func (w Wording) roleText(k admin.Link) string {
-	grantor, remedy := k.Remote, ""
+	if k.Role == nil || !k.Role.Serving || !k.Role.Holds {
+		return ""
+	}
+	grantor := k.Remote
 	if k.Witness != nil {
-		grantor, remedy = k.Remote+" or witness "+k.Witness.Name, ": see pegasus site status"
+		grantor += " or witness " + k.Witness.Name
 	}
-	switch {
-	case k.Role == nil || !k.Role.Serving:
-		return ""
-	case k.Role.Holds:
-		return "the fence is strict: " + grantor + " has granted the write lease until " + w.Stamp(k.Role.Until) + ", renewed every second"
-	case k.Role.Until.IsZero():
-		return "CLIENT WRITES ARE REJECTED: the fence is strict, and " + grantor + " has not granted the write lease" + remedy
-	}
-	return "CLIENT WRITES ARE REJECTED since " + w.Stamp(k.Role.Until) + ": the fence is strict, and " + grantor + " has not granted the write lease" + remedy
-}
-
-// credentialsText says that the other cluster does not let this one's nodes in.
-func credentialsText(k admin.Link) string {
-	if k.CredentialsRefused == "" {
-		return ""
-	}
-	return "CREDENTIALS ARE REFUSED by " + k.Remote + ", so resyncs and switchovers fail, and this cluster would not " +
-		"learn of a failover: " + k.CredentialsRefused
+	return "the fence is strict: " + grantor + " has granted the write lease until " + w.Stamp(k.Role.Until) + ", renewed every second"
 }
 
 // behindMS is the lag from which on a link is said to be behind. One that goes by consistent points is so by a cut and a step in any case.
@@ -110,7 +80,7 @@ func (w Wording) pointText(k admin.Link) string {
 // HeldBack names the partition that is behind, and why: none where all run and keep up.
 func HeldBack(k admin.Link, s *admin.LinkSide) string {
 	w := s.Worst
-	if w == nil || OnlyThrottled(s) || w.State == admin.LinkPaused || w.State == admin.LinkRunning && w.LagMS < behindMS(k) {
+	if w == nil || linkverdict.OnlyThrottled(s) || w.State == admin.LinkPaused || w.State == admin.LinkRunning && w.LagMS < behindMS(k) {
 		return "-"
 	}
 	text := "partition " + strconv.Itoa(int(w.Partition))

@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"fmt"
 	"net/http"
 	"os"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
 
 func TestHealthy(t *testing.T) {
@@ -65,6 +67,31 @@ func TestOutagesComeFirst(t *testing.T) {
 		api.sample.health = admin.Health{Outages: []admin.Outage{}, Problems: []string{"node 3 is dead"}}
 	})
 	p.see(".page > .outage.warn:first-child", "The cluster is degraded", "Node 3 is dead")
+}
+
+func TestWarningsWritersAndFailovers(t *testing.T) {
+	s := healthySample()
+	const witness = "rome cannot take over: a failover needs the witness, and it cannot be asked"
+	for i := range 7 {
+		s.health.Warnings = append(s.health.Warnings, fmt.Sprintf("link l%d: %s", i, witness))
+	}
+	s.protection.Flows[2].Also = []admin.Finding{{Code: linkverdict.NotAutomatic, Severity: linkverdict.Warning.String(), What: witness}}
+	for i := range 2 {
+		d := &s.protection.Flows[i].Diagnosis
+		d.Writers, d.Code, d.Stage, d.Since = []string{"rome"}, linkverdict.FailedOver, "apply", ago(time.Hour)
+		d.What, d.Fix = "cluster rome has taken over", "pegasus link failback orders"
+	}
+	p := open(t, serve(t, s).url)
+	p.see(".warnings", "7 warnings", "Link l0: "+witness, "Link l6")
+	p.see(".failover", "Failover of table orders, at 2026-12-01 09:15:00", "Cluster rome has taken over", "pegasus link failback orders")
+	p.want(".failover", 1)
+	p.see(`[data-table="orders"]`, "writer: rome")
+	p.see(`[data-table="users"]`, "writer: paris")
+	p.shoot("")
+
+	p.visit("links")
+	p.see("main", "Failover of table orders", "Needs attention", "needs the witness", "Writer")
+	p.want("main .badge.good", 0)
 }
 
 func TestPickingATimeGivesTheCommand(t *testing.T) {

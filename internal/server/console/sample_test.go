@@ -206,7 +206,7 @@ func (s *sample) addFlow(table, from, to string) {
 		}
 	}
 	s.protection.Flows = append(s.protection.Flows, admin.Flow{
-		Diagnosis: admin.Diagnosis{Link: table, From: from, To: to, What: "every stage keeps up", LagMS: 900},
+		Diagnosis: admin.Diagnosis{Link: table, From: from, To: to, What: "every stage keeps up", LagMS: 900, Writers: []string{"paris"}},
 		Table:     table, Out: side(), In: side(), Notes: []string{},
 	})
 }

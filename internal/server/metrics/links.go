@@ -7,6 +7,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
 
 // linkLabels name one partition of one side of a link: on the side "out" a stream and a partition here, on the side "in" a link and a partition
@@ -27,6 +29,26 @@ var (
 var linkRole = gauge("pegasus_link_role_seconds", "Seconds left on the write lease granted by the remote cluster (fence: strict only). Writes are rejected when it is negative. Reported by the control plane leader only.", "link")
 
 var linkAutomatic = gauge("pegasus_link_automatic_failover", "1 for the state of a link with a witness: ready, leased, not-ready, failing-over, refused or failed-over. Reported by the control plane leader only.", "link", "state")
+
+var linkFinding = gauge("pegasus_link_finding", "1 for each finding about a link, as in pegasus link status. The severity is notice, warning, blocked or critical. Reported by the control plane leader only.", "link", "code", "severity")
+
+// Findings shows what is wrong with a cluster's links.
+func Findings(links func() []admin.Link) prometheus.Collector {
+	return collector{
+		metrics: []metric{linkFinding},
+		collect: func(ch chan<- prometheus.Metric) {
+			found := map[[3]string]bool{}
+			for _, d := range linkverdict.Judge(&linkverdict.Site{Links: links()}, nil, nil) {
+				for _, f := range d.Findings {
+					found[[3]string{d.Near.Name, f.Code, f.Severity.String()}] = true
+				}
+			}
+			for labels := range found {
+				send(ch, linkFinding, 1, labels[:]...)
+			}
+		},
+	}
+}
 
 // Automatic shows the state of automatic failover, by link.
 func Automatic(states func() map[string]string) prometheus.Collector {

@@ -6,14 +6,14 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // StateText is the state of the worst partition, and how many of them are not running where only some are.
 // A side that runs at the rate of a Kafka quota is "throttled".
 func StateText(s *admin.LinkSide) string {
-	if diagnosis.OnlyThrottled(s) {
+	if linkverdict.OnlyThrottled(s) {
 		return "throttled"
 	}
 	if n := s.States[s.State]; n > 0 && n < s.Partitions {

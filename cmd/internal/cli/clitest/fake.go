@@ -201,7 +201,7 @@ func (f *Fake) RebuildMeta(_ context.Context, plan admin.Rebuild) error {
 	return f.note("rebuild %s", plan.Addr)
 }
 
-func (f *Fake) Links(context.Context) ([]admin.Link, error) { return f.LinkList, nil }
+func (f *Fake) Links(context.Context) ([]admin.Link, error) { return slices.Clone(f.LinkList), nil }
 
 func (f *Fake) Link(_ context.Context, name string) (admin.Link, error) {
 	for _, k := range f.LinkList {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/config"
@@ -17,7 +19,7 @@ func NewSites(names ...string) Sites {
 	sites := Sites{}
 	for i, name := range names {
 		f := NewFake()
-		f.ClusterInfo.Name, f.ClusterInfo.ID = name, uint8(i+1)
+		f.ClusterInfo.Name, f.ClusterInfo.ID, f.JobList = name, uint8(i+1), nil
 		for j, other := range names {
 			if j != i {
 				f.RemoteList = append(f.RemoteList, admin.Remote{Name: other, ID: uint8(j + 1), Meta: []string{other + ":1"}})
@@ -36,9 +38,18 @@ func (s Sites) At(metas []string) (app.Cluster, error) {
 	return nil, admin.ErrUnreachable
 }
 
-// Run carries out a command line at a cluster.
-func (s Sites) Run(at, line string) Result {
+// Run carries out a command line at a cluster. It builds only one group of commands, which is much faster.
+func (s Sites) Run(at string, group func(*app.App) *cobra.Command, line string) Result {
 	return run(context.Background(), "", line+" --meta "+at+":1", func(a *app.App) {
+		a.Root = func(a *app.App) *cobra.Command {
+			root := &cobra.Command{
+				SilenceErrors: true, SilenceUsage: true,
+				PersistentPreRunE: func(cmd *cobra.Command, _ []string) error { return a.Begin(cmd) },
+			}
+			config.AddFlags(root.PersistentFlags(), config.DefaultClient())
+			root.AddCommand(group(a))
+			return root
+		}
 		a.Connect = func(keys config.ClientKeys) (app.Cluster, error) { return s.At(keys.Meta) }
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 	"github.com/pegasuskv/pegasus/internal/text/errtext"
 )
 
@@ -152,8 +153,8 @@ func newClusterHealthCmd(a *app.App) *cobra.Command {
 		Long: `Probe every node, and check that every partition and the control plane have all their
 replicas up and caught up. Exits with status 10 if not. Outages come first, with their cause and the
 command to run next. A table whose envs deny requests, and a link, feed or archive that lags, are named
-but do not change the status. With --wait, the check is repeated until the cluster is healthy or the
-time is over.`,
+but do not change the status. A linked table with two writers, with none, or without its write lease
+does. With --wait, the nodes are probed until they are healthy or the time is over.`,
 		Example: "  pegasus cluster health\n  pegasus cluster health --wait 30s",
 		Args:    cobra.NoArgs,
 		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
@@ -161,7 +162,7 @@ time is over.`,
 			if err != nil {
 				return withoutControlPlane(ctx, a, c, err)
 			}
-			health := survey.Explain(ctx, c)
+			health := diagnosis.Health(ctx, survey, c)
 			if err := a.Out.Print(healthView{health}); err != nil {
 				return err
 			}

@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 	"github.com/pegasuskv/pegasus/internal/text/redact"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -115,7 +116,7 @@ func (b *bundle) collect(ctx context.Context, c app.Cluster, metas []string, pro
 			if err != nil {
 				return nil, err
 			}
-			return survey.Explain(ctx, c), nil
+			return diagnosis.Health(ctx, survey, c), nil
 		},
 		"info":       func(ctx context.Context) (any, error) { return c.Info(ctx) },
 		"nodes":      func(ctx context.Context) (any, error) { return c.Nodes(ctx) },

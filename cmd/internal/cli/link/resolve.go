@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
 
 func newLinkResolveCmd(a *app.App) *cobra.Command {
@@ -112,7 +112,7 @@ func printChoices(a *app.App, list statusList) {
 		switch {
 		case k.In == nil:
 		case k.In.States[metaapi.LinkDiverged] > 0:
-			fmt.Fprintf(a.Stdout, "\n%s: %s\n", k.Name, diagnosis.DivergedChoices(k, a.Client.Meta))
+			fmt.Fprintf(a.Stdout, "\n%s: %s\n", k.Name, linkverdict.DivergedChoices(k, linkverdict.MetaFlag(a.Client.Meta)))
 		case k.In.States[admin.LinkPeerDiverged] > 0:
 			fmt.Fprintf(a.Stdout, "\n%s: waits for a decision at %s. For the choices: pegasus link why %s\n", k.Name, k.Remote, k.Name)
 		}

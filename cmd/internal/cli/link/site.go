@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -230,7 +230,7 @@ run pegasus site failback.
 
 func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 	for _, k := range s.links {
-		if diagnosis.WritesRefused(k) {
+		if linkverdict.WritesRefused(k) {
 			fmt.Fprintf(s.a.Stderr, "link %s writes here, and its strict fence refuses writes without cluster %s: see pegasus link why %[1]s\n", k.Name, s.peer.Name)
 		} else if a := k.Automatic; a != nil && a.Unconfirmable != "" && s.dryRun && !k.Writable() {
 			fmt.Fprintf(s.a.Stderr, "the failover of link %s would be REFUSED: it needs the witness, and %s\n", k.Name, a.Unconfirmable)

@@ -12,7 +12,9 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker/readiness"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
 
 // readinessView is what `pegasus site status` prints.
@@ -20,25 +22,18 @@ type readinessView struct{ readiness.Report }
 
 func (v readinessView) Table() render.Table {
 	t := render.Table{Columns: []string{"LINK", "TABLE", "WRITER", "STANDBY", "CAN TAKE OVER", "LAG", "AUTOMATIC"}, Right: []int{5}}
-	var notes, order []string
-	about := map[string][]string{}
+	var problems linkverdict.Digest
 	for _, k := range v.Links {
 		lag := "-"
 		if k.LagMS > 0 {
 			lag = (time.Duration(k.LagMS) * time.Millisecond).Round(100 * time.Millisecond).String()
 		}
 		t.Rows = append(t.Rows, []string{k.Link, k.Table, k.Writer, k.Standby, k.TakeOver, lag, cmp.Or(k.Automatic, "no witness")})
-		for _, text := range k.Problems {
-			if about[text] == nil {
-				order = append(order, text)
-			}
-			about[text] = append(about[text], k.Link)
+		for _, text := range k.Summaries {
+			problems.Add(k.Link, text)
 		}
 	}
-	for _, text := range order {
-		names := slices.Compact(about[text])
-		notes = append(notes, someNames(names)+": "+strings.Replace(text, "link why LINK", "link why "+readiness.Word(names[0]), 1))
-	}
+	notes := problems.Lines()
 	for _, d := range v.Differences {
 		notes = append(notes, d.Kind+": "+d.What+"\n  fix: "+d.Fix)
 	}
@@ -56,10 +51,11 @@ func newSiteStatusCmd(a *app.App) *cobra.Command {
 		Long: `Show whether the standby of each link could take over now, how far it lags, and whether that would
 be automatic. Links copy only rows, so the command also lists what applications would miss there: tables
 without a link, envs, grants, tokens, backup schedules, log archives and change feeds. Each comes with
-the command that fixes it.
+the command that fixes it. Access that only the standby still allows is listed too.
 
 The verdict is yes, partly, no or unknown. It is partly if the rows are there and something else is
-missing, or if a link's witness would not fail over. Anything but yes exits with status 10. Use --ignore
+missing, if a link's witness would not fail over, or if the tables would not move together. It is no for
+a table with two writers or none. Anything but yes exits with status 10. Use --ignore
 for differences that you intend. Grants are compared only if you may read them at both clusters.`,
 		Example: "  pegasus site status\n  pegasus site status --group shop --ignore schedules",
 		Args:    cobra.NoArgs,
@@ -85,10 +81,18 @@ for differences that you intend. Grants are compared only if you may read them a
 			return fmt.Errorf("cluster %s: %w", peer.Name, err)
 		}
 		defer far.Close()
+		all, err := c.Links(ctx)
+		if err != nil {
+			return err
+		}
+		third, err := askSites(ctx, a, c, slices.DeleteFunc(sharingTables(all, list), func(k admin.Link) bool { return k.Remote == peer.Name }), "")
+		if err != nil {
+			return err
+		}
 		r := readiness.Check(ctx, readiness.Query{
-			Here:  readiness.Site{Name: info.Name, Flag: addressing(a, info.Name, a.Client.Meta), Control: c},
-			There: readiness.Site{Name: peer.Name, Flag: addressing(a, peer.Name, peer.Meta), Control: far},
-			Links: list, OnlyLinked: selected.group != "", Ignore: *ignore,
+			Here:  readiness.Site{Name: info.Name, ID: info.ID, Flag: a.Addressing(info.Name, a.Client.Meta), Control: c},
+			There: readiness.Site{Name: peer.Name, ID: peer.ID, Flag: a.Addressing(peer.Name, peer.Meta), Control: far},
+			Third: third, Links: list, OnlyLinked: selected.group != "", Ignore: *ignore,
 		})
 		if err := a.Out.Print(readinessView{r}); err != nil || r.TakeOver == readiness.Yes {
 			return err
@@ -97,6 +101,3 @@ for differences that you intend. Grants are compared only if you may read them a
 	})
 	return cmd
 }
-
-// addressing returns the flag that selects a cluster in a suggested command.
-func addressing(a *app.App, name string, metas []string) string { return a.Addressing(name, metas) }

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/text/units"
@@ -64,7 +65,7 @@ func (l statusList) Table() render.Table {
 
 // linkRemarks say what holds a side back, who paused it, and what went wrong last. They may be long, and have lines of their own.
 func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
-	if text := diagnosis.Throttled(s); text != "" {
+	if text := linkverdict.Throttled(s); text != "" {
 		list = append(list, text)
 	}
 	if text := diagnosis.HeldBack(k, s); text != "-" {
@@ -77,29 +78,6 @@ func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
 		list = append(list, "last error: "+text)
 	}
 	return list
-}
-
-// healthy says whether nothing but pauses holds the links back.
-func (l statusList) healthy() bool {
-	for _, k := range l {
-		if diagnosis.WritesRefused(k) || k.CredentialsRefused != "" {
-			return false
-		}
-		for _, s := range []*admin.LinkSide{k.Out, k.In} {
-			if s == nil {
-				continue
-			}
-			for state, n := range s.States {
-				if n > 0 && state != admin.LinkRunning && state != admin.LinkPaused {
-					return false
-				}
-			}
-			if len(s.States) == 0 {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // linkDetail is what `pegasus link status LINK` prints.
@@ -175,8 +153,8 @@ current leaders started. RETENTION LEFT is how much more log the source can reta
 needs a resync. Notes show who paused a link, and its last error. A link that is throttled runs at
 the rate of a Kafka quota.
 
-Exits with status 10 if a link is neither running nor paused, or if fence: strict is rejecting
-client writes.`,
+Exits with status 10 if a link is neither running nor paused, if its credentials or timestamps
+are refused, or if its table has two writers, none, or no write lease.`,
 		Example: "  pegasus link status\n  pegasus link status users-to-rome -o json\n  pegasus link status --watch",
 		Args:    cobra.MaximumNArgs(1),
 	}
@@ -205,20 +183,48 @@ client writes.`,
 }
 
 func printStatus(ctx context.Context, a *app.App, c app.Cluster, name string) (healthy bool, err error) {
-	if name != "" {
-		k, err := findLink(ctx, c, name)
-		if err != nil {
-			return false, err
-		}
-		defer printChoices(a, statusList{k})
-		return statusList{k}.healthy(), a.Out.Print(linkDetail{k})
-	}
-	l, err := linksAndFeeds(ctx, c)
+	here, shown, err := ownSite(ctx, c, name)
 	if err != nil {
 		return false, err
 	}
-	defer printChoices(a, l)
-	return l.healthy(), a.Out.Print(l)
+	var worst linkverdict.Severity
+	var notes linkverdict.Digest
+	found := map[string][]admin.Finding{}
+	for _, d := range judgeLink(here, nil, name) {
+		worst = max(worst, d.Severity())
+		for _, f := range d.Findings {
+			if !slices.Contains(found[d.Near.Name], f.API()) {
+				found[d.Near.Name] = append(found[d.Near.Name], f.API())
+			}
+			if f.Severity >= linkverdict.Warning && !f.OfStream { // the table shows those
+				notes.Add(d.Near.Name, f.Summary)
+			}
+		}
+	}
+	for i := range shown {
+		shown[i].Findings = found[shown[i].Name]
+	}
+	var view render.Tabler = shown
+	if name != "" {
+		view = linkDetail{shown[0]}
+	}
+	if a.Out.Form == render.FormTable {
+		view = annotated{view, notes.Lines()}
+	}
+	defer printChoices(a, shown)
+	return worst < linkverdict.Blocked, a.Out.Print(view)
+}
+
+// annotated puts lines before the notes of a table.
+type annotated struct {
+	render.Tabler
+	lines []string
+}
+
+func (v annotated) Table() render.Table {
+	t := v.Tabler.Table()
+	t.Note = strings.TrimSpace(strings.Join(v.lines, "\n") + "\n" + t.Note)
+	return t
 }
 
 // watchStatus prints the status again and again. An interrupt is its regular end, and a cluster that does not answer is news as well.

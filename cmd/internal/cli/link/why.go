@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 )
 
@@ -43,8 +44,15 @@ func (v WhyView) Table() render.Table {
 		add(d.From+" to "+d.To, head+", lag "+lag)
 		add("  cause", d.What)
 		add("  fix", d.Fix)
+		for _, f := range d.Also {
+			add("  "+f.Severity, f.What)
+			if f.Fix != d.Fix {
+				add("  fix", f.Fix)
+			}
+		}
+		add("  writer", strings.Join(d.Writers, ", "))
 		var parts []string
-		for _, s := range diagnosis.Pipeline {
+		for _, s := range linkverdict.Pipeline {
 			if n, ok := d.Behind[s]; ok {
 				parts = append(parts, fmt.Sprintf("%s %d", s, n))
 			}
@@ -64,8 +72,8 @@ are reading the source's log, producing to Kafka, the brokers, fetching from the
 at the target. The command also reports a resync, a bulk load, and a source whose writes are
 rejected by fence: strict.
 
-It queries both clusters, if they are reachable, and Kafka from this machine. Exits with status 10
-if the link is blocked.`,
+It queries the clusters of the link's table, if they are reachable, and Kafka from this machine.
+Exits with status 10 if the link is blocked, or its table has two writers or none.`,
 		Example: "  pegasus link why users-to-rome",
 		Args:    cobra.ExactArgs(1),
 		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
@@ -86,31 +94,23 @@ if the link is blocked.`,
 	}
 }
 
-// why asks both clusters.
-func why(ctx context.Context, a *app.App, c app.Cluster, name string) (_ WhyView, err error) {
-	info, err := c.Info(ctx)
+// why asks all clusters that the link's table is linked with.
+func why(ctx context.Context, a *app.App, c app.Cluster, name string) (v WhyView, _ error) {
+	here, shown, err := ownSite(ctx, c, name)
 	if err != nil {
 		return nil, err
 	}
-	here, err := findLink(ctx, c, name)
+	here.Flag = linkverdict.MetaFlag(a.Client.Meta)
+	others, err := askSites(ctx, a, c, sharingTables(here.Links, shown), name)
 	if err != nil {
 		return nil, err
 	}
-	if here.Feed {
-		return WhyView{diagnosis.OfFeed(info.Name, a.Client.Meta, here)}, nil
-	}
-	far, err := remoteOf(ctx, c, here.RemoteID)
-	if err != nil {
-		return nil, err
-	}
-	there, asked := linkAt(ctx, a, far, name)
-	var v WhyView
-	near, other := diagnosis.End{Link: here, Cluster: info.Name, Metas: a.Client.Meta},
-		diagnosis.End{Link: there, Cluster: far.Name, Metas: far.Meta, Err: asked}
-	for source, target := range diagnosis.Directions(&near, &other) {
-		d := wording.Diagnose(source, target)
-		d.Broker = brokerFromHere(ctx, source.Link, target.Link)
-		v = append(v, d)
+	for _, d := range judgeLink(here, others, name) {
+		found := wording.Diagnose(d)
+		if !d.Near.Feed {
+			found.Broker = brokerFromHere(ctx, d.Source.Link, d.Target.Link)
+		}
+		v = append(v, found)
 	}
 	return v, nil
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/security"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 )
@@ -31,7 +32,7 @@ func TestRevocationsNameLinkedClusters(t *testing.T) {
 		sites["first"].Access, sites["behind"].Access, sites["unlinked"].Access = policy("users"), policy("third"), policy("users")
 		sites["clean"].Access.Revoked = []access.Certificate{{Serial: "ab", Principal: "leaver"}}
 		delete(sites, "down")
-		got := sites.Run("first", "security "+line)
+		got := sites.Run("first", security.Command, "security "+line)
 		if got.Code != app.ExitOK || strings.Count(got.Stderr, "linked cluster") != 2 ||
 			!strings.Contains(got.Stderr, "cluster behind, through "+through+": revoke it there too, with --meta behind:1") ||
 			!strings.Contains(got.Stderr, "cluster down, which cannot be asked") {

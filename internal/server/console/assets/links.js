@@ -1,11 +1,15 @@
 // Links and change feeds: the diagram, and the lag and diagnosis of each direction.
 
-/** @import {Context, Flow, LinkSide} from './types.js' */
+/** @import {Context, Flow, LinkSide, Tone} from './types.js' */
 import {h} from './dom.js';
 import {bytes, count, duration, sentence, stamp} from './format.js';
 import {lagChart, lagOf} from './lag.js';
 import {sitesDiagram} from './sites.js';
 import {badge, card, empty, fix} from './widgets.js';
+import {failovers, writerOf} from './writers.js';
+
+/** @type {Record<string, Tone>} by severity */
+const tones = {notice: 'plain', warning: 'warn'};
 
 /** @param {Context} context */
 export function linksPage({read}) {
@@ -19,7 +23,7 @@ export function linksPage({read}) {
     );
   }
   const blockedFirst = protection.flows.toSorted((a, b) => Number(!a.stage) - Number(!b.stage));
-  return [card('Sites', '', sitesDiagram(protection)), blockedFirst.map(flowCard)];
+  return [failovers(protection.flows), card('Sites', '', sitesDiagram(protection)), blockedFirst.map(flowCard)];
 }
 
 /** @param {Flow} flow */
@@ -30,9 +34,11 @@ function flowCard(flow) {
     .join(', ');
   const error = flow.stage ? newestError(flow) : undefined; // a link that keeps up has recovered from it
   const title = [flow.link, h('small', {}, `${flow.from} → ${flow.to} · table ${flow.table}`)];
+  const also = flow.also ?? [];
+  const flowing = also.some((f) => f.severity !== 'notice') ? badge('warn', 'Needs attention') : badge('good', 'Keeps up');
   return card(
     title,
-    flow.stage ? badge('bad', `Blocked at: ${flow.stage}`) : badge('good', 'Keeps up'),
+    flow.stage ? badge('bad', `Blocked at: ${flow.stage}`) : flowing,
     h(
       'div.flow',
       {},
@@ -47,9 +53,11 @@ function flowCard(flow) {
         {},
         h('p.cause', {}, sentence(flow.what)),
         fix(flow.fix),
+ also.map((f) => [h('p.finding', {}, badge(tones[f.severity] ?? 'bad', sentence(f.severity)), ' ', sentence(f.what)), f.fix !== flow.fix && fix(f.fix)]),
         h(
           'dl',
           {},
+!flow.feed && fact('Writer', writerOf(flow)),
           fact('Source', sideText(flow.out)),
           !flow.feed && fact('Target', sideText(flow.in)),
           fact('Backlog', backlog),

@@ -8,6 +8,16 @@ import {command, fix, here} from './widgets.js';
 const maxOutages = 5;
 
 /** @param {Health} health */
+export const warnings = ({warnings: all = []}) =>
+  all.length > 0 &&
+  h(
+    'section.notice.warnings.warn',
+    {},
+    h('strong', {}, plural(all.length, 'warning')),
+    h('ul', {tabindex: 0}, all.map((warning) => h('li', {}, sentence(warning)))),
+  );
+
+/** @param {Health} health */
 export function outages({outages: all, problems}) {
   if (all.length === 0) {
     return (

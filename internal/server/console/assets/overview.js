@@ -1,11 +1,12 @@
 // The first screen: outages, and what would be lost if the site were lost now. The server has judged
 // each table.
 
-/** @import {BackupFolder, Context, Copy, DataNode, Protection, TableProtection, Tone} from './types.js' */
+/** @import {BackupFolder, Context, Copy, DataNode, Flow, Protection, TableProtection, Tone} from './types.js' */
 import {h} from './dom.js';
 import {count, duration, plural, sentence, stamp} from './format.js';
-import {outages} from './outages.js';
+import {outages, warnings} from './outages.js';
 import {badge, card, cell, empty, fix, grid, here, muted} from './widgets.js';
+import {failovers, writerOf} from './writers.js';
 
 /** @type {Record<string, [Tone, string]>} */
 const statuses = {
@@ -22,7 +23,7 @@ const kinds = {link: 'link', source: 'read-only copy', archive: 'log archive', b
 /** @param {Context} context */
 export function overviewPage({read}) {
   const [health, protection, nodes] = [read('health'), read('protection'), read('nodes')?.nodes];
-  return [health && outages(health), protection && losses(protection, nodes)];
+  return [health && outages(health), protection && failovers(protection.flows), health && warnings(health), protection && losses(protection, nodes)];
 }
 
 /**
@@ -40,6 +41,7 @@ function losses(protection, nodes) {
       folders(protection.folders),
     ];
   }
+  const linked = new Map(protection.flows.filter((f) => !f.feed).map((f) => [f.table, f]));
   const columns = ['Table', 'Status', 'Would lose', 'Duplication lag', 'Restorable to', 'Last verified restore'];
   return [
     answer(protection),
@@ -49,7 +51,7 @@ function losses(protection, nodes) {
       'Worst first',
       grid(
         columns,
-        protection.tables.map((t) => tableRows(t, Date.parse(protection.at))),
+        protection.tables.map((t) => tableRows(t, Date.parse(protection.at), linked.get(t.table))),
       ),
     ),
     folders(protection.folders),
@@ -121,8 +123,9 @@ function tiles({tables, flows}, nodes = []) {
 /**
  * @param {TableProtection} t
  * @param {number} now
+ * @param {Flow | undefined} flow of any of its links
  */
-function tableRows(t, now) {
+function tableRows(t, now, flow) {
   const [tone, label] = statuses[t.status] ?? ['warn', t.status];
   const problems = t.problems.map((p) => h('li', {}, h('p', {}, sentence(p.what)), fix(p.fix)));
   const warnings = (t.recoverable ?? []).flatMap((r) => r.warnings ?? []);
@@ -131,7 +134,7 @@ function tableRows(t, now) {
     h(
       'tr',
       {'data-table': t.table, class: problems.length > 0 && 'continued'},
-      cell(h('a.name', {href: `#/backups/${encodeURIComponent(t.table)}`}, t.table)),
+      cell(h('a.name', {href: `#/backups/${encodeURIComponent(t.table)}`}, t.table), flow && `writer: ${writerOf(flow)}`),
       h('td', {}, badge(tone, label)),
       lossCell(t),
       duplicationCell(t),

@@ -1,7 +1,6 @@
-package diagnosis
+package linkverdict
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -25,37 +24,19 @@ var Pipeline = []string{stageLog, stageProduce, stageFetch, stageApply}
 // enoughLagMS is the lag up to which a link keeps up: an idle one has about a second, and reports are a second old.
 const enoughLagMS = 3000
 
-// diagnose names the stage that holds one direction up. out is the side that publishes and in the one that receives, nil where a cluster cannot be
-// asked.
-func diagnose(out, in *admin.LinkSide) (d admin.Diagnosis) {
-	for _, s := range []*admin.LinkSide{out, in} {
-		if s == nil || s.Worst == nil || s.State == admin.LinkRunning {
-			continue
+// slowStage names the stage that makes a running direction lag, if the reports show it.
+func (d *Direction) slowStage() admin.Diagnosis {
+	out, in := d.Source.Out, d.Target.In
+	switch quota, throttled := ofQuota(out, in); {
+	case throttled:
+		return quota
+	case d.Source.Feed && out.Worst != nil:
+		return admin.Diagnosis{
+			Stage: stageProduce, What: fmt.Sprintf("partition %d publishes more slowly than it is written", out.Worst.Partition),
+			Fix: "raise the feed's rate_bytes or batch_bytes, and check the brokers' load and the network to them",
 		}
-		if s.State == admin.LinkPaused {
-			d.Stage, d.What, d.Fix = stageLog, "the link is paused: "+s.Paused, "pegasus link resume {link} --meta {source}"
-			if s == in {
-				d.Stage, d.Fix = stageApply, "pegasus link resume {link} --meta {target}"
-			}
-		} else {
-			cure := cureOf(s.Worst)
-			d.Stage, d.What, d.Fix = cmp.Or(cure.stage, stageApply), fmt.Sprintf("partition %d is %s: %s", s.Worst.Partition, s.State, s.Worst.Why), cure.Fix
-		}
-		if s.LastError != nil && s.LastError.Discarded {
-			d.What += "; the log was discarded meanwhile, so a resync will follow"
-		}
-		d.LagMS = s.LagMS
-		return d
-	}
-	if d, ok := ofQuota(out, in); ok {
-		return d
-	}
-	if in == nil || out == nil {
-		d.What = "one cluster is unreachable, so this diagnosis covers only the other"
-		if in != nil {
-			d.LagMS = in.LagMS
-		}
-		return d
+	case out == nil || in == nil || in.Worst == nil:
+		return admin.Diagnosis{What: "the link lags, and the slow stage is unknown without the reports of both clusters"}
 	}
 	return slowest(out, in)
 }
@@ -67,10 +48,6 @@ func NeedsReports(in *admin.LinkSide) bool {
 
 // slowest compares how far each stage of the partition has come that is furthest behind.
 func slowest(out, in *admin.LinkSide) (d admin.Diagnosis) {
-	if d.LagMS = in.LagMS; in.Worst == nil || d.LagMS < enoughLagMS {
-		d.What = "every stage keeps up"
-		return d
-	}
 	var from *admin.LinkReport
 	for i := range out.Reports {
 		if out.Reports[i].Partition == in.Worst.Partition {

@@ -1,14 +1,36 @@
-package diagnosis
+package linkverdict
 
 import (
-	"errors"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
+
+// oneWay judges a link from a to b at b, after plant has changed it.
+func oneWay(plant func(source, target *admin.Link, a *Site)) *Direction {
+	a := &Site{Name: "a", Links: []admin.Link{{
+		LinkPart: admin.LinkPart{Remote: "b", Stream: &admin.LinkStream{}}, Out: &admin.LinkSide{State: admin.LinkRunning},
+	}}}
+	b := &Site{Name: "b", Links: []admin.Link{{
+		LinkPart: admin.LinkPart{Remote: "a", Inbound: &admin.LinkInbound{}, ReadOnly: "a target"},
+		In:       &admin.LinkSide{State: admin.LinkRunning, LagMS: 2000, Worst: &admin.LinkReport{}},
+	}}}
+	plant(&a.Links[0], &b.Links[0], a)
+	return Judge(b, []*Site{a}, nil)[0]
+}
+
+// diagnose returns the first finding about two sides, or the zero one.
+func diagnose(out, in *admin.LinkSide) Finding {
+	return append(oneWay(func(source, target *admin.Link, _ *Site) { source.Out, target.In = out, in }).Findings, Finding{})[0]
+}
+
+func cureOf(r *admin.LinkReport) Finding {
+	return diagnose(&admin.LinkSide{State: admin.LinkRunning}, &admin.LinkSide{State: r.State, Worst: r})
+}
 
 // The slow stage is the one before which most entries wait, unless a state says it outright.
 func TestDiagnose(t *testing.T) {
@@ -37,10 +59,9 @@ func TestDiagnose(t *testing.T) {
 		"a load is carried":    {out(10, 10, 10), side("loading", admin.LinkReport{Why: "the bulk load from hdfs://"}), stageLoad, "bulkload status"},
 		"paused there":         {out(10, 10, 10), side(admin.LinkPaused, admin.LinkReport{}), stageApply, "resume"},
 		"a word from later":    {out(10, 10, 10), side("bored", admin.LinkReport{}), stageApply, ""},
-		"no answer":            {nil, in(1, 1), "", ""},
-		"no answers":           {nil, nil, "", ""},
+		"no table":             {nil, in(1, 1), stageLog, "cluster health"},
 	} {
-		if d := diagnose(c.out, c.in); d.Stage != c.stage || !strings.Contains(d.Fix, c.fix) || d.What == "" {
+		if d := diagnose(c.out, c.in); d.Stage != c.stage || !strings.Contains(d.Fix, c.fix) {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}
@@ -70,57 +91,42 @@ func TestOnlyASplitIsWaitedFor(t *testing.T) {
 }
 
 func TestWaitingForACutIsNoBacklog(t *testing.T) {
-	for lagMS, stage := range map[int64]string{59_000: "", 100_000: stageApply} {
-		report := admin.LinkReport{State: admin.LinkRunning, Index: 10, ReadIndex: 70, LagMS: lagMS}
-		source := End{Link: admin.Link{
-			Out: &admin.LinkSide{State: admin.LinkRunning, Reports: []admin.LinkReport{{Index: 70}}},
-		}}
-		target := End{Link: admin.Link{
-			Point: &admin.Point{},
-			In:    &admin.LinkSide{State: admin.LinkRunning, LagMS: lagMS, Worst: &report},
-		}}
-		source.Stream, target.Inbound = &admin.LinkStream{CutEveryMS: 60_000}, &admin.LinkInbound{Points: true}
-		if d := (Wording{}).Diagnose(&source, &target); d.Stage != stage {
-			t.Errorf("lag of %d ms: %+v", lagMS, d)
-		}
-		if note := HeldBack(target.Link, target.In); !strings.Contains(note, "cut_every") {
-			t.Errorf("lag of %d ms: %s", lagMS, note)
+	for lagMS, want := range map[int64]Severity{59_000: 0, 100_000: Warning} {
+		d := oneWay(func(source, target *admin.Link, _ *Site) {
+			source.Stream.CutEveryMS, target.Spec = 60_000, []byte(`{"cut_every":"1m0s"}`)
+			target.Point, target.In.LagMS = &admin.Point{At: time.Unix(1, 0)}, lagMS
+		})
+		if alone := Judge(d.Near.site, nil, nil)[0]; d.Severity() != want || alone.Severity() != want {
+			t.Errorf("lag of %d ms: %+v, and without the source %+v", lagMS, d.Findings, alone.Findings)
 		}
 	}
 }
 
 func TestDiagnoseConsistentLink(t *testing.T) {
-	for name, c := range map[string]struct {
-		plant func(source, target *End)
-		fix   string
-	}{
-		"healthy":                  {func(_, _ *End) {}, ""},
-		"the source takes no cuts": {func(source, _ *End) { source.Stream.CutEveryMS = 0 }, applyAll},
-		"a failover waits": {func(_, target *End) {
-			target.GivenUp, target.Point.Ending = "ann", true
-		}, "mode: fresh in the file"},
-		"the source is lost during a sync": {func(source, target *End) {
-			*source = End{Err: errors.New("connection refused")}
-			target.In.State, target.In.Worst.State = "seeding", "seeding"
-		}, "start cluster"},
+	for fix, plant := range map[string]func(source, target *admin.Link, a *Site){
+		"":                        func(_, _ *admin.Link, _ *Site) {},
+		applyAll:                  func(source, _ *admin.Link, _ *Site) { source.Stream.CutEveryMS = 0 },
+		"mode: fresh in the file": func(_, target *admin.Link, _ *Site) { target.GivenUp, target.Point.Ending = "ann", true },
+		"start cluster":           func(_, target *admin.Link, a *Site) { a.Err, target.In.State = admin.ErrUnreachable, "seeding" },
 	} {
-		source := End{Link: admin.Link{Out: &admin.LinkSide{State: admin.LinkRunning}}}
-		target := End{Link: admin.Link{
-			Point: &admin.Point{},
-			In:    &admin.LinkSide{State: admin.LinkRunning, LagMS: 2000, Worst: &admin.LinkReport{}},
-		}}
-		source.Stream, target.Inbound = &admin.LinkStream{CutEveryMS: 1000}, &admin.LinkInbound{Points: true}
-		c.plant(&source, &target)
-		if d := (Wording{}).Diagnose(&source, &target); (d.Stage == "") != (c.fix == "") || !strings.Contains(d.Fix, c.fix) {
-			t.Errorf("%s: %+v", name, d)
+		f := oneWay(func(source, target *admin.Link, a *Site) {
+			source.Stream.CutEveryMS, target.Point = 1000, &admin.Point{}
+			plant(source, target, a)
+		}).HoldUp()
+		if (f.Stage == "") != (fix == "") || !strings.Contains(f.Fix, fix) {
+			t.Errorf("%+v, want %q", f, fix)
 		}
 	}
 }
 
-func TestBacklogIsNotBlamedOnTheSource(t *testing.T) {
-	in := &admin.LinkSide{Worst: &admin.LinkReport{State: admin.LinkRunning, LagMS: 60_000, QueuedBytes: 1 << 20}}
-	if note := HeldBack(admin.Link{In: in}, in); !strings.Contains(note, "backlog") {
-		t.Error(note)
+func TestNoLagIsInvented(t *testing.T) {
+	for in, unknown := range map[*admin.LinkSide]bool{
+		nil: true, {State: admin.LinkUnreported}: true, {State: admin.LinkRunning, Reached: time.Unix(1, 0)}: false,
+	} {
+		d := oneWay(func(source, target *admin.Link, _ *Site) { source.Out.Reached, target.In = time.Unix(1, 0), in })
+		if d.LagUnknown != unknown {
+			t.Errorf("%+v: unknown is %t", in, d.LagUnknown)
+		}
 	}
 }
 

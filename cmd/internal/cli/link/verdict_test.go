@@ -1,0 +1,236 @@
+package link_test
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/cluster"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linker/readiness"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/protection"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+)
+
+var update = flag.Bool("update", false, "rewrite testdata/verdicts.txt")
+
+// topology is the clusters a, b and c. The commands run at a, and ask about its link ab.
+type topology struct{ clitest.Sites }
+
+func sideIn(state string) *admin.LinkSide {
+	return &admin.LinkSide{State: state, States: map[string]int{state: 1}, LagMS: 500, Reached: time.Now(), Worst: &admin.LinkReport{State: state}}
+}
+
+func newTopology(a, b admin.SiteRole) topology {
+	x := topology{clitest.NewSites("a", "b", "c")}
+	x.link("ab", "users", a, b)
+	return x
+}
+
+// link adds a standby link between the clusters that its name begins with.
+func (x topology) link(name, table string, roles ...admin.SiteRole) {
+	for i, role := range roles {
+		here, remote, peer := x.Sites[name[i:i+1]], x.Sites[name[1-i:2-i]].ClusterInfo, roles[1-i]
+		k := admin.Link{
+			LinkPart: admin.LinkPart{
+				Name: name, Table: table, Remote: remote.Name, Stream: &admin.LinkStream{}, Inbound: &admin.LinkInbound{}, ReadOnly: []string{"", "a standby"}[i],
+			},
+			TableID: map[string]int32{"users": 2}[table], RemoteID: remote.ID, Out: sideIn(admin.LinkRunning), In: sideIn(admin.LinkRunning),
+			TableRole: &admin.TableRole{Role: role, Peer: peer}, AwaitsFailback: role == admin.RoleAwaitsFailback,
+		}
+		if role == admin.RolePromoting || role == admin.RoleWriter && peer == admin.RoleAwaitsFailback {
+			k.GivenUp = "lost"
+		}
+		here.LinkList = append(here.LinkList, k)
+	}
+}
+
+// ab returns the two ends of that link.
+func (x topology) ab() (a, b *admin.Link) {
+	return &x.Sites["a"].LinkList[0], &x.Sites["b"].LinkList[0]
+}
+
+// unscheduled is a cluster without backups.
+type unscheduled struct{ *clitest.Fake }
+
+func (unscheduled) Schedules(context.Context) ([]admin.Schedule, error) { return nil, nil }
+
+// protection is what the control plane of a would answer.
+func (x topology) protection(t *testing.T) admin.Protection {
+	never := func() map[string]time.Time { return nil }
+	m := protection.New(protection.Options{
+		Control: func() protection.Control { return unscheduled{x.Sites["a"]} }, BackupFolders: never, Verified: never,
+		Dial: func(r admin.Remote) (protection.Peer, error) { return x.At(r.Meta) },
+	})
+	var running sync.WaitGroup
+	defer running.Wait()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	running.Go(func() { m.Run(ctx) })
+	p, err := m.Protection(ctx)
+	testenv.Must(t, err)
+	return p
+}
+
+// verdicts runs link status, link why, site status, cluster health and cluster protection. codes are
+// those that site status shows.
+func (x topology) verdicts(t *testing.T) (verdicts, codes string) {
+	run := func(group func(*app.App) *cobra.Command, line string, into any) int {
+		got := x.Run("a", group, line+" -o json")
+		if err := json.Unmarshal([]byte(got.Stdout), into); err != nil {
+			t.Fatalf("%s: %+v", line, got)
+		}
+		return got.Code
+	}
+	var site readiness.Report
+	var health admin.Health
+	var p admin.Protection
+	x.Sites["a"].Protections = []admin.Protection{x.protection(t)}
+	status, why := run(link.Command, "link status ab", new(any)), run(link.Command, "link why ab", new(any))
+	if (run(link.SiteCommand, "site status --peer b --ignore schedules", &site) == app.ExitOK) != (site.TakeOver == readiness.Yes) ||
+		(run(cluster.Command, "cluster health", &health) == app.ExitOK) != health.Healthy ||
+		(run(cluster.Command, "cluster protection", &p) == app.ExitOK) != (p.Tables[0].Status == admin.Protected) {
+		t.Errorf("an exit status contradicts its output: %+v, %+v, %+v", site, health, p)
+	}
+	healthy := "healthy"
+	if !health.Healthy {
+		healthy = "unhealthy"
+	} else if len(health.Warnings) > 0 {
+		healthy = "warns"
+	}
+	var all []string
+	for _, k := range site.Links {
+		all = append(all, k.Codes...)
+	}
+	slices.Sort(all)
+	return fmt.Sprintf("%d %d %s %s %s", status, why, site.TakeOver, healthy, p.Tables[0].Status), strings.Join(slices.Compact(all), ",")
+}
+
+//suite:norace
+func TestEveryStateAndPairOfRoles(t *testing.T) {
+	testenv.Slow(t)
+	roles := []admin.SiteRole{
+		admin.RoleWriter, admin.RoleStandby, admin.RolePromoting, admin.RoleDraining, admin.RoleRedirecting, admin.RoleAwaitsFailback,
+	}
+	ofPublishers := []string{"waiting", "failing", "catching-up", "backfilling", "stopped"}
+	got := "# The roles here and at the peer. Below them: the exit statuses of link status and link why, the verdicts of\n" +
+		"# site status, cluster health and cluster protection, and the states of both ends that lead to them.\n"
+	for _, here := range roles {
+		for _, there := range roles {
+			states := map[string][]string{}
+			for _, state := range append(slices.Sorted(maps.Keys(linkverdict.States)), "of-a-newer-release") {
+				x := newTopology(here, there)
+				if a, b := x.ab(); slices.Contains(ofPublishers, state) {
+					a.Out, b.Out = sideIn(state), sideIn(state)
+				} else {
+					a.In, b.In = sideIn(state), sideIn(state)
+				}
+				verdicts, _ := x.verdicts(t)
+				states[verdicts] = append(states[verdicts], state)
+				oneWriter := (here == admin.RoleWriter) != (there == admin.RoleWriter)
+				if strings.Contains(verdicts, readiness.Yes) && (!oneWriter || state != admin.LinkRunning) {
+					t.Errorf("%s and %s, %s: %s", here, there, state, verdicts)
+				}
+			}
+			got += fmt.Sprintf("\n%s, %s\n", here, there)
+			for _, verdicts := range slices.Sorted(maps.Keys(states)) {
+				got += fmt.Sprintf("  %-36s %s\n", verdicts, strings.Join(states[verdicts], " "))
+			}
+		}
+	}
+	const golden = "testdata/verdicts.txt"
+	if *update {
+		testenv.Must(t, os.WriteFile(golden, []byte(got), 0o644))
+	}
+	if want, err := os.ReadFile(golden); err != nil || string(want) != got {
+		t.Errorf("the verdicts differ from %s (%v): run this test with -update, and review git diff", golden, err)
+	}
+}
+
+func TestVerdictsOnSetUps(t *testing.T) {
+	const writer, standby, green = admin.RoleWriter, admin.RoleStandby, "0 0 yes healthy protected"
+	mesh := func(x topology, a, b *admin.Link, third admin.SiteRole) {
+		x.link("ca", "users", third, a.SiteRole())
+		x.link("cb", "users", third, b.SiteRole())
+	}
+	witness := &admin.LinkWitness{Name: "w", ID: "w"}
+	for name, c := range map[string]struct {
+		a, b  admin.SiteRole
+		plant func(x topology, a, b *admin.Link)
+		want  string
+	}{
+		"one writer":    {writer, standby, nil, green},
+		"two writers":   {writer, writer, nil, "10 10 no unhealthy at-risk two-writers"},
+		"no writer":     {standby, standby, nil, "10 10 no unhealthy at-risk no-writer"},
+		"failed over":   {writer, admin.RoleAwaitsFailback, nil, "0 10 no warns at-risk failed-over"},
+		"active-active": {writer, writer, func(_ topology, a, b *admin.Link) { a.Spec, b.ReadOnly = []byte(`{"direction":"both"}`), "" }, green},
+		"a clock 48 hours ahead": {writer, standby, func(_ topology, a, _ *admin.Link) {
+			a.ClockAheadMS, a.ClockRefused = (48 * time.Hour).Milliseconds(), true
+		}, "10 10 no warns at-risk clock-ahead"},
+		"no write lease": {writer, standby, func(_ topology, a, _ *admin.Link) { a.Role = &admin.Role{Serving: true} }, "10 10 partly unhealthy at-risk lease-lapsed"},
+		"a dead witness": {standby, writer, func(_ topology, a, _ *admin.Link) {
+			a.Automatic = &admin.Automatic{State: admin.AutoNotReady, Unconfirmable: "it cannot be asked"}
+		}, "0 0 no warns protected not-automatic"},
+		"one link lacks the witness": {writer, standby, func(x topology, a, b *admin.Link) {
+			a.Witness, b.Witness = witness, witness
+			x.link("ab2", "carts", writer, standby)
+		}, "0 0 partly warns protected witness-missing"},
+		"writers at different sites": {writer, standby, func(x topology, _, _ *admin.Link) {
+			x.link("ab2", "carts", standby, writer)
+		}, "0 0 partly healthy protected writers-apart"},
+		"two writers before an upgrade": {standby, writer, func(_ topology, a, _ *admin.Link) {
+			a.TableRole.TwoWritersUntil = time.Unix(1, 0)
+		}, "0 0 partly warns protected had-two-writers"},
+		"a failover would be refused": {writer, standby, func(_ topology, _, b *admin.Link) {
+			b.TableRole.Risk = "c may take over too"
+		}, "0 0 partly healthy protected failover-risky"},
+		"the peer lacks the link":      {writer, standby, func(x topology, _, _ *admin.Link) { x.Sites["b"].LinkList = nil }, "0 10 no healthy unknown link-missing"},
+		"two standbys of a third site": {standby, standby, func(x topology, a, b *admin.Link) { mesh(x, a, b, writer) }, green},
+		"three standbys":               {standby, standby, func(x topology, a, b *admin.Link) { mesh(x, a, b, standby) }, "10 10 no unhealthy at-risk no-writer"},
+		"a third site writes too":      {writer, standby, func(x topology, a, b *admin.Link) { mesh(x, a, b, writer) }, "10 10 no unhealthy at-risk two-writers"},
+		"a third site is silent": {writer, standby, func(x topology, a, b *admin.Link) {
+			mesh(x, a, b, "")
+			delete(x.Sites, "c")
+		}, "0 0 unknown healthy at-risk writer-unknown"},
+		"a standby and its writer feed a copy": {standby, standby, func(x topology, a, b *admin.Link) {
+			a.Inbound, a.In, b.Stream, b.Out = nil, nil, nil, nil
+			mesh(x, a, b, writer)
+		}, green},
+		"only a standby feeds the copy": {standby, standby, func(x topology, a, b *admin.Link) {
+			a.Inbound, a.In, b.Stream, b.Out = nil, nil, nil, nil
+			x.link("ca", "users", writer, standby)
+		}, "0 0 no healthy protected not-fed-by-writer"},
+		"the writer is behind the peer": {standby, standby, func(x topology, a, _ *admin.Link) {
+			a.TableRole.PeerThirdSite = true
+			x.link("cb", "users", writer, standby)
+		}, "0 0 no healthy protected not-fed-by-writer"},
+		"an older release": {writer, standby, func(_ topology, a, b *admin.Link) { a.TableRole, b.TableRole = nil, nil }, green},
+		"an older standby with a third site": {writer, standby, func(x topology, a, b *admin.Link) {
+			a.TableRole.Peer, b.TableRole = "", nil
+			x.link("bc", "users", standby, standby)
+			x.Sites["b"].LinkList[1].TableRole = nil
+		}, "0 10 no healthy at-risk two-writers"},
+	} {
+		x := newTopology(c.a, c.b)
+		if a, b := x.ab(); c.plant != nil {
+			c.plant(x, a, b)
+		}
+		if verdicts, codes := x.verdicts(t); strings.TrimSpace(verdicts+" "+codes) != c.want {
+			t.Errorf("%s: %s %s, want %s", name, verdicts, codes, c.want)
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package linkverdict
+
+import (
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Copy says what the other end of a direction holds of the table at the cluster that is judged.
+type Copy struct {
+	Kind   string // admin.CopyLink or admin.CopySource; "" = the direction is not meant to protect the table
+	Rows   Rows   // only an Intact copy counts
+	Excuse string // why a direction that looks like a copy is none
+}
+
+// Copy counts only what a target has applied: what is only in Kafka may be lost with the site.
+// created is when the table was, by the clock of its cluster.
+func (d *Direction) Copy(created time.Time) Copy {
+	role := d.Near.SiteRole()
+	mirrors := role == admin.RoleStandby || role == admin.RoleRedirecting || role == admin.RolePromoting // others wrote all its rows
+	rows := Intact
+	for _, state := range statesOf(d.Target.In) {
+		rows = max(rows, StateOf(state).Rows)
+	}
+	switch outbound := d.Outbound(); {
+	case outbound && mirrors: // no cluster forwards the rows of another
+	case outbound && d.filtered():
+		return Copy{Excuse: "duplicates only some hash key prefixes to " + d.Target.Cluster}
+	case outbound:
+		// A target that has fenced this cluster off rolls its later writes back.
+		if d.Target.RemoteLost() || rows == Intact && d.Target.In.Reached.Before(created) {
+			rows = Unclear
+		}
+		return Copy{Kind: admin.CopyLink, Rows: rows}
+	case mirrors:
+		// A link that is newer than all rows here may be that of a rebuilt source.
+		if rows != Intact || d.Source.Out == nil || !d.Target.In.Reached.After(d.Source.Created) {
+			rows = Unclear
+		}
+		return Copy{Kind: admin.CopySource, Rows: rows}
+	case d.Near.Stream == nil:
+		return Copy{Excuse: "only receives rows from " + d.Source.Cluster + ", and does not duplicate what clients write here"}
+	}
+	return Copy{}
+}

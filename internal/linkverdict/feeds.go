@@ -1,0 +1,46 @@
+package linkverdict
+
+import (
+	"strings"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
+)
+
+// judgeFeed judges a change feed, whose consumers report nothing.
+func judgeFeed(source *End) *Direction {
+	d := &Direction{Source: source, Near: source, Target: &End{Cluster: "the change feed"}, Calm: "every partition keeps up"}
+	d.judgeStates()
+	d.judgeLag()
+	return d
+}
+
+// adviseFeed replaces the remedies that differ for a change feed, which never resyncs by itself.
+func adviseFeed(f *Finding, feed *End) {
+	switch f.Code {
+	case metaapi.FeedStopped:
+		f.Fix = RestartCommand(feed.Link, feed.flag())
+	case "failing":
+		f.Stage, f.Fix = stageProduce, "correct the error; the feed retries by itself while its log is retained"
+		if w := feed.Out.Worst; w != nil && w.Cause() == errcode.TopicReplaced {
+			f.Fix = "pegasus link resync {link} {source}"
+		}
+	}
+}
+
+// RestartCommand restarts a feed that has stopped. A resync below cluster version 3 puts the missing
+// deletes out of reach.
+func RestartCommand(k admin.Link, flag string) string {
+	resync := strings.TrimSpace("pegasus link resync " + k.Name + " --yes " + flag)
+	const sole = ". Rows from below cluster version 3 get a delete only with --sole-publisher. " +
+		"Never add it if another cluster has used the topic: consumers could lose that cluster's rows"
+	switch f := k.FeedStatus; {
+	case f == nil:
+	case f.ResyncLoss == "" || f.ResyncLoss == admin.ResyncDropsDeletes: // release 0.2.0 names no loss
+		return "first run pegasus cluster upgrade finalize, because an earlier resync loses deletes for good; then " + resync + sole
+	case f.UnnamedGeneration != 0:
+		return resync + sole
+	}
+	return resync
+}

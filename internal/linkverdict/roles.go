@@ -1,0 +1,194 @@
+package linkverdict
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// WritesRefused reports whether a writer lacks the write lease of a link.
+func WritesRefused(k admin.Link) bool { return k.Role != nil && k.Role.Serving && !k.Role.Holds }
+
+// chooseWriter is the remedy for two writers, or none.
+func (d *Direction) chooseWriter(end *End) string {
+	return "choose a writer, for example: pegasus link switch {link} --to " + d.nameInFile(end) + " {here}"
+}
+
+// nameInFile returns what the links file calls an end. A cluster may have another name for itself.
+func (d *Direction) nameInFile(end *End) string {
+	switch spec := specOf(&d.Near.Link); {
+	case end != d.Near:
+		return end.Cluster
+	case spec.From == end.Remote:
+		return cmp.Or(spec.To, end.Cluster)
+	default:
+		return cmp.Or(spec.From, end.Cluster)
+	}
+}
+
+func (d *Direction) judgeLease(t *table) {
+	for end, other := range d.ends {
+		if !WritesRefused(end.Link) {
+			continue
+		}
+		f := Finding{Code: LeaseLapsed, Severity: Critical, TakeOver: Partly, Stage: StageWrite, Since: end.Role.Until}
+		f.What = fmt.Sprintf("CLIENT WRITES ARE REJECTED at %s: the fence is strict, and there is no write lease from cluster %s", end.Cluster, other.Cluster)
+		if end.Witness != nil {
+			f.What += " or witness " + end.Witness.Name
+		}
+		f.Summary = f.What + ": see docs/runbooks/site-lost.md"
+		f.Fix = fmt.Sprintf("make the control plane of %s reachable from that of %s, and apply the same links file at both. "+
+			"If %[1]s is lost, follow docs/runbooks/site-lost.md", other.Cluster, end.Cluster)
+		if t.at(other.Cluster).writes() && !d.failedOver() {
+			f.What, f.Fix = f.What+"; both clusters are set to accept writes", d.chooseWriter(other)
+		}
+		d.add(f)
+	}
+}
+
+// judgeWriters counts the writers of the whole table (J2).
+func (d *Direction) judgeWriters(t *table) {
+	inRole := func(role admin.SiteRole) *member { return t.find(func(m *member) bool { return m.role == role }) }
+	none := len(d.Writers) == 0
+	unknown := t.find(func(m *member) bool { return none && (m.role == "" || m.beyond) || m.role == "" && m.silent })
+	switch draining := inRole(admin.RoleDraining); {
+	case t.contested():
+		f := Finding{Code: TwoWriters, Severity: Critical, TakeOver: No, Stage: StageWrite}
+		f.What = fmt.Sprintf("TWO WRITERS: %s is set to accept writes, and %s accepts writes too", d.Writers[0], strings.Join(d.Writers[1:], " and "))
+		if f.Fix = d.chooseAmongWriters(t); d.failedOver() {
+			f.Fix = d.failbackFix()
+		}
+		d.add(f)
+	case draining != nil:
+		f := Finding{Code: Switchover, Severity: Warning, TakeOver: No, Stage: StageWrite, Fix: "wait for its job"}
+		f.What = "a switchover from " + draining.cluster + " is unfinished, and writes there wait"
+		for end, other := range d.ends {
+			if end.Cluster == draining.cluster && d.twoWay() {
+				f.Fix += ". If none runs, " + d.chooseWriter(other)
+			}
+		}
+		d.add(f)
+	case inRole(admin.RolePromoting) != nil:
+		if !d.failedOver() { // else judgeFailingOver says more
+			d.add(Finding{Code: FailingOver, Severity: Warning, TakeOver: Unknown, What: "a failover to " + inRole(admin.RolePromoting).cluster + " is unfinished"})
+		}
+	case unknown != nil:
+		if d.Source.Known && d.Target.Known { // else judgeAnswers says so, if the other end was asked
+			d.add(Finding{
+				Code: WriterUnknown, Severity: Notice, TakeOver: Unknown,
+				What: "it is unknown whether cluster " + unknown.cluster + ", or one that is linked with it, accepts writes",
+			})
+		}
+	case none:
+		f := Finding{Code: NoWriter, Severity: Critical, TakeOver: No, Stage: StageWrite, What: "NO WRITER: no cluster accepts the table's writes"}
+		if f.Fix = d.chooseWriter(d.firstEnd()); d.failedOver() || !d.twoWay() {
+			f.Fix = "follow docs/runbooks/site-lost.md"
+		}
+		d.add(f)
+	}
+	for end, other := range d.ends {
+		if until := end.Roles().TwoWritersUntil; !until.IsZero() {
+			d.add(Finding{
+				Code: HadTwoWriters, Severity: Warning, TakeOver: Partly,
+				What: fmt.Sprintf("until its upgrade at %s, standby %s accepted writes beside %s, so increments, locks and conditional writes may have conflicted",
+					until.UTC().Format(time.RFC3339), end.Cluster, other.Cluster),
+				Fix: "compare the copies with pegasus link verify {link} {here}\nThen clear this warning: " + strings.TrimSpace("pegasus link resync {link} "+end.flag()),
+			})
+		}
+	}
+}
+
+func (d *Direction) twoWay() bool { return d.Near.Stream != nil && d.Near.Inbound != nil }
+
+// firstEnd returns the end that the links file lets write, so that both directions give the same advice.
+func (d *Direction) firstEnd() *End {
+	if d.Outbound() == (d.Near.ReadOnly == "") {
+		return d.Source
+	}
+	return d.Target
+}
+
+func (d *Direction) chooseAmongWriters(t *table) string {
+	if older := t.find(func(m *member) bool { return m.writes() && len(m.links) > 1 && m.links[0].TableRole == nil }); older != nil {
+		return "upgrade cluster " + older.cluster + ", whose release lets a standby with several links accept writes"
+	}
+	if d.twoWay() && t.at(d.Source.Cluster).writes() && t.at(d.Target.Cluster).writes() {
+		return d.chooseWriter(d.firstEnd())
+	}
+	return "stop the clients of all but one, and follow docs/runbooks/site-lost.md"
+}
+
+func (e *End) awaitsFailback() bool {
+	return e.AwaitsFailback || e.SiteRole() == admin.RoleAwaitsFailback
+}
+
+// failedOver reports whether a failover has stopped the link, until a failback.
+func (d *Direction) failedOver() bool {
+	return d.Source.RemoteLost() || d.Target.RemoteLost() || d.Source.awaitsFailback() || d.Target.awaitsFailback()
+}
+
+func (e *End) promoting() bool { return e.Fences() && e.SiteRole() == admin.RolePromoting }
+
+// judgeFailingOver says what an unfinished failover waits for.
+func (d *Direction) judgeFailingOver() {
+	for end, other := range d.ends {
+		if !end.promoting() {
+			continue
+		}
+		f := Finding{Code: FailingOver, Severity: Warning, TakeOver: Unknown, Stage: stageApply, What: "a failover to " + end.Cluster}
+		f.Fix = "wait for its job. If none runs: " + strings.TrimSpace("pegasus link failover {link} "+end.flag())
+		switch {
+		case end.Point != nil && end.Point.Ending:
+			f.What += " waits for the table to reach its consistent point: " + end.Point.Waits
+			f.Fix = "nothing while that partition advances. To give up the consistent point, set mode: fresh in the file, then: " +
+				strings.TrimSpace("pegasus link apply -f FILE "+end.flag())
+		case end.Automatic != nil && end.Automatic.Unconfirmable != "":
+			f.TakeOver, f.What = No, f.What+" waits for the witness, and "+end.Automatic.Unconfirmable
+		case end.Role != nil && end.Role.GrantedMS > 0:
+			f.TakeOver = Partly
+			f.What += fmt.Sprintf(" waits for the write lease of %s, which ends within %s", other.Cluster, millis(end.Role.GrantedMS+999).Truncate(time.Second))
+		default:
+			f.What += " is unfinished"
+			f.Summary = f.What + ": see pegasus job ls there, or repeat pegasus site failover"
+		}
+		d.add(f)
+	}
+}
+
+func (d *Direction) judgeFailedOver() {
+	if !d.failedOver() || d.Source.promoting() || d.Target.promoting() {
+		return
+	}
+	f := Finding{Code: FailedOver, Severity: Warning, TakeOver: No, Stage: stageApply}
+	for end, other := range d.ends {
+		switch {
+		case end.AwaitsFailback && other.Known && !other.Fences():
+			f.Code, f.Severity, f.Fix = FailoverForgotten, Blocked, DivergedChoices(end.Link, end.flag())
+			f.What = other.Cluster + " took over, and has lost its state since, with the writes that it accepted meanwhile"
+			f.Summary = f.What + seeWhy
+			d.add(f)
+			return
+		case end.Fences() || other.AwaitsFailback:
+			f.What = fmt.Sprintf("the link has failed over: cluster %s has taken over, and %s must be resynced", end.Cluster, other.Cluster)
+			f.Fix, f.Since, f.Summary = d.failbackFix(), cmp.Or(end.TurnedAt, other.TurnedAt), f.What+": pegasus site failback"
+		case f.What == "" && (end.RemoteLost() || other.awaitsFailback()):
+			by := cmp.Or(end.Roles().Follows, other.Roles().Writer, "a third cluster")
+			f.What = fmt.Sprintf("the table has failed over: %s has taken over from %s", by, other.Cluster)
+			f.Fix = "this link resumes after the failback between those two clusters"
+		}
+	}
+	d.add(f)
+}
+
+func (d *Direction) failbackFix() string {
+	const failback = "once both clusters are up with the link applied: pegasus link failback {link} {here}"
+	if !d.twoWay() {
+		return "swap from and to in the file, with direction: standby, mode: fresh and on_existing: merge. Then, " + failback
+	}
+	return failback
+}
+
+func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }

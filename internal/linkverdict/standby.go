@@ -1,0 +1,114 @@
+package linkverdict
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// This file has what limits a failover although rows flow.
+
+func (d *Direction) judgeStandby(t *table) {
+	source, target := d.Source, d.Target
+	if source.Known && target.Known && source.LeaseTerms() != target.LeaseTerms() {
+		d.add(Finding{Code: TermsDiffer, Severity: Warning, TakeOver: Partly, What: "the clusters differ in fence, fence_timeout or witness", Fix: applyAll})
+	}
+	if !target.Known || !d.ToStandby() {
+		return
+	}
+	limit := func(code string, takeOver Answer, what, fix string) {
+		d.add(Finding{Code: code, Severity: Notice, TakeOver: takeOver, What: what, Fix: fix})
+	}
+	if target.site.Down[target.Table] {
+		limit(NoLeader, No, "a partition has no leader at "+target.Cluster, "pegasus cluster health {target}")
+	}
+	if target.Point != nil && target.Point.At.IsZero() {
+		limit(NoPoint, No, "the table is at no consistent point", "pegasus link status {link} {target}")
+	}
+	if d.filtered() {
+		limit(Filtered, Partly, "the link has hash_key_prefixes, so "+target.Cluster+" lacks all other rows", "")
+	}
+	switch writer := d.Writer(); {
+	case writer == source.Cluster:
+		if risk := target.Roles().Risk; risk != "" && !target.Writable() {
+			limit(FailoverRisky, Partly, "a failover to "+target.Cluster+" would need --risk-two-writers, because "+risk, "")
+		}
+	case !slices.ContainsFunc(t.at(target.Cluster).links, func(k *admin.Link) bool { return k.Remote == writer && k.Inbound != nil }):
+		limit(NotFedByWriter, No, fmt.Sprintf("%s receives none of the writes at %s, because %s does not forward them", target.Cluster, writer, source.Cluster),
+			"add a link from "+writer+" to "+target.Cluster)
+	}
+}
+
+// filtered reports whether the direction carries only some of the rows.
+func (d *Direction) filtered() bool {
+	var config struct {
+		Prefixes []json.RawMessage `json:"hash_key_prefixes"`
+	}
+	if in := d.Target.Inbound; in != nil {
+		_ = json.Unmarshal(in.Config, &config) // one that is unreadable makes the link misconfigured
+	}
+	return len(config.Prefixes) > 0 || d.Source.Stream != nil && d.Source.Stream.Carries != ""
+}
+
+func (d *Direction) judgeWitness() {
+	for end, other := range d.ends {
+		f := Finding{Code: NotAutomatic, Severity: Warning, TakeOver: Partly}
+		switch a := end.Automatic; {
+		case a == nil || a.State == admin.AutoLeased || a.State == admin.AutoReady && a.Unconfirmable == "":
+			continue
+		case end.Writable():
+			f.What = fmt.Sprintf("automatic failover is not ready, and the loss of %s would stop the writes at %s: %s", other.Cluster, end.Cluster, a.Why)
+		case a.Unconfirmable != "":
+			f.TakeOver, f.What = No, end.Cluster+" cannot take over: a failover needs the witness, and "+a.Unconfirmable
+		case a.State == admin.AutoFailingOver:
+			f.Code, f.What = FailingOver, "failing over, because "+a.Lost
+		case a.State == admin.AutoRefused:
+			f.What = fmt.Sprintf("no automatic failover, although %s: %s", a.Lost, a.Why)
+			f.Fix = strings.TrimSpace("pegasus site failover --dry-run " + end.flag())
+		default:
+			f.What = "a failover would not be automatic: " + a.Why
+		}
+		d.add(f)
+	}
+}
+
+// judgeTogether finds the links that would not move with the others between the same two clusters.
+func judgeTogether(all []*Direction) {
+	byRemote := map[string][]*Direction{}
+	for _, d := range all {
+		if d.ToStandby() && !d.failedOver() && slices.Equal(d.Writers, []string{d.Source.Cluster}) {
+			byRemote[d.Near.Remote] = append(byRemote[d.Near.Remote], d)
+		}
+	}
+	for _, list := range byRemote {
+		writers, witnessed := map[string]bool{}, map[string]bool{} // by cluster, and by group
+		for _, d := range list {
+			if writers[d.Source.Cluster] = true; d.Near.Witness != nil {
+				witnessed[d.Near.Group] = true
+			}
+		}
+		for _, d := range list {
+			if len(writers) > 1 {
+				d.add(Finding{
+					Code: WritersApart, Severity: Notice, TakeOver: Partly,
+					What: fmt.Sprintf("the writer is %s, and that of other tables is %s", d.Source.Cluster, d.Target.Cluster),
+					Fix:  "if that is intended, check each --group by itself. Otherwise: pegasus site switch --to " + d.nameInFile(d.Near) + " {here}",
+				})
+			}
+			if len(witnessed) > 0 && d.Near.Witness == nil {
+				f := Finding{
+					Code: WitnessMissing, Severity: Notice, TakeOver: Partly,
+					What: "the link has no witness, so an automatic failover of the other tables would leave its table at " + d.Source.Cluster,
+					Fix:  "give it the witness, or a group of its own, in the links file",
+				}
+				if witnessed[d.Near.Group] {
+					f.Severity = Warning
+				}
+				d.add(f)
+			}
+		}
+	}
+}

@@ -1,0 +1,172 @@
+package linkverdict
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
+)
+
+// stepMS is how long a target that keeps up may take to reach a new consistent cut.
+const stepMS = 25_000
+
+func (d *Direction) judgeDivergence() {
+	if slices.Contains(statesOf(d.Target.In), metaapi.LinkDiverged) {
+		f := d.ofState(d.Target, d.Target.In, metaapi.LinkDiverged)
+		f.Fix = DivergedChoices(d.Target.Link, d.Target.flag())
+		d.add(f)
+	}
+}
+
+// judgeStates has a finding for each state of the partitions, those of the source first.
+func (d *Direction) judgeStates() {
+	d.judgeSide(d.Source, d.Source.Out, d.Source.Stream != nil)
+	d.judgeSide(d.Target, d.Target.In, d.Target.Inbound != nil)
+}
+
+func (d *Direction) judgeSide(end *End, s *admin.LinkSide, applied bool) {
+	if !end.Known {
+		return
+	}
+	if s == nil && !applied {
+		d.add(Finding{
+			Code: LinkMissing, Severity: Blocked, TakeOver: No, Stage: stageApply, Fix: applyAll,
+			What: "cluster " + end.Cluster + " lacks this direction of the link",
+		})
+		return
+	}
+	states := statesOf(s)
+	if end.Paused != "" && !slices.Contains(states, admin.LinkPaused) { // the nodes have yet to hear of it
+		states = append(states, admin.LinkPaused)
+	}
+	for _, state := range states {
+		byFailover := state == admin.LinkPaused && end.Paused == "" && d.failedOver()
+		if StateOf(state).Severity != 0 && !byFailover && (state != metaapi.LinkDiverged || end == d.Source) {
+			d.add(d.ofState(end, cmp.Or(s, new(admin.LinkSide)), state))
+		}
+	}
+}
+
+func (d *Direction) ofState(end *End, s *admin.LinkSide, state string) Finding {
+	row, noun := StateOf(state), "link"
+	if end.Feed {
+		noun = "change feed"
+	}
+	f := Finding{Code: state, Severity: row.Severity, TakeOver: row.TakeOver, Stage: row.Stage, Fix: row.Fix, OfStream: true}
+	f.What = fmt.Sprintf("the %s is %s at %s", noun, state, end.Cluster)
+	if end == d.Source { // the target keeps what it has
+		f.TakeOver = Partly
+	}
+	if f.Summary = f.What; f.TakeOver == Partly && !end.Feed && d.ToStandby() && !d.failedOver() {
+		f.Summary += ", so a failover may lose the writes since"
+	}
+	if w := s.Worst; w != nil && s.State == state {
+		f.What = strings.TrimSuffix(fmt.Sprintf("partition %d is %s: %s", w.Partition, state, w.Why), ": ")
+		if code := w.SyncFailure(); code != "" && end == d.Target {
+			f.Stage, f.Fix = stageSeed, cmp.Or(syncFixes[code], syncFixes[errcode.Other])
+		}
+	}
+	if by := cmp.Or(end.Paused, s.Paused); state == admin.LinkPaused && by != "" {
+		if f.What, f.Since = "the "+noun+" is paused: "+by, end.PausedAt; end == d.Source {
+			f.Stage, f.Fix = stageLog, "pegasus link resume {link} {source}"
+		}
+		f.Summary += ": " + f.Fix
+	} else {
+		f.Summary += seeWhy
+	}
+	if s.LastError != nil && s.LastError.Discarded && !end.Feed {
+		f.What += "; the log was discarded meanwhile, so a resync will follow"
+	}
+	if end.Feed {
+		adviseFeed(&f, end)
+	}
+	f.What += d.pointWaits()
+	return f
+}
+
+func (d *Direction) pointWaits() string {
+	if p := d.Target.Point; p != nil && p.Waits != "" {
+		return "; the next consistent point is delayed: " + p.Waits
+	}
+	return ""
+}
+
+// judgeClock finds timestamps in the future before a row is refused for them. A source that has
+// them also makes no consistent cuts, which its target sees only as silence.
+func (d *Direction) judgeClock() {
+	for end := range d.ends {
+		if end.ClockRefused {
+			what := fmt.Sprintf("the link's timestamps are %s ahead of the clock of %s, which refuses rows and consistent cuts that carry them",
+				millis(end.ClockAheadMS).Round(time.Second), end.Cluster)
+			d.add(Finding{Code: ClockAhead, Severity: Blocked, TakeOver: No, Stage: stageApply, What: what, Fix: acceptClock, Summary: what + seeWhy})
+			return
+		}
+	}
+}
+
+// measureLag prefers the lag of a source that is stuck: its target sees only silence.
+func (d *Direction) measureLag() {
+	out, in := d.Source.Out, d.Target.In
+	side := in
+	if out != nil && (d.Source.Feed || out.LagMS > 0 && out.State != admin.LinkRunning || in == nil && out.LagMS >= enoughLagMS) {
+		side = out
+	}
+	if d.LagUnknown = side == nil || side.LagMS == 0 && side.Reached.IsZero(); !d.LagUnknown {
+		d.LagMS = side.LagMS
+	}
+}
+
+// normalLagMS is the lag up to which the direction keeps up. Consistent points add a cut and a step.
+func (d *Direction) normalLagMS() int64 {
+	if d.Target.Point == nil {
+		return enoughLagMS
+	}
+	every, _ := time.ParseDuration(specOf(&d.Target.Link).CutEvery) // without it, the least counts
+	if d.Source.Stream != nil {
+		every = millis(d.Source.Stream.CutEveryMS)
+	}
+	return max(admin.StalledLag.Milliseconds(), every.Milliseconds()+stepMS)
+}
+
+// judgeLag explains the lag of a direction whose partitions all run.
+func (d *Direction) judgeLag() {
+	d.measureLag()
+	d.Calm = cmp.Or(d.Calm, "every stage keeps up")
+	switch {
+	case d.failedOver() || slices.ContainsFunc(d.Findings, func(f Finding) bool { return f.OfStream }):
+		return
+	case d.Target.Point != nil && d.Source.Stream != nil && d.Source.Stream.CutEveryMS == 0:
+		d.add(Finding{
+			Code: NoCuts, Severity: Blocked, TakeOver: Partly, Stage: stageLog, Fix: applyAll,
+			What: "the target has mode: consistent, but the source takes no cuts for this link",
+		})
+		return
+	case d.LagMS < d.normalLagMS():
+		return
+	}
+	slow := d.slowStage()
+	f := Finding{Code: Lagging, Severity: Notice, Stage: slow.Stage, What: slow.What + d.pointWaits(), Fix: slow.Fix, OfStream: true}
+	if millis(d.LagMS) > admin.StalledLag {
+		f.Severity, f.TakeOver, f.Stage = Warning, Partly, cmp.Or(f.Stage, stageApply)
+		f.Summary = fmt.Sprintf("%s lags by more than %s", d.Target.Cluster, admin.StalledLag) + seeWhy
+	}
+	d.Behind, d.Calm = slow.Behind, "no stage is known to be slow"
+	d.add(f)
+}
+
+// Trouble describes a stream without a reader that reports, such as a log archive. It is "" if the stream keeps up.
+func Trouble(s *admin.LinkSide) string {
+	switch lag := millis(s.LagMS); {
+	case StateOf(s.State).Severity == 0 && lag <= admin.StalledLag:
+		return ""
+	case lag < time.Second:
+		return s.State
+	default:
+		return fmt.Sprintf("%s, with a lag of %s", s.State, lag.Round(time.Second))
+	}
+}

@@ -1,0 +1,162 @@
+package linkverdict
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// world indexes the answers of all clusters.
+type world struct {
+	sites   map[string]*Site
+	byName  map[place]*admin.Link
+	byTable map[place][]*admin.Link
+}
+
+// place is a link or a table at one cluster.
+type place struct{ cluster, name string }
+
+func newWorld(here *Site, others []*Site) *world {
+	w := &world{map[string]*Site{}, map[place]*admin.Link{}, map[place][]*admin.Link{}}
+	for _, s := range append([]*Site{here}, others...) {
+		w.sites[s.Name] = s
+		for i := range s.Links {
+			if k := &s.Links[i]; s.Err == nil && !k.Feed {
+				w.byName[place{s.Name, k.Name}] = k
+				w.byTable[place{s.Name, k.Table}] = append(w.byTable[place{s.Name, k.Table}], k)
+			}
+		}
+	}
+	return w
+}
+
+// farEnd returns the other end of a cluster's link.
+func (w *world) farEnd(cluster string, k *admin.Link) *End {
+	end := &End{Cluster: k.Remote, site: w.sites[k.Remote]}
+	if far, near := w.byName[place{k.Remote, k.Name}], w.sites[cluster]; far != nil && (far.Remote == cluster || near.ID != 0 && far.RemoteID == near.ID) {
+		end.Link, end.Known = *far, true
+	}
+	return end
+}
+
+// member is a table at one cluster.
+type member struct {
+	cluster string
+	links   []*admin.Link  // nil if the cluster has not described them
+	role    admin.SiteRole // "" = unknown
+	beyond  bool           // it may have links to clusters that are no members
+	silent  bool           // it is not known to be lost, could be a writer, and was asked in vain
+	group   int            // members of one group may write at the same time
+}
+
+// table is all copies that links connect.
+type table struct{ members []*member }
+
+// table follows the links of a cluster's table as far as their clusters have answered.
+func (w *world) table(cluster, name string) *table {
+	t, followed := new(table), map[string]bool{}
+	t.join(cluster).describe(w.byTable[place{cluster, name}])
+	for i := 0; i < len(t.members); i++ {
+		m := t.members[i]
+		for _, k := range m.links {
+			if followed[k.Name] {
+				continue
+			}
+			followed[k.Name] = true
+			far, peer := w.farEnd(m.cluster, k), t.join(k.Remote)
+			if heard := k.Roles(); far.Known {
+				peer.describe(w.byTable[place{k.Remote, far.Table}])
+			} else if peer.role == "" {
+				peer.role, peer.beyond = heard.Peer, heard.PeerThirdSite
+				peer.silent = peer.silent || far.site != nil && k.Inbound != nil && !k.RemoteLost()
+			}
+			if bothMayWrite(k, far) {
+				t.merge(m.group, peer.group)
+			}
+		}
+	}
+	return t
+}
+
+func (t *table) join(cluster string) *member {
+	if t.at(cluster) == nil {
+		t.members = append(t.members, &member{cluster: cluster, group: len(t.members)})
+	}
+	return t.at(cluster)
+}
+
+func (t *table) at(cluster string) *member {
+	return t.find(func(m *member) bool { return m.cluster == cluster })
+}
+
+func (t *table) find(is func(*member) bool) *member {
+	if i := slices.IndexFunc(t.members, is); i >= 0 {
+		return t.members[i]
+	}
+	return nil
+}
+
+func (t *table) merge(a, b int) {
+	for _, m := range t.members {
+		if m.group == b {
+			m.group = a
+		}
+	}
+}
+
+// olderPrecedence combines the roles that releases up to 0.3.0 have for each link, as their nodes do:
+// a later one wins. Newer releases name the same role on all links of a table.
+var olderPrecedence = []admin.SiteRole{
+	admin.RoleStandby, admin.RolePromoting, admin.RoleWriter, admin.RoleDraining, admin.RoleRedirecting, admin.RoleAwaitsFailback,
+}
+
+func (m *member) describe(links []*admin.Link) {
+	m.links, m.beyond = links, false
+	m.role = slices.MaxFunc(links, func(a, b *admin.Link) int {
+		return slices.Index(olderPrecedence, a.SiteRole()) - slices.Index(olderPrecedence, b.SiteRole())
+	}).SiteRole()
+}
+
+// bothMayWrite reports whether the links file lets both ends of a link write, and no failover has ended that.
+func bothMayWrite(k *admin.Link, far *End) bool {
+	switch {
+	case k.Fences() || far.Fences():
+		return false
+	case k.Roles().Shared || far.Roles().Shared || specOf(k).Direction == "both":
+		return true
+	case !far.Known:
+		return false
+	}
+	olderTarget := func(k *admin.Link) bool { return k.TableRole == nil && k.Stream == nil && !k.Writable() } // which does not say
+	return k.ReadOnly+far.ReadOnly == "" || olderTarget(k) || olderTarget(&far.Link)
+}
+
+// spec is what the rules need of a link's entry in the links file.
+type spec struct {
+	From, To, Direction string
+	CutEvery            string `json:"cut_every"`
+}
+
+func specOf(k *admin.Link) (s spec) {
+	_ = json.Unmarshal(k.Spec, &s) // a link that was made through the API may have none
+	return s
+}
+
+func (m *member) writes() bool { return m.role == admin.RoleWriter }
+
+func (t *table) writers() (names []string) {
+	for _, m := range t.members {
+		if m.writes() {
+			names = append(names, m.cluster)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// contested reports whether two clusters are writers that must not both be.
+func (t *table) contested() bool {
+	first := t.find((*member).writes)
+	return t.find(func(m *member) bool { return m.writes() && m.group != first.group }) != nil
+}

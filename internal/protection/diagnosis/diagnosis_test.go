@@ -1,0 +1,33 @@
+package diagnosis
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func TestHeldBackNamesTheCause(t *testing.T) {
+	in := &admin.LinkSide{Worst: &admin.LinkReport{State: admin.LinkRunning, LagMS: 60_000, QueuedBytes: 1 << 20}}
+	for want, point := range map[string]*admin.Point{"backlog": nil, "cut_every": {}} {
+		if note := HeldBack(admin.Link{In: in, Point: point}, in); !strings.Contains(note, want) {
+			t.Error(note)
+		}
+	}
+}
+
+// unreadable is a cluster of which only the tables can be read.
+type unreadable struct{ admin.Observed }
+
+func (unreadable) Tables(context.Context, bool) ([]admin.Table, error) { return nil, nil }
+func (unreadable) Links(context.Context) ([]admin.Link, error)         { return nil, admin.ErrNoLeader }
+func (unreadable) Feeds(context.Context) ([]admin.Feed, error)         { return nil, admin.ErrNoLeader }
+func (unreadable) Streams(context.Context) ([]admin.Stream, error)     { return nil, admin.ErrNoLeader }
+
+func TestUnreadableStreamsAreUnknown(t *testing.T) {
+	if text := fmt.Sprint(Health(t.Context(), new(admin.Survey), unreadable{}).Warnings); strings.Count(text, "is unknown") != 3 {
+		t.Errorf("got %s", text)
+	}
+}

@@ -1,0 +1,66 @@
+package diagnosis
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
+)
+
+// Health explains a survey, with the findings about the cluster's links, feeds and log archives. It asks
+// no other cluster. Only a critical finding changes the verdict.
+func Health(ctx context.Context, survey *admin.Survey, c admin.Observed) admin.Health {
+	h := survey.Explain(ctx, c)
+	warn := func(format string, args ...any) { h.Warnings = append(h.Warnings, fmt.Sprintf(format, args...)) }
+	links, err := c.Links(ctx)
+	if err != nil {
+		warn("the state of links is unknown: %v", err)
+	}
+	feeds, err := c.Feeds(ctx)
+	if err != nil {
+		warn("the state of change feeds is unknown: %v", err)
+	}
+	for _, f := range feeds {
+		links = append(links, FeedAsLink(f))
+	}
+	addFindings(&h, linkverdict.Judge(&linkverdict.Site{Name: h.Cluster, Links: links}, nil, nil))
+	streams, err := c.Streams(ctx)
+	if err != nil {
+		warn("the state of log archives is unknown: %v", err)
+	}
+	for _, s := range streams {
+		if trouble := linkverdict.Trouble(&s.Out); trouble != "" && s.Live() && strings.HasPrefix(s.Name, "archive/") {
+			warn("the log archive of table %s is %s: see pegasus archive status", s.Table, trouble)
+		}
+	}
+	return h
+}
+
+func addFindings(h *admin.Health, directions []*linkverdict.Direction) {
+	var warnings linkverdict.Digest
+	told := map[[2]string]bool{}
+	for _, d := range directions {
+		for _, f := range d.Findings {
+			switch key := [2]string{d.Near.Table, f.Code}; {
+			case f.Severity < linkverdict.Warning || told[key]:
+			case f.Severity < linkverdict.Critical:
+				warnings.Add(d.Near.Name, f.Summary)
+			default:
+				o := admin.Outage{
+					What: "table " + d.Near.Table + " refuses writes", Table: d.Near.Table, Code: f.Code, Since: f.Since,
+					Why: f.What, Fix: f.Fix, Command: "pegasus site status --peer " + d.Near.Remote,
+				}
+				if f.Code == linkverdict.TwoWriters {
+					o.What = "table " + d.Near.Table + " can lose updates"
+				}
+				h.Outages, told[key] = append(h.Outages, o), true
+				h.Fail(o.What + ": " + o.Why)
+			}
+		}
+	}
+	for _, line := range warnings.Lines() {
+		h.Warnings = append(h.Warnings, "link "+line)
+	}
+}
