@@ -52,7 +52,7 @@ func remoteID(remotes map[string]*admin.Remote, name string) uint8 {
 // rolesOf returns the state machine of a table, to be asked. A linkEdit runs its transitions.
 func (w *writeLeases) rolesOf(table int32) *linkrole.Table {
 	return &linkrole.Table{
-		Links: w.state.tableLinks(table), Cluster: w, ID: w.state.cluster.ID, Now: w.opts.Now(),
+		Links: w.state.tableLinks(table), Cluster: w, ID: w.state.cluster.ID, Name: w.state.cluster.Name, Now: w.opts.Now(),
 		CanFollow: w.state.version.Acknowledged >= metaapi.Version4,
 	}
 }

@@ -5438,6 +5438,9 @@ components:
           items:
             $ref: "#/components/schemas/Need"
           type: array
+        obstacle:
+          description: "Why a failover from the remote cluster would be refused: the risk, or what the other links lack."
+          type: string
         peer:
           description: The role that the link's remote cluster has reported within the last seconds; absent = unknown.
           type: string
@@ -5450,6 +5453,11 @@ components:
         shared:
           description: The link is one-way, and its target is meant to write beside its source, as in a chain.
           type: boolean
+        sources:
+          description: The links by which the table receives rows of third clusters.
+          items:
+            $ref: "#/components/schemas/ThirdSource"
+          type: array
         third_site:
           description: The table has links with more than one other cluster.
           type: boolean
@@ -5470,6 +5478,24 @@ components:
           type: string
       required:
       - role
+      type: object
+    ThirdSource:
+      description: ThirdSource describes another link of a table to a peer, which may not read that link.
+      properties:
+        fences:
+          description: this cluster has failed over from its source
+          type: boolean
+        holds:
+          description: this cluster has its write token
+          type: boolean
+        link:
+          type: string
+        remote_id:
+          format: int64
+          type: integer
+      required:
+      - link
+      - remote_id
       type: object
     TimeRange:
       description: TimeRange includes both of its ends.
@@ -5833,6 +5859,9 @@ components:
           description: "Reverts is the failover that a failback reverts: the link's \"given_ups\" at the cluster that took over. 0 = the latest one when the job starts."
           format: int64
           type: integer
+        risk_two_writers:
+          description: RiskTwoWriters fails over although a strict fence cannot rule out a second writer.
+          type: boolean
         site:
           $ref: "#/components/schemas/handover.SiteSpec"
         to:

@@ -62,7 +62,7 @@ func (f *failback) reload(ctx context.Context) (err error) {
 	}
 	// Each may have failed over from the other. The later failover counts.
 	a, b := &f.returned.Link, &f.serving.Link
-	serves := a.GivenUp != "" && (b.GivenUp == "" || admin.Overrules(a.GivenUps, f.returned.ID, b.GivenUps, f.serving.ID))
+	serves := a.Fences() && (!b.Fences() || admin.Overrules(a.GivenUps, f.returned.ID, b.GivenUps, f.serving.ID))
 	if f.State.Serving == f.returned.ID || f.State.Serving == 0 && serves {
 		f.returned, f.serving = f.serving, f.returned
 	}
@@ -72,7 +72,7 @@ func (f *failback) reload(ctx context.Context) (err error) {
 // superseded fails if there was another failover since the job began (handover.T4).
 func (f *failback) superseded() error {
 	fence, other := cmp.Or(f.State.Fence, f.Reverts), &f.returned.Link
-	overruled := other.GivenUp != "" && admin.Overrules(other.GivenUps, f.returned.ID, fence, f.serving.ID)
+	overruled := other.Fences() && admin.Overrules(other.GivenUps, f.returned.ID, fence, f.serving.ID)
 	if fence != 0 && (f.serving.Link.GivenUps != fence || overruled) {
 		return stopf("link %s has failed over again since this failback began: repeat pegasus link failback %s", f.Link, f.Link)
 	}
@@ -84,7 +84,10 @@ func (f *failback) check(ctx context.Context) error {
 	if f.resumed && f.Reverts == 0 { // the latest failover may be another one by now
 		return stopf("the failback was interrupted before it changed anything: repeat it")
 	}
-	if serving.Link.GivenUp == "" {
+	if by := cmp.Or(serving.Link.Roles().Follows, returned.Link.Roles().Follows); by != "" && !serving.Link.Fences() {
+		return refusef("cluster %s has failed over, and link %s only follows it: run pegasus site failback there", by, f.Link)
+	}
+	if !serving.Link.Fences() {
 		return refusef("link %s has not failed over at %s or %s: there is nothing to fail back", f.Link, returned.Name, serving.Name)
 	}
 	if returned.Link.Inbound == nil {
@@ -102,6 +105,16 @@ func (f *failback) check(ctx context.Context) error {
 
 // checkReconciled refuses to roll back writes that another surviving cluster may have received.
 func (f *failback) checkReconciled(ctx context.Context) error {
+	roles := f.serving.Link.Roles()
+	for _, n := range roles.Needs {
+		if n.Kind == admin.NeedFailback {
+			return refusef("cluster %s has failed over from %s since, and may have more of the writes: first run pegasus link failback %s", n.Remote, f.serving.Name, n.Link)
+		}
+	}
+	if len(roles.Unreconciled) > 0 {
+		return refusef("cluster %s has not heard of the failover yet, and may have more writes of %s: repeat the command, and check that it reaches %s",
+			roles.Unreconciled[0], f.returned.Name, f.serving.Name)
+	}
 	others, err := f.serving.otherSources(ctx, f.returned.ID)
 	if err != nil {
 		return err
@@ -135,7 +148,7 @@ func (f *failback) reverted() bool {
 
 // rollBack makes the returned cluster read-only and resyncs it from the serving one.
 func (f *failback) rollBack(ctx context.Context) error {
-	if f.serving.Link.GivenUp == "" { // another job has done this, and the writes may have moved since
+	if !f.serving.Link.Fences() { // another job has done this, and the writes may have moved since
 		return nil
 	}
 	if f.forgotten() {
@@ -178,7 +191,11 @@ func (f *failback) rejoin(ctx context.Context) error {
 	if err := f.serving.control.GiveUp(ctx, f.Link, false, f.By, "failback"); err != nil {
 		return err
 	}
-	return f.awaitResync(ctx, f.serving, f.returned, 0)
+	err := f.awaitResync(ctx, f.serving, f.returned, 0)
+	if err == nil {
+		f.awaitConfirmed(ctx, f.returned)
+	}
+	return err
 }
 
 func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64) error {

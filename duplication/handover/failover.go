@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // FailoverReport says which writes of the lost cluster survive a failover.
@@ -53,6 +54,8 @@ type FailoverReport struct {
 	KafkaUnreachable bool `json:"kafka_unreachable,omitempty"`
 	// SourceAnswers is set by a dry run if the failover would be refused without Spec.Force.
 	SourceAnswers bool `json:"source_answers,omitempty"`
+	// Refusal is set by a dry run if the failover would be refused, and says why.
+	Refusal string `json:"refusal,omitempty"`
 	// Filtered is set if the link has hash_key_prefixes, so that the target lacks all other rows.
 	Filtered bool `json:"filtered,omitempty"`
 }
@@ -79,7 +82,6 @@ type failover struct {
 	lost     Table
 	filtered bool
 
-	planning bool            // nothing may be changed
 	ends     map[int32]int64 // Kafka's end offsets when it began, by source partition
 	left     *KafkaBacklog   // what a complete drain has left there
 	caughtUp map[int32]bool  // see drainByReports
@@ -104,7 +106,8 @@ func (f *failover) steps() ([]step, func(context.Context) error) {
 // waits for the backlog and refuses what the job would refuse.
 func (j *Job) PlanFailover(ctx context.Context, check bool) (*FailoverReport, error) {
 	plan := *j
-	f := &failover{Job: &plan, planning: true}
+	plan.Kind, plan.planning = KindFailover, true
+	f := &failover{Job: &plan}
 	if err := f.reload(ctx); err != nil {
 		return nil, err
 	}
@@ -116,10 +119,29 @@ func (j *Job) PlanFailover(ctx context.Context, check bool) (*FailoverReport, er
 		return nil, err
 	}
 	r, err := f.report(ctx, counting)
-	if err == nil {
-		r.SourceAnswers = !j.Force && j.Network.Answers(ctx, f.source)
+	if err != nil {
+		return nil, err
 	}
-	return r, err
+	r.SourceAnswers = !j.Force && j.Network.Answers(ctx, f.source)
+	if err = f.checkRoles(ctx, r.SourceAnswers); err == nil && !f.drainable(r) {
+		err = f.checkBacklog(r)
+	}
+	if err != nil {
+		r.Refusal = err.Error()
+	}
+	return r, nil
+}
+
+// applyingStates are those of an applier that gets through a backlog by itself.
+var applyingStates = []applier.State{
+	applier.Running, applier.Starting, applier.Silent, applier.Splitting, applier.TargetBusy, applier.SourceUnreachable, admin.LinkUnreported,
+}
+
+// drainable reports whether the job would apply the backlog of a plan, which does not wait for that.
+func (f *failover) drainable(r *FailoverReport) bool {
+	k := &f.target.Link
+	return k.Paused == "" && r.Kafka != nil && r.Kafka.Unknown == "" && f.pending(r.Kafka) && !r.LacksLoad() &&
+		!slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return !slices.Contains(applyingStates, applier.State(r.State)) })
 }
 
 func (f *failover) reload(ctx context.Context) (err error) {
@@ -147,20 +169,11 @@ func (f *failover) check(ctx context.Context) (err error) {
 	if f.automatic() {
 		return f.checkAutomatic(ctx)
 	}
-	if (!f.Force || f.resumed) && f.Network.Answers(ctx, f.source) {
-		if f.target.Link.GivenUp != "" {
-			return refusef("link %s has failed over here before, and cluster %s answers again: run pegasus link failback %s. "+
-				"--force repeats the failover, and overrules one that was made there since", f.Link, f.source.Name, f.Link)
-		}
-		return refusef("cluster %s answers: use pegasus link switch %s, which loses no writes. Add --force if its clients cannot reach it, or it has lost a partition or its rows",
-			f.source.Name, f.Link)
-	}
-	if a := f.target.Link.Automatic; a != nil && a.Unconfirmable != "" {
-		return refusef("link %s has a witness, from which cluster %s may still get write leases, and %s. If you know that one of the two is "+
-			"stopped, apply the link here without its witness, and repeat the command", f.Link, f.source.Name, a.Unconfirmable)
+	if err := f.checkRoles(ctx, (!f.Force || f.resumed) && f.Network.Answers(ctx, f.source)); err != nil {
+		return err
 	}
 	effort := counting
-	if k := &f.target.Link; f.Now || k.GivenUp != "" || k.Paused != "" {
+	if k := &f.target.Link; f.Now || k.RemoteLost() || k.Paused != "" {
 		effort, err = hurried, f.settleAll(ctx)
 	} else if err = f.drain(ctx); err == nil {
 		err = f.settlePoint(ctx)
@@ -172,10 +185,47 @@ func (f *failover) check(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+	if err := f.checkBacklog(r); err != nil {
+		return err
+	}
+	f.State.Failover, f.State.FenceBefore, f.State.Drains = r, f.target.Link.GivenUps, f.mayDrainSource(r)
+	return nil
+}
+
+// checkRoles refuses a failover that is unnecessary, could leave two writers, or would not end with one.
+func (f *failover) checkRoles(ctx context.Context, answers bool) error {
+	if answers {
+		if f.target.Link.Fences() {
+			return refusef("link %s has failed over here before, and cluster %s answers again: run pegasus link failback %s. "+
+				"--force repeats the failover, and overrules one that was made there since", f.Link, f.source.Name, f.Link)
+		}
+		return refusef("cluster %s answers: use pegasus link switch %s, which loses no writes. Add --force if its clients cannot reach it, or it has lost a partition or its rows",
+			f.source.Name, f.Link)
+	}
+	if _, err := f.planTakeover(ctx, f.target); err != nil {
+		return err
+	}
+	if err := f.checkWitness(); err != nil {
+		return err
+	}
+	if risk := f.target.Link.Roles().Risk; risk != "" && !f.RiskTwoWriters {
+		return &stopError{&linkrole.RiskError{Link: f.Link, Risk: risk}, true}
+	}
+	return nil
+}
+
+func (f *failover) checkWitness() error {
+	if a := f.target.Link.Automatic; a != nil && a.Unconfirmable != "" {
+		return refusef("link %s has a witness, from which cluster %s may still get write leases, and %s. If you know that one of the two is "+
+			"stopped, apply the link here without its witness and with "+linkrole.OverrideFlag+", and repeat the command", f.Link, f.source.Name, a.Unconfirmable)
+	}
+	return nil
+}
+
+func (f *failover) checkBacklog(r *FailoverReport) error {
 	if r.ToCome != "" && !f.Now && !(f.planning && skewed(&f.target.Link)) { // the job accepts the timestamps
 		return refusef("%s. --now fails over without these writes", r.ToCome)
 	}
-	f.State.Failover, f.State.FenceBefore, f.State.Drains = r, f.target.Link.GivenUps, f.mayDrainSource(r)
 	return nil
 }
 
@@ -189,7 +239,7 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	if r.Partitions, err = f.lost.Held(heads); err != nil {
 		return nil, err
 	}
-	if r.Repeated = k.GivenUp != "" || f.lost.holdings(heads).ended(); k.GivenUp == "" {
+	if r.Repeated = k.RemoteLost() || f.lost.holdings(heads).ended(); !k.RemoteLost() {
 		if err := f.reportBacklog(ctx, r, heads, e); err != nil {
 			return nil, err
 		}
@@ -255,12 +305,7 @@ func (f *failover) fence(ctx context.Context) error {
 		if err := f.beforeFence(ctx); err != nil {
 			return err
 		}
-		if err := f.target.control.GiveUp(ctx, f.Link, true, f.By, withBacklog(f.Why, f)); IsRefused(err) {
-			return &stopError{err, true}
-		} else if err != nil {
-			return err
-		}
-		if err := f.target.reload(ctx); err != nil {
+		if err := f.requestFence(ctx, withBacklog(f.Why, f)); err != nil {
 			return err
 		}
 	}
@@ -268,17 +313,43 @@ func (f *failover) fence(ctx context.Context) error {
 	return nil
 }
 
-// fenced reports whether an attempt of this job has made the fence.
-func (f *failover) fenced() bool {
-	return f.target.Link.GivenUp != "" && f.target.Link.GivenUps != f.State.FenceBefore
+// requestFence fences off the source of one link.
+func (f *failover) requestFence(ctx context.Context, why string) (err error) {
+	control := f.target.control
+	if shared, is := control.(*sharedControl); is {
+		control = shared.Control
+	}
+	if fencer, can := control.(Fencer); can && f.RiskTwoWriters {
+		_, err = fencer.Fence(ctx, admin.Fence{Links: []admin.FencedLink{{Name: f.Link}}, RiskTwoWriters: true, Because: admin.Because{By: f.By, Why: why}})
+	} else {
+		err = control.GiveUp(ctx, f.Link, true, f.By, why)
+	}
+	if IsRefused(err) {
+		return &stopError{err, true}
+	} else if err != nil {
+		return err
+	}
+	return f.target.reload(ctx)
 }
 
-func (f *failover) beforeFence(ctx context.Context) error {
-	if !f.resumed {
-		return f.overruleSource(ctx)
+// fenced reports whether an attempt of this job has made the fence.
+func (f *failover) fenced() bool {
+	return f.target.Link.Fences() && f.target.Link.GivenUps != f.State.FenceBefore
+}
+
+// beforeFence also claims the tokens of the other survivors, so that only one of them fences the source.
+func (f *failover) beforeFence(ctx context.Context) (err error) {
+	if f.resumed {
+		f.ends, f.left = nil, nil
+		err = f.check(ctx) // the source may be back, or have been
 	}
-	f.ends, f.left = nil, nil
-	return f.check(ctx) // the source may be back, or have been
+	if err == nil {
+		err = f.takeOtherLinks(ctx, f.target, admin.NeedClaim)
+	}
+	if err == nil && !f.resumed {
+		err = f.overruleSource(ctx)
+	}
+	return err
 }
 
 // overruleSource tells the target of a failover that the source has made, so that a forced failover
@@ -302,7 +373,7 @@ func (f *failover) sourceFailover(ctx context.Context) (number int64, warnings [
 	case err != nil:
 		return 0, []string{fmt.Sprintf("WARNING: it is unknown whether cluster %s has failed over too (%v). "+
 			"If it has, their clocks decide which failover counts, and pegasus link failback %s --dry-run shows that.", f.source.Name, err, f.Link)}
-	case peer.GivenUp != "":
+	case peer.Fences():
 		return peer.GivenUps, nil
 	}
 	return 0, nil
@@ -330,7 +401,7 @@ func (f *failover) await(ctx context.Context, every time.Duration, pending func(
 		if err := f.target.reload(ctx); err != nil {
 			return false, err
 		}
-		if k := &f.target.Link; k.GivenUp == "" || k.GivenUps != f.State.Fence {
+		if k := &f.target.Link; !k.Fences() || k.GivenUps != f.State.Fence {
 			return false, stopf("a failback or another failover of link %s has replaced this one: see pegasus link status %s", f.Link, f.Link)
 		}
 		why, err := pending(&f.target.Link)
@@ -344,7 +415,7 @@ func (f *failover) await(ctx context.Context, every time.Duration, pending func(
 // promote ends the source's streams in every partition, and opens the table for writes.
 func (f *failover) promote(ctx context.Context) error {
 	if f.resumed && f.Network.Answers(ctx, f.source) {
-		if peer, err := f.open(ctx, f.source); err == nil && peer.Link.GivenUp != "" &&
+		if peer, err := f.open(ctx, f.source); err == nil && peer.Link.Fences() &&
 			admin.Overrules(peer.Link.GivenUps, peer.ID, f.State.Fence, f.target.ID) {
 			return stopf("cluster %s has failed over from this cluster since, and keeps the writes: run pegasus link failback %s", peer.Name, f.Link)
 		}
@@ -356,20 +427,19 @@ func (f *failover) promote(ctx context.Context) error {
 	if err := f.salvage(ctx); err != nil {
 		return err
 	}
-	f.lost.Seed = f.target.Link.Seed
-	if err := f.lost.end(ctx, f.target.nodes, f.target.Table.ID, f.target.Table.Partitions, f.Clock == nil); err != nil {
+	if err := f.outlast(ctx); err != nil {
 		return err
 	}
-	if err := f.await(ctx, controlPoll, func(*admin.Link) (string, error) { return f.cancelLoads(ctx) }); err != nil {
-		return err
-	}
-	if err := f.await(ctx, controlPoll, pendingLease); err != nil {
+	if err := f.takeOtherLinks(ctx, f.target, admin.NeedClaim, admin.NeedFence); err != nil {
 		return err
 	}
 	if err := f.target.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil {
 		return err
 	}
-	err := f.await(ctx, nodePoll, func(*admin.Link) (string, error) {
+	err := f.await(ctx, nodePoll, func(k *admin.Link) (string, error) {
+		if k.Roles().ThirdSite && !k.Writable() { // another link of this job opens the table, or a third cluster has intervened
+			return "", f.takeOtherLinks(ctx, f.target, admin.NeedClaim, admin.NeedFence)
+		}
 		heads, err := f.target.Heads(ctx, true)
 		if i := slices.IndexFunc(heads, func(h export.Header) bool { return h.ReadOnly != "" }); i >= 0 {
 			return fmt.Sprintf("waiting for partition %d to accept writes: %s", i, heads[i].ReadOnly), err
@@ -380,6 +450,18 @@ func (f *failover) promote(ctx context.Context) error {
 		f.State.Failover.Writable = f.since(f.State.Began)
 	}
 	return err
+}
+
+// outlast ends the source's streams and bulk loads, and waits until its write lease has expired.
+func (f *failover) outlast(ctx context.Context) error {
+	f.lost.Seed = f.target.Link.Seed
+	if err := f.lost.end(ctx, f.target.nodes, f.target.Table.ID, f.target.Table.Partitions, f.Clock == nil); err != nil {
+		return err
+	}
+	if err := f.await(ctx, controlPoll, func(*admin.Link) (string, error) { return f.cancelLoads(ctx) }); err != nil {
+		return err
+	}
+	return f.await(ctx, controlPoll, pendingLease)
 }
 
 func pendingPoint(k *admin.Link) (string, error) {
@@ -413,53 +495,4 @@ func (f *failover) cancelLoads(ctx context.Context) (pending string, err error) 
 		}
 	}
 	return pending, err
-}
-
-// reconcile resyncs the surviving clusters with each other, because none forwards the rows that it
-// got from the lost one. Each looks after it has ended that cluster's streams, so the last to look
-// sees that the others have too.
-func (f *failover) reconcile(ctx context.Context) error {
-	others, err := f.target.otherSources(ctx, f.source.ID)
-	for i := 0; i < len(others) && err == nil; i++ {
-		if err = f.reconcileWith(ctx, &others[i]); err != nil {
-			err = fmt.Errorf("cluster %s: %w", others[i].Remote, err)
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("the table accepts writes, but the other clusters that received rows of %s are not reconciled: %w. Repeat the command", f.source.Name, err)
-	}
-	return nil
-}
-
-func (f *failover) reconcileWith(ctx context.Context, k *admin.Link) error {
-	far, err := RemoteOf(ctx, f.target.control, k.RemoteID)
-	if err != nil {
-		return err
-	}
-	control := f.Network.Control(far)
-	there, err := control.Link(ctx, k.Name)
-	if err != nil {
-		return err
-	}
-	list, err := control.Links(ctx)
-	i := slices.IndexFunc(list, func(k admin.Link) bool {
-		return k.TableID == there.TableID && k.RemoteID == f.source.ID && k.Inbound != nil
-	})
-	if i < 0 {
-		return err
-	}
-	r := f.State.Failover
-	if list[i].GivenUp == "" {
-		r.Others = append(r.Others, fmt.Sprintf("Cluster %s still applies the writes of %s, and may have more of them: run pegasus link failover %s there to reconcile the two.",
-			far.Name, r.Lost, list[i].Name))
-		return nil
-	}
-	why := "failover from cluster " + r.Lost
-	if err = f.target.control.SeedLink(ctx, k.Name, f.By, why); err == nil && there.Inbound != nil {
-		err = control.SeedLink(ctx, k.Name, f.By, why)
-	}
-	if err == nil {
-		r.Others = append(r.Others, fmt.Sprintf("Cluster %s has failed over from %s too: the two are being reconciled.", far.Name, r.Lost))
-	}
-	return err
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
-// SiteSpec makes a job act on several links between the same two clusters. It checks all of them
-// before it changes any (handover.T6).
+// SiteSpec makes a job act on several links between the same two clusters, or a failover on those with
+// several lost clusters. It checks all of them before it changes any (handover.T6).
 type SiteSpec struct {
 	Action string   `json:"action"` // switchover, failover or failback
 	Links  []string `json:"links"`
@@ -85,7 +85,7 @@ func newGroup(j *Job) *group {
 		network = share(network)
 	}
 	for _, name := range j.Site.Links {
-		m := &member{Job: Job{Kind: j.Site.Action, Spec: j.Spec, Here: j.Here, Network: network, LoadLink: j.LoadLink, Clock: j.Clock, group: g}}
+		m := &member{Job: Job{Kind: j.Site.Action, Spec: j.Spec, Here: j.Here, Network: network, LoadLink: j.LoadLink, Clock: j.Clock, group: g, planning: j.planning}}
 		m.Link, m.Reverts, m.Site, m.Journal, m.Salvage = name, j.Site.Reverts[name], nil, m, j.Salvage
 		if stored := j.State.Site.Links[name]; stored != nil {
 			m.State = *stored
@@ -243,7 +243,7 @@ func (g *group) fence(ctx context.Context) error {
 			return err
 		}
 	}
-	q := admin.Fence{Automatic: g.Site.Automatic && !begun, Because: admin.Because{By: g.By, Why: g.fenceReason()}}
+	q := admin.Fence{Automatic: g.Site.Automatic && !begun, RiskTwoWriters: g.RiskTwoWriters, Because: admin.Because{By: g.By, Why: g.fenceReason()}}
 	for _, m := range g.members {
 		if !m.failover.fenced() {
 			q.Links = append(q.Links, admin.FencedLink{Name: m.Link, RecoveryPoint: m.failover.recoveryPoint()})
@@ -324,6 +324,7 @@ func examples[T any](list []T, kinds ...func(T) bool) (found []T) {
 // PlanFailover. Only a failback's states have Serving and Fence.
 func (j *Job) PlanSite(ctx context.Context, check bool) (*SiteState, error) {
 	plan := *j
+	plan.planning = true
 	g := newGroup(&plan)
 	err := summarize(g.each(func(m *member) (err error) {
 		if m.failover != nil {

@@ -39,6 +39,8 @@ type Options struct {
 	pacer func() *pacer // that of a single link
 	// drained is called before the source is marked as drained. An error undoes the switchover.
 	drained func(context.Context) error
+	// blocked reports whether another link keeps the target read-only.
+	blocked func(context.Context) bool
 }
 
 // headsPoll is the pause between two looks at the partitions while clients wait.
@@ -261,6 +263,9 @@ func open(ctx context.Context, opts *Options) error {
 	defer cancel()
 	if err := opts.Target.Turn(ctx, metaapi.TurnServing, "", metaapi.TurnGone, metaapi.TurnServing); err != nil {
 		return err
+	}
+	if opts.blocked != nil && opts.blocked(ctx) {
+		return nil
 	}
 	_, err := await(ctx, opts, opts.Target, func(h *export.Header) error {
 		if h.ReadOnly != "" {

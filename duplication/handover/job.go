@@ -43,6 +43,8 @@ type Spec struct {
 	Force bool `json:"force,omitempty"`
 	// Now fails over without applying the backlog, which is lost.
 	Now bool `json:"now,omitempty"`
+	// RiskTwoWriters fails over although a strict fence cannot rule out a second writer.
+	RiskTwoWriters bool `json:"risk_two_writers,omitempty"`
 	// Reverts is the failover that a failback reverts: the link's "given_ups" at the cluster that
 	// took over. 0 = the latest one when the job starts.
 	Reverts int64  `json:"reverts,omitempty"`
@@ -98,6 +100,8 @@ type Job struct {
 	// resumed is set unless this is the first attempt of a new job. Then an unknown time has passed,
 	// in which operators may have moved the writes themselves (handover.T4).
 	resumed bool
+	// planning is set if nothing may be changed.
+	planning bool
 	// lastErr ended the previous attempt, if this process has made one.
 	lastErr error
 	// group is the job of KindSite that this one is a part of, or nil.

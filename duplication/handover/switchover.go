@@ -27,6 +27,8 @@ type SwitchoverReport struct {
 	Unneeded bool `json:"unneeded,omitempty"`
 	// Filtered is set if the link has hash_key_prefixes, so that all other rows stay at From.
 	Filtered bool `json:"filtered,omitempty"`
+	// AtTarget is set if the job must run at To, which alone may act on its links with third clusters.
+	AtTarget bool `json:"at_target,omitempty"`
 }
 
 // ErrNoDirection is wrapped if both clusters accept writes and Spec.To is empty.
@@ -51,6 +53,7 @@ func (s *switchover) steps() ([]step, func(context.Context) error) {
 // PlanSwitchover checks the preconditions of a switchover and changes nothing.
 func (j *Job) PlanSwitchover(ctx context.Context) (*SwitchoverReport, error) {
 	plan := *j
+	plan.Kind, plan.planning = KindSwitchover, true
 	s := &switchover{Job: &plan}
 	if err := s.reload(ctx); err != nil {
 		return nil, err
@@ -63,7 +66,7 @@ func (j *Job) PlanSwitchover(ctx context.Context) (*SwitchoverReport, error) {
 // failover from an unreachable peer has replaced the switchover.
 func (s *switchover) reload(ctx context.Context) (err error) {
 	unfenced := func(end *Site) error {
-		if end.Link.GivenUp != "" {
+		if end.Link.Fences() {
 			return refusef("cluster %s has failed over, and the other cluster must be resynced first: run pegasus link failback %s", end.Name, s.Link)
 		}
 		return nil
@@ -114,10 +117,13 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	if s.source, s.target, err = direction(s.source, s.target, s.To); err != nil {
 		return err
 	}
+	if w := s.source.Link.Roles().Writer; s.To == "" && w != "" && w != s.target.Name && !s.source.Link.Writable() && !s.source.draining() {
+		return refusef("cluster %s accepts the table's writes, and link %s does not lead there: switch one of its links", w, s.Link)
+	}
 	if s.source.Link.Inbound == nil || s.target.Link.Inbound == nil {
 		return refusef("link %s is one-way, so writes at %s would not be duplicated back: apply it with direction: standby first", s.Link, s.target.Name)
 	}
-	r := &SwitchoverReport{Link: s.Link, From: s.source.Name, To: s.target.Name, Unneeded: s.switched()}
+	r := &SwitchoverReport{Link: s.Link, From: s.source.Name, To: s.target.Name, Unneeded: s.switched() && s.target.Link.Writable()}
 	if s.State.Switchover = r; r.Unneeded {
 		return nil
 	}
@@ -136,7 +142,17 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	if s.source.draining() { // clients are waiting: Run finishes or undoes the earlier switchover
 		return nil
 	}
-	return err
+	if err != nil || len(s.target.Link.Roles().Needs) == 0 {
+		return err
+	}
+	if r.AtTarget = true; s.Here.ID != s.target.ID && !s.planning {
+		return refusef("the table has links with a third cluster, so the switchover must run at %s: repeat the command there", s.target.Name)
+	}
+	steps, err := s.planTakeover(ctx, s.target)
+	if err != nil {
+		return err
+	}
+	return s.catchUpWithOthers(ctx, steps)
 }
 
 func (s *switchover) switched() bool {
@@ -149,7 +165,7 @@ func (s *switchover) options() Options {
 		drained = func(ctx context.Context) error { return s.group.drains.await(ctx, s.Link) }
 	}
 	return Options{
-		drained: drained, pacer: s.pacer,
+		drained: drained, pacer: s.pacer, blocked: func(ctx context.Context) bool { return errors.As(s.opened(ctx), new(*stopError)) },
 		Source: s.source, Target: s.target, clock: s.Clock, Within: time.Duration(s.WithinMS) * time.Millisecond,
 		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
 	}
@@ -158,8 +174,13 @@ func (s *switchover) options() Options {
 // switchOver ends when one of the two clusters accepts the writes. It never starts to drain the
 // source on a later attempt (handover.T4).
 func (s *switchover) switchOver(ctx context.Context) error {
+	if !s.resumed && !s.source.draining() { // while the source still accepts writes
+		if err := s.takeOtherLinks(ctx, s.target, admin.NeedClaim, admin.NeedFence); err != nil {
+			return err
+		}
+	}
 	if s.switched() {
-		return nil
+		return s.opened(ctx)
 	}
 	if s.resumed && !s.source.draining() {
 		return stopf("the switchover was interrupted (%w), and %s has kept the writes: repeat pegasus link switch %s",
@@ -169,10 +190,24 @@ func (s *switchover) switchOver(ctx context.Context) error {
 	report, err := Run(ctx, s.options())
 	if err == nil {
 		s.State.Switchover.Report = report
+		s.awaitConfirmed(ctx, s.source)
+		return s.opened(ctx)
 	} else if s.source.reload(ctx) == nil && !s.source.draining() && !s.switched() || errors.Is(err, errLeaves) {
 		return stopf("the switchover was undone, and %s has kept the writes: %w", s.source.Name, err)
 	}
 	return err
+}
+
+// opened fails if the target holds this link's token, but has lost another one to a third cluster.
+func (s *switchover) opened(ctx context.Context) error {
+	if !s.target.Link.Roles().ThirdSite {
+		return nil
+	}
+	if err := s.target.reload(ctx); err != nil || s.target.Link.Writable() {
+		return err
+	}
+	return stopf("cluster %s has handed over, but %s does not accept writes, because of its link with a third cluster: "+
+		"repeat pegasus link switch %s --to %[2]s", s.source.Name, s.target.Name, s.Link)
 }
 
 // openBoth returns an active-active link to the state in which it was applied.

@@ -12,6 +12,7 @@ import (
 
 // rules decide key by key (S4).
 type rules struct {
+	source uint8 // the id of its cluster
 	// removable is, by origin, up to where the source has seen everything.
 	removable func(origin uint8) hlc.Timestamp
 	// overruled is, by origin, up to where the source's row counts whatever the timetags say: what a table held before it was linked, and what a
@@ -69,6 +70,8 @@ func (r *rules) decide(src, dst *export.Row) (action, error) {
 		return replace, nil
 	case dst.Timetag.Timestamp() <= r.overruled(dst.Timetag.Cluster()):
 		return replace, nil
+	case dst.Timetag.Cluster() == r.source && r.covered(dst, r.removable(r.source), nil):
+		return replace, nil // the source made this write and has an older row, so its failback has rolled the write back
 	}
 	return leave, nil
 }

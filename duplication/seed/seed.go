@@ -461,6 +461,7 @@ func (s *seeder) setRules(heads []*export.Header) {
 		histories = append(histories, h.Histories()...)
 	}
 	s.rules = rules{
+		source:    s.opts.Of.Cluster,
 		histories: histories,
 		removable: s.seeding.Bound,
 		overruled: func(origin uint8) hlc.Timestamp {

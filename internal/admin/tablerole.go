@@ -34,12 +34,24 @@ type TableRole struct {
 	TwoWritersUntil time.Time `json:"two_writers_until,omitzero"`
 	// Why a failover from the remote cluster could leave two writers, and so needs risk_two_writers.
 	Risk string `json:"risk,omitempty"`
+	// Why a failover from the remote cluster would be refused: the risk, or what the other links lack.
+	Obstacle string `json:"obstacle,omitempty"`
 	// The remote cluster has not been heard since this link's last change of role. It is a cause of risk.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// What this cluster needs on its other links to take over by this one.
 	Needs []Need `json:"needs,omitempty"`
+	// The links by which the table receives rows of third clusters.
+	Sources []ThirdSource `json:"sources,omitempty"`
 	// Clusters whose rows of the fenced-off remote one have yet to be requested. A failback waits for them.
 	Unreconciled []string `json:"unreconciled,omitempty"`
+}
+
+// ThirdSource describes another link of a table to a peer, which may not read that link.
+type ThirdSource struct {
+	Link     string `json:"link"`
+	RemoteID uint8  `json:"remote_id"`
+	Holds    bool   `json:"holds,omitempty"`  // this cluster has its write token
+	Fences   bool   `json:"fences,omitempty"` // this cluster has failed over from its source
 }
 
 // Need is what a cluster lacks on one link to become the writer.

@@ -44,6 +44,14 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 	} else if writer := t.find(t.peerWrites); writer != nil {
 		r.Writer = writer.Remote
 	}
+	if k.Inbound != nil && !t.Writer() {
+		r.Obstacle = t.Obstacle(k)
+	}
+	for _, o := range t.Links {
+		if o.Remote != k.Remote && o.Inbound != nil {
+			r.Sources = append(r.Sources, admin.ThirdSource{Link: o.Name, RemoteID: t.RemoteID(o.Remote), Holds: o.Holds(), Fences: o.Fences()})
+		}
+	}
 	if k.Follows != nil {
 		r.Follows = k.Follows.By
 	}

@@ -40,8 +40,9 @@ const hearsay = 4 * writelease.Every
 type Table struct {
 	Links
 	Cluster
-	ID  uint8 // of this cluster
-	Now time.Time
+	ID   uint8  // of this cluster
+	Name string // of this cluster
+	Now  time.Time
 	// Number returns a new sync number, above all earlier ones. Only transitions call it.
 	Number func() int64
 	// CanFollow is set from cluster version 4 on (R4).

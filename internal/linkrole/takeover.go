@@ -128,9 +128,8 @@ func (x Takeover) obstacle(n admin.Need, peer Peer) error {
 
 // Obstacle says why a failover from the other cluster of a link would be refused, by what the other
 // clusters have said recently; "" if it would not.
-func (t *Table) Obstacle(name, here string) string {
-	k := t.Named(name)
-	_, err := Takeover{Here: here, Lost: []string{k.Remote}, Ask: func(n admin.Need) Peer {
+func (t *Table) Obstacle(k *Link) string {
+	_, err := Takeover{Here: t.Name, Lost: []string{k.Remote}, Ask: func(n admin.Need) Peer {
 		s, w := t.Session(n.Link), t.peer(t.Named(n.Link))
 		if w.Role == "" && s.heard.Lease > 0 && t.Now.Sub(s.asked) <= hearsay {
 			return Peer{Role: admin.RoleStandby, Outdated: true}

@@ -52,6 +52,8 @@ type Options struct {
 	WitnessID func(ctx context.Context, w *links.Witness) (string, error)
 	// AskNodes has the nodes try their credentials, if a cluster's Control is a NodeChecker.
 	AskNodes bool
+	// RiskTwoWriters is that of admin.LinkSet.
+	RiskTwoWriters bool
 }
 
 // Plan is what applying the file at one cluster comes to.
@@ -149,6 +151,7 @@ func (p *Planner) Plan(ctx context.Context, c *links.Cluster) (*Plan, error) {
 		known[k.Name] = k
 	}
 	out := &Plan{Cluster: c.Name, Changes: []Change{}, Set: admin.LinkSet{Remotes: []admin.Remote{}, Links: []admin.LinkPart{}}}
+	out.Set.RiskTwoWriters = p.opts.RiskTwoWriters && len(have) > 0 && have[0].TableRole != nil // earlier releases lack both
 	parts := p.opts.File.Parts(c.Name)
 	for i := range parts {
 		p.part(ctx, out, s, &parts[i], known)

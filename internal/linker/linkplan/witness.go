@@ -40,7 +40,7 @@ func (p *Planner) witness(ctx context.Context, out *Plan, s, remote *site, part 
 			metaapi.Version3, s.cluster.Name)
 	}
 	if w == nil {
-		if old.Witness != nil && remote.err != nil {
+		if old.Witness != nil && remote.err != nil && old.TableRole == nil { // a later release refuses it
 			out.Confirm = append(out.Confirm, Finding{Link: x.Name, What: "remove the witness while cluster " + remote.cluster.Name +
 				" does not answer: if both are running, a failover here leaves TWO WRITERS"})
 		}

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,9 +71,6 @@ func (v FailoverView) Table() render.Table {
 		t.Note += "\nWARNING: " + kafkaWarning + "."
 	}
 	if v.DryRun {
-		if v.SourceAnswers {
-			t.Note += fmt.Sprintf("\nCluster %s answers, so the failover needs --force. pegasus link switch %s loses no writes.", v.Lost, v.Link)
-		}
 		if v.Fence > 0 {
 			t.Note += fmt.Sprintf("\nClients could write here after %s: the fence is strict, and %s holds a write lease until then.", v.Fence.Round(time.Second), v.Lost)
 		}
@@ -201,6 +199,16 @@ func (v FailoverView) question() string {
 	return strings.TrimSuffix(strings.Join(slices.Concat([]string{text}, v.otherLosses(true), v.Others), ". "), ".")
 }
 
+// refusalOf makes a dry run exit as its failover would.
+func refusalOf(plans ...FailoverView) error {
+	for _, v := range plans {
+		if v.Refusal != "" {
+			return app.Preconditionf("the failover of link %s would be REFUSED: %s", v.Link, v.Refusal)
+		}
+	}
+	return nil
+}
+
 func newLinkFailoverCmd(a *app.App) *cobra.Command {
 	j := &handover.Job{Kind: handover.KindFailover}
 	cmd := &cobra.Command{
@@ -222,33 +230,39 @@ since then are lost even without --now, and --dry-run says so.
 If the source answers, use pegasus link switch, which loses nothing. --force is for a source that
 its clients cannot reach: it accepts writes until it learns of the failover, and those are lost too.
 
-If three clusters share the table, fail over at both survivors. The second failover reconciles them.`,
+If three clusters share the table, fail over only at the survivor that is to accept the writes: the
+other follows it. Survivors that are both active-active each need a failover, which reconciles them.`,
 		Example: "  pegasus link failover users-to-rome --meta 10.2.0.1:34601 --dry-run\n  pegasus link failover users-to-rome --meta 10.2.0.1:34601 --reason \"paris is flooded\"",
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun, yes, access := app.DryRunFlag(cmd), app.YesFlag(cmd), accessFlags(cmd, "this cluster's nodes, if they require one")
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown by link status")
 	cmd.Flags().BoolVar(&j.Force, "force", false, "fail over although the source answers")
+	riskFlag(cmd, &j.RiskTwoWriters)
 	cmd.Flags().BoolVar(&j.Now, "now", false, "do not wait for the backlog, and lose it: records in Kafka or an unreachable Kafka, a paused link, a bulk load")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		j.Link = args[0]
 		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {
+			k, err := onlyLink(ctx, h.c, j.Link) // a misspelled name starts no job
+			if err != nil {
+				return err
+			}
+			if other := h.otherWriter(ctx, &k); other != nil {
+				return a.Out.Print(app.Done{DryRun: *dryRun, What: "nothing: " + other.Error()})
+			}
 			if *dryRun || !*yes {
 				plan, err := j.PlanFailover(ctx, !*dryRun)
 				if err != nil {
 					return err
 				}
 				if plan.DryRun = *dryRun; *dryRun {
-					return a.Out.Print(FailoverView(*plan))
+					return cmp.Or(a.Out.Print(FailoverView(*plan)), refusalOf(FailoverView(*plan)))
 				}
 				if err := a.Confirm(ctx, false, FailoverView(*plan).question(), j.Link); err != nil {
 					return err
 				}
 			}
-			if _, err := onlyLink(ctx, h.c, j.Link); err != nil { // a misspelled name starts no job
-				return err
-			}
-			err := h.run(ctx)
+			err = h.run(ctx)
 			if r := j.State.Failover; r != nil && r.Writable > 0 { // also if reconciling failed
 				err = errors.Join(a.Out.Print(FailoverView(*r)), err)
 			}

@@ -1,12 +1,14 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
@@ -26,6 +29,12 @@ func accessFlags(cmd *cobra.Command, whose string) *direct.Access {
 	cmd.Flags().StringVar(&a.TokenFile, "token-file", "", "`FILE` with the export token of "+whose)
 	cmd.Flags().StringVar(&a.CAFile, "ca-file", "", "`FILE` with the CA of the same nodes, which are then reached over TLS")
 	return a
+}
+
+// riskFlag adds the override of a strict fence.
+func riskFlag(cmd *cobra.Command, value *bool) {
+	cmd.Flags().BoolVar(value, strings.TrimPrefix(linkrole.OverrideFlag, "--"), false,
+		"go ahead although a strict fence cannot rule out TWO WRITERS; only if you know that the other cluster is stopped")
 }
 
 // bothClusters completes the help of accessFlags for commands that reach both ends of a link.
@@ -100,6 +109,33 @@ func (h handoverCmd) run(ctx context.Context) error {
 	return fmt.Errorf("job %s: %s", id, j.Why)
 }
 
+// runSwitchover is run, at the cluster that takes over if the plan needs that.
+func (h handoverCmd) runSwitchover(ctx context.Context, atTarget bool) (err error) {
+	if !atTarget || h.To == h.Here.Name {
+		return h.run(ctx)
+	}
+	remotes, err := h.c.Remotes(ctx)
+	i := slices.IndexFunc(remotes, func(r admin.Remote) bool { return r.Name == h.To })
+	if i < 0 {
+		return cmp.Or(err, app.Preconditionf("cluster %s is not linked with this one any more", h.To))
+	}
+	h.Here = remotes[i]
+	if h.c, err = h.a.Connect(h.a.KeysFor(h.Here.Name, h.Here.Meta)); err != nil {
+		return err
+	}
+	return errors.Join(h.run(ctx), h.c.Close())
+}
+
+// otherWriter returns the third cluster that accepts the writes of a link's table, if that leaves nothing to
+// fail over.
+func (h handoverCmd) otherWriter(ctx context.Context, k *admin.Link) *linkrole.OtherWriterError {
+	if h.Force || k.Inbound == nil {
+		return nil
+	}
+	other, _ := errors.AsType[*linkrole.OtherWriterError](h.CheckTakeover(ctx, k))
+	return other
+}
+
 // start returns the id of the job. A failover replaces one with other options that is still waiting
 // for the backlog: that is how --now ends the wait.
 func (h handoverCmd) start(ctx context.Context) (string, error) {
@@ -111,7 +147,7 @@ func (h handoverCmd) start(ctx context.Context) (string, error) {
 		var s handover.Spec
 		switch {
 		case json.Unmarshal(j.Spec, &s) != nil || s.Link != h.Link || !sameLinks(s.Site, h.Site):
-		case s.To == h.To && s.Force == h.Force && s.Now == h.Now && s.Reverts == h.Reverts, s.Site != nil && j.Decided && s.To == h.To:
+		case s.To == h.To && s.Force == h.Force && s.Now == h.Now && s.RiskTwoWriters == h.RiskTwoWriters && s.Reverts == h.Reverts, s.Site != nil && j.Decided && s.To == h.To:
 			return j.ID, nil
 		case h.Kind == handover.KindFailover || h.Site != nil && h.Site.Action == handover.KindFailover:
 			if err := h.c.CancelJob(ctx, j.ID, "replaced by a failover with other options"); err != nil && !handover.IsRefused(err) {

@@ -167,7 +167,7 @@ func (p *planned) close() (err error) {
 }
 
 // withPlans makes the plans of the cluster of --meta, or of all clusters of the file, and hands them on.
-func withPlans(a *app.App, cmd *cobra.Command, path string, all, checkTopics bool, use func(context.Context, *linkplan.Planner, []*linkplan.Plan) error) error {
+func withPlans(a *app.App, cmd *cobra.Command, path string, all, checkTopics, override bool, use func(context.Context, *linkplan.Planner, []*linkplan.Plan) error) error {
 	f, err := readLinks(path)
 	if err != nil {
 		return err
@@ -179,7 +179,7 @@ func withPlans(a *app.App, cmd *cobra.Command, path string, all, checkTopics boo
 		if err != nil {
 			return err
 		}
-		opts := linkplan.Options{File: f, Connect: p.connect(own), WitnessID: linkplan.WitnessID}
+		opts := linkplan.Options{File: f, Connect: p.connect(own), WitnessID: linkplan.WitnessID, RiskTwoWriters: override}
 		if checkTopics {
 			opts.CheckTopic, opts.CheckFeedTopic, opts.CheckReader = linkplan.CheckTopic, linkplan.CheckFeedTopic, linkplan.CheckReader
 			opts.LastRecords = linkplan.LastRecords
@@ -293,7 +293,7 @@ checks neither rows nor Kafka. Exits with status 10 if there is a difference.`,
 	}
 	path, all := linkFile(cmd), allFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return withPlans(a, cmd, *path, *all, false, func(_ context.Context, _ *linkplan.Planner, plans []*linkplan.Plan) error {
+		return withPlans(a, cmd, *path, *all, false, true, func(_ context.Context, _ *linkplan.Planner, plans []*linkplan.Plan) error {
 			v := plansView(plans)
 			if err := a.Out.Print(v); err != nil {
 				return err
@@ -326,7 +326,7 @@ and at the witness. apply only warns of what they find, because a link starts on
 	}
 	path, all := linkFile(cmd), allFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return withPlans(a, cmd, *path, *all, true, func(_ context.Context, _ *linkplan.Planner, plans []*linkplan.Plan) error {
+		return withPlans(a, cmd, *path, *all, true, false, func(_ context.Context, _ *linkplan.Planner, plans []*linkplan.Plan) error {
 			for _, p := range plans {
 				p.Errors, p.Blockers = append(p.Errors, p.Blockers...), nil
 			}
@@ -344,7 +344,7 @@ and at the witness. apply only warns of what they find, because a link starts on
 }
 
 func newLinkApplyCmd(a *app.App) *cobra.Command {
-	var force bool
+	var force, override bool
 	cmd := &cobra.Command{
 		Use:   "apply -f FILE",
 		Short: "Apply a links file to one cluster or to all",
@@ -352,7 +352,8 @@ func newLinkApplyCmd(a *app.App) *cobra.Command {
 of the existing rows. Nothing is restarted, and applying the same file again changes nothing. Links
 that are not in the file are kept: remove them with link rm.
 
-With --all, nothing is changed unless every cluster is reachable and passes the checks.
+With --all, nothing is changed unless every cluster is reachable and passes the checks. Removing a
+strict fence or a witness while the other cluster does not answer needs --risk-two-writers.
 
 An on_existing that was left in the file is no decision about other rows: with restored, the command
 asks for confirmation, and with replace, the link stops as diverged.`,
@@ -360,9 +361,10 @@ asks for confirmation, and with replace, the link stops as diverged.`,
 		Args:    cobra.NoArgs,
 	}
 	path, all, dryRun, yes := linkFile(cmd), allFlag(cmd), app.DryRunFlag(cmd), app.YesFlag(cmd)
+	riskFlag(cmd, &override)
 	cmd.Flags().BoolVar(&force, "no-kafka-check", false, "skip the checks of Kafka and of the nodes' credentials, as for brokers that only the nodes can reach")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		return withPlans(a, cmd, *path, *all, !force, func(ctx context.Context, p *linkplan.Planner, plans []*linkplan.Plan) error {
+		return withPlans(a, cmd, *path, *all, !force, override, func(ctx context.Context, p *linkplan.Planner, plans []*linkplan.Plan) error {
 			v := plansView(plans)
 			if n := v.errors(); n > 0 {
 				return errors.Join(a.Out.Print(v), errPlan(n))
@@ -373,6 +375,9 @@ asks for confirmation, and with replace, the link stops as diverged.`,
 						return err
 					}
 				}
+			}
+			if override {
+				fmt.Fprintln(a.Stderr, "WARNING: strict fences are not checked. If another cluster accepts the same writes, there are TWO WRITERS.")
 			}
 			for _, plan := range plans {
 				if *dryRun {
@@ -518,7 +523,9 @@ func newLinkRmCmd(a *app.App) *cobra.Command {
 		Long: `Remove a link from the cluster at --meta. The cluster stops publishing or receiving
 for it, and releases the log that it retained: writes that were not duplicated yet no longer reach
 the target. Existing rows are kept. A target accepts client writes once its last link is removed.
-A source with a strict fence stops writing when it learns of that; with a witness, not before.
+
+Remove a link with a strict fence at the writer first, while both clusters answer, and then at the
+standby. Anything else could leave two writers, and needs --risk-two-writers.
 
 If the link is added again, it starts with a resync. The table keeps the tombstones of deleted rows
 so that the resync cannot resurrect them; pegasus link unlink ends that.
@@ -528,22 +535,34 @@ Removing a change feed leaves its topic as it is.`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun, yes = app.DryRunFlag(cmd), app.YesFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return linkVerb(a, cmd, args[0], *dryRun, action{"remove link " + args[0] + " here", func(ctx context.Context, c app.Cluster) error {
-			if k, err := c.Link(ctx, args[0]); err == nil && k.RoleMS > 0 && !k.Writable() {
-				fmt.Fprintf(a.Stderr, "link %s has a strict fence: cluster %s will REJECT WRITES until you remove the link there too\n", k.Name, k.Remote)
-			}
-			if err := a.Confirm(ctx, *yes, "remove link "+args[0]+" here: writes that were not duplicated yet will not be, and adding it again starts a resync, which can delete rows at its target", args[0]); err != nil {
+	var override bool
+	riskFlag(cmd, &override)
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		k, err := findLink(ctx, c, args[0])
+		if err != nil {
+			return err
+		}
+		what, loss, remove := "remove link "+k.Name+" here", "writes that were not duplicated yet will not be, and adding it again starts a resync, "+
+			"which can delete rows at its target", c.RemoveLink
+		if k.Feed {
+			what, loss, remove = "remove feed "+k.Name, "its consumers get no further changes, including those not published yet", c.RemoveFeed
+		} else if k.RoleMS > 0 && k.TableRole != nil { // an earlier release checks nothing
+			set := admin.LinkSet{DryRun: true, Remove: args, RiskTwoWriters: override}
+			remove = func(ctx context.Context, _ string) error { _, err := c.ApplyLinks(ctx, set); return err }
+			if err := remove(ctx, k.Name); err != nil {
 				return err
 			}
-			return c.RemoveLink(ctx, args[0])
-		}}, action{"remove feed " + args[0], func(ctx context.Context, c app.Cluster) error {
-			if err := a.Confirm(ctx, *yes, "remove feed "+args[0]+": its consumers get no further changes, including those not published yet", args[0]); err != nil {
+			if set.DryRun = false; override {
+				what += ", which risks TWO WRITERS"
+			}
+		}
+		return a.Change(*dryRun, what, func() error {
+			if err := a.Confirm(ctx, *yes, what+": "+loss, k.Name); err != nil {
 				return err
 			}
-			return c.RemoveFeed(ctx, args[0])
-		}})
-	}
+			return remove(ctx, k.Name)
+		})
+	})
 	return cmd
 }
 

@@ -14,7 +14,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -99,11 +98,20 @@ func siteCommand(a *app.App, cmd *cobra.Command, action, whose string, body func
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown by link status and in the event log")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		j.Site = &handover.SiteSpec{Action: action}
-		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) (err error) {
+		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {
 			s := &siteCmd{handoverCmd: h, dryRun: *dryRun}
-			if s.peer, s.links, err = selected.links(ctx, h.c); err != nil {
-				return err
+			peers := []string{selected.peer}
+			if action == handover.KindFailover {
+				peers = slices.Compact(slices.Sorted(strings.SplitSeq(selected.peer, ",")))
 			}
+			for i, name := range peers {
+				peer, links, err := (&selection{name, selected.group}).links(ctx, h.c)
+				if err != nil {
+					return err
+				}
+				peers[i], s.peer, s.links = peer.Name, peer, append(s.links, links...)
+			}
+			s.peer.Name = strings.Join(peers, ",") // a failover uses only the name
 			return body(ctx, s)
 		})
 	}
@@ -183,7 +191,7 @@ func (s *siteCmd) switchOver(ctx context.Context) error {
 		} else if s.To == s.peer.Name {
 			to, from = from, to
 		}
-		return there.Name == "" || !to.Writable() || from.Writable() || metaapi.Turn(from.Turn).Leaves()
+		return there.Name == "" || !to.Writable() || from.Writable() || from.SiteRole() == admin.RoleDraining
 	}) {
 		return s.nothing("the writes of all %s are already accepted at %s", units.Plural(len(s.links), "link"), s.To)
 	}
@@ -196,7 +204,7 @@ func (s *siteCmd) switchOver(ctx context.Context) error {
 	if s.dryRun {
 		s.State.Site, err = s.PlanSite(ctx, false)
 	} else {
-		err = s.run(ctx)
+		err = s.runSwitchover(ctx, slices.ContainsFunc(s.Site.Links, func(name string) bool { return len(new(far[name]).Roles().Needs) > 0 }))
 	}
 	if err != nil {
 		return err
@@ -216,6 +224,9 @@ The failover first applies what Kafka has, for every table. If one table cannot 
 and none is changed. It then fences off the lost cluster for all tables at once. When that returns,
 run pegasus site failback.
 
+With three clusters, run it only at the survivor that is to accept the writes: the other follows. If two
+are lost, name both, as in --peer paris,oslo.
+
 --force and --now are as for pegasus link failover, whose help has the details.`,
 		Example: "  pegasus site failover --context rome --dry-run\n  pegasus site failover --context rome --reason \"paris is flooded\"",
 	}
@@ -224,6 +235,7 @@ run pegasus site failback.
 		return s.failOver(ctx, *yes)
 	})
 	cmd.Flags().BoolVar(&j.Force, "force", false, "fail over although the other cluster answers")
+	riskFlag(cmd, &j.RiskTwoWriters)
 	cmd.Flags().BoolVar(&j.Now, "now", false, "do not wait for the backlog, and lose it: records in Kafka or an unreachable Kafka, a paused link, a bulk load")
 	return cmd
 }
@@ -232,14 +244,17 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 	for _, k := range s.links {
 		if linkverdict.WritesRefused(k) {
 			fmt.Fprintf(s.a.Stderr, "link %s writes here, and its strict fence refuses writes without cluster %s: see pegasus link why %[1]s\n", k.Name, s.peer.Name)
-		} else if a := k.Automatic; a != nil && a.Unconfirmable != "" && s.dryRun && !k.Writable() {
-			fmt.Fprintf(s.a.Stderr, "the failover of link %s would be REFUSED: it needs the witness, and %s\n", k.Name, a.Unconfirmable)
 		}
 	}
+	elsewhere := "a failover to " + s.peer.Name + " is run there"
 	if !s.choose(func(k *admin.Link) bool {
+		if other := s.otherWriter(ctx, k); other != nil {
+			elsewhere = other.Error()
+			return false
+		}
 		return k.Inbound != nil && (!k.Writable() || activeActive(k) && k.Turn == "" && k.GivenUp == "")
 	}) {
-		return s.nothing("of %s, none has writes to take over from %s; a failover to %[2]s is run there", units.Plural(len(s.links), "link"), s.peer.Name)
+		return s.nothing("of %s, none has writes to take over from %s; %s", units.Plural(len(s.links), "link"), s.peer.Name, elsewhere)
 	}
 	if s.dryRun || !yes {
 		plan, err := s.PlanSite(ctx, !s.dryRun)
@@ -247,7 +262,7 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 			return err
 		}
 		if view := failoversOf(s, plan, true); s.dryRun {
-			return s.a.Out.Print(view)
+			return cmp.Or(s.a.Out.Print(view), refusalOf(view.Links...))
 		} else if err := s.a.Confirm(ctx, false, view.question(), s.peer.Name); err != nil {
 			return err
 		}

@@ -114,7 +114,6 @@ func (v failoversView) warnings() (lines []string) {
 		add(k.Torn, "THE TABLE IS AT NO CONSISTENT POINT")
 		add(k.KafkaUnreachable, kafkaWarning)
 		add(k.ClockAhead > 0, "the timestamps of "+v.Lost+" are ahead, so they do not say when a write was made")
-		add(k.SourceAnswers, "cluster "+v.Lost+" answers, so the failover needs --force; pegasus site switch loses no writes")
 		add(v.DryRun && k.ToCome != "", "more writes can be recovered: "+k.ToCome)
 		add(v.DryRun && k.Fence > 0, "the fence is strict, so clients wait until the write lease of "+v.Lost+" has expired")
 		for _, text := range texts {

@@ -81,7 +81,7 @@ With direction: both, --to both lets both clusters accept writes again.`,
 				return a.Out.Print(SwitchView(*plan))
 			}
 			j.To = plan.To
-			if err := h.run(ctx); err != nil {
+			if err := h.runSwitchover(ctx, plan.AtTarget); err != nil {
 				return err
 			}
 			return a.Out.Print(SwitchView(*j.State.Switchover))

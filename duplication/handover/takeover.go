@@ -1,0 +1,184 @@
+package handover
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
+)
+
+// A writer needs the write tokens of all links of its table. So with a third cluster, a switchover or
+// failover also acts on the target's other links, as package linkrole plans it.
+
+// other returns a job like j for another link of the table at a cluster.
+func (j *Job) other(at *Site, link string) *Job {
+	o := *j
+	o.Link, o.Here, o.State = link, at.Remote, State{Began: j.State.Began}
+	return &o
+}
+
+// ends reads both parts of the job's link, and does not wait long for the other cluster.
+func (j *Job) ends(ctx context.Context) (here, there *Site, err error) {
+	if here, err = j.open(ctx, j.Here); err != nil {
+		return nil, nil, err
+	}
+	far, err := RemoteOf(ctx, here.control, here.Link.RemoteID)
+	if err != nil {
+		return nil, nil, err
+	}
+	ctx, cancel := orReal(j.Clock).WithTimeout(ctx, answerTimeout, context.DeadlineExceeded)
+	defer cancel()
+	there, err = j.open(ctx, far)
+	return here, there, err
+}
+
+// planTakeover returns the claims and fences that make target the writer, beside the job's own links.
+func (j *Job) planTakeover(ctx context.Context, target *Site) ([]admin.Need, error) {
+	var refused error // by a cluster that does answer
+	x := linkrole.Takeover{Here: target.Name, Override: j.RiskTwoWriters, Ask: func(n admin.Need) linkrole.Peer {
+		_, there, err := j.other(target, n.Link).ends(ctx)
+		if err == nil {
+			return linkrole.PeerOf(&there.Link)
+		}
+		if IsRefused(err) {
+			refused = err
+		}
+		return linkrole.Peer{}
+	}}
+	needs := target.Link.Roles().Needs
+	if j.Kind == KindFailover {
+		x.Lost = []string{target.Link.Remote}
+		for _, n := range needs {
+			if j.group != nil && slices.Contains(j.group.Site.Links, n.Link) {
+				x.Lost, x.Links = append(x.Lost, n.Remote), append(x.Links, n.Link)
+			}
+		}
+	}
+	steps, err := x.Plan(needs)
+	if err != nil {
+		return nil, &stopError{errors.Join(err, refused), true}
+	}
+	return steps, nil
+}
+
+// takeOtherLinks carries out the steps of some kinds.
+func (j *Job) takeOtherLinks(ctx context.Context, target *Site, kinds ...admin.NeedKind) error {
+	steps, err := j.planTakeover(ctx, target)
+	for _, kind := range kinds {
+		for _, n := range steps {
+			switch {
+			case err != nil || n.Kind != kind:
+			case kind == admin.NeedClaim:
+				err = j.other(target, n.Link).claim(ctx)
+			default:
+				err = j.other(target, n.Link).seize(ctx)
+			}
+		}
+	}
+	return err
+}
+
+// claim gets the token of the job's link from a cluster that is not the writer (linkrole.R1).
+func (j *Job) claim(ctx context.Context) error {
+	here, there, err := j.ends(ctx)
+	if err != nil {
+		return err
+	}
+	here.turn.Claim, here.turn.Run = true, rand.Text()
+	there.turn = here.turn
+	if err = here.Turn(ctx, admin.TurnGone); err == nil {
+		err = there.Turn(ctx, admin.TurnGone)
+	}
+	if err == nil {
+		err = here.Turn(ctx, admin.TurnServing)
+	}
+	if IsRefused(err) {
+		return &stopError{err, true}
+	}
+	return err
+}
+
+// seize gets the token of the job's link from a cluster that is known to be lost.
+func (j *Job) seize(ctx context.Context) error {
+	f := &failover{Job: j}
+	err := f.reload(ctx)
+	if err == nil && !f.target.Link.Fences() {
+		if err = f.checkWitness(); err == nil {
+			err = f.requestFence(ctx, j.Why)
+		}
+	}
+	if err != nil {
+		return err
+	}
+	f.State.Fence = f.target.Link.GivenUps
+	if err = f.await(ctx, controlPoll, pendingPoint); err == nil {
+		err = f.outlast(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	return f.target.Turn(ctx, admin.TurnServing, metaapi.AnyTurn...)
+}
+
+// catchUpWithOthers waits until the target of a switchover has all writes of the standbys whose tokens it
+// will claim. Any of them may have been the writer before the source (handover.T1).
+func (s *switchover) catchUpWithOthers(ctx context.Context, steps []admin.Need) error {
+	for _, n := range steps {
+		if n.Kind != admin.NeedClaim {
+			continue
+		}
+		_, former, err := s.other(s.target, n.Link).Sites(ctx)
+		if err != nil {
+			return err
+		}
+		ends, err := former.Heads(ctx, false)
+		if err != nil {
+			return err
+		}
+		began := s.now()
+		if err := s.until(ctx, controlPoll, func() (bool, error) {
+			heads, err := s.target.Heads(ctx, false)
+			if err != nil || missing(ends, heads) == nil {
+				return true, err
+			}
+			if s.since(began) >= catchUpWithin {
+				err = fmt.Errorf("%w cluster %s, which may have earlier writes: see pegasus link why %s", ErrBehind, n.Remote, n.Link)
+			}
+			return false, err
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+const (
+	// catchUpWithin is the lag that a switchover accepts on the target's other links.
+	catchUpWithin = 5 * time.Second
+	// confirmWithin is enough for a cluster to ask its peer twice.
+	confirmWithin = 3 * time.Second
+)
+
+// awaitConfirmed gives a new standby the time to hear its writer, without which it could not fail over
+// (linkrole.R2). If it does not, its status says so.
+func (j *Job) awaitConfirmed(ctx context.Context, standby *Site) {
+	began := j.now()
+	_ = j.until(ctx, controlPoll, func() (bool, error) { // the job has succeeded either way
+		err := standby.reload(ctx)
+		return standby.Link.Roles().Risk == "" || !standby.Link.Roles().Unconfirmed || j.since(began) >= confirmWithin, err
+	})
+}
+
+// CheckTakeover returns why the table's other links would keep a failover from making this cluster the writer.
+func (j *Job) CheckTakeover(ctx context.Context, link *admin.Link) error {
+	plan := *j
+	plan.Kind = KindFailover
+	_, err := plan.planTakeover(ctx, &Site{Remote: j.Here, Link: *link})
+	return err
+}
