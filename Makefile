@@ -221,6 +221,8 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	go test -race -p 2 -count=1 -timeout 0 ./...
 	PEGASUS_SOAK=1 go test -p 2 -count=1 -timeout 0 ./...
 	$(MAKE) torture MINUTES=30
+	PEGASUS_SOAK=1 go test -count=1 -timeout 60m -v -tags release -run '^Test(RollingUpgrade|VersionOfNewCluster)$$' ./test/compat
+	go run ./test/torture -from dbdb3e5f -minutes 5
 	go run ./test/torture -from e0fe98f -minutes 5
 	go run ./test/torture -loads 5
 	go run ./test/torture -follows 5

@@ -32,9 +32,11 @@ const (
 // contents is what the release itself served when it wrote each fixture.
 type contents struct {
 	Set, DataDir, Streamed rows
-	Folders                map[string]folder    // by directory
-	Messages               [partitions][][]byte // the values in the Kafka topic
-	Version2               *version2            `json:",omitempty"` // nil for a release without it
+	Folders                map[string]folder            // by directory
+	Messages               [partitions][][]byte         // the values in the Kafka topic
+	Headers                [partitions][][]kafka.Header // of Messages, from release 0.3.0 on
+	Version2               *version2                    `json:",omitempty"` // nil for a release without it
+	Version3               *version3                    `json:",omitempty"`
 }
 
 // folder describes a backup with a log archive.
@@ -57,25 +59,26 @@ func scan(ctx context.Context, s *site.Site, name string) (rows, error) {
 	return found, s.Scan(ctx, name, client.ScanOptions{WithTTL: true}, found.put)
 }
 
-// readTopic returns the values in a partition of a Kafka topic.
-func readTopic(ctx context.Context, broker, topic string, partition int) (values [][]byte, _ error) {
+// eachMessage visits the records in a partition of a Kafka topic.
+func eachMessage(ctx context.Context, broker, topic string, partition int, visit func(kafka.Message)) error {
 	conn, err := kafka.DialLeader(ctx, "tcp", broker, topic, partition)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	defer conn.Close()
 	end, err := conn.ReadLastOffset()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for next := int64(0); next < end; {
 		m, err := conn.ReadMessage(1 << 20)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		values, next = append(values, m.Value), m.Offset+1
+		visit(m)
+		next = m.Offset + 1
 	}
-	return values, nil
+	return nil
 }
 
 func compare(got, want rows) error {

@@ -74,7 +74,7 @@ func listProblems(t *testing.T, recording, dir, list string) (unlisted, stale []
 }
 
 func TestNewExportedNamesAreListed(t *testing.T) {
-	unlisted, stale := listProblems(t, filepath.Join(secondRelease, apiFile), root, string(readFile(t, newNamesFile)))
+	unlisted, stale := listProblems(t, filepath.Join(thirdRelease, apiFile), root, string(readFile(t, newNamesFile)))
 	if len(unlisted) > 0 {
 		t.Errorf("a release would freeze these names: unexport them, move them under internal, or add them to test/compat/%s:\n%s",
 			newNamesFile, strings.Join(unlisted, "\n"))

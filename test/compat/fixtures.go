@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/segmentio/kafka-go"
+
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
@@ -27,7 +29,7 @@ type recorder struct {
 	err          error
 }
 
-func recordFixtures(ctx context.Context, binary, file string, version2 bool) error {
+func recordFixtures(ctx context.Context, binary, file string, version int) error {
 	scratch, err := os.MkdirTemp("", "pegasus-fixtures-")
 	if err != nil {
 		return err
@@ -47,13 +49,13 @@ func recordFixtures(ctx context.Context, binary, file string, version2 bool) err
 		return err
 	}
 	defer r.west.Kill()
-	r.play(version2)
+	r.play(version)
 	r.do(func() error { return r.pack(file) })
 	return r.err
 }
 
-// play is the life of the recorded cluster. version2 adds the features of cluster version 2.
-func (r *recorder) play(version2 bool) {
+// play is the life of the recorded cluster, with the features of a cluster version.
+func (r *recorder) play(version int) {
 	r.link()
 	r.load(filepath.Join(r.dir, setDir), "loaded")
 	r.contents.Set = r.scan()
@@ -62,9 +64,10 @@ func (r *recorder) play(version2 bool) {
 	r.awaitSent("link")
 	for p := range partitions {
 		r.do(func() error {
-			messages, err := readTopic(r.ctx, r.broker, topic, p)
-			r.contents.Messages[p] = messages
-			return err
+			return eachMessage(r.ctx, r.broker, topic, p, func(m kafka.Message) {
+				r.contents.Messages[p] = append(r.contents.Messages[p], m.Value)
+				r.contents.Headers[p] = append(r.contents.Headers[p], m.Headers)
+			})
 		})
 	}
 	// A node that opens the data directory later must not dial the addresses of this run.
@@ -73,7 +76,7 @@ func (r *recorder) play(version2 bool) {
 	r.run("link", "forget", r.west.Name, "--yes")
 
 	r.contents.Folders = map[string]folder{plainDir: r.backUp(plainDir)}
-	if version2 {
+	if version >= 2 {
 		r.playVersion2()
 	}
 	key := filepath.Join(r.dir, keyFile)
@@ -85,6 +88,9 @@ func (r *recorder) play(version2 bool) {
 	r.write() // these rows are only in the raft log when the node is killed
 	r.contents.DataDir = r.scan()
 	r.east.Kill()
+	if version >= 3 {
+		r.playVersion3()
+	}
 }
 
 func (r *recorder) do(step func() error) {

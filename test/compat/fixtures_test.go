@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/segmentio/kafka-go"
+
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
@@ -80,7 +82,7 @@ func TestStoredData(t *testing.T) {
 			expect(foreignDir, v.Foreign, []string{"backup", "verify", "file://" + filepath.Join(dir, foreignDir), "latest", "--rows"},
 				restore(foreignDir, foreignDir))
 			t.Run("grant", func(t *testing.T) { expectGrant(ctx, t, s) })
-			t.Run("feed", func(t *testing.T) { continueFeed(ctx, t, s, v) })
+			t.Run("feed", func(t *testing.T) { continueFeed(ctx, t, s, want) })
 		}
 	})
 }
@@ -96,21 +98,24 @@ func TestKafkaRecords(t *testing.T) {
 func checkMessages(c contents) error {
 	got := maps.Clone(c.Set)
 	for p, messages := range c.Messages {
-		if err := replay(messages, got); err != nil {
+		if err := replay(messages, c.Headers[p], got); err != nil {
 			return fmt.Errorf("partition %d: %w", p, err)
 		}
 	}
 	return compare(got, c.Streamed)
 }
 
-func replay(messages [][]byte, into rows) error {
+func replay(messages [][]byte, headers [][]kafka.Header, into rows) error {
 	first, err := stream.Decode(messages[0])
 	if err != nil {
 		return err
 	}
 	reader, loaded := stream.NewReader(first.Prev), false
-	for _, m := range messages {
+	for i, m := range messages {
 		record, err := stream.Decode(m)
+		if err == nil && headers != nil {
+			record.Timelines, err = timelinesIn(headers[i])
+		}
 		if err != nil {
 			return err
 		}

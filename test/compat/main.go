@@ -44,8 +44,13 @@ func record(source, binary, out string) error {
 	if err != nil {
 		return err
 	}
-	version2 := slices.Contains(names, "command pegasus table split")
-	if err := recordFixtures(ctx, binary, filepath.Join(out, fixturesFile), version2); err != nil {
+	version := 1 // the release's newest cluster version
+	for _, added := range []string{"command pegasus table split", "command pegasus witness"} {
+		if slices.Contains(names, added) {
+			version++
+		}
+	}
+	if err := recordFixtures(ctx, binary, filepath.Join(out, fixturesFile), version); err != nil {
 		return fmt.Errorf("record fixtures: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(out, namesFile), []byte(strings.Join(names, "\n")+"\n"), 0o644); err != nil {

@@ -16,6 +16,7 @@ const (
 	root          = "../.."
 	firstRelease  = "testdata/" + harness.FirstRelease
 	secondRelease = "testdata/" + harness.SecondRelease
+	thirdRelease  = "testdata/" + harness.ThirdRelease
 )
 
 // binary is the pegasus command of the current tree.

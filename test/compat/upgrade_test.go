@@ -28,10 +28,13 @@ import (
 // patience bounds each wait. It is generous, for a busy machine.
 const patience = 2 * time.Minute
 
+// commits are those of the releases. The newest cluster version of each is its position, from 1.
+var commits = []string{harness.FirstRelease, harness.SecondRelease, harness.ThirdRelease}
+
 var releases = map[string]func() (string, error){}
 
 func init() {
-	for _, commit := range []string{harness.FirstRelease, harness.SecondRelease} {
+	for _, commit := range commits {
 		releases[commit] = sync.OnceValues(func() (string, error) { return harness.BuildRelease(context.Background(), commit) })
 	}
 }
@@ -290,7 +293,8 @@ func (s *sites) restore() {
 
 func TestRollingUpgrade(t *testing.T) {
 	t.Parallel()
-	for commit, version := range map[string]int{harness.FirstRelease: 1, harness.SecondRelease: 2} {
+	for version := testenv.Soak(len(commits), 1); version <= len(commits); version++ {
+		commit := commits[version-1]
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
 			rollingUpgrade(t, released(t, commit), version)
@@ -344,8 +348,12 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 	s.switchOverAndBack(asJob)
 	s.check("finalized, beside a released site")
 
+	refusal := "upgrade this node"
+	if version < 3 {
+		refusal = "format version 2 is not known" // of the raft log store, which a node opens first
+	}
 	for _, n := range east.Nodes[2:] {
-		east.expectRefused(n, old, "format version 2 is not known")
+		east.expectRefused(n, old, refusal)
 		must(t, n.Start())
 		east.expect(0, "", "cluster health --wait 2m")
 	}
@@ -365,7 +373,8 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 
 func TestVersionOfNewCluster(t *testing.T) {
 	t.Parallel()
-	old := released(t, harness.FirstRelease)
+	version := testenv.Soak(len(commits), 1)
+	old := released(t, commits[version-1])
 	f := newFleet(t, "new", 1, binary, binary, binary)
 	f.eventually("finalized", "cluster upgrade status")
 
@@ -376,14 +385,15 @@ func TestVersionOfNewCluster(t *testing.T) {
 	n.Binary = old
 	must(t, n.Start())
 	f.await(func(context.Context) error {
-		if !strings.Contains(n.Tail(), "node 3 supports only version 1: upgrade that node") {
+		if !strings.Contains(n.Tail(), fmt.Sprintf("node 3 supports only version %d: upgrade that node", version)) {
 			return errors.New("the old member was not told why it cannot join")
 		}
 		return nil
 	})
 	f.Kill()
 
-	if u := newFleet(t, "mixed", 1, binary, binary, old).upgrade(); u.Version != 1 || u.State != admin.UpgradeMixed {
+	// A leader of the old release finds its own newest version finalized.
+	if u := newFleet(t, "mixed", 1, binary, binary, old).upgrade(); int(u.Version) != version || u.State == admin.UpgradeReady {
 		t.Errorf("a new cluster with an old member: %+v", u)
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,9 +24,9 @@ const (
 	feedName   = "changes"
 	grantee    = "shop"
 
-	splitDir   = "split"   // a backup from before the split, and an archive of format 3
-	foreignDir = "foreign" // a backup of format 2
-	grantsDir  = "grants"  // a backup of format 3
+	splitDir   = "split"   // a backup from before the split, and an archive of format 3 or later
+	foreignDir = "foreign" // a backup with foreign rows, of format 2 or later
+	grantsDir  = "grants"  // a backup with grants, of format 3 or later
 )
 
 // version2 is what the release served of splitTable.
@@ -96,26 +97,20 @@ func (r *recorder) backUpDuringSplit(count int) (caught bool, _ error) {
 		if err := r.east.Run(r.ctx, nil, "backup", "create", "--tables", splitTable, "--to", "file://"+dir, "--wait"); err != nil {
 			return false, err
 		}
-		if format, err := backupFormat(dir); err != nil || format == 2 {
+		if text, err := onlyManifest(dir); err != nil || bytes.Contains(text, []byte(`"foreign_rows"`)) {
 			return true, errors.Join(err, os.Rename(dir, filepath.Join(r.dir, foreignDir)), <-ended)
 		}
 	}
 	return false, <-ended
 }
 
-// backupFormat returns the format of the only backup in a folder.
-func backupFormat(dir string) (int, error) {
+// onlyManifest returns the manifest of the only backup in a folder.
+func onlyManifest(dir string) ([]byte, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "backups", "*.json"))
 	if err != nil || len(files) != 1 {
-		return 0, errors.Join(fmt.Errorf("%s has %d backups, want 1", dir, len(files)), err)
+		return nil, errors.Join(fmt.Errorf("%s has %d backups, want 1", dir, len(files)), err)
 	}
-	text, err := os.ReadFile(files[0])
-	if err != nil {
-		return 0, err
-	}
-	var m struct{ Format int }
-	err = json.Unmarshal(text, &m)
-	return m.Format, err
+	return os.ReadFile(files[0])
 }
 
 // applyFeed publishes splitTable to a broker.
@@ -134,8 +129,7 @@ func awaitFeed(ctx context.Context, broker string, want rows) (values [][]byte, 
 		known, err := kafka.LookupPartitions(ctx, "tcp", broker, "pegasus.feed."+feedName)
 		values = nil
 		for _, p := range known {
-			more, failed := readTopic(ctx, broker, p.Topic, p.ID)
-			values, err = append(values, more...), errors.Join(err, failed)
+			err = errors.Join(err, eachMessage(ctx, broker, p.Topic, p.ID, func(m kafka.Message) { values = append(values, m.Value) }))
 		}
 		if err != nil {
 			return err

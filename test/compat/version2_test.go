@@ -19,12 +19,21 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
+func backupFormat(t *testing.T, dir string) int {
+	t.Helper()
+	text, err := onlyManifest(dir)
+	must(t, err)
+	var m struct{ Format int }
+	must(t, json.Unmarshal(text, &m))
+	return m.Format
+}
+
 // The recording has the formats that it is there for.
 func TestRecordedFormats(t *testing.T) {
 	dir, want := unpack(t, secondRelease)
 	for folder, format := range map[string]int{splitDir: 1, foreignDir: 2, grantsDir: 3, encryptedDir: 3} {
-		if got, err := backupFormat(filepath.Join(dir, folder)); err != nil || got != format {
-			t.Errorf("the backup in %s has format %d, want %d: %v", folder, got, format, err)
+		if got := backupFormat(t, filepath.Join(dir, folder)); got != format {
+			t.Errorf("the backup in %s has format %d, want %d", folder, got, format)
 		}
 	}
 	segments, err := filepath.Glob(filepath.Join(dir, splitDir, "archive", "*", "*", "*.log"))
@@ -69,7 +78,8 @@ func expectGrant(ctx context.Context, t *testing.T, s *site.Site) {
 
 // continueFeed finds the release's feed paused, and moves it to a new broker. The consumer of the
 // recorded records must rebuild the same rows from the new ones.
-func continueFeed(ctx context.Context, t *testing.T, s *site.Site, want *version2) {
+func continueFeed(ctx context.Context, t *testing.T, s *site.Site, recorded contents) {
+	want := recorded.Version2
 	var status json.RawMessage
 	must(t, s.Status(ctx, &status, "link", "status", feedName))
 	if !bytes.Contains(status, []byte(`"paused"`)) {
@@ -83,6 +93,9 @@ func continueFeed(ctx context.Context, t *testing.T, s *site.Site, want *version
 	must(t, s.Run(ctx, nil, "link", "resync", feedName, "--yes"))
 	values, err := awaitFeed(ctx, broker.Addresses[0], want.Latest)
 	must(t, err)
+	if recorded.Version3 != nil {
+		return // all its records have an origin header
+	}
 
 	// A row without an origin header may be of another cluster that was given the same links file in
 	// the same second. A resync deletes it only if the operator rules that out.

@@ -133,9 +133,9 @@ meta:
 	s.write(fmt.Sprintf("node%d.yaml", id), text)
 }
 
-// installRelease makes nodes start with the first release from now on.
+// installRelease makes nodes start with the previous release from now on.
 func installRelease(s *sandbox) {
-	old, err := harness.BuildRelease(s.t.Context(), harness.FirstRelease)
+	old, err := harness.BuildRelease(s.t.Context(), harness.ThirdRelease)
 	s.must(err)
 	s.sh("SERVER='" + old + "'")
 }
