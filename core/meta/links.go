@@ -78,6 +78,9 @@ func (e *linkEdit) note(kind, name, action, what string) {
 // since is when the request arrived. A refusal returns the links whose peers' next answers may lift it.
 func (tx *tx) applyLinks(q *linksBody, since time.Time) (_ []admin.LinkChange, unheard []string, _ outcome) {
 	e, edit := tx.editLinks(), linkrole.Edit{Since: since, DryRun: q.DryRun, Override: q.RiskTwoWriters}
+	for i := range q.Links {
+		edit.Applied = append(edit.Applied, q.Links[i].Name)
+	}
 	if out := e.putAll(q, edit); !out.ok() {
 		return nil, nil, out
 	}

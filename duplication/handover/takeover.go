@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -49,7 +50,7 @@ func (j *Job) planTakeover(ctx context.Context, target *Site) ([]admin.Need, err
 		if IsRefused(err) {
 			refused = err
 		}
-		return linkrole.Peer{}
+		return linkrole.Peer{Missing: admin.Refused(err, http.StatusNotFound)}
 	}}
 	needs := target.Link.Roles().Needs
 	if j.Kind == KindFailover {

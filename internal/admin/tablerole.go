@@ -101,7 +101,7 @@ type LinkWord struct {
 
 // PeerFacts is the part of a LinkWord that the peer stores, because it needs them when the cluster is lost.
 type PeerFacts struct {
-	// Third clusters whose rows it receives, or with which it has a strict fence.
+	// Third clusters that it is linked with, except mere targets if neither link has a strict fence.
 	Partners []ClusterRef `json:"partners,omitempty"`
 	// Third clusters that may take over from it ahead of the asking one.
 	Rivals []ClusterRef `json:"rivals,omitempty"`

@@ -2,6 +2,7 @@ package linkrole
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -15,6 +16,7 @@ const MaxLease = time.Hour
 type Edit struct {
 	Since    time.Time // when it arrived; older answers of peers prove nothing
 	DryRun   bool      // no peer was asked to release its fence
+	Applied  []string  // the links of the file; others are left over from an earlier one
 	Override bool      // see OverrideFlag
 }
 
@@ -49,20 +51,27 @@ func (t *Table) Apply(part admin.LinkPart, table int32, e Edit) error {
 // applyFence keeps R2 and R3 when the configuration changes from old to k.
 func (t *Table) applyFence(old, k *Link, e Edit) {
 	switch {
-	case !k.strict(), dropsWitness(old, k) && e.Override && !k.Holds():
+	case e.Override && (!k.strict() || dropsWitness(old, k) && !k.Holds()):
 		k.Doubt = ""
+	case !k.strict():
+		if old.strict() {
+			k.Doubt = lingering
+		}
 	case !old.strict() || old.Remote != k.Remote || dropsWitness(old, k):
 		if k.Doubt = unfenced; !e.DryRun {
 			t.Session(k.Name).changed = t.Now
 		}
 	}
-	if old.strict() && k.strict() && old.Holds() != k.Holds() && !e.Override {
+	if old.fenced() && k.strict() && old.Holds() != k.Holds() && !e.Override {
 		k.Turn, k.TurnUnix, k.TurnWhy = metaapi.TurnServing, t.Now.Unix(), "the links file: under a strict fence, only a switchover moves the writes"
 		if !old.Holds() {
 			k.Turn, k.Ceded = metaapi.TurnGone, true
 		}
 	}
 }
+
+// fenced reports whether either cluster may rely on a strict fence to keep this one from writing beside the other.
+func (k *Link) fenced() bool { return k.strict() || k.Doubt == lingering && !k.Holds() }
 
 func dropsWitness(old, k *Link) bool { return old.Witness != nil && k.Witness == nil }
 
@@ -80,7 +89,7 @@ func (t *Table) Remove(name string) {
 // CheckEdit keeps R3. It returns the refusals of an edit that has begun with the links before.
 func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 	for _, old := range before {
-		if !old.strict() || e.Override {
+		if !old.fenced() || e.Override {
 			continue
 		}
 		k := t.Named(old.Name)
@@ -88,7 +97,7 @@ func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 			k = nil
 		}
 		risk, unheard := t.riskOfEdit(old, k, e)
-		if k != nil && k.strict() && before.blocks(old) && !t.blocks(k) {
+		if k != nil && k.strict() && before.blocks(old) && !t.blocks(k) && !slices.Contains(e.Applied, k.Name) {
 			risk, unheard = "with a one-way link in each direction, this cluster would write beside "+k.Remote, false
 		}
 		if risk != "" {
@@ -102,10 +111,11 @@ func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, unheard bool) {
 	s, remote := t.Session(old.Name), "cluster "+old.Remote
 	w := s.heard
-	peerStrict := w.Lease > 0 || w.Terms != nil && w.Terms.LeaseMS > 0
+	// If neither end has the token or is about to, either may remove the link first.
+	unheld := w.Link != nil && !w.Link.Holds && !keepsToken(w.Link.Role, true) && w.Fence == nil && !leaves(old)
 	switch {
 	case k != nil && k.strict() && (!dropsWitness(old, k) || old.Holds()):
-	case old.Fences() && old.Holds(): // the other cluster gets no lease any more
+	case old.Fences() && (old.Holds() || t.Outstanding(old) == 0): // the other cluster gets no lease any more
 	case old.Fences():
 		return "the failover is unfinished, and " + remote + " may still have a write lease", false
 	case k != nil && t.blocks(k) && old.Witness == nil && t.risk(old) == "" && !old.Holds(): // a failover still waits for the last lease
@@ -113,10 +123,10 @@ func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, unheard bool) {
 		return remote + " does not answer, and may accept writes or take over", true
 	case old.Holds() && (w.Serving && old.Stream != nil || w.Fence != nil):
 		return remote + " is set to accept writes too; see pegasus link why " + old.Name, false
-	case old.Holds() && peerStrict && w.Link != nil && !w.Link.Released && !e.DryRun:
-		return remote + " has not confirmed the change, so its failover would still rely on the fence", true
-	case !old.Holds() && peerStrict && k == nil:
+	case !old.Holds() && w.strict() && k == nil && !unheld:
 		return remote + " still has the link; run pegasus link rm " + old.Name + " there first", false
+	case (old.Holds() || old.Witness != nil || k == nil) && w.strict() && w.Link != nil && !w.Link.Released && !e.DryRun:
+		return remote + " has not confirmed the change, so its failover would still rely on the fence", true
 	}
 	return "", false
 }

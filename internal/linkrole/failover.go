@@ -131,16 +131,26 @@ func (t *Table) unfence(k *Link) {
 // giveWay redirects the table's clients to the cluster that has failed over. It rolls back no rows.
 func (t *Table) giveWay(k *Link, g *admin.GivenUp) {
 	overruled := k.Fences() && admin.Overrules(k.GivenUps, t.ID, g.Number, t.RemoteID(k.Remote))
-	if !k.Serving() && !leaves(k) || k.FailedBack(g.Number) || overruled {
+	if !k.Serving() && !leaves(k) && !k.Fences() || k.FailedBack(g.Number) || overruled {
 		return
 	}
 	why := "it took over while this cluster was unreachable (" + g.Why + ")"
 	if k.Fences() {
 		why += ", and overruled this cluster's own failover"
 	}
-	k = t.setTurn(k.Name, metaapi.TurnGone, "", Attribution("cluster "+k.Remote, why))
-	k.Owed = max(k.Owed, g.Number, k.Yield+1)
+	t.owe(t.setTurn(k.Name, metaapi.TurnGone, "", Attribution("cluster "+k.Remote, why)), max(g.Number, k.Yield+1))
+}
+
+// owe records the other cluster's failover in a changed link. That also ends a switchover to a third cluster.
+func (t *Table) owe(k *Link, number int64) {
+	k.Owed = max(k.Owed, number)
+	k.doubt()
 	t.unfence(k)
+	for _, o := range t.Links {
+		if o.Name != k.Name && leaves(o) {
+			t.cede(o, "", k.TurnWhy)
+		}
+	}
 }
 
 // RollBack starts a failback: this cluster rolls back the writes that the other one, which had fenced it

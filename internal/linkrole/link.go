@@ -91,6 +91,8 @@ type Doubt string
 const (
 	unconfirmed Doubt = "unconfirmed" // it is not known to hold the token, so it may fail over too
 	unfenced    Doubt = "unfenced"    // it is not known to need this cluster's write leases
+	// lingering is for a link that was strict: the other cluster may still rely on that.
+	lingering Doubt = "lingering"
 )
 
 // Failover identifies the failover of another cluster.

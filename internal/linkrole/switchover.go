@@ -33,9 +33,8 @@ func (t *Table) Turn(name string, q *admin.TurnQuery) error {
 		turn = metaapi.TurnGone
 	}
 	k := t.setTurn(name, turn, q.Run, Attribution(q.By, q.Why))
-	if k.Owed = max(k.Owed, q.Owed); q.Owed > 0 {
-		k.doubt()
-		t.unfence(k)
+	if q.Owed > 0 {
+		t.owe(k, q.Owed)
 	}
 	if promoted(k) && !undone {
 		t.Session(name).Leases.TookOver()
@@ -56,6 +55,8 @@ func (t *Table) checkTurn(k *Link, q *admin.TurnQuery) error {
 	case !slices.Contains(q.If, k.Turn) && k.Turn != q.Turn:
 		return fmt.Errorf("link %q is %s here since %s (%s): another switchover or failover has changed it", k.Name,
 			cmp.Or(string(k.Turn), "as it was applied"), time.Unix(k.TurnUnix, 0).UTC().Format(time.DateTime), k.TurnWhy)
+	case q.Turn == "" && k.fenced() && k.ReadOnly == "" && !k.Holds() && (!k.Draining() || k.Unheld):
+		return fmt.Errorf("link %q has a strict fence, so only one of its clusters accepts writes: apply it with direction: both first", k.Name)
 	case q.Turn == metaapi.TurnServing && k.Finishing():
 		return fmt.Errorf("link %q: %w", k.Name, ErrFinishing)
 	case q.Turn == metaapi.TurnServing && k.Fences() && t.Outstanding(k) > 0:

@@ -48,6 +48,7 @@ type Peer struct {
 	Holds bool
 	// FailedOver says that the link itself needs a failback, and Switching that its switchover is unfinished.
 	FailedOver, Switching bool
+	Missing               bool // it answers, and lacks the link
 	Outdated              bool // its release knows no claims
 }
 
@@ -105,6 +106,8 @@ func (x Takeover) obstacle(n admin.Need, peer Peer) error {
 	case n.Kind == admin.NeedFence && n.Risk != "" && !x.Override:
 		return &RiskError{Link: n.Link, Risk: n.Risk}
 	case n.Kind == admin.NeedFence:
+	case peer.Missing:
+		return fmt.Errorf("cluster %s lacks link %s: apply the links file there, or run pegasus link rm %[2]s at %s", n.Remote, n.Link, x.Here)
 	case peer.Role == "" && (lost || len(x.Lost) == 0 || n.Kind == admin.NeedTargetLease):
 		return fmt.Errorf("%s cannot accept writes without cluster %s, which does not answer. If that is lost, run pegasus link rm %s at %[1]s",
 			x.Here, n.Remote, n.Link)

@@ -20,6 +20,9 @@ type Word struct {
 	Link *admin.LinkWord
 }
 
+// strict reports whether the peer has the link with a strict fence.
+func (w Word) strict() bool { return w.Lease > 0 || w.Terms != nil && w.Terms.LeaseMS > 0 }
+
 // WordOn returns one link's part of an answer.
 func WordOn(all *admin.PeerWord, link string) Word {
 	w := Word{Lease: millis(all.Roles[link]), Serving: slices.Contains(all.Serving, link)}
@@ -81,7 +84,7 @@ func (t *Table) describeThird(w *admin.LinkWord, k, o *Link) {
 		}
 		(*m)[third.ID] = number
 	}
-	if o.Inbound != nil || o.strict() {
+	if o.Inbound != nil || o.strict() || k.strict() {
 		w.Partners = append(w.Partners, third)
 	}
 	if o.strict() && (t.blocks(o) || o.Stream != nil && precedes(o, k)) {
@@ -179,6 +182,7 @@ func (t *Table) hearTerms(old *Link, w Word, current bool) {
 
 func (k *Link) doubtAfter(w Word, current bool) Doubt {
 	switch terms := w.Terms; {
+	case !k.strict() && w.strict():
 	case !k.strict():
 		return ""
 	case w.Link != nil && w.Link.Releasing,

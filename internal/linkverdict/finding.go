@@ -51,6 +51,7 @@ const (
 	FailedOver         = "failed-over"
 	FailoverForgotten  = "failover-forgotten"
 	FailoverRisky      = "failover-risky"
+	FailoverBlocked    = "failover-blocked"
 	NotAutomatic       = "not-automatic"
 	WitnessMissing     = "witness-missing"
 	TermsDiffer        = "terms-differ"

@@ -3,6 +3,7 @@ package linkverdict
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +17,10 @@ func WritesRefused(k admin.Link) bool { return k.Role != nil && k.Role.Serving &
 func (d *Direction) chooseWriter(end *End) string {
 	return "choose a writer, for example: pegasus link switch {link} --to " + d.nameInFile(end) + " {here}"
 }
+
+// makeTwoWay is the first remedy where the writes cannot move.
+const makeTwoWay = "give each pair of the table's clusters a link with direction: standby, mode: fresh and on_existing: merge, " +
+	"apply the file, and repeat this command"
 
 // nameInFile returns what the links file calls an end. A cluster may have another name for itself.
 func (d *Direction) nameInFile(end *End) string {
@@ -41,7 +46,8 @@ func (d *Direction) judgeLease(t *table) {
 		}
 		f.Summary = f.What + ": see docs/runbooks/site-lost.md"
 		f.Fix = fmt.Sprintf("make the control plane of %s reachable from that of %s, and apply the same links file at both. "+
-			"If %[1]s is lost, follow docs/runbooks/site-lost.md", other.Cluster, end.Cluster)
+			"If %[1]s is lost and has not taken over, give link {link} fence: best-effort and no witness, then: %[3]s",
+			other.Cluster, end.Cluster, strings.TrimSpace("pegasus link apply -f FILE --risk-two-writers "+end.flag()))
 		if t.at(other.Cluster).writes() && !d.failedOver() {
 			f.What, f.Fix = f.What+"; both clusters are set to accept writes", d.chooseWriter(other)
 		}
@@ -75,7 +81,7 @@ func (d *Direction) judgeWriters(t *table) {
 		if !d.failedOver() { // else judgeFailingOver says more
 			d.add(Finding{Code: FailingOver, Severity: Warning, TakeOver: Unknown, What: "a failover to " + inRole(admin.RolePromoting).cluster + " is unfinished"})
 		}
-	case unknown != nil:
+	case unknown != nil && !(none && d.tokenLost()):
 		if d.Source.Known && d.Target.Known { // else judgeAnswers says so, if the other end was asked
 			d.add(Finding{
 				Code: WriterUnknown, Severity: Notice, TakeOver: Unknown,
@@ -84,8 +90,10 @@ func (d *Direction) judgeWriters(t *table) {
 		}
 	case none:
 		f := Finding{Code: NoWriter, Severity: Critical, TakeOver: No, Stage: StageWrite, What: "NO WRITER: no cluster accepts the table's writes"}
-		if f.Fix = d.chooseWriter(d.firstEnd()); d.failedOver() || !d.twoWay() {
+		if f.Fix = d.chooseWriter(d.firstEnd()); d.failedOver() {
 			f.Fix = "follow docs/runbooks/site-lost.md"
+		} else if !d.twoWay() {
+			f.Fix = makeTwoWay
 		}
 		d.add(f)
 	}
@@ -99,6 +107,18 @@ func (d *Direction) judgeWriters(t *table) {
 			})
 		}
 	}
+}
+
+// tokenLost reports whether neither end holds the link's write token, and no third cluster holds another of theirs.
+func (d *Direction) tokenLost() bool {
+	for end := range d.ends {
+		if !end.Known || end.Holds() || slices.ContainsFunc(end.Roles().Needs, func(n admin.Need) bool {
+			return n.Kind != admin.NeedLease && n.Kind != admin.NeedTargetLease
+		}) {
+			return false
+		}
+	}
+	return true
 }
 
 func (d *Direction) twoWay() bool { return d.Near.Stream != nil && d.Near.Inbound != nil }
@@ -118,7 +138,7 @@ func (d *Direction) chooseAmongWriters(t *table) string {
 	if d.twoWay() && t.at(d.Source.Cluster).writes() && t.at(d.Target.Cluster).writes() {
 		return d.chooseWriter(d.firstEnd())
 	}
-	return "stop the clients of all but one, and follow docs/runbooks/site-lost.md"
+	return "stop the clients of all but one. If no other link names a switchover, " + makeTwoWay
 }
 
 func (e *End) awaitsFailback() bool {
@@ -139,7 +159,10 @@ func (d *Direction) judgeFailingOver() {
 			continue
 		}
 		f := Finding{Code: FailingOver, Severity: Warning, TakeOver: Unknown, Stage: stageApply, What: "a failover to " + end.Cluster}
-		f.Fix = "wait for its job. If none runs: " + strings.TrimSpace("pegasus link failover {link} "+end.flag())
+		if f.Fix = "wait for its job. If none runs: pegasus link failover {link} "; other.Known {
+			f.Fix += "--force "
+		}
+		f.Fix = strings.TrimSpace(f.Fix + end.flag())
 		switch {
 		case end.Point != nil && end.Point.Ending:
 			f.What += " waits for the table to reach its consistent point: " + end.Point.Waits
@@ -168,12 +191,17 @@ func (d *Direction) judgeFailedOver() {
 		case end.AwaitsFailback && other.Known && !other.Fences():
 			f.Code, f.Severity, f.Fix = FailoverForgotten, Blocked, DivergedChoices(end.Link, end.flag())
 			f.What = other.Cluster + " took over, and has lost its state since, with the writes that it accepted meanwhile"
-			f.Summary = f.What + seeWhy
+			if f.Summary = f.What + seeWhy; end.Inbound == nil {
+				f.Fix = makeTwoWay
+			}
 			d.add(f)
 			return
 		case end.Fences() || other.AwaitsFailback:
 			f.What = fmt.Sprintf("the link has failed over: cluster %s has taken over, and %s must be resynced", end.Cluster, other.Cluster)
 			f.Fix, f.Since, f.Summary = d.failbackFix(), cmp.Or(end.TurnedAt, other.TurnedAt), f.What+": pegasus site failback"
+			if !end.Known && other.Inbound == nil { // which cannot fail over
+				f.Fix += "\nIf " + end.Cluster + " is lost for good, with its writes: " + strings.TrimSpace("pegasus link rm {link} "+other.flag())
+			}
 		case f.What == "" && (end.RemoteLost() || other.awaitsFailback()):
 			by := cmp.Or(end.Roles().Follows, other.Roles().Writer, "a third cluster")
 			f.What = fmt.Sprintf("the table has failed over: %s has taken over from %s", by, other.Cluster)

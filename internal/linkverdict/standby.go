@@ -35,6 +35,8 @@ func (d *Direction) judgeStandby(t *table) {
 	case writer == source.Cluster:
 		if risk := target.Roles().Risk; risk != "" && !target.Writable() {
 			limit(FailoverRisky, Partly, "a failover to "+target.Cluster+" would need --risk-two-writers, because "+risk, "")
+		} else if obstacle := target.Roles().Obstacle; obstacle != "" {
+			limit(FailoverBlocked, Partly, "a failover to "+target.Cluster+" would be refused: "+obstacle, "")
 		}
 	case !slices.ContainsFunc(t.at(target.Cluster).links, func(k *admin.Link) bool { return k.Remote == writer && k.Inbound != nil }):
 		limit(NotFedByWriter, No, fmt.Sprintf("%s receives none of the writes at %s, because %s does not forward them", target.Cluster, writer, source.Cluster),

@@ -47,11 +47,19 @@ type member struct {
 	role    admin.SiteRole // "" = unknown
 	beyond  bool           // it may have links to clusters that are no members
 	silent  bool           // it is not known to be lost, could be a writer, and was asked in vain
-	group   int            // members of one group may write at the same time
 }
 
 // table is all copies that links connect.
-type table struct{ members []*member }
+type table struct {
+	members []*member
+	edges   []edge
+}
+
+// edge is one direction of a link.
+type edge struct {
+	from, to *member
+	shared   bool // both may write
+}
 
 // table follows the links of a cluster's table as far as their clusters have answered.
 func (w *world) table(cluster, name string) *table {
@@ -71,8 +79,11 @@ func (w *world) table(cluster, name string) *table {
 				peer.role, peer.beyond = heard.Peer, heard.PeerThirdSite
 				peer.silent = peer.silent || far.site != nil && k.Inbound != nil && !k.RemoteLost()
 			}
-			if bothMayWrite(k, far) {
-				t.merge(m.group, peer.group)
+			if k.Stream != nil {
+				t.edges = append(t.edges, edge{m, peer, bothMayWrite(k, far)})
+			}
+			if k.Inbound != nil {
+				t.edges = append(t.edges, edge{peer, m, bothMayWrite(k, far)})
 			}
 		}
 	}
@@ -81,7 +92,7 @@ func (w *world) table(cluster, name string) *table {
 
 func (t *table) join(cluster string) *member {
 	if t.at(cluster) == nil {
-		t.members = append(t.members, &member{cluster: cluster, group: len(t.members)})
+		t.members = append(t.members, &member{cluster: cluster})
 	}
 	return t.at(cluster)
 }
@@ -95,14 +106,6 @@ func (t *table) find(is func(*member) bool) *member {
 		return t.members[i]
 	}
 	return nil
-}
-
-func (t *table) merge(a, b int) {
-	for _, m := range t.members {
-		if m.group == b {
-			m.group = a
-		}
-	}
 }
 
 // olderPrecedence combines the roles that releases up to 0.3.0 have for each link, as their nodes do:
@@ -155,8 +158,23 @@ func (t *table) writers() (names []string) {
 	return names
 }
 
-// contested reports whether two clusters are writers that must not both be.
+// contested reports whether two clusters are writers that must not both be: the ends of a link, or two
+// targets that have both taken the place of their source. The sources of a fan-in are independent.
 func (t *table) contested() bool {
-	first := t.find((*member).writes)
-	return t.find(func(m *member) bool { return m.writes() && m.group != first.group }) != nil
+	for _, e := range t.edges {
+		rival := func(o edge) bool {
+			return o.from == e.from && !o.shared && o.to != e.to && o.to.writes() && !t.shared(e.to, o.to)
+		}
+		if !e.shared && e.to.writes() && (e.from.writes() || slices.ContainsFunc(t.edges, rival)) {
+			return true
+		}
+	}
+	return false
+}
+
+// shared reports whether a link lets two clusters write, or may do so unknown to the judge.
+func (t *table) shared(a, b *member) bool {
+	return a.beyond && b.beyond || slices.ContainsFunc(t.edges, func(e edge) bool {
+		return e.shared && (e.from == a && e.to == b || e.from == b && e.to == a)
+	})
 }

@@ -1,0 +1,139 @@
+// Package linkplane is the control plane of one linked table, in memory, for simulations. It stores the
+// results of package linkrole as core/meta does, and has no rule of its own.
+package linkplane
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/writelease"
+)
+
+// Plane is the state of one cluster. A cluster's name is its id, which has one digit.
+type Plane struct {
+	linkrole.Links
+	ID  uint8
+	Now func() time.Time
+
+	sessions map[string]*linkrole.Session
+	last     int64 // of the sync numbers
+}
+
+// New returns a plane without links.
+func New(id uint8, now func() time.Time) *Plane {
+	return &Plane{ID: id, Now: now, sessions: map[string]*linkrole.Session{}}
+}
+
+// Clone returns an independent copy, with another clock.
+func (p *Plane) Clone(now func() time.Time) *Plane {
+	c := New(p.ID, now)
+	c.Links, c.last = p.Links, p.last
+	for name, s := range p.sessions {
+		c.sessions[name] = new(*s)
+	}
+	return c
+}
+
+// Name returns that of the cluster with an id.
+func Name(id uint8) string { return "0123456789"[id : id+1] }
+
+// Remote returns the cluster as others know it.
+func (p *Plane) Remote() admin.Remote { return admin.Remote{Name: Name(p.ID), ID: p.ID} }
+
+// RemoteID implements linkrole.Cluster.
+func (p *Plane) RemoteID(name string) uint8 { return name[0] - '0' }
+
+// Session implements linkrole.Cluster.
+func (p *Plane) Session(link string) *linkrole.Session {
+	if p.sessions[link] == nil {
+		p.sessions[link] = new(linkrole.Session)
+	}
+	return p.sessions[link]
+}
+
+// Table returns the state machine, to be asked.
+func (p *Plane) Table() *linkrole.Table {
+	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), CanFollow: true}
+}
+
+// Terms returns what a link's leases depend on.
+func (p *Plane) Terms(k *linkrole.Link) writelease.Link { return k.Terms(p.RemoteID(k.Remote)) }
+
+// Run stores the results of transitions, unless they fail.
+func (p *Plane) Run(transitions func(t *linkrole.Table) error) error {
+	t := p.Table()
+	t.Number = func() int64 { p.last++; return p.last }
+	err := transitions(t)
+	if err == nil {
+		p.Links = t.Links
+	}
+	return err
+}
+
+// Edit removes and applies links.
+func (p *Plane) Edit(e linkrole.Edit, remove []string, parts ...admin.LinkPart) error {
+	return p.Run(func(t *linkrole.Table) error {
+		for _, name := range remove {
+			t.Remove(name)
+		}
+		for _, part := range parts {
+			e.Applied = append(e.Applied, part.Name)
+			if err := t.Apply(part, 1, e); err != nil {
+				return err
+			}
+		}
+		if refusals := t.CheckEdit(p.Links, e); len(refusals) > 0 {
+			return refusals[0]
+		}
+		t.BeginLeases(p.Links, p.Writer())
+		return nil
+	})
+}
+
+// Elect forgets what a new leader would not know.
+func (p *Plane) Elect() {
+	clear(p.sessions)
+	for _, k := range p.Links {
+		p.Session(k.Name).Leases = *writelease.Resume(p.Terms(k), p.Now())
+	}
+}
+
+// Answer answers a peer about a link, which this cluster may lack.
+func (p *Plane) Answer(link string) linkrole.Word {
+	if p.Named(link) == nil {
+		return linkrole.Word{Terms: new(admin.LeaseTerms)}
+	}
+	return p.Table().Answer(link)
+}
+
+// Hear takes a peer's answer, and reports whether a link has changed.
+func (p *Plane) Hear(link string, w linkrole.Word, asked time.Time) (changed bool) {
+	before := p.Links
+	_ = p.Run(func(t *linkrole.Table) error { t.Hear(link, w, asked); return nil }) // it cannot fail
+	changed = !slices.Equal(before, p.Links)
+	if t := p.Table(); !changed || !t.IsNews(link, w, asked) {
+		t.Heard(link, w, asked)
+	}
+	return changed
+}
+
+// Ask is one request to a peer, answered at once. It reports whether a link has changed.
+func (p *Plane) Ask(peer *Plane) (changed bool) {
+	for _, k := range p.Links {
+		if p.RemoteID(k.Remote) == peer.ID {
+			changed = p.Hear(k.Name, peer.Answer(k.Name), p.Now()) || changed
+		}
+	}
+	return changed
+}
+
+// Describe returns the status of a link, without the reports of nodes.
+func (p *Plane) Describe(link string) admin.Link {
+	out := p.Table().Describe(link)
+	if k := p.Named(link); k.Witness != nil {
+		out.Automatic = &admin.Automatic{Unconfirmable: p.Session(link).Leases.Unconfirmable(p.Terms(k), p.Now())}
+	}
+	return out
+}
