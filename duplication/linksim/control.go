@@ -6,16 +6,17 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/http"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/export"
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
+	"github.com/pegasuskv/pegasus/internal/writelease"
 )
 
 // network is the handover.Network of one job.
@@ -24,7 +25,20 @@ type network struct {
 	job *runner
 }
 
-func (n network) cluster(r admin.Remote) cluster { return cluster{n, n.x.sites[r.ID-1]} }
+func (n network) cluster(r admin.Remote) cluster {
+	s := n.x.sites[r.ID-1]
+	return cluster{n, linkplane.Control{
+		Plane: s.plane,
+		Call:  func(ctx context.Context, request func() error) error { return n.call(ctx, s, request) },
+		Complete: func(k *admin.Link) {
+			if k.Inbound != nil {
+				config := n.x.way(k.RemoteID, s).config()
+				config.Source.ID = k.RemoteID
+				k.Inbound = &admin.LinkInbound{Config: links.Encode(&config)}
+			}
+		},
+	}, s}
+}
 
 func (n network) Control(r admin.Remote) handover.Control { return n.cluster(r) }
 
@@ -36,135 +50,95 @@ func (n network) Answers(_ context.Context, r admin.Remote) bool {
 	if s := n.cluster(r).site; s.guard != nil {
 		return s == n.job.at || s.guard.reachedFrom(n.job.at.guard)
 	}
-	return n.cluster(r).site != n.x.lost || n.x.returned
+	return n.x.answers(n.cluster(r).site)
 }
-
-func (s *site) remote() admin.Remote { return admin.Remote{Name: fmt.Sprint(s.id), ID: s.id} }
 
 func linkName(a, b *site) string { return fmt.Sprintf("%d-%d", min(a.id, b.id), max(a.id, b.id)) }
 
-// turned makes a cluster read-only while any of its links drains it or redirects its clients.
-func (s *site) turned(x *world) {
-	s.readOnly = ""
-	if slices.ContainsFunc(x.ways, func(w *way) bool { return w.to == s && (w.turn == admin.TurnGone || metaapi.Turn(w.turn).Leaves()) }) {
-		s.readOnly = "another cluster took over"
-	} else if s.guard != nil && !s.guard.serving() {
-		s.readOnly = "it is a standby"
-	}
-	s.Described()
-}
-
-// cluster is a site as a job sees it: its real nodes, and a model of its control plane's links.
+// cluster is a site as a job sees it: its real nodes, and the links of its control plane.
 type cluster struct {
 	network
+	linkplane.Control
 	site *site
 }
 
 var errNoAnswer = errors.New("no answer")
 
-// call runs a request against the inbound direction of a link. The request or its answer may be lost.
-func (c cluster) call(ctx context.Context, name string, fn func(w *way)) error {
-	if err := c.job.roundTrip(ctx); err != nil {
+// call runs a request at a control plane. The request or its answer may be lost.
+func (n network) call(ctx context.Context, s *site, request func() error) error {
+	if err := n.job.roundTrip(ctx); err != nil {
 		return err
 	}
-	if !c.Answers(ctx, c.site.remote()) || c.x.fault().Lost {
+	if !n.Answers(ctx, s.plane.Remote()) || n.x.fault().Lost {
 		return errNoAnswer
 	}
-	for _, w := range c.x.ways {
-		if w.to == c.site && (name == "" || name == linkName(w.from, w.to)) {
-			fn(w)
-		}
-	}
-	if c.x.fault().Lost {
-		return errNoAnswer
-	}
-	return c.job.roundTrip(ctx)
-}
-
-func (c cluster) change(ctx context.Context, name string, fn func(w *way)) error {
-	return c.call(ctx, name, func(w *way) {
-		fn(w)
-		w.upset = true
-		w.to.turned(c.x)
-	})
-}
-
-func (w *way) link() admin.Link {
-	config := w.config()
-	config.Source.ID = w.from.id
-	k := admin.Link{
-		LinkPart: admin.LinkPart{
-			Name: linkName(w.from, w.to), Table: w.to.table.Name, Remote: w.from.remote().Name,
-			Inbound: &admin.LinkInbound{Config: links.Encode(&config)},
-		},
-		TableID: w.to.table.ID, RemoteID: w.from.id, Paused: w.paused, Turn: w.turn, GivenUp: w.givenUp, GivenUps: w.givenUps, Seed: w.seed,
-	}
-	if g := w.to.guard; g != nil {
-		g.describe(&k)
-	}
-	return k
-}
-
-func (c cluster) Link(ctx context.Context, name string) (k admin.Link, err error) {
-	err = c.call(ctx, name, func(w *way) { k = w.link() })
-	return k, err
-}
-
-func (c cluster) Links(ctx context.Context) (list []admin.Link, err error) {
-	err = c.call(ctx, "", func(w *way) { list = append(list, w.link()) })
-	return list, err
-}
-
-func (c cluster) Remotes(ctx context.Context) (list []admin.Remote, err error) {
-	err = c.call(ctx, "", func(w *way) { list = append(list, w.from.remote()) })
-	return list, err
-}
-
-func (c cluster) TurnLink(ctx context.Context, name string, q admin.TurnQuery) error {
 	var refused error
-	err := c.call(ctx, name, func(w *way) {
-		otherRun := w.turn == admin.TurnLeaving && q.Turn != admin.TurnLeaving && q.Run != "" && q.Run != w.run
-		if otherRun || q.Turn != w.turn && !slices.Contains(q.If, w.turn) {
-			refused = &admin.RefusedError{Status: http.StatusConflict, Message: "the switchover state has changed"}
-			return
+	if n.x.store(s, func() { refused = request() }); n.x.fault().Lost {
+		return errNoAnswer
+	}
+	return cmp.Or(n.job.roundTrip(ctx), refused)
+}
+
+// store runs transitions at a control plane, and tells its nodes and the checkers what has changed.
+func (x *world) store(s *site, transitions func()) {
+	before := s.plane.Links
+	if transitions(); slices.Equal(before, s.plane.Links) {
+		return
+	}
+	for _, w := range x.ways {
+		old := before.Named(linkName(w.from, w.to))
+		if w.to != s || old == nil {
+			continue
 		}
-		if g := w.to.guard; g != nil && !g.turn(q.Turn) {
-			refused = &admin.RefusedError{Status: http.StatusConflict, Message: "the other cluster has a write lease"}
-			return
+		k := w.link()
+		w.upset = w.upset || k.Seed != old.Seed || k.Yield != old.Yield || k.Fences() || k.AwaitsFailback()
+		if !k.Fences() {
+			maps.DeleteFunc(x.ended, func(p pair, _ int32) bool { return p.way == w })
 		}
-		if q.Turn == admin.TurnLeft { // handover.T1
-			if rows, err := w.from.Rows(w.from.table); err == nil && !w.from.dividing() {
-				c.x.checkAcknowledged(CheckDrained, w.to, w.from, rows)
+		if k.Turn == admin.TurnLeft && old.Turn != k.Turn { // handover.T1
+			if rows, err := w.from.Rows(w.from.table); err == nil && !w.from.dividing() && !(x.res.Lost && s == x.sites[0]) {
+				x.checkAcknowledged(CheckDrained, s, w.from, rows)
 			}
 		}
-		w.turn, w.run = q.Turn, q.Run
-		w.to.turned(c.x)
-	})
-	return cmp.Or(err, refused)
+	}
+	s.Described()
 }
 
-func (c cluster) SeedLink(ctx context.Context, name, _, _ string) error {
-	return c.change(ctx, name, func(w *way) { w.seed = c.x.number() })
-}
-
-func (c cluster) GiveUp(ctx context.Context, name string, givenUp bool, _, _ string) error {
-	return c.change(ctx, name, func(w *way) {
-		if givenUp {
-			w.givenUp, w.givenUps = "the source is fenced off", c.x.number()
-		} else if w.givenUp != "" {
-			w.givenUp, w.seed = "", c.x.number()
-			maps.DeleteFunc(c.x.ended, func(p pair, _ int32) bool { return p.way == w })
+// change is an operator's command at the target of a way, which must succeed.
+func (x *world) change(w *way, transition func(t *linkrole.Table, link string) error) {
+	x.store(w.to, func() {
+		if err := w.to.plane.Run(func(t *linkrole.Table) error { return transition(t, w.link().Name) }); err != nil {
+			x.Fail(CheckStream, "link %s: %v", w, err)
 		}
 	})
 }
 
-func (c cluster) Yield(ctx context.Context, name string, number int64, _, _ string) error {
-	return c.change(ctx, name, func(w *way) { w.yield, w.awaitsFailback = max(w.yield, number), false })
+func (x *world) resync(w *way) {
+	x.change(w, func(t *linkrole.Table, link string) error { return t.Resync(link, new(admin.Because)) })
 }
 
-// Jobs and CancelJob: the simulation has no bulk loads.
-func (cluster) Jobs(context.Context) ([]admin.Job, error)       { return nil, nil }
-func (cluster) CancelJob(context.Context, string, string) error { return errors.ErrUnsupported }
+func (x *world) setPaused(w *way, by string) {
+	x.change(w, func(t *linkrole.Table, link string) error { t.Pause(link, by); return nil })
+}
+
+// answers reports whether other clusters reach a control plane, unless the profile is Witnessed.
+func (x *world) answers(s *site) bool { return s != x.lost || x.returned }
+
+// askPeers is what the leader of a control plane does every second.
+func (x *world) askPeers(s *site) {
+	for _, peer := range x.sites {
+		if peer != s && x.answers(s) && x.answers(peer) {
+			x.store(s, func() { s.plane.Ask(peer.plane) })
+		}
+	}
+}
+
+func (x *world) watchPeers() {
+	for _, s := range x.sites {
+		x.askPeers(s)
+	}
+	x.After(writelease.Every, x.watchPeers)
+}
 
 func (c cluster) Table(context.Context, string) (direct.Table, error) {
 	return direct.Table{Name: c.site.table.Name, ID: c.site.table.ID, Partitions: c.site.table.Partitions}, nil

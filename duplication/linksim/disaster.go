@@ -12,6 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/sim"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // A disaster makes the first cluster lose history. Its operator then applies the same links again.
@@ -138,7 +140,7 @@ func (x *world) replaceTable(s *site, t *sim.Table, backup map[string]sim.Row) {
 		clear(s.has)
 		for _, w := range x.ways {
 			if w.to == s || w.from == s && x.Chance(0.5) { // the other end may have removed the link too
-				w.seed = x.number()
+				x.resync(w)
 			}
 		}
 		x.described()
@@ -169,21 +171,22 @@ func (s *site) restore(t *sim.Table, rows map[string]sim.Row) string {
 
 // diverged plays the operator of a link that has stopped.
 func (x *world) diverged(w *way) {
-	if !x.struck || w.to.readOnly == "" {
+	if !x.struck || w.to.plane.Writer() {
 		x.Fail(CheckStream, "link %s asks for a decision without a reason", w)
 	}
-	if w.noticed {
+	if w.noticed == w.link().Seed {
 		return
 	}
-	w.noticed = true
+	w.noticed = w.link().Seed
 	x.later(x.Between(time.Second, 4*time.Second), func() {
-		w.resolution, w.seed = metaapi.ResolveKeep, x.number()
+		q := &admin.Resolve{Resolution: metaapi.ResolveKeep}
 		if x.direction == links.OneWay || x.Chance(0.5) { // one way, kept rows would differ for good
-			w.resolution, w.to.mayLose = metaapi.ResolveDiscard, true
+			q.Resolution, w.to.mayLose = metaapi.ResolveDiscard, true
 		}
-		x.res.Upset += string(w.resolution) + ", "
-		x.Trace.Printf("link %s is resolved: %s", w, w.resolution)
-		w.to.Described()
+		x.res.Upset += string(q.Resolution) + ", "
+		x.Trace.Printf("link %s is resolved: %s", w, q.Resolution)
+		x.change(w, func(t *linkrole.Table, link string) error { return t.Resolve(link, q) })
+		w.noticed = w.link().Seed
 	})
 }
 

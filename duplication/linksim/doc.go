@@ -21,6 +21,9 @@
 // initial sync or a resync, twice behind a paused link, or before a rollback that undoes it
 // (split.go). A split is no cause for a resync.
 //
+// In the profile "standbys", one of three clusters writes and is lost. One survivor takes over, and the
+// other follows it (standbys.go).
+//
 // The Profile Witnessed instead has faults between two sites and their witness: one-way partitions,
 // late messages, pauses, restarts and a lost disk, under clocks that drift (witness.go).
 //
@@ -34,10 +37,10 @@
 //   - drained: when a switchover marks its source as drained, the target has all its writes.
 //   - stream: no applier stops without a cause, no position goes back except by a resync, and a
 //     partition applies nothing of a cluster that it has fenced off.
-//   - writers: with a witness, the two clusters never accept writes at the same time.
+//   - writers: unless the links are active-active, no two clusters accept writes at the same time.
 //   - loss: an automatic failover loses no more than the witness has stated, and that is within
 //     max_loss.
 //
-// The control plane's link state is a model (world.describe, control.go). One world runs in a
-// process at a time, and a seed always gives the same run.
+// The links of each control plane change only by the transitions of package linkrole. One world runs
+// in a process at a time, and a seed always gives the same run.
 package linksim

@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/sim"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/handover"
-	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 
 // lose takes the first cluster away, dead or only partitioned, and fails over at the others.
@@ -36,6 +36,10 @@ func (x *world) lose() {
 		}
 	}
 	x.Trace.Printf("cluster %d is lost", l.id)
+	if x.profile == standbys {
+		x.promoteOne()
+		return
+	}
 	left := len(x.sites) - 1
 	for _, s := range x.sites[1:] {
 		spec := handover.Spec{Link: linkName(s, l), Now: x.Chance(0.5)}
@@ -49,20 +53,21 @@ func (x *world) lose() {
 	}
 }
 
-// comeBack starts the lost cluster, which learns of the failover before it accepts any write.
-func (x *world) comeBack() {
+// restart starts the lost cluster, which learns of the failover before it accepts any write.
+func (x *world) restart() {
 	l := x.lost
 	x.Trace.Printf("cluster %d is back", l.id)
 	x.returned, l.mayLose = true, true
-	for _, w := range x.ways {
-		if w.to == l {
-			w.turn, w.awaitsFailback, w.upset = admin.TurnGone, true, true
-		}
-	}
-	l.turned(x)
+	x.askPeers(l)
 	for _, n := range l.All() {
 		n.Start()
 	}
+}
+
+// comeBack makes the lost cluster of an active-active table a writer again.
+func (x *world) comeBack() {
+	l := x.lost
+	x.restart()
 	x.onEachLink(handover.KindFailback, "", x.sites[1:], func() {
 		x.onEachLink(handover.KindSwitchover, handover.Both, x.sites[1:], func() {
 			x.Trace.Printf("cluster %d accepts writes again", l.id)
@@ -74,7 +79,7 @@ func (x *world) comeBack() {
 // switchOver moves the writes of an active-active link to one of its clusters, and back to both.
 func (x *world) switchOver() {
 	a, b := x.sites[0], x.sites[1]
-	spec := handover.Spec{Link: linkName(a, b), To: b.remote().Name, WithinMS: x.Between(time.Second, 30*time.Second).Milliseconds()}
+	spec := handover.Spec{Link: linkName(a, b), To: linkplane.Name(b.id), WithinMS: x.Between(time.Second, 30*time.Second).Milliseconds()}
 	x.operate(x.sites[x.Rand.IntN(2)], handover.KindSwitchover, spec, func() {
 		spec.To = handover.Both
 		x.operate(a, handover.KindSwitchover, spec, func() { x.res.Switched = true })
@@ -118,7 +123,7 @@ var errKilled = errors.New("the job's process was killed")
 
 func (r *runner) start() {
 	x := r.x
-	j := &handover.Job{Kind: r.kind, Spec: r.spec, Here: r.at.remote(), Network: network{x, r}, Journal: r, Clock: r}
+	j := &handover.Job{Kind: r.kind, Spec: r.spec, Here: r.at.plane.Remote(), Network: network{x, r}, Journal: r, Clock: r}
 	if r.stored != nil {
 		if err := json.Unmarshal(r.stored, &j.State); err != nil {
 			x.Fail(CheckStream, "read the state of a %s: %v", r.kind, err)

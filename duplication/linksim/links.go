@@ -1,7 +1,6 @@
 package linksim
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +9,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 
 // What control planes say of links, and what operators do to them.
@@ -26,22 +27,22 @@ type outgoing struct {
 
 // way is a link in one of its directions.
 type way struct {
-	from, to    *site
-	removed     bool
-	paused      string
-	yield, seed int64 // see metaapi.Inbound
+	from, to *site
+	removed  bool // the target's nodes do not know it for a while
 	// upset: something has given a reason for a seed.
-	upset bool
+	upset   bool
+	noticed int64 // the sync that the operator has seen diverged
+}
 
-	// The state of a switchover or failover at the target: see admin.Link.
-	turn           admin.Turn
-	run            string
-	givenUp        string
-	givenUps       int64
-	awaitsFailback bool
+// link returns the state of the link at the target.
+func (w *way) link() *linkrole.Link { return w.to.plane.Named(linkName(w.from, w.to)) }
 
-	noticed    bool // the operator has seen it diverged
-	resolution metaapi.Resolution
+// way returns nil if the rows of a cluster do not go to another.
+func (x *world) way(from uint8, to *site) *way {
+	if i := slices.IndexFunc(x.ways, func(w *way) bool { return w.from.id == from && w.to == to }); i >= 0 {
+		return x.ways[i]
+	}
+	return nil
 }
 
 func (w *way) String() string { return fmt.Sprintf("%d to %d", w.from.id, w.to.id) }
@@ -51,30 +52,63 @@ func (w *way) config() links.InboundConfig {
 	return links.InboundConfig{SourceTable: t.Name, SourceTableID: t.ID, SourcePartitions: w.from.linkedAt, Both: true, OnExisting: links.Merge}
 }
 
-// stopped says why the target applies nothing, "" if it does.
-func (w *way) stopped() string {
-	if w.awaitsFailback {
-		return "until the failback"
-	}
-	return cmp.Or(w.paused, w.givenUp)
-}
-
-// number is what a control plane numbers seeds with.
+// number returns a new one.
 func (x *world) number() int64 {
 	x.last++
 	return x.last
+}
+
+// directionTo is that of the links whose target is a cluster. A link's source is the one with the lower id.
+func (x *world) directionTo(id uint8) links.Direction {
+	if x.copies && id == 3 {
+		return links.OneWay
+	}
+	return x.direction
 }
 
 // link links each cluster with each other.
 func (x *world) link() {
 	for _, from := range x.sites {
 		for _, to := range x.sites {
-			if from != to && (x.direction != links.OneWay || from == x.sites[0]) {
-				x.ways = append(x.ways, &way{from: from, to: to, seed: x.number(), upset: true})
+			if from.id < to.id || from.id > to.id && x.directionTo(from.id) != links.OneWay {
+				x.ways = append(x.ways, &way{from: from, to: to, upset: true})
 			}
 		}
 	}
-	x.described()
+	for _, s := range x.sites {
+		x.apply(s)
+	}
+	if x.profile != Witnessed {
+		x.watchPeers()
+	}
+}
+
+// apply is link apply at a cluster.
+func (x *world) apply(s *site) {
+	var parts []admin.LinkPart
+	for _, peer := range x.sites {
+		if peer == s {
+			continue
+		}
+		k := admin.LinkPart{Name: linkName(s, peer), Table: s.table.Name, Remote: linkplane.Name(peer.id)}
+		if x.way(s.id, peer) != nil {
+			k.Stream = &admin.LinkStream{Name: streamName}
+		}
+		if x.way(peer.id, s) != nil {
+			k.Inbound = new(admin.LinkInbound)
+		}
+		if s.guard != nil {
+			s.guard.configure(&k)
+		} else if peer.id < s.id && x.directionTo(s.id) != links.Both {
+			k.ReadOnly = "it is a target"
+		}
+		parts = append(parts, k)
+	}
+	x.store(s, func() {
+		if err := s.plane.Edit(linkrole.Edit{}, nil, parts...); err != nil {
+			x.Fail(CheckStream, "apply the links at cluster %d: %v", s.id, err)
+		}
+	})
 }
 
 func (x *world) described() {
@@ -85,7 +119,9 @@ func (x *world) described() {
 
 // describe completes what a cluster's nodes are told of its table.
 func (x *world) describe(s *site, t *metaapi.Table) {
-	t.Linked, t.ReadOnly = true, s.readOnly
+	var derived metaapi.Table
+	s.plane.Table().Derive(&derived)
+	t.Linked, t.ReadOnly = true, derived.ReadOnly
 	if s.unlinked || t.Name != s.table.Name {
 		return
 	}
@@ -93,15 +129,11 @@ func (x *world) describe(s *site, t *metaapi.Table) {
 		t.Streams = []metaapi.Stream{{Name: streamName, Generation: s.out.generation, Paused: s.out.paused, RetainSeconds: s.out.retainSeconds}}
 	}
 	t.Inbound = nil
-	for _, w := range x.ways {
-		if w.to != s || w.removed {
-			continue
+	for _, in := range derived.Inbound {
+		if w := x.way(in.Cluster, s); !w.removed {
+			in.Config = links.Encode(new(w.config()))
+			t.Inbound = append(t.Inbound, in)
 		}
-		config := w.config()
-		t.Inbound = append(t.Inbound, metaapi.Inbound{
-			Link: w.String(), Cluster: w.from.id, Paused: w.stopped(), Yield: w.yield, Seed: w.seed, Config: links.Encode(&config),
-			Resolution: w.resolution,
-		})
 	}
 }
 
@@ -117,7 +149,7 @@ func (x *world) unseeded(w *way) string {
 			source := w.from.source(p)
 			i := slices.IndexFunc(seeds, func(s stream.Seeding) bool { return s.Source == source })
 			at, _, _ := g.Position(source)
-			if i < 0 || !seeds[i].Done || seeds[i].MissedSplit || seeds[i].Number < w.seed || seeds[i].Yield < w.yield ||
+			if i < 0 || !seeds[i].Done || seeds[i].MissedSplit || seeds[i].Number < w.link().Seed || seeds[i].Yield < w.link().Yield ||
 				at.Ended() || at.Generation != w.from.out.generation {
 				return fmt.Sprintf("partition %d of cluster %d waits for a seed of partition %s; %s", holder, w.to.id, source, x.states())
 			}
@@ -214,17 +246,13 @@ func (x *world) mended() (string, bool) {
 
 // held says whether somebody keeps a way from going on.
 func (w *way) held() bool {
-	return w.removed || w.stopped() != "" || w.from.out.removed || w.from.out.paused != ""
+	return w.removed || w.to.plane.Stopped(w.link()) != "" || w.from.out.removed || w.from.out.paused != ""
 }
 
 // pause stops what a target receives, for a while.
 func (x *world) pause(w *way, after func(time.Duration, func())) {
-	w.paused = "by an operator"
-	w.to.Described()
-	after(x.Between(0, 5*time.Second), func() {
-		w.paused = ""
-		w.to.Described()
-	})
+	x.setPaused(w, "by an operator")
+	after(x.Between(0, 5*time.Second), func() { x.setPaused(w, "") })
 }
 
 // addAnew removes what a target receives, and adds it again.
@@ -232,8 +260,8 @@ func (x *world) addAnew(w *way, after func(time.Duration, func())) {
 	w.removed, w.upset = true, true
 	w.to.Described()
 	after(x.Between(0, 3*time.Second), func() {
-		w.removed, w.seed = false, x.number()
-		w.to.Described()
+		w.removed = false
+		x.resync(w)
 	})
 }
 

@@ -27,7 +27,7 @@ var (
 	tailFlag   = flag.Int("sim.tail", 60, "lines of the end of the trace that are printed of a seed that failed")
 	traceFlag  = flag.Bool("sim.trace", false, "print the whole trace of TestOneSeed")
 	workerFlag = flag.Bool("sim.worker", false, "run seeds that come on standard input")
-	profile    = flag.String("sim.profile", "", "witness, switchover, splits, or the cheaper light-splits; empty = runs without splits")
+	profile    = flag.String("sim.profile", "", "witness, standbys, switchover, splits, or the cheaper light-splits; empty = runs without splits")
 	wantFlag   = flag.String("sim.want", "", "stop at the first failure that one of these checkers finds; without one the test fails (used for planted faults)")
 )
 
@@ -180,5 +180,20 @@ func TestWitness(t *testing.T) {
 	}
 	if failovers < 3 {
 		t.Errorf("only %d seeds failed over and back", failovers)
+	}
+}
+
+func TestStandbys(t *testing.T) {
+	testenv.Slow(t)
+	moved := map[uint64]bool{} // with a second standby, and with a copy
+	for seed := uint64(1); seed <= 4; seed++ {
+		r := linksim.Run(linksim.Plan{Seed: seed, Profile: "standbys"})
+		if r.Err != nil {
+			t.Errorf("seed %d: %v", seed, r.Err)
+		}
+		moved[seed%2] = moved[seed%2] || r.Back && r.Switched
+	}
+	if !moved[0] || !moved[1] {
+		t.Errorf("no seed failed over, back, and switched: %v", moved)
 	}
 }

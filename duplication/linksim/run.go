@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/collect"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 
 // Names of checkers.
@@ -73,14 +74,13 @@ const (
 // site is one of the clusters.
 type site struct {
 	*sim.Cluster
-	id     uint8
-	table  *sim.Table
-	faults *sim.Faults
-	topics []*topic // by partition
-	out    outgoing
-	// readOnly is why clients may not write, "" = they may.
-	readOnly string
-	exports  *export.Client
+	id      uint8
+	table   *sim.Table
+	faults  *sim.Faults
+	topics  []*topic // by partition
+	out     outgoing
+	plane   *linkplane.Plane // its control plane's links
+	exports *export.Client
 	// has is what other clusters are known to have, by the id of the cluster: see collect.
 	has map[uint8]collect.Target
 
@@ -106,11 +106,12 @@ type world struct {
 	done  bool           // no writes
 	lost  *site          // a cluster that is given up, or is to be; nil = none
 	ended map[pair]int32 // have confirmed that they take nothing more of it, under this count of their table
-	last  int64          // of the numbers that control planes gave
+	last  int64          // see number
 	model *model
 
 	profile    Profile
 	direction  links.Direction // of all links; the first cluster is their source
+	copies     bool            // the links to the third cluster are one-way
 	disaster   bool            // the run has one, and no failover
 	failover   bool            // the run has one for certain
 	switchover bool            // the run has one if it has two clusters
@@ -136,6 +137,9 @@ func Run(p Plan) *Result {
 		x.disaster = x.disaster && p.Profile != LightSplits
 		if p.Profile == switchovers {
 			x.disaster, x.failover = false, false
+		}
+		if p.Profile == standbys {
+			x.disaster, x.failover, x.switchover, x.copies = false, true, false, p.Seed%2 == 0
 		}
 		defer x.end()
 		if p.Profile == Witnessed {
@@ -192,6 +196,9 @@ func (x *world) run() {
 	}
 	x.watch()
 	x.watchRows()
+	if x.direction != links.Both {
+		x.watchWriters()
+	}
 	for _, s := range x.sites {
 		s.faults.Start(s.Cluster)
 	}
@@ -208,6 +215,9 @@ func (x *world) run() {
 	}
 	if x.disaster {
 		busy += 6 * time.Second // clients write while the cluster is refilled
+	}
+	if x.profile == standbys {
+		busy += 15 * time.Second // clients write at each new writer
 	}
 	if x.failover {
 		busy += 8 * time.Second // a failover waits for a source that keeps sending
@@ -229,7 +239,10 @@ func (x *world) open() {
 	if x.profile == LightSplits || x.profile == Witnessed || x.profile == switchovers {
 		clusters = 2
 	}
-	x.res.Clusters, x.direction = clusters, links.Both
+	if x.direction = links.Both; x.profile == standbys {
+		clusters, x.direction = 3, links.Standby
+	}
+	x.res.Clusters = clusters
 	if x.disaster && clusters == 2 {
 		x.direction = []links.Direction{links.Both, links.Both, links.Standby, links.OneWay}[x.Rand.IntN(4)]
 	}
@@ -238,7 +251,7 @@ func (x *world) open() {
 		counts[i] = []int32{2, 4, 8}[x.Rand.IntN(3)]
 		if x.profile == LightSplits {
 			counts[i] = 2 << (x.Rand.IntN(8) / 7)
-		} else if x.profile == Witnessed || x.profile == switchovers {
+		} else if x.profile == Witnessed || x.profile == switchovers || x.profile == standbys {
 			counts[i] = 2
 		} else if x.profile == Splits {
 			counts[i] = max(2, counts[i]/2)
@@ -247,22 +260,20 @@ func (x *world) open() {
 	for i := range clusters {
 		o := sim.RandomOptions(x.World)
 		o.Name, o.ID, o.Nodes = fmt.Sprintf("site %d", i+1), uint8(i+1), 3
-		if o.ClockOffset = x.Between(-maxOffset, maxOffset); x.profile == Witnessed {
+		if o.ClockOffset = x.Between(-maxOffset, maxOffset); x.profile == Witnessed || x.profile == standbys {
 			// The faults are between the sites. Targets wait for a source whose clock is ahead.
 			o.Nodes, o.Metas, o.ClockOffset, o.ClockDrift = 1, 1, o.ClockOffset/20, 0.0002
 			o.Tick = 100 * time.Millisecond
 		}
 		s := &site{id: o.ID, table: &sim.Table{Name: "t", Partitions: counts[i]}, out: outgoing{generation: 1}, has: map[uint8]collect.Target{}}
 		x.Trace.Printf("cluster %d: %+v, %d partitions", s.id, o, counts[i])
+		s.plane = linkplane.New(s.id, func() time.Time { return time.Unix(1e9, 0).Add(x.Now()) })
 		x.boot(s, o)
 		s.linkedAt = counts[i]
 		s.topic(counts[i] - 1)
-		if i > 0 && x.direction != links.Both {
-			s.readOnly = "it is a target"
-		}
 		var kinds []string
 		for _, k := range faults {
-			if x.Chance(0.4) {
+			if x.Chance(0.4) && x.profile != standbys {
 				kinds = append(kinds, k)
 			}
 		}
@@ -429,6 +440,8 @@ func (x *world) write(s *site) {
 	pause := x.Between(2*time.Millisecond, 40*time.Millisecond)
 	if s.guard != nil {
 		pause *= 8
+	} else if x.profile == standbys { // later writes would hide a row that differs
+		pause *= 6
 	}
 	x.After(pause, func() { x.write(s) })
 	hashKey := fmt.Appendf(nil, "hot%d", x.Rand.IntN(hotKeys))
@@ -437,7 +450,7 @@ func (x *world) write(s *site) {
 	}
 	m := mutation.Mutation{Op: mutation.OpPut, Key: keys.Encode(hashKey, []byte("s")), Value: fmt.Appendf(nil, "%d.%d", s.id, x.res.Writes)}
 	g, proc := s.leaderFor(s.table, m.Key)
-	if g == nil || s.unlinked || x.disaster && s.readOnly != "" || s.guard != nil && !s.guard.mayWrite() {
+	if g == nil || s.unlinked || x.direction != links.Both && !s.plane.Writer() || s.guard != nil && !s.guard.mayWrite() {
 		return
 	}
 	switch x.Rand.IntN(10) {

@@ -13,7 +13,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/sim"
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/collect"
-	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 )
 
@@ -50,7 +49,7 @@ func (as *appliers) seed(w *way, r *run) {
 	opts := seed.Options{
 		Source: w.from.exports, Target: w.to.exports, Of: j.Source, Sources: j.Shape.Sources, Stream: streamName, Table: j.Table, Targets: j.Shape.Targets,
 		Existing: seed.Merge, Yield: j.Yield, Number: j.Seed, InTurn: true, Clock: as.proc.Node().Wall,
-		OneWay: x.direction == links.OneWay, Resolution: j.Resolution, Forked: r.Status().State == applier.Regression,
+		OneWay: x.way(w.to.id, w.from) == nil, Withdrawn: j.Withdrawn, Resolution: j.Resolution, Forked: r.Status().State == applier.Regression,
 		Renew: func(_ context.Context, above uint32) error { x.renew(w.from, above); return nil },
 	}
 	for _, o := range x.sites {

@@ -22,6 +22,8 @@ const (
 	LightSplits Profile = "light-splits"
 	// switchovers has two small clusters, and a switchover under faults, but neither splits nor upset links.
 	switchovers Profile = "switchover"
+	// standbys has a writer that is lost, a standby, and a second standby or a read-only copy (standbys.go).
+	standbys Profile = "standbys"
 	// Witnessed has two small clusters, a standby link with a strict fence, and a witness (witness.go).
 	Witnessed Profile = "witness"
 )
@@ -66,19 +68,17 @@ func (x *world) split(s *site, done func()) {
 
 // splitBehindPause splits a source twice while one end of its link is paused.
 func (x *world) splitBehindPause(w *way) {
-	end, paused := w.to, &w.paused
+	pause := func(by string) { x.setPaused(w, by) }
 	if x.Chance(0.5) {
-		end, paused = w.from, &w.from.out.paused
+		pause = func(by string) { w.from.out.paused = by; w.from.Described() }
 	}
 	x.res.Upset += "pause " + w.String() + " across, "
-	*paused = "by an operator"
-	end.Described()
+	pause("by an operator")
 	x.pending++
 	x.split(w.from, func() {
 		x.split(w.from, func() {
 			x.pending--
-			*paused = ""
-			end.Described()
+			pause("")
 		})
 	})
 }
@@ -92,8 +92,7 @@ func (x *world) resyncWhenDividing(s *site, from int32, w *way) {
 			x.resyncWhenDividing(s, from, w)
 		default:
 			x.res.Upset += "resync " + w.String() + ", "
-			w.seed, w.upset = x.number(), true
-			w.to.Described()
+			x.resync(w)
 		}
 	})
 }

@@ -3,7 +3,6 @@ package linksim
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/sim"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/writelease"
 )
 
@@ -100,12 +100,8 @@ type guard struct {
 	*party
 	site    *site
 	peer    *guard
-	in      *way // holds the durable state of the link here
 	applied bool // it is the writer as the link was applied
 	maxLoss time.Duration
-
-	witnessID string
-	enrolment int64
 
 	leases    *writelease.Site // of the current leader
 	nodesEnd  time.Duration    // until when the nodes may accept writes; it outlives a leader
@@ -117,9 +113,14 @@ type guard struct {
 	lossMS    int64
 }
 
-func (g *guard) serving() bool { return g.in.turn == admin.TurnServing || g.in.turn == "" && g.applied }
+// guarded is the name of the link.
+const guarded = "1-2"
 
-func (g *guard) mayWrite() bool { return g.serving() && (g.in.givenUp != "" || g.x.Now() < g.nodesEnd) }
+func (g *guard) link() *linkrole.Link { return g.site.plane.Named(guarded) }
+
+func (g *guard) mayWrite() bool {
+	return g.site.plane.Writer() && (!g.link().NeedsLease() || g.x.Now() < g.nodesEnd)
+}
 
 // acknowledges is a node's check of its lease after a write.
 func (g *guard) acknowledges(p *sim.Process) bool {
@@ -133,44 +134,21 @@ func (g *guard) reachedFrom(o *guard) bool {
 	return g.down+g.paused+g.deaf[o.party]+o.deaf[g.party] == 0
 }
 
-func (g *guard) terms() writelease.Link {
-	return writelease.Link{
-		Name: "1-2", Peer: admin.WitnessCluster{Name: g.peer.name, ID: g.peer.site.id}, Length: leaseLength, Longest: leaseLength,
-		Serving: g.serving(), Fencing: g.in.givenUp != "", Failover: g.in.givenUps, Enrolment: g.enrolment, MaxLoss: g.maxLoss,
-	}
-}
+func (g *guard) terms() writelease.Link { return g.site.plane.Terms(g.link()) }
 
-// enrol is link apply at this cluster.
-func (g *guard) enrol() {
-	if g.witnessID != g.x.witness.id {
-		g.witnessID, g.enrolment = g.x.witness.id, g.x.number()
-	}
-}
-
-func (g *guard) elect() { g.leases = writelease.Resume(g.terms(), g.now()) }
-
-// describe completes the status of the link.
-func (g *guard) describe(k *admin.Link) {
-	left, _ := g.leases.Outstanding(g.terms(), g.now())
-	k.Role = &admin.Role{GrantedMS: (left + time.Millisecond - 1).Milliseconds()}
-	k.Automatic = &admin.Automatic{Unconfirmable: g.leases.Unconfirmable(g.terms(), g.now())}
+// configure completes the cluster's part of the link.
+func (g *guard) configure(k *admin.LinkPart) {
+	k.RoleMS, k.Witness = leaseLength.Milliseconds(), &admin.LinkWitness{ID: g.x.witness.id, MaxLossMS: g.maxLoss.Milliseconds()}
 	if !g.applied {
 		k.ReadOnly = "it is a standby"
 	}
 }
 
-// turn reports whether the link may enter a switchover state.
-func (g *guard) turn(to admin.Turn) bool {
-	if to != admin.TurnServing || g.in.turn == to {
-		return true
-	}
-	if left, _ := g.leases.Outstanding(g.terms(), g.now()); left > 0 && g.in.givenUp != "" {
-		return false
-	}
-	if g.in.turn != admin.TurnLeaving {
-		g.leases.TookOver()
-	}
-	return true
+func (g *guard) enrol() { g.x.apply(g.site) }
+
+func (g *guard) elect() {
+	g.site.plane.Elect()
+	g.leases = &g.site.plane.Session(guarded).Leases
 }
 
 // tick is what the leader does every second.
@@ -186,7 +164,7 @@ func (g *guard) tick() {
 	}
 	g.askPeer()
 	g.askWitness(g.report(), func(admin.WitnessAnswer) {})
-	if g.x.quiet || g.failing || g.serving() || g.in.givenUp != "" || g.in.awaitsFailback || g.in.turn == admin.TurnLeaving {
+	if k := g.link(); g.x.quiet || g.failing || !k.StandsBy() || k.Draining() || g.terms().Differs {
 		return
 	}
 	if why := g.leases.PeerLost(g.terms(), g.now()); why != "" {
@@ -195,7 +173,7 @@ func (g *guard) tick() {
 }
 
 func (g *guard) failOver(spec handover.Spec, automatic bool) {
-	spec.Site = &handover.SiteSpec{Action: handover.KindFailover, Links: []string{"1-2"}, Automatic: automatic}
+	spec.Site = &handover.SiteSpec{Action: handover.KindFailover, Links: []string{guarded}, Automatic: automatic}
 	ended := func() { g.failing = false }
 	g.failing = true
 	g.x.pending++
@@ -220,18 +198,9 @@ func (g *guard) answered() func(from *party, take func(asked time.Time)) {
 func (g *guard) askPeer() {
 	answer, peer := g.answered(), g.peer
 	g.send(peer.party, func() {
-		granted, serves, fence := peer.leases.Grant(peer.terms(), peer.now()), peer.serving(), int64(0)
-		if peer.in.givenUp != "" {
-			fence = peer.in.givenUps
-		}
+		word := peer.site.plane.Answer(guarded)
 		answer(peer.party, func(asked time.Time) {
-			if granted {
-				g.leases.FromPeer(g.terms(), asked, leaseLength, serves)
-			}
-			if fence > g.in.yield && !g.in.awaitsFailback {
-				g.in.turn, g.in.awaitsFailback, g.in.upset = admin.TurnGone, true, true
-				g.site.turned(g.x)
-			}
+			g.x.store(g.site, func() { g.site.plane.Hear(guarded, word, asked) })
 		})
 	})
 }
@@ -246,7 +215,7 @@ func (g *guard) report() admin.WitnessReport {
 
 func (g *guard) askWitness(r admin.WitnessReport, then func(admin.WitnessAnswer)) {
 	answer, w := g.answered(), g.x.witness
-	q := &admin.WitnessQuery{Witness: g.witnessID, From: admin.WitnessCluster{Name: g.name, ID: g.site.id}, Links: []admin.WitnessReport{r}}
+	q := &admin.WitnessQuery{Witness: g.link().Witness.ID, From: admin.WitnessCluster{Name: g.name, ID: g.site.id}, Links: []admin.WitnessReport{r}}
 	g.send(w.party, func() {
 		if a, err := w.arbiter.Hear(q, w.now()); err == nil {
 			answer(w.party, func(asked time.Time) {
@@ -263,8 +232,8 @@ func (c cluster) Fence(ctx context.Context, q admin.Fence) (admin.Fenced, error)
 	leases, refused := g.leases, func(why string) (admin.Fenced, error) {
 		return admin.Fenced{}, &admin.RefusedError{Status: http.StatusConflict, Message: why}
 	}
-	if g.serving() || c.x.quiet {
-		return refused("this cluster serves, or the faults are over")
+	if c.Plane.Table().MayFence(guarded, false) != nil || c.x.quiet {
+		return refused("this cluster may not fail over, or the faults are over")
 	}
 	var answer *admin.WitnessAnswer
 	if q.Automatic {
@@ -285,16 +254,17 @@ func (c cluster) Fence(ctx context.Context, q admin.Fence) (admin.Fenced, error)
 			return refused("the witness does not agree")
 		}
 	}
-	err := c.change(ctx, "", func(w *way) {
+	err := c.Call(ctx, func() error {
 		if g.leases != leases || c.x.quiet {
-			return
+			return errNoAnswer
 		}
-		if w.givenUp, w.givenUps, c.x.lost, c.x.res.Lost = "the source is fenced off", c.x.number(), w.from, true; answer != nil {
+		if err := c.Plane.Run(func(t *linkrole.Table) error { return t.Fence(guarded, "the writer is lost", false) }); err != nil {
+			return err
+		}
+		if c.x.lost, c.x.res.Lost = g.peer.site, true; answer != nil {
 			g.claim, g.lossMS = &q, answer.LossMS
 		}
+		return nil
 	})
-	if g.in.givenUp == "" {
-		err = errors.Join(err, errNoAnswer)
-	}
 	return admin.Fenced{LossMS: g.lossMS}, err
 }

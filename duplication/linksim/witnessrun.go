@@ -3,7 +3,6 @@ package linksim
 import (
 	"fmt"
 	"maps"
-	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -19,7 +18,6 @@ func (x *world) runWitnessed() {
 		return
 	}
 	x.quiet = true
-	x.link()
 	a, b := x.guardSites()
 	if !x.await("tables that are linked", convergeLimit, x.linked) || !x.await("an enrolled witness", settleLimit, x.enrolled) {
 		return
@@ -39,7 +37,7 @@ func (x *world) runWitnessed() {
 	if !x.await("the end of all faults and jobs", convergeLimit, x.idle) {
 		return
 	}
-	if b.in.givenUp != "" && !(x.checkLoss(a, b) && x.failBack(a, b) && x.switchTo(a)) {
+	if b.link().Fences() && !(x.checkLoss(a, b) && x.failBack(a, b) && x.switchTo(a)) {
 		return
 	}
 	if x.await("a writer with a lease from the witness", settleLimit, x.enrolled) {
@@ -52,15 +50,14 @@ func (x *world) guardSites() (a, b *guard) {
 	x.witness.start()
 	first, maxLoss := x.Rand.IntN(4)/3, x.Between(leaseLength+5*time.Second, 30*time.Second)
 	for i, s := range x.sites {
-		in := x.ways[slices.IndexFunc(x.ways, func(w *way) bool { return w.to == s })]
-		s.guard = &guard{party: x.newParty(fmt.Sprint(s.id)), site: s, in: in, applied: i == first, maxLoss: maxLoss}
+		s.guard = &guard{party: x.newParty(fmt.Sprint(s.id)), site: s, applied: i == first, maxLoss: maxLoss}
+		s.plane.Now = s.guard.now
 	}
 	a, b = x.sites[0].guard, x.sites[1].guard
 	a.peer, b.peer = b, a
+	x.link()
 	for _, s := range x.sites {
-		s.guard.enrol()
 		s.guard.elect()
-		s.turned(x)
 		x.attach(s)
 		x.After(x.Between(0, time.Second), s.guard.tick)
 	}
@@ -72,7 +69,7 @@ func (x *world) enrolled() (string, bool) {
 	for _, s := range x.sites {
 		g := s.guard
 		why := g.leases.Unconfirmable(g.terms(), g.now())
-		if g.serving() {
+		if s.plane.Writer() {
 			why = g.leases.Unleased(g.terms(), g.now())
 		} else if loss, unknown := g.leases.Loss(g.terms(), time.Time{}, g.now()); loss == 0 {
 			why = unknown
@@ -87,8 +84,8 @@ func (x *world) enrolled() (string, bool) {
 func (x *world) idle() (string, bool) { return x.missing, x.pending == 0 }
 
 func (x *world) operateSite(at *guard, action string, spec handover.Spec) bool {
-	if spec.Site = (&handover.SiteSpec{Action: action, Links: []string{"1-2"}}); action == handover.KindFailback {
-		spec.Site.Reverts = map[string]int64{"1-2": at.in.givenUps}
+	if spec.Site = (&handover.SiteSpec{Action: action, Links: []string{guarded}}); action == handover.KindFailback {
+		spec.Site.Reverts = map[string]int64{guarded: at.link().GivenUps}
 	}
 	x.operate(at.site, handover.KindSite, spec, func() {})
 	return x.await("a "+action, convergeLimit, x.idle)
@@ -100,18 +97,10 @@ func (x *world) switchTo(g *guard) bool {
 }
 
 func (x *world) failBack(a, b *guard) bool {
-	a.site.mayLose, a.in.upset, b.in.upset = true, true, true
+	a.site.mayLose = true
 	ok := x.operateSite(b, handover.KindFailback, handover.Spec{})
 	x.lost, x.res.Back, a.site.mayLose = nil, true, false
 	return ok
-}
-
-// watchWriters is the checker "writers".
-func (x *world) watchWriters() {
-	if x.sites[0].guard.mayWrite() && x.sites[1].guard.mayWrite() {
-		x.Fail(CheckWriters, "both clusters accept writes")
-	}
-	x.After(10*time.Millisecond, x.watchWriters)
 }
 
 // checkLoss is the checker "loss": it holds an automatic failover to the witness's bound.
@@ -246,7 +235,7 @@ func (f *siteFaults) restoreWitness(at, age time.Duration) {
 // restartAtFence forces a failover, and keeps it from the witness until the leases that the standby knows
 // of have ended. Then it restarts the witness, which the writer does not reach again.
 func (f *siteFaults) restartAtFence(writer, standby *guard) {
-	if x := f.x; standby.in.givenUp != "" {
+	if x := f.x; standby.link().Fences() {
 		f.drop(0, leaseLength, standby.party, x.witness.party)
 		f.drop(leaseLength, leaseLength, writer.party, x.witness.party)
 		f.restartWitness(leaseLength, false)
@@ -258,7 +247,7 @@ func (f *siteFaults) restartAtFence(writer, standby *guard) {
 
 // force is an operator's failover, although the writer may be up.
 func (f *siteFaults) force(g *guard) {
-	if !f.x.quiet && !g.failing && g.in.givenUp == "" {
+	if !f.x.quiet && !g.failing && !g.link().Fences() {
 		g.failOver(handover.Spec{Force: true, Now: true}, false)
 	}
 }
@@ -319,6 +308,7 @@ func (f *siteFaults) loseOne(a, b *guard) time.Duration {
 		f.stopNodes(at, length, a)
 		writer, from = b, length-time.Second
 		a.maxLoss, b.maxLoss = time.Minute, time.Minute
+		b.enrol()
 	}
 	for t := from; t < length; t += 100 * time.Millisecond {
 		x.After(at+t, func() {

@@ -93,6 +93,7 @@ func judge(t *table, near, source, target *End) *Direction {
 	d.judgeWriters(t)
 	d.judgeAnswers()
 	d.judgeLag()
+	d.judgeTerms()
 	if !d.failedOver() {
 		d.judgeStandby(t)
 		d.judgeWitness()

@@ -11,11 +11,14 @@ import (
 
 // This file has what limits a failover although rows flow.
 
-func (d *Direction) judgeStandby(t *table) {
-	source, target := d.Source, d.Target
-	if source.Known && target.Known && source.LeaseTerms() != target.LeaseTerms() {
+func (d *Direction) judgeTerms() {
+	if source, target := d.Source, d.Target; source.Known && target.Known && source.LeaseTerms() != target.LeaseTerms() {
 		d.add(Finding{Code: TermsDiffer, Severity: Warning, TakeOver: Partly, What: "the clusters differ in fence, fence_timeout or witness", Fix: applyAll})
 	}
+}
+
+func (d *Direction) judgeStandby(t *table) {
+	source, target := d.Source, d.Target
 	if !target.Known || !d.ToStandby() {
 		return
 	}

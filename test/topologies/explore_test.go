@@ -142,7 +142,8 @@ func (w *world) edits(p *linkplane.Plane, after func(string, func(*world))) {
 	}
 }
 
-// explore checks all states up to a depth, and returns their number.
+// explore checks all states up to a depth, and returns their number. A recovery takes steps of its own,
+// so it starts from all states but the deepest.
 func explore(start *world, depth int) (states int, err error) {
 	seen, r := map[string]bool{}, recovery{}
 	var level []*world
@@ -153,13 +154,15 @@ func explore(start *world, depth int) (states int, err error) {
 		if err = w.err; err != nil {
 			err = fmt.Errorf("%w in %s", err, w.history())
 		} else if key := w.key(true); !seen[key] {
-			seen[key], level, err = true, append(level, w), r.check(w)
+			if seen[key] = true; depth > 0 {
+				level, err = append(level, w), r.check(w)
+			}
 		}
 	}
 	found(start)
-	for range depth {
+	for depth > 0 {
 		last := level
-		level = nil
+		level, depth = nil, depth-1
 		for i := 0; i < len(last) && err == nil; i++ {
 			last[i].successors(found)
 		}
