@@ -35,7 +35,9 @@ function flowCard(flow) {
   const error = flow.stage ? newestError(flow) : undefined; // a link that keeps up has recovered from it
   const title = [flow.link, h('small', {}, `${flow.from} → ${flow.to} · table ${flow.table}`)];
   const also = flow.also ?? [];
-  const flowing = also.some((f) => f.severity !== 'notice') ? badge('warn', 'Needs attention') : badge('good', 'Keeps up');
+  const flowing = also.some((f) => f.severity !== 'notice')
+    ? badge('warn', 'Needs attention')
+    : badge('good', 'Keeps up');
   return card(
     title,
     flow.stage ? badge('bad', `Blocked at: ${flow.stage}`) : flowing,
@@ -53,11 +55,14 @@ function flowCard(flow) {
         {},
         h('p.cause', {}, sentence(flow.what)),
         fix(flow.fix),
- also.map((f) => [h('p.finding', {}, badge(tones[f.severity] ?? 'bad', sentence(f.severity)), ' ', sentence(f.what)), f.fix !== flow.fix && fix(f.fix)]),
+        also.map((f) => [
+          h('p.finding', {}, badge(tones[f.severity] ?? 'bad', sentence(f.severity)), ' ', sentence(f.what)),
+          f.fix !== flow.fix && fix(f.fix),
+        ]),
         h(
           'dl',
           {},
-!flow.feed && fact('Writer', writerOf(flow)),
+          !flow.feed && fact('Writer', writerOf(flow)),
           fact('Source', sideText(flow.out)),
           !flow.feed && fact('Target', sideText(flow.in)),
           fact('Backlog', backlog),

@@ -8,13 +8,17 @@ import {command, fix, here} from './widgets.js';
 const maxOutages = 5;
 
 /** @param {Health} health */
-export const warnings = ({warnings: all = []}) =>
+export const healthWarnings = ({warnings: all = []}) =>
   all.length > 0 &&
   h(
     'section.notice.warnings.warn',
     {},
     h('strong', {}, plural(all.length, 'warning')),
-    h('ul', {tabindex: 0}, all.map((warning) => h('li', {}, sentence(warning)))),
+    h(
+      'ul',
+      {tabindex: 0},
+      all.map((warning) => h('li', {}, sentence(warning))),
+    ),
   );
 
 /** @param {Health} health */

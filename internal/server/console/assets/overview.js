@@ -4,7 +4,7 @@
 /** @import {BackupFolder, Context, Copy, DataNode, Flow, Protection, TableProtection, Tone} from './types.js' */
 import {h} from './dom.js';
 import {count, duration, plural, sentence, stamp} from './format.js';
-import {outages, warnings} from './outages.js';
+import {healthWarnings, outages} from './outages.js';
 import {badge, card, cell, empty, fix, grid, here, muted} from './widgets.js';
 import {failovers, writerOf} from './writers.js';
 
@@ -23,7 +23,12 @@ const kinds = {link: 'link', source: 'read-only copy', archive: 'log archive', b
 /** @param {Context} context */
 export function overviewPage({read}) {
   const [health, protection, nodes] = [read('health'), read('protection'), read('nodes')?.nodes];
-  return [health && outages(health), protection && failovers(protection.flows), health && warnings(health), protection && losses(protection, nodes)];
+  return [
+    health && outages(health),
+    protection && failovers(protection.flows),
+    health && healthWarnings(health),
+    protection && losses(protection, nodes),
+  ];
 }
 
 /**
@@ -134,7 +139,10 @@ function tableRows(t, now, flow) {
     h(
       'tr',
       {'data-table': t.table, class: problems.length > 0 && 'continued'},
-      cell(h('a.name', {href: `#/backups/${encodeURIComponent(t.table)}`}, t.table), flow && `writer: ${writerOf(flow)}`),
+      cell(
+        h('a.name', {href: `#/backups/${encodeURIComponent(t.table)}`}, t.table),
+        flow && `writer: ${writerOf(flow)}`,
+      ),
       h('td', {}, badge(tone, label)),
       lossCell(t),
       duplicationCell(t),

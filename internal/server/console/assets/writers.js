@@ -18,14 +18,21 @@ export const writerOf = (flow) =>
  */
 export function failovers(flows) {
   const found = flows.flatMap((flow) =>
-    findingsOf(flow).filter((f) => f.code === 'failed-over').map((f) => ({...f, table: flow.table})),
+    findingsOf(flow)
+      .filter((f) => f.code === 'failed-over')
+      .map((f) => ({...f, table: flow.table})),
   );
   return [...Map.groupBy(found, (f) => f.what)].map(([what, [first, ...rest]]) => {
     const tables = new Set([first, ...rest].map((f) => f?.table)).size;
     return h(
       'section.notice.outage.failover.warn',
       {},
-      h('strong', {}, `Failover of ${tables > 1 ? plural(tables, 'table') : `table ${first?.table}`}`, first?.since && `, at ${stamp(first.since)}`),
+      h(
+        'strong',
+        {},
+        `Failover of ${tables > 1 ? plural(tables, 'table') : `table ${first?.table}`}`,
+        first?.since && `, at ${stamp(first.since)}`,
+      ),
       h('p', {}, sentence(what)),
       fix(first?.fix),
     );
