@@ -236,6 +236,14 @@ func TestWitnessNeedsTheSameTermsAtBothSites(t *testing.T) {
 	p.await("east", "cluster health", exitUnhealthy, "table t0 refuses writes", "no write lease")
 	p.want("east", "site status", exitUnhealthy, "WRITES ARE REJECTED at east")
 	p.await("east", "kv set t0 k s v --timeout 1s", exitPrecondition, "write lease")
+	p.await("east", "events --table t0", exitOK, "writes to table t0 are refused since", "lease of a strict fence has lapsed")
+	testenv.Eventually(t, "the metric", func(ctx context.Context) error {
+		metrics, err := harness.Get(ctx, "http://"+p.node(east).Data+"/metrics")
+		if !strings.Contains(string(metrics), `pegasus_link_finding{code="lease-lapsed",link="t0",severity="critical"} 1`) {
+			return fmt.Errorf("it is missing (%v)", err)
+		}
+		return nil
+	})
 	readersRefuse()
 }
 

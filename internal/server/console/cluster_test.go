@@ -139,7 +139,7 @@ func testOneNode(t *testing.T) {
 
 	c.run("pegasus table env set users 'replica.deny_client_request=reconfig*write'")
 	p.visit("events")
-	p.see(".event:first-child", "replica.deny_client_request", "127.0.0.1")
+	p.see(".event", "replica.deny_client_request", "127.0.0.1", "Writes to table users are refused since")
 	p.visit("")
 	p.see(".outage", "Table users denies writes, since")
 	c.run(strings.Replace(p.text(".outage code"), "console.localhost", "127.0.0.1", 1))
@@ -221,7 +221,7 @@ links: [{name: orders, table: orders, from: paris, to: rome, direction: standby,
 	paris.run("pegasus link apply -f links.yaml --all")
 
 	p := open(t, consoleOf(paris.follower()))
-	p.see(`[data-table="orders"]`, "Protected", "to rome")
+	p.see(`[data-table="orders"]`, "Protected", "to rome", "writer: paris")
 	for _, page := range []string{"backups", "nodes", "jobs", "links"} {
 		p.visit(page)
 	}
@@ -232,6 +232,7 @@ links: [{name: orders, table: orders, from: paris, to: rome, direction: standby,
 	paris.run("pegasus link pause orders --why maintenance")
 	p.see(`[data-table="orders"]`, "At risk", "Last ")
 	p.see(".problems", "maintenance", "pegasus link resume orders --meta "+paris.Nodes[0].Meta)
+	p.see(".warnings", "the link is paused at paris")
 	paris.run(p.text(".problems code"))
 	p.see(`[data-table="orders"]`, "Protected")
 

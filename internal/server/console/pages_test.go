@@ -63,6 +63,8 @@ func TestOutagesComeFirst(t *testing.T) {
 		"Node 3 is dead", "Fix: start node 3 again", "pegasus partition ls --down --meta 127.0.0.1:")
 	api.change(func() { api.sample.health.Outages = slices.Repeat(api.sample.health.Outages, 7) })
 	p.see(".outage", "2 more outages")
+	api.change(func() { api.sample.health.Problems = []string{"meta member 2 is dead"} })
+	p.see(".outage", "2 more outages", "Meta member 2 is dead")
 	api.change(func() {
 		api.sample.health = admin.Health{Outages: []admin.Outage{}, Problems: []string{"node 3 is dead"}}
 	})

@@ -7,34 +7,20 @@ import {command, fix, here} from './widgets.js';
 
 const maxOutages = 5;
 
-/** @param {Health} health */
-export const healthWarnings = ({warnings: all = []}) =>
-  all.length > 0 &&
+/** @param {string[]} lines */
+const list = (lines) =>
   h(
-    'section.notice.warnings.warn',
-    {},
-    h('strong', {}, plural(all.length, 'warning')),
-    h(
-      'ul',
-      {tabindex: 0},
-      all.map((warning) => h('li', {}, sentence(warning))),
-    ),
+    'ul',
+    {tabindex: 0},
+    lines.map((line) => h('li', {}, sentence(line))),
   );
 
 /** @param {Health} health */
+export const healthWarnings = ({warnings: all = []}) =>
+  all.length > 0 && h('section.notice.warnings.warn', {}, h('strong', {}, plural(all.length, 'warning')), list(all));
+
+/** @param {Health} health */
 export function outages({outages: all, problems}) {
-  if (all.length === 0) {
-    return (
-      problems.length > 0 &&
-      h(
-        'section.notice.outage.warn',
-        {},
-        h('strong', {}, 'The cluster is degraded'),
-        problems.slice(0, maxOutages).map((problem) => h('p', {}, sentence(problem))),
-        command(here('pegasus cluster health')),
-      )
-    );
-  }
   return [
     all
       .slice(0, maxOutages)
@@ -53,6 +39,14 @@ export function outages({outages: all, problems}) {
         'section.notice.outage.bad',
         {},
         h('strong', {}, plural(all.length - maxOutages, 'more outage')),
+        command(here('pegasus cluster health')),
+      ),
+    problems.length > 0 &&
+      h(
+        'section.notice.outage.warn',
+        {},
+        h('strong', {}, 'The cluster is degraded'),
+        list(problems),
         command(here('pegasus cluster health')),
       ),
   ];
