@@ -19,10 +19,14 @@ func ownSite(ctx context.Context, c app.Cluster, name string) (_ *linkverdict.Si
 	if err != nil {
 		return nil, nil, err
 	}
-	all, err := linksAndFeeds(ctx, c)
-	here := &linkverdict.Site{Name: info.Name, ID: info.ID, Links: all}
-	if err != nil || name == "" {
-		return here, all, err
+	here := &linkverdict.Site{Name: info.Name, ID: info.ID}
+	if name == "" {
+		here.Links, err = linksAndFeeds(ctx, c)
+		return here, here.Links, err
+	}
+	all, err := c.Links(ctx) // a link peer may not list the feeds
+	if err != nil {
+		return nil, nil, err
 	}
 	k, err := findLink(ctx, c, name)
 	here.Links = append(slices.DeleteFunc(all, func(o admin.Link) bool { return o.Name == name }), k)
