@@ -24,6 +24,8 @@ SOAKSEEDS ?= 5000
 LINKSEEDS ?= 1000
 # Whether `make sim-links` splits tables: splits, light-splits, or empty for no.
 PROFILE   ?=
+# How many steps `make topologies` takes with three clusters.
+DEPTH     ?= 1
 VERIFYROWS ?= 10000000
 # How often `make soak` pauses and kills each broker of a real Kafka.
 KAFKAROUNDS ?= 10
@@ -178,8 +180,12 @@ sim-splits: ## like sim, with a partition split in every seed
 	go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./core/sim -sim.split -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
 .PHONY: sim-links
-sim-links: ## simulate linked clusters from SEEDS seeds, from SEED on (PROFILE=splits, switchover or witness)
+sim-links: topologies ## simulate linked clusters from SEEDS seeds, from SEED on (PROFILE=splits, standbys, switchover or witness)
 	go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./duplication/linksim -sim.profile='$(PROFILE)' -sim.seeds $(SEEDS) -sim.seed $(SEED)
+
+.PHONY: topologies
+topologies: ## explore who may write in every topology of up to three clusters, DEPTH steps deep (default 1)
+	go test -timeout 0 ./test/topologies -depth $(DEPTH)
 
 .PHONY: torture
 torture: ## break a cluster of real processes for MINUTES (default 20) by SEED (0 = by the clock), and check what clients saw
@@ -233,6 +239,8 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=splits
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=switchover
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=witness
+	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=standbys
+	$(MAKE) topologies DEPTH=2
 	$(MAKE) site-drill
 	$(MAKE) release-tools drill DRILL="-storage s3"
 	$(MAKE) overload

@@ -3472,9 +3472,34 @@ components:
       required:
       - name
       type: object
+    Finding:
+      description: Finding is one thing that is wrong with a link.
+      properties:
+        code:
+          type: string
+        fix:
+          type: string
+        severity:
+          description: notice, warning, blocked or critical
+          type: string
+        since:
+          format: date-time
+          type: string
+        what:
+          type: string
+      required:
+      - code
+      - severity
+      - what
+      type: object
     Flow:
       description: Flow is one direction of a link, or a change feed, as its two ends report it.
       properties:
+        also:
+          description: the other findings
+          items:
+            $ref: "#/components/schemas/Finding"
+          type: array
         behind_entries:
           additionalProperties:
             format: int64
@@ -3483,6 +3508,9 @@ components:
           type: object
         broker:
           description: How Kafka looks from the caller's machine. Set only by pegasus link why.
+          type: string
+        code:
+          description: of the finding that holds it up
           type: string
         feed:
           type: boolean
@@ -3507,6 +3535,10 @@ components:
           type: array
         out:
           $ref: "#/components/schemas/LinkSide"
+        since:
+          description: of that finding, if known
+          format: date-time
+          type: string
         stage:
           description: absent if nothing holds it up
           type: string
@@ -3516,6 +3548,11 @@ components:
           type: string
         what:
           type: string
+        writers:
+          description: the clusters that are known to be writers of the table
+          items:
+            type: string
+          type: array
       required:
       - link
       - from
@@ -3893,6 +3930,11 @@ components:
         feed:
           description: Set only by pegasus link status, which lists change feeds among the links.
           type: boolean
+        findings:
+          description: Set only by pegasus link status.
+          items:
+            $ref: "#/components/schemas/Finding"
+          type: array
         given_up:
           description: who fenced off the remote cluster, and why
           type: string
@@ -4349,7 +4391,7 @@ components:
           description: "By cluster id: its latest failovers from third clusters, if they have ended."
           type: object
         partners:
-          description: Third clusters whose rows it receives, or with which it has a strict fence.
+          description: Third clusters that it is linked with, except mere targets if neither link has a strict fence.
           items:
             $ref: "#/components/schemas/ClusterRef"
           type: array
@@ -4359,6 +4401,12 @@ components:
         releasing:
           description: It is about to drop the strict fence, and waits for Released.
           type: boolean
+        reverted:
+          additionalProperties:
+            format: int64
+            type: integer
+          description: "By cluster id: the latest failovers of third clusters for which it has rolled back."
+          type: object
         rivals:
           description: Third clusters that may take over from it ahead of the asking one.
           items:
@@ -5444,6 +5492,9 @@ components:
         peer:
           description: The role that the link's remote cluster has reported within the last seconds; absent = unknown.
           type: string
+        peer_third_site:
+          description: The remote cluster has reported that it receives rows of a third one, or has a strict fence with it.
+          type: boolean
         risk:
           description: Why a failover from the remote cluster could leave two writers, and so needs risk_two_writers.
           type: string

@@ -1,6 +1,7 @@
 package linksim
 
 import (
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/duplication/handover"
@@ -55,4 +56,11 @@ func (x *world) watchWriters() {
 		x.Fail(CheckWriters, "clusters %v accept writes", writers)
 	}
 	x.After(10*time.Millisecond, x.watchWriters)
+}
+
+// applierless reports whether no applier of a way runs.
+func (x *world) applierless(w *way) bool {
+	return !slices.ContainsFunc(x.runs, func(r *run) bool {
+		return !r.stopped && !r.proc.Dead() && r.job.Source.Cluster == w.from.id && slices.Contains(w.to.All(), r.proc.Node())
+	})
 }

@@ -16,6 +16,7 @@ func TestDecide(t *testing.T) {
 		return func(o uint8) hlc.Timestamp { return m[o] }
 	}
 	r := rules{
+		source:    1,
 		removable: bounds(map[uint8]hlc.Timestamp{1: 100, 2: 50}), // what the source has seen of 1 and 2
 		overruled: bounds(map[uint8]hlc.Timestamp{4: 80}),
 		deleted:   bounds(map[uint8]hlc.Timestamp{1: 60, 2: 90}), // what the target has seen
@@ -49,7 +50,10 @@ func TestDecide(t *testing.T) {
 		{"the source's tombstone is newer", row(70, 1, true), row(69, 2, false), put},
 		{"the target's is newer", row(70, 1, false), row(71, 2, false), leave},
 		{"the target's is newer, of a cluster that was given up", row(70, 1, false), row(80, 4, false), replace},
-		{"so is a tombstone of that cluster", row(70, 1, false), row(80, 4, true), replace},
+		{"the source has rolled its own write back", row(70, 1, false), row(100, 1, false), replace},
+		{"and its own delete", row(70, 2, false), row(100, 1, true), replace},
+		{"it wrote that after its snapshot", row(70, 1, false), row(101, 1, false), leave},
+		{"a tombstone of a cluster that was given up", row(70, 1, false), row(80, 4, true), replace},
 	} {
 		got, err := r.decide(c.src, c.dst)
 		if err != nil || got != c.want {

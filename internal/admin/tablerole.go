@@ -94,6 +94,8 @@ type LinkWord struct {
 	Released bool `json:"released,omitempty"`
 	// By cluster id: its failovers from third clusters that are in effect.
 	Fences map[uint8]int64 `json:"fences,omitempty"`
+	// By cluster id: the latest failovers of third clusters for which it has rolled back.
+	Reverted map[uint8]int64 `json:"reverted,omitempty"`
 	// By cluster id: the asking cluster's failovers for which it has stopped applying that cluster. 0 = it would.
 	Follows map[uint8]int64 `json:"follows,omitempty"`
 	PeerFacts

@@ -12,11 +12,11 @@ func (t *Table) wouldFollow(k *Link) bool {
 
 // follow acts on the failovers and failbacks of the cluster of k.
 func (t *Table) follow(k *Link, w Word) {
-	if k.Fences() || k.Follows != nil && !t.overrulesFollowed(k, w.Link) {
+	if k.Fences() || k.Follows != nil && !t.writesAgain(k, w.Link) {
 		return // it is a former writer
 	}
 	if k.Follows != nil {
-		t.unfence(t.edit(k.Name, "follow", "no more: cluster "+k.Remote+" has failed over later"))
+		t.unfence(t.edit(k.Name, "follow", "no more: cluster "+k.Remote+" has the writes again"))
 	}
 	for _, o := range t.Links {
 		id := t.RemoteID(o.Remote)
@@ -24,7 +24,8 @@ func (t *Table) follow(k *Link, w Word) {
 		switch {
 		case o.Remote == k.Remote || o.Inbound == nil:
 		case failover.Number != 0:
-			if w.Link.Role == admin.RoleWriter && t.wouldFollow(o) && t.supersedes(failover, o.Follows) {
+			forgotten := t.peerWrites(o) && t.peer(o).Reverted[t.RemoteID(k.Remote)] >= failover.Number // old disks name it again
+			if w.Link.Role == admin.RoleWriter && !forgotten && t.wouldFollow(o) && t.supersedes(failover, o.Follows) {
 				t.edit(o.Name, "follow", "cluster "+k.Remote+" has taken over from "+o.Remote).Follows = &failover
 				t.resyncFrom(k.Remote, "failover from cluster "+o.Remote)
 			}
@@ -36,9 +37,11 @@ func (t *Table) follow(k *Link, w Word) {
 	}
 }
 
-// overrulesFollowed reports whether the lost cluster of k has since failed over from its successor.
-func (t *Table) overrulesFollowed(k *Link, w *admin.LinkWord) bool {
-	return t.supersedes(Failover{By: k.Remote, Number: w.Fences[t.RemoteID(k.Follows.By)]}, k.Follows)
+// writesAgain reports whether the lost cluster of k has taken the writes back, by a failback and a switchover
+// or by a later failover. Its successor may not be there to say so.
+func (t *Table) writesAgain(k *Link, w *admin.LinkWord) bool {
+	by := t.RemoteID(k.Follows.By)
+	return w.Role == admin.RoleWriter && w.Reverted[by] >= k.Follows.Number || t.supersedes(Failover{By: k.Remote, Number: w.Fences[by]}, k.Follows)
 }
 
 func (t *Table) supersedes(f Failover, old *Failover) bool {

@@ -47,6 +47,8 @@ type Table struct {
 	Number func() int64
 	// CanFollow is set from cluster version 4 on (R4).
 	CanFollow bool
+	// Idle reports whether all nodes are known to apply nothing of a link. Only Answer calls it.
+	Idle func(*Link) bool
 	// Changes describes the transitions so far.
 	Changes []admin.LinkChange
 }

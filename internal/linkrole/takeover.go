@@ -84,7 +84,7 @@ func (x Takeover) Plan(needs []admin.Need) (steps []admin.Need, refusal error) {
 			continue
 		}
 		var peer Peer
-		if !lost && n.Kind != admin.NeedFence {
+		if !lost && (n.Kind != admin.NeedFence || len(x.Lost) == 0) {
 			peer = x.Ask(n)
 		}
 		if peer.Role == admin.RoleWriter && peer.Holds && !peer.Outdated && !peer.FailedOver {
@@ -103,6 +103,8 @@ func (x Takeover) Plan(needs []admin.Need) (steps []admin.Need, refusal error) {
 func (x Takeover) obstacle(n admin.Need, peer Peer) error {
 	both := "pegasus site failover --peer " + strings.Join(append(slices.Clone(x.Lost), n.Remote), ",")
 	switch lost := slices.Contains(x.Lost, n.Remote); {
+	case n.Kind == admin.NeedFence && peer.Role != "" && !peer.FailedOver: // a switchover can wait
+		return fmt.Errorf("cluster %s has returned, and link %s does not run yet: finish its failback first, and see pegasus link why %[2]s", n.Remote, n.Link)
 	case n.Kind == admin.NeedFence && n.Risk != "" && !x.Override:
 		return &RiskError{Link: n.Link, Risk: n.Risk}
 	case n.Kind == admin.NeedFence:

@@ -95,7 +95,10 @@ func (t *Table) describeThird(w *admin.LinkWord, k, o *Link) {
 	} else if o.GivenUps != 0 {
 		set(&w.Lifted, o.GivenUps)
 	}
-	if o.Follows != nil && o.Follows.By == k.Remote {
+	if o.Yield != 0 {
+		set(&w.Reverted, o.Yield)
+	}
+	if o.Follows != nil && o.Follows.By == k.Remote && t.Idle(o) { // else the writer's resync could miss late rows
 		set(&w.Follows, o.Follows.Number)
 	} else if t.wouldFollow(o) {
 		set(&w.Follows, 0)

@@ -35,10 +35,19 @@ type witnessed struct {
 // witness takes two sites and a witness through faults, cures them, and then holds pegasus site status
 // to its word: the loss of any one of the three does not end the writes.
 func (w *world) witness() {
+	w.withWitness("", func(x *witnessed) {
+		x.probing(0, func(*twosites.Probes) { x.upset() })
+		writer := x.cure()
+		x.probing(writer, func(p *twosites.Probes) { x.loseOne(p, writer) })
+	})
+}
+
+// withWitness runs fn on sites of its own. toThird is that of twosites.Options.
+func (w *world) withWitness(toThird string, fn func(*witnessed)) {
 	x := &witnessed{world: w}
 	name := w.unique("witnessed")
 	opts := twosites.Options{
-		Binary: w.east.Binary, Dir: w.path(name), Broker: w.kafka.Addresses[0], Nodes: 1, Tables: 1, Topics: name + ".",
+		Binary: w.east.Binary, Dir: w.path(name), Broker: w.kafka.Addresses[0], Nodes: 1, Tables: 1, Topics: name + ".", ToThird: toThird,
 		LinkKeys: ", fence_timeout: " + leaseLength.String() + ", max_loss: 10m", Settings: "storage: {memory_bytes: 256MiB}",
 	}
 	must(os.Mkdir(opts.Dir, 0o700))
@@ -52,9 +61,7 @@ func (w *world) witness() {
 	x.sites, err = twosites.Start(w.ctx, opts)
 	defer func() { must(x.sites.Close()) }()
 	must(err)
-	x.probing(0, func(*twosites.Probes) { x.upset() })
-	writer := x.cure()
-	x.probing(writer, func(p *twosites.Probes) { x.loseOne(p, writer) })
+	fn(x)
 }
 
 // drift lets each clock run up to 4 % fast or slow, until the returned function is called.
@@ -170,7 +177,7 @@ func (x *witnessed) loseOne(p *twosites.Probes, writer int) {
 func (x *witnessed) awaitWrite(p *twosites.Probes, site int, after time.Time, lost string) {
 	if err := x.sites.Await(x.ctx, func() error {
 		if !slices.ContainsFunc(p.Acks(twosites.Table(0)), func(a twosites.Ack) bool { return a.Site == site && a.Began.After(after) }) {
-			return fmt.Errorf("%s accepts no writes", twosites.Names[site])
+			return fmt.Errorf("%s accepts no writes", twosites.Name(site))
 		}
 		return nil
 	}); err != nil {

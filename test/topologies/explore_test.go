@@ -16,7 +16,7 @@ import (
 )
 
 var (
-	depthFlag = flag.Int("depth", 1, "steps with three clusters; two clusters, and the usual topologies of three, get more")
+	depthFlag = flag.Int("depth", 1, "steps with three clusters; see depthOf")
 	onlyFlag  = flag.String("only", "", "explore only the topologies whose description has this text")
 )
 
@@ -172,15 +172,16 @@ func explore(start *world, depth int) (states int, err error) {
 
 // usual are the topologies of three clusters that the manual recommends.
 var usual = []topology{
-	{{"", 1, 2, links.Standby, strict}, {"", 1, 3, links.Standby, strict}, {"", 2, 3, links.Standby, strict}},
-	{{"", 1, 2, links.Standby, witnessed}, {"", 1, 3, links.OneWay, bestEffort}, {"", 2, 3, links.OneWay, bestEffort}},
+	{{"l12", 1, 2, links.Standby, strict}, {"l13", 1, 3, links.Standby, strict}, {"l23", 2, 3, links.Standby, strict}},
+	{{"l12", 1, 2, links.Standby, witnessed}, {"l13", 1, 3, links.OneWay, bestEffort}, {"l23", 2, 3, links.OneWay, bestEffort}},
 }
 
+// depthOf gives more steps to two clusters, to a fan-in or fan-out, and to the usual topologies.
 func depthOf(t topology) int {
 	switch {
 	case t.clusters() == 2:
 		return *depthFlag + 2
-	case slices.ContainsFunc(usual, func(u topology) bool { return u.canonical() == t.canonical() }):
+	case len(t) == 2, slices.ContainsFunc(usual, func(u topology) bool { return u.canonical() == t.canonical() }):
 		return *depthFlag + 1
 	}
 	return *depthFlag

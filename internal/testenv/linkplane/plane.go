@@ -16,6 +16,8 @@ type Plane struct {
 	linkrole.Links
 	ID  uint8
 	Now func() time.Time
+	// Idle is that of linkrole.Table. By default, nodes stop at once.
+	Idle func(*linkrole.Link) bool
 
 	sessions map[string]*linkrole.Session
 	last     int64 // of the sync numbers
@@ -23,7 +25,7 @@ type Plane struct {
 
 // New returns a plane without links.
 func New(id uint8, now func() time.Time) *Plane {
-	return &Plane{ID: id, Now: now, sessions: map[string]*linkrole.Session{}}
+	return &Plane{ID: id, Now: now, Idle: func(*linkrole.Link) bool { return true }, sessions: map[string]*linkrole.Session{}}
 }
 
 // Clone returns an independent copy, with another clock.
@@ -55,7 +57,7 @@ func (p *Plane) Session(link string) *linkrole.Session {
 
 // Table returns the state machine, to be asked.
 func (p *Plane) Table() *linkrole.Table {
-	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), CanFollow: true}
+	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), CanFollow: true, Idle: p.Idle}
 }
 
 // Terms returns what a link's leases depend on.

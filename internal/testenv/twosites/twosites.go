@@ -1,4 +1,5 @@
 // Package twosites runs two linked clusters and a witness as real processes, for drills and checkers.
+// A third cluster is optional.
 package twosites
 
 import (
@@ -37,6 +38,8 @@ type Options struct {
 	Direction string
 	// LinkKeys are further keys of each link, each after a comma. NAME stands for the link's name.
 	LinkKeys string
+	// ToThird, if set, adds a third site, and has the further keys of its links from each of the two.
+	ToThird string
 	// Manual leaves out the witness and the strict fence.
 	Manual bool
 	// Settings are further sections of each node's YAML, and Env the environment of each site's nodes.
@@ -56,6 +59,8 @@ type Sites struct {
 	Options
 	Clusters [2]*harness.Cluster
 	Witness  harness.Process
+	// third is nil without ToThird. The others reach it directly, and it reaches them so.
+	third *harness.Cluster
 
 	witnessAddr string
 	toPeer      [2][]*harness.Proxy
@@ -68,7 +73,7 @@ func Table(i int) string { return fmt.Sprintf("t%d", i) }
 // Start returns once the standby could take over. The caller calls Close, also after an error.
 func Start(ctx context.Context, opts Options) (*Sites, error) {
 	s := &Sites{Options: opts}
-	for _, step := range []func(context.Context) error{s.launch, s.createTables, s.Apply} {
+	for _, step := range []func(context.Context) error{s.launch, s.launchThird, s.createTables, s.Apply} {
 		if err := step(ctx); err != nil {
 			return s, err
 		}
@@ -76,15 +81,19 @@ func Start(ctx context.Context, opts Options) (*Sites, error) {
 	return s, s.AwaitReady(ctx, 1)
 }
 
+func (s *Sites) newCluster(site int) *harness.Cluster {
+	return &harness.Cluster{
+		Binary: s.Binary, Dir: filepath.Join(s.Dir, Name(site)), Name: Name(site), ID: site + 1, Settings: s.Settings,
+		MetaSettings: []string{fmt.Sprint("replicas: ", s.Nodes)},
+	}
+}
+
 func (s *Sites) launch(ctx context.Context) (err error) {
 	if s.witnessAddr, err = testenv.ReserveAddr(); err != nil {
 		return err
 	}
 	for i, name := range Names {
-		c := &harness.Cluster{
-			Binary: s.Binary, Dir: filepath.Join(s.Dir, name), Name: name, ID: i + 1, Settings: s.Settings,
-			MetaSettings: []string{fmt.Sprint("replicas: ", s.Nodes)},
-		}
+		c := s.newCluster(i)
 		s.Clusters[i] = c
 		if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 			return err
@@ -131,7 +140,7 @@ func (s *Sites) StartWitness(ctx context.Context) error {
 func (s *Sites) WitnessDir() string { return filepath.Join(s.Dir, "witness") }
 
 func (s *Sites) createTables(ctx context.Context) error {
-	for site := range Names {
+	for site := range s.all() {
 		for i := range s.Tables {
 			if s.OtherIDs && site == 1 {
 				i = s.Tables - 1 - i
@@ -150,32 +159,40 @@ func (s *Sites) createTables(ctx context.Context) error {
 	return nil
 }
 
-// Apply applies the links at both sites.
-func (s *Sites) Apply(ctx context.Context) error { return cmp.Or(s.ApplyAt(ctx, 0), s.ApplyAt(ctx, 1)) }
+// Apply applies the links at all sites.
+func (s *Sites) Apply(ctx context.Context) (err error) {
+	for site := range s.all() {
+		err = cmp.Or(err, s.ApplyAt(ctx, site))
+	}
+	return err
+}
 
 // ApplyAt applies the links at one site, with the addresses of its proxies.
-func (s *Sites) ApplyAt(ctx context.Context, site int) error {
+func (s *Sites) ApplyAt(ctx context.Context, site int, flags ...string) error {
 	flows, keys := "links:\n", s.LinkKeys
 	if !s.Manual {
-		flows, keys = fmt.Sprintf("witnesses: [{name: third, address: %q}]\n", s.toWitness[site].Addr)+flows, keys+", fence: strict, witness: third"
+		flows, keys = fmt.Sprintf("witnesses: [{name: third, address: %q}]\n", s.toWitness[site%2].Addr)+flows, keys+", fence: strict, witness: third"
 	}
 	for i := range s.Tables {
 		flows += fmt.Sprintf("  - {name: %s, table: %[1]s, from: east, to: west, direction: %[4]s, kafka: main, replication_factor: 1, "+
 			"topic: %[2]seast.%[1]s, reverse_topic: %[2]swest.%[1]s%[3]s}\n", Table(i), s.Topics, strings.ReplaceAll(keys, "NAME", Table(i)), cmp.Or(s.Direction, "standby"))
 	}
-	peer := &harness.Cluster{Name: Names[1-site], ID: 2 - site}
-	for _, p := range s.toPeer[site] {
-		peer.Members = append(peer.Members, &harness.Node{Meta: p.Addr})
+	clusters, broker := s.all(), s.Broker
+	if site != Third {
+		peer := &harness.Cluster{Name: Names[1-site], ID: 2 - site}
+		for _, p := range s.toPeer[site] {
+			peer.Members = append(peer.Members, &harness.Node{Meta: p.Addr})
+		}
+		if clusters[1-site] = peer; s.ToKafka[site] != nil {
+			broker = s.ToKafka[site].Addr
+		}
 	}
-	file := filepath.Join(s.Dir, Names[site]+".yaml")
-	broker := s.Broker
-	if p := s.ToKafka[site]; p != nil {
-		broker = p.Addr
-	}
-	if err := harness.WriteLinks(file, broker, "", flows, s.Clusters[site], peer); err != nil {
+	file := filepath.Join(s.Dir, clusters[site].Name+".yaml")
+	if err := harness.WriteLinks(file, broker, "", flows+s.thirdLinks(), clusters...); err != nil {
 		return err
 	}
-	return testenv.Retry(ctx, testenv.Patience, func(ctx context.Context) error { return s.Run(ctx, site, nil, "link", "apply", "-f", file) })
+	args := append([]string{"link", "apply", "-f", file}, flags...)
+	return testenv.Retry(ctx, testenv.Patience, func(ctx context.Context) error { return s.Run(ctx, site, nil, args...) })
 }
 
 // Command returns a pegasus command that knows the contexts.
@@ -187,7 +204,7 @@ func (s *Sites) Command(ctx context.Context, args ...string) *exec.Cmd {
 
 // Run runs a command at a site, and decodes its output into result unless that is nil, also if it fails.
 func (s *Sites) Run(ctx context.Context, site int, result any, args ...string) error {
-	out, err := harness.Output(s.Command(ctx, slices.Concat(args, []string{"-o", "json", "--meta", strings.Join(s.Clusters[site].Metas(), ",")})...))
+	out, err := harness.Output(s.Command(ctx, slices.Concat(args, []string{"-o", "json", "--meta", strings.Join(s.all()[site].Metas(), ",")})...))
 	if result != nil && (err == nil || len(out) > 0) {
 		err = cmp.Or(json.Unmarshal(out, result), err)
 	}
@@ -199,12 +216,12 @@ func (s *Sites) Run(ctx context.Context, site int, result any, args ...string) e
 
 // Control returns a site's admin API.
 func (s *Sites) Control(site int) *admin.HTTP {
-	return &admin.HTTP{Members: s.Clusters[site].Metas(), Timeout: testenv.Patience}
+	return &admin.HTTP{Members: s.all()[site].Metas(), Timeout: testenv.Patience}
 }
 
 // AwaitReady waits until pegasus site status, run at the standby, says yes.
 func (s *Sites) AwaitReady(ctx context.Context, standby int) error {
-	return s.Await(ctx, func() error { return s.Run(ctx, standby, nil, "site", "status") })
+	return s.Await(ctx, func() error { return s.Run(ctx, standby, nil, "site", "status", "--peer", Names[1-standby]) })
 }
 
 // Await repeats try until it succeeds, and rarely enough to leave the processors to the sites.
@@ -238,12 +255,14 @@ func (s *Sites) Failovers(ctx context.Context, site int) (done []handover.SiteSt
 func (s *Sites) Close() (err error) {
 	s.Witness.Kill()
 	surprises := s.Witness.Surprises()
-	for i, c := range s.Clusters {
+	for i := range Names {
 		for _, p := range append(s.toPeer[i], s.toWitness[i]) {
 			if p != nil {
 				p.Close()
 			}
 		}
+	}
+	for _, c := range s.all() {
 		if c != nil {
 			c.Kill()
 			for _, n := range c.Nodes {

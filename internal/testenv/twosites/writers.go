@@ -42,7 +42,7 @@ func (s *Sites) Probe(ctx context.Context) *Probes {
 	p := &Probes{acks: map[string][]Ack{}, counts: map[string]int64{}}
 	ctx, p.stop = context.WithCancel(ctx)
 	for table := range map[string]bool{Table(0): true, Table(s.Tables - 1): true} {
-		for _, c := range s.Clusters {
+		for _, c := range s.all() {
 			p.running.Go(func() { p.write(ctx, c.Metas(), table) })
 		}
 	}
@@ -92,16 +92,16 @@ func (p *Probes) Stop() map[string][]Ack {
 	return p.acks
 }
 
-// SecondWriter fails if the former writer has acknowledged a write that began after the other site
-// had acknowledged one.
+// SecondWriter fails unless the writes have moved at most once, from the former writer to one other site. The
+// former one must acknowledge no write that began after the other had acknowledged one.
 func SecondWriter(acks map[string][]Ack, former int) error {
 	for table, list := range acks {
-		var opened time.Time
+		var first *Ack // of another site
 		for _, a := range list {
-			if a.Site != former && opened.IsZero() {
-				opened = a.Ended
-			} else if a.Site == former && !opened.IsZero() && a.Began.After(opened) {
-				return fmt.Errorf("TWO WRITERS of table %s: %s accepted a write %s after %s did", table, Names[former], a.Began.Sub(opened), Names[1-former])
+			if a.Site != former && first == nil {
+				first = &a
+			} else if first != nil && a.Site != first.Site && a.Began.After(first.Ended) {
+				return fmt.Errorf("TWO WRITERS of table %s: %s accepted a write %s after %s did", table, Name(a.Site), a.Began.Sub(first.Ended), Name(first.Site))
 			}
 		}
 	}

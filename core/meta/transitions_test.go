@@ -1,0 +1,71 @@
+package meta
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// Release 0.3.0 has stored a writable descriptor for a standby that also feeds a third site.
+func TestUpgradeNamesASecondWriter(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome+`,{"name":"oslo","id":3,"meta":["10.3.0.1:34601"]}`,
+		`{"name":"a","table":"u","remote":"rome","stream":{"name":"k"},"inbound":{"source":"u"},"read_only":"standby"},`+
+			`{"name":"b","table":"u","remote":"oslo","stream":{"name":"k"}}`))
+	if c.table("u").ReadOnly == "" {
+		t.Fatal("a standby that feeds a third site accepts writes")
+	}
+	released := c.table("u")
+	released.ReadOnly = ""
+	c.leader().command(func(tx *tx) { tx.putTable(&released) }, func(outcome) {})
+	c.step(time.Second)
+	c.store.elect(0)
+	c.step(3 * time.Second)
+	if role := c.link("a").TableRole; c.nodes[1].takesWrites(c.now) || role.Role != admin.RoleStandby || role.TwoWritersUntil.IsZero() {
+		t.Errorf("after the upgrade: %+v", role)
+	}
+	if events := c.ok("GET", "/api/v1/events", ""); !strings.Contains(events, "had TWO WRITERS") || !strings.Contains(events, "link verify") {
+		t.Error(events)
+	}
+	c.ok("POST", "/api/v1/links/a/seed", `{}`)
+	if role := c.link("a").TableRole; !role.TwoWritersUntil.IsZero() {
+		t.Errorf("after a resync: %+v", role)
+	}
+}
+
+func TestStrictFenceStaysWhileItsPeerIsSilent(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, strictSource))
+	for _, body := range []string{
+		set("", strings.Replace(strictSource, `,"role_ms":10000`, "", 1)),
+		set("", strings.Replace(strictSource, `"table":"u"`, `"table":"v"`, 1)),
+		`{"remove":["a"],"dry_run":true}`,
+	} {
+		c.refused("PUT", "/api/v1/links", body, http.StatusConflict, "TWO WRITERS")
+	}
+	c.refused("DELETE", "/api/v1/links/a", "", http.StatusConflict, "--risk-two-writers")
+	if c.step(time.Second); wordOf(c.leader().lead).Tables["a"].Releasing {
+		t.Error("a refused edit still keeps the standby from failing over")
+	}
+	c.ok("PUT", "/api/v1/links", overriding(`{"remove":["a"]}`))
+	if u := c.table("u"); u.NeedsRole || u.ReadOnly != "" {
+		t.Errorf("after the override: %+v", u)
+	}
+}
+
+// The file makes this cluster the writer again, although it has handed over.
+func TestRebuiltControlPlaneGivesItselfNoLease(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, strictSource))
+	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":[""]}`)
+	c.step(time.Minute)
+	st := c.leader().lead.state
+	st.links, st.linksByTable = map[string]*link{}, nil
+	c.ok("PUT", "/api/v1/links", set(rome, strictSource))
+	if c.step(2 * time.Second); c.nodes[1].takesWrites(c.now) {
+		t.Error("it accepts writes before its peer has answered")
+	}
+}

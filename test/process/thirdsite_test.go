@@ -1,0 +1,49 @@
+package process
+
+import (
+	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
+)
+
+func TestThreeStandbysHaveOneWriter(t *testing.T) {
+	t.Parallel()
+	const north, strict = twosites.Third, "fence: strict, fence_timeout: 5s"
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true, LinkKeys: ", " + strict, ToThird: "direction: standby, " + strict})
+	p.await("north", "site status --peer east", 0)
+	p.await("north", "link status", 0)
+	probes := p.Probe(t.Context())
+	defer probes.Stop()
+	p.want("west", "link rm t0 --dry-run", 3, "TWO WRITERS", "there first")
+	p.want("west", "link rm t0 --yes", 3, "--risk-two-writers")
+	p.want("north", "site failover --peer east --dry-run", 3, "would be REFUSED", "answers")
+
+	// Only west gets the last row. North takes over, for which it needs the token of its link with west.
+	p.want("north", "link pause t0-east", 0)
+	p.await("north", "link why t0-east", 10, "paused")
+	p.await("east", "kv set t0 last s row", 0)
+	p.await("west", "kv get t0 last s", 0, "row")
+	p.node(east).Kill()
+	p.want("north", "site failover --peer east --now --yes", 0, "needs no failover")
+	p.want("west", "site failover --peer east --yes", 0, "nothing", "cluster north accepts")
+	p.await("north", "kv get t0 last s", 0, "row")
+	p.want("west", "link rm t0 --yes", 3, "does not answer")
+
+	p.want("north", "link resume t0-east", 0)
+	testenv.Must(t, p.node(east).Start())
+	p.await("north", "site failback --peer east --yes", 0)
+	acks := probes.Stop()
+	testenv.Must(t, twosites.SecondWriter(acks, east))
+	if list := acks[twosites.Table(0)]; len(list) == 0 || list[len(list)-1].Site != north {
+		t.Errorf("north has not accepted the last of %d probes", len(list))
+	}
+
+	// East sent its clients to north, and must now send them on to west.
+	p.await("north", "site switch --peer west --to west", 0)
+	p.await("east", "kv set t0 moved s on", 0)
+	p.want("west", "kv get t0 moved s", 0, "on")
+	p.await("east", "link verify t0", 0, "equal")
+	p.want("west", "link rm t0 --yes", 0)
+	p.want("east", "link rm t0 --yes", 0)
+}
