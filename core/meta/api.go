@@ -77,6 +77,8 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	mux.HandleFunc(routes.CreateJob.Pattern, s.createJobAPI)
 	mux.HandleFunc(routes.Job.Pattern, s.get(apiJob))
 	mux.HandleFunc(routes.CancelJob.Pattern, s.cancelJobAPI)
+
+	dryRunRoutes(mux)
 }
 
 // HTTP returns a handler that serves only Routes.
@@ -269,7 +271,7 @@ func (s *Service) createTableAPI(w http.ResponseWriter, r *http.Request) {
 		out = failed(wire.ErrTimeout, "%v", err)
 	}
 	var body any
-	if out.ok() {
+	if out.ok() && !isDryRun(r) {
 		out = s.view(func(l *leading) (out outcome) {
 			r.SetPathValue("table", q.Name)
 			body, out = apiTableNamed(l, r)
@@ -386,6 +388,10 @@ func (s *Service) createJobAPI(w http.ResponseWriter, r *http.Request) {
 		s.respond(w, r, j, done)
 		return
 	}
+	if isDryRun(r) {
+		s.respond(w, r, nil, s.mayCreateJob(&q))
+		return
+	}
 	if q.ID == "" {
 		q.ID = s.newJobID(q.Kind)
 	}
@@ -420,7 +426,9 @@ func (s *Service) cancelJobAPI(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	out := s.view(func(*leading) outcome { return done })
-	if out.ok() {
+	if out.ok() && isDryRun(r) {
+		out = s.mayCancelJob(r.PathValue("job"))
+	} else if out.ok() {
 		answers := make(chan error, 1)
 		forget := s.Attribute(r.PathValue("job"), s.callerOf(r).by)
 		s.board.Cancel(r.PathValue("job"), cmp.Or(q.Reason, "by an operator"), func(err error) { forget(); answers <- err })

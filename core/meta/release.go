@@ -53,6 +53,7 @@ func (s *Service) serveRemoveLink(w http.ResponseWriter, r *http.Request) {
 
 // editLinks applies q. While it is refused only for lack of answers, it asks the peers and tries again.
 func (s caller) editLinks(ctx context.Context, q *linksBody) ([]admin.LinkChange, outcome) {
+	q.DryRun = q.DryRun || s.dryRun
 	since, releasing := s.opts.Now(), map[*linkrole.Session]bool{}
 	// A command runs after the edit's write, even if ctx has ended first.
 	defer s.decide(func(*tx) outcome {

@@ -35,13 +35,18 @@ type caller struct {
 	by      string
 	aliases bool   // it needs routes with wire.TableAlias
 	link    string // see command.link
+	dryRun  bool   // its commands write nothing
 }
 
 func (s *Service) callerOf(r *http.Request) caller {
-	return caller{Service: s, by: serving.Caller(r.Context())}
+	return caller{Service: s, by: serving.Caller(r.Context()), dryRun: isDryRun(r)}
 }
 
 func (s caller) command(run func(*tx), answered func(outcome)) {
+	if s.dryRun {
+		answered(s.discarding(run))
+		return
+	}
 	s.submit(command{run: func(tx *tx) { tx.by = s.by; run(tx) }, link: s.link, by: s.by}, answered)
 }
 
@@ -204,6 +209,8 @@ func (s caller) create(q *wire.CreateAppRequest, answered func(id int32, out out
 		}
 		if !out.ok() {
 			s.log.Debug("refuse to create a table", "table", q.AppName, "code", out.code, "reason", out.hint)
+		}
+		if !out.ok() || s.dryRun {
 			answered(id, out)
 			return
 		}

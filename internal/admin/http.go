@@ -77,8 +77,8 @@ type HTTP struct {
 
 var _ Control = (*HTTP)(nil)
 
-// call asks the members in turn until one answers for the leader. A change is sent again only when it is certain that nothing was done.
-func (h *HTTP) call(ctx context.Context, method, path string, body, answer any) error {
+// send asks the members in turn until one answers for the leader. A change is sent again only when it is certain that nothing was done.
+func (h *HTTP) send(ctx context.Context, method, path string, body, answer any) error {
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, h.Timeout)

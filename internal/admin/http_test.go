@@ -264,3 +264,13 @@ func TestAReadLeavesAFrozenLeader(t *testing.T) {
 		t.Errorf("%+v, %v", info, err)
 	}
 }
+
+// An older leader has only the route that makes the change.
+func TestDryRunNeverReachesAnOlderLeader(t *testing.T) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("PUT /api/v1/tables/t/name", func(http.ResponseWriter, *http.Request) { t.Error("the table was renamed") })
+	h := plane(newMember(t, mux.ServeHTTP))
+	if err := h.DryRun(t.Context(), func(ctx context.Context) error { return h.RenameTable(ctx, "t", "u") }); !errors.Is(err, ErrNoDryRun) {
+		t.Errorf("got %v", err)
+	}
+}

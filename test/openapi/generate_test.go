@@ -144,6 +144,9 @@ func (g *generator) add(r *routes.Route) {
 			op.Responses.Set(strconv.Itoa(status), &openapi3.ResponseRef{Ref: "#/components/responses/" + responseName(status)})
 		}
 	}
+	if pattern := r.DryRunPattern(); pattern != "" {
+		op.Description += " `" + pattern + "` makes the same checks, and changes nothing."
+	}
 	g.doc.AddOperation(path, method, op)
 }
 

@@ -394,7 +394,11 @@ func TestUnsafeRecoverWithProcesses(t *testing.T) {
 	data := &rows{t: t, tbl: tbl}
 	data.write(100)
 	healthy(t, c.metas)
-	if out := c.run("unsafe", "recover", "--dry-run"); !strings.Contains(out, "no partition has lost its quorum") {
+	plan := func() (int, string) {
+		var out strings.Builder
+		return run(t.Context(), []string{"unsafe", "recover", "--dry-run", "--meta", c.metas[0]}, &out, &out), out.String()
+	}
+	if code, out := plan(); code != exitPrecondition || !strings.Contains(out, "no partition has lost its quorum") {
 		t.Fatalf("of a healthy cluster: %s", out)
 	}
 	// Without nodes 2 and 3 the partitions that have both of them are down, the others serve.
@@ -422,7 +426,7 @@ func TestUnsafeRecoverWithProcesses(t *testing.T) {
 		p.wipe()
 	}
 	testenv.Eventually(t, "the loss to be told", func(context.Context) error {
-		if out := c.run("unsafe", "recover", "--dry-run"); strings.Count(out, "node silent") != 2*both {
+		if code, out := plan(); code != exitOK || strings.Count(out, "node silent") != 2*both {
 			return errors.New(out)
 		}
 		return nil

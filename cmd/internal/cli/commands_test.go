@@ -324,7 +324,11 @@ func TestUnsafeRecover(t *testing.T) {
 		"unsafe recover nothing --dry-run": "no partition has lost its quorum",
 		"unsafe recover --dry-run -o json": `"missing_entries": 4`,
 	} {
-		if r := clitest.Run(t, f, "", line); r.Code != app.ExitOK || !strings.Contains(r.Stdout, want) {
+		code := app.ExitFailed // one partition stays down
+		if strings.Contains(line, "nothing") {
+			code = app.ExitPrecondition
+		}
+		if r := clitest.Run(t, f, "", line); r.Code != code || !strings.Contains(r.Stdout, want) {
 			t.Errorf("%s: %+v", line, r)
 		}
 	}

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -62,6 +63,9 @@ func set(ctx context.Context, env *Env, in *input) error {
 		return err
 	}
 	if in.dryRun() {
+		if err := CheckWrite(ctx, env.Table, in.args[0], client.PutRow(in.args[1], value, client.WithTTL(ttl))); err != nil {
+			return err
+		}
 		return wouldDo(env, "set", in.args[0], in.args[1])
 	}
 	return env.Table.Set(ctx, in.args[0], in.args[1], value, client.WithTTL(ttl))
@@ -120,6 +124,13 @@ func multiSet(ctx context.Context, env *Env, in *input) error {
 		sorts = append(sorts, pairs[i])
 	}
 	if in.dryRun() {
+		var puts []client.Mutation
+		for _, row := range rows {
+			puts = append(puts, client.PutRow(row.SortKey, row.Value, client.WithTTL(ttl)))
+		}
+		if err := cmp.Or(needHashKey(hash), CheckWrite(ctx, env.Table, hash, puts...)); err != nil {
+			return err
+		}
 		return wouldDo(env, "set", hash, sorts...)
 	}
 	return env.Table.MultiSet(ctx, hash, rows, client.WithTTL(ttl))
@@ -131,9 +142,15 @@ func del(ctx context.Context, env *Env, in *input) error {
 	switch {
 	case all == (len(sorts) > 0):
 		return usagef("del needs HASH and either SORT... or --all")
-	case in.dryRun() && all:
-		return wouldDo(env, "delete all rows of", hash)
+	case in.dryRun() && len(sorts) != 1 && len(hash) == 0:
+		return needHashKey(hash)
 	case in.dryRun():
+		if err := CheckWrite(ctx, env.Table, hash); err != nil {
+			return err
+		}
+		if all {
+			return wouldDo(env, "delete all rows of", hash)
+		}
 		return wouldDo(env, "delete", hash, sorts...)
 	case all:
 		n, err := env.Table.DeleteHashKey(ctx, hash)
@@ -160,6 +177,10 @@ func incr(ctx context.Context, env *Env, in *input) error {
 		}
 	}
 	if in.dryRun() {
+		put := client.PutRow(in.args[1], nil, client.WithTTL(max(ttl, 0)))
+		if err := cmp.Or(CheckWrite(ctx, env.Table, in.args[0], put), checkIncr(ctx, env.Table, in.args[0], in.args[1], by)); err != nil {
+			return err
+		}
 		return wouldDo(env, "add "+strconv.FormatInt(by, 10)+" to", in.args[0], in.args[1])
 	}
 	expiry := client.WithTTL(ttl)

@@ -62,6 +62,9 @@ func routeRules() map[string]rule {
 			r.whole = true
 		}
 		rules[route.Pattern] = r
+		if pattern := route.DryRunPattern(); pattern != "" {
+			rules[pattern] = r
+		}
 	}
 	return rules
 }

@@ -26,6 +26,8 @@ type Cluster interface {
 	admin.Unsafe
 	admin.Security
 	admin.Diagnostics
+	// DryRun runs steps until the leader has checked their first change, which it does not make.
+	DryRun(ctx context.Context, steps func(context.Context) error) error
 	// Open opens a table for reading and writing rows.
 	Open(ctx context.Context, table string) (*client.Table, error)
 	Close() error

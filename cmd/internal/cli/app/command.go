@@ -26,7 +26,7 @@ func YesFlag(cmd *cobra.Command) *bool {
 // Confirm asks a person to type a word before something is done that is hard to undo. Where there is nobody to ask, --yes must
 // have been given. An interrupt is a no.
 func (a *App) Confirm(ctx context.Context, yes bool, question, word string) error {
-	if yes {
+	if yes || admin.InDryRun(ctx) {
 		return nil
 	}
 	if !a.Interactive() {
@@ -117,7 +117,8 @@ func (d Done) Table() render.Table {
 	return render.Table{Rows: [][]string{{verb + ": " + d.What}}}
 }
 
-// Change does something, or says what it would do.
+// Change does something, or says what it would do. The caller first makes every check that do would
+// fail; Request does that for a change to a cluster.
 func (a *App) Change(dryRun bool, what string, do func() error) error {
 	if !dryRun {
 		if err := do(); err != nil {

@@ -95,7 +95,7 @@ func (k JobCommands) Cancel(effect string) *cobra.Command {
 				return Preconditionf("%s job %s is past its point of no return, in state %s, and continues: follow it with pegasus job watch %[2]s",
 					j.Kind, j.ID, j.State)
 			}
-			return k.App.Change(*dryRun, fmt.Sprintf("cancel %s job %s in state %s", j.Kind, j.ID, j.State), func() error {
+			return k.App.Request(ctx, c, *dryRun, fmt.Sprintf("cancel %s job %s in state %s", j.Kind, j.ID, j.State), func(ctx context.Context) error {
 				if err := c.CancelJob(ctx, j.ID, *reason); err != nil || !*wait {
 					return err
 				}

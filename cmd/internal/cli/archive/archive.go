@@ -88,7 +88,12 @@ With --lock, the log and its base backup stay immutable. It stays in force until
 			} else if s != "" && !archive.CutsWithCluster(cutEvery.Milliseconds()) {
 				return app.Preconditionf("schedule %s cuts all its tables together, which needs a --cut-every between 100ms and %v", s, archive.MostBehind)
 			}
-			return a.Change(*dryRun, fmt.Sprintf("archive the log of table %s to %s%s", args[0], to, app.LockText(period)), func() error {
+			if *dryRun {
+				if err := a.CheckOwnFolder(ctx, c, to); err != nil {
+					return err
+				}
+			}
+			return a.Request(ctx, c, *dryRun, fmt.Sprintf("archive the log of table %s to %s%s", args[0], to, app.LockText(period)), func(ctx context.Context) error {
 				info, err := c.Info(ctx)
 				if err != nil {
 					return err

@@ -54,7 +54,7 @@ new backup.`,
 			if reached, lost := behind[s.Name]; lost {
 				what += ", and discard its unarchived log: " + lostWrites(reached) + " cannot be restored from it"
 			}
-			if err := a.Change(*dryRun, what, func() error { return c.RemoveStream(ctx, s.Table, s.Name) }); err != nil {
+			if err := a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error { return c.RemoveStream(ctx, s.Table, s.Name) }); err != nil {
 				return err
 			}
 		}

@@ -99,8 +99,13 @@ func backupCreate(ctx context.Context, a *app.App, c app.Cluster, b *backupFlags
 	if err != nil {
 		return err
 	}
+	if dryRun && wait {
+		if err := a.CheckOwnFolder(ctx, c, b.spec.To); err != nil {
+			return err
+		}
+	}
 	if dryRun {
-		return a.Change(true, fmt.Sprintf("back up %s to %s%s", what, b.spec.To, app.LockText(b.spec.Lock)), nil)
+		return a.PlanJob(ctx, c, create.Kind, &b.spec, fmt.Sprintf("back up %s to %s%s", what, b.spec.To, app.LockText(b.spec.Lock)))
 	}
 	return a.RunJob(ctx, c, create.Kind, &b.spec, wait)
 }

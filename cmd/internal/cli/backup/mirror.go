@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/bytesize"
@@ -86,7 +88,12 @@ stays until --lock 0.`,
 			}
 			kept := keeps(&create.Spec{KeepLast: spec.KeepLast, KeepSeconds: spec.KeepSeconds})
 			what := fmt.Sprintf("mirror %s to %s, keeping %s%s", spec.From, spec.To, kept, app.LockText(spec.Lock))
-			return a.Change(*dryRun, what, func() error { return replaceMirror(ctx, a, c, old, &spec) })
+			if *dryRun {
+				if err := checkMirror(ctx, a, c, &spec, len(old) == 0); err != nil {
+					return err
+				}
+			}
+			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error { return replaceMirror(ctx, a, c, old, &spec) })
 		})
 	}
 	cmd.Flags().IntVar(&spec.KeepLast, "keep", 0, "keep the newest `N` backups of each schedule")
@@ -116,6 +123,16 @@ func completeMirror(ctx context.Context, c app.Cluster, spec *mirror.Spec, old [
 		}
 	}
 	return err
+}
+
+// checkMirror returns the error that startMirror would. A mirror that is not new waits for its folders.
+func checkMirror(ctx context.Context, a *app.App, c app.Cluster, spec *mirror.Spec, isNew bool) error {
+	if !isNew {
+		return a.CheckJob(ctx, c, mirror.Kind, spec)
+	}
+	return a.CheckForNodes(spec.From, func() error {
+		return a.WithBackups(ctx, spec.From, func(s *store.Store) error { return a.CheckOwner(ctx, spec.To, s.Root().ClusterUUID) })
+	}, fs.ErrNotExist, store.ErrNoStore, store.ErrForeign)
 }
 
 // replaceMirror brings the old settings back if the new ones are refused.
@@ -187,7 +204,7 @@ func newMirrorStopCmd(a *app.App) *cobra.Command {
 		} else if len(all) == 0 || args[0] == "" {
 			return app.Preconditionf("nothing is mirrored to %s: see pegasus backup mirror status", args[0])
 		}
-		return a.Change(*dryRun, fmt.Sprintf("stop mirroring %s to %s", all[0].spec.From, all[0].spec.To), func() error {
+		return a.Request(ctx, c, *dryRun, fmt.Sprintf("stop mirroring %s to %s", all[0].spec.From, all[0].spec.To), func(ctx context.Context) error {
 			return stopMirrors(ctx, a, c, all, "the mirror was stopped")
 		})
 	})

@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"io/fs"
 	"path/filepath"
 	"strings"
 	"time"
@@ -265,6 +266,11 @@ a local directory or a URL.
 				return err
 			}
 			what := fmt.Sprintf("export %s of %s as %s to %s", strings.Join(tablesOfBoth(m, m, args[2:]), ", "), m.ID, *as, *to)
+			if *dryRun {
+				if err := checkExport(cmd.Context(), a, m, args[2:], *as, *to); err != nil {
+					return err
+				}
+			}
 			return a.Change(*dryRun, what, func() error {
 				return a.WithPin(cmd.Context(), s, m.ID, "export to "+*to, func() error { return exportBackup(cmd.Context(), a, s, m, args[2:], write, *to) })
 			})
@@ -275,13 +281,47 @@ a local directory or a URL.
 
 type exporter func(context.Context, *store.Store, *manifest.Table, blob.Store, export.Options) error
 
-func exportBackup(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, tables []string, write exporter, url string) error {
-	if !strings.Contains(url, "://") {
-		path, err := filepath.Abs(url)
-		if err != nil {
+func exportURL(to string) (string, error) {
+	if strings.Contains(to, "://") {
+		return to, nil
+	}
+	path, err := filepath.Abs(to)
+	return "file://" + path, err
+}
+
+// checkExport returns the error that exportBackup would get for a table that is missing or already exported.
+func checkExport(ctx context.Context, a *app.App, m *manifest.Manifest, tables []string, as, to string) error {
+	url, err := exportURL(to)
+	if err != nil {
+		return err
+	}
+	for _, name := range tablesOfBoth(m, m, tables) {
+		if _, err := app.BackedUpTable(m, name); err != nil {
 			return err
 		}
-		url = "file://" + path
+		if err := a.CheckDestination(ctx, url, func(files blob.Store) error { return checkNotExported(ctx, files, name, as) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func checkNotExported(ctx context.Context, files blob.Store, table, as string) error {
+	suffix := map[string]string{"parquet": "/part-00000.parquet", "rocksdb": "/CURRENT"}[as]
+	for file, err := range files.List(ctx, export.Folder(table)) {
+		if err != nil {
+			return err
+		} else if strings.HasSuffix(file.Name, suffix) {
+			return fmt.Errorf("%s in %s: %w: choose another folder", file.Name, files, fs.ErrExist)
+		}
+	}
+	return nil
+}
+
+func exportBackup(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, tables []string, write exporter, url string) error {
+	url, err := exportURL(url)
+	if err != nil {
+		return err
 	}
 	to, err := a.Storage().Open(ctx, url, nil)
 	if err != nil {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -36,7 +37,14 @@ pegasus_last_proven_restore_seconds reports the age of each table's last success
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			if *dryRun {
-				return planRehearsal(ctx, a, &spec)
+				if err := a.CheckJob(ctx, c, restore.RehearsalKind, &spec); err != nil {
+					return err
+				}
+				err := planRehearsal(ctx, a, &spec)
+				if err != nil && wait {
+					return errors.New(err.Error()) // with the status of a job that has failed
+				}
+				return err
 			}
 			return a.RunJob(ctx, c, restore.RehearsalKind, &spec, wait)
 		})

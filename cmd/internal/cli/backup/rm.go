@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -53,6 +54,8 @@ func backupRm(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID
 		if err := a.Confirm(ctx, yes, what, "yes"); err != nil {
 			return err
 		}
+	} else if err := checkUnpinned(ctx, s, ids); err != nil {
+		return err
 	}
 	return a.Change(dryRun, what, func() error {
 		for _, id := range ids {
@@ -62,6 +65,19 @@ func backupRm(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID
 		}
 		return nil
 	})
+}
+
+// checkUnpinned refuses backups that a job is reading, as store.Store.Remove does.
+func checkUnpinned(ctx context.Context, s *store.Store, ids []manifest.ID) error {
+	pins, err := s.Pins(ctx)
+	for _, pin := range pins {
+		for _, id := range pin.Backups {
+			if slices.Contains(ids, id) {
+				return fmt.Errorf("backup %s: %w: %s (%s)", id, store.ErrPinned, pin.Name, pin.Why)
+			}
+		}
+	}
+	return err
 }
 
 // swept is what `pegasus backup gc` prints.
@@ -142,11 +158,13 @@ read.`,
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
+		if err := app.CheckNewFile(args[0]); errors.Is(err, fs.ErrExist) {
+			return app.Preconditionf("%v: an existing key is never overwritten", err)
+		} else if err != nil {
+			return err
+		}
 		return a.Change(*dryRun, "create key file "+args[0], func() error {
 			f, err := os.OpenFile(args[0], os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-			if errors.Is(err, fs.ErrExist) {
-				return app.Preconditionf("%v: an existing key is never overwritten", err)
-			}
 			if err != nil {
 				return err
 			}
@@ -184,6 +202,11 @@ latest means the schedule's last regular backup and all that it has made since.`
 				m, err := s.Manifest(cmd.Context(), id)
 				if err != nil {
 					return err
+				}
+				if *dryRun {
+					if err := a.CheckOwner(cmd.Context(), args[2], m.Cluster.UUID); err != nil {
+						return err
+					}
 				}
 				what := fmt.Sprintf("copy %s from %s to %s", id, s, args[2])
 				if err := a.Change(*dryRun, what, func() error { return backupCopy(cmd.Context(), a, s, m, args[2]) }); err != nil {

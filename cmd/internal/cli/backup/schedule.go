@@ -96,7 +96,7 @@ pegasus backup rehearse.`,
 			if err != nil {
 				return err
 			}
-			return a.Change(*dryRun, fmt.Sprintf("schedule %s: at %q "+how+"%s", args[0], cron, what, b.spec.To, archiveText(&b.spec)+app.LockText(b.spec.Lock)+second), func() error {
+			return a.Request(ctx, c, *dryRun, fmt.Sprintf("schedule %s: at %q "+how+"%s", args[0], cron, what, b.spec.To, archiveText(&b.spec)+app.LockText(b.spec.Lock)+second), func(ctx context.Context) error {
 				if err := c.PutSchedule(ctx, args[0], kind, cron, spec); err != nil {
 					return err
 				}
@@ -293,7 +293,7 @@ func scheduleChange(a *app.App, cmd *cobra.Command, do func(ctx context.Context,
 			if p.second != nil {
 				what += " and " + p.second.Name
 			}
-			return a.Change(*dryRun, what, func() error {
+			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
 				if p.second != nil { // before the first, so that the verb can be repeated
 					if err := do(ctx, c, p.second.Name); err != nil {
 						return err

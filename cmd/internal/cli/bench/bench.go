@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/bench"
 	"github.com/pegasuskv/pegasus/core/client"
@@ -51,7 +52,12 @@ operation succeeds, unless the run is shorter than a second and none has ended.`
 			return err
 		}
 		if *dryRun {
-			return a.Out.Print(app.Done{DryRun: true, What: plan.String()})
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				if err := checkBench(ctx, a, c, plan); err != nil {
+					return err
+				}
+				return a.Change(true, plan.String(), nil)
+			})
 		}
 		return app.Classify(runBench(cmd.Context(), a, plan))
 	}
@@ -219,4 +225,27 @@ func createTable(ctx context.Context, a *app.App, c *client.Client, plan benchPl
 	}
 	spec.Replicas, spec.IfNotExists = made.Replicas, true
 	return c.CreateTable(ctx, plan.table, spec) // waits for the leaders
+}
+
+// checkBench returns the error that a run would get for its table.
+func checkBench(ctx context.Context, a *app.App, c app.Cluster, plan benchPlan) error {
+	sdk, err := app.OpenSDK(ctx, a.Rows(plan.Timeout, nil))
+	if err != nil {
+		return err
+	}
+	defer sdk.Close()
+	switch t, err := sdk.Table(ctx, plan.table); {
+	case errors.Is(err, client.ErrTableNotFound):
+		return a.CheckRequest(ctx, c, func(ctx context.Context) error {
+			_, err := c.CreateTable(ctx, admin.Create{Name: plan.table, Partitions: plan.partitions})
+			return err
+		})
+	case err != nil || reads(plan.Workload) && !plan.fill:
+		return err
+	default:
+		if err = kv.CheckWrite(ctx, t, nil); err != nil && !reads(plan.Workload) {
+			return fmt.Errorf("no operation would succeed: %v", err) // with the status of such a run
+		}
+		return err
+	}
 }

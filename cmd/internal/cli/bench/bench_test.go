@@ -59,15 +59,13 @@ func TestBenchOptions(t *testing.T) {
 			t.Errorf("%s: code %d, %q", line, got.Code, got.Stderr)
 		}
 	}
-	got := clitest.Run(t, clitest.NewFake(), "", "bench mixed --dry-run -c 7")
-	if got.Code != app.ExitOK || !strings.Contains(got.Stdout, "would: run workload mixed on table bench: 7 clients") {
-		t.Errorf("code %d: %s%s", got.Code, got.Stdout, got.Stderr)
-	}
 }
 
 func TestBenchOnOneNode(t *testing.T) {
 	testenv.Slow(t)
 	pegasus, _ := clitest.OnANode(t)
+	pegasus("bench mixed --dry-run -c 7", app.ExitOK, "would: run workload mixed on table bench: 7 clients")
+	pegasus("bench --table odd --partitions 3 --dry-run", app.ExitPrecondition, "want a power of two")
 	pegasus("bench --duration 200ms --warm-up 0s --partitions 2", app.ExitOK, "write")
 	pegasus("bench --table odd --partitions 3", app.ExitPrecondition, "want a power of two")
 	pegasus("bench read --keys 10 --duration 1us --warm-up 0s", app.ExitOK, "") // only fills

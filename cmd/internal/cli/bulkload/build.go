@@ -265,7 +265,7 @@ func bulkloadBuild(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 	}
 	defer source.Close()
 	if f.dryRun {
-		err = tryRows(cmd.Context(), a, &watchedRows{Source: source, app: a}, bad)
+		err = tryBuild(cmd.Context(), a, f, &watchedRows{Source: source, app: a}, bad)
 		reading.Done()
 		return errors.Join(err, bad.close())
 	}
@@ -321,26 +321,6 @@ func buildSet(ctx context.Context, a *app.App, f *buildFlags, source build.Sourc
 		result.Unused = files.Unused()
 	}
 	return a.Out.Print(result)
-}
-
-// tryRows reads all rows.
-func tryRows(ctx context.Context, a *app.App, source build.Source, bad *badRows) error {
-	for n := 0; ; n++ {
-		_, err := source.Next()
-		if err == io.EOF {
-			what := fmt.Sprintf("use %s, and skip %s", units.Plural(n, "row"), units.Plural(bad.count, "bad row"))
-			if file := bad.made(); file != "" {
-				what += ", listed in " + file
-			}
-			return a.Out.Print(app.Done{DryRun: true, What: what})
-		}
-		if err != nil {
-			return err
-		}
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-	}
 }
 
 // tableShape finds out the number of partitions, and which cluster the set is for, where the flags do not say it.

@@ -3,10 +3,12 @@ package bulkload
 import (
 	"context"
 	"fmt"
+	"io/fs"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
+	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/bytesize"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
@@ -56,10 +58,23 @@ func bulkloadStart(ctx context.Context, a *app.App, c app.Cluster, spec *intake.
 	if err != nil {
 		return err
 	}
+	if dryRun && wait {
+		if err := checkLoad(ctx, a, spec.From, t.ReadOnly); err != nil {
+			return err
+		}
+	}
 	if dryRun {
-		return a.Change(true, fmt.Sprintf("load %s into table %s (id %d, %s)", spec.From, t.Name, t.ID, units.Plural(t.Partitions, "partition")), nil)
+		return a.PlanJob(ctx, c, intake.Kind, spec, fmt.Sprintf("load %s into table %s (id %d, %s)", spec.From, t.Name, t.ID, units.Plural(t.Partitions, "partition")))
 	}
 	return a.RunJob(ctx, c, intake.Kind, spec, wait)
+}
+
+// checkLoad returns the error with which a load would fail at its start.
+func checkLoad(ctx context.Context, a *app.App, url, readOnly string) error {
+	if readOnly != "" {
+		return fmt.Errorf("the table is read-only: %s", readOnly)
+	}
+	return a.CheckForNodes(url, func() error { _, err := checkSet(ctx, a, url); return err }, fs.ErrNotExist, set.ErrInvalid)
 }
 
 var jobKinds = []string{intake.Kind, intake.FollowKind}

@@ -420,3 +420,6 @@ func (f *Fake) RemoveSchedule(_ context.Context, name string) error {
 func (f *Fake) CancelJob(_ context.Context, id, reason string) error {
 	return f.note("cancel job %s %q", id, reason)
 }
+
+// DryRun accepts every change, as the fake does otherwise.
+func (f *Fake) DryRun(context.Context, func(context.Context) error) error { return nil }

@@ -34,7 +34,7 @@ row is changed. If the cluster has links, use pegasus link accept-clock, which a
 			return app.Usagef("--max-ahead %s: want a positive duration", *most)
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			return a.Change(*dryRun, "accept timestamps up to "+app.Stamp(seen), func() error {
+			return a.Request(ctx, c, *dryRun, "accept timestamps up to "+app.Stamp(seen), func(ctx context.Context) error {
 				return c.AcceptClusterClock(ctx, admin.AcceptClock{Seen: seen, MaxAheadMS: most.Milliseconds(), Advance: *advance})
 			})
 		})

@@ -128,7 +128,7 @@ func nodeVerb(a *app.App, cmd *cobra.Command, what func(ctx context.Context, c a
 		if err != nil {
 			return err
 		}
-		return a.Change(*dryRun, text, func() error { return do(ctx, c, n) })
+		return a.Request(ctx, c, *dryRun, text, func(ctx context.Context) error { return do(ctx, c, n) })
 	})
 	return cmd
 }

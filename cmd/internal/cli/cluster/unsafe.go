@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -88,7 +89,8 @@ are deleted.`,
 				return err
 			}
 			if *dryRun {
-				return a.Out.Print(recoveryList(list))
+				possible, refused := withReplica(list)
+				return cmp.Or(a.Out.Print(recoveryList(list)), refused, staysDown(len(list)-len(possible)))
 			}
 			return recoverPartitions(ctx, a, c, list, *yes)
 		})
@@ -98,12 +100,9 @@ are deleted.`,
 
 func recoverPartitions(ctx context.Context, a *app.App, c app.Cluster, list []admin.Recovery, yes bool) error {
 	all := len(list)
-	possible := slices.DeleteFunc(slices.Clone(list), func(r admin.Recovery) bool { return r.Member == 0 })
-	switch {
-	case all == 0:
-		return app.Preconditionf("no partition has lost its quorum: nothing was changed")
-	case len(possible) == 0:
-		return app.Preconditionf("no partition without a quorum has a usable replica: nothing was changed")
+	possible, err := withReplica(list)
+	if err != nil {
+		return err
 	}
 	if err := recoveryList(list).Table().Write(a.Stderr); err != nil {
 		return err
@@ -125,10 +124,26 @@ func recoverPartitions(ctx context.Context, a *app.App, c app.Cluster, list []ad
 	}
 	err = a.Change(false, fmt.Sprintf("recover %d of %d partitions: they will serve shortly, and get new replicas where nodes are available", done, all),
 		func() error { return nil })
-	if err == nil && done < all {
-		return fmt.Errorf("%s without a usable replica will stay down: see pegasus unsafe recover --dry-run", units.Plural(all-done, "partition"))
+	return cmp.Or(err, staysDown(all-done))
+}
+
+// withReplica returns the partitions that have a usable replica, or an error if none has.
+func withReplica(list []admin.Recovery) ([]admin.Recovery, error) {
+	possible := slices.DeleteFunc(slices.Clone(list), func(r admin.Recovery) bool { return r.Member == 0 })
+	switch {
+	case len(list) == 0:
+		return nil, app.Preconditionf("no partition has lost its quorum: nothing was changed")
+	case len(possible) == 0:
+		return nil, app.Preconditionf("no partition without a quorum has a usable replica: nothing was changed")
 	}
-	return err
+	return possible, nil
+}
+
+func staysDown(partitions int) error {
+	if partitions == 0 {
+		return nil
+	}
+	return fmt.Errorf("%s without a usable replica will stay down: see pegasus unsafe recover --dry-run", units.Plural(partitions, "partition"))
 }
 
 // rebuildView shows admin.Rebuild.
@@ -179,14 +194,18 @@ nodes starts alone, and the others join it automatically.`,
 		if err != nil {
 			return err
 		}
+		var refused error
+		if plan.Refused != "" {
+			refused = app.Preconditionf("%s: nothing was changed", plan.Refused)
+		}
 		if *dryRun {
-			return a.Out.Print(rebuildView{plan})
+			return cmp.Or(a.Out.Print(rebuildView{plan}), refused)
 		}
 		if err := (rebuildView{plan}).Table().Write(a.Stderr); err != nil {
 			return err
 		}
-		if plan.Refused != "" {
-			return app.Preconditionf("%s: nothing was changed", plan.Refused)
+		if refused != nil {
+			return refused
 		}
 		question := fmt.Sprintf("rebuild the control plane at node %d (%s), with %s and %s; jobs, schedules, links and all other tables are LOST", plan.Node, plan.Addr, units.Plural(len(plan.Tables), "table"), units.Plural(len(plan.Nodes), "node"))
 		if err := a.Confirm(ctx, *yes, question, "rebuild"); err != nil {

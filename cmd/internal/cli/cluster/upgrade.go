@@ -102,7 +102,7 @@ func finalize(ctx context.Context, a *app.App, c app.Cluster, yes, dryRun bool, 
 	if status.State == admin.UpgradeFinalized {
 		what += " (already finalized, so nothing changes)"
 	}
-	return a.Change(dryRun, what, func() error {
+	return a.Request(ctx, c, dryRun, what, func(ctx context.Context) error {
 		if status.Version < status.Newest {
 			if err := a.Confirm(ctx, yes, what+", after which no node can be rolled back", info.Name); err != nil {
 				return err
@@ -114,7 +114,7 @@ func finalize(ctx context.Context, a *app.App, c app.Cluster, yes, dryRun bool, 
 				return err
 			}
 		}
-		if wait <= 0 {
+		if wait <= 0 || dryRun {
 			return nil
 		}
 		return awaitFinalized(ctx, a, c, wait)

@@ -37,13 +37,13 @@ writes to one key either may win.`,
 		if j.Link = args[0]; *most <= 0 {
 			return app.Usagef("--max-ahead %s: want a positive duration", *most)
 		}
-		return withHandover(a, cmd, j, access, func(ctx context.Context, _ handoverCmd) error {
+		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {
 			plan, err := j.PlanClock(ctx)
 			if err != nil {
 				return err
 			}
 			what := fmt.Sprintf("accept timestamps up to %s at %s", app.Stamp(plan.Seen), strings.Join(plan.Clusters, " and "))
-			return a.Change(*dryRun, what, func() error { return plan.AcceptClock(ctx, *most) })
+			return a.Request(ctx, h.c, *dryRun, what, func(ctx context.Context) error { return plan.AcceptClock(ctx, *most) })
 		})
 	}
 	return cmd

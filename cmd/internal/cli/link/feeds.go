@@ -65,7 +65,7 @@ func resyncFeed(ctx context.Context, a *app.App, c app.Cluster, name string, q a
 	if q.SolePublisher && f.UnnamedGeneration != 0 {
 		what, ask = what+"; if another cluster has used its topic, consumers may get DELETES for that cluster's rows", true
 	}
-	return a.Change(dryRun, what, func() error {
+	return a.Request(ctx, c, dryRun, what, func(ctx context.Context) error {
 		if err := a.Confirm(ctx, yes || !ask, what, name); err != nil {
 			return err
 		}

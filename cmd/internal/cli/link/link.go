@@ -449,7 +449,7 @@ func linkVerb(a *app.App, cmd *cobra.Command, name string, dryRun bool, onLink, 
 		if k.Feed {
 			act = onFeed
 		}
-		return a.Change(dryRun, act.what, func() error { return act.do(ctx, c) })
+		return a.Request(ctx, c, dryRun, act.what, func(ctx context.Context) error { return act.do(ctx, c) })
 	})
 }
 
@@ -509,7 +509,7 @@ with --sole-publisher. pegasus link verify lists those rows.`,
 			return app.Preconditionf("%s is a link between clusters, and --sole-publisher is for change feeds: omit it", args[0])
 		}
 		what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint(k.Table) + ")"
-		return a.Change(*dryRun, what, func() error { return c.SeedLink(ctx, args[0], operator(), why) })
+		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error { return c.SeedLink(ctx, args[0], operator(), why) })
 	})
 	return cmd
 }
@@ -556,7 +556,7 @@ Removing a change feed leaves its topic as it is.`,
 				what += ", which risks TWO WRITERS"
 			}
 		}
-		return a.Change(*dryRun, what, func() error {
+		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
 			if err := a.Confirm(ctx, *yes, what+": "+loss, k.Name); err != nil {
 				return err
 			}
@@ -583,7 +583,7 @@ those rows.`,
 		if err != nil {
 			return err
 		}
-		return a.Change(*dryRun, "unlink table "+table.Name, func() error {
+		return a.Request(ctx, c, *dryRun, "unlink table "+table.Name, func(ctx context.Context) error {
 			if err := a.Confirm(ctx, *yes, "discard the tombstones of table "+table.Name+"; linking it again can resurrect deleted rows", table.Name); err != nil {
 				return err
 			}
@@ -606,7 +606,7 @@ indistinguishable from those of the new one.`,
 	}
 	dryRun, yes = app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
-		return a.Change(*dryRun, "forget cluster "+args[0], func() error {
+		return a.Request(ctx, c, *dryRun, "forget cluster "+args[0], func(ctx context.Context) error {
 			if err := a.Confirm(ctx, *yes, "release the id of cluster "+args[0]+" for reuse by another cluster", args[0]); err != nil {
 				return err
 			}

@@ -58,7 +58,7 @@ history again, even during that resync, the link stops again.`,
 				}
 				what = fmt.Sprintf("resync table %s and DELETE every row here that %s does not have (%s; %s)", k.Table, k.Remote, loss, savedHint(k.Table))
 			}
-			return a.Change(*dryRun, what, func() error {
+			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
 				if err := a.Confirm(ctx, *yes || *keep, what, k.Name); err != nil {
 					return err
 				}

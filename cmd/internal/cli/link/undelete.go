@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -126,6 +127,8 @@ func undelete(ctx context.Context, a *app.App, c app.Cluster, name string, r *sa
 	v := undeleteView{Into: to.text, DryRun: *f.dryRun}
 	if v.Report, err = r.Run(ctx, nil); err == nil && !v.DryRun && v.Rows > 0 {
 		v.Report, err = writeBack(ctx, a, r, to, v.Rows, *f.yes)
+	} else if err == nil && v.Rows > v.Expired {
+		err = to.check(ctx, a)
 	}
 	if err != nil {
 		return err
@@ -175,6 +178,19 @@ func findUndeleteTarget(ctx context.Context, a *app.App, c app.Cluster, t admin.
 	source, err := remoteOf(ctx, c, list[0].RemoteID)
 	name := list[0].Inbound.Source
 	return undeleteTarget{a.KeysFor(source.Name, source.Meta), name, "table " + name + " of cluster " + source.Name}, err
+}
+
+// check returns the refusal that a write to the table would get.
+func (to undeleteTarget) check(ctx context.Context, a *app.App) error {
+	c, err := a.Connect(to.keys)
+	if err != nil {
+		return err
+	}
+	table, err := c.Open(ctx, to.table)
+	if err == nil {
+		err = kv.CheckWrite(ctx, table, nil)
+	}
+	return errors.Join(err, c.Close())
 }
 
 // writeBack asks for confirmation, and restores so many rows.

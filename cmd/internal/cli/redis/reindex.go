@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/client/geo"
 	"github.com/pegasuskv/pegasus/internal/gateway"
 )
@@ -69,6 +71,12 @@ func reindex(ctx context.Context, a *app.App, table, geoTable string, dryRun, ye
 	}
 	if dryRun || !yes {
 		found, err := pass("comparing "+geoTable+" with "+table, geo.RepairOptions{DryRun: true})
+		if err == nil && dryRun && found.Wrong() > 0 {
+			var t *client.Table
+			if t, err = c.Table(ctx, geoTable); err == nil {
+				err = kv.CheckWrite(ctx, t, nil)
+			}
+		}
 		if err != nil || dryRun || found.Wrong() == 0 {
 			return found, err
 		}

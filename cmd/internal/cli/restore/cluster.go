@@ -119,7 +119,7 @@ func (f *clusterFlags) fromBackup(ctx context.Context, a *app.App, c app.Cluster
 	}
 	if *f.dryRun {
 		err := a.Change(true, fmt.Sprintf("restore %s of %s%s", cmp.Or(strings.Join(names, ", "), "no table"), m.ID, rest), nil)
-		return errors.Join(err, refusals(ctx, a, c, f.from, m.ID, names))
+		return errors.Join(err, refusals(ctx, a, c, f.from, m.ID, names), f.checkSettings(ctx, a, c, m, roles), checkJobs(ctx, a, c, specs))
 	}
 	if err := f.restoreSettings(ctx, a, c, m, roles, rest); err != nil {
 		return err
@@ -151,6 +151,28 @@ func (f *clusterFlags) restoreSettings(
 	}
 	if said != "" {
 		fmt.Fprintf(a.Stderr, "backup %s%s\n", m.ID, said)
+	}
+	return nil
+}
+
+// checkSettings is the dry run of restoreSettings.
+func (f *clusterFlags) checkSettings(ctx context.Context, a *app.App, c app.Cluster, m *manifest.Manifest, roles access.Change) error {
+	if f.linksFile != "" && len(m.Links) > 0 {
+		if err := app.CheckNewFile(f.linksFile); err != nil {
+			return app.Preconditionf("--links: %v", err)
+		}
+	}
+	return a.CheckRequest(ctx, c, func(ctx context.Context) error {
+		return (&clusterFlags{schedules: f.schedules}).restoreSettings(ctx, a, c, m, roles, "")
+	})
+}
+
+// checkJobs is the dry run of start.
+func checkJobs(ctx context.Context, a *app.App, c app.Cluster, specs []*restore.Spec) error {
+	for _, spec := range specs {
+		if err := a.CheckJob(ctx, c, restore.Kind, spec); err != nil {
+			return fmt.Errorf("restore table %s: %w", spec.Table, err)
+		}
 	}
 	return nil
 }

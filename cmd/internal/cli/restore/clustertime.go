@@ -81,6 +81,7 @@ func (f *clusterFlags) toTime(ctx context.Context, a *app.App, c app.Cluster, wh
 		roles, said, err := f.settingsOf(p.settings)
 		if err == nil && *f.dryRun {
 			fmt.Fprintf(a.Stderr, "dry run: backup %s%s\n", p.settings.ID, said)
+			err = f.checkSettings(ctx, a, c, p.settings, roles)
 		} else if err == nil {
 			err = f.restoreSettings(ctx, a, c, p.settings, roles, said)
 		}
@@ -91,7 +92,7 @@ func (f *clusterFlags) toTime(ctx context.Context, a *app.App, c app.Cluster, wh
 		fmt.Fprintln(a.Stderr, "pegasus: warning: no backup before the cut has links, schedules or grants")
 	}
 	if *f.dryRun {
-		return nil
+		return checkJobs(ctx, a, c, specs)
 	}
 	fmt.Fprintf(a.Stderr, "pegasus: restoring %s to the cut of %s; if some fail, repeat this with --missing --at %[2]s\n",
 		units.Plural(len(specs), "table"), hlc.Of(p.At))

@@ -78,8 +78,9 @@ func importTable(ctx context.Context, a *app.App, c app.Cluster, f *importFlags,
 			return err
 		}
 		if dryRun {
-			return a.Change(true, fmt.Sprintf("convert table %s (%s) to a dataset under %s, and create table %s from it, with %s and %s",
-				old.Name, units.Bytes(uint64(old.Bytes)), f.via, spec.Table, units.Plural(spec.Partitions, "partition"), units.Plural(len(spec.Envs), "env")), nil)
+			spec.From = f.via
+			return a.PlanJob(ctx, c, restore.ImportKind, spec, fmt.Sprintf("convert table %s (%s) to a dataset under %s, and create table %s from it, with %s and %s",
+				old.Name, units.Bytes(uint64(old.Bytes)), f.via, spec.Table, units.Plural(spec.Partitions, "partition"), units.Plural(len(spec.Envs), "env")))
 		}
 		id := fmt.Sprintf("%s-%s-%.6s", restore.ImportKind, time.Now().UTC().Format("20060102T150405"), strings.ToLower(rand.Text()))
 		spec.From = strings.TrimSuffix(f.via, "/") + "/" + id

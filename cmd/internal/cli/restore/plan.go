@@ -141,7 +141,7 @@ func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.
 	if err != nil {
 		return err
 	}
-	if o.Refusal != "" && wait && !dryRun && (!spec.Latest || o.Folder != "") {
+	if o.Refusal != "" && wait && (!spec.Latest || o.Folder != "") {
 		return errors.New(o.Refusal) // with the status of a job that has failed, as scripts expect
 	}
 	if err := accept(a, o); err != nil {
@@ -154,8 +154,10 @@ func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.
 	if err == nil {
 		err = checkRoom(a, spec, &p)
 	}
-	if err != nil || dryRun {
+	if err != nil {
 		return err
+	} else if dryRun {
+		return a.CheckJob(ctx, c, restore.Kind, fixed(*spec, o))
 	}
 	return a.RunJob(ctx, c, restore.Kind, fixed(*spec, o), wait)
 }

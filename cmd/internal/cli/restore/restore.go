@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -273,6 +274,11 @@ counter is then replaced as a whole, but an existing lock is kept. See docs/runb
 				}
 				if err != nil {
 					return fmt.Errorf("stopped after %s; run the command again to resume: %w", units.Plural(written.Rows, "row"), err)
+				}
+				if *dryRun && written.Rows+written.Kept > 0 {
+					if err := kv.CheckWrite(ctx, into, nil); err != nil {
+						return err
+					}
 				}
 				return a.Out.Print(writtenBack{*dryRun, m.ID, restore.Describe(m.ID, want.Moment), want.Table.Name, spec.Table, written})
 			})

@@ -91,6 +91,9 @@ address of the node's listeners. Nodes and clients load replaced files without a
 			return err
 		}
 		what := fmt.Sprintf("write the %s certificate of %s to %s.crt, and its key to %[3]s.key", kind, name, base)
+		if err := checkWrite(pairAt(base, pair)...); err != nil {
+			return err
+		}
 		if kind != "client" || *dryRun {
 			return a.Change(*dryRun, what, func() error { return write(pairAt(base, pair)...) })
 		}

@@ -36,6 +36,9 @@ func saveContexts(a *app.App, dryRun bool, what string) error {
 			fmt.Fprintf(a.Stderr, "pegasus: %s is set, and takes precedence over the current context\n", name)
 		}
 	}
+	if err := checkWrite(output{path: path}); err != nil {
+		return err
+	}
 	return a.Change(dryRun, what+" in "+path, func() error {
 		data, err := yaml.Marshal(a.Contexts)
 		if err != nil {

@@ -72,3 +72,19 @@ func write(files ...output) error {
 	}
 	return nil
 }
+
+// checkWrite is the dry run of write.
+func checkWrite(files ...output) error {
+	for _, f := range files {
+		path := f.path + ".new" // an existing file is replaced
+		err := app.CheckNewFile(path)
+		for errors.Is(err, fs.ErrNotExist) && path != filepath.Dir(path) { // a missing directory is created
+			path = filepath.Dir(path)
+			err = app.CheckNewFile(path)
+		}
+		if err != nil && !errors.Is(err, fs.ErrExist) {
+			return app.Preconditionf("cannot write %s: %v", f.path, errors.Unwrap(err))
+		}
+	}
+	return nil
+}

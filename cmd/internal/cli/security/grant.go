@@ -100,7 +100,7 @@ returns when every node that answers applies the change.`,
 			if err := noteSurprises(ctx, a, c, grants); err != nil {
 				return err
 			}
-			return a.Change(*dryRun, "grant "+grants.String(), func() error {
+			return a.Request(ctx, c, *dryRun, "grant "+grants.String(), func(ctx context.Context) error {
 				return a.ChangePolicy(ctx, c, access.Change{Grant: grants})
 			})
 		})

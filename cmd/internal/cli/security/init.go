@@ -112,6 +112,9 @@ func (s *setup) run(dryRun bool) error {
 	if err != nil {
 		return err
 	}
+	if err := checkWrite(s.files...); err != nil {
+		return err
+	}
 	if result.DryRun = dryRun; dryRun {
 		return s.a.Out.Print(result)
 	}

@@ -59,7 +59,9 @@ or which it cannot ask with your contexts.`,
 			if err != nil {
 				return err
 			}
-			revoke := func() error { return a.Change(*dryRun, what, func() error { return a.ChangePolicy(ctx, c, change) }) }
+			revoke := func() error {
+				return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error { return a.ChangePolicy(ctx, c, change) })
+			}
 			if err := revokeAndCompare(ctx, a, c, name, revoke, remainderOf(name, &change, *all)); err != nil {
 				return err
 			}

@@ -58,9 +58,9 @@ func (row tokenRow) Table() render.Table { return tokenList{row}.Table() }
 // register adds a secret's hash to the cluster, and prints the token after then has succeeded.
 type register func(cmd *cobra.Command, principal, secret string, then func() error) error
 
-func addTokenFlags(a *app.App, cmd *cobra.Command) (_ register, dryRun *bool) {
+func addTokenFlags(a *app.App, cmd *cobra.Command) register {
 	valid := cmd.Flags().Duration("valid", 0, "how long the token is accepted, such as 90d (default: until it is revoked)")
-	dryRun = app.DryRunFlag(cmd)
+	dryRun := app.DryRunFlag(cmd)
 	return func(cmd *cobra.Command, principal, secret string, then func() error) error {
 		t := access.Token{SHA256: access.Hash(secret), Principal: principal, CreatedUnix: time.Now().Unix()}
 		if *valid != 0 {
@@ -74,7 +74,7 @@ func addTokenFlags(a *app.App, cmd *cobra.Command) (_ register, dryRun *bool) {
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			if *dryRun {
-				return a.Change(true, "add a token of "+principal, nil)
+				return a.Request(ctx, c, true, "add a token of "+principal, func(ctx context.Context) error { return a.ChangePolicy(ctx, c, change) })
 			}
 			if err := a.ChangePolicy(ctx, c, change); err != nil {
 				return err
@@ -94,7 +94,7 @@ func addTokenFlags(a *app.App, cmd *cobra.Command) (_ register, dryRun *bool) {
 			}
 			return a.Out.Print(rowOf(t))
 		})
-	}, dryRun
+	}
 }
 
 func newTokenCreateCmd(a *app.App) *cobra.Command {
@@ -109,15 +109,13 @@ changes atomically once the nodes accept the new token, and clients switch to it
   pegasus security token create shop shop.token --replace --valid 90d`,
 	}
 	replace := cmd.Flags().Bool("replace", false, "replace the file if it exists; its token stays valid until it is revoked")
-	add, dryRun := addTokenFlags(a, cmd)
+	add := addTokenFlags(a, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		secret := access.NewSecret()
 		if err := refuseExisting(*replace, args[1]); err != nil {
 			return err
 		} else if old, _ := os.ReadFile(args[1]); len(strings.Fields(string(old))) > 1 || bytes.ContainsAny(old, ",{\x00") {
 			return app.Preconditionf("%s holds something other than a token, and is not replaced: choose another name", args[1])
-		} else if *dryRun {
-			return add(cmd, args[0], secret, nil)
 		}
 		staged, err := stage(args[1], []byte(secret+"\n"), private)
 		if err != nil {
@@ -137,7 +135,7 @@ need that at the other end of a link before a switchover, and at a cluster resto
 Each cluster keeps its own expiry and revocation of it, so repeat --valid.`,
 		Example: "  pegasus security token add shop shop.token --context west",
 	}
-	add, _ := addTokenFlags(a, cmd)
+	add := addTokenFlags(a, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if access.LooksLikeToken(args[1]) {
 			return app.Usagef("give the file that holds the token, not the token: command lines are visible to other users")
@@ -191,7 +189,7 @@ func newTokenRevokeCmd(a *app.App) *cobra.Command {
 			}
 			owner := policy.Tokens[i].Principal
 			return revokeAndCompare(ctx, a, c, owner, func() error {
-				return a.Change(*dryRun, fmt.Sprintf("revoke token %s of %s", id, owner), func() error {
+				return a.Request(ctx, c, *dryRun, fmt.Sprintf("revoke token %s of %s", id, owner), func(ctx context.Context) error {
 					return a.ChangePolicy(ctx, c, access.Change{RevokeTokens: []string{id}})
 				})
 			}, tokenRemainder(id))

@@ -46,7 +46,7 @@ default_ttl, counted from now. Those rows will be deleted, in linked clusters to
 				return err
 			}
 			if *dryRun {
-				return a.Out.Print(app.Done{DryRun: true, What: what})
+				return a.PlanJob(ctx, c, admin.CompactKind, spec, what)
 			}
 			if err := a.Confirm(ctx, *yes || !applyTTL, what, spec.Table); err != nil {
 				return err

@@ -78,7 +78,7 @@ func newEnvSetCmd(a *app.App) *cobra.Command {
 			}
 			envs.WarnNoEffect(a.Stderr, set)
 			what := fmt.Sprintf("set %s on table %s", strings.Join(args[1:], " "), table.Name)
-			return a.Change(*dryRun, what, func() error { return c.SetEnvs(ctx, table.Name, set) })
+			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error { return c.SetEnvs(ctx, table.Name, set) })
 		})
 	}
 	return cmd
@@ -98,7 +98,7 @@ func newEnvUnsetCmd(a *app.App) *cobra.Command {
 			return err
 		}
 		what := fmt.Sprintf("unset %s on table %s", strings.Join(args[1:], " "), table.Name)
-		return a.Change(*dryRun, what, func() error { return c.UnsetEnvs(ctx, table.Name, args[1:]) })
+		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error { return c.UnsetEnvs(ctx, table.Name, args[1:]) })
 	})
 	return cmd
 }

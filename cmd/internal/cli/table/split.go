@@ -49,7 +49,7 @@ table, and its full scans fail from the split until --scan-refusal has passed: r
 			}
 			what := describeSplit(&plan, *refusal)
 			if *dryRun {
-				return a.Change(true, what, nil)
+				return a.PlanJob(ctx, c, admin.SplitKind, spec, what)
 			}
 			if a.Interactive() && !*yes {
 				err = a.Ask(ctx, what, spec.Table)

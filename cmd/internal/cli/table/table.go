@@ -109,7 +109,8 @@ func createTable(ctx context.Context, a *app.App, c app.Cluster, spec admin.Crea
 		if err := a.NameIsFree(ctx, c, spec.Name); err != nil && !spec.IfNotExists {
 			return err
 		}
-		return a.Out.Print(app.Done{DryRun: true, What: fmt.Sprintf("create table %s with %s", spec.Name, units.Plural(spec.Partitions, "partition"))})
+		what := fmt.Sprintf("create table %s with %s", spec.Name, units.Plural(spec.Partitions, "partition"))
+		return a.Request(ctx, c, true, what, func(ctx context.Context) error { _, err := c.CreateTable(ctx, spec); return err })
 	}
 	table, err := c.CreateTable(ctx, spec)
 	if err != nil {
@@ -260,7 +261,7 @@ func newTableDropCmd(a *app.App) *cobra.Command {
 				return err
 			}
 		}
-		return a.Change(*dryRun, what, func() error {
+		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
 			if err := c.DropTable(ctx, table.Name, hold); err != nil {
 				return err
 			}
@@ -291,7 +292,7 @@ made after the recall.`,
 		}
 		name := as
 		name = cmp.Or(name, dropped.Name)
-		return a.Change(*dryRun, fmt.Sprintf("recall table %d as %s", dropped.ID, name), func() error {
+		return a.Request(ctx, c, *dryRun, fmt.Sprintf("recall table %d as %s", dropped.ID, name), func(ctx context.Context) error {
 			_, err := c.RecallTable(ctx, dropped.ID, as)
 			return err
 		})
@@ -371,7 +372,7 @@ To move running clients to another table, use pegasus table swap.`,
 		if err := a.NameIsFree(ctx, c, args[1]); err != nil {
 			return err
 		}
-		return a.Change(*dryRun, fmt.Sprintf("rename table %s to %s", args[0], args[1]), func() error {
+		return a.Request(ctx, c, *dryRun, fmt.Sprintf("rename table %s to %s", args[0], args[1]), func(ctx context.Context) error {
 			if err := c.RenameTable(ctx, args[0], args[1]); err != nil {
 				return err
 			}
@@ -433,7 +434,7 @@ func swapTable(ctx context.Context, a *app.App, c app.Cluster, name, by string, 
 			return err
 		}
 	}
-	return a.Change(dryRun, what, func() error {
+	return a.Request(ctx, c, dryRun, what, func(ctx context.Context) error {
 		if err := c.SwapTable(ctx, name, by); err != nil {
 			return err
 		}
@@ -466,7 +467,7 @@ func newTableReplicasCmd(a *app.App) *cobra.Command {
 				return err
 			}
 			what := fmt.Sprintf("change table %s from %d to %s", table.Name, table.Replicas, units.Plural(count, "replica"))
-			return a.Change(*dryRun, what, func() error { return c.SetReplicas(ctx, table.Name, count) })
+			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error { return c.SetReplicas(ctx, table.Name, count) })
 		})
 	}
 	return cmd

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -69,6 +70,9 @@ It serves /metrics and /healthz at the same address. See docs/guides/site-failov
 			return app.Preconditionf("%w", err)
 		}
 		if *dryRun {
+			if _, err := os.ReadDir(p.dir); err != nil && !errors.Is(err, os.ErrNotExist) {
+				return app.Preconditionf("--data-dir: %w", err)
+			}
 			return a.Out.Print(app.Done{DryRun: true, What: "run a witness at " + p.listen + " in " + p.dir})
 		}
 		log, queue := logqueue.Logger(a.Stderr, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) })

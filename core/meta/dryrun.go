@@ -1,0 +1,60 @@
+package meta
+
+import (
+	"log/slog"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
+)
+
+// dryRunRoutes gives each dry run the handler of its change, which mux must have already.
+func dryRunRoutes(mux *http.ServeMux) {
+	for _, route := range routes.All() {
+		if pattern := route.DryRunPattern(); pattern != "" {
+			method, path := route.Split()
+			handler, _ := mux.Handler(&http.Request{Method: method, URL: &url.URL{Path: path}})
+			mux.Handle(pattern, handler)
+		}
+	}
+}
+
+func isDryRun(r *http.Request) bool { return strings.Contains(r.Pattern, admin.DryRunRoot) }
+
+// discarding runs a command, and discards the rows that it stages.
+func (s *Service) discarding(run func(*tx)) outcome {
+	return s.view(func(l *leading) outcome {
+		quiet, shared := *l, *l.tenure // commands log what they stage as done
+		quiet.tenure, shared.log = &shared, slog.New(slog.DiscardHandler)
+		run(&tx{l: &quiet, now: s.opts.Now(), index: map[string]int{}})
+		return done
+	})
+}
+
+// mayCreateJob has the checks of job.Board.Create.
+func (s *Service) mayCreateJob(q *admin.NewJob) outcome {
+	if _, err := s.board.Get(q.ID); err == nil {
+		return failed(wire.ErrInvalidParameters, "a job with the id %s exists", q.ID)
+	}
+	err := job.ErrUnknownKind
+	if runner := s.opts.Jobs[q.Kind]; runner != nil {
+		err = runner.Start(&job.Job{Kind: q.Kind, Spec: q.Spec})
+	}
+	if err != nil {
+		return failed(wire.ErrInvalidParameters, "create %s job: %v", q.Kind, err)
+	}
+	return done
+}
+
+// mayCancelJob has the checks of job.Board.Cancel.
+func (s *Service) mayCancelJob(id string) outcome {
+	j, err := s.board.Get(id)
+	if err == nil && j.Ended() {
+		err = job.ErrEnded
+	}
+	return jobOutcome(err, nil)
+}
