@@ -36,6 +36,8 @@ type Partition struct {
 	Stored            []stream.Stored
 	Seeds             []stream.Seeding
 	Now               time.Time // by the wall clock
+
+	requested map[uint8]int64 // the newest sync of each source cluster
 }
 
 // absence is how long a cluster whose link was removed is expected back, from the last time that it has closed.
@@ -44,12 +46,13 @@ const absence = 7 * 24 * time.Hour
 // Of describes a partition of a table by what its leader holds. An error is about how a link is configured.
 // While the table splits, the caller must set Partitions to the count of the leader itself.
 func Of(t *metaapi.Table, index int32, stored []stream.Stored, seeds []stream.Seeding, now time.Time) (*Partition, error) {
-	p := &Partition{Index: index, Partitions: t.PartitionCount, Stored: stored, Seeds: seeds, Now: now}
+	p := &Partition{Index: index, Partitions: t.PartitionCount, Stored: stored, Seeds: seeds, Now: now, requested: map[uint8]int64{}}
 	for i := range t.Inbound {
 		in, err := links.ParseInboundConfig(t.Inbound[i].Config)
 		if err != nil {
 			return nil, err
 		}
+		p.requested[t.Inbound[i].Cluster] = t.Inbound[i].Seed
 		p.Sources = append(p.Sources, Source{Cluster: t.Inbound[i].Cluster, Table: in.SourceTableID, Partitions: in.SourcePartitions})
 	}
 	return p, nil
@@ -78,6 +81,8 @@ func (p *Partition) Incoming() hlc.Timestamp {
 	for i := range p.Seeds {
 		if s := &p.Seeds[i]; !s.Done && (covering[s.Source] || p.removed(s.Source, s.Partitions)) {
 			return 0
+		} else if covering[s.Source] && s.Number < p.requested[s.Source.Cluster] {
+			return 0 // the next resync may find that a failback has undone a delete
 		}
 	}
 	return low
@@ -133,6 +138,22 @@ func Bound(p *Partition, targets []Target, origin uint8) hlc.Timestamp {
 	low := p.Incoming()
 	for _, t := range targets {
 		low = min(low, t.Has(p, origin))
+	}
+	return low
+}
+
+// Relayed limits Bound by the sources that p ships nothing to. One that receives the origin's rows too would
+// bring a deleted row back with a resync, or undo the delete by taking over without it.
+func Relayed(p *Partition, sources []Target, origin uint8) hlc.Timestamp {
+	low := hlc.MaxTimestamp
+	for _, s := range sources {
+		receives := func(h export.Header) bool {
+			closed := h.Vector()[origin]
+			return h.Cluster != origin && h.Receives(origin) != 0 && (closed == 0 || p.Now.Sub(closed.Time()) < absence)
+		}
+		if len(p.Sources) > 1 && (len(s) == 0 || slices.ContainsFunc(s, receives)) {
+			low = min(low, s.Has(p, origin))
+		}
 	}
 	return low
 }

@@ -95,3 +95,30 @@ func TestVectorOfALostHistoryReleasesNoTombstones(t *testing.T) {
 		}
 	}
 }
+
+// Cluster 3 is a copy of a writer, 1, and of its standby, 2.
+func TestCopyKeepsTombstonesThatASourceLacks(t *testing.T) {
+	now := time.Unix(2e9, 0)
+	recent, old := hlc.Of(now.Add(-time.Minute)), hlc.Of(now.Add(-8*24*time.Hour))
+	p := &Partition{Partitions: 1, Now: now, Sources: []Source{{Cluster: 1}, {Cluster: 2}}}
+	standby := func(closed hlc.Timestamp) Target {
+		from := stream.PartitionOf{Cluster: 1, Table: 1}
+		return Target{{
+			Cluster: 2, Partitions: 1, Inbound: []export.Inbound{{Source: from, Closed: closed, Partitions: 1}},
+			Seeds: []stream.Seeding{{Source: from, Partitions: 1, Done: true}},
+		}}
+	}
+	for name, c := range map[string]struct {
+		source Target
+		want   hlc.Timestamp
+	}{
+		"a standby that lags":          {standby(recent), recent},
+		"one that has not answered":    {nil, 0},
+		"one whose link is long gone":  {standby(old), hlc.MaxTimestamp},
+		"the other source of a fan-in": {Target{{Cluster: 2, Partitions: 1}}, hlc.MaxTimestamp},
+	} {
+		if got := Relayed(p, []Target{{{Cluster: 1, Partitions: 1}}, c.source}, 1); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}

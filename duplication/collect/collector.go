@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -31,8 +30,14 @@ type Collector struct {
 
 	clusters direct.Pool
 
-	mu      sync.Mutex                  // guards targets
-	targets map[int32]map[string]Target // by table and link; nil = the target has never answered
+	mu      sync.Mutex                // guards targets
+	targets map[int32]map[string]peer // by table and link
+}
+
+// peer is the other end of a link.
+type peer struct {
+	heads  Target // nil = it has never answered
+	target bool   // else it is only a source
 }
 
 const (
@@ -74,14 +79,14 @@ func (c *Collector) poll(ctx context.Context) error {
 	for _, r := range remotes {
 		by[r.Name] = r
 	}
-	next := map[int32]map[string]Target{}
+	next := map[int32]map[string]peer{}
 	var errs []error
 	down := map[string]bool{} // clusters that did not answer are tried once per poll
 	for _, k := range list {
 		if next[k.TableID] == nil {
-			next[k.TableID] = map[string]Target{}
+			next[k.TableID] = map[string]peer{}
 		}
-		if k.Stream == nil {
+		if k.Stream == nil && !k.Roles().ThirdSite {
 			continue
 		}
 		heads, err := Target(nil), errUnreachable
@@ -91,9 +96,9 @@ func (c *Collector) poll(ctx context.Context) error {
 		if err != nil {
 			down[k.Remote] = true
 			errs = append(errs, fmt.Errorf("link %s: %w", k.Name, err))
-			heads = c.known(k.TableID)[k.Name]
+			heads = c.known(k.TableID)[k.Name].heads
 		}
-		next[k.TableID][k.Name] = heads
+		next[k.TableID][k.Name] = peer{heads, k.Stream != nil}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -102,7 +107,7 @@ func (c *Collector) poll(ctx context.Context) error {
 }
 
 // known returns the targets of a table by link, nil before the first poll that saw the table.
-func (c *Collector) known(table int32) map[string]Target {
+func (c *Collector) known(table int32) map[string]peer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.targets[table]
@@ -139,8 +144,8 @@ type Replica interface {
 
 // Collectable returns the timestamp up to which a partition may remove tombstones of an origin.
 func (c *Collector) Collectable(t *metaapi.Table, partition int32, r Replica, origin uint8) hlc.Timestamp {
-	targets := c.known(t.ID)
-	if targets == nil || len(t.Streams) == 0 && len(t.Inbound) == 0 {
+	peers := c.known(t.ID)
+	if peers == nil || len(t.Streams) == 0 && len(t.Inbound) == 0 {
 		return 0 // a table without links keeps them all, in case a link is added again
 	}
 	p, err := Of(t, partition, r.Positions(), r.Seeds(), time.Now())
@@ -152,5 +157,13 @@ func (c *Collector) Collectable(t *metaapi.Table, partition int32, r Replica, or
 	} else if t.Dividing() {
 		return 0
 	}
-	return Bound(p, slices.Collect(maps.Values(targets)), origin)
+	var targets, sources []Target
+	for _, peer := range peers {
+		if peer.target {
+			targets = append(targets, peer.heads)
+		} else {
+			sources = append(sources, peer.heads)
+		}
+	}
+	return min(Bound(p, targets, origin), Relayed(p, sources, origin))
 }

@@ -99,10 +99,14 @@ func (x *world) sweep(p *sim.Process) {
 func (x *world) ask(t *sim.Task, s *site) {
 	for t.Sleep(x.Between(0, askEvery)) {
 		for _, w := range x.ways {
-			if w.from == s && !w.removed {
-				if heads := x.heads(w.to); heads != nil {
-					s.has[w.to.id] = heads
-				}
+			peer := w.to
+			if x.copies && w.to == s && x.way(s.id, w.from) == nil {
+				peer = w.from
+			} else if w.from != s || w.removed {
+				continue
+			}
+			if heads := x.heads(peer); heads != nil {
+				s.has[peer.id] = heads
 			}
 		}
 	}
@@ -146,11 +150,13 @@ func (x *world) collectable(s *site, p *sim.Process, id keys.PartitionID, origin
 		return 0
 	}
 	here.Partitions = groups[g].Owner().Count
-	var targets []collect.Target
+	var targets, sources []collect.Target
 	for _, w := range x.ways {
 		if w.from == s && !s.out.removed {
 			targets = append(targets, s.has[w.to.id])
+		} else if w.to == s && x.way(s.id, w.from) == nil {
+			sources = append(sources, s.has[w.from.id])
 		}
 	}
-	return collect.Bound(here, targets, origin)
+	return min(collect.Bound(here, targets, origin), collect.Relayed(here, sources, origin))
 }
