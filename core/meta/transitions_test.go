@@ -69,3 +69,13 @@ func TestRebuiltControlPlaneGivesItselfNoLease(t *testing.T) {
 		t.Error("it accepts writes before its peer has answered")
 	}
 }
+
+func TestGoldenLinkThatFollows(t *testing.T) {
+	const row = `{"v":1,"row":{"name":"l","table":"t","remote":"paris","turn":"gone","unheld":true,"ceded":true,"waived":true,` +
+		`"doubt":"unconfirmed","peer":{"partners":[{"name":"rome","id":2}],"rivals":[{"name":"rome","id":2}],"lifted":{"2":5}},` +
+		`"follows":{"by":"rome","number":7},"reconciled":3,"two_writers_unix":9}}`
+	st := newState()
+	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.links["l"])) != row || !st.links["l"].RemoteLost() {
+		t.Errorf("got %s, %v", encodeRow(st.links["l"]), err)
+	}
+}
