@@ -430,7 +430,7 @@ func (f *failover) promote(ctx context.Context) error {
 	if err := f.outlast(ctx); err != nil {
 		return err
 	}
-	if err := f.takeOtherLinks(ctx, f.target, admin.NeedClaim, admin.NeedFence); err != nil {
+	if err := f.completeTakeover(ctx); err != nil {
 		return err
 	}
 	if err := f.target.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil {
@@ -438,7 +438,7 @@ func (f *failover) promote(ctx context.Context) error {
 	}
 	err := f.await(ctx, nodePoll, func(k *admin.Link) (string, error) {
 		if k.Roles().ThirdSite && !k.Writable() { // another link of this job opens the table, or a third cluster has intervened
-			return "", f.takeOtherLinks(ctx, f.target, admin.NeedClaim, admin.NeedFence)
+			return "", f.completeTakeover(ctx)
 		}
 		heads, err := f.target.Heads(ctx, true)
 		if i := slices.IndexFunc(heads, func(h export.Header) bool { return h.ReadOnly != "" }); i >= 0 {

@@ -33,7 +33,7 @@ func (j *Job) ends(ctx context.Context) (here, there *Site, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := orReal(j.Clock).WithTimeout(ctx, answerTimeout, context.DeadlineExceeded)
+	ctx, cancel := orReal(j.Clock).WithTimeout(ctx, thirdWithin, context.DeadlineExceeded)
 	defer cancel()
 	there, err = j.open(ctx, far)
 	return here, there, err
@@ -70,6 +70,9 @@ func (j *Job) planTakeover(ctx context.Context, target *Site) ([]admin.Need, err
 
 // takeOtherLinks carries out the steps of some kinds.
 func (j *Job) takeOtherLinks(ctx context.Context, target *Site, kinds ...admin.NeedKind) error {
+	if !slices.ContainsFunc(target.Link.Roles().Needs, func(n admin.Need) bool { return slices.Contains(kinds, n.Kind) }) {
+		return nil
+	}
 	steps, err := j.planTakeover(ctx, target)
 	for _, kind := range kinds {
 		for _, n := range steps {
@@ -81,6 +84,16 @@ func (j *Job) takeOtherLinks(ctx context.Context, target *Site, kinds ...admin.N
 				err = j.other(target, n.Link).seize(ctx)
 			}
 		}
+	}
+	return err
+}
+
+// completeTakeover is takeOtherLinks after the fence. No cluster may be accepting writes then, so the job
+// retries unless another one does.
+func (f *failover) completeTakeover(ctx context.Context) error {
+	err := f.takeOtherLinks(ctx, f.target, admin.NeedClaim, admin.NeedFence)
+	if stop, is := errors.AsType[*stopError](err); is && !errors.As(err, new(*linkrole.OtherWriterError)) {
+		return stop.error
 	}
 	return err
 }
@@ -160,6 +173,8 @@ func (s *switchover) catchUpWithOthers(ctx context.Context, steps []admin.Need) 
 }
 
 const (
+	// thirdWithin is how long a third cluster may take to answer: enough to elect a leader.
+	thirdWithin = 5 * time.Second
 	// catchUpWithin is the lag that a switchover accepts on the target's other links.
 	catchUpWithin = 5 * time.Second
 	// confirmWithin is enough for a cluster to ask its peer twice.

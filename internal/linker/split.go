@@ -47,9 +47,9 @@ func CheckSplit(ctx context.Context, own func(timeout time.Duration) *admin.HTTP
 // checkLinkForSplit asks both sources and targets: either one reads this table's partition headers.
 func checkLinkForSplit(ctx context.Context, k *admin.Link, remote admin.Remote) error {
 	switch {
-	case metaapi.Turn(k.Turn).Leaves():
+	case k.SiteRole() == admin.RoleDraining:
 		return fmt.Errorf("a switchover of link %s is in progress: wait for it, or finish it with pegasus link switch %[1]s", k.Name)
-	case k.GivenUp != "": // it may never answer again, and an old release would stop at the split record
+	case k.RemoteLost(): // it may never answer again, and an old release would stop at the split record
 		return nil
 	}
 	reach, err := direct.Reach(remote, direct.Access{})

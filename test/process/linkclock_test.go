@@ -151,7 +151,7 @@ func TestLinkFailoverAfterClockJumpWithProcesses(t *testing.T) {
 	a.jumpClock(time.Hour)
 	awaitInKafka := func(rows int64) {
 		testenv.Eventually(t, "the rows in Kafka", func(context.Context) error {
-			if v := b.failover("--dry-run"); v.Kafka.Rows != rows || v.ClockAhead == 0 || !v.Oldest.IsZero() {
+			if v := b.failover("--dry-run", "--force"); v.Kafka.Rows != rows || v.ClockAhead == 0 || !v.Oldest.IsZero() {
 				return fmt.Errorf("%+v, Kafka has %+v", v, v.Kafka)
 			}
 			return nil

@@ -10,7 +10,7 @@ const (
 	Version1 ClusterVersion = 1 // the formats of the first release
 	Version2 ClusterVersion = 2 // adds the formats of partition splits
 	Version3 ClusterVersion = 3 // adds timelines, and the other identities that a recovery checks
-	Version4 ClusterVersion = 4 // adds table roles across several links, and the witness's sequence
+	Version4 ClusterVersion = 4 // adds standbys that follow a failover, saved backlogs and revoked tokens
 
 	// NewestVersion is the highest version that this build supports.
 	NewestVersion = Version4

@@ -92,7 +92,7 @@ func checkResolvable(ctx context.Context, a *app.App, c app.Cluster, k admin.Lin
 	switch there, err := linkAt(ctx, a, far, k.Name); {
 	case err != nil:
 		return app.Preconditionf("cluster %s must be up and have link %s for this decision: %w", k.Remote, k.Name, err)
-	case k.AwaitsFailback && there.GivenUp != "":
+	case k.AwaitsFailback && there.Fences():
 		return app.Preconditionf("cluster %s has taken over: run pegasus link failback %s", k.Remote, k.Name)
 	}
 	return nil

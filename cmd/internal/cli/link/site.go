@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -247,12 +249,13 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 		}
 	}
 	elsewhere := "a failover to " + s.peer.Name + " is run there"
+	others := s.otherWriters(ctx)
 	if !s.choose(func(k *admin.Link) bool {
-		if other := s.otherWriter(ctx, k); other != nil {
+		if other := others[k.Name]; other != nil {
 			elsewhere = other.Error()
 			return false
 		}
-		return k.Inbound != nil && (!k.Writable() || activeActive(k) && k.Turn == "" && k.GivenUp == "")
+		return k.Inbound != nil && (!k.Writable() || activeActive(k) && k.Turn == "" && !k.Fences())
 	}) {
 		return s.nothing("of %s, none has writes to take over from %s; %s", units.Plural(len(s.links), "link"), s.peer.Name, elsewhere)
 	}
@@ -272,6 +275,23 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 		err = errors.Join(s.a.Out.Print(view), err)
 	}
 	return err
+}
+
+// otherWriters is otherWriter by link. It asks about all at once, because a third cluster may be silent.
+func (s *siteCmd) otherWriters(ctx context.Context) map[string]*linkrole.OtherWriterError {
+	var asking sync.WaitGroup
+	var mu sync.Mutex // guards others
+	others := map[string]*linkrole.OtherWriterError{}
+	for _, k := range s.links {
+		asking.Go(func() {
+			other := s.otherWriter(ctx, &k)
+			mu.Lock()
+			defer mu.Unlock()
+			others[k.Name] = other
+		})
+	}
+	asking.Wait()
+	return others
 }
 
 func newSiteFailbackCmd(a *app.App) *cobra.Command {
@@ -296,7 +316,7 @@ func (s *siteCmd) failBack(ctx context.Context, yes bool) error {
 	if err != nil {
 		return err
 	}
-	if !s.choose(func(k *admin.Link) bool { return k.GivenUp != "" || far[k.Name].GivenUp != "" }) {
+	if !s.choose(func(k *admin.Link) bool { return k.Fences() || new(far[k.Name]).Fences() }) {
 		return s.nothing("of %s, none has a failover to revert", units.Plural(len(s.links), "link"))
 	}
 	plan, err := s.PlanSite(ctx, false)
