@@ -45,6 +45,7 @@ const (
 	HadTwoWriters      = "had-two-writers"
 	WritersApart       = "writers-apart"
 	NotFedByWriter     = "not-fed-by-writer"
+	WriterLink         = "writer-link"
 	Switchover         = admin.CodeSwitchover
 	LeaseLapsed        = admin.CodeLeaseLapsed
 	FailingOver        = "failing-over"

@@ -76,6 +76,9 @@ func Judge(here *Site, others []*Site, wanted func(*admin.Link) bool) (list []*D
 			list = append(list, judge(t, near, far, near))
 		}
 	}
+	for _, d := range list {
+		w.judgeWriterLink(d)
+	}
 	judgeTogether(list)
 	return list
 }
@@ -99,6 +102,25 @@ func judge(t *table, near, source, target *End) *Direction {
 		d.judgeWitness()
 	}
 	return d
+}
+
+// judgeWriterLink limits a failover between two standbys by the link that brings the writer's rows.
+func (w *world) judgeWriterLink(d *Direction) {
+	if d.Writer() == d.Source.Cluster || !d.ToStandby() {
+		return
+	}
+	for _, k := range w.byTable[place{d.Target.Cluster, d.Target.Table}] {
+		if k.Remote != d.Writer() || k.Inbound == nil {
+			continue
+		}
+		target := &End{Link: *k, Cluster: d.Target.Cluster, Known: true, site: d.Target.site}
+		if fed := judge(w.table(d.Near.Cluster, d.Near.Table), target, w.farEnd(target.Cluster, k), target); fed.TakeOver() > d.TakeOver() {
+			d.add(Finding{
+				Code: WriterLink, Severity: Notice, TakeOver: fed.TakeOver(), Fix: "pegasus site status --peer " + k.Remote + " {target}",
+				What: "the link from the writer " + k.Remote + " to " + target.Cluster + " limits a failover",
+			})
+		}
+	}
 }
 
 // add completes a finding, and fills in the placeholders of State.Fix.

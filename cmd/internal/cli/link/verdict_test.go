@@ -200,8 +200,12 @@ func TestVerdictsOnSetUps(t *testing.T) {
 		}, "0 0 partly healthy protected failover-risky"},
 		"the peer lacks the link":      {writer, standby, func(x topology, _, _ *admin.Link) { x.Sites["b"].LinkList = nil }, "0 10 no healthy unknown link-missing"},
 		"two standbys of a third site": {standby, standby, func(x topology, a, b *admin.Link) { mesh(x, a, b, writer) }, green},
-		"three standbys":               {standby, standby, func(x topology, a, b *admin.Link) { mesh(x, a, b, standby) }, "10 10 no unhealthy at-risk no-writer"},
-		"a third site writes too":      {writer, standby, func(x topology, a, b *admin.Link) { mesh(x, a, b, writer) }, "10 10 no unhealthy at-risk two-writers"},
+		"a standby that its writer does not reach": {standby, standby, func(x topology, a, b *admin.Link) {
+			mesh(x, a, b, writer)
+			x.Sites["a"].LinkList[1].In = sideIn("gap")
+		}, "0 0 no warns at-risk writer-link"},
+		"three standbys":          {standby, standby, func(x topology, a, b *admin.Link) { mesh(x, a, b, standby) }, "10 10 no unhealthy at-risk no-writer"},
+		"a third site writes too": {writer, standby, func(x topology, a, b *admin.Link) { mesh(x, a, b, writer) }, "10 10 no unhealthy at-risk two-writers"},
 		"a third site is silent": {writer, standby, func(x topology, a, b *admin.Link) {
 			mesh(x, a, b, "")
 			delete(x.Sites, "c")
