@@ -137,8 +137,7 @@ func (f *failover) awaitLastWrites(ctx context.Context) (stalled bool, err error
 		return fmt.Sprintf("applying the last writes of %s that cluster %s still leads", units.Plural(pending, "partition"), f.source.Name), nil
 	})
 	if err == nil && len(seen) > 0 {
-		f.note("Cluster %s still led %s; %d of them stopped and were drained, and have lost no write.",
-			f.source.Name, units.Plural(len(seen), "partition"), len(seen)-pending)
+		f.note("Drained without loss: %d of the %s that cluster %s still led.", len(seen)-pending, units.Plural(len(seen), "partition"), f.source.Name)
 	}
 	return pending > 0, err
 }

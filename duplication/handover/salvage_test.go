@@ -82,9 +82,9 @@ func TestFailoverDrainsThePartitionsThatAreLeft(t *testing.T) {
 		now      bool
 		want     string
 	}{
-		"drained":         {arrives: 15 * time.Second, readOnly: "fenced", want: "1 of them stopped"},
-		"never published": {arrives: time.Hour, readOnly: "fenced", want: "0 of them stopped"},
-		"never stops":     {arrives: time.Second, want: "0 of them stopped"},
+		"drained":         {arrives: 15 * time.Second, readOnly: "fenced", want: "1 of the 1 partition"},
+		"never published": {arrives: time.Hour, readOnly: "fenced", want: "0 of the 1 partition"},
+		"never stops":     {arrives: time.Second, want: "0 of the 1 partition"},
 		"--now":           {arrives: time.Second, readOnly: "fenced", now: true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
