@@ -22,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/writelease"
 )
 
 func timelinesIn(headers []kafka.Header) (stream.Timelines, error) {
@@ -85,6 +86,7 @@ func TestStoredLinksAndWitness(t *testing.T) {
 	defer witness.Kill()
 	addr, err := startWitness(ctx, &witness, binary, filepath.Join(dir, witnessDir), filepath.Join(dir, "witness.log"))
 	must(t, err)
+	reportAsStandby(ctx, t, addr, filepath.Join(dir, witnessDir, "witness.json"))
 	must(t, readdress(ctx, s, noWitness, addr))
 	expectWritable(t, s, failedTable, switchedTable)
 	must(t, eventually(ctx, s, "cluster", "upgrade", "finalize", "--yes"))
@@ -102,6 +104,27 @@ func TestStoredLinksAndWitness(t *testing.T) {
 		return err
 	}))
 	continueRowFeeds(ctx, t, s, want.Rows)
+}
+
+// reportAsStandby tells the witness that the lost site has not taken over, without which a witness that has
+// just started grants no lease (writelease.W6). The reports enrol nobody, so the ledger must say the rest.
+func reportAsStandby(ctx context.Context, t *testing.T, addr, ledgerFile string) {
+	t.Helper()
+	var ledger writelease.Ledger
+	must(t, json.Unmarshal(readFile(t, ledgerFile), &ledger))
+	enrolment := ledger.Links[fmt.Sprintf("%s/%d/%s/%d/%s", lostName, lostID, survivorName, survivorID, switchedTable)].Ends[0].Enrolment
+	witness := &admin.HTTP{Members: []string{addr}, Timeout: testenv.Patience}
+	answer, err := witness.Witness(ctx, nil)
+	must(t, err)
+	q := &admin.WitnessQuery{Witness: answer.ID, From: admin.WitnessCluster{Name: lostName, ID: lostID}, Links: []admin.WitnessReport{{
+		Link: switchedTable, Peer: admin.WitnessCluster{Name: survivorName, ID: survivorID},
+		Enrolment: enrolment, LeaseMS: 10_000, LongestMS: 10_000,
+	}}}
+	for range 2 { // the second has a stamp of this start
+		answer, err = witness.Witness(ctx, q)
+		must(t, err)
+		q.Links[0].Stamp = answer.Links[0].Stamp
+	}
 }
 
 // expectWritable waits until exactly these of the survivor's tables accept writes. It changes no row.

@@ -19,10 +19,11 @@ var (
 // IsCounterOrLock reports whether a row is unsafe to replace by an older version of itself.
 func IsCounterOrLock(row client.Row) bool {
 	_, counter := parseCounterRow(row)
-	return counter || isLock(row)
+	return counter || IsLock(row)
 }
 
-func isLock(row client.Row) bool {
+// IsLock reports whether a row is that of a lock.
+func IsLock(row client.Row) bool {
 	return len(row.HashKey) > 0 && string(row.SortKey) == "lock" && lockValue.Match(row.Value)
 }
 

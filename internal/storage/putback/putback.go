@@ -43,12 +43,12 @@ func (w *Writer) Put(ctx context.Context, row client.Row, ttl time.Duration) (bo
 		return false, w.counters.add(part)
 	}
 	overwrite := w.Overwrite
-	if overwrite && isLock(row) {
+	if overwrite && IsLock(row) {
 		current, err := w.Table.Get(ctx, row.HashKey, row.SortKey)
 		if err != nil && !errors.Is(err, client.ErrNotFound) {
 			return false, err
 		}
-		if isLock(client.Row{HashKey: row.HashKey, SortKey: row.SortKey, Value: current}) {
+		if IsLock(client.Row{HashKey: row.HashKey, SortKey: row.SortKey, Value: current}) {
 			w.locks.Store(true)
 			return false, nil
 		}

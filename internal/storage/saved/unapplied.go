@@ -11,9 +11,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/storage/putback"
 )
 
 // The files under unapplied/ have the writes and deletes that a failover has left in Kafka. They are a
@@ -138,7 +140,8 @@ func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report 
 func (r *Restore) replace(ctx context.Context, to Replacer, row *Row, old mutation.Value, report *Report) error {
 	existed := old.Timetag != 0 && old.Live(keys.ExpiryNow(time.Now()))
 	written, err := to.Replace(ctx, row, func(current []byte) bool {
-		return r.Overwrite && r.Elsewhere || !existed && current == nil || existed && current != nil && bytes.Equal(current, old.Data)
+		lock := putback.IsLock(client.Row{HashKey: row.HashKey, SortKey: row.SortKey, Value: current}) // putback.B2
+		return r.Overwrite && r.Elsewhere && !lock || !existed && current == nil || existed && current != nil && bytes.Equal(current, old.Data)
 	})
 	switch {
 	case err != nil:
