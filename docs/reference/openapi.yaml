@@ -49,7 +49,7 @@ paths:
       - cluster
   /api/v1/cluster/accept-clock:
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/cluster/accept-clock` makes the same checks, and changes nothing."
       operationId: post_cluster_accept_clock
       requestBody:
         content:
@@ -365,7 +365,7 @@ paths:
       - cluster
   /api/v1/cluster/upgrade/finalize:
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/cluster/upgrade/finalize` makes the same checks, and changes nothing."
       operationId: post_cluster_upgrade_finalize
       requestBody:
         content:
@@ -475,7 +475,7 @@ paths:
       - feeds
   /api/v1/feeds/{feed}:
     delete:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `DELETE /api/v1/dry-run/feeds/{feed}` makes the same checks, and changes nothing."
       operationId: delete_feeds_feed
       parameters:
       - description: Name of the change feed
@@ -544,7 +544,7 @@ paths:
       - feeds
   /api/v1/feeds/{feed}/pause:
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/feeds/{feed}/pause` makes the same checks, and changes nothing."
       operationId: post_feeds_feed_pause
       parameters:
       - description: Name of the change feed
@@ -592,7 +592,7 @@ paths:
       - feeds
   /api/v1/feeds/{feed}/resume:
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/feeds/{feed}/resume` makes the same checks, and changes nothing."
       operationId: post_feeds_feed_resume
       parameters:
       - description: Name of the change feed
@@ -629,7 +629,7 @@ paths:
       - feeds
   /api/v1/feeds/{feed}/resync:
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/feeds/{feed}/resync` makes the same checks, and changes nothing."
       operationId: post_feeds_feed_resync
       parameters:
       - description: Name of the change feed
@@ -796,7 +796,7 @@ paths:
       tags:
       - jobs
     post:
-      description: "Role on a secured cluster: the roles that the job's kind and tables need."
+      description: "Role on a secured cluster: the roles that the job's kind and tables need. `POST /api/v1/dry-run/jobs` makes the same checks, and changes nothing."
       operationId: post_jobs
       requestBody:
         content:
@@ -895,7 +895,7 @@ paths:
       - jobs
   /api/v1/jobs/{job}/cancel:
     post:
-      description: "Role on a secured cluster: the roles that starting the job needs."
+      description: "Role on a secured cluster: the roles that starting the job needs. `POST /api/v1/dry-run/jobs/{job}/cancel` makes the same checks, and changes nothing."
       operationId: post_jobs_job_cancel
       parameters:
       - description: Job id
@@ -1008,7 +1008,7 @@ paths:
       tags:
       - links
     put:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `PUT /api/v1/dry-run/links` makes the same checks, and changes nothing."
       operationId: put_links
       requestBody:
         content:
@@ -1073,7 +1073,7 @@ paths:
       - links
   /api/v1/links/{link}:
     delete:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `DELETE /api/v1/dry-run/links/{link}` makes the same checks, and changes nothing."
       operationId: delete_links_link
       parameters:
       - description: Link name
@@ -1142,7 +1142,7 @@ paths:
       - links
   /api/v1/links/{link}/accept-clock:
     post:
-      description: "Role on a secured cluster: link-peer of the link's cluster."
+      description: "Role on a secured cluster: link-peer of the link's cluster. `POST /api/v1/dry-run/links/{link}/accept-clock` makes the same checks, and changes nothing."
       operationId: post_links_link_accept_clock
       parameters:
       - description: Link name
@@ -1301,7 +1301,7 @@ paths:
       - links
   /api/v1/links/{link}/pause:
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/links/{link}/pause` makes the same checks, and changes nothing."
       operationId: post_links_link_pause
       parameters:
       - description: Link name
@@ -1396,7 +1396,7 @@ paths:
       - links
   /api/v1/links/{link}/resolve:
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/links/{link}/resolve` makes the same checks, and changes nothing."
       operationId: post_links_link_resolve
       parameters:
       - description: Link name
@@ -1449,7 +1449,7 @@ paths:
       - links
   /api/v1/links/{link}/resume:
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/links/{link}/resume` makes the same checks, and changes nothing."
       operationId: post_links_link_resume
       parameters:
       - description: Link name
@@ -1486,7 +1486,7 @@ paths:
       - links
   /api/v1/links/{link}/seed:
     post:
-      description: "Role on a secured cluster: link-peer of the link's cluster."
+      description: "Role on a secured cluster: link-peer of the link's cluster. `POST /api/v1/dry-run/links/{link}/seed` makes the same checks, and changes nothing."
       operationId: post_links_link_seed
       parameters:
       - description: Link name
@@ -1681,7 +1681,7 @@ paths:
       - nodes
   /api/v1/nodes/{node}:
     delete:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `DELETE /api/v1/dry-run/nodes/{node}` makes the same checks, and changes nothing."
       operationId: delete_nodes_node
       parameters:
       - description: Node id
@@ -1723,7 +1723,7 @@ paths:
       - nodes
   /api/v1/nodes/{node}/draining:
     put:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `PUT /api/v1/dry-run/nodes/{node}/draining` makes the same checks, and changes nothing."
       operationId: put_nodes_node_draining
       parameters:
       - description: Node id
@@ -1891,7 +1891,7 @@ paths:
       - remotes
   /api/v1/remotes/{remote}:
     delete:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `DELETE /api/v1/dry-run/remotes/{remote}` makes the same checks, and changes nothing."
       operationId: delete_remotes_remote
       parameters:
       - description: Name of the remote cluster
@@ -2026,7 +2026,7 @@ paths:
       - schedules
   /api/v1/schedules/{schedule}:
     delete:
-      description: "Role on a secured cluster: backup on all tables."
+      description: "Role on a secured cluster: backup on all tables. `DELETE /api/v1/dry-run/schedules/{schedule}` makes the same checks, and changes nothing."
       operationId: delete_schedules_schedule
       parameters:
       - description: Schedule name
@@ -2062,7 +2062,7 @@ paths:
       tags:
       - schedules
     put:
-      description: "Role on a secured cluster: backup on all tables, and the roles that the job needs."
+      description: "Role on a secured cluster: backup on all tables, and the roles that the job needs. `PUT /api/v1/dry-run/schedules/{schedule}` makes the same checks, and changes nothing."
       operationId: put_schedules_schedule
       parameters:
       - description: Schedule name
@@ -2135,7 +2135,7 @@ paths:
       - schedules
   /api/v1/schedules/{schedule}/paused:
     put:
-      description: "Role on a secured cluster: backup on all tables."
+      description: "Role on a secured cluster: backup on all tables. `PUT /api/v1/dry-run/schedules/{schedule}/paused` makes the same checks, and changes nothing."
       operationId: put_schedules_schedule_paused
       parameters:
       - description: Schedule name
@@ -2202,7 +2202,7 @@ paths:
       tags:
       - security
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/security/policy` makes the same checks, and changes nothing."
       operationId: post_security_policy
       requestBody:
         content:
@@ -2343,7 +2343,7 @@ paths:
       tags:
       - tables
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/tables` makes the same checks, and changes nothing."
       operationId: post_tables
       requestBody:
         content:
@@ -2398,7 +2398,7 @@ paths:
       - tables
   /api/v1/tables/recall:
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/tables/recall` makes the same checks, and changes nothing."
       operationId: post_tables_recall
       requestBody:
         content:
@@ -2441,7 +2441,7 @@ paths:
       - tables
   /api/v1/tables/{table}:
     delete:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `DELETE /api/v1/dry-run/tables/{table}` makes the same checks, and changes nothing."
       operationId: delete_tables_table
       parameters:
       - description: Table name
@@ -2515,7 +2515,7 @@ paths:
       - tables
   /api/v1/tables/{table}/envs:
     post:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/tables/{table}/envs` makes the same checks, and changes nothing."
       operationId: post_tables_table_envs
       parameters:
       - description: Table name
@@ -2567,7 +2567,7 @@ paths:
       - tables
   /api/v1/tables/{table}/linked:
     delete:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `DELETE /api/v1/dry-run/tables/{table}/linked` makes the same checks, and changes nothing."
       operationId: delete_tables_table_linked
       parameters:
       - description: Table name
@@ -2604,7 +2604,7 @@ paths:
       - tables
   /api/v1/tables/{table}/name:
     put:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `PUT /api/v1/dry-run/tables/{table}/name` makes the same checks, and changes nothing."
       operationId: put_tables_table_name
       parameters:
       - description: Table name
@@ -2650,7 +2650,7 @@ paths:
       - tables
   /api/v1/tables/{table}/replicas:
     put:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `PUT /api/v1/dry-run/tables/{table}/replicas` makes the same checks, and changes nothing."
       operationId: put_tables_table_replicas
       parameters:
       - description: Table name
@@ -2735,7 +2735,7 @@ paths:
       - tables
   /api/v1/tables/{table}/streams:
     delete:
-      description: "Role on a secured cluster: backup on the table for a log archive, otherwise admin."
+      description: "Role on a secured cluster: backup on the table for a log archive, otherwise admin. `DELETE /api/v1/dry-run/tables/{table}/streams` makes the same checks, and changes nothing."
       operationId: delete_tables_table_streams
       parameters:
       - description: Table name
@@ -2776,7 +2776,7 @@ paths:
       tags:
       - tables
     put:
-      description: "Role on a secured cluster: backup on the table for a log archive, otherwise admin."
+      description: "Role on a secured cluster: backup on the table for a log archive, otherwise admin. `PUT /api/v1/dry-run/tables/{table}/streams` makes the same checks, and changes nothing."
       operationId: put_tables_table_streams
       parameters:
       - description: Table name
@@ -2843,7 +2843,7 @@ paths:
       - tables
   /api/v1/tables/{table}/swap:
     put:
-      description: "Role on a secured cluster: admin."
+      description: "Role on a secured cluster: admin. `PUT /api/v1/dry-run/tables/{table}/swap` makes the same checks, and changes nothing."
       operationId: put_tables_table_swap
       parameters:
       - description: Table name
