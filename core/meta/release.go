@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -85,10 +86,12 @@ func (s caller) editLinks(ctx context.Context, q *linksBody) ([]admin.LinkChange
 		if len(unheard) == 0 || s.opts.AskPeer == nil || wake.Pause(asking, pause) != nil {
 			return changes, out
 		}
-		for _, p := range s.peers() {
-			if slices.ContainsFunc(p.links, func(name string) bool { return slices.Contains(unheard, name) }) {
-				s.askPeer(asking, p)
+		var requests sync.WaitGroup
+		for _, p := range s.peers() { // all at first, because the links of third clusters count too
+			if pause == 0 || slices.ContainsFunc(p.links, func(name string) bool { return slices.Contains(unheard, name) }) {
+				requests.Go(func() { s.askPeer(asking, p) })
 			}
 		}
+		requests.Wait()
 	}
 }

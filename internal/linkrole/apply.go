@@ -100,11 +100,25 @@ func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 		if k != nil && k.strict() && before.blocks(old) && !t.blocks(k) && !slices.Contains(e.Applied, k.Name) {
 			risk, unheard = "with a one-way link in each direction, this cluster would write beside "+k.Remote, false
 		}
+		if risk == "" && k == nil && !before.Writer() && !old.Fences() {
+			risk = t.riskOfOpening(old)
+		}
 		if risk != "" {
 			refusals = append(refusals, &RiskError{Link: old.Name, Risk: risk, Unheard: unheard})
 		}
 	}
 	return refusals
+}
+
+// riskOfOpening judges a standby that loses its link with a cluster. The two tables are independent only if no
+// third cluster still connects them.
+func (t *Table) riskOfOpening(removed *Link) string {
+	o := t.find(func(o *Link) bool { return t.partners(o, removed) })
+	if o == nil || !t.Writer() || t.with(t.RemoteID(removed.Remote)) != nil {
+		return ""
+	}
+	return fmt.Sprintf("this cluster would accept writes beside %s, and both are linked with %s; first remove that cluster's link with %[1]s, "+
+		"or run pegasus link rm %[3]s here", removed.Remote, o.Remote, o.Name)
 }
 
 // riskOfEdit judges the change of a strict link to k, which is nil if the link is removed.

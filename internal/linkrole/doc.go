@@ -26,7 +26,8 @@
 // decides in place of that rule. Of several targets that are not linked with each other, only one may.
 //
 // (linkrole.R3) The holder of a token drops a strict fence only after its peer has stopped relying on
-// the fence, and the peer removes the link only after that. Applying a file never moves such a token.
+// the fence, and the peer removes the link only after that, and not if that would leave two writers
+// which a third cluster connects. Applying a file never moves such a token.
 //
 // (linkrole.R4) A standby that hears of a third cluster's failover stops applying the lost cluster,
 // and resyncs with the new writer. It resyncs from the lost cluster after the failback, also if it has

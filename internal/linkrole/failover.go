@@ -36,7 +36,7 @@ func (t *Table) risk(k *Link) string {
 	case !k.strict() || k.Fences() || k.Inbound == nil:
 		return ""
 	case k.Serving():
-		return "cluster " + k.Remote + " is the standby of this link, and may have been told to take over"
+		return "cluster " + k.Remote + " may take over without this one, and cannot be asked whether it has"
 	case k.Doubt == unfenced:
 		return "cluster " + k.Remote + " is not known to have the same fence, so it may write without a lease from here"
 	case k.Witness != nil && !k.termsDiffer(): // it confirms the fence of only one of the two

@@ -145,5 +145,10 @@ func (t *Table) independent(o, k *Link) bool {
 	case o.Peer == nil:
 		return !o.strict()
 	}
-	return !slices.ContainsFunc(o.Peer.Partners, func(c admin.ClusterRef) bool { return c.ID == t.RemoteID(k.Remote) })
+	return !t.partners(o, k)
+}
+
+// partners reports whether the cluster of o has named that of k among its admin.PeerFacts.Partners.
+func (t *Table) partners(o, k *Link) bool {
+	return o.Peer != nil && slices.ContainsFunc(o.Peer.Partners, func(c admin.ClusterRef) bool { return c.ID == t.RemoteID(k.Remote) })
 }

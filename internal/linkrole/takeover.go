@@ -111,8 +111,8 @@ func (x Takeover) obstacle(n admin.Need, peer Peer) error {
 	case peer.Missing:
 		return fmt.Errorf("cluster %s lacks link %s: apply the links file there, or run pegasus link rm %[2]s at %s", n.Remote, n.Link, x.Here)
 	case peer.Role == "" && (lost || len(x.Lost) == 0 || n.Kind == admin.NeedTargetLease):
-		return fmt.Errorf("%s cannot accept writes without cluster %s, which does not answer. If that is lost, run pegasus link rm %s at %[1]s",
-			x.Here, n.Remote, n.Link)
+		return fmt.Errorf("%s cannot accept writes without cluster %s, which does not answer. If that is lost, run pegasus link rm %s at %[1]s, "+
+			"and add %[4]s if its fence is strict", x.Here, n.Remote, n.Link, OverrideFlag)
 	case peer.Role == "":
 		return fmt.Errorf("cluster %s could take over too, and does not answer. If it is lost as well, run %s", n.Remote, both)
 	case n.Kind == admin.NeedFailback || peer.FailedOver:

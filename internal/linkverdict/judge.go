@@ -151,7 +151,7 @@ func (d *Direction) ToStandby() bool {
 	if d.Outbound() {
 		return d.Near.Writable() || d.Near.Inbound == nil
 	}
-	return !d.Near.Writable() || d.Source.Known && d.Source.Writable() && !d.Near.Fences()
+	return !d.Near.Writable() || d.Near.Stream == nil && d.Near.Out == nil || d.Source.Known && d.Source.Writable() && !d.Near.Fences()
 }
 
 // Writer names the cluster from which the target would take over: the source, unless a third one writes.

@@ -37,6 +37,7 @@ func (d *Direction) nameInFile(end *End) string {
 func (d *Direction) judgeLease(t *table) {
 	for end, other := range d.ends {
 		if !WritesRefused(end.Link) {
+			d.judgeOtherLeases(t, end)
 			continue
 		}
 		f := Finding{Code: LeaseLapsed, Severity: Critical, TakeOver: Partly, Stage: StageWrite, Since: end.Role.Until}
@@ -52,6 +53,19 @@ func (d *Direction) judgeLease(t *table) {
 			f.What, f.Fix = f.What+"; both clusters are set to accept writes", d.chooseWriter(other)
 		}
 		d.add(f)
+	}
+}
+
+// judgeOtherLeases reports a writer that lacks the lease of another link of the table.
+func (d *Direction) judgeOtherLeases(t *table, end *End) {
+	for _, k := range t.at(end.Cluster).links {
+		if WritesRefused(*k) {
+			d.add(Finding{
+				Code: LeaseLapsed, Severity: Critical, TakeOver: Partly, Stage: StageWrite, Since: k.Role.Until,
+				What: fmt.Sprintf("CLIENT WRITES ARE REJECTED at %s: link %s has a strict fence, and no write lease from cluster %s", end.Cluster, k.Name, k.Remote),
+				Fix:  strings.TrimSpace("pegasus link why " + k.Name + " " + end.flag()),
+			})
+		}
 	}
 }
 
@@ -145,6 +159,16 @@ func (e *End) awaitsFailback() bool {
 	return e.AwaitsFailback || e.SiteRole() == admin.RoleAwaitsFailback
 }
 
+// owedFailback returns another link of the table on which the end awaits a failback, or the zero value.
+func (e *End) owedFailback() admin.Need {
+	for _, n := range e.Roles().Needs {
+		if n.Kind == admin.NeedFailback {
+			return n
+		}
+	}
+	return admin.Need{}
+}
+
 // failedOver reports whether a failover has stopped the link, until a failback.
 func (d *Direction) failedOver() bool {
 	return d.Source.RemoteLost() || d.Target.RemoteLost() || d.Source.awaitsFailback() || d.Target.awaitsFailback()
@@ -203,9 +227,12 @@ func (d *Direction) judgeFailedOver() {
 				f.Fix += "\nIf " + end.Cluster + " is lost for good, with its writes: " + strings.TrimSpace("pegasus link rm {link} "+other.flag())
 			}
 		case f.What == "" && (end.RemoteLost() || other.awaitsFailback()):
-			by := cmp.Or(end.Roles().Follows, other.Roles().Writer, "a third cluster")
+			owed := other.owedFailback()
+			by := cmp.Or(owed.Remote, end.Roles().Follows, other.Roles().Writer, "a third cluster")
 			f.What = fmt.Sprintf("the table has failed over: %s has taken over from %s", by, other.Cluster)
-			f.Fix = "this link resumes after the failback between those two clusters"
+			if f.Fix = "this link resumes after the failback between those two clusters"; owed.Link != "" {
+				f.Fix += ": " + strings.TrimSpace("pegasus link failback "+owed.Link+" "+other.flag())
+			}
 		}
 	}
 	d.add(f)

@@ -40,7 +40,8 @@ func missingNames(t *testing.T, dir string, tree fs.FS, help helpFunc) []string 
 		if field, ok := strings.CutPrefix(name, "json-field pegasus "); ok && slices.Contains(diagnosisFields, field) {
 			name = "json-field admin " + field
 		}
-		return slices.Contains(current, name) || slices.Contains(current, moved.Replace(name))
+		stored := strings.Replace(name, "json-field meta ", "json-field linkrole ", 1) // the state of a link
+		return slices.Contains(current, name) || slices.Contains(current, moved.Replace(name)) || slices.Contains(current, stored)
 	})
 }
 

@@ -40,7 +40,7 @@ func TestThreeStandbysHaveOneWriter(t *testing.T) {
 	}
 
 	// East sent its clients to north, and must now send them on to west.
-	p.await("north", "site switch --peer west --to west", 0)
+	p.await("north", "site switch --to west", 0)
 	p.await("east", "kv set t0 moved s on", 0)
 	p.want("west", "kv get t0 moved s", 0, "on")
 	p.await("east", "link verify t0", 0, "equal")

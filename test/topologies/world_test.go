@@ -54,10 +54,10 @@ type world struct {
 	nodesEnd [4]time.Time
 	lost     uint8 // a cluster that is gone for good
 	// unfenced has a bit for each pair of clusters, by the sum of their ids, that has failed over without a
-	// strict fence. edited is set once a link was removed or weakened.
-	unfenced uint8
-	edited   bool
-	job      *command // interrupted
+	// strict fence. edited is set once a link was removed or applied, and applied only for the latter.
+	unfenced        uint8
+	edited, applied bool
+	job             *command // interrupted
 
 	parent *world
 	step   fmt.Stringer // that led here
@@ -167,7 +167,7 @@ func (w *world) edit(c cut, override bool, remove []string, apply ...entry) erro
 			}
 		}
 	}
-	w.edited = w.edited || err == nil
+	w.edited, w.applied = w.edited || err == nil, w.applied || err == nil && len(apply) > 0
 	w.checkWriters()
 	return err
 }
@@ -212,7 +212,14 @@ func (w *world) exclusive(a, b uint8) bool {
 			return true
 		}
 	}
-	return !w.shared && !w.edited && w.unfenced == 0
+	return !w.shared && w.unfenced == 0 && (!w.edited || !w.applied && w.feeds(a, 6-a-b) && w.feeds(b, 6-a-b))
+}
+
+// feeds reports whether both ends have a link by which a cluster's rows reach another.
+func (w *world) feeds(from, to uint8) bool {
+	return slices.ContainsFunc(w.plane(from).Links, func(k *linkrole.Link) bool {
+		return k.Stream != nil && k.Remote == linkplane.Name(to) && w.plane(to).Named(k.Name) != nil
+	})
 }
 
 // key is equal for states that differ only in texts, sync numbers and exact times. With volatile it also has
@@ -227,7 +234,7 @@ func (w *world) key(volatile bool) string {
 	slices.Sort(numbers)
 	numbers = slices.Compact(numbers)
 	rank := func(n int64) byte { i, _ := slices.BinarySearch(numbers, n); return byte(i) }
-	b := []byte{w.lost, w.unfenced, bits(w.edited)}
+	b := []byte{w.lost, w.unfenced, bits(w.edited, w.applied)}
 	for _, p := range w.planes {
 		t := p.Table()
 		for _, k := range p.Links {

@@ -68,6 +68,8 @@ func (s *selection) links(ctx context.Context, c app.Cluster) (admin.Remote, []a
 	switch peers := names(list, remote); {
 	case len(all) == 0:
 		return admin.Remote{}, nil, app.Preconditionf("this cluster has no links: see pegasus link apply")
+	case strings.Contains(s.peer, ","):
+		return admin.Remote{}, nil, app.Usagef("--peer %s: only a failover takes several clusters; run this command for each in turn", s.peer)
 	case len(list) == 0:
 		return admin.Remote{}, nil, app.Preconditionf("no link matches --peer and --group: the other clusters are %v, and the groups %v",
 			names(all, remote), names(all, func(k admin.Link) string { return k.Group }))
@@ -105,6 +107,8 @@ func siteCommand(a *app.App, cmd *cobra.Command, action, whose string, body func
 			peers := []string{selected.peer}
 			if action == handover.KindFailover {
 				peers = slices.Compact(slices.Sorted(strings.SplitSeq(selected.peer, ",")))
+			} else if remotes, _ := h.c.Remotes(ctx); selected.peer == "" && slices.ContainsFunc(remotes, func(r admin.Remote) bool { return r.Name == j.To }) {
+				peers[0] = j.To // an error shows when the links are read
 			}
 			for i, name := range peers {
 				peer, links, err := (&selection{name, selected.group}).links(ctx, h.c)

@@ -222,6 +222,16 @@ func TestVerdictsOnSetUps(t *testing.T) {
 			a.TableRole.PeerThirdSite = true
 			x.link("cb", "users", writer, standby)
 		}, "0 0 no healthy protected not-fed-by-writer"},
+		"a one-way link that has failed over": {writer, admin.RoleAwaitsFailback, func(_ topology, a, b *admin.Link) {
+			a.Stream, a.Out, b.Inbound, b.In = nil, nil, nil, nil
+		}, "0 10 no warns unprotected failed-over"},
+		"no write lease from a third site": {writer, standby, func(x topology, a, b *admin.Link) {
+			mesh(x, a, b, standby)
+			x.Sites["a"].LinkList[1].Role = &admin.Role{Serving: true}
+		}, "10 10 partly unhealthy at-risk lease-lapsed"},
+		"a third site would refuse the failover": {writer, standby, func(_ topology, _, b *admin.Link) {
+			b.TableRole.Obstacle = "c does not answer"
+		}, "0 0 partly healthy protected failover-blocked"},
 		"an older release": {writer, standby, func(_ topology, a, b *admin.Link) { a.TableRole, b.TableRole = nil, nil }, green},
 		"an older standby with a third site": {writer, standby, func(x topology, a, b *admin.Link) {
 			a.TableRole.Peer, b.TableRole = "", nil
