@@ -39,7 +39,7 @@ func (ws *witnesses) judge(k *link, in *admin.LinkSide) *admin.Automatic {
 		return a
 	}
 	recovery, obstacle := ws.recoveryPoint(k, in)
-	if a.Why = cmp.Or(terms.Disagreement(), a.Unconfirmable, obstacle, ws.lead.leases.rolesOf(k.TableID).Obstacle(k)); a.Why == "" {
+	if a.Why = cmp.Or(terms.Disagreement(), a.Unconfirmable, obstacle, ws.lead.rolesOf(k.TableID).Obstacle(k)); a.Why == "" {
 		var loss time.Duration
 		loss, a.Why = site.Loss(terms, recovery, now)
 		a.LossMS = loss.Milliseconds()

@@ -77,7 +77,7 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 }
 
 func (l *leading) apiLink(k *link, detail bool) admin.Link {
-	out := l.leases.rolesOf(k.TableID).Describe(k.Name)
+	out := l.rolesOf(k.TableID).Describe(k.Name)
 	if out.Point = l.links.apiPoint(k); out.Role != nil {
 		out.Role.Holds = l.leases.roleUntil(k.Name).After(l.opts.Now())
 	}

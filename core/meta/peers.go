@@ -57,18 +57,10 @@ func (l *leading) peerWord(cluster uint8) admin.PeerWord {
 	}
 	for _, name := range sortedKeys(l.state.links) {
 		if k := l.state.links[name]; l.leases.RemoteID(k.Remote) == cluster {
-			t := l.leases.rolesOf(k.TableID)
-			t.Idle = l.links.idle
-			t.Answer(name).AddTo(&word, name)
+			l.rolesOf(k.TableID).Answer(name).AddTo(&word, name)
 		}
 	}
 	return word
-}
-
-// idle reports whether every applier of a link is reported as paused.
-func (lm *linkMonitor) idle(k *link) bool {
-	in := lm.linkSide(lm.state.tables[k.TableID], metaapi.SideIn, k.Name, 0, false)
-	return len(in.States) == 1 && in.State == metaapi.LinkPaused
 }
 
 func (w *PeerWord) api() *admin.PeerWord {

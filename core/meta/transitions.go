@@ -5,12 +5,29 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // Package linkrole decides the roles of linked tables. This file runs its transitions, and stores their results.
+
+// rolesOf is writeLeases.rolesOf with the nodes' reports, for statuses and for answers to peers.
+func (l *leading) rolesOf(table int32) *linkrole.Table {
+	t := l.leases.rolesOf(table)
+	in := func(link string) *admin.LinkSide {
+		return l.links.linkSide(l.state.tables[table], metaapi.SideIn, link, 0, false)
+	}
+	t.Reached = func(link string) time.Time { return in(link).Reached }
+	t.Idle = func(k *link) bool {
+		side := in(k.Name)
+		return len(side.States) == 1 && side.State == metaapi.LinkPaused
+	}
+	return t
+}
 
 // RemoteID implements linkrole.Cluster.
 func (e *linkEdit) RemoteID(name string) uint8 { return remoteID(e.remotes, name) }

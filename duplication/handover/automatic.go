@@ -40,6 +40,8 @@ func (f *failover) checkAutomatic(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return err
+	case f.earlier != "":
+		return refusef("%s", f.earlier)
 	case r.LacksLoad() || len(loads) > 0 || r.Kafka.Loads > 0:
 		return refusef("a bulk load of %s is not ingested yet", f.source.Name)
 	case slices.ContainsFunc(r.Partitions, func(o Origin) bool { return o.Seeding }) || r.Repeated:

@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,6 +85,7 @@ type failover struct {
 
 	ends     map[int32]int64 // Kafka's end offsets when it began, by source partition
 	left     *KafkaBacklog   // what a complete drain has left there
+	earlier  string          // see missingEarlier
 	caughtUp map[int32]bool  // see drainByReports
 }
 
@@ -140,7 +142,7 @@ var applyingStates = []applier.State{
 // drainable reports whether the job would apply the backlog of a plan, which does not wait for that.
 func (f *failover) drainable(r *FailoverReport) bool {
 	k := &f.target.Link
-	return k.Paused == "" && r.Kafka != nil && r.Kafka.Unknown == "" && f.pending(r.Kafka) && !r.LacksLoad() &&
+	return k.Paused == "" && f.earlier == "" && r.Kafka != nil && r.Kafka.Unknown == "" && f.pending(r.Kafka) && !r.LacksLoad() &&
 		!slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return !slices.Contains(applyingStates, applier.State(r.State)) })
 }
 
@@ -264,6 +266,9 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	if f.planning { // the job looks just before its fence
 		_, r.Others = f.sourceFailover(ctx)
 	}
+	if f.earlier = f.missingEarlier(heads); f.earlier != "" {
+		r.ToCome, r.Others = cmp.Or(r.ToCome, f.earlier), append(r.Others, "WARNING: "+f.earlier+".")
+	}
 	return r, nil
 }
 
@@ -355,8 +360,8 @@ func (f *failover) beforeFence(ctx context.Context) (err error) {
 // overruleSource tells the target of a failover that the source has made, so that a forced failover
 // gets a higher number whatever their clocks say.
 func (f *failover) overruleSource(ctx context.Context) error {
-	var number int64
-	number, f.State.Failover.Others = f.sourceFailover(ctx)
+	number, warnings := f.sourceFailover(ctx)
+	f.State.Failover.Others = append(f.State.Failover.Others, warnings...)
 	if k := &f.target.Link; number <= max(k.GivenUps, k.Yield) {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 // SwitchoverReport describes a switchover, or the plan for one.
@@ -141,6 +142,9 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	r.Behind, r.BackBehind, err = Check(ctx, s.options())
 	if s.source.draining() { // clients are waiting: Run finishes or undoes the earlier switchover
 		return nil
+	}
+	if err := linkrole.CheckSwitchover(&s.source.Link, &s.target.Link); err != nil {
+		return &stopError{err, true}
 	}
 	if err != nil || len(s.target.Link.Roles().Needs) == 0 {
 		return err

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
@@ -191,10 +193,39 @@ func (j *Job) awaitConfirmed(ctx context.Context, standby *Site) {
 	})
 }
 
-// CheckTakeover returns why the table's other links would keep a failover from making this cluster the writer.
-func (j *Job) CheckTakeover(ctx context.Context, link *admin.Link) error {
-	plan := *j
-	plan.Kind = KindFailover
-	_, err := plan.planTakeover(ctx, &Site{Remote: j.Here, Link: *link})
-	return err
+// missingEarlier names a writer before the lost one whose writes the target may lack, unless the job fails
+// over from that cluster too, and reports on it by itself.
+func (f *failover) missingEarlier(heads []export.Header) string {
+	sources := slices.DeleteFunc(slices.Clone(f.target.Link.Roles().Sources), func(s admin.ThirdSource) bool {
+		return f.target.Link.Writable() || f.group != nil && slices.Contains(f.group.Site.Links, s.Link)
+	})
+	return linkrole.Missing(sources, func(s admin.ThirdSource) time.Time {
+		oldest := hlc.MaxTimestamp
+		for i := range heads {
+			oldest = min(oldest, heads[i].Vector()[s.RemoteID])
+		}
+		return oldest.Time()
+	})
+}
+
+// CheckTakeover returns why the table's other links would keep a failover from making this cluster the
+// writer. all are the cluster's links.
+func (j *Job) CheckTakeover(ctx context.Context, link *admin.Link, all []admin.Link) error {
+	plan, here := *j, &Site{Remote: j.Here, Link: *link}
+	if plan.Kind = KindFailover; link.TableRole != nil {
+		_, err := plan.planTakeover(ctx, here)
+		return err
+	}
+	for _, k := range all { // an earlier release would promote a second survivor
+		if k.TableID != link.TableID || k.RemoteID == link.RemoteID || link.Holds() {
+			continue
+		}
+		if _, there, err := j.other(here, k.Name).ends(ctx); err == nil {
+			sources, _ := thirdSources(ctx, there.control, &there.Link) // without them, the failover is as in that release
+			if slices.ContainsFunc(sources, func(s admin.ThirdSource) bool { return s.RemoteID == link.RemoteID && s.Fences }) {
+				return &linkrole.OtherWriterError{Writer: k.Remote, Link: k.Name, Here: j.Here.Name}
+			}
+		}
+	}
+	return nil
 }

@@ -49,9 +49,13 @@ type TableRole struct {
 // ThirdSource describes another link of a table to a peer, which may not read that link.
 type ThirdSource struct {
 	Link     string `json:"link"`
+	Remote   string `json:"remote"`
 	RemoteID uint8  `json:"remote_id"`
+	Strict   bool   `json:"strict,omitempty"` // its fence
 	Holds    bool   `json:"holds,omitempty"`  // this cluster has its write token
 	Fences   bool   `json:"fences,omitempty"` // this cluster has failed over from its source
+	// By its own clock, when its source stopped being the writer; absent if it never has, or is lost.
+	WroteUntil time.Time `json:"wrote_until,omitzero"`
 }
 
 // Need is what a cluster lacks on one link to become the writer.
@@ -109,6 +113,8 @@ type PeerFacts struct {
 	Rivals []ClusterRef `json:"rivals,omitempty"`
 	// By cluster id: its latest failovers from third clusters, if they have ended.
 	Lifted map[uint8]int64 `json:"lifted,omitempty"`
+	// When it last handed the writes to a third cluster.
+	WroteUnix int64 `json:"wrote_unix,omitempty"`
 }
 
 // SiteRole returns the role of the link's table. For the answer of an earlier release, that is the role

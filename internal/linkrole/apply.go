@@ -100,7 +100,9 @@ func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 		if k != nil && k.strict() && before.blocks(old) && !t.blocks(k) && !slices.Contains(e.Applied, k.Name) {
 			risk, unheard = "with a one-way link in each direction, this cluster would write beside "+k.Remote, false
 		}
-		if risk == "" && k == nil && !before.Writer() && !old.Fences() {
+		// A writer whose peer has removed the link first gets no lease, and may have been replaced.
+		heard := t.Session(old.Name).heard
+		if risk == "" && k == nil && !old.Fences() && (!before.Writer() || heard.Link == nil && !heard.strict()) {
 			risk = t.riskOfOpening(old)
 		}
 		if risk != "" {
@@ -110,8 +112,8 @@ func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 	return refusals
 }
 
-// riskOfOpening judges a standby that loses its link with a cluster. The two tables are independent only if no
-// third cluster still connects them.
+// riskOfOpening judges the removal of a link that keeps this cluster from writing. The two tables are
+// independent only if no third cluster still connects them.
 func (t *Table) riskOfOpening(removed *Link) string {
 	o := t.find(func(o *Link) bool { return t.partners(o, removed) })
 	if o == nil || !t.Writer() || t.with(t.RemoteID(removed.Remote)) != nil {

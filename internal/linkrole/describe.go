@@ -34,7 +34,7 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 		Role: t.Role(), ThirdSite: t.any(func(o *Link) bool { return o.Remote != k.Remote }),
 		Shared:          t.shared(k) || t.peer(k).Shared,
 		TwoWritersUntil: unix(k.TwoWritersUnix), Risk: t.risk(k), Unconfirmed: k.Doubt != "" && !k.Holds(),
-		Needs: t.needs(k), Unreconciled: t.unreconciled(k),
+		Needs: t.needs(k), Sources: t.sources(k), Unreconciled: t.unreconciled(k),
 	}
 	if s := t.Session(k.Name); !s.asked.Before(s.changed) { // an answer from before a switchover would show two writers
 		r.Peer, r.PeerThirdSite = t.peer(k).Role, len(t.peer(k).Partners) > 0
@@ -47,15 +47,24 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 	if k.Inbound != nil && !t.Writer() {
 		r.Obstacle = t.Obstacle(k)
 	}
-	for _, o := range t.Links {
-		if o.Remote != k.Remote && o.Inbound != nil {
-			r.Sources = append(r.Sources, admin.ThirdSource{Link: o.Name, RemoteID: t.RemoteID(o.Remote), Holds: o.Holds(), Fences: o.Fences()})
-		}
-	}
 	if k.Follows != nil {
 		r.Follows = k.Follows.By
 	}
 	return r
+}
+
+func (t *Table) sources(k *Link) (list []admin.ThirdSource) {
+	for _, o := range t.Links {
+		if o.Remote == k.Remote || o.Inbound == nil {
+			continue
+		}
+		s := admin.ThirdSource{Link: o.Name, Remote: o.Remote, RemoteID: t.RemoteID(o.Remote), Strict: o.strict(), Holds: o.Holds(), Fences: o.Fences()}
+		if o.Peer != nil && !o.RemoteLost() {
+			s.WroteUntil = unix(o.Peer.WroteUnix)
+		}
+		list = append(list, s)
+	}
+	return list
 }
 
 // shared reports whether this cluster is the target of a one-way link, and is meant to write all the same.

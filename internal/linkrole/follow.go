@@ -30,7 +30,9 @@ func (t *Table) follow(k *Link, w Word) {
 				t.resyncFrom(k.Remote, "failover from cluster "+o.Remote)
 			}
 		case o.Follows != nil && o.Follows.By == k.Remote:
-			t.unfence(t.edit(o.Name, "follow", "no more: cluster "+k.Remote+" applies "+o.Remote+" again"))
+			if names(w.Link.Partners, id) { // else it has removed the link, and no failback will roll the lost cluster back
+				t.unfence(t.edit(o.Name, "follow", "no more: cluster "+k.Remote+" applies "+o.Remote+" again"))
+			}
 		case lifted != 0 && k.Peer != nil && lifted != k.Peer.Lifted[id]:
 			t.resyncFrom(o.Remote, "failback at cluster "+k.Remote)
 		}

@@ -32,6 +32,8 @@ type State struct {
 	Unheld bool `json:"unheld,omitempty"`
 	// Ceded is set if the token went to a claim. The table then serves reads, and does not redirect.
 	Ceded bool `json:"ceded,omitempty"`
+	// WroteUnix is after the last write that this cluster accepted before it handed over by this link.
+	WroteUnix int64 `json:"wrote_unix,omitempty"`
 	// Waived lets a cluster that has taken over by another link write without this link's token.
 	Waived bool `json:"waived,omitempty"`
 	// Doubt is why a strict fence may not stop the other cluster (R2).

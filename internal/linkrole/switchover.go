@@ -77,6 +77,9 @@ func (t *Table) setTurn(name string, turn metaapi.Turn, run, why string) *Link {
 	if k.Holds() {
 		k.doubt()
 	}
+	if turn == metaapi.TurnLeft {
+		k.WroteUnix = t.Now.Unix() + 1
+	}
 	k.Unheld = turn == metaapi.TurnLeaving && (k.Unheld || !k.Holds() && !k.Draining())
 	k.Turn, k.TurnRun, k.TurnUnix, k.TurnWhy, k.Ceded, k.Waived = turn, run, t.Now.Unix(), why, false, false
 	t.Session(name).changed = t.Now
@@ -150,5 +153,9 @@ func (t *Table) independent(o, k *Link) bool {
 
 // partners reports whether the cluster of o has named that of k among its admin.PeerFacts.Partners.
 func (t *Table) partners(o, k *Link) bool {
-	return o.Peer != nil && slices.ContainsFunc(o.Peer.Partners, func(c admin.ClusterRef) bool { return c.ID == t.RemoteID(k.Remote) })
+	return o.Peer != nil && names(o.Peer.Partners, t.RemoteID(k.Remote))
+}
+
+func names(list []admin.ClusterRef, id uint8) bool {
+	return slices.ContainsFunc(list, func(c admin.ClusterRef) bool { return c.ID == id })
 }

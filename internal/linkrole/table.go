@@ -49,6 +49,8 @@ type Table struct {
 	CanFollow bool
 	// Idle reports whether all nodes are known to apply nothing of a link. Only Answer calls it.
 	Idle func(*Link) bool
+	// Reached returns the time of a link's source up to which all its writes are here. Only Obstacle calls it.
+	Reached func(link string) time.Time
 	// Changes describes the transitions so far.
 	Changes []admin.LinkChange
 }

@@ -1,9 +1,11 @@
 package linkrole
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -63,7 +65,7 @@ func PeerOf(k *admin.Link) Peer {
 type OtherWriterError struct{ Writer, Link, Here string }
 
 func (e *OtherWriterError) Error() string {
-	return fmt.Sprintf("cluster %s accepts the table's writes. To move them, run pegasus link switch %s --to %s", e.Writer, e.Link, e.Here)
+	return fmt.Sprintf("cluster %s is the table's writer. To move the writes, run pegasus link switch %s --to %s", e.Writer, e.Link, e.Here)
 }
 
 // Takeover is a cluster's attempt to become the writer of a table, by a switchover or a failover.
@@ -144,5 +146,30 @@ func (t *Table) Obstacle(k *Link) string {
 	if err != nil {
 		return err.Error()
 	}
-	return t.risk(k)
+	return cmp.Or(t.risk(k), Missing(t.sources(k), func(s admin.ThirdSource) time.Time { return t.Reached(s.Link) }))
+}
+
+// Missing names a former writer whose last writes have not all arrived, or returns "". Its successor does not
+// forward them. reached returns the time of a source up to which its writes are here.
+func Missing(sources []admin.ThirdSource, reached func(admin.ThirdSource) time.Time) string {
+	for _, s := range sources {
+		if !s.WroteUntil.IsZero() && reached(s).Before(s.WroteUntil) {
+			return fmt.Sprintf("cluster %s was the writer until %s, and its writes up to then may not all have arrived: see pegasus link why %s",
+				s.Remote, s.WroteUntil.Format(time.RFC3339), s.Link)
+		}
+	}
+	return ""
+}
+
+// CheckSwitchover refuses to hand a token to a cluster that has no link with a third one which may write. That
+// is left of a mesh when one of its links is removed. source and target are the ends of the link.
+func CheckSwitchover(source, target *admin.Link) error {
+	for _, s := range source.Roles().Sources {
+		linked := slices.ContainsFunc(target.Roles().Sources, func(o admin.ThirdSource) bool { return o.RemoteID == s.RemoteID })
+		if !linked && target.TableRole != nil && !s.Fences && (s.Strict || !s.Holds && !source.Writable()) {
+			return fmt.Errorf("cluster %s has no link from %s, so both could accept writes. Add one with pegasus link apply -f FILE --all, "+
+				"or run pegasus link rm %s at %s", source.Remote, s.Remote, s.Link, target.Remote)
+		}
+	}
+	return nil
 }

@@ -64,7 +64,7 @@ func (t *Table) Answer(name string) Word {
 	if k.Fences() {
 		w.Fence = &admin.GivenUp{Number: k.GivenUps, Why: k.GivenUp}
 	}
-	if s.Leases.Grant(t.terms(k), t.Now) {
+	if k.Follows == nil && s.Leases.Grant(t.terms(k), t.Now) {
 		w.Lease, w.Serving = millis(k.RoleMS), k.Serving()
 	}
 	for _, o := range t.Links {
@@ -84,6 +84,7 @@ func (t *Table) describeThird(w *admin.LinkWord, k, o *Link) {
 		}
 		(*m)[third.ID] = number
 	}
+	w.WroteUnix = max(w.WroteUnix, o.WroteUnix)
 	if o.Inbound != nil || o.strict() || k.strict() {
 		w.Partners = append(w.Partners, third)
 	}
@@ -150,7 +151,7 @@ type unchanged struct{ Cluster }
 func (c unchanged) Session(link string) *Session { return new(*c.Cluster.Session(link)) }
 
 func sameFacts(a, b *admin.PeerFacts) bool {
-	return slices.Equal(a.Partners, b.Partners) && slices.Equal(a.Rivals, b.Rivals) && maps.Equal(a.Lifted, b.Lifted)
+	return slices.Equal(a.Partners, b.Partners) && slices.Equal(a.Rivals, b.Rivals) && maps.Equal(a.Lifted, b.Lifted) && a.WroteUnix == b.WroteUnix
 }
 
 // Heard records an answer and its write lease.

@@ -232,6 +232,8 @@ func (d *Direction) judgeFailedOver() {
 			f.What = fmt.Sprintf("the table has failed over: %s has taken over from %s", by, other.Cluster)
 			if f.Fix = "this link resumes after the failback between those two clusters"; owed.Link != "" {
 				f.Fix += ": " + strings.TrimSpace("pegasus link failback "+owed.Link+" "+other.flag())
+			} else if end.RemoteLost() {
+				f.Fix += ". If their link was removed, remove this one too: " + strings.TrimSpace("pegasus link rm {link} "+end.flag())
 			}
 		}
 	}

@@ -26,7 +26,7 @@ func TestThreeStandbysHaveOneWriter(t *testing.T) {
 	p.await("west", "kv get t0 last s", 0, "row")
 	p.node(east).Kill()
 	p.want("north", "site failover --peer east --now --yes", 0, "needs no failover")
-	p.want("west", "site failover --peer east --yes", 0, "nothing", "cluster north accepts")
+	p.want("west", "site failover --peer east --yes", 0, "nothing", "cluster north is the table")
 	p.await("north", "kv get t0 last s", 0, "row")
 	p.want("west", "link rm t0 --yes", 3, "does not answer")
 

@@ -104,12 +104,11 @@ func (w *world) asReleased(e entry, state int) {
 func TestStandbyThatMissedAFailoverResyncs(t *testing.T) {
 	w := newWorld(usual[1])
 	before := w.plane(3).Named("l13").Seed
+	w.lost = 3
 	for _, kind := range []string{handover.KindFailover, handover.KindFailback} {
-		a := &attempt{command: command{at: 2, kind: kind, links: []string{"l12"}, spec: handover.Spec{Force: true}}, cut: isolated(3), w: w}
-		if err := a.run(); err != nil {
-			t.Fatal(err)
-		}
+		w.must(t, cut{at: 2}, kind, "l12", handover.Spec{Force: true})
 	}
+	w.lost = 0
 	w.pass(cut{}, tick)
 	after := w.plane(3).Named("l13").Seed
 	if w.pass(cut{}, lease); after == before || w.plane(3).Named("l13").Seed != after {
@@ -125,6 +124,54 @@ func TestLintRefusesOnlyTheMeshWithoutAWriter(t *testing.T) {
 	}
 	for _, file := range usual {
 		if _, err := file.parse(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
+func (w *world) must(t *testing.T, c cut, kind, link string, spec handover.Spec) {
+	t.Helper()
+	if err := (&attempt{command: command{at: c.at, kind: kind, links: []string{link}, spec: spec}, cut: c, w: w}).run(); err != nil {
+		t.Fatal(err)
+	}
+	w.pass(cut{}, lease)
+}
+
+// Cluster 2 does not forward the writes that 1 has accepted before their switchover.
+func TestFailoverNeedsTheWritesOfEarlierWriters(t *testing.T) {
+	w := newWorld(usual[0])
+	pause := func(by string) { _ = w.plane(3).Run(func(t *linkrole.Table) error { t.Pause("l13", by); return nil }) }
+	pause("an operator")
+	w.must(t, cut{at: 2}, handover.KindSwitchover, "l12", handover.Spec{To: "2"})
+	if obstacle := w.plane(3).Describe("l23").TableRole.Obstacle; !strings.Contains(obstacle, "cluster 1 was the writer") {
+		t.Errorf("the status has the obstacle %q", obstacle)
+	}
+	w.lost = 2
+	err := (&attempt{command: command{at: 3, kind: handover.KindFailover, links: []string{"l23"}}, w: w}).run()
+	if !handover.IsRefused(err) || !strings.Contains(err.Error(), "link why l13") {
+		t.Fatalf("the failover: %v", err)
+	}
+	pause("")
+	w.must(t, cut{at: 3}, handover.KindFailover, "l23", handover.Spec{})
+}
+
+// No failback follows the removal of a link, so the lost cluster keeps writes that the new writer lacks.
+func TestRemovedLinkIsNoFailback(t *testing.T) {
+	for _, file := range usual {
+		w := newWorld(file)
+		w.lost = 1
+		w.must(t, cut{at: 2}, handover.KindFailover, "l12", handover.Spec{})
+		if err := w.edit(cut{at: 2}, false, []string{"l12"}); err != nil {
+			t.Fatal(err)
+		}
+		w.lost = 0
+		if w.pass(cut{}, lease); !w.plane(3).Named("l13").RemoteLost() {
+			t.Errorf("%s: cluster 3 applies the abandoned writes", file)
+		}
+		if err := w.edit(cut{at: 1}, false, []string{"l12"}); err == nil || w.err != nil {
+			t.Errorf("%s: the former writer removes its link: %v, %v", file, err, w.err)
+		}
+		if err := (recovery{}).check(w); err != nil {
 			t.Error(err)
 		}
 	}

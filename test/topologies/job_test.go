@@ -183,7 +183,7 @@ func (n nodes) Heads(context.Context, direct.Table, bool) ([]export.Header, erro
 	h := export.Header{Cluster: n.plane.ID, Table: 1, Partitions: 1, ReadOnly: d.ReadOnly, HLC: now, Closed: now}
 	for _, in := range d.Inbound {
 		source := stream.PartitionOf{Cluster: in.Cluster, Table: 1}
-		received, seed := export.Inbound{Source: source, Closed: now}, stream.Seeding{Source: source, Partitions: 1, Done: true, Number: in.Seed, Yield: in.Yield}
+		received, seed := export.Inbound{Source: source, Closed: now, Partitions: 1}, stream.Seeding{Source: source, Partitions: 1, Done: true, Number: in.Seed, Yield: in.Yield}
 		if in.Paused != "" || n.lagging {
 			received.Closed, seed.Yield = hlc.Of(n.w.now.Add(-time.Minute)), -1
 		}

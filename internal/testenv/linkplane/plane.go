@@ -57,7 +57,15 @@ func (p *Plane) Session(link string) *linkrole.Session {
 
 // Table returns the state machine, to be asked.
 func (p *Plane) Table() *linkrole.Table {
-	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), CanFollow: true, Idle: p.Idle}
+	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), CanFollow: true, Idle: p.Idle, Reached: p.reached}
+}
+
+// reached takes a link that runs to be current.
+func (p *Plane) reached(link string) (at time.Time) {
+	if p.Stopped(p.Named(link)) == "" {
+		at = p.Now()
+	}
+	return at
 }
 
 // Terms returns what a link's leases depend on.

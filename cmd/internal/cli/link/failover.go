@@ -247,7 +247,9 @@ other follows it. Survivors that are both active-active each need a failover, wh
 			if err != nil {
 				return err
 			}
-			if other := h.otherWriter(ctx, &k); other != nil {
+			if others, err := h.otherWriters(ctx, k); err != nil {
+				return err
+			} else if other := others[k.Name]; other != nil {
 				return a.Out.Print(app.Done{DryRun: *dryRun, What: "nothing: " + other.Error()})
 			}
 			if *dryRun || !*yes {

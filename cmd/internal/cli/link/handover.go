@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -126,14 +127,27 @@ func (h handoverCmd) runSwitchover(ctx context.Context, atTarget bool) (err erro
 	return errors.Join(h.run(ctx), h.c.Close())
 }
 
-// otherWriter returns the third cluster that accepts the writes of a link's table, if that leaves nothing to
-// fail over.
-func (h handoverCmd) otherWriter(ctx context.Context, k *admin.Link) *linkrole.OtherWriterError {
-	if h.Force || k.Inbound == nil {
-		return nil
+// otherWriters returns, by link, the third cluster that is the writer of its table, which leaves nothing to fail
+// over. It asks about all links at once, because that cluster may be silent.
+func (h handoverCmd) otherWriters(ctx context.Context, links ...admin.Link) (map[string]error, error) {
+	all, err := h.c.Links(ctx)
+	if err != nil || h.Force {
+		return nil, err
 	}
-	other, _ := errors.AsType[*linkrole.OtherWriterError](h.CheckTakeover(ctx, k))
-	return other
+	var asking sync.WaitGroup
+	var mu sync.Mutex // guards others
+	others := map[string]error{}
+	for _, k := range links {
+		asking.Go(func() {
+			if other, is := errors.AsType[*linkrole.OtherWriterError](h.CheckTakeover(ctx, &k, all)); is && k.Inbound != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				others[k.Name] = other
+			}
+		})
+	}
+	asking.Wait()
+	return others, nil
 }
 
 // start returns the id of the job. A failover replaces one with other options that is still waiting

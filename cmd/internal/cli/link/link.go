@@ -544,6 +544,9 @@ Removing a change feed leaves its topic as it is.`,
 		}
 		what, loss, remove := "remove link "+k.Name+" here", "writes that were not duplicated yet will not be, and adding it again starts a resync, "+
 			"which can delete rows at its target", c.RemoveLink
+		if !k.Writable() {
+			loss += ". Without another link that makes it a standby, this cluster then accepts writes"
+		}
 		if k.Feed {
 			what, loss, remove = "remove feed "+k.Name, "its consumers get no further changes, including those not published yet", c.RemoveFeed
 		} else if k.RoleMS > 0 && k.TableRole != nil { // an earlier release checks nothing

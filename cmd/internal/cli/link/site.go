@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -18,7 +17,6 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -253,7 +251,10 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 		}
 	}
 	elsewhere := "a failover to " + s.peer.Name + " is run there"
-	others := s.otherWriters(ctx)
+	others, err := s.otherWriters(ctx, s.links...)
+	if err != nil {
+		return err
+	}
 	if !s.choose(func(k *admin.Link) bool {
 		if other := others[k.Name]; other != nil {
 			elsewhere = other.Error()
@@ -274,28 +275,11 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 			return err
 		}
 	}
-	err := s.run(ctx)
+	err = s.run(ctx)
 	if view := failoversOf(s, s.State.Site, false); len(view.Links) > 0 { // also if some have failed
 		err = errors.Join(s.a.Out.Print(view), err)
 	}
 	return err
-}
-
-// otherWriters is otherWriter by link. It asks about all at once, because a third cluster may be silent.
-func (s *siteCmd) otherWriters(ctx context.Context) map[string]*linkrole.OtherWriterError {
-	var asking sync.WaitGroup
-	var mu sync.Mutex // guards others
-	others := map[string]*linkrole.OtherWriterError{}
-	for _, k := range s.links {
-		asking.Go(func() {
-			other := s.otherWriter(ctx, &k)
-			mu.Lock()
-			defer mu.Unlock()
-			others[k.Name] = other
-		})
-	}
-	asking.Wait()
-	return others
 }
 
 func newSiteFailbackCmd(a *app.App) *cobra.Command {
