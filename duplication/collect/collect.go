@@ -53,6 +53,9 @@ func Of(t *metaapi.Table, index int32, stored []stream.Stored, seeds []stream.Se
 			return nil, err
 		}
 		p.requested[t.Inbound[i].Cluster] = t.Inbound[i].Seed
+		if t.Inbound[i].Paused != "" && len(t.Inbound) > 1 { // a link that follows a failover resumes with a resync
+			p.requested[t.Inbound[i].Cluster]++
+		}
 		p.Sources = append(p.Sources, Source{Cluster: t.Inbound[i].Cluster, Table: in.SourceTableID, Partitions: in.SourcePartitions})
 	}
 	return p, nil
