@@ -4417,6 +4417,10 @@ components:
         shared:
           description: see TableRole
           type: boolean
+        wrote_unix:
+          description: When it last handed the writes to a third cluster.
+          format: int64
+          type: integer
       required:
       - role
       type: object
@@ -5541,11 +5545,21 @@ components:
           type: boolean
         link:
           type: string
+        remote:
+          type: string
         remote_id:
           format: int64
           type: integer
+        strict:
+          description: its fence
+          type: boolean
+        wrote_until:
+          description: By its own clock, when its source stopped being the writer; absent if it never has, or is lost.
+          format: date-time
+          type: string
       required:
       - link
+      - remote
       - remote_id
       type: object
     TimeRange:

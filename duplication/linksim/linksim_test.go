@@ -169,7 +169,7 @@ func TestSplits(t *testing.T) {
 func TestWitness(t *testing.T) {
 	testenv.Slow(t)
 	failovers := 0
-	for seed := range uint64(testenv.Soak(12, 200)) {
+	for seed := range uint64(testenv.Soak(16, 200)) {
 		r := linksim.Run(linksim.Plan{Seed: seed + 1, Profile: linksim.Witnessed})
 		if r.Err != nil {
 			t.Errorf("seed %d: %v", seed+1, r.Err)
