@@ -12,7 +12,7 @@ import (
 func drift(served []string) (problems []string) {
 	var declared []string
 	for _, r := range routes.All() {
-		declared = append(declared, r.Pattern)
+		declared = append(declared, r.Pattern, r.DryRunPattern())
 		if r != routes.WhoAmI && !slices.Contains(served, r.Pattern) { // the guard answers that itself
 			problems = append(problems, r.Pattern+" is declared but not served")
 		}
