@@ -24,6 +24,7 @@ type Edit struct {
 func (t *Table) Apply(part admin.LinkPart, table int32, e Edit) error {
 	old := t.Named(part.Name)
 	if old == nil {
+		t.abandon(part.Remote, 0)
 		old = &Link{State: State{CreatedUnix: t.Now.Unix()}}
 	}
 	k := t.put(Link{LinkPart: part, State: old.State})
@@ -77,8 +78,11 @@ func dropsWitness(old, k *Link) bool { return old.Witness != nil && k.Witness ==
 
 // Remove removes this cluster's part of a link. The caller ends the edit with CheckEdit.
 func (t *Table) Remove(name string) {
-	remote := t.Named(name).Remote
-	t.Links = t.without(name)
+	removed := t.Named(name)
+	remote := removed.Remote
+	if t.Links = t.without(name); removed.Fences() && t.with(t.RemoteID(remote)) == nil {
+		t.abandon(remote, removed.GivenUps)
+	}
 	for _, k := range t.Links {
 		if k.Follows != nil && k.Follows.By == remote && t.with(t.RemoteID(remote)) == nil {
 			t.unfence(t.edit(k.Name, "follow", "no more: link "+name+" is removed"))

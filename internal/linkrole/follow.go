@@ -1,6 +1,10 @@
 package linkrole
 
-import "github.com/pegasuskv/pegasus/internal/admin"
+import (
+	"maps"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
 
 // This file keeps R4. No cluster forwards another's rows, so the survivors of a lost writer hold different
 // parts of its last writes, and its failback rolls rows back without a record in any stream.
@@ -30,7 +34,7 @@ func (t *Table) follow(k *Link, w Word) {
 				t.resyncFrom(k.Remote, "failover from cluster "+o.Remote)
 			}
 		case o.Follows != nil && o.Follows.By == k.Remote:
-			if names(w.Link.Partners, id) { // else it has removed the link, and no failback will roll the lost cluster back
+			if names(w.Link.Partners, id) { // else it has lost the link, and no failback will roll the lost cluster back
 				t.unfence(t.edit(o.Name, "follow", "no more: cluster "+k.Remote+" applies "+o.Remote+" again"))
 			}
 		case lifted != 0 && k.Peer != nil && lifted != k.Peer.Lifted[id]:
@@ -56,24 +60,44 @@ func (t *Table) resyncFrom(remote, why string) {
 	}
 }
 
-// reconcile fetches the rows of a lost cluster from the standby of k, once that has stopped applying it.
-func (t *Table) reconcile(k *Link, w *admin.LinkWord) {
-	for _, lost := range t.Links {
-		if k = t.Named(k.Name); unreconciled(k, lost) && w.Follows[t.RemoteID(lost.Remote)] == lost.GivenUps {
-			t.put(*k).Reconciled = lost.GivenUps
-			t.resyncFrom(k.Remote, "failover from cluster "+lost.Remote)
+// abandon keeps the number of a failover from a cluster in the remaining links, or with 0 forgets it.
+func (t *Table) abandon(remote string, number int64) {
+	id := t.RemoteID(remote)
+	for _, k := range t.Links {
+		if k.Abandoned[id] == number {
+			continue
 		}
+		all := map[uint8]int64{}
+		maps.Copy(all, k.Abandoned)
+		if all[id] = number; number == 0 {
+			delete(all, id)
+		}
+		t.put(*k).Abandoned = all
 	}
 }
 
-func unreconciled(k, lost *Link) bool {
-	return lost.Fences() && k.Inbound != nil && !k.RemoteLost() && k.Reconciled < lost.GivenUps
+// reconcile fetches the rows of a lost cluster from the standby of k, once that has stopped applying it.
+func (t *Table) reconcile(k *Link, w *admin.LinkWord) {
+	newest := int64(0)
+	for id, number := range w.Follows {
+		if number == k.Abandoned[id] || t.any(func(lost *Link) bool { return lost.Fences() && lost.GivenUps == number }) {
+			newest = max(newest, number)
+		}
+	}
+	if unreconciled(k, newest) {
+		t.put(*k).Reconciled = newest
+		t.resyncFrom(k.Remote, "it may have more writes of a lost cluster")
+	}
+}
+
+func unreconciled(k *Link, failover int64) bool {
+	return k.Inbound != nil && !k.RemoteLost() && k.Reconciled < failover
 }
 
 // unreconciled names the standbys that answer, and may have rows of a lost cluster that were not requested yet.
 func (t *Table) unreconciled(lost *Link) (names []string) {
 	for _, k := range t.Links {
-		if _, follows := t.peer(k).Follows[t.RemoteID(lost.Remote)]; follows && unreconciled(k, lost) && t.Writer() {
+		if _, follows := t.peer(k).Follows[t.RemoteID(lost.Remote)]; follows && lost.Fences() && unreconciled(k, lost.GivenUps) && t.Writer() {
 			names = append(names, k.Remote)
 		}
 	}

@@ -42,6 +42,9 @@ type State struct {
 	Peer *admin.PeerFacts `json:"peer,omitempty"`
 	// Follows is a third cluster's failover from the other one (R4). It needs cluster version 4.
 	Follows *Failover `json:"follows,omitempty"`
+	// Abandoned has, by cluster id, this cluster's failovers whose links were removed without a failback. The
+	// other cluster may have yet to hear of them (R4).
+	Abandoned map[uint8]int64 `json:"abandoned,omitempty"`
 	// Reconciled is the newest failover of this cluster for which it has resynced from the other one (R4).
 	Reconciled int64 `json:"reconciled,omitempty"`
 	// TwoWritersUnix is when this standby stopped accepting the writes that an earlier release allowed.

@@ -59,7 +59,7 @@ func (t *Table) Answer(name string) Word {
 	k, s := t.Named(name), t.Session(name)
 	w := Word{Terms: new(k.LeaseTerms()), Link: &admin.LinkWord{
 		Role: t.Role(), Holds: k.Holds(), Shared: t.shared(k), Claims: t.lacksToken(k),
-		Releasing: s.Releasing > 0, Released: k.Doubt == unfenced,
+		Releasing: s.Releasing > 0, Released: k.Doubt == unfenced, Fences: maps.Clone(k.Abandoned),
 	}}
 	if k.Fences() {
 		w.Fence = &admin.GivenUp{Number: k.GivenUps, Why: k.GivenUp}

@@ -242,6 +242,12 @@ func (d *Direction) judgeFailedOver() {
 
 func (d *Direction) failbackFix() string {
 	const failback = "once both clusters are up with the link applied: pegasus link failback {link} {here}"
+	for end, other := range d.ends {
+		if by := end.Roles().Follows; by != "" && !other.Fences() {
+			return fmt.Sprintf("stop the clients of %s, and fail back at %s. If their link was removed, remove this one too: %s",
+				other.Cluster, by, strings.TrimSpace("pegasus link rm {link} "+end.flag()))
+		}
+	}
 	if !d.twoWay() {
 		return "swap from and to in the file, with direction: standby, mode: fresh and on_existing: merge. Then, " + failback
 	}

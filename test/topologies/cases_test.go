@@ -160,13 +160,21 @@ func TestRemovedLinkIsNoFailback(t *testing.T) {
 	for _, file := range usual {
 		w := newWorld(file)
 		w.lost = 1
-		w.must(t, cut{at: 2}, handover.KindFailover, "l12", handover.Spec{})
+		if err := (&attempt{command: command{at: 2, kind: handover.KindFailover, links: []string{"l12"}}, w: w}).run(); err != nil {
+			t.Fatal(err)
+		}
+		if w.plane(3).Named("l13").RemoteLost() {
+			t.Fatal("cluster 3 has heard of the failover before the removal")
+		}
 		if err := w.edit(cut{at: 2}, false, []string{"l12"}); err != nil {
 			t.Fatal(err)
 		}
 		w.lost = 0
 		if w.pass(cut{}, lease); !w.plane(3).Named("l13").RemoteLost() {
 			t.Errorf("%s: cluster 3 applies the abandoned writes", file)
+		}
+		if k := w.plane(2).Named("l23"); k.Inbound != nil && k.Reconciled == 0 {
+			t.Errorf("%s: the survivors are not reconciled", file)
 		}
 		if err := w.edit(cut{at: 1}, false, []string{"l12"}); err == nil || w.err != nil {
 			t.Errorf("%s: the former writer removes its link: %v, %v", file, err, w.err)

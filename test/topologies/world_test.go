@@ -241,7 +241,7 @@ func (w *world) key(volatile bool) string {
 			b = append(append(append(b, k.Name...), k.Turn...), k.Doubt...)
 			b = append(b, p.ID, rank(k.GivenUps), rank(k.Owed), rank(k.Yield), rank(k.Reconciled), byte(len(k.Reverted)),
 				bits(k.ReadOnly != "", k.RoleMS > 0, k.Witness != nil, k.Stream != nil, k.Inbound != nil, p.Terms(k).Differs),
-				bits(k.Fences(), k.Unheld, k.Ceded, k.Waived, k.Follows != nil, k.Peer != nil && len(k.Peer.Rivals) > 0, k.TwoWritersUnix != 0))
+				bits(k.Fences(), k.Unheld, k.Ceded, k.Waived, k.Follows != nil, k.Peer != nil && len(k.Peer.Rivals) > 0, k.TwoWritersUnix != 0, len(k.Abandoned) > 0))
 			if leases := &p.Session(k.Name).Leases; volatile {
 				b = append(b, bits(leases.HeldUntil().After(w.now), t.Outstanding(k) > 0, w.nodesEnd[p.ID].After(w.now),
 					k.Witness != nil && leases.Unconfirmable(p.Terms(k), w.now) == ""))
