@@ -38,6 +38,7 @@ type Partition struct {
 	Now               time.Time // by the wall clock
 
 	requested map[uint8]int64 // the newest sync of each source cluster
+	stopped   []uint8         // the source clusters whose links apply nothing
 }
 
 // absence is how long a cluster whose link was removed is expected back, from the last time that it has closed.
@@ -53,8 +54,8 @@ func Of(t *metaapi.Table, index int32, stored []stream.Stored, seeds []stream.Se
 			return nil, err
 		}
 		p.requested[t.Inbound[i].Cluster] = t.Inbound[i].Seed
-		if t.Inbound[i].Paused != "" && len(t.Inbound) > 1 { // a link that follows a failover resumes with a resync
-			p.requested[t.Inbound[i].Cluster]++
+		if t.Inbound[i].Paused != "" {
+			p.stopped = append(p.stopped, t.Inbound[i].Cluster)
 		}
 		p.Sources = append(p.Sources, Source{Cluster: t.Inbound[i].Cluster, Table: in.SourceTableID, Partitions: in.SourcePartitions})
 	}
@@ -152,7 +153,9 @@ func Relayed(p *Partition, sources []Target, origin uint8) hlc.Timestamp {
 	for _, s := range sources {
 		receives := func(h export.Header) bool {
 			closed := h.Vector()[origin]
-			return h.Cluster != origin && h.Receives(origin) != 0 && (closed == 0 || p.Now.Sub(closed.Time()) < absence)
+			// A link that follows a failover stays stopped until the failback, however late that is.
+			expected := closed == 0 || p.Now.Sub(closed.Time()) < absence || slices.Contains(p.stopped, origin)
+			return h.Cluster != origin && h.Receives(origin) != 0 && expected
 		}
 		if len(p.Sources) > 1 && (len(s) == 0 || slices.ContainsFunc(s, receives)) {
 			low = min(low, s.Has(p, origin))

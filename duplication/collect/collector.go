@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -36,13 +38,40 @@ type Collector struct {
 
 // peer is the other end of a link.
 type peer struct {
-	heads  Target // nil = it has never answered
+	heads  Target // that collection relies on; nil = none yet
+	newest Target // nil = it has never answered
 	target bool   // else it is only a source
+	seed   int64  // the newest sync of the link that the control plane has requested
+}
+
+// next returns the peer after a poll. heads is nil if it did not answer. heard says that the control plane
+// knows of every failback that the peer had made by the previous poll.
+//
+// After a failback, the peer's vector jumps over the deletes that were rolled back. The resync that restores
+// their rows here needs the tombstones, and is requested when the control plane hears the peer (linkrole.R4).
+func (p peer) next(k *admin.Link, heads Target, heard bool) peer {
+	if p.target, p.seed = k.Stream != nil, k.Seed; heard {
+		p.heads = p.newest
+	}
+	if heads != nil {
+		p.newest = heads
+	}
+	if !sharesSource(k, p.newest) {
+		p.heads = p.newest
+	}
+	return p
+}
+
+// sharesSource reports whether both ends of a link receive the rows of a third cluster.
+func sharesSource(k *admin.Link, heads Target) bool {
+	return slices.ContainsFunc(k.Roles().Sources, func(s admin.ThirdSource) bool {
+		return slices.ContainsFunc(heads, func(h export.Header) bool { return h.Receives(s.RemoteID) != 0 })
+	})
 }
 
 const (
-	pollEvery   = 30 * time.Second
-	pollTimeout = 5 * time.Second // of one target
+	pollEvery   = 30 * time.Second // far above the age of admin.TableRole.Peer
+	pollTimeout = 5 * time.Second  // of one target
 )
 
 // Run polls until ctx ends.
@@ -96,14 +125,27 @@ func (c *Collector) poll(ctx context.Context) error {
 		if err != nil {
 			down[k.Remote] = true
 			errs = append(errs, fmt.Errorf("link %s: %w", k.Name, err))
-			heads = c.known(k.TableID)[k.Name].heads
+			heads = nil
 		}
-		next[k.TableID][k.Name] = peer{heads, k.Stream != nil}
+		heard := k.Roles().Peer != "" || sharesSource(&k, heads) && reportsNoFailbacks(ctx, &k, by[k.Remote])
+		next[k.TableID][k.Name] = c.known(k.TableID)[k.Name].next(&k, heads, heard)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.targets = next
 	return errors.Join(errs...)
+}
+
+// reportsNoFailbacks reports whether a peer is known to run an earlier release, or to lack the link.
+func reportsNoFailbacks(ctx context.Context, k *admin.Link, r admin.Remote) bool {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
+	defer cancel()
+	opts, err := direct.Reach(r, direct.Access{})
+	if err != nil {
+		return false
+	}
+	there, err := opts.Control(pollTimeout).Link(ctx, k.Name)
+	return err == nil && there.TableRole == nil || admin.Refused(err, http.StatusNotFound)
 }
 
 // known returns the targets of a table by link, nil before the first poll that saw the table.
@@ -147,6 +189,9 @@ func (c *Collector) Collectable(t *metaapi.Table, partition int32, r Replica, or
 	peers := c.known(t.ID)
 	if peers == nil || len(t.Streams) == 0 && len(t.Inbound) == 0 {
 		return 0 // a table without links keeps them all, in case a link is added again
+	}
+	if slices.ContainsFunc(t.Inbound, func(in metaapi.Inbound) bool { return in.Seed < peers[in.Link].seed }) {
+		return 0 // this node has yet to learn of a resync
 	}
 	p, err := Of(t, partition, r.Positions(), r.Seeds(), time.Now())
 	if err != nil {

@@ -105,11 +105,23 @@ func (x *world) ask(t *sim.Task, s *site) {
 			} else if w.from != s || w.removed {
 				continue
 			}
-			if heads := x.heads(peer); heads != nil {
+			if heads := x.heads(peer); heads != nil && x.hear(s, peer) {
 				s.has[peer.id] = heads
 			}
 		}
 	}
+}
+
+// hear stands for the wait of a collect.Collector until its control plane has heard a peer.
+func (x *world) hear(s, peer *site) bool {
+	if len(x.sites) < 3 {
+		return true
+	}
+	reached := x.answers(s) && x.answers(peer)
+	if reached {
+		x.store(s, func() { s.plane.Ask(peer.plane) })
+	}
+	return reached
 }
 
 // heads says where the partitions of a cluster stand, nil if not all can be asked.
@@ -143,6 +155,11 @@ func (x *world) collectable(s *site, p *sim.Process, id keys.PartitionID, origin
 	g := slices.IndexFunc(groups, func(g *sim.Group) bool { return g.ID().Partition == id })
 	if t < 0 || g < 0 || s.unlinked {
 		return 0
+	}
+	for _, in := range tables[t].Inbound { // as a collect.Collector
+		if k := s.plane.Named(linkName(s, x.sites[in.Cluster-1])); k != nil && in.Seed < k.Seed {
+			return 0
+		}
 	}
 	here, err := collect.Of(&tables[t], id.Index, groups[g].Positions(), groups[g].Seeds(), p.Node().Wall())
 	if err != nil {
