@@ -23,7 +23,8 @@
 // (verify.V2) A suspect is a difference if its newer row was written at origin O by time t, the
 // side with the older row has applied everything of O up to t, and the other side has the newer row
 // both before and after the older one was read. Two rows with one timetag and different contents
-// are a difference at once.
+// are a difference at once, and so is a write at a one-way target that the source has failed
+// over without.
 //
 // (verify.V3) Tombstones and expired rows count as absent, as of a time that neither side's sweep
 // has passed.

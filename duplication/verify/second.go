@@ -133,7 +133,7 @@ func (v *verifier) look(ctx context.Context, p pair, list [][]byte) (open []unde
 		d := Difference{Key: key, Source: rowOf(l.source[1]), Target: rowOf(l.target[0]), Why: why}
 		switch verdict {
 		case differ:
-			if d.Protected = v.lastCopy(s[1].header, t[0].header, l.source[1], l.target[0]); d.Protected {
+			if d.Protected = v.lastCopy(s[1].header, t[0].header, l.source[1], l.target[0]); d.Protected && !l.abandoned() {
 				d.Why = "the source's history does not include the target's write at " + d.Target.Timetag.String()
 			}
 			found = append(found, &d)
@@ -210,12 +210,29 @@ func (l *looked) judge() (verdict, string) {
 	if lacking == l.sourceHas && !l.oneWay && lacking.Vector()[l.targetHas.Cluster] == 0 {
 		return unknown, "the source has not been synced from the target yet"
 	}
+	if l.abandoned() {
+		return differ, fmt.Sprintf("the source has failed over from cluster %d without this write: fail back, or remove that "+
+			"cluster's link at the target and run pegasus link resolve --discard for this one", t.Timetag.Cluster())
+	}
 	at := newer.Timetag.Timestamp()
 	has, known := lacks(lacking, newer.Timetag.Cluster(), l)
 	if !known || has < at {
 		return unknown, fmt.Sprintf("the %s has not applied all writes up to %s yet (it reports: %s)", side, at, has)
 	}
 	return differ, explain(s, t, side, l.at)
+}
+
+// abandoned reports whether the target's row is newer, and the source has failed over from its origin
+// without it. No link brings it there from a one-way target.
+func (l *looked) abandoned() bool {
+	s, t, h := l.source[1], l.target[0], l.sourceHas
+	if !l.oneWay || t == nil || s != nil && s.Timetag >= t.Timetag {
+		return false
+	}
+	origin := t.Timetag.Cluster()
+	return t.Timetag.Timestamp() > h.Vector()[origin] && slices.ContainsFunc(h.Inbound, func(in export.Inbound) bool {
+		return in.Source.Cluster == origin && in.Source.Table == h.Receives(origin) && in.Position.Ended()
+	})
 }
 
 // lacks is up to where a side has everything of an origin.

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/testenv"
@@ -271,5 +272,33 @@ func TestVerifyWithoutALink(t *testing.T) {
 	}
 	if r.Equal() || r.Different != 0 || r.Undecided != 1 || !bytes.Equal(r.Open[0].Key, rowKey(5)) {
 		t.Errorf("%+v", r)
+	}
+}
+
+// A copy has the last writes of a lost cluster, and the new writer does not.
+func TestVerifyFindsAbandonedWritesAtACopy(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	lost, writer, c := newSite(t, 1, 1), newSite(t, 2, 1), newSite(t, 3, 1)
+	copies := func(o *seed.Options) { o.Existing, o.OneWay = seed.Merge, true }
+	lost.load(0, 3, value)
+	lost.closed()
+	seedAll(t, lost, writer, nil)
+	lost.put(rowKey(0), "")
+	lost.load(2, 4, func(int) string { return "abandoned" })
+	lost.closed()
+	seedAll(t, lost, c, copies)
+	must(t, (&handover.Table{Cluster: 1, ID: lost.table, Partitions: 1}).End(t.Context(), writer.client, writer.table, 1))
+	writer.closed()
+	seedAll(t, writer, c, copies)
+	r := compare(t, writer, c, func(o *verify.Options) {
+		o.OneWay, o.Repair, o.Settle, o.Patience = true, c.client, time.Millisecond, time.Millisecond
+	})
+	if r.Different != 3 || r.Protected != 3 {
+		t.Errorf("%d keys differ, %d are protected, %d undecided", r.Different, r.Protected, r.Undecided)
+	}
+	seedAll(t, writer, c, func(o *seed.Options) { copies(o); o.Number, o.Resolution = 1, "discard" })
+	if x, y := writer.digest(), c.digest(); x != y {
+		t.Errorf("after the discard: %v at the writer, %v at the copy", x, y)
 	}
 }
