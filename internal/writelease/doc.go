@@ -41,5 +41,6 @@
 // (writelease.W6) Any start of a witness may be on an old copy of its ledger. A sequence number cannot
 // show that, because a writer that was cut off has seen nothing newer than the copy. So until the
 // standby has reported without a fence, the witness only renews a lease that has not expired. And the
-// standby opens only on a verdict from after the end of all leases, which leaves none to renew.
+// standby opens only on a verdict from after the end of all leases, which leaves none to renew. A
+// standby below cluster version 4 may open earlier, so its writer takes no such renewal.
 package writelease

@@ -145,6 +145,21 @@ func TestRestoredWitnessMakesNoSecondWriter(t *testing.T) {
 	}
 }
 
+// confirmEarly is what a standby of release 0.3.0 does.
+func confirmEarly(c *cluster, v *admin.WitnessVerdict, now time.Time) {
+	if v.Fenced == c.link.Peer.ID {
+		c.confirmed, c.granted = c.link.Failover, later(c.granted, now.Add(millis(v.PeerLeaseMS)-lease/drift))
+	}
+}
+
+func TestRestoredWitnessIsSafeWithAnOlderStandby(t *testing.T) {
+	first := firstWorld(t)
+	first.sites[0].link.OldPeer, first.sites[1].link.OldPeer = true, true
+	if way := explore(t, first, exploredSteps, confirmEarly); way != "" {
+		t.Errorf("two writers after: %s", way)
+	}
+}
+
 func TestExplorationFindsPlantedFaults(t *testing.T) {
 	for name, fault := range map[string]tamper{
 		"the writer believes a ledger that is as new as any it has seen": func(c *cluster, v *admin.WitnessVerdict, _ time.Time) {
@@ -152,11 +167,7 @@ func TestExplorationFindsPlantedFaults(t *testing.T) {
 				v.LeaseMS = max(v.LeaseMS, v.RenewMS)
 			}
 		},
-		"the standby believes a verdict from before the leases ended": func(c *cluster, v *admin.WitnessVerdict, now time.Time) {
-			if v.Fenced == c.link.Peer.ID {
-				c.confirmed, c.granted = c.link.Failover, later(c.granted, now.Add(millis(v.PeerLeaseMS)-lease/drift))
-			}
-		},
+		"the standby believes a verdict from before the leases ended": confirmEarly,
 	} {
 		way := explore(t, firstWorld(t), exploredSteps, fault)
 		if t.Logf("%s: %s", name, way); !strings.Contains(way, "restore") {

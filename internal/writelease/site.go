@@ -28,6 +28,7 @@ type Link struct {
 	Enrolment       int64         // see admin.WitnessReport; 0 = there is no witness
 	MaxLoss         time.Duration
 	Differs         bool // the peer has removed the link, or has another fence, lease or witness (W5)
+	OldPeer         bool // it may run release 0.3.0, which opens on a verdict from before the end of the leases (W6)
 }
 
 // Disagreement says why the witness can neither keep the writer going nor replace it, "" if it can.
@@ -147,7 +148,7 @@ func (s *Site) FromWitness(k Link, r *admin.WitnessReport, asked, now time.Time,
 		return
 	}
 	s.verdict, s.verdictAt, s.enrolment, s.trouble = v, now, r.Enrolment, nil
-	if now.Before(s.held) && now.Round(0).Before(s.held) { // the monotonic clock stops during a suspend
+	if !k.OldPeer && now.Before(s.held) && now.Round(0).Before(s.held) { // the monotonic clock stops during a suspend
 		s.verdict.LeaseMS = max(v.LeaseMS, v.RenewMS)
 	}
 	if s.verdict.LeaseMS > 0 && !s.contested && !k.Differs {
