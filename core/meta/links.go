@@ -75,20 +75,20 @@ func (e *linkEdit) note(kind, name, action, what string) {
 }
 
 // applyLinks atomically adds, changes or removes remotes, links and feeds, with their table descriptors.
-// since is when the request arrived. A refusal returns the links whose peers' next answers may lift it.
-func (tx *tx) applyLinks(q *linksBody, since time.Time) (_ []admin.LinkChange, unheard []string, _ outcome) {
-	e, edit := tx.editLinks(), linkrole.Edit{Since: since, DryRun: q.DryRun, Override: q.RiskTwoWriters}
+// since is when the request arrived.
+func (tx *tx) applyLinks(q *linksBody, since time.Time) ([]admin.LinkChange, refusedFences, outcome) {
+	e, edit := tx.editLinks(), linkrole.Edit{Since: since, DryRun: q.DryRun, Failovers: q.Failovers, Override: q.RiskTwoWriters}
 	for i := range q.Links {
 		edit.Applied = append(edit.Applied, q.Links[i].Name)
 	}
 	if out := e.putAll(q, edit); !out.ok() {
-		return nil, nil, out
+		return nil, refusedFences{}, out
 	}
-	if unheard, out := e.checkFences(edit); !out.ok() {
-		return nil, unheard, out
+	if refused, out := e.checkFences(edit); !out.ok() {
+		return nil, refused, out
 	}
 	out := e.finish(q.DryRun)
-	return e.changes, nil, out
+	return e.changes, refusedFences{}, out
 }
 
 func (e *linkEdit) putAll(q *linksBody, edit linkrole.Edit) outcome {
@@ -203,7 +203,7 @@ func (e *linkEdit) putLink(k *link, histories map[string]admin.SourceHistory, ed
 	if k = roles.Named(k.Name); old == nil {
 		e.resumeLost(t, k)
 		what := fmt.Sprintf("table %s, %s", k.Table, direction(k))
-		if k.ReadOnly != "" {
+		if !k.Holds() {
 			what += "; read-only for clients here"
 		}
 		e.note("link", k.Name, "add", what)

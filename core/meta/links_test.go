@@ -419,6 +419,11 @@ func TestDecisionIsBoundOnce(t *testing.T) {
 	if h := link().DecidedFor; h.Incarnation != "shown" || len(h.Partitions) != 1 || h.Partitions[0].Index != 3 {
 		t.Errorf("bound to %+v", h)
 	}
+	c.ok("PUT", "/api/v1/links", `{"decided_for":{"b":{"incarnation":"new"}},`+set(rome, strings.Replace(target, `"replace"`, `"replace","topic":"new"`, 1))[1:])
+	if k := link(); k.Resolution != "" || k.DecidedFor.Incarnation != "new" {
+		t.Errorf("after a new decision, %q holds for %+v", k.Resolution, k.DecidedFor)
+	}
+	c.ok("POST", "/api/v1/links/b/resolve", `{"resolution":"discard"}`)
 	c.ok("PUT", "/api/v1/links", set(rome, strings.Replace(target, `"read_only":"a target",`, "", 1)))
 	if r := link().Resolution; r != "" {
 		t.Errorf("%s holds for the rows that clients write later", r)

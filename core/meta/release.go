@@ -22,18 +22,28 @@ const (
 	releasePoll   = 200 * time.Millisecond
 )
 
-// checkFences refuses an edit that could leave two writers. If the peers' next answers may lift every
-// refusal, it returns their links.
-func (e *linkEdit) checkFences(edit linkrole.Edit) (unheard []string, out outcome) {
+// refusedFences describes the refusals of an edit.
+type refusedFences struct {
+	unheard []string // links whose peers' next answers may lift theirs
+	final   bool     // some other refusal will stay
+}
+
+// checkFences refuses an edit that could leave two writers.
+func (e *linkEdit) checkFences(edit linkrole.Edit) (r refusedFences, out outcome) {
 	out = done
 	for _, id := range slices.Sorted(maps.Keys(e.roles)) {
-		for _, err := range e.rolesOf(id).CheckEdit(e.tx.state().tableLinks(id), edit) {
-			if out, unheard = refusedBy(err), append(unheard, err.Link); !err.Unheard {
-				return nil, out
+		t := e.rolesOf(id)
+		for _, err := range t.CheckEdit(e.tx.state().tableLinks(id), edit) {
+			if !r.final {
+				out, r.final = refusedBy(err), !err.Unheard
+			}
+			if err.Unheard {
+				r.unheard = append(r.unheard, err.Link)
 			}
 		}
+		e.adopt(id, t)
 	}
-	return unheard, out
+	return r, out
 }
 
 func (s *Service) servePutLinks(w http.ResponseWriter, r *http.Request) {
@@ -53,6 +63,7 @@ func (s *Service) serveRemoveLink(w http.ResponseWriter, r *http.Request) {
 }
 
 // editLinks applies q. While it is refused only for lack of answers, it asks the peers and tries again.
+// An override counts only in the last attempt, so that every peer that answers releases its fence.
 func (s caller) editLinks(ctx context.Context, q *linksBody) ([]admin.LinkChange, outcome) {
 	q.DryRun = q.DryRun || s.dryRun
 	since, releasing := s.opts.Now(), map[*linkrole.Session]bool{}
@@ -65,13 +76,15 @@ func (s caller) editLinks(ctx context.Context, q *linksBody) ([]admin.LinkChange
 	}, func(outcome) {})
 	asking, cancel := context.WithTimeout(ctx, releaseWithin)
 	defer cancel()
+	override := q.RiskTwoWriters
+	q.RiskTwoWriters = false
 	for pause := time.Duration(0); ; pause = releasePoll {
 		var changes []admin.LinkChange
-		var unheard []string
+		var refused refusedFences
 		ended := make(chan outcome, 1)
 		s.decide(func(tx *tx) (out outcome) {
-			changes, unheard, out = tx.applyLinks(q, since)
-			for _, name := range unheard {
+			changes, refused, out = tx.applyLinks(q, since)
+			for _, name := range refused.unheard {
 				if session := tx.l.leases.Session(name); !q.DryRun && !releasing[session] {
 					session.Releasing++
 					releasing[session] = true
@@ -83,12 +96,17 @@ func (s caller) editLinks(ctx context.Context, q *linksBody) ([]admin.LinkChange
 		if err != nil {
 			return nil, failed(wire.ErrTimeout, "%v", err)
 		}
-		if len(unheard) == 0 || s.opts.AskPeer == nil || wake.Pause(asking, pause) != nil {
-			return changes, out
+		hopeless := len(refused.unheard) == 0 || refused.final && !override || override && q.DryRun && pause > 0
+		if hopeless || s.opts.AskPeer == nil || wake.Pause(asking, pause) != nil {
+			if out.ok() || q.RiskTwoWriters == override {
+				return changes, out
+			}
+			q.RiskTwoWriters = true
+			continue
 		}
 		var requests sync.WaitGroup
 		for _, p := range s.peers() { // all at first, because the links of third clusters count too
-			if pause == 0 || slices.ContainsFunc(p.links, func(name string) bool { return slices.Contains(unheard, name) }) {
+			if pause == 0 || slices.ContainsFunc(p.links, func(name string) bool { return slices.Contains(refused.unheard, name) }) {
 				requests.Go(func() { s.askPeer(asking, p) })
 			}
 		}

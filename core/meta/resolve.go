@@ -23,7 +23,7 @@ func (e *linkEdit) remember(k *link) {
 	list := slices.DeleteFunc(e.removed, func(r admin.RemovedLink) bool {
 		return r.Table == k.Table && r.Remote == k.Remote
 	})
-	list = append(list, admin.RemovedLink{Table: k.Table, TableID: k.TableID, Remote: k.Remote, Config: k.Inbound.Config})
+	list = append(list, admin.RemovedLink{Table: k.Table, TableID: k.TableID, Remote: k.Remote, Config: k.Inbound.Config, Failover: k.OpenFailover()})
 	e.removed = list[max(0, len(list)-admin.MaxRemovedLinks):]
 }
 

@@ -53,7 +53,7 @@ func remoteID(remotes map[string]*admin.Remote, name string) uint8 {
 func (w *writeLeases) rolesOf(table int32) *linkrole.Table {
 	return &linkrole.Table{
 		Links: w.state.tableLinks(table), Cluster: w, ID: w.state.cluster.ID, Name: w.state.cluster.Name, Now: w.opts.Now(),
-		CanFollow: w.state.version.Acknowledged >= metaapi.Version4,
+		Version4: w.state.version.Acknowledged >= metaapi.Version4,
 	}
 }
 

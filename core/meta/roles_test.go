@@ -214,7 +214,8 @@ func TestOnlyTheEarlierOfTwoWritersHasALease(t *testing.T) {
 		for i := range 15 {
 			p.step(i)
 		}
-		p.target.ok("PUT", "/api/v1/links", overriding(set("", strictSource)))
+		p.target.ok("PUT", "/api/v1/links", set("", strictSource))
+		p.target.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":["gone"]}`)
 		p.cut = false
 		for i := range 15 {
 			p.step(i)

@@ -47,7 +47,7 @@ func (e *linkEdit) rolesOf(table int32) *linkrole.Table {
 
 // adopt adds the results of a table's transitions to the edit.
 func (e *linkEdit) adopt(table int32, t *linkrole.Table) {
-	if slices.Equal(t.Links, e.rolesOf(table).Links) {
+	if len(t.Changes) == 0 && slices.Equal(t.Links, e.rolesOf(table).Links) {
 		return
 	}
 	for _, k := range t.Links {

@@ -1024,6 +1024,11 @@ paths:
                 dry_run:
                   description: only report what would change
                   type: boolean
+                failovers:
+                  additionalProperties:
+                    $ref: "#/components/schemas/OpenFailover"
+                  description: "By link: the failover of a removed link that the new one continues."
+                  type: object
                 feeds:
                   items:
                     $ref: "#/components/schemas/FeedPart"
@@ -1270,6 +1275,10 @@ paths:
                   type: string
                 given_up:
                   type: boolean
+                number:
+                  description: The failover to end, as in given_ups of the link. The request is refused after a later one.
+                  format: int64
+                  type: integer
                 why:
                   type: string
               type: object
@@ -1554,6 +1563,10 @@ paths:
                 claim:
                   description: A step of a claim, by which a cluster that is about to take over gets the link's write token from a standby.
                   type: boolean
+                epoch:
+                  description: "With serving: the link's epoch that the caller has seen. The request is refused in another one."
+                  format: int64
+                  type: integer
                 if:
                   description: states that may be changed; "" = as applied
                   items:
@@ -1571,6 +1584,10 @@ paths:
                   type: string
                 why:
                   type: string
+                wrote_micros:
+                  description: "With left: a timestamp at or after the cluster's last write."
+                  format: int64
+                  type: integer
               type: object
       responses:
         "200":
@@ -4369,6 +4386,18 @@ components:
         claims:
           description: It has written without that token since an earlier release promoted it, and asks for the token.
           type: boolean
+        created_unix:
+          description: When it created its part of the link.
+          format: int64
+          type: integer
+        defers:
+          description: The rivals that the asking cluster has named, and that it has stored.
+          items:
+            $ref: "#/components/schemas/ClusterRef"
+          type: array
+        failed_over:
+          description: The link needs a failback.
+          type: boolean
         fences:
           additionalProperties:
             format: int64
@@ -4417,8 +4446,14 @@ components:
         shared:
           description: see TableRole
           type: boolean
-        wrote_unix:
-          description: When it last handed the writes to a third cluster.
+        switching:
+          description: Its switchover by this link is unfinished.
+          type: boolean
+        version4:
+          description: It has cluster version 4 or later, so none of its nodes can run release 0.3.0.
+          type: boolean
+        wrote_micros:
+          description: The timestamp at which it last handed the writes to a third cluster.
           format: int64
           type: integer
       required:
@@ -4663,6 +4698,22 @@ components:
       required:
       - limit_ms
       - age_ms
+      type: object
+    OpenFailover:
+      description: OpenFailover is a failover whose link was removed before a failback.
+      properties:
+        number:
+          format: int64
+          type: integer
+        peer_created_unix:
+          description: When the lost cluster created its part of the link; absent = unknown.
+          format: int64
+          type: integer
+        why:
+          type: string
+      required:
+      - number
+      - why
       type: object
     Outage:
       description: Outage is something that clients cannot do now.
@@ -5093,6 +5144,8 @@ components:
         config:
           description: see LinkInbound
           nullable: true
+        failover:
+          $ref: "#/components/schemas/OpenFailover"
         remote:
           type: string
         table:
@@ -5482,6 +5535,10 @@ components:
     TableRole:
       description: TableRole is the role of a table at one cluster, as seen from one of its links.
       properties:
+        epoch:
+          description: Rises whenever this cluster gives up the link's write token; absent below cluster version 4.
+          format: int64
+          type: integer
         follows:
           description: The cluster that has taken over from the link's remote one, which is not applied here until its failback.
           type: string
@@ -5531,6 +5588,10 @@ components:
         writer:
           description: Another cluster that has said within the last seconds that it is a writer.
           type: string
+        wrote_until:
+          description: The timestamp at which this cluster last handed the writes to a third one.
+          format: date-time
+          type: string
       required:
       - role
       type: object
@@ -5539,6 +5600,9 @@ components:
       properties:
         fences:
           description: this cluster has failed over from its source
+          type: boolean
+        follows:
+          description: another cluster has
           type: boolean
         holds:
           description: this cluster has its write token
@@ -5553,8 +5617,11 @@ components:
         strict:
           description: its fence
           type: boolean
+        unreconciled:
+          description: This cluster has failed over from its source, and has yet to request that source's rows from the peer.
+          type: boolean
         wrote_until:
-          description: By its own clock, when its source stopped being the writer; absent if it never has, or is lost.
+          description: The timestamp at which its source stopped being the writer; absent if it never has, or is lost.
           format: date-time
           type: string
       required:

@@ -121,16 +121,25 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 	}
 	heads, err := f.serving.Heads(ctx, false)
 	for _, k := range others {
-		for _, h := range heads {
-			if slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool {
-				return s.Source.Cluster == k.RemoteID && h.Concerns(&s) && (!s.Done || s.Number < k.Seed)
-			}) {
-				return refusef("cluster %s is still resyncing the writes of %s that %s received: wait until link %s is running there, or remove it if %s is lost too",
-					f.serving.Name, f.returned.Name, k.Remote, k.Name, k.Remote)
-			}
+		if resyncing(&k, heads) {
+			return refusef("cluster %s is still resyncing the writes of %s that %s received: wait until link %s is running there, or remove it if %s is lost too",
+				f.serving.Name, f.returned.Name, k.Remote, k.Name, k.Remote)
 		}
 	}
 	return err
+}
+
+// resyncing reports whether a partition has yet to finish the latest resync of a link. The records of a table
+// that the source has replaced never change again.
+func resyncing(k *admin.Link, heads []export.Header) bool {
+	return slices.ContainsFunc(heads, func(h export.Header) bool {
+		return slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool {
+			current := !slices.ContainsFunc(h.Seeds, func(o stream.Seeding) bool {
+				return o.Source.Cluster == k.RemoteID && o.Number > s.Number && (o.Source.Table != s.Source.Table || o.Incarnation != s.Incarnation)
+			})
+			return s.Source.Cluster == k.RemoteID && current && h.Concerns(&s) && (!s.Done || s.Number < k.Seed)
+		})
+	})
 }
 
 // forgotten reports whether the failover was reverted before, and the writes have moved back since. The
@@ -188,7 +197,7 @@ func (f *failback) rollBack(ctx context.Context) error {
 
 // rejoin lifts the fence, and waits until the serving cluster applies the other one's stream again.
 func (f *failback) rejoin(ctx context.Context) error {
-	if err := f.serving.control.GiveUp(ctx, f.Link, false, f.By, "failback"); err != nil {
+	if err := f.serving.liftFence(ctx, f.State.Fence, admin.Because{By: f.By, Why: "failback"}); err != nil {
 		return err
 	}
 	err := f.awaitResync(ctx, f.serving, f.returned, 0)

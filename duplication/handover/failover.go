@@ -266,7 +266,7 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	if f.planning { // the job looks just before its fence
 		_, r.Others = f.sourceFailover(ctx)
 	}
-	if f.earlier = f.missingEarlier(heads); f.earlier != "" {
+	if f.earlier = f.missingEarlier(ctx, heads); f.earlier != "" {
 		r.ToCome, r.Others = cmp.Or(r.ToCome, f.earlier), append(r.Others, "WARNING: "+f.earlier+".")
 	}
 	return r, nil
@@ -320,10 +320,7 @@ func (f *failover) fence(ctx context.Context) error {
 
 // requestFence fences off the source of one link.
 func (f *failover) requestFence(ctx context.Context, why string) (err error) {
-	control := f.target.control
-	if shared, is := control.(*sharedControl); is {
-		control = shared.Control
-	}
+	control := f.target.unshared()
 	if fencer, can := control.(Fencer); can && f.RiskTwoWriters {
 		_, err = fencer.Fence(ctx, admin.Fence{Links: []admin.FencedLink{{Name: f.Link}}, RiskTwoWriters: true, Because: admin.Because{By: f.By, Why: why}})
 	} else {

@@ -110,11 +110,11 @@ func Check(ctx context.Context, opts Options) (there, back time.Duration, err er
 // Run hands the table over. After an error the source takes writes again, unless the error says otherwise.
 func Run(ctx context.Context, opts Options) (Report, error) {
 	opts.setDefaults()
-	before, err := opts.Source.Now(ctx)
+	there, err := opts.Target.Now(ctx) // first, so that the source's state is not older than the target's epoch
 	if err != nil {
 		return Report{}, err
 	}
-	there, err := opts.Target.Now(ctx)
+	before, err := opts.Source.Now(ctx)
 	if err != nil {
 		return Report{}, err
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -96,6 +97,7 @@ type Site struct {
 	control Control
 	nodes   Nodes           // nil before reachNodes
 	turn    admin.TurnQuery // who changes the switchover state, why, and in which run
+	closed  hlc.Timestamp   // the newest that Heads has seen
 }
 
 // open reads a cluster's part of the link.
@@ -198,6 +200,13 @@ func (s *Site) redirect(ctx context.Context, owed int64) error {
 func (s *Site) turnOwing(ctx context.Context, owed int64, turn metaapi.Turn, from []metaapi.Turn) error {
 	q := s.turn
 	q.Turn, q.Owed = admin.Turn(turn), owed
+	switch epoch := s.Link.Roles().Epoch; {
+	case epoch == 0 || q.Claim: // an earlier release refuses fields that it does not know
+	case turn == metaapi.TurnServing:
+		q.Epoch = epoch
+	case turn == metaapi.TurnLeft:
+		q.WroteMicros = int64(s.closed)
+	}
 	for _, f := range from {
 		q.If = append(q.If, admin.Turn(f))
 	}
@@ -209,5 +218,30 @@ func (s *Site) turnOwing(ctx context.Context, owed int64, turn metaapi.Turn, fro
 
 // Heads implements Side.
 func (s *Site) Heads(ctx context.Context, refresh bool) ([]export.Header, error) {
-	return s.nodes.Heads(ctx, s.Table, refresh)
+	heads, err := s.nodes.Heads(ctx, s.Table, refresh)
+	for i := range heads {
+		s.closed = max(s.closed, heads[i].Closed)
+	}
+	return heads, err
+}
+
+// unshared returns the control plane's own client, which may have more methods than Control.
+func (s *Site) unshared() Control {
+	if shared, is := s.control.(*sharedControl); is {
+		return shared.Control
+	}
+	return s.control
+}
+
+// lifter is a Control that can end one failover, however late its request arrives.
+type lifter interface {
+	LiftFence(ctx context.Context, link string, number int64, because admin.Because) error
+}
+
+// liftFence ends the site's failover with a number.
+func (s *Site) liftFence(ctx context.Context, number int64, because admin.Because) error {
+	if control, can := s.unshared().(lifter); can && s.Link.Roles().Epoch != 0 {
+		return control.LiftFence(ctx, s.Link.Name, number, because)
+	}
+	return s.control.GiveUp(ctx, s.Link.Name, false, because.By, because.Why)
 }

@@ -146,6 +146,9 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	if err := linkrole.CheckSwitchover(&s.source.Link, &s.target.Link); err != nil {
 		return &stopError{err, true}
 	}
+	if err == nil {
+		err = s.awaitReconciled(ctx)
+	}
 	if err != nil || len(s.target.Link.Roles().Needs) == 0 {
 		return err
 	}

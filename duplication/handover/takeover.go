@@ -1,6 +1,7 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -143,7 +144,8 @@ func (j *Job) seize(ctx context.Context) error {
 }
 
 // catchUpWithOthers waits until the target of a switchover has all writes of the standbys whose tokens it
-// will claim. Any of them may have been the writer before the source (handover.T1).
+// will claim. Any of them may have been the writer before the source (handover.T1). That asks for more
+// than missingEarlier, which must work without Kafka.
 func (s *switchover) catchUpWithOthers(ctx context.Context, steps []admin.Need) error {
 	for _, n := range steps {
 		if n.Kind != admin.NeedClaim {
@@ -174,6 +176,28 @@ func (s *switchover) catchUpWithOthers(ctx context.Context, steps []admin.Need) 
 	return nil
 }
 
+// awaitReconciled waits until the two survivors of a lost writer have exchanged its last writes (linkrole.R4).
+func (s *switchover) awaitReconciled(ctx context.Context) error {
+	if s.target.Link.Writable() || !slices.ContainsFunc(s.source.Link.Roles().Sources, func(o admin.ThirdSource) bool { return o.Fences }) {
+		return nil
+	}
+	began := s.now()
+	return s.until(ctx, controlPoll, func() (bool, error) {
+		if err := cmp.Or(s.source.reload(ctx), s.target.reload(ctx)); err != nil {
+			return false, err
+		}
+		heads, err := s.target.Heads(ctx, false)
+		if err != nil || !linkrole.Unreconciled(&s.source.Link, &s.target.Link) && !resyncing(&s.target.Link, heads) {
+			return true, err
+		}
+		if s.since(began) >= catchUpWithin {
+			err = fmt.Errorf("%w: %s and %s have yet to exchange the last writes of a lost cluster, which needs cluster version 4: "+
+				"wait for their resyncs or fail back first, and see pegasus link why %s", ErrBehind, s.source.Name, s.target.Name, s.Link)
+		}
+		return false, err
+	})
+}
+
 const (
 	// thirdWithin is how long a third cluster may take to answer: enough to elect a leader.
 	thirdWithin = 5 * time.Second
@@ -195,10 +219,21 @@ func (j *Job) awaitConfirmed(ctx context.Context, standby *Site) {
 
 // missingEarlier names a writer before the lost one whose writes the target may lack, unless the job fails
 // over from that cluster too, and reports on it by itself.
-func (f *failover) missingEarlier(heads []export.Header) string {
+func (f *failover) missingEarlier(ctx context.Context, heads []export.Header) string {
 	sources := slices.DeleteFunc(slices.Clone(f.target.Link.Roles().Sources), func(s admin.ThirdSource) bool {
 		return f.target.Link.Writable() || f.group != nil && slices.Contains(f.group.Site.Links, s.Link)
 	})
+	for i, s := range sources {
+		if s.Follows && !f.target.Link.RemoteLost() && resyncing(&f.target.Link, heads) {
+			return fmt.Sprintf("the resync that brings the last writes of cluster %s from %s is unfinished", s.Remote, f.source.Name)
+		}
+		if slices.ContainsFunc(f.target.Link.Roles().Needs, func(n admin.Need) bool { return n.Link == s.Link && n.Kind == admin.NeedClaim }) {
+			// The target may not have heard of its switchover. If it does not answer, the claim is refused.
+			if _, there, err := f.other(f.target, s.Link).ends(ctx); err == nil {
+				sources[i].WroteUntil = there.Link.Roles().WroteUntil
+			}
+		}
+	}
 	return linkrole.Missing(sources, func(s admin.ThirdSource) time.Time {
 		oldest := hlc.MaxTimestamp
 		for i := range heads {

@@ -40,10 +40,19 @@ const MaxRemovedLinks = 256
 
 // RemovedLink is what a cluster remembers of the last link by which a table received rows of a remote.
 type RemovedLink struct {
-	Table   string          `json:"table"`
-	TableID int32           `json:"table_id"`
-	Remote  string          `json:"remote"`
-	Config  json.RawMessage `json:"config,omitempty"` // see LinkInbound
+	Table    string          `json:"table"`
+	TableID  int32           `json:"table_id"`
+	Remote   string          `json:"remote"`
+	Config   json.RawMessage `json:"config,omitempty"` // see LinkInbound
+	Failover *OpenFailover   `json:"failover,omitempty"`
+}
+
+// OpenFailover is a failover whose link was removed before a failback.
+type OpenFailover struct {
+	Number int64  `json:"number"`
+	Why    string `json:"why"`
+	// When the lost cluster created its part of the link; absent = unknown.
+	PeerCreatedUnix int64 `json:"peer_created_unix,omitempty"`
 }
 
 // BindLink stores the source history that a link's decision holds for, unless there is one.

@@ -46,6 +46,8 @@ type LinkSet struct {
 	// By link: the source history for which on_existing may remove rows.
 	DecidedFor map[string]SourceHistory `json:"decided_for,omitempty"`
 	Remove     []string                 `json:"remove,omitempty"` // names of links to remove here
+	// By link: the failover of a removed link that the new one continues.
+	Failovers map[string]OpenFailover `json:"failovers,omitempty"`
 	// Remove or weaken a strict fence although that could leave two writers.
 	RiskTwoWriters bool `json:"risk_two_writers,omitempty"`
 }
@@ -291,11 +293,17 @@ type TurnQuery struct {
 	Owed int64  `json:"owed,omitempty"` // number of a failover that this cluster has missed
 	// A step of a claim, by which a cluster that is about to take over gets the link's write token from a standby.
 	Claim bool `json:"claim,omitempty"`
+	// With serving: the link's epoch that the caller has seen. The request is refused in another one.
+	Epoch int64 `json:"epoch,omitempty"`
+	// With left: a timestamp at or after the cluster's last write.
+	WroteMicros int64 `json:"wrote_micros,omitempty"`
 }
 
 // GiveUp fences off the remote cluster of a link, or ends that.
 type GiveUp struct {
 	GivenUp bool `json:"given_up"`
+	// The failover to end, as in given_ups of the link. The request is refused after a later one.
+	Number int64 `json:"number,omitempty"`
 	Because
 }
 

@@ -95,7 +95,12 @@ func (h *HTTP) TurnLink(ctx context.Context, name string, q TurnQuery) error {
 
 // GiveUp implements Failover.
 func (h *HTTP) GiveUp(ctx context.Context, name string, givenUp bool, by, why string) error {
-	return h.call(ctx, http.MethodPost, linkPath(name, "given-up"), GiveUp{givenUp, Because{by, why}}, nil)
+	return h.call(ctx, http.MethodPost, linkPath(name, "given-up"), GiveUp{GivenUp: givenUp, Because: Because{by, why}}, nil)
+}
+
+// LiftFence ends the failover with a number, and no later one. It needs cluster version 4.
+func (h *HTTP) LiftFence(ctx context.Context, name string, number int64, because Because) error {
+	return h.call(ctx, http.MethodPost, linkPath(name, "given-up"), GiveUp{Number: number, Because: because}, nil)
 }
 
 // PeerWord asks a cluster about the one with an id.

@@ -18,6 +18,10 @@ const (
 // TableRole is the role of a table at one cluster, as seen from one of its links.
 type TableRole struct {
 	Role SiteRole `json:"role"` // writer, standby, promoting, draining, redirecting or awaits-failback
+	// Rises whenever this cluster gives up the link's write token; absent below cluster version 4.
+	Epoch int64 `json:"epoch,omitempty"`
+	// The timestamp at which this cluster last handed the writes to a third one.
+	WroteUntil time.Time `json:"wrote_until,omitzero"`
 	// Another cluster that has said within the last seconds that it is a writer.
 	Writer string `json:"writer,omitempty"`
 	// The role that the link's remote cluster has reported within the last seconds; absent = unknown.
@@ -51,10 +55,13 @@ type ThirdSource struct {
 	Link     string `json:"link"`
 	Remote   string `json:"remote"`
 	RemoteID uint8  `json:"remote_id"`
-	Strict   bool   `json:"strict,omitempty"` // its fence
-	Holds    bool   `json:"holds,omitempty"`  // this cluster has its write token
-	Fences   bool   `json:"fences,omitempty"` // this cluster has failed over from its source
-	// By its own clock, when its source stopped being the writer; absent if it never has, or is lost.
+	Strict   bool   `json:"strict,omitempty"`  // its fence
+	Holds    bool   `json:"holds,omitempty"`   // this cluster has its write token
+	Fences   bool   `json:"fences,omitempty"`  // this cluster has failed over from its source
+	Follows  bool   `json:"follows,omitempty"` // another cluster has
+	// This cluster has failed over from its source, and has yet to request that source's rows from the peer.
+	Unreconciled bool `json:"unreconciled,omitempty"`
+	// The timestamp at which its source stopped being the writer; absent if it never has, or is lost.
 	WroteUntil time.Time `json:"wrote_until,omitzero"`
 }
 
@@ -90,6 +97,10 @@ type LinkWord struct {
 	Role   SiteRole `json:"role"`
 	Holds  bool     `json:"holds,omitempty"`  // it has the link's write token
 	Shared bool     `json:"shared,omitempty"` // see TableRole
+	// The link needs a failback.
+	FailedOver bool `json:"failed_over,omitempty"`
+	// Its switchover by this link is unfinished.
+	Switching bool `json:"switching,omitempty"`
 	// It has written without that token since an earlier release promoted it, and asks for the token.
 	Claims bool `json:"claims,omitempty"`
 	// It is about to drop the strict fence, and waits for Released.
@@ -113,8 +124,14 @@ type PeerFacts struct {
 	Rivals []ClusterRef `json:"rivals,omitempty"`
 	// By cluster id: its latest failovers from third clusters, if they have ended.
 	Lifted map[uint8]int64 `json:"lifted,omitempty"`
-	// When it last handed the writes to a third cluster.
-	WroteUnix int64 `json:"wrote_unix,omitempty"`
+	// The rivals that the asking cluster has named, and that it has stored.
+	Defers []ClusterRef `json:"defers,omitempty"`
+	// The timestamp at which it last handed the writes to a third cluster.
+	WroteMicros int64 `json:"wrote_micros,omitempty"`
+	// When it created its part of the link.
+	CreatedUnix int64 `json:"created_unix,omitempty"`
+	// It has cluster version 4 or later, so none of its nodes can run release 0.3.0.
+	Version4 bool `json:"version4,omitempty"`
 }
 
 // SiteRole returns the role of the link's table. For the answer of an earlier release, that is the role

@@ -14,10 +14,12 @@ const MaxLease = time.Hour
 
 // Edit describes an operator's request to change or remove links.
 type Edit struct {
-	Since    time.Time // when it arrived; older answers of peers prove nothing
-	DryRun   bool      // no peer was asked to release its fence
-	Applied  []string  // the links of the file; others are left over from an earlier one
-	Override bool      // see OverrideFlag
+	Since   time.Time // when it arrived; older answers of peers prove nothing
+	DryRun  bool      // no peer was asked to release its fence
+	Applied []string  // the links of the file; others are left over from an earlier one
+	// Override allows the changes that would be refused; see OverrideFlag. The caller asks the peers first.
+	Override  bool
+	Failovers map[string]admin.OpenFailover // by link; see Resumes
 }
 
 // Apply adds a link, or changes its configuration. The caller ends the edit with CheckEdit.
@@ -25,7 +27,11 @@ func (t *Table) Apply(part admin.LinkPart, table int32, e Edit) error {
 	old := t.Named(part.Name)
 	if old == nil {
 		t.abandon(part.Remote, 0)
-		old = &Link{State: State{CreatedUnix: t.Now.Unix()}}
+		old = new(Link)
+		if f, resumes := e.Failovers[part.Name]; resumes {
+			old.State = t.resumed(f)
+		}
+		old.CreatedUnix = t.Now.Unix()
 	}
 	k := t.put(Link{LinkPart: part, State: old.State})
 	k.TableID, k.ChangedUnix, k.LongestRoleMS = table, t.Now.Unix(), max(k.LongestRoleMS, k.RoleMS)
@@ -41,7 +47,9 @@ func (t *Table) Apply(part admin.LinkPart, table int32, e Edit) error {
 	if k.ReadOnly != old.ReadOnly { // clients may write rows that the decision did not cover
 		k.Resolution = ""
 	}
-	t.applyFence(old, k, e)
+	if t.applyFence(old, k, e); old.LeaseTerms() != k.LeaseTerms() {
+		t.reorderTargets()
+	}
 	if promoted(k) && !k.Fences() && old.Stream != nil && k.Stream == nil && t.Writer() {
 		return fmt.Errorf("link %q: this cluster accepts the table's writes, and would stop duplicating them: "+
 			"first run pegasus link switch %s --to %s", k.Name, k.Name, old.Remote)
@@ -52,8 +60,6 @@ func (t *Table) Apply(part admin.LinkPart, table int32, e Edit) error {
 // applyFence keeps R2 and R3 when the configuration changes from old to k.
 func (t *Table) applyFence(old, k *Link, e Edit) {
 	switch {
-	case e.Override && (!k.strict() || dropsWitness(old, k) && !k.Holds()):
-		k.Doubt = ""
 	case !k.strict():
 		if old.strict() {
 			k.Doubt = lingering
@@ -63,7 +69,7 @@ func (t *Table) applyFence(old, k *Link, e Edit) {
 			t.Session(k.Name).changed = t.Now
 		}
 	}
-	if old.fenced() && k.strict() && old.Holds() != k.Holds() && !e.Override {
+	if old.reliedOn() && k.strict() && old.Holds() != k.Holds() {
 		k.Turn, k.TurnUnix, k.TurnWhy = metaapi.TurnServing, t.Now.Unix(), "the links file: under a strict fence, only a switchover moves the writes"
 		if !old.Holds() {
 			k.Turn, k.Ceded = metaapi.TurnGone, true
@@ -71,8 +77,19 @@ func (t *Table) applyFence(old, k *Link, e Edit) {
 	}
 }
 
-// fenced reports whether either cluster may rely on a strict fence to keep this one from writing beside the other.
-func (k *Link) fenced() bool { return k.strict() || k.Doubt == lingering && !k.Holds() }
+// reorderTargets forgets which targets defer to others, because a new fence may change their order (R2).
+func (t *Table) reorderTargets() {
+	for _, k := range t.Links {
+		if k.Peer != nil && len(k.Peer.Defers) > 0 {
+			facts := *k.Peer
+			facts.Defers = nil
+			t.put(*k).Peer = &facts
+		}
+	}
+}
+
+// reliedOn reports whether either cluster may rely on a strict fence to keep this one from writing beside the other.
+func (k *Link) reliedOn() bool { return k.strict() || k.Doubt == lingering && !k.Holds() }
 
 func dropsWitness(old, k *Link) bool { return old.Witness != nil && k.Witness == nil }
 
@@ -93,7 +110,7 @@ func (t *Table) Remove(name string) {
 // CheckEdit keeps R3. It returns the refusals of an edit that has begun with the links before.
 func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 	for _, old := range before {
-		if !old.fenced() || e.Override {
+		if !old.reliedOn() {
 			continue
 		}
 		k := t.Named(old.Name)
@@ -109,21 +126,31 @@ func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 		if risk == "" && k == nil && !old.Fences() && (!before.Writer() || heard.Link == nil && !heard.strict()) {
 			risk = t.riskOfOpening(old)
 		}
-		if risk != "" {
+		if risk != "" && e.Override {
+			t.override(old, k, risk)
+		} else if risk != "" {
 			refusals = append(refusals, &RiskError{Link: old.Name, Risk: risk, Unheard: unheard})
 		}
 	}
 	return refusals
 }
 
+// override lets a risky change from old to k pass. The operator vouches that the other cluster is stopped.
+func (t *Table) override(old, k *Link, risk string) {
+	t.Changes = append(t.Changes, admin.LinkChange{Kind: "link", Name: old.Name, Action: "override", What: "risks TWO WRITERS: " + risk})
+	if k != nil && (!k.strict() || dropsWitness(old, k) && !k.Holds()) {
+		t.put(*k).Doubt = ""
+	}
+}
+
 // riskOfOpening judges the removal of a link that keeps this cluster from writing. The two tables are
-// independent only if no third cluster still connects them.
+// independent only if no third cluster still connects them. One of an earlier release does not say.
 func (t *Table) riskOfOpening(removed *Link) string {
-	o := t.find(func(o *Link) bool { return t.partners(o, removed) })
+	o := t.find(func(o *Link) bool { return o.Peer == nil || t.partners(o, removed) })
 	if o == nil || !t.Writer() || t.with(t.RemoteID(removed.Remote)) != nil {
 		return ""
 	}
-	return fmt.Sprintf("this cluster would accept writes beside %s, and both are linked with %s; first remove that cluster's link with %[1]s, "+
+	return fmt.Sprintf("this cluster would accept writes beside %s, and both may be linked with %s; first remove the link between %[1]s and %[2]s, "+
 		"or run pegasus link rm %[3]s here", removed.Remote, o.Remote, o.Name)
 }
 

@@ -34,7 +34,10 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 		Role: t.Role(), ThirdSite: t.any(func(o *Link) bool { return o.Remote != k.Remote }),
 		Shared:          t.shared(k) || t.peer(k).Shared,
 		TwoWritersUntil: unix(k.TwoWritersUnix), Risk: t.risk(k), Unconfirmed: k.Doubt != "" && !k.Holds(),
-		Needs: t.needs(k), Sources: t.sources(k), Unreconciled: t.unreconciled(k),
+		Needs: t.needs(k), Sources: t.sources(k), Unreconciled: t.unreconciled(k), WroteUntil: timestamp(t.wrote(k)),
+	}
+	if t.Version4 {
+		r.Epoch = k.epoch()
 	}
 	if s := t.Session(k.Name); !s.asked.Before(s.changed) { // an answer from before a switchover would show two writers
 		r.Peer, r.PeerThirdSite = t.peer(k).Role, len(t.peer(k).Partners) > 0
@@ -58,9 +61,12 @@ func (t *Table) sources(k *Link) (list []admin.ThirdSource) {
 		if o.Remote == k.Remote || o.Inbound == nil {
 			continue
 		}
-		s := admin.ThirdSource{Link: o.Name, Remote: o.Remote, RemoteID: t.RemoteID(o.Remote), Strict: o.strict(), Holds: o.Holds(), Fences: o.Fences()}
+		s := admin.ThirdSource{
+			Link: o.Name, Remote: o.Remote, RemoteID: t.RemoteID(o.Remote), Strict: o.strict(), Holds: o.Holds(), Fences: o.Fences(),
+			Follows: o.Follows != nil, Unreconciled: o.Fences() && unreconciled(k, o.GivenUps),
+		}
 		if o.Peer != nil && !o.RemoteLost() {
-			s.WroteUntil = unix(o.Peer.WroteUnix)
+			s.WroteUntil = timestamp(o.Peer.WroteMicros)
 		}
 		list = append(list, s)
 	}
@@ -72,9 +78,11 @@ func (t *Table) shared(k *Link) bool {
 	return k.ReadOnly != "" && (t.declaredWriter() || k.Waived && !t.lacksToken(k))
 }
 
-func unix(seconds int64) time.Time {
-	if seconds == 0 {
+func unix(seconds int64) time.Time { return timestamp(seconds * 1e6) }
+
+func timestamp(micros int64) time.Time {
+	if micros == 0 {
 		return time.Time{}
 	}
-	return time.Unix(seconds, 0).UTC()
+	return time.UnixMicro(micros).UTC()
 }

@@ -19,11 +19,13 @@
 // # Invariants
 //
 // (linkrole.R1) Apart from a failover, a token is given up durably before it is taken. Of two
-// concurrent claims at most one succeeds, because each marks both ends before it takes the token.
+// concurrent claims at most one succeeds, because each marks both ends before it takes the token. From
+// cluster version 4 on, a request that takes a token or lifts a fence names the state that its job has seen.
 //
 // (linkrole.R2) Under a strict fence, at most one end of a link may fence off the other: the one that
 // has heard, since it last held the token, that the other holds it and needs a lease. A witness
-// decides in place of that rule. Of several targets that are not linked with each other, only one may.
+// decides in place of that rule. Of several targets that are not linked with each other, only one may,
+// and only after the others have confirmed that.
 //
 // (linkrole.R3) The holder of a token drops a strict fence only after its peer has stopped relying on
 // the fence, and the peer removes the link only after that, and not if that would leave two writers
@@ -32,6 +34,9 @@
 // (linkrole.R4) A standby that hears of a third cluster's failover stops applying the lost cluster,
 // and resyncs with the new writer. It resyncs from the lost cluster after the failback, also if it has
 // missed the failover. Neither changes a token.
+//
+// (linkrole.R5) A failover outlives the removal of its link, while the lost cluster keeps its own part.
+// Applying the link again continues the failover, unless the file has a new on_existing.
 //
 // An operator can override R2 and R3, with a flag that does nothing else.
 package linkrole

@@ -32,8 +32,10 @@ type State struct {
 	Unheld bool `json:"unheld,omitempty"`
 	// Ceded is set if the token went to a claim. The table then serves reads, and does not redirect.
 	Ceded bool `json:"ceded,omitempty"`
-	// WroteUnix is after the last write that this cluster accepted before it handed over by this link.
-	WroteUnix int64 `json:"wrote_unix,omitempty"`
+	// Handovers counts the times that this cluster has given the token up, so that a late request cannot take it (R1).
+	Handovers int64 `json:"handovers,omitempty"`
+	// WroteMicros is at or after the timestamp of the last write before this cluster handed over by this link.
+	WroteMicros int64 `json:"wrote_micros,omitempty"`
 	// Waived lets a cluster that has taken over by another link write without this link's token.
 	Waived bool `json:"waived,omitempty"`
 	// Doubt is why a strict fence may not stop the other cluster (R2).
@@ -129,6 +131,10 @@ func (k *Link) StandsBy() bool {
 	return k.Witness != nil && k.Inbound != nil && !k.Serving() && !k.RemoteLost() && !k.AwaitsFailback()
 }
 
+func (k *Link) epoch() int64 { return k.Handovers + 1 }
+
+func (k *Link) failedOver() bool { return k.Fences() || k.AwaitsFailback() }
+
 func (k *Link) strict() bool { return k.RoleMS > 0 }
 
 // asksForLease reports whether this cluster keeps renewing its write lease. A standby does so too,
@@ -155,6 +161,7 @@ func (k *Link) Terms(remote uint8) writelease.Link {
 	}
 	if k.Witness != nil {
 		terms.Enrolment, terms.MaxLoss, terms.Differs = k.Enrolment, millis(k.Witness.MaxLossMS), k.termsDiffer()
+		terms.OldPeer = k.Peer == nil || !k.Peer.Version4
 	}
 	return terms
 }

@@ -33,6 +33,9 @@ func (t *Table) Turn(name string, q *admin.TurnQuery) error {
 		turn = metaapi.TurnGone
 	}
 	k := t.setTurn(name, turn, q.Run, Attribution(q.By, q.Why))
+	if turn == metaapi.TurnLeft { // below cluster version 4, the job does not say
+		k.WroteMicros = cmp.Or(q.WroteMicros, t.Now.Add(time.Second).UnixMicro())
+	}
 	if q.Owed > 0 {
 		t.owe(k, q.Owed)
 	}
@@ -52,10 +55,10 @@ func (t *Table) checkTurn(k *Link, q *admin.TurnQuery) error {
 		return invalidf("turn %q: want leaving, left, gone or serving", q.Turn)
 	case k.Draining() && q.Turn != metaapi.TurnLeaving && q.Run != "" && q.Run != k.TurnRun:
 		return fmt.Errorf("another switchover of link %q has started since (%s) and is in progress", k.Name, k.TurnWhy)
-	case !slices.Contains(q.If, k.Turn) && k.Turn != q.Turn:
+	case !slices.Contains(q.If, k.Turn) && k.Turn != q.Turn, q.Epoch != 0 && q.Epoch != k.epoch():
 		return fmt.Errorf("link %q is %s here since %s (%s): another switchover or failover has changed it", k.Name,
 			cmp.Or(string(k.Turn), "as it was applied"), time.Unix(k.TurnUnix, 0).UTC().Format(time.DateTime), k.TurnWhy)
-	case q.Turn == "" && k.fenced() && k.ReadOnly == "" && !k.Holds() && (!k.Draining() || k.Unheld):
+	case q.Turn == "" && k.reliedOn() && k.ReadOnly == "" && !k.Holds() && (!k.Draining() || k.Unheld):
 		return fmt.Errorf("link %q has a strict fence, so only one of its clusters accepts writes: apply it with direction: both first", k.Name)
 	case q.Turn == metaapi.TurnServing && k.Finishing():
 		return fmt.Errorf("link %q: %w", k.Name, ErrFinishing)
@@ -66,7 +69,7 @@ func (t *Table) checkTurn(k *Link, q *admin.TurnQuery) error {
 	return nil
 }
 
-// setTurn is the only place that moves a token. It returns the changed link.
+// setTurn is the only place that moves a token; applyFence only keeps one where it is. It returns the changed link.
 func (t *Table) setTurn(name string, turn metaapi.Turn, run, why string) *Link {
 	for _, o := range t.Links {
 		if o.Waived && turn == metaapi.TurnGone { // a waiver lasts while this cluster is the writer
@@ -77,8 +80,8 @@ func (t *Table) setTurn(name string, turn metaapi.Turn, run, why string) *Link {
 	if k.Holds() {
 		k.doubt()
 	}
-	if turn == metaapi.TurnLeft {
-		k.WroteUnix = t.Now.Unix() + 1
+	if turn == metaapi.TurnLeft || turn == metaapi.TurnGone {
+		k.Handovers++
 	}
 	k.Unheld = turn == metaapi.TurnLeaving && (k.Unheld || !k.Holds() && !k.Draining())
 	k.Turn, k.TurnRun, k.TurnUnix, k.TurnWhy, k.Ceded, k.Waived = turn, run, t.Now.Unix(), why, false, false
@@ -101,7 +104,7 @@ func (t *Table) claim(k *Link, q *admin.TurnQuery) error {
 	case q.Run == "" || q.Turn != metaapi.TurnGone && q.Turn != metaapi.TurnServing:
 		return invalidf("a claim needs a run, and the turn gone or serving")
 	case k.Turn == q.Turn && k.TurnRun == q.Run:
-	case k.Fences() || k.AwaitsFailback():
+	case k.failedOver():
 		return fmt.Errorf("link %q has failed over: run pegasus link failback %s first", k.Name, k.Name)
 	case q.Turn == metaapi.TurnServing && k.TurnRun != q.Run:
 		return fmt.Errorf("cluster %q is taking over too (%s): see pegasus link status %s", k.Remote, k.TurnWhy, k.Name)

@@ -45,8 +45,8 @@ type Table struct {
 	Now  time.Time
 	// Number returns a new sync number, above all earlier ones. Only transitions call it.
 	Number func() int64
-	// CanFollow is set from cluster version 4 on (R4).
-	CanFollow bool
+	// Version4 is set from that cluster version on.
+	Version4 bool
 	// Idle reports whether all nodes are known to apply nothing of a link. Only Answer calls it.
 	Idle func(*Link) bool
 	// Reached returns the time of a link's source up to which all its writes are here. Only Obstacle calls it.

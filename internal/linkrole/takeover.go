@@ -121,7 +121,7 @@ func (x Takeover) obstacle(n admin.Need, peer Peer) error {
 		return fmt.Errorf("the link between %s and %s has failed over: first run pegasus link failback %s", x.Here, n.Remote, n.Link)
 	case n.Kind == admin.NeedUpstream && len(x.Lost) > 0:
 		return fmt.Errorf("cluster %s answers, and would get none of the writes, because link %s is one-way: fail over at %[1]s, "+
-			"which %[3]s then follows. To give up that cluster too, run %[4]s --force", n.Remote, n.Link, x.Here, both)
+			"which %[3]s then follows. To fence off %[1]s too, run %[4]s --force", n.Remote, n.Link, x.Here, both)
 	case n.Kind == admin.NeedUpstream:
 		return fmt.Errorf("link %s is one-way, so cluster %s would get none of the writes: apply it with direction: standby first", n.Link, n.Remote)
 	case n.Kind != admin.NeedClaim:
@@ -141,7 +141,7 @@ func (t *Table) Obstacle(k *Link) string {
 		if w.Role == "" && s.heard.Lease > 0 && t.Now.Sub(s.asked) <= hearsay {
 			return Peer{Role: admin.RoleStandby, Outdated: true}
 		}
-		return Peer{Role: w.Role, Holds: w.Holds, FailedOver: s.heard.Fence != nil}
+		return Peer{Role: w.Role, Holds: w.Holds, FailedOver: w.FailedOver, Switching: w.Switching}
 	}}.Plan(t.needs(k))
 	if err != nil {
 		return err.Error()
@@ -172,4 +172,16 @@ func CheckSwitchover(source, target *admin.Link) error {
 		}
 	}
 	return nil
+}
+
+// Unreconciled reports whether the ends of a link have yet to request a lost cluster's last writes from each
+// other. The target of a switchover would fence that cluster off, and then request nothing (R4).
+func Unreconciled(source, target *admin.Link) bool {
+	for _, s := range source.Roles().Sources {
+		follows := func(o admin.ThirdSource) bool { return o.RemoteID == s.RemoteID && !o.Fences }
+		if s.Unreconciled && source.Writable() && slices.ContainsFunc(target.Roles().Sources, follows) {
+			return true
+		}
+	}
+	return false
 }

@@ -60,7 +60,12 @@ func (t *Table) Answer(name string) Word {
 	w := Word{Terms: new(k.LeaseTerms()), Link: &admin.LinkWord{
 		Role: t.Role(), Holds: k.Holds(), Shared: t.shared(k), Claims: t.lacksToken(k),
 		Releasing: s.Releasing > 0, Released: k.Doubt == unfenced, Fences: maps.Clone(k.Abandoned),
+		FailedOver: k.failedOver(), Switching: leaves(k),
+		PeerFacts: admin.PeerFacts{WroteMicros: t.wrote(k), CreatedUnix: k.CreatedUnix, Version4: t.Version4},
 	}}
+	if k.Peer != nil {
+		w.Link.Defers = k.Peer.Rivals
+	}
 	if k.Fences() {
 		w.Fence = &admin.GivenUp{Number: k.GivenUps, Why: k.GivenUp}
 	}
@@ -84,11 +89,10 @@ func (t *Table) describeThird(w *admin.LinkWord, k, o *Link) {
 		}
 		(*m)[third.ID] = number
 	}
-	w.WroteUnix = max(w.WroteUnix, o.WroteUnix)
 	if o.Inbound != nil || o.strict() || k.strict() {
 		w.Partners = append(w.Partners, third)
 	}
-	if o.strict() && (t.blocks(o) || o.Stream != nil && precedes(o, k)) {
+	if o.strict() && (t.blocks(o) || o.Stream != nil && !t.defers(o, k)) {
 		w.Rivals = append(w.Rivals, third)
 	}
 	if o.Fences() {
@@ -104,6 +108,22 @@ func (t *Table) describeThird(w *admin.LinkWord, k, o *Link) {
 	} else if t.wouldFollow(o) {
 		set(&w.Follows, 0)
 	}
+}
+
+// wrote returns the timestamp at which this cluster last handed the writes to another cluster than that of k.
+func (ls Links) wrote(k *Link) (micros int64) {
+	for _, o := range ls {
+		if o.Remote != k.Remote {
+			micros = max(micros, o.WroteMicros)
+		}
+	}
+	return micros
+}
+
+// defers reports whether the target of o leaves a failover to that of k, and has confirmed that. A target that
+// was never heard has no right to give up, or runs a release that knows no rivals.
+func (t *Table) defers(o, k *Link) bool {
+	return precedes(k, o) && (o.Peer == nil || names(o.Peer.Defers, t.RemoteID(k.Remote)))
 }
 
 // precedes orders the targets of a table for a failover: the one with the witness, and then by age.
@@ -140,7 +160,7 @@ func (t *Table) Hear(name string, w Word, asked time.Time) {
 
 // IsNews reports whether Hear would change a link. It changes nothing itself.
 func (t *Table) IsNews(name string, w Word, asked time.Time) bool {
-	trial := Table{Links: t.Links, Cluster: unchanged{t.Cluster}, ID: t.ID, Now: t.Now, Number: func() int64 { return 0 }, CanFollow: t.CanFollow}
+	trial := Table{Links: t.Links, Cluster: unchanged{t.Cluster}, ID: t.ID, Now: t.Now, Number: func() int64 { return 0 }, Version4: t.Version4}
 	trial.Hear(name, w, asked)
 	return !slices.Equal(trial.Links, t.Links)
 }
@@ -151,7 +171,8 @@ type unchanged struct{ Cluster }
 func (c unchanged) Session(link string) *Session { return new(*c.Cluster.Session(link)) }
 
 func sameFacts(a, b *admin.PeerFacts) bool {
-	return slices.Equal(a.Partners, b.Partners) && slices.Equal(a.Rivals, b.Rivals) && maps.Equal(a.Lifted, b.Lifted) && a.WroteUnix == b.WroteUnix
+	return slices.Equal(a.Partners, b.Partners) && slices.Equal(a.Rivals, b.Rivals) && slices.Equal(a.Defers, b.Defers) &&
+		maps.Equal(a.Lifted, b.Lifted) && a.WroteMicros == b.WroteMicros && a.CreatedUnix == b.CreatedUnix && a.Version4 == b.Version4
 }
 
 // Heard records an answer and its write lease.

@@ -47,3 +47,33 @@ func TestThreeStandbysHaveOneWriter(t *testing.T) {
 	p.want("west", "link rm t0 --yes", 0)
 	p.want("east", "link rm t0 --yes", 0)
 }
+
+// North misses the failover, and west removes the link to east, which then returns all the same.
+func TestFailoverOutlivesItsLinkWithProcesses(t *testing.T) {
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true, LinkKeys: ", fence: strict, fence_timeout: 5s", ToThird: "direction: one-way"})
+	north := p.Cluster(twosites.Third).Nodes[0]
+	p.await("east", "kv incr t0 count s 1", 0)
+	p.await("west", "kv get t0 count s", 0, "1")
+	p.await("north", "link status", 0)
+	north.Kill()
+	p.want("west", "link pause t0", 0)
+	p.await("west", "link why t0", 10, "paused")
+	p.await("east", "kv set t0 abandoned s row", 0)
+	p.node(east).Kill()
+	p.want("west", "link failover t0 --now --yes", 0)
+	p.want("west", "link rm t0 --yes", 0)
+	p.want("west", "kv incr t0 count s 40", 0, "41")
+
+	testenv.Must(t, north.Start())
+	testenv.Must(t, p.node(east).Start())
+	p.await("north", "link why t0-east", 10, "west has taken over")
+	p.await("east", "link why t0", 10, "REJECTED")
+	testenv.Must(t, p.Apply(t.Context()))
+	p.await("east", "kv get t0 count s", 0, "41")
+	p.await("west", "link failback t0 --yes", 0)
+	p.await("west", "link switch t0 --to east", 0)
+	p.want("east", "kv incr t0 count s 1", 0, "42")
+	p.want("east", "kv get t0 abandoned s", 3)
+	p.await("north", "link verify t0-east", 0, "equal")
+}

@@ -6,12 +6,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 
@@ -153,6 +157,47 @@ func TestFailoverNeedsTheWritesOfEarlierWriters(t *testing.T) {
 	}
 	pause("")
 	w.must(t, cut{at: 3}, handover.KindFailover, "l23", handover.Spec{})
+}
+
+// After an accepted clock jump, timestamps are far ahead of the control plane's clock, and advance by microseconds.
+func TestEarlierWritesAreComparedByTheirTimestamps(t *testing.T) {
+	for _, heard := range []bool{true, false} {
+		w := newWorld(usual[0])
+		end := hlc.Of(w.now.Add(48 * time.Hour))
+		run := func(c command, received hlc.Timestamp) error {
+			return (&attempt{command: c, w: w, cut: cut{at: 3, from: bits(false, c.at == 2 && !heard)}, clocks: func(h *export.Header) {
+				h.HLC, h.Closed = end, end
+				for i := range h.Inbound {
+					h.Inbound[i].Closed = received
+				}
+			}}).run()
+		}
+		testenv.Must(t, run(command{at: 2, kind: handover.KindSwitchover, links: []string{"l12"}, spec: handover.Spec{To: "2"}}, end))
+		w.pass(cut{at: 3, from: bits(false, !heard)}, lease)
+		w.lost = 2
+		failover := command{at: 3, kind: handover.KindFailover, links: []string{"l23"}}
+		if err := run(failover, end-1); err == nil || !strings.Contains(err.Error(), "cluster 1 was the writer") {
+			t.Fatalf("heard %t: a failover without the last write: %v", heard, err)
+		}
+		testenv.Must(t, run(failover, end))
+	}
+}
+
+// Only a resync brings cluster 3 the last writes of the lost cluster, which clients have read at 2.
+func TestSwitchoverWaitsForTheSurvivorsResyncs(t *testing.T) {
+	for _, syncing := range []bool{true, false} {
+		w := newWorld(usual[0])
+		w.lost = 1
+		testenv.Must(t, w.failOver(2, "l12"))
+		w.plane(3).Ask(w.plane(2))
+		err := (&attempt{command: command{at: 3, kind: handover.KindSwitchover, links: []string{"l23"}, spec: handover.Spec{To: "3"}}, w: w, syncing: syncing}).run()
+		if (err != nil) != syncing || w.plane(3).Writer() == syncing {
+			t.Errorf("syncing %t: cluster 3 is %s: %v", syncing, w.plane(3).Role(), err)
+		}
+		if w.pass(cut{}, lease); w.plane(2).Named("l23").Reconciled == 0 {
+			t.Errorf("syncing %t: cluster 2 never fetches the writes that only 3 has received", syncing)
+		}
+	}
 }
 
 // No failback follows the removal of a link, so the lost cluster keeps writes that the new writer lacks.

@@ -42,6 +42,10 @@ type attempt struct {
 	command
 	cut     cut
 	lagging bool // the links are a minute behind
+	// syncing says that the latest resyncs have not begun: the nodes have yet to hear of them.
+	syncing bool
+	// clocks changes the timestamps of a partition, unless it is nil.
+	clocks func(*export.Header)
 
 	w         *world
 	stored    handover.State
@@ -50,6 +54,7 @@ type attempt struct {
 	kill      func()
 	// interrupted gets the state after each write, unless it is nil.
 	interrupted func(*world)
+	wrote       func(write) // likewise
 }
 
 func (a *attempt) String() string {
@@ -144,6 +149,9 @@ func (a *attempt) Control(r admin.Remote) handover.Control {
 		if slices.Equal(before, p.Links) {
 			return err
 		}
+		if a.wrote != nil {
+			a.wrote(write{p, request})
+		}
 		if a.w.checkWriters(); a.interrupted != nil {
 			w, job := a.w.next(interruption{a}), a.command
 			w.parent, w.job, job.state = a.w.parent, &job, a.stored
@@ -187,7 +195,13 @@ func (n nodes) Heads(context.Context, direct.Table, bool) ([]export.Header, erro
 		if in.Paused != "" || n.lagging {
 			received.Closed, seed.Yield = hlc.Of(n.w.now.Add(-time.Minute)), -1
 		}
+		if n.syncing {
+			seed.Number--
+		}
 		h.Inbound, h.Seeds = append(h.Inbound, received), append(h.Seeds, seed)
+	}
+	if n.clocks != nil {
+		n.clocks(&h)
 	}
 	return []export.Header{h}, nil
 }

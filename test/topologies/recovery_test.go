@@ -1,6 +1,7 @@
 package topologies
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"regexp"
@@ -59,6 +60,9 @@ func (s *search) from(w *world) bool {
 		return s.recovers[key]
 	}
 	s.tried[key] = true
+	if s.err = w.checkStatus(); s.err != nil {
+		return true
+	}
 	works, todo, said := w.status()
 	for i := 0; i < len(todo) && !works; i++ {
 		n := w.next(todo[i])
@@ -71,6 +75,23 @@ func (s *search) from(w *world) bool {
 		s.last, s.said = w, said
 	}
 	return works
+}
+
+// checkStatus is the checker "status": if a standby shows no obstacle to a failover, the job finds none.
+func (w *world) checkStatus() error {
+	for _, p := range w.planes {
+		for _, stored := range p.Links {
+			if p.ID == w.lost || p.Writer() || stored.Inbound == nil || len(p.Links) == 1 || p.Table().Obstacle(stored) != "" {
+				continue
+			}
+			a, k := &attempt{command: command{at: p.ID}, w: w}, p.Describe(stored.Name)
+			job := handover.Job{Here: p.Remote(), Network: a, Clock: a}
+			if err := job.CheckTakeover(context.Background(), &k, nil); err != nil {
+				return fmt.Errorf("status: %s shows no obstacle at %d, but %w, in %s", k.Name, p.ID, err, w.history())
+			}
+		}
+	}
+	return nil
 }
 
 // status runs pegasus link why for every link.

@@ -73,10 +73,14 @@ func newWorld(file topology) *world {
 		w.err = errors.Join(w.err, p.Edit(linkrole.Edit{}, nil, file.at(p.ID)...))
 	}
 	if slices.ContainsFunc(file, func(e entry) bool { return e.fence == witnessed }) {
-		w.witness, _ = writelease.NewArbiter(&writelease.Ledger{ID: "w"}, func(*writelease.Ledger) error { return nil }, w.now)
+		w.startWitness()
 	}
 	w.pass(cut{}, 3*lease)
 	return w
+}
+
+func (w *world) startWitness() {
+	w.witness, _ = writelease.NewArbiter(&writelease.Ledger{ID: "w"}, func(*writelease.Ledger) error { return nil }, w.now)
 }
 
 func (w *world) clock() time.Time { return w.now }
@@ -148,9 +152,15 @@ func (w *world) report(p *linkplane.Plane) {
 func (w *world) edit(c cut, override bool, remove []string, apply ...entry) error {
 	p := w.plane(c.at)
 	w.now = w.now.Add(time.Millisecond)
-	try := func() error {
-		return p.Edit(linkrole.Edit{Since: w.now, Override: override}, remove, topology(apply).at(p.ID)...)
+	parts := topology(apply).at(p.ID)
+	e := linkrole.Edit{Since: w.now, Failovers: map[string]admin.OpenFailover{}}
+	for _, part := range parts {
+		far := w.plane(p.RemoteID(part.Remote))
+		if f := p.Removed[far.ID]; f != nil && far.Named(part.Name) != nil && linkrole.Resumes(f, &part, new(far.Describe(part.Name)), false) {
+			e.Failovers[part.Name] = *f
+		}
 	}
+	try := func() error { return p.Edit(e, remove, parts...) }
 	err := try()
 	for range p.Links {
 		risk, is := errors.AsType[*linkrole.RiskError](err)
@@ -166,6 +176,9 @@ func (w *world) edit(c cut, override bool, remove []string, apply ...entry) erro
 				err = try()
 			}
 		}
+	}
+	if e.Override = override; override && err != nil {
+		err = try()
 	}
 	w.edited, w.applied = w.edited || err == nil, w.applied || err == nil && len(apply) > 0
 	w.checkWriters()
@@ -237,6 +250,7 @@ func (w *world) key(volatile bool) string {
 	b := []byte{w.lost, w.unfenced, bits(w.edited, w.applied)}
 	for _, p := range w.planes {
 		t := p.Table()
+		b = append(b, bits(p.Removed[1] != nil, p.Removed[2] != nil, p.Removed[3] != nil))
 		for _, k := range p.Links {
 			b = append(append(append(b, k.Name...), k.Turn...), k.Doubt...)
 			b = append(b, p.ID, rank(k.GivenUps), rank(k.Owed), rank(k.Yield), rank(k.Reconciled), byte(len(k.Reverted)),

@@ -222,6 +222,11 @@ func (p *Planner) part(ctx context.Context, out *Plan, s *site, part *links.Part
 	} else if !applied && add.RoleMS > 0 && add.ReadOnly == "" {
 		out.note(name, "its fence is strict: unless cluster %s gets the link within %s, writes here are REJECTED until it does", remote.cluster.Name, part.RoleTime)
 	}
+	if _, applied := known[name]; !applied {
+		if err := resumeFailover(ctx, out, s, remote, part, &add); err != nil {
+			out.fail(name, "could not check whether the link was removed after a failover: %v", err)
+		}
+	}
 	if part.Publish != nil {
 		add.Stream = p.publish(ctx, out, part, table)
 	}
@@ -281,10 +286,10 @@ func (p *Planner) receive(ctx context.Context, out *Plan, s, remote *site, part 
 	} else {
 		out.note(name, "%v: keeping the last known ID and partition count of the source table", remote.err)
 	}
-	if !isKnown {
+	if _, resumes := out.Set.Failovers[name]; !isKnown && !resumes {
 		p.existing(ctx, out, s, remote, part)
 		warnOfDeletes(out, s, part)
-	} else if remote.err == nil && far.Created.After(old.Changed) {
+	} else if isKnown && remote.err == nil && far.Created.After(old.Changed) {
 		out.note(name, "table %s of %s was created after this link: %s keeps its rows, see pegasus link status there",
 			part.RemoteTable, remote.cluster.Name, s.cluster.Name)
 	}

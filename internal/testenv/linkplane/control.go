@@ -74,6 +74,10 @@ func (c Control) GiveUp(ctx context.Context, name string, givenUp bool, _, _ str
 	return c.on(ctx, name, func(t *linkrole.Table) error { return t.GiveUp(name, &admin.GiveUp{GivenUp: givenUp}) })
 }
 
+func (c Control) LiftFence(ctx context.Context, name string, number int64, _ admin.Because) error {
+	return c.on(ctx, name, func(t *linkrole.Table) error { return t.GiveUp(name, &admin.GiveUp{Number: number}) })
+}
+
 func (c Control) Yield(ctx context.Context, name string, number int64, _, _ string) error {
 	return c.on(ctx, name, func(t *linkrole.Table) error { return t.RollBack(name, &admin.Yield{Number: number}) })
 }

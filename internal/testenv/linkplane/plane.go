@@ -18,6 +18,8 @@ type Plane struct {
 	Now func() time.Time
 	// Idle is that of linkrole.Table. By default, nodes stop at once.
 	Idle func(*linkrole.Link) bool
+	// Removed has the open failovers of removed links, by remote cluster id.
+	Removed [10]*admin.OpenFailover
 
 	sessions map[string]*linkrole.Session
 	last     int64 // of the sync numbers
@@ -31,7 +33,7 @@ func New(id uint8, now func() time.Time) *Plane {
 // Clone returns an independent copy, with another clock.
 func (p *Plane) Clone(now func() time.Time) *Plane {
 	c := New(p.ID, now)
-	c.Links, c.last = p.Links, p.last
+	c.Links, c.Removed, c.last = p.Links, p.Removed, p.last
 	for name, s := range p.sessions {
 		c.sessions[name] = new(*s)
 	}
@@ -57,7 +59,7 @@ func (p *Plane) Session(link string) *linkrole.Session {
 
 // Table returns the state machine, to be asked.
 func (p *Plane) Table() *linkrole.Table {
-	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), CanFollow: true, Idle: p.Idle, Reached: p.reached}
+	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), Version4: true, Idle: p.Idle, Reached: p.reached}
 }
 
 // reached takes a link that runs to be current.
@@ -98,6 +100,11 @@ func (p *Plane) Edit(e linkrole.Edit, remove []string, parts ...admin.LinkPart) 
 			return refusals[0]
 		}
 		t.BeginLeases(p.Links, p.Writer())
+		for _, name := range remove {
+			if k := p.Named(name); k.Inbound != nil {
+				p.Removed[p.RemoteID(k.Remote)] = k.OpenFailover()
+			}
+		}
 		return nil
 	})
 }

@@ -377,7 +377,7 @@ asks for confirmation, and with replace, the link stops as diverged.`,
 				}
 			}
 			if override {
-				fmt.Fprintln(a.Stderr, "WARNING: strict fences are not checked. If another cluster accepts the same writes, there are TWO WRITERS.")
+				fmt.Fprintln(a.Stderr, "WARNING: strict fences are overridden where the plan says so. If another cluster accepts the same writes, there are TWO WRITERS.")
 			}
 			for _, plan := range plans {
 				if *dryRun {

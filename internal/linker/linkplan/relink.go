@@ -1,0 +1,42 @@
+package linkplan
+
+import (
+	"context"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
+)
+
+// resumeFailover lets a new link continue the failover with which it was removed here (linkrole.R5).
+func resumeFailover(ctx context.Context, out *Plan, s, remote *site, part *links.Part, add *admin.LinkPart) error {
+	table := s.tables[part.Table]
+	if !table.Linked || remote.err != nil {
+		return nil
+	}
+	removed, err := s.control.RemovedLinks(ctx)
+	i := slices.IndexFunc(removed, func(r admin.RemovedLink) bool {
+		return r.TableID == table.ID && r.Remote == add.Remote && r.Failover != nil
+	})
+	if i < 0 {
+		return err
+	}
+	before, err := links.ParseInboundConfig(removed[i].Config)
+	if err != nil {
+		return err
+	}
+	decided := part.Link.OnExisting != links.Refuse && part.Link.OnExisting != before.OnExisting
+	far, err := remote.control.Links(ctx)
+	if !slices.ContainsFunc(far, func(k admin.Link) bool {
+		return k.Name == add.Name && linkrole.Resumes(removed[i].Failover, add, &k, decided)
+	}) {
+		return err
+	}
+	if out.Set.Failovers == nil {
+		out.Set.Failovers = map[string]admin.OpenFailover{}
+	}
+	out.Set.Failovers[add.Name] = *removed[i].Failover
+	out.note(add.Name, "this cluster failed over from %s before it removed the link, and keeps the writes: next, run pegasus link failback %s", add.Remote, add.Name)
+	return nil
+}

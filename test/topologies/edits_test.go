@@ -1,0 +1,117 @@
+//suite:norace
+package topologies
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+)
+
+// failOver runs a failover, after which no time passes.
+func (w *world) failOver(at uint8, link string) error {
+	return (&attempt{command: command{at: at, kind: handover.KindFailover, links: []string{link}}, w: w}).run()
+}
+
+// The former writer lacks the writes since the failover, so no links file may give it the clients.
+func TestFailoverOutlivesItsLink(t *testing.T) {
+	for f := range witnessed + 1 {
+		e := entry{"l12", 1, 2, links.Standby, f}
+		for _, again := range []entry{e, {"l12", 2, 1, links.Standby, f}} {
+			w := newWorld(topology{e})
+			w.lost = 1
+			testenv.Must(t, w.failOver(2, "l12"))
+			testenv.Must(t, w.edit(cut{at: 2}, false, []string{"l12"}))
+			w.lost = 0
+			testenv.Must(t, w.edit(cut{at: 2}, false, nil, again))
+			testenv.Must(t, w.edit(cut{at: 1}, false, nil, again))
+			if w.pass(cut{}, 2*lease); w.err != nil || w.writes(w.plane(1)) || !w.writes(w.plane(2)) {
+				t.Errorf("applied as %s: cluster 1 is %s, and 2 is %s: %v", again, w.plane(1).Role(), w.plane(2).Role(), w.err)
+			} else if err := (recovery{}).check(w); err != nil {
+				t.Error(err)
+			}
+		}
+	}
+}
+
+// The former writer was independent meanwhile, and may have the rows that count.
+func TestLinkThatWasRemovedAtBothEndsBeginsAnew(t *testing.T) {
+	e := entry{"l12", 1, 2, links.Standby, strict}
+	w := newWorld(topology{e})
+	w.must(t, isolated(2), handover.KindFailover, "l12", handover.Spec{})
+	for _, at := range []uint8{2, 1} {
+		testenv.Must(t, w.edit(cut{at: at}, false, []string{"l12"}))
+	}
+	testenv.Must(t, w.applyAll(w.file))
+	if w.pass(cut{}, lease); !w.writes(w.plane(1)) || w.plane(2).Writer() {
+		t.Errorf("cluster 1 is %s, and 2 is %s", w.plane(1).Role(), w.plane(2).Role())
+	}
+}
+
+// The fences of a fan-out decide which target may fail over. One target hears nothing of their change (linkrole.R2).
+func TestOnlyOneTargetOfAFanOutFailsOver(t *testing.T) {
+	cases := 0
+	for _, file := range topologies() {
+		if len(file) != 2 || file.clusters() != 3 || file[0].from != file[1].from {
+			continue
+		}
+		for n := range 2 * 2 {
+			changed := slices.Clone(file)
+			e, deaf := &changed[n%2], changed[1-n%2]
+			e.fence = strict + fence(n/2)
+			if _, err := changed.parse(); err != nil || deaf.fence == bestEffort {
+				continue
+			}
+			w := newWorld(file).next(note(fmt.Sprint("apply ", e)))
+			if w.witness == nil {
+				w.startWitness()
+			}
+			for _, at := range []uint8{e.from, e.to} {
+				testenv.Must(t, w.edit(cut{at: at}, false, nil, *e))
+			}
+			for _, c := range []cut{isolated(deaf.to), {}} {
+				n := w.next(c)
+				n.pass(c, 2*lease)
+				n.lost = e.from
+				a, b := n.failOver(e.to, e.name), n.failOver(deaf.to, deaf.name)
+				if cases++; a == nil && b == nil || a != nil && b != nil && c == (cut{}) {
+					t.Errorf("the failovers return %v and %v in %s", a, b, n.history())
+				}
+			}
+		}
+	}
+	if cases == 0 {
+		t.Error("there is no fan-out")
+	}
+}
+
+// Release 0.3.0 does not say with which clusters it is linked.
+func TestSilentThirdClusterMayConnectTwoWriters(t *testing.T) {
+	w := newWorld(usual[1])
+	testenv.Must(t, w.edit(cut{at: 1}, false, []string{"l12"}))
+	w.asReleased(usual[1][2], 0)
+	if err := w.edit(cut{at: 2, from: 1 << 3}, false, []string{"l12"}); err == nil || w.err != nil {
+		t.Errorf("the standby removes its link: %v, %v", err, w.err)
+	}
+}
+
+// An operator gives the override for a cluster that is lost. The same file changes the link to one that is not.
+func TestOverrideIsOnlyForRefusedChanges(t *testing.T) {
+	file := usual[0]
+	w := newWorld(file)
+	w.lost = 3
+	testenv.Must(t, w.edit(cut{at: 2}, true, nil, entry{"l12", 2, 1, links.Standby, strict}, entry{"l23", 2, 3, links.Standby, bestEffort}))
+	if w.plane(2).Writer() {
+		t.Error("a reversed link has made the standby a writer")
+	}
+
+	w = newWorld(file)
+	w.lost = 3
+	testenv.Must(t, w.edit(cut{at: 1}, true, nil, entry{"l12", 1, 2, links.Standby, bestEffort}, entry{"l13", 1, 3, links.Standby, bestEffort}))
+	if w.plane(2).Table().MayFence("l12", false) == nil {
+		t.Error("the standby still relies on the fence that the writer has dropped")
+	}
+}
