@@ -61,8 +61,11 @@ func (d *Daemon) Running() bool { return d.process.Alive() }
 func (d *Daemon) Pid() int { return d.process.Pid() }
 
 func (d *Daemon) signal(s syscall.Signal) error {
-	if !d.Running() {
-		return fmt.Errorf("%s does not run", d.Name)
+	if d.Pid() == 0 {
+		return fmt.Errorf("%s was never started", d.Name)
+	}
+	if err := d.process.Ended(); err != nil {
+		return err
 	}
 	d.process.Signal(s)
 	return nil

@@ -41,6 +41,9 @@ func run[S interface{ daemons() []*Daemon }](tb testing.TB, start func(context.C
 	tb.Cleanup(func() {
 		for _, d := range service.daemons() {
 			if d.process.Kill(); tb.Failed() {
+				for _, exit := range d.process.Surprises() {
+					tb.Log(exit)
+				}
 				tb.Logf("end of the log of %s:\n%s", d.Name, d.Tail(3000))
 			}
 		}

@@ -157,8 +157,8 @@ func TestDaemon(t *testing.T) {
 			t.Errorf("process %d still runs", pid)
 		}
 	}
-	if err := d.process.Ended(); err == nil || !strings.Contains(err.Error(), "started") {
-		t.Errorf("the error of an ended daemon lacks its log: %v", err)
+	if err := d.Resume(); err == nil || !strings.Contains(err.Error(), "signal: terminated") || !strings.Contains(err.Error(), "started") {
+		t.Errorf("the error of an ended daemon lacks its exit status or log: %v", err)
 	}
 }
 
