@@ -302,3 +302,30 @@ func TestVerifyFindsAbandonedWritesAtACopy(t *testing.T) {
 		t.Errorf("after the discard: %v at the writer, %v at the copy", x, y)
 	}
 }
+
+// A standby has missed writes, and link verify -f repairs the direction from it first. A share that went back
+// below its reset would ignore increments, and a lock that went back would be granted twice.
+func TestRepairRollsNoCounterOrLockBack(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	writer, standby := newSite(t, 1, 1), newSite(t, 2, 1)
+	key := func(sortKey string) []byte { return keys.Encode([]byte("k"), []byte(sortKey)) }
+	share, lock := key("counter/0/+1.7.a"), key("lock")
+	writer.put(share, "100")
+	older, _ := writer.stored(share)
+	writer.put(share, "150")
+	writer.put(key("counter/0/=1.7.a"), `{"+1.7.a":150}`)
+	writer.put(lock, `{"token":7,"holder":"A","until_us":9}`)
+	writer.closed()
+	standby.closed()
+	seedBothWays(t, writer, standby, true, func(o *seed.Options) { o.Existing = seed.Merge })
+	want := writer.digest()
+	standby.force(share, &older)
+	standby.force(lock, nil)
+	for _, way := range [][2]*site{{standby, writer}, {writer, standby}} {
+		compare(t, way[0], way[1], func(o *verify.Options) { o.Repair, o.Settle = way[1].client, time.Millisecond })
+		if to := way[1]; to.digest() != want {
+			t.Errorf("cluster %d has share %q and lock %q", to.cluster, to.live(share), to.live(lock))
+		}
+	}
+}
