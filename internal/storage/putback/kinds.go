@@ -27,6 +27,12 @@ func IsLock(row client.Row) bool {
 	return len(row.HashKey) > 0 && string(row.SortKey) == "lock" && lockValue.Match(row.Value)
 }
 
+// IsReset reports whether a sort key is that of a counter's reset.
+func IsReset(sortKey []byte) bool {
+	m := counterKey.FindSubmatch(sortKey)
+	return m != nil && m[2][0] == '='
+}
+
 // counterID identifies a counter.
 type counterID struct {
 	HashKey    string

@@ -11,6 +11,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -33,6 +34,7 @@ type Writer struct {
 	DryRun bool
 
 	counters         spool
+	skipped          sync.Map    // the counterRowIDs of Skip
 	locks, positions atomic.Bool // whether a lock was kept, and a row with a position written
 }
 
@@ -109,7 +111,8 @@ func (w *Writer) Notes() (notes []string) {
 		notes = append(notes, "existing locks are kept, because an older row could free a lock that is held")
 	}
 	if w.positions.Load() {
-		notes = append(notes, "some rows have a position: if the table has a geo index, searches miss them until you run pegasus redis reindex")
+		notes = append(notes, "some rows have a position: if the table has a geo index, searches miss them until you run "+
+			"pegasus redis reindex --table "+w.Table.Name()+" --geo-table INDEX")
 	}
 	return notes
 }

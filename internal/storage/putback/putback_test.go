@@ -180,3 +180,22 @@ func TestRowWithoutRoomForTheCondition(t *testing.T) {
 		t.Errorf("two attempts wrote %d rows", got)
 	}
 }
+
+// A failover has left "50 reset" in Kafka, and the failback has rolled the counter back to 100.
+func TestReplayedResetSwallowsNoIncrements(t *testing.T) {
+	f := newFixture(t)
+	for since, want := range map[string]int64{"": 0, "10": 110, "70": 170} {
+		key := []byte("views" + since)
+		c, w := counter.New(f.table, key), &Writer{Table: f.table}
+		f.play(c, "100 50 reset")
+		unapplied := f.remove(key)
+		f.play(c, "100 "+since)
+		for _, row := range unapplied {
+			_, err := w.Replay(t.Context(), row, time.Time{}, func([]byte) bool { return since == "" || IsReset(row.SortKey) })
+			testenv.Must(t, err)
+		}
+		if got := f.play(c, "1"); got != want+1 {
+			t.Errorf("with %q since: %d, want %d", since, got, want+1)
+		}
+	}
+}

@@ -3,7 +3,9 @@ package saved
 import (
 	"context"
 	"testing"
+	"time"
 
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
@@ -12,6 +14,26 @@ type holding string
 
 func (h holding) Replace(_ context.Context, _ *Row, allowed func([]byte) bool) (bool, error) {
 	return allowed([]byte(h)), nil
+}
+
+func (holding) Skip(*Row) {}
+
+func TestLateWritesSpareThoseOfTheNewWriter(t *testing.T) {
+	late := &Row{Removed: time.Unix(2e9+10, 0), Written: time.Unix(2e9+20, 0)}
+	for name, c := range map[string]struct {
+		second int64
+		origin uint8
+		want   bool
+	}{
+		"before the failover":                        {5, 2, false},
+		"after the failover":                         {15, 2, true},
+		"of the lost cluster, whose clock was ahead": {15, 1, false},
+		"after the failback":                         {25, 1, true},
+	} {
+		if got := late.supersededBy(hlc.NewTimetag(hlc.Of(time.Unix(2e9+c.second, 0)), c.origin, false), 2); got != c.want {
+			t.Errorf("a write %s wins: %t", name, got)
+		}
+	}
 }
 
 func TestUnappliedWritesSpareTheLocksOfAnotherTable(t *testing.T) {

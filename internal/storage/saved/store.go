@@ -1,6 +1,7 @@
 package saved
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -46,6 +47,11 @@ func (s *Store) path(table int32, started time.Time) string {
 
 // Save returns once the rows are durable.
 func (s *Store) Save(table int32, rows []export.Row) error {
+	return s.SaveAsOf(table, rows, time.Time{})
+}
+
+// SaveAsOf is Save for rows that were discarded at an earlier time; zero = now.
+func (s *Store) SaveAsOf(table int32, rows []export.Row, removed time.Time) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.room.Check(s.dir, rows); err != nil {
@@ -57,7 +63,7 @@ func (s *Store) Save(table int32, rows []export.Row) error {
 		s.log.Warn("saving rows that a resync, repair or failover discards; pegasus link undelete restores them",
 			"table", table, "file", s.path(table, now))
 	}
-	return Append(s.path(table, s.opened[table]), rows, now)
+	return Append(s.path(table, s.opened[table]), rows, cmp.Or(removed, now))
 }
 
 // List returns the start times of a table's files, oldest first.

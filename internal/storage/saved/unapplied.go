@@ -13,20 +13,23 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/storage/putback"
 )
 
 // The files under unapplied/ have the writes and deletes that a failover has left in Kafka. They are a
-// log, so only the last line of each key counts, and only if nobody has written the key since. That is
-// last-write-wins, as on an active-active link, which keeps the rows of counters and locks consistent.
+// log, so only the last line of each key counts, and only if nobody has written the key since that
+// line or the failover.
 
 // Replacer is the destination of unapplied writes.
 type Replacer interface {
 	// Replace writes or deletes a row if allowed accepts its current value, which is nil if there is
 	// none. It reports whether it did.
 	Replace(ctx context.Context, row *Row, allowed func(current []byte) bool) (bool, error)
+	// Skip is told of a row whose key has been written since.
+	Skip(row *Row)
 }
 
 // Rows are looked up and written in batches of at most so many rows and bytes.
@@ -60,12 +63,15 @@ func (r *Restore) restoreUnapplied(ctx context.Context, to Replacer, report *Rep
 		return err
 	}
 	batch, size := []*Row(nil), 0
+	var resets []*Row // see putback.Writer.Replay
 	if err := r.eachUnapplied(ctx, files, func(row *Row, at line) (err error) {
 		if last[row.id()] != at || row.Deleted && r.Elsewhere {
 			return nil
 		}
 		if row.Removed.Before(r.Since) {
 			report.Earlier = true
+		} else if putback.IsReset(row.SortKey) {
+			resets = append(resets, row)
 		} else if batch, size = append(batch, row), size+len(row.HashKey)+len(row.SortKey)+len(row.Value); len(batch) >= batchRows || size >= batchBytes {
 			batch, size, err = nil, 0, r.replay(ctx, batch, to, report)
 		}
@@ -73,7 +79,13 @@ func (r *Restore) restoreUnapplied(ctx context.Context, to Replacer, report *Rep
 	}); err != nil {
 		return err
 	}
-	return r.replay(ctx, batch, to, report)
+	err := r.replay(ctx, batch, to, report)
+	for batch := range slices.Chunk(resets, batchRows) {
+		if err == nil {
+			err = r.replay(ctx, batch, to, report)
+		}
+	}
+	return err
 }
 
 func (row *Row) encodedKey() []byte { return keys.Encode(row.HashKey, row.SortKey) }
@@ -109,7 +121,7 @@ func (r *Restore) eachUnapplied(ctx context.Context, files []file, visit func(*R
 }
 
 func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report *Report) error {
-	stored, err := r.lookUp(ctx, batch)
+	stored, cluster, err := r.lookUp(ctx, batch)
 	if err != nil {
 		return err
 	}
@@ -117,8 +129,7 @@ func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report 
 	g.SetLimit(writers)
 	for _, row := range batch {
 		old := stored[string(row.encodedKey())]
-		order := old.Timetag.Timestamp().Time().Compare(row.Written)
-		if order == 0 { // it was applied after all
+		if old.Timetag.Timestamp().Time().Equal(row.Written) { // it was applied after all
 			continue
 		}
 		if report.count(row.Removed); r.Progress != nil {
@@ -127,13 +138,22 @@ func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report 
 		switch {
 		case !row.Expires.IsZero() && time.Until(row.Expires) <= 0:
 			report.Expired++
-		case order > 0:
-			atomic.AddInt64(&report.Present, 1)
+		case row.supersededBy(old.Timetag, cluster):
+			if atomic.AddInt64(&report.Present, 1); to != nil {
+				to.Skip(row)
+			}
 		case to != nil:
 			g.Go(func() error { return r.replace(ctx, to, row, old, report) })
 		}
 	}
 	return g.Wait()
+}
+
+// supersededBy reports whether a write that a cluster stores wins over an unapplied one. A writer that was cut
+// off keeps writing after the failover, so the later timestamp is not enough.
+func (row *Row) supersededBy(stored hlc.Timetag, cluster uint8) bool {
+	at := stored.Timestamp().Time()
+	return at.After(row.Written) || stored.Cluster() == cluster && at.After(row.Removed)
 }
 
 // replace leaves a row alone that a client has changed since old was looked up.
@@ -154,10 +174,10 @@ func (r *Restore) replace(ctx context.Context, to Replacer, row *Row, old mutati
 	return nil
 }
 
-// lookUp returns the table's rows and tombstones under the keys of a batch.
-func (r *Restore) lookUp(ctx context.Context, batch []*Row) (map[string]mutation.Value, error) {
+// lookUp returns the table's rows and tombstones under the keys of a batch, and its cluster's id.
+func (r *Restore) lookUp(ctx context.Context, batch []*Row) (_ map[string]mutation.Value, cluster uint8, _ error) {
 	if r.Elsewhere {
-		return nil, nil
+		return nil, 0, nil
 	}
 	stored, wanted := map[string]mutation.Value{}, map[int32][][]byte{}
 	for _, row := range batch {
@@ -169,8 +189,9 @@ func (r *Restore) lookUp(ctx context.Context, batch []*Row) (map[string]mutation
 		slices.SortFunc(list, bytes.Compare)
 		rows, err := r.Client.Rows(ctx, export.RowsQuery{Partition: export.Partition{Table: r.Table, Partition: p, Count: r.Partitions}, Keys: list})
 		if err != nil {
-			return nil, err
+			return nil, 0, err
 		}
+		cluster = rows.Header().Cluster
 		cursor := export.NewCursor(rows)
 		row, err := cursor.Peek()
 		for ; row != nil && err == nil; row, err = cursor.Peek() {
@@ -178,8 +199,8 @@ func (r *Restore) lookUp(ctx context.Context, batch []*Row) (map[string]mutation
 			cursor.Skip()
 		}
 		if cursor.Close(); err != nil {
-			return nil, err
+			return nil, 0, err
 		}
 	}
-	return stored, nil
+	return stored, cluster, nil
 }

@@ -43,7 +43,8 @@ unless --overwrite is given. A counter gets back only resets that fit its curren
 existing lock is always kept.
 
 This also restores the writes and deletes that a failover has left in Kafka, once its save-backlog
-job is done. They replace older values, but never those written since: use --into to see them all.
+job has saved them. They replace older values, but never those written since the failover: use
+--into to see them all.
 
 A resync also removes rows that clients deleted on purpose. Use --dry-run to see when rows were
 removed, and --since to restore only those of one incident.`,
@@ -232,3 +233,13 @@ type savedTable struct{ writer *putback.Writer }
 func (t savedTable) Put(ctx context.Context, row *saved.Row, ttl time.Duration, _ bool) (bool, error) {
 	return t.writer.Put(ctx, client.Row{HashKey: row.HashKey, SortKey: row.SortKey, Value: row.Value}, ttl)
 }
+
+func (t savedTable) Replace(ctx context.Context, row *saved.Row, allowed func(current []byte) bool) (bool, error) {
+	write := client.Row{HashKey: row.HashKey, SortKey: row.SortKey}
+	if !row.Deleted {
+		write.Value = append([]byte{}, row.Value...)
+	}
+	return t.writer.Replay(ctx, write, row.Expires, allowed)
+}
+
+func (t savedTable) Skip(row *saved.Row) { t.writer.Skip(row.HashKey, row.SortKey) }

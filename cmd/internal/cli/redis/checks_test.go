@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client/geo"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/security/pki"
+	"github.com/pegasuskv/pegasus/internal/storage/putback"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -170,4 +171,29 @@ func TestCertificateIsChecked(t *testing.T) {
 	f.want(issue(nodes, true, true), app.ExitPrecondition, "is a node's certificate")
 	f.want(issue(nodes, true, false), app.ExitOK, "cannot check the tables")
 	f.want(issue(own, true, true), app.ExitOK, "cannot check the tables")
+}
+
+func TestAdvisedReindexFindsRowsThatWerePutBack(t *testing.T) {
+	f := start(t)
+	index, err := geo.New(f.table("places"), f.table("cells"), geo.Options{})
+	testenv.Must(t, err)
+	for i, key := range []string{"new", "1", "2"} { // an absent row, a moved one, and an unapplied write
+		q := geo.Query{Center: geo.Point{Lat: float64(i), Lng: 50}, RadiusMeters: 10}
+		w, row := &putback.Writer{Table: f.table("places"), Overwrite: true}, client.Row{HashKey: []byte(key)}
+		row.Value, err = index.Encode(q.Center)
+		if testenv.Must(t, err); key == "2" {
+			_, err = w.Replay(t.Context(), row, time.Time{}, func([]byte) bool { return true })
+		} else {
+			_, err = w.Put(t.Context(), row, 0)
+		}
+		testenv.Must(t, err)
+		_, command, warned := strings.Cut(strings.Join(w.Notes(), ""), "pegasus redis ")
+		if !warned {
+			t.Fatalf("row %s: no warning", key)
+		}
+		f.want(strings.Replace(command, "INDEX", "cells", 1), app.ExitOK, "add 1,")
+		if found, err := index.Search(t.Context(), q); err != nil || len(found) != 1 {
+			t.Errorf("row %s: found %v, %v", key, found, err)
+		}
+	}
 }
