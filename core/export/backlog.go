@@ -3,6 +3,7 @@ package export
 import (
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -31,6 +32,8 @@ type BacklogQuery struct {
 	End *int64 `json:"end,omitempty"`
 	// From is the offset at which an earlier query has stopped. It needs cluster version 4.
 	From *int64 `json:"from,omitempty"`
+	// FailedOver is the time of removal that saved rows get. It needs cluster version 4.
+	FailedOver time.Time `json:"failed_over,omitzero"`
 	// CountBytes is how much is read on after the first record that the target lacks.
 	CountBytes int64 `json:"count_bytes,omitempty"`
 	// Cuts asks for the next consistent cuts, which are looked for beyond CountBytes too.

@@ -38,6 +38,8 @@ type KafkaBacklog struct {
 	// Uncounted is the number of further Kafka records, whose rows were not counted.
 	Uncounted  int64            `json:"uncounted_offsets,omitempty"`
 	Partitions []export.Backlog `json:"partitions,omitempty"`
+	// SavedBy is the job that saves these writes, and later ones, for link undelete; "" = there is none.
+	SavedBy string `json:"saved_by,omitempty"`
 }
 
 // Empty reports whether the target is known to have every row that Kafka has.

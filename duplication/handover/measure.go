@@ -77,13 +77,13 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 			return fmt.Errorf("the topic ended at offset %d, and now ends at %d: Kafka has lost records", m.End, end)
 		}
 	}
-	if m.Gap = first >= m.End; m.Gap {
-		return nil
-	}
 	if from := m.query.From; from != nil {
 		err := m.scan(ctx, t, max(first, *from))
 		m.Gap = first > *from // the positions are those of the first query
 		return err
+	}
+	if m.Gap = first >= m.End; m.Gap {
+		return nil
 	}
 	tail, _, err := t.Read(ctx, m.End-1, m.End)
 	offset := first

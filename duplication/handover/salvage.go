@@ -36,33 +36,44 @@ func (f *failover) mayDrainSource(r *FailoverReport) bool {
 
 // salvage runs between the fence and the end of the streams.
 func (f *failover) salvage(ctx context.Context) error {
-	if !f.State.Drains && !f.leavesBacklog() {
-		return nil
-	}
-	heads, err := f.look(ctx)
-	if err != nil || f.lost.holdings(heads).ended() { // an earlier attempt has come further
-		return err
-	}
 	if f.State.Drains {
-		if heads, err = f.drainFenced(ctx); err != nil {
+		heads, err := f.look(ctx)
+		if err == nil && !f.lost.holdings(heads).ended() { // else an earlier attempt has come further
+			err = f.drainFenced(ctx)
+		}
+		if err != nil {
 			return err
 		}
 	}
-	if !f.leavesBacklog() || f.Salvage.SaveBacklog == nil {
+	return f.saveBacklog(ctx)
+}
+
+// saveBacklog starts the job that saves the fenced source's writes from Kafka, also if none is there yet: a
+// source that is cut off publishes later. It must precede the end of the streams, which erases their positions.
+func (f *failover) saveBacklog(ctx context.Context) error {
+	if f.Salvage.SaveBacklog == nil {
 		return nil
 	}
-	held, err := f.lost.Held(heads)
+	heads, err := f.target.Heads(ctx, false)
 	if err != nil {
 		return err
 	}
-	switch job, err := f.Salvage.SaveBacklog(ctx, f.target, f.lost, held); {
-	case IsRefused(err):
-		f.note("WARNING: the writes that are left in Kafka are not saved: %v.", err)
-	case err != nil:
+	held, err := f.lost.Held(heads)
+	if err != nil || f.lost.holdings(heads).ended() {
+		return nil // there are no positions to save from
+	}
+	job, err := f.Salvage.SaveBacklog(ctx, f.target, f.lost, held)
+	switch r := f.State.Failover; {
+	case err != nil && !IsRefused(err):
 		return err
-	default:
-		f.note("Job %s saves the writes that are left in Kafka, once it can read them. Then pegasus link undelete %s restores them.",
-			job, f.target.Table.Name)
+	case r == nil: // the job is about another link
+	case err != nil:
+		f.note("WARNING: writes that are left in Kafka, or arrive later, are not saved: %v.", err)
+	case r.Kafka != nil:
+		if r.Kafka.SavedBy = job; f.leavesBacklog() {
+			f.note("Job %s saves the writes that are left in Kafka, once it can read them. Then pegasus link undelete %s restores them.",
+				job, f.target.Table.Name)
+		}
 	}
 	return nil
 }
@@ -81,10 +92,10 @@ func (f *failover) note(format string, args ...any) {
 
 // drainFenced applies the source's writes until it has stopped, and updates the report. Fencing first
 // leaves nothing to undo at the source, and the wait overlaps with that for its lease.
-func (f *failover) drainFenced(ctx context.Context) ([]export.Header, error) {
+func (f *failover) drainFenced(ctx context.Context) error {
 	defer f.Salvage.KeepApplying(f.Link, f.State.Fence)()
 	if err := f.await(ctx, controlPoll, pendingLease); err != nil {
-		return nil, err
+		return err
 	}
 	stalled, err := f.awaitLastWrites(ctx)
 	if f.ends, f.left = nil, nil; err == nil && !stalled { // Kafka may have more of the other partitions
@@ -93,20 +104,20 @@ func (f *failover) drainFenced(ctx context.Context) ([]export.Header, error) {
 		}
 	}
 	if err != nil {
-		return nil, err
+		return err
 	}
 	heads, err := f.look(ctx)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	r := f.State.Failover
 	if r.Partitions, err = f.lost.Held(heads); err != nil {
-		return nil, err
+		return err
 	}
 	if r.ClockAhead == 0 {
 		r.Oldest = f.recoveryPoint().UTC()
 	}
-	return heads, f.reportBacklog(ctx, r, heads, hurried)
+	return f.reportBacklog(ctx, r, heads, hurried)
 }
 
 // awaitLastWrites waits until the target has the last write of each partition that the source leads.

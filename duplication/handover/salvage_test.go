@@ -67,7 +67,7 @@ func TestAutomaticFailoverWaitsForKafka(t *testing.T) {
 			if r.Kafka.Empty() == goesAhead || strings.Contains(s.reason, "link undelete") != goesAhead || r.Writable > automaticStall+time.Second {
 				t.Errorf("silent for %s: %+v, fenced with %q", silent, r, s.reason)
 			}
-			if (len(s.saved) == 1 && s.saved[0].Position == at(3)) != goesAhead {
+			if len(s.saved) != 1 || (s.saved[0].Position == at(3)) != goesAhead || r.Kafka.SavedBy != "j" { // more may arrive
 				t.Errorf("silent for %s: saves after %+v", silent, s.saved)
 			}
 		})

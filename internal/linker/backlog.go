@@ -4,11 +4,11 @@ import (
 	"context"
 
 	"github.com/pegasuskv/pegasus/core/export"
-	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/storage/saved"
 )
 
 // Backlog is node.ExportOptions.Backlog. It reads the topic with the credentials of the appliers,
@@ -18,9 +18,9 @@ func (l *Linker) Backlog(ctx context.Context, q *export.BacklogQuery) *export.Ba
 }
 
 // SaveBacklog returns node.ExportOptions.SaveBacklog.
-func (l *Linker) SaveBacklog(to node.RowSaver) func(context.Context, *export.BacklogQuery) *export.Backlog {
+func (l *Linker) SaveBacklog(to *saved.Store) func(context.Context, *export.BacklogQuery) *export.Backlog {
 	return func(ctx context.Context, q *export.BacklogQuery) *export.Backlog {
-		return l.readBacklog(ctx, q, func(rows []export.Row) error { return to.Save(q.Table, rows) })
+		return l.readBacklog(ctx, q, func(rows []export.Row) error { return to.SaveAsOf(q.Table, rows, q.FailedOver) })
 	}
 }
 

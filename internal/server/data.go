@@ -60,8 +60,8 @@ func (s *Server) openData() (err error) {
 func (s *Server) exportOptions() node.ExportOptions {
 	o := node.ExportOptions{CertificateNames: s.cfg.Export.CertificateNames, BytesPerSecond: int(s.cfg.Export.BytesPerSecond), Parallel: s.cfg.Export.Parallel}
 	o.Saver, o.Authorized = saved.NewStore(s.path(removedDir), s.roomToSave, s.log), guard.Authorized
-	o.Unapplied = saved.NewStore(s.path(unappliedDir), s.roomToSave, s.log)
-	o.Backlog, o.SaveBacklog = s.links.Backlog, s.links.SaveBacklog(o.Unapplied)
+	unapplied := saved.NewStore(s.path(unappliedDir), s.roomToSave, s.log)
+	o.Unapplied, o.Backlog, o.SaveBacklog = unapplied, s.links.Backlog, s.links.SaveBacklog(unapplied)
 	if path := s.cfg.Export.TokenFile; path != "" {
 		o.Token = func() (string, error) {
 			data, err := os.ReadFile(path)

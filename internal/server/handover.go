@@ -40,6 +40,12 @@ func (s *Server) saveBacklog(ctx context.Context, target *handover.Site, lost ha
 	return id, err
 }
 
-func backlogJobs(self func() direct.Options) *job.BackgroundRunner {
-	return job.Background(backlogjob.Worker{Open: func(ctx context.Context) (backlogjob.Nodes, error) { return direct.Open(ctx, self()) }})
+func (s *Server) backlogJobs() *job.BackgroundRunner {
+	self := s.self(backlogjob.Kind)
+	return job.Background(backlogjob.Worker{
+		Open: func(ctx context.Context) (backlogjob.Nodes, error) { return direct.Open(ctx, self()) },
+		Link: func(ctx context.Context, name string) (admin.Link, error) {
+			return s.control(settingsTimeout).Link(ctx, name)
+		},
+	})
 }

@@ -367,7 +367,7 @@ func (s *Server) openMeta() (err error) {
 		create.Kind: s.backupJobs(), intake.Kind: s.bulkloadJobs(), intake.FollowKind: s.bulkloadJobs(), restore.Kind: s.restoreJobs(),
 		restore.RehearsalKind: s.rehearsalJobs(), restore.ImportKind: s.importJobs(), verify.Kind: job.Background(&verify.Worker{Find: s.verifier.Find}),
 	}
-	s.jobs[backlogjob.Kind] = backlogJobs(s.self(backlogjob.Kind))
+	s.jobs[backlogjob.Kind] = s.backlogJobs()
 	s.jobs[mirror.Kind] = s.mirrorJobs()
 	s.jobs[admin.SplitKind] = s.splitJobs()
 	s.jobs[admin.CompactKind] = s.compactionJobs()

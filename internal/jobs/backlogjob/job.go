@@ -1,4 +1,5 @@
 // Package backlogjob saves the writes that a failover has left in Kafka, as soon as Kafka can be read.
+// It then watches the topic while the link is fenced, because a writer that was cut off publishes late.
 // The nodes keep them in files, which outlast the topic's retention and need nothing of the lost
 // cluster. The job never changes the table: pegasus link undelete does.
 package backlogjob
@@ -9,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -17,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -25,13 +28,15 @@ import (
 const Kind = "save-backlog"
 
 const (
-	// within is how long the job waits for Kafka: longer than any usual retention.
+	// within is how long the job waits for Kafka, or for late writes: longer than any usual retention.
 	within = 30 * 24 * time.Hour
 	// One request reads at most so much. The job stores its offset after each.
 	requestBytes = 256 << 20
 	requestTime  = 20 * time.Second
 
 	minRetry, maxRetry = time.Second, 15 * time.Second
+	// The pause between two looks for late writes grows up to maxWatch.
+	maxWatch = time.Minute
 )
 
 // Spec says where a failover has ended the streams of a link.
@@ -40,6 +45,9 @@ type Spec struct {
 	Table   string   `json:"table"`
 	TableID int32    `json:"table_id"`
 	Streams []Stream `json:"streams"`
+	Fence   int64    `json:"fence"` // the number of the failover
+	// FailedOver is a time before the table was opened for writes.
+	FailedOver time.Time `json:"failed_over,omitzero"`
 }
 
 // Stream is a source partition, and the position up to which the table has all its writes.
@@ -50,7 +58,7 @@ type Stream struct {
 
 // For returns the id and the spec of the job for a failover.
 func For(target *handover.Site, lost handover.Table, held []handover.Origin) (id string, spec Spec) {
-	spec = Spec{Link: target.Link.Name, Table: target.Table.Name, TableID: target.Table.ID}
+	spec = Spec{Link: target.Link.Name, Table: target.Table.Name, TableID: target.Table.ID, Fence: target.Link.GivenUps, FailedOver: time.Now()}
 	for _, o := range held {
 		spec.Streams = append(spec.Streams, Stream{stream.PartitionOf{Cluster: lost.Cluster, Table: lost.ID, Partition: o.Partition}, o.Position})
 	}
@@ -62,7 +70,11 @@ type state struct {
 	Began time.Time `json:"began"`
 	// Children are the streams that have split off since. They follow Spec.Streams.
 	Children []Stream `json:"children,omitempty"`
-	Done     int      `json:"done"` // streams
+	Done     int      `json:"done"` // streams, in this pass
+	// Reached has the offset at which the last pass has left each stream.
+	Reached map[int]int64 `json:"reached,omitempty"`
+	// Watching is set once the first pass has ended.
+	Watching bool `json:"watching,omitempty"`
 	// From and End are the offsets that are left of the next stream, nil before its first request.
 	From *int64 `json:"from,omitempty"`
 	End  *int64 `json:"end,omitempty"`
@@ -81,6 +93,8 @@ type Nodes interface {
 // Worker is the job.Worker of Kind.
 type Worker struct {
 	Open func(context.Context) (Nodes, error)
+	// Link reads a link of this cluster.
+	Link func(ctx context.Context, name string) (admin.Link, error)
 }
 
 // Check implements job.Worker.
@@ -126,29 +140,68 @@ func (r *run) streams() []Stream { return slices.Concat(r.spec.Streams, r.Childr
 
 // finish retries after every error: Kafka, disk space and a removed link can all come back.
 func (r *run) finish(ctx context.Context) error {
-	r.Began = cmp.Or(r.Began, time.Now())
+	if r.Began = cmp.Or(r.Began, time.Now()); r.Reached == nil {
+		r.Reached = map[int]int64{}
+	}
 	if err := r.store(ctx); err != nil {
 		return err
 	}
 	for backoff := (retry.Backoff{}); ; {
 		err := r.saveAll(ctx)
-		if r.journal.Retrying(err); err == nil {
-			r.journal.Progress(int64(r.Done), int64(r.Done), "partitions", r.result())
+		if errors.Is(err, errOver) {
+			r.report(r.result())
 			return nil
 		}
-		if retry.Sleep(ctx, backoff.Next(minRetry, maxRetry)) != nil {
-			return err
+		longest := maxRetry
+		if r.journal.Retrying(err); r.Watching {
+			longest = maxWatch
+		}
+		if retry.Sleep(ctx, backoff.Next(minRetry, longest)) != nil {
+			return context.Cause(ctx)
 		}
 	}
 }
 
+var errOver = errors.New("no more late writes are expected")
+
+// checkWatch returns errOver once the watch has ended. After a failback, the topic has applied writes again.
+func (r *run) checkWatch(ctx context.Context) error {
+	if !r.Watching {
+		return nil
+	}
+	k, err := r.Link(ctx, r.spec.Link)
+	if err == nil && !r.spec.inEffect(&k) || admin.Refused(err, http.StatusNotFound) || time.Since(r.Began) >= within {
+		return errOver
+	}
+	return err
+}
+
+// inEffect reports whether a link still has the failover's fence, or a repeat of it.
+func (s *Spec) inEffect(k *admin.Link) bool {
+	return k.Fences() && k.Inbound != nil && (k.GivenUps == s.Fence || k.Failovers != nil && slices.Contains(k.Failovers.Repeats, s.Fence))
+}
+
+func (r *run) report(why string) {
+	all := int64(len(r.streams()))
+	r.journal.Progress(all, all, "partitions", why)
+}
+
 func (r *run) store(ctx context.Context) error {
+	if r.Watching {
+		why := r.result() + ". Watching for late writes until the failback, or the removal of link " + r.spec.Link
+		r.report(why)
+		return r.journal.Enter(ctx, "watching", 2*within, why, &r.state) // checkWatch ends it earlier
+	}
 	why := "saving the writes that the failover of link " + r.spec.Link + " has left in Kafka"
 	r.journal.Progress(int64(r.Done), int64(len(r.streams())), "partitions", why)
 	return r.journal.Enter(ctx, "saving", within, why, &r.state)
 }
 
+// saveAll makes one pass over the streams. A watch that finds nothing stores nothing.
 func (r *run) saveAll(ctx context.Context) error {
+	if err := r.checkWatch(ctx); err != nil {
+		return err
+	}
 	nodes, err := r.Open(ctx)
 	if err != nil {
 		return err
@@ -159,21 +212,35 @@ func (r *run) saveAll(ctx context.Context) error {
 		err = fmt.Errorf("table %s is no longer the one that has failed over: cancel this job", table.Name)
 	}
 	for err == nil && r.Done < len(r.streams()) {
-		if err = r.saveSome(ctx, nodes, table); err == nil {
+		before := r.result()
+		if err = r.saveSome(ctx, nodes, table); err == nil && (!r.Watching || r.result() != before) {
 			r.journal.Retrying(nil)
 			err = r.store(ctx)
 		}
+		if err == nil {
+			err = r.checkWatch(ctx)
+		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	if r.Done = 0; r.Watching {
+		return nil
+	}
+	r.Watching = true
+	return r.store(ctx)
 }
 
 // saveSome makes one request. Repeating it saves rows twice, which does no harm.
 func (r *run) saveSome(ctx context.Context, nodes Nodes, table direct.Table) error {
 	s := r.streams()[r.Done]
+	if offset, again := r.Reached[r.Done]; again && r.From == nil {
+		r.From = &offset
+	}
 	b, err := nodes.SaveBacklog(ctx, export.BacklogQuery{
 		Partition: export.Partition{Table: table.ID, Partition: s.Source.Partition % table.Partitions}, Link: r.spec.Link, Source: s.Source,
 		Held: map[int32]stream.Position{0: s.After}, Targets: 1, From: r.From, End: r.End,
-		CountBytes: requestBytes, WithinMS: requestTime.Milliseconds(),
+		CountBytes: requestBytes, WithinMS: requestTime.Milliseconds(), FailedOver: r.spec.FailedOver,
 	})
 	if err != nil || b.Unknown != "" {
 		r.End = nil // Kafka may come back with fewer records
@@ -191,13 +258,16 @@ func (r *run) saveSome(ctx context.Context, nodes Nodes, table direct.Table) err
 		}
 	}
 	if r.From, r.End = new(b.End-b.Uncounted), &b.End; b.Uncounted <= 0 {
+		if r.Reached[r.Done] = b.End; b.Uncounted < 0 { // Kafka has lost records, and reuses their offsets
+			delete(r.Reached, r.Done)
+		}
 		r.From, r.End, r.Done = nil, nil, r.Done+1
 	}
 	return nil
 }
 
 func (r *run) result() string {
-	since := r.Began.Add(-time.Minute).UTC().Format(time.RFC3339) // the nodes that save have clocks of their own
+	since := cmp.Or(r.spec.FailedOver, r.Began).UTC().Format(time.RFC3339)
 	text := fmt.Sprintf("saved %s from Kafka: pegasus link undelete %s --since %s restores them", units.Plural(r.Rows, "row write"), r.spec.Table, since)
 	if r.Rows == 0 {
 		text = "Kafka has no row write that table " + r.spec.Table + " lacks"

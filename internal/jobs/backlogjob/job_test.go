@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -40,7 +41,15 @@ func (s *scripted) SaveBacklog(_ context.Context, q export.BacklogQuery) (*expor
 	return &s.answers[len(s.asked)-1], nil
 }
 
-func TestStoredJobResumesThroughAnOutageAndASplit(t *testing.T) {
+// link has a repeat of the failover, and fails back after the last answer.
+func (s *scripted) link(context.Context, string) (k admin.Link, _ error) {
+	if k.Inbound = new(admin.LinkInbound); len(s.asked) < len(s.answers) {
+		k.GivenUp, k.GivenUps, k.Failovers = "lost", 6, &admin.Failovers{Repeats: []int64{5}}
+	}
+	return k, nil
+}
+
+func TestStoredJobResumesAndWatchesUntilTheFailback(t *testing.T) {
 	raw, err := os.ReadFile("testdata/version4.json")
 	testenv.Must(t, err)
 	var stored struct{ Spec, Data json.RawMessage }
@@ -52,15 +61,19 @@ func TestStoredJobResumesThroughAnOutageAndASplit(t *testing.T) {
 			{End: 90, Uncounted: 10, Rows: 1, Splits: []int32{4}},
 			{End: 90, Rows: 2, Splits: []int32{4}}, // a new leader has sent the split again
 			{End: 5, Rows: 4, Gap: true},
+			{End: 30}, {End: 90}, {End: 5},
+			{End: 30}, {End: 99, Rows: 10}, // the writer was cut off from Kafka
 		}}
-		r := &run{Worker: Worker{Open: func(context.Context) (Nodes, error) { return s, nil }}, journal: s}
+		r := &run{Worker: Worker{Open: func(context.Context) (Nodes, error) { return s, nil }, Link: s.link}, journal: s}
 		testenv.Must(t, r.load(stored.Spec, stored.Data))
 		testenv.Must(t, r.finish(t.Context()))
 		child := fmt.Sprintf("3 after %d from null", stream.ChildStart(0).Index)
-		if want := []string{"1 after 20 from 50", "1 after 20 from 50", "1 after 20 from 80", child}; !slices.Equal(s.asked, want) {
+		watch := []string{"0 after 10 from 30", "1 after 20 from 90", strings.Replace(child, "null", "5", 1)}
+		want := slices.Concat([]string{"1 after 20 from 50", "1 after 20 from 50", "1 after 20 from 80", child}, watch, watch[:2])
+		if !slices.Equal(s.asked, want) {
 			t.Errorf("asked for %q, want %q", s.asked, want)
 		}
-		for _, want := range []string{"107 row writes", "link undelete users --since 2026-12-31T09:59:00Z", "may be LOST"} {
+		for _, want := range []string{"117 row writes", "link undelete users --since 2026-12-31T09:59:00Z", "may be LOST"} {
 			if !strings.Contains(s.why, want) {
 				t.Errorf("%q lacks %q", s.why, want)
 			}

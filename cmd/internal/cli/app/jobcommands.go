@@ -3,8 +3,12 @@ package app
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 )
 
 // JobCommands builds the commands that every kind of job has.
@@ -59,6 +63,8 @@ cancelled. Interrupting this command does not affect the %[1]s.`, k.Noun),
 					if err != nil {
 						return err
 					}
+					// A failover's companion runs until the failback, and must not hide the failover.
+					jobs = slices.DeleteFunc(jobs, func(j admin.Job) bool { return j.Kind == backlogjob.Kind })
 					if len(jobs) == 0 {
 						return Preconditionf("there is no %s to watch: see pegasus job ls", k.Noun)
 					}

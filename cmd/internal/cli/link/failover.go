@@ -18,8 +18,9 @@ import (
 )
 
 const (
-	kafkaWarning   = "this cluster cannot reach Kafka, so the later writes that Kafka may have are lost too"
+	kafkaWarning   = "this cluster cannot reach Kafka, so the later writes that Kafka may have are not applied either"
 	seedingWarning = "A RESYNC WAS UNFINISHED: some rows are newer than that, and some deleted rows may still be present"
+	savedLater     = ": from cluster version 4 a job saves what Kafka can supply for pegasus link undelete, and the rest is lost"
 	// promptedPartitions is how many positions a prompt names.
 	promptedPartitions = 4
 )
@@ -117,6 +118,13 @@ func (v FailoverView) backlogText(plan bool) string {
 	switch {
 	case v.Kafka.Empty():
 		return "Every row write that Kafka had at the start is applied"
+	case v.Kafka.SavedBy != "" && !v.Kafka.Forked() && v.Kafka.Loads == 0:
+		if !v.Point.IsZero() {
+			has = fmt.Sprintf("Before the fence, Kafka had %s that were not applied", v.Kafka)
+		} else if v.Kafka.Unknown != "" {
+			has += " (" + v.Kafka.Unknown + ")"
+		}
+		return has + ". Those that the table lacks are MISSING until you restore them with pegasus link undelete"
 	case !plan && v.Kafka.Unknown != "":
 		return fmt.Sprintf("%s (%s). They are LOST", has, v.Kafka.Unknown)
 	case !plan && !v.Point.IsZero(): // its last step may have followed the count
@@ -124,9 +132,9 @@ func (v FailoverView) backlogText(plan bool) string {
 	case !plan:
 		return has + ". They are LOST"
 	case v.Now:
-		return has + ". With --now they may all be LOST"
+		return has + ". With --now they may all be MISSING from the table" + savedLater
 	case v.Kafka.Unknown != "" && v.ToCome != "" && !v.Kafka.Forked():
-		return has + ". The failover needs --now until that is known, and then LOSES them"
+		return has + ". The failover needs --now until that is known, and then leaves them out" + savedLater
 	case v.Kafka.Unknown != "":
 		return fmt.Sprintf("%s (%s). They are LOST", has, v.Kafka.Unknown)
 	case v.Torn:
@@ -134,7 +142,7 @@ func (v FailoverView) backlogText(plan bool) string {
 	case !v.Point.IsZero():
 		return has + ". Those after the last consistent point in Kafka are LOST"
 	}
-	return has + ". The failover applies them first, or refuses; --now loses them"
+	return has + ". The failover applies them first, or refuses; --now leaves them out" + savedLater
 }
 
 // otherLosses names what the table lacks beside the counted rows, in a plan or in the end.

@@ -43,6 +43,7 @@ func TestFailoverResultQualifiesItsCount(t *testing.T) {
 	for want, v := range map[string]FailoverView{
 		"(rolled back). They are LOST":        {Kafka: &handover.KafkaBacklog{Unknown: "rolled back"}},
 		"after the consistent point are LOST": {Kafka: counted, Point: time.Unix(1, 0)},
+		"MISSING until you restore them":      {Kafka: &handover.KafkaBacklog{Unknown: "no broker", SavedBy: "j"}},
 		"not applied. They are LOST":          {Kafka: counted},
 	} {
 		if said := v.Table().Note; !strings.Contains(said, want) {
