@@ -34,6 +34,7 @@
 //
 // (verify.V5) A repair removes or rolls back a row only if the source's history covers it (S6).
 //
-// (verify.V6) On a two-way link, it does neither to a counter or a lock at a cluster that accepts
-// writes. The counter would ignore increments, and the lock could be granted twice.
+// (verify.V6) On a two-way link, it does neither at a cluster that accepts writes if the source is a
+// standby, or the row is of a counter or a lock. The counter would ignore increments, and the lock could
+// be granted twice.
 package verify

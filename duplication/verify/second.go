@@ -137,8 +137,8 @@ func (v *verifier) look(ctx context.Context, p pair, list [][]byte) (open []unde
 		case differ:
 			if d.Protected = v.lastCopy(s[1].header, t[0].header, l.source[1], l.target[0]); d.Protected && !l.abandoned() {
 				d.Why = "the source's history does not include the target's write at " + d.Target.Timetag.String()
-			} else if !d.Protected && l.revertsCounterOrLock() {
-				d.Protected, d.Why = true, d.Why+"; a counter or lock is not rolled back where clients write: repair the opposite direction"
+			} else if !d.Protected && l.revertsWriter() {
+				d.Protected, d.Why = true, d.Why+"; this row is not rolled back where clients write: repair the opposite direction"
 			}
 			found = append(found, &d)
 		case unknown:
@@ -242,14 +242,14 @@ func (l *looked) abandoned() bool {
 // counterOrLock matches the sort keys of the SDK's counters and locks. A comparison reads no values.
 var counterOrLock = regexp.MustCompile(`^(lock|counter/\d+/[-+=]\d+\.\d+\.[0-9a-z]+)$`)
 
-// revertsCounterOrLock reports whether a repair would break V6.
-func (l *looked) revertsCounterOrLock() bool {
+// revertsWriter reports whether a repair would break V6.
+func (l *looked) revertsWriter() bool {
 	s, t := l.source[1], l.target[0]
 	if l.oneWay || l.targetHas.ReadOnly != "" || t == nil || s != nil && s.Timetag >= t.Timetag {
 		return false
 	}
 	_, sortKey, err := keys.Split(t.Key)
-	return err == nil && counterOrLock.Match(sortKey)
+	return l.sourceHas.ReadOnly != "" || err == nil && counterOrLock.Match(sortKey)
 }
 
 // lacks is up to where a side has everything of an origin.

@@ -53,7 +53,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 		t.Fatal(err)
 	}
 	backups := "file://" + filepath.Join(t.TempDir(), "backups")
-	addLink(t, file, fmt.Sprintf("{name: one, table: users, from: site1, to: site2, kafka: k, replication_factor: 1, seed_from: %q}", backups))
+	addLink(t, file, fmt.Sprintf("{name: one, table: users, from: site1, to: site2, direction: standby, kafka: k, replication_factor: 1, seed_from: %q}", backups))
 	a.set(0, 300, "before")
 	if j := a.job(create.Kind, create.Spec{To: backups, Tables: []string{"users"}}); j.Phase != "done" {
 		t.Fatalf("%+v", j)
@@ -61,6 +61,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	a.set(100, 120, "after the backup")
 	a.does("apply", "-f", file, "--all")
 	b.runs("one")
+	a.runs("one")
 	a.set(300, 400, "live")
 	a.delete(0, 10)
 	equal(t, 390, a, b)

@@ -329,3 +329,26 @@ func TestRepairRollsNoCounterOrLockBack(t *testing.T) {
 		}
 	}
 }
+
+func TestDamagedStandbyRepairsNothingAwayAtTheWriter(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	writer, standby := newSite(t, 1, 1), newSite(t, 2, 1)
+	stale, missing := keys.Encode([]byte("stale"), nil), keys.Encode([]byte("missing"), nil)
+	writer.put(stale, "old")
+	older, _ := writer.stored(stale)
+	writer.put(stale, "new")
+	writer.put(missing, "row")
+	writer.closed()
+	standby.closed()
+	seedBothWays(t, writer, standby, true, func(o *seed.Options) { o.Existing = seed.Merge })
+	table := standby.descriptor()
+	table.ReadOnly = "a standby"
+	must(t, standby.setTable(table))
+	standby.force(stale, &older)
+	standby.force(missing, nil)
+	compare(t, standby, writer, func(o *verify.Options) { o.Repair, o.Settle = writer.client, time.Millisecond })
+	if writer.live(stale) != "new" || writer.live(missing) != "row" {
+		t.Errorf("the writer has %q and %q", writer.live(stale), writer.live(missing))
+	}
+}

@@ -85,6 +85,9 @@ type comparison struct {
 
 func runVerify(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) error {
 	list, err := comparisons(a, cmd, name, f)
+	if err == nil && *f.repair && len(list) > 1 {
+		list = standbysFirst(cmd.Context(), list)
+	}
 	if err != nil {
 		return err
 	}
@@ -104,6 +107,21 @@ func runVerify(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) erro
 	}
 	return nil
 }
+
+// standbysFirst orders repairs so that the writer's rows win. A cluster that does not answer fails its comparison.
+func standbysFirst(ctx context.Context, list []comparison) []comparison {
+	var standbys, others []comparison
+	for _, c := range list {
+		if k, err := c.link.Target.Control(roleTimeout).Link(ctx, c.name); err == nil && !k.Writable() {
+			standbys = append(standbys, c)
+		} else {
+			others = append(others, c)
+		}
+	}
+	return append(standbys, others...)
+}
+
+const roleTimeout = 5 * time.Second
 
 // comparisons are the links that are meant.
 func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (list []comparison, err error) {
