@@ -232,6 +232,9 @@ func TestWitnessNeedsTheSameTermsAtBothSites(t *testing.T) {
 	testenv.Must(t, p.Apply(t.Context()))
 	testenv.Must(t, p.AwaitReady(t.Context(), west))
 	readersRefuse := p.watchReaders()
+	p.Manual, p.LinkKeys = true, "" // the writer still relies on the fence that the standby drops
+	testenv.Must(t, p.ApplyAt(t.Context(), west))
+	p.want("west", "link rm t0 --dry-run", exitPrecondition, "--risk-two-writers")
 	p.want("west", "link rm t0 --yes --risk-two-writers", exitOK) // which makes it writable
 	p.await("east", "cluster health", exitUnhealthy, "table t0 refuses writes", "no write lease")
 	p.want("east", "site status", exitUnhealthy, "WRITES ARE REJECTED at east")

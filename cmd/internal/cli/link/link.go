@@ -549,7 +549,7 @@ Removing a change feed leaves its topic as it is.`,
 		}
 		if k.Feed {
 			what, loss, remove = "remove feed "+k.Name, "its consumers get no further changes, including those not published yet", c.RemoveFeed
-		} else if k.RoleMS > 0 && k.TableRole != nil { // an earlier release checks nothing
+		} else if (k.RoleMS > 0 || override) && k.TableRole != nil { // an earlier release checks nothing
 			set := admin.LinkSet{DryRun: true, Remove: args, RiskTwoWriters: override}
 			remove = func(ctx context.Context, _ string) error { _, err := c.ApplyLinks(ctx, set); return err }
 			if err := remove(ctx, k.Name); err != nil {
