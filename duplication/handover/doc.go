@@ -43,5 +43,6 @@
 //
 // (handover.T7) A fence stops a source that is still running. Without Spec.Now, a failover ends the
 // streams only once it has applied the last write of each partition that the source still leads, or
-// that has stalled. Before it ends them, it starts the job that saves what is left in Kafka.
+// that has stalled. Before it ends them, it starts the job that saves what is left in Kafka, or
+// arrives there until the failback.
 package handover

@@ -135,6 +135,9 @@ func (j *Job) seize(ctx context.Context) error {
 	}
 	f.State.Fence = f.target.Link.GivenUps
 	if err = f.await(ctx, controlPoll, pendingPoint); err == nil {
+		err = f.saveBacklog(ctx)
+	}
+	if err == nil {
 		err = f.outlast(ctx)
 	}
 	if err != nil {
