@@ -15,7 +15,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/security/access"
-	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // The control plane stores grants and tokens, and distributes them to the nodes. It does not
@@ -60,13 +59,7 @@ func (tx *tx) changePolicy(c *access.Change) (any, outcome) {
 
 // revokedTokens lists the ids of revoked tokens. Below cluster version 4, only events record them.
 func (s *state) revokedTokens() []string {
-	ids := slices.Clone(s.policy.RevokedTokens)
-	for _, e := range s.events.list {
-		if id := errcode.OlderRevokedToken(e.What); id != "" && e.Kind == "security" {
-			ids = append(ids, id)
-		}
-	}
-	return ids
+	return slices.Concat(s.policy.RevokedTokens, admin.RevokedTokens(s.events.list))
 }
 
 // accessFeed caches the snapshot of one leadership.

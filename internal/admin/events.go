@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strconv"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Event is one entry of the event log.
@@ -55,6 +57,17 @@ type EventList struct {
 	More   bool    `json:"more,omitempty"` // older ones match too
 	// False below cluster version 3, where events end with the leadership of the control plane.
 	Stored bool `json:"stored"`
+}
+
+// RevokedTokens lists the ids of the tokens whose revocation some events record. Below cluster version 4,
+// nothing else does.
+func RevokedTokens(events []Event) (ids []string) {
+	for _, e := range events {
+		if id := errcode.OlderRevokedToken(e.What); id != "" && e.Kind == "security" {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // MaxEvents is how many events the control plane keeps.

@@ -98,6 +98,18 @@ func (s *Survey) ConfiguredAdmin(name string) (nodes []uint32) {
 	return nodes
 }
 
+// ConfiguredAdmins lists the names in the security.admins of the nodes that authenticate callers. known is
+// false if no node has answered.
+func (s *Survey) ConfiguredAdmins() (names []string, known bool) {
+	for _, status := range s.statuses {
+		if sec := status.Security; sec != nil && sec.Mode != "off" {
+			names = append(names, sec.Admins...)
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names), len(s.statuses) > 0
+}
+
 // ListedAs returns the names under which a table's allowed users may admit a principal.
 func (s *Survey) ListedAs(principal string) []string {
 	names := []string{principal}

@@ -162,6 +162,14 @@ func (d *Direction) Writer() string {
 	return d.Source.Cluster
 }
 
+// Reversed reports whether the target of a one-way link has taken over, which makes its source the standby.
+func (d *Direction) Reversed() bool {
+	if !d.Target.Known {
+		return !d.twoWay() && d.Source.AwaitsFailback
+	}
+	return !d.twoWay() && d.Target.RemoteLost() && d.Target.Writable()
+}
+
 func (d *Direction) judgeCredentials() {
 	for end, other := range d.ends {
 		if end.CredentialsRefused != "" {

@@ -50,7 +50,7 @@ func (d *Direction) judgeLease(t *table) {
 			"If %[1]s is lost and has not taken over, give link {link} fence: best-effort and no witness, then: %[3]s",
 			other.Cluster, end.Cluster, strings.TrimSpace("pegasus link apply -f FILE --risk-two-writers "+end.flag()))
 		if t.at(other.Cluster).writes() && !d.failedOver() {
-			f.What, f.Fix = f.What+"; both clusters are set to accept writes", d.chooseWriter(other)
+			f.What, f.Fix = f.What+"; both clusters are set to accept writes", d.chooseWriter(d.preferredWriter())
 		}
 		d.add(f)
 	}
@@ -145,12 +145,23 @@ func (d *Direction) firstEnd() *End {
 	return d.Target
 }
 
+// preferredWriter chooses between two ends that are both set to write, for all findings: the one whose
+// clients can still write, if there is only one.
+func (d *Direction) preferredWriter() *End {
+	for end, other := range d.ends {
+		if WritesRefused(end.Link) && !WritesRefused(other.Link) {
+			return other
+		}
+	}
+	return d.firstEnd()
+}
+
 func (d *Direction) chooseAmongWriters(t *table) string {
 	if older := t.find(func(m *member) bool { return m.writes() && len(m.links) > 1 && m.links[0].TableRole == nil }); older != nil {
 		return "upgrade cluster " + older.cluster + ", whose release lets a standby with several links accept writes"
 	}
 	if d.twoWay() && t.at(d.Source.Cluster).writes() && t.at(d.Target.Cluster).writes() {
-		return d.chooseWriter(d.firstEnd())
+		return d.chooseWriter(d.preferredWriter())
 	}
 	return "stop the clients of all but one. If no other link names a switchover, " + makeTwoWay
 }

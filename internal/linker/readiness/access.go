@@ -4,9 +4,12 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
@@ -14,6 +17,42 @@ import (
 type holder struct {
 	*site
 	access.Policy
+	recordedSince time.Time // RevokedTokens may lack earlier revocations
+}
+
+// readRevocations completes RevokedTokens below cluster version 4. A leader of 0.3.0 lists none.
+func (h *holder) readRevocations(ctx context.Context, other *holder) error {
+	if !slices.ContainsFunc(other.Tokens, h.unaware) {
+		return nil
+	}
+	info, err := h.Control.Info(ctx)
+	if err != nil || info.ClusterVersion >= metaapi.Version4 {
+		return err
+	}
+	log, err := h.Control.Events(ctx, admin.EventQuery{})
+	if err != nil && !admin.Refused(err, http.StatusNotFound) { // release 0.2.0 has no events
+		return err
+	}
+	h.RememberRevoked(slices.Concat(h.RevokedTokens, admin.RevokedTokens(log.Events)))
+	if h.recordedSince = time.Now(); len(log.Events) > 0 {
+		h.recordedSince = log.Events[0].Time
+	}
+	return nil
+}
+
+// unaware reports whether the cluster has neither a token nor a record of its revocation.
+func (h *holder) unaware(t access.Token) bool {
+	return !slices.Contains(h.RevokedTokens, t.ID()) && !slices.ContainsFunc(h.Tokens, func(o access.Token) bool { return o.ID() == t.ID() })
+}
+
+// issuedTogetherSeconds tells the tokens that each site has issued to one client from a token and its successor.
+const issuedTogetherSeconds = 24 * 3600
+
+// mayHaveRotated reports whether the cluster may have replaced a token before its records begin.
+func (h *holder) mayHaveRotated(t access.Token) bool {
+	return h.unaware(t) && t.CreatedUnix < h.recordedSince.Unix() && slices.ContainsFunc(h.validTokens(t.Principal), func(o access.Token) bool {
+		return o.CreatedUnix > t.CreatedUnix+issuedTogetherSeconds
+	})
 }
 
 // grants compares access in both directions. What only the writer allows would be missed after a
@@ -23,11 +62,53 @@ func (c *comparison) grants(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	writer, standby := &holder{c.writer, policy}, &holder{c.standby, there}
+	writer, standby := &holder{site: c.writer, Policy: policy}, &holder{site: c.standby, Policy: there}
+	unread := cmp.Or(writer.readRevocations(ctx, standby), standby.readRevocations(ctx, writer))
 	c.revocations(writer, standby)
 	c.revocations(standby, writer)
 	c.missingAccess(writer, standby)
 	c.extraAccess(writer, standby)
+	return cmp.Or(unread, c.admins(ctx, writer, standby), doubtfulToken(writer, standby))
+}
+
+// doubtfulToken names a token of the standby that the writer may have revoked and forgotten.
+func doubtfulToken(writer, standby *holder) error {
+	for _, t := range standby.Tokens {
+		if t.ValidAt(time.Now()) && writer.mayHaveRotated(t) {
+			return fmt.Errorf("token %s of %s is valid at %s. Cluster %s has a newer one, and its events do not go back far enough to show "+
+				"whether it has revoked this one. Replace the token if it is in use, and then: %s",
+				t.ID(), t.Principal, standby.Name, writer.Name, standby.command("security", "token", "revoke", t.ID()))
+		}
+	}
+	return nil
+}
+
+// admins compares the security.admins of two secured clusters, as far as their nodes answer.
+func (c *comparison) admins(ctx context.Context, writer, standby *holder) error {
+	pair, names := [2]*holder{writer, standby}, [2][]string{}
+	for i, h := range pair {
+		caller, err := h.Control.WhoAmI(ctx)
+		if err != nil || caller.Mode == "off" {
+			return err
+		}
+		survey, err := admin.TakeSurvey(ctx, h.Control)
+		if err != nil {
+			return fmt.Errorf("cluster %s: %w", h.Name, err)
+		}
+		var known bool
+		if names[i], known = survey.ConfiguredAdmins(); !known {
+			return fmt.Errorf("no node of cluster %s has answered with its security.admins", h.Name)
+		}
+	}
+	for i, h := range pair {
+		for _, name := range names[i] {
+			other, g := pair[1-i], access.Grant{Principal: name, Role: access.Admin}
+			if !slices.Contains(names[1-i], name) && !other.allows(g, "") {
+				c.once(h, name, fmt.Sprintf("remove %s from security.admins at %s, or add it at %s, and send those nodes SIGHUP", name, h.Name, other.Name),
+					"%s is an admin by security.admins at %s, and is none at %s", name, h.Name, other.Name)
+			}
+		}
+	}
 	return nil
 }
 

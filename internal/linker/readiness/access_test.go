@@ -5,16 +5,58 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
 type withPolicy struct {
 	Control
 	policy access.Policy
+	events []admin.Event
 }
 
 func (c withPolicy) Policy(context.Context) (access.Policy, error) { return c.policy, nil }
+
+func (withPolicy) WhoAmI(context.Context) (admin.Caller, error) {
+	return admin.Caller{Mode: "off"}, nil
+}
+
+func (withPolicy) Info(context.Context) (admin.Info, error) {
+	return admin.Info{ClusterVersion: metaapi.Version3}, nil
+}
+
+func (c withPolicy) Events(context.Context, admin.EventQuery) (admin.EventList, error) {
+	return admin.EventList{Events: c.events}, nil
+}
+
+func TestTokenRotatedBelowVersion4(t *testing.T) {
+	const day = 24 * 3600
+	early, late := admin.Event{Time: time.Unix(0, 0)}, admin.Event{Time: time.Unix(99*day, 0)}
+	for name, c := range map[string]struct {
+		created     int64 // the writer's token
+		event       admin.Event
+		differences int
+		unknown     bool
+	}{
+		"the log has the revocation": {30 * day, admin.Event{Time: late.Time, Kind: "security", What: "revoked: token 01 of ann"}, 1, false},
+		"the log has none":           {30 * day, early, 0, false},
+		"the log is too short":       {30 * day, late, 0, true},
+		"issued together":            {day + 60, late, 0, false},
+	} {
+		at := func(id string, created int64) *site {
+			return &site{Site: Site{Name: id, Control: withPolicy{events: []admin.Event{c.event}, policy: access.Policy{
+				Grants: []access.Grant{{Principal: "ann", Role: access.Admin}}, Tokens: []access.Token{{SHA256: id, Principal: "ann", CreatedUnix: created}},
+			}}}}
+		}
+		compared := comparison{direction: &direction{at("02", c.created), at("01", day), map[string]string{"t": "t"}}, told: map[string]bool{}}
+		if err := compared.grants(t.Context()); (err != nil) != c.unknown || len(compared.found) != c.differences {
+			t.Errorf("%s: %v, %v", name, compared.found, err)
+		}
+	}
+}
 
 func TestAccessIsComparedBothWays(t *testing.T) {
 	read := func(table string) []access.Grant {

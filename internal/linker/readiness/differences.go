@@ -23,7 +23,7 @@ var Kinds = []string{"tables", "envs", "grants", "schedules", "archives", "feeds
 type Difference struct {
 	Kind string `json:"kind"`
 	What string `json:"what"`
-	Fix  string `json:"fix"` // a command; upper-case words are for the operator to fill in
+	Fix  string `json:"fix"` // a command, if there is one; upper-case words are for the operator to fill in
 }
 
 var plainWord = regexp.MustCompile(`^[A-Za-z0-9_@%+=:,./-]+$`)

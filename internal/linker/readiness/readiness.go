@@ -26,10 +26,12 @@ const (
 
 // Control is what is read of a cluster.
 type Control interface {
+	admin.Cluster // for a survey
 	Links(ctx context.Context) ([]admin.Link, error)
 	Tables(ctx context.Context, dropped bool) ([]admin.Table, error)
-	Partitions(ctx context.Context, table string) ([]admin.Partition, error)
+	Events(ctx context.Context, q admin.EventQuery) (admin.EventList, error)
 	Policy(ctx context.Context) (access.Policy, error)
+	WhoAmI(ctx context.Context) (admin.Caller, error)
 	Schedules(ctx context.Context) ([]admin.Schedule, error)
 	Streams(ctx context.Context) ([]admin.Stream, error)
 	Feeds(ctx context.Context) ([]admin.Feed, error)
@@ -137,7 +139,7 @@ func Check(ctx context.Context, q Query) Report {
 			continue
 		}
 		way, table, copied := out, d.Near.Table, cmp.Or(d.Near.RemoteTable, d.Near.Table)
-		if !d.Outbound() {
+		if d.Outbound() == d.Reversed() {
 			way, table, copied = in, copied, table
 		}
 		way.tables[table], worst = copied, max(worst, d.TakeOver())
@@ -162,6 +164,9 @@ func Check(ctx context.Context, q Query) Report {
 // linkOf shows the findings that limit a failover in one direction.
 func linkOf(d *linkverdict.Direction, table string) Link {
 	out := Link{Link: d.Near.Name, Table: table, Writer: d.Writer(), Standby: d.Target.Cluster, TakeOver: d.TakeOver().String()}
+	if d.Reversed() {
+		out.Writer, out.Standby = d.Target.Cluster, d.Source.Cluster
+	}
 	if a := cmp.Or(d.Target.Automatic, d.Source.Automatic); a != nil {
 		out.Automatic = a.State
 	}

@@ -19,5 +19,11 @@ func (f *Fake) ChangePolicy(_ context.Context, c access.Change) (_ int64, err er
 
 // WhoAmI implements admin.Security.
 func (f *Fake) WhoAmI(context.Context) (admin.Caller, error) {
-	return admin.Caller{Via: "none", Mode: "off", Grants: []access.Grant{}}, nil
+	mode := "off"
+	for _, status := range f.Probes {
+		if status.Security != nil {
+			mode = status.Security.Mode
+		}
+	}
+	return admin.Caller{Via: "none", Mode: mode, Grants: []access.Grant{}}, nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -23,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/linker/readiness"
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/protection"
+	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -245,6 +247,57 @@ func TestVerdictsOnSetUps(t *testing.T) {
 		}
 		if verdicts, codes := x.verdicts(t); strings.TrimSpace(verdicts+" "+codes) != c.want {
 			t.Errorf("%s: %s %s, want %s", name, verdicts, codes, c.want)
+		}
+	}
+}
+
+func (x topology) siteStatus(t *testing.T, at, peer string) (r readiness.Report) {
+	got := x.Run(at, link.SiteCommand, "site status --ignore schedules -o json --peer "+peer)
+	testenv.Must(t, json.Unmarshal([]byte(got.Stdout), &r))
+	return r
+}
+
+func TestWriterAfterAOneWayFailover(t *testing.T) {
+	for at, peer := range map[string]string{"a": "b", "b": "a"} {
+		x := newTopology(admin.RoleAwaitsFailback, admin.RoleWriter)
+		a, b := x.ab()
+		a.Inbound, a.In, b.Stream, b.Out = nil, nil, nil, nil
+		for range 2 { // the second time without the peer's end
+			if r := x.siteStatus(t, at, peer); len(r.Links) != 1 || r.Links[0].Writer != "b" || r.Links[0].Standby != "a" {
+				t.Errorf("at %s: %+v", at, r.Links)
+			}
+			x.Sites[peer].LinkList = nil
+		}
+	}
+}
+
+func TestTwoWritersGetOneSwitchover(t *testing.T) {
+	for lapsed, want := range map[string]string{"a": "b", "b": "a", "ab": "a"} {
+		x := newTopology(admin.RoleWriter, admin.RoleWriter)
+		for _, name := range lapsed {
+			x.Sites[string(name)].LinkList[0].Role = &admin.Role{Serving: true}
+		}
+		out := x.Run("a", link.Command, "link why ab").Stdout + x.Run("b", link.Command, "link why ab").Stdout
+		if got := slices.Compact(regexp.MustCompile(`--to \w+`).FindAllString(out, -1)); !slices.Equal(got, []string{"--to " + want}) {
+			t.Errorf("without a lease at %s: %q", lapsed, got)
+		}
+	}
+}
+
+func TestSiteStatusComparesConfiguredAdmins(t *testing.T) {
+	for admins, want := range map[[2]string]string{
+		{"root", "root"}:     readiness.Yes,
+		{"root", "root eve"}: readiness.Partly,
+		{"root eve", "root"}: readiness.Partly,
+		{"root ann", "root"}: readiness.Yes, // by a grant
+	} {
+		x := newTopology(admin.RoleWriter, admin.RoleStandby)
+		for i, f := range []*clitest.Fake{x.Sites["a"], x.Sites["b"]} {
+			f.Access.Grants = []access.Grant{{Principal: "ann", Role: access.Admin}}
+			f.Probes = map[string]admin.NodeStatus{f.NodeList[0].Addr: {Security: &admin.NodeSecurity{Mode: "enforce", Admins: strings.Fields(admins[i])}}}
+		}
+		if r := x.siteStatus(t, "a", "b"); r.TakeOver != want {
+			t.Errorf("%q: %+v", admins, r)
 		}
 	}
 }
