@@ -71,7 +71,7 @@ func checkAndSet(ctx context.Context, env *Env, in *input) error {
 	}
 	if in.dryRun() {
 		hash, put := in.args[0], client.PutRow(in.args[1], in.args[2], client.WithTTL(ttl))
-		if err := cmp.Or(needHashKey(hash), CheckWrite(ctx, env.Table, hash, put), checkCondition(ctx, env.Table, hash, check)); err != nil {
+		if err := cmp.Or(needHashKey(hash), env.checkWrite(ctx, hash, put), checkCondition(ctx, env.Table, hash, check)); err != nil {
 			return err
 		}
 		return wouldDo(env, "set, if "+in.flag("if")+",", in.args[0], in.args[1])

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
@@ -34,6 +35,8 @@ type Env struct {
 	Table *client.Table
 	Out   render.Printer
 	In    io.Reader // the standard input, nil where the commands come from it
+	// WhoAmI lets a dry run check a caller that may not read. It may be nil.
+	WhoAmI func(context.Context) (admin.Caller, error)
 }
 
 // Command is one command on rows.

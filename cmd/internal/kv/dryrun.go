@@ -4,17 +4,24 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	nodekv "github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
 // CheckWrite returns the refusal that writing rows would get, or without rows, that any write would. It
 // sends them under a condition that never holds: no value is less than the empty one.
 func CheckWrite(ctx context.Context, t *client.Table, hash []byte, rows ...client.Mutation) error {
+	return (&Env{Table: t}).checkWrite(ctx, hash, rows...)
+}
+
+func (env *Env) checkWrite(ctx context.Context, hash []byte, rows ...client.Mutation) error {
+	t := env.Table
 	if len(hash) == 0 { // a conditional write needs one
 		hash = []byte{0}
 	}
@@ -26,11 +33,22 @@ func CheckWrite(ctx context.Context, t *client.Table, hash []byte, rows ...clien
 		return nil
 	}
 	if errors.Is(err, client.ErrDenied) { // the condition needs the role read, and a plain write does not
-		if _, read := t.Exists(ctx, hash, nil); errors.Is(read, client.ErrDenied) {
+		if _, read := t.Exists(ctx, hash, nil); errors.Is(read, client.ErrDenied) && env.mayWrite(ctx) {
 			return nil
 		}
 	}
 	return err
+}
+
+// mayWrite is false if the caller is known to have no grant that lets it write the table.
+func (env *Env) mayWrite(ctx context.Context) bool {
+	if env.WhoAmI == nil {
+		return true
+	}
+	caller, err := env.WhoAmI(ctx)
+	return err != nil || slices.ContainsFunc(caller.Grants, func(g access.Grant) bool {
+		return g.Role == access.Admin || g.Role == access.Write && g.Covers(env.Table.Name())
+	})
 }
 
 // storedRow lets a dry run evaluate a write as the leader does. A nil value is an absent row.

@@ -63,7 +63,7 @@ func set(ctx context.Context, env *Env, in *input) error {
 		return err
 	}
 	if in.dryRun() {
-		if err := CheckWrite(ctx, env.Table, in.args[0], client.PutRow(in.args[1], value, client.WithTTL(ttl))); err != nil {
+		if err := env.checkWrite(ctx, in.args[0], client.PutRow(in.args[1], value, client.WithTTL(ttl))); err != nil {
 			return err
 		}
 		return wouldDo(env, "set", in.args[0], in.args[1])
@@ -128,7 +128,7 @@ func multiSet(ctx context.Context, env *Env, in *input) error {
 		for _, row := range rows {
 			puts = append(puts, client.PutRow(row.SortKey, row.Value, client.WithTTL(ttl)))
 		}
-		if err := cmp.Or(needHashKey(hash), CheckWrite(ctx, env.Table, hash, puts...)); err != nil {
+		if err := cmp.Or(needHashKey(hash), env.checkWrite(ctx, hash, puts...)); err != nil {
 			return err
 		}
 		return wouldDo(env, "set", hash, sorts...)
@@ -145,7 +145,7 @@ func del(ctx context.Context, env *Env, in *input) error {
 	case in.dryRun() && len(sorts) != 1 && len(hash) == 0:
 		return needHashKey(hash)
 	case in.dryRun():
-		if err := CheckWrite(ctx, env.Table, hash); err != nil {
+		if err := env.checkWrite(ctx, hash); err != nil {
 			return err
 		}
 		if all {
@@ -178,7 +178,7 @@ func incr(ctx context.Context, env *Env, in *input) error {
 	}
 	if in.dryRun() {
 		put := client.PutRow(in.args[1], nil, client.WithTTL(max(ttl, 0)))
-		if err := cmp.Or(CheckWrite(ctx, env.Table, in.args[0], put), checkIncr(ctx, env.Table, in.args[0], in.args[1], by)); err != nil {
+		if err := cmp.Or(env.checkWrite(ctx, in.args[0], put), checkIncr(ctx, env.Table, in.args[0], in.args[1], by)); err != nil {
 			return err
 		}
 		return wouldDo(env, "add "+strconv.FormatInt(by, 10)+" to", in.args[0], in.args[1])

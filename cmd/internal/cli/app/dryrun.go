@@ -114,3 +114,26 @@ func CheckNewFile(path string) error {
 	}
 	return errors.Join(probe.Close(), os.Remove(probe.Name()))
 }
+
+// CheckListen returns the refusal of a flag's address that this machine cannot listen on. It leaves the
+// port alone, which the process that a dry run checks may be using.
+func CheckListen(flag, address string) error {
+	addr, err := net.ResolveTCPAddr("tcp", address)
+	if err == nil {
+		var l net.Listener
+		if l, err = net.ListenTCP("tcp", &net.TCPAddr{IP: addr.IP, Zone: addr.Zone}); err == nil {
+			return l.Close()
+		}
+	}
+	return Preconditionf("%w: choose another address with %s", err, flag)
+}
+
+// ForeseeFailure ends the dry run of a command that would start a job despite err. Only a command that
+// waits has the exit status of its job.
+func (a *App) ForeseeFailure(err error, kind string, wait bool) error {
+	if wait {
+		return errors.New(err.Error())
+	}
+	a.Warn(fmt.Sprintf("the job will fail, unless the nodes see another folder than this machine: %v", err))
+	return a.Change(true, "start a "+kind+" job", nil)
+}

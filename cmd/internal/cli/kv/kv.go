@@ -52,7 +52,7 @@ func newKVVerb(a *app.App, command *kv.Command) *cobra.Command {
 				if command.Name == "count" { // the others print as they go, or are answered at once
 					defer a.Waiting("counting")()
 				}
-				return command.Execute(ctx, &kv.Env{Table: store, Out: a.Out, In: a.Stdin}, args[1:], cmd.Flags())
+				return command.Execute(ctx, &kv.Env{Table: store, Out: a.Out, In: a.Stdin, WhoAmI: c.WhoAmI}, args[1:], cmd.Flags())
 			})
 		},
 	}

@@ -72,6 +72,14 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 			return app.Classify(err)
 		}
 		if *dryRun {
+			if err := app.CheckListen("--listen", p.listen); err != nil {
+				return err
+			}
+			if p.httpListen != "" {
+				if err := app.CheckListen("--http-listen", p.httpListen); err != nil {
+					return err
+				}
+			}
 			what := fmt.Sprintf("serve table %s to Redis clients at %s, with a timeout of %s",
 				p.Table, p.listen, p.Cluster.Timeout)
 			return a.Out.Print(app.Done{DryRun: true, What: what})

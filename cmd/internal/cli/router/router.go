@@ -41,6 +41,9 @@ failover without a restart.`,
 			return err
 		}
 		if *dryRun {
+			if err := app.CheckListen("--listen", *listen); err != nil {
+				return err
+			}
 			return a.Out.Print(app.Done{DryRun: true, What: fmt.Sprintf("route clients at %s to %d sites", *listen, len(a.Sites))})
 		}
 		log, queue := logqueue.Logger(a.Stderr, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) })

@@ -70,6 +70,9 @@ It serves /metrics and /healthz at the same address. See docs/guides/site-failov
 			return app.Preconditionf("%w", err)
 		}
 		if *dryRun {
+			if err := app.CheckListen("--listen", p.listen); err != nil {
+				return err
+			}
 			if _, err := os.ReadDir(p.dir); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return app.Preconditionf("--data-dir: %w", err)
 			}
