@@ -90,6 +90,9 @@ type Options struct {
 	// PeerRefusal returns why a remote cluster rejects this one's credentials, or "". It must not
 	// call the service. nil = no rejections.
 	PeerRefusal func(remote string) string
+	// PeerRivals reports whether a link's remote cluster, which does not send its role, was found to be a
+	// second writer after since. It must not call the service. nil = never.
+	PeerRivals func(k *admin.Link, since time.Time) bool
 	// Membership supplies the current members and changes them. nil: Members, all of them voters.
 	Membership Membership
 	// MemberAlive reports whether another control-plane member is alive. nil: decided by its

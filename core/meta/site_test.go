@@ -1,11 +1,14 @@
 package meta
 
 import (
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
 
 // Clients return to a site that has caught up. An applier that has reached nothing reports no lag.
@@ -21,6 +24,19 @@ func TestUnknownLagIsNotCaughtUp(t *testing.T) {
 		lead := c.leader().lead
 		if peer := lead.peerOf(lead.state.tables[c.table("u").ID], lead.leases.rolesOf(lead.state.tables[c.table("u").ID].ID), lead.state.links["a"]); peer.CaughtUp != (reached != 0) {
 			t.Errorf("at %d: %+v", reached, peer)
+		}
+	}
+}
+
+func TestOlderSecondWriterIsAFinding(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, `{"name":"a","table":"u","remote":"rome","stream":{"name":"k"},"inbound":{"source":"u"}}`))
+	l := c.leader().lead
+	for asked, want := range map[time.Time]bool{c.now: false, c.now.Add(2 * time.Second): true} {
+		l.opts.PeerRivals = func(_ *admin.Link, since time.Time) bool { return asked.After(since) }
+		found := linkverdict.Judge(&linkverdict.Site{Links: []admin.Link{l.apiLink(l.state.links["a"], false)}}, nil, nil)[0].Findings
+		if slices.ContainsFunc(found, func(f linkverdict.Finding) bool { return f.Code == linkverdict.TwoWriters }) != want {
+			t.Errorf("asked %s after the link's change: %+v", asked.Sub(c.now), found)
 		}
 	}
 }

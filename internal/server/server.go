@@ -381,7 +381,7 @@ func (s *Server) openMeta() (err error) {
 		Split: s.splitChecks(), Redirect: s.redirect,
 		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs), Load: s.loadOptions(),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.remotes.Route, AskPeer: s.remotes.Word,
-		AskWitness:  linker.AskWitness,
+		AskWitness: linker.AskWitness, PeerRivals: s.security.peers.Rivals,
 		PeerRefusal: s.security.peers.Of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {

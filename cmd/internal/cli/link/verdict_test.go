@@ -236,10 +236,10 @@ func TestVerdictsOnSetUps(t *testing.T) {
 		}, "0 0 partly healthy protected failover-blocked"},
 		"an older release": {writer, standby, func(_ topology, a, b *admin.Link) { a.TableRole, b.TableRole = nil, nil }, green},
 		"an older standby with a third site": {writer, standby, func(x topology, a, b *admin.Link) {
-			a.TableRole.Peer, b.TableRole = "", nil
+			a.TableRole.Peer, b.TableRole = writer, nil // by Older.Rivals
 			x.link("bc", "users", standby, standby)
 			x.Sites["b"].LinkList[1].TableRole = nil
-		}, "0 10 no healthy at-risk two-writers"},
+		}, "10 10 no unhealthy at-risk two-writers"},
 	} {
 		x := newTopology(c.a, c.b)
 		if a, b := x.ab(); c.plant != nil {
