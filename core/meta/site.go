@@ -37,6 +37,16 @@ func (l *leading) siteOf(t *metaapi.Table) *wire.TableSite {
 	return site
 }
 
+// Paused reports whether a table lacks its write lease here, or is being handed over. Only the leader knows.
+func (s *Service) Paused(table string) (paused, known bool) {
+	out := s.view(func(l *leading) outcome {
+		t := l.state.tableByName(table)
+		paused = t != nil && t.Linked && l.siteOf(t).State == wire.SitePaused
+		return done
+	})
+	return paused, out.ok()
+}
+
 func (l *leading) peerOf(t *metaapi.Table, roles *linkrole.Table, k *link) wire.SitePeer {
 	remote := l.state.remotes[k.Remote]
 	peer := wire.SitePeer{Cluster: remote.Name, ClusterID: int32(remote.ID), Reverted: k.Yield}

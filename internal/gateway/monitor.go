@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -160,7 +161,7 @@ func (g *Gateway) ready(ctx context.Context) (err error) {
 	}
 	sites := sitesOf(&g.opts.Cluster)
 	return firstAnswer(len(sites), func(s int) error {
-		return firstAnswer(len(sites[s].Metas), func(i int) error { return probeMember(ctx, &sites[s], i) })
+		return firstAnswer(len(sites[s].Metas), func(i int) error { return probeMember(ctx, &sites[s], i, g.opts.Table) })
 	})
 }
 
@@ -225,7 +226,7 @@ func (g *Gateway) probeSite(ctx context.Context, c *client.Client) error {
 	}
 	at, err := table.Locate(ctx)
 	if at.Paused {
-		return fmt.Errorf("site %s has no write lease for table %s, or is handing it over: see pegasus site status", at.Site, g.opts.Table)
+		return errPaused(at.Site, g.opts.Table)
 	}
 	if err == nil && len(g.opts.Cluster.Sites) > 0 && (!at.Serving || time.Since(at.Time) > provenFor) {
 		err = fmt.Errorf("site %s does not confirm that it serves table %s", at.Site, g.opts.Table)
@@ -233,9 +234,16 @@ func (g *Gateway) probeSite(ctx context.Context, c *client.Client) error {
 	return err
 }
 
-func probeMember(ctx context.Context, site *client.Site, i int) error {
+func errPaused(site, table string) error {
+	return fmt.Errorf("site %s has no write lease for table %s, or is handing it over: see pegasus site status", site, table)
+}
+
+// probeMember asks without credentials whether the control plane has a leader, and the table its write lease.
+func probeMember(ctx context.Context, site *client.Site, i int, table string) error {
 	addr, anonymous := site.Metas[i], admin.HTTP{Credentials: rpc.Credentials{TLS: site.TLS}}
-	switch body, err := anonymous.Fetch(ctx, addr, "/readyz?quorum=true"); {
+	switch body, err := anonymous.Fetch(ctx, addr, "/readyz?quorum=true&table="+url.QueryEscape(table)); {
+	case admin.Refused(err, http.StatusConflict):
+		return errPaused(cmp.Or(site.Name, addr), table)
 	case admin.Refused(err, http.StatusServiceUnavailable):
 		return fmt.Errorf("the control plane has no leader, or its member at %s is starting", addr)
 	case err != nil:

@@ -94,7 +94,7 @@ func TestWriteOnlyGatewayIsNotReadyWithoutDataNodes(t *testing.T) {
 func TestMemberThatIgnoresTheQuorumProvesNothing(t *testing.T) {
 	for body, ready := range map[string]bool{"ok": false, admin.HasLeader: true} {
 		member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, body) }))
-		if err := probeMember(t.Context(), &client.Site{Metas: []string{member.Listener.Addr().String()}}, 0); (err == nil) != ready {
+		if err := probeMember(t.Context(), &client.Site{Metas: []string{member.Listener.Addr().String()}}, 0, "t"); (err == nil) != ready {
 			t.Errorf("the answer %q gives %v", body, err)
 		}
 		member.Close()

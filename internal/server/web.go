@@ -35,6 +35,8 @@ func (s *Server) metaRoutes() *http.ServeMux {
 			sayOK(w, err)
 		case g == nil || g.Status().Leader == 0:
 			sayOK(w, admin.ErrNoLeader)
+		case r.FormValue("table") != "":
+			s.serveTableReady(w, r)
 		default:
 			fmt.Fprintln(w, admin.HasLeader)
 		}
@@ -53,6 +55,19 @@ func (s *Server) metaRoutes() *http.ServeMux {
 	mux.Handle("GET "+console.Path, console.Handler())
 	mux.HandleFunc("GET /{$}", serveIndex)
 	return mux
+}
+
+// serveTableReady answers a gateway that has no credentials. Anyone may ask, so a missing table gets the
+// answer of one that works.
+func (s *Server) serveTableReady(w http.ResponseWriter, r *http.Request) {
+	switch paused, known := s.meta.Paused(r.FormValue("table")); {
+	case !known:
+		s.meta.Forward(w, r)
+	case paused:
+		http.Error(w, "the table has no write lease, or is being handed over", http.StatusConflict)
+	default:
+		fmt.Fprintln(w, admin.HasLeader)
+	}
 }
 
 // serveIndex sends browsers to the console, and lists the routes for other clients.
