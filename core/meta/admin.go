@@ -90,7 +90,7 @@ func (l *leading) apiNode(n *node, leaders, replicas int) admin.NodeDetail {
 	}
 	seen := l.nodes.last(n.ID)
 	if seen != nil && seen.heard {
-		out.LastHeard, out.Impaired = seen.at.UTC(), seen.hb.Impaired
+		out.LastHeard, out.Impaired, out.ImpairedCode = seen.at.UTC(), seen.hb.Impaired, seen.hb.ImpairedCode
 		for _, d := range seen.hb.Disks {
 			out.DiskBytes += d.CapacityBytes
 			out.FreeBytes += d.AvailableBytes
@@ -164,7 +164,7 @@ func (l *leading) apiReplica(p *partition, m *member) admin.ReplicaDetail {
 		out.Role = "leader"
 	}
 	out.Behind = seen != nil && slices.Contains(seen.lagging, m.Number)
-	out.Broken = l.parts.broken(p, m)
+	out.Broken, out.BrokenCode = l.parts.broken(p, m)
 	return out
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 	"github.com/pegasuskv/pegasus/internal/text/redact"
 	"github.com/pegasuskv/pegasus/internal/text/timetext"
@@ -196,13 +197,17 @@ func (tx *tx) nodeIsDown(id keys.NodeID, down bool) {
 	}
 }
 
+func diskFull(hb *metaapi.Heartbeat) bool {
+	return errcode.OfCondition(hb.ImpairedCode, hb.Impaired) == errcode.DiskFull
+}
+
 func (tx *tx) noteCondition(id keys.NodeID, hb *metaapi.Heartbeat) {
 	node, last := fmt.Sprint(id), tx.state().events.last
 	news := func(action, what string) {
 		before := len(tx.events)
 		if tx.event(admin.EventNode, node, action, nil, "node %d %s", id, what); tx.events[before].What == last[aspect{node, action}].What {
 			tx.events = tx.events[:before]
-		} else if action == admin.EventImpaired && hb.Impaired == admin.DiskFull {
+		} else if action == admin.EventImpaired && diskFull(hb) {
 			tx.events[before].Code = admin.CodeDiskFull
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // A change feed is stored only as a stream in its table's descriptor, so it survives a rebuild of
@@ -93,9 +94,9 @@ func (lm *linkMonitor) apiFeed(t *metaapi.Table, s *metaapi.Stream, detail bool)
 	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
 	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, lm.retention(t, s, out)
 	f := admin.Feed{
-		FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out, ResyncLoss: lm.resyncLoss(s, out),
-		UnnamedGeneration: s.UnnamedGeneration(),
+		FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out, UnnamedGeneration: s.UnnamedGeneration(),
 	}
+	f.ResyncLoss, f.ResyncLossCode = lm.resyncLoss(s, out)
 	if s.Feed.PausedUnix != 0 {
 		f.PausedAt = time.Unix(s.Feed.PausedUnix, 0).UTC()
 	}
@@ -192,7 +193,7 @@ func (tx *tx) pauseFeed(name, by string) outcome {
 }
 
 // resyncLoss says which deletes a resync of a feed would not publish, or is "".
-func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) string {
+func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) (string, errcode.Code) {
 	stopped, continues := max(out.States[metaapi.FeedStopped], len(s.Feed.Recovered)), lm.state.continuesFeeds()
 	switch {
 	case stopped > 0 && continues:
@@ -201,11 +202,11 @@ func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) string
 		if s.UnnamedGeneration() != 0 {
 			loss += "; rows last published below cluster version 3 get theirs only with --sole-publisher"
 		}
-		return loss
+		return loss, errcode.Other
 	case !continues:
-		return admin.ResyncDropsDeletes
+		return admin.ResyncDropsDeletes, errcode.NotFinalized
 	}
-	return ""
+	return "", ""
 }
 
 // continuesFeeds reports whether all nodes know metaapi.Feed.Resync and the fields after it.

@@ -151,7 +151,7 @@ func (l *leading) observeLiveRefusals(now time.Time) {
 		switch leader := l.parts.ledBy(l.parts.standIn(p)); {
 		case leader == 0 && (len(p.Initial) == 0 || l.parts.last(id) != nil): // not one that is being created
 			leaderless[id.Table] = true
-		case leader != 0 && l.nodes.last(leader).hb.Impaired == admin.DiskFull:
+		case leader != 0 && diskFull(&l.nodes.last(leader).hb):
 			full[id.Table] = true
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // route is the routing of a partition that clients get (meta.M7).
@@ -209,11 +210,11 @@ func (pt *partitionTracker) healthOf(t *metaapi.Table, p *partition) health {
 		}
 		voters++
 		if pt.nodes.usable(m) && (seen == nil || !slices.Contains(seen.lagging, m.Number)) {
-			switch pt.broken(p, m) {
+			switch _, code := pt.broken(p, m); code {
 			case "":
 				sound++
 				h.liveVoters++
-			case admin.OldMembership: // normal for a heartbeat after each change, so no alert counts it
+			case errcode.OldMembership: // normal for a heartbeat after each change, so no alert counts it
 				h.liveVoters++
 			}
 		}
@@ -224,21 +225,21 @@ func (pt *partitionTracker) healthOf(t *metaapi.Table, p *partition) health {
 }
 
 // broken says why a member's replica could not help to replace the leader, "" if it could.
-func (pt *partitionTracker) broken(p *partition, m *member) string {
+func (pt *partitionTracker) broken(p *partition, m *member) (string, errcode.Code) {
 	switch r := pt.nodes.report(p.ID, m); {
 	case pt.state.lost(m):
-		return "its data is lost"
+		return "its data is lost", errcode.Other
 	case !m.Confirmed:
-		return admin.NotCreated
+		return admin.NotCreated, errcode.NotCreated
 	case r == nil:
 	case r.Quarantined != "":
-		return r.Quarantined
+		return r.Quarantined, errcode.Other
 	case len(r.History) > 0 && forks(r, pt.leaderReport(p)):
-		return forked
+		return forked, errcode.Other
 	case !m.Learner && r.ConfIndex < p.ConfIndex && pt.nodes.alive(m.Node):
-		return admin.OldMembership
+		return admin.OldMembership, errcode.OldMembership
 	}
-	return ""
+	return "", ""
 }
 
 // quorumLost reports whether the voters that are neither lost nor dead are fewer than a majority.

@@ -206,7 +206,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 		ClusterName: n.opts.Cluster, ClusterUUID: n.opts.Identity.ClusterUUID(), Node: n.opts.Node, Incarnation: n.opts.Identity.Incarnation(),
 		ClientAddr: n.clientAddr, PeerAddr: n.opts.PeerAddr, Labels: n.opts.Labels, Version: n.opts.Version,
 		StartUnixMS: n.started.UnixMilli(), LogSequence: sequence, ClockMicros: uint64(n.opts.Clock().UnixMicro()),
-		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, Slow: n.onlySlow, TablesVersion: n.tablesVersion,
+		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, ImpairedCode: n.impairedCode, Slow: n.onlySlow, TablesVersion: n.tablesVersion,
 		CanHold: true, CanMergeTables: true, Number: n.number, ClusterID: n.opts.ClusterID, BackupKeys: n.opts.BackupKeys, MaxReplicas: n.opts.MaxReplicas,
 		Reloaded: n.reloaded, Era: n.handler.era.number(),
 		Versions: metaapi.Versions{Supported: metaapi.NewestVersion, Stored: n.ClusterVersion()},

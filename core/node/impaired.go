@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // slowHold is for how long a disk counts as slow after its last slow write: leaderships do not come back to one that hiccups.
@@ -36,7 +37,7 @@ func (n *Node) lookAtSpeed(now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	changed, worst := n.slow.look(now)
-	n.impaired, n.onlySlow = n.whyImpaired()
+	n.impaired, n.impairedCode, n.onlySlow = n.whyImpaired()
 	switch {
 	case changed && n.slow.slow:
 		n.log.Error("the disk of the raft log is slow: leaders move to other nodes until it recovers", "took", worst, "limit", n.slow.limit)
@@ -46,16 +47,16 @@ func (n *Node) lookAtSpeed(now time.Time) {
 }
 
 // whyImpaired says why this node should lead nothing, "" when it may, and whether only the speed of its disk is to blame.
-func (n *Node) whyImpaired() (why string, onlySlow bool) {
+func (n *Node) whyImpaired() (why string, code errcode.Code, onlySlow bool) {
 	switch {
 	case n.disks.full:
-		return admin.DiskFull, false
+		return admin.DiskFull, errcode.DiskFull, false
 	case !n.opts.Host.HasPlace():
-		return "none of its data directories can be used for new replicas: check its disks and its log, then restart it", false
+		return "none of its data directories can be used for new replicas: check its disks and its log, then restart it", errcode.Other, false
 	case n.slow.slow:
-		return fmt.Sprintf("its disk is slow, or its process was paused: a write of the raft log took more than %s", n.slow.limit), true
+		return fmt.Sprintf("its disk is slow, or its process was paused: a write of the raft log took more than %s", n.slow.limit), errcode.Other, true
 	}
-	return "", false
+	return "", "", false
 }
 
 // slowNow says whether the disk is slow.

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/command"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -162,6 +163,7 @@ type Node struct {
 	orders        *metaapi.HeartbeatReply // the newest that were not carried out
 	lastDisks     []metaapi.Disk
 	impaired      string                    // why this node should lead nothing
+	impairedCode  errcode.Code              // of impaired
 	onlySlow      bool                      // that is the speed of its disk
 	pushing       map[keys.PartitionID]bool // descriptors that were proposed and not answered
 	sweepHolds    map[keys.PartitionID]int

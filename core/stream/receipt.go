@@ -90,7 +90,7 @@ func (p *Publisher) stopIfDiverged() error {
 	if !errors.Is(err, ErrDiverged) {
 		return nil
 	}
-	p.opts.Log.GiveUpStream(p.opts.Name, p.opts.Generation, math.MaxUint64, err.Error())
+	p.opts.Log.GiveUpStream(p.opts.Name, p.opts.Generation, math.MaxUint64, errcode.ForOlder(err))
 	return err
 }
 

@@ -75,22 +75,24 @@ type SetKnob struct {
 
 // Node is a data node.
 type Node struct {
-	ID         uint32            `json:"id"`
-	Addr       string            `json:"addr"`
-	State      string            `json:"state"`              // alive or dead
-	Draining   bool              `json:"draining,omitempty"` // its replicas are being moved away
-	Labels     map[string]string `json:"labels,omitempty"`
-	Leaders    int               `json:"leaders"`
-	Replicas   int               `json:"replicas"` // including joining ones and those of dropped tables
-	Version    string            `json:"version,omitempty"`
-	Started    time.Time         `json:"started,omitzero"`
-	LastHeard  time.Time         `json:"last_heard,omitzero"`
-	DiskBytes  uint64            `json:"disk_bytes,omitempty"`
-	FreeBytes  uint64            `json:"free_bytes,omitempty"`
-	Reason     string            `json:"reason,omitempty"`      // why it is not alive
-	Impaired   string            `json:"impaired,omitempty"`    // why a live node leads nothing, such as a full disk
-	Wiped      string            `json:"wiped,omitempty"`       // why its disk counts as replaced or rolled back
-	DrainWaits string            `json:"drain_waits,omitempty"` // why a draining node cannot give up its replicas now
+	ID        uint32            `json:"id"`
+	Addr      string            `json:"addr"`
+	State     string            `json:"state"`              // alive or dead
+	Draining  bool              `json:"draining,omitempty"` // its replicas are being moved away
+	Labels    map[string]string `json:"labels,omitempty"`
+	Leaders   int               `json:"leaders"`
+	Replicas  int               `json:"replicas"` // including joining ones and those of dropped tables
+	Version   string            `json:"version,omitempty"`
+	Started   time.Time         `json:"started,omitzero"`
+	LastHeard time.Time         `json:"last_heard,omitzero"`
+	DiskBytes uint64            `json:"disk_bytes,omitempty"`
+	FreeBytes uint64            `json:"free_bytes,omitempty"`
+	Reason    string            `json:"reason,omitempty"`   // why it is not alive
+	Impaired  string            `json:"impaired,omitempty"` // why a live node leads nothing, such as a full disk
+	// For programs: disk-full or other.
+	ImpairedCode errcode.Code `json:"impaired_code,omitempty"`
+	Wiped        string       `json:"wiped,omitempty"`       // why its disk counts as replaced or rolled back
+	DrainWaits   string       `json:"drain_waits,omitempty"` // why a draining node cannot give up its replicas now
 }
 
 // NodeDetail is a data node, with its peer address and generation.
@@ -201,6 +203,8 @@ type Replica struct {
 	Alive  bool   `json:"alive"`
 	Behind bool   `json:"behind,omitempty"` // it lags behind the leader
 	Broken string `json:"broken,omitempty"` // why it does not run; absent if it does
+	// For programs: not-created, old-membership or other.
+	BrokenCode errcode.Code `json:"broken_code,omitempty"`
 }
 
 // ReplicaDetail is a Replica with its raft member number.

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/url"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // FeedPart is the definition of a change feed.
@@ -26,6 +28,8 @@ type Feed struct {
 	Out      LinkSide  `json:"out"`
 	// ResyncLoss says which deletes a resync would not publish; absent if it would publish all.
 	ResyncLoss string `json:"resync_loss,omitempty"`
+	// For programs: not-finalized or other.
+	ResyncLossCode errcode.Code `json:"resync_loss_code,omitempty"`
 	// The last generation that began below cluster version 3, whose records may lack the origin header.
 	UnnamedGeneration uint32 `json:"unnamed_generation,omitempty"`
 }

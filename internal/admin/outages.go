@@ -16,6 +16,15 @@ import (
 // DiskFull is the Node.Impaired of a node that refuses writes.
 const DiskFull = "its disk is full"
 
+func (n Node) diskFull() bool {
+	return errcode.OfCondition(n.ImpairedCode, n.Impaired) == errcode.DiskFull
+}
+
+func (r Replica) undamaged() bool {
+	code := errcode.OfCondition(r.BrokenCode, r.Broken)
+	return r.Broken == "" || code == errcode.NotCreated || code == errcode.OldMembership
+}
+
 // outagesOf lists the tables with partitions that have no leader, and then those with partitions
 // whose leader cannot write.
 func outagesOf(nodes []Node, partitions []Partition) []Outage {
@@ -41,14 +50,14 @@ func outagesOf(nodes []Node, partitions []Partition) []Outage {
 		list = append(list, o)
 	}
 	for _, group := range groupBy(partitions, func(p Partition) string {
-		if i := slices.IndexFunc(p.Replicas, func(r Replica) bool { return r.Role == "leader" }); p.Serving && i >= 0 && byID[p.Replicas[i].Node].Impaired == DiskFull {
+		if i := slices.IndexFunc(p.Replicas, func(r Replica) bool { return r.Role == "leader" }); p.Serving && i >= 0 && byID[p.Replicas[i].Node].diskFull() {
 			return DiskFull
 		}
 		return ""
 	}) {
 		var full []string
 		for _, n := range nodes {
-			if n.Impaired == DiskFull {
+			if n.diskFull() {
 				full = append(full, fmt.Sprintf("the disk of node %d (%s) is full", n.ID, n.Addr))
 			}
 		}
@@ -68,7 +77,7 @@ func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
 	causes, dead, survivors := map[uint32]string{}, map[uint32]bool{}, false
 	damaged := false // all replicas of some partition are
 	for _, p := range group {
-		damaged = damaged || len(p.Replicas) > 0 && !slices.ContainsFunc(p.Replicas, func(r Replica) bool { return r.Broken == "" || r.Broken == NotCreated || r.Broken == OldMembership })
+		damaged = damaged || len(p.Replicas) > 0 && !slices.ContainsFunc(p.Replicas, Replica.undamaged)
 		if !p.DownSince.IsZero() && (o.Since.IsZero() || p.DownSince.Before(o.Since)) {
 			o.Since = p.DownSince
 		}

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 func TestDegradedPartitionsHideNoOutage(t *testing.T) {
@@ -139,5 +141,16 @@ func TestElectionDuringAProbeIsNoOutage(t *testing.T) {
 	}
 	if h := s.Health(); h.Healthy || len(h.Outages) != 0 || h.Degraded != 1 {
 		t.Errorf("got %+v", h)
+	}
+}
+
+func TestOutagesFollowCodes(t *testing.T) {
+	got := outagesOf([]Node{{ID: 1, State: "alive", Impaired: "reworded", ImpairedCode: errcode.DiskFull}}, []Partition{
+		{Table: "new", Replicas: []Replica{{Node: 1, Alive: true, Broken: "reworded", BrokenCode: errcode.NotCreated}}},
+		{Table: "changed", Replicas: []Replica{{Node: 1, Alive: true, Broken: "reworded", BrokenCode: errcode.OldMembership}}},
+		{Table: "full", Serving: true, Replicas: []Replica{{Node: 1, Alive: true, Role: "leader"}}},
+	})
+	if len(got) != 3 || strings.Contains(got[0].Fix+got[1].Fix, "restore") || got[2].Code != CodeDiskFull {
+		t.Errorf("got %+v", got)
 	}
 }

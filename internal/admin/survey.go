@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -178,7 +179,7 @@ func (s *Survey) correctGroup(p *Partition) {
 		case leader.Serving && !slices.Contains(leader.Voters, r.Node):
 			r.Broken = "its replica no longer votes"
 		case applied != nil && leader.ConfIndex != nil && *applied < *leader.ConfIndex:
-			r.Broken = OldMembership
+			r.Broken, r.BrokenCode = OldMembership, errcode.OldMembership
 		case r.Behind:
 			r.Broken = "its replica is catching up"
 		}

@@ -37,7 +37,7 @@ func RestartCommand(k admin.Link, flag string) string {
 		"Never add it if another cluster has used the topic: consumers could lose that cluster's rows"
 	switch f := k.FeedStatus; {
 	case f == nil:
-	case f.ResyncLoss == "" || f.ResyncLoss == admin.ResyncDropsDeletes: // release 0.2.0 names no loss
+	case f.ResyncLoss == "" || errcode.OfCondition(f.ResyncLossCode, f.ResyncLoss) == errcode.NotFinalized: // release 0.2.0 names no loss
 		return "first run pegasus cluster upgrade finalize, because an earlier resync loses deletes for good; then " + resync + sole
 	case f.UnnamedGeneration != 0:
 		return resync + sole

@@ -8,6 +8,7 @@ import (
 	"errors"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Paths of the control calls on the node-to-node listener. Each is a POST with a JSON body.
@@ -131,6 +132,8 @@ type Heartbeat struct {
 	// Impaired is why the node should not lead, or "": its disk is full or slow, or it has none for
 	// new replicas. It gets no new replicas or leaders, and its leaderships move to healthy nodes.
 	Impaired string `json:"impaired,omitempty"`
+	// ImpairedCode is set for the causes that programs tell apart.
+	ImpairedCode errcode.Code `json:"impaired_code,omitempty"`
 	// Slow means that Impaired is due only to a slow disk. New tables may still use the node if
 	// needed.
 	Slow bool `json:"slow,omitempty"`

@@ -45,6 +45,14 @@ const (
 	JobRestarted   Code = "job-restarted"
 )
 
+// Why a node is impaired, a replica does not count, or a feed's resync loses deletes.
+const (
+	DiskFull      Code = "disk-full"
+	NotCreated    Code = "not-created"
+	OldMembership Code = "old-membership"
+	NotFinalized  Code = "not-finalized" // the cluster version is too low
+)
+
 // Coder is an error that has a code.
 type Coder interface {
 	error

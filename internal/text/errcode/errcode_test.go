@@ -47,18 +47,22 @@ func TestOnlyReportsWithoutACodeAreRead(t *testing.T) {
 	}
 }
 
-// These texts are stored, or compared between releases, in place of a code.
-func TestTextsThatServeAsCodesStay(t *testing.T) {
-	for got, want := range map[string]string{
-		stream.ErrDiverged.Error(): "the topic no longer matches the table",
-		admin.DiskFull:             "its disk is full",
-		admin.NotCreated:           "not created yet",
-		admin.OldMembership:        "its replica has not applied the last membership change",
-		admin.ResyncDropsDeletes: "before pegasus cluster upgrade finalize, a resync drops the deletes that are not published yet, " +
-			"and no later one makes up for that",
+func TestStoredTextKeepsItsCode(t *testing.T) {
+	for _, err := range []error{stream.ErrDiverged, errcode.New(errcode.TopicDiverged, "reworded")} {
+		if text := errcode.ForOlder(err); errcode.OfOlder(text) != errcode.TopicDiverged {
+			t.Errorf("%v is stored as %q", err, text)
+		}
+	}
+}
+
+// Release 0.3.0 compares these texts when it gets them from a newer node.
+func TestTextsThatOlderReleasesCompareStay(t *testing.T) {
+	for text, want := range map[string]errcode.Code{
+		admin.DiskFull: errcode.DiskFull, admin.NotCreated: errcode.NotCreated,
+		admin.OldMembership: errcode.OldMembership, admin.ResyncDropsDeletes: errcode.NotFinalized,
 	} {
-		if got != want {
-			t.Errorf("%q must stay %q", got, want)
+		if errcode.OfCondition("", text) != want || errcode.OfCondition(errcode.Other, text) != errcode.Other {
+			t.Errorf("%q must mean %s, unless it comes with a code", text, want)
 		}
 	}
 }

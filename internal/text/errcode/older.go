@@ -54,6 +54,28 @@ func find(phrases []phrase, text string) Code {
 // OfOlder returns the code of a message that came without one, or "".
 func OfOlder(text string) Code { return find(olderErrors, text) }
 
+// ForOlder returns a text from which OfOlder gets the code of err, however that is worded. It is for
+// stored formats that have no room for a code.
+func ForOlder(err error) string {
+	for _, p := range olderErrors {
+		if p.code == Of(err) && OfOlder(err.Error()) != p.code {
+			return p.text + ": " + err.Error()
+		}
+	}
+	return err.Error()
+}
+
+var olderConditions = map[string]Code{
+	"its disk is full": DiskFull,
+	"not created yet":  NotCreated,
+	"its replica has not applied the last membership change": OldMembership,
+
+	"before pegasus cluster upgrade finalize, a resync drops the deletes that are not published yet, and no later one makes up for that": NotFinalized,
+}
+
+// OfCondition returns the code that came with the condition of a node, replica or feed, or else that of its text.
+func OfCondition(sent Code, text string) Code { return cmp.Or(sent, olderConditions[text]) }
+
 // OfOlderSync returns the code of the failed sync that a link report describes, or "" if it describes none.
 func OfOlderSync(why string) Code {
 	if _, cause, fails := strings.Cut(why, "; the seed fails: "); fails {
