@@ -88,6 +88,7 @@ func (tx *tx) stageEvents() {
 		tx.events = tx.events[:most]
 		tx.events[most-1].What += fmt.Sprintf(", and %d more changes at the same time", more)
 	}
+	tx.noteEndingRefusals()
 	kept := tx.state().events.list
 	id := tx.now.UnixMicro() // so that ids also grow where events are not stored
 	if len(kept) > 0 {

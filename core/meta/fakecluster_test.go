@@ -12,6 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/refusallog"
 )
 
 // fakeCluster is three meta members over one fakeGroup, and data nodes whose raft groups are modelled. Time moves by its step alone.
@@ -45,7 +46,8 @@ type fakeNode struct {
 	number   uint64
 	draining bool
 	impaired string // why it should lead nothing
-	stuck    bool   // it makes no replicas
+	refusals []refusallog.Period
+	stuck    bool // it makes no replicas
 	disks    []metaapi.Disk
 	disk     fakeDisk
 	started  bool // has had an answer that did not refuse it
@@ -346,7 +348,7 @@ func (c *fakeCluster) heartbeat(n *fakeNode) *metaapi.Heartbeat {
 	hb := &metaapi.Heartbeat{
 		ClusterName: "fra1", Node: n.id, Incarnation: n.disk.incarnation, ClientAddr: fmt.Sprintf("10.0.0.%d:34801", n.id), PeerAddr: fmt.Sprintf("node%d:34701", n.id),
 		Labels: map[string]string{"rack": n.rack}, Version: "1", StartUnixMS: n.start, LogSequence: n.disk.sequence, Number: n.number,
-		CanHold: !n.simple, CanMergeTables: !n.simple, TablesVersion: n.tables, Links: n.links, Draining: n.draining, Impaired: n.impaired, Disks: n.disks,
+		CanHold: !n.simple, CanMergeTables: !n.simple, TablesVersion: n.tables, Links: n.links, Draining: n.draining, Impaired: n.impaired, Refusals: n.refusals, Disks: n.disks,
 		Versions: metaapi.Versions{Supported: metaapi.NewestVersion, Stored: n.disk.version},
 	}
 	if n.old {

@@ -26,7 +26,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 		l.dirty = l.dirty || l.nodes.isNews(hb)
 		l.parts.absorbNode(hb.Node, l.nodes.absorb(now, hb))
 		reply.Taken = hb.Number
-		l.noteLapses(now, hb.LapsedMS)
+		l.notePastRefusals(now, hb.Refusals)
 	}
 	reply.ClusterVersion, reply.DiskMove = l.state.version.Finalized, l.balancer.pacer.diskMoveOf(hb.Node)
 	reply.Nodes, reply.Metas = l.state.addressBook(), l.s.memberAddrs()

@@ -3,11 +3,13 @@ package meta
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/refusallog"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -19,10 +21,10 @@ const (
 	// A cause may have refusalBurst events at once, and then one each refusalEvery.
 	refusalBurst = 40
 	refusalEvery = time.Minute
-	// leaderlessAfter leaves out leader transfers and quick elections, which clients wait for.
-	leaderlessAfter = 2 * time.Second
 	// lapsesReportedWithin is how long the nodes take to report a lapse that has ended.
 	lapsesReportedWithin = 3 * time.Second
+	// closedKept bounds openRefusals.closed. A node that is cut off for longer may have a period logged twice.
+	closedKept = time.Hour
 )
 
 // refusalCauses describes each cause.
@@ -30,6 +32,7 @@ var refusalCauses = map[string]string{
 	admin.CodeDiskFull:     "the disk of a partition's leader is full",
 	admin.CodeNoLeader:     "a partition has no leader",
 	admin.CodeDenied:       "an env denies them",
+	admin.CodeNodeDenies:   "replica.deny-client is set on the node of a partition's leader",
 	admin.CodeFilling:      "a job is loading the first rows",
 	admin.CodeLeaseLapsed:  "the write lease of a strict fence has lapsed",
 	admin.CodeStartupFence: "this cluster has just started, and asks whether another has taken over",
@@ -49,12 +52,13 @@ type refusal struct {
 type openRefusals struct {
 	byCause map[string]map[string]*refusal // and by table name
 	spent   map[string]time.Time           // by cause: when its budget is full again
+	closed  map[[2]string]time.Time        // by cause and table name: when the last end was logged
 	judged  time.Time
 }
 
 // resumeRefusals resumes the periods that earlier leaders have left open.
 func resumeRefusals(log []admin.Event) *openRefusals {
-	rs := &openRefusals{byCause: map[string]map[string]*refusal{}, spent: map[string]time.Time{}}
+	rs := &openRefusals{byCause: map[string]map[string]*refusal{}, spent: map[string]time.Time{}, closed: map[[2]string]time.Time{}}
 	for cause := range refusalCauses {
 		rs.byCause[cause] = map[string]*refusal{}
 	}
@@ -73,6 +77,7 @@ func (rs *openRefusals) recorded(e admin.Event) {
 	for _, table := range e.Tables {
 		if e.Action == admin.EventEnded {
 			delete(open, table)
+			rs.closed[[2]string{e.Subject, table}] = e.Time
 			continue
 		}
 		open[table] = cmp.Or(open[table], &refusal{began: e.Time, periods: 1})
@@ -110,7 +115,7 @@ func (l *leading) observeRefusals(cause string, now time.Time, refuses func(*met
 
 // brief reports whether a period is still too short for an event.
 func (r *refusal) brief(cause string, now time.Time) bool {
-	return cause == admin.CodeNoLeader && !r.logged && now.Sub(r.began) < leaderlessAfter
+	return cause == admin.CodeNoLeader && !r.logged && now.Sub(r.began) < admin.LeaderlessAfter
 }
 
 // observeStoredRefusals covers the causes that rows show. It follows each change, because a switchover
@@ -157,16 +162,69 @@ func (l *leading) observeLiveRefusals(now time.Time) {
 	}
 	l.observeRefusals(admin.CodeNoLeader, now, func(t *metaapi.Table) bool { return leaderless[t.ID] })
 	l.observeRefusals(admin.CodeDiskFull, now, func(t *metaapi.Table) bool { return full[t.ID] })
+	denied := l.deniedByNodes()
+	l.observeRefusals(admin.CodeNodeDenies, now, func(t *metaapi.Table) bool { return denied[t.ID] })
 }
 
-// noteLapses adds the lapses that only a node has seen: it was cut off, or the control plane had no leader.
-func (l *leading) noteLapses(now time.Time, lapsedMS map[int32]int64) {
-	open := l.refusals.byCause[admin.CodeLeaseLapsed]
-	for id, ms := range lapsedMS {
-		if t := l.state.tables[id]; t != nil && open[t.Name] == nil {
-			open[t.Name] = &refusal{began: now.Add(-time.Duration(ms) * time.Millisecond), ended: now, periods: 1}
+// deniedByNodes returns the tables that have a leader on a node with replica.deny-client.
+func (l *leading) deniedByNodes() map[int32]bool {
+	tables := map[int32]bool{}
+	for id := range l.state.nodes {
+		if seen := l.nodes.last(id); seen != nil && l.nodes.alive(id) {
+			for _, p := range seen.hb.Refusals {
+				tables[p.Table] = tables[p.Table] || p.Lasts && p.Cause == admin.CodeNodeDenies
+			}
 		}
 	}
+	return tables
+}
+
+// notePastRefusals adds the periods that only a node has seen: it was cut off, or the control plane had no
+// leader. Nodes repeat them, so one that began before the last logged end is not news.
+func (l *leading) notePastRefusals(now time.Time, periods []refusallog.Period) {
+	ago := func(ms int64) time.Time { return now.Add(-time.Duration(ms) * time.Millisecond) }
+	for _, p := range periods {
+		t, open := l.state.tables[p.Table], l.refusals.byCause[p.Cause]
+		if p.Lasts || t == nil || t.Status != metaapi.TableAvailable || open == nil || open[t.Name] != nil {
+			continue
+		}
+		if began := ago(p.BeganAgoMS); began.After(l.refusals.closed[[2]string{p.Cause, t.Name}]) {
+			open[t.Name] = &refusal{began: began, ended: ago(p.EndedAgoMS), periods: 1}
+		}
+	}
+}
+
+// noteEndingRefusals logs the start of a period at the latest in the write that may end it. After that
+// write, no row would show it to the next leader.
+func (tx *tx) noteEndingRefusals() {
+	rs, by, others := tx.l.refusals, tx.by, tx.events
+	if len(others) == 0 { // each change of a table has an event
+		return
+	}
+	if rs.judged.IsZero() {
+		tx.l.observeStoredRefusals(tx.now)
+	}
+	tx.by, tx.events = "", nil
+	for _, cause := range sortedKeys(rs.byCause) {
+		due := rs.due(cause, admin.EventRefused, tx.now)
+		noted := slices.ContainsFunc(others, func(e admin.Event) bool { return e.Action == admin.EventRefused && e.Code == cause })
+		if len(due) > 0 && !noted && tx.changesUnlogged(rs.byCause[cause]) {
+			rs.noteAll(tx, cause, admin.EventRefused, due)
+		}
+	}
+	tx.by, tx.events = by, append(tx.events, others...)
+}
+
+// changesUnlogged reports whether tx changes a table whose period has no event yet.
+func (tx *tx) changesUnlogged(open map[string]*refusal) bool {
+	for id, t := range tx.state().tables {
+		if r := open[t.Name]; r != nil && !r.logged {
+			if _, staged := tx.index[tableRow(id)]; staged {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // reconcileRefusals notes the events that are due, once a second.
@@ -176,15 +234,20 @@ func (l *leading) reconcileRefusals(tx *tx) {
 		return
 	}
 	rs.judged = tx.now
+	maps.DeleteFunc(rs.closed, func(_ [2]string, at time.Time) bool { return tx.now.Sub(at) > closedKept })
 	l.observeStoredRefusals(tx.now)
 	l.observeLiveRefusals(tx.now)
 	for _, action := range []string{admin.EventEnded, admin.EventRefused} {
 		for _, cause := range sortedKeys(rs.byCause) {
-			for tables := range slices.Chunk(rs.due(cause, action, tx.now), tablesPerEvent) {
-				if len(tx.events) < maxEventsAtOnce/2 && rs.spend(cause, tx.now) { // else a later pass has them
-					rs.note(tx, cause, action, tables)
-				}
-			}
+			rs.noteAll(tx, cause, action, rs.due(cause, action, tx.now))
+		}
+	}
+}
+
+func (rs *openRefusals) noteAll(tx *tx, cause, action string, due []string) {
+	for tables := range slices.Chunk(due, tablesPerEvent) {
+		if len(tx.events) < maxEventsAtOnce/2 && rs.spend(cause, tx.now) { // else a later pass has them
+			rs.note(tx, cause, action, tables)
 		}
 	}
 }

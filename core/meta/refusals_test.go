@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/refusallog"
 )
 
 // refusalsOf returns the events of a table's writes, as "refused CODE" and "ended CODE".
@@ -80,6 +81,10 @@ func TestRefusedWritesLeaveEvents(t *testing.T) {
 				n.impaired = map[bool]string{true: admin.DiskFull}[on]
 			}
 		},
+		admin.CodeNodeDenies: func(c linkCluster, on bool) {
+			key := refusallog.Key{Table: c.table("u").ID, Cause: admin.CodeNodeDenies}
+			c.nodes[c.nodeIDs()[0]].refusals = []refusallog.Period{{Key: key, BeganAgoMS: 30_000, Lasts: on}}
+		},
 		admin.CodeNoLeader: func(c linkCluster, on bool) {
 			for _, id := range c.nodeIDs() {
 				if on {
@@ -114,12 +119,17 @@ func TestRefusedWritesLeaveEvents(t *testing.T) {
 
 func TestLapseThatOnlyNodesSawLeavesEvents(t *testing.T) {
 	c := newLinkCluster(t)
-	for range c.nodes {
-		c.leader().lead.noteLapses(c.now, map[int32]int64{c.table("u").ID: 42_000})
+	journal := refusallog.Journal{}
+	journal.Add(refusallog.Key{Table: c.table("u").ID, Cause: admin.CodeLeaseLapsed}, c.now.Add(-42*time.Second), c.now)
+	for first := true; len(journal) > 0; first = false {
+		c.leader().lead.notePastRefusals(c.now, journal.Report(c.now))
+		if journal.Delivered(); first { // before it is logged
+			c.store.elect(2)
+		}
 		c.step(time.Second)
 	}
 	c.step(5 * time.Second)
-	if _, last := c.events("limit=1"); c.refusalsOf("u") != "refused lease-lapsed, ended lease-lapsed" || !strings.HasSuffix(last[0], "after 42s") {
+	if _, last := c.events("limit=1&table=u"); c.refusalsOf("u") != "refused lease-lapsed, ended lease-lapsed" || !strings.HasSuffix(last[0], "after 42s") {
 		t.Errorf("got %s; %s", c.refusalsOf("u"), last)
 	}
 }
@@ -151,5 +161,17 @@ func TestManyTablesShareEvents(t *testing.T) {
 	c.step(4 * time.Second)
 	if all := strings.Count(c.refusalsOf(""), "switchover"); all != 20 || c.refusalsOf("t999") != "refused switchover, ended switchover" {
 		t.Errorf("%d events, and for the last table %q", all, c.refusalsOf("t999"))
+	}
+}
+
+func TestShortRefusalOutlastsTheLeader(t *testing.T) {
+	c := newLinkCluster(t)
+	c.step(time.Second)
+	c.denyWrites(true)
+	c.denyWrites(false)
+	c.store.elect(2)
+	c.step(5 * time.Second)
+	if got := c.refusalsOf("u"); got != "refused denied, ended denied" {
+		t.Errorf("got %q", got)
 	}
 }

@@ -30,12 +30,13 @@ const rollEvery = 10 * time.Second
 func (n *Node) Beat(ctx context.Context) error {
 	n.housekeep()
 	hb := n.report()
-	hb.LapsedMS = n.handler.partitions.lapses()
+	n.refusals.observe(n.opts.Clock(), hb, n.handler.deny.Load())
 	n.silent = true
 	var last error
 	for range 2 * len(n.opts.Book.metaPeers(n.opts.Metas)) {
 		addr := n.nextMeta()
 		reply, sent := new(metaapi.HeartbeatReply), n.opts.Clock()
+		hb.Refusals = n.refusals.Report(sent)
 		err := n.call(ctx, addr, n.differ.Tell(hb), reply)
 		last = err
 		if err == nil && reply.Resend {
@@ -47,6 +48,7 @@ func (n *Node) Beat(ctx context.Context) error {
 			n.leader, n.silent, n.alone = addr, false, 0
 			n.differ.Answered(hb, reply)
 			n.handler.SetRoles(sent, reply.Roles)
+			n.refusals.accepted(sent, n.handler.partitions.lapses())
 			n.handler.era.hear(reply, n.opts.Clock())
 			n.handler.partitions.setShares(n.opts.Clock(), reply.Shares)
 			return n.take(reply)

@@ -151,6 +151,8 @@ type Node struct {
 	differ  metaapi.Differ
 	reports []lastReport // in the order of Host.All
 
+	refusals refusalWatch
+
 	mu            sync.Mutex // guards what follows
 	clientAddr    string
 	tables        map[int32]metaapi.Table

@@ -121,7 +121,7 @@ type partitions struct {
 	tables map[int32]metaapi.Table
 	shared map[int32]tableShared
 	roles  map[int32]*role // by table, also of those that need none now
-	lapsed map[int32]int64 // metaapi.Heartbeat.LapsedMS; replaced, never changed
+	lapsed map[int32]int64 // see lapses; replaced, never changed
 }
 
 func newPartitions(find func(keys.PartitionID) Replica, registry *metrics.Registry, log *slog.Logger) *partitions {

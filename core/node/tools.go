@@ -233,7 +233,7 @@ func (t *tools) list() []command.Command {
 		}),
 		command.ServerStat(t.stat),
 		command.Bool("replica.deny-client", "Drop all data requests from clients without a response.",
-			func() bool { return n.handler.deny.Load() }, func(deny bool) { n.handler.deny.Store(deny) }),
+			func() bool { return n.handler.deny.Load() }, n.denyClients),
 		command.Int("replica.slow-request-threshold-ms", "Threshold in milliseconds for logging a request as slow; 0 = never.", 0, 3_600_000,
 			func() int64 { return n.handler.slow.threshold.Load() / int64(time.Millisecond) }, func(ms int64) { n.handler.slow.threshold.Store(ms * int64(time.Millisecond)) }),
 		{Names: []string{"replica.query-app-envs"}, Usage: partitionsUsage, Help: "Table settings in effect on this node.", Run: t.appEnvs},

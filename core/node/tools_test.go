@@ -114,6 +114,9 @@ func TestDenyClient(t *testing.T) {
 	if got := conn.state(t); got != "ERR_OK" {
 		t.Errorf("afterwards a client gets %q", got)
 	}
+	if w.beat(); len(w.meta.last.Refusals) != 1 {
+		t.Errorf("the next heartbeat reports %+v", w.meta.last.Refusals)
+	}
 }
 
 func TestQuestionsOfTools(t *testing.T) {

@@ -43,6 +43,7 @@ const (
 	CodeDiskFull     = "disk-full"
 	CodeNoLeader     = "no-leader"
 	CodeDenied       = "denied"
+	CodeNodeDenies   = "node-denies"
 	CodeFilling      = "filling"
 	CodeLeaseLapsed  = "lease-lapsed"
 	CodeStartupFence = "startup-fence"
@@ -50,6 +51,9 @@ const (
 	CodeFencedOff    = "fenced-off"
 	CodeStandby      = "standby"
 )
+
+// LeaderlessAfter keeps leader transfers and quick elections, which clients wait for, out of those events.
+const LeaderlessAfter = 2 * time.Second
 
 // EventList has the newest events that match a query, oldest first.
 type EventList struct {

@@ -8,6 +8,7 @@ import (
 	"errors"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/refusallog"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
@@ -137,8 +138,8 @@ type Heartbeat struct {
 	// Slow means that Impaired is due only to a slow disk. New tables may still use the node if
 	// needed.
 	Slow bool `json:"slow,omitempty"`
-	// LapsedMS says, by table id, how long the node had lacked the write leases that the last reply renewed.
-	LapsedMS map[int32]int64 `json:"lapsed_ms,omitempty"`
+	// Refusals are the current and recent periods in which the node has refused writes.
+	Refusals []refusallog.Period `json:"refusals,omitempty"`
 	// Replicas lists every replica that has a record or a directory on this node, even one that could
 	// not be opened. A replica that was listed before and is now missing counts as lost.
 	//
