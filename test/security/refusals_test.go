@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -17,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 func TestSecuredCluster(t *testing.T) {
@@ -37,6 +39,7 @@ func TestSecuredCluster(t *testing.T) {
 		{"redirects", judgesRedirectsAgain}, {"scanners", guardsScanners}, {"allowed users", followsAllowedUsers},
 		{"revocation", revokesFromEverySource}, {"stolen certificate", revokesOneCertificate}, {"bundle", bundlesNoSecret},
 		{"wider grants", warnsOfWiderGrants}, {"renewal", outlastsItsCertificate},
+		{"dry runs", checksDryRunsWithoutRead}, {"fenced gateway", tellsAGatewayOfTheFence},
 		{"certificates", keepsClientsFromActingAsNodes}, {"backups", scopesBackups}, {"secrets", logsNoSecret},
 		{"allow-list", keepsAnUnlistedArchive}, {"wrong certificate", keepsItsCertificate}, {"lost admin", recoversAnAdmin},
 	} {
@@ -375,4 +378,35 @@ func recoversAnAdmin(c *cluster, _ string) {
 	if status, text := c.request(reader, c.Nodes[0].Meta, "GET /statusz", ""); status != http.StatusServiceUnavailable {
 		c.t.Errorf("a node without grants: %d %s", status, text)
 	}
+}
+
+func checksDryRunsWithoutRead(c *cluster, _ string) {
+	c.user("feeder", "--role write --table orders")
+	c.as("feeder", "kv set orders alice c 3 --dry-run")
+	c.refused("feeder", "kv set payroll alice c 3 --dry-run", "payroll")
+}
+
+func tellsAGatewayOfTheFence(c *cluster, _ string) {
+	c.admin("table create --partitions 2 fenced")
+	c.as("", "context set gateway --ca secure/admin/ca.crt")
+	gateway, web := new(harness.Process), testenv.FreeAddr(c.t)
+	cmd := exec.Command(c.Binary, "redis", "--context", "gateway", "--meta", strings.Join(c.Metas(), ","),
+		"--table", "fenced", "--listen", testenv.FreeAddr(c.t), "--http-listen", web)
+	cmd.Dir, cmd.Env = c.Dir, []string{"PEGASUS_CLIENT_CONTEXTS_FILE=" + c.path("contexts.yaml")}
+	testenv.Must(c.t, gateway.Exec("the gateway", c.path("gateway.log"), cmd))
+	defer gateway.Kill()
+	testenv.Eventually(c.t, "a ready gateway", func(ctx context.Context) error { _, err := harness.Get(ctx, "http://"+web+"/readyz"); return err })
+
+	// The gateway's port stands for a standby that grants no lease.
+	links := fmt.Sprintf(`{"remotes": [{"name": "west", "id": 9, "meta": [%q]}],
+		"links": [{"name": "fenced", "table": "fenced", "remote": "west", "stream": {"name": "k"}, "role_ms": 1}]}`, web)
+	if status, text := c.request(c.certified("secure/admin/admin"), c.Nodes[0].Meta, "PUT /api/v1/links", links); status != http.StatusOK {
+		c.t.Fatalf("%d %s", status, text)
+	}
+	testenv.Await(c.t, "a gateway that knows of the fence", func() bool {
+		status, text := c.request(rpc.Credentials{}, web, "GET /readyz", "")
+		return status == http.StatusServiceUnavailable && strings.Contains(text, "no write lease")
+	})
+	c.admin("link rm fenced --yes --risk-two-writers")
+	c.admin("table drop fenced --yes")
 }

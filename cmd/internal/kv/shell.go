@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/cmd/internal/timeflag"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Session is an interactive session: the table it uses, and what its lines do.
@@ -24,6 +25,7 @@ type Session struct {
 	// Open opens a table, Tables lists their names.
 	Open   func(ctx context.Context, table string) (*client.Table, error)
 	Tables func(ctx context.Context) ([]string, error)
+	WhoAmI func(ctx context.Context) (admin.Caller, error) // see Env
 	Out    render.Printer
 
 	store *client.Table
@@ -96,7 +98,7 @@ func (s *Session) execute(ctx context.Context, command *Command, args []string) 
 	if err := flags.Parse(args); err != nil {
 		return FlagError(err)
 	}
-	err := command.Execute(ctx, &Env{Table: s.store, Out: s.Out}, flags.Args(), flags)
+	err := command.Execute(ctx, &Env{Table: s.store, Out: s.Out, WhoAmI: s.WhoAmI}, flags.Args(), flags)
 	if err == nil && command.silent && !speaks(flags) {
 		err = s.Out.Line(map[string]bool{"ok": true}, "OK")
 	}

@@ -81,7 +81,7 @@ commands. With input from a file or a pipe, the shell runs each line and stops a
 }
 
 func runShell(ctx context.Context, a *app.App, c app.Cluster, table []string) (err error) {
-	session := &kv.Session{Out: a.Out, Open: c.Open, Tables: func(ctx context.Context) ([]string, error) { return app.TableNames(ctx, c) }}
+	session := &kv.Session{Out: a.Out, Open: c.Open, WhoAmI: c.WhoAmI, Tables: func(ctx context.Context) ([]string, error) { return app.TableNames(ctx, c) }}
 	for _, name := range table {
 		if err := session.Use(ctx, name); err != nil {
 			return err
