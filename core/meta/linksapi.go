@@ -95,7 +95,7 @@ func (l *leading) apiLink(k *link, detail bool) admin.Link {
 		out.DecidedFor = k.DecidedFor
 	}
 	if out.TableRole.Peer == "" && l.opts.PeerRivals != nil && l.opts.PeerRivals(&out, l.state.roleSince(k.TableID)) {
-		out.TableRole.Peer = admin.RoleWriter
+		out.TableRole.Peer, out.TableRole.PeerOlder = admin.RoleWriter, true
 	}
 	if l.opts.PeerRefusal != nil {
 		out.CredentialsRefused = l.opts.PeerRefusal(k.Remote)

@@ -35,7 +35,9 @@ func TestOlderSecondWriterIsAFinding(t *testing.T) {
 	for asked, want := range map[time.Time]bool{c.now: false, c.now.Add(2 * time.Second): true} {
 		l.opts.PeerRivals = func(_ *admin.Link, since time.Time) bool { return asked.After(since) }
 		found := linkverdict.Judge(&linkverdict.Site{Links: []admin.Link{l.apiLink(l.state.links["a"], false)}}, nil, nil)[0].Findings
-		if slices.ContainsFunc(found, func(f linkverdict.Finding) bool { return f.Code == linkverdict.TwoWriters }) != want {
+		if slices.ContainsFunc(found, func(f linkverdict.Finding) bool {
+			return f.Code == linkverdict.TwoWriters && f.Fix == "pegasus link why a"
+		}) != want {
 			t.Errorf("asked %s after the link's change: %+v", asked.Sub(c.now), found)
 		}
 	}

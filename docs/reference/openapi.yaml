@@ -3415,6 +3415,9 @@ components:
         resync_loss:
           description: ResyncLoss says which deletes a resync would not publish; absent if it would publish all.
           type: string
+        resync_loss_code:
+          description: "For programs: not-finalized or other."
+          type: string
         snapshot:
           description: begin with the existing rows
           type: boolean
@@ -4613,6 +4616,9 @@ components:
         impaired:
           description: why a live node leads nothing, such as a full disk
           type: string
+        impaired_code:
+          description: "For programs: disk-full or other."
+          type: string
         labels:
           additionalProperties:
             type: string
@@ -5171,6 +5177,9 @@ components:
         broken:
           description: why it does not run; absent if it does
           type: string
+        broken_code:
+          description: "For programs: not-created, old-membership or other."
+          type: string
         member:
           format: int64
           type: integer
@@ -5553,6 +5562,9 @@ components:
         peer:
           description: The role that the link's remote cluster has reported within the last seconds; absent = unknown.
           type: string
+        peer_older:
+          description: That cluster runs release 0.3.0 or earlier, and its links show it to be a second writer.
+          type: boolean
         peer_third_site:
           description: The remote cluster has reported that it receives rows of a third one, or has a strict fence with it.
           type: boolean

@@ -26,6 +26,8 @@ type TableRole struct {
 	Writer string `json:"writer,omitempty"`
 	// The role that the link's remote cluster has reported within the last seconds; absent = unknown.
 	Peer SiteRole `json:"peer,omitempty"`
+	// That cluster runs release 0.3.0 or earlier, and its links show it to be a second writer.
+	PeerOlder bool `json:"peer_older,omitempty"`
 	// The table has links with more than one other cluster.
 	ThirdSite bool `json:"third_site,omitempty"`
 	// The remote cluster has reported that it receives rows of a third one, or has a strict fence with it.

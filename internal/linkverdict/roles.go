@@ -160,6 +160,11 @@ func (d *Direction) chooseAmongWriters(t *table) string {
 	if older := t.find(func(m *member) bool { return m.writes() && len(m.links) > 1 && m.links[0].TableRole == nil }); older != nil {
 		return "upgrade cluster " + older.cluster + ", whose release lets a standby with several links accept writes"
 	}
+	for _, k := range t.at(d.Near.Cluster).links {
+		if k.Roles().PeerOlder && t.at(k.Remote).links == nil { // its other links decide whether a switchover helps
+			return "pegasus link why " + k.Name + " {here}"
+		}
+	}
 	if d.twoWay() && t.at(d.Source.Cluster).writes() && t.at(d.Target.Cluster).writes() {
 		return d.chooseWriter(d.preferredWriter())
 	}
