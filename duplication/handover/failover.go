@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
 
 // FailoverReport says which writes of the lost cluster survive a failover.
@@ -134,16 +135,11 @@ func (j *Job) PlanFailover(ctx context.Context, check bool) (*FailoverReport, er
 	return r, nil
 }
 
-// applyingStates are those of an applier that gets through a backlog by itself.
-var applyingStates = []applier.State{
-	applier.Running, applier.Starting, applier.Silent, applier.Splitting, applier.TargetBusy, applier.SourceUnreachable, admin.LinkUnreported,
-}
-
 // drainable reports whether the job would apply the backlog of a plan, which does not wait for that.
 func (f *failover) drainable(r *FailoverReport) bool {
 	k := &f.target.Link
 	return k.Paused == "" && f.earlier == "" && r.Kafka != nil && r.Kafka.Unknown == "" && f.pending(r.Kafka) && !r.LacksLoad() &&
-		!slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return !slices.Contains(applyingStates, applier.State(r.State)) })
+		!slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return !linkverdict.Drains(r.State) })
 }
 
 func (f *failover) reload(ctx context.Context) (err error) {

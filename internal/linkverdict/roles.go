@@ -249,19 +249,27 @@ func (d *Direction) judgeFailedOver() {
 			if f.Fix = "this link resumes after the failback between those two clusters"; owed.Link != "" {
 				f.Fix += ": " + strings.TrimSpace("pegasus link failback "+owed.Link+" "+other.flag())
 			} else if end.RemoteLost() {
-				f.Fix += ". If their link was removed, remove this one too: " + strings.TrimSpace("pegasus link rm {link} "+end.flag())
+				f.Fix += ". " + end.abandonFix()
 			}
 		}
 	}
 	d.add(f)
 }
 
+// abandonFix is for a third cluster that follows a failover which will have no failback.
+func (e *End) abandonFix() string {
+	fix := "If their link was removed, remove this one too: " + strings.TrimSpace("pegasus link rm {link} "+e.flag())
+	if e.Stream == nil {
+		fix += "\nThen verify the link from " + e.Roles().Follows + ", because this copy may keep rows that the writer never got"
+	}
+	return fix
+}
+
 func (d *Direction) failbackFix() string {
 	const failback = "once both clusters are up with the link applied: pegasus link failback {link} {here}"
 	for end, other := range d.ends {
 		if by := end.Roles().Follows; by != "" && !other.Fences() {
-			return fmt.Sprintf("stop the clients of %s, and fail back at %s. If their link was removed, remove this one too: %s",
-				other.Cluster, by, strings.TrimSpace("pegasus link rm {link} "+end.flag()))
+			return fmt.Sprintf("stop the clients of %s, and fail back at %s. %s", other.Cluster, by, end.abandonFix())
 		}
 	}
 	if !d.twoWay() {

@@ -92,6 +92,11 @@ func StateOf(name string) State {
 // AllowsFailover reports whether what a target in this state has applied can be trusted.
 func (s State) AllowsFailover() bool { return s.TakeOver <= Partly }
 
+// Drains reports whether a target in a state can be expected to get through its backlog by itself.
+func Drains(state string) bool {
+	return StateOf(state).AllowsFailover() || state == "starting" || state == admin.LinkUnreported
+}
+
 // statesOf lists the states of a side's partitions, that of the worst one first.
 func statesOf(s *admin.LinkSide) []string {
 	if s == nil {
