@@ -127,13 +127,3 @@ func CheckListen(flag, address string) error {
 	}
 	return Preconditionf("%w: choose another address with %s", err, flag)
 }
-
-// ForeseeFailure ends the dry run of a command that would start a job despite err. Only a command that
-// waits has the exit status of its job.
-func (a *App) ForeseeFailure(err error, kind string, wait bool) error {
-	if wait {
-		return errors.New(err.Error())
-	}
-	a.Warn(fmt.Sprintf("the job will fail, unless the nodes see another folder than this machine: %v", err))
-	return a.Change(true, "start a "+kind+" job", nil)
-}

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -39,10 +40,11 @@ pegasus_last_proven_restore_seconds reports the age of each table's last success
 				if err := a.CheckJob(ctx, c, restore.RehearsalKind, &spec); err != nil {
 					return err
 				}
-				if err := planRehearsal(ctx, a, &spec); err != nil {
-					return a.ForeseeFailure(err, restore.RehearsalKind, wait)
+				err := planRehearsal(ctx, a, &spec)
+				if err != nil && wait {
+					return errors.New(err.Error()) // with the status of a job that has failed
 				}
-				return nil
+				return err
 			}
 			return a.RunJob(ctx, c, restore.RehearsalKind, &spec, wait)
 		})

@@ -132,8 +132,8 @@ func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.
 			o, err = planHere(ctx, c, s, spec)
 			return err
 		})
-		if o == nil && !spec.Latest && spec.SourceID == 0 { // the nodes may reach what this machine does not
-			return startUnplanned(ctx, a, c, spec, err, dryRun, wait)
+		if o == nil && !dryRun && !spec.Latest && spec.SourceID == 0 { // the nodes may reach what this machine does not
+			return a.RunJob(ctx, c, restore.Kind, spec, wait)
 		} else if o != nil {
 			o.Warnings = append(o.Warnings, unchecked.Error())
 		}
@@ -160,17 +160,6 @@ func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.
 		return a.CheckJob(ctx, c, restore.Kind, fixed(*spec, o))
 	}
 	return a.RunJob(ctx, c, restore.Kind, fixed(*spec, o), wait)
-}
-
-// startUnplanned starts a restore whose plan has failed on this machine, with cause.
-func startUnplanned(ctx context.Context, a *app.App, c app.Cluster, spec *restore.Spec, cause error, dryRun, wait bool) error {
-	if !dryRun {
-		return a.RunJob(ctx, c, restore.Kind, spec, wait)
-	}
-	if err := a.CheckJob(ctx, c, restore.Kind, spec); err != nil {
-		return err
-	}
-	return a.ForeseeFailure(cause, restore.Kind, wait)
 }
 
 // checkRoom refuses a restore whose base does not fit. The size of the log is only an upper bound:
