@@ -494,9 +494,10 @@ func (x *world) settle() {
 		}
 	}
 	began := x.Now()
-	// A seed that ends may call for others, so a round counts only if none has ended during it.
-	for seeds := -1; seeds != x.res.Seeds; {
-		if seeds = x.res.Seeds; !x.catchUp() {
+	// A seed that ends may call for others, and a write that waits for a slow disk is not in the log yet. So a
+	// round counts only if neither has ended during it.
+	for seeds, writes := -1, -1; seeds != x.res.Seeds || writes != x.res.Writes; {
+		if seeds, writes = x.res.Seeds, x.res.Writes; !x.catchUp() {
 			return
 		}
 	}
