@@ -69,6 +69,7 @@ func (t *Table) applyFence(old, k *Link, e Edit) {
 			t.Session(k.Name).changed = t.Now
 		}
 	}
+	k.Deferred = k.Deferred && !k.strict()
 	if old.reliedOn() && k.strict() && old.Holds() != k.Holds() {
 		k.Turn, k.TurnUnix, k.TurnWhy = metaapi.TurnServing, t.Now.Unix(), "the links file: under a strict fence, only a switchover moves the writes"
 		if !old.Holds() {
@@ -117,6 +118,9 @@ func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 		if k != nil && k.Remote != old.Remote {
 			k = nil
 		}
+		if k != nil && !k.strict() && before.blocks(old) && !t.blocks(k) {
+			k = t.deferOpening(k)
+		}
 		risk, unheard := t.riskOfEdit(old, k, e)
 		if k != nil && k.strict() && before.blocks(old) && !t.blocks(k) && !slices.Contains(e.Applied, k.Name) {
 			risk, unheard = "with a one-way link in each direction, this cluster would write beside "+k.Remote, false
@@ -133,6 +137,26 @@ func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 		}
 	}
 	return refusals
+}
+
+// deferOpening keeps this cluster from writing until the other one has dropped the strict fence too.
+func (t *Table) deferOpening(k *Link) *Link {
+	why := "read-only here until cluster " + k.Remote + " has dropped the strict fence too"
+	k = t.edit(k.Name, "wait", why)
+	k.Turn, k.TurnUnix, k.TurnWhy, k.Ceded, k.Deferred = metaapi.TurnGone, t.Now.Unix(), "the links file: "+why, true, true
+	return k
+}
+
+// endDeferral gives the link its state of the file, once the other cluster has the link without a strict fence.
+func (t *Table) endDeferral(k *Link, w Word) {
+	if k.Deferred && !k.failedOver() && !w.strict() && w.Fence == nil && !k.removedThere(w) {
+		t.setTurn(k.Name, "", "", "cluster "+k.Remote+" has dropped the strict fence")
+	}
+}
+
+// removedThere reports whether the other cluster has had the link, and has removed it.
+func (k *Link) removedThere(w Word) bool {
+	return k.Peer != nil && w.Link == nil && w.Terms != nil && !w.strict()
 }
 
 // override lets a risky change from old to k pass. The operator vouches that the other cluster is stopped.
@@ -170,6 +194,8 @@ func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, unheard bool) {
 		return remote + " does not answer, and may accept writes or take over", true
 	case old.Holds() && (w.Serving && old.Stream != nil || w.Fence != nil):
 		return remote + " is set to accept writes too; see pegasus link why " + old.Name, false
+	case old.Holds() && k != nil && old.removedThere(w):
+		return remote + " has removed the link, and may have taken over; apply the file there first", false
 	case !old.Holds() && w.strict() && k == nil && !unheld:
 		return remote + " still has the link; run pegasus link rm " + old.Name + " there first", false
 	case (old.Holds() || old.Witness != nil || k == nil) && w.strict() && w.Link != nil && !w.Link.Released && !e.DryRun:
@@ -187,4 +213,13 @@ func (t *Table) BeginLeases(before Links, wasWritable bool) {
 			t.Session(k.Name).Leases.Begin(t.terms(k), t.Now)
 		}
 	}
+}
+
+// CheckOlderRemoval keeps R3 for a cluster of release 0.3.0 or earlier, which removes any link. removedThere
+// reports whether the other cluster is known to have no such strict link.
+func CheckOlderRemoval(k *admin.Link, removedThere func() bool) error {
+	if k.TableRole != nil || k.RoleMS == 0 || k.Holds() || k.Fences() || removedThere() {
+		return nil
+	}
+	return &RiskError{Link: k.Name, Risk: "cluster " + k.Remote + " may still have the link; run pegasus link rm " + k.Name + " there first"}
 }

@@ -29,14 +29,15 @@
 //
 // (linkrole.R3) The holder of a token drops a strict fence only after its peer has stopped relying on
 // the fence, and the peer removes the link only after that, and not if that would leave two writers
-// which a third cluster connects. Applying a file never moves such a token.
+// which a third cluster connects. Applying a file never moves such a token, and one that drops
+// the fence opens the peer only after the holder has dropped the fence too.
 //
 // (linkrole.R4) A standby that hears of a third cluster's failover stops applying the lost cluster,
 // and resyncs with the new writer. It resyncs from the lost cluster after the failback, also if it has
 // missed the failover. Neither changes a token.
 //
-// (linkrole.R5) A failover outlives the removal of its link, while the lost cluster keeps its own part.
-// Applying the link again continues the failover, unless the file has a new on_existing.
+// (linkrole.R5) A failover outlives the removal of its link, while the lost cluster keeps its own part or is
+// empty. Applying the link again continues the failover, unless the file has a new on_existing.
 //
 // An operator can override R2 and R3, with a flag that does nothing else.
 package linkrole

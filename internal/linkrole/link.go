@@ -32,6 +32,8 @@ type State struct {
 	Unheld bool `json:"unheld,omitempty"`
 	// Ceded is set if the token went to a claim. The table then serves reads, and does not redirect.
 	Ceded bool `json:"ceded,omitempty"`
+	// Deferred is set while the file makes this cluster a writer, and the other one still has the strict fence (R3).
+	Deferred bool `json:"deferred,omitempty"`
 	// Handovers counts the times that this cluster has given the token up, so that a late request cannot take it (R1).
 	Handovers int64 `json:"handovers,omitempty"`
 	// WroteMicros is at or after the timestamp of the last write before this cluster handed over by this link.

@@ -19,16 +19,23 @@ func (k *Link) OpenFailover() *admin.OpenFailover {
 	return f
 }
 
-// Resumes reports whether a link that is added again continues the failover f. far is the other cluster's
-// part of the link. decided says that the file has a new on_existing for the rows here.
-func Resumes(f *admin.OpenFailover, part *admin.LinkPart, far *admin.Link, decided bool) bool {
-	switch {
-	case f.PeerCreatedUnix != 0 && f.PeerCreatedUnix != far.Created.Unix(): // it has removed the link too, or was rebuilt
-		return false
-	case part.HoldsIn(""): // the writes stay here, but a strict fence keeps a token there too
-		return part.RoleMS > 0 && far.Holds() || far.AwaitsFailback && !decided
+// Relink describes a link that is added again.
+type Relink struct {
+	Part    *admin.LinkPart
+	Far     *admin.Link // the other cluster's part, nil if it has none
+	Emptied bool        // the table has rows only here
+	Decided bool        // the file has a new on_existing for the rows here
+}
+
+// Resumes reports whether the link continues the failover f.
+func (r Relink) Resumes(f *admin.OpenFailover) bool {
+	switch holds := r.Part.HoldsIn(""); {
+	case r.Far == nil || f.PeerCreatedUnix != 0 && f.PeerCreatedUnix != r.Far.Created.Unix(): // it has removed the link too, or was rebuilt
+		return r.Emptied && !holds && !r.Decided
+	case holds: // the writes stay here, but a strict fence keeps a token there too
+		return r.Part.RoleMS > 0 && r.Far.Holds() || r.Far.AwaitsFailback && !r.Decided
 	}
-	return !decided
+	return !r.Decided
 }
 
 // resumed returns the state of a link after its failover f.

@@ -145,7 +145,7 @@ func (t *Table) Hear(name string, w Word, asked time.Time) {
 		t.giveWay(t.Named(name), w.Fence)
 	}
 	t.hearTerms(t.Named(name), w, current)
-	if w.Link == nil {
+	if t.endDeferral(t.Named(name), w); w.Link == nil {
 		return
 	}
 	t.follow(t.Named(name), w)

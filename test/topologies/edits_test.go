@@ -115,3 +115,29 @@ func TestOverrideIsOnlyForRefusedChanges(t *testing.T) {
 		t.Error("the standby still relies on the fence that the writer has dropped")
 	}
 }
+
+// A file without the strict fence moves the writes as it says, but not before the writer has it too.
+func TestStandbyOpensOnlyAfterTheWriterHasDroppedTheFence(t *testing.T) {
+	for _, direction := range []links.Direction{links.OneWay, links.Standby, links.Both} {
+		for _, order := range [][]uint8{{1, 2}, {2, 1}} {
+			w, e := newWorld(topology{{"l12", 1, 2, links.Standby, strict}}), entry{"l12", 2, 1, direction, bestEffort}
+			for i, at := range order {
+				testenv.Must(t, w.edit(cut{at: at}, false, nil, e))
+				if w.pass(cut{}, lease); w.err != nil || w.writes(w.plane(2)) != (i == 1) {
+					t.Errorf("%s applied at %v: cluster 2 is %s: %v", e, order[:i+1], w.plane(2).Role(), w.err)
+				}
+			}
+		}
+	}
+}
+
+func TestReplacedWriterKeepsItsFence(t *testing.T) {
+	w := newWorld(topology{{"l12", 1, 2, links.Standby, strict}})
+	w.lost = 1
+	testenv.Must(t, w.failOver(2, "l12"))
+	testenv.Must(t, w.edit(cut{at: 2}, false, []string{"l12"}))
+	w.lost = 0
+	if w.edit(cut{at: 1}, false, nil, entry{"l12", 1, 2, links.Standby, bestEffort}) == nil {
+		t.Error("the former writer has dropped the fence")
+	}
+}

@@ -123,6 +123,7 @@ func (w *world) edits(p *linkplane.Plane, after func(string, func(*world))) {
 			}
 			if e.direction == links.Standby {
 				versions = append(versions, &entry{e.name, e.to, e.from, e.direction, e.fence})
+				versions = append(versions, &entry{e.name, e.to, e.from, e.direction, bestEffort}, &entry{e.name, e.from, e.to, links.Both, bestEffort})
 			}
 		}
 		for _, to := range versions {

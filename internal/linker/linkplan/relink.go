@@ -26,11 +26,15 @@ func resumeFailover(ctx context.Context, out *Plan, s, remote *site, part *links
 	if err != nil {
 		return err
 	}
-	decided := part.Link.OnExisting != links.Refuse && part.Link.OnExisting != before.OnExisting
+	r := linkrole.Relink{Part: add, Decided: part.Link.OnExisting != links.Refuse && part.Link.OnExisting != before.OnExisting}
 	far, err := remote.control.Links(ctx)
-	if !slices.ContainsFunc(far, func(k admin.Link) bool {
-		return k.Name == add.Name && linkrole.Resumes(removed[i].Failover, add, &k, decided)
-	}) {
+	if j := slices.IndexFunc(far, func(k admin.Link) bool { return k.Name == add.Name }); j >= 0 {
+		r.Far = &far[j]
+	}
+	if err == nil {
+		r.Emptied, err = emptied(ctx, s, remote, part)
+	}
+	if err != nil || !r.Resumes(removed[i].Failover) {
 		return err
 	}
 	if out.Set.Failovers == nil {
@@ -39,4 +43,12 @@ func resumeFailover(ctx context.Context, out *Plan, s, remote *site, part *links
 	out.Set.Failovers[add.Name] = *removed[i].Failover
 	out.note(add.Name, "this cluster failed over from %s before it removed the link, and keeps the writes: next, run pegasus link failback %s", add.Remote, add.Name)
 	return nil
+}
+
+// emptied reports whether only this end of a link has rows.
+func emptied(ctx context.Context, s, remote *site, part *links.Part) (bool, error) {
+	if has, err := remote.control.HasRows(ctx, part.RemoteTable); has || err != nil {
+		return false, nil // a table that redirects its clients or lacks a leader cannot tell
+	}
+	return s.control.HasRows(ctx, part.Table)
 }

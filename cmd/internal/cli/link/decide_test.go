@@ -68,3 +68,21 @@ func TestRestoredCountsForOneRestore(t *testing.T) {
 	}
 	l.Want("paris", apply+" --yes", 0, "add")
 }
+
+func TestRebuiltSiteDoesNotGetTheWritesBack(t *testing.T) {
+	l := linkedWith(t, "direction: standby", func(l *clitest.Linked) []*clitest.Fake { return []*clitest.Fake{l.Rome} })
+	l.Want("paris", apply, 0)
+	removeLinks(l)
+	l.Rome.TableList[0].Linked, l.Rome.RemovedList[0].Failover = true, &admin.OpenFailover{Number: 7}
+	l.Want("paris", apply, 0, "keeps the writes")
+}
+
+// The fake has no table roles, like release 0.3.0.
+func TestOlderStandbyRemovesAStrictLinkLast(t *testing.T) {
+	l := linkedWith(t, "fence: strict, on_existing: merge", both)
+	l.Want("paris", apply, 0)
+	l.Want("rome", "rm u --yes", 3, "TWO WRITERS", "there first")
+	l.Want("rome", "rm u --dry-run --risk-two-writers", 0)
+	l.Paris.LinkList = nil
+	l.Want("rome", "rm u --yes", 0)
+}

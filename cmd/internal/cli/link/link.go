@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -558,6 +559,8 @@ Removing a change feed leaves its topic as it is.`,
 			if set.DryRun = false; override {
 				what += ", which risks TWO WRITERS"
 			}
+		} else if err := linkrole.CheckOlderRemoval(&k, func() bool { return override || unfencedThere(ctx, a, c, &k) }); err != nil {
+			return app.Preconditionf("%w", err)
 		}
 		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
 			if err := a.Confirm(ctx, *yes, what+": "+loss, k.Name); err != nil {
