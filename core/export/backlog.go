@@ -34,6 +34,8 @@ type BacklogQuery struct {
 	From *int64 `json:"from,omitempty"`
 	// FailedOver is the time of removal that saved rows get. It needs cluster version 4.
 	FailedOver time.Time `json:"failed_over,omitzero"`
+	// Topic is the link's topic at the failover, "" = its current one. Only PathSaveBacklog heeds it.
+	Topic string `json:"topic,omitempty"`
 	// CountBytes is how much is read on after the first record that the target lacks.
 	CountBytes int64 `json:"count_bytes,omitempty"`
 	// Cuts asks for the next consistent cuts, which are looked for beyond CountBytes too.

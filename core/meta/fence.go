@@ -31,6 +31,7 @@ func (s *Service) serveFence(w http.ResponseWriter, r *http.Request) {
 func (s caller) fence(ctx context.Context, q *admin.Fence) (answer admin.Fenced, out outcome) {
 	var c *claimOfSite
 	var names []string
+	notes := map[string]string{}
 	if out = s.view(func(l *leading) (out outcome) {
 		for _, f := range q.Links {
 			k, out := l.state.linkNamed(f.Name)
@@ -40,7 +41,9 @@ func (s caller) fence(ctx context.Context, q *admin.Fence) (answer admin.Fenced,
 			if err := l.leases.rolesOf(k.TableID).MayFence(f.Name, q.RiskTwoWriters); err != nil {
 				return refusedBy(err)
 			}
-			names = append(names, f.Name)
+			if names = append(names, f.Name); f.Note != "" {
+				notes[f.Name] = "; " + f.Note
+			}
 		}
 		if out = done; q.Automatic {
 			c, out = l.witnesses.claim(q.Links)
@@ -68,8 +71,12 @@ func (s caller) fence(ctx context.Context, q *admin.Fence) (answer admin.Fenced,
 			if c != nil && tx.l != c.call.lead { // the witness may have been told that the claim has ended
 				return failed(wire.ErrServiceNotActive, "the control plane's leader has changed")
 			}
-			out := tx.transition(func(t *linkrole.Table, link string) error { return t.Fence(link, why, q.RiskTwoWriters) }, links...)
+			out := tx.transition(func(t *linkrole.Table, link string) error { return t.Fence(link, why+notes[link], q.RiskTwoWriters) }, links...)
 			if out.ok() && c != nil && first {
+				why := why
+				if len(notes) > 0 {
+					why += "; writes are left in Kafka: see the events of " + units.Plural(len(notes), "link")
+				}
 				tx.event(witnessEvent, c.group.name, admin.AutoFailedOver, c.group.tables(), "failing over %s: %s", units.Plural(len(q.Links), "link"), why)
 			}
 			return out

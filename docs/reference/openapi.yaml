@@ -3485,6 +3485,9 @@ components:
       properties:
         name:
           type: string
+        note:
+          description: What the failover leaves behind of this link, for its event. It needs cluster version 4.
+          type: string
         recovery_point:
           description: Up to which time of the remote cluster this one has all its writes. An automatic fence needs it.
           format: date-time

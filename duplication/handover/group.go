@@ -246,7 +246,7 @@ func (g *group) fence(ctx context.Context) error {
 	q := admin.Fence{Automatic: g.Site.Automatic && !begun, RiskTwoWriters: g.RiskTwoWriters, Because: admin.Because{By: g.By, Why: g.fenceReason()}}
 	for _, m := range g.members {
 		if !m.failover.fenced() {
-			q.Links = append(q.Links, admin.FencedLink{Name: m.Link, RecoveryPoint: m.failover.recoveryPoint()})
+			q.Links = append(q.Links, admin.FencedLink{Name: m.Link, RecoveryPoint: m.failover.recoveryPoint(), Note: m.failover.fenceNote()})
 		}
 	}
 	if len(q.Links) > 0 {

@@ -59,6 +59,7 @@ type measurement struct {
 	seen  stream.Position // records up to here are applied or counted
 	log   *history.Log    // that those are of
 	bytes int64           // of the records counted
+	found bool            // a record of the source was read
 	entry mutation.Entry
 
 	save    func([]export.Row) error
@@ -97,6 +98,9 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 	}
 	if err := m.scan(ctx, t, offset); err != nil {
 		return err
+	}
+	if m.save != nil && !m.found && m.End-m.Uncounted > offset { // only a successor's records are left
+		m.Gap = true
 	}
 	for i := range tail {
 		m.noteTime(&tail[i])
@@ -149,6 +153,7 @@ func (m *measurement) noteHistory(r *stream.Record) history.Verdict {
 }
 
 func (m *measurement) count(r *stream.Record) error {
+	m.found = true
 	m.noteHistory(r)
 	if r.Compare(m.seen) <= 0 {
 		return nil

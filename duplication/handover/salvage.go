@@ -192,7 +192,19 @@ func (f *failover) sourceHeads(ctx context.Context) (heads []export.Header) {
 	return heads
 }
 
+// fenceNote is the backlog for the link's own event. It is empty below cluster version 4, where nothing is saved.
+func (f *failover) fenceNote() string {
+	if f.Salvage.SaveBacklog == nil {
+		return ""
+	}
+	return withBacklog("", f)
+}
+
+// fenceReason is shared by all links. It sums up their backlogs if they can have no notes.
 func (g *group) fenceReason() string {
+	if g.Salvage.SaveBacklog != nil {
+		return g.Why
+	}
 	var all []*failover
 	for _, m := range g.members {
 		all = append(all, m.failover)

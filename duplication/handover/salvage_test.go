@@ -34,7 +34,7 @@ func (s *salvaging) ReachableHeads(context.Context, direct.Table, bool) ([]expor
 }
 
 func (s *salvaging) Fence(ctx context.Context, q admin.Fence) (admin.Fenced, error) {
-	s.reason = q.Why
+	s.reason = q.Links[0].Note
 	return admin.Fenced{}, s.GiveUp(ctx, "k", true, "", "")
 }
 
@@ -122,6 +122,21 @@ func TestSavingResumesAtItsOffset(t *testing.T) {
 	}
 	if q.From = nil; save(errors.New("no space")).Unknown == "" {
 		t.Error("rows that could not be saved count as saved")
+	}
+}
+
+// succeeded is a topic in which only the records of a successor are left.
+type succeeded struct{ Topic }
+
+func (succeeded) Read(_ context.Context, _, end int64) ([]stream.Record, int64, error) {
+	return nil, end, nil
+}
+
+func TestSavingReportsThatTheSourcesRecordsAreGone(t *testing.T) {
+	q := export.BacklogQuery{Held: map[int32]stream.Position{0: at(3)}, Targets: 1, WithinMS: 60_000}
+	open := func(stream.Position) Topic { return succeeded{newLagging(t, 10, 0).topic} }
+	if b := MeasureAndSave(t.Context(), &q, func([]export.Row) error { return nil }, open); !b.Gap {
+		t.Errorf("%+v", b)
 	}
 }
 

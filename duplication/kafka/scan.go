@@ -35,7 +35,7 @@ func (s *Source) Read(ctx context.Context, offset, end int64) (records []stream.
 		return nil, 0, fmt.Errorf("topic %s, partition %d: the broker's response omits offset %d", s.client.topic, s.partition(), offset)
 	}
 	for _, r := range a.records {
-		if r.offset < end && r.Table == s.opts.Of.Table {
+		if r.offset < end && r.Table == s.opts.Of.Table && !s.later(&r.Record) {
 			records = append(records, r.Record)
 		}
 	}

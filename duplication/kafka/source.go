@@ -20,6 +20,9 @@ type SourceOptions struct {
 	Of stream.PartitionOf
 	// After is the position that everything up to was taken: the first records that Next returns follow it, as far as the topic goes.
 	After stream.Position
+	// LastGeneration is set to Read what a lost table has left. Its successors are passed over: the
+	// generations above this one, and other tables with a generation above that of After.
+	LastGeneration uint32
 	// Group is a consumer group in which offsets are kept as hints, and for Kafka's own tools. "" = none.
 	Group string
 	// CommitInBackground makes Commit return at once, with the error of an earlier commit if that
@@ -477,12 +480,18 @@ func (s *Source) earlier(r *stream.Record) bool {
 	return of == s.opts.Of && (r.Table < of.Table || r.Generation < s.opts.After.Generation)
 }
 
+// later says whether a record is of a successor: see SourceOptions.LastGeneration.
+func (s *Source) later(r *stream.Record) bool {
+	last := s.opts.LastGeneration
+	return last != 0 && r.Generation > s.opts.After.Generation && (r.Generation > last || r.Of() != s.opts.Of)
+}
+
 func (s *Source) decode(raw fetchedRecord) (stream.Record, error) {
 	r, err := stream.Decode(raw.value)
 	if err == nil {
 		r.Timelines, err = decodeTimelines(raw.timelines)
 	}
-	if err == nil && r.Of() != s.opts.Of && !s.earlier(&r) {
+	if err == nil && r.Of() != s.opts.Of && !s.earlier(&r) && !s.later(&r) {
 		err = fmt.Errorf("%w: it is from cluster.table.partition %s, want %s: check whether another link writes to this topic", stream.ErrCorrupt, r.Of(), s.opts.Of)
 	}
 	if err != nil {

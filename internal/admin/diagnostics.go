@@ -23,6 +23,7 @@ type Observed interface {
 	Links(ctx context.Context) ([]Link, error)
 	Feeds(ctx context.Context) ([]Feed, error)
 	Streams(ctx context.Context) ([]Stream, error)
+	Jobs(ctx context.Context) ([]Job, error)
 }
 
 // Pages of every node, on its meta and data listeners. They need no control plane.

@@ -57,6 +57,8 @@ type FencedLink struct {
 	Name string `json:"name"`
 	// Up to which time of the remote cluster this one has all its writes. An automatic fence needs it.
 	RecoveryPoint time.Time `json:"recovery_point,omitzero"`
+	// What the failover leaves behind of this link, for its event. It needs cluster version 4.
+	Note string `json:"note,omitempty"`
 }
 
 // Fenced answers a Fence.

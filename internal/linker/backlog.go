@@ -1,6 +1,7 @@
 package linker
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/pegasuskv/pegasus/core/export"
@@ -32,12 +33,19 @@ func (l *Linker) readBacklog(ctx context.Context, q *export.BacklogQuery, save f
 	if err != nil {
 		return unknown(err)
 	}
-	t, err := l.topics.use(config.Kafka, config.Topic)
+	topic, opts := config.Topic, kafka.SourceOptions{Of: q.Source, Group: links.ConsumerGroup(l.opts.Cluster, q.Link)}
+	if save != nil {
+		// The link and its group's offsets may be a rebuilt source's by now. A generation is the time at
+		// which its stream began. Brokers and secrets never come from a request.
+		topic, opts.Group, opts.LastGeneration = cmp.Or(q.Topic, topic), "", uint32(max(0, q.FailedOver.Unix()))
+	}
+	t, err := l.topics.use(config.Kafka, topic)
 	if err != nil {
 		return unknown(err)
 	}
 	defer t.close()
 	return handover.MeasureAndSave(ctx, q, save, func(after stream.Position) handover.Topic {
-		return t.client.Source(kafka.SourceOptions{Of: q.Source, After: after, Group: links.ConsumerGroup(l.opts.Cluster, q.Link)})
+		opts.After = after
+		return t.client.Source(opts)
 	})
 }

@@ -1,6 +1,7 @@
 package linkverdict
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"strings"
@@ -52,6 +53,8 @@ type Direction struct {
 	Behind     map[string]uint64 // admin.Diagnosis.Behind
 	LagMS      int64
 	LagUnknown bool
+
+	successor string // has taken over from the only one of Writers, and is silent
 }
 
 // Judge returns the directions of the links and feeds of here for which wanted holds, or of all if
@@ -86,10 +89,15 @@ func Judge(here *Site, others []*Site, wanted func(*admin.Link) bool) (list []*D
 // judge applies the rules in the order in which their findings should be dealt with.
 func judge(t *table, near, source, target *End) *Direction {
 	d := &Direction{Source: source, Target: target, Near: near, Writers: t.writers()}
+	if len(d.Writers) == 1 {
+		if k := t.fromSilentSuccessor(target.Cluster, d.Writers[0]); k != nil {
+			d.successor = k.Remote
+		}
+	}
 	d.judgeFailingOver()
 	d.judgeCredentials()
 	d.judgeDivergence()
-	d.judgeFailedOver()
+	d.judgeFailedOver(t)
 	d.judgeLease(t)
 	d.judgeStates()
 	d.judgeClock()
@@ -157,7 +165,7 @@ func (d *Direction) ToStandby() bool {
 // Writer names the cluster from which the target would take over: the source, unless a third one writes.
 func (d *Direction) Writer() string {
 	if len(d.Writers) == 1 && d.Writers[0] != d.Target.Cluster {
-		return d.Writers[0]
+		return cmp.Or(d.successor, d.Writers[0])
 	}
 	return d.Source.Cluster
 }
@@ -202,6 +210,9 @@ func (d *Direction) judgeAnswers() {
 			f.Fix = "use credentials that cluster " + end.Cluster + " accepts: see docs/security.md"
 		case end == d.Source:
 			f.Fix += ". If it is lost: pegasus link failover {link} --dry-run {target}"
+			if d.ToStandby() && !d.failedOver() && d.Writer() == end.Cluster {
+				f.Summary += ". If it is lost: pegasus site failover --peer " + end.Cluster + " --dry-run {target}"
+			}
 		}
 		if end == d.Source { // a failover does not need the source
 			f.TakeOver = Partly

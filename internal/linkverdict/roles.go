@@ -78,6 +78,10 @@ func (d *Direction) judgeWriters(t *table) {
 	case t.contested():
 		f := Finding{Code: TwoWriters, Severity: Critical, TakeOver: No, Stage: StageWrite}
 		f.What = fmt.Sprintf("TWO WRITERS: %s is set to accept writes, and %s accepts writes too", d.Writers[0], strings.Join(d.Writers[1:], " and "))
+		if fenced := t.fenced(); len(fenced) > 0 {
+			f.What = fmt.Sprintf("TWO WRITERS: %s are each set to be the writer, but the strict fence rejects writes at %s",
+				strings.Join(d.Writers, " and "), strings.Join(fenced, " and "))
+		}
 		if f.Fix = d.chooseAmongWriters(t); d.failedOver() {
 			f.Fix = d.failbackFix()
 		}
@@ -221,7 +225,7 @@ func (d *Direction) judgeFailingOver() {
 	}
 }
 
-func (d *Direction) judgeFailedOver() {
+func (d *Direction) judgeFailedOver(t *table) {
 	if !d.failedOver() || d.Source.promoting() || d.Target.promoting() {
 		return
 	}
@@ -250,6 +254,9 @@ func (d *Direction) judgeFailedOver() {
 				f.Fix += ": " + strings.TrimSpace("pegasus link failback "+owed.Link+" "+other.flag())
 			} else if end.RemoteLost() {
 				f.Fix += ". " + end.abandonFix()
+			}
+			if k := t.fromSilentSuccessor(end.Cluster, other.Cluster); k != nil {
+				f.Fix += "\nIf " + k.Remote + " is lost too: " + strings.TrimSpace("pegasus site failover --peer "+k.Remote+" --dry-run "+end.flag())
 			}
 		}
 	}

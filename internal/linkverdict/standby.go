@@ -95,12 +95,13 @@ func judgeTogether(all []*Direction) {
 				witnessed[d.Near.Group] = true
 			}
 		}
+		gather := gatherWriters(list)
 		for _, d := range list {
 			if len(writers) > 1 {
 				d.add(Finding{
 					Code: WritersApart, Severity: Notice, TakeOver: Partly,
 					What: fmt.Sprintf("the writer is %s, and that of other tables is %s", d.Source.Cluster, d.Target.Cluster),
-					Fix:  "if that is intended, check each --group by itself. Otherwise: pegasus site switch --to " + d.nameInFile(d.Near) + " {here}",
+					Fix:  "if that is intended, check each --group by itself. Otherwise: " + gather,
 				})
 			}
 			if len(witnessed) > 0 && d.Near.Witness == nil {
@@ -116,4 +117,16 @@ func judgeTogether(all []*Direction) {
 			}
 		}
 	}
+}
+
+// gatherWriters says how the writers of some links between two clusters get to one of them. That of a
+// one-way link cannot move.
+func gatherWriters(list []*Direction) string {
+	d := list[0]
+	for _, to := range []*End{d.Near, d.Source, d.Target} {
+		if !slices.ContainsFunc(list, func(o *Direction) bool { return !o.twoWay() && o.Source.Cluster != to.Cluster }) {
+			return "pegasus site switch --to " + d.nameInFile(to) + " --peer " + d.Near.Remote + " {here}"
+		}
+	}
+	return makeTwoWay
 }

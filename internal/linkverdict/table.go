@@ -158,6 +158,26 @@ func (t *table) writers() (names []string) {
 	return names
 }
 
+// fromSilentSuccessor returns a cluster's link from the one that it knows to have taken over from a
+// former writer. It returns nil if there is none, or if that one's role is known.
+func (t *table) fromSilentSuccessor(cluster, former string) *admin.Link {
+	links := t.at(cluster).links
+	for _, k := range links {
+		follows := func(o *admin.Link) bool { return o.Remote == former && o.Roles().Follows == k.Remote }
+		if m := t.at(k.Remote); m != nil && m.role == "" && k.Inbound != nil && !k.RemoteLost() && slices.ContainsFunc(links, follows) {
+			return k
+		}
+	}
+	return nil
+}
+
+// fenced names the writers that are known to lack a write lease.
+func (t *table) fenced() []string {
+	return slices.DeleteFunc(t.writers(), func(name string) bool {
+		return !slices.ContainsFunc(t.at(name).links, func(k *admin.Link) bool { return WritesRefused(*k) })
+	})
+}
+
 // contested reports whether two clusters are writers that must not both be: the ends of a link, or two
 // targets that have both taken the place of their source. The sources of a fan-in are independent.
 func (t *table) contested() bool {

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/text/units"
@@ -30,6 +31,8 @@ const Kind = "save-backlog"
 const (
 	// within is how long the job waits for Kafka, or for late writes: longer than any usual retention.
 	within = 30 * 24 * time.Hour
+	// grace lets a watch end by itself, before its deadline fails it.
+	grace = 10 * time.Minute
 	// One request reads at most so much. The job stores its offset after each.
 	requestBytes = 256 << 20
 	requestTime  = 20 * time.Second
@@ -39,6 +42,9 @@ const (
 	maxWatch = time.Minute
 )
 
+// The states of the job.
+const saving, watching = "saving", "watching"
+
 // Spec says where a failover has ended the streams of a link.
 type Spec struct {
 	Link    string   `json:"link"`
@@ -46,6 +52,8 @@ type Spec struct {
 	TableID int32    `json:"table_id"`
 	Streams []Stream `json:"streams"`
 	Fence   int64    `json:"fence"` // the number of the failover
+	// Topic is the one that the link had then.
+	Topic string `json:"topic,omitempty"`
 	// FailedOver is a time before the table was opened for writes.
 	FailedOver time.Time `json:"failed_over,omitzero"`
 }
@@ -59,10 +67,34 @@ type Stream struct {
 // For returns the id and the spec of the job for a failover.
 func For(target *handover.Site, lost handover.Table, held []handover.Origin) (id string, spec Spec) {
 	spec = Spec{Link: target.Link.Name, Table: target.Table.Name, TableID: target.Table.ID, Fence: target.Link.GivenUps, FailedOver: time.Now()}
+	if in := target.Link.Inbound; in != nil {
+		if config, err := links.ParseInboundConfig(in.Config); err == nil { // else the nodes report it
+			spec.Topic = config.Topic
+		}
+	}
 	for _, o := range held {
 		spec.Streams = append(spec.Streams, Stream{stream.PartitionOf{Cluster: lost.Cluster, Table: lost.ID, Partition: o.Partition}, o.Position})
 	}
 	return fmt.Sprintf("%s-%d-%d-%d", Kind, target.Link.GivenUps, spec.TableID, lost.Cluster), spec
+}
+
+// Active is a job of Kind that has not ended.
+type Active struct {
+	Spec
+	ID       string
+	Watching bool // it has read the topic once
+	Stuck    bool // its last attempt has failed
+}
+
+// ActiveAmong picks them from a cluster's jobs.
+func ActiveAmong(jobs []admin.Job) (list []Active) {
+	for _, j := range jobs {
+		a := Active{ID: j.ID, Watching: j.State == watching, Stuck: j.Retry != ""}
+		if j.Kind == Kind && !j.Ended() && json.Unmarshal(j.Spec, &a.Spec) == nil {
+			list = append(list, a)
+		}
+	}
+	return list
 }
 
 // state is the job's stored data.
@@ -138,7 +170,7 @@ func (r *run) load(spec, data []byte) error {
 
 func (r *run) streams() []Stream { return slices.Concat(r.spec.Streams, r.Children) }
 
-// finish retries after every error: Kafka, disk space and a removed link can all come back.
+// finish retries for as long as the link exists: Kafka and disk space can come back.
 func (r *run) finish(ctx context.Context) error {
 	if r.Began = cmp.Or(r.Began, time.Now()); r.Reached == nil {
 		r.Reached = map[int]int64{}
@@ -151,6 +183,8 @@ func (r *run) finish(ctx context.Context) error {
 		if errors.Is(err, errOver) {
 			r.report(r.result())
 			return nil
+		} else if errors.Is(err, errRemoved) {
+			return err
 		}
 		longest := maxRetry
 		if r.journal.Retrying(err); r.Watching {
@@ -162,15 +196,20 @@ func (r *run) finish(ctx context.Context) error {
 	}
 }
 
-var errOver = errors.New("no more late writes are expected")
+var (
+	errOver    = errors.New("no more late writes are expected")
+	errRemoved = errors.New("the link was removed")
+)
 
 // checkWatch returns errOver once the watch has ended. After a failback, the topic has applied writes again.
+// The first pass outlasts a failback, but not the link, which has the brokers and their credentials.
 func (r *run) checkWatch(ctx context.Context) error {
-	if !r.Watching {
-		return nil
-	}
 	k, err := r.Link(ctx, r.spec.Link)
-	if err == nil && !r.spec.inEffect(&k) || admin.Refused(err, http.StatusNotFound) || time.Since(r.Began) >= within {
+	switch removed := admin.Refused(err, http.StatusNotFound); {
+	case removed && !r.Watching && r.Done < len(r.streams()):
+		return fmt.Errorf("%w when %s had been saved for pegasus link undelete %s. Any others in Kafka are LOST",
+			errRemoved, units.Plural(r.Rows, "row write"), r.spec.Table)
+	case removed, r.Watching && (err == nil && !r.spec.inEffect(&k) || time.Since(r.Began) >= within):
 		return errOver
 	}
 	return err
@@ -187,14 +226,15 @@ func (r *run) report(why string) {
 }
 
 func (r *run) store(ctx context.Context) error {
+	left := max(0, within-time.Since(r.Began)) + grace
 	if r.Watching {
 		why := r.result() + ". Watching for late writes until the failback, or the removal of link " + r.spec.Link
 		r.report(why)
-		return r.journal.Enter(ctx, "watching", 2*within, why, &r.state) // checkWatch ends it earlier
+		return r.journal.Enter(ctx, watching, left, why, &r.state)
 	}
 	why := "saving the writes that the failover of link " + r.spec.Link + " has left in Kafka"
 	r.journal.Progress(int64(r.Done), int64(len(r.streams())), "partitions", why)
-	return r.journal.Enter(ctx, "saving", within, why, &r.state)
+	return r.journal.Enter(ctx, saving, left, why, &r.state)
 }
 
 // saveAll makes one pass over the streams. A watch that finds nothing stores nothing.
@@ -240,7 +280,7 @@ func (r *run) saveSome(ctx context.Context, nodes Nodes, table direct.Table) err
 	b, err := nodes.SaveBacklog(ctx, export.BacklogQuery{
 		Partition: export.Partition{Table: table.ID, Partition: s.Source.Partition % table.Partitions}, Link: r.spec.Link, Source: s.Source,
 		Held: map[int32]stream.Position{0: s.After}, Targets: 1, From: r.From, End: r.End,
-		CountBytes: requestBytes, WithinMS: requestTime.Milliseconds(), FailedOver: r.spec.FailedOver,
+		CountBytes: requestBytes, WithinMS: requestTime.Milliseconds(), FailedOver: r.spec.FailedOver, Topic: r.spec.Topic,
 	})
 	if err != nil || b.Unknown != "" {
 		r.End = nil // Kafka may come back with fewer records

@@ -3,7 +3,9 @@ package backlogjob
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -22,20 +24,27 @@ import (
 // scripted is a cluster that gives one answer after the other, and the job's journal.
 type scripted struct {
 	handover.Journal
-	answers []export.Backlog
-	asked   []string
-	why     string
+	answers  []export.Backlog
+	asked    []string
+	why      string
+	topic    string
+	deadline time.Time
 }
 
 func (*scripted) Table(context.Context, string) (direct.Table, error) {
 	return direct.Table{ID: 7, Partitions: 2}, nil
 }
-func (*scripted) Close() error                                                    { return nil }
-func (*scripted) Retrying(error)                                                  {}
-func (*scripted) Enter(context.Context, string, time.Duration, string, any) error { return nil }
-func (s *scripted) Progress(_, _ int64, _, why string)                            { s.why = why }
+func (*scripted) Close() error                         { return nil }
+func (*scripted) Retrying(error)                       {}
+func (s *scripted) Progress(_, _ int64, _, why string) { s.why = why }
+
+func (s *scripted) Enter(_ context.Context, _ string, within time.Duration, _ string, _ any) error {
+	s.deadline = time.Now().Add(within)
+	return nil
+}
 
 func (s *scripted) SaveBacklog(_ context.Context, q export.BacklogQuery) (*export.Backlog, error) {
+	s.topic = q.Topic
 	from, _ := json.Marshal(q.From)
 	s.asked = append(s.asked, fmt.Sprintf("%d after %d from %s", q.Source.Partition, q.Held[0].Index, from))
 	return &s.answers[len(s.asked)-1], nil
@@ -79,4 +88,25 @@ func TestStoredJobResumesAndWatchesUntilTheFailback(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestJobKeepsItsTopicAndDeadlineAndEndsWithItsLink(t *testing.T) {
+	for unknown, want := range map[string]error{"no broker": errRemoved, "": nil} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &scripted{answers: []export.Backlog{{Unknown: unknown}, {Unknown: unknown}}}
+			r, target := &run{journal: s}, &handover.Site{Table: direct.Table{ID: 7}}
+			target.Link.GivenUps, target.Link.Inbound = 5, &admin.LinkInbound{Config: []byte(`{"topic":"then"}`)}
+			_, r.spec = For(target, handover.Table{}, []handover.Origin{{}})
+			r.Open = func(context.Context) (Nodes, error) { return s, nil }
+			r.Link = func(ctx context.Context, name string) (admin.Link, error) {
+				if len(s.asked) == len(s.answers) {
+					return admin.Link{}, &admin.RefusedError{Status: http.StatusNotFound}
+				}
+				return s.link(ctx, name)
+			}
+			if err := r.finish(t.Context()); !errors.Is(err, want) || s.topic != "then" || s.deadline.Sub(r.Began) != within+grace {
+				t.Errorf("%q: topic %q, deadline %s: %v", unknown, s.topic, s.deadline, err)
+			}
+		})
+	}
 }

@@ -24,10 +24,11 @@ type unreadable struct{ admin.Observed }
 func (unreadable) Tables(context.Context, bool) ([]admin.Table, error) { return nil, nil }
 func (unreadable) Links(context.Context) ([]admin.Link, error)         { return nil, admin.ErrNoLeader }
 func (unreadable) Feeds(context.Context) ([]admin.Feed, error)         { return nil, admin.ErrNoLeader }
+func (unreadable) Jobs(context.Context) ([]admin.Job, error)           { return nil, admin.ErrNoLeader }
 func (unreadable) Streams(context.Context) ([]admin.Stream, error)     { return nil, admin.ErrNoLeader }
 
 func TestUnreadableStreamsAreUnknown(t *testing.T) {
-	if text := fmt.Sprint(Health(t.Context(), new(admin.Survey), unreadable{}).Warnings); strings.Count(text, "is unknown") != 3 {
+	if text := fmt.Sprint(Health(t.Context(), new(admin.Survey), unreadable{}).Warnings); strings.Count(text, "is unknown") != 4 {
 		t.Errorf("got %s", text)
 	}
 }

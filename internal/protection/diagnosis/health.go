@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
 
@@ -35,7 +36,24 @@ func Health(ctx context.Context, survey *admin.Survey, c admin.Observed) admin.H
 			warn("the log archive of table %s is %s: see pegasus archive status", s.Table, trouble)
 		}
 	}
+	jobs, err := c.Jobs(ctx)
+	if err != nil {
+		warn("the state of jobs is unknown: %v", err)
+	}
+	for _, line := range stuckBacklogs(jobs) {
+		warn("link %s", line)
+	}
 	return h
+}
+
+func stuckBacklogs(jobs []admin.Job) []string {
+	var stuck linkverdict.Digest
+	for _, j := range backlogjob.ActiveAmong(jobs) {
+		if j.Stuck {
+			stuck.Add(j.Link, "its save-backlog job is stuck, so writes that the failover has left in Kafka may expire unsaved: see pegasus job ls")
+		}
+	}
+	return stuck.Lines()
 }
 
 func addFindings(h *admin.Health, directions []*linkverdict.Direction) {

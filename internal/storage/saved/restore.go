@@ -46,6 +46,9 @@ type Report struct {
 	Present  int64    `json:"present"` // skipped: the key has a value
 	Expired  int64    `json:"expired"` // skipped
 	Minutes  []Minute `json:"minutes"` // in ascending order
+	// Superseded is the part of Present that Overwrite does not restore: unapplied writes whose key has
+	// been written or deleted since.
+	Superseded int64 `json:"superseded,omitempty"`
 	// Earlier says that Restore.Since has left rows out.
 	Earlier bool `json:"earlier,omitempty"`
 }

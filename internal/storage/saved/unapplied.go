@@ -139,6 +139,7 @@ func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report 
 		case !row.Expires.IsZero() && time.Until(row.Expires) <= 0:
 			report.Expired++
 		case row.supersededBy(old.Timetag, cluster):
+			report.Superseded++
 			if atomic.AddInt64(&report.Present, 1); to != nil {
 				to.Skip(row)
 			}

@@ -562,6 +562,7 @@ Removing a change feed leaves its topic as it is.`,
 		} else if err := linkrole.CheckOlderRemoval(&k, func() bool { return override || unfencedThere(ctx, a, c, &k) }); err != nil {
 			return app.Preconditionf("%w", err)
 		}
+		warnRemovalEndsBacklog(ctx, a, c, k.Name)
 		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
 			if err := a.Confirm(ctx, *yes, what+": "+loss, k.Name); err != nil {
 				return err

@@ -74,6 +74,22 @@ type undeleteView struct {
 	saved.Report
 	Into   string `json:"into"`
 	DryRun bool   `json:"dry_run,omitempty"`
+
+	overwrite bool
+}
+
+// skipped counts the rows that are left out, each kind with the flag that would restore it.
+func (v undeleteView) skipped() string {
+	text := fmt.Sprintf("%d expired", v.Expired)
+	if present := v.Present - v.Superseded; present > 0 {
+		if text += fmt.Sprintf(", %d whose key has a value", present); !v.overwrite {
+			text += " (see --overwrite)"
+		}
+	}
+	if v.Superseded > 0 {
+		text += fmt.Sprintf(", %d whose key has been written, deleted or restored since (see --into)", v.Superseded)
+	}
+	return text
 }
 
 func (v undeleteView) Table() render.Table {
@@ -84,10 +100,9 @@ func (v undeleteView) Table() render.Table {
 	switch {
 	case len(t.Rows) == 0:
 	case v.DryRun:
-		t.Note = fmt.Sprintf("These rows would be written to %s; %d of them have expired. Nothing was done.", v.Into, v.Expired)
+		t.Note = fmt.Sprintf("These rows would be written to %s, except: %s. Nothing was done.", v.Into, v.skipped())
 	default:
-		t.Note = fmt.Sprintf("Restored %s to %s. Skipped: %d expired, %d whose key has a value (see --overwrite).",
-			units.Plural(v.Restored, "row"), v.Into, v.Expired, v.Present)
+		t.Note = fmt.Sprintf("Restored %s to %s. Skipped: %s.", units.Plural(v.Restored, "row"), v.Into, v.skipped())
 	}
 	const earlier = "Other rows were removed before --since, by the nodes' clocks: --dry-run without it lists them."
 	if v.Earlier && len(t.Rows) == 0 {
@@ -107,6 +122,8 @@ func undelete(ctx context.Context, a *app.App, c app.Cluster, name string, r *sa
 	if err != nil {
 		return err
 	}
+	r.Elsewhere = *f.into != "" && *f.into != table.Name
+	warnUndeleteIsEarly(ctx, a, c, table.ID, r.Elsewhere)
 	reach, err := a.Reach(admin.Remote{Name: "of --meta", Meta: a.Client.Meta}, *f.access)
 	if err != nil {
 		return err
@@ -120,12 +137,12 @@ func undelete(ctx context.Context, a *app.App, c app.Cluster, name string, r *sa
 	if err != nil {
 		return err
 	}
-	r.Client, r.Table, r.Partitions, r.Elsewhere = nodes.Client, table.ID, found.Partitions, *f.into != "" && *f.into != table.Name
+	r.Client, r.Table, r.Partitions = nodes.Client, table.ID, found.Partitions
 	down, err := addLiveNodes(ctx, c, r)
 	if err != nil {
 		return err
 	}
-	v := undeleteView{Into: to.text, DryRun: *f.dryRun}
+	v := undeleteView{Into: to.text, DryRun: *f.dryRun, overwrite: r.Overwrite}
 	if v.Report, err = r.Run(ctx, nil); err == nil && !v.DryRun && v.Rows > 0 {
 		v.Report, err = writeBack(ctx, a, r, to, v.Rows, *f.yes)
 	} else if err == nil && v.Rows > v.Expired {

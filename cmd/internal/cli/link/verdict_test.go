@@ -301,3 +301,53 @@ func TestSiteStatusComparesConfiguredAdmins(t *testing.T) {
 		}
 	}
 }
+
+func wantText(t *testing.T, got string, wanted ...string) {
+	t.Helper()
+	for _, want := range wanted {
+		if !strings.Contains(got, want) {
+			t.Errorf("no %q in:\n%s", want, got)
+		}
+	}
+}
+
+// b has taken over from a and is lost. a has returned, and knows of nothing.
+func TestFormerWriterDoesNotHideTheLossOfItsSuccessor(t *testing.T) {
+	x := newTopology(admin.RoleWriter, "")
+	x.link("ac", "users", admin.RoleWriter, admin.RoleStandby)
+	x.link("bc", "users", "", admin.RoleStandby)
+	x.Sites["c"].LinkList[0].TableRole.Follows = "b"
+	sites := []*linkverdict.Site{{Name: "a", Links: x.Sites["a"].LinkList}, {Name: "b", Err: admin.ErrUnreachable}}
+	for _, d := range linkverdict.Judge(&linkverdict.Site{Name: "c", Links: x.Sites["c"].LinkList}, sites, nil) {
+		if !d.ToStandby() {
+			continue
+		}
+		if d.Writer() != "b" || d.Near.Name == "bc" && d.TakeOver() != linkverdict.Partly {
+			t.Errorf("%s: the writer is %s: %+v", d.Near.Name, d.Writer(), d.Findings)
+		}
+		wantText(t, d.Findings[0].Summary, "pegasus site failover --peer b --dry-run")
+	}
+}
+
+func TestFencedWriterIsNotSaidToAcceptWrites(t *testing.T) {
+	x := newTopology(admin.RoleWriter, admin.RoleWriter)
+	x.Sites["b"].LinkList[0].Role = &admin.Role{Serving: true}
+	wantText(t, fmt.Sprint(x.siteStatus(t, "a", "b")), "but the strict fence rejects writes at b")
+}
+
+func TestWritersGatherAtTheSourceOfAOneWayLink(t *testing.T) {
+	x := newTopology(admin.RoleWriter, admin.RoleStandby)
+	x.link("ab2", "carts", admin.RoleStandby, admin.RoleWriter)
+	a, b := x.ab()
+	a.Inbound, a.In, b.Stream, b.Out = nil, nil, nil, nil
+	for at, peer := range map[string]string{"a": "b", "b": "a"} {
+		wantText(t, fmt.Sprint(x.siteStatus(t, at, peer)), "site switch --to a --peer "+peer)
+	}
+}
+
+func TestUnfinishedBacklogJobIsMentioned(t *testing.T) {
+	x := newTopology(admin.RoleWriter, admin.RoleAwaitsFailback)
+	x.Sites["a"].JobList = []admin.Job{{ID: "j", Kind: "save-backlog", State: "saving", Retry: "no broker", Spec: []byte(`{"link":"ab"}`)}}
+	wantText(t, x.Run("a", link.Command, "link rm ab --dry-run").Stderr, "job j is still saving")
+	wantText(t, x.Run("a", cluster.Command, "cluster health").Stdout, "link ab: its save-backlog job is stuck")
+}
