@@ -5600,6 +5600,9 @@ components:
           items:
             type: string
           type: array
+        withholds_lease:
+          description: This standby has dropped the strict fence and grants no write lease. The remote cluster may still need one.
+          type: boolean
         writer:
           description: Another cluster that has said within the last seconds that it is a writer.
           type: string

@@ -121,8 +121,11 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	if w := s.source.Link.Roles().Writer; s.To == "" && w != "" && w != s.target.Name && !s.source.Link.Writable() && !s.source.draining() {
 		return refusef("cluster %s accepts the table's writes, and link %s does not lead there: switch one of its links", w, s.Link)
 	}
-	if s.source.Link.Inbound == nil || s.target.Link.Inbound == nil {
+	if s.source.Link.Inbound == nil || s.target.Link.Inbound == nil || s.source.Link.Stream == nil || s.target.Link.Stream == nil {
 		return refusef("link %s is one-way, so writes at %s would not be duplicated back: apply it with direction: standby first", s.Link, s.target.Name)
+	}
+	if s.target.Link.RoleMS > 0 && s.source.Link.RoleMS == 0 && !s.source.draining() {
+		return refusef("only %s has the strict fence, so it would get no write lease: first run pegasus link apply -f FILE --all", s.target.Name)
 	}
 	r := &SwitchoverReport{Link: s.Link, From: s.source.Name, To: s.target.Name, Unneeded: s.switched() && s.target.Link.Writable()}
 	if s.State.Switchover = r; r.Unneeded {

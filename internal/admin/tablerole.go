@@ -44,6 +44,8 @@ type TableRole struct {
 	Obstacle string `json:"obstacle,omitempty"`
 	// The remote cluster has not been heard since this link's last change of role. It is a cause of risk.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
+	// This standby has dropped the strict fence and grants no write lease. The remote cluster may still need one.
+	WithholdsLease bool `json:"withholds_lease,omitempty"`
 	// What this cluster needs on its other links to take over by this one.
 	Needs []Need `json:"needs,omitempty"`
 	// The links by which the table receives rows of third clusters.

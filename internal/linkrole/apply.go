@@ -50,6 +50,9 @@ func (t *Table) Apply(part admin.LinkPart, table int32, e Edit) error {
 	if t.applyFence(old, k, e); old.LeaseTerms() != k.LeaseTerms() {
 		t.reorderTargets()
 	}
+	if old.Fences() && !old.Holds() && old.Inbound != nil && k.Inbound == nil {
+		return fmt.Errorf("link %q: its failover is unfinished, and needs this cluster to be a target: first repeat pegasus link failover %[1]s", k.Name)
+	}
 	if promoted(k) && !k.Fences() && old.Stream != nil && k.Stream == nil && t.Writer() {
 		return fmt.Errorf("link %q: this cluster accepts the table's writes, and would stop duplicating them: "+
 			"first run pegasus link switch %s --to %s", k.Name, k.Name, old.Remote)
@@ -69,7 +72,9 @@ func (t *Table) applyFence(old, k *Link, e Edit) {
 			t.Session(k.Name).changed = t.Now
 		}
 	}
-	k.Deferred = k.Deferred && !k.strict()
+	if k.Deferred { // the new file decides again, below or in CheckEdit
+		k.Turn, k.TurnWhy, k.Ceded, k.Deferred = "", "", false, false
+	}
 	if old.reliedOn() && k.strict() && old.Holds() != k.Holds() {
 		k.Turn, k.TurnUnix, k.TurnWhy = metaapi.TurnServing, t.Now.Unix(), "the links file: under a strict fence, only a switchover moves the writes"
 		if !old.Holds() {
@@ -90,7 +95,10 @@ func (t *Table) reorderTargets() {
 }
 
 // reliedOn reports whether either cluster may rely on a strict fence to keep this one from writing beside the other.
-func (k *Link) reliedOn() bool { return k.strict() || k.Doubt == lingering && !k.Holds() }
+func (k *Link) reliedOn() bool { return k.strict() || k.Deferred || k.withholdsLease() }
+
+// withholdsLease reports whether this standby has dropped a strict fence that the other cluster may still have.
+func (k *Link) withholdsLease() bool { return !k.strict() && k.Doubt == lingering && !k.Holds() }
 
 func dropsWitness(old, k *Link) bool { return old.Witness != nil && k.Witness == nil }
 
@@ -198,7 +206,7 @@ func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, unheard bool) {
 		return remote + " has removed the link, and may have taken over; apply the file there first", false
 	case !old.Holds() && w.strict() && k == nil && !unheld:
 		return remote + " still has the link; run pegasus link rm " + old.Name + " there first", false
-	case (old.Holds() || old.Witness != nil || k == nil) && w.strict() && w.Link != nil && !w.Link.Released && !e.DryRun:
+	case (old.Holds() || old.Draining() || old.Witness != nil || k == nil) && w.strict() && w.Link != nil && !w.Link.Released && !e.DryRun:
 		return remote + " has not confirmed the change, so its failover would still rely on the fence", true
 	}
 	return "", false

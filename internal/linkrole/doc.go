@@ -36,8 +36,8 @@
 // and resyncs with the new writer. It resyncs from the lost cluster after the failback, also if it has
 // missed the failover. Neither changes a token.
 //
-// (linkrole.R5) A failover outlives the removal of its link, while the lost cluster keeps its own part or is
-// empty. Applying the link again continues the failover, unless the file has a new on_existing.
+// (linkrole.R5) A failover outlives the removal of its link, while the lost cluster keeps its own part or was
+// rebuilt. Applying the link again continues the failover, unless on_existing gives up the rows here.
 //
 // An operator can override R2 and R3, with a flag that does nothing else.
 package linkrole

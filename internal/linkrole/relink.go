@@ -1,6 +1,8 @@
 package linkrole
 
 import (
+	"time"
+
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -21,17 +23,20 @@ func (k *Link) OpenFailover() *admin.OpenFailover {
 
 // Relink describes a link that is added again.
 type Relink struct {
-	Part    *admin.LinkPart
-	Far     *admin.Link // the other cluster's part, nil if it has none
-	Emptied bool        // the table has rows only here
-	Decided bool        // the file has a new on_existing for the rows here
+	Part *admin.LinkPart
+	Far  *admin.Link // the other cluster's part, nil if it has none
+	// FarCreated is when the other cluster created its table, and Emptied says that only this one has rows.
+	FarCreated time.Time
+	Emptied    bool
+	Decided    bool // on_existing says that the other cluster's rows count
 }
 
 // Resumes reports whether the link continues the failover f.
 func (r Relink) Resumes(f *admin.OpenFailover) bool {
 	switch holds := r.Part.HoldsIn(""); {
 	case r.Far == nil || f.PeerCreatedUnix != 0 && f.PeerCreatedUnix != r.Far.Created.Unix(): // it has removed the link too, or was rebuilt
-		return r.Emptied && !holds && !r.Decided
+		rebuilt := r.Emptied || f.PeerCreatedUnix != 0 && r.FarCreated.Unix() > f.PeerCreatedUnix
+		return rebuilt && !holds && !r.Decided
 	case holds: // the writes stay here, but a strict fence keeps a token there too
 		return r.Part.RoleMS > 0 && r.Far.Holds() || r.Far.AwaitsFailback && !r.Decided
 	}

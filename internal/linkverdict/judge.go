@@ -208,6 +208,8 @@ func (d *Direction) judgeAnswers() {
 			f.Summary = "cluster " + end.Cluster + " lacks the link: " + applyAll
 		case admin.Refused(err, http.StatusUnauthorized) || admin.Refused(err, http.StatusForbidden):
 			f.Fix = "use credentials that cluster " + end.Cluster + " accepts: see docs/security.md"
+		case other.Inbound == nil && !other.Holds() && !d.failedOver(): // it can neither write nor fail over
+			f.Fix += ". If it is lost: pegasus link rm {link} {here}"
 		case end == d.Source:
 			f.Fix += ". If it is lost: pegasus link failover {link} --dry-run {target}"
 			if d.ToStandby() && !d.failedOver() && d.Writer() == end.Cluster {

@@ -92,6 +92,8 @@ func (d *Direction) judgeWriters(t *table) {
 		for end, other := range d.ends {
 			if end.Cluster == draining.cluster && d.twoWay() {
 				f.Fix += ". If none runs, " + d.chooseWriter(other)
+			} else if end.Turn.Leaves() {
+				f.Fix += ". If none runs, " + makeTwoWay
 			}
 		}
 		d.add(f)

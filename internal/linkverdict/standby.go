@@ -12,6 +12,20 @@ import (
 // This file has what limits a failover although rows flow.
 
 func (d *Direction) judgeTerms() {
+	for end, other := range d.ends {
+		if !end.Roles().WithholdsLease || d.failedOver() || other.Known && other.RoleMS == 0 {
+			continue
+		}
+		f := Finding{Code: TermsDiffer, Severity: Critical, TakeOver: Partly, Stage: StageWrite}
+		f.Fix = "apply the file with fence: best-effort there too: " + strings.TrimSpace("pegasus link apply -f FILE "+other.flag()) +
+			"\nOr apply the earlier file again: " + applyAll
+		f.What = fmt.Sprintf("only %s has dropped the strict fence, so it stays read-only, and %s gets no write lease", end.Cluster, other.Cluster)
+		if f.Summary = f.What + seeWhy; end.Inbound == nil { // which cannot fail over
+			f.TakeOver = No
+		}
+		d.add(f)
+		return
+	}
 	if source, target := d.Source, d.Target; source.Known && target.Known && source.LeaseTerms() != target.LeaseTerms() {
 		d.add(Finding{Code: TermsDiffer, Severity: Warning, TakeOver: Partly, What: "the clusters differ in fence, fence_timeout or witness", Fix: applyAll})
 	}

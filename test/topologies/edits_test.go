@@ -8,6 +8,9 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -128,6 +131,35 @@ func TestStandbyOpensOnlyAfterTheWriterHasDroppedTheFence(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestStandbyThatDropsTheFenceAloneSaysSo(t *testing.T) {
+	w := newWorld(topology{{"l12", 1, 2, links.Standby, strict}})
+	testenv.Must(t, w.edit(cut{at: 2}, false, nil, entry{"l12", 2, 1, links.Standby, bestEffort}))
+	w.pass(cut{}, lease)
+	alone := &linkverdict.Site{Name: "2", Links: []admin.Link{w.plane(2).Describe("l12")}}
+	if d := linkverdict.Judge(alone, nil, nil)[0]; d.Severity() != linkverdict.Critical {
+		t.Errorf("the standby finds %+v", d.Findings)
+	}
+	if err := w.follow(advice{verb: "switch", link: "l12", to: "1", at: 1}); !handover.IsRefused(err) {
+		t.Errorf("a switchover to the cluster without a lease: %v", err)
+	}
+	testenv.Must(t, w.edit(cut{at: 2}, false, nil, w.file...))
+	if w.pass(cut{}, lease); !w.writes(w.plane(1)) || w.plane(2).Named("l12").Turn != "" {
+		t.Errorf("the original file leaves %+v", w.plane(2).Named("l12").State)
+	}
+}
+
+// An undone switchover makes the draining cluster the writer again.
+func TestDrainingWriterDropsTheFenceLikeAWriter(t *testing.T) {
+	w := newWorld(topology{{"l12", 1, 2, links.Standby, strict}})
+	testenv.Must(t, w.plane(1).Run(func(t *linkrole.Table) error {
+		return t.Turn("l12", &admin.TurnQuery{Turn: admin.TurnLeaving, If: []admin.Turn{""}})
+	}))
+	testenv.Must(t, w.edit(cut{at: 1}, false, nil, entry{"l12", 1, 2, links.Standby, bestEffort}))
+	if w.plane(2).Table().MayFence("l12", false) == nil {
+		t.Error("the standby still relies on the fence")
 	}
 }
 

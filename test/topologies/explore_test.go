@@ -126,6 +126,9 @@ func (w *world) edits(p *linkplane.Plane, after func(string, func(*world))) {
 				versions = append(versions, &entry{e.name, e.to, e.from, e.direction, bestEffort}, &entry{e.name, e.from, e.to, links.Both, bestEffort})
 			}
 		}
+		if p.Named(e.name) != nil && len(w.file) == 1 {
+			versions = append(versions, &entry{e.name, e.to, e.from, links.OneWay, bestEffort})
+		}
 		for _, to := range versions {
 			// Two tables that have no strict fence any more are linked anew, and may both be writable by then.
 			far, near := w.plane(e.other(p.ID)).Named(e.name), p.Named(e.name)

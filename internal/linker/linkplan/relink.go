@@ -26,7 +26,7 @@ func resumeFailover(ctx context.Context, out *Plan, s, remote *site, part *links
 	if err != nil {
 		return err
 	}
-	r := linkrole.Relink{Part: add, Decided: part.Link.OnExisting != links.Refuse && part.Link.OnExisting != before.OnExisting}
+	r := linkrole.Relink{Part: add, FarCreated: remote.tables[part.RemoteTable].Created, Decided: decides(part, before.OnExisting)}
 	far, err := remote.control.Links(ctx)
 	if j := slices.IndexFunc(far, func(k admin.Link) bool { return k.Name == add.Name }); j >= 0 {
 		r.Far = &far[j]
@@ -43,6 +43,13 @@ func resumeFailover(ctx context.Context, out *Plan, s, remote *site, part *links
 	out.Set.Failovers[add.Name] = *removed[i].Failover
 	out.note(add.Name, "this cluster failed over from %s before it removed the link, and keeps the writes: next, run pegasus link failback %s", add.Remote, add.Name)
 	return nil
+}
+
+// decides reports whether on_existing makes the source the writer on purpose. A two-way link needs merge
+// for any stray row at a rebuilt source, so that says nothing.
+func decides(part *links.Part, before links.OnExisting) bool {
+	on := part.Link.OnExisting
+	return on == links.Restored || on != before && (on == links.Replace || on == links.Merge && part.Publish == nil)
 }
 
 // emptied reports whether only this end of a link has rows.

@@ -70,11 +70,18 @@ func TestRestoredCountsForOneRestore(t *testing.T) {
 }
 
 func TestRebuiltSiteDoesNotGetTheWritesBack(t *testing.T) {
-	l := linkedWith(t, "direction: standby", func(l *clitest.Linked) []*clitest.Fake { return []*clitest.Fake{l.Rome} })
-	l.Want("paris", apply, 0)
-	removeLinks(l)
-	l.Rome.TableList[0].Linked, l.Rome.RemovedList[0].Failover = true, &admin.OpenFailover{Number: 7}
-	l.Want("paris", apply, 0, "keeps the writes")
+	for _, strayRow := range []bool{false, true} {
+		l := linkedWith(t, "direction: standby, on_existing: merge", both)
+		l.Want("paris", apply, 0)
+		removeLinks(l)
+		failover := &admin.OpenFailover{Number: 7}
+		if l.Rome.TableList[0].Linked, l.Rome.RemovedList[0].Failover = true, failover; strayRow {
+			failover.PeerCreatedUnix, l.Paris.TableList[0].Created = 5, time.Unix(9, 0)
+		} else {
+			l.Paris.Rows = nil
+		}
+		l.Want("paris", apply, 0, "keeps the writes")
+	}
 }
 
 // The fake has no table roles, like release 0.3.0.
