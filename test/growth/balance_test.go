@@ -46,9 +46,12 @@ type hotLoad struct {
 func startHotLoad(c *cluster, rate int) *hotLoad {
 	table, l := c.CreateTable(hotTable, hotTableSize), &hotLoad{cluster: c}
 	var leaders []uint32
-	eventually(c.TB, "all partitions have leaders", func(context.Context) (err error) {
-		if leaders, _ = l.placement(); slices.Contains(leaders, 0) {
-			err = errors.New("not yet")
+	// A slow node 1 loses the first elections, and no move relieves a single hot partition.
+	eventually(c.TB, "all partitions have leaders, and node 1 has its share", func(context.Context) (err error) {
+		leaders, _ = l.placement()
+		own := slices.DeleteFunc(slices.Clone(leaders), func(node uint32) bool { return node != 1 })
+		if slices.Contains(leaders, 0) || len(own) < hotTableSize/len(c.Nodes)/2 {
+			err = fmt.Errorf("the leaders are %v", leaders)
 		}
 		return err
 	})
