@@ -248,6 +248,8 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 	for _, k := range s.links {
 		if linkverdict.WritesRefused(k) {
 			fmt.Fprintf(s.a.Stderr, "link %s writes here, and its strict fence refuses writes without cluster %s: see pegasus link why %[1]s\n", k.Name, s.peer.Name)
+		} else if k.Inbound == nil && !k.Holds() {
+			s.a.Warn("table " + k.Table + " STAYS READ-ONLY here, because this cluster is not a target of its link: see pegasus link why " + k.Name)
 		}
 	}
 	elsewhere := "a failover to " + s.peer.Name + " is run there"
