@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
 	"time"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/storage/putback"
 )
 
 const (
@@ -239,9 +239,6 @@ func (l *looked) abandoned() bool {
 	})
 }
 
-// counterOrLock matches the sort keys of the SDK's counters and locks. A comparison reads no values.
-var counterOrLock = regexp.MustCompile(`^(lock|counter/\d+/[-+=]\d+\.\d+\.[0-9a-z]+)$`)
-
 // revertsWriter reports whether a repair would break V6.
 func (l *looked) revertsWriter() bool {
 	s, t := l.source[1], l.target[0]
@@ -249,7 +246,7 @@ func (l *looked) revertsWriter() bool {
 		return false
 	}
 	_, sortKey, err := keys.Split(t.Key)
-	return l.sourceHas.ReadOnly != "" || err == nil && counterOrLock.Match(sortKey)
+	return l.sourceHas.ReadOnly != "" || err == nil && putback.MayBeCounterOrLock(sortKey)
 }
 
 // lacks is up to where a side has everything of an origin.
