@@ -77,7 +77,7 @@ func (e *linkEdit) note(kind, name, action, what string) {
 // applyLinks atomically adds, changes or removes remotes, links and feeds, with their table descriptors.
 // since is when the request arrived.
 func (tx *tx) applyLinks(q *linksBody, since time.Time) ([]admin.LinkChange, refusedFences, outcome) {
-	e, edit := tx.editLinks(), linkrole.Edit{Since: since, DryRun: q.DryRun, Failovers: q.Failovers, Override: q.RiskTwoWriters}
+	e, edit := tx.editLinks(), linkrole.Edit{Since: since, DryRun: q.DryRun, Resume: q.Resume, DecidedFor: q.DecidedFor, Override: q.RiskTwoWriters}
 	for i := range q.Links {
 		edit.Applied = append(edit.Applied, q.Links[i].Name)
 	}
@@ -103,10 +103,11 @@ func (e *linkEdit) putAll(q *linksBody, edit linkrole.Edit) outcome {
 		}
 	}
 	for i := range q.Links {
-		if out := e.putLink(&q.Links[i], q.DecidedFor, edit); !out.ok() {
+		if out := e.putLink(&q.Links[i], edit); !out.ok() {
 			return out
 		}
 	}
+	e.forgetFailovers()
 	for i := range q.Feeds {
 		if slices.ContainsFunc(q.Feeds[:i], func(o admin.FeedPart) bool { return o.Name == q.Feeds[i].Name }) {
 			return failed(wire.ErrInvalidParameters, "feed %q is named twice", q.Feeds[i].Name)
@@ -172,7 +173,7 @@ func (e *linkEdit) checkRemote(r *admin.Remote) outcome {
 	return done
 }
 
-func (e *linkEdit) putLink(k *link, histories map[string]admin.SourceHistory, edit linkrole.Edit) outcome {
+func (e *linkEdit) putLink(k *link, edit linkrole.Edit) outcome {
 	compact(&k.Spec)
 	if k.Stream != nil {
 		compact(&k.Stream.Config)
@@ -197,7 +198,7 @@ func (e *linkEdit) putLink(k *link, histories map[string]admin.SourceHistory, ed
 		e.adopt(old.TableID, former)
 		roles.Links = append(slices.Clone(roles.Links), old)
 	}
-	if err := roles.Apply(k.LinkPart, t.ID, edit); err != nil {
+	if err := roles.Apply(k.LinkPart, t.ID, e.openFailover(t, k.Remote), edit); err != nil {
 		return refusedBy(err)
 	}
 	if k = roles.Named(k.Name); old == nil {
@@ -205,6 +206,8 @@ func (e *linkEdit) putLink(k *link, histories map[string]admin.SourceHistory, ed
 		what := fmt.Sprintf("table %s, %s", k.Table, direction(k))
 		if !k.Holds() {
 			what += "; read-only for clients here"
+		} else if k.Fences() {
+			what += "; its failover continues, and the writes stay here"
 		}
 		e.note("link", k.Name, "add", what)
 	} else if what := linkDifferences(old, k); what != "" {
@@ -212,7 +215,7 @@ func (e *linkEdit) putLink(k *link, histories map[string]admin.SourceHistory, ed
 	} else {
 		return done // and makes no new decision
 	}
-	if history, ok := histories[k.Name]; ok {
+	if history, ok := edit.DecidedFor[k.Name]; ok {
 		roles.Decide(k.Name, history)
 	}
 	e.adopt(t.ID, roles)

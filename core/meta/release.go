@@ -33,7 +33,7 @@ func (e *linkEdit) checkFences(edit linkrole.Edit) (r refusedFences, out outcome
 	out = done
 	for _, id := range slices.Sorted(maps.Keys(e.roles)) {
 		t := e.rolesOf(id)
-		for _, err := range t.CheckEdit(e.tx.state().tableLinks(id), edit) {
+		for _, err := range t.EndEdit(e.tx.state().tableLinks(id), edit) {
 			if !r.final {
 				out, r.final = refusedBy(err), !err.Unheard
 			}
@@ -98,7 +98,7 @@ func (s caller) editLinks(ctx context.Context, q *linksBody) ([]admin.LinkChange
 		}
 		hopeless := len(refused.unheard) == 0 || refused.final && !override || override && q.DryRun && pause > 0
 		if hopeless || s.opts.AskPeer == nil || wake.Pause(asking, pause) != nil {
-			if out.ok() || q.RiskTwoWriters == override {
+			if !refused.final && len(refused.unheard) == 0 || q.RiskTwoWriters == override {
 				return changes, out
 			}
 			q.RiskTwoWriters = true

@@ -11,22 +11,6 @@ import (
 
 // This file handles a link whose source has lost history, at both of its control planes.
 
-// remember records the configuration of a removed link, so that applying it again can be
-// distinguished from a new decision.
-func (e *linkEdit) remember(k *link) {
-	if k.Inbound == nil {
-		return
-	}
-	if e.removed == nil {
-		e.removed = slices.Clone(e.tx.state().settings.RemovedLinks)
-	}
-	list := slices.DeleteFunc(e.removed, func(r admin.RemovedLink) bool {
-		return r.Table == k.Table && r.Remote == k.Remote
-	})
-	list = append(list, admin.RemovedLink{Table: k.Table, TableID: k.TableID, Remote: k.Remote, Config: k.Inbound.Config, Failover: k.OpenFailover()})
-	e.removed = list[max(0, len(list)-admin.MaxRemovedLinks):]
-}
-
 // renewStreams moves all streams of a link's table to a later generation, log archives included:
 // they have forked as well. Repeating the request changes nothing.
 func (tx *tx) renewStreams(name string, q *admin.Renew) outcome {

@@ -1024,11 +1024,6 @@ paths:
                 dry_run:
                   description: only report what would change
                   type: boolean
-                failovers:
-                  additionalProperties:
-                    $ref: "#/components/schemas/OpenFailover"
-                  description: "By link: the failover of a removed link that the new one continues."
-                  type: object
                 feeds:
                   items:
                     $ref: "#/components/schemas/FeedPart"
@@ -1046,6 +1041,11 @@ paths:
                   items:
                     type: string
                   type: array
+                resume:
+                  additionalProperties:
+                    type: boolean
+                  description: "By link: whether a new link continues the failover with which its predecessor was removed. By default it does, if the lost cluster would otherwise get the writes back."
+                  type: object
                 risk_two_writers:
                   description: Remove or weaken a strict fence although that could leave two writers.
                   type: boolean

@@ -35,7 +35,7 @@ type Bind struct {
 	History SourceHistory `json:"history"`
 }
 
-// MaxRemovedLinks is how many removed links a cluster remembers.
+// MaxRemovedLinks is how many removed links a cluster remembers, unless more have an open failover.
 const MaxRemovedLinks = 256
 
 // RemovedLink is what a cluster remembers of the last link by which a table received rows of a remote.
@@ -53,6 +53,16 @@ type OpenFailover struct {
 	Why    string `json:"why"`
 	// When the lost cluster created its part of the link; absent = unknown.
 	PeerCreatedUnix int64 `json:"peer_created_unix,omitempty"`
+}
+
+// FailedOverLink returns the element of removed that has a table's open failover from a cluster, or nil.
+func FailedOverLink(removed []RemovedLink, table int32, remote string) *RemovedLink {
+	for i, r := range removed {
+		if r.TableID == table && r.Remote == remote && r.Failover != nil {
+			return &removed[i]
+		}
+	}
+	return nil
 }
 
 // BindLink stores the source history that a link's decision holds for, unless there is one.

@@ -46,8 +46,9 @@ type LinkSet struct {
 	// By link: the source history for which on_existing may remove rows.
 	DecidedFor map[string]SourceHistory `json:"decided_for,omitempty"`
 	Remove     []string                 `json:"remove,omitempty"` // names of links to remove here
-	// By link: the failover of a removed link that the new one continues.
-	Failovers map[string]OpenFailover `json:"failovers,omitempty"`
+	// By link: whether a new link continues the failover with which its predecessor was removed. By default
+	// it does, if the lost cluster would otherwise get the writes back.
+	Resume map[string]bool `json:"resume,omitempty"`
 	// Remove or weaken a strict fence although that could leave two writers.
 	RiskTwoWriters bool `json:"risk_two_writers,omitempty"`
 }

@@ -18,18 +18,21 @@ type Edit struct {
 	DryRun  bool      // no peer was asked to release its fence
 	Applied []string  // the links of the file; others are left over from an earlier one
 	// Override allows the changes that would be refused; see OverrideFlag. The caller asks the peers first.
-	Override  bool
-	Failovers map[string]admin.OpenFailover // by link; see Resumes
+	Override bool
+	// Resume and DecidedFor are those of admin.LinkSet.
+	Resume     map[string]bool
+	DecidedFor map[string]admin.SourceHistory
 }
 
-// Apply adds a link, or changes its configuration. The caller ends the edit with CheckEdit.
-func (t *Table) Apply(part admin.LinkPart, table int32, e Edit) error {
+// Apply adds a link, or changes its configuration. open is the OpenFailover of the table's last link with
+// that cluster, which the caller then forgets. The caller ends the edit with EndEdit.
+func (t *Table) Apply(part admin.LinkPart, table int32, open *admin.OpenFailover, e Edit) error {
 	old := t.Named(part.Name)
 	if old == nil {
 		t.abandon(part.Remote, 0)
 		old = new(Link)
-		if f, resumes := e.Failovers[part.Name]; resumes {
-			old.State = t.resumed(f)
+		if open != nil && e.resumes(&part, open) {
+			old.State = t.resumed(open)
 		}
 		old.CreatedUnix = t.Now.Unix()
 	}
@@ -72,8 +75,8 @@ func (t *Table) applyFence(old, k *Link, e Edit) {
 			t.Session(k.Name).changed = t.Now
 		}
 	}
-	if k.Deferred { // the new file decides again, below or in CheckEdit
-		k.Turn, k.TurnWhy, k.Ceded, k.Deferred = "", "", false, false
+	if k.AwaitsUnfencing { // the new file decides again, below or in EndEdit
+		k.Turn, k.TurnWhy, k.Ceded, k.AwaitsUnfencing = "", "", false, false
 	}
 	if old.reliedOn() && k.strict() && old.Holds() != k.Holds() {
 		k.Turn, k.TurnUnix, k.TurnWhy = metaapi.TurnServing, t.Now.Unix(), "the links file: under a strict fence, only a switchover moves the writes"
@@ -95,14 +98,14 @@ func (t *Table) reorderTargets() {
 }
 
 // reliedOn reports whether either cluster may rely on a strict fence to keep this one from writing beside the other.
-func (k *Link) reliedOn() bool { return k.strict() || k.Deferred || k.withholdsLease() }
+func (k *Link) reliedOn() bool { return k.strict() || k.AwaitsUnfencing || k.withholdsLease() }
 
 // withholdsLease reports whether this standby has dropped a strict fence that the other cluster may still have.
 func (k *Link) withholdsLease() bool { return !k.strict() && k.Doubt == lingering && !k.Holds() }
 
 func dropsWitness(old, k *Link) bool { return old.Witness != nil && k.Witness == nil }
 
-// Remove removes this cluster's part of a link. The caller ends the edit with CheckEdit.
+// Remove removes this cluster's part of a link. The caller ends the edit with EndEdit.
 func (t *Table) Remove(name string) {
 	removed := t.Named(name)
 	remote := removed.Remote
@@ -116,8 +119,9 @@ func (t *Table) Remove(name string) {
 	}
 }
 
-// CheckEdit keeps R3. It returns the refusals of an edit that has begun with the links before.
-func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
+// EndEdit keeps R3 for an edit that has begun with the links before. It keeps read-only what must wait for
+// a peer, applies the override, and returns the refusals.
+func (t *Table) EndEdit(before Links, e Edit) (refusals []*RiskError) {
 	for _, old := range before {
 		if !old.reliedOn() {
 			continue
@@ -151,13 +155,13 @@ func (t *Table) CheckEdit(before Links, e Edit) (refusals []*RiskError) {
 func (t *Table) deferOpening(k *Link) *Link {
 	why := "read-only here until cluster " + k.Remote + " has dropped the strict fence too"
 	k = t.edit(k.Name, "wait", why)
-	k.Turn, k.TurnUnix, k.TurnWhy, k.Ceded, k.Deferred = metaapi.TurnGone, t.Now.Unix(), "the links file: "+why, true, true
+	k.Turn, k.TurnUnix, k.TurnWhy, k.Ceded, k.AwaitsUnfencing = metaapi.TurnGone, t.Now.Unix(), "the links file: "+why, true, true
 	return k
 }
 
 // endDeferral gives the link its state of the file, once the other cluster has the link without a strict fence.
 func (t *Table) endDeferral(k *Link, w Word) {
-	if k.Deferred && !k.failedOver() && !w.strict() && w.Fence == nil && !k.removedThere(w) {
+	if k.AwaitsUnfencing && !k.failedOver() && !w.strict() && w.Fence == nil && !k.removedThere(w) {
 		t.setTurn(k.Name, "", "", "cluster "+k.Remote+" has dropped the strict fence")
 	}
 }
@@ -223,10 +227,16 @@ func (t *Table) BeginLeases(before Links, wasWritable bool) {
 	}
 }
 
-// CheckOlderRemoval keeps R3 for a cluster of release 0.3.0 or earlier, which removes any link. removedThere
-// reports whether the other cluster is known to have no such strict link.
-func CheckOlderRemoval(k *admin.Link, removedThere func() bool) error {
-	if k.TableRole != nil || k.RoleMS == 0 || k.Holds() || k.Fences() || removedThere() {
+// CheckOlderRemoval keeps R3 for a cluster of release 0.3.0 or earlier, which removes any link. ask returns
+// the other cluster's links.
+func CheckOlderRemoval(k *admin.Link, override bool, ask func() (far []admin.Link, answers bool)) error {
+	if override || k.TableRole != nil || k.RoleMS == 0 || k.Holds() || k.Fences() {
+		return nil
+	}
+	mayWrite := func(far admin.Link) bool {
+		return far.Name == k.Name && far.RoleMS > 0 && (far.Holds() || far.Turn.Leaves() || far.Fences())
+	}
+	if far, answers := ask(); answers && !slices.ContainsFunc(far, mayWrite) {
 		return nil
 	}
 	return &RiskError{Link: k.Name, Risk: "cluster " + k.Remote + " may still have the link; run pegasus link rm " + k.Name + " there first"}

@@ -11,7 +11,7 @@ import (
 
 // wouldFollow reports whether a third cluster's failover would stop a link.
 func (t *Table) wouldFollow(k *Link) bool {
-	return t.Version4 && !t.Writer() && k.Inbound != nil && !k.Fences() && !k.AwaitsFailback()
+	return t.Version4 && !t.Writer() && k.Inbound != nil && !k.failedOver()
 }
 
 // follow acts on the failovers and failbacks of the cluster of k.

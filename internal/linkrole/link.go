@@ -32,8 +32,8 @@ type State struct {
 	Unheld bool `json:"unheld,omitempty"`
 	// Ceded is set if the token went to a claim. The table then serves reads, and does not redirect.
 	Ceded bool `json:"ceded,omitempty"`
-	// Deferred is set while the file makes this cluster a writer, and the other one still has the strict fence (R3).
-	Deferred bool `json:"deferred,omitempty"`
+	// AwaitsUnfencing is set while the file makes this cluster a writer, and the other one still has the strict fence (R3).
+	AwaitsUnfencing bool `json:"deferred,omitempty"`
 	// Handovers counts the times that this cluster has given the token up, so that a late request cannot take it (R1).
 	Handovers int64 `json:"handovers,omitempty"`
 	// WroteMicros is at or after the timestamp of the last write before this cluster handed over by this link.
@@ -133,7 +133,8 @@ func (k *Link) StandsBy() bool {
 	return k.Witness != nil && k.Inbound != nil && !k.Serving() && !k.RemoteLost() && !k.AwaitsFailback()
 }
 
-func (k *Link) epoch() int64 { return k.Handovers + 1 }
+// epoch changes whenever the token is given up, or the link is added again. It is exact as a JSON number.
+func (k *Link) epoch() int64 { return k.CreatedUnix<<20 + k.Handovers + 1 }
 
 func (k *Link) failedOver() bool { return k.Fences() || k.AwaitsFailback() }
 

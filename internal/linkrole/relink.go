@@ -23,28 +23,48 @@ func (k *Link) OpenFailover() *admin.OpenFailover {
 
 // Relink describes a link that is added again.
 type Relink struct {
-	Part *admin.LinkPart
-	Far  *admin.Link // the other cluster's part, nil if it has none
+	Part    *admin.LinkPart
+	Decided bool // on_existing says that the other cluster's rows count
+	// Asked is set if the fields below are known. Otherwise the other cluster counts as unchanged since its loss.
+	Asked bool
+	Far   *admin.Link // the other cluster's part, nil if it has none
 	// FarCreated is when the other cluster created its table, and Emptied says that only this one has rows.
 	FarCreated time.Time
 	Emptied    bool
-	Decided    bool // on_existing says that the other cluster's rows count
 }
 
 // Resumes reports whether the link continues the failover f.
 func (r Relink) Resumes(f *admin.OpenFailover) bool {
 	switch holds := r.Part.HoldsIn(""); {
-	case r.Far == nil || f.PeerCreatedUnix != 0 && f.PeerCreatedUnix != r.Far.Created.Unix(): // it has removed the link too, or was rebuilt
+	case r.Asked && (r.Far == nil || f.PeerCreatedUnix != 0 && !r.keptThere(f)): // it has removed the link too, or was rebuilt
 		rebuilt := r.Emptied || f.PeerCreatedUnix != 0 && r.FarCreated.Unix() > f.PeerCreatedUnix
 		return rebuilt && !holds && !r.Decided
 	case holds: // the writes stay here, but a strict fence keeps a token there too
-		return r.Part.RoleMS > 0 && r.Far.Holds() || r.Far.AwaitsFailback && !r.Decided
+		return r.Part.RoleMS > 0 && (!r.Asked || r.Far.Holds()) || r.Asked && r.Far.AwaitsFailback && !r.Decided
 	}
 	return !r.Decided
 }
 
+// MayHaveRestarted reports whether the other cluster may have rows from a time as an independent writer.
+func (r Relink) MayHaveRestarted(f *admin.OpenFailover) bool {
+	return r.Asked && !r.Emptied && (r.Far == nil || !r.keptThere(f) && !r.Far.AwaitsFailback)
+}
+
+func (r Relink) keptThere(f *admin.OpenFailover) bool {
+	return f.PeerCreatedUnix == r.Far.Created.Unix()
+}
+
+// resumes reports whether a new link continues the failover f. A caller that has asked the other cluster has said so.
+func (e Edit) resumes(part *admin.LinkPart, f *admin.OpenFailover) bool {
+	if resumes, said := e.Resume[part.Name]; said {
+		return resumes
+	}
+	history, decided := e.DecidedFor[part.Name]
+	return Relink{Part: part, Decided: decided && history.Incarnation != admin.Unconfirmed}.Resumes(f)
+}
+
 // resumed returns the state of a link after its failover f.
-func (t *Table) resumed(f admin.OpenFailover) State {
+func (t *Table) resumed(f *admin.OpenFailover) State {
 	return State{
 		GivenUp: Attribution(f.Why, ""), GivenUps: f.Number, Turn: metaapi.TurnServing, TurnUnix: t.Now.Unix(),
 		TurnWhy: "the links file: the link was removed after a failover, and has had no failback",

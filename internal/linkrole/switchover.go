@@ -84,7 +84,7 @@ func (t *Table) setTurn(name string, turn metaapi.Turn, run, why string) *Link {
 		k.Handovers++
 	}
 	k.Unheld = turn == metaapi.TurnLeaving && (k.Unheld || !k.Holds() && !k.Draining())
-	k.Turn, k.TurnRun, k.TurnUnix, k.TurnWhy, k.Ceded, k.Waived, k.Deferred = turn, run, t.Now.Unix(), why, false, false, false
+	k.Turn, k.TurnRun, k.TurnUnix, k.TurnWhy, k.Ceded, k.Waived, k.AwaitsUnfencing = turn, run, t.Now.Unix(), why, false, false, false
 	t.Session(name).changed = t.Now
 	return k
 }

@@ -121,9 +121,12 @@ func (ls Links) wrote(k *Link) (micros int64) {
 }
 
 // defers reports whether the target of o leaves a failover to that of k, and has confirmed that. A target that
-// was never heard has no right to give up, or runs a release that knows no rivals.
+// was never heard has no right to give up. One of release 0.3.0 knows no rivals, and keeps its right.
 func (t *Table) defers(o, k *Link) bool {
-	return precedes(k, o) && (o.Peer == nil || names(o.Peer.Defers, t.RemoteID(k.Remote)))
+	if o.Peer == nil {
+		return precedes(k, o) && o.Doubt == unfenced
+	}
+	return precedes(k, o) && names(o.Peer.Defers, t.RemoteID(k.Remote))
 }
 
 // precedes orders the targets of a table for a failover: the one with the witness, and then by age.

@@ -173,3 +173,12 @@ func TestReplacedWriterKeepsItsFence(t *testing.T) {
 		t.Error("the former writer has dropped the fence")
 	}
 }
+
+// A target of release 0.3.0 fails over whatever the others do, so they must not.
+func TestOlderTargetDefersToNoOther(t *testing.T) {
+	w := newWorld(topology{{"l12", 1, 2, links.OneWay, strict}, {"l13", 1, 3, links.OneWay, strict}})
+	w.asReleased(w.file[1], 0)
+	if w.plane(2).Ask(w.plane(1)); w.plane(2).Table().MayFence("l12", false) == nil {
+		t.Error("both targets may fail over")
+	}
+}

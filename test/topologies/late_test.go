@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 
@@ -72,4 +73,20 @@ func play(file topology, history []command) (w *world, writes []write) {
 		}
 	}
 	return w, writes
+}
+
+// A link that is added again must not repeat the states of its predecessor.
+func TestLateRequestDoesNotMatchANewLink(t *testing.T) {
+	file := topology{{"l12", 1, 2, links.Standby, strict}}
+	w, writes := play(file, []command{{at: 1, kind: handover.KindSwitchover, links: []string{"l12"}, spec: handover.Spec{To: "2"}}})
+	w.pass(cut{}, lease)
+	for _, at := range []uint8{2, 1} {
+		testenv.Must(t, w.edit(cut{at: at}, false, []string{"l12"}))
+	}
+	testenv.Must(t, w.applyAll(file))
+	for _, late := range writes {
+		if late.plane.ID == 2 && late.repeat() == nil && late.plane.Writer() {
+			t.Error("the standby has taken the token")
+		}
+	}
 }

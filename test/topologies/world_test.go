@@ -153,11 +153,15 @@ func (w *world) edit(c cut, override bool, remove []string, apply ...entry) erro
 	p := w.plane(c.at)
 	w.now = w.now.Add(time.Millisecond)
 	parts := topology(apply).at(p.ID)
-	e := linkrole.Edit{Since: w.now, Failovers: map[string]admin.OpenFailover{}}
+	e := linkrole.Edit{Since: w.now, Resume: map[string]bool{}}
 	for _, part := range parts {
 		far := w.plane(p.RemoteID(part.Remote))
-		if f := p.Removed[far.ID]; f != nil && far.Named(part.Name) != nil && (linkrole.Relink{Part: &part, Far: new(far.Describe(part.Name))}).Resumes(f) {
-			e.Failovers[part.Name] = *f
+		if f := p.Removed[far.ID]; f != nil && w.connects(c, p.ID, far.ID) { // as the planner does
+			r := linkrole.Relink{Part: &part, Asked: true}
+			if far.Named(part.Name) != nil {
+				r.Far = new(far.Describe(part.Name))
+			}
+			e.Resume[part.Name] = r.Resumes(f)
 		}
 	}
 	try := func() error { return p.Edit(e, remove, parts...) }
@@ -254,7 +258,7 @@ func (w *world) key(volatile bool) string {
 		for _, k := range p.Links {
 			b = append(append(append(b, k.Name...), k.Turn...), k.Doubt...)
 			b = append(b, p.ID, rank(k.GivenUps), rank(k.Owed), rank(k.Yield), rank(k.Reconciled), byte(len(k.Reverted)),
-				bits(k.ReadOnly != "", k.RoleMS > 0, k.Witness != nil, k.Stream != nil, k.Inbound != nil, p.Terms(k).Differs, k.Deferred),
+				bits(k.ReadOnly != "", k.RoleMS > 0, k.Witness != nil, k.Stream != nil, k.Inbound != nil, p.Terms(k).Differs, k.AwaitsUnfencing),
 				bits(k.Fences(), k.Unheld, k.Ceded, k.Waived, k.Follows != nil, k.Peer != nil && len(k.Peer.Rivals) > 0, k.TwoWritersUnix != 0, len(k.Abandoned) > 0))
 			if leases := &p.Session(k.Name).Leases; volatile {
 				b = append(b, bits(leases.HeldUntil().After(w.now), t.Outstanding(k) > 0, w.nodesEnd[p.ID].After(w.now),

@@ -21,7 +21,7 @@ func (p *Planner) decide(ctx context.Context, out *Plan, s, remote *site, part *
 	if on != links.Replace && on != links.Restored || !here {
 		return
 	}
-	before, tableID, err := previous(ctx, s, part, known)
+	before, tableID, err := previous(s, part, known)
 	if err != nil {
 		out.fail(name, "could not check whether on_existing: %s was applied before at %s: %v", on, s.cluster.Name, err)
 		return
@@ -67,12 +67,12 @@ func (p *Planner) decide(ctx context.Context, out *Plan, s, remote *site, part *
 // previous returns how a part's table has last received rows of its remote, and that table's id. The
 // configuration is nil if it never has. Once the cluster has had to forget links, it is assumed to
 // have had the same line.
-func previous(ctx context.Context, s *site, part *links.Part, known admin.Link) (*links.InboundConfig, int32, error) {
+func previous(s *site, part *links.Part, known admin.Link) (*links.InboundConfig, int32, error) {
 	if known.Inbound != nil {
 		config, err := links.ParseInboundConfig(known.Inbound.Config)
 		return config, known.TableID, err
 	}
-	removed, err := s.control.RemovedLinks(ctx)
+	removed, err := s.removedLinks()
 	i := slices.IndexFunc(removed, func(r admin.RemovedLink) bool { return r.Table == part.Table && r.Remote == part.Remote.Name })
 	if i < 0 && len(removed) >= admin.MaxRemovedLinks {
 		return &links.InboundConfig{OnExisting: part.Link.OnExisting}, 0, nil

@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -98,6 +99,9 @@ type site struct {
 	links   []admin.Link // as applied; set by Plan, like feeds
 	feeds   []admin.Feed
 	err     error // why it cannot be asked
+	// allLinks and removedLinks ask the cluster at their first call.
+	allLinks     func() ([]admin.Link, error)
+	removedLinks func() ([]admin.RemovedLink, error)
 }
 
 // New returns a planner.
@@ -112,6 +116,8 @@ func (p *Planner) site(ctx context.Context, c *links.Cluster) *site {
 	}
 	s := &site{cluster: c, control: p.opts.Connect(c), tables: map[string]admin.Table{}}
 	p.sites[c.Name] = s
+	s.allLinks = sync.OnceValues(func() ([]admin.Link, error) { return s.control.Links(ctx) })
+	s.removedLinks = sync.OnceValues(func() ([]admin.RemovedLink, error) { return s.control.RemovedLinks(ctx) })
 	if s.info, s.err = s.control.Info(ctx); s.err != nil {
 		s.err = fmt.Errorf("cluster %s at %s does not answer: %w", c.Name, strings.Join(c.Meta, ", "), s.err)
 		return s
@@ -286,7 +292,7 @@ func (p *Planner) receive(ctx context.Context, out *Plan, s, remote *site, part 
 	} else {
 		out.note(name, "%v: keeping the last known ID and partition count of the source table", remote.err)
 	}
-	if _, resumes := out.Set.Failovers[name]; !isKnown && !resumes {
+	if !isKnown && !out.Set.Resume[name] {
 		p.existing(ctx, out, s, remote, part)
 		warnOfDeletes(out, s, part)
 	} else if isKnown && remote.err == nil && far.Created.After(old.Changed) {
@@ -349,7 +355,7 @@ func (p *Planner) existing(ctx context.Context, out *Plan, s, remote *site, part
 		case !rows(remote, part.RemoteTable):
 		case back != "":
 			out.fail(part.Link.Name, "%s, and both sides have rows. With on_existing: restored, it overwrites the writes made up to then on both sides. If the other side is correct, drop and recreate this table, and use refuse", back)
-		case remote.receives(ctx, part.Link.Name):
+		case remote.receives(part.Link.Name):
 			out.note(part.Link.Name, "%s still has this link: the rows of both sides are merged by last-write-wins, "+
 				"unless a failback rolls back those here", remote.cluster.Name)
 		default:
@@ -361,8 +367,8 @@ func (p *Planner) existing(ctx context.Context, out *Plan, s, remote *site, part
 }
 
 // receives reports whether a cluster is known to receive rows by a link.
-func (s *site) receives(ctx context.Context, link string) bool {
-	list, err := s.control.Links(ctx)
+func (s *site) receives(link string) bool {
+	list, err := s.allLinks()
 	return err == nil && slices.ContainsFunc(list, func(k admin.Link) bool { return k.Name == link && k.Inbound != nil })
 }
 

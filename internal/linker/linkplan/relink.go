@@ -1,55 +1,75 @@
 package linkplan
 
 import (
+	"cmp"
 	"context"
-	"slices"
 
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
-// resumeFailover lets a new link continue the failover with which it was removed here (linkrole.R5).
+// resumeFailover says whether a new link continues the failover with which it was removed here (linkrole.R5).
+// If the other cluster is silent, the control plane decides.
 func resumeFailover(ctx context.Context, out *Plan, s, remote *site, part *links.Part, add *admin.LinkPart) error {
 	table := s.tables[part.Table]
 	if !table.Linked || remote.err != nil {
 		return nil
 	}
-	removed, err := s.control.RemovedLinks(ctx)
-	i := slices.IndexFunc(removed, func(r admin.RemovedLink) bool {
-		return r.TableID == table.ID && r.Remote == add.Remote && r.Failover != nil
-	})
-	if i < 0 {
+	all, err := s.removedLinks()
+	removed := admin.FailedOverLink(all, table.ID, add.Remote)
+	if removed == nil {
 		return err
 	}
-	before, err := links.ParseInboundConfig(removed[i].Config)
+	r, err := describeRelink(ctx, s, remote, part, removed)
 	if err != nil {
 		return err
 	}
-	r := linkrole.Relink{Part: add, FarCreated: remote.tables[part.RemoteTable].Created, Decided: decides(part, before.OnExisting)}
-	far, err := remote.control.Links(ctx)
-	if j := slices.IndexFunc(far, func(k admin.Link) bool { return k.Name == add.Name }); j >= 0 {
-		r.Far = &far[j]
+	if r.Part = add; out.Set.Resume == nil {
+		out.Set.Resume = map[string]bool{}
 	}
-	if err == nil {
-		r.Emptied, err = emptied(ctx, s, remote, part)
+	if out.Set.Resume[add.Name] = r.Resumes(removed.Failover); !out.Set.Resume[add.Name] {
+		return nil
 	}
-	if err != nil || !r.Resumes(removed[i].Failover) {
-		return err
+	const keeps = "this cluster failed over from %s before it removed the link, and keeps the writes: next, run pegasus link failback %s"
+	if r.MayHaveRestarted(removed.Failover) {
+		out.confirm(add.Name, keeps+". That ROLLS BACK the writes that %[1]s has accepted on its own. To keep the rows of both instead, "+
+			"remove the link at %[1]s, swap from and to, and set direction: standby and on_existing: merge", add.Remote, add.Name)
+	} else {
+		out.note(add.Name, keeps, add.Remote, add.Name)
 	}
-	if out.Set.Failovers == nil {
-		out.Set.Failovers = map[string]admin.OpenFailover{}
-	}
-	out.Set.Failovers[add.Name] = *removed[i].Failover
-	out.note(add.Name, "this cluster failed over from %s before it removed the link, and keeps the writes: next, run pegasus link failback %s", add.Remote, add.Name)
 	return nil
+}
+
+// describeRelink asks the other cluster what has become of its end of a removed link.
+func describeRelink(ctx context.Context, s, remote *site, part *links.Part, removed *admin.RemovedLink) (r linkrole.Relink, err error) {
+	before, err := links.ParseInboundConfig(removed.Config)
+	if err != nil {
+		return r, err
+	}
+	far, err := remote.allLinks()
+	if err != nil {
+		return r, err
+	}
+	table := remote.tables[part.RemoteTable]
+	r = linkrole.Relink{Asked: true, FarCreated: table.Created, Decided: decides(part, before, table)}
+	for i, k := range far { // the file may have renamed the link
+		if k.Table == part.RemoteTable && k.Remote == s.cluster.Name && cmp.Or(k.RemoteTable, k.Table) == part.Table && (r.Far == nil || k.Name == part.Link.Name) {
+			r.Far = &far[i]
+		}
+	}
+	r.Emptied, err = emptied(ctx, s, remote, part)
+	return r, err
 }
 
 // decides reports whether on_existing makes the source the writer on purpose. A two-way link needs merge
 // for any stray row at a rebuilt source, so that says nothing.
-func decides(part *links.Part, before links.OnExisting) bool {
+func decides(part *links.Part, before *links.InboundConfig, far admin.Table) bool {
 	on := part.Link.OnExisting
-	return on == links.Restored || on != before && (on == links.Replace || on == links.Merge && part.Publish == nil)
+	if on == links.Restored {
+		return far.Restored != nil && (on != before.OnExisting || far.ID != before.SourceTableID)
+	}
+	return on != before.OnExisting && (on == links.Replace || on == links.Merge && part.Publish == nil)
 }
 
 // emptied reports whether only this end of a link has rows.

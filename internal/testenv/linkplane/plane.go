@@ -92,16 +92,21 @@ func (p *Plane) Edit(e linkrole.Edit, remove []string, parts ...admin.LinkPart) 
 		}
 		for _, part := range parts {
 			e.Applied = append(e.Applied, part.Name)
-			if err := t.Apply(part, 1, e); err != nil {
+			if err := t.Apply(part, 1, p.Removed[p.RemoteID(part.Remote)], e); err != nil {
 				return err
 			}
 		}
-		if refusals := t.CheckEdit(p.Links, e); len(refusals) > 0 {
+		if refusals := t.EndEdit(p.Links, e); len(refusals) > 0 {
 			return refusals[0]
 		}
 		t.BeginLeases(p.Links, p.Writer())
+		for _, part := range parts {
+			if p.Named(part.Name) == nil {
+				p.Removed[p.RemoteID(part.Remote)] = nil
+			}
+		}
 		for _, name := range remove {
-			if k := p.Named(name); k.Inbound != nil {
+			if k := p.Named(name); k.Inbound != nil || k.Fences() {
 				p.Removed[p.RemoteID(k.Remote)] = k.OpenFailover()
 			}
 		}

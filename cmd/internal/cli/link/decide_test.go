@@ -80,7 +80,27 @@ func TestRebuiltSiteDoesNotGetTheWritesBack(t *testing.T) {
 		} else {
 			l.Paris.Rows = nil
 		}
-		l.Want("paris", apply, 0, "keeps the writes")
+		if strayRow { // or all the writes of a new beginning
+			l.Want("paris", apply, 3, "ROLLS BACK", "swap from and to")
+			l.Want("paris", apply+" --yes", 0, "keeps the writes")
+		} else {
+			l.Want("paris", apply, 0, "keeps the writes")
+		}
+	}
+}
+
+func TestRelinkFindsTheLostClustersPart(t *testing.T) {
+	for _, name := range []string{"u", "renamed"} {
+		l := linkedWith(t, "direction: standby, on_existing: restored", both)
+		l.Paris.TableList[0].Restored = new(time.Unix(1_700_000_000, 0))
+		l.Want("paris", apply, 0)
+		kept := l.Paris.LinkList
+		removeLinks(l)
+		l.Paris.LinkList, kept[0].Name, kept[0].Created = kept, name, time.Unix(5, 0)
+		l.Rome.TableList[0].Linked, l.Rome.RemovedList[0].Failover = true, &admin.OpenFailover{Number: 7, PeerCreatedUnix: 5}
+		l.Want("paris", apply+" --dry-run", 0, "keeps the writes")
+		l.Rome.RemovedList[0].Failover.PeerCreatedUnix = 0 // release 0.3.0 does not say
+		l.Want("paris", apply+" --dry-run", 0, "ROLLS BACK")
 	}
 }
 
@@ -90,6 +110,8 @@ func TestOlderStandbyRemovesAStrictLinkLast(t *testing.T) {
 	l.Want("paris", apply, 0)
 	l.Want("rome", "rm u --yes", 3, "TWO WRITERS", "there first")
 	l.Want("rome", "rm u --dry-run --risk-two-writers", 0)
+	l.Paris.LinkList[0].Turn = admin.TurnLeaving // which may be undone
+	l.Want("rome", "rm u --yes", 3, "TWO WRITERS")
 	l.Paris.LinkList = nil
 	l.Want("rome", "rm u --yes", 0)
 }

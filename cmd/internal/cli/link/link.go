@@ -19,7 +19,6 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -559,7 +558,7 @@ Removing a change feed leaves its topic as it is.`,
 			if set.DryRun = false; override {
 				what += ", which risks TWO WRITERS"
 			}
-		} else if err := linkrole.CheckOlderRemoval(&k, func() bool { return override || unfencedThere(ctx, a, c, &k) }); err != nil {
+		} else if err := checkOlderRemoval(ctx, a, c, &k, override); err != nil {
 			return app.Preconditionf("%w", err)
 		}
 		warnRemovalEndsBacklog(ctx, a, c, k.Name)

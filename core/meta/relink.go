@@ -1,0 +1,57 @@
+package meta
+
+import (
+	"encoding/json"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// This file remembers removed links. Applying one again is no new decision to remove rows, and
+// continues its failover (linkrole.R5).
+
+// removedLinks returns settings.RemovedLinks with the changes so far. The caller must not change it.
+func (e *linkEdit) removedLinks() []admin.RemovedLink {
+	if e.removed != nil {
+		return e.removed
+	}
+	return e.tx.state().settings.RemovedLinks
+}
+
+// remember records a link that is being removed. The oldest records without an open failover make room.
+func (e *linkEdit) remember(k *link) {
+	r := admin.RemovedLink{Table: k.Table, TableID: k.TableID, Remote: k.Remote, Config: json.RawMessage("{}"), Failover: k.OpenFailover()}
+	if k.Inbound != nil {
+		r.Config = k.Inbound.Config
+	} else if r.Failover == nil {
+		return
+	}
+	list := slices.DeleteFunc(slices.Clone(e.removedLinks()), func(o admin.RemovedLink) bool { return o.Table == r.Table && o.Remote == r.Remote })
+	excess := len(list) + 1 - admin.MaxRemovedLinks
+	e.removed = append(slices.DeleteFunc(list, func(o admin.RemovedLink) bool {
+		if o.Failover != nil && e.table(o.TableID) != nil {
+			return false
+		}
+		excess--
+		return excess >= 0
+	}), r)
+}
+
+// openFailover returns the failover with which a table's last link to a cluster was removed, or nil.
+func (e *linkEdit) openFailover(t *metaapi.Table, remote string) *admin.OpenFailover {
+	if r := admin.FailedOverLink(e.removedLinks(), t.ID, remote); r != nil && t.Linked {
+		return r.Failover
+	}
+	return nil
+}
+
+// forgetFailovers drops the open failovers that new links have continued or ended.
+func (e *linkEdit) forgetFailovers() {
+	for _, c := range e.changes {
+		if k := e.links[c.Name]; c.Kind == "link" && c.Action == "add" && admin.FailedOverLink(e.removedLinks(), k.TableID, k.Remote) != nil {
+			e.removed = slices.Clone(e.removedLinks())
+			admin.FailedOverLink(e.removed, k.TableID, k.Remote).Failover = nil
+		}
+	}
+}
