@@ -34,7 +34,7 @@
 //
 // (verify.V5) A repair removes or rolls back a row only if the source's history covers it (S6).
 //
-// (verify.V6) On a two-way link, it does neither at a cluster that accepts writes if the source is a
-// standby, or the row is of a counter or a lock. The counter would ignore increments, and the lock could
-// be granted twice.
+// (verify.V6) On a two-way link it does neither, because either side may be the damaged one: the
+// opposite direction copies the row. Of two rows with one timetag, only a writer's replaces a
+// standby's. The outcome is therefore the same in any order of the directions.
 package verify

@@ -12,10 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
-	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/retry"
-	"github.com/pegasuskv/pegasus/internal/storage/putback"
 )
 
 const (
@@ -135,11 +133,7 @@ func (v *verifier) look(ctx context.Context, p pair, list [][]byte) (open []unde
 		d := Difference{Key: key, Source: rowOf(l.source[1]), Target: rowOf(l.target[0]), Why: why}
 		switch verdict {
 		case differ:
-			if d.Protected = v.lastCopy(s[1].header, t[0].header, l.source[1], l.target[0]); d.Protected && !l.abandoned() {
-				d.Why = "the source's history does not include the target's write at " + d.Target.Timetag.String()
-			} else if !d.Protected && l.revertsWriter() {
-				d.Protected, d.Why = true, d.Why+"; this row is not rolled back where clients write: repair the opposite direction"
-			}
+			d.Protected, d.Why = l.protects(v.opts.Prefixes, why)
 			found = append(found, &d)
 		case unknown:
 			open = append(open, undecided{suspect{p, key}, d})
@@ -147,18 +141,6 @@ func (v *verifier) look(ctx context.Context, p pair, list [][]byte) (open []unde
 		}
 	}
 	return open, v.take(ctx, p, s[1].header, found)
-}
-
-// lastCopy reports whether the target's row t is one that the source has lost or never had (V5).
-// s is the source's row. Either may be nil.
-func (v *verifier) lastCopy(source, target *export.Header, s, t *export.Row) bool {
-	if t == nil || s != nil && s.Timetag >= t.Timetag || stream.Witnessed(source.Witnesses(target), t.Key, t.Timetag) {
-		return false
-	}
-	bound := source.VectorFor(v.opts.Prefixes)[t.Timetag.Cluster()]
-	return bound == 0 || t.Timetag.Timestamp() > bound ||
-		target.Outlived(source) || !v.opts.OneWay && source.Outlived(target) ||
-		source.Histories().Miss(t.Key, t.Timetag) || target.Histories().Miss(t.Key, t.Timetag)
 }
 
 func rowOf(r *export.Row) *Row {
@@ -239,14 +221,39 @@ func (l *looked) abandoned() bool {
 	})
 }
 
-// revertsWriter reports whether a repair would break V6.
-func (l *looked) revertsWriter() bool {
+// protects reports whether a repair leaves the target's row alone (V5, V6), and returns the
+// explanation of the difference, amended with the reason.
+func (l *looked) protects(prefixes [][]byte, why string) (bool, string) {
 	s, t := l.source[1], l.target[0]
-	if l.oneWay || l.targetHas.ReadOnly != "" || t == nil || s != nil && s.Timetag >= t.Timetag {
-		return false
+	switch {
+	case t == nil || s != nil && s.Timetag > t.Timetag:
+		return false, why
+	case s != nil && s.Timetag == t.Timetag:
+		if l.oneWay || l.sourceHas.ReadOnly == "" && l.targetHas.ReadOnly != "" {
+			return false, why
+		}
+		return true, why + "; write the key again, or repair a standby from its writer"
+	case !l.sourceSaw(t, prefixes):
+		if l.abandoned() {
+			return true, why
+		}
+		return true, "the source's history does not include the target's write at " + t.Timetag.String()
+	case !l.oneWay:
+		return true, why + "; repair the opposite direction to copy it"
 	}
-	_, sortKey, err := keys.Split(t.Key)
-	return l.sourceHas.ReadOnly != "" || err == nil && putback.MayBeCounterOrLock(sortKey)
+	return false, why
+}
+
+// sourceSaw reports whether the source's history covers a row of the target (S6).
+func (l *looked) sourceSaw(t *export.Row, prefixes [][]byte) bool {
+	source, target := l.sourceHas, l.targetHas
+	if stream.Witnessed(source.Witnesses(target), t.Key, t.Timetag) {
+		return true
+	}
+	bound := source.VectorFor(prefixes)[t.Timetag.Cluster()]
+	return bound != 0 && t.Timetag.Timestamp() <= bound &&
+		!target.Outlived(source) && (l.oneWay || !source.Outlived(target)) &&
+		!source.Histories().Miss(t.Key, t.Timetag) && !target.Histories().Miss(t.Key, t.Timetag)
 }
 
 // lacks is up to where a side has everything of an origin.

@@ -87,7 +87,7 @@ type Difference struct {
 	// Why is a sentence.
 	Why      string `json:"why"`
 	Repaired bool   `json:"repaired,omitempty"`
-	// Protected: the target may hold the last copy of its row, and a repair leaves it alone (V5).
+	// Protected: the target may hold the last copy of its row, and a repair leaves it alone (V5, V6).
 	Protected bool `json:"protected,omitempty"`
 }
 
@@ -101,7 +101,7 @@ type Report struct {
 	Different int           `json:"different"`
 	Repaired  int           `json:"repaired"`
 	Undecided int           `json:"undecided"`
-	// Of the different keys: Protected counts those of V5, Removable those whose row a repair deletes.
+	// Of the different keys: Protected counts those of V5 and V6, Removable those whose row a repair deletes.
 	Protected int `json:"protected,omitempty"`
 	Removable int `json:"removable,omitempty"`
 	// Truncated: there were more suspects than Options.MaxSuspects, and not everything was compared.

@@ -89,34 +89,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 		t.Errorf("with a certificate for another name: code %d: %s", code, out)
 	}
 
-	// A row goes missing at the target, behind everybody's back.
-	far, err := direct.Open(t.Context(), direct.Options{Metas: b.metas, Token: func() (string, error) { return "s3cret", nil }})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer far.Close()
-	table, err := far.Table(t.Context(), "users")
-	if err != nil {
-		t.Fatal(err)
-	}
-	key := keys.Encode([]byte("h042"), []byte("s"))
-	p := export.Partition{Table: table.ID, Partition: keys.PartitionOf(keys.RouteHash(key), table.Partitions)}
-	rows, err := far.Rows(t.Context(), export.RowsQuery{Partition: p, Keys: [][]byte{key}, Numbers: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, err := rows.Next()
-	rows.Close()
-	if err != nil && !errors.Is(err, io.EOF) || f == nil || len(f.Rows) != 1 {
-		t.Fatalf("%v %v", f, err)
-	}
-	answer, err := far.Repair(t.Context(), export.RepairQuery{Partition: p, Rows: []export.Repair{{Key: key, Was: fmt.Sprintf("%x", f.Rows[0].Data)}}})
-	if err != nil || answer.Done != 1 {
-		t.Fatalf("%+v %v", answer, err)
-	}
-	if _, err := b.table.Get(t.Context(), []byte("h042"), []byte("s")); !errors.Is(err, client.ErrNotFound) {
-		t.Fatalf("the row is still there: %v", err)
-	}
+	b.loseRow("h042", "s3cret")
 	if code, out := a.link("verify", "one", "-f", file); code != exitUnhealthy || !strings.Contains(out, "DIFFERENT: 1 key") || !strings.Contains(out, `"h042" "s"`) {
 		t.Errorf("code %d: %s", code, out)
 	}
@@ -137,12 +110,46 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	if code, out := a.link("verify", "one", "-f", file, "--repair", "--dry-run"); code != exitUnhealthy {
 		t.Errorf("a dry run: code %d: %s", code, out)
 	}
-	if code, out := a.link("verify", "one", "-f", file, "--repair"); code != exitOK || !strings.Contains(out, "1 repaired") {
+	a.loseRow("h043", "s3cret")
+	if code, out := a.link("verify", "one", "-f", file, "--repair"); code != exitOK || strings.Count(out, "1 repaired") != 2 {
 		t.Errorf("repair: code %d: %s", code, out)
 	}
 	equal(t, 390, a, b)
 	if j := b.job(verify.Kind, verify.Spec{Link: "one"}); j.Phase != "done" || !strings.Contains(j.Why, "390 rows") {
 		t.Errorf("%+v", j)
+	}
+}
+
+// loseRow removes a row without a tombstone, and unseen by any link.
+func (s *linkSite) loseRow(hashKey, token string) {
+	t := s.t
+	t.Helper()
+	far, err := direct.Open(t.Context(), direct.Options{Metas: s.metas, Token: func() (string, error) { return token, nil }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer far.Close()
+	table, err := far.Table(t.Context(), "users")
+	if err != nil {
+		t.Fatal(err)
+	}
+	key := keys.Encode([]byte(hashKey), []byte("s"))
+	p := export.Partition{Table: table.ID, Partition: keys.PartitionOf(keys.RouteHash(key), table.Partitions)}
+	rows, err := far.Rows(t.Context(), export.RowsQuery{Partition: p, Keys: [][]byte{key}, Numbers: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := rows.Next()
+	rows.Close()
+	if err != nil && !errors.Is(err, io.EOF) || f == nil || len(f.Rows) != 1 {
+		t.Fatalf("%v %v", f, err)
+	}
+	answer, err := far.Repair(t.Context(), export.RepairQuery{Partition: p, Rows: []export.Repair{{Key: key, Was: fmt.Sprintf("%x", f.Rows[0].Data)}}})
+	if err != nil || answer.Done != 1 {
+		t.Fatalf("%+v %v", answer, err)
+	}
+	if _, err := s.table.Get(t.Context(), []byte(hashKey), []byte("s")); !errors.Is(err, client.ErrNotFound) {
+		t.Fatalf("the row is still there: %v", err)
 	}
 }
 

@@ -303,7 +303,7 @@ func TestVerifyFindsAbandonedWritesAtACopy(t *testing.T) {
 	}
 }
 
-// A standby has missed writes, and link verify -f repairs the direction from it first. A share that went back
+// A standby has missed writes, and the direction from it is repaired first. A share that went back
 // below its reset would ignore increments, and a lock that went back would be granted twice.
 func TestRepairRollsNoCounterOrLockBack(t *testing.T) {
 	testenv.Slow(t)
@@ -330,25 +330,73 @@ func TestRepairRollsNoCounterOrLockBack(t *testing.T) {
 	}
 }
 
-func TestDamagedStandbyRepairsNothingAwayAtTheWriter(t *testing.T) {
+// readOnly makes the site a standby.
+func (s *site) readOnly() {
+	s.t.Helper()
+	table := s.descriptor()
+	table.ReadOnly = "a standby"
+	must(s.t, s.setTable(table))
+}
+
+// damageable links two sites both ways. damage has one of them silently lose a row, an overwrite and
+// a delete of each site.
+func damageable(t *testing.T) (a, b *site, damage func(*site)) {
+	t.Helper()
+	a, b = newSite(t, 1, 1), newSite(t, 2, 1)
+	a.closed()
+	b.closed()
+	before := map[int]*mutation.Value{}
+	for i, s := range []*site{a, b} {
+		s.load(3*i, 3*i+3, value)
+		overwritten, _ := s.stored(rowKey(3*i + 1))
+		deleted, _ := s.stored(rowKey(3*i + 2))
+		before[3*i], before[3*i+1], before[3*i+2] = nil, &overwritten, &deleted
+		s.put(rowKey(3*i+1), "new")
+		s.put(rowKey(3*i+2), "")
+		s.closed()
+	}
+	seedBothWays(t, a, b, true, func(o *seed.Options) { o.Existing = seed.Merge })
+	return a, b, func(s *site) {
+		for i, v := range before {
+			s.force(rowKey(i), v)
+		}
+	}
+}
+
+// (V6) Whichever side is damaged, and whichever direction is repaired first.
+func TestTwoWayRepairLosesNothing(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
-	writer, standby := newSite(t, 1, 1), newSite(t, 2, 1)
-	stale, missing := keys.Encode([]byte("stale"), nil), keys.Encode([]byte("missing"), nil)
-	writer.put(stale, "old")
-	older, _ := writer.stored(stale)
-	writer.put(stale, "new")
-	writer.put(missing, "row")
-	writer.closed()
-	standby.closed()
-	seedBothWays(t, writer, standby, true, func(o *seed.Options) { o.Existing = seed.Merge })
-	table := standby.descriptor()
-	table.ReadOnly = "a standby"
-	must(t, standby.setTable(table))
-	standby.force(stale, &older)
-	standby.force(missing, nil)
-	compare(t, standby, writer, func(o *verify.Options) { o.Repair, o.Settle = writer.client, time.Millisecond })
-	if writer.live(stale) != "new" || writer.live(missing) != "row" {
-		t.Errorf("the writer has %q and %q", writer.live(stale), writer.live(missing))
+	for _, damaged := range []string{"writer", "standby", "active"} {
+		for first := range 2 {
+			t.Run(fmt.Sprint(damaged, first), func(t *testing.T) {
+				t.Parallel()
+				a, b, damage := damageable(t)
+				want := a.digest()
+				damage(a)
+				switch damaged {
+				case "writer":
+					b.readOnly()
+				case "standby":
+					a.readOnly()
+					a.corrupt(b, rowKey(1))
+				}
+				sites := []*site{a, b, a, b}[first:]
+				for i := range 2 {
+					compare(t, sites[i], sites[i+1], func(o *verify.Options) { o.Repair, o.Settle = sites[i+1].client, time.Millisecond })
+				}
+				if x, y := a.digest(), b.digest(); x != want || y != want {
+					t.Errorf("%v and %v, want %v", x, y, want)
+				}
+			})
+		}
 	}
+}
+
+// corrupt stores a peer's row with other contents under the same timetag.
+func (s *site) corrupt(peer *site, key []byte) {
+	s.t.Helper()
+	v, _ := peer.stored(key)
+	v.Data = []byte("corrupt")
+	s.force(key, &v)
 }

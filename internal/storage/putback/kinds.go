@@ -22,11 +22,6 @@ func IsCounterOrLock(row client.Row) bool {
 	return counter || IsLock(row)
 }
 
-// MayBeCounterOrLock is IsCounterOrLock for a caller that has only the sort key.
-func MayBeCounterOrLock(sortKey []byte) bool {
-	return string(sortKey) == "lock" || counterKey.Match(sortKey)
-}
-
 // IsLock reports whether a row is that of a lock.
 func IsLock(row client.Row) bool {
 	return len(row.HashKey) > 0 && string(row.SortKey) == "lock" && lockValue.Match(row.Value)

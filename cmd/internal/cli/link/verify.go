@@ -81,23 +81,25 @@ type comparison struct {
 	way  string // from which cluster to which, as far as that is known
 	link verify.Link
 	feed *fedTable // in place of way and link
+
+	from, to clusterTable // known only from a links file
 }
+
+type clusterTable struct{ cluster, table string }
 
 func runVerify(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) error {
 	list, err := comparisons(a, cmd, name, f)
-	if err == nil && *f.repair && len(list) > 1 {
-		list = standbysFirst(cmd.Context(), list)
-	}
 	if err != nil {
 		return err
 	}
-	view := verifyView{}
-	for i := range list {
-		v, err := compare(cmd.Context(), a, &list[i], f)
-		if err != nil {
-			return app.Classify(fmt.Errorf("verify link %s: %w", list[i].name, err))
+	view, err := compareAll(list, func(c *comparison) (verified, error) { return compare(cmd.Context(), a, c, f) })
+	if err != nil {
+		return app.Classify(err)
+	}
+	for i := range view {
+		if r := &view[i].Report; *f.named > 0 {
+			r.Differences = r.Differences[:min(len(r.Differences), *f.named)]
 		}
-		view = append(view, v)
 	}
 	if err := a.Out.Print(view); err != nil {
 		return err
@@ -108,20 +110,42 @@ func runVerify(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) erro
 	return nil
 }
 
-// standbysFirst orders repairs so that the writer's rows win. A cluster that does not answer fails its comparison.
-func standbysFirst(ctx context.Context, list []comparison) []comparison {
-	var standbys, others []comparison
-	for _, c := range list {
-		if k, err := c.link.Target.Control(roleTimeout).Link(ctx, c.name); err == nil && !k.Writable() {
-			standbys = append(standbys, c)
-		} else {
-			others = append(others, c)
+// compareAll runs the comparisons, and repeats those whose source was repaired afterwards: no stream
+// forwards a repair. A row crosses each direction at most once, which bounds the passes.
+func compareAll(list []comparison, run func(*comparison) (verified, error)) (verifyView, error) {
+	view, current := make(verifyView, len(list)), make([]bool, len(list))
+	for range list {
+		for i := range list {
+			if current[i] {
+				continue
+			}
+			v, err := run(&list[i])
+			if err != nil {
+				return nil, fmt.Errorf("verify link %s: %w", list[i].name, err)
+			}
+			for j := range list {
+				if v.Report.Repaired > 0 && list[j].from == list[i].to {
+					current[j] = false
+				}
+			}
+			addRepairs(&v.Report, &view[i].Report)
+			view[i], current[i] = v, true
 		}
 	}
-	return append(standbys, others...)
+	return view, nil
 }
 
-const roleTimeout = 5 * time.Second
+// addRepairs adds to r the keys that an earlier run of the same comparison has repaired.
+func addRepairs(r, earlier *verify.Report) {
+	r.Different += earlier.Repaired
+	r.Repaired += earlier.Repaired
+	r.Removable += earlier.Removable
+	for _, d := range earlier.Differences {
+		if d.Repaired {
+			r.Differences = append(r.Differences, d)
+		}
+	}
+}
 
 // comparisons are the links that are meant.
 func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (list []comparison, err error) {
@@ -148,6 +172,7 @@ func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (l
 			}
 			list = append(list, comparison{
 				name: p.Link.Name, way: "from " + p.Receive.Source.Name + " to " + c.Name, link: verify.Link{In: p.Receive, Table: p.Table, Target: direct.To(c)},
+				from: clusterTable{p.Receive.Source.Name, p.Receive.SourceTable}, to: clusterTable{c.Name, p.Table},
 			})
 		}
 	}

@@ -57,3 +57,29 @@ func TestLinkVerifySeesThatALinkIsBehind(t *testing.T) {
 		}
 	}
 }
+
+// Only the standby has a row. In any order it reaches the writer and its copy, and all reports say so.
+func TestRepairsReachEveryCluster(t *testing.T) {
+	writer, standby, copied := clusterTable{"a", "t"}, clusterTable{"b", "t"}, clusterTable{"c", "t"}
+	list := []comparison{{from: writer, to: copied}, {from: writer, to: standby}, {from: standby, to: writer}}
+	for range list {
+		list = append(list[1:], list[0])
+		has := map[clusterTable]bool{standby: true}
+		view, err := compareAll(list, func(c *comparison) (v verified, _ error) {
+			if has[c.from] != has[c.to] {
+				v.Report.Different = 1
+			}
+			if has[c.from] && !has[c.to] {
+				has[c.to], v.Report.Repaired = true, 1
+			}
+			return v, nil
+		})
+		repaired, equal := 0, true
+		for _, v := range view {
+			repaired, equal = repaired+v.Report.Repaired, equal && v.Report.Equal()
+		}
+		if err != nil || repaired != 2 || !equal {
+			t.Errorf("%+v, %v", view, err)
+		}
+	}
+}
