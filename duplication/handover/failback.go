@@ -129,17 +129,29 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 	return err
 }
 
-// resyncing reports whether a partition has yet to finish the latest resync of a link. The records of a table
-// that the source has replaced never change again.
+// resyncing reports whether the latest resync of a link has yet to finish, or to begin, for some of the keys.
+// It asks for the records that the link's source table must have, so those of a replaced table play no part.
 func resyncing(k *admin.Link, heads []export.Header) bool {
-	return slices.ContainsFunc(heads, func(h export.Header) bool {
-		return slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool {
-			current := !slices.ContainsFunc(h.Seeds, func(o stream.Seeding) bool {
-				return o.Source.Cluster == k.RemoteID && o.Number > s.Number && (o.Source.Table != s.Source.Table || o.Incarnation != s.Incarnation)
-			})
-			return s.Source.Cluster == k.RemoteID && current && h.Concerns(&s) && (!s.Done || s.Number < k.Seed)
-		})
-	})
+	if k.Inbound == nil {
+		return false
+	}
+	in, err := links.ParseInboundConfig(k.Inbound.Config)
+	if err != nil {
+		return true // this release cannot tell
+	}
+	source, incarnation := Table{Cluster: k.RemoteID, ID: in.SourceTableID, Partitions: in.SourcePartitions}, ""
+	for q := range heads {
+		for _, p := range source.covering(&heads[q], int32(q), int32(len(heads))) {
+			s := heads[q].SeedOf(source.partition(p))
+			if s == nil || !s.Done || s.MissedSplit || s.Number < k.Seed {
+				return true
+			}
+			if incarnation = cmp.Or(incarnation, s.Incarnation); s.Incarnation != "" && s.Incarnation != incarnation {
+				return true // a successor with the same id has overwritten only some records
+			}
+		}
+	}
+	return false
 }
 
 // forgotten reports whether the failover was reverted before, and the writes have moved back since. The

@@ -179,26 +179,43 @@ func (s *switchover) catchUpWithOthers(ctx context.Context, steps []admin.Need) 
 	return nil
 }
 
-// awaitReconciled waits until the two survivors of a lost writer have exchanged its last writes (linkrole.R4).
+// awaitReconciled waits until the two survivors of a lost writer have requested its last writes from each other,
+// and the target has them (linkrole.R4). Any resync may be that one: the lost writer's links may be gone.
 func (s *switchover) awaitReconciled(ctx context.Context) error {
-	if s.target.Link.Writable() || !slices.ContainsFunc(s.source.Link.Roles().Sources, func(o admin.ThirdSource) bool { return o.Fences }) {
+	if s.target.Link.Writable() {
 		return nil
 	}
 	began := s.now()
 	return s.until(ctx, controlPoll, func() (bool, error) {
+		// In this order: the target requests its resync before the source does.
 		if err := cmp.Or(s.source.reload(ctx), s.target.reload(ctx)); err != nil {
 			return false, err
 		}
 		heads, err := s.target.Heads(ctx, false)
-		if err != nil || !linkrole.Unreconciled(&s.source.Link, &s.target.Link) && !resyncing(&s.target.Link, heads) {
-			return true, err
+		if err != nil {
+			return false, err
 		}
-		if s.since(began) >= catchUpWithin {
-			err = fmt.Errorf("%w: %s and %s have yet to exchange the last writes of a lost cluster, which needs cluster version 4: "+
-				"wait for their resyncs or fail back first, and see pegasus link why %s", ErrBehind, s.source.Name, s.target.Name, s.Link)
+		why := s.pendingResync(heads)
+		if why != "" && s.since(began) >= catchUpWithin {
+			err = fmt.Errorf("%w: %s, and see pegasus link why %s", ErrBehind, why, s.Link)
 		}
-		return false, err
+		return why == "", err
 	})
+}
+
+// pendingResync says what awaitReconciled waits for, and what to do about it.
+func (s *switchover) pendingResync(target []export.Header) string {
+	if linkrole.Unreconciled(&s.source.Link, &s.target.Link) {
+		why := fmt.Sprintf("%s and %s have yet to exchange the last writes of a lost cluster", s.source.Name, s.target.Name)
+		if s.target.Link.Roles().Epoch == 0 {
+			return why + ", which needs cluster version 4 at " + s.target.Name + ": finish its upgrade or fail back first"
+		}
+		return why + ": check that they reach each other"
+	}
+	if resyncing(&s.target.Link, target) {
+		return fmt.Sprintf("%s has yet to finish its resync from %s: wait for that", s.target.Name, s.source.Name)
+	}
+	return ""
 }
 
 const (
