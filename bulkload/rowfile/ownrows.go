@@ -29,6 +29,7 @@ const ownExpires = "expires"
 type ownLine struct {
 	data                                                    [TTL][]byte // by Field
 	expiresAt, written, expires, removed, deleted, encoding []byte
+	replaces                                                []byte
 	foreign                                                 bool // it has another member, or one twice
 	ofFeed                                                  int  // how many it has of the members that only a feed's flat rows have
 }
@@ -54,6 +55,8 @@ func (l *ownLine) add(quotedName, value []byte) {
 		member = &l.deleted
 	case "encoding":
 		member = &l.encoding
+	case "replaces":
+		member = &l.replaces
 	case "expire_at", "ts_us", "generation":
 		l.ofFeed++
 	}
@@ -78,7 +81,7 @@ func (l *ownLine) isStored() bool {
 }
 
 func (l *ownLine) hasKeys() bool {
-	return !l.foreign && isData(l.data[HashKey]) && isData(l.data[SortKey])
+	return !l.foreign && (l.replaces == nil || l.removed != nil && l.replaces[0] == '{') && isData(l.data[HashKey]) && isData(l.data[SortKey])
 }
 
 // hasSavedMark reports whether the line differs from what backup cat prints.
@@ -201,7 +204,7 @@ func (o *Options) namesAllEncodings() bool {
 
 // isOwnMetadata reports whether a member of a stored line only describes the row.
 func isOwnMetadata(name string) bool {
-	return slices.Contains([]string{"written", ownExpires, "removed", "deleted", "encoding"}, name)
+	return slices.Contains([]string{"written", ownExpires, "removed", "deleted", "encoding", "replaces"}, name)
 }
 
 func (l *ownLine) isFlatFeed() bool { return l.ofFeed == 3 }

@@ -50,6 +50,7 @@ func TestOwnRows(t *testing.T) {
 		"kv scan, confirmed": {"a.json", binary + end, column(Value, Column{Encoding: TextOrBase64}), rows("k\xff||\xff")},
 		"kv scan, denied":    {"a.json", wrapped + end, column(Value, Column{Encoding: UTF8}), rows(`a|s|{"base64":"/w=="}`)},
 
+		"unapplied":          {Stdin, empty + written + removed + `,"replaces":{"1":7}` + end, Options{}, rows("a|s|")},
 		"removed":            {Stdin, encoded + written + expires + removed + end + empty + written + removed + end, Options{}, rows("k\xff||v|3600", "a|s|")},
 		"removed, told":      {Stdin, encoded + written + removed + end, all(Base64), rows("k\xff||v")},
 		"removed, respelled": {Stdin, encoded + `,"written":"2026-12-17 10:00:00+0100"` + removed + end, Options{}, rows("k\xff||v")},

@@ -36,6 +36,11 @@ type BacklogQuery struct {
 	FailedOver time.Time `json:"failed_over,omitzero"`
 	// Topic is the link's topic at the failover, "" = its current one. Only PathSaveBacklog heeds it.
 	Topic string `json:"topic,omitempty"`
+	// Replaces is stored with saved rows: by cluster, the newest of its timestamps that they may replace.
+	Replaces map[uint8]hlc.Timestamp `json:"replaces,omitempty"`
+	// Resumed is where a resync has resumed the stream since the failover, if one has. The table applies
+	// the rows that are after both its Position and its Closed, so they do not count.
+	Resumed *Inbound `json:"resumed,omitempty"`
 	// CountBytes is how much is read on after the first record that the target lacks.
 	CountBytes int64 `json:"count_bytes,omitempty"`
 	// Cuts asks for the next consistent cuts, which are looked for beyond CountBytes too.

@@ -183,7 +183,7 @@ func (m *measurement) countRows(r *stream.Record) error {
 	before := m.Rows
 	for i := range m.entry.Batches {
 		for _, row := range m.entry.Batches[i].Mutations {
-			if r.Compare(m.query.Held[keys.PartitionOf(keys.RouteHash(row.Key), m.query.Targets)]) > 0 {
+			if r.Compare(m.query.Held[keys.PartitionOf(keys.RouteHash(row.Key), m.query.Targets)]) > 0 && !m.resumed(r, &row) {
 				m.Rows++
 				m.keep(&row)
 			}
@@ -196,6 +196,13 @@ func (m *measurement) countRows(r *stream.Record) error {
 		m.Last = r.Position
 	}
 	return nil
+}
+
+// resumed reports whether a row follows the resync of a failback. A source on old disks reuses positions,
+// and one whose clock was set back reuses timestamps, so both must agree.
+func (m *measurement) resumed(r *stream.Record, row *mutation.Mutation) bool {
+	at := m.query.Resumed
+	return at != nil && r.Compare(at.Position) > 0 && row.Timetag.Timestamp() > at.Closed
 }
 
 func (m *measurement) keep(row *mutation.Mutation) {

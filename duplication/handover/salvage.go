@@ -18,8 +18,9 @@ import (
 type Salvage struct {
 	// KeepApplying runs a link's appliers despite the fence with that number, until stop is called.
 	KeepApplying func(link string, fence int64) (stop func())
-	// SaveBacklog starts the job that saves the writes in Kafka after held, unless it exists.
-	SaveBacklog func(ctx context.Context, target *Site, lost Table, held []Origin) (job string, err error)
+	// SaveBacklog starts the job that saves the writes in Kafka after held, unless it exists. heads are
+	// those of the target, from before it is opened.
+	SaveBacklog func(ctx context.Context, target *Site, lost Table, held []Origin, heads []export.Header) (job string, err error)
 }
 
 // mayDrainSource reports whether the source may be accepting writes that the target could still apply.
@@ -62,7 +63,7 @@ func (f *failover) saveBacklog(ctx context.Context) error {
 	if err != nil || f.lost.holdings(heads).ended() {
 		return nil // there are no positions to save from
 	}
-	job, err := f.Salvage.SaveBacklog(ctx, f.target, f.lost, held)
+	job, err := f.Salvage.SaveBacklog(ctx, f.target, f.lost, held, heads)
 	switch r := f.State.Failover; {
 	case err != nil && !IsRefused(err):
 		return err

@@ -43,7 +43,7 @@ func (s *salvaging) failOver(t *testing.T, spec Spec, automatic bool) *FailoverR
 	spec.Site = &SiteSpec{Action: KindFailover, Links: []string{"k"}, Automatic: automatic}
 	j := &Job{Kind: KindSite, Spec: spec, Here: s.self, Network: s, Journal: &journal{}, Clock: orReal(nil)}
 	j.Salvage.KeepApplying = func(string, int64) func() { s.applying = true; return func() { s.applying = false } }
-	j.Salvage.SaveBacklog = func(_ context.Context, _ *Site, _ Table, held []Origin) (string, error) {
+	j.Salvage.SaveBacklog = func(_ context.Context, _ *Site, _ Table, held []Origin, _ []export.Header) (string, error) {
 		s.saved = held
 		return "j", nil
 	}
@@ -122,6 +122,15 @@ func TestSavingResumesAtItsOffset(t *testing.T) {
 	}
 	if q.From = nil; save(errors.New("no space")).Unknown == "" {
 		t.Error("rows that could not be saved count as saved")
+	}
+}
+
+func TestSavingLeavesOutWhatFollowsTheFailback(t *testing.T) {
+	for resumed, want := range map[*export.Inbound]int64{{Position: at(5)}: 2, {Position: at(5), Closed: hlc.MaxTimestamp}: 7} {
+		q := export.BacklogQuery{Held: map[int32]stream.Position{0: at(3)}, Targets: 1, CountBytes: 1 << 20, WithinMS: 60_000, Resumed: resumed}
+		if b := newLagging(t, 10, 0).topic.measure(t.Context(), q); b.Rows != want {
+			t.Errorf("resumed at %+v: %+v", resumed, b)
+		}
 	}
 }
 

@@ -3,8 +3,11 @@ package linker
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
@@ -21,7 +24,7 @@ func (l *Linker) Backlog(ctx context.Context, q *export.BacklogQuery) *export.Ba
 // SaveBacklog returns node.ExportOptions.SaveBacklog.
 func (l *Linker) SaveBacklog(to *saved.Store) func(context.Context, *export.BacklogQuery) *export.Backlog {
 	return func(ctx context.Context, q *export.BacklogQuery) *export.Backlog {
-		return l.readBacklog(ctx, q, func(rows []export.Row) error { return to.SaveAsOf(q.Table, rows, q.FailedOver) })
+		return l.readBacklog(ctx, q, func(rows []export.Row) error { return to.SaveAsOf(q.Table, rows, q.FailedOver, q.Replaces) })
 	}
 }
 
@@ -30,6 +33,9 @@ func (l *Linker) readBacklog(ctx context.Context, q *export.BacklogQuery, save f
 		return &export.Backlog{Partition: q.Source.Partition, Unknown: err.Error()}
 	}
 	config, err := l.inbound(q.Table, q.Link)
+	if save != nil && errors.Is(err, load.ErrRefused) {
+		config, err = l.removedInbound(ctx, q.Table, q.Source.Cluster)
+	}
 	if err != nil {
 		return unknown(err)
 	}
@@ -48,4 +54,18 @@ func (l *Linker) readBacklog(ctx context.Context, q *export.BacklogQuery, save f
 		opts.After = after
 		return t.client.Source(opts)
 	})
+}
+
+// removedInbound returns how a table received the rows of a cluster until its link was removed.
+func (l *Linker) removedInbound(ctx context.Context, table int32, source uint8) (*links.InboundConfig, error) {
+	removed, err := l.opts.Control(followTimeout).RemovedLinks(ctx)
+	for _, r := range slices.Backward(removed) {
+		if r.TableID != table {
+			continue
+		}
+		if config, err := links.ParseInboundConfig(r.Config); err == nil && config.Source.ID == source {
+			return config, nil
+		}
+	}
+	return nil, cmp.Or(err, errors.New("the cluster no longer knows the brokers of the removed link"))
 }

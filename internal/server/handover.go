@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/pegasuskv/pegasus/bulkload/intake"
+	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -31,8 +32,10 @@ func (s *Server) handoverJobs(kind string) *job.BackgroundRunner {
 }
 
 // saveBacklog is handover.Salvage.SaveBacklog.
-func (s *Server) saveBacklog(ctx context.Context, target *handover.Site, lost handover.Table, held []handover.Origin) (string, error) {
-	id, spec := backlogjob.For(target, lost, held)
+func (s *Server) saveBacklog(
+	ctx context.Context, target *handover.Site, lost handover.Table, held []handover.Origin, heads []export.Header,
+) (string, error) {
+	id, spec := backlogjob.For(target, lost, held, heads)
 	if _, err := s.meta.Jobs().Get(id); err == nil { // an earlier attempt has started it, perhaps at lower positions
 		return id, nil
 	}

@@ -47,7 +47,8 @@ func (p *pair) leaveInKafka() {
 func (p *pair) recoversFromKafka() {
 	p.want("west", "events", exitOK, "Kafka has an unknown number of row writes of link t0", "link undelete")
 	p.want("west", "kv del t0 removed-later s", exitOK)
-	p.node(west).Kill() // the job is durable
+	p.want("west", "link rm t0 --yes --risk-two-writers", exitOK) // the job outlasts its link
+	p.node(west).Kill()                                           // the job is durable
 	testenv.Must(p.t, p.node(west).Start())
 	p.kafka.start()
 	p.await("west", "job list -o json", exitOK, "row writes from Kafka: pegasus link undelete t0")

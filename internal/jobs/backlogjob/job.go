@@ -1,6 +1,8 @@
 // Package backlogjob saves the writes that a failover has left in Kafka, as soon as Kafka can be read.
 // It then watches the topic while the link is fenced, because a writer that was cut off publishes late.
-// The nodes keep them in files, which outlast the topic's retention and need nothing of the lost
+// It succeeds only after a whole pass that began after the watch had ended.
+//
+// The nodes keep the writes in files, which outlast the topic's retention and need nothing of the lost
 // cluster. The job never changes the table: pegasus link undelete does.
 package backlogjob
 
@@ -14,7 +16,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -31,14 +35,14 @@ const Kind = "save-backlog"
 const (
 	// within is how long the job waits for Kafka, or for late writes: longer than any usual retention.
 	within = 30 * 24 * time.Hour
-	// grace lets a watch end by itself, before its deadline fails it.
+	// grace is how long the job may make no progress after that, or after the removal of its link.
 	grace = 10 * time.Minute
 	// One request reads at most so much. The job stores its offset after each.
 	requestBytes = 256 << 20
 	requestTime  = 20 * time.Second
 
 	minRetry, maxRetry = time.Second, 15 * time.Second
-	// The pause between two looks for late writes grows up to maxWatch.
+	// The pause between two looks for late writes grows up to about maxWatch.
 	maxWatch = time.Minute
 )
 
@@ -56,6 +60,8 @@ type Spec struct {
 	Topic string `json:"topic,omitempty"`
 	// FailedOver is a time before the table was opened for writes.
 	FailedOver time.Time `json:"failed_over,omitzero"`
+	// Replaces is saved.Row.Replaces.
+	Replaces map[uint8]hlc.Timestamp `json:"replaces,omitempty"`
 }
 
 // Stream is a source partition, and the position up to which the table has all its writes.
@@ -65,8 +71,9 @@ type Stream struct {
 }
 
 // For returns the id and the spec of the job for a failover.
-func For(target *handover.Site, lost handover.Table, held []handover.Origin) (id string, spec Spec) {
+func For(target *handover.Site, lost handover.Table, held []handover.Origin, heads []export.Header) (id string, spec Spec) {
 	spec = Spec{Link: target.Link.Name, Table: target.Table.Name, TableID: target.Table.ID, Fence: target.Link.GivenUps, FailedOver: time.Now()}
+	spec.Replaces = replaceable(heads, lost.Cluster)
 	if in := target.Link.Inbound; in != nil {
 		if config, err := links.ParseInboundConfig(in.Config); err == nil { // else the nodes report it
 			spec.Topic = config.Topic
@@ -76,6 +83,26 @@ func For(target *handover.Site, lost handover.Table, held []handover.Origin) (id
 		spec.Streams = append(spec.Streams, Stream{stream.PartitionOf{Cluster: lost.Cluster, Table: lost.ID, Partition: o.Partition}, o.Position})
 	}
 	return fmt.Sprintf("%s-%d-%d-%d", Kind, target.Link.GivenUps, spec.TableID, lost.Cluster), spec
+}
+
+// replaceable returns, for each cluster, a timestamp of its own that is below all its writes after the
+// failover (S0). Those of the lost cluster are ordered by their timetags alone.
+func replaceable(heads []export.Header, lost uint8) map[uint8]hlc.Timestamp {
+	newest := map[uint8]hlc.Timestamp{}
+	lower := func(cluster uint8, to hlc.Timestamp) {
+		if old, known := newest[cluster]; !known || to < old {
+			newest[cluster] = to
+		}
+	}
+	for i := range heads {
+		h, closed := &heads[i], heads[i].Vector()
+		lower(h.Cluster, h.HLC)
+		for _, in := range h.Inbound {
+			lower(in.Source.Cluster, closed[in.Source.Cluster])
+		}
+	}
+	newest[lost] = hlc.MaxTimestamp
+	return newest
 }
 
 // Active is a job of Kind that has not ended.
@@ -118,6 +145,7 @@ type state struct {
 // Nodes are the data nodes of the cluster; a *direct.Cluster is one.
 type Nodes interface {
 	Table(ctx context.Context, name string) (direct.Table, error)
+	Heads(ctx context.Context, t direct.Table, refresh bool) ([]export.Header, error)
 	SaveBacklog(ctx context.Context, q export.BacklogQuery) (*export.Backlog, error)
 	Close() error
 }
@@ -159,6 +187,11 @@ type run struct {
 	state
 	spec    Spec
 	journal handover.Journal
+
+	link admin.Link // as last read, zero if it was removed
+	last bool       // this pass began after the watch had ended
+	// graceFrom is when the job began to run, last made progress, or last had its link.
+	graceFrom time.Time
 }
 
 func (r *run) load(spec, data []byte) error {
@@ -178,41 +211,50 @@ func (r *run) finish(ctx context.Context) error {
 	if err := r.store(ctx); err != nil {
 		return err
 	}
+	r.graceFrom = time.Now()
 	for backoff := (retry.Backoff{}); ; {
 		err := r.saveAll(ctx)
-		if errors.Is(err, errOver) {
+		if err == nil && r.last {
 			r.report(r.result())
 			return nil
-		} else if errors.Is(err, errRemoved) {
-			return err
+		}
+		if errors.Is(err, errRemoved) && (time.Since(r.graceFrom) >= grace || errors.Is(err, client.ErrTableNotFound)) {
+			return fmt.Errorf("%w. The job has saved %s for pegasus link undelete %s. Any others in Kafka are LOST",
+				err, units.Plural(r.Rows, "row write"), r.spec.Table)
 		}
 		longest := maxRetry
 		if r.journal.Retrying(err); r.Watching {
 			longest = maxWatch
 		}
-		if retry.Sleep(ctx, backoff.Next(minRetry, longest)) != nil {
+		pause := backoff.Next(minRetry, longest) // on average: the jobs of a site all begin together
+		if retry.Sleep(ctx, pause/4+retry.Jitter(pause)) != nil {
 			return context.Cause(ctx)
 		}
 	}
 }
 
-var (
-	errOver    = errors.New("no more late writes are expected")
-	errRemoved = errors.New("the link was removed")
-)
+var errRemoved = errors.New("the link was removed, and its topic cannot be read")
 
-// checkWatch returns errOver once the watch has ended. After a failback, the topic has applied writes again.
-// The first pass outlasts a failback, but not the link, which has the brokers and their credentials.
-func (r *run) checkWatch(ctx context.Context) error {
+// readLink also decides whether a pass is the last one.
+func (r *run) readLink(ctx context.Context) error {
 	k, err := r.Link(ctx, r.spec.Link)
-	switch removed := admin.Refused(err, http.StatusNotFound); {
-	case removed && !r.Watching && r.Done < len(r.streams()):
-		return fmt.Errorf("%w when %s had been saved for pegasus link undelete %s. Any others in Kafka are LOST",
-			errRemoved, units.Plural(r.Rows, "row write"), r.spec.Table)
-	case removed, r.Watching && (err == nil && !r.spec.inEffect(&k) || time.Since(r.Began) >= within):
-		return errOver
+	if err != nil && !admin.Refused(err, http.StatusNotFound) {
+		return err
 	}
-	return err
+	if r.link = k; k.Inbound != nil {
+		r.graceFrom = time.Now()
+	}
+	over := !r.spec.inEffect(&k) || time.Since(r.Began) >= within
+	r.last = over && (r.last || r.Done == 0 && r.End == nil)
+	return nil
+}
+
+// resumed is export.BacklogQuery.Resumed for a stream, by the header of a partition that receives it.
+func (r *run) resumed(h *export.Header, source stream.PartitionOf) *export.Inbound {
+	if s := h.SeedOf(source); s != nil && s.Done && s.Number >= r.link.Seed && !h.Received(source).Position.Ended() {
+		return &export.Inbound{Source: source, Position: s.Position, Closed: s.Closed}
+	}
+	return nil
 }
 
 // inEffect reports whether a link still has the failover's fence, or a repeat of it.
@@ -237,11 +279,24 @@ func (r *run) store(ctx context.Context) error {
 	return r.journal.Enter(ctx, saving, left, why, &r.state)
 }
 
-// saveAll makes one pass over the streams. A watch that finds nothing stores nothing.
+// saveAll makes one pass over the streams, or the rest of one. A watch that finds nothing stores nothing.
 func (r *run) saveAll(ctx context.Context) error {
-	if err := r.checkWatch(ctx); err != nil {
+	if err := r.readLink(ctx); err != nil {
 		return err
 	}
+	if err := r.saveStreams(ctx); err != nil && r.link.Inbound == nil {
+		return fmt.Errorf("%w: %w", errRemoved, err)
+	} else if err != nil {
+		return err
+	}
+	if r.Done = 0; r.Watching || r.last {
+		return nil
+	}
+	r.Watching = true
+	return r.store(ctx)
+}
+
+func (r *run) saveStreams(ctx context.Context) error {
 	nodes, err := r.Open(ctx)
 	if err != nil {
 		return err
@@ -251,37 +306,38 @@ func (r *run) saveAll(ctx context.Context) error {
 	if err == nil && table.ID != r.spec.TableID {
 		err = fmt.Errorf("table %s is no longer the one that has failed over: cancel this job", table.Name)
 	}
+	var heads []export.Header // once the link applies its source again
 	for err == nil && r.Done < len(r.streams()) {
+		if heads == nil && r.link.Inbound != nil && !r.link.RemoteLost() {
+			if heads, err = nodes.Heads(ctx, table, false); err != nil {
+				return err
+			}
+		}
 		before := r.result()
-		if err = r.saveSome(ctx, nodes, table); err == nil && (!r.Watching || r.result() != before) {
+		if err = r.saveSome(ctx, nodes, table, heads); err == nil && (!r.Watching || r.result() != before) {
 			r.journal.Retrying(nil)
-			err = r.store(ctx)
-		}
-		if err == nil {
-			err = r.checkWatch(ctx)
+			heads, err = nil, cmp.Or(r.store(ctx), r.readLink(ctx)) // a long pass may outlast a failback
 		}
 	}
-	if err != nil {
-		return err
-	}
-	if r.Done = 0; r.Watching {
-		return nil
-	}
-	r.Watching = true
-	return r.store(ctx)
+	return err
 }
 
 // saveSome makes one request. Repeating it saves rows twice, which does no harm.
-func (r *run) saveSome(ctx context.Context, nodes Nodes, table direct.Table) error {
+func (r *run) saveSome(ctx context.Context, nodes Nodes, table direct.Table, heads []export.Header) error {
 	s := r.streams()[r.Done]
 	if offset, again := r.Reached[r.Done]; again && r.From == nil {
 		r.From = &offset
 	}
-	b, err := nodes.SaveBacklog(ctx, export.BacklogQuery{
+	q := export.BacklogQuery{
 		Partition: export.Partition{Table: table.ID, Partition: s.Source.Partition % table.Partitions}, Link: r.spec.Link, Source: s.Source,
 		Held: map[int32]stream.Position{0: s.After}, Targets: 1, From: r.From, End: r.End,
 		CountBytes: requestBytes, WithinMS: requestTime.Milliseconds(), FailedOver: r.spec.FailedOver, Topic: r.spec.Topic,
-	})
+		Replaces: r.spec.Replaces,
+	}
+	if len(heads) > 0 {
+		q.Resumed = r.resumed(&heads[int(s.Source.Partition)%len(heads)], s.Source)
+	}
+	b, err := nodes.SaveBacklog(ctx, q)
 	if err != nil || b.Unknown != "" {
 		r.End = nil // Kafka may come back with fewer records
 		if err == nil {
@@ -289,6 +345,13 @@ func (r *run) saveSome(ctx context.Context, nodes Nodes, table direct.Table) err
 		}
 		return err
 	}
+	r.graceFrom = time.Now()
+	r.advance(s, b)
+	return nil
+}
+
+// advance takes the answer to a request for the current stream.
+func (r *run) advance(s Stream, b *export.Backlog) {
 	r.Rows, r.Incomplete = r.Rows+b.Rows, r.Incomplete || b.Gap || b.Forked || b.Loads > 0 || b.Uncounted < 0
 	for _, count := range b.Splits {
 		child := Stream{s.Source, stream.ChildStart(b.Last.Generation)}
@@ -297,20 +360,22 @@ func (r *run) saveSome(ctx context.Context, nodes Nodes, table direct.Table) err
 			r.Children = append(r.Children, child)
 		}
 	}
-	if r.From, r.End = new(b.End-b.Uncounted), &b.End; b.Uncounted <= 0 {
-		if r.Reached[r.Done] = b.End; b.Uncounted < 0 { // Kafka has lost records, and reuses their offsets
-			delete(r.Reached, r.Done)
-		}
-		r.From, r.End, r.Done = nil, nil, r.Done+1
+	switch r.From, r.End = nil, nil; {
+	case b.Uncounted > 0:
+		r.From, r.End = new(b.End-b.Uncounted), &b.End
+	case b.Uncounted < 0: // Kafka has lost records, and reuses their offsets: read the stream again
+		delete(r.Reached, r.Done)
+	default:
+		r.Reached[r.Done] = b.End
+		r.Done++
 	}
-	return nil
 }
 
 func (r *run) result() string {
 	since := cmp.Or(r.spec.FailedOver, r.Began).UTC().Format(time.RFC3339)
 	text := fmt.Sprintf("saved %s from Kafka: pegasus link undelete %s --since %s restores them", units.Plural(r.Rows, "row write"), r.spec.Table, since)
 	if r.Rows == 0 {
-		text = "Kafka has no row write that table " + r.spec.Table + " lacks"
+		text = "found no row write in Kafka that table " + r.spec.Table + " lacks"
 	}
 	if r.Incomplete {
 		text += ". Other writes may be LOST: the topic has a gap, a bulk load or a rollback of the source"

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
@@ -30,11 +31,18 @@ type Row struct {
 	// Encoding is "base64", or absent up to release 0.2.0. It tells a bulk load that the line is not
 	// one of backup cat, which has the same fields as text.
 	Encoding string `json:"encoding,omitempty"`
+	// Replaces has, by cluster, the newest of its timestamps that an unapplied write may replace.
+	Replaces map[uint8]hlc.Timestamp `json:"replaces,omitempty"`
 }
 
 // Append adds rows to a file, creating it and its folder if needed, and returns once they are
 // durable. After an error the file has no partial line. Calls for one file must not overlap.
 func Append(path string, rows []export.Row, removed time.Time) error {
+	return appendLike(path, rows, &Row{Removed: removed})
+}
+
+// appendLike gives each line the Removed and Replaces of shared.
+func appendLike(path string, rows []export.Row, shared *Row) error {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
@@ -47,13 +55,13 @@ func Append(path string, rows []export.Row, removed time.Time) error {
 	if err != nil {
 		return errors.Join(err, f.Close())
 	}
-	if err := write(f, rows, removed); err != nil {
+	if err := write(f, rows, shared); err != nil {
 		return errors.Join(err, f.Truncate(size), f.Close())
 	}
 	return errors.Join(f.Sync(), f.Close(), dirsync.OS(dir), dirsync.OS(filepath.Dir(dir)))
 }
 
-func write(w io.Writer, rows []export.Row, removed time.Time) error {
+func write(w io.Writer, rows []export.Row, shared *Row) error {
 	out := bufio.NewWriter(w)
 	lines := json.NewEncoder(out)
 	for i := range rows {
@@ -64,7 +72,7 @@ func write(w io.Writer, rows []export.Row, removed time.Time) error {
 		}
 		line := Row{
 			HashKey: hashKey, SortKey: sortKey, Value: r.Data, Deleted: r.Timetag.Deleted(),
-			Written: r.Timetag.Timestamp().Time(), Removed: removed.UTC(), Encoding: "base64",
+			Written: r.Timetag.Timestamp().Time(), Removed: shared.Removed.UTC(), Encoding: "base64", Replaces: shared.Replaces,
 		}
 		if r.ExpireTS != 0 {
 			line.Expires = time.Unix(int64(r.ExpireTS)+keys.EpochUnixSeconds, 0).UTC()

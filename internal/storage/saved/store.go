@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
 const (
@@ -47,14 +48,14 @@ func (s *Store) path(table int32, started time.Time) string {
 
 // Save returns once the rows are durable.
 func (s *Store) Save(table int32, rows []export.Row) error {
-	return s.SaveAsOf(table, rows, time.Time{})
+	return s.SaveAsOf(table, rows, time.Time{}, nil)
 }
 
-// SaveAsOf is Save for rows that were discarded at an earlier time; zero = now.
-func (s *Store) SaveAsOf(table int32, rows []export.Row, removed time.Time) error {
+// SaveAsOf is Save for rows that were discarded at an earlier time; zero = now. See Row.Replaces.
+func (s *Store) SaveAsOf(table int32, rows []export.Row, removed time.Time, replaces map[uint8]hlc.Timestamp) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.room.Check(s.dir, rows); err != nil {
+	if err := s.room.check(s.dir, rows, lineBytes+clusterBytes*uint64(len(replaces))); err != nil {
 		return err
 	}
 	now := time.Now()
@@ -63,7 +64,7 @@ func (s *Store) SaveAsOf(table int32, rows []export.Row, removed time.Time) erro
 		s.log.Warn("saving rows that a resync, repair or failover discards; pegasus link undelete restores them",
 			"table", table, "file", s.path(table, now))
 	}
-	return Append(s.path(table, s.opened[table]), rows, cmp.Or(removed, now))
+	return appendLike(s.path(table, s.opened[table]), rows, &Row{Removed: cmp.Or(removed, now), Replaces: replaces})
 }
 
 // List returns the start times of a table's files, oldest first.

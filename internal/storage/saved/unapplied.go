@@ -62,30 +62,43 @@ func (r *Restore) restoreUnapplied(ctx context.Context, to Replacer, report *Rep
 	}); err != nil {
 		return err
 	}
+	hasResets := false
+	pass := func(resets bool) error {
+		return r.replayPicked(ctx, files, to, report, func(row *Row, at line) bool {
+			if last[row.id()] != at || row.Deleted && r.Elsewhere {
+				return false
+			}
+			if row.Removed.Before(r.Since) {
+				report.Earlier = true
+				return false
+			}
+			isReset := putback.IsReset(row.SortKey)
+			hasResets = hasResets || isReset
+			return isReset == resets
+		})
+	}
+	if err := pass(false); err != nil || !hasResets {
+		return err
+	}
+	return pass(true) // last, see putback.Writer.Replay
+}
+
+// replayPicked reads the files once, and replays some of their lines in batches.
+func (r *Restore) replayPicked(ctx context.Context, files []file, to Replacer, report *Report, pick func(*Row, line) bool) error {
 	batch, size := []*Row(nil), 0
-	var resets []*Row // see putback.Writer.Replay
 	if err := r.eachUnapplied(ctx, files, func(row *Row, at line) (err error) {
-		if last[row.id()] != at || row.Deleted && r.Elsewhere {
+		if !pick(row, at) {
 			return nil
 		}
-		if row.Removed.Before(r.Since) {
-			report.Earlier = true
-		} else if putback.IsReset(row.SortKey) {
-			resets = append(resets, row)
-		} else if batch, size = append(batch, row), size+len(row.HashKey)+len(row.SortKey)+len(row.Value); len(batch) >= batchRows || size >= batchBytes {
+		batch, size = append(batch, row), size+len(row.HashKey)+len(row.SortKey)+len(row.Value)
+		if len(batch) >= batchRows || size >= batchBytes {
 			batch, size, err = nil, 0, r.replay(ctx, batch, to, report)
 		}
 		return err
 	}); err != nil {
 		return err
 	}
-	err := r.replay(ctx, batch, to, report)
-	for batch := range slices.Chunk(resets, batchRows) {
-		if err == nil {
-			err = r.replay(ctx, batch, to, report)
-		}
-	}
-	return err
+	return r.replay(ctx, batch, to, report)
 }
 
 func (row *Row) encodedKey() []byte { return keys.Encode(row.HashKey, row.SortKey) }
@@ -153,8 +166,11 @@ func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report 
 // supersededBy reports whether a write that a cluster stores wins over an unapplied one. A writer that was cut
 // off keeps writing after the failover, so the later timestamp is not enough.
 func (row *Row) supersededBy(stored hlc.Timetag, cluster uint8) bool {
-	at := stored.Timestamp().Time()
-	return at.After(row.Written) || stored.Cluster() == cluster && at.After(row.Removed)
+	newest, known := row.Replaces[stored.Cluster()]
+	if !known { // it had no link then
+		newest = row.Replaces[cluster]
+	}
+	return stored.Timestamp() > min(newest, hlc.Of(row.Written))
 }
 
 // replace leaves a row alone that a client has changed since old was looked up.
