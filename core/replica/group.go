@@ -102,6 +102,8 @@ type Group struct {
 	broken      atomic.Pointer[error]
 	noVoteUntil int64 // monotonic ns (replica.P3); set before the group runs
 	gate        atomic.Int32
+
+	verifiedMillis atomic.Int64 // see verifiedName; 0 = not since it was opened
 }
 
 // newGroup wires up the components of a group that has no engine yet.

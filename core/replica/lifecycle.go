@@ -580,7 +580,7 @@ func (h *Host) sweepDir(dir, current string) error {
 				h.raiseDirSeq(n)
 			}
 		}
-		if name != current && name != currentName && name != loadsName {
+		if name != current && name != currentName && name != loadsName && name != verifiedName {
 			h.removeDir(filepath.Join(dir, name))
 		}
 	}

@@ -202,9 +202,7 @@ func (r *scrubber) round(ctx context.Context) {
 		if ctx.Err() != nil {
 			return
 		}
-		if eng := engineOf(g); eng != nil {
-			r.note(eng.Scrub(wait), "replica", g.ID().String())
-		}
+		r.note(g.Verify(wait), "replica", g.ID().String())
 	})
 	if ctx.Err() == nil {
 		r.note(r.s.logs.Scrub(wait), "store", "raft log")
@@ -217,7 +215,7 @@ func (r *scrubber) round(ctx context.Context) {
 // note tells of what was found. It is quiet about what ends with the node, or with the replica.
 func (r *scrubber) note(err error, what, which string) {
 	switch {
-	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, engine.ErrClosed), errors.Is(err, logstore.ErrClosed):
+	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, engine.ErrClosed), errors.Is(err, logstore.ErrClosed), errors.Is(err, replica.ErrClosed):
 	case errors.Is(err, engine.ErrCorrupt), errors.Is(err, logstore.ErrCorrupt):
 		r.metrics.Damaged()
 		r.s.log.Error("scrub found corrupt data", what, which, "error", err)

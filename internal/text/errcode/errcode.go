@@ -53,6 +53,19 @@ const (
 	NotFinalized  Code = "not-finalized" // the cluster version is too low
 )
 
+// Why a replica has stopped.
+const (
+	Damaged    Code = "damaged"    // its files cannot be read or written
+	Held       Code = "held"       // its disk may have forgotten votes and entries
+	Superseded Code = "superseded" // its partition has all its writes
+	Ahead      Code = "ahead"      // it has writes that its partition lacks
+	Differs    Code = "differs"    // the majority has other rows at the same log index
+	Salvaged   Code = "salvaged"   // its partition was rebuilt from it, without some key ranges
+)
+
+// SetsAside reports whether a replica that has stopped with the code is deleted only by an operator.
+func (c Code) SetsAside() bool { return c == Ahead || c == Differs || c == Salvaged }
+
 // Coder is an error that has a code.
 type Coder interface {
 	error

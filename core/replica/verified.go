@@ -1,0 +1,49 @@
+package replica
+
+import (
+	"errors"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// verifiedName is the file that says when all of a replica's files were last found intact, in unix
+// milliseconds. It is not synced: without it they are read again.
+const verifiedName = "VERIFIED"
+
+// Verify reads all files of the replica, and calls wait before each read. Damage quarantines the replica.
+func (g *Group) Verify(wait func(bytes int) error) error {
+	if g.closed.Load() {
+		return ErrClosed
+	}
+	if err := g.scrub(wait); err != nil {
+		return err
+	}
+	if g.applied.Load() > 0 { // else its rows are yet to come
+		g.noteVerified()
+	}
+	return nil
+}
+
+func (g *Group) noteVerified() {
+	f, err := g.host.fs.Create(filepath.Join(g.dir, verifiedName))
+	if err == nil {
+		_, err = f.Write([]byte(strconv.FormatInt(g.host.opts.Wall().UnixMilli(), 10) + "\n"))
+		err = errors.Join(err, f.Close())
+	}
+	if g.verifiedMillis.Store(g.host.opts.Wall().UnixMilli()); err != nil {
+		g.logger.Debug("cannot record a verification", "error", err)
+	}
+}
+
+// VerifiedWithin reports whether the replica's files were found intact at most so long ago, by this node's clock.
+func (g *Group) VerifiedWithin(age time.Duration) bool {
+	millis := g.verifiedMillis.Load()
+	if millis == 0 {
+		text, _ := g.host.readSmall(filepath.Join(g.dir, verifiedName))
+		millis, _ = strconv.ParseInt(strings.TrimSpace(text), 10, 64)
+	}
+	ago := g.host.opts.Wall().Sub(time.UnixMilli(millis))
+	return ago >= 0 && ago <= age && !g.closed.Load()
+}
