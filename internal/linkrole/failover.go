@@ -96,7 +96,7 @@ func (t *Table) Fence(name, why string, override bool) error {
 func (t *Table) nextFailover() int64 {
 	number := t.Now.Unix()
 	for _, k := range t.Links {
-		number = max(number, k.GivenUps+1, k.Owed+1, k.Yield+1)
+		number = max(number, k.GivenUps+1, k.Owed+1, k.Yield+1, k.Reconciled+1)
 	}
 	return number
 }

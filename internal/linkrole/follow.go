@@ -78,7 +78,7 @@ func (t *Table) abandon(remote string, number int64) {
 
 // reconcile fetches the rows of a lost cluster from the standby of k, once that has stopped applying it.
 func (t *Table) reconcile(k *Link, w *admin.LinkWord) {
-	newest := int64(0)
+	newest := t.unfollowed(k, w)
 	for id, number := range w.Follows {
 		if number == k.Abandoned[id] || t.any(func(lost *Link) bool { return lost.Fences() && lost.GivenUps == number }) {
 			newest = max(newest, number)
@@ -88,6 +88,22 @@ func (t *Table) reconcile(k *Link, w *admin.LinkWord) {
 		t.put(*k).Reconciled = newest
 		t.resyncFrom(k.Remote, "it may have more writes of a lost cluster")
 	}
+}
+
+// unfollowed returns the newest failover of this cluster or that of k, from a cluster whose link the other
+// of the two has removed. That one follows no failover, and still has rows of the lost cluster.
+func (t *Table) unfollowed(k *Link, w *admin.LinkWord) (newest int64) {
+	for id, number := range w.Fences {
+		if w.Role == admin.RoleWriter && !t.Writer() && t.with(id) == nil {
+			newest = max(newest, number)
+		}
+	}
+	for _, lost := range t.Links {
+		if lost.Fences() && t.Writer() && w.Role != admin.RoleWriter && !names(w.Partners, t.RemoteID(lost.Remote)) {
+			newest = max(newest, lost.GivenUps)
+		}
+	}
+	return newest
 }
 
 func unreconciled(k *Link, failover int64) bool {

@@ -49,7 +49,7 @@ type State struct {
 	// Abandoned has, by cluster id, this cluster's failovers whose links were removed without a failback. The
 	// other cluster may have yet to hear of them (R4).
 	Abandoned map[uint8]int64 `json:"abandoned,omitempty"`
-	// Reconciled is the newest failover of this cluster for which it has resynced from the other one (R4).
+	// Reconciled is the newest failover from a third cluster for which this one has resynced from the other one (R4).
 	Reconciled int64 `json:"reconciled,omitempty"`
 	// TwoWritersUnix is when this standby stopped accepting the writes that an earlier release allowed.
 	TwoWritersUnix int64 `json:"two_writers_unix,omitempty"`

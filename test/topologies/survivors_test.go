@@ -28,3 +28,30 @@ func TestSwitchoverWaitsForResyncsWithoutTheLostLink(t *testing.T) {
 		}
 	}
 }
+
+func TestFormerWriterReconcilesWithoutTheLostLink(t *testing.T) {
+	w := newWorld(usual[0])
+	w.lost = 1
+	testenv.Must(t, w.failOver(2, "l12"))
+	testenv.Must(t, w.edit(cut{at: 2}, false, []string{"l12"}))
+	w.plane(3).Ask(w.plane(2))
+	c := command{at: 3, kind: handover.KindSwitchover, links: []string{"l23"}, spec: handover.Spec{To: "3"}}
+	testenv.Must(t, (&attempt{command: c, w: w}).run())
+	if w.pass(cut{}, lease); w.plane(2).Named("l23").Reconciled == 0 {
+		t.Error("cluster 2 never fetches the writes that only 3 has received")
+	}
+}
+
+func TestSurvivorsReconcileIfOneHasRemovedTheLostLink(t *testing.T) {
+	w := newWorld(usual[0])
+	w.lost = 1
+	testenv.Must(t, w.edit(cut{at: 3}, true, []string{"l13"}))
+	before := []int64{2: w.plane(2).Named("l23").Seed, 3: w.plane(3).Named("l23").Seed}
+	testenv.Must(t, w.failOver(2, "l12"))
+	w.pass(cut{}, lease)
+	for _, id := range []uint8{2, 3} {
+		if w.plane(id).Named("l23").Seed == before[id] {
+			t.Errorf("cluster %d never fetches the writes that only the other has received", id)
+		}
+	}
+}

@@ -86,7 +86,7 @@ func For(target *handover.Site, lost handover.Table, held []handover.Origin, hea
 }
 
 // replaceable returns, for each cluster, a timestamp of its own that is below all its writes after the
-// failover (S0). Those of the lost cluster are ordered by their timetags alone.
+// failover (S0). A lost cluster that is rebuilt forgets its clock, and its resync advances that only to this one's.
 func replaceable(heads []export.Header, lost uint8) map[uint8]hlc.Timestamp {
 	newest := map[uint8]hlc.Timestamp{}
 	lower := func(cluster uint8, to hlc.Timestamp) {
@@ -101,9 +101,14 @@ func replaceable(heads []export.Header, lost uint8) map[uint8]hlc.Timestamp {
 			lower(in.Source.Cluster, closed[in.Source.Cluster])
 		}
 	}
-	newest[lost] = hlc.MaxTimestamp
+	for i := range heads {
+		newest[lost] = max(newest[lost], hlc.Of(heads[i].HLC.Time().Add(forwardedWithin)))
+	}
 	return newest
 }
+
+// forwardedWithin covers the lost cluster's writes that a third one applies until it hears of the failover.
+const forwardedWithin = 30 * time.Second
 
 // Active is a job of Kind that has not ended.
 type Active struct {

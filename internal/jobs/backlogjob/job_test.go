@@ -227,7 +227,7 @@ func TestEachClusterIsBoundByItsOwnTimestamps(t *testing.T) {
 		}}
 	}
 	_, spec := For(&handover.Site{}, handover.Table{Cluster: 1}, nil, []export.Header{head(0, 20, 8), head(1, 30, 7)})
-	if want := (map[uint8]hlc.Timestamp{1: hlc.MaxTimestamp, 2: 20, 3: 7}); !maps.Equal(spec.Replaces, want) {
+	if want := (map[uint8]hlc.Timestamp{1: 30 + hlc.Timestamp(forwardedWithin.Microseconds()), 2: 20, 3: 7}); !maps.Equal(spec.Replaces, want) {
 		t.Errorf("got %v, want %v", spec.Replaces, want)
 	}
 }

@@ -16,15 +16,12 @@ func activeBacklogs(ctx context.Context, a *app.App, c app.Cluster) []backlogjob
 	return backlogjob.ActiveAmong(jobs)
 }
 
-// warnRemovalEndsBacklog names the save-backlog jobs that need a link.
+// warnRemovalEndsBacklog names the save-backlog jobs that watch a link.
 func warnRemovalEndsBacklog(ctx context.Context, a *app.App, c app.Cluster, link string) {
 	for _, j := range activeBacklogs(ctx, a, c) {
-		switch {
-		case j.Link != link:
-		case j.Watching:
-			a.Warn("removing link " + link + " ends job " + j.ID + ": writes that the old writer publishes late are no longer saved")
-		default:
-			a.Warn("job " + j.ID + " is still saving the writes that a failover has left in Kafka. Removing link " + link + " ends it, and the rest are LOST")
+		if j.Link == link {
+			a.Warn("job " + j.ID + " reads the topic of link " + link + " once more, and then ends: keep the table, the topic and its credentials " +
+				"until then. Writes of the old writer that it cannot read, or that are published later, are LOST")
 		}
 	}
 }
