@@ -12,7 +12,8 @@
 // the source lacks, from origin O and no newer than what the source has seen of O, was deleted at
 // the source: it is removed, conditional on its timetag, and no stream forwards the removal. A
 // source row that the target lacks, no newer than what the target has seen of its origin, was
-// deleted at the target and is not copied. Otherwise the larger timetag wins.
+// deleted at the target and is not copied. Otherwise the larger timetag wins. A row that a standby
+// lacks proves no delete (standby.go).
 //
 // A row is read from a backup only if the source currently reports the same hash for it (S5,
 // docs/formats/digest.md). An old, damaged or unrelated backup therefore costs time, and never

@@ -24,6 +24,8 @@ type rules struct {
 	histories stream.Histories
 	// sourceSeeds and targetSeeds may show that a side has seen a row all the same, see stream.Former.
 	sourceSeeds, targetSeeds []stream.Seeding
+	// sourceStandby and targetStandby are nil unless that side is a standby.
+	sourceStandby, targetStandby *standby
 }
 
 // covered reports whether a side that has seen everything up to bound has seen a row. A bound of 0
@@ -33,6 +35,11 @@ func (r *rules) covered(row *export.Row, bound hlc.Timestamp, seeds []stream.See
 		return true
 	}
 	return bound != 0 && row.Timetag.Timestamp() <= bound && !r.histories.Miss(row.Key, row.Timetag)
+}
+
+// sourceRemoved reports whether the source lacks a row of the target on purpose.
+func (r *rules) sourceRemoved(row *export.Row, seeds []stream.Seeding) bool {
+	return r.sourceStandby.mayHaveRemoved(row) && r.covered(row, r.removable(row.Timetag.Cluster()), seeds)
 }
 
 type action int
@@ -50,27 +57,27 @@ func (r *rules) decide(src, dst *export.Row) (action, error) {
 	case src == nil:
 		origin, at := dst.Timetag.Cluster(), dst.Timetag.Timestamp()
 		overruled := r.overruled(origin) != 0 && at <= r.overruled(origin)
-		if dst.Timetag.Deleted() || !overruled && !r.covered(dst, r.removable(origin), r.sourceSeeds) {
+		if dst.Timetag.Deleted() || !overruled && !r.sourceRemoved(dst, r.sourceSeeds) {
 			return leave, nil
 		}
 		return remove, nil
 	case dst == nil:
-		if r.covered(src, r.deleted(src.Timetag.Cluster()), r.targetSeeds) {
+		if r.targetStandby.mayHaveRemoved(src) && r.covered(src, r.deleted(src.Timetag.Cluster()), r.targetSeeds) {
 			return leave, nil
 		}
 		return put, nil
 	case src.Timetag > dst.Timetag:
 		return put, nil
 	case src.Timetag == dst.Timetag:
-		// The same mutation: if they differ all the same, one of them is damaged.
+		// The same mutation: if they differ all the same, one of them is damaged. A standby's does not win.
 		number, err := digest.NewHasher(digest.Options{}).AddRow(src.Key, src.Value)
-		if err != nil || bytes.Equal(number[:], dst.Data) {
+		if err != nil || r.sourceStandby != nil || bytes.Equal(number[:], dst.Data) {
 			return leave, err
 		}
 		return replace, nil
 	case dst.Timetag.Timestamp() <= r.overruled(dst.Timetag.Cluster()):
 		return replace, nil
-	case dst.Timetag.Cluster() == r.source && r.covered(dst, r.removable(r.source), nil):
+	case dst.Timetag.Cluster() == r.source && r.sourceRemoved(dst, nil):
 		return replace, nil // the source made this write and has an older row, so its failback has rolled the write back
 	}
 	return leave, nil

@@ -496,6 +496,11 @@ func (s *seeder) setRules(heads []*export.Header) {
 	if first || discards || s.opts.OneWay || s.yields != 0 {
 		return // the target has deleted nothing, or nothing that counts
 	}
+	source := []*export.Header{s.lineage.source}
+	s.rules.sourceStandby = standbyOf(source, heads)
+	if s.lineage.source.ReadOnly == "" && !s.lineage.lost {
+		s.rules.targetStandby = standbyOf(heads, source)
+	}
 	seen := map[uint8]hlc.Timestamp{}
 	for i, h := range heads {
 		v := h.VectorFor(s.opts.Prefixes)

@@ -532,3 +532,20 @@ func TestSeedsOfAMesh(t *testing.T) {
 		t.Errorf("%v at a, %v at b, %v at c", x, y, z)
 	}
 }
+
+// (S4) A damaged standby changes nothing at the writer, and is refilled from it.
+func TestResyncWithADamagedStandby(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	for _, standbyFirst := range []bool{false, true} {
+		writer, standby, damage := damageable(t)
+		want := writer.digest()
+		standby.readOnly()
+		damage(standby)
+		standby.corrupt(writer, rowKey(1))
+		seedBothWays(t, writer, standby, standbyFirst, nil)
+		if x, y := writer.digest(), standby.digest(); x != want || y != want {
+			t.Errorf("standby first %t: %v at the writer and %v at the standby, want %v", standbyFirst, x, y, want)
+		}
+	}
+}
