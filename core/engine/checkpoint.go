@@ -85,6 +85,9 @@ func (c *Checkpointing) finish() error {
 	if err := e.finish(c.flush); err != nil {
 		return err
 	}
+	if err := e.keeper.Repair(e.opts.OnRepair); err != nil { // the checkpoint copies those files
+		return err
+	}
 	if err := e.db.Checkpoint(c.dir); err != nil {
 		return errors.Join(err, e.fence.takeOutside())
 	}

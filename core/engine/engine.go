@@ -3,6 +3,7 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -10,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
 
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 )
@@ -21,6 +23,7 @@ type Engine struct {
 	opts    Options
 	db      *pebble.DB
 	fence   *fence
+	keeper  *damage.Keeper // below the fence
 	failure *failure
 	shared  *Shared
 	private bool // this engine owns shared
@@ -116,9 +119,10 @@ func newEngine(dir string, opts Options) *Engine {
 		}
 		e.shared, e.private = NewShared(own), true
 	}
-	base := opts.FS
+	e.keeper = damage.NewKeeper(opts.FS, dir)
+	base := FS(e.keeper)
 	if opts.ReadOnly {
-		base = lockless{base}
+		base = lockless{opts.FS}
 	}
 	e.fence = newFence(base, dir, e.failure, e.fail)
 	e.fence.merges = merges{shared: e.shared, behind: &e.l0Sublevels, loaded: map[pebble.FileNum]bool{}, closing: e.fence.closing, failed: e.failure.done}
@@ -182,6 +186,14 @@ func (e *Engine) prepareDir() error {
 	names, err := fs.List(e.dir)
 	if err != nil {
 		return err
+	}
+	if err := damage.CheckManifest(fs, e.dir, true); errors.Is(err, damage.ErrManifest) {
+		return fmt.Errorf("%w: %w", ErrCorrupt, err)
+	} else if err != nil {
+		return err
+	}
+	if !slices.Contains(names, "CURRENT") && !e.opts.MustExist && !e.opts.ReadOnly && slices.ContainsFunc(names, damage.IsTable) {
+		return fmt.Errorf("%w: there are tables but no CURRENT file", ErrCorrupt) // Pebble would delete them
 	}
 	for _, name := range names {
 		if err := e.checkFile(fs.PathJoin(e.dir, name)); err != nil {

@@ -9,6 +9,8 @@ import (
 	"github.com/cockroachdb/pebble/bloom"
 	"github.com/cockroachdb/pebble/sstable"
 	"github.com/cockroachdb/pebble/vfs"
+
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 )
 
 // Options of one engine. The zero value is usable.
@@ -26,6 +28,8 @@ type Options struct {
 	// OnFatal is called once, on its own goroutine, with the failure that stopped the engine
 	// (engine.E5). It may call the engine.
 	OnFatal func(error)
+	// OnRepair is called with the damage of each file that the engine has rewritten. It must not call the engine.
+	OnRepair func(error)
 	// OnRoom is called after HasRoom has said no, and at other times. It must not block.
 	OnRoom func()
 	// FinishCheckpoints is called, on a goroutine of the engine, when HasRoom has said no because of a
@@ -52,6 +56,9 @@ func (o Options) withDefaults() Options {
 	if o.FS == nil {
 		o.FS = vfs.Default
 	}
+	if o.OnRepair == nil {
+		o.OnRepair = func(error) {}
+	}
 	if o.OnRoom == nil {
 		o.OnRoom = func() {}
 	}
@@ -74,7 +81,6 @@ const (
 	bottomTableBytes = 64 << 20 // size of tables below level 0, as in RocksDB
 	flushTableBytes  = 16 << 20 // size of tables in level 0
 	baseLevelBytes   = 256 << 20
-	manifestBytes    = 4 << 20 // size at which the manifest is rewritten; Pebble's default is 128 MiB
 	// flushesPerMerge is the depth of level 0 that triggers its compaction, as in RocksDB. Most
 	// partitions fit in a few tables, which each such compaction rewrites. With Pebble's default of
 	// two, busy partitions did little else.
@@ -98,7 +104,7 @@ func pebbleOptions(o Options, fs vfs.FS, shared *Shared) *pebble.Options {
 		Comparer:                    wholeKeys,
 		Merger:                      refuseMerge,
 		Levels:                      levels(),
-		MaxManifestFileSize:         manifestBytes,
+		MaxManifestFileSize:         damage.KeptManifestBytes,
 		LBaseMaxBytes:               baseLevelBytes,
 		L0CompactionThreshold:       2 * flushesPerMerge, // Pebble counts each sublevel twice
 		DisableAutomaticCompactions: o.DisableAutomaticCompactions,

@@ -3,7 +3,8 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"io/fs"
+	"maps"
+	"slices"
 
 	"github.com/cockroachdb/pebble"
 
@@ -12,23 +13,26 @@ import (
 
 // Scrub reads every table from disk and verifies it, calling wait before each read to limit the
 // rate. Corruption stops the engine, as in any read (engine.E5). Scrub ends early with ErrClosed if
-// the engine closes, or with wait's error.
+// the engine closes, or with wait's error. It rewrites a damaged MANIFEST, CURRENT or OPTIONS file.
 func (e *Engine) Scrub(wait func(bytes int) error) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
 	defer e.users.leave()
-	for name, known := range e.tables() {
-		err := damage.Verify(e.fence, name, &known, refuseMerge.Name, func(bytes int) error {
+	unrepaired := e.keeper.Repair(e.opts.OnRepair)
+	tables := e.tables()
+	for _, name := range slices.Sorted(maps.Keys(tables)) { // in order, for simulations
+		known := tables[name]
+		err := damage.Verify(e.opts.FS, name, &known, refuseMerge.Name, func(bytes int) error {
 			if e.users.shutting() {
 				return ErrClosed
 			}
 			return wait(bytes)
 		})
 		switch {
-		case errors.Is(err, fs.ErrNotExist) && !e.has(name): // compacted away meanwhile
+		case (errors.Is(err, damage.ErrTable) || damage.IsLoss(err)) && !e.has(name): // compacted away meanwhile
 			continue
-		case errors.Is(err, damage.ErrTable), errors.Is(err, fs.ErrNotExist):
+		case errors.Is(err, damage.ErrTable), damage.IsLoss(err):
 			e.fail(fmt.Errorf("%w: %w", ErrCorrupt, err))
 		}
 		if failed := e.failure.err(); failed != nil {
@@ -38,7 +42,7 @@ func (e *Engine) Scrub(wait func(bytes int) error) error {
 			return fmt.Errorf("scrub: %w", err)
 		}
 	}
-	return nil
+	return unrepaired
 }
 
 // tables returns the live tables by path.

@@ -1,4 +1,4 @@
-// Package damage detects corrupt SSTables.
+// Package damage detects corrupt files of a Pebble instance.
 //
 // This package is not meant for applications, which use package core/client.
 //

@@ -1,0 +1,41 @@
+package damage
+
+import (
+	"errors"
+	"io"
+	"io/fs"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/vfs"
+)
+
+// errUnclean is Linux's EUCLEAN, with which a file system reports its own corruption.
+const errUnclean = syscall.Errno(117)
+
+// IsLoss reports whether a failed read of a needed file means that its bytes are lost. Other
+// failures, such as a lack of descriptors or of permission, say nothing about the data.
+func IsLoss(err error) bool {
+	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG) || errors.Is(err, errUnclean)
+}
+
+// OpenUncached opens a file so that reads reach the disk, where the system allows that.
+func OpenUncached(fs vfs.FS, name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	f, err := fs.Open(name, opts...)
+	if err == nil {
+		forget(f)
+	}
+	return f, err
+}
+
+// ReadUncached reads a small file through OpenUncached.
+func ReadUncached(fs vfs.FS, name string) ([]byte, error) {
+	return readAndClose(OpenUncached(fs, name))
+}
+
+func readAndClose(f vfs.File, err error) ([]byte, error) {
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(f)
+}
