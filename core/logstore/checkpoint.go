@@ -160,7 +160,7 @@ func (s *Store) planCheckpoint() (oldest sealed, logs []saving, removed []keys.R
 	oldest, s.mark.ahead = s.chain.sealed[0], s.Sequence()
 	for _, l := range s.allLogs() {
 		n := &l.next
-		copied := span{n.split(), n.last + 1}
+		copied := span{n.split(), n.end()}
 		if i := n.extents.through(oldest.end.segment); i < len(n.extents) {
 			copied.to = max(copied.from, n.extents[i].first)
 		}
@@ -183,14 +183,15 @@ func (s *Store) saveStates(logs []saving, removed []keys.ReplicaID) error {
 	}
 	for i := range logs {
 		l, n := logs[i].log, &logs[i].state
-		switch {
-		case l.Check() != nil:
+		broken := l.Check() != nil
+		if broken {
 			err = errors.Join(err, s.saveBroken(l))
-		case logs[i].changed && n.stored:
+		}
+		if logs[i].changed && (n.stored || broken) {
 			err = errors.Join(err,
 				s.deleteEntries(l, l.kept.from, min(l.kept.to, n.start.Index+1)),
 				s.deleteEntries(l, max(l.kept.from, n.split()), l.kept.to),
-				s.encodeState(l, n, true, n.hasHard))
+				s.encodeState(l, n, n.stored, n.hasHard))
 		}
 		l.kept = span{n.start.Index + 1, logs[i].copied.to}
 	}
@@ -222,13 +223,12 @@ func (s *Store) saveEntries(logs []saving, end place) error {
 	}
 	for i := range logs {
 		l := logs[i].log
-		if l.Check() != nil {
-			continue
-		}
 		err := r.each(l, logs[i].state.extents, logs[i].copied, put)
 		if errors.Is(err, ErrCorrupt) && s.Err() == nil {
 			_ = l.markBroken(err)
-		} else if err != nil {
+			err = r.eachIntact(l, logs[i].state.extents, logs[i].copied, put)
+		}
+		if err != nil {
 			return err
 		}
 	}

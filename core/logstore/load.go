@@ -65,7 +65,9 @@ func (l *Log) finishLoading(r *recovery, reader *segmentReader, end uint64) erro
 	}
 	if err = cmp.Or(err, n.check()); errors.Is(err, ErrCorrupt) {
 		_ = l.markBroken(err)
-		n.extents, err = nil, nil
+		if n.reach, err = end, nil; len(n.extents) == 0 {
+			n.reach = r.limit(l)
+		}
 	}
 	l.now = *n
 	return err

@@ -45,6 +45,7 @@ type Log struct {
 type logState struct {
 	start   Position // just before the first entry
 	last    uint64   // index of the newest entry, start.Index if there is none
+	reach   uint64   // of a log that Open found broken: entries after last may exist below this index
 	terms   terms
 	sizes   sizes
 	extents extents // the entries in segments; Pebble has those before them
@@ -57,10 +58,13 @@ type logState struct {
 // span is the range of indexes [from, to).
 type span struct{ from, to uint64 }
 
+// end returns an index after all stored entries.
+func (n *logState) end() uint64 { return max(n.last+1, n.reach) }
+
 // split returns the first index that is not read from Pebble.
 func (n *logState) split() uint64 {
 	if len(n.extents) == 0 {
-		return n.last + 1
+		return n.end()
 	}
 	return max(n.extents[0].first, n.start.Index+1)
 }
@@ -85,7 +89,7 @@ func (l *Log) compare(other *Log) int { return bytes.Compare(l.prefix[:], other.
 func (l *Log) ID() keys.ReplicaID { return l.id }
 
 // Check returns the corruption found in this log so far, or nil. Open verifies every entry, and
-// later reads may find more. A broken log rejects writes, and can only be removed.
+// later reads may find more. A broken log rejects writes; see Intact.
 func (l *Log) Check() error {
 	if err := l.broken.Load(); err != nil {
 		return *err

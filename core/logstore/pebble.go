@@ -3,9 +3,12 @@ package logstore
 import (
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 
 	"github.com/cockroachdb/pebble"
+
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 )
 
 // openPebble opens the database, tuned for a log: entries are written once, rarely read, and
@@ -98,9 +101,10 @@ func (l pebbleLogger) Errorf(format string, args ...any) {
 // return their error, but a failed commit appears to succeed, so Store.commit checks for the freeze.
 func (l pebbleLogger) Fatalf(format string, args ...any) { l.disk.freeze(fmt.Errorf(format, args...)) }
 
-// named wraps Pebble's corruption errors in ErrCorrupt, and returns other errors unchanged.
+// named wraps Pebble's corruption errors and reads of lost bytes in ErrCorrupt. Other errors are unchanged.
 func named(err error) error {
-	if pebble.IsCorruptionError(err) && !errors.Is(err, ErrCorrupt) {
+	lost := damage.IsLoss(err) || errors.Is(err, io.EOF) || errors.Is(err, damage.ErrManifest)
+	if (lost || pebble.IsCorruptionError(err)) && !errors.Is(err, ErrCorrupt) {
 		return fmt.Errorf("%w: %w", ErrCorrupt, err)
 	}
 	return err

@@ -5,10 +5,11 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"io/fs"
 	"slices"
 
 	"github.com/cockroachdb/pebble/vfs"
+
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 )
 
 // segmentReader reads entries from segments. It keeps each file open until close. A file may be
@@ -36,7 +37,7 @@ func (r *segmentReader) file(segment uint64) (vfs.File, error) {
 	}
 	// Without read-ahead, the page cache gets no block that is still to be written past it.
 	f, err := r.files.fs.Open(r.files.path(segment), vfs.RandomReadsOption)
-	if errors.Is(err, fs.ErrNotExist) {
+	if damage.IsLoss(err) {
 		return nil, fmt.Errorf("%w: %w", ErrCorrupt, err)
 	} else if err != nil {
 		return nil, err
@@ -54,7 +55,8 @@ func (r *segmentReader) prefetch(x extents) {
 	}
 }
 
-// read returns the verified bytes of an extent, which are valid until the next call.
+// read returns the verified bytes of an extent, which are valid until the next call. With ErrCorrupt it
+// returns whatever could be read.
 func (r *segmentReader) read(e extent) ([]byte, error) {
 	f, err := r.file(e.segment)
 	if err != nil {
@@ -62,14 +64,30 @@ func (r *segmentReader) read(e extent) ([]byte, error) {
 	}
 	r.buffer = slices.Grow(r.buffer[:0], int(e.bytes))[:e.bytes]
 	n, err := f.ReadAt(r.buffer, int64(e.offset))
+	if damage.IsLoss(err) {
+		n, err = len(r.buffer), readBlocks(f, r.buffer, int64(e.offset))
+	}
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
 	if n < len(r.buffer) || crc32.Checksum(r.buffer, castagnoli) != e.sum {
-		return nil, fmt.Errorf("%w: the entries from %d, at byte %d of %s, do not match their checksum",
+		return r.buffer[:n], fmt.Errorf("%w: the entries from %d, at byte %d of %s, do not match their checksum",
 			ErrCorrupt, e.first, e.offset, r.files.path(e.segment))
 	}
 	return r.buffer, nil
+}
+
+// readBlocks fills p block by block, with zeros where the disk has lost one.
+func readBlocks(f vfs.File, p []byte, offset int64) error {
+	clear(p)
+	for len(p) > 0 {
+		n := min(len(p), int(blockBytes-offset%blockBytes))
+		if _, err := f.ReadAt(p[:n], offset); err != nil && !damage.IsLoss(err) {
+			return err
+		}
+		p, offset = p[n:], offset+int64(n)
+	}
+	return nil
 }
 
 // each visits the records of the entries in want, which x must cover, up to the first error. The

@@ -208,7 +208,7 @@ func (s *Store) publish(ops []op) {
 		}
 	}
 	for _, l := range s.touched {
-		l.next.extents = l.next.extents.dropTo(l.next.start.Index, l.next.last)
+		l.next.extents = l.next.extents.dropTo(l.next.start.Index, l.next.end()-1)
 		l.now = l.next
 		l.settled = l.changes.Load()
 		l.touched = false
