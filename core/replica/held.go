@@ -179,14 +179,21 @@ func (g *Group) restoreHeld(dir string, hs *raftpb.HardState) error {
 	return nil
 }
 
-func (g *Group) copyHeld(r io.Reader, hs *raftpb.HardState) error {
+func readHeldHead(r io.Reader) (head heldHead, err error) {
 	raw, err := readFrame(r)
 	if err != nil {
-		return fmt.Errorf("%s: head: %w", heldName, err)
+		return head, fmt.Errorf("%s: head: %w", heldName, err)
 	}
-	head, err := parseHeldHead(raw)
+	if head, err = parseHeldHead(raw); err != nil {
+		return head, fmt.Errorf("%s: %w", heldName, err)
+	}
+	return head, nil
+}
+
+func (g *Group) copyHeld(r io.Reader, hs *raftpb.HardState) error {
+	head, err := readHeldHead(r)
 	if err != nil {
-		return fmt.Errorf("%s: %w", heldName, err)
+		return err
 	}
 	applied := g.eng.Applied()
 	if head.last > applied.Index {

@@ -161,7 +161,7 @@ func (c *dirCopy) checkIdle() error {
 				continue
 			}
 		}
-		if name != currentName && name != c.current {
+		if name != currentName && name != c.current && name != verifiedName {
 			return errMoveBusy
 		}
 	}

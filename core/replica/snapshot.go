@@ -36,6 +36,7 @@ type feeding struct {
 	moved  int64  // monotonic ns of the transfer's end or the member's last response; 0 while sending
 	keep   int64  // the most bytes of log to retain
 
+	again bool                    // the member has not caught up from the previous snapshot
 	term  uint64                  // in which the snapshot is sent
 	abort context.CancelCauseFunc // of the transfer, nil until it starts
 	acked int64                   // lease.promisedBy(member) when moved was set
@@ -136,13 +137,14 @@ func (s *snapshots) send(g *Group, m *raftpb.Message) {
 		g.reportSnapshot(to, false)
 		return
 	}
-	f := &feeding{member: to, index: index, term: m.GetTerm()}
+	previous := func(old *feeding) bool { return old.member == to && old.moved != 0 }
+	f := &feeding{member: to, index: index, term: m.GetTerm(), again: slices.ContainsFunc(s.feeding, previous)}
 	if !g.host.queueJob(job{group: g, send: m, node: node, out: s.out, feeding: f}) {
 		g.reportSnapshot(to, false)
 		return
 	}
 	s.out.refs++ // the job cannot decrement it first: that needs Group.mu
-	s.feeding = append(slices.DeleteFunc(s.feeding, func(old *feeding) bool { return old.member == to && old.moved != 0 }), f)
+	s.feeding = append(slices.DeleteFunc(s.feeding, previous), f)
 }
 
 // has reports whether a member is in the checkpoint's configuration.
@@ -249,7 +251,7 @@ func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
 	}
 	// gofail: var crashBeforeSnapshotSend struct{}
 	// crash()
-	return h.TotalBytes, g.host.opts.Transport.SendSnapshot(ctx, j.node, h, j.out.dir)
+	return h.TotalBytes, g.sendVerified(ctx, j, h)
 }
 
 // beginReceive creates the directory for an incoming snapshot. A group receives one at a time.
@@ -290,6 +292,9 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 	if err == nil {
 		err = g.checkReceived(m, dir)
 	}
+	if err == nil {
+		err = g.verifyReceived(dir)
+	}
 	g.mu.Lock()
 	g.intake.receiving = false
 	g.mu.Unlock()
@@ -301,6 +306,15 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 	// gofail: var crashAfterSnapshotReceived struct{}
 	// crash()
 	g.deliver(inMessage{msg: m, from: from, dir: dir})
+}
+
+// verifyReceived reads every block. That counts as progress, or the control plane would give up on a large replica.
+func (g *Group) verifyReceived(dir string) error {
+	open := g.whileOpen(context.Background())
+	return g.host.verifyCopy(dir, func(bytes int) error {
+		g.intake.received.Add(1)
+		return open(bytes)
+	})
 }
 
 func (g *Group) checkReceived(m *raftpb.Message, dir string) error {
@@ -349,6 +363,7 @@ func (g *Group) installSnapshot(t applyTask) error {
 	if err != nil {
 		return err
 	}
+	g.noteVerified()
 	g.logger.Info("snapshot installed", "index", applied.Index, "term", applied.Term, "held_log", held)
 
 	g.mu.Lock()

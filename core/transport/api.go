@@ -2,6 +2,7 @@ package transport
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"net"
 	"time"
@@ -46,6 +47,9 @@ type SnapshotHeader struct {
 	Msg        []byte           `json:"msg"`         // the marshalled MsgSnap; opaque here
 	TotalBytes int64            `json:"total_bytes"` // sum over Files
 	Files      []FileInfo       `json:"files"`       // in the order in which they are sent
+
+	// Open, if set, replaces Options.FS.Open at the sender. SendSnapshot wraps its errors and those of its files.
+	Open func(path string) (io.ReadCloser, error) `json:"-"`
 }
 
 // FileInfo is one file of a snapshot. Name has no path separators.

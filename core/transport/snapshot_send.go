@@ -151,7 +151,11 @@ func (s *snapshotSender) send(ctx context.Context) error {
 }
 
 func (s *snapshotSender) sendFile(ctx context.Context, index int, f FileInfo, buf []byte) (err error) {
-	file, err := s.t.opts.FS.Open(filepath.Join(s.dir, f.Name))
+	open := s.header.Open
+	if open == nil {
+		open = s.t.opts.FS.Open
+	}
+	file, err := open(filepath.Join(s.dir, f.Name))
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,84 @@
+package replica
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/engine/damage"
+	"github.com/pegasuskv/pegasus/core/transport"
+)
+
+// Files are verified on both sides of a copy. A damaged copy is discarded, and only casts suspicion on
+// the original: a replica is quarantined for what it finds in its own live files.
+
+// verifyCopy reads all of a checkpoint from the disk: its MANIFEST, tables and retained log.
+func (h *Host) verifyCopy(dir string, wait damage.Wait) error {
+	e, err := engine.Open(dir, engine.Options{FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger, ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	if err := errors.Join(damage.CheckManifest(h.fs, dir, false), e.Scrub(wait)); err != nil {
+		return err
+	}
+	return h.verifyHeld(dir, wait)
+}
+
+// verifyHeld reads the HELD file in dir, if there is one.
+func (h *Host) verifyHeld(dir string, wait damage.Wait) error {
+	f, err := damage.OpenUncached(h.fs, filepath.Join(dir, heldName))
+	if isNotExist(err) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	defer f.Close()
+	r := bufio.NewReaderSize(f, 64<<10)
+	head, err := readHeldHead(r)
+	for next := head.base.Index + 1; err == nil && next <= head.last; {
+		chunk, failed := readHeld(r, next, head.last)
+		next, err = next+uint64(len(chunk)), errors.Join(failed, wait(heldChunkBytes))
+	}
+	return err
+}
+
+// whileOpen returns a Wait that does not throttle, and ends with ctx or the replica.
+func (g *Group) whileOpen(ctx context.Context) damage.Wait {
+	return func(int) error {
+		if g.closed.Load() {
+			return ErrClosed
+		}
+		return ctx.Err()
+	}
+}
+
+// sendVerified sends a checkpoint. Its blocks are verified on the way out, since an older receiver
+// installs whatever arrives. A receiver that has discarded a snapshot simply needs another, so
+// everything is verified before a second one.
+func (g *Group) sendVerified(ctx context.Context, j job, h transport.SnapshotHeader) error {
+	wait := g.whileOpen(ctx)
+	err := damage.CheckManifest(g.host.fs, j.out.dir, false)
+	if err == nil && j.feeding.again {
+		err = g.host.verifyCopy(j.out.dir, wait)
+	}
+	if err == nil {
+		h.Open = func(path string) (io.ReadCloser, error) { return damage.OpenChecked(g.host.fs, path) }
+		if err = g.host.opts.Transport.SendSnapshot(ctx, j.node, h, j.out.dir); !errors.Is(err, damage.ErrTable) {
+			return err
+		}
+	}
+	if exhausted(err) || wait(0) != nil {
+		return err
+	}
+	g.mu.Lock()
+	if g.snaps.out == j.out {
+		g.snaps.dropOut(g.host.disk)
+	}
+	g.mu.Unlock()
+	return fmt.Errorf("the snapshot is damaged: %w", errors.Join(err, g.Verify(wait)))
+}
