@@ -111,4 +111,22 @@ pod=$2; shift 3; exec `+pods+`/$pod "$@"
 	follow(t, shell, section(t, "docs/containers.md", "Scale"))
 	sh(t, shell, addresses+" | grep -Fxcf upgraded # prints 3", // scaling restarted no pod
 		"pegasus cluster health --wait 1m", "pegasus kv get users bob name # prints Bob")
+
+	// Pod 2 breaks. Only upgrades that restart no pod pass.
+	const upgrade = "helm upgrade pegasus " + chart + " --reuse-values --set "
+	repair := section(t, "docs/containers.md", "Repair a broken pod")
+	pause, resume := repair[:1], repair[len(repair)-2:len(repair)-1]
+	follow(t, shell, pause)
+	sh(t, shell, upgrade+"safeToStopSeconds=1", "kubectl delete pod pegasus-3", "$CLI cluster health --wait 2m",
+		upgrade+"image="+brokenImage, "kubectl delete pod pegasus-2")
+	follow(t, shell, resume)
+	sh(t, shell, upgrade+"image=other # prints spare and exits with 1", upgrade+"replicas=4 --dry-run=server")
+
+	// The controller deletes pod 3 all the same. It outwaits its timer and the 30 seconds after it,
+	// like a hook that starts later.
+	sh(t, shell, "kubectl get pod pegasus-3 # repeat until it prints Terminating",
+		"timeout 35 kubectl exec pegasus-3 -- pegasus node safe-to-stop self --wait 1s # exits with 124",
+		"$CLI kv set users carol name Carol")
+	follow(t, shell, repair)
+	sh(t, shell, "$CLI kv get users carol name # repeat until it prints Carol")
 }

@@ -39,8 +39,9 @@ type pod struct {
 }
 
 type podContainer struct {
-	Args []string
-	Env  []struct {
+	Image string
+	Args  []string
+	Env   []struct {
 		Name, Value string
 		ValueFrom   struct{ FieldRef struct{ FieldPath string } }
 	}
@@ -82,6 +83,9 @@ type kubelet struct {
 	dir     string // has the claimed volumes, and a link POD to the program that enters a pod
 }
 
+// brokenImage never starts.
+const brokenImage = "broken"
+
 const kubeletPoll = 200 * time.Millisecond
 
 // start runs the pods until the test ends.
@@ -116,6 +120,12 @@ func (k *kubelet) run(ctx context.Context, p pod) error {
 	err := k.api.call(ctx, "POST", path+"/binding", object{"metadata": object{"name": name}, "target": object{"name": name}}, nil)
 	if err != nil {
 		return err
+	}
+	if c.Image == brokenImage {
+		for err == nil && p.Metadata.DeletionTimestamp == "" {
+			err = errors.Join(retry.Sleep(ctx, kubeletPoll), k.api.call(ctx, "GET", path, nil, &p))
+		}
+		return errors.Join(err, k.api.call(ctx, "DELETE", path+"?gracePeriodSeconds=0", nil, nil))
 	}
 	h, enter, err := k.prepare(ctx, p)
 	if err != nil {

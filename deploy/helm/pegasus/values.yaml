@@ -40,8 +40,8 @@ resources:
   requests: {cpu: "1"}
   limits: {memory: 4Gi}
 
-# How long a pod that is deleted or evicted waits until the others have a caught-up majority without
-# it. It must cover the time that a restarted node needs to catch up. 0 does not wait.
+# How long a pod that is deleted or evicted waits until it is safe to stop. The wait starts over
+# while a majority depends on the pod. 0 never waits, not even for a majority.
 safeToStopSeconds: 600
 # How long a node may take to replay its log before it is restarted.
 startupSeconds: 3600

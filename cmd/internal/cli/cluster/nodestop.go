@@ -41,7 +41,7 @@ reserves nothing: run one restart at a time.
 With --for-good, check instead that the nodes are drained.
 
 The NODE self stands for the id in the variable ` + nodeIDVariable + `, for a hook that runs in a
-node's container.`,
+node's container. In the Helm chart's pods, its --wait starts over while a majority needs the node.`,
 		Example: "  pegasus node safe-to-stop 3 --wait 10m",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -51,7 +51,12 @@ node's container.`,
 					return err
 				}
 			}
-			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error { return safeToStop(ctx, a, c, nodes, q) })
+			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				return holdingPod(ctx, a, c, args, q.wait, func(wait time.Duration) error {
+					q.wait = wait
+					return safeToStop(ctx, a, c, nodes, q)
+				})
+			})
 		},
 	}
 	cmd.Flags().DurationVar(&q.wait, "wait", 0, "wait up to this long for it to become safe")

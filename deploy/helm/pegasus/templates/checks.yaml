@@ -1,4 +1,4 @@
-{{- /* Refuses values that cannot work, and upgrades that would lose data. It renders nothing. */}}
+{{- /* Refuses values that cannot work, and upgrades that would lose data or a majority. It renders nothing. */}}
 {{- if not (regexMatch "^[a-z]([a-z0-9-]{0,50}[a-z0-9])?$" .Release.Name) }}
   {{- fail "the release's name also names a Service: use at most 52 letters, digits and hyphens, and begin with a letter" }}
 {{- end }}
@@ -26,5 +26,22 @@
   {{- $installed := get (.metadata.annotations | default dict) "pegasus/identity" }}
   {{- if ne $installed (include "pegasus.identity" $) }}
     {{- fail (printf "these values cannot change once installed; keep them as: %s" $installed) }}
+  {{- end }}
+
+  {{- /* A rolling update deletes the last pod at once, whatever the state of the others. */}}
+  {{- $changed := ne (get .metadata.annotations "checksum/pod") (include "pegasus.pod" $ | sha256sum) }}
+  {{- if and $changed (ne .spec.updateStrategy.type "OnDelete") }}
+    {{- $last := int (min .spec.replicas $.Values.replicas) }}
+    {{- range $id := untilStep 1 $last 1 }}
+      {{- $name := printf "%s-%d" $.Release.Name $id }}
+      {{- $pod := lookup "v1" "Pod" $.Release.Namespace $name }}
+      {{- $ready := false }}
+      {{- range dig "status" "conditions" list $pod }}
+        {{- $ready = or $ready (and (eq .type "Ready") (eq .status "True")) }}
+      {{- end }}
+      {{- if or (not $ready) (dig "metadata" "deletionTimestamp" "" $pod) }}
+        {{- fail (printf "the cluster cannot spare a pod: %s is not ready or is stopping, and this upgrade would also stop %s-%d. Wait for it, or follow \"Repair a broken pod\" in docs/containers.md" $name $.Release.Name $last) }}
+      {{- end }}
+    {{- end }}
   {{- end }}
 {{- end }}

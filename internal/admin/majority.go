@@ -1,0 +1,22 @@
+package admin
+
+import "slices"
+
+// minSpareVoters is the size of the smallest group that can ever spare a voter.
+const minSpareVoters = 3
+
+// MajorityNeeds reports whether a serving group cannot spare the node until another member recovers.
+func (s *Survey) MajorityNeeds(node uint32) bool {
+	needs := func(p Partition) bool {
+		return p.Serving && max(p.Wanted, len(p.Replicas)) >= minSpareVoters && p.quorumWithout([]uint32{node}) != ""
+	}
+	return needs(s.control) || slices.ContainsFunc(s.partitions, needs)
+}
+
+// MajorityMayNeed stands in for Survey.MajorityNeeds while the control plane does not answer.
+// Partitions still serve then, and a follower does not know whether its leader can spare it.
+func (s NodeStatus) MajorityMayNeed() bool {
+	return slices.ContainsFunc(s.Groups, func(g GroupStatus) bool {
+		return g.HasLeader && (!g.Serving || len(g.Voters) >= minSpareVoters)
+	})
+}
