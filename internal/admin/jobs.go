@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/url"
 
@@ -75,9 +74,9 @@ func (h *HTTP) Job(ctx context.Context, id string) (j Job, err error) {
 
 // CreateJob implements Jobs.
 func (h *HTTP) CreateJob(ctx context.Context, id, kind string, spec any) (j Job, err error) {
-	raw, err := json.Marshal(spec)
+	raw, err := h.encodeSpec(ctx, kind, spec)
 	if err != nil {
-		return j, fmt.Errorf("encode request: %w", err)
+		return j, err
 	}
 	err = h.call(ctx, http.MethodPost, root+"/jobs", NewJob{ID: id, Kind: kind, Spec: raw}, &j)
 	return j, err

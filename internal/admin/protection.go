@@ -261,6 +261,7 @@ func (h *HTTP) PlanRestore(ctx context.Context, spec, outline any) error {
 // Protection implements Protections. The folders are read anew for it.
 func (h *HTTP) Protection(ctx context.Context) (p Protection, err error) {
 	err = h.call(ctx, http.MethodGet, root+"/cluster/protection?fresh=true", nil, &p)
+	p.doubtUnplanned()
 	return p, err
 }
 

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"net/http"
 	"net/url"
 )
@@ -43,9 +42,9 @@ func schedulePath(name string) string { return root + "/schedules/" + url.PathEs
 
 // PutSchedule implements Schedules.
 func (h *HTTP) PutSchedule(ctx context.Context, name, kind, cron string, spec any) error {
-	raw, err := json.Marshal(spec)
+	raw, err := h.encodeSpec(ctx, kind, spec)
 	if err != nil {
-		return fmt.Errorf("encode request: %w", err)
+		return err
 	}
 	return h.call(ctx, http.MethodPut, schedulePath(name), NewSchedule{Kind: kind, Cron: cron, Spec: raw}, nil)
 }

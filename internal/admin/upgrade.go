@@ -16,6 +16,7 @@ const (
 	UpgradeReady      = "ready"      // the newest version can be finalized
 	UpgradeFinalizing = "finalizing" // some nodes have not stored the finalized version yet
 	UpgradeFinalized  = "finalized"
+	UpgradeUnknown    = "unknown" // only from the client: an older leader does not know what some node runs
 )
 
 // Upgrade is the progress of a rolling upgrade.
@@ -49,11 +50,36 @@ type Upgrades interface {
 	Finalize(ctx context.Context, v metaapi.ClusterVersion) error
 }
 
+// corrected withdraws a state that only holds for the leader's own release. A leader takes the newest
+// version that it supports for the goal, so it does not see an upgrade that has yet to reach it.
+func (u Upgrade) corrected() Upgrade {
+	if u.State != UpgradeFinalized && u.State != UpgradeReady {
+		return u
+	}
+	goal := u.Newest
+	for _, n := range u.Nodes {
+		goal = max(goal, n.Supported)
+	}
+	for _, n := range u.Nodes {
+		switch known := n.Alive && n.Supported != 0; {
+		case known && n.Supported < goal:
+			u.Blockers = append(u.Blockers, fmt.Sprintf("node %d supports only version %d: restart it with the new release", n.ID, n.Supported))
+		case !known && u.Newest < max(goal, metaapi.NewestVersion):
+			u.State = UpgradeUnknown
+			u.Blockers = append(u.Blockers, fmt.Sprintf("node %d has not reported its release: start it, or remove it", n.ID))
+		}
+	}
+	if goal > u.Newest {
+		u.State = UpgradeMixed
+	}
+	return u
+}
+
 // Upgrade implements Upgrades.
 func (h *HTTP) Upgrade(ctx context.Context) (status Upgrade, err error) {
 	err = h.call(ctx, http.MethodGet, root+"/cluster/upgrade", nil, &status)
 	if !Refused(err, http.StatusNotFound) {
-		return status, err
+		return status.corrected(), err
 	}
 	// The member that was asked, or the leader, predates cluster versions. Nodes tell it nothing about them.
 	nodes, err := h.Nodes(ctx)
@@ -81,8 +107,10 @@ func (h *HTTP) Finalize(ctx context.Context, v metaapi.ClusterVersion) error {
 	return h.call(ctx, http.MethodPost, root+"/cluster/upgrade/finalize", Finalize{Version: v}, nil)
 }
 
+const invalidVersion = "ERR_INVALID_VERSION"
+
 // NeedsUpgrade reports whether a request was refused because it needs a higher cluster version.
 func NeedsUpgrade(err error) bool {
 	refused, ok := errors.AsType[*RefusedError](err)
-	return ok && refused.Code == "ERR_INVALID_VERSION"
+	return ok && refused.Code == invalidVersion
 }

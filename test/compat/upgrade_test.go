@@ -317,11 +317,10 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 	s.check("released")
 
 	east.restart(binary, 1, 2, 4)
-	// Node 3 has only the meta role. If it leads and is of a release that has the command, it finds
-	// its own newest version finalized already.
+	// Node 3 has only the meta role, and may lead.
 	out, status := east.try("cluster upgrade finalize --yes")
 	refused := status == 3 && strings.Contains(out, fmt.Sprint("supports only version ", version))
-	if !refused && !strings.Contains(out, "already finalized") || int(east.upgrade().Version) != version {
+	if !refused || int(east.upgrade().Version) != version {
 		t.Fatalf("finalize with a node of the old release: status %d:\n%s", status, out)
 	}
 	s.check("mixed")
@@ -392,8 +391,7 @@ func TestVersionOfNewCluster(t *testing.T) {
 	})
 	f.Kill()
 
-	// A leader of the old release finds its own newest version finalized.
-	if u := newFleet(t, "mixed", 1, binary, binary, old).upgrade(); int(u.Version) != version || u.State == admin.UpgradeReady {
+	if u := newFleet(t, "mixed", 1, binary, binary, old).upgrade(); int(u.Version) != version || u.State != admin.UpgradeMixed {
 		t.Errorf("a new cluster with an old member: %+v", u)
 	}
 }

@@ -27,6 +27,8 @@ func (u upgradeView) Table() render.Table {
 	switch u.State {
 	case admin.UpgradeMixed:
 		state += ": nodes can be upgraded or rolled back"
+	case admin.UpgradeUnknown:
+		state += ": the control plane's leader runs an older release, and cannot tell whether an upgrade has begun"
 	case admin.UpgradeReady:
 		state += fmt.Sprintf(": roll back, or run pegasus cluster upgrade finalize for version %d", u.Newest)
 	}
@@ -58,7 +60,7 @@ func newUpgradeStatusCmd(a *app.App) *cobra.Command {
 		Long: `Show the cluster version, which limits the formats that nodes write, and what each node
 supports. During an upgrade, the state is mixed while a node is down or runs an older release, and
 ready when it can be finalized. It is finalizing until all nodes have stored the new version, and
-then stays finalized.`,
+then stays finalized. It is unknown if an older release leads and a node that is down may be newer.`,
 		Example: "  pegasus cluster upgrade status",
 		Args:    cobra.NoArgs,
 		RunE: a.Show(func(ctx context.Context, c app.Cluster, _ []string) (render.Tabler, error) {
@@ -95,7 +97,7 @@ func finalize(ctx context.Context, a *app.App, c app.Cluster, yes, dryRun bool, 
 	if err != nil {
 		return err
 	}
-	if status.State == admin.UpgradeMixed {
+	if status.State == admin.UpgradeMixed || status.State == admin.UpgradeUnknown {
 		return app.Preconditionf("cannot finalize the upgrade of cluster %s: %s", info.Name, strings.Join(status.Blockers, "; "))
 	}
 	what := fmt.Sprintf("finalize version %d of cluster %s", status.Newest, info.Name)
