@@ -312,7 +312,7 @@ func (g *Group) acceptable(m *raftpb.Message, now int64) bool {
 	}
 	switch m.GetType() {
 	case raftpb.MsgTimeoutNow:
-		return now >= g.noVoteUntil && !g.ingest.stuck()
+		return now >= g.noVoteUntil && g.mayLead()
 	case raftpb.MsgVote, raftpb.MsgPreVote:
 		return now >= g.noVoteUntil
 	case raftpb.MsgApp, raftpb.MsgAppResp, raftpb.MsgSnap, raftpb.MsgVoteResp, raftpb.MsgPreVoteResp,
@@ -489,7 +489,7 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 		g.snaps.send(g, m)
 		return
 	}
-	if g.idle(m) || g.ingest.stuck() && (m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote) {
+	if g.idle(m) || !g.mayLead() && (m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote) {
 		return // a member that cannot apply must not lead
 	}
 	if node, ok := (*g.nodes.Load())[m.GetTo()]; ok && node != 0 {
