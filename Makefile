@@ -179,6 +179,10 @@ sim: ## simulate a cluster under faults from SEEDS seeds (default 1000), from SE
 sim-splits: ## like sim, with a partition split in every seed
 	go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./core/sim -sim.split -sim.seeds $(SEEDS) -sim.seed $(SEED)
 
+.PHONY: sim-damage
+sim-damage: ## simulate damage on several nodes, between drains, replacements, splits and recoveries
+	go test -count=1 -timeout 0 -v -run '^TestDamage$$' ./core/sim -sim.seeds $(SEEDS) -sim.seed $(SEED)
+
 .PHONY: sim-links
 sim-links: topologies ## simulate linked clusters from SEEDS seeds, from SEED on (PROFILE=splits, standbys, switchover or witness)
 	go test -count=1 -timeout 0 -v -run '^TestSeeds$$' ./duplication/linksim -sim.profile='$(PROFILE)' -sim.seeds $(SEEDS) -sim.seed $(SEED)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -51,15 +53,30 @@ const (
 
 // Wanted are the rows that are written back.
 type Wanted struct {
-	Table      *manifest.Table // in the backup
-	Moment     *archive.Moment // of the rows, see archive.Locate; nil is that of the backup
-	HashPrefix []byte          // of the hash keys, empty = all
+	Table      *manifest.Table    // in the backup
+	Moment     *archive.Moment    // of the rows, see archive.Locate; nil is that of the backup
+	HashPrefix []byte             // of the hash keys, empty = all
+	Lost       []admin.LostRanges // only their keys; empty = all
+}
+
+// mayHave reports whether a partition of the backup may have wanted rows.
+func (w *Wanted) mayHave(p *manifest.Partition) bool {
+	count := int32(len(w.Table.Partitions))
+	return len(w.Lost) == 0 || slices.ContainsFunc(w.Lost, func(l admin.LostRanges) bool {
+		shared := min(count, l.Partitions)
+		return max(count, l.Partitions)%shared != 0 || p.Index%shared == l.Index%shared
+	})
+}
+
+func (w *Wanted) has(row *Row) bool {
+	return bytes.HasPrefix(row.HashKey, w.HashPrefix) && (len(w.Lost) == 0 ||
+		slices.ContainsFunc(w.Lost, func(l admin.LostRanges) bool { return l.Contain(keys.Encode(row.HashKey, row.SortKey)) }))
 }
 
 // WriteBack reads the rows of a table that are wanted, and has each put. work is where partitions are fetched to, "" for the system's temporary folder.
 // progress is told of each row.
 func WriteBack(ctx context.Context, s *store.Store, want Wanted, work string, put Put, progress func(rows int64)) (Written, error) {
-	w, t := &writing{prefix: want.HashPrefix, put: put, progress: progress}, want.Table
+	w, t := &writing{want: want, put: put, progress: progress}, want.Table
 	if want.Moment != nil {
 		var err error
 		if w.log, err = archive.Find(ctx, s, t.ID, t.Sources(0, 1), *want.Moment); err != nil {
@@ -67,6 +84,9 @@ func WriteBack(ctx context.Context, s *store.Store, want Wanted, work string, pu
 		}
 	}
 	for i := range t.Partitions {
+		if !want.mayHave(&t.Partitions[i]) {
+			continue
+		}
 		p, err := w.open(ctx, s, &t.Partitions[i], work)
 		if errors.Is(err, store.ErrDamaged) && !errors.Is(err, archive.ErrDamaged) {
 			err = errors.Join(err, noteDamage(ctx, s, &t.Partitions[i]))
@@ -90,7 +110,7 @@ func noteDamage(ctx context.Context, s *store.Store, p *manifest.Partition) erro
 
 // writing is one WriteBack.
 type writing struct {
-	prefix   []byte
+	want     Wanted
 	log      *archive.History // nil: rows are as they are in the backup
 	put      Put
 	progress func(rows int64)
@@ -151,7 +171,7 @@ func (w *writing) partition(ctx context.Context, p *rows.Partition, atSeconds ui
 		switch {
 		case err != nil:
 			return errors.Join(err, g.Wait())
-		case !bytes.HasPrefix(row.HashKey, w.prefix):
+		case !w.want.has(&row):
 			continue
 		case !live:
 			w.expired.Add(1)

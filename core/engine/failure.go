@@ -45,6 +45,9 @@ func (f *failure) err() error {
 // tripped is err() != nil without the allocation.
 func (f *failure) tripped() bool { return f.on.Load() }
 
+// Err returns the failure that has stopped the engine (engine.E5), or nil.
+func (e *Engine) Err() error { return e.failure.err() }
+
 // fail stops the engine permanently. Pebble calls it with its mutex held, so it must not call into
 // Pebble. OnFatal may do so, and therefore runs on its own goroutine.
 func (e *Engine) fail(cause error) {

@@ -35,6 +35,8 @@ type Header struct {
 	Incarnation string `json:"incarnation,omitempty"`
 	// Holes are those of the partition's own log.
 	Holes stream.Holes `json:"holes,omitempty"`
+	// Salvaged is the time up to which the partition may have lost rows to damage, 0 = it has not.
+	Salvaged hlc.Timestamp `json:"salvaged,omitempty"`
 	// Trail identifies the history of that log up to the snapshot. It is zero before cluster version 3.
 	Trail stream.Trail `json:"trail,omitzero"`
 

@@ -23,6 +23,22 @@ func (h *Header) Histories() stream.Histories {
 			all = append(all, s.Deferred(h.Cluster)...)
 		}
 	}
+	return append(all, h.salvageHoles()...)
+}
+
+// salvageHoles cover the writes that a salvage may have lost, whichever cluster has made them.
+func (h *Header) salvageHoles() (all stream.Histories) {
+	if h.Salvaged == 0 {
+		return nil
+	}
+	clusters := []uint8{h.Cluster}
+	for cluster := range h.Vector() {
+		clusters = append(clusters, cluster)
+	}
+	slices.Sort(clusters)
+	for _, cluster := range slices.Compact(clusters) {
+		all = append(all, stream.History{Cluster: cluster, Partition: h.Partition, Partitions: h.Partitions, Holes: stream.Holes{{Before: h.Salvaged + 1, Merged: true}}})
+	}
 	return all
 }
 
@@ -131,7 +147,7 @@ func (h *Header) Overlap(peer *Header) (_ stream.History, found bool) {
 func (h *Header) Witnesses(peers ...*Header) []stream.Seeding {
 	return slices.DeleteFunc(slices.Clone(h.Seeds), func(s stream.Seeding) bool {
 		origin := &Header{Cluster: s.Source.Cluster, Partition: s.Source.Partition, Partitions: s.Partitions}
-		return slices.ContainsFunc(peers, func(peer *Header) bool {
+		return h.Salvaged != 0 || slices.ContainsFunc(peers, func(peer *Header) bool {
 			if peer.Cluster == origin.Cluster {
 				return peer.Incarnation != s.Incarnation
 			}

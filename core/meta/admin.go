@@ -129,6 +129,7 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) admin.PartitionDe
 		Table: t.Name, TableID: t.ID, Index: p.ID.Index, Wanted: int(t.ReplicaCount), Serving: h.writable,
 		Waiting: l.balancer.waitsFor(p.ID), SplitPaused: t.Split != nil && t.Split.Paused,
 	}}
+	l.parts.describeLosses(t, p, &out.Partition)
 	seen := l.parts.last(p.ID)
 	if seen != nil {
 		out.Term = seen.term

@@ -69,6 +69,8 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	mux.HandleFunc(routes.RebuildPlan.Pattern, s.rebuildAPI)
 	mux.HandleFunc(routes.Rebuild.Pattern, s.rebuildAPI)
 	mux.HandleFunc(routes.Recoveries.Pattern, s.get(apiRecoveries))
+	mux.HandleFunc(routes.LostRanges.Pattern, s.get(apiLostRanges))
+	mux.HandleFunc(routes.DiscardAside.Pattern, s.change(apiDiscardAside))
 	mux.HandleFunc(routes.Recover.Pattern, s.change(apiRecover))
 
 	mux.HandleFunc(routes.Jobs.Pattern, s.get(func(l *leading, _ *http.Request) (any, outcome) {

@@ -6,11 +6,11 @@ import (
 )
 
 const forked = "it has other rows than the leader, because a majority was started from old disks: " +
-	"see \"A damaged raft log\" in docs/reference/failures.md"
+	"see docs/runbooks/damage.md"
 
 // forks reports whether a replica has applied a timeline that the leader's log does not have there. Raft
-// cannot tell if the rolled-back majority has used the same terms again. Nothing is repaired
-// automatically, because both sides have acknowledged writes.
+// cannot tell if the rolled-back majority has used the same terms again. Both sides have acknowledged
+// writes, so a minority is set aside.
 func forks(r, leader *metaapi.ReplicaReport) bool {
 	if leader == nil || leader.Epoch != r.Epoch {
 		return false

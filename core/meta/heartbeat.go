@@ -127,6 +127,10 @@ func (lv *liveness) judge(hb *metaapi.Heartbeat) verdict {
 		return refuse("node %d at %s is not on fd.allow_list", hb.Node, hb.ClientAddr)
 	}
 	switch {
+	case n == nil && knowsOfLoss(hb): // it has missed a rebuild of the control plane
+		return verdict{store: func(tx *tx) {
+			lv.rebirth(tx, &node{ID: hb.Node, Generation: 1, FirstSeenUnix: tx.now.Unix()}, hb, lostItsLog)
+		}}
 	case n == nil:
 		return verdict{store: func(tx *tx) { lv.admit(tx, hb, &node{ID: hb.Node, Generation: 1, FirstSeenUnix: tx.now.Unix()}) }}
 	case n.Removed:
@@ -180,6 +184,9 @@ func (lv *liveness) judgeRestart(n *node, hb *metaapi.Heartbeat) verdict {
 	if known := lv.sequence(n.ID); hb.LogSequence < known {
 		why := fmt.Sprintf("its log store is at sequence %d and was at %d before: the disk is an old copy", hb.LogSequence, known)
 		return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, why) }}
+	}
+	if knowsOfLoss(hb) {
+		return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, lostItsLog) }}
 	}
 	return verdict{store: func(tx *tx) { lv.admit(tx, hb, n) }}
 }

@@ -84,7 +84,7 @@ func (lv *liveness) absorb(now time.Time, hb *metaapi.Heartbeat) *nodeSeen {
 // onlyFollows reports whether a follower has done nothing between two reports but follow its leader.
 func onlyFollows(before, r *metaapi.ReplicaReport) bool {
 	return before.Role == metaapi.RoleFollower && r.Role == before.Role && r.Epoch == before.Epoch && r.ConfIndex == before.ConfIndex &&
-		len(r.Members) == 0 && r.RefusedBytes == 0 && r.Quarantined == before.Quarantined
+		len(r.Members) == 0 && r.RefusedBytes == 0 && r.Quarantined == before.Quarantined && r.Condition.Equal(&before.Condition)
 }
 
 func sameReplicas(hb *metaapi.Heartbeat) bool {

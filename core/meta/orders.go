@@ -9,6 +9,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // reply records a heartbeat and builds its reply.
@@ -93,28 +95,31 @@ func (l *leading) order(id keys.NodeID, overtaken bool, reply *metaapi.Heartbeat
 		switch rid := r.ID(); l.parts.fate(rid, r) {
 		case fateRemove:
 			reply.Remove = append(reply.Remove, metaapi.RemoveReplica{Partition: rid.Partition, Member: rid.Member})
+			reply.Copies.Discard = append(reply.Copies.Discard, rid)
+		case fateLeft:
+			l.parts.orderLeftover(id, r, reply)
 		case fateHold:
 			reply.Hold = append(reply.Hold, rid)
 		}
 	}
-	if seen.judged = 0; len(reply.Remove)+len(reply.Hold) == 0 && !overtaken {
+	if seen.judged = 0; len(reply.Remove)+len(reply.Hold)+len(reply.Copies.Retire) == 0 && !overtaken {
 		seen.judged = l.parts.rows
 	}
-	slices.SortFunc(reply.Remove, func(a, b metaapi.RemoveReplica) int { return comparePartitions(a.Partition, b.Partition) })
-	slices.SortFunc(reply.Hold, func(a, b keys.ReplicaID) int { return comparePartitions(a.Partition, b.Partition) })
+	slices.SortFunc(reply.Remove, func(a, b metaapi.RemoveReplica) int { return compareReplicas(keys.ReplicaID(a), keys.ReplicaID(b)) })
+	slices.SortFunc(reply.Hold, compareReplicas)
+	slices.SortFunc(reply.Copies.Retire, func(a, b salvage.Retire) int { return compareReplicas(a.Replica, b.Replica) })
+	reply.Copies.Verify = l.parts.orderVerifications(&seen.hb)
 	reply.Splits = l.splits.orders(id)
 	has := sync.OnceValue(func() map[keys.PartitionID]bool {
 		all := make(map[keys.PartitionID]bool, len(seen.reports))
-		for rid := range seen.reports {
-			all[rid.Partition] = true
+		for rid, r := range seen.reports {
+			all[rid.Partition] = all[rid.Partition] || !r.Condition.Retired || !r.Condition.Code.SetsAside()
 		}
 		return all
 	})
 	for _, p := range l.parts.agenda.list() {
 		l.orderCreate(id, p, has, reply)
-		if m := p.member(p.Recover); p.Recover != 0 && m != nil && m.Node == id {
-			reply.Recover = append(reply.Recover, metaapi.RecoverReplica{Partition: p.ID, Member: p.Recover, Epoch: p.Epoch})
-		}
+		l.parts.orderRecovery(id, p, reply)
 		if step, ok := l.balancer.stepFor(p, id); ok {
 			reply.Steps = append(reply.Steps, step)
 		}
@@ -125,8 +130,12 @@ func comparePartitions(a, b keys.PartitionID) int {
 	return cmp.Or(cmp.Compare(a.Table, b.Table), cmp.Compare(a.Index, b.Index))
 }
 
+func compareReplicas(a, b keys.ReplicaID) int {
+	return cmp.Or(comparePartitions(a.Partition, b.Partition), cmp.Compare(a.Member, b.Member))
+}
+
 // orderCreate orders a node to create a replica that it has never confirmed. Any other replica of
-// the partition on that node must be removed first.
+// the partition on that node must be removed or set aside first.
 func (l *leading) orderCreate(id keys.NodeID, p *partition, has func() map[keys.PartitionID]bool, reply *metaapi.HeartbeatReply) {
 	for _, m := range p.all() {
 		if m.Node != id || m.Confirmed || l.state.lost(m) || has()[p.ID] {
@@ -149,7 +158,8 @@ type fate int
 const (
 	fateRun fate = iota
 	fateHold
-	fateRemove
+	fateRemove // its table has expired
+	fateLeft   // see orderLeftover
 )
 
 func (pt *partitionTracker) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) fate {
@@ -163,13 +173,11 @@ func (pt *partitionTracker) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) f
 		}
 		return fateRun
 	}
-	if r.Epoch < p.Epoch { // discarded by a forced recovery; keep it until the partition serves
-		if pt.ledBy(p) == 0 {
-			return fateHold
-		}
-		return fateRemove
-	}
 	switch {
+	case r.Epoch < p.Epoch || r.Condition.Retired: // the former was discarded by a forced recovery
+		return fateLeft
+	case len(p.Members) == 0 && r.Condition.Code == errcode.Damaged: // a rebuild could not read its members
+		return fateLeft
 	case len(p.Members) == 0: // no reachable node had a replica when the control plane was rebuilt
 		return fateRun
 	case rid.Member >= p.NextMember:
@@ -178,7 +186,7 @@ func (pt *partitionTracker) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) f
 	case p.outdatedBy(r), pt.heardOf(rid):
 		return fateRun
 	}
-	return fateRemove
+	return fateLeft
 }
 
 // heardOf reports whether the member is in a reported configuration newer than the stored one.

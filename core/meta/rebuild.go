@@ -79,6 +79,7 @@ func rebuildFrom(now time.Time, opts *Options, list map[keys.NodeID]gathered) *r
 	r.tables()
 	r.splits()
 	r.partitions()
+	r.holdStaleNodes()
 	r.state.settings.Rebuilt = knownTables{Before: r.state.settings.NextTable, IDs: r.state.tableIDs()}
 	return r
 }

@@ -65,10 +65,11 @@ func (l *leading) reconcilePartitions(tx *tx) {
 		changed := l.parts.adopt(c)
 		changed = l.parts.confirm(c) || changed
 		changed = l.parts.noteBirth(c) || changed
-		changed = l.parts.recovered(c) || changed
+		changed = tx.recovered(c) || changed
+		changed = tx.noteAside(c) || changed
 		changed = l.parts.noticeLost(tx.now, c) || changed
 		if !changed { // otherwise the operator waits until the change is durable
-			changed = l.balancer.advance(tx.now, planner, c)
+			changed = tx.repair(c) || l.balancer.advance(tx.now, planner, c)
 		}
 		if changed {
 			tx.putPartition(c)

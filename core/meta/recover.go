@@ -2,6 +2,7 @@ package meta
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"slices"
@@ -11,6 +12,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
+	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
 // apiRecoveries lists the partitions that have lost their quorum.
@@ -48,10 +52,13 @@ func (lv *liveness) troubleOf(p *partition, m *member) string {
 }
 
 // hasNoQuorum reports whether p has no serving leader and too few healthy voters to elect one. It
-// is false during a forced recovery.
+// is false during a forced recovery that can go on.
 func (pt *partitionTracker) hasNoQuorum(p *partition) bool {
-	if pt.ledBy(p) != 0 || p.Recover != 0 {
+	if pt.ledBy(p) != 0 {
 		return false
+	}
+	if p.Recover != 0 {
+		return pt.recoveryStuck(p)
 	}
 	voters, well := 0, 0
 	for i := range p.Members {
@@ -65,57 +72,67 @@ func (pt *partitionTracker) hasNoQuorum(p *partition) bool {
 	return well < voters/2+1
 }
 
-func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recovery {
-	out := admin.Recovery{Partition: p.ID.String(), Table: t.Name, Index: p.ID.Index, Lost: []admin.Gone{}}
-	keep, r := pt.nodes.bestCopy(p)
-	if keep == nil {
-		out.Why = "no reachable node has a usable replica"
-	} else {
-		out.Node, out.Member, out.OnHold = uint32(keep.Node), keep.Number, pt.state.lost(keep)
-		out.LastIndex, out.Newest = r.LastIndex, time.UnixMicro(int64(r.NewestMicros)).UTC()
-		if seen := pt.seen[p.ID]; seen != nil && seen.applied > r.LastIndex {
-			out.MissingEntries = seen.applied - r.LastIndex
+// recoveryStuck reports whether a forced recovery has lost a replica that it needs.
+func (pt *partitionTracker) recoveryStuck(p *partition) bool {
+	m := p.member(p.Recover)
+	if m == nil {
+		return false
+	}
+	r := pt.nodes.report(p.ID, m)
+	return pt.state.lost(m) || !pt.nodes.alive(m.Node) || r != nil && r.Condition.Code == errcode.Damaged ||
+		slices.ContainsFunc(p.Sources, func(s salvage.Source) bool {
+			seen := pt.nodes.last(s.Node)
+			return !pt.nodes.alive(s.Node) || seen.heard && seen.reports[keys.ReplicaID{Partition: p.ID, Member: s.Member}] == nil
+		})
+}
+
+func (pt *partitionTracker) planRecovery(p *partition) recoveryPlan {
+	return planRecovery(p, pt.copiesOf(p), pt.state.version.Acknowledged >= metaapi.Version4)
+}
+
+// awaited names a live node whose report could still change the plan, 0 if there is none.
+func (pt *partitionTracker) awaited(p *partition) keys.NodeID {
+	for _, id := range pt.state.nodeIDs() {
+		if seen := pt.nodes.last(id); pt.nodes.alive(id) && (!seen.heard || seen.hb.StartUnixMS != pt.state.nodes[id].StartUnixMS) {
+			return id
 		}
 	}
+	for _, c := range pt.copiesOf(p) {
+		if c.member && c.Quarantined == "" && c.Leader != 0 && c.Role != metaapi.RoleLearner && c.LastIndex == 0 { // until its election timeout
+			return c.node
+		}
+	}
+	return 0
+}
+
+func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recovery {
+	out := admin.Recovery{Partition: p.ID.String(), Table: t.Name, Index: p.ID.Index, Lost: []admin.Gone{}}
+	plan := pt.planRecovery(p)
+	switch best, awaited := plan.best, pt.awaited(p); {
+	case awaited != 0:
+		out.Why, out.Pending, plan = fmt.Sprintf("node %d has yet to report on its replicas: repeat in some seconds", awaited), true, recoveryPlan{}
+	case best.ReplicaReport == nil && pt.state.version.Acknowledged < metaapi.Version4 && len(pt.copiesOf(p)) > 0:
+		out.Why = "no reachable node has a usable replica, and merging damaged ones needs cluster version 4: see pegasus cluster upgrade status"
+	case best.ReplicaReport == nil:
+		out.Why = "no reachable node has a usable replica"
+	default:
+		out.Node, out.Member, out.OnHold, out.Lossless = uint32(best.node), best.Member, best.lost, plan.lossless
+		if out.LastIndex = best.LastIndex; best.NewestMicros != 0 {
+			out.Newest = time.UnixMicro(int64(best.NewestMicros)).UTC()
+		}
+		if seen := pt.seen[p.ID]; seen != nil && seen.applied > best.LastIndex {
+			out.MissingEntries = seen.applied - best.LastIndex
+		}
+	}
+	for _, c := range plan.sources {
+		out.Merged = append(out.Merged, uint32(c.node))
+	}
 	for _, m := range p.all() {
-		if keep == nil || m.Number != keep.Number {
+		if !plan.uses(m.Number) {
 			out.Lost = append(out.Lost, admin.Gone{Node: uint32(m.Node), Member: m.Number, Why: cmp.Or(pt.nodes.troubleOf(p, m), "discarded")})
 		}
 	}
 	return out
-}
-
-// copied is a member with the report on its replica.
-type copied struct {
-	m *member
-	r *metaapi.ReplicaReport
-}
-
-// bestCopy returns the member that should survive a forced recovery: the one with the most
-// up-to-date log. Members quarantined as lost are chosen only if there is no healthy one.
-func (lv *liveness) bestCopy(p *partition) (*member, *metaapi.ReplicaReport) {
-	var list []copied
-	for i := range p.Members {
-		m := &p.Members[i]
-		r := lv.report(p.ID, m)
-		if r != nil && lv.alive(m.Node) && r.LastIndex > 0 && (r.Quarantined == "" || lv.state.lost(m)) {
-			list = append(list, copied{m, r})
-		}
-	}
-	if len(list) == 0 {
-		return nil, nil
-	}
-	held := func(c copied) int {
-		if lv.state.lost(c.m) {
-			return 1
-		}
-		return 0
-	}
-	best := slices.MinFunc(list, func(a, b copied) int {
-		return cmp.Or(cmp.Compare(held(a), held(b)), cmp.Compare(b.r.LastTerm, a.r.LastTerm), cmp.Compare(b.r.LastIndex, a.r.LastIndex),
-			cmp.Compare(a.m.Number, b.m.Number))
-	})
-	return best.m, best.r
 }
 
 func apiRecover(r *http.Request) (func(*tx) (any, outcome), error) {
@@ -139,10 +156,15 @@ func apiRecover(r *http.Request) (func(*tx) (any, outcome), error) {
 				return nil, out
 			}
 		}
+		var lossy []keys.PartitionID
 		for _, id := range ids {
-			tx.recover(id)
+			p := tx.state().partitions[id].clone()
+			if tx.recover(p, tx.l.parts.planRecovery(p)); !p.Lossless {
+				lossy = append(lossy, id)
+			}
+			tx.putPartition(p)
 		}
-		tx.stopFeeds(ids)
+		tx.stopFeeds(lossy)
 		return nil, done
 	}, nil
 }
@@ -155,40 +177,160 @@ func (pt *partitionTracker) mayRecover(id keys.PartitionID, number uint64) outco
 	case !pt.hasNoQuorum(p):
 		return failed(wire.ErrInvalidState, "partition %s has not lost its quorum, or is being recovered: nothing was done", id)
 	}
-	if keep, _ := pt.nodes.bestCopy(p); keep == nil || keep.Number != number {
+	if best := pt.recovery(pt.state.tables[id.Table], p).Member; best == 0 || best != number {
 		return failed(wire.ErrInvalidState, "member %d is no longer the best replica of partition %s: nothing was done; review the plan again", number, id)
 	}
 	return done
 }
 
-// recover stages a forced recovery, which discards all members of a partition but the best copy.
-func (tx *tx) recover(id keys.PartitionID) {
-	l, p := tx.l, tx.state().partitions[id]
-	keep, _ := l.nodes.bestCopy(p)
-	m := *keep
-	m.Learner, m.Lost, m.Confirmed, m.Generation = false, false, true, tx.state().generation(m.Node)
-	c := p.clone()
-	c.setOperator(nil, tx.now)
-	c.Members, c.ConfIndex, c.Initial, c.Recover = []member{m}, 0, nil, m.Number
-	c.Epoch = max(p.Epoch, l.nodes.epochOf(id)) + 1
-	tx.putPartition(c)
-	l.parts.forget(id)
-	table := tx.state().tables[id.Table].Name
-	tx.event("table", table, "recovered", []string{table}, "partition %d of table %s was recovered by force, from node %d", id.Index, table, m.Node)
-	l.log.Warn("recovering a partition by force; writes that the surviving replica lacks are lost", "partition", id.String(), "member", m.Number, "node", m.Node, "epoch", c.Epoch)
+// repair restarts a partition from its intact replica, if the others have stopped for damage and that
+// provably loses nothing. It changes p, and reports whether it did.
+func (tx *tx) repair(p *partition) bool {
+	pt := tx.l.parts
+	if p.Recover != 0 || !pt.hasNoQuorum(p) || !pt.hasDamagedMember(p) || pt.nodes.level() < Steady || pt.awaited(p) != 0 {
+		return false
+	}
+	for _, m := range p.all() { // a member that is cut off may still run
+		if !pt.state.lost(m) && !pt.nodes.fresh(m.Node) {
+			return false
+		}
+	}
+	plan := pt.planRecovery(p)
+	if plan.lossless {
+		tx.recover(p, plan)
+	}
+	return plan.lossless
+}
+
+func (pt *partitionTracker) hasDamagedMember(p *partition) bool {
+	return slices.ContainsFunc(pt.copiesOf(p), func(c replicaCopy) bool { return c.member && c.Condition.Code == errcode.Damaged })
+}
+
+// recover changes p for a forced recovery, which leaves it one member.
+func (tx *tx) recover(p *partition, plan recoveryPlan) {
+	l, m := tx.l, member{Member: metaapi.Member{Number: plan.best.Member, Node: plan.best.node}, Confirmed: true}
+	p.abandon(plan)
+	for _, old := range p.all() { // a plan that follows at once must see them
+		if r := l.nodes.report(p.ID, old); r != nil && (plan.sources != nil || old.Number != m.Number) {
+			l.parts.noteLeftover(old.Node, r)
+		}
+	}
+	p.Lossless, p.Sources = plan.lossless, p.sourcesOf(plan)
+	switch {
+	case plan.sources != nil:
+		m.Number, m.Node = p.NextMember, l.nodes.placeSalvage(plan)
+		p.NextMember++
+		tx.partitionEvent(p.ID, "recovered", "is rebuilt on node %d from the readable parts of %s", m.Node, units.Plural(len(p.Sources), "replica"))
+	case plan.lossless:
+		tx.partitionEvent(p.ID, "repaired", "was restarted from its intact replica on node %d, which has every acknowledged write", m.Node)
+	default:
+		tx.partitionEvent(p.ID, "recovered", "was recovered by force, from node %d", m.Node)
+	}
+	m.Generation = tx.state().generation(m.Node)
+	p.setOperator(nil, tx.now)
+	p.Members, p.ConfIndex, p.Initial, p.Recover = []member{m}, 0, nil, m.Number
+	p.Epoch = max(p.Epoch, l.nodes.epochOf(p.ID)) + 1
+	l.parts.forget(p.ID)
+	l.log.Warn("recovering a partition", "partition", p.ID.String(), "member", m.Number, "node", m.Node, "epoch", p.Epoch, "may_lose_writes", !plan.lossless)
+}
+
+// abandon records the replicas whose newest entries a plan may lose.
+func (p *partition) abandon(plan recoveryPlan) {
+	list := slices.DeleteFunc(slices.Clone(p.Abandoned), func(a abandoned) bool { return plan.uses(a.Member) })
+	for i := range list {
+		if !plan.lossless && plan.best.end().Before(list[i].Kept) {
+			list[i].Kept = plan.best.end()
+		}
+	}
+	add := func(member uint64) {
+		if !plan.lossless && !plan.uses(member) {
+			list = append(list, abandoned{member, plan.best.end()})
+		}
+	}
+	for _, m := range p.all() {
+		add(m.Number)
+	}
+	for _, s := range p.Sources {
+		add(s.Member)
+	}
+	p.Abandoned = list[max(0, len(list)-maxLosses):]
+}
+
+// sourcesOf adds the epochs, which a replica that does not open cannot report.
+func (p *partition) sourcesOf(plan recoveryPlan) (list []salvage.Source) {
+	for _, c := range plan.sources {
+		s := salvage.Source{Node: c.node, Member: c.Member, Epoch: c.Epoch}
+		if i := slices.IndexFunc(p.Sources, func(s salvage.Source) bool { return s.Member == c.Member }); i >= 0 {
+			s = p.Sources[i]
+		} else if c.member {
+			s.Epoch = p.Epoch
+		}
+		list = append(list, s)
+	}
+	return list
+}
+
+// placeSalvage prefers the node of the best copy, which is then read locally.
+func (lv *liveness) placeSalvage(plan recoveryPlan) keys.NodeID {
+	need := 2 * slices.MaxFunc(plan.sources, func(a, b replicaCopy) int { return cmp.Compare(a.SizeBytes, b.SizeBytes) }).SizeBytes
+	room := func(id keys.NodeID) (most uint64) {
+		if !lv.fresh(id) || lv.seen[id].hb.Impaired != "" && !lv.seen[id].hb.Slow {
+			return 0
+		}
+		for _, d := range lv.seen[id].hb.Disks {
+			if !d.NoReplicas {
+				most = max(most, d.AvailableBytes)
+			}
+		}
+		return min(most, need)
+	}
+	return slices.MaxFunc(append([]keys.NodeID{plan.best.node}, lv.state.nodeIDs()...), func(a, b keys.NodeID) int { return cmp.Compare(room(a), room(b)) })
+}
+
+// orderRecovery adds the order for a forced recovery on a node.
+func (pt *partitionTracker) orderRecovery(id keys.NodeID, p *partition, reply *metaapi.HeartbeatReply) {
+	switch m := p.member(p.Recover); {
+	case p.Recover == 0 || m == nil || m.Node != id || pt.state.lost(m):
+	case p.Sources == nil:
+		reply.Recover = append(reply.Recover, metaapi.RecoverReplica{Partition: p.ID, Member: p.Recover, Epoch: p.Epoch, Lossless: p.Lossless})
+	default:
+		order := salvage.Rebuild{Replica: keys.ReplicaID{Partition: p.ID, Member: p.Recover}, Epoch: p.Epoch, Sources: p.Sources}
+		order.Table, _ = json.Marshal(pt.state.tables[p.ID.Table]) // it was decoded from JSON
+		for _, c := range pt.copiesOf(p) {
+			order.SizeBytes = max(order.SizeBytes, c.SizeBytes)
+		}
+		reply.Copies.Rebuild = append(reply.Copies.Rebuild, order)
+	}
 }
 
 // recovered clears p.Recover once the node reports the new epoch, and reports whether it did.
-func (pt *partitionTracker) recovered(p *partition) bool {
+func (tx *tx) recovered(p *partition) bool {
 	if p.Recover == 0 {
 		return false
 	}
 	if m := p.member(p.Recover); m != nil {
-		if r := pt.nodes.report(p.ID, m); r == nil || r.Epoch < p.Epoch {
+		r := tx.l.nodes.report(p.ID, m)
+		if r == nil || r.Epoch < p.Epoch {
 			return false
 		}
+		if p.Sources != nil {
+			tx.noteSalvaged(p, r)
+		}
 	}
-	pt.log.Warn("a partition was recovered by force", "partition", p.ID.String(), "epoch", p.Epoch)
-	p.Recover = 0
+	tx.l.log.Warn("a partition was recovered", "partition", p.ID.String(), "epoch", p.Epoch)
+	p.Recover, p.Lossless, p.Sources = 0, false, nil
 	return true
+}
+
+func (tx *tx) noteSalvaged(p *partition, r *metaapi.ReplicaReport) {
+	found := holes{r.Member, cmp.Or(r.Split.Count, tx.state().tables[p.ID.Table].OriginalCount()), r.Condition.Holes}
+	if p.Merged = r.Member; len(found.Ranges) == 0 {
+		tx.partitionEvent(p.ID, "salvaged", "was rebuilt, and every key was readable on some replica")
+		return
+	}
+	tx.partitionEvent(p.ID, "salvaged", "was rebuilt, but rows may be LOST in %s", units.Plural(len(found.Ranges), "key range"))
+	if old := p.Holes; old != nil {
+		found.Partitions, found.Ranges = old.Partitions, salvage.Union(slices.Concat(old.Ranges, found.Ranges)...).Bounded()
+	}
+	p.Holes = &found
 }

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -233,7 +234,7 @@ func (pt *partitionTracker) broken(p *partition, m *member) (string, errcode.Cod
 		return admin.NotCreated, errcode.NotCreated
 	case r == nil:
 	case r.Quarantined != "":
-		return r.Quarantined, errcode.Other
+		return r.Quarantined, cmp.Or(r.Condition.Code, errcode.Other)
 	case len(r.History) > 0 && forks(r, pt.leaderReport(p)):
 		return forked, errcode.Other
 	case !m.Learner && r.ConfIndex < p.ConfIndex && pt.nodes.alive(m.Node):

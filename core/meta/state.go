@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/placement"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
@@ -79,6 +80,11 @@ type partition struct {
 	// until its node reports the new epoch; 0 = none.
 	Epoch   uint64 `json:"epoch,omitempty"`
 	Recover uint64 `json:"recover,omitempty"`
+	// Lossless says that Recover has every committed entry. Sources, if any, are the replicas that it is
+	// merged from. Both need cluster version 4.
+	Lossless bool             `json:"lossless,omitempty"`
+	Sources  []salvage.Source `json:"sources,omitempty"`
+	losses
 	// Joining is the member that Operator adds, until the configuration shows it.
 	Joining  *member             `json:"joining,omitempty"`
 	Operator *placement.Operator `json:"operator,omitempty"`

@@ -60,7 +60,7 @@ func (b *balancer) topologyNode(n *node) placement.Node {
 		out.Leaving, out.Unmeasured = seen.hb.Draining, seen.heard && seen.hb.Versions.Supported < metaapi.Version2
 		out.Impaired, out.Slow = seen.hb.Impaired, seen.hb.Slow
 		out.Full = b.full(seen.hb.Disks)
-		out.Closed = out.Closed || seen.hb.MaxReplicas > 0 && len(seen.reports) >= seen.hb.MaxReplicas
+		out.Closed = out.Closed || b.parts.overAsideBudget(n.ID) || seen.hb.MaxReplicas > 0 && len(seen.reports) >= seen.hb.MaxReplicas
 		out.Disks = slices.DeleteFunc(slices.Clone(seen.hb.Disks), func(d metaapi.Disk) bool { return d.NoReplicas })
 	}
 	return out
@@ -86,12 +86,13 @@ func (b *balancer) topologyPartition(p *partition) placement.Partition {
 	if b.state.awaitsBirth(p) {
 		out.Leader = 0 // placement leaves such a partition alone
 	}
+	leader := b.parts.leaderReport(p)
 	for i := range p.Members {
 		m := &p.Members[i]
 		r := b.nodes.report(p.ID, m)
 		// A replica without space for the snapshot it needs never catches up. Removing it frees its
 		// space.
-		useless := r != nil && (r.Quarantined != "" || r.RefusedBytes > 0 && b.parts.lagging(p, m, r))
+		useless := r != nil && (r.Quarantined != "" || r.RefusedBytes > 0 && b.parts.lagging(p, m, r) || forks(r, leader))
 		out.Members = append(out.Members, placement.Member{
 			Member:  m.Member,
 			Lost:    b.state.lost(m) || useless || b.unmade(p, m),

@@ -26,6 +26,9 @@ type partitionTracker struct {
 	led     map[keys.NodeID]map[keys.PartitionID]bool // by node: at least the partitions that it is seen to serve
 	unsplit map[keys.PartitionID]bool                 // partitions whose leader has a step of a split left
 	unrest  time.Time                                 // last change of a leader that no operator asked for
+
+	leftovers map[keys.PartitionID]map[uint64]leftover // by member number
+	verifying map[keys.PartitionID]*verification
 }
 
 func newPartitionTracker(t *tenure, nodes *liveness, version uint64) *partitionTracker {
@@ -33,6 +36,7 @@ func newPartitionTracker(t *tenure, nodes *liveness, version uint64) *partitionT
 		tenure: t, nodes: nodes, version: version, unrest: t.since, agenda: newAgenda(t.state), rows: 1,
 		led: map[keys.NodeID]map[keys.PartitionID]bool{}, unsplit: map[keys.PartitionID]bool{},
 		seen: map[keys.PartitionID]*partitionSeen{}, missing: map[keys.ReplicaID]time.Time{},
+		leftovers: map[keys.PartitionID]map[uint64]leftover{}, verifying: map[keys.PartitionID]*verification{},
 	}
 }
 
@@ -50,6 +54,7 @@ type partitionSeen struct {
 	epoch     uint64
 	applied   uint64 // the highest applied index that any replica has reported
 	copy      copySeen
+	verified  verification
 	load      metaapi.Load // from the last leader that measured it
 }
 
@@ -76,6 +81,9 @@ func (pt *partitionTracker) absorbNode(id keys.NodeID, node *nodeSeen) {
 	}
 	if node.hb.Base == 0 {
 		pt.noticeOmitted(id, node)
+	}
+	if node.hb.Base == 0 || len(node.hb.Gone) > 0 {
+		pt.forgetLeftovers(id, node)
 	}
 	if !sameReplicas(&node.hb) {
 		pt.noticeSilentLeaders(id, node)
@@ -108,6 +116,9 @@ func (pt *partitionTracker) absorbReport(from keys.NodeID, r *metaapi.ReplicaRep
 	p := pt.state.partitions[r.Partition]
 	if p == nil {
 		return
+	}
+	if r.Quarantined != "" {
+		pt.agenda.add(p.ID)
 	}
 	m := p.member(r.Member)
 	if r.Epoch < p.Epoch || m == nil && !p.outdatedBy(r) || m != nil && (m.Node != from || pt.state.lost(m)) || r.Quarantined != "" {
@@ -249,6 +260,9 @@ func (pt *partitionTracker) adopt(p *partition) bool {
 	}
 	members := make([]member, 0, len(seen.members))
 	for _, m := range seen.members {
+		if old := p.member(m.Number); old != nil && old.Learner && !m.Learner && p.Operator != nil && pt.nodes.keepsCopies(m.Node) {
+			seen.verified = verification{member: *old, began: pt.opts.Now(), replaces: p.Operator.Remove}
+		}
 		members = append(members, pt.state.adoptMember(p, m))
 	}
 	if p.Joining != nil && slices.ContainsFunc(members, func(m member) bool { return m.Number == p.Joining.Number }) {
@@ -275,7 +289,7 @@ func (pt *partitionTracker) confirm(p *partition) (changed bool) {
 
 // settled reports whether a partition that a reconcile has left unchanged can leave the agenda.
 func (pt *partitionTracker) settled(p *partition) bool {
-	return !p.underWay() && !slices.ContainsFunc(p.Members, func(m member) bool {
+	return !p.underWay() && !pt.hasDamagedMember(p) && !slices.ContainsFunc(p.Members, func(m member) bool {
 		_, missing := pt.missing[keys.ReplicaID{Partition: p.ID, Member: m.Number}]
 		return missing
 	})
@@ -286,7 +300,7 @@ func (pt *partitionTracker) settled(p *partition) bool {
 func (pt *partitionTracker) noticeLost(now time.Time, p *partition) (changed bool) {
 	for _, m := range p.all() {
 		seen := pt.nodes.last(m.Node)
-		if !m.Confirmed || pt.state.lost(m) || seen == nil || !seen.heard {
+		if !m.Confirmed || pt.state.lost(m) || seen == nil || !seen.heard || p.Sources != nil {
 			continue
 		}
 		rid := keys.ReplicaID{Partition: p.ID, Member: m.Number}

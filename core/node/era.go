@@ -37,6 +37,13 @@ func (e *era) hear(reply *metaapi.HeartbeatReply, now time.Time) {
 	}
 }
 
+// renew begins a new era, before a salvage.
+func (e *era) renew(now time.Time) {
+	if old := e.now.Load(); old != nil {
+		e.now.Store(&eraOf{old.cluster, max(old.number+1, uint64(now.UnixMicro()))})
+	}
+}
+
 // share names the rows that only this cluster writes in this era and table, "" before the first
 // heartbeat.
 func (e *era) share(table int32) string {

@@ -315,6 +315,7 @@ func (s *source) describe(n *Node) error {
 		Applied: c.Applied.Index, HLC: c.Applied.HLC, Closed: c.Closed, Loading: c.Loading, Follows: c.Follows, SweptTo: c.SweptTo, Now: keys.ExpiryNow(n.opts.Clock()),
 	}
 	s.header.Incarnation = export.IncarnationOf(n.opts.Identity.ClusterUUID(), s.id.Table, table.CreateUnix)
+	s.header.Salvaged = c.Salvaged
 	s.header.Holes, s.header.Trail, s.header.DiskFull = c.Holes, c.Trail, n.handler.diskFull.Load()
 	if c.Owner.Original < max(c.Owner.Count, table.PartitionCount) {
 		s.header.OriginalPartitions, s.header.Splitting = c.Owner.Original, c.Owner.Count < table.PartitionCount

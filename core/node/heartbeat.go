@@ -216,11 +216,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 	n.mu.Unlock()
 	hb.Replicas = n.reportReplicas()
 	hb.Demands = n.handler.partitions.demands(n.opts.Clock(), hb.Replicas)
-	for id, why := range n.opts.Host.Failed() {
-		hb.Replicas = append(hb.Replicas, metaapi.ReplicaReport{
-			Partition: id.Partition, Member: id.Member, Role: metaapi.RoleFollower, Quarantined: why,
-		})
-	}
+	n.reportStopped(hb)
 	if n.opts.LinkReports != nil {
 		hb.Links = n.opts.LinkReports()
 	}
@@ -274,6 +270,7 @@ func (n *Node) take(reply *metaapi.HeartbeatReply) error {
 	}
 	n.openGate(reply)
 	n.takeTables(reply)
+	n.takeCopyOrders(&reply.Copies)
 	n.moveBetweenDisks(reply.DiskMove)
 	if n.opts.OnGoals != nil && len(reply.Goals) > 0 {
 		n.opts.OnGoals(reply.Goals)
@@ -298,6 +295,9 @@ func (n *Node) openGate(reply *metaapi.HeartbeatReply) {
 	held, leaves := map[keys.ReplicaID]bool{}, map[keys.ReplicaID]bool{}
 	for _, id := range reply.Hold {
 		held[id] = true
+	}
+	for _, r := range reply.Copies.Retire {
+		leaves[r.Replica] = true
 	}
 	for _, r := range reply.Remove {
 		leaves[keys.ReplicaID{Partition: r.Partition, Member: r.Member}] = true

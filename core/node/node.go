@@ -42,6 +42,10 @@ type Options struct {
 	// StartSequence is what LogSequence was when the store was opened, before anything was written to it: an old copy of a disk shows by
 	// it. 0 = what it is when New is called.
 	StartSequence uint64
+	// LostData says that the log is known to have lost its end.
+	LostData bool
+	// PaceVerify is called before each read of a verification that the scrub has not reached yet. Default: no limit.
+	PaceVerify func(ctx context.Context, bytes int) error
 
 	// MaxReplicas is how many replicas the node has file descriptors for, 0 = any number. ReserveReplica,
 	// if set, is asked before each is created.
@@ -99,6 +103,9 @@ func (o *Options) setDefaults() {
 	if o.DiskUsage == nil {
 		o.DiskUsage = DiskUsage
 	}
+	if o.PaceVerify == nil {
+		o.PaceVerify = func(ctx context.Context, _ int) error { return ctx.Err() }
+	}
 	if o.Clock == nil {
 		o.Clock = time.Now
 	}
@@ -135,6 +142,10 @@ type Node struct {
 	exports *exporter
 
 	compactions compactions
+
+	keeper   keeper // nil if the host is none
+	verifier verifier
+	salvages salvages
 
 	wake    chan struct{} // of capacity 1: a heartbeat is due at once
 	ordered chan struct{} // of capacity 1: orders came
@@ -194,6 +205,8 @@ func New(opts Options) (*Node, error) {
 		pushing:    map[keys.PartitionID]bool{},
 		sweepHolds: map[keys.PartitionID]int{},
 	}
+	n.keeper, _ = opts.Host.(keeper)
+	n.verifier.wake, n.salvages.wake = make(chan struct{}, 1), make(chan struct{}, 1)
 	n.compactions.init(opts.Clock)
 	t := &tools{n: n}
 	n.handler = NewHandler(n.handlerOptions(t))
@@ -327,6 +340,8 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.sweeper.run(ctx, n.opts.SweepPerSecond) })
 	g.Go(func() error { return n.compactions.run(ctx) })
 	g.Go(func() error { return n.runReclaim(ctx) })
+	g.Go(func() error { wake.On(ctx, n.verifier.wake, func() { n.StepVerify(ctx) }); return nil })
+	g.Go(func() error { wake.On(ctx, n.salvages.wake, func() { n.StepSalvage(ctx) }); return nil })
 	return g.Wait()
 }
 

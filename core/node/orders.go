@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -17,8 +18,15 @@ func (n *Node) Obey() (more bool) {
 	if orders == nil {
 		return false
 	}
+	for _, r := range orders.Copies.Retire {
+		n.retire(r)
+	}
+	changed := len(orders.Create)+len(orders.Recover) > 0
 	for _, r := range orders.Remove {
-		n.remove(r)
+		if id := (keys.ReplicaID{Partition: r.Partition, Member: r.Member}); slices.Contains(orders.Copies.Discard, id) || !n.setAside(id) {
+			n.remove(r)
+			changed = true
+		}
 	}
 	for _, r := range orders.Recover {
 		n.recover(r)
@@ -35,7 +43,7 @@ func (n *Node) Obey() (more bool) {
 			break
 		}
 	}
-	if len(orders.Create)+len(orders.Remove)+len(orders.Recover) > 0 {
+	if changed {
 		n.Notify()
 	}
 	return n.newer()
@@ -57,14 +65,18 @@ func (n *Node) newer() bool {
 
 // orderCount is how many orders an answer has.
 func orderCount(o *metaapi.HeartbeatReply) int {
-	return len(o.Create) + len(o.Remove) + len(o.Steps) + len(o.Recover) + len(o.Splits)
+	return len(o.Create) + len(o.Remove) + len(o.Steps) + len(o.Recover) + len(o.Splits) + len(o.Copies.Retire)
 }
 
 // recover makes a replica the only voter of its group.
 func (n *Node) recover(r metaapi.RecoverReplica) {
 	id := keys.ReplicaID{Partition: r.Partition, Member: r.Member}
 	n.handler.Forget(r.Partition)
-	if err := n.opts.Host.Recover(id, r.Epoch); err != nil {
+	restart := n.opts.Host.Recover
+	if r.Lossless {
+		restart = n.keeper.Repair
+	}
+	if err := restart(id, r.Epoch); err != nil {
 		n.log.Error("cannot recover a replica; the control plane will retry", "replica", id.String(), "error", err)
 	}
 }

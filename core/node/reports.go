@@ -79,8 +79,8 @@ func reportOf(st *replica.Status) metaapi.ReplicaReport {
 		Partition: st.ID.Partition, Member: st.ID.Member, Role: metaapi.Role(st.Role), Term: st.Term, Leader: st.Leader, Applied: st.Applied,
 		Serving: st.Serving, ConfIndex: st.ConfIndex, Epoch: st.Epoch, Lagging: st.Lagging, Quarantined: st.Quarantined,
 		SizeBytes: st.SizeBytes, LogBytes: st.LogBytes, ReceivedBytes: st.ReceivedBytes, RefusedBytes: st.RefusedBytes,
-		MovedBytes: st.MovedBytes,
-		Split:      metaapi.SplitReport{Count: st.SplitCount, Unborn: st.Unborn, HoldsChild: st.HoldsChild, Foreign: st.Foreign},
+		MovedBytes: st.MovedBytes, Condition: st.Condition,
+		Split: metaapi.SplitReport{Count: st.SplitCount, Unborn: st.Unborn, HoldsChild: st.HoldsChild, Foreign: st.Foreign},
 	}
 	if !st.History.IsZero() {
 		r.History = st.History.Newest(comparedTimelines).Bytes()

@@ -241,8 +241,9 @@ func (g *Group) Status() Status {
 	st := Status{ID: g.id, Applied: g.applied.Load()}
 	s := g.soft.Load()
 	st.Term, st.Leader, st.Role = s.term, s.leader, roleName(s.role)
-	if err := g.Failure(); err != nil { // set before the lease is revoked; the replica no longer serves
-		st.Quarantined = err.Error()
+	failure := g.Failure() // set before the lease is revoked; the replica no longer serves
+	if failure != nil {
+		st.Quarantined = failure.Error()
 	} else {
 		st.Serving = s.ready && g.leaseCheck() == nil
 	}
@@ -268,7 +269,7 @@ func (g *Group) Status() Status {
 	st.Members = append(st.Members, g.conf.Members...)
 	st.ReceivedBytes, st.RefusedBytes = g.intake.received.Load(), g.intake.refusedBytes(g.host.opts.Mono())
 	st.MovedBytes = g.host.mover.copiedOf(g.id)
-	st.ConfIndex, st.Epoch = g.conf.Index, g.conf.Epoch
+	st.ConfIndex, st.Epoch, st.Condition = g.conf.Index, g.conf.Epoch, g.condition(&st, failure)
 	if m, ok := g.conf.find(g.id.Member); s.role != raft.StateLeader && (!ok || m.Learner) {
 		st.Role = "learner"
 	}
@@ -310,6 +311,8 @@ func (g *Group) maintain() {
 	if err := g.log.Check(); err != nil {
 		g.quarantine(err)
 	}
+	g.checkEngine(g.opened.Load().Err())
+	g.markStopped()
 	if err := g.sweepLoads(); err != nil {
 		g.logger.Warn("cannot clean up staged files", "error", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 )
 
 // Outcomes of reads and writes that a caller branches on.
@@ -142,6 +143,8 @@ type Status struct {
 	Unborn     bool // see Group.Unborn
 	// History has the applied timelines of a replica that does not serve.
 	History stream.Timelines
+	// Condition says why the replica has stopped, and what it can still vouch for.
+	Condition salvage.Condition
 }
 
 // Member of a group.

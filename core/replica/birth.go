@@ -66,7 +66,7 @@ func (a *applier) inherit(members []Member) (map[string][]byte, error) {
 	for i := range holes {
 		holes[i].Index = 0
 	}
-	records[ownHistory] = mustJSON(history{Holes: holes, Timelines: a.meta.links.history.Timelines.Child(a.index)})
+	records[ownHistory] = mustJSON(history{Holes: holes, Timelines: a.meta.links.history.Timelines.Child(a.index), Salvaged: a.meta.links.history.Salvaged})
 	return records, err
 }
 
@@ -157,6 +157,7 @@ func (g *Group) tryBirth() {
 	default:
 		g.host.removeDir(dir)
 		g.logger.Warn("cannot fill the child of a split yet", "error", err)
+		parent.suspect(err)
 		return
 	}
 	g.child.waiting.Store(false)

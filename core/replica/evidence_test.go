@@ -221,7 +221,21 @@ func tables(t *testing.T, fs vfs.FS, dir string) (list []string) {
 
 // Two replicas that start from old disks elect a leader without the third one's committed entries.
 func TestReplicaWithAnotherHistoryIsQuarantined(t *testing.T) {
+	t.Run("by entries", func(t *testing.T) { testAnotherHistory(t, false) })
+	t.Run("by a snapshot", func(t *testing.T) { testAnotherHistory(t, true) })
+}
+
+func testAnotherHistory(t *testing.T, snapshot bool) {
 	c := newCluster(t, 3)
+	for _, n := range c.nodes {
+		n.stop()
+		n.opts = func(o *HostOptions) {
+			if o.Timelines = func() bool { return snapshot }; snapshot {
+				o.TruncateEntries, o.LogKeepBytes = 1, 1
+			}
+		}
+		n.start()
+	}
 	c.create(3)
 	write := func(value string) {
 		for i := range 5 {
@@ -246,7 +260,7 @@ func TestReplicaWithAnotherHistoryIsQuarantined(t *testing.T) {
 	}
 	write("lost")
 	testenv.Await(t, "all to apply", caughtUp)
-	term := c.leader().Status().Term
+	term, lost := c.leader().Status().Term, c.leader().Status().LastIndex
 	for _, n := range c.nodes {
 		n.stop()
 	}
@@ -260,6 +274,12 @@ func TestReplicaWithAnotherHistoryIsQuarantined(t *testing.T) {
 		}
 	}
 	write("other")
+	testenv.Await(t, "the log to be truncated", func() bool {
+		write("other")
+		flush(t, c.leader())
+		c.leader().maintain()
+		return !snapshot || c.leader().Status().FirstIndex > lost+1
+	})
 	c.nodes[0].start()
 	g := c.nodes[0].host.Group(c.p)
 	testenv.Await(t, "the quarantine", func() bool { return errors.Is(g.Failure(), errDiverged) })

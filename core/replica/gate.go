@@ -2,6 +2,8 @@ package replica
 
 import (
 	"errors"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // A gated replica takes no part in its group: it neither sends nor accepts messages, and does not
@@ -36,7 +38,7 @@ func (g *Group) Admit() {
 func (g *Group) Gated() bool { return g.gate.Load() == gateClosed }
 
 // ErrHeld is the failure of a replica that was quarantined by Hold.
-var ErrHeld = errors.New("on hold")
+var ErrHeld = errcode.New(errcode.Held, "on hold")
 
 // Hold quarantines a replica, with reason, until it is removed. The replica may have lost state, so
 // it must neither vote nor acknowledge entries. Its files are kept, because they may be the last

@@ -58,7 +58,7 @@ func TestGatedReplicaIsSilent(t *testing.T) {
 	}
 }
 
-// A replica that is held does not run again in this process, also when it led; its files stay.
+// A replica that is held does not run again, not even after a restart, also when it led; its files stay.
 func TestHeldReplicaStops(t *testing.T) {
 	c := newCluster(t, 3)
 	c.create(3)
@@ -76,12 +76,12 @@ func TestHeldReplicaStops(t *testing.T) {
 	if v, err := get(c.leader(), key(1)); v != "before" || err != nil {
 		t.Fatalf("%q %v", v, err)
 	}
+	testenv.Await(t, "the mark", g.marked.Load)
 	n := c.nodeOf(g)
 	n.stop()
-	n.opts = func(o *HostOptions) { o.Gated = true }
 	n.start()
-	if again := n.host.Group(c.p); again == nil || !again.Gated() {
-		t.Fatal("the files of a held replica are gone")
+	if again := n.host.Group(c.p); again == nil || !errors.Is(again.Failure(), ErrHeld) {
+		t.Fatal("a held replica is gone, or runs")
 	}
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // soft is the part of a group's state that can be read without a lock.
@@ -103,6 +104,7 @@ type Group struct {
 	noVoteUntil int64 // monotonic ns (replica.P3); set before the group runs
 	gate        atomic.Int32
 
+	marked         atomic.Bool  // its stopMark is written
 	verifiedMillis atomic.Int64 // see verifiedName; 0 = not since it was opened
 }
 
@@ -235,7 +237,7 @@ func (g *Group) process(out *outbox) {
 	g.renewLease(g.host.opts.Lease())
 }
 
-var errDiverged = errors.New("the leader lacks entries that this replica has committed: acknowledged writes were lost, " +
+var errDiverged = errcode.New(errcode.Ahead, "the leader lacks entries that this replica has committed: acknowledged writes were lost, "+
 	"because the other replicas were started from old or incomplete disks; see docs/reference/failures.md")
 
 // raftFailure turns a raft panic into an error. Raft also panics if it cannot read entries to apply.
@@ -557,7 +559,7 @@ func (g *Group) stored(responses []*raftpb.Message, err error) {
 			own = append(own, inMessage{msg: m, local: true})
 			continue
 		}
-		if g.mute() {
+		if g.mute() || g.Failure() != nil { // a repair relies on the end of the log that it has reported
 			continue
 		}
 		if node, ok := (*g.nodes.Load())[m.GetTo()]; ok && node != 0 {
@@ -613,6 +615,7 @@ func (g *Group) quarantine(err error) {
 	}
 	g.logger.Error("replica quarantined: it has stopped and will be rebuilt from its peers, if it has any", "error", err)
 	g.shut(ErrClosed)
+	g.rouse() // its status changes
 	g.host.changed()
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
@@ -23,6 +24,8 @@ type history struct {
 	// Branch is where the next timeline will begin: the first entry of a later term than the newest
 	// timeline's. 0 = there is no such entry.
 	Branch uint64 `json:"branch,omitempty"`
+	// Salvaged is the time up to which a salvage may have lost rows, of any cluster.
+	Salvaged hlc.Timestamp `json:"salvaged,omitempty"`
 }
 
 func readHistory(e ownReader) (h history, err error) {

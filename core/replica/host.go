@@ -177,8 +177,9 @@ type Host struct {
 
 	mu       sync.RWMutex // guards the fields down to the next blank line
 	groups   map[keys.PartitionID]*Group
-	sorted   []*Group                  // groups by ascending id; copy-on-write
-	failed   map[keys.ReplicaID]string // replicas that could not be opened, with the reason
+	sorted   []*Group                     // groups by ascending id; copy-on-write
+	failed   map[keys.ReplicaID]string    // replicas that could not be opened, with the reason
+	marks    map[keys.ReplicaID]*stopMark // of those, and of the retired replicas
 	creating map[keys.PartitionID]bool
 	where    map[keys.ReplicaID]*dataDir // the directory that each replica is in
 
@@ -237,6 +238,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		clock:    hlc.NewClock(opts.Wall),
 		groups:   map[keys.PartitionID]*Group{},
 		failed:   map[keys.ReplicaID]string{},
+		marks:    map[keys.ReplicaID]*stopMark{},
 		creating: map[keys.PartitionID]bool{},
 		where:    map[keys.ReplicaID]*dataDir{},
 		jobs:     make(chan job, maxJobs),

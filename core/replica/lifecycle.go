@@ -30,6 +30,8 @@ import (
 //	snap-N     a checkpoint that is sent to other members
 //	cut.ID     a checkpoint at the barrier of a cut (cut.go); removed at the next start
 //	loads/ID   staged files of a bulk load (stage.go)
+//	STOPPED    why the replica must not run again (retire.go)
+//	VERIFIED   when its files were last found intact (verified.go)
 
 const currentName = "CURRENT"
 
@@ -64,7 +66,9 @@ type Spec struct {
 var ErrExists = errors.New("replica exists")
 
 // Create creates a replica durably and starts it. Creating it again returns ErrExists.
-func (h *Host) Create(spec Spec) error {
+func (h *Host) Create(spec Spec) error { return h.create(spec, spec.fill) }
+
+func (h *Host) create(spec Spec, fill func(*engine.Engine) error) error {
 	p := spec.ID.Partition
 	if len(spec.Rows) > 0 && len(spec.Initial) != 1 {
 		return fmt.Errorf("create replica %s: only a group with one member can begin with rows, this one has %d", spec.ID, len(spec.Initial))
@@ -80,7 +84,7 @@ func (h *Host) Create(spec Spec) error {
 		delete(h.creating, p)
 		h.mu.Unlock()
 	}()
-	g, err := h.make(spec)
+	g, err := h.make(spec, fill)
 	if err != nil {
 		return fmt.Errorf("create replica %s: %w", spec.ID, err)
 	}
@@ -108,17 +112,19 @@ func (h *Host) Create(spec Spec) error {
 }
 
 // make chooses a data directory, creates the replica's files there, and opens the replica.
-func (h *Host) make(spec Spec) (*Group, error) {
+func (h *Host) make(spec Spec, fill func(*engine.Engine) error) (*Group, error) {
 	d, err := h.placeFor(spec)
 	if err != nil {
 		return nil, err
 	}
 	h.placed(spec.ID, d)
 	dir := h.replicaDir(spec.ID)
-	if err := h.initialise(dir, spec); err != nil {
+	if err := h.initialise(dir, spec, fill); err != nil {
 		h.removeDir(dir)
 		h.forgetPlace(spec.ID)
-		h.failedDir(d, err)
+		if !errors.Is(err, errMerge) {
+			h.failedDir(d, err)
+		}
 		return nil, err
 	}
 	return h.open(spec.ID, dir)
@@ -142,11 +148,7 @@ func (h *Host) reserve(id keys.ReplicaID) error {
 
 // initialise writes a replica's first state. CURRENT comes last: a crash before it leaves garbage,
 // and a crash after it a complete replica.
-func (h *Host) initialise(dir string, spec Spec) error {
-	table, err := parseTable(spec.Table)
-	if err != nil {
-		return err
-	}
+func (h *Host) initialise(dir string, spec Spec, fill func(*engine.Engine) error) error {
 	if err := h.fs.RemoveAll(dir); err != nil {
 		return err
 	}
@@ -158,6 +160,30 @@ func (h *Host) initialise(dir string, spec Spec) error {
 		return err
 	}
 	e, err := engine.Open(filepath.Join(dir, name), h.engineOptions(nil))
+	if err != nil {
+		return err
+	}
+	err = fill(e)
+	if err == nil {
+		err = e.Flush()
+	}
+	if err = errors.Join(err, e.Close()); err != nil {
+		return err
+	}
+	if err := h.syncDir(dir); err != nil {
+		return err
+	}
+	// gofail: var crashInReplicaCreation struct{}
+	// crash()
+	if err := h.writeCurrent(dir, name); err != nil {
+		return err
+	}
+	return h.syncDir(filepath.Dir(dir))
+}
+
+// fill writes the first state into an empty engine.
+func (spec *Spec) fill(e *engine.Engine) error {
+	table, err := parseTable(spec.Table)
 	if err != nil {
 		return err
 	}
@@ -180,22 +206,7 @@ func (h *Host) initialise(dir string, spec Spec) error {
 	} else {
 		b.SetApplied(engine.Applied{})
 	}
-	err = e.Commit(b)
-	if err == nil {
-		err = e.Flush()
-	}
-	if err = errors.Join(err, e.Close()); err != nil {
-		return err
-	}
-	if err := h.syncDir(dir); err != nil {
-		return err
-	}
-	// gofail: var crashInReplicaCreation struct{}
-	// crash()
-	if err := h.writeCurrent(dir, name); err != nil {
-		return err
-	}
-	return h.syncDir(filepath.Dir(dir))
+	return e.Commit(b)
 }
 
 // replicaDir returns the directory of a replica; that of an unknown one is in the home directory.
@@ -330,9 +341,20 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 		h.forgetPlace(id)
 		return nil
 	}
-	g, err := h.open(id, dir)
+	var g *Group
+	mark, err := h.readMark(dir)
+	if err == nil && (mark == nil || !mark.Retired) {
+		if g, err = h.open(id, dir); err == nil {
+			g.stayStopped(mark)
+		}
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if g == nil && mark != nil {
+		if h.marks[id] = mark; mark.Retired {
+			return nil
+		}
+	}
 	if deniedBySystem(err) {
 		return fmt.Errorf("cannot open replica %s for a reason outside the data (check ulimit -n, file owners and free space): %w", id, err)
 	}
@@ -430,7 +452,17 @@ func (h *Host) engineOptions(onFatal func(error)) engine.Options {
 }
 
 func (g *Group) engineOptions() engine.Options {
-	return g.host.engineOptions(func(err error) { g.quarantine(fmt.Errorf("engine: %w", err)) })
+	if g.host.opts.DisableAutomaticCompaction { // a simulation allows no goroutine, so maintain finds the failure
+		return g.host.engineOptions(nil)
+	}
+	return g.host.engineOptions(g.checkEngine)
+}
+
+// checkEngine quarantines the replica if its engine has a failure.
+func (g *Group) checkEngine(failure error) {
+	if failure != nil {
+		g.quarantine(fmt.Errorf("engine: %w", failure))
+	}
 }
 
 // openEngine opens an existing engine. Creating an empty one instead would hide the data loss.
@@ -580,7 +612,7 @@ func (h *Host) sweepDir(dir, current string) error {
 				h.raiseDirSeq(n)
 			}
 		}
-		if name != current && name != currentName && name != loadsName && name != verifiedName {
+		if name != current && name != currentName && name != loadsName && name != verifiedName && name != stoppedName {
 			h.removeDir(filepath.Join(dir, name))
 		}
 	}
@@ -599,6 +631,7 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 		g = nil
 	}
 	delete(h.failed, id)
+	delete(h.marks, id)
 	h.mu.Unlock()
 	if g != nil {
 		if err := g.close(); err != nil {

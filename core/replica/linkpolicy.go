@@ -159,7 +159,7 @@ func (p *linkPolicy) inHole(m *mutation.Mutation, self uint8) bool {
 			return true
 		}
 	}
-	return m.Timetag.Cluster() == self && p.history.Holes.Contain(m.Timetag.Timestamp())
+	return m.Timetag.Timestamp() < p.history.Salvaged || m.Timetag.Cluster() == self && p.history.Holes.Contain(m.Timetag.Timestamp())
 }
 
 // lacks returns the timetag of an aborted load by reference whose rows no resync of the source

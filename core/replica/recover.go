@@ -16,9 +16,17 @@ import (
 //
 // The caller must ensure that no other member runs again, or two groups would serve one partition.
 func (h *Host) Recover(id keys.ReplicaID, epoch uint64) error {
+	return h.restartAlone(id, epoch, false)
+}
+
+// Repair is Recover for a replica that is known to have every committed entry. The streams continue
+// without a gap. It needs cluster version 4.
+func (h *Host) Repair(id keys.ReplicaID, epoch uint64) error { return h.restartAlone(id, epoch, true) }
+
+func (h *Host) restartAlone(id keys.ReplicaID, epoch uint64, lossless bool) error {
 	h.mover.swapping.Lock()
 	defer h.mover.swapping.Unlock()
-	err := h.recover(id, epoch)
+	err := h.recover(id, epoch, lossless)
 	if err != nil {
 		return fmt.Errorf("recover replica %s: %w", id, err)
 	}
@@ -26,28 +34,57 @@ func (h *Host) Recover(id keys.ReplicaID, epoch uint64) error {
 	return nil
 }
 
-func (h *Host) recover(id keys.ReplicaID, epoch uint64) error {
+func (h *Host) recover(id keys.ReplicaID, epoch uint64, lossless bool) error {
 	g, err := h.takeOut(id, epoch)
 	if g == nil || err != nil {
 		return err
 	}
+	h.opts.Logger.Warn("recovering a replica as the only voter of its group", "replica", id.String(), "epoch", epoch, "may_lose_writes", !lossless)
+	err = h.reopen(g, func() error {
+		if err := h.rewriteConf(g, epoch, lossless); err != nil {
+			return err
+		}
+		return h.unmark(g.dir)
+	})
+	return errors.Join(err, h.reviveChildren(id.Partition))
+}
+
+// reviveChildren lets the empty child of a split wait for its parent again. It has given up while that
+// was stopped, and no other replica may be left to send it a snapshot.
+func (h *Host) reviveChildren(parent keys.PartitionID) (err error) {
+	for _, g := range h.all() {
+		id := g.id.Partition
+		if !g.Unborn() || g.mute() || g.closed.Load() || id.Table != parent.Table || keys.ParentOf(id.Index, g.child.count) != parent.Index {
+			continue
+		}
+		h.mu.Lock()
+		h.drop(id)
+		h.creating[id] = true
+		h.mu.Unlock()
+		err = errors.Join(err, h.reopen(g, func() error { return nil }))
+	}
+	return err
+}
+
+// reopen closes a group that was taken out, changes its files, and opens it again. After a failure it
+// waits for Admit. The caller holds mover.swapping.
+func (h *Host) reopen(g *Group, change func() error) error {
+	id := g.id
 	defer func() {
 		h.mu.Lock()
 		delete(h.creating, id.Partition)
 		h.mu.Unlock()
 	}()
-	h.opts.Logger.Warn("recovering a replica as the only voter of its group; writes that it lacks are lost", "replica", id.String(), "epoch", epoch)
-	err = g.close()
+	err := g.close()
 	if err == nil {
-		err = h.rewriteConf(g, epoch)
+		err = change()
 	}
-	// Reopen the replica from disk, whether or not the rewrite succeeded.
 	again, openErr := h.open(id, g.dir)
 	h.mu.Lock()
 	if openErr != nil {
 		h.failed[id] = openErr.Error()
 	} else {
-		again.gate.Store(gateOpen)
+		again.gate.Store(gateOf(err != nil))
 		h.put(again)
 	}
 	h.mu.Unlock()
@@ -81,7 +118,7 @@ func (h *Host) takeOut(id keys.ReplicaID, epoch uint64) (*Group, error) {
 }
 
 // rewriteConf durably stores the new configuration in the engine, at its applied index.
-func (h *Host) rewriteConf(g *Group, epoch uint64) error {
+func (h *Host) rewriteConf(g *Group, epoch uint64, lossless bool) error {
 	current, err := h.readCurrent(g.dir)
 	if err != nil {
 		return err
@@ -91,21 +128,28 @@ func (h *Host) rewriteConf(g *Group, epoch uint64) error {
 		return err
 	}
 	applied := e.Applied()
-	floor := applied.Term
-	if hs := g.log.HardState(); hs != nil {
-		floor = max(floor, hs.GetTerm())
+	c := conf{
+		Index: applied.Index, Members: []Member{{Number: g.id.Member, Node: h.opts.Node}},
+		Epoch: epoch, Floor: max(applied.Term, g.log.HardState().GetTerm()),
 	}
+	if lossless {
+		c.Repairs = g.conf.Repairs + epoch - g.conf.Epoch
+	}
+	return errors.Join(storeRecovered(e, c, lossless), e.Close())
+}
+
+// storeRecovered durably stores the first configuration of an epoch.
+func storeRecovered(e *engine.Engine, c conf, lossless bool) error {
 	b := e.NewBatch()
 	defer b.Close()
-	c := conf{Index: applied.Index, Members: []Member{{Number: g.id.Member, Node: h.opts.Node}}, Epoch: epoch, Floor: floor}
-	b.PutOwn(ownConf, mustJSON(c))
-	if err := breakStreams(e, b, c); err != nil {
-		return errors.Join(err, e.Close())
+	if b.PutOwn(ownConf, mustJSON(c)); !lossless {
+		if err := breakStreams(e, b, c); err != nil {
+			return err
+		}
 	}
-	b.SetApplied(applied)
-	err = e.Commit(b)
-	if err == nil {
-		err = e.Flush()
+	b.SetApplied(e.Applied())
+	if err := e.Commit(b); err != nil {
+		return err
 	}
-	return errors.Join(err, e.Close())
+	return e.Flush()
 }

@@ -120,6 +120,8 @@ type Contents struct {
 	Holes   stream.Holes // of the partition's log
 	SweptTo uint32       // see SweptTo
 	Trail   stream.Trail // of the partition's log
+
+	Salvaged hlc.Timestamp // see export.Header
 }
 
 // ContentsOf reads the metadata keys of a snapshot.
@@ -145,7 +147,7 @@ func ContentsOf(snap *engine.Snapshot) (c Contents, err error) {
 		return c, err
 	}
 	c.Table, c.Streams, c.Inbound, c.Holes = p.table, p.streams, p.links.stored(&p.loads), p.links.history.Holes
-	c.Trail = p.links.history.trail(c.Applied.Index)
+	c.Trail, c.Salvaged = p.links.history.trail(c.Applied.Index), p.links.history.Salvaged
 	var split bool
 	if c.Owner, split = snap.Owner(); !split {
 		c.Owner = keys.Owner{Count: p.table.OriginalCount(), Original: p.table.OriginalCount()}

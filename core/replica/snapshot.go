@@ -82,6 +82,7 @@ func (g *Group) outgoingSnapshot() *raftpb.Snapshot {
 // makeSnapshot writes a checkpoint, and reads the snapshot's metadata from it (replica.P4).
 func (g *Group) makeSnapshot() {
 	out, err := g.checkpoint()
+	g.suspect(err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.snaps.generating = false
@@ -294,6 +295,9 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 	}
 	if err == nil {
 		err = g.verifyReceived(dir)
+	}
+	if err == nil {
+		err = g.checkHistory(m, dir)
 	}
 	g.mu.Lock()
 	g.intake.receiving = false

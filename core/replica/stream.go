@@ -278,7 +278,7 @@ func (a *applier) epoch() uint32 {
 }
 
 // epochOf returns the epoch that a partition's stream records carry. It starts at 1.
-func epochOf(c conf) uint32 { return uint32(c.Epoch) + 1 }
+func epochOf(c conf) uint32 { return uint32(c.Epoch-c.Repairs) + 1 }
 
 // setStream applies a stream's progress, a gap, or a switch to the log archive. The record is
 // ignored if, since it was proposed, the stream has ended or has a new generation. Its progress is

@@ -5,6 +5,9 @@ import (
 	"math"
 	"slices"
 
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -31,8 +34,9 @@ func (g *Group) Timelines() stream.Timelines { return g.meta.Load().links.histor
 
 // LiveTimelines is Timelines plus a placeholder for the timeline of an idle new leader. Without it,
 // entries that the previous leader wrote in another history would be mistaken for part of this one.
-func (g *Group) LiveTimelines() stream.Timelines {
-	h := g.meta.Load().links.history
+func (g *Group) LiveTimelines() stream.Timelines { return g.meta.Load().links.history.live() }
+
+func (h *history) live() stream.Timelines {
 	if h.Branch == 0 {
 		return h.Timelines
 	}
@@ -107,4 +111,27 @@ func (a *applier) addTimeline(value []byte) error {
 	h.Branch = 0
 	a.setHistory(h)
 	return nil
+}
+
+// checkHistory stops the replica if its leader's snapshot lacks entries that it has applied. Raft would
+// replace them without a comparison.
+func (g *Group) checkHistory(m *raftpb.Message, snapshotDir string) error {
+	g.applyMu.Lock()
+	applied := g.applied.Load()
+	own := g.meta.Load().links.history.trail(applied)
+	g.applyMu.Unlock()
+	if own.Timelines.IsZero() || m.GetSnapshot().GetMetadata().GetIndex() <= applied || m.GetTerm() < g.soft.Load().term {
+		return nil
+	}
+	e, err := engine.Open(snapshotDir, engine.Options{FS: g.host.fs, Shared: g.host.opts.Shared, ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	defer e.Close()
+	theirs, err := readHistory(e)
+	if err == nil && own.Forks(stream.Trail{Timelines: theirs.live(), Index: e.Applied().Index}) {
+		g.quarantine(errDiverged)
+		return errDiverged
+	}
+	return err
 }

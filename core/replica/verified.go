@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"path/filepath"
 	"strconv"
@@ -18,6 +19,7 @@ func (g *Group) Verify(wait func(bytes int) error) error {
 		return ErrClosed
 	}
 	if err := g.scrub(wait); err != nil {
+		g.checkEngine(g.opened.Load().Err()) // before the caller asks
 		return err
 	}
 	if g.applied.Load() > 0 { // else its rows are yet to come
@@ -25,6 +27,17 @@ func (g *Group) Verify(wait func(bytes int) error) error {
 	}
 	return nil
 }
+
+// suspect verifies the replica after a checkpoint of it has failed to open. Its own reads may be served from
+// a cache, so nothing else would end the retries.
+func (g *Group) suspect(failure error) {
+	if failure != nil && !exhausted(failure) && !g.VerifiedWithin(suspectEvery) {
+		_ = g.Verify(g.whileOpen(context.Background())) // it quarantines the replica itself
+	}
+}
+
+// suspectEvery is the pause between two such verifications, if the cause is another.
+const suspectEvery = 30 * time.Second
 
 func (g *Group) noteVerified() {
 	f, err := g.host.fs.Create(filepath.Join(g.dir, verifiedName))

@@ -90,7 +90,7 @@ func (c *Cluster) sample() {
 		n.Process.checkGroups()
 		n.Process.host.Each(func(g *replica.Group) { partitions = append(partitions, g.ID().Partition) })
 	}
-	if len(partitions) > 0 {
+	if len(partitions) > 0 && !c.rotting {
 		c.compare(partitions[c.W.Rand.IntN(len(partitions))])
 	}
 	c.W.After(checkEvery, c.sample)
@@ -123,7 +123,7 @@ func (p *Process) checkGroups() {
 // mayHold says whether a replica may be out of work for that reason: it is on hold after the node has lost its disk,
 // or its log was damaged.
 func (n *Node) mayHold(why string) bool {
-	return n.replaced && strings.Contains(why, replica.ErrHeld.Error()) || n.damaged && strings.Contains(why, logstore.ErrCorrupt.Error())
+	return n.c.rotting || n.replaced && strings.Contains(why, replica.ErrHeld.Error()) || n.damaged && strings.Contains(why, logstore.ErrCorrupt.Error())
 }
 
 func compareStrings(a, b string) int {

@@ -79,6 +79,7 @@ type Cluster struct {
 	tables      int              // that came and went
 	dropped     map[int32]string // tables whose data is to be gone in the end
 	calm        bool             // no faults any more
+	rotting     bool             // files are being damaged: replicas may stop, and no checker may find the damage for them
 	lostDisk    bool             // a node has lost its disk, or a part: no other one does before the end of the run
 
 	quietUntil time.Duration // clients begin nothing before
@@ -182,6 +183,7 @@ type Node struct {
 	old      *Disk // a copy
 	oldAt    time.Duration
 	tookPart time.Duration // how long the process did that crashed last
+	lostData bool          // its next process finds the log incomplete
 	replaced bool          // it has lost its disk: its replicas are held, removed and made anew
 	damaged  bool          // its log store: that breaks one log, or the node does not start before its disk is replaced
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 )
 
 // Process is one run of a node, from its start to its crash or stop: the production code, driven by events.
@@ -50,15 +51,16 @@ type Process struct {
 	tasks  []*Task
 	lostAt map[keys.NodeID]time.Duration
 
-	checked  time.Duration // when leases were looked at last
-	stepping bool          // an event for step is on its way
-	logging  bool          // one for stepLog
-	jobs     int           // tasks in StepJob
-	filling  bool          // an event that fills children is on its way
-	asking   bool          // a roll call is under way
-	askNext  time.Duration
-	beating  bool // a heartbeat is under way
-	logBytes int  // written to the log store since it was flushed
+	checked   time.Duration // when leases were looked at last
+	stepping  bool          // an event for step is on its way
+	logging   bool          // one for stepLog
+	jobs      int           // tasks in StepJob
+	filling   bool          // an event that fills children is on its way
+	asking    bool          // a roll call is under way
+	askNext   time.Duration
+	beating   bool // a heartbeat is under way
+	salvaging bool
+	logBytes  int // written to the log store since it was flushed
 }
 
 // Times of a process's steps.
@@ -96,6 +98,9 @@ func (c *Cluster) open(n *Node) (p *Process, err error) {
 		return p, err
 	}
 	startSequence := p.logs.Sequence()
+	if n.lostData {
+		startSequence = 1
+	}
 	identity, err = node.OpenIdentity(n.Disk, c.Options.Name, n.ID, n.newIncarnation)
 	if err != nil {
 		return p, err
@@ -137,7 +142,7 @@ func (c *Cluster) open(n *Node) (p *Process, err error) {
 	p.data, err = node.New(node.Options{
 		Cluster: o.Name, Node: n.ID, ClientAddr: n.ClientAddr(), PeerAddr: n.peerAddr(), Labels: map[string]string{"rack": n.Rack},
 		Host: node.ReplicaHost{Host: p.host}, Caller: caller{p}, Metas: metas, Identity: identity, Book: book, LogSequence: p.logs.Sequence,
-		StartSequence: startSequence, CallTimeout: time.Hour, Clock: n.Steady, Rand: c.W.Rand.Uint64, Logger: logger,
+		StartSequence: startSequence, LostData: n.lostData, CallTimeout: time.Hour, Clock: n.Steady, Rand: c.W.Rand.Uint64, Logger: logger,
 		OnTables: func(tables []metaapi.Table) { p.tables = tables }, Export: node.ExportOptions{Await: p.await}, SweepPause: time.Second,
 	})
 	if err == nil {
@@ -169,7 +174,7 @@ func (p *Process) openMeta(logger *slog.Logger, incarnation string, startSequenc
 	}
 	p.meta, err = meta.New(meta.Options{
 		Store: metagroup.Store{Host: p.host}, ClusterName: o.Name, ClusterID: o.ID, Self: n.ID, Members: c.metaMembers(),
-		NodeTimeout: o.NodeTimeout, RepairDelay: o.RepairDelay, BalanceAfter: o.BalanceAfter,
+		NodeTimeout: o.NodeTimeout, RepairDelay: o.RepairDelay, BalanceAfter: o.BalanceAfter, Rebuild: p.member.Rebuild,
 		Logger: logger, Now: n.Steady, Rand: randomBytes{c.W.Rand},
 	})
 	return err
@@ -181,7 +186,7 @@ func (p *Process) Node() *Node { return p.node }
 // notePart notes when the process was first seen to take part, in the groups of tables and in the control plane.
 func (p *Process) notePart() {
 	if p.partSince == 0 && p.data.Joined() && (p.member == nil || p.member.Ready() == nil) {
-		p.partSince = p.c.W.Now()
+		p.partSince, p.node.lostData = p.c.W.Now(), false
 	}
 }
 
@@ -395,6 +400,11 @@ func (p *Process) stepMember() {
 func (p *Process) obey() {
 	for p.data.Obey() {
 	}
+	p.data.StepVerify(context.Background())
+	if !p.salvaging {
+		p.salvaging = true
+		p.run(func(*Task) { p.data.StepSalvage(context.Background()) }, func() { p.salvaging = false })
+	}
 	p.watchSplits()
 }
 
@@ -437,7 +447,7 @@ func (c caller) Call(_ context.Context, addr string, path string, req, resp any)
 // answer is the other side of a call.
 func (c *Cluster) answer(from keys.NodeID, at *Node, path string, body []byte, finish func([]byte, error)) {
 	p := at.Process
-	if p == nil || p.meta == nil {
+	if p == nil || p.meta == nil && path != salvage.Path {
 		return // no answer: the caller's time runs out
 	}
 	p.Do(func() {
@@ -483,6 +493,10 @@ func (p *Process) handle(path string, body []byte, answer func(any, error)) {
 		q := new(metaapi.RollCall)
 		must(json.Unmarshal(body, q))
 		answer(p.member.RollCall(context.Background(), q))
+	case salvage.Path:
+		q := new(salvage.Query)
+		must(json.Unmarshal(body, q))
+		answer(p.host.Readable(q))
 	case metaapi.PathJoin:
 		q := new(metaapi.Join)
 		must(json.Unmarshal(body, q))

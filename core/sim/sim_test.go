@@ -55,7 +55,13 @@ func TestMain(m *testing.M) {
 }
 
 func runSeed(seed uint64) report {
-	res := Run(planOf(seed))
+	if *damageFlag {
+		return reportOf(runDamage(seed, nil))
+	}
+	return reportOf(Run(planOf(seed)))
+}
+
+func reportOf(res *Result) report {
 	r := report{Stats: res.Stats, Faults: res.Faults, Done: res.Done, Unknown: res.Unknown, Failed: res.Failed, Recovered: res.Recovered}
 	if f, ok := res.Err.(*Failure); ok {
 		r.Checker, r.Failure = f.Checker, f.Error()

@@ -143,7 +143,7 @@ func (p *Process) purge() {
 		if g.Owner().PurgeFrom != nil {
 			rows = 400
 		}
-		if _, _, err := g.Purge(rows); err != nil {
+		if _, _, err := g.Purge(rows); err != nil && !p.c.rotting {
 			p.c.W.Fail(CheckInvariants, "purge of replica %s on node %d: %v", g.ID(), p.node.ID, err)
 		}
 	})

@@ -184,6 +184,16 @@ type Partition struct {
 	DownSince time.Time `json:"down_since,omitzero"`
 	// Its table's split is paused.
 	SplitPaused bool `json:"split_paused,omitempty"`
+	// The stopped replicas that only an operator deletes.
+	Aside []SetAside `json:"aside,omitempty"`
+	// The nodes that keep a former replica until another one is verified.
+	Retired []uint32 `json:"retired,omitempty"`
+	// The number of key ranges that a recovery could read on no replica.
+	LostRanges int `json:"lost_ranges,omitempty"`
+	// What an unsafe recovery would do; absent unless it has lost its quorum.
+	Recovery *Recovery `json:"recovery,omitempty"`
+	// Such a recovery is under way.
+	Recovering bool `json:"recovering,omitempty"`
 }
 
 // PartitionDetail is one partition of a table, with its raft state.
@@ -203,7 +213,7 @@ type Replica struct {
 	Alive  bool   `json:"alive"`
 	Behind bool   `json:"behind,omitempty"` // it lags behind the leader
 	Broken string `json:"broken,omitempty"` // why it does not run; absent if it does
-	// For programs: not-created, old-membership or other.
+	// For programs: such as not-created, old-membership, damaged, held or other.
 	BrokenCode errcode.Code `json:"broken_code,omitempty"`
 }
 
@@ -233,6 +243,12 @@ type Recovery struct {
 	Newest         time.Time `json:"newest,omitzero"`           // time of its newest applied entry
 	MissingEntries uint64    `json:"missing_entries,omitempty"` // lower bound on the entries lost
 	Lost           []Gone    `json:"lost"`
+	// The surviving replica provably has every acknowledged write.
+	Lossless bool `json:"lossless,omitempty"`
+	// The nodes whose replicas are merged into a new one; absent if the surviving replica restarts as it is.
+	Merged []uint32 `json:"merged,omitempty"`
+	// There is no plan until some node has reported.
+	Pending bool `json:"pending,omitempty"`
 }
 
 // Gone is a member that an unsafe recovery discards.
@@ -319,7 +335,7 @@ type NodeList[T Node | NodeDetail] struct {
 }
 
 // PartitionList lists partitions.
-type PartitionList[T Partition | PartitionDetail | Recovery] struct {
+type PartitionList[T Partition | PartitionDetail | Recovery | LostRanges] struct {
 	Partitions []T `json:"partitions"`
 }
 

@@ -85,6 +85,9 @@ func judge(info Info, nodes []Node, partitions []Partition, failed map[uint32]fa
 			h.warn("the split of table %s is paused, which can hold up its bulk loads, backups and repairs: "+
 				"continue it with admin-cli's partition-split restart", p.Table)
 		}
+		for _, note := range p.Notes() {
+			h.warn("partition %d of %s: %s", p.Index, p.Table, note)
+		}
 		tables[p.TableID] = true
 	}
 	h.sumUpDegraded(partitions)

@@ -22,7 +22,7 @@ func (n Node) diskFull() bool {
 
 func (r Replica) undamaged() bool {
 	code := errcode.OfCondition(r.BrokenCode, r.Broken)
-	return r.Broken == "" || code == errcode.NotCreated || code == errcode.OldMembership
+	return r.Broken == "" || code == errcode.NotCreated || code == errcode.OldMembership || code == errcode.NotFollowing
 }
 
 // outagesOf lists the tables with partitions that have no leader, and then those with partitions
@@ -104,6 +104,7 @@ func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
 	if len(dead) == 1 {
 		start = fmt.Sprintf("start node %d again with its disk, which loses nothing", slices.Collect(maps.Keys(dead))[0])
 	}
+	planned := slices.IndexFunc(group, func(p Partition) bool { return p.Recovery != nil && p.Recovery.Member != 0 })
 	switch {
 	case len(dead) > 0 && survivors:
 		o.Fix = start + "; only if the disks are gone, follow docs/runbooks/quorum-lost.md"
@@ -111,6 +112,10 @@ func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
 	case len(dead) > 0:
 		o.Fix = start + "; there is no other replica, so if the disk is gone, the table must be restored from the copy that this command shows"
 		o.Command = "pegasus cluster protection"
+	case planned >= 0:
+		o.Fix, o.Command = adviseRecovery(group[planned]), "pegasus unsafe recover --dry-run --table "+o.Table
+	case slices.ContainsFunc(group, func(p Partition) bool { return p.Recovering || p.Recovery != nil && p.Recovery.Pending }):
+		o.Fix = "its replicas are being examined or recovered: wait, and keep their nodes and disks"
 	case damaged:
 		o.Fix = "no intact replica is left: if the reason is an old copy, follow docs/runbooks/quorum-lost.md; " +
 			"otherwise remove its cause and restart the node, or restore the table from the copy that this command shows"
@@ -121,6 +126,27 @@ func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
 		o.Fix = "an election takes seconds; if this stays, check the network between the nodes, and their logs"
 	}
 	return o
+}
+
+// adviseRecovery words the plan for a partition whose nodes are alive.
+func adviseRecovery(p Partition) string {
+	var intact []uint32
+	for _, r := range p.Replicas {
+		if r.undamaged() && r.Role != "learner" {
+			intact = append(intact, r.Node)
+		}
+	}
+	switch r := p.Recovery; {
+	case r.Lossless:
+		return fmt.Sprintf("node %d has an intact replica with every acknowledged write: unless the partition restarts from it within seconds, recover it", r.Node)
+	case len(r.Merged) > 0 && len(intact) > 0:
+		return fmt.Sprintf("node %d has an intact replica, and a damaged one may have newer writes: keep all disks, and let a recovery merge them (%s)", intact[0], damageRunbook)
+	case len(r.Merged) > 0:
+		return fmt.Sprintf("every replica is damaged: keep all disks. Remove the cause and restart the nodes, or let a recovery merge the readable parts (%s)", damageRunbook)
+	case r.OnHold:
+		return fmt.Sprintf("node %d has the newest replica, on a disk that has lost writes: follow docs/runbooks/quorum-lost.md", r.Node)
+	}
+	return fmt.Sprintf("node %d has an intact replica: keep its disk, and follow docs/runbooks/quorum-lost.md", p.Recovery.Node)
 }
 
 // judgeListeners reports the nodes that refuse new clients.

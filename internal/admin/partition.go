@@ -51,8 +51,11 @@ func (p Partition) Problems() []string {
 		if p.NoSpace {
 			problems = append(problems, p.Waiting)
 		}
+		if p.Serving && len(p.Retired) > 0 {
+			problems = append(problems, fmt.Sprintf("the former replicas on nodes %v stay until another one is verified", p.Retired))
+		}
 	}
-	return problems
+	return append(problems, p.losses()...)
 }
 
 func (r Replica) problem() string {

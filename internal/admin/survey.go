@@ -175,13 +175,13 @@ func (s *Survey) correctGroup(p *Partition) {
 		switch {
 		case !r.Alive || r.Broken != "" || r.Role == "learner":
 		case detailed && !reports[r.Node].HasLeader:
-			r.Broken = "its replica follows no leader"
+			r.Broken, r.BrokenCode = "its replica follows no leader", errcode.NotFollowing
 		case leader.Serving && !slices.Contains(leader.Voters, r.Node):
-			r.Broken = "its replica no longer votes"
+			r.Broken, r.BrokenCode = "its replica no longer votes", errcode.NotFollowing
 		case applied != nil && leader.ConfIndex != nil && *applied < *leader.ConfIndex:
 			r.Broken, r.BrokenCode = OldMembership, errcode.OldMembership
 		case r.Behind:
-			r.Broken = "its replica is catching up"
+			r.Broken, r.BrokenCode = "its replica is catching up", errcode.NotFollowing
 		}
 	}
 	p.unreported = !p.Serving && leader.Serving
@@ -315,6 +315,16 @@ func (s *Survey) Drained(nodes []uint32) StopVerdict {
 			found.complain("node %d holds %s: run pegasus node drain %[1]d --wait", n.ID, units.Plural(n.Replicas, "replica"))
 		case !n.Draining:
 			found.complain("node %d can get replicas at any time: run pegasus node drain %[1]d --wait", n.ID)
+		}
+	}
+	for _, p := range s.partitions {
+		for _, a := range p.Aside {
+			if slices.Contains(nodes, a.Node) {
+				found.complain("node %d has a replica of partition %d of %s set aside: see %s", a.Node, p.Index, p.Table, damageRunbook)
+			}
+		}
+		if p.State() != Healthy && slices.ContainsFunc(p.Retired, func(node uint32) bool { return slices.Contains(nodes, node) }) {
+			found.complain("partition %d of %s may still need its former replicas on nodes %v: see pegasus cluster health", p.Index, p.Table, p.Retired)
 		}
 	}
 	return StopVerdict{Nodes: nodes, Safe: len(found.Problems) == 0, Problems: found.Problems}

@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/jobs/tooljobs"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/security/guard"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/storage/saved"
@@ -38,13 +39,14 @@ func (s *Server) openData() (err error) {
 		metas = append(metas, m.Peer)
 	}
 	s.openLinker(metas)
+	s.transport.Handle(salvage.Path, s.readableHandler())
 	n, err := node.New(node.Options{
 		Cluster: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID), Node: keys.NodeID(s.cfg.Node.ID),
 		ClientAddr: client, PeerAddr: s.cfg.PeerAddr(),
 		Labels: s.cfg.Labels(), Version: s.build.Version, Commit: s.build.Commit, DataDirs: s.dataDirs(), DiskUsage: s.diskUsage,
 		Host: node.ReplicaHost{Host: s.host}, Caller: s.transport, Metas: metas, Identity: s.identity, Book: s.book, LogSequence: s.logs.Sequence,
 		BackupKeys: s.backupKeys(), MaxReplicas: s.maxDataReplicas(), ReserveReplica: s.reserveReplica,
-		StartSequence: s.startSequence, Settings: dataSettings{settings{&s.live}},
+		StartSequence: s.startSequence, LostData: s.lostData, PaceVerify: s.verifyPacer(), Settings: dataSettings{settings{&s.live}},
 		BlockCacheBytes: func() int64 { return s.shared.Metrics().BlockCacheBytes },
 		Handler: node.HandlerOptions{
 			MaxWriteBytes: int(s.cfg.Limits.WriteRequestBytes), SlowRequest: s.cfg.Log.SlowRequest, Registerer: s.registry,
@@ -159,7 +161,7 @@ func (s *Server) runListeners(ctx context.Context, g *errgroup.Group) {
 	// The handler answers what the listener has taken in until the listener is done.
 	handlerCtx, stopHandler := context.WithCancel(context.WithoutCancel(ctx))
 	g.Go(func() error { return n.Handler().Run(handlerCtx) })
-	srv := s.newRPC("data", n.Handler(), s.withStatus(n.HTTP(s.registry)))
+	srv := s.newRPC("data", n.Handler(), s.withStatus(s.withCopies(n, n.HTTP(s.registry))))
 	g.Go(func() error {
 		defer stopHandler()
 		return srv.Serve(ctx, s.dataLn)

@@ -49,7 +49,7 @@ func (s *Server) checkLogEnd() error {
 			"and new tables that were in them, delete %s", lost, s.path(logEndFile))
 	}
 	s.log.Error("this node has lost data, and its replicas must be rebuilt from the other nodes", "reason", lost)
-	s.startSequence = 1
+	s.startSequence, s.lostData = 1, true
 	return nil
 }
 

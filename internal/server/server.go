@@ -76,6 +76,7 @@ type Server struct {
 	logs *logstore.Store
 	// startSequence is the log's sequence before this process wrote anything: the age of the disk shows by it.
 	startSequence uint64
+	lostData      bool // the log has lost its end
 	shared        *engine.Shared
 	transport     *transport.Transport
 	host          *replica.Host

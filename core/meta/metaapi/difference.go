@@ -69,5 +69,6 @@ func (r *ReplicaReport) equal(o *ReplicaReport) bool {
 		slices.Equal(r.Lagging, o.Lagging) && r.Quarantined == o.Quarantined && r.SizeBytes == o.SizeBytes && r.LogBytes == o.LogBytes &&
 		r.ReceivedBytes == o.ReceivedBytes && r.RefusedBytes == o.RefusedBytes && r.Split == o.Split &&
 		(r.Load == o.Load || r.Load != nil && o.Load != nil && *r.Load == *o.Load) &&
-		r.Dir == o.Dir && r.MovedBytes == o.MovedBytes && slices.Equal(r.Timelines, o.Timelines) && slices.Equal(r.History, o.History)
+		r.Dir == o.Dir && r.MovedBytes == o.MovedBytes && slices.Equal(r.Timelines, o.Timelines) && slices.Equal(r.History, o.History) &&
+		r.Condition.Equal(&o.Condition)
 }

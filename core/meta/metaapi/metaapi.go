@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/refusallog"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
@@ -94,6 +95,8 @@ type ReplicaReport struct {
 	Timelines []byte `json:"timelines,omitempty"`
 	// History is like Timelines, for a replica that is not a serving leader.
 	History []byte `json:"history,omitempty"`
+	// Condition says why the replica has stopped, and what it can still vouch for.
+	Condition salvage.Condition `json:"condition,omitzero"`
 }
 
 // ID of the replica.
@@ -151,6 +154,8 @@ type Heartbeat struct {
 	Replicas []ReplicaReport  `json:"replicas"`
 	Base     uint64           `json:"base,omitempty"` // 0 = Replicas is complete
 	Gone     []keys.ReplicaID `json:"gone,omitempty"`
+	// Copies is nil if the node's release neither verifies nor retires replicas.
+	Copies *salvage.Report `json:"copies,omitempty"`
 	// CanHold means that the node obeys HeartbeatReply.Hold. Other nodes are refused while they have
 	// replicas to quarantine.
 	CanHold bool `json:"can_hold,omitempty"`
@@ -280,6 +285,8 @@ type RecoverReplica struct {
 	Partition keys.PartitionID `json:"partition"`
 	Member    uint64           `json:"member"`
 	Epoch     uint64           `json:"epoch"`
+	// Lossless says that the replica has every committed entry. The control plane then needs no operator.
+	Lossless bool `json:"lossless,omitempty"`
 }
 
 // StepKind is the type of one step of a placement operator, which a group's leader carries out.
@@ -343,6 +350,8 @@ type HeartbeatReply struct {
 	// node's disk was lost or rolled back, so they may have forgotten their votes. They are kept as a
 	// last resort until a Remove order. Replicas in Remove also stop until they are deleted.
 	Hold []keys.ReplicaID `json:"hold,omitempty"`
+	// Copies are the orders that keep the best copy of each partition.
+	Copies salvage.Orders `json:"copies,omitzero"`
 	// Metas are the current members of the control plane, with the address of their meta listener as ClientAddr.
 	Metas []NodeAddr `json:"metas,omitempty"`
 	// DiskMove is repeated until it is done. A reply without it cancels the move.

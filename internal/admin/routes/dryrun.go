@@ -10,7 +10,7 @@ import (
 // withDryRun lists the changes that are also served under admin.DryRunRoot. Their handlers must have no
 // effect other than the rows that they stage.
 var withDryRun = []*Route{
-	AcceptOwnClock, Finalize, Drain, RemoveNode,
+	AcceptOwnClock, Finalize, Drain, RemoveNode, DiscardAside,
 	CreateTable, RecallTable, DropTable, RenameTable, SwapTable, SetReplicas, EditEnvs, UnlinkTable, PutStream, RemoveStream,
 	PutLinks, RemoveRemote, RemoveLink, PauseLink, ResumeLink, SeedLink, ResolveLink, AcceptLinkClock,
 	RemoveFeed, PauseFeed, ResumeFeed, ResyncFeed,

@@ -182,6 +182,10 @@ var (
 		"List the partitions without a quorum, and what recovery would lose")
 	Recover = declare("POST /api/v1/unsafe/recover", Admin, admin.Recover{}, nil,
 		"Restart partitions from one replica each; writes that it lacks are lost")
+	LostRanges = declare("GET /api/v1/unsafe/lost-ranges", Admin, nil, admin.PartitionList[admin.LostRanges]{},
+		"List the key ranges that a recovery could read on no replica")
+	DiscardAside = declare("POST /api/v1/partitions/{partition}/discard-aside", Admin, admin.DiscardAside{}, nil,
+		"Delete the replicas of a partition that are set aside, and forget its lost key ranges")
 	RebuildPlan = declare("GET /api/v1/unsafe/rebuild-meta", Admin, nil, admin.Rebuild{},
 		"Plan a rebuild of the control plane from the data nodes", AnyMember)
 	Rebuild = declare("POST /api/v1/unsafe/rebuild-meta", Admin, admin.ConfirmRebuild{}, admin.Rebuild{},

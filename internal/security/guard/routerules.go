@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 )
 
@@ -84,11 +85,13 @@ var pageRules = map[string]rule{
 	"/meta/app/query_bulk_load": forMonitors,
 	"/replica/data_version":     forMonitors, "/replica/duplication": forMonitors, "/replica/manual_compaction": forMonitors,
 
-	admin.TrafficPath:              forMonitors,
-	"GET " + admin.KnownNodesPath:  forMonitors,
-	"GET " + admin.RecentLogPath:   adminReads,
-	"POST " + admin.CheckLinksPath: {allow: adminOnly, audited: true, names: linkResources},
-	"GET " + admin.StatusPath:      forBackups,
+	admin.TrafficPath:                forMonitors,
+	"GET " + admin.KnownNodesPath:    forMonitors,
+	"GET " + admin.RecentLogPath:     adminReads,
+	"POST " + admin.CheckLinksPath:   {allow: adminOnly, audited: true, names: linkResources},
+	"GET " + admin.StatusPath:        forBackups,
+	"POST " + admin.VerifyCopiesPath: forBackups, // a node bounds how often it reads for that
+	"POST " + salvage.Path:           adminReads,
 	"GET " + admin.HotspotsPath: {allow: func(q *request) error { // it answers with hash keys
 		id, _ := strconv.ParseInt(q.http.URL.Query().Get("table_id"), 10, 32)
 		return cmp.Or(monitor(q), q.mayOnID(int32(id), access.Read))

@@ -12,7 +12,10 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
@@ -132,17 +135,25 @@ func (d *DataDir) replica(id keys.ReplicaID) Replica {
 	return r
 }
 
-// withEngine opens the engine of a replica for reading.
-func (d *DataDir) withEngine(id keys.ReplicaID, fn func(*engine.Engine) error) (err error) {
+func (d *DataDir) engineDir(id keys.ReplicaID) (string, error) {
 	dir, err := d.dirOf(id)
 	if err != nil {
-		return err
+		return "", err
 	}
 	name, err := os.ReadFile(filepath.Join(dir, currentName))
 	if err != nil {
-		return fmt.Errorf("replica %s: %w", id, err)
+		return "", fmt.Errorf("replica %s: %w", id, err)
 	}
-	e, err := engine.Open(filepath.Join(dir, strings.TrimSpace(string(name))), engine.Options{ReadOnly: true})
+	return filepath.Join(dir, strings.TrimSpace(string(name))), nil
+}
+
+// withEngine opens the engine of a replica for reading.
+func (d *DataDir) withEngine(id keys.ReplicaID, fn func(*engine.Engine) error) (err error) {
+	dir, err := d.engineDir(id)
+	if err != nil {
+		return err
+	}
+	e, err := engine.Open(dir, engine.Options{ReadOnly: true})
 	if err != nil {
 		return fmt.Errorf("replica %s: %w", id, err)
 	}
@@ -151,23 +162,37 @@ func (d *DataDir) withEngine(id keys.ReplicaID, fn func(*engine.Engine) error) (
 }
 
 // Rows calls fn for the rows of a replica, in order of their keys, from the one at or after from (nil = the first).
+// It reads on past damaged blocks, and names their keys in its error.
 func (d *DataDir) Rows(id keys.ReplicaID, from []byte, fn func(Row) error) error {
-	return d.withEngine(id, func(e *engine.Engine) error {
-		it, err := e.NewIter(engine.IterOptions{Lower: from})
+	dir, err := d.engineDir(id)
+	if err != nil {
+		return err
+	}
+	var owner keys.Owner
+	_ = d.withEngine(id, func(e *engine.Engine) error { owner, _ = e.Owner(); return nil }) // else the other half of a split shows too
+	var holes salvage.Ranges
+	for rest := (salvage.Range{From: from, To: salvage.AllRows.To}); !rest.Empty(); {
+		page, err := damage.ReadPage(engine.OSFS, dir, rest)
+		for _, row := range page.Rows {
+			if err == nil && !row.Deleted && (!owner.Foreign || owner.Keeps(row.Key)) {
+				err = visitRow(row, fn)
+			}
+		}
 		if err != nil {
 			return err
 		}
-		defer it.Close()
-		for ok := it.First(); ok; ok = it.Next() {
-			v, err := it.Value()
-			if err != nil {
-				return fmt.Errorf("row %x: %w", it.Key(), err)
-			}
-			row := Row{Key: keyOf(it.Key()), ExpireTS: v.ExpireTS, Timetag: v.Timetag.String(), Deleted: v.Timetag.Deleted(), Value: slices.Clone(v.Data)}
-			if err := fn(row); err != nil {
-				return err
-			}
-		}
-		return it.Error()
-	})
+		holes, rest.From = append(holes, page.Holes...), page.To
+	}
+	for _, hole := range salvage.Union(holes...).Bounded() {
+		err = errors.Join(err, fmt.Errorf("replica %s: %w: rows %s may be missing or outdated", id, engine.ErrCorrupt, hole))
+	}
+	return err
+}
+
+func visitRow(row salvage.Row, fn func(Row) error) error {
+	v, err := mutation.ParseValue(row.Value)
+	if err != nil {
+		return fmt.Errorf("row %x: %w", row.Key, err)
+	}
+	return fn(Row{Key: keyOf(row.Key), ExpireTS: v.ExpireTS, Timetag: v.Timetag.String(), Deleted: v.Timetag.Deleted(), Value: v.Data})
 }

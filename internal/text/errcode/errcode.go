@@ -50,6 +50,7 @@ const (
 	DiskFull      Code = "disk-full"
 	NotCreated    Code = "not-created"
 	OldMembership Code = "old-membership"
+	NotFollowing  Code = "not-following" // it runs, but has no leader or lags
 	NotFinalized  Code = "not-finalized" // the cluster version is too low
 )
 
@@ -61,6 +62,7 @@ const (
 	Ahead      Code = "ahead"      // it has writes that its partition lacks
 	Differs    Code = "differs"    // the majority has other rows at the same log index
 	Salvaged   Code = "salvaged"   // its partition was rebuilt from it, without some key ranges
+	Salvaging  Code = "salvaging"  // it is being built from the readable parts of others
 )
 
 // SetsAside reports whether a replica that has stopped with the code is deleted only by an operator.

@@ -24,6 +24,7 @@ type Cluster interface {
 	admin.Streams
 	admin.Splits
 	admin.Unsafe
+	admin.Copies
 	admin.Security
 	admin.Diagnostics
 	// DryRun runs steps until the leader has checked their first change, which it does not make.

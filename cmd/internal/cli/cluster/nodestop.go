@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
@@ -35,8 +36,9 @@ func newNodeSafeToStopCmd(a *app.App) *cobra.Command {
 		Use:   "safe-to-stop NODE...",
 		Short: "Check that the cluster stays available without these nodes",
 		Long: `Probe every node, and check that the control plane and each partition keep a majority
-of caught-up voters if the given nodes stop together. Exits with status 10 if not. The check
-reserves nothing: run one restart at a time.
+of caught-up voters if the given nodes stop together. Each partition must also keep a verified
+copy, so the other nodes read those that they have not verified recently. Exits with status 10 if
+it is not safe. The check reserves nothing: run one restart at a time.
 
 With --for-good, check instead that the nodes are drained.
 
@@ -83,19 +85,42 @@ type stopQuestion struct {
 	forGood, ignoreMissing bool
 }
 
-func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, q stopQuestion) error {
-	judge := (*admin.Survey).SafeToStop
-	if q.forGood {
-		judge = (*admin.Survey).Drained
+// A check waits so long for the other nodes to read their copies, even without --wait.
+const verifyWithin, verifyPoll = 30 * time.Second, 200 * time.Millisecond
+
+// judgeStop returns the verdict of the last survey.
+func judgeStop(ctx context.Context, c app.Cluster, check *admin.StopCheck, forGood bool) (*admin.Survey, admin.StopVerdict, error) {
+	for began := time.Now(); ; {
+		survey, err := admin.TakeSurvey(ctx, c)
+		if err != nil {
+			return nil, admin.StopVerdict{}, err
+		}
+		if forGood {
+			return survey, survey.Drained(check.Nodes), nil
+		}
+		verdict, reading := check.Judge(ctx, survey, c)
+		if waited := time.Since(began); !reading || waited >= verifyWithin || retry.Sleep(ctx, verifyPoll+waited/20) != nil {
+			return survey, verdict, nil
+		}
 	}
-	survey, err := surveyUntil(ctx, a, c, q.wait, func(s *admin.Survey) bool { return judge(s, nodes).Safe })
-	if err != nil {
+}
+
+func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, q stopQuestion) (err error) {
+	var survey *admin.Survey
+	var verdict admin.StopVerdict
+	check, done := &admin.StopCheck{Nodes: nodes}, a.Waiting("waiting for the cluster")
+	_ = a.Await(ctx, a.Poll, q.wait, func() (string, error) { // the last verdict is the result, even after a timeout
+		if survey, verdict, err = judgeStop(ctx, c, check, q.forGood); q.wait <= 0 || verdict.Safe {
+			return "", nil
+		}
+		return "it is not safe to stop", nil
+	})
+	if done(); err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(nodes, func(node uint32) bool { return !survey.Has(node) }); i >= 0 && !q.ignoreMissing {
 		return app.Preconditionf("there is no node %d: see pegasus node ls", nodes[i])
 	}
-	verdict := judge(survey, nodes)
 	if err := a.Out.Print(stopView{verdict}); err != nil || verdict.Safe {
 		return err
 	}

@@ -17,7 +17,7 @@ import (
 
 // PartitionCommand returns `pegasus partition`.
 func PartitionCommand(a *app.App) *cobra.Command {
-	return app.Group("partition", "Show where partitions are placed, and which are down or lagging", newPartitionLsCmd(a))
+	return app.Group("partition", "Show where partitions are placed, and handle replicas that are set aside", newPartitionLsCmd(a), newSaveAsideCmd(a), newDiscardAsideCmd(a))
 }
 
 // partitionView adds the verdict to a partition.
@@ -47,7 +47,7 @@ func (l partitionList) Table() render.Table {
 
 // remarks says what is wrong with a partition, and what is being done about it.
 func remarks(p partitionView) string {
-	all := p.Problems
+	all := slices.Concat(p.Problems, p.Notes())
 	if p.Operator != "" {
 		all = append(slices.Clone(all), "in progress: "+p.Operator)
 	}
@@ -85,7 +85,7 @@ func holders(p admin.Partition) (leader, others string) {
 }
 
 func newPartitionLsCmd(a *app.App) *cobra.Command {
-	var down, slow bool
+	var down, slow, lost bool
 	cmd := &cobra.Command{
 		Use:     "ls [TABLE]",
 		Aliases: []string{"list"},
@@ -94,11 +94,16 @@ func newPartitionLsCmd(a *app.App) *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 		RunE: a.Show(func(ctx context.Context, c app.Cluster, args []string) (render.Tabler, error) {
 			partitions, err := c.Partitions(ctx, strings.Join(args, ""))
-			return viewsOf(partitions, down, slow), err
+			if err != nil || !lost {
+				return viewsOf(partitions, down, slow), err
+			}
+			ranges, err := c.LostRanges(ctx)
+			return lostList(slices.DeleteFunc(ranges, func(l admin.LostRanges) bool { return len(args) > 0 && l.Table != args[0] })), err
 		}),
 	}
 	cmd.Flags().BoolVar(&down, "down", false, "only partitions that are unavailable or lack replicas")
 	cmd.Flags().BoolVar(&slow, "slow", false, "only partitions with a lagging replica")
+	cmd.Flags().BoolVar(&lost, "lost", false, "list instead the key ranges that a recovery could read on no replica")
 	return cmd
 }
 

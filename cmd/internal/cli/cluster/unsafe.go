@@ -3,9 +3,11 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -36,10 +38,17 @@ func (l recoveryList) Table() render.Table {
 		keeps, upTo, known := "nothing: "+r.Why, "-", "-"
 		if r.Member != 0 {
 			keeps = fmt.Sprintf("node %d", r.Node)
-			if r.OnHold {
+			switch {
+			case len(r.Merged) > 0:
+				keeps = fmt.Sprintf("the readable parts on nodes %v", r.Merged)
+			case r.OnHold:
 				keeps += " (an old copy)"
+			case r.Lossless:
+				keeps += " (every write)"
 			}
-			upTo = fmt.Sprintf("%s (entry %d)", app.StampMillis(r.Newest), r.LastIndex)
+			if upTo = fmt.Sprintf("entry %d", r.LastIndex); !r.Newest.IsZero() {
+				upTo = fmt.Sprintf("%s (%s)", app.StampMillis(r.Newest), upTo)
+			}
 			if known = fmt.Sprintf("%d entries", r.MissingEntries); r.MissingEntries == 1 {
 				known = "1 entry"
 			}
@@ -63,7 +72,8 @@ func newUnsafeRecoverCmd(a *app.App) *cobra.Command {
 		Short: "Restart partitions that have lost their quorum from the best surviving replica",
 		Long: `Restart partitions that have permanently lost a majority of their replicas (default:
 in all tables). Each continues from its best surviving replica, and its other replicas are rebuilt
-from that one.
+from that one. If damaged replicas may have more, their readable parts are merged instead. The
+command waits for that, and exits with status 10 if it lists key ranges that no replica could read.
 
 Everything in the log of that replica is kept. Writes that were acknowledged later are LOST: UP TO
 shows the time of the last write that is kept. KNOWN LOST counts the entries that other replicas had
@@ -71,7 +81,7 @@ reported as applied; more may be lost.
 
 Make sure that the nodes under GIVEN UP are stopped until this command has ended: if two halves of a
 partition both serve, they cannot be merged. When those nodes return afterwards, their old replicas
-are deleted.`,
+are deleted, or set aside if they have lost writes.`,
 		Example: "  pegasus unsafe recover --dry-run\n  pegasus unsafe recover users --yes",
 		Args:    cobra.MaximumNArgs(1),
 	}
@@ -84,7 +94,7 @@ are deleted.`,
 			}
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			list, err := c.Recoveries(ctx, table)
+			list, err := settledPlans(ctx, a, c, table)
 			if err != nil {
 				return err
 			}
@@ -96,6 +106,19 @@ are deleted.`,
 		})
 	}
 	return cmd
+}
+
+// reportsWithin is how long a new leader of the control plane may take to hear every node, or to find it dead.
+const reportsWithin = 30 * time.Second
+
+func settledPlans(ctx context.Context, a *app.App, c app.Cluster, table string) (list []admin.Recovery, err error) {
+	_ = a.Await(ctx, a.Poll, reportsWithin, func() (string, error) { // the last plans are the result, even after a timeout
+		if list, err = c.Recoveries(ctx, table); slices.ContainsFunc(list, func(r admin.Recovery) bool { return r.Pending }) {
+			return "a node has yet to report", nil
+		}
+		return "", nil
+	})
+	return list, err
 }
 
 func recoverPartitions(ctx context.Context, a *app.App, c app.Cluster, list []admin.Recovery, yes bool) error {
@@ -124,7 +147,7 @@ func recoverPartitions(ctx context.Context, a *app.App, c app.Cluster, list []ad
 	}
 	err = a.Change(false, fmt.Sprintf("recover %d of %d partitions: they will serve shortly, and get new replicas where nodes are available", done, all),
 		func() error { return nil })
-	return cmp.Or(err, staysDown(all-done))
+	return cmp.Or(err, errors.Join(awaitMerges(ctx, a, c, possible), staysDown(all-done)))
 }
 
 // withReplica returns the partitions that have a usable replica, or an error if none has.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -209,7 +210,7 @@ func newRestoreRowsCmd(a *app.App) *cobra.Command {
 	var spec restore.Spec
 	var backup, prefix string
 	var at moment
-	var overwrite, all bool
+	var overwrite, all, lost bool
 	cmd := &cobra.Command{
 		Use: "rows", Short: "Restore selected rows into a live table", Args: cobra.NoArgs,
 		Long: `Restore rows from a backup, or from a point in time, into a live table: for example a
@@ -223,8 +224,8 @@ counter is then replaced as a whole, but an existing lock is kept. See docs/runb
 	}
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if spec.Table == "" || all == cmd.Flags().Changed("prefix") {
-			return app.Usagef("specify --into TABLE, and either --prefix P or --all")
+		if all = all || lost && !cmd.Flags().Changed("prefix"); spec.Table == "" || all == cmd.Flags().Changed("prefix") {
+			return app.Usagef("specify --into TABLE, and either --prefix P or --all, or --lost")
 		}
 		if !all && prefix == "" {
 			if overwrite {
@@ -249,6 +250,9 @@ counter is then replaced as a whole, but an existing lock is kept. See docs/runb
 			}
 			return a.WithBackups(ctx, spec.From, func(s *store.Store) error {
 				m, want, err := source(ctx, a, c, s, &spec)
+				if err == nil && lost {
+					want.Lost, err = lostRanges(ctx, c, spec.Table)
+				}
 				if err != nil {
 					return err
 				}
@@ -260,7 +264,7 @@ counter is then replaced as a whole, but an existing lock is kept. See docs/runb
 				}
 				bar := a.Progress("restoring rows", 0)
 				defer bar.Done()
-				w := &putback.Writer{Table: into, Overwrite: overwrite, Whole: true, DryRun: *dryRun}
+				w := &putback.Writer{Table: into, Overwrite: overwrite, Whole: !lost, DryRun: *dryRun}
 				defer w.Close()
 				var written restore.Written
 				err = a.WithPin(ctx, s, m.ID, "write rows back into table "+spec.Table, func() (err error) {
@@ -290,10 +294,24 @@ counter is then replaced as a whole, but an existing lock is kept. See docs/runb
 	cmd.Flags().Int32Var(&spec.SourceID, "source-id", 0, "table `ID` of --source, if several tables have had that name")
 	at.flags(cmd)
 	cmd.Flags().StringVar(&spec.Source, "source", "", "`NAME` of the table in the backup (default: that of --into, or the only one)")
-	cmd.Flags().StringVar(&prefix, "prefix", "", "restore rows whose hash key starts with `P`; this or --all is required")
+	cmd.Flags().StringVar(&prefix, "prefix", "", "restore rows whose hash key starts with `P`; this, --all or --lost is required")
 	cmd.Flags().BoolVar(&all, "all", false, "restore all rows of the table")
+	cmd.Flags().BoolVar(&lost, "lost", false, "restore only the key ranges that pegasus partition ls --lost lists")
 	cmd.Flags().BoolVar(&overwrite, "overwrite", false, "replace existing rows, and lose their current values")
 	return cmd
+}
+
+// lostRanges fails if a table has none, because an empty list selects all rows.
+func lostRanges(ctx context.Context, c app.Cluster, name string) ([]admin.LostRanges, error) {
+	table, err := app.FindTable(ctx, c, name)
+	if err != nil {
+		return nil, err
+	}
+	list, err := c.LostRanges(ctx)
+	if list = slices.DeleteFunc(list, func(l admin.LostRanges) bool { return l.TableID != table.ID }); err == nil && len(list) == 0 {
+		err = app.Preconditionf("table %s has no lost key ranges: see pegasus partition ls --lost", name)
+	}
+	return list, err
 }
 
 // writeBack writes the wanted rows, and those of counters last.

@@ -1,0 +1,181 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+)
+
+// withLosses returns the partitions of a table that have replicas set aside, or lost key ranges.
+func withLosses(ctx context.Context, c app.Cluster, table string) ([]admin.Partition, error) {
+	if table == "" {
+		return nil, app.Usagef("the table name is empty")
+	}
+	list, err := c.Partitions(ctx, table)
+	list = slices.DeleteFunc(list, func(p admin.Partition) bool { return len(p.Aside)+p.LostRanges == 0 })
+	if err == nil && len(list) == 0 {
+		err = app.Preconditionf("table %s has no replica that is set aside: see pegasus partition ls %[1]s", table)
+	}
+	return list, err
+}
+
+func newSaveAsideCmd(a *app.App) *cobra.Command {
+	var to string
+	cmd := &cobra.Command{
+		Use:   "save-aside TABLE",
+		Short: "Save the rows in which the replicas that are set aside differ from the table",
+		Long: `Compare the replicas of a table that are set aside with the live table, and write their differing
+rows to a new file, as JSON Lines. The file also has the old values of rows that clients have changed
+or deleted since. The command changes nothing in the cluster. See docs/runbooks/damage.md.`,
+		Example: "  pegasus partition save-aside users --to missing.jsonl",
+		Args:    cobra.ExactArgs(1),
+	}
+	cmd.Flags().StringVar(&to, "to", "", "`FILE` to create")
+	cmd.RunE = a.Show(func(ctx context.Context, c app.Cluster, args []string) (render.Tabler, error) {
+		if _, err := os.Lstat(to); to == "" || !errors.Is(err, fs.ErrNotExist) {
+			return nil, app.Usagef("--to %q: name a file that does not exist yet", to)
+		}
+		partial := fmt.Sprintf("%s.%d.partial", to, os.Getpid())
+		defer os.Remove(partial)
+		list, err := saveAside(ctx, a, c, args[0], partial)
+		if err != nil {
+			return nil, err
+		}
+		return list, os.Rename(partial, to)
+	})
+	return cmd
+}
+
+func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path string) (list savedList, _ error) {
+	partitions, err := withLosses(ctx, c, table)
+	if err != nil {
+		return nil, err
+	}
+	live, err := c.Open(ctx, table)
+	if err != nil {
+		return nil, err
+	}
+	bar := a.Progress("comparing rows", 0)
+	defer bar.Done()
+	for _, p := range partitions {
+		for _, aside := range p.Aside {
+			ask := func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
+				return c.Readable(ctx, aside.Addr, q)
+			}
+			one := savedReplica{Partition: p.ID().String(), Node: aside.Node}
+			one.Differences, err = saved.Differing(ctx, salvage.Copy{Replica: keys.ReplicaID{Partition: p.ID(), Member: aside.Member}, Ask: ask}, live, path, bar.Add)
+			if err != nil {
+				return nil, fmt.Errorf("compare the replica of partition %s on node %d: %w; nothing was saved", p.ID(), aside.Node, err)
+			}
+			list = append(list, one)
+		}
+	}
+	if len(list) == 0 {
+		return nil, app.Preconditionf("the replicas of table %s are not set aside yet: repeat in some seconds", table)
+	}
+	return list, nil
+}
+
+type savedReplica struct {
+	Partition string `json:"partition"`
+	Node      uint32 `json:"node"`
+	saved.Differences
+}
+
+type savedList []savedReplica
+
+func (l savedList) Table() render.Table {
+	t := render.Table{Columns: []string{"PARTITION", "NODE", "ROWS", "SAVED", "UNREADABLE RANGES"}, Right: []int{2, 3, 4}}
+	for _, r := range l {
+		t.Rows = append(t.Rows, []string{r.Partition, fmt.Sprint(r.Node), fmt.Sprint(r.Rows), fmt.Sprint(r.Saved), fmt.Sprint(r.UnreadableRanges)})
+	}
+	return t
+}
+
+func newDiscardAsideCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "discard-aside TABLE",
+		Short: "Delete the replicas of a table that are set aside, and forget its lost key ranges",
+		Long: `Delete the replicas of a table that are set aside, and forget its lost key ranges. Rows that only
+those replicas have are LOST, so run save-aside and restore rows --lost first. See docs/runbooks/damage.md.`,
+		Example: "  pegasus partition discard-aside users",
+		Args:    cobra.ExactArgs(1),
+	}
+	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
+		list, err := withLosses(ctx, c, args[0])
+		if err != nil {
+			return err
+		}
+		what := fmt.Sprintf("delete the replicas that are set aside in %s of table %s", units.Plural(len(list), "partition"), args[0])
+		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
+			err := a.Confirm(ctx, *yes, what+", and LOSE the rows that only they have", args[0])
+			for i := 0; err == nil && i < len(list); i++ {
+				err = c.DiscardAside(ctx, list[i])
+			}
+			return err
+		})
+	})
+	return cmd
+}
+
+// lostList is what `pegasus partition ls --lost` prints.
+type lostList []admin.LostRanges
+
+func (l lostList) Table() render.Table {
+	t := render.Table{Columns: []string{"TABLE", "PARTITION", "KEYS THAT NO REPLICA COULD READ"}, Empty: "no key range is known to be lost"}
+	for _, p := range l {
+		for _, r := range p.Ranges {
+			t.Rows = append(t.Rows, []string{p.Table, fmt.Sprintf("%d.%d", p.TableID, p.Index), r.String()})
+		}
+	}
+	return t
+}
+
+// awaitMerges waits for the recoveries that merge damaged replicas, and fails if those lack some keys.
+func awaitMerges(ctx context.Context, a *app.App, c app.Cluster, plans []admin.Recovery) error {
+	merged := func(table int32, index int32) bool {
+		id := keys.PartitionID{Table: table, Index: index}.String()
+		return slices.ContainsFunc(plans, func(r admin.Recovery) bool { return r.Partition == id && len(r.Merged) > 0 })
+	}
+	if !slices.ContainsFunc(plans, func(r admin.Recovery) bool { return len(r.Merged) > 0 }) {
+		return nil
+	}
+	done := a.Waiting("merging the readable parts; this goes on without the command, and pegasus partition ls --down shows how far it is")
+	err := a.Await(ctx, a.Poll, 0, func() (string, error) {
+		list, err := c.Partitions(ctx, "")
+		for _, p := range list {
+			if !p.Recovering || !merged(p.TableID, p.Index) {
+				continue
+			}
+			if p.Recovery != nil && !p.Recovery.Pending {
+				return "", fmt.Errorf("the merge of partition %s has lost a node or a replica: start the node again, or repeat this command to go on without it", p.ID())
+			}
+			return fmt.Sprintf("partition %s is still being merged: %s", p.ID(), strings.Join(p.Problems(), ", ")), nil
+		}
+		return "", err
+	})
+	if done(); err != nil {
+		return err
+	}
+	lost, err := c.LostRanges(ctx)
+	if lost = slices.DeleteFunc(lost, func(l admin.LostRanges) bool { return !merged(l.TableID, l.Index) }); err != nil || len(lost) == 0 {
+		return err
+	}
+	return errors.Join(lostList(lost).Table().Write(a.Stderr), app.WithCode(app.ExitUnhealthy,
+		errors.New("the partitions serve again, but rows in these ranges may be missing or outdated: fill them with pegasus restore rows --lost; see docs/runbooks/damage.md")))
+}

@@ -1,0 +1,130 @@
+package meta
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
+)
+
+// This file decides what a partition without a quorum restarts from. The automatic repair, health and
+// unsafe recover all ask planRecovery (meta.M14).
+
+// replicaCopy is a replica on a live node.
+type replicaCopy struct {
+	*metaapi.ReplicaReport
+	node   keys.NodeID
+	member bool // of the stored configuration
+	lost   bool // its disk may have forgotten entries
+	apart  bool // it may have applied entries of another history
+}
+
+func (c replicaCopy) end() salvage.Position {
+	return salvage.Position{Index: c.LastIndex, Term: c.LastTerm}
+}
+
+// usable reports whether the replica could run as it is. Earlier releases send no code.
+func (c replicaCopy) usable() bool {
+	code := c.Condition.Code
+	return c.member && c.LastIndex > 0 && !c.Condition.Retired && (c.Quarantined == "" || code == errcode.Held || code == "" && c.lost)
+}
+
+// vouchesFor reports whether c has acknowledged nothing that could be committed and missing at best.
+func (c replicaCopy) vouchesFor(best replicaCopy) bool {
+	return !c.lost && !c.Condition.LogUnsure && c.LastIndex > 0 && !best.end().Before(c.end()) &&
+		(c.Quarantined == "" || c.Condition.Code == errcode.Damaged)
+}
+
+// recoveryPlan is zero if nothing is left.
+type recoveryPlan struct {
+	best replicaCopy
+	// lossless says that best provably has every committed entry.
+	lossless bool
+	// sources are merged into a new replica. If there are none, best restarts as it is.
+	sources []replicaCopy
+}
+
+// uses reports whether the entries of a replica survive.
+func (p recoveryPlan) uses(member uint64) bool {
+	return p.best.ReplicaReport != nil && p.best.Member == member || slices.ContainsFunc(p.sources, func(c replicaCopy) bool { return c.Member == member })
+}
+
+// planRecovery plans without proofs and merges below cluster version 4.
+func planRecovery(p *partition, copies []replicaCopy, version4 bool) (plan recoveryPlan) {
+	if usable := only(copies, replicaCopy.usable); len(usable) > 0 {
+		plan.best = mostAdvanced(usable)
+		plan.lossless = version4 && hasEveryCommit(p, plan.best, copies)
+	}
+	sources := only(copies, func(c replicaCopy) bool { return !c.apart && (c.LastIndex > 0 || !isEmpty(c.ReplicaReport)) })
+	if len(sources) == 0 && plan.best.ReplicaReport == nil {
+		if sources = only(copies, func(c replicaCopy) bool { return c.apart }); len(sources) > 0 {
+			sources = []replicaCopy{mostAdvanced(sources)}
+		}
+	}
+	hasMore := func(c replicaCopy) bool {
+		return plan.best.ReplicaReport == nil || !c.usable() && (c.Applied > plan.best.LastIndex ||
+			c.member && (plan.best.end().Before(c.end()) || c.Condition.LogUnsure))
+	}
+	if version4 && !plan.lossless && slices.ContainsFunc(sources, hasMore) {
+		return recoveryPlan{best: mostAdvanced(sources), sources: sources}
+	}
+	return plan
+}
+
+func only(copies []replicaCopy, keep func(replicaCopy) bool) []replicaCopy {
+	return slices.DeleteFunc(slices.Clone(copies), func(c replicaCopy) bool { return !keep(c) })
+}
+
+// mostAdvanced prefers the copy with the most committed entries, and then what raft would. An old disk
+// may still have more than a replica that has lagged.
+func mostAdvanced(copies []replicaCopy) replicaCopy {
+	committed := slices.MaxFunc(copies, func(a, b replicaCopy) int { return cmp.Compare(a.Applied, b.Applied) }).Applied
+	return slices.MaxFunc(copies, func(a, b replicaCopy) int {
+		return cmp.Or(cmp.Compare(min(a.LastIndex, committed), min(b.LastIndex, committed)),
+			cmp.Compare(a.LastTerm, b.LastTerm), cmp.Compare(a.LastIndex, b.LastIndex),
+			cmp.Compare(rank(a.lost), rank(b.lost)), cmp.Compare(b.Member, a.Member))
+	})
+}
+
+// hasEveryCommit is raft's election argument: every majority has a voter whose log is no more advanced than
+// that of best. It must also hold after a change of members that was ordered, and not reported yet.
+func hasEveryCommit(p *partition, best replicaCopy, copies []replicaCopy) bool {
+	vouching, started := map[uint64]bool{}, map[uint64]bool{}
+	for _, c := range copies {
+		if c.member && (c.apart || p.outdatedBy(c.ReplicaReport)) || !c.apart && c.Applied > best.LastIndex {
+			return false
+		}
+		vouching[c.Member], started[c.Member] = c.vouchesFor(best), !isEmpty(c.ReplicaReport)
+	}
+	// A member that has not applied the stored configuration may lack what an earlier majority committed.
+	if best.Quarantined != "" || best.Epoch != p.Epoch || best.ConfIndex < p.ConfIndex && !slices.ContainsFunc(copies, func(c replicaCopy) bool {
+		return c.member && vouching[c.Member] && c.ConfIndex == p.ConfIndex
+	}) {
+		return false
+	}
+	covered := func(changed uint64) bool {
+		voters, others := 0, 0
+		for _, m := range p.Members {
+			if m.Learner != (m.Number == changed) {
+				continue
+			}
+			if voters++; !vouching[m.Number] {
+				others++
+			}
+		}
+		return others <= voters/2
+	}
+	return covered(0) && !slices.ContainsFunc(p.Members, func(m member) bool {
+		hasState, reported := started[m.Number]
+		mayChange := m.Learner && (hasState || !reported) || !m.Learner && p.Operator != nil && p.Operator.Remove == m.Number
+		return mayChange && !covered(m.Number)
+	})
+}
+
+// isEmpty reports whether a replica has never had a state, or has no files.
+func isEmpty(r *metaapi.ReplicaReport) bool {
+	return r.Applied == 0 && (r.Condition.Code != errcode.Damaged && r.LastIndex == 0 || r.SizeBytes == 0)
+}

@@ -1,0 +1,204 @@
+package meta
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
+)
+
+// This file decides when a replica that has left its group is deleted (meta.M15).
+
+// leftover is such a replica.
+type leftover struct {
+	node  keys.NodeID
+	since time.Time // when this leader first saw that it had left
+}
+
+// verification is an order to read a member's files, or the last one that has found them intact.
+type verification struct {
+	member member
+	began  time.Time
+	wanted time.Time // when a leftover last waited for it
+	// replaces is the member whose place this one has taken, with a snapshot that it has verified.
+	replaces uint64
+}
+
+func (v *verification) order(id keys.PartitionID) salvage.Verify {
+	return salvage.Verify{Replica: keys.ReplicaID{Partition: id, Member: v.member.Number}, Token: v.began.UnixNano()}
+}
+
+const (
+	// moveWithin is how long after a promotion the new voter's snapshot counts for the member that it replaces.
+	moveWithin = time.Minute
+	// reportsWithin is how much older a leader's report may be than that of a follower.
+	reportsWithin = 2 * time.Second
+)
+
+// covers reports whether v is recent enough for a leftover to go.
+func (v *verification) covers(member uint64, left leftover) bool {
+	return !v.began.Before(left.since) || v.replaces == member && left.since.Sub(v.began) < moveWithin
+}
+
+// keepsCopies reports whether a node's release obeys salvage.Orders.
+func (lv *liveness) keepsCopies(id keys.NodeID) bool {
+	return lv.seen[id] != nil && lv.seen[id].hb.Copies != nil
+}
+
+// orderLeftover has a replica removed, or else kept from running.
+func (pt *partitionTracker) orderLeftover(node keys.NodeID, r *metaapi.ReplicaReport, reply *metaapi.HeartbeatReply) {
+	p, id := pt.state.partitions[r.Partition], r.ID()
+	left := pt.noteLeftover(node, r)
+	retire, wanted := pt.judgeLeftover(p, r, left)
+	switch {
+	case !wanted && pt.canSpare(p, r, left):
+		if reply.Remove = append(reply.Remove, metaapi.RemoveReplica{Partition: id.Partition, Member: id.Member}); p.discarded(id.Member) {
+			reply.Copies.Discard = append(reply.Copies.Discard, id)
+		}
+	case !pt.nodes.keepsCopies(node):
+		reply.Hold = append(reply.Hold, id)
+	case wanted && r.Condition.Retired && r.Condition.Code.SetsAside(): // nothing is left to order
+	default:
+		if reply.Copies.Retire = append(reply.Copies.Retire, retire); r.Epoch < p.Epoch && r.Quarantined == "" {
+			reply.Hold = append(reply.Hold, id) // at once, because it may still find a majority
+		}
+	}
+}
+
+func (pt *partitionTracker) noteLeftover(node keys.NodeID, r *metaapi.ReplicaReport) leftover {
+	left, known := pt.leftovers[r.Partition][r.Member]
+	if known {
+		return left
+	}
+	left = leftover{node: node, since: pt.opts.Now()}
+	if pt.leftovers[r.Partition] == nil {
+		pt.leftovers[r.Partition] = map[uint64]leftover{}
+	}
+	pt.leftovers[r.Partition][r.Member] = left
+	return left
+}
+
+// judgeLeftover reports whether a replica may have rows that its partition lacks.
+func (pt *partitionTracker) judgeLeftover(p *partition, r *metaapi.ReplicaReport, left leftover) (order salvage.Retire, wanted bool) {
+	order.Replica = r.ID()
+	kept, abandoned := p.abandonedAt(r)
+	switch code := r.Condition.Code; {
+	case p.discarded(r.Member):
+		return order, false
+	case code.SetsAside():
+		return order, true
+	case abandoned && code != errcode.Superseded:
+		order.Aside, order.Kept = errcode.Ahead, kept
+		return order, true
+	case p.Holes != nil && r.Member < p.Holes.Member && !isEmpty(r):
+		order.Aside = errcode.Salvaged
+		return order, true
+	case code == errcode.Superseded || r.Member < p.Merged:
+		return order, false
+	}
+	shared, ahead := outruns(r, pt.leaderReport(p))
+	if ahead && pt.nodes.last(pt.ledBy(p)).at.Sub(left.since) >= reportsWithin {
+		order.Aside, order.Kept = errcode.Ahead, salvage.Position{Index: shared, Term: math.MaxInt64}
+	}
+	return order, ahead
+}
+
+// outruns reports whether a replica has applied entries that a leader lacks, and up to which index they agree.
+func outruns(r, leader *metaapi.ReplicaReport) (shared uint64, ahead bool) {
+	if leader == nil || r.Leader == leader.Member && r.Term == leader.Term && r.Quarantined == "" && !forks(r, leader) {
+		return 0, false
+	}
+	own, theirs := stream.Trail{Index: r.Condition.TrailIndex}, stream.Trail{Index: leader.Applied}
+	own.Timelines, _ = stream.DecodeTimelines(r.History) // empty if malformed
+	theirs.Timelines, _ = stream.DecodeTimelines(leader.Timelines)
+	return own.Shared(theirs), r.Applied > leader.Applied || own.Forks(theirs) || forks(r, leader)
+}
+
+// canSpare reports whether a partition has a verified copy besides a leftover. If not, it has one verified.
+func (pt *partitionTracker) canSpare(p *partition, r *metaapi.ReplicaReport, left leftover) bool {
+	canVerify := func(m member) bool { return pt.nodes.keepsCopies(m.Node) }
+	if pt.ledBy(p) == 0 || p.Recover != 0 {
+		return r.Epoch >= p.Epoch && (r.LastIndex == 0 && isEmpty(r) || !pt.nodes.keepsCopies(left.node) && !slices.ContainsFunc(p.Members, canVerify))
+	}
+	seen := pt.seen[p.ID]
+	if isEmpty(r) || pt.sound(p, seen.verified.member) && seen.verified.covers(r.Member, left) {
+		return true
+	}
+	v := pt.verifying[p.ID]
+	if v == nil || !pt.sound(p, v.member) {
+		for _, m := range p.Members {
+			if pt.sound(p, m) && canVerify(m) && (v == nil || !pt.sound(p, v.member) || m.Number == seen.leader) {
+				v = &verification{member: m, began: pt.opts.Now()}
+			}
+		}
+	}
+	if v == nil || !pt.sound(p, v.member) {
+		return !pt.nodes.keepsCopies(pt.ledBy(p)) // an earlier release cannot be asked
+	}
+	v.wanted, pt.verifying[p.ID] = pt.opts.Now(), v
+	return false
+}
+
+// sound reports whether m is still a voter that runs and is caught up.
+func (pt *partitionTracker) sound(p *partition, m member) bool {
+	now := p.member(m.Number)
+	return now != nil && !now.Learner && pt.nodes.troubleOf(p, now) == "" && !pt.lagging(p, now, nil)
+}
+
+// orderVerifications takes a node's results, and repeats the orders that it has yet to finish.
+func (pt *partitionTracker) orderVerifications(hb *metaapi.Heartbeat) (orders []salvage.Verify) {
+	for _, id := range slices.SortedFunc(maps.Keys(pt.verifying), comparePartitions) {
+		switch v := pt.verifying[id]; {
+		case pt.seen[id] == nil || pt.opts.Now().Sub(v.wanted) > pt.opts.NodeTimeout:
+			delete(pt.verifying, id)
+		case v.member.Node != hb.Node || hb.Copies == nil:
+		case slices.Contains(hb.Copies.Verified, v.order(id)):
+			pt.seen[id].verified = *v
+			delete(pt.verifying, id)
+		default:
+			orders = append(orders, v.order(id))
+		}
+	}
+	return orders
+}
+
+// copiesOf lists the members and leftovers of a partition that live nodes report.
+func (pt *partitionTracker) copiesOf(p *partition) (list []replicaCopy) {
+	add := func(m *member, isMember bool) {
+		r := pt.nodes.report(p.ID, m)
+		if r == nil || !pt.nodes.alive(m.Node) {
+			return
+		}
+		code := r.Condition.Code
+		_, abandoned := p.abandonedAt(r)
+		list = append(list, replicaCopy{
+			ReplicaReport: r, node: m.Node, member: isMember, lost: isMember && (pt.state.lost(m) || code == errcode.Held),
+			apart: code == errcode.Ahead || code == errcode.Differs || abandoned || code == errcode.Superseded,
+		})
+	}
+	for i := range p.Members {
+		add(&p.Members[i], true)
+	}
+	for _, number := range slices.Sorted(maps.Keys(pt.leftovers[p.ID])) {
+		if p.member(number) == nil {
+			add(&member{Member: metaapi.Member{Number: number, Node: pt.leftovers[p.ID][number].node}}, false)
+		}
+	}
+	return list
+}
+
+// forgetLeftovers drops the leftovers of a node that it no longer reports.
+func (pt *partitionTracker) forgetLeftovers(id keys.NodeID, node *nodeSeen) {
+	maps.DeleteFunc(pt.leftovers, func(partition keys.PartitionID, all map[uint64]leftover) bool {
+		maps.DeleteFunc(all, func(number uint64, left leftover) bool {
+			return left.node == id && node.reports[keys.ReplicaID{Partition: partition, Member: number}] == nil
+		})
+		return len(all) == 0
+	})
+}

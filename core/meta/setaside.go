@@ -1,0 +1,173 @@
+package meta
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
+)
+
+// losses is the part of a partition's row that says what it has lost, and where that may still be.
+// Its lists are replaced, never changed.
+type losses struct {
+	// Abandoned are the members that forced recoveries have discarded unread.
+	Abandoned []abandoned `json:"abandoned,omitempty"`
+	// Merged is the member that the last salvage has made. It has the entries of all earlier ones but those.
+	Merged uint64 `json:"merged,omitempty"`
+	// Aside are the replicas that only an operator deletes.
+	Aside []setAside `json:"aside,omitempty"`
+	// Holes are the keys that salvages could read nowhere, until an operator has seen to them.
+	Holes *holes `json:"holes,omitempty"`
+}
+
+type abandoned struct {
+	Member uint64           `json:"member"`
+	Kept   salvage.Position `json:"kept"` // end of the log that was recovered
+}
+
+type setAside struct {
+	Member    uint64       `json:"member"`
+	Node      keys.NodeID  `json:"node"`
+	Code      errcode.Code `json:"code"`
+	Discarded bool         `json:"discarded,omitempty"`
+}
+
+type holes struct {
+	Member     uint64         `json:"member"`     // that the salvage has made
+	Partitions int32          `json:"partitions"` // the count under which the partition had those keys
+	Ranges     salvage.Ranges `json:"ranges"`
+}
+
+// maxLosses bounds Abandoned and the discarded part of Aside. Timelines still tell an older replica.
+const maxLosses = 32
+
+// abandonedAt reports whether a replica may have entries that a forced recovery has given up.
+func (l *losses) abandonedAt(r *metaapi.ReplicaReport) (kept salvage.Position, may bool) {
+	i := slices.IndexFunc(l.Abandoned, func(a abandoned) bool { return a.Member == r.Member })
+	if i < 0 {
+		return kept, false
+	}
+	kept = l.Abandoned[i].Kept
+	unsure := r.Condition.LogUnsure && r.Condition.Code == errcode.Damaged
+	return kept, r.Applied > kept.Index || unsure || kept.Before(salvage.Position{Index: r.LastIndex, Term: r.LastTerm})
+}
+
+func (l *losses) discarded(member uint64) bool {
+	return slices.ContainsFunc(l.Aside, func(a setAside) bool { return a.Member == member && a.Discarded })
+}
+
+// noteAside records the replicas that have been set aside since, and reports whether there are any.
+func (tx *tx) noteAside(p *partition) (changed bool) {
+	pt := tx.l.parts
+	for _, c := range pt.copiesOf(p) {
+		code := c.Condition.Code
+		if !c.member && !pt.nodes.keepsCopies(c.node) { // its release can only hold the replica
+			order, _ := pt.judgeLeftover(p, c.ReplicaReport, pt.leftovers[p.ID][c.Member])
+			code = order.Aside
+		}
+		if !code.SetsAside() || slices.ContainsFunc(p.Aside, func(a setAside) bool { return a.Member == c.Member }) {
+			continue
+		}
+		if p.Aside = slices.Clone(p.Aside); len(p.Aside) >= maxLosses {
+			p.Aside = slices.DeleteFunc(p.Aside, func(a setAside) bool { return a.Discarded })
+		}
+		p.Aside, changed = append(p.Aside, setAside{Member: c.Member, Node: c.node, Code: code}), true
+		tx.partitionEvent(p.ID, "set-aside", "has a replica set aside: %s", admin.SetAside{Node: uint32(c.node), Code: code}.Reason())
+	}
+	return changed
+}
+
+func (tx *tx) partitionEvent(id keys.PartitionID, action, format string, args ...any) {
+	table := tx.state().tables[id.Table].Name
+	tx.event("table", table, action, []string{table}, "partition %d of table %s "+format, append([]any{id.Index, table}, args...)...)
+}
+
+// asidePercent is the share of a node's disks that replicas may fill which are set aside. Beyond it they
+// still stay, but the node gets no new ones.
+const asidePercent = 25
+
+func (pt *partitionTracker) overAsideBudget(id keys.NodeID) bool {
+	seen := pt.nodes.last(id)
+	if seen == nil {
+		return false
+	}
+	var used, capacity uint64
+	for partition, all := range pt.leftovers {
+		for number := range all {
+			if r := seen.reports[keys.ReplicaID{Partition: partition, Member: number}]; r != nil && r.Condition.Code.SetsAside() {
+				used += r.SizeBytes
+			}
+		}
+	}
+	for _, d := range seen.hb.Disks {
+		capacity += d.CapacityBytes
+	}
+	return capacity > 0 && used*100 > capacity*asidePercent
+}
+
+// describeLosses completes the status of a partition.
+func (pt *partitionTracker) describeLosses(t *metaapi.Table, p *partition, out *admin.Partition) {
+	for _, a := range p.Aside {
+		if !a.Discarded {
+			out.Aside = append(out.Aside, admin.SetAside{
+				Node: uint32(a.Node), Addr: pt.state.address(a.Node).String(), Member: a.Member, Code: a.Code, OverBudget: pt.overAsideBudget(a.Node),
+			})
+		}
+	}
+	if p.Holes != nil {
+		out.LostRanges = len(p.Holes.Ranges)
+	}
+	if out.Recovering = p.Recover != 0; pt.hasNoQuorum(p) {
+		out.Recovery = new(pt.recovery(t, p))
+	}
+	for _, c := range pt.copiesOf(p) {
+		if !c.member && (!c.Condition.Code.SetsAside() || p.discarded(c.Member)) && !isEmpty(c.ReplicaReport) {
+			out.Retired = append(out.Retired, uint32(c.node))
+		}
+	}
+}
+
+func apiLostRanges(l *leading, _ *http.Request) (any, outcome) {
+	list := []admin.LostRanges{}
+	for _, p := range l.state.sortedPartitions() {
+		if h := p.Holes; h != nil {
+			list = append(list, admin.LostRanges{Table: l.state.tables[p.ID.Table].Name, TableID: p.ID.Table, Index: p.ID.Index, Partitions: h.Partitions, Ranges: h.Ranges})
+		}
+	}
+	return admin.PartitionList[admin.LostRanges]{Partitions: list}, done
+}
+
+func apiDiscardAside(r *http.Request) (func(*tx) (any, outcome), error) {
+	id, err := keys.ParsePartitionID(r.PathValue("partition"))
+	if err != nil {
+		return nil, err
+	}
+	return act(r, func(tx *tx, q *admin.DiscardAside) (any, outcome) { return nil, tx.discardAside(id, q.Members) })
+}
+
+// discardAside lets the replicas that are set aside go like any leftover, and forgets the holes.
+func (tx *tx) discardAside(id keys.PartitionID, confirmed []uint64) outcome {
+	old := tx.state().partitions[id]
+	if old == nil {
+		return failed(wire.ErrObjectNotFound, "there is no partition %s", id)
+	}
+	if tx.l.parts.ledBy(old) == 0 || old.Recover != 0 {
+		return failed(wire.ErrInvalidState, "partition %s does not serve, and its recovery may need these replicas: see pegasus cluster health", id)
+	}
+	p := old.clone()
+	p.Aside, p.Holes = slices.Clone(p.Aside), nil
+	for i, a := range p.Aside {
+		if !a.Discarded && !slices.Contains(confirmed, a.Member) {
+			return failed(wire.ErrInvalidState, "node %d has set a replica of partition %s aside since: save its rows too, and repeat the command", a.Node, id)
+		}
+		p.Aside[i].Discarded = true
+	}
+	tx.putPartition(p)
+	tx.partitionEvent(id, "discarded", "gives up the replicas that were set aside")
+	return done
+}

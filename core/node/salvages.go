@@ -1,0 +1,120 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+	"github.com/pegasuskv/pegasus/internal/wake"
+)
+
+// salvages are the partitions that this node is to rebuild from damaged replicas, one at a time.
+type salvages struct {
+	wake chan struct{}
+
+	mu     sync.Mutex // guards what follows
+	orders []salvage.Rebuild
+	status map[keys.ReplicaID]string
+}
+
+// order replaces the orders, and reports whether one is new.
+func (s *salvages) order(orders []salvage.Rebuild) (news bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	status := map[keys.ReplicaID]string{}
+	for _, o := range orders {
+		if status[o.Replica] = s.status[o.Replica]; status[o.Replica] == "" {
+			status[o.Replica], news = "it is queued", true
+		}
+		wake.Signal(s.wake)
+	}
+	s.orders, s.status = orders, status
+	return news
+}
+
+// note sets the status of a salvage, and reports whether that is still ordered.
+func (s *salvages) note(id keys.ReplicaID, status string) (ordered bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if ordered = s.status[id] != ""; ordered {
+		s.status[id] = status
+	}
+	return ordered
+}
+
+// pending describes the replicas that do not exist yet.
+func (s *salvages) pending() (list []replica.Status) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, o := range s.orders {
+		list = append(list, replica.Status{
+			ID: o.Replica, Role: "follower", Condition: salvage.Condition{Code: errcode.Salvaging},
+			Quarantined: "being rebuilt from the readable parts of the replicas: " + s.status[o.Replica],
+		})
+	}
+	return list
+}
+
+// StepSalvage makes one attempt at each salvage that is ordered. Every heartbeat asks for another.
+func (n *Node) StepSalvage(ctx context.Context) {
+	n.salvages.mu.Lock()
+	orders := n.salvages.orders
+	n.salvages.mu.Unlock()
+	for _, o := range orders {
+		if err := n.keeper.Salvage(ctx, o, n.copiesOf(o)); err != nil {
+			n.salvages.note(o.Replica, "starting over after an error: "+err.Error())
+			n.log.Info("cannot salvage a partition yet", "replica", o.Replica.String(), "error", err)
+		}
+	}
+}
+
+// copiesOf returns the sources of an order, the local ones first.
+func (n *Node) copiesOf(o salvage.Rebuild) (copies []salvage.Copy) {
+	var readBytes uint64
+	for _, source := range o.Sources {
+		c := salvage.Copy{Replica: keys.ReplicaID{Partition: o.Replica.Partition, Member: source.Member}, Epoch: source.Epoch}
+		c.Ask = func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
+			a, err := n.askCopy(ctx, source.Node, q)
+			if err != nil || q.Rows == nil {
+				return a, err
+			}
+			for _, row := range a.Page.Rows {
+				readBytes += uint64(len(row.Key) + len(row.Value))
+			}
+			if !n.salvages.note(o.Replica, units.Bytes(readBytes)+" read") {
+				return nil, context.Canceled
+			}
+			return a, ctx.Err()
+		}
+		if source.Node == n.opts.Node {
+			copies = slices.Insert(copies, 0, c)
+		} else {
+			copies = append(copies, c)
+		}
+	}
+	return copies
+}
+
+// readCopyWithin allows for a failing disk, which retries each bad sector.
+const readCopyWithin = 5 * time.Minute
+
+func (n *Node) askCopy(ctx context.Context, node keys.NodeID, q *salvage.Query) (*salvage.Answer, error) {
+	if node == n.opts.Node {
+		return n.keeper.Readable(q)
+	}
+	addr, known := n.opts.Book.PeerAddr(node)
+	if !known {
+		return nil, fmt.Errorf("the address of node %d is unknown", node)
+	}
+	ctx, cancel := context.WithTimeout(ctx, readCopyWithin)
+	defer cancel()
+	a := new(salvage.Answer)
+	return a, n.opts.Caller.Call(ctx, addr, salvage.Path, q, a)
+}

@@ -1,0 +1,92 @@
+package replica
+
+import (
+	"fmt"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/engine/damage"
+	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+)
+
+// Readable answers a query about what is left of a retired replica.
+func (h *Host) Readable(q *salvage.Query) (a *salvage.Answer, err error) {
+	if err := h.checkRetired(q); err != nil {
+		return nil, err
+	}
+	a, dir, log := new(salvage.Answer), h.engineDir(h.replicaDir(q.Replica)), h.opts.Log.Log(q.Replica)
+	switch {
+	case q.Rows != nil:
+		a.Page, err = damage.ReadPage(h.fs, dir, *q.Rows)
+	case q.EntriesFrom != 0:
+		a.Entries, err = readableEntries(log, q.EntriesFrom)
+	default:
+		a.State, err = h.readableState(dir, log)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read replica %s on node %d: %w", q.Replica, h.opts.Node, err)
+	}
+	return a, h.checkRetired(q) // a removal would look like damage
+}
+
+func (h *Host) checkRetired(q *salvage.Query) error {
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	if m := h.marks[q.Replica]; m == nil || !m.Retired {
+		return fmt.Errorf("node %d lacks replica %s, or has not closed it yet", h.opts.Node, q.Replica)
+	}
+	return nil
+}
+
+// engineDir returns the engine of a replica. Without a valid CURRENT that is the oldest one, because
+// a newer one may be an incomplete snapshot.
+func (h *Host) engineDir(dir string) string {
+	current, _ := h.readCurrent(dir)
+	names, _ := h.fs.List(dir)
+	oldest := -1
+	for _, name := range names {
+		if name == current {
+			return filepath.Join(dir, name)
+		}
+		if n, err := strconv.Atoi(strings.TrimPrefix(name, "db-")); err == nil && (oldest < 0 || n < oldest) {
+			oldest = n
+		}
+	}
+	return filepath.Join(dir, fmt.Sprint("db-", oldest))
+}
+
+func readableEntries(log *logstore.Log, from uint64) (list []salvage.Entry, _ error) {
+	entries, err := log.Intact(from, salvage.PageBytes)
+	for _, e := range entries {
+		entry := salvage.Entry{Index: e.GetIndex(), Term: e.GetTerm()}
+		if isNormal(e) {
+			entry.Data = e.GetData()
+		}
+		list = append(list, entry)
+	}
+	return list, err
+}
+
+func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, error) {
+	applied, sure, err := engine.ReadableApplied(h.fs, dir)
+	if index, term := log.Truncated(); !sure && index > applied.Index { // only flushed entries are truncated
+		applied.Index, applied.Term = index, term
+	}
+	s := salvage.State{Applied: salvage.Applied(applied), Term: log.HardState().GetTerm(), Commit: log.HardState().GetCommit()}
+	s.LastIndex, _ = log.LastIndex()
+	s.LastTerm, _ = log.Term(s.LastIndex)
+	for more := log.Check() != nil; more && err == nil; { // a damaged log ends at its damage
+		var entries []salvage.Entry
+		entries, err = readableEntries(log, s.LastIndex+1)
+		if more = len(entries) > 0; more {
+			s.LastIndex, s.LastTerm = entries[len(entries)-1].Index, entries[len(entries)-1].Term
+		}
+	}
+	if applied.Index > s.LastIndex || applied.Term > s.LastTerm { // a snapshot has replaced the log
+		s.LastIndex, s.LastTerm = applied.Index, applied.Term
+	}
+	return s, err
+}

@@ -1,0 +1,197 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+)
+
+// Salvage creates a replica from the readable parts of retired ones. Like Recover, it makes that the
+// only voter of a new epoch. It takes as long as a copy of the partition, and can be repeated after a failure.
+func (h *Host) Salvage(ctx context.Context, order salvage.Rebuild, copies []salvage.Copy) error {
+	id := order.Replica
+	if _, err := h.readCurrent(h.replicaDir(id)); !errors.Is(err, errNoCurrent) {
+		return err // it is done
+	}
+	merge, err := salvage.Open(ctx, salvage.Options{Copies: copies})
+	if err != nil {
+		return err
+	}
+	if _, interrupted := h.Failed()[id]; interrupted {
+		if err := h.Remove(id); err != nil {
+			return err
+		}
+	}
+	s := &salvager{host: h, order: order, Merge: merge}
+	if err := h.create(Spec{ID: id, SizeBytes: order.SizeBytes}, func(e *engine.Engine) error { return s.fill(ctx, e) }); err != nil {
+		return err
+	}
+	h.mover.swapping.Lock()
+	defer h.mover.swapping.Unlock()
+	return h.reviveChildren(id.Partition)
+}
+
+// errMerge is wrapped by failures that need not be those of the new replica's disk.
+var errMerge = errors.New("merge the rows")
+
+// salvager writes the first state of such a replica.
+type salvager struct {
+	*salvage.Merge
+	host  *Host
+	order salvage.Rebuild
+}
+
+func (s *salvager) fill(ctx context.Context, e *engine.Engine) error {
+	if s.Metadata[ownTable] == nil {
+		s.Metadata[ownTable] = s.order.Table
+	}
+	owner, err := s.owner()
+	if err != nil {
+		return err
+	}
+	holes, err := s.writeRows(ctx, e, owner)
+	if err != nil {
+		return fmt.Errorf("%w: %w", errMerge, err)
+	}
+	if len(s.Tail) == 0 { // the newest timestamp may have been unreadable
+		s.Applied.Index, s.Applied.Term = max(s.Applied.Index, firstIndex), max(s.Applied.Term, firstIndex)
+		s.Applied.HLC = max(s.Applied.HLC, s.host.clock.Now())
+	}
+	c := conf{
+		Index: s.Applied.Index, Members: []Member{{Number: s.order.Replica.Member, Node: s.host.opts.Node}},
+		Epoch: s.order.Epoch, Floor: s.Term, Holes: holes.Bounded(),
+	}
+	if err := s.writeMetadata(e, owner, len(holes) > 0); err != nil {
+		return err
+	}
+	if err := cmp.Or(storeRecovered(e, c, false), context.Cause(ctx)); err != nil {
+		return err
+	}
+	return s.writeLog()
+}
+
+// owner returns the keys of a partition that was part of a split, and nil for another.
+func (s *salvager) owner() (*keys.Owner, error) {
+	if raw := s.Metadata["owner"]; raw != nil {
+		o := new(keys.Owner)
+		err := json.Unmarshal(raw, o)
+		o.Foreign, o.PurgeFrom = s.Metadata[ownBirth] != nil, nil // writeRows purges the others
+		return o, err
+	}
+	table, err := parseTable(s.order.Table)
+	if index := s.order.Replica.Partition.Index; err == nil && index >= table.OriginalCount() {
+		return &keys.Owner{Index: index, Count: table.PartitionCount, Original: table.OriginalCount()}, nil
+	}
+	return nil, err
+}
+
+// salvagedTableBytes is the size of the files that the rows are ingested as.
+const salvagedTableBytes = 64 << 20
+
+func (s *salvager) writeRows(ctx context.Context, e *engine.Engine, owner *keys.Owner) (salvage.Ranges, error) {
+	stored, err := parseTable(s.Metadata[ownTable])
+	if err != nil {
+		return nil, err
+	}
+	current, err := parseTable(s.order.Table)
+	if err != nil {
+		return nil, err
+	}
+	out := &ingester{fs: s.host.fs, into: e, path: filepath.Join(filepath.Dir(e.Dir()), "salvaged.sst")}
+	holes, err := s.Rows(ctx, func(key []byte, v mutation.Value) error {
+		switch s.Applied.MaxTimetag = max(s.Applied.MaxTimetag, v.Timetag); {
+		case s.host.diskFull.Load():
+			return ErrDiskFull
+		case v.Timetag.Deleted() && !stored.Linked && !current.Linked, owner != nil && !owner.Foreign && !owner.Keeps(key):
+			return nil
+		}
+		return out.add(key, v)
+	})
+	return holes, errors.Join(err, out.finish())
+}
+
+// ingester adds ascending rows to an engine, a file at a time.
+type ingester struct {
+	fs   engine.FS
+	into *engine.Engine
+	path string
+	file *engine.TableWriter
+}
+
+func (i *ingester) add(key []byte, v mutation.Value) (err error) {
+	if i.file == nil {
+		if i.file, err = engine.NewTableWriter(i.fs, i.path); err != nil {
+			return err
+		}
+	}
+	if err := i.file.Add(key, v); err != nil || i.file.EstimatedBytes() < salvagedTableBytes {
+		return err
+	}
+	return i.finish()
+}
+
+func (i *ingester) finish() error {
+	if i.file == nil {
+		return nil
+	}
+	err := i.file.Close()
+	if i.file = nil; err == nil {
+		err = i.into.Ingest([]string{i.path})
+	}
+	return errors.Join(err, i.fs.Remove(i.path))
+}
+
+func (s *salvager) writeMetadata(e *engine.Engine, owner *keys.Owner, incomplete bool) error {
+	if incomplete {
+		var h history
+		if raw := s.Metadata[ownHistory]; raw != nil {
+			if err := json.Unmarshal(raw, &h); err != nil {
+				return fmt.Errorf("record %q: %w", ownHistory, err)
+			}
+		}
+		h.Salvaged = max(hlc.Of(s.host.opts.Wall()), s.Applied.HLC, s.Applied.MaxTimetag.Timestamp())
+		s.Metadata[ownHistory] = mustJSON(h)
+	}
+	b := e.NewBatch()
+	defer b.Close()
+	for _, name := range slices.Sorted(maps.Keys(s.Metadata)) {
+		if name != "applied" && name != "owner" && name != ownUnborn {
+			b.PutOwn(name, s.Metadata[name])
+		}
+	}
+	if owner != nil {
+		b.SetOwner(*owner)
+	}
+	b.SetApplied(engine.Applied(s.Applied))
+	return e.Commit(b)
+}
+
+// writeLog stores the tail as committed, in writes of a bounded size.
+func (s *salvager) writeLog() error {
+	log, last := s.host.opts.Log.Log(s.order.Replica), s.Applied.Index
+	w := logstore.Write{Log: log, Reset: &logstore.Position{Index: last, Term: s.Applied.Term}}
+	for tail := s.Tail; ; w = (logstore.Write{Log: log}) {
+		for size := 0; len(tail) > 0 && size < salvage.PageBytes; tail = tail[1:] {
+			e := tail[0]
+			w.Entries, size, last = append(w.Entries, &raftpb.Entry{Index: &e.Index, Term: &e.Term, Data: e.Data}), size+len(e.Data), e.Index
+		}
+		w.Sync, w.HardState = true, &raftpb.HardState{Term: new(max(s.Term, s.Applied.Term)), Commit: new(last)}
+		if err := s.host.writeNow(w); err != nil || len(tail) == 0 {
+			return err
+		}
+	}
+}

@@ -1,0 +1,129 @@
+package admin
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+)
+
+// Copies deals with damaged replicas, and with those that were set aside.
+type Copies interface {
+	// LostRanges lists the partitions that were rebuilt without some keys.
+	LostRanges(ctx context.Context) ([]LostRanges, error)
+	// DiscardAside deletes the replicas of a partition that are set aside, and forgets its lost ranges.
+	DiscardAside(ctx context.Context, p Partition) error
+	// Readable asks the node at an address about a replica that is set aside.
+	Readable(ctx context.Context, addr string, q *salvage.Query) (*salvage.Answer, error)
+	Verifier
+}
+
+// SetAside is a stopped replica that only an operator deletes.
+type SetAside struct {
+	Node   uint32 `json:"node"`
+	Addr   string `json:"addr"`
+	Member uint64 `json:"member"`
+	// Why: ahead, differs or salvaged.
+	Code errcode.Code `json:"code"`
+	// Such replicas fill over a quarter of the node's disks, so the node gets no new ones.
+	OverBudget bool `json:"over_budget,omitempty"`
+}
+
+// Reason says why the replica is kept.
+func (a SetAside) Reason() string {
+	switch a.Code {
+	case errcode.Ahead:
+		return fmt.Sprintf("acknowledged writes are missing, which the replica on node %d has", a.Node)
+	case errcode.Differs:
+		return fmt.Sprintf("the replica on node %d had other rows than the majority", a.Node)
+	}
+	return fmt.Sprintf("the damaged replica on node %d is kept", a.Node)
+}
+
+// DiscardAside names the replicas that the operator has seen.
+type DiscardAside struct {
+	Members []uint64 `json:"members"`
+}
+
+// LostRanges are the keys of a partition that no replica could read. Their rows may be missing or outdated.
+type LostRanges struct {
+	Table      string         `json:"table"`
+	TableID    int32          `json:"table_id"`
+	Index      int32          `json:"index"`
+	Partitions int32          `json:"partitions"` // of the table at that time
+	Ranges     salvage.Ranges `json:"ranges"`     // of encoded keys
+}
+
+// Contain reports whether an encoded key is one of them.
+func (l LostRanges) Contain(key []byte) bool {
+	return keys.PartitionOf(keys.RouteHash(key), l.Partitions) == l.Index && l.Ranges.Contain(key)
+}
+
+// ID returns the partition's id.
+func (p Partition) ID() keys.PartitionID { return keys.PartitionID{Table: p.TableID, Index: p.Index} }
+
+const damageRunbook = "docs/runbooks/damage.md"
+
+// losses says what a partition is known to have lost.
+func (p Partition) losses() (list []string) {
+	if p.LostRanges > 0 {
+		list = append(list, fmt.Sprintf("rows may be LOST in %s: see pegasus partition ls --lost, and %s", units.Plural(p.LostRanges, "key range"), damageRunbook))
+	}
+	for _, a := range p.Aside {
+		if a.Code == errcode.Ahead {
+			list = append(list, fmt.Sprintf("%s: save them with pegasus partition save-aside %s --to FILE, and see %s", a.Reason(), p.Table, damageRunbook))
+		}
+		if a.OverBudget {
+			list = append(list, fmt.Sprintf("node %d gets no replicas while those set aside fill over a quarter of its disks", a.Node))
+		}
+	}
+	return slices.Compact(list)
+}
+
+// Notes says which stopped replicas of a partition are kept, although it has lost nothing.
+func (p Partition) Notes() (list []string) {
+	for _, a := range p.Aside {
+		if a.Code == errcode.Differs || a.Code == errcode.Salvaged && p.LostRanges == 0 {
+			list = append(list, fmt.Sprintf("%s, and is set aside: see %s", a.Reason(), damageRunbook))
+		}
+	}
+	return list
+}
+
+// LostRanges implements Copies.
+func (h *HTTP) LostRanges(ctx context.Context) ([]LostRanges, error) {
+	var answer PartitionList[LostRanges]
+	err := h.call(ctx, http.MethodGet, root+"/unsafe/lost-ranges", nil, &answer)
+	return answer.Partitions, err
+}
+
+// DiscardAside implements Copies.
+func (h *HTTP) DiscardAside(ctx context.Context, p Partition) error {
+	var q DiscardAside
+	for _, a := range p.Aside {
+		q.Members = append(q.Members, a.Member)
+	}
+	return h.call(ctx, http.MethodPost, root+"/partitions/"+p.ID().String()+"/discard-aside", q, nil)
+}
+
+// Readable implements Copies.
+func (h *HTTP) Readable(ctx context.Context, addr string, q *salvage.Query) (*salvage.Answer, error) {
+	answer := new(salvage.Answer)
+	return answer, h.askNode(ctx, addr, salvage.Path, q, answer)
+}
+
+func (h *HTTP) askNode(ctx context.Context, addr, path string, q, answer any) error {
+	ctx, cancel := context.WithTimeout(ctx, h.Timeout)
+	defer cancel()
+	payload, err := json.Marshal(q)
+	if err != nil {
+		return err
+	}
+	return h.ask(ctx, http.MethodPost, "http://"+addr+path, payload, answer)
+}

@@ -1,0 +1,124 @@
+package admin
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"sync"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+)
+
+// VerifyCopiesPath takes a list of node ids on the data listener, and answers with VerifiedCopies.
+const VerifyCopiesPath = "/replica/verify"
+
+// VerifiedCopies sorts a node's replicas of the groups that have a member on those nodes.
+type VerifiedCopies struct {
+	Intact  []GroupID `json:"intact"`
+	Damaged []GroupID `json:"damaged"`
+	Pending []GroupID `json:"pending"` // they are being read
+}
+
+// Verifier asks a node for VerifiedCopies.
+type Verifier interface {
+	VerifyCopies(ctx context.Context, addr string, sharedWith []uint32) (VerifiedCopies, error)
+}
+
+// VerifyCopies implements Verifier.
+func (h *HTTP) VerifyCopies(ctx context.Context, addr string, sharedWith []uint32) (out VerifiedCopies, err error) {
+	err = h.askNode(ctx, addr, VerifyCopiesPath, sharedWith, &out)
+	return out, err
+}
+
+// StopCheck decides whether nodes can stop without the loss of a quorum, or of a partition's last verified
+// copy. It remembers what was found intact, so that repeated checks come to an end.
+type StopCheck struct {
+	Nodes []uint32
+
+	mu     sync.Mutex // guards intact
+	intact map[copyOn]bool
+}
+
+type copyOn struct {
+	GroupID
+	node uint32
+}
+
+// Judge has the other nodes verify their copies. reading says that some are still at it.
+func (c *StopCheck) Judge(ctx context.Context, s *Survey, v Verifier) (verdict StopVerdict, reading bool) {
+	if verdict = s.SafeToStop(c.Nodes); !verdict.Safe {
+		return verdict, false
+	}
+	pending, older := c.ask(ctx, s, v)
+	for i := range s.partitions {
+		c.markDamaged(&s.partitions[i])
+	}
+	c.markDamaged(&s.control)
+	if verdict = s.SafeToStop(c.Nodes); !verdict.Safe {
+		return verdict, false
+	}
+	unverified := slices.DeleteFunc(slices.Clone(s.partitions), func(p Partition) bool { return c.keepsVerifiedCopy(p, older) })
+	if len(unverified) > 0 {
+		found := Health{}
+		found.complain("%s would keep no verified copy, such as %d of %s: the other nodes are reading theirs, so repeat with --wait",
+			units.Plural(len(unverified), "partition"), unverified[0].Index, unverified[0].Table)
+		verdict.Safe, verdict.Problems = false, found.Problems
+	}
+	return verdict, pending
+}
+
+// ask also returns the nodes whose release cannot verify on demand.
+func (c *StopCheck) ask(ctx context.Context, s *Survey, v Verifier) (pending bool, older []uint32) {
+	if c.intact == nil {
+		c.intact = map[copyOn]bool{}
+	}
+	var requests errgroup.Group
+	requests.SetLimit(probesAtOnce)
+	for _, n := range s.nodes {
+		if !s.passed(n.ID) {
+			continue
+		}
+		sharedWith := c.Nodes
+		if slices.Contains(c.Nodes, n.ID) {
+			sharedWith = nil // only its release matters
+		}
+		requests.Go(func() error {
+			answer, err := v.VerifyCopies(ctx, n.Addr, sharedWith) // any other failure leaves its copies unverified
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if Refused(err, http.StatusNotFound) {
+				older = append(older, n.ID)
+			}
+			for _, id := range slices.Concat(answer.Intact, answer.Damaged) {
+				c.intact[copyOn{id, n.ID}] = !slices.Contains(answer.Damaged, id)
+			}
+			pending = pending || slices.ContainsFunc(answer.Pending, func(id GroupID) bool { return !c.intact[copyOn{id, n.ID}] })
+			return nil
+		})
+	}
+	_ = requests.Wait()
+	return pending, older
+}
+
+// markDamaged applies findings that are newer than the survey, and forgets them: a rebuild will follow.
+func (c *StopCheck) markDamaged(p *Partition) {
+	for i, r := range p.Replicas {
+		on := copyOn{GroupID{p.TableID, p.Index}, r.Node}
+		if intact, known := c.intact[on]; known && !intact {
+			p.Replicas[i].Broken, p.Replicas[i].BrokenCode = "its replica is damaged", errcode.Damaged
+			delete(c.intact, on)
+		}
+	}
+}
+
+// keepsVerifiedCopy is also true if no replica stops, or an earlier release has one: an upgrade must go on.
+func (c *StopCheck) keepsVerifiedCopy(p Partition, older []uint32) bool {
+	stops := func(r Replica) bool { return slices.Contains(c.Nodes, r.Node) }
+	working := slices.DeleteFunc(slices.Clone(p.Replicas), func(r Replica) bool { return r.problem() != "" })
+	return !slices.ContainsFunc(p.Replicas, stops) || slices.ContainsFunc(working, func(r Replica) bool {
+		return slices.Contains(older, r.Node) || !stops(r) && c.intact[copyOn{GroupID{p.TableID, p.Index}, r.Node}]
+	})
+}

@@ -1,0 +1,75 @@
+package salvage
+
+import (
+	"context"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+)
+
+// Path answers a Query, on the peer listener for other nodes and on the data listener for operators.
+const Path = "/replica/readable"
+
+// Query asks about a retired replica: for rows, for entries, or else for its State.
+type Query struct {
+	Replica     keys.ReplicaID `json:"replica"`
+	Rows        *Range         `json:"rows,omitempty"`
+	EntriesFrom uint64         `json:"entries_from,omitempty"`
+}
+
+// Answer has what a Query has asked for.
+type Answer struct {
+	State   State   `json:"state,omitzero"`
+	Page    Page    `json:"page,omitzero"`     // the first of the range
+	Entries []Entry `json:"entries,omitempty"` // the first readable ones; none at the end of the log
+}
+
+// Applied is engine.Applied.
+type Applied struct {
+	Index, Term uint64
+	HLC         hlc.Timestamp
+	MaxTimetag  hlc.Timetag
+}
+
+// State describes a copy. Where it is damaged, the numbers are lower bounds.
+type State struct {
+	Applied   Applied `json:"applied"`
+	Term      uint64  `json:"term"`
+	Commit    uint64  `json:"commit"`
+	LastIndex uint64  `json:"last_index"`
+	LastTerm  uint64  `json:"last_term"`
+}
+
+// Entry is a log entry. One that changes the members has no data.
+type Entry struct {
+	Index uint64 `json:"index"`
+	Term  uint64 `json:"term"`
+	Data  []byte `json:"data,omitempty"`
+}
+
+// Copy is a retired replica.
+type Copy struct {
+	Replica keys.ReplicaID
+	Epoch   uint64
+	Ask     func(context.Context, *Query) (*Answer, error)
+
+	state State
+}
+
+func (c *Copy) ask(ctx context.Context, q Query) (*Answer, error) {
+	q.Replica = c.Replica
+	return c.Ask(ctx, &q)
+}
+
+// metadata reads all metadata keys into one page.
+func (c *Copy) metadata(ctx context.Context) (Page, error) {
+	all := Page{Range: allMetadata}
+	for rest := allMetadata; !rest.Empty(); {
+		a, err := c.ask(ctx, Query{Rows: &rest})
+		if err != nil {
+			return all, err
+		}
+		all.Rows, all.Holes, rest.From = append(all.Rows, a.Page.Rows...), append(all.Holes, a.Page.Holes...), a.Page.To
+	}
+	return all, nil
+}

@@ -1,0 +1,105 @@
+package salvage
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/mutation"
+)
+
+// maxCatchUpBytes bounds the entries that are held in memory for the sake of lagging copies.
+const maxCatchUpBytes = 256 << 20
+
+// readLog returns the entries of (after, upTo] that some copy can read, or none if they exceed a size.
+func (m *Merge) readLog(ctx context.Context, after, upTo uint64, maxBytes int) ([]Entry, error) {
+	found := map[uint64]Entry{}
+	for _, c := range m.copies {
+		for next := after + 1; next <= upTo && uint64(len(found)) < upTo-after; {
+			a, err := c.ask(ctx, Query{EntriesFrom: next})
+			if err != nil {
+				return nil, err
+			}
+			next = upTo + 1
+			for _, e := range a.Entries {
+				if next = e.Index + 1; e.Index <= upTo && found[e.Index].Index == 0 && m.belongs(c, e) {
+					found[e.Index], maxBytes = e, maxBytes-len(e.Data)
+				}
+			}
+			if maxBytes < 0 {
+				return nil, nil
+			}
+		}
+	}
+	var list []Entry
+	for _, index := range slices.Sorted(maps.Keys(found)) {
+		list = append(list, found[index])
+	}
+	return list, nil
+}
+
+// belongs reports whether a copy's entry is in the most advanced log too. Logs that end in one term are
+// those of one leader.
+func (m *Merge) belongs(c *Copy, e Entry) bool {
+	return e.Index <= c.state.Commit || c.Epoch == m.longest.Epoch && c.state.LastTerm == m.longest.state.LastTerm
+}
+
+// ingests reports whether an entry adds rows that are not in the log.
+func ingests(e Entry) bool { return len(e.Data) > 0 && mutation.KindOf(e.Data) == mutation.KindIngest }
+
+// overlay is the effect of some entries on rows.
+type overlay struct {
+	rows  []Row          // ascending; a delete is a tombstone
+	swept map[swept]bool // versions that were removed
+}
+
+type swept struct {
+	key     string
+	timetag hlc.Timetag
+}
+
+// newOverlay also raises the timestamps of applied to those of the entries.
+func newOverlay(entries []Entry, applied *Applied) (o overlay, err error) {
+	o.swept = map[swept]bool{}
+	values := map[string][]byte{}
+	for _, e := range entries {
+		var entry mutation.Entry
+		if len(e.Data) > 0 {
+			if err := mutation.Decode(e.Data, &entry); err != nil {
+				return o, err
+			}
+		}
+		if entry.Term != e.Term { // replica.P2
+			continue
+		}
+		applied.HLC = max(applied.HLC, entry.HLC)
+		for _, batch := range entry.Batches {
+			for _, m := range batch.Mutations {
+				switch version := (swept{string(m.Key), m.Timetag}); m.Op {
+				case mutation.OpPut, mutation.OpDelete:
+					applied.MaxTimetag = max(applied.MaxTimetag, m.Timetag)
+					values[version.key] = mutation.AppendValue(nil, mutation.Value{ExpireTS: m.ExpireTS, Timetag: m.Timetag, Data: m.Value})
+					delete(o.swept, version)
+				case mutation.OpSweep:
+					o.swept[version] = true
+				}
+			}
+		}
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		o.rows = append(o.rows, Row{Key: []byte(key), Value: values[key]})
+	}
+	return o, nil
+}
+
+// cover lays the next rows of the overlay over a page.
+func (o *overlay) cover(p Page) Page {
+	n := 0
+	for n < len(o.rows) && p.Contains(o.rows[n].Key) {
+		n++
+	}
+	newer := Page{Range: p.Range, Rows: o.rows[:n], Holes: Ranges{p.Range}}
+	o.rows = o.rows[n:]
+	return combine(newer, p)
+}

@@ -1,0 +1,54 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/node"
+	"github.com/pegasuskv/pegasus/core/pace"
+	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/serving"
+)
+
+// verifyPacer is node.Options.PaceVerify. A repair waits for these reads, so they have the rate of its snapshot.
+func (s *Server) verifyPacer() func(context.Context, int) error {
+	limit := s.newLimiter(func(cfg config.Server) config.Size { return cfg.Snapshot.BytesPerSecond })
+	return func(ctx context.Context, bytes int) error { return pace.Wait(ctx, limit, bytes) }
+}
+
+// readableHandler serves retired replicas to the node that salvages their partition.
+func (s *Server) readableHandler() http.Handler {
+	return transport.HandleCall(func(_ context.Context, _ keys.NodeID, q *salvage.Query) (*salvage.Answer, error) {
+		return s.host.Readable(q)
+	})
+}
+
+// withCopies adds the routes of admin.Copies to the data listener.
+func (s *Server) withCopies(n *node.Node, next http.Handler) http.Handler {
+	mux := http.NewServeMux()
+	mux.Handle("/", next)
+	mux.Handle("POST "+salvage.Path, answering(s.host.Readable))
+	mux.Handle("POST "+admin.VerifyCopiesPath, answering(func(nodes *[]uint32) (admin.VerifiedCopies, error) { return n.VerifyCopies(*nodes), nil }))
+	return mux
+}
+
+// maxQueryBytes has room for a range of the longest keys.
+const maxQueryBytes = 1 << 20
+
+func answering[Q, A any](answer func(*Q) (A, error)) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var q Q
+		if err := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxQueryBytes)).Decode(&q); err != nil {
+			serving.JSON(w, http.StatusBadRequest, admin.Failure{Error: "read the request: " + err.Error()})
+		} else if a, err := answer(&q); err != nil {
+			serving.JSON(w, http.StatusConflict, admin.Failure{Error: err.Error()})
+		} else {
+			serving.JSON(w, http.StatusOK, a)
+		}
+	}
+}
