@@ -134,6 +134,9 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) admin.PartitionDe
 	if seen != nil {
 		out.Term = seen.term
 	}
+	if out.Disputed = p.Compared.Disputed && p.voters() > 1; p.Compared.EqualUnix != 0 {
+		out.Compared = time.Unix(p.Compared.EqualUnix, 0).UTC()
+	}
 	if !h.writable {
 		out.DownSince = l.parts.downSince(p)
 	}

@@ -117,6 +117,7 @@ func (sp *splitter) addChildren(tx *tx, t *metaapi.Table) {
 			continue
 		}
 		child := &partition{ID: keys.PartitionID{Table: t.ID, Index: p.ID.Index + t.Split.From}, NextMember: p.NextMember, Unborn: true}
+		child.Compared = p.Compared.Child()
 		for _, m := range p.Members {
 			if !m.Learner && !sp.state.lost(&m) {
 				child.Members = append(child.Members, member{Member: m.Member, Generation: m.Generation})

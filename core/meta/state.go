@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/placement"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/comparison"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/security/access"
@@ -94,6 +95,8 @@ type partition struct {
 	Vacated keys.NodeID `json:"vacated,omitempty"`
 	// Unborn: the partition is the child of a split, and has not had a leader yet.
 	Unborn bool `json:"unborn,omitempty"`
+	// Compared is the result and progress of comparing the replicas.
+	Compared comparison.Record `json:"compared,omitzero"`
 }
 
 func (p *partition) clone() *partition {

@@ -367,6 +367,9 @@ func (a *applier) mutations(e *raftpb.Entry) (dropped bool, err error) {
 	if entry.HLC <= a.applied.HLC { // (replica.P1)
 		return false, fmt.Errorf("broken promise: timestamp %d after %d", entry.HLC, a.applied.HLC)
 	}
+	if err := a.atMark(entry); err != nil {
+		return false, err
+	}
 	a.noteTerm(entry)
 	if entry.Kind == mutation.KindSweep {
 		return false, a.sweep(entry)
@@ -444,6 +447,9 @@ func (a *applier) ownPut(name string, value []byte) error {
 	}
 	if name == ownTimeline {
 		return a.addTimeline(value)
+	}
+	if name == ownMark { // see atMark
+		return nil
 	}
 	if name == ownCut {
 		return a.setCut(value)

@@ -13,8 +13,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
-	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
@@ -124,7 +122,7 @@ func (g *Group) Barrier(b Barrier, done func(Place, error)) {
 	if b.Checkpoint {
 		record.KeepUntil = hlc.Of(g.host.opts.Wall().Add(b.Keep))
 	}
-	err := g.logCut(record, func(r Result) {
+	err := g.logOwn(ownCut, mustJSON(record), func(r Result) {
 		place, err := g.barrier.at(b.Cut)
 		if r.Err != nil {
 			err = r.Err
@@ -140,20 +138,6 @@ func (g *Group) Barrier(b Barrier, done func(Place, error)) {
 		g.endBarrier(b.Cut)
 		fail(err)
 	}
-}
-
-// logCut appends an entry that contains only the record.
-func (g *Group) logCut(record storedCut, done func(Result)) error {
-	err := g.prop.appendAlone(mutation.KindData, nil, done, func(e *pendingEntry) error {
-		e.builder.Add(&mutation.Batch{TS: g.prop.timestamp(), Mutations: []mutation.Mutation{
-			{Op: mutation.OpOwnPut, Key: keys.Own(ownCut), Value: mustJSON(record)},
-		}})
-		return nil
-	})
-	if err == nil {
-		g.host.wakeRaft(g)
-	}
-	return err
 }
 
 // ConfirmBarrier checks that this leader's pause at the barrier lasted without interruption until
@@ -185,7 +169,8 @@ func (g *Group) ConfirmBarrier(cut string, done func(error)) {
 // goroutine, and must not block.
 func (g *Group) ReleaseBarrier(cut string, counted bool, done func(stood time.Duration, err error)) {
 	stood := g.endBarrier(cut)
-	err := g.logCut(storedCut{Cut: stream.Cut{ID: cut, Released: true, Counted: counted}}, func(r Result) { done(stood, r.Err) })
+	record := storedCut{Cut: stream.Cut{ID: cut, Released: true, Counted: counted}}
+	err := g.logOwn(ownCut, mustJSON(record), func(r Result) { done(stood, r.Err) })
 	if err != nil {
 		done(stood, err)
 	}

@@ -63,6 +63,7 @@ type Group struct {
 	child       gestation
 	streams     *streamTracker
 	meta        atomic.Pointer[metadata] // streams, loads and link policy, as applied
+	mark        atomic.Pointer[expectedMark]
 
 	rn             *raft.RawNode
 	conf           conf

@@ -184,6 +184,10 @@ type Partition struct {
 	DownSince time.Time `json:"down_since,omitzero"`
 	// Its table's split is paused.
 	SplitPaused bool `json:"split_paused,omitempty"`
+	// When all its replicas were last found to have the same rows; absent if never.
+	Compared time.Time `json:"compared,omitzero"`
+	// Its replicas have different rows, and no majority agrees.
+	Disputed bool `json:"disputed,omitempty"`
 	// The stopped replicas that only an operator deletes.
 	Aside []SetAside `json:"aside,omitempty"`
 	// The nodes that keep a former replica until another one is verified.

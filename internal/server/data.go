@@ -104,6 +104,7 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { return s.identifyArchives(ctx) })
 		s.runClusterBackup(ctx, g)
 		g.Go(func() error { return s.runCompactionTriggers(ctx) })
+		g.Go(func() error { s.comparer.RunRegularly(ctx, s.cfg.Meta.CompareEvery); return nil })
 		g.Go(func() error { return s.security.peers.Watch(ctx, s.meta.LinkPerRemote, s.log) })
 		g.Go(func() error { return s.followMembers(ctx) })
 		g.Go(func() error { s.failOverLostSites(ctx); return nil })

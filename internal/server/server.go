@@ -43,6 +43,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 	"github.com/pegasuskv/pegasus/internal/jobs/clusterbackup"
+	"github.com/pegasuskv/pegasus/internal/jobs/comparejob"
 	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 	"github.com/pegasuskv/pegasus/internal/linker"
 	"github.com/pegasuskv/pegasus/internal/logqueue"
@@ -88,6 +89,7 @@ type Server struct {
 	loads         *node.Loads
 	jobs          map[string]*job.BackgroundRunner
 	cuts          *node.Cuts
+	comparer      comparejob.Comparer
 	verifier      *verify.Scheduler    // nil without the meta role
 	regular       *checkpoint.Regular  // nil without the meta role
 	protection    *protection.Monitor  // nil without the meta role
@@ -149,6 +151,7 @@ func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build)
 	s.openBackups()
 	s.openRestores()
 	s.openCompactions()
+	s.openComparisons()
 	if err := s.openMeta(); err != nil {
 		return nil, err
 	}
@@ -372,6 +375,7 @@ func (s *Server) openMeta() (err error) {
 	s.jobs[mirror.Kind] = s.mirrorJobs()
 	s.jobs[admin.SplitKind] = s.splitJobs()
 	s.jobs[admin.CompactKind] = s.compactionJobs()
+	s.jobs[admin.CompareKind] = job.Background(&s.comparer)
 	for _, kind := range []string{handover.KindSwitchover, handover.KindFailover, handover.KindFailback, handover.KindSite} {
 		s.jobs[kind] = s.handoverJobs(kind)
 	}
@@ -386,6 +390,7 @@ func (s *Server) openMeta() (err error) {
 		PeerRefusal: s.security.peers.Of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {
+		s.comparer.Control = s.meta
 		s.remotes.ClusterID, s.remotes.At = uint8(s.cfg.Cluster.ID), s.meta.RemoteAt
 		s.tableLists = s.newTableLists()
 		s.openProtection()

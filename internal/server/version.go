@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 )
@@ -29,5 +30,6 @@ func jobVersions(jobs map[string]*job.BackgroundRunner) map[string]metaapi.Clust
 	}
 	versions[handover.KindSite], versions[mirror.Kind] = metaapi.Version3, metaapi.Version3
 	versions[backlogjob.Kind] = metaapi.Version4
+	versions[admin.CompareKind] = metaapi.Version4
 	return versions
 }

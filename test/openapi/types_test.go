@@ -22,6 +22,7 @@ var jobSpecs = map[string]any{
 	intake.Kind:             intake.Spec{},
 	admin.SplitKind:         admin.SplitSpec{},
 	admin.CompactKind:       admin.CompactSpec{},
+	admin.CompareKind:       admin.CompareSpec{},
 	verify.Kind:             verify.Spec{},
 	handover.KindSwitchover: handover.Spec{},
 	handover.KindFailover:   handover.Spec{},

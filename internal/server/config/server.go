@@ -77,6 +77,8 @@ type Meta struct {
 	NodeTimeout time.Duration `key:"node_timeout" min:"1s" desc:"Time without a heartbeat after which a node is considered dead and gets no new replicas."`
 	RepairDelay time.Duration `key:"repair_delay" min:"0s" desc:"How long a node must be dead before its replicas are rebuilt elsewhere. Keep it longer than a restart, or every restart copies data."`
 	DropHold    time.Duration `key:"drop_hold" min:"0s" desc:"Default time that a dropped table is retained and can be recalled."`
+
+	CompareEvery time.Duration `key:"compare_every" min:"0s" desc:"How often the rows of each partition's replicas are compared. 0s leaves that to pegasus table verify."`
 }
 
 // Raft holds the timing of the raft groups.
@@ -206,6 +208,7 @@ func DefaultServer() Server {
 		Listen:  Listen{Meta: "127.0.0.1:34601", Data: "127.0.0.1:34801", Peer: "127.0.0.1:34701"},
 		Meta: Meta{
 			Replicas: 3, NodeTimeout: 5 * time.Second, RepairDelay: 5 * time.Minute, DropHold: 7 * 24 * time.Hour,
+			CompareEvery: 7 * 24 * time.Hour,
 		},
 		Raft: Raft{
 			Tick: 50 * time.Millisecond, ElectionTicks: 10, HeartbeatTicks: 2, LeaseDriftPercent: 10, RetainLogBytes: 64 << 20,

@@ -140,12 +140,18 @@ func (a *App) FollowJob(ctx context.Context, c Cluster, id string) (j admin.Job,
 	return j, err
 }
 
-// RunJob creates a job, follows it if wait is set, and prints it.
-func (a *App) RunJob(ctx context.Context, c Cluster, kind string, spec any, wait bool) error {
+// StartJob creates a job.
+func StartJob(ctx context.Context, c Cluster, kind string, spec any) (admin.Job, error) {
 	j, err := c.CreateJob(ctx, "", kind, spec)
 	if errcode.Of(err) == errcode.UnknownJobKind {
-		return fmt.Errorf("%w: the control plane's leader runs an older release; see pegasus cluster upgrade status", err)
+		return j, fmt.Errorf("%w: the control plane's leader runs an older release; see pegasus cluster upgrade status", err)
 	}
+	return j, err
+}
+
+// RunJob creates a job, follows it if wait is set, and prints it.
+func (a *App) RunJob(ctx context.Context, c Cluster, kind string, spec any, wait bool) error {
+	j, err := StartJob(ctx, c, kind, spec)
 	if err == nil && wait {
 		j, err = a.WatchJob(ctx, c, j.ID)
 	}

@@ -25,7 +25,7 @@ func Command(a *app.App) *cobra.Command {
 	return app.Group("table", "Create, list, change, drop and recall tables",
 		newTableLsCmd(a), newTableCreateCmd(a), newTableDescribeCmd(a), newTableDropCmd(a), newTableRecallCmd(a),
 		newTableRenameCmd(a), newTableSwapCmd(a), newTableReplicasCmd(a), newTableEnvCmd(a), newTableHotspotsCmd(a),
-		newTableSplitCmd(a), newTableCompactCmd(a))
+		newTableSplitCmd(a), newTableCompactCmd(a), newTableVerifyCmd(a))
 }
 
 // tableList is what `pegasus table ls` prints.
@@ -182,6 +182,7 @@ type tableDetail struct {
 	States    map[string]int    `json:"partition_states"`
 	SizeBytes uint64            `json:"size_bytes"`
 	List      []admin.Partition `json:"partition_list"`
+	Compared  time.Time         `json:"compared,omitzero"`
 }
 
 func (d tableDetail) Table() render.Table {
@@ -192,6 +193,9 @@ func (d tableDetail) Table() render.Table {
 	}
 	for _, state := range []string{admin.Healthy, admin.Degraded, admin.Unavailable} {
 		rows = append(rows, []string{state + " partitions", strconv.Itoa(d.States[state])})
+	}
+	if d.Replicas > 1 {
+		rows = append(rows, []string{"replicas compared", d.comparison()})
 	}
 	if d.Linked {
 		rows = append(rows, []string{"linked", "deletes leave tombstones: pegasus link status"})
@@ -227,7 +231,7 @@ func newTableDescribeCmd(a *app.App) *cobra.Command {
 }
 
 func describe(table admin.Table, partitions []admin.Partition) tableDetail {
-	d := tableDetail{tableFields: table, States: map[string]int{}, List: partitions}
+	d := tableDetail{tableFields: table, States: map[string]int{}, List: partitions, Compared: admin.LastCompared(partitions)}
 	for _, p := range partitions {
 		d.States[p.State()]++
 		d.SizeBytes += p.SizeBytes

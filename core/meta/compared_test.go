@@ -1,0 +1,32 @@
+package meta
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestGoldenComparedPartition(t *testing.T) {
+	const record = `"compared":{"equal_unix":1800000000,"differed":true,"disputed":true,"job":"a","found":"b",` +
+		`"cursor":{"epoch":2,"conf_index":9,"from":"AAFr","job":"c"}}`
+	p, err := decodeRow[partition]([]byte(`{"v":1,"row":{` + record + `}}`))
+	if err != nil || !strings.Contains(string(encodeRow(p)), record) {
+		t.Fatalf("%s, %v", encodeRow(p), err)
+	}
+	if row := string(encodeRow(partition{})); strings.Contains(row, "compared") {
+		t.Fatalf("before any comparison: %s", row)
+	}
+	p.Compared.Differed = false
+	for after, due := range map[time.Duration]bool{time.Minute: false, -time.Minute: false, time.Hour: true, -time.Hour: true} {
+		if p.Compared.Due(time.Unix(1800000000, 0).Add(after), 0, time.Hour) != due {
+			t.Errorf("after %s: want due = %v", after, due)
+		}
+	}
+}
+
+func TestComparisonsWaitForTheUpgrade(t *testing.T) {
+	c, _ := oldCluster(t)
+	if why := c.leader().lead.comparisonWaits(&partition{}); !strings.Contains(why, "cluster version 4") {
+		t.Fatalf("waits for %q", why)
+	}
+}
