@@ -70,6 +70,8 @@ func (l *leading) comparisonWaits(p *partition) string {
 		return "the table is not available"
 	case t.ReplicaCount < 2:
 		return "the table has only one replica"
+	case l.nodes.level() < Steady:
+		return "the meta level allows no repairs: see pegasus cluster info"
 	case t.Split != nil:
 		return "the table is being split"
 	case p.Operator != nil || p.Recover != 0 || p.voters() != int(t.ReplicaCount):

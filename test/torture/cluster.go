@@ -50,6 +50,9 @@ func startCluster(ctx context.Context, o clusterOptions) (_ *cluster, err error)
 		Binary: binary, Dir: o.dir, Name: fmt.Sprint("torture", id), ID: id,
 		Settings: "log: {slow_request: 0s}\n" + o.extra, MetaSettings: []string{"repair_delay: 10m"},
 	}}
+	if o.build == "" { // a given binary may be of a release that lacks the key
+		c.MetaSettings = append(c.MetaSettings, "compare_every: 1s")
+	}
 	for range o.nodes {
 		n, err := addNode(c.Cluster, o)
 		if err != nil {
