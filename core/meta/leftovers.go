@@ -57,7 +57,7 @@ func (pt *partitionTracker) orderLeftover(node keys.NodeID, r *metaapi.ReplicaRe
 	left := pt.noteLeftover(node, r)
 	retire, wanted := pt.judgeLeftover(p, r, left)
 	switch {
-	case !wanted && pt.canSpare(p, r, left):
+	case !wanted && pt.canSpare(p, r, left) && pt.childCanSpare(p, r, left):
 		if reply.Remove = append(reply.Remove, metaapi.RemoveReplica{Partition: id.Partition, Member: id.Member}); p.discarded(id.Member) {
 			reply.Copies.Discard = append(reply.Copies.Discard, id)
 		}
@@ -67,6 +67,15 @@ func (pt *partitionTracker) orderLeftover(node keys.NodeID, r *metaapi.ReplicaRe
 	default:
 		if reply.Copies.Retire = append(reply.Copies.Retire, retire); r.Epoch < p.Epoch && r.Quarantined == "" {
 			reply.Hold = append(reply.Hold, id) // at once, because it may still find a majority
+		}
+	}
+}
+
+// noteLeaving notes the members that next lacks, for a recovery that is planned before their next heartbeats.
+func (pt *partitionTracker) noteLeaving(p *partition, next []member) {
+	for i, old := range p.Members {
+		if r := pt.nodes.report(p.ID, &p.Members[i]); r != nil && !slices.ContainsFunc(next, func(m member) bool { return m.Number == old.Number }) {
+			pt.noteLeftover(old.Node, r)
 		}
 	}
 }
@@ -120,20 +129,39 @@ func outruns(r, leader *metaapi.ReplicaReport) (shared uint64, ahead bool) {
 	return own.Shared(theirs), r.Applied > leader.Applied || own.Forks(theirs) || forks(r, leader)
 }
 
-// canSpare reports whether a partition has a verified copy besides a leftover. If not, it has one verified.
+// canSpare reports whether a partition has a verified copy besides a leftover.
 func (pt *partitionTracker) canSpare(p *partition, r *metaapi.ReplicaReport, left leftover) bool {
 	canVerify := func(m member) bool { return pt.nodes.keepsCopies(m.Node) }
 	if pt.ledBy(p) == 0 || p.Recover != 0 {
 		return r.Epoch >= p.Epoch && (r.LastIndex == 0 && isEmpty(r) || !pt.nodes.keepsCopies(left.node) && !slices.ContainsFunc(p.Members, canVerify))
 	}
+	return isEmpty(r) || pt.verifiedFor(p, r.Member, left)
+}
+
+// childCanSpare is canSpare for the child of a split, whose rows a leftover of its parent has too. A split
+// ends only once the purges have read all files of both.
+func (pt *partitionTracker) childCanSpare(p *partition, r *metaapi.ReplicaReport, left leftover) bool {
+	split := pt.state.tables[p.ID.Table].Split
+	if split == nil || p.ID.Index >= split.From || isEmpty(r) || !pt.nodes.keepsCopies(left.node) {
+		return true
+	}
+	child := pt.state.childOf(p, split.From)
+	if child == nil || child.Unborn && !slices.ContainsFunc(pt.copiesOf(child), func(c replicaCopy) bool { return !isEmpty(c.ReplicaReport) }) {
+		return true
+	}
+	return pt.ledBy(child) != 0 && child.Recover == 0 && pt.verifiedFor(child, math.MaxUint64, left)
+}
+
+// verifiedFor reports whether a serving partition was verified since a member has left. If not, it orders that.
+func (pt *partitionTracker) verifiedFor(p *partition, member uint64, left leftover) bool {
 	seen := pt.seen[p.ID]
-	if isEmpty(r) || pt.sound(p, seen.verified.member) && seen.verified.covers(r.Member, left) {
+	if pt.sound(p, seen.verified.member) && seen.verified.covers(member, left) {
 		return true
 	}
 	v := pt.verifying[p.ID]
 	if v == nil || !pt.sound(p, v.member) {
 		for _, m := range p.Members {
-			if pt.sound(p, m) && canVerify(m) && (v == nil || !pt.sound(p, v.member) || m.Number == seen.leader) {
+			if pt.sound(p, m) && pt.nodes.keepsCopies(m.Node) && (v == nil || !pt.sound(p, v.member) || m.Number == seen.leader) {
 				v = &verification{member: m, began: pt.opts.Now()}
 			}
 		}

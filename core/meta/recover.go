@@ -82,7 +82,7 @@ func (pt *partitionTracker) recoveryStuck(p *partition) bool {
 	return pt.state.lost(m) || !pt.nodes.alive(m.Node) || r != nil && r.Condition.Code == errcode.Damaged ||
 		slices.ContainsFunc(p.Sources, func(s salvage.Source) bool {
 			seen := pt.nodes.last(s.Node)
-			return !pt.nodes.alive(s.Node) || seen.heard && seen.reports[keys.ReplicaID{Partition: p.ID, Member: s.Member}] == nil
+			return !pt.nodes.alive(s.Node) || seen.heard && seen.reports[s.Of(p.ID)] == nil
 		})
 }
 
@@ -210,16 +210,12 @@ func (pt *partitionTracker) hasDamagedMember(p *partition) bool {
 func (tx *tx) recover(p *partition, plan recoveryPlan) {
 	l, m := tx.l, member{Member: metaapi.Member{Number: plan.best.Member, Node: plan.best.node}, Confirmed: true}
 	p.abandon(plan)
-	for _, old := range p.all() { // a plan that follows at once must see them
-		if r := l.nodes.report(p.ID, old); r != nil && (plan.sources != nil || old.Number != m.Number) {
-			l.parts.noteLeftover(old.Node, r)
-		}
-	}
 	p.Lossless, p.Sources = plan.lossless, p.sourcesOf(plan)
 	switch {
 	case plan.sources != nil:
 		m.Number, m.Node = p.NextMember, l.nodes.placeSalvage(plan)
 		p.NextMember++
+		p.Sources = append(p.Sources, l.parts.parentSources(p)...)
 		tx.partitionEvent(p.ID, "recovered", "is rebuilt on node %d from the readable parts of %s", m.Node, units.Plural(len(p.Sources), "replica"))
 	case plan.lossless:
 		tx.partitionEvent(p.ID, "repaired", "was restarted from its intact replica on node %d, which has every acknowledged write", m.Node)
@@ -227,6 +223,7 @@ func (tx *tx) recover(p *partition, plan recoveryPlan) {
 		tx.partitionEvent(p.ID, "recovered", "was recovered by force, from node %d", m.Node)
 	}
 	m.Generation = tx.state().generation(m.Node)
+	l.parts.noteLeaving(p, []member{m})
 	p.setOperator(nil, tx.now)
 	p.Members, p.ConfIndex, p.Initial, p.Recover = []member{m}, 0, nil, m.Number
 	p.Epoch = max(p.Epoch, l.nodes.epochOf(p.ID)) + 1
@@ -251,7 +248,9 @@ func (p *partition) abandon(plan recoveryPlan) {
 		add(m.Number)
 	}
 	for _, s := range p.Sources {
-		add(s.Member)
+		if s.Parent == nil {
+			add(s.Member)
+		}
 	}
 	p.Abandoned = list[max(0, len(list)-maxLosses):]
 }
@@ -260,12 +259,28 @@ func (p *partition) abandon(plan recoveryPlan) {
 func (p *partition) sourcesOf(plan recoveryPlan) (list []salvage.Source) {
 	for _, c := range plan.sources {
 		s := salvage.Source{Node: c.node, Member: c.Member, Epoch: c.Epoch}
-		if i := slices.IndexFunc(p.Sources, func(s salvage.Source) bool { return s.Member == c.Member }); i >= 0 {
+		if i := slices.IndexFunc(p.Sources, func(s salvage.Source) bool { return s.Of(p.ID) == c.ID() }); i >= 0 {
 			s = p.Sources[i]
 		} else if c.member {
 			s.Epoch = p.Epoch
 		}
 		list = append(list, s)
+	}
+	return list
+}
+
+// parentSources returns the replicas of a partition's parent during their split. One that has stopped
+// before the split has given its rows to no child.
+func (pt *partitionTracker) parentSources(child *partition) (list []salvage.Source) {
+	split := pt.state.tables[child.ID.Table].Split
+	if split == nil || child.ID.Index < split.From {
+		return nil
+	}
+	parent := pt.state.partitions[keys.PartitionID{Table: child.ID.Table, Index: child.ID.Index - split.From}]
+	for _, c := range pt.copiesOf(parent) {
+		if !c.apart && !isEmpty(c.ReplicaReport) {
+			list = append(list, salvage.Source{Node: c.node, Member: c.Member, Parent: &parent.ID})
+		}
 	}
 	return list
 }

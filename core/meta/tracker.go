@@ -268,6 +268,7 @@ func (pt *partitionTracker) adopt(p *partition) bool {
 	if p.Joining != nil && slices.ContainsFunc(members, func(m member) bool { return m.Number == p.Joining.Number }) {
 		p.Joining = nil
 	}
+	pt.noteLeaving(p, members)
 	p.noteVacated(members, int(pt.state.tables[p.ID.Table].ReplicaCount))
 	p.Members, p.ConfIndex, p.Epoch = members, seen.confIndex, seen.epoch
 	p.dropInitial()

@@ -79,7 +79,7 @@ func (n *Node) StepSalvage(ctx context.Context) {
 func (n *Node) copiesOf(o salvage.Rebuild) (copies []salvage.Copy) {
 	var readBytes uint64
 	for _, source := range o.Sources {
-		c := salvage.Copy{Replica: keys.ReplicaID{Partition: o.Replica.Partition, Member: source.Member}, Epoch: source.Epoch}
+		c := salvage.Copy{Replica: source.Of(o.Replica.Partition), Epoch: source.Epoch, Parent: source.Parent != nil}
 		c.Ask = func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
 			a, err := n.askCopy(ctx, source.Node, q)
 			if err != nil || q.Rows == nil {

@@ -105,8 +105,9 @@ type Group struct {
 	noVoteUntil int64 // monotonic ns (replica.P3); set before the group runs
 	gate        atomic.Int32
 
-	marked         atomic.Bool  // its stopMark is written
-	verifiedMillis atomic.Int64 // see verifiedName; 0 = not since it was opened
+	marked          atomic.Bool // its stopMark is written
+	committedAtOpen uint64
+	verifiedMillis  atomic.Int64 // see verifiedName; 0 = not since it was opened
 }
 
 // newGroup wires up the components of a group that has no engine yet.

@@ -35,7 +35,7 @@ func (h *Host) Readable(q *salvage.Query) (a *salvage.Answer, err error) {
 func (h *Host) checkRetired(q *salvage.Query) error {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	if m := h.marks[q.Replica]; m == nil || !m.Retired {
+	if m := h.marks[q.Replica]; !q.Any && (m == nil || !m.Retired) {
 		return fmt.Errorf("node %d lacks replica %s, or has not closed it yet", h.opts.Node, q.Replica)
 	}
 	return nil

@@ -267,6 +267,8 @@ func (g *Group) beginReceive(size uint64) (string, error) {
 		return "", fmt.Errorf("receive snapshot of %s: the replica has not started, as its disk or its split is not confirmed yet", g.id)
 	case g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition):
 		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, ErrDiskFull)
+	case g.applied.Load() < g.committedAtOpen && !g.ingest.stuck(): // see checkHistory
+		return "", fmt.Errorf("receive snapshot of %s: the replica is still replaying its log", g.id)
 	case g.intake.receiving:
 		return "", fmt.Errorf("receive snapshot of %s: another one is being received", g.id)
 	}

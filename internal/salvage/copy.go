@@ -15,6 +15,8 @@ type Query struct {
 	Replica     keys.ReplicaID `json:"replica"`
 	Rows        *Range         `json:"rows,omitempty"`
 	EntriesFrom uint64         `json:"entries_from,omitempty"`
+	// Any accepts a replica that is not retired, and whose files may change meanwhile.
+	Any bool `json:"any,omitempty"`
 }
 
 // Answer has what a Query has asked for.
@@ -51,13 +53,15 @@ type Entry struct {
 type Copy struct {
 	Replica keys.ReplicaID
 	Epoch   uint64
-	Ask     func(context.Context, *Query) (*Answer, error)
+	// Parent says that it is of the partition that this one was split from. It only has older rows, for the holes.
+	Parent bool
+	Ask    func(context.Context, *Query) (*Answer, error)
 
 	state State
 }
 
 func (c *Copy) ask(ctx context.Context, q Query) (*Answer, error) {
-	q.Replica = c.Replica
+	q.Replica, q.Any = c.Replica, c.Parent
 	return c.Ask(ctx, &q)
 }
 

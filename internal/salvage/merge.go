@@ -22,6 +22,7 @@ type Merge struct {
 	Tail []Entry
 
 	copies  []*Copy
+	parents []*Copy
 	longest *Copy
 	since   uint64 // a copy that has applied less lacks more than the overlay
 	overlay overlay
@@ -40,6 +41,10 @@ type Options struct {
 func Open(ctx context.Context, o Options) (*Merge, error) {
 	m := new(Merge)
 	for _, c := range o.Copies {
+		if c.Parent {
+			m.parents = append(m.parents, &c)
+			continue
+		}
 		a, err := c.ask(ctx, Query{})
 		if err != nil {
 			return nil, err
@@ -154,12 +159,12 @@ func (m *Merge) Rows(ctx context.Context, visit func(key []byte, v mutation.Valu
 // readPage asks one copy after the other, while there are holes.
 func (m *Merge) readPage(ctx context.Context, r Range) (Page, error) {
 	page := Page{Range: r, Holes: Ranges{r}}
-	for _, c := range m.copies {
+	for _, c := range slices.Concat(m.copies, m.parents) {
 		a, err := c.ask(ctx, Query{Rows: &page.Range})
 		if err != nil {
 			return page, err
 		}
-		if c.state.Applied.Index < m.since {
+		if c.Parent || c.state.Applied.Index < m.since {
 			a.Page.Doubt()
 		}
 		if page = combine(page, a.Page); len(page.Holes) == 0 {

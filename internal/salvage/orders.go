@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"slices"
 
@@ -87,4 +88,11 @@ type Source struct {
 	Node   keys.NodeID `json:"node"`
 	Member uint64      `json:"member"`
 	Epoch  uint64      `json:"epoch,omitempty"`
+	// Parent is set instead for any replica of the partition that it is being split from.
+	Parent *keys.PartitionID `json:"parent,omitempty"`
+}
+
+// Of returns the id of a partition's source.
+func (s Source) Of(partition keys.PartitionID) keys.ReplicaID {
+	return keys.ReplicaID{Partition: *cmp.Or(s.Parent, &partition), Member: s.Member}
 }

@@ -396,7 +396,7 @@ func TestPlantedVerb(t *testing.T) {
 
 func checkVerbs(root *cobra.Command, errorf func(string, ...any)) {
 	reading := strings.Fields(`cat check count describe diff doctor engine explain get health hotspots info lint log ls mget plan print safe-to-stop scan shell show
-		spark status trace ttl verify version watch why grants whoami protection keys top events access bundle`)
+		spark status trace ttl verify version watch why grants whoami protection keys top events access bundle save-aside`)
 	var walk func(cmd *cobra.Command)
 	walk = func(cmd *cobra.Command) {
 		for _, sub := range cmd.Commands() {
