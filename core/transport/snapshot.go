@@ -1,13 +1,16 @@
 package transport
 
 import (
+	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
+	"hash"
 	"net"
 	"strings"
 	"time"
 
+	"github.com/cespare/xxhash/v2"
 	"golang.org/x/time/rate"
 )
 
@@ -36,7 +39,7 @@ const (
 	snapshotMaxResultBytes = 4 << 10
 
 	chunkHeadBytes = 4 + 8 // u32 file | u64 offset
-	hashBytes      = 32    // SHA-256
+	hashBytes      = 32    // a shorter hash is padded with zeros
 	fileEndBytes   = 4 + hashBytes
 	progressBytes  = 8
 )
@@ -95,8 +98,25 @@ func checkFileName(name string) error {
 // newFrame returns space for a frame whose payload is n bytes long; sealFrame completes it.
 func newFrame(n int) []byte { return make([]byte, frameHeaderBytes+n) }
 
-func headerFrame(h SnapshotHeader) ([]byte, error) {
-	payload, err := json.Marshal(h)
+// hashXXH64 is offered in the header, and chosen in the accept frame. Older releases do neither,
+// and get SHA-256. The hash only detects accidents: TLS authenticates the bytes.
+const hashXXH64 = "xxh64"
+
+// snapshotOffer is the payload of the header frame.
+type snapshotOffer struct {
+	SnapshotHeader
+	Hash string `json:"hash,omitempty"`
+}
+
+func newFileHash(name string) hash.Hash {
+	if name == hashXXH64 {
+		return xxhash.New()
+	}
+	return sha256.New()
+}
+
+func headerFrame(h SnapshotHeader, offer string) ([]byte, error) {
+	payload, err := json.Marshal(snapshotOffer{h, offer})
 	if err != nil {
 		return nil, fmt.Errorf("encode snapshot header of %s: %w", h.Group, err)
 	}
@@ -112,7 +132,7 @@ func payloadFrame(kind byte, payload []byte) []byte {
 	return buf
 }
 
-// fileEndFrame says that a file is complete: u32 file | SHA-256 of its content.
+// fileEndFrame says that a file is complete: u32 file | hash of its content.
 func fileEndFrame(file int, hash []byte) []byte {
 	buf := newFrame(fileEndBytes)
 	binary.BigEndian.PutUint32(buf[frameHeaderBytes:], uint32(file))

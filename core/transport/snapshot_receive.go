@@ -3,7 +3,6 @@ package transport
 import (
 	"bytes"
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -59,7 +58,8 @@ type snapshotReceiver struct {
 	from   keys.NodeID
 	frames *frameReader
 	header SnapshotHeader
-	synced int64 // bytes of complete files
+	hash   string // of files, "" = SHA-256
+	synced int64  // bytes of complete files
 }
 
 // run receives, tells the handler, and only then the sender (I5).
@@ -119,8 +119,12 @@ func (rc *snapshotReceiver) readHeader() error {
 	if err != nil {
 		return fmt.Errorf("read snapshot header: %w", err)
 	}
-	if err := json.Unmarshal(payload, &rc.header); err != nil {
+	var offer snapshotOffer
+	if err := json.Unmarshal(payload, &offer); err != nil {
 		return fmt.Errorf("%w: decode snapshot header: %w", ErrCorrupt, err)
+	}
+	if rc.header = offer.SnapshotHeader; offer.Hash == hashXXH64 {
+		rc.hash = hashXXH64
 	}
 	return rc.header.check(rc.t.opts.MaxSnapshotBytes)
 }
@@ -129,7 +133,7 @@ func (rc *snapshotReceiver) receiveInto(dir string) error {
 	if err := rc.t.opts.FS.MkdirAll(dir); err != nil {
 		return fmt.Errorf("make directory for a snapshot: %w", err)
 	}
-	if err := rc.answer(payloadFrame(kindSnapshotAccept, nil)); err != nil {
+	if err := rc.answer(payloadFrame(kindSnapshotAccept, []byte(rc.hash))); err != nil {
 		return err
 	}
 	for i, f := range rc.header.Files {
@@ -167,7 +171,7 @@ func (rc *snapshotReceiver) receiveFile(index int, f FileInfo, path string) erro
 
 // fill writes the chunks of a file until its end frame, and compares length and hash.
 func (rc *snapshotReceiver) fill(file File, index int, f FileInfo) error {
-	sum, offset, synced := sha256.New(), int64(0), int64(0)
+	sum, offset, synced := newFileHash(rc.hash), int64(0), int64(0)
 	for offset < f.Bytes {
 		data, err := rc.readChunk(index, offset, f.Bytes-offset)
 		if err != nil {
@@ -195,7 +199,7 @@ func (rc *snapshotReceiver) fill(file File, index int, f FileInfo) error {
 	if len(payload) != fileEndBytes || binary.BigEndian.Uint32(payload) != uint32(index) {
 		return fmt.Errorf("%w: end of another file than number %d", ErrCorrupt, index)
 	}
-	if !bytes.Equal(payload[4:], sum.Sum(nil)) {
+	if !bytes.HasPrefix(payload[4:], sum.Sum(nil)) {
 		return fmt.Errorf("%w: hash of the whole file", ErrCorrupt)
 	}
 	return nil

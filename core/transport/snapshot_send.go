@@ -2,7 +2,6 @@ package transport
 
 import (
 	"context"
-	"crypto/sha256"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -52,7 +51,7 @@ func (t *Transport) sendSnapshot(ctx context.Context, to keys.NodeID, h Snapshot
 	if err != nil {
 		return err
 	}
-	s := &snapshotSender{t: t, conn: conn, header: h, dir: dir, answers: make(chan answerFrame), gone: make(chan struct{})}
+	s := &snapshotSender{t: t, conn: conn, header: h, dir: dir, hash: hashXXH64, answers: make(chan answerFrame), gone: make(chan struct{})}
 	return s.run(ctx)
 }
 
@@ -62,6 +61,7 @@ type snapshotSender struct {
 	conn   net.Conn
 	header SnapshotHeader
 	dir    string
+	hash   string // of files: the offer, and then the receiver's choice
 
 	answers chan answerFrame
 	gone    chan struct{} // closed when nobody takes answers any more
@@ -117,7 +117,7 @@ func readAnswerFrame(r *frameReader) answerFrame {
 func answerLimit(kind byte) int {
 	switch kind {
 	case kindSnapshotAccept:
-		return 0
+		return len(hashXXH64)
 	case kindSnapshotProgress:
 		return progressBytes
 	case kindSnapshotResult:
@@ -128,7 +128,7 @@ func answerLimit(kind byte) int {
 }
 
 func (s *snapshotSender) send(ctx context.Context) error {
-	header, err := headerFrame(s.header)
+	header, err := headerFrame(s.header, s.hash)
 	if err != nil {
 		return err
 	}
@@ -160,7 +160,7 @@ func (s *snapshotSender) sendFile(ctx context.Context, index int, f FileInfo, bu
 		return err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	sum := sha256.New()
+	sum := newFileHash(s.hash)
 	for offset := int64(0); offset < f.Bytes; {
 		n := min(f.Bytes-offset, int64(s.t.chunkBytes))
 		frame := buf[:frameHeaderBytes+chunkHeadBytes+int(n)]
@@ -266,7 +266,8 @@ func (s *snapshotSender) await(kind byte) error {
 	for {
 		select {
 		case a := <-s.answers:
-			if a.err == nil && a.kind == kind && a.text == "" {
+			if a.err == nil && a.kind == kind && (a.text == "" || kind == kindSnapshotAccept && a.text == hashXXH64) {
+				s.hash = a.text
 				return nil
 			}
 			if err := a.interim(); err != nil {

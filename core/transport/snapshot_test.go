@@ -298,7 +298,7 @@ func openSender(t *testing.T, from *node, h SnapshotHeader) *snapshotSender {
 		conn.Close()
 		listener.Wait()
 	})
-	header, err := headerFrame(h)
+	header, err := headerFrame(h, "")
 	if err != nil {
 		t.Fatal(err)
 	}
