@@ -13,13 +13,13 @@ import (
 
 // Scrub reads every table from disk and verifies it, calling wait before each read to limit the
 // rate. Corruption stops the engine, as in any read (engine.E5). Scrub ends early with ErrClosed if
-// the engine closes, or with wait's error. It rewrites a damaged MANIFEST, CURRENT or OPTIONS file.
+// the engine closes, or with wait's error. It begins with Repair.
 func (e *Engine) Scrub(wait func(bytes int) error) error {
 	if err := e.enter(); err != nil {
 		return err
 	}
 	defer e.users.leave()
-	unrepaired := e.keeper.Repair(e.opts.OnRepair)
+	unrepaired := e.Repair()
 	tables := e.tables()
 	for _, name := range slices.Sorted(maps.Keys(tables)) { // in order, for simulations
 		known := tables[name]
@@ -43,6 +43,15 @@ func (e *Engine) Scrub(wait func(bytes int) error) error {
 		}
 	}
 	return unrepaired
+}
+
+// Repair rewrites a damaged MANIFEST, CURRENT or OPTIONS file from memory; see Options.OnRepair.
+func (e *Engine) Repair() error {
+	if err := e.enter(); err != nil {
+		return err
+	}
+	defer e.users.leave()
+	return e.keeper.Repair(e.opts.OnRepair)
 }
 
 // tables returns the live tables by path.

@@ -142,7 +142,9 @@ func TestScrubFindsDamagedEntries(t *testing.T) {
 		t.Fatalf("of %d bytes %d were read", size, read)
 	}
 	flip(t, mem, name, 300_000)
-	must(t, s.Scrub(wait))
+	if err := s.Scrub(wait); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("the scrub found %v", err)
+	}
 	if err := s.Log(replica(0)).Check(); !errors.Is(err, ErrCorrupt) {
 		t.Errorf("the damaged log says %v", err)
 	}

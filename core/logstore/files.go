@@ -4,10 +4,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 
 	"github.com/cockroachdb/pebble/vfs"
@@ -35,6 +37,8 @@ type segmentFiles struct {
 	fs   vfs.FS // not the freezer, which hides failures
 	disk *freezer
 	dir  string
+
+	damaged atomic.Uint64 // the newest segment in which the scrub has found damage
 
 	// These belong to the writer.
 	openDirect func(path string) (directFile, error) // nil where direct I/O is refused
@@ -187,13 +191,15 @@ func (f *segmentFiles) remove(path string) error {
 }
 
 // retire reuses a segment that a checkpoint covers. It removes the file if there is a spare already,
-// or if its size is far from the usual one.
+// if it may be damaged, or if its size is far from the usual one.
 func (f *segmentFiles) retire(segment uint64, usualBytes int64) error {
 	info, err := f.fs.Stat(f.path(segment))
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	} else if err != nil {
 		return err
 	}
-	if f.spares() > 0 || info.Size() < usualBytes/2 || info.Size() > 2*usualBytes {
+	if f.spares() > 0 || segment <= f.damaged.Load() || info.Size() < usualBytes/2 || info.Size() > 2*usualBytes {
 		return f.remove(f.path(segment))
 	}
 	return f.adopt(f.path(segment))
@@ -238,16 +244,20 @@ func (f *segmentFiles) dropSpares() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for ; f.made > f.current; f.made-- {
-		if err := f.remove(f.path(f.made)); err != nil {
+		if err := f.remove(f.path(f.made)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	return nil
 }
 
-// content reads a whole segment file into buffer, and returns it.
-func (f *segmentFiles) content(segment uint64, buffer []byte) ([]byte, error) {
-	file, err := f.fs.Open(f.path(segment), vfs.SequentialReadsOption)
+func (f *segmentFiles) openToRead(segment uint64) (vfs.File, error) {
+	return f.fs.Open(f.path(segment), vfs.SequentialReadsOption)
+}
+
+// readSegment reads a whole segment file into buffer, and returns it.
+func readSegment(segment uint64, buffer []byte, open func(uint64) (vfs.File, error)) ([]byte, error) {
+	file, err := open(segment)
 	if err != nil {
 		return nil, err
 	}

@@ -49,6 +49,7 @@ func pebbleOptions(disk *freezer, cache *pebble.Cache, opts Options) *pebble.Opt
 		Cache:                       cache,
 		FormatMajorVersion:          pebble.FormatVirtualSSTables,
 		Logger:                      pebbleLogger{disk: disk, log: opts.Logger},
+		MaxManifestFileSize:         damage.KeptManifestBytes,
 		MaxOpenFiles:                opts.MaxOpenFiles,
 		MemTableSize:                opts.MemTableBytes,
 		MemTableStopWritesThreshold: memTables,

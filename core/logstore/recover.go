@@ -57,7 +57,7 @@ func (r *recovery) replay(numbers []uint64) (err error) {
 		if segment <= s.mark.segment {
 			continue
 		}
-		if content, err = s.files.content(segment, content); err != nil {
+		if content, err = readSegment(segment, content, s.files.openToRead); err != nil {
 			return err
 		}
 		if err := r.replaySegment(segment, content); err != nil {

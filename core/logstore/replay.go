@@ -3,17 +3,23 @@ package logstore
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
+
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 )
 
 // replayEnd predicts the numbers of the last batch that Pebble will replay in dir, or reports where the
 // write-ahead log is corrupt (logstore.I7). It must run before Pebble opens the directory: Pebble
 // treats the first bad record of the newest file as a torn tail, silently drops the rest, and flushes.
 func replayEnd(fs vfs.FS, dir string) (batchNumbers, error) {
+	if err := damage.CheckManifest(fs, dir, true); err != nil {
+		return batchNumbers{}, err
+	}
 	flushed, files, err := inspect(fs, dir)
 	if err != nil {
 		return batchNumbers{}, err
@@ -33,7 +39,11 @@ func replayEnd(fs vfs.FS, dir string) (batchNumbers, error) {
 				ErrCorrupt, name, last.batch, end.proven, last.synced)
 		}
 	}
-	return last, nil
+	names, err := fs.List(dir)
+	if last.batch == 0 && slices.ContainsFunc(names, damage.IsTable) { // Pebble would delete them
+		return last, fmt.Errorf("%w: there are tables, but the MANIFEST that names them is lost", ErrCorrupt)
+	}
+	return last, err
 }
 
 // replayFile follows the chain of batches through one file, and advances last, the newest batch so far.
@@ -42,7 +52,7 @@ func replayFile(fs vfs.FS, name string, flushed batchNumbers, last *batchNumbers
 	if err != nil {
 		return walEnd{}, fmt.Errorf("number of %s: %w", name, err)
 	}
-	f, err := fs.Open(name, vfs.SequentialReadsOption)
+	f, err := damage.OpenUncached(fs, name, vfs.SequentialReadsOption)
 	if err != nil {
 		return walEnd{}, err
 	}

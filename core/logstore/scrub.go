@@ -6,50 +6,175 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble"
+	"github.com/cockroachdb/pebble/vfs"
 	"go.etcd.io/raft/v3"
 
 	"github.com/pegasuskv/pegasus/core/engine/damage"
 )
 
-// Scrub reads and verifies every SSTable and sealed segment, and calls wait before each read to throttle. If it finds
-// corruption, it reads all logs so that the affected ones report it in Log.Check; corruption that
-// affects no log is returned. Scrub ends early with wait's error or with ErrClosed. It skips the
-// write-ahead log, whose content is also in the memtable and is flushed from there.
+// Scrub reads every file that Open needs, and calls wait before each read to throttle. It returns the
+// corruption that it finds, and replaces the files that it can, so a second Scrub returns what remains.
+// Logs that have lost entries report that in Log.Check. Scrub ends early with wait's error or with ErrClosed.
 func (s *Store) Scrub(wait func(bytes int) error) error {
-	if err := s.scrubTables(wait); err != nil {
-		return err
+	err := s.scrubTables(wait)
+	if err == nil {
+		err = s.scrubWAL(wait) // it reads the tables
 	}
-	return s.scrubSegments(wait)
+	return errors.Join(err, s.scrubManifest(), s.scrubSegments(wait))
 }
 
-// scrubSegments verifies the sealed segments. A damaged one might fail the next Open, so it is retired
-// at once; that reads the entries which are needed of it.
-func (s *Store) scrubSegments(wait func(bytes int) error) (err error) {
+func (s *Store) scrubManifest() (found error) {
+	s.dbMu.RLock()
+	defer s.dbMu.RUnlock()
+	if err := s.usable(); err != nil || s.opts.ReadOnly {
+		return err
+	}
+	err := s.keeper.Repair(func(err error) { found = errors.Join(found, fmt.Errorf("%w: %w; it was rewritten", ErrCorrupt, err)) })
+	return errors.Join(found, err)
+}
+
+// scrubWAL checks that Pebble's write-ahead files have every synced batch that no table has. If not, it
+// flushes the memtables, which have them too.
+func (s *Store) scrubWAL(wait func(bytes int) error) error {
+	s.cleanMu.Lock()
 	s.stepMu.Lock()
-	id, segments := s.chain.id, slices.Clone(s.chain.sealed)
+	written := s.numbers
 	s.stepMu.Unlock()
-	var content []byte
-	for _, seg := range segments {
-		end := seg.end
-		if end.segment <= s.retired.Load() {
+	s.cleanMu.Unlock()
+	flushed, err := s.flushedBatch()
+	if err != nil {
+		return err
+	}
+	names, err := s.disk.List(s.dir)
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(len(a)-len(b), cmp.Compare(a, b)) })
+	last, lost := flushed, false
+	for _, name := range names {
+		name = s.disk.PathJoin(s.dir, name)
+		info, err := s.disk.Stat(name)
+		if err != nil || !strings.HasSuffix(name, ".log") {
 			continue
 		}
-		if err := cmp.Or(s.usable(), wait(int(end.offset))); err != nil {
+		if err := wait(int(info.Size())); err != nil {
 			return err
 		}
-		content, err = s.files.content(end.segment, content)
-		at, whole := wholeFrames(content, id, end)
-		if whole || end.segment <= s.retired.Load() {
-			continue
-		} else if err != nil {
-			return fmt.Errorf("scrub log store: %w", err)
+		switch _, err := replayFile(s.disk, name, flushed, &last); {
+		case err == nil, errors.Is(err, ErrCorrupt), errors.Is(err, fs.ErrNotExist): // the file may be obsolete; last tells
+		case damage.IsLoss(err):
+			lost = true
+		default:
+			return err
 		}
-		return errors.Join(fmt.Errorf("%w: the batch at byte %d of %s is damaged; the file is no longer used",
-			ErrCorrupt, at, s.files.path(end.segment)), s.checkpointAll(end.segment))
 	}
-	return nil
+	if now, err := s.flushedBatch(); err != nil || !lost && (last.synced >= written.synced || now != flushed) {
+		return err
+	}
+	return errors.Join(fmt.Errorf("%w: the write-ahead files in %s are damaged after batch %d; they are no longer used",
+		ErrCorrupt, s.dir, last.batch), s.Trim())
+}
+
+// flushedBatch returns the numbers of the newest batch in Pebble's tables.
+func (s *Store) flushedBatch() (batchNumbers, error) {
+	s.dbMu.RLock()
+	defer s.dbMu.RUnlock()
+	if err := s.usable(); err != nil {
+		return batchNumbers{}, err
+	}
+	it, err := s.db.NewIter(&pebble.IterOptions{LowerBound: batchKey, UpperBound: formatKey, OnlyReadGuaranteedDurable: true})
+	if err != nil {
+		return batchNumbers{}, err
+	}
+	defer it.Close()
+	if !it.First() {
+		return batchNumbers{}, named(it.Error())
+	}
+	return decodeBatchNumbers(it.Value())
+}
+
+// scrubSegments verifies the sealed segments, the open one and the spares. A damaged one might fail the
+// next Open, so it is retired at once; that reads the entries which are needed of it.
+func (s *Store) scrubSegments(wait func(bytes int) error) (found error) {
+	var content []byte
+	id, ends := s.segmentEnds()
+	for _, end := range ends {
+		err := cmp.Or(s.usable(), wait(int(end.offset)))
+		if err == nil {
+			content, err = readSegment(end.segment, content, s.openBesideWriter)
+		}
+		switch at, whole := wholeFrames(content, id, end); {
+		case err != nil && !damage.IsLoss(err):
+			return errors.Join(found, err)
+		case err == nil && whole, end.segment <= s.retired.Load(), end.offset == 0 && errors.Is(err, fs.ErrNotExist):
+			continue
+		case err == nil:
+			err = fmt.Errorf("the batch at byte %d is damaged", at)
+		}
+		found = errors.Join(found, fmt.Errorf("%w: %s: %w; the file is no longer used", ErrCorrupt, s.files.path(end.segment), err), s.discard(end))
+	}
+	return found
+}
+
+// openBesideWriter opens a segment for the scrub. A read that overlaps a direct write could leave a stale
+// block in the page cache, so a file that is not sealed is read between steps, and without read-ahead.
+func (s *Store) openBesideWriter(segment uint64) (vfs.File, error) {
+	s.stepMu.Lock()
+	sealed := segment < s.chain.next.segment
+	s.stepMu.Unlock()
+	if sealed {
+		return damage.OpenUncached(s.opts.FS, s.files.path(segment), vfs.SequentialReadsOption)
+	}
+	f, err := damage.OpenUncached(s.opts.FS, s.files.path(segment), vfs.RandomReadsOption)
+	return betweenSteps{f, s}, err
+}
+
+type betweenSteps struct {
+	vfs.File
+	store *Store
+}
+
+func (f betweenSteps) Read(p []byte) (int, error) {
+	const pieceBytes = 128 << 10
+	f.store.stepMu.Lock()
+	defer f.store.stepMu.Unlock()
+	return f.File.Read(p[:min(len(p), pieceBytes)])
+}
+
+// segmentEnds returns where the frames of each segment file end.
+func (s *Store) segmentEnds() (id uint64, ends []place) {
+	s.stepMu.Lock()
+	defer s.stepMu.Unlock()
+	if !s.segmented.Load() {
+		return 0, nil
+	}
+	for _, seg := range s.chain.sealed {
+		ends = append(ends, seg.end)
+	}
+	ends = append(ends, s.chain.next)
+	for i := range s.files.spares() {
+		ends = append(ends, place{segment: s.chain.next.segment + 1 + i})
+	}
+	return s.chain.id, ends
+}
+
+// discard stops using a damaged segment file.
+func (s *Store) discard(end place) error {
+	if s.opts.ReadOnly {
+		return nil
+	} else if end.offset == 0 {
+		return s.files.dropSpares()
+	}
+	s.files.damaged.Store(end.segment)
+	s.stepMu.Lock()
+	if s.chain.next.segment == end.segment {
+		s.sealSegment()
+	}
+	s.stepMu.Unlock()
+	return s.checkpointAll(end.segment)
 }
 
 // wholeFrames reports whether a segment's frames are intact up to its end, or else where they break.
@@ -70,13 +195,14 @@ func (s *Store) scrubTables(wait func(bytes int) error) error {
 		return err
 	}
 	for name, known := range tables {
-		err := damage.Verify(s.disk, name, &known, pebbleMerger, func(bytes int) error {
+		err := damage.Verify(s.opts.FS, name, &known, pebbleMerger, func(bytes int) error {
 			if !s.isOpen() {
 				return ErrClosed
 			}
 			return wait(bytes)
 		})
-		if errors.Is(err, fs.ErrNotExist) {
+		lost := errors.Is(err, damage.ErrTable) || damage.IsLoss(err)
+		if lost {
 			now, _ := s.tables()
 			if _, counts := now[name]; !counts {
 				continue // compacted away meanwhile
@@ -88,12 +214,13 @@ func (s *Store) scrubTables(wait func(bytes int) error) error {
 		if stopped := s.Err(); stopped != nil {
 			return stopped
 		}
-		if !errors.Is(err, damage.ErrTable) {
+		if !lost {
 			return fmt.Errorf("scrub log store: %w", err)
 		}
-		if found, readErr := s.findDamage(wait); readErr != nil || !found {
-			return errors.Join(fmt.Errorf("%w: outside the entries that are needed: %w", ErrCorrupt, err), readErr)
+		if err = fmt.Errorf("%w: %w", ErrCorrupt, err); errors.Is(err, fs.ErrNotExist) {
+			return err // Pebble would stop the store if it missed the file too
 		}
+		return errors.Join(err, s.findDamage(wait))
 	}
 	return nil
 }
@@ -127,16 +254,14 @@ func (s *Store) tables() (paths map[string]pebble.SSTableInfo, err error) {
 // scrubBytes is how much of a log is read at a time.
 const scrubBytes = 1 << 20
 
-// findDamage reads the stored entries of all logs, and reports whether any log is broken.
-func (s *Store) findDamage(wait func(bytes int) error) (found bool, err error) {
-	for _, id := range s.Replicas() {
-		l := s.Log(id)
+// findDamage reads the stored entries of all logs, which breaks the affected ones.
+func (s *Store) findDamage(wait func(bytes int) error) error {
+	for _, l := range s.allLogs() {
 		if err := l.readThrough(wait); err != nil && !errors.Is(err, ErrCorrupt) {
-			return found, err
+			return err
 		}
-		found = found || l.Check() != nil
 	}
-	return found, nil
+	return nil
 }
 
 // readThrough reads all entries of a log.

@@ -14,6 +14,7 @@ import (
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
 
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 	"github.com/pegasuskv/pegasus/internal/wake"
@@ -96,6 +97,7 @@ type Store struct {
 	dir    string
 	opts   Options
 	disk   *freezer
+	keeper *damage.Keeper // below disk
 	db     *pebble.DB
 	opened atomic.Bool // OnFatal may be called
 	counts counters
@@ -135,10 +137,11 @@ type Store struct {
 
 // Open opens or creates the store in dir, whose parent must be durable. It fails if the store as a
 // whole is unreliable, with ErrCorrupt for corruption. Corruption confined to one log does not fail
-// Open: see Log.Check.
+// Open: see Log.Check. A store that is found corrupt is left unchanged.
 func Open(dir string, opts Options) (_ *Store, err error) {
 	s := &Store{dir: dir, opts: opts.withDefaults(), logs: map[keys.ReplicaID]*Log{}, wake: make(chan struct{}, 1)}
-	s.disk = newFreezer(s.opts.FS, s.stopped)
+	s.keeper = damage.NewKeeper(s.opts.FS, dir)
+	s.disk = newFreezer(s.keeper, s.stopped)
 	s.cleaner.wake = make(chan struct{}, 1)
 	s.files = segmentFiles{fs: s.opts.FS, disk: s.disk, dir: dir, onRefusal: func(err error) {
 		s.opts.Logger.Info("the raft log uses buffered writes, because direct I/O is not supported", "error", err)
@@ -161,10 +164,34 @@ func Open(dir string, opts Options) (_ *Store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.db, err = openPebble(dir, s.disk, s.opts); err != nil {
+	segments, err := s.files.list()
+	if err != nil {
 		return nil, err
 	}
-	if err := s.start(end); err != nil {
+	if end == (batchNumbers{}) && len(segments) > 0 {
+		return nil, errOrphans
+	}
+	// Opening Pebble for writing replaces and deletes files, so all is verified before that.
+	reading := s.opts
+	reading.ReadOnly = reading.ReadOnly || end != (batchNumbers{})
+	if s.db, err = openPebble(dir, s.disk, reading); err != nil {
+		return nil, err
+	}
+	if err := s.verifyAndLoad(end, segments); err != nil {
+		return nil, errors.Join(err, s.db.Close())
+	}
+	if reading.ReadOnly != s.opts.ReadOnly {
+		if err := errors.Join(s.openTables(), s.db.Close()); err != nil {
+			return nil, err
+		}
+		if s.db, err = openPebble(dir, s.disk, s.opts); err != nil {
+			return nil, err
+		}
+		if err := s.openTables(); err != nil {
+			return nil, errors.Join(err, s.db.Close())
+		}
+	}
+	if err := s.start(segments); err != nil {
 		return nil, errors.Join(err, s.db.Close())
 	}
 	return s, nil
@@ -178,8 +205,8 @@ func makeDir(fs vfs.FS, dir string) error {
 	return dirsync.With(fs.OpenDir, fs.PathDir(dir))
 }
 
-// start verifies and loads a store that Pebble has opened, so that it can be stepped.
-func (s *Store) start(end batchNumbers) (err error) {
+// verifyAndLoad reads a store that Pebble has opened.
+func (s *Store) verifyAndLoad(end batchNumbers, segments []uint64) (err error) {
 	if s.numbers, err = readBatchNumbers(s.db); err != nil {
 		return err
 	}
@@ -187,16 +214,31 @@ func (s *Store) start(end batchNumbers) (err error) {
 		return fmt.Errorf("%w: replay ended at batch %d, the write-ahead log goes to %d", ErrCorrupt, s.numbers.batch, end.batch)
 	}
 	s.counts.sequence.Store(s.numbers.synced)
-	s.batch = s.db.NewBatchWithSize(maxBatchBytes)
-	segments, err := s.files.list()
-	if err != nil {
-		return err
-	}
 	if err := s.checkFormat(len(segments) > 0); err != nil {
 		return err
 	}
-	if err := s.load(segments); err != nil {
+	return s.load(segments)
+}
+
+// openTables reads the properties of all tables. A writable Pebble does that in the background, where
+// an error stops the store.
+func (s *Store) openTables() error {
+	_, err := s.db.SSTables(pebble.WithProperties())
+	return err
+}
+
+// start makes a loaded store ready to be stepped.
+func (s *Store) start(segments []uint64) error {
+	if replayed, err := readBatchNumbers(s.db); err != nil {
 		return err
+	} else if replayed != s.numbers {
+		return fmt.Errorf("%w: one replay ended at batch %d, and the next at %d", ErrCorrupt, s.numbers.batch, replayed.batch)
+	}
+	s.batch = s.db.NewBatchWithSize(maxBatchBytes)
+	if s.numbers == (batchNumbers{}) {
+		if err := s.writeFormat(); err != nil {
+			return err
+		}
 	}
 	if s.segmented.Load() && !s.opts.ReadOnly {
 		if err := s.resume(segments); err != nil {
@@ -210,14 +252,11 @@ func (s *Store) start(end batchNumbers) (err error) {
 	return s.Err()
 }
 
-// checkFormat reads the version of the format, and writes it into a new store.
+// checkFormat reads the version of the format, which a new store does not have yet.
 func (s *Store) checkFormat(hasSegments bool) error {
 	value, closer, err := s.db.Get(formatKey)
 	if errors.Is(err, pebble.ErrNotFound) && s.numbers == (batchNumbers{}) && !s.opts.ReadOnly {
-		if hasSegments {
-			return errOrphans
-		}
-		return s.writeFormat()
+		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("read the format record: %w", err)

@@ -31,13 +31,13 @@ func spoil(t *testing.T, fs vfs.FS, dir, part string) {
 			path, size = filepath.Join(dir, name), info.Size()
 		}
 	}
-	data, err := damage.ReadUncached(fs, path)
+	f, err := fs.OpenReadWrite(path)
 	if err != nil {
 		t.Errorf("no %s among %v: %v", part, names, err)
 		return
 	}
+	data, _ := io.ReadAll(f)
 	data[size/2] ^= 1
-	f, _ := fs.OpenReadWrite(path)
 	if _, err := f.WriteAt(data, 0); errors.Join(err, f.Close()) != nil {
 		t.Error(err)
 	}

@@ -103,13 +103,12 @@ func (k *Keeper) Repair(repaired func(damage error)) error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, path := range slices.Sorted(maps.Keys(k.files)) {
-		got, err := ReadUncached(k.FS, path)
-		if err == nil && bytes.Equal(got, k.files[path].content) {
-			continue
-		} else if err != nil && !IsLoss(err) {
+		found, err := Compare(k.FS, path, k.files[path].content)
+		if err != nil {
 			return err
+		} else if found == nil {
+			continue
 		}
-		found := fmt.Errorf("%s is damaged: %w", path, cmp.Or(err, errors.New("it differs from what was written")))
 		if err := k.rewrite(path, k.files[path]); err != nil {
 			return fmt.Errorf("%w; rewrite it: %w", found, err)
 		}
