@@ -37,6 +37,8 @@ const partitions = 4
 
 // fakeCluster has real Nodes, over checkpoints that are made when a cut counts.
 type fakeCluster struct {
+	suspects sync.Map // the nodes that have met damage
+
 	t       *testing.T
 	dir     string
 	nodes   map[keys.NodeID]*Node
@@ -81,6 +83,7 @@ func newFakeClusterWith(t *testing.T, opts NodeOptions) *fakeCluster {
 	t.Cleanup(func() { stop(); wg.Wait() })
 	for id := keys.NodeID(1); id <= 3; id++ {
 		opts.Checkpoints = kept{c, id}
+		opts.Suspect = func(keys.PartitionID) { c.suspects.Store(id, true) }
 		n := NewNode(opts)
 		c.nodes[id] = n
 		wg.Go(func() { _ = n.Run(ctx) })
@@ -354,6 +357,9 @@ func TestBackupWithARottenReplica(t *testing.T) {
 		t.Fatalf("%+v", j)
 	}
 	c.check(to, 1)
+	if _, told := c.suspects.Load(rotten); !told {
+		t.Errorf("node %d does not verify its replicas", rotten)
+	}
 	for p, node := range c.asked {
 		if node == rotten {
 			t.Errorf("partition %s was left to node %d", p, node)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -19,6 +20,8 @@ import (
 	"github.com/pegasuskv/pegasus/backup/rows"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -131,6 +134,8 @@ type NodeOptions struct {
 	// Background is the share of the processors that reading and storing may take, unless a job says how fast it is to be. nil is no bound.
 	Background *pace.Share
 	Logger     *slog.Logger
+	// Suspect, if set, is told of a partition whose checkpoint is damaged. It must not block.
+	Suspect func(keys.PartitionID)
 }
 
 const (
@@ -422,6 +427,12 @@ func beyond(err error) bool {
 	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
 }
 
+// damaged reports whether the files of a checkpoint have caused err.
+func damaged(err error) bool {
+	causes := []error{damage.ErrTable, engine.ErrCorrupt, engine.ErrFailed, store.ErrDamaged}
+	return slices.ContainsFunc(causes, func(cause error) bool { return errors.Is(err, cause) })
+}
+
 func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q *Question, p keys.PartitionID, report reporter) (*Stored, error) {
 	ctx = blob.OnRetry(ctx, report.retrying)
 	w, err := n.writer(ctx, to, q)
@@ -440,6 +451,7 @@ func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q 
 	g.Go(func() (err error) {
 		out.Partition.Files, out.Uploaded, err = w.Upload(ctx, c.Dir, store.UploadOptions{
 			Hashes: &n.hashes, Share: share, AtOnce: atOnce, Progress: report.placed, Sending: report.worked,
+			Open: func(path string) (io.ReadCloser, error) { return damage.OpenChecked(engine.OSFS, path) },
 		})
 		return err
 	})
@@ -447,6 +459,9 @@ func (n *Node) storeCheckpoint(ctx context.Context, to *folder, c Checkpoint, q 
 		return describe(ctx, &out.Partition, c.Dir, q.AtSeconds, share, report.worked)
 	})
 	if err := g.Wait(); err != nil {
+		if n.opts.Suspect != nil && damaged(err) {
+			n.opts.Suspect(p)
+		}
 		return nil, err
 	}
 	return out, nil

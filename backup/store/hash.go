@@ -51,10 +51,10 @@ func idOf(info os.FileInfo) (fileID, bool) {
 }
 
 // of returns the hashes of a file.
-func (h *Hashes) of(ctx context.Context, path string, info os.FileInfo, share *pace.Share) (hashes, error) {
+func (h *Hashes) of(ctx context.Context, path string, info os.FileInfo, opts UploadOptions) (hashes, error) {
 	id, ok := idOf(info)
 	if h == nil || !ok {
-		return hashFile(ctx, path, share)
+		return hashFile(ctx, path, opts)
 	}
 	h.mu.Lock()
 	sum, ok := h.known[id]
@@ -62,7 +62,7 @@ func (h *Hashes) of(ctx context.Context, path string, info os.FileInfo, share *p
 	if ok {
 		return sum, nil
 	}
-	sum, err := hashFile(ctx, path, share)
+	sum, err := hashFile(ctx, path, opts)
 	if err != nil {
 		return hashes{}, err
 	}
@@ -75,13 +75,13 @@ func (h *Hashes) of(ctx context.Context, path string, info os.FileInfo, share *p
 	return sum, nil
 }
 
-func hashFile(ctx context.Context, path string, share *pace.Share) (hashes, error) {
-	f, err := os.Open(path)
+func hashFile(ctx context.Context, path string, opts UploadOptions) (hashes, error) {
+	f, err := opts.open(path)
 	if err != nil {
 		return hashes{}, err
 	}
 	defer f.Close()
-	sums, err := hashAll(ctx, f, share.RestWork)
+	sums, err := hashAll(ctx, f, opts.Share.RestWork)
 	if err != nil {
 		return hashes{}, fmt.Errorf("hash %s: %w", path, err)
 	}

@@ -53,6 +53,15 @@ type UploadOptions struct {
 	// Sending is told of bytes as Upload hands them to the storage, repeated attempts included. It is
 	// called by several goroutines.
 	Sending func(bytes int64)
+	// Open, if set, opens a file for the reading that defines its content, and may verify it meanwhile.
+	Open func(path string) (io.ReadCloser, error)
+}
+
+func (o UploadOptions) open(path string) (io.ReadCloser, error) {
+	if o.Open != nil {
+		return o.Open(path)
+	}
+	return os.Open(path)
 }
 
 // Uploaded says what an upload came to.
@@ -153,10 +162,10 @@ func (w *Writer) file(ctx context.Context, from string, opts UploadOptions) (man
 	}
 	f := manifest.File{Name: info.Name(), Bytes: info.Size()}
 	if f.Bytes <= manifest.InlineBytes {
-		f.Inline, err = readWhole(from, f.Bytes)
+		f.Inline, err = readWhole(from, f.Bytes, opts)
 		return f, err
 	}
-	sums, err := opts.Hashes.of(ctx, from, info, opts.Share)
+	sums, err := opts.Hashes.of(ctx, from, info, opts)
 	if err != nil {
 		return manifest.File{}, err
 	}
@@ -171,8 +180,13 @@ func (w *Writer) file(ctx context.Context, from string, opts UploadOptions) (man
 	return f, err
 }
 
-func readWhole(from string, bytes int64) ([]byte, error) {
-	data, err := os.ReadFile(from)
+func readWhole(from string, bytes int64, opts UploadOptions) ([]byte, error) {
+	f, err := opts.open(from)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(f)
 	if err == nil && int64(len(data)) != bytes {
 		err = fmt.Errorf("%s changed while it was read: it had %d bytes, now %d", from, bytes, len(data))
 	}
