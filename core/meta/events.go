@@ -52,6 +52,7 @@ var aspects = map[[2]string]string{
 	{admin.EventNode, nodeJoined}: nodeDown, {admin.EventNode, nodeDown}: nodeDown, {admin.EventNode, nodeUp}: nodeDown,
 	{admin.EventNode, admin.EventImpaired}: admin.EventImpaired, {admin.EventNode, nodeRecovered}: admin.EventImpaired,
 	{admin.EventNode, nodeReloaded}: nodeReloaded,
+	{admin.EventNode, nodeDamaged}:  nodeDamaged,
 	{"member", elected}:             elected,
 	{witnessEvent, admin.AutoReady}: witnessEvent, {witnessEvent, admin.AutoNotReady}: witnessEvent,
 	{witnessEvent, admin.AutoRefused}: witnessEvent, {witnessEvent, admin.AutoFailedOver}: witnessEvent,
@@ -136,6 +137,7 @@ func (l *leading) reconcileEvents(tx *tx) {
 			tx.noteCondition(id, &seen.hb)
 		}
 	}
+	tx.noteFindings()
 	l.reconcileRefusals(tx)
 	if tx.now.Sub(l.since) < l.opts.NodeTimeout { // members have yet to answer
 		return

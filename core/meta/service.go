@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/damagelog"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -101,6 +102,8 @@ type Options struct {
 	// MemberVersions returns what a member of the control plane, this one included, last reported about
 	// the cluster version. nil: all members support and have stored the newest one.
 	MemberVersions func(keys.NodeID) (v metaapi.Versions, known bool)
+	// MemberDamage, if set, returns a new map of what the members have found on their disks.
+	MemberDamage func() map[keys.NodeID]damagelog.Report
 	// Rebuild recreates the control plane's raft group from rows, with this member as the first one,
 	// which the others join. nil = not supported.
 	Rebuild func(rows []Row) error

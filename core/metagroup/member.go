@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/damagelog"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -93,6 +94,9 @@ type MemberOptions struct {
 	PeerAddr, ClientAddr string // of this member
 	Reconfigurer         Reconfigurer
 
+	// Damage, if set, is reported to the other members.
+	Damage *damagelog.Log
+
 	// Both or neither: the member copies the cluster version from AppliedVersion to VersionFile.
 	VersionFile    VersionFile
 	AppliedVersion func() (metaapi.ClusterVersion, error)
@@ -144,6 +148,7 @@ type Member struct {
 
 	configured, learned map[keys.NodeID]metaapi.NodeAddr // from meta.members, and from other members
 	versions            map[keys.NodeID]metaapi.Versions // of the other members, as last heard
+	damage              map[keys.NodeID]damagelog.Report // likewise
 	serving             keys.NodeID                      // the leader at the last roll call, 0 = none answered
 	retired             bool                             // an operator has removed this node from the control plane
 	rebuilder           bool                             // Rebuild has run here, or is running
@@ -159,7 +164,7 @@ func NewMember(opts MemberOptions) (*Member, error) {
 	m := &Member{
 		opts: opts, log: opts.Logger, start: opts.Now(), roll: r, heard: map[uint64]time.Time{}, nodes: map[keys.NodeID]time.Time{},
 		sequence: opts.StartSequence, waits: "the other members have not been contacted yet", learned: map[keys.NodeID]metaapi.NodeAddr{},
-		versions: map[keys.NodeID]metaapi.Versions{},
+		versions: map[keys.NodeID]metaapi.Versions{}, damage: map[keys.NodeID]damagelog.Report{},
 	}
 	m.SetPeers(opts.Peers)
 	return m, nil
@@ -231,6 +236,16 @@ func (m *Member) Step(ctx context.Context) bool {
 	return m.Ready() == nil
 }
 
+// Damage returns what this member and the live others have found on their disks. The caller owns the map.
+func (m *Member) Damage() map[keys.NodeID]damagelog.Report {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	all := maps.Clone(m.damage)
+	maps.DeleteFunc(all, func(node keys.NodeID, _ damagelog.Report) bool { return !m.alive(node) })
+	all[m.opts.Self] = m.opts.Damage.Report()
+	return all
+}
+
 // absorb takes addresses, the leader and this member's own removal from the last answers.
 func (m *Member) absorb(self *metaapi.RollCall, confIndex uint64, v view) (retired bool) {
 	m.mu.Lock()
@@ -239,7 +254,7 @@ func (m *Member) absorb(self *metaapi.RollCall, confIndex uint64, v view) (retir
 	for _, node := range slices.Sorted(maps.Keys(m.answers)) {
 		a := m.answers[node]
 		m.learn(a.Addrs)
-		m.versions[node] = a.Versions
+		m.versions[node], m.damage[node] = a.Versions, a.Damage
 		if a.Serving {
 			m.serving = node
 		}
@@ -342,7 +357,7 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 	v, _ := m.localView() // a broken replica still answers for its roll
 	reply := &metaapi.RollCallReply{
 		Node: m.opts.Self, Member: uint64(m.opts.Self), Configured: v.configured, Roster: v.roster, Addrs: m.addrs(v.nodes()),
-		Versions: m.ownVersions(),
+		Versions: m.ownVersions(), Damage: m.opts.Damage.Report(),
 	}
 	if g := m.opts.Host.Find(); g != nil {
 		st := g.Status()

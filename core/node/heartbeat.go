@@ -210,7 +210,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 		StartUnixMS: n.started.UnixMilli(), LogSequence: sequence, ClockMicros: uint64(n.opts.Clock().UnixMicro()),
 		Disks: n.lastDisks, Draining: n.draining, Impaired: n.impaired, ImpairedCode: n.impairedCode, Slow: n.onlySlow, TablesVersion: n.tablesVersion,
 		CanHold: true, CanMergeTables: true, Number: n.number, ClusterID: n.opts.ClusterID, BackupKeys: n.opts.BackupKeys, MaxReplicas: n.opts.MaxReplicas,
-		Reloaded: n.reloaded, Era: n.handler.era.number(),
+		Reloaded: n.reloaded, Era: n.handler.era.number(), Damage: n.opts.Damage.Report(),
 		Versions: metaapi.Versions{Supported: metaapi.NewestVersion, Stored: n.ClusterVersion()},
 	}
 	n.mu.Unlock()

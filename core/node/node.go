@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/command"
+	"github.com/pegasuskv/pegasus/internal/damagelog"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/wake"
@@ -79,6 +80,8 @@ type Options struct {
 	OnGoals func([]metaapi.LinkGoal)
 	// LinkReports says what became of that on this node, for each heartbeat. It must not block. None: nothing is published or received.
 	LinkReports func() []metaapi.LinkReport
+	// Damage, if set, is reported in each heartbeat.
+	Damage *damagelog.Log
 	// BlockCacheBytes is how much the block cache holds, for tools; none.
 	BlockCacheBytes func() int64
 	// Settings are shown by /configs; none.

@@ -80,5 +80,22 @@ func (g *Group) sendVerified(ctx context.Context, j job, h transport.SnapshotHea
 		g.snaps.dropOut(g.host.disk)
 	}
 	g.mu.Unlock()
-	return fmt.Errorf("the snapshot is damaged: %w", errors.Join(err, g.Verify(wait)))
+	err = fmt.Errorf("a snapshot of replica %s is damaged: %w", g.id, err)
+	if g.Verify(wait) == nil {
+		g.host.opts.Damage.Found(g.diskDir(), err)
+	}
+	return err
+}
+
+// checkBlocks verifies the checksums of a table on the disk.
+func (d *disk) checkBlocks(path string) error {
+	if f, err := damage.OpenUncached(d.fs, path); err == nil {
+		_ = f.Close()
+	}
+	f, err := damage.OpenChecked(d.fs, path)
+	if err != nil {
+		return err
+	}
+	_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, f, make([]byte, copyBytes))
+	return errors.Join(err, f.Close())
 }

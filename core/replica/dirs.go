@@ -25,8 +25,9 @@ const (
 
 // dataDir is a directory of replicas.
 type dataDir struct {
-	path string
-	lost string // why the directory is unusable, "" if it is usable; set only by openDirs
+	path   string
+	marker string // the content of that file
+	lost   string // why the directory is unusable, "" if it is usable; set only by openDirs
 	// shunned is set when creating a replica here fails. New replicas then go elsewhere until the
 	// node restarts. Guarded by Host.mu.
 	shunned bool
@@ -60,11 +61,15 @@ func (h *Host) openDirs() error {
 		}
 		d := &dataDir{path: path}
 		err := h.openDir(path, reg)
+		if err == nil {
+			d.marker, err = h.readSmall(filepath.Join(path, markerName))
+		}
 		if deniedBySystem(err) {
 			return fmt.Errorf("data directory %s is unusable for a reason outside the data (check ulimit -n, file owners and free space): %w", path, err)
 		}
 		if err != nil {
 			d.lost = err.Error()
+			h.opts.Damage.Found(path, fmt.Errorf("the data directory is not in use: %w", err))
 			h.opts.Logger.Error("data directory is not in use: its replicas will be rebuilt from their peers", "dir", path, "error", err)
 		}
 		h.dirs, h.targets = append(h.dirs, d), append(h.targets, d)
@@ -247,7 +252,7 @@ func (h *Host) failedDir(d *dataDir, err error) {
 func (h *Host) readRegistry() (*registry, error) {
 	reg := &registry{Version: 1}
 	path := filepath.Join(filepath.Dir(h.opts.Dir), registryName)
-	text, err := h.readSmall(path)
+	text, err := h.readOwn(registryName)
 	switch {
 	case isNotExist(err):
 	case err != nil:
@@ -267,7 +272,7 @@ func (h *Host) readRegistry() (*registry, error) {
 }
 
 func (h *Host) writeRegistry(reg *registry) error {
-	return h.writeSmall(filepath.Dir(h.opts.Dir), registryName, append(mustJSON(reg), '\n'))
+	return h.writeOwn(registryName, reg)
 }
 
 // smallBytes bounds the bytes that readSmall reads.

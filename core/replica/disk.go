@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/core/engine"
@@ -64,4 +65,35 @@ func (d *disk) readSmall(path string) (string, error) {
 	defer f.Close()
 	data, err := io.ReadAll(io.LimitReader(f, smallBytes))
 	return string(data), err
+}
+
+// ownFiles has the content of the host's files beside the home directory, for the scrub.
+type ownFiles struct {
+	mu    sync.Mutex // held while one is used
+	texts map[string]string
+}
+
+// readOwn reads such a file from the disk only once, so that later damage is never taken over.
+func (h *Host) readOwn(name string) (text string, err error) {
+	h.own.mu.Lock()
+	defer h.own.mu.Unlock()
+	text, known := h.own.texts[name]
+	if !known {
+		if text, err = h.readSmall(filepath.Join(h.nodeDir(), name)); err == nil {
+			h.own.texts[name] = text
+		}
+	}
+	return text, err
+}
+
+// writeOwn replaces such a file with a record as JSON.
+func (h *Host) writeOwn(name string, record any) error {
+	h.own.mu.Lock()
+	defer h.own.mu.Unlock()
+	text := string(mustJSON(record)) + "\n"
+	err := h.writeSmall(h.nodeDir(), name, []byte(text))
+	if delete(h.own.texts, name); err == nil { // else it may have either content
+		h.own.texts[name] = text
+	}
+	return err
 }

@@ -108,6 +108,10 @@ type Group struct {
 	marked          atomic.Bool // its stopMark is written
 	committedAtOpen uint64
 	verifiedMillis  atomic.Int64 // see verifiedName; 0 = not since it was opened
+	suspected       atomic.Bool  // see Suspect
+	rowsSaved       atomic.Bool  // see verifySuspects
+	verifiedSplit   atomic.Int32 // the partition count at the last verifyHalves
+	repairing       sync.Mutex   // held by repairCurrent
 }
 
 // newGroup wires up the components of a group that has no engine yet.
@@ -616,6 +620,7 @@ func (g *Group) quarantine(err error) {
 		return
 	}
 	g.logger.Error("replica quarantined: it has stopped and will be rebuilt from its peers, if it has any", "error", err)
+	g.host.noteQuarantine(g.id, g.dir, err)
 	g.shut(ErrClosed)
 	g.rouse() // its status changes
 	g.host.changed()

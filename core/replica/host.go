@@ -24,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/damagelog"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -96,6 +97,9 @@ type HostOptions struct {
 	// Room returns the bytes that fit in a directory before its disk counts as full. Default:
 	// unlimited.
 	Room func(dir string) uint64
+
+	// Damage gets the damage that the host finds, repaired or not. Default: none.
+	Damage *damagelog.Log
 
 	Workers  int // raft workers and appliers: a quarter of the CPUs, at least 1
 	Openers  int // replicas that OpenHost opens at a time: 8
@@ -174,6 +178,7 @@ type Host struct {
 
 	dirs, targets []*dataDir // all directories, home first; those for new replicas
 	mover         mover
+	own           ownFiles
 
 	mu       sync.RWMutex // guards the fields down to the next blank line
 	groups   map[keys.PartitionID]*Group
@@ -234,6 +239,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 	}
 	h := &Host{
 		opts:     opts,
+		own:      ownFiles{texts: map[string]string{}},
 		disk:     &disk{fs: opts.FS, logger: opts.Logger},
 		clock:    hlc.NewClock(opts.Wall),
 		groups:   map[keys.PartitionID]*Group{},
@@ -482,6 +488,7 @@ func (h *Host) Run(ctx context.Context) error {
 	g.Go(func() error { return h.ingests.run(ctx) })
 	g.Go(func() error { return h.runMoves(ctx) })
 	g.Go(func() error { return h.runPurge(ctx) })
+	g.Go(func() error { return every(ctx, maintainEvery, func() { h.verifySuspects(ctx) }) })
 	g.Go(func() error { return every(ctx, h.opts.TickInterval, h.Tick) })
 	g.Go(func() error { return every(ctx, maintainEvery, h.StepMaintain) })
 	// After ctx ends, no worker finishes pending checkpoints, and a flush of their engines would

@@ -359,6 +359,7 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 		return fmt.Errorf("cannot open replica %s for a reason outside the data (check ulimit -n, file owners and free space): %w", id, err)
 	}
 	if err != nil {
+		h.noteQuarantine(id, dir, err)
 		h.opts.Logger.Error("replica quarantined: it does not open and will be rebuilt from its peers, if it has any", "replica", id.String(), "error", err)
 		h.failed[id] = err.Error()
 		return nil
@@ -408,6 +409,9 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := g.checkOpens(filepath.Join(dir, current)); err != nil {
+		return nil, err
+	}
 	if g.eng, err = g.openEngine(filepath.Join(dir, current)); err != nil {
 		return nil, err
 	}
@@ -452,10 +456,12 @@ func (h *Host) engineOptions(onFatal func(error)) engine.Options {
 }
 
 func (g *Group) engineOptions() engine.Options {
+	opts := g.host.engineOptions(g.checkEngine)
+	opts.OnRepair = func(found error) { g.host.noteRepair(g.diskDir(), found) }
 	if g.host.opts.DisableAutomaticCompaction { // a simulation allows no goroutine, so maintain finds the failure
-		return g.host.engineOptions(nil)
+		opts.OnFatal = nil
 	}
-	return g.host.engineOptions(g.checkEngine)
+	return opts
 }
 
 // checkEngine quarantines the replica if its engine has a failure.
@@ -505,7 +511,7 @@ func (g *Group) loadMetadata() error {
 // ahead, if a snapshot was installed and the log not yet reset. It is an error if the log lacks the
 // entries that follow the applied index.
 func (h *Host) reconcile(g *Group, dir string, applied engine.Applied) error {
-	if err := g.log.Check(); err != nil {
+	if err := g.checkLog(applied.Index); err != nil {
 		return err
 	}
 	held, err := h.hasHeld(dir)
@@ -517,28 +523,17 @@ func (h *Host) reconcile(g *Group, dir string, applied engine.Applied) error {
 			return err
 		}
 	}
-	first, err := g.log.FirstIndex()
-	if err != nil {
-		return err
-	}
 	last, err := g.log.LastIndex()
 	if err != nil {
 		return err
 	}
 	hs := g.log.HardState()
 	if hs == nil {
-		if applied.Index > firstIndex { // the log is written before anything is applied
-			return fmt.Errorf("engine has applied up to %d, but there is no log: its entries are lost", applied.Index)
-		}
 		hs = &raftpb.HardState{}
 	}
 	write := logstore.Write{Log: g.log, Sync: true}
 	fits := false
-	switch {
-	case applied.Index > last:
-	case applied.Index+1 < first:
-		return fmt.Errorf("engine has applied up to %d, the log starts at %d: entries in between are missing", applied.Index, first)
-	default:
+	if applied.Index <= last {
 		term, err := g.log.Term(applied.Index)
 		if err != nil {
 			return fmt.Errorf("term of applied entry %d: %w", applied.Index, err)

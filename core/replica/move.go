@@ -14,6 +14,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/retry"
@@ -100,7 +101,7 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 	if i < 0 || !h.TakesReplicas(order.dir) || g.Status().SizeBytes > h.opts.Room(order.dir) {
 		return errors.New("the directory accepts no new replicas, or has too little free space")
 	}
-	c := &dirCopy{h: h, g: g, wanted: wanted, target: h.targets[i], to: h.replicaDirIn(h.targets[i], g.id)}
+	c := &dirCopy{h: h, g: g, wanted: wanted, intact: map[string]bool{}, target: h.targets[i], to: h.replicaDirIn(h.targets[i], g.id)}
 	if err := h.fs.RemoveAll(c.to); err != nil {
 		return err
 	}
@@ -113,6 +114,9 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 	if h.DirOf(g.id) != order.dir {
 		h.removeDir(c.to)
 	}
+	if now := h.Group(g.id.Partition); now != nil && (errors.Is(err, damage.ErrTable) || damage.IsLoss(err)) {
+		now.Suspect()
+	}
 	return err
 }
 
@@ -122,9 +126,10 @@ type dirCopy struct {
 	g       *Group
 	wanted  func() bool
 	target  *dataDir
-	to      string        // the replica's directory there
-	current string        // the name of its engine's directory
-	copied  atomic.Uint64 // bytes
+	to      string          // the replica's directory there
+	current string          // the name of its engine's directory
+	copied  atomic.Uint64   // bytes
+	intact  map[string]bool // the copies of tables that are verified
 }
 
 func (c *dirCopy) copyLive(ctx context.Context) (err error) {
@@ -169,8 +174,8 @@ func (c *dirCopy) checkIdle() error {
 }
 
 // mirror makes the copy of the engine's directory equal to the original, and returns the bytes that
-// it copied. SSTables are append-only and their names are never reused, so equal size means equal
-// content. While the engine is live, other files are skipped and SSTables may vanish.
+// it copied. The copy of an SSTable is final once it is verified. While the engine is live, other files
+// are skipped, and SSTables may be incomplete or vanish.
 func (c *dirCopy) mirror(ctx context.Context, live bool) (copied int64, err error) {
 	fs, from, to := c.h.fs, filepath.Join(c.g.dir, c.current), filepath.Join(c.to, c.current)
 	names, err := fs.List(from)
@@ -184,6 +189,7 @@ func (c *dirCopy) mirror(ctx context.Context, live bool) (copied int64, err erro
 	slices.Sort(names)
 	for _, name := range stale {
 		if _, found := slices.BinarySearch(names, name); !found {
+			delete(c.intact, name)
 			if err := fs.Remove(filepath.Join(to, name)); err != nil {
 				return 0, err
 			}
@@ -191,12 +197,18 @@ func (c *dirCopy) mirror(ctx context.Context, live bool) (copied int64, err erro
 	}
 	for _, name := range names {
 		src, dst, table := filepath.Join(from, name), filepath.Join(to, name), strings.HasSuffix(name, ".sst")
-		if table && c.sameSize(src, dst) || !table && live {
+		if c.intact[name] || live && (!table || c.sameSize(src, dst)) {
 			continue
 		}
 		n, err := c.copyFile(ctx, src, dst, live)
 		if copied += n; err != nil && !(live && isNotExist(err)) {
 			return copied, fmt.Errorf("copy %s: %w", src, err)
+		}
+		if table {
+			err := c.h.checkBlocks(dst)
+			if c.intact[name] = err == nil; err != nil && !live {
+				return copied, fmt.Errorf("copy %s: %w", src, err)
+			}
 		}
 	}
 	return copied, c.h.syncDir(to)
@@ -257,6 +269,9 @@ func (c *dirCopy) swap(ctx context.Context) error {
 	if err := c.checkIdle(); err != nil {
 		return err
 	}
+	if err := errors.Join(g.repairCurrent(), g.opened.Load().Repair()); err != nil { // only an open replica can
+		return err
+	}
 	err := errors.Join(g.close(), h.awaitLog(ctx, g))
 	var next *Group
 	if err == nil {
@@ -270,6 +285,7 @@ func (c *dirCopy) swap(ctx context.Context) error {
 			next, undone = h.open(g.id, g.dir)
 		}
 		if undone != nil {
+			h.noteQuarantine(g.id, g.dir, undone)
 			h.mu.Lock()
 			h.drop(g.id.Partition)
 			h.failed[g.id] = undone.Error()
@@ -314,6 +330,9 @@ func (c *dirCopy) openCopy(ctx context.Context) (*Group, error) {
 		return nil, err
 	}
 	if _, err := c.mirror(ctx, false); err != nil {
+		return nil, err
+	}
+	if err := damage.CheckManifest(h.fs, filepath.Join(c.to, c.current), false); err != nil {
 		return nil, err
 	}
 	if err := errors.Join(h.syncDir(c.to), h.syncDir(c.target.path), h.writeSmall(c.g.dir, movedName, nil)); err != nil {

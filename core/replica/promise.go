@@ -55,7 +55,7 @@ func (h *Host) ownStartupWait() time.Duration {
 func (h *Host) loadPromise() error {
 	path := filepath.Join(filepath.Dir(h.opts.Dir), promiseName)
 	stored := promiseRecord{StartupWait: defaultStartupWait}
-	if text, err := h.readSmall(path); err == nil {
+	if text, err := h.readOwn(promiseName); err == nil {
 		if err := json.Unmarshal([]byte(text), &stored); err != nil {
 			return fmt.Errorf("%s is damaged (delete it once the node has been down for its election timeout): %w", path, err)
 		}
@@ -74,7 +74,7 @@ func (h *Host) loadPromise() error {
 }
 
 func (h *Host) storePromise() error {
-	return h.writeSmall(filepath.Dir(h.opts.Dir), promiseName, append(mustJSON(promiseRecord{h.ownStartupWait()}), '\n'))
+	return h.writeOwn(promiseName, promiseRecord{h.ownStartupWait()})
 }
 
 // forgetOldPromise shortens the stored wait once the promises of earlier processes have expired.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -71,8 +72,13 @@ func (g *Group) mayPurge() bool {
 
 // StepPurge does one step of the first replica that has foreign rows to delete, and reports whether
 // there was one. Finishing one replica after the other frees shared files early.
-func (h *Host) StepPurge() bool {
+func (h *Host) StepPurge() bool { return h.stepPurge(damage.Unpaced) }
+
+func (h *Host) stepPurge(wait damage.Wait) bool {
 	for _, g := range h.all() {
+		if g.mayPurge() && g.verifyHalves(wait) != nil {
+			return false
+		}
 		bytes, more, err := g.Purge(purgeRows)
 		switch {
 		case errors.Is(err, ErrClosed), errors.Is(err, engine.ErrClosed): // removed, or replaced by a snapshot
@@ -85,10 +91,23 @@ func (h *Host) StepPurge() bool {
 	return false
 }
 
+// verifyHalves verifies the replica and the other half of its split, once. They have shared their files
+// unread, so that one bad block counts twice; clients could not wait for this at the birth. Its error is wait's.
+func (g *Group) verifyHalves(wait damage.Wait) error {
+	count, other := g.Owner().Count, g.id.Partition
+	other.Index = (other.Index + count/2) % count
+	for _, half := range []*Group{g.host.Group(other), g} {
+		if half != nil && half.verifiedSplit.Swap(count) != count && half.Verify(wait) != nil && wait(0) != nil {
+			return wait(0)
+		}
+	}
+	return nil
+}
+
 func (h *Host) runPurge(ctx context.Context) error {
 	for {
 		began, rest := time.Now(), maintainEvery
-		if h.StepPurge() {
+		if h.stepPurge(resting(ctx)) {
 			rest = min(purgeRest*time.Since(began), maintainEvery)
 		}
 		if retry.Sleep(ctx, rest) != nil {

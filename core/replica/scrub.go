@@ -1,4 +1,156 @@
 package replica
 
-// scrub reads everything that the replica needs to start again.
-func (g *Group) scrub(wait func(bytes int) error) error { return g.opened.Load().Scrub(wait) }
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/engine/damage"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
+)
+
+// scrub reads everything that the replica needs to start again. It rewrites damaged small files, and
+// removes damaged staged ones.
+func (g *Group) scrub(wait func(bytes int) error) error {
+	pointer := g.repairCurrent()
+	if err := g.opened.Load().Scrub(wait); err != nil {
+		if errors.Is(err, engine.ErrFailed) { // the engine's own report may come later
+			g.checkEngine(err)
+		}
+		return err
+	}
+	return errors.Join(pointer, g.scrubStaged(wait))
+}
+
+func (g *Group) repairCurrent() error {
+	_, err := withEngine(g, func(e *engine.Engine) (struct{}, error) { // excludes a swap and a removal
+		g.repairing.Lock()
+		defer g.repairing.Unlock()
+		return struct{}{}, g.host.repairSmall(g.diskDir(), filepath.Join(g.dir, currentName), filepath.Base(e.Dir())+"\n")
+	})
+	return err
+}
+
+// repairSmall rewrites a file in a data directory unless it has the wanted content.
+func (h *Host) repairSmall(dataDir, path, want string) error {
+	found, err := damage.Compare(h.fs, path, []byte(want))
+	if found == nil {
+		return err
+	}
+	if err := h.writeSmall(filepath.Dir(path), filepath.Base(path), []byte(want)); err != nil {
+		return fmt.Errorf("%w; rewrite it: %w", found, err)
+	}
+	h.noteRepair(dataDir, found)
+	return nil
+}
+
+// ScrubDir verifies the host's own files in one of Dirs. It rewrites those beside the home directory,
+// but not a marker, which may differ because another disk is mounted there.
+func (h *Host) ScrubDir(dir string) (err error) {
+	for _, d := range h.dirs[1:] {
+		if d.path != dir {
+			continue
+		}
+		found, err := damage.Compare(h.fs, filepath.Join(dir, markerName), []byte(d.marker))
+		if found != nil {
+			return fmt.Errorf("%w; if the right disk is mounted, write %q into it", found, d.marker)
+		}
+		return err
+	}
+	h.own.mu.Lock()
+	defer h.own.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(h.own.texts)) {
+		err = errors.Join(err, h.repairSmall(h.nodeDir(), filepath.Join(h.nodeDir(), name), h.own.texts[name]))
+	}
+	return err
+}
+
+// Suspect has Run verify the replica soon. It is for callers that have met damage in a copy of its files.
+func (g *Group) Suspect() { g.suspected.Store(true) }
+
+// verifySuspects also saves the unflushed rows of replicas whose log is broken.
+func (h *Host) verifySuspects(ctx context.Context) {
+	for _, g := range h.all() {
+		if g.suspected.Swap(false) {
+			_ = g.Verify(resting(ctx)) // damage quarantines it, and the scrub reports other errors
+		}
+		if g.log.Check() != nil && g.closed.Load() && !g.rowsSaved.Swap(true) { // the log can no longer replay them
+			g.checkpoints.abandon()
+			_ = g.opened.Load().Flush() // the engine reports its own failures
+		}
+	}
+}
+
+// resting returns a Wait that throttles like the purge.
+func resting(ctx context.Context) damage.Wait {
+	const stint = 20 * time.Millisecond
+	began := time.Now()
+	return func(int) error {
+		if worked := time.Since(began); worked >= stint {
+			_ = retry.Sleep(ctx, min(purgeRest*worked, maintainEvery))
+			began = time.Now()
+		}
+		return ctx.Err()
+	}
+}
+
+// nodeDir has the home directory, and is taken to have the log.
+func (h *Host) nodeDir() string { return filepath.Dir(h.opts.Dir) }
+
+// diskOf names the disk of a replica's directory as the operator has configured it.
+func (h *Host) diskOf(replicaDir string) string {
+	if dir := filepath.Dir(replicaDir); dir != filepath.Clean(h.opts.Dir) {
+		return dir
+	}
+	return h.nodeDir()
+}
+
+func (g *Group) diskDir() string { return g.host.diskOf(g.dir) }
+
+func (h *Host) noteRepair(dataDir string, found error) {
+	h.opts.Logger.Error("a damaged file was rewritten: check its disk", "error", found)
+	h.opts.Damage.Found(dataDir, fmt.Errorf("%w; it was rewritten", found))
+}
+
+// noteQuarantine records why the replica in dir has stopped, if the cause is damage.
+func (h *Host) noteQuarantine(id keys.ReplicaID, dir string, cause error) {
+	code, disk := errcode.Of(cause), h.diskOf(dir)
+	switch {
+	case code == errcode.Held, code == errcode.Superseded, code.SetsAside(), errors.Is(cause, ErrHeld):
+		return
+	case exhausted(cause), errors.Is(cause, logstore.ErrClosed), errors.Is(cause, ErrClosed):
+		return
+	case errors.Is(cause, logstore.ErrCorrupt):
+		disk = h.nodeDir()
+	}
+	h.opts.Damage.Found(disk, fmt.Errorf("replica %s was quarantined: %w", id, cause))
+}
+
+// checkOpens finds out without a write whether the engine in dir fits its log. Opening it for writing
+// deletes the tables that its MANIFEST does not name, which may be because that has lost its end.
+func (g *Group) checkOpens(dir string) error {
+	applied, _, _, err := g.host.inspect(dir)
+	return cmp.Or(err, g.checkLog(applied.Index))
+}
+
+// checkLog fails if the log lacks the entries that follow the applied index.
+func (g *Group) checkLog(applied uint64) error {
+	switch truncated, _ := g.log.Truncated(); {
+	case g.log.Check() != nil:
+		return g.log.Check()
+	case g.log.HardState() == nil && applied > firstIndex: // the log is written before anything is applied
+		return fmt.Errorf("engine has applied up to %d, but there is no log: its entries are lost", applied)
+	case applied < truncated:
+		return fmt.Errorf("engine has applied up to %d, the log starts at %d: entries in between are missing", applied, truncated+1)
+	}
+	return nil
+}

@@ -434,7 +434,7 @@ func (g *Group) expireSnapshot(now int64) {
 func (h *Host) inspect(dir string) (applied engine.Applied, c conf, held uint64, err error) {
 	e, err := engine.Open(dir, engine.Options{FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger, ReadOnly: true})
 	if err != nil {
-		return engine.Applied{}, conf{}, 0, fmt.Errorf("open checkpoint: %w", err)
+		return engine.Applied{}, conf{}, 0, err
 	}
 	defer e.Close()
 	if c, err = readConf(e); err != nil {

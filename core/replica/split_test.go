@@ -106,6 +106,9 @@ func TestSplitSendsNoRowsAndPurgesAfterTheRelease(t *testing.T) {
 			g := n.host.Group(p)
 			testenv.Await(t, "the purge", func() bool { return !g.Status().Foreign })
 			checkRows(t, n, p)
+			if !g.VerifiedWithin(patience) {
+				t.Errorf("%s was purged unverified", g.id)
+			}
 			if left := storedForeign(t, g); left != 0 {
 				t.Errorf("%s still stores %d foreign rows", g.id, left)
 			}

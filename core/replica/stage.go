@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"strings"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/load"
 )
 
@@ -84,8 +86,59 @@ func (g *Group) Missing(id string, files []load.File) (missing []load.File, err 
 func (g *Group) Notes(id string) ([]byte, error) { return g.staging.notes(id) }
 
 // ReadStaged reads part of a staged file. It returns less than len(p) only at the end of the file.
+// There it verifies the file, so that a reader does not fetch a damaged one again and again.
 func (g *Group) ReadStaged(id, xxh64 string, offset int64, p []byte) (n int, err error) {
-	return g.staging.readAt(id, xxh64, offset, p)
+	n, err = g.staging.readAt(id, xxh64, offset, p)
+	if err == nil && n < len(p) || damage.IsLoss(err) {
+		err = errors.Join(err, g.verifyStaged(id, xxh64, damage.Unpaced))
+	}
+	return n, err
+}
+
+// verifyStaged compares a staged file with its hash. A damaged one is removed, so that it is fetched or
+// built again, and the error is then load.ErrMissing.
+func (g *Group) verifyStaged(id, xxh64 string, wait damage.Wait) error {
+	path, sum := g.staging.path(id, xxh64), xxhash.New()
+	f, err := g.host.fs.Open(path)
+	if err == nil {
+		defer f.Close()
+	}
+	for err == nil {
+		if err = wait(copyBytes); err == nil {
+			_, err = io.CopyN(sum, f, copyBytes)
+		}
+	}
+	switch {
+	case err == io.EOF && hex.EncodeToString(sum.Sum(nil)) == xxh64:
+		return nil
+	case err != io.EOF && !damage.IsLoss(err):
+		return err
+	}
+	if err := g.host.fs.Remove(path); err == nil {
+		g.logger.Error("a damaged staged file was removed: check its disk", "file", path)
+		g.host.opts.Damage.Found(g.diskDir(), fmt.Errorf("the staged file %s is damaged; it was removed", path))
+	} else if !isNotExist(err) {
+		return err
+	}
+	return fmt.Errorf("file %s of load %s: %w", xxh64, id, load.ErrMissing)
+}
+
+// scrubStaged verifies all staged files.
+func (g *Group) scrubStaged(wait damage.Wait) error {
+	ids, _ := g.host.fs.List(filepath.Join(g.dir, loadsName)) // these directories come and go
+	for _, id := range ids {
+		names, _ := g.host.fs.List(g.staging.loadDir(id))
+		for _, name := range names {
+			xxh64, ok := strings.CutSuffix(name, stagedSuffix)
+			if !ok || (load.File{XXH64: xxh64, Bytes: 1}).Check() != nil {
+				continue
+			}
+			if err := g.verifyStaged(id, xxh64, wait); err != nil && !errors.Is(err, load.ErrMissing) {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // mayStage checks that files may be staged for a load. It also makes the load's state durable, so

@@ -18,11 +18,12 @@ func (g *Group) Verify(wait func(bytes int) error) error {
 	if g.closed.Load() {
 		return ErrClosed
 	}
+	filled := g.applied.Load() > 0
 	if err := g.scrub(wait); err != nil {
 		g.checkEngine(g.opened.Load().Err()) // before the caller asks
 		return err
 	}
-	if g.applied.Load() > 0 { // else its rows are yet to come
+	if filled { // else its rows are yet to come
 		g.noteVerified()
 	}
 	return nil

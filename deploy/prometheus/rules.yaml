@@ -26,6 +26,14 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.instance }} are not running"
           action: "pegasus partition ls --down names them and the reason; they are made anew from others"
 
+      # The second part is for damage found at a start, where another scraper has got the counter's 0.
+      - alert: PegasusDiskDamage
+        expr: increase(pegasus_disk_damage_total[1h]) > 0 or (pegasus_disk_damage_total > 0 and ignoring (dir) time() - process_start_time_seconds < 3600)
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage on the disk of {{ $labels.dir }}"
+          action: "pegasus events names the file, and pegasus cluster health what is not repaired; check the disk, and replace it if this recurs"
+
       - alert: PegasusGroupsWithoutLeader
         expr: pegasus_raft_groups_without_leader > 0
         for: 30s

@@ -33,6 +33,8 @@ type Info struct {
 	Created      time.Time `json:"created,omitzero"`
 	// The finalized cluster version, which all nodes support. Absent in old releases, where it is 1.
 	ClusterVersion metaapi.ClusterVersion `json:"cluster_version,omitempty"`
+	// Damage that running nodes cannot repair. Older releases report none.
+	Damage []NodeDamage `json:"damage,omitempty"`
 }
 
 // InfoDetail describes a cluster, with its settings and balance.

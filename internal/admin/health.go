@@ -28,6 +28,12 @@ type Health struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
+// NodeDamage is damage that remains on a node's disks, apart from quarantined replicas.
+type NodeDamage struct {
+	Node uint32 `json:"node"`
+	What string `json:"what"`
+}
+
 // Outage is something that clients cannot do now.
 type Outage struct {
 	What    string    `json:"what"`
@@ -79,6 +85,10 @@ func judge(info Info, nodes []Node, partitions []Partition, failed map[uint32]fa
 		} else if n.Impaired != "" {
 			h.complain("node %d (%s) cannot lead partitions: %s", n.ID, n.Addr, n.Impaired)
 		}
+	}
+	for _, d := range info.Damage {
+		h.complain("node %d has damage that it cannot repair, and may not start again: %s; "+
+			"correct that, or run pegasus node drain %[1]d and replace the disk", d.Node, d.What)
 	}
 	tables := map[int32]bool{}
 	for _, p := range partitions {

@@ -57,6 +57,11 @@ func (s *Server) openBackups() {
 	s.backups = create.NewNode(create.NodeOptions{
 		Checkpoints: checkpoints{s}, Open: s.openRemote, Limit: s.backupLimit(), Key: s.backupKey,
 		Background: s.background, Logger: s.log.With("part", "backup"),
+		Suspect: func(p keys.PartitionID) {
+			if g := s.host.Group(p); g != nil {
+				g.Suspect()
+			}
+		},
 	})
 	s.transport.Handle(pathBackup, transport.HandleCall(func(ctx context.Context, _ keys.NodeID, q *create.Question) (*create.Answer, error) {
 		return s.backups.Serve(ctx, q)

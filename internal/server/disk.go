@@ -8,16 +8,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node"
-	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/core/replica"
-	"github.com/pegasuskv/pegasus/internal/retry"
-	"github.com/pegasuskv/pegasus/internal/server/metrics"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -159,75 +154,11 @@ func (s *Server) syncLatency() time.Duration {
 	return max(time.Duration(s.syncs.worst.Swap(0)), s.logs.Committing())
 }
 
-// scrubber reads all files of the node for damage, again and again, at a bounded rate.
-type scrubber struct {
-	s       *Server
-	metrics *metrics.Scrub
-	limit   *rate.Limiter
-}
-
-// runScrub runs until ctx ends.
-func (s *Server) runScrub(ctx context.Context) error {
-	r := &scrubber{s: s, metrics: metrics.NewScrub(s.registry), limit: s.newLimiter(scrubRate)}
-	for r.enabled(ctx) {
-		r.round(ctx)
-		timer := time.NewTimer(s.cfg.Storage.ScrubPause)
-		select {
-		case <-ctx.Done():
-			timer.Stop()
-			return nil
-		case <-timer.C:
-		}
+// configuredDirs are all data directories, also those that are not in use.
+func (s *Server) configuredDirs() []string {
+	dirs := []string{s.path("")}
+	for _, dir := range s.cfg.Node.DataDirs {
+		dirs = append(dirs, filepath.Clean(dir))
 	}
-	return nil
-}
-
-// enabled waits while the scrub rate is 0, which a reload may change. It is false once ctx ends.
-func (r *scrubber) enabled(ctx context.Context) bool {
-	for r.off() && ctx.Err() == nil {
-		_ = retry.Sleep(ctx, time.Second)
-	}
-	return ctx.Err() == nil
-}
-
-func (r *scrubber) off() bool { return r.limit.Limit() == rate.Inf }
-
-// round reads everything once. A replica that is damaged is quarantined by that; so is one whose log is.
-func (r *scrubber) round(ctx context.Context) {
-	wait := func(bytes int) error {
-		r.metrics.Read(bytes)
-		return r.wait(ctx, bytes)
-	}
-	r.s.host.Each(func(g *replica.Group) {
-		if ctx.Err() != nil {
-			return
-		}
-		r.note(g.Verify(wait), "replica", g.ID().String())
-	})
-	if ctx.Err() == nil {
-		r.note(r.s.logs.Scrub(wait), "store", "raft log")
-	}
-	if ctx.Err() == nil && !r.off() {
-		r.metrics.Round()
-	}
-}
-
-// note tells of what was found. It is quiet about what ends with the node, or with the replica.
-func (r *scrubber) note(err error, what, which string) {
-	switch {
-	case err == nil, errors.Is(err, context.Canceled), errors.Is(err, engine.ErrClosed), errors.Is(err, logstore.ErrClosed), errors.Is(err, replica.ErrClosed):
-	case errors.Is(err, engine.ErrCorrupt), errors.Is(err, logstore.ErrCorrupt):
-		r.metrics.Damaged()
-		r.s.log.Error("scrub found corrupt data", what, which, "error", err)
-	default:
-		r.s.log.Warn("scrub cannot read the files", what, which, "error", err)
-	}
-}
-
-// wait paces the scrub, and ends it when it is turned off.
-func (r *scrubber) wait(ctx context.Context, bytes int) error {
-	if ctx.Err() != nil || r.off() || pace.Wait(ctx, r.limit, bytes) != nil {
-		return context.Canceled
-	}
-	return nil
+	return slices.Compact(slices.Sorted(slices.Values(dirs)))
 }

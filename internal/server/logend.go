@@ -8,8 +8,11 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
@@ -18,6 +21,31 @@ import (
 // or that it was replaced by an older copy, so this file is outside its directory. It is not synced:
 // whichever value reaches the disk was durable in the log before.
 const logEndFile = "log-sequence"
+
+// logEnd is the state of that file.
+type logEnd struct {
+	mu      sync.Mutex // held while the file is used
+	written uint64     // by this process, 0 = nothing yet
+}
+
+func logEndText(sequence uint64) []byte { return fmt.Appendf(nil, "%020d\n", sequence) }
+
+// repairLogEnd rewrites a damaged file, whose number might make the next start distrust the log.
+func (s *Server) repairLogEnd(repaired func(found error)) error {
+	s.logEnd.mu.Lock()
+	defer s.logEnd.mu.Unlock()
+	if s.logEnd.written == 0 {
+		return nil
+	}
+	want := logEndText(s.logEnd.written)
+	found, err := damage.Compare(engine.OSFS, s.path(logEndFile), want)
+	if found != nil {
+		if err = s.small.dir.Replace(logEndFile, want); err == nil {
+			repaired(found)
+		}
+	}
+	return err
+}
 
 // explainLog adds the remedy to the error of a raft log that does not open.
 func explainLog(err error) error {
@@ -49,6 +77,7 @@ func (s *Server) checkLogEnd() error {
 			"and new tables that were in them, delete %s", lost, s.path(logEndFile))
 	}
 	s.log.Error("this node has lost data, and its replicas must be rebuilt from the other nodes", "reason", lost)
+	s.damage.Found(s.path(""), errors.New(lost))
 	s.startSequence, s.lostData = 1, true
 	return nil
 }
@@ -56,22 +85,23 @@ func (s *Server) checkLogEnd() error {
 // runLogEnd updates logEndFile every second, and when ctx ends. It begins once the node is confirmed,
 // so that a restart before that finds the same loss again.
 func (s *Server) runLogEnd(ctx context.Context) error {
-	var written uint64
 	var confirmed, warned bool
 	update := func() {
 		data := s.data.Load()
 		confirmed = confirmed || (s.member == nil || s.member.Ready() == nil) && (data == nil || data.Ready() == nil)
 		sequence := s.logs.Sequence()
-		if !confirmed || sequence == written {
+		s.logEnd.mu.Lock()
+		defer s.logEnd.mu.Unlock()
+		if !confirmed || sequence == s.logEnd.written {
 			return
 		}
 		f, err := os.OpenFile(s.path(logEndFile), os.O_WRONLY|os.O_CREATE, 0o644)
 		if err == nil {
-			_, err = fmt.Fprintf(f, "%020d\n", sequence)
+			_, err = f.Write(logEndText(sequence))
 			err = errors.Join(err, f.Close())
 		}
 		if err == nil {
-			written = sequence
+			s.logEnd.written = sequence
 		} else if !warned {
 			warned = true
 			s.log.Warn("cannot record the end of the raft log", "error", err)

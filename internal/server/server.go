@@ -41,6 +41,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/damagelog"
 	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 	"github.com/pegasuskv/pegasus/internal/jobs/clusterbackup"
 	"github.com/pegasuskv/pegasus/internal/jobs/comparejob"
@@ -72,6 +73,10 @@ type Server struct {
 
 	logQueue  *logqueue.Queue // nil if the log has none
 	recentLog recentLog
+
+	damage *damagelog.Log
+	small  *smallFiles
+	logEnd logEnd
 
 	lock *os.File
 	logs *logstore.Store
@@ -125,6 +130,7 @@ type Server struct {
 func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build) (_ *Server, err error) {
 	s := &Server{cfg: cfg, build: build, started: time.Now(), fatal: make(chan error, 1), killed: make(chan struct{}), truncated: make(chan struct{}, 1), registry: prometheus.NewRegistry()}
 	s.log, s.storage = s.recentLog.beside(log), remote.New(cfg.HDFS, cfg.S3)
+	s.damage, s.small = damagelog.New(time.Now), &smallFiles{dir: node.Dir(cfg.Node.DataDir), known: map[string][]byte{}}
 	s.live.cfg, s.files = cfg, descriptors.Plan(cfg, descriptors.Limit())
 	defer func() {
 		if err != nil {
@@ -159,6 +165,7 @@ func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build)
 		return nil, err
 	}
 	s.registerMetrics()
+	metrics.RegisterDamage(s.registry, s.damage, s.configuredDirs())
 	if err := s.openData(); err != nil {
 		return nil, err
 	}
@@ -294,7 +301,7 @@ func (s *Server) openIdentity(files node.Files) (err error) {
 
 // openGroups opens the replicas. Transport and host need each other: the handler passes on once the host is there.
 func (s *Server) openGroups() (err error) {
-	if err := s.openIdentity(node.Dir(s.cfg.Node.DataDir)); err != nil {
+	if err := s.openIdentity(s.small); err != nil {
 		return err
 	}
 	s.onReload(s.applyMembers)
@@ -313,7 +320,7 @@ func (s *Server) openGroups() (err error) {
 		TickInterval: s.cfg.Raft.Tick, ElectionTicks: s.cfg.Raft.ElectionTicks, HeartbeatTicks: s.cfg.Raft.HeartbeatTicks,
 		LeaseDrift: float64(s.cfg.Raft.LeaseDriftPercent) / 100, LogKeepBytes: uint64(s.cfg.Raft.RetainLogBytes),
 		MaxWriteBytes: int(s.cfg.Limits.WriteRequestBytes), MaxQueuedBytes: int(s.cfg.Limits.PartitionQueueBytes),
-		Reserved: func(p keys.PartitionID) bool { return p == metagroup.Partition }, OnChange: s.changed, Wall: wall,
+		Reserved: func(p keys.PartitionID) bool { return p == metagroup.Partition }, OnChange: s.changed, Wall: wall, Damage: s.damage,
 		Timelines: func() bool { return s.identity.ClusterVersion() >= metaapi.Version3 },
 		Gated:     true, SnapshotSends: s.cfg.Snapshot.Parallel, Room: node.DiskRoom, MoveBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
 		Collectable: func(p keys.PartitionID, origin uint8) hlc.Timestamp {
@@ -354,7 +361,7 @@ func (s *Server) openMeta() (err error) {
 	self, peers := splitMembers(s.cfg)
 	s.member, err = metagroup.NewMember(metagroup.MemberOptions{
 		Cluster: s.cfg.Cluster.Name, Self: keys.NodeID(s.cfg.Node.ID), Peers: peers, Campaign: s.cfg.Meta.Members[0].ID == s.cfg.Node.ID,
-		Host: metagroup.HostOf{Host: s.host}, Caller: s.transport, Files: node.Dir(s.cfg.Node.DataDir), Incarnation: s.identity.Incarnation(),
+		Host: metagroup.HostOf{Host: s.host}, Caller: s.transport, Files: s.small, Damage: s.damage, Incarnation: s.identity.Incarnation(),
 		ClusterID: uint8(s.cfg.Cluster.ID), PeerAddr: self.Peer, ClientAddr: self.Client, Reconfigurer: metagroup.Store{Host: s.host},
 		StartSequence: s.startSequence, LogSequence: s.logs.Sequence,
 		VersionFile: s.identity, AppliedVersion: metagroup.Store{Host: s.host}.ClusterVersion,
@@ -384,7 +391,7 @@ func (s *Server) openMeta() (err error) {
 		Self: keys.NodeID(s.cfg.Node.ID), Members: known, Membership: s.member,
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
 		Split: s.splitChecks(), Redirect: s.redirect,
-		MemberVersions: s.member.Versions, JobVersions: jobVersions(s.jobs), Load: s.loadOptions(),
+		MemberVersions: s.member.Versions, MemberDamage: s.member.Damage, JobVersions: jobVersions(s.jobs), Load: s.loadOptions(),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.remotes.Route, AskPeer: s.remotes.Word,
 		AskWitness: linker.AskWitness, PeerRivals: s.security.peers.Rivals,
 		PeerRefusal: s.security.peers.Of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),

@@ -32,13 +32,18 @@ func OpenUncached(fs vfs.FS, name string, opts ...vfs.OpenOption) (vfs.File, err
 // Compare reads a small file from the disk. It returns the damage if the content is not want, or else an
 // error that says nothing about the content.
 func Compare(fs vfs.FS, name string, want []byte) (found, err error) {
-	switch got, err := readAndClose(OpenUncached(fs, name)); {
+	switch got, err := ReadUncached(fs, name); {
 	case IsLoss(err):
 		return fmt.Errorf("%s is damaged: %w", name, err), nil
 	case err != nil || bytes.Equal(got, want):
 		return nil, err
 	}
 	return fmt.Errorf("%s is damaged: it differs from what was written", name), nil
+}
+
+// ReadUncached reads a small file through OpenUncached.
+func ReadUncached(fs vfs.FS, name string) ([]byte, error) {
+	return readAndClose(OpenUncached(fs, name))
 }
 
 func readAndClose(f vfs.File, err error) ([]byte, error) {

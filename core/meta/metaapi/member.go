@@ -1,6 +1,9 @@
 package metaapi
 
-import "github.com/pegasuskv/pegasus/core/keys"
+import (
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/damagelog"
+)
 
 // Paths of the calls between the members of the control plane, on the node-to-node listener.
 const (
@@ -58,6 +61,8 @@ type RollCallReply struct {
 	Addrs []NodeAddr `json:"addrs,omitempty"`
 	// Roster is the responder's applied roster.
 	Roster Roster `json:"roster,omitzero"`
+	// Damage is what the responder has found on its disks.
+	Damage damagelog.Report `json:"damage,omitzero"`
 	// Versions are those of the answering member.
 	Versions Versions `json:"versions,omitzero"`
 }

@@ -8,6 +8,7 @@ import (
 	"errors"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/damagelog"
 	"github.com/pegasuskv/pegasus/internal/refusallog"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
@@ -141,6 +142,8 @@ type Heartbeat struct {
 	// Slow means that Impaired is due only to a slow disk. New tables may still use the node if
 	// needed.
 	Slow bool `json:"slow,omitempty"`
+	// Damage is what this process has found on its disks.
+	Damage damagelog.Report `json:"damage,omitzero"`
 	// Refusals are the current and recent periods in which the node has refused writes.
 	Refusals []refusallog.Period `json:"refusals,omitempty"`
 	// Replicas lists every replica that has a record or a directory on this node, even one that could

@@ -1,7 +1,11 @@
 package metrics
 
 import (
+	"sync/atomic"
+
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/pegasuskv/pegasus/internal/damagelog"
 )
 
 // Scrub counts what is read for damage. It is safe for concurrent use.
@@ -30,3 +34,16 @@ func (s *Scrub) Damaged() { s.damage.Inc() }
 
 // Round counts one that is done.
 func (s *Scrub) Round() { s.rounds.Inc() }
+
+// RegisterDamage shows the findings in each data directory. The first scrape leaves out those of the
+// start, because increase() sees no step in a counter that begins above 0.
+func RegisterDamage(reg prometheus.Registerer, log *damagelog.Log, dirs []string) {
+	for _, dir := range dirs {
+		var hidden atomic.Uint64
+		hidden.Store(log.Count(dir))
+		reg.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{
+			Name: "pegasus_disk_damage_total", Help: "Damage found on the disk of a data directory, whether repaired or not.",
+			ConstLabels: prometheus.Labels{"dir": dir},
+		}, func() float64 { return float64(log.Count(dir) - hidden.Swap(0)) }))
+	}
+}
