@@ -75,7 +75,14 @@
 // that took effect.
 //
 // (meta.M13) A partition that is not on the agenda needs neither a write nor an order: its row has
-// nothing under way, no newer configuration was reported, and no replica of it is missing.
+// nothing under way, no newer configuration was reported, and no replica of it is missing or damaged.
+//
+// (meta.M14) A partition is recovered without an operator only from a replica that provably has every
+// committed entry, and only while no other member can run unseen.
+//
+// (meta.M15) Beyond meta.M6, a replica with rows is deleted only after a voter has been verified since it
+// left, or has verified the snapshot that replaces it. One that may have rows which its partition lacks
+// is deleted only on an operator's word.
 //
 // # Caller obligations
 //

@@ -108,6 +108,9 @@ func (pt *partitionTracker) judgeLeftover(p *partition, r *metaapi.ReplicaReport
 	case p.Holes != nil && r.Member < p.Holes.Member && !isEmpty(r):
 		order.Aside = errcode.Salvaged
 		return order, true
+	case p.Compared.Disputed && !isEmpty(r): // it may be the one that is right
+		order.Aside = errcode.Differs
+		return order, true
 	case code == errcode.Superseded || r.Member < p.Merged:
 		return order, false
 	}

@@ -41,7 +41,7 @@ func (a SetAside) Reason() string {
 	case errcode.Ahead:
 		return fmt.Sprintf("acknowledged writes are missing, which the replica on node %d has", a.Node)
 	case errcode.Differs:
-		return fmt.Sprintf("the replica on node %d had other rows than the majority", a.Node)
+		return fmt.Sprintf("the replica on node %d had other rows than the rest", a.Node)
 	}
 	return fmt.Sprintf("the damaged replica on node %d is kept", a.Node)
 }

@@ -50,6 +50,7 @@ var preconditions = map[string][]action{
 	"docs/runbooks/bad-write.md":        {paris, rome, users, linked("both"), archived},
 	"docs/runbooks/node-replacement.md": {configure(4), threeNodes, users},
 	"docs/runbooks/quorum-lost.md":      {configure(3), threeNodes, users},
+	"docs/runbooks/damage.md":           {paris, users, archived},
 	"docs/runbooks/upgrade.md":          {configure(3), installRelease, threeNodes, users},
 }
 
@@ -66,9 +67,10 @@ var events = map[string]action{
 		s.sh("pegasus kv get users bob name --meta 10.2.0.1:34601 # repeat until it exits with 3")
 		s.sh("pegasus kv get users alice name --meta 10.2.0.1:34601 # repeat until it prints Mistake")
 	},
-	"paris is lost":    func(s *sandbox) { s.sites["paris"].Kill() },
-	"paris is back":    func(s *sandbox) { s.must(s.sites["paris"].Start(s.t.Context())) },
-	"paris is rebuilt": rebuildParis,
+	"paris is lost":                       func(s *sandbox) { s.sites["paris"].Kill() },
+	"paris is back":                       func(s *sandbox) { s.must(s.sites["paris"].Start(s.t.Context())) },
+	"a block is damaged on every replica": damageAlice,
+	"paris is rebuilt":                    rebuildParis,
 	"the link diverges again": func(s *sandbox) {
 		s.sh("pegasus link status --meta $ROME # repeat until it succeeds")
 		rebuildParis(s)
@@ -95,6 +97,22 @@ func paris(s *sandbox) {
 }
 
 func rome(s *sandbox) { s.startSite("rome", 2) }
+
+func damageAlice(s *sandbox) {
+	paris := s.sites["paris"]
+	s.sh("pegasus table compact users --wait")
+	paris.Kill()
+	names, _ := filepath.Glob(filepath.Join(paris.DataDir, "replicas", "1.*", "db-*", "*.sst"))
+	for _, name := range names {
+		data, err := os.ReadFile(name)
+		s.must(err)
+		if at := strings.Index(string(data), "alice"); at >= 0 {
+			data[at]++
+			s.must(os.WriteFile(name, data, 0o600))
+		}
+	}
+	s.must(paris.Start(s.t.Context()))
+}
 
 func rebuildParis(s *sandbox) {
 	paris := s.sites["paris"]
