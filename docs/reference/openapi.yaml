@@ -812,6 +812,7 @@ paths:
                   - backup
                   - bulkload
                   - compact
+                  - compare
                   - failback
                   - failover
                   - import
@@ -826,13 +827,14 @@ paths:
                   - $ref: "#/components/schemas/create.Spec"
                   - $ref: "#/components/schemas/intake.Spec"
                   - $ref: "#/components/schemas/CompactSpec"
+                  - $ref: "#/components/schemas/CompareSpec"
                   - $ref: "#/components/schemas/handover.Spec"
                   - $ref: "#/components/schemas/restore.ImportSpec"
                   - $ref: "#/components/schemas/restore.RehearsalSpec"
                   - $ref: "#/components/schemas/restore.Spec"
                   - $ref: "#/components/schemas/SplitSpec"
                   - $ref: "#/components/schemas/verify.Spec"
-                  description: "By kind. backup: create.Spec; bulkload: intake.Spec; compact: CompactSpec; failback: handover.Spec; failover: handover.Spec; import: restore.ImportSpec; rehearsal: restore.RehearsalSpec; restore: restore.Spec; split: SplitSpec; switchover: handover.Spec; verify: verify.Spec."
+                  description: "By kind. backup: create.Spec; bulkload: intake.Spec; compact: CompactSpec; compare: CompareSpec; failback: handover.Spec; failover: handover.Spec; import: restore.ImportSpec; rehearsal: restore.RehearsalSpec; restore: restore.Spec; split: SplitSpec; switchover: handover.Spec; verify: verify.Spec."
               type: object
       responses:
         "200":
@@ -1828,6 +1830,55 @@ paths:
       summary: List partitions
       tags:
       - partitions
+  /api/v1/partitions/{partition}/discard-aside:
+    post:
+      description: "Role on a secured cluster: admin. `POST /api/v1/dry-run/partitions/{partition}/discard-aside` makes the same checks, and changes nothing."
+      operationId: post_partitions_partition_discard_aside
+      parameters:
+      - description: TABLE_ID.INDEX, such as 2.0
+        in: path
+        name: partition
+        required: true
+        schema:
+          type: string
+      requestBody:
+        content:
+          application/json:
+            schema:
+              description: DiscardAside names the replicas that the operator has seen.
+              properties:
+                members:
+                  items:
+                    format: int64
+                    type: integer
+                  type: array
+              type: object
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                type: object
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+        "504":
+          $ref: "#/components/responses/GatewayTimeout"
+      summary: Delete the replicas of a partition that are set aside, and forget its lost key ranges
+      tags:
+      - partitions
   /api/v1/partitions/{partition}/operator:
     post:
       description: "Role on a secured cluster: admin."
@@ -2102,6 +2153,7 @@ paths:
                   - backup
                   - bulkload
                   - compact
+                  - compare
                   - failback
                   - failover
                   - import
@@ -2116,13 +2168,14 @@ paths:
                   - $ref: "#/components/schemas/create.Spec"
                   - $ref: "#/components/schemas/intake.Spec"
                   - $ref: "#/components/schemas/CompactSpec"
+                  - $ref: "#/components/schemas/CompareSpec"
                   - $ref: "#/components/schemas/handover.Spec"
                   - $ref: "#/components/schemas/restore.ImportSpec"
                   - $ref: "#/components/schemas/restore.RehearsalSpec"
                   - $ref: "#/components/schemas/restore.Spec"
                   - $ref: "#/components/schemas/SplitSpec"
                   - $ref: "#/components/schemas/verify.Spec"
-                  description: "By kind. backup: create.Spec; bulkload: intake.Spec; compact: CompactSpec; failback: handover.Spec; failover: handover.Spec; import: restore.ImportSpec; rehearsal: restore.RehearsalSpec; restore: restore.Spec; split: SplitSpec; switchover: handover.Spec; verify: verify.Spec."
+                  description: "By kind. backup: create.Spec; bulkload: intake.Spec; compact: CompactSpec; compare: CompareSpec; failback: handover.Spec; failover: handover.Spec; import: restore.ImportSpec; rehearsal: restore.RehearsalSpec; restore: restore.Spec; split: SplitSpec; switchover: handover.Spec; verify: verify.Spec."
               type: object
       responses:
         "200":
@@ -2937,6 +2990,35 @@ paths:
       summary: List a table's backups and restorable times, also after a drop
       tags:
       - tables
+  /api/v1/unsafe/lost-ranges:
+    get:
+      description: "Role on a secured cluster: admin."
+      operationId: get_unsafe_lost_ranges
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                properties:
+                  partitions:
+                    items:
+                      $ref: "#/components/schemas/LostRanges"
+                    type: array
+                required:
+                - partitions
+                type: object
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+      summary: List the key ranges that a recovery could read on no replica
+      tags:
+      - unsafe
   /api/v1/unsafe/rebuild-meta:
     get:
       description: "Role on a secured cluster: admin."
@@ -3279,6 +3361,12 @@ components:
           description: ApplyTTLSeconds, if not 0, first gives every row without an expiry this TTL, which cannot be undone. It must equal the table's default_ttl.
           format: int64
           type: integer
+        table:
+          type: string
+      type: object
+    CompareSpec:
+      description: CompareSpec asks to compare the rows of a table's replicas, and to rebuild a minority that differs.
+      properties:
         table:
           type: string
       type: object
@@ -4465,6 +4553,33 @@ components:
       required:
       - role
       type: object
+    LostRanges:
+      description: LostRanges are the keys of a partition that no replica could read. Their rows may be missing or outdated.
+      properties:
+        index:
+          format: int64
+          type: integer
+        partitions:
+          description: of the table at that time
+          format: int64
+          type: integer
+        ranges:
+          description: of encoded keys
+          items:
+            $ref: "#/components/schemas/salvage.Range"
+          type: array
+        table:
+          type: string
+        table_id:
+          format: int64
+          type: integer
+      required:
+      - table
+      - table_id
+      - index
+      - partitions
+      - ranges
+      type: object
     Meta:
       description: Meta is a member of the control plane.
       properties:
@@ -4758,10 +4873,22 @@ components:
     PartitionDetail:
       description: PartitionDetail is one partition of a table, with its raft state.
       properties:
+        aside:
+          description: The stopped replicas that only an operator deletes.
+          items:
+            $ref: "#/components/schemas/SetAside"
+          type: array
+        compared:
+          description: When all its replicas were last found to have the same rows; absent if never.
+          format: date-time
+          type: string
         conf_index:
           description: log index of its current membership
           format: int64
           type: integer
+        disputed:
+          description: Its replicas have different rows, and no majority agrees.
+          type: boolean
         down_since:
           description: Since when it has had no serving leader; absent if it has one, or that is unknown.
           format: date-time
@@ -4775,12 +4902,21 @@ components:
         log_bytes:
           format: int64
           type: integer
+        lost_ranges:
+          description: The number of key ranges that a recovery could read on no replica.
+          format: int64
+          type: integer
         no_space:
           description: no node has disk space for a missing replica
           type: boolean
         operator:
           description: the membership change in progress
           type: string
+        recovering:
+          description: Such a recovery is under way.
+          type: boolean
+        recovery:
+          $ref: "#/components/schemas/Recovery"
         replicas:
           items:
             $ref: "#/components/schemas/ReplicaDetail"
@@ -4788,6 +4924,12 @@ components:
         replicas_wanted:
           format: int64
           type: integer
+        retired:
+          description: The nodes that keep a former replica until another one is verified.
+          items:
+            format: int64
+            type: integer
+          type: array
         serving:
           description: its leader accepts requests
           type: boolean
@@ -5080,6 +5222,9 @@ components:
           description: end of the surviving log; later writes are lost
           format: int64
           type: integer
+        lossless:
+          description: The surviving replica provably has every acknowledged write.
+          type: boolean
         lost:
           items:
             $ref: "#/components/schemas/Gone"
@@ -5087,6 +5232,12 @@ components:
         member:
           format: int64
           type: integer
+        merged:
+          description: The nodes whose replicas are merged into a new one; absent if the surviving replica restarts as it is.
+          items:
+            format: int64
+            type: integer
+          type: array
         missing_entries:
           description: lower bound on the entries lost
           format: int64
@@ -5104,6 +5255,9 @@ components:
           type: boolean
         partition:
           type: string
+        pending:
+          description: There is no plan until some node has reported.
+          type: boolean
         table:
           type: string
         why:
@@ -5181,7 +5335,7 @@ components:
           description: why it does not run; absent if it does
           type: string
         broken_code:
-          description: "For programs: not-created, old-membership or other."
+          description: "For programs: such as not-created, old-membership, damaged, held or other."
           type: string
         member:
           format: int64
@@ -5305,6 +5459,29 @@ components:
       - made_unix
       - done_unix
       - next_unix
+      type: object
+    SetAside:
+      description: SetAside is a stopped replica that only an operator deletes.
+      properties:
+        addr:
+          type: string
+        code:
+          description: "Why: ahead, differs or salvaged."
+          type: string
+        member:
+          format: int64
+          type: integer
+        node:
+          format: int64
+          type: integer
+        over_budget:
+          description: Such replicas fill over a quarter of the node's disks, so the node gets no new ones.
+          type: boolean
+      required:
+      - node
+      - addr
+      - member
+      - code
       type: object
     SourceHistory:
       description: SourceHistory is the history of a link's source that a decision to remove rows was made for. The decision holds while the source continues that history.
@@ -6179,6 +6356,17 @@ components:
           type: integer
         table:
           type: string
+      type: object
+    salvage.Range:
+      properties:
+        from:
+          format: byte
+          type: string
+        to:
+          format: byte
+          type: string
+      required:
+      - to
       type: object
     verify.Spec:
       properties:
