@@ -136,6 +136,10 @@ type Member struct {
 	answers   map[keys.NodeID]*metaapi.RollCallReply
 	unsettled bool // a member was missing at the last step, or is joining or leaving
 
+	// writing is held while the roll is written. It is taken before mu, which requests for routes
+	// need, and which therefore must not wait for the disk.
+	writing sync.Mutex
+
 	mu        sync.Mutex // guards what follows
 	roll      *roll
 	kept      time.Time // when the roll was written last
@@ -369,6 +373,10 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 			}
 		}
 	}
+	mayWrite := m.lockRoll(q)
+	if mayWrite {
+		defer m.writing.Unlock()
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.rebuilder && !reply.Formed { // callers would take it for a new member, and found an empty cluster
@@ -385,26 +393,43 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 		m.heard[q.Member], m.nodes[q.Node] = m.opts.Now(), m.opts.Now()
 		m.versions[q.Node] = q.Versions
 	}
-	return reply, m.remember(q)
+	return reply, m.remember(q, mayWrite)
 }
 
-// remember takes a call into the roll; the caller holds mu. A number that is new is on disk before it is answered: from then on its member
-// may take part.
-func (m *Member) remember(q *metaapi.RollCall) error {
+// lockRoll reports whether it has locked writing. Only a call that must be durable waits for that.
+func (m *Member) lockRoll(q *metaapi.RollCall) bool {
+	m.mu.Lock()
+	_, urgent := m.roll.with(q)
+	m.mu.Unlock()
+	if !urgent {
+		return m.writing.TryLock()
+	}
+	m.writing.Lock()
+	return true
+}
+
+// remember takes a call into the roll; the caller holds mu, which is released during a write. A number
+// that is new is on disk before it is answered: from then on its member may take part.
+func (m *Member) remember(q *metaapi.RollCall, mayWrite bool) error {
 	next, urgent := m.roll.with(q)
 	if next == m.roll && !m.stale {
 		return nil
 	}
-	now := m.opts.Now()
-	if urgent || now.Sub(m.kept) >= m.opts.KeepEvery {
-		if err := next.write(m.opts.Files); err != nil {
-			return fmt.Errorf("write the control plane's roll: %w", err)
+	if !urgent {
+		m.roll, m.stale = next, true
+		if !mayWrite || m.opts.Now().Sub(m.kept) < m.opts.KeepEvery {
+			return nil
 		}
-		m.kept, m.stale = now, false
-	} else {
-		m.stale = true
 	}
-	m.roll = next
+	before := m.roll
+	m.mu.Unlock()
+	err := next.write(m.opts.Files)
+	m.mu.Lock()
+	if err != nil {
+		return fmt.Errorf("write the control plane's roll: %w", err)
+	}
+	m.kept, m.stale = m.opts.Now(), m.roll != before
+	m.roll, _ = m.roll.with(q)
 	return nil
 }
 
@@ -454,11 +479,16 @@ func (m *Member) form(nodes []keys.NodeID) error {
 
 // make writes the roll, then the replica.
 func (m *Member) make(spec replica.Spec, complete bool) error {
+	m.writing.Lock()
 	m.mu.Lock()
-	m.roll = &roll{Version: rollVersion, Complete: complete, Members: m.roll.Members}
-	err := m.roll.write(m.opts.Files)
-	m.sequence = m.opts.LogSequence()
+	next := &roll{Version: rollVersion, Complete: complete, Members: m.roll.Members}
 	m.mu.Unlock()
+	err := next.write(m.opts.Files)
+	m.mu.Lock()
+	next.Members = m.roll.Members
+	m.roll, m.sequence = next, m.opts.LogSequence()
+	m.mu.Unlock()
+	m.writing.Unlock()
 	if err == nil {
 		err = m.opts.Host.Create(spec)
 	}
