@@ -3,6 +3,7 @@ package node
 import (
 	"errors"
 	"math"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/storage/diskusage"
@@ -40,18 +41,58 @@ type diskWatch struct {
 	usage   func(dir string) (metaapi.Disk, error)
 	starved func() bool // what is written finds no room; nil: never
 	full    bool
+
+	// patience bounds the wait for a reading, because heartbeats must go on while a disk hangs. It is 0,
+	// for no bound and no goroutine, in a node that is stepped.
+	patience time.Duration
+	pending  chan diskReading // of a reading that has outlasted it
+	last     diskReading
+}
+
+// diskPatience is diskWatch.patience in a node that runs.
+const diskPatience = 250 * time.Millisecond
+
+type diskReading struct {
+	disks   []metaapi.Disk
+	starved bool
+	err     error
+}
+
+func (w *diskWatch) read() diskReading {
+	r := diskReading{starved: w.starved != nil && w.starved()}
+	for _, dir := range w.dirs {
+		if d, err := w.usage(dir); err != nil {
+			r.err = errors.Join(r.err, err)
+		} else {
+			r.disks = append(r.disks, d)
+		}
+	}
+	return r
+}
+
+// newest returns a new reading, or the last one while that takes too long.
+func (w *diskWatch) newest() diskReading {
+	if w.patience == 0 {
+		return w.read()
+	}
+	if w.pending == nil {
+		done := make(chan diskReading, 1)
+		w.pending = done
+		go func() { done <- w.read() }()
+	}
+	select {
+	case w.last = <-w.pending:
+		w.pending = nil
+	case <-time.After(w.patience):
+	}
+	return w.last
 }
 
 // look returns how full the disks are, and whether that has become too full, or is no longer.
 func (w *diskWatch) look() (disks []metaapi.Disk, changed bool, err error) {
-	full := w.starved != nil && w.starved()
-	for _, dir := range w.dirs {
-		d, lookErr := w.usage(dir)
-		if lookErr != nil {
-			err = errors.Join(err, lookErr)
-			continue
-		}
-		disks = append(disks, d)
+	r := w.newest()
+	disks, full, err := r.disks, r.starved, r.err
+	for _, d := range disks {
 		full = full || d.AvailableBytes < w.needed(d.CapacityBytes)
 	}
 	if err != nil && !full {

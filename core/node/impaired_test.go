@@ -72,3 +72,21 @@ func TestSlowDiskLeadsNothing(t *testing.T) {
 		}
 	}
 }
+
+type hostWithSlowDir struct{ Host }
+
+func (hostWithSlowDir) SlowDir() string { return "/disk2" }
+
+func TestHeartbeatNamesAHungDirectory(t *testing.T) {
+	w := newWorld(t, func(o *Options) {
+		o.Host = hostWithSlowDir{o.Host}
+		o.Starved = func() bool { <-t.Context().Done(); return false }
+		o.DataDirs = nil
+	})
+	w.disks.patience = time.Millisecond
+	w.beat()
+	w.beat()
+	if got := w.meta.last; !strings.Contains(got.Impaired, "/disk2") || !got.Slow || !w.slowNow() {
+		t.Errorf("impaired by %q, slow %v", got.Impaired, got.Slow)
+	}
+}

@@ -349,6 +349,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 func (n *Node) runHeartbeats(ctx context.Context) error {
+	n.disks.patience = diskPatience
 	for {
 		if err := n.Beat(ctx); err != nil {
 			return err

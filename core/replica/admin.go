@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -149,6 +150,12 @@ func (g *Group) TransferLeader(to uint64) error {
 	if !ok || m.Learner || to == g.id.Member {
 		return fmt.Errorf("transfer leadership of %s to member %d: not another voter of the group", g.id.Partition, to)
 	}
+	if g.impairmentOf(to) >= slowData {
+		return fmt.Errorf("transfer leadership of %s to member %d: a disk of node %d is slow: choose another node", g.id.Partition, to, m.Node)
+	}
+	if g.host.fitness.self() == slowLog { // (replica.P10)
+		return fmt.Errorf("transfer leadership of %s: the leader's disk is slow: it hands over by itself once the others can elect a leader", g.id.Partition)
+	}
 	g.beginHandover(0)
 	g.rn.TransferLeader(to)
 	return nil
@@ -174,10 +181,13 @@ type handover struct {
 	wanted bool   // the lease was surrendered in this term
 	ticks  int    // without a transfer in progress, since the last attempt
 	last   uint64 // target of the last retry
+	heir   uint64 // target of the next attempt, 0 = any
+
+	resignation resignation
 }
 
 func (h *handover) begin(ticks int) { h.wanted, h.ticks = true, ticks }
-func (h *handover) end()            { h.wanted = false }
+func (h *handover) end()            { *h = handover{last: h.last} }
 
 // tick retries once per election timeout, with the most up-to-date active voter. The last target
 // may be unable to lead, so it is chosen again only if there is no other.
@@ -197,10 +207,10 @@ func (h *handover) tick(rn *raft.RawNode, self uint64, electionTicks int) {
 			best, match = id, pr.Match
 		}
 	})
-	if best == 0 {
+	if best = cmp.Or(h.heir, best); best == 0 {
 		return // raft may just have reset RecentActive
 	}
-	h.ticks, h.last = 0, best
+	h.ticks, h.last, h.heir = 0, best, 0
 	rn.TransferLeader(best)
 }
 
@@ -233,7 +243,8 @@ func (g *Group) SetTable(table json.RawMessage, done func(error)) {
 	g.host.wakeRaft(g)
 }
 
-// laggingEntries is the lag above which a member appears in Status.Lagging.
+// laggingEntries is the lag above which a member appears in Status.Lagging. One with a slow disk
+// always does.
 const laggingEntries = 4096
 
 // Status is a snapshot of the group's state.
@@ -258,12 +269,14 @@ func (g *Group) Status() Status {
 	st.FirstIndex, _ = g.log.FirstIndex()
 	st.LastIndex, _ = g.log.LastIndex()
 	st.LastTerm, _ = g.log.Term(st.LastIndex)
-	g.engMu.RLock()
-	if g.eng != nil {
-		st.SizeBytes = g.eng.EstimateSize()
-		st.Newest = g.eng.Applied().HLC
+	eng := g.opened.Load()
+	if g.engMu.TryRLock() { // an ingest or a snapshot holds it while it waits for the disk
+		eng = g.eng
+		g.engMu.RUnlock()
 	}
-	g.engMu.RUnlock()
+	if eng != nil {
+		st.SizeBytes, st.Newest = eng.EstimateSize(), eng.Applied().HLC
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st.Members = append(st.Members, g.conf.Members...)
@@ -279,7 +292,7 @@ func (g *Group) Status() Status {
 	st.Commit = g.rn.BasicStatus().GetCommit()
 	if s.role == raft.StateLeader {
 		g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-			if id != g.id.Member && (pr.State != tracker.StateReplicate || pr.Match+laggingEntries < st.Commit) {
+			if id != g.id.Member && (pr.State != tracker.StateReplicate || pr.Match+laggingEntries < st.Commit || g.impairmentOf(id) >= slowData) {
 				st.Lagging = append(st.Lagging, id)
 			}
 		})

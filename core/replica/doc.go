@@ -87,6 +87,10 @@
 // when its role, term or leader changes, when it is closed, and when its worker hangs; a leader also
 // when the members change. Without a seat, a member uses ordinary heartbeats.
 //
+// (replica.P10) An impaired leader hands over by itself, but only to a less impaired voter, and only
+// while a majority can sync its votes promptly. An impaired member campaigns after fitter ones have
+// had their chance. Impairments affect who leads, never a lease or a vote (resign.go).
+//
 // For C1 of docs/architecture.md, a paused leader applies and shows nothing after the barrier until
 // it is released, times out or loses leadership. It confirms the barrier only if the pause was
 // uninterrupted (cut.go).

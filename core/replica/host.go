@@ -198,6 +198,7 @@ type Host struct {
 	beats           outbox // heartbeats sent by Tick
 	sets            beatSets
 	ticking         ticking
+	fitness         fitness
 	jobs            chan job
 	sends           chan job     // transfers can take hours, so other jobs never queue behind them
 	births          chan job     // clients wait for these
@@ -253,6 +254,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		out:      make([]outbox, opts.Workers),
 		cutting:  newScheduler(), loading: newScheduler(), ingests: newIngests(),
 	}
+	h.fitness.notices = map[keys.NodeID]notice{}
 	h.sets.host = h
 	h.sets.ticks.Store(1)
 	election := int64(opts.TickInterval) * int64(opts.ElectionTicks)
@@ -577,6 +579,10 @@ func (h *Host) HandleRaft(from keys.NodeID, msgs []transport.Envelope) {
 func (h *Host) receive(from keys.NodeID, e *transport.Envelope, now int64) *raftpb.Message {
 	if e.Group == setsGroup {
 		return h.sets.receive(from, e)
+	}
+	if e.Group == noticesGroup {
+		h.receiveNotice(from, e.Msg)
+		return nil
 	}
 	g := h.Group(e.Group)
 	if g == nil || e.Msg.GetType() == raftpb.MsgSnap {

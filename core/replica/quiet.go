@@ -40,6 +40,8 @@ type quiet struct {
 	toldAt  int64 // when commit was first announced, on the lease clock; 0 = not yet
 	offerIn int   // ticks until it offers the missing seats again
 
+	vacancy vacancy
+
 	// Of a follower.
 	unapplied int    // ticks for which entries have waited for the applier
 	applyTo   uint64 // index up to which they may wait no longer
@@ -70,6 +72,7 @@ func (q *quiet) miss(member uint64) {
 func (g *Group) heardLeader() {
 	q := &g.quiet
 	q.unheard, q.skipped, q.heardAt = 0, 0, g.host.sets.ticks.Load()
+	q.vacancy = vacancy{}
 }
 
 // lockQuiet locks the group if it is settled and no round is due. A group whose worker hangs
@@ -203,8 +206,8 @@ func (g *Group) announceCommit(out *outbox, now int64) (known bool) {
 // skipsTick reports whether raft can do without the tick of a round. A leader's entries in flight need
 // no heartbeat, unless they stay there: one may have been lost.
 func (g *Group) skipsTick() bool {
-	if g.soft.Load().role != raft.StateLeader {
-		return g.seated()
+	if s := g.soft.Load(); s.role != raft.StateLeader {
+		return g.seated() || s.leader == 0 && g.awaitsSlowVotes(s.term)
 	}
 	q := &g.quiet
 	if q.busy++; g.seatFollowers() && q.busy <= g.host.opts.HeartbeatTicks {

@@ -116,7 +116,7 @@ func (g *Group) seated() bool {
 // is called once per tick, under mu.
 func (g *Group) seatFollowers() bool {
 	old, q, s := g.lease.seating.Load(), &g.quiet, g.soft.Load()
-	if old.covers() {
+	if q.vacancy = (vacancy{}); old.covers() {
 		return true
 	}
 	q.toldAt = 0 // a follower that has restarted has forgotten the commit index

@@ -49,6 +49,7 @@ func (g *Group) Idle() (revision uint64, idle bool) {
 func (h *Host) Tick() {
 	now, t := h.opts.Lease(), &h.ticking
 	h.sets.beat(&h.beats, now)
+	h.tickFitness(&h.beats)
 	t.mu.Lock()
 	t.groups = append(t.groups, t.roused...)
 	clear(t.roused)

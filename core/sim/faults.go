@@ -105,6 +105,7 @@ func allFaults() []Fault {
 		{"pause of a leader", pauseLeader, 10 * ms, 2000 * ms},
 		{"clock jump", jumpClock, 0, 0},
 		{"slow disk", slowDisk, 100 * ms, 5000 * ms},
+		{"hung disk", hungDisk, 2000 * ms, 9000 * ms},
 		{"transfer", transferLeader, 0, 0},
 		{"transfer and isolation", transferAndIsolate, 100 * ms, 3000 * ms},
 		{"move", moveReplica, 0, 0},

@@ -31,6 +31,7 @@ import (
 // Process is one run of a node, from its start to its crash or stop: the production code, driven by events.
 type Process struct {
 	stalled bool // its raft worker does no rounds
+	hung    bool // its log is not written
 
 	c    *Cluster
 	node *Node
@@ -119,7 +120,7 @@ func (c *Cluster) open(n *Node) (p *Process, err error) {
 		Wall: n.Wall, Mono: n.mono, TickInterval: o.Tick, ElectionTicks: o.ElectionTicks, HeartbeatTicks: o.HeartbeatTicks,
 		LogKeepBytes: o.LogKeepBytes, TruncateEntries: o.TruncateEntries, MemTableBytes: 1 << 20, DisableAutomaticCompaction: true,
 		MaxInflightEntries: o.MaxInflightEntries, OverlapBytes: o.OverlapBytes, MaxQueuedWrites: o.MaxQueuedWrites,
-		Gated: true, Workers: 1, Openers: 1, OnChange: p.changed,
+		Gated: true, Workers: 1, Openers: 1, OnChange: p.changed, Reserved: func(id keys.PartitionID) bool { return id == metagroup.Partition },
 		Timelines: func() bool { return identity.ClusterVersion() >= metaapi.Version3 }, Rand: c.W.Rand.Uint64,
 		Collectable: func(id keys.PartitionID, origin uint8) hlc.Timestamp {
 			if c.collectable == nil {
@@ -308,7 +309,7 @@ func (p *Process) wakeLog() {
 
 func (p *Process) stepLog() {
 	p.logging = false
-	if p.logs.Step() {
+	if !p.hangs() && p.logs.Step() {
 		p.wakeLog()
 	}
 	if p.logBytes > logFlushEach {
