@@ -15,7 +15,7 @@ var (
 	descDiskTotal  = prometheus.NewDesc("pegasus_disk_capacity_bytes", "Used plus available space of the disk of a data directory.", []string{"dir"}, nil)
 	descDiskFree   = prometheus.NewDesc("pegasus_disk_available_bytes", "Free space of the disk of a data directory.", []string{"dir"}, nil)
 	descDiskFull   = prometheus.NewDesc("pegasus_disk_full", "1 while writes are refused because a disk is nearly full.", nil, nil)
-	descDiskSlow   = prometheus.NewDesc("pegasus_disk_slow", "1 while the node transfers its leaderships away because the raft log's disk is slow.", nil, nil)
+	descDiskSlow   = prometheus.NewDesc("pegasus_disk_slow", "1 while the node transfers its leaderships away because one of its disks is slow or hangs.", nil, nil)
 	descJoined     = prometheus.NewDesc("pegasus_node_joined", "1 once the control plane has accepted a heartbeat from this process.", nil, nil)
 )
 

@@ -275,7 +275,7 @@ func (g *Group) Status() Status {
 		g.engMu.RUnlock()
 	}
 	if eng != nil {
-		st.SizeBytes, st.Newest = eng.EstimateSize(), eng.Applied().HLC
+		st.SizeBytes, st.Newest = g.size.read(eng, g.host.aside.open.Load()), eng.Applied().HLC
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

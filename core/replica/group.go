@@ -60,6 +60,7 @@ type Group struct {
 	checkpoints checkpoints
 	ingest      ingestState
 	staging     staging
+	size        sizeReader
 	child       gestation
 	streams     *streamTracker
 	meta        atomic.Pointer[metadata] // streams, loads and link policy, as applied

@@ -93,7 +93,7 @@ groups:
         expr: pegasus_disk_slow == 1
         labels: {severity: page}
         annotations:
-          summary: "the raft log of {{ $labels.instance }} took longer than storage.slow_sync to write"
+          summary: "a disk of {{ $labels.instance }} took longer than storage.slow_sync to write"
           action: "its leaderships have moved to others; look at the disk, drain the node if it stays so"
 
       - alert: PegasusDiskFillsUp

@@ -52,7 +52,7 @@ func (s *Server) openData() (err error) {
 			MaxWriteBytes: int(s.cfg.Limits.WriteRequestBytes), SlowRequest: s.cfg.Log.SlowRequest, Registerer: s.registry,
 			OnAnswer: s.observeRequest,
 		},
-		Damage: s.damage, Reclaim: s.reclaim, Starved: s.starved, SyncLatency: s.syncLatency, SlowSync: s.cfg.Storage.SlowSync, Ready: s.startedUp, OnTables: s.links.SetTables, OnGoals: s.links.Appliers().Reach, LinkReports: s.links.Reports, Export: s.exportOptions(), Pprof: s.cfg.HTTP.Pprof, Rand: rand.Uint64, Logger: s.log,
+		Damage: s.damage, Reclaim: s.reclaim, Starved: s.starved, SlowSync: s.cfg.Storage.SlowSync, Ready: s.startedUp, OnTables: s.links.SetTables, OnGoals: s.links.Appliers().Reach, LinkReports: s.links.Reports, Export: s.exportOptions(), Pprof: s.cfg.HTTP.Pprof, Rand: rand.Uint64, Logger: s.log,
 	})
 	s.data.Store(n)
 	return err

@@ -5,11 +5,9 @@ import (
 	"errors"
 	"path/filepath"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
@@ -138,20 +136,6 @@ func (s *Server) starved() bool {
 		})
 	})
 	return found
-}
-
-// syncWatch keeps the slowest synced batch of the raft log until it is asked for. It is safe for concurrent use.
-type syncWatch struct{ worst atomic.Int64 }
-
-func (w *syncWatch) note(b logstore.BatchInfo) {
-	if b.Synced && int64(b.Latency) > w.worst.Load() {
-		w.worst.Store(int64(b.Latency)) // only the goroutine that steps the log store calls this
-	}
-}
-
-// syncLatency is the slowest write of the raft log since the last call, the one under way included.
-func (s *Server) syncLatency() time.Duration {
-	return max(time.Duration(s.syncs.worst.Swap(0)), s.logs.Committing())
 }
 
 // configuredDirs are all data directories, also those that are not in use.

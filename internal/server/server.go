@@ -111,8 +111,7 @@ type Server struct {
 	listeners     listeners
 	security      security
 	storage       *remote.Storage
-	unnested      sync.Map // URLs that checkNesting has accepted
-	syncs         syncWatch
+	unnested      sync.Map      // URLs that checkNesting has accepted
 	truncated     chan struct{} // holds one token when the raft log is to be compacted
 
 	metaLn, dataLn, peerLn net.Listener
@@ -243,7 +242,7 @@ func (s *Server) openStores() (err error) {
 		GrowWithLogs:    true,
 		MayUpgrade:      func() bool { return s.identity.ClusterVersion() >= metaapi.Version3 },
 		OnFatal:         s.stopOn,
-		OnBatch:         func(b logstore.BatchInfo) { counted.Batch(b); s.syncs.note(b); s.observeBatch(b) },
+		OnBatch:         func(b logstore.BatchInfo) { counted.Batch(b); s.observeBatch(b) },
 		Monotonic:       func() time.Duration { return time.Since(s.started) },
 	})
 	if err != nil {

@@ -108,7 +108,7 @@ type Storage struct {
 	ScrubBytesPerSecond Size          `key:"scrub_bytes_per_second" reload:"true" desc:"Rate at which the scrubber reads this node's files to detect latent corruption. 0 disables scrubbing."`
 	ScrubPause          time.Duration `key:"scrub_pause" min:"1s" desc:"Pause between two scrubs."`
 
-	SlowSync time.Duration `key:"slow_sync" min:"10ms" desc:"If a raft log write takes this long, the node transfers its leaderships away until its writes have been faster for 30 seconds."`
+	SlowSync time.Duration `key:"slow_sync" min:"10ms" desc:"If a raft log write takes this long, or a probe of a data directory twice as long, the node transfers its leaderships away until its writes have been faster for 30 seconds."`
 }
 
 // Balance configures balancing by load and disk use. The control plane's leader goes by its own values.
