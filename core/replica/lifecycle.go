@@ -434,7 +434,8 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	g.applied.Store(applied.Index)
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
-	g.noVoteUntil, g.committedAtOpen = h.noVoteUntil(), g.log.HardState().GetCommit()
+	g.noVoteUntil = h.noVoteUntil()
+	g.committedAtOpen = g.log.HardState().GetCommit()
 	g.barrier.hide(h.opts.Mono()) // leaders may still be paused at a barrier that it has passed
 	g.gate.Store(gateOf(h.opts.Gated))
 	if err := g.newRaft(applied.Index); err != nil {

@@ -123,6 +123,9 @@ func (h *Host) rewriteConf(g *Group, epoch uint64, lossless bool) error {
 	if err != nil {
 		return err
 	}
+	if err := g.checkOpens(filepath.Join(g.dir, current)); err != nil {
+		return err
+	}
 	e, err := engine.Open(filepath.Join(g.dir, current), h.engineOptions(nil))
 	if err != nil {
 		return err

@@ -20,7 +20,6 @@ func (g *Group) Verify(wait func(bytes int) error) error {
 	}
 	filled := g.applied.Load() > 0
 	if err := g.scrub(wait); err != nil {
-		g.checkEngine(g.opened.Load().Err()) // before the caller asks
 		return err
 	}
 	if filled { // else its rows are yet to come

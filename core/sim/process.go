@@ -561,7 +561,7 @@ func (t peers) sendFiles(task *Task, r *Process, h transport.SnapshotHeader, dir
 		if r.dead || c.Net.Link(p.node.ID, r.node.ID).Cut || c.W.Chance(c.Net.All.Loss/4) {
 			return errGone
 		}
-		in, err := p.node.Disk.FS.Open(filepath.Join(dir, f.Name))
+		in, err := h.Open(filepath.Join(dir, f.Name))
 		if err != nil {
 			return err
 		}
