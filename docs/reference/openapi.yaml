@@ -3810,6 +3810,11 @@ components:
         created:
           format: date-time
           type: string
+        damage:
+          description: Damage that running nodes cannot repair. Older releases report none.
+          items:
+            $ref: "#/components/schemas/NodeDamage"
+          type: array
         effective_level:
           description: lower than level if too few nodes are alive
           type: string
@@ -4710,6 +4715,18 @@ components:
       - disk_percent
       - leaders
       - replicas
+      type: object
+    NodeDamage:
+      description: NodeDamage is damage that remains on a node's disks, apart from quarantined replicas.
+      properties:
+        node:
+          format: int64
+          type: integer
+        what:
+          type: string
+      required:
+      - node
+      - what
       type: object
     NodeDetail:
       description: NodeDetail is a data node, with its peer address and generation.
