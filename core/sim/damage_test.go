@@ -227,6 +227,13 @@ func (r *damageRun) loseMajority() {
 		n.Crash()
 		n.Disk, n.lostData = n.old, knows
 	}
+	if r.w.Chance(0.7) { // else its head start wins most elections
+		for _, n := range r.c.All() {
+			if n.Up() {
+				n.Stop()
+			}
+		}
+	}
 	_ = r.w.Run(r.w.Now() + time.Second)
 	r.c.Heal()
 	r.rebuildMeta()

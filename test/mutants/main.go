@@ -147,7 +147,7 @@ func (m *mutant) command() (args []string, caught func(text string, err error) (
 		return []string{"run", "./test/promises", "-fail-fast", "-steps=2", fmt.Sprint("-seeds=", m.Seeds), "-kinds=" + m.Faults}, m.reported
 	}
 	if m.Package != "" {
-		return []string{"test", "-count=1", m.Package, "-run", "^(" + strings.Join(m.CaughtBy, "|") + ")$"}, tested
+		return append([]string{"test", "-count=1", "-run", "^(" + strings.Join(m.CaughtBy, "|") + ")$"}, strings.Fields(m.Package)...), tested
 	}
 	dir := "./core/sim"
 	if m.Links {

@@ -114,7 +114,7 @@ func (m *mutant) head(line string) (err error) {
 		case "test":
 			m.Package = much
 		default:
-			err = fmt.Errorf("with %q: want sim SEEDS, links SEEDS, promises SEEDS, torture MINUTES or test PACKAGE", value)
+			err = fmt.Errorf("with %q: want sim SEEDS, links SEEDS, promises SEEDS, torture MINUTES or test PACKAGE [FLAG...]", value)
 		}
 	default:
 		err = fmt.Errorf("%q: want what, caught by, with, faults, profile, or an edit", line)
