@@ -390,7 +390,8 @@ func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 			continue
 		}
 		if other := received[k.Remote]; other != "" { // a row missing from one source table would count as deleted
-			return nil, failed(wire.ErrInvalidState, "link %q: table %q already receives a table of %s by link %q, and can receive only one from each cluster", k.Name, t.Name, k.Remote, other)
+			return nil, failed(wire.ErrInvalidState, "link %q: table %q already receives a table of %s by link %q, and can receive only one from each cluster: "+
+				"keep the existing link's name in the file, or first remove that link with pegasus link rm", k.Name, t.Name, k.Remote, other)
 		}
 		received[k.Remote] = k.Name
 	}

@@ -112,6 +112,7 @@ func (t *Table) Remove(name string) {
 	if t.Links = t.without(name); removed.Fences() && t.with(t.RemoteID(remote)) == nil {
 		t.abandon(remote, removed.GivenUps)
 	}
+	t.drop(removed)
 	for _, k := range t.Links {
 		if k.Follows != nil && k.Follows.By == remote && t.with(t.RemoteID(remote)) == nil {
 			t.unfence(t.edit(k.Name, "follow", "no more: link "+name+" is removed"))

@@ -2,6 +2,7 @@ package linkrole
 
 import (
 	"maps"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -104,6 +105,47 @@ func (t *Table) unfollowed(k *Link, w *admin.LinkWord) (newest int64) {
 		}
 	}
 	return newest
+}
+
+// appliesWriter reports whether k brings the rows of a cluster that may accept writes, and no failover has stopped it.
+func (t *Table) appliesWriter(k *Link) bool {
+	if k.Inbound == nil || k.RemoteLost() {
+		return false
+	}
+	s := t.Session(k.Name) // only its last answer tells an active-active peer from a standby
+	return !k.Holds() || s.asked.IsZero() || s.heard.Link != nil && s.heard.Link.Role == admin.RoleWriter
+}
+
+// drop fetches the last writes of the cluster of a removed link from the others that are linked with it.
+func (t *Table) drop(removed *Link) {
+	if !t.appliesWriter(removed) || t.from(removed.Remote) != nil {
+		return
+	}
+	writer := admin.ClusterRef{Name: removed.Remote, ID: t.RemoteID(removed.Remote)}
+	for _, k := range t.Links {
+		if k.Inbound == nil || k.Peer == nil || !names(k.Peer.Partners, writer.ID) {
+			continue
+		}
+		if !names(k.Dropped, writer.ID) {
+			t.put(*k).Dropped = append(slices.Clone(k.Dropped), writer)
+		}
+		t.resyncFrom(k.Remote, "cluster "+k.Remote+" may have more writes of "+writer.Name)
+	}
+}
+
+// hearDrops fetches a writer's rows from the cluster of k, once that has removed its link and gets no more of them.
+func (t *Table) hearDrops(k *Link, w *admin.LinkWord) {
+	if k.Inbound == nil || k.Peer == nil {
+		return
+	}
+	gone := func(c admin.ClusterRef) bool { return !names(w.Partners, c.ID) }
+	for _, c := range k.Peer.Partners {
+		applies := func(o *Link) bool { return t.RemoteID(o.Remote) == c.ID && t.appliesWriter(o) }
+		if gone(c) && (names(k.Dropped, c.ID) || t.any(applies)) {
+			t.put(*t.Named(k.Name)).Dropped = slices.DeleteFunc(slices.Clone(k.Dropped), gone)
+			t.resyncFrom(k.Remote, "cluster "+k.Remote+" may have more writes of "+c.Name)
+		}
+	}
 }
 
 func unreconciled(k *Link, failover int64) bool {

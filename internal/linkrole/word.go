@@ -153,6 +153,7 @@ func (t *Table) Hear(name string, w Word, asked time.Time) {
 	}
 	t.follow(t.Named(name), w)
 	t.reconcile(t.Named(name), w.Link)
+	t.hearDrops(t.Named(name), w.Link)
 	if k := t.Named(name); k.Peer == nil || !sameFacts(k.Peer, &w.Link.PeerFacts) {
 		t.edit(name, "hear", "the other links of cluster "+k.Remote).Peer = &w.Link.PeerFacts
 	}

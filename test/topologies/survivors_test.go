@@ -55,3 +55,42 @@ func TestSurvivorsReconcileIfOneHasRemovedTheLostLink(t *testing.T) {
 		}
 	}
 }
+
+func TestSurvivorsReconcileWithoutAFailover(t *testing.T) {
+	for _, order := range [][2]uint8{{2, 3}, {3, 2}} {
+		for _, hearBetween := range []bool{true, false} {
+			w := newWorld(usual[0])
+			w.lost = 1
+			seed := func(id uint8) int64 { return w.plane(id).Named("l23").Seed }
+			remove := func(id uint8) { testenv.Must(t, w.edit(cut{at: id}, true, []string{"l1" + string('0'+id)})) }
+			first, second := order[0], order[1]
+			atFirst, atSecond := seed(first), seed(second)
+			if remove(first); hearBetween {
+				w.pass(cut{}, lease)
+			}
+			if seed(first) == atFirst {
+				t.Errorf("cluster %d fetches nothing while the other keeps the lost link", first)
+			}
+			atFirst = seed(first) // the other one may still apply more
+			remove(second)
+			if w.pass(cut{}, lease); seed(first) == atFirst || seed(second) == atSecond {
+				t.Errorf("order %v, heard between %t: a survivor never fetches the other's last rows", order, hearBetween)
+			}
+			atFirst, atSecond = seed(first), seed(second)
+			if w.pass(cut{}, lease); seed(first) != atFirst || seed(second) != atSecond {
+				t.Errorf("order %v: the resyncs repeat", order)
+			}
+		}
+	}
+}
+
+func TestRemovingAStandbyCostsTheWriterNoResync(t *testing.T) {
+	w := newWorld(usual[0])
+	w.lost = 3
+	before := w.plane(1).Named("l12").Seed
+	testenv.Must(t, w.edit(cut{at: 1}, true, []string{"l13"}))
+	testenv.Must(t, w.edit(cut{at: 2}, true, []string{"l23"}))
+	if w.pass(cut{}, lease); w.plane(1).Named("l12").Seed != before {
+		t.Error("the writer resyncs")
+	}
+}

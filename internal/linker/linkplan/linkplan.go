@@ -359,7 +359,7 @@ func (p *Planner) existing(ctx context.Context, out *Plan, s, remote *site, part
 			out.note(part.Link.Name, "%s still has this link: the rows of both sides are merged by last-write-wins, "+
 				"unless a failback rolls back those here", remote.cluster.Name)
 		default:
-			out.fail(part.Link.Name, "%s has rows at %s as well as at %s: set on_existing: merge to keep the newer version of each (last-write-wins)", part.Link.Table, s.cluster.Name, remote.cluster.Name)
+			out.fail(part.Link.Name, "%s has rows at %s as well as at %s: %s", part.Link.Table, s.cluster.Name, remote.cluster.Name, mergeAdvice(s, remote, part))
 		}
 		return
 	}

@@ -3,6 +3,7 @@ package linkplan
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -33,12 +34,34 @@ func resumeFailover(ctx context.Context, out *Plan, s, remote *site, part *links
 	}
 	const keeps = "this cluster failed over from %s before it removed the link, and keeps the writes: next, run pegasus link failback %s"
 	if r.MayHaveRestarted(removed.Failover) {
-		out.confirm(add.Name, keeps+". That ROLLS BACK the writes that %[1]s has accepted on its own. To keep the rows of both instead, "+
-			"remove the link at %[1]s, swap from and to, and set direction: standby and on_existing: merge", add.Remote, add.Name)
+		out.confirm(add.Name, keeps+". That ROLLS BACK the writes that %[1]s has accepted on its own. To keep the rows of both instead, %[3]s",
+			add.Remote, add.Name, keepBoth(s))
 	} else {
 		out.note(add.Name, keeps, add.Remote, add.Name)
 	}
 	return nil
+}
+
+// keepBoth says how to merge the rows of a cluster that has failed over with those of the lost one.
+func keepBoth(survivor *site) string {
+	return "remove the link wherever it exists, at " + survivor.cluster.Name + " first. Then swap from and to, swap topic and " +
+		"reverse_topic if the file names them, and set direction: standby and on_existing: merge"
+}
+
+// mergeAdvice says how a new two-way link keeps the rows of both its ends.
+func mergeAdvice(s, remote *site, part *links.Part) string {
+	target, table, source := s, part.Table, remote
+	if part.Link.To != s.cluster.Name {
+		target, table, source = remote, part.RemoteTable, s
+	}
+	if t := target.tables[table]; t.Linked && part.Link.Direction == links.Standby {
+		all, _ := target.removedLinks() // the target's own plan reports an error, and asks before any rollback
+		if admin.FailedOverLink(all, t.ID, source.cluster.Name) != nil {
+			return fmt.Sprintf("%s has failed over from %s, so on_existing: merge alone can lead to a failback that ROLLS BACK "+
+				"the rows of %[2]s. To keep the rows of both, %s", target.cluster.Name, source.cluster.Name, keepBoth(target))
+		}
+	}
+	return "set on_existing: merge to keep the newer version of each (last-write-wins)"
 }
 
 // describeRelink asks the other cluster what has become of its end of a removed link.

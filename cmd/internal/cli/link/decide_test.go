@@ -81,12 +81,24 @@ func TestRebuiltSiteDoesNotGetTheWritesBack(t *testing.T) {
 			l.Paris.Rows = nil
 		}
 		if strayRow { // or all the writes of a new beginning
-			l.Want("paris", apply, 3, "ROLLS BACK", "swap from and to")
+			l.Want("paris", apply, 3, "ROLLS BACK", "at rome first", "swap from and to", "reverse_topic")
 			l.Want("paris", apply+" --yes", 0, "keeps the writes")
 		} else {
 			l.Want("paris", apply, 0, "keeps the writes")
 		}
 	}
+}
+
+func TestMergeAloneIsNoAdviceAfterAFailover(t *testing.T) {
+	l := linkedWith(t, "direction: standby", both)
+	rows := l.Rome.Rows
+	l.Rome.Rows = nil
+	l.Want("paris", apply, 0)
+	removeLinks(l)
+	l.Rome.Rows, l.Paris.TableList[0].Created = rows, time.Unix(9, 0)
+	l.Want("paris", apply, 3, "merge to keep the newer version")
+	l.Rome.TableList[0].Linked, l.Rome.RemovedList[0].Failover = true, &admin.OpenFailover{Number: 7, PeerCreatedUnix: 5}
+	l.Want("paris", apply, 3, "ROLLS BACK the rows of paris", "at rome first")
 }
 
 func TestRelinkFindsTheLostClustersPart(t *testing.T) {

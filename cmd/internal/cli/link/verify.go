@@ -302,6 +302,10 @@ func (v verifyView) Table() render.Table {
 		for _, line := range v[i].feedNotes() {
 			add("", line)
 		}
+		if r.Undecided > 0 && !v[i].Feed {
+			add("", "--repair skips undecided keys. After a failover they wait for pegasus link failback; "+
+				"if their writer's link was removed, run pegasus link seed "+v[i].Link+" where they are missing")
+		}
 		if r.Removable > 0 {
 			add("", fmt.Sprintf("--repair DELETES %d of these rows at the target (%s)", r.Removable, savedHint(v[i].table)))
 		}
