@@ -118,6 +118,8 @@ type LinkWord struct {
 	// By cluster id: the asking cluster's failovers for which it has stopped applying that cluster. 0 = it would.
 	Follows map[uint8]int64 `json:"follows,omitempty"`
 	PeerFacts
+	// Dropping says that its nodes may still apply a third cluster whose link it has just removed.
+	Dropping bool `json:"dropping,omitempty"`
 }
 
 // PeerFacts is the part of a LinkWord that the peer stores, because it needs them when the cluster is lost.

@@ -116,6 +116,9 @@ func (t *Table) appliesWriter(k *Link) bool {
 	return !k.Holds() || s.asked.IsZero() || s.heard.Link != nil && s.heard.Link.Role == admin.RoleWriter
 }
 
+// stopsWithin is how long nodes get to hear that a link is removed. They report nothing of such a link.
+const stopsWithin = hearsay
+
 // drop fetches the last writes of the cluster of a removed link from the others that are linked with it.
 func (t *Table) drop(removed *Link) {
 	if !t.appliesWriter(removed) || t.from(removed.Remote) != nil {
@@ -123,6 +126,7 @@ func (t *Table) drop(removed *Link) {
 	}
 	writer := admin.ClusterRef{Name: removed.Remote, ID: t.RemoteID(removed.Remote)}
 	for _, k := range t.Links {
+		t.Session(k.Name).dropped = t.Now
 		if k.Inbound == nil || k.Peer == nil || !names(k.Peer.Partners, writer.ID) {
 			continue
 		}
@@ -133,18 +137,29 @@ func (t *Table) drop(removed *Link) {
 	}
 }
 
-// hearDrops fetches a writer's rows from the cluster of k, once that has removed its link and gets no more of them.
+// hearDrops fetches a writer's rows from the cluster of k when that removes its link, and again once its
+// nodes have stopped applying it.
 func (t *Table) hearDrops(k *Link, w *admin.LinkWord) {
 	if k.Inbound == nil || k.Peer == nil {
 		return
 	}
 	gone := func(c admin.ClusterRef) bool { return !names(w.Partners, c.ID) }
+	dropped, fetch := slices.Clone(k.Dropped), false
 	for _, c := range k.Peer.Partners {
-		applies := func(o *Link) bool { return t.RemoteID(o.Remote) == c.ID && t.appliesWriter(o) }
-		if gone(c) && (names(k.Dropped, c.ID) || t.any(applies)) {
-			t.put(*t.Named(k.Name)).Dropped = slices.DeleteFunc(slices.Clone(k.Dropped), gone)
-			t.resyncFrom(k.Remote, "cluster "+k.Remote+" may have more writes of "+c.Name)
+		switch {
+		case !gone(c):
+		case names(dropped, c.ID):
+			fetch = true
+		case t.any(func(o *Link) bool { return t.RemoteID(o.Remote) == c.ID && t.appliesWriter(o) }):
+			dropped, fetch = append(dropped, c), true
 		}
+	}
+	if !w.Dropping && slices.ContainsFunc(dropped, gone) {
+		dropped, fetch = slices.DeleteFunc(dropped, gone), true
+	}
+	if fetch {
+		t.edit(k.Name, "hear", "cluster "+k.Remote+" has removed its link to a writer").Dropped = dropped
+		t.resyncFrom(k.Remote, "it may have more writes of a removed cluster")
 	}
 }
 

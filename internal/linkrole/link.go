@@ -49,8 +49,8 @@ type State struct {
 	// Abandoned has, by cluster id, this cluster's failovers whose links were removed without a failback. The
 	// other cluster may have yet to hear of them (R4).
 	Abandoned map[uint8]int64 `json:"abandoned,omitempty"`
-	// Dropped lists the writers whose links were removed here without a failover, and that the other cluster
-	// may still apply (R4).
+	// Dropped lists the writers whose links were removed without a failover, here or there, and that the other
+	// cluster may still apply (R4).
 	Dropped []admin.ClusterRef `json:"dropped,omitempty"`
 	// Reconciled is the newest failover from a third cluster for which this one has resynced from the other one (R4).
 	Reconciled int64 `json:"reconciled,omitempty"`

@@ -29,6 +29,7 @@ type Session struct {
 	heard   Word      // the peer's newest answer
 	asked   time.Time // when that was requested
 	changed time.Time // when the link's token or terms last changed here
+	dropped time.Time // when the table's link to a third cluster that writes was removed
 }
 
 // hearsay is for how long an answer describes the present.

@@ -71,8 +71,9 @@ func TestSurvivorsReconcileWithoutAFailover(t *testing.T) {
 			if seed(first) == atFirst {
 				t.Errorf("cluster %d fetches nothing while the other keeps the lost link", first)
 			}
-			atFirst = seed(first) // the other one may still apply more
 			remove(second)
+			w.plane(first).Ask(w.plane(second))
+			atFirst = seed(first) // the other one's nodes may still apply more
 			if w.pass(cut{}, lease); seed(first) == atFirst || seed(second) == atSecond {
 				t.Errorf("order %v, heard between %t: a survivor never fetches the other's last rows", order, hearBetween)
 			}

@@ -348,6 +348,6 @@ func TestWritersGatherAtTheSourceOfAOneWayLink(t *testing.T) {
 func TestUnfinishedBacklogJobIsMentioned(t *testing.T) {
 	x := newTopology(admin.RoleWriter, admin.RoleAwaitsFailback)
 	x.Sites["a"].JobList = []admin.Job{{ID: "j", Kind: "save-backlog", State: "saving", Retry: "no broker", Spec: []byte(`{"link":"ab"}`)}}
-	wantText(t, x.Run("a", link.Command, "link rm ab --dry-run").Stderr, "job j is still saving")
+	wantText(t, x.Run("a", link.Command, "link rm ab --dry-run").Stderr, "job j reads the topic of link ab once more")
 	wantText(t, x.Run("a", cluster.Command, "cluster health").Stdout, "link ab: its save-backlog job is stuck")
 }
