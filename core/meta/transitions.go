@@ -26,6 +26,13 @@ func (l *leading) rolesOf(table int32) *linkrole.Table {
 		side := in(k.Name)
 		return len(side.States) == 1 && side.State == metaapi.LinkPaused
 	}
+	t.Outdated = func() bool {
+		row := l.state.tables[table]
+		return row != nil && slices.ContainsFunc(l.state.partitionsOf(row), func(p *partition) bool {
+			leader := l.nodes.last(l.parts.ledBy(p))
+			return leader == nil || !leader.heard || leader.hb.TablesVersion != l.tables
+		})
+	}
 	return t
 }
 

@@ -118,7 +118,7 @@ type LinkWord struct {
 	// By cluster id: the asking cluster's failovers for which it has stopped applying that cluster. 0 = it would.
 	Follows map[uint8]int64 `json:"follows,omitempty"`
 	PeerFacts
-	// Dropping says that its nodes may still apply a third cluster whose link it has just removed.
+	// Dropping says that its nodes may still apply the link to a third cluster, if it has removed one.
 	Dropping bool `json:"dropping,omitempty"`
 }
 

@@ -116,8 +116,10 @@ func (t *Table) appliesWriter(k *Link) bool {
 	return !k.Holds() || s.asked.IsZero() || s.heard.Link != nil && s.heard.Link.Role == admin.RoleWriter
 }
 
-// stopsWithin is how long nodes get to hear that a link is removed. They report nothing of such a link.
-const stopsWithin = hearsay
+// dropping reports whether nodes may still apply a removed link, of which they report nothing.
+func (t *Table) dropping(s *Session) bool {
+	return t.Now.Before(s.dropped.Add(hearsay)) || t.Outdated != nil && t.Outdated()
+}
 
 // drop fetches the last writes of the cluster of a removed link from the others that are linked with it.
 func (t *Table) drop(removed *Link) {

@@ -72,8 +72,10 @@ func TestSurvivorsReconcileWithoutAFailover(t *testing.T) {
 				t.Errorf("cluster %d fetches nothing while the other keeps the lost link", first)
 			}
 			remove(second)
-			w.plane(first).Ask(w.plane(second))
+			w.plane(second).Outdated = func() bool { return true }
+			w.pass(cut{}, lease)
 			atFirst = seed(first) // the other one's nodes may still apply more
+			w.plane(second).Outdated = nil
 			if w.pass(cut{}, lease); seed(first) == atFirst || seed(second) == atSecond {
 				t.Errorf("order %v, heard between %t: a survivor never fetches the other's last rows", order, hearBetween)
 			}

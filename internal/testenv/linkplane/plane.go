@@ -18,6 +18,8 @@ type Plane struct {
 	Now func() time.Time
 	// Idle is that of linkrole.Table. By default, nodes stop at once.
 	Idle func(*linkrole.Link) bool
+	// Outdated is that of linkrole.Table.
+	Outdated func() bool
 	// Removed has the open failovers of removed links, by remote cluster id.
 	Removed [10]*admin.OpenFailover
 
@@ -59,7 +61,7 @@ func (p *Plane) Session(link string) *linkrole.Session {
 
 // Table returns the state machine, to be asked.
 func (p *Plane) Table() *linkrole.Table {
-	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), Version4: true, Idle: p.Idle, Reached: p.reached}
+	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), Version4: true, Idle: p.Idle, Outdated: p.Outdated, Reached: p.reached}
 }
 
 // reached takes a link that runs to be current.
