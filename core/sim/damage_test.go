@@ -51,13 +51,14 @@ type damageRun struct {
 	// rows are written once, and fill a block each. So the run knows which replicas have each of them intact.
 	rows   []input
 	counts map[string]int
+	rotten map[*Node]bool
 }
 
 func runDamage(seed uint64, verbose io.Writer) (res *Result) {
 	InWorld(seed, verbose, func(w *World) {
 		c := NewCluster(w, RandomOptions(w))
 		defer c.End()
-		r := &damageRun{runner: runner{c: c, w: w}, counts: map[string]int{}}
+		r := &damageRun{runner: runner{c: c, w: w}, counts: map[string]int{}, rotten: map[*Node]bool{}}
 		r.run()
 		res = &Result{Seed: seed, Err: w.Err(), Trace: w.Trace, Faults: r.counts}
 	})
@@ -181,6 +182,7 @@ func (r *damageRun) rot(n *Node, id keys.PartitionID, at func(data []byte) int) 
 			_, err = f.WriteAt([]byte{data[offset] ^ 1}, int64(offset))
 			must(cmp.Or(err, f.Sync(), f.Close()))
 			r.counts["flipped bits"]++
+			r.rotten[n] = true
 			r.w.Trace.Printf("DAMAGE: node %d, byte %d of %s", n.ID, offset, path)
 		}
 	}
@@ -194,6 +196,19 @@ func scrub(n *Node) (intact bool) {
 		})
 	}
 	return intact
+}
+
+// checkSpread fails if a replica is damaged on a node where no bit was flipped.
+func (r *damageRun) checkSpread() {
+	for _, n := range r.c.All() {
+		if n.Up() && !r.rotten[n] {
+			n.Process.host.Each(func(g *replica.Group) {
+				if why := g.Status().Quarantined; strings.Contains(why, "checksum") {
+					r.w.Fail(CheckDurable, "damage has spread to node %d: %s", n.ID, why)
+				}
+			})
+		}
+	}
 }
 
 func (r *damageRun) scrubOne() {

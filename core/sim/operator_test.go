@@ -55,7 +55,7 @@ func (r *damageRun) partitions() []admin.Partition {
 // operate lets time pass until done. Meanwhile it recovers the partitions that need that although all nodes are up.
 func (r *damageRun) operate(limit time.Duration, done func() bool) bool {
 	for end := r.w.Now() + limit; r.w.Now() < end && r.w.Run(r.w.Now()+500*time.Millisecond) == nil; {
-		if done() {
+		if r.checkSpread(); done() {
 			return true
 		}
 		allUp := !slices.ContainsFunc(r.c.All(), func(n *Node) bool { return !n.Up() || !n.Process.data.Joined() })
@@ -131,6 +131,7 @@ func (r *damageRun) replace() {
 	r.note("replace")
 	n.Stop()
 	n.Wipe()
+	delete(r.rotten, n)
 	n.Start()
 }
 

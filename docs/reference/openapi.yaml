@@ -4494,6 +4494,9 @@ components:
           items:
             $ref: "#/components/schemas/ClusterRef"
           type: array
+        dropping:
+          description: Dropping says that its nodes may still apply the link to a third cluster, if it has removed one.
+          type: boolean
         failed_over:
           description: The link needs a failback.
           type: boolean
