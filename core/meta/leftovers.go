@@ -102,7 +102,7 @@ func (pt *partitionTracker) judgeLeftover(p *partition, r *metaapi.ReplicaReport
 		return order, false
 	case code.SetsAside():
 		return order, true
-	case abandoned && code != errcode.Superseded:
+	case abandoned && (code != errcode.Superseded || kept == salvage.Position{}):
 		order.Aside, order.Kept = errcode.Ahead, kept
 		return order, true
 	case p.Holes != nil && r.Member < p.Holes.Member && !isEmpty(r):

@@ -27,7 +27,7 @@ type losses struct {
 
 type abandoned struct {
 	Member uint64           `json:"member"`
-	Kept   salvage.Position `json:"kept"` // end of the log that was recovered
+	Kept   salvage.Position `json:"kept"` // end of the log that was recovered; zero if older rows were lost too
 }
 
 type setAside struct {

@@ -112,7 +112,7 @@ func (h *Host) Retire(order salvage.Retire) error {
 	m := old
 	switch m.Retired = true; {
 	case m.Code.SetsAside() || order.Aside == "":
-	case order.Aside != errcode.Ahead || m.Code != errcode.Superseded && h.wroteAfter(id, order.Kept):
+	case order.Aside != errcode.Ahead, order.Kept == salvage.Position{}, m.Code != errcode.Superseded && h.wroteAfter(id, order.Kept):
 		m.Code = order.Aside
 	default:
 		m.Code = errcode.Superseded

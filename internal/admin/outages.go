@@ -108,12 +108,12 @@ func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
 	switch {
 	case len(dead) > 0 && survivors:
 		o.Fix = start + "; only if the disks are gone, follow docs/runbooks/quorum-lost.md"
-		o.Command = "pegasus unsafe recover --dry-run --table " + o.Table
+		o.Command = "pegasus unsafe recover --dry-run " + o.Table
 	case len(dead) > 0:
 		o.Fix = start + "; there is no other replica, so if the disk is gone, the table must be restored from the copy that this command shows"
 		o.Command = "pegasus cluster protection"
 	case planned >= 0:
-		o.Fix, o.Command = adviseRecovery(group[planned]), "pegasus unsafe recover --dry-run --table "+o.Table
+		o.Fix, o.Command = adviseRecovery(group[planned]), "pegasus unsafe recover --dry-run "+o.Table
 	case slices.ContainsFunc(group, func(p Partition) bool { return p.Recovering || p.Recovery != nil && p.Recovery.Pending }):
 		o.Fix = "its replicas are being examined or recovered: wait, and keep their nodes and disks"
 	case damaged:

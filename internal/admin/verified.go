@@ -53,8 +53,10 @@ func (c *StopCheck) Judge(ctx context.Context, s *Survey, v Verifier) (verdict S
 		return verdict, false
 	}
 	pending, older := c.ask(ctx, s, v)
+	found := Health{}
 	for i := range s.partitions {
 		c.markDamaged(&s.partitions[i])
+		c.checkAside(s.partitions[i], &found)
 	}
 	c.markDamaged(&s.control)
 	if verdict = s.SafeToStop(c.Nodes); !verdict.Safe {
@@ -62,12 +64,22 @@ func (c *StopCheck) Judge(ctx context.Context, s *Survey, v Verifier) (verdict S
 	}
 	unverified := slices.DeleteFunc(slices.Clone(s.partitions), func(p Partition) bool { return c.keepsVerifiedCopy(p, older) })
 	if len(unverified) > 0 {
-		found := Health{}
 		found.complain("%s would keep no verified copy, such as %d of %s: the other nodes are reading theirs, so repeat with --wait",
 			units.Plural(len(unverified), "partition"), unverified[0].Index, unverified[0].Table)
+	}
+	if len(found.Problems) > 0 {
 		verdict.Safe, verdict.Problems = false, found.Problems
 	}
 	return verdict, pending
+}
+
+// checkAside complains of a stopping node that may have the only copy of some writes.
+func (c *StopCheck) checkAside(p Partition, found *Health) {
+	for _, a := range p.Aside {
+		if a.Code == errcode.Ahead && slices.Contains(c.Nodes, a.Node) {
+			found.complain("partition %d of %s: %s: first run pegasus partition save-aside and discard-aside, see %s", p.Index, p.Table, a.Reason(), damageRunbook)
+		}
+	}
 }
 
 // ask also returns the nodes whose release cannot verify on demand.

@@ -63,7 +63,7 @@ func (p Position) Before(o Position) bool {
 type Retire struct {
 	Replica keys.ReplicaID `json:"replica"`
 	// Aside is why it is set aside, if it is. With errcode.Ahead, the node does so only if the replica may
-	// have writes with a later index or term than Kept.
+	// have writes with a later index or term than Kept, or if Kept is zero.
 	Aside errcode.Code `json:"aside,omitempty"`
 	Kept  Position     `json:"kept,omitzero"`
 }

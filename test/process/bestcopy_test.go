@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -80,8 +81,31 @@ func (b *blocks) await(line string, code int, text string) {
 // rot damages some rows on each node, while all are stopped.
 func (b *blocks) rot(rows ...[]int) {
 	b.t.Helper()
+	b.flip(rows...)
+	for _, p := range b.nodes {
+		p.start()
+	}
+}
+
+// flush compacts until the followers have the rows in their files too.
+func (b *blocks) flush() {
+	b.t.Helper()
 	b.await("cluster health", exitOK, "")
-	b.expect("table compact users --wait", exitOK, "")
+	testenv.Await(b.t, "flushed rows", func() bool {
+		b.expect("table compact users --wait", exitOK, "")
+		return !slices.ContainsFunc(b.nodes, func(p *proc) bool {
+			return !slices.ContainsFunc(p.tables(), func(name string) bool {
+				data, _ := os.ReadFile(name)
+				return bytes.Contains(data, blockValue(len(blockKeys) - 1)[2000:2016])
+			})
+		})
+	})
+}
+
+// flip is rot without the restart.
+func (b *blocks) flip(rows ...[]int) {
+	b.t.Helper()
+	b.flush()
 	for _, p := range b.nodes {
 		p.Kill()
 	}
@@ -101,9 +125,6 @@ func (b *blocks) rot(rows ...[]int) {
 			}
 		}
 	}
-	for _, p := range b.nodes {
-		p.start()
-	}
 }
 
 func TestDamageOnSeveralNodes(t *testing.T) {
@@ -121,6 +142,8 @@ func TestDamageOnSeveralNodes(t *testing.T) {
 
 	b.rot([]int{1, 3}, []int{3, 5}, []int{5, 1})
 	b.await("cluster health", exitUnhealthy, "every replica is damaged")
+	b.expect("cluster health", exitUnhealthy, "unsafe recover --dry-run users")
+	b.expect("unsafe recover --dry-run users", exitOK, "the readable parts")
 	b.expect("unsafe recover --yes", exitOK, "the readable parts")
 	b.check(b.table)
 
@@ -134,6 +157,25 @@ func TestDamageOnSeveralNodes(t *testing.T) {
 	b.check(b.table)
 	b.await("partition discard-aside users --yes", exitOK, "")
 	b.await("cluster health", exitOK, "")
+}
+
+// The intact replica is down during a merge, and returns when the lost ranges are forgotten.
+func TestReplicaThatAMergeHasMissedIsSetAside(t *testing.T) {
+	t.Parallel()
+	b := newBlocks(t)
+	b.flip([]int{1}, []int{1})
+	b.nodes[0].start()
+	b.nodes[1].start()
+	b.await("unsafe recover --dry-run", exitOK, "the readable parts")
+	b.expect("unsafe recover --yes", exitUnhealthy, "NO REPLICA COULD READ")
+	b.await("partition discard-aside users --yes", exitOK, "")
+	b.nodes[2].start()
+	b.await("cluster health", exitUnhealthy, "acknowledged writes are missing, which the replica on node 3 has")
+	file := filepath.Join(t.TempDir(), "missing.jsonl")
+	b.await("partition save-aside users --to "+file, exitOK, "")
+	if data, _ := os.ReadFile(file); bytes.Count(data, []byte("\n")) != 1 {
+		t.Errorf("saved %.200q", data)
+	}
 }
 
 // Two nodes go back to old disks while the third, which alone has a write, is down.
@@ -169,6 +211,7 @@ func TestReplicaWithLostWritesIsSetAside(t *testing.T) {
 		t.Errorf("saved %q", data)
 	}
 	b.await("node safe-to-stop 1", exitOK, "") // a new replica runs beside the old one
+	b.await("node safe-to-stop 3", exitUnhealthy, "save-aside")
 	b.expect("cluster health", exitUnhealthy, "save-aside")
 	b.expect("partition discard-aside users --yes", exitOK, "")
 	b.await("cluster health", exitOK, "")

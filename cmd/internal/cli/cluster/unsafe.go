@@ -76,8 +76,8 @@ from that one. If damaged replicas may have more, their readable parts are merge
 command waits for that, and exits with status 10 if it lists key ranges that no replica could read.
 
 Everything in the log of that replica is kept. Writes that were acknowledged later are LOST: UP TO
-shows the time of the last write that is kept. KNOWN LOST counts the entries that other replicas had
-reported as applied; more may be lost.
+shows the log's last entry, and the time of the last applied write. KNOWN LOST counts the entries that
+other replicas had reported as applied; more may be lost.
 
 Make sure that the nodes under GIVEN UP are stopped until this command has ended: if two halves of a
 partition both serve, they cannot be merged. When those nodes return afterwards, their old replicas
