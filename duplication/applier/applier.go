@@ -380,7 +380,8 @@ func (a *Applier) place(ctx context.Context) time.Duration {
 	if err != nil {
 		return a.halt(trouble{WrongShape, err.Error()})
 	}
-	if a.moved(held) || a.blocked != nil && a.passesFork(a.blocked.after) {
+	moved := a.moved(held)
+	if moved || a.blocked != nil && a.passesFork(a.blocked.after) {
 		a.blocked = nil
 	}
 	if a.blocked != nil && a.blocked.state == Regression { // what follows may not show the fork any more
@@ -390,7 +391,7 @@ func (a *Applier) place(ctx context.Context) time.Duration {
 		return a.tryAgain(trouble{SourceUnreachable, err.Error()})
 	}
 	a.splitter, a.reader, a.commit, a.sparse = splitter, stream.NewReader(splitter.Resume()), nil, 0
-	a.start(held)
+	a.start(held, moved)
 	return 0
 }
 
@@ -430,8 +431,8 @@ func (a *Applier) needsSeed(stored *stream.Stored) string {
 	return ""
 }
 
-// start puts the lanes to what is stored.
-func (a *Applier) start(held map[int32]stream.Stored) {
+// start puts the lanes to what is stored. moved is set if that has changed since they last saw it.
+func (a *Applier) start(held map[int32]stream.Stored, moved bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.round++
@@ -453,8 +454,12 @@ func (a *Applier) start(held map[int32]stream.Stored) {
 		}
 	}
 	a.history = newHistory(holding)
-	if a.stop.state == Starting || a.stop.state == Splitting {
+	switch {
+	case a.stop.state == Starting || a.stop.state == Splitting:
 		a.stop = trouble{}
+	case a.stop.state == Unseeded || moved && a.status.WantsSeed(a.opts.Clock()):
+		// The search can take long, and must not count as a request for another sync.
+		a.stop = trouble{Starting, "searching the topic for the position of the last sync"}
 	}
 	a.refresh()
 }

@@ -16,7 +16,7 @@ type State string
 // The states. An applier leaves each of them by itself once its reason is gone.
 const (
 	Running  State = "running"
-	Starting State = "starting" // asks the target partitions where they stand
+	Starting State = "starting" // reads the target's positions, or searches the topic after a sync
 	Paused   State = "paused"   // by an operator
 
 	Unseeded   State = metaapi.LinkUnseeded // a target partition holds no position for the source: it waits for a seed

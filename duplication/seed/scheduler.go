@@ -56,7 +56,8 @@ type task struct {
 	progress     Progress
 	err          error         // of the last attempt
 	pause        time.Duration // between ended and the next attempt
-	backoff      retry.Backoff
+	backoff      retry.Backoff // of failed attempts
+	repeats      retry.Backoff // of finished syncs after which the applier has stopped again
 	done         bool
 }
 
@@ -68,7 +69,8 @@ const (
 	minRetry, maxRetry = 200 * time.Millisecond, time.Minute
 	// divergedRecheck is how often a diverged partition compares the headers of both sides again.
 	divergedRecheck = 5 * time.Second
-	// resumeWithin is how long an applier may take to resume after a finished sync.
+	// resumeWithin is how long an applier may take to notice a finished sync, and the longest
+	// pause between syncs that succeed without getting it to run.
 	resumeWithin = 12 * time.Second
 	// headTimeout bounds an applier's request for its source's history; the stream waits meanwhile.
 	headTimeout = 5 * time.Second
@@ -78,22 +80,32 @@ const (
 
 // Run starts and stops syncs until ctx ends.
 func (s *Scheduler) Run(ctx context.Context) error {
-	var running sync.WaitGroup
-	freed := s.Appliers.SeedsDue() // also when a sync has ended, so that the next need not wait
-	wake.Signal(freed)
-	wake.Every(ctx, scheduleEvery, freed, func() { s.step(ctx, &running, freed) })
-	running.Wait()
+	s.schedule(ctx, s.sync)
 	_ = s.clusters.Close() // no write is pending
 	return nil
 }
 
+// syncFunc syncs one source partition.
+type syncFunc func(context.Context, *task, *applier.JobStatus) (Result, error)
+
+func (s *Scheduler) schedule(ctx context.Context, run syncFunc) {
+	var running sync.WaitGroup
+	freed := s.Appliers.SeedsDue() // also when a sync has ended, so that the next need not wait
+	wake.Signal(freed)
+	wake.Every(ctx, scheduleEvery, freed, func() { s.step(ctx, run, &running, freed) })
+	running.Wait()
+}
+
 // step stops the syncs that no applier needs any more, and starts the ones that are due.
-func (s *Scheduler) step(ctx context.Context, running *sync.WaitGroup, freed chan<- struct{}) {
+func (s *Scheduler) step(ctx context.Context, run syncFunc, running *sync.WaitGroup, freed chan<- struct{}) {
 	now := time.Now()
-	wanted := map[taskKey]applier.JobStatus{}
+	wanted, starting := map[taskKey]applier.JobStatus{}, map[taskKey]bool{}
 	for _, j := range s.Appliers.Status() {
-		if j.Status.WantsSeed(now) {
-			wanted[taskKey{j.Table, j.Link, j.Job.Source.Partition}] = j
+		switch k := (taskKey{j.Table, j.Link, j.Job.Source.Partition}); {
+		case j.Status.WantsSeed(now):
+			wanted[k] = j
+		case j.Status.State == applier.Starting:
+			starting[k] = true
 		}
 	}
 	s.mu.Lock()
@@ -113,7 +125,7 @@ func (s *Scheduler) step(ctx context.Context, running *sync.WaitGroup, freed cha
 			}
 		case is && t.cancel != nil:
 			busy++
-		case is:
+		case is, t.done && starting[k]:
 		case t.cancel != nil:
 			t.cancel()
 		default:
@@ -126,21 +138,30 @@ func (s *Scheduler) step(ctx context.Context, running *sync.WaitGroup, freed cha
 			t = &task{number: j.Seed}
 			s.tasks[k] = t
 		}
+		if t.done && t.needsRepeat(j.Status.Since, now) {
+			t.done = false
+		}
 		if busy < syncsAtOnce && t.cancel == nil && !t.done && now.Sub(t.ended) >= t.pause {
 			busy++
 			ctx, cancel := context.WithCancel(ctx)
 			t.cancel, t.number, t.began, t.progress = cancel, j.Seed, now, Progress{}
-			running.Go(func() { s.attempt(ctx, t, &j, freed); wake.Signal(freed) })
-		}
-		if t.done && now.Sub(t.ended) >= resumeWithin { // the applier needs another one
-			t.done = false
+			running.Go(func() { s.attempt(ctx, run, t, &j, freed); wake.Signal(freed) })
 		}
 	}
 }
 
+// needsRepeat reports whether a finished sync is due again, for an applier that has wanted one since
+// stopped. A gap can follow a sync at once: see stream.OwnResync.
+func (t *task) needsRepeat(stopped, now time.Time) bool {
+	if stopped.After(t.ended) {
+		return now.Sub(t.ended) >= t.pause
+	}
+	return now.Sub(t.ended) >= resumeWithin
+}
+
 // attempt syncs a partition and records the outcome in t. It signals due when a retry is due.
-func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus, due chan<- struct{}) {
-	result, err := s.sync(export.OnStall(ctx, func(err error) { s.stalled(t, err) }), t, j)
+func (s *Scheduler) attempt(ctx context.Context, run syncFunc, t *task, j *applier.JobStatus, due chan<- struct{}) {
+	result, err := run(export.OnStall(ctx, func(err error) { s.stalled(t, err) }), t, j)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stopped := ctx.Err() != nil
@@ -149,7 +170,7 @@ func (s *Scheduler) attempt(ctx context.Context, t *task, j *applier.JobStatus, 
 	log := s.Logger.With("link", j.Link, "table", j.TableName, "source", j.Job.Source.String())
 	switch {
 	case err == nil:
-		t.done, t.err, t.pause, t.backoff = true, nil, 0, retry.Backoff{}
+		t.done, t.err, t.pause, t.backoff = true, nil, t.repeats.Next(minRetry, resumeWithin), retry.Backoff{}
 		s.Appliers.Recheck(j.Table, j.Link, j.Job.Source.Partition)
 		log.Info("synced a partition", "what", result.Progress.String(), "position", result.Position.String(), "resumed", result.Resumed)
 	case divergedState(err) != "":
