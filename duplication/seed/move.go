@@ -8,7 +8,6 @@ import (
 	"io"
 	"iter"
 
-	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
@@ -265,14 +264,15 @@ func (s *seeder) add(ctx context.Context, holder int, w *changes, src, dst *expo
 	switch do {
 	case put:
 		w.puts = append(w.puts, putOf(src))
+		if s.rules.insists(src, dst, s.reading[holder].Newest().Seeds) {
+			w.repairs = append(w.repairs, repairOf(src, dst))
+		}
 		s.progress.Put++
 	case remove:
 		w.puts = append(w.puts, mutation.Mutation{Op: mutation.OpSweep, Key: dst.Key, Timetag: dst.Timetag})
 		s.progress.Removed++
 	case replace:
-		w.repairs = append(w.repairs, export.Repair{
-			Key: src.Key, Was: digest.Sum(dst.Data).String(), Put: &export.Stored{ExpireTS: src.ExpireTS, Timetag: src.Timetag, Data: src.Data},
-		})
+		w.repairs = append(w.repairs, repairOf(src, dst))
 		s.progress.Replaced++
 	case leave:
 		if dst != nil && (src == nil || src.Timetag < dst.Timetag) {

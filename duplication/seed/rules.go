@@ -18,6 +18,8 @@ type rules struct {
 	// overruled is, by origin, up to where the source's row counts whatever the timetags say: what a table held before it was linked, and what a
 	// cluster wrote that was given up.
 	overruled func(origin uint8) hlc.Timestamp
+	// salvaged is the exception to overruled: the target's writes that the source had received, and may have lost to damage.
+	salvaged stream.Origin
 	// deleted is, by origin, up to where the target has seen everything.
 	deleted func(origin uint8) hlc.Timestamp
 	// histories are the exceptions to removable and deleted (S6).
@@ -26,6 +28,8 @@ type rules struct {
 	sourceSeeds, targetSeeds []stream.Seeding
 	// sourceStandby and targetStandby are nil unless that side is a standby.
 	sourceStandby, targetStandby *standby
+	// refilled is the target if it only follows a source that accepts writes, else nil.
+	refilled *standby
 }
 
 // covered reports whether a side that has seen everything up to bound has seen a row. A bound of 0
@@ -42,6 +46,31 @@ func (r *rules) sourceRemoved(row *export.Row, seeds []stream.Seeding) bool {
 	return r.sourceStandby.mayHaveRemoved(row) && r.covered(row, r.removable(row.Timetag.Cluster()), seeds)
 }
 
+// givesWay reports whether a row of the target loses whatever its timetag.
+func (r *rules) givesWay(row *export.Row) bool {
+	origin, at := row.Timetag.Cluster(), row.Timetag.Timestamp()
+	if r.salvaged.Closed != 0 && origin == r.salvaged.Cluster && at <= r.salvaged.Closed {
+		return false
+	}
+	return r.overruled(origin) != 0 && at <= r.overruled(origin)
+}
+
+// insists reports whether a put needs a repair too. A partition drops the rows that a finished seed from
+// a third cluster covers, although that cluster may have lacked them, or the partition has lost them since.
+func (r *rules) insists(src, dst *export.Row, targetSeeds []stream.Seeding) bool {
+	// A tombstone of an absent row is not worth it: the partition has collected it.
+	if r.refilled.mayHaveRemoved(src) || dst == nil && src.Timetag.Deleted() {
+		return false
+	}
+	dropped, restored := false, hlc.Timestamp(0)
+	for i := range targetSeeds {
+		if s := &targetSeeds[i]; s.Done && s.Source.Cluster != r.source && s.Covers(src.Key, src.Timetag) {
+			dropped, restored = true, max(restored, s.Restored)
+		}
+	}
+	return dropped && src.Timetag.Timestamp() > restored
+}
+
 type action int
 
 const (
@@ -55,9 +84,7 @@ const (
 func (r *rules) decide(src, dst *export.Row) (action, error) {
 	switch {
 	case src == nil:
-		origin, at := dst.Timetag.Cluster(), dst.Timetag.Timestamp()
-		overruled := r.overruled(origin) != 0 && at <= r.overruled(origin)
-		if dst.Timetag.Deleted() || !overruled && !r.sourceRemoved(dst, r.sourceSeeds) {
+		if dst.Timetag.Deleted() || !r.givesWay(dst) && !r.sourceRemoved(dst, r.sourceSeeds) {
 			return leave, nil
 		}
 		return remove, nil
@@ -75,12 +102,21 @@ func (r *rules) decide(src, dst *export.Row) (action, error) {
 			return leave, err
 		}
 		return replace, nil
-	case dst.Timetag.Timestamp() <= r.overruled(dst.Timetag.Cluster()):
+	case r.givesWay(dst):
 		return replace, nil
 	case dst.Timetag.Cluster() == r.source && r.sourceRemoved(dst, nil):
 		return replace, nil // the source made this write and has an older row, so its failback has rolled the write back
 	}
 	return leave, nil
+}
+
+// repairOf stores src if the target still has dst, which may be nil.
+func repairOf(src, dst *export.Row) export.Repair {
+	r := export.Repair{Key: src.Key, Put: &export.Stored{ExpireTS: src.ExpireTS, Timetag: src.Timetag, Data: src.Data}}
+	if dst != nil {
+		r.Was = digest.Sum(dst.Data).String()
+	}
+	return r
 }
 
 // putOf is the mutation that stores a row with its timetag.

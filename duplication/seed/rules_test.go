@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // Every line is one sentence of S4.
@@ -73,6 +74,35 @@ func TestDecide(t *testing.T) {
 		}
 		if got, err := r.decide(same, &dst); err != nil || got != want {
 			t.Errorf("the same mutation, damaged %v: %d %v, want %d", damaged, got, err, want)
+		}
+	}
+}
+
+// Every combination of the facts about a row of the target that the source lacks.
+func TestWhenAbsenceRemovesARow(t *testing.T) {
+	row := &export.Row{Key: keys.Encode([]byte("h"), nil), Value: mutation.Value{Timetag: hlc.NewTimetag(50, 2, false)}}
+	upTo := map[bool]hlc.Timestamp{false: 49, true: 50}
+	for facts := range 1 << 6 {
+		is := func(bit int) bool { return facts>>bit&1 != 0 }
+		seen, inHole, fromStandby, rolledBack, failback, merged := is(0), is(1), is(2), is(3), is(4), is(5)
+		r := rules{
+			source: 1, salvaged: stream.Origin{Cluster: 2, Closed: upTo[seen && merged]},
+			removable: func(uint8) hlc.Timestamp { return upTo[seen] },
+			overruled: func(uint8) hlc.Timestamp { return upTo[failback] },
+			histories: stream.Histories{{Cluster: 2, Holes: stream.Holes{{Before: upTo[inHole || merged] + 1}}}},
+		}
+		if fromStandby {
+			r.sourceStandby = &standby{rolledBack: map[bool]uint8{true: 2}[rolledBack]}
+		}
+		want := failback
+		switch {
+		case seen && merged:
+			want = false
+		case seen && !inHole && (!fromStandby || rolledBack):
+			want = true
+		}
+		if got, _ := r.decide(nil, row); (got == remove) != want {
+			t.Errorf("facts %06b: action %d, want a removal: %t", facts, got, want)
 		}
 	}
 }

@@ -482,6 +482,9 @@ func (s *seeder) setRules(heads []*export.Header) {
 		},
 		deleted: none,
 	}
+	if !discards {
+		s.rules.salvaged = stream.Origin{Cluster: s.yields, Closed: min(s.shipped, s.lineage.source.Salvaged)}
+	}
 	switch {
 	case !first:
 		s.rules.sourceSeeds = s.lineage.source.Witnesses(heads...)
@@ -493,14 +496,15 @@ func (s *seeder) setRules(heads []*export.Header) {
 		s.rules.histories = nil
 		return
 	}
+	source := []*export.Header{s.lineage.source}
+	// A copy has kept no tombstones for a source that is new to it.
+	if s.lineage.source.ReadOnly == "" && !s.lineage.lost && (!first || !s.opts.OneWay) {
+		s.rules.refilled = standbyOf(heads, source)
+	}
 	if first || discards || s.opts.OneWay || s.yields != 0 {
 		return // the target has deleted nothing, or nothing that counts
 	}
-	source := []*export.Header{s.lineage.source}
-	s.rules.sourceStandby = standbyOf(source, heads)
-	if s.lineage.source.ReadOnly == "" && !s.lineage.lost {
-		s.rules.targetStandby = standbyOf(heads, source)
-	}
+	s.rules.sourceStandby, s.rules.targetStandby = standbyOf(source, heads), s.rules.refilled
 	seen := map[uint8]hlc.Timestamp{}
 	for i, h := range heads {
 		v := h.VectorFor(s.opts.Prefixes)

@@ -44,7 +44,8 @@ func standbyOf(side, peers []*export.Header) *standby {
 // settleWithin is how far a peer may follow a stream past a loss or a failback before it resyncs.
 const settleWithin = 7 * 24 * time.Hour
 
-// unsettled reports whether peer may not have resynced from h since an event there, 0 = none.
+// unsettled reports whether peer may not have resynced from h since an event there, 0 = none. It
+// does not go by the vector, which a seed from a third cluster sets back.
 func unsettled(h, peer *export.Header, event hlc.Timestamp) bool {
-	return event != 0 && peer.Vector()[h.Cluster].Time().Sub(event.Time()) < settleWithin
+	return event != 0 && peer.ClosedOf(h).Time().Sub(event.Time()) < settleWithin
 }
