@@ -49,6 +49,8 @@ type Report struct {
 	// Superseded is the part of Present that Overwrite does not restore: unapplied writes whose key has
 	// been written or deleted since.
 	Superseded int64 `json:"superseded,omitempty"`
+	// Unchecked counts the rows that would be written even if a client has deleted their key since.
+	Unchecked int64 `json:"unchecked,omitempty"`
 	// Earlier says that Restore.Since has left rows out.
 	Earlier bool `json:"earlier,omitempty"`
 }
@@ -133,10 +135,14 @@ func (r *Restore) restoreFile(ctx context.Context, f file, to Table, report *Rep
 		if report.count(row.Removed); r.Progress != nil {
 			r.Progress()
 		}
-		switch {
-		case !row.Expires.IsZero() && time.Until(row.Expires) <= 0:
+		if !row.Expires.IsZero() && time.Until(row.Expires) <= 0 {
 			report.Expired++
-		case to != nil:
+			continue
+		}
+		if !r.Elsewhere {
+			report.Unchecked++
+		}
+		if to != nil {
 			g.Go(func() error { return r.write(ctx, to, &row, report) })
 		}
 	}

@@ -134,7 +134,7 @@ func (r *Restore) eachUnapplied(ctx context.Context, files []file, visit func(*R
 }
 
 func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report *Report) error {
-	stored, cluster, err := r.lookUp(ctx, batch)
+	stored, err := r.lookUp(ctx, batch)
 	if err != nil {
 		return err
 	}
@@ -151,13 +151,18 @@ func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report 
 		switch {
 		case !row.Expires.IsZero() && time.Until(row.Expires) <= 0:
 			report.Expired++
-		case row.supersededBy(old.Timetag, cluster):
+		case row.supersededBy(old.Timetag, old.cluster):
 			report.Superseded++
 			if atomic.AddInt64(&report.Present, 1); to != nil {
 				to.Skip(row)
 			}
-		case to != nil:
-			g.Go(func() error { return r.replace(ctx, to, row, old, report) })
+		default:
+			if row.mayUndoDelete(old) {
+				report.Unchecked++
+			}
+			if to != nil {
+				g.Go(func() error { return r.replace(ctx, to, row, old.Value, report) })
+			}
 		}
 	}
 	return g.Wait()
@@ -171,6 +176,35 @@ func (row *Row) supersededBy(stored hlc.Timetag, cluster uint8) bool {
 		newest = row.Replaces[cluster]
 	}
 	return stored.Timestamp() > min(newest, hlc.Of(row.Written))
+}
+
+// keyState is what a table knows of a key.
+type keyState struct {
+	mutation.Value // zero if it has neither a row nor a tombstone
+	cluster        uint8
+	collected      hlc.Timestamp // see collectedUpTo
+}
+
+// mayUndoDelete reports whether a tombstone that supersedes an unapplied write may have been collected.
+func (row *Row) mayUndoDelete(k keyState) bool {
+	return !row.Deleted && k.Timetag == 0 && row.supersededBy(hlc.NewTimetag(k.collected, k.cluster, true), k.cluster)
+}
+
+// sourceCountsFor is how long package collect keeps tombstones for a source whose link was removed. A
+// header does not say whether it was.
+const sourceCountsFor = 7 * 24 * time.Hour
+
+// collectedUpTo returns a time after which a partition has all its tombstones (S3): where a failover has
+// ended the streams of a source.
+func collectedUpTo(h *export.Header) hlc.Timestamp {
+	upTo := hlc.MaxTimestamp
+	for _, in := range h.Inbound {
+		current := in.Source.Table == h.Receives(in.Source.Cluster) && h.HLC.Time().Sub(in.Closed.Time()) < sourceCountsFor
+		if h.Linked && current && in.Position.Ended() {
+			upTo = min(upTo, in.Closed)
+		}
+	}
+	return upTo
 }
 
 // replace leaves a row alone that a client has changed since old was looked up.
@@ -191,12 +225,12 @@ func (r *Restore) replace(ctx context.Context, to Replacer, row *Row, old mutati
 	return nil
 }
 
-// lookUp returns the table's rows and tombstones under the keys of a batch, and its cluster's id.
-func (r *Restore) lookUp(ctx context.Context, batch []*Row) (_ map[string]mutation.Value, cluster uint8, _ error) {
+// lookUp returns the state of each key of a batch.
+func (r *Restore) lookUp(ctx context.Context, batch []*Row) (map[string]keyState, error) {
 	if r.Elsewhere {
-		return nil, 0, nil
+		return nil, nil
 	}
-	stored, wanted := map[string]mutation.Value{}, map[int32][][]byte{}
+	stored, wanted := map[string]keyState{}, map[int32][][]byte{}
 	for _, row := range batch {
 		key := row.encodedKey()
 		p := keys.PartitionOf(keys.RouteHash(key), r.Partitions)
@@ -206,18 +240,22 @@ func (r *Restore) lookUp(ctx context.Context, batch []*Row) (_ map[string]mutati
 		slices.SortFunc(list, bytes.Compare)
 		rows, err := r.Client.Rows(ctx, export.RowsQuery{Partition: export.Partition{Table: r.Table, Partition: p, Count: r.Partitions}, Keys: list})
 		if err != nil {
-			return nil, 0, err
+			return nil, err
 		}
-		cluster = rows.Header().Cluster
+		state := keyState{cluster: rows.Header().Cluster, collected: collectedUpTo(rows.Header())}
+		for _, key := range list {
+			stored[string(key)] = state
+		}
 		cursor := export.NewCursor(rows)
 		row, err := cursor.Peek()
 		for ; row != nil && err == nil; row, err = cursor.Peek() {
-			stored[string(row.Key)] = mutation.Value{ExpireTS: row.ExpireTS, Timetag: row.Timetag, Data: bytes.Clone(row.Data)}
+			state.Value = mutation.Value{ExpireTS: row.ExpireTS, Timetag: row.Timetag, Data: bytes.Clone(row.Data)}
+			stored[string(row.Key)] = state
 			cursor.Skip()
 		}
 		if cursor.Close(); err != nil {
-			return nil, 0, err
+			return nil, err
 		}
 	}
-	return stored, cluster, nil
+	return stored, nil
 }

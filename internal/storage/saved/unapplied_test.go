@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/storage/putback"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
@@ -52,5 +54,29 @@ func TestResetsAreReadAgainAfterAllOtherRows(t *testing.T) {
 	}), &report))
 	if report.Restored != 2*counters || early.Load() > 0 {
 		t.Errorf("%d resets were kept in memory or came early: %+v", early.Load(), report)
+	}
+}
+
+func TestAbsentKeyMayHaveBeenDeleted(t *testing.T) {
+	at := func(d time.Duration) hlc.Timestamp { return hlc.Of(time.Unix(1_800_000_000, 0).Add(d)) }
+	row := &Row{Written: at(time.Second).Time(), Replaces: map[uint8]hlc.Timestamp{2: at(time.Minute)}}
+	const kept = "before the failback"
+	for when, change := range map[string]func(*export.Header){
+		kept:                  func(*export.Header) {},
+		"after the failback":  func(h *export.Header) { h.Inbound[0].Position, h.Inbound[0].Closed = stream.Position{}, h.HLC },
+		"at a later failover": func(h *export.Header) { h.Inbound[0].Closed = h.HLC },
+		"after a week":        func(h *export.Header) { h.HLC = at(sourceCountsFor) },
+		"once unlinked":       func(h *export.Header) { h.Linked = false },
+	} {
+		h := &export.Header{Linked: true, HLC: at(time.Hour), Inbound: []export.Inbound{
+			{Source: stream.PartitionOf{Cluster: 1, Table: 1}, Position: stream.Position{}.End(), Closed: at(0)},
+		}}
+		change(h)
+		if got := row.mayUndoDelete(keyState{cluster: 2, collected: collectedUpTo(h)}); got != (when != kept) {
+			t.Errorf("%s: %t", when, got)
+		}
+	}
+	if row.mayUndoDelete(keyState{}) {
+		t.Error("another table has no deletes to undo")
 	}
 }

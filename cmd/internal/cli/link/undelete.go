@@ -143,9 +143,16 @@ func undelete(ctx context.Context, a *app.App, c app.Cluster, name string, r *sa
 		return err
 	}
 	v := undeleteView{Into: to.text, DryRun: *f.dryRun, overwrite: r.Overwrite}
-	if v.Report, err = r.Run(ctx, nil); err == nil && !v.DryRun && v.Rows > 0 {
+	if v.Report, err = r.Run(ctx, nil); err != nil {
+		return err
+	}
+	if v.Unchecked > 0 {
+		a.Warn(fmt.Sprintf("later deletes are unknown for %s, so keys that clients have deleted since may COME BACK: "+
+			"to review them first, use --into", units.Plural(v.Unchecked, "row")))
+	}
+	if !v.DryRun && v.Rows > 0 {
 		v.Report, err = writeBack(ctx, a, r, to, v.Rows, *f.yes)
-	} else if err == nil && v.Rows > v.Expired {
+	} else if v.Rows > v.Expired {
 		err = to.check(ctx, a)
 	}
 	if err != nil {
