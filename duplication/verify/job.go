@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -28,6 +29,8 @@ const (
 	// compareWithin is no practical limit: a comparison takes as long as its table needs, and each
 	// of its requests fails by itself when it makes no progress.
 	compareWithin = 365 * 24 * time.Hour
+	// nextCutWithin exceeds the largest cut_every. A consistent link stands still between two cuts.
+	nextCutWithin = 65 * time.Minute
 	// namedByJob is how many keys a job names: what it says is a row of the control plane.
 	namedByJob = 5
 )
@@ -69,14 +72,18 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 	if err != nil {
 		return err
 	}
-	r, err := k.Compare(ctx, Options{Parallel: 1, MaxNamed: namedByJob, Progress: func(p Progress) {
+	var settle time.Duration
+	if k.In.Mode == links.Consistent {
+		settle = nextCutWithin
+	}
+	r, err := k.Compare(ctx, Options{Parallel: 1, Settle: settle, MaxNamed: namedByJob, Progress: func(p Progress) {
 		h.Progress(int64(p.Pairs), int64(p.AllPairs), "pairs", fmt.Sprintf("link %s: %s compared", name, units.Plural(p.Rows, "row")))
 	}}, false)
 	if err != nil {
 		return fmt.Errorf("link %s: %w", name, err)
 	}
-	if r.Different == 0 && !r.Equal() {
-		return fmt.Errorf("link %s: too many writes were in flight for a verdict: see pegasus link why %s", name, name)
+	if why := inconclusive(r); why != "" {
+		return fmt.Errorf("link %s: %s: see pegasus link why %[1]s", name, why)
 	}
 	said := summary(name, r)
 	if err := h.Enter(ctx, "compared", time.Minute, said, found{r.Different}); err != nil {
@@ -87,6 +94,18 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 	}
 	h.Progress(int64(r.Rows), int64(r.Rows), "rows", said)
 	return nil
+}
+
+// inconclusive returns why a report is no verdict, or "".
+func inconclusive(r *Report) string {
+	switch {
+	case r.Different > 0:
+	case r.Stalled:
+		return fmt.Sprintf("it is stalled, so writes after %s were not compared", r.AsOf)
+	case !r.Equal():
+		return "too many writes were in flight for a verdict"
+	}
+	return ""
 }
 
 func summary(link string, r *Report) string {

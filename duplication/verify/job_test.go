@@ -36,3 +36,9 @@ func TestHistories(t *testing.T) {
 		}
 	}
 }
+
+func TestStalledLinkIsNotVerified(t *testing.T) {
+	if inconclusive(&Report{Stalled: true}) == "" || inconclusive(&Report{}) != "" || inconclusive(&Report{Stalled: true, Different: 1}) != "" {
+		t.Error("want no verdict for a stalled link, unless a key differs")
+	}
+}

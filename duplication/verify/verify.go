@@ -104,6 +104,8 @@ type Report struct {
 	// Of the different keys: Protected counts those of V5 and V6, Removable those whose row a repair deletes.
 	Protected int `json:"protected,omitempty"`
 	Removable int `json:"removable,omitempty"`
+	// Stalled says that some partition received nothing during Options.Settle, so its later writes were not compared.
+	Stalled bool `json:"stalled,omitempty"`
 	// Truncated: there were more suspects than Options.MaxSuspects, and not everything was compared.
 	Truncated   bool          `json:"truncated,omitempty"`
 	Differences []Difference  `json:"differences,omitempty"` // the first Options.MaxNamed
@@ -230,22 +232,36 @@ func (s *Side) heads(ctx context.Context) ([]*export.Header, error) {
 	return out, g.Wait()
 }
 
+// goal is where the frontier of a pair stood at first, and the newest entry of either side then.
+type goal struct{ from, to hlc.Timestamp }
+
+// frontierOf is the time up to which two partitions are compared. A read-only target writes nothing,
+// so the direction from it holds nothing back.
+func frontierOf(source, target *export.Header) hlc.Timestamp {
+	received := target.ClosedOf(source)
+	if received != 0 && target.ReadOnly != "" {
+		return received
+	}
+	return cmp.Or(lower(received, source.ClosedOf(target)), lower(source.Closed, target.Closed))
+}
+
 // frontier finds for each pair of partitions up to where both sides have everything of each other (V1).
 func (v *verifier) frontier(ctx context.Context) error {
-	goals := map[pair]hlc.Timestamp{}
-	for deadline := v.opts.Clock().Add(v.opts.Settle); ; {
+	goals := map[pair]goal{}
+	for began := v.opts.Clock(); ; {
 		reached, err := v.readFrontier(ctx, goals)
-		if err != nil || reached || !v.opts.Clock().Before(deadline) {
+		waited := v.opts.Clock().Sub(began)
+		if err != nil || reached || waited >= v.opts.Settle {
 			return err
 		}
-		if err := retry.Sleep(ctx, lookPause); err != nil {
+		if err := retry.Sleep(ctx, max(lookPause, waited/40)); err != nil {
 			return err
 		}
 	}
 }
 
 // readFrontier says whether everything has arrived that was there when it was called first, which it notes in goals.
-func (v *verifier) readFrontier(ctx context.Context, goals map[pair]hlc.Timestamp) (reached bool, err error) {
+func (v *verifier) readFrontier(ctx context.Context, goals map[pair]goal) (reached bool, err error) {
 	drive, err := v.drive.heads(ctx)
 	if err != nil {
 		return false, err
@@ -261,17 +277,19 @@ func (v *verifier) readFrontier(ctx context.Context, goals map[pair]hlc.Timestam
 	v.forget(source, target[0].Cluster)
 	v.others = otherSources(source, target)
 	v.limits = map[[2]int32]hlc.Timestamp{}
-	v.report.AsOf, reached = hlc.MaxTimestamp, true
+	v.report.AsOf, v.report.Stalled, reached = hlc.MaxTimestamp, false, true
 	for _, p := range v.pairs() {
-		a, b := drive[p.drive], other[p.other]
-		limit := cmp.Or(lower(a.ClosedOf(b), b.ClosedOf(a)), lower(a.Closed, b.Closed))
+		a, b := source[v.source(p).Partition], target[v.target(p).Partition]
+		limit := frontierOf(a, b)
 		v.limits[[2]int32{p.drive, p.other}] = limit
 		v.report.AsOf = min(v.report.AsOf, limit)
 		v.at = max(v.at, later(a, b))
-		if goals[p] == 0 {
-			goals[p] = max(a.HLC, b.HLC)
+		if goals[p].to == 0 {
+			goals[p] = goal{from: limit, to: max(a.HLC, b.HLC)}
 		}
-		reached = reached && limit >= goals[p]
+		if g := goals[p]; limit < g.to {
+			reached, v.report.Stalled = false, v.report.Stalled || limit != 0 && limit <= g.from
+		}
 	}
 	return reached, nil
 }

@@ -262,6 +262,9 @@ func behind(began time.Time, r *verify.Report) time.Duration {
 	if d := began.Sub(r.AsOf.Time()); d > behindLimit {
 		return d
 	}
+	if r.Stalled { // the clusters' timestamps are ahead of this machine's clock
+		return behindLimit
+	}
 	return 0
 }
 

@@ -49,6 +49,10 @@ func TestLinkVerifySeesThatALinkIsBehind(t *testing.T) {
 	asOf := func(ago time.Duration) *verify.Report {
 		return &verify.Report{AsOf: hlc.Timestamp(began.Add(-ago).UnixMicro())}
 	}
+	ahead := asOf(-time.Hour)
+	if ahead.Stalled = true; behind(began, ahead) == 0 {
+		t.Error("a clock that is ahead hides a stalled link")
+	}
 	if d := behind(began, asOf(time.Minute)); d != time.Minute {
 		t.Errorf("a minute behind: %s", d)
 	}
