@@ -58,6 +58,7 @@ type leading struct {
 	leases    *writeLeases
 	witnesses *witnesses
 	startup   *startupFence
+	peerLinks map[string]peerLinks // by remote cluster
 	drains    []*fencedDrain
 	access    accessFeed
 	refusals  *openRefusals
@@ -192,7 +193,7 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 		told:  map[keys.NodeID]toldTables{},
 		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts), links: newLinkMonitor(t, nodes, parts),
 		splits: &splitter{t, nodes, parts},
-		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil),
+		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil), peerLinks: map[string]peerLinks{},
 	}
 	s.lead.witnesses = newWitnesses(s.lead)
 	s.lead.refusals = resumeRefusals(st.events.list)

@@ -76,16 +76,6 @@ func (s *Service) linkRoutes(mux *http.ServeMux) {
 	}))
 }
 
-// roleSince returns a time after the last change of a table's links. A peer's answer from before a
-// switchover would show two writers.
-func (s *state) roleSince(table int32) time.Time {
-	var last int64
-	for _, k := range s.tableLinks(table) {
-		last = max(last, k.ChangedUnix, k.TurnUnix)
-	}
-	return time.Unix(last+1, 0)
-}
-
 func (l *leading) apiLink(k *link, detail bool) admin.Link {
 	out := l.rolesOf(k.TableID).Describe(k.Name)
 	if out.Point = l.links.apiPoint(k); out.Role != nil {
@@ -94,7 +84,7 @@ func (l *leading) apiLink(k *link, detail bool) admin.Link {
 	if detail {
 		out.DecidedFor = k.DecidedFor
 	}
-	if out.TableRole.Peer == "" && l.opts.PeerRivals != nil && l.opts.PeerRivals(&out, l.state.roleSince(k.TableID)) {
+	if out.TableRole.Peer == "" && l.rivals(&out) {
 		out.TableRole.Peer, out.TableRole.PeerOlder = admin.RoleWriter, true
 	}
 	if l.opts.PeerRefusal != nil {

@@ -3,7 +3,7 @@ package meta
 import (
 	"cmp"
 	"context"
-	"fmt"
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -129,6 +129,7 @@ type peer struct {
 	name  string
 	metas []string
 	links []string
+	read  bool // see linkrole.Table.ReadsPeer
 }
 
 func (s *Service) peers() (list []peer) {
@@ -151,6 +152,7 @@ func (s *Service) peers() (list []peer) {
 			i, list = len(list), append(list, peer{name: k.Remote, metas: l.state.remotes[k.Remote].Meta})
 		}
 		list[i].links = append(list[i].links, name)
+		list[i].read = list[i].read || l.leases.rolesOf(k.TableID).ReadsPeer(k)
 	}
 	return list
 }
@@ -192,18 +194,26 @@ func (s *Service) askPeer(ctx context.Context, p peer) {
 		return nil
 	}
 	news := s.heard(p, p.links, word, asked)
-	for links := range slices.Chunk(news, linksPerWrite) {
-		ended := make(chan outcome, 1)
-		s.decide(func(tx *tx) outcome { return tx.transition(hear, links...) }, func(o outcome) { ended <- o })
-		if out, err := wait(ctx, ended); err != nil || !out.ok() {
-			s.log.Warn("cannot store what a remote cluster reports; if it has taken tables over, this cluster may still accept their writes",
-				"cluster", p.name, "reason", cmp.Or(out.hint, fmt.Sprint(err)))
-			return
-		}
+	if err := s.storeTransitions(ctx, hear, news); err != nil {
+		s.log.Warn("cannot store what a remote cluster reports; if it has taken tables over, this cluster may still accept their writes",
+			"cluster", p.name, "reason", err)
+		return
 	}
 	if len(news) > 0 {
 		s.heard(p, news, word, asked)
 	}
+}
+
+// storeTransitions runs a transition on each link, and waits until the results are durable.
+func (s *Service) storeTransitions(ctx context.Context, step transition, links []string) error {
+	for some := range slices.Chunk(links, linksPerWrite) {
+		ended := make(chan outcome, 1)
+		s.decide(func(tx *tx) outcome { return tx.transition(step, some...) }, func(o outcome) { ended <- o })
+		if out, err := wait(ctx, ended); err != nil || !out.ok() {
+			return cmp.Or(err, errors.New(out.hint))
+		}
+	}
+	return nil
 }
 
 // heard records an answer for some links, and returns those that must change first.

@@ -91,9 +91,8 @@ type Options struct {
 	// PeerRefusal returns why a remote cluster rejects this one's credentials, or "". It must not
 	// call the service. nil = no rejections.
 	PeerRefusal func(remote string) string
-	// PeerRivals reports whether a link's remote cluster, which does not send its role, was found to be a
-	// second writer after since. It must not call the service. nil = never.
-	PeerRivals func(k *admin.Link, since time.Time) bool
+	// PeerControl returns a client of the remote control plane at metas. nil = no peer's links are listed.
+	PeerControl func(metas []string, timeout time.Duration) (*admin.HTTP, error)
 	// Membership supplies the current members and changes them. nil: Members, all of them voters.
 	Membership Membership
 	// MemberAlive reports whether another control-plane member is alive. nil: decided by its
@@ -222,6 +221,9 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 	if s.opts.AskPeer != nil {
 		g.Go(func() error { return s.watchPeers(ctx) })
+	}
+	if s.opts.PeerControl != nil {
+		g.Go(func() error { return s.readPeers(ctx) })
 	}
 	if s.opts.AskWitness != nil {
 		g.Go(func() error { return s.watchWitnesses(ctx) })

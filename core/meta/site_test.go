@@ -32,8 +32,12 @@ func TestOlderSecondWriterIsAFinding(t *testing.T) {
 	c := newLinkCluster(t)
 	c.ok("PUT", "/api/v1/links", set(rome, `{"name":"a","table":"u","remote":"rome","stream":{"name":"k"},"inbound":{"source":"u"}}`))
 	l := c.leader().lead
+	there := []admin.Link{ // such a release writes with the token of any link
+		{LinkPart: admin.LinkPart{Name: "a", Table: "u", ReadOnly: "a standby", Stream: new(admin.LinkStream), Inbound: new(admin.LinkInbound)}},
+		{LinkPart: admin.LinkPart{Name: "to-oslo", Table: "u", Stream: new(admin.LinkStream)}},
+	}
 	for asked, want := range map[time.Time]bool{c.now: false, c.now.Add(2 * time.Second): true} {
-		l.opts.PeerRivals = func(_ *admin.Link, since time.Time) bool { return asked.After(since) }
+		l.peerLinks["rome"] = peerLinks{linkverdict.NewOlder(&linkverdict.Site{Name: "rome", Links: there}), asked}
 		found := linkverdict.Judge(&linkverdict.Site{Links: []admin.Link{l.apiLink(l.state.links["a"], false)}}, nil, nil)[0].Findings
 		if slices.ContainsFunc(found, func(f linkverdict.Finding) bool {
 			return f.Code == linkverdict.TwoWriters && f.Fix == "pegasus link why a"

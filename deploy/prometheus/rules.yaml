@@ -184,7 +184,7 @@ groups:
           action: "pegasus link why {{ $labels.link }}"
 
       - alert: PegasusLinkNeedsAttention
-        expr: max by (link, code) (pegasus_link_finding{code=~"had-two-writers|witness-missing|clock-ahead|switchover|failing-over|failed-over"}) == 1
+        expr: max by (link, code) (pegasus_link_finding{code=~"had-two-writers|unreconciled|witness-missing|clock-ahead|switchover|failing-over|failed-over"}) == 1
         for: 15m
         labels: {severity: ticket}
         annotations:

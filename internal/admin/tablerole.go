@@ -52,6 +52,17 @@ type TableRole struct {
 	Sources []ThirdSource `json:"sources,omitempty"`
 	// Clusters whose rows of the fenced-off remote one have yet to be requested. A failback waits for them.
 	Unreconciled []string `json:"unreconciled,omitempty"`
+	// The remote cluster may have other rows than this one, until a resync that this cluster requests.
+	PeerResync *PeerResync `json:"peer_resync,omitempty"`
+}
+
+// PeerResync is a resync that a link's remote cluster needs, and would not start by itself.
+type PeerResync struct {
+	Why string `json:"why"`
+	// The resync waits until the remote cluster has removed its links with these clusters.
+	Removed []string `json:"removed,omitempty"`
+	// The resync waits until the remote cluster has cluster version 4.
+	AwaitsUpgrade bool `json:"awaits_upgrade,omitempty"`
 }
 
 // ThirdSource describes another link of a table to a peer, which may not read that link.

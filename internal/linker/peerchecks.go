@@ -14,14 +14,12 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
 // Rows travel through Kafka, so a link looks healthy while its cluster refuses this one's
 // credentials. Resyncs and switchovers would fail, and after a failover this cluster would never
 // learn that it is fenced off. The control plane's leader therefore tries them all the time.
-// The same check finds a second writer among peers that are too old to send their roles.
 
 const (
 	checkPeersEvery  = 5 * time.Second
@@ -30,27 +28,11 @@ const (
 
 // Refusals holds why linked clusters cannot be asked, by their names.
 type Refusals struct {
-	mu      sync.Mutex // guards reasons and older, which are replaced and never changed
+	mu      sync.Mutex // guards reasons, which is replaced and never changed
 	reasons map[string]string
-	older   map[string]olderAnswer
 
 	// answers holds the refusals that clusters gave when they last answered. It belongs to check.
 	answers map[string]error
-}
-
-// olderAnswer has the links of a cluster of release 0.3.0 or earlier.
-type olderAnswer struct {
-	linkverdict.Older
-	asked time.Time
-}
-
-// Rivals reports whether a link's remote cluster is of such a release, and was found to be a second
-// writer after since.
-func (p *Refusals) Rivals(k *admin.Link, since time.Time) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	answer, found := p.older[k.Remote]
-	return found && answer.asked.After(since) && answer.Rivals(k)
 }
 
 // All returns the reasons by cluster name. The caller must not change them.
@@ -76,21 +58,15 @@ func (p *Refusals) Watch(ctx context.Context, remotes func() map[string]admin.Re
 // check tries the credentials of each remote cluster, which is given under the name of one of its
 // links. It returns the new reasons, and whether they differ from the last ones.
 func (p *Refusals) check(ctx context.Context, remotes map[string]admin.Remote) (found map[string]string, changed bool) {
-	var mu sync.Mutex // guards found, answers and older
+	var mu sync.Mutex // guards found and answers
 	var checks sync.WaitGroup
 	found, answers := map[string]string{}, map[string]error{}
-	older, asked := map[string]olderAnswer{}, time.Now()
 	for link, remote := range remotes {
 		checks.Go(func() {
 			answer := p.answers[remote.Name] // stands until the cluster answers again
 			reach, problem := readCredentials(remote)
-			var listed []admin.Link
 			if problem == nil {
-				control := reach.Control(checkPeerTimeout)
-				far, err := control.Link(ctx, link)
-				if err == nil && far.TableRole == nil || admin.Refused(err, http.StatusNotFound) {
-					listed, _ = control.Links(ctx) // without them its roles stay unknown, as in an outage
-				}
+				_, err := reach.Control(checkPeerTimeout).Link(ctx, link)
 				if refusal := refusalIn(err, reach.Secured); refusal != nil || accepted(err) {
 					answer = refusal
 				}
@@ -98,9 +74,6 @@ func (p *Refusals) check(ctx context.Context, remotes map[string]admin.Remote) (
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if len(listed) > 0 && listed[0].TableRole == nil {
-				older[remote.Name] = olderAnswer{linkverdict.NewOlder(&linkverdict.Site{Name: remote.Name, Links: listed}), asked}
-			}
 			if answers[remote.Name] = answer; problem != nil {
 				found[remote.Name] = problem.Error()
 			}
@@ -111,7 +84,7 @@ func (p *Refusals) check(ctx context.Context, remotes map[string]admin.Remote) (
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	changed = !maps.Equal(found, p.reasons)
-	p.reasons, p.older = found, older
+	p.reasons = found
 	return found, changed
 }
 

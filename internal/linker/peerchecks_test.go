@@ -172,25 +172,3 @@ func TestPeerRefusalOutlastsAnOutage(t *testing.T) {
 		t.Errorf("without links the reasons are %v, changed: %t", found, changed)
 	}
 }
-
-func TestPeerCheckFindsAnOlderSecondWriter(t *testing.T) {
-	link := func(name, table, readOnly string) admin.Link {
-		return admin.Link{LinkPart: admin.LinkPart{
-			Name: name, Table: table, Remote: "rome", ReadOnly: readOnly, Stream: new(admin.LinkStream), Inbound: new(admin.LinkInbound),
-		}}
-	}
-	there := []admin.Link{
-		link("pair", "p", "a standby"), link("both", "b", ""), link("users", "u", "a standby"), link("users-to-oslo", "u", ""),
-	}
-	peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		_ = json.NewEncoder(w).Encode(admin.LinkList{Links: there})
-	}))
-	defer peer.Close()
-	var p Refusals
-	p.check(t.Context(), map[string]admin.Remote{"pair": {Name: "rome", Meta: []string{peer.Listener.Addr().String()}, Config: []byte("{}")}})
-	for name, want := range map[string]bool{"pair": false, "both": false, "missing": false, "users": true} {
-		if k := link(name, "t", ""); p.Rivals(&k, time.Time{}) != want || p.Rivals(&k, time.Now()) {
-			t.Errorf("link %s: want %t, and false after a switchover; refusal %q", name, want, p.Of("rome"))
-		}
-	}
-}

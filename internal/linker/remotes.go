@@ -84,13 +84,22 @@ func (r *Remotes) Route(ctx context.Context, metas []string, table string) (*wir
 	return resp, nil
 }
 
+// Control returns a client of the control plane at metas.
+func (r *Remotes) Control(metas []string, timeout time.Duration) (*admin.HTTP, error) {
+	_, reach, err := r.reach(metas)
+	if err != nil {
+		return nil, err
+	}
+	return reach.Control(timeout), nil
+}
+
 // Word returns the view that the cluster at metas has of this one: fences and writer roles.
 func (r *Remotes) Word(ctx context.Context, metas []string) (meta.PeerWord, error) {
-	_, reach, err := r.reach(metas)
+	control, err := r.Control(metas, time.Second)
 	if err != nil {
 		return meta.PeerWord{}, err
 	}
-	word, err := reach.Control(time.Second).PeerWord(ctx, r.ClusterID)
+	word, err := control.PeerWord(ctx, r.ClusterID)
 	if err != nil {
 		return meta.PeerWord{}, err
 	}

@@ -35,7 +35,7 @@
 // (linkrole.R4) A standby that hears of a third cluster's failover stops applying the lost cluster,
 // and resyncs with the new writer. It resyncs from the lost cluster after the failback, also if it has
 // missed the failover. Neither changes a token. Two clusters also resync from each other when they remove
-// their links to a writer without a failover.
+// their links to a writer without a failover. A cluster that cannot hear of these events is asked to resync.
 //
 // (linkrole.R5) A failover outlives the removal of its link, while the lost cluster keeps its own part or was
 // rebuilt. Applying the link again continues the failover, unless on_existing gives up the rows here.

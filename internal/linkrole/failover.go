@@ -171,6 +171,7 @@ func (t *Table) RollBack(name string, q *admin.Yield) error {
 	if k.doubt(); k.Yield < max(q.Number, k.Owed) { // else the rollback for a higher number covers it
 		k.Yield, k.Withdrawn, k.Resolution, k.DecidedFor = max(q.Number, k.Yield+1, k.Owed), false, "", nil
 		t.unfence(k)
+		t.resyncThirdSites(k)
 	}
 	return nil
 }

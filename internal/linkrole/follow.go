@@ -113,7 +113,12 @@ func (t *Table) appliesWriter(k *Link) bool {
 		return false
 	}
 	s := t.Session(k.Name) // only its last answer tells an active-active peer from a standby
-	return !k.Holds() || s.asked.IsZero() || s.heard.Link != nil && s.heard.Link.Role == admin.RoleWriter
+	return !k.Holds() || s.heard.Link == nil || s.heard.Link.Role == admin.RoleWriter
+}
+
+// mayLack reports whether the cluster of k may have writes of that of o which this one has not fetched.
+func (t *Table) mayLack(k, o *Link) bool {
+	return t.appliesWriter(o) || o.Fences() && unreconciled(k, o.GivenUps)
 }
 
 // dropping reports whether nodes may still apply a removed link, of which they report nothing.
@@ -123,16 +128,20 @@ func (t *Table) dropping(s *Session) bool {
 
 // drop fetches the last writes of the cluster of a removed link from the others that are linked with it.
 func (t *Table) drop(removed *Link) {
-	if !t.appliesWriter(removed) || t.from(removed.Remote) != nil {
+	if !t.appliesWriter(removed) && !removed.RemoteLost() || t.from(removed.Remote) != nil {
 		return
 	}
 	writer := admin.ClusterRef{Name: removed.Remote, ID: t.RemoteID(removed.Remote)}
 	for _, k := range t.Links {
 		t.Session(k.Name).dropped = t.Now
-		if k.Inbound == nil || k.Peer == nil || !names(k.Peer.Partners, writer.ID) {
+		switch {
+		case k.Remote == writer.Name:
 			continue
-		}
-		if !names(k.Dropped, writer.ID) {
+		case t.older(k):
+			t.resyncPeer(k, PeerResync{Why: "the link with cluster " + writer.Name + " was removed", Removed: []admin.ClusterRef{writer}})
+		case k.Inbound == nil || !t.mayLack(k, removed) || !names(k.Peer.Partners, writer.ID):
+			continue
+		case !names(k.Dropped, writer.ID):
 			t.put(*k).Dropped = append(slices.Clone(k.Dropped), writer)
 		}
 		t.resyncFrom(k.Remote, "cluster "+k.Remote+" may have more writes of "+writer.Name)
@@ -152,7 +161,7 @@ func (t *Table) hearDrops(k *Link, w *admin.LinkWord) {
 		case !gone(c):
 		case names(dropped, c.ID):
 			fetch = true
-		case t.any(func(o *Link) bool { return t.RemoteID(o.Remote) == c.ID && t.appliesWriter(o) }):
+		case t.any(func(o *Link) bool { return t.RemoteID(o.Remote) == c.ID && t.mayLack(k, o) }):
 			dropped, fetch = append(dropped, c), true
 		}
 	}

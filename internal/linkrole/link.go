@@ -54,6 +54,10 @@ type State struct {
 	Dropped []admin.ClusterRef `json:"dropped,omitempty"`
 	// Reconciled is the newest failover from a third cluster for which this one has resynced from the other one (R4).
 	Reconciled int64 `json:"reconciled,omitempty"`
+	// PeerResync is set until the other cluster has made a resync that R4 requires.
+	PeerResync *PeerResync `json:"peer_resync,omitempty"`
+	// PeerYield is the newest failback of the other, older cluster with a third one for which this one has resynced (R4).
+	PeerYield int64 `json:"peer_yield,omitempty"`
 	// TwoWritersUnix is when this standby stopped accepting the writes that an earlier release allowed.
 	TwoWritersUnix int64 `json:"two_writers_unix,omitempty"`
 

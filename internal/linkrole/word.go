@@ -152,8 +152,8 @@ func (t *Table) Hear(name string, w Word, asked time.Time) {
 		return
 	}
 	t.follow(t.Named(name), w)
+	t.hearDrops(t.Named(name), w.Link) // first, because only it waits for the peer's nodes
 	t.reconcile(t.Named(name), w.Link)
-	t.hearDrops(t.Named(name), w.Link)
 	if k := t.Named(name); k.Peer == nil || !sameFacts(k.Peer, &w.Link.PeerFacts) {
 		t.edit(name, "hear", "the other links of cluster "+k.Remote).Peer = &w.Link.PeerFacts
 	}
@@ -164,9 +164,16 @@ func (t *Table) Hear(name string, w Word, asked time.Time) {
 
 // IsNews reports whether Hear would change a link. It changes nothing itself.
 func (t *Table) IsNews(name string, w Word, asked time.Time) bool {
-	trial := Table{Links: t.Links, Cluster: unchanged{t.Cluster}, ID: t.ID, Now: t.Now, Number: func() int64 { return 0 }, Version4: t.Version4}
+	trial := t.Trial()
 	trial.Hear(name, w, asked)
 	return !slices.Equal(trial.Links, t.Links)
+}
+
+// Trial returns a copy whose transitions have no effect.
+func (t *Table) Trial() *Table {
+	trial := *t
+	trial.Cluster, trial.Number, trial.Changes = unchanged{t.Cluster}, func() int64 { return 0 }, nil
+	return &trial
 }
 
 // unchanged hands out copies of a cluster's sessions.

@@ -43,6 +43,7 @@ const (
 	NoWriter           = "no-writer"
 	WriterUnknown      = "writer-unknown"
 	HadTwoWriters      = "had-two-writers"
+	Unreconciled       = "unreconciled"
 	WritersApart       = "writers-apart"
 	NotFedByWriter     = "not-fed-by-writer"
 	WriterLink         = "writer-link"

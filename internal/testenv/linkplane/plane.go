@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/writelease"
@@ -20,6 +21,10 @@ type Plane struct {
 	Idle func(*linkrole.Link) bool
 	// Outdated is that of linkrole.Table.
 	Outdated func() bool
+	// Silent makes the cluster say and hear nothing of third ones, like release 0.3.0.
+	Silent bool
+	// Unfinalized keeps it below cluster version 4.
+	Unfinalized bool
 	// Removed has the open failovers of removed links, by remote cluster id.
 	Removed [10]*admin.OpenFailover
 
@@ -61,7 +66,7 @@ func (p *Plane) Session(link string) *linkrole.Session {
 
 // Table returns the state machine, to be asked.
 func (p *Plane) Table() *linkrole.Table {
-	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), Version4: true, Idle: p.Idle, Outdated: p.Outdated, Reached: p.reached}
+	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), Version4: !p.Unfinalized, Idle: p.Idle, Outdated: p.Outdated, Reached: p.reached}
 }
 
 // reached takes a link that runs to be current.
@@ -147,10 +152,37 @@ func (p *Plane) Hear(link string, w linkrole.Word, asked time.Time) (changed boo
 func (p *Plane) Ask(peer *Plane) (changed bool) {
 	for _, k := range p.Links {
 		if p.RemoteID(k.Remote) == peer.ID {
-			changed = p.Hear(k.Name, peer.Answer(k.Name), p.Now()) || changed
+			w := peer.Answer(k.Name)
+			if p.Silent || peer.Silent {
+				w.Link = nil
+			}
+			if changed = p.Hear(k.Name, w, p.Now()) || changed; !p.Silent && p.Table().ReadsPeer(p.Named(k.Name)) {
+				p.read(peer, k.Name)
+			}
 		}
 	}
 	return changed
+}
+
+// read lists a peer's links, whose resyncs end at once.
+func (p *Plane) read(peer *Plane, link string) {
+	var far []*admin.Link
+	for _, k := range peer.Links {
+		f := peer.Describe(k.Name)
+		if peer.Stopped(k) == "" {
+			f.In = &admin.LinkSide{States: map[string]int{metaapi.LinkRunning: 1}}
+		}
+		if peer.Silent {
+			f.TableRole = nil
+		}
+		far = append(far, &f)
+	}
+	_ = p.Run(func(t *linkrole.Table) error { // neither transition can fail
+		if why := t.ReadPeer(link, far); why != "" {
+			return peer.Run(func(t *linkrole.Table) error { return t.Resync(link, &admin.Because{Why: why}) })
+		}
+		return nil
+	})
 }
 
 // Describe returns the status of a link, without the reports of nodes.

@@ -197,6 +197,9 @@ func TestVerdictsOnSetUps(t *testing.T) {
 		"two writers before an upgrade": {standby, writer, func(_ topology, a, _ *admin.Link) {
 			a.TableRole.TwoWritersUntil = time.Unix(1, 0)
 		}, "0 0 partly warns protected had-two-writers"},
+		"an older peer has yet to resync": {writer, standby, func(_ topology, a, _ *admin.Link) {
+			a.TableRole.PeerResync = &admin.PeerResync{Why: "a failback"}
+		}, "0 0 unknown warns protected unreconciled"},
 		"a failover would be refused": {writer, standby, func(_ topology, _, b *admin.Link) {
 			b.TableRole.Risk = "c may take over too"
 		}, "0 0 partly healthy protected failover-risky"},

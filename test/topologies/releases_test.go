@@ -1,0 +1,135 @@
+package topologies
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+)
+
+// A release is what a cluster knows of third ones.
+type release string
+
+const (
+	current     release = "current"
+	unfinalized release = "below version 4"
+	silent      release = "0.3.0"
+)
+
+var releases = []release{current, unfinalized, silent}
+
+// mesh returns three linked clusters, of which the first writes.
+func mesh(of ...release) *world {
+	w := newWorld(usual[0])
+	for i, p := range w.planes {
+		p.Silent, p.Unfinalized = of[i] == silent, of[i] != current
+		for _, k := range p.Links {
+			k.Peer = nil
+		}
+	}
+	w.pass(cut{}, lease)
+	return w
+}
+
+func orders(steps []string) (all [][]string) {
+	if len(steps) == 0 {
+		return [][]string{nil}
+	}
+	for i, last := range steps {
+		for _, before := range orders(slices.Delete(slices.Clone(steps), i, i+1)) {
+			all = append(all, append(before, last))
+		}
+	}
+	return all
+}
+
+// Each survivor must resync from the other after that has stopped applying the lost writer.
+func TestSurvivorsOfAnyReleasesReconcile(t *testing.T) {
+	for _, second := range releases {
+		for _, third := range releases {
+			if second == silent && third == silent {
+				continue
+			}
+			for _, order := range orders([]string{"fail over", "remove at 2", "remove at 3", "wait", "wait"}) {
+				if err := survive(t, mesh(current, second, third), order); err != nil {
+					t.Errorf("2 is %s and 3 is %s, %q: %v", second, third, order, err)
+					break
+				}
+			}
+		}
+	}
+}
+
+func survive(t *testing.T, w *world, order []string) error {
+	w.lost = 1
+	var stale [4]int64 // the sync number of a survivor while the other still applied the writer
+	lostLink := func(id uint8) string { return fmt.Sprint("l1", id) }
+	seed := func(id uint8) int64 { return w.plane(id).Named("l23").Seed }
+	for _, step := range order {
+		for _, id := range []uint8{2, 3} {
+			if k := w.plane(5 - id).Named(lostLink(5 - id)); k != nil && !k.RemoteLost() {
+				stale[id] = seed(id)
+			}
+		}
+		switch {
+		case step == "wait":
+			w.pass(cut{}, 3*lease)
+		case step != "fail over":
+			id := step[len(step)-1] - '0'
+			before := seed(id)
+			if testenv.Must(t, w.edit(cut{at: id}, true, []string{lostLink(id)})); w.plane(id).Silent {
+				w.plane(id).Named("l23").Seed = before // that release makes no resync of its own
+			} else if w.plane(5-id).Silent && w.plane(id).Describe("l23").TableRole.PeerResync == nil {
+				return fmt.Errorf("the status at %d does not say that the copies may differ", id)
+			}
+		case w.plane(2).Named("l12") != nil:
+			testenv.Must(t, w.plane(2).Run(func(t *linkrole.Table) error { return t.Fence("l12", "a test", true) }))
+			w.now = w.now.Add(3 * lease)
+			testenv.Must(t, w.failOver(2, "l12"))
+		}
+	}
+	w.pass(cut{}, 3*lease)
+	for _, id := range []uint8{2, 3} {
+		if seed(id) == stale[id] {
+			return fmt.Errorf("cluster %d never fetches the other's last rows", id)
+		}
+		last := seed(id)
+		if w.pass(cut{}, 3*lease); seed(id) != last || !w.plane(id).Silent && w.plane(id).Named("l23").PeerResync != nil {
+			return fmt.Errorf("the resyncs at %d never end", id)
+		}
+	}
+	return nil
+}
+
+func TestThirdSiteOfAnyReleaseResyncsAfterAFailback(t *testing.T) {
+	for _, first := range releases {
+		for _, second := range releases {
+			for _, third := range releases {
+				if first == silent && third == silent {
+					continue
+				}
+				w := mesh(first, second, third)
+				w.lost = 1
+				testenv.Must(t, w.plane(2).Run(func(t *linkrole.Table) error { return t.Fence("l12", "a test", true) }))
+				testenv.Must(t, w.failOver(2, "l12"))
+				w.lost = 0
+				w.pass(cut{}, 3*lease)
+				before := w.plane(3).Named("l13").Seed
+				testenv.Must(t, (&attempt{command: command{at: 2, kind: handover.KindFailback, links: []string{"l12"}}, w: w}).run())
+				w.pass(cut{}, 3*lease)
+				if p := w.plane(1).Describe("l13").TableRole.PeerResync; first != silent && p != nil && p.AwaitsUpgrade {
+					before, w.plane(3).Silent, w.plane(3).Unfinalized = w.plane(3).Named("l13").Seed, false, false
+					w.pass(cut{}, 3*lease)
+				} else if third == silent {
+					t.Errorf("%s and %s: no warning, although a resync by 0.3.0 keeps rolled-back overwrites", first, second)
+				}
+				if w.plane(3).Named("l13").Seed == before || first != silent && w.plane(1).Named("l13").PeerResync != nil {
+					t.Errorf("%s, %s and %s: cluster 3 keeps the writes that 1 has rolled back", first, second, third)
+				}
+			}
+		}
+	}
+}
