@@ -12,8 +12,8 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/engine/space"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 // FS is an engine's file system. The alias saves callers from importing Pebble.

@@ -1,9 +1,9 @@
 package engine
 
 import (
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 // ReadableApplied returns the newest position that can be read in a closed engine, which may be damaged.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/pegasuskv/pegasus/core/engine/damage"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 const tableSuffix = damage.TableSuffix

@@ -10,8 +10,8 @@ import (
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/engine/space"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 // freezer is the file system under Pebble. The first failed write, sync, creation or rename freezes it:

@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/pegasuskv/pegasus/core/engine/damage"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 // intactOf lists a log's readable entries as index/term.

@@ -14,8 +14,8 @@ import (
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )

@@ -9,8 +9,8 @@ import (
 	"path/filepath"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 // Files are verified on both sides of a copy. A damaged copy is discarded, and only casts suspicion on

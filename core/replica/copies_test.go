@@ -14,9 +14,9 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -14,10 +14,10 @@ import (
 
 	"go.etcd.io/raft/v3"
 
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 // A follower moves to another data directory in two phases. First its SSTables are copied while it

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 // After a split, each replica deletes its foreign rows, those of the other half, by itself. No

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 // Readable answers a query about what is left of a retired replica.

@@ -11,8 +11,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 // copyBytes is the buffer size for writing a staged file.

@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

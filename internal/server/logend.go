@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 

@@ -9,8 +9,8 @@ import (
 	"sync"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/node"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 // smallFiles is a node.Files that remembers what it has read and written, for the scrub.

@@ -12,10 +12,10 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/engine/damage"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
