@@ -2,6 +2,7 @@ package seed
 
 import (
 	"bytes"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/export"
@@ -30,6 +31,8 @@ type rules struct {
 	sourceStandby, targetStandby *standby
 	// refilled is the target if it only follows a source that accepts writes, else nil.
 	refilled *standby
+	// pending are the origins whose rolled-back writes the source may be about to remove.
+	pending []uint8
 }
 
 // covered reports whether a side that has seen everything up to bound has seen a row. A bound of 0
@@ -65,6 +68,9 @@ func (r *rules) insists(src, dst *export.Row, targetSeeds []stream.Seeding) bool
 	dropped, restored := false, hlc.Timestamp(0)
 	for i := range targetSeeds {
 		if s := &targetSeeds[i]; s.Done && s.Source.Cluster != r.source && s.Covers(src.Key, src.Timetag) {
+			if origin := src.Timetag.Cluster(); s.Source.Cluster == origin && slices.Contains(r.pending, origin) {
+				return false // the target has the origin's own word already
+			}
 			dropped, restored = true, max(restored, s.Restored)
 		}
 	}

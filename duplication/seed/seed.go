@@ -499,7 +499,7 @@ func (s *seeder) setRules(heads []*export.Header) {
 	source := []*export.Header{s.lineage.source}
 	// A copy has kept no tombstones for a source that is new to it.
 	if s.lineage.source.ReadOnly == "" && !s.lineage.lost && (!first || !s.opts.OneWay) {
-		s.rules.refilled = standbyOf(heads, source)
+		s.rules.refilled, s.rules.pending = standbyOf(heads, source), resyncingFrom(s.lineage.source)
 	}
 	if first || discards || s.opts.OneWay || s.yields != 0 {
 		return // the target has deleted nothing, or nothing that counts

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // standby is a read-only side of a two-way link. Its clients delete nothing, and it keeps the
@@ -32,13 +33,33 @@ func standbyOf(side, peers []*export.Header) *standby {
 				return nil
 			}
 			for i := range h.Seeds {
-				if k := &h.Seeds[i]; k.Yield != 0 && k.Source.Cluster != peer.Cluster && unsettled(h, peer, k.Begun) {
+				if k := &h.Seeds[i]; k.Yield != 0 && k.Source.Cluster != peer.Cluster && unsettled(h, peer, failedBack(k)) {
 					s.rolledBack = h.Cluster
 				}
 			}
 		}
 	}
 	return s
+}
+
+// failedBack dates the failback of a seed with a Yield. A later resync has overwritten that time, and
+// goes by the failover, whose number is a Unix time. Too early a date only keeps rows.
+func failedBack(k *stream.Seeding) hlc.Timestamp {
+	if k.Yielded < k.Yield {
+		return k.Begun
+	}
+	return min(k.Begun, hlc.Of(time.Unix(k.Yield, 0)))
+}
+
+// resyncingFrom returns the clusters from which a partition is resyncing. An attempt that is older
+// than settleWithin counts as abandoned.
+func resyncingFrom(h *export.Header) (clusters []uint8) {
+	for i := range h.Seeds {
+		if k := &h.Seeds[i]; !k.Done && !k.First && h.Concerns(k) && h.HLC.Time().Sub(k.Begun.Time()) < settleWithin {
+			clusters = append(clusters, k.Source.Cluster)
+		}
+	}
+	return clusters
 }
 
 // settleWithin is how far a peer may follow a stream past a loss or a failback before it resyncs.

@@ -29,6 +29,8 @@ func TestWhatAStandbyMayHaveRemoved(t *testing.T) {
 		{"a failback to the peer", peerID, stream.Seeding{Yield: 1, Begun: recent}, false, false},
 		{"a failback to a third site", thirdID, stream.Seeding{Yield: 1, Begun: recent}, true, false},
 		{"one of long ago", thirdID, stream.Seeding{Yield: 1, Begun: old}, false, false},
+		{"a resync soon after one", thirdID, stream.Seeding{Yield: recent.Time().Unix(), Yielded: recent.Time().Unix(), Begun: recent}, true, false},
+		{"a resync long after one", thirdID, stream.Seeding{Yield: old.Time().Unix(), Yielded: old.Time().Unix(), Begun: recent}, false, false},
 	} {
 		c.seed.Source, c.seed.Partitions, c.seed.Done = stream.PartitionOf{Cluster: c.from, Table: 1}, 1, true
 		h := &export.Header{Cluster: ownID, Table: 1, Partitions: 1, ReadOnly: "a standby", Seeds: []stream.Seeding{c.seed}}

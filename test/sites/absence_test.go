@@ -96,6 +96,49 @@ func TestOldLossExcusesNoDamage(t *testing.T) {
 	}
 }
 
+// The standby failed back to a third site a month ago, and has just resynced from that site again.
+func TestOldFailbackExcusesNoDamage(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	writer, standby, damage := damageable(t)
+	want := writer.digest()
+	standby.readOnly()
+	third := newSite(t, 3, 1)
+	third.closed()
+	seedAll(t, standby, third, nil)
+	failover := time.Now().AddDate(0, -1, 0).Unix()
+	for range 2 {
+		seedAll(t, third, standby, func(o *seed.Options) { o.Existing, o.Yield = seed.Merge, failover })
+	}
+	damage(standby)
+	if got := seedAll(t, standby, writer, nil); writer.digest() != want {
+		t.Error(got)
+	}
+}
+
+// A copy has removed a rolled-back row, and resyncs from an active site that is about to remove it too.
+func TestRefillLeavesOutRolledBackRows(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	returned, active, _ := damageable(t)
+	follower := newSite(t, 3, 1)
+	follower.readOnly()
+	options := func(o *seed.Options) { o.Existing, o.OneWay = seed.Merge, true }
+	seedAll(t, active, follower, options)
+	returned.readOnly()
+	returned.force(rowKey(0), nil)
+	seedAll(t, returned, follower, options)
+	seedAll(t, returned, follower, options) // an initial sync that merges removes nothing
+	active.rewriteSeed(func(s *stream.Seeding) { s.Done = false })
+	if got := seedAll(t, active, follower, options); follower.digest() != returned.digest() {
+		t.Errorf("the row is back after %s", got)
+	}
+	active.rewriteSeed(func(s *stream.Seeding) { s.Begun = hlc.Of(time.Now().AddDate(0, -1, 0)) })
+	if got := seedAll(t, active, follower, options); follower.digest() != active.digest() {
+		t.Errorf("beside an abandoned resync: not refilled by %s", got)
+	}
+}
+
 // The direction from the standby stands still, and for a while the other one too.
 func TestVerifyOfAStalledLink(t *testing.T) {
 	testenv.Slow(t)
