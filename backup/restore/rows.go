@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,8 +18,10 @@ import (
 	"github.com/pegasuskv/pegasus/backup/rows"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/salvage/refill"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -53,24 +54,22 @@ const (
 
 // Wanted are the rows that are written back.
 type Wanted struct {
-	Table      *manifest.Table    // in the backup
-	Moment     *archive.Moment    // of the rows, see archive.Locate; nil is that of the backup
-	HashPrefix []byte             // of the hash keys, empty = all
-	Lost       []admin.LostRanges // only their keys; empty = all
+	Table      *manifest.Table // in the backup
+	Moment     *archive.Moment // of the rows, see archive.Locate; nil is that of the backup
+	HashPrefix []byte          // of the hash keys, empty = all
+	Lost       *refill.Filter  // nil = all
 }
 
-// mayHave reports whether a partition of the backup may have wanted rows.
-func (w *Wanted) mayHave(p *manifest.Partition) bool {
-	count := int32(len(w.Table.Partitions))
-	return len(w.Lost) == 0 || slices.ContainsFunc(w.Lost, func(l admin.LostRanges) bool {
-		shared := min(count, l.Partitions)
-		return max(count, l.Partitions)%shared != 0 || p.Index%shared == l.Index%shared
-	})
-}
-
-func (w *Wanted) has(row *Row) bool {
-	return bytes.HasPrefix(row.HashKey, w.HashPrefix) && (len(w.Lost) == 0 ||
-		slices.ContainsFunc(w.Lost, func(l admin.LostRanges) bool { return l.Contain(keys.Encode(row.HashKey, row.SortKey)) }))
+// has reports whether a row of a partition is wanted.
+func (w *Wanted) has(ctx context.Context, p *manifest.Partition, stored rows.Row, hashKey []byte) (bool, error) {
+	if matches := bytes.HasPrefix(hashKey, w.HashPrefix); !matches || w.Lost == nil {
+		return matches, nil
+	}
+	saved := salvage.Saved{Key: stored.Key, Timetag: stored.Value.Timetag, AsOf: hlc.Timestamp(p.HLCMicros)}
+	if w.Moment != nil {
+		saved.AsOf = w.Moment.At
+	}
+	return w.Lost.Lost(ctx, saved)
 }
 
 // WriteBack reads the rows of a table that are wanted, and has each put. work is where partitions are fetched to, "" for the system's temporary folder.
@@ -84,7 +83,7 @@ func WriteBack(ctx context.Context, s *store.Store, want Wanted, work string, pu
 		}
 	}
 	for i := range t.Partitions {
-		if !want.mayHave(&t.Partitions[i]) {
+		if want.Lost != nil && !want.Lost.Begin(t.Partitions[i].Index, int32(len(t.Partitions))) {
 			continue
 		}
 		p, err := w.open(ctx, s, &t.Partitions[i], work)
@@ -94,7 +93,7 @@ func WriteBack(ctx context.Context, s *store.Store, want Wanted, work string, pu
 		if err != nil {
 			return w.written(), err
 		}
-		if err := errors.Join(w.partition(ctx, p, seconds(t, want.Moment)), p.Close()); err != nil {
+		if err := errors.Join(w.partition(ctx, &t.Partitions[i], p, seconds(t, want.Moment)), p.Close()); err != nil {
 			return w.written(), err
 		}
 	}
@@ -160,7 +159,7 @@ func (w *writing) open(ctx context.Context, s *store.Store, p *manifest.Partitio
 	})
 }
 
-func (w *writing) partition(ctx context.Context, p *rows.Partition, atSeconds uint32) error {
+func (w *writing) partition(ctx context.Context, of *manifest.Partition, p *rows.Partition, atSeconds uint32) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(putsAtOnce)
 	for stored, err := range p.Rows(ctx, rows.Range{AtSeconds: atSeconds}) {
@@ -168,10 +167,13 @@ func (w *writing) partition(ctx context.Context, p *rows.Partition, atSeconds ui
 			return errors.Join(err, g.Wait())
 		}
 		row, live, err := rowOf(stored, time.Now())
-		switch {
+		if err != nil {
+			return errors.Join(err, g.Wait())
+		}
+		switch wanted, err := w.want.has(ctx, of, stored, row.HashKey); {
 		case err != nil:
 			return errors.Join(err, g.Wait())
-		case !w.want.has(&row):
+		case !wanted:
 			continue
 		case !live:
 			w.expired.Add(1)

@@ -54,7 +54,7 @@ func TestPlanKeepsTheBestCopy(t *testing.T) {
 func TestGoldenPartitionWithLosses(t *testing.T) {
 	const row = `{"id":{"Table":1,"Index":0},"members":null,"next_member":5,"epoch":2,"recover":4,"lossless":true,"sources":[{"node":1,"member":1,"epoch":1}],` +
 		`"abandoned":[{"member":2,"kept":{"index":9,"term":3}}],"merged":4,"aside":[{"member":2,"node":2,"code":"ahead","discarded":true}],` +
-		`"holes":{"member":4,"partitions":2,"ranges":[{"from":"AAFh","to":"//8="}]}}`
+		`"holes":{"member":4,"partitions":2,"ranges":[{"from":"AAFh","to":"//8="}],"merges":[[{"node":1,"member":1}]]}}`
 	var p partition
 	err := json.Unmarshal([]byte(row), &p)
 	if again, _ := json.Marshal(&p); err != nil || string(again) != row {

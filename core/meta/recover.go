@@ -338,7 +338,7 @@ func (tx *tx) recovered(p *partition) bool {
 }
 
 func (tx *tx) noteSalvaged(p *partition, r *metaapi.ReplicaReport) {
-	found := holes{r.Member, cmp.Or(r.Split.Count, tx.state().tables[p.ID.Table].OriginalCount()), r.Condition.Holes}
+	found := holes{r.Member, cmp.Or(r.Split.Count, tx.state().tables[p.ID.Table].OriginalCount()), r.Condition.Holes, [][]salvage.Source{p.Sources}}
 	if p.Merged = r.Member; len(found.Ranges) == 0 {
 		tx.partitionEvent(p.ID, "salvaged", "was rebuilt with every key, up to the last write that the merged replicas still had")
 		return
@@ -346,6 +346,7 @@ func (tx *tx) noteSalvaged(p *partition, r *metaapi.ReplicaReport) {
 	tx.partitionEvent(p.ID, "salvaged", "was rebuilt, but rows may be LOST in %s", units.Plural(len(found.Ranges), "key range"))
 	if old := p.Holes; old != nil {
 		found.Partitions, found.Ranges = old.Partitions, salvage.Union(slices.Concat(old.Ranges, found.Ranges)...).Bounded()
+		found.Merges = slices.Concat(old.Merges, found.Merges)
 	}
 	p.Holes, p.Abandoned = &found, slices.Clone(p.Abandoned)
 	for i := range p.Abandoned { // they were not read, so they may have those keys

@@ -41,6 +41,8 @@ type holes struct {
 	Member     uint64         `json:"member"`     // that the salvage has made
 	Partitions int32          `json:"partitions"` // the count under which the partition had those keys
 	Ranges     salvage.Ranges `json:"ranges"`
+	// Merges has the sources of each salvage that has left holes.
+	Merges [][]salvage.Source `json:"merges,omitempty"`
 }
 
 // maxLosses bounds Abandoned and the discarded part of Aside. Timelines still tell an older replica.
@@ -136,10 +138,25 @@ func apiLostRanges(l *leading, _ *http.Request) (any, outcome) {
 	list := []admin.LostRanges{}
 	for _, p := range l.state.sortedPartitions() {
 		if h := p.Holes; h != nil {
-			list = append(list, admin.LostRanges{Table: l.state.tables[p.ID.Table].Name, TableID: p.ID.Table, Index: p.ID.Index, Partitions: h.Partitions, Ranges: h.Ranges})
+			list = append(list, admin.LostRanges{
+				Table: l.state.tables[p.ID.Table].Name, TableID: p.ID.Table, Index: p.ID.Index, Partitions: h.Partitions, Ranges: h.Ranges,
+				Merges: l.state.describeMerges(h),
+			})
 		}
 	}
 	return admin.PartitionList[admin.LostRanges]{Partitions: list}, done
+}
+
+func (s *state) describeMerges(h *holes) [][]admin.MergedReplica {
+	list := make([][]admin.MergedReplica, len(h.Merges))
+	for i, sources := range h.Merges {
+		for _, c := range sources {
+			if c.Parent == nil { // a parent's replicas are not kept
+				list[i] = append(list[i], admin.MergedReplica{Node: uint32(c.Node), Addr: s.address(c.Node).String(), Member: c.Member, Epoch: c.Epoch})
+			}
+		}
+	}
+	return list
 }
 
 func apiDiscardAside(r *http.Request) (func(*tx) (any, outcome), error) {

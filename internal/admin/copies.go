@@ -58,6 +58,16 @@ type LostRanges struct {
 	Index      int32          `json:"index"`
 	Partitions int32          `json:"partitions"` // of the table at that time
 	Ranges     salvage.Ranges `json:"ranges"`     // of encoded keys
+	// Merges has the sources of each merge that has lost some of the keys.
+	Merges [][]MergedReplica `json:"merges,omitempty"`
+}
+
+// MergedReplica is a damaged replica that a merge has read.
+type MergedReplica struct {
+	Node   uint32 `json:"node"`
+	Addr   string `json:"addr"`
+	Member uint64 `json:"member"`
+	Epoch  uint64 `json:"epoch,omitempty"`
 }
 
 // Contain reports whether an encoded key is one of them.

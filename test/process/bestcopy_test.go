@@ -106,6 +106,11 @@ func (b *blocks) flush() {
 func (b *blocks) flip(rows ...[]int) {
 	b.t.Helper()
 	b.flush()
+	b.flipFlushed(rows...)
+}
+
+func (b *blocks) flipFlushed(rows ...[]int) {
+	b.t.Helper()
 	for _, p := range b.nodes {
 		p.Kill()
 	}
@@ -147,13 +152,19 @@ func TestDamageOnSeveralNodes(t *testing.T) {
 	b.expect("unsafe recover --yes", exitOK, "the readable parts")
 	b.check(b.table)
 
-	b.rot([]int{1, 7}, []int{3, 7}, []int{5, 7})
+	b.flush()
+	testenv.Must(t, b.table.Delete(t.Context(), blockKeys[8], nil)) // only the logs have this
+	b.flipFlushed([]int{1, 7, 8}, []int{3, 7, 8}, []int{5, 7, 8})
+	for _, p := range b.nodes {
+		p.start()
+	}
 	b.await("cluster health", exitUnhealthy, "every replica is damaged")
 	b.expect("unsafe recover --yes", exitUnhealthy, "NO REPLICA COULD READ")
 	b.expect("cluster health", exitUnhealthy, "rows may be LOST in 1 key range")
 	testenv.Must(t, b.table.Delete(t.Context(), blockKeys[2], nil))
 	b.expect("restore rows --lost --into users -o json --from "+folder, exitOK, `"rows": 1,`)
 	testenv.Must(t, b.table.Set(t.Context(), blockKeys[2], nil, blockValue(2)))
+	testenv.Must(t, b.table.Set(t.Context(), blockKeys[8], nil, blockValue(8)))
 	b.check(b.table)
 	b.await("partition discard-aside users --yes", exitOK, "")
 	b.await("cluster health", exitOK, "")

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/salvage/refill"
 	"github.com/pegasuskv/pegasus/internal/storage/putback"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/text/timetext"
@@ -188,6 +189,7 @@ type writtenBack struct {
 	Source string      `json:"source"`
 	Into   string      `json:"table"`
 	restore.Written
+	NotLost int64 `json:"not_lost,omitempty"` // rows in lost ranges whose value or delete the merge has read
 }
 
 func (w writtenBack) Table() render.Table {
@@ -197,8 +199,11 @@ func (w writtenBack) Table() render.Table {
 	}
 	t := render.Table{Rows: [][]string{{fmt.Sprintf("%s %s into %s from table %s of the backup, as of %s; skipped %s existing and %s", verb,
 		units.Plural(w.Rows, "row"), w.Into, w.Source, w.Moment, units.Count(w.Kept), units.Plural(w.Expired, "expired row"))}}}
+	if w.NotLost > 0 {
+		t.Rows[0][0] += fmt.Sprintf(", and %s whose value or delete the merge has read", units.Count(w.NotLost))
+	}
 	switch {
-	case w.Written == restore.Written{}:
+	case w.Written == restore.Written{} && w.NotLost == 0:
 		t.Note = "The backup has no matching rows. If it was made after they were lost, choose an older one: --backup ID"
 	case w.Kept > 0:
 		t.Note = "To also roll back rows that were changed, add --overwrite"
@@ -251,10 +256,13 @@ counter is then replaced as a whole, but an existing lock is kept. See docs/runb
 			return a.WithBackups(ctx, spec.From, func(s *store.Store) error {
 				m, want, err := source(ctx, a, c, s, &spec)
 				if err == nil && lost {
-					want.Lost, err = lostRanges(ctx, c, spec.Table)
+					want.Lost, err = lostRows(ctx, a, c, spec.Table, *yes || *dryRun)
 				}
 				if err != nil {
 					return err
+				}
+				if lost && overwrite {
+					want.Lost.Live = into
 				}
 				if overwrite && !*dryRun {
 					question := fmt.Sprintf("overwrite rows of table %s with those of table %s in backup %s, and LOSE their current values", spec.Table, want.Table.Name, m.ID)
@@ -284,7 +292,11 @@ counter is then replaced as a whole, but an existing lock is kept. See docs/runb
 						return err
 					}
 				}
-				return a.Out.Print(writtenBack{*dryRun, m.ID, restore.Describe(m.ID, want.Moment), want.Table.Name, spec.Table, written})
+				out := writtenBack{*dryRun, m.ID, restore.Describe(m.ID, want.Moment), want.Table.Name, spec.Table, written, 0}
+				if lost {
+					out.NotLost = want.Lost.Skipped
+				}
+				return a.Out.Print(out)
 			})
 		})
 	}
@@ -301,8 +313,8 @@ counter is then replaced as a whole, but an existing lock is kept. See docs/runb
 	return cmd
 }
 
-// lostRanges fails if a table has none, because an empty list selects all rows.
-func lostRanges(ctx context.Context, c app.Cluster, name string) ([]admin.LostRanges, error) {
+// lostRows fails if a table has no lost ranges, and asks before it goes on without a merged replica.
+func lostRows(ctx context.Context, a *app.App, c app.Cluster, name string, yes bool) (*refill.Filter, error) {
 	table, err := app.FindTable(ctx, c, name)
 	if err != nil {
 		return nil, err
@@ -311,7 +323,15 @@ func lostRanges(ctx context.Context, c app.Cluster, name string) ([]admin.LostRa
 	if list = slices.DeleteFunc(list, func(l admin.LostRanges) bool { return l.TableID != table.ID }); err == nil && len(list) == 0 {
 		err = app.Preconditionf("table %s has no lost key ranges: see pegasus partition ls --lost", name)
 	}
-	return list, err
+	if err != nil {
+		return nil, err
+	}
+	filter := refill.New(ctx, list, c.Readable)
+	if filter.Unread == nil {
+		return filter, nil
+	}
+	a.Warn(filter.Unread.Error())
+	return filter, a.Confirm(ctx, yes, "restore without those replicas, which may bring back deleted rows, instead of starting their nodes first", name)
 }
 
 // writeBack writes the wanted rows, and those of counters last.
