@@ -344,7 +344,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.compactions.run(ctx) })
 	g.Go(func() error { return n.runReclaim(ctx) })
 	g.Go(func() error { wake.On(ctx, n.verifier.wake, func() { n.StepVerify(ctx) }); return nil })
-	g.Go(func() error { wake.On(ctx, n.salvages.wake, func() { n.StepSalvage(ctx) }); return nil })
+	g.Go(func() error { wake.On(ctx, n.salvages.wake, func() { n.salvage(ctx, n.awaitCopy) }); return nil })
 	return g.Wait()
 }
 

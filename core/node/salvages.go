@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/units"
@@ -62,13 +63,31 @@ func (s *salvages) pending() (list []replica.Status) {
 	return list
 }
 
-// StepSalvage makes one attempt at each salvage that is ordered. Every heartbeat asks for another.
+// StepSalvage makes one attempt at each salvage that is ordered. Unlike Run, it never sleeps.
 func (n *Node) StepSalvage(ctx context.Context) {
+	n.salvage(ctx, func(_ context.Context, failures int) bool { return failures <= steppedRetries })
+}
+
+// How often a page is read again: by StepSalvage, and by Run while other partitions wait for their turn. The
+// latter takes at least ten minutes, which outlasts a reboot.
+const steppedRetries, queuedRetries = 3, 125
+
+// awaitCopy pauses before a page is read again. A lone salvage waits as long as it is ordered, because
+// starting over would need the same copy.
+func (n *Node) awaitCopy(ctx context.Context, failures int) bool {
+	n.salvages.mu.Lock()
+	alone := len(n.salvages.orders) == 1
+	n.salvages.mu.Unlock()
+	return (alone || failures <= queuedRetries) && retry.Sleep(ctx, retry.Nth(failures, 200*time.Millisecond, 5*time.Second)) == nil
+}
+
+// salvage makes one attempt at each order. Every heartbeat asks for another.
+func (n *Node) salvage(ctx context.Context, again func(ctx context.Context, failures int) bool) {
 	n.salvages.mu.Lock()
 	orders := n.salvages.orders
 	n.salvages.mu.Unlock()
 	for _, o := range orders {
-		if err := n.keeper.Salvage(ctx, o, n.copiesOf(o)); err != nil {
+		if err := n.keeper.Salvage(ctx, o, n.copiesOf(o, again)); err != nil {
 			n.salvages.note(o.Replica, "starting over after an error: "+err.Error())
 			n.log.Info("cannot salvage a partition yet", "replica", o.Replica.String(), "error", err)
 		}
@@ -76,7 +95,7 @@ func (n *Node) StepSalvage(ctx context.Context) {
 }
 
 // copiesOf returns the sources of an order, the local ones first.
-func (n *Node) copiesOf(o salvage.Rebuild) (copies []salvage.Copy) {
+func (n *Node) copiesOf(o salvage.Rebuild, again func(context.Context, int) bool) (copies []salvage.Copy) {
 	var readBytes uint64
 	for _, source := range o.Sources {
 		c := salvage.Copy{Replica: source.Of(o.Replica.Partition), Epoch: source.Epoch, Parent: source.Parent != nil}
@@ -92,6 +111,10 @@ func (n *Node) copiesOf(o salvage.Rebuild) (copies []salvage.Copy) {
 				return nil, context.Canceled
 			}
 			return a, ctx.Err()
+		}
+		c.Again = func(ctx context.Context, failures int, err error) bool {
+			status := fmt.Sprintf("%s read, waiting for node %d: %v", units.Bytes(readBytes), source.Node, err)
+			return n.salvages.note(o.Replica, status) && again(ctx, failures)
 		}
 		if source.Node == n.opts.Node {
 			copies = slices.Insert(copies, 0, c)

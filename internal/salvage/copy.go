@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -56,6 +57,8 @@ type Copy struct {
 	// Parent says that it is of the partition that this one was split from. It only has older rows, for the holes.
 	Parent bool
 	Ask    func(context.Context, *Query) (*Answer, error)
+	// Again, if set, is told of the nth failure in a row to read rows. It waits, and reports whether to try again.
+	Again func(ctx context.Context, n int, err error) bool
 
 	state State
 }
@@ -63,6 +66,30 @@ type Copy struct {
 func (c *Copy) ask(ctx context.Context, q Query) (*Answer, error) {
 	q.Replica, q.Any = c.Replica, c.Parent
 	return c.Ask(ctx, &q)
+}
+
+// page reads the first rows of a range. Its node may have restarted after a failure, and may then have run the
+// replica, so the copy must still be where it was. A parent's rows are in doubt anyway.
+func (c *Copy) page(ctx context.Context, r Range) (Page, error) {
+	for failures := 0; ; failures++ {
+		a, err := c.ask(ctx, Query{Rows: &r})
+		if err == nil && failures > 0 && !c.Parent {
+			var now *Answer
+			if now, err = c.ask(ctx, Query{}); err == nil && !now.State.samePlace(c.state) {
+				return Page{}, fmt.Errorf("replica %s has changed during the merge", c.Replica)
+			}
+		}
+		if err == nil {
+			return a.Page, nil
+		} else if c.Again == nil || !c.Again(ctx, failures+1, err) {
+			return Page{}, err
+		}
+	}
+}
+
+// samePlace ignores the commit index, which a restart may lower.
+func (s State) samePlace(o State) bool {
+	return s.Applied == o.Applied && s.LastIndex == o.LastIndex && s.LastTerm == o.LastTerm
 }
 
 // metadata reads all metadata keys into one page.

@@ -160,14 +160,14 @@ func (m *Merge) Rows(ctx context.Context, visit func(key []byte, v mutation.Valu
 func (m *Merge) readPage(ctx context.Context, r Range) (Page, error) {
 	page := Page{Range: r, Holes: Ranges{r}}
 	for _, c := range slices.Concat(m.copies, m.parents) {
-		a, err := c.ask(ctx, Query{Rows: &page.Range})
+		next, err := c.page(ctx, page.Range)
 		if err != nil {
 			return page, err
 		}
 		if c.Parent || c.state.Applied.Index < m.since {
-			a.Page.Doubt()
+			next.Doubt()
 		}
-		if page = combine(page, a.Page); len(page.Holes) == 0 {
+		if page = combine(page, next); len(page.Holes) == 0 {
 			break
 		}
 	}

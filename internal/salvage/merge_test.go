@@ -2,6 +2,7 @@ package salvage
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -113,5 +114,30 @@ func TestBoundedRangesCoverTheOriginals(t *testing.T) {
 	bounded := all.Bounded()
 	if len(bounded) > maxRanges || len(bounded[len(bounded)-1].To) > maxBoundBytes || slices.ContainsFunc(all, func(r Range) bool { return !bounded.Contain(r.From) }) {
 		t.Errorf("%d ranges: %v", len(bounded), bounded)
+	}
+}
+
+func TestFailedPageIsReadAgainFromTheSameCopy(t *testing.T) {
+	for _, moves := range []bool{false, true} {
+		f, failing, calls, rows := fake{first: 1, applied: 2, last: 2}, false, 0, 0
+		m, err := Open(t.Context(), Options{Copies: []Copy{{
+			Ask: func(ctx context.Context, q *Query) (*Answer, error) {
+				if failing {
+					if calls++; calls%5 == 1 || calls%5 == 3 { // a page, and the state after it
+						return nil, errors.New("unreachable")
+					}
+				}
+				return f.ask(ctx, q)
+			},
+			Again: func(context.Context, int, error) bool { return true },
+		}}})
+		testenv.Must(t, err)
+		if failing = true; moves {
+			f.applied, f.last = 4, 4
+		}
+		holes, err := m.Rows(t.Context(), func([]byte, mutation.Value) error { rows++; return nil })
+		if (err != nil) != moves || len(holes) > 0 || !moves && rows != 2 {
+			t.Errorf("the copy moves: %v; %d rows, holes %v: %v", moves, rows, holes, err)
+		}
 	}
 }
