@@ -277,6 +277,9 @@ func (g *Group) Status() Status {
 	if eng != nil {
 		st.SizeBytes, st.Newest = g.size.read(eng, g.host.aside.open.Load()), eng.Applied().HLC
 	}
+	if t := g.logTime.Load(); t.endsAt(st.LastIndex, st.LastTerm) {
+		st.Newest = max(st.Newest, t.newest)
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st.Members = append(st.Members, g.conf.Members...)
@@ -326,6 +329,9 @@ func (g *Group) maintain() {
 	}
 	g.checkEngine(g.opened.Load().Err())
 	g.markStopped()
+	if (g.Failure() != nil || g.soft.Load().leader == 0) && g.readLogTime() {
+		g.rouse() // its status changes
+	}
 	if err := g.sweepLoads(); err != nil {
 		g.logger.Warn("cannot clean up staged files", "error", err)
 	}

@@ -107,6 +107,7 @@ type Group struct {
 	gate        atomic.Int32
 
 	marked          atomic.Bool // its stopMark is written
+	logTime         atomic.Pointer[logTime]
 	committedAtOpen uint64
 	verifiedMillis  atomic.Int64 // see verifiedName; 0 = not since it was opened
 	suspected       atomic.Bool  // see Suspect
