@@ -101,9 +101,10 @@ func (n *Node) copiesOf(o salvage.Rebuild, again func(context.Context, int) bool
 		c := salvage.Copy{Replica: source.Of(o.Replica.Partition), Epoch: source.Epoch, Parent: source.Parent != nil}
 		c.Ask = func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
 			a, err := n.askCopy(ctx, source.Node, q)
-			if err != nil || q.Rows == nil {
+			if err != nil || q.Rows == nil && q.Staged == nil {
 				return a, err
 			}
+			readBytes += uint64(len(a.Data))
 			for _, row := range a.Page.Rows {
 				readBytes += uint64(len(row.Key) + len(row.Value))
 			}

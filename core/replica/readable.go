@@ -1,12 +1,14 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/storage/damage"
@@ -21,6 +23,8 @@ func (h *Host) Readable(q *salvage.Query) (a *salvage.Answer, err error) {
 	switch {
 	case q.Rows != nil:
 		a.Page, err = damage.ReadPage(h.fs, dir, *q.Rows)
+	case q.Staged != nil:
+		a.Data, err = h.readableStaged(q)
 	case q.EntriesFrom != 0:
 		a.Entries, err = readableEntries(log, q.EntriesFrom)
 	default:
@@ -56,6 +60,16 @@ func (h *Host) engineDir(dir string) string {
 		}
 	}
 	return filepath.Join(dir, fmt.Sprint("db-", oldest))
+}
+
+// readableStaged lets a file end where it is unreadable.
+func (h *Host) readableStaged(q *salvage.Query) ([]byte, error) {
+	files, data := staging{disk: h.disk, dir: h.replicaDir(q.Replica)}, make([]byte, salvage.PageBytes)
+	n, err := files.readAt(q.Staged.Load, q.Staged.XXH64, q.Staged.Offset, data)
+	if errors.Is(err, load.ErrMissing) || damage.IsLoss(err) {
+		return nil, nil
+	}
+	return data[:n], err
 }
 
 func readableEntries(log *logstore.Log, from uint64) (list []salvage.Entry, _ error) {

@@ -63,9 +63,16 @@ func (s *salvager) fill(ctx context.Context, e *engine.Engine) error {
 	if err != nil {
 		return err
 	}
+	rescue := loadRescue{Merge: s.Merge, staging: staging{disk: s.host.disk, dir: filepath.Dir(e.Dir())}, loads: newLoadSet()}
+	if err := rescue.run(ctx); err != nil {
+		return fmt.Errorf("%w: %w", errMerge, err)
+	}
 	holes, err := s.writeRows(ctx, e, owner)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errMerge, err)
+	}
+	if rescue.lost {
+		holes = salvage.Ranges{salvage.AllRows}
 	}
 	if len(s.Tail) == 0 { // the newest timestamp may have been unreadable
 		s.Applied.Index, s.Applied.Term = max(s.Applied.Index, firstIndex), max(s.Applied.Term, firstIndex)

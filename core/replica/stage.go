@@ -28,14 +28,10 @@ func (g *Group) StageFile(id string, f load.File, r io.Reader) error {
 		return err
 	}
 	_, err := g.stage(id, &f, func(path string) (load.File, error) {
-		out, err := engine.CreateSmooth(g.host.fs, path)
-		if err != nil {
-			return load.File{}, err
-		}
-		sum := xxhash.New()
-		// Hash first: a file's Write may modify the buffer.
-		n, err := io.CopyBuffer(io.MultiWriter(sum, out), r, make([]byte, copyBytes))
-		return load.File{XXH64: hex.EncodeToString(sum.Sum(nil)), Bytes: n}, errors.Join(err, out.Sync(), out.Close())
+		return g.staging.write(path, func(w io.Writer) error {
+			_, err := io.CopyBuffer(w, r, make([]byte, copyBytes))
+			return err
+		})
 	})
 	if err != nil {
 		return fmt.Errorf("stage file %s of load %s: %w", f.XXH64, id, err)

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -8,6 +9,9 @@ import (
 	"path/filepath"
 	"sync/atomic"
 
+	"github.com/cespare/xxhash/v2"
+
+	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/load"
 )
 
@@ -59,6 +63,26 @@ func (s *staging) complete(l *load.State) error {
 	return err
 }
 
+// write creates and syncs a file, and describes what fill has written to it.
+func (s *staging) write(path string, fill func(io.Writer) error) (load.File, error) {
+	out, err := engine.CreateSmooth(s.disk.fs, path)
+	if err != nil {
+		return load.File{}, err
+	}
+	sum := xxhash.New()
+	// Hash first: a file's Write may modify the buffer.
+	if err := errors.Join(fill(io.MultiWriter(sum, out)), out.Sync(), out.Close()); err != nil {
+		return load.File{}, err
+	}
+	info, err := s.disk.fs.Stat(path)
+	if err != nil {
+		return load.File{}, err
+	}
+	return load.File{XXH64: hex.EncodeToString(sum.Sum(nil)), Bytes: info.Size()}, nil
+}
+
+var errOtherFile = errors.New("the copy differs from the file")
+
 // put calls write to create a file, and names it after its hash once it is complete and matches want.
 func (s *staging) put(id string, want *load.File, write func(path string) (load.File, error)) (f load.File, err error) {
 	dir := s.loadDir(id)
@@ -77,7 +101,7 @@ func (s *staging) put(id string, want *load.File, write func(path string) (load.
 		return f, err
 	}
 	if want != nil && got != *want {
-		return f, fmt.Errorf("file has %d bytes and hash %s, want %d bytes", got.Bytes, got.XXH64, want.Bytes)
+		return f, fmt.Errorf("%w: it has %d bytes and hash %s, want %d bytes", errOtherFile, got.Bytes, got.XXH64, want.Bytes)
 	}
 	if err := s.disk.fs.Rename(path, s.path(id, got.XXH64)); err != nil {
 		return got, err

@@ -3,6 +3,7 @@ package salvage
 import (
 	"context"
 	"fmt"
+	"io"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -11,13 +12,21 @@ import (
 // Path answers a Query, on the peer listener for other nodes and on the data listener for operators.
 const Path = "/replica/readable"
 
-// Query asks about a retired replica: for rows, for entries, or else for its State.
+// Query asks about a retired replica: for rows, for entries, for a staged file, or else for its State.
 type Query struct {
 	Replica     keys.ReplicaID `json:"replica"`
 	Rows        *Range         `json:"rows,omitempty"`
 	EntriesFrom uint64         `json:"entries_from,omitempty"`
+	Staged      *StagedFile    `json:"staged,omitempty"`
 	// Any accepts a replica that is not retired, and whose files may change meanwhile.
 	Any bool `json:"any,omitempty"`
+}
+
+// StagedFile is a place in a file of a load.
+type StagedFile struct {
+	Load   string `json:"load"`
+	XXH64  string `json:"xxh64"`
+	Offset int64  `json:"offset,omitempty"`
 }
 
 // Answer has what a Query has asked for.
@@ -25,6 +34,7 @@ type Answer struct {
 	State   State   `json:"state,omitzero"`
 	Page    Page    `json:"page,omitzero"`     // the first of the range
 	Entries []Entry `json:"entries,omitempty"` // the first readable ones; none at the end of the log
+	Data    []byte  `json:"data,omitempty"`    // of the staged file; none where it ends or is unreadable
 }
 
 // Applied is engine.Applied.
@@ -57,7 +67,7 @@ type Copy struct {
 	// Parent says that it is of the partition that this one was split from. It only has older rows, for the holes.
 	Parent bool
 	Ask    func(context.Context, *Query) (*Answer, error)
-	// Again, if set, is told of the nth failure in a row to read rows. It waits, and reports whether to try again.
+	// Again, if set, is told of the nth failure in a row to read rows or a file. It waits, and reports whether to try again.
 	Again func(ctx context.Context, n int, err error) bool
 
 	state State
@@ -68,21 +78,21 @@ func (c *Copy) ask(ctx context.Context, q Query) (*Answer, error) {
 	return c.Ask(ctx, &q)
 }
 
-// page reads the first rows of a range. Its node may have restarted after a failure, and may then have run the
+// insist repeats a query that fails. The node may have restarted after a failure, and may then have run the
 // replica, so the copy must still be where it was. A parent's rows are in doubt anyway.
-func (c *Copy) page(ctx context.Context, r Range) (Page, error) {
+func (c *Copy) insist(ctx context.Context, q Query) (*Answer, error) {
 	for failures := 0; ; failures++ {
-		a, err := c.ask(ctx, Query{Rows: &r})
+		a, err := c.ask(ctx, q)
 		if err == nil && failures > 0 && !c.Parent {
 			var now *Answer
 			if now, err = c.ask(ctx, Query{}); err == nil && !now.State.samePlace(c.state) {
-				return Page{}, fmt.Errorf("replica %s has changed during the merge", c.Replica)
+				return nil, fmt.Errorf("replica %s has changed during the merge", c.Replica)
 			}
 		}
 		if err == nil {
-			return a.Page, nil
+			return a, nil
 		} else if c.Again == nil || !c.Again(ctx, failures+1, err) {
-			return Page{}, err
+			return nil, err
 		}
 	}
 }
@@ -103,4 +113,17 @@ func (c *Copy) metadata(ctx context.Context) (Page, error) {
 		all.Rows, all.Holes, rest.From = append(all.Rows, a.Page.Rows...), append(all.Holes, a.Page.Holes...), a.Page.To
 	}
 	return all, nil
+}
+
+func (c *Copy) copyStaged(ctx context.Context, f StagedFile, to io.Writer) error {
+	for {
+		a, err := c.insist(ctx, Query{Staged: &f})
+		if err != nil || len(a.Data) == 0 {
+			return err
+		}
+		if _, err := to.Write(a.Data); err != nil {
+			return err
+		}
+		f.Offset += int64(len(a.Data))
+	}
 }

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
+	"iter"
 	"math"
 	"slices"
 
@@ -16,8 +18,9 @@ type Merge struct {
 	// Applied is the position of the rows, and Term the newest one that any copy has seen.
 	Applied Applied
 	Term    uint64
-	// Metadata has the metadata keys by name. If no copy can read all of them, they may be older than Applied.
-	Metadata map[string][]byte
+	// Metadata has the metadata keys by name. With StaleMetadata, some may be missing or older than Applied.
+	Metadata      map[string][]byte
+	StaleMetadata bool
 	// Tail is the log after Applied.
 	Tail []Entry
 
@@ -66,7 +69,7 @@ func Open(ctx context.Context, o Options) (*Merge, error) {
 		m.Applied = whole.state.Applied
 		entries, m.Tail = entries[:m.Applied.Index-m.since], entries[m.Applied.Index-m.since:]
 	} else {
-		m.Applied = newestFirst[0].state.Applied
+		m.Applied, m.StaleMetadata = newestFirst[0].state.Applied, true
 		m.Applied.Index, m.Applied.Term = m.longest.state.LastIndex, m.longest.state.LastTerm
 		m.unknown = m.unknown || slices.ContainsFunc(entries, ingests)
 	}
@@ -156,18 +159,29 @@ func (m *Merge) Rows(ctx context.Context, visit func(key []byte, v mutation.Valu
 	return Union(holes...), nil
 }
 
+// Staged yields, for each copy, a function that writes what that copy can read of a file. The caller verifies it.
+func (m *Merge) Staged(ctx context.Context, f StagedFile) iter.Seq[func(io.Writer) error] {
+	return func(yield func(func(io.Writer) error) bool) {
+		for _, c := range m.copies {
+			if !yield(func(to io.Writer) error { return c.copyStaged(ctx, f, to) }) {
+				return
+			}
+		}
+	}
+}
+
 // readPage asks one copy after the other, while there are holes.
 func (m *Merge) readPage(ctx context.Context, r Range) (Page, error) {
 	page := Page{Range: r, Holes: Ranges{r}}
 	for _, c := range slices.Concat(m.copies, m.parents) {
-		next, err := c.page(ctx, page.Range)
+		a, err := c.insist(ctx, Query{Rows: &page.Range})
 		if err != nil {
 			return page, err
 		}
 		if c.Parent || c.state.Applied.Index < m.since {
-			next.Doubt()
+			a.Page.Doubt()
 		}
-		if page = combine(page, next); len(page.Holes) == 0 {
+		if page = combine(page, a.Page); len(page.Holes) == 0 {
 			break
 		}
 	}

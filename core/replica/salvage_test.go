@@ -1,0 +1,109 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+)
+
+// merged replaces a lone replica with a merge of it.
+func merged(t *testing.T, old *Group, holes ...salvage.Range) *Group {
+	t.Helper()
+	h := old.host
+	testenv.Must(t, h.Retire(salvage.Retire{Replica: old.id}))
+	order := salvage.Rebuild{Replica: keys.ReplicaID{Partition: old.id.Partition, Member: 9}, Epoch: 1, Table: []byte(`{"id":1,"partition_count":64}`)}
+	ask := func(_ context.Context, q *salvage.Query) (*salvage.Answer, error) {
+		a, err := h.Readable(q)
+		if err == nil {
+			a.Page.Holes = salvage.Ranges(holes).Within(a.Page.Range)
+		}
+		return a, err
+	}
+	testenv.Must(t, h.Salvage(t.Context(), order, []salvage.Copy{{Replica: old.id, Ask: ask}}))
+	g := h.Group(old.id.Partition)
+	testenv.Await(t, "an outcome", func() bool { return g.ingest.stuck() || g.Status().Serving })
+	if g.ingest.stuck() {
+		t.Fatal("the merged replica waits for files that no member has")
+	}
+	return g
+}
+
+// stopBeforeIngest commits an ingest that the replica does not apply.
+func stopBeforeIngest(t *testing.T, g *Group, id string) {
+	t.Helper()
+	s, _ := g.Load(id)
+	before := g.Status().LastIndex
+	g.ingest.awaitRoom(1 << 62)
+	testenv.Must(t, g.prop.appendIngest(s, func(Result) {}))
+	g.host.wakeRaft(g)
+	testenv.Await(t, "the entry", func() bool { return g.Status().LastIndex > before })
+}
+
+func TestMergeDuringALoad(t *testing.T) {
+	for name, x := range map[string]struct{ logged, damaged, flushed bool }{
+		"sealed": {}, "sealed and damaged": {damaged: true}, "logged": {logged: true}, "logged and damaged": {true, true, false},
+		"flushed and damaged": {false, true, true}, "flushed, logged and damaged": {true, true, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, 1)
+			c.create(1)
+			g := c.leader()
+			tag := startLoad(t, g, "l1")
+			seal(t, g, "l1", makeFile(t, g, "l1", tag, 100))
+			testenv.Must(t, put(g, key(1), "newer").Err)
+			if x.flushed {
+				flush(t, g)
+			}
+			if x.logged {
+				stopBeforeIngest(t, g, "l1")
+			}
+			if x.damaged {
+				spoil(t, g.host.fs, g.staging.loadDir("l1"), stagedSuffix)
+			}
+			g = merged(t, g)
+			_, err := ingest(g, "l1")
+			if x.damaged && errors.Is(err, load.ErrUnsealed) {
+				seal(t, g, "l1", makeFile(t, g, "l1", tag, 100))
+				_, err = ingest(g, "l1")
+			}
+			testenv.Must(t, err)
+			c.expect(g, 1, "newer")
+			if lost := len(g.Status().Condition.Holes) > 0; lost != (x.logged && x.damaged) {
+				t.Errorf("rows are reported as lost: %v", lost)
+			} else if !lost {
+				c.expect(g, 2, "loaded")
+			}
+		})
+	}
+}
+
+func TestMergeCancelsALoadWhoseConcurrentWritesAreUnknown(t *testing.T) {
+	c := newCluster(t, 1)
+	c.create(1)
+	g := c.leader()
+	makeFile(t, g, "l1", startLoad(t, g, "l1"), 100)
+	testenv.Must(t, put(g, key(1), "newer").Err)
+	g = merged(t, g, salvage.Range{From: keys.Own("x"), To: keys.Own("y")})
+	if _, err := ingest(g, "l1"); !errors.Is(err, load.ErrLost) {
+		t.Error(err)
+	}
+	c.expect(g, 1, "newer")
+}
+
+func TestStoppedReplicaReportsTheTimeOfItsLastEntry(t *testing.T) {
+	c := newCluster(t, 1)
+	c.create(1)
+	g := c.leader()
+	seal(t, g, "l1", makeFile(t, g, "l1", startLoad(t, g, "l1"), 1))
+	stopBeforeIngest(t, g, "l1")
+	g.quarantine(errors.New("damaged"))
+	g.maintain()
+	if got, applied := g.Status().Newest, g.opened.Load().Applied().HLC; got <= applied {
+		t.Errorf("it reports %s, and has applied %s", got, applied)
+	}
+}
