@@ -24,7 +24,7 @@ type Step string
 
 // The steps. All but Look and Make are for leaders. Each may be repeated.
 const (
-	Look   Step = "look"   // nothing but a Reply
+	Look   Step = "look"   // nothing but a Reply; Files are verified first, and then missing if damaged
 	Start  Step = "start"  // with Timetag and MaxTouchedBytes
 	Make   Step = "make"   // begin to make the files here, or say how far it is; with Kind, Spec, and the Timetag and Index that the leader has
 	Made   Step = "made"   // with Files, MaxTimetag, Rows and Sum, and the Timetag and Index that they were made for

@@ -201,9 +201,9 @@ func (d *Driver) Make(ctx context.Context, kind string, spec json.RawMessage, pr
 	if err != nil {
 		return 0, err
 	}
-	// The first partitions may have been staged hours ago, and have moved to other nodes since.
+	// The first partitions may have been staged hours ago, and have moved to other nodes or been damaged since.
 	err = d.each(ctx, parallel, func(ctx context.Context, p keys.PartitionID) error {
-		reply, _, err := d.atLeader(ctx, p, Query{Step: Look})
+		reply, err := d.verify(ctx, p)
 		state := reply.state()
 		if err == nil && (!state.Made || reply.Missing > 0) {
 			state, err = d.stage(ctx, p, kind, spec, sum)
@@ -212,6 +212,20 @@ func (d *Driver) Make(ctx context.Context, kind string, spec json.RawMessage, pr
 		return err
 	})
 	return sum.rows, err
+}
+
+// verify is a Look after the leader has read its files. Until the seal a damaged one can be built again, and
+// afterwards one intact replica repairs the others. A call that fails is not repeated: on a slow disk it may
+// always time out.
+func (d *Driver) verify(ctx context.Context, p keys.PartitionID) (*Reply, error) {
+	reply, leader, err := d.atLeader(ctx, p, Query{Step: Look})
+	if s := reply.state(); s.Phase == Started {
+		for i := 0; err == nil && i < len(s.Files); i++ {
+			_, _ = d.ask(ctx, leader, &Query{Step: Look, Partition: p, Load: State{ID: d.Load, Files: s.Files[i : i+1]}})
+			reply, leader, err = d.atLeader(ctx, p, Query{Step: Look})
+		}
+	}
+	return reply, err
 }
 
 // overrunPauses is the interval between two checks for an overrun, in units of Driver.Pause.
@@ -396,6 +410,9 @@ func (d *Driver) spread(ctx context.Context, p keys.PartitionID, sum *sums) erro
 		leader, _, err := d.atLeader(ctx, p, Query{Step: Look})
 		if err != nil {
 			return err
+		}
+		if !leader.Load.Made { // a recovery has taken the partition back
+			return errFilesLost
 		}
 		members := leader.Members // they may change while files are copied
 		var last error

@@ -221,7 +221,7 @@ func (l *Loads) step(ctx context.Context, here Loader, q *load.Query, reply *loa
 	switch q.Step {
 	case load.Look:
 		reply.Clock, _ = here.Clock() // 0 where it does not lead: then it is not what is asked for
-		return nil
+		return l.verify(ctx, here, &q.Load)
 	case load.Make:
 		reply.Making, err = l.make(here, q)
 		return err
@@ -252,6 +252,18 @@ func (l *Loads) step(ctx context.Context, here Loader, q *load.Query, reply *loa
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+// verify reads the end of some staged files, which makes the replica verify them and remove damaged ones.
+func (l *Loads) verify(ctx context.Context, here Loader, s *load.State) error {
+	for _, f := range s.Files {
+		began := time.Now()
+		_, err := here.ReadStaged(s.ID, f.XXH64, f.Bytes, make([]byte, 1))
+		if err := cmp.Or(err, l.opts.Background.RestWork(ctx, time.Since(began))); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // make begins to make the files of a partition here, or says how far that is. An error is told once; asked again, it begins again.
