@@ -39,6 +39,9 @@
 // (logstore.I8) A segment is reused or removed only after a synced checkpoint has put into Pebble all
 // that is needed of it. Pebble never has a change that the segments have not synced.
 //
+// (logstore.I9) A store that is salvaged from a corrupt one has only broken logs, and the sequence of a new
+// store. The entries of each were once in that log together, and those up to its commit index are committed.
+//
 // # Caller's obligations
 //
 // Do not modify entries or hard states after passing them to Append. After ErrBusy, retry that

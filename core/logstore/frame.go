@@ -134,13 +134,17 @@ func (f *frame) each(visit func(c *change)) error {
 	return nil
 }
 
+// entriesOf returns the data of a record of kindEntries.
+func (f *frame) entriesOf(c *change) []byte {
+	return f.body[c.extent.offset-f.offset-headerBytes:][:c.extent.bytes]
+}
+
 // intact reports whether all of the frame is as it was written.
 func (f *frame) intact() bool {
 	ok := f.body != nil
 	return ok && f.each(func(c *change) {
 		if c.kind == kindEntries {
-			data := f.body[c.extent.offset-f.offset-headerBytes:][:c.extent.bytes]
-			ok = ok && crc32.Checksum(data, castagnoli) == c.extent.sum
+			ok = ok && crc32.Checksum(f.entriesOf(c), castagnoli) == c.extent.sum
 		}
 	}) == nil && ok
 }

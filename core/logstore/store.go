@@ -137,7 +137,8 @@ type Store struct {
 
 // Open opens or creates the store in dir, whose parent must be durable. It fails if the store as a
 // whole is unreliable, with ErrCorrupt for corruption. Corruption confined to one log does not fail
-// Open: see Log.Check. A store that is found corrupt is left unchanged.
+// Open: see Log.Check. A store that is found corrupt is left unchanged. Once it is renamed to dir
+// with the suffix ".damaged", Open creates a store with its readable entries (logstore.I9).
 func Open(dir string, opts Options) (_ *Store, err error) {
 	s := &Store{dir: dir, opts: opts.withDefaults(), logs: map[keys.ReplicaID]*Log{}, wake: make(chan struct{}, 1)}
 	s.keeper = damage.NewKeeper(s.opts.FS, dir)
@@ -156,6 +157,9 @@ func Open(dir string, opts Options) (_ *Store, err error) {
 		}
 	}()
 	if !s.opts.ReadOnly {
+		if err := salvageInto(dir, s.opts); err != nil {
+			return nil, err
+		}
 		if err := makeDir(s.disk, dir); err != nil {
 			return nil, err
 		}

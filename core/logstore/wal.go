@@ -160,20 +160,28 @@ func (r *walReader) find(c walChunk) {
 	}
 }
 
+// batchHeaderBytes precede the operations of a batch.
+const batchHeaderBytes = 12
+
 // batchHead decodes the first operation of a batch. p may be only a prefix of the batch.
 func batchHead(p []byte) (batchNumbers, error) {
-	const batchHeaderBytes = 12
 	if len(p) <= batchHeaderBytes {
 		return batchNumbers{}, fmt.Errorf("%w: batch of %d bytes", ErrCorrupt, len(p))
 	}
-	// Pebble's own batch reader panics on a batch that is truncated inside an operation.
-	kind, rest := pebble.InternalKeyKind(p[batchHeaderBytes]), p[batchHeaderBytes+1:]
-	key, rest, ok := cutString(rest)
-	value, _, valueOK := cutString(rest)
-	if !ok || !valueOK || kind != pebble.InternalKeyKindSet || string(key) != string(batchKey) {
+	kind, key, value, _, ok := cutOperation(p[batchHeaderBytes:])
+	if !ok || kind != pebble.InternalKeyKindSet || string(key) != string(batchKey) {
 		return batchNumbers{}, fmt.Errorf("%w: a batch does not begin with its numbers", ErrCorrupt)
 	}
 	return decodeBatchNumbers(value)
+}
+
+// cutOperation splits a set or a range deletion off the front of p. Pebble's own batch reader panics on
+// a batch that is truncated inside an operation.
+func cutOperation(p []byte) (kind pebble.InternalKeyKind, key, value, rest []byte, ok bool) {
+	if key, rest, ok = cutString(p[1:]); ok {
+		value, rest, ok = cutString(rest)
+	}
+	return pebble.InternalKeyKind(p[0]), key, value, rest, ok
 }
 
 // cutString splits a length-prefixed string off the front of p.

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -140,6 +141,11 @@ func (r *rebuilder) tables() {
 			votes[hb.Tables[i].ID][string(raw)]++
 		}
 	}
+	for id, texts := range r.stoppedTables() {
+		if votes[id] == nil { // a replica may have stopped long ago
+			votes[id] = texts
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(votes)) {
 		texts := slices.SortedFunc(maps.Keys(votes[id]), func(a, b string) int { return cmp.Or(cmp.Compare(votes[id][b], votes[id][a]), cmp.Compare(a, b)) })
 		t := new(metaapi.Table)
@@ -158,6 +164,24 @@ func (r *rebuilder) tables() {
 		r.state.settings.NextTable = max(r.state.settings.NextTable, id+1+spareTables)
 		r.links(t)
 	}
+}
+
+// stoppedTables counts the descriptors in replicas that are not open.
+func (r *rebuilder) stoppedTables() map[int32]map[string]int {
+	votes := map[int32]map[string]int{}
+	for _, hb := range r.hbs {
+		for _, raw := range cmp.Or(hb.Copies, new(salvage.Report)).Tables {
+			var t metaapi.Table
+			if json.Unmarshal(raw, &t) != nil || t.ID < 1 || t.PartitionCount < 1 {
+				continue
+			}
+			if votes[t.ID] == nil {
+				votes[t.ID] = map[string]int{}
+			}
+			votes[t.ID][string(raw)]++
+		}
+	}
+	return votes
 }
 
 // links keeps a table's streams and inbound links running. Nodes do not have the link definitions,
@@ -230,6 +254,10 @@ func (r *rebuilder) partition(id keys.PartitionID, best map[keys.PartitionID]*me
 	r.state.partitions[id] = p
 	rep := best[id]
 	if rep == nil && r.unbornChild(p) {
+		return true
+	}
+	if rep == nil && highest[id] != 0 {
+		r.problem("partition %s: none of its replicas opens: afterwards, merge them with pegasus unsafe recover", id)
 		return true
 	}
 	if rep == nil {

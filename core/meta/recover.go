@@ -255,7 +255,7 @@ func (p *partition) abandon(plan recoveryPlan) {
 	p.Abandoned = list[max(0, len(list)-maxLosses):]
 }
 
-// sourcesOf adds the epochs, which a replica that does not open cannot report.
+// sourcesOf adds the epochs, which a replica that does not open may not know.
 func (p *partition) sourcesOf(plan recoveryPlan) (list []salvage.Source) {
 	for _, c := range plan.sources {
 		s := salvage.Source{Node: c.node, Member: c.Member, Epoch: c.Epoch}

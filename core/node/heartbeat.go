@@ -104,6 +104,12 @@ func (n *Node) detail(hb *metaapi.Heartbeat) {
 			hb.Tables = append(hb.Tables, n.tableOf(id, g))
 		}
 	}
+	for i := range hb.Replicas {
+		if r := &hb.Replicas[i]; !told[r.Partition.Table] && json.Valid(r.Condition.Table) {
+			told[r.Partition.Table] = true
+			hb.Copies.Tables = append(hb.Copies.Tables, r.Condition.Table)
+		}
+	}
 }
 
 // tableOf is what the node was told of a table last, or what the replica has stored.

@@ -185,6 +185,7 @@ type Host struct {
 	sorted   []*Group                     // groups by ascending id; copy-on-write
 	failed   map[keys.ReplicaID]string    // replicas that could not be opened, with the reason
 	marks    map[keys.ReplicaID]*stopMark // of those, and of the retired replicas
+	unopened map[keys.ReplicaID]unopened  // the replicas that the start has not opened
 	creating map[keys.PartitionID]bool
 	where    map[keys.ReplicaID]*dataDir // the directory that each replica is in
 
@@ -246,6 +247,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		groups:   map[keys.PartitionID]*Group{},
 		failed:   map[keys.ReplicaID]string{},
 		marks:    map[keys.ReplicaID]*stopMark{},
+		unopened: map[keys.ReplicaID]unopened{},
 		creating: map[keys.PartitionID]bool{},
 		where:    map[keys.ReplicaID]*dataDir{},
 		jobs:     make(chan job, maxJobs),

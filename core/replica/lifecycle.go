@@ -333,7 +333,8 @@ func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
 // openExisting opens a replica or quarantines it. It returns only errors that are the node's fault
 // rather than the replica's.
 func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
-	if _, err := h.readCurrent(dir); errors.Is(err, errNoCurrent) && h.opts.Log.Log(id).HardState() == nil {
+	log := h.opts.Log.Log(id)
+	if _, err := h.readCurrent(dir); errors.Is(err, errNoCurrent) && log.HardState() == nil && log.Check() == nil {
 		// Creation writes CURRENT before the log, so this one never finished. With a log, either
 		// CURRENT was lost or a removal was interrupted, which will be ordered again.
 		h.opts.Logger.Info("removing a replica whose creation was interrupted", "replica", id.String())
@@ -348,8 +349,15 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 			g.stayStopped(mark)
 		}
 	}
+	var left unopened
+	if g == nil {
+		left = h.readUnopened(id, dir)
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if g == nil {
+		h.unopened[id] = left
+	}
 	if g == nil && mark != nil {
 		if h.marks[id] = mark; mark.Retired {
 			return nil

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -8,8 +10,10 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
@@ -103,4 +107,52 @@ func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, erro
 		s.LastIndex, s.LastTerm = applied.Index, applied.Term
 	}
 	return s, err
+}
+
+// unopened is what a rebuilt control plane needs of a replica that is not open. No other copy may be left,
+// if the control plane was in the same damaged logs.
+type unopened struct {
+	table json.RawMessage // the newest descriptor, or nil
+	epoch uint64
+}
+
+func (h *Host) readUnopened(id keys.ReplicaID, dir string) unopened {
+	dir = h.engineDir(dir)
+	stored := func(name string) []byte {
+		page, _ := damage.ReadPage(h.fs, dir, salvage.Range{From: keys.Own(name), To: keys.Own(name + "\x00")})
+		if len(page.Rows) == 0 {
+			return nil
+		}
+		return page.Rows[0].Value
+	}
+	var c conf
+	_ = json.Unmarshal(stored(ownConf), &c) // else the epoch is unknown
+	table := stored(ownTable)
+	applied, _, _ := engine.ReadableApplied(h.fs, dir)
+	for last, more := applied.Index, true; more; {
+		entries, _ := readableEntries(h.opts.Log.Log(id), last+1)
+		for _, e := range entries {
+			if set := tableSetBy(e); set != nil {
+				table = set
+			}
+			last = e.Index
+		}
+		more = len(entries) > 0
+	}
+	return unopened{table, c.Epoch}
+}
+
+func tableSetBy(e salvage.Entry) (table []byte) {
+	var entry mutation.Entry
+	if len(e.Data) == 0 || mutation.Decode(e.Data, &entry) != nil {
+		return nil
+	}
+	for _, batch := range entry.Batches {
+		for _, m := range batch.Mutations {
+			if m.Op == mutation.OpOwnPut && bytes.Equal(m.Key, tableKey) {
+				table = bytes.Clone(m.Value)
+			}
+		}
+	}
+	return table
 }

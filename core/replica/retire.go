@@ -215,6 +215,7 @@ func (h *Host) Stopped() (list []Status) {
 		st.Condition = salvage.Condition{
 			Code: m.Code, Retired: m.Retired, TrailIndex: m.Trail.Index, LogUnsure: m.Held || log.Check() != nil || log.HardState() == nil,
 		}
+		st.Condition.Table, st.Epoch = h.unopened[id].table, max(st.Epoch, h.unopened[id].epoch)
 		list = append(list, st)
 	}
 	return list

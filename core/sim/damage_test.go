@@ -37,7 +37,7 @@ func TestDamage(t *testing.T) {
 		return failed < maxFailures
 	}))
 	t.Logf("%d seeds: %v", count, total.Faults)
-	for _, what := range []string{"drain", "replace", "refused to stop", "split", "shrink", "rebuild-meta", "recovered", "repaired", "salvaged"} {
+	for _, what := range []string{"drain", "replace", "refused to stop", "split", "shrink", "rebuild-meta", "renamed log", "recovered", "repaired", "salvaged"} {
 		if count >= 100 && total.Faults[what] == 0 {
 			t.Errorf("no seed had %q", what)
 		}
@@ -70,13 +70,16 @@ func (r *damageRun) run() {
 		return
 	}
 	r.c.rotting = true
-	r.writeRows()
+	r.writeRows(24)
 	r.load = &Load{Table: r.table, Clients: 3, Think: r.w.Between(30*time.Millisecond, 300*time.Millisecond)}
 	r.load.Start(r.c)
 	steps := []func(){r.drain, r.replace, r.replace, r.splitTable, r.shrink, r.restart, r.scrubOne}
 	for range 2 {
 		if r.settle(); r.w.Chance(0.2) {
 			r.loseMajority()
+			continue
+		} else if r.w.Chance(0.2) {
+			r.damageLogs()
 			continue
 		}
 		for i := range r.table.Partitions {
@@ -121,9 +124,10 @@ func (r *damageRun) do(cl *Client, in input) (result output) {
 	return result
 }
 
-func (r *damageRun) writeRows() {
+func (r *damageRun) writeRows(count int) {
 	cl := r.c.NewClient(0, r.table)
-	for i := range 24 {
+	for range count {
+		i := len(r.rows)
 		value := make([]byte, 4200)
 		_, _ = randomBytes{r.w.Rand}.Read(value)
 		r.rows = append(r.rows, input{kind: opPut, key: fmt.Sprintf("after all rows of the load %02d", i), new: string(value)})

@@ -23,9 +23,11 @@ type Condition struct {
 	TrailIndex uint64 `json:"trail_index,omitempty"`
 	// Holes are the keys that the salvage which has made it could read nowhere.
 	Holes Ranges `json:"holes,omitempty"`
+	// Table is the descriptor in the files of a replica that is not open. It is sent only in Report.Tables.
+	Table json.RawMessage `json:"-"`
 }
 
-// Equal compares all fields.
+// Equal compares the fields that are sent.
 func (c *Condition) Equal(o *Condition) bool {
 	return c.Code == o.Code && c.Retired == o.Retired && c.LogUnsure == o.LogUnsure && c.TrailIndex == o.TrailIndex &&
 		slices.EqualFunc(c.Holes, o.Holes, func(a, b Range) bool { return bytes.Equal(a.From, b.From) && bytes.Equal(a.To, b.To) })
@@ -35,6 +37,8 @@ func (c *Condition) Equal(o *Condition) bool {
 type Report struct {
 	// LostData says that the node has found its log incomplete at its start.
 	LostData bool `json:"lost_data,omitempty"`
+	// Tables are the descriptors in replicas that are not open, for a control plane that must be rebuilt.
+	Tables []json.RawMessage `json:"tables,omitempty"`
 	// Verified are the orders that have found no damage.
 	Verified []Verify `json:"verified,omitempty"`
 }

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/storage/damage"
 	"github.com/pegasuskv/pegasus/internal/wake"
@@ -48,12 +50,12 @@ func (s *Server) repairLogEnd(repaired func(found error)) error {
 }
 
 // explainLog adds the remedy to the error of a raft log that does not open.
-func explainLog(err error) error {
+func explainLog(err error, dir string) error {
 	if !errors.Is(err, logstore.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return fmt.Errorf("%w; if files of that directory were moved or deleted, put them back, and delete no others. "+
-		"Otherwise see \"A damaged raft log\" in docs/reference/failures.md", err)
+		"Otherwise rename it to %s.damaged, and start the node: see \"A damaged raft log\" in docs/reference/failures.md", err, dir)
 }
 
 // checkLogEnd sets startSequence. A log that has lost its end reports that of a new log, so that even
@@ -72,7 +74,9 @@ func (s *Server) checkLogEnd() error {
 	}
 	lost := fmt.Sprintf("the raft log in %s ends with batch %d, but had reached %d: its newest files are deleted, damaged or from an old copy",
 		s.path("log"), s.startSequence, reached)
-	if s.cfg.HasRole("meta") && len(s.cfg.Meta.Members) == 1 {
+	replicas := s.logs.Replicas()
+	salvaged := len(replicas) > 0 && !slices.ContainsFunc(replicas, func(id keys.ReplicaID) bool { return s.logs.Log(id).Check() == nil })
+	if s.cfg.HasRole("meta") && len(s.cfg.Meta.Members) == 1 && !salvaged { // else nothing runs without an operator
 		return fmt.Errorf("%s. Put them back, or restore a backup into a new cluster. To start without the acknowledged writes "+
 			"and new tables that were in them, delete %s", lost, s.path(logEndFile))
 	}

@@ -246,7 +246,7 @@ func (s *Server) openStores() (err error) {
 		Monotonic:       func() time.Duration { return time.Since(s.started) },
 	})
 	if err != nil {
-		return explainLog(err)
+		return explainLog(err, s.path("log"))
 	}
 	return s.checkLogEnd()
 }

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"strings"
 
+	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/record"
 	"github.com/cockroachdb/pebble/vfs"
 
@@ -46,16 +46,11 @@ func liveTables(files vfs.FS, dir string) (tables []liveTable, listed bool, _ er
 }
 
 func replayManifest(files vfs.FS, dir string, tables map[string]liveTable) error {
-	current, err := files.Open(files.PathJoin(dir, "CURRENT"))
-	if err != nil {
-		return err
+	db, err := pebble.Peek(dir, files)
+	if err != nil || !db.Exists {
+		return cmp.Or(err, errMalformed)
 	}
-	defer current.Close()
-	name, err := io.ReadAll(io.LimitReader(current, 64))
-	if err != nil {
-		return err
-	}
-	f, err := files.Open(files.PathJoin(dir, strings.TrimSpace(string(name))))
+	f, err := files.Open(db.ManifestFilename)
 	if err != nil {
 		return err
 	}
@@ -74,7 +69,7 @@ func replayManifest(files vfs.FS, dir string, tables map[string]liveTable) error
 	}
 }
 
-// The tags of a manifest record that Pebble writes in its oldest format.
+// The tags of a manifest record for tables without range keys.
 const (
 	editComparer, editLog, editNextFile, editLastSequence, editPreviousLog = 1, 2, 3, 4, 9
 	editDeletedTable, editNewTable, editNewTableWithFields                 = 6, 100, 103

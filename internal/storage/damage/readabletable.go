@@ -23,6 +23,8 @@ type tableCursor struct {
 	file   vfs.File
 	size   uint64
 	sum    func([]byte) uint32
+	// ofLog is set for the newer table format of the log store, in which the value of a set has a prefix byte.
+	ofLog bool
 
 	blocks    []blockRef // that are yet to be read
 	entries   []blockEntry
@@ -86,8 +88,12 @@ func (c *tableCursor) open(files vfs.FS) error {
 	handles := cursor.Cursor{Rest: footer[1:]}
 	_, _ = handles.Uvarint(), handles.Uvarint() // that of the metaindex comes first
 	twoLevels, err := c.readMetaindex(footer[1:])
-	if err != nil { // only metadata keys are deleted by ranges
-		c.skip(salvage.Range{From: keys.OwnPrefix, To: c.keys.To}, err)
+	if c.ofLog = binary.LittleEndian.Uint64(footer[newFooterBytes-8:]) == pebbleMagic; err != nil {
+		deletable := c.keys
+		if !c.ofLog { // an engine deletes only metadata keys by ranges
+			deletable.From = keys.OwnPrefix
+		}
+		c.skip(deletable, err)
 		twoLevels = c.indexesIndexes(handles.Rest)
 	}
 	if c.blocks = []blockRef{{handles.Rest, c.keys, 1}}; twoLevels {
@@ -125,8 +131,12 @@ func (c *tableCursor) key() []byte { return c.entries[0].userKey() }
 func (c *tableCursor) sequence() uint64 { return max(c.entries[0].trailer()>>8, c.firstSequence) }
 
 func (c *tableCursor) row() salvage.Row {
-	kind := sstable.InternalKeyKind(c.entries[0].trailer())
-	return salvage.Row{Key: c.key(), Value: c.entries[0].value, Deleted: kind == sstable.InternalKeyKindDelete}
+	const obsoleteBit = 64
+	kind, value := sstable.InternalKeyKind(c.entries[0].trailer())&^obsoleteBit, c.entries[0].value
+	if c.ofLog && kind == sstable.InternalKeyKindSet && len(value) > 0 {
+		value = value[1:]
+	}
+	return salvage.Row{Key: c.key(), Value: value, Deleted: kind == sstable.InternalKeyKindDelete}
 }
 
 func (c *tableCursor) deletes(key []byte, sequence uint64) bool {
