@@ -21,8 +21,8 @@
 // all later client writes. For each row the larger timetag wins. Files whose rows keep their own
 // timetags are only for tables without writers.
 //
-// (load.L2) Once all partitions are Sealed, only the loss of the table can stop the load from
-// finishing. Before that, cancelling it leaves no trace.
+// (load.L2) Once all partitions are Sealed, only the loss of the table, or of all copies of a file, can stop
+// the load from finishing. Before that, cancelling it leaves no trace.
 //
 // (load.L3) A load id that was ingested is never ingested again.
 //

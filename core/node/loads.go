@@ -24,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/text/errtext"
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
@@ -206,9 +207,21 @@ func (l *Loads) serve(ctx context.Context, q *load.Query) *load.Reply {
 	} else {
 		err = errors.Join(err, missErr)
 	}
+	if q.Step == load.Ingest && errors.Is(err, load.ErrMissing) && l.gone(loadKey{q.Partition, q.Load.ID}) {
+		err = errtext.Reword("no replica has the prepared files any longer: pegasus events names damaged disks", load.ErrLost)
+	}
 	reply.SetError(err)
 	return reply
 }
+
+// gone reports whether some file of a load is on no member. After the seal, it cannot be built again.
+func (l *Loads) gone(key loadKey) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.copying[key].gone()
+}
+
+func (c *copying) gone() bool { return c != nil && !c.since.IsZero() && time.Since(c.since) > loadGone }
 
 func (l *Loads) step(ctx context.Context, here Loader, q *load.Query, reply *load.Reply) (err error) {
 	id := q.Load.ID
@@ -561,7 +574,7 @@ func (l *Loads) endCopy(here Loader, key loadKey, lacking bool, pause time.Durat
 	} else if c.since.IsZero() {
 		c.since = now
 	}
-	gone := lacking && !c.since.IsZero() && now.Sub(c.since) > loadGone
+	gone := lacking && c.gone()
 	l.mu.Unlock()
 	if err != nil {
 		l.opts.Logger.Warn("files of a load cannot be copied yet", "load", key.load, "partition", key.partition.String(), "error", err)

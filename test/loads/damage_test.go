@@ -6,9 +6,14 @@ import (
 	"errors"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/core/node"
+	"github.com/pegasuskv/pegasus/core/replica"
 )
 
 func TestFileThatIsDamagedWhileItWaitsIsBuiltAgain(t *testing.T) {
@@ -43,4 +48,37 @@ func TestFileThatIsDamagedWhileItWaitsIsBuiltAgain(t *testing.T) {
 	if got := len(c.rows()); got != 2000 {
 		t.Errorf("%d rows", got)
 	}
+}
+
+// bereft is the only member of a partition, and has lost the file of a sealed load.
+type bereft struct{ ingestedLeader }
+
+func (bereft) Status() replica.Status           { return replica.Status{} }
+func (bereft) TouchedBytes() int64              { return 0 }
+func (bereft) IngestedLoad() (load.State, bool) { return load.State{}, false }
+func (b bereft) Load(string) (load.State, bool) { return b.ActiveLoad() }
+
+func (bereft) ActiveLoad() (load.State, bool) {
+	return load.State{ID: "l", Phase: load.Sealed, Made: true, Files: []load.File{{}}}, true
+}
+
+func (bereft) Missing(_ string, files []load.File) ([]load.File, error) { return files, nil }
+
+func (bereft) IngestLoad(_ string, _ hlc.Timestamp, done func(load.State, error)) {
+	done(load.State{}, load.ErrMissing)
+}
+
+func TestSealedLoadWithoutFilesFails(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		l := node.NewLoads(node.LoadsOptions{
+			Self: 1, Leaders: slowNode{}.Leaders,
+			Find: func(keys.PartitionID) node.Loader { return bereft{} }, Each: func(visit func(node.Loader)) { visit(bereft{}) },
+		})
+		go func() { _ = l.Run(ctx) }()
+		if err := (&load.Driver{Nodes: l, Load: "l"}).Ingest(ctx, 0); !errors.Is(err, load.ErrLost) {
+			t.Error(err)
+		}
+	})
 }
