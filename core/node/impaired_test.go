@@ -39,7 +39,7 @@ func TestStarvedNodeRefusesWritesAndLeadsNothing(t *testing.T) {
 
 // TestNodeWithoutDataDirectoryIsImpaired, by more than a slow disk: it can be given nothing.
 func TestNodeWithoutDataDirectoryIsImpaired(t *testing.T) {
-	w := newWorld(t, func(o *Options) { o.SyncLatency = func() time.Duration { return time.Hour } })
+	w := newWorld(t, func(o *Options) { o.Host = hostWithSlowDir{o.Host} })
 	for _, noPlace := range []bool{true, false} {
 		w.host.noPlace = noPlace
 		w.beat()
@@ -49,7 +49,7 @@ func TestNodeWithoutDataDirectoryIsImpaired(t *testing.T) {
 	}
 }
 
-// TestSlowDiskLeadsNothing until it was fast for a while.
+// TestSlowDiskLeadsNothing until it was fast for a while, by the deprecated Options.SyncLatency.
 func TestSlowDiskLeadsNothing(t *testing.T) {
 	latency := time.Duration(0)
 	w := newWorld(t, func(o *Options) { o.SyncLatency, o.SlowSync = func() time.Duration { return latency }, time.Second })

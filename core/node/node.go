@@ -64,6 +64,8 @@ type Options struct {
 	Starved func() bool
 	// SyncLatency is how long the slowest write of the raft log took since the last call, one that is under way included. At SlowSync the
 	// node gives its leaderships away. Default: never.
+	//
+	// Deprecated: call replica.Host.SetSlowDir, which needs no control plane.
 	SyncLatency func() time.Duration
 	SlowSync    time.Duration // 1 s
 	// Reclaim gives space back to the file system that is held for nothing; it is called when a disk is nearly full, and again from time

@@ -157,7 +157,7 @@ func (g *Group) tryBirth() {
 	default:
 		g.host.removeDir(dir)
 		g.logger.Warn("cannot fill the child of a split yet", "error", err)
-		parent.suspect(err)
+		parent.verifyAfter(err)
 		return
 	}
 	g.child.waiting.Store(false)

@@ -62,9 +62,11 @@ func (g *Group) whileOpen(ctx context.Context) damage.Wait {
 // everything is verified before a second one.
 func (g *Group) sendVerified(ctx context.Context, j job, h transport.SnapshotHeader) error {
 	wait := g.whileOpen(ctx)
-	err := damage.CheckManifest(g.host.fs, j.out.dir, false)
-	if err == nil && j.feeding.again {
+	var err error
+	if j.feeding.again {
 		err = g.host.verifyCopy(j.out.dir, wait)
+	} else {
+		err = damage.CheckManifest(g.host.fs, j.out.dir, false)
 	}
 	if err == nil {
 		h.Open = func(path string) (io.ReadCloser, error) { return damage.OpenChecked(g.host.fs, path) }

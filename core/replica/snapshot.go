@@ -82,7 +82,7 @@ func (g *Group) outgoingSnapshot() *raftpb.Snapshot {
 // makeSnapshot writes a checkpoint, and reads the snapshot's metadata from it (replica.P4).
 func (g *Group) makeSnapshot() {
 	out, err := g.checkpoint()
-	g.suspect(err)
+	g.verifyAfter(err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.snaps.generating = false

@@ -28,16 +28,16 @@ func (g *Group) Verify(wait func(bytes int) error) error {
 	return nil
 }
 
-// suspect verifies the replica after a checkpoint of it has failed to open. Its own reads may be served from
-// a cache, so nothing else would end the retries.
-func (g *Group) suspect(failure error) {
-	if failure != nil && !exhausted(failure) && !g.VerifiedWithin(suspectEvery) {
+// verifyAfter verifies the replica after a checkpoint of it has failed to open. Its own reads may be served from
+// a cache, so nothing else would end the retries. Unlike Suspect it blocks, so no retry begins meanwhile.
+func (g *Group) verifyAfter(failure error) {
+	if failure != nil && !exhausted(failure) && !g.VerifiedWithin(verifyAgainAfter) {
 		_ = g.Verify(g.whileOpen(context.Background())) // it quarantines the replica itself
 	}
 }
 
-// suspectEvery is the pause between two such verifications, if the cause is another.
-const suspectEvery = 30 * time.Second
+// verifyAgainAfter is the pause between two such verifications, if the cause is another.
+const verifyAgainAfter = 30 * time.Second
 
 func (g *Group) noteVerified() {
 	f, err := g.host.fs.Create(filepath.Join(g.dir, verifiedName))
