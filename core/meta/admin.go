@@ -128,7 +128,7 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) admin.PartitionDe
 	h := l.parts.healthOf(t, p)
 	out := admin.PartitionDetail{Healthy: h.healthy, ConfIndex: p.ConfIndex, Replicas: []admin.ReplicaDetail{}, Partition: admin.Partition{
 		Table: t.Name, TableID: t.ID, Index: p.ID.Index, Wanted: int(t.ReplicaCount), Serving: h.writable,
-		Waiting: l.balancer.waitsFor(p.ID), SplitPaused: t.Split != nil && t.Split.Paused,
+		Waiting: l.balancer.waitsFor(p.ID), SplitPaused: t.Split != nil && t.Split.Paused, CompareOverdue: l.comparisonOverdue(t, p),
 	}}
 	l.parts.describeLosses(t, p, &out.Partition)
 	seen := l.parts.last(p.ID)

@@ -82,6 +82,12 @@ func (l *leading) comparisonWaits(p *partition) string {
 	return ""
 }
 
+// comparisonOverdue is false where no comparison is expected.
+func (l *leading) comparisonOverdue(t *metaapi.Table, p *partition) bool {
+	return t.ReplicaCount > 1 && p.Compared.Overdue(l.s.opts.Now(), t.CreateUnix, l.s.opts.CompareEvery) &&
+		l.requireVersion(metaapi.Version4, "a comparison of replicas") == nil
+}
+
 // RecordComparison stores c.Record, unless the partition's voters have changed or it cannot be compared now.
 func (s *Service) RecordComparison(ctx context.Context, c comparison.Partition) error {
 	return s.ask(ctx, "record the comparison", func(tx *tx) outcome {

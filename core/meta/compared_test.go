@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 func TestGoldenComparedPartition(t *testing.T) {
@@ -28,5 +31,24 @@ func TestComparisonsWaitForTheUpgrade(t *testing.T) {
 	c, _ := oldCluster(t)
 	if why := c.leader().lead.comparisonWaits(&partition{}); !strings.Contains(why, "cluster version 4") {
 		t.Fatalf("waits for %q", why)
+	}
+}
+
+func TestHealthWarnsOfAnOverdueComparison(t *testing.T) {
+	const day = 24 * time.Hour
+	c := newFakeCluster(t, 1, 3)
+	c.step(3 * time.Second)
+	for _, test := range []struct {
+		every, age time.Duration
+		replicas   int32
+		warns      bool
+	}{{day, 2 * day, 3, true}, {day, day, 3, false}, {0, 2 * day, 3, false}, {day, 2 * day, 1, false}, {time.Second, time.Minute, 3, false}} {
+		s := c.leader()
+		s.opts.CompareEvery = test.every
+		table := &metaapi.Table{ReplicaCount: test.replicas, CreateUnix: c.now.Add(-test.age).Unix()}
+		h := admin.Judge(admin.Info{}, nil, []admin.Partition{{Table: "t", CompareOverdue: s.lead.comparisonOverdue(table, &partition{})}})
+		if strings.Contains(strings.Join(h.Warnings, ""), "table verify t,") != test.warns {
+			t.Errorf("%+v: warnings %q", test, h.Warnings)
+		}
 	}
 }

@@ -50,6 +50,7 @@ type Options struct {
 	TableRest      time.Duration // how long a new table is exempt from balancing: 30s
 	OperatorExpiry time.Duration // time without progress after which an operator is aborted and replanned: 6h
 	DropHold       time.Duration // how long a dropped table can be recalled: 7 days
+	CompareEvery   time.Duration // how often replicas are expected to be compared: never
 
 	Replicas      int    // default replica count of a table: 3
 	MaxReplicas   int    // per table: 5

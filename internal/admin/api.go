@@ -188,6 +188,8 @@ type Partition struct {
 	SplitPaused bool `json:"split_paused,omitempty"`
 	// When all its replicas were last found to have the same rows; absent if never.
 	Compared time.Time `json:"compared,omitzero"`
+	// They have not been found equal for twice meta.compare_every.
+	CompareOverdue bool `json:"compare_overdue,omitempty"`
 	// Its replicas have different rows, and no majority agrees.
 	Disputed bool `json:"disputed,omitempty"`
 	// The stopped replicas that only an operator deletes.

@@ -60,6 +60,7 @@ func judge(info Info, nodes []Node, partitions []Partition, failed map[uint32]fa
 	h := Health{Cluster: info.Name, Nodes: len(nodes), Partitions: len(partitions), Outages: outagesOf(nodes, partitions), Problems: []string{}}
 	h.listUnavailable(partitions)
 	h.listDisputed(partitions)
+	h.warnOfOverdue(partitions)
 	for _, m := range info.Metas {
 		if !m.Votes() {
 			h.complain("meta member %d (%s) does not vote yet (%s): see its /readyz, or run pegasus cluster member remove %[1]d", m.Node, m.Client, m.Role)

@@ -3,6 +3,7 @@
 package comparison
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -43,11 +44,16 @@ func (r Record) Child() Record {
 // Due reports whether a regular comparison is due. A time far ahead is from a wrong clock, and
 // postpones nothing.
 func (r Record) Due(now time.Time, createUnix int64, every time.Duration) bool {
-	last := r.EqualUnix
-	if last == 0 {
-		last = createUnix
-	}
-	return r.Differed || now.Sub(time.Unix(last, 0)).Abs() >= every
+	return r.Differed || r.age(now, createUnix) >= every
+}
+
+// Overdue reports whether regular comparisons have had another interval, and at least an hour, without success.
+func (r Record) Overdue(now time.Time, createUnix int64, every time.Duration) bool {
+	return every > 0 && r.age(now, createUnix)-every >= max(every, time.Hour)
+}
+
+func (r Record) age(now time.Time, createUnix int64) time.Duration {
+	return now.Sub(time.Unix(cmp.Or(r.EqualUnix, createUnix), 0)).Abs()
 }
 
 // Partition is a partition as a comparison needs it.

@@ -6,7 +6,10 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -43,6 +46,8 @@ type voter struct {
 
 func (v *voter) ExpectMark(_ string, reached func(*engine.Snapshot)) { v.reached = reached }
 func (v *voter) Outvote(string)                                      { v.outvoted = append(v.outvoted, v.at) }
+
+func (v *voter) Verify(wait func(int) error) error { return v.eng.Scrub(wait) }
 
 func (g *group) ProposeMark(_ string, done func(error)) {
 	for _, v := range g.voters {
@@ -130,6 +135,47 @@ func TestOnlyAMajorityForTheWholePartitionOutvotes(t *testing.T) {
 			t.Errorf("%s: outvoted %v, record %+v, error %v", name, g.outvoted, r, err)
 		}
 	}
+}
+
+func TestAJobFindsDamageUnderTheCache(t *testing.T) {
+	g := newGroup(t, 3)
+	eng := g.voters[1].eng
+	testenv.Must(t, eng.Flush())
+	_, err := g.compare("first")
+	testenv.Must(t, err)
+	tables, _ := filepath.Glob(filepath.Join(eng.Dir(), "*.sst"))
+	for _, name := range tables {
+		f, err := os.OpenFile(name, os.O_WRONLY, 0)
+		testenv.Must(t, err)
+		_, err = f.WriteAt([]byte("damage"), 20)
+		testenv.Must(t, errors.Join(err, f.Close()))
+	}
+	if found, err := g.compare("second"); err != nil || !strings.Contains(found, "damaged on node 1,") {
+		t.Fatalf("found %q, error %v", found, err)
+	}
+}
+
+// endless has files that take for ever to read.
+type endless struct{ Replica }
+
+func (endless) Verify(wait func(int) error) (err error) {
+	for ; err == nil; err = wait(1) {
+		time.Sleep(time.Second)
+	}
+	return err
+}
+
+func TestAVerificationLastsWhileItIsAwaited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		starts := 0
+		n := Node{Find: func(keys.ReplicaID) Replica { starts++; return endless{} }}
+		for began := time.Now(); time.Since(began) < 2*holdFor; {
+			if r, err := n.Serve(t.Context(), &Request{Step: stepVerify}); err != nil || r.Done || starts != 1 {
+				t.Fatalf("%+v after %d starts: %v", r, starts, err)
+			}
+		}
+		time.Sleep(2 * idleFor) // synctest fails if it still runs then
+	})
 }
 
 func TestAVanishedDifferenceOutvotesNobody(t *testing.T) {

@@ -14,4 +14,7 @@
 // wrong in a later range, and those two would then outvote the intact one.
 //
 // (comparejob.V3) A difference counts only if it is found again at a later mark, just before the verdict.
+//
+// (comparejob.V4) A job passes only if every voter has read its files from the disk. Regular comparisons
+// leave that to the scrub.
 package comparejob

@@ -59,7 +59,7 @@ func (*Comparer) Check(raw json.RawMessage) error {
 // Undo implements job.Worker. Nodes release their snapshots by themselves.
 func (*Comparer) Undo(context.Context, *job.Handle) error { return nil }
 
-// Run implements job.Worker. A difference fails the job with errcode.Differs.
+// Run implements job.Worker. A difference or damage fails the job with errcode.Differs.
 func (c *Comparer) Run(ctx context.Context, h *job.Handle) error {
 	var spec admin.CompareSpec
 	var s saved
@@ -95,6 +95,9 @@ func (c *Comparer) Run(ctx context.Context, h *job.Handle) error {
 		if err := retry.Sleep(ctx, roundPause); err != nil {
 			return err
 		}
+	}
+	if err := h.Enter(ctx, "finished", jobWithin, comparing, saved{t.ID}); err != nil {
+		return err
 	}
 	if err := outcome(results); err != nil {
 		return err
@@ -171,6 +174,6 @@ func outcome(results []result) error {
 	if list = list[:min(count, maxListed)]; err != nil {
 		list = append(list, err.Error())
 	}
-	return errcode.Errorf(errcode.Differs, "replicas have different rows in %s; %s; see pegasus cluster health",
+	return errcode.Errorf(errcode.Differs, "replicas differ in %s; %s; see pegasus cluster health",
 		units.Plural(count, "partition"), strings.Join(list, "; "))
 }

@@ -20,6 +20,7 @@ const Path = "/internal/v1/compare"
 type step string
 
 const (
+	stepVerify  step = "verify" // repeated like stepRead
 	stepExpect  step = "expect"
 	stepMark    step = "mark"
 	stepRead    step = "read" // repeated until the response is Done
@@ -50,6 +51,8 @@ type Response struct {
 	Index  uint64 `json:"index,omitempty"` // the last applied entry
 	Digest string `json:"digest,omitempty"`
 	Next   []byte `json:"next,omitempty"` // the first unread key, if the range has ended early
+
+	Damaged bool `json:"damaged,omitempty"` // the result of stepVerify
 }
 
 const (
@@ -67,6 +70,7 @@ type Replica interface {
 	ExpectMark(id string, reached func(*engine.Snapshot))
 	ProposeMark(id string, done func(error))
 	Outvote(reason string)
+	Verify(wait func(bytes int) error) error
 }
 
 // Node does a node's part. It is safe for concurrent use.
@@ -75,7 +79,8 @@ type Node struct {
 	// Background paces all comparisons, and Regular also those that nobody waits for.
 	Background, Regular *pace.Share
 
-	readings sync.Map // keys.ReplicaID to *reading
+	readings      sync.Map // keys.ReplicaID to *reading
+	verifications sync.Map // verificationID to *verification
 }
 
 // reading is a replica's progress through a range.
@@ -96,12 +101,17 @@ type reading struct {
 
 var errNoSnapshot = errors.New("the replica has restarted, or its comparison took too long")
 
+func notRunning(id keys.ReplicaID) error { return fmt.Errorf("replica %s is not running", id) }
+
 // Serve answers a request.
 func (n *Node) Serve(ctx context.Context, q *Request) (*Response, error) {
 	id := keys.ReplicaID{Partition: q.Partition, Member: q.Member}
+	if q.Step == stepVerify {
+		return n.verify(ctx, verificationID{id, q.Mark})
+	}
 	g := n.Find(id)
 	if g == nil {
-		return nil, fmt.Errorf("replica %s is not running", id)
+		return nil, notRunning(id)
 	}
 	switch q.Step {
 	case stepExpect:

@@ -84,6 +84,11 @@ func (c *Comparer) compare(ctx context.Context, id keys.PartitionID, job string)
 	if job != "" && p.Record.Job == job && !p.Record.Differed { // under an earlier leader
 		return p.Record.Found, nil
 	}
+	if job != "" && !p.resumes() {
+		if found, err = p.verifyFiles(ctx); found != "" || err != nil {
+			return found, err
+		}
+	}
 	s, err := p.scan(ctx)
 	if err == nil {
 		err = p.conclude(ctx, s)
@@ -94,10 +99,15 @@ func (c *Comparer) compare(ctx context.Context, id keys.PartitionID, job string)
 	return found, err
 }
 
+// resumes reports whether the stored cursor counts for this pass.
+func (p *pass) resumes() bool {
+	return p.Record.Cursor.Membership == p.Membership && (p.job == "" || p.Record.Cursor.Job == p.job)
+}
+
 // scan reads the partition from its cursor to its end (comparejob.V2).
 func (p *pass) scan(ctx context.Context) (sides, error) {
 	cursor := &p.Record.Cursor
-	if cursor.Membership != p.Membership || p.job != "" && cursor.Job != p.job {
+	if !p.resumes() {
 		*cursor = comparison.Cursor{Membership: p.Membership, Job: p.job}
 	}
 	s := make(sides, len(p.Voters))
@@ -226,9 +236,13 @@ func (p *pass) describe(minority []int) string {
 	if len(minority) == 0 {
 		return "no majority agrees, so no replica was stopped"
 	}
+	return "the minority on " + p.nodes(minority) + " is set aside and rebuilt"
+}
+
+func (p *pass) nodes(voters []int) string {
 	var nodes []string
-	for _, i := range minority {
+	for _, i := range voters {
 		nodes = append(nodes, fmt.Sprint("node ", p.Voters[i].Node))
 	}
-	return "the minority on " + strings.Join(nodes, " and ") + " is set aside and rebuilt"
+	return strings.Join(nodes, " and ")
 }

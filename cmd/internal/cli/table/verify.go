@@ -15,13 +15,13 @@ func newTableVerifyCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify TABLE",
 		Short: "Compare the rows of a table's replicas now",
-		Long: `Start a job that compares the rows of each partition's replicas, and wait for it. The cluster
-also does this by itself, once per meta.compare_every. The table stays available.
+		Long: `Start a job that reads the files of each partition's replicas from disk and compares their rows, and
+wait for it. The cluster also compares them once per meta.compare_every. The table stays available.
 
 A replica that differs from a majority is set aside and rebuilt. Without a majority no replica is
 stopped, and pegasus cluster health fails.
 
-Exits with status 10 if replicas differed, and with status 1 if some could not be compared.`,
+Exits with status 10 if replicas differed or were damaged, and with status 1 if some could not be compared.`,
 		Example:     "  pegasus table verify users",
 		Args:        cobra.ExactArgs(1),
 		Annotations: map[string]string{app.Waits: "job"},
