@@ -112,12 +112,21 @@ func (pt *partitionTracker) overAsideBudget(id keys.NodeID) bool {
 	return capacity > 0 && used*100 > capacity*asidePercent
 }
 
+// asideIsGone is false for a silent node. The record stays in any case, because the disk may return.
+func (pt *partitionTracker) asideIsGone(id keys.PartitionID, a setAside) bool {
+	if n := pt.state.nodes[a.Node]; n == nil || n.Removed {
+		return true
+	}
+	return pt.nodes.fresh(a.Node) && pt.nodes.last(a.Node).reports[keys.ReplicaID{Partition: id, Member: a.Member}] == nil
+}
+
 // describeLosses completes the status of a partition.
 func (pt *partitionTracker) describeLosses(t *metaapi.Table, p *partition, out *admin.Partition) {
 	for _, a := range p.Aside {
 		if !a.Discarded {
 			out.Aside = append(out.Aside, admin.SetAside{
 				Node: uint32(a.Node), Addr: pt.state.address(a.Node).String(), Member: a.Member, Code: a.Code, OverBudget: pt.overAsideBudget(a.Node),
+				Gone: pt.asideIsGone(p.ID, a),
 			})
 		}
 	}

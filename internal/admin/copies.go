@@ -33,14 +33,24 @@ type SetAside struct {
 	Code errcode.Code `json:"code"`
 	// Such replicas fill over a quarter of the node's disks, so the node gets no new ones.
 	OverBudget bool `json:"over_budget,omitempty"`
+	// The node was removed, or runs without the replica, as after its disk was emptied.
+	Gone bool `json:"gone,omitempty"`
 }
+
+// Unmerged reports whether the replica may have readable rows that its partition lacks. That includes one
+// that differs: the others may agree only because they were rebuilt from a wrong leader.
+func (a SetAside) Unmerged() bool { return a.Code != errcode.Salvaged }
 
 // Reason says why the replica is kept.
 func (a SetAside) Reason() string {
-	switch a.Code {
-	case errcode.Ahead:
+	switch {
+	case a.Gone && a.Code == errcode.Ahead:
+		return fmt.Sprintf("acknowledged writes are missing, and node %d no longer has the replica that had them", a.Node)
+	case a.Gone:
+		return fmt.Sprintf("node %d no longer has the replica that it had set aside", a.Node)
+	case a.Code == errcode.Ahead:
 		return fmt.Sprintf("acknowledged writes are missing, which the replica on node %d has", a.Node)
-	case errcode.Differs:
+	case a.Code == errcode.Differs:
 		return fmt.Sprintf("the replica on node %d had other rows than the rest", a.Node)
 	}
 	return fmt.Sprintf("the damaged replica on node %d is kept", a.Node)
@@ -86,7 +96,9 @@ func (p Partition) losses() (list []string) {
 		list = append(list, fmt.Sprintf("rows may be LOST in %s: see pegasus partition ls --lost, and %s", units.Plural(p.LostRanges, "key range"), damageRunbook))
 	}
 	for _, a := range p.Aside {
-		if a.Code == errcode.Ahead {
+		if a.Code == errcode.Ahead && a.Gone {
+			list = append(list, fmt.Sprintf("%s: bring back its disk, or accept the loss as in %s", a.Reason(), damageRunbook))
+		} else if a.Code == errcode.Ahead {
 			list = append(list, fmt.Sprintf("%s: save them with pegasus partition save-aside %s --to FILE, and see %s", a.Reason(), p.Table, damageRunbook))
 		}
 		if a.OverBudget {
@@ -99,7 +111,7 @@ func (p Partition) losses() (list []string) {
 // Notes says which stopped replicas of a partition are kept, although it has lost nothing.
 func (p Partition) Notes() (list []string) {
 	for _, a := range p.Aside {
-		if a.Code == errcode.Differs || a.Code == errcode.Salvaged && p.LostRanges == 0 {
+		if !a.Gone && (a.Code == errcode.Differs || a.Code == errcode.Salvaged && p.LostRanges == 0) {
 			list = append(list, fmt.Sprintf("%s, and is set aside: see %s", a.Reason(), damageRunbook))
 		}
 	}

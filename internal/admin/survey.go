@@ -249,6 +249,7 @@ type StopVerdict struct {
 	Nodes    []uint32 `json:"nodes"`
 	Safe     bool     `json:"safe"`
 	Problems []string `json:"problems"`
+	Warnings []string `json:"warnings,omitempty"`
 }
 
 // Has says whether the cluster has a node, in any role.
@@ -288,6 +289,9 @@ func (p Partition) quorumWithout(nodes []uint32) string {
 		}
 		voters++
 	}
+	if voters < p.Wanted {
+		others += fmt.Sprintf("; it lacks %d of its %d replicas: see pegasus events", p.Wanted-voters, p.Wanted)
+	}
 	switch {
 	case affected && working <= voters/2:
 		return fmt.Sprintf("would keep %d of %d voters and needs %d%s", working, voters, voters/2+1, others)
@@ -319,7 +323,7 @@ func (s *Survey) Drained(nodes []uint32) StopVerdict {
 	}
 	for _, p := range s.partitions {
 		for _, a := range p.Aside {
-			if slices.Contains(nodes, a.Node) {
+			if slices.Contains(nodes, a.Node) && !a.Gone {
 				found.complain("node %d has a replica of partition %d of %s set aside: see %s", a.Node, p.Index, p.Table, damageRunbook)
 			}
 		}

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 	"sync"
@@ -37,6 +38,11 @@ func (h *HTTP) VerifyCopies(ctx context.Context, addr string, sharedWith []uint3
 // copy. It remembers what was found intact, so that repeated checks come to an end.
 type StopCheck struct {
 	Nodes []uint32
+	// Restart says that the nodes keep their disks, so that a replica that is set aside is only a warning.
+	Restart bool
+
+	reading  bool // at the last check
+	warnings []string
 
 	mu     sync.Mutex // guards intact
 	intact map[copyOn]bool
@@ -49,16 +55,31 @@ type copyOn struct {
 
 // Judge has the other nodes verify their copies. reading says that some are still at it.
 func (c *StopCheck) Judge(ctx context.Context, s *Survey, v Verifier) (verdict StopVerdict, reading bool) {
+	if c.reading && !s.SafeToStop(c.Nodes).Safe { // perhaps because of what the nodes have read
+		c.ask(ctx, s, v)
+	}
+	c.markDamaged(s)
+	verdict, c.reading = c.judge(ctx, s, v)
+	verdict.Warnings = slices.Clone(c.warnings)
+	return verdict, c.reading
+}
+
+func (c *StopCheck) warn(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); len(c.warnings) < maxProblems && !slices.Contains(c.warnings, text) {
+		c.warnings = append(c.warnings, text)
+	}
+}
+
+func (c *StopCheck) judge(ctx context.Context, s *Survey, v Verifier) (verdict StopVerdict, reading bool) {
 	if verdict = s.SafeToStop(c.Nodes); !verdict.Safe {
 		return verdict, false
 	}
 	pending, older := c.ask(ctx, s, v)
 	found := Health{}
-	for i := range s.partitions {
-		c.markDamaged(&s.partitions[i])
-		c.checkAside(s.partitions[i], &found)
+	for _, p := range s.partitions {
+		c.checkAside(p, &found)
 	}
-	c.markDamaged(&s.control)
+	c.markDamaged(s)
 	if verdict = s.SafeToStop(c.Nodes); !verdict.Safe {
 		return verdict, false
 	}
@@ -75,9 +96,14 @@ func (c *StopCheck) Judge(ctx context.Context, s *Survey, v Verifier) (verdict S
 
 // checkAside complains of a stopping node that may have the only copy of some writes.
 func (c *StopCheck) checkAside(p Partition, found *Health) {
+	report := found.complain
+	if c.Restart {
+		report = c.warn
+	}
 	for _, a := range p.Aside {
-		if a.Code == errcode.Ahead && slices.Contains(c.Nodes, a.Node) {
-			found.complain("partition %d of %s: %s: first run pegasus partition save-aside and discard-aside, see %s", p.Index, p.Table, a.Reason(), damageRunbook)
+		if a.Unmerged() && !a.Gone && slices.Contains(c.Nodes, a.Node) {
+			report("partition %d of %s: %s: a restart keeps that replica, but before you empty the disk, run "+
+				"pegasus partition save-aside and discard-aside; see %s", p.Index, p.Table, a.Reason(), damageRunbook)
 		}
 	}
 }
@@ -116,12 +142,23 @@ func (c *StopCheck) ask(ctx context.Context, s *Survey, v Verifier) (pending boo
 }
 
 // markDamaged applies findings that are newer than the survey, and forgets them: a rebuild will follow.
-func (c *StopCheck) markDamaged(p *Partition) {
+// Only a warning stays, because the repair soon hides the damage.
+func (c *StopCheck) markDamaged(s *Survey) {
+	c.markGroup(&s.control, "the control plane")
+	for i, p := range s.partitions {
+		c.markGroup(&s.partitions[i], fmt.Sprintf("partition %d of %s", p.Index, p.Table))
+	}
+}
+
+func (c *StopCheck) markGroup(p *Partition, name string) {
 	for i, r := range p.Replicas {
 		on := copyOn{GroupID{p.TableID, p.Index}, r.Node}
 		if intact, known := c.intact[on]; known && !intact {
 			p.Replicas[i].Broken, p.Replicas[i].BrokenCode = "its replica is damaged", errcode.Damaged
 			delete(c.intact, on)
+		}
+		if p.Replicas[i].BrokenCode == errcode.Damaged {
+			c.warn("the replica of %s on node %d was found damaged: check the disk that pegasus events names", name, r.Node)
 		}
 	}
 }

@@ -166,6 +166,7 @@ func TestDamageOnSeveralNodes(t *testing.T) {
 	testenv.Must(t, b.table.Set(t.Context(), blockKeys[2], nil, blockValue(2)))
 	testenv.Must(t, b.table.Set(t.Context(), blockKeys[8], nil, blockValue(8)))
 	b.check(b.table)
+	b.await("partition discard-aside users --dry-run", exitOK, "a lost key range")
 	b.await("partition discard-aside users --yes", exitOK, "")
 	b.await("cluster health", exitOK, "")
 }
@@ -187,6 +188,34 @@ func TestReplicaThatAMergeHasMissedIsSetAside(t *testing.T) {
 	if data, _ := os.ReadFile(file); bytes.Count(data, []byte("\n")) != 1 {
 		t.Errorf("saved %.200q", data)
 	}
+}
+
+// Three replicas are set aside. One node is down, and later another is emptied.
+func TestSaveAsideSavesWhatItCan(t *testing.T) {
+	t.Parallel()
+	b, file := newBlocks(t), filepath.Join(t.TempDir(), "missing.jsonl")
+	b.flip([]int{1}, []int{1})
+	b.nodes[0].start()
+	b.nodes[1].start()
+	b.await("unsafe recover --dry-run", exitOK, "the readable parts")
+	b.expect("unsafe recover --yes", exitUnhealthy, "NO REPLICA COULD READ")
+	b.nodes[2].start()
+	b.await("partition discard-aside users --dry-run", exitPrecondition, "which the replica on node 3 has")
+	b.await("node safe-to-stop 1", exitOK, "")
+	b.nodes[0].Kill()
+	testenv.Eventually(t, "the saved row", func(ctx context.Context) error {
+		_ = os.Remove(file)
+		return b.try(ctx, "partition save-aside users --to "+file, exitFailed, "1 of 3 replicas:\n    partition 1.0 on node 1")
+	})
+	if data, _ := os.ReadFile(file); bytes.Count(data, []byte("\n")) != 1 {
+		t.Errorf("saved %.200q", data)
+	}
+	b.nodes[0].start()
+	b.await("node safe-to-stop 3", exitUnhealthy, "save-aside")
+	b.nodes[2].Kill()
+	testenv.Must(t, os.RemoveAll(b.nodes[2].DataDir))
+	b.nodes[2].start()
+	b.await("cluster health", exitUnhealthy, "node 3 no longer has the replica")
 }
 
 // Two nodes go back to old disks while the third, which alone has a write, is down.
@@ -224,7 +253,7 @@ func TestReplicaWithLostWritesIsSetAside(t *testing.T) {
 	b.await("node safe-to-stop 1", exitOK, "") // a new replica runs beside the old one
 	b.await("node safe-to-stop 3", exitUnhealthy, "save-aside")
 	b.expect("cluster health", exitUnhealthy, "save-aside")
-	b.expect("partition discard-aside users --yes", exitOK, "")
+	b.expect("partition discard-aside users --unmerged --yes", exitOK, "")
 	b.await("cluster health", exitOK, "")
 	testenv.Await(t, "the deletion", func() bool {
 		marks, _ := filepath.Glob(filepath.Join(b.nodes[2].DataDir, "replicas", "*", "STOPPED"))

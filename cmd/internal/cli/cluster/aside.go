@@ -40,22 +40,27 @@ func newSaveAsideCmd(a *app.App) *cobra.Command {
 		Short: "Save the rows in which the replicas that are set aside differ from the table",
 		Long: `Compare the replicas of a table that are set aside with the live table, and write their differing
 rows to a new file, as JSON Lines. The file also has the old values of rows that clients have changed
-or deleted since. The command changes nothing in the cluster. See docs/runbooks/damage.md.`,
+or deleted since. The command changes nothing in the cluster. If it cannot read a replica, it saves the
+others and exits with status 1. See docs/runbooks/damage.md.`,
 		Example: "  pegasus partition save-aside users --to missing.jsonl",
 		Args:    cobra.ExactArgs(1),
 	}
 	cmd.Flags().StringVar(&to, "to", "", "`FILE` to create")
-	cmd.RunE = a.Show(func(ctx context.Context, c app.Cluster, args []string) (render.Tabler, error) {
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
 		if _, err := os.Lstat(to); to == "" || !errors.Is(err, fs.ErrNotExist) {
-			return nil, app.Usagef("--to %q: name a file that does not exist yet", to)
+			return app.Usagef("--to %q: name a file that does not exist yet", to)
 		}
 		partial := fmt.Sprintf("%s.%d.partial", to, os.Getpid())
 		defer os.Remove(partial)
 		list, err := saveAside(ctx, a, c, args[0], partial)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		return list, os.Rename(partial, to)
+		missed := list.missed()
+		if err := os.Rename(partial, to); err != nil && (missed == nil || !errors.Is(err, fs.ErrNotExist)) {
+			return errors.Join(err, missed)
+		}
+		return errors.Join(a.Out.Print(list), missed)
 	})
 	return cmd
 }
@@ -77,9 +82,14 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 				return c.Readable(ctx, aside.Addr, q)
 			}
 			one := savedReplica{Partition: p.ID().String(), Node: aside.Node}
-			one.Differences, err = saved.Differing(ctx, salvage.Copy{Replica: keys.ReplicaID{Partition: p.ID(), Member: aside.Member}, Ask: ask}, live, path, bar.Add)
-			if err != nil {
-				return nil, fmt.Errorf("compare the replica of partition %s on node %d: %w; nothing was saved", p.ID(), aside.Node, err)
+			replica := salvage.Copy{Replica: keys.ReplicaID{Partition: p.ID(), Member: aside.Member}, Ask: ask}
+			if aside.Gone {
+				one.Error = "the node no longer has it"
+			} else if one.Differences, err = saved.Differing(ctx, replica, live, path, bar.Add); err != nil {
+				one.Error = err.Error()
+			}
+			if ctx.Err() != nil {
+				return nil, context.Cause(ctx)
 			}
 			list = append(list, one)
 		}
@@ -94,14 +104,36 @@ type savedReplica struct {
 	Partition string `json:"partition"`
 	Node      uint32 `json:"node"`
 	saved.Differences
+	Error string `json:"error,omitempty"` // why some or all of its rows were not saved
 }
 
 type savedList []savedReplica
 
-func (l savedList) Table() render.Table {
-	t := render.Table{Columns: []string{"PARTITION", "NODE", "ROWS", "SAVED", "UNREADABLE RANGES"}, Right: []int{2, 3, 4}}
+// missed names the replicas that were not read to their end, and is nil without any.
+func (l savedList) missed() error {
+	var lines []string
 	for _, r := range l {
-		t.Rows = append(t.Rows, []string{r.Partition, fmt.Sprint(r.Node), fmt.Sprint(r.Rows), fmt.Sprint(r.Saved), fmt.Sprint(r.UnreadableRanges)})
+		if r.Error != "" {
+			lines = append(lines, fmt.Sprintf("partition %s on node %d: %s", r.Partition, r.Node, r.Error))
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return fmt.Errorf("could not save %d of %s:%s\nbring back their nodes or disks, and repeat with another file: discard-aside would LOSE their rows",
+		len(lines), units.Plural(len(l), "replica"), indented(lines))
+}
+
+func indented(lines []string) string { return "\n  " + strings.Join(lines, "\n  ") }
+
+func (l savedList) Table() render.Table {
+	t := render.Table{Columns: []string{"PARTITION", "NODE", "ROWS", "SAVED", "UNREADABLE RANGES", "RESULT"}, Right: []int{2, 3, 4}}
+	for _, r := range l {
+		result := "done"
+		if r.Error != "" {
+			result = "FAILED"
+		}
+		t.Rows = append(t.Rows, []string{r.Partition, fmt.Sprint(r.Node), fmt.Sprint(r.Rows), fmt.Sprint(r.Saved), fmt.Sprint(r.UnreadableRanges), result})
 	}
 	return t
 }
@@ -111,19 +143,33 @@ func newDiscardAsideCmd(a *app.App) *cobra.Command {
 		Use:   "discard-aside TABLE",
 		Short: "Delete the replicas of a table that are set aside, and forget its lost key ranges",
 		Long: `Delete the replicas of a table that are set aside, and forget its lost key ranges. Rows that only
-those replicas have are LOST, so run save-aside and restore rows --lost first. See docs/runbooks/damage.md.`,
+those replicas have are LOST, so run save-aside and restore rows --lost first.
+
+Without --unmerged, the command changes nothing if a replica has writes that its partition lacks, or
+other rows than the rest. See docs/runbooks/damage.md.`,
 		Example: "  pegasus partition discard-aside users",
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
+	unmerged := cmd.Flags().Bool("unmerged", false, "also delete replicas with missing writes or other rows, which no merge has read")
 	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
 		list, err := withLosses(ctx, c, args[0])
 		if err != nil {
 			return err
 		}
-		what := fmt.Sprintf("delete the replicas that are set aside in %s of table %s", units.Plural(len(list), "partition"), args[0])
+		lost, err := c.LostRanges(ctx)
+		if err != nil {
+			return err
+		}
+		lines, guarded := discarding(list, lost)
+		fmt.Fprintf(a.Stderr, "to be discarded:%s\n", indented(lines))
+		if guarded > 0 && !*unmerged {
+			return app.Preconditionf("%s may have the only copy of some rows: run pegasus partition save-aside %s --to FILE, then add --unmerged",
+				units.Plural(guarded, "replica"), args[0])
+		}
+		what := fmt.Sprintf("discard the set-aside replicas and lost key ranges in %s of table %s", units.Plural(len(list), "partition"), args[0])
 		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
-			err := a.Confirm(ctx, *yes, what+", and LOSE the rows that only they have", args[0])
+			err := a.Confirm(ctx, *yes, what+", and LOSE the rows that only those replicas have", args[0])
 			for i := 0; err == nil && i < len(list); i++ {
 				err = c.DiscardAside(ctx, list[i])
 			}
@@ -131,6 +177,26 @@ those replicas have are LOST, so run save-aside and restore rows --lost first. S
 		})
 	})
 	return cmd
+}
+
+// discarding describes each replica and key range that discard-aside gives up, and counts the unmerged replicas.
+func discarding(list []admin.Partition, lost []admin.LostRanges) (lines []string, unmerged int) {
+	for _, p := range list {
+		for _, aside := range p.Aside {
+			what := fmt.Sprintf("the damaged replica on node %d, which was merged", aside.Node)
+			if aside.Unmerged() {
+				what = aside.Reason()
+				unmerged++
+			}
+			lines = append(lines, fmt.Sprintf("partition %s: %s", p.ID(), what))
+		}
+		if i := slices.IndexFunc(lost, func(l admin.LostRanges) bool { return l.TableID == p.TableID && l.Index == p.Index }); i >= 0 {
+			for _, r := range lost[i].Ranges {
+				lines = append(lines, fmt.Sprintf("partition %s: a lost key range, which restore rows --lost will no longer fill: %s", p.ID(), r))
+			}
+		}
+	}
+	return lines, unmerged
 }
 
 // lostList is what `pegasus partition ls --lost` prints.

@@ -27,6 +27,9 @@ func (v stopView) Table() render.Table {
 	for _, problem := range v.Problems {
 		rows = append(rows, []string{"problem", problem})
 	}
+	for _, warning := range v.Warnings {
+		rows = append(rows, []string{"warning", warning})
+	}
 	return render.Table{Rows: rows}
 }
 
@@ -43,7 +46,8 @@ it is not safe. The check reserves nothing: run one restart at a time.
 With --for-good, check instead that the nodes are drained.
 
 The NODE self stands for the id in the variable ` + nodeIDVariable + `, for a hook that runs in a
-node's container. In the Helm chart's pods, its --wait starts over while a majority needs the node.`,
+node's container. In the Helm chart's pods, its --wait starts over while a majority needs the node,
+and a replica that is set aside is only a warning. So give the id before you empty a disk.`,
 		Example: "  pegasus node safe-to-stop 3 --wait 10m",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -54,7 +58,10 @@ node's container. In the Helm chart's pods, its --wait starts over while a major
 				}
 			}
 			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-				return holdingPod(ctx, a, c, args, q.wait, func(wait time.Duration) error {
+				if q.restart = isPodHook(a, args, q.wait); !q.restart {
+					return safeToStop(ctx, a, c, nodes, q)
+				}
+				return newPodStop(c, nodes[0]).hold(ctx, q.wait, func(wait time.Duration) error {
 					q.wait = wait
 					return safeToStop(ctx, a, c, nodes, q)
 				})
@@ -83,6 +90,7 @@ func nodeOrSelf(arg string) (uint32, error) {
 type stopQuestion struct {
 	wait                   time.Duration
 	forGood, ignoreMissing bool
+	restart                bool // see admin.StopCheck
 }
 
 // A check waits so long for the other nodes to read their copies, even without --wait.
@@ -108,7 +116,7 @@ func judgeStop(ctx context.Context, c app.Cluster, check *admin.StopCheck, forGo
 func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, q stopQuestion) (err error) {
 	var survey *admin.Survey
 	var verdict admin.StopVerdict
-	check, done := &admin.StopCheck{Nodes: nodes}, a.Waiting("waiting for the cluster")
+	check, done := &admin.StopCheck{Nodes: nodes, Restart: q.restart}, a.Waiting("waiting for the cluster")
 	_ = a.Await(ctx, a.Poll, q.wait, func() (string, error) { // the last verdict is the result, even after a timeout
 		if survey, verdict, err = judgeStop(ctx, c, check, q.forGood); q.wait <= 0 || verdict.Safe {
 			return "", nil

@@ -32,20 +32,16 @@ type podStop struct {
 	lookup        func(ctx context.Context, host string) ([]string, error)
 }
 
-// holdingPod runs check. If the command is the chart's hook, it repeats a failed check for as long as
-// a majority needs the node.
-func holdingPod(ctx context.Context, a *app.App, c app.Cluster, args []string, wait time.Duration, check func(wait time.Duration) error) error {
-	service := os.Getenv(podServiceVariable)
-	if service == "" || !slices.Equal(args, []string{"self"}) || wait <= 0 || a.WaitTimeout > 0 {
-		return check(wait)
-	}
-	node, err := nodeOrSelf("self")
-	if err != nil {
-		return err
-	}
-	return podStop{c, node, os.Getenv(config.EnvPrefix + "ADVERTISE_DATA"), service, net.DefaultResolver.LookupHost}.hold(ctx, wait, check)
+// isPodHook reports whether the command is the chart's hook. No flag says so, because older images would refuse it.
+func isPodHook(a *app.App, args []string, wait time.Duration) bool {
+	return os.Getenv(podServiceVariable) != "" && slices.Equal(args, []string{"self"}) && wait > 0 && a.WaitTimeout <= 0
 }
 
+func newPodStop(c admin.Cluster, node uint32) podStop {
+	return podStop{c, node, os.Getenv(config.EnvPrefix + "ADVERTISE_DATA"), os.Getenv(podServiceVariable), net.DefaultResolver.LookupHost}
+}
+
+// hold repeats a failed check for as long as a majority needs the node.
 func (p podStop) hold(ctx context.Context, wait time.Duration, check func(time.Duration) error) error {
 	err := check(wait)
 	for needed := time.Now(); err != nil && time.Since(needed) < releaseAfter && retry.Sleep(ctx, releasePause) == nil; {

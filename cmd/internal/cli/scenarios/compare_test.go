@@ -76,8 +76,12 @@ func TestReplicasAreCompared(t *testing.T) {
 
 	testenv.Must(t, check("table verify two", app.ExitUnhealthy, "no majority"))
 	testenv.Must(t, check("cluster health", app.ExitUnhealthy, "pegasus table verify two"))
+	operate(t, cfg, "table replicas two 2") // the replica that leaves may be the right one
+	testenv.Eventually(t, "a replica that is set aside", func(context.Context) error {
+		return check("partition discard-aside two --yes", app.ExitPrecondition, "had other rows")
+	})
 	operate(t, cfg, "kv set two planted row right")
-	operate(t, cfg, "table verify two")
+	testenv.Must(t, check("table verify two", app.ExitOK, "finished"))
 
 	testenv.Must(t, check("table verify one", app.ExitUnhealthy, "node 2 is set aside"))
 	operate(t, cfg, "table verify one")
