@@ -102,7 +102,7 @@ type Times struct {
 // engine snapshot to read later.
 type View interface {
 	Reader
-	// Applied is the index of the newest applied entry; without a leader, of the newest one in the log that the view may show.
+	// Applied is the index of the newest applied entry that the view may show.
 	Applied() uint64
 	// Engine gives range reads; see engine.Engine.
 	Engine() *engine.Engine
@@ -123,7 +123,7 @@ type Status struct {
 	ConfIndex   uint64
 	Epoch       uint64        // increases with each forced recovery
 	LastTerm    uint64        // of the entry at LastIndex, 0 = unknown
-	Newest      hlc.Timestamp // of the newest applied entry
+	Newest      hlc.Timestamp // of the newest applied entry; without a leader, of the newest one in the log
 	Lagging     []uint64
 	Quarantined string
 	SizeBytes   uint64
