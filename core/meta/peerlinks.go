@@ -13,8 +13,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/wake"
 )
 
-// A cluster of release 0.3.0 or earlier does not send its roles, so the leader lists that cluster's links.
-// They show a second writer, and the resyncs that linkrole.R4 requires.
+// The leader lists a remote cluster's links while linkrole.R4 requires a resync there. It always lists those of
+// release 0.3.0 or earlier, which sends no roles, to find a second writer.
 
 const (
 	readPeersEvery  = 3 * time.Second
@@ -54,6 +54,13 @@ func (s *Service) readPeer(ctx context.Context, p peer) error {
 	}
 	asked := s.opts.Now()
 	listed, listErr := control.Links(ctx) // without them its roles are unknown, as in an outage
+	for i, k := range listed {
+		if slices.Contains(p.detailed, k.Name) {
+			if listed[i], err = control.Link(ctx, k.Name); err != nil {
+				return err
+			}
+		}
+	}
 	far := peerLinks{linkverdict.NewOlder(&linkverdict.Site{Name: p.name, Links: listed}), asked}
 	var news []string
 	var resyncs map[string]string

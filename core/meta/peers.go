@@ -126,10 +126,11 @@ func (f *startupFence) held(t *metaapi.Table) metaapi.Table {
 
 // peer is a remote cluster to poll.
 type peer struct {
-	name  string
-	metas []string
-	links []string
-	read  bool // see linkrole.Table.ReadsPeer
+	name     string
+	metas    []string
+	links    []string
+	read     bool     // see linkrole.Table.ReadsPeer
+	detailed []string // see linkrole.Link.AwaitsDecision
 }
 
 func (s *Service) peers() (list []peer) {
@@ -153,6 +154,9 @@ func (s *Service) peers() (list []peer) {
 		}
 		list[i].links = append(list[i].links, name)
 		list[i].read = list[i].read || l.leases.rolesOf(k.TableID).ReadsPeer(k)
+		if k.AwaitsDecision() {
+			list[i].detailed = append(list[i].detailed, name)
+		}
 	}
 	return list
 }

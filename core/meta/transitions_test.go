@@ -74,8 +74,9 @@ func TestGoldenLinkThatFollows(t *testing.T) {
 	const row = `{"v":1,"row":{"name":"l","table":"t","remote":"paris","turn":"gone","unheld":true,"ceded":true,"deferred":true,"handovers":2,"wrote_micros":4,"waived":true,` +
 		`"doubt":"unconfirmed","peer":{"partners":[{"name":"rome","id":2}],"rivals":[{"name":"rome","id":2}],"lifted":{"2":5},` +
 		`"defers":[{"name":"rome","id":2}],"wrote_micros":6,"created_unix":1,"version4":true},` +
-		`"follows":{"by":"rome","number":7},"abandoned":{"4":8},"dropped":[{"name":"oslo","id":5}],"reconciled":3,` +
-		`"peer_resync":{"why":"w","removed":[{"name":"oslo","id":5}],"rolled_back":true,"due":true,"after":2},"peer_yield":1,"two_writers_unix":9}}`
+		`"follows":{"by":"rome","number":7},"abandoned":{"4":8},"reconciled":3,` +
+		`"peer_resync":{"why":"w","removed":[5],"due":true,"after":2,"again":true},` +
+		`"unresolved":{"why":"w","there":true,"since_micros":1,"seed":0},"peer_yield":1,"two_writers_unix":9}}`
 	st := newState()
 	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.links["l"])) != row || !st.links["l"].RemoteLost() {
 		t.Errorf("got %s, %v", encodeRow(st.links["l"]), err)

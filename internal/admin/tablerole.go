@@ -52,17 +52,16 @@ type TableRole struct {
 	Sources []ThirdSource `json:"sources,omitempty"`
 	// Clusters whose rows of the fenced-off remote one have yet to be requested. A failback waits for them.
 	Unreconciled []string `json:"unreconciled,omitempty"`
-	// The remote cluster may have other rows than this one, until a resync that this cluster requests.
-	PeerResync *PeerResync `json:"peer_resync,omitempty"`
+	// Why the remote cluster may have other rows than this one, until a resync that this cluster requests.
+	PeerResync string `json:"peer_resync,omitempty"`
+	// The link's target may have rows that its source lacks, until link resolve is run there.
+	Unresolved *Unresolved `json:"unresolved,omitempty"`
 }
 
-// PeerResync is a resync that a link's remote cluster needs, and would not start by itself.
-type PeerResync struct {
-	Why string `json:"why"`
-	// The resync waits until the remote cluster has removed its links with these clusters.
-	Removed []string `json:"removed,omitempty"`
-	// The resync waits until the remote cluster has cluster version 4.
-	AwaitsUpgrade bool `json:"awaits_upgrade,omitempty"`
+// Unresolved describes a difference that no resync removes.
+type Unresolved struct {
+	Why   string `json:"why"`
+	There bool   `json:"there,omitempty"` // that target is the remote cluster
 }
 
 // ThirdSource describes another link of a table to a peer, which may not read that link.
@@ -129,8 +128,6 @@ type LinkWord struct {
 	// By cluster id: the asking cluster's failovers for which it has stopped applying that cluster. 0 = it would.
 	Follows map[uint8]int64 `json:"follows,omitempty"`
 	PeerFacts
-	// Dropping says that its nodes may still apply the link to a third cluster, if it has removed one.
-	Dropping bool `json:"dropping,omitempty"`
 }
 
 // PeerFacts is the part of a LinkWord that the peer stores, because it needs them when the cluster is lost.

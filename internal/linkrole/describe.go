@@ -35,7 +35,13 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 		Shared:          t.shared(k) || t.peer(k).Shared,
 		TwoWritersUntil: unix(k.TwoWritersUnix), Risk: t.risk(k), Unconfirmed: k.Doubt != "" && !k.Holds(),
 		Needs: t.needs(k), Sources: t.sources(k), Unreconciled: t.unreconciled(k), WroteUntil: timestamp(t.wrote(k)),
-		WithholdsLease: k.withholdsLease(), PeerResync: t.peerResync(k),
+		WithholdsLease: k.withholdsLease(),
+	}
+	if k.PeerResync.pending() {
+		r.PeerResync = k.PeerResync.Why
+	}
+	if k.Unresolved != nil {
+		r.Unresolved = &k.Unresolved.Unresolved
 	}
 	if t.Version4 {
 		r.Epoch = k.epoch()

@@ -110,6 +110,7 @@ func (t *Table) GiveUp(name string, q *admin.GiveUp) error {
 		return fmt.Errorf("link %q has failed over again since this failback began: repeat pegasus link failback %[1]s", name)
 	} else if k.Fences() {
 		t.unfence(t.edit(name, "given up", "no more, "+Attribution(q.By, q.Why)))
+		t.failedBack(k)
 	}
 	return nil
 }
@@ -171,7 +172,7 @@ func (t *Table) RollBack(name string, q *admin.Yield) error {
 	if k.doubt(); k.Yield < max(q.Number, k.Owed) { // else the rollback for a higher number covers it
 		k.Yield, k.Withdrawn, k.Resolution, k.DecidedFor = max(q.Number, k.Yield+1, k.Owed), false, "", nil
 		t.unfence(k)
-		t.resyncThirdSites(k)
+		t.rolledBack(k)
 	}
 	return nil
 }

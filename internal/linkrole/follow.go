@@ -2,7 +2,6 @@ package linkrole
 
 import (
 	"maps"
-	"slices"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -105,73 +104,6 @@ func (t *Table) unfollowed(k *Link, w *admin.LinkWord) (newest int64) {
 		}
 	}
 	return newest
-}
-
-// appliesWriter reports whether k brings the rows of a cluster that may accept writes, and no failover has stopped it.
-func (t *Table) appliesWriter(k *Link) bool {
-	if k.Inbound == nil || k.RemoteLost() {
-		return false
-	}
-	s := t.Session(k.Name) // only its last answer tells an active-active peer from a standby
-	return !k.Holds() || s.heard.Link == nil || s.heard.Link.Role == admin.RoleWriter
-}
-
-// mayLack reports whether the cluster of k may have writes of that of o which this one has not fetched.
-func (t *Table) mayLack(k, o *Link) bool {
-	return t.appliesWriter(o) || o.Fences() && unreconciled(k, o.GivenUps)
-}
-
-// dropping reports whether nodes may still apply a removed link, of which they report nothing.
-func (t *Table) dropping(s *Session) bool {
-	return t.Now.Before(s.dropped.Add(hearsay)) || t.Outdated != nil && t.Outdated()
-}
-
-// drop fetches the last writes of the cluster of a removed link from the others that are linked with it.
-func (t *Table) drop(removed *Link) {
-	if !t.appliesWriter(removed) && !removed.RemoteLost() || t.from(removed.Remote) != nil {
-		return
-	}
-	writer := admin.ClusterRef{Name: removed.Remote, ID: t.RemoteID(removed.Remote)}
-	for _, k := range t.Links {
-		t.Session(k.Name).dropped = t.Now
-		switch {
-		case k.Remote == writer.Name:
-			continue
-		case t.older(k):
-			t.resyncPeer(k, PeerResync{Why: "the link with cluster " + writer.Name + " was removed", Removed: []admin.ClusterRef{writer}})
-		case k.Inbound == nil || !t.mayLack(k, removed) || !names(k.Peer.Partners, writer.ID):
-			continue
-		case !names(k.Dropped, writer.ID):
-			t.put(*k).Dropped = append(slices.Clone(k.Dropped), writer)
-		}
-		t.resyncFrom(k.Remote, "cluster "+k.Remote+" may have more writes of "+writer.Name)
-	}
-}
-
-// hearDrops fetches a writer's rows from the cluster of k when that removes its link, and again once its
-// nodes have stopped applying it.
-func (t *Table) hearDrops(k *Link, w *admin.LinkWord) {
-	if k.Inbound == nil || k.Peer == nil {
-		return
-	}
-	gone := func(c admin.ClusterRef) bool { return !names(w.Partners, c.ID) }
-	dropped, fetch := slices.Clone(k.Dropped), false
-	for _, c := range k.Peer.Partners {
-		switch {
-		case !gone(c):
-		case names(dropped, c.ID):
-			fetch = true
-		case t.any(func(o *Link) bool { return t.RemoteID(o.Remote) == c.ID && t.mayLack(k, o) }):
-			dropped, fetch = append(dropped, c), true
-		}
-	}
-	if !w.Dropping && slices.ContainsFunc(dropped, gone) {
-		dropped, fetch = slices.DeleteFunc(dropped, gone), true
-	}
-	if fetch {
-		t.edit(k.Name, "hear", "cluster "+k.Remote+" has removed its link to a writer").Dropped = dropped
-		t.resyncFrom(k.Remote, "it may have more writes of a removed cluster")
-	}
 }
 
 func unreconciled(k *Link, failover int64) bool {

@@ -49,13 +49,12 @@ type State struct {
 	// Abandoned has, by cluster id, this cluster's failovers whose links were removed without a failback. The
 	// other cluster may have yet to hear of them (R4).
 	Abandoned map[uint8]int64 `json:"abandoned,omitempty"`
-	// Dropped lists the writers whose links were removed without a failover, here or there, and that the other
-	// cluster may still apply (R4).
-	Dropped []admin.ClusterRef `json:"dropped,omitempty"`
 	// Reconciled is the newest failover from a third cluster for which this one has resynced from the other one (R4).
 	Reconciled int64 `json:"reconciled,omitempty"`
 	// PeerResync is set until the other cluster has made a resync that R4 requires.
 	PeerResync *PeerResync `json:"peer_resync,omitempty"`
+	// Unresolved is set while an operator must decide about rows that only the target may have.
+	Unresolved *Unresolved `json:"unresolved,omitempty"`
 	// PeerYield is the newest failback of the other, older cluster with a third one for which this one has resynced (R4).
 	PeerYield int64 `json:"peer_yield,omitempty"`
 	// TwoWritersUnix is when this standby stopped accepting the writes that an earlier release allowed.

@@ -7,49 +7,75 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// A cluster of release 0.3.0 or earlier says nothing of third clusters, and hears nothing of them. This file
-// keeps R4 with such a peer, from the list of its links, and with one that is not linked with the new writer.
+// This file keeps R4 where the other cluster of a link hears nothing: of a removed link, or, if it is of release
+// 0.3.0 or earlier, of any third cluster. The control plane lists that cluster's links, and asks it to resync.
 
 // PeerResync is a resync that the other cluster of a link needs, and would not start by itself.
 type PeerResync struct {
 	Why string `json:"why"`
-	// Removed lists the writers whose links were removed here. The resync waits until the other cluster has
-	// stopped applying them too, and this cluster resyncs after it.
-	Removed []admin.ClusterRef `json:"removed,omitempty"`
-	// RolledBack is set after a failback. The resync waits for cluster version 4 there, because nodes of
-	// earlier releases keep the overwrites and deletes that were rolled back.
-	RolledBack bool `json:"rolled_back,omitempty"`
+	// Removed has the ids of the writers whose links were removed here. This cluster then resyncs after the other.
+	Removed []int `json:"removed,omitempty"`
 	// Due is set once the resync may begin. Its number differs from After.
 	Due   bool  `json:"due,omitempty"`
 	After int64 `json:"after,omitempty"`
+	// Again says that the other cluster is older, and still applied such a writer when the resync became due.
+	// The resyncs are repeated once it has stopped.
+	Again bool `json:"again,omitempty"`
 }
+
+// pending reports whether the copies may differ for now.
+func (p *PeerResync) pending() bool { return p != nil && (p.Due || !p.Again) }
 
 // resyncPeer adds a reason for such a resync, which begins again.
 func (t *Table) resyncPeer(k *Link, p PeerResync) {
 	if old := k.PeerResync; old != nil {
-		p.Removed, p.RolledBack = slices.Concat(old.Removed, p.Removed), p.RolledBack || old.RolledBack
+		p.Removed = slices.Concat(old.Removed, p.Removed)
 	}
 	t.edit(k.Name, "resync peer", p.Why).PeerResync = &p
 }
 
-func (k *Link) awaitsUpgrade() bool {
-	return k.PeerResync.RolledBack && (k.Peer == nil || !k.Peer.Version4)
-}
-
-// resyncThirdSites is for the targets that will not hear of this cluster's rollback from the cluster of successor.
-func (t *Table) resyncThirdSites(successor *Link) {
+// drop exchanges the last writes of the cluster of a removed link with the other clusters.
+func (t *Table) drop(removed *Link) {
+	if !t.appliesWriter(removed) && !removed.RemoteLost() || t.from(removed.Remote) != nil {
+		return
+	}
+	id, why := t.RemoteID(removed.Remote), "the link with cluster "+removed.Remote+" was removed"
 	for _, k := range t.Links {
-		hears := !t.older(k) && !t.older(successor) && names(k.Peer.Partners, t.RemoteID(successor.Remote))
-		if k.Remote != successor.Remote && k.Stream != nil && !hears {
-			t.resyncPeer(k, PeerResync{Why: "a failback with cluster " + successor.Remote + " has rolled writes back", RolledBack: true})
+		if k.Remote == removed.Remote || k.Stream == nil && !t.mayBeLinked(k, removed) {
+			continue
+		}
+		if k.Stream == nil && !t.Writer() || k.Inbound == nil && t.older(k) {
+			t.unresolve(k, admin.Unresolved{There: k.Inbound == nil, Why: why})
+		}
+		if t.older(k) || t.appliesWriter(removed) || removed.Fences() && unreconciled(k, removed.GivenUps) {
+			t.Session(k.Name).dropped = t.Now
+			t.resyncPeer(k, PeerResync{Why: why, Removed: []int{int(id)}})
 		}
 	}
 }
 
-// ReadsPeer reports whether the control plane must list the other cluster's links for ReadPeer.
-func (t *Table) ReadsPeer(k *Link) bool { return t.older(k) || k.PeerResync != nil }
+// mayBeLinked is false for two sources that are known to be independent.
+func (t *Table) mayBeLinked(a, b *Link) bool {
+	return a.Peer == nil || b.Peer == nil || b.RemoteLost() || names(a.Peer.Partners, t.RemoteID(b.Remote)) || names(b.Peer.Partners, t.RemoteID(a.Remote))
+}
 
-// older reports whether the other cluster of k may be of such a release. One that was upgraded can be rolled
+// appliesWriter reports whether k brings the rows of a cluster that may accept writes, and no failover has stopped it.
+func (t *Table) appliesWriter(k *Link) bool {
+	heard := t.Session(k.Name).heard.Link // only its last answer tells an active-active peer from a standby
+	return k.Inbound != nil && !k.RemoteLost() && (!k.Holds() || heard == nil || heard.Role == admin.RoleWriter)
+}
+
+// dropping reports whether nodes may still apply a removed link, of which they report nothing.
+func (t *Table) dropping(s *Session) bool {
+	return t.Now.Before(s.dropped.Add(hearsay)) || t.Outdated != nil && t.Outdated()
+}
+
+// ReadsPeer reports whether the control plane must list the other cluster's links for ReadPeer.
+func (t *Table) ReadsPeer(k *Link) bool {
+	return t.older(k) || k.PeerResync != nil || k.AwaitsDecision()
+}
+
+// older reports whether the other cluster of k may be of release 0.3.0 or earlier. One that was upgraded can be rolled
 // back until it has cluster version 4.
 func (t *Table) older(k *Link) bool {
 	s := t.Session(k.Name)
@@ -64,29 +90,33 @@ func (t *Table) ReadPeer(name string, far []*admin.Link) (resync string) {
 		return ""
 	}
 	t.readRollbacks(t.Named(name), far)
+	t.readDecision(t.Named(name), far[i])
 	k, there := t.Named(name), far[i]
-	switch p := k.PeerResync; {
-	case p == nil || k.awaitsUpgrade():
+	if k.PeerResync == nil {
+		return ""
+	}
+	p := *k.PeerResync
+	applies := there.TableRole == nil && slices.ContainsFunc(far, func(f *admin.Link) bool {
+		return f.Inbound != nil && !f.RemoteLost() && slices.Contains(p.Removed, int(f.RemoteID))
+	})
+	switch {
+	case !p.Due && (p.Again && applies || t.any(t.rollsBack) || t.dropping(t.Session(name))):
+	case !p.Due && there.Inbound != nil && !runs(there): // a request would cancel an operator's decision there
 	case !p.Due:
-		applied := func(f *admin.Link) bool { return f.Inbound != nil && !f.RemoteLost() && t.removed(p, f.RemoteID) }
-		if !slices.ContainsFunc(far, applied) && !t.any(t.rollsBack) && !t.dropping(t.Session(name)) {
-			due := *p
-			due.Due, due.After = true, there.Seed
-			t.edit(name, "resync peer", "it is due").PeerResync = &due
-		}
+		p.Due, p.After, p.Again = true, there.Seed, applies
+		t.edit(name, "resync peer", "it is due").PeerResync = &p
 	case there.Inbound != nil && there.Seed == p.After:
 		return p.Why
 	case there.Inbound == nil || runs(there): // so its leaders have heard of its removals too
-		if t.edit(name, "resync peer", "it has ended").PeerResync = nil; len(p.Removed) > 0 {
+		k = t.edit(name, "resync peer", "it has ended")
+		if k.PeerResync, p.Due = nil, false; p.Again {
+			k.PeerResync = &p
+		}
+		if len(p.Removed) > 0 {
 			t.resyncFrom(k.Remote, "it may have more writes of a removed cluster")
 		}
 	}
 	return ""
-}
-
-// removed reports whether p waits for a writer that was not linked again since.
-func (t *Table) removed(p *PeerResync, id uint8) bool {
-	return names(p.Removed, id) && t.with(id) == nil
 }
 
 // rollsBack reports whether the other cluster of k may have yet to lift its fence, which ends a failback.
@@ -112,19 +142,4 @@ func (t *Table) readRollbacks(k *Link, far []*admin.Link) {
 		t.edit(k.Name, "hear", "cluster "+k.Remote+" has failed back").PeerYield = newest
 		t.resyncFrom(k.Remote, "its failback has rolled writes back")
 	}
-}
-
-// peerResync describes a link's PeerResync.
-func (t *Table) peerResync(k *Link) *admin.PeerResync {
-	p := k.PeerResync
-	if p == nil {
-		return nil
-	}
-	out := &admin.PeerResync{Why: p.Why, AwaitsUpgrade: k.awaitsUpgrade()}
-	for _, c := range p.Removed {
-		if !p.Due && t.removed(p, c.ID) {
-			out.Removed = append(out.Removed, c.Name)
-		}
-	}
-	return out
 }

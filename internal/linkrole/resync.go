@@ -45,6 +45,12 @@ func (t *Table) Resolve(name string, q *admin.Resolve) error {
 	if q.Resolution == metaapi.ResolveKeep { // it also withdraws on_existing and a failback
 		k.DecidedFor = &admin.SourceHistory{Incarnation: admin.Unconfirmed}
 	}
+	if !k.AwaitsDecision() {
+		k.Unresolved = nil
+	}
+	if k.Stream == nil { // all that is left of it is a resync here, which would cancel the decision
+		k.PeerResync = nil
+	}
 	k.Owed = min(k.Owed, k.Yield) // a source that has forgotten its failover never asks for the failback
 	return nil
 }

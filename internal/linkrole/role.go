@@ -133,5 +133,7 @@ func (t *Table) Successor() *Link {
 	if last == nil || leaves(last) || t.peerWrites(last) {
 		return last
 	}
-	return cmp.Or(t.find(func(k *Link) bool { return t.blocks(k) && t.peerWrites(k) }), last) // the writes have moved on
+	// The writes have moved on. An older cluster does not say that it has them.
+	unsaid := func(k *Link) bool { return t.blocks(k) && t.older(k) && t.peer(last).Role == admin.RoleRedirecting }
+	return cmp.Or(t.find(func(k *Link) bool { return t.blocks(k) && t.peerWrites(k) }), t.find(unsaid), last)
 }

@@ -50,7 +50,7 @@ type Table struct {
 	Version4 bool
 	// Idle reports whether all nodes are known to apply nothing of a link. Only Answer calls it.
 	Idle func(*Link) bool
-	// Outdated, if set, reports whether a partition's leader may have yet to hear of a change.
+	// Outdated, if set, reports whether a partition's leader may have yet to hear of a change. Only ReadPeer calls it.
 	Outdated func() bool
 	// Reached returns the time of a link's source up to which all its writes are here. Only Obstacle calls it.
 	Reached func(link string) time.Time

@@ -60,7 +60,7 @@ func (t *Table) Answer(name string) Word {
 	w := Word{Terms: new(k.LeaseTerms()), Link: &admin.LinkWord{
 		Role: t.Role(), Holds: k.Holds(), Shared: t.shared(k), Claims: t.lacksToken(k),
 		Releasing: s.Releasing > 0, Released: k.Doubt == unfenced, Fences: maps.Clone(k.Abandoned),
-		FailedOver: k.failedOver(), Switching: leaves(k), Dropping: t.dropping(s),
+		FailedOver: k.failedOver(), Switching: leaves(k),
 		PeerFacts: admin.PeerFacts{WroteMicros: t.wrote(k), CreatedUnix: k.CreatedUnix, Version4: t.Version4},
 	}}
 	if k.Peer != nil {
@@ -152,7 +152,6 @@ func (t *Table) Hear(name string, w Word, asked time.Time) {
 		return
 	}
 	t.follow(t.Named(name), w)
-	t.hearDrops(t.Named(name), w.Link) // first, because only it waits for the peer's nodes
 	t.reconcile(t.Named(name), w.Link)
 	if k := t.Named(name); k.Peer == nil || !sameFacts(k.Peer, &w.Link.PeerFacts) {
 		t.edit(name, "hear", "the other links of cluster "+k.Remote).Peer = &w.Link.PeerFacts

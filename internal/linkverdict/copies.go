@@ -1,6 +1,7 @@
 package linkverdict
 
 import (
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -42,4 +43,24 @@ func (d *Direction) Copy(created time.Time) Copy {
 		return Copy{Excuse: "only receives rows from " + d.Source.Cluster + ", and does not duplicate what clients write here"}
 	}
 	return Copy{}
+}
+
+// judgeRows reports copies that may differ although every stream keeps up.
+func (d *Direction) judgeRows() {
+	for end, other := range d.ends {
+		f, roles := Finding{Code: Unreconciled, Severity: Warning, TakeOver: Unknown}, end.Roles()
+		if roles.PeerResync != "" {
+			f.What = "the rows at " + end.Cluster + " and " + other.Cluster + " may differ, because " + roles.PeerResync
+			f.Fix = "wait for their resyncs, which start by themselves while the link runs at both"
+			d.add(f)
+		}
+		if u := roles.Unresolved; u != nil {
+			if u.There {
+				end, other = other, end
+			}
+			f.What = end.Cluster + " may have writes that " + other.Cluster + " lacks, because " + u.Why
+			f.Fix = strings.TrimSpace("keep them there with --keep, or save and remove them: pegasus link resolve {link} --discard " + end.flag())
+			d.add(f)
+		}
+	}
 }

@@ -103,7 +103,7 @@ func judge(t *table, near, source, target *End) *Direction {
 	d.judgeClock()
 	d.judgeWriters(t)
 	d.judgeAnswers()
-	d.judgePeerResync()
+	d.judgeRows()
 	d.judgeLag()
 	d.judgeTerms()
 	if !d.failedOver() {

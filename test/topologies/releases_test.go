@@ -5,7 +5,10 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
@@ -53,7 +56,7 @@ func TestSurvivorsOfAnyReleasesReconcile(t *testing.T) {
 			if second == silent && third == silent {
 				continue
 			}
-			for _, order := range orders([]string{"fail over", "remove at 2", "remove at 3", "wait", "wait"}) {
+			for _, order := range orders([]string{"fail over", "remove at 2", "remove at 3", "wait", "wait", "upgrade"}) {
 				if err := survive(t, mesh(current, second, third), order); err != nil {
 					t.Errorf("2 is %s and 3 is %s, %q: %v", second, third, order, err)
 					break
@@ -77,12 +80,13 @@ func survive(t *testing.T, w *world, order []string) error {
 		switch {
 		case step == "wait":
 			w.pass(cut{}, 3*lease)
+		case step == "upgrade":
+			w.plane(2).Silent, w.plane(2).Unfinalized = false, false
 		case step != "fail over":
 			id := step[len(step)-1] - '0'
-			before := seed(id)
 			if testenv.Must(t, w.edit(cut{at: id}, true, []string{lostLink(id)})); w.plane(id).Silent {
-				w.plane(id).Named("l23").Seed = before // that release makes no resync of its own
-			} else if w.plane(5-id).Silent && w.plane(id).Describe("l23").TableRole.PeerResync == nil {
+				w.plane(id).Named("l23").PeerResync = nil // that release makes no resync of its own
+			} else if w.plane(5-id).Silent && w.plane(id).Describe("l23").TableRole.PeerResync == "" {
 				return fmt.Errorf("the status at %d does not say that the copies may differ", id)
 			}
 		case w.plane(2).Named("l12") != nil:
@@ -108,7 +112,7 @@ func TestThirdSiteOfAnyReleaseResyncsAfterAFailback(t *testing.T) {
 	for _, first := range releases {
 		for _, second := range releases {
 			for _, third := range releases {
-				if first == silent && third == silent {
+				if first == silent && second == silent && third == silent {
 					continue
 				}
 				w := mesh(first, second, third)
@@ -120,16 +124,49 @@ func TestThirdSiteOfAnyReleaseResyncsAfterAFailback(t *testing.T) {
 				before := w.plane(3).Named("l13").Seed
 				testenv.Must(t, (&attempt{command: command{at: 2, kind: handover.KindFailback, links: []string{"l12"}}, w: w}).run())
 				w.pass(cut{}, 3*lease)
-				if p := w.plane(1).Describe("l13").TableRole.PeerResync; first != silent && p != nil && p.AwaitsUpgrade {
-					before, w.plane(3).Silent, w.plane(3).Unfinalized = w.plane(3).Named("l13").Seed, false, false
-					w.pass(cut{}, 3*lease)
-				} else if third == silent {
-					t.Errorf("%s and %s: no warning, although a resync by 0.3.0 keeps rolled-back overwrites", first, second)
+				if third == silent {
+					checkAwaitsDiscard(t, w)
+					continue
 				}
 				if w.plane(3).Named("l13").Seed == before || first != silent && w.plane(1).Named("l13").PeerResync != nil {
 					t.Errorf("%s, %s and %s: cluster 3 keeps the writes that 1 has rolled back", first, second, third)
 				}
 			}
 		}
+	}
+}
+
+// A resync by release 0.3.0 keeps the overwrites that were rolled back.
+func checkAwaitsDiscard(t *testing.T, w *world) {
+	at, link := w.plane(2), "l23"
+	if at.Silent {
+		at, link = w.plane(1), "l13"
+	} else if (&attempt{command: command{at: 3, kind: handover.KindSwitchover, links: []string{link}, spec: handover.Spec{To: "3"}}, w: w}).run() == nil {
+		t.Error("the writes move to a cluster with rolled-back rows")
+	}
+	testenv.Must(t, w.plane(3).Run(func(t *linkrole.Table) error { return t.Resync(link, new(admin.Because)) }))
+	if w.pass(cut{}, 3*lease); at.Describe(link).TableRole.Unresolved == nil {
+		t.Errorf("cluster %d does not report the rolled-back rows at 3", at.ID)
+	}
+	if w.discard(t, 3, link); at.Named(link).Unresolved != nil {
+		t.Errorf("cluster %d still reports them after a discard", at.ID)
+	}
+}
+
+func (w *world) discard(t *testing.T, at uint8, link string) {
+	q := &admin.Resolve{Resolution: metaapi.ResolveDiscard, DecidedFor: &admin.SourceHistory{Partitions: []admin.PartitionHistory{{Timestamp: hlc.Of(w.now)}}}}
+	testenv.Must(t, w.plane(at).Run(func(t *linkrole.Table) error { return t.Resolve(link, q) }))
+	w.pass(cut{}, lease)
+}
+
+func TestClientsFollowTheWritesToAnOlderCluster(t *testing.T) {
+	w := mesh(current, current, silent)
+	for i, link := range []string{"l12", "l23"} {
+		c := command{at: uint8(i + 2), kind: handover.KindSwitchover, links: []string{link}, spec: handover.Spec{To: fmt.Sprint(i + 2)}}
+		testenv.Must(t, (&attempt{command: c, w: w}).run())
+		w.pass(cut{}, lease)
+	}
+	if to := w.plane(1).Table().Successor().Remote; to != "3" {
+		t.Errorf("cluster 1 redirects to %s", to)
 	}
 }

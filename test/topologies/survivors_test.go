@@ -57,33 +57,34 @@ func TestSurvivorsReconcileIfOneHasRemovedTheLostLink(t *testing.T) {
 }
 
 func TestSurvivorsReconcileWithoutAFailover(t *testing.T) {
-	for _, order := range [][2]uint8{{2, 3}, {3, 2}} {
-		for _, hearBetween := range []bool{true, false} {
-			w := newWorld(usual[0])
-			w.lost = 1
-			seed := func(id uint8) int64 { return w.plane(id).Named("l23").Seed }
-			remove := func(id uint8) { testenv.Must(t, w.edit(cut{at: id}, true, []string{"l1" + string('0'+id)})) }
-			first, second := order[0], order[1]
-			atFirst, atSecond := seed(first), seed(second)
-			if remove(first); hearBetween {
-				w.pass(cut{}, lease)
-			}
-			if seed(first) == atFirst {
-				t.Errorf("cluster %d fetches nothing while the other keeps the lost link", first)
-			}
-			remove(second)
-			w.plane(second).Outdated = func() bool { return true }
-			w.pass(cut{}, lease)
-			atFirst = seed(first) // the other one's nodes may still apply more
-			w.plane(second).Outdated = nil
-			if w.pass(cut{}, lease); seed(first) == atFirst || seed(second) == atSecond {
-				t.Errorf("order %v, heard between %t: a survivor never fetches the other's last rows", order, hearBetween)
-			}
-			atFirst, atSecond = seed(first), seed(second)
-			if w.pass(cut{}, lease); seed(first) != atFirst || seed(second) != atSecond {
-				t.Errorf("order %v: the resyncs repeat", order)
-			}
+	for _, at := range []uint8{2, 3} {
+		w := newWorld(usual[0])
+		w.lost = 1
+		seeds := func() [2]int64 { return [2]int64{w.plane(2).Named("l23").Seed, w.plane(3).Named("l23").Seed} }
+		before := seeds()
+		testenv.Must(t, w.edit(cut{at: at}, true, []string{"l1" + string('0'+at)}))
+		w.plane(at).Outdated = func() bool { return true }
+		if w.pass(cut{}, 3*lease); seeds() != before || w.plane(at).Describe("l23").TableRole.PeerResync == "" {
+			t.Errorf("cluster %d does not wait for nodes that may still apply the lost link", at)
 		}
+		w.plane(at).Outdated = nil
+		if w.pass(cut{}, 3*lease); seeds()[0] == before[0] || seeds()[1] == before[1] {
+			t.Errorf("the survivors exchange nothing while only %d has removed the lost link", at)
+		}
+	}
+}
+
+func TestCopyThatMayBeAheadNeedsADecision(t *testing.T) {
+	w := newWorld(usual[1])
+	w.lost = 1
+	testenv.Must(t, w.edit(cut{at: 2}, true, []string{"l12"}))
+	w.pass(cut{}, 3*lease)
+	testenv.Must(t, w.edit(cut{at: 3}, true, []string{"l13"}))
+	if w.pass(cut{}, 3*lease); w.plane(3).Describe("l23").TableRole.Unresolved == nil {
+		t.Error("the copy cannot send its last writes of cluster 1 to the survivor, and does not say so")
+	}
+	if w.discard(t, 3, "l23"); w.plane(3).Named("l23").Unresolved != nil {
+		t.Error("the decision does not end the finding")
 	}
 }
 

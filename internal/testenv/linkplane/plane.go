@@ -169,7 +169,7 @@ func (p *Plane) read(peer *Plane, link string) {
 	var far []*admin.Link
 	for _, k := range peer.Links {
 		f := peer.Describe(k.Name)
-		if peer.Stopped(k) == "" {
+		if f.DecidedFor = k.DecidedFor; peer.Stopped(k) == "" {
 			f.In = &admin.LinkSide{States: map[string]int{metaapi.LinkRunning: 1}}
 		}
 		if peer.Silent {

@@ -562,6 +562,9 @@ Removing a change feed leaves its topic as it is.`,
 			return app.Preconditionf("%w", err)
 		}
 		warnRemovalEndsBacklog(ctx, a, c, k.Name)
+		if roles := k.Roles(); roles.PeerResync != "" || roles.Unresolved != nil {
+			a.Warn("the rows here and at cluster " + k.Remote + " may differ, and no status shows that without the link: see pegasus link why " + k.Name)
+		}
 		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
 			if err := a.Confirm(ctx, *yes, what+": "+loss, k.Name); err != nil {
 				return err

@@ -198,7 +198,10 @@ func TestVerdictsOnSetUps(t *testing.T) {
 			a.TableRole.TwoWritersUntil = time.Unix(1, 0)
 		}, "0 0 partly warns protected had-two-writers"},
 		"an older peer has yet to resync": {writer, standby, func(_ topology, a, _ *admin.Link) {
-			a.TableRole.PeerResync = &admin.PeerResync{Why: "a failback"}
+			a.TableRole.PeerResync = "a failback"
+		}, "0 0 unknown warns protected unreconciled"},
+		"a copy may be ahead": {writer, standby, func(_ topology, a, _ *admin.Link) {
+			a.TableRole.Unresolved = &admin.Unresolved{Why: "a failback", There: true}
 		}, "0 0 unknown warns protected unreconciled"},
 		"a failover would be refused": {writer, standby, func(_ topology, _, b *admin.Link) {
 			b.TableRole.Risk = "c may take over too"
