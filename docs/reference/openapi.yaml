@@ -4494,9 +4494,6 @@ components:
           items:
             $ref: "#/components/schemas/ClusterRef"
           type: array
-        dropping:
-          description: Dropping says that its nodes may still apply the link to a third cluster, if it has removed one.
-          type: boolean
         failed_over:
           description: The link needs a failback.
           type: boolean
@@ -4567,6 +4564,13 @@ components:
         index:
           format: int64
           type: integer
+        merges:
+          description: Merges has the sources of each merge that has lost some of the keys.
+          items:
+            items:
+              $ref: "#/components/schemas/MergedReplica"
+            type: array
+          type: array
         partitions:
           description: of the table at that time
           format: int64
@@ -4587,6 +4591,25 @@ components:
       - index
       - partitions
       - ranges
+      type: object
+    MergedReplica:
+      description: MergedReplica is a damaged replica that a merge has read.
+      properties:
+        addr:
+          type: string
+        epoch:
+          format: int64
+          type: integer
+        member:
+          format: int64
+          type: integer
+        node:
+          format: int64
+          type: integer
+      required:
+      - node
+      - addr
+      - member
       type: object
     Meta:
       description: Meta is a member of the control plane.
@@ -4898,6 +4921,9 @@ components:
           items:
             $ref: "#/components/schemas/SetAside"
           type: array
+        compare_overdue:
+          description: They have not been found equal for twice meta.compare_every.
+          type: boolean
         compared:
           description: When all its replicas were last found to have the same rows; absent if never.
           format: date-time
@@ -5488,6 +5514,9 @@ components:
         code:
           description: "Why: ahead, differs or salvaged."
           type: string
+        gone:
+          description: The node was removed, or runs without the replica, as after its disk was emptied.
+          type: boolean
         member:
           format: int64
           type: integer
@@ -5765,6 +5794,9 @@ components:
         peer_older:
           description: That cluster runs release 0.3.0 or earlier, and its links show it to be a second writer.
           type: boolean
+        peer_resync:
+          description: Why the remote cluster may have other rows than this one, until a resync that this cluster requests.
+          type: string
         peer_third_site:
           description: The remote cluster has reported that it receives rows of a third one, or has a strict fence with it.
           type: boolean
@@ -5797,6 +5829,8 @@ components:
           items:
             type: string
           type: array
+        unresolved:
+          $ref: "#/components/schemas/Unresolved"
         withholds_lease:
           description: This standby has dropped the strict fence and grants no write lease. The remote cluster may still need one.
           type: boolean
@@ -6003,6 +6037,17 @@ components:
       required:
       - timelines
       - index
+      type: object
+    Unresolved:
+      description: Unresolved describes a difference that no resync removes.
+      properties:
+        there:
+          description: that target is the remote cluster
+          type: boolean
+        why:
+          type: string
+      required:
+      - why
       type: object
     Upgrade:
       description: Upgrade is the progress of a rolling upgrade.
