@@ -22,9 +22,13 @@ func (l *leading) rolesOf(table int32) *linkrole.Table {
 		return l.links.linkSide(l.state.tables[table], metaapi.SideIn, link, 0, false)
 	}
 	t.Reached = func(link string) time.Time { return in(link).Reached }
-	t.Idle = func(k *link) bool {
+	all := func(k *link, state string) bool {
 		side := in(k.Name)
-		return len(side.States) == 1 && side.State == metaapi.LinkPaused
+		return len(side.States) == 1 && side.State == state
+	}
+	t.Idle = func(k *link) bool { return all(k, metaapi.LinkPaused) }
+	t.Syncing = func(k *link) bool {
+		return k.Inbound != nil && l.state.tables[table] != nil && !all(k, metaapi.LinkRunning)
 	}
 	t.Outdated = func() bool {
 		row := l.state.tables[table]

@@ -39,8 +39,24 @@ func (t *Table) follow(k *Link, w Word) {
 			}
 		case lifted != 0 && k.Peer != nil && lifted != k.Peer.Lifted[id]:
 			t.resyncFrom(o.Remote, "failback at cluster "+k.Remote)
+			t.relayFailback(k, o, lifted)
 		}
 	}
+}
+
+// relayFailback is for a writer that has kept applying the cluster of returned. Until its own resync has ended,
+// a fourth cluster may copy rolled-back rows from it, and so must resync from that cluster again.
+func (t *Table) relayFailback(successor, returned *Link, number int64) {
+	id := t.RemoteID(returned.Remote)
+	for _, k := range t.Links {
+		if t.Writer() && !returned.Fences() && k.Stream != nil && k.Remote != successor.Remote && k.Remote != returned.Remote && k.Relayed[id] < number {
+			t.resyncPeer(k, PeerResync{Why: rollbackOf(returned), Relay: map[uint8]int64{id: number}})
+		}
+	}
+}
+
+func rollbackOf(returned *Link) string {
+	return "the failback of cluster " + returned.Remote + " has rolled writes back"
 }
 
 // writesAgain reports whether the lost cluster of k has taken the writes back, by a failback and a switchover

@@ -53,6 +53,8 @@ type State struct {
 	Reconciled int64 `json:"reconciled,omitempty"`
 	// PeerResync is set until the other cluster has made a resync that R4 requires.
 	PeerResync *PeerResync `json:"peer_resync,omitempty"`
+	// Relayed has, by cluster id, the failbacks at third clusters that this one reports to the other as its own (R4).
+	Relayed map[uint8]int64 `json:"relayed,omitempty"`
 	// Unresolved is set while an operator must decide about rows that only the target may have.
 	Unresolved *Unresolved `json:"unresolved,omitempty"`
 	// PeerYield is the newest failback of the other, older cluster with a third one for which this one has resynced (R4).

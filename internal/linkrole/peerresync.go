@@ -1,6 +1,7 @@
 package linkrole
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -15,6 +16,8 @@ type PeerResync struct {
 	Why string `json:"why"`
 	// Removed has the ids of the writers whose links were removed here. This cluster then resyncs after the other.
 	Removed []int `json:"removed,omitempty"`
+	// Relay is added to State.Relayed at the end.
+	Relay map[uint8]int64 `json:"relay,omitempty"`
 	// Due is set once the resync may begin. Its number differs from After.
 	Due   bool  `json:"due,omitempty"`
 	After int64 `json:"after,omitempty"`
@@ -29,9 +32,16 @@ func (p *PeerResync) pending() bool { return p != nil && (p.Due || !p.Again) }
 // resyncPeer adds a reason for such a resync, which begins again.
 func (t *Table) resyncPeer(k *Link, p PeerResync) {
 	if old := k.PeerResync; old != nil {
-		p.Removed = slices.Concat(old.Removed, p.Removed)
+		p.Removed, p.Relay = slices.Concat(old.Removed, p.Removed), union(old.Relay, p.Relay)
 	}
 	t.edit(k.Name, "resync peer", p.Why).PeerResync = &p
+}
+
+func union(old, newer map[uint8]int64) map[uint8]int64 {
+	all := map[uint8]int64{}
+	maps.Copy(all, old)
+	maps.Copy(all, newer)
+	return all
 }
 
 // drop exchanges the last writes of the cluster of a removed link with the other clusters.
@@ -99,8 +109,9 @@ func (t *Table) ReadPeer(name string, far []*admin.Link) (resync string) {
 	applies := there.TableRole == nil && slices.ContainsFunc(far, func(f *admin.Link) bool {
 		return f.Inbound != nil && !f.RemoteLost() && slices.Contains(p.Removed, int(f.RemoteID))
 	})
+	removing := func(o *Link) bool { return p.Relay[t.RemoteID(o.Remote)] != 0 && t.Syncing != nil && t.Syncing(o) }
 	switch {
-	case !p.Due && (p.Again && applies || t.any(t.rollsBack) || t.dropping(t.Session(name))):
+	case !p.Due && (p.Again && applies || t.any(t.rollsBack) || t.any(removing) || t.dropping(t.Session(name))):
 	case !p.Due && there.Inbound != nil && !runs(there): // a request would cancel an operator's decision there
 	case !p.Due:
 		p.Due, p.After, p.Again = true, there.Seed, applies
@@ -109,6 +120,7 @@ func (t *Table) ReadPeer(name string, far []*admin.Link) (resync string) {
 		return p.Why
 	case there.Inbound == nil || runs(there): // so its leaders have heard of its removals too
 		k = t.edit(name, "resync peer", "it has ended")
+		k.Relayed = union(k.Relayed, p.Relay)
 		if k.PeerResync, p.Due = nil, false; p.Again {
 			k.PeerResync = &p
 		}

@@ -52,6 +52,8 @@ type Table struct {
 	Idle func(*Link) bool
 	// Outdated, if set, reports whether a partition's leader may have yet to hear of a change. Only ReadPeer calls it.
 	Outdated func() bool
+	// Syncing, if set, reports whether the latest resync of a link may be unfinished. Only ReadPeer calls it.
+	Syncing func(*Link) bool
 	// Reached returns the time of a link's source up to which all its writes are here. Only Obstacle calls it.
 	Reached func(link string) time.Time
 	// Changes describes the transitions so far.

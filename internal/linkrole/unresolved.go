@@ -44,7 +44,7 @@ func (t *Table) readDecision(k *Link, there *admin.Link) {
 func (t *Table) failedBack(returned *Link) {
 	for _, k := range t.Links {
 		if k.Remote != returned.Remote && k.Stream != nil && t.older(k) {
-			t.unresolve(k, admin.Unresolved{There: true, Why: "the failback of cluster " + returned.Remote + " has rolled writes back"})
+			t.unresolve(k, admin.Unresolved{There: true, Why: rollbackOf(returned)})
 		}
 	}
 }

@@ -97,8 +97,8 @@ func (t *Table) describeThird(w *admin.LinkWord, k, o *Link) {
 	}
 	if o.Fences() {
 		set(&w.Fences, o.GivenUps)
-	} else if o.GivenUps != 0 {
-		set(&w.Lifted, o.GivenUps)
+	} else if lifted := max(o.GivenUps, k.Relayed[third.ID]); lifted != 0 {
+		set(&w.Lifted, lifted)
 	}
 	if o.Yield != 0 {
 		set(&w.Reverted, o.Yield)

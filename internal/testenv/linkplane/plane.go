@@ -19,8 +19,9 @@ type Plane struct {
 	Now func() time.Time
 	// Idle is that of linkrole.Table. By default, nodes stop at once.
 	Idle func(*linkrole.Link) bool
-	// Outdated is that of linkrole.Table.
+	// Outdated and Syncing are those of linkrole.Table.
 	Outdated func() bool
+	Syncing  func(*linkrole.Link) bool
 	// Silent makes the cluster say and hear nothing of third ones, like release 0.3.0.
 	Silent bool
 	// Unfinalized keeps it below cluster version 4.
@@ -66,7 +67,10 @@ func (p *Plane) Session(link string) *linkrole.Session {
 
 // Table returns the state machine, to be asked.
 func (p *Plane) Table() *linkrole.Table {
-	return &linkrole.Table{Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), Version4: !p.Unfinalized, Idle: p.Idle, Outdated: p.Outdated, Reached: p.reached}
+	return &linkrole.Table{
+		Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), Version4: !p.Unfinalized,
+		Idle: p.Idle, Syncing: p.Syncing, Outdated: p.Outdated, Reached: p.reached,
+	}
 }
 
 // reached takes a link that runs to be current.
