@@ -59,6 +59,13 @@ func (h *HTTP) leaderSupports(ctx context.Context, v metaapi.ClusterVersion) (bo
 	return u.Newest >= v, err
 }
 
+// LeaderPredates reports whether the control plane's leader is known to lack a cluster version. It is for
+// warnings, so a failure stops no command.
+func LeaderPredates(ctx context.Context, c Upgrades, v metaapi.ClusterVersion) bool {
+	u, err := c.Upgrade(ctx)
+	return err == nil && u.Newest < v
+}
+
 // doubtUnplanned withdraws the status protected where it rests on backups without a restore plan.
 // Release 0.2.0 makes none, and so misses a lost key and a log of another history.
 func (p *Protection) doubtUnplanned() {

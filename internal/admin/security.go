@@ -60,6 +60,11 @@ func (h *HTTP) Policy(ctx context.Context) (p access.Policy, err error) {
 func (h *HTTP) ChangePolicy(ctx context.Context, c access.Change) (int64, error) {
 	var answer PolicyRevision
 	err := h.call(ctx, http.MethodPost, PolicyPath, c, &answer)
+	for _, field := range []string{"revoke_certificates", "unlist"} {
+		if lacksField(err, field) {
+			return 0, fmt.Errorf("nothing was revoked, because the control plane's leader runs an older release: see pegasus cluster upgrade status: %w", err)
+		}
+	}
 	return answer.Revision, err
 }
 

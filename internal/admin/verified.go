@@ -60,7 +60,7 @@ func (c *StopCheck) Judge(ctx context.Context, s *Survey, v Verifier) (verdict S
 	}
 	c.markDamaged(s)
 	verdict, c.reading = c.judge(ctx, s, v)
-	verdict.Warnings = slices.Clone(c.warnings)
+	verdict.Warnings = slices.Concat(c.warnings, verdict.Warnings)
 	return verdict, c.reading
 }
 
@@ -83,7 +83,22 @@ func (c *StopCheck) judge(ctx context.Context, s *Survey, v Verifier) (verdict S
 	if verdict = s.SafeToStop(c.Nodes); !verdict.Safe {
 		return verdict, false
 	}
-	unverified := slices.DeleteFunc(slices.Clone(s.partitions), func(p Partition) bool { return c.keepsVerifiedCopy(p, older) })
+	var unverified, excused []Partition
+	for _, p := range s.partitions {
+		switch {
+		case c.keepsVerifiedCopy(p):
+		case worksOnAny(p, older): // an upgrade must go on
+			excused = append(excused, p)
+		default:
+			unverified = append(unverified, p)
+		}
+	}
+	if len(excused) > 0 {
+		slices.Sort(older)
+		verdict.Warnings = append(verdict.Warnings, fmt.Sprintf("the remaining copies of %s are not verified, such as %d of %s, because nodes %v "+
+			"run release 0.3.0 or earlier: restart or upgrade a node, but drain it before you empty its disk",
+			units.Plural(len(excused), "partition"), excused[0].Index, excused[0].Table, older))
+	}
 	if len(unverified) > 0 {
 		found.complain("%s would keep no verified copy, such as %d of %s: the other nodes are reading theirs, so repeat with --wait",
 			units.Plural(len(unverified), "partition"), unverified[0].Index, unverified[0].Table)
@@ -163,11 +178,15 @@ func (c *StopCheck) markGroup(p *Partition, name string) {
 	}
 }
 
-// keepsVerifiedCopy is also true if no replica stops, or an earlier release has one: an upgrade must go on.
-func (c *StopCheck) keepsVerifiedCopy(p Partition, older []uint32) bool {
+// keepsVerifiedCopy is also true if no replica stops.
+func (c *StopCheck) keepsVerifiedCopy(p Partition) bool {
 	stops := func(r Replica) bool { return slices.Contains(c.Nodes, r.Node) }
 	working := slices.DeleteFunc(slices.Clone(p.Replicas), func(r Replica) bool { return r.problem() != "" })
 	return !slices.ContainsFunc(p.Replicas, stops) || slices.ContainsFunc(working, func(r Replica) bool {
-		return slices.Contains(older, r.Node) || !stops(r) && c.intact[copyOn{GroupID{p.TableID, p.Index}, r.Node}]
+		return !stops(r) && c.intact[copyOn{GroupID{p.TableID, p.Index}, r.Node}]
 	})
+}
+
+func worksOnAny(p Partition, nodes []uint32) bool {
+	return slices.ContainsFunc(p.Replicas, func(r Replica) bool { return r.problem() == "" && slices.Contains(nodes, r.Node) })
 }

@@ -383,7 +383,11 @@ func warnOfDeletes(out *Plan, s *site, part *links.Part) {
 	default:
 		return
 	}
-	out.note(part.Link.Name, "the resync can DELETE rows here %s. They are saved: pegasus link undelete %s", which, part.Table)
+	fate := "They are saved: pegasus link undelete " + part.Table
+	if s.info.ClusterVersion == 0 {
+		fate = "Release 0.1.0 does not save them for pegasus link undelete " + part.Table
+	}
+	out.note(part.Link.Name, "the resync can DELETE rows here %s. %s", which, fate)
 }
 
 // setBack says which of a link's tables was restored, "" if none was: the other one may still have what it was restored to get rid of. linked: that

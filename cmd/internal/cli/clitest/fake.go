@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/server/config"
@@ -30,6 +31,8 @@ type Fake struct {
 	Protections []admin.Protection
 	// PlanErr fails Protection and PlanRestore.
 	PlanErr error
+	// OlderLeader is the newest version that the leader supports; 0 = that of this release.
+	OlderLeader metaapi.ClusterVersion
 	// Probes are what nodes say of themselves, by address.
 	Probes map[string]admin.NodeStatus
 

@@ -10,6 +10,9 @@ import (
 // Upgrade derives the state of an upgrade from ClusterInfo.
 func (f *Fake) Upgrade(context.Context) (admin.Upgrade, error) {
 	u := admin.Upgrade{Version: f.ClusterInfo.ClusterVersion.OrFirst(), Newest: metaapi.NewestVersion, State: admin.UpgradeReady}
+	if f.OlderLeader != 0 {
+		u.Newest = f.OlderLeader
+	}
 	if u.Version == u.Newest {
 		u.State = admin.UpgradeFinalized
 	}

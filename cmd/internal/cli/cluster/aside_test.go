@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
@@ -31,6 +32,16 @@ func TestUnmergedReplicasAreGuarded(t *testing.T) {
 			if got.Code != want || !strings.Contains(got.Stdout+got.Stderr, text) || want != app.ExitOK && len(f.Calls) > 0 {
 				t.Errorf("%s, %s: %+v, calls %q", code, line, got, f.Calls)
 			}
+		}
+	}
+}
+
+func TestRecoverWarnsThatAnOlderLeaderSetsNothingAside(t *testing.T) {
+	for v, warns := range map[metaapi.ClusterVersion]bool{metaapi.Version3: true, metaapi.Version4: false} {
+		f := clitest.NewFake()
+		f.OlderLeader, f.RecoveryList = v, []admin.Recovery{{Partition: "2.1", Table: "users", Node: 3, Member: 7}}
+		if got := clitest.Run(t, f, "", "unsafe recover --dry-run"); got.Code != app.ExitOK || strings.Contains(got.Stderr, "DELETES") != warns {
+			t.Errorf("under a leader of version %d: %+v", v, got)
 		}
 	}
 }

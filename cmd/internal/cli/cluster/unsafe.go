@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -97,6 +98,10 @@ are deleted, or set aside if they have lost writes.`,
 			list, err := settledPlans(ctx, a, c, table)
 			if err != nil {
 				return err
+			}
+			if len(list) > 0 && admin.LeaderPredates(ctx, c, metaapi.Version4) {
+				a.Warn("the control plane's leader runs release 0.3.0 or earlier, which merges no damaged replicas and sets none aside: " +
+					"it DELETES those under GIVEN UP even if they have more writes, so first copy the data directories of their nodes")
 			}
 			if *dryRun {
 				possible, refused := withReplica(list)

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -60,6 +61,9 @@ func withHandover(a *app.App, cmd *cobra.Command, j *handover.Job, access *direc
 		info, err := c.Info(ctx)
 		if err != nil {
 			return err
+		}
+		if j.RiskTwoWriters && admin.LeaderPredates(ctx, c, metaapi.Version4) {
+			j.RiskTwoWriters = false // it has no such guard, and would refuse the field
 		}
 		network := &handover.Live{
 			Timeout: a.Client.Timeout,

@@ -508,7 +508,11 @@ with --sole-publisher. pegasus link verify lists those rows.`,
 		case *sole:
 			return app.Preconditionf("%s is a link between clusters, and --sole-publisher is for change feeds: omit it", args[0])
 		}
-		what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + savedHint(k.Table) + ")"
+		hint := savedHint(k.Table)
+		if savesNoRows(ctx, c) {
+			hint = unsavedHint
+		}
+		what := "resync link " + args[0] + ", which can delete rows here that its source has deleted (" + hint + ")"
 		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error { return c.SeedLink(ctx, args[0], operator(), why) })
 	})
 	return cmd

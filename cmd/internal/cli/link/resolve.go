@@ -57,6 +57,10 @@ history again, even during that resync, the link stops again.`,
 					return err
 				}
 				what = fmt.Sprintf("resync table %s and DELETE every row here that %s does not have (%s; %s)", k.Table, k.Remote, loss, savedHint(k.Table))
+				if admin.LeaderPredates(ctx, c, metaapi.Version3) {
+					a.Warn("the control plane's leader runs an older release, which does not bind the decision to the source's present history: " +
+						"rows that " + k.Remote + " loses before the resync has ended may be DELETED here too")
+				}
 			}
 			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
 				if err := a.Confirm(ctx, *yes || *keep, what, k.Name); err != nil {
@@ -101,6 +105,13 @@ func checkResolvable(ctx context.Context, a *app.App, c app.Cluster, k admin.Lin
 // savedHint tells an operator that deleted rows can be restored.
 func savedHint(table string) string {
 	return "deleted rows are saved: pegasus link undelete " + table
+}
+
+// unsavedHint replaces savedHint for a cluster of release 0.1.0.
+const unsavedHint = "deleted rows are LOST: release 0.1.0 does not save them"
+
+func savesNoRows(ctx context.Context, c app.Cluster) bool {
+	return admin.LeaderPredates(ctx, c, metaapi.Version2)
 }
 
 // printChoices follows the status of links with the commands for each diverged one.

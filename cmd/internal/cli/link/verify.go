@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -82,6 +83,7 @@ type comparison struct {
 	link verify.Link
 	feed *fedTable // in place of way and link
 
+	target   config.ClientKeys
 	from, to clusterTable // known only from a links file
 }
 
@@ -129,6 +131,7 @@ func compareAll(list []comparison, run func(*comparison) (verified, error)) (ver
 				}
 			}
 			addRepairs(&v.Report, &view[i].Report)
+			v.unsaved = v.unsaved || view[i].unsaved
 			view[i], current[i] = v, true
 		}
 	}
@@ -172,7 +175,7 @@ func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (l
 			}
 			list = append(list, comparison{
 				name: p.Link.Name, way: "from " + p.Receive.Source.Name + " to " + c.Name, link: verify.Link{In: p.Receive, Table: p.Table, Target: direct.To(c)},
-				from: clusterTable{p.Receive.Source.Name, p.Receive.SourceTable}, to: clusterTable{c.Name, p.Table},
+				from: clusterTable{p.Receive.Source.Name, p.Receive.SourceTable}, to: clusterTable{c.Name, p.Table}, target: a.KeysFor(c.Name, c.Meta),
 			})
 		}
 	}
@@ -204,7 +207,7 @@ func comparisonAt(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (
 		if err != nil {
 			return err
 		}
-		out = comparison{name: name, way: "from " + in.Source.Name, link: verify.Link{In: in, Table: k.Table, Target: target}}
+		out = comparison{name: name, way: "from " + in.Source.Name, link: verify.Link{In: in, Table: k.Table, Target: target}, target: a.Client}
 		return nil
 	})
 	return out, err
@@ -230,7 +233,14 @@ func compare(ctx context.Context, a *app.App, c *comparison, f *verifyFlags) (ve
 	if err != nil {
 		return verified{}, err
 	}
-	return verified{Link: c.name, Way: c.way, Report: *r, Behind: behind(began, r), table: c.link.Table}, nil
+	v := verified{Link: c.name, Way: c.way, Report: *r, Behind: behind(began, r), table: c.link.Table}
+	if r.Removable > 0 {
+		if target, err := a.Connect(c.target); err == nil {
+			defer target.Close()
+			v.unsaved = savesNoRows(ctx, target)
+		}
+	}
+	return v, nil
 }
 
 // verified is one link with what was found.
@@ -248,7 +258,8 @@ type verified struct {
 	lasting      int                    // differences of a feed that a resync may leave
 	version      metaapi.ClusterVersion // of a feed's cluster
 
-	table string // at the target
+	table   string // at the target
+	unsaved bool   // the target does not save the rows that a repair deletes
 }
 
 // behindLimit is how far a link may be behind for the comparison to count, as seen by the clock of this machine.
@@ -310,7 +321,11 @@ func (v verifyView) Table() render.Table {
 				"if their writer's link was removed, run pegasus link seed "+v[i].Link+" where they are missing")
 		}
 		if r.Removable > 0 {
-			add("", fmt.Sprintf("--repair DELETES %d of these rows at the target (%s)", r.Removable, savedHint(v[i].table)))
+			hint := savedHint(v[i].table)
+			if v[i].unsaved {
+				hint = unsavedHint
+			}
+			add("", fmt.Sprintf("--repair DELETES %d of these rows at the target (%s)", r.Removable, hint))
 		}
 		if r.Protected > 0 {
 			add("", fmt.Sprintf("--repair keeps %s, of which the target may hold the last copy: see pegasus link resolve --help", units.Plural(r.Protected, "row")))
