@@ -62,6 +62,7 @@ type TableRole struct {
 type Unresolved struct {
 	Why   string `json:"why"`
 	There bool   `json:"there,omitempty"` // that target is the remote cluster
+	Link  string `json:"link,omitempty"`  // to resolve there; absent until that is known
 }
 
 // ThirdSource describes another link of a table to a peer, which may not read that link.
@@ -127,6 +128,8 @@ type LinkWord struct {
 	Reverted map[uint8]int64 `json:"reverted,omitempty"`
 	// By cluster id: the asking cluster's failovers for which it has stopped applying that cluster. 0 = it would.
 	Follows map[uint8]int64 `json:"follows,omitempty"`
+	// It waits for link resolve at one of its targets.
+	AwaitsDecision bool `json:"awaits_decision,omitempty"`
 	PeerFacts
 }
 

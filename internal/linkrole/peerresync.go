@@ -55,7 +55,7 @@ func (t *Table) drop(removed *Link) {
 			continue
 		}
 		if k.Stream == nil && !t.Writer() || k.Inbound == nil && t.older(k) {
-			t.unresolve(k, admin.Unresolved{There: k.Inbound == nil, Why: why})
+			t.unresolve(k, admin.Unresolved{There: k.Inbound == nil, Why: why}, 0)
 		}
 		if t.older(k) || t.appliesWriter(removed) || removed.Fences() && unreconciled(k, removed.GivenUps) {
 			t.Session(k.Name).dropped = t.Now
@@ -100,7 +100,7 @@ func (t *Table) ReadPeer(name string, far []*admin.Link) (resync string) {
 		return ""
 	}
 	t.readRollbacks(t.Named(name), far)
-	t.readDecision(t.Named(name), far[i])
+	t.readDecision(t.Named(name), far[i], far)
 	k, there := t.Named(name), far[i]
 	if k.PeerResync == nil {
 		return ""

@@ -133,7 +133,9 @@ func (t *Table) Successor() *Link {
 	if last == nil || leaves(last) || t.peerWrites(last) {
 		return last
 	}
-	// The writes have moved on. An older cluster does not say that it has them.
-	unsaid := func(k *Link) bool { return t.blocks(k) && t.older(k) && t.peer(last).Role == admin.RoleRedirecting }
+	// The writes have moved on. An older cluster neither says that it has them, nor claims the token.
+	unsaid := func(k *Link) bool {
+		return k.Inbound != nil && !k.RemoteLost() && t.older(k) && t.peer(last).Role == admin.RoleRedirecting
+	}
 	return cmp.Or(t.find(func(k *Link) bool { return t.blocks(k) && t.peerWrites(k) }), t.find(unsaid), last)
 }

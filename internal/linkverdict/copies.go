@@ -1,6 +1,7 @@
 package linkverdict
 
 import (
+	"cmp"
 	"strings"
 	"time"
 
@@ -59,7 +60,10 @@ func (d *Direction) judgeRows() {
 				end, other = other, end
 			}
 			f.What = end.Cluster + " may have writes that " + other.Cluster + " lacks, because " + u.Why
-			f.Fix = strings.TrimSpace("keep them there with --keep, or save and remove them: pegasus link resolve {link} --discard " + end.flag())
+			f.Fix = strings.TrimSpace("keep them there with --keep, or save and remove them: pegasus link resolve " + cmp.Or(u.Link, AnyLink) + " --discard " + end.flag())
+			if u.There && u.Link == "" {
+				f.Fix = "repeat this command once " + end.Cluster + " has answered " + other.Cluster
+			}
 			d.add(f)
 		}
 	}

@@ -144,11 +144,14 @@ func checkAwaitsDiscard(t *testing.T, w *world) {
 	} else if (&attempt{command: command{at: 3, kind: handover.KindSwitchover, links: []string{link}, spec: handover.Spec{To: "3"}}, w: w}).run() == nil {
 		t.Error("the writes move to a cluster with rolled-back rows")
 	}
-	testenv.Must(t, w.plane(3).Run(func(t *linkrole.Table) error { return t.Resync(link, new(admin.Because)) }))
-	if w.pass(cut{}, 3*lease); at.Describe(link).TableRole.Unresolved == nil {
-		t.Errorf("cluster %d does not report the rolled-back rows at 3", at.ID)
+	if w.discard(t, 3, "l23"); !w.plane(1).Silent { // neither affects the writes of cluster 1
+		testenv.Must(t, w.plane(3).Run(func(t *linkrole.Table) error { return t.Resync("l13", new(admin.Because)) }))
 	}
-	if w.discard(t, 3, link); at.Named(link).Unresolved != nil {
+	w.pass(cut{}, 3*lease)
+	if u := at.Describe(link).TableRole.Unresolved; u == nil || u.Link != "l13" {
+		t.Errorf("cluster %d reports %+v for the rolled-back rows at 3", at.ID, u)
+	}
+	if w.discard(t, 3, "l13"); at.Named(link).Unresolved != nil {
 		t.Errorf("cluster %d still reports them after a discard", at.ID)
 	}
 }
@@ -166,6 +169,7 @@ func TestClientsFollowTheWritesToAnOlderCluster(t *testing.T) {
 		testenv.Must(t, (&attempt{command: c, w: w}).run())
 		w.pass(cut{}, lease)
 	}
+	w.plane(1).Named("l13").Turn = "" // a switchover of that release claims no token
 	if to := w.plane(1).Table().Successor().Remote; to != "3" {
 		t.Errorf("cluster 1 redirects to %s", to)
 	}
