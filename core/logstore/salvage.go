@@ -33,7 +33,11 @@ const (
 // salvageInto builds a missing store from the damaged one beside it, if there is one. It changes no file of that.
 func salvageInto(dir string, opts Options) error {
 	files, from, partial := opts.FS, dir+damagedSuffix, dir+partialSuffix
-	if names, err := files.List(dir); len(names) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) || !exists(files, from) {
+	if !exists(files, from) {
+		return nil
+	}
+	if names, err := files.List(dir); len(names) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
+		opts.Logger.Warn("a damaged raft log is not read, because there is another log", "damaged", from, "dir", dir)
 		return nil
 	}
 	if err := files.RemoveAll(partial); err != nil {

@@ -52,6 +52,13 @@ func (p recoveryPlan) uses(member uint64) bool {
 	return p.best.ReplicaReport != nil && p.best.Member == member || slices.ContainsFunc(p.sources, func(c replicaCopy) bool { return c.Member == member })
 }
 
+// logsDamaged reports whether a majority's logs may have lost the same newest entries, of which no trace is left.
+func (p recoveryPlan) logsDamaged(of *partition) bool {
+	unsure := func(c replicaCopy) bool { return c.lost || c.Condition.LogUnsure }
+	whole := only(p.sources, func(c replicaCopy) bool { return c.member && !unsure(c) })
+	return slices.ContainsFunc(p.sources, unsure) && len(whole) <= of.voters()/2
+}
+
 // planRecovery plans without proofs and merges below cluster version 4.
 func planRecovery(p *partition, copies []replicaCopy, version4 bool) (plan recoveryPlan) {
 	if usable := only(copies, replicaCopy.usable); len(usable) > 0 {

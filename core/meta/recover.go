@@ -126,7 +126,11 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 	}
 	for _, c := range plan.sources {
 		out.Merged = append(out.Merged, uint32(c.node))
+		if newest := time.UnixMicro(int64(c.NewestMicros)).UTC(); c.NewestMicros != 0 && newest.After(out.Newest) {
+			out.Newest = newest // a damaged log goes on after the entry that it reports
+		}
 	}
+	out.LogsDamaged = plan.logsDamaged(p)
 	for _, m := range p.all() {
 		if !plan.uses(m.Number) {
 			out.Lost = append(out.Lost, admin.Gone{Node: uint32(m.Node), Member: m.Number, Why: cmp.Or(pt.nodes.troubleOf(p, m), "discarded")})

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/logstore"
@@ -112,8 +113,9 @@ func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, erro
 // unopened is what a rebuilt control plane needs of a replica that is not open. No other copy may be left,
 // if the control plane was in the same damaged logs.
 type unopened struct {
-	table json.RawMessage // the newest descriptor, or nil
-	epoch uint64
+	table  json.RawMessage // the newest descriptor, or nil
+	epoch  uint64
+	newest hlc.Timestamp // of its readable entries
 }
 
 func (h *Host) readUnopened(id keys.ReplicaID, dir string) unopened {
@@ -127,32 +129,30 @@ func (h *Host) readUnopened(id keys.ReplicaID, dir string) unopened {
 	}
 	var c conf
 	_ = json.Unmarshal(stored(ownConf), &c) // else the epoch is unknown
-	table := stored(ownTable)
 	applied, _, _ := engine.ReadableApplied(h.fs, dir)
+	u := unopened{stored(ownTable), c.Epoch, applied.HLC}
 	for last, more := applied.Index, true; more; {
 		entries, _ := readableEntries(h.opts.Log.Log(id), last+1)
 		for _, e := range entries {
-			if set := tableSetBy(e); set != nil {
-				table = set
-			}
+			u.add(e)
 			last = e.Index
 		}
 		more = len(entries) > 0
 	}
-	return unopened{table, c.Epoch}
+	return u
 }
 
-func tableSetBy(e salvage.Entry) (table []byte) {
+func (u *unopened) add(e salvage.Entry) {
 	var entry mutation.Entry
-	if len(e.Data) == 0 || mutation.Decode(e.Data, &entry) != nil {
-		return nil
+	if len(e.Data) == 0 || mutation.Decode(e.Data, &entry) != nil || entry.Term != e.Term { // replica.P2
+		return
 	}
+	u.newest = max(u.newest, entry.HLC)
 	for _, batch := range entry.Batches {
 		for _, m := range batch.Mutations {
 			if m.Op == mutation.OpOwnPut && bytes.Equal(m.Key, tableKey) {
-				table = bytes.Clone(m.Value)
+				u.table = bytes.Clone(m.Value)
 			}
 		}
 	}
-	return table
 }

@@ -215,7 +215,8 @@ func (h *Host) Stopped() (list []Status) {
 		st.Condition = salvage.Condition{
 			Code: m.Code, Retired: m.Retired, TrailIndex: m.Trail.Index, LogUnsure: m.Held || log.Check() != nil || log.HardState() == nil,
 		}
-		st.Condition.Table, st.Epoch = h.unopened[id].table, max(st.Epoch, h.unopened[id].epoch)
+		u := h.unopened[id]
+		st.Condition.Table, st.Epoch, st.Newest = u.table, max(st.Epoch, u.epoch), max(st.Newest, u.newest)
 		list = append(list, st)
 	}
 	return list

@@ -255,6 +255,8 @@ type Recovery struct {
 	Lossless bool `json:"lossless,omitempty"`
 	// The nodes whose replicas are merged into a new one; absent if the surviving replica restarts as it is.
 	Merged []uint32 `json:"merged,omitempty"`
+	// Too few of those have whole raft logs to show that no later write was acknowledged.
+	LogsDamaged bool `json:"logs_damaged,omitempty"`
 	// There is no plan until some node has reported.
 	Pending bool `json:"pending,omitempty"`
 }

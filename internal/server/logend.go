@@ -75,6 +75,10 @@ func (s *Server) checkLogEnd() error {
 	lost := fmt.Sprintf("the raft log in %s ends with batch %d, but had reached %d: its newest files are deleted, damaged or from an old copy",
 		s.path("log"), s.startSequence, reached)
 	replicas := s.logs.Replicas()
+	if _, err := os.Stat(s.path("log.damaged")); err == nil && !slices.ContainsFunc(replicas, func(id keys.ReplicaID) bool { return id.Partition.Table != 0 }) {
+		return fmt.Errorf("%s is not read while %s exists, which has no table's entries: move that out of the data directory",
+			s.path("log.damaged"), s.path("log"))
+	}
 	salvaged := len(replicas) > 0 && !slices.ContainsFunc(replicas, func(id keys.ReplicaID) bool { return s.logs.Log(id).Check() == nil })
 	if s.cfg.HasRole("meta") && len(s.cfg.Meta.Members) == 1 && !salvaged { // else nothing runs without an operator
 		return fmt.Errorf("%s. Put them back, or restore a backup into a new cluster. To start without the acknowledged writes "+

@@ -2,10 +2,12 @@ package process
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -30,6 +32,7 @@ func TestCorruptLogStoresAreMerged(t *testing.T) {
 		testenv.Must(t, b.table.Set(t.Context(), blockKeys[0], []byte(mark), nil))
 		testenv.Await(t, mark, has([]byte(mark)))
 	}
+	b.nodes[0].awaitLogEnd()
 	for _, p := range b.nodes {
 		p.Kill()
 	}
@@ -42,6 +45,15 @@ func TestCorruptLogStoresAreMerged(t *testing.T) {
 		p.awaitLog("log.damaged")
 		p.Kill()
 		testenv.Must(t, os.Rename(filepath.Join(p.DataDir, "log"), filepath.Join(p.DataDir, "log.damaged")))
+		if i == 0 { // as if it had been started without the directory once
+			empty, err := logstore.Open(filepath.Join(p.DataDir, "new"), logstore.Options{})
+			testenv.Must(t, err)
+			testenv.Must(t, errors.Join(empty.Close(), os.Rename(filepath.Join(p.DataDir, "new"), filepath.Join(p.DataDir, "log"))))
+			p.start()
+			p.awaitLog("is not read while")
+			p.Kill()
+			testenv.Must(t, os.RemoveAll(filepath.Join(p.DataDir, "log")))
+		}
 		p.start()
 	}
 	for _, node := range []string{"1", "2", "3"} {
@@ -49,7 +61,7 @@ func TestCorruptLogStoresAreMerged(t *testing.T) {
 	}
 	b.expect("unsafe rebuild-meta --yes", exitOK, "none of its replicas opens")
 	b.await("unsafe recover --dry-run", exitOK, "the readable parts")
-	b.expect("unsafe recover --yes", exitOK, "")
+	b.expect("unsafe recover --yes", exitOK, "writes after UP TO may be LOST")
 	b.await("cluster health", exitOK, "")
 	b.expect("kv count users", exitOK, "16")
 }

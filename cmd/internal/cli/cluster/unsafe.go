@@ -53,6 +53,11 @@ func (l recoveryList) Table() render.Table {
 			if known = fmt.Sprintf("%d entries", r.MissingEntries); r.MissingEntries == 1 {
 				known = "1 entry"
 			}
+			if r.LogsDamaged { // such a log reports only the entries before its damage
+				if upTo, known = "unknown", "unknown"; !r.Newest.IsZero() {
+					upTo = app.StampMillis(r.Newest)
+				}
+			}
 		}
 		var gone []string
 		for _, g := range r.Lost {
@@ -77,7 +82,7 @@ from that one. If damaged replicas may have more, their readable parts are merge
 command waits for that, and exits with status 10 if it lists key ranges that no replica could read.
 
 Everything in the log of that replica is kept. Writes that were acknowledged later are LOST: UP TO
-shows the log's last entry, and the time of the last applied write. KNOWN LOST counts the entries that
+shows the log's last entry and its time. KNOWN LOST counts the entries that
 other replicas had reported as applied; more may be lost.
 
 Make sure that the nodes under GIVEN UP are stopped until this command has ended: if two halves of a
@@ -102,6 +107,10 @@ are deleted, or set aside if they have lost writes.`,
 			if len(list) > 0 && admin.LeaderPredates(ctx, c, metaapi.Version4) {
 				a.Warn("the control plane's leader runs release 0.3.0 or earlier, which merges no damaged replicas and sets none aside: " +
 					"it DELETES those under GIVEN UP even if they have more writes, so first copy the data directories of their nodes")
+			}
+			if slices.ContainsFunc(list, func(r admin.Recovery) bool { return r.LogsDamaged }) {
+				a.Warn("raft logs are damaged or missing, so writes after UP TO may be LOST without a trace, and no key range is listed for them: " +
+					"if clients have written later, see \"A damaged raft log\" in docs/reference/failures.md")
 			}
 			if *dryRun {
 				possible, refused := withReplica(list)
