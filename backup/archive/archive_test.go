@@ -457,6 +457,35 @@ func TestOnlyCutsThatCounted(t *testing.T) {
 	}
 }
 
+// A forced recovery archives the unflushed end of the log again, under a new epoch. The copies of
+// barriers are behind the gap, and must not stand for the originals.
+func TestCutsThatARecoveryArchivedAgain(t *testing.T) {
+	f := newFixture(t)
+	records := []stream.Record{
+		f.record(7, 8), f.cutRecord(9, stream.Cut{ID: "twice"}),
+		f.cutRecord(10, stream.Cut{ID: "twice", Released: true, Counted: true}), f.record(10, 11),
+	}
+	f.segment(records...)
+	records = append(records, f.record(11, 20))
+	for i := range records {
+		records[i].Epoch, records[i].Prev.Epoch = 2, 2
+	}
+	f.segment(records[:2]...)
+	f.segment(records[1:]...)
+	for range 20 { // indexes are read in any order
+		_, m, err := Locate(t.Context(), f.store, users, f.stamp(11), false)
+		must(t, err)
+		if m == nil || m.Cut != "twice" {
+			t.Fatalf("moment %+v, want the cut", m)
+		}
+		_, err = Find(t.Context(), f.store, 1, users(f.base).Sources(0, 1), *m)
+		must(t, err)
+	}
+	if err := f.locate(f.stamp(20)); err == nil || !strings.Contains(err.Error(), "after "+f.stamp(11).String()+", because it was recovered") {
+		t.Errorf("behind the gap: %v", err)
+	}
+}
+
 // replay returns the hash keys of what comes out.
 func (f *fixture) replay(h *History) map[string]int {
 	f.t.Helper()

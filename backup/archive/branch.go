@@ -231,6 +231,18 @@ func (b *branch) passes(timeline stream.TimelineID) bool {
 
 // has reports whether the entry at an index of a timeline is part of a branch.
 func (b *branch) has(timeline stream.TimelineID, index uint64) bool {
-	i, _ := slices.BinarySearchFunc(b.chain, index, func(p piece, index uint64) int { return cmp.Compare(p.Last.Index, index) })
+	i := b.pieceOf(index)
 	return i < len(b.chain) && b.chain[i].timelineAt(index) == timeline
+}
+
+// hasPlace also compares the epoch: a forced recovery archives the entries that its replica had not
+// flushed again, with the same indexes and timelines, behind a gap.
+func (b *branch) hasPlace(timeline stream.TimelineID, p place) bool {
+	return b.has(timeline, p.Index) && b.chain[b.pieceOf(p.Index)].Last.Epoch == p.Epoch
+}
+
+// pieceOf returns the number of the first piece that reaches an index, or the length of the chain.
+func (b *branch) pieceOf(index uint64) int {
+	i, _ := slices.BinarySearchFunc(b.chain, index, func(p piece, index uint64) int { return cmp.Compare(p.Last.Index, index) })
+	return i
 }

@@ -39,6 +39,8 @@ func (e *GapError) Error() string {
 		return fmt.Sprintf("the log of partition %d cannot be replayed after %s: %v", e.Partition, e.Last, e.Cause)
 	case e.Next == 0:
 		return fmt.Sprintf("the log archive ends at %s in partition %d", e.Last, e.Partition)
+	case e.newEpoch && e.Next == e.Last: // the new epoch begins with entries that were archived before
+		return fmt.Sprintf("the log archive lacks the writes of partition %d after %s, because it was recovered by force", e.Partition, e.Last)
 	}
 	return fmt.Sprintf("the log archive lacks the writes of partition %d between %s and %s", e.Partition, e.Last, e.Next)
 }

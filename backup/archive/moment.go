@@ -91,7 +91,7 @@ func (c cuts) note(r *run, on *branch, partitions int32, at hlc.Timestamp) {
 			seen.counted = true
 			continue
 		}
-		if on == nil || !on.has(r.timelineAt(m.Place.Index), m.Place.Index) {
+		if on == nil || !on.hasPlace(r.timelineAt(m.Place.Index), m.Place) {
 			continue
 		}
 		if seen.places == nil {
