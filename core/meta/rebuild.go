@@ -113,14 +113,13 @@ func (r *rebuilder) cluster() {
 }
 
 func (r *rebuilder) nodes() {
+	r.state.version = rebuiltVersion(r.hbs)
 	for _, hb := range r.hbs {
 		r.state.nodes[hb.Node] = &node{
 			ID: hb.Node, Incarnation: hb.Incarnation, Generation: 1, ClientAddr: hb.ClientAddr, PeerAddr: hb.PeerAddr, Labels: hb.Labels,
 			Version: hb.Version, StartUnixMS: hb.StartUnixMS, FirstSeenUnix: r.now.Unix(),
 		}
 		r.state.sequences[hb.Node] = hb.LogSequence
-		// One node that has stored a version proves that it was finalized. All acknowledge it again.
-		r.state.version.Finalized = max(r.state.version.Finalized, hb.Versions.Stored)
 		r.out.Nodes = append(r.out.Nodes, admin.RebuiltNode{ID: uint32(hb.Node), Addr: hb.ClientAddr, Replicas: len(hb.Replicas)})
 	}
 }

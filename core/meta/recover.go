@@ -87,7 +87,7 @@ func (pt *partitionTracker) recoveryStuck(p *partition) bool {
 }
 
 func (pt *partitionTracker) planRecovery(p *partition) recoveryPlan {
-	return planRecovery(p, pt.copiesOf(p), pt.state.version.Acknowledged >= metaapi.Version4)
+	return planRecovery(p, pt.copiesOf(p), pt.state.repairsDamage())
 }
 
 // awaited names a live node whose report could still change the plan, 0 if there is none.
@@ -111,7 +111,7 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 	switch best, awaited := plan.best, pt.awaited(p); {
 	case awaited != 0:
 		out.Why, out.Pending, plan = fmt.Sprintf("node %d has yet to report on its replicas: repeat in some seconds", awaited), true, recoveryPlan{}
-	case best.ReplicaReport == nil && pt.state.version.Acknowledged < metaapi.Version4 && len(pt.copiesOf(p)) > 0:
+	case best.ReplicaReport == nil && !pt.state.repairsDamage() && len(pt.copiesOf(p)) > 0:
 		out.Why = "no reachable node has a usable replica, and merging damaged ones needs cluster version 4: see pegasus cluster upgrade status"
 	case best.ReplicaReport == nil:
 		out.Why = "no reachable node has a usable replica"

@@ -61,6 +61,11 @@ func (l *leading) requireVersion(v metaapi.ClusterVersion, what string) error {
 		"run pegasus cluster upgrade status, and start or remove the nodes that it names", what, v)
 }
 
+// repairsDamage reports whether partitions may be merged, or restarted without loss. That cannot wait for
+// a dead node's acknowledgement, and need not: the orders travel in heartbeat replies, whose version a
+// node stores first, and an older build can neither lead nor get a reply.
+func (s *state) repairsDamage() bool { return s.version.Finalized >= metaapi.Version4 }
+
 // allowPartitions refuses a table that earlier releases could not rebuild or link.
 func (l *leading) allowPartitions(count int32) outcome {
 	if err := l.requireVersion(metaapi.Version3, "a table of more than 1024 partitions"); count > 1024 && err != nil {
@@ -102,6 +107,20 @@ func (s *Service) foundingVersion() metaapi.ClusterVersion {
 		version = min(version, v.Supported.OrFirst())
 	}
 	return version
+}
+
+// rebuiltVersion is the version of a rebuilt control plane. One node that has stored a version proves
+// that it was finalized. Nodes that are absent or empty count as ones that join later.
+func rebuiltVersion(hbs []*metaapi.Heartbeat) (row versionRow) {
+	everywhere := metaapi.NewestVersion
+	for _, hb := range hbs {
+		row.Finalized = max(row.Finalized, hb.Versions.Stored)
+		if len(hb.Replicas) > 0 {
+			everywhere = min(everywhere, hb.Versions.Stored.OrFirst())
+		}
+	}
+	row.Acknowledged = min(row.Finalized, everywhere)
+	return row
 }
 
 // nodeVersions lists the data nodes and the members of the control plane, by id.

@@ -157,3 +157,35 @@ func TestLargeTablesNeedVersion3(t *testing.T) {
 	c.leader().opts.MaxPartitions = admin.MaxPartitions
 	c.wantPost("/api/v1/tables", `{"name":"t","partitions":2048,"replicas":1}`, http.StatusConflict, "needs cluster version 3")
 }
+
+// The runbooks need grants, links and merges before they remove the members that are gone.
+func TestRebuildWaitsForNoLostMember(t *testing.T) {
+	c := newFakeCluster(t, 1, 3)
+	c.step(3 * time.Second)
+	c.command(cmd("create t 2 3"))
+	c.step(5 * time.Second)
+	c.kill(c.nodes[3])
+	c.rebuild(1, 2)
+	c.leader().opts.MemberVersions = func(keys.NodeID) (metaapi.Versions, bool) { return metaapi.Versions{}, false }
+	c.step(3 * time.Second)
+	c.wantUpgrade(admin.UpgradeFinalized, "")
+}
+
+func TestRebuiltVersion(t *testing.T) {
+	node := func(stored metaapi.ClusterVersion, replicas int) *metaapi.Heartbeat {
+		return &metaapi.Heartbeat{Versions: metaapi.Versions{Stored: stored}, Replicas: make([]metaapi.ReplicaReport, replicas)}
+	}
+	for name, row := range map[string]struct {
+		other *metaapi.Heartbeat
+		want  versionRow
+	}{
+		"an empty disk":    {node(1, 0), versionRow{4, 4}},
+		"while finalizing": {node(3, 1), versionRow{4, 3}},
+		"the first build":  {node(0, 1), versionRow{4, 1}},
+	} {
+		st := state{version: rebuiltVersion([]*metaapi.Heartbeat{row.other, node(4, 1)})}
+		if st.version != row.want || !st.repairsDamage() {
+			t.Errorf("%s: %+v, want %+v; repairs damage: %t", name, st.version, row.want, st.repairsDamage())
+		}
+	}
+}
