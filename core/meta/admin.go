@@ -52,7 +52,7 @@ func (l *leading) apiCluster() admin.InfoDetail {
 		Info: admin.Info{
 			Name: c.Name, ID: c.ID, UUID: c.UUID, Created: time.Unix(c.CreateUnix, 0).UTC(), Leader: l.s.selfAddr(),
 			Level: l.state.settings.Level.String(), Acting: l.nodes.level().String(), ClusterVersion: l.state.version.Finalized.OrFirst(),
-			Damage: l.unrepairedDamage(),
+			Damage: l.unrepairedDamage(), UnknownTables: l.unknownTables(),
 		},
 		Knobs: map[string]string{}, Version: l.parts.routingVersion(), Left: l.balancer.balanceCount(),
 	}

@@ -217,7 +217,7 @@ func (pt *partitionTracker) copiesOf(p *partition) (list []replicaCopy) {
 		add(&p.Members[i], true)
 	}
 	for _, number := range slices.Sorted(maps.Keys(pt.leftovers[p.ID])) {
-		if p.member(number) == nil {
+		if p.member(number) == nil && !p.disowns(number) {
 			add(&member{Member: metaapi.Member{Number: number, Node: pt.leftovers[p.ID][number].node}}, false)
 		}
 	}

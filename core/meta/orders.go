@@ -91,6 +91,7 @@ func (l *leading) order(id keys.NodeID, overtaken bool, reply *metaapi.Heartbeat
 	if seen == nil {
 		return
 	}
+	decided := true
 	for r := range l.parts.toJudge(seen) {
 		switch rid := r.ID(); l.parts.fate(rid, r) {
 		case fateRemove:
@@ -98,11 +99,15 @@ func (l *leading) order(id keys.NodeID, overtaken bool, reply *metaapi.Heartbeat
 			reply.Copies.Discard = append(reply.Copies.Discard, rid)
 		case fateLeft:
 			l.parts.orderLeftover(id, r, reply)
+		case fateUnclaimed:
+			decided = l.parts.orderOrphan(id, r, reply) && decided
+		case fateUnknown:
+			decided = false
 		case fateHold:
 			reply.Hold = append(reply.Hold, rid)
 		}
 	}
-	if seen.judged = 0; len(reply.Remove)+len(reply.Hold)+len(reply.Copies.Retire) == 0 && !overtaken {
+	if seen.judged = 0; len(reply.Remove)+len(reply.Hold)+len(reply.Copies.Retire) == 0 && !overtaken && decided {
 		seen.judged = l.parts.rows
 	}
 	slices.SortFunc(reply.Remove, func(a, b metaapi.RemoveReplica) int { return compareReplicas(keys.ReplicaID(a), keys.ReplicaID(b)) })
@@ -158,11 +163,16 @@ type fate int
 const (
 	fateRun fate = iota
 	fateHold
-	fateRemove // its table has expired
-	fateLeft   // see orderLeftover
+	fateRemove    // its table has expired
+	fateLeft      // see orderLeftover
+	fateUnclaimed // see orderOrphan
+	fateUnknown   // it runs until an operator discards its table
 )
 
 func (pt *partitionTracker) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) fate {
+	if pt.state.unclaimed(rid) {
+		return fateUnclaimed
+	}
 	p := pt.state.partitions[rid.Partition]
 	if p == nil {
 		return pt.fateOfStray(rid)
@@ -199,13 +209,12 @@ func (pt *partitionTracker) heardOf(rid keys.ReplicaID) bool {
 // fateOfStray decides about a replica whose partition has no row. It is removed if its table has
 // expired, and left alone if the table is unknown (meta.M6).
 func (pt *partitionTracker) fateOfStray(rid keys.ReplicaID) fate {
-	table, set := rid.Partition.Table, &pt.state.settings
-	switch {
+	switch table := rid.Partition.Table; {
 	case table == 0 || pt.state.tables[table] != nil:
 		return fateRun
-	case table >= set.NextTable, table < set.Rebuilt.Before && !slices.Contains(set.Rebuilt.IDs, table):
+	case pt.state.neverKnew(table):
 		pt.warn(pt.opts.Now(), "table "+rid.String(), "ignoring a replica of an unknown table", "replica", rid.String())
-		return fateRun
+		return fateUnknown
 	}
 	return fateRemove
 }

@@ -200,10 +200,13 @@ func (r *rebuilder) links(t *metaapi.Table) {
 // partitions picks, for each partition, the newest configuration that a replica reports.
 func (r *rebuilder) partitions() {
 	best := map[keys.PartitionID]*metaapi.ReplicaReport{}
-	highest := map[keys.PartitionID]uint64{}
+	highest, isOrphan := map[keys.PartitionID]uint64{}, r.orphans()
 	for _, hb := range r.hbs {
 		for i := range hb.Replicas {
 			rep := &hb.Replicas[i]
+			if isOrphan(rep) {
+				continue
+			}
 			id := rep.Partition
 			highest[id] = max(highest[id], rep.Member)
 			for _, m := range rep.Members {

@@ -41,6 +41,7 @@ func (l *leading) reconcile(now time.Time) {
 		return
 	}
 	l.reconcilePartitions(tx)
+	tx.noteOrphans()
 	l.reconcileTables(tx)
 	l.links.reconcilePoints(tx)
 	l.reconcileVersion(tx)
@@ -99,6 +100,9 @@ func (s *state) adoptMember(p *partition, m metaapi.Member) member {
 		k := *known
 		k.Member = m
 		return k
+	}
+	if len(p.Members) == 0 && lineageOf(m.Number) != lineageOf(p.NextMember) { // the row was made without any replica
+		p.NextMember = m.Number + 1 + spareMembers
 	}
 	p.NextMember = max(p.NextMember, m.Number+1)
 	return member{Member: m, Generation: s.generation(m.Node), Confirmed: true}

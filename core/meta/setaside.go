@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 
@@ -35,6 +36,7 @@ type setAside struct {
 	Node      keys.NodeID  `json:"node"`
 	Code      errcode.Code `json:"code"`
 	Discarded bool         `json:"discarded,omitempty"`
+	Child     int32        `json:"child,omitempty"` // the partition index of an orphan
 }
 
 type holes struct {
@@ -59,8 +61,16 @@ func (l *losses) abandonedAt(r *metaapi.ReplicaReport) (kept salvage.Position, m
 	return kept, r.Applied > kept.Index || unsure || kept.Before(salvage.Position{Index: r.LastIndex, Term: r.LastTerm})
 }
 
-func (l *losses) discarded(member uint64) bool {
-	return slices.ContainsFunc(l.Aside, func(a setAside) bool { return a.Member == member && a.Discarded })
+func (l *losses) discarded(member uint64) bool { return l.asideOf(0, member).Discarded }
+
+// asideOf returns the record of a replica, zero if there is none.
+func (l *losses) asideOf(child int32, member uint64) setAside {
+	for _, a := range l.Aside {
+		if a.Child == child && a.Member == member {
+			return a
+		}
+	}
+	return setAside{}
 }
 
 // noteAside records the replicas that have been set aside since, and reports whether there are any.
@@ -72,16 +82,20 @@ func (tx *tx) noteAside(p *partition) (changed bool) {
 			order, _ := pt.judgeLeftover(p, c.ReplicaReport, pt.leftovers[p.ID][c.Member])
 			code = order.Aside
 		}
-		if !code.SetsAside() || slices.ContainsFunc(p.Aside, func(a setAside) bool { return a.Member == c.Member }) {
-			continue
+		if code.SetsAside() && p.asideOf(0, c.Member).Member == 0 {
+			tx.addAside(p, setAside{Member: c.Member, Node: c.node, Code: code})
+			changed = true
 		}
-		if p.Aside = slices.Clone(p.Aside); len(p.Aside) >= maxLosses {
-			p.Aside = slices.DeleteFunc(p.Aside, func(a setAside) bool { return a.Discarded })
-		}
-		p.Aside, changed = append(p.Aside, setAside{Member: c.Member, Node: c.node, Code: code}), true
-		tx.partitionEvent(p.ID, "set-aside", "has a replica set aside: %s", admin.SetAside{Node: uint32(c.node), Code: code}.Reason())
 	}
 	return changed
+}
+
+func (tx *tx) addAside(p *partition, a setAside) {
+	if p.Aside = slices.Clone(p.Aside); len(p.Aside) >= maxLosses {
+		p.Aside = slices.DeleteFunc(p.Aside, func(a setAside) bool { return a.Discarded })
+	}
+	p.Aside = append(p.Aside, a)
+	tx.partitionEvent(p.ID, "set-aside", "has a replica set aside: %s", admin.SetAside{Node: uint32(a.Node), Code: a.Code, Child: a.Child}.Reason())
 }
 
 func (tx *tx) partitionEvent(id keys.PartitionID, action, format string, args ...any) {
@@ -117,6 +131,7 @@ func (pt *partitionTracker) asideIsGone(id keys.PartitionID, a setAside) bool {
 	if n := pt.state.nodes[a.Node]; n == nil || n.Removed {
 		return true
 	}
+	id.Index = cmp.Or(a.Child, id.Index)
 	return pt.nodes.fresh(a.Node) && pt.nodes.last(a.Node).reports[keys.ReplicaID{Partition: id, Member: a.Member}] == nil
 }
 
@@ -126,7 +141,7 @@ func (pt *partitionTracker) describeLosses(t *metaapi.Table, p *partition, out *
 		if !a.Discarded {
 			out.Aside = append(out.Aside, admin.SetAside{
 				Node: uint32(a.Node), Addr: pt.state.address(a.Node).String(), Member: a.Member, Code: a.Code, OverBudget: pt.overAsideBudget(a.Node),
-				Gone: pt.asideIsGone(p.ID, a),
+				Gone: pt.asideIsGone(p.ID, a), Child: a.Child,
 			})
 		}
 	}
@@ -179,6 +194,9 @@ func apiDiscardAside(r *http.Request) (func(*tx) (any, outcome), error) {
 // discardAside lets the replicas that are set aside go like any leftover, and forgets the holes.
 func (tx *tx) discardAside(id keys.PartitionID, confirmed []uint64) outcome {
 	old := tx.state().partitions[id]
+	if old == nil && tx.discardUnknown(id.Table) {
+		return done
+	}
 	if old == nil {
 		return failed(wire.ErrObjectNotFound, "there is no partition %s", id)
 	}
@@ -187,8 +205,15 @@ func (tx *tx) discardAside(id keys.PartitionID, confirmed []uint64) outcome {
 	}
 	p := old.clone()
 	p.Aside, p.Holes = slices.Clone(p.Aside), nil
+	named := map[uint64]int{} // orphans may share a number
+	for _, number := range confirmed {
+		named[number]++
+	}
 	for i, a := range p.Aside {
-		if !a.Discarded && !slices.Contains(confirmed, a.Member) {
+		if a.Discarded {
+			continue
+		}
+		if named[a.Member]--; named[a.Member] < 0 {
 			return failed(wire.ErrInvalidState, "node %d has set a replica of partition %s aside since: save its rows too, and repeat the command", a.Node, id)
 		}
 		p.Aside[i].Discarded = true

@@ -55,6 +55,9 @@ func (l *leading) planSplit(t *metaapi.Table, count int32, by string) (admin.Spl
 	if err := l.requireVersion(metaapi.Version2, "a partition split"); err != nil {
 		return plan, failed(wire.ErrInvalidState, "%v", err)
 	}
+	if l.state.version.Finalized < metaapi.Version4 && l.parts.hasOrphans(t) {
+		return plan, failed(wire.ErrInvalidState, "table %q has replicas from a split that was undone: save and discard them as in docs/runbooks/damage.md", t.Name)
+	}
 	if out := l.allowPartitions(count); !out.ok() {
 		return plan, out
 	}
@@ -205,7 +208,7 @@ func (tx *tx) beginSplit(table int32, split metaapi.TableSplit) outcome {
 		return out
 	}
 	next := *t
-	split.Phase, next.Split = metaapi.SplitPreparing, &split
+	split.Phase, split.Lineage, next.Split = metaapi.SplitPreparing, tx.newLineage(t), &split
 	tx.putTable(&next)
 	tx.l.log.Info("partition split begins", "table", t.Name, "from", split.From, "job", split.Job)
 	return done

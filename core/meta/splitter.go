@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // splitter drives a started split (metaapi.Table.Split) to its end. It decides from rows and
@@ -80,7 +81,11 @@ func (pt *partitionTracker) noteBirth(p *partition) bool {
 
 // reconcile moves the split of a table to its next phase when it can.
 func (sp *splitter) reconcile(tx *tx, t *metaapi.Table) {
-	if t.Split == nil || tx.staged(tableRow(t.ID)) {
+	if tx.staged(tableRow(t.ID)) {
+		return
+	}
+	if t.Split == nil {
+		sp.catchUp(tx, t)
 		return
 	}
 	if t.Split.Phase == metaapi.SplitPreparing {
@@ -107,7 +112,25 @@ func (sp *splitter) reconcile(tx *tx, t *metaapi.Table) {
 	tx.putTable(&next)
 }
 
-// addChildren stores a row for each child, with the voters of its parent under the same numbers.
+// catchUp repeats a split that a partition has kept, and that the control plane has lost with its disks.
+func (sp *splitter) catchUp(tx *tx, t *metaapi.Table) {
+	for id := range sp.parts.unsplit {
+		if id.Table != t.ID || sp.countOf(t, sp.state.partitions[id]) <= t.PartitionCount {
+			continue
+		}
+		next := *t
+		next.Split = &metaapi.TableSplit{
+			From: t.PartitionCount, Phase: metaapi.SplitPreparing, ScanRefusalSeconds: admin.DefaultScanRefusalSeconds, Lineage: tx.newLineage(t),
+		}
+		if next.Split.Lineage != 0 { // else the other partitions could get orphans as their children
+			sp.log.Warn("resuming a partition split that the control plane had lost", "table", t.Name, "from", t.PartitionCount)
+			tx.putTable(&next)
+		}
+		return
+	}
+}
+
+// addChildren stores a row for each child, with the voters of its parent in the split's lineage.
 func (sp *splitter) addChildren(tx *tx, t *metaapi.Table) {
 	for _, p := range sp.state.partitionsOf(t) {
 		if tx.full() {
@@ -116,10 +139,17 @@ func (sp *splitter) addChildren(tx *tx, t *metaapi.Table) {
 		if sp.state.childOf(p, t.Split.From) != nil || p.Operator != nil || tx.staged(partitionRow(p.ID)) || sp.parts.servingLeader(p) == 0 {
 			continue
 		}
-		child := &partition{ID: keys.PartitionID{Table: t.ID, Index: p.ID.Index + t.Split.From}, NextMember: p.NextMember, Unborn: true}
+		child := &partition{ID: keys.PartitionID{Table: t.ID, Index: p.ID.Index + t.Split.From}}
+		if sp.countOf(t, p) > t.Split.From { // the child exists, and its replicas will tell its members
+			child.NextMember = p.NextMember + spareMembers
+			tx.putPartition(child)
+			continue
+		}
+		child.NextMember, child.Unborn = inLineage(t.Split.Lineage, p.NextMember), true
 		child.Compared = p.Compared.Child()
 		for _, m := range p.Members {
 			if !m.Learner && !sp.state.lost(&m) {
+				m.Number = inLineage(t.Split.Lineage, m.Number)
 				child.Members = append(child.Members, member{Member: m.Member, Generation: m.Generation})
 			}
 		}
@@ -170,9 +200,9 @@ func (sp *splitter) pending(t *metaapi.Table) (list []*partition, total int) {
 		case metaapi.SplitPreparing:
 			ready = child != nil && sp.created(child)
 		case metaapi.SplitDividing:
-			ready = !child.Unborn && sp.countOf(t, p) == t.PartitionCount
+			ready = !child.Unborn && sp.countOf(t, p) >= t.PartitionCount
 		case metaapi.SplitPurging:
-			ready = sp.purged(t, p)
+			ready = sp.purged(t, p) || sp.countOf(t, p) > t.PartitionCount // see catchUp
 		}
 		if !ready {
 			list = append(list, p)

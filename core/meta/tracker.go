@@ -24,7 +24,7 @@ type partitionTracker struct {
 	version uint64                                    // of the routing; grows with each change
 	rows    uint64                                    // grows with each change of a row that the meaning of reports depends on
 	led     map[keys.NodeID]map[keys.PartitionID]bool // by node: at least the partitions that it is seen to serve
-	unsplit map[keys.PartitionID]bool                 // partitions whose leader has a step of a split left
+	unsplit map[keys.PartitionID]bool                 // partitions whose leader has a step of a split left, or is ahead of its table
 	unrest  time.Time                                 // last change of a leader that no operator asked for
 
 	leftovers map[keys.PartitionID]map[uint64]leftover // by member number
@@ -114,7 +114,7 @@ func (pt *partitionTracker) noticeOmitted(from keys.NodeID, node *nodeSeen) {
 // stored counts if it has a newer configuration, as after a rebuild without its node.
 func (pt *partitionTracker) absorbReport(from keys.NodeID, r *metaapi.ReplicaReport) {
 	p := pt.state.partitions[r.Partition]
-	if p == nil {
+	if p == nil || p.disowns(r.Member) {
 		return
 	}
 	if r.Quarantined != "" {
@@ -161,7 +161,7 @@ func (pt *partitionTracker) newLeader(id keys.PartitionID, seen *partitionSeen, 
 		pt.led[from] = map[keys.PartitionID]bool{}
 	}
 	pt.led[from][id] = true
-	if t := pt.state.tables[id.Table]; r.Split.HoldsChild || cmp.Or(r.Split.Count, t.OriginalCount()) < t.PartitionCount {
+	if t := pt.state.tables[id.Table]; r.Split.HoldsChild || cmp.Or(r.Split.Count, t.OriginalCount()) != t.PartitionCount {
 		pt.unsplit[id] = true
 	} else {
 		delete(pt.unsplit, id)

@@ -35,6 +35,8 @@ type Info struct {
 	ClusterVersion metaapi.ClusterVersion `json:"cluster_version,omitempty"`
 	// Damage that running nodes cannot repair. Older releases report none.
 	Damage []NodeDamage `json:"damage,omitempty"`
+	// Tables that nodes have replicas of, and that the control plane has lost.
+	UnknownTables []UnknownTable `json:"unknown_tables,omitempty"`
 }
 
 // InfoDetail describes a cluster, with its settings and balance.

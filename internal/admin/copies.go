@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -35,6 +36,28 @@ type SetAside struct {
 	OverBudget bool `json:"over_budget,omitempty"`
 	// The node was removed, or runs without the replica, as after its disk was emptied.
 	Gone bool `json:"gone,omitempty"`
+	// The replica's own partition index, if it is a child from a split that was undone.
+	Child int32 `json:"child,omitempty"`
+}
+
+// Of returns the id of the replica, given the partition that lists it.
+func (a SetAside) Of(p keys.PartitionID) keys.ReplicaID {
+	p.Index = cmp.Or(a.Child, p.Index)
+	return keys.ReplicaID{Partition: p, Member: a.Member}
+}
+
+// UnknownTable has replicas, but the control plane was rebuilt or rolled back without it.
+type UnknownTable struct {
+	ID    int32    `json:"id"`
+	Nodes []uint32 `json:"nodes"`
+}
+
+// Name stands in for the name that was lost.
+func (u UnknownTable) Name() string { return fmt.Sprintf("unknown_%d", u.ID) }
+
+func (u UnknownTable) problem() string {
+	return fmt.Sprintf("nodes %v may have the only copy of a table with id %d, which the control plane does not know: "+
+		"save its rows as in %s, then run pegasus partition discard-aside %s", u.Nodes, u.ID, damageRunbook, u.Name())
 }
 
 // Unmerged reports whether the replica may have readable rows that its partition lacks. That includes one
@@ -48,6 +71,8 @@ func (a SetAside) Reason() string {
 		return fmt.Sprintf("acknowledged writes are missing, and node %d no longer has the replica that had them", a.Node)
 	case a.Gone:
 		return fmt.Sprintf("node %d no longer has the replica that it had set aside", a.Node)
+	case a.Child != 0:
+		return fmt.Sprintf("acknowledged writes may be missing, which node %d has in a child from a split that was undone", a.Node)
 	case a.Code == errcode.Ahead:
 		return fmt.Sprintf("acknowledged writes are missing, which the replica on node %d has", a.Node)
 	case a.Code == errcode.Differs:

@@ -91,6 +91,9 @@ func judge(info Info, nodes []Node, partitions []Partition, failed map[uint32]fa
 		h.complain("node %d has damage that it cannot repair, and may not start again: %s; "+
 			"correct that, or run pegasus node drain %[1]d and replace the disk", d.Node, d.What)
 	}
+	for _, u := range info.UnknownTables {
+		h.complain("%s", u.problem())
+	}
 	tables := map[int32]bool{}
 	for _, p := range partitions {
 		if p.SplitPaused && !tables[p.TableID] {

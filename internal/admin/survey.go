@@ -303,6 +303,14 @@ func (p Partition) quorumWithout(nodes []uint32) string {
 	return ""
 }
 
+func (s *Survey) reportUnknownTables(on []uint32, report func(string, ...any)) {
+	for _, u := range s.info.UnknownTables {
+		if slices.ContainsFunc(u.Nodes, func(node uint32) bool { return slices.Contains(on, node) }) {
+			report("%s", u.problem())
+		}
+	}
+}
+
 // Drained judges stopping the nodes for good: they must hold nothing, and get nothing. That is true
 // of a node that was removed or has never joined.
 func (s *Survey) Drained(nodes []uint32) StopVerdict {
@@ -321,6 +329,7 @@ func (s *Survey) Drained(nodes []uint32) StopVerdict {
 			found.complain("node %d can get replicas at any time: run pegasus node drain %[1]d --wait", n.ID)
 		}
 	}
+	s.reportUnknownTables(nodes, found.complain)
 	for _, p := range s.partitions {
 		for _, a := range p.Aside {
 			if slices.Contains(nodes, a.Node) && !a.Gone {

@@ -76,9 +76,7 @@ func (c *StopCheck) judge(ctx context.Context, s *Survey, v Verifier) (verdict S
 	}
 	pending, older := c.ask(ctx, s, v)
 	found := Health{}
-	for _, p := range s.partitions {
-		c.checkAside(p, &found)
-	}
+	c.checkAside(s, &found)
 	c.markDamaged(s)
 	if verdict = s.SafeToStop(c.Nodes); !verdict.Safe {
 		return verdict, false
@@ -110,15 +108,18 @@ func (c *StopCheck) judge(ctx context.Context, s *Survey, v Verifier) (verdict S
 }
 
 // checkAside complains of a stopping node that may have the only copy of some writes.
-func (c *StopCheck) checkAside(p Partition, found *Health) {
+func (c *StopCheck) checkAside(s *Survey, found *Health) {
 	report := found.complain
 	if c.Restart {
 		report = c.warn
 	}
-	for _, a := range p.Aside {
-		if a.Unmerged() && !a.Gone && slices.Contains(c.Nodes, a.Node) {
-			report("partition %d of %s: %s: a restart keeps that replica, but before you empty the disk, run "+
-				"pegasus partition save-aside and discard-aside; see %s", p.Index, p.Table, a.Reason(), damageRunbook)
+	s.reportUnknownTables(c.Nodes, report)
+	for _, p := range s.partitions {
+		for _, a := range p.Aside {
+			if a.Unmerged() && !a.Gone && slices.Contains(c.Nodes, a.Node) {
+				report("partition %d of %s: %s: a restart keeps that replica, but before you empty the disk, run "+
+					"pegasus partition save-aside and discard-aside; see %s", p.Index, p.Table, a.Reason(), damageRunbook)
+			}
 		}
 	}
 }

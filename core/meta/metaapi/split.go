@@ -28,6 +28,9 @@ type TableSplit struct {
 	Paused bool `json:"paused,omitempty"`
 	// ScanRefusalSeconds sets Table.RefuseScansUnix when the last child serves.
 	ScanRefusalSeconds int64 `json:"scan_refusal_seconds,omitempty"`
+	// Lineage sets the member numbers of the children apart from those of any other split. It is 0
+	// below cluster version 4, where they have their parents' numbers.
+	Lineage uint64 `json:"lineage,omitempty"`
 }
 
 // OriginalCount is the partition count that the table was created with.

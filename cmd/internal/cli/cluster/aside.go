@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/http"
 	"os"
 	"slices"
 	"strings"
@@ -81,8 +82,8 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 			ask := func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
 				return c.Readable(ctx, aside.Addr, q)
 			}
-			one := savedReplica{Partition: p.ID().String(), Node: aside.Node}
-			replica := salvage.Copy{Replica: keys.ReplicaID{Partition: p.ID(), Member: aside.Member}, Ask: ask}
+			one := savedReplica{Partition: aside.Of(p.ID()).Partition.String(), Node: aside.Node}
+			replica := salvage.Copy{Replica: aside.Of(p.ID()), Ask: ask}
 			if aside.Gone {
 				one.Error = "the node no longer has it"
 			} else if one.Differences, err = saved.Differing(ctx, replica, live, path, bar.Add); err != nil {
@@ -154,6 +155,18 @@ other rows than the rest. See docs/runbooks/damage.md.`,
 	unmerged := cmd.Flags().Bool("unmerged", false, "also delete replicas with missing writes or other rows, which no merge has read")
 	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
 		list, err := withLosses(ctx, c, args[0])
+		if u, ok := unknownTable(ctx, c, args[0], err); ok {
+			if !*unmerged {
+				return app.Preconditionf("nodes %v may have the only copy of table %s: save its rows as in docs/runbooks/damage.md, then add --unmerged", u.Nodes, u.Name())
+			}
+			what := fmt.Sprintf("discard all replicas of table %s, on nodes %v and on any that return", u.Name(), u.Nodes)
+			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
+				if err := a.Confirm(ctx, *yes, what+", and LOSE its rows", u.Name()); err != nil {
+					return err
+				}
+				return c.DiscardAside(ctx, admin.Partition{TableID: u.ID})
+			})
+		}
 		if err != nil {
 			return err
 		}
@@ -179,6 +192,19 @@ other rows than the rest. See docs/runbooks/damage.md.`,
 	return cmd
 }
 
+// unknownTable looks for a name among the tables that the control plane has lost, if its lookup has failed.
+func unknownTable(ctx context.Context, c app.Cluster, name string, lookup error) (admin.UnknownTable, bool) {
+	if admin.Refused(lookup, http.StatusNotFound) {
+		info, _ := c.Info(ctx) // the caller reports the first failure
+		for _, u := range info.UnknownTables {
+			if u.Name() == name {
+				return u, true
+			}
+		}
+	}
+	return admin.UnknownTable{}, false
+}
+
 // discarding describes each replica and key range that discard-aside gives up, and counts the unmerged replicas.
 func discarding(list []admin.Partition, lost []admin.LostRanges) (lines []string, unmerged int) {
 	for _, p := range list {
@@ -188,7 +214,7 @@ func discarding(list []admin.Partition, lost []admin.LostRanges) (lines []string
 				what = aside.Reason()
 				unmerged++
 			}
-			lines = append(lines, fmt.Sprintf("partition %s: %s", p.ID(), what))
+			lines = append(lines, fmt.Sprintf("partition %s: %s", aside.Of(p.ID()).Partition, what))
 		}
 		if i := slices.IndexFunc(lost, func(l admin.LostRanges) bool { return l.TableID == p.TableID && l.Index == p.Index }); i >= 0 {
 			for _, r := range lost[i].Ranges {

@@ -1,0 +1,96 @@
+package meta
+
+import (
+	"encoding/json"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// plant gives a node a replica whose configuration would win against any other.
+func (m *splitModel) plant(n *fakeNode, table, index int32) (id keys.ReplicaID, exists func() bool) {
+	id = keys.ReplicaID{Partition: keys.PartitionID{Table: table, Index: index}, Member: 2}
+	n.disk.replicas[id] = fakeReplica{members: []metaapi.Member{{Number: 2, Node: n.id}}, confIndex: 900, applied: 900, epoch: 3}
+	return id, func() bool { return n.disk.replicas[id].applied > 0 }
+}
+
+func (m *splitModel) discard(id keys.PartitionID, members ...uint64) (ok bool) {
+	m.leader().decide(func(tx *tx) outcome { return tx.discardAside(id, members) }, func(out outcome) { ok = out.ok() })
+	m.step(5 * time.Second)
+	return ok
+}
+
+func TestChildrenOfAnUndoneSplitAreSetAside(t *testing.T) {
+	for _, returns := range []string{"before", "during", "after"} {
+		t.Run(returns+" the next split", func(t *testing.T) {
+			m := newSplitModel(t, 3)
+			if m.deaf = returns == "during"; returns != "before" {
+				m.begin()
+				m.step(30 * time.Second)
+			}
+			n := m.addNode(4, "a")
+			n.draining = true
+			child, exists := m.plant(n, 1, 5)
+			m.plant(n, 1, 9)
+			m.step(5 * time.Second)
+			if m.deaf = false; returns == "before" {
+				m.begin()
+			}
+			m.store.elect(2)
+			m.step(30 * time.Second)
+			m.wantSplit()
+			list, _ := m.leader().lead.apiPartitions("", false)
+			p := list[1]
+			if len(p.Aside) != 2 || p.Aside[0].Of(p.ID()) != child || p.Aside[0].Gone || p.State() == admin.Healthy || !n.held[child] {
+				t.Fatalf("not set aside: %+v", p)
+			}
+			if m.discard(p.ID(), 2) || !exists() {
+				t.Fatal("two replicas were discarded, and one was confirmed")
+			}
+			if !m.discard(p.ID(), 2, 2) || exists() {
+				t.Error("not discarded")
+			}
+		})
+	}
+}
+
+func TestSplitThatAParentHasKeptIsResumed(t *testing.T) {
+	m := newSplitModel(t, 3)
+	child, _ := m.plant(m.nodes[2], 1, 5)
+	m.groups[child.Partition] = &fakeRaft{members: m.nodes[2].disk.replicas[child].members, confIndex: 900, index: 900, term: 1, epoch: 3}
+	m.count[keys.PartitionID{Table: 1, Index: 1}], m.count[child.Partition] = 8, 8
+	for _, id := range []keys.NodeID{1, 3} { // the parent's leader reports first
+		m.beat(m.nodes[id])
+	}
+	m.step(2 * time.Minute)
+	m.wantSplit()
+}
+
+func TestGoldenLineageAndOrphan(t *testing.T) {
+	for row, into := range map[string]any{
+		`{"from":2,"phase":"preparing","lineage":1700000000}`: new(metaapi.TableSplit),
+		`{"member":2,"node":2,"code":"ahead","child":3}`:      new(setAside),
+	} {
+		err := json.Unmarshal([]byte(row), into)
+		if again, _ := json.Marshal(into); err != nil || string(again) != row {
+			t.Errorf("%v\n%s", err, again)
+		}
+	}
+}
+
+func TestUnknownTablesAreReportedUntilDiscarded(t *testing.T) {
+	m := newSplitModel(t, 3)
+	_, otherExists := m.plant(m.nodes[2], 5, 0)
+	id, exists := m.plant(m.nodes[2], 7, 0)
+	m.step(5 * time.Second)
+	if !exists() || !m.discard(id.Partition) || exists() || !otherExists() {
+		t.Errorf("the node has %v", m.nodes[2].disk.replicas)
+	}
+	if got := m.leader().lead.unknownTables(); len(got) != 1 || got[0].ID != 5 || !slices.Equal(got[0].Nodes, []uint32{2}) {
+		t.Errorf("unknown tables: %+v", got)
+	}
+}
