@@ -3849,6 +3849,11 @@ components:
           description: grows with each change of routing
           format: int64
           type: integer
+        unknown_tables:
+          description: Tables that nodes have replicas of, and that the control plane has lost.
+          items:
+            $ref: "#/components/schemas/UnknownTable"
+          type: array
         uuid:
           type: string
       required:
@@ -4482,6 +4487,9 @@ components:
     LinkWord:
       description: LinkWord is what a cluster tells its peer about one link and its table.
       properties:
+        awaits_decision:
+          description: It waits for link resolve at one of its targets.
+          type: boolean
         claims:
           description: It has written without that token since an earlier release promoted it, and asks for the token.
           type: boolean
@@ -5268,6 +5276,9 @@ components:
           description: end of the surviving log; later writes are lost
           format: int64
           type: integer
+        logs_damaged:
+          description: Too few of those have whole raft logs to show that no later write was acknowledged.
+          type: boolean
         lossless:
           description: The surviving replica provably has every acknowledged write.
           type: boolean
@@ -5511,6 +5522,10 @@ components:
       properties:
         addr:
           type: string
+        child:
+          description: The replica's own partition index, if it is a child from a split that was undone.
+          format: int64
+          type: integer
         code:
           description: "Why: ahead, differs or salvaged."
           type: string
@@ -6038,9 +6053,27 @@ components:
       - timelines
       - index
       type: object
+    UnknownTable:
+      description: UnknownTable has replicas, but the control plane was rebuilt or rolled back without it.
+      properties:
+        id:
+          format: int64
+          type: integer
+        nodes:
+          items:
+            format: int64
+            type: integer
+          type: array
+      required:
+      - id
+      - nodes
+      type: object
     Unresolved:
       description: Unresolved describes a difference that no resync removes.
       properties:
+        link:
+          description: to resolve there; absent until that is known
+          type: string
         there:
           description: that target is the remote cluster
           type: boolean

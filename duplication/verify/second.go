@@ -197,8 +197,8 @@ func (l *looked) judge() (verdict, string) {
 		return unknown, "the source has not been synced from the target yet"
 	}
 	if l.abandoned() {
-		return differ, fmt.Sprintf("the source has failed over from cluster %d without this write: fail back, or remove that "+
-			"cluster's link at the target and run pegasus link resolve --discard for this one", t.Timetag.Cluster())
+		return differ, fmt.Sprintf("the source has failed over from cluster %d without this write: fail back, or, once that "+
+			"cluster's link is removed at the target, run pegasus link resolve --discard for this one", t.Timetag.Cluster())
 	}
 	at := newer.Timetag.Timestamp()
 	has, known := lacks(lacking, newer.Timetag.Cluster(), l)

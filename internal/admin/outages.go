@@ -122,6 +122,8 @@ func explainUnavailable(group []Partition, nodes map[uint32]Node) Outage {
 		o.Command = "pegasus cluster protection"
 	case o.Since.IsZero() && len(causes) > 0:
 		o.Fix = "the control plane does not confirm this yet: repeat in some seconds, and if it stays, check this machine's network and the nodes' certificates"
+	case group[0].Recovery != nil && group[0].Recovery.Why != "":
+		o.Fix = "keep all disks, and see " + damageRunbook + ": " + group[0].Recovery.Why
 	default:
 		o.Fix = "an election takes seconds; if this stays, check the network between the nodes, and their logs"
 	}
