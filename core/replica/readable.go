@@ -91,10 +91,12 @@ func readableEntries(log *logstore.Log, from uint64) (list []salvage.Entry, _ er
 
 func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, error) {
 	applied, sure, err := engine.ReadableApplied(h.fs, dir)
-	if index, term := log.Truncated(); !sure && index > applied.Index { // only flushed entries are truncated
+	inherited := !sure && h.showsParent(dir, log.ID().Partition.Index)
+	if index, term := log.Truncated(); inherited || !sure && index > applied.Index { // only flushed entries are truncated
 		applied.Index, applied.Term = index, term
 	}
 	s := salvage.State{Applied: salvage.Applied(applied), Term: log.HardState().GetTerm(), Commit: log.HardState().GetCommit()}
+	s.Inherited = inherited
 	s.LastIndex, _ = log.LastIndex()
 	s.LastTerm, _ = log.Term(s.LastIndex)
 	for more := log.Check() != nil; more && err == nil; { // a damaged log ends at its damage
@@ -110,6 +112,26 @@ func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, erro
 	return s, err
 }
 
+// readableOwn returns the newest readable value of a metadata key, or nil.
+func (h *Host) readableOwn(dir, name string) []byte {
+	page, _ := damage.ReadPage(h.fs, dir, salvage.Range{From: keys.Own(name), To: keys.Own(name + "\x00")})
+	if len(page.Rows) == 0 {
+		return nil
+	}
+	return page.Rows[0].Value
+}
+
+// showsParent reports whether a split's child has lost its own metadata keys, and so shows the older ones
+// in the files that it has from its parent.
+func (h *Host) showsParent(dir string, index int32) bool {
+	var owner keys.Owner
+	if json.Unmarshal(h.readableOwn(dir, "owner"), &owner) == nil {
+		return owner.Index != index
+	}
+	table, err := parseTable(h.readableOwn(dir, ownTable))
+	return err == nil && table.PartitionCount > 0 && index >= table.OriginalCount()
+}
+
 // unopened is what a rebuilt control plane needs of a replica that is not open. No other copy may be left,
 // if the control plane was in the same damaged logs.
 type unopened struct {
@@ -120,17 +142,10 @@ type unopened struct {
 
 func (h *Host) readUnopened(id keys.ReplicaID, dir string) unopened {
 	dir = h.engineDir(dir)
-	stored := func(name string) []byte {
-		page, _ := damage.ReadPage(h.fs, dir, salvage.Range{From: keys.Own(name), To: keys.Own(name + "\x00")})
-		if len(page.Rows) == 0 {
-			return nil
-		}
-		return page.Rows[0].Value
-	}
 	var c conf
-	_ = json.Unmarshal(stored(ownConf), &c) // else the epoch is unknown
+	_ = json.Unmarshal(h.readableOwn(dir, ownConf), &c) // else the epoch is unknown
 	applied, _, _ := engine.ReadableApplied(h.fs, dir)
-	u := unopened{stored(ownTable), c.Epoch, applied.HLC}
+	u := unopened{h.readableOwn(dir, ownTable), c.Epoch, applied.HLC}
 	for last, more := applied.Index, true; more; {
 		entries, _ := readableEntries(h.opts.Log.Log(id), last+1)
 		for _, e := range entries {

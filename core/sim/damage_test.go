@@ -44,6 +44,12 @@ func TestDamage(t *testing.T) {
 	}
 }
 
+// In this seed, a split's child loses its newest tables, and shows its parent's owner and higher index.
+func TestDamagedChildIsNotTakenForItsParent(t *testing.T) {
+	testenv.Slow(t)
+	testenv.Must(t, runDamage(81, nil).Err)
+}
+
 // damageRun damages the files of several nodes at once, lets an operator work, and checks every row.
 type damageRun struct {
 	runner

@@ -51,6 +51,8 @@ type State struct {
 	Commit    uint64  `json:"commit"`
 	LastIndex uint64  `json:"last_index"`
 	LastTerm  uint64  `json:"last_term"`
+	// Inherited says that its readable metadata keys are those of the partition that it was split from.
+	Inherited bool `json:"inherited,omitempty"`
 }
 
 // Entry is a log entry. One that changes the members has no data.

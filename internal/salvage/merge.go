@@ -110,6 +110,9 @@ func (m *Merge) gather(ctx context.Context, newestFirst []*Copy) ([]Entry, error
 func (m *Merge) readMetadata(ctx context.Context, newestFirst []*Copy) (whole *Copy, _ error) {
 	all := Page{Range: allMetadata, Holes: Ranges{allMetadata}}
 	for _, c := range newestFirst {
+		if c.state.Inherited {
+			continue
+		}
 		page, err := c.metadata(ctx)
 		if err != nil {
 			return nil, err
