@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -19,22 +20,31 @@ import (
 const (
 	readPeersEvery  = 3 * time.Second
 	readPeerTimeout = 10 * time.Second
+	warnOfPeerEvery = time.Minute
 )
 
 // peerLinks is a remote cluster's newest list of links.
 type peerLinks struct {
-	linkverdict.Older
-	asked time.Time
+	linkverdict.Listed
+	asked    time.Time
+	resolved map[string]int64
+}
+
+func (p peerLinks) listing(cluster, link string) linkrole.Listing {
+	return linkrole.Listing{Links: p.Beside(cluster, link), Resolved: p.resolved}
 }
 
 // readPeers lists the links of the clusters that need it, until ctx ends.
 func (s *Service) readPeers(ctx context.Context) error {
+	var warned sync.Map // when, by cluster
 	for wake.Pause(ctx, readPeersEvery) == nil {
 		var requests sync.WaitGroup
 		for _, p := range s.peers() {
 			requests.Go(func() {
-				if err := s.readPeer(ctx, p); err != nil {
-					s.log.Debug("cannot act on the links of a remote cluster", "cluster", p.name, "error", err)
+				err := s.readPeer(ctx, p)
+				if last, _ := warned.LoadOrStore(p.name, time.Time{}); err != nil && s.opts.Now().Sub(last.(time.Time)) > warnOfPeerEvery {
+					warned.Store(p.name, s.opts.Now())
+					s.log.Warn("cannot request or confirm a resync at a remote cluster", "cluster", p.name, "error", err)
 				}
 			})
 		}
@@ -43,29 +53,58 @@ func (s *Service) readPeers(ctx context.Context) error {
 	return nil
 }
 
+// linksToRead returns the links with a cluster that need its list.
+func (l *leading) linksToRead(p peer) (list []*link) {
+	for _, name := range p.links {
+		if k := l.state.links[name]; k != nil && k.Remote == p.name && l.leases.rolesOf(k.TableID).ReadsPeer(k) {
+			list = append(list, k)
+		}
+	}
+	if len(list) == 0 {
+		delete(l.peerLinks, p.name)
+	}
+	return list
+}
+
+// listPeer returns as much as it can read. Without the links, the cluster's roles are unknown, as in an outage.
+func (s *Service) listPeer(ctx context.Context, p peer, control *admin.HTTP, near []*link) (peerLinks, error) {
+	ctx, cancel := context.WithTimeout(ctx, 2*readPeerTimeout)
+	defer cancel()
+	far := peerLinks{asked: s.opts.Now(), resolved: map[string]int64{}}
+	listed, failure := control.Links(ctx)
+	far.Listed = linkverdict.NewListed(&linkverdict.Site{Name: p.name, Links: listed})
+	near = slices.DeleteFunc(near, func(k *link) bool { return k.PeerResync == nil && k.Unresolved == nil })
+	if len(near) == 0 { // nothing waits for the list
+		return far, nil
+	}
+	for _, k := range near {
+		for _, there := range far.Beside(p.name, k.Name) {
+			if !k.AwaitsDecision(there) {
+				continue
+			}
+			number, err := s.opts.PeerResolved(ctx, p.metas, there)
+			if failure = cmp.Or(failure, err); err == nil {
+				far.resolved[there.Name] = number
+			}
+		}
+	}
+	return far, failure
+}
+
 func (s *Service) readPeer(ctx context.Context, p peer) error {
-	if !p.read {
-		s.view(func(l *leading) outcome { delete(l.peerLinks, p.name); return done })
+	var near []*link
+	if s.view(func(l *leading) outcome { near = l.linksToRead(p); return done }); len(near) == 0 {
 		return nil
 	}
 	control, err := s.opts.PeerControl(p.metas, readPeerTimeout)
 	if err != nil {
 		return err
 	}
-	asked := s.opts.Now()
-	listed, listErr := control.Links(ctx) // without them its roles are unknown, as in an outage
-	for i, k := range listed {
-		if slices.Contains(p.detailed, k.Name) {
-			if listed[i], err = control.Link(ctx, k.Name); err != nil {
-				return err
-			}
-		}
-	}
-	far := peerLinks{linkverdict.NewOlder(&linkverdict.Site{Name: p.name, Links: listed}), asked}
+	far, listErr := s.listPeer(ctx, p, control, near)
 	var news []string
 	var resyncs map[string]string
 	s.view(func(l *leading) outcome { news, resyncs = l.readPeer(p, far); return done })
-	read := func(t *linkrole.Table, link string) error { t.ReadPeer(link, far.Beside(p.name, link)); return nil }
+	read := func(t *linkrole.Table, link string) error { t.ReadPeer(link, far.listing(p.name, link)); return nil }
 	errs := []error{listErr, s.storeTransitions(ctx, read, news)}
 	for link, why := range resyncs {
 		if err := control.SeedLink(ctx, link, "cluster "+s.opts.ClusterName, why); err != nil {
@@ -85,7 +124,7 @@ func (l *leading) readPeer(p peer, far peerLinks) (news []string, resyncs map[st
 		}
 		t := l.rolesOf(k.TableID)
 		trial := t.Trial()
-		if why := trial.ReadPeer(name, far.Beside(p.name, name)); why != "" {
+		if why := trial.ReadPeer(name, far.listing(p.name, name)); why != "" {
 			resyncs[name] = why
 		}
 		if !slices.Equal(trial.Links, t.Links) {

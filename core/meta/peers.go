@@ -126,11 +126,9 @@ func (f *startupFence) held(t *metaapi.Table) metaapi.Table {
 
 // peer is a remote cluster to poll.
 type peer struct {
-	name     string
-	metas    []string
-	links    []string
-	read     bool     // see linkrole.Table.ReadsPeer
-	detailed []string // see linkrole.Link.AwaitsDecision
+	name  string
+	metas []string
+	links []string
 }
 
 func (s *Service) peers() (list []peer) {
@@ -153,10 +151,6 @@ func (s *Service) peers() (list []peer) {
 			i, list = len(list), append(list, peer{name: k.Remote, metas: l.state.remotes[k.Remote].Meta})
 		}
 		list[i].links = append(list[i].links, name)
-		list[i].read = list[i].read || l.leases.rolesOf(k.TableID).ReadsPeer(k)
-		if k.AwaitsDecision() {
-			list[i].detailed = append(list[i].detailed, name)
-		}
 	}
 	return list
 }

@@ -94,6 +94,8 @@ type Options struct {
 	PeerRefusal func(remote string) string
 	// PeerControl returns a client of the remote control plane at metas. nil = no peer's links are listed.
 	PeerControl func(metas []string, timeout time.Duration) (*admin.HTTP, error)
+	// PeerResolved returns linkrole.Listing.Resolved for one of that cluster's links. PeerControl needs it.
+	PeerResolved func(ctx context.Context, metas []string, k *admin.Link) (int64, error)
 	// Membership supplies the current members and changes them. nil: Members, all of them voters.
 	Membership Membership
 	// MemberAlive reports whether another control-plane member is alive. nil: decided by its

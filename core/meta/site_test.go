@@ -37,7 +37,7 @@ func TestOlderSecondWriterIsAFinding(t *testing.T) {
 		{LinkPart: admin.LinkPart{Name: "to-oslo", Table: "u", Stream: new(admin.LinkStream)}},
 	}
 	for asked, want := range map[time.Time]bool{c.now: false, c.now.Add(2 * time.Second): true} {
-		l.peerLinks["rome"] = peerLinks{linkverdict.NewOlder(&linkverdict.Site{Name: "rome", Links: there}), asked}
+		l.peerLinks["rome"] = peerLinks{linkverdict.NewListed(&linkverdict.Site{Name: "rome", Links: there}), asked, nil}
 		found := linkverdict.Judge(&linkverdict.Site{Links: []admin.Link{l.apiLink(l.state.links["a"], false)}}, nil, nil)[0].Findings
 		if slices.ContainsFunc(found, func(f linkverdict.Finding) bool {
 			return f.Code == linkverdict.TwoWriters && f.Fix == "pegasus link why a"

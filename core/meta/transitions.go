@@ -15,20 +15,16 @@ import (
 
 // Package linkrole decides the roles of linked tables. This file runs its transitions, and stores their results.
 
-// rolesOf is writeLeases.rolesOf with the nodes' reports, for statuses and for answers to peers.
+// rolesOf is writeLeases.rolesOf with the nodes' reports.
 func (l *leading) rolesOf(table int32) *linkrole.Table {
 	t := l.leases.rolesOf(table)
 	in := func(link string) *admin.LinkSide {
 		return l.links.linkSide(l.state.tables[table], metaapi.SideIn, link, 0, false)
 	}
 	t.Reached = func(link string) time.Time { return in(link).Reached }
-	all := func(k *link, state string) bool {
-		side := in(k.Name)
-		return len(side.States) == 1 && side.State == state
-	}
-	t.Idle = func(k *link) bool { return all(k, metaapi.LinkPaused) }
+	t.Idle = func(k *link) bool { return in(k.Name).All(metaapi.LinkPaused) }
 	t.Syncing = func(k *link) bool {
-		return k.Inbound != nil && l.state.tables[table] != nil && !all(k, metaapi.LinkRunning)
+		return k.Inbound != nil && l.state.tables[table] != nil && !in(k.Name).All(metaapi.LinkRunning)
 	}
 	t.Outdated = func() bool {
 		row := l.state.tables[table]
@@ -48,7 +44,7 @@ func (e *linkEdit) Session(link string) *linkrole.Session { return e.tx.l.leases
 
 // rolesOf returns the state machine of a table, with the changes so far.
 func (e *linkEdit) rolesOf(table int32) *linkrole.Table {
-	t := e.tx.l.leases.rolesOf(table)
+	t := e.tx.l.rolesOf(table)
 	if changed, ok := e.roles[table]; ok {
 		t.Links = changed
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -70,13 +71,25 @@ func TestRebuiltControlPlaneGivesItselfNoLease(t *testing.T) {
 	}
 }
 
+func TestStoredTransitionWaitsForTheNodesToo(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, `{"name":"a","table":"u","remote":"rome","inbound":{"source":"u"},"read_only":"copy"}`))
+	c.leader().lead.state.links["a"].Unresolved = new(linkrole.Unresolved)
+	c.ok("POST", "/api/v1/links/a/resolve", `{"resolution":"keep"}`)
+	read := func(t *linkrole.Table, link string) error { t.ReadPeer(link, linkrole.Listing{}); return nil }
+	c.leader().decide(func(tx *tx) outcome { return tx.transition(read, "a") }, func(outcome) {})
+	if c.step(time.Second); c.link("a").TableRole.Unresolved == nil {
+		t.Error("the finding has ended, and no node has reported the resync")
+	}
+}
+
 func TestGoldenLinkThatFollows(t *testing.T) {
 	const row = `{"v":1,"row":{"name":"l","table":"t","remote":"paris","turn":"gone","unheld":true,"ceded":true,"deferred":true,"handovers":2,"wrote_micros":4,"waived":true,` +
 		`"doubt":"unconfirmed","peer":{"partners":[{"name":"rome","id":2}],"rivals":[{"name":"rome","id":2}],"lifted":{"2":5},` +
 		`"defers":[{"name":"rome","id":2}],"wrote_micros":6,"created_unix":1,"version4":true},` +
 		`"follows":{"by":"rome","number":7},"abandoned":{"4":8},"reconciled":3,` +
 		`"peer_resync":{"why":"w","removed":[5],"relay":{"5":2},"due":true,"after":2,"again":true},"relayed":{"5":1},` +
-		`"unresolved":{"why":"w","there":true,"link":"m","since_micros":1,"origin":5,"seed":2,"created_unix":3},"peer_yield":1,"two_writers_unix":9}}`
+		`"unresolved":{"why":"w","there":true,"link":"m","origin":5,"seed":2,"created_unix":3,"earlier":{"why":"v"}},"peer_yield":1,"two_writers_unix":9}}`
 	st := newState()
 	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.links["l"])) != row || !st.links["l"].RemoteLost() {
 		t.Errorf("got %s, %v", encodeRow(st.links["l"]), err)

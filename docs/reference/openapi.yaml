@@ -4487,9 +4487,6 @@ components:
     LinkWord:
       description: LinkWord is what a cluster tells its peer about one link and its table.
       properties:
-        awaits_decision:
-          description: It waits for link resolve at one of its targets.
-          type: boolean
         claims:
           description: It has written without that token since an earlier release promoted it, and asks for the token.
           type: boolean

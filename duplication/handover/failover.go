@@ -262,6 +262,9 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	if f.planning { // the job looks just before its fence
 		_, r.Others = f.sourceFailover(ctx)
 	}
+	if why := k.Roles().Difference(); why != "" {
+		r.Others = append(r.Others, "WARNING: earlier writes may differ from those at "+f.source.Name+", because "+why+".")
+	}
 	if f.earlier = f.missingEarlier(ctx, heads); f.earlier != "" {
 		r.ToCome, r.Others = cmp.Or(r.ToCome, f.earlier), append(r.Others, "WARNING: "+f.earlier+".")
 	}

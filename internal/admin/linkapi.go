@@ -204,6 +204,11 @@ type LinkSide struct {
 	Reports       []LinkReport   `json:"reports,omitempty"`    // all partitions, if a single link is requested
 }
 
+// All reports whether every partition is in one state.
+func (s *LinkSide) All(state string) bool {
+	return s != nil && len(s.States) == 1 && s.States[state] > 0
+}
+
 // Retention is how much more may accumulate before unpublished log is discarded; absent = unbounded.
 type Retention struct {
 	BytesLeft   *int64 `json:"bytes_left,omitempty"` // on the node with the least

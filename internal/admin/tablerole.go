@@ -54,8 +54,16 @@ type TableRole struct {
 	Unreconciled []string `json:"unreconciled,omitempty"`
 	// Why the remote cluster may have other rows than this one, until a resync that this cluster requests.
 	PeerResync string `json:"peer_resync,omitempty"`
-	// The link's target may have rows that its source lacks, until link resolve is run there.
+	// The link's target may have rows that its source lacks, until link resolve has finished there.
 	Unresolved *Unresolved `json:"unresolved,omitempty"`
+}
+
+// Difference says why the ends of the link may have other rows although its streams keep up, or returns "".
+func (r TableRole) Difference() string {
+	if r.Unresolved != nil {
+		return r.Unresolved.Why
+	}
+	return r.PeerResync
 }
 
 // Unresolved describes a difference that no resync removes.
@@ -128,8 +136,6 @@ type LinkWord struct {
 	Reverted map[uint8]int64 `json:"reverted,omitempty"`
 	// By cluster id: the asking cluster's failovers for which it has stopped applying that cluster. 0 = it would.
 	Follows map[uint8]int64 `json:"follows,omitempty"`
-	// It waits for link resolve at one of its targets.
-	AwaitsDecision bool `json:"awaits_decision,omitempty"`
 	PeerFacts
 }
 

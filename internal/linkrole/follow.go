@@ -1,10 +1,6 @@
 package linkrole
 
-import (
-	"maps"
-
-	"github.com/pegasuskv/pegasus/internal/admin"
-)
+import "github.com/pegasuskv/pegasus/internal/admin"
 
 // This file keeps R4. No cluster forwards another's rows, so the survivors of a lost writer hold different
 // parts of its last writes, and its failback rolls rows back without a record in any stream.
@@ -83,9 +79,8 @@ func (t *Table) abandon(remote string, number int64) {
 		if k.Abandoned[id] == number {
 			continue
 		}
-		all := map[uint8]int64{}
-		maps.Copy(all, k.Abandoned)
-		if all[id] = number; number == 0 {
+		all := union(k.Abandoned, map[uint8]int64{id: number})
+		if number == 0 {
 			delete(all, id)
 		}
 		t.put(*k).Abandoned = all

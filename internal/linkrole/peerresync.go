@@ -14,7 +14,8 @@ import (
 // PeerResync is a resync that the other cluster of a link needs, and would not start by itself.
 type PeerResync struct {
 	Why string `json:"why"`
-	// Removed has the ids of the writers whose links were removed here. This cluster then resyncs after the other.
+	// Removed has the ids of the writers whose links were removed here. This cluster then resyncs at once, and
+	// again after the other, which may have applied them for longer.
 	Removed []int `json:"removed,omitempty"`
 	// Relay is added to State.Relayed at the end.
 	Relay map[uint8]int64 `json:"relay,omitempty"`
@@ -55,11 +56,12 @@ func (t *Table) drop(removed *Link) {
 			continue
 		}
 		if k.Stream == nil && !t.Writer() || k.Inbound == nil && t.older(k) {
-			t.unresolve(k, admin.Unresolved{There: k.Inbound == nil, Why: why}, 0)
+			t.unresolve(k, k.Inbound == nil, id, why)
 		}
 		if t.older(k) || t.appliesWriter(removed) || removed.Fences() && unreconciled(k, removed.GivenUps) {
 			t.Session(k.Name).dropped = t.Now
 			t.resyncPeer(k, PeerResync{Why: why, Removed: []int{int(id)}})
+			t.resyncFrom(k.Remote, why)
 		}
 	}
 }
@@ -82,7 +84,7 @@ func (t *Table) dropping(s *Session) bool {
 
 // ReadsPeer reports whether the control plane must list the other cluster's links for ReadPeer.
 func (t *Table) ReadsPeer(k *Link) bool {
-	return t.older(k) || k.PeerResync != nil || k.AwaitsDecision()
+	return t.older(k) || k.PeerResync != nil || k.Unresolved != nil
 }
 
 // older reports whether the other cluster of k may be of release 0.3.0 or earlier. One that was upgraded can be rolled
@@ -92,24 +94,34 @@ func (t *Table) older(k *Link) bool {
 	return k.Peer == nil || !k.Peer.Version4 && s.heard.Link == nil
 }
 
+// Listing is what the control plane has read of another cluster's copy of the table.
+type Listing struct {
+	Links []*admin.Link
+	// Resolved has, by link, the number of the last resync in which all partitions carried out a decision.
+	Resolved map[string]int64
+}
+
+func (l Listing) named(name string) *admin.Link {
+	if i := slices.IndexFunc(l.Links, func(k *admin.Link) bool { return k.Name == name }); i >= 0 {
+		return l.Links[i]
+	}
+	return nil
+}
+
 // ReadPeer makes the transitions that follow from the other cluster's links of the table, which are read
 // every few seconds. It returns why that cluster must be asked to resync the link now, or "".
-func (t *Table) ReadPeer(name string, far []*admin.Link) (resync string) {
-	i := slices.IndexFunc(far, func(f *admin.Link) bool { return f.Name == name })
-	if i < 0 {
-		return ""
-	}
-	t.readRollbacks(t.Named(name), far)
-	t.readDecision(t.Named(name), far[i], far)
-	k, there := t.Named(name), far[i]
-	if k.PeerResync == nil {
+func (t *Table) ReadPeer(name string, far Listing) (resync string) {
+	t.readDecisions(t.Named(name), far)
+	t.readRollbacks(t.Named(name), far.Links)
+	k, there := t.Named(name), far.named(name)
+	if k.PeerResync == nil || there == nil {
 		return ""
 	}
 	p := *k.PeerResync
-	applies := there.TableRole == nil && slices.ContainsFunc(far, func(f *admin.Link) bool {
+	applies := there.TableRole == nil && slices.ContainsFunc(far.Links, func(f *admin.Link) bool {
 		return f.Inbound != nil && !f.RemoteLost() && slices.Contains(p.Removed, int(f.RemoteID))
 	})
-	removing := func(o *Link) bool { return p.Relay[t.RemoteID(o.Remote)] != 0 && t.Syncing != nil && t.Syncing(o) }
+	removing := func(o *Link) bool { return p.Relay[t.RemoteID(o.Remote)] != 0 && t.syncing(o) }
 	switch {
 	case !p.Due && (p.Again && applies || t.any(t.rollsBack) || t.any(removing) || t.dropping(t.Session(name))):
 	case !p.Due && there.Inbound != nil && !runs(there): // a request would cancel an operator's decision there
@@ -131,6 +143,8 @@ func (t *Table) ReadPeer(name string, far []*admin.Link) (resync string) {
 	return ""
 }
 
+func (t *Table) syncing(k *Link) bool { return t.Syncing != nil && t.Syncing(k) }
+
 // rollsBack reports whether the other cluster of k may have yet to lift its fence, which ends a failback.
 func (t *Table) rollsBack(k *Link) bool {
 	s := t.Session(k.Name)
@@ -138,9 +152,7 @@ func (t *Table) rollsBack(k *Link) bool {
 }
 
 // runs reports whether every partition of a link has ended its latest resync.
-func runs(k *admin.Link) bool {
-	return k.In != nil && len(k.In.States) == 1 && k.In.States[metaapi.LinkRunning] > 0
-}
+func runs(k *admin.Link) bool { return k.In.All(metaapi.LinkRunning) }
 
 // readRollbacks resyncs from an older cluster after its failback with a third one.
 func (t *Table) readRollbacks(k *Link, far []*admin.Link) {

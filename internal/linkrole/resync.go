@@ -45,9 +45,6 @@ func (t *Table) Resolve(name string, q *admin.Resolve) error {
 	if q.Resolution == metaapi.ResolveKeep { // it also withdraws on_existing and a failback
 		k.DecidedFor = &admin.SourceHistory{Incarnation: admin.Unconfirmed}
 	}
-	if !k.AwaitsDecision() {
-		k.Unresolved = nil
-	}
 	if k.Stream == nil { // all that is left of it is a resync here, which would cancel the decision
 		k.PeerResync = nil
 	}

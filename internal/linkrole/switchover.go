@@ -60,8 +60,8 @@ func (t *Table) checkTurn(k *Link, q *admin.TurnQuery) error {
 			cmp.Or(string(k.Turn), "as it was applied"), time.Unix(k.TurnUnix, 0).UTC().Format(time.DateTime), k.TurnWhy)
 	case q.Turn == "" && k.reliedOn() && k.ReadOnly == "" && !k.Holds() && (!k.Draining() || k.Unheld):
 		return fmt.Errorf("link %q has a strict fence, so only one of its clusters accepts writes: apply it with direction: both first", k.Name)
-	case q.Turn == metaapi.TurnLeaving && k.AwaitsDecision() && t.Writer():
-		return fmt.Errorf("link %q: cluster %s may have other rows, because %s: see pegasus link why %[1]s", k.Name, k.Remote, k.Unresolved.Why)
+	case q.Turn == metaapi.TurnLeaving && t.Writer(): // the job may be one of release 0.3.0
+		return checkSameRows(k.Name, *t.describeRole(k), admin.TableRole{})
 	case q.Turn == metaapi.TurnServing && k.Finishing():
 		return fmt.Errorf("link %q: %w", k.Name, ErrFinishing)
 	case q.Turn == metaapi.TurnServing && k.Fences() && t.Outstanding(k) > 0:

@@ -171,6 +171,15 @@ func CheckSwitchover(source, target *admin.Link) error {
 				"or run pegasus link rm %s at %s", source.Remote, s.Remote, s.Link, target.Remote)
 		}
 	}
+	return checkSameRows(source.Name, source.Roles(), target.Roles())
+}
+
+// checkSameRows refuses a switchover that could hide writes, or bring rolled-back ones back (R4). The writes may
+// leave a cluster that awaits a decision, which it can only carry out as a standby.
+func checkSameRows(link string, source, target admin.TableRole) error {
+	if why := cmp.Or(source.Difference(), target.PeerResync); why != "" {
+		return fmt.Errorf("the clusters of link %s may have different rows, because %s: see pegasus link why %[1]s", link, why)
+	}
 	return nil
 }
 

@@ -8,60 +8,87 @@ import (
 
 // Unresolved says that the target of a link may have rows that its source lacks, and that no resync removes.
 // A read-only copy cannot send the last writes of a lost cluster back, and release 0.3.0 keeps overwrites and
-// deletes that were rolled back. It lasts until an operator has decided at that target.
+// deletes that were rolled back. It lasts until every partition of that target has carried out a later decision.
 type Unresolved struct {
 	admin.Unresolved
-	SinceMicros int64 `json:"since_micros"`
 	// Origin is the id of a third cluster that has written those rows. While the target has a link from
 	// that cluster, only a decision on that link affects them.
 	Origin uint8 `json:"origin,omitempty"`
-	// Seed and CreatedUnix are those of the target's link Link, when that was first read.
+	// Seed and CreatedUnix are those of the target's link Link. Only a resync with a higher number counts.
 	Seed        int64 `json:"seed,omitempty"`
 	CreatedUnix int64 `json:"created_unix,omitempty"`
+	// Earlier is about the rows of another origin.
+	Earlier *Unresolved `json:"earlier,omitempty"`
 }
 
-func (t *Table) unresolve(k *Link, u admin.Unresolved, origin uint8) {
-	t.edit(k.Name, "unresolved", u.Why).Unresolved = &Unresolved{Unresolved: u, SinceMicros: t.Now.UnixMicro(), Origin: origin}
+// revise returns the records as update leaves them, without those for which it returns false. It
+// returns u if nothing has changed.
+func (u *Unresolved) revise(update func(*Unresolved) bool) *Unresolved {
+	if u == nil {
+		return nil
+	}
+	next := *u
+	switch next.Earlier = u.Earlier.revise(update); {
+	case !update(&next):
+		return next.Earlier
+	case next == *u:
+		return u
+	}
+	return &next
 }
 
-// AwaitsDecision reports whether Table.ReadPeer needs the other cluster's link with its details.
-func (k *Link) AwaitsDecision() bool { return k.Unresolved != nil && k.Unresolved.There }
+func (t *Table) unresolve(k *Link, there bool, origin uint8, why string) {
+	u := &Unresolved{Unresolved: admin.Unresolved{There: there, Why: why}, Origin: origin, Seed: k.Seed}
+	u.Earlier = k.Unresolved.revise(func(old *Unresolved) bool { return old.There != there || old.Origin != origin })
+	t.edit(k.Name, "unresolved", why).Unresolved = u
+}
 
-// readDecision ends an Unresolved once the other cluster has carried out a newer decision.
-func (t *Table) readDecision(k *Link, there *admin.Link, far []*admin.Link) {
-	if !k.AwaitsDecision() {
-		return
-	}
-	u := *k.Unresolved
-	if i := slices.IndexFunc(far, func(f *admin.Link) bool { return f.RemoteID == u.Origin && f.Inbound != nil }); i >= 0 {
-		there = far[i]
-	}
-	if u.Link != there.Name || u.CreatedUnix != there.Created.Unix() {
-		if u.Link != "" { // a decision on another link does not count
-			u.SinceMicros = t.Now.UnixMicro()
+// AwaitsDecision reports whether Table.ReadPeer needs Listing.Resolved of one of the other cluster's links.
+func (k *Link) AwaitsDecision(far *admin.Link) bool {
+	for u := k.Unresolved; u != nil; u = u.Earlier {
+		if u.Link == far.Name && u.Seed != far.Seed && runs(far) {
+			return true
 		}
-		u.Link, u.CreatedUnix, u.Seed = there.Name, there.Created.Unix(), there.Seed
-		t.put(*k).Unresolved = &u
-	} else if runs(there) && t.decided(k, there) {
-		t.edit(k.Name, "resolve", "at cluster "+k.Remote).Unresolved = nil
+	}
+	return false
+}
+
+// readDecisions ends the records whose target has carried out a decision.
+func (t *Table) readDecisions(k *Link, far Listing) {
+	left := k.Unresolved.revise(func(u *Unresolved) bool {
+		if u.There {
+			return !t.decidedThere(k, u, far)
+		}
+		return k.Seed == u.Seed || k.resolution() == "" || t.syncing(k)
+	})
+	if left != k.Unresolved {
+		t.edit(k.Name, "unresolved", "the target's decisions were read").Unresolved = left
 	}
 }
 
-func (t *Table) decided(k *Link, there *admin.Link) bool {
-	u, history := k.Unresolved, there.DecidedFor
-	if there.Name != k.Name { // only the origin may read the decision, and an older one does not
-		origin := t.with(u.Origin)
-		return there.Seed != u.Seed && (origin == nil || t.older(origin) || t.peer(origin).Role != "" && !t.peer(origin).AwaitsDecision)
+// decidedThere also updates u with the link that needs the decision.
+func (t *Table) decidedThere(k *Link, u *Unresolved, far Listing) bool {
+	there := far.named(k.Name)
+	if i := slices.IndexFunc(far.Links, func(f *admin.Link) bool { return f.RemoteID == u.Origin && f.Inbound != nil }); i >= 0 {
+		there = far.Links[i]
 	}
-	since := func(p admin.PartitionHistory) bool { return p.Timestamp.Time().UnixMicro() > u.SinceMicros } // both are this cluster's clocks
-	return history != nil && (slices.ContainsFunc(history.Partitions, since) || history.Incarnation == admin.Unconfirmed && there.Seed != u.Seed)
+	if there == nil || u.Link == "" && t.any(t.rollsBack) { // a discard would copy the rows that are yet to be rolled back
+		return false
+	}
+	if u.Link == there.Name && u.CreatedUnix == there.Created.Unix() {
+		if resolved, known := far.Resolved[there.Name]; !known || resolved > u.Seed {
+			return known
+		}
+	}
+	u.Link, u.CreatedUnix, u.Seed = there.Name, there.Created.Unix(), there.Seed
+	return false
 }
 
 // failedBack is for the older targets of a cluster that has ended the failback of the cluster of returned.
 func (t *Table) failedBack(returned *Link) {
 	for _, k := range t.Links {
 		if k.Remote != returned.Remote && k.Stream != nil && t.older(k) {
-			t.unresolve(k, admin.Unresolved{There: true, Why: rollbackOf(returned)}, t.RemoteID(returned.Remote))
+			t.unresolve(k, true, t.RemoteID(returned.Remote), rollbackOf(returned))
 		}
 	}
 }
@@ -73,7 +100,7 @@ func (t *Table) rolledBack(successor *Link) {
 		switch {
 		case k.Remote == successor.Remote || k.Stream == nil:
 		case t.older(k):
-			t.unresolve(k, admin.Unresolved{There: true, Why: why}, 0)
+			t.unresolve(k, true, 0, why)
 		case t.older(successor) || !names(k.Peer.Partners, t.RemoteID(successor.Remote)):
 			t.resyncPeer(k, PeerResync{Why: why})
 		}

@@ -24,6 +24,11 @@ func (d *Direction) Copy(created time.Time) Copy {
 	for _, state := range statesOf(d.Target.In) {
 		rows = max(rows, StateOf(state).Rows)
 	}
+	for end := range d.ends {
+		if roles := end.Roles(); rows == Intact && (roles.Difference() != "" || !roles.TwoWritersUntil.IsZero()) {
+			rows = Unclear
+		}
+	}
 	switch outbound := d.Outbound(); {
 	case outbound && mirrors: // no cluster forwards the rows of another
 	case outbound && d.filtered():
@@ -52,7 +57,8 @@ func (d *Direction) judgeRows() {
 		f, roles := Finding{Code: Unreconciled, Severity: Warning, TakeOver: Unknown}, end.Roles()
 		if roles.PeerResync != "" {
 			f.What = "the rows at " + end.Cluster + " and " + other.Cluster + " may differ, because " + roles.PeerResync
-			f.Fix = "wait for their resyncs, which start by themselves while the link runs at both"
+			f.Fix = strings.TrimSpace("wait for their resyncs, which start by themselves while the link runs at both. If the log of " + end.Cluster +
+				" shows that its request fails: pegasus link resync " + AnyLink + " " + other.flag())
 			d.add(f)
 		}
 		if u := roles.Unresolved; u != nil {
@@ -60,11 +66,24 @@ func (d *Direction) judgeRows() {
 				end, other = other, end
 			}
 			f.What = end.Cluster + " may have writes that " + other.Cluster + " lacks, because " + u.Why
-			f.Fix = strings.TrimSpace("keep them there with --keep, or save and remove them: pegasus link resolve " + cmp.Or(u.Link, AnyLink) + " --discard " + end.flag())
-			if u.There && u.Link == "" {
-				f.Fix = "repeat this command once " + end.Cluster + " has answered " + other.Cluster
-			}
+			f.Fix = howToDecide(u, end, other)
 			d.add(f)
 		}
 	}
+}
+
+// howToDecide returns the next step at a target that may have writes which its source lacks.
+func howToDecide(u *admin.Unresolved, target, source *End) string {
+	decide := strings.TrimSpace("unless a decision's resync runs already, keep them with --keep, or save and remove them: pegasus link resolve " +
+		cmp.Or(u.Link, AnyLink) + " --discard " + target.flag())
+	switch {
+	case !u.There:
+	case u.Link == "":
+		return "repeat this command once " + target.Cluster + " has answered " + source.Cluster + ", and no failback runs"
+	case target.Known && target.Writable() && target.Stream != nil:
+		return "only a standby can decide about them, so first run pegasus link switch " + AnyLink + " --to " + source.Cluster
+	case u.Link != source.Name:
+		return "if the source of link " + u.Link + " is lost, remove that link at " + target.Cluster + ", and repeat this command. Otherwise, " + decide
+	}
+	return decide
 }

@@ -392,7 +392,7 @@ func (s *Server) openMeta() (err error) {
 		Split: s.splitChecks(), Redirect: s.redirect, CompareEvery: s.cfg.Meta.CompareEvery,
 		MemberVersions: s.member.Versions, MemberDamage: s.member.Damage, JobVersions: jobVersions(s.jobs), Load: s.loadOptions(),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.remotes.Route, AskPeer: s.remotes.Word,
-		AskWitness: linker.AskWitness, PeerControl: s.remotes.Control,
+		AskWitness: linker.AskWitness, PeerControl: s.remotes.Control, PeerResolved: s.remotes.Resolved,
 		PeerRefusal: s.security.peers.Of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {

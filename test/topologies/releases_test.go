@@ -5,7 +5,6 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -25,8 +24,9 @@ const (
 var releases = []release{current, unfinalized, silent}
 
 // mesh returns three linked clusters, of which the first writes.
-func mesh(of ...release) *world {
-	w := newWorld(usual[0])
+func mesh(of ...release) *world { return withReleases(newWorld(usual[0]), of...) }
+
+func withReleases(w *world, of ...release) *world {
 	for i, p := range w.planes {
 		p.Silent, p.Unfinalized = of[i] == silent, of[i] != current
 		for _, k := range p.Links {
@@ -84,8 +84,9 @@ func survive(t *testing.T, w *world, order []string) error {
 			w.plane(2).Silent, w.plane(2).Unfinalized = false, false
 		case step != "fail over":
 			id := step[len(step)-1] - '0'
+			before := w.plane(id).Named("l23").State
 			if testenv.Must(t, w.edit(cut{at: id}, true, []string{lostLink(id)})); w.plane(id).Silent {
-				w.plane(id).Named("l23").PeerResync = nil // that release makes no resync of its own
+				w.plane(id).Named("l23").State = before // that release makes no resync of its own
 			} else if w.plane(5-id).Silent && w.plane(id).Describe("l23").TableRole.PeerResync == "" {
 				return fmt.Errorf("the status at %d does not say that the copies may differ", id)
 			}
@@ -144,9 +145,8 @@ func checkAwaitsDiscard(t *testing.T, w *world) {
 	} else if (&attempt{command: command{at: 3, kind: handover.KindSwitchover, links: []string{link}, spec: handover.Spec{To: "3"}}, w: w}).run() == nil {
 		t.Error("the writes move to a cluster with rolled-back rows")
 	}
-	if w.discard(t, 3, "l23"); !w.plane(1).Silent { // neither affects the writes of cluster 1
-		testenv.Must(t, w.plane(3).Run(func(t *linkrole.Table) error { return t.Resync("l13", new(admin.Because)) }))
-	}
+	w.discard(t, 3, "l23") // neither affects the writes of cluster 1
+	testenv.Must(t, w.plane(3).Run(func(t *linkrole.Table) error { return t.Resync("l13", new(admin.Because)) }))
 	w.pass(cut{}, 3*lease)
 	if u := at.Describe(link).TableRole.Unresolved; u == nil || u.Link != "l13" {
 		t.Errorf("cluster %d reports %+v for the rolled-back rows at 3", at.ID, u)
@@ -157,7 +157,7 @@ func checkAwaitsDiscard(t *testing.T, w *world) {
 }
 
 func (w *world) discard(t *testing.T, at uint8, link string) {
-	q := &admin.Resolve{Resolution: metaapi.ResolveDiscard, DecidedFor: &admin.SourceHistory{Partitions: []admin.PartitionHistory{{Timestamp: hlc.Of(w.now)}}}}
+	q := &admin.Resolve{Resolution: metaapi.ResolveDiscard}
 	testenv.Must(t, w.plane(at).Run(func(t *linkrole.Table) error { return t.Resolve(link, q) }))
 	w.pass(cut{}, lease)
 }

@@ -36,8 +36,11 @@ func TestFormerWriterReconcilesWithoutTheLostLink(t *testing.T) {
 	testenv.Must(t, w.edit(cut{at: 2}, false, []string{"l12"}))
 	w.plane(3).Ask(w.plane(2))
 	c := command{at: 3, kind: handover.KindSwitchover, links: []string{"l23"}, spec: handover.Spec{To: "3"}}
-	testenv.Must(t, (&attempt{command: c, w: w}).run())
-	if w.pass(cut{}, lease); w.plane(2).Named("l23").Reconciled == 0 {
+	if (&attempt{command: c, w: w}).run() == nil {
+		t.Error("the writes move before the survivors have resynced")
+	}
+	w.pass(cut{}, 3*lease)
+	if testenv.Must(t, (&attempt{command: c, w: w}).run()); w.plane(2).Named("l23").Reconciled == 0 {
 		t.Error("cluster 2 never fetches the writes that only 3 has received")
 	}
 }
@@ -61,8 +64,8 @@ func TestSurvivorsReconcileWithoutAFailover(t *testing.T) {
 		w := newWorld(usual[0])
 		w.lost = 1
 		seeds := func() [2]int64 { return [2]int64{w.plane(2).Named("l23").Seed, w.plane(3).Named("l23").Seed} }
-		before := seeds()
 		testenv.Must(t, w.edit(cut{at: at}, true, []string{"l1" + string('0'+at)}))
+		before := seeds()
 		w.plane(at).Outdated = func() bool { return true }
 		if w.pass(cut{}, 3*lease); seeds() != before || w.plane(at).Describe("l23").TableRole.PeerResync == "" {
 			t.Errorf("cluster %d does not wait for nodes that may still apply the lost link", at)

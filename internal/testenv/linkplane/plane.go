@@ -168,18 +168,22 @@ func (p *Plane) Ask(peer *Plane) (changed bool) {
 	return changed
 }
 
-// read lists a peer's links, whose resyncs end at once.
+// read lists a peer's links, whose resyncs end unless it is Syncing.
 func (p *Plane) read(peer *Plane, link string) {
-	var far []*admin.Link
+	far := linkrole.Listing{Resolved: map[string]int64{}}
 	for _, k := range peer.Links {
 		f := peer.Describe(k.Name)
-		if f.DecidedFor = k.DecidedFor; peer.Stopped(k) == "" {
+		if peer.Stopped(k) == "" && (peer.Syncing == nil || !peer.Syncing(k)) {
 			f.In = &admin.LinkSide{States: map[string]int{metaapi.LinkRunning: 1}}
 		}
 		if peer.Silent {
 			f.TableRole = nil
 		}
-		far = append(far, &f)
+		if far.Links = append(far.Links, &f); p.Named(link).AwaitsDecision(&f) {
+			if far.Resolved[k.Name] = 0; k.ResolutionSeed == k.Seed {
+				far.Resolved[k.Name] = k.Seed
+			}
+		}
 	}
 	_ = p.Run(func(t *linkrole.Table) error { // neither transition can fail
 		if why := t.ReadPeer(link, far); why != "" {

@@ -196,13 +196,13 @@ func TestVerdictsOnSetUps(t *testing.T) {
 		}, "0 0 partly healthy protected writers-apart"},
 		"two writers before an upgrade": {standby, writer, func(_ topology, a, _ *admin.Link) {
 			a.TableRole.TwoWritersUntil = time.Unix(1, 0)
-		}, "0 0 partly warns protected had-two-writers"},
+		}, "0 0 partly warns unknown had-two-writers"},
 		"an older peer has yet to resync": {writer, standby, func(_ topology, a, _ *admin.Link) {
 			a.TableRole.PeerResync = "a failback"
-		}, "0 0 unknown warns protected unreconciled"},
+		}, "0 0 unknown warns unknown unreconciled"},
 		"a copy may be ahead": {writer, standby, func(_ topology, a, _ *admin.Link) {
 			a.TableRole.Unresolved = &admin.Unresolved{Why: "a failback", There: true}
-		}, "0 0 unknown warns protected unreconciled"},
+		}, "0 0 unknown warns unknown unreconciled"},
 		"a failover would be refused": {writer, standby, func(_ topology, _, b *admin.Link) {
 			b.TableRole.Risk = "c may take over too"
 		}, "0 0 partly healthy protected failover-risky"},
@@ -242,7 +242,7 @@ func TestVerdictsOnSetUps(t *testing.T) {
 		}, "0 0 partly healthy protected failover-blocked"},
 		"an older release": {writer, standby, func(_ topology, a, b *admin.Link) { a.TableRole, b.TableRole = nil, nil }, green},
 		"an older standby with a third site": {writer, standby, func(x topology, a, b *admin.Link) {
-			a.TableRole.Peer, b.TableRole = writer, nil // by Older.Rivals
+			a.TableRole.Peer, b.TableRole = writer, nil // by Listed.Rivals
 			x.link("bc", "users", standby, standby)
 			x.Sites["b"].LinkList[1].TableRole = nil
 		}, "10 10 no unhealthy at-risk two-writers"},

@@ -12,7 +12,7 @@ func TestOlderSecondWriter(t *testing.T) {
 			Name: name, Table: table, Remote: "rome", ReadOnly: readOnly, Stream: new(admin.LinkStream), Inbound: new(admin.LinkInbound),
 		}}
 	}
-	rome := NewOlder(&Site{Name: "rome", Links: []admin.Link{
+	rome := NewListed(&Site{Name: "rome", Links: []admin.Link{
 		link("pair", "p", "a standby"), link("both", "b", ""), link("users", "u", "a standby"), link("users-to-oslo", "u", ""),
 	}})
 	for name, want := range map[string]bool{"pair": false, "both": false, "missing": false, "users": true} {
