@@ -91,8 +91,8 @@ func readableEntries(log *logstore.Log, from uint64) (list []salvage.Entry, _ er
 
 func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, error) {
 	applied, sure, err := engine.ReadableApplied(h.fs, dir)
-	inherited := !sure && h.showsParent(dir, log.ID().Partition.Index)
-	if index, term := log.Truncated(); inherited || !sure && index > applied.Index { // only flushed entries are truncated
+	inherited := h.showsParent(dir, log.ID().Partition.Index, sure)
+	if index, term := log.Truncated(); !sure && (inherited || index > applied.Index) { // only flushed entries are truncated
 		applied.Index, applied.Term = index, term
 	}
 	s := salvage.State{Applied: salvage.Applied(applied), Term: log.HardState().GetTerm(), Commit: log.HardState().GetCommit()}
@@ -122,14 +122,14 @@ func (h *Host) readableOwn(dir, name string) []byte {
 }
 
 // showsParent reports whether a split's child has lost its own metadata keys, and so shows the older ones
-// in the files that it has from its parent.
-func (h *Host) showsParent(dir string, index int32) bool {
+// in the files that it has from its parent. sure says that its newest keys are readable.
+func (h *Host) showsParent(dir string, index int32, sure bool) bool {
 	var owner keys.Owner
 	if json.Unmarshal(h.readableOwn(dir, "owner"), &owner) == nil {
 		return owner.Index != index
 	}
 	table, err := parseTable(h.readableOwn(dir, ownTable))
-	return err == nil && table.PartitionCount > 0 && index >= table.OriginalCount()
+	return !sure && err == nil && table.PartitionCount > 0 && index >= table.OriginalCount()
 }
 
 // unopened is what a rebuilt control plane needs of a replica that is not open. No other copy may be left,

@@ -101,7 +101,11 @@ func (s *salvager) owner() (*keys.Owner, error) {
 	}
 	table, err := parseTable(s.order.Table)
 	if index := s.order.Replica.Partition.Index; err == nil && index >= table.OriginalCount() {
-		return &keys.Owner{Index: index, Count: table.PartitionCount, Original: table.OriginalCount()}, nil
+		count := table.SettledCount() // it may have yet to divide; if it has, the control plane repeats that
+		if index >= count {
+			count = table.PartitionCount
+		}
+		return &keys.Owner{Index: index, Count: count, Original: table.OriginalCount()}, nil
 	}
 	return nil, err
 }

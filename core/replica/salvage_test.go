@@ -107,3 +107,31 @@ func TestStoppedReplicaReportsTheTimeOfItsLastEntry(t *testing.T) {
 		t.Errorf("it reports %s, and has applied %s", got, applied)
 	}
 }
+
+// Its newest file is intact, and the one with its own owner is not.
+func TestMergeIgnoresTheOwnerOfAParent(t *testing.T) {
+	c := newCluster(t, 1)
+	c.create(1)
+	g := c.leader()
+	testenv.Must(t, put(g, key(1), "kept").Err)
+	e := g.opened.Load()
+	b := e.NewBatch()
+	defer b.Close()
+	b.SetOwner(keys.Owner{Index: g.id.Partition.Index + 1, Count: 64, Original: 1})
+	b.SetApplied(e.Applied())
+	testenv.Must(t, e.Commit(b))
+	flush(t, g)
+	c.expect(merged(t, g), 1, "kept")
+}
+
+func TestMergeKeepsTheRowsOfAnUnbornChild(t *testing.T) {
+	s := salvager{Merge: new(salvage.Merge), order: salvage.Rebuild{
+		Table: []byte(`{"id":1,"partition_count":8,"original_partition_count":2,"split":{"from":4,"phase":"dividing"}}`),
+	}}
+	for index, count := range map[int32]int32{3: 4, 7: 8} {
+		s.order.Replica.Partition.Index = index
+		if o, err := s.owner(); err != nil || o.Count != count {
+			t.Errorf("partition %d: %+v, %v", index, o, err)
+		}
+	}
+}
