@@ -25,7 +25,7 @@ import (
 
 // Suffixes of the directories beside a store.
 const (
-	damagedSuffix  = ".damaged"  // by an operator
+	damagedSuffix  = damage.LogSuffix
 	partialSuffix  = ".partial"  // the new store, until it is complete
 	salvagedSuffix = ".salvaged" // the damaged store, once it has been read
 )
@@ -39,6 +39,9 @@ func salvageInto(dir string, opts Options) error {
 	if names, err := files.List(dir); len(names) > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		opts.Logger.Warn("a damaged raft log is not read, because there is another log", "damaged", from, "dir", dir)
 		return nil
+	}
+	if nested := files.PathJoin(from, files.PathBase(dir)); exists(files, nested) {
+		return fmt.Errorf("%s was moved into an older directory: move it back to %s, move %s out of the data directory, and repeat the rename", nested, dir, from)
 	}
 	if err := files.RemoveAll(partial); err != nil {
 		return err

@@ -129,3 +129,15 @@ func TestSalvageWithAnyFileDamaged(t *testing.T) {
 		}
 	}
 }
+
+// mv puts a directory into one that exists already.
+func TestSalvageRefusesANestedStore(t *testing.T) {
+	opts := Options{FS: vfs.NewMem()}
+	dir := writeSteps(t, opts, func(*Store, int) {}).dir
+	nested := opts.FS.PathJoin(dir+damagedSuffix, opts.FS.PathBase(dir))
+	must(t, opts.FS.MkdirAll(dir+damagedSuffix, 0o755))
+	must(t, opts.FS.Rename(dir, nested))
+	if _, err := Open(dir, opts); err == nil || !strings.Contains(err.Error(), nested) || exists(opts.FS, dir) {
+		t.Errorf("got %v", err)
+	}
+}

@@ -55,7 +55,7 @@ func explainLog(err error, dir string) error {
 		return err
 	}
 	return fmt.Errorf("%w; if files of that directory were moved or deleted, put them back, and delete no others. "+
-		"Otherwise rename it to %s.damaged, and start the node: see \"A damaged raft log\" in docs/reference/failures.md", err, dir)
+		"Otherwise rename it to %s, and start the node: see \"A damaged raft log\" in docs/reference/failures.md", err, dir+damage.LogSuffix)
 }
 
 // checkLogEnd sets startSequence. A log that has lost its end reports that of a new log, so that even
@@ -74,10 +74,10 @@ func (s *Server) checkLogEnd() error {
 	}
 	lost := fmt.Sprintf("the raft log in %s ends with batch %d, but had reached %d: its newest files are deleted, damaged or from an old copy",
 		s.path("log"), s.startSequence, reached)
-	replicas := s.logs.Replicas()
-	if _, err := os.Stat(s.path("log.damaged")); err == nil && !slices.ContainsFunc(replicas, func(id keys.ReplicaID) bool { return id.Partition.Table != 0 }) {
+	replicas, damaged := s.logs.Replicas(), s.path("log"+damage.LogSuffix)
+	if _, err := os.Stat(damaged); err == nil && !slices.ContainsFunc(replicas, func(id keys.ReplicaID) bool { return id.Partition.Table != 0 }) {
 		return fmt.Errorf("%s is not read while %s exists, which has no table's entries: move that out of the data directory",
-			s.path("log.damaged"), s.path("log"))
+			damaged, s.path("log"))
 	}
 	salvaged := len(replicas) > 0 && !slices.ContainsFunc(replicas, func(id keys.ReplicaID) bool { return s.logs.Log(id).Check() == nil })
 	if s.cfg.HasRole("meta") && len(s.cfg.Meta.Members) == 1 && !salvaged { // else nothing runs without an operator

@@ -53,3 +53,6 @@ func readAndClose(f vfs.File, err error) ([]byte, error) {
 	defer f.Close()
 	return io.ReadAll(f)
 }
+
+// LogSuffix is what an operator appends to the directory of a corrupt raft log, to have it salvaged.
+const LogSuffix = ".damaged"
