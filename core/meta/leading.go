@@ -43,6 +43,7 @@ type tenure struct {
 // clusters belongs to its components, each of which knows only those listed before it.
 type leading struct {
 	rolesUpgraded bool   // see upgradeRoles
+	firstTable    int32  // settings.NextTable at the election
 	era           uint64 // see metaapi.HeartbeatReply.Era; 0 before the first heartbeat
 
 	*tenure
@@ -190,7 +191,7 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 	parts := newPartitionTracker(t, nodes, f.Number<<32)
 	s.lead = &leading{
 		tenure: t, s: s, term: term, fence: fence, dirty: true, tables: f.Number << 32, waiters: map[int32][]func(error){},
-		told:  map[keys.NodeID]toldTables{},
+		told: map[keys.NodeID]toldTables{}, firstTable: st.settings.NextTable,
 		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts), links: newLinkMonitor(t, nodes, parts),
 		splits: &splitter{t, nodes, parts},
 		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil), peerLinks: map[string]peerLinks{},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -92,5 +93,28 @@ func TestUnknownTablesAreReportedUntilDiscarded(t *testing.T) {
 	}
 	if got := m.leader().lead.unknownTables(); len(got) != 1 || got[0].ID != 5 || !slices.Equal(got[0].Nodes, []uint32{2}) {
 		t.Errorf("unknown tables: %+v", got)
+	}
+}
+
+// The control plane is on disks from before table 2, whose only replica is on node 3.
+func TestNewTableGetsNoIDOfALostOne(t *testing.T) {
+	for _, away := range []bool{false, true} {
+		m := newSplitModel(t, 3)
+		_, exists := m.plant(m.nodes[3], 2, 0)
+		m.nodes[3].up = !away
+		m.store.elect(1)
+		m.step(5 * time.Second)
+		create := func(name string) (id int32) {
+			o := wire.CreateAppOptions{PartitionCount: 2, ReplicaCount: 2, AppType: appType, IsStateful: true}
+			m.leader().command(func(tx *tx) { id, _ = tx.createTable(name, o, filling{}) }, func(outcome) {})
+			m.step(time.Second)
+			return id
+		}
+		first, second := create("v"), create("w")
+		m.nodes[3].up = true
+		m.step(time.Minute)
+		if got := m.leader().lead.unknownTables(); len(got) != 1 || got[0].ID != 2 || !exists() || second != first+1 {
+			t.Errorf("away %t: the new ids are %d and %d, and the unknown tables %+v", away, first, second, got)
+		}
 	}
 }

@@ -124,9 +124,19 @@ func (r *rebuilder) nodes() {
 	}
 }
 
+// descriptorVotes counts the reports of each descriptor, by table id.
+type descriptorVotes map[int32]map[string]int
+
+func (v descriptorVotes) add(table int32, descriptor []byte) {
+	if v[table] == nil {
+		v[table] = map[string]int{}
+	}
+	v[table][string(descriptor)]++
+}
+
 // tables picks, for each table, the descriptor that most nodes report.
 func (r *rebuilder) tables() {
-	votes := map[int32]map[string]int{}
+	votes := descriptorVotes{}
 	for _, hb := range r.hbs {
 		for i := range hb.Tables {
 			raw, err := json.Marshal(&hb.Tables[i])
@@ -134,10 +144,7 @@ func (r *rebuilder) tables() {
 				r.problem("node %d has an invalid descriptor of table %d", hb.Node, hb.Tables[i].ID)
 				continue
 			}
-			if votes[hb.Tables[i].ID] == nil {
-				votes[hb.Tables[i].ID] = map[string]int{}
-			}
-			votes[hb.Tables[i].ID][string(raw)]++
+			votes.add(hb.Tables[i].ID, raw)
 		}
 	}
 	for id, texts := range r.stoppedTables() {
@@ -166,18 +173,15 @@ func (r *rebuilder) tables() {
 }
 
 // stoppedTables counts the descriptors in replicas that are not open.
-func (r *rebuilder) stoppedTables() map[int32]map[string]int {
-	votes := map[int32]map[string]int{}
+func (r *rebuilder) stoppedTables() descriptorVotes {
+	votes := descriptorVotes{}
 	for _, hb := range r.hbs {
 		for _, raw := range cmp.Or(hb.Copies, new(salvage.Report)).Tables {
 			var t metaapi.Table
 			if json.Unmarshal(raw, &t) != nil || t.ID < 1 || t.PartitionCount < 1 {
 				continue
 			}
-			if votes[t.ID] == nil {
-				votes[t.ID] = map[string]int{}
-			}
-			votes[t.ID][string(raw)]++
+			votes.add(t.ID, raw)
 		}
 	}
 	return votes

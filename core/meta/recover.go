@@ -126,7 +126,7 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 	}
 	for _, c := range plan.sources {
 		out.Merged = append(out.Merged, uint32(c.node))
-		if newest := time.UnixMicro(int64(c.NewestMicros)).UTC(); c.NewestMicros != 0 && newest.After(out.Newest) {
+		if newest := time.UnixMicro(int64(c.NewestMicros)).UTC(); c.NewestMicros != 0 && c.Epoch >= plan.best.Epoch && newest.After(out.Newest) {
 			out.Newest = newest // a damaged log goes on after the entry that it reports
 		}
 	}

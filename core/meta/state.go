@@ -44,11 +44,11 @@ type settings struct {
 	Vacated map[string][]metaapi.Stream `json:"vacated,omitempty"`
 	// RemovedLinks are the most recently removed incoming links, oldest first.
 	RemovedLinks []admin.RemovedLink `json:"removed_links,omitempty"`
-	// Rebuilt records which tables were known when the control plane was rebuilt.
+	// Rebuilt records which tables were known when the control plane was rebuilt, or last skipped ids.
 	Rebuilt knownTables `json:"rebuilt,omitzero"`
 }
 
-// knownTables lists the table ids below Before that nodes reported at a rebuild. Unreachable nodes
+// knownTables lists the table ids below Before that were known at that time. Unreachable nodes
 // may have the last replicas of the other ids.
 type knownTables struct {
 	Before int32   `json:"before"`

@@ -79,8 +79,7 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 		return -1, out
 	}
 	set := tx.state().settings
-	id = set.NextTable
-	set.NextTable++
+	id = tx.newTableID(&set)
 	t := &metaapi.Table{
 		ID: id, Name: name, Status: metaapi.TableCreating, PartitionCount: o.PartitionCount, ReplicaCount: o.ReplicaCount,
 		Envs: o.Envs, CreateUnix: tx.now.Unix(), AppType: o.AppType, AtomicIdempotent: o.AtomicIdempotent,

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -13,9 +14,50 @@ func (s *state) neverKnew(table int32) bool {
 	return table > 0 && s.tables[table] == nil && (table >= set.NextTable || table < set.Rebuilt.Before && !slices.Contains(set.Rebuilt.IDs, table))
 }
 
+// Apache's clients compute 7919 times a table's id in 32 bits, so ids are skipped sparingly.
+const tableScatter, maxScatteredTable = 900, 100_000
+
+// newTableID avoids the ids of tables that the control plane has lost with its disks (meta.M5). Any node that this
+// leader has not heard may have such tables. The clock decides how many ids are skipped for them, because the lost
+// history may have skipped some too.
+func (tx *tx) newTableID(set *settings) int32 {
+	l, id := tx.l, set.NextTable
+	for _, u := range l.unknownTables() {
+		id = max(id, u.ID+1)
+	}
+	unheard := func(node keys.NodeID) bool {
+		seen := l.nodes.last(node)
+		return !l.state.nodes[node].Removed && (seen == nil || !seen.heard)
+	}
+	rebuilt := set.NextTable == set.Rebuilt.Before // so absent nodes are not even listed
+	if id < maxScatteredTable && (rebuilt || set.NextTable == l.firstTable && slices.ContainsFunc(l.state.nodeIDs(), unheard)) {
+		id += spareTables + int32(tx.now.UnixMilli()%tableScatter)
+	}
+	l.state.skipTables(set, id)
+	set.NextTable++
+	return id
+}
+
+// maxExpiredTables bounds knownTables. A node that returns with an older expired table has an unknown one.
+const maxExpiredTables = 1000
+
+// skipTables raises NextTable. The ids that it skips stay unknown.
+func (s *state) skipTables(set *settings, next int32) {
+	if next <= set.NextTable {
+		return
+	}
+	known := slices.Clone(set.Rebuilt.IDs)
+	for id := max(set.Rebuilt.Before, 1); id < set.NextTable; id++ {
+		known = append(known, id)
+	}
+	old := max(0, len(known)-maxExpiredTables)
+	known = append(slices.DeleteFunc(known[:old], func(id int32) bool { return s.tables[id] == nil }), known[old:]...)
+	set.Rebuilt, set.NextTable = knownTables{Before: next, IDs: known}, next
+}
+
 // unknownTables is admin.Info.UnknownTables.
 func (l *leading) unknownTables() (list []admin.UnknownTable) {
-	nodes := map[int32][]uint32{}
+	replicas := map[int32][]admin.UnknownReplica{}
 	for _, id := range l.state.nodeIDs() {
 		seen := l.nodes.last(id)
 		if seen == nil || l.state.nodes[id].Removed {
@@ -23,12 +65,19 @@ func (l *leading) unknownTables() (list []admin.UnknownTable) {
 		}
 		for rid, r := range seen.reports {
 			if table := rid.Partition.Table; l.state.neverKnew(table) && !isEmpty(r) {
-				nodes[table] = append(nodes[table], uint32(id))
+				replicas[table] = append(replicas[table], admin.UnknownReplica{Index: rid.Partition.Index, MergedReplica: admin.MergedReplica{
+					Node: uint32(id), Addr: l.state.address(id).String(), Member: rid.Member, Epoch: r.Epoch,
+				}})
 			}
 		}
 	}
-	for _, table := range slices.Sorted(maps.Keys(nodes)) {
-		list = append(list, admin.UnknownTable{ID: table, Nodes: slices.Compact(nodes[table])})
+	for _, table := range slices.Sorted(maps.Keys(replicas)) {
+		u := admin.UnknownTable{ID: table, Replicas: replicas[table]}
+		for _, r := range u.Replicas {
+			u.Nodes = slices.Compact(append(u.Nodes, r.Node))
+		}
+		slices.SortFunc(u.Replicas, func(a, b admin.UnknownReplica) int { return compareReplicas(a.Of(table), b.Of(table)) })
+		list = append(list, u)
 	}
 	return list
 }
@@ -39,13 +88,8 @@ func (tx *tx) discardUnknown(table int32) bool {
 		return false
 	}
 	set := tx.state().settings
+	tx.state().skipTables(&set, table+1)
 	set.Rebuilt.IDs = append(slices.Clone(set.Rebuilt.IDs), table)
-	if table >= set.NextTable { // the ids that are skipped stay unknown
-		for id := max(set.Rebuilt.Before, 1); id < set.NextTable; id++ {
-			set.Rebuilt.IDs = append(set.Rebuilt.IDs, id)
-		}
-		set.Rebuilt.Before, set.NextTable = table+1, table+1
-	}
 	tx.putSettings(set)
 	name := admin.UnknownTable{ID: table}.Name()
 	tx.event("table", name, "discarded", []string{name}, "the replicas of table %s are given up", name)

@@ -6050,6 +6050,29 @@ components:
       - timelines
       - index
       type: object
+    UnknownReplica:
+      description: UnknownReplica is a replica of an UnknownTable.
+      properties:
+        addr:
+          type: string
+        epoch:
+          format: int64
+          type: integer
+        index:
+          format: int64
+          type: integer
+        member:
+          format: int64
+          type: integer
+        node:
+          format: int64
+          type: integer
+      required:
+      - index
+      - node
+      - addr
+      - member
+      type: object
     UnknownTable:
       description: UnknownTable has replicas, but the control plane was rebuilt or rolled back without it.
       properties:
@@ -6060,6 +6083,11 @@ components:
           items:
             format: int64
             type: integer
+          type: array
+        replicas:
+          description: in the order of their partitions
+          items:
+            $ref: "#/components/schemas/UnknownReplica"
           type: array
       required:
       - id

@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Source is a table that is received.
@@ -42,7 +43,7 @@ type Partition struct {
 }
 
 // absence is how long a cluster whose link was removed is expected back, from the last time that it has closed.
-const absence = 7 * 24 * time.Hour
+const absence = admin.RemovedLinkHold
 
 // Of describes a partition of a table by what its leader holds. An error is about how a link is configured.
 // While the table splits, the caller must set Partitions to the count of the leader itself.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -37,6 +38,9 @@ type Bind struct {
 
 // MaxRemovedLinks is how many removed links a cluster remembers, unless more have an open failover.
 const MaxRemovedLinks = 256
+
+// RemovedLinkHold is how long tombstones are kept for a source whose link was removed.
+const RemovedLinkHold = 7 * 24 * time.Hour
 
 // RemovedLink is what a cluster remembers of the last link by which a table received rows of a remote.
 type RemovedLink struct {

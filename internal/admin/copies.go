@@ -48,8 +48,20 @@ func (a SetAside) Of(p keys.PartitionID) keys.ReplicaID {
 
 // UnknownTable has replicas, but the control plane was rebuilt or rolled back without it.
 type UnknownTable struct {
-	ID    int32    `json:"id"`
-	Nodes []uint32 `json:"nodes"`
+	ID       int32            `json:"id"`
+	Nodes    []uint32         `json:"nodes"`
+	Replicas []UnknownReplica `json:"replicas,omitempty"` // in the order of their partitions
+}
+
+// UnknownReplica is a replica of an UnknownTable.
+type UnknownReplica struct {
+	Index int32 `json:"index"`
+	MergedReplica
+}
+
+// Of returns its id.
+func (r UnknownReplica) Of(table int32) keys.ReplicaID {
+	return keys.ReplicaID{Partition: keys.PartitionID{Table: table, Index: r.Index}, Member: r.Member}
 }
 
 // Name stands in for the name that was lost.
@@ -57,7 +69,7 @@ func (u UnknownTable) Name() string { return fmt.Sprintf("unknown_%d", u.ID) }
 
 func (u UnknownTable) problem() string {
 	return fmt.Sprintf("nodes %v may have the only copy of a table with id %d, which the control plane does not know: "+
-		"save its rows as in %s, then run pegasus partition discard-aside %s", u.Nodes, u.ID, damageRunbook, u.Name())
+		"run pegasus partition save-aside %s --to FILE, and see %s", u.Nodes, u.ID, u.Name(), damageRunbook)
 }
 
 // Unmerged reports whether the replica may have readable rows that its partition lacks. That includes one

@@ -235,11 +235,22 @@ func TestReplicaWithLostWritesIsSetAside(t *testing.T) {
 	b.await("cluster health", exitOK, "")
 	b.expect("kv set users "+string(blockKeys[0])+" lost precious", exitOK, "")
 	b.expect("table compact users --wait", exitOK, "")
+	b.expect("table create forgotten --partitions 2", exitOK, "id 2")
+	b.expect("kv set forgotten a b precious", exitOK, "")
+	b.expect("table verify forgotten", exitOK, "") // so node 3 has the row
 	each(b.nodes, (*proc).Kill)
 	each(b.nodes[:2], func(p *proc) { p.putBack(old(p)); p.start() })
 	b.write()
+	b.await("table create later --partitions 2 --replicas 2", exitOK, "")
 	b.nodes[2].start()
 
+	b.await("cluster health", exitUnhealthy, "save-aside unknown_2")
+	b.expect("partition save-aside unknown_2 --to "+filepath.Join(dir, "unknown"), exitOK, "")
+	if data, _ := os.ReadFile(filepath.Join(dir, "unknown")); !bytes.Contains(data, []byte("cHJlY2lvdXM=")) {
+		t.Errorf("saved %q of the unknown table", data)
+	}
+	b.expect("partition discard-aside unknown_2 --unmerged --yes", exitOK, "")
+	b.expect("table drop later --yes", exitOK, "")
 	b.await("cluster health", exitUnhealthy, "acknowledged writes are missing, which the replica on node 3 has")
 	b.expect("events", exitOK, "acknowledged writes are missing")
 	file := filepath.Join(dir, "missing.jsonl")

@@ -22,10 +22,11 @@ type Differences struct {
 	UnreadableRanges int   `json:"unreadable_ranges"`
 }
 
-// Differing appends to a file the rows of a retired replica for which a table has another value or none,
+// Differing appends to a file the rows of retired replicas of one partition for which a table has another value or none,
 // and its known deletes of rows that the table has. It reads by key, so a split since does not matter.
-func Differing(ctx context.Context, replica salvage.Copy, live *client.Table, path string, progress func(rows int64)) (d Differences, _ error) {
-	merge, err := salvage.Open(ctx, salvage.Options{Copies: []salvage.Copy{replica}, NoTail: true})
+// A nil table has no rows.
+func Differing(ctx context.Context, copies []salvage.Copy, live *client.Table, path string, progress func(rows int64)) (d Differences, _ error) {
+	merge, err := salvage.Open(ctx, salvage.Options{Copies: copies, NoTail: true})
 	if err != nil {
 		return d, err
 	}
@@ -74,6 +75,9 @@ func unlike(ctx context.Context, live *client.Table, rows []export.Row) (out []e
 }
 
 func differsFrom(ctx context.Context, live *client.Table, row *export.Row) (bool, error) {
+	if live == nil {
+		return !row.Timetag.Deleted(), nil
+	}
 	hashKey, sortKey, err := keys.Split(row.Key)
 	if err != nil {
 		return false, err

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/storage/putback"
 )
 
@@ -190,9 +191,8 @@ func (row *Row) mayUndoDelete(k keyState) bool {
 	return !row.Deleted && k.Timetag == 0 && row.supersededBy(hlc.NewTimetag(k.collected, k.cluster, true), k.cluster)
 }
 
-// sourceCountsFor is how long package collect keeps tombstones for a source whose link was removed. A
-// header does not say whether it was.
-const sourceCountsFor = 7 * 24 * time.Hour
+// sourceCountsFor applies to every source, because a header does not say whose link was removed.
+const sourceCountsFor = admin.RemovedLinkHold
 
 // collectedUpTo returns a time after which a partition has all its tombstones (S3): where a failover has
 // ended the streams of a source.

@@ -42,7 +42,8 @@ func newSaveAsideCmd(a *app.App) *cobra.Command {
 		Long: `Compare the replicas of a table that are set aside with the live table, and write their differing
 rows to a new file, as JSON Lines. The file also has the old values of rows that clients have changed
 or deleted since. The command changes nothing in the cluster. If it cannot read a replica, it saves the
-others and exits with status 1. See docs/runbooks/damage.md.`,
+others and exits with status 1. For a table that health calls unknown_ID, it saves all rows.
+See docs/runbooks/damage.md.`,
 		Example: "  pegasus partition save-aside users --to missing.jsonl",
 		Args:    cobra.ExactArgs(1),
 	}
@@ -68,7 +69,9 @@ others and exits with status 1. See docs/runbooks/damage.md.`,
 
 func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path string) (list savedList, _ error) {
 	partitions, err := withLosses(ctx, c, table)
-	if err != nil {
+	if u, ok := unknownTable(ctx, c, table, err); ok {
+		return saveUnknown(ctx, a, c, u, path)
+	} else if err != nil {
 		return nil, err
 	}
 	live, err := c.Open(ctx, table)
@@ -83,7 +86,7 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 				return c.Readable(ctx, aside.Addr, q)
 			}
 			one := savedReplica{Partition: aside.Of(p.ID()).Partition.String(), Node: aside.Node}
-			replica := salvage.Copy{Replica: aside.Of(p.ID()), Ask: ask}
+			replica := []salvage.Copy{{Replica: aside.Of(p.ID()), Ask: ask}}
 			if aside.Gone {
 				one.Error = "the node no longer has it"
 			} else if one.Differences, err = saved.Differing(ctx, replica, live, path, bar.Add); err != nil {
@@ -99,6 +102,34 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 		return nil, app.Preconditionf("the replicas of table %s are not set aside yet: repeat in some seconds", table)
 	}
 	return list, nil
+}
+
+// saveUnknown merges the replicas of each partition. Those of different epochs have different histories.
+func saveUnknown(ctx context.Context, a *app.App, c app.Cluster, u admin.UnknownTable, path string) (list savedList, _ error) {
+	bar := a.Progress("saving rows", 0)
+	defer bar.Done()
+	for rest := u.Replicas; len(rest) > 0 && ctx.Err() == nil; {
+		first := rest[0]
+		alike := func(r admin.UnknownReplica) bool { return r.Index == first.Index && r.Epoch == first.Epoch }
+		var copies []salvage.Copy
+		for _, r := range rest {
+			if alike(r) {
+				copies = append(copies, salvage.Copy{Replica: r.Of(u.ID), Ask: func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
+					q.Any = true // it runs, so that a control plane with the right disks can still use it
+					return c.Readable(ctx, r.Addr, q)
+				}})
+			}
+		}
+		rows, err := saved.Differing(ctx, copies, nil, path, bar.Add)
+		one := savedReplica{Partition: first.Of(u.ID).Partition.String(), Node: first.Node, Differences: rows}
+		if err != nil {
+			one.Error = err.Error()
+		} else if rows.UnreadableRanges > 0 {
+			one.Error = "some keys are damaged, or their files were compacted meanwhile"
+		}
+		list, rest = append(list, one), slices.DeleteFunc(rest, alike)
+	}
+	return list, context.Cause(ctx)
 }
 
 type savedReplica struct {
@@ -157,7 +188,7 @@ other rows than the rest. See docs/runbooks/damage.md.`,
 		list, err := withLosses(ctx, c, args[0])
 		if u, ok := unknownTable(ctx, c, args[0], err); ok {
 			if !*unmerged {
-				return app.Preconditionf("nodes %v may have the only copy of table %s: save its rows as in docs/runbooks/damage.md, then add --unmerged", u.Nodes, u.Name())
+				return app.Preconditionf("nodes %v may have the only copy of table %s: run pegasus partition save-aside %[2]s --to FILE, then add --unmerged", u.Nodes, u.Name())
 			}
 			what := fmt.Sprintf("discard all replicas of table %s, on nodes %v and on any that return", u.Name(), u.Nodes)
 			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
