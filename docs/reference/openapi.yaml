@@ -6102,6 +6102,9 @@ components:
         there:
           description: that target is the remote cluster
           type: boolean
+        unlinked:
+          description: The rows are those of a cluster whose link was removed here. If link is the target's from that cluster, it must be removed first.
+          type: boolean
         why:
           type: string
       required:

@@ -71,6 +71,8 @@ type Unresolved struct {
 	Why   string `json:"why"`
 	There bool   `json:"there,omitempty"` // that target is the remote cluster
 	Link  string `json:"link,omitempty"`  // to resolve there; absent until that is known
+	// The rows are those of a cluster whose link was removed here. If link is the target's from that cluster, it must be removed first.
+	Unlinked bool `json:"unlinked,omitempty"`
 }
 
 // ThirdSource describes another link of a table to a peer, which may not read that link.

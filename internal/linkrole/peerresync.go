@@ -14,9 +14,11 @@ import (
 // PeerResync is a resync that the other cluster of a link needs, and would not start by itself.
 type PeerResync struct {
 	Why string `json:"why"`
-	// Removed has the ids of the writers whose links were removed here. This cluster then resyncs at once, and
-	// again after the other, which may have applied them for longer.
+	// Removed has the ids of the writers whose links were removed here. This cluster then resyncs after the other.
 	Removed []int `json:"removed,omitempty"`
+	// Fetched is set once it has also begun a resync that does not wait for the other's. That needs an answer: a
+	// resync from a lost cluster would keep a failover from applying its backlog.
+	Fetched bool `json:"fetched,omitempty"`
 	// Relay is added to State.Relayed at the end.
 	Relay map[uint8]int64 `json:"relay,omitempty"`
 	// Due is set once the resync may begin. Its number differs from After.
@@ -56,12 +58,11 @@ func (t *Table) drop(removed *Link) {
 			continue
 		}
 		if k.Stream == nil && !t.Writer() || k.Inbound == nil && t.older(k) {
-			t.unresolve(k, k.Inbound == nil, id, why)
+			t.unresolve(k, admin.Unresolved{There: k.Inbound == nil, Unlinked: true, Why: why}, id)
 		}
 		if t.older(k) || t.appliesWriter(removed) || removed.Fences() && unreconciled(k, removed.GivenUps) {
 			t.Session(k.Name).dropped = t.Now
 			t.resyncPeer(k, PeerResync{Why: why, Removed: []int{int(id)}})
-			t.resyncFrom(k.Remote, why)
 		}
 	}
 }
@@ -123,6 +124,10 @@ func (t *Table) ReadPeer(name string, far Listing) (resync string) {
 	})
 	removing := func(o *Link) bool { return p.Relay[t.RemoteID(o.Remote)] != 0 && t.syncing(o) }
 	switch {
+	case len(p.Removed) > 0 && !p.Fetched:
+		p.Fetched = true
+		t.put(*k).PeerResync = &p
+		t.resyncFrom(k.Remote, p.Why)
 	case !p.Due && (p.Again && applies || t.any(t.rollsBack) || t.any(removing) || t.dropping(t.Session(name))):
 	case !p.Due && there.Inbound != nil && !runs(there): // a request would cancel an operator's decision there
 	case !p.Due:

@@ -177,7 +177,13 @@ func CheckSwitchover(source, target *admin.Link) error {
 // checkSameRows refuses a switchover that could hide writes, or bring rolled-back ones back (R4). The writes may
 // leave a cluster that awaits a decision, which it can only carry out as a standby.
 func checkSameRows(link string, source, target admin.TableRole) error {
-	if why := cmp.Or(source.Difference(), target.PeerResync); why != "" {
+	why := cmp.Or(source.PeerResync, target.PeerResync)
+	if u := source.Unresolved; u != nil && u.There {
+		why = u.Why
+	} else if u := target.Unresolved; u != nil && !u.There {
+		why = u.Why
+	}
+	if why != "" {
 		return fmt.Errorf("the clusters of link %s may have different rows, because %s: see pegasus link why %[1]s", link, why)
 	}
 	return nil

@@ -37,10 +37,12 @@ func (u *Unresolved) revise(update func(*Unresolved) bool) *Unresolved {
 	return &next
 }
 
-func (t *Table) unresolve(k *Link, there bool, origin uint8, why string) {
-	u := &Unresolved{Unresolved: admin.Unresolved{There: there, Why: why}, Origin: origin, Seed: k.Seed}
-	u.Earlier = k.Unresolved.revise(func(old *Unresolved) bool { return old.There != there || old.Origin != origin })
-	t.edit(k.Name, "unresolved", why).Unresolved = u
+func (t *Table) unresolve(k *Link, what admin.Unresolved, origin uint8) {
+	u := &Unresolved{Unresolved: what, Origin: origin, Seed: k.Seed}
+	u.Earlier = k.Unresolved.revise(func(old *Unresolved) bool {
+		return old.There != u.There || old.Unlinked != u.Unlinked || old.Origin != origin
+	})
+	t.edit(k.Name, "unresolved", u.Why).Unresolved = u
 }
 
 // AwaitsDecision reports whether Table.ReadPeer needs Listing.Resolved of one of the other cluster's links.
@@ -75,7 +77,11 @@ func (t *Table) decidedThere(k *Link, u *Unresolved, far Listing) bool {
 	if there == nil || u.Link == "" && t.any(t.rollsBack) { // a discard would copy the rows that are yet to be rolled back
 		return false
 	}
-	if u.Link == there.Name && u.CreatedUnix == there.Created.Unix() {
+	if u.Unlinked && there.Name != k.Name { // a decision there would not compare the target with this cluster
+		if !t.older(k) {
+			return true // it reports the removal of that link itself
+		}
+	} else if u.Link == there.Name && u.CreatedUnix == there.Created.Unix() {
 		if resolved, known := far.Resolved[there.Name]; !known || resolved > u.Seed {
 			return known
 		}
@@ -88,7 +94,7 @@ func (t *Table) decidedThere(k *Link, u *Unresolved, far Listing) bool {
 func (t *Table) failedBack(returned *Link) {
 	for _, k := range t.Links {
 		if k.Remote != returned.Remote && k.Stream != nil && t.older(k) {
-			t.unresolve(k, true, t.RemoteID(returned.Remote), rollbackOf(returned))
+			t.unresolve(k, admin.Unresolved{There: true, Why: rollbackOf(returned)}, t.RemoteID(returned.Remote))
 		}
 	}
 }
@@ -100,7 +106,7 @@ func (t *Table) rolledBack(successor *Link) {
 		switch {
 		case k.Remote == successor.Remote || k.Stream == nil:
 		case t.older(k):
-			t.unresolve(k, true, 0, why)
+			t.unresolve(k, admin.Unresolved{There: true, Why: why}, 0)
 		case t.older(successor) || !names(k.Peer.Partners, t.RemoteID(successor.Remote)):
 			t.resyncPeer(k, PeerResync{Why: why})
 		}

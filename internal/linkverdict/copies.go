@@ -77,12 +77,14 @@ func howToDecide(u *admin.Unresolved, target, source *End) string {
 	decide := strings.TrimSpace("unless a decision's resync runs already, keep them with --keep, or save and remove them: pegasus link resolve " +
 		cmp.Or(u.Link, AnyLink) + " --discard " + target.flag())
 	switch {
-	case !u.There:
-	case u.Link == "":
+	case u.There && u.Link == "":
 		return "repeat this command once " + target.Cluster + " has answered " + source.Cluster + ", and no failback runs"
 	case target.Known && target.Writable() && target.Stream != nil:
 		return "only a standby can decide about them, so first run pegasus link switch " + AnyLink + " --to " + source.Cluster
-	case u.Link != source.Name:
+	case !u.There || u.Link == source.Name:
+	case u.Unlinked:
+		return "remove link " + u.Link + " at " + target.Cluster + ", or upgrade that cluster if it is to keep the link, and repeat this command"
+	default:
 		return "if the source of link " + u.Link + " is lost, remove that link at " + target.Cluster + ", and repeat this command. Otherwise, " + decide
 	}
 	return decide

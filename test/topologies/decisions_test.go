@@ -29,7 +29,9 @@ func TestOnlyAFinishedDecisionEndsTheFinding(t *testing.T) {
 					testenv.Must(t, w.edit(cut{at: 3}, true, []string{"l13"}))
 				case "discard":
 					w.discard(t, 3, "l23")
-					discarding = target.Named("l13") == nil
+					if discarding = target.Named("l13") == nil; !discarding {
+						w.discard(t, 3, "l13")
+					}
 				case "resync":
 					testenv.Must(t, target.Run(func(t *linkrole.Table) error { return t.Resync("l23", new(admin.Because)) }))
 					discarding = false
@@ -78,5 +80,28 @@ func TestPausedSurvivorDelaysNoFetchAndTakesNoWrites(t *testing.T) {
 	}
 	if linkrole.CheckSwitchover(new(w.plane(2).Describe("l23")), new(w.plane(3).Describe("l23"))) == nil {
 		t.Error("the writes may move to a cluster that has yet to resync")
+	}
+}
+
+func TestRemovalStartsNoResyncFromALostWriter(t *testing.T) {
+	w := mesh(current, current, current)
+	w.lost = 1
+	before := w.plane(3).Named("l13").Seed
+	testenv.Must(t, w.edit(cut{at: 3}, true, []string{"l23"}))
+	if w.pass(cut{}, 3*lease); w.plane(3).Named("l13").Seed != before {
+		t.Error("the link has stopped, and a failover cannot apply its backlog")
+	}
+}
+
+// Either end may have the record.
+func TestWritesOnlyLeaveAClusterThatAwaitsADecision(t *testing.T) {
+	for _, there := range []bool{false, true} {
+		awaits, other := &admin.Link{TableRole: &admin.TableRole{Unresolved: &admin.Unresolved{Why: "a test", There: there}}}, new(admin.Link)
+		if there {
+			awaits, other = other, awaits
+		}
+		if to, from := linkrole.CheckSwitchover(other, awaits), linkrole.CheckSwitchover(awaits, other); to == nil || from != nil {
+			t.Errorf("there %t: to it: %v; from it: %v", there, to, from)
+		}
 	}
 }

@@ -65,6 +65,7 @@ func TestSurvivorsReconcileWithoutAFailover(t *testing.T) {
 		w.lost = 1
 		seeds := func() [2]int64 { return [2]int64{w.plane(2).Named("l23").Seed, w.plane(3).Named("l23").Seed} }
 		testenv.Must(t, w.edit(cut{at: at}, true, []string{"l1" + string('0'+at)}))
+		w.plane(at).Ask(w.plane(5 - at)) // it fetches a first time
 		before := seeds()
 		w.plane(at).Outdated = func() bool { return true }
 		if w.pass(cut{}, 3*lease); seeds() != before || w.plane(at).Describe("l23").TableRole.PeerResync == "" {
