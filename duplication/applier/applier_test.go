@@ -504,6 +504,19 @@ func TestTargetSetBack(t *testing.T) {
 	}
 }
 
+// The partition drops every record then, and its position is after all of them.
+func TestStreamThatALateRequestHasEnded(t *testing.T) {
+	r := seeded(t, position.Shape{Sources: 4, Targets: 4}, nil)
+	r.steps()
+	r.table.parts[1].stored[r.script.of()] = stream.Stored{Source: r.script.of(), Position: at(10).End()}
+	r.script.next(r.script.put(r.script.key("k", 0), "v"))
+	r.script.close()
+	r.publish()
+	r.steps()
+	r.steps()
+	r.want(applier.Unseeded)
+}
+
 // Goroutines: everything arrives, and all have ended when Run returns.
 func TestRun(t *testing.T) {
 	shape := position.Shape{Sources: 4, Targets: 16}

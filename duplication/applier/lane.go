@@ -175,6 +175,9 @@ func (a *Applier) answered(l *lane, parcels []parcel, results []Result) {
 			return
 		}
 		switch {
+		case r.Stored.Ended(): // it has stored none of this; a failover's request may even arrive after its failback
+			a.again()
+			return
 		case r.Stored.Compare(l.stored) < 0:
 			a.rewind(l, r.Stored)
 			return
