@@ -3,7 +3,9 @@ package saved
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -24,9 +26,13 @@ type Differences struct {
 
 // Differing appends to a file the rows of retired replicas of one partition for which a table has another value or none,
 // and its known deletes of rows that the table has. It reads by key, so a split since does not matter.
-// A nil table has no rows.
-func Differing(ctx context.Context, copies []salvage.Copy, live *client.Table, path string, progress func(rows int64)) (d Differences, _ error) {
+// A nil table has no rows. saving has the indexes of all partitions that go into the file.
+func Differing(ctx context.Context, copies []salvage.Copy, saving []int32, live *client.Table, path string, progress func(rows int64)) (d Differences, _ error) {
 	merge, err := salvage.Open(ctx, salvage.Options{Copies: copies, NoTail: true})
+	if err != nil {
+		return d, err
+	}
+	owner, err := ownerOf(merge.Metadata, saving)
 	if err != nil {
 		return d, err
 	}
@@ -41,7 +47,7 @@ func Differing(ctx context.Context, copies []salvage.Copy, live *client.Table, p
 		return Append(path, rows, time.Time{})
 	}
 	holes, err := merge.Rows(ctx, func(key []byte, v mutation.Value) error {
-		if !keys.Expired(v.ExpireTS, now) {
+		if !keys.Expired(v.ExpireTS, now) && owner.Keeps(key) {
 			batch, size = append(batch, export.Row{Key: key, Value: v}), size+len(key)+len(v.Data)
 		}
 		if len(batch) < batchRows && size < batchBytes {
@@ -53,6 +59,22 @@ func Differing(ctx context.Context, copies []salvage.Copy, live *client.Table, p
 		err = flush(true)
 	}
 	return d, err
+}
+
+// ownerOf returns the keys to save. After a split, the files of each half have outdated rows of the other. A parent
+// keeps those of a child that may have no state of its own.
+func ownerOf(metadata map[string][]byte, saving []int32) (keys.Owner, error) {
+	o := keys.Owner{Count: 1, Original: 1}
+	if metadata["owner"] == nil {
+		return o, nil
+	}
+	if err := json.Unmarshal(metadata["owner"], &o); err != nil {
+		return o, err
+	}
+	if metadata["birth"] != nil && !slices.Contains(saving, o.Index+o.Count/2) {
+		o.Count /= 2
+	}
+	return o, o.Check()
 }
 
 func unlike(ctx context.Context, live *client.Table, rows []export.Row) (out []export.Row, _ error) {

@@ -78,6 +78,14 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 	if err != nil {
 		return nil, err
 	}
+	var saving []int32
+	for _, p := range partitions {
+		for _, aside := range p.Aside {
+			if !aside.Gone {
+				saving = append(saving, aside.Of(p.ID()).Partition.Index)
+			}
+		}
+	}
 	bar := a.Progress("comparing rows", 0)
 	defer bar.Done()
 	for _, p := range partitions {
@@ -89,7 +97,7 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 			replica := []salvage.Copy{{Replica: aside.Of(p.ID()), Ask: ask}}
 			if aside.Gone {
 				one.Error = "the node no longer has it"
-			} else if one.Differences, err = saved.Differing(ctx, replica, live, path, bar.Add); err != nil {
+			} else if one.Differences, err = saved.Differing(ctx, replica, saving, live, path, bar.Add); err != nil {
 				one.Error = err.Error()
 			}
 			if ctx.Err() != nil {
@@ -106,6 +114,10 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 
 // saveUnknown merges the replicas of each partition. Those of different epochs have different histories.
 func saveUnknown(ctx context.Context, a *app.App, c app.Cluster, u admin.UnknownTable, path string) (list savedList, _ error) {
+	var saving []int32
+	for _, r := range u.Replicas {
+		saving = append(saving, r.Index)
+	}
 	bar := a.Progress("saving rows", 0)
 	defer bar.Done()
 	for rest := u.Replicas; len(rest) > 0 && ctx.Err() == nil; {
@@ -120,7 +132,7 @@ func saveUnknown(ctx context.Context, a *app.App, c app.Cluster, u admin.Unknown
 				}})
 			}
 		}
-		rows, err := saved.Differing(ctx, copies, nil, path, bar.Add)
+		rows, err := saved.Differing(ctx, copies, saving, nil, path, bar.Add)
 		one := savedReplica{Partition: first.Of(u.ID).Partition.String(), Node: first.Node, Differences: rows}
 		if err != nil {
 			one.Error = err.Error()
