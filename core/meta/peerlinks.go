@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 	"sync"
 	"time"
@@ -82,13 +83,23 @@ func (s *Service) listPeer(ctx context.Context, p peer, control *admin.HTTP, nea
 			if !k.AwaitsDecision(there) {
 				continue
 			}
-			number, err := s.opts.PeerResolved(ctx, p.metas, there)
+			number, err := s.readDecision(ctx, p, control, there)
 			if failure = cmp.Or(failure, err); err == nil {
 				far.resolved[there.Name] = number
 			}
 		}
 	}
 	return far, failure
+}
+
+// readDecision also adds the decision to the link, unless that is a third cluster's and may not be read.
+func (s *Service) readDecision(ctx context.Context, p peer, control *admin.HTTP, k *admin.Link) (int64, error) {
+	detail, err := control.Link(ctx, k.Name)
+	if err != nil && (k.RemoteID == s.opts.ClusterID || !admin.Refused(err, http.StatusForbidden)) {
+		return 0, err
+	}
+	k.DecidedFor = detail.DecidedFor
+	return s.opts.PeerResolved(ctx, p.metas, k)
 }
 
 func (s *Service) readPeer(ctx context.Context, p peer) error {

@@ -4487,6 +4487,9 @@ components:
     LinkWord:
       description: LinkWord is what a cluster tells its peer about one link and its table.
       properties:
+        awaits_discard:
+          description: One of its targets may still have writes that it has rolled back.
+          type: boolean
         claims:
           description: It has written without that token since an earlier release promoted it, and asks for the token.
           type: boolean

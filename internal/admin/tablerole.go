@@ -138,6 +138,8 @@ type LinkWord struct {
 	Reverted map[uint8]int64 `json:"reverted,omitempty"`
 	// By cluster id: the asking cluster's failovers for which it has stopped applying that cluster. 0 = it would.
 	Follows map[uint8]int64 `json:"follows,omitempty"`
+	// One of its targets may still have writes that it has rolled back.
+	AwaitsDiscard bool `json:"awaits_discard,omitempty"`
 	PeerFacts
 }
 

@@ -82,12 +82,25 @@ func (t *Table) decidedThere(k *Link, u *Unresolved, far Listing) bool {
 			return true // it reports the removal of that link itself
 		}
 	} else if u.Link == there.Name && u.CreatedUnix == there.Created.Unix() {
-		if resolved, known := far.Resolved[there.Name]; !known || resolved > u.Seed {
-			return known
+		kept := there.DecidedFor != nil && there.DecidedFor.Incarnation == admin.Unconfirmed // only a discard rolls writes back
+		if resolved, known := far.Resolved[there.Name]; !known || resolved > u.Seed && (u.Unlinked || !kept) {
+			return known && (there.Name == k.Name || t.originAgrees(u))
 		}
 	}
 	u.Link, u.CreatedUnix, u.Seed = there.Name, there.Created.Unix(), there.Seed
 	return false
+}
+
+// originAgrees reports whether the origin has accepted a decision on its link. With security, no other
+// cluster may read which decision that was.
+func (t *Table) originAgrees(u *Unresolved) bool {
+	origin := t.with(u.Origin)
+	return origin == nil || t.older(origin) || t.peer(origin).Role != "" && !t.peer(origin).AwaitsDiscard
+}
+
+// awaitsDiscard reports whether the target of k may have writes that this cluster has rolled back.
+func (k *Link) awaitsDiscard() bool {
+	return k.Unresolved.revise(func(u *Unresolved) bool { return u.Origin == 0 }) != nil
 }
 
 // failedBack is for the older targets of a cluster that has ended the failback of the cluster of returned.

@@ -60,7 +60,7 @@ func (t *Table) Answer(name string) Word {
 	w := Word{Terms: new(k.LeaseTerms()), Link: &admin.LinkWord{
 		Role: t.Role(), Holds: k.Holds(), Shared: t.shared(k), Claims: t.lacksToken(k),
 		Releasing: s.Releasing > 0, Released: k.Doubt == unfenced, Fences: maps.Clone(k.Abandoned),
-		FailedOver: k.failedOver(), Switching: leaves(k),
+		FailedOver: k.failedOver(), Switching: leaves(k), AwaitsDiscard: t.any((*Link).awaitsDiscard),
 		PeerFacts: admin.PeerFacts{WroteMicros: t.wrote(k), CreatedUnix: k.CreatedUnix, Version4: t.Version4},
 	}}
 	if k.Peer != nil {

@@ -74,8 +74,11 @@ func (d *Direction) judgeRows() {
 
 // howToDecide returns the next step at a target that may have writes which its source lacks.
 func howToDecide(u *admin.Unresolved, target, source *End) string {
-	decide := strings.TrimSpace("unless a decision's resync runs already, keep them with --keep, or save and remove them: pegasus link resolve " +
-		cmp.Or(u.Link, AnyLink) + " --discard " + target.flag())
+	decide := "unless that runs already, save and remove them: "
+	if u.Unlinked {
+		decide = "accept that the copies differ with --keep or, " + decide
+	}
+	decide = strings.TrimSpace(decide + "pegasus link resolve " + cmp.Or(u.Link, AnyLink) + " --discard " + target.flag())
 	switch {
 	case u.There && u.Link == "":
 		return "repeat this command once " + target.Cluster + " has answered " + source.Cluster + ", and no failback runs"

@@ -176,6 +176,9 @@ func (p *Plane) read(peer *Plane, link string) {
 		if peer.Stopped(k) == "" && (peer.Syncing == nil || !peer.Syncing(k)) {
 			f.In = &admin.LinkSide{States: map[string]int{metaapi.LinkRunning: 1}}
 		}
+		if k.Name == link { // as with security
+			f.DecidedFor = k.DecidedFor
+		}
 		if peer.Silent {
 			f.TableRole = nil
 		}

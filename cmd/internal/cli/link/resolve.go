@@ -81,7 +81,8 @@ func checkResolvable(ctx context.Context, a *app.App, c app.Cluster, k admin.Lin
 		return err
 	case k.Inbound == nil || k.Stream != nil && table.ReadOnly == "":
 		return app.Preconditionf("table %s accepts writes here and keeps its rows without a decision: "+
-			"if link %s is diverged at %s, run this there (--meta)", k.Table, k.Name, k.Remote)
+			"if link %s is diverged at %s, run this there (--meta). If a status asks for a decision here, first move the writes "+
+			"away with pegasus link switch %[2]s --to %[3]s, and likewise for each other active-active link", k.Table, k.Name, k.Remote)
 	case k.Paused != "":
 		return app.Preconditionf("link %s is paused here: run pegasus link resume %s first", k.Name, k.Name)
 	case discard && table.ReadOnly == "":
