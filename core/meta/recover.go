@@ -126,6 +126,9 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 	}
 	for _, c := range plan.sources {
 		out.Merged = append(out.Merged, uint32(c.node))
+		if lacksFiles(c.ReplicaReport) {
+			out.FilesMissing = append(out.FilesMissing, uint32(c.node))
+		}
 		if newest := time.UnixMicro(int64(c.NewestMicros)).UTC(); c.NewestMicros != 0 && c.Epoch >= plan.best.Epoch && newest.After(out.Newest) {
 			out.Newest = newest // a damaged log goes on after the entry that it reports
 		}
@@ -137,6 +140,11 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 		}
 	}
 	return out
+}
+
+// lacksFiles reports whether a node has only the log of a replica.
+func lacksFiles(r *metaapi.ReplicaReport) bool {
+	return r.Condition.Code == errcode.Damaged && isEmpty(r)
 }
 
 func apiRecover(r *http.Request) (func(*tx) (any, outcome), error) {
@@ -353,6 +361,12 @@ func (tx *tx) noteSalvaged(p *partition, r *metaapi.ReplicaReport) {
 		found.Merges = slices.Concat(old.Merges, found.Merges)
 	}
 	p.Holes, p.Abandoned = &found, slices.Clone(p.Abandoned)
+	for _, s := range p.Sources {
+		left := tx.l.nodes.report(p.ID, &member{Member: metaapi.Member{Number: s.Member, Node: s.Node}})
+		if s.Parent == nil && left != nil && lacksFiles(left) { // its disk may return
+			p.Abandoned = append(p.Abandoned, abandoned{Member: s.Member})
+		}
+	}
 	for i := range p.Abandoned { // they were not read, so they may have those keys
 		p.Abandoned[i].Kept = salvage.Position{}
 	}

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -10,12 +11,13 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Replicas live in the home directory, HostOptions.Dir, and in HostOptions.Dirs, each on its own
 // disk. An unmounted disk looks like an empty directory, so each of Dirs gets a marker file with a
 // random name at first use, and a registry beside the home directory maps paths to names. A
-// directory that does not match is lost: no replica is opened or created in it.
+// directory without one of those names is lost: no replica is opened or created in it.
 
 const (
 	markerName   = "DATA_DIR"       // in a data directory: its random name
@@ -54,6 +56,9 @@ func (h *Host) openDirs() error {
 	if err != nil {
 		return err
 	}
+	if err := h.followDisks(reg); err != nil {
+		return err
+	}
 	for _, path := range h.opts.Dirs {
 		if path == home.path {
 			h.targets = append(h.targets, home)
@@ -77,6 +82,35 @@ func (h *Host) openDirs() error {
 	return nil
 }
 
+// followDisks updates the registry for disks that are mounted in other places. A copy or a second mount
+// of a disk that is still in its place stays unknown.
+func (h *Host) followDisks(reg *registry) error {
+	nameAt := func(path string) string {
+		text, _ := h.readSmall(filepath.Join(path, markerName)) // openDir reports the error
+		return strings.TrimSpace(text)
+	}
+	changed := false
+	for _, path := range h.opts.Dirs {
+		name := nameAt(path)
+		for old, entry := range reg.Dirs {
+			if name != "" && strings.TrimPrefix(entry, retiredPrefix) == name && nameAt(old) != name {
+				h.opts.Logger.Info("data directory has moved", "dir", path, "from", old)
+				// The old path stays known, so that a bare mount point there is not adopted.
+				reg.Dirs[old], reg.Dirs[path], changed = cmp.Or(reg.Dirs[path], retiredPrefix+rand.Text()), entry, true
+				break
+			}
+		}
+	}
+	if !changed {
+		return nil
+	}
+	return h.writeRegistry(reg)
+}
+
+// keepFiles is the remedy for a directory with replicas that the node cannot call its own.
+const keepFiles = "keep its files, which may be the only copy of some rows; mount the right disk or, " +
+	"to use this one, move them elsewhere and create a file named " + replacedName + " in it"
+
 // openDir checks that a data directory may be used, and initializes it on first use. The marker is
 // durable before the registry names it.
 func (h *Host) openDir(path string, reg *registry) error {
@@ -85,8 +119,14 @@ func (h *Host) openDir(path string, reg *registry) error {
 	switch {
 	case err == nil && known && strings.TrimSpace(got) == want:
 		return nil
+	case err == nil && retiredPrefix+strings.TrimSpace(got) == want:
+		if err := h.retireRemoved(path); err != nil { // not wrapped: the node also starts if this disk is read-only
+			return errors.New("the directory has returned, but is unusable: keep its files, repair its disk and restart the node: " + err.Error())
+		}
+		reg.Dirs[path] = strings.TrimSpace(got)
+		return h.writeRegistry(reg)
 	case err == nil:
-		return errors.New("the directory belongs to another node, or was absent while its replicas were rebuilt: to use it, empty it and create a file named " + replacedName + " in it")
+		return errors.New("the directory belongs to another node, was replaced or copied, or has a damaged " + markerName + " file: " + keepFiles)
 	case !isNotExist(err):
 		return err
 	}
@@ -111,7 +151,7 @@ func (h *Host) adoptDir(path string, reg *registry) error {
 	}
 	for _, name := range names {
 		if _, err := parseReplicaDir(name); err == nil {
-			return fmt.Errorf("the directory has no %s file but contains %s: empty it to use it", markerName, name)
+			return fmt.Errorf("the directory has no %s file but contains %s: %s", markerName, name, keepFiles)
 		}
 	}
 	name := rand.Text()
@@ -125,8 +165,36 @@ func (h *Host) adoptDir(path string, reg *registry) error {
 	return h.writeRegistry(reg)
 }
 
-// retireLost marks lost directories as permanently lost. A replica whose log is removed has
-// forgotten its votes, and must not return with its disk.
+// retireRemoved retires the replicas that were removed while their directory was lost. The control
+// plane then keeps those that may have rows which their partition lacks.
+func (h *Host) retireRemoved(path string) error {
+	names, err := h.fs.List(path)
+	if err != nil {
+		return err
+	}
+	for _, name := range names {
+		id, err := parseReplicaDir(name)
+		if err != nil || h.opts.Log.Log(id).HardState() != nil {
+			continue
+		}
+		dir := filepath.Join(path, name)
+		m, err := h.readMark(dir)
+		if err != nil {
+			return err
+		}
+		if m == nil || !m.Code.SetsAside() {
+			m = &stopMark{Code: errcode.Damaged, Reason: "its log was removed while its data directory was lost"}
+		}
+		m.Retired, m.SizeBytes = true, h.dirBytes(dir)
+		if err := h.writeSmall(dir, stoppedName, mustJSON(m)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// retireLost notes that the lost directories need retireRemoved. A replica whose log is removed has
+// forgotten its votes, and must not run when its disk returns.
 func (h *Host) retireLost() error {
 	reg, err := h.readRegistry()
 	if err != nil {
@@ -144,7 +212,7 @@ func (h *Host) retireLost() error {
 	return h.writeRegistry(reg)
 }
 
-// retiredPrefix precedes a marker's name in the registry once that marker is no longer valid.
+// retiredPrefix precedes a marker's name in the registry from retireLost until its directory returns.
 const retiredPrefix = "retired "
 
 func (h *Host) lostDirs() (lost []*dataDir) {

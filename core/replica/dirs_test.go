@@ -13,6 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -72,7 +73,7 @@ func TestReplicasSpreadOverDataDirectories(t *testing.T) {
 	}
 }
 
-// TestLostDataDirectory costs its own replicas and no others. It does not come back by itself once they were given up.
+// TestLostDataDirectory costs its own replicas and no others. Those that were given up return with it, but only to be read.
 func TestLostDataDirectory(t *testing.T) {
 	c, n := twoDisks(t)
 	lost, kept := in(t, n.fs, "disk2"), in(t, n.fs, "disk1")
@@ -128,7 +129,8 @@ func TestLostDataDirectory(t *testing.T) {
 			if _, err := vfs.Clone(old, n.fs, "disk2", "disk2"); err != nil {
 				t.Fatal(err)
 			}
-		}, false},
+		}, true},
+		{"it is restarted with the old disk", func() {}, true},
 		{"it is empty again", emptied, false},
 		{"it is said to be another one", func() {
 			f, err := n.fs.Create(filepath.Join("disk2", replacedName))
@@ -144,6 +146,12 @@ func TestLostDataDirectory(t *testing.T) {
 		if used := len(n.host.Dirs()) == 3; used != step.used || len(n.host.Failed()) != 0 {
 			t.Errorf("%s: in use are %v, failed %v", step.what, n.host.Dirs(), n.host.Failed())
 		}
+		for id := range failed {
+			a, err := n.host.Readable(&salvage.Query{Replica: id, Rows: &salvage.Range{From: keys.Own(ownTable), To: keys.Own(ownTable + "\x00")}})
+			if read := err == nil && len(a.Page.Rows) > 0; read != (len(in(t, n.fs, "disk2")) > 0) {
+				t.Errorf("%s: replica %s is readable: %v, %v", step.what, id, read, err)
+			}
+		}
 		for i := range int32(6) { // never one that has forgotten its votes
 			g := n.host.Group(keys.PartitionID{Table: 1, Index: i})
 			if g == nil || (g.id.Member == 9) != slices.Contains(lost, i) {
@@ -151,6 +159,45 @@ func TestLostDataDirectory(t *testing.T) {
 			}
 		}
 		n.stop()
+	}
+}
+
+func TestDisksInOtherPlaces(t *testing.T) {
+	c, n := twoDisks(t)
+	for _, step := range []struct {
+		what    string
+		renames []string
+		dirs    int
+	}{
+		{"swapped", []string{"disk1", "x", "disk2", "disk1", "x", "disk2"}, 3},
+		{"one in the place of the other", []string{"disk1", "x", "disk2", "disk1"}, 2},
+		{"put right after a removal", []string{"x", "disk2"}, 3},
+	} {
+		n.stop()
+		for pair := range slices.Chunk(step.renames, 2) {
+			if _, err := vfs.Clone(n.fs, n.fs, pair[0], pair[1]); errors.Join(err, n.fs.RemoveAll(pair[0])) != nil {
+				t.Fatalf("cannot move %v: %v", pair, err)
+			}
+		}
+		n.start()
+		if len(n.host.Dirs()) != step.dirs {
+			t.Fatalf("%s: in use are %v", step.what, n.host.Dirs())
+		}
+		if err := n.host.Remove(keys.ReplicaID{Partition: c.p, Member: 1}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for c.p.Index = range int32(6) {
+		if v, err := get(c.leader(), key(1)); v != "v" || err != nil {
+			t.Fatalf("partition %s: %q %v", c.p, v, err)
+		}
+	}
+	n.stop()
+	if _, err := vfs.Clone(n.fs, n.fs, "disk2", "disk1"); err != nil {
+		t.Fatal(err)
+	}
+	if n.start(); !slices.Equal(n.host.Dirs(), []string{"replicas", "disk2"}) {
+		t.Errorf("with one disk in two places, in use are %v", n.host.Dirs())
 	}
 }
 

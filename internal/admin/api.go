@@ -259,6 +259,8 @@ type Recovery struct {
 	Merged []uint32 `json:"merged,omitempty"`
 	// Too few of those have whole raft logs to show that no later write was acknowledged.
 	LogsDamaged bool `json:"logs_damaged,omitempty"`
+	// The merged nodes that lack the replica's files, as with an unmounted disk. Only their raft logs are read.
+	FilesMissing []uint32 `json:"files_missing,omitempty"`
 	// There is no plan until some node has reported.
 	Pending bool `json:"pending,omitempty"`
 }

@@ -42,6 +42,9 @@ func (l recoveryList) Table() render.Table {
 			switch {
 			case len(r.Merged) > 0:
 				keeps = fmt.Sprintf("the readable parts on nodes %v", r.Merged)
+				if len(r.FilesMissing) > 0 {
+					keeps += fmt.Sprintf(" (FILES MISSING on %v: only the log)", r.FilesMissing)
+				}
 			case r.OnHold:
 				keeps += " (an old copy)"
 			case r.Lossless:
@@ -111,6 +114,10 @@ are deleted, or set aside if they have lost writes.`,
 			if slices.ContainsFunc(list, func(r admin.Recovery) bool { return r.LogsDamaged }) {
 				a.Warn("raft logs are damaged or missing, so writes after UP TO may be LOST without a trace, and no key range is listed for them: " +
 					"if clients have written later, see \"A damaged raft log\" in docs/reference/failures.md")
+			}
+			if slices.ContainsFunc(list, func(r admin.Recovery) bool { return len(r.FilesMissing) > 0 }) {
+				a.Warn("nodes with FILES MISSING give only their raft logs, so rows that are intact on their disks may be LOST: " +
+					"if those disks still exist, first mount them and restart the nodes; pegasus cluster health names the directories")
 			}
 			if *dryRun {
 				possible, refused := withReplica(list)
