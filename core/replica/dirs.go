@@ -50,7 +50,6 @@ func (h *Host) openDirs() error {
 	h.dirs = []*dataDir{home}
 	if len(h.opts.Dirs) == 0 {
 		h.targets = h.dirs
-		return nil
 	}
 	reg, err := h.readRegistry()
 	if err != nil {
@@ -58,6 +57,11 @@ func (h *Host) openDirs() error {
 	}
 	if err := h.followDisks(reg); err != nil {
 		return err
+	}
+	for path := range reg.Dirs {
+		if !slices.Contains(h.opts.Dirs, path) {
+			h.unlisted = append(h.unlisted, &dataDir{path: path})
+		}
 	}
 	for _, path := range h.opts.Dirs {
 		if path == home.path {
@@ -215,7 +219,9 @@ func (h *Host) retireLost() error {
 // retiredPrefix precedes a marker's name in the registry from retireLost until its directory returns.
 const retiredPrefix = "retired "
 
-func (h *Host) lostDirs() (lost []*dataDir) {
+// lostDirs includes those that the configuration no longer lists, perhaps by mistake.
+func (h *Host) lostDirs() []*dataDir {
+	lost := slices.Clone(h.unlisted)
 	for _, d := range h.dirs {
 		if d.lost != "" {
 			lost = append(lost, d)

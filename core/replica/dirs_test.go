@@ -266,3 +266,22 @@ func TestDataDirectoryOfAnotherNode(t *testing.T) {
 		t.Errorf("a replica was made: %v", err)
 	}
 }
+
+// The rows are only in the log, and every node may have the same mistake in its configuration.
+func TestUnlistedDirectoryKeepsItsLogs(t *testing.T) {
+	for _, mistake := range [][]string{nil, {"disk1"}, {"disk1", "typo"}} {
+		c, n := twoDisks(t)
+		right, absent := n.opts, in(t, n.fs, "disk2")
+		n.stop()
+		n.opts = func(o *HostOptions) { right(o); o.Dirs = mistake }
+		if n.start(); len(n.host.Failed()) < len(absent) {
+			t.Fatalf("with %q, the logs of %v are gone: %v", mistake, absent, n.host.Failed())
+		}
+		n.stop()
+		n.opts = right
+		n.start()
+		for _, c.p.Index = range absent {
+			c.expect(c.leader(), 1, "v")
+		}
+	}
+}

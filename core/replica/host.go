@@ -177,6 +177,7 @@ type Host struct {
 	oldPromiseEnds atomic.Int64 // monotonic ns, see forgetOldPromise; 0 = nothing to forget
 
 	dirs, targets []*dataDir // all directories, home first; those for new replicas
+	unlisted      []*dataDir // in the registry, and not in HostOptions.Dirs
 	mover         mover
 	own           ownFiles
 

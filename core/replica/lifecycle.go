@@ -317,9 +317,9 @@ func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
 	lost := h.lostDirs()
 	for _, id := range h.opts.Log.Replicas() {
-		if !known[id] && len(lost) > 0 {
+		if !known[id] && len(lost) > 0 && !h.opts.Reserved(id.Partition) { // those are in the home directory
 			h.mu.Lock()
-			h.failed[id] = "its data directory is lost: " + dirsText(lost)
+			h.failed[id] = "its data directory is lost, or missing from node.data_dirs: " + dirsText(lost)
 			h.mu.Unlock()
 		} else if !known[id] {
 			if err := h.opts.Log.Remove(id); err != nil {
