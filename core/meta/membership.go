@@ -77,6 +77,13 @@ func (s *Service) memberAddrs() (addrs []metaapi.NodeAddr) {
 	return addrs
 }
 
+// NoteJoin adds the event for a completed Join. A leader that is lost right now omits it.
+func (s *Service) NoteJoin(q *metaapi.Join) {
+	s.command(func(tx *tx) {
+		tx.event("member", fmt.Sprint(q.Node), "joined", nil, "node %d joined the control plane with an empty replica: %.300s", q.Node, q.Why)
+	}, func(outcome) {})
+}
+
 // memberAPI serves a membership change on the leader.
 func (s *Service) memberAPI(action string, change func(context.Context, keys.NodeID, bool) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {

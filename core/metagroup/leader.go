@@ -153,9 +153,6 @@ func (m *Member) Rebuild(rows []meta.Row) error {
 	if err := m.make(spec, false); err != nil {
 		return err
 	}
-	m.opts.Host.Find().Admit()
-	m.mu.Lock()
-	m.confirmed = true
-	m.mu.Unlock()
+	m.admit()
 	return nil
 }

@@ -134,7 +134,10 @@ type Member struct {
 	stepping  sync.Mutex // held by Step and Rebuild; guards the fields down to the blank line
 	number    uint64     // to join under, 0 = none was drawn
 	answers   map[keys.NodeID]*metaapi.RollCallReply
-	unsettled bool // a member was missing at the last step, or is joining or leaving
+	unsettled bool   // a member was missing at the last step, or is joining or leaving
+	abandoned string // why the replica was stopped for its history, "" if it was not
+
+	trails sync.Map // member number -> its stream.Trail, as last heard
 
 	// writing is held while the roll is written. It is taken before mu, which requests for routes
 	// need, and which therefore must not wait for the disk.
@@ -218,13 +221,16 @@ func (m *Member) Run(ctx context.Context) error {
 func (m *Member) Step(ctx context.Context) bool {
 	m.stepping.Lock()
 	defer m.stepping.Unlock()
-	self, confIndex, broken := m.describe()
+	self, st, broken := m.describe()
 	answers, refusals := m.ask(ctx, self, m.contacts(m.newestView(m.answers)))
+	if apart := m.compare(self, st, answers); len(apart) > 0 {
+		refusals = append(refusals, fmt.Sprintf("nodes %v have another history, because a majority was started from old disks: start all members", apart))
+	}
 	m.answers = answers
 	v := m.newestView(answers)
 	m.unsettled = self.Confirmed && (len(absent(without(v.voters(), self.Node), answers, true)) > 0 ||
 		len(v.voters()) < len(v.members) || slices.ContainsFunc(v.nodes(), v.removes))
-	if retired := m.absorb(self, confIndex, v); retired {
+	if retired := m.absorb(self, st.ConfIndex, v); retired {
 		return true
 	}
 	if self.Confirmed {
@@ -232,8 +238,8 @@ func (m *Member) Step(ctx context.Context) bool {
 		m.tend()
 		return m.Ready() == nil
 	}
-	verdict, why := judge(self, confIndex, v, m.contacts(v), answers, m.opts.Now().Sub(m.start) < m.opts.Patience)
-	if broken != "" {
+	verdict, why := judge(self, st.ConfIndex, v, m.contacts(v), answers, m.opts.Now().Sub(m.start) < m.opts.Patience)
+	if broken = cmp.Or(m.abandoned, broken); broken != "" {
 		verdict, why = rulingJoin, broken
 	}
 	m.obey(ctx, verdict, strings.Join(append([]string{why}, refusals...), "; "), self, v)
@@ -279,7 +285,7 @@ func (m *Member) absorb(self *metaapi.RollCall, confIndex uint64, v view) (retir
 }
 
 // describe is this member in its own words. broken is why its replica does not run, "" where it does or there is none.
-func (m *Member) describe() (self *metaapi.RollCall, confIndex uint64, broken string) {
+func (m *Member) describe() (self *metaapi.RollCall, st replica.Status, broken string) {
 	m.mu.Lock()
 	self = &metaapi.RollCall{
 		ClusterName: m.opts.Cluster, Node: m.opts.Self, Member: uint64(m.opts.Self), Incarnation: m.opts.Incarnation,
@@ -292,21 +298,22 @@ func (m *Member) describe() (self *metaapi.RollCall, confIndex uint64, broken st
 		if ok {
 			self.Member, self.Formed, broken = id.Member, true, "its replica does not open: "+why
 		}
-		return self, 0, broken
+		return self, st, broken
 	}
-	st := g.Status()
+	st = g.Status()
 	self.Member, self.Formed, self.Epoch = g.ID().Member, true, st.Epoch
+	self.Log = summarize(st, self.Confirmed)
 	if st.Quarantined != "" {
 		m.mu.Lock()
 		m.confirmed, self.Confirmed = false, false
 		m.mu.Unlock()
 		why, _, _ := strings.Cut(st.Quarantined, "\n") // without the stack
-		return self, st.ConfIndex, "its replica is quarantined: " + why
+		return self, st, "its replica is quarantined: " + why
 	}
 	if self.Confirmed {
 		self.LogSequence = m.opts.LogSequence()
 	}
-	return self, st.ConfIndex, ""
+	return self, st, ""
 }
 
 // ask calls the nodes at once. It returns their answers, and the reasons of those that refused.
@@ -363,8 +370,11 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 		Node: m.opts.Self, Member: uint64(m.opts.Self), Configured: v.configured, Roster: v.roster, Addrs: m.addrs(v.nodes()),
 		Versions: m.ownVersions(), Damage: m.opts.Damage.Report(),
 	}
+	m.noteLog(q.Member, q.Formed, q.Log)
 	if g := m.opts.Host.Find(); g != nil {
+		active := m.Ready() == nil
 		st := g.Status()
+		reply.Log = summarize(st, active)
 		reply.Member, reply.Formed, reply.ConfIndex, reply.Serving, reply.Epoch = g.ID().Member, true, st.ConfIndex, st.Serving, st.Epoch
 		for _, member := range st.Members {
 			reply.Members = append(reply.Members, metaapi.Member(member))
@@ -389,7 +399,7 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 	if known, ok := m.roll.Members[q.Member]; ok {
 		reply.Known = &known
 	}
-	if q.Confirmed {
+	if q.Confirmed && !estranged(q, reply) {
 		m.heard[q.Member], m.nodes[q.Node] = m.opts.Now(), m.opts.Now()
 		m.versions[q.Node] = q.Versions
 	}
@@ -439,10 +449,7 @@ func (m *Member) obey(ctx context.Context, verdict ruling, why string, self *met
 	case rulingWait:
 		m.wait(why)
 	case rulingConfirm:
-		m.opts.Host.Find().Admit()
-		m.mu.Lock()
-		m.confirmed = true
-		m.mu.Unlock()
+		m.admit()
 		m.log.Info("this member of the control plane is active", "member", self.Member)
 	case rulingForm:
 		if err := m.form(v.configured); err != nil {
@@ -495,6 +502,7 @@ func (m *Member) make(spec replica.Spec, complete bool) error {
 	if err != nil {
 		return fmt.Errorf("create the replica of the control plane: %w", err)
 	}
+	m.abandoned = ""
 	m.log.Info("replica of the control plane created", "replica", spec.ID.String(), "new_group", complete)
 	return nil
 }

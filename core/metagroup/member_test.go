@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // world is a control plane whose members call each other in process. Raft is played: the configuration is one for all, and whoever is
@@ -47,13 +48,16 @@ type machine struct {
 }
 
 type fakeGroup struct {
-	m        *machine
-	id       keys.ReplicaID
-	initial  []replica.Member
-	admitted bool
-	broken   string
-	epoch    uint64
-	rows     []mutation.Mutation
+	m         *machine
+	id        keys.ReplicaID
+	initial   []replica.Member
+	admitted  bool
+	broken    string
+	epoch     uint64
+	rows      []mutation.Mutation
+	trail     stream.Trail
+	unapplied uint64
+	accepts   func(uint64, stream.Trail) bool
 }
 
 func (g *fakeGroup) ID() keys.ReplicaID { return g.id }
@@ -61,6 +65,8 @@ func (g *fakeGroup) Admit()             { g.admitted = true }
 
 func (g *fakeGroup) Status() replica.Status {
 	st := replica.Status{ID: g.id, Quarantined: g.broken, Epoch: g.epoch}
+	st.Trail, st.Applied, st.Commit = g.trail, g.trail.Index, g.trail.Index+g.unapplied
+	st.LastIndex = st.Commit
 	if len(g.initial) > 0 || g.m.w.isMember(g.id.Member) && g.admitted {
 		st.Members, st.ConfIndex = g.initial, 1
 	}

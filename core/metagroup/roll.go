@@ -105,6 +105,9 @@ func judge(self *metaapi.RollCall, confIndex uint64, v view, others []keys.NodeI
 	if len(others) == 0 && patient {
 		return rulingWait, "waiting briefly for calls from members that meta.members does not list"
 	}
+	if replaying(self.Log) {
+		return rulingWait, "its replica is replaying its log"
+	}
 	if self.Formed {
 		return judgeFormed(self.Node, v, others, answers, patient)
 	}
@@ -178,10 +181,10 @@ func judgeFormed(self keys.NodeID, v view, others []keys.NodeID, answers map[key
 	return rulingConfirm, ""
 }
 
-// absent lists the nodes that have not answered, or only as members without a replica where one is asked for.
+// absent lists the nodes that have not answered, or only as members without a replayed replica where one is asked for.
 func absent(others []keys.NodeID, answers map[keys.NodeID]*metaapi.RollCallReply, formed bool) (missing []keys.NodeID) {
 	for _, id := range others {
-		if a := answers[id]; a == nil || formed && !a.Formed {
+		if a := answers[id]; a == nil || formed && (!a.Formed || replaying(a.Log)) {
 			missing = append(missing, id)
 		}
 	}

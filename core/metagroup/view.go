@@ -39,6 +39,9 @@ func (m *Member) localView() (v view, err error) {
 // newestView is the local view, updated with whatever other members know better.
 func (m *Member) newestView(answers map[keys.NodeID]*metaapi.RollCallReply) view {
 	v, _ := m.localView() // a broken replica is replaced with the help of the others
+	if m.abandoned != "" {
+		v.roster, v.confIndex = metaapi.Roster{}, 0
+	}
 	for _, node := range slices.Sorted(maps.Keys(answers)) {
 		a := answers[node]
 		if a.Epoch < v.epoch {

@@ -249,7 +249,7 @@ const laggingEntries = 4096
 
 // Status is a snapshot of the group's state.
 func (g *Group) Status() Status {
-	st := Status{ID: g.id, Applied: g.applied.Load()}
+	st := Status{ID: g.id, Applied: g.applied.Load(), Trail: g.appliedTrail()}
 	s := g.soft.Load()
 	st.Term, st.Leader, st.Role = s.term, s.leader, roleName(s.role)
 	failure := g.Failure() // set before the lease is revoked; the replica no longer serves

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 
+	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
@@ -32,6 +33,20 @@ func (g *Group) Admit() {
 	if g.gate.CompareAndSwap(gateClosed, gateOpen) {
 		g.host.wakeRaft(g)
 	}
+}
+
+// senderFilter is the argument of AcceptFrom.
+type senderFilter = func(member uint64, own stream.Trail) bool
+
+// AcceptFrom drops the messages of members that accept refuses, given this replica's Status.Trail.
+// accept must neither block nor call the group.
+func (g *Group) AcceptFrom(accept func(member uint64, own stream.Trail) bool) {
+	g.senders.Store(&accept)
+}
+
+func (g *Group) ignores(member uint64) bool {
+	accept := g.senders.Load()
+	return accept != nil && !(*accept)(member, g.appliedTrail())
 }
 
 // Gated reports whether the replica waits for Admit.

@@ -105,6 +105,7 @@ type Group struct {
 	broken      atomic.Pointer[error]
 	noVoteUntil int64 // monotonic ns (replica.P3); set before the group runs
 	gate        atomic.Int32
+	senders     atomic.Pointer[senderFilter]
 
 	marked          atomic.Bool // its stopMark is written
 	logTime         atomic.Pointer[logTime]
@@ -317,7 +318,7 @@ func (g *Group) report(m *raftpb.Message) {
 // acceptable filters messages from other members. Vote requests and MsgTimeoutNow are ignored while
 // a lease that this member granted before its restart may still be valid (replica.P3).
 func (g *Group) acceptable(m *raftpb.Message, now int64) bool {
-	if g.mute() || m.GetTo() != g.id.Member || m.GetFrom() == 0 || m.GetFrom() == g.id.Member {
+	if g.mute() || m.GetTo() != g.id.Member || m.GetFrom() == 0 || m.GetFrom() == g.id.Member || g.ignores(m.GetFrom()) {
 		return false
 	}
 	switch m.GetType() {

@@ -292,6 +292,9 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 	if err == nil {
 		err = proto.Unmarshal(h.Msg, m)
 	}
+	if err == nil && g.ignores(m.GetFrom()) {
+		err = fmt.Errorf("member %d may have another history", m.GetFrom())
+	}
 	if err == nil {
 		err = g.checkReceived(m, dir)
 	}
@@ -358,10 +361,11 @@ func (g *Group) installSnapshot(t applyTask) error {
 	}
 	// gofail: var crashBeforeLogReset struct{}
 	// crash()
-	g.applied.Store(applied.Index)
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
-	if err := g.loadMetadata(); err != nil {
+	err = g.loadMetadata()
+	g.applied.Store(applied.Index) // after the metadata, see appliedTrail
+	if err != nil {
 		return err
 	}
 	g.watchLoads()

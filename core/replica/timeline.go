@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/memberlog"
 )
 
 // Before a leader logs anything in its term, it logs an entry with a random timeline id (S7). Raft
@@ -23,7 +24,7 @@ const ownTimeline = "timeline"
 const (
 	// keptTimelines is how many timelines a partition remembers, beyond those that its streams
 	// still have to publish.
-	keptTimelines = 128
+	keptTimelines = memberlog.KeptTimelines
 	// maxTimelines bounds the total. Records from an older timeline carry none, and their readers
 	// resync.
 	maxTimelines = 2048
@@ -46,7 +47,7 @@ func (h *history) live() stream.Timelines {
 // usesTimelines reports whether leaders begin timelines. A log that has one always continues with
 // another, even on a node that has not learned of cluster version 3 yet.
 func (g *Group) usesTimelines() bool {
-	return !g.Timelines().IsZero() || g.host.opts.Timelines() && !g.host.opts.Reserved(g.id.Partition)
+	return !g.Timelines().IsZero() || g.host.opts.Timelines()
 }
 
 // beginTimeline queues the entry that begins this leader's timeline, unless it has done so. The
@@ -90,6 +91,16 @@ func (h *history) trail(applied uint64) stream.Trail {
 		return stream.Trail{}
 	case h.Branch != 0:
 		return stream.Trail{Timelines: h.Timelines, Index: h.Branch - 1}
+	}
+	return stream.Trail{Timelines: h.Timelines, Index: applied}
+}
+
+// appliedTrail is Status.Trail. It reads the index first, because the timelines must reach that far.
+func (g *Group) appliedTrail() stream.Trail {
+	applied := g.applied.Load()
+	h := &g.meta.Load().links.history
+	if h.Branch != 0 {
+		applied = min(applied, h.Branch-1)
 	}
 	return stream.Trail{Timelines: h.Timelines, Index: applied}
 }

@@ -410,7 +410,11 @@ func (s *Server) openMeta() (err error) {
 			return s.member.RollCall(ctx, q)
 		}))
 		s.transport.Handle(metaapi.PathJoin, transport.HandleCall(func(ctx context.Context, _ keys.NodeID, q *metaapi.Join) (*metaapi.JoinReply, error) {
-			return s.member.Join(ctx, q)
+			reply, err := s.member.Join(ctx, q)
+			if err == nil && reply.Joined {
+				s.meta.NoteJoin(q)
+			}
+			return reply, err
 		}))
 	}
 	return err

@@ -3,6 +3,7 @@ package metaapi
 import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/damagelog"
+	"github.com/pegasuskv/pegasus/internal/memberlog"
 )
 
 // Paths of the calls between the members of the control plane, on the node-to-node listener.
@@ -30,6 +31,8 @@ type RollCall struct {
 	ClusterID uint8    `json:"cluster_id,omitempty"`
 	Addr      NodeAddr `json:"addr,omitzero"`
 	Versions  Versions `json:"versions,omitzero"`
+	// Log is nil without an open replica, and from older nodes.
+	Log *memberlog.Summary `json:"log,omitempty"`
 }
 
 // RollCallReply is what the responding member knows about the caller and the group.
@@ -65,6 +68,8 @@ type RollCallReply struct {
 	Damage damagelog.Report `json:"damage,omitzero"`
 	// Versions are those of the answering member.
 	Versions Versions `json:"versions,omitzero"`
+	// Log is the responder's RollCall.Log.
+	Log *memberlog.Summary `json:"log,omitempty"`
 }
 
 // Roster is the membership that operators have asked for. From the first online change on, it

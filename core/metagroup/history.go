@@ -1,0 +1,163 @@
+package metagroup
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/memberlog"
+)
+
+// A majority that starts from old disks repeats terms, so raft cannot tell its log from the lost one.
+// Members therefore compare their timelines in each roll call. See DESIGN.md.
+
+// guarded is a Group that can be kept apart from another history.
+type guarded interface {
+	AcceptFrom(func(member uint64, own stream.Trail) bool)
+	Hold(reason error)
+}
+
+var _ guarded = (*replica.Group)(nil)
+
+func summarize(st replica.Status, confirmed bool) *memberlog.Summary {
+	return &memberlog.Summary{
+		Timelines: st.Trail.Timelines.Bytes(), Applied: st.Trail.Index, Last: max(st.LastIndex, st.Applied),
+		Replaying: !confirmed && st.Quarantined == "" && st.Applied < st.Commit,
+	}
+}
+
+// trailOf returns the zero trail, which agrees with all others, if the log is unknown.
+func trailOf(s *memberlog.Summary) stream.Trail {
+	if s != nil {
+		if timelines, err := stream.DecodeTimelines(s.Timelines); err == nil {
+			return stream.Trail{Timelines: timelines, Index: s.Applied}
+		}
+	}
+	return stream.Trail{}
+}
+
+func replaying(s *memberlog.Summary) bool { return s != nil && s.Replaying }
+
+// forgot reports whether a replica may have dropped the timeline of an entry.
+func forgot(t stream.Trail, index uint64) bool {
+	return t.Timelines.Len() >= memberlog.KeptTimelines && t.Timelines.At(index).ID == 0
+}
+
+// forks reports whether two replicas have applied different entries at one index. Their newest timelines
+// may still agree, because raft appends to a log that it takes for a prefix.
+func forks(a, b stream.Trail) bool {
+	misses := func(a, b stream.Trail) bool {
+		for t := range b.Timelines.All {
+			if t.From <= min(a.Index, b.Index) && a.Timelines.At(t.From) != t && !forgot(a, t.From) {
+				return true
+			}
+		}
+		return false
+	}
+	return misses(a, b) || misses(b, a)
+}
+
+// estranged reports whether a call and its answer come from different histories of one group.
+func estranged(q *metaapi.RollCall, a *metaapi.RollCallReply) bool {
+	return q.Epoch == a.Epoch && forks(trailOf(q.Log), trailOf(a.Log))
+}
+
+// abandoned is why the group goes on without what this member has applied, "" if nothing shows that.
+// st is the status of its replica. Both that and self must be older than the answers.
+func abandoned(self *metaapi.RollCall, st replica.Status, answers map[keys.NodeID]*metaapi.RollCallReply) string {
+	const cause = "a majority was started from old disks, and went on without changes that this member had applied"
+	own := trailOf(self.Log)
+	voters := slices.DeleteFunc(slices.Clone(st.Members), func(m replica.Member) bool { return m.Learner })
+	lacking, led, why := 0, st.Serving, ""
+	for _, node := range slices.Sorted(maps.Keys(answers)) {
+		a := answers[node]
+		if a.Log == nil || a.Epoch != self.Epoch || !a.Confirmed {
+			continue
+		}
+		theirs := trailOf(a.Log)
+		forked := forks(own, theirs)
+		if (forked || a.Log.Last < own.Index) && slices.Contains(voters, replica.Member{Number: a.Member, Node: node}) {
+			lacking++
+		}
+		switch end := min(own.Index, theirs.Index); {
+		case !a.Serving:
+		case forked:
+			why = cause
+		case own.Timelines.At(end) != theirs.Timelines.At(end):
+			why = fmt.Sprintf("its replica is over %d elections apart from the leader's, too far to compare them", memberlog.KeptTimelines)
+		default:
+			led = true
+		}
+	}
+	if 2*lacking > len(voters) { // every majority has a member with each committed entry
+		return cause
+	}
+	if led { // each history has its own voters and leader, and neither may delete the other
+		return ""
+	}
+	return why
+}
+
+// compare stops the replica if its history was abandoned. Otherwise it deletes the answers from another
+// history, whose roll and configuration say nothing about this one. It returns the nodes that gave them.
+func (m *Member) compare(self *metaapi.RollCall, st replica.Status, answers map[keys.NodeID]*metaapi.RollCallReply) (apart []keys.NodeID) {
+	for _, a := range answers {
+		m.noteLog(a.Member, a.Formed, a.Log)
+	}
+	if m.abandoned == "" {
+		if m.abandoned = abandoned(self, st, answers); m.abandoned != "" {
+			m.withdraw()
+			self.Confirmed = false
+		}
+	}
+	for _, node := range slices.Sorted(maps.Keys(answers)) {
+		if m.abandoned == "" && estranged(self, answers[node]) {
+			apart = append(apart, node)
+			delete(answers, node)
+		}
+	}
+	return apart
+}
+
+// withdraw stops the replica. It also forgets the others' sequences: they are from the lost history, and
+// would have those members replaced at their next start.
+func (m *Member) withdraw() {
+	if g, ok := m.opts.Host.Find().(guarded); ok {
+		g.Hold(errors.New(m.abandoned))
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	next := *m.roll
+	next.Members = map[uint64]metaapi.KnownMember{}
+	for number, known := range m.roll.Members {
+		next.Members[number] = metaapi.KnownMember{Incarnation: known.Incarnation}
+	}
+	m.roll, m.stale, m.confirmed, m.waits = &next, true, false, m.abandoned
+}
+
+func (m *Member) noteLog(member uint64, formed bool, s *memberlog.Summary) {
+	if formed && !replaying(s) {
+		m.trails.Store(member, trailOf(s))
+	}
+}
+
+// admit lets the replica take part. It ignores members until their history is known to agree with its
+// own: one that was cut off while this disk was rolled back is still active, and could win an election.
+func (m *Member) admit() {
+	g := m.opts.Host.Find()
+	if g, ok := g.(guarded); ok {
+		g.AcceptFrom(func(member uint64, own stream.Trail) bool {
+			theirs, known := m.trails.Load(member)
+			return known && !forks(own, theirs.(stream.Trail))
+		})
+	}
+	g.Admit()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.confirmed = true
+}
