@@ -38,13 +38,15 @@ func (c replicaCopy) vouchesFor(best replicaCopy) bool {
 		(c.Quarantined == "" || c.Condition.Code == errcode.Damaged)
 }
 
-// recoveryPlan is zero if nothing is left.
+// recoveryPlan has no best copy if nothing is left.
 type recoveryPlan struct {
 	best replicaCopy
 	// lossless says that best provably has every committed entry.
 	lossless bool
 	// sources are merged into a new replica. If there are none, best restarts as it is.
 	sources []replicaCopy
+	// copies are all that were considered, and forked are those among them of another history.
+	copies, forked []replicaCopy
 }
 
 // uses reports whether the entries of a replica survive.
@@ -55,15 +57,18 @@ func (p recoveryPlan) uses(member uint64) bool {
 // logsDamaged reports whether a majority's logs may have lost the same newest entries, of which no trace is left.
 func (p recoveryPlan) logsDamaged(of *partition) bool {
 	unsure := func(c replicaCopy) bool { return c.lost || c.Condition.LogUnsure }
-	whole := only(p.sources, func(c replicaCopy) bool { return c.member && !unsure(c) })
-	return slices.ContainsFunc(p.sources, unsure) && len(whole) <= of.voters()/2
+	logs := only(p.copies, func(c replicaCopy) bool { return c.member || p.uses(c.Member) })
+	whole := only(logs, func(c replicaCopy) bool { return c.member && !unsure(c) })
+	return p.best.ReplicaReport != nil && !p.lossless && slices.ContainsFunc(logs, unsure) && len(whole) <= of.voters()/2
 }
 
 // planRecovery plans without proofs and merges below cluster version 4.
 func planRecovery(p *partition, copies []replicaCopy, version4 bool) (plan recoveryPlan) {
+	plan.copies, plan.forked = copies, otherHistories(p, copies)
+	copies = only(copies, func(c replicaCopy) bool { return !slices.Contains(plan.forked, c) })
 	if usable := only(copies, replicaCopy.usable); len(usable) > 0 {
 		plan.best = mostAdvanced(usable)
-		plan.lossless = version4 && hasEveryCommit(p, plan.best, copies)
+		plan.lossless = version4 && !slices.ContainsFunc(plan.forked, func(c replicaCopy) bool { return c.member }) && hasEveryCommit(p, plan.best, plan.copies)
 	}
 	sources := only(copies, func(c replicaCopy) bool { return !c.apart && (c.LastIndex > 0 || !isEmpty(c.ReplicaReport)) })
 	if len(sources) == 0 && plan.best.ReplicaReport == nil {
@@ -76,9 +81,29 @@ func planRecovery(p *partition, copies []replicaCopy, version4 bool) (plan recov
 			c.member && (plan.best.end().Before(c.end()) || c.Condition.LogUnsure))
 	}
 	if version4 && !plan.lossless && slices.ContainsFunc(sources, hasMore) {
-		return recoveryPlan{best: mostAdvanced(sources), sources: sources}
+		plan.best, plan.sources = mostAdvanced(sources), sources
 	}
 	return plan
+}
+
+// otherHistories chooses one history, and returns the copies that contradict it. It prefers one that has split,
+// whose children may serve already, and then one that needs no merge.
+func otherHistories(p *partition, copies []replicaCopy) (others []replicaCopy) {
+	copies = only(copies, func(c replicaCopy) bool { return !p.merged(c.Member) })
+	slices.SortStableFunc(copies, func(b, a replicaCopy) int {
+		return cmp.Or(cmp.Compare(rank(a.apart), rank(b.apart)), cmp.Compare(rank(!a.member), rank(!b.member)), cmp.Compare(a.Epoch, b.Epoch),
+			cmp.Compare(max(a.Split.Count, a.Condition.SplitCount), max(b.Split.Count, b.Condition.SplitCount)), cmp.Compare(rank(!a.usable()), rank(!b.usable())),
+			cmp.Compare(a.Condition.TrailIndex, b.Condition.TrailIndex), cmp.Compare(a.Applied, b.Applied))
+	})
+	var chosen []replicaCopy
+	for _, c := range copies {
+		if slices.ContainsFunc(chosen, func(o replicaCopy) bool { return diverge(c.ReplicaReport, o.ReplicaReport) }) {
+			others = append(others, c)
+		} else {
+			chosen = append(chosen, c)
+		}
+	}
+	return others
 }
 
 func only(copies []replicaCopy, keep func(replicaCopy) bool) []replicaCopy {

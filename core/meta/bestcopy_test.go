@@ -51,9 +51,23 @@ func TestPlanKeepsTheBestCopy(t *testing.T) {
 	}
 }
 
+func TestLossIsUnknownIfMostLogsAreCutShort(t *testing.T) {
+	for cut, want := range []bool{false, false, true, true} {
+		p, copies := &partition{}, []replicaCopy(nil)
+		for i := range 3 {
+			c := replicaCopy{member: true, lost: i < cut, ReplicaReport: &metaapi.ReplicaReport{Member: uint64(i + 1), LastTerm: 1, LastIndex: 9}}
+			p.Members, copies = append(p.Members, member{Member: metaapi.Member{Number: c.Member}}), append(copies, c)
+		}
+		if got := planRecovery(p, copies, true).logsDamaged(p); got != want {
+			t.Errorf("with %d logs cut short: %t", cut, got)
+		}
+	}
+}
+
 func TestGoldenPartitionWithLosses(t *testing.T) {
 	const row = `{"id":{"Table":1,"Index":0},"members":null,"next_member":5,"epoch":2,"recover":4,"lossless":true,"sources":[{"node":1,"member":1,"epoch":1}],` +
-		`"abandoned":[{"member":2,"kept":{"index":9,"term":3}}],"merged":4,"aside":[{"member":2,"node":2,"code":"ahead","discarded":true}],` +
+		`"abandoned":[{"member":2,"kept":{"index":9,"term":3}}],"merged":4,"merged_from":[1],"merged_to":{"index":9,"term":3},` +
+		`"aside":[{"member":2,"node":2,"code":"ahead","discarded":true}],` +
 		`"holes":{"member":4,"partitions":2,"ranges":[{"from":"AAFh","to":"//8="}],"merges":[[{"node":1,"member":1}]]}}`
 	var p partition
 	err := json.Unmarshal([]byte(row), &p)

@@ -36,6 +36,7 @@ func (s *Service) Heartbeat(hb *metaapi.Heartbeat, done func(*metaapi.HeartbeatR
 	v := l.nodes.judge(hb)
 	if v.store == nil {
 		reply := l.reply(now, hb, v)
+		reply.Copies.BeginTimeline = l.parts.orderTimelines(hb)
 		s.after = append(s.after, func() { done(reply, nil) })
 		return
 	}

@@ -8,7 +8,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
@@ -97,24 +96,35 @@ func (pt *partitionTracker) noteLeftover(node keys.NodeID, r *metaapi.ReplicaRep
 func (pt *partitionTracker) judgeLeftover(p *partition, r *metaapi.ReplicaReport, left leftover) (order salvage.Retire, wanted bool) {
 	order.Replica = r.ID()
 	kept, abandoned := p.abandonedAt(r)
+	leader := pt.leaderReport(p)
+	shared, ahead := outruns(r, leader)
 	switch code := r.Condition.Code; {
 	case p.discarded(r.Member):
 		return order, false
 	case code.SetsAside():
 		return order, true
-	case abandoned && (code != errcode.Superseded || kept == salvage.Position{}):
-		order.Aside, order.Kept = errcode.Ahead, kept
+	case abandoned && kept == salvage.Position{}:
+		order.Aside = errcode.Ahead
 		return order, true
 	case p.Holes != nil && r.Member < p.Holes.Member && !isEmpty(r):
-		order.Aside = errcode.Salvaged
+		if order.Aside = errcode.Ahead; p.merged(r.Member) {
+			order.Aside = errcode.Salvaged
+		}
+		return order, true
+	case abandoned && code != errcode.Superseded:
+		if leader == nil || !r.Condition.Retired && pt.nodes.keepsCopies(left.node) { // the node decides once, so both histories must be known
+			return order, true
+		}
+		if order.Aside, order.Kept = errcode.Ahead, kept; ahead && trailOf(r).Forks(trailOf(leader)) {
+			order.Kept.Index = min(kept.Index, shared)
+		}
 		return order, true
 	case p.Compared.Disputed && !isEmpty(r): // it may be the one that is right
 		order.Aside = errcode.Differs
 		return order, true
-	case code == errcode.Superseded || r.Member < p.Merged:
+	case code == errcode.Superseded || p.merged(r.Member):
 		return order, false
 	}
-	shared, ahead := outruns(r, pt.leaderReport(p))
 	if ahead && pt.nodes.last(pt.ledBy(p)).at.Sub(left.since) >= reportsWithin {
 		order.Aside, order.Kept = errcode.Ahead, salvage.Position{Index: shared, Term: math.MaxInt64}
 	}
@@ -123,13 +133,11 @@ func (pt *partitionTracker) judgeLeftover(p *partition, r *metaapi.ReplicaReport
 
 // outruns reports whether a replica has applied entries that a leader lacks, and up to which index they agree.
 func outruns(r, leader *metaapi.ReplicaReport) (shared uint64, ahead bool) {
-	if leader == nil || r.Leader == leader.Member && r.Term == leader.Term && r.Quarantined == "" && !forks(r, leader) {
+	if leader == nil || r.Leader == leader.Member && r.Term == leader.Term && r.Quarantined == "" && !forks(r, leader) && !mayFork(r, leader) {
 		return 0, false
 	}
-	own, theirs := stream.Trail{Index: r.Condition.TrailIndex}, stream.Trail{Index: leader.Applied}
-	own.Timelines, _ = stream.DecodeTimelines(r.History) // empty if malformed
-	theirs.Timelines, _ = stream.DecodeTimelines(leader.Timelines)
-	return own.Shared(theirs), r.Applied > leader.Applied || own.Forks(theirs) || forks(r, leader)
+	own, theirs := trailOf(r), trailOf(leader)
+	return own.Shared(theirs), committed(r) > leader.Applied || own.Forks(theirs) || forks(r, leader) || mayFork(r, leader)
 }
 
 // canSpare reports whether a partition has a verified copy besides a leftover.

@@ -222,11 +222,13 @@ func (pt *partitionTracker) hasDamagedMember(p *partition) bool {
 func (tx *tx) recover(p *partition, plan recoveryPlan) {
 	l, m := tx.l, member{Member: metaapi.Member{Number: plan.best.Member, Node: plan.best.node}, Confirmed: true}
 	p.abandon(plan)
+	p.abandonForked(plan)
 	p.Lossless, p.Sources = plan.lossless, p.sourcesOf(plan)
 	switch {
 	case plan.sources != nil:
 		m.Number, m.Node = p.NextMember, l.nodes.placeSalvage(plan)
 		p.NextMember++
+		p.MergedTo = plan.best.end()
 		p.Sources = append(p.Sources, l.parts.parentSources(p)...)
 		tx.partitionEvent(p.ID, "recovered", "is rebuilt on node %d from the readable parts of %s", m.Node, units.Plural(len(p.Sources), "replica"))
 	case plan.lossless:
@@ -248,7 +250,7 @@ func (p *partition) abandon(plan recoveryPlan) {
 	list := slices.DeleteFunc(slices.Clone(p.Abandoned), func(a abandoned) bool { return plan.uses(a.Member) })
 	for i := range list {
 		if !plan.lossless && plan.best.end().Before(list[i].Kept) {
-			list[i].Kept = plan.best.end()
+			list[i].Kept = salvage.Position{Index: min(list[i].Kept.Index, plan.best.LastIndex), Term: plan.best.LastTerm}
 		}
 	}
 	add := func(member uint64) {
@@ -289,8 +291,9 @@ func (pt *partitionTracker) parentSources(child *partition) (list []salvage.Sour
 		return nil
 	}
 	parent := pt.state.partitions[keys.PartitionID{Table: child.ID.Table, Index: child.ID.Index - split.From}]
-	for _, c := range pt.copiesOf(parent) {
-		if !c.apart && !isEmpty(c.ReplicaReport) {
+	plan := pt.planRecovery(parent)
+	for _, c := range plan.copies {
+		if !c.apart && !slices.Contains(plan.forked, c) && !isEmpty(c.ReplicaReport) {
 			list = append(list, salvage.Source{Node: c.node, Member: c.Member, Parent: &parent.ID})
 		}
 	}
@@ -351,7 +354,7 @@ func (tx *tx) recovered(p *partition) bool {
 
 func (tx *tx) noteSalvaged(p *partition, r *metaapi.ReplicaReport) {
 	found := holes{r.Member, cmp.Or(r.Split.Count, tx.state().tables[p.ID.Table].OriginalCount()), r.Condition.Holes, [][]salvage.Source{p.Sources}}
-	if p.Merged = r.Member; len(found.Ranges) == 0 {
+	if p.noteMerged(r.Member, p.Sources); len(found.Ranges) == 0 {
 		tx.partitionEvent(p.ID, "salvaged", "was rebuilt with every key, up to the last write that the merged replicas still had")
 		return
 	}

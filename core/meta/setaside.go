@@ -18,8 +18,10 @@ import (
 type losses struct {
 	// Abandoned are the members that forced recoveries have discarded unread.
 	Abandoned []abandoned `json:"abandoned,omitempty"`
-	// Merged is the member that the last salvage has made. It has the entries of all earlier ones but those.
-	Merged uint64 `json:"merged,omitempty"`
+	// Merged is the member that the last salvage has made. It has read the members MergedFrom, up to MergedTo.
+	Merged     uint64           `json:"merged,omitempty"`
+	MergedFrom []uint64         `json:"merged_from,omitempty"`
+	MergedTo   salvage.Position `json:"merged_to,omitzero"`
 	// Aside are the replicas that only an operator deletes.
 	Aside []setAside `json:"aside,omitempty"`
 	// Holes are the keys that salvages could read nowhere, until an operator has seen to them.
@@ -47,18 +49,50 @@ type holes struct {
 	Merges [][]salvage.Source `json:"merges,omitempty"`
 }
 
-// maxLosses bounds Abandoned and the discarded part of Aside. Timelines still tell an older replica.
+// maxLosses bounds Abandoned, MergedFrom and the discarded part of Aside. Timelines still tell an older replica.
 const maxLosses = 32
 
 // abandonedAt reports whether a replica may have entries that a forced recovery has given up.
 func (l *losses) abandonedAt(r *metaapi.ReplicaReport) (kept salvage.Position, may bool) {
 	i := slices.IndexFunc(l.Abandoned, func(a abandoned) bool { return a.Member == r.Member })
-	if i < 0 {
+	switch {
+	case i >= 0:
+		kept = l.Abandoned[i].Kept
+	case r.Member < l.Merged && !l.merged(r.Member) && !isEmpty(r):
+		kept = l.MergedTo
+	default:
 		return kept, false
 	}
-	kept = l.Abandoned[i].Kept
 	unsure := r.Condition.LogUnsure && r.Condition.Code == errcode.Damaged
-	return kept, r.Applied > kept.Index || unsure || kept.Before(salvage.Position{Index: r.LastIndex, Term: r.LastTerm})
+	return kept, committed(r) > kept.Index || unsure || kept.Before(salvage.Position{Index: r.LastIndex, Term: r.LastTerm})
+}
+
+// merged reports whether a salvage has read a replica. Its timelines then prove nothing, because a merge may
+// lose the newest ones.
+func (l *losses) merged(member uint64) bool { return slices.Contains(l.MergedFrom, member) }
+
+// noteMerged records a finished salvage.
+func (l *losses) noteMerged(into uint64, sources []salvage.Source) {
+	list := slices.Clone(l.MergedFrom)
+	for _, s := range sources {
+		if s.Parent == nil && !l.merged(s.Member) {
+			list = append(list, s.Member)
+		}
+	}
+	l.Merged, l.MergedFrom = into, list[max(0, len(list)-maxLosses):]
+}
+
+// abandonForked records that a plan keeps only the shared entries of other histories.
+func (l *losses) abandonForked(plan recoveryPlan) {
+	for _, c := range plan.forked {
+		kept := salvage.Position{Index: trailOf(c.ReplicaReport).Shared(trailOf(plan.best.ReplicaReport)), Term: plan.best.LastTerm}
+		l.Abandoned = slices.Clone(l.Abandoned)
+		if i := slices.IndexFunc(l.Abandoned, func(a abandoned) bool { return a.Member == c.Member }); i >= 0 {
+			l.Abandoned[i].Kept.Index = min(l.Abandoned[i].Kept.Index, kept.Index)
+		} else {
+			l.Abandoned = append(l.Abandoned, abandoned{c.Member, kept})
+		}
+	}
 }
 
 func (l *losses) discarded(member uint64) bool { return l.asideOf(0, member).Discarded }

@@ -39,8 +39,13 @@ func (n *Node) reportStopped(hb *metaapi.Heartbeat) {
 	}
 }
 
-// takeCopyOrders passes on the orders that take long.
+// takeCopyOrders passes on the orders that are carried out in the background.
 func (n *Node) takeCopyOrders(orders *salvage.Orders) {
+	for _, id := range orders.BeginTimeline { // only a keeper gets them
+		if g := n.keeper.Group(id); g != nil {
+			g.BeginTimeline()
+		}
+	}
 	n.verifier.order(orders.Verify)
 	if n.salvages.order(orders.Rebuild) {
 		n.handler.era.renew(n.opts.Clock())

@@ -3,6 +3,7 @@ package replica
 import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
 )
 
 // logTime is the newest timestamp of a log that ends at an entry. A recovery keeps the entries that
@@ -10,6 +11,7 @@ import (
 type logTime struct {
 	index, term uint64
 	newest      hlc.Timestamp
+	trail       *stream.Trail // once the replica has stopped
 }
 
 func (t *logTime) endsAt(index, term uint64) bool {
@@ -20,8 +22,14 @@ func (t *logTime) endsAt(index, term uint64) bool {
 func (g *Group) readLogTime() bool {
 	var t logTime
 	t.index, _ = g.log.LastIndex()
-	if t.term, _ = g.log.Term(t.index); g.logTime.Load().endsAt(t.index, t.term) {
+	t.term, _ = g.log.Term(t.index)
+	stopped := g.Failure() != nil
+	if old := g.logTime.Load(); old.endsAt(t.index, t.term) && (old.trail != nil || !stopped) {
 		return false
+	}
+	if stopped && g.applyMu.TryLock() { // else the next round tries again
+		t.trail = new(g.stoppedTrail())
+		g.applyMu.Unlock()
 	}
 	for i := t.index; i > g.applied.Load() && t.newest == 0; i-- {
 		entries, err := g.log.Entries(i, i+1, 1)
@@ -34,5 +42,5 @@ func (g *Group) readLogTime() bool {
 		}
 	}
 	g.logTime.Store(&t)
-	return t.newest != 0
+	return t.newest != 0 || t.trail != nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
@@ -112,9 +113,13 @@ func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, erro
 	return s, err
 }
 
+func ownRange(name string) salvage.Range {
+	return salvage.Range{From: keys.Own(name), To: keys.Own(name + "\x00")}
+}
+
 // readableOwn returns the newest readable value of a metadata key, or nil.
 func (h *Host) readableOwn(dir, name string) []byte {
-	page, _ := damage.ReadPage(h.fs, dir, salvage.Range{From: keys.Own(name), To: keys.Own(name + "\x00")})
+	page, _ := damage.ReadPage(h.fs, dir, ownRange(name))
 	if len(page.Rows) == 0 {
 		return nil
 	}
@@ -138,14 +143,16 @@ type unopened struct {
 	table  json.RawMessage // the newest descriptor, or nil
 	epoch  uint64
 	newest hlc.Timestamp // of its readable entries
+	trail  stream.Trail
+	split  int32 // see salvage.Condition.SplitCount
 }
 
 func (h *Host) readUnopened(id keys.ReplicaID, dir string) unopened {
 	dir = h.engineDir(dir)
 	var c conf
 	_ = json.Unmarshal(h.readableOwn(dir, ownConf), &c) // else the epoch is unknown
-	applied, _, _ := engine.ReadableApplied(h.fs, dir)
-	u := unopened{h.readableOwn(dir, ownTable), c.Epoch, applied.HLC}
+	applied, sure, _ := engine.ReadableApplied(h.fs, dir)
+	u := unopened{table: h.readableOwn(dir, ownTable), epoch: c.Epoch, newest: applied.HLC, trail: h.unopenedTrail(id, dir, applied, sure)}
 	for last, more := applied.Index, true; more; {
 		entries, _ := readableEntries(h.opts.Log.Log(id), last+1)
 		for _, e := range entries {
@@ -153,6 +160,9 @@ func (h *Host) readUnopened(id keys.ReplicaID, dir string) unopened {
 			last = e.Index
 		}
 		more = len(entries) > 0
+	}
+	if t, err := parseTable(u.table); err == nil && t.PartitionCount > t.OriginalCount() {
+		u.split = t.PartitionCount
 	}
 	return u
 }

@@ -60,11 +60,15 @@ func stopCode(failure error) errcode.Code {
 	return errcode.Damaged
 }
 
-// condition is Status.Condition. The caller holds mu.
+// condition is Status.Condition, and makes st.History agree with it. The caller holds mu.
 func (g *Group) condition(st *Status, failure error) salvage.Condition {
 	c := salvage.Condition{Code: stopCode(failure), Holes: g.conf.Holes, LogUnsure: g.gate.Load() == gateHeld || g.log.Check() != nil}
 	if st.Leader == 0 || failure != nil {
-		c.TrailIndex = g.meta.Load().links.history.trail(st.Applied).Index
+		trail := g.meta.Load().links.history.trail(st.Applied)
+		if t := g.logTime.Load(); t != nil && t.trail != nil && t.trail.Index > trail.Index {
+			trail = *t.trail
+		}
+		st.History, c.TrailIndex = trail.Timelines, trail.Index
 	}
 	return c
 }
@@ -154,7 +158,7 @@ func (h *Host) closeForGood(id keys.ReplicaID) (m stopMark, exists bool) {
 	}
 	return stopMark{
 		Code: cmp.Or(st.Condition.Code, errcode.Other), Reason: cmp.Or(st.Quarantined, "it has left its group"),
-		Epoch: st.Epoch, Applied: g.applied.Load(), Newest: st.Newest, Trail: g.meta.Load().links.history.trail(g.applied.Load()),
+		Epoch: st.Epoch, Applied: g.applied.Load(), Newest: st.Newest, Trail: g.stoppedTrail(),
 	}, true
 }
 
@@ -216,6 +220,10 @@ func (h *Host) Stopped() (list []Status) {
 			Code: m.Code, Retired: m.Retired, TrailIndex: m.Trail.Index, LogUnsure: m.Held || log.Check() != nil || log.HardState() == nil,
 		}
 		u := h.unopened[id]
+		st.Condition.SplitCount = u.split
+		if u.trail.Index > m.Trail.Index {
+			st.History, st.Condition.TrailIndex = u.trail.Timelines, u.trail.Index
+		}
 		st.Condition.Table, st.Epoch, st.Newest = u.table, max(st.Epoch, u.epoch), max(st.Newest, u.newest)
 		list = append(list, st)
 	}

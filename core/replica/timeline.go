@@ -67,6 +67,16 @@ func (p *proposer) beginTimeline(now int64) {
 	p.queue, p.timeline = append(p.queue, e), e
 }
 
+// BeginTimeline makes an idle leader begin its timeline now, so that other replicas can be compared with it.
+func (g *Group) BeginTimeline() {
+	g.prop.mu.Lock()
+	if g.prop.term != 0 && g.prop.open == nil {
+		g.prop.beginTimeline(g.host.opts.Mono())
+	}
+	g.prop.mu.Unlock()
+	g.host.wakeRaft(g)
+}
+
 // forgetRefusedTimeline takes back a timeline that never reached the log. The caller holds mu.
 func (p *proposer) forgetRefusedTimeline() {
 	if e := p.timeline; e != nil && e.index == 0 && !slices.Contains(p.inflight, e) {

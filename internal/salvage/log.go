@@ -1,6 +1,7 @@
 package salvage
 
 import (
+	"bytes"
 	"context"
 	"maps"
 	"slices"
@@ -43,6 +44,27 @@ func (m *Merge) readLog(ctx context.Context, after, upTo uint64, maxBytes int) (
 // those of one leader.
 func (m *Merge) belongs(c *Copy, e Entry) bool {
 	return e.Index <= c.state.Commit || c.Epoch == m.longest.Epoch && c.state.LastTerm == m.longest.state.LastTerm
+}
+
+// contradict reports whether two logs show different histories where the shorter one ends. The control plane
+// keeps such copies apart, unless their timelines are unreadable.
+func contradict(ctx context.Context, a, b *Copy) (bool, error) {
+	index := min(a.state.LastIndex, b.state.LastIndex)
+	if a == b || index == 0 {
+		return false, nil
+	}
+	var at [2]Entry
+	for i, c := range []*Copy{a, b} {
+		answer, err := c.ask(ctx, Query{EntriesFrom: index})
+		if err != nil || len(answer.Entries) == 0 || answer.Entries[0].Index != index {
+			return false, err
+		}
+		at[i] = answer.Entries[0]
+	}
+	if at[0].Term != at[1].Term {
+		return index <= min(a.state.Commit, b.state.Commit), nil
+	}
+	return !bytes.Equal(at[0].Data, at[1].Data), nil
 }
 
 // ingests reports whether an entry adds rows that are not in the log.

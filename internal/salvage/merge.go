@@ -29,7 +29,7 @@ type Merge struct {
 	longest *Copy
 	since   uint64 // a copy that has applied less lacks more than the overlay
 	overlay overlay
-	unknown bool // some entry is unreadable, so any row may be outdated
+	unknown bool // some entry is unreadable or disputed, so any row may be outdated
 }
 
 // Options of a Merge.
@@ -60,6 +60,13 @@ func Open(ctx context.Context, o Options) (*Merge, error) {
 	entries, err := m.gather(ctx, newestFirst)
 	if err != nil {
 		return nil, err
+	}
+	for _, c := range m.copies {
+		forked, err := contradict(ctx, c, m.longest)
+		if err != nil {
+			return nil, err
+		}
+		m.unknown = m.unknown || forked
 	}
 	whole, err := m.readMetadata(ctx, newestFirst)
 	if err != nil {

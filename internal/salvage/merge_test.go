@@ -141,3 +141,18 @@ func TestFailedPageIsReadAgainFromTheSameCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestMergeOfTwoHistoriesVouchesForNoKey(t *testing.T) {
+	other := func(ctx context.Context, q *Query) (*Answer, error) {
+		out, err := fake{first: 1, applied: 2, last: 2}.ask(ctx, q)
+		for i := range out.Entries {
+			out.Entries[i].Data = nil
+		}
+		return out, err
+	}
+	m, err := Open(t.Context(), Options{Copies: []Copy{{Ask: fake{first: 1, applied: 4, last: 4}.ask}, {Ask: other}}})
+	testenv.Must(t, err)
+	if holes, err := m.Rows(t.Context(), func([]byte, mutation.Value) error { return nil }); err != nil || !holes.Contain(a) || !holes.Contain(b) {
+		t.Errorf("holes %v: %v", holes, err)
+	}
+}

@@ -19,8 +19,10 @@ type Condition struct {
 	Retired bool `json:"retired,omitempty"`
 	// LogUnsure says that it may have acknowledged entries after the end of its log.
 	LogUnsure bool `json:"log_unsure,omitempty"`
-	// TrailIndex is the last applied entry of its newest timeline.
+	// TrailIndex is the last committed entry of its newest timeline.
 	TrailIndex uint64 `json:"trail_index,omitempty"`
+	// SplitCount is the partition count in Table, if that was split.
+	SplitCount int32 `json:"split_count,omitempty"`
 	// Holes are the keys that the salvage which has made it could read nowhere.
 	Holes Ranges `json:"holes,omitempty"`
 	// Table is the descriptor in the files of a replica that is not open. It is sent only in Report.Tables.
@@ -29,7 +31,7 @@ type Condition struct {
 
 // Equal compares the fields that are sent.
 func (c *Condition) Equal(o *Condition) bool {
-	return c.Code == o.Code && c.Retired == o.Retired && c.LogUnsure == o.LogUnsure && c.TrailIndex == o.TrailIndex &&
+	return c.Code == o.Code && c.Retired == o.Retired && c.LogUnsure == o.LogUnsure && c.TrailIndex == o.TrailIndex && c.SplitCount == o.SplitCount &&
 		slices.EqualFunc(c.Holes, o.Holes, func(a, b Range) bool { return bytes.Equal(a.From, b.From) && bytes.Equal(a.To, b.To) })
 }
 
@@ -50,6 +52,8 @@ type Orders struct {
 	Rebuild []Rebuild `json:"rebuild,omitempty"`
 	// Discard allows the removal of replicas that were set aside.
 	Discard []keys.ReplicaID `json:"discard,omitempty"`
+	// BeginTimeline names idle leaders whose logs cannot be compared with a member's until they do that.
+	BeginTimeline []keys.PartitionID `json:"begin_timeline,omitempty"`
 }
 
 // Position is that of a log entry.

@@ -1,0 +1,82 @@
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"math"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
+)
+
+// A stopped replica does not apply its log, but a recovery does. So the history that it reports includes
+// its committed entries.
+
+var timelineKey = keys.Own(ownTimeline)
+
+// loggedTrail continues the history of a state through the committed entries of its log. It ends before
+// unreadable entries that may begin a timeline.
+func loggedTrail(h history, at engine.Applied, log *logstore.Log) stream.Trail {
+	for commit, more := log.HardState().GetCommit(), true; more && at.Index < commit; {
+		entries, _ := readableEntries(log, at.Index+1)
+		for _, e := range entries {
+			named := h.Branch == 0 && !h.Timelines.IsZero()
+			if e.Index > commit || e.Index != at.Index+1 && (!named || e.Term != at.Term) {
+				return h.trail(at.Index)
+			}
+			if named && e.Term != at.Term {
+				h.Branch = e.Index
+			}
+			if id := timelineOf(e); id != 0 {
+				h.Timelines, h.Branch = h.Timelines.Add(stream.Timeline{ID: id, From: cmp.Or(h.Branch, e.Index)}), 0
+			}
+			at.Index, at.Term = e.Index, e.Term
+		}
+		more = len(entries) > 0
+	}
+	return h.trail(at.Index)
+}
+
+// timelineOf returns the timeline that an entry begins, or 0.
+func timelineOf(e salvage.Entry) (id stream.TimelineID) {
+	var entry mutation.Entry
+	if len(e.Data) == 0 || mutation.Decode(e.Data, &entry) != nil || entry.Term != e.Term { // replica.P2
+		return 0
+	}
+	for _, batch := range entry.Batches {
+		for _, m := range batch.Mutations {
+			if m.Op == mutation.OpOwnPut && bytes.Equal(m.Key, timelineKey) {
+				id, _ = stream.ParseTimelineID(string(m.Value))
+			}
+		}
+	}
+	return id
+}
+
+// stoppedTrail needs a group that applies nothing meanwhile.
+func (g *Group) stoppedTrail() stream.Trail {
+	h, at := g.meta.Load().links.history, g.opened.Load().Applied()
+	if applied := g.applied.Load(); applied != at.Index { // it has failed between the two
+		return h.trail(applied)
+	}
+	return loggedTrail(h, at, g.log)
+}
+
+// unopenedTrail returns as much of a replica's history as its files prove. sure says that applied is current.
+func (h *Host) unopenedTrail(id keys.ReplicaID, dir string, applied engine.Applied, sure bool) stream.Trail {
+	var stored history
+	page, err := damage.ReadPage(h.fs, dir, ownRange(ownHistory))
+	if err != nil || h.showsParent(dir, id.Partition.Index, sure) || len(page.Rows) > 0 && json.Unmarshal(page.Rows[0].Value, &stored) != nil {
+		return stream.Trail{}
+	}
+	if !sure || len(page.Rows) > 0 && page.Rows[0].Unsure || len(page.Rows) == 0 && len(page.Holes) > 0 {
+		return stored.trail(stored.Timelines.At(math.MaxUint64).From)
+	}
+	return loggedTrail(stored, applied, h.opts.Log.Log(id))
+}
