@@ -166,7 +166,11 @@ func (pt *partitionTracker) asideIsGone(id keys.PartitionID, a setAside) bool {
 		return true
 	}
 	id.Index = cmp.Or(a.Child, id.Index)
-	return pt.nodes.fresh(a.Node) && pt.nodes.last(a.Node).reports[keys.ReplicaID{Partition: id, Member: a.Member}] == nil
+	if !pt.nodes.fresh(a.Node) {
+		return false
+	}
+	r := pt.nodes.last(a.Node).reports[keys.ReplicaID{Partition: id, Member: a.Member}]
+	return r == nil || r.Condition.Retired && r.Applied == 0 && r.SizeBytes == 0 // only its log is left
 }
 
 // describeLosses completes the status of a partition.

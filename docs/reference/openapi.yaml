@@ -5269,6 +5269,12 @@ components:
     Recovery:
       description: Recovery is what an unsafe recovery of a partition would keep and lose.
       properties:
+        files_missing:
+          description: The merged nodes that lack the replica's files, as with an unmounted disk. Only their raft logs are read.
+          items:
+            format: int64
+            type: integer
+          type: array
         index:
           format: int64
           type: integer
