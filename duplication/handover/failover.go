@@ -262,9 +262,7 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	if f.planning { // the job looks just before its fence
 		_, r.Others = f.sourceFailover(ctx)
 	}
-	if why := k.Roles().Difference(); why != "" {
-		r.Others = append(r.Others, "WARNING: earlier writes may differ from those at "+f.source.Name+", because "+why+".")
-	}
+	r.Others = append(r.Others, f.warnOfDifference(k)...)
 	if f.earlier = f.missingEarlier(ctx, heads); f.earlier != "" {
 		r.ToCome, r.Others = cmp.Or(r.ToCome, f.earlier), append(r.Others, "WARNING: "+f.earlier+".")
 	}
@@ -376,8 +374,17 @@ func (f *failover) sourceFailover(ctx context.Context) (number int64, warnings [
 			"If it has, their clocks decide which failover counts, and pegasus link failback %s --dry-run shows that.", f.source.Name, err, f.Link)}
 	case peer.Fences():
 		return peer.GivenUps, nil
+	default:
+		return 0, f.warnOfDifference(&peer)
 	}
-	return 0, nil
+}
+
+// warnOfDifference is for either end of the link, because only one may know.
+func (f *failover) warnOfDifference(end *admin.Link) []string {
+	if why := end.Roles().Difference(); why != "" {
+		return []string{"WARNING: earlier writes may differ from those at " + f.source.Name + ", because " + why + "."}
+	}
+	return nil
 }
 
 // sourceLink reads the source's part of the link, and does not wait long for it.

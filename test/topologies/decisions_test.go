@@ -1,6 +1,7 @@
 package topologies
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/duplication/handover"
@@ -102,6 +103,17 @@ func TestWritesOnlyLeaveAClusterThatAwaitsADecision(t *testing.T) {
 		}
 		if to, from := linkrole.CheckSwitchover(other, awaits), linkrole.CheckSwitchover(awaits, other); to == nil || from != nil {
 			t.Errorf("there %t: to it: %v; from it: %v", there, to, from)
+		}
+	}
+}
+
+func TestFailoverWarnsOfDifferentRows(t *testing.T) {
+	for _, at := range []uint8{1, 2} {
+		w := mesh(current, current, current)
+		w.plane(at).Named("l12").Unresolved = &linkrole.Unresolved{Unresolved: admin.Unresolved{Why: "of a test", There: at == 1}}
+		a := &attempt{command: command{at: 2, kind: handover.KindFailover, links: []string{"l12"}, spec: handover.Spec{Force: true, Now: true}}, w: w}
+		if testenv.Must(t, a.run()); !strings.Contains(strings.Join(a.stored.Failover.Others, " "), "because of a test") {
+			t.Errorf("with the record at %d: %q", at, a.stored.Failover.Others)
 		}
 	}
 }
