@@ -176,9 +176,11 @@ func (h *Host) retireRemoved(path string) error {
 	if err != nil {
 		return err
 	}
+	logs := h.opts.Log.Replicas()
 	for _, name := range names {
 		id, err := parseReplicaDir(name)
-		if err != nil || h.opts.Log.Log(id).HardState() != nil {
+		replaces := func(o keys.ReplicaID) bool { return o.Partition == id.Partition && o.Member > id.Member }
+		if err != nil || h.opts.Log.Log(id).HardState() != nil && !slices.ContainsFunc(logs, replaces) {
 			continue
 		}
 		dir := filepath.Join(path, name)
@@ -187,7 +189,7 @@ func (h *Host) retireRemoved(path string) error {
 			return err
 		}
 		if m == nil || !m.Code.SetsAside() {
-			m = &stopMark{Code: errcode.Damaged, Reason: "its log was removed while its data directory was lost"}
+			m = &stopMark{Code: errcode.Damaged, Reason: "it was removed while its data directory was lost"}
 		}
 		m.Retired, m.SizeBytes = true, h.dirBytes(dir)
 		if err := h.writeSmall(dir, stoppedName, mustJSON(m)); err != nil {
@@ -197,8 +199,8 @@ func (h *Host) retireRemoved(path string) error {
 	return nil
 }
 
-// retireLost notes that the lost directories need retireRemoved. A replica whose log is removed has
-// forgotten its votes, and must not run when its disk returns.
+// retireLost notes that the lost directories need retireRemoved. A replica that has a successor, or
+// whose log an earlier release has removed, must not run when its disk returns.
 func (h *Host) retireLost() error {
 	reg, err := h.readRegistry()
 	if err != nil {
@@ -228,6 +230,11 @@ func (h *Host) lostDirs() []*dataDir {
 		}
 	}
 	return lost
+}
+
+// mayBeInLostDir is for a replica whose files were not found. Reserved ones are in the home directory.
+func (h *Host) mayBeInLostDir(id keys.ReplicaID) bool {
+	return len(h.lostDirs()) > 0 && !h.opts.Reserved(id.Partition)
 }
 
 // Dirs returns the usable data directories, the home directory first.

@@ -143,10 +143,13 @@ func TestLostDataDirectory(t *testing.T) {
 	} {
 		step.do()
 		n.start()
-		if used := len(n.host.Dirs()) == 3; used != step.used || len(n.host.Failed()) != 0 {
+		if used := len(n.host.Dirs()) == 3; used != step.used || used && len(n.host.Failed()) != 0 {
 			t.Errorf("%s: in use are %v, failed %v", step.what, n.host.Dirs(), n.host.Failed())
 		}
 		for id := range failed {
+			if kept := slices.Contains(n.host.opts.Log.Replicas(), id); kept != (!step.used || len(in(t, n.fs, "disk2")) > 0) {
+				t.Errorf("%s: the log of %s is kept: %t", step.what, id, kept)
+			}
 			a, err := n.host.Readable(&salvage.Query{Replica: id, Rows: &salvage.Range{From: keys.Own(ownTable), To: keys.Own(ownTable + "\x00")}})
 			if read := err == nil && len(a.Page.Rows) > 0; read != (len(in(t, n.fs, "disk2")) > 0) {
 				t.Errorf("%s: replica %s is readable: %v, %v", step.what, id, read, err)

@@ -315,11 +315,10 @@ func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 // removeStrayLogs removes the logs of replicas without a directory, whose removal was interrupted.
 // If a data directory is lost, they may have been in it, and are marked as failed instead.
 func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
-	lost := h.lostDirs()
 	for _, id := range h.opts.Log.Replicas() {
-		if !known[id] && len(lost) > 0 && !h.opts.Reserved(id.Partition) { // those are in the home directory
+		if !known[id] && h.mayBeInLostDir(id) {
 			h.mu.Lock()
-			h.failed[id] = "its data directory is lost, or missing from node.data_dirs: " + dirsText(lost)
+			h.failed[id] = "its data directory is lost, or missing from node.data_dirs: " + dirsText(h.lostDirs())
 			h.mu.Unlock()
 		} else if !known[id] {
 			if err := h.opts.Log.Remove(id); err != nil {
@@ -623,7 +622,8 @@ func (h *Host) sweepDir(dir, current string) error {
 	return nil
 }
 
-// Remove deletes a replica and its data. Removing an unknown replica is not an error.
+// Remove deletes a replica and its data. Removing an unknown replica is not an error. The log of one in a lost
+// directory stays until that returns or is replaced.
 func (h *Host) Remove(id keys.ReplicaID) error {
 	h.mover.swapping.Lock()
 	defer h.mover.swapping.Unlock()
@@ -636,6 +636,7 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	}
 	delete(h.failed, id)
 	delete(h.marks, id)
+	absent := h.where[id] == nil && h.mayBeInLostDir(id)
 	h.mu.Unlock()
 	if g != nil {
 		if err := g.close(); err != nil {
@@ -646,6 +647,10 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	// but would open a directory without its log, as a replica that has forgotten its votes.
 	if err := h.retireLost(); err != nil {
 		return fmt.Errorf("remove replica %s: %w", id, err)
+	}
+	if absent { // only its files can tell whether the log has writes that the partition lacks
+		h.changed()
+		return nil
 	}
 	dir := h.replicaDir(id)
 	if err := h.removeCurrent(dir); err != nil {

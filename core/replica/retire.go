@@ -165,7 +165,7 @@ func (h *Host) closeForGood(id keys.ReplicaID) (m stopMark, exists bool) {
 // wroteAfter reports whether a replica's log may change rows with a later index or term than kept.
 func (h *Host) wroteAfter(id keys.ReplicaID, kept salvage.Position) bool {
 	log := h.opts.Log.Log(id)
-	if log.Check() != nil {
+	if log.Check() != nil || log.HardState() == nil { // damaged or gone
 		return true
 	}
 	for index, _ := log.LastIndex(); ; index-- {
