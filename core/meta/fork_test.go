@@ -141,3 +141,24 @@ func TestReplicaThatNoMergeHasReadIsKept(t *testing.T) {
 		}
 	}
 }
+
+func TestReplicaThatMayBeAheadIsNamedBeforeItIsSetAside(t *testing.T) {
+	for name, change := range map[string]func(*metaapi.ReplicaReport){
+		"":          func(r *metaapi.ReplicaReport) { r.Applied += 9 },
+		"replaying": func(r *metaapi.ReplicaReport) { r.Leader, r.LastIndex = 0, r.Applied+9 },
+		"stopped":   func(r *metaapi.ReplicaReport) { r.Quarantined, r.Applied = "stopped", r.Applied+9 },
+		"forked": func(r *metaapi.ReplicaReport) {
+			r.History = stream.Timelines{}.Add(stream.Timeline{ID: 77, From: 1}).Bytes()
+		},
+	} {
+		l := newSplitModel(t, 3).leader().lead
+		followers := only(l.parts.copiesOf(l.state.sortedPartitions()[0]), func(c replicaCopy) bool { return !c.Serving })
+		for _, c := range followers {
+			c.Leader = 1
+		}
+		change(followers[0].ReplicaReport)
+		if list, _ := l.apiPartitions("", false); len(list[0].Uncompared) != min(1, len(name)) {
+			t.Errorf("%q: %v", name, list[0].Uncompared)
+		}
+	}
+}

@@ -133,6 +133,13 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 			out.Newest = newest // a damaged log goes on after the entry that it reports
 		}
 	}
+	for _, c := range plan.forked {
+		if own := trailOf(c.ReplicaReport); c.member && out.Member != 0 {
+			if shared := own.Shared(trailOf(plan.best.ReplicaReport)); shared > 0 {
+				out.MissingEntries = max(out.MissingEntries, own.Index-shared)
+			}
+		}
+	}
 	out.LogsDamaged = plan.logsDamaged(p)
 	for _, m := range p.all() {
 		if !plan.uses(m.Number) {

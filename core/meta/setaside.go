@@ -193,7 +193,27 @@ func (pt *partitionTracker) describeLosses(t *metaapi.Table, p *partition, out *
 		if !c.member && (!c.Condition.Code.SetsAside() || p.discarded(c.Member)) && !isEmpty(c.ReplicaReport) {
 			out.Retired = append(out.Retired, uint32(c.node))
 		}
+		if pt.mayBeSetAside(p, c) {
+			out.Uncompared = append(out.Uncompared, uint32(c.node))
+		}
 	}
+}
+
+// mayBeSetAside covers the seconds from a node's return until noteAside has recorded its replica.
+func (pt *partitionTracker) mayBeSetAside(p *partition, c replicaCopy) bool {
+	leader := pt.leaderReport(p)
+	if leader == nil || leader.Member == c.Member || p.asideOf(0, c.Member).Member != 0 {
+		return false
+	}
+	if !c.member {
+		_, wanted := pt.judgeLeftover(p, c.ReplicaReport, pt.leftovers[p.ID][c.Member])
+		return wanted
+	}
+	if c.Quarantined == "" && c.Leader != 0 { // its report may be newer than the leader's
+		return len(c.History) > 0 && (forks(c.ReplicaReport, leader) || mayFork(c.ReplicaReport, leader))
+	}
+	_, ahead := outruns(c.ReplicaReport, leader)
+	return ahead || c.Condition.Code.SetsAside() || c.Quarantined == "" && c.Applied < c.LastIndex // it has yet to replay its log
 }
 
 func apiLostRanges(l *leading, _ *http.Request) (any, outcome) {

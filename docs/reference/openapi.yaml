@@ -5002,6 +5002,12 @@ components:
           description: raft term of the newest leader
           format: int64
           type: integer
+        uncompared:
+          description: The nodes whose replica may have writes that the leader lacks, and is not set aside yet.
+          items:
+            format: int64
+            type: integer
+          type: array
         waiting:
           description: what that change, or a needed one, waits for
           type: string

@@ -198,6 +198,8 @@ type Partition struct {
 	Aside []SetAside `json:"aside,omitempty"`
 	// The nodes that keep a former replica until another one is verified.
 	Retired []uint32 `json:"retired,omitempty"`
+	// The nodes whose replica may have writes that the leader lacks, and is not set aside yet.
+	Uncompared []uint32 `json:"uncompared,omitempty"`
 	// The number of key ranges that a recovery could read on no replica.
 	LostRanges int `json:"lost_ranges,omitempty"`
 	// What an unsafe recovery would do; absent unless it has lost its quorum.

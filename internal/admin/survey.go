@@ -330,6 +330,7 @@ func (s *Survey) Drained(nodes []uint32) StopVerdict {
 		}
 	}
 	s.reportUnknownTables(nodes, found.complain)
+	s.reportUncompared(nodes, found.complain)
 	for _, p := range s.partitions {
 		for _, a := range p.Aside {
 			if slices.Contains(nodes, a.Node) && !a.Gone {

@@ -114,12 +114,22 @@ func (c *StopCheck) checkAside(s *Survey, found *Health) {
 		report = c.warn
 	}
 	s.reportUnknownTables(c.Nodes, report)
+	s.reportUncompared(c.Nodes, report)
 	for _, p := range s.partitions {
 		for _, a := range p.Aside {
 			if a.Unmerged() && !a.Gone && slices.Contains(c.Nodes, a.Node) {
 				report("partition %d of %s: %s: a restart keeps that replica, but before you empty the disk, run "+
 					"pegasus partition save-aside and discard-aside; see %s", p.Index, p.Table, a.Reason(), damageRunbook)
 			}
+		}
+	}
+}
+
+func (s *Survey) reportUncompared(on []uint32, report func(string, ...any)) {
+	for _, p := range s.partitions {
+		if i := slices.IndexFunc(p.Uncompared, func(node uint32) bool { return slices.Contains(on, node) }); i >= 0 {
+			report("partition %d of %s: node %d may have writes that the leader lacks: a restart keeps them, but before you empty the disk, "+
+				"repeat this command with --wait", p.Index, p.Table, p.Uncompared[i])
 		}
 	}
 }

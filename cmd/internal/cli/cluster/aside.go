@@ -27,7 +27,7 @@ func withLosses(ctx context.Context, c app.Cluster, table string) ([]admin.Parti
 		return nil, app.Usagef("the table name is empty")
 	}
 	list, err := c.Partitions(ctx, table)
-	list = slices.DeleteFunc(list, func(p admin.Partition) bool { return len(p.Aside)+p.LostRanges == 0 })
+	list = slices.DeleteFunc(list, func(p admin.Partition) bool { return len(p.Aside)+len(p.Uncompared)+p.LostRanges == 0 })
 	if err == nil && len(list) == 0 {
 		err = app.Preconditionf("table %s has no replica that is set aside: see pegasus partition ls %[1]s", table)
 	}
@@ -89,6 +89,9 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 	bar := a.Progress("comparing rows", 0)
 	defer bar.Done()
 	for _, p := range partitions {
+		for _, node := range p.Uncompared {
+			list = append(list, savedReplica{Partition: p.ID().String(), Node: node, Error: "it may be set aside in some seconds"})
+		}
 		for _, aside := range p.Aside {
 			ask := func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
 				return c.Readable(ctx, aside.Addr, q)
@@ -96,7 +99,7 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 			one := savedReplica{Partition: aside.Of(p.ID()).Partition.String(), Node: aside.Node}
 			replica := []salvage.Copy{{Replica: aside.Of(p.ID()), Ask: ask}}
 			if aside.Gone {
-				one.Error = "the node no longer has it"
+				one.Error = "the node no longer has it, or lacks its data directory"
 			} else if one.Differences, err = saved.Differing(ctx, replica, saving, live, path, bar.Add); err != nil {
 				one.Error = err.Error()
 			}

@@ -45,3 +45,15 @@ func TestRecoverWarnsThatAnOlderLeaderSetsNothingAside(t *testing.T) {
 		}
 	}
 }
+
+func TestUncomparedReplicasAreGuarded(t *testing.T) {
+	for line, want := range map[string]int{
+		"node safe-to-stop 3": app.ExitUnhealthy, "node safe-to-stop 2": app.ExitOK,
+	} {
+		f := clitest.NewFake()
+		f.PartitionList[1].Uncompared = []uint32{3}
+		if got := clitest.Run(t, f, "", line); got.Code != want {
+			t.Errorf("%s: %+v", line, got)
+		}
+	}
+}
