@@ -84,7 +84,7 @@ func (t *Table) decidedThere(k *Link, u *Unresolved, far Listing) bool {
 	} else if u.Link == there.Name && u.CreatedUnix == there.Created.Unix() {
 		kept := there.DecidedFor != nil && there.DecidedFor.Incarnation == admin.Unconfirmed // only a discard rolls writes back
 		if resolved, known := far.Resolved[there.Name]; !known || resolved > u.Seed && (u.Unlinked || !kept) {
-			return known && (there.Name == k.Name || t.originAgrees(u))
+			return known && (there.Name == k.Name || there.DecidedFor != nil || t.originAgrees(u))
 		}
 	}
 	u.Link, u.CreatedUnix, u.Seed = there.Name, there.Created.Unix(), there.Seed
@@ -95,7 +95,7 @@ func (t *Table) decidedThere(k *Link, u *Unresolved, far Listing) bool {
 // cluster may read which decision that was.
 func (t *Table) originAgrees(u *Unresolved) bool {
 	origin := t.with(u.Origin)
-	return origin == nil || t.older(origin) || t.peer(origin).Role != "" && !t.peer(origin).AwaitsDiscard
+	return origin != nil && t.peer(origin).Role != "" && !t.peer(origin).AwaitsDiscard
 }
 
 // awaitsDiscard reports whether the target of k may have writes that this cluster has rolled back.

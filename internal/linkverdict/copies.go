@@ -88,7 +88,7 @@ func howToDecide(u *admin.Unresolved, target, source *End) string {
 	case u.Unlinked:
 		return "remove link " + u.Link + " at " + target.Cluster + ", or upgrade that cluster if it is to keep the link, and repeat this command"
 	default:
-		return "if the source of link " + u.Link + " is lost, remove that link at " + target.Cluster + ", and repeat this command. Otherwise, " + decide
+		return "if the source of link " + u.Link + " is lost, or this outlasts a discard, remove that link at " + target.Cluster + ", and repeat this command. Otherwise, " + decide
 	}
 	return decide
 }

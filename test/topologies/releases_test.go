@@ -147,16 +147,20 @@ func checkAwaitsDiscard(t *testing.T, w *world) {
 	}
 	w.discard(t, 3, "l23") // neither affects the writes of cluster 1
 	testenv.Must(t, w.plane(3).Run(func(t *linkrole.Table) error { return t.Resync("l13", new(admin.Because)) }))
-	if w.pass(cut{}, lease); !w.plane(1).Silent {
-		testenv.Must(t, w.plane(3).Run(func(t *linkrole.Table) error {
-			return t.Resolve("l13", &admin.Resolve{Resolution: metaapi.ResolveKeep})
-		}))
-	}
+	w.pass(cut{}, lease)
+	testenv.Must(t, w.plane(3).Run(func(t *linkrole.Table) error {
+		return t.Resolve("l13", &admin.Resolve{Resolution: metaapi.ResolveKeep})
+	}))
 	w.pass(cut{}, 3*lease)
 	if u := at.Describe(link).TableRole.Unresolved; u == nil || u.Link != "l13" {
 		t.Errorf("cluster %d reports %+v for the rolled-back rows at 3", at.ID, u)
 	}
-	if w.discard(t, 3, "l13"); at.Named(link).Unresolved != nil {
+	if w.discard(t, 3, "l13"); w.plane(1).Silent { // nobody can say which decision that was
+		testenv.Must(t, w.edit(cut{at: 3}, true, []string{"l13"}))
+		w.pass(cut{}, 3*lease)
+		w.discard(t, 3, "l23")
+	}
+	if at.Named(link).Unresolved != nil {
 		t.Errorf("cluster %d still reports them after a discard", at.ID)
 	}
 }
