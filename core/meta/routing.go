@@ -3,7 +3,6 @@ package meta
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -235,8 +234,7 @@ func (pt *partitionTracker) broken(p *partition, m *member) (string, errcode.Cod
 		return admin.NotCreated, errcode.NotCreated
 	case r == nil:
 	case r.Quarantined != "":
-		why, _, _ := strings.Cut(r.Quarantined, "\ngoroutine ") // the node's log has the stack
-		return why, cmp.Or(r.Condition.Code, errcode.Other)
+		return r.Quarantined, cmp.Or(r.Condition.Code, errcode.Other)
 	case len(r.History) > 0 && forks(r, pt.leaderReport(p)):
 		return forked, errcode.Other
 	case !m.Learner && r.ConfIndex < p.ConfIndex && pt.nodes.alive(m.Node):

@@ -3,7 +3,6 @@ package replica
 import (
 	"encoding/binary"
 	"fmt"
-	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -81,7 +80,7 @@ func (g *Group) applyTasks(on worker) {
 	var due []completion
 	defer func() {
 		if r := recover(); r != nil {
-			g.quarantine(fmt.Errorf("apply: %v\n%s", r, debug.Stack()))
+			g.quarantine(g.panicError("apply", r))
 		}
 		g.finish(due)
 	}()

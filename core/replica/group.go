@@ -257,7 +257,13 @@ func (g *Group) raftFailure(panicked any) error {
 	if err := g.readErr; err != nil {
 		return fmt.Errorf("read raft log: %w", err)
 	}
-	return fmt.Errorf("raft: %v\n%s", panicked, debug.Stack())
+	return g.panicError("raft", panicked)
+}
+
+// panicError logs the stack of a panic. The error is shown in the status, and so has no stack.
+func (g *Group) panicError(in string, panicked any) error {
+	g.logger.Error("replica panicked", "in", in, "stack", string(debug.Stack()))
+	return fmt.Errorf("%s: %v", in, panicked)
 }
 
 func (g *Group) step(in *inMessage, now int64) {
