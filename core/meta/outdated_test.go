@@ -3,6 +3,8 @@ package meta
 import (
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
 func TestTableIsOutdatedUntilItsLeadersHaveHeard(t *testing.T) {
@@ -20,5 +22,26 @@ func TestTableIsOutdatedUntilItsLeadersHaveHeard(t *testing.T) {
 	}
 	if c.step(5 * time.Second); outdated() {
 		t.Error("still outdated after several heartbeats")
+	}
+}
+
+func TestLinkIsIdleOnlyWhenEveryPartitionRefusesIt(t *testing.T) {
+	c := newFakeCluster(t, 1, 3)
+	c.step(3 * time.Second)
+	c.command(cmd("create t 4 3"))
+	c.step(10 * time.Second)
+	l, k := c.leader().lead, new(link)
+	k.Follows = &linkrole.Failover{By: "rome", Number: 7}
+	roles := l.rolesOf(l.state.tableByName("t").ID)
+	for _, number := range []int64{6, 7} {
+		for _, p := range l.state.sortedPartitions() {
+			if roles.Idle(k) {
+				t.Fatalf("idle before partition %s follows failover %d", p.ID, number)
+			}
+			l.parts.leaderReport(p).Follows = map[uint8]int64{roles.RemoteID(k.Remote): number}
+		}
+	}
+	if !roles.Idle(k) {
+		t.Error("not idle")
 	}
 }

@@ -21,14 +21,22 @@ func (l *leading) rolesOf(table int32) *linkrole.Table {
 	in := func(link string) *admin.LinkSide {
 		return l.links.linkSide(l.state.tables[table], metaapi.SideIn, link, 0, false)
 	}
+	anyPartition := func(is func(*partition) bool) bool {
+		row := l.state.tables[table]
+		return row != nil && slices.ContainsFunc(l.state.partitionsOf(row), is)
+	}
 	t.Reached = func(link string) time.Time { return in(link).Reached }
-	t.Idle = func(k *link) bool { return in(k.Name).All(metaapi.LinkPaused) }
+	t.Idle = func(k *link) bool {
+		return !anyPartition(func(p *partition) bool {
+			leader := l.parts.leaderReport(p)
+			return leader == nil || leader.Follows[t.RemoteID(k.Remote)] != k.Follows.Number
+		})
+	}
 	t.Syncing = func(k *link) bool {
 		return k.Inbound != nil && l.state.tables[table] != nil && !in(k.Name).All(metaapi.LinkRunning)
 	}
 	t.Outdated = func() bool {
-		row := l.state.tables[table]
-		return row != nil && slices.ContainsFunc(l.state.partitionsOf(row), func(p *partition) bool {
+		return anyPartition(func(p *partition) bool {
 			leader := l.nodes.last(l.parts.ledBy(p))
 			return leader == nil || !leader.heard || leader.hb.TablesVersion != l.tables
 		})

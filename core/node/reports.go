@@ -79,7 +79,7 @@ func reportOf(st *replica.Status) metaapi.ReplicaReport {
 		Partition: st.ID.Partition, Member: st.ID.Member, Role: metaapi.Role(st.Role), Term: st.Term, Leader: st.Leader, Applied: st.Applied,
 		Serving: st.Serving, ConfIndex: st.ConfIndex, Epoch: st.Epoch, Lagging: st.Lagging, Quarantined: st.Quarantined,
 		SizeBytes: st.SizeBytes, LogBytes: st.LogBytes, ReceivedBytes: st.ReceivedBytes, RefusedBytes: st.RefusedBytes,
-		MovedBytes: st.MovedBytes, Condition: st.Condition,
+		MovedBytes: st.MovedBytes, Condition: st.Condition, Follows: st.Follows,
 		Split: metaapi.SplitReport{Count: st.SplitCount, Unborn: st.Unborn, HoldsChild: st.HoldsChild, Foreign: st.Foreign},
 	}
 	if !st.History.IsZero() {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 
 	"go.etcd.io/raft/v3"
@@ -226,13 +227,14 @@ func (g *Group) Table() json.RawMessage {
 // log sees it. After a read-only descriptor, local client writes fail with ErrReadOnly.
 func (g *Group) SetTable(table json.RawMessage, done func(error)) {
 	t, err := parseTable(table)
+	old := &g.meta.Load().table
 	switch {
 	case err != nil: // an unreadable entry would quarantine every replica
 		err = fmt.Errorf("set table of %s: %w", g.id.Partition, err)
 	case g.closed.Load():
 		err = ErrClosed
-	case g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition) && t.ReadOnly == g.meta.Load().table.ReadOnly:
-		err = ErrDiskFull // a switchover's few entries may use the disk's reserve
+	case g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition) && t.ReadOnly == old.ReadOnly && maps.Equal(followed(&t), followed(old)):
+		err = ErrDiskFull // the few entries of a switchover or failover may use the disk's reserve
 	default:
 		err = g.prop.appendTable(table, len(t.Streams) > 0, func(r Result) { done(r.Err) })
 	}
@@ -259,7 +261,7 @@ func (g *Group) Status() Status {
 		st.Serving = s.ready && g.leaseCheck() == nil
 	}
 	if st.Serving {
-		st.Timelines = g.LiveTimelines()
+		st.Timelines, st.Follows = g.LiveTimelines(), followed(&g.meta.Load().table)
 	} else {
 		st.History = g.Timelines()
 	}

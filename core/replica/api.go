@@ -143,6 +143,8 @@ type Status struct {
 	Unborn     bool // see Group.Unborn
 	// History has the applied timelines of a replica that does not serve.
 	History stream.Timelines
+	// Follows is metaapi.ReplicaReport.Follows.
+	Follows map[uint8]int64
 	// Trail identifies the applied entries, apart from those whose timeline has no id yet.
 	Trail stream.Trail
 	// Condition says why the replica has stopped, and what it can still vouch for.

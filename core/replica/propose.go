@@ -62,8 +62,8 @@ type proposer struct {
 	mu sync.Mutex
 	// term is the term in which evaluations are valid, 0 while this member may not evaluate.
 	term uint64
-	// epoch changes whenever evaluated writes are discarded. An evaluation that began in an earlier
-	// epoch must not be appended.
+	// epoch changes whenever evaluated writes are discarded, or a link stops. An evaluation that began in an
+	// earlier epoch must not be appended.
 	epoch    uint64
 	seq      uint64
 	open     *pendingEntry   // collects writes
@@ -76,6 +76,8 @@ type proposer struct {
 	// readOnly is set if the newest table descriptor in the log forbids client writes.
 	readOnly bool
 	hasFeed  bool // that descriptor has a change feed
+	// stopped is true for the clusters whose link follows a failover, or was removed.
+	stopped  map[uint8]bool
 	scratch  mutation.Entry
 	stamped  hlc.Timestamp // the group's newest timestamp, from this leader or an earlier one
 	tagged   hlc.Timetag   // the largest timetag of all rows proposed here
@@ -337,9 +339,8 @@ func (p *proposer) cover(seq uint64, m *mutation.Mutation, key, value []byte) {
 			p.overlay[string(key)] = overlayValue{seq: seq, value: mutation.Value{Data: value}}
 		}
 		if bytes.Equal(key, tableKey) {
-			t, err := parseTable(value)
-			p.readOnly = err == nil && t.ReadOnly != "" // SetTable has already parsed it
-			p.hasFeed = err == nil && hasFeed(&t)
+			t, _ := parseTable(value) // SetTable has already parsed it
+			p.describe(&t)
 		}
 	case mutation.OpSweep: // the row may be live, see appendRemovals
 		p.overlay[string(key)] = overlayValue{seq: seq, deleted: true}
@@ -547,8 +548,7 @@ func (p *proposer) lead(term uint64, newest hlc.Timestamp) {
 // resetOverlay resets the overlay and the table's flags to the applied state.
 func (p *proposer) resetOverlay() {
 	clear(p.overlay)
-	table := &p.g.meta.Load().table
-	p.readOnly, p.hasFeed = table.ReadOnly != "", hasFeed(table)
+	p.describe(&p.g.meta.Load().table)
 }
 
 // stop closes the proposer at step-down. Queued writes fail definitely. Entries that raft has

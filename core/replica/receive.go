@@ -161,6 +161,9 @@ func ownNameFrom(src stream.PartitionOf) []byte { return []byte(ownFrom + src.St
 func (p *proposer) receive(r *Received, muts []mutation.Mutation) (finish func()) {
 	p.mu.Lock()
 	epoch, err := p.epoch, p.evaluable()
+	if err == nil && p.stopped[r.Source.Cluster] && !r.End {
+		err = errLinkStopped
+	}
 	p.mu.Unlock()
 	fail := func(err error) func() { return func() { r.Done(ReceivedResult{Err: err}) } }
 	if err == nil && (r.To != (stream.Position{}) || r.End) {

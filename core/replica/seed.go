@@ -221,6 +221,9 @@ func repairPut(r *Repair) mutation.Mutation {
 func (p *proposer) repair(rows []Repair, done func(RepairResult)) (finish func()) {
 	p.mu.Lock()
 	epoch, err := p.epoch, p.evaluable()
+	if err == nil && slices.ContainsFunc(rows, func(r Repair) bool { return p.stopped[r.Seed.Source.Cluster] }) {
+		err = errLinkStopped
+	}
 	p.mu.Unlock()
 	if err != nil {
 		return func() { done(RepairResult{Err: err}) }

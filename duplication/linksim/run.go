@@ -18,7 +18,6 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/collect"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/position"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 
@@ -269,7 +268,7 @@ func (x *world) open() {
 		s := &site{id: o.ID, table: &sim.Table{Name: "t", Partitions: counts[i]}, out: outgoing{generation: 1}, has: map[uint8]collect.Target{}}
 		x.Trace.Printf("cluster %d: %+v, %d partitions", s.id, o, counts[i])
 		s.plane = linkplane.New(s.id, func() time.Time { return time.Unix(1e9, 0).Add(x.Now()) })
-		s.plane.Idle = func(k *linkrole.Link) bool { return x.applierless(x.way(s.plane.RemoteID(k.Remote), s)) }
+		s.plane.Idle = s.refuses
 		x.boot(s, o)
 		s.linkedAt = counts[i]
 		s.topic(counts[i] - 1)

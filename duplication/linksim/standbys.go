@@ -1,10 +1,11 @@
 package linksim
 
 import (
-	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 
@@ -58,9 +59,13 @@ func (x *world) watchWriters() {
 	x.After(10*time.Millisecond, x.watchWriters)
 }
 
-// applierless reports whether no applier of a way runs.
-func (x *world) applierless(w *way) bool {
-	return !slices.ContainsFunc(x.runs, func(r *run) bool {
-		return !r.stopped && !r.proc.Dead() && r.job.Source.Cluster == w.from.id && slices.Contains(w.to.All(), r.proc.Node())
-	})
+// refuses implements linkrole.Table.Idle.
+func (s *site) refuses(k *linkrole.Link) bool {
+	for i := range s.table.Partitions {
+		g, _ := s.Leader(keys.PartitionID{Table: s.table.ID, Index: i})
+		if g == nil || g.Status().Follows[s.plane.RemoteID(k.Remote)] != k.Follows.Number {
+			return false
+		}
+	}
+	return true
 }

@@ -96,6 +96,7 @@ func (t *Table) Derive(d *metaapi.Table) {
 			d.Inbound = append(d.Inbound, metaapi.Inbound{
 				Link: k.Name, Cluster: t.RemoteID(k.Remote), Paused: t.Stopped(k), Config: k.Inbound.Config,
 				Yield: k.Yield, Withdrawn: k.Withdrawn, Seed: k.Seed, Resolution: k.resolution(),
+				Follows: cmp.Or(k.Follows, new(Failover)).Number,
 			})
 		}
 	}

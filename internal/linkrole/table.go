@@ -48,7 +48,7 @@ type Table struct {
 	Number func() int64
 	// Version4 is set from that cluster version on.
 	Version4 bool
-	// Idle reports whether all nodes are known to apply nothing of a link. Only Answer calls it.
+	// Idle reports whether all partitions are known to refuse the rows of a link that follows a failover. Only Answer calls it.
 	Idle func(*Link) bool
 	// Outdated, if set, reports whether a partition's leader may have yet to hear of a change. Only ReadPeer calls it.
 	Outdated func() bool

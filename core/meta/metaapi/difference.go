@@ -70,5 +70,5 @@ func (r *ReplicaReport) equal(o *ReplicaReport) bool {
 		r.ReceivedBytes == o.ReceivedBytes && r.RefusedBytes == o.RefusedBytes && r.Split == o.Split &&
 		(r.Load == o.Load || r.Load != nil && o.Load != nil && *r.Load == *o.Load) &&
 		r.Dir == o.Dir && r.MovedBytes == o.MovedBytes && slices.Equal(r.Timelines, o.Timelines) && slices.Equal(r.History, o.History) &&
-		r.Condition.Equal(&o.Condition)
+		maps.Equal(r.Follows, o.Follows) && r.Condition.Equal(&o.Condition)
 }

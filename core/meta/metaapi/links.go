@@ -116,6 +116,9 @@ type Inbound struct {
 	Seed int64 `json:"seed,omitempty"`
 	// Resolution is what that resync does with rows that the source has lost, "" = undecided.
 	Resolution Resolution `json:"resolution,omitempty"`
+	// Follows is the number of a third cluster's failover from the source. While it is set, partitions
+	// refuse the source's rows.
+	Follows int64 `json:"follows,omitempty"`
 }
 
 // Resolution is an operator's decision about rows that a target holds and its source has lost.

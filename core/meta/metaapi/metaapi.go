@@ -96,6 +96,8 @@ type ReplicaReport struct {
 	Timelines []byte `json:"timelines,omitempty"`
 	// History is like Timelines, for a replica that is not a serving leader.
 	History []byte `json:"history,omitempty"`
+	// Follows has Inbound.Follows of a serving leader's applied descriptor, by source cluster.
+	Follows map[uint8]int64 `json:"follows,omitempty"`
 	// Condition says why the replica has stopped, and what it can still vouch for.
 	Condition salvage.Condition `json:"condition,omitzero"`
 }
