@@ -89,7 +89,7 @@ func TestGoldenLinkThatFollows(t *testing.T) {
 		`"defers":[{"name":"rome","id":2}],"wrote_micros":6,"created_unix":1,"version4":true},` +
 		`"follows":{"by":"rome","number":7},"abandoned":{"4":8},"reconciled":3,` +
 		`"peer_resync":{"why":"w","removed":[5],"fetched":true,"relay":{"5":2},"due":true,"after":2,"again":true},"relayed":{"5":1},` +
-		`"unresolved":{"why":"w","there":true,"link":"m","unlinked":true,"origin":5,"seed":2,"created_unix":3,"earlier":{"why":"v"}},"peer_yield":1,"two_writers_unix":9}}`
+		`"unresolved":{"why":"w","there":true,"link":"m","unlinked":true,"origin":5,"older_origin":true,"seed":2,"created_unix":3,"earlier":{"why":"v"}},"peer_yield":1,"two_writers_unix":9}}`
 	st := newState()
 	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.links["l"])) != row || !st.links["l"].RemoteLost() {
 		t.Errorf("got %s, %v", encodeRow(st.links["l"]), err)

@@ -56,6 +56,8 @@ type TableRole struct {
 	PeerResync string `json:"peer_resync,omitempty"`
 	// The link's target may have rows that its source lacks, until link resolve has finished there.
 	Unresolved *Unresolved `json:"unresolved,omitempty"`
+	// Why the rows may differ according to the remote cluster's answer within the last seconds.
+	PeerDifference string `json:"peer_difference,omitempty"`
 }
 
 // Difference says why the ends of the link may have other rows although its streams keep up, or returns "".
@@ -140,6 +142,8 @@ type LinkWord struct {
 	Follows map[uint8]int64 `json:"follows,omitempty"`
 	// One of its targets may still have writes that it has rolled back.
 	AwaitsDiscard bool `json:"awaits_discard,omitempty"`
+	// Why its rows may differ from the asking cluster's, although the streams keep up.
+	Difference string `json:"difference,omitempty"`
 	PeerFacts
 }
 

@@ -35,14 +35,9 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 		Shared:          t.shared(k) || t.peer(k).Shared,
 		TwoWritersUntil: unix(k.TwoWritersUnix), Risk: t.risk(k), Unconfirmed: k.Doubt != "" && !k.Holds(),
 		Needs: t.needs(k), Sources: t.sources(k), Unreconciled: t.unreconciled(k), WroteUntil: timestamp(t.wrote(k)),
-		WithholdsLease: k.withholdsLease(),
+		WithholdsLease: k.withholdsLease(), PeerDifference: t.peer(k).Difference,
 	}
-	if k.PeerResync.pending() {
-		r.PeerResync = k.PeerResync.Why
-	}
-	if k.Unresolved != nil {
-		r.Unresolved = &k.Unresolved.Unresolved
-	}
+	k.describeRows(r)
 	if t.Version4 {
 		r.Epoch = k.epoch()
 	}
@@ -59,6 +54,17 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 	}
 	if k.Follows != nil {
 		r.Follows = k.Follows.By
+	}
+	return r
+}
+
+// describeRows adds to r why the copies may differ, and returns r.
+func (k *Link) describeRows(r *admin.TableRole) *admin.TableRole {
+	if k.PeerResync.pending() {
+		r.PeerResync = k.PeerResync.Why
+	}
+	if k.Unresolved != nil {
+		r.Unresolved = &k.Unresolved.Unresolved
 	}
 	return r
 }

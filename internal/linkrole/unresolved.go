@@ -14,6 +14,8 @@ type Unresolved struct {
 	// Origin is the id of a third cluster that has written those rows. While the target has a link from
 	// that cluster, only a decision on that link affects them.
 	Origin uint8 `json:"origin,omitempty"`
+	// OlderOrigin says that the origin's release kept no record of its own, so its word does not count.
+	OlderOrigin bool `json:"older_origin,omitempty"`
 	// Seed and CreatedUnix are those of the target's link Link. Only a resync with a higher number counts.
 	Seed        int64 `json:"seed,omitempty"`
 	CreatedUnix int64 `json:"created_unix,omitempty"`
@@ -39,6 +41,7 @@ func (u *Unresolved) revise(update func(*Unresolved) bool) *Unresolved {
 
 func (t *Table) unresolve(k *Link, what admin.Unresolved, origin uint8) {
 	u := &Unresolved{Unresolved: what, Origin: origin, Seed: k.Seed}
+	u.OlderOrigin = t.with(origin) != nil && t.older(t.with(origin))
 	u.Earlier = k.Unresolved.revise(func(old *Unresolved) bool {
 		return old.There != u.There || old.Unlinked != u.Unlinked || old.Origin != origin
 	})
@@ -95,7 +98,7 @@ func (t *Table) decidedThere(k *Link, u *Unresolved, far Listing) bool {
 // cluster may read which decision that was.
 func (t *Table) originAgrees(u *Unresolved) bool {
 	origin := t.with(u.Origin)
-	return origin != nil && t.peer(origin).Role != "" && !t.peer(origin).AwaitsDiscard
+	return origin != nil && !u.OlderOrigin && t.peer(origin).Role != "" && !t.peer(origin).AwaitsDiscard
 }
 
 // awaitsDiscard reports whether the target of k may have writes that this cluster has rolled back.

@@ -61,7 +61,8 @@ func (t *Table) Answer(name string) Word {
 		Role: t.Role(), Holds: k.Holds(), Shared: t.shared(k), Claims: t.lacksToken(k),
 		Releasing: s.Releasing > 0, Released: k.Doubt == unfenced, Fences: maps.Clone(k.Abandoned),
 		FailedOver: k.failedOver(), Switching: leaves(k), AwaitsDiscard: t.any((*Link).awaitsDiscard),
-		PeerFacts: admin.PeerFacts{WroteMicros: t.wrote(k), CreatedUnix: k.CreatedUnix, Version4: t.Version4},
+		Difference: k.describeRows(new(admin.TableRole)).Difference(),
+		PeerFacts:  admin.PeerFacts{WroteMicros: t.wrote(k), CreatedUnix: k.CreatedUnix, Version4: t.Version4},
 	}}
 	if k.Peer != nil {
 		w.Link.Defers = k.Peer.Rivals

@@ -61,6 +61,11 @@ func (d *Direction) judgeRows() {
 				" shows that its request fails: pegasus link resync " + AnyLink + " " + other.flag())
 			d.add(f)
 		}
+		if !other.Known && roles.Difference() == "" && roles.PeerDifference != "" {
+			f.What = other.Cluster + " reports that its rows may differ from those at " + end.Cluster + ", because " + roles.PeerDifference
+			f.Fix = "pegasus link why " + AnyLink
+			d.add(f)
+		}
 		if u := roles.Unresolved; u != nil {
 			if u.There {
 				end, other = other, end

@@ -151,11 +151,15 @@ func checkAwaitsDiscard(t *testing.T, w *world) {
 	testenv.Must(t, w.plane(3).Run(func(t *linkrole.Table) error {
 		return t.Resolve("l13", &admin.Resolve{Resolution: metaapi.ResolveKeep})
 	}))
+	wasSilent := w.plane(1).Silent
+	if wasSilent { // it is upgraded, and has no record of its rollback
+		w.plane(1).Silent, w.plane(1).Named("l13").Unresolved = false, nil
+	}
 	w.pass(cut{}, 3*lease)
 	if u := at.Describe(link).TableRole.Unresolved; u == nil || u.Link != "l13" {
 		t.Errorf("cluster %d reports %+v for the rolled-back rows at 3", at.ID, u)
 	}
-	if w.discard(t, 3, "l13"); w.plane(1).Silent { // nobody can say which decision that was
+	if w.discard(t, 3, "l13"); wasSilent { // nobody can say which decision that was
 		testenv.Must(t, w.edit(cut{at: 3}, true, []string{"l13"}))
 		w.pass(cut{}, 3*lease)
 		w.discard(t, 3, "l23")

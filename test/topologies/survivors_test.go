@@ -2,10 +2,13 @@ package topologies
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/duplication/handover"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -87,7 +90,14 @@ func TestCopyThatMayBeAheadNeedsADecision(t *testing.T) {
 	if w.pass(cut{}, 3*lease); w.plane(3).Describe("l23").TableRole.Unresolved == nil {
 		t.Error("the copy cannot send its last writes of cluster 1 to the survivor, and does not say so")
 	}
-	if w.discard(t, 3, "l23"); w.plane(3).Named("l23").Unresolved != nil {
+	sourceWarns := func() bool { // as in health, which asks no other cluster
+		d := linkverdict.Judge(&linkverdict.Site{Name: "2", Links: []admin.Link{w.plane(2).Describe("l23")}}, nil, nil)[0]
+		return slices.ContainsFunc(d.Findings, func(f linkverdict.Finding) bool { return f.Code == linkverdict.Unreconciled })
+	}
+	if !sourceWarns() {
+		t.Error("only the copy warns")
+	}
+	if w.discard(t, 3, "l23"); w.plane(3).Named("l23").Unresolved != nil || sourceWarns() {
 		t.Error("the decision does not end the finding")
 	}
 }
