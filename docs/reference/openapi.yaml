@@ -4502,6 +4502,9 @@ components:
           items:
             $ref: "#/components/schemas/ClusterRef"
           type: array
+        difference:
+          description: Why its rows may differ from the asking cluster's, although the streams keep up.
+          type: string
         failed_over:
           description: The link needs a failback.
           type: boolean
@@ -5817,6 +5820,9 @@ components:
           type: string
         peer:
           description: The role that the link's remote cluster has reported within the last seconds; absent = unknown.
+          type: string
+        peer_difference:
+          description: Why the rows may differ according to the remote cluster's answer within the last seconds.
           type: string
         peer_older:
           description: That cluster runs release 0.3.0 or earlier, and its links show it to be a second writer.
