@@ -11,13 +11,14 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Kinds of jobs, both of them a Worker's: loads of this cluster, and those by which it follows another one's. Members of the control plane that do
 // not know the latter refuse it.
 const (
 	Kind       = "bulkload"
-	FollowKind = "bulkload-follow"
+	FollowKind = admin.FollowKind
 )
 
 // Spec says what is to be loaded, and into which table.

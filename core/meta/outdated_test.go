@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
 
@@ -44,4 +47,11 @@ func TestLinkIsIdleOnlyWhenEveryPartitionRefusesIt(t *testing.T) {
 	if !roles.Idle(k) {
 		t.Error("not idle")
 	}
+	l.opts.Split.Blocks = func(*job.Job, *metaapi.Table) bool { return true }
+	for phase, ended := range map[job.Phase]bool{job.Running: false, job.Failed: true} {
+		if l.state.jobs["j"] = (&job.Job{Kind: admin.FollowKind, Phase: phase}); roles.Idle(k) != ended || roles.Outdated() == ended {
+			t.Errorf("with a %s load: idle %v, outdated %v", phase, roles.Idle(k), roles.Outdated())
+		}
+	}
+	delete(l.state.jobs, "j")
 }

@@ -27,7 +27,7 @@ func (l *leading) rolesOf(table int32) *linkrole.Table {
 	}
 	t.Reached = func(link string) time.Time { return in(link).Reached }
 	t.Idle = func(k *link) bool {
-		return !anyPartition(func(p *partition) bool {
+		return !l.followsLoad(table) && !anyPartition(func(p *partition) bool {
 			leader := l.parts.leaderReport(p)
 			return leader == nil || leader.Follows[t.RemoteID(k.Remote)] != k.Follows.Number
 		})
@@ -36,12 +36,23 @@ func (l *leading) rolesOf(table int32) *linkrole.Table {
 		return k.Inbound != nil && l.state.tables[table] != nil && !in(k.Name).All(metaapi.LinkRunning)
 	}
 	t.Outdated = func() bool {
-		return anyPartition(func(p *partition) bool {
+		return l.followsLoad(table) || anyPartition(func(p *partition) bool {
 			leader := l.nodes.last(l.parts.ledBy(p))
 			return leader == nil || !leader.heard || leader.hb.TablesVersion != l.tables
 		})
 	}
 	return t
+}
+
+// followsLoad reports whether a table is ingesting another cluster's bulk load, which can outlast its link.
+func (l *leading) followsLoad(table int32) bool {
+	row, loadsInto := l.state.tables[table], l.opts.Split.Blocks
+	for _, j := range l.state.jobs {
+		if j.Kind == admin.FollowKind && !j.Ended() && row != nil && loadsInto != nil && loadsInto(j, row) {
+			return true
+		}
+	}
+	return false
 }
 
 // RemoteID implements linkrole.Cluster.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
@@ -27,6 +28,11 @@ func TestLateRowsOfAStoppedLinkAreRefused(t *testing.T) {
 			if !errors.Is(err, errLinkStopped) {
 				t.Errorf("%s after %s: %v", name, stopped, err)
 			}
+		}
+		if _, err := step(func(done func(load.State, error)) {
+			g.StartLoad(load.State{ID: "l1", Timetag: row.Timetag, ByReference: true}, done)
+		}); !errors.Is(err, load.ErrRefused) {
+			t.Errorf("a bulk load after %s: %v", stopped, err)
 		}
 		if err := <-applied; err != nil || g.Status().Follows[2] != follows {
 			t.Errorf("%s: %v, and the status has %v", stopped, err, g.Status().Follows)

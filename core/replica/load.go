@@ -112,6 +112,9 @@ func (g *Group) StartLoad(s load.State, done func(load.State, error)) {
 	}, func() error {
 		newest := s.Timetag.Timestamp()
 		if s.ByReference {
+			if known, is := g.Load(s.ID); g.prop.stopped[s.Timetag.Cluster()] && (!is || known.Phase == load.Forgone) {
+				return fmt.Errorf("%w: the link from the load's cluster was stopped by a failover, or removed", load.ErrRefused)
+			}
 			if limit := hlc.Of(g.host.opts.Wall().Add(g.host.maxSkew())); newest > limit {
 				return ErrClockSkew
 			}

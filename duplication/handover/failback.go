@@ -112,7 +112,7 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 		}
 	}
 	if len(roles.Unreconciled) > 0 {
-		return refusef("cluster %s has not heard of the failover yet, and may have more writes of %s: repeat the command, and check that it reaches %s",
+		return refusef("cluster %s may still be applying writes of %s: check that it reaches %s, is healthy and ingests no bulk load, and repeat the command",
 			roles.Unreconciled[0], f.returned.Name, f.serving.Name)
 	}
 	others, err := f.serving.otherSources(ctx, f.returned.ID)

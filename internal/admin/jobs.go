@@ -86,3 +86,6 @@ func (h *HTTP) CreateJob(ctx context.Context, id, kind string, spec any) (j Job,
 func (h *HTTP) CancelJob(ctx context.Context, id, reason string) error {
 	return h.call(ctx, http.MethodPost, root+"/jobs/"+url.PathEscape(id)+"/cancel", Reason{reason}, nil)
 }
+
+// FollowKind is the kind of a job that ingests the bulk load of a linked cluster.
+const FollowKind = "bulkload-follow"

@@ -78,6 +78,10 @@ func (l *Linker) loading(r *metaapi.LinkReport) {
 // RemoteLoad is intake.MakerOptions.Far. It reads the rows of a bulk load from the nodes of the
 // cluster that ingested it, as a sync does.
 func (l *Linker) RemoteLoad(ctx context.Context, f *intake.Followed, want intake.Want) ([]iter.Seq2[intake.Row, error], error) {
+	lost := func(in metaapi.Inbound) bool { return in.Link == f.Link && in.Follows != 0 }
+	if t := l.table(want.Table); t != nil && slices.ContainsFunc(t.Inbound, lost) { // the new writer waits for the end of the load
+		return nil, fmt.Errorf("%w: another cluster has taken over from the source of link %s", load.ErrRefused, f.Link)
+	}
 	c, err := l.inbound(want.Table, f.Link)
 	if err != nil {
 		return nil, err

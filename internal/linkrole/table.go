@@ -50,7 +50,7 @@ type Table struct {
 	Version4 bool
 	// Idle reports whether all partitions are known to refuse the rows of a link that follows a failover. Only Answer calls it.
 	Idle func(*Link) bool
-	// Outdated, if set, reports whether a partition's leader may have yet to hear of a change. Only ReadPeer calls it.
+	// Outdated, if set, reports whether a partition may still get rows of a removed link. Only ReadPeer calls it.
 	Outdated func() bool
 	// Syncing, if set, reports whether the latest resync of a link may be unfinished. Only ReadPeer calls it.
 	Syncing func(*Link) bool
