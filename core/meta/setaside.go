@@ -52,14 +52,16 @@ type holes struct {
 // maxLosses bounds Abandoned, MergedFrom and the discarded part of Aside. Timelines still tell an older replica.
 const maxLosses = 32
 
-// abandonedAt reports whether a replica may have entries that a forced recovery has given up.
-func (l *losses) abandonedAt(r *metaapi.ReplicaReport) (kept salvage.Position, may bool) {
-	i := slices.IndexFunc(l.Abandoned, func(a abandoned) bool { return a.Member == r.Member })
-	switch {
+// abandonedAt reports whether a replica may have entries that its partition has given up, as in a forced recovery.
+func (p *partition) abandonedAt(r *metaapi.ReplicaReport) (kept salvage.Position, may bool) {
+	i := slices.IndexFunc(p.Abandoned, func(a abandoned) bool { return a.Member == r.Member })
+	switch a := p.asideOf(0, r.Member); {
+	case a.Code == errcode.Ahead && !a.Discarded && r.Condition.Code == errcode.Damaged && p.member(r.Member) == nil:
+		return kept, true // without the replica's directory, its node could not record that it is set aside
 	case i >= 0:
-		kept = l.Abandoned[i].Kept
-	case r.Member < l.Merged && !l.merged(r.Member) && !isEmpty(r):
-		kept = l.MergedTo
+		kept = p.Abandoned[i].Kept
+	case r.Member < p.Merged && !p.merged(r.Member) && !isEmpty(r):
+		kept = p.MergedTo
 	default:
 		return kept, false
 	}
@@ -160,8 +162,21 @@ func (pt *partitionTracker) overAsideBudget(id keys.NodeID) bool {
 	return capacity > 0 && used*100 > capacity*asidePercent
 }
 
-// asideIsGone is false for a silent node. The record stays in any case, because the disk may return.
+// absentDirs is salvage.Report.AbsentDirs, and empty for a removed node.
+func (lv *liveness) absentDirs(id keys.NodeID) []string {
+	if n := lv.state.nodes[id]; n == nil || n.Removed || !lv.keepsCopies(id) {
+		return nil
+	}
+	return lv.last(id).hb.Copies.AbsentDirs
+}
+
+// asideIsGone is false while the replica's disk may only be unmounted.
 func (pt *partitionTracker) asideIsGone(id keys.PartitionID, a setAside) bool {
+	return pt.lacksAside(id, a) && len(pt.nodes.absentDirs(a.Node)) == 0
+}
+
+// lacksAside is false for a silent node. The record stays in any case, because the disk may return.
+func (pt *partitionTracker) lacksAside(id keys.PartitionID, a setAside) bool {
 	if n := pt.state.nodes[a.Node]; n == nil || n.Removed {
 		return true
 	}
@@ -179,7 +194,7 @@ func (pt *partitionTracker) describeLosses(t *metaapi.Table, p *partition, out *
 		if !a.Discarded {
 			out.Aside = append(out.Aside, admin.SetAside{
 				Node: uint32(a.Node), Addr: pt.state.address(a.Node).String(), Member: a.Member, Code: a.Code, OverBudget: pt.overAsideBudget(a.Node),
-				Gone: pt.asideIsGone(p.ID, a), Child: a.Child,
+				Gone: pt.lacksAside(p.ID, a), Child: a.Child,
 			})
 		}
 	}

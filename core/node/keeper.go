@@ -15,6 +15,7 @@ type keeper interface {
 	Group(keys.PartitionID) *replica.Group
 	Each(func(*replica.Group))
 	Stopped() []replica.Status
+	AbsentDirs() []string
 	Retire(salvage.Retire) error
 	Repair(id keys.ReplicaID, epoch uint64) error
 	Readable(*salvage.Query) (*salvage.Answer, error)
@@ -31,7 +32,7 @@ func (n *Node) reportStopped(hb *metaapi.Heartbeat) {
 		}
 		return
 	}
-	hb.Copies = &salvage.Report{LostData: n.opts.LostData && !n.Joined(), Verified: n.verifier.finished()}
+	hb.Copies = &salvage.Report{LostData: n.opts.LostData && !n.Joined(), Verified: n.verifier.finished(), AbsentDirs: n.keeper.AbsentDirs()}
 	for _, st := range slices.Concat(n.keeper.Stopped(), n.salvages.pending()) {
 		if !slices.ContainsFunc(hb.Replicas, func(r metaapi.ReplicaReport) bool { return r.ID() == st.ID }) { // it has just changed
 			hb.Replicas = append(hb.Replicas, reportOf(&st))

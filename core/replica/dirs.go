@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -52,16 +53,17 @@ func (h *Host) openDirs() error {
 		h.targets = h.dirs
 	}
 	reg, err := h.readRegistry()
-	if err != nil {
+	if err != nil && len(h.opts.Dirs) == 0 {
+		h.doWithoutRegistry(err)
+		return nil
+	} else if err != nil {
 		return err
 	}
 	if err := h.followDisks(reg); err != nil {
 		return err
 	}
-	for path := range reg.Dirs {
-		if !slices.Contains(h.opts.Dirs, path) {
-			h.unlisted = append(h.unlisted, &dataDir{path: path})
-		}
+	if err := h.noteUnlisted(reg); err != nil {
+		return err
 	}
 	for _, path := range h.opts.Dirs {
 		if path == home.path {
@@ -84,6 +86,35 @@ func (h *Host) openDirs() error {
 		h.dirs, h.targets = append(h.dirs, d), append(h.targets, d)
 	}
 	return nil
+}
+
+// doWithoutRegistry assumes that an unreadable registry names a directory, so that no log is removed.
+func (h *Host) doWithoutRegistry(why error) {
+	path := filepath.Join(h.nodeDir(), registryName)
+	h.noRegistry, h.unlisted = true, []*dataDir{{path: "those in the unreadable " + path}}
+	h.opts.Damage.Found(h.nodeDir(), why)
+	h.opts.Logger.Error("former data directories are unknown: stop the node, and restore the file or, to give them up, delete it", "file", path, "error", why)
+}
+
+// noteUnlisted finds the directories that the configuration no longer lists, and forgets those that
+// the operator has given up.
+func (h *Host) noteUnlisted(reg *registry) error {
+	before := len(reg.Dirs)
+	for _, path := range slices.Sorted(maps.Keys(reg.Dirs)) {
+		if slices.Contains(h.opts.Dirs, path) {
+			continue
+		}
+		_, marker := h.fs.Stat(filepath.Join(path, markerName))
+		if _, err := h.fs.Stat(filepath.Join(path, replacedName)); err == nil && isNotExist(marker) {
+			delete(reg.Dirs, path)
+		} else {
+			h.unlisted = append(h.unlisted, &dataDir{path: path})
+		}
+	}
+	if len(reg.Dirs) == before {
+		return nil
+	}
+	return h.writeRegistry(reg)
 }
 
 // followDisks updates the registry for disks that are mounted in other places. A copy or a second mount
@@ -113,7 +144,7 @@ func (h *Host) followDisks(reg *registry) error {
 
 // keepFiles is the remedy for a directory with replicas that the node cannot call its own.
 const keepFiles = "keep its files, which may be the only copy of some rows; mount the right disk or, " +
-	"to use this one, move them elsewhere and create a file named " + replacedName + " in it"
+	"to use this one, move them elsewhere and create a file named " + replacedName + " in it; to read them, see docs/runbooks/node-replacement.md"
 
 // openDir checks that a data directory may be used, and initializes it on first use. The marker is
 // durable before the registry names it.
@@ -124,7 +155,7 @@ func (h *Host) openDir(path string, reg *registry) error {
 	case err == nil && known && strings.TrimSpace(got) == want:
 		return nil
 	case err == nil && retiredPrefix+strings.TrimSpace(got) == want:
-		if err := h.retireRemoved(path); err != nil { // not wrapped: the node also starts if this disk is read-only
+		if err := h.retireRemoved(path, reg); err != nil { // not wrapped: the node also starts if this disk is read-only
 			return errors.New("the directory has returned, but is unusable: keep its files, repair its disk and restart the node: " + err.Error())
 		}
 		reg.Dirs[path] = strings.TrimSpace(got)
@@ -171,7 +202,7 @@ func (h *Host) adoptDir(path string, reg *registry) error {
 
 // retireRemoved retires the replicas that were removed while their directory was lost. The control
 // plane then keeps those that may have rows which their partition lacks.
-func (h *Host) retireRemoved(path string) error {
+func (h *Host) retireRemoved(path string, reg *registry) error {
 	names, err := h.fs.List(path)
 	if err != nil {
 		return err
@@ -179,7 +210,7 @@ func (h *Host) retireRemoved(path string) error {
 	logs := h.opts.Log.Replicas()
 	for _, name := range names {
 		id, err := parseReplicaDir(name)
-		replaces := func(o keys.ReplicaID) bool { return o.Partition == id.Partition && o.Member > id.Member }
+		replaces := func(o keys.ReplicaID) bool { return o.Partition == id.Partition && o != id && h.succeeds(o, id, reg) }
 		if err != nil || h.opts.Log.Log(id).HardState() != nil && !slices.ContainsFunc(logs, replaces) {
 			continue
 		}
@@ -199,9 +230,30 @@ func (h *Host) retireRemoved(path string) error {
 	return nil
 }
 
+// succeeds reports whether another member of its partition has taken the place of a returning replica. Numbers
+// fall when the control plane is rolled back, so they decide only if the directories of both were lost.
+func (h *Host) succeeds(other, returning keys.ReplicaID, reg *registry) bool {
+	for _, path := range append([]string{h.opts.Dir}, h.opts.Dirs...) {
+		dir := h.replicaDirIn(&dataDir{path: path}, other)
+		if _, err := h.readCurrent(dir); err != nil {
+			continue
+		}
+		if m, _ := h.readMark(dir); m != nil && m.Retired { // openExisting reports the error
+			return false
+		}
+		if !strings.HasPrefix(reg.Dirs[path], retiredPrefix) {
+			return true
+		}
+	}
+	return other.Member > returning.Member
+}
+
 // retireLost notes that the lost directories need retireRemoved. A replica that has a successor, or
 // whose log an earlier release has removed, must not run when its disk returns.
 func (h *Host) retireLost() error {
+	if h.noRegistry {
+		return nil
+	}
 	reg, err := h.readRegistry()
 	if err != nil {
 		return err
@@ -358,13 +410,3 @@ func (h *Host) writeRegistry(reg *registry) error {
 
 // smallBytes bounds the bytes that readSmall reads.
 const smallBytes = 1 << 20
-
-// dirsText lists directories for a message.
-func dirsText(dirs []*dataDir) string {
-	var paths []string
-	for _, d := range dirs {
-		paths = append(paths, d.path)
-	}
-	slices.Sort(paths)
-	return strings.Join(paths, ", ")
-}

@@ -176,8 +176,10 @@ type Host struct {
 	startupWait    time.Duration
 	oldPromiseEnds atomic.Int64 // monotonic ns, see forgetOldPromise; 0 = nothing to forget
 
-	dirs, targets []*dataDir // all directories, home first; those for new replicas
-	unlisted      []*dataDir // in the registry, and not in HostOptions.Dirs
+	dirs, targets []*dataDir                // all directories, home first; those for new replicas
+	unlisted      []*dataDir                // in the registry, and not in HostOptions.Dirs
+	noRegistry    bool                      // it is unreadable, and HostOptions.Dirs is empty
+	absent        map[keys.ReplicaID]string // why each has failed (absent.go); set only by openAll
 	mover         mover
 	own           ownFiles
 

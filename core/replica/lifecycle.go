@@ -136,6 +136,9 @@ func (h *Host) reserve(id keys.ReplicaID) error {
 	if g := h.groups[id.Partition]; g != nil {
 		return fmt.Errorf("create replica %s: %w as member %d", id, ErrExists, g.id.Member)
 	}
+	if why, ok := h.absent[id]; ok { // a control plane that was rolled back must hear that the number is taken
+		h.failed[id] = why
+	}
 	if why, ok := h.failed[id]; ok {
 		return fmt.Errorf("create replica %s: %w, quarantined: %s", id, ErrExists, why)
 	}
@@ -315,11 +318,10 @@ func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 // removeStrayLogs removes the logs of replicas without a directory, whose removal was interrupted.
 // If a data directory is lost, they may have been in it, and are marked as failed instead.
 func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
+	h.absent = map[keys.ReplicaID]string{}
 	for _, id := range h.opts.Log.Replicas() {
 		if !known[id] && h.mayBeInLostDir(id) {
-			h.mu.Lock()
-			h.failed[id] = "its data directory is lost, or missing from node.data_dirs: " + dirsText(h.lostDirs())
-			h.mu.Unlock()
+			h.noteAbsent(id)
 		} else if !known[id] {
 			if err := h.opts.Log.Remove(id); err != nil {
 				return fmt.Errorf("remove log of %s: %w", id, err)

@@ -136,7 +136,7 @@ func (h *Host) Retire(order salvage.Retire) error {
 	h.opts.Logger.Info("replica retired", "replica", id.String(), "code", string(m.Code), "dir", dir)
 	h.changed()
 	if isNotExist(err) { // its data directory is lost
-		return nil
+		return h.retireLost()
 	}
 	return err
 }

@@ -4768,6 +4768,11 @@ components:
     NodeDetail:
       description: NodeDetail is a data node, with its peer address and generation.
       properties:
+        absent_dirs:
+          description: Its missing data directories, while it has raft logs of replicas that may be in them.
+          items:
+            type: string
+          type: array
         addr:
           type: string
         disk_bytes:

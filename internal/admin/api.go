@@ -97,6 +97,8 @@ type Node struct {
 	ImpairedCode errcode.Code `json:"impaired_code,omitempty"`
 	Wiped        string       `json:"wiped,omitempty"`       // why its disk counts as replaced or rolled back
 	DrainWaits   string       `json:"drain_waits,omitempty"` // why a draining node cannot give up its replicas now
+	// Its missing data directories, while it has raft logs of replicas that may be in them.
+	AbsentDirs []string `json:"absent_dirs,omitempty"`
 }
 
 // NodeDetail is a data node, with its peer address and generation.

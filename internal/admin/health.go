@@ -86,6 +86,7 @@ func judge(info Info, nodes []Node, partitions []Partition, failed map[uint32]fa
 		} else if n.Impaired != "" {
 			h.complain("node %d (%s) cannot lead partitions: %s", n.ID, n.Addr, n.Impaired)
 		}
+		n.reportAbsent(h.warn)
 	}
 	for _, d := range info.Damage {
 		h.complain("node %d has damage that it cannot repair, and may not start again: %s; "+

@@ -18,6 +18,7 @@ import (
 // Survey is the control plane's picture of a cluster, corrected by a probe of every node. The
 // picture alone rests on heartbeats, and shows a stopped node as alive for meta.node_timeout.
 type Survey struct {
+	cluster    Cluster
 	info       Info
 	nodes      []Node
 	partitions []Partition
@@ -36,7 +37,7 @@ const probesAtOnce = 64
 
 // TakeSurvey asks the control plane, and then every node that it believes to be alive.
 func TakeSurvey(ctx context.Context, c Cluster) (s *Survey, err error) {
-	s = &Survey{statuses: map[uint32]NodeStatus{}, down: map[uint32]failedProbe{}, groups: map[GroupID]map[uint32]GroupStatus{}}
+	s = &Survey{cluster: c, statuses: map[uint32]NodeStatus{}, down: map[uint32]failedProbe{}, groups: map[GroupID]map[uint32]GroupStatus{}}
 	if s.info, err = c.Info(ctx); err != nil {
 		return nil, err
 	}
@@ -321,19 +322,24 @@ func (s *Survey) Drained(nodes []uint32) StopVerdict {
 		}
 	}
 	for _, n := range s.nodes {
+		if !slices.Contains(nodes, n.ID) {
+			continue
+		}
+		n.reportAbsent(found.complain)
 		switch {
-		case !slices.Contains(nodes, n.ID):
 		case n.Replicas > 0:
 			found.complain("node %d holds %s: run pegasus node drain %[1]d --wait", n.ID, units.Plural(n.Replicas, "replica"))
 		case !n.Draining:
 			found.complain("node %d can get replicas at any time: run pegasus node drain %[1]d --wait", n.ID)
+		case n.State != "dead" && n.unheard():
+			found.complain(notReported, n.ID)
 		}
 	}
 	s.reportUnknownTables(nodes, found.complain)
 	s.reportUncompared(nodes, found.complain)
 	for _, p := range s.partitions {
 		for _, a := range p.Aside {
-			if slices.Contains(nodes, a.Node) && !a.Gone {
+			if slices.Contains(nodes, a.Node) && s.mayKeep(a) {
 				found.complain("node %d has a replica of partition %d of %s set aside: see %s", a.Node, p.Index, p.Table, damageRunbook)
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -77,6 +78,7 @@ func (c *StopCheck) judge(ctx context.Context, s *Survey, v Verifier) (verdict S
 	pending, older := c.ask(ctx, s, v)
 	found := Health{}
 	c.checkAside(s, &found)
+	c.checkReported(ctx, s, &found)
 	c.markDamaged(s)
 	if verdict = s.SafeToStop(c.Nodes); !verdict.Safe {
 		return verdict, false
@@ -101,6 +103,7 @@ func (c *StopCheck) judge(ctx context.Context, s *Survey, v Verifier) (verdict S
 		found.complain("%s would keep no verified copy, such as %d of %s: the other nodes are reading theirs, so repeat with --wait",
 			units.Plural(len(unverified), "partition"), unverified[0].Index, unverified[0].Table)
 	}
+	verdict.Warnings = append(verdict.Warnings, found.Warnings...)
 	if len(found.Problems) > 0 {
 		verdict.Safe, verdict.Problems = false, found.Problems
 	}
@@ -117,11 +120,56 @@ func (c *StopCheck) checkAside(s *Survey, found *Health) {
 	s.reportUncompared(c.Nodes, report)
 	for _, p := range s.partitions {
 		for _, a := range p.Aside {
-			if a.Unmerged() && !a.Gone && slices.Contains(c.Nodes, a.Node) {
+			if a.Unmerged() && s.mayKeep(a) && slices.Contains(c.Nodes, a.Node) {
 				report("partition %d of %s: %s: a restart keeps that replica, but before you empty the disk, run "+
 					"pegasus partition save-aside and discard-aside; see %s", p.Index, p.Table, a.Reason(), damageRunbook)
 			}
 		}
+	}
+}
+
+// mayKeep includes a replica whose disk is unmounted: its newest rows are in the node's log.
+func (s *Survey) mayKeep(a SetAside) bool {
+	return !a.Gone || slices.ContainsFunc(s.nodes, func(n Node) bool { return n.ID == a.Node && len(n.AbsentDirs) > 0 })
+}
+
+const notReported = "node %d is not ready, or has not reported its replicas yet, so it may have writes that the others lack: " +
+	"a restart keeps them, but before you empty the disk, repeat this command with --wait"
+
+// checkReported names the stopping nodes whose replicas the control plane cannot judge.
+func (c *StopCheck) checkReported(ctx context.Context, s *Survey, found *Health) {
+	report := found.complain
+	if c.Restart {
+		report = found.warn
+	}
+	for _, n := range s.nodes {
+		if !slices.Contains(c.Nodes, n.ID) {
+			continue
+		}
+		n.reportAbsent(report)
+		switch {
+		case n.State == "dead" && !s.answers(ctx, n):
+			found.warn("node %d is down, so it is unknown whether it has writes that the others lack: "+
+				"if they were recovered or started from old disks, start it before you empty its disk", n.ID)
+		case n.State != "alive" || n.unheard():
+			report(notReported, n.ID)
+		}
+	}
+}
+
+// answers probes a node that counts as dead, which TakeSurvey does not wait for.
+func (s *Survey) answers(ctx context.Context, n Node) bool {
+	_, err := s.cluster.Probe(ctx, n.Addr)
+	return err == nil
+}
+
+// unheard reports whether the control plane's leader knows the node only from its stored row.
+func (n Node) unheard() bool { return !n.Started.IsZero() && n.LastHeard.IsZero() }
+
+func (n Node) reportAbsent(report func(string, ...any)) {
+	if len(n.AbsentDirs) > 0 {
+		report("node %d runs without some data directories (%s), and it is unknown whether their replicas have writes that the others lack: "+
+			"restart it with them, or give them up as in docs/runbooks/node-replacement.md", n.ID, strings.Join(n.AbsentDirs, ", "))
 	}
 }
 

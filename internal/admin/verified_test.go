@@ -6,6 +6,9 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // answers are VerifiedCopies by address.
@@ -59,6 +62,40 @@ func TestStopCheckWarnsOfOlderNodes(t *testing.T) {
 	}{{nil, 1}, {upgraded{"2": {Pending: group}}, 1}, {upgraded{"2": {Intact: group}}, 0}} {
 		if v, _ := check.Judge(t.Context(), s, step.nodes); !v.Safe || len(v.Warnings) != step.warnings {
 			t.Errorf("step %d: %+v", i, v)
+		}
+	}
+}
+
+func TestStopCheckOfANodeWithUnknownReplicas(t *testing.T) {
+	dead := func(s *Survey) { s.nodes[2].State = "dead"; delete(s.statuses, 3) }
+	absent := func(s *Survey) { s.nodes[2].AbsentDirs = []string{"/disk"} }
+	gone := func(s *Survey) { s.partitions[0].Aside = []SetAside{{Node: 3, Code: errcode.Ahead, Gone: true}} }
+	for name, test := range map[string]struct {
+		change func(*Survey)
+		safe   bool
+		says   string
+	}{
+		"starting":             {func(s *Survey) { s.record(3, NodeStatus{NotReady: "starting"}, nil); s.correct() }, false, "not reported"},
+		"not heard yet":        {func(s *Survey) { s.nodes[2].Started = time.Now() }, false, "not reported"},
+		"back from the dead":   {dead, false, "not reported"},
+		"dead":                 {func(s *Survey) { dead(s); s.cluster = surveyed{} }, true, "is down"},
+		"unmounted":            {absent, false, "/disk"},
+		"set aside, emptied":   {gone, true, ""},
+		"set aside, unmounted": {func(s *Survey) { gone(s); absent(s) }, false, "save-aside"},
+	} {
+		s, err := TakeSurvey(t.Context(), newSurveyed())
+		if err != nil {
+			t.Fatal(err)
+		}
+		test.change(s)
+		for _, restart := range []bool{false, true} {
+			check := StopCheck{Nodes: []uint32{3}, Restart: restart}
+			if v, _ := check.Judge(t.Context(), s, answers{"2": {Intact: []GroupID{{Table: 1}}}}); v.Safe != (test.safe || restart) || !strings.Contains(fmt.Sprint(v), test.says) {
+				t.Errorf("%s, restart %t: %+v", name, restart, v)
+			}
+		}
+		if h := s.Health(); name == "unmounted" && (!h.Healthy || !strings.Contains(fmt.Sprint(h.Warnings), test.says)) {
+			t.Errorf("%s: %+v", name, h)
 		}
 	}
 }

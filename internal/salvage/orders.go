@@ -43,6 +43,8 @@ type Report struct {
 	Tables []json.RawMessage `json:"tables,omitempty"`
 	// Verified are the orders that have found no damage.
 	Verified []Verify `json:"verified,omitempty"`
+	// AbsentDirs are the missing data directories, while the node has logs of replicas that may be in them.
+	AbsentDirs []string `json:"absent_dirs,omitempty"`
 }
 
 // Orders are part of a heartbeat's reply, and are repeated while they hold.

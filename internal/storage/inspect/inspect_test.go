@@ -176,6 +176,20 @@ func TestReplicasOnOtherDisks(t *testing.T) {
 	}
 }
 
+// The runbook for node replacement reads a disk that was given up like this.
+func TestDiskWithoutItsNode(t *testing.T) {
+	path, disk := t.TempDir(), t.TempDir()
+	writeEngine(t, filepath.Join(disk, "2.0.1"))
+	check(t, os.WriteFile(filepath.Join(disk, "DATA_DIR"), nil, 0o600))
+	check(t, os.WriteFile(filepath.Join(path, "LOCK"), nil, 0o600))
+	check(t, os.Symlink(disk, filepath.Join(path, "replicas")))
+	dir, rows := open(t, path), 0
+	check(t, dir.Rows(replica, nil, func(Row) error { rows++; return nil }))
+	if replicas, err := dir.Replicas(); err != nil || len(replicas) != 1 || rows == 0 {
+		t.Errorf("%d rows in %+v: %v", rows, replicas, err)
+	}
+}
+
 func TestInUse(t *testing.T) {
 	path := dataDir(t)
 	lock, err := os.Open(filepath.Join(path, lockName))
