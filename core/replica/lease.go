@@ -264,6 +264,9 @@ func (g *Group) confirm(w readWaiter) {
 // startReads issues one ReadIndex request for all waiting reads. It runs under Group.mu.
 func (g *Group) startReads() {
 	s := g.soft.Load()
+	if s.role == raft.StateLeader && !s.ready {
+		return // raft answers a lone voter at once, with a commit index that may lack acknowledged entries
+	}
 	switch seq := g.reads.ask(); {
 	case seq == 0:
 	case s.role != raft.StateLeader:
