@@ -50,6 +50,22 @@ func TestDamagedChildIsNotTakenForItsParent(t *testing.T) {
 	testenv.Must(t, runDamage(81, nil).Err)
 }
 
+func TestDamageSparesTheRowsOfAnotherPartition(t *testing.T) {
+	InWorld(1, nil, func(w *World) {
+		row := input{key: "k", new: strings.Repeat("v", 4200)}
+		r := &damageRun{runner: runner{w: w}, table: &Table{Partitions: 2}, rows: []input{row}}
+		for _, id := range []keys.PartitionID{{Index: 0}, {Index: 1}} {
+			hit := false
+			for range 64 {
+				hit = hit || r.anywhere(id, []byte(row.new)) >= 0
+			}
+			if hit != r.belongs(row, id) {
+				t.Errorf("partition %s damages the file: %t", id, hit)
+			}
+		}
+	})
+}
+
 // damageRun damages the files of several nodes at once, lets an operator work, and checks every row.
 type damageRun struct {
 	runner
@@ -158,21 +174,36 @@ func (r *damageRun) damage(id keys.PartitionID) {
 	}
 	r.w.Rand.Shuffle(len(nodes), func(i, j int) { nodes[i], nodes[j] = nodes[j], nodes[i] })
 	keepers := nodes[:1+r.w.Rand.IntN(len(nodes))]
-	rows := slices.DeleteFunc(slices.Clone(r.rows), func(row input) bool {
-		return keys.PartitionOf(keys.Hash([]byte(row.key)), r.table.Partitions) != id.Index
-	})
+	rows := slices.DeleteFunc(slices.Clone(r.rows), func(row input) bool { return !r.belongs(row, id) })
 	for i := 1; i < len(rows); i += 2 { // the index does not say where one block ends and its neighbour begins
 		keeper := keepers[r.w.Rand.IntN(len(keepers))]
 		for _, n := range nodes {
 			if n != keeper && r.w.Chance(0.6) {
-				r.rot(n, id, func(data []byte) int { return bytes.Index(data, []byte(rows[i].new[2000:2016])) })
+				r.rot(n, id, func(data []byte) int { return findRow(data, rows[i]) })
 			}
 		}
 	}
 	if len(keepers) < len(nodes) && r.w.Chance(0.3) { // indexes, metadata keys, manifests and the load's rows
-		r.rot(nodes[len(nodes)-1], id, func(data []byte) int { return r.w.Rand.IntN(2*len(data)+1) - len(data) - 1 })
+		r.rot(nodes[len(nodes)-1], id, func(data []byte) int { return r.anywhere(id, data) })
 	}
 }
+
+// anywhere chooses a byte in every second file. It spares a file with a row of another partition: after a split
+// both halves link to it, and this node may keep that row's last copy.
+func (r *damageRun) anywhere(id keys.PartitionID, data []byte) int {
+	offset := r.w.Rand.IntN(2*len(data)+1) - len(data) - 1
+	if slices.ContainsFunc(r.rows, func(row input) bool { return !r.belongs(row, id) && findRow(data, row) >= 0 }) {
+		return -1
+	}
+	return offset
+}
+
+func (r *damageRun) belongs(row input, id keys.PartitionID) bool {
+	return keys.PartitionOf(keys.Hash([]byte(row.key)), r.table.Partitions) == id.Index
+}
+
+// findRow returns an offset in the middle of a row's block, or -1.
+func findRow(data []byte, row input) int { return bytes.Index(data, []byte(row.new[2000:2016])) }
 
 // rot flips a bit in each file of a replica for which at is not negative. Files that are linked to it change too.
 func (r *damageRun) rot(n *Node, id keys.PartitionID, at func(data []byte) int) {
