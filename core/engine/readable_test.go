@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/cockroachdb/pebble/vfs"
@@ -119,5 +120,31 @@ func TestOneBadBlockCostsOnlyItsRows(t *testing.T) {
 	}
 	if n := unreadable(t, fs, want, "two bad blocks"); n == 0 || n > 16 {
 		t.Errorf("%d rows are unreadable", n)
+	}
+}
+
+// beforeTable calls a function before it opens a table.
+type beforeTable struct {
+	vfs.FS
+	call func()
+}
+
+func (b beforeTable) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
+	if damage.IsTable(name) {
+		b.call()
+	}
+	return b.FS.Open(name, opts...)
+}
+
+func TestReadPageTakesNoCompactionForDamage(t *testing.T) {
+	fs := vfs.NewMem()
+	want := layered(t, fs, 20)
+	compact := sync.OnceFunc(func() {
+		e := mustOpen(t, "db", Options{FS: fs})
+		must(t, e.db.Compact(nil, keys.Own("\xff"), false))
+		must(t, e.Close())
+	})
+	if n := unreadable(t, beforeTable{fs, compact}, want, "compacted"); n != 0 {
+		t.Errorf("%d keys are unreadable", n)
 	}
 }

@@ -13,18 +13,35 @@ import (
 	"github.com/pegasuskv/pegasus/internal/salvage"
 )
 
-// ReadPage returns the first readable rows of a range of a closed engine, and says where blocks are unreadable.
+// ReadPage returns the first readable rows of a range of an engine, and says where blocks are unreadable.
 // Pebble's iterators end at the first such block, so it merges the tables itself. It changes no file, and fails
 // only for causes outside the data.
-func ReadPage(files vfs.FS, dir string, r salvage.Range) (salvage.Page, error) {
-	tables, listed, err := liveTables(files, dir)
-	if err != nil {
-		return salvage.Page{}, err
+func ReadPage(files vfs.FS, dir string, r salvage.Range) (page salvage.Page, _ error) {
+	var read []liveTable
+	for attempt := range pageAttempts {
+		tables, listed, err := liveTables(files, dir)
+		if err != nil {
+			return salvage.Page{}, err
+		}
+		tables = slices.DeleteFunc(tables, func(t liveTable) bool { return len(salvage.Ranges{t.keys}.Within(r)) == 0 })
+		slices.SortFunc(tables, func(a, b liveTable) int {
+			return cmp.Or(bytes.Compare(a.keys.From, b.keys.From), cmp.Compare(a.path, b.path))
+		})
+		if attempt > 0 && slices.EqualFunc(tables, read, func(a, b liveTable) bool { return a.path == b.path }) {
+			break
+		}
+		if page, err = readTables(files, tables, listed, r); err != nil || len(page.Holes) == 0 {
+			return page, err
+		}
+		read = tables
 	}
-	tables = slices.DeleteFunc(tables, func(t liveTable) bool { return len(salvage.Ranges{t.keys}.Within(r)) == 0 })
-	slices.SortFunc(tables, func(a, b liveTable) int {
-		return cmp.Or(bytes.Compare(a.keys.From, b.keys.From), cmp.Compare(a.path, b.path))
-	})
+	return page, nil
+}
+
+// pageAttempts bounds the reads of a page whose holes may be tables that an open engine has just compacted.
+const pageAttempts = 8
+
+func readTables(files vfs.FS, tables []liveTable, listed bool, r salvage.Range) (_ salvage.Page, err error) {
 	m := &tableMerge{files: files, wanted: r, waiting: tables}
 	defer m.close()
 	page, size := salvage.Page{Range: r}, 0
