@@ -51,7 +51,7 @@ func (lv *liveness) troubleOf(p *partition, m *member) string {
 	return ""
 }
 
-// hasNoQuorum reports whether p has no serving leader and too few healthy voters to elect one. It
+// hasNoQuorum reports whether p has no serving leader and its healthy voters cannot elect one. It
 // is false during a forced recovery that can go on.
 func (pt *partitionTracker) hasNoQuorum(p *partition) bool {
 	if pt.ledBy(p) != 0 {
@@ -60,16 +60,31 @@ func (pt *partitionTracker) hasNoQuorum(p *partition) bool {
 	if p.Recover != 0 {
 		return pt.recoveryStuck(p)
 	}
-	voters, well := 0, 0
+	voters, well, candidate := 0, 0, false
 	for i := range p.Members {
 		if m := &p.Members[i]; !m.Learner {
 			voters++
 			if pt.nodes.troubleOf(p, m) == "" {
-				well++
+				well, candidate = well+1, candidate || pt.canLead(p, m)
 			}
 		}
 	}
-	return well < voters/2+1
+	return well < voters/2+1 || well < voters && !candidate
+}
+
+// canLead reports whether a healthy voter has a state, or can get one without a leader. The empty replica
+// of a split's child only votes.
+func (pt *partitionTracker) canLead(p *partition, m *member) bool {
+	parent := pt.state.parentOf(p)
+	if parent == nil || !isEmpty(pt.nodes.report(p.ID, m)) {
+		return true
+	}
+	local := on(parent, m.Node)
+	if !p.Unborn || local == nil || pt.nodes.troubleOf(parent, local) != "" {
+		return false
+	}
+	split := pt.nodes.report(parent.ID, local).Split
+	return split.Count <= p.ID.Index || split.HoldsChild
 }
 
 // recoveryStuck reports whether a forced recovery has lost a replica that it needs.
@@ -98,7 +113,8 @@ func (pt *partitionTracker) awaited(p *partition) keys.NodeID {
 		}
 	}
 	for _, c := range pt.copiesOf(p) {
-		if c.member && c.Quarantined == "" && c.Leader != 0 && c.Role != metaapi.RoleLearner && c.LastIndex == 0 { // until its election timeout
+		campaigns := c.member && c.Quarantined == "" && c.Role != metaapi.RoleLearner && !isEmpty(c.ReplicaReport)
+		if campaigns && c.Leader != 0 && c.LastIndex == 0 { // until its election timeout
 			return c.node
 		}
 	}
@@ -331,13 +347,27 @@ func (pt *partitionTracker) orderRecovery(id keys.NodeID, p *partition, reply *m
 	case p.Sources == nil:
 		reply.Recover = append(reply.Recover, metaapi.RecoverReplica{Partition: p.ID, Member: p.Recover, Epoch: p.Epoch, Lossless: p.Lossless})
 	default:
-		order := salvage.Rebuild{Replica: keys.ReplicaID{Partition: p.ID, Member: p.Recover}, Epoch: p.Epoch, Sources: p.Sources}
+		order := salvage.Rebuild{Replica: keys.ReplicaID{Partition: p.ID, Member: p.Recover}, Epoch: p.Epoch, Sources: p.Sources, Count: pt.provenCount(p)}
 		order.Table, _ = json.Marshal(pt.state.tables[p.ID.Table]) // it was decoded from JSON
 		for _, c := range pt.copiesOf(p) {
 			order.SizeBytes = max(order.SizeBytes, c.SizeBytes)
 		}
 		reply.Copies.Rebuild = append(reply.Copies.Rebuild, order)
 	}
+}
+
+// provenCount is salvage.Rebuild.Count. A child with a state proves that its parent has divided.
+func (pt *partitionTracker) provenCount(p *partition) int32 {
+	hasState := func(c replicaCopy) bool { return !c.apart && max(c.Applied, c.LastIndex) > 0 }
+	t := pt.state.tables[p.ID.Table]
+	count := t.PartitionCount
+	for count > t.OriginalCount() && p.ID.Index < count/2 {
+		if child := pt.state.childOf(p, count/2); child != nil && slices.ContainsFunc(pt.copiesOf(child), hasState) {
+			break
+		}
+		count /= 2
+	}
+	return count
 }
 
 // recovered clears p.Recover once the node reports the new epoch, and reports whether it did.

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // splitModel adds splits to the groups of a fakeCluster with the table t of 4 partitions. Replicas
@@ -255,6 +256,52 @@ func TestChildIsBornAgainFromARecoveredParent(t *testing.T) {
 	for _, p := range m.leader().lead.state.partitionsOf(m.table()) {
 		if p.Epoch != 1 || m.count[p.ID] != 8 || m.leader().lead.parts.ledBy(p) != 3 {
 			t.Errorf("partition %s, epoch %d, orders %+v:\n%s", p.ID, p.Epoch, m.orders, m.showPartitions())
+		}
+	}
+}
+
+// Empty voters can elect a leader, but cannot be one.
+func TestChildWhoseOnlyStateIsDamagedIsMerged(t *testing.T) {
+	for _, unborn := range []bool{false, true} {
+		m := newSplitModel(t, 3)
+		m.deaf = true
+		m.begin()
+		m.step(5 * time.Second)
+		l, amend := m.leader().lead, m.amend
+		damage := func(parents bool) *partition {
+			m.amend = func(n *fakeNode, r *metaapi.ReplicaReport) {
+				amend(n, r)
+				if index, first := r.Partition.Index, n == m.nodes[1]; index == 4 && first || index == 0 && parents {
+					r.Applied, r.LastIndex, r.SizeBytes, r.Quarantined, r.Condition.Code = 1, 1, 1, "damaged", errcode.Damaged
+				} else if index == 4 {
+					r.Leader, r.Role = 1, metaapi.RoleFollower // it never campaigns, so it never forgets its leader
+				}
+			}
+			m.step(3 * time.Second)
+			return l.state.partitions[keys.PartitionID{Table: 1, Index: 4}]
+		}
+		child := damage(false)
+		if l.parts.hasNoQuorum(child) {
+			t.Fatal("a child needs a recovery although its parent can still fill it")
+		}
+		child = damage(unborn).clone()
+		child.Unborn = unborn
+		if plan := l.parts.recovery(m.table(), child); !l.parts.hasNoQuorum(child) || len(plan.Merged) != 1 {
+			t.Errorf("unborn %t: no quorum %t, %+v", unborn, l.parts.hasNoQuorum(child), plan)
+		}
+	}
+}
+
+func TestMergeIsToldOfASplitOnceTheChildHasAState(t *testing.T) {
+	m := newSplitModel(t, 3)
+	m.begin()
+	for _, want := range []int32{4, 8} {
+		m.deaf = want == 4
+		m.step(20 * time.Second)
+		l := m.leader().lead
+		all := l.state.partitionsOf(m.table())
+		if parent, child := l.parts.provenCount(all[3]), l.parts.provenCount(all[7]); parent != want || child != 8 {
+			t.Errorf("counts %d and %d, want %d and 8", parent, child, want)
 		}
 	}
 }

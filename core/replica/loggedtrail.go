@@ -75,7 +75,7 @@ func (h *Host) unopenedTrail(id keys.ReplicaID, dir string, applied engine.Appli
 	if err != nil || h.showsParent(dir, id.Partition.Index, sure) || len(page.Rows) > 0 && json.Unmarshal(page.Rows[0].Value, &stored) != nil {
 		return stream.Trail{}
 	}
-	if !sure || len(page.Rows) > 0 && page.Rows[0].Unsure || len(page.Rows) == 0 && len(page.Holes) > 0 {
+	if !sure || page.Doubts(keys.Own(ownHistory)) {
 		return stored.trail(stored.Timelines.At(math.MaxUint64).From)
 	}
 	return loggedTrail(stored, applied, h.opts.Log.Log(id))

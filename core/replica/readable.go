@@ -110,6 +110,9 @@ func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, erro
 	if applied.Index > s.LastIndex || applied.Term > s.LastTerm { // a snapshot has replaced the log
 		s.LastIndex, s.LastTerm = applied.Index, applied.Term
 	}
+	history, _ := damage.ReadPage(h.fs, dir, ownRange(ownHistory))
+	s.TrailUnsure = !sure || inherited || history.Doubts(keys.Own(ownHistory)) ||
+		log.Check() != nil && h.unopenedTrail(log.ID(), dir, applied, sure).Index < min(s.Commit, s.LastIndex)
 	return s, err
 }
 

@@ -3,7 +3,6 @@ package replica
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -59,7 +58,11 @@ func (s *salvager) fill(ctx context.Context, e *engine.Engine) error {
 	if s.Metadata[ownTable] == nil {
 		s.Metadata[ownTable] = s.order.Table
 	}
-	owner, err := s.owner()
+	table, err := parseTable(s.order.Table)
+	if err != nil {
+		return err
+	}
+	owner, err := s.Owner(keys.Owner{Index: s.order.Replica.Partition.Index, Count: s.order.Count, Original: table.OriginalCount()})
 	if err != nil {
 		return err
 	}
@@ -67,7 +70,7 @@ func (s *salvager) fill(ctx context.Context, e *engine.Engine) error {
 	if err := rescue.run(ctx); err != nil {
 		return fmt.Errorf("%w: %w", errMerge, err)
 	}
-	holes, err := s.writeRows(ctx, e, owner)
+	holes, err := s.writeRows(ctx, e, owner, table.Linked)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errMerge, err)
 	}
@@ -91,34 +94,11 @@ func (s *salvager) fill(ctx context.Context, e *engine.Engine) error {
 	return s.writeLog()
 }
 
-// owner returns the keys of a partition that was part of a split, and nil for another.
-func (s *salvager) owner() (*keys.Owner, error) {
-	if raw := s.Metadata["owner"]; raw != nil {
-		o := new(keys.Owner)
-		err := json.Unmarshal(raw, o)
-		o.Foreign, o.PurgeFrom = s.Metadata[ownBirth] != nil, nil // writeRows purges the others
-		return o, err
-	}
-	table, err := parseTable(s.order.Table)
-	if index := s.order.Replica.Partition.Index; err == nil && index >= table.OriginalCount() {
-		count := table.SettledCount() // it may have yet to divide; if it has, the control plane repeats that
-		if index >= count {
-			count = table.PartitionCount
-		}
-		return &keys.Owner{Index: index, Count: count, Original: table.OriginalCount()}, nil
-	}
-	return nil, err
-}
-
 // salvagedTableBytes is the size of the files that the rows are ingested as.
 const salvagedTableBytes = 64 << 20
 
-func (s *salvager) writeRows(ctx context.Context, e *engine.Engine, owner *keys.Owner) (salvage.Ranges, error) {
+func (s *salvager) writeRows(ctx context.Context, e *engine.Engine, owner *keys.Owner, linked bool) (salvage.Ranges, error) {
 	stored, err := parseTable(s.Metadata[ownTable])
-	if err != nil {
-		return nil, err
-	}
-	current, err := parseTable(s.order.Table)
 	if err != nil {
 		return nil, err
 	}
@@ -127,7 +107,7 @@ func (s *salvager) writeRows(ctx context.Context, e *engine.Engine, owner *keys.
 		switch s.Applied.MaxTimetag = max(s.Applied.MaxTimetag, v.Timetag); {
 		case s.host.diskFull.Load():
 			return ErrDiskFull
-		case v.Timetag.Deleted() && !stored.Linked && !current.Linked, owner != nil && !owner.Foreign && !owner.Keeps(key):
+		case v.Timetag.Deleted() && !stored.Linked && !linked, owner != nil && !owner.Foreign && !owner.Keeps(key):
 			return nil
 		}
 		return out.add(key, v)
@@ -169,13 +149,14 @@ func (i *ingester) finish() error {
 func (s *salvager) writeMetadata(e *engine.Engine, owner *keys.Owner, incomplete bool) error {
 	if incomplete {
 		var h history
-		if raw := s.Metadata[ownHistory]; raw != nil {
-			if err := json.Unmarshal(raw, &h); err != nil {
-				return fmt.Errorf("record %q: %w", ownHistory, err)
-			}
+		if err := s.Decode(ownHistory, &h); err != nil {
+			return err
 		}
 		h.Salvaged = max(hlc.Of(s.host.opts.Wall()), s.Applied.HLC, s.Applied.MaxTimetag.Timestamp())
 		s.Metadata[ownHistory] = mustJSON(h)
+	}
+	if owner == nil || !owner.Foreign { // the record of another split could never be released
+		delete(s.Metadata, ownBirth)
 	}
 	b := e.NewBatch()
 	defer b.Close()

@@ -14,9 +14,14 @@ import (
 // merged replaces a lone replica with a merge of it.
 func merged(t *testing.T, old *Group, holes ...salvage.Range) *Group {
 	t.Helper()
+	return mergedBy(t, salvage.Rebuild{Table: []byte(`{"id":1,"partition_count":64}`)}, old, holes...)
+}
+
+func mergedBy(t *testing.T, order salvage.Rebuild, old *Group, holes ...salvage.Range) *Group {
+	t.Helper()
 	h := old.host
 	testenv.Must(t, h.Retire(salvage.Retire{Replica: old.id}))
-	order := salvage.Rebuild{Replica: keys.ReplicaID{Partition: old.id.Partition, Member: 9}, Epoch: 1, Table: []byte(`{"id":1,"partition_count":64}`)}
+	order.Replica, order.Epoch = keys.ReplicaID{Partition: old.id.Partition, Member: 9}, 1
 	ask := func(_ context.Context, q *salvage.Query) (*salvage.Answer, error) {
 		a, err := h.Readable(q)
 		if err == nil {
@@ -124,14 +129,37 @@ func TestMergeIgnoresTheOwnerOfAParent(t *testing.T) {
 	c.expect(merged(t, g), 1, "kept")
 }
 
-func TestMergeKeepsTheRowsOfAnUnbornChild(t *testing.T) {
-	s := salvager{Merge: new(salvage.Merge), order: salvage.Rebuild{
-		Table: []byte(`{"id":1,"partition_count":8,"original_partition_count":2,"split":{"from":4,"phase":"dividing"}}`),
-	}}
-	for index, count := range map[int32]int32{3: 4, 7: 8} {
-		s.order.Replica.Partition.Index = index
-		if o, err := s.owner(); err != nil || o.Count != count {
-			t.Errorf("partition %d: %+v, %v", index, o, err)
+// The readable metadata shows no split.
+func TestMergedParentHasTheKeysOfItsChildOnlyUntilThatIsBorn(t *testing.T) {
+	const table = `{"id":1,"partition_count":2,"original_partition_count":1,"split":{"from":1,"phase":"dividing"}}`
+	for _, count := range []int32{1, 2} {
+		c := newCluster(t, 1)
+		c.create(1)
+		for i := range 8 {
+			testenv.Must(t, put(c.leader(), key(i), "old").Err)
+		}
+		g := mergedBy(t, salvage.Rebuild{Table: []byte(table), Count: count}, c.leader(), ownRange("owner"))
+		for i := range 8 {
+			if count == 1 || staying(i) {
+				c.expect(g, i, "old")
+			} else if err := put(g, key(i), "new").Err; !errors.Is(err, ErrMoved) {
+				t.Errorf("write of the child's row %d: %v", i, err)
+			}
+		}
+	}
+}
+
+func TestCopySaysThatItsTimelinesAreUnreadable(t *testing.T) {
+	c := newCluster(t, 1)
+	c.create(1)
+	g := c.leader()
+	testenv.Must(t, g.host.Retire(salvage.Retire{Replica: g.id}))
+	for _, damaged := range []bool{false, true} {
+		if damaged {
+			testenv.Must(t, g.host.fs.RemoveAll(g.host.engineDir(g.dir)))
+		}
+		if a, err := g.host.Readable(&salvage.Query{Replica: g.id}); err != nil || a.State.TrailUnsure != damaged {
+			t.Errorf("damaged %t: %+v, %v", damaged, a, err)
 		}
 	}
 }

@@ -53,6 +53,8 @@ type State struct {
 	LastTerm  uint64  `json:"last_term"`
 	// Inherited says that its readable metadata keys are those of the partition that it was split from.
 	Inherited bool `json:"inherited,omitempty"`
+	// TrailUnsure says that some of its timelines may be unreadable, so that nobody has compared them.
+	TrailUnsure bool `json:"trail_unsure,omitempty"`
 }
 
 // Entry is a log entry. One that changes the members has no data.

@@ -7,5 +7,6 @@
 // (salvage.G1) Outside the holes that a Merge reports, its rows and then its Tail give exactly the state at
 // the end of the most advanced log. Inside them, it has the newest version that some copy can read.
 //
-// The caller passes only copies whose applied entries belong to one history.
+// The caller passes only copies whose applied entries belong to one history, as far as their readable timelines
+// tell. If the logs contradict that, or cannot make up for unreadable timelines, all keys are one hole.
 package salvage

@@ -46,25 +46,41 @@ func (m *Merge) belongs(c *Copy, e Entry) bool {
 	return e.Index <= c.state.Commit || c.Epoch == m.longest.Epoch && c.state.LastTerm == m.longest.state.LastTerm
 }
 
-// contradict reports whether two logs show different histories where the shorter one ends. The control plane
-// keeps such copies apart, unless their timelines are unreadable.
-func contradict(ctx context.Context, a, b *Copy) (bool, error) {
-	index := min(a.state.LastIndex, b.state.LastIndex)
-	if a == b || index == 0 {
+// mayFork reports whether a copy may be of another history than the most advanced log. The control plane keeps
+// such copies apart by their timelines. Where those are unreadable, the copies must prove that they agree.
+func (m *Merge) mayFork(ctx context.Context, c *Copy) (bool, error) {
+	a, b := &c.state, &m.longest.state
+	last, committed := min(a.LastIndex, b.LastIndex), max(a.Commit, a.Applied.Index)
+	if c == m.longest || last == 0 {
 		return false, nil
 	}
-	var at [2]Entry
-	for i, c := range []*Copy{a, b} {
-		answer, err := c.ask(ctx, Query{EntriesFrom: index})
-		if err != nil || len(answer.Entries) == 0 || answer.Entries[0].Index != index {
+	for _, index := range []uint64{last, min(committed, last)} {
+		ours, err := c.entry(ctx, index)
+		if err != nil {
 			return false, err
 		}
-		at[i] = answer.Entries[0]
+		switch theirs, err := m.longest.entry(ctx, index); {
+		case err != nil:
+			return false, err
+		case ours == nil || theirs == nil:
+		case ours.Term == theirs.Term:
+			return !bytes.Equal(ours.Data, theirs.Data), nil
+		case index <= min(a.Commit, b.Commit):
+			return true, nil
+		}
 	}
-	if at[0].Term != at[1].Term {
-		return index <= min(a.state.Commit, b.state.Commit), nil
+	trusted := a.Applied.Index >= m.since // the rows of an older copy only go into holes
+	sameState := a.Applied == b.Applied && a.Applied.Index >= committed
+	return trusted && !sameState && (a.TrailUnsure || b.TrailUnsure), nil
+}
+
+// entry returns nil if the copy cannot read the entry.
+func (c *Copy) entry(ctx context.Context, index uint64) (*Entry, error) {
+	a, err := c.ask(ctx, Query{EntriesFrom: index})
+	if err != nil || len(a.Entries) == 0 || a.Entries[0].Index != index {
+		return nil, err
 	}
-	return !bytes.Equal(at[0].Data, at[1].Data), nil
+	return &a.Entries[0], nil
 }
 
 // ingests reports whether an entry adds rows that are not in the log.

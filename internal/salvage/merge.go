@@ -62,7 +62,7 @@ func Open(ctx context.Context, o Options) (*Merge, error) {
 		return nil, err
 	}
 	for _, c := range m.copies {
-		forked, err := contradict(ctx, c, m.longest)
+		forked, err := m.mayFork(ctx, c)
 		if err != nil {
 			return nil, err
 		}

@@ -156,3 +156,27 @@ func TestMergeOfTwoHistoriesVouchesForNoKey(t *testing.T) {
 		t.Errorf("holes %v: %v", holes, err)
 	}
 }
+
+func TestCopyWithoutTimelinesMustProveItsHistory(t *testing.T) {
+	for name, x := range map[string]struct {
+		fake
+		proven bool
+	}{
+		"by its last entry":           {fake{first: 1, applied: 2, last: 3}, true},
+		"by its last committed entry": {fake{first: 1, applied: 2, last: 3, badEntry: 3}, true},
+		"by its state":                {fake{first: 5, applied: 4, last: 4}, true},
+		"damaged entry":               {fake{first: 1, applied: 2, last: 2, badEntry: 2}, false},
+		"truncated log":               {fake{first: 3, applied: 2, last: 2}, false},
+	} {
+		unsure := func(ctx context.Context, q *Query) (*Answer, error) {
+			out, err := x.ask(ctx, q)
+			out.State.TrailUnsure = true
+			return out, err
+		}
+		m, err := Open(t.Context(), Options{Copies: []Copy{{Ask: unsure}, {Ask: fake{first: 1, applied: 4, last: 4}.ask}}})
+		testenv.Must(t, err)
+		if holes, err := m.Rows(t.Context(), func([]byte, mutation.Value) error { return nil }); err != nil || holes.Contain(a) == x.proven {
+			t.Errorf("%s: holes %v: %v", name, holes, err)
+		}
+	}
+}

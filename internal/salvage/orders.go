@@ -91,6 +91,8 @@ type Rebuild struct {
 	Sources   []Source        `json:"sources"`
 	SizeBytes uint64          `json:"size_bytes"`
 	Table     json.RawMessage `json:"table"` // its descriptor, in case no source can read that
+	// Count is the partition count that its splits are known to have reached, for the same case.
+	Count int32 `json:"count"`
 }
 
 // Source is a retired replica of the partition.

@@ -122,6 +122,12 @@ func (p *Page) Doubt() {
 	}
 }
 
+// Doubts reports whether an unreadable block may have a newer version of the page's first key.
+func (p *Page) Doubts(key []byte) bool {
+	rest := *p
+	return rest.take(key).Unsure
+}
+
 // take removes the first row if it has the key, and otherwise describes the key's absence.
 func (p *Page) take(key []byte) (row Row) {
 	if len(p.Rows) == 0 || !bytes.Equal(p.Rows[0].Key, key) {

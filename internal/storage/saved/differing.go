@@ -3,7 +3,6 @@ package saved
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"slices"
 	"time"
@@ -22,6 +21,8 @@ type Differences struct {
 	Rows             int64 `json:"rows"`
 	Saved            int64 `json:"saved"`
 	UnreadableRanges int   `json:"unreadable_ranges"`
+	// Partitions is the count of its table as the replica knows it, or 0.
+	Partitions int32 `json:"-"`
 }
 
 // Differing appends to a file the rows of retired replicas of one partition for which a table has another value or none,
@@ -32,9 +33,18 @@ func Differing(ctx context.Context, copies []salvage.Copy, saving []int32, live 
 	if err != nil {
 		return d, err
 	}
-	owner, err := ownerOf(merge.Metadata, saving)
-	if err != nil {
+	var table struct {
+		Count int32 `json:"partition_count"`
+	}
+	owner, err := merge.Owner(keys.Owner{}) // after a split, the files of each half have outdated rows of the other
+	if err := errors.Join(err, merge.Decode("table", &table)); err != nil {
 		return d, err
+	}
+	if d.Partitions = table.Count; owner != nil {
+		d.Partitions = max(table.Count, owner.Count)
+		if owner.Foreign && !slices.Contains(saving, owner.Index+owner.Count/2) { // the child may have no state of its own
+			owner.Count /= 2
+		}
 	}
 	batch, size, now := []export.Row(nil), 0, keys.ExpiryNow(time.Now())
 	flush := func(last bool) error {
@@ -47,7 +57,7 @@ func Differing(ctx context.Context, copies []salvage.Copy, saving []int32, live 
 		return Append(path, rows, time.Time{})
 	}
 	holes, err := merge.Rows(ctx, func(key []byte, v mutation.Value) error {
-		if !keys.Expired(v.ExpireTS, now) && owner.Keeps(key) {
+		if !keys.Expired(v.ExpireTS, now) && (owner == nil || owner.Keeps(key)) {
 			batch, size = append(batch, export.Row{Key: key, Value: v}), size+len(key)+len(v.Data)
 		}
 		if len(batch) < batchRows && size < batchBytes {
@@ -59,22 +69,6 @@ func Differing(ctx context.Context, copies []salvage.Copy, saving []int32, live 
 		err = flush(true)
 	}
 	return d, err
-}
-
-// ownerOf returns the keys to save. After a split, the files of each half have outdated rows of the other. A parent
-// keeps those of a child that may have no state of its own.
-func ownerOf(metadata map[string][]byte, saving []int32) (keys.Owner, error) {
-	o := keys.Owner{Count: 1, Original: 1}
-	if metadata["owner"] == nil {
-		return o, nil
-	}
-	if err := json.Unmarshal(metadata["owner"], &o); err != nil {
-		return o, err
-	}
-	if metadata["birth"] != nil && !slices.Contains(saving, o.Index+o.Count/2) {
-		o.Count /= 2
-	}
-	return o, o.Check()
 }
 
 func unlike(ctx context.Context, live *client.Table, rows []export.Row) (out []export.Row, _ error) {

@@ -23,7 +23,7 @@ func TestRowsOfASplitAreSavedOnce(t *testing.T) {
 				all = append(all, salvage.Row{Key: fmt.Appendf([]byte{0, 2}, "%02d", i), Value: mutation.AppendValue(nil, mutation.Value{Timetag: 2})})
 			}
 			if index == 0 {
-				all = append(all, salvage.Row{Key: keys.Own("birth"), Value: []byte("{}")})
+				all = append(all, salvage.Row{Key: keys.Own("birth"), Value: []byte(`{"count":2}`)})
 			}
 			all = append(all, salvage.Row{Key: keys.Own("owner"), Value: fmt.Appendf(nil, `{"index":%d,"count":2,"original":1}`, index)})
 			ask := func(_ context.Context, q *salvage.Query) (*salvage.Answer, error) {
