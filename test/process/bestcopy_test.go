@@ -264,7 +264,7 @@ func TestReplicaWithLostWritesIsSetAside(t *testing.T) {
 	b.await("node safe-to-stop 1", exitOK, "") // a new replica runs beside the old one
 	b.await("node safe-to-stop 3", exitUnhealthy, "save-aside")
 	b.expect("cluster health", exitUnhealthy, "save-aside")
-	b.expect("partition discard-aside users --unmerged --yes", exitOK, "")
+	b.await("partition discard-aside users --unmerged --yes", exitOK, "")
 	b.await("cluster health", exitOK, "")
 	testenv.Await(t, "the deletion", func() bool {
 		marks, _ := filepath.Glob(filepath.Join(b.nodes[2].DataDir, "replicas", "*", "STOPPED"))

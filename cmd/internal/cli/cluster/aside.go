@@ -34,6 +34,8 @@ func withLosses(ctx context.Context, c app.Cluster, table string) ([]admin.Parti
 	return list, err
 }
 
+const notCompared = "the replica is still being compared with its leader: wait some seconds"
+
 func newSaveAsideCmd(a *app.App) *cobra.Command {
 	var to string
 	cmd := &cobra.Command{
@@ -90,7 +92,7 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 	defer bar.Done()
 	for _, p := range partitions {
 		for _, node := range p.Uncompared {
-			list = append(list, savedReplica{Partition: p.ID().String(), Node: node, Error: "it may be set aside in some seconds"})
+			list = append(list, savedReplica{Partition: p.ID().String(), Node: node, Error: notCompared})
 		}
 		for _, aside := range p.Aside {
 			ask := func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
@@ -99,9 +101,9 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 			one := savedReplica{Partition: aside.Of(p.ID()).Partition.String(), Node: aside.Node}
 			replica := []salvage.Copy{{Replica: aside.Of(p.ID()), Ask: ask}}
 			if aside.Gone {
-				one.Error = "the node no longer has it, or lacks its data directory"
+				one.Error = "the node no longer has it, or lacks its data directory: bring back its disk"
 			} else if one.Differences, err = saved.Differing(ctx, replica, saving, live, path, bar.Add); err != nil {
-				one.Error = err.Error()
+				one.Error = unread(err)
 			}
 			if ctx.Err() != nil {
 				return nil, context.Cause(ctx)
@@ -138,18 +140,38 @@ func saveUnknown(ctx context.Context, a *app.App, c app.Cluster, u admin.Unknown
 		rows, err := saved.Differing(ctx, copies, saving, nil, path, bar.Add)
 		one := savedReplica{Partition: first.Of(u.ID).Partition.String(), Node: first.Node, Differences: rows}
 		if err != nil {
-			one.Error = err.Error()
+			one.Error = unread(err)
 		} else if rows.UnreadableRanges > 0 {
-			one.Error = "some keys are damaged, or their files were compacted meanwhile"
+			one.Error = "some keys are unreadable: start any other node that has the partition"
 		}
 		list, rest = append(list, one), slices.DeleteFunc(rest, alike)
 	}
-	return list, context.Cause(ctx)
+	return append(list, list.absent(u.ID, saving)...), context.Cause(ctx)
+}
+
+func unread(err error) string { return err.Error() + "; check that the node is up" }
+
+// absent lists the partitions of an unknown table that no node reports.
+func (l savedList) absent(table int32, reported []int32) (list savedList) {
+	var count int32
+	for _, r := range l {
+		count = max(count, r.Partitions)
+	}
+	if count == 0 && l.missed() == nil {
+		return savedList{{Partition: fmt.Sprintf("%d.*", table), Error: "no replica can read the partition count: start every node that may have the table"}}
+	}
+	for index := range count {
+		if !slices.Contains(reported, index) {
+			id := keys.PartitionID{Table: table, Index: index}
+			list = append(list, savedReplica{Partition: id.String(), Error: "no node reports a replica: start every node that may have one"})
+		}
+	}
+	return list
 }
 
 type savedReplica struct {
 	Partition string `json:"partition"`
-	Node      uint32 `json:"node"`
+	Node      uint32 `json:"node"` // 0 if none has the partition
 	saved.Differences
 	Error string `json:"error,omitempty"` // why some or all of its rows were not saved
 }
@@ -160,14 +182,16 @@ type savedList []savedReplica
 func (l savedList) missed() error {
 	var lines []string
 	for _, r := range l {
-		if r.Error != "" {
+		if r.Node == 0 {
+			lines = append(lines, fmt.Sprintf("partition %s: %s", r.Partition, r.Error))
+		} else if r.Error != "" {
 			lines = append(lines, fmt.Sprintf("partition %s on node %d: %s", r.Partition, r.Node, r.Error))
 		}
 	}
 	if len(lines) == 0 {
 		return nil
 	}
-	return fmt.Errorf("could not save %d of %s:%s\nbring back their nodes or disks, and repeat with another file: discard-aside would LOSE their rows",
+	return fmt.Errorf("could not save %d of %s:%s\nthen repeat with another file: discard-aside would LOSE their rows",
 		len(lines), units.Plural(len(l), "replica"), indented(lines))
 }
 
@@ -215,6 +239,9 @@ other rows than the rest. See docs/runbooks/damage.md.`,
 		}
 		if err != nil {
 			return err
+		}
+		if i := slices.IndexFunc(list, func(p admin.Partition) bool { return len(p.Uncompared) > 0 }); i >= 0 {
+			return app.Preconditionf("nothing was discarded: partition %s on node %d: %s, and repeat", list[i].ID(), list[i].Uncompared[0], notCompared)
 		}
 		lost, err := c.LostRanges(ctx)
 		if err != nil {

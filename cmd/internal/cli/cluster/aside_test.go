@@ -49,6 +49,7 @@ func TestRecoverWarnsThatAnOlderLeaderSetsNothingAside(t *testing.T) {
 func TestUncomparedReplicasAreGuarded(t *testing.T) {
 	for line, want := range map[string]int{
 		"node safe-to-stop 3": app.ExitUnhealthy, "node safe-to-stop 2": app.ExitOK,
+		"partition discard-aside users --yes --unmerged": app.ExitPrecondition,
 	} {
 		f := clitest.NewFake()
 		f.PartitionList[1].Uncompared = []uint32{3}
