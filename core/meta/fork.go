@@ -20,14 +20,12 @@ func forks(r, leader *metaapi.ReplicaReport) bool {
 	if leader == nil || leader.Epoch != r.Epoch {
 		return false
 	}
-	theirs, _ := stream.DecodeTimelines(leader.Timelines) // empty if malformed
-	own, _ := stream.DecodeTimelines(r.History)
-	for t := range own.All {
-		if at := theirs.At(t.From); t.From <= leader.Applied && at.ID != 0 && at.ID != stream.UnnamedTimeline && at != t {
-			return true
-		}
+	own, theirs := trailOf(r), trailOf(leader)
+	own.Index = own.Timelines.At(math.MaxUint64).From // a follower does not report where that one ends
+	if idle := theirs.Timelines.At(theirs.Index); idle.ID == stream.UnnamedTimeline {
+		theirs.Index = idle.From - 1 // see mayFork
 	}
-	return false
+	return own.Forks(theirs)
 }
 
 // mayFork reports whether a replica has a timeline where the leader has begun none. Either the leader's report

@@ -43,28 +43,9 @@ func trailOf(s *memberlog.Summary) stream.Trail {
 
 func replaying(s *memberlog.Summary) bool { return s != nil && s.Replaying }
 
-// forgot reports whether a replica may have dropped the timeline of an entry.
-func forgot(t stream.Trail, index uint64) bool {
-	return t.Timelines.Len() >= memberlog.KeptTimelines && t.Timelines.At(index).ID == 0
-}
-
-// forks reports whether two replicas have applied different entries at one index. Their newest timelines
-// may still agree, because raft appends to a log that it takes for a prefix.
-func forks(a, b stream.Trail) bool {
-	misses := func(a, b stream.Trail) bool {
-		for t := range b.Timelines.All {
-			if t.From <= min(a.Index, b.Index) && a.Timelines.At(t.From) != t && !forgot(a, t.From) {
-				return true
-			}
-		}
-		return false
-	}
-	return misses(a, b) || misses(b, a)
-}
-
 // estranged reports whether a call and its answer come from different histories of one group.
 func estranged(q *metaapi.RollCall, a *metaapi.RollCallReply) bool {
-	return q.Epoch == a.Epoch && forks(trailOf(q.Log), trailOf(a.Log))
+	return q.Epoch == a.Epoch && trailOf(q.Log).Forks(trailOf(a.Log))
 }
 
 // abandoned is why the group goes on without what this member has applied, "" if nothing shows that.
@@ -80,7 +61,7 @@ func abandoned(self *metaapi.RollCall, st replica.Status, answers map[keys.NodeI
 			continue
 		}
 		theirs := trailOf(a.Log)
-		forked := forks(own, theirs)
+		forked := own.Forks(theirs)
 		if (forked || a.Log.Last < own.Index) && slices.Contains(voters, replica.Member{Number: a.Member, Node: node}) {
 			lacking++
 		}
@@ -153,7 +134,7 @@ func (m *Member) admit() {
 	if g, ok := g.(guarded); ok {
 		g.AcceptFrom(func(member uint64, own stream.Trail) bool {
 			theirs, known := m.trails.Load(member)
-			return known && !forks(own, theirs.(stream.Trail))
+			return known && !own.Forks(theirs.(stream.Trail))
 		})
 	}
 	g.Admit()

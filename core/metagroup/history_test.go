@@ -14,6 +14,9 @@ func (g *fakeGroup) Hold(reason error)                            { g.admitted, 
 // trail takes the applied index, and then the id and first index of each timeline.
 func trail(applied uint64, pairs ...uint64) stream.Trail {
 	t := stream.Trail{Index: applied}
+	if len(pairs) < 2*memberlog.KeptTimelines {
+		pairs = append([]uint64{memberlog.Origin, 1}, pairs...)
+	}
 	for ; len(pairs) > 0; pairs = pairs[2:] {
 		t.Timelines = t.Timelines.Add(stream.Timeline{ID: stream.TimelineID(pairs[0]), From: pairs[1]})
 	}

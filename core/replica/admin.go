@@ -251,7 +251,10 @@ const laggingEntries = 4096
 
 // Status is a snapshot of the group's state.
 func (g *Group) Status() Status {
-	st := Status{ID: g.id, Applied: g.applied.Load(), Trail: g.appliedTrail()}
+	st := Status{ID: g.id, Applied: g.applied.Load()}
+	if g.host.opts.Reserved(g.id.Partition) {
+		st.Trail = g.wholeTrail()
+	}
 	s := g.soft.Load()
 	st.Term, st.Leader, st.Role = s.term, s.leader, roleName(s.role)
 	failure := g.Failure() // set before the lease is revoked; the replica no longer serves

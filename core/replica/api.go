@@ -145,7 +145,8 @@ type Status struct {
 	History stream.Timelines
 	// Follows is metaapi.ReplicaReport.Follows.
 	Follows map[uint8]int64
-	// Trail identifies the applied entries, apart from those whose timeline has no id yet.
+	// Trail identifies the applied entries, apart from those whose timeline has no id yet. Only
+	// reserved partitions report it.
 	Trail stream.Trail
 	// Condition says why the replica has stopped, and what it can still vouch for.
 	Condition salvage.Condition

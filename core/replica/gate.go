@@ -46,7 +46,7 @@ func (g *Group) AcceptFrom(accept func(member uint64, own stream.Trail) bool) {
 
 func (g *Group) ignores(member uint64) bool {
 	accept := g.senders.Load()
-	return accept != nil && !(*accept)(member, g.appliedTrail())
+	return accept != nil && !(*accept)(member, g.wholeTrail())
 }
 
 // Gated reports whether the replica waits for Admit.

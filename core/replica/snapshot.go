@@ -364,7 +364,7 @@ func (g *Group) installSnapshot(t applyTask) error {
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
 	err = g.loadMetadata()
-	g.applied.Store(applied.Index) // after the metadata, see appliedTrail
+	g.applied.Store(applied.Index) // after the metadata, see Trail
 	if err != nil {
 		return err
 	}

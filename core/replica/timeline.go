@@ -105,14 +105,18 @@ func (h *history) trail(applied uint64) stream.Trail {
 	return stream.Trail{Timelines: h.Timelines, Index: applied}
 }
 
-// appliedTrail is Status.Trail. It reads the index first, because the timelines must reach that far.
-func (g *Group) appliedTrail() stream.Trail {
-	applied := g.applied.Load()
-	h := &g.meta.Load().links.history
-	if h.Branch != 0 {
-		applied = min(applied, h.Branch-1)
+// wholeTrail is Status.Trail. It also identifies the entries before the first timeline, unless the
+// replica may have forgotten one.
+func (g *Group) wholeTrail() stream.Trail {
+	applied, t := g.applied.Load(), g.Trail()
+	if t.Timelines.IsZero() {
+		t.Index = applied
 	}
-	return stream.Trail{Timelines: h.Timelines, Index: applied}
+	origin := stream.NewTimelines(stream.Timeline{ID: memberlog.Origin, From: 1})
+	if all, err := stream.DecodeTimelines(append(origin.Bytes(), t.Timelines.Bytes()...)); err == nil && t.Timelines.Len() < keptTimelines {
+		t.Timelines = all
+	}
+	return t
 }
 
 // addTimeline applies the entry that begins a timeline.

@@ -192,9 +192,26 @@ type Trail struct {
 // Forks reports whether two trails prove that they are of different histories. If neither reaches
 // back to where the shorter one ends, they prove nothing.
 func (t Trail) Forks(o Trail) bool {
-	end := min(t.Index, o.Index)
-	ours, theirs := t.Timelines.At(end), o.Timelines.At(end)
-	return ours.ID != 0 && theirs.ID != 0 && ours != theirs
+	_, forks := t.compare(o)
+	return forks
+}
+
+// compare goes back as far as both trails do. Newer timelines may agree after a fork, because raft
+// appends to a log that it takes for a prefix.
+func (t Trail) compare(o Trail) (shared uint64, forks bool) {
+	for end := min(t.Index, o.Index); end > 0; {
+		ours, theirs := t.Timelines.At(end), o.Timelines.At(end)
+		switch {
+		case ours.ID == 0 || theirs.ID == 0:
+			return shared, forks
+		case ours == theirs:
+			shared = max(shared, end)
+		default:
+			shared, forks = 0, true
+		}
+		end = max(ours.From, theirs.From, 1) - 1
+	}
+	return shared, forks
 }
 
 // Contains reports whether the trails prove that o is t's history, or an earlier state of it.
@@ -205,24 +222,15 @@ func (t Trail) Contains(o Trail) bool {
 
 // Shared returns the index up to which two histories are known to be the same, 0 if there is none.
 func (t Trail) Shared(o Trail) uint64 {
-	for end := min(t.Index, o.Index); end > 0; {
-		ours, theirs := t.Timelines.At(end), o.Timelines.At(end)
-		switch {
-		case ours.ID == 0 || theirs.ID == 0:
-			return 0
-		case ours == theirs:
-			return end
-		}
-		end = max(ours.From, theirs.From, 1) - 1
-	}
-	return 0
+	shared, _ := t.compare(o)
+	return shared
 }
 
 // Leaves returns the timeline in which t goes on after the last entry that it shares with o. It is
 // not found unless the trails fork at a known place.
 func (t Trail) Leaves(o Trail) (_ Timeline, found bool) {
-	shared := t.Shared(o)
-	return t.Timelines.At(shared + 1), shared > 0 && t.Forks(o)
+	shared, forks := t.compare(o)
+	return t.Timelines.At(shared + 1), shared > 0 && forks
 }
 
 // Admits reports whether a stretch of log may belong to t's history. The stretch follows the entry

@@ -128,3 +128,10 @@ func TestUnknownTimelines(t *testing.T) {
 		t.Error("a forgotten timeline proves something")
 	}
 }
+
+func TestForkShowsBehindACommonTimeline(t *testing.T) {
+	a, b := modelLog{1, 1, 2, 4, 4}.trail(), modelLog{1, 1, 3, 4}.trail()
+	if !a.Forks(b) || a.Shared(b) != 2 {
+		t.Errorf("forks %t, shared %d", a.Forks(b), a.Shared(b))
+	}
+}

@@ -5,6 +5,9 @@ package memberlog
 // members of other releases rely on: it must not change.
 const KeptTimelines = 128
 
+// Origin is the timeline id that a complete list gives to the entries before its first timeline.
+const Origin = 1<<64 - 2
+
 // Summary is part of a roll call, and of its answer.
 type Summary struct {
 	// Timelines are stream.Timelines in binary form. They identify the entries up to Applied.
