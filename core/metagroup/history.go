@@ -18,17 +18,33 @@ import (
 
 // guarded is a Group that can be kept apart from another history.
 type guarded interface {
-	AcceptFrom(func(member uint64, own stream.Trail) bool)
+	AcceptFrom(func(member uint64, leads bool, own stream.Trail) bool)
 	Hold(reason error)
+	PendingTrail() stream.Trail
 }
 
 var _ guarded = (*replica.Group)(nil)
 
-func summarize(st replica.Status, confirmed bool) *memberlog.Summary {
-	return &memberlog.Summary{
+func summarize(g Group, st replica.Status, confirmed bool) *memberlog.Summary {
+	s := &memberlog.Summary{
 		Timelines: st.Trail.Timelines.Bytes(), Applied: st.Trail.Index, Last: max(st.LastIndex, st.Applied),
 		Replaying: !confirmed && st.Quarantined == "" && st.Applied < st.Commit,
 	}
+	if g, ok := g.(guarded); ok && !s.Replaying && st.Quarantined == "" && st.Applied < st.LastIndex {
+		pending := g.PendingTrail()
+		s.Pending, s.PendingTo = pending.Timelines.Bytes(), pending.Index
+	}
+	return s
+}
+
+// agrees reports whether a replica may listen to a member. One whose unapplied entries differ may still
+// vote and follow, because any deposed leader can have such entries.
+func agrees(own stream.Trail, s *memberlog.Summary, leads bool) bool {
+	if s == nil {
+		return true
+	}
+	pending, _ := stream.DecodeTimelines(s.Pending) // empty if malformed
+	return !own.Forks(trailOf(s)) && (!leads || !own.Forks(stream.Trail{Timelines: pending, Index: s.PendingTo}))
 }
 
 // trailOf returns the zero trail, which agrees with all others, if the log is unknown.
@@ -123,7 +139,7 @@ func (m *Member) withdraw() {
 
 func (m *Member) noteLog(member uint64, formed bool, s *memberlog.Summary) {
 	if formed && !replaying(s) {
-		m.trails.Store(member, trailOf(s))
+		m.logs.Store(member, s)
 	}
 }
 
@@ -132,9 +148,9 @@ func (m *Member) noteLog(member uint64, formed bool, s *memberlog.Summary) {
 func (m *Member) admit() {
 	g := m.opts.Host.Find()
 	if g, ok := g.(guarded); ok {
-		g.AcceptFrom(func(member uint64, own stream.Trail) bool {
-			theirs, known := m.trails.Load(member)
-			return known && !own.Forks(theirs.(stream.Trail))
+		g.AcceptFrom(func(member uint64, leads bool, own stream.Trail) bool {
+			theirs, known := m.logs.Load(member)
+			return known && agrees(own, theirs.(*memberlog.Summary), leads)
 		})
 	}
 	g.Admit()

@@ -8,8 +8,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/memberlog"
 )
 
-func (g *fakeGroup) AcceptFrom(f func(uint64, stream.Trail) bool) { g.accepts = f }
-func (g *fakeGroup) Hold(reason error)                            { g.admitted, g.broken = false, reason.Error() }
+func (g *fakeGroup) AcceptFrom(f func(uint64, bool, stream.Trail) bool) { g.accepts = f }
+func (g *fakeGroup) PendingTrail() stream.Trail                         { return g.pending }
+func (g *fakeGroup) Hold(reason error)                                  { g.admitted, g.broken = false, reason.Error() }
 
 // trail takes the applied index, and then the id and first index of each timeline.
 func trail(applied uint64, pairs ...uint64) stream.Trail {
@@ -95,13 +96,13 @@ func TestActiveMemberOfALostHistoryIsIgnored(t *testing.T) {
 	w.nodes[1].start()
 	w.run(2)
 	g := w.nodes[1].replica
-	if g.accepts(2, kept) || !g.accepts(3, kept) {
+	if g.accepts(2, false, kept) || !g.accepts(3, true, kept) {
 		t.Error("before its first call, node 1 must listen to node 3 alone")
 	}
 	w.nodes[2].member = running
 	w.run(1)
 	w.expect("after one call", 1, 3)
-	if g.accepts(2, kept) || w.nodes[1].member.Alive(2) {
+	if g.accepts(2, false, kept) || w.nodes[1].member.Alive(2) {
 		t.Error("node 1 counts on node 2")
 	}
 }
@@ -127,4 +128,17 @@ func TestLostHistoryNeitherConfirmsNorContradicts(t *testing.T) {
 	w.nodes[3].start()
 	w.run(1)
 	w.expect("restarted", 1, 2, 3)
+}
+
+func TestMemberWithAForkedTailMayOnlyFollow(t *testing.T) {
+	w := apart(t, trail(9, 1, 5), kept)
+	w.nodes[2].start()
+	for _, tail := range []stream.Trail{lost, kept} {
+		w.nodes[2].replica.pending = tail
+		w.run(2)
+		w.expect("nothing applied differs", 1, 2, 3)
+		if g := w.nodes[1].replica; !g.accepts(2, false, kept) || g.accepts(2, true, kept) != (tail == kept) {
+			t.Errorf("with the tail %v, node 2 may lead: %t", tail, g.accepts(2, true, kept))
+		}
+	}
 }

@@ -137,7 +137,7 @@ type Member struct {
 	unsettled bool   // a member was missing at the last step, or is joining or leaving
 	abandoned string // why the replica was stopped for its history, "" if it was not
 
-	trails sync.Map // member number -> its stream.Trail, as last heard
+	logs sync.Map // member number -> its *memberlog.Summary, as last heard
 
 	// writing is held while the roll is written. It is taken before mu, which requests for routes
 	// need, and which therefore must not wait for the disk.
@@ -302,7 +302,7 @@ func (m *Member) describe() (self *metaapi.RollCall, st replica.Status, broken s
 	}
 	st = g.Status()
 	self.Member, self.Formed, self.Epoch = g.ID().Member, true, st.Epoch
-	self.Log = summarize(st, self.Confirmed)
+	self.Log = summarize(g, st, self.Confirmed)
 	if st.Quarantined != "" {
 		m.mu.Lock()
 		m.confirmed, self.Confirmed = false, false
@@ -374,7 +374,7 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 	if g := m.opts.Host.Find(); g != nil {
 		active := m.Ready() == nil
 		st := g.Status()
-		reply.Log = summarize(st, active)
+		reply.Log = summarize(g, st, active)
 		reply.Member, reply.Formed, reply.ConfIndex, reply.Serving, reply.Epoch = g.ID().Member, true, st.ConfIndex, st.Serving, st.Epoch
 		for _, member := range st.Members {
 			reply.Members = append(reply.Members, metaapi.Member(member))

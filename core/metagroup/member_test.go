@@ -57,7 +57,8 @@ type fakeGroup struct {
 	rows      []mutation.Mutation
 	trail     stream.Trail
 	unapplied uint64
-	accepts   func(uint64, stream.Trail) bool
+	pending   stream.Trail
+	accepts   func(uint64, bool, stream.Trail) bool
 }
 
 func (g *fakeGroup) ID() keys.ReplicaID { return g.id }
@@ -66,7 +67,7 @@ func (g *fakeGroup) Admit()             { g.admitted = true }
 func (g *fakeGroup) Status() replica.Status {
 	st := replica.Status{ID: g.id, Quarantined: g.broken, Epoch: g.epoch}
 	st.Trail, st.Applied, st.Commit = g.trail, g.trail.Index, g.trail.Index+g.unapplied
-	st.LastIndex = st.Commit
+	st.LastIndex = max(st.Commit, g.pending.Index)
 	if len(g.initial) > 0 || g.m.w.isMember(g.id.Member) && g.admitted {
 		st.Members, st.ConfIndex = g.initial, 1
 	}

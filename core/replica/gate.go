@@ -3,6 +3,9 @@ package replica
 import (
 	"errors"
 
+	"go.etcd.io/raft/v3"
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
@@ -36,17 +39,27 @@ func (g *Group) Admit() {
 }
 
 // senderFilter is the argument of AcceptFrom.
-type senderFilter = func(member uint64, own stream.Trail) bool
+type senderFilter = func(member uint64, leads bool, own stream.Trail) bool
 
 // AcceptFrom drops the messages of members that accept refuses, given this replica's Status.Trail.
-// accept must neither block nor call the group.
-func (g *Group) AcceptFrom(accept func(member uint64, own stream.Trail) bool) {
+// leads says that the member leads or campaigns. accept must neither block nor call the group.
+func (g *Group) AcceptFrom(accept func(member uint64, leads bool, own stream.Trail) bool) {
 	g.senders.Store(&accept)
 }
 
-func (g *Group) ignores(member uint64) bool {
+func (g *Group) ignores(m *raftpb.Message) bool {
 	accept := g.senders.Load()
-	return accept != nil && !(*accept)(member, g.wholeTrail())
+	if accept == nil {
+		return false
+	}
+	// Raft prefers the higher term, which a lost history may have reached without any timeline.
+	if t := m.GetType(); (t == raftpb.MsgVote || t == raftpb.MsgPreVote) && m.GetIndex() < g.applied.Load() {
+		last, _ := g.log.LastIndex()
+		if term, _ := g.log.Term(last); m.GetLogTerm() > term {
+			return true
+		}
+	}
+	return !(*accept)(m.GetFrom(), !raft.IsResponseMsg(m.GetType()), g.wholeTrail())
 }
 
 // Gated reports whether the replica waits for Admit.

@@ -324,7 +324,7 @@ func (g *Group) report(m *raftpb.Message) {
 // acceptable filters messages from other members. Vote requests and MsgTimeoutNow are ignored while
 // a lease that this member granted before its restart may still be valid (replica.P3).
 func (g *Group) acceptable(m *raftpb.Message, now int64) bool {
-	if g.mute() || m.GetTo() != g.id.Member || m.GetFrom() == 0 || m.GetFrom() == g.id.Member || g.ignores(m.GetFrom()) {
+	if g.mute() || m.GetTo() != g.id.Member || m.GetFrom() == 0 || m.GetFrom() == g.id.Member || g.ignores(m) {
 		return false
 	}
 	switch m.GetType() {

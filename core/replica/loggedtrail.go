@@ -23,17 +23,27 @@ var timelineKey = keys.Own(ownTimeline)
 // loggedTrail continues the history of a state through the committed entries of its log. It ends before
 // unreadable entries that may begin a timeline.
 func loggedTrail(h history, at engine.Applied, log *logstore.Log) stream.Trail {
-	for commit, more := log.HardState().GetCommit(), true; more && at.Index < commit; {
-		entries, _ := readableEntries(log, at.Index+1)
+	return continueTrail(h, at, log.HardState().GetCommit(), func(from uint64) []salvage.Entry {
+		entries, _ := readableEntries(log, from)
+		return entries
+	})
+}
+
+// continueTrail returns the trail that a state would have after the entries up to end.
+func continueTrail(h history, at engine.Applied, end uint64, read func(from uint64) []salvage.Entry) stream.Trail {
+	for more := true; more && at.Index < end; {
+		entries := read(at.Index + 1)
 		for _, e := range entries {
 			named := h.Branch == 0 && !h.Timelines.IsZero()
-			if e.Index > commit || e.Index != at.Index+1 && (!named || e.Term != at.Term) {
+			if e.Index > end || e.Index != at.Index+1 && (!named || e.Term != at.Term) {
 				return h.trail(at.Index)
 			}
 			if named && e.Term != at.Term {
 				h.Branch = e.Index
 			}
-			if id := timelineOf(e); id != 0 {
+			if id := timelineOf(e); id != 0 && id == h.Timelines.At(e.Index).ID { // h is newer than at
+				h.Branch = 0
+			} else if id != 0 {
 				h.Timelines, h.Branch = h.Timelines.Add(stream.Timeline{ID: id, From: cmp.Or(h.Branch, e.Index)}), 0
 			}
 			at.Index, at.Term = e.Index, e.Term
@@ -41,6 +51,30 @@ func loggedTrail(h history, at engine.Applied, log *logstore.Log) stream.Trail {
 		more = len(entries) > 0
 	}
 	return h.trail(at.Index)
+}
+
+// PendingTrail identifies the history that the replica would commit as a leader. Unless its unapplied
+// entries may begin a timeline, it reads nothing and returns the zero trail: terms then order the logs.
+func (g *Group) PendingTrail() stream.Trail {
+	applied := g.applied.Load()
+	h := g.meta.Load().links.history
+	at := engine.Applied{Index: max(applied, h.Branch, h.Timelines.At(math.MaxUint64).From)}
+	at.Term, _ = g.log.Term(at.Index)
+	last, _ := g.log.LastIndex()
+	if term, _ := g.log.Term(last); term == at.Term && h.Branch == 0 && !h.Timelines.IsZero() || !g.usesTimelines() {
+		return stream.Trail{}
+	}
+	return continueTrail(h, at, last, func(from uint64) (list []salvage.Entry) {
+		entries, _ := g.log.Entries(from, last+1, salvage.PageBytes) // a leader may have replaced them
+		for _, e := range entries {
+			next := salvage.Entry{Index: e.GetIndex(), Term: e.GetTerm()}
+			if isNormal(e) {
+				next.Data = e.GetData()
+			}
+			list = append(list, next)
+		}
+		return list
+	})
 }
 
 // timelineOf returns the timeline that an entry begins, or 0.

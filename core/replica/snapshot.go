@@ -292,7 +292,7 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 	if err == nil {
 		err = proto.Unmarshal(h.Msg, m)
 	}
-	if err == nil && g.ignores(m.GetFrom()) {
+	if err == nil && g.ignores(m) {
 		err = fmt.Errorf("member %d may have another history", m.GetFrom())
 	}
 	if err == nil {

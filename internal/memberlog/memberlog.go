@@ -14,6 +14,9 @@ type Summary struct {
 	Timelines []byte `json:"timelines,omitempty"`
 	Applied   uint64 `json:"applied"`
 	Last      uint64 `json:"last"` // index of the newest entry, committed or not
+	// Pending is like Timelines, up to PendingTo. It includes entries that may not be committed.
+	Pending   []byte `json:"pending,omitempty"`
+	PendingTo uint64 `json:"pending_to,omitempty"`
 	// Replaying means that the replica has not yet applied all that it had committed before its start.
 	Replaying bool `json:"replaying,omitempty"`
 }
