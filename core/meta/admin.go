@@ -132,6 +132,9 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) admin.PartitionDe
 		Waiting: l.balancer.waitsFor(p.ID), SplitPaused: t.Split != nil && t.Split.Paused, CompareOverdue: l.comparisonOverdue(t, p),
 	}}
 	l.parts.describeLosses(t, p, &out.Partition)
+	for i, a := range out.Aside {
+		out.Aside[i].LostTable = l.state.ofLostTable(a.Of(p.ID))
+	}
 	seen := l.parts.last(p.ID)
 	if seen != nil {
 		out.Term = seen.term

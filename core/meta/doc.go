@@ -43,7 +43,8 @@
 // (meta.M4) Orders are idempotent, and are repeated until reports show their effect. A step names
 // the configuration that it was decided for.
 //
-// (meta.M5) Member numbers and table ids are never reused.
+// (meta.M5) Member numbers and table ids are never reused. A control plane on old disks may repeat a
+// table id, but from cluster version 4 on, the two tables share no member number.
 //
 // (meta.M6) A replica is deleted only if neither the newest known configuration nor the pending
 // operator has it, or if its table has expired. A learner whose addition was aborted may be deleted

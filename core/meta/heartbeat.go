@@ -216,6 +216,7 @@ func (lv *liveness) admit(tx *tx, hb *metaapi.Heartbeat, old *node) {
 	}
 	if n.Incarnation == "" {
 		lv.log.Info("new node", "node", n.ID, "addr", hb.ClientAddr, "labels", hb.Labels)
+		tx.doubtExpired(hb)
 	}
 	n.Incarnation, n.StartUnixMS, n.Version = hb.Incarnation, hb.StartUnixMS, hb.Version
 	n.ClientAddr, n.PeerAddr, n.Labels = hb.ClientAddr, hb.PeerAddr, hb.Labels

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
@@ -16,6 +17,9 @@ import (
 //
 // A later split makes a partition with the same id, whose epochs and indexes say nothing about the orphan's.
 // So each split numbers its children's members in a range of its own, their lineage.
+//
+// So does each new table. If it has the id of a table that was lost with those disks, that one's replicas
+// are orphans too.
 
 // lineageSize keeps member numbers below 2^53, for readers of JSON.
 const lineageSize = 1_000_000
@@ -30,6 +34,14 @@ func inLineage(lineage, member uint64) uint64 {
 	return lineage*lineageSize + member%lineageSize
 }
 
+// firstLineage is that of a table's original partitions.
+func (s *state) firstLineage(t *metaapi.Table) uint64 {
+	if s.version.Finalized < metaapi.Version4 {
+		return 0
+	}
+	return uint64(t.CreateUnix)
+}
+
 // newLineage uses the clock, because a counter would be rolled back with the disks.
 func (tx *tx) newLineage(t *metaapi.Table) uint64 {
 	if tx.state().version.Finalized < metaapi.Version4 {
@@ -42,15 +54,30 @@ func (tx *tx) newLineage(t *metaapi.Table) uint64 {
 	return lineage
 }
 
-// disowns reports whether a member number comes from another split than p.
+// disowns reports whether a member number comes from another split or table than p.
 func (p *partition) disowns(number uint64) bool {
 	return len(p.Members) > 0 && lineageOf(number) != lineageOf(p.Members[0].Number) && p.member(number) == nil
 }
 
-// unclaimed reports whether a replica is a child from a split that its table does not know.
+// unclaimed reports whether a replica is from a split that its table does not know, or from a lost table.
 func (s *state) unclaimed(id keys.ReplicaID) bool {
 	t, p := s.tables[id.Partition.Table], s.partitions[id.Partition]
-	return t != nil && id.Partition.Index >= t.OriginalCount() && (p == nil || p.disowns(id.Member)) && s.placed(t)
+	return t != nil && (p == nil && s.placed(t) || p != nil && p.disowns(id.Member))
+}
+
+// ofLostTable tells the two kinds of orphans apart. A split's lineage is above its table's.
+func (s *state) ofLostTable(id keys.ReplicaID) bool {
+	first := s.ancestorAt(id.Partition, s.tables[id.Partition.Table].OriginalCount())
+	return first != nil && first.disowns(id.Member) && s.unclaimed(id) &&
+		(first.ID == id.Partition || lineageOf(id.Member) < lineageOf(first.Members[0].Number))
+}
+
+// asideRow returns the partition that records an orphan, and its setAside.Child there.
+func (s *state) asideRow(id keys.PartitionID) (p *partition, child int32) {
+	if p = s.ancestorAt(id, s.tables[id.Table].OriginalCount()); p.ID == id {
+		return p, 0
+	}
+	return p, id.Index
 }
 
 // ancestorAt returns the partition that has the keys of id at a lower or equal count.
@@ -65,11 +92,12 @@ func (pt *partitionTracker) orderOrphan(node keys.NodeID, r *metaapi.ReplicaRepo
 	owner := pt.state.ancestorAt(r.Partition, t.PartitionCount)
 	leader, aside := pt.leaderReport(owner), r.Condition.Retired && r.Condition.Code.SetsAside()
 	preparing := t.Split != nil && t.Split.Phase == metaapi.SplitPreparing // its row may be about to come
-	if !aside && pt.state.partitions[r.Partition] == nil && (preparing || leader == nil || leader.Split.Count > t.PartitionCount) {
+	if !aside && !pt.state.ofLostTable(id) && pt.state.partitions[r.Partition] == nil && (preparing || leader == nil || leader.Split.Count > t.PartitionCount) {
 		return false
 	}
 	left, canRetire := pt.noteLeftover(node, r), pt.nodes.keepsCopies(node)
-	discarded := pt.state.ancestorAt(r.Partition, t.OriginalCount()).asideOf(r.Partition.Index, r.Member).Discarded
+	row, child := pt.state.asideRow(r.Partition)
+	discarded := row.asideOf(child, r.Member).Discarded
 	switch {
 	case isEmpty(r) && (r.Condition.Retired || !canRetire), discarded && leader != nil && pt.verifiedFor(owner, math.MaxUint64, left):
 		reply.Remove, reply.Copies.Discard = append(reply.Remove, metaapi.RemoveReplica(id)), append(reply.Copies.Discard, id)
@@ -104,15 +132,24 @@ func (pt *partitionTracker) hasOrphans(t *metaapi.Table) bool {
 		})
 }
 
+// keepsLostTable reports whether the expiry of t would delete replicas of another table.
+func (pt *partitionTracker) keepsLostTable(t *metaapi.Table) bool {
+	return slices.ContainsFunc(pt.state.partitionsOf(t), func(p *partition) bool {
+		return slices.ContainsFunc(p.Aside, func(a setAside) bool {
+			return !a.Discarded && pt.state.ofLostTable(admin.SetAside{Member: a.Member, Child: a.Child}.Of(p.ID))
+		})
+	}) || slices.ContainsFunc(pt.orphans(), func(id keys.ReplicaID) bool { return id.Partition.Table == t.ID && pt.state.ofLostTable(id) })
+}
+
 // noteOrphans is noteAside for orphans.
 func (tx *tx) noteOrphans() {
 	pt, found := tx.l.parts, map[keys.PartitionID][]setAside{}
 	for _, id := range pt.orphans() {
 		node := pt.leftovers[id.Partition][id.Member].node
-		p := pt.state.ancestorAt(id.Partition, pt.state.tables[id.Partition.Table].OriginalCount())
+		p, child := pt.state.asideRow(id.Partition)
 		r := pt.nodes.report(id.Partition, &member{Member: metaapi.Member{Number: id.Member, Node: node}})
-		if r != nil && !isEmpty(r) && (r.Condition.Retired || !pt.nodes.keepsCopies(node)) && p.asideOf(id.Partition.Index, id.Member).Member == 0 {
-			found[p.ID] = append(found[p.ID], setAside{Member: id.Member, Child: id.Partition.Index, Node: node, Code: errcode.Ahead})
+		if r != nil && !isEmpty(r) && (r.Condition.Retired || !pt.nodes.keepsCopies(node)) && p.asideOf(child, id.Member).Member == 0 {
+			found[p.ID] = append(found[p.ID], setAside{Member: id.Member, Child: child, Node: node, Code: errcode.Ahead})
 		}
 	}
 	for _, id := range slices.SortedFunc(maps.Keys(found), comparePartitions) {

@@ -118,3 +118,54 @@ func TestNewTableGetsNoIDOfALostOne(t *testing.T) {
 		}
 	}
 }
+
+// Node 4 has joined in a lost history, in which table 1 was another one.
+func TestLostTableWithAReusedIDIsSetAside(t *testing.T) {
+	m := newSplitModel(t, 3)
+	n := m.addNode(4, "a")
+	n.draining = true
+	id, exists := m.plant(n, 1, 1)
+	m.plant(n, 1, 5)
+	m.step(time.Minute)
+	list, _ := m.leader().lead.apiPartitions("", false)
+	if a := list[1].Aside; len(a) != 2 || !a[0].LostTable || !a[1].LostTable || a[0].Of(id.Partition) != id || !n.held[id] {
+		t.Fatalf("not set aside: %+v", list[1])
+	}
+	if m.expire("t"); !exists() {
+		t.Fatal("it has expired with the other table")
+	}
+	if !m.discard(id.Partition, 2, 2) || exists() || m.leader().lead.state.tables[1] != nil {
+		t.Error("not discarded")
+	}
+}
+
+func (m *splitModel) expire(table string) {
+	m.leader().decide(func(tx *tx) outcome { return tx.dropTable(table, wire.DropAppOptions{ReserveSeconds: 1}) }, func(outcome) {})
+	m.step(10 * time.Second)
+}
+
+func TestLostTableWithAnExpiredIDIsUnknown(t *testing.T) {
+	m := newSplitModel(t, 3)
+	m.expire("t")
+	_, exists := m.plant(m.addNode(4, "a"), 1, 1)
+	m.step(10 * time.Second)
+	if got := m.leader().lead.unknownTables(); len(got) != 1 || !exists() {
+		t.Errorf("unknown tables: %+v", got)
+	}
+}
+
+func TestRebuildKeepsTablesWithOneIDApart(t *testing.T) {
+	now, list := time.Unix(300, 0), map[keys.NodeID]gathered{}
+	for node, table := range map[keys.NodeID]metaapi.Table{
+		1: {ID: 1, Name: "lost", PartitionCount: 4, CreateUnix: 100}, 2: {ID: 1, Name: "new", PartitionCount: 2, CreateUnix: 200},
+	} {
+		hb := &metaapi.Heartbeat{Node: node, ClusterUUID: "u", Detail: true, Tables: []metaapi.Table{table}}
+		for i := range table.PartitionCount {
+			hb.Replicas = append(hb.Replicas, metaapi.ReplicaReport{Partition: keys.PartitionID{Table: 1, Index: i}, Member: inLineage(uint64(table.CreateUnix), 1)})
+		}
+		list[node] = gathered{at: now, hb: hb}
+	}
+	if got := rebuildFrom(now, &Options{NodeTimeout: time.Second, MaxPartitions: 8}, list).state.tables[1]; got.Name != "new" || got.PartitionCount != 2 {
+		t.Errorf("rebuilt %+v", got)
+	}
+}

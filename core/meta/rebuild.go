@@ -77,6 +77,7 @@ func rebuildFrom(now time.Time, opts *Options, list map[keys.NodeID]gathered) *r
 	}
 	r.cluster()
 	r.nodes()
+	r.omitLostTables()
 	r.tables()
 	r.splits()
 	r.partitions()

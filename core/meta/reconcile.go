@@ -153,9 +153,10 @@ func (l *leading) reconcileTables(tx *tx) {
 }
 
 func (s *state) newPartition(id keys.PartitionID, nodes []keys.NodeID) *partition {
-	p := &partition{ID: id, NextMember: uint64(len(nodes) + 1)}
+	lineage := s.firstLineage(s.tables[id.Table])
+	p := &partition{ID: id, NextMember: inLineage(lineage, uint64(len(nodes)+1))}
 	for i, n := range nodes {
-		m := metaapi.Member{Number: uint64(i + 1), Node: n}
+		m := metaapi.Member{Number: inLineage(lineage, uint64(i+1)), Node: n}
 		p.Initial = append(p.Initial, m)
 		p.Members = append(p.Members, member{Member: m, Generation: s.generation(n)})
 	}
@@ -184,6 +185,10 @@ func (l *leading) tellWaiters() {
 // strays, which nodes are ordered to remove.
 func (l *leading) expireTable(tx *tx, t *metaapi.Table) {
 	if tx.now.Unix() < t.DropExpireUnix || len(tx.muts) > 0 { // all its rows go in one write, ahead of other changes
+		return
+	}
+	if l.parts.keepsLostTable(t) {
+		l.warn(tx.now, "expire "+t.Name, "a dropped table is kept, because replicas of a lost table have its id: see docs/runbooks/damage.md", "table", t.Name, "id", t.ID)
 		return
 	}
 	l.log.Info("retention of a dropped table has expired: deleting its data", "table", t.Name, "id", t.ID)

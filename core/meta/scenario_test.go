@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -41,10 +42,13 @@ func TestScenarios(t *testing.T) {
 				return c.showNodes()
 			}
 			c.t = t
-			return c.command(cmd)
+			return lineageDigits.ReplaceAllString(c.command(cmd), "$1")
 		}
 	})
 }
+
+// lineageDigits shortens member numbers.
+var lineageDigits = regexp.MustCompile(`\b17\d{8}00+([1-9]\d*)`)
 
 func atoi(s string) int {
 	n, err := strconv.Atoi(s)

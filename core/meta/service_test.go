@@ -310,8 +310,9 @@ func TestUnknownReplicasAreLeftAlone(t *testing.T) {
 	c.command(cmd("create t 2 3"))
 	c.step(5 * time.Second)
 	hb := c.heartbeat(c.nodes[1])
+	unassigned := hb.Replicas[0].Member + 77
 	for _, rid := range []keys.ReplicaID{
-		{Partition: keys.PartitionID{Table: 9}, Member: 1}, {Partition: keys.PartitionID{Table: 1}, Member: 77}, {Partition: keys.PartitionID{}, Member: 1},
+		{Partition: keys.PartitionID{Table: 9}, Member: 1}, {Partition: keys.PartitionID{Table: 1}, Member: unassigned}, {Partition: keys.PartitionID{}, Member: 1},
 	} {
 		hb.Replicas = append(hb.Replicas, metaapi.ReplicaReport{Partition: rid.Partition, Member: rid.Member, Role: metaapi.RoleFollower})
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -53,6 +54,46 @@ func (s *state) skipTables(set *settings, next int32) {
 	old := max(0, len(known)-maxExpiredTables)
 	known = append(slices.DeleteFunc(known[:old], func(id int32) bool { return s.tables[id] == nil }), known[old:]...)
 	set.Rebuilt, set.NextTable = knownTables{Before: next, IDs: known}, next
+}
+
+// doubtExpired makes the expired tables of a new node unknown. This control plane has given it no replica,
+// so they may be lost tables whose ids were used again.
+func (tx *tx) doubtExpired(hb *metaapi.Heartbeat) {
+	s, expired := tx.state(), map[int32]bool{}
+	for i := range hb.Replicas {
+		if id := hb.Replicas[i].Partition.Table; id > 0 && s.tables[id] == nil && !s.neverKnew(id) {
+			expired[id] = true
+		}
+	}
+	if len(expired) > 0 {
+		set := s.settings
+		s.skipTables(&set, set.NextTable+1)
+		set.Rebuilt.IDs = slices.DeleteFunc(set.Rebuilt.IDs, func(id int32) bool { return expired[id] })
+		tx.putSettings(set)
+	}
+}
+
+// omitLostTables keeps two tables with one id from being rebuilt as one. The older one's replicas become orphans.
+func (r *rebuilder) omitLostTables() {
+	created := map[int32]int64{}
+	for _, hb := range r.hbs {
+		for i := range hb.Replicas {
+			if rep := &hb.Replicas[i]; rep.Partition.Index < 2 && !rep.Condition.Code.SetsAside() { // no split makes those
+				created[rep.Partition.Table] = max(created[rep.Partition.Table], int64(lineageOf(rep.Member)))
+			}
+		}
+	}
+	for i, hb := range r.hbs {
+		rest := *hb
+		for _, t := range hb.Tables {
+			if 0 < t.CreateUnix && t.CreateUnix < created[t.ID] {
+				r.problem("node %d has table %q, whose id %d a newer table has too: its replicas will be set aside", hb.Node, t.Name, t.ID)
+				rest.Tables = slices.DeleteFunc(slices.Clone(rest.Tables), func(o metaapi.Table) bool { return o.ID == t.ID })
+				rest.Replicas = slices.DeleteFunc(slices.Clone(rest.Replicas), func(o metaapi.ReplicaReport) bool { return o.Partition.Table == t.ID })
+			}
+		}
+		r.hbs[i] = &rest
+	}
 }
 
 // unknownTables is admin.Info.UnknownTables.

@@ -38,6 +38,8 @@ type SetAside struct {
 	Gone bool `json:"gone,omitempty"`
 	// The replica's own partition index, if it is a child from a split that was undone.
 	Child int32 `json:"child,omitempty"`
+	// Its rows are those of a lost table that had the same id.
+	LostTable bool `json:"lost_table,omitempty"`
 }
 
 // Of returns the id of the replica, given the partition that lists it.
@@ -83,6 +85,8 @@ func (a SetAside) Reason() string {
 		return fmt.Sprintf("acknowledged writes are missing, and node %d no longer has the replica that had them", a.Node)
 	case a.Gone:
 		return fmt.Sprintf("node %d no longer has the replica that it had set aside", a.Node)
+	case a.LostTable:
+		return fmt.Sprintf("node %d has rows of another table with the same id, which the control plane has lost", a.Node)
 	case a.Child != 0:
 		return fmt.Sprintf("acknowledged writes may be missing, which node %d has in a child from a split that was undone", a.Node)
 	case a.Code == errcode.Ahead:
