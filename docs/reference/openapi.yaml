@@ -5552,6 +5552,9 @@ components:
         gone:
           description: The node was removed, or runs without the replica, as after its disk was emptied.
           type: boolean
+        lost_table:
+          description: Its rows are those of a lost table that had the same id.
+          type: boolean
         member:
           format: int64
           type: integer

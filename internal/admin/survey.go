@@ -18,7 +18,6 @@ import (
 // Survey is the control plane's picture of a cluster, corrected by a probe of every node. The
 // picture alone rests on heartbeats, and shows a stopped node as alive for meta.node_timeout.
 type Survey struct {
-	cluster    Cluster
 	info       Info
 	nodes      []Node
 	partitions []Partition
@@ -37,7 +36,7 @@ const probesAtOnce = 64
 
 // TakeSurvey asks the control plane, and then every node that it believes to be alive.
 func TakeSurvey(ctx context.Context, c Cluster) (s *Survey, err error) {
-	s = &Survey{cluster: c, statuses: map[uint32]NodeStatus{}, down: map[uint32]failedProbe{}, groups: map[GroupID]map[uint32]GroupStatus{}}
+	s = &Survey{statuses: map[uint32]NodeStatus{}, down: map[uint32]failedProbe{}, groups: map[GroupID]map[uint32]GroupStatus{}}
 	if s.info, err = c.Info(ctx); err != nil {
 		return nil, err
 	}

@@ -78,7 +78,7 @@ func (c *StopCheck) judge(ctx context.Context, s *Survey, v Verifier) (verdict S
 	pending, older := c.ask(ctx, s, v)
 	found := Health{}
 	c.checkAside(s, &found)
-	c.checkReported(ctx, s, &found)
+	c.checkReported(s, &found)
 	c.markDamaged(s)
 	if verdict = s.SafeToStop(c.Nodes); !verdict.Safe {
 		return verdict, false
@@ -133,34 +133,20 @@ func (s *Survey) mayKeep(a SetAside) bool {
 	return !a.Gone || slices.ContainsFunc(s.nodes, func(n Node) bool { return n.ID == a.Node && len(n.AbsentDirs) > 0 })
 }
 
-const notReported = "node %d is not ready, or has not reported its replicas yet, so it may have writes that the others lack: " +
-	"a restart keeps them, but before you empty the disk, repeat this command with --wait"
+const notReported = "node %d is down, not ready or has not reported its replicas yet, so it is unknown whether it has writes that the others lack: " +
+	"if they were recovered or started from old disks, repeat this command once it is ready, before you empty its disk"
 
-// checkReported names the stopping nodes whose replicas the control plane cannot judge.
-func (c *StopCheck) checkReported(ctx context.Context, s *Survey, found *Health) {
-	report := found.complain
-	if c.Restart {
-		report = found.warn
-	}
+// checkReported names the stopping nodes whose replicas the control plane cannot judge. It refuses none,
+// because their remedy is often a restart.
+func (c *StopCheck) checkReported(s *Survey, found *Health) {
 	for _, n := range s.nodes {
 		if !slices.Contains(c.Nodes, n.ID) {
 			continue
 		}
-		n.reportAbsent(report)
-		switch {
-		case n.State == "dead" && !s.answers(ctx, n):
-			found.warn("node %d is down, so it is unknown whether it has writes that the others lack: "+
-				"if they were recovered or started from old disks, start it before you empty its disk", n.ID)
-		case n.State != "alive" || n.unheard():
-			report(notReported, n.ID)
+		if n.reportAbsent(found.warn); n.State != "alive" || n.unheard() {
+			found.warn(notReported, n.ID)
 		}
 	}
-}
-
-// answers probes a node that counts as dead, which TakeSurvey does not wait for.
-func (s *Survey) answers(ctx context.Context, n Node) bool {
-	_, err := s.cluster.Probe(ctx, n.Addr)
-	return err == nil
 }
 
 // unheard reports whether the control plane's leader knows the node only from its stored row.

@@ -75,11 +75,10 @@ func TestStopCheckOfANodeWithUnknownReplicas(t *testing.T) {
 		safe   bool
 		says   string
 	}{
-		"starting":             {func(s *Survey) { s.record(3, NodeStatus{NotReady: "starting"}, nil); s.correct() }, false, "not reported"},
-		"not heard yet":        {func(s *Survey) { s.nodes[2].Started = time.Now() }, false, "not reported"},
-		"back from the dead":   {dead, false, "not reported"},
-		"dead":                 {func(s *Survey) { dead(s); s.cluster = surveyed{} }, true, "is down"},
-		"unmounted":            {absent, false, "/disk"},
+		"starting":             {func(s *Survey) { s.record(3, NodeStatus{NotReady: "starting"}, nil); s.correct() }, true, "not reported"},
+		"not heard yet":        {func(s *Survey) { s.nodes[2].Started = time.Now() }, true, "not reported"},
+		"dead":                 {dead, true, "is down"},
+		"unmounted":            {absent, true, "/disk"},
 		"set aside, emptied":   {gone, true, ""},
 		"set aside, unmounted": {func(s *Survey) { gone(s); absent(s) }, false, "save-aside"},
 	} {
