@@ -45,6 +45,9 @@ type recoveryPlan struct {
 	lossless bool
 	// sources are merged into a new replica. If there are none, best restarts as it is.
 	sources []replicaCopy
+	// fromParent says that a split's child has no state left, and is merged from its parent alone. best is then
+	// the replica to be made.
+	fromParent bool
 	// copies are all that were considered, and forked are those among them of another history.
 	copies, forked []replicaCopy
 }
@@ -52,6 +55,13 @@ type recoveryPlan struct {
 // uses reports whether the entries of a replica survive.
 func (p recoveryPlan) uses(member uint64) bool {
 	return p.best.ReplicaReport != nil && p.best.Member == member || slices.ContainsFunc(p.sources, func(c replicaCopy) bool { return c.Member == member })
+}
+
+// mergeable returns the copies that have a part of the chosen history.
+func (p recoveryPlan) mergeable() []replicaCopy {
+	return only(p.copies, func(c replicaCopy) bool {
+		return !c.apart && !slices.Contains(p.forked, c) && (c.LastIndex > 0 || !isEmpty(c.ReplicaReport))
+	})
 }
 
 // logsDamaged reports whether a majority's logs may have lost the same newest entries, of which no trace is left.
@@ -70,7 +80,7 @@ func planRecovery(p *partition, copies []replicaCopy, version4 bool) (plan recov
 		plan.best = mostAdvanced(usable)
 		plan.lossless = version4 && !slices.ContainsFunc(plan.forked, func(c replicaCopy) bool { return c.member }) && hasEveryCommit(p, plan.best, plan.copies)
 	}
-	sources := only(copies, func(c replicaCopy) bool { return !c.apart && (c.LastIndex > 0 || !isEmpty(c.ReplicaReport)) })
+	sources := plan.mergeable()
 	if len(sources) == 0 && plan.best.ReplicaReport == nil {
 		if sources = only(copies, func(c replicaCopy) bool { return c.apart }); len(sources) > 0 {
 			sources = []replicaCopy{mostAdvanced(sources)}

@@ -157,7 +157,9 @@ func (pt *partitionTracker) childCanSpare(p *partition, r *metaapi.ReplicaReport
 		return true
 	}
 	child := pt.state.childOf(p, split.From)
-	if child == nil || child.Unborn && !slices.ContainsFunc(pt.copiesOf(child), func(c replicaCopy) bool { return !isEmpty(c.ReplicaReport) }) {
+	leader := pt.leaderReport(p)
+	retained := leader != nil && (leader.Split.Count <= split.From || leader.Split.HoldsChild)
+	if child == nil || child.Unborn && child.Sources == nil && retained && !slices.ContainsFunc(pt.copiesOf(child), func(c replicaCopy) bool { return !isEmpty(c.ReplicaReport) }) {
 		return true
 	}
 	return pt.ledBy(child) != 0 && child.Recover == 0 && pt.verifiedFor(child, math.MaxUint64, left)

@@ -101,8 +101,32 @@ func (pt *partitionTracker) recoveryStuck(p *partition) bool {
 		})
 }
 
+// planRecovery adds what the other half of a running split contributes to a plan.
 func (pt *partitionTracker) planRecovery(p *partition) recoveryPlan {
-	return planRecovery(p, pt.copiesOf(p), pt.state.repairsDamage())
+	t, plan := pt.state.tables[p.ID.Table], planRecovery(p, pt.copiesOf(p), pt.state.repairsDamage())
+	switch {
+	case t.Split == nil || !pt.state.repairsDamage() || plan.lossless || plan.sources != nil:
+	case plan.best.ReplicaReport == nil:
+		if copies := pt.parentCopies(p); slices.ContainsFunc(copies, p.mayBeIn) && pt.parentHasDivided(p) {
+			from := mostAdvanced(copies)
+			plan.best = replicaCopy{node: from.node, ReplicaReport: &metaapi.ReplicaReport{Partition: p.ID, Member: p.NextMember, SizeBytes: from.SizeBytes}}
+			plan.fromParent = true
+		}
+	case t.Dividing() && p.ID.Index < t.Split.From && plan.best.Split.Count <= t.Split.From && pt.provenCount(p) > t.Split.From:
+		plan.sources = plan.mergeable() // as it is, it would accept the keys of its child
+	}
+	return plan
+}
+
+// mayBeIn reports whether a replica of the parent of p may not have purged the rows of p.
+func (p *partition) mayBeIn(parent replicaCopy) bool {
+	return parent.Split.Foreign || parent.Split.Count <= p.ID.Index
+}
+
+// parentHasDivided reports whether the parent of a child serves, and no longer changes the child's rows.
+func (pt *partitionTracker) parentHasDivided(child *partition) bool {
+	r := pt.leaderReport(pt.state.parentOf(child))
+	return r != nil && r.Split.Count > child.ID.Index
 }
 
 // awaited names a live node whose report could still change the plan, 0 if there is none.
@@ -129,6 +153,8 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 		out.Why, out.Pending, plan = fmt.Sprintf("node %d has yet to report on its replicas: repeat in some seconds", awaited), true, recoveryPlan{}
 	case best.ReplicaReport == nil && !pt.state.repairsDamage() && len(pt.copiesOf(p)) > 0:
 		out.Why = "no reachable node has a usable replica, and merging damaged ones needs cluster version 4: see pegasus cluster upgrade status"
+	case best.ReplicaReport == nil && slices.ContainsFunc(pt.parentCopies(p), p.mayBeIn):
+		out.Why = fmt.Sprintf("only its parent %s may have its rows: repeat once that serves and has split", pt.state.parentOf(p).ID)
 	case best.ReplicaReport == nil:
 		out.Why = "no reachable node has a usable replica"
 	default:
@@ -147,6 +173,11 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 		}
 		if newest := time.UnixMicro(int64(c.NewestMicros)).UTC(); c.NewestMicros != 0 && c.Epoch >= plan.best.Epoch && newest.After(out.Newest) {
 			out.Newest = newest // a damaged log goes on after the entry that it reports
+		}
+	}
+	if plan.fromParent {
+		for _, c := range pt.parentCopies(p) {
+			out.Merged = append(out.Merged, uint32(c.node))
 		}
 	}
 	for _, c := range plan.forked {
@@ -248,11 +279,13 @@ func (tx *tx) recover(p *partition, plan recoveryPlan) {
 	p.abandonForked(plan)
 	p.Lossless, p.Sources = plan.lossless, p.sourcesOf(plan)
 	switch {
-	case plan.sources != nil:
+	case plan.sources != nil || plan.fromParent:
 		m.Number, m.Node = p.NextMember, l.nodes.placeSalvage(plan)
 		p.NextMember++
 		p.MergedTo = plan.best.end()
-		p.Sources = append(p.Sources, l.parts.parentSources(p)...)
+		for _, c := range l.parts.parentCopies(p) {
+			p.Sources = append(p.Sources, salvage.Source{Node: c.node, Member: c.Member, Parent: new(c.Partition)})
+		}
 		tx.partitionEvent(p.ID, "recovered", "is rebuilt on node %d from the readable parts of %s", m.Node, units.Plural(len(p.Sources), "replica"))
 	case plan.lossless:
 		tx.partitionEvent(p.ID, "repaired", "was restarted from its intact replica on node %d, which has every acknowledged write", m.Node)
@@ -306,26 +339,20 @@ func (p *partition) sourcesOf(plan recoveryPlan) (list []salvage.Source) {
 	return list
 }
 
-// parentSources returns the replicas of a partition's parent during their split. One that has stopped
+// parentCopies returns the replicas of a partition's parent during their split. One that has stopped
 // before the split has given its rows to no child.
-func (pt *partitionTracker) parentSources(child *partition) (list []salvage.Source) {
+func (pt *partitionTracker) parentCopies(child *partition) []replicaCopy {
 	split := pt.state.tables[child.ID.Table].Split
 	if split == nil || child.ID.Index < split.From {
 		return nil
 	}
 	parent := pt.state.partitions[keys.PartitionID{Table: child.ID.Table, Index: child.ID.Index - split.From}]
-	plan := pt.planRecovery(parent)
-	for _, c := range plan.copies {
-		if !c.apart && !slices.Contains(plan.forked, c) && !isEmpty(c.ReplicaReport) {
-			list = append(list, salvage.Source{Node: c.node, Member: c.Member, Parent: &parent.ID})
-		}
-	}
-	return list
+	return only(pt.planRecovery(parent).mergeable(), func(c replicaCopy) bool { return !isEmpty(c.ReplicaReport) })
 }
 
 // placeSalvage prefers the node of the best copy, which is then read locally.
 func (lv *liveness) placeSalvage(plan recoveryPlan) keys.NodeID {
-	need := 2 * slices.MaxFunc(plan.sources, func(a, b replicaCopy) int { return cmp.Compare(a.SizeBytes, b.SizeBytes) }).SizeBytes
+	need := 2 * slices.MaxFunc(append([]replicaCopy{plan.best}, plan.sources...), func(a, b replicaCopy) int { return cmp.Compare(a.SizeBytes, b.SizeBytes) }).SizeBytes
 	room := func(id keys.NodeID) (most uint64) {
 		if !lv.fresh(id) || lv.seen[id].hb.Impaired != "" && !lv.seen[id].hb.Slow {
 			return 0
@@ -349,7 +376,7 @@ func (pt *partitionTracker) orderRecovery(id keys.NodeID, p *partition, reply *m
 	default:
 		order := salvage.Rebuild{Replica: keys.ReplicaID{Partition: p.ID, Member: p.Recover}, Epoch: p.Epoch, Sources: p.Sources, Count: pt.provenCount(p)}
 		order.Table, _ = json.Marshal(pt.state.tables[p.ID.Table]) // it was decoded from JSON
-		for _, c := range pt.copiesOf(p) {
+		for _, c := range append(pt.copiesOf(p), pt.parentCopies(p)...) {
 			order.SizeBytes = max(order.SizeBytes, c.SizeBytes)
 		}
 		reply.Copies.Rebuild = append(reply.Copies.Rebuild, order)

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
@@ -302,6 +303,73 @@ func TestMergeIsToldOfASplitOnceTheChildHasAState(t *testing.T) {
 		all := l.state.partitionsOf(m.table())
 		if parent, child := l.parts.provenCount(all[3]), l.parts.provenCount(all[7]); parent != want || child != 8 {
 			t.Errorf("counts %d and %d, want %d and 8", parent, child, want)
+		}
+	}
+}
+
+// dividing returns a parent and its child in a split that stands still, once their replicas report as edit says.
+func dividing(t *testing.T, edit func(first bool, r *metaapi.ReplicaReport)) (m *splitModel, parent, child *partition) {
+	m = newSplitModel(t, 3)
+	m.deaf = true
+	m.begin()
+	m.step(5 * time.Second)
+	amend := m.amend
+	m.amend = func(n *fakeNode, r *metaapi.ReplicaReport) {
+		amend(n, r)
+		edit(n == m.nodes[1], r)
+	}
+	m.step(3 * time.Second)
+	all := m.leader().lead.state.partitionsOf(m.table())
+	return m, all[0], all[4]
+}
+
+// Restarted as it is, it would accept the keys of its child.
+func TestParentThatMissedItsSplitIsMerged(t *testing.T) {
+	for _, born := range []bool{false, true} {
+		m, parent, _ := dividing(t, func(_ bool, r *metaapi.ReplicaReport) {
+			if born && r.Partition.Index == 4 {
+				r.Applied, r.LastIndex = 1, 1
+			}
+		})
+		m.kill(m.nodes[2])
+		m.kill(m.nodes[3])
+		m.step(time.Minute)
+		if plan := m.leader().lead.parts.recovery(m.table(), parent); plan.Member == 0 || (len(plan.Merged) > 0) != born {
+			t.Errorf("born %t: %+v", born, plan)
+		}
+	}
+}
+
+func TestChildWithoutAStateIsMergedFromItsParent(t *testing.T) {
+	m, parent, child := dividing(t, func(first bool, r *metaapi.ReplicaReport) {
+		if r.Partition.Index == 0 {
+			r.Split = metaapi.SplitReport{Count: 8, HoldsChild: true, Foreign: true}
+		} else if r.Partition.Index == 4 && !first {
+			r.SizeBytes, r.Quarantined, r.Condition.Code = 0, "no files", errcode.Damaged
+		}
+	})
+	l := m.leader().lead
+	if order, ok := l.splits.orderFor(m.table(), parent, map[keys.NodeID]int{}); ok {
+		t.Errorf("the parent is told %+v", order)
+	}
+	plan := m.recoveries(true)
+	if got := l.state.partitions[child.ID].Sources; len(got) != 3 || got[0].Parent == nil {
+		t.Errorf("sources %+v after %s", got, plan)
+	}
+}
+
+// A merge that cannot read the record of the birth drops the child's rows.
+func TestLeftoverOfAParentStaysWhileOnlyItHasTheRowsOfTheChild(t *testing.T) {
+	for _, holds := range []bool{false, true} {
+		m, parent, _ := dividing(t, func(_ bool, r *metaapi.ReplicaReport) {
+			if r.Partition.Index == 0 {
+				r.Split = metaapi.SplitReport{Count: 8, HoldsChild: holds}
+			}
+		})
+		pt := m.leader().lead.parts
+		pt.nodes.seen[1].hb.Copies = new(salvage.Report)
+		if pt.childCanSpare(parent, &metaapi.ReplicaReport{Applied: 1}, leftover{node: 1}) != holds {
+			t.Errorf("the parent has the rows: %t, but the leftover goes: %t", holds, !holds)
 		}
 	}
 }

@@ -34,12 +34,24 @@ func (h *Host) Readable(q *salvage.Query) (a *salvage.Answer, err error) {
 	case q.EntriesFrom != 0:
 		a.Entries, err = readableEntries(log, q.EntriesFrom)
 	default:
-		a.State, err = h.readableState(dir, log)
+		if err = h.flushForeign(q.Replica); err == nil {
+			a.State, err = h.readableState(dir, log)
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read replica %s on node %d: %w", q.Replica, h.opts.Node, err)
 	}
 	return a, h.checkRetired(q) // a removal would look like damage
+}
+
+// flushForeign puts the rows that a running parent retains for its child into files, where a merge reads them.
+func (h *Host) flushForeign(id keys.ReplicaID) error {
+	g := h.Group(id.Partition)
+	if g == nil || g.id != id || g.closed.Load() || !g.Owner().Foreign {
+		return nil
+	}
+	_, err := withEngine(g, func(e *engine.Engine) (struct{}, error) { return struct{}{}, e.Flush() })
+	return err
 }
 
 func (h *Host) checkRetired(q *salvage.Query) error {

@@ -26,7 +26,7 @@ func (h *Host) Salvage(ctx context.Context, order salvage.Rebuild, copies []salv
 	if _, err := h.readCurrent(h.replicaDir(id)); !errors.Is(err, errNoCurrent) {
 		return err // it is done
 	}
-	merge, err := salvage.Open(ctx, salvage.Options{Copies: copies})
+	merge, err := openMerge(ctx, order, copies)
 	if err != nil {
 		return err
 	}
@@ -42,6 +42,22 @@ func (h *Host) Salvage(ctx context.Context, order salvage.Rebuild, copies []salv
 	h.mover.swapping.Lock()
 	defer h.mover.swapping.Unlock()
 	return h.reviveChildren(id.Partition)
+}
+
+// openMerge lets order.Count override copies that have missed the running split. Until all partitions have
+// divided, nothing else keeps a parent from accepting the keys of its child.
+func openMerge(ctx context.Context, order salvage.Rebuild, copies []salvage.Copy) (*salvage.Merge, error) {
+	table, err := parseTable(order.Table)
+	if err != nil {
+		return nil, err
+	}
+	settled := table.SettledCount()
+	divided := order.Replica.Partition.Index < settled && settled < order.Count
+	merge, err := salvage.Open(ctx, salvage.Options{Copies: copies})
+	if err == nil && divided && merge.MissesSplit(order.Count) {
+		return salvage.Open(ctx, salvage.Options{Copies: copies, NoTail: true}) // the tail may write those keys
+	}
+	return merge, err
 }
 
 // errMerge is wrapped by failures that need not be those of the new replica's disk.

@@ -129,18 +129,22 @@ func TestMergeIgnoresTheOwnerOfAParent(t *testing.T) {
 	c.expect(merged(t, g), 1, "kept")
 }
 
+const dividingTable = `{"id":1,"partition_count":2,"original_partition_count":1,"split":{"from":1,"phase":"dividing"}}`
+
 // The readable metadata shows no split.
 func TestMergedParentHasTheKeysOfItsChildOnlyUntilThatIsBorn(t *testing.T) {
-	const table = `{"id":1,"partition_count":2,"original_partition_count":1,"split":{"from":1,"phase":"dividing"}}`
-	for _, count := range []int32{1, 2} {
+	for _, x := range []struct {
+		count int32
+		hole  salvage.Range
+	}{{1, ownRange("owner")}, {2, ownRange("owner")}, {count: 1}, {count: 2}} {
 		c := newCluster(t, 1)
 		c.create(1)
 		for i := range 8 {
 			testenv.Must(t, put(c.leader(), key(i), "old").Err)
 		}
-		g := mergedBy(t, salvage.Rebuild{Table: []byte(table), Count: count}, c.leader(), ownRange("owner"))
+		g := mergedBy(t, salvage.Rebuild{Table: []byte(dividingTable), Count: x.count}, c.leader(), x.hole)
 		for i := range 8 {
-			if count == 1 || staying(i) {
+			if x.count == 1 || staying(i) {
 				c.expect(g, i, "old")
 			} else if err := put(g, key(i), "new").Err; !errors.Is(err, ErrMoved) {
 				t.Errorf("write of the child's row %d: %v", i, err)
@@ -161,5 +165,31 @@ func TestCopySaysThatItsTimelinesAreUnreadable(t *testing.T) {
 		if a, err := g.host.Readable(&salvage.Query{Replica: g.id}); err != nil || a.State.TrailUnsure != damaged {
 			t.Errorf("damaged %t: %+v, %v", damaged, a, err)
 		}
+	}
+}
+
+// The parent runs, and has flushed nothing.
+func TestChildIsRebuiltFromItsParentAlone(t *testing.T) {
+	c := newCluster(t, 1)
+	c.table = `{"id":1,"partition_count":1}`
+	c.create(1)
+	parent := c.leader()
+	for i := range 8 {
+		testenv.Must(t, put(parent, key(i), "old").Err)
+	}
+	splitting{parent: c, members: []Member{{Number: 1, Node: 2}}}.split()
+	h, child := parent.host, *c
+	child.p.Index = 1
+	ask := func(_ context.Context, q *salvage.Query) (*salvage.Answer, error) { return h.Readable(q) }
+	order := salvage.Rebuild{Replica: keys.ReplicaID{Partition: child.p, Member: 9}, Epoch: 1, Count: 2, Table: []byte(dividingTable)}
+	testenv.Must(t, h.Salvage(t.Context(), order, []salvage.Copy{{Replica: parent.id, Parent: true, Ask: ask}}))
+	g := child.leader()
+	for i := range 8 {
+		if _, found, err := g.engineGet(key(i)); err != nil || found == staying(i) {
+			t.Errorf("row %d: found %t, %v", i, found, err)
+		}
+	}
+	if !g.conf.Holes.Contain(key(0)) {
+		t.Error("the child does not say that its own writes are lost")
 	}
 }

@@ -55,23 +55,33 @@ func (m *Merge) mayFork(ctx context.Context, c *Copy) (bool, error) {
 		return false, nil
 	}
 	for _, index := range []uint64{last, min(committed, last)} {
-		ours, err := c.entry(ctx, index)
-		if err != nil {
-			return false, err
-		}
-		switch theirs, err := m.longest.entry(ctx, index); {
+		switch ours, theirs, err := comparableEntries(ctx, c, m.longest, index); {
 		case err != nil:
 			return false, err
 		case ours == nil || theirs == nil:
 		case ours.Term == theirs.Term:
 			return !bytes.Equal(ours.Data, theirs.Data), nil
-		case index <= min(a.Commit, b.Commit):
+		case ours.Index < index || index <= min(a.Commit, b.Commit): // in one history, equal entries follow equal ones
 			return true, nil
 		}
 	}
 	trusted := a.Applied.Index >= m.since // the rows of an older copy only go into holes
 	sameState := a.Applied == b.Applied && a.Applied.Index >= committed
 	return trusted && !sameState && (a.TrailUnsure || b.TrailUnsure), nil
+}
+
+// comparableEntries returns two copies' entries at an index, or nil for an unreadable one. It steps back over
+// equal empty entries, which any two histories may have.
+func comparableEntries(ctx context.Context, a, b *Copy, index uint64) (x, y *Entry, err error) {
+	for ; index > 0; index-- {
+		if x, err = a.entry(ctx, index); x == nil {
+			break
+		}
+		if y, err = b.entry(ctx, index); y == nil || x.Term != y.Term || len(x.Data)+len(y.Data) > 0 {
+			return x, y, err
+		}
+	}
+	return nil, nil, err
 }
 
 // entry returns nil if the copy cannot read the entry.

@@ -44,16 +44,20 @@ type Options struct {
 func Open(ctx context.Context, o Options) (*Merge, error) {
 	m := new(Merge)
 	for _, c := range o.Copies {
+		a, err := c.ask(ctx, Query{}) // a parent that runs also flushes
+		if err != nil {
+			return nil, err
+		}
 		if c.Parent {
 			m.parents = append(m.parents, &c)
 			continue
 		}
-		a, err := c.ask(ctx, Query{})
-		if err != nil {
-			return nil, err
-		}
 		c.state, m.Term = a.State, max(m.Term, a.State.Term, a.State.LastTerm)
 		m.copies = append(m.copies, &c)
+	}
+	if len(m.copies) == 0 {
+		m.Metadata, m.StaleMetadata, m.unknown = map[string][]byte{}, true, true
+		return m, nil
 	}
 	newestFirst := slices.SortedStableFunc(slices.Values(m.copies), func(a, b *Copy) int { return cmp.Compare(b.state.Applied.Index, a.state.Applied.Index) })
 	m.longest = longest(m.copies, newestFirst[0].state.Applied.Index)

@@ -180,3 +180,31 @@ func TestCopyWithoutTimelinesMustProveItsHistory(t *testing.T) {
 		}
 	}
 }
+
+// Every new leader appends an empty entry, in any history.
+func TestEmptyEntryProvesNoHistory(t *testing.T) {
+	ending := func(f fake, writtenAt hlc.Timestamp) Copy {
+		return Copy{Ask: func(ctx context.Context, q *Query) (*Answer, error) {
+			out, err := f.ask(ctx, q)
+			out.State.TrailUnsure, out.State.Applied.HLC = true, writtenAt
+			for i, e := range out.Entries {
+				if out.Entries[i].Data = nil; e.Index == 1 {
+					out.Entries[i].Data = fmt.Append(nil, writtenAt)
+				}
+			}
+			return out, err
+		}}
+	}
+	for _, x := range []struct {
+		first, applied uint64
+		writtenAt      hlc.Timestamp
+	}{{1, 2, 1}, {1, 2, 2}, {2, 3, 1}, {2, 3, 2}} {
+		m, err := Open(t.Context(), Options{Copies: []Copy{
+			ending(fake{first: 1, applied: 3, last: 3}, 1), ending(fake{first: x.first, applied: x.applied, last: 3}, x.writtenAt),
+		}})
+		testenv.Must(t, err)
+		if m.unknown != (x.writtenAt != 1) {
+			t.Errorf("%+v: disputed %t", x, m.unknown)
+		}
+	}
+}

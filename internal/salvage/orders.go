@@ -91,7 +91,7 @@ type Rebuild struct {
 	Sources   []Source        `json:"sources"`
 	SizeBytes uint64          `json:"size_bytes"`
 	Table     json.RawMessage `json:"table"` // its descriptor, in case no source can read that
-	// Count is the partition count that its splits are known to have reached, for the same case.
+	// Count is the partition count that its splits are known to have reached, in case no source shows that.
 	Count int32 `json:"count"`
 }
 

@@ -3,8 +3,10 @@ package salvage
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
 )
 
 // Owner returns the keys of the partition. Foreign says that it retains the rows of its newest child.
@@ -25,6 +27,19 @@ func (m *Merge) Owner(known keys.Owner) (*keys.Owner, error) {
 	}
 	o.Foreign, o.PurgeFrom = birth.Count == o.Count, nil
 	return &o, o.Check()
+}
+
+// MissesSplit reports whether whole metadata and the tail both lack the split to a partition count.
+func (m *Merge) MissesSplit(count int32) bool {
+	var o keys.Owner
+	return !m.StaleMetadata && m.Decode("owner", &o) == nil && o.Count < count && !slices.ContainsFunc(m.Tail, func(e Entry) bool {
+		var entry mutation.Entry
+		if len(e.Data) == 0 || mutation.Decode(e.Data, &entry) != nil || entry.Term != e.Term { // replica.P2
+			return false
+		}
+		to, err := mutation.SplitCount(&entry)
+		return err == nil && to >= count
+	})
 }
 
 // Decode reads the JSON of a metadata key, if there is one.
