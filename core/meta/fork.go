@@ -17,7 +17,7 @@ const forked = "it has other rows than the leader, because a majority was starte
 // cannot tell if the rolled-back majority has used the same terms again. Both sides have acknowledged
 // writes, so a minority is set aside.
 func forks(r, leader *metaapi.ReplicaReport) bool {
-	if leader == nil || leader.Epoch != r.Epoch {
+	if leader == nil || leader.Epoch != r.Epoch || len(r.History) == 0 { // a former leader's last report proves nothing
 		return false
 	}
 	own, theirs := trailOf(r), trailOf(leader)

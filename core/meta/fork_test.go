@@ -39,6 +39,9 @@ func TestForkedReplicaIsFound(t *testing.T) {
 	if forks(&metaapi.ReplicaReport{History: packed(9, 50), Epoch: 1}, leader) {
 		t.Error("a forced recovery counts as a fork")
 	}
+	if forks(&metaapi.ReplicaReport{Applied: 80, Timelines: packed(3, 50, math.MaxUint64, 80)}, leader) {
+		t.Error("an idle former leader counts as forked")
+	}
 }
 
 // withHistories lets the leaders and followers of a cluster report timelines, and returns one of its partitions.

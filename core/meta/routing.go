@@ -235,7 +235,7 @@ func (pt *partitionTracker) broken(p *partition, m *member) (string, errcode.Cod
 	case r == nil:
 	case r.Quarantined != "":
 		return r.Quarantined, cmp.Or(r.Condition.Code, errcode.Other)
-	case len(r.History) > 0 && forks(r, pt.leaderReport(p)):
+	case forks(r, pt.leaderReport(p)):
 		return forked, errcode.Other
 	case !m.Learner && r.ConfIndex < p.ConfIndex && pt.nodes.alive(m.Node):
 		return admin.OldMembership, errcode.OldMembership
