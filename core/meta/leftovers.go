@@ -144,7 +144,9 @@ func outruns(r, leader *metaapi.ReplicaReport) (shared uint64, ahead bool) {
 func (pt *partitionTracker) canSpare(p *partition, r *metaapi.ReplicaReport, left leftover) bool {
 	canVerify := func(m member) bool { return pt.nodes.keepsCopies(m.Node) }
 	if pt.ledBy(p) == 0 || p.Recover != 0 {
-		return r.Epoch >= p.Epoch && (r.LastIndex == 0 && isEmpty(r) || !pt.nodes.keepsCopies(left.node) && !slices.ContainsFunc(p.Members, canVerify))
+		blank := r.LastIndex == 0 && isEmpty(r)
+		return blank && p.Unborn || // recoverChildren may need its place
+			r.Epoch >= p.Epoch && (blank || !pt.nodes.keepsCopies(left.node) && !slices.ContainsFunc(p.Members, canVerify))
 	}
 	return isEmpty(r) || pt.verifiedFor(p, r.Member, left)
 }

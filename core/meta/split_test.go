@@ -232,6 +232,15 @@ func TestAdminCLIPausesAndWatchesASplit(t *testing.T) {
 // The child may have been born only on the nodes that were lost. The survivor's parent then has the
 // last copy of its rows, and must not purge them.
 func TestChildIsBornAgainFromARecoveredParent(t *testing.T) {
+	for name, change := range map[string]func(child *partition){
+		"with a member there": func(*partition) {},
+		"with a lost member":  func(child *partition) { on(child, 3).Generation-- },
+	} {
+		t.Run(name, func(t *testing.T) { checkRebirth(t, change) })
+	}
+}
+
+func checkRebirth(t *testing.T, change func(child *partition)) {
 	m := newSplitModel(t, 3)
 	m.deaf = true
 	m.begin()
@@ -250,6 +259,7 @@ func TestChildIsBornAgainFromARecoveredParent(t *testing.T) {
 	for i := range int32(4) {
 		delete(m.groups, keys.PartitionID{Table: 1, Index: 4 + i})
 	}
+	change(m.leader().lead.state.partitionsOf(m.table())[4])
 	m.orders = nil
 	m.step(time.Minute)
 	m.recoveries(true)

@@ -166,11 +166,15 @@ func (sp *splitter) recoverChildren(tx *tx, t *metaapi.Table) {
 		if p.Epoch == 0 || sp.countOf(t, p) != t.Split.From || !sp.orphaned(child) || tx.full() {
 			continue
 		}
-		heir := on(child, sp.parts.ledBy(p))
-		if heir == nil || sp.state.lost(heir) {
-			continue
+		c, node := child.clone(), sp.parts.ledBy(p)
+		heir := on(child, node)
+		if heir == nil || sp.nodes.troubleOf(child, heir) != "" { // the parent accepts the child's keys until it has split
+			if slices.ContainsFunc(sp.parts.copiesOf(child), func(c replicaCopy) bool { return !isEmpty(c.ReplicaReport) }) {
+				continue // it needs a recovery of its own
+			}
+			heir = &member{Member: metaapi.Member{Number: c.NextMember, Node: node}, Generation: sp.state.generation(node)}
+			c.NextMember++
 		}
-		c := child.clone()
 		c.setOperator(nil, tx.now)
 		c.Members, c.ConfIndex, c.Unborn, c.Recover = []member{*heir}, 0, true, heir.Number
 		c.Epoch = max(child.Epoch, sp.nodes.epochOf(c.ID)) + 1
