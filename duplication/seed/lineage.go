@@ -22,6 +22,10 @@ var ErrDiverged = errors.New("the source has lost history that the target has")
 // lost the writes, and is refilled only if the operator decides to keep them.
 var ErrPeerDiverged = errors.New("this cluster has lost history that its standby has")
 
+// errForkUnseen delays a seed that would replace the only record of a lost history. The source's next
+// entry begins a timeline, which shows the loss.
+var errForkUnseen = errors.New("the source was rolled back, and has logged nothing since: if this persists, check its health")
+
 // lineage is how the history of the source relates to the history that the target holds.
 type lineage struct {
 	source *export.Header
@@ -96,6 +100,9 @@ func (s *seeder) checkLineage(ctx context.Context, at stream.Position) error {
 		recovered := in.Closed != 0 && in.Position.Epoch < at.Epoch
 		if (l.lost || recovered) && !l.source.Loading && l.source.Closed <= in.Closed {
 			return s.awaitClock(ctx, in.Closed)
+		}
+		if old := h.SeedOf(s.opts.Of); old != nil && old.Trail.Index > l.source.Trail.Index && old.Trail.Contains(l.source.Trail) {
+			return errForkUnseen
 		}
 	}
 	return nil
@@ -235,13 +242,14 @@ const maxAbandoned = 64
 // abandoned is what the holders have left to seeds of a lost history, whose records this seed replaces.
 func (s *seeder) abandoned() (all stream.Histories) {
 	source := s.lineage.source
+	at, published := source.Stream(s.opts.Stream)
 	for _, h := range s.lineage.heads {
 		old := h.SeedOf(s.opts.Of)
 		if old == nil {
 			continue
 		}
-		list := old.Abandoned
-		if !old.Done && (!source.Is(old.Incarnation) || source.Forgot(old.Closed) || old.Trail.Forks(source.Trail)) {
+		list, behind := old.Abandoned, published && at.Position.Compare(old.Position) < 0 // for a source without timelines
+		if !old.Done && (behind || !source.Is(old.Incarnation) || source.Forgot(old.Closed) || old.Trail.Forks(source.Trail)) {
 			list = slices.Concat(list, old.Deferred(h.Cluster))
 		}
 		for _, a := range list {

@@ -2,6 +2,7 @@ package seed
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/export"
@@ -75,3 +76,25 @@ type snapshot struct{ header *export.Header }
 func (snapshot) Next() (*export.Frame, error) { return &export.Frame{}, nil }
 func (s snapshot) Newest() *export.Header     { return s.header }
 func (snapshot) Close()                       {}
+
+// The target has left rows of cluster 3 to a seed. Its source returns on old disks, and has no hole yet.
+func TestSeedFromASourceThatIsBehindAnEarlierOne(t *testing.T) {
+	of, timelines := stream.PartitionOf{Cluster: 1, Table: 1}, stream.NewTimelines(stream.Timeline{ID: 7, From: 1})
+	for index, behind := range map[uint64]bool{19: true, 20: false, 21: false} {
+		at := stream.Position{Generation: 1, Epoch: 1, Index: index}
+		s := newSeeder(Options{Of: of, Sources: 1, Targets: 1, Stream: "s"})
+		s.lineage = compareLineage(&s.opts, &export.Header{
+			Cluster: 1, Table: 1, Partitions: 1, HLC: 100, Trail: stream.Trail{Timelines: timelines, Index: index},
+			Streams: []export.StreamAt{{Name: "s", Position: at}},
+		}, []*export.Header{{Cluster: 2, Partitions: 1, Seeds: []stream.Seeding{{
+			Source: of, Partitions: 1, Closed: 90, Vector: []stream.Origin{{Cluster: 3, Closed: 95}},
+			Position: stream.Position{Generation: 1, Epoch: 1, Index: 20}, Trail: stream.Trail{Timelines: timelines, Index: 20},
+		}}}})
+		if err := s.checkLineage(t.Context(), at); errors.Is(err, errForkUnseen) != behind {
+			t.Errorf("at %d: %v", index, err)
+		}
+		if s.abandoned().Miss(keys.Encode([]byte("k"), nil), hlc.NewTimetag(94, 3, false)) != behind {
+			t.Errorf("at %d: abandoned %+v", index, s.abandoned())
+		}
+	}
+}
