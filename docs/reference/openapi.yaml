@@ -4562,6 +4562,8 @@ components:
         version4:
           description: It has cluster version 4 or later, so none of its nodes can run release 0.3.0.
           type: boolean
+        writer:
+          $ref: "#/components/schemas/ClusterRef"
         wrote_micros:
           description: The timestamp at which it last handed the writes to a third cluster.
           format: int64
@@ -5865,6 +5867,9 @@ components:
         unconfirmed:
           description: The remote cluster has not been heard since this link's last change of role. It is a cause of risk.
           type: boolean
+        unlinked_writer:
+          description: The writer that the remote cluster follows, if this standby has a link from no writer.
+          type: string
         unreconciled:
           description: Clusters whose rows of the fenced-off remote one have yet to be requested. A failback waits for them.
           items:

@@ -24,6 +24,8 @@ type TableRole struct {
 	WroteUntil time.Time `json:"wrote_until,omitzero"`
 	// Another cluster that has said within the last seconds that it is a writer.
 	Writer string `json:"writer,omitempty"`
+	// The writer that the remote cluster follows, if this standby has a link from no writer.
+	UnlinkedWriter string `json:"unlinked_writer,omitempty"`
 	// The role that the link's remote cluster has reported within the last seconds; absent = unknown.
 	Peer SiteRole `json:"peer,omitempty"`
 	// That cluster runs release 0.3.0 or earlier, and its links show it to be a second writer.
@@ -144,6 +146,8 @@ type LinkWord struct {
 	AwaitsDiscard bool `json:"awaits_discard,omitempty"`
 	// Why its rows may differ from the asking cluster's, although the streams keep up.
 	Difference string `json:"difference,omitempty"`
+	// The third cluster whose writes it receives as a standby.
+	Writer *ClusterRef `json:"writer,omitempty"`
 	PeerFacts
 }
 

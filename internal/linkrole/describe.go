@@ -51,6 +51,9 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 	}
 	if k.Inbound != nil && !t.Writer() {
 		r.Obstacle = t.Obstacle(k)
+		if w := t.peer(k).Writer; w != nil && r.Writer == "" && t.with(w.ID) == nil {
+			r.UnlinkedWriter = w.Name
+		}
 	}
 	if k.Follows != nil {
 		r.Follows = k.Follows.By

@@ -96,6 +96,9 @@ func (t *Table) describeThird(w *admin.LinkWord, k, o *Link) {
 	if o.strict() && (t.blocks(o) || o.Stream != nil && !t.defers(o, k)) {
 		w.Rivals = append(w.Rivals, third)
 	}
+	if o.Inbound != nil && !o.RemoteLost() && t.peerWrites(o) && w.Role != admin.RoleWriter {
+		w.Writer = &third
+	}
 	if o.Fences() {
 		set(&w.Fences, o.GivenUps)
 	} else if lifted := max(o.GivenUps, k.Relayed[third.ID]); lifted != 0 {

@@ -1,6 +1,7 @@
 package linkverdict
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -48,7 +49,7 @@ func (d *Direction) judgeStandby(t *table) {
 	if d.filtered() {
 		limit(Filtered, Partly, "the link has hash_key_prefixes, so "+target.Cluster+" lacks all other rows", "")
 	}
-	switch writer := d.Writer(); {
+	switch writer := cmp.Or(target.Roles().UnlinkedWriter, d.Writer()); {
 	case writer == source.Cluster:
 		if risk := target.Roles().Risk; risk != "" && !target.Writable() {
 			limit(FailoverRisky, Partly, "a failover to "+target.Cluster+" would need --risk-two-writers, because "+risk, "")
@@ -56,8 +57,11 @@ func (d *Direction) judgeStandby(t *table) {
 			limit(FailoverBlocked, Partly, "a failover to "+target.Cluster+" would be refused: "+obstacle, "")
 		}
 	case !slices.ContainsFunc(t.at(target.Cluster).links, func(k *admin.Link) bool { return k.Remote == writer && k.Inbound != nil }):
-		limit(NotFedByWriter, No, fmt.Sprintf("%s receives none of the writes at %s, because %s does not forward them", target.Cluster, writer, source.Cluster),
-			"add a link from "+writer+" to "+target.Cluster)
+		d.add(Finding{
+			Code: NotFedByWriter, Severity: Warning, TakeOver: No,
+			What: fmt.Sprintf("%s receives none of the writes at %s, because %s does not forward them", target.Cluster, writer, source.Cluster),
+			Fix:  "add a link from " + writer + " to " + target.Cluster + " to the file, then " + applyAll,
+		})
 	}
 }
 

@@ -112,3 +112,26 @@ func TestRemovingAStandbyCostsTheWriterNoResync(t *testing.T) {
 		t.Error("the writer resyncs")
 	}
 }
+
+func TestStandbyWithoutALinkFromTheWriterWarns(t *testing.T) {
+	w := newWorld(usual[0])
+	warns := func() bool {
+		w.pass(cut{}, 3*lease)
+		alone := &linkverdict.Site{Name: "3"}
+		for _, k := range w.plane(3).Links {
+			alone.Links = append(alone.Links, w.plane(3).Describe(k.Name))
+		}
+		return slices.ContainsFunc(linkverdict.Judge(alone, nil, nil), func(d *linkverdict.Direction) bool {
+			return slices.ContainsFunc(d.Findings, func(f linkverdict.Finding) bool {
+				return f.Code == linkverdict.NotFedByWriter && f.Severity == linkverdict.Warning
+			})
+		})
+	}
+	if warns() {
+		t.Error("a mesh gets the warning")
+	}
+	testenv.Must(t, w.edit(cut{at: 1}, true, []string{"l13"}))
+	if testenv.Must(t, w.edit(cut{at: 3}, true, []string{"l13"})); !warns() {
+		t.Error("the stale standby is healthy")
+	}
+}

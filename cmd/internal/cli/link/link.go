@@ -567,7 +567,7 @@ Removing a change feed leaves its topic as it is.`,
 		}
 		warnRemovalEndsBacklog(ctx, a, c, k.Name)
 		if roles := k.Roles(); roles.PeerResync != "" || roles.Unresolved != nil {
-			a.Warn("the rows here and at cluster " + k.Remote + " may differ, and no status shows that without the link: see pegasus link why " + k.Name)
+			a.Warn("the rows here and at cluster " + k.Remote + " may differ, and no status shows that once link " + k.Name + " is removed")
 		}
 		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
 			if err := a.Confirm(ctx, *yes, what+": "+loss, k.Name); err != nil {
