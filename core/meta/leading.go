@@ -190,7 +190,7 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 	nodes := newLiveness(t, s.noted)
 	parts := newPartitionTracker(t, nodes, f.Number<<32)
 	s.lead = &leading{
-		tenure: t, s: s, term: term, fence: fence, dirty: true, tables: f.Number << 32, waiters: map[int32][]func(error){},
+		tenure: t, s: s, term: term, fence: fence, dirty: true, tables: firstTablesVersion(f, now), waiters: map[int32][]func(error){},
 		told: map[keys.NodeID]toldTables{}, firstTable: st.settings.NextTable,
 		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts), links: newLinkMonitor(t, nodes, parts),
 		splits: &splitter{t, nodes, parts},

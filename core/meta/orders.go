@@ -32,7 +32,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	}
 	reply.ClusterVersion, reply.DiskMove = l.state.version.Finalized, l.balancer.pacer.diskMoveOf(hb.Node)
 	reply.Nodes, reply.Metas = l.state.addressBook(), l.s.memberAddrs()
-	if hb.TablesVersion != l.tables { // not "<": versions restart after a rebuild
+	if hb.TablesVersion != l.tables { // not "<": the versions of different leaders have no order
 		l.tellTables(hb, reply)
 	}
 	reply.Roles, reply.Goals = l.leases.tellRoles(now), l.links.goals()

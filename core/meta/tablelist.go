@@ -2,6 +2,7 @@ package meta
 
 import (
 	"slices"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -13,6 +14,12 @@ type toldTables struct {
 	// rows are compared by address, because they are immutable. A table that the startup fence has
 	// altered is nil.
 	rows map[int32]*metaapi.Table
+}
+
+// firstTablesVersion is where a leader starts to count. A node with an equal version gets no tables,
+// and fence numbers repeat after a rebuild or a start from old disks. The clock only makes it unique.
+func firstTablesVersion(f fenceRow, now time.Time) uint64 {
+	return f.Number<<32 + uint64(now.UnixNano())
 }
 
 func (l *leading) tableList() []metaapi.Table {

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -38,5 +39,22 @@ func TestNodesGetOnlyChangedTables(t *testing.T) {
 			t.Errorf("%s: %d tables on version %d", c.what, len(reply.Tables), reply.TablesBase)
 		}
 		hb.TablesVersion = l.tables
+	}
+}
+
+// A rebuild, or a start from old disks, repeats fence numbers and terms.
+func TestNodeGetsTablesFromLeaderOfAnotherHistory(t *testing.T) {
+	c := newFakeCluster(t, 1, 3)
+	c.step(3 * time.Second)
+	s, hb := c.leader(), &metaapi.Heartbeat{Node: 1, CanMergeTables: true}
+	for _, count := range []int32{4, 2} {
+		c.now = c.now.Add(time.Second)
+		s.lead.state.tables[1] = &metaapi.Table{ID: 1, PartitionCount: count}
+		s.begin(s.lead.term, s.lead.fence, s.lead.state)
+		reply := s.lead.reply(c.now, hb, verdict{overtaken: true})
+		if tables, ok := reply.MergeTables(hb.TablesVersion, nil); !ok || len(tables) != 1 || tables[0].PartitionCount != count {
+			t.Errorf("the leader has %d partitions, and the node gets %+v", count, tables)
+		}
+		hb.TablesVersion = reply.TablesVersion
 	}
 }
