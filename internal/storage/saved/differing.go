@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -15,6 +16,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 )
+
+// ErrLiveTable is wrapped when Differing fails because of the table, not the replicas.
+var ErrLiveTable = errors.New("cannot read the live table")
 
 // Differences counts the rows of a replica that is set aside.
 type Differences struct {
@@ -102,5 +106,8 @@ func differsFrom(ctx context.Context, live *client.Table, row *export.Row) (bool
 	if errors.Is(err, client.ErrNotFound) {
 		return !row.Timetag.Deleted(), nil
 	}
-	return row.Timetag.Deleted() || !bytes.Equal(value, row.Data), err
+	if err != nil {
+		return false, fmt.Errorf("%w: %w", ErrLiveTable, err)
+	}
+	return row.Timetag.Deleted() || !bytes.Equal(value, row.Data), nil
 }

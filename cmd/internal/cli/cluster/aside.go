@@ -34,7 +34,10 @@ func withLosses(ctx context.Context, c app.Cluster, table string) ([]admin.Parti
 	return list, err
 }
 
-const notCompared = "the replica is still being compared with its leader: wait some seconds"
+const (
+	notCompared = "the replica is still being compared with its leader: wait some seconds"
+	liveDown    = "cannot read the live table to compare with: see pegasus cluster health"
+)
 
 func newSaveAsideCmd(a *app.App) *cobra.Command {
 	var to string
@@ -94,6 +97,7 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 		for _, node := range p.Uncompared {
 			list = append(list, savedReplica{Partition: p.ID().String(), Node: node, Error: notCompared})
 		}
+		down := false // each further replica would wait for the same timeout
 		for _, aside := range p.Aside {
 			ask := func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
 				return c.Readable(ctx, aside.Addr, q)
@@ -102,8 +106,14 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 			replica := []salvage.Copy{{Replica: aside.Of(p.ID()), Ask: ask}}
 			if aside.Gone {
 				one.Error = "the node no longer has it, or lacks its data directory: bring back its disk"
+			} else if down {
+				one.Error = liveDown
 			} else if one.Differences, err = saved.Differing(ctx, replica, saving, live, path, bar.Add); err != nil {
 				one.Error = unread(err)
+				if down = errors.Is(err, saved.ErrLiveTable); down && ctx.Err() == nil {
+					one.Error = liveDown
+					a.Warn(fmt.Sprintf("skipping partition %s: %v", p.ID(), err))
+				}
 			}
 			if ctx.Err() != nil {
 				return nil, context.Cause(ctx)
