@@ -174,9 +174,10 @@ func indexes(group []Partition) string {
 }
 
 func (h *Health) complain(format string, args ...any) {
-	switch {
+	switch text := fmt.Sprintf(format, args...); {
+	case slices.Contains(h.Problems, text):
 	case len(h.Problems) < maxProblems:
-		h.Problems = append(h.Problems, fmt.Sprintf(format, args...))
+		h.Problems = append(h.Problems, text)
 	case len(h.Problems) == maxProblems:
 		h.Problems = append(h.Problems, "and more: see pegasus partition ls --down")
 	}

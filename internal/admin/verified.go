@@ -136,8 +136,8 @@ func (s *Survey) mayKeep(a SetAside) bool {
 const notReported = "node %d is down, not ready or has not reported its replicas yet, so it is unknown whether it has writes that the others lack: " +
 	"if they were recovered or started from old disks, repeat this command once it is ready, before you empty its disk"
 
-// checkReported names the stopping nodes whose replicas the control plane cannot judge. It refuses none,
-// because their remedy is often a restart.
+// checkReported names the stopping nodes whose replicas the control plane cannot judge, and all damaged
+// nodes. It refuses none, because their remedy is often a restart.
 func (c *StopCheck) checkReported(s *Survey, found *Health) {
 	for _, n := range s.nodes {
 		if !slices.Contains(c.Nodes, n.ID) {
@@ -146,6 +146,9 @@ func (c *StopCheck) checkReported(s *Survey, found *Health) {
 		if n.reportAbsent(found.warn); n.State != "alive" || n.unheard() {
 			found.warn(notReported, n.ID)
 		}
+	}
+	for _, d := range s.info.Damage {
+		found.warn("node %d has damage that it cannot repair: %s", d.Node, d.What)
 	}
 }
 

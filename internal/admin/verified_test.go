@@ -79,6 +79,7 @@ func TestStopCheckOfANodeWithUnknownReplicas(t *testing.T) {
 		"not heard yet":        {func(s *Survey) { s.nodes[2].Started = time.Now() }, true, "not reported"},
 		"dead":                 {dead, true, "is down"},
 		"unmounted":            {absent, true, "/disk"},
+		"damaged":              {func(s *Survey) { s.info.Damage = []NodeDamage{{Node: 3, What: "/disk"}} }, true, "/disk"},
 		"set aside, emptied":   {gone, true, ""},
 		"set aside, unmounted": {func(s *Survey) { gone(s); absent(s) }, false, "save-aside"},
 	} {
@@ -96,5 +97,13 @@ func TestStopCheckOfANodeWithUnknownReplicas(t *testing.T) {
 		if h := s.Health(); name == "unmounted" && (!h.Healthy || !strings.Contains(fmt.Sprint(h.Warnings), test.says)) {
 			t.Errorf("%s: %+v", name, h)
 		}
+	}
+}
+
+func TestStopCheckNamesAProblemOnce(t *testing.T) {
+	aside, found := SetAside{Node: 3, Code: errcode.Ahead}, Health{}
+	check := StopCheck{Nodes: []uint32{3}}
+	if check.checkAside(&Survey{partitions: []Partition{{Aside: []SetAside{aside, aside}}}}, &found); len(found.Problems) != 1 {
+		t.Errorf("problems are %q", found.Problems)
 	}
 }
