@@ -4,10 +4,12 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/damagelog"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
@@ -87,6 +89,49 @@ func TestDamagedRegistryWithoutDataDirectories(t *testing.T) {
 	touch(t, n.fs, registryName)
 	n.restartIn()
 	if err := n.host.Remove(id); err != nil || !slices.Contains(n.host.opts.Log.Replicas(), id) {
+		t.Errorf("%v, with the logs %v", err, n.host.opts.Log.Replicas())
+	}
+}
+
+func TestDirectoryWithoutItsMarkerGetsNoReplicas(t *testing.T) {
+	c := emptyCluster(t, 1, func(n *node) {
+		n.opts = func(o *HostOptions) { o.Dirs, o.Damage = []string{"a", "b"}, damagelog.New(time.Now) }
+	})
+	n, first := c.nodes[0], c.p
+	h := n.host
+	testenv.Must(t, h.Create(c.alone(1)))
+	c.p.Index++
+	second := c.alone(1)
+	testenv.Must(t, h.Create(second))
+	c.p.Index++
+	for name, try := range map[string]func() error{
+		"create":  func() error { return h.Create(c.alone(1)) },
+		"split":   func() error { return h.Create(Spec{ID: c.alone(1).ID, Table: []byte("{}"), Parent: &first}) },
+		"receive": func() error { _, err := h.Group(first).beginReceive(1); return err },
+		"move": func() error {
+			return h.move(t.Context(), moveOrder{id: second.ID, dir: "a"}, func() bool { return true })
+		},
+	} {
+		for _, wrong := range []bool{false, true} {
+			testenv.Must(t, n.fs.Rename("a/"+markerName, "kept"))
+			if wrong {
+				touch(t, n.fs, "a/"+markerName)
+			}
+			if err := try(); err == nil || len(in(t, n.fs, "a")) != 1 || h.TakesReplicas("a") || h.opts.Damage.Report().Unrepaired == "" {
+				t.Fatalf("%s, wrong marker %t: %v, %+v", name, wrong, err, h.opts.Damage.Report())
+			}
+			testenv.Must(t, errors.Join(n.fs.Rename("kept", "a/"+markerName), h.checkMarker("a")))
+			if !h.TakesReplicas("a") || h.opts.Damage.Report().Unrepaired != "" {
+				t.Fatalf("%s: the directory stays unused with its marker", name)
+			}
+		}
+	}
+}
+
+func TestUnmountedReplicaKeepsItsLog(t *testing.T) {
+	_, n, id := onOldDisk(t)
+	testenv.Must(t, n.fs.Remove("old/"+markerName))
+	if err := n.host.Remove(id); err == nil || !slices.Contains(n.host.opts.Log.Replicas(), id) {
 		t.Errorf("%v, with the logs %v", err, n.host.opts.Log.Replicas())
 	}
 }

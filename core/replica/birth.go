@@ -142,6 +142,9 @@ func (g *Group) tryBirth() {
 	if parent != nil && !parent.closed.Load() && parent.Owner().Count < g.child.count {
 		return
 	}
+	if g.host.checkMarker(g.diskDir()) != nil { // maintain tries again
+		return
+	}
 	dir := g.newDir("db")
 	forked, err := g.forkParent(parent, dir)
 	switch {

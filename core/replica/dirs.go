@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
@@ -34,10 +35,37 @@ type dataDir struct {
 	// shunned is set when creating a replica here fails. New replicas then go elsewhere until the
 	// node restarts. Guarded by Host.mu.
 	shunned bool
+	// unmarked is set while checkMarker finds the marker missing or wrong.
+	unmarked atomic.Bool
 }
 
 // takes reports whether the directory accepts new replicas. The caller holds Host.mu.
-func (d *dataDir) takes() bool { return d.lost == "" && !d.shunned }
+func (d *dataDir) takes() bool { return d.lost == "" && !d.shunned && !d.unmarked.Load() }
+
+// checkMarker fails, and reports it to health, if a data directory has lost its disk since the start.
+// The disk may hang, so the caller holds neither Host.mu nor Group.mu.
+func (h *Host) checkMarker(path string) error {
+	i := slices.IndexFunc(h.dirs, func(d *dataDir) bool { return d.marker != "" && filepath.Clean(d.path) == filepath.Clean(path) })
+	if i < 0 {
+		return nil
+	}
+	d := h.dirs[i]
+	got, err := h.readSmall(filepath.Join(d.path, markerName))
+	if exhausted(err) {
+		return err
+	}
+	if want := strings.TrimSpace(d.marker); err == nil && strings.TrimSpace(got) != want {
+		err = fmt.Errorf("%s does not contain %s", filepath.Join(d.path, markerName), want)
+	}
+	if err != nil {
+		err = fmt.Errorf("the disk is unmounted, replaced or damaged, and gets no new replicas (%w): mount it and restart the node", err)
+	}
+	h.opts.Damage.SetUnrepaired(d.path, err)
+	if was := d.unmarked.Swap(err != nil); !was && err != nil {
+		h.opts.Logger.Error("data directory has lost its marker", "dir", d.path, "error", err)
+	}
+	return err
+}
 
 // registry is the content of registryName.
 type registry struct {

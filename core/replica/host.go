@@ -495,6 +495,9 @@ func (h *Host) Run(ctx context.Context) error {
 	g.Go(func() error { return h.ingests.run(ctx) })
 	g.Go(func() error { return h.runMoves(ctx) })
 	g.Go(func() error { return h.runPurge(ctx) })
+	for _, dir := range h.Dirs()[1:] { // separately, because a disk may hang
+		g.Go(func() error { return every(ctx, maintainEvery, func() { _ = h.checkMarker(dir) }) })
+	}
 	g.Go(func() error { return every(ctx, maintainEvery, func() { h.verifySuspects(ctx) }) })
 	g.Go(func() error { return every(ctx, h.opts.TickInterval, h.Tick) })
 	g.Go(func() error { return every(ctx, maintainEvery, h.StepMaintain) })

@@ -117,6 +117,9 @@ func (h *Host) make(spec Spec, fill func(*engine.Engine) error) (*Group, error) 
 	if err != nil {
 		return nil, err
 	}
+	if err := h.checkMarker(d.path); err != nil {
+		return nil, err
+	}
 	h.placed(spec.ID, d)
 	dir := h.replicaDir(spec.ID)
 	if err := h.initialise(dir, spec, fill); err != nil {
@@ -655,6 +658,9 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 		return nil
 	}
 	dir := h.replicaDir(id)
+	if err := h.checkMarker(filepath.Dir(dir)); err != nil { // the files may return, and then need their log
+		return fmt.Errorf("remove replica %s: %w", id, err)
+	}
 	if err := h.removeCurrent(dir); err != nil {
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}

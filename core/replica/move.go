@@ -101,6 +101,9 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 	if i < 0 || !h.TakesReplicas(order.dir) || g.Status().SizeBytes > h.opts.Room(order.dir) {
 		return errors.New("the directory accepts no new replicas, or has too little free space")
 	}
+	if err := h.checkMarker(order.dir); err != nil {
+		return err
+	}
 	c := &dirCopy{h: h, g: g, wanted: wanted, intact: map[string]bool{}, target: h.targets[i], to: h.replicaDirIn(h.targets[i], g.id)}
 	if err := h.fs.RemoveAll(c.to); err != nil {
 		return err
@@ -267,6 +270,9 @@ func (c *dirCopy) swap(ctx context.Context) error {
 		return errMoveCancelled
 	}
 	if err := c.checkIdle(); err != nil {
+		return err
+	}
+	if err := h.checkMarker(c.target.path); err != nil {
 		return err
 	}
 	if err := errors.Join(g.repairCurrent(), g.opened.Load().Repair()); err != nil { // only an open replica can

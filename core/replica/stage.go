@@ -147,6 +147,9 @@ func (g *Group) mayStage(id string) error {
 	if g.host.diskFull.Load() {
 		return ErrDiskFull
 	}
+	if err := g.host.checkMarker(g.diskDir()); err != nil {
+		return err
+	}
 	g.engMu.RLock()
 	defer g.engMu.RUnlock()
 	if g.eng == nil || g.closed.Load() {
