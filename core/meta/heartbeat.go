@@ -147,10 +147,13 @@ func (lv *liveness) judge(hb *metaapi.Heartbeat) verdict {
 // holdsReplicas reports whether the node may have replicas. An incremental heartbeat counts as yes.
 func holdsReplicas(hb *metaapi.Heartbeat) bool { return hb.Base != 0 || len(hb.Replicas) > 0 }
 
+// keepOldFiles ends the refusal of a disk whose replicas are never compared or set aside.
+const keepOldFiles = "keep the old files if a forced recovery may have left writes only there; to read them, see docs/runbooks/quorum-lost.md"
+
 // judgeRemoved handles a removed node, which may rejoin only with a new, empty disk.
 func (lv *liveness) judgeRemoved(n *node, hb *metaapi.Heartbeat) verdict {
 	if n.Incarnation == hb.Incarnation || holdsReplicas(hb) {
-		return refuse("node %d was removed from the cluster: it can rejoin with an empty data directory", n.ID)
+		return refuse("node %d was removed from the cluster: it can rejoin with an empty data directory, but "+keepOldFiles, n.ID)
 	}
 	return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, "it rejoined after it was removed") }}
 }
@@ -165,7 +168,7 @@ func (lv *liveness) judgeStranger(n *node, hb *metaapi.Heartbeat) verdict {
 		return v
 	}
 	if holdsReplicas(hb) {
-		return refuse("node id %d is known with incarnation %s, but this data directory has incarnation %s and replicas of its own (%d): use the right data directory, or an empty one",
+		return refuse("node id %d is known with incarnation %s, but this data directory has incarnation %s and replicas of its own (%d): use the right data directory, or an empty one, but "+keepOldFiles,
 			n.ID, n.Incarnation, hb.Incarnation, len(hb.Replicas))
 	}
 	return verdict{store: func(tx *tx) { lv.rebirth(tx, n, hb, "it started with a new, empty disk") }}
