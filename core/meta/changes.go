@@ -109,7 +109,9 @@ func (tx *tx) tableChanged(old, t *metaapi.Table) {
 	if old.ReplicaCount != t.ReplicaCount {
 		note("replicas", "was changed from %d to %s", old.ReplicaCount, units.Plural(t.ReplicaCount, "replica"))
 	}
-	if old.PartitionCount != t.PartitionCount {
+	if old.PartitionCount > t.PartitionCount {
+		note("split", "went back from %d to %d partitions, because a partition was recovered without its split", old.PartitionCount, t.PartitionCount)
+	} else if old.PartitionCount < t.PartitionCount {
 		note("split", "was split from %d into %d partitions", old.PartitionCount, t.PartitionCount)
 	}
 	if (old.ReadOnly == "") != (t.ReadOnly == "") {

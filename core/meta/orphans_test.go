@@ -169,3 +169,73 @@ func TestRebuildKeepsTablesWithOneIDApart(t *testing.T) {
 		t.Errorf("rebuilt %+v", got)
 	}
 }
+
+// Node 4 has served partition 1 undivided, after a forced recovery by a control plane that knew no split.
+func TestParentOfAnotherHistoryKeepsTheRowsOfItsChild(t *testing.T) {
+	for _, rebuilt := range []bool{false, true} {
+		m := newSplitModel(t, 3)
+		m.begin()
+		m.step(time.Minute)
+		n := m.addNode(4, "a")
+		parent := m.leader().lead.state.partitionsOf(m.table())[1]
+		members := []metaapi.Member{{Number: parent.NextMember + spareMembers, Node: n.id}}
+		n.disk.replicas[keys.ReplicaID{Partition: parent.ID, Member: members[0].Number}] = fakeReplica{members: members, confIndex: 900, applied: 900, epoch: 1}
+		m.groups[parent.ID] = &fakeRaft{members: members, confIndex: 900, index: 900, term: 9, epoch: 1}
+		if m.count[parent.ID] = 0; rebuilt {
+			m.rebuild(1, 2, 3, 4)
+		}
+		m.wantNewChild(parent.ID)
+	}
+}
+
+// wantNewChild expects that a parent splits with a birth, and that its earlier child is set aside.
+func (m *splitModel) wantNewChild(parent keys.PartitionID) {
+	m.t.Helper()
+	child, ordered, born := keys.PartitionID{Table: 1, Index: parent.Index + 4}, m.ordered, false
+	m.ordered = func(reply *metaapi.HeartbeatReply) {
+		for _, o := range reply.Splits {
+			if o.Partition == parent && !o.Release && !born {
+				if born = true; o.Members == nil {
+					m.t.Error("the parent is told to purge rows that its child lacks")
+				}
+				delete(m.groups, child)
+			}
+		}
+		ordered(reply)
+	}
+	m.deaf = false
+	m.step(2 * time.Minute)
+	if p := m.leader().lead.state.partitions[parent]; !slices.ContainsFunc(p.Aside, func(a setAside) bool { return a.Child == child.Index }) {
+		m.t.Errorf("the child is not set aside:\n%s", m.showPartitions())
+	}
+}
+
+func TestChildThatReturnsToAnUndividedParentIsSetAside(t *testing.T) {
+	m, parent, old := dividing(t, func(_ bool, r *metaapi.ReplicaReport) {
+		if r.Partition.Index == 4 {
+			r.Applied, r.LastIndex, r.Quarantined = 1, 1, "held"
+		}
+	})
+	amend := m.amend
+	m.amend = func(n *fakeNode, r *metaapi.ReplicaReport) {
+		if r.Partition != old.ID || !old.disowns(r.Member) {
+			amend(n, r)
+		}
+		if r.Partition == parent.ID {
+			r.Epoch = 1
+		}
+	}
+	parent.Epoch = 1
+	m.wantNewChild(parent.ID)
+}
+
+func TestLeaderOfAnEarlierEpochResumesNoSplit(t *testing.T) {
+	m := newSplitModel(t, 3)
+	id := keys.PartitionID{Table: 1, Index: 1}
+	m.leader().lead.parts.seen[id].epoch, m.count[id] = 1, 8
+	m.leader().lead.parts.agenda.add(id)
+	m.step(5 * time.Second)
+	if got := m.table(); got.Split != nil || got.PartitionCount != 4 {
+		t.Errorf("%+v", got)
+	}
+}

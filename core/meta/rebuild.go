@@ -53,6 +53,8 @@ type rebuilder struct {
 	state *state
 	out   admin.Rebuild
 	found map[keys.PartitionID]bool
+
+	undone map[int32]bool // tables; see undoSplits
 }
 
 // A rebuild skips this many member numbers and table ids, which removed members and tables may have
@@ -64,7 +66,7 @@ const (
 
 // rebuildFrom reconstructs the state from the recent heartbeats in list.
 func rebuildFrom(now time.Time, opts *Options, list map[keys.NodeID]gathered) *rebuilder {
-	r := &rebuilder{now: now, opts: opts, state: newState(), found: map[keys.PartitionID]bool{}}
+	r := &rebuilder{now: now, opts: opts, state: newState(), found: map[keys.PartitionID]bool{}, undone: map[int32]bool{}}
 	r.out = admin.Rebuild{Node: uint32(opts.Self), Nodes: []admin.RebuiltNode{}, Tables: []admin.RebuiltTable{}, Problems: []string{}}
 	for _, id := range slices.Sorted(maps.Keys(list)) {
 		if g := list[id]; now.Sub(g.at) < opts.NodeTimeout {
@@ -80,6 +82,7 @@ func rebuildFrom(now time.Time, opts *Options, list map[keys.NodeID]gathered) *r
 	r.omitLostTables()
 	r.tables()
 	r.splits()
+	r.undoSplits()
 	r.partitions()
 	r.holdStaleNodes()
 	r.state.settings.Rebuilt = knownTables{Before: r.state.settings.NextTable, IDs: r.state.tableIDs()}
@@ -221,7 +224,7 @@ func (r *rebuilder) partitions() {
 			if len(rep.Members) > 0 && (old == nil || cmp.Or(cmp.Compare(rep.Epoch, old.Epoch), cmp.Compare(rep.ConfIndex, old.ConfIndex)) > 0) {
 				best[id] = rep
 			}
-			if id.Table > 0 {
+			if id.Table > 0 && !r.undone[id.Table] {
 				r.tableFor(id)
 			}
 		}

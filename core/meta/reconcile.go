@@ -36,7 +36,7 @@ func (l *leading) reconcile(now time.Time) {
 			l.log.Debug("reconcile was not written", "err", err)
 		}
 	}
-	if l.upgradeRoles(tx) { // alone, because the rest may change the same tables
+	if l.upgradeRoles(tx) || l.splits.undoSplit(tx) { // alone, because the rest may change the same tables
 		l.s.write(tx)
 		return
 	}

@@ -136,7 +136,7 @@ func (sp *splitter) addChildren(tx *tx, t *metaapi.Table) {
 		if tx.full() {
 			return
 		}
-		if sp.state.childOf(p, t.Split.From) != nil || p.Operator != nil || tx.staged(partitionRow(p.ID)) || sp.parts.servingLeader(p) == 0 {
+		if sp.state.childOf(p, t.Split.From) != nil || p.Operator != nil || tx.staged(partitionRow(p.ID)) || sp.parts.servingLeader(p) == 0 || sp.countOf(t, p) == 0 {
 			continue
 		}
 		child := &partition{ID: keys.PartitionID{Table: t.ID, Index: p.ID.Index + t.Split.From}}
@@ -145,17 +145,24 @@ func (sp *splitter) addChildren(tx *tx, t *metaapi.Table) {
 			tx.putPartition(child)
 			continue
 		}
-		child.NextMember, child.Unborn = inLineage(t.Split.Lineage, p.NextMember), true
-		child.Compared = p.Compared.Child()
-		for _, m := range p.Members {
-			if !m.Learner && !sp.state.lost(&m) {
-				m.Number = inLineage(t.Split.Lineage, m.Number)
-				child.Members = append(child.Members, member{Member: m.Member, Generation: m.Generation})
-			}
-		}
+		child = sp.state.newChild(p, child.ID, t.Split.Lineage)
 		tx.putPartition(child)
 		tx.putPartition(p) // keeps the balancer from starting an operator in this write
 	}
+}
+
+// newChild returns the row of an unborn child of p.
+func (s *state) newChild(p *partition, id keys.PartitionID, lineage uint64) *partition {
+	child := &partition{ID: id}
+	child.NextMember, child.Unborn = inLineage(lineage, p.NextMember), true
+	child.Compared = p.Compared.Child()
+	for _, m := range p.Members {
+		if !m.Learner && !s.lost(&m) {
+			m.Number = inLineage(lineage, m.Number)
+			child.Members = append(child.Members, member{Member: m.Member, Generation: m.Generation})
+		}
+	}
+	return child
 }
 
 // recoverChildren extends the forced recovery of a parent that has not applied its split to a child
@@ -163,7 +170,15 @@ func (sp *splitter) addChildren(tx *tx, t *metaapi.Table) {
 func (sp *splitter) recoverChildren(tx *tx, t *metaapi.Table) {
 	for _, p := range sp.state.partitionsOf(t)[:t.Split.From] {
 		child := sp.state.childOf(p, t.Split.From)
-		if p.Epoch == 0 || sp.countOf(t, p) != t.Split.From || !sp.orphaned(child) || tx.full() {
+		if p.Epoch == 0 || sp.countOf(t, p) != t.Split.From || tx.full() {
+			continue
+		}
+		if t.Dividing() && sp.stranded(child) { // the parent accepts its keys meanwhile, so it becomes an orphan
+			tx.putPartition(sp.state.newChild(p, child.ID, tx.newLineage(t)))
+			sp.parts.forget(child.ID)
+			continue
+		}
+		if !sp.orphaned(child) {
 			continue
 		}
 		c, node := child.clone(), sp.parts.ledBy(p)
@@ -182,6 +197,12 @@ func (sp *splitter) recoverChildren(tx *tx, t *metaapi.Table) {
 		sp.parts.forget(c.ID)
 		sp.log.Warn("rebuilding the split child of a partition that was recovered by force; writes to the child since the split are lost", "partition", c.ID.String())
 	}
+}
+
+// stranded reports whether a child has a state that only a forced recovery could serve, and that can be set aside.
+func (sp *splitter) stranded(child *partition) bool {
+	return sp.state.repairsDamage() && sp.parts.hasNoQuorum(child) &&
+		slices.ContainsFunc(sp.parts.copiesOf(child), func(c replicaCopy) bool { return c.Applied > 0 })
 }
 
 // orphaned reports whether a child has no quorum, and no replica with a state on a living node.
@@ -230,9 +251,9 @@ func (sp *splitter) purged(t *metaapi.Table, p *partition) bool {
 	})
 }
 
-// countOf returns the partition count that the leader of p has applied, 0 if there is no leader.
+// countOf returns the partition count that the leader of p has applied, 0 if its newest epoch has no leader.
 func (sp *splitter) countOf(t *metaapi.Table, p *partition) int32 {
-	if r := sp.parts.leaderReport(p); r != nil {
+	if r := sp.parts.leaderReport(p); r != nil && r.Epoch >= sp.parts.last(p.ID).epoch {
 		return cmp.Or(r.Split.Count, t.OriginalCount())
 	}
 	return 0
@@ -269,11 +290,10 @@ func (sp *splitter) orders(node keys.NodeID) (list []metaapi.SplitPartition) {
 
 // orderFor decides the next step of a parent. busy counts the splits admitted so far, by node.
 func (sp *splitter) orderFor(t *metaapi.Table, p *partition, busy map[keys.NodeID]int) (order metaapi.SplitPartition, ok bool) {
-	r := sp.parts.leaderReport(p)
-	if r == nil {
+	r, count := sp.parts.leaderReport(p), sp.countOf(t, p)
+	if count == 0 {
 		return order, false
 	}
-	count := sp.countOf(t, p)
 	if r.Split.HoldsChild {
 		child := sp.state.childOf(p, count/2)
 		if child != nil && child.Unborn && !sp.parts.hasNoQuorum(child) {
@@ -286,8 +306,8 @@ func (sp *splitter) orderFor(t *metaapi.Table, p *partition, busy map[keys.NodeI
 		return order, false
 	}
 	order = metaapi.SplitPartition{Partition: p.ID, Count: 2 * count}
-	if !child.Unborn { // the parent will purge, so the child must have the rows
-		return order, sp.parts.ledBy(child) != 0
+	if !child.Unborn { // the parent will purge, so the child must have the rows; see undoSplit
+		return order, r.Epoch == p.Epoch && sp.parts.ledBy(child) != 0
 	}
 	if p.Epoch > 0 && sp.parts.hasNoQuorum(child) { // see recoverChildren
 		return order, false
