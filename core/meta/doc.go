@@ -51,8 +51,8 @@
 // although the addition still commits, and then counts as lost. This cannot happen to a voter: a
 // promotion names the configuration in which meta saw the learner.
 //
-// (meta.M7) Clients are told the leader with the newest term. The newest configuration is the one
-// with the highest index.
+// (meta.M7) Clients are told the leader with the newest term in the newest epoch. The newest
+// configuration is the one with the highest index.
 //
 // (meta.M8) A link, and the streams that its table publishes and receives, change in one write.
 // Stream generations are never reused. Ids of remote clusters are checked before anything of them

@@ -19,7 +19,7 @@ type partitionTracker struct {
 	nodes  *liveness
 	agenda *agenda
 
-	seen    map[keys.PartitionID]*partitionSeen       // terms and configurations only move forwards (meta.M7)
+	seen    map[keys.PartitionID]*partitionSeen       // within an epoch, terms and configurations only move forwards (meta.M7)
 	missing map[keys.ReplicaID]time.Time              // since when a confirmed replica has been missing from reports
 	version uint64                                    // of the routing; grows with each change
 	rows    uint64                                    // grows with each change of a row that the meaning of reports depends on
@@ -134,12 +134,24 @@ func (pt *partitionTracker) absorbReport(from keys.NodeID, r *metaapi.ReplicaRep
 		seen.copy.refusedBytes, seen.copy.refused = r.RefusedBytes, pt.opts.Now()
 	}
 	if len(r.Members) > 0 && (r.Epoch > seen.epoch || r.Epoch == seen.epoch && r.ConfIndex > seen.confIndex) {
+		if r.Epoch > seen.epoch { // terms of different epochs have no order
+			pt.depose(seen)
+		}
 		seen.members, seen.confIndex, seen.epoch = r.Members, r.ConfIndex, r.Epoch
 		pt.agenda.add(p.ID)
 	}
-	if r.Role == metaapi.RoleLeader && r.Term >= seen.term {
+	if r.Role == metaapi.RoleLeader && r.Epoch >= seen.epoch && r.Term >= seen.term {
 		pt.newLeader(p.ID, seen, from, r)
 	}
+}
+
+// depose forgets the leader of a partition, and what was verified under it.
+func (pt *partitionTracker) depose(seen *partitionSeen) {
+	if seen.serving {
+		seen.stopped = pt.opts.Now()
+	}
+	seen.leader, seen.term, seen.serving, seen.lagging, seen.verified = 0, 0, false, nil, verification{}
+	pt.version++
 }
 
 func (pt *partitionTracker) newLeader(id keys.PartitionID, seen *partitionSeen, from keys.NodeID, r *metaapi.ReplicaReport) {
