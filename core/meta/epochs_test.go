@@ -35,3 +35,12 @@ func TestNewerEpochDeposesTheLeader(t *testing.T) {
 		t.Errorf("a leader with a lower term does not count:\n%s", m.showPartitions())
 	}
 }
+
+func TestParentOfAnUnknownEpochGetsNoSplitOrder(t *testing.T) {
+	m, parent, _ := dividing(t, func(bool, *metaapi.ReplicaReport) {})
+	l := m.leader().lead
+	l.parts.leaderReport(parent).Epoch = 1
+	if order, ok := l.splits.orderFor(m.table(), parent, map[keys.NodeID]int{}); ok {
+		t.Errorf("it is told %+v", order)
+	}
+}

@@ -291,7 +291,7 @@ func (sp *splitter) orders(node keys.NodeID) (list []metaapi.SplitPartition) {
 // orderFor decides the next step of a parent. busy counts the splits admitted so far, by node.
 func (sp *splitter) orderFor(t *metaapi.Table, p *partition, busy map[keys.NodeID]int) (order metaapi.SplitPartition, ok bool) {
 	r, count := sp.parts.leaderReport(p), sp.countOf(t, p)
-	if count == 0 {
+	if count == 0 || r.Epoch != p.Epoch { // see undoSplit
 		return order, false
 	}
 	if r.Split.HoldsChild {
@@ -306,8 +306,8 @@ func (sp *splitter) orderFor(t *metaapi.Table, p *partition, busy map[keys.NodeI
 		return order, false
 	}
 	order = metaapi.SplitPartition{Partition: p.ID, Count: 2 * count}
-	if !child.Unborn { // the parent will purge, so the child must have the rows; see undoSplit
-		return order, r.Epoch == p.Epoch && sp.parts.ledBy(child) != 0
+	if !child.Unborn { // the parent will purge, so the child must have the rows
+		return order, sp.parts.ledBy(child) != 0
 	}
 	if p.Epoch > 0 && sp.parts.hasNoQuorum(child) { // see recoverChildren
 		return order, false
