@@ -44,3 +44,31 @@ func TestParentOfAnUnknownEpochGetsNoSplitOrder(t *testing.T) {
 		t.Errorf("it is told %+v", order)
 	}
 }
+
+// A replica stops listing its members once it follows a leader, which may be before the next reconcile.
+func TestSplitIsUndoneForAParentThatNoLongerListsItsMembers(t *testing.T) {
+	m := newSplitModel(t, 3)
+	m.begin()
+	m.step(time.Minute)
+	l := m.leader().lead
+	p := l.state.partitionsOf(m.table())[1]
+	n := m.recoveredElsewhere(p)
+	m.count[p.ID] = 0
+	l.parts.absorbNode(n.id, l.nodes.absorb(m.now, m.heartbeatAnew(n)))
+	l.nodes.report(p.ID, on(p, n.id)).Members = nil
+	m.wantNewChild(p.ID)
+}
+
+// The rebuild cannot tell a parent that was repaired before the split from one that was recovered without it.
+func TestSplitOfARepairedTableResumesAfterARebuild(t *testing.T) {
+	m := newSplitModel(t, 3)
+	for _, g := range m.groups {
+		g.epoch = 1
+	}
+	m.step(3 * time.Second)
+	m.begin()
+	m.step(4 * time.Second)
+	m.rebuild(1, 2, 3)
+	m.step(time.Minute)
+	m.wantSplit()
+}

@@ -78,7 +78,9 @@ func (sp *splitter) undoSplit(tx *tx) bool {
 		var copies []replicaCopy
 		for _, m := range seen.members {
 			if r := sp.nodes.report(p.ID, &member{Member: m}); r != nil {
-				copies = append(copies, replicaCopy{ReplicaReport: r, node: m.Node})
+				listed := *r
+				listed.Members = seen.members // a follower omits them
+				copies = append(copies, replicaCopy{ReplicaReport: &listed, node: m.Node})
 			}
 		}
 		count := recoveredCount(t, p.Epoch, copies)
