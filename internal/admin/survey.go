@@ -196,7 +196,13 @@ func (s *Survey) Health() Health {
 		h.complain("the control plane has no serving leader")
 	}
 	for _, r := range s.control.Replicas {
-		if r.Broken != "" {
+		own, reported := s.groups[GroupID{}][r.Node]
+		switch {
+		case r.Broken == "":
+		case s.control.Serving && reported && !own.HasLeader:
+			h.complain("meta member %d: %s: if that lasts, check its network; if the other members run on disks from before a rebuild "+
+				"of the control plane, restart the others and rebuild it again (docs/runbooks/quorum-lost.md)", r.Node, r.Broken)
+		default:
 			h.complain("meta member %d: %s", r.Node, r.Broken)
 		}
 	}

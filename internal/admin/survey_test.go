@@ -57,6 +57,7 @@ func TestSurveySeesWhatHeartbeatsMiss(t *testing.T) {
 		"stopping":       {func(n nodes) { n["3"].NotReady = "shutting down" }, "not ready: shutting down"},
 		"another node":   {func(n nodes) { n["3"].Node = 7 }, "another node answers at its address"},
 		"cut off":        {func(n nodes) { n["3"].Groups[1].HasLeader = false }, "follows no leader"},
+		"member apart":   {func(n nodes) { n["3"].Groups[0].HasLeader = false }, "restart the others"},
 		"lagging":        {func(n nodes) { n["1"].Groups[1].Lagging = []uint32{3} }, "node 3: its replica is catching up"},
 		"lagging member": {func(n nodes) { n["1"].Groups[0].Lagging = []uint32{3} }, "member 3: its replica is catching up"},
 		"old members":    {func(n nodes) { n["1"].Groups[1].ConfIndex, n["3"].Groups[1].ConfIndex = new(uint64(9)), new(uint64(8)) }, "node 3: its replica has not applied"},
