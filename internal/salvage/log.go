@@ -71,13 +71,14 @@ func (m *Merge) mayFork(ctx context.Context, c *Copy) (bool, error) {
 }
 
 // comparableEntries returns two copies' entries at an index, or nil for an unreadable one. It steps back over
-// equal empty entries, which any two histories may have.
+// equal empty entries, which any two histories may have, unless they follow equal applied states.
 func comparableEntries(ctx context.Context, a, b *Copy, index uint64) (x, y *Entry, err error) {
 	for ; index > 0; index-- {
 		if x, err = a.entry(ctx, index); x == nil {
 			break
 		}
-		if y, err = b.entry(ctx, index); y == nil || x.Term != y.Term || len(x.Data)+len(y.Data) > 0 {
+		sameBase := a.state.Applied == b.state.Applied && index <= a.state.Applied.Index+1
+		if y, err = b.entry(ctx, index); y == nil || sameBase || x.Term != y.Term || len(x.Data)+len(y.Data) > 0 {
 			return x, y, err
 		}
 	}

@@ -208,3 +208,18 @@ func TestEmptyEntryProvesNoHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestCopiesThatWereNeverWrittenAgree(t *testing.T) {
+	unwritten := Copy{Ask: func(ctx context.Context, q *Query) (*Answer, error) {
+		out, err := fake{first: 2, applied: 1, last: 3}.ask(ctx, q)
+		out.State.TrailUnsure, out.State.Commit = true, 3
+		for i := range out.Entries {
+			out.Entries[i].Data = nil
+		}
+		return out, err
+	}}
+	m, err := Open(t.Context(), Options{Copies: []Copy{unwritten, unwritten}})
+	if testenv.Must(t, err); m.unknown {
+		t.Error("all keys count as lost")
+	}
+}
