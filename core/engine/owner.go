@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/pegasuskv/pegasus/core/export"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
@@ -67,11 +69,18 @@ type ForeignRows struct {
 	Next []byte
 	// Bytes is the size of all rows that were read.
 	Bytes int
+	// Newer are the live rows among Keys that ScanForeignSince has selected.
+	Newer []export.Row
 }
 
 // ScanForeign reads from o.PurgeFrom on until it has seen maxRows rows or maxBytes bytes, and
 // returns the keys that o does not keep.
 func (e *Engine) ScanForeign(o keys.Owner, maxRows, maxBytes int) (out ForeignRows, err error) {
+	return e.ScanForeignSince(o, 0, maxRows, maxBytes)
+}
+
+// ScanForeignSince also returns the foreign rows that were written after a time, unless that is 0.
+func (e *Engine) ScanForeignSince(o keys.Owner, after hlc.Timestamp, maxRows, maxBytes int) (out ForeignRows, err error) {
 	it, err := e.newIter(e.db, nil, IterOptions{Lower: o.PurgeFrom})
 	if err != nil {
 		return out, err
@@ -83,8 +92,20 @@ func (e *Engine) ScanForeign(o keys.Owner, maxRows, maxBytes int) (out ForeignRo
 			break
 		}
 		out.Bytes += len(it.Key()) + len(it.it.Value())
-		if !o.Keeps(it.Key()) {
-			out.Keys = append(out.Keys, bytes.Clone(it.Key()))
+		if o.Keeps(it.Key()) {
+			continue
+		}
+		key := bytes.Clone(it.Key())
+		if out.Keys = append(out.Keys, key); after == 0 {
+			continue
+		}
+		v, err := it.Value()
+		if err != nil {
+			return out, err
+		}
+		if v.Timetag.Timestamp() > after && !v.Timetag.Deleted() {
+			v.Data = bytes.Clone(v.Data)
+			out.Newer = append(out.Newer, export.Row{Key: key, Value: v})
 		}
 	}
 	return out, it.Error()

@@ -3,6 +3,7 @@ package meta
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 )
 
 // plant gives a node a replica whose configuration would win against any other.
@@ -181,10 +183,14 @@ func TestParentOfAnotherHistoryKeepsTheRowsOfItsChild(t *testing.T) {
 		members := []metaapi.Member{{Number: parent.NextMember + spareMembers, Node: n.id}}
 		n.disk.replicas[keys.ReplicaID{Partition: parent.ID, Member: members[0].Number}] = fakeReplica{members: members, confIndex: 900, applied: 900, epoch: 1}
 		m.groups[parent.ID] = &fakeRaft{members: members, confIndex: 900, index: 900, term: 9, epoch: 1}
+		m.leader().lead.state.partitionsOf(m.table())[6].Holes = &holes{Partitions: 8, Ranges: salvage.Ranges{{From: []byte("a"), To: []byte("b")}}}
 		if m.count[parent.ID] = 0; rebuilt {
 			m.rebuild(1, 2, 3, 4)
 		}
 		m.wantNewChild(parent.ID)
+		if lost := m.leader().lead.state.partitionsOf(m.table())[2].Holes; !rebuilt && (lost == nil || !lost.Ranges.Contain([]byte("a"))) {
+			t.Errorf("the lost ranges of another child have become %+v", lost)
+		}
 	}
 }
 
@@ -237,5 +243,18 @@ func TestLeaderOfAnEarlierEpochResumesNoSplit(t *testing.T) {
 	m.step(5 * time.Second)
 	if got := m.table(); got.Split != nil || got.PartitionCount != 4 {
 		t.Errorf("%+v", got)
+	}
+}
+
+func TestRowsThatAPurgeHasSavedLeaveOneEvent(t *testing.T) {
+	m := newSplitModel(t, 3)
+	m.amend = func(_ *fakeNode, r *metaapi.ReplicaReport) {
+		if r.Partition.Index == 1 {
+			r.Split.Saved = 4
+		}
+	}
+	m.step(10 * time.Second)
+	if _, events := m.events("limit=100"); strings.Count(strings.Join(events, "\n"), "link undelete") != 1 {
+		t.Errorf("%q", events)
 	}
 }

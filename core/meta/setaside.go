@@ -26,6 +26,8 @@ type losses struct {
 	Aside []setAside `json:"aside,omitempty"`
 	// Holes are the keys that salvages could read nowhere, until an operator has seen to them.
 	Holes *holes `json:"holes,omitempty"`
+	// SavedSplit is the last metaapi.SplitReport.Saved that has its event.
+	SavedSplit int32 `json:"saved_split,omitempty"`
 }
 
 type abandoned struct {
@@ -109,10 +111,15 @@ func (l *losses) asideOf(child int32, member uint64) setAside {
 	return setAside{}
 }
 
-// noteAside records the replicas that have been set aside since, and reports whether there are any.
+// noteAside records the replicas and rows that have been set aside since, and reports whether there are any.
 func (tx *tx) noteAside(p *partition) (changed bool) {
 	pt := tx.l.parts
 	for _, c := range pt.copiesOf(p) {
+		if c.Split.Saved > p.SavedSplit {
+			p.SavedSplit, changed = c.Split.Saved, true
+			tx.partitionEvent(p.ID, "rows-saved", "accepted writes after a forced recovery that are MISSING from its split's child: "+
+				"review them with pegasus link undelete %s --into OTHER_TABLE", pt.state.tables[p.ID.Table].Name)
+		}
 		code := c.Condition.Code
 		if !c.member && !pt.nodes.keepsCopies(c.node) { // its release can only hold the replica
 			order, _ := pt.judgeLeftover(p, c.ReplicaReport, pt.leftovers[p.ID][c.Member])

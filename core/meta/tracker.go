@@ -117,7 +117,7 @@ func (pt *partitionTracker) absorbReport(from keys.NodeID, r *metaapi.ReplicaRep
 	if p == nil || p.disowns(r.Member) {
 		return
 	}
-	if r.Quarantined != "" {
+	if r.Quarantined != "" || r.Split.Saved > p.SavedSplit {
 		pt.agenda.add(p.ID)
 	}
 	m := p.member(r.Member)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
@@ -89,6 +90,7 @@ func (sp *splitter) undoSplit(tx *tx) bool {
 		}
 		sp.log.Warn("undoing a split, because a partition was recovered without it", "partition", p.ID.String(), "partitions", count)
 		tx.putTable(undivided(*t, count))
+		sp.inheritHoles(tx, t, count)
 		for _, child := range slices.Concat(sp.state.partitionsOf(t), sp.state.preparedChildren(t))[count:] {
 			tx.delete(partitionRow(child.ID), func(st *state) {
 				delete(st.partitions, child.ID)
@@ -98,4 +100,24 @@ func (sp *splitter) undoSplit(tx *tx) bool {
 		return true
 	}
 	return false
+}
+
+// inheritHoles keeps the lost ranges of children in health, under the partitions that have their keys at count.
+func (sp *splitter) inheritHoles(tx *tx, t *metaapi.Table, count int32) {
+	all := sp.state.partitionsOf(t)
+	for _, p := range all[:count] {
+		heir := p.clone()
+		for i := p.ID.Index + count; int(i) < len(all); i += count {
+			if lost := all[i].Holes; lost != nil {
+				both := *cmp.Or(heir.Holes, &holes{Partitions: count})
+				both.Partitions = min(both.Partitions, count)
+				both.Ranges = salvage.Union(slices.Concat(both.Ranges, lost.Ranges)...).Bounded()
+				both.Merges = slices.Concat(both.Merges, lost.Merges)
+				heir.Holes = &both
+			}
+		}
+		if heir.Holes != p.Holes {
+			tx.putPartition(heir)
+		}
+	}
 }

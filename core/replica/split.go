@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -182,6 +183,15 @@ func (a *applier) split(entry *mutation.Entry) error {
 	owner.Count, owner.Foreign, owner.PurgeFrom = order.Count, true, nil
 	a.batch.SetOwner(owner)
 	a.g.logger.Info("partition split", "partitions", order.Count, "index", a.index)
+	if h := a.meta.links.history; h.Recovered != 0 || h.Unshared != 0 {
+		if len(order.Members) == 0 {
+			h.Unshared = cmp.Or(h.Unshared, h.Recovered)
+		} else {
+			h.Unshared = 0
+		}
+		h.Recovered = 0
+		a.setHistory(h)
+	}
 	if len(order.Members) == 0 {
 		return nil
 	}

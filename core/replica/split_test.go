@@ -3,11 +3,14 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"sync"
+	"sync/atomic"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
@@ -156,5 +159,51 @@ func TestChildOfANodeThatMissedTheSplit(t *testing.T) {
 				t.Errorf("%d snapshots were sent", sent)
 			}
 		})
+	}
+}
+
+func TestRecoveredParentSavesTheWritesThatItsChildLacks(t *testing.T) {
+	for _, born := range []bool{false, true} {
+		s := newSplitting(t)
+		n := s.parent.nodeOf(s.parent.leader())
+		var saved sync.Map
+		var attempts atomic.Int32
+		n.opts = func(o *HostOptions) {
+			o.SaveRows = func(_ int32, rows []export.Row) error {
+				if attempts.Add(1) == 1 {
+					return errors.New("no room")
+				}
+				for _, r := range rows {
+					saved.Store(string(r.Key), string(r.Data))
+				}
+				return nil
+			}
+		}
+		for _, each := range s.parent.nodes {
+			each.stop()
+		}
+		n.start()
+		const written = 20 // after each recovery
+		for epoch := range 2 {
+			testenv.Must(t, n.host.Recover(n.host.Group(s.parent.p).ID(), uint64(epoch+1)))
+			for i := range written {
+				testenv.Await(t, "a write", func() bool { return put(s.parent.leader(), key(epoch*written+i), "new").Err == nil })
+			}
+		}
+		if !born {
+			s.members = nil
+		}
+		s.split()
+		s.release()
+		g := s.parent.leader()
+		testenv.Await(t, "the purge", func() bool { return !g.Status().Foreign })
+		for i := range splitRows {
+			if v, found := saved.Load(string(key(i))); found != (!born && i < 2*written && !staying(i)) || found && v != "new" {
+				t.Errorf("born %t: row %d is saved as %v", born, i, v)
+			}
+		}
+		if reported := g.Status().SavedSplit == 2; reported == born {
+			t.Errorf("born %t, and saved rows reported %t", born, reported)
+		}
 	}
 }
