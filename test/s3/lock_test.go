@@ -316,12 +316,15 @@ func TestALockedClusterSurvivesStolenCredentials(t *testing.T) {
 			})
 
 			c.Kill()
-			view := vaultFolder + "/.as-of/" + time.Now().UTC().Format(time.RFC3339Nano)
 			vandalize(t, s.Client())
+			view := viewOfNow(vaultFolder) // every file is deleted or overwritten
 			fresh := rig.Start(t, 3, settings)
 			fresh.Pegasus("restore", "cluster", "--at", "latest", "--from", view, "--wait")
 			wantRows(t, fresh, "users", w.rows)
 			wantRows(t, fresh, "late", map[string]string{"k": "v"})
+			if said, _ := fresh.Try(t.Context(), "backup", "keys", vaultFolder); !strings.Contains(said, "log that are locked until") {
+				t.Errorf("backup keys: %s", said)
+			}
 		})
 	}
 }

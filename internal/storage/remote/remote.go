@@ -5,14 +5,11 @@ package remote
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"strings"
 
-	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/hdfs"
 	"github.com/pegasuskv/pegasus/core/blob/local"
@@ -84,22 +81,6 @@ func (s *Storage) open(ctx context.Context, url string, mode s3.Mode, logger *sl
 			Principal: keys.Principal, Keytab: keys.Keytab, CredentialCache: keys.CredentialCache, Config: keys.KerberosConfig,
 		},
 	})
-}
-
-// openView accepts only a backup folder. A dataset's names can be reused, and a view would show the
-// first one that had them.
-func (s *Storage) openView(ctx context.Context, url string, mode s3.Mode, logger *slog.Logger) (blob.Store, error) {
-	files, err := s.s3.Open(ctx, url, mode, logger)
-	if err != nil {
-		return nil, err
-	}
-	if _, err = files.Stat(ctx, store.RootFile); errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w: only backup folders have views; if it is one, choose a time before it was deleted", err)
-	}
-	if err != nil {
-		return nil, errors.Join(err, files.Close())
-	}
-	return files, nil
 }
 
 // CheckWritable is Check for a folder that is written to.

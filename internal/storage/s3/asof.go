@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,19 +33,18 @@ type history struct {
 	absent   bool                  // that marker is still the current version
 }
 
-// version returns the key's original, or nil if the key was hidden (O7). Times may have whole seconds
-// only, so a version counts as later than a marker with the same time, unless that marker is current.
-func (h *history) version() *types.ObjectVersion {
-	if len(h.versions) == 0 || h.absent || aws.ToTime(h.versions[0].LastModified).Before(h.deleted) {
-		return nil
-	}
-	return &h.versions[len(h.versions)-1]
+// hidden reports whether the key was deleted. Times may have whole seconds only, so a version counts as
+// later than a marker with the same time, unless that marker is current.
+func (h *history) hidden() bool {
+	return h.absent || aws.ToTime(h.versions[0].LastModified).Before(h.deleted)
 }
+
+func (h *history) original() *types.ObjectVersion { return &h.versions[len(h.versions)-1] }
 
 // needed returns the ids of the versions that a view depends on: the original, and after a delete also
 // one that made the key visible again.
 func (h *history) needed() []string {
-	original, back := h.version(), &h.versions[0]
+	original, back := h.original(), &h.versions[0]
 	for i := range h.versions {
 		if aws.ToTime(h.versions[i].LastModified).After(h.deleted) {
 			back = &h.versions[i]
@@ -78,7 +78,7 @@ func (all histories) add(page *sdk.ListObjectVersionsOutput, asOf time.Time) {
 	}
 }
 
-// versions yields the histories of the objects that a prefix had at a time, and ends after an error.
+// versions yields the histories of the objects that a prefix had up to a time, and ends after an error.
 func (s *Store) versions(ctx context.Context, c call, prefix string, asOf time.Time) iter.Seq2[*history, error] {
 	c.action = listVersionsAction
 	return func(yield func(*history, error) bool) {
@@ -102,7 +102,7 @@ func (s *Store) versions(ctx context.Context, c call, prefix string, asOf time.T
 					continue
 				}
 				h := pending[key]
-				if delete(pending, key); h.version() != nil && !yield(h, nil) {
+				if delete(pending, key); len(h.versions) > 0 && !yield(h, nil) {
 					return
 				}
 			}
@@ -133,13 +133,20 @@ func (s *Store) versionOf(ctx context.Context, name string) (*string, error) {
 	if err != nil {
 		return nil, err
 	}
-	return h.version().VersionId, nil
+	visible := !h.hidden()
+	if !visible && s.rescue != nil {
+		visible, err = s.rescue(ctx, s.originalOf(h))
+	}
+	if !visible {
+		return nil, final(cmp.Or(err, fs.ErrNotExist))
+	}
+	return h.original().VersionId, nil
 }
 
-// historyOf returns that of a file which a view as of a time has.
+// historyOf returns that of a file that was stored before a time.
 func (s *Store) historyOf(ctx context.Context, name string, asOf time.Time) (*history, error) {
 	for h, err := range s.versions(ctx, call{op: "list the versions of", name: name}, s.prefix+name, asOf) {
-		if err != nil || aws.ToString(h.version().Key) == s.prefix+name {
+		if err != nil || aws.ToString(h.original().Key) == s.prefix+name {
 			return h, err
 		}
 	}
@@ -148,7 +155,7 @@ func (s *Store) historyOf(ctx context.Context, name string, asOf time.Time) (*hi
 
 // checkPast refuses a view of the future, in which a writer could still change anything.
 func (s *Store) checkPast() error {
-	if s.asOf.After(time.Now()) {
+	if !s.asOf.Equal(endOfTime) && s.asOf.After(time.Now()) {
 		return errors.New("that time is in the future: give one before the damage, in UTC or with its offset")
 	}
 	return nil

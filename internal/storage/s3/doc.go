@@ -27,5 +27,6 @@
 //
 // (s3.O7) A view as of a time has the oldest version of each key that was visible then, and that is
 // the version that is locked. A name in a backup folder never gets another content, so a later version
-// is a copy at best. After a delete, the one that made the key visible again is locked too.
+// is a copy at best. After a delete, the one that made the key visible again is locked too. The
+// caller decides which deleted keys a view rescues.
 package s3

@@ -119,7 +119,7 @@ func (s *session) explainCode(a answer, bucket string) error {
 	switch a.code {
 	case "InvalidRequest", "InvalidBucketState", "ObjectLockConfigurationNotFoundError":
 		if strings.Contains(strings.ReplaceAll(a.message, " ", ""), "ObjectLock") {
-			return refuse(errors.ErrUnsupported, "bucket %s cannot lock objects: enable Object Lock, or use a bucket that has it (%v)", bucket, a)
+			return refuse(ErrNoLocks, "bucket %s cannot lock objects: enable Object Lock, or use a bucket that has it (%v)", bucket, a)
 		}
 	case "NoSuchKey", "NoSuchVersion":
 		return final(fs.ErrNotExist)
@@ -145,7 +145,7 @@ func (s *session) explainCode(a answer, bucket string) error {
 	case "QuotaExceeded", "XMinioAdminBucketQuotaExceeded":
 		return refuse(blob.ErrFull, "%v", a)
 	case "InvalidObjectState":
-		return errArchived
+		return ErrArchived
 	case "SlowDown", "SlowDownRead", "SlowDownWrite", "KMS.ThrottlingException":
 		return fmt.Errorf("%w (%d %s)", errThrottled, a.status, a.code)
 	case "BadDigest", "XAmzContentSHA256Mismatch", "IncompleteBody", "RequestTimeout":
@@ -154,7 +154,8 @@ func (s *session) explainCode(a answer, bucket string) error {
 	return nil
 }
 
-var errArchived = refuse(errors.ErrUnsupported, "it is in an archive storage class, and cannot be read: "+
+// ErrArchived is the kind of errors.ErrUnsupported for an object in an archive tier (O5).
+var ErrArchived = refuse(errors.ErrUnsupported, "it is in an archive storage class, and cannot be read: "+
 	"restore it in S3, and exclude this folder from lifecycle transitions to Glacier")
 
 func skewOf(header http.Header) string {

@@ -29,12 +29,15 @@ func (s *Store) List(ctx context.Context, folder string) iter.Seq2[blob.Info, er
 	}
 }
 
-func (s *Store) list(ctx context.Context, folder string, yield func(blob.Info, error) bool) error {
-	prefix := s.prefix
-	if folder != "" {
-		prefix += folder + "/"
+func (s *Store) prefixOf(folder string) string {
+	if folder == "" {
+		return s.prefix
 	}
-	for object, err := range s.objects(ctx, call{op: "list", name: folder, action: listAction}, prefix, pageKeys) {
+	return s.prefix + folder + "/"
+}
+
+func (s *Store) list(ctx context.Context, folder string, yield func(blob.Info, error) bool) error {
+	for object, err := range s.objects(ctx, call{op: "list", name: folder, action: listAction}, s.prefixOf(folder), pageKeys) {
 		if err != nil {
 			return err
 		}
@@ -68,7 +71,9 @@ func (s *Store) objects(ctx context.Context, c call, prefix string, perPage int3
 			for h, err := range s.versions(ctx, c, prefix, s.asOf) {
 				if err != nil {
 					yield(types.Object{}, err)
-				} else if v := h.version(); !yield(types.Object{Key: v.Key, Size: v.Size, LastModified: v.LastModified}, nil) {
+				} else if v := h.original(); !h.hidden() && !yield(types.Object{
+					Key: v.Key, Size: v.Size, LastModified: v.LastModified, StorageClass: types.ObjectStorageClass(v.StorageClass),
+				}, nil) {
 					break
 				}
 			}

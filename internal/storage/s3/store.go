@@ -38,6 +38,7 @@ type Store struct {
 	client *Client
 	mode   Mode
 	logger *slog.Logger
+	rescue func(context.Context, Original) (bool, error) // may be nil
 
 	// Whether the server has refused a conditional write of each kind (O1).
 	putProven, multipartProven atomic.Bool
@@ -59,6 +60,10 @@ func (c *Client) Open(ctx context.Context, url string, mode Mode, logger *slog.L
 	if err != nil {
 		return nil, fmt.Errorf("open remote storage: %w", err)
 	}
+	return c.open(ctx, f, mode, logger)
+}
+
+func (c *Client) open(ctx context.Context, f folder, mode Mode, logger *slog.Logger) (_ *Store, err error) {
 	s := &Store{folder: f, client: c, mode: mode, logger: cmp.Or(logger, slog.New(slog.DiscardHandler))}
 	if mode == Make {
 		err = s.checkWritable()
@@ -68,11 +73,7 @@ func (c *Client) Open(ctx context.Context, url string, mode Mode, logger *slog.L
 	if err != nil {
 		return nil, fmt.Errorf("open remote storage %s: %w", s, err)
 	}
-	found := false
-	for _, err = range s.objects(ctx, call{op: "open", action: listAction, impatient: true}, s.prefix, 1) {
-		found = true
-		break
-	}
+	found, err := s.hasObject(ctx)
 	if !found && mode != Make {
 		err = ErrEmpty
 	}
@@ -81,6 +82,21 @@ func (c *Client) Open(ctx context.Context, url string, mode Mode, logger *slog.L
 	}
 	s.life, s.end = context.WithCancelCause(context.Background())
 	return s, nil
+}
+
+// hasObject counts the deleted objects of a view too.
+func (s *Store) hasObject(ctx context.Context) (bool, error) {
+	c := call{op: "open", action: listAction, impatient: true}
+	if !s.asOf.IsZero() {
+		for _, err := range s.versions(ctx, c, s.prefix, s.asOf) {
+			return true, err
+		}
+		return false, nil
+	}
+	for _, err := range s.objects(ctx, c, s.prefix, 1) {
+		return true, err
+	}
+	return false, nil
 }
 
 // Close ends every call, and waits for them and for the aborts of their uploads.
@@ -167,7 +183,7 @@ func (s *Store) stat(ctx context.Context, name string) (blob.Info, error) {
 	}
 	restored := strings.Contains(aws.ToString(out.Restore), `ongoing-request="false"`)
 	if (isArchive(string(out.StorageClass)) || out.ArchiveStatus != "") && !restored {
-		return blob.Info{}, errArchived
+		return blob.Info{}, ErrArchived
 	}
 	return infoOf(name, out.ContentLength, out.LastModified), nil
 }
@@ -256,6 +272,7 @@ const (
 	deleteAction       = "s3:DeleteObject"
 	listUploadsAction  = "s3:ListBucketMultipartUploads"
 	abortAction        = "s3:AbortMultipartUpload"
+	getLockAction      = "s3:GetObjectRetention"
 	lockAction         = "s3:PutObjectRetention"
 	listVersionsAction = "s3:ListBucketVersions"
 	getVersionAction   = "s3:GetObjectVersion"

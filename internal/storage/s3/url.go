@@ -72,7 +72,7 @@ func parseURL(url string, mode Mode) (folder, error) {
 
 func (f folder) String() string {
 	url := strings.TrimSuffix(Scheme+f.bucket+"/"+f.prefix, "/")
-	if f.asOf.IsZero() {
+	if f.asOf.IsZero() || f.asOf.Equal(endOfTime) {
 		return url
 	}
 	return url + asOfMark + f.asOf.Format(time.RFC3339Nano)

@@ -32,6 +32,8 @@ const (
 	Complete    Operation = "CompleteMultipartUpload"
 	Abort       Operation = "AbortMultipartUpload"
 	Retain      Operation = "PutObjectRetention"
+	Retention   Operation = "GetObjectRetention"
+	Versions    Operation = "ListObjectVersions"
 	ListUploads Operation = "ListMultipartUploads"
 )
 
@@ -58,6 +60,7 @@ func describe(r *http.Request) Request {
 		op = choose(upload, Abort, Delete)
 	default:
 		op = choose(query.Has("list-type"), List, choose(query.Has("uploads"), ListUploads, Get))
+		op = choose(query.Has("versions"), Versions, choose(query.Has("retention"), Retention, op))
 	}
 	_, credential, _ := strings.Cut(r.Header.Get("Authorization"), "Credential=")
 	key, _, _ := strings.Cut(credential, "/")

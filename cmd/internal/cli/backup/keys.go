@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
@@ -36,6 +37,10 @@ type keyRow struct {
 	Newest   time.Time `json:"newest_data,omitzero"`  // that it encrypts there
 	Encrypts []uint32  `json:"encrypts_on,omitempty"` // nodes
 	Lacking  []uint32  `json:"missing_on,omitempty"`
+	// When the last lock ends on a deleted file that needs it.
+	LockedUntil time.Time `json:"locked_until,omitzero"`
+
+	visible bool // a file that is not deleted needs it
 }
 
 type keyReport struct {
@@ -57,9 +62,14 @@ func (r *keyReport) Table() render.Table {
 		case keyMissing:
 			notes = append(notes, fmt.Sprintf("Key %s: add its file to backup.decryption_key_files on nodes %s, and restart them.", k.ID, listOf(k.Lacking)))
 		case keyNeeded:
-			notes = append(notes, fmt.Sprintf("Key %s is needed until the backups and log from up to %s are removed.", k.ID, newest))
+			if k.visible {
+				notes = append(notes, fmt.Sprintf("Key %s is needed until the backups and log from up to %s are removed.", k.ID, newest))
+			}
 		case keyUnused:
 			notes = append(notes, fmt.Sprintf("Key %s may be destroyed, unless a copy outside these folders needs it: %s", k.ID, listOf(r.Folders)))
+		}
+		if !k.LockedUntil.IsZero() {
+			notes = append(notes, fmt.Sprintf("Key %s is needed by deleted backups or log that are locked until %s.", k.ID, app.Stamp(k.LockedUntil)))
 		}
 	}
 	for _, why := range r.Unchecked {
@@ -141,6 +151,30 @@ func (r *keyReport) readFolder(ctx context.Context, url, identity string, s *sto
 	if len(pins) > 0 {
 		r.skip("a job is using %s (%s): repeat this once it has ended", url, pins[0].Why)
 	}
+	return r.readKeys(ctx, url, s, time.Time{})
+}
+
+// readHidden counts the files that only a view of the folder has. It follows readFolder, so that one
+// of them sees a file that is deleted meanwhile.
+func (r *keyReport) readHidden(ctx context.Context, a *app.App, url string) error {
+	ring, err := store.ReadKeyList(a.Client.BackupKeyFile)
+	if err != nil {
+		return err
+	}
+	return a.Storage().ReadHidden(ctx, url, func(files blob.Store, until time.Time) error {
+		s, err := store.Open(ctx, files)
+		if err == nil {
+			err = r.readKeys(ctx, url, s.WithKey(ring), until)
+		}
+		if err != nil {
+			r.skip("%s has deleted files that are locked until %s: %v", url, app.Stamp(until), err)
+		}
+		return nil
+	})
+}
+
+// readKeys notes the keys that the files of s need. lockedUntil is zero unless those are hidden.
+func (r *keyReport) readKeys(ctx context.Context, url string, s *store.Store, lockedUntil time.Time) error {
 	p, err := archive.NewPlanner(ctx, s)
 	if err != nil {
 		return err
@@ -150,6 +184,9 @@ func (r *keyReport) readFolder(ctx context.Context, url, identity string, s *sto
 			k := r.key(id)
 			if !slices.Contains(k.Folders, url) {
 				k.Folders = append(k.Folders, url)
+			}
+			if k.visible = k.visible || lockedUntil.IsZero(); lockedUntil.After(k.LockedUntil) {
+				k.LockedUntil = lockedUntil.UTC()
 			}
 			if newest.After(k.Newest) {
 				k.Newest = newest.UTC()
@@ -230,6 +267,12 @@ func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []str
 		} else {
 			r.Folders = append(r.Folders, url)
 		}
+		if err := r.readHidden(ctx, a, url); err != nil {
+			r.skip("%s may have deleted backups that are still locked: %v", url, err)
+		}
+	}
+	for _, url := range gone {
+		_ = r.readHidden(ctx, a, url) // locks outlast the deletion of a folder, but its server may be gone too
 	}
 	return r, ctx.Err()
 }
@@ -242,7 +285,8 @@ func newBackupKeysCmd(a *app.App) *cobra.Command {
 		Short: "Show which encryption keys are needed, and which may be destroyed",
 		Long: `List the keys that the cluster's nodes hold, and those that its backups and log archives need. The
 command reads every folder that the cluster knows, and the given ones. Name the folders that
-pegasus backup copy has written to: the cluster does not know them.
+pegasus backup copy has written to: the cluster does not know them. Deleted files count for as long
+as they are locked.
 
 A key is unused, and may be destroyed, only if every node and every folder could be checked. The
 command exits with status 10 if a node lacks a key that is needed, or if something was not checked.
