@@ -198,6 +198,7 @@ torture: ## break a cluster of real processes for MINUTES (default 20) by SEED (
 .PHONY: promises
 promises: SEEDS = 20
 promises: tools ## hold every status to its word in SEEDS random histories (default 20), from SEED on
+	go test -count=1 -timeout 0 -run '^TestWeeks$$' ./backup/create -weeks.seed $(SEED) -weeks.seeds $(SEEDS)
 	go run ./test/promises -seed $(SEED) -seeds $(SEEDS)
 
 .PHONY: drill

@@ -122,6 +122,12 @@ func (p *Planner) IDs() []manifest.ID { return p.ids }
 
 // Backups returns the tables of all intact manifests, oldest first, and the errors of the others.
 func (p *Planner) Backups(ctx context.Context) (all []Backup, damaged []error, err error) {
+	all, damaged, err = p.backupsByID(ctx)
+	return all, slices.DeleteFunc(damaged, func(err error) bool { return err == nil }), err
+}
+
+// backupsByID is Backups with an error or nil for each of IDs.
+func (p *Planner) backupsByID(ctx context.Context) ([]Backup, []error, error) {
 	tables, errs := make([][]Backup, len(p.ids)), make([]error, len(p.ids))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(manifestsAtOnce)
@@ -136,7 +142,7 @@ func (p *Planner) Backups(ctx context.Context) (all []Backup, damaged []error, e
 	if err := g.Wait(); err != nil {
 		return nil, nil, err
 	}
-	return slices.Concat(tables...), slices.DeleteFunc(errs, func(err error) bool { return err == nil }), nil
+	return slices.Concat(tables...), errs, nil
 }
 
 // Before yields the tables of the backups up to a time, newest first. It reads manifests as it goes.

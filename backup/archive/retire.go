@@ -5,22 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/retention"
 )
-
-// slack is how much more is kept than what the oldest backup needs: one may be made whose cut was before, and that has no pin yet.
-const slack = time.Hour
 
 // Retired says what Retire came to.
 type Retired struct {
@@ -29,10 +24,9 @@ type Retired struct {
 	Loads    int64 `json:"loads,omitempty"` // parts of bulk loads, by partition: their files go with the next sweep
 }
 
-// Retire removes the segments that no moment needs: those from before the oldest backup that is kept of their table. Where there is none, those
-// stay that a backup needs which is being made. dryRun changes nothing.
+// Retire removes the log that no backup needs (retention.R5). dryRun changes nothing.
 func Retire(ctx context.Context, s *store.Store, dryRun bool) (Retired, error) {
-	h, err := horizonOf(ctx, s)
+	h, err := horizonOf(ctx, s, nil, time.Now())
 	if err != nil {
 		return Retired{}, err
 	}
@@ -40,21 +34,13 @@ func Retire(ctx context.Context, s *store.Store, dryRun bool) (Retired, error) {
 }
 
 // Horizon says from when on each table's log is needed.
-type Horizon struct {
-	since     map[int32]hlc.Timestamp
-	otherwise hlc.Timestamp // for the tables without a backup
-}
+type Horizon struct{ log retention.Horizon }
 
 func (h *Horizon) of(table int32) hlc.Timestamp {
-	if from, backedUp := h.since[table]; backedUp {
-		return from
-	}
-	return h.otherwise
+	return hlc.Timestamp(max(0, h.log.Of(table).UnixMicro()))
 }
 
-func (h *Horizon) oldest() time.Time {
-	return slices.Min(slices.AppendSeq([]hlc.Timestamp{h.otherwise}, maps.Values(h.since))).Time()
-}
+func (h *Horizon) oldest() time.Time { return h.log.Oldest() }
 
 // MirrorHorizon is that of a mirror. Beyond its own backups, it allows for those that it has yet to
 // copy, and those that its origin is making.
@@ -63,15 +49,22 @@ func MirrorHorizon(ctx context.Context, origin, mirror *store.Store, wanted []Ba
 	if err != nil {
 		return nil, err
 	}
-	h, err := horizonOf(ctx, mirror)
+	return horizonOf(ctx, mirror, wanted, making)
+}
+
+func horizonOf(ctx context.Context, s *store.Store, coming []Backup, making time.Time) (*Horizon, error) {
+	v, err := (&Planner{Incremental: true}).surveyBackups(ctx, s, coming)
 	if err != nil {
 		return nil, err
 	}
-	h.otherwise = min(h.otherwise, making)
-	for _, b := range wanted {
-		h.since[b.Table] = min(h.of(b.Table), h.otherwise, hlc.Of(b.ID.Time().Add(-slack)))
+	if making.Before(v.Making) {
+		v.Making = making
 	}
-	return h, nil
+	plan, err := v.Decide(ctx, nil, time.Now())
+	if err != nil {
+		return nil, err
+	}
+	return &Horizon{plan.Log}, nil
 }
 
 // Retire is the function of that name, for this horizon.
@@ -112,45 +105,4 @@ func (h *Horizon) Retire(ctx context.Context, s *store.Store, dryRun bool) (r Re
 		}
 	}
 	return r, g.Wait()
-}
-
-// makingSince returns from when on the backups that are being made need the log.
-func makingSince(ctx context.Context, s *store.Store) (hlc.Timestamp, error) {
-	pins, err := s.Pins(ctx)
-	making := hlc.Of(time.Now().Add(-slack))
-	for _, p := range pins {
-		making = min(making, hlc.Of(time.UnixMilli(p.CreatedUnixMs).Add(-slack)))
-	}
-	return making, err
-}
-
-// horizonOf reads pins before backups: what a job commits meanwhile is in one of the two.
-func horizonOf(ctx context.Context, s *store.Store) (*Horizon, error) {
-	making, err := makingSince(ctx, s)
-	if err != nil {
-		return nil, err
-	}
-	ids, err := s.Backups(ctx)
-	if err != nil {
-		return nil, err
-	}
-	since := map[int32]hlc.Timestamp{}
-	for _, id := range ids { // oldest first
-		m, err := s.Manifest(ctx, id)
-		if errors.Is(err, store.ErrNoBackup) {
-			continue
-		}
-		if errors.Is(err, manifest.ErrInvalid) { // it may be the oldest of every table that had none so far
-			return &Horizon{since, min(making, hlc.Of(id.Time().Add(-slack)))}, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		for _, t := range m.Tables {
-			if _, older := since[t.ID]; !older {
-				since[t.ID] = min(making, hlc.Of(id.Time().Add(-slack)))
-			}
-		}
-	}
-	return &Horizon{since, making}, nil
 }

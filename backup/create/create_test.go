@@ -492,30 +492,6 @@ func TestBackupIntoAForeignFolder(t *testing.T) {
 	}
 }
 
-func TestOutlived(t *testing.T) {
-	now := time.Date(2026, 12, 10, 12, 0, 0, 0, time.UTC)
-	var own []manifest.ID
-	for day := 1; day <= 10; day++ {
-		own = append(own, manifest.NewID(now.AddDate(0, 0, day-10).Add(-time.Hour).UnixMicro()))
-	}
-	const day = 24 * 3600
-	for _, row := range []struct {
-		spec Spec
-		gone int
-	}{
-		{Spec{KeepLast: 3}, 7},
-		{Spec{KeepSeconds: 5 * day}, 5},
-		{Spec{KeepLast: 7, KeepSeconds: 5 * day}, 3},
-		{Spec{KeepLast: 3, KeepSeconds: 5 * day}, 5},
-		{Spec{KeepSeconds: 1}, 9},
-		{Spec{KeepLast: 100}, 0},
-	} {
-		if gone := outlived(own, &row.spec, now); len(gone) != row.gone || len(gone) > 0 && gone[len(gone)-1] != own[row.gone-1] {
-			t.Errorf("%+v: %v are gone, want the oldest %d", row.spec, gone, row.gone)
-		}
-	}
-}
-
 // A backup whose manifest cannot be read stays, with all that it may need, and takes the place of no good one.
 func TestRetireAroundADamagedManifest(t *testing.T) {
 	must := func(err error) {
@@ -537,7 +513,7 @@ func TestRetireAroundADamagedManifest(t *testing.T) {
 		damaged := made[2].ID
 		must(os.Truncate(filepath.Join(dir, "backups", string(damaged)+".json"), 100))
 
-		err = new(Worker).retire(t.Context(), s, &spec, nil, damaged.Time().Add(time.Minute))
+		_, err = new(Worker).retire(t.Context(), s, &spec, nil, damaged.Time().Add(time.Minute))
 		if err == nil || !strings.Contains(err.Error(), string(damaged)) || !strings.Contains(err.Error(), "remove that backup") {
 			t.Errorf("%+v: it is told as %v", spec, err)
 		}

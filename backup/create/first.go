@@ -7,12 +7,11 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
-	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/retention"
 )
 
 // Archives are the cluster's log archives, for jobs with Spec.Archive.
@@ -27,7 +26,7 @@ type Archives interface {
 }
 
 // firstSuffix follows the schedule's name in the manifest of a run with Spec.First.
-const firstSuffix = "/first"
+const firstSuffix = retention.ExtraSuffix
 
 // madeBy returns manifest.Manifest.Schedule.
 func (s *Spec) madeBy() string {
@@ -120,50 +119,4 @@ func (w *Worker) noteBased(ctx context.Context, spec *Spec, state *saved) error 
 		}
 	}
 	return errors.Join(w.Archives.Based(ctx, spec.To, tokens), late)
-}
-
-// outlivedFirsts picks the first backups that nothing needs. kept are the tables of the schedule's
-// other backups that stay. One goes once it is older than all of those, and each of its tables is either
-// restorable from them or has long been gone.
-func (w *Worker) outlivedFirsts(
-	ctx context.Context, p *archive.Planner, firsts, kept []archive.Backup, now time.Time,
-) (gone []manifest.ID, err error) {
-	if len(kept) == 0 {
-		return nil, nil
-	}
-	firsts = slices.DeleteFunc(firsts, func(b archive.Backup) bool { return b.ID > kept[0].ID })
-	vanished, err := w.vanished(firsts)
-	if err != nil {
-		return nil, err
-	}
-	needed := map[manifest.ID]bool{}
-	for _, b := range firsts {
-		gone = append(gone, b.ID)
-		if slices.ContainsFunc(vanished, func(of []archive.Backup) bool { return of[0].SameTable(b) }) &&
-			now.Sub(b.Completed) > keepAbandoned {
-			continue
-		}
-		replaced, err := w.replaced(ctx, p, b, kept)
-		if err != nil {
-			return nil, err
-		}
-		needed[b.ID] = needed[b.ID] || !replaced
-	}
-	return slices.DeleteFunc(slices.Compact(gone), func(id manifest.ID) bool { return needed[id] }), nil
-}
-
-// replaced reports whether the oldest of some later backups that has a table can restore it, in its
-// live history.
-func (w *Worker) replaced(ctx context.Context, p *archive.Planner, b archive.Backup, later []archive.Backup) (bool, error) {
-	i := slices.IndexFunc(later, b.SameTable)
-	if i < 0 {
-		return false, nil
-	}
-	plan, known, err := w.planOf(ctx, p, later[i])
-	if err != nil || !known || plan.Refusal != nil || plan.Abandoned {
-		return false, err
-	}
-	live, _ := w.live(b.Table)
-	lost, err := p.Abandoned(ctx, b, live)
-	return !lost || time.Since(later[i].Completed) > keepAbandoned, err
 }

@@ -54,7 +54,8 @@ func TestRetentionOfFirstBackupsAndMirrors(t *testing.T) {
 		history      []made
 		keep         Spec
 		live         []int32
-		left, mirror []int // by their days; mirror is nil if it is the same
+		leftOut      string // why the second table is
+		left, mirror []int  // by their days; mirror is nil if it is the same
 	}{
 		"first backups do not count": {
 			history: []made{{4, nightly, one}, {3, nightly, one}, {2, first, two}, {1, first, two}},
@@ -68,13 +69,21 @@ func TestRetentionOfFirstBackupsAndMirrors(t *testing.T) {
 			history: []made{{5, nightly, one}, {4, nightly, one}, {3, first, two}, {1, nightly, both}},
 			keep:    Spec{KeepSeconds: 2 * day}, live: both, left: []int{4, 3, 1},
 		},
+		"one starts a window": {
+			history: []made{{2, first, one}, {1, nightly, one}},
+			keep:    Spec{KeepSeconds: 30 * day}, live: one, left: []int{2, 1},
+		},
+		"one stays until the count is reached": {
+			history: []made{{2, first, one}, {1, nightly, one}},
+			keep:    Spec{KeepLast: 2}, live: one, left: []int{2, 1},
+		},
 		"one is the only backup of its table": {
 			history: []made{{30, first, both}, {2, nightly, one}, {1, nightly, one}},
-			keep:    Spec{KeepLast: 1}, live: both, left: []int{30, 1},
+			keep:    Spec{KeepLast: 1}, live: both, leftOut: "no leader", left: []int{30, 1},
 		},
 		"one is of a table that has long been gone": {
-			history: []made{{30, first, two}, {3, first, two}, {2, nightly, one}, {1, nightly, one}},
-			keep:    Spec{KeepLast: 1}, live: one, left: []int{3, 1},
+			history: []made{{30, first, two}, {20, nightly, one}, {1, nightly, one}},
+			keep:    Spec{KeepLast: 1}, live: one, left: []int{1},
 		},
 		"each schedule counts alone, and manual backups stay": {
 			history: []made{{6, "", one}, {5, "weekly", one}, {4, "weekly", one}, {2, nightly, one}, {1, nightly, one}},
@@ -98,7 +107,8 @@ func TestRetentionOfFirstBackupsAndMirrors(t *testing.T) {
 			}
 			s := folderWith(t, now, c.history)
 			c.keep.Schedule = nightly
-			must(t, w.retire(t.Context(), s, &c.keep, nil, now))
+			_, err := w.retire(t.Context(), s, &c.keep, map[string]string{"b": c.leftOut}, now)
+			must(t, err)
 			want("the schedule", s, c.left)
 
 			if s = folderWith(t, now, c.history); c.mirror == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/retention"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -45,8 +46,8 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 		{name: "also without a window", spec: Spec{KeepLast: 1}, silent: []int32{0}, want: []int{0, 1, 2, 3, 4}},
 		{name: "a backup with lost writes, and the next", spec: Spec{KeepLast: 1}, abandoned: 2, want: []int{2, 3, 4}},
 		{name: "even if it is damaged", spec: Spec{KeepLast: 1}, abandoned: 2, damaged: 2, want: []int{2, 3, 4}},
-		{name: "for a time from the next on", spec: Spec{KeepLast: 1}, abandoned: 2, later: keepAbandoned - time.Minute, want: []int{2, 3, 4}},
-		{name: "but not for ever", spec: Spec{KeepLast: 1}, abandoned: 2, later: keepAbandoned, want: []int{4}},
+		{name: "for a time from the next on", spec: Spec{KeepLast: 1}, abandoned: 2, later: retention.KeepLost - time.Minute, want: []int{2, 3, 4}},
+		{name: "but not for ever", spec: Spec{KeepLast: 1}, abandoned: 2, later: retention.KeepLost, want: []int{4}},
 		{name: "lost writes of a dropped table, and the next", spec: Spec{KeepLast: 1}, lostVisit: true, want: []int{1, 2, 4}},
 		{name: "the last intact backup", spec: Spec{KeepLast: 1}, damaged: 4, want: []int{3, 4}},
 		{name: "no backup for a dropped table", spec: Spec{KeepLast: 1}, want: []int{4}},
@@ -85,7 +86,8 @@ func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {
 			w := &Worker{Live: func(int32) (archive.Live, []int32) {
 				return archive.Live{0: stream.NewTimelines(stream.Timeline{ID: live, From: 1})}, c.silent
 			}}
-			must(t, w.retire(t.Context(), s, &c.spec, c.leftOut, made[3].Time().Add(time.Minute+c.later)))
+			_, err = w.retire(t.Context(), s, &c.spec, c.leftOut, made[3].Time().Add(time.Minute+c.later))
+			must(t, err)
 			left, err := s.Backups(t.Context())
 			must(t, err)
 			var got []int
@@ -119,15 +121,17 @@ func TestRetireSparesATableWhoseCreationWasUndone(t *testing.T) {
 		for i, list := range c.tables {
 			ids = append(ids, manifest.NewID(int64(i+1)))
 			for _, table := range list {
-				tables = append(tables, archive.Backup{ID: ids[i], Table: table, Incarnation: archive.Incarnation{Created: 1}, Completed: completed})
+				tables = append(tables, archive.Backup{ID: ids[i], Schedule: nightly, Table: table, Incarnation: archive.Incarnation{Created: 1}, Completed: completed})
 			}
 		}
 		w := &Worker{Incarnations: func() (known, error) { return c.known, nil }}
-		needed := map[manifest.ID]bool{}
-		must(t, w.noteAbandoned(t.Context(), nil, tables, nil, completed.Add(keepAbandoned+c.later), needed))
-		for i, id := range ids {
-			if needed[id] != slices.Contains(c.spared, i) {
-				t.Errorf("%s: backup %d is spared: %t", name, i, needed[id])
+		v := archive.SurveyOf(tables)
+		must(t, w.describeTables(v))
+		plan, err := v.Decide(t.Context(), w.promises(&Spec{Schedule: nightly, KeepLast: 1}), completed.Add(retention.KeepLost+c.later))
+		must(t, err)
+		for i, id := range ids[:len(ids)-1] {
+			if spared := !slices.Contains(plan.Remove, string(id)); spared != slices.Contains(c.spared, i) {
+				t.Errorf("%s: backup %d is spared: %t", name, i, spared)
 			}
 		}
 	}

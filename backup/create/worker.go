@@ -59,6 +59,8 @@ type Worker struct {
 	// Incarnations, if set, returns the tables that exist or can be recalled, by id. Retention spares the
 	// backups of other tables for a time.
 	Incarnations func() (map[int32]archive.Incarnation, error)
+	// Schedules returns the specs of all backup schedules, whose windows may need each other's backups. It may be nil.
+	Schedules func() []Spec
 	// Archives, if set, allows jobs with Spec.Archive.
 	Archives Archives
 	Logger   *slog.Logger
@@ -221,9 +223,7 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 	if err := unpin(ctx, s, h.ID()); err != nil {
 		return err
 	}
-	if err := w.retire(ctx, s, spec, state.LeftOut, time.Now()); err != nil { // the next run does it
-		said += "; older backups were not removed: " + err.Error()
-	}
+	advice := w.tidy(ctx, s, spec, state)
 	if err := w.record(ctx, spec, s); ctx.Err() != nil { // the next leader repeats this
 		return context.Cause(ctx)
 	} else if errors.Is(err, store.ErrNotMounted) {
@@ -231,6 +231,7 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 	} else if err != nil {
 		said += "; its folder was not recorded for pegasus cluster protection: " + err.Error()
 	}
+	said += advice
 	h.Progress(1, 1, "backups", said)
 	return errors.Join(state.incomplete(said), w.noteBased(ctx, spec, state))
 }

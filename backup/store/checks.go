@@ -158,6 +158,13 @@ func (s *Store) TidyChecks(ctx context.Context) error {
 	for _, v := range verifications {
 		about[backupName(v.Backup)] = append(about[backupName(v.Backup)], v.name())
 	}
+	released, err := s.LogReleased(ctx)
+	if err != nil {
+		return err
+	}
+	for id := range released {
+		about[backupName(id)] = append(about[backupName(id)], path.Join(releasedFolder, string(id)))
+	}
 	for file, checks := range about {
 		if _, err := s.files.Stat(ctx, file); err == nil {
 			continue

@@ -32,12 +32,23 @@ func (s *Server) backupJobs() *job.BackgroundRunner {
 	return job.Background(&create.Worker{
 		Cluster: backedUp{s}, Open: s.openRemote, Patience: s.cfg.Meta.NodeTimeout, Key: s.backupKey, Logger: s.log.With("part", "backup"),
 		Reopen: s.reopenRemote, Expected: s.scheduledFolder, Remembered: s.rememberedFolder, Live: s.liveHistory,
-		Incarnations: s.incarnations, Archives: s.scheduledArchives(),
+		Incarnations: s.incarnations, Schedules: s.backupSchedules, Archives: s.scheduledArchives(),
 		Identified: func(ctx context.Context, url, identity string) error {
 			return s.meta.NoteBackupFolderIdentity(ctx, url, identity)
 		},
 		Stored: func(ctx context.Context, url string) error { return s.meta.NoteBackup(ctx, url) },
 	})
+}
+
+// backupSchedules is create.Worker.Schedules.
+func (s *Server) backupSchedules() (specs []create.Spec) {
+	for _, schedule := range s.meta.Schedules() {
+		var spec create.Spec
+		if schedule.Kind == create.Kind && json.Unmarshal(schedule.Spec, &spec) == nil && spec.Schedule != "" {
+			specs = append(specs, spec)
+		}
+	}
+	return specs
 }
 
 // openBackups has this node do its part of cuts and backups.

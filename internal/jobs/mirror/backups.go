@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/retention"
 	"github.com/pegasuskv/pegasus/internal/retry"
 )
 
@@ -25,6 +26,7 @@ type backups struct {
 	*run
 	m, metered store.Mirror
 	retention  create.Retention
+	now        time.Time // for retention, as of the last survey
 
 	origin, mirror archive.Planner
 	// skipped have been tried since the folders were last compared in full, with the error if any.
@@ -35,8 +37,9 @@ type backups struct {
 // followBackups works until a folder fails.
 func (r *run) followBackups(ctx context.Context, m, metered store.Mirror) error {
 	b := &backups{
-		run: r, m: m, metered: metered, retention: create.Retention{Worker: r.Backups, KeepLast: r.spec.KeepLast, KeepSeconds: r.spec.KeepSeconds},
-		origin: archive.Planner{Incremental: true}, mirror: archive.Planner{Incremental: true},
+		run: r, m: m, metered: metered,
+		retention: create.Retention{Worker: r.Backups, KeepLast: r.spec.KeepLast, KeepSeconds: r.spec.KeepSeconds, Lock: r.spec.Lock},
+		origin:    archive.Planner{Incremental: true}, mirror: archive.Planner{Incremental: true},
 		skipped: map[manifest.ID]error{}, locked: map[manifest.ID]bool{},
 	}
 	var present recognizers
@@ -130,13 +133,26 @@ func (b *backups) survey(ctx context.Context) ([]archive.Backup, *archive.Horizo
 	order := func(x, y archive.Backup) int { return cmp.Or(cmp.Compare(x.ID, y.ID), cmp.Compare(x.Table, y.Table)) }
 	slices.SortStableFunc(all, order)
 	all = slices.CompactFunc(all, func(x, y archive.Backup) bool { return order(x, y) == 0 })
-	wanted, err := b.retention.Wanted(all, time.Now())
+	if b.now, err = b.clock(ctx); err != nil {
+		return nil, nil, err
+	}
+	wanted, err := b.retention.Wanted(all, b.now)
 	if err != nil {
 		return nil, nil, err
 	}
 	all = slices.DeleteFunc(all, func(x archive.Backup) bool { return !wanted[x.ID] })
 	horizon, err := archive.MirrorHorizon(ctx, b.m.From, b.m.To, all)
 	return all, horizon, err
+}
+
+// clock is retention.Now by the mirror's storage. An empty mirror has nothing to lose.
+func (b *backups) clock(ctx context.Context) (time.Time, error) {
+	ids := b.mirror.IDs()
+	if len(ids) == 0 {
+		return time.Now(), nil
+	}
+	newest, err := b.m.To.StatManifest(ctx, ids[len(ids)-1])
+	return retention.Now(time.Now(), newest.Modified), err
 }
 
 // next returns the tables of the newest backup that the origin has, and the mirror cannot restore.
@@ -200,7 +216,7 @@ func (b *backups) tidy(ctx context.Context, wanted []archive.Backup, horizon *ar
 	if err := b.checkWriter(); err != nil {
 		return err
 	}
-	if err := b.retention.Apply(ctx, b.m.To, &b.mirror, time.Now()); err != nil {
+	if err := b.retention.Apply(ctx, b.m.To, &b.mirror, b.now); err != nil {
 		return err
 	}
 	// The horizon is from before that, so the log of those backups goes the next time.

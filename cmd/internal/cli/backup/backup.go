@@ -12,10 +12,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/retention"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -61,27 +63,34 @@ type backupRow struct {
 	Bytes    int64       `json:"bytes"`     // of all its files
 	OwnBytes int64       `json:"own_bytes"` // that no older backup has stored
 	Error    string      `json:"error,omitempty"`
+
+	Schedule    string `json:"schedule,omitempty"`
+	LogBytes    int64  `json:"log_bytes"` // up to the next backup that keeps log
+	LogReleased bool   `json:"log_released,omitempty"`
 }
 
 type backupList []backupRow
 
 func (l backupList) Table() render.Table {
 	t := render.Table{
-		Columns: []string{"ID", "CUT", "TOOK", "TABLES", "ROWS", "SIZE", "NEW"}, Right: []int{2, 4, 5, 6},
+		Columns: []string{"ID", "CUT", "TOOK", "TABLES", "ROWS", "SIZE", "NEW", "LOG", "SCHEDULE"}, Right: []int{2, 4, 5, 6, 7},
 		Empty: "no backups",
 	}
 	for _, b := range l {
 		if b.Error != "" {
-			t.Rows = append(t.Rows, []string{string(b.ID), app.Stamp(b.Cut), "", b.Error, "", "", ""})
+			t.Rows = append(t.Rows, []string{string(b.ID), app.Stamp(b.Cut), "", b.Error, "", "", "", "", ""})
 			continue
 		}
-		tables := strings.Join(b.Tables, " ")
+		tables, log := strings.Join(b.Tables, " "), units.Bytes(uint64(b.LogBytes))
+		if b.LogReleased && b.LogBytes == 0 {
+			log = "released"
+		}
 		if len(b.Tables) > 3 {
 			tables = fmt.Sprintf("%s and %d more", strings.Join(b.Tables[:3], " "), len(b.Tables)-3)
 		}
 		t.Rows = append(t.Rows, []string{
 			string(b.ID), app.Stamp(b.Cut), fmt.Sprintf("%.0fs", b.Seconds), tables, units.Count(int64(b.Rows)),
-			units.Bytes(uint64(b.Bytes)), units.Bytes(uint64(b.OwnBytes)),
+			units.Bytes(uint64(b.Bytes)), units.Bytes(uint64(b.OwnBytes)), log, cmp.Or(b.Schedule, "-"),
 		})
 	}
 	return t
@@ -93,16 +102,42 @@ func newBackupLsCmd(a *app.App) *cobra.Command {
 		Short: "List the backups in a folder, oldest first",
 		Long: `List the backups in a folder, oldest first. CUT is the point in time of the backup,
 SIZE is the amount of data that a restore reads, and NEW is the part that is not shared with an
-older backup.`,
+older backup. LOG is the archived log from there to the next backup.`,
 		Example: `  pegasus backup ls hdfs://namenode:8020/backups/east`,
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error { return backupLs(cmd.Context(), a, s) })
+			return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error { return backupLs(cmd.Context(), a, s, args[0]) })
 		},
 	}
 }
 
-func backupLs(ctx context.Context, a *app.App, s *store.Store) error {
+// surveyLog says which backups keep which log.
+func surveyLog(ctx context.Context, s *store.Store) (*archive.Survey, *retention.Plan, error) {
+	v, err := (&archive.Planner{Incremental: true}).Survey(ctx, s)
+	if err != nil {
+		return nil, nil, fmt.Errorf("measure the archived log: %w", err)
+	}
+	plan, err := v.Decide(ctx, nil, time.Now())
+	return v, plan, err
+}
+
+// addLog completes the rows, and returns warnings. The list is useful without the log, so it does not fail.
+func (l backupList) addLog(ctx context.Context, s *store.Store, url string) []string {
+	v, plan, err := surveyLog(ctx, s)
+	if err != nil {
+		return []string{err.Error()}
+	}
+	released := map[manifest.ID]bool{}
+	for i, b := range v.Backups {
+		released[b.ID] = v.Copies[i].LogReleased
+	}
+	for i, b := range l {
+		l[i].LogBytes, l[i].LogReleased = plan.LogBytes[string(b.ID)], released[b.ID]
+	}
+	return plan.Hold.Warnings(url)
+}
+
+func backupLs(ctx context.Context, a *app.App, s *store.Store, url string) error {
 	ids, err := s.Backups(ctx)
 	if err != nil {
 		return err
@@ -123,6 +158,7 @@ func backupLs(ctx context.Context, a *app.App, s *store.Store) error {
 		}
 		bar.Add(1)
 	}
+	defer a.Warn(list.addLog(ctx, s, url)...)
 	if err := a.Out.Print(list); err != nil || !damaged {
 		return err
 	}
@@ -132,7 +168,7 @@ func backupLs(ctx context.Context, a *app.App, s *store.Store) error {
 // backupRowOf adds what the backup stores to seen.
 func backupRowOf(m *manifest.Manifest, seen map[string]bool) backupRow {
 	cut := time.UnixMicro(m.CutMicros).UTC()
-	row := backupRow{ID: m.ID, Cut: cut, Seconds: time.UnixMilli(m.CompletedUnixMs).Sub(cut).Seconds()}
+	row := backupRow{ID: m.ID, Schedule: m.Schedule, Cut: cut, Seconds: time.UnixMilli(m.CompletedUnixMs).Sub(cut).Seconds()}
 	row.Seconds = max(row.Seconds, 0) // a fast clock may have dated the cut
 	for _, t := range m.Tables {
 		row.Tables = append(row.Tables, t.Name)

@@ -86,6 +86,9 @@ stays until --lock 0.`,
 			if err := completeMirror(ctx, c, &spec, old, &lock, newFolder); err != nil {
 				return err
 			}
+			for _, m := range old {
+				mirrorSettings(&m.spec).reportChanges(a, mirrorSettings(&spec))
+			}
 			kept := keeps(&create.Spec{KeepLast: spec.KeepLast, KeepSeconds: spec.KeepSeconds})
 			what := fmt.Sprintf("mirror %s to %s, keeping %s%s", spec.From, spec.To, kept, app.LockText(spec.Lock))
 			if *dryRun {

@@ -27,39 +27,48 @@ func newBackupRmCmd(a *app.App) *cobra.Command {
 		Short: "Remove backups",
 		Long: `Remove backups permanently; in a bucket with versioning, hide them. Other backups are unaffected, but points in time that
 depend on a removed backup can no longer be restored. A backup that a job is reading cannot be
-removed. Run pegasus backup gc afterwards to free the space.`,
+removed. Run pegasus backup gc afterwards to free the space.
+
+Every backup keeps all archived log after it, so a manual one does that for ever. With --log-only the
+backups stay, and the log that only they keep may expire. A table's last intact backup still keeps its log.`,
 		Example: `  pegasus backup rm hdfs://namenode:8020/backups/east 20261201T101500`,
 		Args:    cobra.MinimumNArgs(2),
 	}
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)
+	logOnly := cmd.Flags().Bool("log-only", false, "keep the backups, but let the archived log after them expire")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
 			ids, err := app.FindBackups(cmd.Context(), s, args[1:]...)
 			if err != nil {
 				return err
 			}
-			return backupRm(cmd.Context(), a, s, ids, *dryRun, *yes)
+			return backupRm(cmd.Context(), a, s, ids, *logOnly, *dryRun, *yes)
 		})
 	}
 	return cmd
 }
 
-func backupRm(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID, dryRun, yes bool) error {
+func backupRm(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID, logOnly, dryRun, yes bool) error {
 	names := make([]string, len(ids))
 	for i, id := range ids {
 		names[i] = string(id)
 	}
 	what := fmt.Sprintf("permanently remove %s from %s", strings.Join(names, ", "), s)
+	remove := s.Remove
+	if logOnly {
+		what, remove = fmt.Sprintf("keep %s in %s, but give up the later points in time that depend on it", strings.Join(names, ", "), s), s.ReleaseLog
+	}
+	if err := checkUnpinned(ctx, s, ids); err != nil {
+		return err
+	}
 	if !dryRun {
 		if err := a.Confirm(ctx, yes, what, "yes"); err != nil {
 			return err
 		}
-	} else if err := checkUnpinned(ctx, s, ids); err != nil {
-		return err
 	}
 	return a.Change(dryRun, what, func() error {
 		for _, id := range ids {
-			if err := s.Remove(ctx, id); err != nil {
+			if err := remove(ctx, id); err != nil {
 				return err
 			}
 		}
@@ -140,7 +149,11 @@ Deleting one that is in use damages nothing, but that file has to be written aga
 			if err != nil {
 				return err
 			}
-			return errors.Join(a.Out.Print(swept{*dryRun, result, retired, temporary}), tmpErr)
+			_, plan, err := surveyLog(cmd.Context(), s)
+			if err == nil {
+				defer a.Warn(plan.Hold.Warnings(args[0])...)
+			}
+			return errors.Join(a.Out.Print(swept{*dryRun, result, retired, temporary}), tmpErr, err)
 		})
 	}
 	return cmd

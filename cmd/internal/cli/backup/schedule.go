@@ -35,9 +35,10 @@ func newScheduleSetCmd(a *app.App) *cobra.Command {
 of the month, month and day of the week. A backup starts only after the previous one has ended. If
 runs were missed because the schedule was paused or the cluster was down, one backup starts at once.
 
-A backup is removed when neither --keep nor --keep-for retains it. --keep-for also retains the last
-backup from before that time, so that with a log archive all of it can be restored. Without either
-flag, all backups are kept. A --lock stays when the schedule is set again, until --lock 0.
+A backup is removed when none of --keep, --keep-for and --lock retains it. The last two also retain the
+backup before that time, so that with a log archive all of it can be restored. Without --keep and
+--keep-for, all backups are kept. Setting a schedule again replaces its settings and prints the changes,
+but a --lock stays until --lock 0.
 
 With --archive the schedule also archives the log of its tables, including future ones, and backs up
 each at once when it is new, renamed or recalled. pegasus restore cluster --at can then restore all of
@@ -96,6 +97,9 @@ pegasus backup rehearse.`,
 			if err != nil {
 				return err
 			}
+			if old.first != nil {
+				old.settings().reportChanges(a, &settings{Spec: b.spec, folders: b.to, cron: cron, rehearse: rehearse})
+			}
 			return a.Request(ctx, c, *dryRun, fmt.Sprintf("schedule %s: at %q "+how+"%s", args[0], cron, what, b.spec.To, archiveText(&b.spec)+app.LockText(b.spec.Lock)+second), func(ctx context.Context) error {
 				if err := c.PutSchedule(ctx, args[0], kind, cron, spec); err != nil {
 					return err
@@ -149,6 +153,19 @@ func specOf(s *admin.Schedule) (spec create.Spec) {
 		_ = json.Unmarshal(s.Spec, &spec) // as it was checked
 	}
 	return spec
+}
+
+func (p schedulePair) settings() *settings {
+	s := &settings{Spec: specOf(p.first), cron: p.first.Cron, rehearse: p.first.Kind == restore.RehearsalKind}
+	if s.rehearse {
+		var spec restore.RehearsalSpec
+		_ = json.Unmarshal(p.first.Spec, &spec) // as it was checked
+		s.To, s.Tables, s.All = spec.From, spec.Tables, len(spec.Tables) == 0
+	}
+	if s.folders = []string{s.To}; p.second != nil {
+		s.folders = append(s.folders, specOf(p.second).To)
+	}
+	return s
 }
 
 func isSecond(s *admin.Schedule) bool {
@@ -213,12 +230,11 @@ func (l scheduleList) Table() render.Table {
 
 // scheduled says what the jobs of a schedule do, with which folder, and what they keep.
 func scheduled(s *admin.Schedule) (what, folder, kept string) {
-	if s.Kind == restore.RehearsalKind {
-		var spec restore.RehearsalSpec
-		_ = json.Unmarshal(s.Spec, &spec) // as it was checked
-		return "rehearse " + tablesOf(&create.Spec{Tables: spec.Tables, All: len(spec.Tables) == 0}), spec.From, ""
+	set := schedulePair{first: s}.settings()
+	spec := set.Spec
+	if set.rehearse {
+		return "rehearse " + tablesOf(&spec), spec.To, ""
 	}
-	spec := specOf(s)
 	return tablesOf(&spec) + archiveText(&spec), spec.To, keeps(&spec) + app.LockText(spec.Lock)
 }
 
