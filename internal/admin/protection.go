@@ -78,13 +78,14 @@ const (
 	RecoverableNeedsKey    = "needs-key"
 	RecoverableDamaged     = "damaged"     // and there is no way around it
 	RecoverableClockAhead  = "clock-ahead" // no backup or cut can be made
+	RecoverableExpiring    = "expiring"    // a rule of the bucket deletes files before their retention ends
 	RecoverableUnknown     = "unknown"     // the folder cannot be read, or a node has not reported
 )
 
 // Recoverable describes the plan that restores the latest state of a table from one folder.
 type Recoverable struct {
 	Folder string    `json:"folder"`
-	State  string    `json:"state"`          // ok, needs-backup, needs-key, damaged, clock-ahead or unknown
+	State  string    `json:"state"`          // ok, needs-backup, needs-key, damaged, clock-ahead, expiring or unknown
 	Fix    string    `json:"fix,omitempty"`  // the command to run, unless that is a new backup
 	Why    string    `json:"why,omitempty"`  // unless the state is ok
 	Base   string    `json:"base,omitempty"` // the backup that it starts from

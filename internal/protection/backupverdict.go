@@ -108,6 +108,7 @@ func (f *facts) recoverableIn(d *folder, table int32) admin.Recoverable {
 	if doubts := d.doubts[table]; len(doubts) > 0 && r.State == admin.RecoverableOK {
 		r.State, r.Why = admin.RecoverableUnknown, strings.Join(doubts, "; ")
 	}
+	f.judgeExpiry(&r, d)
 	return r
 }
 

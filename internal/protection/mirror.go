@@ -87,6 +87,8 @@ func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix st
 		problem = "cannot be checked: " + d.Error
 	case r.State == admin.RecoverableUnknown:
 		problem, fix = "cannot be checked: "+r.Why, v.facts.command("cluster", "health")
+	case r.State == admin.RecoverableExpiring:
+		problem, fix = "is expiring: "+r.Why, r.Fix
 	case r.State != admin.RecoverableOK:
 		problem, fix = "cannot restore the latest writes: "+r.Why, v.backUpTo(origin)
 	case own.Base == nil:

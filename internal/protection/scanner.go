@@ -24,6 +24,7 @@ type contents struct {
 	lacking   map[int32][]string          // says of each key that their older backups need and a node lacks, or may
 	doubts    map[int32][]string          // why their plans may not hold
 	locks     map[int32]immutability
+	expiries  expiries
 	unlisted  error // why the tables of the newest cut are unknown
 }
 
@@ -40,8 +41,9 @@ const askLocksFor = 10 * time.Second
 
 // scanner reads one folder repeatedly.
 type scanner struct {
-	catalog archive.Catalog // the timelines share it
-	planner archive.Planner
+	catalog  archive.Catalog // the timelines share it
+	planner  archive.Planner
+	expiries expiries
 }
 
 func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known) (*contents, error) {
@@ -79,6 +81,8 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 		c.lacking[id], c.doubts[id] = append(lackingKeys(s, c.byID[id], q.HasKey), unchecked...), unknown
 	}
 	c.unlisted = r.planner.CheckTableList(ctx, maps.Keys(c.plans))
+	r.expiries = r.expiries.refreshed(ctx, s.Files(), c.backups)
+	c.expiries = r.expiries
 	return c, nil
 }
 
