@@ -131,7 +131,7 @@ func (f *facts) knownFolders(remembered map[string]time.Time) (folders []folder)
 
 func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 	if strings.HasPrefix(d.URL, s3.Scheme) { // its host is a bucket
-		endpoint, _ := m.opts.S3Endpoint(ctx) // reading the folder reports the error
+		endpoint, _ := m.opts.S3Endpoint(ctx, d.URL) // reading the folder reports the error
 		d.Local = isLocal(endpoint)
 	}
 	state, url := m.folders.of(d.URL), d.URL

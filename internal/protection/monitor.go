@@ -55,8 +55,8 @@ type Options struct {
 	Scheduled func(url string) string
 	// Known returns the live histories and the nodes' keys.
 	Known func() restore.Known
-	// S3Endpoint returns the URL of the server behind s3:// folders, or "" for Amazon S3.
-	S3Endpoint func(context.Context) (string, error)
+	// S3Endpoint returns the URL of the server behind an s3:// folder, or "" for Amazon S3.
+	S3Endpoint func(ctx context.Context, url string) (string, error)
 	// ClusterCuts says why a folder gets no usable cuts of all tables. It may be nil.
 	ClusterCuts func(url string) error
 	// Key is this node's, nil for none.

@@ -165,6 +165,9 @@ func checkSecretFile(cfg *config.Server, file string, strict bool) error {
 	allowed, real := cfg.Security.SecretFiles, resolve(file)
 	own := append([]string{cfg.Backup.KeyFile, cfg.Security.KerberosKeytabFile, cfg.TLS.KeyFile, cfg.S3.CredentialsFile},
 		cfg.Backup.DecryptionKeyFiles...)
+	for _, b := range cfg.S3.Buckets {
+		own = append(own, b.Settings.CredentialsFile)
+	}
 	switch {
 	case !strict && len(allowed) == 0:
 		return nil

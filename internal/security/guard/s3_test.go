@@ -14,8 +14,11 @@ func TestALinkCannotSendTheS3KeysAway(t *testing.T) {
 	if err := checkSecretFile(&cfg, filepath.Join(dir, "kafka"), true); err != nil {
 		t.Error(err)
 	}
-	if err := checkSecretFile(&cfg, cfg.S3.CredentialsFile, true); !errors.Is(err, ErrNotAllowed) {
-		t.Errorf("got %v", err)
+	cfg.S3.Buckets = []config.S3Bucket{{Settings: config.S3{CredentialsFile: filepath.Join(dir, "vault")}}}
+	for _, name := range []string{"s3", "vault"} {
+		if err := checkSecretFile(&cfg, filepath.Join(dir, name), true); !errors.Is(err, ErrNotAllowed) {
+			t.Errorf("%s: got %v", name, err)
+		}
 	}
 }
 

@@ -25,6 +25,7 @@ default.
 - A *list* is a YAML list in the file, and comma-separated in a variable or flag.
 - *Members* are a list of {id: 1, client: "HOST:PORT", peer: "HOST:PORT"} in the file, and a
   comma-separated list of ID@CLIENT/PEER in a variable or flag.
+- *Buckets* are a YAML list, also in a variable or flag: [{name: vault, profile: vault}].
 
 "pegasus config print" shows each effective value and its source, "pegasus config explain KEY"
 describes a key, and "pegasus config lint FILE" validates a file.

@@ -19,7 +19,7 @@ type Field struct {
 	Env string
 	// Flag is the name of the command line flag, without dashes. Short is its one letter form, "" for none.
 	Flag, Short string
-	// Kind is what a value looks like, in words: number, size, duration, text, list, members, true or false.
+	// Kind is what a value looks like, in words: number, size, duration, text, list, members, buckets, true or false.
 	Kind string
 	// Default is the value before anything was set, "" for none.
 	Default string
@@ -44,6 +44,9 @@ func (f Field) Value() string { return text(f.value) }
 // PublicValue is Value for others than the owner of the file. Keys name secrets only by their paths,
 // but a URL may have been written with a password.
 func (f Field) PublicValue() string {
+	if buckets, ok := f.value.Interface().([]S3Bucket); ok {
+		return bucketsText(buckets, Field.PublicValue)
+	}
 	list, ok := f.value.Interface().([]string)
 	if !ok {
 		list = []string{f.Value()}
@@ -106,6 +109,8 @@ func kindOf(value reflect.Value) string {
 		return "list"
 	case []Member:
 		return "members"
+	case []S3Bucket:
+		return bucketsKind
 	case string:
 		return "text"
 	case bool:
@@ -129,6 +134,8 @@ func text(value reflect.Value) string {
 			members[i] = m.String()
 		}
 		return strings.Join(members, ",")
+	case []S3Bucket:
+		return bucketsText(v, Field.Value)
 	case uint32:
 		if v == 0 {
 			return ""

@@ -97,7 +97,7 @@ func (f *file) entry(entry *ast.MappingValueNode, prefix string, into map[string
 	name := strings.ToLower(entry.Key.GetToken().Value)
 	key := strings.TrimPrefix(prefix+"."+name, ".")
 	f.lines[key] = lineOf(entry.Key)
-	if _, nested := entry.Value.(ast.MapNode); nested {
+	if _, nested := entry.Value.(ast.MapNode); nested && f.fields[key].Kind != bucketsKind {
 		section := map[string]any{}
 		into[name] = section
 		return f.section(entry.Value, key, section)
@@ -118,6 +118,9 @@ func (f *file) entry(entry *ast.MappingValueNode, prefix string, into map[string
 // valueOf reads the value of a key. Text keeps its spelling where YAML would infer a number or a
 // boolean: 007 is not 7. The word null unsets an optional key, and is text everywhere else.
 func valueOf(field Field, node ast.Node) (any, error) {
+	if field.Kind == bucketsKind && node.Type() != ast.NullType {
+		return readBuckets(node)
+	}
 	if field.Kind != "text" && field.Kind != "list" {
 		return plain(node)
 	}

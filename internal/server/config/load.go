@@ -216,6 +216,8 @@ func decodeValue(from, to reflect.Value) (any, error) {
 		if s, ok := given.(string); ok {
 			return ParseMember(s)
 		}
+	case []S3Bucket:
+		return decodeBuckets(given)
 	case []Member:
 		return splitList(given), nil
 	}

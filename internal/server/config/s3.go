@@ -12,6 +12,8 @@ type S3 struct {
 	Profile         string `key:"profile" example:"pegasus" desc:"Profile in the credentials file and in ~/.aws/config. Default: $AWS_PROFILE, or else default."`
 	Encryption      string `key:"encryption" oneof:"default AES256 aws:kms" desc:"Server-side encryption of new objects. default: that of the bucket."`
 	KMSKey          string `key:"kms_key" example:"alias/pegasus" desc:"ID, ARN or alias of the key for the encryption aws:kms. Default: the server's key."`
+
+	Buckets []S3Bucket `key:"buckets" example:"[{name: vault, region: eu-west-1, credentials_file: /etc/pegasus/vault.credentials}]" desc:"Buckets with a server, credentials or CA of their own. An entry has the name that URLs use, bucket if the server knows it by another, and any of the other S3 keys, of which it inherits none. It needs credentials_file or profile."`
 }
 
 func defaultS3() S3 { return S3{AddressingStyle: "auto", Encryption: "default"} }
@@ -25,6 +27,7 @@ func (s S3) check(found *complaints, section string) {
 	} else if s.Endpoint != "" && u.Path != "" && u.Path != "/" {
 		found.add(section+".endpoint", "remove the path: the bucket and folder belong in the s3:// URL")
 	}
+	checkBuckets(found, section, s.Buckets)
 	if s.KMSKey != "" && s.Encryption != "aws:kms" {
 		found.add(section+".kms_key", "has no effect: set %s.encryption to aws:kms", section)
 	}

@@ -23,7 +23,7 @@ func (s *Storage) ReadHidden(ctx context.Context, url string, read func(files bl
 	if !strings.HasPrefix(url, s3.Scheme) || s3.IsView(url) {
 		return nil
 	}
-	files, err := s.s3.Present(ctx, url)
+	files, err := s.s3For(url).Present(ctx, url)
 	var groups map[int64]*hiddenFiles
 	if err == nil {
 		defer files.Close() // nothing is written
@@ -44,7 +44,7 @@ func (s *Storage) ReadHidden(ctx context.Context, url string, read func(files bl
 // unversioned reports whether a folder's newest backup, or else its root, is known to have been stored
 // without versioning, which locks need.
 func (s *Storage) unversioned(ctx context.Context, url string) bool {
-	files, err := s.s3.Open(ctx, url, s3.Existing, nil)
+	files, err := s.s3For(url).Open(ctx, url, s3.Existing, nil)
 	if err != nil {
 		return false
 	}
@@ -63,7 +63,7 @@ func (s *Storage) unversioned(ctx context.Context, url string) bool {
 
 func findHidden(ctx context.Context, files *s3.Store) (map[int64]*hiddenFiles, error) {
 	locks, err := everLocked(ctx, files)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil {
 		return nil, err
 	}
 	standsIn := func(ctx context.Context, merged s3.Original) (bool, error) { // for its sources, and their locks

@@ -20,14 +20,28 @@ import (
 // Storage opens folders with the settings of a node or a command. It is safe for concurrent use. The
 // caller closes each store.
 type Storage struct {
-	hdfs config.HDFS
-	s3   *s3.Client
+	hdfs    config.HDFS
+	s3      *s3.Client
+	buckets map[string]*s3.Client // those with settings of their own, by their names in URLs
 }
 
 // New contacts no server.
 func New(hdfsKeys config.HDFS, s3Keys config.S3) *Storage {
+	s := &Storage{hdfs: hdfsKeys, s3: newS3(s3Keys, ""), buckets: map[string]*s3.Client{}}
+	for _, b := range s3Keys.Buckets {
+		s.buckets[b.Name] = newS3(b.Settings, cmp.Or(b.Bucket, b.Name))
+	}
+	return s
+}
+
+func (s *Storage) s3For(url string) *s3.Client {
+	name, _, _ := strings.Cut(strings.TrimPrefix(url, s3.Scheme), "/")
+	return cmp.Or(s.buckets[name], s.s3)
+}
+
+func newS3(s3Keys config.S3, bucket string) *s3.Client {
 	opts := s3.Options{
-		Endpoint: s3Keys.Endpoint, Region: s3Keys.Region, CAFile: s3Keys.CAFile,
+		Bucket: bucket, Endpoint: s3Keys.Endpoint, Region: s3Keys.Region, CAFile: s3Keys.CAFile,
 		CredentialsFile: s3Keys.CredentialsFile, Profile: s3Keys.Profile, KMSKey: s3Keys.KMSKey,
 	}
 	if style := s3Keys.AddressingStyle; style == "path" || style == "virtual" {
@@ -36,7 +50,7 @@ func New(hdfsKeys config.HDFS, s3Keys config.S3) *Storage {
 	if s3Keys.Encryption != "default" {
 		opts.Encryption = s3Keys.Encryption
 	}
-	return &Storage{hdfs: hdfsKeys, s3: s3.NewClient(opts)}
+	return s3.NewClient(opts)
 }
 
 // Default is New with no key set.
@@ -62,7 +76,7 @@ func (s *Storage) open(ctx context.Context, url string, mode s3.Mode, logger *sl
 		return s.openView(ctx, url, mode, logger)
 	}
 	if strings.HasPrefix(url, s3.Scheme) {
-		return s.s3.Open(ctx, url, mode, logger)
+		return s.s3For(url).Open(ctx, url, mode, logger)
 	}
 	if err := Check(url); err != nil {
 		return nil, err
@@ -91,8 +105,10 @@ func CheckWritable(url string) error {
 	return Check(url)
 }
 
-// S3Endpoint returns the URL of the server behind s3:// URLs, or "" for Amazon S3.
-func (s *Storage) S3Endpoint(ctx context.Context) (string, error) { return s.s3.Endpoint(ctx) }
+// S3Endpoint returns the URL of the server behind an s3:// URL, or "" for Amazon S3.
+func (s *Storage) S3Endpoint(ctx context.Context, url string) (string, error) {
+	return s.s3For(url).Endpoint(ctx)
+}
 
 // Check says whether an address is one that Open takes.
 func Check(url string) error {

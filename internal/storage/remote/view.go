@@ -29,18 +29,17 @@ type view struct {
 // openView accepts only a backup folder. A dataset's names can be reused, and a view would show the
 // first one that had them.
 func (s *Storage) openView(ctx context.Context, url string, mode s3.Mode, logger *slog.Logger) (blob.Store, error) {
-	files, err := s.s3.Open(ctx, url, mode, logger)
+	files, err := s.s3For(url).Open(ctx, url, mode, logger)
 	if err != nil {
 		return nil, err
 	}
 	v := &view{Store: files}
 	files.Rescue(v.rescues)
-	v.locks, err = everLocked(ctx, files)
-	if err == nil || errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) { // a view needs no locks
-		_, err = files.Stat(ctx, store.RootFile)
+	if v.locks, err = everLocked(ctx, files); errors.Is(err, fs.ErrPermission) || errors.Is(err, errors.ErrUnsupported) {
+		err = nil // a view needs no locks
 	}
-	if errors.Is(err, fs.ErrNotExist) {
-		err = fmt.Errorf("%w: only backup folders have views; if it is one, choose a time before it was deleted", err)
+	if err == nil {
+		err = v.checkBackups(ctx)
 	}
 	if err != nil {
 		return nil, errors.Join(err, files.Close())
@@ -48,10 +47,23 @@ func (s *Storage) openView(ctx context.Context, url string, mode s3.Mode, logger
 	return v, nil
 }
 
+func (v *view) checkBackups(ctx context.Context) error {
+	_, err := v.Stat(ctx, store.RootFile)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if _, failed := store.Open(ctx, v); !errors.Is(failed, store.ErrNoStore) {
+		return failed
+	}
+	return fmt.Errorf("%w: only backup folders have views; if it is one, choose a time before it was deleted", err)
+}
+
 // everLocked asks about the root, which is locked before any other file.
 func everLocked(ctx context.Context, files *s3.Store) (bool, error) {
 	root, err := files.Original(ctx, store.RootFile)
-	if err != nil {
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	} else if err != nil {
 		return false, err
 	}
 	lock, err := files.RetentionOf(ctx, root)

@@ -18,12 +18,14 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 )
 
+var errReadOnly = fmt.Errorf("%w: %w", fs.ErrPermission, blob.ErrReadOnly)
+
 // checkWritable refuses a change of a view.
 func (s *Store) checkWritable() error {
 	if s.asOf.IsZero() {
 		return nil
 	}
-	return fmt.Errorf("%w: %w: it is a view of the past", fs.ErrPermission, blob.ErrReadOnly)
+	return fmt.Errorf("%w: it is a view of the past", errReadOnly)
 }
 
 // history is what happened to one key up to the time of a view.

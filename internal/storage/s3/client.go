@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/aws/aws-sdk-go-v2/aws"
@@ -21,6 +22,10 @@ import (
 
 // Options say which server to use, and as whom. The SDK's variables and files supply what is empty.
 type Options struct {
+	// Bucket makes a client for only the bucket that has this name at the server, whatever URLs call it.
+	// The SDK's variables then supply nothing (O8).
+	Bucket string
+
 	Endpoint string // URL of the server; "" for Amazon S3
 	Region   string // default us-east-1
 	// PathStyle puts the bucket in the path instead of the host name. nil: only with an endpoint.
@@ -47,7 +52,11 @@ const (
 
 // Client holds the credentials and connections that stores share. It is safe for concurrent use.
 type Client struct {
-	opts Options
+	opts   Options
+	layout layout
+
+	// What the server has turned out to be, or to need.
+	google, equalParts atomic.Bool
 
 	mu      sync.Mutex // guards session
 	session *session
@@ -65,7 +74,7 @@ type session struct {
 func NewClient(opts Options) *Client {
 	opts.CallTimeout = cmp.Or(opts.CallTimeout, 30*time.Second)
 	opts.RetryFor = cmp.Or(opts.RetryFor, 2*time.Minute)
-	return &Client{opts: opts}
+	return &Client{opts: opts, layout: defaultLayout}
 }
 
 // Endpoint returns the URL of the server, wherever it was configured, or "" for Amazon S3.
@@ -112,6 +121,12 @@ func (c *Client) load(ctx context.Context) (*session, error) {
 		options = append(options, config.WithSharedCredentialsFiles([]string{o.CredentialsFile}),
 			config.WithSharedConfigProfile(cmp.Or(o.Profile, os.Getenv("AWS_PROFILE"), "default")))
 	}
+	if o.Bucket != "" {
+		options = append(options, config.WithSharedConfigProfile(cmp.Or(o.Profile, "default")))
+		if o.CredentialsFile != "" {
+			options = append(options, config.WithSharedConfigFiles([]string{}))
+		}
+	}
 	cfg, err := config.LoadDefaultConfig(ctx, options...)
 	if missing, ok := errors.AsType[config.SharedConfigProfileNotExistError](err); ok {
 		return nil, misconfigured("the AWS profile [%s] is not in %s: add it, or correct s3.profile",
@@ -125,14 +140,23 @@ func (c *Client) load(ctx context.Context) (*session, error) {
 		return nil, err
 	}
 	s := &session{credentials: cfg.Credentials, region: cmp.Or(cfg.Region, defaultRegion)}
+	if o.Bucket != "" {
+		if s.endpoint, s.region, err = o.separate(cfg); err != nil {
+			return nil, err
+		}
+	}
 	s.Client = sdk.NewFromConfig(cfg, func(so *sdk.Options) {
-		if s.endpoint = cmp.Or(o.Endpoint, aws.ToString(so.BaseEndpoint)); s.endpoint != "" {
+		if o.Bucket == "" {
+			s.endpoint = cmp.Or(o.Endpoint, aws.ToString(so.BaseEndpoint))
+		}
+		if so.BaseEndpoint = nil; s.endpoint != "" {
 			so.BaseEndpoint, so.UsePathStyle = &s.endpoint, true
 		}
 		if o.PathStyle != nil {
 			so.UsePathStyle = *o.PathStyle
 		}
-		so.Region, so.HTTPClient = s.region, watched{transport, o.CallTimeout}
+		so.Region, so.HTTPClient = s.region, c.recognizing(watched{transport, o.CallTimeout})
+		so.HTTPSignerV4 = unsignedEncoding{so.HTTPSignerV4}
 		so.Retryer, so.RetryMaxAttempts = aws.NopRetryer{}, 0
 		// Pins expire by the nodes' clocks, so a wrong one is reported rather than hidden.
 		so.DisableClockSkewCorrection = true
@@ -161,7 +185,7 @@ func (o Options) transport(base *awshttp.BuildableClient) (aws.HTTPClient, error
 		// A stalled HTTP/2 connection would take every retry with it.
 		t.Protocols = new(http.Protocols)
 		t.Protocols.SetHTTP1(true)
-		if roots != nil {
+		if roots != nil || o.Bucket != "" { // not $AWS_CA_BUNDLE
 			t.TLSClientConfig.RootCAs = roots
 		}
 	}), nil

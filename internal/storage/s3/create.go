@@ -48,6 +48,7 @@ func (s *Store) Create(ctx context.Context, name string, content blob.Content) (
 // write is one Create.
 type write struct {
 	*Store
+	layout
 	call      call
 	metadata  map[string]string
 	lockUntil time.Time
@@ -57,7 +58,7 @@ type write struct {
 
 func (s *Store) newWrite(name string) *write {
 	return &write{
-		Store: s, call: call{op: "create", name: name, action: putAction},
+		Store: s, layout: s.client.layout, call: call{op: "create", name: name, action: putAction},
 		metadata: map[string]string{tokenKey: rand.Text()}, info: blob.Info{Name: name},
 	}
 }
@@ -69,7 +70,10 @@ func (w *write) attempt(ctx context.Context, content blob.Content) error {
 		return final(err)
 	}
 	defer from.Close()
-	if err := w.part.fill(ctx, from, partBytes(1)); err != nil {
+	if w.client.equalParts.Load() {
+		w.equalBytes = cmp.Or(w.equalBytes, firstPartBytes)
+	}
+	if err := w.part.fill(ctx, from, w.partBytes(1)); err != nil {
 		return err
 	}
 	if w.part.last {
@@ -80,7 +84,7 @@ func (w *write) attempt(ctx context.Context, content blob.Content) error {
 		return err
 	}
 	err = w.upload(ctx, from, func(completion request) error { return w.commit(ctx, completion) })
-	if errors.Is(err, errNoUpload) { // gc has aborted it, or it ended in a conflict
+	if errors.Is(err, errNoUpload) { // gc has aborted it, or it cannot be completed
 		return fmt.Errorf("starting again: %v", err)
 	}
 	return err
@@ -200,6 +204,10 @@ func (w *write) upload(ctx context.Context, rest io.Reader, finish func(completi
 			Bucket: &w.bucket, Key: key, UploadId: id, IfNoneMatch: aws.String("*"),
 			MultipartUpload: &types.CompletedMultipartUpload{Parts: sent},
 		})
+		if answerOf(err).code == "InvalidPart" && w.partBytes(int32(len(sent))) != w.partBytes(1) {
+			w.client.equalParts.Store(true)
+			return refuse(errNoUpload, "%s needs parts of equal size", c.server())
+		}
 		if err != nil {
 			conflict = errors.Is(c.explain(err, w.bucket, putAction), errConflict)
 			return err
@@ -216,7 +224,10 @@ func (w *write) upload(ctx context.Context, rest io.Reader, finish func(completi
 func (w *write) sendParts(ctx context.Context, id *string, rest io.Reader) (sent []types.CompletedPart, _ error) {
 	w.info.Bytes = 0
 	for number := int32(1); len(w.part.data) > 0; number++ {
-		if number > maxParts {
+		if number > w.maxParts && w.equalBytes == firstPartBytes {
+			w.equalBytes = maxPartBytes
+			return nil, errors.New("starting again with larger parts")
+		} else if number > w.maxParts {
 			return nil, refuse(fs.ErrInvalid, "it has more than the %d bytes that fit into one upload", w.info.Bytes)
 		}
 		err := w.do(ctx, w.call, func(c *session) error {
@@ -234,7 +245,7 @@ func (w *write) sendParts(ctx context.Context, id *string, rest io.Reader) (sent
 		if w.info.Bytes += int64(len(w.part.data)); w.part.last {
 			break
 		}
-		if err := w.part.fill(ctx, rest, partBytes(number+1)); err != nil {
+		if err := w.part.fill(ctx, rest, w.partBytes(number+1)); err != nil {
 			return nil, err
 		}
 	}

@@ -29,4 +29,7 @@
 // the version that is locked. A name in a backup folder never gets another content, so a later version
 // is a copy at best. After a delete, the one that made the key visible again is locked too. The
 // caller decides which deleted keys a view rescues.
+//
+// (s3.O8) A client for one bucket takes no server, region, CA or key from the environment, which describes
+// the other buckets. So no credential reaches a server that it is not meant for.
 package s3

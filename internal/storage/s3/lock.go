@@ -45,7 +45,7 @@ func (s *Store) extend(ctx context.Context, name string, object *sdk.HeadObjectO
 		}
 	}
 	err := s.once(ctx, action, func(c *session) error {
-		_, err := c.PutObjectRetention(ctx, in)
+		_, err := c.PutObjectRetention(ctx, in, withMD5)
 		return err
 	})
 	if err == nil {

@@ -2,6 +2,7 @@ package s3
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/base64"
@@ -13,15 +14,24 @@ import (
 )
 
 const (
-	// A Create buffers one part. S3 allows 10,000, so parts double after each thousand, up to
-	// maxPartBytes. That suffices for 860 GiB.
+	// A Create buffers one part.
 	firstPartBytes, maxPartBytes = 8 << 20, 128 << 20
-	maxParts                     = 10_000
 	// pieceBytes is how much is read and hashed at a time, so that a throttled Content sees the cost.
 	pieceBytes = 256 << 10
 )
 
-func partBytes(number int32) int { return min(firstPartBytes<<((number-1)/1000), maxPartBytes) }
+// layout divides content of unknown length into parts.
+type layout struct {
+	growEvery, maxParts int32
+	equalBytes          int // of every part, for a server such as Cloudflare R2; 0 = they grow
+}
+
+// S3 allows 10,000 parts, so they double after each thousand. That suffices for 860 GiB.
+var defaultLayout = layout{growEvery: 1000, maxParts: 10_000}
+
+func (l layout) partBytes(number int32) int {
+	return cmp.Or(l.equalBytes, min(firstPartBytes<<((number-1)/l.growEvery), maxPartBytes))
+}
 
 // parts spares a backup an allocation per file.
 var parts = sync.Pool{New: func() any { return new(part) }}

@@ -27,6 +27,9 @@ func (s *Store) newProbe(ctx context.Context) (*write, error) {
 
 // provePut writes the probe until the server refuses it, which must be so the second time (O1).
 func (s *Store) provePut(ctx context.Context) error {
+	if s.client.google.Load() {
+		return errGoogle
+	}
 	if s.putProven.Load() {
 		return nil
 	}

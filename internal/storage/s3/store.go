@@ -64,6 +64,7 @@ func (c *Client) Open(ctx context.Context, url string, mode Mode, logger *slog.L
 }
 
 func (c *Client) open(ctx context.Context, f folder, mode Mode, logger *slog.Logger) (_ *Store, err error) {
+	f.bucket = cmp.Or(c.opts.Bucket, f.bucket)
 	s := &Store{folder: f, client: c, mode: mode, logger: cmp.Or(logger, slog.New(slog.DiscardHandler))}
 	if mode == Make {
 		err = s.checkWritable()
@@ -76,6 +77,8 @@ func (c *Client) open(ctx context.Context, f folder, mode Mode, logger *slog.Log
 	found, err := s.hasObject(ctx)
 	if !found && mode != Make {
 		err = ErrEmpty
+	} else if err != nil && c.opts.Bucket != "" {
+		err = fmt.Errorf("%w; this bucket's settings are in its entry of s3.buckets", err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open remote storage %s: %w", s, err)

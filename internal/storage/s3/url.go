@@ -26,7 +26,8 @@ var bucketName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{1,253}[A-Za-z0-9
 
 // folder is a parsed URL.
 type folder struct {
-	bucket string
+	name   string    // of the bucket, in URLs
+	bucket string    // at the server
 	prefix string    // empty, or ends with a slash
 	asOf   time.Time // of a view; zero for the folder as it is
 }
@@ -67,11 +68,11 @@ func parseURL(url string, mode Mode) (folder, error) {
 	if prefix != "" {
 		prefix += "/"
 	}
-	return folder{bucket, prefix, asOf}, nil
+	return folder{bucket, bucket, prefix, asOf}, nil
 }
 
 func (f folder) String() string {
-	url := strings.TrimSuffix(Scheme+f.bucket+"/"+f.prefix, "/")
+	url := strings.TrimSuffix(Scheme+f.name+"/"+f.prefix, "/")
 	if f.asOf.IsZero() || f.asOf.Equal(endOfTime) {
 		return url
 	}

@@ -36,8 +36,8 @@ func TestURLs(t *testing.T) {
 
 func TestPartsSufficeForALargeExport(t *testing.T) {
 	var total int64
-	for number := range int32(maxParts) {
-		if size := partBytes(number + 1); size < 5<<20 || size > maxPartBytes {
+	for number := range defaultLayout.maxParts {
+		if size := defaultLayout.partBytes(number + 1); size < 5<<20 || size > maxPartBytes {
 			t.Fatalf("part %d has %d bytes", number+1, size)
 		} else {
 			total += int64(size)

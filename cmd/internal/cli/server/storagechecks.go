@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -47,9 +48,15 @@ func storageChecks(cfg config.Server, folders []string) (checks []doctor.Check) 
 			return err
 		}))
 	}
-	if len(checks) == 0 && cfg.S3 != config.DefaultServer().S3 {
+	if len(checks) == 0 && !reflect.DeepEqual(cfg.S3, config.DefaultServer().S3) {
 		checks = append(checks, func(ctx context.Context) doctor.Finding {
-			if _, err := storage.S3Endpoint(ctx); err != nil {
+			_, err := storage.S3Endpoint(ctx, s3.Scheme)
+			for _, b := range cfg.S3.Buckets {
+				if _, failed := storage.S3Endpoint(ctx, s3.Scheme+b.Name); failed != nil {
+					err = errors.Join(err, fmt.Errorf("%s in s3.buckets: %w", b.Name, failed))
+				}
+			}
+			if err != nil {
 				return doctor.Finding{Check: "s3", Verdict: doctor.Fail, Found: err.Error(), Advice: storageAdvice}
 			}
 			return doctor.Finding{Check: "s3", Verdict: doctor.Unknown, Found: "no bucket was tested", Advice: "add --storage s3://BUCKET/PATH"}
