@@ -5260,7 +5260,7 @@ components:
         mirror:
           $ref: "#/components/schemas/Mirror"
         state:
-          description: ok, needs-backup, needs-key, damaged, clock-ahead or unknown
+          description: ok, needs-backup, needs-key, damaged, clock-ahead, expiring or unknown
           type: string
         until:
           description: the newest time that can be restored
