@@ -8,6 +8,8 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
@@ -60,6 +62,66 @@ func ClusterCuts(ctx context.Context, s *store.Store, at hlc.Timestamp) (all []C
 	return all, log, err
 }
 
+// LastClusterCut returns the newest cut up to a time, however old it is, or nil. It reads the indexes
+// back to there. ends has the end of each table's log.
+func LastClusterCut(ctx context.Context, s *store.Store, at hlc.Timestamp) (last *ClusterCut, ends map[int32]hlc.Timestamp, err error) {
+	for range looks {
+		var segments []named
+		if segments, ends, err = listUpTo(ctx, s, at); err == nil {
+			last, err = lastCutIn(ctx, s, segments, at)
+		}
+		if !errors.Is(err, fs.ErrNotExist) { // else it was merged meanwhile
+			break
+		}
+	}
+	return last, ends, err
+}
+
+// listUpTo returns the segments of all tables that can have a cut up to a time, newest first.
+func listUpTo(ctx context.Context, s *store.Store, at hlc.Timestamp) (all []named, ends map[int32]hlc.Timestamp, _ error) {
+	ends = map[int32]hlc.Timestamp{}
+	for info, err := range s.Files().List(ctx, Folder) {
+		if err != nil {
+			return nil, nil, err
+		}
+		segment, err := parseName(info.Name, info.Bytes)
+		if err != nil {
+			continue
+		}
+		if table, err := strconv.ParseInt(strings.Split(info.Name, "/")[1], 10, 32); err == nil {
+			ends[int32(table)] = max(ends[int32(table)], segment.to)
+		}
+		if segment.mayHaveCut(at) {
+			all = append(all, segment)
+		}
+	}
+	slices.SortFunc(all, func(a, b named) int { return cmp.Compare(b.to, a.to) })
+	return all, ends, nil
+}
+
+func (n named) mayHaveCut(upTo hlc.Timestamp) bool {
+	return n.from <= upTo || n.from.Time().Sub(upTo.Time()) <= releasedWithin
+}
+
+func lastCutIn(ctx context.Context, s *store.Store, newestFirst []named, at hlc.Timestamp) (last *ClusterCut, _ error) {
+	found := map[string]*ClusterCut{}
+	for batch := range slices.Chunk(newestFirst, indexesAtOnce) {
+		if last != nil && last.At.Time().Sub(batch[0].to.Time()) > releasedWithin {
+			break
+		}
+		if err := noteClusterCuts(ctx, s, batch, found); err != nil {
+			return nil, err
+		}
+		last = nil
+		for _, c := range found {
+			if c.counted && c.At != 0 && c.At <= at && (last == nil || c.At > last.At) {
+				last = c
+			}
+		}
+	}
+	return last, nil
+}
+
 // listAround returns the segments of all tables that can have a cut shortly before a time, or before
 // the end of the log if that is earlier.
 func listAround(ctx context.Context, s *store.Store, at hlc.Timestamp) (near []named, log Extent, _ error) {
@@ -73,7 +135,7 @@ func listAround(ctx context.Context, s *store.Store, at hlc.Timestamp) (near []n
 			continue
 		}
 		log = Extent{min(cmp.Or(log.From, segment.from), segment.from), max(log.To, segment.to)}
-		if !early(segment) && (segment.from <= at || segment.from.Time().Sub(at.Time()) <= releasedWithin) {
+		if !early(segment) && segment.mayHaveCut(at) {
 			near = append(near, segment)
 		}
 	}

@@ -58,7 +58,7 @@ func parseSpec(raw json.RawMessage) (s Spec, err error) {
 		return s, fmt.Errorf("retention cannot be negative: the number of backups to keep is %d, and the time %d s", s.KeepLast, s.KeepSeconds)
 	case s.Schedule != "" && s.NewFolder:
 		return s, errors.New("only a single backup can accept a new folder, not a schedule")
-	case s.Archive && s.Schedule == "" || s.First && !s.Archive:
+	case (s.Archive || s.First) && s.Schedule == "":
 		return s, errors.New("only the backups of a schedule can start log archives")
 	case s.Schedule == "" && s.KeepLast+int(s.KeepSeconds) > 0:
 		return s, errors.New("retention applies only to the backups of a schedule")

@@ -34,8 +34,8 @@ type ClusterSpec struct {
 
 // ClusterPlan has one restore for each table that existed at a cut.
 type ClusterPlan struct {
-	At       hlc.Timestamp
-	Tables   []TablePlan // sorted by name
+	At       hlc.Timestamp // of the cut; from PlanEach, of the newest data in the folder
+	Tables   []TablePlan   // sorted by name
 	Warnings []string
 }
 
@@ -156,8 +156,7 @@ func (c *clusterPlanning) choose(ctx context.Context, cuts []archive.ClusterCut)
 		return nil, fmt.Errorf("%w: choose another time, or restore each table with pegasus restore start", unlisted)
 	}
 	return nil, precondition{archive.ErrOutside, fmt.Errorf("the log archive has no cut of all tables within %s before %s. None is made "+
-		"before cluster version 3, while a table splits, or while a partition has no leader: choose another time, or "+
-		"restore each table with pegasus restore start --at", archive.MostBehind, c.until)}
+		"before cluster version 3, while a table splits, or while a partition has no leader", archive.MostBehind, c.until)}
 }
 
 // addUnlisted gives a plan a refusal for each table of a later cut that its own list lacks, and sorts it.

@@ -39,6 +39,8 @@ type Spec struct {
 	// Cut is set for one table of a ClusterPlan: the consistent cut that AtMicros must lead to. The table
 	// then gets the envs that it had at that cut.
 	Cut string `json:"cut,omitempty"`
+	// EnvsOf is an earlier cut of the whole cluster, whose envs the table gets instead of its backup's.
+	EnvsOf string `json:"envs_of,omitempty"`
 	// HashPrefix leaves out rows whose hash key does not begin with it.
 	HashPrefix []byte `json:"hash_prefix,omitempty"`
 }
@@ -62,6 +64,9 @@ func (s *Spec) Check() error {
 	}
 	if s.Cut != "" && (s.AtMicros == 0 || s.Exact || archive.TableListOf(s.Cut) == "") {
 		return errors.New("cut must be one of a whole cluster, and needs at_micros without exact")
+	}
+	if s.EnvsOf != "" && archive.TableListOf(s.EnvsOf) == "" {
+		return errors.New("envs_of must be a cut of a whole cluster")
 	}
 	if s.Backup == "" {
 		return nil

@@ -269,8 +269,8 @@ func (r *run) fill(ctx context.Context, s *store.Store) error {
 		return err
 	}
 	t := Table{Name: r.spec.Table, Partitions: r.spec.Partitions, Replicas: r.spec.Replicas, Envs: r.source.Envs}
-	if r.spec.Cut != "" {
-		listed, err := listedAt(ctx, s, r.spec.Cut, r.source.ID)
+	if cut := cmp.Or(r.spec.Cut, r.spec.EnvsOf); cut != "" {
+		listed, err := listedAt(ctx, s, cut, r.source.ID)
 		if err != nil {
 			return err
 		}

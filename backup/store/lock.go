@@ -83,9 +83,9 @@ func (s *Store) LockedUntil(ctx context.Context, name string) (time.Time, error)
 	return until, nil
 }
 
-// checkFirstUse refuses locks in a folder that has replaced another. Its root is the one file that
+// CheckFirstUse refuses locks in a folder that has replaced another. Its root is the one file that
 // differs from its original, so a view would show the earlier folder's.
-func (s *Store) checkFirstUse(ctx context.Context) error {
+func (s *Store) CheckFirstUse(ctx context.Context) error {
 	locker := blob.LockerOf(s.files)
 	if locker == nil {
 		return nil
@@ -128,7 +128,7 @@ func (s *Store) LockRoot(ctx context.Context, until time.Time) error {
 	if got, err := s.LockedUntil(ctx, rootName); err != nil || !got.Before(until) {
 		return err
 	}
-	if err := s.checkFirstUse(ctx); err != nil {
+	if err := s.CheckFirstUse(ctx); err != nil {
 		return err
 	}
 	if err := s.Lock(ctx, until, slices.Values([]string{rootName}), true); err != nil {

@@ -390,6 +390,12 @@ func (s *Service) createJobAPI(w http.ResponseWriter, r *http.Request) {
 		s.respond(w, r, j, done)
 		return
 	}
+	if checks := s.opts.SettingChecks; checks != nil {
+		if err := checks.Job(r.Context(), q.Kind, q.Spec); err != nil && s.mayCreateJob(&q).ok() {
+			s.respond(w, r, nil, refusedSetting(err))
+			return
+		}
+	}
 	if isDryRun(r) {
 		s.respond(w, r, nil, s.mayCreateJob(&q))
 		return

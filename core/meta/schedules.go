@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"cmp"
 	"errors"
 	"net/http"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // maxSchedules bounds the schedules of a cluster.
@@ -23,19 +25,53 @@ func (s *Service) scheduleRoutes(mux *http.ServeMux) {
 		}
 		return admin.ScheduleList[admin.ScheduleDetail]{Schedules: list}, done
 	}))
-	mux.HandleFunc(routes.PutSchedule.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.NewSchedule) (any, outcome) {
-			return tx.putSchedule(&job.Schedule{Name: r.PathValue("schedule"), Kind: q.Kind, Cron: q.Cron, Spec: q.Spec})
-		})
-	}))
-	mux.HandleFunc(routes.PauseSchedule.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.Reason) (any, outcome) {
-			return nil, tx.pauseSchedule(r.PathValue("schedule"), q.Reason)
-		})
-	}))
+	mux.HandleFunc(routes.PutSchedule.Pattern, s.change(s.apiPutSchedule))
+	mux.HandleFunc(routes.PauseSchedule.Pattern, s.change(s.apiPauseSchedule))
 	mux.HandleFunc(routes.RemoveSchedule.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) { return nil, tx.removeSchedule(r.PathValue("schedule")) }, nil
 	}))
+}
+
+// apiPutSchedule checks a schedule, unless the request pauses it: its resume is checked then.
+func (s *Service) apiPutSchedule(r *http.Request) (func(*tx) (any, outcome), error) {
+	var q admin.NewSchedule
+	if err := readBody(r, &q); err != nil {
+		return nil, err
+	}
+	c := job.Schedule{Name: r.PathValue("schedule"), Kind: q.Kind, Cron: q.Cron, Spec: q.Spec, Paused: r.URL.Query().Get("paused")}
+	put := func(tx *tx) (any, outcome) { return tx.putSchedule(new(c)) }
+	if c.Paused != "" {
+		return put, nil
+	}
+	isNew := false
+	return unlessRefused(s.checkSetting(func(tx *tx) outcome {
+		isNew = tx.state().schedules[c.Name] == nil
+		_, out := put(tx)
+		return out
+	}, func(checks SettingChecks) error {
+		err := checks.Schedule(r.Context(), &c)
+		// Clients up to release 0.3.0 lack the parameter. They restore a schedule, and pause it next.
+		if isNew && !r.URL.Query().Has("paused") && errcode.Of(err) == errcode.RestoredSchedule {
+			c.Paused, err = err.Error(), nil
+		}
+		return err
+	}), put), nil
+}
+
+func (s *Service) apiPauseSchedule(r *http.Request) (func(*tx) (any, outcome), error) {
+	var q admin.Reason
+	if err := readBody(r, &q); err != nil {
+		return nil, err
+	}
+	name, checked := r.PathValue("schedule"), done
+	if q.Reason == "" {
+		var c *job.Schedule
+		checked = s.checkSetting(func(tx *tx) outcome {
+			c = tx.state().schedules[name]
+			return tx.pauseSchedule(name, "")
+		}, func(checks SettingChecks) error { return checks.Schedule(r.Context(), c) })
+	}
+	return unlessRefused(checked, func(tx *tx) (any, outcome) { return nil, tx.pauseSchedule(name, q.Reason) }), nil
 }
 
 // putSchedule creates or changes a schedule. A change keeps its history and its pause.
@@ -58,7 +94,7 @@ func (tx *tx) putSchedule(c *job.Schedule) (any, outcome) {
 	c.DoneUnix = tx.l.opts.Now().Unix()
 	c.MadeUnix = c.DoneUnix
 	if old != nil {
-		c.MadeUnix, c.Paused, c.LastJob, c.GoodJob, c.GoodUnix = old.MadeUnix, old.Paused, old.LastJob, old.GoodJob, old.GoodUnix
+		c.MadeUnix, c.Paused, c.LastJob, c.GoodJob, c.GoodUnix = old.MadeUnix, cmp.Or(c.Paused, old.Paused), old.LastJob, old.GoodJob, old.GoodUnix
 	}
 	tx.stageSchedule(c)
 	return c, done

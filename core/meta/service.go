@@ -70,6 +70,8 @@ type Options struct {
 	Envs []EnvRule
 	// Jobs are the runners of durable jobs, by kind.
 	Jobs map[string]job.Runner
+	// SettingChecks may be nil.
+	SettingChecks SettingChecks
 	// JobVersions are the cluster versions that kinds of job need, absent = 1. A leader of an older
 	// release would neither continue nor end such a job.
 	JobVersions map[string]metaapi.ClusterVersion

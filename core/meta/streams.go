@@ -22,7 +22,13 @@ func (s *Service) streamRoutes(mux *http.ServeMux) {
 		return admin.StreamList{Streams: l.links.apiStreams(r.URL.Query().Get("all") == "true")}, done
 	}))
 	mux.HandleFunc(routes.PutStream.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
-		return act(r, func(tx *tx, q *admin.LinkStream) (any, outcome) { return nil, tx.putStream(r.PathValue("table"), q) })
+		q := new(admin.LinkStream)
+		if err := readBody(r, q); err != nil {
+			return nil, err
+		}
+		put := func(tx *tx) outcome { return tx.putStream(r.PathValue("table"), q) }
+		checked := s.checkSetting(put, func(checks SettingChecks) error { return checks.Stream(r.Context(), q) })
+		return unlessRefused(checked, func(tx *tx) (any, outcome) { return nil, put(tx) }), nil
 	}))
 	mux.HandleFunc(routes.RemoveStream.Pattern, s.change(func(r *http.Request) (func(*tx) (any, outcome), error) {
 		return func(tx *tx) (any, outcome) {

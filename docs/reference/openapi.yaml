@@ -2010,6 +2010,8 @@ paths:
                   type: string
                 cut:
                   type: string
+                envs_of:
+                  type: string
                 exact:
                   type: boolean
                 from:
@@ -2139,6 +2141,11 @@ paths:
         required: true
         schema:
           type: string
+      - description: Why the schedule is to be paused; empty keeps it as it is
+        in: query
+        name: paused
+        schema:
+          type: string
       requestBody:
         content:
           application/json:
@@ -2200,7 +2207,7 @@ paths:
           $ref: "#/components/responses/ServiceUnavailable"
         "504":
           $ref: "#/components/responses/GatewayTimeout"
-      summary: Create or update a schedule
+      summary: Create or update a schedule, after testing its folder unless paused gives a reason
       tags:
       - schedules
   /api/v1/schedules/{schedule}/paused:
@@ -6489,6 +6496,8 @@ components:
         backup:
           type: string
         cut:
+          type: string
+        envs_of:
           type: string
         exact:
           type: boolean

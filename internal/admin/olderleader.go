@@ -20,6 +20,7 @@ var laterOptions = []struct {
 	{kind: "backup", key: "archive", flag: "--archive", since: metaapi.Version3},
 	{kind: "backup", key: "lock_seconds", flag: "--lock", since: metaapi.Version3},
 	{kind: "restore", key: "cut", flag: "the consistent cut of --at", since: metaapi.Version3},
+	{kind: "restore", key: "envs_of", flag: "the envs of --per-table", since: metaapi.Version4},
 	{kind: "restore", key: "histories", flag: "--history", since: metaapi.Version3},
 	{kind: "restore", key: "source_id", flag: "--source-id", unless: "backup", since: metaapi.Version3},
 }

@@ -12,6 +12,8 @@ type Schedules interface {
 	Schedules(ctx context.Context) ([]Schedule, error)
 	// PutSchedule makes a schedule, or changes it.
 	PutSchedule(ctx context.Context, name, kind, cron string, spec any) error
+	// PutPausedSchedule is PutSchedule for one whose folder need not work yet.
+	PutPausedSchedule(ctx context.Context, name, kind, cron string, spec any, reason string) error
 	// PauseSchedule stops it from beginning jobs; "" has it go on.
 	PauseSchedule(ctx context.Context, name, reason string) error
 	RemoveSchedule(ctx context.Context, name string) error
@@ -42,11 +44,23 @@ func schedulePath(name string) string { return root + "/schedules/" + url.PathEs
 
 // PutSchedule implements Schedules.
 func (h *HTTP) PutSchedule(ctx context.Context, name, kind, cron string, spec any) error {
+	return h.putSchedule(ctx, name, kind, cron, spec, "")
+}
+
+// PutPausedSchedule implements Schedules.
+func (h *HTTP) PutPausedSchedule(ctx context.Context, name, kind, cron string, spec any, reason string) error {
+	if err := h.putSchedule(ctx, name, kind, cron, spec, reason); err != nil {
+		return err
+	}
+	return h.PauseSchedule(ctx, name, reason) // an older leader ignores the parameter
+}
+
+func (h *HTTP) putSchedule(ctx context.Context, name, kind, cron string, spec any, paused string) error {
 	raw, err := h.encodeSpec(ctx, kind, spec)
 	if err != nil {
 		return err
 	}
-	return h.call(ctx, http.MethodPut, schedulePath(name), NewSchedule{Kind: kind, Cron: cron, Spec: raw}, nil)
+	return h.call(ctx, http.MethodPut, schedulePath(name)+"?paused="+url.QueryEscape(paused), NewSchedule{Kind: kind, Cron: cron, Spec: raw}, nil)
 }
 
 // PauseSchedule implements Schedules.

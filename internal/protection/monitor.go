@@ -71,6 +71,7 @@ type Monitor struct {
 	timelines cache[timelineKey, timelineState]
 	peers     cache[string, reading[peerLinks]] // by cluster name
 	measured  atomic.Pointer[measured]
+	broken    atomic.Pointer[map[string]brokenLogs] // by URL
 }
 
 // New returns a monitor that has read nothing yet.
@@ -162,6 +163,7 @@ func (m *Monitor) protection(ctx context.Context, fresh time.Time) (admin.Protec
 		return admin.Protection{}, err
 	}
 	f.now = time.Now().UTC()
+	m.broken.Store(f.brokenLogs())
 	return f.report(), nil
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
 )
 
@@ -164,6 +165,7 @@ func (b backedUp) Settings(ctx context.Context) (out create.Settings, err error)
 	for _, c := range list {
 		out.Schedules = append(out.Schedules, manifest.Schedule{Name: c.Name, Kind: c.Kind, Cron: c.Cron, Spec: c.Spec, Paused: c.Paused})
 	}
+	mirror.Record(out.Schedules, b.s.meta.Jobs().List())
 	return out, err
 }
 

@@ -50,10 +50,19 @@ func (s *Server) newTableLists() *clusterbackup.Lists {
 func (s *Server) runClusterBackup(ctx context.Context, g *errgroup.Group) {
 	firsts := &clusterbackup.Firsts{
 		Schedules: s.meta.Schedules, Tables: s.meta.AvailableTables, Jobs: func() []*job.Job { return s.meta.Jobs().List() },
-		Start: s.startFirstBackup, Logger: s.log.With("part", "backup"),
+		Broken: s.brokenLogs, Start: s.startFirstBackup, Logger: s.log.With("part", "backup"),
 	}
 	g.Go(func() error { firsts.Run(ctx); return nil })
+	g.Go(func() error { s.protection.WatchLogs(ctx, firsts.Wanted); return nil })
 	g.Go(func() error { s.tableLists.Run(ctx); return nil })
+}
+
+// brokenLogs is clusterbackup.Firsts.Broken. Releases before cluster version 3 know no first backups.
+func (s *Server) brokenLogs(url string) (tables []int32, at time.Time) {
+	if s.identity.ClusterVersion() < metaapi.Version3 {
+		return nil, at
+	}
+	return s.protection.Broken(url)
 }
 
 func (s *Server) startFirstBackup(ctx context.Context, schedule string, spec *create.Spec) error {

@@ -393,7 +393,7 @@ func (s *Server) openMeta() (err error) {
 		Store: metagroup.Store{Host: s.host}, ClusterName: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID),
 		Self: keys.NodeID(s.cfg.Node.ID), Members: known, Membership: s.member,
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
-		Split: s.splitChecks(), Redirect: s.redirect, CompareEvery: s.cfg.Meta.CompareEvery,
+		Split: s.splitChecks(), SettingChecks: settingChecks{s}, Redirect: s.redirect, CompareEvery: s.cfg.Meta.CompareEvery,
 		MemberVersions: s.member.Versions, MemberDamage: s.member.Damage, JobVersions: jobVersions(s.jobs), Load: s.loadOptions(),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.remotes.Route, AskPeer: s.remotes.Word,
 		AskWitness: linker.AskWitness, PeerControl: s.remotes.Control, PeerResolved: s.remotes.Resolved,

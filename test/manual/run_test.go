@@ -48,6 +48,7 @@ var preconditions = map[string][]action{
 	"docs/guides/geo.md":                {paris, gatewayOnFreePorts},
 	"docs/runbooks/README.md":           {paris, users},
 	"docs/runbooks/site-lost.md":        {paris, rome, users, linked("standby")},
+	"docs/runbooks/cluster-lost.md":     {securedAndLost},
 	"docs/runbooks/bad-write.md":        {paris, rome, users, linked("both"), archived},
 	"docs/runbooks/node-replacement.md": {configure(4), threeNodes, users},
 	"docs/runbooks/quorum-lost.md":      {configure(3), threeNodes, users},
@@ -86,6 +87,11 @@ var events = map[string]action{
 	"the new release is installed":      func(s *sandbox) { s.sh("SERVER=pegasus") },
 	"node 3 is upgraded again":          func(s *sandbox) { s.sh("SERVER=pegasus", "ssh node3 systemctl restart pegasus") },
 	"the cluster is secured":            replaceBySecured,
+	"the feed gets a new topic":         func(s *sandbox) { s.sh("sed -i s/users-topic/users-topic-2/ old-links.yaml") },
+	"revoked access stays revoked": func(s *sandbox) {
+		s.sh("pegasus kv get users alice name --context alice # prints Alice", "! pegasus kv get users alice name --context stolen",
+			"! pegasus kv get users alice name --context bob")
+	},
 	"two nodes lose their disks": func(s *sandbox) {
 		s.sh("ssh node2 systemctl kill pegasus", "ssh node3 systemctl kill pegasus", "rm -r node2 node3",
 			"ssh node2 systemctl start pegasus", "ssh node3 systemctl start pegasus")
@@ -191,6 +197,40 @@ func replaceBySecured(s *sandbox) {
 		"pegasus context set admin --meta 10.1.0.1:34601 --ca secure/admin/ca.crt --cert secure/admin/admin.crt --key secure/admin/admin.key --use",
 		"pegasus cluster health --wait 1m", "pegasus table create cache --partitions 2",
 		"cp secure/node1/ca.crt .")
+}
+
+// securedAndLost leaves only the folders of a cluster, its key and CAs, and its clients' credentials.
+// Alice's row is only in the log, and one of her two certificates is revoked.
+func securedAndLost(s *sandbox) {
+	const folder, at = "hdfs://namenode:8020/backups/paris", " --meta 10.1.0.1:34601 --ca shop/ca.crt "
+	s.writeConfig(1, 1)
+	s.write("feeds.yaml", `clusters:
+  - {name: paris, id: 1, meta: ["10.1.0.1:34601"]}
+kafka:
+  - {name: at-rome, brokers: ["kafka1.rome:9092"]}
+feeds:
+  - {name: changes, table: users, from: paris, kafka: at-rome, topic: users-topic}
+`)
+	s.sh("mkdir safe shop", "pegasus backup key safe/backup.key", "echo '  replicas: 1' >>node1.yaml",
+		`echo "backup: {key_file: $PWD/safe/backup.key}" >>node1.yaml`, "unset PEGASUS_CLIENT_META",
+		"pegasus security init old --config node1.yaml --storage file://$PWD/hdfs", "cp -r old/ca safe", "cp old/admin/ca.crt shop",
+		"ln -s old/node1/node.yaml lost.yaml", "ssh lost systemctl start pegasus",
+		"pegasus context set paris"+at+"--cert old/admin/admin.crt --key old/admin/admin.key --use",
+		"pegasus cluster health --wait 1m", "pegasus table create users --partitions 2", "pegasus link apply -f feeds.yaml",
+		"pegasus security grant shop --role read,write --table users", "pegasus security token create shop shop/shop.token",
+		"pegasus context set shop"+at+"--token-file shop/shop.token")
+	for file, name := range map[string]string{"alice": "alice", "stolen": "alice", "bob": "bob"} {
+		s.sh("pegasus security cert "+name+" --dir old --out "+file, "pegasus security grant "+name+" --role read --table users",
+			"pegasus context set "+file+at+"--cert "+file+".crt --key "+file+".key")
+	}
+	s.sh("pegasus security revoke alice --certificate stolen.crt",
+		"pegasus backup schedule set nightly --cron '0 0 29 2 *' --cluster --archive --keep 14 --wait --to "+folder,
+		"pegasus archive start users --cut-every 200ms --to "+folder,
+		"pegasus backup mirror start "+folder+" hdfs://far:8020/backups/paris --keep-for 720h --every 1s",
+		"pegasus backup create --cluster --wait --to "+folder, "pegasus kv set users alice name Alice --context shop")
+	s.sh("pegasus restore start --table probe --source users --dry-run --key-file safe/backup.key --from "+folder+
+		" --at "+time.Now().Add(time.Second).UTC().Format(time.RFC3339Nano)+" # repeat until it succeeds",
+		"ssh lost systemctl kill pegasus", "rm -r old node1")
 }
 
 func threeNodes(s *sandbox) {

@@ -49,6 +49,7 @@ var parameters = map[string][2]string{
 	"?dropped":      {"boolean", "Include dropped tables that can be recalled"},
 	"?dry_run":      {"boolean", "Only check the change"},
 	"?partitions":   {"integer", "The new number of partitions"},
+	"?paused":       {"string", "Why the schedule is to be paused; empty keeps it as it is"},
 	"?fresh":        {"boolean", "Read the backup folders anew, if they answer in time"},
 	"?force":        {"boolean", "Remove it even if partitions without a quorum need it"},
 	"?hold_seconds": {"integer", "How long the table can be recalled; the default is the cluster's"},

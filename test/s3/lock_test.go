@@ -335,7 +335,7 @@ func TestAScheduleDoesNotArchiveWhereItCannotLock(t *testing.T) {
 	newWriter(t, c)
 	_, err := c.Try(t.Context(), "backup", "schedule", "set", "all", "--cron", "0 0 29 2 *", "--cluster", "--archive", "--lock", "1h",
 		"--to", "s3://"+services.S3Bucket+"/east")
-	if said := c.Pegasus("archive", "status"); err == nil || !strings.Contains(err.Error(), "cannot protect table users") ||
+	if said := c.Pegasus("archive", "status"); err == nil || !strings.Contains(err.Error(), "cannot lock objects") ||
 		!strings.Contains(said, "no table is archived") {
 		t.Errorf("%v\n%s", err, said)
 	}

@@ -168,8 +168,8 @@ var (
 var (
 	Schedules = declare("GET /api/v1/schedules", Observer, nil, admin.ScheduleList[admin.ScheduleDetail]{},
 		"List schedules", Relayed)
-	PutSchedule = declare("PUT /api/v1/schedules/{schedule}", ScheduleStarter, admin.NewSchedule{}, job.Schedule{},
-		"Create or update a schedule")
+	PutSchedule = declare("PUT /api/v1/schedules/{schedule}?paused", ScheduleStarter, admin.NewSchedule{}, job.Schedule{},
+		"Create or update a schedule, after testing its folder unless paused gives a reason")
 	PauseSchedule = declare("PUT /api/v1/schedules/{schedule}/paused", AllBackups, admin.Reason{}, nil,
 		"Pause a schedule, or resume it with an empty reason")
 	RemoveSchedule = declare("DELETE /api/v1/schedules/{schedule}", AllBackups, nil, nil,

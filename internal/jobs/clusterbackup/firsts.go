@@ -21,15 +21,19 @@ const (
 	tablesPerFirst = 1000
 	// A table's first backup is repeated after a pause that doubles with each failure.
 	firstRetry, lastRetry = 10 * time.Second, 30 * time.Minute
+	// After a gap, it also doubles with each one that has succeeded within this time, since they did not last.
+	relapseWithin = 6 * time.Hour
 )
 
 // Firsts starts the backups that archives need between the runs of their schedules: of a table that is
-// new, renamed, swapped in or recalled. All fields are required.
+// new, renamed, swapped in or recalled, or whose log has a gap. All fields are required.
 type Firsts struct {
 	// Schedules and Tables are empty on members that do not lead.
 	Schedules func() []job.Schedule
 	Tables    func() []*metaapi.Table
 	Jobs      func() []*job.Job
+	// Broken returns the tables that needed a new base in a folder when that was read.
+	Broken func(url string) (tables []int32, at time.Time)
 	// Start returns once Jobs has the new job.
 	Start  func(ctx context.Context, schedule string, spec *create.Spec) error
 	Logger *slog.Logger
@@ -45,33 +49,53 @@ func (f *Firsts) Run(ctx context.Context) {
 				continue
 			}
 			if err := f.Start(ctx, s.Name, spec); err != nil && ctx.Err() == nil {
-				f.Logger.Warn("a schedule cannot start the first backup of new tables", "schedule", s.Name, "error", err)
+				f.Logger.Warn("a schedule cannot start the base backup of a log archive", "schedule", s.Name, "error", err)
 				pause = firstRetry
 			}
 		}
 	}
 }
 
+// Wanted reports whether a schedule backs up to the folder of an archive, so that Broken matters.
+func (f *Firsts) Wanted() bool {
+	return slices.ContainsFunc(f.Schedules(), func(s job.Schedule) bool {
+		spec, runs := runningSpec(&s)
+		return runs && slices.ContainsFunc(f.Tables(), func(t *metaapi.Table) bool { return archiveOf(t, spec.To) != nil })
+	})
+}
+
+func runningSpec(s *job.Schedule) (spec create.Spec, runs bool) {
+	runs = s.Kind == create.Kind && s.Paused == "" && json.Unmarshal(s.Spec, &spec) == nil && spec.Schedule != ""
+	return spec, runs
+}
+
 // next returns the backup that a schedule needs now, or nil.
 func (f *Firsts) next(s *job.Schedule, now time.Time) *create.Spec {
-	var spec create.Spec
-	if s.Kind != create.Kind || s.Paused != "" || json.Unmarshal(s.Spec, &spec) != nil || !spec.Archive {
+	spec, runs := runningSpec(s)
+	if !runs {
 		return nil
 	}
-	needy := slices.DeleteFunc(f.Tables(), func(t *metaapi.Table) bool {
+	broken, read := f.Broken(spec.To)
+	if !spec.Archive && len(broken) == 0 {
+		return nil
+	}
+	unbased := func(t *metaapi.Table) bool {
 		own := archiveOf(t, spec.To)
-		return !spec.All && !slices.Contains(spec.Tables, t.Name) || settled(own, &spec) && own.Based == own.Base(t.Name)
+		return spec.Archive && (!settled(own, &spec) || own.Based != own.Base(t.Name))
+	}
+	needy := slices.DeleteFunc(f.Tables(), func(t *metaapi.Table) bool {
+		return !spec.All && !slices.Contains(spec.Tables, t.Name) || !unbased(t) && !slices.Contains(broken, t.ID)
 	})
 	if len(needy) == 0 {
 		return nil
 	}
-	tried, running := f.attempts(s, &spec)
+	tried, running := f.attempts(s, &spec, needy, read, now)
 	first := &create.Spec{
 		To: spec.To, BytesPerSecond: spec.BytesPerSecond, Schedule: spec.Schedule, Lock: spec.Lock,
-		Archive: true, First: true, Settings: spec.All,
+		Archive: spec.Archive, First: true, Settings: spec.All,
 	}
 	for _, t := range needy {
-		if tried[t.Name].due(now) && len(first.Tables) < tablesPerFirst {
+		if a := tried[t.Name]; a.due(now) && (unbased(t) || a.dueAfterGap(now)) && len(first.Tables) < tablesPerFirst {
 			first.Tables = append(first.Tables, t.Name)
 		}
 	}
@@ -81,34 +105,61 @@ func (f *Firsts) next(s *job.Schedule, now time.Time) *create.Spec {
 	return first
 }
 
+// series counts jobs, and has the end of the last in seconds since 1970.
+type series struct {
+	count int
+	ended int64
+}
+
+func (s *series) add(j *job.Job) { s.count, s.ended = s.count+1, max(s.ended, j.EndUnix) }
+
+// rested reports whether the pause after the series is over. So many of its jobs cause none.
+func (s series) rested(now time.Time, free int) bool {
+	return s.count <= free || now.Sub(time.Unix(s.ended, 0)) >= retry.Nth(s.count-free, firstRetry, lastRetry)
+}
+
 // attempt is how the first backups of one table name have gone.
 type attempt struct {
-	running  bool
-	failures int
-	ended    int64 // when the last failure was, in seconds since 1970
+	running bool
+	failed  series // since the schedule was last set or run
+	done    series // within relapseWithin, by any schedule of the folder
+	// unseen says that a backup of any kind runs, or has succeeded since the folder was read.
+	unseen bool
 }
 
-func (a attempt) due(now time.Time) bool {
-	return !a.running && (a.failures == 0 || now.Sub(time.Unix(a.ended, 0)) >= retry.Nth(a.failures, firstRetry, lastRetry))
-}
+func (a attempt) due(now time.Time) bool { return !a.running && a.failed.rested(now, 0) }
 
-// attempts sums up a schedule's first backups, and counts those that run. Failures from before the
-// schedule was last set or run do not count.
-func (f *Firsts) attempts(s *job.Schedule, spec *create.Spec) (byName map[string]attempt, running int) {
+func (a attempt) dueAfterGap(now time.Time) bool { return !a.unseen && a.done.rested(now, 1) }
+
+// attempts sums up the backups of some tables to a schedule's folder, which was read at a time. It also
+// counts the schedule's first backups that run.
+func (f *Firsts) attempts(
+	s *job.Schedule, spec *create.Spec, tables []*metaapi.Table, read, now time.Time,
+) (byName map[string]attempt, running int) {
 	byName = map[string]attempt{}
 	for _, j := range f.Jobs() {
-		var own create.Spec
-		if j.Kind != create.Kind || j.Phase == job.Done || j.Ended() && j.EndUnix < s.DoneUnix ||
-			json.Unmarshal(j.Spec, &own) != nil || !own.First || own.Schedule != spec.Schedule || own.To != spec.To {
+		var of create.Spec
+		done, unseen := j.Phase == job.Done, !j.Ended() || j.Phase == job.Done && j.EndUnix >= read.Unix()
+		if j.Kind != create.Kind || done && !unseen && now.Sub(time.Unix(j.EndUnix, 0)) > relapseWithin ||
+			json.Unmarshal(j.Spec, &of) != nil || of.To != spec.To {
 			continue
 		}
-		if !j.Ended() {
+		own := of.First && of.Schedule == spec.Schedule
+		if own && !j.Ended() {
 			running++
 		}
-		for _, name := range own.Tables {
+		for i := 0; of.All && i < len(tables); i++ {
+			of.Tables = append(of.Tables, tables[i].Name)
+		}
+		for _, name := range of.Tables {
 			a := byName[name]
-			if a.running = a.running || !j.Ended(); j.Ended() {
-				a.failures, a.ended = a.failures+1, max(a.ended, j.EndUnix)
+			switch a.unseen = a.unseen || unseen; {
+			case of.First && done:
+				a.done.add(j)
+			case own && !j.Ended():
+				a.running = true
+			case own && j.EndUnix >= s.DoneUnix:
+				a.failed.add(j)
 			}
 			byName[name] = a
 		}

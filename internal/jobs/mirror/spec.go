@@ -71,6 +71,22 @@ func (s *Spec) Check() error {
 	return s.Lock.Check(s.To)
 }
 
+// CheckWriter keeps the mirror's retention away from backups that are not its own. other is from Worker.Writer.
+func (s *Spec) CheckWriter(other string) error {
+	if other != "" {
+		return fmt.Errorf("%s is written by %s, and a mirror needs a folder of its own: check the order of FROM and TO", s.To, other)
+	}
+	return nil
+}
+
+// CheckDistinct compares the identities of the two folders, "" for one that is unknown.
+func (s *Spec) CheckDistinct(from, to string) error {
+	if to != "" && to == from {
+		return fmt.Errorf("%s is the origin under another name, or a copy of its files: choose an empty folder", s.To)
+	}
+	return nil
+}
+
 // SpecOf decodes the spec of a job, if it is a mirror.
 func SpecOf(kind string, raw json.RawMessage) (spec Spec, is bool) {
 	is = kind == Kind && json.Unmarshal(raw, &spec) == nil

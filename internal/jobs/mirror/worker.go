@@ -143,13 +143,7 @@ func (r *run) start(ctx context.Context) error {
 	return r.h.Enter(ctx, Running, forever, why, data)
 }
 
-// checkWriter keeps the mirror's retention away from backups that are not its own.
-func (r *run) checkWriter() error {
-	if other := r.Writer(r.spec.To, r.folder, r.h.ID()); other != "" {
-		return fmt.Errorf("%s is written by %s, and a mirror needs a folder of its own: check the order of FROM and TO", r.spec.To, other)
-	}
-	return nil
-}
+func (r *run) checkWriter() error { return r.spec.CheckWriter(r.Writer(r.spec.To, r.folder, r.h.ID())) }
 
 // report shows what a loop is retrying, nil for nothing, and returns it.
 func (r *run) report(ctx context.Context, loop int, err error) error {
@@ -191,8 +185,8 @@ func (r *run) withFolders(ctx context.Context, fn func(m, metered store.Mirror) 
 		return err
 	}
 	defer func() { err = errors.Join(err, files.Close()) }()
-	if to.Identity() == from.Identity() {
-		return fmt.Errorf("%s is the origin under another name, or a copy of its files: choose an empty folder", to)
+	if err := r.spec.CheckDistinct(from.Identity(), to.Identity()); err != nil {
+		return err
 	}
 	limited, err := store.Reopen(ctx, blob.Metered(files, r.meter), to.Identity())
 	if err != nil {

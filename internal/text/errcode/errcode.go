@@ -37,6 +37,8 @@ const (
 	ForeignFolder    Code = "foreign-folder"
 	NotMounted       Code = "not-mounted"
 	BaseDamaged      Code = "base-damaged"
+	UnusableFolder   Code = "unusable-folder"   // a setting that needs it was refused
+	RestoredSchedule Code = "restored-schedule" // it is another cluster's, whose backups have the schedule
 )
 
 // Why a job is refused or has failed.

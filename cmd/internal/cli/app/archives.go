@@ -163,3 +163,12 @@ func (a *App) NoteUnusedLog(ctx context.Context, c Cluster, spec *restore.Spec) 
 			"of table %s, add --at TIME or --exact TIME\n", spec.SourceName())
 	}
 }
+
+// Precheck asks whether a change would be refused, for a command that makes others before it. An older
+// control plane cannot tell.
+func Precheck(ctx context.Context, c Cluster, change func(context.Context) error) error {
+	if err := c.DryRun(ctx, change); !errors.Is(err, admin.ErrNoDryRun) {
+		return err
+	}
+	return nil
+}

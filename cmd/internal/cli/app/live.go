@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // Classify gives the errors of a cluster their exit codes.
@@ -19,6 +20,9 @@ func Classify(err error) error {
 		return nil
 	}
 	if _, ok := errors.AsType[*CodeError](err); ok {
+		return err
+	}
+	if errcode.Of(err) == errcode.UnusableFolder { // as when a job or an archive finds that out
 		return err
 	}
 	if kv.IsUsage(err) {

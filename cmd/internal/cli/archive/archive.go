@@ -88,11 +88,6 @@ With --lock, the log and its base backup stay immutable. It stays in force until
 			} else if s != "" && !archive.CutsWithCluster(cutEvery.Milliseconds()) {
 				return app.Preconditionf("schedule %s cuts all its tables together, which needs a --cut-every between 100ms and %v", s, archive.MostBehind)
 			}
-			if *dryRun {
-				if err := a.CheckOwnFolder(ctx, c, to); err != nil {
-					return err
-				}
-			}
 			return a.Request(ctx, c, *dryRun, fmt.Sprintf("archive the log of table %s to %s%s", args[0], to, app.LockText(period)), func(ctx context.Context) error {
 				info, err := c.Info(ctx)
 				if err != nil {
@@ -268,7 +263,8 @@ recovery point objective (RPO). The last storage error stays visible after recov
 Exits with status 10 if an archive is failing or lags by more than 30 seconds, or if a restore of
 its latest writes would be refused: the folder lacks a backup, part of the log or a key, is known to
 be damaged, or cannot be read. The control plane plans that restore from indexes and sizes. What
-pegasus backup verify or rehearse has not read back is shown as unverified.`,
+pegasus backup verify or rehearse has not read back is shown as unverified. It also exits with 10 if a
+table lacks the archive that a schedule with --archive, even a paused one, is to give it.`,
 		Example: "  pegasus archive status\n  pegasus archive status users -o json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			table := strings.Join(args, "")
@@ -284,7 +280,11 @@ pegasus backup verify or rehearse has not read back is shown as unverified.`,
 				if err := a.Out.Print(checked); err != nil {
 					return err
 				}
-				if slices.ContainsFunc(checked, archiveStatus.unhealthy) {
+				lacking, err := unarchived(ctx, c, table, list)
+				if err != nil {
+					return err
+				}
+				if a.Warn(lacking...); len(lacking) > 0 || slices.ContainsFunc(checked, archiveStatus.unhealthy) {
 					return app.ErrUnhealthy
 				}
 				return nil

@@ -1,14 +1,19 @@
 package archive
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -111,4 +116,39 @@ func planHere(ctx context.Context, a *app.App, s *admin.Stream) (r admin.Recover
 		return nil
 	})
 	return r, err
+}
+
+// unarchived describes the archives that schedules ask for, and that are not in a list: of one table, or of
+// all for "".
+func unarchived(ctx context.Context, c app.Cluster, table string, list []admin.Stream) (said []string, _ error) {
+	schedules, err := c.Schedules(ctx)
+	if admin.Refused(err, http.StatusForbidden) {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	tables, err := c.Tables(ctx, false)
+	for _, s := range schedules {
+		var spec create.Spec
+		if s.Kind != create.Kind || json.Unmarshal(s.Spec, &spec) != nil || !spec.Archive {
+			continue
+		}
+		var names []string
+		for _, t := range tables {
+			own := func(o admin.Stream) bool { return o.TableID == t.ID && app.ArchiveFolder(&o) == spec.To }
+			if t.Status == "available" && cmp.Or(table, t.Name) == t.Name && (spec.All || slices.Contains(spec.Tables, t.Name)) &&
+				!slices.ContainsFunc(list, own) {
+				names = append(names, t.Name)
+			}
+		}
+		why := "has not started that"
+		if s.Paused != "" {
+			why = "is paused"
+		}
+		if len(names) > 0 {
+			said = append(said, fmt.Sprintf("the log of %s is not archived to %s, because schedule %s %s: see pegasus cluster protection",
+				strings.Join(names, ", "), spec.To, s.Name, why))
+		}
+	}
+	return said, err
 }

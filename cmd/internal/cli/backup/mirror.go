@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/backup/create"
-	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/bytesize"
@@ -91,9 +89,10 @@ stays until --lock 0.`,
 			}
 			kept := keeps(&create.Spec{KeepLast: spec.KeepLast, KeepSeconds: spec.KeepSeconds})
 			what := fmt.Sprintf("mirror %s to %s, keeping %s%s", spec.From, spec.To, kept, app.LockText(spec.Lock))
-			if *dryRun {
-				if err := checkMirror(ctx, a, c, &spec, len(old) == 0); err != nil {
-					return err
+			if len(old) > 0 { // before it is stopped
+				err := app.Precheck(ctx, c, func(ctx context.Context) error { return a.RunJob(ctx, c, mirror.Kind, &spec, false) })
+				if err != nil {
+					return fmt.Errorf("%w. The mirror continues with its earlier settings", err)
 				}
 			}
 			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error { return replaceMirror(ctx, a, c, old, &spec) })
@@ -126,16 +125,6 @@ func completeMirror(ctx context.Context, c app.Cluster, spec *mirror.Spec, old [
 		}
 	}
 	return err
-}
-
-// checkMirror returns the error that startMirror would. A mirror that is not new waits for its folders.
-func checkMirror(ctx context.Context, a *app.App, c app.Cluster, spec *mirror.Spec, isNew bool) error {
-	if !isNew {
-		return a.CheckJob(ctx, c, mirror.Kind, spec)
-	}
-	return a.CheckForNodes(spec.From, func() error {
-		return a.WithBackups(ctx, spec.From, func(s *store.Store) error { return a.CheckOwner(ctx, spec.To, s.Root().ClusterUUID) })
-	}, fs.ErrNotExist, store.ErrNoStore, store.ErrForeign)
 }
 
 // replaceMirror brings the old settings back if the new ones are refused.

@@ -97,6 +97,9 @@ pegasus backup rehearse.`,
 			if err != nil {
 				return err
 			}
+			if err := b.checkSecond(ctx, c, old, cron); err != nil {
+				return err
+			}
 			if old.first != nil {
 				old.settings().reportChanges(a, &settings{Spec: b.spec, folders: b.to, cron: cron, rehearse: rehearse})
 			}
@@ -308,6 +311,9 @@ func scheduleChange(a *app.App, cmd *cobra.Command, do func(ctx context.Context,
 			what := cmd.Name() + " schedule " + args[0]
 			if p.second != nil {
 				what += " and " + p.second.Name
+				if err := app.Precheck(ctx, c, func(ctx context.Context) error { return do(ctx, c, args[0]) }); err != nil {
+					return err
+				}
 			}
 			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
 				if p.second != nil { // before the first, so that the verb can be repeated

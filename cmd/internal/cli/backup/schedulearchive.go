@@ -56,7 +56,8 @@ func (b *backupFlags) inherit(ctx context.Context, cmd *cobra.Command, c app.Clu
 // settleArchives runs after a schedule was set, which was old before.
 func (b *backupFlags) settleArchives(ctx context.Context, a *app.App, c app.Cluster, old schedulePair, wait bool) error {
 	noteLeftArchives(ctx, a, c, old)
-	if !b.spec.Archive {
+	if !b.spec.Archive { // else the wait below tells
+		b.warnOfAbsent(ctx, a, c)
 		return nil
 	}
 	if err := b.lowerLocks(ctx, c, specOf(old.first)); err != nil {

@@ -412,6 +412,13 @@ func (f *Fake) PutSchedule(_ context.Context, name, kind, cron string, spec any)
 	return f.note("schedule %s %s %q %s", name, kind, cron, raw)
 }
 
+func (f *Fake) PutPausedSchedule(ctx context.Context, name, kind, cron string, spec any, reason string) error {
+	if err := f.PutSchedule(ctx, name, kind, cron, spec); err != nil {
+		return err
+	}
+	return f.PauseSchedule(ctx, name, reason)
+}
+
 func (f *Fake) PauseSchedule(_ context.Context, name, reason string) error {
 	return f.note("pause schedule %s %q", name, reason)
 }

@@ -198,15 +198,9 @@ func TestFoldersThatShareATable(t *testing.T) {
 	}
 	fresh.pegasus("restore cluster --dry-run --at latest --from "+other, app.ExitPrecondition, "own: the folder has no backup of it")
 
+	lost := a.awaitNewBase("own", "")
 	a.ok("backup rm --yes "+a.url+" latest", "")
-	testenv.Eventually(t, "the base is missed", func(ctx context.Context) error {
-		p, err := a.look.Protection(ctx)
-		if r := p.RecoverableOf(a.tables()["own"].ID, a.url); err == nil && r.State != admin.RecoverableNeedsBackup {
-			err = fmt.Errorf("%+v", r)
-		}
-		return err
-	})
-	a.protect()
+	a.awaitNewBase("own", lost)
 	a.ok("backup ls "+a.url, "own shared")
 }
 
@@ -310,16 +304,6 @@ func TestProtectionReadsTheListOfTables(t *testing.T) {
 		})
 	}
 	a.pegasus("backup mirror status", app.ExitUnhealthy, "not current")
-}
-
-func TestScheduleDoesNotArchiveToAFolderThatRefuses(t *testing.T) {
-	t.Parallel()
-	other, a := newArchived(t), newCluster(t)
-	a.ok("table create t --partitions 2", "")
-	a.pegasus("backup schedule set all --cron 0␣0␣29␣2␣* --cluster --archive --to "+other.url, app.ExitFailed, "belongs to another cluster")
-	a.ok("archive status", "no table is archived")
-	a.ok("backup schedule set all --cron 0␣0␣29␣2␣* --cluster --wait --to "+a.url, "with their log")
-	a.ok("backup ls "+a.url, " t ")
 }
 
 // awaitMirror waits for what protection says of table t in a mirror.

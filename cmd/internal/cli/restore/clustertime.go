@@ -21,11 +21,13 @@ import (
 
 // clusterPlan is what `pegasus restore cluster --at --dry-run` prints.
 type clusterPlan struct {
-	At       time.Time      `json:"at"` // of the cut
+	At       time.Time      `json:"at"` // of the cut, or with PerTable where the folder ends
+	PerTable bool           `json:"per_table,omitempty"`
 	Tables   []plannedTable `json:"tables"`
 	Warnings []string       `json:"warnings,omitempty"`
 
 	settings *manifest.Manifest // the last backup before the cut that has any, or nil
+	choices  string             // other times, if some table is refused
 }
 
 // plannedTable is a table that existed at the cut. It has a Plan or a Refusal, or Exists.
@@ -41,6 +43,9 @@ type plannedTable struct {
 func (p *clusterPlan) Table() render.Table {
 	t := render.Table{Columns: []string{"TABLE", "POINT IN TIME", "BACKUP", "PARTITIONS", "REPLICAS", "TO READ"}, Right: []int{3, 4, 5}}
 	notes := []string{"The tables are consistent with each other, at the cut of " + hlc.Of(p.At).String() + "."}
+	if p.PerTable {
+		notes[0] = "The tables are not consistent with each other. The folder ends at " + hlc.Of(p.At).String() + "."
+	}
 	for _, one := range p.Tables {
 		switch {
 		case one.Plan != nil:
@@ -77,26 +82,30 @@ func (f *clusterFlags) toTime(ctx context.Context, a *app.App, c app.Cluster, wh
 	if err != nil {
 		return err
 	}
-	if p.settings != nil {
-		roles, said, err := f.settingsOf(p.settings)
-		if err == nil && *f.dryRun {
-			fmt.Fprintf(a.Stderr, "dry run: backup %s%s\n", p.settings.ID, said)
-			err = f.checkSettings(ctx, a, c, p.settings, roles)
-		} else if err == nil {
-			err = f.restoreSettings(ctx, a, c, p.settings, roles, said)
-		}
-		if err != nil {
-			return err
-		}
-	} else if f.wantsSettings() {
+	if p.settings == nil && f.wantsSettings() {
 		fmt.Fprintln(a.Stderr, "pegasus: warning: no backup before the cut has links, schedules or grants")
 	}
-	if *f.dryRun {
-		return checkJobs(ctx, a, c, specs)
+	set, err := f.settingsOf(ctx, c, cmp.Or(p.settings, new(manifest.Manifest)))
+	if err != nil {
+		return err
 	}
-	fmt.Fprintf(a.Stderr, "pegasus: restoring %s to the cut of %s; if some fail, repeat this with --missing --at %[2]s\n",
-		units.Plural(len(specs), "table"), hlc.Of(p.At))
-	return f.start(ctx, a, c, specs)
+	if *f.dryRun {
+		if p.settings != nil {
+			fmt.Fprintf(a.Stderr, "dry run: backup %s%s\n", set.ID, set.said)
+		}
+		return cmp.Or(f.checkSettings(ctx, a, c, set), checkJobs(ctx, a, c, specs))
+	}
+	if err := f.restoreSettings(ctx, a, c, set); err != nil {
+		return err
+	}
+	switch n := units.Plural(len(specs), "table"); {
+	case len(specs) == 0:
+	case f.perTable:
+		fmt.Fprintf(a.Stderr, "pegasus: restoring %s, each to its own time; if some fail, repeat this with --missing\n", n)
+	default:
+		fmt.Fprintf(a.Stderr, "pegasus: restoring %s to the cut of %s; if some fail, repeat this with --missing --at %[2]s\n", n, hlc.Of(p.At))
+	}
+	return f.start(ctx, a, c, specs, set)
 }
 
 // specsOf returns the jobs of a plan, or why it is refused.
@@ -119,17 +128,21 @@ func (f *clusterFlags) specsOf(a *app.App, p *clusterPlan) (specs []*restore.Spe
 			room.logDisk += t.Plan.logDisk
 		}
 	}
+	onlySettings := f.wantsSettings() && len(lost) < len(p.Tables)
 	switch {
-	case len(lost) > 0 && len(specs) == 0:
-		return nil, app.Preconditionf("%s%s", strings.Join(lost, "\n"), app.ViewHint(f.from))
+	case len(lost) > 0 && len(specs) == 0 && !onlySettings:
+		return nil, app.Preconditionf("%s%s", strings.Join(lost, "\n"), app.ViewHint(f.from)+p.choices)
 	case len(lost) > 0 && !f.skipLost:
 		return nil, app.Preconditionf("%s\nChoose another time, or restore the other tables with --skip-unrestorable%s",
-			strings.Join(lost, "\n"), app.ViewHint(f.from))
+			strings.Join(lost, "\n"), app.ViewHint(f.from)+p.choices)
 	case len(specs) == 0 && !f.wantsSettings():
 		return nil, app.Preconditionf("the cluster already has all tables of %s", hlc.Of(p.At))
 	}
 	for _, why := range lost {
 		fmt.Fprintf(a.Stderr, "pegasus: warning: %s\n", why)
+	}
+	if p.choices != "" {
+		fmt.Fprintf(a.Stderr, "pegasus: another time may restore more tables.%s\n", p.choices)
 	}
 	return specs, checkRoom(a, new(restore.Spec), &room)
 }
@@ -143,13 +156,23 @@ func (f *clusterFlags) planTime(ctx context.Context, a *app.App, c app.Cluster, 
 	spec := restore.ClusterSpec{From: f.from, At: cmp.Or(hlc.Timestamp(when.AtMicros), archive.Newest), Histories: when.Histories}
 	err = a.WithBackups(ctx, f.from, func(s *store.Store) error {
 		done := a.Waiting("looking for a cut of all tables")
-		found, err := spec.Plan(ctx, s)
-		if done(); errors.Is(err, archive.ErrOutside) {
-			return app.Preconditionf("%v%s", err, app.ViewHint(f.from))
-		} else if err != nil {
+		plan := spec.Plan
+		if f.perTable {
+			plan = spec.PlanEach
+		}
+		found, err := plan(ctx, s)
+		switch done(); {
+		case errors.Is(err, archive.ErrOutside):
+			return app.Preconditionf("%v%s%s", err, app.ViewHint(f.from), f.choices(ctx, a, s, &spec, 0))
+		case errors.Is(err, store.ErrDamaged):
+			return fmt.Errorf("%w%s", err, f.choices(ctx, a, s, &spec, 0))
+		case err != nil:
 			return err
 		}
-		p = &clusterPlan{At: found.At.Time().UTC(), Warnings: found.Warnings}
+		p = &clusterPlan{At: found.At.Time().UTC(), PerTable: f.perTable, Warnings: found.Warnings}
+		if slices.ContainsFunc(lostTables(found, nil), func(name string) bool { return !slices.Contains(there, name) }) {
+			p.choices = f.choices(ctx, a, s, &spec, found.At)
+		}
 		for _, t := range found.Tables {
 			one := plannedTable{Name: t.Table, Exists: slices.Contains(there, t.Table), spec: t.Spec}
 			one.spec.Replicas = cmp.Or(f.replicas, t.Replicas)
@@ -162,8 +185,14 @@ func (f *clusterFlags) planTime(ctx context.Context, a *app.App, c app.Cluster, 
 			}
 			p.Tables = append(p.Tables, one)
 		}
-		p.settings, err = lastSettings(ctx, s, found.At)
-		return err
+		until := found.At
+		if spec.At == archive.Newest {
+			until = spec.At
+		}
+		if p.settings, err = restore.LastSettings(ctx, s, until); err != nil {
+			return err
+		}
+		return f.addLaterRevocations(ctx, s, p.settings)
 	})
 	return p, err
 }
@@ -184,26 +213,10 @@ func (p *clusterPlan) check(ctx context.Context, a *app.App, c app.Cluster, s *s
 	for _, w := range o.Warnings {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("table %s: %s", t.Name, w))
 	}
+	if at := hlc.Timestamp(t.spec.AtMicros); p.PerTable {
+		p.Warnings = append(p.Warnings, fmt.Sprintf("table %s is restored to %s, and %s", t.Name, at, lossText(at, hlc.Of(p.At))))
+	}
 	plan, err := estimate(ctx, c, &t.spec, o)
 	t.Plan = &plan
 	return err
-}
-
-// settingsWithin bounds the manifests that are read for a cluster's settings.
-const settingsWithin = 100
-
-// lastSettings returns the newest backup up to a time that has links, schedules or grants, or nil.
-func lastSettings(ctx context.Context, s *store.Store, at hlc.Timestamp) (*manifest.Manifest, error) {
-	ids, err := s.Backups(ctx)
-	ids = slices.DeleteFunc(ids, func(id manifest.ID) bool { return hlc.Of(id.Time()) > at })
-	for _, id := range slices.Backward(ids[max(0, len(ids)-settingsWithin):]) {
-		switch m, err := s.Manifest(ctx, id); {
-		case errors.Is(err, manifest.ErrInvalid) || errors.Is(err, store.ErrNoBackup):
-		case err != nil:
-			return nil, err
-		case len(m.Links)+len(m.Schedules)+len(m.Grants) > 0:
-			return m, nil
-		}
-	}
-	return nil, err
 }

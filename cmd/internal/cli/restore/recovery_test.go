@@ -280,8 +280,15 @@ func TestOtherFoldersProveNothing(t *testing.T) {
 	a.ok("backup schedule set proof --cron 0␣0␣29␣2␣* --rehearse --cluster --to "+other.url, "")
 	a.ok("backup keys -o json", other.url)
 
-	a.ok("backup schedule set s --cron 0␣0␣29␣2␣* --cluster --keep 3 --to "+other.url+" --to "+a.url, "")
-	a.protection()
+	taken := filepath.Join(t.TempDir(), "taken")
+	a.ok("backup schedule set s --cron 0␣0␣29␣2␣* --cluster --keep 3 --to file://"+taken+" --to "+a.url, "")
+	other.ok("backup create --tables t --wait --to file://"+taken, "")
+	testenv.Eventually(t, "the other cluster is noticed", func(context.Context) error {
+		if said := fmt.Sprint(a.protection().Problems); !strings.Contains(said, "NEW_URL") {
+			return errors.New(said)
+		}
+		return nil
+	})
 	a.pegasus("cluster protection", app.ExitUnhealthy, "--to NEW_URL --to "+a.url+" --cluster --keep 3")
 
 	// Only the folder knows that the table has got another name since its backup.

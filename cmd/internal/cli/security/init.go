@@ -27,7 +27,7 @@ const adminName = "admin"
 // setup is one run of init.
 type setup struct {
 	a                       *app.App
-	dir, installDir         string
+	dir, installDir, caDir  string
 	cluster                 string
 	clusterID               int
 	hosts, configs, storage []string
@@ -62,6 +62,7 @@ docs/security.md describes.`,
 	flags.StringSliceVar(&s.configs, "config", nil, "existing configuration `FILE,...`, one for each node")
 	flags.StringVar(&s.installDir, "install-dir", "", "`DIRECTORY` that each nodeN is copied to on its machine (default: it is used in place)")
 	flags.StringSliceVar(&s.storage, "storage", nil, "`URL,...` of the folders allowed for backups and bulk loads")
+	flags.StringVar(&s.caDir, "ca-dir", "", "reuse the CAs in this `DIRECTORY`, the ca/ of a lost cluster, so that its clients' files stay valid")
 	flags.BoolVar(&s.running, "running", false, "the cluster of --config is running: turn on TLS, but enforce nothing yet")
 	flags.DurationVar(&s.valid, "valid", defaultValidity, "how long the node and admin certificates are valid; the CAs last ten years")
 	dryRun := app.DryRunFlag(cmd)
@@ -201,9 +202,13 @@ func (s *setup) nodeDir(cfg config.Server) string {
 	return filepath.Join(s.dir, fmt.Sprint("node", cfg.Node.ID))
 }
 
-// authority creates a CA, and adds its files.
-func (s *setup) authority(cluster, whose, file string) (*pki.Authority, error) {
-	ca, err := pki.NewAuthority(fmt.Sprintf("Pegasus %.32s %s %s", cluster, whose, time.Now().UTC().Format(time.DateOnly)), authorityValidity)
+// authority creates or loads a CA, and adds its files.
+func (s *setup) authority(cluster, whose, file string) (ca *pki.Authority, err error) {
+	if from := filepath.Join(s.caDir, file); s.caDir == "" {
+		ca, err = pki.NewAuthority(fmt.Sprintf("Pegasus %.32s %s %s", cluster, whose, time.Now().UTC().Format(time.DateOnly)), authorityValidity)
+	} else if ca, err = pki.LoadAuthority(from+".crt", from+".key"); err != nil {
+		err = app.Preconditionf("--ca-dir: %v", err)
+	}
 	if err == nil {
 		s.files = append(s.files, pairAt(filepath.Join(s.dir, authoritiesDir, file), ca.PEM())...)
 	}

@@ -1,0 +1,107 @@
+package protection
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retry"
+)
+
+const (
+	// A gap shows in a folder some time after its archive has stopped or restarted. For alertFor from then,
+	// the folder is read every alertEvery. Otherwise only a lost file can be news, and a reading lists
+	// every object.
+	alertEvery, alertFor = 5 * time.Second, 90 * time.Second
+	quietEvery           = 5 * time.Minute
+	// streamsEvery is the pause between two looks at the states of the archives.
+	streamsEvery = 2 * time.Second
+)
+
+// Broken returns the tables whose log runs in a folder, and leads to their current state from no backup
+// there. at is when that reading began. It reads nothing: it has the result of the last status, or of
+// WatchLogs.
+func (m *Monitor) Broken(url string) (tables []int32, at time.Time) {
+	if last := m.broken.Load(); last != nil {
+		return (*last)[url].tables, (*last)[url].at
+	}
+	return nil, at
+}
+
+type brokenLogs struct {
+	tables []int32
+	at     time.Time
+}
+
+// brokenLogs finds, by folder, the tables that a new backup would make restorable. One would not help
+// a folder that is away or replaced, an archive that has yet to catch up, or a node without a key.
+func (f *facts) brokenLogs() *map[string]brokenLogs {
+	all := map[string]brokenLogs{}
+	for i := range f.folders {
+		d := &f.folders[i]
+		if d.State != admin.FolderOK || d.replaced() {
+			continue
+		}
+		for _, t := range f.tables {
+			if out := f.archiveIn(d, t.ID); out == nil || out.State != admin.LinkRunning {
+				continue
+			}
+			if state := f.recoverableIn(d, t.ID).State; state == admin.RecoverableNeedsBackup || state == admin.RecoverableDamaged {
+				all[d.URL] = brokenLogs{append(all[d.URL].tables, t.ID), d.Checked}
+			}
+		}
+	}
+	return &all
+}
+
+// WatchLogs keeps Broken current while wanted returns true, until ctx ends.
+func (m *Monitor) WatchLogs(ctx context.Context, wanted func() bool) {
+	var w logWatch
+	for retry.Sleep(ctx, streamsEvery) == nil {
+		if !wanted() {
+			w = logWatch{}
+			m.broken.Store(nil)
+			continue
+		}
+		c := m.opts.Control()
+		if streams, err := c.Streams(ctx); err != nil || !w.due(streams, time.Now()) {
+			continue
+		}
+		f, err := m.describe(ctx, c)
+		if err != nil {
+			continue
+		}
+		f.folders = m.readFolders(ctx, f)
+		f.now = time.Now().UTC()
+		m.broken.Store(f.brokenLogs())
+		if !slices.ContainsFunc(f.folders, func(d folder) bool { return d.State == admin.FolderReading }) {
+			w.read = f.now
+		}
+	}
+}
+
+// logWatch decides when WatchLogs reads the folders.
+type logWatch struct {
+	running       []string // the archives that ran at the last look
+	changed, read time.Time
+}
+
+func (w *logWatch) due(streams []admin.Stream, now time.Time) bool {
+	var running []string
+	for i := range streams {
+		if s := &streams[i]; s.Out.State == admin.LinkRunning {
+			running = append(running, fmt.Sprint(s.TableID, s.Name, s.Out.Generation))
+		}
+	}
+	if !slices.Equal(running, w.running) {
+		w.running, w.changed, w.read = running, now, cmp.Or(w.read, now)
+	}
+	every := quietEvery
+	if now.Sub(w.changed) < alertFor {
+		every = alertEvery
+	}
+	return len(running) > 0 && now.Sub(w.read) >= every
+}
