@@ -37,6 +37,7 @@ var ErrNoKey = errors.New("the backup is encrypted, and the key is missing or wr
 type Key struct {
 	id      string // "" in a ring that only decrypts
 	content *subtle.AESGCMHKDF
+	secret  []byte // of content
 	names   []byte
 	signs   []byte
 	strict  bool // see RequiringAuthentication
@@ -91,7 +92,7 @@ func newKey(secret []byte) (*Key, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Key{id: hex.EncodeToString(id), content: aead, names: names, signs: signs}, nil
+	return &Key{id: hex.EncodeToString(id), content: aead, secret: content, names: names, signs: signs}, nil
 }
 
 // ID names the key that encrypts in manifests. It is "" if none does.
@@ -217,6 +218,16 @@ func (k *Key) open(from io.ReadCloser, name, associated string) (io.ReadCloser, 
 	return o, nil
 }
 
+// openBytes avoids a buffer of a whole segment for each small file of a manifest. A ciphertext of one segment
+// does not depend on the segment size.
+func (k *Key) openBytes(sealed []byte, name, associated string) (io.ReadCloser, error) {
+	aead, err := subtle.NewAESGCMHKDF(k.secret, "SHA256", secretBytes, min(len(sealed)+headerBytes+tagBytes+1, segmentBytes), 0)
+	if err != nil {
+		return nil, err
+	}
+	return (&Key{content: aead}).open(io.NopCloser(bytes.NewReader(sealed)), name, associated)
+}
+
 // failed tells a file that cannot be read from one that was changed.
 func (o *opening) failed(err error, name string) error {
 	if o.err != nil {
@@ -264,7 +275,7 @@ func (s *Store) UnsealFor(sealed []byte, keyID, name, associated string) ([]byte
 	if key == nil {
 		return nil, fmt.Errorf("%s: %w: it needs key %s", s.address(name), ErrNoKey, keyID)
 	}
-	in, err := key.open(io.NopCloser(bytes.NewReader(sealed)), name, associated)
+	in, err := key.openBytes(sealed, name, associated)
 	if err != nil {
 		return nil, err
 	}
@@ -296,7 +307,7 @@ func (k *Key) openInline(m *manifest.Manifest, name string) error {
 		return nil
 	}
 	err := changeInline(m, func(sealed []byte) (io.ReadCloser, error) {
-		return k.open(io.NopCloser(bytes.NewReader(sealed)), name, inlineContext(m))
+		return k.openBytes(sealed, name, inlineContext(m))
 	})
 	if err != nil {
 		return fmt.Errorf("%w: it was altered, or stripped of its authentication: %w", manifest.ErrInvalid, err)
