@@ -250,11 +250,23 @@ func TestRowsThatAPurgeHasSavedLeaveOneEvent(t *testing.T) {
 	m := newSplitModel(t, 3)
 	m.amend = func(_ *fakeNode, r *metaapi.ReplicaReport) {
 		if r.Partition.Index == 1 {
-			r.Split.Saved = 4
+			r.Split.Unshared = 4
 		}
 	}
 	m.step(10 * time.Second)
 	if _, events := m.events("limit=100"); strings.Count(strings.Join(events, "\n"), "link undelete") != 1 {
 		t.Errorf("%q", events)
+	}
+}
+
+func TestGivenUpReplicaIsUncomparedWhileItsPartitionIsDown(t *testing.T) {
+	l := newSplitModel(t, 3).leader().lead
+	p := l.state.partitions[keys.PartitionID{Table: 1}]
+	l.parts.forget(p.ID)
+	left := replicaCopy{ReplicaReport: &metaapi.ReplicaReport{Partition: p.ID, Member: 99, Applied: 50, LastIndex: 50, SizeBytes: 1}}
+	for p.Epoch = range uint64(2) {
+		if got := l.parts.mayBeSetAside(p, left); got != (p.Epoch > 0) {
+			t.Errorf("in epoch %d: %t", p.Epoch, got)
+		}
 	}
 }

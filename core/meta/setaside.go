@@ -26,8 +26,8 @@ type losses struct {
 	Aside []setAside `json:"aside,omitempty"`
 	// Holes are the keys that salvages could read nowhere, until an operator has seen to them.
 	Holes *holes `json:"holes,omitempty"`
-	// SavedSplit is the last metaapi.SplitReport.Saved that has its event.
-	SavedSplit int32 `json:"saved_split,omitempty"`
+	// Unshared is the last metaapi.SplitReport.Unshared that has its event.
+	Unshared uint64 `json:"unshared,omitempty"`
 }
 
 type abandoned struct {
@@ -115,10 +115,10 @@ func (l *losses) asideOf(child int32, member uint64) setAside {
 func (tx *tx) noteAside(p *partition) (changed bool) {
 	pt := tx.l.parts
 	for _, c := range pt.copiesOf(p) {
-		if c.Split.Saved > p.SavedSplit {
-			p.SavedSplit, changed = c.Split.Saved, true
-			tx.partitionEvent(p.ID, "rows-saved", "accepted writes after a forced recovery that are MISSING from its split's child: "+
-				"review them with pegasus link undelete %s --into OTHER_TABLE", pt.state.tables[p.ID.Table].Name)
+		if c.Split.Unshared > p.Unshared {
+			p.Unshared, changed = c.Split.Unshared, true
+			tx.partitionEvent(p.ID, "rows-saved", "has served without its split since a forced recovery, so writes and deletes may be MISSING "+
+				"from its child: once the split has ended, review the rows with pegasus link undelete %s --into OTHER_TABLE", pt.state.tables[p.ID.Table].Name)
 		}
 		code := c.Condition.Code
 		if !c.member && !pt.nodes.keepsCopies(c.node) { // its release can only hold the replica
@@ -224,8 +224,11 @@ func (pt *partitionTracker) describeLosses(t *metaapi.Table, p *partition, out *
 // mayBeSetAside covers the seconds from a node's return until noteAside has recorded its replica.
 func (pt *partitionTracker) mayBeSetAside(p *partition, c replicaCopy) bool {
 	leader := pt.leaderReport(p)
-	if leader == nil || leader.Member == c.Member || p.asideOf(0, c.Member).Member != 0 {
+	if leader != nil && leader.Member == c.Member || p.asideOf(0, c.Member).Member != 0 {
 		return false
+	}
+	if leader == nil { // a given-up replica cannot be compared until the partition serves again
+		return !c.member && c.Epoch < p.Epoch && !isEmpty(c.ReplicaReport) && c.Condition.Code != errcode.Superseded
 	}
 	if !c.member {
 		_, wanted := pt.judgeLeftover(p, c.ReplicaReport, pt.leftovers[p.ID][c.Member])

@@ -117,7 +117,7 @@ func (pt *partitionTracker) absorbReport(from keys.NodeID, r *metaapi.ReplicaRep
 	if p == nil || p.disowns(r.Member) {
 		return
 	}
-	if r.Quarantined != "" || r.Split.Saved > p.SavedSplit {
+	if r.Quarantined != "" || r.Split.Unshared > p.Unshared {
 		pt.agenda.add(p.ID)
 	}
 	m := p.member(r.Member)

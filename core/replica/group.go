@@ -114,7 +114,6 @@ type Group struct {
 	suspected       atomic.Bool  // see Suspect
 	rowsSaved       atomic.Bool  // see verifySuspects
 	verifiedSplit   atomic.Int32 // the partition count at the last verifyHalves
-	savedSplit      atomic.Int32 // likewise for saveUnshared
 	repairing       sync.Mutex   // held by repairCurrent
 }
 

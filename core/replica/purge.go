@@ -35,7 +35,7 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 	owner, _ := eng.Owner()
 	g.applyMu.Unlock()
 	rows, err := eng.ScanForeignSince(owner, unshared, maxRows, purgeBytes) // without locks: foreign rows never change
-	if err != nil || !g.saveUnshared(rows.Newer, owner.Count) {
+	if err != nil || !g.saveUnshared(rows.Newer) {
 		return 0, false, err
 	}
 	g.applyMu.Lock()
@@ -68,7 +68,7 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 }
 
 // saveUnshared saves rows that the child lacks, and reports whether they may be purged.
-func (g *Group) saveUnshared(rows []export.Row, count int32) bool {
+func (g *Group) saveUnshared(rows []export.Row) bool {
 	if len(rows) == 0 || g.host.opts.SaveRows == nil {
 		return true
 	}
@@ -76,7 +76,6 @@ func (g *Group) saveUnshared(rows []export.Row, count int32) bool {
 		g.logger.Warn("the purge after a split waits, because it cannot save the rows that the child lacks", "error", err)
 		return false
 	}
-	g.savedSplit.Store(count)
 	return true
 }
 

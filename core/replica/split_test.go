@@ -202,7 +202,7 @@ func TestRecoveredParentSavesTheWritesThatItsChildLacks(t *testing.T) {
 				t.Errorf("born %t: row %d is saved as %v", born, i, v)
 			}
 		}
-		if reported := g.Status().SavedSplit == 2; reported == born {
+		if reported := g.Status().Unshared != 0; reported == born {
 			t.Errorf("born %t, and saved rows reported %t", born, reported)
 		}
 	}

@@ -166,7 +166,7 @@ func (s *Survey) reportUncompared(on []uint32, report func(string, ...any)) {
 	for _, p := range s.partitions {
 		if i := slices.IndexFunc(p.Uncompared, func(node uint32) bool { return slices.Contains(on, node) }); i >= 0 {
 			report("partition %d of %s: node %d may have writes that the leader lacks: a restart keeps them, but before you empty the disk, "+
-				"repeat this command with --wait", p.Index, p.Table, p.Uncompared[i])
+				"repeat this command with --wait once the partition serves", p.Index, p.Table, p.Uncompared[i])
 		}
 	}
 }

@@ -57,8 +57,8 @@ type SplitReport struct {
 	HoldsChild bool `json:"holds_child,omitempty"`
 	// Foreign: the replica still has rows of other partitions to purge.
 	Foreign bool `json:"foreign,omitempty"`
-	// Saved is the count of a split whose purge has saved rows, because the child lacked them.
-	Saved int32 `json:"saved,omitempty"`
+	// Unshared is a timestamp if the last split found its child running, which lacks the writes after it.
+	Unshared uint64 `json:"unshared,omitempty"`
 }
 
 // SplitPartition orders the leader of a parent to split, or to release its child. Both can be
