@@ -73,3 +73,22 @@ func TestScheduleWithTwoFolders(t *testing.T) {
 	pegasus("backup schedule set x"+one+" --cron 0␣0␣31␣2␣* --dry-run", app.ExitUsage, "never")
 	pegasus("backup create --cluster --to file:///a --to file:///b", app.ExitUsage, "2 times")
 }
+
+func TestManualBackupShowsItsLogUntilThatIsReleased(t *testing.T) {
+	testenv.Slow(t)
+	to := "file://" + t.TempDir()
+	pegasus, _ := clitest.OnANode(t)
+	set := "backup schedule set s --cron 0␣2␣1␣1␣* --cluster --to " + to
+	pegasus("table create users -p 2", app.ExitOK, "")
+	pegasus(set+" --archive --keep 3 --wait", app.ExitOK, "")
+	pegasus(set+" --keep 2 --dry-run", app.ExitOK, "protection shrinks")
+	pegasus(set, app.ExitOK, "--keep: 3 -> none")
+	pegasus("backup create --cluster --wait --to "+to, app.ExitOK, "--log-only")
+	pegasus("kv set users k s v", app.ExitOK, "")
+	pegasus("backup schedule rm s", app.ExitOK, "")
+	pegasus("archive stop --all --yes --to "+to, app.ExitOK, "")
+	pegasus("backup ls "+to, app.ExitOK, "never expires")
+	pegasus("backup gc "+to, app.ExitOK, "never expires")
+	pegasus("backup rm --log-only --yes "+to+" latest", app.ExitOK, "")
+	pegasus("backup ls -o json "+to, app.ExitOK, "log_released")
+}
