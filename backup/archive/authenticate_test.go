@@ -114,8 +114,10 @@ func TestForgedManifestIsRefused(t *testing.T) {
 	})
 	t.Run("in another cluster's folder", func(t *testing.T) {
 		check(t, func(f *fixture, text string) string {
-			must(t, os.Remove(filepath.Join(f.dir, store.RootFile)))
-			other, err := store.Create(t.Context(), f.files, manifest.Cluster{UUID: "other"})
+			root, err := manifest.Encode(&manifest.Root{Format: manifest.Format, ClusterUUID: "other"})
+			must(t, err)
+			f.put(store.RootFile, string(root))
+			other, err := store.Open(t.Context(), f.files)
 			must(t, err)
 			f.store = other.WithKey(goldenKey(t))
 			return text

@@ -99,7 +99,7 @@ func (c *Coverage) loadOnce(ctx context.Context, s *store.Store, wanted span) er
 }
 
 func (c *Coverage) listByHour(ctx context.Context, s *store.Store, wanted span) (map[time.Time][]segmentState, error) {
-	segments, exists, err := listAny(ctx, s.Files(), c.Table, wanted.since)
+	segments, exists, err := listAny(ctx, s, c.Table, wanted.since)
 	if c.exists, c.unread = exists, 0; err != nil || len(segments) == 0 {
 		return nil, err
 	}

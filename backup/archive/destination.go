@@ -86,7 +86,7 @@ func OpenUsed(ctx context.Context, files blob.Store, clusterUUID string, table i
 	if err != nil {
 		return nil, err
 	}
-	for _, err := range files.List(ctx, tableFolder(table)) {
+	for _, err := range s.List(ctx, tableFolder(table)) {
 		return s, err
 	}
 	return nil, fmt.Errorf("%s: %w: it has no segment of table %d", files, store.ErrNotMounted, table)

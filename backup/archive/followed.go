@@ -92,7 +92,7 @@ func (t *followed) follow(ctx context.Context, listed []named, recheck bool) (er
 // compare finds the segments that the mirror has intact, as far as it knows, and repairs its loads.
 func (t *followed) compare(ctx context.Context, listed []named) error {
 	to := t.f.mirror.To
-	there, err := list(ctx, to.Files(), t.table.id, 0)
+	there, err := list(ctx, to, t.table.id, 0)
 	if err != nil {
 		return err
 	}

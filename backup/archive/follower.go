@@ -61,12 +61,12 @@ func (f *Follower) Recheck() {
 // until they are done or ctx ends.
 func (f *Follower) Pass(ctx context.Context, h *Horizon) error {
 	listed := map[int32][]named{}
-	for info, err := range f.mirror.From.Files().List(ctx, Folder) {
+	for info, err := range f.mirror.From.List(ctx, Folder) {
 		if err != nil {
 			return err
 		}
 		segment, err := parseName(info.Name, info.Bytes)
-		if err != nil || !dayPattern.MatchString(info.Name) { // the origin's own statuses report it
+		if err != nil {
 			continue
 		}
 		if id, err := strconv.ParseInt(strings.Split(info.Name, "/")[1], 10, 32); err == nil && segment.to >= h.of(int32(id)) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"path"
 	"slices"
 	"sync"
@@ -157,25 +158,30 @@ func (l *linker) follow(ctx context.Context, s *store.Store, wanted span, to *Mo
 	return k, err
 }
 
+// lister is a store.Store, which notes stray files for a warning, or its files.
+type lister interface {
+	List(ctx context.Context, folder string) iter.Seq2[blob.Info, error]
+}
+
 // list returns the segments that hold anything after since, by their first entry.
-func list(ctx context.Context, files blob.Store, table int32, since hlc.Timestamp) ([]named, error) {
+func list(ctx context.Context, files lister, table int32, since hlc.Timestamp) ([]named, error) {
 	segments, _, err := listAny(ctx, files, table, since)
 	return segments, err
 }
 
 // listAny is list, and also says whether the table has any segment at all.
-func listAny(ctx context.Context, files blob.Store, table int32, since hlc.Timestamp) (segments []named, exists bool, _ error) {
+func listAny(ctx context.Context, files lister, table int32, since hlc.Timestamp) (segments []named, exists bool, _ error) {
 	firstDay := dayFolder(table, since.Time())
 	for info, err := range files.List(ctx, tableFolder(table)) {
 		if err != nil {
 			return nil, false, err
 		}
-		if exists = true; path.Dir(info.Name) < firstDay || !dayPattern.MatchString(path.Dir(info.Name)) {
+		if exists = true; path.Dir(info.Name) < firstDay {
 			continue
 		}
 		s, err := parseName(info.Name, info.Bytes)
 		if err != nil {
-			return nil, false, fmt.Errorf("%s: %w", files, err)
+			continue
 		}
 		if s.modified = info.Modified; s.to > since {
 			segments = append(segments, s)

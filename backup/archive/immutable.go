@@ -173,7 +173,7 @@ func (a *lockAnswer) due(manifestLock time.Time) bool {
 
 func (a *lockAnswer) ask(ctx context.Context, s *store.Store, name string, manifestLock time.Time) error {
 	until, err := s.LockedUntil(ctx, name)
-	if errors.Is(err, fs.ErrNotExist) && dayPattern.MatchString(name) {
+	if errors.Is(err, fs.ErrNotExist) && strings.HasPrefix(name, Folder+"/") {
 		until, err = never, nil // it was merged into a segment that is listed too
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -77,7 +77,7 @@ func parseKept(name string) (k keptLoad, err error) {
 		_, err = fmt.Sscanf(path.Dir(k.name), Folder+"/%d", &k.table)
 	}
 	if err != nil {
-		return k, fmt.Errorf("%s is not the file list of a bulk load: move it out of the folder", name)
+		return k, fmt.Errorf("%s is not the file list of a bulk load", name)
 	}
 	k.at = hlc.Of(at)
 	return k, nil

@@ -165,13 +165,13 @@ func keptFolder(table int32) string {
 // listKept returns the bulk loads in keptFolder, each table's oldest first.
 func listKept(ctx context.Context, s *store.Store, table int32) ([]keptLoad, error) {
 	all := []keptLoad{}
-	for info, err := range s.Files().List(ctx, keptFolder(table)) {
+	for info, err := range s.List(ctx, keptFolder(table)) {
 		if err != nil {
 			return nil, err
 		}
 		k, err := parseKept(info.Name)
 		if err != nil {
-			return nil, err
+			continue
 		}
 		k.bytes, k.modified = info.Bytes, info.Modified.UnixNano()
 		all = append(all, k)

@@ -120,7 +120,7 @@ func (o *objects) names(yield func(string) bool) {
 // returns when each segment was stored.
 func logFiles(ctx context.Context, s *store.Store, table int32, b *base) (names []string, stored map[string]time.Time, _ error) {
 	since := hlc.Of(Since(b.partitions))
-	segments, err := list(ctx, s.Files(), table, since)
+	segments, err := list(ctx, s, table, since)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -78,7 +78,7 @@ func TestABaseStaysLockedAsLongAsItsLog(t *testing.T) {
 		f.segment(f.record(8+day, 9+day))
 		must(t, l.step(t.Context(), f.store, now))
 		for info, err := range files.List(t.Context(), "") {
-			if must(t, err); !files.until[info.Name].Equal(week.Until(now)) {
+			if must(t, err); info.Name != "root-copy.json" && !files.until[info.Name].Equal(week.Until(now)) {
 				t.Errorf("on day %d, %s is locked until %v", day, info.Name, files.until[info.Name])
 			}
 		}

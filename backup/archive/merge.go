@@ -77,7 +77,7 @@ func (m *merger) run(ctx context.Context, s *store.Store, table int32, now time.
 		skip[f.File] = true
 	}
 	hours := map[time.Time][]named{}
-	for info, err := range s.Files().List(ctx, tableFolder(table)) {
+	for info, err := range s.List(ctx, tableFolder(table)) {
 		if err != nil {
 			return done, err
 		}
@@ -86,7 +86,7 @@ func (m *merger) run(ctx context.Context, s *store.Store, table int32, now time.
 		}
 		segment, err := parseName(info.Name, info.Bytes)
 		if err != nil {
-			return done, fmt.Errorf("%s: %w", s, err)
+			continue
 		}
 		if hour := segment.to.Time().Truncate(time.Hour); segment.bytes < mergedBytes/2 && now.Sub(hour) > time.Hour+settled {
 			hours[hour] = append(hours[hour], segment)

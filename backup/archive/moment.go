@@ -129,7 +129,7 @@ func (l *linker) newestCut(ctx context.Context, s *store.Store, at hlc.Timestamp
 }
 
 func (l *linker) noteCuts(ctx context.Context, s *store.Store, at hlc.Timestamp, found cuts) error {
-	segments, err := list(ctx, s.Files(), l.log.Table, hlc.Of(at.Time().Add(-MostBehind-releasedWithin)))
+	segments, err := list(ctx, s, l.log.Table, hlc.Of(at.Time().Add(-MostBehind-releasedWithin)))
 	if err != nil {
 		return err
 	}

@@ -30,8 +30,6 @@ type named struct {
 
 var namePattern = regexp.MustCompile(`^(\d{8}T\d{6}\.\d{6}Z)_(\d{8}T\d{6}\.\d{6}Z)-n\d+-[0-9a-f]{16}\.log$`)
 
-var dayPattern = regexp.MustCompile(`^archive/\d+/\d{8}(/|$)`)
-
 func tableFolder(table int32) string { return path.Join(Folder, strconv.Itoa(int(table))) }
 
 func dayFolder(table int32, day time.Time) string {
@@ -48,12 +46,12 @@ func segmentName(table int32, node uint32, from, to hlc.Timestamp) string {
 func parseName(name string, bytes int64) (named, error) {
 	m := namePattern.FindStringSubmatch(path.Base(name))
 	if m == nil || strings.Count(name, "/") != 3 {
-		return named{}, fmt.Errorf("%s is not a segment of a log archive: move it out of the folder", name)
+		return named{}, fmt.Errorf("%s is not a segment of a log archive", name)
 	}
 	to, errTo := time.Parse(timeLayout, m[1])
 	from, errFrom := time.Parse(timeLayout, m[2])
 	if errTo != nil || errFrom != nil || to.Before(from) {
-		return named{}, fmt.Errorf("%s is not a segment of a log archive: move it out of the folder", name)
+		return named{}, fmt.Errorf("%s is not a segment of a log archive", name)
 	}
 	return named{name: name, from: hlc.Of(from), to: hlc.Of(to), bytes: bytes}, nil
 }

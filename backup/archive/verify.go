@@ -168,7 +168,7 @@ func (v *logVerifier) checkLists(ctx context.Context) error {
 
 // readAll checks the segments that it has not checked yet, and returns the time of the newest entry.
 func (v *logVerifier) readAll(ctx context.Context, table int32, wanted span) (newest hlc.Timestamp, _ error) {
-	segments, err := list(ctx, v.store.Files(), table, wanted.since)
+	segments, err := list(ctx, v.store, table, wanted.since)
 	if err != nil {
 		return 0, err
 	}

@@ -44,7 +44,7 @@ func (s *Store) NoteFinding(ctx context.Context, f Finding, what string) error {
 
 // Findings lists the findings about the files below a folder; "" means all.
 func (s *Store) Findings(ctx context.Context, folder string) (found []Finding, err error) {
-	for info, err := range s.files.List(ctx, path.Join(findingsFolder, folder)) {
+	for info, err := range s.List(ctx, path.Join(findingsFolder, folder)) {
 		if err != nil {
 			return nil, err
 		}
@@ -126,7 +126,7 @@ func (s *Store) NoteVerified(ctx context.Context, done ...Verification) error {
 
 // Verifications lists what NoteVerified has recorded.
 func (s *Store) Verifications(ctx context.Context) (all []Verification, err error) {
-	for info, err := range s.files.List(ctx, verificationsFolder) {
+	for info, err := range s.List(ctx, verificationsFolder) {
 		if err != nil {
 			return nil, err
 		}

@@ -38,7 +38,7 @@ func (s *Store) Problem(f *manifest.File, what string) Problem {
 
 // NotedDamaged lists the objects that NoteDamaged was told of. It changes nothing.
 func (s *Store) NotedDamaged(ctx context.Context) (objects []string, err error) {
-	for info, err := range s.files.List(ctx, damagedFolder) {
+	for info, err := range s.List(ctx, damagedFolder) {
 		if err != nil {
 			return nil, err
 		}
@@ -50,7 +50,7 @@ func (s *Store) NotedDamaged(ctx context.Context) (objects []string, err error) 
 // damaged returns the objects that have a note. The notes of those that are gone, by a sweep or by hand, are removed: their names are free again.
 func (s *Store) damaged(ctx context.Context) (map[string]bool, error) {
 	all := map[string]bool{}
-	for info, err := range s.files.List(ctx, damagedFolder) {
+	for info, err := range s.List(ctx, damagedFolder) {
 		if err != nil {
 			return nil, err
 		}
@@ -71,7 +71,7 @@ func (s *Store) damaged(ctx context.Context) (map[string]bool, error) {
 // forgive removes the notes of objects that were read and are as they should be: what they had was not theirs. Who may not write leaves them, which costs
 // later backups a copy.
 func (s *Store) forgive(ctx context.Context, good map[string]bool) {
-	for info, err := range s.files.List(ctx, damagedFolder) {
+	for info, err := range s.List(ctx, damagedFolder) {
 		if err != nil {
 			return
 		}

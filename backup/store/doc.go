@@ -20,11 +20,14 @@
 // (store.B3) A fetched file has the hash in the manifest, or Fetch fails and names the object.
 // Fetch uses XXH64, which detects corruption; Verify and Copy use SHA-256.
 //
-// (store.B4) A folder belongs to one cluster, and refuses others.
+// (store.B4) A folder belongs to one cluster, and refuses others. That holds without root.json too.
 //
 // (store.B5) Sweep never removes what a listed backup needs, what Keep retains, or what a job has
 // pinned.
 //
 // (store.B6) With a key, a manifest or a segment's index that was altered, renamed or stripped of its
 // MAC yields no rows. One that never had a MAC is refused only by Key.RequiringAuthentication.
+//
+// (store.B7) A stray file is never removed or copied, and fails no reader. If it is a renamed manifest,
+// Sweep keeps its objects.
 package store

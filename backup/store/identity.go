@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,16 +20,28 @@ func (s *Store) Identity() string {
 	return fmt.Sprintf("%s/%d", s.root.ClusterUUID, s.root.CreatedUnixMs)
 }
 
-// Reopen opens the folder that has an identity, and never creates one. The error may be ErrNotMounted.
+// Reopen opens the folder that has an identity for its owner, and never creates one. The error may be
+// ErrNotMounted.
 func Reopen(ctx context.Context, files blob.Store, identity string) (*Store, error) {
+	s, err := recognize(ctx, files, identity)
+	if err != nil {
+		return nil, err
+	}
+	return s.asOwner(ctx), nil
+}
+
+// recognize is Reopen without its repairs.
+func recognize(ctx context.Context, files blob.Store, identity string) (*Store, error) {
 	s, err := Open(ctx, files)
 	switch {
 	case errors.Is(err, ErrNoStore):
 		return nil, notMounted(files)
 	case err != nil:
 		return nil, err
+	case s.Identity() != identity && !s.identified():
+		return nil, s.unidentified()
 	case s.Identity() != identity:
-		return nil, fmt.Errorf("%s: %w: its %s identifies another folder", files, ErrNotMounted, rootName)
+		return nil, fmt.Errorf("%s: %w: its %s identifies another folder", files, ErrNotMounted, s.rootFrom)
 	}
 	return s, nil
 }
@@ -43,8 +56,15 @@ func ReopenOwn(ctx context.Context, files blob.Store, clusterUUID string) (*Stor
 		return nil, err
 	case s.root.ClusterUUID != clusterUUID:
 		return nil, fmt.Errorf("%s: %w: %s", files, ErrForeign, s.root.ClusterName)
+	case !s.identified():
+		return nil, s.unidentified()
 	}
-	return s, nil
+	return s.asOwner(ctx), nil
+}
+
+func (s *Store) unidentified() error {
+	return fmt.Errorf("%s: %w, or cannot prove it: it has backups of cluster %s, but no intact %s or %s; accepting it as new keeps them",
+		s, ErrNotMounted, s.root.ClusterName, rootName, rootCopyName)
 }
 
 func notMounted(files blob.Store) error {
@@ -55,17 +75,25 @@ func notMounted(files blob.Store) error {
 // Stat. The zero value is ready. It is not safe for concurrent use.
 type Recognizer struct{ root blob.Info }
 
-// Check returns ErrNotMounted if the folder is absent or another one.
+// Check returns ErrNotMounted if the folder is absent or another one. For the folder's owner, it
+// repairs a lost root.
 func (r *Recognizer) Check(ctx context.Context, s *Store) error {
-	info, err := s.files.Stat(ctx, rootName)
+	name := cmp.Or(r.root.Name, s.rootFrom)
+	info, err := s.files.Stat(ctx, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return notMounted(s.files)
 	case err != nil || info.Bytes == r.root.Bytes && info.Modified.Equal(r.root.Modified):
 		return err
 	}
-	if _, err = Reopen(ctx, s.files, s.Identity()); err == nil {
-		r.root = info
+	now, err := recognize(ctx, s.files, s.Identity())
+	if err != nil {
+		return err
 	}
-	return err
+	if s.owned && now.rootFrom != rootName {
+		now.asOwner(ctx)
+	}
+	if r.root = (blob.Info{Name: now.rootFrom}); now.rootFrom == name {
+		r.root.Bytes, r.root.Modified = info.Bytes, info.Modified
+	}
+	return nil
 }

@@ -14,7 +14,7 @@ type Inventory map[string]blob.Info
 // Inventory lists the objects. They are in 256 subfolders, so it takes few calls however many they are.
 func (s *Store) Inventory(ctx context.Context) (Inventory, error) {
 	all := Inventory{}
-	for info, err := range s.files.List(ctx, objectsFolder) {
+	for info, err := range s.List(ctx, objectsFolder) {
 		if err != nil {
 			return nil, err
 		}

@@ -8,7 +8,9 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -66,6 +68,22 @@ func (s *Store) Kept(ctx context.Context, name string) (*manifest.Kept, error) {
 	}
 	if s.ring.isStrict() && slices.ContainsFunc(k.Files, func(f manifest.File) bool { return !encrypted(&f) }) {
 		return nil, fmt.Errorf("%s: %w: %w", s.address(path.Join(KeptFolder, name)), manifest.ErrInvalid, errUnsigned)
+	}
+	return k, nil
+}
+
+// keptBy returns what a listed file of KeptFolder retains, or nil.
+func (s *Store) keptBy(ctx context.Context, file blob.Info) (*manifest.Kept, error) {
+	if layout.KindOf(file.Name) == layout.Stray {
+		k := new(manifest.Kept)
+		if is, err := s.readMisnamed(ctx, file, k); !is {
+			return nil, err
+		}
+		return k, nil
+	}
+	k, err := s.Kept(ctx, strings.TrimPrefix(file.Name, KeptFolder+"/"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("%w: the files it needs are unknown, so nothing is removed", err)
 	}
 	return k, nil
 }

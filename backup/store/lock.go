@@ -74,6 +74,9 @@ func (s *Store) LockedUntil(ctx context.Context, name string) (time.Time, error)
 		return time.Time{}, nil
 	}
 	until, err := locker.LockedUntil(ctx, name)
+	if name == rootName && errors.Is(err, fs.ErrNotExist) { // the folder works without it
+		return time.Time{}, nil
+	}
 	if err != nil || until.IsZero() || name != rootName {
 		return until, err
 	}
@@ -146,7 +149,7 @@ func (s *Store) LockRoot(ctx context.Context, until time.Time) error {
 // sees its lock extended can ask about the others.
 func (s *Store) LockBackup(ctx context.Context, until time.Time, id manifest.ID, objects iter.Seq[string]) error {
 	var holders []string
-	for info, err := range s.files.List(ctx, namesFolder) {
+	for info, err := range s.List(ctx, namesFolder) {
 		if err != nil {
 			return err
 		}

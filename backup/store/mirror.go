@@ -31,7 +31,7 @@ func (m *Mirror) newPin() string { return m.Pin + strings.ToLower(rand.Text()[:8
 // Unpin removes the pins that a killed run has left.
 func (m *Mirror) Unpin(ctx context.Context) error {
 	for _, s := range []*Store{m.To, m.From} {
-		for info, err := range s.files.List(ctx, pinsFolder) {
+		for info, err := range s.List(ctx, pinsFolder) {
 			if err == nil && strings.HasPrefix(path.Base(info.Name), m.Pin) {
 				err = s.removeCheck(ctx, info.Name)
 			}
@@ -121,7 +121,7 @@ func asBackup(k *manifest.Kept) *manifest.Manifest {
 // Notes copies the holders of names, and the table lists that the log after a time may name. It does not
 // compare the files in done again, but for the newest list, and adds to it.
 func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]bool) error {
-	for info, err := range m.From.files.List(ctx, namesFolder) {
+	for info, err := range m.From.List(ctx, namesFolder) {
 		if err == nil && !done[info.Name] {
 			_, err = m.To.files.Create(ctx, info.Name, blob.Bytes(nil))
 		}

@@ -32,7 +32,7 @@ func nameFolder(name string) string {
 
 // HolderOf returns what NoteHolder has last recorded for a table name.
 func (s *Store) HolderOf(ctx context.Context, name string) (last Holder, _ error) {
-	for info, err := range s.files.List(ctx, nameFolder(name)) {
+	for info, err := range s.List(ctx, nameFolder(name)) {
 		if err != nil {
 			return Holder{}, err
 		}

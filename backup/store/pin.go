@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
@@ -57,6 +58,53 @@ func (s *Store) Unpin(ctx context.Context, name string) error {
 		return nil
 	}
 	return err
+}
+
+// Pins returns the pins that hold: those that have expired are left out.
+func (s *Store) Pins(ctx context.Context) (pins []manifest.Pin, _ error) {
+	files, err := s.pinFiles(ctx)
+	for _, f := range files {
+		if f.holds() {
+			pins = append(pins, f.pin)
+		}
+	}
+	return pins, err
+}
+
+// pinFile is a file with the name of a pin.
+type pinFile struct {
+	blob.Info
+	pin manifest.Pin
+	// invalid means that it is damaged or stray. It holds for as long as a job could, and is never removed.
+	invalid bool
+}
+
+func (f *pinFile) holds() bool { return time.Since(time.UnixMilli(f.pin.ExpiresUnixMs)) < pinSlack }
+
+func (s *Store) pinFiles(ctx context.Context) (all []pinFile, _ error) {
+	for info, err := range s.List(ctx, pinsFolder) {
+		if err != nil {
+			return nil, err
+		}
+		f := pinFile{Info: info}
+		if info.Bytes <= smallBytes {
+			err = s.read(ctx, info.Name, smallBytes, &f.pin)
+		}
+		switch {
+		case errors.Is(err, fs.ErrNotExist):
+			continue // its job has ended meanwhile
+		case err != nil && !errors.Is(err, manifest.ErrInvalid):
+			return nil, err
+		case err != nil || pinName(f.pin.Name) != info.Name:
+			s.strays.add(info.Name)
+			f.invalid, f.pin = true, manifest.Pin{
+				Format: manifest.Format, Name: strings.TrimSuffix(path.Base(info.Name), jsonSuffix), Why: "a damaged pin, or a stray file",
+				Backups: f.pin.Backups, CreatedUnixMs: info.Modified.UnixMilli(), ExpiresUnixMs: info.Modified.Add(PinFor).UnixMilli(),
+			}
+		}
+		all = append(all, f)
+	}
+	return all, nil
 }
 
 // under returns a context that ends with the pin. The error is ErrNoPin if it is gone.

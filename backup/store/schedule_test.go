@@ -532,7 +532,7 @@ func (w *world) clean(t *testing.T) error {
 				p.ask <- goOn
 			}
 		}
-		needed := map[string]bool{"root.json": true}
+		needed := map[string]bool{"root.json": true, "root-copy.json": true}
 		for name, m := range r.backups {
 			needed[name] = true
 			for object := range m.Objects {

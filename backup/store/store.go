@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"strings"
-	"time"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -41,45 +39,10 @@ type Store struct {
 	root  manifest.Root
 	key   *Key // nil: nothing is encrypted
 	ring  *Key // decrypts
-}
 
-// Open opens a folder that holds backups, else the error is ErrNoStore. The caller keeps files, and closes it afterwards. blob.Metered
-// limits its rate.
-func Open(ctx context.Context, files blob.Store) (*Store, error) {
-	s := &Store{files: files}
-	err := s.read(ctx, rootName, smallBytes, &s.root)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%s: %w: it has no %s", files, ErrNoStore, rootName)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return s, nil
-}
-
-// Create opens the folder of this cluster's backups, and makes it if it is new. The error is ErrForeign if it is another cluster's.
-func Create(ctx context.Context, files blob.Store, owner manifest.Cluster) (*Store, error) {
-	data, err := manifest.Encode(&manifest.Root{
-		Format: manifest.Format, ClusterUUID: owner.UUID, ClusterID: owner.ID, ClusterName: owner.Name, CreatedUnixMs: time.Now().UnixMilli(),
-	})
-	if err != nil {
-		return nil, err
-	}
-	s, err := Open(ctx, files)
-	if errors.Is(err, ErrNoStore) {
-		if _, err := files.Create(ctx, rootName, blob.Bytes(data)); err != nil && !errors.Is(err, fs.ErrExist) {
-			return nil, err
-		}
-		s, err = Open(ctx, files)
-	}
-	if err != nil {
-		return nil, err
-	}
-	if s.root.ClusterUUID != owner.UUID {
-		return nil, fmt.Errorf("%s: %w: %s (%s), not %s (%s): choose another folder", files, ErrForeign,
-			s.root.ClusterName, s.root.ClusterUUID, owner.Name, owner.UUID)
-	}
-	return s, nil
+	rootFrom string // the file that root was read from
+	owned    bool   // its cluster has opened it to write
+	strays   *strayNames
 }
 
 // Root is whose backups these are.
@@ -99,15 +62,13 @@ func (s *Store) address(name string) string { return s.files.String() + "/" + na
 // Backups returns the IDs of all backups, oldest first.
 func (s *Store) Backups(ctx context.Context) ([]manifest.ID, error) {
 	var ids []manifest.ID
-	for info, err := range s.files.List(ctx, backupsFolder) {
+	for info, err := range s.List(ctx, backupsFolder) {
 		if err != nil {
 			return nil, err
 		}
-		id, err := manifest.ParseID(strings.TrimSuffix(path.Base(info.Name), jsonSuffix))
-		if err != nil || info.Name != backupName(id) {
-			return nil, fmt.Errorf("%s is not a backup manifest: move it out of the folder", s.address(info.Name))
+		if id, ok := manifestID(info.Name); ok {
+			ids = append(ids, id)
 		}
-		ids = append(ids, id)
 	}
 	if len(ids) == 0 { // a sweep must not take an unmounted folder for one without backups
 		return nil, new(Recognizer).Check(ctx, s)

@@ -65,31 +65,6 @@ func (s *Store) Remove(ctx context.Context, id manifest.ID) error {
 	return err
 }
 
-// Pins returns the pins that hold: those that have expired are left out.
-func (s *Store) Pins(ctx context.Context) ([]manifest.Pin, error) {
-	var pins []manifest.Pin
-	for info, err := range s.files.List(ctx, pinsFolder) {
-		if err != nil {
-			return nil, err
-		}
-		var pin manifest.Pin
-		err := s.read(ctx, info.Name, smallBytes, &pin)
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // its job has ended meanwhile
-		}
-		if err != nil {
-			return nil, err
-		}
-		if pinName(pin.Name) != info.Name {
-			return nil, fmt.Errorf("%s: %w: it contains pin %s, which does not match its file name", s.address(info.Name), manifest.ErrInvalid, pin.Name)
-		}
-		if time.Since(time.UnixMilli(pin.ExpiresUnixMs)) < pinSlack {
-			pins = append(pins, pin)
-		}
-	}
-	return pins, nil
-}
-
 // Sweep removes objects that no backup needs (C2):
 //
 //   - Marks are written first. A job that pins from then on finds them, and does not use what is marked.
@@ -101,7 +76,7 @@ func (s *Store) Pins(ctx context.Context) ([]manifest.Pin, error) {
 func (s *Store) Sweep(ctx context.Context, dryRun bool) (SweepResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, sweepFor)
 	defer cancel()
-	w := &sweep{store: s, dryRun: dryRun, read: map[manifest.ID]bool{}, kept: map[string]bool{}, needed: map[string]bool{}, waits: map[string]bool{}}
+	w := newSweep(s, dryRun)
 	if err := w.run(ctx); err != nil {
 		return w.result, fmt.Errorf("sweep %s: %w", s, err)
 	}
@@ -121,6 +96,10 @@ type sweep struct {
 	needed map[string]bool
 
 	trash []trashed // that other sweeps have left
+}
+
+func newSweep(s *Store, dryRun bool) *sweep {
+	return &sweep{store: s, dryRun: dryRun, read: map[manifest.ID]bool{}, kept: map[string]bool{}, needed: map[string]bool{}, waits: map[string]bool{}}
 }
 
 func (w *sweep) run(ctx context.Context) error {
@@ -164,17 +143,13 @@ func (w *sweep) removeExpiredPins(ctx context.Context) error {
 	if w.dryRun {
 		return nil
 	}
-	pins, err := w.store.Pins(ctx)
+	pins, err := w.store.pinFiles(ctx)
 	if err != nil {
 		return err
 	}
-	for info, err := range w.store.files.List(ctx, pinsFolder) {
-		if err != nil {
-			return err
-		}
-		holds := slices.ContainsFunc(pins, func(pin manifest.Pin) bool { return pinName(pin.Name) == info.Name })
-		if !holds && time.Since(info.Modified) > PinFor {
-			if err := w.store.files.Remove(ctx, info.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	for _, f := range pins {
+		if !f.invalid && !f.holds() && time.Since(f.Modified) > PinFor {
+			if err := w.store.files.Remove(ctx, f.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}
@@ -211,7 +186,7 @@ func (m markSet) file(name string) string { return path.Join(marksFolder, m.name
 
 func (s *Store) markSets(ctx context.Context) ([]markSet, error) {
 	var sets []markSet
-	for info, err := range s.files.List(ctx, marksFolder) {
+	for info, err := range s.List(ctx, marksFolder) {
 		if err != nil {
 			return nil, err
 		}
@@ -240,6 +215,9 @@ func (s *Store) marked(ctx context.Context) (map[string]bool, error) {
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
+		if errors.Is(err, manifest.ErrInvalid) { // a sweep may have read it while it was intact
+			marks.Objects, err = s.removable(ctx)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -248,6 +226,17 @@ func (s *Store) marked(ctx context.Context) (map[string]bool, error) {
 		}
 	}
 	return all, nil
+}
+
+// removable returns all objects that nothing needs.
+func (s *Store) removable(ctx context.Context) ([]string, error) {
+	all, err := s.Inventory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w := newSweep(s, true)
+	err = w.readManifests(ctx)
+	return slices.DeleteFunc(slices.Collect(maps.Keys(all)), func(object string) bool { return w.needed[object] }), err
 }
 
 // proceed brings marks as far as they can come now.
@@ -262,6 +251,9 @@ func (w *sweep) proceed(ctx context.Context, set markSet) error {
 	err := w.store.read(ctx, set.file(marksFile), manifest.MaxBytes, &marks)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // another sweep has finished it
+	}
+	if errors.Is(err, manifest.ErrInvalid) { // a later sweep marks its objects again
+		return w.remove(ctx, set, nil)
 	}
 	if err != nil {
 		return err
@@ -301,8 +293,8 @@ func (w *sweep) waiting(ctx context.Context, set markSet) ([]string, error) {
 	}
 	var waits manifest.Waits
 	err = w.store.read(ctx, set.file(waitsFile), smallBytes, &waits)
-	if errors.Is(err, fs.ErrNotExist) {
-		return now, nil // another sweep has finished it
+	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, manifest.ErrInvalid) {
+		return now, nil // another sweep has finished it, or the record is lost
 	}
 	return slices.DeleteFunc(now, func(pin string) bool { return !slices.Contains(waits.Pins, pin) }), err
 }
@@ -375,6 +367,11 @@ func (w *sweep) forget(ctx context.Context, set markSet) error {
 	if set.files[sweptFile] && set.files[marksFile] {
 		var swept manifest.Swept
 		err := w.store.read(ctx, set.file(sweptFile), smallBytes, &swept)
+		if errors.Is(err, manifest.ErrInvalid) {
+			var info blob.Info
+			info, err = w.store.files.Stat(ctx, set.file(sweptFile))
+			swept.AtUnixMs = info.Modified.UnixMilli()
+		}
 		if errors.Is(err, fs.ErrNotExist) || err == nil && time.Since(time.UnixMilli(swept.AtUnixMs)) < markSweptFor {
 			return nil
 		}
@@ -394,6 +391,15 @@ func (w *sweep) forget(ctx context.Context, set markSet) error {
 func (w *sweep) readManifests(ctx context.Context) error {
 	if err := w.readKept(ctx); err != nil {
 		return err
+	}
+	misnamed, err := w.store.Misnamed(ctx) // first, so that one which gets its name back is in either list
+	if err != nil {
+		return err
+	}
+	for _, m := range misnamed {
+		for object := range m.Objects {
+			w.needed[object] = true
+		}
 	}
 	ids, err := w.store.Backups(ctx)
 	if err != nil {
@@ -426,12 +432,11 @@ func (w *sweep) readKept(ctx context.Context) error {
 		if w.kept[info.Name] {
 			continue
 		}
-		k, err := w.store.Kept(ctx, strings.TrimPrefix(info.Name, KeptFolder+"/"))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
+		k, err := w.store.keptBy(ctx, info)
 		if err != nil {
-			return fmt.Errorf("%w: the files it needs are unknown, so nothing is removed", err)
+			return err
+		} else if k == nil {
+			continue
 		}
 		w.kept[info.Name] = true
 		for i := range k.Files {
@@ -448,17 +453,18 @@ func (w *sweep) unneeded(ctx context.Context) (map[string]int64, error) {
 	if err != nil {
 		return nil, err
 	}
+	pins, err := w.store.pinFiles(ctx)
+	if err != nil {
+		return nil, err
+	}
 	pinned := time.Now().Add(pinSlack)
-	for info, err := range w.store.files.List(ctx, pinsFolder) {
-		if err != nil {
-			return nil, err
-		}
-		if info.Modified.Before(pinned) {
-			pinned = info.Modified
+	for _, f := range pins {
+		if (!f.invalid || f.holds()) && f.Modified.Before(pinned) {
+			pinned = f.Modified
 		}
 	}
 	found := map[string]int64{}
-	for info, err := range w.store.files.List(ctx, objectsFolder) {
+	for info, err := range w.store.List(ctx, objectsFolder) {
 		if err != nil {
 			return nil, err
 		}
@@ -468,7 +474,8 @@ func (w *sweep) unneeded(ctx context.Context) (map[string]int64, error) {
 			continue
 		}
 		if _, err := manifest.CheckObject(object); err != nil {
-			return nil, fmt.Errorf("%s: %w: move it out of the folder", w.store.address(info.Name), err)
+			w.store.strays.add(info.Name)
+			continue
 		}
 		if !marked[object] && info.Modified.Before(pinned) {
 			found[object] = info.Bytes

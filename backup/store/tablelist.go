@@ -65,7 +65,7 @@ type storedList struct {
 
 func (s *Store) storedLists(ctx context.Context) iter.Seq2[storedList, error] {
 	return func(yield func(storedList, error) bool) {
-		for info, err := range s.files.List(ctx, listsFolder) {
+		for info, err := range s.List(ctx, listsFolder) {
 			if err != nil {
 				yield(storedList{}, err)
 				return

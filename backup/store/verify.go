@@ -73,7 +73,7 @@ func (s *Store) Verify(ctx context.Context, m *manifest.Manifest, opts VerifyOpt
 	for range 2 { // what was out of reach together with all else is there the second time
 		err = x.run(ctx, rest)
 		if err == nil && len(x.lost) > 0 {
-			err = s.read(ctx, rootName, smallBytes, new(manifest.Root))
+			_, err = Open(ctx, s.files)
 		}
 		if rest = x.lost; err != nil || len(rest) == 0 {
 			break

@@ -27,6 +27,9 @@ func examine(t *testing.T, root string, id manifest.ID) error {
 	if err != nil {
 		return err
 	}
+	if said := s.Warnings(); len(said) > 0 {
+		return errors.New(said[0])
+	}
 	m, err := s.Manifest(t.Context(), id)
 	if err != nil {
 		return err

@@ -38,6 +38,7 @@ func (a *App) WithBackups(ctx context.Context, url string, body func(s *store.St
 		var s *store.Store
 		if s, err = store.Open(ctx, files); err == nil {
 			err = body(s.WithKey(key))
+			a.Warn(s.Warnings()...)
 		}
 		err = errors.Join(err, files.Close())
 	}

@@ -72,7 +72,8 @@ func TestAKeyIsUnusedOnlyIfNothingCanNeedIt(t *testing.T) {
 	check(s.Pin(t.Context(), "job", "a backup"))
 	want(unused, 10, `(?s)unknown.*a job is using`)
 	check(s.Unpin(t.Context(), "job"))
-	check(os.Remove(filepath.Join(dir, "root.json"))) // as in an empty mount point
+	check(os.RemoveAll(dir))
+	check(os.Mkdir(dir, 0o755)) // an empty mount point
 	want(unused, 10, `(?s)unknown.*add --gone`)
 	want(unused+" --gone file://"+dir, 0, `may be destroyed`)
 	want("--unused "+old.ID(), 2, `not its id`)

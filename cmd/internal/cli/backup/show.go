@@ -185,6 +185,7 @@ next backup uploads damaged files again. After repairing a file, verify again to
 			ids, err := app.FindWholeBackups(cmd.Context(), s, args[1:]...)
 			if err == nil && len(args) == 1 {
 				ids, err = s.Backups(cmd.Context())
+				_ = s.FindStrays(cmd.Context()) // only for a warning
 			}
 			if err != nil {
 				return err

@@ -80,6 +80,20 @@ class MomentTest {
         ReadTest.assertRows(Stage.rows(MOMENTS.get(3)), users);
     }
 
+    @Test
+    void strayFilesAndALostRootAreIgnored() throws Exception {
+        Path littered = Stage.copy(Path.of(URI.create(ROOT)), "littered-history");
+        Files.delete(littered.resolve("root.json"));
+        Path segment = Stage.files(littered.resolve("archive"), ".log").get(0).toPath();
+        Files.copy(segment, Path.of(segment + "~"));
+        for (Path folder : new Path[] {littered.resolve("backups"), segment.getParent(), segment.getParent().getParent()}) {
+            Files.createFile(folder.resolve("Thumbs.db"));
+            Files.createFile(folder.resolve(".DS_Store"));
+            Files.createFile(Path.of(folder + "_$folder$"));
+        }
+        ReadTest.assertRows(Stage.rows(MOMENTS.get(3)), users().option("asOf", time(3)).load(littered.toString()));
+    }
+
     private static String failure(String root, String asOf) {
         return Stage.messages(assertThrows(Exception.class,
             () -> users().option("asOf", asOf).option("exact", true).load(root).collectAsList()));

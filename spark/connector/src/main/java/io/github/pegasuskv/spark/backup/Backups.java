@@ -11,7 +11,6 @@ import java.time.LocalDateTime;
 import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.Comparator;
 import java.util.List;
 import java.util.regex.Matcher;
@@ -21,14 +20,18 @@ import org.apache.hadoop.conf.Configuration;
 import org.apache.hadoop.fs.FileStatus;
 import org.apache.hadoop.fs.FileSystem;
 import org.apache.hadoop.fs.Path;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** The backups of one cluster: a folder on any of Hadoop's file systems. */
 public final class Backups {
     private static final Pattern ID = Pattern.compile("\\d{8}T\\d{6}\\.\\d{6}Z-[0-9a-f]{4}");
     /** A file below names/: its serial number, the table's id, and the newest backup at that time. */
-    private static final Pattern HOLDER = Pattern.compile("(\\d{1,18})_(\\d{1,18})(?:_(.+))?");
+    private static final Pattern HOLDER = Pattern.compile("(\\d{1,18})_(\\d{1,18})(?:_(" + ID + "))?");
     private static final DateTimeFormatter NAME_TIME = DateTimeFormatter.ofPattern("yyyyMMdd'T'HHmmss.SSSSSS'Z'");
     private static final String SUFFIX = ".json";
+    private static final Pattern MANIFEST = Pattern.compile(ID + Pattern.quote(SUFFIX));
+    private static final Logger LOG = LoggerFactory.getLogger(Backups.class);
 
     private final Path root;
     private final FileSystem files;
@@ -38,8 +41,11 @@ public final class Backups {
         root = new Path(StorageUrls.forHadoop(url, conf));
         files = root.getFileSystem(conf);
         if (!files.exists(new Path(root, "root.json"))) {
-            throw new FileNotFoundException(root + ": not a backup folder: it has no root.json. Name the folder that "
-                + "pegasus backup create got as --to");
+            if (ids().isEmpty()) {
+                throw new FileNotFoundException(root + ": not a backup folder: it has no root.json and no backup. Name the "
+                    + "folder that pegasus backup create got as --to");
+            }
+            LOG.warn("{} has lost its root.json: check the other files with pegasus backup verify", root);
         }
     }
 
@@ -97,10 +103,7 @@ public final class Backups {
     boolean wasReplaced(Manifest backup, Manifest.Table table) throws IOException {
         String hash = Hex.of(Digest.sha256().digest(table.name.getBytes(StandardCharsets.UTF_8)));
         Path folder = new Path(root, "names/" + hash.substring(0, 32));
-        if (!files.exists(folder)) {
-            return false;
-        }
-        return Arrays.stream(files.listStatus(folder)).map(file -> HOLDER.matcher(file.getPath().getName())).filter(Matcher::matches)
+        return list(files, folder, HOLDER, false).stream().map(file -> HOLDER.matcher(file.getPath().getName())).filter(Matcher::matches)
             .max(Comparator.comparingLong(holder -> Long.parseLong(holder.group(1))))
             .map(last -> Long.parseLong(last.group(2)) != table.id && last.group(3) != null && last.group(3).compareTo(backup.id) >= 0)
             .orElse(false);
@@ -151,17 +154,33 @@ public final class Backups {
     /** The IDs of all backups, newest first. */
     public List<String> ids() throws IOException {
         List<String> ids = new ArrayList<>();
-        Path folder = new Path(root, "backups");
-        if (files.exists(folder)) {
-            for (FileStatus file : files.listStatus(folder)) {
-                String name = file.getPath().getName();
-                if (name.endsWith(SUFFIX) && ID.matcher(name.substring(0, name.length() - SUFFIX.length())).matches()) {
-                    ids.add(name.substring(0, name.length() - SUFFIX.length()));
-                }
-            }
+        for (FileStatus file : list(files, new Path(root, "backups"), MANIFEST, false)) {
+            String name = file.getPath().getName();
+            ids.add(name.substring(0, name.length() - SUFFIX.length()));
         }
         ids.sort(Comparator.reverseOrder());
         return ids;
+    }
+
+    /** The files, or the subfolders, of a folder whose names match. Anything else is stray, and gets a warning. */
+    static List<FileStatus> list(FileSystem files, Path folder, Pattern names, boolean subfolders) throws IOException {
+        List<FileStatus> own = new ArrayList<>();
+        if (!files.exists(folder)) {
+            return own;
+        }
+        Path stray = null;
+        for (FileStatus file : files.listStatus(folder)) {
+            String name = file.getPath().getName();
+            if (file.isDirectory() == subfolders && names.matcher(name).matches()) {
+                own.add(file);
+            } else if (!name.startsWith(".")) {
+                stray = file.getPath();
+            }
+        }
+        if (stray != null) {
+            LOG.warn("stray files such as {} are ignored", stray);
+        }
+        return own;
     }
 
     /** The time in the name of a backup, or of a segment of a log archive. */

@@ -35,6 +35,7 @@ import org.apache.hadoop.fs.Path;
  */
 final class LogArchive {
     private static final Pattern NAME = Pattern.compile("(\\d{8}T\\d{6}\\.\\d{6}Z)_(\\d{8}T\\d{6}\\.\\d{6}Z)-n\\d+-[0-9a-f]{16}\\.log");
+    private static final Pattern DAY = Pattern.compile("\\d{8}");
     private static final ObjectMapper JSON = JsonMapper.builder().propertyNamingStrategy(PropertyNamingStrategies.SNAKE_CASE)
         .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES).build();
     private static final byte[] MAGIC = "PGSUSLOG".getBytes(StandardCharsets.US_ASCII);
@@ -256,7 +257,7 @@ final class LogArchive {
         Segment(FileStatus file) throws IOException {
             Matcher name = NAME.matcher(file.getPath().getName());
             if (!name.matches()) {
-                throw new IOException(file.getPath() + " is not a segment of a log archive: move it out of the folder");
+                throw new IOException(file.getPath() + " is not a segment of a log archive");
             }
             path = file.getPath();
             bytes = file.getLen();
@@ -380,13 +381,10 @@ final class LogArchive {
     /** The segments that hold anything after a stamp, by their first entry. */
     private List<Segment> list(long since) throws IOException {
         List<Segment> segments = new ArrayList<>();
-        if (!files.exists(folder)) {
-            return segments;
-        }
         String firstDay = Backups.timeText(Values.instant(since)).substring(0, 8);
-        for (FileStatus day : files.listStatus(folder)) {
+        for (FileStatus day : Backups.list(files, folder, DAY, true)) {
             if (day.getPath().getName().compareTo(firstDay) >= 0) {
-                for (FileStatus file : files.listStatus(day.getPath())) {
+                for (FileStatus file : Backups.list(files, day.getPath(), NAME, false)) {
                     Segment s = new Segment(file);
                     if (s.to > since) {
                         segments.add(s);
