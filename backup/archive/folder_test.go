@@ -43,7 +43,8 @@ func newFullFolder(t *testing.T) *fullFolder {
 		for _, i := range objects {
 			f.put(object(i), fmt.Sprint(i))
 			p.Files = append(p.Files, manifest.File{
-				Name: fmt.Sprintf("9%05d.sst", i), Bytes: 1, SHA256: path.Base(object(i)), Object: strings.TrimPrefix(object(i), "objects/"),
+				Name: fmt.Sprintf("9%05d.sst", i), Bytes: 1, XXH64: "0123456789abcdef",
+				SHA256: path.Base(object(i)), Object: strings.TrimPrefix(object(i), "objects/"),
 			})
 		}
 		must(t, s.Commit(ctx, "load", m))

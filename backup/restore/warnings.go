@@ -16,6 +16,9 @@ const oldCut = 15 * time.Second
 // warningsOf says in what way the result of a plan may not be what the user expects.
 func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings []string, _ error) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
+	if p.from != nil {
+		warnings = p.from.Warnings()
+	}
 	for _, s := range plan.Skipped {
 		warn("backup %s is skipped, so more log is replayed: %v", s.ID, s.Why)
 	}

@@ -202,7 +202,7 @@ func (v view) Stat(ctx context.Context, name string) (info blob.Info, err error)
 	return info, err
 }
 
-func (v view) Open(ctx context.Context, name string, _, _ int64) (r io.ReadCloser, err error) {
+func (v view) Open(ctx context.Context, name string, offset, length int64) (r io.ReadCloser, err error) {
 	err = v.job.call(ctx, "open "+name, func() error {
 		v.mu.Lock()
 		defer v.mu.Unlock()
@@ -210,7 +210,11 @@ func (v view) Open(ctx context.Context, name string, _, _ int64) (r io.ReadClose
 		if !ok {
 			return fs.ErrNotExist
 		}
-		r = io.NopCloser(bytes.NewReader(f.data))
+		end, err := blob.CheckRange(offset, length, int64(len(f.data)))
+		if err != nil {
+			return err
+		}
+		r = io.NopCloser(bytes.NewReader(f.data[offset:end]))
 		return nil
 	})
 	return r, err

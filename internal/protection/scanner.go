@@ -78,7 +78,7 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 		found, err := r.planner.Immutable(ctx, q, c.plans[id], stop)
 		c.locks[id] = immutability{found, err}
 		unknown, unchecked := doubt.About(c.plans[id])
-		c.lacking[id], c.doubts[id] = append(lackingKeys(s, c.byID[id], q.HasKey), unchecked...), unknown
+		c.lacking[id], c.doubts[id] = slices.Concat(lackingKeys(s, c.byID[id], q.HasKey), unchecked, s.Warnings()), unknown
 	}
 	c.unlisted = r.planner.CheckTableList(ctx, maps.Keys(c.plans))
 	r.expiries = r.expiries.refreshed(ctx, s.Files(), c.backups)

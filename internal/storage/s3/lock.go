@@ -3,7 +3,9 @@ package s3
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"errors"
+	"io"
 	"io/fs"
 	"slices"
 	"time"
@@ -82,10 +84,34 @@ func (s *Store) Recreated(ctx context.Context, name string) (again bool, err err
 		return s.repeat(ctx, call{op: "list the versions of", name: name}, func() error {
 			needed, err := s.headNeeded(ctx, name)
 			again = err == nil && tokenOf(needed[0]) != tokenOf(needed[len(needed)-1])
+			if again {
+				again, err = s.differ(ctx, name, needed[0], needed[len(needed)-1])
+			}
 			return err
 		})
 	})
 	return again, err
+}
+
+// differ compares the contents of two versions. Their ETags do not tell if the server encrypts.
+func (s *Store) differ(ctx context.Context, name string, a, b *sdk.HeadObjectOutput) (bool, error) {
+	var sums [2]string
+	for i, version := range []*string{a.VersionId, b.VersionId} {
+		err := s.once(ctx, "s3:GetObjectVersion", func(c *session) error {
+			got, err := c.GetObject(ctx, &sdk.GetObjectInput{Bucket: &s.bucket, Key: s.key(name), VersionId: version})
+			if err != nil {
+				return err
+			}
+			sum := sha256.New()
+			_, err = io.Copy(sum, got.Body)
+			sums[i] = string(sum.Sum(nil))
+			return cmp.Or(err, got.Body.Close())
+		})
+		if err != nil {
+			return false, err
+		}
+	}
+	return sums[0] != sums[1], nil
 }
 
 // headNeeded is head for the versions that a view depends on, the original first (O7). The current one

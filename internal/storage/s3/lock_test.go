@@ -107,7 +107,13 @@ func TestAFileThatWasCreatedAgainStaysInTheView(t *testing.T) {
 	}
 	testenv.Must(t, s.Remove(t.Context(), "a"))
 	create(t, s, "a", []byte("intact"))
-	if again, err := s.Recreated(t.Context(), "a"); !again || err != nil {
+	if again, err := s.Recreated(t.Context(), "a"); again || err != nil {
+		t.Errorf("the same content counts as a new file: %v", err)
+	}
+	create(t, s, "b", []byte("first"))
+	testenv.Must(t, s.Remove(t.Context(), "b"))
+	create(t, s, "b", []byte("other"))
+	if again, err := s.Recreated(t.Context(), "b"); !again || err != nil {
 		t.Errorf("it does not count as a new file: %v", err)
 	}
 	wantLock(t, s, "a", time.Time{})
