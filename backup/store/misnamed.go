@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/internal/layout"
@@ -41,6 +42,16 @@ func (s *Store) Misnamed(ctx context.Context) (all []*manifest.Manifest, _ error
 		}
 	}
 	return all, nil
+}
+
+// noteMisnamed has Warnings cover the stray files beside some manifests, judging only by their names.
+func (s *Store) noteMisnamed(strays []blob.Info, ids []manifest.ID) {
+	for _, stray := range strays {
+		s.strays.add(stray.Name)
+		if id, named := manifestID(layout.Original(stray.Name)); named && stray.Bytes >= leastListBytes && !slices.Contains(ids, id) {
+			s.strays.addTo(&s.strays.misnamed, stray.Name)
+		}
+	}
 }
 
 // readMisnamed reports whether a stray file is a document of a type, and no mere copy beside its original.

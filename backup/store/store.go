@@ -62,14 +62,18 @@ func (s *Store) address(name string) string { return s.files.String() + "/" + na
 // Backups returns the IDs of all backups, oldest first.
 func (s *Store) Backups(ctx context.Context) ([]manifest.ID, error) {
 	var ids []manifest.ID
-	for info, err := range s.List(ctx, backupsFolder) {
+	var strays []blob.Info
+	for info, err := range s.files.List(ctx, backupsFolder) {
 		if err != nil {
 			return nil, err
 		}
 		if id, ok := manifestID(info.Name); ok {
 			ids = append(ids, id)
+		} else {
+			strays = append(strays, info)
 		}
 	}
+	s.noteMisnamed(strays, ids)
 	if len(ids) == 0 { // a sweep must not take an unmounted folder for one without backups
 		return nil, new(Recognizer).Check(ctx, s)
 	}

@@ -236,6 +236,18 @@ func TestAFolderThatWasEmptiedIsNotLockedAgain(t *testing.T) {
 	c.Pegasus(append(backUp, "--new-folder")...)
 }
 
+func TestALockedArchiveOutlivesItsRoot(t *testing.T) {
+	s := newVault(t)
+	c := rig.Start(t, 3, s.settings())
+	w := newWriter(t, c)
+	c.Pegasus("backup", "schedule", "set", "yearly", "--cron", "1 0 29 2 *", "--cluster", "--to", vaultFolder, "--archive", "--lock", "1h")
+	awaitImmutable(t, c, w.write(10, 100), time.Now())
+	_, err := s.Client().DeleteObject(t.Context(), &s3.DeleteObjectInput{Bucket: new(vault), Key: new("east/" + store.RootFile)})
+	testenv.Must(t, err)
+	awaitImmutable(t, c, w.write(10, 100), time.Now())
+	c.Pegasus("backup", "create", "--cluster", "--to", vaultFolder, "--wait", "--lock", "1h")
+}
+
 func TestWhatCannotBeLockedIsRefused(t *testing.T) {
 	s := newStorage(t, false)
 	s.keys = s.CredentialsFile
