@@ -19,6 +19,8 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // fullFolder has every kind of file. Its log is old enough to be retired: after the first backup come
@@ -38,6 +40,7 @@ func newFullFolder(t *testing.T) *fullFolder {
 		m := f.base.Clone()
 		f.cut = hlc.Of(time.Now().Add(-age))
 		m.ID, m.CutMicros = manifest.NewID(int64(f.cut)), int64(f.cut)
+		m.CompletedUnixMs = f.cut.Time().UnixMilli()
 		p := &users(m).Partitions[0]
 		p.HLCMicros, p.Digest.AtSeconds = uint64(f.cut), keys.ExpiryNow(f.cut.Time())
 		for _, i := range objects {
@@ -74,7 +77,7 @@ func newFullFolder(t *testing.T) *fullFolder {
 	list, err := manifest.Encode(&manifest.TableList{Format: manifest.Format})
 	f.list = store.TableListSum(list)
 	f.put(object(8)+".trash-x", "garbage")
-	must(t, errors.Join(err, s.PutTableList(ctx, list, 0), s.NoteHolder(ctx, "users", 1),
+	must(t, errors.Join(err, s.PutTableList(ctx, list, 0), s.NoteHolder(ctx, "users", 1), s.ReleaseLog(ctx, f.second),
 		s.NoteDamaged(ctx, s.Problem(&manifest.File{Object: "00/" + path.Base(object(9))}, "a test")),
 		s.NoteFinding(ctx, store.RecheckFinding(f.second), "a test"),
 		s.NoteVerified(ctx, store.Verification{Table: 1, Backup: f.first, Until: f.cut.Time(), At: time.Now()})))
@@ -147,7 +150,22 @@ func (f *fullFolder) collect() error {
 	return errors.Join(retired, swept)
 }
 
+// retain applies a schedule's retention.
+func (f *fullFolder) retain(promise retention.Promise) {
+	ctx := f.t.Context()
+	v, err := new(Planner).Survey(ctx, f.store)
+	must(f.t, err)
+	promise.Enforced = true
+	plan, err := v.Decide(ctx, map[string]retention.Promise{"nightly": promise}, time.Now())
+	must(f.t, err)
+	for _, id := range plan.Remove {
+		must(f.t, f.store.Remove(ctx, manifest.ID(id)))
+	}
+	must(f.t, errors.Join(f.store.Unpin(ctx, "next"), f.collect()))
+}
+
 func TestLosingOneFile(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	whole := newFullFolder(t)
 	byKind, untested := map[layout.Kind][]string{"table list": {"tables"}, "holder": {"name"}}, layout.Kinds()
@@ -164,6 +182,13 @@ func TestLosingOneFile(t *testing.T) {
 			must(t, f.collect())
 			f.wantLost("after gc without "+name, lost...)
 			f.wantBackup()
+			f.retain(retention.Promise{Window: 4 * time.Hour})
+			f.wantLost("after retention without "+name, lost...)
+			gone := lost
+			if f.retain(retention.Promise{Count: 1}); !slices.Contains(lost, "second") {
+				gone = slices.Concat(lost, whole.holds[store.ManifestFile(whole.first)])
+			}
+			f.wantLost("after keeping one backup without "+name, gone...)
 		})
 		t.Run("empty "+string(kind), func(t *testing.T) {
 			good, err := os.ReadFile(filepath.Join(whole.dir, name))
@@ -285,5 +310,18 @@ func TestRenamedManifestKeepsWhatItNeeds(t *testing.T) {
 			must(t, os.Rename(filepath.Join(f.dir, renamed), filepath.Join(f.dir, name)))
 			f.wantLost("after gc with " + renamed)
 		}
+	}
+}
+
+func TestRenamedManifestKeepsItsKey(t *testing.T) {
+	f := newFixture(t)
+	f.store = f.store.WithKey(goldenKey(t))
+	f.backup()
+	file := filepath.Join(f.dir, store.ManifestFile(f.base.ID))
+	must(t, os.Rename(file, file+".bak"))
+	p, err := NewPlanner(t.Context(), f.store)
+	must(t, err)
+	if needed, err := p.Keys(t.Context()); err != nil || needed[f.store.KeyID()].IsZero() {
+		t.Errorf("the keys are %v: %v", needed, err)
 	}
 }

@@ -3,15 +3,16 @@ package archive
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io/fs"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/internal/retention"
@@ -34,13 +35,35 @@ func Retire(ctx context.Context, s *store.Store, dryRun bool) (Retired, error) {
 }
 
 // Horizon says from when on each table's log is needed.
-type Horizon struct{ log retention.Horizon }
-
-func (h *Horizon) of(table int32) hlc.Timestamp {
-	return hlc.Timestamp(max(0, h.log.Of(table).UnixMicro()))
+type Horizon struct {
+	log      retention.Horizon
+	misnamed []*manifest.Manifest // they keep the log after them (store.B7)
 }
 
-func (h *Horizon) oldest() time.Time { return h.log.Oldest() }
+func (h *Horizon) of(table int32) hlc.Timestamp {
+	since := h.log.Of(table).UnixMicro()
+	for _, m := range h.misnamed {
+		if slices.ContainsFunc(m.Tables, func(t manifest.Table) bool { return t.ID == table }) {
+			since = min(since, m.ID.Time().Add(-retention.Slack).UnixMicro())
+		}
+	}
+	return hlc.Timestamp(max(0, since))
+}
+
+func (h *Horizon) oldest() time.Time {
+	oldest := h.log.Oldest()
+	for _, m := range h.misnamed {
+		if m.ID.Time().Before(oldest) {
+			oldest = m.ID.Time()
+		}
+	}
+	return oldest
+}
+
+func (h *Horizon) withMisnamed(ctx context.Context, s *store.Store) (*Horizon, error) {
+	misnamed, err := s.Misnamed(ctx)
+	return &Horizon{h.log, misnamed}, err
+}
 
 // MirrorHorizon is that of a mirror. Beyond its own backups, it allows for those that it has yet to
 // copy, and those that its origin is making.
@@ -64,11 +87,14 @@ func horizonOf(ctx context.Context, s *store.Store, coming []Backup, making time
 	if err != nil {
 		return nil, err
 	}
-	return &Horizon{plan.Log}, nil
+	return &Horizon{log: plan.Log}, nil
 }
 
 // Retire is the function of that name, for this horizon.
 func (h *Horizon) Retire(ctx context.Context, s *store.Store, dryRun bool) (r Retired, err error) {
+	if h, err = h.withMisnamed(ctx, s); err != nil {
+		return r, err
+	}
 	if r.Loads, err = retireLoads(ctx, s, h.of, dryRun); err != nil {
 		return r, err
 	}
@@ -79,19 +105,16 @@ func (h *Horizon) Retire(ctx context.Context, s *store.Store, dryRun bool) (r Re
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(readAtOnce)
-	for info, err := range s.Files().List(ctx, Folder) {
+	for info, err := range s.List(ctx, Folder) {
 		if err != nil {
 			return r, errors.Join(err, g.Wait())
 		}
 		segment, err := parseName(info.Name, info.Bytes)
 		if err != nil {
-			return r, errors.Join(fmt.Errorf("%s: %w", s, err), g.Wait())
+			continue
 		}
 		table, err := strconv.ParseInt(strings.Split(path.Clean(info.Name), "/")[1], 10, 32)
-		if err != nil {
-			return r, errors.Join(fmt.Errorf("%s/%s is not in a table's folder: move it out of the archive", s, info.Name), g.Wait())
-		}
-		if segment.to >= h.of(int32(table)) {
+		if err != nil || segment.to >= h.of(int32(table)) {
 			continue
 		}
 		r.Segments, r.Bytes = r.Segments+1, r.Bytes+info.Bytes

@@ -56,7 +56,7 @@ func (p *Planner) Survey(ctx context.Context, s *store.Store) (*Survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	for info, err := range s.Files().List(ctx, Folder) {
+	for info, err := range s.List(ctx, Folder) {
 		if err != nil {
 			return nil, err
 		}
@@ -185,6 +185,19 @@ func (p *Planner) Keys(ctx context.Context) (map[string]time.Time, error) {
 	plan, err := v.Decide(ctx, nil, time.Now())
 	if err != nil {
 		return nil, err
+	}
+	misnamed, err := p.store.Misnamed(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, m := range misnamed {
+		for _, b := range backupsOf(m) {
+			for _, id := range b.KeyIDs {
+				if plan.Keys[id].Before(m.ID.Time()) {
+					plan.Keys[id] = m.ID.Time()
+				}
+			}
+		}
 	}
 	return plan.Keys, errors.Join(v.damaged...)
 }

@@ -24,7 +24,7 @@ func (s *Store) ReleaseLog(ctx context.Context, id manifest.ID) error {
 // LogReleased returns the backups of ReleaseLog.
 func (s *Store) LogReleased(ctx context.Context) (map[manifest.ID]bool, error) {
 	released := map[manifest.ID]bool{}
-	for info, err := range s.files.List(ctx, releasedFolder) {
+	for info, err := range s.List(ctx, releasedFolder) {
 		if err != nil {
 			return nil, err
 		}

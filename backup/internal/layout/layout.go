@@ -50,6 +50,7 @@ var rules = []rule{
 	{"finding", "checks", whole(`damaged/[\w./-]+@[0-9A-Za-z-]+`)},
 	{"verification", "checks", whole(`verified/` + backupID + `_\d+_-?\d+_-?\d+`)},
 	{"holder", "names", whole(`[0-9a-f]{32}/\d+_\d+(_` + backupID + `)?`)},
+	{"log release", "log-released", whole(backupID)},
 	{"table list", "table-lists", whole(`\d{8}/[0-9a-f]{32}\.json`)},
 }
 
