@@ -75,6 +75,8 @@ func (s *Store) readMisnamed(ctx context.Context, stray blob.Info, into manifest
 		return true, nil
 	case errors.Is(err, fs.ErrNotExist), original == "" && (other || closed && !strings.Contains(path.Base(stray.Name), jsonSuffix)):
 		return false, nil
+	case !other && !closed:
+		return false, err
 	}
 	return false, fmt.Errorf("%s may be a renamed manifest, and cannot be read (%v), so nothing is removed: %s",
 		s.address(stray.Name), err, misnamedRemedy)
