@@ -80,7 +80,7 @@ func LastClusterCut(ctx context.Context, s *store.Store, at hlc.Timestamp) (last
 // listUpTo returns the segments of all tables that can have a cut up to a time, newest first.
 func listUpTo(ctx context.Context, s *store.Store, at hlc.Timestamp) (all []named, ends map[int32]hlc.Timestamp, _ error) {
 	ends = map[int32]hlc.Timestamp{}
-	for info, err := range s.Files().List(ctx, Folder) {
+	for info, err := range s.List(ctx, Folder) {
 		if err != nil {
 			return nil, nil, err
 		}
@@ -126,12 +126,12 @@ func lastCutIn(ctx context.Context, s *store.Store, newestFirst []named, at hlc.
 // the end of the log if that is earlier.
 func listAround(ctx context.Context, s *store.Store, at hlc.Timestamp) (near []named, log Extent, _ error) {
 	early := func(n named) bool { return min(at, log.To).Time().Sub(n.to.Time()) > MostBehind+releasedWithin }
-	for info, err := range s.Files().List(ctx, Folder) {
+	for info, err := range s.List(ctx, Folder) {
 		if err != nil {
 			return nil, log, err
 		}
 		segment, err := parseName(info.Name, info.Bytes)
-		if err != nil { // the planner reports it, if it is in the way
+		if err != nil {
 			continue
 		}
 		log = Extent{min(cmp.Or(log.From, segment.from), segment.from), max(log.To, segment.to)}
