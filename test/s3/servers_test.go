@@ -11,6 +11,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -91,6 +92,12 @@ func TestAMirrorAtASecondServer(t *testing.T) {
 	await(root, admin.RecoverableExpiring, 0)
 	for _, command := range []string{"cluster protection", "archive status", "backup mirror status"} {
 		if said, err := c.Try(t.Context(), strings.Fields(command)...); err == nil || !strings.Contains(said, `"tidy"`) {
+			t.Errorf("%s: %v\n%s", command, err, said)
+		}
+	}
+	for _, command := range []string{"archive start users --to " + root, "backup mirror start --keep 60 " + root + " " + far} {
+		cmd := exec.CommandContext(t.Context(), c.Binary, append(strings.Fields(command), "--meta", c.Nodes[0].Meta)...)
+		if said, err := cmd.CombinedOutput(); err != nil || !strings.Contains(string(said), `"tidy"`) {
 			t.Errorf("%s: %v\n%s", command, err, said)
 		}
 	}

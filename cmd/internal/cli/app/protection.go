@@ -3,9 +3,11 @@ package app
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/storage/s3"
 )
 
 // folderWait is how long a command waits for the first reading of a slow folder.
@@ -22,6 +24,28 @@ func (a *App) AwaitProtection(ctx context.Context, c Cluster, matters func(url s
 		return "", nil
 	})
 	return p, err
+}
+
+// WarnOfBuckets prints the expiry rules and other warnings that the control plane has for some S3
+// folders. It asks once, and leaves a folder that is slow or still empty to the statuses.
+func (a *App) WarnOfBuckets(ctx context.Context, c Cluster, urls ...string) {
+	if !slices.ContainsFunc(urls, func(url string) bool { return strings.HasPrefix(url, s3.Scheme) }) {
+		return
+	}
+	p, _ := c.Protection(ctx) // the command has its own result
+	var said []string
+	for _, t := range p.Tables {
+		for _, r := range t.Recoverable {
+			if !slices.Contains(urls, r.Folder) {
+				continue
+			}
+			if said = append(said, r.Warnings...); r.State == admin.RecoverableExpiring {
+				said = append(said, r.Why)
+			}
+		}
+	}
+	slices.Sort(said)
+	a.Warn(slices.Compact(said)...)
 }
 
 // MirrorLag formats the lag of a mirror.

@@ -117,6 +117,7 @@ With --lock, the log and its base backup stay immutable. It stays in force until
 // startArchive starts or changes an archive and waits until it runs. A new one is removed again if the
 // folder refuses it, so that nodes do not retain their log for it.
 func startArchive(ctx context.Context, a *app.App, c app.Cluster, table string, s admin.LinkStream) error {
+	defer a.WarnOfBuckets(ctx, c, strings.TrimPrefix(s.Name, archive.StreamPrefix))
 	before, err := app.Archives(ctx, c, table)
 	if err != nil {
 		return err

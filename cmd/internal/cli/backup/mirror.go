@@ -132,6 +132,7 @@ func replaceMirror(ctx context.Context, a *app.App, c app.Cluster, old []running
 	if err := stopMirrors(ctx, a, c, old, "its settings were changed"); err != nil {
 		return err
 	}
+	defer a.WarnOfBuckets(ctx, c, spec.To)
 	ended, err := startMirror(ctx, a, c, spec)
 	if !ended || len(old) == 0 {
 		return err

@@ -110,6 +110,7 @@ pegasus backup rehearse.`,
 				if err := old.setSecond(ctx, c, &b, cron); err != nil {
 					return fmt.Errorf("schedule %s was set, but not its second folder; run the command again: %w", args[0], err)
 				}
+				defer a.WarnOfBuckets(ctx, c, b.to...)
 				return b.settleArchives(ctx, a, c, old, wait)
 			})
 		})
