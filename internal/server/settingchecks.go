@@ -43,7 +43,9 @@ func (c settingChecks) Schedule(ctx context.Context, set *job.Schedule) (err err
 }
 
 func useOf(spec *create.Spec) foldercheck.Use {
-	return foldercheck.Use{URL: spec.To, Writes: true, Removes: spec.KeepLast > 0 || spec.KeepSeconds > 0, Lock: spec.Lock}
+	return foldercheck.Use{
+		URL: spec.To, Writes: true, Removes: spec.KeepLast > 0 || spec.KeepSeconds > 0, KeepSeconds: spec.KeepSeconds, Lock: spec.Lock,
+	}
 }
 
 // backedUpIn reports whether the settings in a folder have a schedule of a name.
@@ -116,7 +118,7 @@ func (c settingChecks) check(ctx context.Context, use foldercheck.Use) (identity
 // settings, such as how long the nodes retain log, must stay changeable whatever the storage answers.
 func (c settingChecks) inForce(use foldercheck.Use) bool {
 	covers := func(o foldercheck.Use) bool {
-		return o.URL == use.URL && (o.Removes || !use.Removes) && (o.Lock != 0 || use.Lock == 0)
+		return o.URL == use.URL && (o.Removes || !use.Removes) && o.KeepSeconds >= use.KeepSeconds && (o.Lock != 0 || use.Lock == 0)
 	}
 	for _, s := range c.s.meta.Schedules() {
 		var spec create.Spec

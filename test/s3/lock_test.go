@@ -351,4 +351,17 @@ func TestAScheduleDoesNotArchiveWhereItCannotLock(t *testing.T) {
 		!strings.Contains(said, "no table is archived") {
 		t.Errorf("%v\n%s", err, said)
 	}
+
+	_, err = s.Client().PutBucketLifecycleConfiguration(t.Context(), &s3.PutBucketLifecycleConfigurationInput{
+		Bucket: new(services.S3Bucket), LifecycleConfiguration: &types.BucketLifecycleConfiguration{Rules: []types.LifecycleRule{{
+			ID: new("week"), Status: types.ExpirationStatusEnabled, Filter: &types.LifecycleRuleFilter{Prefix: new("")},
+			Expiration: &types.LifecycleExpiration{Days: new(int32(7))},
+		}}},
+	})
+	testenv.Must(t, err)
+	set := []string{"backup", "schedule", "set", "all", "--cron", "0 0 29 2 *", "--cluster", "--to", root, "--keep-for"}
+	if _, err := c.Try(t.Context(), append(set, "720h")...); err == nil || !strings.Contains(err.Error(), "less than --keep-for") {
+		t.Errorf("a window that the bucket does not keep: %v", err)
+	}
+	c.Pegasus(append(set, "72h")...)
 }

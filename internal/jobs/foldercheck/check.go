@@ -35,10 +35,11 @@ const (
 
 // Use is what a setting needs of a folder. Without any of the flags, it only reads, and at a later time.
 type Use struct {
-	URL     string
-	Writes  bool
-	Removes bool // it has a retention
-	Lock    store.LockPeriod
+	URL         string
+	Writes      bool
+	Removes     bool  // it has a retention
+	KeepSeconds int64 // its recovery window
+	Lock        store.LockPeriod
 	// Origin says that the folder must exist already, and be this cluster's.
 	Origin bool
 	// Known is the identity of the folder that the cluster has used at the URL, or "". Anything else
@@ -159,6 +160,9 @@ func (c *Checker) probe(ctx context.Context, u Use) error {
 	if locker := blob.LockerOf(files); err == nil && u.Lock != 0 && locker != nil {
 		err = tryLock(ctx, locker, u.Lock)
 	}
+	if bucket, is := blob.LockerOf(files).(*s3.Store); is && err == nil && u.KeepSeconds > 0 {
+		err = checkExpiry(ctx, bucket, u.KeepSeconds)
+	}
 	if err == nil && u.Removes {
 		err = files.Remove(ctx, probeName)
 	}
@@ -192,6 +196,15 @@ func tryLock(ctx context.Context, locker blob.Locker, period store.LockPeriod) e
 	until, err := locker.LockedUntil(ctx, probeName)
 	if err == nil && until.IsZero() {
 		err = fmt.Errorf("%w: the server accepted a lock, and does not show it: allow s3:GetObjectRetention", errors.ErrUnsupported)
+	}
+	return err
+}
+
+// checkExpiry finds a lifecycle rule for the whole folder. The statuses find those for some of its files.
+func checkExpiry(ctx context.Context, files *s3.Store, keepSeconds int64) error {
+	e, err := files.ExpiryOf(ctx, probeName)
+	if lasts := e.At.Sub(e.Stored); err == nil && !e.At.IsZero() && lasts.Seconds() < float64(keepSeconds) {
+		return mistake{fmt.Errorf("the bucket's lifecycle rule %q deletes it after %.0f hours, which is less than --keep-for", e.Rule, lasts.Hours())}
 	}
 	return err
 }
