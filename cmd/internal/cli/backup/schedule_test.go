@@ -86,7 +86,7 @@ func TestManualBackupShowsItsLogUntilThatIsReleased(t *testing.T) {
 	pegasus("backup create --cluster --wait --to "+to, app.ExitOK, "--log-only")
 	pegasus("kv set users k s v", app.ExitOK, "")
 	pegasus("backup schedule rm s", app.ExitOK, "")
-	pegasus("archive stop --all --yes --to "+to, app.ExitOK, "")
+	pegasus("archive stop --all --to "+to, app.ExitOK, "")
 	pegasus("backup ls "+to, app.ExitOK, "never expires")
 	pegasus("backup gc "+to, app.ExitOK, "never expires")
 	pegasus("backup rm --log-only --yes "+to+" latest", app.ExitOK, "")
