@@ -8,12 +8,12 @@ import (
 	"math"
 	"time"
 
-	"github.com/adhocore/gronx"
-
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/retention"
 	"github.com/pegasuskv/pegasus/internal/storage/s3"
 )
 
@@ -114,7 +114,7 @@ func (f *facts) judgeExpiry(r *admin.Recoverable, d *folder) {
 
 // judgeRules fails a folder in which a backup that is made now would not last for its retention. A
 // longer rule is a warning: the files that backups share get there in the end.
-func judgeRules(r *admin.Recoverable, rules []expiry, retention time.Duration, now time.Time) {
+func judgeRules(r *admin.Recoverable, rules []expiry, kept time.Duration, now time.Time) {
 	first := rules[0]
 	for _, e := range rules {
 		if e.breaks(now).Before(first.breaks(now)) {
@@ -124,7 +124,7 @@ func judgeRules(r *admin.Recoverable, rules []expiry, retention time.Duration, n
 	const remedy = "; exclude the folder from that rule, or let it expire only noncurrent versions"
 	said := fmt.Sprintf("the bucket's lifecycle rule %q deletes %s/%s, and can break even a new backup from %s on",
 		first.Rule, r.Folder, first.what, stamp(first.breaks(now)))
-	if r.State != admin.RecoverableOK || first.breaks(now).Sub(now) >= retention {
+	if r.State != admin.RecoverableOK || first.breaks(now).Sub(now) >= kept {
 		r.Warnings = append(r.Warnings, said+remedy)
 		return
 	}
@@ -149,20 +149,10 @@ func (f *facts) retentionIn(d *folder) (longest time.Duration) {
 
 // keptFor estimates how long a schedule keeps a backup. It starts a window until the next one does.
 func keptFor(cron string, count int, seconds int64, now time.Time) time.Duration {
-	const mostRuns = 64 // a larger count is extrapolated
-	if count == 0 && seconds == 0 {
+	every, _ := retention.Pauses(cron, now)
+	reach := (&create.Spec{KeepLast: count, KeepSeconds: seconds}).Promise().Reach(every)
+	if every == 0 || reach > forever-every {
 		return forever
 	}
-	runs := min(max(count, 1), mostRuns)
-	first, err := gronx.NextTickAfter(cron, now.UTC(), false)
-	last := first
-	for i := 0; i < runs && err == nil; i++ {
-		last, err = gronx.NextTickAfter(cron, last, false)
-	}
-	interval := last.Sub(first).Seconds() / float64(runs)
-	kept := max(interval*float64(count), interval+float64(seconds))
-	if err != nil || kept >= forever.Seconds() {
-		return forever
-	}
-	return time.Duration(kept) * time.Second
+	return reach + every
 }

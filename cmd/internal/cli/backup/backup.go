@@ -84,6 +84,8 @@ func (l backupList) Table() render.Table {
 		tables, log := strings.Join(b.Tables, " "), units.Bytes(uint64(b.LogBytes))
 		if b.LogReleased && b.LogBytes == 0 {
 			log = "released"
+		} else if b.LogBytes == 0 {
+			log = "-"
 		}
 		if len(b.Tables) > 3 {
 			tables = fmt.Sprintf("%s and %d more", strings.Join(b.Tables[:3], " "), len(b.Tables)-3)

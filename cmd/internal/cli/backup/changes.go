@@ -9,8 +9,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/retention"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -52,18 +52,7 @@ func (s *settings) pauses(now time.Time) (mean, longest time.Duration) {
 	if s.cron == "" {
 		return 0, s.every
 	}
-	const mostRuns, span = 20_000, 15 * 24 * time.Hour
-	schedule, runs := job.Schedule{Cron: s.cron}, time.Duration(0)
-	first := schedule.Next(now)
-	for at := first; runs < mostRuns && at.Sub(first) < span; {
-		next := schedule.Next(at)
-		if !next.After(at) {
-			break
-		}
-		runs++
-		mean, longest, at = next.Sub(first)/runs, max(longest, next.Sub(at)), next
-	}
-	return mean, longest
+	return retention.Pauses(s.cron, now)
 }
 
 // shrinks lists the ways in which next protects less than s.
