@@ -13,7 +13,7 @@ type Locker interface {
 	Lock(ctx context.Context, name string, until time.Time) error
 	// LockedUntil asks the storage. The time is zero for a file without a lock that binds everyone.
 	LockedUntil(ctx context.Context, name string) (time.Time, error)
-	// Recreated reports whether a file was removed and created anew. A view still reads the first one.
+	// Recreated reports whether a file was removed and created with other content. A view still reads the first one.
 	Recreated(ctx context.Context, name string) (bool, error)
 }
 
