@@ -5,14 +5,12 @@ import (
 	"errors"
 	"io/fs"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/internal/retention"
@@ -35,44 +33,25 @@ func Retire(ctx context.Context, s *store.Store, dryRun bool) (Retired, error) {
 }
 
 // Horizon says from when on each table's log is needed.
-type Horizon struct {
-	log      retention.Horizon
-	misnamed []*manifest.Manifest // they keep the log after them (store.B7)
-}
+type Horizon struct{ log retention.Horizon }
+
+// PlannedHorizon is that of a plan whose backups have been removed.
+func PlannedHorizon(plan *retention.Plan) *Horizon { return &Horizon{plan.Log} }
 
 func (h *Horizon) of(table int32) hlc.Timestamp {
-	since := h.log.Of(table).UnixMicro()
-	for _, m := range h.misnamed {
-		if slices.ContainsFunc(m.Tables, func(t manifest.Table) bool { return t.ID == table }) {
-			since = min(since, m.ID.Time().Add(-retention.Slack).UnixMicro())
-		}
-	}
-	return hlc.Timestamp(max(0, since))
+	return hlc.Timestamp(max(0, h.log.Of(table).UnixMicro()))
 }
 
-func (h *Horizon) oldest() time.Time {
-	oldest := h.log.Oldest()
-	for _, m := range h.misnamed {
-		if m.ID.Time().Before(oldest) {
-			oldest = m.ID.Time()
-		}
-	}
-	return oldest
-}
-
-func (h *Horizon) withMisnamed(ctx context.Context, s *store.Store) (*Horizon, error) {
-	misnamed, err := s.Misnamed(ctx)
-	return &Horizon{h.log, misnamed}, err
-}
+func (h *Horizon) oldest() time.Time { return h.log.Oldest() }
 
 // MirrorHorizon is that of a mirror. Beyond its own backups, it allows for those that it has yet to
 // copy, and those that its origin is making.
 func MirrorHorizon(ctx context.Context, origin, mirror *store.Store, wanted []Backup) (*Horizon, error) {
-	making, err := makingSince(ctx, origin)
+	pins, err := origin.Pins(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return horizonOf(ctx, mirror, wanted, making)
+	return horizonOf(ctx, mirror, wanted, makingSince(pins))
 }
 
 func horizonOf(ctx context.Context, s *store.Store, coming []Backup, making time.Time) (*Horizon, error) {
@@ -87,14 +66,11 @@ func horizonOf(ctx context.Context, s *store.Store, coming []Backup, making time
 	if err != nil {
 		return nil, err
 	}
-	return &Horizon{log: plan.Log}, nil
+	return PlannedHorizon(plan), nil
 }
 
 // Retire is the function of that name, for this horizon.
 func (h *Horizon) Retire(ctx context.Context, s *store.Store, dryRun bool) (r Retired, err error) {
-	if h, err = h.withMisnamed(ctx, s); err != nil {
-		return r, err
-	}
 	if r.Loads, err = retireLoads(ctx, s, h.of, dryRun); err != nil {
 		return r, err
 	}

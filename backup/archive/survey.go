@@ -42,6 +42,7 @@ func SurveyOf(backups []Backup) *Survey {
 	v := &Survey{Backups: backups}
 	for _, b := range backups {
 		schedule, extra := strings.CutSuffix(b.Schedule, retention.ExtraSuffix)
+		extra = extra || time.Until(b.ID.Time()) > retention.Slack // a wrong clock must not use up the count
 		v.Copies = append(v.Copies, retention.Copy{
 			Backup: string(b.ID), Schedule: schedule, Extra: extra, Cut: b.ID.Time(), Completed: b.Completed, Keys: b.KeyIDs,
 			Table: tables[copyID{b.ID, b.Table}], TableID: b.Table,
@@ -75,9 +76,14 @@ func (p *Planner) Survey(ctx context.Context, s *store.Store) (*Survey, error) {
 // surveyBackups includes those that a mirror has yet to copy. It reads pins first: what a job commits
 // meanwhile is in one of the two.
 func (p *Planner) surveyBackups(ctx context.Context, s *store.Store, coming []Backup) (*Survey, error) {
-	making, err := makingSince(ctx, s)
+	pins, err := s.Pins(ctx)
 	if err != nil {
 		return nil, err
+	}
+	misnamed, unknown := s.Misnamed(ctx)
+	for _, m := range misnamed { // they keep their log and keys like manual backups (store.B7)
+		m.Schedule = ""
+		coming = slices.Concat(coming, backupsOf(m))
 	}
 	if err := p.Refresh(ctx, s); err != nil {
 		return nil, err
@@ -93,9 +99,13 @@ func (p *Planner) surveyBackups(ctx context.Context, s *store.Store, coming []Ba
 	all = append(all, only(coming, func(b Backup) bool { return !slices.Contains(p.ids, b.ID) })...)
 	slices.SortStableFunc(all, func(a, b Backup) int { return cmp.Compare(a.ID, b.ID) })
 	v := SurveyOf(all)
-	v.Making, v.planner = making, p
+	v.Making, v.planner = makingSince(pins), p
 	for i, b := range all {
 		v.Copies[i].LogReleased = released[b.ID]
+		v.Copies[i].Pinned = slices.ContainsFunc(pins, func(p manifest.Pin) bool { return slices.Contains(p.Backups, b.ID) })
+	}
+	if unknown != nil { // all log stays, and a mirror goes on copying
+		v.Unreadable, v.damaged = []time.Time{{}}, []error{unknown}
 	}
 	for i, err := range errs {
 		if err != nil {
@@ -106,13 +116,12 @@ func (p *Planner) surveyBackups(ctx context.Context, s *store.Store, coming []Ba
 }
 
 // makingSince returns the earliest cut of the backups that are being made.
-func makingSince(ctx context.Context, s *store.Store) (time.Time, error) {
-	pins, err := s.Pins(ctx)
+func makingSince(pins []manifest.Pin) time.Time {
 	making := time.Now().UnixMilli()
 	for _, p := range pins {
 		making = min(making, p.CreatedUnixMs)
 	}
-	return time.UnixMilli(making), err
+	return time.UnixMilli(making)
 }
 
 // Decide is retention.Decide. It fails if the folder could not answer a question.
@@ -185,19 +194,6 @@ func (p *Planner) Keys(ctx context.Context) (map[string]time.Time, error) {
 	plan, err := v.Decide(ctx, nil, time.Now())
 	if err != nil {
 		return nil, err
-	}
-	misnamed, err := p.store.Misnamed(ctx)
-	if err != nil {
-		return nil, err
-	}
-	for _, m := range misnamed {
-		for _, b := range backupsOf(m) {
-			for _, id := range b.KeyIDs {
-				if plan.Keys[id].Before(m.ID.Time()) {
-					plan.Keys[id] = m.ID.Time()
-				}
-			}
-		}
 	}
 	return plan.Keys, errors.Join(v.damaged...)
 }

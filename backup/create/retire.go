@@ -69,7 +69,7 @@ func (w *Worker) retire(
 	if err := removeBackups(ctx, s, plan); err != nil {
 		return plan.Hold, err
 	}
-	if _, err := archive.Retire(ctx, s, false); err != nil { // it reads the folder again, because a pinned backup has stayed
+	if _, err := archive.PlannedHorizon(plan).Retire(ctx, s, false); err != nil { // it lets go of objects
 		return plan.Hold, err
 	}
 	_, err = s.Sweep(ctx, false)
@@ -115,9 +115,10 @@ func (w *Worker) describeTables(v *archive.Survey) error {
 	return err
 }
 
+// removeBackups fails if one was pinned since the plan, which is then outdated.
 func removeBackups(ctx context.Context, s *store.Store, plan *retention.Plan) error {
 	for _, id := range plan.Remove {
-		if err := s.Remove(ctx, manifest.ID(id)); err != nil && !errors.Is(err, store.ErrPinned) && !errors.Is(err, store.ErrNoBackup) {
+		if err := s.Remove(ctx, manifest.ID(id)); err != nil && !errors.Is(err, store.ErrNoBackup) {
 			return err
 		}
 	}

@@ -28,6 +28,7 @@ type decision struct {
 	tables [][]int              // indexes of Copies, by table
 	logEnd map[int]time.Time    // by table
 	needed map[string]bool      // by backup
+	alone  map[int]bool         // copies that are needed without the other tables of their backups
 }
 
 // Decide applies the promises, by schedule, to a folder. They are nil if the schedules are unknown.
@@ -43,22 +44,28 @@ func Decide(f Folder, promises map[string]Promise, now time.Time) *Plan {
 			d.keepLost(schedule)
 		}
 	}
-	plan := new(Plan)
 	for _, c := range f.Copies {
-		if c.Schedule == "" || !promises[c.Schedule].Enforced {
+		if c.Schedule == "" || c.Pinned || !promises[c.Schedule].Enforced {
 			d.needed[c.Backup] = true
-		} else if !d.needed[c.Backup] {
+		}
+	}
+	plan := new(Plan)
+	d.planLog(plan, promises)
+	for i := range d.alone { // only now, so that the other tables' log can expire
+		d.needed[f.Copies[i].Backup] = true
+	}
+	for _, c := range f.Copies {
+		if !d.needed[c.Backup] {
 			plan.Remove = append(plan.Remove, c.Backup)
 		}
 	}
 	plan.Remove = slices.Compact(plan.Remove)
-	d.planLog(plan, promises)
 	d.planKeys(plan)
 	return plan
 }
 
 func newDecision(f Folder, now time.Time) *decision {
-	d := &decision{Folder: f, now: now, starts: map[string]time.Time{}, logEnd: map[int]time.Time{}, needed: map[string]bool{}}
+	d := &decision{Folder: f, now: now, starts: map[string]time.Time{}, logEnd: map[int]time.Time{}, needed: map[string]bool{}, alone: map[int]bool{}}
 	if d.State == nil {
 		d.State = func(int) State { return Intact }
 	}
@@ -106,10 +113,8 @@ func (d *decision) start(schedule string, p Promise) time.Time {
 	if p.Window == 0 && p.Lock == 0 {
 		return runs[len(runs)-count]
 	}
-	return earlier(runs[len(runs)-count], d.beforeWindow(p))
+	return earlier(runs[len(runs)-count], d.now.Add(-max(p.Window, p.Lock)-1))
 }
-
-func (d *decision) beforeWindow(p Promise) time.Time { return d.now.Add(-max(p.Window, p.Lock) - 1) }
 
 func earlier(a, b time.Time) time.Time {
 	if b.Before(a) {
@@ -139,30 +144,28 @@ func (d *decision) keep(schedule string, p Promise) {
 		}
 		switch last := &d.Copies[own[len(own)-1]]; {
 		case !last.Cut.Before(lastRun):
-			d.keepBase(own, start)
+			d.keepBase(own, start, func(i int) { d.needed[d.Copies[i].Backup] = true })
 		case last.Awaited || d.logEnd[table].After(start): // another schedule may have taken the table over
-			d.keepBase(d.only(all, func(c *Copy) bool { return c.Schedule != "" }), start)
+			d.keepBase(d.only(all, func(c *Copy) bool { return c.Schedule != "" }), start, func(i int) { d.alone[i] = true })
 		default:
 			continue
 		}
-		if p.Window != 0 || p.Lock != 0 {
-			d.keepAfterGaps(schedule, table, d.beforeWindow(p))
-		}
+		d.keepAfterGaps(schedule, table, start)
 	}
 }
 
 // keepBase keeps the copy that a restore to a time would start from, and those that it would go around.
-func (d *decision) keepBase(copies []int, at time.Time) {
+func (d *decision) keepBase(copies []int, at time.Time, keep func(i int)) {
 	for _, i := range slices.Backward(copies) {
 		if c := &d.Copies[i]; !c.Cut.After(at) {
-			if d.needed[c.Backup] = true; d.State(i) == Intact {
+			if keep(i); d.State(i) == Intact {
 				return
 			}
 		}
 	}
 }
 
-// keepAfterGaps is R2, for the window that begins at start.
+// keepAfterGaps is R2, for the promise that begins at start.
 func (d *decision) keepAfterGaps(schedule string, table int, start time.Time) {
 	copies := d.only(d.tables[table], func(c *Copy) bool { return c.Schedule != "" && c.Cut.Before(d.logEnd[table]) })
 	from := 0
@@ -179,7 +182,7 @@ func (d *decision) keepAfterGaps(schedule string, table int, start time.Time) {
 			base = i
 		case !d.expires(c): // it stays anyway, so the log is not read yet
 		case base < 0 || !d.Leads(base, i):
-			base, d.needed[c.Backup] = i, true
+			base, d.alone[i] = i, true
 		}
 	}
 }

@@ -88,6 +88,19 @@ func TestManualBackupHoldsTheLogUntilItIsReleased(t *testing.T) {
 	f.Copies[0].LogReleased = true
 	want(nil, 5, "{[] 0 0}")
 	want(map[string]Promise{"renamed": {}}, 5, "{[nightly] 10 10}")
-	f.State = func(int) State { return Damaged }
+	f.Copies[0].Pinned = true
 	want(nil, 0, "{[] 0 0}")
+	f.Copies[0].Pinned, f.State = false, func(int) State { return Damaged }
+	want(nil, 0, "{[] 0 0}")
+}
+
+func TestTableThatLeftItsScheduleKeepsOnlyItsOwnLog(t *testing.T) {
+	f := Folder{Making: on(9), Log: []Piece{{TableID: 1, End: on(9)}}, Copies: []Copy{
+		{Backup: "both", Schedule: "a", Cut: on(0)}, {Backup: "both", Schedule: "a", Cut: on(0), Table: 1, TableID: 1},
+		{Backup: "one", Schedule: "a", Cut: on(8)},
+	}}
+	plan := Decide(f, map[string]Promise{"a": {Count: 1, Enforced: true}}, on(9))
+	if plan.Remove != nil || plan.Log.Of(0).Before(on(7)) || plan.Log.Of(1).After(on(0)) {
+		t.Errorf("%+v", plan)
+	}
 }

@@ -28,6 +28,7 @@ type Copy struct {
 	Schedule       string // "" = manual
 	Extra          bool   // it was made between the schedule's runs, and is not counted
 	LogReleased    bool
+	Pinned         bool // a job reads it
 	Cut, Completed time.Time
 	Keys           []string
 

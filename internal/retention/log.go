@@ -65,10 +65,10 @@ func ReleaseAdvice(url string, backups ...string) string {
 func (d *decision) holders() map[int32][]int {
 	byID := map[int32][]int{}
 	for _, all := range d.tables {
-		kept := d.only(all, func(c *Copy) bool { return d.needed[c.Backup] })
+		kept := slices.DeleteFunc(slices.Clone(all), func(i int) bool { return !d.needed[d.Copies[i].Backup] && !d.alone[i] })
 		for n, i := range kept {
 			c := &d.Copies[i]
-			if !c.LogReleased || !slices.ContainsFunc(kept[n+1:], func(later int) bool { return d.State(later) == Intact }) {
+			if !c.LogReleased || c.Pinned || !slices.ContainsFunc(kept[n+1:], func(later int) bool { return d.State(later) == Intact }) {
 				byID[c.TableID] = append(byID[c.TableID], i)
 			}
 		}

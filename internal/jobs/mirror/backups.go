@@ -145,14 +145,23 @@ func (b *backups) survey(ctx context.Context) ([]archive.Backup, *archive.Horizo
 	return all, horizon, err
 }
 
-// clock is retention.Now by the mirror's storage. An empty mirror has nothing to lose.
+// clock is retention.Now by both storages. The origin's lets a full mirror make room.
 func (b *backups) clock(ctx context.Context) (time.Time, error) {
-	ids := b.mirror.IDs()
-	if len(ids) == 0 {
-		return time.Now(), nil
+	var stored time.Time
+	for s, ids := range map[*store.Store][]manifest.ID{b.m.From: b.origin.IDs(), b.m.To: b.mirror.IDs()} {
+		for _, id := range slices.Backward(ids) {
+			info, err := s.StatManifest(ctx, id)
+			if err != nil && !errors.Is(err, store.ErrNoBackup) {
+				return stored, err
+			} else if info.Modified.After(stored) {
+				stored = info.Modified
+			}
+			if id.Time().Before(time.Now()) { // else a wrong clock has put it last
+				break
+			}
+		}
 	}
-	newest, err := b.m.To.StatManifest(ctx, ids[len(ids)-1])
-	return retention.Now(time.Now(), newest.Modified), err
+	return retention.Now(time.Now(), stored), nil
 }
 
 // next returns the tables of the newest backup that the origin has, and the mirror cannot restore.

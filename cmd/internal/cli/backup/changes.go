@@ -78,7 +78,7 @@ func (s *settings) shrinks(next *settings, now time.Time) (ways []string) {
 	nextMean, nextLongest := next.pauses(now)
 	note(nextLongest > longest, "up to %s pass between two runs, instead of %s", nextLongest, longest)
 	was, will := s.Promise(), next.Promise()
-	note(!will.Covers(was) || will.Reach(nextMean) < was.Reach(mean),
+	note(!will.Covers(was) && (mean == 0 || will.Window < was.Reach(mean)) || will.Reach(nextMean) < was.Reach(mean),
 		"older backups and their log will be DELETED sooner (keeping %s, instead of %s)", keeps(&next.Spec), keeps(&s.Spec))
 	note(next.Lock < s.Lock, "the lock of new files is %s, instead of %s", orNone(will.Lock), was.Lock)
 	note(s.Archive && !next.Archive, "new tables get no log archive, and a gap in a log gets no new backup")

@@ -23,6 +23,7 @@ func TestEveryWayOfProtectingLessIsNamed(t *testing.T) {
 		{"DELETED", func(s *settings) { s.KeepLast = 0 }},
 		{"DELETED", func(s *settings) { s.KeepSeconds = 0 }},
 		{"DELETED", func(s *settings) { s.cron = "* * * * *" }},
+		{"", func(s *settings) { s.KeepLast, s.KeepSeconds = 0, 30*86400 }},
 		{"72h", func(s *settings) { s.cron = "0 2 * * 1-5" }},
 		{"table b", func(s *settings) { s.Tables = s.Tables[:1] }},
 		{"s3://far", func(s *settings) { s.folders = s.folders[:1] }},

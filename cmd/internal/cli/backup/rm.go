@@ -57,6 +57,11 @@ func backupRm(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID
 	remove := s.Remove
 	if logOnly {
 		what, remove = fmt.Sprintf("keep %s in %s, but give up the later points in time that depend on it", strings.Join(names, ", "), s), s.ReleaseLog
+		for _, id := range ids {
+			if m, err := s.Manifest(ctx, id); err == nil && m.Schedule != "" {
+				a.Warn(fmt.Sprintf("backup %s is not manual: this SHORTENS the recovery window of schedule %q, if that still exists", id, m.Schedule))
+			}
+		}
 	}
 	if err := checkUnpinned(ctx, s, ids); err != nil {
 		return err
