@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -39,26 +40,45 @@ func (s *Schedule) Check() error {
 	if len(strings.Fields(s.Cron)) != 5 || !gronx.IsValid(s.Cron) {
 		return fmt.Errorf("schedule %s: %.100q is not a cron expression: want minute, hour, day of the month, month and day of the week, such as \"0 2 * * *\"", s.Name, s.Cron)
 	}
-	if !hasDay(s.Cron) {
+	if s.Next(time.Unix(0, 0)).IsZero() {
 		return fmt.Errorf("schedule %s: %.100q would never be due: no year has such a day", s.Name, s.Cron)
 	}
 	return nil
 }
 
-// hasDay says whether any day fits a valid expression. In 28 years each date falls on each day of the week.
-func hasDay(cron string) bool {
-	segments, err := gronx.Segments("* * " + strings.Join(strings.Fields(cron)[2:], " "))
+// mostSeeks bounds a search. In 28 years each date falls on each day of the week.
+const mostSeeks = 29 * 366
+
+// seek returns the first minute that fits, starting with that of at, or zero. Going back, it ends at DoneUnix.
+// The searches of gronx return days that do not fit, such as 4 March for 29 February.
+func (s *Schedule) seek(at time.Time, back bool) time.Time {
+	minute, err := gronx.Segments(s.Cron) // the first is for seconds
 	if err != nil {
-		return false
+		return time.Time{}
 	}
+	hour, day := slices.Concat([]string{"*", "*"}, minute[2:]), slices.Concat([]string{"*", "*", "*"}, minute[3:])
 	g := gronx.New()
-	for day := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC); day.Year() < 2028; day = day.AddDate(0, 0, 1) {
-		g.C.SetRef(day)
-		if due, err := g.SegmentsDue(segments); err == nil && due {
-			return true
-		}
+	fits := func(segments []string) bool {
+		due, err := g.SegmentsDue(segments)
+		return due && err == nil
 	}
-	return false
+	at = at.UTC().Truncate(time.Minute)
+	for n := 0; n < mostSeeks && (!back || at.Unix() > s.DoneUnix); n++ {
+		skip := time.Minute
+		switch g.C.SetRef(at); {
+		case !fits(day):
+			skip = 24 * time.Hour
+		case !fits(hour):
+			skip = time.Hour
+		case fits(minute):
+			return at
+		}
+		if at = at.Truncate(skip); back {
+			skip = -time.Minute
+		}
+		at = at.Add(skip)
+	}
+	return time.Time{}
 }
 
 // Due is the newest moment up to now for which no job was begun, false if there is none. Of several that were missed, because the schedule was
@@ -67,19 +87,12 @@ func (s *Schedule) Due(now time.Time) (at time.Time, ok bool) {
 	if s.Paused != "" {
 		return at, false
 	}
-	at, err := gronx.PrevTickBefore(s.Cron, now.UTC(), true)
-	at = at.Truncate(time.Minute)
-	return at, err == nil && at.Unix() > s.DoneUnix
+	at = s.seek(now, true)
+	return at, !at.IsZero()
 }
 
 // Next is when the schedule is due after now, zero if never.
-func (s *Schedule) Next(now time.Time) time.Time {
-	at, err := gronx.NextTickAfter(s.Cron, now.UTC(), false)
-	if err != nil {
-		return time.Time{}
-	}
-	return at
-}
+func (s *Schedule) Next(now time.Time) time.Time { return s.seek(now.Add(time.Minute), false) }
 
 // JobID is the name of the job that is due at a moment: begun twice, it is the same.
 func (s *Schedule) JobID(at time.Time) string { return s.Name + "-" + at.UTC().Format("20060102T1504") }

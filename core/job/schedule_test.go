@@ -3,6 +3,8 @@ package job
 import (
 	"testing"
 	"time"
+
+	"github.com/adhocore/gronx"
 )
 
 func TestScheduleIsDue(t *testing.T) {
@@ -51,6 +53,24 @@ func TestScheduleThatIsNeverDue(t *testing.T) {
 	} {
 		if err := (&Schedule{Name: "a", Cron: cron}).Check(); (err == nil) != good {
 			t.Errorf("%q: %v", cron, err)
+		}
+	}
+}
+
+func TestScheduleRunsOnItsDaysOnly(t *testing.T) {
+	start := time.Date(2027, 1, 1, 2, 30, 0, 0, time.UTC)
+	for _, days := range []string{"29 2 *", "31 * *", "30 * *", "L * *", "1 */3 *", "13 * 5", "* * 1#5"} {
+		s := Schedule{Cron: "30 2 " + days, DoneUnix: start.Unix() - 1}
+		next := s.Next(start.Add(-time.Second))
+		for day := range 430 {
+			at := start.AddDate(0, 0, day)
+			want, _ := gronx.New().IsDue(s.Cron, at)
+			if due, ok := s.Due(at.Add(time.Hour)); ok != want || due.Equal(at) != want || next.Equal(at) != want {
+				t.Fatalf("%q on %s: due %s, next %s", s.Cron, at, due, next)
+			}
+			if want {
+				s.DoneUnix, next = at.Unix(), s.Next(at)
+			}
 		}
 	}
 }
