@@ -106,7 +106,31 @@ func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix st
 	case log != nil && lag > limit,
 		log == nil && lag > 0 && d.Checked.Sub(theirs.Base.Completed) > limit && !job.copying():
 		problem = fmt.Sprintf("lags by %s: %s", lag.Round(time.Second), job.Why)
+	case own.Base.Schedule != "" || own.Until > own.Base.At(): // nothing is expected to follow a manual backup
+		if problem, fix = v.leftBehind(d, origin); problem != "" {
+			r.Mirror.LagMS = nil
+		}
 	}
 	r.Mirror.Problem = problem
 	return fix
+}
+
+// leftBehind reports a mirror whose origin the table has left for another folder. That is in order if the
+// other folder has a mirror too, and this one still serves other tables.
+func (v *verdict) leftBehind(d, origin *folder) (problem, fix string) {
+	f := v.facts
+	gets := func(o folder) bool { return f.plansFor(&o, v.table) }
+	i := slices.IndexFunc(f.folders, gets)
+	if i < 0 || gets(*origin) {
+		return "", ""
+	}
+	problem = fmt.Sprintf("gets no new writes: it follows %s, and the table is now backed up to %s", origin.URL, f.folders[i].URL)
+	switch {
+	case !slices.ContainsFunc(f.folders, func(o folder) bool { return o.mirror != nil && gets(*f.folderAt(f.originOf(o.URL))) }):
+		return problem, f.command("backup", "mirror", "start", f.folders[i].URL, "NEW_URL")
+	case !slices.ContainsFunc(f.streams, func(s admin.Stream) bool { return f.streamIn(origin, s.TableID) != nil }) &&
+		!slices.ContainsFunc(v.plans, func(p plan) bool { return p.spec.To == origin.URL }):
+		return problem, f.command("backup", "mirror", "stop", d.URL)
+	}
+	return "", ""
 }
