@@ -13,7 +13,7 @@ import (
 // Retention applies other limits to the backups of each schedule, in a copy of their folder. Manual
 // backups stay, as they do in the original.
 type Retention struct {
-	// Worker needs only Live and Incarnations.
+	// Worker needs only Live, Incarnations and Schedules.
 	Worker      *Worker
 	KeepLast    int
 	KeepSeconds int64
@@ -64,4 +64,25 @@ func (r *Retention) Apply(ctx context.Context, s *store.Store, p *archive.Planne
 		return err
 	}
 	return removeBackups(ctx, s, plan)
+}
+
+// Hold returns the log that Apply will never free: that after manual backups, and after the last ones of
+// a schedule that no longer exists.
+func (r *Retention) Hold(ctx context.Context, s *store.Store, p *archive.Planner, now time.Time) (hold retention.Hold, _ error) {
+	if r.Worker.Schedules == nil || r.KeepLast == 0 && r.KeepSeconds == 0 {
+		return hold, nil
+	}
+	existing := map[string]retention.Promise{}
+	for _, spec := range r.Worker.Schedules() {
+		existing[spec.Schedule] = retention.Promise{}
+	}
+	v, err := p.Survey(ctx, s)
+	if err != nil {
+		return hold, err
+	}
+	plan, err := v.Decide(ctx, existing, now)
+	if err != nil {
+		return hold, err
+	}
+	return plan.Hold, nil
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 )
 
@@ -120,5 +121,32 @@ func TestRetentionOfFirstBackupsAndMirrors(t *testing.T) {
 			must(t, r.Apply(t.Context(), s, p, now))
 			want("a mirror", s, c.mirror)
 		})
+	}
+}
+
+func TestAScheduleRemovesNothingFromAMirror(t *testing.T) {
+	s := folderWith(t, time.Now(), []made{{2, nightly, []int32{1}}, {1, nightly, []int32{1}}})
+	ids, err := s.Backups(t.Context())
+	must(t, err)
+	for _, want := range []int{2, 1} {
+		w := &Worker{IsMirror: func(string, string) bool { return want == 2 }}
+		said := w.Tidy(t.Context(), s, &Spec{Schedule: nightly, KeepLast: 1}, ids[1], nil)
+		if left, err := s.Backups(t.Context()); len(left) != want {
+			t.Errorf("want %d: %v, %v%s", want, left, err, said)
+		}
+	}
+}
+
+func TestAMirrorFindsTheLogOfARemovedSchedule(t *testing.T) {
+	now := time.Now().UTC()
+	s := folderWith(t, now, []made{{3, "old", []int32{1}}, {1, nightly, []int32{1}}})
+	end := now.AddDate(0, 0, -2).Format("20060102T150405.000000Z")
+	_, err := s.Files().Create(t.Context(), "archive/1/"+end[:8]+"/"+end+"_"+end+"-n1-0123456789abcdef.log", blob.Bytes([]byte("log")))
+	must(t, err)
+	for name, want := range map[string]int64{"old": 0, nightly: 3} {
+		r := Retention{Worker: &Worker{Schedules: func() []Spec { return []Spec{{Schedule: name}} }}, KeepLast: 1}
+		if hold, err := r.Hold(t.Context(), s, new(archive.Planner), now); err != nil || hold.OnlyBytes != want {
+			t.Errorf("with schedule %s: %+v, %v", name, hold, err)
+		}
 	}
 }

@@ -28,6 +28,9 @@ func (w *Worker) tidy(ctx context.Context, s *store.Store, spec *Spec, state *sa
 	if spec.Schedule == "" || spec.First || spec.KeepLast == 0 && spec.KeepSeconds == 0 {
 		return ""
 	}
+	if w.IsMirror != nil && w.IsMirror(spec.To, s.Identity()) {
+		return "; older backups were not removed: " + spec.To + " is a mirror: give the schedule another folder"
+	}
 	var hold retention.Hold
 	stored, err := s.StatManifest(ctx, state.Backup)
 	if err == nil {

@@ -61,6 +61,8 @@ type Worker struct {
 	Incarnations func() (map[int32]archive.Incarnation, error)
 	// Schedules returns the specs of all backup schedules, whose windows may need each other's backups. It may be nil.
 	Schedules func() []Spec
+	// IsMirror reports whether a running mirror writes to a folder. A schedule removes nothing there. It may be nil.
+	IsMirror func(url, identity string) bool
 	// Archives, if set, allows jobs with Spec.Archive.
 	Archives Archives
 	Logger   *slog.Logger

@@ -34,6 +34,7 @@ func (s *Server) backupJobs() *job.BackgroundRunner {
 		Cluster: backedUp{s}, Open: s.openRemote, Patience: s.cfg.Meta.NodeTimeout, Key: s.backupKey, Logger: s.log.With("part", "backup"),
 		Reopen: s.reopenRemote, Expected: s.scheduledFolder, Remembered: s.rememberedFolder, Live: s.liveHistory,
 		Incarnations: s.incarnations, Schedules: s.backupSchedules, Archives: s.scheduledArchives(),
+		IsMirror: func(url, identity string) bool { return s.mirrorInto(url, identity, "") != "" },
 		Identified: func(ctx context.Context, url, identity string) error {
 			return s.meta.NoteBackupFolderIdentity(ctx, url, identity)
 		},

@@ -34,7 +34,7 @@ func (c settingChecks) Schedule(ctx context.Context, set *job.Schedule) (err err
 	case set.Kind == create.Kind && json.Unmarshal(set.Spec, &backup) == nil:
 		use := useOf(&backup)
 		use.Known = c.s.rememberedFolder(use.URL)
-		if _, err = c.check(ctx, use); errors.Is(err, store.ErrForeign) && c.backedUpIn(ctx, use.URL, set.Name) {
+		if err = c.checkDestination(ctx, use); errors.Is(err, store.ErrForeign) && c.backedUpIn(ctx, use.URL, set.Name) {
 			err = errcode.Errorf(errcode.RestoredSchedule, "%w; pegasus restore cluster --missing --schedules --wait --move %s "+
 				"gives that cluster's schedules a new one", err, quote.Word(use.URL+"=NEW_URL"))
 		}
@@ -61,7 +61,7 @@ func (c settingChecks) backedUpIn(ctx context.Context, url, name string) bool {
 	if err != nil {
 		return false
 	}
-	m, _ := restore.LastSettings(ctx, s.WithKey(c.s.backupKey), archive.Newest)
+	m, _, _ := restore.LastSettings(ctx, s.WithKey(c.s.backupKey), archive.Newest)
 	return m != nil && slices.ContainsFunc(m.Schedules, func(o manifest.Schedule) bool { return o.Name == name })
 }
 
@@ -74,7 +74,7 @@ func (c settingChecks) Stream(ctx context.Context, s *admin.LinkStream) error {
 	if !s.NewDestination {
 		use.Known = c.s.rememberedFolder(use.URL)
 	}
-	if _, err := c.check(ctx, use); err != nil {
+	if err := c.checkDestination(ctx, use); err != nil {
 		return fmt.Errorf("%w. The archive was not started or changed", err)
 	}
 	return nil
@@ -103,6 +103,16 @@ func (c settingChecks) Job(ctx context.Context, kind string, raw json.RawMessage
 		}
 	}
 	return cmp.Or(spec.CheckDistinct(from, to), spec.CheckWriter(c.s.writerOf(spec.To, to, replaced)))
+}
+
+// checkDestination keeps schedules and archives out of a running mirror, unless an earlier release has let them in.
+func (c settingChecks) checkDestination(ctx context.Context, use foldercheck.Use) error {
+	identity, err := c.check(ctx, use)
+	if writer := c.s.mirrorInto(use.URL, identity, ""); err == nil && writer != "" && !c.inForce(use) {
+		return fmt.Errorf("%s is a mirror, which only %s may write to: choose another folder, or end that with pegasus backup mirror stop",
+			use.URL, writer)
+	}
+	return err
 }
 
 func (c settingChecks) check(ctx context.Context, use foldercheck.Use) (identity string, _ error) {

@@ -345,6 +345,10 @@ func TestAScheduleDoesNotArchiveWhereItCannotLock(t *testing.T) {
 	s := newStorage(t, false)
 	c := rig.Start(t, 3, s.settings())
 	newWriter(t, c)
+	if _, err := c.Try(t.Context(), "backup", "create", "--cluster", "--lock", "1h", "--wait", "--dry-run", "--to", root); err == nil ||
+		!strings.Contains(err.Error(), "a test file") {
+		t.Errorf("the dry run of a locked backup: %v", err)
+	}
 	_, err := c.Try(t.Context(), "backup", "schedule", "set", "all", "--cron", "0 0 29 2 *", "--cluster", "--archive", "--lock", "1h",
 		"--to", "s3://"+services.S3Bucket+"/east")
 	if said := c.Pegasus("archive", "status"); err == nil || !strings.Contains(err.Error(), "cannot lock objects") ||

@@ -105,7 +105,11 @@ func (b *backups) rest(ctx context.Context, trouble error) time.Duration {
 			newest, trouble = id, err
 		}
 	}
-	b.h.Progress(0, 0, "bytes", "waiting for new backups and log")
+	said := "waiting for new backups and log"
+	if hold, _ := b.retention.Hold(ctx, b.m.To, &b.mirror, b.now); hold.OnlyBytes > 0 { // only advice
+		said += "; warning: " + hold.Warnings(b.spec.To)[0]
+	}
+	b.h.Progress(0, 0, "bytes", said)
 	_ = b.report(ctx, 1, trouble)
 	return again
 }

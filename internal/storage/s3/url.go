@@ -43,6 +43,14 @@ func IsView(url string) bool {
 	return strings.HasPrefix(url, Scheme) && strings.Contains(url+"/", asOfMark)
 }
 
+// WithoutView returns the folder of a view, and any other URL as it is.
+func WithoutView(url string) string {
+	if IsView(url) {
+		url, _, _ = strings.Cut(url, asOfMark)
+	}
+	return url
+}
+
 func parseURL(url string, mode Mode) (folder, error) {
 	if err := blob.CheckURL(url); err != nil {
 		return folder{}, err

@@ -77,7 +77,11 @@ With --lock, the log and its base backup stay immutable. It stays in force until
 			if err != nil {
 				return err
 			}
-			period, err := lockPeriod(ctx, c, &lock, args[0], to)
+			old, err := settingsOf(ctx, c, args[0], to)
+			if err != nil {
+				return err
+			}
+			period, err := lock.Period(lockOf(old), to)
 			if err != nil {
 				return err
 			}
@@ -97,10 +101,14 @@ With --lock, the log and its base backup stay immutable. It stays in force until
 				if err != nil {
 					return err
 				}
-				return startArchive(ctx, a, c, args[0], admin.LinkStream{
+				next := admin.LinkStream{
 					Name: archive.StreamPrefix + to, RetainBytes: uint64(size), RetainSeconds: int64(retainTime / time.Second),
 					CutEveryMS: cutEvery.Milliseconds(), Config: config, NewDestination: newFolder,
-				})
+				}
+				if old.Name != "" {
+					reportChanges(a, old, &next)
+				}
+				return startArchive(ctx, a, c, args[0], next)
 			})
 		})
 	}

@@ -143,3 +143,12 @@ func TestTrailingSlashStartsNoSecondArchive(t *testing.T) {
 	url := "file://" + t.TempDir()
 	expectOutput(t, archivedFake(url+"/", 1, time.Now()), "archive start users --dry-run --to "+url, app.ExitOK, url+"/")
 }
+
+func TestStartingAgainNamesWhatItResets(t *testing.T) {
+	f, start := clitest.NewFake(), "archive start users --to file://"+t.TempDir()
+	expectOutput(t, f, start+" --retain-time 72h --retain-bytes 50GiB", app.ExitOK, "")
+	expectOutput(t, f, start, app.ExitOK, "72h0m0s -> 24h0m0s", "shrinks: with --retain-time", "shrinks: with --retain-bytes")
+	if got := clitest.Run(t, f, "", start+" --retain-bytes 0 --cut-every 1s"); strings.Contains(got.Stderr, "shrinks") {
+		t.Error(got.Stderr)
+	}
+}

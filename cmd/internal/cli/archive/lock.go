@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
@@ -18,19 +17,6 @@ import (
 const settingsSpread = 3 * time.Second
 
 func lockOf(s *admin.LinkStream) store.LockPeriod { return archive.LockOf(s.Config) }
-
-// lockPeriod returns that of the flag, or else that of the archive as it is.
-func lockPeriod(ctx context.Context, c app.Cluster, flag *app.LockFlag, table, to string) (store.LockPeriod, error) {
-	all, err := app.Archives(ctx, c, table)
-	if err != nil {
-		return 0, err
-	}
-	var before store.LockPeriod
-	if i := slices.IndexFunc(all, func(s admin.Stream) bool { return s.Name == archive.StreamPrefix+to }); i >= 0 {
-		before = lockOf(&all[i].LinkStream)
-	}
-	return flag.Period(before, to)
-}
 
 // awaitLockChange waits until an archive has written under its new settings. If the folder refuses a
 // new lock, it brings the old ones back, since the archive would otherwise stop.

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/bytesize"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
 
 // backupFlags say what is backed up, and where to.
@@ -100,7 +102,7 @@ func backupCreate(ctx context.Context, a *app.App, c app.Cluster, b *backupFlags
 		return err
 	}
 	if dryRun && wait {
-		if err := a.CheckOwnFolder(ctx, c, b.spec.To); err != nil {
+		if err := cmp.Or(a.CheckOwnFolder(ctx, c, b.spec.To), checkLock(ctx, c, b.spec)); err != nil {
 			return err
 		}
 	}
@@ -108,4 +110,23 @@ func backupCreate(ctx context.Context, a *app.App, c app.Cluster, b *backupFlags
 		return a.PlanJob(ctx, c, create.Kind, &b.spec, fmt.Sprintf("back up %s to %s%s", what, b.spec.To, app.LockText(b.spec.Lock)))
 	}
 	return a.RunJob(ctx, c, create.Kind, &b.spec, wait)
+}
+
+// checkLock has the control plane test a backup's lock, by a dry run of a schedule with the same spec. A
+// mirror's folder refuses every schedule, and so stays untested.
+func checkLock(ctx context.Context, c app.Cluster, spec create.Spec) error {
+	if spec.Lock == 0 {
+		return nil
+	}
+	if running, err := mirrors(ctx, c, spec.To); err != nil || len(running) > 0 {
+		return err
+	}
+	spec.Schedule, spec.NewFolder = "dry-run", false
+	err := c.DryRun(ctx, func(ctx context.Context) error {
+		return c.PutSchedule(ctx, spec.Schedule, create.Kind, "0 0 * * *", &spec)
+	})
+	if errcode.Of(err) != errcode.UnusableFolder {
+		return nil
+	}
+	return err
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestCommandsWarnOfALostRootAndStrayFiles(t *testing.T) {
@@ -21,6 +23,39 @@ func TestCommandsWarnOfALostRootAndStrayFiles(t *testing.T) {
 		got := clitest.Run(t, nil, "", "backup "+command+" file://"+dir)
 		if got.Code != 0 || !strings.Contains(got.Stderr, stray) || !strings.Contains(got.Stderr, "root.json is missing") {
 			t.Errorf("%s exits with %d: %s", command, got.Code, got.Stderr)
+		}
+	}
+}
+
+func TestGCTellsMovedManifestsFromRemovedOnes(t *testing.T) {
+	dir, first, second := clitest.NewBackups(t)
+	want := func(line string, code int, text string) {
+		t.Helper()
+		if got := clitest.Run(t, nil, "", line); got.Code != code || !strings.Contains(got.Stdout+got.Stderr, text) {
+			t.Errorf("%s: %+v", line, got)
+		}
+	}
+	testenv.Must(t, os.Rename(dir+"/backups", dir+"/backups.old"))
+	want("backup gc file://"+dir, 3, "backups.old/")
+	testenv.Must(t, os.Rename(dir+"/backups.old", dir+"/backups"))
+	want("backup verify file://"+dir, 0, "good")
+	want("backup rm --yes file://"+dir+" "+string(first.ID)+" "+string(second.ID), 0, "")
+	want("backup gc file://"+dir, 0, "removed")
+}
+
+func TestANewRetentionCountsWhatItWillDelete(t *testing.T) {
+	dir, _, _ := clitest.NewBackups(t)
+	origin, _, _ := clitest.NewBackups(t)
+	set, mirror := "schedule set --cron 0␣2␣*␣*␣* --cluster --to file://"+dir, "mirror start file://"+origin+" file://"+dir
+	for line, want := range map[string]string{
+		set + " nightly --keep 1": "DELETE 2 ", set + " nightly --keep 2": "DELETE 1 ", set + " nightly --keep 3": "",
+		set + " other --keep 1": "", mirror + " --keep 3": "DELETE 1 ", mirror + " --keep-for 1h": "",
+	} {
+		f := clitest.NewFake()
+		f.Protections = []admin.Protection{{Folders: []admin.BackupFolder{{URL: "file://" + dir}}}}
+		got := clitest.Run(t, f, "", "backup "+line+" --dry-run")
+		if got.Code != 0 || !strings.Contains(got.Stderr, want) || want == "" && strings.Contains(got.Stderr, "existing") {
+			t.Errorf("%s: %+v", line, got)
 		}
 	}
 }

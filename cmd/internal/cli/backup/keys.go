@@ -3,7 +3,9 @@ package backup
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"regexp"
 	"slices"
@@ -18,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/storage/s3"
 	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
@@ -229,7 +232,7 @@ func (r *keyReport) judge() (missing bool) {
 	return missing
 }
 
-// knownFolders returns the folders that a cluster writes to or tests, with their identities if known.
+// knownFolders returns the folders that a cluster writes to, tests or has restored from, with their identities if known.
 func knownFolders(ctx context.Context, c app.Cluster) (map[string]string, error) {
 	schedules, err := c.Schedules(ctx)
 	if err != nil {
@@ -240,6 +243,16 @@ func knownFolders(ctx context.Context, c app.Cluster) (map[string]string, error)
 		var spec restore.RehearsalSpec
 		if s.Kind == restore.RehearsalKind && json.Unmarshal(s.Spec, &spec) == nil {
 			identities[spec.From] = ""
+		}
+	}
+	jobs, err := c.Jobs(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, j := range jobs {
+		var spec restore.Spec
+		if j.Kind == restore.Kind && (j.Phase == "done" || !j.Ended()) && json.Unmarshal(j.Spec, &spec) == nil {
+			identities[s3.WithoutView(spec.From)] = ""
 		}
 	}
 	p, err := c.Protection(ctx)
@@ -263,7 +276,7 @@ func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []str
 	defer a.Waiting("reading the backup folders")()
 	for _, url := range slices.Compact(slices.Sorted(slices.Values(urls))) {
 		if err := a.WithBackups(ctx, url, func(s *store.Store) error { return r.readFolder(ctx, url, identities[url], s) }); err != nil {
-			r.skip("%v; if that folder is gone for good, add --gone %s", err, quote.Word(url))
+			r.skip("%v; %s", err, unreadRemedy(url, err))
 		} else {
 			r.Folders = append(r.Folders, url)
 		}
@@ -275,6 +288,15 @@ func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []str
 		_ = r.readHidden(ctx, a, url) // locks outlast the deletion of a folder, but its server may be gone too
 	}
 	return r, ctx.Err()
+}
+
+// unreadRemedy puts this machine's settings first where they may be why a folder looks gone.
+func unreadRemedy(url string, err error) string {
+	gone := "if that folder is gone for good, add --gone " + quote.Word(url)
+	if strings.HasPrefix(url, s3.Scheme) && (errors.Is(err, s3.ErrNoBucket) || !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, store.ErrNoStore)) {
+		return "this command reads the bucket itself, so set client.s3 or client.s3.buckets as on the nodes. Only " + gone
+	}
+	return gone
 }
 
 var keyID = regexp.MustCompile(`^[0-9a-f]{8}$`)

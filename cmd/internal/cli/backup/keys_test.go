@@ -61,6 +61,11 @@ func TestAKeyIsUnusedOnlyIfNothingCanNeedIt(t *testing.T) {
 	want("", 0, old.ID()+` +needed`)
 	want(unused, 10, old.ID()+` is needed until`)
 
+	// From here on, only a restore names the folder.
+	f.Protections = []admin.Protection{{}}
+	f.JobList = []admin.Job{{Kind: "restore", Phase: "done", Spec: []byte(`{"from":"file://` + dir + `"}`)}}
+	want(unused, 10, old.ID()+` is needed until`)
+
 	check(os.Remove(filepath.Join(dir, "backups", string(first.ID)+".json")))
 	want(unused, 0, old.ID()+` may be destroyed`)
 	holds(3, old.ID(), next.ID())

@@ -87,6 +87,9 @@ stays until --lock 0.`,
 			for _, m := range old {
 				mirrorSettings(&m.spec).reportChanges(a, mirrorSettings(&spec))
 			}
+			if len(old) == 0 || !mirror.Same(old[0].spec.From, spec.From) {
+				warnOfTakeover(ctx, a, c, &mirrorSettings(&spec).Spec, spec.To, spec.From)
+			}
 			kept := keeps(&create.Spec{KeepLast: spec.KeepLast, KeepSeconds: spec.KeepSeconds})
 			what := fmt.Sprintf("mirror %s to %s, keeping %s%s", spec.From, spec.To, kept, app.LockText(spec.Lock))
 			if len(old) > 0 { // before it is stopped

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/retention"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
@@ -62,6 +64,8 @@ func backupRm(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID
 				a.Warn(fmt.Sprintf("backup %s is not manual: this SHORTENS the recovery window of schedule %q, if that still exists", id, m.Schedule))
 			}
 		}
+	} else if v, plan, err := surveyLog(ctx, s); err == nil { // a damaged folder must not stop a removal
+		a.Warn(windowWarnings(v.Copies, plan, names)...)
 	}
 	if err := checkUnpinned(ctx, s, ids); err != nil {
 		return err
@@ -79,6 +83,17 @@ func backupRm(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID
 		}
 		return nil
 	})
+}
+
+// windowWarnings names the scheduled backups, among some to be removed, that have log after them.
+func windowWarnings(copies []retention.Copy, plan *retention.Plan, ids []string) (warnings []string) {
+	for _, c := range copies {
+		if c.Schedule != "" && plan.LogBytes[c.Backup] > 0 && slices.Contains(ids, c.Backup) {
+			warnings = append(warnings, fmt.Sprintf("removing backup %s SHORTENS the recovery window of schedule %q: the times up to "+
+				"the next backup are lost, unless an older one stays and its log has no gap", c.Backup, c.Schedule))
+		}
+	}
+	return slices.Compact(warnings)
 }
 
 // checkUnpinned refuses backups that a job is reading, as store.Store.Remove does.
@@ -122,6 +137,26 @@ func (s swept) Table() render.Table {
 	return t
 }
 
+// checkNotMoved refuses a folder that has no backups because their manifests are beside backups/. Those
+// further down belong to a folder of their own.
+func checkNotMoved(ctx context.Context, s *store.Store) error {
+	if ids, err := s.Backups(ctx); err != nil || len(ids) > 0 {
+		return err
+	}
+	for info, err := range s.Files().List(ctx, "") {
+		if err != nil { // such as a closed lost+found; the sweep reports the errors of its own subfolders
+			break
+		}
+		dir, file := path.Split(info.Name)
+		id, isJSON := strings.CutSuffix(file, ".json")
+		if _, err := manifest.ParseID(id); err == nil && isJSON && dir != "backups/" && strings.Count(dir, "/") <= 1 {
+			return app.Preconditionf("%s lists no backups, but has the manifest %s, so nothing is deleted: "+
+				"move the manifests back to backups/, or out of the folder to give them up", s, info.Name)
+		}
+	}
+	return nil
+}
+
 func newBackupGCCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gc URL",
@@ -142,6 +177,9 @@ Deleting one that is in use damages nothing, but that file has to be written aga
 			return app.Usagef("--tmp-age %s: want 0 or more", *tmpAge)
 		}
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
+			if err := checkNotMoved(cmd.Context(), s); err != nil {
+				return err
+			}
 			done := a.Waiting("deleting unused files")
 			// This goes first because it frees quota. If it fails, the rest is still swept.
 			temporary, tmpErr := sweepTemporaries(cmd.Context(), s.Files(), *tmpAge, *dryRun)

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -102,6 +103,11 @@ pegasus backup rehearse.`,
 			}
 			if old.first != nil {
 				old.settings().reportChanges(a, &settings{Spec: b.spec, folders: b.to, cron: cron, rehearse: rehearse})
+			}
+			for _, to := range b.to {
+				if !mirror.Same(to, specOf(old.first).To) && !mirror.Same(to, specOf(old.second).To) {
+					warnOfTakeover(ctx, a, c, &b.spec, to, "")
+				}
 			}
 			return a.Request(ctx, c, *dryRun, fmt.Sprintf("schedule %s: at %q "+how+"%s", args[0], cron, what, b.spec.To, archiveText(&b.spec)+app.LockText(b.spec.Lock)+second), func(ctx context.Context) error {
 				if err := c.PutSchedule(ctx, args[0], kind, cron, spec); err != nil {

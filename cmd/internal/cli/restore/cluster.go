@@ -216,7 +216,7 @@ func (f *clusterFlags) tablesToRestore(ctx context.Context, a *app.App, c app.Cl
 				noteSkipped(a, t.Name)
 			}
 		}
-		return f.addLaterRevocations(ctx, s, m)
+		return f.addLaterRevocations(ctx, a, s, m)
 	})
 	return m, names, err
 }

@@ -100,7 +100,8 @@ func planProtection(m *manifest.Manifest, moved moves) (p protectionPlan, _ erro
 	for _, move := range moved {
 		if !slices.ContainsFunc(folders, func(folder string) bool { return moves{move}.of(folder) != "" }) {
 			slices.Sort(folders)
-			return p, app.Preconditionf("--move %s: no backed-up schedule or mirror has that folder; they have: %s",
+			return p, app.Preconditionf("--move %s: no backed-up schedule or mirror has that folder; they have: %s. Give --move for those. "+
+				"A mirror that started after the backup is not recorded: leave its --move out, and run pegasus backup mirror start afterwards",
 				move, cmp.Or(strings.Join(slices.Compact(folders), ", "), "none"))
 		}
 	}
@@ -132,6 +133,9 @@ func (p *protectionPlan) addSchedule(old manifest.Schedule, backup manifest.ID, 
 	case folder != "":
 		remedy = "give it a folder of this cluster with pegasus restore cluster --move"
 		p.say("schedule %s needs a new folder to run: --schedules --wait --move %s", s.Name, quote.Word(folder+"=NEW_URL"))
+		if len(moved) > 0 {
+			p.say("warning: schedule %s stays PAUSED, because no --move names its folder: repeat the command with that one and --missing", s.Name)
+		}
 	}
 	s.Paused = cmp.Or(s.Paused, fmt.Sprintf("restored from %s: %s", backup, remedy))
 	p.schedules = append(p.schedules, s)

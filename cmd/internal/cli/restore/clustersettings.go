@@ -43,13 +43,25 @@ func (f *clusterFlags) settingsOf(ctx context.Context, c app.Cluster, m *manifes
 	return set, set.protection.check(ctx, c)
 }
 
+// olderSettings warns that the settings are those of m, which may be nil, because a later backup is damaged.
+func olderSettings(m *manifest.Manifest, damaged manifest.ID) string {
+	if m == nil {
+		return fmt.Sprintf("backup %s is damaged, and may have had grants, schedules and links: try another copy of the folder", damaged)
+	}
+	return fmt.Sprintf("backup %s is damaged, so grants, schedules and links are those of the OLDER backup %s. With --grants, "+
+		"ACCESS THAT WAS REVOKED SINCE RETURNS: use another copy of the folder, or repeat every change since %s", damaged, m.ID, app.Stamp(m.ID.Time()))
+}
+
 // addLaterRevocations gives a backup, or nil, the revoked certificates of the newest one. A revocation is
 // for good, whichever time is restored.
-func (f *clusterFlags) addLaterRevocations(ctx context.Context, s *store.Store, m *manifest.Manifest) error {
+func (f *clusterFlags) addLaterRevocations(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest) error {
 	if m == nil || !f.grants {
 		return nil
 	}
-	last, err := restore.LastSettings(ctx, s, archive.Newest)
+	last, damaged, err := restore.LastSettings(ctx, s, archive.Newest)
+	if len(damaged) > 0 && last != nil {
+		a.Warn(fmt.Sprintf("certificates that were revoked between backup %s and the damaged %s are VALID AGAIN: revoke them once more", last.ID, damaged[0]))
+	}
 	if err != nil || last == nil || len(last.RevokedCertificates) == 0 {
 		return err
 	}

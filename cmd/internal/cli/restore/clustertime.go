@@ -189,10 +189,13 @@ func (f *clusterFlags) planTime(ctx context.Context, a *app.App, c app.Cluster, 
 		if spec.At == archive.Newest {
 			until = spec.At
 		}
-		if p.settings, err = restore.LastSettings(ctx, s, until); err != nil {
+		var damaged []manifest.ID
+		if p.settings, damaged, err = restore.LastSettings(ctx, s, until); err != nil {
 			return err
+		} else if len(damaged) > 0 {
+			p.Warnings = append(p.Warnings, olderSettings(p.settings, damaged[0]))
 		}
-		return f.addLaterRevocations(ctx, s, p.settings)
+		return f.addLaterRevocations(ctx, a, s, p.settings)
 	})
 	return p, err
 }
@@ -211,7 +214,9 @@ func (p *clusterPlan) check(ctx context.Context, a *app.App, c app.Cluster, s *s
 		return nil
 	}
 	for _, w := range o.Warnings {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("table %s: %s", t.Name, w))
+		if !slices.Contains(s.Warnings(), w) { // those of the folder are printed once
+			p.Warnings = append(p.Warnings, fmt.Sprintf("table %s: %s", t.Name, w))
+		}
 	}
 	if at := hlc.Timestamp(t.spec.AtMicros); p.PerTable {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("table %s is restored to %s, and %s", t.Name, at, lossText(at, hlc.Of(p.At))))

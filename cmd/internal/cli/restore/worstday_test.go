@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv"
@@ -64,9 +65,13 @@ func TestTheChoicesAfterASlowDeathWork(t *testing.T) {
 	old.ok("kv set alive k s early", "")
 	old.ok("table env set alive default_ttl=86400", "")
 	awaitCut(t, old.dir)
-	before := old.copyFolder()
+	before, id := old.copyFolder(), string(manifest.NewID(time.Now().UnixMicro()))
 	old.ok("kv set alive k s late", "")
 	awaitCut(t, old.dir)
+
+	old.ok("backup rm --dry-run "+old.url+" latest", "SHORTENS")
+	hurt := old.copyFolder()
+	testenv.Must(t, errors.Join(os.WriteFile(hurt+"/backups/"+id+".json", nil, 0o644), os.Remove(hurt+"/root.json")))
 
 	// One table's log ends early. A table without a backup has log from long after the last cut.
 	left, end := old.copyFolder(), time.Now().UTC().Add(10*time.Minute).Format("20060102T150405.000000Z")
@@ -76,7 +81,11 @@ func TestTheChoicesAfterASlowDeathWork(t *testing.T) {
 
 	for i, want := range []string{"early", "late"} {
 		fresh := newCluster(t)
-		said := fresh.pegasus("restore cluster --wait --at latest --from file://"+left, app.ExitPrecondition, "left out: with id 9")
+		said := fresh.ok("restore cluster --dry-run --at latest --from file://"+hurt, id+" is damaged, so grants")
+		if strings.Count(said, "root.json is missing") != 1 {
+			t.Error(said)
+		}
+		said = fresh.pegasus("restore cluster --wait --at latest --from file://"+left, app.ExitPrecondition, "left out: with id 9")
 		offered := regexp.MustCompile(`(?m)^ +pegasus (restore cluster .*)`).FindAllStringSubmatch(said, -1)
 		if len(offered) != 2 || strings.Count(said, "loses the writes of the last 10m") != 3 {
 			t.Fatal(said)
@@ -95,6 +104,8 @@ func TestSettingsAreCheckedAndMoved(t *testing.T) {
 	old.ok("backup schedule set all --cluster --archive --keep 7 --wait --to "+old.url+never, "")
 	old.ok("backup mirror start --keep 9 "+old.url+" "+old.url+"-mirror", "")
 	old.ok("backup create --cluster --wait --to "+old.url, "")
+	old.pegasus("backup schedule set all --cluster --keep 1 --to "+old.url+"-mirror/"+never, app.ExitFailed, "is a mirror")
+	old.pegasus("archive start t --to "+old.url+"-mirror", app.ExitFailed, "is a mirror")
 
 	// As release 0.3.0 restores a schedule.
 	for name, want := range map[string]int{"all": http.StatusOK, "other": http.StatusConflict} {
@@ -127,6 +138,7 @@ func TestSettingsAreCheckedAndMoved(t *testing.T) {
 	}
 	a.pegasus("backup schedule rm new", app.ExitPrecondition, "there is no schedule")
 	a.pegasus(restore+" --move file:///typo="+a.url, app.ExitPrecondition, "they have: "+old.url)
+	a.ok(restore+" --dry-run --move "+old.url+"-mirror="+a.url, "stays PAUSED")
 
 	for range 2 {
 		a.ok(restore+" --move file://"+filepath.Dir(old.dir)+"=file://"+filepath.Dir(a.dir), "schedule all then runs in "+a.url)
