@@ -91,7 +91,10 @@ func (h *Host) StepPurge() bool { return h.stepPurge(damage.Unpaced) }
 
 func (h *Host) stepPurge(wait damage.Wait) bool {
 	for _, g := range h.all() {
-		if g.mayPurge() && g.verifyHalves(wait) != nil {
+		if !g.mayPurge() { // if that changes now, the next step verifies first
+			continue
+		}
+		if g.verifyHalves(wait) != nil {
 			return false
 		}
 		bytes, more, err := g.Purge(purgeRows)
@@ -112,7 +115,7 @@ func (g *Group) verifyHalves(wait damage.Wait) error {
 	count, other := g.Owner().Count, g.id.Partition
 	other.Index = (other.Index + count/2) % count
 	for _, half := range []*Group{g.host.Group(other), g} {
-		if half != nil && half.verifiedSplit.Swap(count) != count && half.Verify(wait) != nil && wait(0) != nil {
+		if half != nil && !half.Unborn() && half.verifiedSplit.Swap(count) != count && half.Verify(wait) != nil && wait(0) != nil {
 			return wait(0)
 		}
 	}
