@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
@@ -64,6 +65,14 @@ func (p *proc) remembered(member int) uint64 {
 		p.t.Fatal(err)
 	}
 	return roll.Members[strconv.Itoa(member)].LogSequence
+}
+
+// logSequence is how far the log store in a data directory has come. What others remember of it may be seconds older.
+func logSequence(t *testing.T, dir string) uint64 {
+	store, err := logstore.Open(filepath.Join(dir, "log"), logstore.Options{ReadOnly: true})
+	testenv.Must(t, err)
+	defer store.Close()
+	return store.Sequence()
 }
 
 // logged is all that the node has logged.
@@ -167,15 +176,15 @@ func TestWipedAndOldDisks(t *testing.T) {
 	nodes[1].Kill()
 	old := filepath.Join(t.TempDir(), "old")
 	nodes[1].copyDisk(old)
-	before := nodes[0].remembered(2)
+	before := logSequence(t, old)
 	nodes[1].start()
 	healthy(t, metas)
 	data.write(50)
 	testenv.Eventually(t, "others to hear how far node 2 has come", func(context.Context) error {
 		data.write(5)
 		for _, p := range []*proc{nodes[0], nodes[2]} {
-			if n := p.remembered(2); n <= before+50 {
-				return fmt.Errorf("node %d remembers %d, and %d when node 2 was stopped", p.ID, n, before)
+			if n := p.remembered(2); n <= before {
+				return fmt.Errorf("node %d remembers %d, and the copy is at %d", p.ID, n, before)
 			}
 		}
 		return nil
@@ -195,8 +204,7 @@ func TestWipedAndOldDisks(t *testing.T) {
 		nodes[1].start()
 		testenv.Eventually(t, what.name+": the reason why it waits", func(context.Context) error {
 			for line := range strings.Lines(nodes[1].logged()[logged:]) {
-				// What the leader sends may show raft that the end of an old log is missing before the others have answered.
-				if strings.Contains(line, "this member of the control plane is waiting") && (strings.Contains(line, what.says) || strings.Contains(line, "quarantined: raft: tocommit")) {
+				if strings.Contains(line, "this member of the control plane is waiting") && strings.Contains(line, what.says) {
 					return nil
 				}
 			}
