@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/pegasuskv/pegasus/core/export"
-	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
@@ -69,18 +67,11 @@ type ForeignRows struct {
 	Next []byte
 	// Bytes is the size of all rows that were read.
 	Bytes int
-	// Newer are the live rows among Keys that ScanForeignSince has selected.
-	Newer []export.Row
 }
 
 // ScanForeign reads from o.PurgeFrom on until it has seen maxRows rows or maxBytes bytes, and
 // returns the keys that o does not keep.
 func (e *Engine) ScanForeign(o keys.Owner, maxRows, maxBytes int) (out ForeignRows, err error) {
-	return e.ScanForeignSince(o, 0, maxRows, maxBytes)
-}
-
-// ScanForeignSince also returns the foreign rows that were written after a time, unless that is 0.
-func (e *Engine) ScanForeignSince(o keys.Owner, after hlc.Timestamp, maxRows, maxBytes int) (out ForeignRows, err error) {
 	it, err := e.newIter(e.db, nil, IterOptions{Lower: o.PurgeFrom})
 	if err != nil {
 		return out, err
@@ -92,20 +83,8 @@ func (e *Engine) ScanForeignSince(o keys.Owner, after hlc.Timestamp, maxRows, ma
 			break
 		}
 		out.Bytes += len(it.Key()) + len(it.it.Value())
-		if o.Keeps(it.Key()) {
-			continue
-		}
-		key := bytes.Clone(it.Key())
-		if out.Keys = append(out.Keys, key); after == 0 {
-			continue
-		}
-		v, err := it.Value()
-		if err != nil {
-			return out, err
-		}
-		if v.Timetag.Timestamp() > after && !v.Timetag.Deleted() {
-			v.Data = bytes.Clone(v.Data)
-			out.Newer = append(out.Newer, export.Row{Key: key, Value: v})
+		if !o.Keeps(it.Key()) {
+			out.Keys = append(out.Keys, bytes.Clone(it.Key()))
 		}
 	}
 	return out, it.Error()

@@ -64,7 +64,7 @@ func (pt *partitionTracker) orderLeftover(node keys.NodeID, r *metaapi.ReplicaRe
 		reply.Hold = append(reply.Hold, id)
 	case wanted && r.Condition.Retired && r.Condition.Code.SetsAside(): // nothing is left to order
 	default:
-		if reply.Copies.Retire = append(reply.Copies.Retire, retire); r.Epoch < p.Epoch && r.Quarantined == "" {
+		if reply.Copies.Retire = append(reply.Copies.Retire, retire); p.gaveUp(r) && r.Quarantined == "" {
 			reply.Hold = append(reply.Hold, id) // at once, because it may still find a majority
 		}
 	}
@@ -146,7 +146,7 @@ func (pt *partitionTracker) canSpare(p *partition, r *metaapi.ReplicaReport, lef
 	if pt.ledBy(p) == 0 || p.Recover != 0 {
 		blank := r.LastIndex == 0 && isEmpty(r)
 		return blank && p.Unborn || // recoverChildren may need its place
-			r.Epoch >= p.Epoch && (blank || !pt.nodes.keepsCopies(left.node) && !slices.ContainsFunc(p.Members, canVerify))
+			!p.gaveUp(r) && (blank || !pt.nodes.keepsCopies(left.node) && !slices.ContainsFunc(p.Members, canVerify))
 	}
 	return isEmpty(r) || pt.verifiedFor(p, r.Member, left)
 }

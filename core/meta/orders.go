@@ -184,7 +184,7 @@ func (pt *partitionTracker) fate(rid keys.ReplicaID, r *metaapi.ReplicaReport) f
 		return fateRun
 	}
 	switch {
-	case r.Epoch < p.Epoch || r.Condition.Retired: // the former was discarded by a forced recovery
+	case p.gaveUp(r) || r.Condition.Retired:
 		return fateLeft
 	case len(p.Members) == 0 && r.Condition.Code == errcode.Damaged: // a rebuild could not read its members
 		return fateLeft

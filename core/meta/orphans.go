@@ -19,19 +19,16 @@ import (
 // So each split numbers its children's members in a range of its own, their lineage.
 //
 // So does each new table. If it has the id of a table that was lost with those disks, that one's replicas
-// are orphans too.
+// are orphans too, and so is the half that a parent gives up to a child that already runs.
 
-// lineageSize keeps member numbers below 2^53, for readers of JSON.
-const lineageSize = 1_000_000
-
-func lineageOf(member uint64) uint64 { return member / lineageSize }
+func lineageOf(member uint64) uint64 { return member / salvage.LineageSize }
 
 // inLineage returns the number that a parent's member has in the child.
 func inLineage(lineage, member uint64) uint64 {
 	if lineage == 0 {
 		return member
 	}
-	return lineage*lineageSize + member%lineageSize
+	return lineage*salvage.LineageSize + member%salvage.LineageSize
 }
 
 // firstLineage is that of a table's original partitions.

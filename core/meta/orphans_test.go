@@ -3,7 +3,6 @@ package meta
 import (
 	"encoding/json"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -243,19 +242,6 @@ func TestLeaderOfAnEarlierEpochResumesNoSplit(t *testing.T) {
 	m.step(5 * time.Second)
 	if got := m.table(); got.Split != nil || got.PartitionCount != 4 {
 		t.Errorf("%+v", got)
-	}
-}
-
-func TestRowsThatAPurgeHasSavedLeaveOneEvent(t *testing.T) {
-	m := newSplitModel(t, 3)
-	m.amend = func(_ *fakeNode, r *metaapi.ReplicaReport) {
-		if r.Partition.Index == 1 {
-			r.Split.Unshared = 4
-		}
-	}
-	m.step(10 * time.Second)
-	if _, events := m.events("limit=100"); strings.Count(strings.Join(events, "\n"), "link undelete") != 1 {
-		t.Errorf("%q", events)
 	}
 }
 

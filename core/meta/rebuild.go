@@ -260,7 +260,7 @@ func (r *rebuilder) tableFor(id keys.PartitionID) {
 }
 
 func (r *rebuilder) partition(id keys.PartitionID, best map[keys.PartitionID]*metaapi.ReplicaReport, highest map[keys.PartitionID]uint64) bool {
-	p := &partition{ID: id, NextMember: highest[id] + 1 + spareMembers}
+	p := &partition{ID: id, NextMember: highest[id] + 1 + spareMembers + r.stagger()}
 	r.state.partitions[id] = p
 	rep := best[id]
 	if rep == nil && r.unbornChild(p) {
@@ -286,6 +286,12 @@ func (r *rebuilder) partition(id keys.PartitionID, best map[keys.PartitionID]*me
 		r.problem("partition %s: only %d of its %d voters are reachable: restart their nodes, or run pegasus unsafe recover, which may lose writes", id, heard, p.voters())
 	}
 	return true
+}
+
+// stagger keeps the new members of two control planes apart, which were rebuilt from different nodes.
+func (r *rebuilder) stagger() uint64 {
+	const membersEach = 10
+	return uint64(r.hbs[0].Node-1) * membersEach % spareMembers
 }
 
 func (p *partition) voters() (n int) {

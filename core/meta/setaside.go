@@ -26,8 +26,6 @@ type losses struct {
 	Aside []setAside `json:"aside,omitempty"`
 	// Holes are the keys that salvages could read nowhere, until an operator has seen to them.
 	Holes *holes `json:"holes,omitempty"`
-	// Unshared is the last metaapi.SplitReport.Unshared that has its event.
-	Unshared uint64 `json:"unshared,omitempty"`
 }
 
 type abandoned struct {
@@ -53,6 +51,14 @@ type holes struct {
 
 // maxLosses bounds Abandoned, MergedFrom and the discarded part of Aside. Timelines still tell an older replica.
 const maxLosses = 32
+
+// gaveUp reports whether a replica that is no member belongs to a group that a forced recovery has replaced. The
+// epoch alone cannot tell, because another control plane may have recovered that group too.
+func (p *partition) gaveUp(r *metaapi.ReplicaReport) bool {
+	return r.Epoch < p.Epoch || slices.ContainsFunc(p.Abandoned, func(a abandoned) bool {
+		return a.Member == r.Member || slices.ContainsFunc(r.Members, func(m metaapi.Member) bool { return m.Number == a.Member })
+	})
+}
 
 // abandonedAt reports whether a replica may have entries that its partition has given up, as in a forced recovery.
 func (p *partition) abandonedAt(r *metaapi.ReplicaReport) (kept salvage.Position, may bool) {
@@ -111,15 +117,10 @@ func (l *losses) asideOf(child int32, member uint64) setAside {
 	return setAside{}
 }
 
-// noteAside records the replicas and rows that have been set aside since, and reports whether there are any.
+// noteAside records the replicas that have been set aside since, and reports whether there are any.
 func (tx *tx) noteAside(p *partition) (changed bool) {
 	pt := tx.l.parts
 	for _, c := range pt.copiesOf(p) {
-		if c.Split.Unshared > p.Unshared {
-			p.Unshared, changed = c.Split.Unshared, true
-			tx.partitionEvent(p.ID, "rows-saved", "has served without its split since a forced recovery, so writes and deletes may be MISSING "+
-				"from its child: once the split has ended, review the rows with pegasus link undelete %s --into OTHER_TABLE", pt.state.tables[p.ID.Table].Name)
-		}
 		code := c.Condition.Code
 		if !c.member && !pt.nodes.keepsCopies(c.node) { // its release can only hold the replica
 			order, _ := pt.judgeLeftover(p, c.ReplicaReport, pt.leftovers[p.ID][c.Member])
@@ -228,7 +229,7 @@ func (pt *partitionTracker) mayBeSetAside(p *partition, c replicaCopy) bool {
 		return false
 	}
 	if leader == nil { // a given-up replica cannot be compared until the partition serves again
-		return !c.member && c.Epoch < p.Epoch && !isEmpty(c.ReplicaReport) && c.Condition.Code != errcode.Superseded
+		return !c.member && p.gaveUp(c.ReplicaReport) && !isEmpty(c.ReplicaReport) && c.Condition.Code != errcode.Superseded
 	}
 	if !c.member {
 		_, wanted := pt.judgeLeftover(p, c.ReplicaReport, pt.leftovers[p.ID][c.Member])

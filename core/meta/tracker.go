@@ -117,11 +117,11 @@ func (pt *partitionTracker) absorbReport(from keys.NodeID, r *metaapi.ReplicaRep
 	if p == nil || p.disowns(r.Member) {
 		return
 	}
-	if r.Quarantined != "" || r.Split.Unshared > p.Unshared {
+	if r.Quarantined != "" {
 		pt.agenda.add(p.ID)
 	}
 	m := p.member(r.Member)
-	if r.Epoch < p.Epoch || m == nil && !p.outdatedBy(r) || m != nil && (m.Node != from || pt.state.lost(m)) || r.Quarantined != "" {
+	if r.Epoch < p.Epoch || m == nil && (!p.outdatedBy(r) || p.gaveUp(r)) || m != nil && (m.Node != from || pt.state.lost(m)) || r.Quarantined != "" {
 		return
 	}
 	seen := pt.seen[p.ID]

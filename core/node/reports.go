@@ -80,7 +80,7 @@ func reportOf(st *replica.Status) metaapi.ReplicaReport {
 		Serving: st.Serving, ConfIndex: st.ConfIndex, Epoch: st.Epoch, Lagging: st.Lagging, Quarantined: st.Quarantined,
 		SizeBytes: st.SizeBytes, LogBytes: st.LogBytes, ReceivedBytes: st.ReceivedBytes, RefusedBytes: st.RefusedBytes,
 		MovedBytes: st.MovedBytes, Condition: st.Condition, Follows: st.Follows,
-		Split: metaapi.SplitReport{Count: st.SplitCount, Unborn: st.Unborn, HoldsChild: st.HoldsChild, Foreign: st.Foreign, Unshared: st.Unshared},
+		Split: metaapi.SplitReport{Count: st.SplitCount, Unborn: st.Unborn, HoldsChild: st.HoldsChild, Foreign: st.Foreign},
 	}
 	if !st.History.IsZero() {
 		r.History = st.History.Newest(comparedTimelines).Bytes()

@@ -269,7 +269,6 @@ func (g *Group) Status() Status {
 		st.History = g.Timelines()
 	}
 	owner, _ := g.opened.Load().Owner()
-	st.Unshared = uint64(g.meta.Load().links.history.Unshared)
 	st.SplitCount, st.Foreign, st.HoldsChild, st.Unborn = owner.Count, owner.Foreign, g.meta.Load().birth != nil, g.Unborn()
 	st.LogBytes = g.log.Bytes()
 	st.FirstIndex, _ = g.log.FirstIndex()

@@ -138,10 +138,9 @@ type Status struct {
 	RefusedBytes uint64
 	// SplitCount is the applied partition count, 0 if the partition has never been part of a split.
 	SplitCount int32
-	HoldsChild bool   // the child of the last split has not been released
-	Foreign    bool   // rows of other partitions are still to be purged
-	Unshared   uint64 // if not 0, the purge saves the rows after this timestamp, which the child lacks
-	Unborn     bool   // see Group.Unborn
+	HoldsChild bool // the child of the last split has not been released
+	Foreign    bool // rows of other partitions are still to be purged
+	Unborn     bool // see Group.Unborn
 	// History has the applied timelines of a replica that does not serve.
 	History stream.Timelines
 	// Follows is metaapi.ReplicaReport.Follows.

@@ -32,7 +32,7 @@ type applyTask struct {
 // tasks accumulate, and applies them as one batch; see tickApply.
 func (g *Group) enqueueApply(t applyTask) {
 	s := g.soft.Load()
-	if waiting := g.tasks.push(t); s.role == raft.StateLeader || waiting >= lazyApplyBytes || t.changesConf() || t.splits() || waitsForDisk(t) {
+	if waiting := g.tasks.push(t); s.role == raft.StateLeader || waiting >= lazyApplyBytes || t.changesConf() || waitsForDisk(t) {
 		g.host.wakeApply(g)
 	}
 }

@@ -44,7 +44,7 @@ func (h *Host) applyAside(g *Group) bool {
 // waitsForDisk reports whether a task may wait for a flush, which on a full disk need not end, or
 // reads many rows.
 func waitsForDisk(t applyTask) bool {
-	return t.snapshot != nil || slices.ContainsFunc(t.entries, asksForCheckpoint) || slices.ContainsFunc(t.entries, isSweep)
+	return t.snapshot != nil || slices.ContainsFunc(t.entries, func(e *raftpb.Entry) bool { return asksForCheckpoint(e) || isSweep(e) || isSplit(e) })
 }
 
 func isSweep(e *raftpb.Entry) bool {

@@ -28,8 +28,6 @@ type conf struct {
 	Epoch uint64 `json:"epoch,omitempty"`
 	// Floor is the last term of the previous epoch. Configuration changes up to it are dropped.
 	Floor uint64 `json:"floor,omitempty"`
-	// EarlierFloor is the Floor of an earlier recovery whose entries the log has yet to replay.
-	EarlierFloor uint64 `json:"earlier_floor,omitempty"`
 	// Repairs counts the epochs that have lost nothing, and so continue the streams; see Host.Repair.
 	Repairs uint64 `json:"repairs,omitempty"`
 	// Holes are those of the salvage that has made this configuration. The control plane takes them over.
@@ -58,7 +56,7 @@ func (c conf) find(number uint64) (Member, bool) {
 
 // with returns the configuration after a change, applied at index.
 func (c conf) with(index uint64, change confChange) conf {
-	next := conf{Index: index, Epoch: c.Epoch, Floor: c.Floor, EarlierFloor: c.EarlierFloor, Repairs: c.Repairs}
+	next := conf{Index: index, Epoch: c.Epoch, Floor: c.Floor, Repairs: c.Repairs}
 	for _, m := range c.Members {
 		if m.Number != change.Member.Number {
 			next.Members = append(next.Members, m)

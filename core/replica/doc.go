@@ -76,7 +76,8 @@
 //
 // (replica.P7) From the split entry until the child is released, the parent neither shows nor
 // changes the rows that it gave away. Every state in between therefore yields the same child. The
-// release follows only when every voter of the child has its own state.
+// release follows only when every voter of the child has its own state. If the child already runs, the
+// parent sets those rows aside before it applies the entry.
 //
 // (replica.P8) Ticks and heartbeats that would change nothing but raft's timers bypass raft. Before
 // raft decides anything by those timers, it is given the messages and ticks that it missed.

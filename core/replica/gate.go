@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"errors"
+	"fmt"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
@@ -75,7 +75,7 @@ func (g *Group) Hold(reason error) {
 	if g.gate.Swap(gateHeld) == gateHeld {
 		return
 	}
-	g.quarantine(errors.Join(ErrHeld, reason))
+	g.quarantine(fmt.Errorf("%w: %w", ErrHeld, reason))
 }
 
 // mute reports whether the replica must neither send nor accept messages.

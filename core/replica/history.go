@@ -26,10 +26,6 @@ type history struct {
 	Branch uint64 `json:"branch,omitempty"`
 	// Salvaged is the time up to which a salvage may have lost rows, of any cluster.
 	Salvaged hlc.Timestamp `json:"salvaged,omitempty"`
-	// Recovered is where the old log ended at the first forced recovery since the last split.
-	Recovered hlc.Timestamp `json:"recovered,omitempty"`
-	// Unshared is set if the last split found its child running: the child lacks this log's later writes.
-	Unshared hlc.Timestamp `json:"unshared,omitempty"`
 }
 
 func readHistory(e ownReader) (h history, err error) {
@@ -58,10 +54,6 @@ func (a *applier) noteTerm(e *mutation.Entry) {
 		hole.Before = e.Batches[0].TS
 	}
 	h := a.meta.links.history
-	crosses := func(floor uint64) bool { return floor != 0 && h.Term <= floor && floor < e.Term }
-	if c := a.g.conf; h.Recovered == 0 && c.Epoch > c.Repairs && (crosses(c.Floor) || crosses(c.EarlierFloor)) {
-		h.Recovered = max(hole.After, 1)
-	}
 	h.Term, h.Holes = e.Term, h.Holes.Add(hole)
 	a.setHistory(h)
 }

@@ -20,7 +20,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
@@ -101,8 +100,6 @@ type HostOptions struct {
 
 	// Damage gets the damage that the host finds, repaired or not. Default: none.
 	Damage *damagelog.Log
-	// SaveRows durably keeps rows that a purge deletes although no other partition has them. Default: none.
-	SaveRows func(table int32, rows []export.Row) error
 
 	Workers  int // raft workers and appliers: a quarter of the CPUs, at least 1
 	Openers  int // replicas that OpenHost opens at a time: 8

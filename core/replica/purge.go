@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
@@ -30,12 +29,10 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 	if !g.mayPurge() {
 		return 0, false, nil
 	}
-	g.applyMu.Lock() // a split changes the owner before the history
-	eng, unshared := g.opened.Load(), g.meta.Load().links.history.Unshared
+	eng := g.opened.Load()
 	owner, _ := eng.Owner()
-	g.applyMu.Unlock()
-	rows, err := eng.ScanForeignSince(owner, unshared, maxRows, purgeBytes) // without locks: foreign rows never change
-	if err != nil || !g.saveUnshared(rows.Newer) {
+	rows, err := eng.ScanForeign(owner, maxRows, purgeBytes) // without locks: foreign rows never change
+	if err != nil {
 		return 0, false, err
 	}
 	g.applyMu.Lock()
@@ -65,18 +62,6 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 		g.host.changed()
 	}
 	return rows.Bytes, more, err
-}
-
-// saveUnshared saves rows that the child lacks, and reports whether they may be purged.
-func (g *Group) saveUnshared(rows []export.Row) bool {
-	if len(rows) == 0 || g.host.opts.SaveRows == nil {
-		return true
-	}
-	if err := g.host.opts.SaveRows(g.id.Partition.Table, rows); err != nil {
-		g.logger.Warn("the purge after a split waits, because it cannot save the rows that the child lacks", "error", err)
-		return false
-	}
-	return true
 }
 
 // mayPurge enforces replica.P7. The purge also waits while other partitions split, which need the disk.

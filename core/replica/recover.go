@@ -135,15 +135,6 @@ func (h *Host) rewriteConf(g *Group, epoch uint64, lossless bool) error {
 		Index: applied.Index, Members: []Member{{Number: g.id.Member, Node: h.opts.Node}},
 		Epoch: epoch, Floor: max(applied.Term, g.log.HardState().GetTerm()),
 	}
-	past, err := readHistory(e)
-	if err != nil {
-		return errors.Join(err, e.Close())
-	}
-	for _, floor := range []uint64{g.conf.Floor, g.conf.EarlierFloor} {
-		if floor != 0 && past.Term <= floor {
-			c.EarlierFloor = floor
-		}
-	}
 	if lossless {
 		c.Repairs = g.conf.Repairs + epoch - g.conf.Epoch
 	}

@@ -32,7 +32,6 @@ func TestGoldenRecoveryRecords(t *testing.T) {
 	for text, into := range map[string]any{
 		`{"index":7,"members":null,"epoch":3,"floor":2,"repairs":1,"holes":[{"from":"AAFh","to":"//8="}]}`: new(conf),
 		`{"term":2,"holes":null,"salvaged":1800000000000000}`:                                              new(history),
-		`{"term":2,"holes":null,"recovered":2,"unshared":1}`:                                               new(history),
 		`{"code":"ahead","reason":"r","held":true,"retired":true,"epoch":1,"applied":9,"newest":5,` +
 			`"trail":{"timelines":"00000000000000ab@3","index":9},"size_bytes":100}`: new(stopMark),
 	} {

@@ -2,11 +2,12 @@ package replica
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
+
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
@@ -23,7 +24,7 @@ var ErrMoved = errcode.New(errcode.Splitting, "the key belongs to another partit
 // splitOrder is the content of a split entry.
 type splitOrder struct {
 	Count int32 `json:"count"`
-	// Members of the child; none if the child already runs, as after a forced recovery of the parent.
+	// Members of the child; none if the child already runs (latesplit.go).
 	Members []Member `json:"members,omitempty"`
 }
 
@@ -149,13 +150,8 @@ func (g *Group) announcingSplit() bool {
 	return s != nil && s.count > g.Owner().Count
 }
 
-func (t *applyTask) splits() bool {
-	for _, e := range t.entries {
-		if isNormal(e) && mutation.KindOf(e.GetData()) == mutation.KindSplit {
-			return true
-		}
-	}
-	return false
+func isSplit(e *raftpb.Entry) bool {
+	return isNormal(e) && mutation.KindOf(e.GetData()) == mutation.KindSplit
 }
 
 // split applies a split entry.
@@ -179,19 +175,15 @@ func (a *applier) split(entry *mutation.Entry) error {
 		return fmt.Errorf("broken promise: split from %d partitions, but the count is %d", from, owner.Count)
 	}
 	a.applied.HLC, a.g.rowsAt = entry.HLC, a.index
+	if len(order.Members) == 0 {
+		if err := a.setHalfAside(keys.Owner{Index: owner.Index + from, Count: order.Count, Original: owner.Original, Foreign: true}); err != nil {
+			return err
+		}
+	}
 	owner.Splits = append(slices.Clone(owner.Splits), keys.LogSplit{Index: a.index, From: from})
 	owner.Count, owner.Foreign, owner.PurgeFrom = order.Count, true, nil
 	a.batch.SetOwner(owner)
 	a.g.logger.Info("partition split", "partitions", order.Count, "index", a.index)
-	if h := a.meta.links.history; h.Recovered != 0 || h.Unshared != 0 {
-		if len(order.Members) == 0 {
-			h.Unshared = cmp.Or(h.Unshared, h.Recovered)
-		} else {
-			h.Unshared = 0
-		}
-		h.Recovered = 0
-		a.setHistory(h)
-	}
 	if len(order.Members) == 0 {
 		return nil
 	}

@@ -1,17 +1,17 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
-	"sync"
-	"sync/atomic"
 	"testing"
 
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/salvage"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -162,48 +162,43 @@ func TestChildOfANodeThatMissedTheSplit(t *testing.T) {
 	}
 }
 
-func TestRecoveredParentSavesTheWritesThatItsChildLacks(t *testing.T) {
-	for _, born := range []bool{false, true} {
-		s := newSplitting(t)
-		n := s.parent.nodeOf(s.parent.leader())
-		var saved sync.Map
-		var attempts atomic.Int32
-		n.opts = func(o *HostOptions) {
-			o.SaveRows = func(_ int32, rows []export.Row) error {
-				if attempts.Add(1) == 1 {
-					return errors.New("no room")
-				}
-				for _, r := range rows {
-					saved.Store(string(r.Key), string(r.Data))
-				}
-				return nil
-			}
+func TestParentSetsAsideWhatARunningChildMayLack(t *testing.T) {
+	s := newSplitting(t)
+	s.members = nil
+	s.split()
+	for _, n := range s.parent.nodes {
+		checkRows(t, n, s.parent.p)
+		testenv.Await(t, "the purge", func() bool { return !n.host.Group(s.parent.p).Status().Foreign })
+	}
+	numbers := map[uint64]bool{}
+	for i, n := range s.parent.nodes {
+		if i > 0 {
+			n.stop()
+			n.start()
+			checkRows(t, n, s.parent.p)
 		}
-		for _, each := range s.parent.nodes {
-			each.stop()
+		list := n.host.Stopped()
+		if len(list) != 1 || list[0].ID.Partition != s.child.p || !list[0].Condition.Code.SetsAside() || list[0].SizeBytes == 0 || numbers[list[0].ID.Member] {
+			t.Fatalf("node %d has set aside %+v", n.id, list)
 		}
-		n.start()
-		const written = 20 // after each recovery
-		for epoch := range 2 {
-			testenv.Must(t, n.host.Recover(n.host.Group(s.parent.p).ID(), uint64(epoch+1)))
-			for i := range written {
-				testenv.Await(t, "a write", func() bool { return put(s.parent.leader(), key(epoch*written+i), "new").Err == nil })
-			}
-		}
-		if !born {
-			s.members = nil
-		}
-		s.split()
-		s.release()
-		g := s.parent.leader()
-		testenv.Await(t, "the purge", func() bool { return !g.Status().Foreign })
+		numbers[list[0].ID.Member] = true
+		ask := func(_ context.Context, q *salvage.Query) (*salvage.Answer, error) { return n.host.Readable(q) }
+		merge, err := salvage.Open(t.Context(), salvage.Options{Copies: []salvage.Copy{{Replica: list[0].ID, Ask: ask}}, NoTail: true})
+		testenv.Must(t, err)
+		owner, err := merge.Owner(keys.Owner{})
+		testenv.Must(t, err)
+		kept := map[string]bool{}
+		holes, err := merge.Rows(t.Context(), func(key []byte, _ mutation.Value) error {
+			kept[string(key)] = owner.Keeps(key)
+			return nil
+		})
 		for i := range splitRows {
-			if v, found := saved.Load(string(key(i))); found != (!born && i < 2*written && !staying(i)) || found && v != "new" {
-				t.Errorf("born %t: row %d is saved as %v", born, i, v)
+			if err != nil || len(holes) > 0 || kept[string(key(i))] == staying(i) {
+				t.Fatalf("row %d on node %d: kept %t, holes %v, %v", i, n.id, kept[string(key(i))], holes, err)
 			}
 		}
-		if reported := g.Status().Unshared != 0; reported == born {
-			t.Errorf("born %t, and saved rows reported %t", born, reported)
+		if err := n.host.Remove(list[0].ID); err != nil || len(n.host.Stopped()) > 0 || n.host.Group(s.child.p) == nil {
+			t.Errorf("after its removal: %+v, %v", n.host.Stopped(), err)
 		}
 	}
 }

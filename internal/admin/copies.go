@@ -88,7 +88,7 @@ func (a SetAside) Reason() string {
 	case a.LostTable:
 		return fmt.Sprintf("node %d has rows of another table with the same id, which the control plane has lost", a.Node)
 	case a.Child != 0:
-		return fmt.Sprintf("acknowledged writes may be missing, which node %d has in a child from a split that was undone", a.Node)
+		return fmt.Sprintf("acknowledged writes may be missing, which node %d has in a child from a split that was undone or repeated", a.Node)
 	case a.Code == errcode.Ahead:
 		return fmt.Sprintf("acknowledged writes are missing, which the replica on node %d has", a.Node)
 	case a.Code == errcode.Differs:

@@ -144,7 +144,7 @@ func adviseRecovery(p Partition) string {
 	case len(r.Merged) > 0 && len(intact) > 0:
 		return fmt.Sprintf("node %d has an intact replica, and a damaged one may have newer writes: keep all disks, and let a recovery merge them (%s)", intact[0], damageRunbook)
 	case len(r.Merged) > 0:
-		return fmt.Sprintf("every replica is damaged: keep all disks. Remove the cause and restart the nodes, or let a recovery merge the readable parts (%s)", damageRunbook)
+		return fmt.Sprintf("every replica is damaged or on hold: keep all disks. Remove the cause and restart the nodes, or let a recovery merge the readable parts (%s)", damageRunbook)
 	case r.OnHold:
 		return fmt.Sprintf("node %d has the newest replica, on a disk that has lost writes: follow docs/runbooks/quorum-lost.md", r.Node)
 	}

@@ -61,7 +61,7 @@ func (s *Server) openData() (err error) {
 // exportOptions bound what other clusters read directly.
 func (s *Server) exportOptions() node.ExportOptions {
 	o := node.ExportOptions{CertificateNames: s.cfg.Export.CertificateNames, BytesPerSecond: int(s.cfg.Export.BytesPerSecond), Parallel: s.cfg.Export.Parallel}
-	o.Saver, o.Authorized = s.removed, guard.Authorized
+	o.Saver, o.Authorized = saved.NewStore(s.path(removedDir), s.roomToSave, s.log), guard.Authorized
 	unapplied := saved.NewStore(s.path(unappliedDir), s.roomToSave, s.log)
 	o.Unapplied, o.Backlog, o.SaveBacklog = unapplied, s.links.Backlog, s.links.SaveBacklog(unapplied)
 	if path := s.cfg.Export.TokenFile; path != "" {

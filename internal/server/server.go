@@ -56,7 +56,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
 	"github.com/pegasuskv/pegasus/internal/storage/dirsync"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
-	"github.com/pegasuskv/pegasus/internal/storage/saved"
 )
 
 // Build describes the running build.
@@ -75,10 +74,9 @@ type Server struct {
 	logQueue  *logqueue.Queue // nil if the log has none
 	recentLog recentLog
 
-	damage  *damagelog.Log
-	removed *saved.Store
-	small   *smallFiles
-	logEnd  logEnd
+	damage *damagelog.Log
+	small  *smallFiles
+	logEnd logEnd
 
 	lock *os.File
 	logs *logstore.Store
@@ -316,7 +314,6 @@ func (s *Server) openGroups() (err error) {
 		ClusterVersion:     s.identity.ClusterVersion,
 		OnSnapshotProgress: func(h transport.SnapshotHeader, bytes int) { s.host.SnapshotProgress(h, bytes) },
 	})
-	s.removed = saved.NewStore(s.path(removedDir), s.roomToSave, s.log)
 	s.host, err = replica.OpenHost(replica.HostOptions{
 		Dir: s.path("replicas"), Dirs: s.replicaDirs(), Node: keys.NodeID(s.cfg.Node.ID), Shared: s.shared, Log: s.logs, Transport: s.transport, Logger: s.log,
 		TickInterval: s.cfg.Raft.Tick, ElectionTicks: s.cfg.Raft.ElectionTicks, HeartbeatTicks: s.cfg.Raft.HeartbeatTicks,
@@ -325,7 +322,6 @@ func (s *Server) openGroups() (err error) {
 		Reserved: func(p keys.PartitionID) bool { return p == metagroup.Partition }, OnChange: s.changed, Wall: wall, Damage: s.damage,
 		Timelines: func() bool { return s.identity.ClusterVersion() >= metaapi.Version3 },
 		Gated:     true, SnapshotSends: s.cfg.Snapshot.Parallel, Room: node.DiskRoom, MoveBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
-		SaveRows: s.removed.Save,
 		Collectable: func(p keys.PartitionID, origin uint8) hlc.Timestamp {
 			if s.links == nil {
 				return 0

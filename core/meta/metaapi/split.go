@@ -57,8 +57,6 @@ type SplitReport struct {
 	HoldsChild bool `json:"holds_child,omitempty"`
 	// Foreign: the replica still has rows of other partitions to purge.
 	Foreign bool `json:"foreign,omitempty"`
-	// Unshared is a timestamp if the last split found its child running, which lacks the writes after it.
-	Unshared uint64 `json:"unshared,omitempty"`
 }
 
 // SplitPartition orders the leader of a parent to split, or to release its child. Both can be

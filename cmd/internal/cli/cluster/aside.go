@@ -93,12 +93,17 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 	}
 	bar := a.Progress("comparing rows", 0)
 	defer bar.Done()
+	listed := map[keys.ReplicaID]bool{} // a child and its parent may both list a replica
 	for _, p := range partitions {
 		for _, node := range p.Uncompared {
 			list = append(list, savedReplica{Partition: p.ID().String(), Node: node, Error: notCompared})
 		}
 		down := false // each further replica would wait for the same timeout
 		for _, aside := range p.Aside {
+			if listed[aside.Of(p.ID())] {
+				continue
+			}
+			listed[aside.Of(p.ID())] = true
 			ask := func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
 				return c.Readable(ctx, aside.Addr, q)
 			}
