@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"net/url"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
@@ -72,7 +71,7 @@ type Feeds interface {
 	RemoveFeed(ctx context.Context, name string) error
 }
 
-func feedPath(name string) string { return root + "/feeds/" + url.PathEscape(name) }
+func feedPath(name string) string { return root + "/feeds/" + segment(name) }
 
 // Feeds implements Feeds. A release without the route has no feeds.
 func (h *HTTP) Feeds(ctx context.Context) ([]Feed, error) {

@@ -79,6 +79,9 @@ var _ Control = (*HTTP)(nil)
 
 // send asks the members in turn until one answers for the leader. A change is sent again only when it is certain that nothing was done.
 func (h *HTTP) send(ctx context.Context, method, path string, body, answer any) error {
+	if err := CheckPath(path); err != nil { // an older leader would not refuse it
+		return &RefusedError{Status: http.StatusBadRequest, Message: err.Error()}
+	}
 	if _, bounded := ctx.Deadline(); !bounded {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, h.Timeout)
@@ -223,7 +226,7 @@ func refusal(status int, raw []byte) error {
 const root = "/api/v1"
 
 func tablePath(name string, more ...string) string {
-	return root + "/tables/" + strings.Join(append([]string{url.PathEscape(name)}, more...), "/")
+	return root + "/tables/" + strings.Join(append([]string{segment(name)}, more...), "/")
 }
 
 func nodePath(id uint32, more ...string) string {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
-	"net/url"
 
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 )
@@ -68,7 +67,7 @@ func (h *HTTP) Jobs(ctx context.Context) ([]Job, error) {
 
 // Job implements Jobs.
 func (h *HTTP) Job(ctx context.Context, id string) (j Job, err error) {
-	err = h.call(ctx, http.MethodGet, root+"/jobs/"+url.PathEscape(id), nil, &j)
+	err = h.call(ctx, http.MethodGet, root+"/jobs/"+segment(id), nil, &j)
 	return j, err
 }
 
@@ -84,7 +83,7 @@ func (h *HTTP) CreateJob(ctx context.Context, id, kind string, spec any) (j Job,
 
 // CancelJob implements Jobs.
 func (h *HTTP) CancelJob(ctx context.Context, id, reason string) error {
-	return h.call(ctx, http.MethodPost, root+"/jobs/"+url.PathEscape(id)+"/cancel", Reason{reason}, nil)
+	return h.call(ctx, http.MethodPost, root+"/jobs/"+segment(id)+"/cancel", Reason{reason}, nil)
 }
 
 // FollowKind is the kind of a job that ingests the bulk load of a linked cluster.

@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"strconv"
 	"strings"
 )
@@ -44,7 +43,7 @@ type Failover interface {
 }
 
 func linkPath(name string, more ...string) string {
-	return root + "/links/" + strings.Join(append([]string{url.PathEscape(name)}, more...), "/")
+	return root + "/links/" + strings.Join(append([]string{segment(name)}, more...), "/")
 }
 
 // Links implements Links.
@@ -146,5 +145,5 @@ func (h *HTTP) UnlinkTable(ctx context.Context, table string) error {
 
 // ForgetRemote implements Links.
 func (h *HTTP) ForgetRemote(ctx context.Context, name string) error {
-	return h.call(ctx, http.MethodDelete, root+"/remotes/"+url.PathEscape(name), nil, nil)
+	return h.call(ctx, http.MethodDelete, root+"/remotes/"+segment(name), nil, nil)
 }

@@ -40,7 +40,7 @@ func (h *HTTP) Schedules(ctx context.Context) ([]Schedule, error) {
 	return answer.Schedules, err
 }
 
-func schedulePath(name string) string { return root + "/schedules/" + url.PathEscape(name) }
+func schedulePath(name string) string { return root + "/schedules/" + segment(name) }
 
 // PutSchedule implements Schedules.
 func (h *HTTP) PutSchedule(ctx context.Context, name, kind, cron string, spec any) error {

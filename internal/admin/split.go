@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"strconv"
 )
 
@@ -41,7 +40,7 @@ type Splits interface {
 
 // PlanSplit implements Splits.
 func (h *HTTP) PlanSplit(ctx context.Context, table string, partitions int) (plan SplitPlan, err error) {
-	path := root + "/tables/" + url.PathEscape(table) + "/split?partitions=" + strconv.Itoa(partitions)
+	path := root + "/tables/" + segment(table) + "/split?partitions=" + strconv.Itoa(partitions)
 	err = h.call(ctx, http.MethodGet, path, nil, &plan)
 	return plan, err
 }

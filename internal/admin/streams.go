@@ -24,10 +24,10 @@ func (h *HTTP) Streams(ctx context.Context) ([]Stream, error) {
 
 // PutStream implements Streams.
 func (h *HTTP) PutStream(ctx context.Context, table string, s LinkStream) error {
-	return h.call(ctx, http.MethodPut, root+"/tables/"+url.PathEscape(table)+"/streams", s, nil)
+	return h.call(ctx, http.MethodPut, root+"/tables/"+segment(table)+"/streams", s, nil)
 }
 
 // RemoveStream implements Streams.
 func (h *HTTP) RemoveStream(ctx context.Context, table, name string) error {
-	return h.call(ctx, http.MethodDelete, root+"/tables/"+url.PathEscape(table)+"/streams?name="+url.QueryEscape(name), nil, nil)
+	return h.call(ctx, http.MethodDelete, root+"/tables/"+segment(table)+"/streams?name="+url.QueryEscape(name), nil, nil)
 }

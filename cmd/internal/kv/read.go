@@ -60,7 +60,7 @@ func get(ctx context.Context, env *Env, in *input) error {
 		return err
 	}
 	if in.flag("raw") == "true" {
-		_, err := env.Out.Out.Write(value)
+		_, err := render.Raw(env.Out.Out).Write(value)
 		return err
 	}
 	return env.Out.Print(word{name: "value", text: shell.Escape(value), value: quote.Text(value)})

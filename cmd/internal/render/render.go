@@ -103,9 +103,12 @@ func (t Table) Write(out io.Writer) error {
 }
 
 func (t Table) grid(b *strings.Builder) {
-	lines := t.Rows
+	var lines [][]string
 	if t.Columns != nil {
-		lines = append([][]string{t.Columns}, t.Rows...)
+		lines = linesOf(t.Columns)
+	}
+	for _, row := range t.Rows {
+		lines = append(lines, linesOf(row)...)
 	}
 	widths := columnWidths(lines)
 	for _, line := range lines {
@@ -115,6 +118,20 @@ func (t Table) grid(b *strings.Builder) {
 		}
 		b.WriteString(strings.TrimRight(row.String(), " ") + "\n")
 	}
+}
+
+// linesOf escapes the cells of a row. A cell with newlines continues in its own column, so that it cannot imitate a row.
+func linesOf(row []string) [][]string {
+	lines := [][]string{make([]string, len(row))}
+	for column, cell := range row {
+		for i, text := range strings.Split(string(escape([]byte(cell))), "\n") {
+			if i == len(lines) {
+				lines = append(lines, make([]string, len(row)))
+			}
+			lines[i][column] = text
+		}
+	}
+	return lines
 }
 
 func columnWidths(lines [][]string) []int {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/rpc"
+	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/security/access"
@@ -27,7 +28,14 @@ func (g *Guard) HTTP(listener string, next http.Handler) http.Handler {
 		mux.Handle(pattern, &route{g, listener, r, next})
 	}
 	mux.Handle("/", &route{g, listener, rule{}, next})
-	return mux
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if err := admin.CheckPath(r.URL.EscapedPath()); err != nil {
+			w.Header().Set("Connection", "close")
+			serving.JSON(w, http.StatusBadRequest, admin.Failure{Error: err.Error(), Code: string(wire.ErrInvalidParameters)})
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
 }
 
 // route guards one pattern.

@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 )
 
 // App is what the commands of one command line share: the streams, the client's configuration, and the ways to a cluster, which
@@ -29,7 +30,7 @@ type App struct {
 	Sites          []config.Site
 	Root           func(*App) *cobra.Command
 	Stdin          io.Reader
-	Stdout, Stderr io.Writer
+	Stdout, Stderr io.Writer // they escape control characters: see render.Raw
 
 	// Client and out are set before a command runs.
 	Client   config.ClientKeys
@@ -49,7 +50,7 @@ type App struct {
 
 // New returns an App that runs the command tree built by root.
 func New(root func(*App) *cobra.Command, stdin io.Reader, stdout, stderr io.Writer) *App {
-	return &App{Root: root, Stdin: stdin, Stdout: stdout, Stderr: stderr, Connect: connect, Poll: time.Second}
+	return &App{Root: root, Stdin: stdin, Stdout: render.Escaping(stdout), Stderr: render.Escaping(stderr), Connect: connect, Poll: time.Second}
 }
 
 // Run carries out one command line and returns its exit code.
@@ -139,6 +140,9 @@ func (a *App) Interactive() bool { return IsTerminal(a.Stdin) && IsTerminal(a.St
 
 // IsTerminal says whether a stream is one that a person looks at.
 func IsTerminal(stream any) bool {
+	if w, ok := stream.(io.Writer); ok {
+		stream = render.Raw(w)
+	}
 	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }
@@ -149,7 +153,7 @@ func (a *App) Progress(what string, total int64) *progress.Bar {
 	if !IsTerminal(a.Stderr) {
 		return nil
 	}
-	return progress.New(a.Stderr, what, total)
+	return progress.New(render.Raw(a.Stderr), quote.Printable(what), total)
 }
 
 // Waiting shows a spinner while something is waited for, until the returned function is called.

@@ -18,6 +18,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/progress"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/retry"
@@ -108,7 +109,7 @@ const demoNodes = 3
 
 func newDemo(a *app.App, rows int) *demo {
 	return &demo{
-		out: a.Stdout, progress: a.Progress, terminal: app.IsTerminal(a.Stdout), rows: rows,
+		out: render.Raw(a.Stdout), progress: a.Progress, terminal: app.IsTerminal(a.Stdout), rows: rows,
 		demoCluster: &demoCluster{root: a.Root, name: "paris", id: 1, partitions: 8}, second: &demoCluster{root: a.Root, name: "rome", id: 2, partitions: 4},
 	}
 }

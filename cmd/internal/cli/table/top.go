@@ -153,9 +153,9 @@ func (t top) print(a *app.App, watch bool) error {
 		if i > 0 || watch {
 			text.WriteString("\n")
 		}
-		_ = section.Write(&text) // into memory
+		_ = section.Write(render.Escaping(&text)) // into memory
 	}
-	_, err := io.WriteString(a.Stdout, text.String())
+	_, err := io.WriteString(render.Raw(a.Stdout), text.String())
 	return err
 }
 
