@@ -233,6 +233,8 @@ func (q *request) target(r *route) (*node, *failure) {
 	switch {
 	case q.only != nil && q.node != q.only:
 		return nil, &failure{cause: errRerouted, route: r}
+	case r.denied != nil:
+		return nil, &failure{code: r.denied.Code, cause: r.noWriter, route: r}
 	case r.noWriter != nil:
 		return nil, &failure{code: CodeNoWriter, cause: r.noWriter, route: r}
 	case q.node == nil:

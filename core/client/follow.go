@@ -138,7 +138,7 @@ func (f *follower) watch(ctx context.Context, v *siteView) {
 			err = metaError("open_table", v.name, v.metas.knownLeader(), code, "")
 		}
 		chosen := f.hear(v, asked, resp, err)
-		if r := f.table.router.current.Load(); r != nil && r.from != chosen {
+		if r := f.table.router.current.Load(); r != nil && (r.from != chosen || r.denied != nil) {
 			f.table.router.renew(r)
 		}
 		pause := sitePoll
@@ -258,7 +258,7 @@ func (f *follower) withoutSite() (*route, error) {
 		return nil, nil
 	}
 	if slices.ContainsFunc(f.views, func(v *siteView) bool { return v.table != nil }) {
-		r := route{leaders: make([]*node, 1), noWriter: f.explain()}
+		r := route{leaders: make([]*node, 1), noWriter: f.explain(), denied: f.denial()}
 		if old := f.table.router.current.Load(); old != nil {
 			r.table, r.site, r.leaders = old.table, old.site, make([]*node, old.count())
 		}
@@ -272,6 +272,18 @@ func (f *follower) withoutSite() (*route, error) {
 		errs = append(errs, fmt.Errorf("site %s: %w", v, v.err))
 	}
 	return nil, errors.Join(errs...)
+}
+
+// denial returns a site's refusal of the credentials, unless another site may be the writer. The caller holds mu.
+func (f *follower) denial() (denied *Error) {
+	for _, v := range f.views {
+		if e, ok := errors.AsType[*Error](v.err); ok && errors.Is(e, ErrDenied) {
+			denied = e
+		} else if !v.final && (v.err != nil || !v.is(wire.SiteStandby, wire.SiteRedirects)) {
+			return nil
+		}
+	}
+	return denied
 }
 
 // explain describes every site. The caller holds mu.

@@ -74,7 +74,7 @@ type rule struct {
 var rules = map[Code]rule{
 	// The replica has moved or is not ready. The server checks this before it executes anything.
 	Code(wire.ErrObjectNotFound):         {notDone, true, forever, ErrUnavailable, "the partition is being moved"},
-	Code(wire.ErrInvalidState):           {notDone, true, forever, ErrUnavailable, "the partition's leader is changing"},
+	Code(wire.ErrInvalidState):           {notDone, true, forever, ErrUnavailable, "the partition's leader is changing, or an operator denies the table's requests: see pegasus status"},
 	Code(wire.ErrInactiveState):          {notDone, true, forever, ErrUnavailable, "the replica is not ready yet"},
 	Code(wire.ErrParentPartitionMisused): {notDone, true, forever, ErrUnavailable, "the table's partition count changed, or another cluster is taking it over"},
 	Code(wire.ErrSplitting):              {notDone, true, forever, ErrUnavailable, "the partition is being split"},

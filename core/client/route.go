@@ -34,6 +34,7 @@ type route struct {
 	from   *siteView // which was asked, if the table follows sites
 	// noWriter says why the route has no leaders, if no site can be used.
 	noWriter error
+	denied   *Error // set if that is because the writer refuses the credentials
 }
 
 func (r *route) count() int32 { return int32(len(r.leaders)) }

@@ -138,6 +138,18 @@ func TestSitesStartWithoutTheWriterAndReadNoStandby(t *testing.T) {
 	p.wantRows(0, 1)
 }
 
+func TestSitesReportThatTheWriterRefusesTheCredentials(t *testing.T) {
+	p := newPair(t, wire.SiteWriter, wire.SiteStandby)
+	p.sites[0].SetFault(func(clienttest.Request) clienttest.Action { return clienttest.Answer(wire.ErrUnauthenticated) })
+	p.open(client.Options{})
+	if err := p.write(t.Context(), "a"); !errors.Is(err, client.ErrDenied) || errors.Is(err, client.ErrUnavailable) {
+		t.Errorf("with a revoked token: %v", err)
+	}
+	p.sites[0].SetFault(nil)
+	testenv.Eventually(t, "a write with a new token", func(ctx context.Context) error { return p.write(ctx, "a") })
+	p.wantRows(1, 0)
+}
+
 func TestSitesNeverRepeatAnUnknownWriteElsewhere(t *testing.T) {
 	p := newPair(t, wire.SiteWriter, wire.SiteStandby)
 	p.open(client.Options{RepeatUnknown: true, AttemptTimeout: 50 * time.Millisecond})

@@ -78,7 +78,7 @@ func (ws *witnesses) recoveryPoint(k *link, in *admin.LinkSide) (_ time.Time, ob
 	}
 	for _, state := range sortedKeys(in.States) {
 		if !linkverdict.StateOf(state).AllowsFailover() {
-			return time.Time{}, fmt.Sprintf("the link is %s: see pegasus link why %s", state, k.Name)
+			return time.Time{}, fmt.Sprintf("the link is %s: see pegasus link status %s", state, k.Name)
 		}
 	}
 	at := in.Reached
@@ -86,7 +86,7 @@ func (ws *witnesses) recoveryPoint(k *link, in *admin.LinkSide) (_ time.Time, ob
 		at = p.At
 	}
 	if at.IsZero() {
-		return at, "the recovery point is unknown: see pegasus link why " + k.Name
+		return at, "the recovery point is unknown: see pegasus link status " + k.Name
 	}
 	return at, ""
 }

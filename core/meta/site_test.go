@@ -40,7 +40,7 @@ func TestOlderSecondWriterIsAFinding(t *testing.T) {
 		l.peerLinks["rome"] = peerLinks{linkverdict.NewListed(&linkverdict.Site{Name: "rome", Links: there}), asked, nil}
 		found := linkverdict.Judge(&linkverdict.Site{Links: []admin.Link{l.apiLink(l.state.links["a"], false)}}, nil, nil)[0].Findings
 		if slices.ContainsFunc(found, func(f linkverdict.Finding) bool {
-			return f.Code == linkverdict.TwoWriters && f.Fix == "pegasus link why a"
+			return f.Code == linkverdict.TwoWriters && f.Fix == "pegasus link status a"
 		}) != want {
 			t.Errorf("asked %s after the link's change: %+v", asked.Sub(c.now), found)
 		}

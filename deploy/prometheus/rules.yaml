@@ -173,7 +173,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "clients' writes to the table of link {{ $labels.link }} are refused: its fence is strict, and the other cluster does not answer"
-          action: "pegasus link why {{ $labels.link }}"
+          action: "pegasus link status {{ $labels.link }}"
 
       - alert: PegasusNotOneWriter
         expr: max by (link, code) (pegasus_link_finding{code=~"two-writers|no-writer"}) == 1
@@ -181,7 +181,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "the table of link {{ $labels.link }} has the finding {{ $labels.code }}"
-          action: "pegasus link why {{ $labels.link }}"
+          action: "pegasus link status {{ $labels.link }}"
 
       - alert: PegasusLinkNeedsAttention
         expr: max by (link, code) (pegasus_link_finding{code=~"had-two-writers|unreconciled|witness-missing|clock-ahead|switchover|failing-over|failed-over"}) == 1
@@ -189,7 +189,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "link {{ $labels.link }} has the finding {{ $labels.code }}"
-          action: "pegasus link why {{ $labels.link }}"
+          action: "pegasus link status {{ $labels.link }}"
 
       - alert: PegasusFailoverRefused
         expr: max by (link) (pegasus_link_automatic_failover{state="refused"}) == 1

@@ -590,7 +590,7 @@ func (a *Applier) foreign(r *stream.Record) trouble {
 	case r.Cluster != s.Cluster || r.Partition != s.Partition:
 		return trouble{Unreadable, fmt.Sprintf("record %s is from partition %s, want %s: check that the link names the right topic", r.Position, r.Of(), s)}
 	case r.Table != s.Table:
-		return trouble{Recreated, fmt.Sprintf("record %s is from table %d, want %d: the source table was recreated; run pegasus link apply, then pegasus link seed", r.Position, r.Table, s.Table)}
+		return trouble{Recreated, fmt.Sprintf("record %s is from table %d, want %d: the source table was recreated; run pegasus link apply, then pegasus link resync", r.Position, r.Table, s.Table)}
 	case !stream.SplitsTo(a.opts.Shape.Sources, r.Partitions) && !stream.SplitsTo(r.Partitions, a.opts.Shape.Sources):
 		return wrongShape(r, a.opts.Shape.Sources)
 	}

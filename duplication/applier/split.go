@@ -58,7 +58,7 @@ func (a *Applier) awaitParent(target int32) trouble {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if t := a.troubleAhead(); t != (trouble{}) { // the parent needs a cut of the child to get there
-		why += fmt.Sprintf(". The new partition's stream cannot be read any further (%s): if that lasts, run pegasus link seed", t.why)
+		why += fmt.Sprintf(". The new partition's stream cannot be read any further (%s): if that lasts, run pegasus link resync", t.why)
 	}
 	return trouble{Splitting, why}
 }

@@ -269,11 +269,11 @@ func (f *failover) toCome(ctx context.Context, b *KafkaBacklog, pending bool) (s
 	case k.Paused != "":
 		return fmt.Sprintf("link %s is paused here, and Kafka may have more writes of %s: pegasus link resume %s applies them", k.Name, f.source.Name, k.Name), nil
 	case pending && b.Unknown != "":
-		return fmt.Sprintf("it is unknown how many writes of %s are in Kafka and not applied (%s): see pegasus link why %s", f.source.Name, b.Unknown, k.Name), nil
+		return fmt.Sprintf("it is unknown how many writes of %s are in Kafka and not applied (%s): see pegasus link status %s", f.source.Name, b.Unknown, k.Name), nil
 	case pending && k.Point != nil:
-		return fmt.Sprintf("the table has not reached the last consistent point of %s: see pegasus link why %s", f.source.Name, k.Name), nil
+		return fmt.Sprintf("the table has not reached the last consistent point of %s: see pegasus link status %s", f.source.Name, k.Name), nil
 	case pending:
-		return fmt.Sprintf("Kafka has writes of %s that are not applied yet (%s): see pegasus link why %s", f.source.Name, b, k.Name), nil
+		return fmt.Sprintf("Kafka has writes of %s that are not applied yet (%s): see pegasus link status %s", f.source.Name, b, k.Name), nil
 	case k.Point != nil && newest(k.Point).IsZero() && b.Unknown == "" && !b.Empty():
 		return fmt.Sprintf("the table is at no consistent point, and Kafka has writes of %s (%s) that lead to none: "+
 			"to keep them, apply link %s here with mode: fresh", f.source.Name, b, k.Name), nil

@@ -74,7 +74,7 @@ func (f *failback) superseded() error {
 	fence, other := cmp.Or(f.State.Fence, f.Reverts), &f.returned.Link
 	overruled := other.Fences() && admin.Overrules(other.GivenUps, f.returned.ID, fence, f.serving.ID)
 	if fence != 0 && (f.serving.Link.GivenUps != fence || overruled) {
-		return stopf("link %s has failed over again since this failback began: repeat pegasus link failback %s", f.Link, f.Link)
+		return stopf("link %s has failed over again since this failback began: repeat pegasus site failback --link %s", f.Link, f.Link)
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 	roles := f.serving.Link.Roles()
 	for _, n := range roles.Needs {
 		if n.Kind == admin.NeedFailback {
-			return refusef("cluster %s has failed over from %s since, and may have more of the writes: first run pegasus link failback %s", n.Remote, f.serving.Name, n.Link)
+			return refusef("cluster %s has failed over from %s since, and may have more of the writes: first run pegasus site failback --link %s", n.Remote, f.serving.Name, n.Link)
 		}
 	}
 	if len(roles.Unreconciled) > 0 {
@@ -241,10 +241,10 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64)
 		}
 		f.Journal.Progress(int64(done), int64(len(heads)), "partitions", resyncText(to, from))
 		if in := to.Link.In; done < len(heads) && in != nil && in.State == metaapi.LinkDiverged {
-			return false, refusef("%s has rows that %s has lost: resolve that as pegasus link why %s says, and repeat the failback", to.Name, from.Name, f.Link)
+			return false, refusef("%s has rows that %s has lost: resolve that as pegasus link status %s says, and repeat the failback", to.Name, from.Name, f.Link)
 		}
 		if in := to.Link.In; done < len(heads) && yield == 0 && in != nil && in.State == admin.LinkPeerDiverged {
-			return false, refusef("the fence is lifted, but %s has rows that %s has lost: resolve that as pegasus link why %s says",
+			return false, refusef("the fence is lifted, but %s has rows that %s has lost: resolve that as pegasus link status %s says",
 				from.Name, to.Name, f.Link)
 		}
 		return done == len(heads), nil
@@ -256,7 +256,7 @@ func resyncText(to, from *Site) string {
 	text := fmt.Sprintf("resyncing %s from %s", to.Name, from.Name)
 	for _, r := range reports(&to.Link) {
 		if r.SyncFailure() != "" {
-			return fmt.Sprintf("%s, retrying after an error: %s. If this lasts, run pegasus link why %s", text, r.LastError, to.Link.Name)
+			return fmt.Sprintf("%s, retrying after an error: %s. If this lasts, run pegasus link status %s", text, r.LastError, to.Link.Name)
 		}
 	}
 	return text

@@ -194,10 +194,10 @@ func (f *failover) check(ctx context.Context) (err error) {
 func (f *failover) checkRoles(ctx context.Context, answers bool) error {
 	if answers {
 		if f.target.Link.Fences() {
-			return refusef("link %s has failed over here before, and cluster %s answers again: run pegasus link failback %s. "+
+			return refusef("link %s has failed over here before, and cluster %s answers again: run pegasus site failback --link %s. "+
 				"--force repeats the failover, and overrules one that was made there since", f.Link, f.source.Name, f.Link)
 		}
-		return refusef("cluster %s answers: use pegasus link switch %s, which loses no writes. Add --force if its clients cannot reach it, or it has lost a partition or its rows",
+		return refusef("cluster %s answers: use pegasus site switch --link %s, which loses no writes. Add --force if its clients cannot reach it, or it has lost a partition or its rows",
 			f.source.Name, f.Link)
 	}
 	if _, err := f.planTakeover(ctx, f.target); err != nil {
@@ -293,7 +293,7 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads [
 		r.Kafka.Unknown = "the source seems to have lost history, and its writes since then may reuse applied positions"
 	}
 	if r.ToCome, err = f.toCome(ctx, r.Kafka, pending); r.ToCome == "" && r.LacksLoad() {
-		r.ToCome = fmt.Sprintf("a bulk load of %s was not ingested: see pegasus link why %s", f.source.Name, f.Link)
+		r.ToCome = fmt.Sprintf("a bulk load of %s was not ingested: see pegasus link status %s", f.source.Name, f.Link)
 	}
 	if r.Repeated { // no record is beyond the end of a stream, so none was counted
 		r.Kafka = &KafkaBacklog{Unknown: "an earlier failover has stopped applying them"}
@@ -371,7 +371,7 @@ func (f *failover) sourceFailover(ctx context.Context) (number int64, warnings [
 	switch peer, err := f.sourceLink(ctx); {
 	case err != nil:
 		return 0, []string{fmt.Sprintf("WARNING: it is unknown whether cluster %s has failed over too (%v). "+
-			"If it has, their clocks decide which failover counts, and pegasus link failback %s --dry-run shows that.", f.source.Name, err, f.Link)}
+			"If it has, their clocks decide which failover counts, and pegasus site failback --link %s --dry-run shows that.", f.source.Name, err, f.Link)}
 	case peer.Fences():
 		return peer.GivenUps, nil
 	default:
@@ -425,7 +425,7 @@ func (f *failover) promote(ctx context.Context) error {
 	if f.resumed && f.Network.Answers(ctx, f.source) {
 		if peer, err := f.open(ctx, f.source); err == nil && peer.Link.Fences() &&
 			admin.Overrules(peer.Link.GivenUps, peer.ID, f.State.Fence, f.target.ID) {
-			return stopf("cluster %s has failed over from this cluster since, and keeps the writes: run pegasus link failback %s", peer.Name, f.Link)
+			return stopf("cluster %s has failed over from this cluster since, and keeps the writes: run pegasus site failback --link %s", peer.Name, f.Link)
 		}
 	}
 	if err := f.await(ctx, controlPoll, pendingPoint); err != nil {

@@ -339,7 +339,7 @@ func TestRepeatedFailoverIsTheLaterDecision(t *testing.T) {
 		p.a.link.GivenUp, p.a.link.GivenUps = "lost", 10
 		for _, force := range []bool{false, true} {
 			j, err := p.run(t, KindFailover, Spec{Force: force}, &journal{}, -1)
-			if IsRefused(err) == force || !force && !strings.Contains(err.Error(), "pegasus link failback k") {
+			if IsRefused(err) == force || !force && !strings.Contains(err.Error(), "pegasus site failback --link k") {
 				t.Errorf("force %t: %v", force, err)
 			}
 			j.State = State{}

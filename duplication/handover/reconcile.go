@@ -46,7 +46,7 @@ func (f *failover) reconcileWith(ctx context.Context, k *admin.Link) error {
 		return err
 	case list[i].Fences:
 	case there.Writable() && list[i].Holds:
-		r.Others = append(r.Others, fmt.Sprintf("Cluster %s accepts writes too, and still applies those of %s: run pegasus link failover %s there to reconcile the two.",
+		r.Others = append(r.Others, fmt.Sprintf("Cluster %s accepts writes too, and still applies those of %s: run pegasus site failover --link %s there to reconcile the two.",
 			far.Name, r.Lost, list[i].Link))
 		return nil
 	default:

@@ -68,7 +68,7 @@ func (j *Job) PlanSwitchover(ctx context.Context) (*SwitchoverReport, error) {
 func (s *switchover) reload(ctx context.Context) (err error) {
 	unfenced := func(end *Site) error {
 		if end.Link.Fences() {
-			return refusef("cluster %s has failed over, and the other cluster must be resynced first: run pegasus link failback %s", end.Name, s.Link)
+			return refusef("cluster %s has failed over, and the other cluster must be resynced first: run pegasus site failback --link %s", end.Name, s.Link)
 		}
 		return nil
 	}
@@ -193,7 +193,7 @@ func (s *switchover) switchOver(ctx context.Context) error {
 		return s.opened(ctx)
 	}
 	if s.resumed && !s.source.draining() {
-		return stopf("the switchover was interrupted (%w), and %s has kept the writes: repeat pegasus link switch %s",
+		return stopf("the switchover was interrupted (%w), and %s has kept the writes: repeat pegasus site switch --link %s",
 			cmp.Or(s.lastErr, ErrRestarted), s.source.Name, s.Link)
 	}
 	s.source.turn.Run = rand.Text()
@@ -217,13 +217,13 @@ func (s *switchover) opened(ctx context.Context) error {
 		return err
 	}
 	return stopf("cluster %s has handed over, but %s does not accept writes, because of its link with a third cluster: "+
-		"repeat pegasus link switch %s --to %[2]s", s.source.Name, s.target.Name, s.Link)
+		"repeat pegasus site switch --link %s --to %[2]s", s.source.Name, s.target.Name, s.Link)
 }
 
 // openBoth returns an active-active link to the state in which it was applied.
 func (s *switchover) openBoth(ctx context.Context) error {
 	if s.resumed && s.since(s.State.Began) > resumeWithin {
-		return stopf("the job was interrupted for too long: repeat pegasus link switch %s --to both", s.Link)
+		return stopf("the job was interrupted for too long: repeat pegasus site switch --link %s --to both", s.Link)
 	}
 	if err := s.source.Turn(ctx, "", metaapi.AnyTurn...); err != nil {
 		return err

@@ -169,7 +169,7 @@ func (s *switchover) catchUpWithOthers(ctx context.Context, steps []admin.Need) 
 				return true, err
 			}
 			if s.since(began) >= catchUpWithin {
-				err = fmt.Errorf("%w cluster %s, which may have earlier writes: see pegasus link why %s", ErrBehind, n.Remote, n.Link)
+				err = fmt.Errorf("%w cluster %s, which may have earlier writes: see pegasus link status %s", ErrBehind, n.Remote, n.Link)
 			}
 			return false, err
 		}); err != nil {
@@ -197,7 +197,7 @@ func (s *switchover) awaitReconciled(ctx context.Context) error {
 		}
 		why := s.pendingResync(heads)
 		if why != "" && s.since(began) >= catchUpWithin {
-			err = fmt.Errorf("%w: %s, and see pegasus link why %s", ErrBehind, why, s.Link)
+			err = fmt.Errorf("%w: %s, and see pegasus link status %s", ErrBehind, why, s.Link)
 		}
 		return why == "", err
 	})

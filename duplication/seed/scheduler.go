@@ -175,7 +175,7 @@ func (s *Scheduler) attempt(ctx context.Context, run syncFunc, t *task, j *appli
 		log.Info("synced a partition", "what", result.Progress.String(), "position", result.Position.String(), "resumed", result.Resumed)
 	case divergedState(err) != "":
 		if divergedState(t.err) == "" {
-			log.Error("link stopped until an operator decides: pegasus link why "+j.Link, "error", err)
+			log.Error("link stopped until an operator decides: pegasus link status "+j.Link, "error", err)
 		}
 		t.err, t.pause = err, divergedRecheck
 	case !stopped:

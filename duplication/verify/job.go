@@ -83,7 +83,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 		return fmt.Errorf("link %s: %w", name, err)
 	}
 	if why := inconclusive(r); why != "" {
-		return fmt.Errorf("link %s: %s: see pegasus link why %[1]s", name, why)
+		return fmt.Errorf("link %s: %s: see pegasus link status %[1]s", name, why)
 	}
 	said := summary(name, r)
 	if err := h.Enter(ctx, "compared", time.Minute, said, found{r.Different}); err != nil {

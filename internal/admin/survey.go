@@ -279,6 +279,25 @@ func (s *Survey) SafeToStop(nodes []uint32) StopVerdict {
 	return StopVerdict{Nodes: nodes, Safe: len(found.Problems) == 0, Problems: found.Problems}
 }
 
+// NodeLosses judges the loss of each node with its disks. Unlike a StopCheck, it has no files verified.
+func (s *Survey) NodeLosses() (list []StopVerdict) {
+	var ids []uint32
+	for _, n := range s.nodes {
+		ids = append(ids, n.ID)
+	}
+	for _, m := range s.info.Metas {
+		ids = append(ids, m.Node)
+	}
+	slices.Sort(ids)
+	for _, id := range slices.Compact(ids) {
+		v := s.SafeToStop([]uint32{id})
+		found := Health{Problems: v.Problems}
+		(&StopCheck{Nodes: v.Nodes}).checkAside(s, &found)
+		list = append(list, StopVerdict{Nodes: v.Nodes, Safe: len(found.Problems) == 0, Problems: found.Problems})
+	}
+	return list
+}
+
 // quorumWithout says why the group cannot spare the nodes, "" if it can or has no voter on them.
 func (p Partition) quorumWithout(nodes []uint32) string {
 	voters, working, affected, others := 0, 0, false, ""

@@ -70,7 +70,7 @@ func (l *Linker) loading(r *metaapi.LinkReport) {
 	}
 	before := s.Timetag.Timestamp() - 1
 	r.State = string(applier.Loading)
-	r.Why = fmt.Sprintf("the bulk load from %s is being ingested here too, while later writes keep arriving: see pegasus bulkload status", s.From)
+	r.Why = fmt.Sprintf("the bulk load from %s is being ingested here too, while later writes keep arriving: see pegasus job ls", s.From)
 	r.ReachedMicros = min(r.ReachedMicros, uint64(before))
 	r.LagMS = max(r.LagMS, time.Since(before.Time()).Milliseconds())
 }

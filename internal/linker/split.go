@@ -48,7 +48,7 @@ func CheckSplit(ctx context.Context, own func(timeout time.Duration) *admin.HTTP
 func checkLinkForSplit(ctx context.Context, k *admin.Link, remote admin.Remote) error {
 	switch {
 	case k.SiteRole() == admin.RoleDraining:
-		return fmt.Errorf("a switchover of link %s is in progress: wait for it, or finish it with pegasus link switch %[1]s", k.Name)
+		return fmt.Errorf("a switchover of link %s is in progress: wait for it, or finish it with pegasus site switch --link %[1]s", k.Name)
 	case k.RemoteLost(): // it may never answer again, and an old release would stop at the split record
 		return nil
 	}

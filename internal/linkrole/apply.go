@@ -54,11 +54,11 @@ func (t *Table) Apply(part admin.LinkPart, table int32, open *admin.OpenFailover
 		t.reorderTargets()
 	}
 	if old.Fences() && !old.Holds() && old.Inbound != nil && k.Inbound == nil {
-		return fmt.Errorf("link %q: its failover is unfinished, and needs this cluster to be a target: first repeat pegasus link failover %[1]s", k.Name)
+		return fmt.Errorf("link %q: its failover is unfinished, and needs this cluster to be a target: first repeat pegasus site failover --link %[1]s", k.Name)
 	}
 	if promoted(k) && !k.Fences() && old.Stream != nil && k.Stream == nil && t.Writer() {
 		return fmt.Errorf("link %q: this cluster accepts the table's writes, and would stop duplicating them: "+
-			"first run pegasus link switch %s --to %s", k.Name, k.Name, old.Remote)
+			"first run pegasus site switch --link %s --to %s", k.Name, k.Name, old.Remote)
 	}
 	return nil
 }
@@ -206,7 +206,7 @@ func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, unheard bool) {
 	case s.asked.Before(e.Since):
 		return remote + " does not answer, and may accept writes or take over", true
 	case old.Holds() && (w.Serving && old.Stream != nil || w.Fence != nil):
-		return remote + " is set to accept writes too; see pegasus link why " + old.Name, false
+		return remote + " is set to accept writes too; see pegasus link status " + old.Name, false
 	case old.Holds() && k != nil && old.removedThere(w):
 		return remote + " has removed the link, and may have taken over; apply the file there first", false
 	case !old.Holds() && w.strict() && k == nil && !unheld:

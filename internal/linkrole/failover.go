@@ -107,7 +107,7 @@ func (t *Table) GiveUp(name string, q *admin.GiveUp) error {
 		return t.Fence(name, Attribution(q.By, q.Why), false)
 	}
 	if k := t.Named(name); k.Fences() && q.Number != 0 && q.Number != k.GivenUps {
-		return fmt.Errorf("link %q has failed over again since this failback began: repeat pegasus link failback %[1]s", name)
+		return fmt.Errorf("link %q has failed over again since this failback began: repeat pegasus site failback --link %[1]s", name)
 	} else if k.Fences() {
 		t.unfence(t.edit(name, "given up", "no more, "+Attribution(q.By, q.Why)))
 		t.failedBack(k)

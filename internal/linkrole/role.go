@@ -116,7 +116,7 @@ func (ls Links) Stopped(k *Link) string {
 		return "cluster " + k.Remote + " was fenced off: " + k.GivenUp
 	case owed != nil:
 		return "cluster " + owed.Remote + " took over while this cluster was unreachable; a failback rolls back the writes " +
-			"that it never received: pegasus link failback " + owed.Name
+			"that it never received: pegasus site failback --link " + owed.Name
 	case k.Follows != nil:
 		return "cluster " + k.Follows.By + " has taken over from " + k.Remote + "; this link resumes after the failback there"
 	}

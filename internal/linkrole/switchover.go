@@ -107,7 +107,7 @@ func (t *Table) claim(k *Link, q *admin.TurnQuery) error {
 		return invalidf("a claim needs a run, and the turn gone or serving")
 	case k.Turn == q.Turn && k.TurnRun == q.Run:
 	case k.failedOver():
-		return fmt.Errorf("link %q has failed over: run pegasus link failback %s first", k.Name, k.Name)
+		return fmt.Errorf("link %q has failed over: run pegasus site failback --link %s first", k.Name, k.Name)
 	case q.Turn == metaapi.TurnServing && k.TurnRun != q.Run:
 		return fmt.Errorf("cluster %q is taking over too (%s): see pegasus link status %s", k.Remote, k.TurnWhy, k.Name)
 	case q.Turn == metaapi.TurnServing:

@@ -65,7 +65,7 @@ func PeerOf(k *admin.Link) Peer {
 type OtherWriterError struct{ Writer, Link, Here string }
 
 func (e *OtherWriterError) Error() string {
-	return fmt.Sprintf("cluster %s is the table's writer. To move the writes, run pegasus link switch %s --to %s", e.Writer, e.Link, e.Here)
+	return fmt.Sprintf("cluster %s is the table's writer. To move the writes, run pegasus site switch --link %s --to %s", e.Writer, e.Link, e.Here)
 }
 
 // Takeover is a cluster's attempt to become the writer of a table, by a switchover or a failover.
@@ -106,7 +106,7 @@ func (x Takeover) obstacle(n admin.Need, peer Peer) error {
 	both := "pegasus site failover --peer " + strings.Join(append(slices.Clone(x.Lost), n.Remote), ",")
 	switch lost := slices.Contains(x.Lost, n.Remote); {
 	case n.Kind == admin.NeedFence && peer.Role != "" && !peer.FailedOver: // a switchover can wait
-		return fmt.Errorf("cluster %s has returned, and link %s does not run yet: finish its failback first, and see pegasus link why %[2]s", n.Remote, n.Link)
+		return fmt.Errorf("cluster %s has returned, and link %s does not run yet: finish its failback first, and see pegasus link status %[2]s", n.Remote, n.Link)
 	case n.Kind == admin.NeedFence && n.Risk != "" && !x.Override:
 		return &RiskError{Link: n.Link, Risk: n.Risk}
 	case n.Kind == admin.NeedFence:
@@ -118,7 +118,7 @@ func (x Takeover) obstacle(n admin.Need, peer Peer) error {
 	case peer.Role == "":
 		return fmt.Errorf("cluster %s could take over too, and does not answer. If it is lost as well, run %s", n.Remote, both)
 	case n.Kind == admin.NeedFailback || peer.FailedOver:
-		return fmt.Errorf("the link between %s and %s has failed over: first run pegasus link failback %s", x.Here, n.Remote, n.Link)
+		return fmt.Errorf("the link between %s and %s has failed over: first run pegasus site failback --link %s", x.Here, n.Remote, n.Link)
 	case n.Kind == admin.NeedUpstream && len(x.Lost) > 0:
 		return fmt.Errorf("cluster %s answers, and would get none of the writes, because link %s is one-way: fail over at %[1]s, "+
 			"which %[3]s then follows. To fence off %[1]s too, run %[4]s --force", n.Remote, n.Link, x.Here, both)
@@ -128,7 +128,7 @@ func (x Takeover) obstacle(n admin.Need, peer Peer) error {
 	case peer.Outdated:
 		return fmt.Errorf("cluster %s runs an earlier release, in which it may accept writes as well: upgrade it first, or move the writes there", n.Remote)
 	case peer.Switching || keepsToken(peer.Role, peer.Holds):
-		return fmt.Errorf("cluster %s is %s: finish its switchover or failover first, as pegasus link why says there", n.Remote, peer.Role)
+		return fmt.Errorf("cluster %s is %s: finish its switchover or failover first, as pegasus link status LINK says there", n.Remote, peer.Role)
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ func (t *Table) Obstacle(k *Link) string {
 func Missing(sources []admin.ThirdSource, reached func(admin.ThirdSource) time.Time) string {
 	for _, s := range sources {
 		if !s.WroteUntil.IsZero() && reached(s).Before(s.WroteUntil) {
-			return fmt.Sprintf("cluster %s was the writer until %s, and its writes up to then may not all have arrived: see pegasus link why %s",
+			return fmt.Sprintf("cluster %s was the writer until %s, and its writes up to then may not all have arrived: see pegasus link status %s",
 				s.Remote, s.WroteUntil.Format(time.RFC3339), s.Link)
 		}
 	}
@@ -184,7 +184,7 @@ func checkSameRows(link string, source, target admin.TableRole) error {
 		why = u.Why
 	}
 	if why != "" {
-		return fmt.Errorf("the clusters of link %s may have different rows, because %s: see pegasus link why %[1]s", link, why)
+		return fmt.Errorf("the clusters of link %s may have different rows, because %s: see pegasus link status %[1]s", link, why)
 	}
 	return nil
 }

@@ -63,7 +63,7 @@ func (d *Direction) judgeRows() {
 		}
 		if !other.Known && roles.Difference() == "" && roles.PeerDifference != "" {
 			f.What = other.Cluster + " reports that its rows may differ from those at " + end.Cluster + ", because " + roles.PeerDifference
-			f.Fix = "pegasus link why " + AnyLink
+			f.Fix = "pegasus link status " + AnyLink
 			d.add(f)
 		}
 		if u := roles.Unresolved; u != nil {
@@ -88,7 +88,7 @@ func howToDecide(u *admin.Unresolved, target, source *End) string {
 	case u.There && u.Link == "":
 		return "repeat this command once " + target.Cluster + " has answered " + source.Cluster + ", and no failback runs"
 	case target.Known && target.Writable() && target.Stream != nil:
-		return "only a standby can decide about them, so first run pegasus link switch " + AnyLink + " --to " + source.Cluster
+		return "only a standby can decide about them, so first run pegasus site switch --link " + AnyLink + " --to " + source.Cluster
 	case !u.There || u.Link == source.Name:
 	case u.Unlinked:
 		return "remove link " + u.Link + " at " + target.Cluster + ", or upgrade that cluster if it is to keep the link, and repeat this command"

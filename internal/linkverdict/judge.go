@@ -144,7 +144,7 @@ func (d *Direction) add(f Finding) {
 }
 
 // seeWhy ends a Summary whose remedy is long.
-const seeWhy = ": see pegasus link why {link} {here}"
+const seeWhy = ": see pegasus link status {link} {here}"
 
 // ends yields each end with the opposite one, the target first.
 func (d *Direction) ends(yield func(end, other *End) bool) {
@@ -212,7 +212,7 @@ func (d *Direction) judgeAnswers() {
 		case other.Inbound == nil && !other.Holds() && !d.failedOver(): // it can neither write nor fail over
 			f.Fix += ". If it is lost: pegasus link rm {link} {here}"
 		case end == d.Source:
-			f.Fix += ". If it is lost: pegasus link failover {link} --dry-run {target}"
+			f.Fix += ". If it is lost: pegasus site failover --link {link} --dry-run {target}"
 			if d.ToStandby() && !d.failedOver() && d.Writer() == end.Cluster {
 				f.Summary += ". If it is lost: pegasus site failover --peer " + end.Cluster + " --dry-run {target}"
 			}

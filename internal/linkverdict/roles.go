@@ -15,7 +15,7 @@ func WritesRefused(k admin.Link) bool { return k.Role != nil && k.Role.Serving &
 
 // chooseWriter is the remedy for two writers, or none.
 func (d *Direction) chooseWriter(end *End) string {
-	return "choose a writer, for example: pegasus link switch {link} --to " + d.nameInFile(end) + " {here}"
+	return "choose a writer, for example: pegasus site switch --link {link} --to " + d.nameInFile(end) + " {here}"
 }
 
 // makeTwoWay is the first remedy where the writes cannot move.
@@ -63,7 +63,7 @@ func (d *Direction) judgeOtherLeases(t *table, end *End) {
 			d.add(Finding{
 				Code: LeaseLapsed, Severity: Critical, TakeOver: Partly, Stage: StageWrite, Since: k.Role.Until,
 				What: fmt.Sprintf("CLIENT WRITES ARE REJECTED at %s: link %s has a strict fence, and no write lease from cluster %s", end.Cluster, k.Name, k.Remote),
-				Fix:  strings.TrimSpace("pegasus link why " + k.Name + " " + end.flag()),
+				Fix:  strings.TrimSpace("pegasus link status " + k.Name + " " + end.flag()),
 			})
 		}
 	}
@@ -168,7 +168,7 @@ func (d *Direction) chooseAmongWriters(t *table) string {
 	}
 	for _, k := range t.at(d.Near.Cluster).links {
 		if k.Roles().PeerOlder && t.at(k.Remote).links == nil { // its other links decide whether a switchover helps
-			return "pegasus link why " + k.Name + " {here}"
+			return "pegasus link status " + k.Name + " {here}"
 		}
 	}
 	if d.twoWay() && t.at(d.Source.Cluster).writes() && t.at(d.Target.Cluster).writes() {
@@ -205,7 +205,7 @@ func (d *Direction) judgeFailingOver() {
 			continue
 		}
 		f := Finding{Code: FailingOver, Severity: Warning, TakeOver: Unknown, Stage: stageApply, What: "a failover to " + end.Cluster}
-		if f.Fix = "wait for its job. If none runs: pegasus link failover {link} "; other.Known {
+		if f.Fix = "wait for its job. If none runs: pegasus site failover --link {link} "; other.Known {
 			f.Fix += "--force "
 		}
 		f.Fix = strings.TrimSpace(f.Fix + end.flag())
@@ -253,7 +253,7 @@ func (d *Direction) judgeFailedOver(t *table) {
 			by := cmp.Or(owed.Remote, end.Roles().Follows, other.Roles().Writer, "a third cluster")
 			f.What = fmt.Sprintf("the table has failed over: %s has taken over from %s", by, other.Cluster)
 			if f.Fix = "this link resumes after the failback between those two clusters"; owed.Link != "" {
-				f.Fix += ": " + strings.TrimSpace("pegasus link failback "+owed.Link+" "+other.flag())
+				f.Fix += ": " + strings.TrimSpace("pegasus site failback --link "+owed.Link+" "+other.flag())
 			} else if end.RemoteLost() {
 				f.Fix += ". " + end.abandonFix()
 			}
@@ -275,7 +275,7 @@ func (e *End) abandonFix() string {
 }
 
 func (d *Direction) failbackFix() string {
-	const failback = "once both clusters are up with the link applied: pegasus link failback {link} {here}"
+	const failback = "once both clusters are up with the link applied: pegasus site failback --link {link} {here}"
 	for end, other := range d.ends {
 		if by := end.Roles().Follows; by != "" && !other.Fences() {
 			return fmt.Sprintf("stop the clients of %s, and fail back at %s. %s", other.Cluster, by, end.abandonFix())

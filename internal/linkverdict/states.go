@@ -58,7 +58,7 @@ var States = map[string]State{
 	"wrong-shape":        {Blocked, Incomplete, No, false, stageFetch, "the source has a new table: " + applyAll},
 	"misconfigured":      {Blocked, Unclear, No, false, stageFetch, "fix the reported error, on the target's nodes or in the links file, then: " + applyAll},
 	"unreadable": {Blocked, Unclear, No, false, stageFetch, "upgrade the target if the source is newer. If the source has a new table: " + applyAll +
-		"\nIf another program writes to the topic, stop it, then: pegasus link seed {link} {target}"},
+		"\nIf another program writes to the topic, stop it, then: pegasus link resync {link} {target}"},
 
 	// Of a target that needs rows from outside the stream.
 	"unseeded":      {Blocked, Incomplete, No, false, stageSeed, autoResync},
@@ -69,7 +69,7 @@ var States = map[string]State{
 	"diverged":      {Blocked, Incomplete, No, false, stageSeed, "keep or discard the rows that the source has lost"}, // see DivergedChoices
 	"peer-diverged": {Blocked, Incomplete, No, false, stageSeed, "resolve the opposite direction of the link"},
 	"loading": {Blocked, Unclear, No, true, stageLoad, "nothing: the target repeats a bulk load, within load.bytes_per_second. " +
-		"Follow it with pegasus bulkload status {target}"},
+		"Follow it with pegasus job ls {target}"},
 
 	// Of a target that cannot store.
 	"starting":           {Blocked, Unclear, No, true, stageApply, "nothing: the partition is reading its stored position"},

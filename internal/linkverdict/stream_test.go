@@ -56,7 +56,7 @@ func TestDiagnose(t *testing.T) {
 		"Kafka is away":        {side("failing", admin.LinkReport{Why: "no route"}), in(1, 1), stageBroker, "brokers"},
 		"out of the archive":   {side("catching-up", admin.LinkReport{Why: "the log was held"}), in(1, 1), stageLog, "archive status"},
 		"no clocks agree":      {out(10, 10, 10), in(10, 10), "", "clocks"},
-		"a load is carried":    {out(10, 10, 10), side("loading", admin.LinkReport{Why: "the bulk load from hdfs://"}), stageLoad, "bulkload status"},
+		"a load is carried":    {out(10, 10, 10), side("loading", admin.LinkReport{Why: "the bulk load from hdfs://"}), stageLoad, "job ls"},
 		"paused there":         {out(10, 10, 10), side(admin.LinkPaused, admin.LinkReport{}), stageApply, "resume"},
 		"a word from later":    {out(10, 10, 10), side("bored", admin.LinkReport{}), stageApply, ""},
 		"no table":             {nil, in(1, 1), stageLog, "cluster health"},

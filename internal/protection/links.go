@@ -43,7 +43,7 @@ func (v *verdict) countLinked(d *linkverdict.Direction, c linkverdict.Copy) {
 	case c.Rows == linkverdict.Intact:
 		v.count(&v.Duplicate, admin.Copy{Kind: c.Kind, Where: d.Near.Remote, Reaches: d.Target.In.Reached})
 	case d.HoldUp().Stage == "": // else that says more
-		v.complain(v.facts.command("link", "why", d.Near.Name),
+		v.complain(v.facts.command("link", "status", d.Near.Name),
 			"cluster %s has not confirmed a complete copy through link %s", d.Near.Remote, d.Near.Name)
 	}
 }

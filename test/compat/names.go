@@ -122,10 +122,12 @@ func commandNames(help helpFunc, command []string) ([]string, error) {
 		switch title, body := section[1], section[2]; title {
 		case "Examples", "Global Flags":
 		case "Aliases":
-			for _, alias := range strings.Split(strings.TrimSpace(body), ", ")[1:] {
-				names = append(names, "alias "+name+" = "+alias)
+			for _, alias := range strings.Split(strings.TrimSpace(body), ", ") {
+				if alias != command[len(command)-1] {
+					names = append(names, "alias "+name+" = "+alias)
+				}
 			}
-		case "Flags":
+		case "Flags", "Other Flags":
 			names = append(names, flagNames(name, body)...)
 		default:
 			for _, sub := range helpSubcommand.FindAllStringSubmatch(body, -1) {

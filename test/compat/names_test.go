@@ -36,6 +36,11 @@ func missingNames(t *testing.T, dir string, tree fs.FS, help helpFunc) []string 
 	current, err := publicNames(tree, help)
 	must(t, err)
 	released := strings.Split(strings.TrimSpace(string(readFile(t, filepath.Join(dir, namesFile)))), "\n")
+	for _, name := range released {
+		if path, ok := strings.CutPrefix(name, "command pegasus "); ok && !slices.Contains(current, name) {
+			current = append(current, unlistedNames(t, help, strings.Fields(path))...)
+		}
+	}
 	return slices.DeleteFunc(released, func(name string) bool {
 		if field, ok := strings.CutPrefix(name, "json-field pegasus "); ok && slices.Contains(diagnosisFields, field) {
 			name = "json-field admin " + field
@@ -43,6 +48,17 @@ func missingNames(t *testing.T, dir string, tree fs.FS, help helpFunc) []string 
 		stored := strings.Replace(name, "json-field meta ", "json-field linkrole ", 1) // the state of a link
 		return slices.Contains(current, name) || slices.Contains(current, moved.Replace(name)) || slices.Contains(current, stored)
 	})
+}
+
+// unlistedNames is commandNames for a command that is hidden or has become an alias. One that is gone has its parent's help.
+func unlistedNames(t *testing.T, help helpFunc, command []string) []string {
+	text, _ := help(command)
+	if !re(`Usage:\n  pegasus ` + strings.Join(command, " ") + ` |Aliases:\n.* ` + command[len(command)-1] + `[,\n]`).MatchString(text) {
+		return nil
+	}
+	names, err := commandNames(help, command)
+	must(t, err)
+	return names
 }
 
 var helpTexts = map[string]string{}
@@ -78,7 +94,7 @@ func (e editedFS) ReadFile(name string) ([]byte, error) {
 
 func TestPlantedRemovals(t *testing.T) {
 	removals := map[string]string{ // text that is removed: the name that must be missed
-		"  failback ":               "command pegasus link failback",
+		"link failback ":            "command pegasus link failback",
 		"--max-writes":              "flag pegasus bulkload start --max-writes",
 		", ls":                      "alias pegasus link status = ls",
 		"`cluster.id`":              "config-key cluster.id number",

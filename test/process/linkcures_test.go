@@ -90,7 +90,7 @@ func TestLinkWhyCuresWithProcesses(t *testing.T) {
 	cured()
 
 	spoil(t, b)
-	obey(t, b.remedy("is unreadable"), "seed", file)
+	obey(t, b.remedy("is unreadable"), "resync", file)
 	cured()
 
 	kafka.stop()

@@ -30,7 +30,7 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 	a.runs("one")
 	b.runs("one")
 	equal(t, 50, a, b)
-	if code, out := b.link("failover", "one", "--yes"); code != exitPrecondition || !strings.Contains(out, "link switch one") {
+	if code, out := b.link("failover", "one", "--yes"); code != exitPrecondition || !strings.Contains(out, "site switch --link one") {
 		t.Fatalf("a source that answers is given up: code %d\n%s", code, out)
 	}
 

@@ -216,7 +216,7 @@ func TestForgottenFailoverWithProcesses(t *testing.T) {
 	failOver()
 	obey(t, a.remedy("failed over"), "failback", file, "--yes")
 	editFile(t, file, "standby", "one-way")
-	if code, out := a.link("apply", "-f", file, "--all"); code != exitPrecondition || !strings.Contains(out, "link switch") {
+	if code, out := a.link("apply", "-f", file, "--all"); code != exitPrecondition || !strings.Contains(out, "site switch --link") {
 		t.Errorf("one-way while the target serves: code %d, %s", code, out)
 	}
 	editFile(t, file, "one-way", "standby")
@@ -228,8 +228,8 @@ func TestForgottenFailoverWithProcesses(t *testing.T) {
 	obey(t, b.remedy("has lost its state"), "--keep", file)
 	a.runs("one")
 	b.runs("one")
-	_, command, _ := strings.Cut(a.remedy("NO WRITER"), "pegasus link ")
-	a.does(strings.Fields(command)...)
+	_, command, _ := strings.Cut(a.remedy("NO WRITER"), "pegasus ")
+	testenv.Await(t, command, func() bool { return run(t.Context(), strings.Fields(command), t.Output(), t.Output()) == exitOK })
 	a.set(10, 15, "v")
 	equal(t, 15, a, b)
 }

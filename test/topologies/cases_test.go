@@ -152,7 +152,7 @@ func TestFailoverNeedsTheWritesOfEarlierWriters(t *testing.T) {
 	}
 	w.lost = 2
 	err := (&attempt{command: command{at: 3, kind: handover.KindFailover, links: []string{"l23"}}, w: w}).run()
-	if !handover.IsRefused(err) || !strings.Contains(err.Error(), "link why l13") {
+	if !handover.IsRefused(err) || !strings.Contains(err.Error(), "link status l13") {
 		t.Fatalf("the failover: %v", err)
 	}
 	pause("")

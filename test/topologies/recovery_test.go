@@ -152,11 +152,11 @@ const (
 	applyAll    = "apply -f FILE --all"
 )
 
-var commandPattern = regexp.MustCompile(`^(?:link|site) (switch|failover|failback|rm|resync|resolve)(?: (l\d\d))?(?: --peer ([\d,]*\d))?` +
+var commandPattern = regexp.MustCompile(`^(?:link|site) (switch|failover|failback|rm|resync|resolve)(?: --link)?(?: (l\d\d))?(?: --peer ([\d,]*\d))?` +
 	`(?: --to (\w+))?(?: --dry-run| --keep)?( --force)?(?: (?:--context|at) (\d))?( there)?`)
 
 var (
-	linkPattern    = regexp.MustCompile(`link "?(l\d\d)`)
+	linkPattern    = regexp.MustCompile(`(?:^|[^-])link "?(l\d\d)`)
 	contextPattern = regexp.MustCompile(`--context (\d)`)
 )
 

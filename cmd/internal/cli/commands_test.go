@@ -402,7 +402,7 @@ func checkVerbs(root *cobra.Command, errorf func(string, ...any)) {
 		for _, sub := range cmd.Commands() {
 			walk(sub)
 		}
-		if cmd.HasSubCommands() || !cmd.Runnable() || cmd.Hidden || cmd.Name() == "help" {
+		if cmd.HasSubCommands() || !cmd.Runnable() || cmd.Name() == "docs" || cmd.Name() == "help" {
 			return
 		}
 		path := cmd.CommandPath()

@@ -57,7 +57,7 @@ func reference(root *cobra.Command) string {
 	write(strings.ReplaceAll(referenceHead, "'", "`"),
 		app.ExitOK, app.ExitFailed, app.ExitUsage, app.ExitPrecondition, app.ExitUnhealthy)
 	write("\n## Global flags\n%s", flagTable(root.PersistentFlags()))
-	write("\n## Commands\n%s", commandTable(root))
+	write("\n## Commands\n%s", commandTable(root)+hiddenReference())
 	cli.Walk(root, func(cmd *cobra.Command) {
 		if cmd == root || cmd.Hidden {
 			return

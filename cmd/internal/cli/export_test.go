@@ -2,8 +2,9 @@ package cli
 
 // For the external tests.
 var (
-	MayBeEmpty   = mayBeEmpty
-	AcceptsEmpty = acceptsEmpty
-	MakeRegular  = makeRegular
-	Walk         = walk
+	MayBeEmpty     = mayBeEmpty
+	AcceptsEmpty   = acceptsEmpty
+	MakeRegular    = makeRegular
+	HiddenCommands = hiddenCommands
+	Walk           = walk
 )

@@ -62,7 +62,7 @@ or --wait-timeout expired. New users should start with docs/install.md.`,
   pegasus kv set users alice name "Alice A."      # write a row: hash key alice, sort key name
   pegasus kv get users alice name
   pegasus kv shell users                          # the same, interactively
-  pegasus cluster health                          # check the cluster`,
+  pegasus status                                  # what is down, and what could be lost`,
 		Version:                    app.Version(),
 		SuggestionsMinimumDistance: 2,
 		SilenceErrors:              true,
@@ -81,11 +81,13 @@ or --wait-timeout expired. New users should start with docs/install.md.`,
 	inGroup(root, groupData,
 		table.Command(a), kvcmd.Command(a), redis.Command(a), router.Command(a), backup.Command(a), restore.Command(a), archive.Command(a),
 		bulkload.Command(a), bench.Command(a))
-	inGroup(root, groupCluster, cluster.Command(a), table.TopCommand(a), cluster.EventsCommand(a),
+	inGroup(root, groupCluster, cluster.StatusCommand(a, link.StandbyFlags), cluster.Command(a), table.TopCommand(a), cluster.EventsCommand(a),
 		cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), link.SiteCommand(a), job.Command(a),
 		security.Command(a), security.ContextCommand(a), cluster.UnsafeCommand(a))
 	inGroup(root, groupNode, server.Command(a), witness.Command(a), demo.Command(a), server.ConfigCommand(a), server.DoctorCommand(a), debug.Command(a), newVersionCmd(a))
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return kv.FlagError(err) })
+	hideCommands(root)
+	groupFlags(root)
 	walk(root, func(cmd *cobra.Command) {
 		makeRegular(a, cmd)
 		sayWhatIsWanted(cmd)

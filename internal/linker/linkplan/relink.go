@@ -32,7 +32,7 @@ func resumeFailover(ctx context.Context, out *Plan, s, remote *site, part *links
 	if out.Set.Resume[add.Name] = r.Resumes(removed.Failover); !out.Set.Resume[add.Name] {
 		return nil
 	}
-	const keeps = "this cluster failed over from %s before it removed the link, and keeps the writes: next, run pegasus link failback %s"
+	const keeps = "this cluster failed over from %s before it removed the link, and keeps the writes: next, run pegasus site failback --link %s"
 	if r.MayHaveRestarted(removed.Failover) {
 		out.confirm(add.Name, keeps+". That ROLLS BACK the writes that %[1]s has accepted on its own. To keep the rows of both instead, %[3]s",
 			add.Remote, add.Name, keepBoth(s))

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -31,11 +32,18 @@ default.
 describes a key, and "pegasus config lint FILE" validates a file.
 `
 
+// TypicalKeys are those that a production cluster usually sets. The defaults of the others suit most clusters.
+var TypicalKeys = []string{
+	"cluster.name", "cluster.id", "node.id", "node.data_dir", "node.labels", "listen.meta", "listen.data", "listen.peer", "meta.members",
+	"tls.cert_file", "tls.key_file", "tls.ca_file", "tls.client_ca_file", "security.mode", "security.admins", "security.storage_urls", "backup.key_file",
+}
+
 // Docs is the page that documents every key, in Markdown.
 func Docs() string {
 	var page strings.Builder
 	page.WriteString(docsHead)
-	writeRole(&page, "Server", "Keys of `pegasus server`.", Fields(DefaultServer()))
+	writeRole(&page, "Server", "Keys of `pegasus server`. A typical cluster sets only these, which are marked below:\n`"+
+		strings.Join(TypicalKeys, "`, `")+"`.", Fields(DefaultServer()))
 	writeRole(&page, "Client", "Keys of the commands that connect to a cluster. The file is "+
 		"`pegasus/client.yaml` in the user's configuration directory, or the one that PEGASUS_CLIENT_CONFIG names.", Fields(DefaultClient()))
 	return page.String()
@@ -65,6 +73,9 @@ func docsDefault(f Field) string {
 
 func docsDesc(f Field) string {
 	desc := f.Desc
+	if slices.Contains(TypicalKeys, f.Key) {
+		desc = "**Typical.** " + desc
+	}
 	if f.Example != "" {
 		desc += " Example: `" + f.Example + "`."
 	}

@@ -81,11 +81,11 @@ func TestWarningsWritersAndFailovers(t *testing.T) {
 	for i := range 2 {
 		d := &s.protection.Flows[i].Diagnosis
 		d.Writers, d.Code, d.Stage, d.Since = []string{"rome"}, linkverdict.FailedOver, "apply", ago(time.Hour)
-		d.What, d.Fix = "cluster rome has taken over", "pegasus link failback orders"
+		d.What, d.Fix = "cluster rome has taken over", "pegasus site failback --link orders"
 	}
 	p := open(t, serve(t, s).url)
 	p.see(".warnings", "7 warnings", "Link l0: "+witness, "Link l6")
-	p.see(".failover", "Failover of table orders, at 2026-12-01 09:15:00", "Cluster rome has taken over", "pegasus link failback orders")
+	p.see(".failover", "Failover of table orders, at 2026-12-01 09:15:00", "Cluster rome has taken over", "pegasus site failback --link orders")
 	p.want(".failover", 1)
 	p.see(`[data-table="orders"]`, "writer: rome")
 	p.see(`[data-table="users"]`, "writer: paris")

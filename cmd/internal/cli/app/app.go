@@ -36,6 +36,7 @@ type App struct {
 	Client   config.ClientKeys
 	Out      render.Printer
 	Contexts config.Contexts
+	unchosen bool // there are contexts, but nothing selects a cluster
 	// Began is set when the arguments were found to be well-formed and a command runs: errors before that are errors of usage.
 	Began bool
 
@@ -112,6 +113,7 @@ func (a *App) begin(cmd *cobra.Command, withContext bool) error {
 	}
 	if a.Client = cfg.Client; withContext {
 		a.Sites = a.Client.Sites(a.Contexts, origins)
+		a.unchosen = len(a.Contexts.Contexts) > 0 && a.Contexts.Current == "" && a.Client.Context == "" && origins["client.meta"] == "default"
 	}
 	a.Out = render.Printer{Out: a.Stdout, Form: cfg.Client.Output}
 	a.Began = true

@@ -54,6 +54,10 @@ func (a *App) Show(read func(ctx context.Context, c Cluster, args []string) (ren
 
 // WithCluster runs a command's body with a connection that is closed behind it.
 func (a *App) WithCluster(cmd *cobra.Command, body func(ctx context.Context, c Cluster) error) error {
+	if a.unchosen {
+		a.Warn(fmt.Sprintf("no context is current, so this addresses the default cluster at %s: choose one of %v with --context or pegasus context use",
+			a.Client.Meta[0], a.Contexts.Names()))
+	}
 	c, err := a.Connect(a.Client)
 	if err != nil {
 		return err

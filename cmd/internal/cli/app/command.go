@@ -83,7 +83,7 @@ func NoSuchCommand(cmd *cobra.Command, args []string) error {
 func verbsLike(cmd *cobra.Command, word string) []string {
 	var paths []string
 	known := func(verb *cobra.Command) {
-		if verb.Name() == word || slices.Contains(verb.SuggestFor, word) {
+		if !verb.Hidden && (verb.Name() == word || slices.Contains(verb.SuggestFor, word)) {
 			paths = append(paths, verb.CommandPath())
 		}
 	}

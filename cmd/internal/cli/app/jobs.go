@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/text/errcode"
 	"github.com/pegasuskv/pegasus/internal/text/units"
@@ -22,9 +23,20 @@ func (l JobList) Table() render.Table {
 	t := render.Table{Columns: []string{"JOB", "KIND", "PHASE", "STATE", "PROGRESS", "AGE", "WHY"}, Right: []int{4, 5}, Empty: "no jobs"}
 	for i := range l {
 		j := &l[i]
-		t.Rows = append(t.Rows, []string{j.ID, j.Kind, j.Phase, j.State, jobProgress(j), units.Age(max(0, time.Since(time.Unix(j.CreateUnix, 0)))), firstLine(j.Why)})
+		t.Rows = append(t.Rows, []string{j.ID, j.Kind, j.Phase, jobState(j), jobProgress(j), units.Age(max(0, time.Since(time.Unix(j.CreateUnix, 0)))), firstLine(j.Why)})
 	}
 	return t
+}
+
+// jobState keeps the last state of a finished job from looking current.
+func jobState(j *admin.Job) string {
+	switch {
+	case j.Phase == string(job.Done):
+		return "-"
+	case j.Ended() && j.State != "":
+		return "was " + j.State
+	}
+	return j.State
 }
 
 func jobProgress(j *admin.Job) string {
@@ -47,7 +59,7 @@ type JobInfo admin.Job
 
 func (i JobInfo) Table() render.Table {
 	j := admin.Job(i)
-	rows := [][]string{{"job", j.ID}, {"kind", j.Kind}, {"phase", j.Phase}, {"state", j.State}, {"reason", j.Why}}
+	rows := [][]string{{"job", j.ID}, {"kind", j.Kind}, {"phase", j.Phase}, {"state", jobState(&j)}, {"reason", j.Why}}
 	if j.Total > 0 {
 		rows = append(rows, []string{"progress", fmt.Sprintf("%d of %d %s", j.Completed, j.Total, j.Unit)})
 	}

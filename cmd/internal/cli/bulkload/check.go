@@ -145,7 +145,7 @@ func checkCluster(ctx context.Context, c app.Cluster, m *set.Manifest, t *admin.
 		}
 	}
 	if busy != "" {
-		add("jobs", doctor.Fail, "job "+busy+" is loading into this table", "pegasus bulkload watch "+busy)
+		add("jobs", doctor.Fail, "job "+busy+" is loading into this table", "pegasus job watch "+busy)
 	} else {
 		add("jobs", doctor.OK, "no other load into this table", "")
 	}

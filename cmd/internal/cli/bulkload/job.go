@@ -26,8 +26,8 @@ to read and write. Existing rows with the same keys are overwritten; writes and 
 the load win over it. A completed load cannot be undone. The nodes read the dataset themselves, so
 URL must be valid on each of them.
 
-The command starts a job and returns. Follow it with pegasus bulkload watch, or stop it with pegasus
-bulkload cancel.`,
+The command starts a job and returns. Follow it with pegasus job watch, or stop it with pegasus
+job cancel.`,
 		Example: `  pegasus bulkload start hdfs://namenode:8020/loads/users --table users --wait
   pegasus bulkload start file:///mnt/loads/users --table users --dry-run`,
 	}

@@ -358,5 +358,5 @@ func awaitMerges(ctx context.Context, a *app.App, c app.Cluster, plans []admin.R
 	}
 	return errors.Join(lostList(lost).Table().Write(a.Stderr), app.WithCode(app.ExitUnhealthy,
 		errors.New("the partitions serve again, but rows in these ranges may be missing or outdated: "+
-			"fill them from a standby with pegasus link seed, or from a backup with pegasus restore rows --lost; see docs/runbooks/damage.md")))
+			"fill them from a standby with pegasus link resync, or from a backup with pegasus restore rows --lost; see docs/runbooks/damage.md")))
 }

@@ -134,7 +134,7 @@ func (d *demo) run(ctx context.Context) error {
 		{"stop Kafka, write on both sides, restart Kafka", d.cutOff},
 		{"pegasus table split: double both linked tables under load", d.split},
 		{"pegasus bulkload build and start: load a CSV file", d.bulkload},
-		{"pegasus link switch: switchover to rome under a client", d.switchOver},
+		{"pegasus site switch: switchover to rome under a client", d.switchOver},
 		{"pegasus witness: automatic failover for a second table", d.startWitness},
 		{"kill all of paris under an application that knows both sites", d.loseSite},
 		{"restart paris, pegasus site failback", d.failBack},

@@ -199,7 +199,7 @@ func (c *demoCluster) jobRestarted(ctx context.Context) bool {
 
 // switchOver has the second cluster take the writes, while a client counts that was only ever told of the first.
 func (d *demo) switchOver(ctx context.Context) (string, error) {
-	turn := []string{"link", "switch", "demo", "--to", d.second.name}
+	turn := []string{"site", "switch", "--link", "demo", "--to", d.second.name}
 	if err := d.awaitAllowed(ctx, turn); err != nil { // until the other side is no more than a moment behind
 		return "", err
 	}

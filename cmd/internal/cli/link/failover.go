@@ -80,7 +80,7 @@ func (v FailoverView) Table() render.Table {
 		}
 		t.Note += "\nNothing was done."
 	} else {
-		t.Note += fmt.Sprintf("\nThis cluster accepts writes; the failover took %s.\nWhen %s returns, run pegasus link failback %s, which rolls back its unreplicated writes.",
+		t.Note += fmt.Sprintf("\nThis cluster accepts writes; the failover took %s.\nWhen %s returns, run pegasus site failback --link %s, which rolls back its unreplicated writes.",
 			v.Writable.Round(time.Millisecond), v.Lost, v.Link)
 	}
 	for _, text := range v.Others {
@@ -223,25 +223,8 @@ func newLinkFailoverCmd(a *app.App) *cobra.Command {
 		Use:         "failover LINK",
 		Annotations: map[string]string{app.Waits: "job"},
 		Short:       "Accept writes at a link's target after its source is lost (may lose writes)",
-		Long: `Accept writes at the target of a link (--meta) after its source is lost. Writes that the source
-acknowledged but had not published to Kafka are lost. --dry-run shows the recovery point as a log
-position and a time, and counts the rows in Kafka that are not applied yet.
-
-The failover reads Kafka's end offsets and applies everything before them. If it cannot, it refuses
-without --now. It then fences off the source so that nothing more of it is applied, and opens the
-table. It runs as a job on the cluster, and continues if this command is interrupted. When the
-source returns, run pegasus link failback.
-
-If the source was rolled back to older disks, the target keeps its own history. The source's writes
-since then are lost even without --now, and --dry-run says so.
-
-If the source answers, use pegasus link switch, which loses nothing. --force is for a source that
-its clients cannot reach: it accepts writes until it learns of the failover, and those are lost too.
-
-If three clusters share the table, fail over only at the survivor that is to accept the writes: the
-other follows it. Survivors that are both active-active each need a failover, which reconciles them.`,
-		Example: "  pegasus link failover users-to-rome --meta 10.2.0.1:34601 --dry-run\n  pegasus link failover users-to-rome --meta 10.2.0.1:34601 --reason \"paris is flooded\"",
-		Args:    cobra.ExactArgs(1),
+		Example:     "  pegasus link failover users-to-rome --meta 10.2.0.1:34601 --dry-run\n  pegasus link failover users-to-rome --meta 10.2.0.1:34601 --reason \"paris is flooded\"",
+		Args:        cobra.ExactArgs(1),
 	}
 	dryRun, yes, access := app.DryRunFlag(cmd), app.YesFlag(cmd), accessFlags(cmd, "this cluster's nodes, if they require one")
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown by link status")
@@ -250,36 +233,39 @@ other follows it. Survivors that are both active-active each need a failover, wh
 	cmd.Flags().BoolVar(&j.Now, "now", false, "do not wait for the backlog, and lose it: records in Kafka or an unreachable Kafka, a paused link, a bulk load")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		j.Link = args[0]
-		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {
-			k, err := onlyLink(ctx, h.c, j.Link) // a misspelled name starts no job
-			if err != nil {
-				return err
-			}
-			if others, err := h.otherWriters(ctx, k); err != nil {
-				return err
-			} else if other := others[k.Name]; other != nil {
-				return a.Out.Print(app.Done{DryRun: *dryRun, What: "nothing: " + other.Error()})
-			}
-			if *dryRun || !*yes {
-				plan, err := j.PlanFailover(ctx, !*dryRun)
-				if err != nil {
-					return err
-				}
-				if plan.DryRun = *dryRun; *dryRun {
-					return cmp.Or(a.Out.Print(FailoverView(*plan)), refusalOf(FailoverView(*plan)))
-				}
-				if err := a.Confirm(ctx, false, FailoverView(*plan).question(), j.Link); err != nil {
-					return err
-				}
-			}
-			err = h.run(ctx)
-			if r := j.State.Failover; r != nil && r.Writable > 0 { // also if reconciling failed
-				err = errors.Join(a.Out.Print(FailoverView(*r)), err)
-			}
-			return err
-		})
+		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error { return h.failOverLink(ctx, *dryRun, *yes) })
 	}
 	return cmd
+}
+
+// failOverLink is the failover of h.Link alone.
+func (h handoverCmd) failOverLink(ctx context.Context, dryRun, yes bool) error {
+	k, err := onlyLink(ctx, h.c, h.Link) // a misspelled name starts no job
+	if err != nil {
+		return err
+	}
+	if others, err := h.otherWriters(ctx, k); err != nil {
+		return err
+	} else if other := others[k.Name]; other != nil {
+		return h.a.Out.Print(app.Done{DryRun: dryRun, What: "nothing: " + other.Error()})
+	}
+	if dryRun || !yes {
+		plan, err := h.PlanFailover(ctx, !dryRun)
+		if err != nil {
+			return err
+		}
+		if plan.DryRun = dryRun; dryRun {
+			return cmp.Or(h.a.Out.Print(FailoverView(*plan)), refusalOf(FailoverView(*plan)))
+		}
+		if err := h.a.Confirm(ctx, false, FailoverView(*plan).question(), h.Link); err != nil {
+			return err
+		}
+	}
+	err = h.run(ctx)
+	if r := h.State.Failover; r != nil && r.Writable > 0 { // also if reconciling failed
+		err = errors.Join(h.a.Out.Print(FailoverView(*r)), err)
+	}
+	return err
 }
 
 func newLinkFailbackCmd(a *app.App) *cobra.Command {
@@ -288,45 +274,41 @@ func newLinkFailbackCmd(a *app.App) *cobra.Command {
 		Use:         "failback LINK",
 		Annotations: map[string]string{app.Waits: "job"},
 		Short:       "Resync a cluster that returns after a failover (rolls back its unreplicated writes)",
-		Long: `Resync a cluster that returns after a failover. This rolls back the writes that it acknowledged and
-the other cluster never received. Its nodes first save those rows as JSON Lines under lost/ in their
-data directories. Only rows that differ are copied.
-
-Afterwards the link runs again, and the cluster that took over still accepts the writes: move them
-back with pegasus link switch. Run the failback at either cluster. It runs as a job there, and
-continues if this command is interrupted.`,
-		Example: "  pegasus link failback users-to-rome\n  pegasus link switch users-to-rome",
-		Args:    cobra.ExactArgs(1),
+		Example:     "  pegasus link failback users-to-rome\n  pegasus link switch users-to-rome",
+		Args:        cobra.ExactArgs(1),
 	}
 	dryRun, yes, access := app.DryRunFlag(cmd), app.YesFlag(cmd), accessFlags(cmd, bothClusters)
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown in the log")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		j.Link = args[0]
-		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {
-			plan, err := j.PlanFailback(ctx)
-			if err != nil {
-				return err
-			}
-			j.Reverts = plan.Reverts
-			question := fmt.Sprintf("resync cluster %s from %s: DELETE or roll back the rows of table %s that %s never received (%s)",
-				plan.Returned, plan.Serving, plan.Table, plan.Serving, savedHint(plan.Table))
-			if plan.Forgotten {
-				question = fmt.Sprintf("resync cluster %s, whose disks were rolled back to before its failback, from %s; both then accept writes "+
-					"until pegasus link switch", plan.Serving, plan.Returned)
-			}
-			return a.Change(*dryRun, question, func() error {
-				if err := a.Confirm(ctx, *yes, question, j.Link); err != nil {
-					return err
-				}
-				if err := h.run(ctx); err != nil || plan.Forgotten {
-					return err
-				}
-				fmt.Fprintf(a.Stderr, "The rolled-back writes, if any, are in lost/%s.* in the data directories of cluster %s.\n"+
-					"To count the rows that can be restored: pegasus link undelete %s --since %s --dry-run --meta %s\n",
-					j.Link, plan.Returned, plan.Table, plan.Since.UTC().Format(time.RFC3339), strings.Join(plan.ReturnedMeta, ","))
-				return nil
-			})
-		})
+		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error { return h.failBackLink(ctx, *dryRun, *yes) })
 	}
 	return cmd
+}
+
+// failBackLink is the failback of h.Link alone.
+func (h handoverCmd) failBackLink(ctx context.Context, dryRun, yes bool) error {
+	plan, err := h.PlanFailback(ctx)
+	if err != nil {
+		return err
+	}
+	h.Reverts = plan.Reverts
+	question := fmt.Sprintf("resync cluster %s from %s: DELETE or roll back the rows of table %s that %s never received (%s)",
+		plan.Returned, plan.Serving, plan.Table, plan.Serving, savedHint(plan.Table))
+	if plan.Forgotten {
+		question = fmt.Sprintf("resync cluster %s, whose disks were rolled back to before its failback, from %s; both then accept writes "+
+			"until pegasus site switch", plan.Serving, plan.Returned)
+	}
+	return h.a.Change(dryRun, question, func() error {
+		if err := h.a.Confirm(ctx, yes, question, h.Link); err != nil {
+			return err
+		}
+		if err := h.run(ctx); err != nil || plan.Forgotten {
+			return err
+		}
+		fmt.Fprintf(h.a.Stderr, "The rolled-back writes, if any, are in lost/%s.* in the data directories of cluster %s.\n"+
+			"To count the rows that can be restored: pegasus link undelete %s --since %s --dry-run --meta %s\n",
+			h.Link, plan.Returned, plan.Table, plan.Since.UTC().Format(time.RFC3339), strings.Join(plan.ReturnedMeta, ","))
+		return nil
+	})
 }

@@ -92,7 +92,7 @@ func (h handoverCmd) run(ctx context.Context) error {
 	id, err := h.start(ctx)
 	if admin.NeedsUpgrade(err) || errcode.Of(err) == errcode.UnknownJobKind {
 		if h.Site != nil {
-			return app.Preconditionf("site commands need cluster version 3: finalize the upgrade, or use the link commands: %w", err)
+			return app.Preconditionf("site commands need cluster version 3: finalize the upgrade, or name one link with --link: %w", err)
 		}
 		fmt.Fprintf(h.a.Stderr, "cluster %s is at version 1, so the %s runs in this process: repeat the command if it is interrupted\n", h.Here.Name, h.Kind)
 		return h.Run(ctx)

@@ -33,7 +33,7 @@ Conflicting writes are resolved by last-write-wins. One links file describes all
 and links. Apply the same file to each cluster: apply does so for the cluster at --meta, and apply
 --all for all of them.
 
-The file can also define change feeds, which publish a table to a topic as JSON. status, why, pause,
+The file can also define change feeds, which publish a table to a topic as JSON. status, pause,
 resume, resync and rm take the name of a feed as well.
 
 See docs/guides/duplication.md, docs/guides/change-feeds.md, and
@@ -474,8 +474,8 @@ func newLinkResumeCmd(a *app.App) *cobra.Command {
 func newLinkSeedCmd(a *app.App) *cobra.Command {
 	var why string
 	cmd := &cobra.Command{
-		Use:     "seed LINK",
-		Aliases: []string{"resync"},
+		Use:     "resync LINK",
+		Aliases: []string{"seed"},
 		Short:   "Resync a target from its source",
 		Long: `Resync a target from its source: compare both tables, copy the differences, and
 resume the link after them. The initial sync, and a resync after lost records, start automatically.
@@ -491,7 +491,7 @@ asks first. Below cluster version 3 it always asks, and publishes only the snaps
 
 Records from below cluster version 3 do not identify their cluster, so their rows get a delete only
 with --sole-publisher. pegasus link verify lists those rows.`,
-		Example: `  pegasus link seed users-to-rome --reason "another program wrote to the topic"`,
+		Example: `  pegasus link resync users-to-rome --reason "another program wrote to the topic"`,
 		Args:    cobra.ExactArgs(1),
 	}
 	dryRun, yes := app.DryRunFlag(cmd), app.YesFlag(cmd)

@@ -82,7 +82,7 @@ func checkResolvable(ctx context.Context, a *app.App, c app.Cluster, k admin.Lin
 	case k.Inbound == nil || k.Stream != nil && table.ReadOnly == "":
 		return app.Preconditionf("table %s accepts writes here and keeps its rows without a decision: "+
 			"if link %s is diverged at %s, run this there (--meta). If a status asks for a decision here, first move the writes "+
-			"away with pegasus link switch %[2]s --to %[3]s, and likewise for each other active-active link", k.Table, k.Name, k.Remote)
+			"away with pegasus site switch --link %[2]s --to %[3]s, and likewise for each other active-active link", k.Table, k.Name, k.Remote)
 	case k.Paused != "":
 		return app.Preconditionf("link %s is paused here: run pegasus link resume %s first", k.Name, k.Name)
 	case discard && table.ReadOnly == "":
@@ -98,7 +98,7 @@ func checkResolvable(ctx context.Context, a *app.App, c app.Cluster, k admin.Lin
 	case err != nil:
 		return app.Preconditionf("cluster %s must be up and have link %s for this decision: %w", k.Remote, k.Name, err)
 	case k.AwaitsFailback && there.Fences():
-		return app.Preconditionf("cluster %s has taken over: run pegasus link failback %s", k.Remote, k.Name)
+		return app.Preconditionf("cluster %s has taken over: run pegasus site failback --link %s", k.Remote, k.Name)
 	}
 	return nil
 }
@@ -126,7 +126,7 @@ func printChoices(a *app.App, list statusList) {
 		case k.In.States[metaapi.LinkDiverged] > 0:
 			fmt.Fprintf(a.Stdout, "\n%s: %s\n", k.Name, linkverdict.DivergedChoices(k, linkverdict.MetaFlag(a.Client.Meta)))
 		case k.In.States[admin.LinkPeerDiverged] > 0:
-			fmt.Fprintf(a.Stdout, "\n%s: waits for a decision at %s. For the choices: pegasus link why %s\n", k.Name, k.Remote, k.Name)
+			fmt.Fprintf(a.Stdout, "\n%s: waits for a decision at %s. For the choices: pegasus link status %s\n", k.Name, k.Remote, k.Name)
 		}
 	}
 }

@@ -28,6 +28,7 @@ func SiteCommand(a *app.App) *cobra.Command {
 	cmd.Long = `Act on all links between the cluster at --meta and another one, or with --group on those that the
 links file gives that group. Each change is one job on the cluster, which checks every link before it
 changes any. A command leaves out the links that it has nothing to do for, so it is safe to repeat.
+--link acts on one link, also if that has failed over before.
 
 See docs/runbooks/site-lost.md, and docs/guides/site-failover.md for automatic failover.`
 	cmd.Example = `  pegasus site status
@@ -92,16 +93,27 @@ type siteCmd struct {
 	dryRun bool
 }
 
-// siteCommand completes a command that runs a job of KindSite.
+// siteCommand completes a command that runs a job of KindSite, or with --link a job of the kind action.
 func siteCommand(a *app.App, cmd *cobra.Command, action, whose string, body func(context.Context, *siteCmd) error) *handover.Job {
 	j := &handover.Job{Kind: handover.KindSite}
 	cmd.Args, cmd.Annotations = cobra.NoArgs, map[string]string{app.Waits: "job"}
 	selected, dryRun, access := selectionFlags(cmd), app.DryRunFlag(cmd), accessFlags(cmd, whose)
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown by link status and in the event log")
+	cmd.Flags().StringVar(&j.Link, "link", "", "only this `LINK`, with a more detailed result")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		j.Site = &handover.SiteSpec{Action: action}
+		switch {
+		case j.Link == "":
+			j.Site = &handover.SiteSpec{Action: action}
+		case *selected != selection{}:
+			return app.Usagef("--link names one link: omit --peer and --group")
+		default:
+			j.Kind = action
+		}
 		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {
 			s := &siteCmd{handoverCmd: h, dryRun: *dryRun}
+			if j.Link != "" {
+				return body(ctx, s)
+			}
 			peers := []string{selected.peer}
 			if action == handover.KindFailover {
 				peers = slices.Compact(slices.Sorted(strings.SplitSeq(selected.peer, ",")))
@@ -162,21 +174,27 @@ func newSiteSwitchCmd(a *app.App) *cobra.Command {
 
 All tables stop accepting writes together, and none moves before the other cluster has the writes of
 all. If that takes longer than --within, all stay. With direction: both, --to both lets both clusters
-accept writes again.`,
-		Example: "  pegasus site switch --to rome --dry-run\n  pegasus site switch --to rome --group shop",
+accept writes again. A running bulk load into a table refuses the switchover.
+
+With --link, --to defaults to the read-only cluster. Only a command with --to is safe to repeat:
+without it, a second command moves the writes back.`,
+		Example: "  pegasus site switch --to rome --dry-run\n  pegasus site switch --to rome --group shop\n  pegasus site switch --to rome --link users",
 	}
 	var within *time.Duration
 	j := siteCommand(a, cmd, handover.KindSwitchover, bothClusters, func(ctx context.Context, s *siteCmd) error {
 		s.WithinMS = (*within + time.Millisecond - 1).Milliseconds()
 		return s.switchOver(ctx)
 	})
-	cmd.Flags().StringVar(&j.To, "to", "", "the `CLUSTER` that accepts the writes afterwards, or both (required)")
+	cmd.Flags().StringVar(&j.To, "to", "", "the `CLUSTER` that accepts the writes afterwards, or both (required without --link)")
 	cmd.Flags().BoolVar(&j.Force, "force", false, "switch links with hash_key_prefixes, although the other rows stay behind")
 	within = cmd.Flags().Duration("within", 10*time.Second, "how long writes may be rejected before the switchover is undone")
 	return cmd
 }
 
 func (s *siteCmd) switchOver(ctx context.Context) error {
+	if s.Link != "" {
+		return s.switchLink(ctx, s.dryRun)
+	}
 	if !slices.Contains([]string{s.Here.Name, s.peer.Name, handover.Both}, s.To) {
 		return app.Usagef("--to %q: want %s, %s or both", s.To, s.Here.Name, s.peer.Name)
 	}
@@ -229,10 +247,15 @@ and none is changed. It then fences off the lost cluster for all tables at once.
 run pegasus site failback.
 
 With three clusters, run it only at the survivor that is to accept the writes: the other follows. If two
-are lost, name both, as in --peer paris,oslo.
+are lost, name both, as in --peer paris,oslo. Survivors that are both active-active each need a failover.
 
---force and --now are as for pegasus link failover, whose help has the details.`,
-		Example: "  pegasus site failover --context rome --dry-run\n  pegasus site failover --context rome --reason \"paris is flooded\"",
+If the other cluster answers, use pegasus site switch, which loses nothing. --force is for a cluster
+that its clients cannot reach: it accepts writes until it learns of the failover, and those are lost too.
+
+If the other cluster was rolled back to older disks, this one keeps its own history. The other's writes
+since the rollback are lost even without --now, and --dry-run says so.`,
+		Example: "  pegasus site failover --context rome --dry-run\n  pegasus site failover --context rome --reason \"paris is flooded\"\n" +
+			"  pegasus site failover --context rome --link users --dry-run   # lists every partition",
 	}
 	yes := app.YesFlag(cmd)
 	j := siteCommand(a, cmd, handover.KindFailover, "this cluster's nodes, if they require one", func(ctx context.Context, s *siteCmd) error {
@@ -245,11 +268,14 @@ are lost, name both, as in --peer paris,oslo.
 }
 
 func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
+	if s.Link != "" {
+		return s.failOverLink(ctx, s.dryRun, yes)
+	}
 	for _, k := range s.links {
 		if linkverdict.WritesRefused(k) {
-			fmt.Fprintf(s.a.Stderr, "link %s writes here, and its strict fence refuses writes without cluster %s: see pegasus link why %[1]s\n", k.Name, s.peer.Name)
+			fmt.Fprintf(s.a.Stderr, "link %s writes here, and its strict fence refuses writes without cluster %s: see pegasus link status %[1]s\n", k.Name, s.peer.Name)
 		} else if k.Inbound == nil && !k.Holds() {
-			s.a.Warn("table " + k.Table + " STAYS READ-ONLY here, because this cluster is not a target of its link: see pegasus link why " + k.Name)
+			s.a.Warn("table " + k.Table + " STAYS READ-ONLY here, because this cluster is not a target of its link: see pegasus link status " + k.Name)
 		}
 	}
 	elsewhere := "a failover to " + s.peer.Name + " is run there"
@@ -302,6 +328,9 @@ back with pegasus site switch. Run the failback at either cluster.`,
 }
 
 func (s *siteCmd) failBack(ctx context.Context, yes bool) error {
+	if s.Link != "" {
+		return s.failBackLink(ctx, s.dryRun, yes)
+	}
 	far, err := s.farLinks(ctx)
 	if err != nil {
 		return err

@@ -56,7 +56,7 @@ type failoversView struct {
 	Oldest time.Time `json:"complete_up_to,omitzero"`
 	// Writable is how long it took until clients could write to all tables.
 	Writable time.Duration `json:"writable_after_ns,omitempty"`
-	// Links list only partitions with something to report; pegasus link failover --dry-run has all.
+	// Links list only partitions with something to report; --link prints all.
 	Links []FailoverView `json:"links"`
 	plan  bool
 }

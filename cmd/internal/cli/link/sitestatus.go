@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker/readiness"
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/protection/overview"
 )
 
 // readinessView is what `pegasus site status` prints.
@@ -60,44 +61,74 @@ for differences that you intend. Grants are compared only if you may read them a
 		Example: "  pegasus site status\n  pegasus site status --group shop --ignore schedules",
 		Args:    cobra.NoArgs,
 	}
-	selected := selectionFlags(cmd)
-	ignore := cmd.Flags().StringSlice("ignore", nil, "`KIND,...` of differences to leave out: "+strings.Join(readiness.Kinds, ", "))
+	selected, ignore := selectionFlags(cmd), ignoreFlag(cmd)
 	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
-		for _, kind := range *ignore {
-			if !slices.Contains(readiness.Kinds, kind) {
-				return app.Usagef("--ignore %q: want one of %s", kind, strings.Join(readiness.Kinds, ", "))
-			}
-		}
-		peer, list, err := selected.links(ctx, c)
+		r, err := selected.readiness(ctx, a, c, *ignore)
 		if err != nil {
 			return err
 		}
-		info, err := c.Info(ctx)
-		if err != nil {
-			return err
-		}
-		far, err := a.Connect(a.KeysFor(peer.Name, peer.Meta))
-		if err != nil {
-			return fmt.Errorf("cluster %s: %w", peer.Name, err)
-		}
-		defer far.Close()
-		all, err := c.Links(ctx)
-		if err != nil {
-			return err
-		}
-		third, err := askSites(ctx, a, c, slices.DeleteFunc(sharingTables(all, list), func(k admin.Link) bool { return k.Remote == peer.Name }), "")
-		if err != nil {
-			return err
-		}
-		r := readiness.Check(ctx, readiness.Query{
-			Here:  readiness.Site{Name: info.Name, ID: info.ID, Flag: a.Addressing(info.Name, a.Client.Meta), Control: c},
-			There: readiness.Site{Name: peer.Name, ID: peer.ID, Flag: a.Addressing(peer.Name, peer.Meta), Control: far},
-			Third: third, Links: list, OnlyLinked: selected.group != "", Ignore: *ignore,
-		})
 		if err := a.Out.Print(readinessView{r}); err != nil || r.TakeOver == readiness.Yes {
 			return err
 		}
 		return app.ErrUnhealthy
 	})
 	return cmd
+}
+
+func ignoreFlag(cmd *cobra.Command) *[]string {
+	kinds := strings.Join(readiness.Kinds, ", ")
+	ignore := cmd.Flags().StringSlice("ignore", nil, "`KIND,...` of differences between the sites to leave out: "+kinds)
+	cmd.PreRunE = func(*cobra.Command, []string) error {
+		for _, kind := range *ignore {
+			if !slices.Contains(readiness.Kinds, kind) {
+				return app.Usagef("--ignore %q: want one of %s", kind, kinds)
+			}
+		}
+		return nil
+	}
+	return ignore
+}
+
+// StandbyFlags adds --ignore to a command, and returns what site status finds for each linked cluster.
+func StandbyFlags(a *app.App, cmd *cobra.Command) func(context.Context, app.Cluster) ([]overview.Standby, error) {
+	ignore := ignoreFlag(cmd)
+	return func(ctx context.Context, c app.Cluster) (list []overview.Standby, _ error) {
+		all, err := c.Links(ctx)
+		for _, k := range all {
+			if !slices.ContainsFunc(list, func(s overview.Standby) bool { return s.Peer == k.Remote }) {
+				r, err := (&selection{peer: k.Remote}).readiness(ctx, a, c, *ignore)
+				list = append(list, overview.Standby{Peer: k.Remote, Report: r, Err: err})
+			}
+		}
+		return list, err
+	}
+}
+
+func (s *selection) readiness(ctx context.Context, a *app.App, c app.Cluster, ignore []string) (r readiness.Report, _ error) {
+	peer, list, err := s.links(ctx, c)
+	if err != nil {
+		return r, err
+	}
+	info, err := c.Info(ctx)
+	if err != nil {
+		return r, err
+	}
+	far, err := a.Connect(a.KeysFor(peer.Name, peer.Meta))
+	if err != nil {
+		return r, fmt.Errorf("cluster %s: %w", peer.Name, err)
+	}
+	defer far.Close()
+	all, err := c.Links(ctx)
+	if err != nil {
+		return r, err
+	}
+	third, err := askSites(ctx, a, c, slices.DeleteFunc(sharingTables(all, list), func(k admin.Link) bool { return k.Remote == peer.Name }), "")
+	if err != nil {
+		return r, err
+	}
+	return readiness.Check(ctx, readiness.Query{
+		Here:  readiness.Site{Name: info.Name, ID: info.ID, Flag: a.Addressing(info.Name, a.Client.Meta), Control: c},
+		There: readiness.Site{Name: peer.Name, ID: peer.ID, Flag: a.Addressing(peer.Name, peer.Meta), Control: far},
+		Third: third, Links: list, OnlyLinked: s.group != "", Ignore: ignore,
+	}), nil
 }

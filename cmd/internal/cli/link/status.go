@@ -144,7 +144,8 @@ func newLinkStatusCmd(a *app.App) *cobra.Command {
 		Aliases: []string{"ls", "list"},
 		Short:   "Show the state and replication lag of links",
 		Long: `Show the links and change feeds of the cluster at --meta. With LINK, also show each of
-its partitions.
+its partitions, and then what holds the link up and how to fix that. For that diagnosis the command
+asks the linked clusters too; in JSON, pegasus cluster protection has it.
 
 STATE is that of the worst partition. LAG is the replication lag, which is valid even without
 writes: it bounds the writes that a failover would lose now, so compare it with your recovery point
@@ -154,7 +155,8 @@ needs a resync. Notes show who paused a link, and its last error. A link that is
 the rate of a Kafka quota.
 
 Exits with status 10 if a link is neither running nor paused, if its credentials or timestamps
-are refused, or if its table has two writers, none, or no write lease.`,
+are refused, or if its table has two writers, none, or no write lease. That status is this cluster's
+own view. pegasus status judges both ends.`,
 		Example: "  pegasus link status\n  pegasus link status users-to-rome -o json\n  pegasus link status --watch",
 		Args:    cobra.MaximumNArgs(1),
 	}
@@ -207,6 +209,11 @@ func printStatus(ctx context.Context, a *app.App, c app.Cluster, name string) (h
 	var view render.Tabler = shown
 	if name != "" {
 		view = linkDetail{shown[0]}
+	}
+	if a.Out.Form == render.FormTable && name != "" {
+		if found, err := why(ctx, a, c, name, false); err == nil { // otherwise the notes say what this cluster knows
+			return worst < linkverdict.Blocked, errors.Join(a.Out.Print(view), a.Out.Line(nil, ""), a.Out.Print(found))
+		}
 	}
 	if a.Out.Form == render.FormTable {
 		view = annotated{view, notes.Lines()}

@@ -47,18 +47,8 @@ func newLinkSwitchCmd(a *app.App) *cobra.Command {
 		Annotations: map[string]string{app.Waits: "job"},
 		Aliases:     []string{"switchover"},
 		Short:       "Move a table's writes to the other cluster, without data loss",
-		Long: `Move a table's writes to the other cluster of a two-way link (direction: standby or both). This
-planned switchover loses no acknowledged write.
-
-The active cluster stops accepting writes. When the other one has applied all of them it accepts
-writes, and the first redirects its clients there. If that takes longer than --within, the
-switchover is undone. It is refused while a bulk load into the table is running.
-
-The switchover runs as a job on the cluster, and continues if this command is interrupted.
-Only a command with --to is safe to repeat: without it, a second one moves the writes back.
-With direction: both, --to both lets both clusters accept writes again.`,
-		Example: "  pegasus link switch users-to-rome --dry-run\n  pegasus link switch users-to-rome --to rome --reason \"network maintenance in paris\"",
-		Args:    cobra.ExactArgs(1),
+		Example:     "  pegasus link switch users-to-rome --dry-run\n  pegasus link switch users-to-rome --to rome --reason \"network maintenance in paris\"",
+		Args:        cobra.ExactArgs(1),
 	}
 	dryRun, access := app.DryRunFlag(cmd), accessFlags(cmd, bothClusters)
 	cmd.Flags().StringVar(&j.To, "to", "", "the `CLUSTER` that accepts the writes afterwards, or both (default: the read-only one)")
@@ -67,25 +57,28 @@ With direction: both, --to both lets both clusters accept writes again.`,
 	within := cmd.Flags().Duration("within", 10*time.Second, "how long writes may be rejected before the switchover is undone")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		j.Link, j.WithinMS = args[0], (*within + time.Millisecond - 1).Milliseconds()
-		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {
-			plan, err := j.PlanSwitchover(ctx)
-			switch {
-			case err != nil:
-				return err
-			case j.To == handover.Both:
-				return a.Change(*dryRun, "let both clusters of link "+j.Link+" accept writes", func() error { return h.run(ctx) })
-			case plan.Unneeded:
-				return a.Out.Print(app.Done{DryRun: *dryRun, What: "nothing: " + plan.To + " already accepts the writes of link " + j.Link})
-			case *dryRun:
-				plan.DryRun = true
-				return a.Out.Print(SwitchView(*plan))
-			}
-			j.To = plan.To
-			if err := h.runSwitchover(ctx, plan.AtTarget); err != nil {
-				return err
-			}
-			return a.Out.Print(SwitchView(*j.State.Switchover))
-		})
+		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error { return h.switchLink(ctx, *dryRun) })
 	}
 	return cmd
+}
+
+// switchLink is the switchover of h.Link alone.
+func (h handoverCmd) switchLink(ctx context.Context, dryRun bool) error {
+	plan, err := h.PlanSwitchover(ctx)
+	switch {
+	case err != nil:
+		return err
+	case h.To == handover.Both:
+		return h.a.Change(dryRun, "let both clusters of link "+h.Link+" accept writes", func() error { return h.run(ctx) })
+	case plan.Unneeded:
+		return h.a.Out.Print(app.Done{DryRun: dryRun, What: "nothing: " + plan.To + " already accepts the writes of link " + h.Link})
+	case dryRun:
+		plan.DryRun = true
+		return h.a.Out.Print(SwitchView(*plan))
+	}
+	h.To = plan.To
+	if err := h.runSwitchover(ctx, plan.AtTarget); err != nil {
+		return err
+	}
+	return h.a.Out.Print(SwitchView(*h.State.Switchover))
 }

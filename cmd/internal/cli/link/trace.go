@@ -222,5 +222,5 @@ func verdictOf(from, to *heldRow) string {
 	case complete:
 		return fmt.Sprintf("%s has received all writes up to that time, but lacks this one: pegasus link verify %s --repair", to.end.Name, to.end.Link.Name)
 	}
-	return fmt.Sprintf("The row is in transit to %s. If it does not arrive: pegasus link why %s", to.end.Name, to.end.Link.Name)
+	return fmt.Sprintf("The row is in transit to %s. If it does not arrive: pegasus link status %s", to.end.Name, to.end.Link.Name)
 }

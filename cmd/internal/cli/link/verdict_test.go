@@ -24,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/linker/readiness"
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/protection"
+	"github.com/pegasuskv/pegasus/internal/protection/overview"
 	"github.com/pegasuskv/pegasus/internal/security/access"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
@@ -107,6 +108,13 @@ func (x topology) verdicts(t *testing.T) (verdicts, codes string) {
 		(run(cluster.Command, "cluster health", &health) == app.ExitOK) != health.Healthy ||
 		(run(cluster.Command, "cluster protection", &p) == app.ExitOK) != (p.Tables[0].Status == admin.Protected) {
 		t.Errorf("an exit status contradicts its output: %+v, %+v, %+v", site, health, p)
+	}
+	var overall struct{ Answers []overview.Answer }
+	code := run(func(a *app.App) *cobra.Command { return cluster.StatusCommand(a, link.StandbyFlags) }, "status --ignore schedules", &overall)
+	if now, loss, standby := overall.Answers[0], overall.Answers[2], overall.Answers[3]; now.Fails() == health.Healthy ||
+		loss.Fails() == (p.Tables[0].Status == admin.Protected) || standby.Fails() == (site.TakeOver == readiness.Yes) ||
+		code == app.ExitOK && slices.ContainsFunc(overall.Answers, overview.Answer.Fails) {
+		t.Errorf("pegasus status contradicts the other commands: %+v", overall)
 	}
 	healthy := "healthy"
 	if !health.Healthy {

@@ -317,8 +317,8 @@ func (v verifyView) Table() render.Table {
 			add("", line)
 		}
 		if r.Undecided > 0 && !v[i].Feed {
-			add("", "--repair skips undecided keys. After a failover they wait for pegasus link failback; "+
-				"if their writer's link was removed, run pegasus link seed "+v[i].Link+" where they are missing")
+			add("", "--repair skips undecided keys. After a failover they wait for pegasus site failback; "+
+				"if their writer's link was removed, run pegasus link resync "+v[i].Link+" where they are missing")
 		}
 		if r.Removable > 0 {
 			hint := savedHint(v[i].table)

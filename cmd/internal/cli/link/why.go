@@ -65,19 +65,13 @@ func (v WhyView) Table() render.Table {
 
 func newLinkWhyCmd(a *app.App) *cobra.Command {
 	return &cobra.Command{
-		Use:   "why LINK",
-		Short: "Diagnose why a link is blocked or lagging, and suggest a fix",
-		Long: `Find the stage at which a link is blocked or lagging, and suggest a fix. The stages
-are reading the source's log, producing to Kafka, the brokers, fetching from the topic, and applying
-at the target. The command also reports a resync, a bulk load, and a source whose writes are
-rejected by fence: strict.
-
-It queries the clusters of the link's table, if they are reachable, and Kafka from this machine.
-Exits with status 10 if the link is blocked, or its table has two writers or none.`,
+		Use:     "why LINK",
+		Short:   "Diagnose why a link is blocked or lagging, and suggest a fix",
+		Long:    "Diagnose why a link is blocked or lagging. Exits with status 10 if it is, or if its table has two writers or none.",
 		Example: "  pegasus link why users-to-rome",
 		Args:    cobra.ExactArgs(1),
 		RunE: a.OnCluster(func(ctx context.Context, c app.Cluster, args []string) error {
-			v, err := why(ctx, a, c, args[0])
+			v, err := why(ctx, a, c, args[0], true)
 			if err != nil {
 				return err
 			}
@@ -94,8 +88,9 @@ Exits with status 10 if the link is blocked, or its table has two writers or non
 	}
 }
 
-// why asks all clusters that the link's table is linked with.
-func why(ctx context.Context, a *app.App, c app.Cluster, name string) (v WhyView, _ error) {
+// why asks all clusters that the link's table is linked with. Unless it is thorough, it asks Kafka only
+// about a direction that is held up, and briefly.
+func why(ctx context.Context, a *app.App, c app.Cluster, name string, thorough bool) (v WhyView, _ error) {
 	here, shown, err := ownSite(ctx, c, name)
 	if err != nil {
 		return nil, err
@@ -107,8 +102,14 @@ func why(ctx context.Context, a *app.App, c app.Cluster, name string) (v WhyView
 	}
 	for _, d := range judgeLink(here, others, name) {
 		found := wording.Diagnose(d)
-		if !d.Near.Feed {
+		switch {
+		case d.Near.Feed:
+		case thorough:
 			found.Broker = brokerFromHere(ctx, d.Source.Link, d.Target.Link)
+		case found.Stage != "":
+			briefly, cancel := context.WithTimeout(ctx, peerTimeout)
+			found.Broker = brokerFromHere(briefly, d.Source.Link, d.Target.Link)
+			cancel()
 		}
 		v = append(v, found)
 	}

@@ -281,7 +281,7 @@ func followAll(ctx context.Context, a *app.App, c app.Cluster, jobs []admin.Job,
 		return err
 	}
 	if failed > 0 {
-		return fmt.Errorf("%d of %d tables were not restored: see pegasus restore status JOB", failed, len(jobs))
+		return fmt.Errorf("%d of %d tables were not restored: see pegasus job show JOB", failed, len(jobs))
 	}
 	return nil
 }

@@ -20,7 +20,6 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/envs"
@@ -100,9 +99,6 @@ func importTable(ctx context.Context, a *app.App, c app.Cluster, f *importFlags,
 func planImport(ctx context.Context, a *app.App, c app.Cluster, old *ancestor.Table, asked *restore.Spec) (*restore.ImportSpec, error) {
 	if asked.Source != "" && asked.Source != old.Name {
 		return nil, app.Preconditionf("the backup has table %s, not %s", old.Name, asked.Source)
-	}
-	if err := meta.CheckTableName(asked.Table); err != nil {
-		return nil, app.Usagef("--table: %v", err)
 	}
 	spec := &restore.ImportSpec{
 		Table: asked.Table, Partitions: cmp.Or(asked.Partitions, old.Partitions), Replicas: cmp.Or(asked.Replicas, old.Replicas), Envs: maps.Clone(old.Envs),

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/salvage/refill"
 	"github.com/pegasuskv/pegasus/internal/storage/putback"
@@ -62,8 +63,8 @@ drop has given the name to another table, --at latest needs --source-id.
 --from-pegasus imports a cold backup of Apache Pegasus 2.x. This machine first converts it to a
 bulk-load dataset under --via, which is deleted when the job ends.
 
-The command starts a job and returns. Follow it with pegasus restore watch, or stop it with pegasus
-restore cancel. See docs/guides/restore.md.`,
+The command starts a job and returns. Follow it with pegasus job watch, or stop it with pegasus
+job cancel. See docs/guides/restore.md.`,
 		Example: `  pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --wait
   pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --partitions 64 --dry-run
   pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --at 2026-12-01T10:14:59Z
@@ -73,6 +74,9 @@ restore cancel. See docs/guides/restore.md.`,
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		if spec.Table == "" {
 			return app.Usagef("specify the name of the new table: --table NAME")
+		}
+		if err := meta.CheckTableName(spec.Table); err != nil {
+			return app.Usagef("--table: %v", err)
 		}
 		if err := old.check(cmd, spec.From); err != nil {
 			return err

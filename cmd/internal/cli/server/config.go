@@ -141,6 +141,9 @@ type section []explanation
 func (s section) Table() render.Table {
 	t := render.Table{Columns: []string{"KEY", "DEFAULT", "WHAT"}}
 	for _, e := range s {
+		if slices.Contains(config.TypicalKeys, e.Key) {
+			e.What = "(typical) " + e.What
+		}
 		t.Rows = append(t.Rows, []string{e.Key, e.Default, e.What})
 	}
 	return t

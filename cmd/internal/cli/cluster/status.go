@@ -1,0 +1,85 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/protection/overview"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+)
+
+// shownProblems is how many problems of each answer fit on one screen.
+const shownProblems = 3
+
+// statusView is what `pegasus status` prints.
+type statusView struct {
+	Cluster string            `json:"cluster"`
+	OK      bool              `json:"ok"`
+	Answers []overview.Answer `json:"answers"`
+}
+
+func (v statusView) Table() render.Table {
+	t := render.Table{Rows: [][]string{{"cluster", "", v.Cluster}}}
+	for _, answer := range v.Answers {
+		t.Rows = append(t.Rows, []string{answer.Topic, answer.Verdict, answer.Summary})
+		for _, p := range answer.Problems[:min(len(answer.Problems), shownProblems)] {
+			t.Rows = append(t.Rows, []string{"", "", "- " + p.What}, []string{"", "", "  " + p.Fix})
+		}
+		if more := len(answer.Problems) - shownProblems; more > 0 {
+			t.Rows = append(t.Rows, []string{"", "", fmt.Sprintf("- %s: %s", units.Plural(more, "more problem"), answer.Details)})
+		}
+	}
+	return t
+}
+
+// StandbyFlags adds the flags of the check of other sites to a command, and returns that check.
+type StandbyFlags func(*app.App, *cobra.Command) func(context.Context, app.Cluster) ([]overview.Standby, error)
+
+// StatusCommand returns `pegasus status`.
+func StatusCommand(a *app.App, standbyFlags StandbyFlags) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "status",
+		Short: "Show what is down, and what the loss of a node or of the site would cost",
+		Long: `Answer five questions on one screen. Each problem comes with the command to run next.
+
+  now        what is down or degraded, as in pegasus cluster health
+  node loss  whether every partition would keep serving without any one node
+  site loss  which writes exist only at this site, as in pegasus cluster protection
+  standby    whether the other site could take over, as in pegasus site status
+  restore    which times the backups can restore
+
+Each answer is ok, warning, problem, unknown, or none if nothing is set up. Exits with status 10 on a
+problem, and if an answer is unknown. The command reads no replica's files, so run pegasus node
+safe-to-stop before you stop a node.`,
+		Example: "  pegasus status\n  pegasus status -o json",
+		Args:    cobra.NoArgs,
+	}
+	checkStandbys := standbyFlags(a, cmd)
+	cmd.RunE = a.OnCluster(func(ctx context.Context, c app.Cluster, _ []string) error {
+		survey, err := admin.TakeSurvey(ctx, c)
+		if err != nil {
+			return withoutControlPlane(ctx, a, c, err)
+		}
+		f := overview.Facts{Health: diagnosis.Health(ctx, survey, c), NodeLosses: survey.NodeLosses(), Stamp: app.Stamp}
+		f.Flag = a.Addressing(f.Health.Cluster, a.Client.Meta)
+		var asking sync.WaitGroup // both may wait for a site that is lost
+		asking.Go(func() { f.Standbys, f.StandbysErr = checkStandbys(ctx, c) })
+		f.Protection, f.ProtectionErr = a.AwaitProtection(ctx, c, func(string) bool { return true })
+		asking.Wait()
+		v := statusView{Cluster: f.Health.Cluster, Answers: f.Answers()}
+		v.OK = !slices.ContainsFunc(v.Answers, overview.Answer.Fails)
+		if err := a.Out.Print(v); err != nil || v.OK {
+			return err
+		}
+		return app.ErrUnhealthy
+	})
+	return cmd
+}

@@ -1,0 +1,247 @@
+// Package overview sums up the verdicts of health, protection and readiness for pegasus status. It does no
+// I/O and judges no evidence itself, so an answer is never better than the verdict behind it.
+package overview
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linker/readiness"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
+	"github.com/pegasuskv/pegasus/internal/text/units"
+)
+
+// The verdicts of an Answer.
+const (
+	None    = "none" // nothing of the kind is set up
+	OK      = "ok"
+	Warning = "warning"
+	Unknown = "unknown"
+	Problem = "problem"
+)
+
+var fromBest = []string{None, OK, Warning, Unknown, Problem}
+
+// Answer is one line of the status.
+type Answer struct {
+	Topic    string          `json:"topic"`
+	Verdict  string          `json:"verdict"`
+	Summary  string          `json:"summary"`
+	Problems []admin.Problem `json:"problems,omitempty"`
+	Details  string          `json:"details"` // the command that says more
+}
+
+// Fails reports whether the answer needs an operator.
+func (a Answer) Fails() bool { return a.Verdict == Problem || a.Verdict == Unknown }
+
+func (a *Answer) worsen(verdict string) {
+	a.Verdict = fromBest[max(slices.Index(fromBest, a.Verdict), slices.Index(fromBest, verdict))]
+}
+
+func (a *Answer) add(what, fix string) {
+	if p := (admin.Problem{What: what, Fix: cmp.Or(fix, a.Details)}); !slices.Contains(a.Problems, p) {
+		a.Problems = append(a.Problems, p)
+	}
+}
+
+func (a Answer) unknown(err error) Answer {
+	a.Verdict, a.Summary = Unknown, "cannot be checked"
+	a.add(err.Error(), "")
+	return a
+}
+
+// Standby is the readiness of the links with one other cluster.
+type Standby struct {
+	Peer string
+	readiness.Report
+	Err error
+}
+
+// Facts are the verdicts of the other commands.
+type Facts struct {
+	Health        admin.Health
+	NodeLosses    []admin.StopVerdict
+	Protection    admin.Protection
+	ProtectionErr error
+	Standbys      []Standby
+	StandbysErr   error
+
+	Flag  string // selects the cluster on a command line
+	Stamp func(time.Time) string
+}
+
+// Answers has one answer for each topic, but one about the standby for each linked cluster.
+func (f *Facts) Answers() []Answer {
+	return slices.Concat([]Answer{f.now(), f.nodeLoss(), f.siteLoss()}, f.standbys(), []Answer{f.restore()})
+}
+
+func (f *Facts) answer(topic, verdict, summary, command string) Answer {
+	return Answer{Topic: topic, Verdict: verdict, Summary: summary, Details: "pegasus " + command + " " + f.Flag}
+}
+
+func (f *Facts) now() Answer {
+	h := &f.Health
+	a := f.answer("now", OK, fmt.Sprintf("%d of %s alive, %d of %s healthy", h.Nodes-h.DeadNodes, units.Plural(h.Nodes, "node"),
+		h.Partitions-h.Degraded-h.Unavailable, units.Plural(h.Partitions, "partition")), "cluster health")
+	for _, o := range h.Outages {
+		a.add(o.What+": "+o.Why, "") // its own command needs the advice that goes with it
+	}
+	for _, text := range slices.Concat(h.Problems, h.Warnings) {
+		a.add(text, "")
+	}
+	if !h.Healthy {
+		a.worsen(Problem)
+	} else if len(a.Problems) > 0 {
+		a.worsen(Warning)
+	}
+	return a
+}
+
+func (f *Facts) nodeLoss() Answer {
+	a := f.answer("node loss", OK, "any one node can be lost without losing a write or a majority", "partition ls")
+	for _, v := range f.NodeLosses {
+		if !v.Safe {
+			a.add(fmt.Sprintf("without node %d: %s", v.Nodes[0], v.Problems[0]), fmt.Sprintf("pegasus node safe-to-stop %d %s", v.Nodes[0], f.Flag))
+			a.Verdict, a.Summary = Problem, units.Plural(len(a.Problems), "node")+" cannot be spared"
+		}
+	}
+	return a
+}
+
+// siteLoss is worded like the first page of the console.
+func (f *Facts) siteLoss() Answer {
+	a := f.answer("site loss", None, "there are no tables", "cluster protection")
+	if f.ProtectionErr != nil {
+		return a.unknown(f.ProtectionErr)
+	}
+	var lost, unknown []string
+	var age time.Duration
+	for _, t := range f.Protection.Tables {
+		verdict := Problem
+		switch {
+		case t.Status == admin.ProtectionUnknown:
+			unknown, verdict = append(unknown, t.Table), Unknown
+		case t.Survivor == nil:
+			lost = append(lost, t.Table)
+		default:
+			if age = max(age, time.Duration(t.Survivor.AgeMS)*time.Millisecond); t.Status == admin.Protected {
+				verdict = OK
+			}
+		}
+		a.worsen(verdict)
+		for _, p := range t.Problems {
+			a.add("table "+t.Table+": "+p.What, p.Fix)
+		}
+	}
+	switch {
+	case len(lost) > 0:
+		a.Summary = "you would lose " + tables(lost) + " entirely"
+	case len(unknown) > 0:
+		a.Summary = "the copies of " + tables(unknown) + " cannot be checked"
+	case age > 0:
+		a.Summary = fmt.Sprintf("you would lose up to the last %s of writes", (age + time.Second - 1).Truncate(time.Second))
+	case a.Verdict != None:
+		a.Summary = "you would lose nothing"
+	}
+	return a
+}
+
+func tables(names []string) string {
+	if len(names) == 1 {
+		return "table " + names[0]
+	}
+	return units.Plural(len(names), "table")
+}
+
+func (f *Facts) standbys() (list []Answer) {
+	if a := f.answer("standby", None, "no other cluster is linked", "link status"); f.StandbysErr != nil {
+		return []Answer{a.unknown(f.StandbysErr)}
+	} else if len(f.Standbys) == 0 {
+		return []Answer{a}
+	}
+	for _, s := range f.Standbys {
+		list = append(list, f.standby(s))
+	}
+	return list
+}
+
+func (f *Facts) standby(s Standby) Answer {
+	a := f.answer("standby", Problem, "", "site status --peer "+quote.Word(s.Peer))
+	if s.Err != nil {
+		return a.unknown(s.Err)
+	}
+	var sites []string
+	for _, k := range s.Links {
+		sites = append(sites, k.Standby)
+		for _, text := range k.Problems {
+			a.add("link "+k.Link+": "+text, "")
+		}
+	}
+	for _, d := range s.Differences {
+		a.add(d.What, d.Fix)
+	}
+	for _, text := range s.Unknown {
+		a.add(text, "")
+	}
+	switch slices.Sort(sites); s.TakeOver {
+	case readiness.Yes:
+		a.Verdict = OK
+	case readiness.Unknown:
+		a.Verdict = Unknown
+	}
+	a.Summary = fmt.Sprintf("could %s take over: %s", strings.Join(slices.Compact(sites), " or "), s.TakeOver)
+	return a
+}
+
+// restore reports the times that hold for all tables, each in the folder with its newest copy.
+func (f *Facts) restore() Answer {
+	a := f.answer("restore", None, "no table has a backup", "cluster protection")
+	if f.ProtectionErr != nil {
+		return a.unknown(f.ProtectionErr)
+	}
+	var since, until []time.Time
+	var without []string
+	for _, t := range f.Protection.Tables {
+		if t.Restorable == nil {
+			without = append(without, t.Table)
+		} else {
+			until = append(until, t.Restorable.Reaches)
+		}
+		for _, r := range t.Recoverable {
+			if t.Restorable != nil && r.Folder == t.Restorable.Where && false {
+				since = append(since, r.Until)
+			}
+			if r.State != admin.RecoverableOK {
+				a.worsen(cmp.Or(map[string]string{admin.RecoverableUnknown: Unknown}[r.State], Problem))
+				a.add(fmt.Sprintf("table %s in %s: %s", t.Table, r.Folder, r.Why), r.Fix)
+			}
+		}
+	}
+	for _, d := range f.Protection.Folders {
+		if d.State != admin.FolderOK {
+			a.worsen(Warning) // it is worse if a table depends on it
+			a.add(strings.TrimSuffix(fmt.Sprintf("folder %s is %s: %s", d.URL, d.State, d.Error), ": "), "")
+		}
+	}
+	if len(until) == 0 {
+		if a.Verdict != None {
+			a.Summary = "no table is known to be restorable"
+		}
+		return a
+	}
+	a.worsen(OK)
+	a.Summary = fmt.Sprintf("%d of %s can be restored up to %s",
+		len(until), units.Plural(len(f.Protection.Tables), "table"), f.Stamp(slices.MinFunc(until, time.Time.Compare)))
+	if len(since) == len(until) {
+		a.Summary += ", and back to " + f.Stamp(slices.MaxFunc(since, time.Time.Compare))
+	}
+	if len(without) > 0 {
+		a.worsen(Warning)
+		a.add("there is no usable backup of "+tables(without), "")
+	}
+	return a
+}
