@@ -256,3 +256,21 @@ func TestGivenUpReplicaIsUncomparedWhileItsPartitionIsDown(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeWithTheOnlyCopyOfRowsIsNotRemoved(t *testing.T) {
+	for _, table := range []int32{1, 7} { // set aside, and unknown
+		m := newSplitModel(t, 3)
+		n := m.addNode(4, "a")
+		n.draining = true
+		id, _ := m.plant(n, table, 1)
+		m.step(10 * time.Second)
+		remove := func() (ok bool) {
+			m.leader().decide(func(tx *tx) outcome { return tx.removeNode(n.id, false) }, func(out outcome) { ok = out.ok() })
+			m.step(time.Second)
+			return ok
+		}
+		if remove() || !m.discard(id.Partition, 2) || !remove() {
+			t.Errorf("table %d: want a refusal until the replica is discarded", table)
+		}
+	}
+}

@@ -196,6 +196,23 @@ func (pt *partitionTracker) lacksAside(id keys.PartitionID, a setAside) bool {
 	return r == nil || r.Condition.Retired && r.Applied == 0 && r.SizeBytes == 0 // only its log is left
 }
 
+// onlyRowsOn names a table of which a node keeps rows that no partition serves, "" if there is none.
+func (l *leading) onlyRowsOn(id keys.NodeID) string {
+	for _, p := range l.state.sortedPartitions() {
+		for _, a := range p.Aside {
+			if a.Node == id && !a.Discarded && (admin.SetAside{Code: a.Code}).Unmerged() && !l.parts.asideIsGone(p.ID, a) {
+				return l.state.tables[p.ID.Table].Name
+			}
+		}
+	}
+	for _, u := range l.unknownTables() {
+		if slices.Contains(u.Nodes, uint32(id)) {
+			return u.Name()
+		}
+	}
+	return ""
+}
+
 // describeLosses completes the status of a partition.
 func (pt *partitionTracker) describeLosses(t *metaapi.Table, p *partition, out *admin.Partition) {
 	for _, a := range p.Aside {

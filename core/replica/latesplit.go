@@ -43,7 +43,7 @@ func (a *applier) setHalfAside(half keys.Owner) error {
 	return nil
 }
 
-// writeHalf writes CURRENT last, like Host.initialise.
+// writeHalf leaves garbage, which the next start removes, until it has written the mark.
 func (a *applier) writeHalf(dir string, half keys.Owner) (*stopMark, error) {
 	const name = "db-0"
 	h, engineDir := a.g.host, filepath.Join(dir, name)

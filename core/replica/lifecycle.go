@@ -338,7 +338,9 @@ func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
 // rather than the replica's.
 func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 	log := h.opts.Log.Log(id)
-	if _, err := h.readCurrent(dir); errors.Is(err, errNoCurrent) && log.HardState() == nil && log.Check() == nil {
+	mark, err := h.readMark(dir)
+	unmarked := mark == nil && err == nil
+	if _, err := h.readCurrent(dir); errors.Is(err, errNoCurrent) && unmarked && log.HardState() == nil && log.Check() == nil {
 		// Creation writes CURRENT before the log, so this one never finished. With a log, either
 		// CURRENT was lost or a removal was interrupted, which will be ordered again.
 		h.opts.Logger.Info("removing a replica whose creation was interrupted", "replica", id.String())
@@ -347,7 +349,6 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 		return nil
 	}
 	var g *Group
-	mark, err := h.readMark(dir)
 	if err == nil && (mark == nil || !mark.Retired) {
 		if g, err = h.open(id, dir); err == nil {
 			g.stayStopped(mark)

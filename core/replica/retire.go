@@ -47,7 +47,10 @@ func (h *Host) readMark(dir string) (*stopMark, error) {
 	}
 	m := new(stopMark)
 	if err != nil || json.Unmarshal([]byte(text), m) != nil || m.Code == "" {
-		return &stopMark{Code: errcode.Ahead, Reason: "its file " + stoppedName + " is unreadable", Retired: true, SizeBytes: h.dirBytes(dir)}, nil
+		return &stopMark{
+			Code: errcode.Ahead, Reason: "its file " + stoppedName + " is unreadable", Retired: true,
+			Applied: firstIndex, SizeBytes: h.dirBytes(dir), // without a log it would count as empty
+		}, nil
 	}
 	return m, nil
 }

@@ -172,13 +172,19 @@ func TestParentSetsAsideWhatARunningChildMayLack(t *testing.T) {
 	}
 	numbers := map[uint64]bool{}
 	for i, n := range s.parent.nodes {
-		if i > 0 {
+		if i > 0 { // a restart, without one of its small files
+			dir := n.host.replicaDir(n.host.Stopped()[0].ID)
+			if i == 1 {
+				testenv.Must(t, n.host.removeCurrent(dir))
+			} else {
+				testenv.Must(t, n.host.writeSmall(dir, stoppedName, []byte("damaged")))
+			}
 			n.stop()
 			n.start()
 			checkRows(t, n, s.parent.p)
 		}
 		list := n.host.Stopped()
-		if len(list) != 1 || list[0].ID.Partition != s.child.p || !list[0].Condition.Code.SetsAside() || list[0].SizeBytes == 0 || numbers[list[0].ID.Member] {
+		if len(list) != 1 || list[0].ID.Partition != s.child.p || !list[0].Condition.Code.SetsAside() || list[0].SizeBytes == 0 || list[0].Applied == 0 || numbers[list[0].ID.Member] {
 			t.Fatalf("node %d has set aside %+v", n.id, list)
 		}
 		numbers[list[0].ID.Member] = true

@@ -10,7 +10,7 @@ import (
 // hiddenCommand keeps working, but help and completion do not offer it.
 type hiddenCommand struct {
 	Path string
-	// Exactly one is set: the command that does the same job, or the rare case in which a message names this one.
+	// Exactly one is set: the command that does the same job, or the rare case that needs this one.
 	Instead, NeededWhen string
 }
 

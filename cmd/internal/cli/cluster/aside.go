@@ -83,6 +83,14 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 	if err != nil {
 		return nil, err
 	}
+	all, err := c.Partitions(ctx, table)
+	if err != nil {
+		return nil, err
+	}
+	if i := slices.IndexFunc(all, lacksReplicas); i >= 0 {
+		a.Warn(fmt.Sprintf("partition %s has no replica left to compare with, so ALL rows of the replicas that are set aside are saved", all[i].ID()))
+		live = nil
+	}
 	var saving []int32
 	for _, p := range partitions {
 		for _, aside := range p.Aside {
@@ -93,17 +101,18 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 	}
 	bar := a.Progress("comparing rows", 0)
 	defer bar.Done()
-	listed := map[keys.ReplicaID]bool{} // a child and its parent may both list a replica
+	listed := map[string]bool{} // a child and its parent may both list a replica
 	for _, p := range partitions {
 		for _, node := range p.Uncompared {
 			list = append(list, savedReplica{Partition: p.ID().String(), Node: node, Error: notCompared})
 		}
 		down := false // each further replica would wait for the same timeout
 		for _, aside := range p.Aside {
-			if listed[aside.Of(p.ID())] {
+			name := fmt.Sprint(aside.Of(p.ID()), aside.Node)
+			if listed[name] {
 				continue
 			}
-			listed[aside.Of(p.ID())] = true
+			listed[name] = true
 			ask := func(ctx context.Context, q *salvage.Query) (*salvage.Answer, error) {
 				return c.Readable(ctx, aside.Addr, q)
 			}
@@ -130,6 +139,10 @@ func saveAside(ctx context.Context, a *app.App, c app.Cluster, table, path strin
 		return nil, app.Preconditionf("the replicas of table %s are not set aside yet: repeat in some seconds", table)
 	}
 	return list, nil
+}
+
+func lacksReplicas(p admin.Partition) bool {
+	return p.Recovery != nil && p.Recovery.Member == 0 && !p.Recovery.Pending
 }
 
 // saveUnknown merges the replicas of each partition. Those of different epochs have different histories.

@@ -20,16 +20,17 @@ import (
 // fourAside has two partitions, each with two replicas of one row that are set aside.
 type fourAside struct {
 	app.Cluster
-	sdk *client.Client
+	sdk   *client.Client
+	child *admin.Recovery
 }
 
 func (c fourAside) Open(ctx context.Context, table string) (*client.Table, error) {
 	return c.sdk.Table(ctx, table)
 }
 
-func (fourAside) Partitions(context.Context, string) ([]admin.Partition, error) {
-	aside := []admin.SetAside{{Node: 1}, {Node: 2}}
-	return []admin.Partition{{Aside: aside}, {Index: 1, Aside: aside}}, nil
+func (c fourAside) Partitions(context.Context, string) ([]admin.Partition, error) {
+	aside := []admin.SetAside{{Node: 1, Member: 1}, {Node: 2, Member: 2}}
+	return []admin.Partition{{Aside: aside}, {Index: 1, Aside: aside}, {Index: 2, Recovery: c.child}}, nil
 }
 
 func (fourAside) Readable(_ context.Context, _ string, q *salvage.Query) (*salvage.Answer, error) {
@@ -60,5 +61,10 @@ func TestSaveAsideTriesAnUnreadableLivePartitionOnce(t *testing.T) {
 	testenv.Must(t, err)
 	if len(list) != 4 || list[0].Error == "" || list[1].Error == "" || list[2].Saved+list[3].Saved != 2 || !strings.Contains(stderr.String(), "live table") {
 		t.Errorf("%+v, stderr %q", list, &stderr)
+	}
+	failed.Store(false)
+	list, err = saveAside(t.Context(), &app.App{Stderr: &stderr}, fourAside{sdk: sdk, child: new(admin.Recovery)}, "t", filepath.Join(t.TempDir(), "rows"))
+	if err != nil || list.missed() != nil || list[0].Saved != 1 {
+		t.Errorf("with a partition that has no replica left: %+v, %v", list, err)
 	}
 }

@@ -256,7 +256,7 @@ func newNodeRemoveCmd(a *app.App) *cobra.Command {
 rebuilt on other nodes. Its node ID can rejoin only with an empty data directory.
 
 The node is not removed while it has a replica of a partition that has lost its quorum: restart it,
-or run pegasus unsafe recover. --force overrides this, for partitions whose copies are all lost, and
+or run pegasus unsafe recover. Nor is it removed while it has a replica set aside. --force overrides both, and
 discards any data that only this node had. See docs/runbooks/node-replacement.md.`,
 		Example: "  pegasus node drain 3 --wait && pegasus node remove 3",
 	}, func(_ context.Context, _ app.Cluster, n admin.Node) (string, error) {
