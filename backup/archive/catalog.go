@@ -75,13 +75,18 @@ func (c *Catalog) of(ctx context.Context, s *store.Store, id manifest.ID) ([]Bac
 	} else if err != nil {
 		return nil, err
 	}
+	return c.Add(m), nil
+}
+
+// Add remembers a manifest that the caller has read, and returns its tables.
+func (c *Catalog) Add(m *manifest.Manifest) []Backup {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.tables == nil {
 		c.tables = map[manifest.ID][]Backup{}
 	}
-	c.tables[id] = backupsOf(m)
-	return c.tables[id], nil
+	c.tables[m.ID] = backupsOf(m)
+	return c.tables[m.ID]
 }
 
 func backupsOf(m *manifest.Manifest) (all []Backup) {

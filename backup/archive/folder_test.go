@@ -325,3 +325,20 @@ func TestRenamedManifestKeepsItsKey(t *testing.T) {
 		t.Errorf("the keys are %v: %v", needed, err)
 	}
 }
+
+func TestMissingManifestKeepsWhatItNeeds(t *testing.T) {
+	t.Parallel()
+	whole := newFullFolder(t)
+	for name, moved := range map[string]string{"backups": "../away", store.ManifestFile(whole.first): "backups/.hidden"} {
+		f := whole.changed(t, func(dir string) error { return os.Rename(filepath.Join(dir, name), filepath.Join(dir, moved)) })
+		f.retain(retention.Promise{Window: 4 * time.Hour})
+		must(t, os.Rename(filepath.Join(f.dir, moved), filepath.Join(f.dir, name)))
+		f.wantLost("after retention without " + name)
+	}
+	// An earlier release removes only the manifest.
+	f := whole.changed(t, func(dir string) error { return os.Remove(filepath.Join(dir, store.ManifestFile(whole.first))) })
+	f.retain(retention.Promise{Count: 1})
+	if left := fmt.Sprint(f.names()); strings.Contains(left, string(f.first)) || strings.Contains(left, fmt.Sprintf("%064x", 1)) {
+		t.Errorf("a missing backup does not expire: %s", left)
+	}
+}

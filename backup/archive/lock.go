@@ -80,31 +80,48 @@ func (l *locker) pass(ctx context.Context, s *store.Store, until time.Time) (map
 		return nil, err
 	}
 	plan, err := p.Plan(ctx, Query{Table: l.t.id, At: Newest, Exact: true})
-	if err != nil || plan.Base == nil {
-		return nil, err
-	}
-	base, err := p.baseOf(ctx, *plan.Base)
 	if err != nil {
 		return nil, err
 	}
-	log, _, err := logFiles(ctx, s, l.t.id, base)
+	locked := map[string]bool{}
+	if plan.Base != nil {
+		err = l.lockFrom(ctx, s, until, *plan.Base, true, locked)
+	}
+	// A damaged base may be repaired, and a view still reads an object that a delete has hidden.
+	if i := slices.IndexFunc(plan.Skipped, func(s Skipped) bool { return errors.Is(s.Why, store.ErrDamaged) }); i >= 0 {
+		err = errors.Join(err, l.lockFrom(ctx, s, until, plan.Skipped[i].Backup, false, locked))
+	}
+	return locked, err
+}
+
+// lockFrom locks a backup and the log after it, and adds to locked.
+func (l *locker) lockFrom(ctx context.Context, s *store.Store, until time.Time, b Backup, intact bool, locked map[string]bool) error {
+	base, err := l.planner.baseOf(ctx, b)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	// A merge may remove a segment meanwhile. Its successor is locked from the start.
-	if err := s.Lock(ctx, until, slices.Values(only(log, func(name string) bool { return !l.locked[name] })), false); err != nil {
-		return nil, err
+	files, _, err := logFiles(ctx, s, l.t.id, base)
+	if err != nil {
+		return err
 	}
-	if !l.locked[store.ManifestFile(plan.Base.ID)] {
-		if err := s.LockBackup(ctx, until, plan.Base.ID, base.names); err != nil {
-			return nil, err
+	required, done := base.names, store.ManifestFile(b.ID)
+	if !intact {
+		required, done = new(objects).names, done+" without its objects" // a repair locks them all again
+		for object := range base.names {
+			files = append(files, store.ObjectFile(object))
 		}
 	}
-	locked := map[string]bool{store.ManifestFile(plan.Base.ID): true}
-	for _, name := range log {
+	// A merge may remove a segment meanwhile. Its successor is locked from the start.
+	if err := s.Lock(ctx, until, slices.Values(only(files, func(name string) bool { return !l.locked[name] && !locked[name] })), false); err != nil {
+		return err
+	}
+	for _, name := range append(files, done) {
 		locked[name] = true
 	}
-	return locked, nil
+	if l.locked[done] {
+		return nil
+	}
+	return s.LockBackup(ctx, until, b.ID, required)
 }
 
 // names yields the objects.

@@ -78,7 +78,7 @@ func TestABaseStaysLockedAsLongAsItsLog(t *testing.T) {
 		f.segment(f.record(8+day, 9+day))
 		must(t, l.step(t.Context(), f.store, now))
 		for info, err := range files.List(t.Context(), "") {
-			if must(t, err); info.Name != "root-copy.json" && !files.until[info.Name].Equal(week.Until(now)) {
+			if must(t, err); !strings.Contains(info.Name, "-cop") && !files.until[info.Name].Equal(week.Until(now)) {
 				t.Errorf("on day %d, %s is locked until %v", day, info.Name, files.until[info.Name])
 			}
 		}
@@ -227,5 +227,18 @@ func TestANewBaseIsLockedAndTheOldOneIsLetGo(t *testing.T) {
 	f.wantImmutable(status, Immutable{Base: newer.ID, Reaches: f.stamp(3600), WithLog: true, Until: week.Until(later)})
 	if old := files.until[store.ManifestFile(f.base.ID)]; !old.Equal(week.Until(now)) {
 		t.Errorf("the old base is locked until %v", old)
+	}
+}
+
+func TestADamagedBaseStaysLocked(t *testing.T) {
+	f, now := newFixture(t), time.Now()
+	must(t, os.Remove(f.addObjects(3)))
+	files, l := f.lockable()
+	f.segment(f.record(7, 8))
+	must(t, l.step(t.Context(), f.store, now))
+	for _, name := range f.names() {
+		if name != "root-copy.json" && !files.until[name].Equal(week.Until(now)) {
+			t.Errorf("%s is locked until %v", name, files.until[name])
+		}
 	}
 }

@@ -81,12 +81,24 @@ func (p *Planner) Refresh(ctx context.Context, s *store.Store) (err error) {
 	p.store, p.looked, p.inventory, p.rootLock = s, 0, nil, nil
 	slices.Sort(p.noted)
 	p.Catalog.retain(p.ids)
+	p.age()
+	return nil
+}
+
+// Follow is Refresh with the listings of another planner, which is asked about another part of the log.
+func (p *Planner) Follow(o *Planner) {
+	own := *p
+	*p = *o
+	p.bases, p.loads, p.loadRuns, p.logs, p.locks = own.bases, own.loads, own.loadRuns, own.logs, own.locks
+	p.age()
+}
+
+func (p *Planner) age() {
 	p.bases.age()
 	p.loads.age()
 	p.loadRuns.age()
 	p.logs.age()
 	p.locks.age()
-	return nil
 }
 
 // Query asks whether a table can be restored to a time.

@@ -80,11 +80,23 @@ func (p *Planner) surveyBackups(ctx context.Context, s *store.Store, coming []Ba
 	if err != nil {
 		return nil, err
 	}
+	missing, err := s.Missing(ctx)
+	if err != nil {
+		return nil, err
+	}
 	misnamed, unknown := s.Misnamed(ctx)
 	for _, m := range misnamed { // they keep their log and keys like manual backups (store.B7)
 		m.Schedule = ""
 		coming = slices.Concat(coming, backupsOf(m))
 	}
+	missing = only(missing, func(id manifest.ID) bool {
+		return !slices.ContainsFunc(coming, func(b Backup) bool { return b.ID == id })
+	})
+	copies, err := copiesOf(ctx, s, missing) // they expire like damaged backups, but are not counted (store.B8)
+	if err != nil && !errors.Is(err, manifest.ErrInvalid) {
+		return nil, err
+	}
+	coming, unknown = slices.Concat(coming, copies), cmp.Or(unknown, err)
 	if err := p.Refresh(ctx, s); err != nil {
 		return nil, err
 	}
@@ -101,6 +113,7 @@ func (p *Planner) surveyBackups(ctx context.Context, s *store.Store, coming []Ba
 	v := SurveyOf(all)
 	v.Making, v.planner = makingSince(pins), p
 	for i, b := range all {
+		v.Copies[i].Extra = v.Copies[i].Extra || slices.Contains(missing, b.ID)
 		v.Copies[i].LogReleased = released[b.ID]
 		v.Copies[i].Pinned = slices.ContainsFunc(pins, func(p manifest.Pin) bool { return slices.Contains(p.Backups, b.ID) })
 	}

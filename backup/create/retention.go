@@ -1,6 +1,7 @@
 package create
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -18,6 +19,8 @@ type Retention struct {
 	KeepLast    int
 	KeepSeconds int64
 	Lock        store.LockPeriod
+
+	hold *retention.Hold // a pointer, so that a Retention stays comparable
 }
 
 // decide awaits every table that exists, because a mirror cannot know which ones a schedule has left out.
@@ -63,26 +66,18 @@ func (r *Retention) Apply(ctx context.Context, s *store.Store, p *archive.Planne
 	if err != nil {
 		return err
 	}
+	if r.Worker.Schedules != nil {
+		existing := map[string]retention.Promise{}
+		for spec, p := range r.Worker.schedules() {
+			existing[spec.Schedule] = retention.Promise{Paused: p.Paused}
+		}
+		if all, err := v.Decide(ctx, existing, now); err == nil { // only advice
+			r.hold = &all.Hold
+		}
+	}
 	return removeBackups(ctx, s, plan)
 }
 
-// Hold returns the log that Apply will never free: that after manual backups, and after the last ones of
-// a schedule that no longer exists.
-func (r *Retention) Hold(ctx context.Context, s *store.Store, p *archive.Planner, now time.Time) (hold retention.Hold, _ error) {
-	if r.Worker.Schedules == nil || r.KeepLast == 0 && r.KeepSeconds == 0 {
-		return hold, nil
-	}
-	existing := map[string]retention.Promise{}
-	for _, spec := range r.Worker.Schedules() {
-		existing[spec.Schedule] = retention.Promise{}
-	}
-	v, err := p.Survey(ctx, s)
-	if err != nil {
-		return hold, err
-	}
-	plan, err := v.Decide(ctx, existing, now)
-	if err != nil {
-		return hold, err
-	}
-	return plan.Hold, nil
-}
+// Hold returns the log that the last Apply has found and will never free: that after manual backups, and
+// after the last ones of a schedule that is paused or no longer exists.
+func (r *Retention) Hold() retention.Hold { return *cmp.Or(r.hold, new(retention.Hold)) }

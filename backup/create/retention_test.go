@@ -144,9 +144,21 @@ func TestAMirrorFindsTheLogOfARemovedSchedule(t *testing.T) {
 	_, err := s.Files().Create(t.Context(), "archive/1/"+end[:8]+"/"+end+"_"+end+"-n1-0123456789abcdef.log", blob.Bytes([]byte("log")))
 	must(t, err)
 	for name, want := range map[string]int64{"old": 0, nightly: 3} {
-		r := Retention{Worker: &Worker{Schedules: func() []Spec { return []Spec{{Schedule: name}} }}, KeepLast: 1}
-		if hold, err := r.Hold(t.Context(), s, new(archive.Planner), now); err != nil || hold.OnlyBytes != want {
-			t.Errorf("with schedule %s: %+v, %v", name, hold, err)
+		r := Retention{Worker: &Worker{Schedules: func() (_, _ []Spec) { return []Spec{{Schedule: name}}, nil }}, KeepLast: 1}
+		if err := r.Apply(t.Context(), s, new(archive.Planner), now); err != nil || r.Hold().OnlyBytes != want {
+			t.Errorf("with schedule %s: %+v, %v", name, r.Hold(), err)
 		}
+	}
+}
+
+func TestPromisesUnderAnotherSpelling(t *testing.T) {
+	w := &Worker{
+		Remembered: func(url string) string { return map[string]string{"file:///link": "this", "file:///c": "other"}[url] },
+		Schedules: func() (_, _ []Spec) {
+			return []Spec{{Schedule: "used", To: "file:///link"}, {Schedule: "new", To: "file:///./b"}, {Schedule: "far", To: "file:///c"}}, nil
+		},
+	}
+	if _, got := w.promises(&Spec{Schedule: nightly, To: "file:///b"}, "this"); len(got) != 2 || got[1].Schedule != "new" {
+		t.Errorf("%+v", got)
 	}
 }

@@ -3,8 +3,8 @@ package create
 import (
 	"context"
 	"errors"
+	"iter"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
@@ -50,7 +50,7 @@ func (w *Worker) tidy(ctx context.Context, s *store.Store, spec *Spec, state *sa
 func (w *Worker) retire(
 	ctx context.Context, s *store.Store, spec *Spec, leftOut map[string]string, now time.Time,
 ) (hold retention.Hold, _ error) {
-	promises := w.promises(spec) // before describeTables, which fails on a node that has stopped leading
+	promises, specs := w.promises(spec, s.Identity()) // before describeTables, which fails on a node that has stopped leading
 	v, err := (&archive.Planner{Incremental: true}).Survey(ctx, s)
 	if err != nil {
 		return hold, err
@@ -64,6 +64,11 @@ func (w *Worker) retire(
 	}
 	for i, b := range v.Backups {
 		v.Copies[i].Awaited = leftOut[b.Name] != "" && holders[b.Name] == v.Copies[i].Table
+		for _, o := range specs {
+			if o.All || slices.Contains(o.Tables, b.Name) {
+				v.Copies[i].CoveredBy = append(v.Copies[i].CoveredBy, o.Schedule)
+			}
+		}
 	}
 	plan, err := v.Decide(ctx, promises, now)
 	if err != nil {
@@ -79,14 +84,29 @@ func (w *Worker) retire(
 	return plan.Hold, err
 }
 
-// promises returns those of the schedules that write to a job's folder. Only the job's own is enforced.
-func (w *Worker) promises(own *Spec) map[string]retention.Promise {
-	promises := map[string]retention.Promise{own.Schedule: own.Promise()}
-	if w.Schedules != nil {
-		for _, spec := range w.Schedules() {
-			if w.sameFolder(spec.To, own.To) {
-				promises[spec.Schedule] = spec.Promise()
+// schedules yields each schedule with its promise, the paused ones first.
+func (w *Worker) schedules() iter.Seq2[Spec, retention.Promise] {
+	return func(yield func(Spec, retention.Promise) bool) {
+		if w.Schedules == nil {
+			return
+		}
+		running, paused := w.Schedules()
+		for i, spec := range slices.Concat(paused, running) {
+			p := spec.Promise()
+			if p.Paused = i < len(paused); !yield(spec, p) {
+				return
 			}
+		}
+	}
+}
+
+// promises returns those of the schedules that may write to a job's folder: a URL that has not been used
+// yet may be another spelling of it. Only the job's own is enforced.
+func (w *Worker) promises(own *Spec, identity string) (_ map[string]retention.Promise, specs []Spec) {
+	promises := map[string]retention.Promise{own.Schedule: own.Promise()}
+	for spec, p := range w.schedules() {
+		if spec.To == own.To || w.Remembered == nil || slices.Contains([]string{"", identity}, w.Remembered(spec.To)) {
+			promises[spec.Schedule], specs = p, append(specs, spec)
 		}
 	}
 	if p := promises[own.Schedule]; own.Promise().Covers(p) { // else it was raised while the job ran
@@ -94,11 +114,7 @@ func (w *Worker) promises(own *Spec) map[string]retention.Promise {
 		p.Enforced = true
 		promises[own.Schedule] = p
 	}
-	return promises
-}
-
-func (w *Worker) sameFolder(a, b string) bool {
-	return strings.TrimRight(a, "/") == strings.TrimRight(b, "/") || w.Remembered != nil && w.Remembered(a) != "" && w.Remembered(a) == w.Remembered(b)
+	return promises, specs
 }
 
 // describeTables adds what the cluster knows to a survey.

@@ -127,7 +127,8 @@ func TestRetireSparesATableWhoseCreationWasUndone(t *testing.T) {
 		w := &Worker{Incarnations: func() (known, error) { return c.known, nil }}
 		v := archive.SurveyOf(tables)
 		must(t, w.describeTables(v))
-		plan, err := v.Decide(t.Context(), w.promises(&Spec{Schedule: nightly, KeepLast: 1}), completed.Add(retention.KeepLost+c.later))
+		promises, _ := w.promises(&Spec{Schedule: nightly, KeepLast: 1}, "")
+		plan, err := v.Decide(t.Context(), promises, completed.Add(retention.KeepLost+c.later))
 		must(t, err)
 		for i, id := range ids[:len(ids)-1] {
 			if spared := !slices.Contains(plan.Remove, string(id)); spared != slices.Contains(c.spared, i) {

@@ -74,7 +74,6 @@ type simTable struct {
 	id      int32
 	index   uint64
 	written hlc.Timestamp
-	covered bool // the main schedule has a backup of it
 }
 
 func (t *simTable) name() string { return fmt.Sprintf("t%03d", t.id) }
@@ -125,7 +124,7 @@ func newWeeks(t *testing.T, seed uint64) *weeks {
 		w.other = create.Spec{To: origin, Schedule: "other", KeepLast: 1}
 	}
 	w.worker = &create.Worker{
-		Schedules: func() []create.Spec { return []create.Spec{w.main, w.other} },
+		Schedules: func() (_, _ []create.Spec) { return []create.Spec{w.main, w.other}, nil },
 		Incarnations: func() (map[int32]archive.Incarnation, error) {
 			known := map[int32]archive.Incarnation{}
 			for _, table := range w.tables {
@@ -143,7 +142,7 @@ func newWeeks(t *testing.T, seed uint64) *weeks {
 
 func (w *weeks) promise() create.Spec {
 	days := func() int64 { return int64(1+w.rng.IntN(8)) * int64(day.Seconds()) }
-	spec := create.Spec{To: origin, Schedule: "main", KeepLast: w.rng.IntN(3)}
+	spec := create.Spec{To: origin, All: true, Schedule: "main", KeepLast: w.rng.IntN(3)}
 	if spec.KeepLast == 0 || w.rng.IntN(3) == 0 {
 		spec.KeepSeconds = days()
 	}
@@ -268,7 +267,6 @@ func (w *weeks) backUp(spec create.Spec, tables []*simTable) manifest.ID {
 		m.Tables = append(m.Tables, manifest.Table{ID: t.id, Name: t.name(), PartitionCount: 1, ReplicaCount: 1, Partitions: []manifest.Partition{{
 			Epoch: 1, RaftIndex: t.index, HLCMicros: uint64(now.UnixMicro()), Files: []manifest.File{f, {Name: "CURRENT"}, {Name: "MANIFEST-000001"}},
 		}}})
-		t.covered = t.covered || spec.Schedule == w.main.Schedule
 	}
 	m.Format = m.OldestFormat()
 	testenv.Must(w.t, s.Commit(ctx, "job", m))
@@ -332,7 +330,7 @@ func (w *weeks) noteClaims() {
 	for _, url := range []string{origin, copied} {
 		for _, t := range w.tables {
 			c := claim{url, t.id, t.written, t.written.Time().Add(time.Duration(seconds[url]) * time.Second)}
-			if (t.covered || url == copied) && refusal(c) == nil {
+			if refusal(c) == nil {
 				w.claims = append(w.claims, c)
 			}
 		}

@@ -60,7 +60,7 @@ type Worker struct {
 	// backups of other tables for a time.
 	Incarnations func() (map[int32]archive.Incarnation, error)
 	// Schedules returns the specs of all backup schedules, whose windows may need each other's backups. It may be nil.
-	Schedules func() []Spec
+	Schedules func() (running, paused []Spec)
 	// IsMirror reports whether a running mirror writes to a folder. A schedule removes nothing there. It may be nil.
 	IsMirror func(url, identity string) bool
 	// Archives, if set, allows jobs with Spec.Archive.
@@ -225,7 +225,7 @@ func (w *Worker) finish(ctx context.Context, h *job.Handle, spec *Spec, s *store
 	if err := unpin(ctx, s, h.ID()); err != nil {
 		return err
 	}
-	advice := w.tidy(ctx, s, spec, state)
+	advice := w.acceptGaps(ctx, s, spec, state.Backup) + w.tidy(ctx, s, spec, state)
 	if err := w.record(ctx, spec, s); ctx.Err() != nil { // the next leader repeats this
 		return context.Cause(ctx)
 	} else if errors.Is(err, store.ErrNotMounted) {

@@ -166,7 +166,11 @@ func (s *Store) TidyChecks(ctx context.Context) error {
 		about[backupName(id)] = append(about[backupName(id)], path.Join(releasedFolder, string(id)))
 	}
 	for file, checks := range about {
-		if _, err := s.files.Stat(ctx, file); err == nil {
+		_, err := s.files.Stat(ctx, file)
+		if id, is := manifestID(file); is && errors.Is(err, fs.ErrNotExist) {
+			_, err = s.files.Stat(ctx, copyName(id))
+		}
+		if err == nil {
 			continue
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -56,6 +56,7 @@ func copyBackup(ctx context.Context, from *Store, id manifest.ID, to *Store, job
 	for i := range m.Tables {
 		m.Tables[i].Archived = m.Tables[i].Archived && mirror // else the log is not copied
 	}
+	_ = to.removeCheck(ctx, copyName(id)) // it may name other generations; a folder may deny deletes
 	if mirror {
 		if err := errors.Join(to.removeCheck(ctx, backupName(id)), to.RetractFinding(ctx, RecheckFinding(id))); err != nil {
 			return Uploaded{}, err

@@ -30,4 +30,6 @@
 //
 // (store.B7) A stray file is never removed or copied, and fails no reader. If it is a renamed manifest,
 // Sweep keeps its objects.
+//
+// (store.B8) A backup whose manifest is lost keeps its objects until Remove, if the manifest has a copy.
 package store

@@ -118,7 +118,7 @@ func asBackup(k *manifest.Kept) *manifest.Manifest {
 	return &manifest.Manifest{Tables: []manifest.Table{{Partitions: []manifest.Partition{{Files: k.Files}}}}}
 }
 
-// Notes copies the holders of names, and the table lists that the log after a time may name. It does not
+// Notes copies the holders of names, accepted gaps, and the table lists that the log after a time may name. It does not
 // compare the files in done again, but for the newest list, and adds to it.
 func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]bool) error {
 	for info, err := range m.From.List(ctx, namesFolder) {
@@ -129,6 +129,9 @@ func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]boo
 			return err
 		}
 		done[info.Name] = true
+	}
+	if err := m.acceptedGaps(ctx, done); err != nil {
+		return err
 	}
 	there := map[string]bool{}
 	for file, err := range m.To.storedLists(ctx) {

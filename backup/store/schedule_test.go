@@ -470,11 +470,14 @@ func (w *world) run(ctx context.Context, j *job, kind string, r, other *remote, 
 func (w *world) step() {
 	w.mu.Lock()
 	i := w.rnd.IntN(len(w.parked))
+	if w.rnd.IntN(10) > 0 { // the last job continues, so that others stall for many calls
+		i = len(w.parked) - 1
+	}
 	p := w.parked[i]
 	w.parked = slices.Delete(w.parked, i, i+1)
 	w.mu.Unlock()
 	v := goOn
-	if n := w.rnd.IntN(100); n < 2 {
+	if n := w.rnd.IntN(150); n < 2 {
 		v = dieBefore + verdict(n)
 	}
 	p.ask <- v
@@ -498,7 +501,7 @@ func (w *world) broken() error {
 
 // play draws a schedule, and returns the first promise that was broken.
 func (w *world) play(t *testing.T) error {
-	for range 400 {
+	for range 500 {
 		switch n := w.rnd.IntN(200); {
 		case n == 0:
 			time.Sleep(time.Duration(w.rnd.IntN(15*24)) * time.Hour)
@@ -537,6 +540,12 @@ func (w *world) clean(t *testing.T) error {
 			}
 		}
 		needed := map[string]bool{"root.json": true, "root-copy.json": true}
+		for name, f := range r.files { // a copy also stays if its writer died during a removal
+			if strings.HasPrefix(name, store.CopiesFolder) {
+				r.backups[name] = new(manifest.Manifest)
+				must(t, manifest.Decode(name, f.data, r.backups[name]))
+			}
+		}
 		for name, m := range r.backups {
 			needed[name] = true
 			for object := range m.Objects {

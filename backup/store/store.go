@@ -127,7 +127,10 @@ func (s *Store) commit(ctx context.Context, pin string, m *manifest.Manifest, si
 	defer cancel()
 	_, err = s.files.Create(ctx, backupName(m.ID), blob.Bytes(data))
 	if errors.Is(err, fs.ErrExist) {
-		return s.sameBackup(ctx, m)
+		err = s.sameBackup(ctx, m)
+	}
+	if err == nil {
+		_ = unlessReadOnly(ctx, s.copyManifests) // the backup exists, and the next one tries again
 	}
 	return err
 }

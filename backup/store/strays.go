@@ -41,6 +41,7 @@ type strayNames struct {
 	mu       sync.Mutex // guards the rest
 	ignored  []string
 	misnamed []string
+	missing  []string // backups
 }
 
 func (n *strayNames) add(name string) { n.addTo(&n.ignored, name) }
@@ -75,6 +76,10 @@ func (s *Store) Warnings() (all []string) {
 	if names := s.strays.misnamed; len(names) > 0 {
 		all = append(all, fmt.Sprintf("%s keeps all that these renamed manifests need: %s: %s", s, listNames(names), misnamedRemedy))
 	}
+	if ids := s.strays.missing; len(ids) > 0 {
+		all = append(all, fmt.Sprintf("%s lacks the manifests of these backups, and keeps their data: %s: copy them from %s/ to %s/, "+
+			"or remove them with pegasus backup rm", s, listNames(ids), CopiesFolder, backupsFolder))
+	}
 	return all
 }
 
@@ -87,5 +92,6 @@ func (s *Store) FindStrays(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
+	_, err := s.Missing(ctx)
+	return err
 }

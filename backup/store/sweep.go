@@ -58,11 +58,7 @@ func (s *Store) Remove(ctx context.Context, id manifest.ID) error {
 			return fmt.Errorf("backup %s: %w: %s (%s)", id, ErrPinned, pin.Name, pin.Why)
 		}
 	}
-	err = s.files.Remove(ctx, backupName(id))
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %s in %s", ErrNoBackup, id, s)
-	}
-	return err
+	return s.removeManifest(ctx, id)
 }
 
 // Sweep removes objects that no backup needs (C2):
@@ -390,6 +386,9 @@ func (w *sweep) forget(ctx context.Context, set markSet) error {
 // readManifests adds what new backups need to needed, and what was kept without one. What a removed one needed stays there: it goes with the next sweep.
 func (w *sweep) readManifests(ctx context.Context) error {
 	if err := w.readKept(ctx); err != nil {
+		return err
+	}
+	if err := w.readMissing(ctx); err != nil {
 		return err
 	}
 	misnamed, err := w.store.Misnamed(ctx) // first, so that one which gets its name back is in either list

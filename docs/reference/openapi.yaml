@@ -5266,8 +5266,12 @@ components:
           type: string
         mirror:
           $ref: "#/components/schemas/Mirror"
+        since:
+          description: There is no gap from this backup time on. Absent unless a schedule or a mirror limits the retention.
+          format: date-time
+          type: string
         state:
-          description: ok, needs-backup, needs-key, damaged, clock-ahead, expiring or unknown
+          description: ok, needs-backup, needs-key, damaged, clock-ahead, expiring, incomplete or unknown
           type: string
         until:
           description: the newest time that can be restored

@@ -78,6 +78,7 @@ const (
 	RecoverableNeedsKey    = "needs-key"
 	RecoverableDamaged     = "damaged"     // and there is no way around it
 	RecoverableClockAhead  = "clock-ahead" // no backup or cut can be made
+	RecoverableIncomplete  = "incomplete"  // an earlier time that the retention covers cannot be restored
 	RecoverableExpiring    = "expiring"    // a rule of the bucket deletes files before their retention ends
 	RecoverableUnknown     = "unknown"     // the folder cannot be read, or a node has not reported
 )
@@ -85,12 +86,14 @@ const (
 // Recoverable describes the plan that restores the latest state of a table from one folder.
 type Recoverable struct {
 	Folder string    `json:"folder"`
-	State  string    `json:"state"`          // ok, needs-backup, needs-key, damaged, clock-ahead, expiring or unknown
+	State  string    `json:"state"`          // ok, needs-backup, needs-key, damaged, clock-ahead, expiring, incomplete or unknown
 	Fix    string    `json:"fix,omitempty"`  // the command to run, unless that is a new backup
 	Why    string    `json:"why,omitempty"`  // unless the state is ok
 	Base   string    `json:"base,omitempty"` // the backup that it starts from
 	Until  time.Time `json:"until,omitzero"` // the newest time that can be restored
 	Keys   []string  `json:"keys,omitempty"` // IDs of the encryption keys that it needs
+	// There is no gap from this backup time on. Absent unless a schedule or a mirror limits the retention.
+	Since time.Time `json:"since,omitzero"`
 	// The base and the log were read back up to here. Absent if the base has not been.
 	VerifiedUntil time.Time `json:"verified_until,omitzero"`
 	LastVerified  time.Time `json:"last_verified,omitzero"` // when any backup of the table last was

@@ -109,6 +109,7 @@ func (f *facts) recoverableIn(d *folder, table int32) admin.Recoverable {
 		r.State, r.Why = admin.RecoverableUnknown, strings.Join(doubts, "; ")
 	}
 	f.judgeExpiry(&r, d)
+	d.windows.judge(&r, table)
 	return r
 }
 
@@ -180,7 +181,7 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 			v.complain(v.facts.moveCommand(p, plans), "schedule %s cannot write to %s, which belongs to another cluster", p.Name, d.URL)
 		case p.Paused != "":
 			v.complain(v.facts.command("backup", "schedule", "resume", p.Name),
-				"schedule %s is paused: %s", p.Name, p.Paused)
+				"schedule %s is paused: %s; its backups and the log after them do not expire meanwhile", p.Name, p.Paused)
 		case p.failed != nil && newest.Unix() < p.failed.CreateUnix:
 			fix := v.backUpTo(d)
 			if p.failed.Cause() == errcode.NotMounted {

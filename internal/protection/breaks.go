@@ -31,9 +31,17 @@ func (m *Monitor) Broken(url string) (tables []int32, at time.Time) {
 	return nil, at
 }
 
+// Interrupted returns those of the tables of Broken that have had a backup in the folder.
+func (m *Monitor) Interrupted(url string) []int32 {
+	if last := m.broken.Load(); last != nil {
+		return (*last)[url].interrupted
+	}
+	return nil
+}
+
 type brokenLogs struct {
-	tables []int32
-	at     time.Time
+	tables, interrupted []int32
+	at                  time.Time
 }
 
 // brokenLogs finds, by folder, the tables that a new backup would make restorable. One would not help
@@ -50,7 +58,11 @@ func (f *facts) brokenLogs() *map[string]brokenLogs {
 				continue
 			}
 			if state := f.recoverableIn(d, t.ID).State; state == admin.RecoverableNeedsBackup || state == admin.RecoverableDamaged {
-				all[d.URL] = brokenLogs{append(all[d.URL].tables, t.ID), d.Checked}
+				b := all[d.URL]
+				if b.tables, b.at = append(b.tables, t.ID), d.Checked; len(d.byID[t.ID]) > 0 {
+					b.interrupted = append(b.interrupted, t.ID)
+				}
+				all[d.URL] = b
 			}
 		}
 	}
@@ -87,6 +99,7 @@ func (m *Monitor) WatchLogs(ctx context.Context, wanted func() bool) {
 type logWatch struct {
 	running       []string // the archives that ran at the last look
 	changed, read time.Time
+	unsteady      time.Time // since when they have changed without a pause of quietEvery
 }
 
 func (w *logWatch) due(streams []admin.Stream, now time.Time) bool {
@@ -97,11 +110,14 @@ func (w *logWatch) due(streams []admin.Stream, now time.Time) bool {
 		}
 	}
 	if !slices.Equal(running, w.running) {
+		if now.Sub(w.changed) >= quietEvery {
+			w.unsteady = now
+		}
 		w.running, w.changed, w.read = running, now, cmp.Or(w.read, now)
 	}
 	every := quietEvery
 	if now.Sub(w.changed) < alertFor {
-		every = alertEvery
+		every = min(max(alertEvery, (now.Sub(w.unsteady)-alertFor)/4), quietEvery) // backoff while an archive flaps
 	}
 	return len(running) > 0 && now.Sub(w.read) >= every
 }

@@ -28,3 +28,15 @@ func TestFoldersAreReadOftenOnlyAfterAnArchiveRecovers(t *testing.T) {
 		}
 	}
 }
+
+func TestReadingsBackOffWhileAnArchiveFlaps(t *testing.T) {
+	w, reads := logWatch{}, 0
+	for i := range int64(3600) {
+		if now := time.Unix(1e9+i, 0); w.due([]admin.Stream{{Out: admin.LinkSide{State: []string{admin.LinkRunning, "failing"}[i%2]}}}, now) {
+			w.read, reads = now, reads+1
+		}
+	}
+	if reads < 12 || reads > 50 {
+		t.Errorf("%d readings in an hour", reads)
+	}
+}

@@ -134,7 +134,7 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 		endpoint, _ := m.opts.S3Endpoint(ctx, d.URL) // reading the folder reports the error
 		d.Local = isLocal(endpoint)
 	}
-	state, url := m.folders.of(d.URL), d.URL
+	state, url, mirror := m.folders.of(d.URL), d.URL, d.mirror
 	if state.expire(ctx, f.fresh); m.opts.Scheduled != nil {
 		d.expected = m.opts.Scheduled(url)
 	}
@@ -148,7 +148,7 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 	version := fmt.Sprint(d.written.Unix(), d.writtenBy, d.expected, f.known.Incarnations, f.known.KeysUnknown, f.known.KeysDiffer, f.silentTables())
 	found, at, err := state.get(ctx, m.tasks, version, func(ctx context.Context) (found *contents, err error) {
 		err = m.withStore(ctx, url, f.info.UUID, func(s *store.Store) (err error) {
-			found, err = state.scanner.scan(ctx, s, &f.known)
+			found, err = state.scanner.scan(ctx, s, &f.known, f.promisedIn(url, mirror))
 			return err
 		})
 		if err == nil {

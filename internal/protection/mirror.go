@@ -74,7 +74,7 @@ func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix st
 	var lag time.Duration
 	if own.Base != nil && theirs.Base != nil {
 		reach := theirs.Until.Time()
-		if log != nil && v.facts.recoverableIn(origin, v.TableID).State == admin.RecoverableOK {
+		if log != nil && slices.Contains([]string{admin.RecoverableOK, admin.RecoverableIncomplete}, v.facts.recoverableIn(origin, v.TableID).State) {
 			reach = log.Reached.Add(-v.facts.now.Sub(d.Checked)) // as it was when the mirror was read
 		}
 		lag = max(0, reach.Sub(r.Until))
@@ -89,7 +89,7 @@ func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix st
 		problem, fix = "cannot be checked: "+r.Why, v.facts.command("cluster", "health")
 	case r.State == admin.RecoverableExpiring:
 		problem, fix = "is expiring: "+r.Why, r.Fix
-	case r.State != admin.RecoverableOK:
+	case r.State != admin.RecoverableOK && r.State != admin.RecoverableIncomplete:
 		problem, fix = "cannot restore the latest writes: "+r.Why, v.backUpTo(origin)
 	case own.Base == nil:
 		if r.State, problem = admin.RecoverableNeedsBackup, "has no backup of it yet: "+job.Why; !job.copying() && job.Retrying() {
@@ -106,6 +106,8 @@ func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix st
 	case log != nil && lag > limit,
 		log == nil && lag > 0 && d.Checked.Sub(theirs.Base.Completed) > limit && !job.copying():
 		problem = fmt.Sprintf("lags by %s: %s", lag.Round(time.Second), job.Why)
+	case r.State == admin.RecoverableIncomplete:
+		problem, fix = "is incomplete, or has yet to copy older log: "+r.Why, r.Fix
 	case own.Base.Schedule != "" || own.Until > own.Base.At(): // nothing is expected to follow a manual backup
 		if problem, fix = v.leftBehind(d, origin); problem != "" {
 			r.Mirror.LagMS = nil

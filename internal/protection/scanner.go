@@ -25,6 +25,7 @@ type contents struct {
 	doubts    map[int32][]string          // why their plans may not hold
 	locks     map[int32]immutability
 	expiries  expiries
+	windows   windows
 	unlisted  error // why the tables of the newest cut are unknown
 }
 
@@ -43,10 +44,11 @@ const askLocksFor = 10 * time.Second
 type scanner struct {
 	catalog  archive.Catalog // the timelines share it
 	planner  archive.Planner
+	past     archive.Planner // for the windows
 	expiries expiries
 }
 
-func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known) (*contents, error) {
+func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known, promised map[int32]time.Duration) (*contents, error) {
 	r.planner.Incremental, r.planner.Catalog = true, &r.catalog
 	if err := r.planner.Refresh(ctx, s); err != nil {
 		return nil, err
@@ -67,6 +69,9 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 			c.byID[b.Table] = append(c.byID[b.Table], b)
 		}
 	}
+	if _, err := s.Missing(ctx); err != nil { // for its warning
+		return nil, err
+	}
 	stop := time.Now().Add(askLocksFor)
 	for id := range c.byID {
 		q := recoverable.Query(id)
@@ -82,7 +87,7 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 	}
 	c.unlisted = r.planner.CheckTableList(ctx, maps.Keys(c.plans))
 	r.expiries = r.expiries.refreshed(ctx, s.Files(), c.backups)
-	c.expiries = r.expiries
+	c.expiries, c.windows = r.expiries, r.readWindows(ctx, s, known, promised)
 	return c, nil
 }
 

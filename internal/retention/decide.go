@@ -8,6 +8,9 @@ import (
 // KeepLost bounds R3. Such a backup may have the only copy of some writes, but it also keeps all later log.
 const KeepLost = 7 * 24 * time.Hour
 
+// pausedReach is the least time for which a paused schedule keeps the backups of others that end gaps.
+const pausedReach = 7 * 24 * time.Hour
+
 // Plan says what a folder needs.
 type Plan struct {
 	// Remove lists the backups that nothing needs, oldest first.
@@ -23,21 +26,21 @@ type Plan struct {
 
 type decision struct {
 	Folder
-	now    time.Time
-	starts map[string]time.Time // of the enforced promises
-	tables [][]int              // indexes of Copies, by table
-	logEnd map[int]time.Time    // by table
-	needed map[string]bool      // by backup
-	alone  map[int]bool         // copies that are needed without the other tables of their backups
+	now      time.Time
+	starts   map[string]time.Time // of the promises
+	promises map[string]Promise
+	tables   [][]int           // indexes of Copies, by table
+	logEnd   map[int]time.Time // by table
+	needed   map[string]bool   // by backup
+	alone    map[int]bool      // copies that are needed without the other tables of their backups
 }
 
 // Decide applies the promises, by schedule, to a folder. They are nil if the schedules are unknown.
 func Decide(f Folder, promises map[string]Promise, now time.Time) *Plan {
 	d := newDecision(f, now)
+	d.promises = promises
 	for schedule, p := range promises {
-		if p.Enforced {
-			d.starts[schedule] = d.start(schedule, p)
-		}
+		d.starts[schedule] = d.start(schedule, p)
 	}
 	for schedule, p := range promises {
 		if d.keep(schedule, p); p.Enforced {
@@ -50,7 +53,7 @@ func Decide(f Folder, promises map[string]Promise, now time.Time) *Plan {
 		}
 	}
 	plan := new(Plan)
-	d.planLog(plan, promises)
+	d.planLog(plan)
 	for i := range d.alone { // only now, so that the other tables' log can expire
 		d.needed[f.Copies[i].Backup] = true
 	}
@@ -88,7 +91,9 @@ func newDecision(f Folder, now time.Time) *decision {
 }
 
 // expires reports whether a copy goes unless some rule needs it.
-func (d *decision) expires(c *Copy) bool { return !c.Cut.After(d.starts[c.Schedule]) }
+func (d *decision) expires(c *Copy) bool {
+	return d.promises[c.Schedule].Enforced && !c.Cut.After(d.starts[c.Schedule])
+}
 
 func (d *decision) only(copies []int, match func(*Copy) bool) []int {
 	return slices.DeleteFunc(slices.Clone(copies), func(i int) bool { return !match(&d.Copies[i]) })
@@ -125,7 +130,7 @@ func earlier(a, b time.Time) time.Time {
 
 // keep applies R1 and R2 for one schedule.
 func (d *decision) keep(schedule string, p Promise) {
-	start := d.start(schedule, p)
+	start := d.starts[schedule]
 	var lastRun time.Time // up to start
 	for _, cut := range d.runs(schedule) {
 		if !cut.After(start) {
@@ -135,6 +140,9 @@ func (d *decision) keep(schedule string, p Promise) {
 	for table, all := range d.tables {
 		own := d.only(all, func(c *Copy) bool { return c.Schedule == schedule })
 		if len(own) == 0 {
+			if len(all) > 0 && slices.Contains(d.Copies[all[len(all)-1]].CoveredBy, schedule) {
+				d.borrow(table, max(p.Window, p.Lock))
+			}
 			continue
 		}
 		for _, i := range own {
@@ -150,7 +158,12 @@ func (d *decision) keep(schedule string, p Promise) {
 		default:
 			continue
 		}
-		d.keepAfterGaps(schedule, table, start)
+		end := d.logEnd[table]
+		if p.Paused {
+			end = earlier(end, d.Copies[own[len(own)-1]].Cut)
+			d.borrow(table, max(p.Window, p.Lock, pausedReach))
+		}
+		d.keepAfterGaps(schedule, table, start, end)
 	}
 }
 
@@ -165,9 +178,9 @@ func (d *decision) keepBase(copies []int, at time.Time, keep func(i int)) {
 	}
 }
 
-// keepAfterGaps is R2, for the promise that begins at start.
-func (d *decision) keepAfterGaps(schedule string, table int, start time.Time) {
-	copies := d.only(d.tables[table], func(c *Copy) bool { return c.Schedule != "" && c.Cut.Before(d.logEnd[table]) })
+// keepAfterGaps is R2, for the times of a promise between start and end.
+func (d *decision) keepAfterGaps(schedule string, table int, start, end time.Time) {
+	copies := d.only(d.tables[table], func(c *Copy) bool { return c.Schedule != "" && c.Cut.Before(end) })
 	from := 0
 	for n, i := range slices.Backward(copies) {
 		if c := &d.Copies[i]; c.Schedule == schedule && !c.Cut.After(start) && d.State(i) == Intact {
@@ -182,6 +195,23 @@ func (d *decision) keepAfterGaps(schedule string, table int, start time.Time) {
 			base = i
 		case !d.expires(c): // it stays anyway, so the log is not read yet
 		case base < 0 || !d.Leads(base, i):
+			base, d.alone[i] = i, true
+		}
+	}
+}
+
+// borrow is R2 for a window that gets no backups from its own schedule. It keeps another base once per
+// window, so that the oldest can go.
+func (d *decision) borrow(table int, window time.Duration) {
+	start := d.now.Add(-window - 1)
+	if window == 0 || !d.logEnd[table].After(start) {
+		return
+	}
+	copies := d.only(d.tables[table], func(c *Copy) bool { return c.Schedule != "" && c.Cut.Before(d.logEnd[table]) })
+	base := -1
+	d.keepBase(copies, start, func(i int) { base, d.alone[i] = i, true })
+	for _, i := range d.only(copies, func(c *Copy) bool { return c.Cut.After(start) && d.expires(c) }) {
+		if base < 0 || d.Copies[i].Cut.Sub(d.Copies[base].Cut) > window || !d.Leads(base, i) {
 			base, d.alone[i] = i, true
 		}
 	}

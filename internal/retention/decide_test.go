@@ -80,7 +80,7 @@ func TestManualBackupHoldsTheLogUntilItIsReleased(t *testing.T) {
 	}
 	want := func(promises map[string]Promise, since int, hold string) {
 		t.Helper()
-		if plan := Decide(f, promises, on(9)); !plan.Log.Of(0).Equal(on(since).Add(-Slack)) || fmt.Sprint(plan.Hold) != hold || plan.Remove != nil {
+		if plan := Decide(f, promises, on(9)); !plan.Log.Of(0).Equal(on(since).Add(-Slack)) || fmt.Sprintf("{%v %d %d}", plan.Hold.Backups, plan.Hold.Bytes, plan.Hold.OnlyBytes) != hold || plan.Remove != nil {
 			t.Errorf("%+v", plan)
 		}
 	}
@@ -88,10 +88,11 @@ func TestManualBackupHoldsTheLogUntilItIsReleased(t *testing.T) {
 	f.Copies[0].LogReleased = true
 	want(nil, 5, "{[] 0 0}")
 	want(map[string]Promise{"renamed": {}}, 5, "{[nightly] 10 10}")
+	want(map[string]Promise{"a": {Paused: true}}, 5, "{[nightly] 10 10}")
 	f.Copies[0].Pinned = true
 	want(nil, 0, "{[] 0 0}")
 	f.Copies[0].Pinned, f.State = false, func(int) State { return Damaged }
-	want(nil, 0, "{[] 0 0}")
+	want(nil, 0, "{[manual] 110 100}")
 }
 
 func TestTableThatLeftItsScheduleKeepsOnlyItsOwnLog(t *testing.T) {
@@ -102,5 +103,27 @@ func TestTableThatLeftItsScheduleKeepsOnlyItsOwnLog(t *testing.T) {
 	plan := Decide(f, map[string]Promise{"a": {Count: 1, Enforced: true}}, on(9))
 	if plan.Remove != nil || plan.Log.Of(0).Before(on(7)) || plan.Log.Of(1).After(on(0)) {
 		t.Errorf("%+v", plan)
+	}
+}
+
+func TestAnIdleScheduleBorrowsBasesForItsWindowOnly(t *testing.T) {
+	for _, paused := range []bool{false, true} { // else it has never run
+		f, gapEvery := Folder{}, 1000*day
+		if paused {
+			f.Copies, gapEvery = []Copy{{Backup: "own", Schedule: "idle", Cut: on(-1)}}, 3*day
+		}
+		leads := func(from, to time.Time) bool {
+			return !from.After(to) && from.Sub(on(0))/gapEvery == to.Sub(on(0))/gapEvery
+		}
+		f.Leads = func(from, to int) bool { return leads(f.Copies[from].Cut, f.Copies[to].Cut) }
+		for n := range 60 {
+			f.Copies, f.Log = append(f.Copies, Copy{Backup: fmt.Sprint(n), Schedule: "b", Cut: on(n), CoveredBy: []string{"idle"}}), []Piece{{End: on(n)}}
+			plan := Decide(f, map[string]Promise{"idle": {Window: 10 * day, Paused: paused}, "b": {Count: 1, Enforced: true}}, on(n))
+			f.Copies = slices.DeleteFunc(f.Copies, func(c Copy) bool { return slices.Contains(plan.Remove, c.Backup) })
+			if !slices.ContainsFunc(f.Copies, func(c Copy) bool { return leads(c.Cut, on(max(0, n-10))) }) ||
+				slices.ContainsFunc(f.Copies, func(c Copy) bool { return c.Schedule == "b" && c.Cut.Before(on(n-22)) }) {
+				t.Fatalf("paused %t, day %d: %+v", paused, n, f.Copies)
+			}
+		}
 	}
 }

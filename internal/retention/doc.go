@@ -9,6 +9,7 @@
 // (retention.R1) A schedule keeps its backups since the start, and each table's last intact one before.
 //
 // (retention.R2) A backup of another schedule stays if the log of a promise cannot be replayed without it.
+// That includes the window of a schedule which is paused, or has no backup of the table yet.
 //
 // (retention.R3) A backup that may have lost writes stays for KeepLost after the next one.
 //

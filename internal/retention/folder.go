@@ -38,6 +38,8 @@ type Copy struct {
 	Vanished bool
 	// Awaited: the table needs a backup, even if the newest ones lack it.
 	Awaited bool
+	// CoveredBy names the schedules that are set to back the table up.
+	CoveredBy []string
 }
 
 // Piece is a file of a table's log.
@@ -63,6 +65,8 @@ type Promise struct {
 	Window, Lock time.Duration
 	// Enforced allows the removal of what the promise does not need.
 	Enforced bool
+	// Paused: the schedule makes no backups, so its start does not advance.
+	Paused bool
 }
 
 func (p Promise) keepsAll() bool { return p.Count == 0 && p.Window == 0 }

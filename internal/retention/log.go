@@ -43,6 +43,8 @@ type Hold struct {
 	Bytes   int64
 	// OnlyBytes is the part that no schedule needs.
 	OnlyBytes int64
+
+	released bool // one of the backups keeps log only for lack of a later one
 }
 
 // Warnings describes the hold in the folder at a URL, if there is one.
@@ -51,9 +53,12 @@ func (h Hold) Warnings(url string) []string {
 		return nil
 	}
 	const most = 10
-	return []string{fmt.Sprintf("the log after %s without a schedule never expires: it has %s, of which no schedule needs %s. %s",
-		units.Plural(len(h.Backups), "backup"), units.Bytes(uint64(h.Bytes)), units.Bytes(uint64(h.OnlyBytes)),
-		ReleaseAdvice(url, h.Backups[:min(most, len(h.Backups))]...))}
+	advice := ReleaseAdvice(url, h.Backups[:min(most, len(h.Backups))]...)
+	if h.released {
+		advice = "A released backup keeps its log until its tables have a later intact backup: make one, or set a schedule"
+	}
+	return []string{fmt.Sprintf("the log after %s without a running schedule never expires: it has %s, of which no schedule needs %s. %s",
+		units.Plural(len(h.Backups), "backup"), units.Bytes(uint64(h.Bytes)), units.Bytes(uint64(h.OnlyBytes)), advice)}
 }
 
 // ReleaseAdvice names the command that ends a hold.
@@ -79,7 +84,7 @@ func (d *decision) holders() map[int32][]int {
 	return byID
 }
 
-func (d *decision) planLog(plan *Plan, promises map[string]Promise) {
+func (d *decision) planLog(plan *Plan) {
 	unlisted := d.Making
 	for _, cut := range d.Unreadable {
 		unlisted = earlier(unlisted, cut)
@@ -98,21 +103,22 @@ func (d *decision) planLog(plan *Plan, promises map[string]Promise) {
 	}
 	plan.LogBytes = map[string]int64{}
 	for _, copies := range holders {
-		d.account(plan, promises, copies, after)
+		d.account(plan, copies, after)
 	}
 	slices.Sort(plan.Hold.Backups)
 	plan.Hold.Backups = slices.Compact(plan.Hold.Backups)
 }
 
 // account adds the log after each holder of one table to the plan's figures.
-func (d *decision) account(plan *Plan, promises map[string]Promise, holders []int, after []int64) {
+func (d *decision) account(plan *Plan, holders []int, after []int64) {
 	held, scheduled := false, false
 	for _, i := range holders {
 		c := &d.Copies[i]
 		plan.LogBytes[c.Backup] += after[i]
-		if _, exists := promises[c.Schedule]; exists || promises == nil && c.Schedule != "" {
+		if p, exists := d.promises[c.Schedule]; exists && !p.Paused || d.promises == nil && c.Schedule != "" {
 			scheduled = true
-		} else if !c.LogReleased && d.logEnd[c.Table].After(c.Cut) {
+		} else if (!c.LogReleased || !c.Pinned) && d.logEnd[c.Table].After(c.Cut) {
+			plan.Hold.released = plan.Hold.released || c.LogReleased
 			held, plan.Hold.Backups = true, append(plan.Hold.Backups, c.Backup)
 		}
 		if held {

@@ -43,14 +43,18 @@ func (s *Server) backupJobs() *job.BackgroundRunner {
 }
 
 // backupSchedules is create.Worker.Schedules.
-func (s *Server) backupSchedules() (specs []create.Spec) {
+func (s *Server) backupSchedules() (running, paused []create.Spec) {
 	for _, schedule := range s.meta.Schedules() {
 		var spec create.Spec
-		if schedule.Kind == create.Kind && json.Unmarshal(schedule.Spec, &spec) == nil && spec.Schedule != "" {
-			specs = append(specs, spec)
+		switch {
+		case schedule.Kind != create.Kind || json.Unmarshal(schedule.Spec, &spec) != nil || spec.Schedule == "":
+		case schedule.Paused == "":
+			running = append(running, spec)
+		default:
+			paused = append(paused, spec)
 		}
 	}
-	return specs
+	return running, paused
 }
 
 // openBackups has this node do its part of cuts and backups.

@@ -50,7 +50,7 @@ func (s *Server) newTableLists() *clusterbackup.Lists {
 func (s *Server) runClusterBackup(ctx context.Context, g *errgroup.Group) {
 	firsts := &clusterbackup.Firsts{
 		Schedules: s.meta.Schedules, Tables: s.meta.AvailableTables, Jobs: func() []*job.Job { return s.meta.Jobs().List() },
-		Broken: s.brokenLogs, Start: s.startFirstBackup, Logger: s.log.With("part", "backup"),
+		Broken: s.brokenLogs, Interrupted: s.protection.Interrupted, Start: s.startFirstBackup, Logger: s.log.With("part", "backup"),
 	}
 	g.Go(func() error { firsts.Run(ctx); return nil })
 	g.Go(func() error { s.protection.WatchLogs(ctx, firsts.Wanted); return nil })
@@ -66,8 +66,12 @@ func (s *Server) brokenLogs(url string) (tables []int32, at time.Time) {
 }
 
 func (s *Server) startFirstBackup(ctx context.Context, schedule string, spec *create.Spec) error {
+	by := "schedule " + schedule
+	if schedule == "" {
+		schedule, by = "archive", "log archive"
+	}
 	id := fmt.Sprintf("%s-first-%s-%s", schedule, time.Now().UTC().Format("20060102T150405"), strings.ToLower(rand.Text()[:4]))
-	defer s.meta.Attribute(id, "schedule "+schedule)()
+	defer s.meta.Attribute(id, by)()
 	_, err := s.control(settingsTimeout).CreateJob(ctx, id, create.Kind, spec)
 	return err
 }

@@ -40,6 +40,7 @@ var rules = []rule{
 	{"object", "objects", whole(object)},
 	{"trash", "objects", whole(object + `\.trash-[0-9a-z]+`)},
 	{"manifest", "backups", whole(backupID + `\.json`)},
+	{"manifest copy", "manifest-copies", whole(backupID + `\.json`)},
 	{"segment", "archive", whole(`\d+/\d{8}/` + stamp + `_` + stamp + `-n\d+-[0-9a-f]{16}\.log`)},
 	{"load", "kept", whole(`archive/\d+/` + load + `\.json`)},
 	{"pin", "pins", whole(`[0-9A-Za-z][0-9A-Za-z._-]{0,99}\.json`)},

@@ -5,8 +5,10 @@ import (
 	"encoding/json"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -34,38 +36,40 @@ type Firsts struct {
 	Jobs      func() []*job.Job
 	// Broken returns the tables that needed a new base in a folder when that was read.
 	Broken func(url string) (tables []int32, at time.Time)
-	// Start returns once Jobs has the new job.
+	// Interrupted returns those of them that have had a backup there.
+	Interrupted func(url string) []int32
+	// Start returns once Jobs has the new job. schedule is "" for an archive without one.
 	Start  func(ctx context.Context, schedule string, spec *create.Spec) error
 	Logger *slog.Logger
+
+	noticed map[archiveID]time.Time // the gaps of archives without a schedule
 }
 
 // Run works until ctx ends.
 func (f *Firsts) Run(ctx context.Context) {
 	for pause := lookEvery; retry.Sleep(ctx, pause) == nil; {
 		pause = lookEvery
-		for _, s := range f.Schedules() {
+		for _, s := range slices.Concat(f.Schedules(), f.standIns(time.Now())) {
 			spec := f.next(&s, time.Now())
 			if spec == nil {
 				continue
 			}
 			if err := f.Start(ctx, s.Name, spec); err != nil && ctx.Err() == nil {
-				f.Logger.Warn("a schedule cannot start the base backup of a log archive", "schedule", s.Name, "error", err)
+				f.Logger.Warn("cannot start the base backup of a log archive", "schedule", s.Name, "error", err)
 				pause = firstRetry
 			}
 		}
 	}
 }
 
-// Wanted reports whether a schedule backs up to the folder of an archive, so that Broken matters.
+// Wanted reports whether there is an archive, so that Broken matters.
 func (f *Firsts) Wanted() bool {
-	return slices.ContainsFunc(f.Schedules(), func(s job.Schedule) bool {
-		spec, runs := runningSpec(&s)
-		return runs && slices.ContainsFunc(f.Tables(), func(t *metaapi.Table) bool { return archiveOf(t, spec.To) != nil })
-	})
+	archives := func(s metaapi.Stream) bool { return strings.HasPrefix(s.Name, archive.StreamPrefix) }
+	return slices.ContainsFunc(f.Tables(), func(t *metaapi.Table) bool { return slices.ContainsFunc(t.Streams, archives) })
 }
 
 func runningSpec(s *job.Schedule) (spec create.Spec, runs bool) {
-	runs = s.Kind == create.Kind && s.Paused == "" && json.Unmarshal(s.Spec, &spec) == nil && spec.Schedule != ""
+	runs = s.Kind == create.Kind && s.Paused == "" && json.Unmarshal(s.Spec, &spec) == nil && (spec.Schedule != "" || s.Name == "")
 	return spec, runs
 }
 
@@ -92,7 +96,7 @@ func (f *Firsts) next(s *job.Schedule, now time.Time) *create.Spec {
 	tried, running := f.attempts(s, &spec, needy, read, now)
 	first := &create.Spec{
 		To: spec.To, BytesPerSecond: spec.BytesPerSecond, Schedule: spec.Schedule, Lock: spec.Lock,
-		Archive: spec.Archive, First: true, Settings: spec.All,
+		Archive: spec.Archive, First: spec.Schedule != "", Settings: spec.All,
 	}
 	for _, t := range needy {
 		if a := tried[t.Name]; a.due(now) && (unbased(t) || a.dueAfterGap(now)) && len(first.Tables) < tablesPerFirst {
@@ -109,9 +113,12 @@ func (f *Firsts) next(s *job.Schedule, now time.Time) *create.Spec {
 type series struct {
 	count int
 	ended int64
+	took  int64 // seconds, in all
 }
 
-func (s *series) add(j *job.Job) { s.count, s.ended = s.count+1, max(s.ended, j.EndUnix) }
+func (s *series) add(j *job.Job) {
+	s.count, s.ended, s.took = s.count+1, max(s.ended, j.EndUnix), s.took+j.EndUnix-j.CreateUnix
+}
 
 // rested reports whether the pause after the series is over. So many of its jobs cause none.
 func (s series) rested(now time.Time, free int) bool {
@@ -129,7 +136,10 @@ type attempt struct {
 
 func (a attempt) due(now time.Time) bool { return !a.running && a.failed.rested(now, 0) }
 
-func (a attempt) dueAfterGap(now time.Time) bool { return !a.unseen && a.done.rested(now, 1) }
+// dueAfterGap also waits as long as the backups took that did not last, which matters for a large table.
+func (a attempt) dueAfterGap(now time.Time) bool {
+	return !a.unseen && a.done.rested(now, 1) && (a.done.count <= 1 || now.Unix()-a.done.ended >= a.done.took)
+}
 
 // attempts sums up the backups of some tables to a schedule's folder, which was read at a time. It also
 // counts the schedule's first backups that run.
@@ -144,6 +154,7 @@ func (f *Firsts) attempts(
 			json.Unmarshal(j.Spec, &of) != nil || of.To != spec.To {
 			continue
 		}
+		of.First = of.First || of.Schedule == "" && spec.Schedule == ""
 		own := of.First && of.Schedule == spec.Schedule
 		if own && !j.Ended() {
 			running++

@@ -48,11 +48,40 @@ func TestBasesAfterAGap(t *testing.T) {
 					t.Fatalf("%s: %+v after %v", name, spec, now.Sub(start))
 				}
 				raw, _ := json.Marshal(spec)
-				jobs = append(jobs, &job.Job{Kind: create.Kind, Phase: c.ends, Spec: raw, EndUnix: now.Unix()})
+				jobs = append(jobs, &job.Job{Kind: create.Kind, Phase: c.ends, Spec: raw, CreateUnix: now.Unix(), EndUnix: now.Unix()})
 			}
 		}
 		if made < c.least || made > c.most {
 			t.Errorf("%s: %d backups in 8 hours, want %d to %d", name, made, c.least, c.most)
+		}
+	}
+}
+
+func TestBasesWithoutASchedule(t *testing.T) {
+	paused := job.Schedule{Name: "s", Kind: create.Kind, Paused: "why", Spec: []byte(`{"to":"file:///b","all":true,"schedule":"s"}`)}
+	for want, schedules := range map[int][]job.Schedule{0: {paused}, 3: nil} {
+		now, streams := time.Unix(1e9, 0), []metaapi.Stream{{Name: "archive/file:///b"}}
+		var jobs []*job.Job
+		f := Firsts{
+			Schedules: func() []job.Schedule { return schedules }, Jobs: func() []*job.Job { return jobs },
+			Tables: func() []*metaapi.Table {
+				return []*metaapi.Table{{ID: 1, Name: "gap", Streams: streams}, {ID: 2, Name: "new", Streams: streams}}
+			},
+			Broken: func(string) ([]int32, time.Time) { return []int32{1, 2}, now }, Interrupted: func(string) []int32 { return []int32{1} },
+		}
+		for end := now.Add(7 * time.Hour); now.Before(end); now = now.Add(time.Minute) {
+			for _, s := range f.standIns(now) {
+				if spec := f.next(&s, now); spec != nil {
+					raw, _ := json.Marshal(spec)
+					if err := new(create.Worker).Check(raw); err != nil || !slices.Equal(spec.Tables, []string{"gap"}) {
+						t.Fatalf("%s: %v", raw, err)
+					}
+					jobs = append(jobs, &job.Job{Kind: create.Kind, Phase: job.Done, Spec: raw, CreateUnix: now.Unix(), EndUnix: now.Unix() + 3600})
+				}
+			}
+		}
+		if len(jobs) != want {
+			t.Errorf("%d backups of an hour each, want %d", len(jobs), want)
 		}
 	}
 }

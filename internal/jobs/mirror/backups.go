@@ -106,7 +106,7 @@ func (b *backups) rest(ctx context.Context, trouble error) time.Duration {
 		}
 	}
 	said := "waiting for new backups and log"
-	if hold, _ := b.retention.Hold(ctx, b.m.To, &b.mirror, b.now); hold.OnlyBytes > 0 { // only advice
+	if hold := b.retention.Hold(); hold.OnlyBytes > 0 {
 		said += "; warning: " + hold.Warnings(b.spec.To)[0]
 	}
 	b.h.Progress(0, 0, "bytes", said)

@@ -25,6 +25,9 @@ func (s *Store) Lock(ctx context.Context, name string, until time.Time) error {
 	return s.run(ctx, "lock", name, cmp.Or(s.checkName(name), s.checkWritable()), func(ctx context.Context) error {
 		return s.repeat(ctx, call{op: "lock", name: name}, func() error {
 			needed, err := s.headNeeded(ctx, name)
+			if errors.Is(err, fs.ErrNotExist) {
+				return cmp.Or(s.extendHidden(ctx, name, until), err)
+			}
 			for _, version := range needed {
 				if err == nil && lockOf(version).Before(until) {
 					err = s.extend(ctx, name, version, until)
@@ -33,6 +36,24 @@ func (s *Store) Lock(ctx context.Context, name string, until time.Time) error {
 			return err
 		})
 	})
+}
+
+// extendHidden extends the lock of a file that a delete has hidden, because views still read it.
+func (s *Store) extendHidden(ctx context.Context, name string, until time.Time) error {
+	h, err := s.historyOf(ctx, name, endOfTime)
+	if err != nil {
+		return err
+	}
+	for _, id := range h.needed() {
+		version, err := s.headOf(ctx, name, &id)
+		if err == nil && !lockOf(version).IsZero() && lockOf(version).Before(until) {
+			err = s.extend(ctx, name, version, until)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (s *Store) extend(ctx context.Context, name string, object *sdk.HeadObjectOutput, until time.Time) error {

@@ -54,6 +54,13 @@ func TestLocksOnlyGrow(t *testing.T) {
 		wantLock(t, s, name, long)
 	}
 	wantError(t, s.Lock(t.Context(), "missing", long), fs.ErrNotExist)
+
+	hidden, err := s.head(t.Context(), "small")
+	testenv.Must(t, errors.Join(err, s.Remove(t.Context(), "small")))
+	wantError(t, s.Lock(t.Context(), "small", inHours(3)), fs.ErrNotExist)
+	if hidden, err = s.headOf(t.Context(), "small", hidden.VersionId); err != nil || !lockOf(hidden).After(long) {
+		t.Errorf("the lock of a hidden file was not extended: %v", err)
+	}
 }
 
 func TestALockThatAnotherHasOutdone(t *testing.T) {

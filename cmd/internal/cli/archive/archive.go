@@ -256,6 +256,9 @@ func (s *archiveStatus) planNotes() (notes []string) {
 		notes = append(notes, fmt.Sprintf("%s: restorable up to %s from backup %s; %s",
 			s.Table, app.Stamp(r.Until), r.Base, recoverable.VerifiedText(r.VerifiedUntil, r.LastVerified)))
 	}
+	if !r.Since.IsZero() {
+		notes = append(notes, s.Table+": restorable since "+app.Stamp(r.Since))
+	}
 	for _, w := range r.Warnings {
 		notes = append(notes, s.Table+": warning: "+w)
 	}

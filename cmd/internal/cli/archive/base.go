@@ -48,7 +48,7 @@ func (s archiveStatus) unhealthy() bool {
 
 func (s *archiveStatus) set(r admin.Recoverable) {
 	switch s.Recoverable = &r; r.State {
-	case admin.RecoverableOK, admin.RecoverableClockAhead, admin.RecoverableExpiring:
+	case admin.RecoverableOK, admin.RecoverableClockAhead, admin.RecoverableExpiring, admin.RecoverableIncomplete:
 		s.Base = basePresent
 	case admin.RecoverableNeedsBackup:
 		s.Base = baseMissing

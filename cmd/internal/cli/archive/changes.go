@@ -26,11 +26,8 @@ func settingsOf(ctx context.Context, c app.Cluster, table, to string) (*admin.Li
 // reportChanges prints how next differs from old, and warns where that protects less.
 func reportChanges(a *app.App, old, next *admin.LinkStream) {
 	report := func(flag string, was, will any, shrinks bool, how string) {
-		if was != will {
-			fmt.Fprintf(a.Stderr, "pegasus: %s: %v -> %v\n", flag, was, will)
-		}
-		if shrinks {
-			a.Warn(fmt.Sprintf("protection shrinks: with %s %v, %s", flag, will, how))
+		if a.ReportSetting(flag, was, will); shrinks {
+			a.WarnOfShrinking(fmt.Sprintf("with %s %v, %s", flag, will, how))
 		}
 	}
 	less := func(x, y int64) bool { return cmp.Or(x, math.MaxInt64) < cmp.Or(y, math.MaxInt64) } // 0 = unbounded

@@ -25,7 +25,8 @@ import (
 func Command(a *app.App) *cobra.Command {
 	cmd := app.Group("backup", "Create, schedule, inspect, verify, copy, mirror, export and remove backups",
 		newBackupCreateCmd(a), newBackupScheduleCmd(a), newBackupRehearseCmd(a), newBackupLsCmd(a), newBackupShowCmd(a), newBackupVerifyCmd(a), newBackupRmCmd(a), newBackupGCCmd(a),
-		newBackupCatCmd(a), newBackupDiffCmd(a), newBackupCopyCmd(a), newBackupMirrorCmd(a), newBackupExportCmd(a), newBackupKeyCmd(a), newBackupKeysCmd(a))
+		newBackupCatCmd(a), newBackupDiffCmd(a), newBackupCopyCmd(a), newBackupMirrorCmd(a), newBackupExportCmd(a), newBackupKeyCmd(a), newBackupKeysCmd(a),
+		newBackupAcceptGapCmd(a))
 	cmd.Long = `Backups are stored in a folder whose URL is hdfs://HOST:PORT/PATH, s3://BUCKET/PATH or file:///PATH.
 Only create, schedule, mirror, rehearse and keys need a cluster; the other commands access the folder directly.
 
@@ -113,9 +114,9 @@ older backup. LOG is the archived log from there to the next backup.`,
 	}
 }
 
-// surveyLog says which backups keep which log.
-func surveyLog(ctx context.Context, s *store.Store) (*archive.Survey, *retention.Plan, error) {
-	v, err := (&archive.Planner{Incremental: true}).Survey(ctx, s)
+// surveyLog says which backups keep which log. read may be nil.
+func surveyLog(ctx context.Context, s *store.Store, read *archive.Catalog) (*archive.Survey, *retention.Plan, error) {
+	v, err := (&archive.Planner{Incremental: true, Catalog: read}).Survey(ctx, s)
 	if err != nil {
 		return nil, nil, fmt.Errorf("measure the archived log: %w", err)
 	}
@@ -124,8 +125,8 @@ func surveyLog(ctx context.Context, s *store.Store) (*archive.Survey, *retention
 }
 
 // addLog completes the rows, and returns warnings. The list is useful without the log, so it does not fail.
-func (l backupList) addLog(ctx context.Context, s *store.Store, url string) []string {
-	v, plan, err := surveyLog(ctx, s)
+func (l backupList) addLog(ctx context.Context, s *store.Store, read *archive.Catalog, url string) []string {
+	v, plan, err := surveyLog(ctx, s, read)
 	if err != nil {
 		return []string{err.Error()}
 	}
@@ -146,6 +147,7 @@ func backupLs(ctx context.Context, a *app.App, s *store.Store, url string) error
 	}
 	bar := a.Progress("reading manifests", int64(len(ids)))
 	defer bar.Done()
+	var read archive.Catalog
 	list, seen, damaged := backupList{}, map[string]bool{}, false
 	for _, id := range ids {
 		m, err := s.Manifest(ctx, id)
@@ -156,11 +158,12 @@ func backupLs(ctx context.Context, a *app.App, s *store.Store, url string) error
 		case err != nil:
 			return err
 		default:
+			read.Add(m)
 			list = append(list, backupRowOf(m, seen))
 		}
 		bar.Add(1)
 	}
-	defer a.Warn(list.addLog(ctx, s, url)...)
+	defer a.Warn(list.addLog(ctx, s, &read, url)...)
 	if err := a.Out.Print(list); err != nil || !damaged {
 		return err
 	}

@@ -81,7 +81,7 @@ func (s *settings) shrinks(next *settings, now time.Time) (ways []string) {
 	note(!will.Covers(was) && (mean == 0 || will.Window < was.Reach(mean)) || will.Reach(nextMean) < was.Reach(mean),
 		"older backups and their log will be DELETED sooner (keeping %s, instead of %s)", keeps(&next.Spec), keeps(&s.Spec))
 	note(next.Lock < s.Lock, "the lock of new files is %s, instead of %s", orNone(will.Lock), was.Lock)
-	note(s.Archive && !next.Archive, "new tables get no log archive, and a gap in a log gets no new backup")
+	note(s.Archive && !next.Archive, "new tables get no log archive")
 	return ways
 }
 
@@ -89,13 +89,9 @@ func (s *settings) shrinks(next *settings, now time.Time) (ways []string) {
 func (s *settings) reportChanges(a *app.App, next *settings) {
 	after := next.fields()
 	for i, f := range s.fields() {
-		if f != after[i] {
-			fmt.Fprintf(a.Stderr, "pegasus: %s: %s -> %s\n", f[0], f[1], after[i][1])
-		}
+		a.ReportSetting(f[0], f[1], after[i][1])
 	}
-	for _, way := range s.shrinks(next, time.Now()) {
-		a.Warn("protection shrinks: " + way)
-	}
+	a.WarnOfShrinking(s.shrinks(next, time.Now())...)
 	if limited := func(s *settings) bool { return cmp.Or(int64(s.KeepLast), s.KeepSeconds) != 0 }; limited(s) && !limited(next) && !next.rehearse {
 		a.Warn("without --keep or --keep-for, no backup or log is removed any more, and the folder grows without limit")
 	}

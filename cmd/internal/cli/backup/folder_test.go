@@ -39,6 +39,11 @@ func TestGCTellsMovedManifestsFromRemovedOnes(t *testing.T) {
 	want("backup gc file://"+dir, 3, "backups.old/")
 	testenv.Must(t, os.Rename(dir+"/backups.old", dir+"/backups"))
 	want("backup verify file://"+dir, 0, "good")
+	testenv.Must(t, os.RemoveAll(dir+"/backups"))
+	want("backup gc file://"+dir, 0, "lacks the manifests")
+	testenv.Must(t, os.CopyFS(dir+"/backups", os.DirFS(dir+"/manifest-copies")))
+	want("backup verify file://"+dir, 0, "good")
+	testenv.Must(t, os.Remove(dir+"/backups/"+string(first.ID)+".json"))
 	want("backup rm --yes file://"+dir+" "+string(first.ID)+" "+string(second.ID), 0, "")
 	want("backup gc file://"+dir, 0, "removed")
 }

@@ -67,6 +67,8 @@ func TestAKeyIsUnusedOnlyIfNothingCanNeedIt(t *testing.T) {
 	want(unused, 10, old.ID()+` is needed until`)
 
 	check(os.Remove(filepath.Join(dir, "backups", string(first.ID)+".json")))
+	want(unused, 10, old.ID()+` is needed until`)
+	check(s.Remove(t.Context(), first.ID))
 	want(unused, 0, old.ID()+` may be destroyed`)
 	holds(3, old.ID(), next.ID())
 	want(unused, 10, old.ID()+` +encrypting`)

@@ -80,7 +80,8 @@ func TestALockedBackupNeedsItsKey(t *testing.T) {
 	testenv.Must(t, err)
 	s, err := store.Create(t.Context(), files, backuptest.Owner)
 	testenv.Must(t, err)
-	backuptest.Make(t, s.WithKey(key), backuptest.Table{Name: "users", Partitions: 1, Rows: backuptest.Rows(1, 3, 10)})
+	m := backuptest.Make(t, s.WithKey(key), backuptest.Table{Name: "users", Partitions: 1, Rows: backuptest.Rows(1, 3, 10)})
+	testenv.Must(t, files.Remove(t.Context(), store.CopiesFolder+"/"+string(m.ID)+".json")) // as a removal does
 
 	f := clitest.NewFake()
 	f.Protections = []admin.Protection{{Folders: []admin.BackupFolder{{URL: "s3://vault/east"}}}}

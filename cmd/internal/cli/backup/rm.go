@@ -40,7 +40,7 @@ backups stay, and the log that only they keep may expire. A table's last intact 
 	logOnly := cmd.Flags().Bool("log-only", false, "keep the backups, but let the archived log after them expire")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
-			ids, err := app.FindBackups(cmd.Context(), s, args[1:]...)
+			ids, err := findEvenMissing(cmd.Context(), s, args[1:])
 			if err != nil {
 				return err
 			}
@@ -48,6 +48,23 @@ backups stay, and the log that only they keep may expire. A table's last intact 
 		})
 	}
 	return cmd
+}
+
+// findEvenMissing is app.FindBackups, but also takes the full ID of a backup whose manifest is missing.
+func findEvenMissing(ctx context.Context, s *store.Store, words []string) (ids []manifest.ID, _ error) {
+	var listed []string
+	for _, word := range words {
+		id, err := manifest.ParseID(word)
+		if err == nil {
+			if m, err := s.ManifestCopy(ctx, id); m != nil || errors.Is(err, manifest.ErrInvalid) {
+				ids = append(ids, id)
+				continue
+			}
+		}
+		listed = append(listed, word)
+	}
+	found, err := app.FindBackups(ctx, s, listed...)
+	return append(ids, found...), err
 }
 
 func backupRm(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID, logOnly, dryRun, yes bool) error {
@@ -64,7 +81,7 @@ func backupRm(ctx context.Context, a *app.App, s *store.Store, ids []manifest.ID
 				a.Warn(fmt.Sprintf("backup %s is not manual: this SHORTENS the recovery window of schedule %q, if that still exists", id, m.Schedule))
 			}
 		}
-	} else if v, plan, err := surveyLog(ctx, s); err == nil { // a damaged folder must not stop a removal
+	} else if v, plan, err := surveyLog(ctx, s, nil); err == nil { // a damaged folder must not stop a removal
 		a.Warn(windowWarnings(v.Copies, plan, names)...)
 	}
 	if err := checkUnpinned(ctx, s, ids); err != nil {
@@ -149,7 +166,7 @@ func checkNotMoved(ctx context.Context, s *store.Store) error {
 		}
 		dir, file := path.Split(info.Name)
 		id, isJSON := strings.CutSuffix(file, ".json")
-		if _, err := manifest.ParseID(id); err == nil && isJSON && dir != "backups/" && strings.Count(dir, "/") <= 1 {
+		if _, err := manifest.ParseID(id); err == nil && isJSON && dir != "backups/" && dir != store.CopiesFolder+"/" && strings.Count(dir, "/") <= 1 {
 			return app.Preconditionf("%s lists no backups, but has the manifest %s, so nothing is deleted: "+
 				"move the manifests back to backups/, or out of the folder to give them up", s, info.Name)
 		}
@@ -192,7 +209,7 @@ Deleting one that is in use damages nothing, but that file has to be written aga
 			if err != nil {
 				return err
 			}
-			_, plan, err := surveyLog(cmd.Context(), s)
+			_, plan, err := surveyLog(cmd.Context(), s, nil)
 			if err == nil {
 				defer a.Warn(plan.Hold.Warnings(args[0])...)
 			}

@@ -44,6 +44,9 @@ func (p protectionView) Table() render.Table {
 			if r.Base != "" {
 				notes = append(notes, fmt.Sprintf("%s: in %s: %s", table.Table, r.Folder, recoverable.VerifiedText(r.VerifiedUntil, r.LastVerified)))
 			}
+			if !r.Since.IsZero() {
+				notes = append(notes, fmt.Sprintf("%s: in %s: restorable since %s", table.Table, r.Folder, app.Stamp(r.Since)))
+			}
 			if i := r.Immutable; i != nil && i.Unknown != "" {
 				notes = append(notes, fmt.Sprintf("%s: in %s: whether it is immutable is unknown: %s", table.Table, r.Folder, i.Unknown))
 			} else if i != nil {

@@ -39,7 +39,7 @@ func TestAScheduleEndsAGap(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
 	a := newArchived(t)
-	a.ok("backup schedule set s --cluster --to "+a.url+never, "")
+	a.ok("backup schedule set s --cluster --keep-for 1h --to "+a.url+never, "")
 	base := a.awaitNewBase("t", "")
 	a.write("k", "v")
 	segments, _ := filepath.Glob(filepath.Join(a.dir, "archive/1/*/*.log"))

@@ -1,0 +1,145 @@
+package archive
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/retention"
+)
+
+// Windows returns, by table id, what can be restored from a start up to the newest backup. Plan answers
+// for the time after that. wanted is called with each table's newest backup.
+func (p *Planner) Windows(ctx context.Context, wanted func(Backup) (q Query, start time.Time, ok bool)) (map[int32]retention.Window, error) {
+	all, err := p.withLost(ctx)
+	if err != nil {
+		return nil, err
+	}
+	released, err := p.store.LogReleased(ctx)
+	if err != nil {
+		return nil, err
+	}
+	windows := map[int32]retention.Window{}
+	for _, backups := range ByTable(all) {
+		if q, start, ok := wanted(backups[len(backups)-1]); ok {
+			if windows[q.Table], err = p.window(ctx, &q, backups, hlc.Of(start), released); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return windows, nil
+}
+
+// withLost is Backups, including those of which only the manifest's copy can be read.
+func (p *Planner) withLost(ctx context.Context) ([]Backup, error) {
+	all, damaged, err := p.backupsByID(ctx)
+	if err != nil {
+		return nil, err
+	}
+	lost, err := p.store.Missing(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for i, id := range p.ids {
+		if damaged[i] != nil {
+			lost = append(lost, id)
+		}
+	}
+	copies, err := copiesOf(ctx, p.store, lost)
+	if err != nil && !errors.Is(err, manifest.ErrInvalid) {
+		return nil, err
+	}
+	all = append(all, copies...)
+	slices.SortStableFunc(all, func(a, b Backup) int { return cmp.Compare(a.ID, b.ID) })
+	return all, nil
+}
+
+// copiesOf describes backups by their manifests' copies. With manifest.ErrInvalid, it returns the others.
+func copiesOf(ctx context.Context, s *store.Store, ids []manifest.ID) (all []Backup, damaged error) {
+	for _, id := range ids {
+		switch m, err := s.ManifestCopy(ctx, id); {
+		case errors.Is(err, manifest.ErrInvalid):
+			damaged = err
+		case err != nil:
+			return nil, err
+		case m != nil:
+			all = append(all, backupsOf(m)...)
+		}
+	}
+	return all, damaged
+}
+
+func (p *Planner) window(
+	ctx context.Context, q *Query, backups []Backup, start hlc.Timestamp, released map[manifest.ID]bool,
+) (w retention.Window, err error) {
+	for i, b := range slices.Backward(backups) { // to the base of a restore to the start
+		if b.At() > start {
+			continue
+		}
+		if base, _, err := p.usable(ctx, b, q); err != nil {
+			return w, err
+		} else if base != nil && !base.abandoned(q.Live) {
+			backups = backups[i:]
+			break
+		}
+	}
+	log, _ := p.logs.of(q.Table)
+	log.Table, log.detailed = q.Table, !p.Incremental
+	if err := log.load(ctx, p.store, span{since: backups[0].At() - slackBefore, until: Newest}); err != nil {
+		return w, err
+	}
+	w.Since = backups[0].ID.Time()
+	var reach hlc.Timestamp
+	for i, next := range backups[1:] {
+		if reach >= next.At() {
+			continue
+		}
+		b := backups[i]
+		until, why, err := p.stretch(ctx, q, b, next, &log.Coverage, i == 0)
+		if err != nil {
+			return w, err
+		}
+		if reach = max(reach, until, b.At()); reach >= next.At() {
+			continue
+		}
+		if why != nil || !b.Archived && next.Archived {
+			w.Since = next.ID.Time()
+		}
+		if why != nil && next.At() > start {
+			accepts := func(f store.Finding) bool { return f.Accepts(q.Table, reach.Time(), next.ID) }
+			w.Gaps = append(w.Gaps, retention.Gap{
+				From: reach.Time(), To: next.ID.Time(), Backup: string(next.ID), Why: why,
+				Accepted: released[b.ID] || slices.ContainsFunc(p.findings, accepts),
+			})
+		}
+	}
+	return w, nil
+}
+
+// stretch returns how far the log leads from a backup. why is nil if it was not meant to lead to the next
+// one, or has yet to arrive. Of the backups without log, only the first has its objects checked.
+func (p *Planner) stretch(ctx context.Context, q *Query, b, next Backup, log *Coverage, first bool) (until hlc.Timestamp, why, err error) {
+	if !slices.Contains(p.ids, b.ID) {
+		return 0, fmt.Errorf("the manifest of backup %s is missing, and %s/ has a copy", b.ID, store.CopiesFolder), nil
+	}
+	if first {
+		if _, why, err := p.usable(ctx, b, q); why != nil || err != nil {
+			return 0, Skipped{b, why}.err(), err
+		}
+	}
+	until, why, err = p.reachOf(ctx, q, b, next.At(), log)
+	if gap, is := errors.AsType[*GapError](why); !is || gap.Cause != nil {
+		return until, why, err
+	} else if gap.Next != 0 && !b.PrecedesLog(gap) && (next.Archived || gap.Next < next.At()) {
+		return until, why, nil
+	} else if until == 0 && b.Archived && next.Archived && log.Overlaps(next.ID.Time(), Newest.Time()) {
+		return 0, errors.New("the folder has no log of that time"), nil
+	}
+	return until, nil, nil
+}
