@@ -29,14 +29,6 @@ type sandbox struct {
 	sites    map[string]*site.Site
 }
 
-// makefile stands in for the real one, which would rebuild the binary and start a JVM.
-const makefile = `cluster-up cluster-wipe:
-	@deploy/local/cluster $(subst cluster-,,$@)
-services-up:
-	@mkdir -p .run/services && echo KAFKA_BROKERS=kafka1.rome:9092 >.run/services/addresses.env
-services-down:
-`
-
 // ssh stands in for "ssh nodeN systemctl VERB pegasus", with a local process for each node.
 const ssh = `#!/bin/bash
 set -e
@@ -71,12 +63,8 @@ func newSandbox(t *testing.T, binary string) *sandbox {
 	// Never the CLI's default, where a developer's own cluster may run.
 	s.shell = script.NewShell(t, s.dir, s.localize("PEGASUS_CLIENT_META=10.1.0.1:34601,10.1.0.2:34601,10.1.0.3:34601"))
 	t.Cleanup(s.showLogs)
-	s.write("Makefile", makefile)
 	s.write("bin/ssh", ssh)
 	s.must(os.Symlink(binary, filepath.Join(s.dir, "bin/pegasus")))
-	for _, name := range []string{"cluster", "node1.yaml", "node2.yaml", "node3.yaml"} {
-		s.write("deploy/local/"+name, read(t, "deploy/local/"+name))
-	}
 	return s
 }
 
@@ -85,12 +73,10 @@ func (s *sandbox) showLogs() {
 	if !s.t.Failed() {
 		return
 	}
-	for _, pattern := range []string{"*.log", ".run/*.log"} {
-		logs, _ := filepath.Glob(filepath.Join(s.dir, pattern)) // the patterns are valid
-		for _, name := range logs {
-			text, _ := os.ReadFile(name)
-			s.t.Logf("%s ends with:\n%s", name, text[max(0, len(text)-8000):])
-		}
+	logs, _ := filepath.Glob(filepath.Join(s.dir, "*.log")) // the pattern is valid
+	for _, name := range logs {
+		text, _ := os.ReadFile(name)
+		s.t.Logf("%s ends with:\n%s", name, text[max(0, len(text)-8000):])
 	}
 }
 

@@ -27,6 +27,7 @@ var hiddenCommands = []hiddenCommand{
 	{Path: "bulkload cancel", Instead: "job cancel JOB"},
 	{Path: "cluster accept-clock", NeededWhen: "a fast clock has left the cluster's own timestamps in the future"},
 	{Path: "link accept-clock", NeededWhen: "a fast clock has left a link's timestamps in the future"},
+	{Path: "backup accept-gap", NeededWhen: "a past time that the retention covers can no longer be restored"},
 	{Path: "link unlink", NeededWhen: "a table without links still keeps tombstones"},
 	{Path: "link forget", NeededWhen: "a new cluster has the ID of one that is no longer linked"},
 }

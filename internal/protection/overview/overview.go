@@ -212,8 +212,8 @@ func (f *Facts) restore() Answer {
 			until = append(until, t.Restorable.Reaches)
 		}
 		for _, r := range t.Recoverable {
-			if t.Restorable != nil && r.Folder == t.Restorable.Where && false {
-				since = append(since, r.Until)
+			if t.Restorable != nil && r.Folder == t.Restorable.Where && !r.Since.IsZero() {
+				since = append(since, r.Since)
 			}
 			if r.State != admin.RecoverableOK {
 				a.worsen(cmp.Or(map[string]string{admin.RecoverableUnknown: Unknown}[r.State], Problem))

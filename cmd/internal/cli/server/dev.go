@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/retry"
 	"github.com/pegasuskv/pegasus/internal/server/config"
@@ -58,6 +60,16 @@ func loadDev(cmd *cobra.Command) (config.Server, config.Origins, error) {
 		}
 	}
 	return cfg, origins, nil
+}
+
+// startDevKafka starts a broker whose topics last as long as the node's data.
+func startDevKafka(a *app.App, cfg config.Server, port uint16) (*embedded.Kafka, error) {
+	broker, err := embedded.Start(embedded.Options{Dir: filepath.Join(cfg.Node.DataDir, "dev-kafka"), Ports: []int{int(port)}})
+	if err != nil {
+		return nil, app.Preconditionf("--dev-kafka %d: %w: choose a free port, and a writable node.data_dir", port, err)
+	}
+	a.Warn("the embedded Kafka broker at " + broker.Addresses[0] + " is NOT FOR PRODUCTION: it has no replication and no security")
+	return broker, nil
 }
 
 // greetPoll is the pause between two checks whether a node of --dev is ready.

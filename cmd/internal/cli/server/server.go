@@ -23,6 +23,7 @@ import (
 // Command returns `pegasus server`.
 func Command(a *app.App) *cobra.Command {
 	var dryRun bool
+	var kafkaPort uint16
 	cmd := &cobra.Command{
 		Use:   "server",
 		Short: "Run a node: a control plane member, a data server, or both",
@@ -34,7 +35,8 @@ keys that need a restart.
 
 With --dev it needs no configuration, and runs a one-node cluster for development. The node listens
 on 127.0.0.1, keeps its data in ./pegasus-data, and logs only warnings. Change these with
---listen.meta, --listen.data, --listen.peer, --node.data_dir and --log.level.
+--listen.meta, --listen.data, --listen.peer, --node.data_dir and --log.level. To try links and change
+feeds without installing Kafka, add --dev-kafka PORT.
 
 Every key in docs/reference/config.md is also a flag, such as --log.level=debug.`,
 		Example: `  pegasus server --dev
@@ -48,16 +50,27 @@ Every key in docs/reference/config.md is also a flag, such as --log.level=debug.
 			if err != nil {
 				return badConfiguration(cmd, err)
 			}
+			if kafkaPort != 0 && !isDev(cmd) {
+				return app.Usagef("--dev-kafka needs --dev: the embedded broker is not for production")
+			}
 			if dryRun {
 				return settingsOf(cfg, origins).Table().Write(a.Stdout)
 			}
 			if isDev(cmd) && isLocked(cfg.Node.DataDir) { // or the errors would suggest other ports
 				return app.Preconditionf("a node is already running with the data in %s: use it, or stop it", cfg.Node.DataDir)
 			}
+			if kafkaPort != 0 {
+				broker, err := startDevKafka(a, cfg, kafkaPort)
+				if err != nil {
+					return err
+				}
+				defer broker.Close()
+			}
 			return serve(cmd, cfg, a)
 		},
 	}
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "validate and print the configuration, without starting the node")
+	cmd.Flags().Uint16Var(&kafkaPort, "dev-kafka", 0, "with --dev, also run an embedded Kafka broker on this loopback `PORT`; not for production")
 	addServerFlags(cmd)
 	return cmd
 }
