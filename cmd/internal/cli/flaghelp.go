@@ -6,8 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
 // fewFlags is the most flags that help shows in one group.
@@ -24,6 +22,9 @@ func groupFlags(root *cobra.Command) {
 func groupedFlags(cmd *cobra.Command) string {
 	common, others, count := new(pflag.FlagSet), new(pflag.FlagSet), 0
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Hidden {
+			return
+		}
 		if count++; isCommon(cmd, f) {
 			common.AddFlag(f)
 		} else {
@@ -40,5 +41,5 @@ func groupedFlags(cmd *cobra.Command) string {
 func isCommon(cmd *cobra.Command, f *pflag.Flag) bool {
 	words := strings.Fields(strings.ReplaceAll(cmd.Use+" "+cmd.Example+" --dry-run --yes --wait", "=", " "))
 	return slices.Contains(words, "--"+f.Name) || f.Shorthand != "" && slices.Contains(words, "-"+f.Shorthand) ||
-		len(f.Annotations[cobra.BashCompOneRequiredFlag]) > 0 || slices.Contains(config.TypicalKeys, f.Name)
+		len(f.Annotations[cobra.BashCompOneRequiredFlag]) > 0
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -80,7 +79,7 @@ func TestNothingSuggestsAnOlderSpelling(t *testing.T) {
 }
 
 func TestHelpListsCommonFlagsFirst(t *testing.T) {
-	for command, flags := range map[string][]string{"site failover": {"now", "link", "yes"}, "server": append([]string{"raft.tick"}, config.TypicalKeys...)} {
+	for command, flags := range map[string][]string{"site failover": {"now", "link", "yes"}, "restore start": {"history", "from", "at"}} {
 		_, help, _ := strings.Cut(clitest.Run(t, clitest.NewFake(), "", command+" --help").Stdout, "\nFlags:")
 		common, others, _ := strings.Cut(help, "Other Flags:")
 		if !strings.Contains(others, " --"+flags[0]+" ") || slices.ContainsFunc(flags[1:], func(f string) bool { return !strings.Contains(common, " --"+f+" ") }) {
