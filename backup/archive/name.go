@@ -24,11 +24,12 @@ const (
 type named struct {
 	name     string // in the folder of backups
 	from, to hlc.Timestamp
+	merged   bool
 	bytes    int64
 	modified time.Time // if it was listed
 }
 
-var namePattern = regexp.MustCompile(`^(\d{8}T\d{6}\.\d{6}Z)_(\d{8}T\d{6}\.\d{6}Z)-n\d+-[0-9a-f]{16}\.log$`)
+var namePattern = regexp.MustCompile(`^(\d{8}T\d{6}\.\d{6}Z)_(\d{8}T\d{6}\.\d{6}Z)-n(\d+)-[0-9a-f]{16}\.log$`)
 
 func tableFolder(table int32) string { return path.Join(Folder, strconv.Itoa(int(table))) }
 
@@ -53,5 +54,11 @@ func parseName(name string, bytes int64) (named, error) {
 	if errTo != nil || errFrom != nil || to.Before(from) {
 		return named{}, fmt.Errorf("%s is not a segment of a log archive", name)
 	}
-	return named{name: name, from: hlc.Of(from), to: hlc.Of(to), bytes: bytes}, nil
+	return named{name: name, from: hlc.Of(from), to: hlc.Of(to), merged: m[3] == "0", bytes: bytes}, nil
+}
+
+// SpanOf returns the times in a segment's name, and whether a merge wrote it. They are zero for another file.
+func SpanOf(name string) (from, to hlc.Timestamp, merged bool) {
+	n, _ := parseName(name, 0)
+	return n.from, n.to, n.merged
 }

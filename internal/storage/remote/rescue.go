@@ -1,13 +1,13 @@
 package remote
 
 import (
-	"path"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/internal/storage/s3"
 )
 
@@ -41,18 +41,14 @@ const (
 	mergeEnds      = time.Hour
 )
 
-// span is what a segment's name says: TO_FROM-nNODE-RANDOM.log. Its times sort as text.
+// span is what a segment's name says.
 type span struct {
-	from, to string
+	from, to hlc.Timestamp
 	merged   bool
 }
 
 func spanOf(name string) (s span) {
-	if strings.HasPrefix(name, archive.Folder+"/") {
-		times, writer, _ := strings.Cut(path.Base(name), "-")
-		s.to, s.from, _ = strings.Cut(times, "_")
-		s.merged = strings.HasPrefix(writer, "n0-")
-	}
+	s.from, s.to, s.merged = archive.SpanOf(name)
 	return s
 }
 

@@ -10,7 +10,8 @@ import (
 
 func TestOnlyTheSourcesOfAMergeAreLeftOut(t *testing.T) {
 	segment := func(name string, bytes, storedMinute, deletedMinute int64) s3.Original {
-		o := s3.Original{Info: blob.Info{Name: "archive/1/20270101/" + name + "-0.log", Bytes: bytes, Modified: time.Unix(60*storedMinute, 0)}}
+		name = "20270101T00000" + name[:1] + ".000000Z_20270101T00000" + name[2:3] + ".000000Z" + name[3:]
+		o := s3.Original{Info: blob.Info{Name: "archive/1/20270101/" + name + "-0123456789abcdef.log", Bytes: bytes, Modified: time.Unix(60*storedMinute, 0)}}
 		if deletedMinute != 0 {
 			o.Deleted = time.Unix(60*deletedMinute, 0)
 		}
