@@ -232,6 +232,8 @@ func (l scheduleList) Table() render.Table {
 		good := "never"
 		if s.GoodUnix != 0 {
 			good = units.Age(max(time.Since(time.Unix(s.GoodUnix, 0)), 0)) + " ago"
+		} else if s.LastJob == "" { // its folder may have backups all the same
+			good = "no run yet"
 		}
 		t.Rows = append(t.Rows, []string{s.Name, s.Cron, what, to, kept, next, good, s.LastJob})
 	}
