@@ -83,7 +83,12 @@ func (s *ClusterSpec) PlanEach(ctx context.Context, from *store.Store) (*Cluster
 	c, plan := &clusterPlanning{ClusterSpec: s, from: from, planner: planner}, new(ClusterPlan)
 	tables, warnings := lastTables(cut.At, list, backups, ends)
 	for _, name := range slices.Sorted(maps.Keys(tables)) {
-		spec, err := c.planLatest(ctx, name, tables[name], cut, list)
+		var spec Spec
+		reach, histories, err := c.reach(ctx, tables[name])
+		if err == nil {
+			spec, err = c.planLatest(ctx, name, reach, histories, cut, list)
+			warnings = append(warnings, obstacles(name, reach)...)
+		}
 		if err != nil && Refused(err).Unreadable {
 			return nil, fmt.Errorf("table %s: %w", name, err)
 		} else if err != nil {
@@ -96,6 +101,9 @@ func (s *ClusterSpec) PlanEach(ctx context.Context, from *store.Store) (*Cluster
 	}
 	for _, end := range ends {
 		plan.At = max(plan.At, end)
+	}
+	for _, id := range planner.IDs() { // also those that cannot be used
+		plan.At = max(plan.At, hlc.Of(id.Time()))
 	}
 	plan.Warnings = warnings
 	return plan, nil
@@ -149,27 +157,60 @@ func lastTables(
 	return tables, warnings
 }
 
-// planLatest restores the table of a backup as far as its log leads without a gap: to its last cut, or to
-// the very end if it has none there.
-func (c *clusterPlanning) planLatest(
-	ctx context.Context, name string, b *archive.Backup, cut *archive.ClusterCut, list *manifest.TableList,
-) (spec Spec, _ error) {
+// reach finds how far the log of a backup's table leads, and the histories that this needs. It stops at a
+// gap or at damage, and refuses what the operator can correct.
+func (c *clusterPlanning) reach(ctx context.Context, b *archive.Backup) (*archive.Plan, []archive.HistoryID, error) {
 	if b == nil {
-		return spec, precondition{ErrNoSource, errors.New("the folder has no backup of it")}
+		return nil, nil, precondition{ErrNoSource, errors.New("the folder has no backup of it")}
 	}
 	q := archive.Query{Table: b.Table, Incarnation: b.Incarnation, At: archive.Newest, Exact: true}
-	ambiguous := func(p *archive.Plan) bool { return errors.As(p.Refusal, new(*archive.AmbiguousError)) }
 	reach, err := c.planner.Plan(ctx, q)
-	if err == nil && ambiguous(reach) && len(c.Histories) > 0 {
+	if err == nil && errors.As(reach.Refusal, new(*archive.AmbiguousError)) && len(c.Histories) > 0 {
 		q.Histories = c.Histories
 		reach, err = c.planner.Plan(ctx, q)
 	}
 	if err != nil {
-		return spec, err
-	} else if reach.Base == nil || ambiguous(reach) {
-		return spec, reach.Refusal
+		return nil, nil, err
+	} else if reach.Refusal != nil && !errors.As(reach.Refusal, new(*archive.GapError)) {
+		return nil, nil, reach.Refusal
 	}
-	spec = Spec{From: c.From, Source: reach.Base.Name, SourceID: b.Table, Table: name, AtMicros: uint64(reach.Until), Histories: q.Histories}
+	replayed := reach
+	if reach.Refusal != nil { // it lists only the keys of the base
+		q.At = reach.Until
+		if replayed, err = c.planner.Plan(ctx, q); err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, id := range replayed.Keys { // a reader that requires authentication sees no cuts under a key that it lacks
+		if err := c.from.Authenticate("", id, nil); errors.Is(err, store.ErrNoKey) {
+			return nil, nil, fmt.Errorf("%w: add key %s to --key-file", err, id)
+		}
+	}
+	return reach, q.Histories, nil
+}
+
+// obstacles says why a table is not restored to the newest data that the folder has of it.
+func obstacles(name string, reach *archive.Plan) (warnings []string) {
+	warn := func(cause error) {
+		warnings = append(warnings, fmt.Sprintf("table %s stops early: %v; another copy of the folder may restore more", name, cause))
+	}
+	if reach.Gap != nil {
+		warn(reach.Gap)
+	}
+	for _, s := range reach.Skipped {
+		if s.At() > reach.Until {
+			warn(fmt.Errorf("backup %s cannot be used: %w", s.ID, s.Why))
+		}
+	}
+	return warnings
+}
+
+// planLatest restores a table to the last cut within its reach, or to the very end if it has none there.
+func (c *clusterPlanning) planLatest(
+	ctx context.Context, name string, reach *archive.Plan, histories []archive.HistoryID, cut *archive.ClusterCut, list *manifest.TableList,
+) (Spec, error) {
+	b := reach.Base
+	spec := Spec{From: c.From, Source: b.Name, SourceID: b.Table, Table: name, AtMicros: uint64(reach.Until), Histories: histories}
 	planned := func() (*Plan, error) { return (&planning{Spec: spec, from: c.from, planner: c.planner}).plan(ctx) }
 	plan, err := planned()
 	if spec.Exact = errors.Is(err, archive.ErrNoCut); spec.Exact {
