@@ -77,6 +77,7 @@ func newFullFolder(t *testing.T) *fullFolder {
 	list, err := manifest.Encode(&manifest.TableList{Format: manifest.Format})
 	f.list = store.TableListSum(list)
 	f.put(object(8)+".trash-x", "garbage")
+	must(t, s.NoteMirror(ctx, "file:///mirror"))
 	must(t, errors.Join(err, s.PutTableList(ctx, list, 0), s.NoteHolder(ctx, "users", 1), s.ReleaseLog(ctx, f.second),
 		s.NoteDamaged(ctx, s.Problem(&manifest.File{Object: "00/" + path.Base(object(9))}, "a test")),
 		s.NoteFinding(ctx, store.RecheckFinding(f.second), "a test"),

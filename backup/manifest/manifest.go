@@ -31,7 +31,7 @@ type Manifest struct {
 	// What else the cluster had, where all of its tables were backed up: the file of its links, as JSON, and its schedules. Secrets are named in them and
 	// not held.
 	Links     json.RawMessage `json:"links,omitempty"`
-	Schedules []Schedule      `json:"schedules,omitempty"`
+	Schedules []Schedule      `json:"schedules,omitzero"` // empty, not nil, if the cluster had none
 	// Grants are the cluster's roles, as a JSON array. Tokens are not backed up.
 	Grants json.RawMessage `json:"grants,omitempty"`
 	// RevokedCertificates, a JSON array too, must be restored with the grants.

@@ -47,6 +47,8 @@ type Protection struct {
 	Tables  []TableProtection `json:"tables"` // worst first
 	Flows   []Flow            `json:"flows"`
 	Folders []BackupFolder    `json:"folders"`
+	// KnownFolders are the URLs that the cluster has ever backed up to or restored from, and those that the latter name.
+	KnownFolders []string `json:"known_folders,omitempty"`
 }
 
 // TableProtection describes the copies of one table.

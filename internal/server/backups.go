@@ -167,6 +167,9 @@ func (b backedUp) Settings(ctx context.Context) (out create.Settings, err error)
 		return out, err
 	}
 	list, err := own.Schedules(ctx)
+	if err == nil {
+		out.Schedules = []manifest.Schedule{} // tells a cluster without settings from a backup without them
+	}
 	for _, c := range list {
 		out.Schedules = append(out.Schedules, manifest.Schedule{Name: c.Name, Kind: c.Kind, Cron: c.Cron, Spec: c.Spec, Paused: c.Paused})
 	}

@@ -51,10 +51,13 @@ func (s *Server) protectionRoutes(mux *http.ServeMux) {
 		})
 	}
 	handle(routes.Protection.Pattern, func(r *http.Request) (any, error) {
+		report := s.protection.Protection
 		if r.URL.Query().Get("fresh") == "true" {
-			return s.protection.FreshProtection(r.Context())
+			report = s.protection.FreshProtection
 		}
-		return s.protection.Protection(r.Context())
+		p, err := report(r.Context())
+		p.KnownFolders = s.meta.KnownFolders()
+		return p, err
 	})
 	handle(routes.PlanRestore.Pattern, s.planRestore)
 	handle(routes.Timeline.Pattern, func(r *http.Request) (any, error) {

@@ -23,7 +23,7 @@ const pathDigest = "/internal/v1/restore/digest"
 // restoreJobs is the runner of restores, on the control plane's leader.
 func (s *Server) restoreJobs() *job.BackgroundRunner {
 	w := s.restorer()
-	return job.Background(&w)
+	return job.Background(sourceRecorder{&w, s})
 }
 
 func (s *Server) restorer() restore.Worker {

@@ -44,6 +44,7 @@ var rules = []rule{
 	{"segment", "archive", whole(`\d+/\d{8}/` + stamp + `_` + stamp + `-n\d+-[0-9a-f]{16}\.log`)},
 	{"load", "kept", whole(`archive/\d+/` + load + `\.json`)},
 	{"pin", "pins", whole(`[0-9A-Za-z][0-9A-Za-z._-]{0,99}\.json`)},
+	{"mirror note", "mirrors", whole(`[0-9a-f]{64}`)},
 	{"marks", "marks", whole(sweep + `/objects\.json`)},
 	{"waits", "marks", whole(sweep + `/waits\.json`)},
 	{"swept", "marks", whole(sweep + `/swept\.json`)},

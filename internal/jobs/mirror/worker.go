@@ -99,7 +99,7 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 			return err
 		}
 	}
-	for r.report(ctx, 0, r.withFolders(ctx, func(m, _ store.Mirror) error { return m.Unpin(ctx) })) != nil {
+	for r.report(ctx, 0, r.withFolders(ctx, func(m, _ store.Mirror) error { return r.prepare(ctx, m) })) != nil {
 		if err := retry.Sleep(ctx, min(r.spec.Every(), DefaultEvery)); err != nil {
 			return err
 		}
@@ -116,6 +116,14 @@ func (w *Worker) Run(ctx context.Context, h *job.Handle) error {
 	}
 	loops.Wait()
 	return context.Cause(ctx)
+}
+
+// prepare removes the pins of earlier runs, and names the mirror in its origin, where that outlives the cluster.
+func (r *run) prepare(ctx context.Context, m store.Mirror) error {
+	if err := m.From.NoteMirror(ctx, r.spec.To); err != nil && ctx.Err() == nil { // a full origin must still be copied
+		r.Logger.Warn("cannot record a mirror in its origin", "from", r.spec.From, "to", r.spec.To, "error", err)
+	}
+	return m.Unpin(ctx)
 }
 
 // start fails for a mistake in the spec. A mirror that was there before may be away for now.

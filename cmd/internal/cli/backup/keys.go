@@ -52,6 +52,10 @@ type keyReport struct {
 	Unchecked []string  `json:"unchecked,omitempty"` // why no key counts as unused
 
 	rings map[uint32][]string // by node
+	// former are the folders that the cluster only remembers. They keep a key from being unused, but the
+	// nodes need not be able to read them. incomplete says that something else is Unchecked.
+	former     []string
+	incomplete bool
 }
 
 // Table implements render.Tabler.
@@ -210,7 +214,7 @@ func (r *keyReport) readKeys(ctx context.Context, url string, s *store.Store, lo
 // judge sets the states, and reports whether a key is missing.
 func (r *keyReport) judge() (missing bool) {
 	for _, k := range r.Keys {
-		used := len(k.Folders)+len(k.Encrypts) > 0
+		used := len(k.Encrypts) > 0 || slices.ContainsFunc(k.Folders, func(url string) bool { return !slices.Contains(r.former, url) })
 		for _, node := range slices.Sorted(maps.Keys(r.rings)) {
 			if used && !slices.Contains(r.rings[node], k.ID) {
 				k.Lacking = append(k.Lacking, node)
@@ -221,7 +225,7 @@ func (r *keyReport) judge() (missing bool) {
 			k.State, missing = keyMissing, true
 		case len(k.Encrypts) > 0:
 			k.State = keyEncrypting
-		case used:
+		case len(k.Folders) > 0:
 			k.State = keyNeeded
 		case len(r.Unchecked) > 0:
 			k.State = keyUnknown
@@ -232,13 +236,14 @@ func (r *keyReport) judge() (missing bool) {
 	return missing
 }
 
-// knownFolders returns the folders that a cluster writes to, tests or has restored from, with their identities if known.
-func knownFolders(ctx context.Context, c app.Cluster) (map[string]string, error) {
+// knownFolders returns the folders that a cluster writes to, tests or has restored from, with their identities if known,
+// and all that it remembers.
+func knownFolders(ctx context.Context, c app.Cluster) (identities map[string]string, remembered []string, _ error) {
 	schedules, err := c.Schedules(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	identities := map[string]string{}
+	identities = map[string]string{}
 	for _, s := range schedules {
 		var spec restore.RehearsalSpec
 		if s.Kind == restore.RehearsalKind && json.Unmarshal(s.Spec, &spec) == nil {
@@ -247,7 +252,7 @@ func knownFolders(ctx context.Context, c app.Cluster) (map[string]string, error)
 	}
 	jobs, err := c.Jobs(ctx)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, j := range jobs {
 		var spec restore.Spec
@@ -259,7 +264,7 @@ func knownFolders(ctx context.Context, c app.Cluster) (map[string]string, error)
 	for _, d := range p.Folders {
 		identities[d.URL] = d.Identity
 	}
-	return identities, err
+	return identities, p.KnownFolders, err
 }
 
 func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []string) (*keyReport, error) {
@@ -267,14 +272,14 @@ func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []str
 	if err := r.askNodes(ctx, c); err != nil { // first: a node that has changed its key has written all that it had
 		return nil, err
 	}
-	identities, err := knownFolders(ctx, c)
+	identities, remembered, err := knownFolders(ctx, c)
 	if err != nil {
 		return nil, err
 	}
 	maps.DeleteFunc(identities, func(url, _ string) bool { return slices.Contains(gone, url) })
 	urls = slices.AppendSeq(urls, maps.Keys(identities))
 	defer a.Waiting("reading the backup folders")()
-	for _, url := range slices.Compact(slices.Sorted(slices.Values(urls))) {
+	read := func(url string) {
 		if err := a.WithBackups(ctx, url, func(s *store.Store) error { return r.readFolder(ctx, url, identities[url], s) }); err != nil {
 			r.skip("%v; %s", err, unreadRemedy(url, err))
 		} else {
@@ -284,8 +289,18 @@ func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []str
 			r.skip("%s may have deleted backups that are still locked: %v", url, err)
 		}
 	}
+	for _, url := range slices.Compact(slices.Sorted(slices.Values(urls))) {
+		read(url)
+	}
 	for _, url := range gone {
 		_ = r.readHidden(ctx, a, url) // locks outlast the deletion of a folder, but its server may be gone too
+	}
+	r.incomplete = len(r.Unchecked) > 0
+	for _, url := range remembered {
+		if !slices.Contains(urls, url) && !slices.Contains(gone, url) {
+			r.former = append(r.former, url)
+			read(url)
+		}
 	}
 	return r, ctx.Err()
 }
@@ -312,6 +327,7 @@ as they are locked.
 
 A key is unused, and may be destroyed, only if every node and every folder could be checked. The
 command exits with status 10 if a node lacks a key that is needed, or if something was not checked.
+Folders that the cluster no longer uses count only for --unused.
 With --unused, it exits with 0 only if that key is unused.`,
 		Example: `  pegasus backup keys
   pegasus backup keys file:///mnt/vault/east --unused /etc/pegasus/backup-2025.key`,
@@ -336,7 +352,7 @@ With --unused, it exits with 0 only if that key is unused.`,
 			if asked != nil {
 				r.Keys = []*keyRow{r.key(asked.ID())}
 			}
-			healthy := !r.judge() && len(r.Unchecked) == 0 && (asked == nil || r.Keys[0].State == keyUnused)
+			healthy := !r.judge() && !r.incomplete && (asked == nil || r.Keys[0].State == keyUnused)
 			if err := a.Out.Print(r); err != nil || healthy {
 				return err
 			}

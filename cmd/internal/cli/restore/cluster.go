@@ -128,7 +128,7 @@ func (f *clusterFlags) fromBackup(ctx context.Context, a *app.App, c app.Cluster
 	if f.backup == "" && slices.ContainsFunc(m.Tables, func(t manifest.Table) bool { return t.Archived }) {
 		fmt.Fprintln(a.Stderr, "pegasus: this restores the newest backup only. For later writes in the log archive, add --at latest")
 	}
-	set, err := f.settingsOf(ctx, c, m)
+	set, err := f.settingsOf(ctx, a, c, m)
 	if err != nil {
 		return err
 	}
@@ -216,6 +216,7 @@ func (f *clusterFlags) tablesToRestore(ctx context.Context, a *app.App, c app.Cl
 				noteSkipped(a, t.Name)
 			}
 		}
+		warnOfOtherMirrors(ctx, a, s, m)
 		return f.addLaterRevocations(ctx, a, s, m)
 	})
 	return m, names, err

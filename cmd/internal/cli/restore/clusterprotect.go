@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
@@ -101,11 +102,26 @@ func planProtection(m *manifest.Manifest, moved moves) (p protectionPlan, _ erro
 		if !slices.ContainsFunc(folders, func(folder string) bool { return moves{move}.of(folder) != "" }) {
 			slices.Sort(folders)
 			return p, app.Preconditionf("--move %s: no backed-up schedule or mirror has that folder; they have: %s. Give --move for those. "+
-				"A mirror that started after the backup is not recorded: leave its --move out, and run pegasus backup mirror start afterwards",
+				"A mirror that started after the backup is not in it: leave its --move out, and run pegasus backup mirror start afterwards",
 				move, cmp.Or(strings.Join(slices.Compact(folders), ", "), "none"))
 		}
 	}
 	return p, nil
+}
+
+// warnOfOtherMirrors names the mirrors of a folder that a backup in it does not list.
+func warnOfOtherMirrors(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest) {
+	noted, err := s.Mirrors(ctx)
+	if err != nil {
+		a.Warn(fmt.Sprintf("the folder may have had more mirrors: %v", err))
+	}
+	listed := mirror.Extract(slices.Clone(m.Schedules))
+	for _, url := range noted {
+		if !slices.ContainsFunc(listed, func(spec mirror.Spec) bool { return mirror.Same(spec.To, url) }) {
+			a.Warn(fmt.Sprintf("the folder was mirrored to %s, which the backup does not list: if that mirror still ran, "+
+				"replace it with pegasus backup mirror start", quote.Word(url)))
+		}
+	}
 }
 
 func (p *protectionPlan) say(format string, args ...any) {

@@ -28,10 +28,13 @@ type settings struct {
 }
 
 // settingsOf plans the settings. It refuses a new folder that cannot work, before anything is restored.
-func (f *clusterFlags) settingsOf(ctx context.Context, c app.Cluster, m *manifest.Manifest) (_ *settings, err error) {
+func (f *clusterFlags) settingsOf(ctx context.Context, a *app.App, c app.Cluster, m *manifest.Manifest) (_ *settings, err error) {
 	set := &settings{Manifest: m}
 	if set.roles, set.said, err = policyOf(m, f.grants, *f.dryRun); err != nil {
 		return nil, err
+	}
+	if len(set.roles.Grant) > 0 {
+		a.Warn(fmt.Sprintf("the grants are those of %s, so access that was revoked since returns: repeat those revocations", app.Stamp(m.ID.Time())))
 	}
 	plan, err := planProtection(m, f.moves)
 	if err != nil {

@@ -85,7 +85,7 @@ func (f *clusterFlags) toTime(ctx context.Context, a *app.App, c app.Cluster, wh
 	if p.settings == nil && f.wantsSettings() {
 		fmt.Fprintln(a.Stderr, "pegasus: warning: no backup before the cut has links, schedules or grants")
 	}
-	set, err := f.settingsOf(ctx, c, cmp.Or(p.settings, new(manifest.Manifest)))
+	set, err := f.settingsOf(ctx, a, c, cmp.Or(p.settings, new(manifest.Manifest)))
 	if err != nil {
 		return err
 	}
@@ -195,6 +195,7 @@ func (f *clusterFlags) planTime(ctx context.Context, a *app.App, c app.Cluster, 
 		} else if len(damaged) > 0 {
 			p.Warnings = append(p.Warnings, olderSettings(p.settings, damaged[0]))
 		}
+		warnOfOtherMirrors(ctx, a, s, cmp.Or(p.settings, new(manifest.Manifest)))
 		return f.addLaterRevocations(ctx, a, s, p.settings)
 	})
 	return p, err

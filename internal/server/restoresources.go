@@ -1,0 +1,71 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/storage/s3"
+)
+
+// sourceRecorder runs restores, and records their folders for pegasus backup keys, since jobs expire.
+type sourceRecorder struct {
+	*restore.Worker
+	s *Server
+}
+
+// Run implements job.Worker.
+func (r sourceRecorder) Run(ctx context.Context, h *job.Handle) error {
+	if err := r.Worker.Run(ctx, h); err != nil {
+		return err
+	}
+	var spec restore.Spec
+	_ = json.Unmarshal(h.Spec(), &spec) // it was checked
+	urls, err := r.namedIn(ctx, spec.From)
+	urls = slices.DeleteFunc(urls, func(url string) bool { return r.s.security.guard.CheckSource(url) != nil })
+	if err = errors.Join(err, r.s.meta.NoteFolders(ctx, append(urls, s3.WithoutView(spec.From)))); err != nil {
+		r.Logger.Warn("cannot record the source of a restore and its copies: name them when you run pegasus backup keys",
+			"job", h.ID(), "from", spec.From, "error", err)
+	}
+	return nil
+}
+
+// namedIn returns the other folders of a folder's owner, unless that is this cluster.
+func (r sourceRecorder) namedIn(ctx context.Context, url string) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, settingsTimeout)
+	defer cancel()
+	files, err := r.Open(ctx, url)
+	if err != nil {
+		return nil, err
+	}
+	defer files.Close() // nothing is written
+	from, err := store.Open(ctx, files)
+	if err != nil {
+		return nil, err
+	}
+	if self, err := r.Cluster.Self(); err != nil || self.UUID == from.Root().ClusterUUID {
+		return nil, err
+	}
+	urls, unlisted := from.Mirrors(ctx)
+	m, _, err := restore.LastSettings(ctx, from.WithKey(r.Key), archive.Newest)
+	if m == nil {
+		return urls, errors.Join(unlisted, err)
+	}
+	for _, spec := range mirror.Extract(slices.Clone(m.Schedules)) {
+		urls = append(urls, spec.From, spec.To)
+	}
+	for _, c := range m.Schedules {
+		var spec create.Spec
+		if c.Kind == create.Kind && json.Unmarshal(c.Spec, &spec) == nil {
+			urls = append(urls, spec.To)
+		}
+	}
+	return urls, unlisted
+}
