@@ -5152,6 +5152,11 @@ components:
           items:
             $ref: "#/components/schemas/BackupFolder"
           type: array
+        known_folders:
+          description: KnownFolders are the URLs that the cluster has ever backed up to or restored from, and those that the latter name.
+          items:
+            type: string
+          type: array
         tables:
           description: worst first
           items:
