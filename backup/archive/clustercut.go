@@ -46,7 +46,7 @@ func ClusterCuts(ctx context.Context, s *store.Store, at hlc.Timestamp) (all []C
 	for range looks {
 		var segments []named
 		if segments, log, err = listAround(ctx, s, at); err == nil {
-			err = noteClusterCuts(ctx, s, segments, found)
+			err = noteClusterCuts(ctx, s, segments, at, found)
 		}
 		if !errors.Is(err, fs.ErrNotExist) { // else it was merged meanwhile
 			break
@@ -109,7 +109,7 @@ func lastCutIn(ctx context.Context, s *store.Store, newestFirst []named, at hlc.
 		if last != nil && last.At.Time().Sub(batch[0].to.Time()) > releasedWithin {
 			break
 		}
-		if err := noteClusterCuts(ctx, s, batch, found); err != nil {
+		if err := noteClusterCuts(ctx, s, batch, at, found); err != nil {
 			return nil, err
 		}
 		last = nil
@@ -142,8 +142,11 @@ func listAround(ctx context.Context, s *store.Store, at hlc.Timestamp) (near []n
 	return slices.DeleteFunc(near, early), log, nil
 }
 
-func noteClusterCuts(ctx context.Context, s *store.Store, segments []named, found map[string]*ClusterCut) error {
-	var mu sync.Mutex // guards found
+// noteClusterCuts fails if a missing key may hide the newest cut up to a time.
+func noteClusterCuts(ctx context.Context, s *store.Store, segments []named, at hlc.Timestamp, found map[string]*ClusterCut) error {
+	var mu sync.Mutex // guards found, and what follows
+	var hiddenFrom hlc.Timestamp
+	var hidden error
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(readAtOnce)
 	for _, segment := range segments {
@@ -156,6 +159,9 @@ func noteClusterCuts(ctx context.Context, s *store.Store, segments []named, foun
 			}
 			mu.Lock()
 			defer mu.Unlock()
+			if hiddenFrom < segment.from && segment.from <= at && errors.Is(s.Authenticate("", ix.KeyID, nil), store.ErrNoKey) {
+				hiddenFrom, hidden = segment.from, missingKey(ix.KeyID)
+			}
 			for _, r := range ix.Runs {
 				for _, m := range only(r.Cuts, func(m cutMark) bool { return TableListOf(m.ID) != "" }) {
 					if found[m.ID] == nil {
@@ -167,7 +173,15 @@ func noteClusterCuts(ctx context.Context, s *store.Store, segments []named, foun
 			return nil
 		})
 	}
-	return g.Wait()
+	if err := g.Wait(); err != nil {
+		return err
+	}
+	for _, c := range found {
+		if c.counted && hiddenFrom < c.At && c.At <= at {
+			return nil
+		}
+	}
+	return hidden
 }
 
 func (c *ClusterCut) note(table int32, m cutMark) {

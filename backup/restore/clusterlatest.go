@@ -102,7 +102,11 @@ func (s *ClusterSpec) PlanEach(ctx context.Context, from *store.Store) (*Cluster
 	for _, end := range ends {
 		plan.At = max(plan.At, end)
 	}
-	for _, id := range planner.IDs() { // also those that cannot be used
+	missing, err := from.Missing(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, id := range slices.Concat(planner.IDs(), missing) { // also those that cannot be used
 		plan.At = max(plan.At, hlc.Of(id.Time()))
 	}
 	plan.Warnings = warnings

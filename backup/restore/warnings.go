@@ -17,6 +17,7 @@ const oldCut = 15 * time.Second
 func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings []string, _ error) {
 	warn := func(format string, args ...any) { warnings = append(warnings, fmt.Sprintf(format, args...)) }
 	if p.from != nil {
+		_, _ = p.from.Missing(ctx) // for its warning: the newest backup may be among them
 		warnings = p.from.Warnings()
 	}
 	for _, s := range plan.Skipped {

@@ -1,6 +1,7 @@
 package restore_test
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
@@ -51,6 +53,10 @@ func TestRevokedGrantsDoNotReturn(t *testing.T) {
 	}
 	a.ok("backup create --cluster --wait --to "+a.url, "")
 	a.ok(line, "it has no grants")
+	manifests, _ := filepath.Glob(a.dir + "/backups/*.json")
+	testenv.Must(t, os.Remove(manifests[len(manifests)-1]))
+	a.ok(line, "OLDER backup")
+	a.ok("restore start --table u --source t --dry-run --from "+a.url, "lacks the manifests")
 }
 
 func TestPerTableExplainsItsLoss(t *testing.T) {
@@ -101,6 +107,9 @@ func TestPerTableExplainsItsLoss(t *testing.T) {
 	strict, _ := wrong.RequiringAuthentication() // it sees no cuts
 	if plan, err := new(restore.ClusterSpec).PlanEach(t.Context(), s.WithKey(strict)); err == nil {
 		t.Errorf("a plan without the key: %+v", plan)
+	}
+	if _, _, err := archive.ClusterCuts(t.Context(), s.WithKey(strict), archive.Newest); !errors.Is(err, store.ErrNoKey) {
+		t.Errorf("cuts without the key: %v", err)
 	}
 
 	damaged := manifest.NewID(time.Now().Add(time.Hour).UnixMicro())
