@@ -94,7 +94,7 @@ func (p *Planner) window(
 	if err := log.load(ctx, p.store, span{since: backups[0].At() - slackBefore, until: Newest}); err != nil {
 		return w, err
 	}
-	w.Since = backups[0].ID.Time()
+	w.First, w.Since = string(backups[0].ID), backups[0].ID.Time()
 	var reach hlc.Timestamp
 	for i, next := range backups[1:] {
 		if reach >= next.At() {

@@ -59,7 +59,7 @@ func (f *facts) brokenLogs() *map[string]brokenLogs {
 			}
 			if state := f.recoverableIn(d, t.ID).State; state == admin.RecoverableNeedsBackup || state == admin.RecoverableDamaged {
 				b := all[d.URL]
-				if b.tables, b.at = append(b.tables, t.ID), d.Checked; len(d.byID[t.ID]) > 0 {
+				if b.tables, b.at = append(b.tables, t.ID), d.Checked; len(d.byID[t.ID]) > 0 || d.backups == 0 && d.written.After(t.Created) {
 					b.interrupted = append(b.interrupted, t.ID)
 				}
 				all[d.URL] = b

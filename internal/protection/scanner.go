@@ -44,11 +44,12 @@ const askLocksFor = 10 * time.Second
 type scanner struct {
 	catalog  archive.Catalog // the timelines share it
 	planner  archive.Planner
-	past     archive.Planner // for the windows
+	past     archive.Planner     // for the windows
+	shown    map[int32]time.Time // since when each table was restorable
 	expiries expiries
 }
 
-func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known, promised map[int32]time.Duration) (*contents, error) {
+func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known, promises map[int32]promised) (*contents, error) {
 	r.planner.Incremental, r.planner.Catalog = true, &r.catalog
 	if err := r.planner.Refresh(ctx, s); err != nil {
 		return nil, err
@@ -87,7 +88,7 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 	}
 	c.unlisted = r.planner.CheckTableList(ctx, maps.Keys(c.plans))
 	r.expiries = r.expiries.refreshed(ctx, s.Files(), c.backups)
-	c.expiries, c.windows = r.expiries, r.readWindows(ctx, s, known, promised)
+	c.expiries, c.windows = r.expiries, r.readWindows(ctx, s, known, promises)
 	return c, nil
 }
 

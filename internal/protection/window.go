@@ -2,12 +2,16 @@ package protection
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"path"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
+	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -24,9 +28,12 @@ type windows struct {
 	unknown error
 }
 
+// promised is how far back a table is to be restorable. Only the part that is set as a duration is exact.
+type promised struct{ reach, exact time.Duration }
+
 // promisedIn returns how far back a folder is to restore each table that has a limited retention there.
-func (f *facts) promisedIn(url string, m *mirrorJob) map[int32]time.Duration {
-	reach, origin, mirrors := map[int32]time.Duration{}, url, f.mirrorJobs()
+func (f *facts) promisedIn(url string, m *mirrorJob) map[int32]promised {
+	reach, origin, mirrors := map[int32]promised{}, url, f.mirrorJobs()
 	for range mirrors { // originOf needs the folders, which are being read
 		if i := slices.IndexFunc(mirrors, func(m mirrorJob) bool { return m.spec.To == origin }); i >= 0 {
 			origin = mirrors[i].spec.From
@@ -43,27 +50,58 @@ func (f *facts) promisedIn(url string, m *mirrorJob) map[int32]time.Duration {
 		every, _ := retention.Pauses(p.Cron, time.Now())
 		for _, t := range f.tables {
 			if p.covers(t.Name) {
-				reach[t.ID] = max(reach[t.ID], min(spec.Promise().Reach(every), time.Since(time.Unix(0, 0))))
+				old, promise := reach[t.ID], spec.Promise()
+				reach[t.ID] = promised{max(old.reach, min(promise.Reach(every), time.Since(time.Unix(0, 0)))), max(old.exact, promise.Window)}
 			}
 		}
 	}
 	return reach
 }
 
-func (r *scanner) readWindows(ctx context.Context, s *store.Store, known *restore.Known, promised map[int32]time.Duration) (w windows) {
-	if len(promised) == 0 {
-		r.past = archive.Planner{}
+func (r *scanner) readWindows(ctx context.Context, s *store.Store, known *restore.Known, promises map[int32]promised) (w windows) {
+	if len(promises) == 0 {
+		r.past, r.shown = archive.Planner{}, nil
 		return w
 	}
 	ctx, cancel := context.WithTimeout(ctx, readWindowsFor)
 	defer cancel()
 	r.past.Follow(&r.planner)
 	w.byID, w.unknown = r.past.Windows(ctx, func(b archive.Backup) (archive.Query, time.Time, bool) {
-		reach, ok := promised[b.Table]
+		p, ok := promises[b.Table]
 		q, _ := known.Query(archive.Query{Table: b.Table, Incarnation: b.Incarnation}) // the verdict states the doubt
-		return q, time.Now().Add(-reach), ok && known.Incarnations[b.Table].Is(b.Incarnation)
+		return q, time.Now().Add(-p.reach), ok && known.Incarnations[b.Table].Is(b.Incarnation)
 	})
+	if w.unknown == nil {
+		w.unknown = r.addVanished(ctx, s, w.byID, promises)
+	}
 	return w
+}
+
+// addVanished adds the gap of a window whose first backups have gone without a trace, as with their manifests' copies.
+// Only an earlier reading can show that.
+func (r *scanner) addVanished(ctx context.Context, s *store.Store, all map[int32]retention.Window, promises map[int32]promised) error {
+	shown := map[int32]time.Time{}
+	findings := sync.OnceValues(func() ([]store.Finding, error) { return s.Findings(ctx, path.Dir(store.ManifestFile(""))) })
+	for table, w := range all {
+		first, from, exact := manifest.ID(w.First), r.shown[table], promises[table].exact
+		if exact == 0 {
+			continue
+		}
+		if shown[table] = w.Since; from.IsZero() || !from.Before(first.Time()) || time.Since(first.Time()) >= exact {
+			continue
+		}
+		list, err := findings()
+		if err != nil {
+			return err
+		}
+		w.Gaps = slices.Insert(w.Gaps, 0, retention.Gap{
+			From: from, To: first.Time(), Backup: w.First, Why: errors.New("the backups that it had of that time are gone"),
+			Accepted: slices.ContainsFunc(list, func(f store.Finding) bool { return f.Accepts(table, from, first) }),
+		})
+		all[table], shown[table] = w, from
+	}
+	r.shown = shown
+	return nil
 }
 
 // judge fails a table whose latest state can be restored, but not every promised time before it.

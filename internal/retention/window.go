@@ -4,6 +4,7 @@ import "time"
 
 // Window is what a folder can restore of the times that a promise covers.
 type Window struct {
+	First string    // the backup that it starts with
 	Since time.Time // there is no gap from here to the newest backup
 	Gaps  []Gap     // oldest first
 }

@@ -204,7 +204,7 @@ func (f *Facts) restore() Answer {
 		return a.unknown(f.ProtectionErr)
 	}
 	var since, until []time.Time
-	var without []string
+	var without, warnings []string
 	for _, t := range f.Protection.Tables {
 		if t.Restorable == nil {
 			without = append(without, t.Table)
@@ -215,6 +215,9 @@ func (f *Facts) restore() Answer {
 			if t.Restorable != nil && r.Folder == t.Restorable.Where && !r.Since.IsZero() {
 				since = append(since, r.Since)
 			}
+			for _, text := range r.Warnings {
+				warnings = append(warnings, "table "+t.Table+": "+text)
+			}
 			if r.State != admin.RecoverableOK {
 				a.worsen(cmp.Or(map[string]string{admin.RecoverableUnknown: Unknown}[r.State], Problem))
 				a.add(fmt.Sprintf("table %s in %s: %s", t.Table, r.Folder, r.Why), r.Fix)
@@ -223,9 +226,12 @@ func (f *Facts) restore() Answer {
 	}
 	for _, d := range f.Protection.Folders {
 		if d.State != admin.FolderOK {
-			a.worsen(Warning) // it is worse if a table depends on it
-			a.add(strings.TrimSuffix(fmt.Sprintf("folder %s is %s: %s", d.URL, d.State, d.Error), ": "), "")
+			warnings = append(warnings, strings.TrimSuffix(fmt.Sprintf("folder %s is %s: %s", d.URL, d.State, d.Error), ": "))
 		}
+	}
+	for _, text := range warnings {
+		a.worsen(Warning)
+		a.add(text, "")
 	}
 	if len(until) == 0 {
 		if a.Verdict != None {
@@ -234,10 +240,11 @@ func (f *Facts) restore() Answer {
 		return a
 	}
 	a.worsen(OK)
-	a.Summary = fmt.Sprintf("%d of %s can be restored up to %s",
-		len(until), units.Plural(len(f.Protection.Tables), "table"), f.Stamp(slices.MinFunc(until, time.Time.Compare)))
-	if len(since) == len(until) {
-		a.Summary += ", and back to " + f.Stamp(slices.MaxFunc(since, time.Time.Compare))
+	a.Summary = fmt.Sprintf("%d of %s can be restored", len(until), units.Plural(len(f.Protection.Tables), "table"))
+	if end := slices.MinFunc(until, time.Time.Compare); len(since) == len(until) && !slices.ContainsFunc(since, end.Before) {
+		a.Summary += " from " + f.Stamp(slices.MaxFunc(since, time.Time.Compare)) + " to " + f.Stamp(end)
+	} else {
+		a.Summary += ", each to " + f.Stamp(end) + " or later"
 	}
 	if len(without) > 0 {
 		a.worsen(Warning)

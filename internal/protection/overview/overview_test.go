@@ -28,10 +28,10 @@ func wellProtected() *Facts {
 
 func TestTimesHoldForEveryTable(t *testing.T) {
 	f := wellProtected()
-	if got := f.restore().Summary + "; " + f.siteLoss().Summary; !strings.HasSuffix(got, "up to 50, and back to 11; you would lose up to the last 2s of writes") {
+	if got := f.restore().Summary + "; " + f.siteLoss().Summary; !strings.HasSuffix(got, "from 11 to 50; you would lose up to the last 2s of writes") {
 		t.Error(got)
 	}
-	if f.Protection.Tables[0].Recoverable[0].Since = (time.Time{}); strings.Contains(f.restore().Summary, "back to") {
+	if f.Protection.Tables[0].Recoverable[0].Since = (time.Time{}); strings.Contains(f.restore().Summary, "from") {
 		t.Error("one table's window counts for another")
 	}
 }

@@ -302,6 +302,9 @@ func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []str
 			read(url)
 		}
 	}
+	if len(urls)+len(gone)+len(remembered) == 0 {
+		r.skip("this cluster knows no backup folder, as before its restore: give the URLs of the folders")
+	}
 	return r, ctx.Err()
 }
 

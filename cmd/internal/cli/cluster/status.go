@@ -30,8 +30,11 @@ func (v statusView) Table() render.Table {
 	t := render.Table{Rows: [][]string{{"cluster", "", v.Cluster}}}
 	for _, answer := range v.Answers {
 		t.Rows = append(t.Rows, []string{answer.Topic, answer.Verdict, answer.Summary})
-		for _, p := range answer.Problems[:min(len(answer.Problems), shownProblems)] {
-			t.Rows = append(t.Rows, []string{"", "", "- " + p.What}, []string{"", "", "  " + p.Fix})
+		shown := answer.Problems[:min(len(answer.Problems), shownProblems)]
+		for i, p := range shown {
+			if t.Rows = append(t.Rows, []string{"", "", "- " + p.What}); i+1 == len(shown) || shown[i+1].Fix != p.Fix {
+				t.Rows = append(t.Rows, []string{"", "", "  next: " + p.Fix})
+			}
 		}
 		if more := len(answer.Problems) - shownProblems; more > 0 {
 			t.Rows = append(t.Rows, []string{"", "", fmt.Sprintf("- %s: %s", units.Plural(more, "more problem"), answer.Details)})

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 	"github.com/pegasuskv/pegasus/internal/retry"
+	"github.com/pegasuskv/pegasus/internal/text/quote"
 	"github.com/pegasuskv/pegasus/internal/text/units"
 )
 
@@ -72,7 +73,7 @@ func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
 		list = append(list, text)
 	}
 	if text := wording.Paused(k); text != "-" {
-		list = append(list, "paused by "+text)
+		list = append(list, "paused by "+quote.Printable(text))
 	}
 	if text := app.LastError(s); text != "-" {
 		list = append(list, "last error: "+text)

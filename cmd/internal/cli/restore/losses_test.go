@@ -130,6 +130,7 @@ func TestALostClustersFoldersKeepItsKey(t *testing.T) {
 	old.ok("backup mirror stop "+mirror, "")
 
 	dir := old.copyFolder()
+	fresh.pegasus("backup keys --unused "+key, app.ExitUnhealthy, "knows no backup folder")
 	if said := fresh.ok("restore cluster --wait --from file://"+dir, ""); !strings.Contains(said, "was mirrored to "+mirror) {
 		t.Error(said)
 	}

@@ -40,6 +40,13 @@ func TestStatusShowsALossEarlyInTheWindow(t *testing.T) {
 	testenv.Must(t, os.Rename(a.dir+"/.away", base))
 	await(admin.RecoverableOK)
 
+	spare := filepath.Join(a.dir, "manifest-copies", whole.Base+".json")
+	testenv.Must(t, os.Remove(spare))
+	testenv.Must(t, os.Rename(base, a.dir+"/.away"))
+	await(admin.RecoverableIncomplete)
+	testenv.Must(t, os.Rename(a.dir+"/.away", base))
+	await(admin.RecoverableOK)
+
 	for _, name := range segments {
 		testenv.Must(t, os.Remove(name))
 	}
