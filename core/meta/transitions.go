@@ -139,7 +139,7 @@ func (tx *tx) roleChanged(old, k *link) {
 			k.Name, k.Follows.By, k.Remote)
 	}
 	if k.AwaitsFailback() && !old.AwaitsFailback() {
-		tx.l.log.Warn("another cluster took a table over while this one was unreachable: run pegasus site failback, which rolls back "+
+		tx.l.log.Warn("another cluster took a table over while this one was unreachable: run pegasus site failback --link LINK, which rolls back "+
 			"writes that were not replicated", "link", k.Name, "cluster", k.Remote)
 	}
 }

@@ -15,6 +15,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/storage/s3"
 )
 
+// maxNamedFolders keeps the files of one folder from displacing all that the cluster remembers.
+const maxNamedFolders = 128
+
 // sourceRecorder runs restores, and records their folders for pegasus backup keys, since jobs expire.
 type sourceRecorder struct {
 	*restore.Worker
@@ -29,7 +32,7 @@ func (r sourceRecorder) Run(ctx context.Context, h *job.Handle) error {
 	var spec restore.Spec
 	_ = json.Unmarshal(h.Spec(), &spec) // it was checked
 	urls, err := r.namedIn(ctx, spec.From)
-	urls = slices.DeleteFunc(urls, func(url string) bool { return r.s.security.guard.CheckSource(url) != nil })
+	urls = urls[max(0, len(urls)-maxNamedFolders):]
 	if err = errors.Join(err, r.s.meta.NoteFolders(ctx, append(urls, s3.WithoutView(spec.From)))); err != nil {
 		r.Logger.Warn("cannot record the source of a restore and its copies: name them when you run pegasus backup keys",
 			"job", h.ID(), "from", spec.From, "error", err)

@@ -172,3 +172,33 @@ func TestInterruptedQuestion(t *testing.T) {
 		t.Errorf("%v", err)
 	}
 }
+
+func TestNoCurrentContextIsNamed(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "contexts.yaml")
+	if err := os.WriteFile(path, []byte("current: ''\ncontexts: {rome: {meta: ['127.0.0.1:1']}}\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PEGASUS_CLIENT_CONTEXTS_FILE", path)
+	for flags, warns := range map[string]bool{"": true, "--context rome": false, "--meta 127.0.0.1:2": false} {
+		if got := clitest.Run(t, clitest.NewFake(), "", "table ls "+flags); got.Code != app.ExitOK || strings.Contains(got.Stderr, "no context is current") != warns {
+			t.Errorf("%q: %+v", flags, got)
+		}
+	}
+}
+
+func TestMistakesStartNothing(t *testing.T) {
+	for _, line := range []string{
+		"restore start --table a/b --from file:///b", "site failover --yes --link ∅", "site failover --yes --link a --group b",
+	} {
+		f := clitest.NewFake()
+		if got := clitest.Run(t, f, "", line); got.Code != app.ExitUsage || len(f.Calls) > 0 {
+			t.Errorf("%s: %+v, calls %q", line, got, f.Calls)
+		}
+	}
+}
+
+func TestFinishedJobsHaveNoCurrentState(t *testing.T) {
+	if out := clitest.Run(t, clitest.NewFake(), "", "job ls").Stdout; strings.Count(out, "upload") != 1 || !strings.Contains(out, "was check") {
+		t.Error(out)
+	}
+}

@@ -52,9 +52,7 @@ type keyReport struct {
 	Unchecked []string  `json:"unchecked,omitempty"` // why no key counts as unused
 
 	rings map[uint32][]string // by node
-	// former are the folders that the cluster only remembers. They keep a key from being unused, but the
-	// nodes need not be able to read them. incomplete says that something else is Unchecked.
-	former     []string
+	// incomplete says that a node, or a folder that is in use, is Unchecked.
 	incomplete bool
 }
 
@@ -214,7 +212,7 @@ func (r *keyReport) readKeys(ctx context.Context, url string, s *store.Store, lo
 // judge sets the states, and reports whether a key is missing.
 func (r *keyReport) judge() (missing bool) {
 	for _, k := range r.Keys {
-		used := len(k.Encrypts) > 0 || slices.ContainsFunc(k.Folders, func(url string) bool { return !slices.Contains(r.former, url) })
+		used := len(k.Folders)+len(k.Encrypts) > 0
 		for _, node := range slices.Sorted(maps.Keys(r.rings)) {
 			if used && !slices.Contains(r.rings[node], k.ID) {
 				k.Lacking = append(k.Lacking, node)
@@ -225,7 +223,7 @@ func (r *keyReport) judge() (missing bool) {
 			k.State, missing = keyMissing, true
 		case len(k.Encrypts) > 0:
 			k.State = keyEncrypting
-		case len(k.Folders) > 0:
+		case used:
 			k.State = keyNeeded
 		case len(r.Unchecked) > 0:
 			k.State = keyUnknown
@@ -279,7 +277,7 @@ func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []str
 	maps.DeleteFunc(identities, func(url, _ string) bool { return slices.Contains(gone, url) })
 	urls = slices.AppendSeq(urls, maps.Keys(identities))
 	defer a.Waiting("reading the backup folders")()
-	read := func(url string) {
+	for _, url := range slices.Compact(slices.Sorted(slices.Values(urls))) {
 		if err := a.WithBackups(ctx, url, func(s *store.Store) error { return r.readFolder(ctx, url, identities[url], s) }); err != nil {
 			r.skip("%v; %s", err, unreadRemedy(url, err))
 		} else {
@@ -289,17 +287,13 @@ func surveyKeys(ctx context.Context, a *app.App, c app.Cluster, urls, gone []str
 			r.skip("%s may have deleted backups that are still locked: %v", url, err)
 		}
 	}
-	for _, url := range slices.Compact(slices.Sorted(slices.Values(urls))) {
-		read(url)
-	}
 	for _, url := range gone {
 		_ = r.readHidden(ctx, a, url) // locks outlast the deletion of a folder, but its server may be gone too
 	}
 	r.incomplete = len(r.Unchecked) > 0
-	for _, url := range remembered {
+	for _, url := range remembered { // some come from the files of a folder, so only the operator may have them opened
 		if !slices.Contains(urls, url) && !slices.Contains(gone, url) {
-			r.former = append(r.former, url)
-			read(url)
+			r.skip("%s may have earlier backups: add that URL to read it, or add --gone with it if the folder is deleted", quote.Word(url))
 		}
 	}
 	if len(urls)+len(gone)+len(remembered) == 0 {
@@ -330,7 +324,8 @@ as they are locked.
 
 A key is unused, and may be destroyed, only if every node and every folder could be checked. The
 command exits with status 10 if a node lacks a key that is needed, or if something was not checked.
-Folders that the cluster no longer uses count only for --unused.
+Folders that the cluster no longer uses are read only if you name them. Until then, and while no folder
+is known at all, no key is unused, but that alone fails only --unused.
 With --unused, it exits with 0 only if that key is unused.`,
 		Example: `  pegasus backup keys
   pegasus backup keys file:///mnt/vault/east --unused /etc/pegasus/backup-2025.key`,

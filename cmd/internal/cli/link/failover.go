@@ -297,7 +297,7 @@ func (h handoverCmd) failBackLink(ctx context.Context, dryRun, yes bool) error {
 		plan.Returned, plan.Serving, plan.Table, plan.Serving, savedHint(plan.Table))
 	if plan.Forgotten {
 		question = fmt.Sprintf("resync cluster %s, whose disks were rolled back to before its failback, from %s; both then accept writes "+
-			"until pegasus site switch", plan.Serving, plan.Returned)
+			"until pegasus site switch --link %s", plan.Serving, plan.Returned, h.Link)
 	}
 	return h.a.Change(dryRun, question, func() error {
 		if err := h.a.Confirm(ctx, yes, question, h.Link); err != nil {

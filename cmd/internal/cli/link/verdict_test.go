@@ -291,7 +291,7 @@ func TestTwoWritersGetOneSwitchover(t *testing.T) {
 		for _, name := range lapsed {
 			x.Sites[string(name)].LinkList[0].Role = &admin.Role{Serving: true}
 		}
-		out := x.Run("a", link.Command, "link why ab").Stdout + x.Run("b", link.Command, "link why ab").Stdout
+		out := x.Run("a", link.Command, "link why ab").Stdout + x.Run("b", link.Command, "link status ab").Stdout
 		if got := slices.Compact(regexp.MustCompile(`--to \w+`).FindAllString(out, -1)); !slices.Equal(got, []string{"--to " + want}) {
 			t.Errorf("without a lease at %s: %q", lapsed, got)
 		}

@@ -317,7 +317,7 @@ func (v verifyView) Table() render.Table {
 			add("", line)
 		}
 		if r.Undecided > 0 && !v[i].Feed {
-			add("", "--repair skips undecided keys. After a failover they wait for pegasus site failback; "+
+			add("", "--repair skips undecided keys. After a failover they wait for pegasus site failback --link "+v[i].Link+"; "+
 				"if their writer's link was removed, run pegasus link resync "+v[i].Link+" where they are missing")
 		}
 		if r.Removable > 0 {

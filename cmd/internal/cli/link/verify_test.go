@@ -33,7 +33,7 @@ b|DIFFERENT: 1 key, 1 repaired
   09|lost
 c|UNDECIDED: 1 key did not arrive within --patience
 |0 rows in 0s; 0 rechecked
-|--repair skips undecided keys. After a failover they wait for pegasus site failback; if their writer's link was removed, run pegasus link resync c where they are missing
+|--repair skips undecided keys. After a failover they wait for pegasus site failback --link c; if their writer's link was removed, run pegasus link resync c where they are missing
   "late" ""|undecided: on its way
 d|DIFFERENT: at least 0 keys; too many to check them all
 |0 rows in 0s; 0 rechecked
