@@ -5,6 +5,7 @@ package s3_test
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -48,7 +49,10 @@ func TestWhichDeletedFilesAViewHas(t *testing.T) {
 			testenv.Must(t, err)
 		}
 	}
-	const source, merged, lost = "archive/1/d/3_2-n1-a.log", "archive/1/d/4_1-n0-a.log", "archive/1/d/6_5-n1-a.log"
+	segment := func(from, to, node int) string {
+		return fmt.Sprintf("archive/1/20261201/20261201T10000%d.000000Z_20261201T10000%d.000000Z-n%d-0123456789abcdef.log", to, from, node)
+	}
+	source, merged, lost := segment(2, 3, 1), segment(1, 4, 0), segment(5, 6, 1)
 	soon, late := time.Now().Add(2*time.Second), time.Now().Add(time.Hour).Truncate(time.Second)
 	create(soon, "backups/expired")
 	create(late, source, lost, "root.json", "backups/locked", "kept/a", "pins/a", "damaged/a")

@@ -16,8 +16,8 @@ import (
 // stepTimeout bounds a command with all its repetitions. It is generous, for a busy machine.
 const stepTimeout = 2 * time.Minute
 
-// prologue carries variables over from one step to the next, as in one shell.
-const prologue = "source ~/variables || exit 99; set -a; trap 'export -p >~/variables' EXIT\n"
+// prologue carries variables and functions over from one step to the next, as in one shell.
+const prologue = "source ~/variables || exit 99; set -a; trap '{ export -p; declare -f; } >~/variables' EXIT\n"
 
 // Shell runs steps in a directory, which is also their home. What they leave running is killed when
 // the test ends.
