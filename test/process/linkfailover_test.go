@@ -122,7 +122,7 @@ func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 	equal(t, 35, two, lost)
 	lost.nodes[0].Kill()
 
-	if out := one.must("failover", "l31", "--yes", "--now"); !strings.Contains(out, "failover l23 there") {
+	if out := one.must("failover", "l31", "--yes", "--now"); !strings.Contains(out, "site failover --link l23 there") {
 		t.Error(out)
 	}
 	if out := two.must("failover", "l23", "--yes"); !strings.Contains(out, "failed over from site3 too") {
