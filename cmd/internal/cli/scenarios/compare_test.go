@@ -81,7 +81,7 @@ func TestReplicasAreCompared(t *testing.T) {
 		return check("partition discard-aside two --yes", app.ExitPrecondition, "had other rows")
 	})
 	operate(t, cfg, "kv set two planted row right")
-	testenv.Must(t, check("table verify two", app.ExitOK, "finished"))
+	testenv.Must(t, check("table verify two", app.ExitOK, "all replicas have the same rows"))
 
 	testenv.Must(t, check("table verify one", app.ExitUnhealthy, "node 2 is set aside"))
 	operate(t, cfg, "table verify one")
