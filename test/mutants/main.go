@@ -125,7 +125,7 @@ func (m *mutant) try(ctx context.Context, dir string) (verdict string, err error
 	args, caught := m.command()
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOFLAGS=-trimpath") // what is built can be used again, whatever the copy is called
+	cmd.Env = append(os.Environ(), "GOFLAGS=-trimpath "+os.Getenv("GOFLAGS")) // what is built can be used again, whatever the copy is called
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 10 * time.Second
 	out, err := cmd.CombinedOutput()
