@@ -96,7 +96,7 @@ func (p *Planner) surveyBackups(ctx context.Context, s *store.Store, coming []Ba
 	if err != nil && !errors.Is(err, manifest.ErrInvalid) {
 		return nil, err
 	}
-	coming, unknown = slices.Concat(coming, copies), cmp.Or(unknown, err)
+	coming, unknown = slices.Concat(coming, copies), cmp.Or(unknown, err, s.CheckClaimed(ctx))
 	if err := p.Refresh(ctx, s); err != nil {
 		return nil, err
 	}

@@ -96,7 +96,7 @@ func (p *Planner) readLists(ctx context.Context, uses listUses, sums []string) (
 			list, err := p.store.TableList(ctx, sum)
 			if errors.Is(err, store.ErrDamaged) {
 				why := fmt.Errorf("each table can be restored only by itself: %w", err)
-				gaps = append(gaps, retention.Gap{From: uses[sum].From.Time(), To: uses[sum].To.Time(), Why: why})
+				gaps = append(gaps, retention.Gap{From: uses[sum].From.Time(), To: uses[sum].To.Time(), Table: retention.TableLists, Why: why})
 				continue
 			} else if err != nil {
 				return nil, nil, err
@@ -115,14 +115,25 @@ func (p *Planner) readLists(ctx context.Context, uses listUses, sums []string) (
 // clusterGaps returns the times since start to which some live tables can be restored, but not their cluster:
 // a table list is lost, or the backups or log of a table that was dropped since.
 func (p *Planner) clusterGaps(
-	ctx context.Context, live iter.Seq[int32], dropped [][]Backup, start hlc.Timestamp, released map[manifest.ID]bool,
+	ctx context.Context, tables []int32, dropped [][]Backup, start hlc.Timestamp, released map[manifest.ID]bool,
 ) ([]retention.Gap, error) {
-	uses := p.listUses(live)
+	for _, backups := range dropped { // no live table may be old enough to have the cuts of their time
+		b := backups[len(backups)-1]
+		segments, _, err := listAny(ctx, p.store, b.Table, start)
+		if err == nil && len(segments) > 0 {
+			tables = append(tables, b.Table)
+			_, err = p.window(ctx, &Query{Table: b.Table, Incarnation: b.Incarnation}, backups, start, released)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	uses := p.listUses(slices.Values(tables))
 	sums := uses.inOrder()
-	if len(sums) < 2 { // the newest list is CheckTableList's, and its cluster writes it again
+	if len(sums) == 0 {
 		return nil, nil
 	}
-	gaps, last, err := p.readLists(ctx, uses, sums[:len(sums)-1])
+	gaps, last, err := p.readLists(ctx, uses, sums[:len(sums)-1]) // the newest list is CheckTableList's, and its cluster writes it again
 	if err != nil {
 		return nil, err
 	}
@@ -130,15 +141,21 @@ func (p *Planner) clusterGaps(
 	for _, backups := range dropped {
 		b := backups[len(backups)-1]
 		end := last[listedTable{b.Table, b.Incarnation.Created}]
+		lacksLog := end == 0 && b.Archived && b.Schedule != "" && !released[b.ID] && !slices.Contains(tables, b.Table)
+		if lacksLog {
+			end = b.At() // nothing tells for how much longer the table lived
+		}
 		if end <= start || end.Time().After(settled) {
 			continue
 		}
-		own, err := p.gapsOfDropped(ctx, backups, Extent{start, end}, released)
-		if err != nil {
-			return nil, err
+		own := []retention.Gap{{From: backups[0].At().Time(), To: end.Time(), Why: errors.New("all of its log is gone, also that of later times")}}
+		if !lacksLog {
+			if own, err = p.gapsOfDropped(ctx, backups, Extent{start, end}, released); err != nil {
+				return nil, err
+			}
 		}
 		for _, gap := range own {
-			gap.Why = fmt.Errorf("the cluster would lack the dropped table %s: %w", b.Name, gap.Why)
+			gap.Table, gap.Why = b.Table, fmt.Errorf("the cluster would lack the dropped table %s: %w", b.Name, gap.Why)
 			gaps = append(gaps, gap)
 		}
 	}
@@ -146,7 +163,7 @@ func (p *Planner) clusterGaps(
 		gap := &gaps[i]
 		end := manifest.NewID(gap.To.UnixMicro())
 		gap.Backup = ""
-		gap.Accepted = gap.Accepted || slices.ContainsFunc(p.findings, func(f store.Finding) bool { return f.Accepts(0, gap.From, end) })
+		gap.Accepted = gap.Accepted || slices.ContainsFunc(p.findings, func(f store.Finding) bool { return f.Accepts(gap.Table, gap.From, end) })
 	}
 	return gaps, nil
 }

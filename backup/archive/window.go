@@ -39,12 +39,12 @@ func (p *Planner) Windows(ctx context.Context, wanted func(Backup) (q Query, sta
 		if err != nil {
 			return nil, err
 		}
-		windows[q.Table], starts[q.Table] = w, max(hlc.Of(start), hlc.Of(manifest.ID(w.First).Time()))
+		windows[q.Table], starts[q.Table] = w, max(hlc.Of(start), all[0].At())
 		oldest = min(oldest, starts[q.Table])
 	}
 	// A table whose id a live one has was undone by a rollback.
 	dropped = slices.DeleteFunc(dropped, func(backups []Backup) bool { return starts[backups[0].Table] != 0 })
-	gaps, err := p.clusterGaps(ctx, maps.Keys(windows), dropped, oldest, released)
+	gaps, err := p.clusterGaps(ctx, slices.Collect(maps.Keys(windows)), dropped, oldest, released)
 	for table, w := range windows {
 		w.Gaps = append(w.Gaps, only(gaps, func(gap retention.Gap) bool { return hlc.Of(gap.To) > starts[table] })...)
 		windows[table] = w

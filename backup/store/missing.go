@@ -66,32 +66,9 @@ func (s *Store) removeManifest(ctx context.Context, id manifest.ID) error {
 		}
 	}
 	if absent == nil {
-		_ = unlessReadOnly(ctx, s.noteEmptied) // at worst, pegasus backup gc refuses
+		_ = unlessReadOnly(ctx, s.noteEmptied) // at worst, the objects count as unclaimed
 	}
 	return absent
-}
-
-// noteEmptied gives a folder of an earlier release its root's copy once the last backup is removed. That tells
-// the folder from one whose manifests were moved away.
-func (s *Store) noteEmptied(ctx context.Context) error {
-	if _, err := s.files.Stat(ctx, rootCopyName); !errors.Is(err, fs.ErrNotExist) || !s.identified() {
-		return err
-	}
-	if ids, err := s.Backups(ctx); err != nil || len(ids) > 0 {
-		return err
-	}
-	return s.putRoot(ctx, rootCopyName)
-}
-
-// hasOnlyObjects reports whether the folder has objects, but no manifest.
-func (s *Store) hasOnlyObjects(ctx context.Context) (bool, error) {
-	for _, err := range s.List(ctx, backupsFolder) {
-		return false, err
-	}
-	for _, err := range s.List(ctx, objectsFolder) {
-		return true, err
-	}
-	return false, nil
 }
 
 // Missing returns the backups whose manifests have gone without a call of Remove, oldest first.

@@ -168,22 +168,17 @@ func (s *Store) renewCopy(ctx context.Context) error {
 			return err
 		}
 	}
-	if lost {
-		if unexplained, err := s.hasOnlyObjects(ctx); unexplained || err != nil { // see noteEmptied
-			return err
-		}
-	}
 	// The copy also looks lost or different if the folder was unmounted just now.
 	if root, _, err := s.readRoot(ctx, rootName); err != nil || root != s.root {
 		return err
 	}
-	if !errors.Is(err, fs.ErrNotExist) {
-		if err := s.files.Remove(ctx, rootCopyName); err != nil {
-			return err
-		}
+	if errors.Is(err, fs.ErrNotExist) { // only earlier releases may have used the folder; the next opening continues
+		err = errors.Join(s.noteUnclaimed(ctx), s.copyManifests(ctx))
+	} else {
+		err = s.files.Remove(ctx, rootCopyName)
 	}
-	if err := s.write(ctx, rootCopyName, &s.root); err != nil || !lost {
+	if err != nil {
 		return err
 	}
-	return s.copyManifests(ctx) // only earlier releases may have used the folder
+	return s.putRoot(ctx, rootCopyName)
 }

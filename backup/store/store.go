@@ -125,6 +125,9 @@ func (s *Store) commit(ctx context.Context, pin string, m *manifest.Manifest, si
 		return err
 	}
 	defer cancel()
+	if err := s.noteUnclaimed(ctx); err != nil {
+		return err
+	}
 	_, err = s.files.Create(ctx, backupName(m.ID), blob.Bytes(data))
 	if errors.Is(err, fs.ErrExist) {
 		err = s.sameBackup(ctx, m)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
@@ -38,6 +39,8 @@ const maxNamed = 5
 
 // strayNames are the first stray files that a store has met.
 type strayNames struct {
+	unclaimed atomic.Bool
+
 	mu       sync.Mutex // guards the rest
 	ignored  []string
 	misnamed []string
@@ -68,6 +71,9 @@ func (s *Store) Warnings() (all []string) {
 			"and the next backup of cluster %s writes it again. Check the other files with pegasus backup verify",
 			s.address(rootName), s.rootFrom, s.root.ClusterName))
 	}
+	if s.strays.unclaimed.Load() {
+		all = append(all, s.unclaimedWarning())
+	}
 	s.strays.mu.Lock()
 	defer s.strays.mu.Unlock()
 	if names := s.strays.ignored; len(names) > 0 {
@@ -92,6 +98,7 @@ func (s *Store) FindStrays(ctx context.Context) error {
 			}
 		}
 	}
+	_ = s.CheckClaimed(ctx) // for its warning
 	_, err := s.Missing(ctx)
 	return err
 }

@@ -99,6 +99,9 @@ func newSweep(s *Store, dryRun bool) *sweep {
 }
 
 func (w *sweep) run(ctx context.Context) error {
+	if err := w.readUnclaimed(ctx); err != nil {
+		return err
+	}
 	sets, err := w.store.markSets(ctx)
 	if err != nil {
 		return err

@@ -69,7 +69,8 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 			c.byID[b.Table] = append(c.byID[b.Table], b)
 		}
 	}
-	if _, err := s.Missing(ctx); err != nil { // for its warning
+	_ = s.CheckClaimed(ctx) // both for their warnings
+	if _, err := s.Missing(ctx); err != nil {
 		return nil, err
 	}
 	stop := time.Now().Add(askLocksFor)

@@ -141,7 +141,7 @@ func (w windows) judge(r *admin.Recoverable, table int32) {
 		r.State, r.Why = admin.RecoverableIncomplete, describe(gap)+"; put back what is missing, for example from a mirror, or accept the loss"
 		end := []string{gap.Backup, "--table-id", fmt.Sprint(table)}
 		if gap.Backup == "" {
-			end = []string{gap.To.Add(time.Second).UTC().Format(time.RFC3339)}
+			end = []string{gap.To.Add(time.Second).UTC().Format(time.RFC3339), "--table-id", fmt.Sprint(gap.Table)}
 		}
 		r.Fix = command(append([]string{"backup", "accept-gap", r.Folder, gap.From.UTC().Format(time.RFC3339Nano)}, end...)...)
 	case len(own.Gaps) > 0:

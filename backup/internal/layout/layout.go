@@ -43,6 +43,7 @@ func whole(pattern string) *regexp.Regexp { return regexp.MustCompile(`^` + patt
 var rules = []rule{
 	{"root", "", whole(`root\.json`)},
 	{"root copy", "", whole(`root-copy\.json`)},
+	{"unclaimed", "", whole(`unclaimed\.json`)},
 	{"object", "objects", whole(object)},
 	{"trash", "objects", whole(object + `\.trash-[0-9a-z]+`)},
 	{"manifest", "backups", whole(backupID + `\.json`)},

@@ -38,7 +38,7 @@ func TestGCTellsMovedManifestsFromRemovedOnes(t *testing.T) {
 		}
 	}
 	testenv.Must(t, os.Rename(dir+"/backups", dir+"/backups.old"))
-	want("backup gc file://"+dir, 3, "backups.old/")
+	want("backup gc file://"+dir, 0, "lacks the manifests")
 	testenv.Must(t, os.Rename(dir+"/backups.old", dir+"/backups"))
 	want("backup verify file://"+dir, 0, "good")
 	testenv.Must(t, os.RemoveAll(dir+"/backups"))
@@ -81,7 +81,7 @@ func TestGCKeepsTheObjectsOfAReleasedFolderWithoutManifests(t *testing.T) {
 	testenv.Must(t, os.Rename(dir+"/backups", away))
 	_, err := store.ReopenOwn(t.Context(), backuptest.Open(t, dir).Files(), first.Cluster.UUID) // as an upgraded archive does
 	testenv.Must(t, err)
-	want("backup gc file://"+dir, 3)
+	want("backup gc file://"+dir, 0)
 	testenv.Must(t, os.Rename(away, dir+"/backups"))
 	want("backup verify file://"+dir, 0)
 	want("backup rm --yes file://"+dir+" "+string(first.ID)+" "+string(second.ID), 0)

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/internal/retention"
 )
 
 func newBackupAcceptGapCmd(a *app.App) *cobra.Command {
@@ -23,13 +24,13 @@ pegasus backup status prints this command with its arguments.`,
 		Args:    cobra.ExactArgs(3),
 	}
 	dryRun := app.DryRunFlag(cmd)
-	table := cmd.Flags().Int32("table-id", 0, "accept it only for the table with this `ID`; 0 = all")
+	table := cmd.Flags().Int32("table-id", 0, "accept it only for the table with this `ID`; 0 = all, -1 = the lists of a cluster's tables")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		from, err := time.Parse(time.RFC3339, args[1])
 		if err != nil {
 			return app.Usagef("invalid time %q: want one such as 2026-12-01T08:00:00Z", args[1])
-		} else if *table < 0 {
-			return app.Usagef("--table-id %d: want 0 or more", *table)
+		} else if *table < retention.TableLists {
+			return app.Usagef("--table-id %d: want -1 or more", *table)
 		}
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
 			end, err := endOfGap(cmd.Context(), s, args[2])

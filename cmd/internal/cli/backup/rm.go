@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"path"
 	"slices"
 	"strings"
 	"time"
@@ -154,40 +153,6 @@ func (s swept) Table() render.Table {
 	return t
 }
 
-// checkNotMoved refuses a folder that has no backups because their manifests are beside backups/, or may be
-// elsewhere. Manifests further down belong to a folder of their own.
-func checkNotMoved(ctx context.Context, s *store.Store) error {
-	if ids, err := s.Backups(ctx); err != nil || len(ids) > 0 {
-		return err
-	}
-	for info, err := range s.Files().List(ctx, "") {
-		if err != nil { // such as a closed lost+found; the sweep reports the errors of its own subfolders
-			break
-		}
-		dir, file := path.Split(info.Name)
-		id, isJSON := strings.CutSuffix(file, ".json")
-		if _, err := manifest.ParseID(id); err == nil && isJSON && dir != "backups/" && dir != store.CopiesFolder+"/" && strings.Count(dir, "/") <= 1 {
-			return app.Preconditionf("%s lists no backups, but has the manifest %s, so nothing is deleted: "+
-				"move the manifests back to backups/, or out of the folder to give them up", s, info.Name)
-		}
-	}
-	has := func(folder string) bool {
-		for range s.List(ctx, folder) { // the sweep reports an error
-			return true
-		}
-		return false
-	}
-	pins, err := s.Pins(ctx)
-	if err != nil || len(pins) > 0 { // the sweep waits for that job, which may be the first backup
-		return err
-	}
-	if _, err := s.Files().Stat(ctx, "root-copy.json"); errors.Is(err, fs.ErrNotExist) && has("objects") && !has(store.CopiesFolder) {
-		return app.Preconditionf("%s has objects but no backups, and releases up to 0.3.0 do not record a removal, so nothing is deleted: "+
-			"move the manifests back to backups/, or delete objects/ to give them up", s)
-	}
-	return nil
-}
-
 func newBackupGCCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "gc URL",
@@ -208,9 +173,6 @@ Deleting one that is in use damages nothing, but that file has to be written aga
 			return app.Usagef("--tmp-age %s: want 0 or more", *tmpAge)
 		}
 		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
-			if err := checkNotMoved(cmd.Context(), s); err != nil {
-				return err
-			}
 			done := a.Waiting("deleting unused files")
 			// This goes first because it frees quota. If it fails, the rest is still swept.
 			temporary, tmpErr := sweepTemporaries(cmd.Context(), s.Files(), *tmpAge, *dryRun)

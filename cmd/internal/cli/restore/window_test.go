@@ -102,10 +102,22 @@ func TestStatusShowsALostEarlyTableList(t *testing.T) {
 	await("only by itself")
 	a.ok(strings.TrimPrefix(await(admin.RecoverableIncomplete).Recoverable[0].Fix, "pegasus "), "")
 	await(a.url + " ok ")
+	a.wantNoGapAcceptedFor(1)
 	a.ok("backup status t", "Log archives:")
 	a.pegasus("backup status absent", app.ExitPrecondition, "does not exist")
 	a.ok("backup schedule pause all", "")
 	a.pegasus("backup status", app.ExitUnhealthy, "schedule all is paused")
+}
+
+// wantNoGapAcceptedFor checks that a later loss of a table's log would show.
+func (a *archived) wantNoGapAcceptedFor(table int32) {
+	findings, err := backuptest.Open(a.t, a.dir).Findings(a.t.Context(), "")
+	testenv.Must(a.t, err)
+	for _, f := range findings {
+		if f.Accepts(table, time.Now(), "") {
+			a.t.Errorf("%v accepts gaps of table %d", f, table)
+		}
+	}
 }
 
 //suite:norace
@@ -121,16 +133,21 @@ func TestStatusShowsTheLostLogOfADroppedTable(t *testing.T) {
 	}
 	logGoesOn(7 * time.Second)
 	a.ok("table drop dropped --yes", "")
+	a.ok("table drop t --yes", "")
+	a.ok("table create t --partitions 2", "") // so that no live table has log of that time
 	logGoesOn(12 * time.Second)
 	a.ok("backup status", "")
-	testenv.Must(t, os.RemoveAll(filepath.Join(a.dir, "archive/2")))
-	testenv.Eventually(t, "the loss shows", func(context.Context) error {
-		r := a.protection().Recoverable[0]
-		if !strings.Contains(r.Why, "dropped table dropped") {
-			return fmt.Errorf("%+v", r)
-		}
-		a.ok(strings.TrimPrefix(r.Fix, "pegasus "), "")
-		return nil
-	})
-	a.ok("backup status", "warning")
+	for _, lost := range []struct{ name, log string }{{"dropped", "archive/2"}, {"t", "archive/1"}} {
+		testenv.Must(t, os.RemoveAll(filepath.Join(a.dir, lost.log)))
+		testenv.Eventually(t, "the loss shows", func(context.Context) error {
+			r := a.protection().Recoverable[0]
+			if !strings.Contains(r.Why, "dropped table "+lost.name) {
+				return fmt.Errorf("%+v", r)
+			}
+			a.ok(strings.TrimPrefix(r.Fix, "pegasus "), "")
+			return nil
+		})
+		a.ok("backup status", "warning")
+	}
+	a.wantNoGapAcceptedFor(3)
 }
