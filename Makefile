@@ -93,6 +93,10 @@ test: tools format ## also linters, the race detector, processes and real servic
 	$(MAKE) --no-print-directory --jobs 3 --output-sync lint lint-python lint-shell lint-js compare; \
 	[ $$status = 0 ] || { echo "tests have failed: see above"; exit 1; }
 
+.PHONY: test-variants
+test-variants: tools ## the scenarios of make test again, with other faults and features
+	@go run ./test/suite variants
+
 .PHONY: test-release
 test-release: release-tools ## packages, containers, upgrades and the manual; needs micromamba
 	@go run ./test/suite release

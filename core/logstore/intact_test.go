@@ -57,6 +57,7 @@ func TestIntactSkipsADamagedEntry(t *testing.T) {
 	}
 }
 
+//suite:norace
 func TestIntactSkipsADamagedBlock(t *testing.T) {
 	for _, opts := range []Options{{}, segmented(Options{})} {
 		for _, percent := range []int{50, 97} {

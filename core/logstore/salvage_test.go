@@ -66,6 +66,7 @@ func salvaged(t *testing.T, dir string, opts Options, what string) []string {
 	return got
 }
 
+//suite:norace
 func TestSalvageWithAnyBatchesLost(t *testing.T) {
 	for lost := range 1 << (len(salvageSteps) - 1) {
 		fs := vfs.NewMem()
@@ -86,6 +87,8 @@ func TestSalvageWithAnyBatchesLost(t *testing.T) {
 }
 
 // The entries are spread over tables, a write-ahead file and, in format 2, a segment.
+//
+//suite:norace
 func TestSalvageWithAnyFileDamaged(t *testing.T) {
 	for _, opts := range []Options{{}, segmented(Options{})} {
 		build := func() (*vfs.MemFS, string) {

@@ -165,3 +165,14 @@ func TestReplicaThatMayBeAheadIsNamedBeforeItIsSetAside(t *testing.T) {
 		}
 	}
 }
+
+// Another control plane has recovered the member with the same epoch, so its configuration looks newer.
+func TestGivenUpMemberWithANewerConfigurationIsIgnored(t *testing.T) {
+	c, p := withHistories(t, nil, nil)
+	parts, rival := c.leader().lead.parts, metaapi.Member{Number: p.NextMember, Node: 1}
+	p.NextMember, p.Abandoned = p.NextMember+1, []abandoned{{Member: rival.Number}}
+	r := &metaapi.ReplicaReport{Partition: p.ID, Member: rival.Number, Epoch: p.Epoch, ConfIndex: p.ConfIndex + 1000, Members: []metaapi.Member{rival}}
+	if parts.absorbReport(rival.Node, r); parts.seen[p.ID].confIndex == r.ConfIndex {
+		t.Error("its configuration has replaced that of the serving replicas")
+	}
+}

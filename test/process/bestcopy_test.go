@@ -173,6 +173,8 @@ func TestDamageOnSeveralNodes(t *testing.T) {
 }
 
 // The intact replica is down during a merge, and returns when the lost ranges are forgotten.
+//
+//suite:variant
 func TestReplicaThatAMergeHasMissedIsSetAside(t *testing.T) {
 	t.Parallel()
 	b := newBlocks(t)
@@ -192,6 +194,8 @@ func TestReplicaThatAMergeHasMissedIsSetAside(t *testing.T) {
 }
 
 // Three replicas are set aside. One node is down, and later another is emptied.
+//
+//suite:variant
 func TestSaveAsideSavesWhatItCan(t *testing.T) {
 	t.Parallel()
 	b, file := newBlocks(t), filepath.Join(t.TempDir(), "missing.jsonl")
@@ -220,6 +224,8 @@ func TestSaveAsideSavesWhatItCan(t *testing.T) {
 }
 
 // Two nodes go back to old disks while the third, which alone has a write, is down.
+//
+//suite:variant
 func TestReplicaWithLostWritesIsSetAside(t *testing.T) {
 	t.Parallel()
 	b, dir := newBlocks(t), t.TempDir()
@@ -274,6 +280,8 @@ func TestReplicaWithLostWritesIsSetAside(t *testing.T) {
 }
 
 // The resync after a recovery must not take the rows of an unreadable block for deleted.
+//
+//suite:variant
 func TestStandbyKeepsAndReturnsSalvagedRows(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)

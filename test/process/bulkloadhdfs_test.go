@@ -15,6 +15,8 @@ import (
 )
 
 // Files on a real HDFS become a set there: Parquet in a folder, as Spark leaves it, and CSV.
+//
+//suite:variant
 func TestBuildFromHDFS(t *testing.T) {
 	server := services.RunHDFS(t, services.HDFSOptions{})
 	root := "hdfs://" + server.Address

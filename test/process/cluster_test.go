@@ -177,6 +177,8 @@ func TestControlPlaneShrinksFromFiveToThree(t *testing.T) {
 }
 
 // The procedure of docs/runbooks/node-replacement.md, applied to the leader.
+//
+//suite:variant
 func TestReplaceAMemberOfThree(t *testing.T) {
 	t.Parallel()
 	f := newFleet(t, 1, 2, 3)

@@ -284,6 +284,8 @@ func (s *linkSite) killOne(i int, between func()) {
 }
 
 // Rows that are written at one cluster arrive at the other, whatever is killed meanwhile; the other takes no writes of clients.
+//
+//suite:variant
 func TestLinkOneWayWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8)
@@ -495,6 +497,8 @@ func TestLinkBothWaysWithProcesses(t *testing.T) {
 
 // Kafka is away, and the source takes writes all the same: the target gets them later. Away for longer than the source may keep its log, the
 // target sees a gap, and is seeded by itself, with what was deleted meanwhile.
+//
+//suite:variant
 func TestLinkGapWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file, kafka := linkSitesAt(t, "", 1, 4, 2)
@@ -562,6 +566,8 @@ func TestLinkGapWithProcesses(t *testing.T) {
 
 // Kafka is away for longer than the source may keep its log, and the source is killed meanwhile. The log archive has everything: the target gets it, and is
 // not seeded again.
+//
+//suite:variant
 func TestLinkCatchesUpWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file, kafka := linkSitesAt(t, "", 1, 2, 2)
@@ -661,6 +667,8 @@ func spoil(t *testing.T, target *linkSite) {
 
 // Three clusters of different partition counts, each linked with both others: what is written anywhere is everywhere, once, and a key that all
 // of them write ends the same at all.
+//
+//suite:variant
 func TestLinkMeshWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8, 16)

@@ -98,6 +98,8 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 
 // One of three clusters is lost when only one of the others had got its newest rows. Those that are left give it up and become equal; it comes back, gives
 // way, and all take writes again.
+//
+//suite:variant
 func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file, _ := linkSitesAt(t, "", 1, 2, 4, 2)
@@ -148,6 +150,8 @@ func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 }
 
 // A failover does not drop in silence what is still on its way: records behind a pause, and a load. Told to go without the load, it ends that for good.
+//
+//suite:variant
 func TestLinkFailoverWithMoreToComeWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)

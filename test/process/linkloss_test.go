@@ -85,6 +85,7 @@ func editFile(t *testing.T, file, from, to string) {
 	succeed(t, os.WriteFile(file, []byte(strings.Replace(string(text), from, to, 1)), 0o600))
 }
 
+//suite:variant
 func TestActiveSiteIsRefilledWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 4)
@@ -121,6 +122,7 @@ func TestActiveSiteIsRefilledWithProcesses(t *testing.T) {
 	equal(t, 175, a, b)
 }
 
+//suite:variant
 func TestDivergedLinkWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 4)
@@ -190,6 +192,8 @@ func TestDivergedLinkWithProcesses(t *testing.T) {
 }
 
 // The site that took over is rebuilt before the failback. `link why` leads back to service.
+//
+//suite:variant
 func TestForgottenFailoverWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)

@@ -11,6 +11,8 @@ import (
 
 // A mistake at one of two clusters that are linked both ways has come to the other one. The table is restored to before it, takes its place, and is
 // linked again: both sides hold the restored rows, and go on.
+//
+//suite:variant
 func TestRestoreOfALinkedTableWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8)

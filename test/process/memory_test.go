@@ -47,6 +47,8 @@ func limitedGroup(t *testing.T, bytes int) string {
 
 // The table is larger than the block cache, and the last clients send half of the budget at once.
 // The peak may be a tenth over, because other tests can keep the node from running.
+//
+//suite:variant
 func TestNodeKeepsItsMemoryBudget(t *testing.T) {
 	t.Parallel()
 	const budgetMiB = 320

@@ -164,6 +164,8 @@ func (r *rows) check() {
 
 // A node whose disk was lost, and one whose disk was set back, come back without anybody doing anything: as a data node and as a member of
 // the control plane. What was acknowledged stays, also when the other two are all that knows it.
+//
+//suite:variant
 func TestWipedAndOldDisks(t *testing.T) {
 	t.Parallel()
 	nodes, metas := processes(t)
@@ -244,6 +246,8 @@ func TestWipedAndOldDisks(t *testing.T) {
 
 // Two of three members of the control plane without disks do not make a control plane of their own: the cluster waits for the third one, and
 // what it held is there then.
+//
+//suite:variant
 func TestTwoWipedMembersElectNobody(t *testing.T) {
 	t.Parallel()
 	nodes, metas := processes(t)
@@ -455,6 +459,8 @@ func TestUnsafeRecoverWithProcesses(t *testing.T) {
 
 // Two of three members of the control plane are lost for good, and the third one is shut out with them: it is rebuilt from the replicas that the
 // nodes hold, and rows, tables and settings are there again. The data of the wiped nodes comes from the third one's copies.
+//
+//suite:variant
 func TestRebuildMetaWithProcesses(t *testing.T) {
 	t.Parallel()
 	nodes, metas := processes(t)

@@ -48,6 +48,8 @@ func (b *blocks) wantAside(value string) {
 }
 
 // Both recoveries choose the same epoch, and the node that was given up has the longer log.
+//
+//suite:variant
 func TestGivenUpNodeWithItsOwnRecoveryIsSetAside(t *testing.T) {
 	t.Parallel()
 	b := newBlocks(t)
@@ -65,6 +67,8 @@ func TestGivenUpNodeWithItsOwnRecoveryIsSetAside(t *testing.T) {
 }
 
 // The only replica of a parent is on a disk from before the split, while its child runs.
+//
+//suite:variant
 func TestParentThatSplitsAgainSetsItsHalfAside(t *testing.T) {
 	t.Parallel()
 	b := newBlocks(t)

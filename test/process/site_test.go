@@ -193,6 +193,7 @@ func (p *pair) fixesDifferences() {
 	p.await("west", "site status --ignore tables", exitOK, "could take over now: yes")
 }
 
+//suite:variant
 func TestWitnessRefusesALossOverItsBound(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, LinkKeys: "fence_timeout: 5s, max_loss: 12s"})
@@ -214,6 +215,8 @@ func TestWitnessRefusesALossOverItsBound(t *testing.T) {
 }
 
 // A change at one site must not leave the other one relying on the witness (writelease.W5).
+//
+//suite:variant
 func TestWitnessNeedsTheSameTermsAtBothSites(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, LinkKeys: "fence_timeout: 5s, max_loss: 10m"})
@@ -278,6 +281,8 @@ func TestSiteWithoutAPartitionIsLost(t *testing.T) {
 }
 
 // Every acknowledged increment counts once, also after a rollback and a rebuild (counter.N1).
+//
+//suite:variant
 func TestCountersOnActiveSites(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true, Direction: "both"})
@@ -389,6 +394,7 @@ func TestRepeatedRequestFindsItsTableAtTheOtherSite(t *testing.T) {
 	}
 }
 
+//suite:variant
 func TestPlanAsksTheNodes(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)

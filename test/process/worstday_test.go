@@ -45,6 +45,8 @@ func (o storageOperator) await(code int, want, line string) {
 }
 
 // A table is dropped just after a write, and comes back from a real HDFS that accepts no writes.
+//
+//suite:variant
 func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	t.Parallel()
 	hdfs := services.RunHDFS(t, services.HDFSOptions{})

@@ -58,6 +58,8 @@ func (l *load) progresses() {
 }
 
 // The steps are those of docs/security.md.
+//
+//suite:variant
 func TestSecureARunningCluster(t *testing.T) {
 	t.Parallel()
 	c := layOut(t, "east", 3, "")

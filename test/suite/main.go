@@ -1,6 +1,6 @@
 // Suite runs one tier of the tests, and reports on it. Run it at the root of the repository:
 //
-//	go run ./test/suite quick|test|release
+//	go run ./test/suite quick|test|variants|release
 //
 // The report has a line per package, all that failed tests printed, the skipped and the slowest
 // tests, and the lines that tests logged with the prefix "report: ". Suite exits with 1 if anything
@@ -32,15 +32,16 @@ type tier struct {
 }
 
 var tiers = map[string]tier{
-	"quick":   {budget: 3 * time.Minute, plan: planQuick, flags: " -short", skips: true},
-	"test":    {budget: 15 * time.Minute, plan: planTest},
-	"release": {budget: 12 * time.Minute, plan: planRelease, flags: " -tags " + releaseTag},
+	"quick":    {budget: 3 * time.Minute, plan: planQuick, flags: " -short", skips: true},
+	"test":     {budget: 15 * time.Minute, plan: planTest},
+	"variants": {budget: 12 * time.Minute, plan: planVariants},
+	"release":  {budget: 12 * time.Minute, plan: planRelease, flags: " -tags " + releaseTag},
 }
 
 func main() {
 	t, ok := tiers[strings.Join(os.Args[1:], " ")]
 	if !ok {
-		fmt.Fprintln(os.Stderr, "usage: go run ./test/suite quick|test|release")
+		fmt.Fprintln(os.Stderr, "usage: go run ./test/suite quick|test|variants|release")
 		os.Exit(2)
 	}
 	packages, err := readPackages(".")

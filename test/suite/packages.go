@@ -18,13 +18,15 @@ import (
 )
 
 // A directive stands above a test function, or above the package clause of a test file for all
-// tests of its package. It changes how a test runs, never whether.
+// tests of its package. It changes how and when CI runs a test, never whether.
 const (
 	directive = "//suite:"
 	// noRace is for tests that take very many steps one after the other, or only drive processes.
 	noRace = directive + "norace"
 	// alone is for tests that bound latencies or outages, which other tests would upset.
 	alone = directive + "alone"
+	// variant is for costly tests that repeat a scenario of make test with another fault or feature.
+	variant = directive + "variant"
 )
 
 const (
@@ -43,8 +45,8 @@ type pkg struct {
 
 // test is a test function, a fuzz target or an example.
 type test struct {
-	name                   string
-	release, noRace, alone bool
+	name                            string
+	release, variant, noRace, alone bool
 }
 
 // readPackages reads the tests of the module at root, and returns the largest packages first.
@@ -108,8 +110,10 @@ func readPackage(found *build.Package) (p pkg, _ error) {
 					t.noRace = true
 				case t != nil && c.Text == alone:
 					t.alone = true
+				case t != nil && c.Text == variant:
+					t.variant = true
 				case strings.HasPrefix(c.Text, directive):
-					return p, fmt.Errorf("%s: %s: put %s or %s directly above a test or the package clause", name, c.Text, noRace, alone)
+					return p, fmt.Errorf("%s: %s: put %s, %s or %s directly above a test or the package clause", name, c.Text, noRace, alone, variant)
 				}
 			}
 		}
@@ -119,7 +123,7 @@ func readPackage(found *build.Package) (p pkg, _ error) {
 		}
 	}
 	for i, t := range p.tests {
-		p.tests[i].noRace, p.tests[i].alone = t.noRace || all.noRace, t.alone || all.alone
+		p.tests[i].noRace, p.tests[i].alone, p.tests[i].variant = t.noRace || all.noRace, t.alone || all.alone, t.variant || all.variant
 	}
 	return p, nil
 }

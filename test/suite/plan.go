@@ -36,19 +36,22 @@ var crowded = runtime.NumCPU() + 1
 func planQuick(packages []pkg) []stage {
 	var jobs []job
 	for _, p := range packages {
-		if len(p.groups(false)) > 0 {
+		if len(p.groups(test{})) > 0 {
 			jobs = append(jobs, job{p, plain, []string{"-test.short"}})
 		}
 	}
 	return []stage{{crowded + 2, jobs}}
 }
 
-// planTest starts the tests that wait for processes first, and then those of very many steps, so that
+func planTest(packages []pkg) []stage     { return planMixed(packages, test{}) }
+func planVariants(packages []pkg) []stage { return planMixed(packages, test{variant: true}) }
+
+// planMixed starts the tests that wait for processes first, and then those of very many steps, so that
 // the processors are busy to the end.
-func planTest(packages []pkg) []stage {
+func planMixed(packages []pkg, tier test) []stage {
 	var waiting, stepping, others, solitary []job
 	for _, p := range packages {
-		for _, group := range p.groups(false) {
+		for _, group := range p.groups(tier) {
 			j := p.job(group, raced)
 			if group[0].noRace {
 				j.mode = plain
@@ -72,7 +75,7 @@ func planTest(packages []pkg) []stage {
 func planRelease(packages []pkg) []stage {
 	var jobs []job
 	for _, p := range packages {
-		for _, group := range p.groups(true) {
+		for _, group := range p.groups(test{release: true}) {
 			jobs = append(jobs, p.job(group, released))
 		}
 	}
@@ -86,10 +89,10 @@ func (j job) folder() string {
 	return fmt.Sprintf(".cache/tests/%s/%d/", name, j.pkg.namesakes)
 }
 
-// groups divides the tests of a tier into those that can run together.
-func (p pkg) groups(release bool) (groups [][]test) {
+// groups divides the tests that have a tier's marks into those that can run together.
+func (p pkg) groups(tier test) (groups [][]test) {
 	for _, kind := range []test{{}, {noRace: true}, {alone: true}, {noRace: true, alone: true}} {
-		other := func(t test) bool { return t != test{t.name, release, kind.noRace, kind.alone} }
+		other := func(t test) bool { return t != test{t.name, tier.release, tier.variant, kind.noRace, kind.alone} }
 		if group := slices.DeleteFunc(slices.Clone(p.tests), other); len(group) > 0 {
 			groups = append(groups, group)
 		}

@@ -16,10 +16,10 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-// runs returns the jobs of make test and make test-release that run each test, by folder and name.
+// runs returns the jobs of CI that run each test, by folder and name.
 func runs(packages []pkg) map[string][]job {
 	found := map[string][]job{}
-	for _, stage := range slices.Concat(planTest(packages), planRelease(packages)) {
+	for _, stage := range slices.Concat(planTest(packages), planVariants(packages), planRelease(packages)) {
 		for _, j := range stage.jobs {
 			for name := range strings.SplitSeq(strings.Trim(strings.TrimPrefix(j.flags[0], "-test.run="), "^()$"), "|") {
 				found[j.pkg.dir+" "+name] = append(found[j.pkg.dir+" "+name], j)

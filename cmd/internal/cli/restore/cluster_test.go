@@ -181,6 +181,8 @@ func TestClusterIsRestoredToAPointInTime(t *testing.T) {
 }
 
 // The cuts for one folder are in the other's log too.
+//
+//suite:variant
 func TestFoldersThatShareATable(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t)
@@ -204,6 +206,7 @@ func TestFoldersThatShareATable(t *testing.T) {
 	a.ok("backup ls "+a.url, "own shared")
 }
 
+//suite:variant
 func TestClusterRestoreNamesWhatIsLost(t *testing.T) {
 	t.Parallel()
 	old := newCluster(t)
@@ -238,6 +241,7 @@ func TestClusterRestoreNamesWhatIsLost(t *testing.T) {
 	fresh.ok("kv get good k s", "v")
 }
 
+//suite:variant
 func TestANewTableIsNeitherAllThatIsCheckedNorLeftOut(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t)

@@ -121,6 +121,7 @@ func (a *archived) wantNoGapAcceptedFor(table int32) {
 }
 
 //suite:norace
+//suite:variant
 func TestStatusShowsTheLostLogOfADroppedTable(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

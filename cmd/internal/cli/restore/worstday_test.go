@@ -97,6 +97,7 @@ func TestTheChoicesAfterASlowDeathWork(t *testing.T) {
 	}
 }
 
+//suite:variant
 func TestSettingsAreCheckedAndMoved(t *testing.T) {
 	t.Parallel()
 	old, a := newCluster(t), newCluster(t)
