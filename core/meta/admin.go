@@ -55,18 +55,28 @@ func (l *leading) apiCluster() admin.InfoDetail {
 		},
 		Knobs: map[string]string{}, Version: l.parts.routingVersion(), Left: l.balancer.balanceCount(),
 	}
-	members, removed := l.opts.Membership.Members()
+	_, removed := l.opts.Membership.Members()
 	for _, id := range removed {
 		out.RemovedMetas = append(out.RemovedMetas, uint32(id))
 	}
-	for _, m := range members {
-		self := m.Node == l.opts.Self
-		out.Metas = append(out.Metas, admin.Meta{Node: uint32(m.Node), Client: m.ClientAddr, Leader: self, Alive: self || l.nodes.memberAlive(m.Node), Role: string(m.Role)})
-	}
+	out.Metas = l.apiMetas()
 	for _, k := range knobs {
 		out.Knobs[k.Name] = l.state.knob(k.Name)
 	}
 	return out
+}
+
+func (l *leading) apiMetas() (list []admin.Meta) {
+	members, _ := l.opts.Membership.Members()
+	for _, m := range members {
+		self := m.Node == l.opts.Self
+		out := admin.Meta{Node: uint32(m.Node), Client: m.ClientAddr, Leader: self, Alive: self || l.nodes.memberAlive(m.Node), Role: string(m.Role)}
+		if l.opts.MemberPlace != nil {
+			out.Member = l.opts.MemberPlace(m.Node)
+		}
+		list = append(list, out)
+	}
+	return list
 }
 
 func (l *leading) apiNodes() []admin.NodeDetail {
@@ -148,6 +158,8 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) admin.PartitionDe
 		out.Operator = p.Operator.String()
 	} else if why := l.balancer.lacksSpace(p.ID); why != "" {
 		out.Waiting, out.NoSpace = why, true
+	} else if l.balancer.noSite[p.ID] {
+		out.Waiting, out.NoSite = awaitsSite(t), true
 	}
 	for i := range p.Members {
 		m := &p.Members[i]
@@ -210,6 +222,8 @@ func (l *leading) drainWaits(id keys.NodeID) string {
 			return fmt.Sprintf("partition %d of %s %s has lost its quorum: restart its nodes, or run pegasus unsafe recover%s", p.ID.Index, table, t.Name, until)
 		case l.state.awaitsBirth(p):
 			return fmt.Sprintf("%s %s is being split: see pegasus job ls", table, t.Name)
+		case l.balancer.noSite[p.ID]:
+			return "table " + t.Name + ": " + awaitsSite(t)
 		case p.Operator == nil && l.parts.servingLeader(p) != 0:
 			return fmt.Sprintf("no other node can host %s %s: add a node, or see in pegasus node ls which are dead, full or impaired, and check %s%s", table, t.Name, knobBlackList, until)
 		case l.parts.ledBy(p) == 0:
@@ -238,6 +252,9 @@ func (tx *tx) removeNode(id keys.NodeID, force bool) outcome {
 	if why := tx.l.onlyCopiesOn(n); len(why) > 0 && !force {
 		return failed(wire.ErrInvalidState, "node %d may have the only copy of some rows, and the cluster refuses the disk of a removed node: "+
 			"%s; --force removes it anyway", id, why[0])
+	}
+	if out := tx.state().checkSiteRemains(n); !out.ok() && !force {
+		return out
 	}
 	n.Removed, n.Draining = true, false
 	tx.putNode(n)

@@ -19,6 +19,7 @@ type balancer struct {
 	steps    map[keys.PartitionID]offer  // rebuilt by each reconcile
 	waiting  map[keys.PartitionID]string // why an operator waits; rebuilt by each reconcile
 	tooLarge map[keys.PartitionID]string // why a partition waits for disk space; rebuilt by each plan
+	noSite   map[keys.PartitionID]bool   // partitions that wait for a node at another site; likewise
 	planned  time.Time
 	round    *round    // of a large cluster, until its operators have started
 	moved    time.Time // when leaders were last moved for balance

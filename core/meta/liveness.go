@@ -31,6 +31,8 @@ type nodeSeen struct {
 	heard  bool      // this leader has received a heartbeat
 	barred bool      // refused, because it cannot quarantine replicas that must not run
 	hb     metaapi.Heartbeat
+	// returned is when a heartbeat has last ended a silence, or come from a new process.
+	returned time.Time
 	// reports has all replicas as of hb, including those that it omitted as unchanged.
 	reports map[keys.ReplicaID]*metaapi.ReplicaReport
 	// judged is partitionTracker.rows when all reports were last evaluated and found to need no order.
@@ -58,6 +60,9 @@ func (lv *liveness) absorb(now time.Time, hb *metaapi.Heartbeat) *nodeSeen {
 		lv.seen[hb.Node] = seen
 	}
 	lv.noted[hb.Node] = noted{lv.state.generation(hb.Node), max(lv.sequence(hb.Node), hb.LogSequence)}
+	if !seen.at.IsZero() && now.Sub(seen.at) > lv.opts.NodeTimeout/2 || seen.heard && seen.hb.StartUnixMS != hb.StartUnixMS {
+		seen.returned = now
+	}
 	seen.at, seen.heard, seen.hb = now, true, *hb
 	if hb.Base == 0 {
 		seen.reports, seen.judged = make(map[keys.ReplicaID]*metaapi.ReplicaReport, len(hb.Replicas)), 0

@@ -60,6 +60,10 @@ func (tx *tx) grant(w wish) outcome {
 		return failed(wire.ErrInvalidParameters, "partition %s has no serving leader", p.ID)
 	}
 	op, err := tx.l.balancer.operatorFor(p, w)
+	if err == nil {
+		planner := tx.l.balancer.planner()
+		err = planner.CheckSites(planner.partition(p.ID), op)
+	}
 	if err != nil {
 		return failed(wire.ErrInvalidParameters, "%v", err)
 	}

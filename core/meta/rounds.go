@@ -28,10 +28,10 @@ type round struct {
 	topology *placement.Topology
 	rules    placement.Rules
 
-	tooLarge  []*placement.Partition
-	pressure  placement.Pressure
-	operators []placement.Operator
-	planner   *placement.Planner
+	tooLarge, awaitingSites []*placement.Partition
+	pressure                placement.Pressure
+	operators               []placement.Operator
+	planner                 *placement.Planner
 
 	taken, computed bool // guarded by Service.mu
 }
@@ -39,8 +39,9 @@ type round struct {
 func (r *round) compute() {
 	r.tooLarge, r.pressure = placement.TooLarge(r.topology, r.rules), placement.Pressures(r.topology, r.rules)
 	r.operators = placement.Plan(r.topology, r.rules)
-	if len(r.topology.Partitions) > largePartitions {
-		r.planner = placement.NewPlanner(r.topology, r.rules)
+	planner := placement.NewPlanner(r.topology, r.rules)
+	if r.awaitingSites = planner.AwaitingSites(); len(r.topology.Partitions) > largePartitions {
+		r.planner = planner
 	}
 }
 
@@ -64,6 +65,7 @@ func (b *balancer) plan(tx *tx) {
 	}
 	b.round, b.counted = nil, r.planner
 	b.noteTooLarge(tx.now, r.tooLarge)
+	b.noteAwaitingSites(r.awaitingSites)
 	b.pacer.observe(tx.now, r.pressure)
 	b.start(tx, slices.DeleteFunc(r.operators, func(op placement.Operator) bool { return !b.stillFits(r, &op) }),
 		tx.now.Sub(b.moved) < b.opts.TransferPause)

@@ -22,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // MetaMember is one member of the control plane, as configured.
@@ -108,6 +109,8 @@ type Options struct {
 	MemberVersions func(keys.NodeID) (v metaapi.Versions, known bool)
 	// MemberDamage, if set, returns a new map of what the members have found on their disks.
 	MemberDamage func() map[keys.NodeID]damagelog.Report
+	// MemberPlace, if set, returns what a member has last reported about its site.
+	MemberPlace func(keys.NodeID) spread.Member
 	// Rebuild recreates the control plane's raft group from rows, with this member as the first one,
 	// which the others join. nil = not supported.
 	Rebuild func(rows []Row) error
@@ -134,7 +137,7 @@ func (o *Options) setDefaults() {
 	o.MaxReplicas = cmp.Or(o.MaxReplicas, 5)
 	o.MaxPartitions = cmp.Or(o.MaxPartitions, admin.MaxPartitions)
 	o.FullPercent = cmp.Or(o.FullPercent, 10)
-	o.RackLabel = cmp.Or(o.RackLabel, "rack")
+	o.RackLabel = cmp.Or(o.RackLabel, spread.RackLabel)
 	o.MaxMoves = cmp.Or(o.MaxMoves, 4)
 	o.MaxTransfers = cmp.Or(o.MaxTransfers, 8)
 	o.LeaderSlack = cmp.Or(o.LeaderSlack, 2)

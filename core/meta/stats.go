@@ -1,6 +1,9 @@
 package meta
 
-import "github.com/pegasuskv/pegasus/core/meta/metaapi"
+import (
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/spread"
+)
 
 // Stats are the control plane's metrics. All are zero on a member that does not lead.
 type Stats struct {
@@ -19,6 +22,8 @@ type TableStats struct {
 	Healthy, Ill, Unwritable, Dead int
 	// UnderReplicated counts partitions with fewer good replicas than wanted, whether they serve or not.
 	UnderReplicated int
+	// Survival is judged by the heartbeats.
+	Survival spread.Survival
 }
 
 // Stats returns the current metrics.
@@ -34,8 +39,13 @@ func (s *Service) Stats() Stats {
 func (l *leading) stats() Stats {
 	out := Stats{Leads: true, Term: l.term, Operators: l.state.operators(), NodesAlive: l.nodes.aliveNodes()}
 	out.NodesDead = len(l.nodes.sortedNodes()) - out.NodesAlive
+	judge := l.spreadJudge()
 	for _, t := range l.state.availableTables() {
-		out.Tables = append(out.Tables, l.parts.tableStats(t))
+		stats := l.parts.tableStats(t)
+		if judge.Control() != (spread.Survival{}) {
+			stats.Survival = judge.Table(l.parts.votersOf(t))
+		}
+		out.Tables = append(out.Tables, stats)
 	}
 	return out
 }

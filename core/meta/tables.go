@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // outcome is the result of a client's request.
@@ -67,6 +68,12 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 		o.ReplicaCount = int32(tx.l.opts.Replicas)
 	}
 	o.AppType = cmp.Or(o.AppType, appType)
+	if by.job != "" { // a backup's consent was given for another situation
+		o.Envs = maps.Clone(o.Envs)
+		delete(o.Envs, spread.AllowMajorityEnv)
+	} else if out := tx.state().checkHomes(nil, o.Envs); !out.ok() {
+		return -1, out
+	}
 	if out := tx.checkNewTable(name, o); !out.ok() {
 		return -1, out
 	}
@@ -117,6 +124,9 @@ func (tx *tx) checkNewTable(name string, o wire.CreateAppOptions) outcome {
 		if err := s.checkEnv(key, o.Envs[key]); err != nil {
 			return failed(wire.ErrInvalidParameters, "%v", err)
 		}
+	}
+	if out := tx.state().checkSitesFit(&metaapi.Table{ReplicaCount: o.ReplicaCount, Envs: o.Envs}); !out.ok() {
+		return out
 	}
 	return tx.l.state.checkEnvBytes(nil, o.Envs)
 }
@@ -390,6 +400,9 @@ func (tx *tx) changeEnvs(table string, edit func(envs map[string]string) outcome
 		if out := tx.l.state.checkEnvBytes(old.Envs, envs); !out.ok() {
 			return out
 		}
+		if out := tx.state().checkHomes(old.Envs, envs); !out.ok() {
+			return out
+		}
 		t := *old
 		t.Envs = envs
 		tx.putTable(&t)
@@ -460,6 +473,9 @@ func (tx *tx) setReplicas(name string, n int32) (old int32, _ outcome) {
 	}
 	c := *t
 	c.ReplicaCount = n
+	if out := tx.state().checkSitesFit(&c); !out.ok() {
+		return old, out
+	}
 	tx.putTable(&c)
 	tx.l.log.Info("change replica count", "table", name, "from", old, "to", n)
 	return old, done

@@ -56,7 +56,11 @@ func (b *balancer) topologyNode(n *node) placement.Node {
 		ID: n.ID, Labels: n.Labels, Alive: b.nodes.fresh(n.ID), Gone: b.nodes.gone(n.ID), Draining: n.Draining,
 		Closed: slices.Contains(b.state.knobList(knobBlackList), n.ClientAddr), MovingReplica: b.pacer.diskMoveOf(n.ID).Dir != "",
 	}
+	if n.Removed {
+		out.Labels = nil // its site may have ended with it
+	}
 	if seen := b.nodes.last(n.ID); seen != nil {
+		out.Returned = b.opts.Now().Sub(seen.returned) < b.opts.BalanceAfter
 		out.Leaving, out.Unmeasured = seen.hb.Draining, seen.heard && seen.hb.Versions.Supported < metaapi.Version2
 		out.Impaired, out.Slow = seen.hb.Impaired, seen.hb.Slow
 		out.Full = b.full(seen.hb.Disks)
@@ -126,7 +130,7 @@ func (b *balancer) rules() placement.Rules {
 		LeadersOnly: b.state.knobBool(knobOnlyMovePrimary) || b.state.knobBool(knobOnlyPrimary),
 		MaxIncoming: b.state.maxIncoming(), MaxMoves: b.opts.MaxMoves, MaxTransfers: b.opts.MaxTransfers,
 		LeaderSlack: b.opts.LeaderSlack, LeaderSlackPercent: b.opts.LeaderSlackPercent,
-		Frozen: map[int32]bool{}, Load: b.pacer.rules(b.opts.Now()),
+		Frozen: map[int32]bool{}, Sites: b.state.sitePolicies(), Load: b.pacer.rules(b.opts.Now()),
 	}
 	for id, t := range b.state.tables { // a new table is already balanced; let its leaders settle first
 		if age := b.opts.Now().Unix() - t.CreateUnix; age < int64(b.opts.TableRest/time.Second) || t.Split != nil {

@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
 	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Caller makes control calls to other nodes; a *transport.Transport is one.
@@ -97,6 +98,8 @@ type MemberOptions struct {
 
 	// Damage, if set, is reported to the other members.
 	Damage *damagelog.Log
+	// Place is reported likewise.
+	Place spread.Place
 
 	// Both or neither: the member copies the cluster version from AppliedVersion to VersionFile.
 	VersionFile    VersionFile
@@ -157,6 +160,7 @@ type Member struct {
 	configured, learned map[keys.NodeID]metaapi.NodeAddr // from meta.members, and from other members
 	versions            map[keys.NodeID]metaapi.Versions // of the other members, as last heard
 	damage              map[keys.NodeID]damagelog.Report // likewise
+	places              map[keys.NodeID]spread.Member    // likewise
 	serving             keys.NodeID                      // the leader at the last roll call, 0 = none answered
 	retired             bool                             // an operator has removed this node from the control plane
 	rebuilder           bool                             // Rebuild has run here, or is running
@@ -172,7 +176,7 @@ func NewMember(opts MemberOptions) (*Member, error) {
 	m := &Member{
 		opts: opts, log: opts.Logger, start: opts.Now(), roll: r, heard: map[uint64]time.Time{}, nodes: map[keys.NodeID]time.Time{},
 		sequence: opts.StartSequence, waits: "the other members have not been contacted yet", learned: map[keys.NodeID]metaapi.NodeAddr{},
-		versions: map[keys.NodeID]metaapi.Versions{}, damage: map[keys.NodeID]damagelog.Report{},
+		versions: map[keys.NodeID]metaapi.Versions{}, damage: map[keys.NodeID]damagelog.Report{}, places: map[keys.NodeID]spread.Member{},
 	}
 	m.SetPeers(opts.Peers)
 	return m, nil
@@ -257,15 +261,28 @@ func (m *Member) Damage() map[keys.NodeID]damagelog.Report {
 	return all
 }
 
+// Place returns what a member, also this one, has last said about its site.
+func (m *Member) Place(node keys.NodeID) spread.Member {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.places[node]
+}
+
 // absorb takes addresses, the leader and this member's own removal from the last answers.
 func (m *Member) absorb(self *metaapi.RollCall, confIndex uint64, v view) (retired bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.serving = 0
+	own := spread.Member{Place: m.opts.Place}
+	for _, node := range without(v.voters(), self.Node) {
+		if m.answers[node] == nil {
+			own.Unheard = append(own.Unheard, uint32(node))
+		}
+	}
+	m.serving, m.places[self.Node] = 0, own
 	for _, node := range slices.Sorted(maps.Keys(m.answers)) {
 		a := m.answers[node]
 		m.learn(a.Addrs)
-		m.versions[node], m.damage[node] = a.Versions, a.Damage
+		m.versions[node], m.damage[node], m.places[node] = a.Versions, a.Damage, a.Place
 		if a.Serving {
 			m.serving = node
 		}
@@ -369,7 +386,7 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 	v, _ := m.localView() // a broken replica still answers for its roll
 	reply := &metaapi.RollCallReply{
 		Node: m.opts.Self, Member: uint64(m.opts.Self), Configured: v.configured, Roster: v.roster, Addrs: m.addrs(v.nodes()),
-		Versions: m.ownVersions(), Damage: m.opts.Damage.Report(),
+		Versions: m.ownVersions(), Damage: m.opts.Damage.Report(), Place: m.Place(m.opts.Self),
 	}
 	m.noteLog(q.Member, q.Formed, q.Log)
 	if g := m.opts.Host.Find(); g != nil {

@@ -69,11 +69,13 @@ func running(t *Topology) (moves, transfers int) {
 	return moves, transfers
 }
 
-// gain is how much a step lowers each of the three measures of O5. More of an earlier one beats all of the later ones.
-type gain struct{ racks, table, total int }
+// gain is how much a step lowers each of the measures of O5. More of an earlier one beats all of the later ones.
+type gain struct{ sites, racks, table, total int }
 
 func (g gain) better(o gain) bool {
 	switch {
+	case g.sites != o.sites:
+		return g.sites > o.sites
 	case g.racks != o.racks:
 		return g.racks > o.racks
 	case g.table != o.table:
@@ -123,9 +125,10 @@ func (v *view) movable(p *Partition) bool {
 	return p.Operator == nil && p.Leader != 0 && !v.rules.Frozen[p.ID.Table]
 }
 
-// accepts says whether balancing may give a node a replica of p now.
-func (v *view) accepts(p *Partition, to keys.NodeID) bool {
-	return v.takes(to) && p.on(to) == nil && !v.busy(to) && v.fits(p, to, balanceFreePercent)
+// accepts says whether balancing may move a member of p to a node now.
+func (v *view) accepts(p *Partition, m *Member, to keys.NodeID) bool {
+	return v.takes(to) && p.on(to) == nil && !v.busy(to) && v.fits(p, to, balanceFreePercent) &&
+		v.keepsSpread(p, to, m.Number) && !v.outranked(p, &Operator{Remove: m.Number})
 }
 
 // move is the operator that replaces member m by one on another node.
@@ -145,21 +148,21 @@ func (v *view) bestMove(p *Partition) candidate {
 	if !v.round.moveCouldWin(p) {
 		return best
 	}
-	racks := v.racks(p, 0)
+	c := v.crowdOf(p, 0)
 	for i := range p.Members {
 		m := &p.Members[i]
 		if m.Learner || !v.healthy(m) {
 			continue
 		}
 		for _, to := range v.order {
-			if !v.accepts(p, to) {
+			if !v.accepts(p, m, to) {
 				continue
 			}
-			g := v.moveGain(p, racks, m.Node, to)
+			g := v.moveGain(p, c, m.Node, to)
 			if !g.worth() || best.op != nil && !g.better(best.gain) && !(g == best.gain && best.op.Remove == p.Leader) {
 				continue
 			}
-			if g.racks > 0 || v.harmless(m.Node, to, cost(p, m), p.SizeBytes) {
+			if g.sites > 0 || g.racks > 0 || v.harmless(m.Node, to, cost(p, m), p.SizeBytes) {
 				best = candidate{op: v.move(p, m, to, fmt.Sprintf("node %d has more replicas than node %d", m.Node, to)), gain: g}
 			}
 		}
@@ -167,13 +170,14 @@ func (v *view) bestMove(p *Partition) candidate {
 	return best
 }
 
-func (v *view) moveGain(p *Partition, racks map[string]int, from, to keys.NodeID) gain {
+func (v *view) moveGain(p *Partition, c crowd, from, to keys.NodeID) gain {
 	g := gain{
+		sites: v.siteGain(p.ID.Table, c.sites, v.site(from), v.site(to)),
 		table: v.load.tableReplicas[tableNode{p.ID.Table, from}] - v.load.tableReplicas[tableNode{p.ID.Table, to}] - 1,
 		total: v.load.replicas[from] - v.load.replicas[to] - 1,
 	}
 	if a, b := v.rack(from), v.rack(to); a != b {
-		g.racks = racks[a] - racks[b] - 1
+		g.racks = c.racks[a] - c.racks[b] - 1
 	}
 	return g
 }
@@ -187,7 +191,7 @@ func (v *view) bestTransfer(p *Partition) candidate {
 	}
 	for i := range p.Members {
 		m := &p.Members[i]
-		if m.Number == p.Leader || !v.canLead(m) || !v.harmless(leader.Node, m.Node, LeaderCost(p.Load)-followerCost(p.Load), 0) {
+		if m.Number == p.Leader || !v.mayBalanceTo(p, leader, m) || !v.harmless(leader.Node, m.Node, LeaderCost(p.Load)-followerCost(p.Load), 0) {
 			continue
 		}
 		g := v.transferGain(p.ID.Table, leader.Node, m.Node)

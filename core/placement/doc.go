@@ -19,7 +19,7 @@
 // (placement.O4) A partition has at most one operator, and a node receives at most
 // Rules.MaxIncoming replicas at once.
 //
-// (placement.O5) Each balancing step strictly lowers (rack crowding, load and disk use above their
+// (placement.O5) Each balancing step strictly lowers (site cost, rack crowding, load and disk use above their
 // targets, spread within the table, spread over all tables), compared in that order, so balancing
 // converges under steady traffic. A step for load adds no disk use above the target, and the reverse.
 // For counts, leaders move only between nodes that differ by more than Rules.LeaderSlack.
@@ -28,6 +28,11 @@
 //
 // (placement.O7) A replica is planned only for a node with disk space for it and for those already
 // on their way.
+//
+// (placement.O8) Where spread.Policy.Binds, no operator gives one site a majority of a partition's voters
+// or enlarges one, and a node without a site gets no replica. A repair waits instead.
+//
+// (placement.O9) A leader moves to the best home site that has a healthy voter, and balancing keeps it there.
 //
 // # Caller obligations
 //

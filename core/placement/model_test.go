@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // model carries steps out as raft groups would, and checks after each one what placement promises.
@@ -81,6 +82,11 @@ func (m *model) step(p *Partition, s metaapi.Step) {
 	if m.usable(p) < p.voters()/2+1 {
 		m.failf("step %s of %s without a quorum", s.Kind, p.ID)
 	}
+	defer func(before spread.Sites) {
+		if after := m.sites(p); m.bound(p) && p.Want%2 == 1 && before.Excess() == 0 && after.Excess() > 0 {
+			m.failf("O8: %s of %s leads from %v to %v", s.Kind, p.Operator, before, after)
+		}
+	}(m.sites(p))
 	switch s.Kind {
 	case metaapi.StepAddLearner:
 		for _, o := range p.Members {
@@ -147,7 +153,7 @@ func (m *model) checkTarget(p *Partition, add *metaapi.Member) {
 	if o := p.member(add.Number); o != nil && o.Learner && o.Node == add.Node {
 		return // a learner that was left behind
 	}
-	if n := m.node(add.Node); !n.takes() && (!n.takesAtNeed(false) || slices.ContainsFunc(m.t.Nodes, func(o Node) bool { return o.takes() && p.on(o.ID) == nil })) {
+	if n := m.node(add.Node); !n.takes() && (!n.takesAtNeed(false) || !m.bound(p) && slices.ContainsFunc(m.t.Nodes, func(o Node) bool { return o.takes() && p.on(o.ID) == nil })) {
 		m.failf("%s: node %d cannot take a replica", p.ID, add.Node)
 	}
 	if o := p.on(add.Node); o != nil {

@@ -118,7 +118,7 @@ func (pl *Planner) Next(p *Partition) Decision {
 		return Decision{Verdict: Done}
 	case op.Transfer != 0:
 		return pl.v.nextTransfer(p, op.Transfer)
-	case pl.v.moot(p, op):
+	case pl.v.moot(p, op), !pl.v.allows(p, op):
 		return giveUp(p, op)
 	}
 	if op.Add != nil {
@@ -175,9 +175,11 @@ func (v *view) moot(p *Partition, op *Operator) bool {
 		return !p.votes(op.Add) && p.voters() >= p.Want
 	case KindShrink:
 		old := p.member(op.Remove)
-		return old != nil && !old.Learner && p.voters() <= p.Want || v.outranked(p, op)
+		return old != nil && !old.Learner && p.voters() <= p.Want || v.shrinkYields(p, op)
 	case KindMove, KindDrain, KindManual:
 		return v.outranked(p, op)
+	case kindSpread:
+		return p.voters() <= p.Want && v.outranked(p, op)
 	}
 	return false
 }
@@ -185,6 +187,14 @@ func (v *view) moot(p *Partition, op *Operator) bool {
 // outranked says that a voter other than the one to be removed needs repair first.
 func (v *view) outranked(p *Partition, op *Operator) bool {
 	return v.find(p, func(m *Member) bool { return m.Number != op.Remove && (v.lostVoter(m) || v.goneVoter(m)) }) != nil
+}
+
+// shrinkYields is outranked, unless the next plan would begin with a shrink of the same urgency.
+func (v *view) shrinkYields(p *Partition, op *Operator) bool {
+	if old := p.member(op.Remove); old != nil && (v.gone(old.Node) || v.surplus(p, old)) {
+		return v.removableLoss(p) != nil
+	}
+	return v.outranked(p, op)
 }
 
 // giveUp ends an operator early. A learner that it has added is taken out again; what became a voter is left to the next plan.
@@ -232,27 +242,34 @@ func (v *view) majorityAfter(p *Partition, m *Member, change int) bool {
 	return healthy >= voters/2+1
 }
 
-// heir is the voter that should lead instead of the present leader: the one on the node with the fewest leaders.
+// heir is the voter that should lead instead of the present leader.
 func (v *view) heir(p *Partition) *Member {
 	if op := p.Operator; op != nil && op.Lead && op.Add != nil {
 		if m := p.member(op.Add.Number); m != nil && m.Number != p.Leader && v.canLead(m) {
 			return m
 		}
 	}
-	var best *Member
+	return v.heirAmong(p, func(*Member) bool { return true })
+}
+
+func (v *view) heirAmong(p *Partition, wanted func(*Member) bool) (best *Member) {
 	for i := range p.Members {
 		m := &p.Members[i]
-		if m.Number == p.Leader || !v.canLead(m) {
+		if m.Number == p.Leader || !v.canLead(m) || !wanted(m) {
 			continue
 		}
-		if best == nil || v.lessLed(p.ID.Table, m.Node, best.Node) {
+		if best == nil || v.betterLeader(p.ID.Table, m.Node, best.Node) {
 			best = m
 		}
 	}
 	return best
 }
 
-func (v *view) lessLed(table int32, a, b keys.NodeID) bool {
+// betterLeader orders nodes for a leader: the better home site, then fewer leaders of the table, then fewer leaders at all.
+func (v *view) betterLeader(table int32, a, b keys.NodeID) bool {
+	if x, y := v.preference(table, a), v.preference(table, b); x != y {
+		return x > y
+	}
 	if x, y := v.load.tableLeaders[tableNode{table, a}], v.load.tableLeaders[tableNode{table, b}]; x != y {
 		return x < y
 	}

@@ -24,12 +24,16 @@ func Place(t *Topology, rules Rules, table int32, from, to int32, replicas int) 
 			open++
 		}
 	}
-	if open < replicas || working <= replicas/2 {
+	if open < replicas && !v.bound(table, replicas) || working <= replicas/2 {
 		return nil, fmt.Errorf("place table %d with %d replicas: too few nodes accept replicas (%d) or are up (%d)", table, replicas, open, working)
 	}
 	out := make([][]keys.NodeID, 0, to-from)
 	for index := from; index < to; index++ {
-		out = append(out, v.placeOne(table, replicas))
+		nodes := v.placeOne(table, replicas)
+		if nodes == nil {
+			return nil, fmt.Errorf("place table %d with %d replicas: too few sites have nodes that accept replicas", table, replicas)
+		}
+		out = append(out, nodes)
 	}
 	return out, nil
 }
@@ -43,17 +47,33 @@ func (v *view) intendLeaders(t *Topology) {
 	}
 }
 
+// placeOne returns nil if O8 leaves too few nodes.
 func (v *view) placeOne(table int32, replicas int) []keys.NodeID {
-	racks := map[string]int{}
+	c, working := crowd{racks: map[string]int{}}, 0
 	var nodes []keys.NodeID
+	free := func(id keys.NodeID) bool {
+		site := v.site(id)
+		return !slices.Contains(nodes, id) && (!v.bound(table, replicas) || site != "" && c.sites.Count(site) < replicas/2)
+	}
 	for range replicas {
-		best := v.best(table, racks, v.taking(func(id keys.NodeID) bool { return !slices.Contains(nodes, id) }))
-		racks[v.rack(best)]++
-		nodes = append(nodes, best)
+		best := v.best(table, c, v.taking(free))
+		if best == 0 { // a site is down, and makes its replica when it returns
+			best = v.best(table, c, free)
+		}
+		if best == 0 {
+			return nil
+		} else if v.takesAtNeed(best) {
+			working++
+		}
+		c.racks[v.rack(best)]++
+		nodes, c.sites = append(nodes, best), append(c.sites, v.site(best))
 		v.load.addReplica(table, best, 1)
 	}
+	if working <= replicas/2 {
+		return nil
+	}
 	slices.SortFunc(nodes, func(a, b keys.NodeID) int {
-		if x, y := v.leads(a), v.leads(b); x && !y || x == y && v.lessLed(table, a, b) {
+		if x, y := v.leads(a), v.leads(b); x && !y || x == y && v.betterLeader(table, a, b) {
 			return -1
 		}
 		return 1
@@ -79,9 +99,9 @@ func (v *view) taking(free func(keys.NodeID) bool) (takes func(keys.NodeID) bool
 }
 
 // best is the best of the nodes that take a replica, 0 = none.
-func (v *view) best(table int32, racks map[string]int, takes func(keys.NodeID) bool) (best keys.NodeID) {
+func (v *view) best(table int32, c crowd, takes func(keys.NodeID) bool) (best keys.NodeID) {
 	for _, id := range v.order {
-		if takes(id) && (best == 0 || v.better(table, racks, id, best)) {
+		if takes(id) && (best == 0 || v.better(table, c, id, best)) {
 			best = id
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Plan proposes operators for partitions that have none and that need one. The order is that of urgency.
@@ -98,29 +99,55 @@ func (v *view) take(p *Partition, op *Operator) {
 
 // need is the operator for the most urgent need of a partition, nil when it has none or when nothing can be done about it now.
 func (v *view) need(p *Partition) *Operator {
-	if op := v.relieve(p); op != nil {
+	if op := cmp.Or(v.relieve(p), v.goHome(p)); op != nil {
 		return op // it takes a moment, and every other need is served the faster
 	}
 	if m := v.find(p, v.strayLearner); m != nil {
 		return v.settleLearner(p, m)
 	}
-	if m := v.find(p, v.lostVoter); m != nil {
+	if m := v.removableLoss(p); m != nil {
 		return v.remove(p, KindRepair, m, fmt.Sprintf("member %d has no usable data on node %d", m.Number, m.Node))
 	}
-	voters, gone := p.voters(), v.find(p, v.goneVoter)
+	voters := p.voters()
 	count := func() string { return fmt.Sprintf("voters: %d, wanted: %d", voters, p.Want) }
-	switch {
-	case voters > p.Want:
-		return v.remove(p, KindShrink, v.leastWanted(p), count())
-	case gone != nil:
-		return v.replace(p, KindRepair, gone, fmt.Sprintf("node %d of member %d is gone", gone.Node, gone.Number))
+	if voters > p.Want {
+		if m := v.leastWanted(p); v.keepsSpread(p, 0, m.Number) {
+			return v.remove(p, KindShrink, m, count())
+		}
+		return v.respread(p)
+	}
+	if op := v.first(p, v.goneVoter, v.repair); op != nil {
+		return op
+	}
+	switch lost := v.find(p, v.lostVoter); {
 	case voters < p.Want:
 		return v.add(p, KindGrow, count())
+	case lost != nil: // O8 has kept it
+		return v.replace(p, KindRepair, lost, fmt.Sprintf("member %d has no usable data on node %d", lost.Number, lost.Node))
+	case v.find(p, v.goneVoter) != nil:
+		return nil
 	}
-	if m := v.find(p, v.drainingVoter); m != nil {
-		return v.drain(p, m)
+	return cmp.Or(v.first(p, v.drainingVoter, v.drain), v.respread(p))
+}
+
+func (v *view) removableLoss(p *Partition) *Member {
+	return v.find(p, func(m *Member) bool { return v.lostVoter(m) && v.keepsSpread(p, 0, m.Number) })
+}
+
+// first returns the first operator that plan finds for one of some members. Their sites give them different targets.
+func (v *view) first(p *Partition, is func(*Member) bool, plan func(*Partition, *Member) *Operator) *Operator {
+	for i := range p.Members {
+		if m := &p.Members[i]; is(m) {
+			if op := plan(p, m); op != nil {
+				return op
+			}
+		}
 	}
 	return nil
+}
+
+func (v *view) repair(p *Partition, gone *Member) *Operator {
+	return v.replace(p, KindRepair, gone, fmt.Sprintf("node %d of member %d is gone", gone.Node, gone.Number))
 }
 
 func (v *view) find(p *Partition, is func(*Member) bool) *Member {
@@ -143,10 +170,10 @@ func (v *view) settleLearner(p *Partition, m *Member) *Operator {
 	add := m.Member // a copy: operators outlive the topology
 	op := &Operator{Partition: p.ID, Kind: KindGrow, Add: &add, Why: fmt.Sprintf("learner %d is left over, and a voter is missing", m.Number)}
 	usable := !m.Lost && v.nodes[m.Node] != nil && v.nodes[m.Node].takesAtNeed(true) // it has much of it already
-	if usable && p.voters() < p.Want {
+	if usable && p.voters() < p.Want && v.keepsSpread(p, m.Node, 0) {
 		return op
 	}
-	if old := v.find(p, v.goneVoter); usable && old != nil && p.voters() == p.Want {
+	if old := v.find(p, v.goneVoter); usable && old != nil && p.voters() == p.Want && v.keepsSpread(p, m.Node, old.Number) {
 		op.Kind, op.Remove = KindRepair, old.Number
 		op.Why = fmt.Sprintf("learner %d is left over, and node %d of member %d is gone", m.Number, old.Node, old.Number)
 		return op
@@ -208,12 +235,28 @@ func newcomer(p *Partition, node keys.NodeID) *metaapi.Member {
 
 // target is the best node for a new replica of p, counted as if the member leaving were not there; 0 when there is none now.
 func (v *view) target(p *Partition, leaving uint64) keys.NodeID {
-	takes := v.taking(func(id keys.NodeID) bool { return p.on(id) == nil && v.fits(p, id, repairFreePercent) })
-	if n := v.nodes[p.Vacated]; n != nil && n.takesAtNeed(true) && p.on(n.ID) == nil &&
-		v.fits(p, n.ID, repairFreePercent) && !slices.ContainsFunc(v.order, takes) {
+	return v.targetAmong(p, leaving, func(keys.NodeID) bool { return true })
+}
+
+func (v *view) targetAmong(p *Partition, leaving uint64, wanted func(keys.NodeID) bool) keys.NodeID {
+	free := func(id keys.NodeID) bool {
+		return wanted(id) && p.on(id) == nil && v.fits(p, id, repairFreePercent) && v.keepsSpread(p, id, leaving)
+	}
+	takes := v.taking(free)
+	if n := v.nodes[p.Vacated]; n != nil && n.takesAtNeed(true) && free(n.ID) && !slices.ContainsFunc(v.order, takes) {
 		takes = func(id keys.NodeID) bool { return id == n.ID }
 	}
-	return v.best(p.ID.Table, v.racks(p, leaving), func(id keys.NodeID) bool { return takes(id) && !v.busy(id) })
+	return v.best(p.ID.Table, v.crowdOf(p, leaving), func(id keys.NodeID) bool { return takes(id) && !v.busy(id) })
+}
+
+// crowd is where the voters of a partition are.
+type crowd struct {
+	sites spread.Sites
+	racks map[string]int
+}
+
+func (v *view) crowdOf(p *Partition, leaving uint64) crowd {
+	return crowd{v.voterSites(p, leaving), v.racks(p, leaving)}
 }
 
 // racks counts the voters of p per rack.
@@ -227,10 +270,12 @@ func (v *view) racks(p *Partition, leaving uint64) map[string]int {
 	return racks
 }
 
-// better orders nodes for a new replica: the emptier rack, then fewer replicas of the table, then fewer replicas at all.
-func (v *view) better(table int32, racks map[string]int, a, b keys.NodeID) bool {
+// better orders nodes for a new replica: the cheaper site, then the emptier rack, then fewer replicas of the table, then fewer replicas at all.
+func (v *view) better(table int32, c crowd, a, b keys.NodeID) bool {
+	cost := func(id keys.NodeID) int { return v.siteCost(table, v.site(id), c.sites.Count(v.site(id))) }
 	return cmp.Or(
-		cmp.Compare(racks[v.rack(a)], racks[v.rack(b)]),
+		cmp.Compare(cost(a), cost(b)),
+		cmp.Compare(c.racks[v.rack(a)], c.racks[v.rack(b)]),
 		cmp.Compare(v.load.tableReplicas[tableNode{table, a}], v.load.tableReplicas[tableNode{table, b}]),
 		cmp.Compare(v.load.replicas[a], v.load.replicas[b]),
 		cmp.Compare(a, b)) < 0
@@ -238,22 +283,25 @@ func (v *view) better(table int32, racks map[string]int, a, b keys.NodeID) bool 
 
 // leastWanted is the voter that a partition with too many can best do without.
 func (v *view) leastWanted(p *Partition) *Member {
-	racks := v.racks(p, 0)
+	c := v.crowdOf(p, 0)
 	var worst *Member
 	for i := range p.Members {
 		m := &p.Members[i]
-		if !m.Learner && (worst == nil || v.lessWanted(p, racks, m, worst)) {
+		if !m.Learner && (worst == nil || v.lessWanted(p, c, m, worst)) {
 			worst = m
 		}
 	}
 	return worst
 }
 
-func (v *view) lessWanted(p *Partition, racks map[string]int, a, b *Member) bool {
+func (v *view) lessWanted(p *Partition, c crowd, a, b *Member) bool {
+	if x, y := v.surplus(p, a), v.surplus(p, b); x != y {
+		return x
+	}
 	if x, y := v.trouble(p, a), v.trouble(p, b); x != y {
 		return x > y
 	}
-	return v.better(p.ID.Table, racks, b.Node, a.Node)
+	return v.better(p.ID.Table, c, b.Node, a.Node)
 }
 
 // trouble ranks members: the higher, the sooner it goes. A leader goes last, because it would have to be moved first.

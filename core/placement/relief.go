@@ -73,7 +73,7 @@ func (v *view) loadTransfer(level float64) func(*Partition) candidate {
 		}
 		for i := range p.Members {
 			m := &p.Members[i]
-			if n := g.loadGain(leader.Node, m.Node, load, minTransferGain); n > best.gain.total && v.canLead(m) {
+			if n := g.loadGain(leader.Node, m.Node, load, minTransferGain); n > best.gain.total && v.mayBalanceTo(p, leader, m) {
 				op := &Operator{Partition: p.ID, Kind: KindTransfer, For: ForLoad, Transfer: m.Number, Why: g.whyLoad(leader.Node, m.Node, load)}
 				best = candidate{op, gain{total: n}}
 			}
@@ -126,19 +126,20 @@ func (v *view) diskMove(level float64) func(*Partition) candidate {
 }
 
 // reliefMove is the move of a replica of p, from a node that is over, with the highest positive worth. It
-// never crowds a rack.
+// never crowds a site or a rack.
 func (v *view) reliefMove(p *Partition, goal Goal, over func(keys.NodeID) bool, worth func(*Member, keys.NodeID) int) (best candidate) {
 	if v.rules.LeadersOnly || v.gauge.budget <= 0 || !slices.ContainsFunc(p.Members, func(m Member) bool { return over(m.Node) }) {
 		return best
 	}
-	racks := v.racks(p, 0)
+	c := v.crowdOf(p, 0)
 	for i := range p.Members {
 		m := &p.Members[i]
 		if m.Learner || !v.healthy(m) || !over(m.Node) {
 			continue
 		}
 		for _, to := range v.order {
-			if !v.accepts(p, to) || v.moveGain(p, racks, m.Node, to).racks < 0 {
+			leavesHome := m.Number == p.Leader && v.preference(p.ID.Table, to) < v.preference(p.ID.Table, m.Node) // its load would come back
+			if g := v.moveGain(p, c, m.Node, to); g.sites < 0 || g.racks < 0 || leavesHome || !v.accepts(p, m, to) {
 				continue
 			}
 			if n := worth(m, to); n > best.gain.total {

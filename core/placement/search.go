@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // search holds what one pass over the partitions would otherwise compute for each pair of a partition
@@ -13,11 +14,11 @@ type search struct {
 	v      *view
 	toBeat gain // of the best candidate so far
 
-	targets []keys.NodeID // the nodes that may get a replica
-	racks   []string      // theirs
-	counts                // of all tables
-	tables  map[int32]counts
-	voters  []string // the racks of the present partition's
+	targets      []keys.NodeID // the nodes that may get a replica
+	sites, racks []string      // theirs
+	counts                     // of all tables
+	tables       map[int32]counts
+	voters       []string // the racks of the present partition's
 }
 
 type counts struct {
@@ -30,10 +31,11 @@ func newSearch(v *view) *search {
 	for _, id := range v.order {
 		if v.takes(id) && !v.busy(id) {
 			s.targets, s.racks = append(s.targets, id), append(s.racks, v.rack(id))
+			s.sites = append(s.sites, v.site(id))
 		}
 	}
 	slices.Sort(s.racks)
-	s.racks = slices.Compact(s.racks)
+	s.sites, s.racks = spread.Sites(s.sites).Names(), slices.Compact(s.racks)
 	s.counts = s.count(func(id keys.NodeID) (int, int) { return v.load.replicas[id], v.load.leaders[id] })
 	return s
 }
@@ -64,7 +66,7 @@ func (s *search) of(table int32) counts {
 }
 
 // moveCouldWin reports whether a move of one of p's replicas would beat the best candidate, if one
-// node had both the fewest replicas and the emptiest rack.
+// node had the fewest replicas, the cheapest site and the emptiest rack.
 func (s *search) moveCouldWin(p *Partition) bool {
 	s.voters = s.voters[:0]
 	for i := range p.Members {
@@ -72,13 +74,16 @@ func (s *search) moveCouldWin(p *Partition) bool {
 			s.voters = append(s.voters, s.v.rack(m.Node))
 		}
 	}
-	fewest := s.of(p.ID.Table).fewest
+	fewest, voters := s.of(p.ID.Table).fewest, s.v.voterSites(p, 0)
 	for i := range p.Members {
 		from := p.Members[i].Node
 		most := gain{
 			racks: s.rackGain(s.v.rack(from)),
 			table: s.v.load.tableReplicas[tableNode{p.ID.Table, from}] - fewest - 1,
 			total: s.v.load.replicas[from] - s.fewest - 1,
+		}
+		for _, to := range s.sites {
+			most.sites = max(most.sites, s.v.siteGain(p.ID.Table, voters, s.v.site(from), to))
 		}
 		if most.better(s.toBeat) {
 			return true

@@ -5,6 +5,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Node is a node as placement sees it.
@@ -33,6 +34,8 @@ type Node struct {
 	Unmeasured bool
 	// MovingReplica: it is moving a replica between its disks.
 	MovingReplica bool
+	// Returned: it was down or cut off a moment ago, so leaders do not come home to it yet.
+	Returned bool
 }
 
 // takes says whether the node may be given a new replica.
@@ -149,14 +152,19 @@ type Rules struct {
 	Frozen map[int32]bool
 	// Load is about balancing by load and disk use.
 	Load LoadRules
+	// Sites has what tables ask of their sites.
+	Sites map[int32]spread.Policy
 }
 
 // view is a topology with indexes and the counts that decisions read. Planning changes the counts as it goes, never the topology.
 type view struct {
-	rules Rules
-	nodes map[keys.NodeID]*Node
-	order []keys.NodeID // ascending
-	load  load
+	rules  Rules
+	nodes  map[keys.NodeID]*Node
+	order  []keys.NodeID // ascending
+	places map[keys.NodeID]spread.Place
+	// siteCount includes the sites that are down.
+	siteCount int
+	load      load
 	// incoming counts the replicas that each node is taking in.
 	incoming map[keys.NodeID]int
 	// incomingBytes is their total size.
@@ -210,10 +218,14 @@ func newView(t *Topology, rules Rules) *view {
 
 func (v *view) setNodes(nodes []Node) {
 	v.nodes, v.order = make(map[keys.NodeID]*Node, len(nodes)), nil
+	v.places = make(map[keys.NodeID]spread.Place, len(nodes))
+	var sites spread.Sites
 	for i := range nodes {
-		v.nodes[nodes[i].ID] = &nodes[i]
-		v.order = append(v.order, nodes[i].ID)
+		n := &nodes[i]
+		v.nodes[n.ID], v.places[n.ID] = n, spread.NewPlace(n.Labels[spread.SiteLabel], n.Labels[v.rules.RackLabel])
+		v.order, sites = append(v.order, n.ID), append(sites, v.site(n.ID))
 	}
+	v.siteCount = len(sites.Names())
 	slices.Sort(v.order)
 }
 
@@ -279,12 +291,7 @@ func (v *view) draining(id keys.NodeID) bool {
 	return n != nil && n.Draining
 }
 
-func (v *view) rack(id keys.NodeID) string {
-	if n := v.nodes[id]; n != nil {
-		return n.Labels[v.rules.RackLabel]
-	}
-	return ""
-}
+func (v *view) rack(id keys.NodeID) string { return v.places[id].Rack }
 
 // healthy says whether a member can be counted on: its node is heard, its data is there and it keeps up.
 func (v *view) healthy(m *Member) bool { return v.alive(m.Node) && !m.Lost && !m.Lagging }

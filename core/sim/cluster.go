@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Options of a cluster. RandomOptions chooses them from a world's randomness.
@@ -44,6 +45,8 @@ type Options struct {
 	ClockDrift float64
 	// ClockOffset is by how much the wall clocks of all nodes are ahead of the world's in the beginning.
 	ClockOffset time.Duration
+
+	overSites bool // the racks are sites
 }
 
 // RandomOptions are those of some cluster.
@@ -209,6 +212,13 @@ func (n *Node) Steady() time.Time { return epoch.Add(n.elapsed()) }
 func (n *Node) ClientAddr() string { return fmt.Sprintf("10.0.0.%d:34801", n.ID) }
 func (n *Node) metaAddr() string   { return fmt.Sprintf("10.0.0.%d:34601", n.ID) }
 func (n *Node) peerAddr() string   { return fmt.Sprintf("10.0.0.%d:34701", n.ID) }
+
+func (n *Node) labels() map[string]string {
+	if n.c.Options.overSites {
+		return map[string]string{spread.SiteLabel: n.Rack}
+	}
+	return map[string]string{spread.RackLabel: n.Rack}
+}
 
 func (n *Node) newIncarnation() string {
 	n.disks++

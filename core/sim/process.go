@@ -141,7 +141,7 @@ func (c *Cluster) open(n *Node) (p *Process, err error) {
 		metas = append(metas, m.PeerAddr)
 	}
 	p.data, err = node.New(node.Options{
-		Cluster: o.Name, Node: n.ID, ClientAddr: n.ClientAddr(), PeerAddr: n.peerAddr(), Labels: map[string]string{"rack": n.Rack},
+		Cluster: o.Name, Node: n.ID, ClientAddr: n.ClientAddr(), PeerAddr: n.peerAddr(), Labels: n.labels(),
 		Host: node.ReplicaHost{Host: p.host}, Caller: caller{p}, Metas: metas, Identity: identity, Book: book, LogSequence: p.logs.Sequence,
 		StartSequence: startSequence, LostData: n.lostData, CallTimeout: time.Hour, Clock: n.Steady, Rand: c.W.Rand.Uint64, Logger: logger,
 		OnTables: func(tables []metaapi.Table) { p.tables = tables }, Export: node.ExportOptions{Await: p.await}, SweepPause: time.Second,

@@ -50,6 +50,14 @@ groups:
           summary: "{{ $value }} partitions of table {{ $labels.table }} lack replicas: another failure may make them unavailable"
           action: "pegasus cluster health and pegasus node ls; restart the node, or add one. Keep `for` above meta.repair_delay"
 
+      - alert: PegasusWouldNotSurvive
+        expr: min by (table, of) (pegasus_survives_loss) == 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "table {{ $labels.table }} may not survive the loss of one {{ $labels.of }}"
+          action: "pegasus cluster health says why; see docs/guides/three-sites.md"
+
       - alert: PegasusScheduleLate
         expr: max by (schedule) (pegasus_schedule_good_age_seconds{kind="backup"}) > 26 * 3600
         for: 10m

@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // The bodies of /api/v1, for both core/meta and the client. Their comments become the descriptions
@@ -62,6 +63,7 @@ type Meta struct {
 	Leader bool   `json:"leader"`
 	Alive  bool   `json:"alive"`
 	Role   string `json:"role,omitempty"` // voter, learner or joining; absent in old releases
+	spread.Member
 }
 
 // Votes says whether the member counts towards the quorum.
@@ -185,6 +187,7 @@ type Partition struct {
 	Operator   string    `json:"operator,omitempty"` // the membership change in progress
 	Waiting    string    `json:"waiting,omitempty"`  // what that change, or a needed one, waits for
 	NoSpace    bool      `json:"no_space,omitempty"` // no node has disk space for a missing replica
+	NoSite     bool      `json:"no_site,omitempty"`  // a needed change waits, because it would give one site a majority
 	unreported bool      // a Survey has found a serving leader that the control plane does not know of
 	// Since when it has had no serving leader; absent if it has one, or that is unknown.
 	DownSince time.Time `json:"down_since,omitzero"`

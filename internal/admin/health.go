@@ -26,6 +26,9 @@ type Health struct {
 	Problems []string `json:"problems"` // unavailable partitions first
 	// Warnings need attention, but do not make the cluster unhealthy.
 	Warnings []string `json:"warnings,omitempty"`
+	// The nodes' site labels, and each table's verdicts. Both are absent unless the cluster has several sites or racks.
+	Sites    []string        `json:"sites,omitempty"`
+	Survival []TableSurvival `json:"survival,omitempty"`
 }
 
 // NodeDamage is damage that remains on a node's disks, apart from quarantined replicas.

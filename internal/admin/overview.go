@@ -18,7 +18,7 @@ type Overview struct {
 
 // StatusAnswer is one line of pegasus status.
 type StatusAnswer struct {
-	Topic    string    `json:"topic"`   // now, node loss, site loss, standby or restore
+	Topic    string    `json:"topic"`   // now, node loss, rack loss, site loss, standby or restore
 	Verdict  string    `json:"verdict"` // ok, warning, problem, unknown, or none if nothing is set up
 	Summary  string    `json:"summary"`
 	Problems []Problem `json:"problems,omitempty"`

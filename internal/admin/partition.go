@@ -48,7 +48,7 @@ func (p Partition) Problems() []string {
 	}
 	if voters < p.Wanted {
 		problems = append(problems, fmt.Sprintf("%d of %d replicas", voters, p.Wanted))
-		if p.NoSpace {
+		if p.NoSpace || p.NoSite {
 			problems = append(problems, p.Waiting)
 		}
 		if p.Serving && len(p.Retired) > 0 {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // The statuses of a TableProtection, from good to bad.
@@ -19,10 +20,11 @@ const (
 
 // The kinds of Copy.
 const (
-	CopyLink    = "link"    // a linked cluster receives the table's writes
-	CopySource  = "source"  // the table is a read-only copy of a linked cluster's
-	CopyArchive = "archive" // a backup and the log after it
-	CopyBackup  = "backup"
+	CopyLink     = "link"    // a linked cluster receives the table's writes
+	CopySource   = "source"  // the table is a read-only copy of a linked cluster's
+	CopyArchive  = "archive" // a backup and the log after it
+	CopyBackup   = "backup"
+	CopyReplicas = "replicas" // the table's own voters at the cluster's other sites
 )
 
 // The states of a BackupFolder.
@@ -58,6 +60,8 @@ type TableProtection struct {
 	// What each folder can restore that has the table or archives it.
 	Recoverable []Recoverable `json:"recoverable,omitempty"`
 	Objective   *Objective    `json:"objective,omitempty"` // absent if the table has none
+	// By the nodes' last heartbeats. Absent unless the cluster has several sites or racks.
+	Survival spread.Survival `json:"survival,omitzero"`
 }
 
 // Objective compares a table with its recovery point objective (RPO).
@@ -128,9 +132,9 @@ func (p *Protection) RecoverableOf(table int32, folder string) *Recoverable {
 	return nil
 }
 
-// Copy is a state of a table that exists outside the cluster.
+// Copy is a state of a table that exists outside the cluster, or at another of its sites.
 type Copy struct {
-	Kind    string    `json:"kind"`            // link, source, archive or backup
+	Kind    string    `json:"kind"`            // link, source, archive, backup or replicas
 	Where   string    `json:"where"`           // a cluster's name or a folder's URL
 	Reaches time.Time `json:"reaches"`         // it has all writes up to this time
 	AgeMS   int64     `json:"age_ms"`          // later writes exist only in this cluster
@@ -141,9 +145,12 @@ type Copy struct {
 type Problem struct {
 	What   string `json:"what"`
 	Fix    string `json:"fix,omitempty"`
-	Code   string `json:"code,omitempty"`   // mirror, off-site, or that of a finding about a link
+	Code   string `json:"code,omitempty"`   // mirror, off-site, sites, or that of a finding about a link
 	Folder string `json:"folder,omitempty"` // the URL of that mirror
 }
+
+// ProblemSites is the Problem.Code of a table that may not survive the loss of one of its cluster's sites.
+const ProblemSites = "sites"
 
 // ProblemMirror is the Problem.Code of a mirror that is not current.
 const ProblemMirror = "mirror"

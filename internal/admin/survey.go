@@ -206,6 +206,7 @@ func (s *Survey) Health() Health {
 			h.complain("meta member %d: %s", r.Node, r.Broken)
 		}
 	}
+	s.judgeSurvival(&h)
 	s.judgeConfigs(&h)
 	s.judgeSecurity(&h)
 	h.Healthy = len(h.Problems) == 0

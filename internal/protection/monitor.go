@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Peer is the control plane of a linked cluster.
@@ -68,6 +69,8 @@ type Options struct {
 	S3Endpoint func(ctx context.Context, url string) (string, error)
 	// ClusterCuts says why a folder gets no usable cuts of all tables. It may be nil.
 	ClusterCuts func(url string) error
+	// Survival judges the tables by their voters. It may be nil.
+	Survival func() map[int32]spread.Survival
 	// Key is this node's, nil for none.
 	Key *store.Key
 }
@@ -118,6 +121,7 @@ type facts struct {
 	verified  map[string]time.Time
 	others    map[string]time.Time // Options.VerifiedOthers
 	known     restore.Known
+	survival  map[int32]spread.Survival
 	folders   []folder
 	flows     []*linkverdict.Direction
 }
@@ -171,7 +175,9 @@ func (m *Monitor) protection(ctx context.Context, fresh time.Time) (admin.Protec
 	if folders.Wait(); err != nil {
 		return admin.Protection{}, err
 	}
-	f.now = time.Now().UTC()
+	if f.now = time.Now().UTC(); m.opts.Survival != nil {
+		f.survival = m.opts.Survival()
+	}
 	m.broken.Store(f.brokenLogs())
 	p := f.report()
 	notes, _ := m.opts.Notes.FolderNotes()

@@ -25,7 +25,7 @@ type verdict struct {
 
 func (f *facts) judge(t admin.Table, plans []plan) admin.TableProtection {
 	v := &verdict{facts: f, table: t, plans: plans}
-	v.Table, v.TableID, v.Problems = t.Name, t.ID, []admin.Problem{}
+	v.Table, v.TableID, v.Problems, v.Survival = t.Name, t.ID, []admin.Problem{}, f.survival[t.ID]
 	v.judgeLinks()
 	v.judgeBackups(plans)
 	judged := len(v.Problems)
@@ -33,6 +33,7 @@ func (f *facts) judge(t admin.Table, plans []plan) admin.TableProtection {
 		judged = len(v.Problems)
 	}
 	v.conclude()
+	v.judgeSites()
 	for i := judged; i < len(v.Problems); i++ {
 		v.Problems[i].Code = cmp.Or(v.Problems[i].Code, admin.ProblemOffSite)
 	}
@@ -79,6 +80,9 @@ func (v *verdict) conclude() {
 		v.Status = admin.LocalOnly
 		v.complain(offSite, "backup folder %s would be lost with this site, unless it is a mount of storage elsewhere",
 			v.Restorable.Where)
+	case v.Survival.Site.KeepsWrites:
+		v.Status = admin.Unprotected
+		v.complain(offSite, "it has no backup, and its replicas at other sites do not protect against mistakes")
 	default:
 		v.Status = admin.Unprotected
 		v.complain(offSite, "no backup and no copy in another cluster was found")

@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 	"github.com/pegasuskv/pegasus/internal/linker"
 	"github.com/pegasuskv/pegasus/internal/server/envs"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // openMeta makes the control plane's member on first start, and its service.
@@ -40,6 +41,7 @@ func (s *Server) openMeta() (err error) {
 	s.member, err = metagroup.NewMember(metagroup.MemberOptions{
 		Cluster: s.cfg.Cluster.Name, Self: keys.NodeID(s.cfg.Node.ID), Peers: peers, Campaign: s.cfg.Meta.Members[0].ID == s.cfg.Node.ID,
 		Host: metagroup.HostOf{Host: s.host}, Caller: s.transport, Files: s.small, Damage: s.damage, Incarnation: s.identity.Incarnation(),
+		Place:     spread.PlaceOf(s.cfg.Labels()),
 		ClusterID: uint8(s.cfg.Cluster.ID), PeerAddr: self.Peer, ClientAddr: self.Client, Reconfigurer: metagroup.Store{Host: s.host},
 		StartSequence: s.startSequence, LogSequence: s.logs.Sequence,
 		VersionFile: s.identity, AppliedVersion: metagroup.Store{Host: s.host}.ClusterVersion,
@@ -71,7 +73,7 @@ func (s *Server) openMeta() (err error) {
 		Self: keys.NodeID(s.cfg.Node.ID), Members: known, Membership: s.member,
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
 		Split: s.splitChecks(), SettingChecks: checks, Redirect: s.addresses.redirect, CompareEvery: s.cfg.Meta.CompareEvery,
-		MemberVersions: s.member.Versions, MemberDamage: s.member.Damage, JobVersions: jobVersions(s.jobs), Load: loadOptions(&s.cfg),
+		MemberVersions: s.member.Versions, MemberDamage: s.member.Damage, MemberPlace: s.member.Place, JobVersions: jobVersions(s.jobs), Load: loadOptions(&s.cfg),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.remotes.Route, AskPeer: s.remotes.Word,
 		AskWitness: linker.AskWitness, PeerControl: s.remotes.Control, PeerResolved: s.remotes.Resolved,
 		PeerRefusal: s.security.peers.Of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/protection"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 const (
@@ -27,6 +28,13 @@ func (s *Server) openProtection() {
 		VerifiedOthers: s.meta.LastProvenOthers, Remembered: folders.remembered,
 		Scheduled: folders.scheduled, Known: func() restore.Known { return histories{s.plane}.reported(s.meta.BackupKeys()) }, Key: s.security.backupKey,
 		S3Endpoint: s.remote.storage.S3Endpoint, ClusterCuts: s.tableLists.Trouble, Notes: s.meta,
+		Survival: func() map[int32]spread.Survival {
+			all := map[int32]spread.Survival{}
+			for _, t := range s.meta.Stats().Tables {
+				all[t.ID] = t.Survival
+			}
+			return all
+		},
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/memberlog"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Paths of the calls between the members of the control plane, on the node-to-node listener.
@@ -64,6 +65,8 @@ type RollCallReply struct {
 	Addrs []NodeAddr `json:"addrs,omitempty"`
 	// Roster is the responder's applied roster.
 	Roster Roster `json:"roster,omitzero"`
+	// Place is where the responder is. Older nodes leave it empty.
+	Place spread.Member `json:"place,omitzero"`
 	// Damage is what the responder has found on its disks.
 	Damage damagelog.Report `json:"damage,omitzero"`
 	// Versions are those of the answering member.

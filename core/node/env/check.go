@@ -6,6 +6,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Key describes one key that a table's environment may hold.
@@ -104,12 +106,14 @@ func ok[T any](parse func(string) (T, error)) func(string) error {
 }
 
 var known = []Key{
+	oneOf(spread.AllowMajorityEnv, "true", "false"),
 	text("business.info", "owner=storage"),
 	number(DefaultTTL, 0, math.MaxInt32, ">= 0"),
 	text("duplication.follower_app_status", "created"),
 	text("duplication.master_app_name", "temp"),
 	text("duplication.master_cluster", "west"),
 	text("duplication.master_metas", "10.0.0.1:34601"),
+	{Name: spread.HomeSitesEnv, Type: "string", Limitation: "names of sites, joined by commas", Sample: "paris,rome", check: ok(spread.ParseHomes)},
 	flag(CompactDisabled),
 	number(CompactParallel, 0, math.MaxInt32, ">= 0"),
 	oneOf("manual_compact.once.bottommost_level_compaction", "force", "skip"),

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Kinds of Difference.
@@ -128,9 +129,10 @@ func (c *comparison) unlinked(ctx context.Context) error {
 	return err
 }
 
-// oneOff reports whether an env starts something once, rather than describing the table.
-func oneOff(env string) bool {
-	return strings.HasPrefix(env, "manual_compact.once.") || strings.HasPrefix(env, "restore.")
+// staysLocal reports whether an env starts something once, or is about its cluster's own sites.
+func staysLocal(env string) bool {
+	return strings.HasPrefix(env, "manual_compact.once.") || strings.HasPrefix(env, "restore.") ||
+		env == spread.HomeSitesEnv || env == spread.AllowMajorityEnv
 }
 
 func (c *comparison) envs(ctx context.Context) error {
@@ -141,13 +143,13 @@ func (c *comparison) envs(ctx context.Context) error {
 			continue
 		}
 		for _, env := range slices.Sorted(maps.Keys(t.Envs)) {
-			if value := t.Envs[env]; there.Envs[env] != value && !oneOff(env) {
+			if value := t.Envs[env]; there.Envs[env] != value && !staysLocal(env) {
 				c.add(fmt.Sprintf("table %s has %s=%q at %s, and %q at %s", t.Name, env, value, c.writer.Name, there.Envs[env], c.standby.Name),
 					"table", "env", "set", there.Name, env+"="+value)
 			}
 		}
 		for _, env := range slices.Sorted(maps.Keys(there.Envs)) {
-			if _, wanted := t.Envs[env]; !wanted && !oneOff(env) {
+			if _, wanted := t.Envs[env]; !wanted && !staysLocal(env) {
 				c.add(fmt.Sprintf("table %s has %s=%q only at %s", there.Name, env, there.Envs[env], c.standby.Name), "table", "env", "unset", there.Name, env)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/quote"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/linker/readiness"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // The verdicts of an Answer.
@@ -68,9 +69,10 @@ type Facts struct {
 	Stamp func(time.Time) string
 }
 
-// Answers has one answer for each topic, but one about the standby for each linked cluster.
+// Answers has one answer for each topic, but one about the standby for each linked cluster, and none about
+// racks unless there are several.
 func (f *Facts) Answers() []Answer {
-	return slices.Concat([]Answer{f.now(), f.nodeLoss(), f.siteLoss()}, f.standbys(), []Answer{f.restore()})
+	return slices.Concat([]Answer{f.now(), f.nodeLoss()}, f.rackLoss(), []Answer{f.siteLoss()}, f.standbys(), []Answer{f.restore()})
 }
 
 // Overview is the status as a node can give it: without the standby, whose settings a node may not read.
@@ -120,7 +122,47 @@ func (f *Facts) nodeLoss() Answer {
 	return a
 }
 
+// placeLoss answers for the racks or the sites of the cluster itself.
+func (f *Facts) placeLoss(label string) Answer {
+	a := f.answer(label+" loss", None, "any one "+label+" can be lost without losing a write or a majority", "cluster health")
+	var stop, lose []string
+	for _, l := range f.Health.SurvivalLines(label) {
+		if a.worsen(map[string]string{spread.Yes: OK, spread.Unknown: Unknown, spread.No: Problem}[l.Survives]); l.Survives == spread.Yes {
+			continue
+		}
+		a.add(l.Subject()+": "+l.Why, "")
+		if stop = append(stop, l.Tables...); !l.KeepsWrites {
+			lose = append(lose, l.Tables...)
+		}
+	}
+	if len(lose) > 0 {
+		a.Summary = "the loss of one " + label + " may lose writes of " + tables(lose)
+	} else if len(stop) > 0 {
+		a.Summary = "the loss of one " + label + " may stop " + tables(stop) + ", but loses no write"
+	}
+	return a
+}
+
+func (f *Facts) rackLoss() []Answer {
+	a := f.placeLoss(spread.RackLabel)
+	if a.Verdict == None {
+		return nil
+	} else if a.Fails() { // many clusters have too few racks for it
+		a.Verdict = Warning
+	}
+	return []Answer{a}
+}
+
+// overSites reports whether the cluster is meant to survive a site by itself. The problems of its protection
+// then concern only restores.
+func (f *Facts) overSites() bool {
+	return len(f.Health.Sites) >= spread.MinSites && len(f.Health.Survival) > 0
+}
+
 func (f *Facts) siteLoss() Answer {
+	if f.overSites() {
+		return f.placeLoss(spread.SiteLabel)
+	}
 	a := f.answer("site loss", None, "there are no tables", "cluster protection")
 	if f.ProtectionErr != nil {
 		return a.unknown(f.ProtectionErr)
@@ -217,6 +259,12 @@ func (f *Facts) restore() Answer {
 			without = append(without, t.Table)
 		} else {
 			until = append(until, t.Restorable.Reaches)
+		}
+		for _, p := range t.Problems {
+			if f.overSites() && p.Code != admin.ProblemSites {
+				a.worsen(Problem)
+				a.add("table "+t.Table+": "+p.What, p.Fix)
+			}
 		}
 		for _, r := range t.Recoverable {
 			if t.Restorable != nil && r.Folder == t.Restorable.Where && !r.Since.IsZero() {

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/env"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Rules are the settings that the control plane may be asked to store.
@@ -17,8 +18,11 @@ func Rules() []meta.EnvRule {
 	var rules []meta.EnvRule
 	for _, k := range env.Keys() {
 		rule := meta.EnvRule{Name: k.Name, Type: k.Type, Limitation: k.Limitation, Sample: k.Sample, Check: k.Check}
-		if k.Name == env.RecoveryPointObjective { // earlier releases would refuse to restore a backup that has it
+		switch k.Name { // earlier releases would refuse to restore a backup that has one of these
+		case env.RecoveryPointObjective:
 			rule.Version = metaapi.Version3
+		case spread.HomeSitesEnv, spread.AllowMajorityEnv:
+			rule.Version = metaapi.Version4
 		}
 		rules = append(rules, rule)
 	}

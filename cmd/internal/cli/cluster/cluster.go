@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errtext"
 	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Command returns `pegasus cluster`.
@@ -86,6 +88,14 @@ func (h healthView) Table() render.Table {
 	}
 	if h.Unavailable > 0 {
 		rows = append(rows, []string{"unavailable", strconv.Itoa(h.Unavailable)})
+	}
+	if len(h.Sites) > 0 {
+		rows = append(rows, []string{"sites", strings.Join(h.Sites, ", ")})
+	}
+	for _, label := range []string{spread.SiteLabel, spread.RackLabel} {
+		for _, l := range h.SurvivalLines(label) {
+			rows = append(rows, []string{"survives a " + label, l.Subject() + ": " + l.Text()})
+		}
 	}
 	for _, problem := range h.Problems {
 		rows = append(rows, []string{"problem", problem})

@@ -15,8 +15,10 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // NodeCommand returns `pegasus node`.
@@ -148,6 +150,13 @@ why if nothing can move. Interrupting the wait does not stop the drain.`,
 		if err != nil {
 			return "", err
 		}
+		if held, err := heldAtSite(ctx, c, n); err != nil {
+			return "", err
+		} else if held != "" && stay == 0 && wait {
+			return "", app.Preconditionf("node %d would never be empty: %s", n.ID, held)
+		} else if held != "" && stay == 0 {
+			a.Warn("some replicas will stay: " + held)
+		}
 		text := fmt.Sprintf("drain node %d (%s): move %s and %s", n.ID, n.Addr, units.Plural(n.Leaders, "leader"), units.Plural(max(0, n.Replicas-stay), "replica"))
 		switch {
 		case stay == 0:
@@ -191,6 +200,33 @@ func homeless(ctx context.Context, c app.Cluster, node uint32) (int, error) {
 	return count, nil
 }
 
+// heldAtSite says why a table's replicas cannot leave a node's site, or returns "".
+func heldAtSite(ctx context.Context, c app.Cluster, leaving admin.Node) (string, error) {
+	site := leaving.Labels[spread.SiteLabel]
+	if site == "" || leaving.Replicas == 0 {
+		return "", nil
+	}
+	info, infoErr := c.Info(ctx)
+	nodes, nodesErr := c.Nodes(ctx)
+	tables, err := c.Tables(ctx, false)
+	if err = cmp.Or(infoErr, nodesErr, err); err != nil || info.ClusterVersion < metaapi.Version4 {
+		return "", err
+	}
+	var all, left spread.Sites
+	for _, n := range nodes {
+		if all = append(all, n.Labels[spread.SiteLabel]); n.ID != leaving.ID && !n.Draining {
+			left = append(left, n.Labels[spread.SiteLabel])
+		}
+	}
+	for _, t := range tables {
+		if spread.PolicyOf(t.Envs).Binds(len(all.Names()), t.Replicas) && !left.Fit(t.Replicas) {
+			return fmt.Sprintf("another site would get a majority of table %s. Add a node at site %s first, or accept the risk with %s",
+				t.Name, site, spread.Consent(t.Name)), nil
+		}
+	}
+	return "", nil
+}
+
 // waitEmpty waits until a draining node has no replicas.
 func waitEmpty(ctx context.Context, a *app.App, c app.Cluster, n admin.Node) error {
 	bar := a.Progress("draining", int64(n.Replicas))
@@ -226,7 +262,7 @@ func drainStuck(ctx context.Context, c app.Cluster, node uint32) error {
 		return err
 	}
 	for _, p := range partitions {
-		if p.NoSpace && slices.ContainsFunc(p.Replicas, func(r admin.Replica) bool { return r.Node == node }) {
+		if (p.NoSpace || p.NoSite) && slices.ContainsFunc(p.Replicas, func(r admin.Replica) bool { return r.Node == node }) {
 			return fmt.Errorf("node %d is still draining, but partition %d of %s cannot be moved: %s", node, p.Index, p.Table, p.Waiting)
 		}
 	}
@@ -259,7 +295,7 @@ rebuilt on other nodes. Its node ID can rejoin only with an empty data directory
 
 The node is not removed while it has a replica of a partition that has lost its quorum: restart it,
 or run pegasus unsafe recover. Nor is it removed while it has a replica set aside. --force overrides both, and
-discards any data that only this node had. See docs/runbooks/node-replacement.md.`,
+discards any data that only this node had. The last node of the third site needs --force too. See docs/runbooks/node-replacement.md.`,
 		Example: "  pegasus node drain 3 --wait && pegasus node remove 3",
 	}, func(_ context.Context, _ app.Cluster, n admin.Node) (string, error) {
 		if n.State == "alive" && n.Replicas > 0 {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"slices"
 	"time"
@@ -35,22 +36,27 @@ func (v stopView) Table() render.Table {
 
 func newNodeSafeToStopCmd(a *app.App) *cobra.Command {
 	var q stopQuestion
+	var sites []string
 	cmd := &cobra.Command{
-		Use:   "safe-to-stop NODE...",
+		Use:   "safe-to-stop [NODE...]",
 		Short: "Check that the cluster stays available without these nodes",
 		Long: `Probe every node, and check that the control plane and each partition keep a majority
 of caught-up voters if the given nodes stop together. Each partition must also keep a verified
 copy, so the other nodes read those that they have not verified recently. Exits with status 10 if
 it is not safe. The check reserves nothing: run one restart at a time.
 
+With --site, the nodes of that site stop too, and so do all nodes without a site label.
 With --for-good, check instead that the nodes are drained.
 
 The NODE self stands for the id in the variable ` + nodeIDVariable + `, for a hook that runs in a
 node's container. In the Helm chart's pods, its --wait starts over while a majority needs the node,
 and a replica that is set aside is only a warning. So give the id before you empty a disk.`,
-		Example: "  pegasus node safe-to-stop 3 --wait 10m",
-		Args:    cobra.MinimumNArgs(1),
+		Example: "  pegasus node safe-to-stop 3 --wait 10m\n  pegasus node safe-to-stop --site paris",
+		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if len(args)+len(sites) == 0 {
+				return app.Usagef("name a NODE, or give --site")
+			}
 			nodes := make([]uint32, len(args))
 			for i, arg := range args {
 				if nodes[i], err = nodeOrSelf(arg); err != nil {
@@ -58,6 +64,9 @@ and a replica that is set aside is only a warning. So give the id before you emp
 				}
 			}
 			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+				if nodes, err = withSites(ctx, a, c, nodes, sites); err != nil {
+					return err
+				}
 				if q.restart = isPodHook(a, args, q.wait); !q.restart {
 					return safeToStop(ctx, a, c, nodes, q)
 				}
@@ -68,10 +77,34 @@ and a replica that is set aside is only a warning. So give the id before you emp
 			})
 		},
 	}
+	cmd.Flags().StringSliceVar(&sites, "site", nil, "stop all nodes whose site label is `NAME`; repeatable")
 	cmd.Flags().DurationVar(&q.wait, "wait", 0, "wait up to this long for it to become safe")
 	cmd.Flags().BoolVar(&q.forGood, "for-good", false, "the nodes will not return, so they must hold no replica")
 	cmd.Flags().BoolVar(&q.ignoreMissing, "ignore-missing", false, "accept nodes that were removed, or have never joined")
 	return cmd
+}
+
+// withSites adds the nodes of some sites, and those that may be there.
+func withSites(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, sites []string) ([]uint32, error) {
+	if len(sites) == 0 {
+		return nodes, nil
+	}
+	survey, err := admin.TakeSurvey(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	for _, site := range sites {
+		there := survey.NodesAt(site)
+		if len(there) == 0 || site == "" {
+			return nil, app.Preconditionf("no node is at site %q: see pegasus node ls", site)
+		}
+		nodes = append(nodes, there...)
+	}
+	unknown := survey.NodesAt("")
+	if len(unknown) > 0 {
+		a.Warn(fmt.Sprintf("the site of nodes %v is unknown, so they count as stopped too", unknown))
+	}
+	return slices.Compact(slices.Sorted(slices.Values(append(nodes, unknown...)))), nil
 }
 
 // nodeIDVariable is the environment variable of the key node.id.

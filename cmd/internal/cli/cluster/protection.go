@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/protection/recoverable"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // protectionView shows admin.Protection.
@@ -34,6 +35,11 @@ func (p protectionView) Table() render.Table {
 		t.Rows = append(t.Rows, []string{
 			table.Table, table.Status, lossText(&table), duplicationText(&table), restorableText(table.Restorable), verified,
 		})
+		for i, v := range []spread.Verdict{table.Survival.Site, table.Survival.Rack} {
+			if v.Survives != "" {
+				notes = append(notes, fmt.Sprintf("%s: survives a %s: %s", table.Table, []string{spread.SiteLabel, spread.RackLabel}[i], v.Text()))
+			}
+		}
 		for _, problem := range table.Problems {
 			notes = append(notes, table.Table+": "+problem.What)
 			if problem.Fix != "" {
@@ -78,7 +84,7 @@ func lossText(t *admin.TableProtection) string {
 		return "unknown"
 	case t.Survivor == nil:
 		return "everything"
-	case t.Survivor.Kind == admin.CopySource:
+	case t.Survivor.Kind == admin.CopySource, t.Survivor.Kind == admin.CopyReplicas:
 		return "nothing"
 	}
 	return "the last " + ageText(t.Survivor)
@@ -120,6 +126,7 @@ func newClusterProtectionCmd(a *app.App) *cobra.Command {
 those after its newest copy in a linked cluster or in a backup folder. The control plane asks the
 linked clusters and reads the folders, so a copy that is deleted or out of reach does not count. A
 file:// folder counts as part of the site. The web console shows the same at /ui/ on a meta listener.
+In a cluster over three sites, the replicas at the other sites count, but do not replace a backup.
 
 STATUS is protected, at-risk (a copy survives, but see the notes), unknown (no copy can be checked),
 local-only or unprotected. Exits with status 10 unless all tables are protected. See

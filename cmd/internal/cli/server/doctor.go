@@ -13,11 +13,15 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/server/clock"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/descriptors"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
+	"github.com/pegasuskv/pegasus/internal/spread"
 	"github.com/pegasuskv/pegasus/internal/storage/inspect"
 )
 
@@ -29,7 +33,7 @@ func DoctorCommand(a *app.App) *cobra.Command {
 		Short: "Check whether this machine can run a node",
 		Long: `Check whether this machine can run the node that a configuration describes: fsync
 latency, open file limit, memory, free space, ports, host names, key files, certificates, the data
-directory's identity, and clock skew against the control plane members. Without a configuration
+directory's identity, and the control plane members' clocks and sites. Without a configuration
 file the defaults are checked, with the data in the working directory. The command exits with status 10
 if a check fails. It changes nothing, except that --storage writes and removes a file of 8 MiB.`,
 		Example: `  pegasus doctor
@@ -92,7 +96,23 @@ func checksOf(cfg config.Server, complete bool) []doctor.Check {
 			}))
 		}
 	}
+	if self := (admin.Node{ID: uint32(cfg.Node.ID), Labels: cfg.Labels()}); self.Labels[spread.SiteLabel] != "" && len(cfg.Meta.Members) > 0 {
+		checks = append(checks, doctor.ControlPlaneSites(self, ownCluster(cfg)))
+	}
 	return checks
+}
+
+// ownCluster reaches the control plane with the node's certificate.
+func ownCluster(cfg config.Server) admin.Cluster {
+	t := cfg.TLS
+	own := direct.Options{
+		Name: cfg.Cluster.Name, Secured: cfg.Secured(),
+		TLS: links.TLS{CAFile: t.CAFile, CertFile: t.CertFile, KeyFile: t.KeyFile, ServerName: t.ServerName},
+	}
+	for _, m := range cfg.Meta.Members {
+		own.Metas = append(own.Metas, m.Client)
+	}
+	return own.Control(5 * time.Second)
 }
 
 // configuration is the check of the configuration itself. Without a file, the required keys may be

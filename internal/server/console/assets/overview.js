@@ -112,11 +112,15 @@ function tableRows(t, now, flow) {
 }
 
 /** @param {TableProtection} t */
-function lossCell({status, survivor}) {
+function lossCell({status, survivor, survival}) {
+  const verdicts = Object.entries(survival ?? {}).map(([place, v]) => `survives a ${place}: ${v.survives}`);
+  /** @type {(loss: ReturnType<typeof h>, ...details: string[]) => ReturnType<typeof cell>} */
+  const show = (loss, ...details) => cell(loss, [...details, ...verdicts].join('; '));
   if (!survivor)
-    return cell(status === 'unknown' ? h('strong.warn', {}, 'Unknown') : h('strong.bad', {}, 'Everything'));
-  if (survivor.kind === 'source') return cell(h('strong', {}, 'Nothing'), `written in ${survivor.where}`);
-  return cell(h('strong', {}, `Last ${duration(survivor.age_ms)}`), `by ${kinds[survivor.kind]}`);
+    return show(status === 'unknown' ? h('strong.warn', {}, 'Unknown') : h('strong.bad', {}, 'Everything'));
+  if (survivor.kind === 'replicas') return show(h('strong', {}, 'Nothing'));
+  if (survivor.kind === 'source') return show(h('strong', {}, 'Nothing'), `written in ${survivor.where}`);
+  return show(h('strong', {}, `Last ${duration(survivor.age_ms)}`), `by ${kinds[survivor.kind]}`);
 }
 
 /** @param {TableProtection} t */

@@ -19,24 +19,28 @@ const verdicts = {
 /** @type {(answer: StatusAnswer) => [Tone, string]} */
 const verdictOf = ({verdict}) => verdicts[verdict] ?? ['warn', verdict];
 
+/** @type {(health: Overview['health']) => boolean} */
+const overSites = ({sites = []}) => sites.length >= 3;
+
 /** @param {Overview} overview */
 export function headline({answers, health}) {
   const answer = answers.find((a) => a.topic === 'site loss');
+  const list = overSites(health) ? 'status' : 'list of tables';
   return (
     answer &&
     h(
       'section.answer',
       {class: verdictOf(answer)[0]},
-      h('p.question', {}, `If ${health.cluster} were lost now`),
+      h('p.question', {}, `If ${overSites(health) ? 'one site of ' : ''}${health.cluster} were lost now`),
       h('h2', {}, sentence(answer.summary)),
-      answer.problems && h('p', {}, `The list of tables below explains ${plural(answer.problems.length, 'problem')}.`),
+      answer.problems && h('p', {}, `The ${list} below explains ${plural(answer.problems.length, 'problem')}.`),
     )
   );
 }
 
 /** @param {Overview} overview */
-export function statusCard({answers, protection}) {
-  const explainedElsewhere = protection ? ['now', 'site loss'] : ['now'];
+export function statusCard({answers, health, protection}) {
+  const explainedElsewhere = protection && !overSites(health) ? ['now', 'site loss'] : ['now'];
   const mayHaveStandby = protection?.flows.some((f) => !f.feed) ?? true;
   return card(
     'Status',

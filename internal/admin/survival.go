@@ -1,0 +1,127 @@
+package admin
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/spread"
+)
+
+// TableSurvival says whether a table survives the loss of any one site, and of any one rack.
+type TableSurvival struct {
+	Table string `json:"table"`
+	spread.Survival
+}
+
+// SpreadJudge returns the judge for a cluster's tables.
+func SpreadJudge(metas []Meta, nodes []Node) *spread.Judge {
+	places, control, members := map[uint32]spread.Place{}, spread.Group{}, map[uint32]spread.Member{}
+	for _, n := range nodes {
+		places[n.ID] = spread.PlaceOf(n.Labels)
+	}
+	for _, m := range metas {
+		if members[m.Node] = m.Member; m.Votes() {
+			control[m.Node] = m.Alive
+		}
+	}
+	return spread.NewJudge(places, control, members)
+}
+
+func (p Partition) voters() spread.Group {
+	g := spread.Group{}
+	for _, r := range p.Replicas {
+		if r.Role != "learner" {
+			g[r.Node] = p.Serving && r.problem() == "" && !r.Behind
+		}
+	}
+	return g
+}
+
+// judgeSurvival makes only a majority in one of three or more sites a problem. Placement promises nothing
+// about racks, and a voter that is down is a problem already.
+func (s *Survey) judgeSurvival(h *Health) {
+	metas, current := slices.Clone(s.info.Metas), s.control.voters()
+	for i := range metas {
+		metas[i].Alive = current[metas[i].Node]
+	}
+	judge := SpreadJudge(metas, s.nodes)
+	control := judge.Control()
+	if control == (spread.Survival{}) {
+		return
+	}
+	sites := s.sites()
+	h.Sites = spread.Sites(slices.Collect(maps.Values(sites))).Names()
+	for _, node := range slices.Sorted(maps.Keys(sites)) {
+		if sites[node] == "" && len(h.Sites) >= spread.MinSites && s.passed(node) {
+			h.warn("node %d has no site, and gets no new replicas: add %s=NAME to its node.labels", node, spread.SiteLabel)
+		}
+	}
+	if control.Site.Misplaced {
+		h.complain("%s: move a member to another site with pegasus cluster member add and remove", control.Site.Why)
+	}
+	for _, partitions := range groupBy(s.partitions, func(Partition) string { return "all" }) {
+		var groups []spread.Group
+		for _, p := range partitions {
+			groups = append(groups, p.voters())
+		}
+		t := TableSurvival{partitions[0].Table, judge.Table(groups)}
+		if h.Survival = append(h.Survival, t); t.Site.Misplaced && t.Site.Why != control.Site.Why {
+			h.complain("table %s can lose writes with one site: %s; a replica moves once another site can take it, unless the table has the env %s",
+				t.Table, t.Site.Why, spread.AllowMajorityEnv)
+		}
+	}
+}
+
+// SurvivalLine is the verdict on the tables that share one.
+type SurvivalLine struct {
+	spread.Verdict
+	Tables []string
+}
+
+// Subject names the first few of the tables.
+func (l SurvivalLine) Subject() string {
+	const named = 5
+	switch n := len(l.Tables); {
+	case n == 1:
+		return "table " + l.Tables[0]
+	case n > named:
+		return fmt.Sprintf("tables %s and %d more", strings.Join(l.Tables[:named], ", "), n-named)
+	}
+	return "tables " + strings.Join(l.Tables, ", ")
+}
+
+// SurvivalLines sums Survival up for spread.SiteLabel or spread.RackLabel.
+func (h *Health) SurvivalLines(label string) (lines []SurvivalLine) {
+	for _, t := range h.Survival {
+		v := t.Site
+		if label == spread.RackLabel {
+			v = t.Rack
+		}
+		if i := slices.IndexFunc(lines, func(l SurvivalLine) bool { return l.Verdict == v }); i >= 0 {
+			lines[i].Tables = append(lines[i].Tables, t.Table)
+		} else if v.Survives != "" {
+			lines = append(lines, SurvivalLine{v, []string{t.Table}})
+		}
+	}
+	return lines
+}
+
+func (s *Survey) sites() map[uint32]string {
+	sites := map[uint32]string{}
+	for _, m := range s.info.Metas {
+		sites[m.Node] = m.Site
+	}
+	for _, n := range s.nodes {
+		sites[n.ID] = n.Labels[spread.SiteLabel]
+	}
+	return sites
+}
+
+// NodesAt returns a site's nodes of any role, in order. "" stands for those without a known site.
+func (s *Survey) NodesAt(site string) []uint32 {
+	sites := s.sites()
+	maps.DeleteFunc(sites, func(_ uint32, own string) bool { return own != site })
+	return slices.Sorted(maps.Keys(sites))
+}

@@ -1,0 +1,151 @@
+package spread
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// The values of Verdict.Survives, from good to bad.
+const (
+	Yes     = "yes"
+	Unknown = "unknown"
+	No      = "no"
+)
+
+// Survival says whether a table keeps serving, with every acknowledged write, when a place is lost.
+type Survival struct {
+	Site Verdict `json:"site,omitzero"` // absent unless the cluster has several sites
+	Rack Verdict `json:"rack,omitzero"` // absent unless the cluster has several racks
+}
+
+// Verdict is about the loss of any one site, or of any one rack.
+type Verdict struct {
+	Survives string `json:"survives"`      // yes, no or unknown
+	Why      string `json:"why,omitempty"` // unless it survives
+	// Every acknowledged write is in another place too, although the table may stop serving.
+	KeepsWrites bool `json:"keeps_writes"`
+	// One place has a majority of a group of three or more voters, although the cluster has three or more places.
+	Misplaced bool `json:"misplaced,omitempty"`
+}
+
+// Text is the verdict with its reason.
+func (v Verdict) Text() string { return strings.TrimSuffix(v.Survives+": "+v.Why, ": ") }
+
+// Group has the voters of a raft group by node. A voter is true if it runs and keeps up with a serving leader.
+type Group map[uint32]bool
+
+// Member is what a member of the control plane reports about itself.
+type Member struct {
+	Place
+	// The other members that do not answer it. They may be at a site that its own cannot reach.
+	Unheard []uint32 `json:"unheard,omitempty"`
+}
+
+// Judge decides the Survival of a cluster's tables.
+type Judge struct{ site, rack level }
+
+// level is the division of a cluster into sites, or into racks.
+type level struct {
+	label   string
+	of      map[uint32]string // by node
+	places  int
+	control Verdict
+}
+
+// NewJudge takes the places of the data nodes, and the control plane. Clients need the control plane to
+// find new leaders, so no table survives what the control plane does not.
+func NewJudge(nodes map[uint32]Place, control Group, members map[uint32]Member) *Judge {
+	divide := func(label string, part func(Place) string) level {
+		l := level{label: label, of: map[uint32]string{}}
+		for node, m := range members {
+			l.of[node] = part(m.Place)
+		}
+		for node, p := range nodes {
+			l.of[node] = part(p)
+		}
+		if l.places = len(Sites(slices.Collect(maps.Values(l.of))).Names()); l.places > 1 {
+			l.control = worse(l.judge("the control plane", control), l.judgeNetwork(control, members))
+			l.control.KeepsWrites = true // it has no rows
+		}
+		return l
+	}
+	return &Judge{divide(SiteLabel, func(p Place) string { return p.Site }), divide(RackLabel, func(p Place) string { return p.Rack })}
+}
+
+// Control judges the control plane alone. The result is zero if every table's is.
+func (j *Judge) Control() Survival { return Survival{j.site.control, j.rack.control} }
+
+// Table judges a table by its partitions.
+func (j *Judge) Table(partitions []Group) Survival {
+	return Survival{j.site.table(partitions), j.rack.table(partitions)}
+}
+
+func (l *level) table(partitions []Group) Verdict {
+	if l.places < 2 {
+		return Verdict{}
+	}
+	v := Verdict{Survives: Yes, KeepsWrites: true}
+	for _, g := range partitions {
+		v = worse(v, l.judge("a partition", g))
+	}
+	return worse(v, l.control)
+}
+
+func (l *level) judge(what string, g Group) Verdict {
+	var all, current Sites
+	var unlabelled []uint32
+	for node, keepsUp := range g {
+		if all = append(all, l.of[node]); keepsUp {
+			current = append(current, l.of[node])
+		}
+		if keepsUp && l.of[node] == "" {
+			unlabelled = append(unlabelled, node)
+		}
+	}
+	v, quorum := Verdict{Survives: Yes, KeepsWrites: true}, len(g)/2+1
+	if len(current) < quorum {
+		v = Verdict{Survives: No, Why: what + " has no majority of working voters"}
+	}
+	for _, place := range append(all.Names(), "") { // the voters without a label may be in any one place
+		left := len(current) - current.Count(place)
+		own := Verdict{Survives: No, KeepsWrites: left > len(unlabelled) && all.Count(place)+len(unlabelled) < quorum}
+		switch {
+		case all.Count(place) >= quorum:
+			own.Why = fmt.Sprintf("%s %s has %d of the %d voters of %s", l.label, place, all.Count(place), len(g), what)
+			own.Misplaced = Policy{}.Binds(l.places, len(g))
+		case left < quorum:
+			own.Why = fmt.Sprintf("without %s %s, %s would keep %d of its %d voters", l.label, place, what, left, len(g))
+		case left-len(unlabelled) < quorum:
+			own.Survives, own.Why = Unknown, fmt.Sprintf("node %d has no %s label, or does not report it", slices.Min(unlabelled), l.label)
+		default:
+			continue
+		}
+		v = worse(v, own)
+	}
+	return v
+}
+
+// judgeNetwork finds two places that cannot reach each other. Their voters all keep up with a leader in a
+// third place, but could not replace that leader.
+func (l *level) judgeNetwork(control Group, members map[uint32]Member) Verdict {
+	for _, node := range slices.Sorted(maps.Keys(members)) {
+		for _, other := range members[node].Unheard {
+			if from, to := l.of[node], l.of[other]; control[node] && control[other] && from != to {
+				return Verdict{Survives: No, Why: fmt.Sprintf("node %d of %s %s cannot reach node %d of %[2]s %[5]s", node, l.label, from, other, to)}
+			}
+		}
+	}
+	return Verdict{Survives: Yes}
+}
+
+// worse combines two verdicts, and keeps the reason of the graver one.
+func worse(a, b Verdict) Verdict {
+	order := []string{Yes, Unknown, No}
+	if b.Misplaced && !a.Misplaced || slices.Index(order, b.Survives) > slices.Index(order, a.Survives) {
+		a, b = b, a
+	}
+	a.KeepsWrites = a.KeepsWrites && b.KeepsWrites
+	return a
+}
