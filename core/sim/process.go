@@ -26,6 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Process is one run of a node, from its start to its crash or stop: the production code, driven by events.
@@ -176,7 +177,7 @@ func (p *Process) openMeta(logger *slog.Logger, incarnation string, startSequenc
 	p.meta, err = meta.New(meta.Options{
 		Store: metagroup.Store{Host: p.host}, ClusterName: o.Name, ClusterID: o.ID, Self: n.ID, Members: c.metaMembers(),
 		NodeTimeout: o.NodeTimeout, RepairDelay: o.RepairDelay, BalanceAfter: o.BalanceAfter, Rebuild: p.member.Rebuild,
-		Logger: logger, Now: n.Steady, Rand: randomBytes{c.W.Rand},
+		Logger: logger, Now: n.Steady, Rand: randomBytes{c.W.Rand}, Envs: []meta.EnvRule{{Name: spread.HomeSitesEnv}},
 	})
 	return err
 }

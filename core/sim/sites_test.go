@@ -43,7 +43,10 @@ func (r sitesRun) run() {
 		return
 	}
 	method, _ := admin.EditEnvsRoute.Split()
-	r.send(method, "/tables/t/envs", admin.EditEnvs{Set: map[string]string{spread.HomeSitesEnv: "b,c"}})
+	r.await(settleLimit, "the table has home sites", func() (string, bool) {
+		r.send(method, "/tables/t/envs", admin.EditEnvs{Set: map[string]string{spread.HomeSitesEnv: "b,c"}})
+		return "it has no envs", len(ask[admin.Table](r.damageRun, "/tables/t").Envs) > 0
+	})
 	r.load = &Load{Table: r.table, Clients: 3, Think: 300 * time.Millisecond}
 	r.load.Start(r.c)
 	r.watch()

@@ -158,7 +158,7 @@ const ProblemMirror = "mirror"
 // ProblemOffSite is the Problem.Code of a table's lack of a current copy outside its site.
 const ProblemOffSite = "off-site"
 
-// BackupProblems leaves out the problems of links and ProblemOffSite. Earlier releases send no codes, so all of theirs count.
+// BackupProblems leaves out the problems of links and of sites. Earlier releases send no codes, so all of theirs count.
 func (t *TableProtection) BackupProblems() []Problem {
 	return slices.DeleteFunc(append([]Problem{}, t.Problems...), func(p Problem) bool { return p.Code != "" && p.Code != ProblemMirror })
 }

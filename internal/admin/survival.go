@@ -68,8 +68,8 @@ func (s *Survey) judgeSurvival(h *Health) {
 		}
 		t := TableSurvival{partitions[0].Table, judge.Table(groups)}
 		if h.Survival = append(h.Survival, t); t.Site.Misplaced && t.Site.Why != control.Site.Why {
-			h.complain("table %s can lose writes with one site: %s; a replica moves once another site can take it, unless the table has the env %s",
-				t.Table, t.Site.Why, spread.AllowMajorityEnv)
+			h.complain("table %s can lose writes with one site: %s; a replica moves once another site can take it: see docs/guides/three-sites.md",
+				t.Table, t.Site.Why)
 		}
 	}
 }

@@ -95,12 +95,16 @@ func (l *level) table(partitions []Group) Verdict {
 
 func (l *level) judge(what string, g Group) Verdict {
 	var all, current Sites
-	var unlabelled []uint32
+	var unlabelled []uint32 // of the current ones
+	anywhere := 0           // voters without a label
 	for node, keepsUp := range g {
 		if all = append(all, l.of[node]); keepsUp {
 			current = append(current, l.of[node])
 		}
-		if keepsUp && l.of[node] == "" {
+		if l.of[node] != "" {
+			continue
+		}
+		if anywhere++; keepsUp {
 			unlabelled = append(unlabelled, node)
 		}
 	}
@@ -110,7 +114,7 @@ func (l *level) judge(what string, g Group) Verdict {
 	}
 	for _, place := range append(all.Names(), "") { // the voters without a label may be in any one place
 		left := len(current) - current.Count(place)
-		own := Verdict{Survives: No, KeepsWrites: left > len(unlabelled) && all.Count(place)+len(unlabelled) < quorum}
+		own := Verdict{Survives: No, KeepsWrites: left > len(unlabelled) && all.Count(place)+anywhere < quorum}
 		switch {
 		case all.Count(place) >= quorum:
 			own.Why = fmt.Sprintf("%s %s has %d of the %d voters of %s", l.label, place, all.Count(place), len(g), what)

@@ -30,6 +30,7 @@ var preconditions = map[string][]action{
 	"docs/getting-started.md":           nil,
 	"docs/security.md":                  {initOnFreePorts},
 	"docs/guides/deploy.md":             {configure(3), useDocumentedConfig},
+	"docs/guides/three-sites.md":        {threeSites},
 	"docs/guides/tables.md":             {paris},
 	"docs/guides/clients.md":            {paris, users},
 	"docs/guides/duplication.md":        {paris, rome},
@@ -70,6 +71,8 @@ var events = map[string]action{
 		s.sh("pegasus kv get users bob name --meta 10.2.0.1:34601 # repeat until it exits with 3")
 		s.sh("pegasus kv get users alice name --meta 10.2.0.1:34601 # repeat until it prints Mistake")
 	},
+	"the nodes in paris are killed":       func(s *sandbox) { s.sh("ssh node1 systemctl kill pegasus", "ssh node4 systemctl kill pegasus") },
+	"the nodes in paris are started":      func(s *sandbox) { s.sh("ssh node1 systemctl start pegasus", "ssh node4 systemctl start pegasus") },
 	"paris is lost":                       func(s *sandbox) { s.sites["paris"].Kill() },
 	"paris is back":                       func(s *sandbox) { s.must(s.sites["paris"].Start(s.t.Context())) },
 	"a block is damaged on every replica": damageAlice,
@@ -144,6 +147,14 @@ func configure(n int) action {
 			s.writeConfig(id, 1, 2, max(id, 3))
 		}
 	}
+}
+
+func threeSites(s *sandbox) {
+	for i, keys := range []string{"labels: [site=paris]", "labels: [site=rome]", "labels: [site=oslo]", "labels: [site=paris], roles: [data]"} {
+		s.writeConfig(i+1, 1, 2, 3)
+		s.sh(fmt.Sprintf("sed -i 's/^node: {/&%s, /' node%d.yaml", keys, i+1), fmt.Sprintf("ssh node%d systemctl start pegasus", i+1))
+	}
+	s.sh("pegasus node ls | grep -c alive # repeat until it prints 4", "pegasus cluster health --wait 2m")
 }
 
 func (s *sandbox) writeConfig(id int, members ...int) {

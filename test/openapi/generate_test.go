@@ -234,15 +234,16 @@ func (g *generator) object(t reflect.Type) *openapi3.Schema {
 	return s
 }
 
-// comment returns the Go comment of a type or field. Only package admin and handover.Spec have
+// comment returns the Go comment of a type or field. Only the packages admin and spread, and handover.Spec, have
 // comments that are written for API users.
 func (g *generator) comment(t reflect.Type, field string) string {
-	if t.PkgPath() != module+"internal/admin" && t.String() != "handover.Spec" || field == "" && strings.Contains(t.Name(), "[") {
+	documented := t.PkgPath() == module+"internal/admin" || t.PkgPath() == module+"internal/spread" || t.String() == "handover.Spec"
+	if !documented || field == "" && strings.Contains(t.Name(), "[") {
 		return ""
 	}
 	if len(g.comments) == 0 {
 		files, _ := filepath.Glob(root + "/internal/admin/*.go")
-		for _, file := range append([]string{root + "/duplication/handover/job.go"}, files...) { // admin's names win
+		for _, file := range append([]string{root + "/duplication/handover/job.go", root + "/internal/spread/spread.go", root + "/internal/spread/survival.go"}, files...) { // admin's names win
 			g.readComments(file)
 		}
 	}

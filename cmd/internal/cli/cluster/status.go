@@ -55,7 +55,9 @@ func StatusCommand(a *app.App, standbyFlags StandbyFlags) *cobra.Command {
 
   now        what is down or degraded, as in pegasus cluster health
   node loss  whether every partition would keep serving without any one node
-  site loss  which writes exist only at this site, as in pegasus cluster protection
+  rack loss  the same for any one rack, if there are several; at worst a warning
+  site loss  which writes exist only at this site, as in pegasus cluster protection;
+             over three sites, whether every table survives the loss of any one
   standby    whether the other site could take over, as in pegasus site status
   restore    which times the backups can restore
 
