@@ -3428,14 +3428,14 @@ components:
           type: string
       type: object
     Copy:
-      description: Copy is a state of a table that exists outside the cluster.
+      description: Copy is a state of a table that exists outside the cluster, or at another of its sites.
       properties:
         age_ms:
           description: later writes exist only in this cluster
           format: int64
           type: integer
         kind:
-          description: link, source, archive or backup
+          description: link, source, archive, backup or replicas
           type: string
         local:
           description: it is on the nodes' own file systems
@@ -3811,6 +3811,15 @@ components:
           description: unavailable partitions first
           items:
             type: string
+          type: array
+        sites:
+          description: The nodes' site labels, and each table's verdicts. Both are absent unless the cluster has several sites or racks.
+          items:
+            type: string
+          type: array
+        survival:
+          items:
+            $ref: "#/components/schemas/TableSurvival"
           type: array
         tables:
           format: int64
@@ -4694,9 +4703,20 @@ components:
         node:
           format: int64
           type: integer
+        rack:
+          description: SITE/RACK if it has a site
+          type: string
         role:
           description: voter, learner or joining; absent in old releases
           type: string
+        site:
+          type: string
+        unheard:
+          description: The other members that do not answer it. They may be at a site that its own cannot reach.
+          items:
+            format: int64
+            type: integer
+          type: array
       required:
       - node
       - client
@@ -5081,6 +5101,9 @@ components:
           description: The number of key ranges that a recovery could read on no replica.
           format: int64
           type: integer
+        no_site:
+          description: a needed change waits, because it would give one site a majority
+          type: boolean
         no_space:
           description: no node has disk space for a missing replica
           type: boolean
@@ -5227,7 +5250,7 @@ components:
       description: Problem is something that weakens the protection of a table.
       properties:
         code:
-          description: mirror, off-site, or that of a finding about a link
+          description: mirror, off-site, sites, or that of a finding about a link
           type: string
         fix:
           type: string
@@ -5762,7 +5785,7 @@ components:
         summary:
           type: string
         topic:
-          description: now, node loss, site loss, standby or restore
+          description: now, node loss, rack loss, site loss, standby or restore
           type: string
         verdict:
           description: ok, warning, problem, unknown, or none if nothing is set up
@@ -5937,6 +5960,8 @@ components:
         status:
           description: protected, at-risk, unknown, local-only or unprotected
           type: string
+        survival:
+          $ref: "#/components/schemas/spread.Survival"
         survivor:
           $ref: "#/components/schemas/Copy"
         table:
@@ -6033,6 +6058,18 @@ components:
           type: string
       required:
       - role
+      type: object
+    TableSurvival:
+      description: TableSurvival says whether a table survives the loss of any one site, and of any one rack.
+      properties:
+        rack:
+          $ref: "#/components/schemas/spread.Verdict"
+        site:
+          $ref: "#/components/schemas/spread.Verdict"
+        table:
+          type: string
+      required:
+      - table
       type: object
     ThirdSource:
       description: ThirdSource describes another link of a table to a peer, which may not read that link.
@@ -6673,6 +6710,33 @@ components:
           type: string
       required:
       - to
+      type: object
+    spread.Survival:
+      description: Survival says whether a table keeps serving, with every acknowledged write, when a place is lost.
+      properties:
+        rack:
+          $ref: "#/components/schemas/spread.Verdict"
+        site:
+          $ref: "#/components/schemas/spread.Verdict"
+      type: object
+    spread.Verdict:
+      description: Verdict is about the loss of any one site, or of any one rack.
+      properties:
+        keeps_writes:
+          description: Every acknowledged write is in another place too, although the table may stop serving.
+          type: boolean
+        misplaced:
+          description: One place has a majority of a group of three or more voters, although the cluster has three or more places.
+          type: boolean
+        survives:
+          description: yes, no or unknown
+          type: string
+        why:
+          description: unless it survives
+          type: string
+      required:
+      - survives
+      - keeps_writes
       type: object
     verify.Spec:
       properties:
