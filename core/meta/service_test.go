@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/meta/transcript"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -715,8 +716,9 @@ func TestStats(t *testing.T) {
 	c := newFakeCluster(t, 1, 3)
 	c.step(3 * time.Second)
 	c.command(cmd("create t 2 3"))
+	c.amend = func(_ *fakeNode, r *metaapi.ReplicaReport) { r.Leader = 1 }
 	c.step(5 * time.Second)
-	want := TableStats{ID: 1, Name: "t", Healthy: 2}
+	want := TableStats{ID: 1, Name: "t", Healthy: 2, Survival: spread.Survival{Rack: spread.Verdict{Survives: spread.Yes, KeepsWrites: true}}}
 	if s := c.leader().Stats(); !s.Leads || s.NodesAlive != 3 || s.NodesDead != 0 || len(s.Tables) != 1 || s.Tables[0] != want {
 		t.Errorf("%+v", s)
 	}

@@ -94,7 +94,7 @@ func (h healthView) Table() render.Table {
 	}
 	for _, label := range []string{spread.SiteLabel, spread.RackLabel} {
 		for _, l := range h.SurvivalLines(label) {
-			rows = append(rows, []string{"survives a " + label, l.Subject() + ": " + l.Text()})
+			rows = append(rows, []string{"survives " + label, l.Subject() + ": " + l.Text()})
 		}
 	}
 	for _, problem := range h.Problems {
