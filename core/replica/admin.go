@@ -41,7 +41,8 @@ func (g *Group) RemoveMember(member, confIndex uint64) error {
 	return g.changeConf(confRemove, Member{Number: member}, confIndex)
 }
 
-// promoteLag is the most entries by which a learner may lag when it is promoted.
+// promoteLag is the most entries by which a learner may lag when it is promoted, beyond those that
+// its distance explains.
 const promoteLag = 256
 
 func (g *Group) changeConf(kind confKind, m Member, confIndex uint64) error {
@@ -126,8 +127,9 @@ func (g *Group) caughtUp(member uint64) error {
 		return err
 	}
 	err = ErrBehind
+	roundTrip, _ := g.host.distances.to((*g.nodes.Load())[member], g.host.opts.Lease())
 	g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		if id == member && pr.State == tracker.StateReplicate && pr.RecentActive && pr.Match+promoteLag >= last {
+		if id == member && pr.State == tracker.StateReplicate && pr.RecentActive && pr.Match+promoteLag+pipelined(roundTrip) >= last {
 			err = nil
 		}
 	})

@@ -58,8 +58,10 @@ func (g *Group) tickApply() (waiting bool) {
 	return true
 }
 
-func (t *applyTask) bytes() (n int) {
-	for _, e := range t.entries {
+func (t *applyTask) bytes() int { return dataBytes(t.entries) }
+
+func dataBytes(entries []*raftpb.Entry) (n int) {
+	for _, e := range entries {
 		n += len(e.GetData())
 	}
 	return n

@@ -212,8 +212,8 @@ func (b *beatSets) answer(from keys.NodeID, beat *setBeat) (_ setAnswer, ok bool
 	return setAnswer{set: s.id, number: s.number, givenUp: slices.Sorted(maps.Keys(s.givenUp))}, true
 }
 
-// answered handles an answer at the leader's node. Its promise ends at until.
-func (b *beatSets) answered(from keys.NodeID, a *setAnswer, until int64) {
+// answered handles an answer at the leader's node. Its promise counts from sentAt.
+func (b *beatSets) answered(from keys.NodeID, a *setAnswer, sentAt, promise int64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	s := b.find(from, true)
@@ -234,5 +234,6 @@ func (b *beatSets) answered(from keys.NodeID, a *setAnswer, until int64) {
 			s.seats[s.number].confirmed.Store(true)
 		}
 	}
-	s.mark.Store(max(s.mark.Load(), until))
+	s.mark.Store(max(s.mark.Load(), sentAt+promise))
+	b.host.distances.observe(from, sentAt, b.host.opts.Lease())
 }

@@ -235,6 +235,7 @@ func (g *Group) process(out *outbox) {
 	due = g.tick(now, due)
 	due = g.becomeReady(due)
 	g.startReads()
+	g.prop.measure(now)
 	due = g.propose(now, due)
 	for g.rn.HasReady() {
 		due = g.handleReady(g.rn.Ready(), now, out, due)
@@ -545,6 +546,7 @@ func (g *Group) storeAppend(m *raftpb.Message) {
 	if !raft.IsEmptyHardState(hs) {
 		w.HardState = hs
 	}
+	g.host.distances.logged.Add(int64(dataBytes(w.Entries)))
 	responses := m.GetResponses()
 	w.Done = func(err error) { g.stored(responses, err) }
 	if snap := m.GetSnapshot(); !raft.IsEmptySnap(snap) {

@@ -60,8 +60,8 @@ type HostOptions struct {
 
 	MaxWriteBytes      int // keys and values of one request: 1 MiB
 	MaxEntryBytes      int // an entry takes no more writes from this size: 256 KiB
-	MaxInflightEntries int // uncommitted entries per group: 4
-	OverlapBytes       int // a smaller entry waits until earlier ones are committed: 16 KiB
+	MaxInflightEntries int // uncommitted entries per group, or over distance the bytes of as many full ones: 4
+	OverlapBytes       int // near its majority, a smaller entry waits until earlier ones are committed: 16 KiB
 	MaxQueuedBytes     int // per group, waiting for raft; further writes get ErrBusy: 32 MiB
 	MaxQueuedWrites    int // the same limit as a count: 16384
 
@@ -198,6 +198,7 @@ type Host struct {
 	ingests         *ingests
 	aside           aside
 	windows         windows
+	distances       distances
 	out             []outbox
 	beats           outbox // heartbeats sent by Tick
 	sets            beatSets
@@ -260,6 +261,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		cutting:  newScheduler(), loading: newScheduler(), ingests: newIngests(),
 	}
 	h.fitness.notices = map[keys.NodeID]notice{}
+	h.distances.peers = map[keys.NodeID]distance{}
 	h.sets.host = h
 	h.sets.ticks.Store(1)
 	election := int64(opts.TickInterval) * int64(opts.ElectionTicks)

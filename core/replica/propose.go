@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -59,6 +60,8 @@ type proposer struct {
 	latches [latchStripes]sync.Mutex
 	split   atomic.Pointer[proposedSplit] // changed under mu, read without it
 
+	measureAt int64 // monotonic ns, see measure; Group.mu guards it
+
 	mu sync.Mutex
 	// term is the term in which evaluations are valid, 0 while this member may not evaluate.
 	term uint64
@@ -88,6 +91,8 @@ type proposer struct {
 	turn     *turn         // of the next entry
 	wake     func()        // has the group's worker call next
 	timeline *pendingEntry // begins this term's timeline; nil = not queued yet
+
+	roundTrip time.Duration // to the nearest majority; 0 = nearby or unknown
 }
 
 func newProposer(g *Group) *proposer {
@@ -124,8 +129,8 @@ func (g *Group) Propose(w *Write) {
 	}
 }
 
-// awaitsCommit reports whether the next entry cannot be proposed before an earlier one is committed.
-// The round that learns of that proposes it.
+// awaitsCommit reports whether the next entry must wait for the entries in flight. The round that
+// learns of their commit proposes it, unless a later write does.
 func (p *proposer) awaitsCommit() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -430,7 +435,7 @@ func (p *proposer) appendAlone(kind mutation.Kind, epoch *uint64, done func(Resu
 }
 
 // next finalizes and returns the entry to propose now, or nil if there is none or too many are in
-// flight. An entry overlaps with uncommitted ones only if it is large enough to justify a round.
+// flight.
 func (p *proposer) next(now int64) *pendingEntry {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -462,24 +467,10 @@ func (p *proposer) next(now int64) *pendingEntry {
 // admits asks the table's window and the engine's brake. The control plane has no window.
 func (p *proposer) admits(e *pendingEntry, now int64) bool {
 	host, id, bytes := p.g.host, p.g.id.Partition, e.builder.Bytes()
-	if !host.opts.Reserved(id) && !host.windows.admits(&p.turn, id.Table, bytes, now, p.wake) {
+	if !host.opts.Reserved(id) && !host.windows.admits(&p.turn, id.Table, bytes, p.roundTrip, now, p.wake) {
 		return false
 	}
 	return p.brake.admits(now, bytes, p.g.opened.Load().Pressure())
-}
-
-func (p *proposer) mayOverlap(e *pendingEntry) bool {
-	uncommitted := 0
-	for i := len(p.inflight) - 1; i >= 0 && !p.inflight[i].committed; i-- {
-		uncommitted++
-	}
-	switch {
-	case uncommitted == 0:
-		return true
-	case uncommitted >= p.g.host.opts.MaxInflightEntries:
-		return false
-	}
-	return e.builder.Bytes() >= p.g.host.opts.OverlapBytes
 }
 
 // refuse fails an entry that raft did not append, and all writes evaluated after it.

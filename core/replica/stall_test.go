@@ -117,7 +117,7 @@ func TestWindowBoundsATableBesideAnother(t *testing.T) {
 	var w windows
 	held, woken, now := make([]*turn, 6), []int{}, int64(1)
 	admits := func(i int, table int32, bytes int) bool {
-		return w.admits(&held[i], table, bytes, now, func() { woken = append(woken, i) })
+		return w.admits(&held[i], table, bytes, 0, now, func() { woken = append(woken, i) })
 	}
 	if !admits(0, 1, 10*windowBytes) || !admits(1, 1, 10*windowBytes) {
 		t.Error("a table waits although it is alone")

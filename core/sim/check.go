@@ -157,7 +157,7 @@ const (
 
 func (p *Process) checkBounds(g *replica.Group) {
 	q, o := g.Queues(), p.c.Options
-	if q.Inbox > maxInbox || q.Writes > o.MaxQueuedWrites+maxOwn || q.Inflight > 64 || q.Orphans > 256 || q.Reads > maxReads {
+	if q.Inbox > maxInbox || q.Writes > o.MaxQueuedWrites+maxOwn || q.Inflight > 128 || q.Orphans > 256 || q.Reads > maxReads {
 		p.c.W.Fail(CheckBounds, "replica %s on node %d: %+v", g.ID(), p.node.ID, q)
 	}
 }

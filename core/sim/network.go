@@ -24,6 +24,8 @@ type Network struct {
 	All   Link // of every link, beside its own
 	links map[[2]keys.NodeID]Link
 	last  map[[2]keys.NodeID]time.Duration // when the newest message arrives that keeps its place
+
+	distance map[[2]keys.NodeID]time.Duration // a constant delay, which is no fault and outlasts Heal
 }
 
 func newNetwork(w *World) *Network {
@@ -64,7 +66,7 @@ func (n *Network) carry(from, to keys.NodeID, arrive func()) bool {
 
 func (n *Network) deliver(from, to keys.NodeID, arrive func()) {
 	link, all, pair := n.Link(from, to), n.All, [2]keys.NodeID{from, to}
-	d := n.w.Between(latencyMin, latencyMax)
+	d := n.distance[pair] + n.w.Between(latencyMin, latencyMax)
 	if delay := link.Delay + all.Delay; delay > 0 {
 		d += n.w.Between(delay, 2*delay)
 	}
