@@ -290,6 +290,10 @@ func (g *Group) step(in *inMessage, now int64) {
 	}
 	g.beforeStep(m)
 	g.heardFrom(m.GetFrom(), in.from)
+	if winsTie(g, m) {
+		_ = g.rn.Campaign() // the rival may have ignored the first request, while its promise lasted
+		return
+	}
 	if in.dir != "" {
 		g.intake.offer(g.host.disk, m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
 	}

@@ -218,10 +218,11 @@ func (g *Group) skipsTick() bool {
 }
 
 // beatQuietly sends the heartbeats that are due. If a member's promise has expired, it leaves the
-// tick to raft, which decides whether the leader still has a quorum.
+// tick to raft, which decides whether the leader still has a quorum. Without a lease, raft gets
+// every tick: a leader that hears nobody prevents an election until it steps down.
 func (g *Group) beatQuietly(out *outbox, now int64) bool {
 	q := &g.quiet
-	if q.sinceBeat+1 < g.host.opts.HeartbeatTicks {
+	if q.sinceBeat+1 < g.host.opts.HeartbeatTicks && g.lease.valid(g.host.opts.Lease) {
 		q.sinceBeat++
 		return true
 	}
