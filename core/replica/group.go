@@ -298,6 +298,9 @@ func (g *Group) step(in *inMessage, now int64) {
 		g.intake.offer(g.host.disk, m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
 	}
 	if m.GetType() == raftpb.MsgHeartbeatResp {
+		if g.lease.redundant(m, in.stamp, g.host.promiseIn(m), g.host.opts.Lease) {
+			return
+		}
 		g.beats = append(g.beats, m.GetFrom())
 	}
 	if err := g.rn.Step(m); err != nil {

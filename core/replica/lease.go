@@ -30,6 +30,7 @@ type promised struct {
 	member uint64
 	until  int64
 	stamp  int64 // of the newest ordinary heartbeat that it has answered
+	lateAt int64 // when raft last got a response of it whose promise had expired
 }
 
 func (l *lease) reset(now int64) {
@@ -64,6 +65,22 @@ func (l *lease) ack(member uint64, stamp, promise int64) {
 	}
 	a := l.promise(member)
 	a.until, a.stamp = max(a.until, stamp+promise), max(a.stamp, stamp)
+}
+
+// redundant reports whether a leader with a lease should drop a heartbeat response whose promise has
+// expired. One such response passes per round trip. Raft answers each with a probe of up to 1 MiB, and
+// reading those for a congested link would occupy the worker that all groups share.
+func (l *lease) redundant(m *raftpb.Message, stamp, promise int64, clock func() int64) bool {
+	now := clock()
+	if stamp == 0 || now < stamp+promise || len(m.GetContext()) > 0 || !l.valid(clock) {
+		return false
+	}
+	a := l.promise(m.GetFrom())
+	if stamp < a.lateAt {
+		return true
+	}
+	a.lateAt = now
+	return false
 }
 
 // promise returns a member's element of acks.
