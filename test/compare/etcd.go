@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"time"
 
+	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
@@ -22,7 +23,7 @@ func runEtcd(ctx context.Context, args []string, stderr io.Writer) error {
 	name := flags.String("name", "", "of the member")
 	dir := flags.String("dir", "", "of its data")
 	clientURL := flags.String("client", "", "URL for clients")
-	peerURL := flags.String("peer", "", "URL for members")
+	peerURL := flags.String("peer", "", "URL on which to listen for members")
 	cluster := flags.String("cluster", "", "NAME=PEER-URL of all members, separated by commas")
 	if err := flags.Parse(args); err != nil {
 		return errors.Join(errUsage, err)
@@ -60,10 +61,14 @@ func etcdConfig(name, dir, clientURL, peerURL, cluster string) (*embed.Config, e
 	if err != nil {
 		return nil, fmt.Errorf("%w: --peer: %w", errUsage, err)
 	}
+	members, err := types.NewURLsMap(cluster)
+	if err != nil {
+		return nil, fmt.Errorf("%w: --cluster: %w", errUsage, err)
+	}
 	cfg := embed.NewConfig()
 	cfg.Name, cfg.Dir = name, dir
 	cfg.ListenClientUrls, cfg.AdvertiseClientUrls = []url.URL{*client}, []url.URL{*client}
-	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{*peer}, []url.URL{*peer}
+	cfg.ListenPeerUrls, cfg.AdvertisePeerUrls = []url.URL{*peer}, members[name]
 	cfg.InitialCluster = cluster
 	cfg.QuotaBackendBytes = etcdQuotaBytes
 	cfg.LogLevel = "warn"

@@ -60,7 +60,7 @@ func mixed(readPercent int) bench.Options {
 }
 
 // rows in the order of the page.
-var rows = slices.Concat(clusterRows, ycsbRows, fillRows, linkRows, lakeRows, sparkRows, secureRows)
+var rows = slices.Concat(clusterRows, sitesRows, ycsbRows, fillRows, linkRows, lakeRows, sparkRows, secureRows)
 
 // clusterRows are about one cluster, most of them beside another system.
 var clusterRows = []row{

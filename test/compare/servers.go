@@ -15,6 +15,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/tcpproxy"
 )
 
 // readyTimeout is how long a server may take to serve.
@@ -70,8 +71,10 @@ type servers struct {
 	system    string
 	dir       string // of their data and logs
 	procs     []*process
-	endpoints []string // for clients
-	shapes    []Shape  // ways to use the client library
+	endpoints []string          // for clients
+	shapes    []Shape           // ways to use the client library
+	peers     []int             // ports on which they listen to each other
+	proxies   []*tcpproxy.Proxy // in front of those ports, see startSites
 
 	// These are only for Pegasus.
 	*harness.Cluster                // its nodes are in the order of procs
@@ -129,6 +132,9 @@ func (s *servers) stop() (err error) {
 	for _, p := range s.procs {
 		p.Kill() // an orderly stop would only flush what is deleted next
 	}
+	for _, p := range s.proxies {
+		p.Close()
+	}
 	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
@@ -182,7 +188,7 @@ func newServers(system string, o *options) (*servers, error) {
 	case systemPegasusSecure:
 		return pegasusServers(o, system, 1, dir, 3, o.port+portPegasusSecure, "")
 	case systemEtcd:
-		return etcdServers(dir, o.port+portEtcd)
+		return etcdServers(dir, o.port+portEtcd, 0)
 	case systemRedis:
 		return redisServers(dir, o.port+portRedis)
 	}
@@ -196,10 +202,12 @@ func pegasusServers(o *options, system string, cluster int, dir string, nodes, p
 		Binary: o.pegasus, Dir: dir, Name: system, ID: cluster,
 		Settings: settings, MetaSettings: []string{"repair_delay: 1h", fmt.Sprint("replicas: ", nodes)},
 	}
+	var peers []int
 	for n := range nodes {
-		c.Members = append(c.Members, c.AddAt(loopback(port+n), loopback(port+7+n), loopback(port+14+n)))
+		peers = append(peers, port+14+n)
+		c.Members = append(c.Members, c.AddAt(loopback(port+n), loopback(port+7+n), loopback(peers[n])))
 	}
-	s := &servers{system: system, dir: dir, Cluster: c, endpoints: c.Metas(), shapes: []Shape{{Connections: 1}, {Connections: 2}}}
+	s := &servers{system: system, dir: dir, Cluster: c, peers: peers, endpoints: c.Metas(), shapes: []Shape{{Connections: 1}, {Connections: 2}}}
 	for _, n := range c.Nodes {
 		n.Label = fmt.Sprint("rack=r", n.ID)
 		if err := errors.Join(os.MkdirAll(dir, 0o755), c.Configure(n)); err != nil {
@@ -226,7 +234,8 @@ var etcdShapes = []Shape{
 	{Connections: 1}, {Connections: 4}, {Connections: 16}, {Connections: 1, LeaderOnly: true}, {Connections: 4, LeaderOnly: true}, {Connections: 16, LeaderOnly: true},
 }
 
-func etcdServers(dir string, port int) (*servers, error) {
+// etcdServers configures three members. Each advertises the port that lies offset above its peer port.
+func etcdServers(dir string, port, offset int) (*servers, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -235,7 +244,8 @@ func etcdServers(dir string, port int) (*servers, error) {
 	const members = 3
 	var cluster []string
 	for n := range members {
-		cluster = append(cluster, fmt.Sprintf("m%d=http://127.0.0.1:%d", n+1, port+7+n))
+		s.peers = append(s.peers, port+7+n)
+		cluster = append(cluster, fmt.Sprintf("m%d=http://127.0.0.1:%d", n+1, s.peers[n]+offset))
 	}
 	for n := range members {
 		home, client := filepath.Join(dir, fmt.Sprintf("m%d", n+1)), loopback(port+n)
@@ -243,7 +253,7 @@ func etcdServers(dir string, port int) (*servers, error) {
 		s.procs = append(s.procs, &process{
 			Process: &harness.Process{}, name: fmt.Sprintf("etcd member %d", n+1), log: home + ".log",
 			args: []string{self, "etcd", "--name", fmt.Sprintf("m%d", n+1), "--dir", home,
-				"--client", "http://" + client, "--peer", fmt.Sprintf("http://127.0.0.1:%d", port+7+n), "--cluster", strings.Join(cluster, ",")},
+				"--client", "http://" + client, "--peer", "http://" + loopback(s.peers[n]), "--cluster", strings.Join(cluster, ",")},
 			ready: httpReady("http://" + client + "/health"),
 		})
 	}
