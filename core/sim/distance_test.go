@@ -158,7 +158,7 @@ func TestLeaderThatIsCutOffOneWayIsReplaced(t *testing.T) {
 				s.Net.Set(1, other, c.out)
 			}
 			began := s.W.Now()
-			s.W.Await(CheckServing, 3*time.Second, "another leader", func() (string, bool) {
+			s.W.Await(CheckServing, 2500*time.Millisecond, "another leader", func() (string, bool) {
 				g, _ := s.leaderOf(s.group.ID().Partition)
 				return "none serves", g != nil && g != s.group
 			})
