@@ -34,11 +34,13 @@ func (n *Node) Beat(ctx context.Context) error {
 	n.refusals.observe(n.opts.Clock(), hb, n.handler.deny.Load())
 	n.silent = true
 	var last error
+	impatient := n.impatient
 	for range 2 * len(n.opts.Book.metaPeers(n.opts.Metas)) {
 		addr := n.nextMeta()
 		sent := n.opts.Clock()
 		hb.Refusals = n.refusals.Report(sent)
-		reply, err := n.call(ctx, addr, n.differ.Tell(hb))
+		reply, err := n.call(ctx, addr, n.differ.Tell(hb), impatient)
+		impatient = impatient && !errors.Is(err, errSuperseded) // two addresses may be those of one slow leader
 		last = err
 		if err == nil && reply.Resend {
 			n.leader = addr
@@ -133,9 +135,12 @@ func reportedMembers(st *replica.Status) (list []metaapi.Member) {
 	return list
 }
 
-func (n *Node) call(ctx context.Context, addr string, hb *metaapi.Heartbeat) (*metaapi.HeartbeatReply, error) {
+func (n *Node) call(ctx context.Context, addr string, hb *metaapi.Heartbeat, impatient bool) (*metaapi.HeartbeatReply, error) {
 	ctx, cancel := context.WithTimeout(ctx, n.opts.CallTimeout)
 	defer cancel()
+	if impatient {
+		return beatUnlessSuperseded(ctx, n.opts.Caller, addr, n.opts.Book.metaPeers(n.opts.Metas), hb)
+	}
 	return endpoint.Heartbeat.Call(ctx, n.opts.Caller, addr, hb)
 }
 

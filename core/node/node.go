@@ -156,6 +156,8 @@ type Node struct {
 	ordered chan struct{} // of capacity 1: orders came
 	reclaim chan struct{} // of capacity 1: a disk is nearly full
 
+	impatient bool // heartbeats look for a new leader while they wait; a node that is stepped starts no goroutines
+
 	// Of the goroutine that sends heartbeats.
 	leader  string // node-to-node address of who answered last, or was named; "" = unknown
 	asked   int    // of Metas
@@ -351,7 +353,7 @@ func (n *Node) Run(ctx context.Context) error {
 }
 
 func (n *Node) runHeartbeats(ctx context.Context) error {
-	n.disks.patience = diskPatience
+	n.disks.patience, n.impatient = diskPatience, true
 	for {
 		if err := n.Beat(ctx); err != nil {
 			return err
