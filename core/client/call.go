@@ -30,10 +30,10 @@ type request struct {
 	table     *Table
 	route     *route // of the last attempt
 	partition int32
-	node      *node // target of the last attempt, or nil
-	attempt   int   // number of the last attempt
-	unknown   bool  // an attempt may have been applied
-	worried   bool  // the last attempt has refreshed the route
+	node      *node     // target of the last attempt, or nil
+	attempt   int       // number of the last attempt
+	unknown   bool      // an attempt may have been applied
+	sent      time.Time // start of the last attempt
 }
 
 // maxRequestBytes is the largest request that the client sends. An oversized frame makes the server
@@ -179,6 +179,9 @@ func (t *Table) send(ctx context.Context, deadline time.Time, q *request) *failu
 	}
 	q.route = r
 	err := n.Call(ctx, t.exchange(r, deadline, q))
+	if _, refused := errors.AsType[*rpc.Error](err); err == nil || refused {
+		n.heard()
+	}
 	if err != nil {
 		return &failure{code: codeOf(err), cause: err, route: r}
 	}
@@ -195,25 +198,10 @@ func (t *Table) exchange(r *route, deadline time.Time, q *request) exchange {
 	if q.class == read && (t.client.opts.LeasedReads || q.rpc == wire.RPCGetVersion) { // an update, as of a lock, decides by that read
 		x.request.Version, x.request.Leased = 1, true
 	}
-	if x.worryAt = now.Add(t.client.opts.AttemptTimeout); x.worryAt.Before(x.end) {
-		x.worry = q
+	if x.worryAt = now.Add(q.patience()); x.worryAt.Before(x.end) {
+		x.worry, q.sent = q, now
 	}
 	return x
-}
-
-// worry refreshes the route, because a silent node may be dead although its connection is intact.
-// This attempt keeps waiting, unless the table moves to another site, and later ones use the new route.
-func (q *request) worry() (giveUp bool, again time.Duration) {
-	t := q.table
-	if !q.worried {
-		q.worried = true
-		t.router.renew(q.route)
-	}
-	if t.sites.Load() == nil {
-		return false, 0
-	}
-	t.hurry()
-	return q.route.site.differs(t.router.current.Load().site), hurriedPoll
 }
 
 // target counts a new attempt, and returns the node that r selects for it.
@@ -221,7 +209,7 @@ func (q *request) target(r *route) (*node, *failure) {
 	if q.unknown && q.route.site.differs(r.site) { // client.I6
 		return nil, &failure{cause: errSiteLeft, route: r}
 	}
-	q.attempt, q.worried = q.attempt+1, false
+	q.attempt++
 	q.partition = r.of(q.hash)
 	if q.fixed != nil {
 		if q.fixed.site.differs(r.site) || q.fixed.table != r.table || q.fixed.count != r.count() {

@@ -31,7 +31,8 @@ type Options struct {
 	Timeout time.Duration
 	// AttemptTimeout is how long the first attempt of a retryable operation waits for a response.
 	// It doubles with each attempt, and should exceed the latency of the slowest legitimate
-	// request. The default is 2 s.
+	// request. The default is 2 s. A silent node that another leader has replaced is left sooner:
+	// by a read after a quarter of this time, and by a write after three quarters.
 	AttemptTimeout time.Duration
 	// DialTimeout limits each attempt to connect. The default is 3 s.
 	DialTimeout time.Duration

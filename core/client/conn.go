@@ -25,14 +25,14 @@ type exchange struct {
 	args    wire.Message
 	result  wire.Message // nil if no response is expected
 	end     time.Time
-	// worry, if not nil, is called if worryAt passes without a response. It must not block.
+	// worry, if not nil, is called every silenceCheck from worryAt on. It must not block.
 	worry   worrier
 	worryAt time.Time
 }
 
-// worrier says whether to give a call up, or else when to ask again; 0 = never.
+// worrier says whether a call's server was replaced, and why to give the call up, if at all.
 type worrier interface {
-	worry() (giveUp bool, again time.Duration)
+	worry() (replaced bool, giveUp error)
 }
 
 // link implements conn with an rpc.Client.
@@ -117,12 +117,16 @@ func (l link) wait(ctx context.Context, w *waiter, x *exchange) {
 				l.giveUp(w, context.DeadlineExceeded)
 				return
 			}
-			giveUp, again := x.worry.worry()
-			if giveUp {
-				l.giveUp(w, errSiteLeft)
+			replaced, why := x.worry.worry()
+			if replaced && l.AbortDial(&w.call) {
+				why = nil // the call is about to fail as not sent, so that even a write is retried
+			}
+			if why != nil {
+				l.giveUp(w, why)
 				return
 			}
-			if left := time.Until(x.end); again == 0 || again >= left {
+			again := silenceCheck
+			if left := time.Until(x.end); again >= left {
 				x.worry, again = nil, left
 			}
 			w.timer.Reset(again)
@@ -152,7 +156,7 @@ func codeOf(err error) Code {
 		return CodeQueueFull
 	case errors.Is(err, ErrClosed):
 		return CodeNotSent
-	case contextOver(err), errors.Is(err, errSiteLeft):
+	case contextOver(err), errors.Is(err, errSiteLeft), errors.Is(err, errLeaderLeft):
 		return CodeNoAnswer
 	}
 	return CodeGarbled

@@ -37,7 +37,8 @@
 //
 // The client retries transient failures, such as a leader change or throttling, with exponential
 // backoff until the deadline. The reference page [Go SDK errors and retries] lists how each error
-// [Code] is handled.
+// [Code] is handled. A request to a frozen or cut-off leader ends soon after the partition has elected
+// another one: a read is retried there, and a write that was sent fails with [ErrOutcomeUnknown].
 //
 // (client.I1) A write that fails with [ErrOutcomeUnknown] may have been applied, or may still be.
 // After any other error, none of its attempts was or will be applied. Test for ErrOutcomeUnknown

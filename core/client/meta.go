@@ -78,7 +78,7 @@ func notLeading(code wire.ErrorCode) bool {
 // ask queries the meta servers in rounds, until the leader responds or ctx ends.
 func (m *metas) ask(ctx context.Context, op string, q *question) (*reply, error) {
 	for n := 1; ; n++ {
-		r := m.round(ctx, q, time.Second<<min(n-1, 5))
+		r := m.round(ctx, q, time.Second<<min(n, 5))
 		if r.err == nil && r.fromLeader() {
 			m.leader.Store(&r.addr)
 			return r, nil
@@ -116,8 +116,8 @@ func (m *metas) failed(ctx context.Context, op string, r *reply, n int) error {
 
 // round queries the servers in turn, and returns the first final reply, or else the last reply. It
 // moves to the next server as soon as one fails or is not the leader, and hedges when one is silent
-// for metaPatience. After patience, it abandons the silent servers, because the leader may have
-// changed by then.
+// for metaPatience. While one is silent, it keeps querying the others, which may elect a new leader.
+// After patience, it abandons the silent servers.
 func (m *metas) round(ctx context.Context, q *question, patience time.Duration) *reply {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
@@ -133,11 +133,13 @@ func (m *metas) round(ctx context.Context, q *question, patience time.Duration) 
 			if r.fromLeader() {
 				return r
 			}
-			last = r
+			last, p.replied = r, append(p.replied, r.addr)
 			p.follow(ctx, r)
 			hedge.Reset(metaPatience)
 		case <-hedge.C:
-			p.askNext(ctx)
+			if !p.askNext(ctx) {
+				p.askAgain(ctx)
+			}
 		case <-ctx.Done():
 			return p.silent(last, ctx.Err())
 		}
@@ -167,21 +169,32 @@ type poll struct {
 	q        *question
 	todo     []string
 	asked    map[string]bool
-	last     string // the server queried last
+	replied  []string // the servers in asked that are not pending
+	last     string   // the server queried last
 	forwards int
 	pending  int
 	replies  chan *reply
 }
 
-// askNext queries the next server that this round has not queried, if any.
-func (p *poll) askNext(ctx context.Context) {
+// askNext queries the next server that this round has not queried, and reports whether there was one.
+func (p *poll) askNext(ctx context.Context) bool {
 	for len(p.todo) > 0 {
 		addr := p.todo[0]
 		p.todo = p.todo[1:]
 		if p.start(ctx, addr) {
-			return
+			return true
 		}
 	}
+	return false
+}
+
+// askAgain queries the servers that have replied once more.
+func (p *poll) askAgain(ctx context.Context) {
+	for _, addr := range p.replied {
+		delete(p.asked, addr)
+		p.start(ctx, addr)
+	}
+	p.replied = nil
 }
 
 // follow queries the leader that r names, or else the next server.

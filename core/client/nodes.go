@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -10,6 +11,8 @@ import (
 type node struct {
 	addr string
 	conn
+	// suspected is when an attempt was first found late since the last response, or nil.
+	suspected atomic.Pointer[time.Time]
 
 	unusedSince time.Time // zero while a route names it; guarded by pool.mu
 }

@@ -119,6 +119,17 @@ func (r *router) renew(stale *route) *flight {
 	return f
 }
 
+// poll starts a query, unless one has started within gap.
+func (r *router) poll(gap time.Duration) {
+	current := r.current.Load()
+	r.mu.Lock()
+	due := time.Since(r.began) >= gap
+	r.mu.Unlock()
+	if due {
+		r.renew(current)
+	}
+}
+
 // fly runs the query of f after a delay, and then completes f.
 func (r *router) fly(ctx context.Context, f *flight, wait time.Duration) {
 	_ = retry.Sleep(ctx, wait)

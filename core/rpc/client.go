@@ -133,6 +133,17 @@ func (c *Client) Cancel(call *Call, err error) bool {
 	return true
 }
 
+// AbortDial reports whether a call still waits for its connection, and then ends that attempt to connect.
+// Unless the attempt succeeds first, all calls that wait for it fail as not sent.
+func (c *Client) AbortDial(call *Call) bool {
+	s := call.session
+	if s == nil || s.isUp() {
+		return false
+	}
+	s.abortDial(errDialAborted)
+	return true
+}
+
 func (call *Call) finish(err error) {
 	call.Err = err
 	call.Done(call)
@@ -198,8 +209,10 @@ func (c *Client) session() (*session, error) {
 		return nil, &ConnLostError{Addr: c.addr, Cause: c.lastErr}
 	}
 	s := newSession(c)
+	dialling, abort := context.WithCancelCause(c.ctx)
+	s.abortDial = abort
 	c.current.Store(s)
-	c.running.Go(func() { s.run(c.ctx) })
+	c.running.Go(func() { s.run(c.ctx, dialling) })
 	return s, nil
 }
 

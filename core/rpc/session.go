@@ -22,6 +22,8 @@ type session struct {
 	up     chan struct{} // closed when dialling has ended
 	over   atomic.Bool   // no call can be added any more
 
+	abortDial context.CancelCauseFunc
+
 	answered bool  // an answer came in; of the reading goroutine until run has joined it
 	written  int64 // bytes of the stream that the network took; likewise of the writing goroutine
 
@@ -109,9 +111,15 @@ func (s *session) awaitUp(ctx context.Context) error {
 	return s.err
 }
 
-// run is the whole life of the session.
-func (s *session) run(ctx context.Context) {
-	nc, err := s.dial(ctx)
+var errDialAborted = errors.New("the server did not complete the connection in time")
+
+// run is the whole life of the session. dialling is the context that abortDial ends.
+func (s *session) run(ctx, dialling context.Context) {
+	nc, err := s.dial(dialling)
+	if err != nil && dialling.Err() != nil {
+		err = context.Cause(dialling)
+	}
+	s.abortDial(nil)
 	if err == nil {
 		close(s.up)
 		err = s.serve(ctx, nc)
