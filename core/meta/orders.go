@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // reply records a heartbeat and builds its reply.
@@ -79,7 +80,7 @@ func (s *state) addressBook() []metaapi.NodeAddr {
 	var book []metaapi.NodeAddr
 	for _, id := range s.nodeIDs() {
 		if n := s.nodes[id]; !n.Removed {
-			book = append(book, metaapi.NodeAddr{Node: id, PeerAddr: n.PeerAddr, ClientAddr: n.ClientAddr})
+			book = append(book, metaapi.NodeAddr{Node: id, PeerAddr: n.PeerAddr, ClientAddr: n.ClientAddr, Site: n.Labels[spread.SiteLabel]})
 		}
 	}
 	return book

@@ -51,7 +51,9 @@ func OpenAddressBook(files Files, configured []metaapi.NodeAddr) (*AddressBook, 
 func (b *AddressBook) merged(n metaapi.NodeAddr) metaapi.NodeAddr {
 	old := b.nodes[n.Node]
 	n.PeerAddr = cmp.Or(n.PeerAddr, old.PeerAddr)
-	n.ClientAddr = cmp.Or(n.ClientAddr, old.ClientAddr)
+	if n.ClientAddr == "" { // the entry is from the configuration, which knows no sites
+		n.ClientAddr, n.Site = old.ClientAddr, old.Site
+	}
 	return n
 }
 
@@ -76,6 +78,13 @@ func (b *AddressBook) ClientAddr(node keys.NodeID) (string, bool) {
 	defer b.mu.RUnlock()
 	addr := b.nodes[node].ClientAddr
 	return addr, addr != ""
+}
+
+// Site returns the site label of a data node, or "".
+func (b *AddressBook) Site(node keys.NodeID) string {
+	b.mu.RLock()
+	defer b.mu.RUnlock()
+	return b.nodes[node].Site
 }
 
 // Update is for a member of the control plane without the data role, which gets no heartbeat replies.

@@ -29,15 +29,15 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // network connects hosts in process. Messages are marshalled, as on a wire; links can be cut one way.
 type network struct {
 	mu        sync.Mutex // guards all
-	hosts     map[keys.NodeID]*endpoint
+	hosts     map[keys.NodeID]*nodeRun
 	cut       map[[2]keys.NodeID]bool
 	snapshots int // that were sent
 	// drop, if set, says which messages vanish: see lose.
 	drop func(from, to keys.NodeID, m *raftpb.Message) bool
 }
 
-// endpoint is one run of a node. A sender may still hold it while the node restarts.
-type endpoint struct {
+// nodeRun is one run of a node. A sender may still hold it while the node restarts.
+type nodeRun struct {
 	host *Host
 	fs   vfs.FS
 }
@@ -182,7 +182,7 @@ func (n *node) start() {
 	wg.Go(func() { _ = every(ctx, 50*time.Millisecond, n.host.StepMaintain) }) // many tests wait for what Run does once a second
 	wg.Go(func() { _ = n.shared.Run(ctx) })
 	n.net.mu.Lock()
-	n.net.hosts[n.id] = &endpoint{n.host, n.fs}
+	n.net.hosts[n.id] = &nodeRun{n.host, n.fs}
 	n.net.mu.Unlock()
 	n.stop = func() {
 		n.net.mu.Lock()
@@ -208,7 +208,7 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, size int) *cluster {
-	c := &cluster{t: t, p: keys.PartitionID{Table: 1}, table: `{"id":1}`, net: &network{hosts: map[keys.NodeID]*endpoint{}, cut: map[[2]keys.NodeID]bool{}}}
+	c := &cluster{t: t, p: keys.PartitionID{Table: 1}, table: `{"id":1}`, net: &network{hosts: map[keys.NodeID]*nodeRun{}, cut: map[[2]keys.NodeID]bool{}}}
 	for i := range size {
 		n := &node{t: t, id: keys.NodeID(i + 1), fs: vfs.NewMem(), net: c.net}
 		n.start()

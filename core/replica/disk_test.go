@@ -19,7 +19,7 @@ import (
 
 // emptyCluster is a cluster whose nodes do not run yet, so that their disks and options can be chosen.
 func emptyCluster(t *testing.T, size int, prepare func(*node)) *cluster {
-	c := &cluster{t: t, p: keys.PartitionID{Table: 1}, net: &network{hosts: map[keys.NodeID]*endpoint{}, cut: map[[2]keys.NodeID]bool{}}}
+	c := &cluster{t: t, p: keys.PartitionID{Table: 1}, net: &network{hosts: map[keys.NodeID]*nodeRun{}, cut: map[[2]keys.NodeID]bool{}}}
 	for i := range size {
 		n := &node{t: t, id: keys.NodeID(i + 1), fs: vfs.NewMem(), net: c.net}
 		prepare(n)

@@ -26,6 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
+	"github.com/pegasuskv/pegasus/internal/endpoint"
 )
 
 // Transport sends messages to other nodes. Send must not block and may drop; see package transport.
@@ -97,6 +98,11 @@ type HostOptions struct {
 	// Room returns the bytes that fit in a directory before its disk counts as full. Default:
 	// unlimited.
 	Room func(dir string) uint64
+
+	// Site returns a node's site, or "". If it is set, a snapshot for another site is sent by a follower at
+	// that site, whose Host.SendDelegated is called through Delegate.
+	Site     func(keys.NodeID) string
+	Delegate endpoint.Ask[endpoint.Delegation, endpoint.Delegated]
 
 	// Damage gets the damage that the host finds, repaired or not. Default: none.
 	Damage *damagelog.Log

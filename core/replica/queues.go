@@ -115,6 +115,11 @@ type heldAppend struct {
 
 func (q *appendQueue) empty() bool { return len(q.writes) == 0 }
 
+// installing reports whether the log has yet to be reset to a snapshot.
+func (q *appendQueue) installing() bool {
+	return slices.ContainsFunc(q.writes, func(h heldAppend) bool { return h.install != 0 })
+}
+
 func (q *appendQueue) push(w logstore.Write) {
 	q.writes = append(q.writes, heldAppend{Write: w})
 	q.flush()

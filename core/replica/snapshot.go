@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -18,13 +19,14 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 )
 
-// snapshots are the snapshots that a leader sends. Group.mu guards them.
+// snapshots are the snapshots that a leader sends, or a follower in its place. Group.mu guards them.
 type snapshots struct {
 	out             *outgoing
 	generating      bool
 	pin             uint64 // while generating: the log may be truncated only up to this index
 	feeding         []*feeding
 	retryAt, warnAt int64 // monotonic ns, see transferFailed
+	delegations     delegations
 }
 
 func (s *snapshots) idle() bool { return s.out == nil && !s.generating && len(s.feeding) == 0 }
@@ -66,17 +68,21 @@ func (g *Group) outgoingSnapshot() *raftpb.Snapshot {
 	}
 	first, err := g.log.FirstIndex()
 	if out := g.snaps.out; err == nil && out != nil && out.index+1 >= first {
-		return &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(out.index), Term: new(out.term), ConfState: out.state}}
+		return out.snapshot()
 	}
 	if !g.snaps.generating && g.maySend(g.host.making.Load()) {
-		// Pin the log that the checkpoint's streams will need. Streams only advance, and a new one
-		// needs only later entries.
-		g.snaps.generating, g.snaps.pin = true, min(g.meta.Load().streams.held(), g.applied.Load())
+		g.snaps.beginGenerating(g)
 		if !g.host.queueJob(job{group: g, make: true}) {
 			g.snaps.generating = false
 		}
 	}
 	return nil
+}
+
+// beginGenerating pins the log that the next checkpoint's streams will need. Streams only advance, and
+// a new one needs only later entries.
+func (s *snapshots) beginGenerating(g *Group) {
+	s.generating, s.pin = true, min(g.meta.Load().streams.held(), g.applied.Load())
 }
 
 // makeSnapshot writes a checkpoint, and reads the snapshot's metadata from it (replica.P4).
@@ -148,6 +154,10 @@ func (s *snapshots) send(g *Group, m *raftpb.Message) {
 	s.feeding = append(slices.DeleteFunc(s.feeding, previous), f)
 }
 
+func (o *outgoing) snapshot() *raftpb.Snapshot {
+	return &raftpb.Snapshot{Metadata: &raftpb.SnapshotMetadata{Index: new(o.index), Term: new(o.term), ConfState: o.state}}
+}
+
 // has reports whether a member is in the checkpoint's configuration.
 func (o *outgoing) has(member uint64) bool {
 	return slices.Contains(o.state.GetVoters(), member) || slices.Contains(o.state.GetLearners(), member)
@@ -160,6 +170,13 @@ func (s *snapshots) dropOut(d *disk) {
 		d.removeDir(s.out.dir)
 	}
 	s.out = nil
+}
+
+// release ends a transfer's use of a checkpoint.
+func (s *snapshots) release(d *disk, out *outgoing) {
+	if out.refs--; out.refs == 0 && s.out != out {
+		d.removeDir(out.dir)
+	}
 }
 
 // fed records the end of a transfer. bytes is how much log to retain for the member from now on:
@@ -214,14 +231,14 @@ func (g *Group) sendSnapshot(ctx context.Context, j job) {
 	j.feeding.abort = abort
 	g.abortUselessTransfers()
 	g.mu.Unlock()
-	bytes, err := g.transfer(ctx, j)
+	bytes, err := j.delegate(ctx)
+	if errors.Is(err, errNotDelegated) {
+		bytes, err = g.transfer(ctx, j)
+	}
 	g.mu.Lock()
 	keep := int64(g.log.BytesAfter(j.feeding.index)) + max(bytes, int64(g.host.opts.LogKeepBytes))
 	g.snaps.fed(j.feeding, g.host.opts.Mono(), keep, err)
-	j.out.refs--
-	if j.out.refs == 0 && g.snaps.out != j.out {
-		g.host.removeDir(j.out.dir)
-	}
+	g.snaps.release(g.host.disk, j.out)
 	if err != nil {
 		g.transferFailed(j, err)
 	}
@@ -314,6 +331,9 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 		g.logger.Warn("cannot accept a received snapshot", "from", from, "error", err)
 		g.host.removeDir(dir)
 		return
+	}
+	if h.FromMember != m.GetFrom() {
+		from = 0 // the snapshot was delegated, and does not tell the leader's node
 	}
 	// gofail: var crashAfterSnapshotReceived struct{}
 	// crash()

@@ -31,10 +31,14 @@ func (g *Group) maySend(ahead int32) bool {
 	return free && h.opts.Mono() >= g.snaps.retryAt
 }
 
+func refusedByReceiver(err error) bool {
+	return errors.As(err, new(*transport.RefusedError)) || errors.As(err, new(*transport.RemoteError))
+}
+
 // transferFailed logs a failure and delays the next attempt. It runs under Group.mu.
 func (g *Group) transferFailed(j job, err error) {
 	now := g.host.opts.Mono()
-	if errors.As(err, new(*transport.RefusedError)) || errors.As(err, new(*transport.RemoteError)) {
+	if refusedByReceiver(err) || errors.Is(err, errPostponed) {
 		g.snaps.retryAt = now + refusalPause
 	}
 	log := g.logger.Debug

@@ -51,13 +51,14 @@ func (t *Transport) sendSnapshot(ctx context.Context, to keys.NodeID, h Snapshot
 	if err != nil {
 		return err
 	}
-	s := &snapshotSender{t: t, conn: conn, header: h, dir: dir, hash: hashXXH64, answers: make(chan answerFrame), gone: make(chan struct{})}
+	s := &snapshotSender{t: t, peer: t.peer(to), conn: conn, header: h, dir: dir, hash: hashXXH64, answers: make(chan answerFrame), gone: make(chan struct{})}
 	return s.run(ctx)
 }
 
 // snapshotSender sends one snapshot.
 type snapshotSender struct {
 	t      *Transport
+	peer   *peer // counts the bytes; nil beyond maxPeers
 	conn   net.Conn
 	header SnapshotHeader
 	dir    string
@@ -213,6 +214,9 @@ func (s *snapshotSender) sendChunk(ctx context.Context, frame []byte) error {
 	}
 	if err := s.write(frame); err != nil {
 		return err
+	}
+	if s.peer != nil {
+		s.peer.sentSnapshotBytes.Add(uint64(len(frame)))
 	}
 	select {
 	case a := <-s.answers:

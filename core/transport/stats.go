@@ -28,6 +28,8 @@ type PeerStats struct {
 	ReceivedFrames   uint64
 	ReceivedMessages uint64
 	Streams          uint64 // raft streams accepted from the node
+
+	SentSnapshotBytes uint64 // of the chunks of snapshots, also of failed ones
 }
 
 // counters are the parts of PeerStats that change.
@@ -38,6 +40,7 @@ type counters struct {
 	dropped, dials, failedDials, broken         atomic.Uint64
 	receivedBytes, receivedFrames               atomic.Uint64
 	receivedMessages, streams                   atomic.Uint64
+	sentSnapshotBytes                           atomic.Uint64
 }
 
 func (c *counters) setError(err error) {
@@ -66,7 +69,7 @@ func (p *peer) stats() PeerStats {
 		SentBytes: p.sentBytes.Load(), SentFrames: p.sentFrames.Load(), SentMessages: p.sentMessages.Load(), Writes: p.writes.Load(),
 		DroppedMessages: p.dropped.Load(), Dials: p.dials.Load(), FailedDials: p.failedDials.Load(), Broken: p.broken.Load(),
 		ReceivedBytes: p.receivedBytes.Load(), ReceivedFrames: p.receivedFrames.Load(),
-		ReceivedMessages: p.receivedMessages.Load(), Streams: p.streams.Load(),
+		ReceivedMessages: p.receivedMessages.Load(), Streams: p.streams.Load(), SentSnapshotBytes: p.sentSnapshotBytes.Load(),
 	}
 	if err := p.lastError.Load(); err != nil {
 		s.LastError = *err

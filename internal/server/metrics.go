@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // registerMetrics shows what the parts below the data server count; that one registers its own.
@@ -17,6 +18,7 @@ func (s *Server) registerMetrics() {
 		metrics.Engines(s.shared.Metrics, s.eachEngine),
 		metrics.Groups(func(fn func(replica.Status)) { s.host.Each(func(g *replica.Group) { fn(g.Status()) }) }),
 		metrics.Peers(s.transport.Stats),
+		metrics.CrossSite(s.transport.Stats, s.cfg.Labels()[spread.SiteLabel], s.book.Site),
 		metrics.Listeners(s.listeners.stats),
 		metrics.Background(s.pacing.governor.Speed), metrics.BackgroundFloor(s.pacing.governor.Starved),
 	)

@@ -37,6 +37,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/dirsync"
 	"github.com/pegasuskv/pegasus/internal/basics/logqueue"
+	"github.com/pegasuskv/pegasus/internal/endpoint"
 	"github.com/pegasuskv/pegasus/internal/jobs/clusterbackup"
 	"github.com/pegasuskv/pegasus/internal/jobs/comparejob"
 	"github.com/pegasuskv/pegasus/internal/linker"
@@ -306,6 +307,15 @@ func (s *Server) openGroups() (err error) {
 		Reserved: func(p keys.PartitionID) bool { return p == metagroup.Partition }, OnChange: s.changed, Wall: wall, Damage: s.damage,
 		Timelines: func() bool { return s.identity.ClusterVersion() >= metaapi.Version3 },
 		Gated:     true, SnapshotSends: s.cfg.Snapshot.Parallel, Room: node.DiskRoom, MoveBytesPerSecond: int64(s.cfg.Snapshot.BytesPerSecond),
+		Site: func(id keys.NodeID) string {
+			if s.identity.ClusterVersion() < metaapi.Version4 { // an older receiver takes the sender's node for the leader's
+				return ""
+			}
+			return s.book.Site(id)
+		},
+		Delegate: connect(s, endpoint.DelegateSnapshot, func(ctx context.Context, q *endpoint.Delegation) (*endpoint.Delegated, error) {
+			return s.host.SendDelegated(ctx, q)
+		}),
 		Collectable: func(p keys.PartitionID, origin uint8) hlc.Timestamp {
 			if s.links == nil {
 				return 0

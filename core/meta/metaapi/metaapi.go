@@ -262,6 +262,7 @@ type NodeAddr struct {
 	Node       keys.NodeID `json:"node"`
 	PeerAddr   string      `json:"peer_addr"`
 	ClientAddr string      `json:"client_addr"`
+	Site       string      `json:"site,omitempty"` // its site label; only in HeartbeatReply.Nodes
 }
 
 // CreateReplica orders a node to create a replica. For a new group, Initial lists the members. All

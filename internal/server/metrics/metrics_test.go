@@ -41,6 +41,9 @@ func all(t *testing.T) *prometheus.Registry {
 		Peers(func() []transport.PeerStats {
 			return []transport.PeerStats{{Node: 2, Connected: true, DroppedMessages: 6}}
 		}),
+		CrossSite(func() []transport.PeerStats {
+			return []transport.PeerStats{{Node: 2, SentBytes: 3, SentSnapshotBytes: 4}}
+		}, "east", func(keys.NodeID) string { return "west" }),
 		Links(func() []metaapi.LinkReport {
 			return []metaapi.LinkReport{
 				{Side: metaapi.SideOut, Name: "kafka/k/u", Partition: keys.PartitionID{Table: 2, Index: 1}, State: "failing", LagMS: 1500, HeldBytes: 9, BehindEntries: 4, Records: 7},
@@ -85,6 +88,8 @@ func TestValues(t *testing.T) {
 		"pegasus_log_writes_total 4",
 		`pegasus_log_batch_seconds_count{synced="yes"} 1`,
 		`pegasus_peer_dropped_messages_total{node="2"} 6`,
+		`pegasus_cross_site_sent_bytes_total{kind="raft",node="2",to_site="west"} 3`,
+		`pegasus_cross_site_sent_bytes_total{kind="snapshot",node="2",to_site="west"} 4`,
 		`pegasus_peer_connected{node="2"} 1`,
 		`pegasus_link_verify_different_keys{link="u"} 2`,
 		"pegasus_raft_groups 2",

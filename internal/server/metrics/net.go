@@ -5,6 +5,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/transport"
 )
@@ -41,6 +42,24 @@ func collectPeer(ch chan<- prometheus.Metric, p transport.PeerStats, node string
 	send(ch, peerReceived, p.ReceivedBytes, node)
 	send(ch, peerFailed, p.FailedDials, node)
 	send(ch, peerBroken, p.Broken, node)
+}
+
+var crossSiteSent = counter("pegasus_cross_site_sent_bytes_total", "Bytes sent to a data node whose site label differs from this node's. The kind is raft or snapshot.", "node", "to_site", "kind")
+
+// CrossSite shows the traffic that leaves the site own.
+func CrossSite(stats func() []transport.PeerStats, own string, siteOf func(keys.NodeID) string) prometheus.Collector {
+	return collector{
+		metrics: []metric{crossSiteSent},
+		collect: func(ch chan<- prometheus.Metric) {
+			for _, p := range stats() {
+				if site := siteOf(p.Node); own != "" && site != "" && site != own {
+					node := strconv.FormatUint(uint64(p.Node), 10)
+					send(ch, crossSiteSent, p.SentBytes, node, site, "raft")
+					send(ch, crossSiteSent, p.SentSnapshotBytes, node, site, "snapshot")
+				}
+			}
+		},
+	}
 }
 
 var (
