@@ -366,7 +366,7 @@ func TestReleasedFolderWithoutManifestsKeepsItsData(t *testing.T) {
 	t.Parallel()
 	whole := newFullFolder(t)
 	next, err := whole.store.Manifest(t.Context(), whole.second)
-	must(t, errors.Join(err, whole.store.Unpin(t.Context(), "load")))
+	must(t, err) // the folder's pin is that of a job that has died
 	next.ID = next.ID[:len(next.ID)-4] + "ffff"
 	backUp := func(f *fullFolder) {
 		must(t, errors.Join(f.store.Pin(t.Context(), "next", "a test"), f.store.Commit(t.Context(), "next", next)))

@@ -5,28 +5,62 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 )
 
 // Releases up to 0.3.0 write no copies of manifests. If one of their folders has objects but no manifest, the
 // manifests may have been removed or only moved. unclaimedName lists such objects, so that they outlive later
 // backups and sweeps (B9). A folder is examined until it has the root's copy, which those releases do not write.
+// After that, only a manifest outside backups/ and its copies shows a move.
 const unclaimedName = "unclaimed.json"
 
-// findUnclaimed returns the objects that belong in unclaimedName, unless the folder was examined before.
+// findUnclaimed returns the objects that belong in unclaimedName. It ignores pins, which may be a dead job's.
 func (s *Store) findUnclaimed(ctx context.Context) ([]string, error) {
-	if _, err := s.files.Stat(ctx, rootCopyName); !errors.Is(err, fs.ErrNotExist) {
+	if may, err := s.mayLackManifests(ctx); !may || err != nil {
 		return nil, err
 	}
-	if copied, listed, err := s.copies(ctx); err != nil || len(copied)+len(listed) > 0 {
+	objects, err := s.removable(ctx)
+	if len(objects) == 0 || err != nil {
 		return nil, err
 	}
-	objects, err := newSweep(s, true).unneeded(ctx)
-	return slices.Sorted(maps.Keys(objects)), err
+	if may, err := s.mayLackManifests(ctx); !may || err != nil { // another job has examined the folder, and then stored these
+		return nil, err
+	}
+	slices.Sort(objects)
+	return objects, nil
+}
+
+func (s *Store) mayLackManifests(ctx context.Context) (bool, error) {
+	for _, folder := range []string{backupsFolder, CopiesFolder} {
+		for _, err := range s.List(ctx, folder) {
+			return false, err
+		}
+	}
+	_, err := s.files.Stat(ctx, rootCopyName)
+	if errors.Is(err, fs.ErrNotExist) {
+		return true, nil
+	}
+	return err == nil && s.hasMovedManifest(ctx), err
+}
+
+// hasMovedManifest looks beside backups/. Manifests further down belong to a folder of their own.
+func (s *Store) hasMovedManifest(ctx context.Context) bool {
+	for info, err := range s.files.List(ctx, "") {
+		if err != nil { // such as a closed lost+found
+			break
+		}
+		_, named := manifestID(path.Join(backupsFolder, path.Base(info.Name)))
+		if named && layout.KindOf(info.Name) == layout.Stray && strings.Count(info.Name, "/") <= 1 {
+			return true
+		}
+	}
+	return false
 }
 
 // noteUnclaimed precedes every step after which findUnclaimed would find nothing.
@@ -77,12 +111,13 @@ func (s *Store) unclaimedWarning() string {
 
 // readUnclaimed adds the unclaimed objects to needed.
 func (w *sweep) readUnclaimed(ctx context.Context) error {
-	if !w.dryRun {
-		if err := w.store.noteUnclaimed(ctx); err != nil {
-			return err
-		}
+	var found []string
+	var err error
+	if w.dryRun {
+		found, err = w.store.findUnclaimed(ctx)
+	} else {
+		err = w.store.noteUnclaimed(ctx)
 	}
-	found, err := w.store.findUnclaimed(ctx)
 	if err != nil {
 		return err
 	}

@@ -99,11 +99,11 @@ func TestLargeClusterPlansOnACopy(t *testing.T) {
 		t.Fatalf("planned %v for an empty node", r.operators)
 	}
 	first, second := &r.operators[0], &r.operators[1]
-	if l.parts.seen[first.Partition].serving = false; b.stillFits(r, first) || !b.stillFits(r, second) {
+	if l.parts.seen[first.Partition].serving = false; b.stillFits(r, b.rules(), first) || !b.stillFits(r, b.rules(), second) {
 		t.Error("exactly the operator whose partition has lost its leader must be dropped")
 	}
 	l.parts.seen[first.Partition].serving = true
-	if l.nodes.seen[second.Add.Node].hb.Draining = true; b.stillFits(r, second) {
+	if l.nodes.seen[second.Add.Node].hb.Draining = true; b.stillFits(r, b.rules(), second) {
 		t.Error("a replica would be added to a node that is leaving")
 	}
 	for range 15 {

@@ -200,7 +200,7 @@ func (lv *liveness) judgeKnown(n *node, hb *metaapi.Heartbeat) verdict {
 	if seen != nil && seen.heard && hb.Number != 0 && hb.Number <= seen.hb.Number {
 		return verdict{overtaken: true}
 	}
-	if n.ClientAddr != hb.ClientAddr || n.PeerAddr != hb.PeerAddr || n.Version != hb.Version || !maps.Equal(n.Labels, hb.Labels) {
+	if n.ClientAddr != hb.ClientAddr || n.PeerAddr != hb.PeerAddr || n.Version != hb.Version || !maps.Equal(n.Labels, n.labelsAfter(hb)) {
 		return verdict{store: func(tx *tx) { lv.admit(tx, hb, n) }}
 	}
 	return verdict{}
@@ -222,7 +222,7 @@ func (lv *liveness) admit(tx *tx, hb *metaapi.Heartbeat, old *node) {
 		tx.doubtExpired(hb)
 	}
 	n.Incarnation, n.StartUnixMS, n.Version = hb.Incarnation, hb.StartUnixMS, hb.Version
-	n.ClientAddr, n.PeerAddr, n.Labels = hb.ClientAddr, hb.PeerAddr, hb.Labels
+	n.ClientAddr, n.PeerAddr, n.Labels = hb.ClientAddr, hb.PeerAddr, n.labelsAfter(hb)
 	tx.putNode(&n)
 }
 

@@ -33,7 +33,7 @@ type round struct {
 	operators               []placement.Operator
 	planner                 *placement.Planner
 
-	taken, computed bool // guarded by Service.mu
+	taken, computed, observed bool // guarded by Service.mu
 }
 
 func (r *round) compute() {
@@ -63,12 +63,22 @@ func (b *balancer) plan(tx *tx) {
 	if r == nil || !r.computed {
 		return
 	}
-	b.round, b.counted = nil, r.planner
-	b.noteTooLarge(tx.now, r.tooLarge)
-	b.noteAwaitingSites(r.awaitingSites)
-	b.pacer.observe(tx.now, r.pressure)
-	b.start(tx, slices.DeleteFunc(r.operators, func(op placement.Operator) bool { return !b.stillFits(r, &op) }),
-		tx.now.Sub(b.moved) < b.opts.TransferPause)
+	if !r.observed {
+		r.observed, b.counted = true, r.planner
+		b.noteTooLarge(tx.now, r.tooLarge)
+		b.noteAwaitingSites(r.awaitingSites)
+		b.pacer.observe(tx.now, r.pressure)
+	}
+	rules, batch := b.rules(), []placement.Operator{}
+	for ; len(r.operators) > 0 && len(tx.muts)+len(batch) < maxRows; r.operators = r.operators[1:] {
+		if b.stillFits(r, rules, &r.operators[0]) {
+			batch = append(batch, r.operators[0])
+		}
+	}
+	if b.start(tx, batch, tx.now.Sub(b.moved) < b.opts.TransferPause); len(r.operators) > 0 {
+		return // the next write takes more, as when all leaders return to their home site
+	}
+	b.round = nil
 	b.planDisks(tx, r.topology, r.rules)
 }
 
@@ -91,8 +101,8 @@ func (s *Service) computeRound() {
 
 // stillFits reports whether an operator's partition, the node that it adds, and the level are as the
 // round saw them. Sizes and loads may have changed.
-func (b *balancer) stillFits(r *round, op *placement.Operator) bool {
-	row, rules := b.state.partitions[op.Partition], b.rules()
+func (b *balancer) stillFits(r *round, rules placement.Rules, op *placement.Operator) bool {
+	row := b.state.partitions[op.Partition]
 	i, _ := slices.BinarySearchFunc(r.topology.Partitions, op.Partition, func(p placement.Partition, id keys.PartitionID) int {
 		return comparePartitions(p.ID, id)
 	})

@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -22,6 +23,26 @@ func (s *state) nodeSites(without keys.NodeID) (sites spread.Sites) {
 		}
 	}
 	return sites
+}
+
+// labelsAfter keeps a node's site if a heartbeat has none, so that a forgotten label cannot end the placement rule.
+func (n *node) labelsAfter(hb *metaapi.Heartbeat) map[string]string {
+	if n.Removed || n.Labels[spread.SiteLabel] == "" || hb.Labels[spread.SiteLabel] != "" {
+		return hb.Labels
+	}
+	labels := map[string]string{}
+	maps.Copy(labels, hb.Labels)
+	labels[spread.SiteLabel] = n.Labels[spread.SiteLabel]
+	return labels
+}
+
+// restoredEnvs drops a backup's consent, which was given for another situation, unless the table needs it.
+func (s *state) restoredEnvs(envs map[string]string, replicas int32) map[string]string {
+	without := maps.Clone(envs)
+	if delete(without, spread.AllowMajorityEnv); s.checkSitesFit(&metaapi.Table{ReplicaCount: replicas, Envs: without}).ok() {
+		return without
+	}
+	return envs
 }
 
 // sitePolicy needs no consent where an operator could give none: below the version of its env, and for a dropped table.
@@ -64,7 +85,7 @@ func (s *state) checkHomes(old, next map[string]string) outcome {
 func (s *state) checkSiteRemains(n *node) outcome {
 	before, left := len(s.nodeSites(0).Names()), s.nodeSites(n.ID)
 	for _, t := range s.tables {
-		if p, replicas := s.sitePolicy(t), int(t.ReplicaCount); len(left) >= spread.MinSites && p.Binds(before, replicas) && !p.Binds(len(left.Names()), replicas) {
+		if p, replicas := s.sitePolicy(t), int(t.ReplicaCount); p.Binds(before, replicas) && !p.Binds(len(left.Names()), replicas) {
 			return failed(wire.ErrInvalidState, "node %d is the last one of site %s, so one of the other two sites would get a majority of "+
 				"each partition: add a node at a third site first; --force gives the site up", n.ID, n.Labels[spread.SiteLabel])
 		}

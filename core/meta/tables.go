@@ -68,9 +68,8 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 		o.ReplicaCount = int32(tx.l.opts.Replicas)
 	}
 	o.AppType = cmp.Or(o.AppType, appType)
-	if by.job != "" { // a backup's consent was given for another situation
-		o.Envs = maps.Clone(o.Envs)
-		delete(o.Envs, spread.AllowMajorityEnv)
+	if by.job != "" {
+		o.Envs = tx.state().restoredEnvs(o.Envs, o.ReplicaCount)
 	} else if out := tx.state().checkHomes(nil, o.Envs); !out.ok() {
 		return -1, out
 	}

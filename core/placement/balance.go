@@ -128,7 +128,7 @@ func (v *view) movable(p *Partition) bool {
 // accepts says whether balancing may move a member of p to a node now.
 func (v *view) accepts(p *Partition, m *Member, to keys.NodeID) bool {
 	return v.takes(to) && p.on(to) == nil && !v.busy(to) && v.fits(p, to, balanceFreePercent) &&
-		v.keepsSpread(p, to, m.Number) && !v.outranked(p, &Operator{Remove: m.Number})
+		!v.outranked(p, &Operator{Remove: m.Number}) && !v.sendsEnough(m) && v.keepsSpread(p, to, m.Number)
 }
 
 // move is the operator that replaces member m by one on another node.

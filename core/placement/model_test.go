@@ -83,7 +83,7 @@ func (m *model) step(p *Partition, s metaapi.Step) {
 		m.failf("step %s of %s without a quorum", s.Kind, p.ID)
 	}
 	defer func(before spread.Sites) {
-		if after := m.sites(p); m.bound(p) && p.Want%2 == 1 && before.Excess() == 0 && after.Excess() > 0 {
+		if after := m.sites(p); m.bound(p) && before.Excess() == 0 && after.Excess() > 0 {
 			m.failf("O8: %s of %s leads from %v to %v", s.Kind, p.Operator, before, after)
 		}
 	}(m.sites(p))

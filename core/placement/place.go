@@ -14,6 +14,7 @@ import (
 func Place(t *Topology, rules Rules, table int32, from, to int32, replicas int) ([][]keys.NodeID, error) {
 	v := newView(t, rules)
 	v.empty = true
+	v.setNodes(t.Nodes) // only known sites can take a new table
 	v.intendLeaders(t)
 	working, open := 0, 0
 	for _, id := range v.order {
@@ -90,7 +91,7 @@ func (v *view) taking(free func(keys.NodeID) bool) (takes func(keys.NodeID) bool
 		willing = append(willing, v.open)
 	}
 	for _, is := range willing {
-		takes = func(id keys.NodeID) bool { return free(id) && is(id) }
+		takes = func(id keys.NodeID) bool { return is(id) && free(id) }
 		if slices.ContainsFunc(v.order, takes) {
 			break
 		}

@@ -88,6 +88,9 @@ func (v *view) take(p *Partition, op *Operator) {
 	v.expect(p, op.Add)
 	if m := p.member(op.Remove); m != nil {
 		v.load.addReplica(p.ID.Table, m.Node, -1)
+		if op.Add != nil {
+			v.outgoing[m.Node]++
+		}
 	}
 	if m := p.member(op.Transfer); m != nil {
 		v.load.addLeader(p.ID.Table, m.Node, 1)
@@ -239,8 +242,13 @@ func (v *view) target(p *Partition, leaving uint64) keys.NodeID {
 }
 
 func (v *view) targetAmong(p *Partition, leaving uint64, wanted func(keys.NodeID) bool) keys.NodeID {
+	bound := v.bound(p.ID.Table, p.Want)
+	sites := slices.DeleteFunc(slices.Clone(v.openSites), func(site string) bool { return bound && !v.mayGain(p, site, leaving) })
+	if bound && len(sites) == 0 || v.sendsEnough(p.member(leaving)) {
+		return 0
+	}
 	free := func(id keys.NodeID) bool {
-		return wanted(id) && p.on(id) == nil && v.fits(p, id, repairFreePercent) && v.keepsSpread(p, id, leaving)
+		return (!bound || slices.Contains(sites, v.site(id))) && wanted(id) && p.on(id) == nil && v.fits(p, id, repairFreePercent)
 	}
 	takes := v.taking(free)
 	if n := v.nodes[p.Vacated]; n != nil && n.takesAtNeed(true) && free(n.ID) && !slices.ContainsFunc(v.order, takes) {

@@ -3,7 +3,6 @@ package placement
 import (
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/spread"
@@ -36,16 +35,24 @@ func (v *view) keepsSpread(p *Partition, to keys.NodeID, leaving uint64) bool {
 	if !v.bound(p.ID.Table, p.Want) {
 		return true
 	}
-	before, after := v.voterSites(p, 0), v.voterSites(p, leaving)
 	if to != 0 {
-		// Both vote for a moment. That gives no site a new majority unless the voters are an even number.
-		between := append(slices.Clip(before), v.site(to))
-		if v.site(to) == "" || p.Want%2 == 1 && before.Excess() == 0 && between.Excess() > 0 {
-			return false
-		}
-		after = append(after, v.site(to))
+		return v.mayGain(p, v.site(to), leaving)
 	}
-	return after.Excess() <= before.Excess() || to == 0 && before.Excess() > 0 && p.member(leaving).Lost
+	before := v.voterSites(p, 0).Excess()
+	return v.voterSites(p, leaving).Excess() <= before || before > 0 && p.member(leaving).Lost
+}
+
+// mayGain reports whether a site may get a new voter under O8. Until the leaving member is removed, both vote.
+func (v *view) mayGain(p *Partition, site string, leaving uint64) bool {
+	voters := v.voterSites(p, 0)
+	before, between, after := voters.Excess(), append(voters, site).Excess(), append(v.voterSites(p, leaving), site).Excess()
+	return site != "" && after <= before && (between == 0 || before > 0)
+}
+
+// sendsEnough reports whether a member's node is busy with copies within its site. A further copy would come
+// from the leader's site. With default settings, a node sends half as many replicas at once as it receives.
+func (v *view) sendsEnough(m *Member) bool {
+	return m != nil && v.siteCount > 1 && !v.unlimited && v.healthy(m) && v.outgoing[m.Node] >= limit(v.rules.MaxIncoming/2)
 }
 
 // siteCost orders the sites for a voter beside so many others: the emptier site, then the better home.

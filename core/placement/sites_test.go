@@ -173,3 +173,22 @@ func TestRandomSites(t *testing.T) {
 		})
 	}
 }
+
+func TestRepairWaitsForASiteThatARebuildHasMissed(t *testing.T) {
+	m := sitesModel("aabbc", "a")
+	testenv.Must(t, m.create(1, 4, 3))
+	m.t.Nodes = m.t.Nodes[:4]
+	m.want(t, "a", "ab")
+}
+
+func TestDrainSendsFewReplicasAtOnce(t *testing.T) {
+	m := sitesModel("abccc", "a")
+	m.rules.MaxIncoming = 4
+	testenv.Must(t, m.create(1, 32, 3))
+	if m.node(3).Draining = true; len(Plan(&m.t, m.rules)) != 2 {
+		t.Errorf("planned: %v", Plan(&m.t, m.rules))
+	}
+	if m.want(t, "a", "abc"); newView(&m.t, m.rules).load.replicas[3] != 0 {
+		t.Error("the drain does not end")
+	}
+}

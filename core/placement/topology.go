@@ -164,7 +164,11 @@ type view struct {
 	places map[keys.NodeID]spread.Place
 	// siteCount includes the sites that are down.
 	siteCount int
-	load      load
+	// openSites have a node that may get a replica.
+	openSites []string
+	// outgoing counts the replicas that each node is giving up to a new member.
+	outgoing map[keys.NodeID]int
+	load     load
 	// incoming counts the replicas that each node is taking in.
 	incoming map[keys.NodeID]int
 	// incomingBytes is their total size.
@@ -209,6 +213,7 @@ func (l load) addLeader(table int32, node keys.NodeID, n int) {
 
 func newView(t *Topology, rules Rules) *view {
 	v := &view{rules: rules, load: newLoad(), incoming: map[keys.NodeID]int{}, incomingBytes: map[keys.NodeID]uint64{}}
+	v.outgoing = map[keys.NodeID]int{}
 	v.setNodes(t.Nodes)
 	for i := range t.Partitions {
 		v.count(&t.Partitions[i])
@@ -219,13 +224,16 @@ func newView(t *Topology, rules Rules) *view {
 func (v *view) setNodes(nodes []Node) {
 	v.nodes, v.order = make(map[keys.NodeID]*Node, len(nodes)), nil
 	v.places = make(map[keys.NodeID]spread.Place, len(nodes))
-	var sites spread.Sites
+	var sites, open spread.Sites
 	for i := range nodes {
 		n := &nodes[i]
 		v.nodes[n.ID], v.places[n.ID] = n, spread.NewPlace(n.Labels[spread.SiteLabel], n.Labels[v.rules.RackLabel])
 		v.order, sites = append(v.order, n.ID), append(sites, v.site(n.ID))
+		if v.open(n.ID) {
+			open = append(open, v.site(n.ID))
+		}
 	}
-	v.siteCount = len(sites.Names())
+	v.siteCount, v.openSites = len(sites.Names()), open.Names()
 	slices.Sort(v.order)
 }
 
@@ -236,6 +244,11 @@ func (v *view) count(p *Partition) {
 		m := &p.Members[i]
 		if op == nil || m.Number != op.Remove {
 			v.load.addReplica(p.ID.Table, m.Node, 1)
+		} else if op.Add != nil {
+			v.outgoing[m.Node]++
+		}
+		if v.siteCount == spread.MinSites-1 && v.nodes[m.Node] == nil {
+			v.siteCount++ // a rebuilt control plane has not heard this node, whose site may be down
 		}
 		if m.Number == leaderAfter(p) {
 			v.load.addLeader(p.ID.Table, m.Node, 1)

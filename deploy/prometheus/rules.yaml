@@ -51,7 +51,10 @@ groups:
           action: "pegasus cluster health and pegasus node ls; restart the node, or add one. Keep `for` above meta.repair_delay"
 
       - alert: PegasusWouldNotSurvive
-        expr: min by (table, of) (pegasus_survives_loss) == 0
+        # For racks only after a change, because many clusters have too few of them.
+        expr: >-
+          min by (table, of) (pegasus_survives_loss) == 0 and on (table, of)
+          (pegasus_survives_loss{of="site"} or max_over_time(pegasus_survives_loss[7d]) == 1)
         for: 10m
         labels: {severity: ticket}
         annotations:

@@ -26,7 +26,7 @@ type Verdict struct {
 	Why      string `json:"why,omitempty"` // unless it survives
 	// Every acknowledged write is in another place too, although the table may stop serving.
 	KeepsWrites bool `json:"keeps_writes"`
-	// One place has a majority of a group of three or more voters, although the cluster has three or more places.
+	// One place has a majority of a group of three or more voters, although three or more places have data nodes.
 	Misplaced bool `json:"misplaced,omitempty"`
 }
 
@@ -48,10 +48,11 @@ type Judge struct{ site, rack level }
 
 // level is the division of a cluster into sites, or into racks.
 type level struct {
-	label   string
-	of      map[uint32]string // by node
-	places  int
-	control Verdict
+	label      string
+	of         map[uint32]string // by node
+	places     int
+	dataPlaces int // those with data nodes
+	control    Verdict
 }
 
 // NewJudge takes the places of the data nodes, and the control plane. Clients need the control plane to
@@ -62,9 +63,11 @@ func NewJudge(nodes map[uint32]Place, control Group, members map[uint32]Member) 
 		for node, m := range members {
 			l.of[node] = part(m.Place)
 		}
+		var data Sites
 		for node, p := range nodes {
-			l.of[node] = part(p)
+			l.of[node], data = part(p), append(data, part(p))
 		}
+		l.dataPlaces = len(data.Names())
 		if l.places = len(Sites(slices.Collect(maps.Values(l.of))).Names()); l.places > 1 {
 			l.control = worse(l.judge("the control plane", control), l.judgeNetwork(control, members))
 			l.control.KeepsWrites = true // it has no rows
@@ -118,7 +121,7 @@ func (l *level) judge(what string, g Group) Verdict {
 		switch {
 		case all.Count(place) >= quorum:
 			own.Why = fmt.Sprintf("%s %s has %d of the %d voters of %s", l.label, place, all.Count(place), len(g), what)
-			own.Misplaced = Policy{}.Binds(l.places, len(g))
+			own.Misplaced = Policy{}.Binds(l.dataPlaces, len(g))
 		case left < quorum:
 			own.Why = fmt.Sprintf("without %s %s, %s would keep %d of its %d voters", l.label, place, what, left, len(g))
 		case left-len(unlabelled) < quorum:

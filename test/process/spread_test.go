@@ -12,6 +12,8 @@ import (
 )
 
 // The member in oslo has no data role, so only its roll calls tell its site.
+//
+//suite:variant
 func TestStatusesOverThreeSites(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, t.TempDir(), "spread", "repair_delay: 6s")
@@ -60,6 +62,8 @@ func TestStatusesOverThreeSites(t *testing.T) {
 	o.await(exitUnhealthy, "site paris has 2 of the 3 voters", "cluster health")
 	o.await(exitUnhealthy, "everything", "cluster protection")
 	o.must(exitOK, "", "table env unset t allow_site_majority")
+	c.Nodes[4].Label = "" // the node keeps its site
+	testenv.Must(t, c.Configure(c.Nodes[4]))
 	testenv.Must(t, c.Nodes[4].Start())
 	o.await(exitOK, "table t: yes", "cluster health")
 	wantMetric(1)

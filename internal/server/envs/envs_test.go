@@ -21,7 +21,7 @@ var effects = map[string]string{
 	"manual_compact.once.trigger_time":            "compacts the table once, at this Unix time in seconds or milliseconds; a time more than a day ago is ignored",
 	"manual_compact.periodic.trigger_time":        "compacts the table daily at these times, such as 3:00,21:00, in the control plane's local time zone",
 	"home_sites":                                  "the [sites](../guides/three-sites.md) that lead the table, the preferred one first; needs cluster version 4",
-	"allow_site_majority":                         "lets repairs and drains give one site a majority of a partition's replicas; is not restored from a backup; needs cluster version 4",
+	"allow_site_majority":                         "lets repairs and drains give one site a majority of a partition's replicas; a restore drops it unless the table fits no other way; needs cluster version 4",
 	"recovery_point_objective":                    "how old the table's newest copy may be before cluster protection reports it; needs cluster version 3",
 	"replica.deny_client_request":                 "denies all requests, reads or writes; timeout leaves them unanswered, and reconfig makes clients refresh their routes",
 	"replica.write_throttling":                    "writes per second for the whole table: delayed above the delay threshold, rejected as busy above the reject threshold",
