@@ -26,6 +26,7 @@ func (s *Store) findUnclaimed(ctx context.Context) ([]string, error) {
 		return nil, err
 	}
 	objects, err := s.removable(ctx)
+	objects = slices.DeleteFunc(objects, func(object string) bool { _, trashed := parseTrashed(object, 0); return trashed })
 	if len(objects) == 0 || err != nil {
 		return nil, err
 	}
@@ -77,7 +78,15 @@ func (s *Store) noteUnclaimed(ctx context.Context) error {
 	return s.putRoot(ctx, rootCopyName)
 }
 
-// noteEmptied spares a folder the examination once Remove has taken its last backup.
+// examine precedes a job's first object, which would else count as unclaimed in a folder without the root's copy.
+func (s *Store) examine(ctx context.Context) error {
+	if err := s.noteUnclaimed(ctx); err != nil {
+		return err
+	}
+	return s.noteEmptied(ctx)
+}
+
+// noteEmptied spares a folder the examination if its lack of backups is explained.
 func (s *Store) noteEmptied(ctx context.Context) error {
 	if _, err := s.files.Stat(ctx, rootCopyName); !errors.Is(err, fs.ErrNotExist) || !s.identified() {
 		return err

@@ -78,6 +78,9 @@ func (u Uploaded) Add(v Uploaded) Uploaded {
 
 // Writer returns a writer under a pin that is there already. The error is ErrNoPin if it is not.
 func (s *Store) Writer(ctx context.Context, pin string) (*Writer, error) {
+	if err := s.examine(ctx); err != nil {
+		return nil, err
+	}
 	_, cancel, err := s.under(ctx, pin)
 	if err != nil {
 		return nil, err
