@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,6 +79,7 @@ func (j job) delegate(ctx context.Context) (bytes int64, err error) {
 		g.snaps.delegations.pausedUntil = now + delegationPause
 		g.logger.Info("cannot copy a replica within its site: the leader sends the snapshot", "from", sender.Node, "to", j.node, "reason", err)
 	case reply.Postponed == "":
+		g.snaps.delegations.lastPostponed = 0 // the next receiver waits for the full time
 		return reply.Bytes, nil
 	case g.snaps.delegations.postpone(now):
 		return 0, fmt.Errorf("%w: %s", errPostponed, reply.Postponed)
@@ -131,10 +133,14 @@ func (j job) askNeighbour(ctx context.Context, sender Member) (*endpoint.Delegat
 	})
 	defer stop()
 	truncated, _ := g.log.Truncated()
-	return h.opts.Delegate(ctx, sender.Node, &endpoint.Delegation{
+	reply, err := h.opts.Delegate(ctx, sender.Node, &endpoint.Delegation{
 		Partition: g.id.Partition, Leader: g.id.Member, Sender: sender.Number, Receiver: j.send.GetTo(),
 		Index: j.out.index, Term: j.send.GetTerm(), Truncated: truncated, Trail: g.Trail(),
 	})
+	if err != nil {
+		return nil, cmp.Or(context.Cause(ctx), err)
+	}
+	return reply, nil
 }
 
 // watch returns a context that ends with the first error of check, which runs every tick until stop.

@@ -22,6 +22,7 @@ type twoSites struct {
 	*cluster
 	lead, neighbour *Group
 	lastSender      atomic.Uint64
+	lastRefusal     atomic.Pointer[error]
 	// asked runs before the neighbour gets a request, and sending before the neighbour's transfer.
 	asked   func(context.Context, *endpoint.Delegation) error
 	sending func(dir string)
@@ -32,6 +33,7 @@ func newTwoSites(t *testing.T) *twoSites {
 	s.cluster = emptyCluster(t, 3, func(n *node) {
 		n.opts = func(o *HostOptions) {
 			o.DisableAutomaticCompaction = true
+			withTimelines(o)
 			o.Site = func(node keys.NodeID) string { return []string{1: "east", "west", "west"}[node] }
 			o.Transport = tapped{o.Transport, func(h transport.SnapshotHeader, dir string) error {
 				if s.lastSender.Store(h.FromMember); h.FromMember == 2 {
@@ -43,11 +45,15 @@ func newTwoSites(t *testing.T) *twoSites {
 				if err := s.asked(ctx, q); err != nil {
 					return nil, err
 				}
-				return s.nodes[node-1].host.SendDelegated(ctx, q)
+				reply, err := s.nodes[node-1].host.SendDelegated(ctx, q)
+				if err != nil {
+					s.lastRefusal.Store(&err)
+				}
+				return reply, err
 			}
 		}
 	})
-	s.table = `{"id":1,"streams":[{"name":"s"}]}`
+	s.table = `{"id":1,"partition_count":1,"streams":[{"name":"s"}]}`
 	s.create(1)
 	s.lead = s.leader()
 	fillBlocks(t, s.lead)
@@ -65,9 +71,13 @@ func (s *twoSites) join(sender uint64) {
 	order(s.t, func() error { return s.lead.AddLearner(Member{Number: 3, Node: 3}, s.lead.Status().ConfIndex) })
 	g := s.nodes[2].host.Group(s.p)
 	testenv.Await(s.t, "the snapshot", func() bool { return g.applied.Load() > 0 })
-	last := put(s.lead, key(0), "later")
+	row := 19
+	for !staying(row) { // a split must not have moved the row
+		row--
+	}
+	_, found, err := g.engineGet(key(row))
+	last := put(s.lead, key(row), "later")
 	testenv.Await(s.t, "the log", func() bool { return g.applied.Load() >= last.Index })
-	_, found, err := g.engineGet(key(19))
 	if err = errors.Join(err, last.Err, g.Verify(damage.Unpaced)); err != nil || !found || s.lastSender.Load() != sender {
 		s.t.Errorf("filled by member %d, want %d; row found: %v, %v", s.lastSender.Load(), sender, found, err)
 	}
@@ -110,6 +120,11 @@ func TestBusyAndSlowNeighbourIsAwaited(t *testing.T) {
 	if s.join(2); calls.Load() != 2 {
 		t.Errorf("the neighbour was asked %d times", calls.Load())
 	}
+	testenv.Await(t, "the leader to forget the wait", func() bool {
+		s.lead.mu.Lock()
+		defer s.lead.mu.Unlock()
+		return s.lead.snaps.delegations.lastPostponed == 0
+	})
 }
 
 func TestWaitForABusyNeighbourIsBounded(t *testing.T) {
@@ -146,6 +161,30 @@ func TestLeaderReplacesAnUnfitNeighbour(t *testing.T) {
 			s := newTwoSites(t)
 			impair(s)
 			s.join(1)
+		})
+	}
+}
+
+func TestLeaderSendsWhatItsNeighbourRefuses(t *testing.T) {
+	for reason, prepare := range map[string]func(t *testing.T, s *twoSites){
+		"split": func(_ *testing.T, s *twoSites) {
+			splitting{parent: s.cluster, members: []Member{{Number: 1, Node: 1}}}.split()
+		},
+		"bulk load": func(t *testing.T, s *twoSites) { startLoad(t, s.lead, "load") },
+		"another history": func(t *testing.T, s *twoSites) {
+			other := newTwoSites(t).write()
+			s.asked = func(_ context.Context, q *endpoint.Delegation) error { q.Trail = other; return nil }
+		},
+	} {
+		t.Run(reason, func(t *testing.T) {
+			s := newTwoSites(t)
+			prepare(t, s)
+			s.join(1)
+			if err := s.lastRefusal.Load(); err == nil {
+				t.Error("the neighbour has not refused")
+			} else if !strings.Contains((*err).Error(), reason) {
+				t.Errorf("refused with %v", *err)
+			}
 		})
 	}
 }

@@ -57,6 +57,7 @@ func (c *cluster) arrange(nodes ...uint32) {
 	})
 }
 
+//suite:variant
 func TestReplicaIsCopiedWithinItsSite(t *testing.T) {
 	testenv.Slow(t)
 	c := startCluster(t, 5, "")
