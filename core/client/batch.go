@@ -22,12 +22,16 @@ const (
 //
 // BatchGet is not atomic: each row is read at some time during the call. If some reads fail, the
 // error is a [*BatchError], and the other values are still valid.
-func (t *Table) BatchGet(ctx context.Context, ks []Key) (_ [][]byte, err error) {
+func (t *Table) BatchGet(ctx context.Context, ks []Key) ([][]byte, error) {
+	return t.batchGet(ctx, ks, fromLeader)
+}
+
+func (t *Table) batchGet(ctx context.Context, ks []Key, from source) (_ [][]byte, err error) {
 	ctx, end := t.begin(ctx, "batch_get")
 	defer end.with(&err)
 	ctx, cancel := context.WithDeadline(ctx, t.client.deadline(ctx))
 	defer cancel()
-	b := &batchGet{table: t, keys: ks, values: make([][]byte, len(ks)), errs: make([]error, len(ks))}
+	b := &batchGet{table: t, from: from, keys: ks, values: make([][]byte, len(ks)), errs: make([]error, len(ks))}
 	todo := make([]int, 0, len(ks))
 	for i, k := range ks {
 		if err := keys.CheckHashKey(k.HashKey); err != nil {
@@ -46,6 +50,7 @@ func (t *Table) BatchGet(ctx context.Context, ks []Key) (_ [][]byte, err error) 
 // errs.
 type batchGet struct {
 	table  *Table
+	from   source
 	keys   []Key
 	values [][]byte
 	errs   []error
@@ -104,7 +109,7 @@ func (b *batchGet) get(ctx context.Context, g *group) (again []int) {
 	first := b.keys[g.items[0]]
 	var resp wire.BatchGetResponse
 	q := keyed("batch_get", wire.RPCBatchGet, read, first.HashKey, first.SortKey, args, &resp)
-	q.fixed = &g.at
+	q.fixed, q.from = &g.at, b.from
 	err := b.table.do(ctx, q)
 	if errors.Is(err, errRerouted) {
 		return g.items

@@ -18,6 +18,7 @@ type request struct {
 	op    string // for errors: "get", "multi_set"
 	rpc   string
 	class class
+	from  source
 	hash  uint64 // routing hash of the row, which selects the partition
 	// fixed, if not nil, selects the partition instead of hash.
 	fixed *fixed
@@ -34,6 +35,8 @@ type request struct {
 	attempt   int       // number of the last attempt
 	unknown   bool      // an attempt may have been applied
 	sent      time.Time // start of the last attempt
+
+	atFollower bool // the first attempt went to a follower
 }
 
 // maxRequestBytes is the largest request that the client sends. An oversized frame makes the server
@@ -68,6 +71,9 @@ func (t *Table) do(ctx context.Context, q *request) error {
 	q.table = t
 	deadline := t.client.deadline(ctx)
 	f := t.try(ctx, deadline, q)
+	if f != nil && q.atFollower {
+		f = t.try(ctx, deadline, q)
+	}
 	if f == nil {
 		return nil
 	}
@@ -178,6 +184,11 @@ func (t *Table) send(ctx context.Context, deadline time.Time, q *request) *failu
 		return &failure{code: CodeNotSent, cause: err, route: r}
 	}
 	q.route = r
+	if q.from == fromNearest && q.attempt == 1 {
+		if near, follower := t.nearestFollower(r, q); follower != nil {
+			return near.readFrom(ctx, follower, deadline, q)
+		}
+	}
 	err := n.Call(ctx, t.exchange(r, deadline, q))
 	if _, refused := errors.AsType[*rpc.Error](err); err == nil || refused {
 		n.heard()

@@ -255,7 +255,7 @@ func (c *Client) queryRoute(ctx context.Context, m *metas, q *wire.QueryCfgReque
 	}
 }
 
-// nodesInUse returns the leaders in next and in the current routes of all tables.
+// nodesInUse returns the nodes in next and in the current routes of all tables.
 func (c *Client) nodesInUse(next *route) map[*node]bool {
 	used := map[*node]bool{}
 	add := func(r *route) {
@@ -264,6 +264,11 @@ func (c *Client) nodesInUse(next *route) map[*node]bool {
 		}
 		for _, n := range r.leaders {
 			used[n] = true
+		}
+		for _, followers := range r.followers {
+			for _, n := range followers {
+				used[n] = true
+			}
 		}
 	}
 	add(next)

@@ -3,10 +3,13 @@ package client
 import (
 	"context"
 	"errors"
+	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/rpc"
+	"github.com/pegasuskv/pegasus/core/tcp"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
@@ -16,6 +19,8 @@ type conn interface {
 	// arrives, the connection breaks, ctx ends or x.end passes, and then no longer touches x.args
 	// or x.result.
 	Call(ctx context.Context, x exchange) error
+	// dials counts the attempts to connect.
+	dials() uint64
 	Close() error
 }
 
@@ -40,7 +45,10 @@ type link struct {
 	*rpc.Client
 	waiters *sync.Pool
 	secured bool
+	dialled *atomic.Uint64
 }
+
+func (l link) dials() uint64 { return l.dialled.Load() }
 
 // The backoff between dials is short, because operations also back off.
 const (
@@ -52,12 +60,23 @@ const (
 // connection. Servers stop at 64 MiB of rows, give or take one row, plus encoding overhead.
 const maxAnswerBytes = 192 << 20
 
+// writeTimeout is how long a server may leave sent bytes unread.
+const writeTimeout = 10 * time.Second
+
 func dial(addr string, o *Options, credentials rpc.Credentials) conn {
+	connect, dialled := o.Dial, new(atomic.Uint64)
+	if connect == nil {
+		connect = tcp.Dial(writeTimeout)
+	}
+	counted := func(ctx context.Context, addr string) (net.Conn, error) {
+		dialled.Add(1)
+		return connect(ctx, addr)
+	}
 	client := rpc.NewClient(addr, rpc.ClientOptions{
-		Dial: o.Dial, DialTimeout: o.DialTimeout, MinBackoff: minRedial, MaxBackoff: maxRedial, MaxFrameBytes: maxAnswerBytes,
-		Credentials: credentials,
+		Dial: counted, DialTimeout: o.DialTimeout, MinBackoff: minRedial, MaxBackoff: maxRedial, MaxFrameBytes: maxAnswerBytes,
+		Credentials: credentials, WriteTimeout: writeTimeout,
 	})
-	return link{client, &sync.Pool{New: newWaiter}, credentials.TLS != nil}
+	return link{client, &sync.Pool{New: newWaiter}, credentials.TLS != nil, dialled}
 }
 
 // waiter is a pending call and its timer. Waiters are pooled, because a context with a deadline for
@@ -152,6 +171,8 @@ func codeOf(err error) Code {
 			return CodeLost
 		}
 		return CodeNotSent
+	case errors.Is(err, errReconnected):
+		return CodeLost
 	case errors.Is(err, rpc.ErrQueueFull):
 		return CodeQueueFull
 	case errors.Is(err, ErrClosed):
@@ -166,5 +187,7 @@ func codeOf(err error) Code {
 type closedConn struct{}
 
 func (closedConn) Call(context.Context, exchange) error { return ErrClosed }
+
+func (closedConn) dials() uint64 { return 0 }
 
 func (closedConn) Close() error { return nil }

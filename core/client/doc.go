@@ -59,6 +59,8 @@
 // # Consistency
 //
 // (client.I3) A read sees every write, by any client, that was acknowledged before the read began.
+// The only exception is a read through [Table.Stale], which goes to the nearest replica and may miss
+// the writes of the last five seconds.
 //
 // (client.I4) A scan returns each row that exists throughout the scan exactly once, even if
 // partitions move. A scan is not a snapshot: a row written or deleted meanwhile is returned at most

@@ -22,7 +22,7 @@ func (t *Table) Range(ctx context.Context, hashKey []byte, r SortKeyRange, opts 
 	}
 	return observed(ctx, t, "range", func(ctx context.Context, yield func(KeyValue, error) bool) {
 		for r, more := r, true; more; {
-			resp, err := t.multiGetPage(ctx, r.request(hashKey, opts.Reverse), opts, true)
+			resp, err := t.multiGetPage(ctx, r.request(hashKey, opts.Reverse), opts, fromLeader, true)
 			if err != nil {
 				yield(KeyValue{}, err)
 				return

@@ -11,7 +11,11 @@ import (
 
 // Get returns the value of a row, or [ErrNotFound] if the row does not exist or has expired. An
 // empty value is returned as a non-nil slice.
-func (t *Table) Get(ctx context.Context, hashKey, sortKey []byte) (_ []byte, err error) {
+func (t *Table) Get(ctx context.Context, hashKey, sortKey []byte) ([]byte, error) {
+	return t.get(ctx, hashKey, sortKey, fromLeader)
+}
+
+func (t *Table) get(ctx context.Context, hashKey, sortKey []byte, from source) (_ []byte, err error) {
 	ctx, end := t.begin(ctx, "get")
 	defer end.with(&err)
 	key, err := t.encode("get", hashKey, sortKey)
@@ -20,6 +24,7 @@ func (t *Table) Get(ctx context.Context, hashKey, sortKey []byte) (_ []byte, err
 	}
 	var resp wire.ReadResponse
 	q := keyed("get", wire.RPCGet, read, hashKey, sortKey, &wire.KeyRequest{Key: key}, &resp)
+	q.from = from
 	if err := t.do(ctx, q); err != nil {
 		return nil, err
 	}
@@ -136,10 +141,14 @@ type ReadOptions struct {
 // exist, in the order of sortKeys. complete is false if a limit in opts or on the server truncated
 // the result. The error matches [ErrInvalid] if hashKey or sortKeys is empty.
 func (t *Table) MultiGet(ctx context.Context, hashKey []byte, sortKeys [][]byte, opts ReadOptions) (rows []KeyValue, complete bool, err error) {
+	return t.multiGetKeys(ctx, hashKey, sortKeys, opts, fromLeader)
+}
+
+func (t *Table) multiGetKeys(ctx context.Context, hashKey []byte, sortKeys [][]byte, opts ReadOptions, from source) ([]KeyValue, bool, error) {
 	if len(sortKeys) == 0 {
 		return nil, false, invalid("multi_get", t.name, "no sort keys: use MultiGetRange for all rows of a hash key")
 	}
-	return t.multiGet(ctx, &wire.MultiGetRequest{HashKey: hashKey, SortKeys: sortKeys}, opts)
+	return t.multiGet(ctx, &wire.MultiGetRequest{HashKey: hashKey, SortKeys: sortKeys}, opts, from)
 }
 
 // MultiGetRange atomically reads the rows of hashKey whose sort keys are in r, in ascending order.
@@ -149,7 +158,7 @@ func (t *Table) MultiGet(ctx context.Context, hashKey []byte, sortKeys [][]byte,
 // The error matches [ErrUnavailable] if the server finds no row among the millions of expired or
 // filtered ones that it can pass in a second. Range gets past those.
 func (t *Table) MultiGetRange(ctx context.Context, hashKey []byte, r SortKeyRange, opts ReadOptions) (rows []KeyValue, complete bool, err error) {
-	return t.multiGet(ctx, r.request(hashKey, opts.Reverse), opts)
+	return t.multiGet(ctx, r.request(hashKey, opts.Reverse), opts, fromLeader)
 }
 
 func (r SortKeyRange) request(hashKey []byte, reverse bool) *wire.MultiGetRequest {
@@ -159,10 +168,10 @@ func (r SortKeyRange) request(hashKey []byte, reverse bool) *wire.MultiGetReques
 	}
 }
 
-func (t *Table) multiGet(ctx context.Context, args *wire.MultiGetRequest, opts ReadOptions) (_ []KeyValue, _ bool, err error) {
+func (t *Table) multiGet(ctx context.Context, args *wire.MultiGetRequest, opts ReadOptions, from source) (_ []KeyValue, _ bool, err error) {
 	ctx, end := t.begin(ctx, "multi_get")
 	defer end.with(&err)
-	resp, err := t.multiGetPage(ctx, args, opts, false)
+	resp, err := t.multiGetPage(ctx, args, opts, from, false)
 	if err != nil {
 		return nil, false, err
 	}
@@ -172,7 +181,7 @@ func (t *Table) multiGet(ctx context.Context, args *wire.MultiGetRequest, opts R
 var foundNoRow = rule{outcome: ErrUnavailable, hint: "the server stopped at its limit before it found a row: use Range or Scan"}
 
 // multiGetPage returns a response that is complete, has rows, or if resumable, says where to go on.
-func (t *Table) multiGetPage(ctx context.Context, args *wire.MultiGetRequest, opts ReadOptions, resumable bool) (*wire.MultiGetResponse, error) {
+func (t *Table) multiGetPage(ctx context.Context, args *wire.MultiGetRequest, opts ReadOptions, from source, resumable bool) (*wire.MultiGetResponse, error) {
 	const op = "multi_get"
 	if err := t.checkHashKey(op, args.HashKey); err != nil {
 		return nil, err
@@ -180,7 +189,7 @@ func (t *Table) multiGetPage(ctx context.Context, args *wire.MultiGetRequest, op
 	args.MaxKVCount, args.MaxKVSize, args.NoValue = clampInt32(opts.MaxRows), clampInt32(opts.MaxBytes), opts.NoValues
 	var resp wire.MultiGetResponse
 	q := keyed(op, wire.RPCMultiGet, read, args.HashKey, nil, args, &resp)
-	q.bytes = bytesOf(args.SortKeys)
+	q.bytes, q.from = bytesOf(args.SortKeys), from
 	if err := t.do(ctx, q); err != nil {
 		return nil, err
 	}

@@ -23,11 +23,12 @@ const (
 	refreshPatience = 500 * time.Millisecond
 )
 
-// route maps a table's partitions to their leaders. It is immutable once published.
+// route maps a table's partitions to their replicas. It is immutable once published.
 type route struct {
-	table   int32     // id
-	leaders []*node   // by partition, nil where no leader is known
-	asked   time.Time // when the query began
+	table     int32     // id
+	leaders   []*node   // by partition, nil where no leader is known
+	followers [][]*node // by partition
+	asked     time.Time // when the query began
 
 	answer *wire.QueryCfgResponse
 	site   siteID    // whose nodes these are
@@ -48,6 +49,7 @@ func newRoute(resp *wire.QueryCfgResponse, nodeAt func(addr string) *node) (*rou
 		return nil, fmt.Errorf("the route lists %d of the table's %d partitions", len(resp.Partitions), resp.PartitionCount)
 	}
 	r := &route{table: resp.AppID, leaders: make([]*node, resp.PartitionCount), answer: resp, site: servedBy(resp.Site)}
+	r.followers = make([][]*node, resp.PartitionCount)
 	unborn := make([]bool, resp.PartitionCount)
 	for i := range resp.Partitions {
 		p := &resp.Partitions[i]
@@ -58,6 +60,11 @@ func newRoute(resp *wire.QueryCfgResponse, nodeAt func(addr string) *node) (*rou
 		unborn[at] = p.Ballot < 0
 		if p.Primary != 0 {
 			r.leaders[at] = nodeAt(p.Primary.String())
+		}
+		for _, addr := range p.Secondaries {
+			if addr != 0 {
+				r.followers[at] = append(r.followers[at], nodeAt(addr.String()))
+			}
 		}
 	}
 	r.redirectUnborn(unborn)

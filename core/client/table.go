@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,8 @@ type Table struct {
 	router router
 	// sites chooses among several sites. It is nil in a client of one cluster until that redirects.
 	sites atomic.Pointer[follower]
+	// nearest maps each partition that has had a stale read, as a fixed, to its *nearest.
+	nearest sync.Map
 }
 
 func newTable(c *Client, name string) *Table {

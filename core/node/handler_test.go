@@ -376,6 +376,26 @@ func TestBackupRequests(t *testing.T) {
 	}
 }
 
+func TestVersionWithoutAKeyIsTheAppliedIndex(t *testing.T) {
+	f := newFixture(t)
+	f.put("g", "s", "v")
+	f.replica.refusal = &replica.NotLeaderError{}
+	check := func(change func(*metaapi.Table), want wire.ErrorCode, index uint64) {
+		t.Helper()
+		table := testTable(nil)
+		change(&table)
+		f.SetTables([]metaapi.Table{table})
+		req := &wire.Request{Version: 1, Name: wire.RPCGetVersion, AppID: 2, PartitionIndex: 1, Backup: true, Leased: true}
+		var answer wire.VersionResponse
+		if code := f.send(req, &wire.KeyRequest{}).read(t, &answer); code != want || answer.Version != int64(index) {
+			t.Errorf("%s with index %d, want %s with %d", code, answer.Version, want, index)
+		}
+	}
+	check(func(t *metaapi.Table) { t.OriginalPartitionCount, t.PartitionCount = 4, 16 }, wire.ErrOK, f.replica.index)
+	check(func(t *metaapi.Table) { t.Split = &metaapi.TableSplit{Phase: metaapi.SplitDividing, From: 4} }, wire.ErrOK, 0)
+	check(func(t *metaapi.Table) { t.NeedsRole = true }, wire.ErrOperationDisabled, 0)
+}
+
 // (N4) Without a lease a read waits for the quorum, elsewhere; and where the lease ran out while it was read, it is read again.
 func TestReadsWithoutALease(t *testing.T) {
 	for _, lost := range []func(*fakeReplica){

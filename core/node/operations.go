@@ -125,8 +125,25 @@ var ttlCalls = newRead(metrics.TTL, false, ownsKey,
 		return answer.Error, len(args.Key)
 	})
 
-var getVersionCalls = newRead(metrics.Get, false, ownsKey,
+func ownsVersioned(c *call, args *wire.KeyRequest) bool {
+	return len(args.Key) == 0 || ownsKey(c, args)
+}
+
+// partitionVersion answers a GET_VERSION without a key, by which the SDK compares a follower with its
+// leader. It is the applied index, or 0 in a split, when a parent's log could be taken for its child's.
+func (c *call) partitionVersion(v replica.View) int64 {
+	if c.policy.table.Dividing() || c.req.PartitionIndex != c.p.id.Index {
+		return 0
+	}
+	return int64(v.Applied())
+}
+
+var getVersionCalls = newRead(metrics.Get, false, ownsVersioned,
 	func(c *readState, v replica.View, args *wire.KeyRequest, answer *wire.VersionResponse) error {
+		if len(args.Key) == 0 {
+			answer.Version = c.partitionVersion(v)
+			return nil
+		}
 		return kv.GetVersion(v, c.reading(), args.Key, answer)
 	},
 	func(c *call, args *wire.KeyRequest, answer *wire.VersionResponse) (int32, int) {

@@ -21,6 +21,9 @@ const maxBatchGetBytes = 1 << 20
 
 var writable = []string{wire.SiteUnlinked, wire.SiteWriter, wire.SitePromoted}
 
+// followerReads are the requests of a client.StaleReader.
+var followerReads = []string{wire.RPCGet, wire.RPCMultiGet, wire.RPCBatchGet, wire.RPCGetVersion}
+
 // serveData answers a data request at a node. The caller holds mu.
 func (c *Cluster) serveData(node int, req *wire.Request) (wire.ErrorCode, wire.Message) {
 	serve := dataHandlers[req.Name]
@@ -32,7 +35,7 @@ func (c *Cluster) serveData(node int, req *wire.Request) (wire.ErrorCode, wire.M
 		return wire.ErrObjectNotFound, nil
 	}
 	p := t.partitions[req.PartitionIndex]
-	if p.leader != node {
+	if p.leader != node && !(req.Backup && slices.Contains(followerReads, req.Name)) {
 		return wire.ErrInvalidState, nil
 	}
 	if req.FrameBytes > maxWriteBytes {
@@ -109,6 +112,10 @@ var dataHandlers = map[string]dataHandler{
 		return kv.Get(c, c.at, args.Key, answer)
 	}),
 	wire.RPCGetVersion: reads(func(c *call, args *wire.KeyRequest, answer *wire.VersionResponse) error {
+		if len(args.Key) == 0 { // the applied index, which is never 0
+			answer.Version = int64(c.cluster.writes) + 1
+			return nil
+		}
 		return kv.GetVersion(c, c.at, args.Key, answer)
 	}),
 	wire.RPCTTL: reads(func(c *call, args *wire.KeyRequest, answer *wire.TTLResponse) error {

@@ -16,5 +16,6 @@
 //
 // It evaluates requests with the code of a real node, and so has its results and default limits.
 // The fake has no replicas, log, disk, TLS or access control, and never elects a leader by itself.
+// Any node serves a stale read, with the newest rows.
 // It stores table settings but does not apply them, and accepts any positive partition count.
 package clienttest
