@@ -167,6 +167,9 @@ func (s *Store) renewCopy(ctx context.Context) error {
 		if info, err := s.files.Stat(ctx, rootCopyName); err != nil || time.Since(info.Modified) < renewCopyAfter {
 			return err
 		}
+		if ids, err := s.Backups(ctx); err != nil || len(ids) == 0 { // without the copy, its objects would count as unclaimed
+			return err
+		}
 	}
 	// The copy also looks lost or different if the folder was unmounted just now.
 	if root, _, err := s.readRoot(ctx, rootName); err != nil || root != s.root {
