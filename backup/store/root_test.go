@@ -104,6 +104,7 @@ func TestManifestsTellTheOwnerButNotTheFolder(t *testing.T) {
 
 func TestOwnerKeepsTheCopyOfTheRootCurrent(t *testing.T) {
 	s, dir := newStore(t)
+	backuptest.Make(t, s, oneTable)
 	path, old := filepath.Join(dir, rootCopy), time.Now().Add(-48*time.Hour)
 	other, err := manifest.Encode(&manifest.Root{Format: manifest.Format, ClusterUUID: "earlier"})
 	must(t, err)

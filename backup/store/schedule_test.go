@@ -331,7 +331,7 @@ func (w *world) keep(ctx context.Context, j *job, r *remote, pick uint64) error 
 	if err != nil {
 		return err
 	}
-	name := fmt.Sprintf("archive/%d.json", pick%3)
+	name := fmt.Sprintf("archive/1/20260101T000000.000000Z-p0-e0-i%d.json", pick%3) // listings hide other names
 	if _, err := s.Kept(ctx, name); err == nil {
 		return s.Release(ctx, name)
 	} else if !errors.Is(err, fs.ErrNotExist) {
