@@ -115,7 +115,8 @@ func (s *Store) CheckClaimed(ctx context.Context) error {
 
 func (s *Store) unclaimedWarning() string {
 	return fmt.Sprintf("%s was found with objects but no manifests, so those objects and all archived log are kept: "+
-		"put the manifests that you need back into %s/, and then delete %s, which the next backup or gc writes", s, backupsFolder, unclaimedName)
+		"put the manifests that you need back into %s/, and delete %s once pegasus backup ls shows them. If that file "+
+		"does not exist yet, pegasus backup gc writes it", s, backupsFolder, unclaimedName)
 }
 
 // readUnclaimed adds the unclaimed objects to needed.

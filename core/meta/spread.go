@@ -45,11 +45,15 @@ func (s *state) restoredEnvs(envs map[string]string, replicas int32) map[string]
 	return envs
 }
 
-// sitePolicy needs no consent where an operator could give none: below the version of its env, and for a dropped table.
+// sitePolicy needs no consent where an operator could give none: below the version of its env, and to drain a dropped table.
 func (s *state) sitePolicy(t *metaapi.Table) spread.Policy {
 	policy := spread.PolicyOf(t.Envs)
-	policy.AllowMajority = policy.AllowMajority || t.Status == metaapi.TableDropped || s.version.Finalized < metaapi.Version4
+	policy.AllowMajority = policy.AllowMajority || t.Status == metaapi.TableDropped && s.drains() || s.version.Finalized < metaapi.Version4
 	return policy
+}
+
+func (s *state) drains() bool {
+	return slices.ContainsFunc(s.nodeIDs(), func(id keys.NodeID) bool { return s.nodes[id].Draining })
 }
 
 func (s *state) sitePolicies() map[int32]spread.Policy {

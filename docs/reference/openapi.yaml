@@ -6722,11 +6722,14 @@ components:
     spread.Verdict:
       description: Verdict is about the loss of any one site, or of any one rack.
       properties:
+        confined:
+          description: One place may have all voters of a partition, so that no older copy would remain either.
+          type: boolean
         keeps_writes:
           description: Every acknowledged write is in another place too, although the table may stop serving.
           type: boolean
         misplaced:
-          description: One place has a majority of a group of three or more voters, although the cluster has three or more places.
+          description: One place has a majority of a group of three or more voters, although three or more places have data nodes.
           type: boolean
         survives:
           description: yes, no or unknown

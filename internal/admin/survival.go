@@ -39,8 +39,7 @@ func (p Partition) voters() spread.Group {
 	return g
 }
 
-// judgeSurvival makes only a majority in one of three or more sites a problem. Placement promises nothing
-// about racks, and a voter that is down is a problem already.
+// judgeSurvival makes no problem of racks, about which placement promises nothing.
 func (s *Survey) judgeSurvival(h *Health) {
 	metas, current := slices.Clone(s.info.Metas), s.control.voters()
 	for i := range metas {
@@ -58,6 +57,11 @@ func (s *Survey) judgeSurvival(h *Health) {
 			h.warn("node %d has no site, and gets no new replicas: add %s=NAME to its node.labels", node, spread.SiteLabel)
 		}
 	}
+	for i, site := range h.Sites {
+		if j := slices.IndexFunc(h.Sites[:i], func(other string) bool { return strings.EqualFold(site, other) }); j >= 0 {
+			h.complain("the sites %s and %s count as two, but differ only in case: correct node.labels", h.Sites[j], site)
+		}
+	}
 	if control.Site.Misplaced {
 		h.complain("%s: move a member to another site with pegasus cluster member add and remove", control.Site.Why)
 	}
@@ -67,10 +71,20 @@ func (s *Survey) judgeSurvival(h *Health) {
 			groups = append(groups, p.voters())
 		}
 		t := TableSurvival{partitions[0].Table, judge.Table(groups)}
-		if h.Survival = append(h.Survival, t); t.Site.Misplaced && t.Site.Why != control.Site.Why {
+		h.Survival = append(h.Survival, t)
+		switch wanted := partitions[0].Wanted; {
+		case t.Site.Misplaced && t.Site.Why != control.Site.Why:
 			h.complain("table %s can lose writes with one site: %s; a replica moves once another site can take it: see docs/guides/three-sites.md",
 				t.Table, t.Site.Why)
+		case t.Site.Survives != spread.No || !judge.OverSites() || len(h.Problems) > 0: // such a problem is the likely cause
+		case wanted < spread.MinSites || wanted%2 == 0:
+			h.warn("table %s needs 3 or 5 replicas to survive the loss of a site, and has %d", t.Table, wanted)
+		case t.Site.Why != control.Site.Why:
+			h.complain("table %s would not survive the loss of a site yet: %s", t.Table, t.Site.Why)
 		}
+	}
+	if control.Site.Survives == spread.No && judge.OverSites() && len(h.Problems) == 0 {
+		h.warn("no table would survive the loss of a site: %s", control.Site.Why)
 	}
 }
 
@@ -82,7 +96,7 @@ type SurvivalLine struct {
 
 // Subject names the first few of the tables.
 func (l SurvivalLine) Subject() string {
-	const named = 5
+	const named = 10
 	switch n := len(l.Tables); {
 	case n == 1:
 		return "table " + l.Tables[0]

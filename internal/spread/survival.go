@@ -26,6 +26,8 @@ type Verdict struct {
 	Why      string `json:"why,omitempty"` // unless it survives
 	// Every acknowledged write is in another place too, although the table may stop serving.
 	KeepsWrites bool `json:"keeps_writes"`
+	// One place may have all voters of a partition, so that no older copy would remain either.
+	Confined bool `json:"confined,omitempty"`
 	// One place has a majority of a group of three or more voters, although three or more places have data nodes.
 	Misplaced bool `json:"misplaced,omitempty"`
 }
@@ -70,7 +72,7 @@ func NewJudge(nodes map[uint32]Place, control Group, members map[uint32]Member) 
 		l.dataPlaces = len(data.Names())
 		if l.places = len(Sites(slices.Collect(maps.Values(l.of))).Names()); l.places > 1 {
 			l.control = worse(l.judge("the control plane", control), l.judgeNetwork(control, members))
-			l.control.KeepsWrites = true // it has no rows
+			l.control.KeepsWrites, l.control.Confined = true, false // it has no rows
 		}
 		return l
 	}
@@ -79,6 +81,9 @@ func NewJudge(nodes map[uint32]Place, control Group, members map[uint32]Member) 
 
 // Control judges the control plane alone. The result is zero if every table's is.
 func (j *Judge) Control() Survival { return Survival{j.site.control, j.rack.control} }
+
+// OverSites reports whether enough sites have data nodes for a table to survive one.
+func (j *Judge) OverSites() bool { return j.site.dataPlaces >= MinSites }
 
 // Table judges a table by its partitions.
 func (j *Judge) Table(partitions []Group) Survival {
@@ -118,6 +123,7 @@ func (l *level) judge(what string, g Group) Verdict {
 	for _, place := range append(all.Names(), "") { // the voters without a label may be in any one place
 		left := len(current) - current.Count(place)
 		own := Verdict{Survives: No, KeepsWrites: left > len(unlabelled) && all.Count(place)+anywhere < quorum}
+		own.Confined = all.Count(place)+anywhere == len(g)
 		switch {
 		case all.Count(place) >= quorum:
 			own.Why = fmt.Sprintf("%s %s has %d of the %d voters of %s", l.label, place, all.Count(place), len(g), what)
@@ -153,6 +159,6 @@ func worse(a, b Verdict) Verdict {
 	if b.Misplaced && !a.Misplaced || slices.Index(order, b.Survives) > slices.Index(order, a.Survives) {
 		a, b = b, a
 	}
-	a.KeepsWrites = a.KeepsWrites && b.KeepsWrites
+	a.KeepsWrites, a.Confined = a.KeepsWrites && b.KeepsWrites, a.Confined || b.Confined
 	return a
 }

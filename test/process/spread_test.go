@@ -42,7 +42,7 @@ func TestStatusesOverThreeSites(t *testing.T) {
 	o.await(exitUnhealthy, "any one site can be lost", "status")
 	wantMetric(1)
 	var doctor strings.Builder
-	if run(t.Context(), []string{"doctor", "--config", c.Nodes[0].Config}, &doctor, &doctor); !strings.Contains(doctor.String(), "without any one site") {
+	if run(t.Context(), []string{"doctor", "--config", c.Nodes[0].Config}, &doctor, &doctor); !strings.Contains(doctor.String(), "no site has half") {
 		t.Error(doctor.String())
 	}
 	o.must(exitPrecondition, "sites are [oslo, paris, rome]", "table env set t home_sites=roma")
@@ -60,7 +60,7 @@ func TestStatusesOverThreeSites(t *testing.T) {
 
 	o.must(exitOK, "", "table env set t allow_site_majority=true")
 	o.await(exitUnhealthy, "site paris has 2 of the 3 voters", "cluster health")
-	o.await(exitUnhealthy, "everything", "cluster protection")
+	o.await(exitUnhealthy, "unknown", "cluster protection")
 	o.must(exitOK, "", "table env unset t allow_site_majority")
 	c.Nodes[4].Label = "" // the node keeps its site
 	testenv.Must(t, c.Configure(c.Nodes[4]))

@@ -28,7 +28,7 @@ func ControlPlaneSites(self admin.Node, c admin.Cluster) Check {
 		case v.Survives == "":
 			return finding(check, OK, "the cluster has one site")
 		case v.Survives == spread.Yes:
-			return finding(check, OK, "a majority of the members remains without any one site")
+			return finding(check, OK, "no site has half of the members")
 		case v.Survives == spread.Unknown:
 			return finding(check, Unknown, v.Why).advise("start that node with a site in its node.labels")
 		case v.Misplaced:

@@ -152,10 +152,10 @@ why if nothing can move. Interrupting the wait does not stop the drain.`,
 		}
 		if held, err := heldAtSite(ctx, c, n); err != nil {
 			return "", err
-		} else if held != "" && stay == 0 && wait {
+		} else if held != "" && wait {
 			return "", app.Preconditionf("node %d would never be empty: %s", n.ID, held)
-		} else if held != "" && stay == 0 {
-			a.Warn("some replicas will stay: " + held)
+		} else if held != "" {
+			return fmt.Sprintf("drain node %d (%s); some replicas will stay, because %s", n.ID, n.Addr, held), nil
 		}
 		text := fmt.Sprintf("drain node %d (%s): move %s and %s", n.ID, n.Addr, units.Plural(n.Leaders, "leader"), units.Plural(max(0, n.Replicas-stay), "replica"))
 		switch {
@@ -220,7 +220,7 @@ func heldAtSite(ctx context.Context, c app.Cluster, leaving admin.Node) (string,
 	}
 	for _, t := range tables {
 		if spread.PolicyOf(t.Envs).Binds(len(all.Names()), t.Replicas) && !left.Fit(t.Replicas) {
-			return fmt.Sprintf("another site would get a majority of table %s. Add a node at site %s first, or accept the risk with %s",
+			return fmt.Sprintf("the other sites cannot hold table %s without a majority in one. Add a node at site %s first, or accept the risk with %s",
 				t.Name, site, spread.Consent(t.Name)), nil
 		}
 	}
