@@ -68,14 +68,11 @@ func TestChartRendersValidConfigurations(t *testing.T) {
 	}
 }
 
-func TestChartInstallsUpgradesAndScales(t *testing.T) {
-	t.Parallel()
+// newCluster returns a shell in dir for a new Kubernetes cluster, and its kubelet, which the caller starts.
+func newCluster(t *testing.T, image image, dir string) (*script.Shell, *kubelet) {
+	t.Helper()
 	need(t, "helm", "kubectl", "kube-apiserver", "kube-controller-manager", "etcd")
-	image := buildImage(t)
-	if !isolate(t) {
-		return
-	}
-	network, dir, pods := newNetwork(t), t.TempDir(), t.TempDir()
+	network, pods := newNetwork(t), t.TempDir()
 	kubectl, _ := exec.LookPath("kubectl")
 	must(t, write(dir+"/bin/kubectl", `#!/bin/sh
 [ "$1" != logs ] || exec cat `+pods+`/$2.log
@@ -85,7 +82,17 @@ pod=$2; shift 3; exec `+pods+`/$pod "$@"
 	must(t, os.Symlink(image.files+"/usr/bin/pegasus", dir+"/bin/pegasus"))
 	must(t, os.Symlink(root+"/deploy", dir+"/deploy"))
 	shell := script.NewShell(t, dir)
-	(&kubelet{t: t, api: startKubernetes(t, shell, dir), network: network, image: image, dir: pods}).start()
+	return shell, &kubelet{t: t, api: startKubernetes(t, shell, dir), network: network, image: image, dir: pods}
+}
+
+func TestChartInstallsUpgradesAndScales(t *testing.T) {
+	t.Parallel()
+	image := buildImage(t)
+	if !isolate(t) {
+		return
+	}
+	shell, kubelet := newCluster(t, image, t.TempDir())
+	kubelet.start()
 
 	follow(t, shell, section(t, "docs/containers.md", "Install"))
 	const meta = "--meta pegasus-2.pegasus.default.svc.cluster.local:34601"

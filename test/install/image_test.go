@@ -14,6 +14,7 @@ import (
 // image is what deploy/Dockerfile builds.
 type image struct {
 	files                string // the directory with its file system
+	archive              string // the same as an OCI archive
 	User, WorkingDir     string
 	Env, Entrypoint, Cmd []string
 }
@@ -45,11 +46,12 @@ func buildImage(t *testing.T) image {
 		buildah("build", "--isolation=chroot", "--pull-never", "--file", "deploy/Dockerfile", "--build-context", "build="+work+"/stage",
 			"--tag", "pegasus", "--output", dir+"/files", root)
 		must(t, os.Chmod(dir+"/files", 0o755)) // the root itself is not part of an image
+		buildah("push", "--disable-compression", "pegasus", "oci-archive:"+dir+"/image.tar:pegasus")
 		must(t, write(dir+"/inspect.json", buildah("inspect", "--type", "image", "pegasus"), 0o644))
 	})
 	var inspected struct{ OCIv1 struct{ Config image } }
 	must(t, json.Unmarshal([]byte(read(t, dir+"/inspect.json")), &inspected))
 	made := inspected.OCIv1.Config
-	made.files = filepath.Join(dir, "files")
+	made.files, made.archive = filepath.Join(dir, "files"), filepath.Join(dir, "image.tar")
 	return made
 }

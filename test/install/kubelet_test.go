@@ -29,7 +29,7 @@ type pod struct {
 		Labels                       map[string]string
 	}
 	Spec struct {
-		Hostname, Subdomain           string
+		Hostname, Subdomain, NodeName string
 		RestartPolicy                 string
 		TerminationGracePeriodSeconds int
 		SecurityContext               struct{ RunAsUser, RunAsGroup, FSGroup int }
@@ -81,6 +81,8 @@ type kubelet struct {
 	network *network
 	image   image
 	dir     string // has the claimed volumes, and a link POD to the program that enters a pod
+	// scheduled leaves the binding of pods to a real scheduler.
+	scheduled bool
 }
 
 // brokenImage never starts.
@@ -103,7 +105,7 @@ func (k *kubelet) start() {
 			var pods struct{ Items []pod }
 			report(k.api.call(ctx, "GET", "/pods", nil, &pods))
 			for _, p := range pods.Items {
-				if !seen[p.Metadata.UID] {
+				if !seen[p.Metadata.UID] && (!k.scheduled || p.Spec.NodeName != "") {
 					seen[p.Metadata.UID] = true
 					running.Go(func() { report(k.run(ctx, p)) })
 				}
@@ -113,11 +115,13 @@ func (k *kubelet) start() {
 }
 
 // run takes a pod from its binding to its removal.
-func (k *kubelet) run(ctx context.Context, p pod) error {
+func (k *kubelet) run(ctx context.Context, p pod) (err error) {
 	name, c := p.Metadata.Name, p.Spec.Containers[0]
 	path := "/pods/" + name
 	type object = map[string]any
-	err := k.api.call(ctx, "POST", path+"/binding", object{"metadata": object{"name": name}, "target": object{"name": name}}, nil)
+	if !k.scheduled {
+		err = k.api.call(ctx, "POST", path+"/binding", object{"metadata": object{"name": name}, "target": object{"name": name}}, nil)
+	}
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func startKubernetes(t *testing.T, shell *script.Shell, dir string) *kubernetes 
 		must(t, write(dir+"/.kube/"+name, text, 0o600))
 	}
 	t.Cleanup(func() {
-		for _, name := range []string{"etcd", "api", "controllers"} {
+		for _, name := range []string{"etcd", "api", "controllers", "scheduler"} {
 			if text, _ := os.ReadFile(dir + "/.kube/" + name + ".log"); t.Failed() {
 				t.Logf("%s ends with:\n%s", name, text[max(0, len(text)-1500):])
 			}
@@ -57,6 +57,7 @@ func startKubernetes(t *testing.T, shell *script.Shell, dir string) *kubernetes 
 	sh(t, shell, "cd .kube; etcd >etcd.log 2>&1 &",
 		"cd .kube; kube-apiserver --etcd-servers http://127.0.0.1:2379 --bind-address 127.0.0.1 --advertise-address 192.0.2.1"+
 			" --watch-cache=false --tls-cert-file api.crt --tls-private-key-file api.key --token-auth-file tokens"+
+			" --feature-gates PodTopologyLabelsAdmission=true --disable-admission-plugins TaintNodesByCondition"+
 			" --service-account-issuer https://kubernetes.test --service-account-key-file api.crt"+
 			" --service-account-signing-key-file api.key --service-cluster-ip-range 198.51.100.0/24 >api.log 2>&1 &")
 	roots := x509.NewCertPool()
@@ -67,6 +68,19 @@ func startKubernetes(t *testing.T, shell *script.Shell, dir string) *kubernetes 
 		" --controllers statefulset,disruption,serviceaccount >controllers.log 2>&1 &",
 		"kubectl label namespace default pod-security.kubernetes.io/enforce=restricted")
 	return k
+}
+
+// startScheduler starts a real scheduler that ignores volumes, because no driver binds their claims.
+func startScheduler(t *testing.T, shell *script.Shell, dir string) {
+	t.Helper()
+	must(t, write(dir+"/.kube/scheduler.yaml", `apiVersion: kubescheduler.config.k8s.io/v1
+kind: KubeSchedulerConfiguration
+clientConnection: {kubeconfig: config}
+leaderElection: {leaderElect: false}
+profiles:
+  - plugins: {multiPoint: {disabled: [{name: VolumeBinding}, {name: VolumeZone}, {name: VolumeRestrictions}, {name: NodeVolumeLimits}]}}
+`, 0o600))
+	sh(t, shell, "cd .kube; kube-scheduler --config scheduler.yaml --secure-port 0 >scheduler.log 2>&1 &")
 }
 
 // call sends a request about the namespace default.

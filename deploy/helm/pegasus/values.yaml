@@ -46,6 +46,10 @@ safeToStopSeconds: 600
 # How long a node may take to replay its log before it is restarted.
 startupSeconds: 3600
 
+# Makes each zone a site, so that the cluster survives the loss of one. It needs three zones, and
+# Kubernetes 1.35 or the feature gate PodTopologyLabelsAdmission.
+sitesFromZones: false
+
 # required puts each pod on a machine of its own; preferred lets them share one.
 antiAffinity: required
 nodeSelector: {}

@@ -58,6 +58,11 @@ cluster.name={{ .Values.cluster.name }} cluster.id={{ .Values.cluster.id }} meta
 {{- mergeOverwrite $config (deepCopy .Values.config) | toYaml }}
 {{- end }}
 
+{{/* config.node.labels, separated by commas. */}}
+{{- define "pegasus.nodeLabels" -}}
+{{ dig "node" "labels" list .Values.config | join "," }}
+{{- end }}
+
 {{/* What the nodes' pods share with the pod that checks a scale-down. */}}
 {{- define "pegasus.user" -}}
 runAsNonRoot: true

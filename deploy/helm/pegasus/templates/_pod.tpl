@@ -36,6 +36,18 @@ spec:
       maxSkew: 1
       whenUnsatisfiable: ScheduleAnyway
       labelSelector: {{ toJson $others.labelSelector }}
+    {{- if .Values.sitesFromZones }}
+    # No zone gets a majority of the control plane, and no pod gets a machine without a zone. With this
+    # minDomains the skew counts from zero, so maxSkew limits each zone, also while another is lost.
+    - topologyKey: topology.kubernetes.io/zone
+      maxSkew: {{ div .Values.metaMembers 2 }}
+      minDomains: {{ .Values.metaMembers }}
+      whenUnsatisfiable: DoNotSchedule
+      labelSelector:
+        matchLabels: {{ toJson $others.labelSelector.matchLabels }}
+        matchExpressions:
+          - {key: apps.kubernetes.io/pod-index, operator: In, values: {{ seq (int .Values.metaMembers) | splitList " " | toJson }}}
+    {{- end }}
   containers:
     - name: pegasus
       args: [server]
@@ -49,6 +61,13 @@ spec:
           valueFrom:
             fieldRef: {fieldPath: status.podIP}
         - {name: PEGASUS_ADVERTISE_DATA, value: "$(POD_IP):34801"}
+        {{- if .Values.sitesFromZones }}
+        # Kubernetes copies this label from the machine. Without the label, the node refuses to start.
+        - name: POD_ZONE
+          valueFrom:
+            fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}
+        - {name: PEGASUS_NODE_LABELS, value: {{ list "site=$(POD_ZONE)" (include "pegasus.nodeLabels" .) | compact | join "," | quote }}}
+        {{- end }}
         # While this name exists, the preStop hook waits for as long as a majority needs the node.
         # It is no flag, because an older image would refuse that and stop at once.
         - {name: POD_SERVICE, value: "{{ include "pegasus.serverName" . }}.{{ .Values.clusterDomain }}."}

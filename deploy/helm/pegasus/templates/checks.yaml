@@ -20,6 +20,25 @@
     {{- fail (printf "config.%s is set by the chart: remove it" $key) }}
   {{- end }}
 {{- end }}
+{{- if .Values.sitesFromZones }}
+  {{- if semverCompare "<1.33.0-0" .Capabilities.KubeVersion.Version }}
+    {{- fail (printf "sitesFromZones needs Kubernetes 1.35, or the feature gate PodTopologyLabelsAdmission: %s cannot tell a pod its zone" .Capabilities.KubeVersion.Version) }}
+  {{- end }}
+  {{- if lt (int .Values.metaMembers) 3 }}
+    {{- fail "sitesFromZones needs metaMembers of 3 or 5: a single member is lost with its zone" }}
+  {{- end }}
+  {{- if regexMatch "(^|,) *site=" (include "pegasus.nodeLabels" .) }}
+    {{- fail "config.node.labels would give all pods one site: remove that label, or sitesFromZones" }}
+  {{- end }}
+  {{- if hasKey .Values.podLabels "topology.kubernetes.io/zone" }}
+    {{- fail "podLabels would give all pods one site: remove topology.kubernetes.io/zone, or sitesFromZones" }}
+  {{- end }}
+  {{- range .Values.extraEnv }}
+    {{- if has .name (list "POD_ZONE" "PEGASUS_NODE_LABELS") }}
+      {{- fail (printf "extraEnv would replace the site: remove %s, and put other labels into config.node.labels" .name) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 
 {{- /* lookup finds nothing under helm template, so tools that use it do not get these checks. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
