@@ -211,9 +211,10 @@ drill: build ## lose and rebuild a site with SIZE of data (default 1GiB), on rea
 	go run ./test/drill -pegasus $(BIN) -size $(SIZE) $(DRILL)
 
 .PHONY: site-drill
-site-drill: ROUNDS = 10
-site-drill: build ## lose the writing site ROUNDS times in each of three ways, with a witness, and time the applications' pause
-	go run ./test/sitedrill -pegasus $(BIN) -rounds $(ROUNDS) $(DRILL)
+site-drill: SITES = 2
+site-drill: ROUNDS = $(if $(filter 3,$(SITES)),1,10)
+site-drill: build ## lose sites ROUNDS times in each way, and time the pause: of two linked clusters, or with SITES=3 of one cluster
+	go run ./test/sitedrill -pegasus $(BIN) -sites $(SITES) -rounds $(ROUNDS) $(DRILL)
 
 .PHONY: mutants
 mutants: ## plant faults in a copy of the tree, and verify that the checkers catch them (MUTANTS="skip-the-sync")
@@ -252,6 +253,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	$(MAKE) sim-links SEEDS=$(LINKSEEDS) PROFILE=standbys
 	$(MAKE) topologies DEPTH=2
 	$(MAKE) site-drill
+	$(MAKE) site-drill SITES=3 ROUNDS=3
 	$(MAKE) release-tools drill DRILL="-storage s3"
 	$(MAKE) overload
 	$(MAKE) promises SEEDS=200

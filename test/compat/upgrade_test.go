@@ -54,7 +54,7 @@ type fleet struct {
 }
 
 // newFleet starts a node for each binary. The first three are the control plane, and the third has no
-// data role.
+// data role. Four nodes span three sites.
 func newFleet(t *testing.T, name string, id int, binaries ...string) *fleet {
 	f := &fleet{&harness.Cluster{Dir: t.TempDir(), Name: name, ID: id}, t}
 	if len(binaries) < 4 {
@@ -75,6 +75,9 @@ func newFleet(t *testing.T, name string, id int, binaries ...string) *fleet {
 		n, err := f.Add()
 		must(t, err)
 		n.Binary, n.MetaOnly = b, i == 2
+		if len(binaries) == 4 {
+			n.Label = "site=" + []string{"a", "b", "c", "c"}[i]
+		}
 	}
 	f.Members = f.Nodes[:min(3, len(f.Nodes))]
 	for _, n := range f.Nodes {

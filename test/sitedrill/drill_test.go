@@ -8,9 +8,15 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
+	"github.com/pegasuskv/pegasus/internal/testenv/wan"
 )
 
-func TestMain(m *testing.M) { rig.Main(m) }
+func TestMain(m *testing.M) {
+	if wan.Isolated() {
+		main()
+	}
+	rig.Main(m)
+}
 
 // The time to recover is measured by make site-drill, on a machine that does nothing else.
 //

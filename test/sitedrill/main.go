@@ -5,6 +5,8 @@
 //
 // It fails if both sites accept writes, if more is lost than the failover has stated, or if an
 // application pauses for more than 15 seconds. See docs/testing.md.
+//
+// With -sites 3 it runs the drill of package threesites instead.
 package main
 
 import (
@@ -23,6 +25,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/tcpproxy"
 	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
+	"github.com/pegasuskv/pegasus/internal/testenv/wan"
+	"github.com/pegasuskv/pegasus/test/sitedrill/threesites"
 )
 
 func main() { harness.Main(run) }
@@ -36,12 +40,23 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	binary := flags.String("pegasus", "bin/pegasus", "the command to test")
 	rounds := flags.Int("rounds", 10, "how often each fault strikes")
 	scale := flags.Int("scale", 0, "instead, time a switchover and a failover of one table and of this many")
+	sites := flags.Int("sites", 2, "2 for two linked clusters, or 3 for one cluster over three sites")
+	untimed := flags.Bool("untimed", false, "with three sites, check correctness but no speeds")
 	if flags.Parse(args) != nil || flags.NArg() > 0 || *rounds < 1 || *scale < 0 {
 		fmt.Fprintln(stderr, "sitedrill: want only flags, and positive counts")
 		return 2
 	}
+	if valid := *sites == 2 && !*untimed || *sites == 3 && *scale == 0; !valid {
+		fmt.Fprintln(stderr, "sitedrill: want -sites 2, which allows -scale, or -sites 3, which allows -untimed")
+		return 2
+	}
+	if *sites == 3 && !wan.Isolated() {
+		return runIsolated(ctx, args, stdout, stderr)
+	}
 	dir, err := os.MkdirTemp("", "sitedrill-")
-	if err == nil {
+	if err == nil && *sites == 3 {
+		err = threesites.Run(ctx, threesites.Options{Binary: *binary, Dir: dir, Rounds: *rounds, Untimed: *untimed}, stdout)
+	} else if err == nil {
 		err = withKafka(ctx, *binary, dir, func(opts twosites.Options) error {
 			if *scale > 0 {
 				return timeCommands(ctx, opts, *scale, stdout)
@@ -55,6 +70,20 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 1
 	}
 	_ = os.RemoveAll(dir)
+	return 0
+}
+
+// runIsolated calls run in a process with a network namespace of its own.
+func runIsolated(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	cmd := wan.Isolate(ctx, args...)
+	cmd.Stdout, cmd.Stderr = stdout, stderr
+	if err := cmd.Start(); err != nil {
+		fmt.Fprintln(stderr, "sitedrill: three sites need root or user namespaces:", err)
+		return 1
+	}
+	if cmd.Wait() != nil {
+		return 1
+	}
 	return 0
 }
 

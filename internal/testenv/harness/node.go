@@ -45,13 +45,18 @@ func (n *Node) attributes() *syscall.SysProcAttr {
 	a := &syscall.SysProcAttr{}
 	if n.Wrap != nil {
 		a.Unshareflags = syscall.CLONE_NEWNS
-		if uid, gid := os.Getuid(), os.Getgid(); uid != 0 {
-			a.Cloneflags = syscall.CLONE_NEWUSER
-			a.UidMappings = []syscall.SysProcIDMap{{HostID: uid, Size: 1}}
-			a.GidMappings = []syscall.SysProcIDMap{{HostID: gid, Size: 1}}
-		}
+		AsRoot(a)
 	}
 	return a
+}
+
+// AsRoot makes a child process the root of a user namespace, unless this process is root.
+func AsRoot(a *syscall.SysProcAttr) {
+	if uid, gid := os.Getuid(), os.Getgid(); uid != 0 {
+		a.Cloneflags |= syscall.CLONE_NEWUSER
+		a.UidMappings = []syscall.SysProcIDMap{{HostID: uid, Size: 1}}
+		a.GidMappings = []syscall.SysProcIDMap{{HostID: gid, Size: 1}}
+	}
 }
 
 // AwaitReady waits until the node's /readyz succeeds, or its process exits.

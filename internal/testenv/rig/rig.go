@@ -57,6 +57,12 @@ type Cluster struct {
 // Start starts nodes. settings are further top-level sections of their YAML.
 func Start(tb testing.TB, nodes int, settings string) *Cluster {
 	tb.Helper()
+	return StartLabelled(tb, make([]string, nodes), settings)
+}
+
+// StartLabelled is Start with a node for each label, such as site=paris.
+func StartLabelled(tb testing.TB, labels []string, settings string) *Cluster {
+	tb.Helper()
 	c := &Cluster{TB: tb, Cluster: &harness.Cluster{Binary: Binary(tb), Dir: tb.TempDir(), Name: "rig", Settings: settings}}
 	tb.Cleanup(func() {
 		c.Kill()
@@ -69,7 +75,12 @@ func Start(tb testing.TB, nodes int, settings string) *Cluster {
 			}
 		}
 	})
-	testenv.Must(tb, c.Launch(nodes))
+	for _, label := range labels {
+		n, err := c.Add()
+		testenv.Must(tb, err)
+		n.Label = label
+	}
+	testenv.Must(tb, c.Launch(len(labels)))
 	c.Admin = &admin.HTTP{Members: c.Metas(), Timeout: testenv.Patience}
 	testenv.Eventually(tb, "open the cluster", func(ctx context.Context) (err error) {
 		c.Client, err = client.Open(ctx, client.Options{Metas: c.Metas(), Timeout: testenv.Patience})

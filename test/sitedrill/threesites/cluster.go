@@ -1,0 +1,159 @@
+package threesites
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/wan"
+)
+
+const (
+	paris = iota
+	rome
+	oslo
+	sites
+)
+
+const partitions = 4
+
+// names are those of the sites, and of the table that is at home in each.
+var names = [sites]string{"paris", "rome", "oslo"}
+
+func roundTrip(a, b int) time.Duration {
+	return [sites][sites]time.Duration{{0, 30, 50}, {30, 0, 60}, {50, 60, 0}}[a][b] * time.Millisecond
+}
+
+// others returns the other sites. The first is the second home of the site's table.
+func others(site int) []int { return []int{(site + 1) % sites, (site + 2) % sites} }
+
+func siteOf(node int) int { return (node - 1) % sites }
+
+// cluster has two nodes, one member of the control plane and one SDK client at each site. All timers
+// have their defaults.
+type cluster struct {
+	harness.Cluster
+	network *wan.Network
+	clients []*client.Client
+	tables  [sites][sites]*client.Table // by the client's site, and then the table's home
+}
+
+// start is followed by close, also after an error.
+func (c *cluster) start(ctx context.Context) error {
+	c.connect()
+	for id := 1; id <= 2*sites; id++ {
+		site := c.network.Sites[siteOf(id)]
+		addr := func(port int) string { return fmt.Sprint(site.IP, ":", port+id) }
+		n := c.AddAt(addr(20600), addr(20800), addr(20700))
+		n.Label, n.Wrap = "site="+names[siteOf(id)], site.Wrap()
+	}
+	if err := c.Launch(len(c.Nodes)); err != nil {
+		return err
+	}
+	for _, n := range c.Nodes {
+		if err := n.AwaitReady(ctx); err != nil {
+			return err
+		}
+	}
+	for home, name := range names {
+		if _, err := harness.Output(c.Command(ctx, "table", "create", name, "--partitions", fmt.Sprint(partitions),
+			"--env", "home_sites="+name+","+names[others(home)[0]])); err != nil {
+			return err
+		}
+	}
+	if err := c.awaitHome(ctx); err != nil {
+		return err
+	}
+	for at, site := range c.network.Sites {
+		sdk, err := client.Open(ctx, client.Options{Metas: c.Metas(), Dial: site.Dial})
+		if err != nil {
+			return err
+		}
+		c.clients = append(c.clients, sdk)
+		for home, name := range names {
+			if c.tables[at][home], err = sdk.Table(ctx, name); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// close fails if a node has exited by itself.
+func (c *cluster) close() (err error) {
+	for _, sdk := range c.clients {
+		err = errors.Join(err, sdk.Close())
+	}
+	c.Kill()
+	for _, n := range c.Nodes {
+		for _, surprise := range n.Surprises() {
+			err = errors.Join(err, errors.New(surprise))
+		}
+	}
+	return err
+}
+
+// connect gives all paths their usual delay.
+func (c *cluster) connect() {
+	for from := range sites {
+		for _, to := range others(from) {
+			c.network.Set(from, to, wan.Path{Delay: roundTrip(from, to) / 2})
+		}
+	}
+}
+
+// admin returns a client of the control plane's members at some sites.
+func (c *cluster) admin(at ...int) *admin.HTTP {
+	api := &admin.HTTP{Timeout: 2 * time.Second}
+	for _, site := range at {
+		api.Members = append(api.Members, c.Members[site].Meta)
+	}
+	return api
+}
+
+// awaitHome waits until each partition has a caught-up voter at each site, and its leader at home.
+func (c *cluster) awaitHome(ctx context.Context) error {
+	return awaitPartitions(ctx, c.admin(paris, rome, oslo), names[:], "whole and led from home", func(p admin.Partition) bool {
+		var voters [sites]int
+		for _, r := range p.Replicas {
+			if r.Alive && !r.Behind && r.Role != "learner" {
+				voters[siteOf(int(r.Node))]++
+			}
+		}
+		return voters == [sites]int{1, 1, 1} && p.Operator == "" && ledFrom(p, slices.Index(names[:], p.Table))
+	})
+}
+
+// awaitSecondHome waits until the table of a lost site is led from its second home.
+func (c *cluster) awaitSecondHome(ctx context.Context, lost int) error {
+	return awaitPartitions(ctx, c.admin(others(lost)...), []string{names[lost]}, "led from its second home", func(p admin.Partition) bool {
+		return ledFrom(p, others(lost)[0])
+	})
+}
+
+func ledFrom(p admin.Partition, site int) bool {
+	return p.Serving && slices.ContainsFunc(p.Replicas, func(r admin.Replica) bool { return r.Role == "leader" && siteOf(int(r.Node)) == site })
+}
+
+func awaitPartitions(ctx context.Context, api *admin.HTTP, tables []string, what string, ok func(admin.Partition) bool) error {
+	return testenv.Retry(ctx, testenv.Patience, func(ctx context.Context) error {
+		for _, table := range tables {
+			all, err := api.Partitions(ctx, table)
+			if err != nil {
+				return err
+			}
+			for _, p := range all {
+				if !ok(p) {
+					return fmt.Errorf("partition %d of %s is not %s: %+v %s %s", p.Index, table, what, p.Replicas, p.Operator, p.Waiting)
+				}
+			}
+		}
+		return nil
+	})
+}
