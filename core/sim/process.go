@@ -26,6 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // Process is one run of a node, from its start to its crash or stop: the production code, driven by events.
@@ -141,7 +142,7 @@ func (c *Cluster) open(n *Node) (p *Process, err error) {
 		metas = append(metas, m.PeerAddr)
 	}
 	p.data, err = node.New(node.Options{
-		Cluster: o.Name, Node: n.ID, ClientAddr: n.ClientAddr(), PeerAddr: n.peerAddr(), Labels: map[string]string{"rack": n.Rack},
+		Cluster: o.Name, Node: n.ID, ClientAddr: n.ClientAddr(), PeerAddr: n.peerAddr(), Labels: n.labels(),
 		Host: node.ReplicaHost{Host: p.host}, Caller: caller{p}, Metas: metas, Identity: identity, Book: book, LogSequence: p.logs.Sequence,
 		StartSequence: startSequence, LostData: n.lostData, CallTimeout: time.Hour, Clock: n.Steady, Rand: c.W.Rand.Uint64, Logger: logger,
 		OnTables: func(tables []metaapi.Table) { p.tables = tables }, Export: node.ExportOptions{Await: p.await}, SweepPause: time.Second,
@@ -176,7 +177,7 @@ func (p *Process) openMeta(logger *slog.Logger, incarnation string, startSequenc
 	p.meta, err = meta.New(meta.Options{
 		Store: metagroup.Store{Host: p.host}, ClusterName: o.Name, ClusterID: o.ID, Self: n.ID, Members: c.metaMembers(),
 		NodeTimeout: o.NodeTimeout, RepairDelay: o.RepairDelay, BalanceAfter: o.BalanceAfter, Rebuild: p.member.Rebuild,
-		Logger: logger, Now: n.Steady, Rand: randomBytes{c.W.Rand},
+		Logger: logger, Now: n.Steady, Rand: randomBytes{c.W.Rand}, Envs: []meta.EnvRule{{Name: spread.HomeSitesEnv}},
 	})
 	return err
 }
