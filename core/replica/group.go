@@ -235,6 +235,7 @@ func (g *Group) process(out *outbox) {
 	due = g.tick(now, due)
 	due = g.becomeReady(due)
 	g.startReads()
+	g.prop.measure(now)
 	due = g.propose(now, due)
 	for g.rn.HasReady() {
 		due = g.handleReady(g.rn.Ready(), now, out, due)
@@ -289,6 +290,10 @@ func (g *Group) step(in *inMessage, now int64) {
 	}
 	g.beforeStep(m)
 	g.heardFrom(m.GetFrom(), in.from)
+	if winsTie(g, m) {
+		_ = g.rn.Campaign() // the rival may have ignored the first request, while its promise lasted
+		return
+	}
 	if in.dir != "" {
 		g.intake.offer(g.host.disk, m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
 	}
@@ -545,6 +550,7 @@ func (g *Group) storeAppend(m *raftpb.Message) {
 	if !raft.IsEmptyHardState(hs) {
 		w.HardState = hs
 	}
+	g.host.distances.logged.Add(int64(dataBytes(w.Entries)))
 	responses := m.GetResponses()
 	w.Done = func(err error) { g.stored(responses, err) }
 	if snap := m.GetSnapshot(); !raft.IsEmptySnap(snap) {
