@@ -41,7 +41,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	rounds := flags.Int("rounds", 10, "how often each fault strikes")
 	scale := flags.Int("scale", 0, "instead, time a switchover and a failover of one table and of this many")
 	sites := flags.Int("sites", 2, "2 for two linked clusters, or 3 for one cluster over three sites")
-	untimed := flags.Bool("untimed", false, "with three sites, check correctness but no speeds")
+	untimed := flags.Bool("untimed", false, "with three sites, check no speeds, and let each fault strike only one site in a round")
 	if flags.Parse(args) != nil || flags.NArg() > 0 || *rounds < 1 || *scale < 0 {
 		fmt.Fprintln(stderr, "sitedrill: want only flags, and positive counts")
 		return 2

@@ -19,7 +19,8 @@ type Options struct {
 	Binary, Dir string
 	// Rounds is how often each fault strikes each site.
 	Rounds int
-	// Untimed checks only what holds on a busy machine, and ends each fault as soon as it is survived.
+	// Untimed checks only what holds on a busy machine. In each round a fault then strikes one site, and
+	// ends as soon as it is survived.
 	Untimed bool
 }
 
@@ -45,20 +46,21 @@ func Run(ctx context.Context, opts Options, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	pauses, err := c.loseSites(ctx, opts.Rounds, outage, out)
+	pauses, err := c.loseSites(ctx, opts.Rounds*sites, outage, out)
 	return errors.Join(err, report(append(pauses, latencies...), out))
 }
 
-// loseSites ends at the first wrong history.
-func (c *cluster) loseSites(ctx context.Context, rounds int, length time.Duration, out io.Writer) (rows []row, err error) {
+// loseSites repeats each fault, always at the next site. It ends at the first wrong history.
+func (c *cluster) loseSites(ctx context.Context, repeats int, length time.Duration, out io.Writer) (rows []row, err error) {
 	var returns []time.Duration
 	failed := 0
 	for _, f := range faults {
 		var pauses []time.Duration
-		for i := range rounds * sites {
-			site := i % sites
+		for range repeats {
+			number := len(returns)
+			site := number % sites
 			what := fmt.Sprintf("%s %s is %s", time.Now().UTC().Format(time.TimeOnly), names[site], f.name)
-			l, err := c.lose(ctx, site, f, length, fmt.Sprint(len(returns)))
+			l, err := c.lose(ctx, site, f, length, fmt.Sprint(number))
 			if err != nil {
 				return rows, fmt.Errorf("%s: %w", what, err)
 			}
