@@ -14,7 +14,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
 // outcome is the result of a client's request.
@@ -68,9 +67,8 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 		o.ReplicaCount = int32(tx.l.opts.Replicas)
 	}
 	o.AppType = cmp.Or(o.AppType, appType)
-	if by.job != "" { // a backup's consent was given for another situation
-		o.Envs = maps.Clone(o.Envs)
-		delete(o.Envs, spread.AllowMajorityEnv)
+	if by.job != "" {
+		o.Envs = tx.state().restoredEnvs(o.Envs, o.ReplicaCount)
 	} else if out := tx.state().checkHomes(nil, o.Envs); !out.ok() {
 		return -1, out
 	}
