@@ -142,6 +142,7 @@ func (r *runner) startSites(system string, d delays, loads ...*row) (paths []*tc
 	r.running[system] = s
 	for i, peer := range s.peers {
 		path := tcpproxy.NewPath(0)
+		path.ChunksAhead = 4096 // or the proxy would throttle a sender of many small messages
 		path.Set(tcpproxy.Faults{Delay: d[i]})
 		proxy, err := tcpproxy.Listen(loopback(peer+proxyOffset), loopback(peer), tcpproxy.Via(path, path))
 		if err != nil {

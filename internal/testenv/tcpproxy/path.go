@@ -50,6 +50,9 @@ const (
 // Path is one direction between two hosts. Connections and proxies can share a path. Its methods
 // are safe for concurrent use.
 type Path struct {
+	// ChunksAhead, if set before the first connection, raises the bound of chunksAhead.
+	ChunksAhead int
+
 	mu      sync.Mutex // guards what follows
 	faults  Faults
 	limiter *rate.Limiter // nil without Faults.BytesPerSecond
@@ -103,7 +106,7 @@ type chunk struct {
 
 // carry copies one direction of a connection, until it ends or breaks.
 func (p *Path) carry(ctx context.Context, from, to net.Conn) {
-	ahead := make(chan chunk, chunksAhead)
+	ahead := make(chan chunk, max(chunksAhead, p.ChunksAhead))
 	var reading sync.WaitGroup
 	defer reading.Wait()
 	ctx, cancel := context.WithCancel(ctx)
