@@ -23,6 +23,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/pegasuskv/pegasus/backup/backuptest"
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -70,7 +71,9 @@ func (r *remote) check(what string) {
 		}
 	}
 	for name, m := range r.backups {
-		needs(name, m)
+		if !strings.HasPrefix(name, layout.KeptCopies) { // a copy may outlive a Release, and then promises nothing
+			needs(name, m)
+		}
 	}
 	for job, m := range r.relied {
 		needs(job.name, m)

@@ -80,7 +80,7 @@ func (s *state) addressBook() []metaapi.NodeAddr {
 	var book []metaapi.NodeAddr
 	for _, id := range s.nodeIDs() {
 		if n := s.nodes[id]; !n.Removed {
-			book = append(book, metaapi.NodeAddr{Node: id, PeerAddr: n.PeerAddr, ClientAddr: n.ClientAddr, Site: n.Labels[spread.SiteLabel]})
+			book = append(book, metaapi.NodeAddr{Node: id, PeerAddr: n.PeerAddr, ClientAddr: n.ClientAddr, Site: spread.SiteOf(n.Labels)})
 		}
 	}
 	return book

@@ -19,7 +19,7 @@ import (
 func (s *state) nodeSites(without keys.NodeID) (sites spread.Sites) {
 	for id, n := range s.nodes {
 		if !n.Removed && id != without {
-			sites = append(sites, n.Labels[spread.SiteLabel])
+			sites = append(sites, spread.SiteOf(n.Labels))
 		}
 	}
 	return sites
@@ -27,12 +27,12 @@ func (s *state) nodeSites(without keys.NodeID) (sites spread.Sites) {
 
 // labelsAfter keeps a node's site if a heartbeat has none, so that a forgotten label cannot end the placement rule.
 func (n *node) labelsAfter(hb *metaapi.Heartbeat) map[string]string {
-	if n.Removed || n.Labels[spread.SiteLabel] == "" || hb.Labels[spread.SiteLabel] != "" {
+	if n.Removed || spread.SiteOf(n.Labels) == "" || spread.SiteOf(hb.Labels) != "" {
 		return hb.Labels
 	}
 	labels := map[string]string{}
 	maps.Copy(labels, hb.Labels)
-	labels[spread.SiteLabel] = n.Labels[spread.SiteLabel]
+	labels[spread.SiteLabel] = spread.SiteOf(n.Labels)
 	return labels
 }
 
@@ -91,7 +91,7 @@ func (s *state) checkSiteRemains(n *node) outcome {
 	for _, t := range s.tables {
 		if p, replicas := s.sitePolicy(t), int(t.ReplicaCount); p.Binds(before, replicas) && !p.Binds(len(left.Names()), replicas) {
 			return failed(wire.ErrInvalidState, "node %d is the last one of site %s, so one of the other two sites would get a majority of "+
-				"each partition: add a node at a third site first; --force gives the site up", n.ID, n.Labels[spread.SiteLabel])
+				"each partition: add a node at a third site first; --force gives the site up", n.ID, spread.SiteOf(n.Labels))
 		}
 	}
 	return done

@@ -227,7 +227,7 @@ func (v *view) setNodes(nodes []Node) {
 	var sites, open spread.Sites
 	for i := range nodes {
 		n := &nodes[i]
-		v.nodes[n.ID], v.places[n.ID] = n, spread.NewPlace(n.Labels[spread.SiteLabel], n.Labels[v.rules.RackLabel])
+		v.nodes[n.ID], v.places[n.ID] = n, spread.NewPlace(spread.SiteOf(n.Labels), n.Labels[v.rules.RackLabel])
 		v.order, sites = append(v.order, n.ID), append(sites, v.site(n.ID))
 		if v.open(n.ID) {
 			open = append(open, v.site(n.ID))

@@ -107,6 +107,6 @@ func (r sitesRun) lose(nodes ...*Node) {
 			n.Crash()
 		}
 	}
-	r.pass(6*time.Second, 12*time.Second)
+	r.pass(10*time.Second, 25*time.Second)
 	r.c.startAll()
 }

@@ -57,11 +57,6 @@ func (s *Survey) judgeSurvival(h *Health) {
 			h.warn("node %d has no site, and gets no new replicas: add %s=NAME to its node.labels", node, spread.SiteLabel)
 		}
 	}
-	for i, site := range h.Sites {
-		if j := slices.IndexFunc(h.Sites[:i], func(other string) bool { return strings.EqualFold(site, other) }); j >= 0 {
-			h.complain("the sites %s and %s count as two, but differ only in case: correct node.labels", h.Sites[j], site)
-		}
-	}
 	if control.Site.Misplaced {
 		h.complain("%s: move a member to another site with pegasus cluster member add and remove", control.Site.Why)
 	}
@@ -128,7 +123,7 @@ func (s *Survey) sites() map[uint32]string {
 		sites[m.Node] = m.Site
 	}
 	for _, n := range s.nodes {
-		sites[n.ID] = n.Labels[spread.SiteLabel]
+		sites[n.ID] = spread.SiteOf(n.Labels)
 	}
 	return sites
 }
@@ -136,6 +131,6 @@ func (s *Survey) sites() map[uint32]string {
 // NodesAt returns a site's nodes of any role, in order. "" stands for those without a known site.
 func (s *Survey) NodesAt(site string) []uint32 {
 	sites := s.sites()
-	maps.DeleteFunc(sites, func(_ uint32, own string) bool { return own != site })
+	maps.DeleteFunc(sites, func(_ uint32, own string) bool { return !strings.EqualFold(own, site) })
 	return slices.Sorted(maps.Keys(sites))
 }

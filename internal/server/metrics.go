@@ -18,7 +18,7 @@ func (s *Server) registerMetrics() {
 		metrics.Engines(s.shared.Metrics, s.eachEngine),
 		metrics.Groups(func(fn func(replica.Status)) { s.host.Each(func(g *replica.Group) { fn(g.Status()) }) }),
 		metrics.Peers(s.transport.Stats),
-		metrics.CrossSite(s.transport.Stats, s.cfg.Labels()[spread.SiteLabel], s.book.Site),
+		metrics.CrossSite(s.transport.Stats, spread.SiteOf(s.cfg.Labels()), s.book.Site),
 		metrics.Listeners(s.listeners.stats),
 		metrics.Background(s.pacing.governor.Speed), metrics.BackgroundFloor(s.pacing.governor.Starved),
 	)

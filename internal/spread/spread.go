@@ -29,8 +29,11 @@ type Place struct {
 	Rack string `json:"rack,omitempty"` // SITE/RACK if it has a site
 }
 
+// SiteOf returns a node's site in lower case, so that two spellings do not pass for two sites.
+func SiteOf(labels map[string]string) string { return strings.ToLower(labels[SiteLabel]) }
+
 // PlaceOf reads a node's labels. Racks of one name at two sites are two racks.
-func PlaceOf(labels map[string]string) Place { return NewPlace(labels[SiteLabel], labels[RackLabel]) }
+func PlaceOf(labels map[string]string) Place { return NewPlace(SiteOf(labels), labels[RackLabel]) }
 
 // NewPlace is PlaceOf for the values of the two labels.
 func NewPlace(site, rack string) Place {
@@ -57,7 +60,7 @@ func PolicyOf(envs map[string]string) Policy {
 
 // ParseHomes reads a value of HomeSitesEnv.
 func ParseHomes(value string) (homes []string, _ error) {
-	for site := range strings.SplitSeq(value, ",") {
+	for site := range strings.SplitSeq(strings.ToLower(value), ",") {
 		if site = strings.TrimSpace(site); site == "" || slices.Contains(homes, site) {
 			return nil, fmt.Errorf("%q: want the names of different sites, joined by commas", value)
 		}

@@ -17,7 +17,7 @@ import (
 func TestStatusesOverThreeSites(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, t.TempDir(), "spread", "repair_delay: 6s")
-	for i, site := range []string{"paris", "rome", "oslo", "paris", "oslo"} {
+	for i, site := range []string{"paris", "rome", "oslo", "Paris", "oslo"} {
 		n, err := c.Add()
 		testenv.Must(t, err)
 		n.Label, n.MetaOnly = fmt.Sprintf("site=%s, rack=r%d", site, i), i == 2

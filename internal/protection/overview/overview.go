@@ -167,11 +167,13 @@ func (f *Facts) siteLoss() Answer {
 	if f.ProtectionErr != nil {
 		return a.unknown(f.ProtectionErr)
 	}
-	var lost, unknown []string
+	var lost, partly, unknown []string
 	var age time.Duration
 	for _, t := range f.Protection.Tables {
 		verdict := Problem
 		switch {
+		case t.Survivor == nil && t.Survival.Site.Survives == spread.No && !t.Survival.Site.Confined:
+			partly = append(partly, t.Table)
 		case t.Status == admin.ProtectionUnknown:
 			unknown, verdict = append(unknown, t.Table), Unknown
 		case t.Survivor == nil:
@@ -189,6 +191,8 @@ func (f *Facts) siteLoss() Answer {
 	switch {
 	case len(lost) > 0:
 		a.Summary = "you would lose " + tables(lost) + " entirely"
+	case len(partly) > 0:
+		a.Summary = "the loss of one site may lose writes of " + tables(partly)
 	case len(unknown) > 0:
 		a.Summary = "the copies of " + tables(unknown) + " cannot be checked"
 	case age > 0:

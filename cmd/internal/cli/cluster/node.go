@@ -202,7 +202,7 @@ func homeless(ctx context.Context, c app.Cluster, node uint32) (int, error) {
 
 // heldAtSite says why a table's replicas cannot leave a node's site, or returns "".
 func heldAtSite(ctx context.Context, c app.Cluster, leaving admin.Node) (string, error) {
-	site := leaving.Labels[spread.SiteLabel]
+	site := spread.SiteOf(leaving.Labels)
 	if site == "" || leaving.Replicas == 0 {
 		return "", nil
 	}
@@ -214,8 +214,8 @@ func heldAtSite(ctx context.Context, c app.Cluster, leaving admin.Node) (string,
 	}
 	var all, left spread.Sites
 	for _, n := range nodes {
-		if all = append(all, n.Labels[spread.SiteLabel]); n.ID != leaving.ID && !n.Draining {
-			left = append(left, n.Labels[spread.SiteLabel])
+		if all = append(all, spread.SiteOf(n.Labels)); n.ID != leaving.ID && !n.Draining {
+			left = append(left, spread.SiteOf(n.Labels))
 		}
 	}
 	for _, t := range tables {

@@ -96,7 +96,7 @@ func checksOf(cfg config.Server, complete bool) []doctor.Check {
 			}))
 		}
 	}
-	if self := (admin.Node{ID: uint32(cfg.Node.ID), Labels: cfg.Labels()}); self.Labels[spread.SiteLabel] != "" && len(cfg.Meta.Members) > 0 {
+	if self := (admin.Node{ID: uint32(cfg.Node.ID), Labels: cfg.Labels()}); spread.SiteOf(self.Labels) != "" && len(cfg.Meta.Members) > 0 {
 		checks = append(checks, doctor.ControlPlaneSites(self, ownCluster(cfg)))
 	}
 	return checks
