@@ -253,8 +253,8 @@ func FuzzSetMessages(f *testing.F) {
 	f.Add(beat.envelope(1).Msg.GetContext())
 	f.Add((&setAnswer{set: 1, number: 2, givenUp: []uint64{1}}).message().GetContext())
 	f.Fuzz(func(t *testing.T, payload []byte) {
-		h := new(Host)
-		h.sets.host = h
+		h := &Host{opts: HostOptions{Lease: func() int64 { return 0 }}}
+		h.sets.host, h.distances.peers = h, map[keys.NodeID]distance{}
 		h.sets.add(1, 1, true)
 		for _, kind := range []raftpb.MessageType{raftpb.MsgHeartbeat, raftpb.MsgHeartbeatResp} {
 			m := message(kind, 0, 0, 0)

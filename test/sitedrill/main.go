@@ -26,7 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/tcpproxy"
 	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
 	"github.com/pegasuskv/pegasus/internal/testenv/wan"
-	"github.com/pegasuskv/pegasus/test/sitedrill/threesites"
+	"github.com/pegasuskv/pegasus/test/internal/threesites"
 )
 
 func main() { harness.Main(run) }

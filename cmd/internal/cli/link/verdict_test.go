@@ -112,7 +112,11 @@ func (x topology) verdicts(t *testing.T) (verdicts, codes string) {
 	}
 	var overall struct{ Answers []overview.Answer }
 	code := run(func(a *app.App) *cobra.Command { return cluster.StatusCommand(a, link.StandbyFlags) }, "status --ignore schedules", &overall)
-	if now, loss, standby := overall.Answers[0], overall.Answers[2], overall.Answers[3]; now.Fails() == health.Healthy ||
+	answers := map[string]overview.Answer{}
+	for _, a := range overall.Answers {
+		answers[a.Topic] = a
+	}
+	if now, loss, standby := answers["now"], answers["site loss"], answers["standby"]; now.Fails() == health.Healthy ||
 		loss.Fails() == (p.Tables[0].Status == admin.Protected) || standby.Fails() == (site.TakeOver == readiness.Yes) ||
 		code == app.ExitOK && slices.ContainsFunc(overall.Answers, overview.Answer.Fails) {
 		t.Errorf("pegasus status contradicts the other commands: %+v", overall)
