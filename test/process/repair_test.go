@@ -608,6 +608,8 @@ func (c *dataCluster) whole(racks map[uint32]string, without ...uint32) error {
 
 // A node that stays away is replaced after the delay, within its rack; a drained one is emptied and can be removed; a new one gets its share. All
 // that while clients write.
+//
+//suite:variant
 func TestRepairUnderLoad(t *testing.T) {
 	t.Parallel()
 	c := dataNodes(t, 4, 8*time.Second, "a", "b", "c", "c") // nodes 2, 3, 4, 5

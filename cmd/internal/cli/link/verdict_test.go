@@ -113,7 +113,7 @@ func (x topology) verdicts(t *testing.T) (verdicts, codes string) {
 	var overall struct{ Answers []overview.Answer }
 	code := run(func(a *app.App) *cobra.Command { return cluster.StatusCommand(a, link.StandbyFlags) }, "status --ignore schedules", &overall)
 	answers := map[string]overview.Answer{}
-	for _, a := range overall.Answers {
+	for _, a := range slices.Backward(overall.Answers) { // the first standby is b
 		answers[a.Topic] = a
 	}
 	if now, loss, standby := answers["now"], answers["site loss"], answers["standby"]; now.Fails() == health.Healthy ||

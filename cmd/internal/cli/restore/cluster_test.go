@@ -366,6 +366,7 @@ func TestMirrorRestoresWithoutItsOrigin(t *testing.T) {
 
 	testenv.Must(t, errors.Join(os.Rename(dir, dir+".away"), os.Mkdir(dir, 0o755)))
 	a.pegasus("backup mirror start --every 200ms "+a.url+" "+url, app.ExitFailed, "--new-folder")
+	testenv.Must(t, errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o755))) // the first job has ended; its last copy may have landed here
 	a.awaitMirror(url, "it is unmounted", func(r *admin.Recoverable) bool { return strings.Contains(r.Mirror.Problem, "cannot be checked") })
 	a.pegasus("backup mirror status", app.ExitUnhealthy, "not current")
 	a.ok("kv set t later s v", "")
