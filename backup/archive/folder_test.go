@@ -55,6 +55,7 @@ func newFullFolder(t *testing.T) *fullFolder {
 	}
 	f.put(object(9), "garbage")
 	must(t, s.Remove(ctx, f.base.ID))
+	f.put("unneeded/0_9000000000000000", "") // put backdates the objects to before their pin
 	_, err := s.Sweep(ctx, false)
 	must(t, errors.Join(err, s.Pin(ctx, "load", "a test")))
 	f.put(object(6), "garbage")
@@ -170,7 +171,7 @@ func TestLosingOneFile(t *testing.T) {
 	t.Parallel()
 	whole := newFullFolder(t)
 	byKind, untested := map[layout.Kind][]string{"table list": {"tables"}, "holder": {"name"}}, layout.Kinds()
-	untested = slices.DeleteFunc(untested, func(k layout.Kind) bool { return k == "unclaimed" || k == "no backups" }) // see unclaimed_test.go
+	untested = slices.DeleteFunc(untested, func(k layout.Kind) bool { return k == "unclaimed" || k == "unneeded" }) // see unclaimed_test.go
 	for _, name := range whole.names() {
 		kind := layout.KindOf(name)
 		if kind == layout.Stray {

@@ -9,11 +9,12 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
 // Folder is where archives are in a folder of backups.
-const Folder = "archive"
+const Folder = layout.Log
 
 const (
 	dayLayout  = "20060102"

@@ -11,6 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -49,7 +51,25 @@ func TestFolderWithoutManifestsKeepsItsData(t *testing.T) {
 			must(f.t, errors.Join(f.store.Remove(ctx, f.first), f.store.Remove(ctx, f.second)))
 			backUp(f)
 		},
-		"a first backup by an earlier release": func(f *fullFolder) { f.put("no-backups", ""); gc(f) },
+		"a first backup by an earlier release": func(f *fullFolder) { f.delete("pins"); f.put("unneeded/0_0", "") },
+		"the same without objects": func(f *fullFolder) {
+			s, err := store.Create(ctx, f.store.Files(), backuptest.Owner)
+			must(f.t, err)
+			f.delete("objects")
+			f.put("unneeded/0_0", "")
+			must(f.t, new(store.Recognizer).Check(ctx, s)) // as before each segment
+		},
+		"a copy after a removal": func(f *fullFolder) {
+			must(f.t, errors.Join(f.store.Unpin(ctx, "load"), f.store.Remove(ctx, f.first), f.store.Remove(ctx, f.second)))
+			f.put(fmt.Sprintf("objects/00/%064x", 77), "copied")
+		},
+		"a copy with older times after a failed job": func(f *fullFolder) {
+			f.delete("pins", "objects")
+			lose(f)
+			f.put("unneeded/0_0", "")
+			f.failedJob()
+			f.put(fmt.Sprintf("objects/00/%064x", 77), "copied")
+		},
 	}
 	after := map[string]func(*fullFolder){
 		"gc": gc,
@@ -94,6 +114,28 @@ func TestFolderWithoutBackupsIsCollected(t *testing.T) {
 	for _, id := range []manifest.ID{f.first, f.second} {
 		must(t, f.store.Remove(t.Context(), id))
 	}
+	if must(t, f.collect()); len(f.data()) > 0 || f.store.Warnings() != nil {
+		t.Errorf("%q are left, with the warnings %q", f.data(), f.store.Warnings())
+	}
+}
+
+// failedJob leaves an object without a manifest.
+func (f *fixture) failedJob() {
+	ctx := f.t.Context()
+	must(f.t, f.store.Pin(ctx, "failed", "a test"))
+	_, err := f.store.Files().Create(ctx, fmt.Sprintf("objects/00/%064x", 78), blob.Bytes([]byte("uploaded")))
+	must(f.t, errors.Join(err, f.store.CheckClaimed(ctx), f.store.Unpin(ctx, "failed")))
+}
+
+func TestFailedFirstBackupIsCollected(t *testing.T) {
+	t.Parallel()
+	f := &fullFolder{fixture: &fixture{t: t, dir: t.TempDir()}}
+	files, err := local.Open(f.dir)
+	must(t, err)
+	defer files.Close()
+	f.store, err = store.Create(t.Context(), files, backuptest.Owner)
+	must(t, err)
+	f.failedJob()
 	if must(t, f.collect()); len(f.data()) > 0 || f.store.Warnings() != nil {
 		t.Errorf("%q are left, with the warnings %q", f.data(), f.store.Warnings())
 	}

@@ -66,7 +66,7 @@ func (s *Store) removeManifest(ctx context.Context, id manifest.ID) error {
 		}
 	}
 	if absent == nil {
-		_ = unlessReadOnly(ctx, func(ctx context.Context) error { return s.noteNoBackups(ctx) }) // at worst, the data stays
+		_ = unlessReadOnly(ctx, func(ctx context.Context) error { return s.noteUnneeded(ctx, 0) }) // at worst, the data stays
 	}
 	return absent
 }

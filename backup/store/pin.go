@@ -53,7 +53,7 @@ func (s *Store) Rely(ctx context.Context, name, why string, id manifest.ID) (*ma
 
 // Unpin ends a pin. One that is gone is a success.
 func (s *Store) Unpin(ctx context.Context, name string) error {
-	err := s.files.Remove(ctx, pinName(name))
+	err := s.removePin(ctx, pinName(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -238,7 +238,7 @@ func (v view) List(ctx context.Context, folder string) iter.Seq2[blob.Info, erro
 		err := v.job.call(ctx, "list "+folder, func() error {
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			if v.hidePins && folder == "pins" || v.hideMarks && folder == "marks" && strings.HasPrefix(v.job.name, "create") {
+			if v.hidePins && folder == "pins" && v.hasManifest() || v.hideMarks && folder == "marks" && strings.HasPrefix(v.job.name, "create") {
 				return nil
 			}
 			for _, name := range slices.Sorted(maps.Keys(v.files)) {
@@ -538,7 +538,7 @@ func (w *world) clean(t *testing.T) error {
 	for _, r := range w.remotes {
 		if r.emptied { // the removal may have died before it left its record, so the operator gives the data up
 			delete(r.files, "unclaimed.json")
-			r.files["no-backups"] = remoteFile{}
+			r.files["unneeded/0_9000000000000000"] = remoteFile{}
 		}
 		for range 3 {
 			time.Sleep(8 * 24 * time.Hour)
@@ -556,7 +556,7 @@ func (w *world) clean(t *testing.T) error {
 				p.ask <- goOn
 			}
 		}
-		needed := map[string]bool{"root.json": true, "root-copy.json": true, "no-backups": !r.hasManifest()}
+		needed := map[string]bool{"root.json": true, "root-copy.json": true}
 		for name, f := range r.files { // a copy also stays if its writer died during a removal
 			if strings.HasPrefix(name, store.CopiesFolder) {
 				r.backups[name] = new(manifest.Manifest)
@@ -570,7 +570,7 @@ func (w *world) clean(t *testing.T) error {
 			}
 		}
 		for name := range r.files {
-			if !needed[name] {
+			if !needed[name] && (r.hasManifest() || !strings.HasPrefix(name, "unneeded/")) {
 				return fmt.Errorf("%s: %s is left, and nothing needs it", r.name, name)
 			}
 		}
@@ -618,7 +618,7 @@ func TestSchedules(t *testing.T) {
 func TestSchedulesFindPlantedFaults(t *testing.T) {
 	testenv.Slow(t)
 	dirs, hashes := checkpoints(t), new(store.Hashes)
-	first := map[string]uint64{"no pins": 590, "no marks": 97} // seeds that have found them, to save time
+	first := map[string]uint64{"no pins": 432, "no marks": 1740} // seeds that have found them, to save time
 	for name, plant := range map[string]func(*remote){
 		"no pins":  func(r *remote) { r.hidePins = true },
 		"no marks": func(r *remote) { r.hideMarks = true },

@@ -155,7 +155,7 @@ func (w *sweep) removeExpiredPins(ctx context.Context) error {
 	}
 	for _, f := range pins {
 		if !f.invalid && !f.holds() && time.Since(f.Modified) > PinFor {
-			if err := w.store.files.Remove(ctx, f.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			if err := w.store.removePin(ctx, f.Name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				return err
 			}
 		}

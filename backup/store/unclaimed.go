@@ -7,19 +7,11 @@ import (
 	"io/fs"
 	"time"
 
-	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
-	"github.com/pegasuskv/pegasus/core/blob"
 )
 
-// The manifests of a folder may all have been moved, so data without any manifest is garbage only if the
-// folder records that it has no backups (B9). A lost record, or a crash before it is written, keeps the data.
-const (
-	// noBackupsName exists before a folder's first backup, and after the removal of its last.
-	noBackupsName = "no-backups"
-	// unclaimedName records data without a manifest, which the next manifest would conceal. Only the operator deletes it.
-	unclaimedName = "unclaimed.json"
-)
+// unclaimedName records data without a manifest, which the next manifest would conceal (B9). Only the operator deletes it.
+const unclaimedName = "unclaimed.json"
 
 var errUnclaimed = errors.New("was found with data but no manifests")
 
@@ -40,54 +32,23 @@ func (s *Store) hasFileIn(ctx context.Context, folders ...string) (bool, error) 
 	return false, nil
 }
 
-// noteNoBackups writes noBackupsName if the folder has no manifest, and no file in some other subfolders.
-func (s *Store) noteNoBackups(ctx context.Context, others ...string) error {
-	if has, err := s.hasFileIn(ctx, append([]string{backupsFolder, CopiesFolder}, others...)...); has || err != nil {
-		return err
-	}
-	if has, err := s.hasFile(ctx, noBackupsName); has || err != nil {
-		return err
-	}
-	if _, err := s.files.Create(ctx, noBackupsName, blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
-		return err
-	}
-	return s.noteBackups(ctx) // a job may have committed meanwhile
-}
-
-// noteUnused precedes a folder's first data.
-func (s *Store) noteUnused(ctx context.Context) error {
-	return s.noteNoBackups(ctx, objectsFolder, layout.Log)
-}
-
-// noteBackups removes noBackupsName if the folder has a manifest.
-func (s *Store) noteBackups(ctx context.Context) error {
-	if has, err := s.hasFile(ctx, noBackupsName); !has {
-		return err
-	}
-	if has, err := s.hasFileIn(ctx, backupsFolder, CopiesFolder); !has {
-		return err
-	}
-	if err := s.files.Remove(ctx, noBackupsName); !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}
-
-// lacksManifests reports whether the folder has data, but neither a manifest nor noBackupsName. It looks
-// twice, because a job may replace one of those with the other, or store the first data.
+// lacksManifests reports whether the folder has no manifest, but data that may have had one. It looks
+// twice, because a removal of the last backup writes its record afterwards.
 func (s *Store) lacksManifests(ctx context.Context) (bool, error) {
 	for range 2 {
-		if has, err := s.hasFileIn(ctx, backupsFolder, CopiesFolder); has || err != nil {
+		if has, err := s.hasManifests(ctx); has || err != nil {
 			return false, err
 		}
-		if has, err := s.hasFile(ctx, noBackupsName); has || err != nil {
-			return false, err
-		}
-		if has, err := s.hasFileIn(ctx, objectsFolder, layout.Log); !has {
+		if accounted, err := s.accountsForData(ctx); accounted || err != nil {
 			return false, err
 		}
 	}
-	return true, nil
+	has, err := s.hasManifests(ctx) // a commit removes the records
+	return !has && err == nil, err
+}
+
+func (s *Store) hasManifests(ctx context.Context) (bool, error) {
+	return s.hasFileIn(ctx, backupsFolder, CopiesFolder)
 }
 
 // noteUnclaimed writes unclaimedName if the folder lacks its manifests.

@@ -45,7 +45,7 @@ var rules = []rule{
 	{"root", "", whole(`root\.json`)},
 	{"root copy", "", whole(`root-copy\.json`)},
 	{"unclaimed", "", whole(`unclaimed\.json`)},
-	{"no backups", "", whole(`no-backups`)},
+	{"unneeded", "unneeded", whole(`\d+_\d+`)},
 	{"object", "objects", whole(object)},
 	{"trash", "objects", whole(object + `\.trash-[0-9a-z]+`)},
 	{"manifest", "backups", whole(backupID + `\.json`)},
