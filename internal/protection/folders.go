@@ -149,7 +149,7 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 	found, at, err := state.get(ctx, m.tasks, version, func(ctx context.Context) (found *contents, err error) {
 		err = m.withStore(ctx, url, f.info.UUID, func(s *store.Store) (err error) {
 			if found, err = state.scanner.scan(ctx, s, &f.known); err == nil {
-				found.windows = state.scanner.readWindows(ctx, s, &f.known, f.promisedIn(url, mirror), url, m.opts.Notes)
+				found.windows = state.scanner.readWindows(ctx, s, &f.known, f.promisedIn(url, mirror), url, f.originOf(url), m.opts.Notes)
 			}
 			return err
 		})

@@ -68,7 +68,7 @@ func (f *facts) promisedIn(url string, m *mirrorJob) map[int32]promised {
 }
 
 func (r *scanner) readWindows(
-	ctx context.Context, s *store.Store, known *restore.Known, promises map[int32]promised, url string, control Notes,
+	ctx context.Context, s *store.Store, known *restore.Known, promises map[int32]promised, url, origin string, control Notes,
 ) windows {
 	w := windows{promises: promises, lives: retention.Lives{}}
 	notes, leads := control.FolderNotes()
@@ -93,14 +93,14 @@ func (r *scanner) readWindows(
 	})
 	maps.DeleteFunc(w.lives, func(_ string, l retention.Life) bool { _, live := known.Incarnations[l.Table]; return live })
 	if w.unknown == nil {
-		w.unknown = w.addVanished(ctx, s, url, control)
+		w.unknown = w.addVanished(ctx, s, url, origin, control)
 	}
 	return w
 }
 
 // addVanished adds the gap of a window whose first backups have gone without a trace, as with their manifests' copies.
 // Only an earlier reading can show that, so the control plane stores each window before a status shows it.
-func (ws windows) addVanished(ctx context.Context, s *store.Store, url string, control Notes) error {
+func (ws windows) addVanished(ctx context.Context, s *store.Store, url, origin string, control Notes) error {
 	notes, leads := control.FolderNotes()
 	if !leads {
 		return errLeaderChanged
@@ -146,10 +146,13 @@ func (ws windows) addVanished(ctx context.Context, s *store.Store, url string, c
 		for _, key := range dropped {
 			life := ws.lives[key]
 			start, first := old.Tables[life.Table], cmp.Or(life.First, life.End)
+			if life.First == 0 && origin != url && life.End > w.Since.UnixMicro() { // a mirror owes what its origin has promised
+				start = cmp.Or(start, notes.Shown[origin].Tables[life.Table])
+			}
 			if from, to := time.UnixMicro(start.UnixMicro), time.UnixMicro(first); found && start.Lost(to, time.Now(), p.exact) {
 				w.Gaps = append(w.Gaps, retention.Gap{
 					From: from, To: to, Table: life.Table, Accepted: accepted(life.Table, from, manifest.NewID(first)),
-					Why: fmt.Errorf("the cluster would lack the dropped table %s: its backups of that time are gone", life.Name),
+					Why: fmt.Errorf("the cluster would lack the dropped table %s: its backups of that time are missing", life.Name),
 				})
 				ws.byID[table] = w
 			}
@@ -190,12 +193,12 @@ func (w windows) judge(r *admin.Recoverable, table int32) {
 	}
 }
 
-// withoutBackup warns of the newest dropped table that has no backup, unless that is a gap already. Nothing
-// shows that it was ever promised: it may have been dropped before its first backup.
+// withoutBackup warns of the newest dropped table that has no backup. That alone is no gap: the
+// table may have been dropped before its first backup.
 func (w windows) withoutBackup(folder string, own retention.Window) []string {
 	var found []retention.Life
 	for _, l := range w.lives {
-		if l.First == 0 && l.End > own.Since.UnixMicro() && !slices.ContainsFunc(own.Gaps, func(g retention.Gap) bool { return g.Table == l.Table }) {
+		if l.First == 0 && l.End > own.Since.UnixMicro() {
 			found = append(found, l)
 		}
 	}

@@ -197,10 +197,14 @@ func TestStatusShowsVanishedManifests(t *testing.T) {
 	for _, name := range own[len(older):] {
 		testenv.Must(t, errors.Join(os.Remove(a.dir+"/backups/"+filepath.Base(name)), os.Remove(name)))
 	}
-	a.ok(strings.TrimPrefix(await("dropped table v: its backups").Fix, "pegasus "), "")
-	await("this gap is accepted")
+	fix := strings.TrimPrefix(await("dropped table v: its backups").Fix, "pegasus ")
 	a.ok("backup mirror start --keep-for 1h "+a.url+" file://"+mirror, "")
-	await("no backup of 1 dropped table")
+	await("accept-gap file://" + mirror)
+	for _, url := range []string{a.url, "file://" + mirror} {
+		a.ok(strings.Replace(fix, a.url, url, 1), "")
+		await(url + " ok ")
+		await(url + " has no backup of 1 dropped table")
+	}
 
 	a.ok("backup schedule pause s", "")
 	testenv.Must(t, errors.Join(os.RemoveAll(a.dir+"/backups"), os.RemoveAll(a.dir+"/manifest-copies")))
