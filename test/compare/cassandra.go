@@ -120,7 +120,7 @@ func fetchCassandra(ctx context.Context) (string, error) {
 		if err := os.WriteFile(pom, cassandraPOM, 0o644); err != nil {
 			return err
 		}
-		_, _, err := tool(ctx, "mvn", "-q", "-B", "-ntp", "-f", pom,
+		_, _, err := tool(ctx, "mvn", "-q", "-B", "-ntp", "--strict-checksums", "-f", pom,
 			"org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory="+dir)
 		return err
 	})
