@@ -31,17 +31,17 @@ type replier interface {
 
 // call is a data request under way. What is specific to its kind is in readCall and writeCall, which embed it.
 type call struct {
-	h       *Handler
-	p       *partition
-	policy  *policy
-	conn    replier
-	req     *wire.Request
-	op      metrics.Op
-	arrived time.Time
-	began   time.Time // the work itself, after waits and queues; arrived where there were none
-	paced   time.Time // up to when a long read has paid for its work
-	large   bool      // it has a place in its table's largeReads
-	crowded bool      // it has waited for that place
+	h        *Handler
+	p        *partition
+	policy   *policy
+	conn     replier
+	req      *wire.Request
+	op       metrics.Op
+	arrived  time.Time
+	began    time.Time // the work itself, after waits and queues; arrived where there were none
+	paced    time.Time // up to when a long read has paid for its work
+	large    bool      // it has a place in its table's largeReads
+	cutShort bool      // its answer stopped growing, because its connection was full
 }
 
 func (c *call) begin(h *Handler, p *partition, conn replier, req *wire.Request, op metrics.Op, arrived time.Time) {
@@ -154,19 +154,15 @@ func (c *call) reading() kv.Reading {
 }
 
 // awaitRoom bounds the large answers that a table builds at a time, however many workers wait for the disk.
-func (c *call) awaitRoom() {
-	if c.large {
-		return
+// It reports whether the answer may grow: other answers may have filled the connection since the read began.
+func (c *call) awaitRoom() bool {
+	if !c.large {
+		c.h.diskReads.lastLarge.Store(new(c.h.opts.Clock()))
+		c.policy.shared.largeReads <- struct{}{}
+		c.large = true
 	}
-	c.h.diskReads.lastLarge.Store(new(c.h.opts.Clock()))
-	room := c.policy.shared.largeReads
-	select {
-	case room <- struct{}{}:
-	default:
-		room <- struct{}{}
-		c.crowded = true
-	}
-	c.large = true
+	c.cutShort = c.cutShort || c.conn.Full()
+	return !c.cutShort
 }
 
 func (c *call) leaveRoom() {

@@ -13,28 +13,23 @@ import (
 // read is cheaper than handing it over, but on a table larger than memory a connection would wait for
 // one block at a time. It is safe for concurrent use.
 type diskReads struct {
+	lookups   *diskread.Lookups         // has its own goroutines, so readAhead cannot use up the workers (N10)
 	slow      atomic.Int32              // rises with slow reads and falls with fast ones; 0 to about longScoreMax
-	waiting   func() bool               // some read, also one of a compaction, has lately waited for a slow disk
 	lastLarge atomic.Pointer[time.Time] // when a long read last built a large answer
-
-	points diskWorkers // for point reads, and writes that read
-	ahead  diskWorkers // for readAhead, which must not use up the others (N10)
+	// workers has no queue: if all are busy the caller does the task, which slows down its connection.
+	workers chan diskTask
 }
 
+// diskTask is a point read, or the read of a write.
 type diskTask interface{ runElsewhere() }
 
-// diskWorkers has no queue: if all are busy the caller does the task, which slows down its connection.
-type diskWorkers chan diskTask
-
 const (
-	// diskReadWorkers is the size of a diskWorkers. It keeps 40,000 reads a second going at 3 ms each.
+	// diskReadWorkers keep 40,000 reads a second going at 3 ms each.
 	diskReadWorkers = 128
 	// slowDiskWorkers join the pool of long reads while the disk is slow.
 	slowDiskWorkers = 56
 	// narrowFor keeps them out after a large answer, because so many of those would fill the memory.
 	narrowFor = 10 * time.Second
-	// slowRead is more than a read from the page cache takes, and less than one from an SSD.
-	slowRead = 60 * time.Microsecond
 	// slowWeight makes the score rise once more than a tenth of the reads are slow.
 	slowWeight   = 9
 	slowScoreMax = 256
@@ -44,7 +39,7 @@ const (
 )
 
 func newDiskReads() *diskReads {
-	return &diskReads{waiting: diskread.Waiting, points: make(diskWorkers), ahead: make(diskWorkers)}
+	return &diskReads{lookups: diskread.NewLookups(), workers: make(chan diskTask)}
 }
 
 // likely reports whether a point read should be expected to wait for the disk.
@@ -53,15 +48,16 @@ func (d *diskReads) likely() bool { return d.slow.Load() >= slowScoreMax/2 }
 // widens reports whether slowDiskWorkers may start.
 func (d *diskReads) widens(clock func() time.Time) bool {
 	last := d.lastLarge.Load()
-	return d.waiting() && (last == nil || clock().Sub(*last) > narrowFor)
+	return d.lookups.Waiting() && (last == nil || clock().Sub(*last) > narrowFor)
 }
 
 // take reports whether a worker took a point read.
-func (d *diskReads) take(t diskTask) bool { return d.likely() && d.points.take(t) }
+func (d *diskReads) take(t diskTask) bool { return d.likely() && d.offer(t) }
 
-func (w diskWorkers) take(t diskTask) bool {
+// offer reports whether a worker was idle, and took t.
+func (d *diskReads) offer(t diskTask) bool {
 	select {
-	case w <- t:
+	case d.workers <- t:
 		return true
 	default:
 		return false
@@ -70,38 +66,31 @@ func (w diskWorkers) take(t diskTask) bool {
 
 // note is told how long each point read took.
 func (d *diskReads) note(took time.Duration) {
-	switch score := d.slow.Load(); {
-	case took < slowRead && score > 0:
+	switch source, score := d.lookups.Source(took), d.slow.Load(); {
+	case source == diskread.Memory && score > 0:
 		d.slow.Add(-1)
-	case took >= slowRead && score < longScoreMax && d.waiting():
+	case source == diskread.SlowDisk && score < longScoreMax:
 		d.slow.Add(int32(min(took/handoff, longScoreMax)))
-	case took >= slowRead && score < slowScoreMax:
+	case source == diskread.FastDisk && score < slowScoreMax:
 		d.slow.Add(slowWeight)
 	}
 }
 
-// run works until ctx ends.
+// run works until ctx ends. It stops each worker with a nil task, because workers that also waited for ctx would
+// contend for its channel.
 func (d *diskReads) run(ctx context.Context) error {
-	var running sync.WaitGroup
-	running.Go(func() { d.ahead.run(ctx) })
-	d.points.run(ctx)
-	running.Wait()
-	return nil
-}
-
-// run stops each worker with a nil task. Workers that also waited for ctx would contend for its channel.
-func (w diskWorkers) run(ctx context.Context) {
 	var running sync.WaitGroup
 	for range diskReadWorkers {
 		running.Go(func() {
-			for t := <-w; t != nil; t = <-w {
+			for t := <-d.workers; t != nil; t = <-d.workers {
 				t.runElsewhere()
 			}
 		})
 	}
 	<-ctx.Done()
 	for range diskReadWorkers {
-		w <- nil
+		d.workers <- nil
 	}
 	running.Wait()
+	return nil
 }

@@ -14,7 +14,7 @@ func (r blockedRead) runElsewhere() { <-r.release }
 
 func TestSlowPointReadsOverlap(t *testing.T) {
 	d := newDiskReads()
-	d.waiting = func() bool { return false }
+	d.lookups.Waiting = func() bool { return false }
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -55,7 +55,7 @@ func TestSlowPointReadsOverlap(t *testing.T) {
 
 func TestOnlySlowPointReadsCauseHandoffsOnASlowDisk(t *testing.T) {
 	d := newDiskReads()
-	d.waiting = func() bool { return true }
+	d.lookups.Waiting = func() bool { return true }
 	if d.likely() {
 		t.Error("a compaction alone takes cached reads off their connections")
 	}

@@ -48,5 +48,5 @@
 // of them. Each waits at most half a second for each swap ahead of it.
 //
 // (node.N12) A write that leaves its connection to wait for the disk is proposed before every later
-// write to its hash key.
+// write to its hash key, except the swap that N11 awaits.
 package node

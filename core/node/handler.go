@@ -124,7 +124,7 @@ func NewHandler(opts HandlerOptions) *Handler {
 	h.reads.extra, h.reads.widened = slowDiskWorkers, func() bool { return h.diskReads.widens(opts.Clock) }
 	h.server.Store(&opts.Server)
 	h.registry = metrics.NewRegistry(func(table int32) string { return h.partitions.tableName(table) })
-	h.partitions = newPartitions(opts.Find, h.registry, opts.Logger)
+	h.partitions = newPartitions(opts.Find, h.registry, opts.Logger, opts.ReadWorkers)
 	if opts.Registerer != nil {
 		h.register(opts.Registerer)
 	}

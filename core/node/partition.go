@@ -38,6 +38,8 @@ type partition struct {
 	policy  atomic.Pointer[policy]
 	// learner says that the replica does not hold the whole state yet: it answers nobody, not even who would take old rows.
 	learner atomic.Bool
+	// cold says that the last rows of a readAhead came from a slow disk.
+	cold atomic.Bool
 
 	turns               turns
 	meter               meter
@@ -93,7 +95,7 @@ func (ps *partitions) newPolicy(table metaapi.Table, index int32) *policy {
 	}
 	shared, ok := ps.shared[table.ID]
 	if !ok {
-		shared.walks, shared.largeReads = newWalkShare(), make(chan struct{}, maxLargeReads)
+		shared.walks, shared.largeReads = newWalkShare(), make(chan struct{}, ps.maxLargeReads)
 	}
 	shared.throttles = shared.throttles.Update(&settings, table.PartitionCount)
 	ps.shared[table.ID] = shared
@@ -116,6 +118,8 @@ type partitions struct {
 	metrics *metrics.Registry
 	log     *slog.Logger
 
+	maxLargeReads int // of one table
+
 	served atomic.Pointer[map[keys.PartitionID]*partition] // never changed in place
 	mu     sync.Mutex                                      // guards what follows, and the replacement of served
 	tables map[int32]metaapi.Table
@@ -124,10 +128,10 @@ type partitions struct {
 	lapsed map[int32]int64 // see lapses; replaced, never changed
 }
 
-func newPartitions(find func(keys.PartitionID) Replica, registry *metrics.Registry, log *slog.Logger) *partitions {
+func newPartitions(find func(keys.PartitionID) Replica, registry *metrics.Registry, log *slog.Logger, maxLargeReads int) *partitions {
 	p := &partitions{
 		find: find, metrics: registry, log: log, tables: map[int32]metaapi.Table{}, roles: map[int32]*role{},
-		shared: map[int32]tableShared{},
+		shared: map[int32]tableShared{}, maxLargeReads: maxLargeReads,
 	}
 	p.served.Store(&map[keys.PartitionID]*partition{})
 	return p

@@ -219,7 +219,7 @@ func (c *readCall[Q, A, QP, AP]) finish(err error) {
 		c.fail(frameError(err))
 		return
 	}
-	if c.crowded && !c.done && c.conn.Full() { // as in run, which did not see the answers before this one
+	if c.cutShort && !c.done { // a continued scan cannot be repeated, and its batches may have any size
 		c.fail(wire.ErrBusy)
 		return
 	}

@@ -17,8 +17,6 @@ type tableShared struct {
 	largeReads chan struct{}
 }
 
-const maxLargeReads = 8
-
 // eachLimit visits the limits of all tables' throttles, with their names in heartbeats.
 func (ps *partitions) eachLimit(visit func(table int32, name string, l *quota.Limit)) {
 	ps.mu.Lock()

@@ -44,12 +44,10 @@ type writeCall[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 	write  replica.Write
 	one    [1]mutation.Mutation // room for the usual case
 	broken error                // what broke the storage under an evaluation
-	ticket int64
-	// hadTurn keeps a write from getting two turns in a row, which would starve the others.
-	hadTurn    bool
+
+	waiter     waiter // its propose is the method afterTurn, bound once
 	prefetched bool
 
-	waited    func()               // the method afterTurn, bound once
 	done      func(replica.Result) // the method finish, bound once
 	eval      func(replica.Reader, replica.Now) ([]mutation.Mutation, error)
 	nothing   func(replica.Reader, replica.Now) ([]mutation.Mutation, error)
@@ -61,7 +59,7 @@ type writeCall[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 func newWrite[Q, A any, QP messageOf[Q], AP messageOf[A]](k *writeKind[Q, A, QP, AP]) *writeKind[Q, A, QP, AP] {
 	k.calls.New = func() any {
 		c := &writeCall[Q, A, QP, AP]{kind: k}
-		c.done, c.eval, c.nothing, c.waited, c.task = c.finish, c.evaluate, resolveNothing, c.afterTurn, c
+		c.done, c.eval, c.nothing, c.waiter.propose, c.task = c.finish, c.evaluate, resolveNothing, c.afterTurn, c
 		return c
 	}
 	return k
@@ -152,31 +150,33 @@ func (c *writeCall[Q, A, QP, AP]) unpackAndGo() {
 		return
 	}
 	if c.write.RouteKey = c.kind.route(&c.args); c.kind.ticket != nil {
-		c.ticket = c.kind.ticket(&c.args)
+		c.waiter.ticket = c.kind.ticket(&c.args)
 	}
-	switch {
-	case c.p.turns.await(c.write.RouteKey, c.ticket, &c.hadTurn, c.waited):
-	case !c.mayWaitForDisk():
+	if c.kind.evaluate != nil && c.h.diskReads.likely() {
+		if c.p.turns.handOver(c.write.RouteKey, &c.waiter, c.h.diskReads, c) {
+			return
+		}
+		if c.prefetch(); c.refusedAfterWait() {
+			return
+		}
+	}
+	if !c.p.turns.await(c.write.RouteKey, &c.waiter) {
 		c.propose()
-	case !c.p.turns.handOver(c.write.RouteKey, c.h.diskReads.points, c.waited):
-		c.afterTurn()
 	}
 }
 
-func (c *writeCall[Q, A, QP, AP]) mayWaitForDisk() bool {
-	return c.kind.evaluate != nil && c.h.diskReads.likely()
+// runElsewhere implements diskTask.
+func (c *writeCall[Q, A, QP, AP]) runElsewhere() {
+	c.prefetch()
+	c.p.turns.ready(c.write.RouteKey, &c.waiter)
 }
 
 func (c *writeCall[Q, A, QP, AP]) afterTurn() {
-	queued := c.began
-	if c.resume(); c.began.Sub(queued) > maxQueueWait {
+	switch queued := c.began; {
+	case c.refusedAfterWait():
+	case c.began.Sub(queued) > maxQueueWait:
 		c.fail(wire.ErrBusy)
-		return
-	}
-	if c.prefetched = c.mayWaitForDisk(); c.prefetched {
-		c.prefetch()
-	}
-	if !c.refusedAfterWait() {
+	default:
 		c.propose()
 	}
 }
@@ -184,6 +184,7 @@ func (c *writeCall[Q, A, QP, AP]) afterTurn() {
 // prefetch evaluates the write and discards the result. The real evaluation holds a latch that other hash keys
 // share, and then finds its row in the block cache.
 func (c *writeCall[Q, A, QP, AP]) prefetch() {
+	began := c.h.opts.Clock()
 	w := c.writing(c.now())
 	if c.kind.share {
 		w.Share = c.h.era.share(c.p.id.Table)
@@ -193,8 +194,9 @@ func (c *writeCall[Q, A, QP, AP]) prefetch() {
 		return err
 	})
 	var none A
-	c.answer = none
-	c.h.diskReads.note(c.h.opts.Clock().Sub(c.began))
+	c.answer, c.prefetched = none, true
+	c.resume()
+	c.h.diskReads.note(c.began.Sub(began))
 }
 
 // proceed implements task.
@@ -258,8 +260,8 @@ func (c *writeCall[Q, A, QP, AP]) evaluate(r replica.Reader, now replica.Now) ([
 	if c.misplaced(muts) || c.everSplit() && !c.ownsHashKey(c.write.RouteKey) {
 		return nil, replica.ErrMoved
 	}
-	if c.ticket != 0 && !c.hadTurn && c.kind.lost(&c.answer) {
-		c.p.turns.give(c.write.RouteKey, c.ticket)
+	if c.waiter.ticket != 0 && !c.waiter.hadTurn && c.kind.lost(&c.answer) {
+		c.p.turns.give(c.write.RouteKey, c.waiter.ticket)
 	}
 	return muts, nil
 }
@@ -315,7 +317,7 @@ func (c *writeCall[Q, A, QP, AP]) release() {
 	var noArgs Q
 	var noAnswer A
 	c.args, c.answer, c.broken, c.evaluated = noArgs, noAnswer, nil, 0
-	c.ticket, c.hadTurn, c.prefetched = 0, false, false
+	c.waiter.ticket, c.waiter.hadTurn, c.prefetched = 0, false, false
 	c.call, c.write, c.one = call{}, replica.Write{}, [1]mutation.Mutation{}
 	c.kind.calls.Put(c)
 }

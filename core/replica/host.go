@@ -27,6 +27,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
 	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/storage/diskread"
 )
 
 // Transport sends messages to other nodes. Send must not block and may drop; see package transport.
@@ -178,7 +179,7 @@ type Host struct {
 	*disk
 	clock      *hlc.Clock
 	leaseNanos int64
-	tagReaders atomic.Int32 // goroutines of readColdTags
+	lookups    *diskread.Lookups
 
 	startupWait    time.Duration
 	oldPromiseEnds atomic.Int64 // monotonic ns, see forgetOldPromise; 0 = nothing to forget
@@ -255,6 +256,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		own:      ownFiles{texts: map[string]string{}},
 		disk:     &disk{fs: opts.FS, logger: opts.Logger},
 		clock:    hlc.NewClock(opts.Wall),
+		lookups:  diskread.NewLookups(),
 		groups:   map[keys.PartitionID]*Group{},
 		failed:   map[keys.ReplicaID]string{},
 		marks:    map[keys.ReplicaID]*stopMark{},

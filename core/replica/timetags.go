@@ -2,10 +2,7 @@ package replica
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
@@ -13,20 +10,15 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/storage/diskread"
 )
 
 // Received rows are compared with the timetags that their keys have here. A record takes most of a
 // partition's latches, so the timetags are read before latching. Under the latches, a key is read
 // again only if its latch was held meanwhile, and its blocks are in the cache by then.
 
-const (
-	// tagsPerRead bounds how long a read keeps the engine from being replaced.
-	tagsPerRead = 256
-	// coldRead is the time from which a read has probably waited for the disk.
-	coldRead = 250 * time.Microsecond
-	// The goroutines that overlap cold reads. Beyond these bounds, a caller reads its keys in turn.
-	tagReadersPerRead, tagReadersPerHost = 16, 64
-)
+// tagsPerRead bounds how long a read keeps the engine from being replaced.
+const tagsPerRead = 256
 
 // storedTag is the proposed or stored timetag of a key, including tombstones and expired rows.
 type storedTag struct {
@@ -135,7 +127,7 @@ func (p *proposer) largestTag() (hlc.Timetag, error) {
 	return withEngine(p.g, func(e *engine.Engine) (hlc.Timetag, error) { return max(tagged, e.Applied().MaxTimetag), nil })
 }
 
-// readTags reads tags in turn until a read waits for the disk, and the rest concurrently. Sorted keys,
+// readTags reads tags in turn until a read waits for a slow disk, and the rest concurrently. Sorted keys,
 // as in a sync, share an iterator.
 func (h *Host) readTags(e *engine.Engine, tags []*storedTag) (err error) {
 	read := e.Timetag
@@ -155,35 +147,13 @@ func (h *Host) readTags(e *engine.Engine, tags []*storedTag) (err error) {
 		if t.tag, t.found, err = read(t.key); err != nil {
 			return err
 		}
-		if time.Duration(h.opts.Mono()-began) >= coldRead {
-			return h.readColdTags(e, tags[i+1:])
+		if h.lookups.Source(time.Duration(h.opts.Mono()-began)) == diskread.SlowDisk {
+			rest := tags[i+1:]
+			return h.lookups.Overlap(len(rest), func(i int) (err error) {
+				rest[i].tag, rest[i].found, err = e.Timetag(rest[i].key)
+				return err
+			})
 		}
 	}
 	return nil
-}
-
-func (h *Host) readColdTags(e *engine.Engine, tags []*storedTag) error {
-	var taken atomic.Int64
-	work := func() (err error) {
-		for n := taken.Add(1); n <= int64(len(tags)) && err == nil; n = taken.Add(1) {
-			t := tags[n-1]
-			t.tag, t.found, err = e.Timetag(t.key)
-		}
-		return err
-	}
-	var readers sync.WaitGroup
-	var errs [tagReadersPerRead]error
-	for i := 1; i < min(len(tags), tagReadersPerRead); i++ {
-		if h.tagReaders.Add(1) > tagReadersPerHost {
-			h.tagReaders.Add(-1)
-			break
-		}
-		readers.Go(func() {
-			defer h.tagReaders.Add(-1)
-			errs[i] = work()
-		})
-	}
-	errs[0] = work()
-	readers.Wait()
-	return cmp.Or(errs[:]...)
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"sync"
@@ -14,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/storage/diskread"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -61,8 +63,9 @@ func TestReceiveReadsColdRowsTogetherAndWithoutLatches(t *testing.T) {
 	n := c.nodes[0]
 	n.stop()
 	n.opts = func(o *HostOptions) {
-		o.FS = errorfs.Wrap(o.FS, errorfs.InjectorFunc(func(op errorfs.Op, path string) error {
-			if op == errorfs.OpFileReadAt && strings.HasSuffix(path, ".sst") && held.Load() {
+		o.FS = errorfs.Wrap(o.FS, errorfs.InjectorFunc(func(op errorfs.Op, _ string) error {
+			// The engine also reads its tables in the background.
+			if op == errorfs.OpFileReadAt && held.Load() && bytes.Contains(debug.Stack(), []byte("(*Engine).Timetag")) {
 				waiting.Add(1)
 				<-disk
 			}
@@ -73,7 +76,7 @@ func TestReceiveReadsColdRowsTogetherAndWithoutLatches(t *testing.T) {
 	c.table = linkedTable
 	c.create(1)
 	g, ts := c.leader(), hlc.Of(time.Now())-1e6
-	const count = 2 * tagReadersPerRead
+	const count = 2 * diskread.Width
 	check(t, receive(g, 0, 1, sortedRows(count, ts, strings.Repeat("a block ", 1000))...), stream.Apply, 1, 0)
 	testenv.Must(t, put(g, key(count), "newer than the record").Err)
 	testenv.Must(t, g.flush())
@@ -82,6 +85,7 @@ func TestReceiveReadsColdRowsTogetherAndWithoutLatches(t *testing.T) {
 	rows := sortedRows(count, ts+1, "theirs")
 	slices.Reverse(rows)
 	held.Store(true)
+	g.host.lookups.Waiting = held.Load
 	result := make(chan ReceivedResult, 1)
 	go func() { result <- receive(g, 1, 2, rows...) }()
 	testenv.Await(t, "concurrent reads", func() bool {
@@ -89,7 +93,7 @@ func TestReceiveReadsColdRowsTogetherAndWithoutLatches(t *testing.T) {
 			waiting.Add(-1)
 			disk <- struct{}{}
 		}
-		return waiting.Load() >= tagReadersPerRead
+		return waiting.Load() >= diskread.Width
 	})
 	written := rows[0].Key // its timetag has been read
 	testenv.Must(t, put(g, written, "ours").Err)

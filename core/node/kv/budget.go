@@ -42,7 +42,7 @@ type budget struct {
 	steps      int       // moves of the iterator since the clock was last read, tombstones included
 	checkEvery int
 	late       bool
-	onLarge    func()
+	onLarge    func() bool
 }
 
 // newBudget starts the time limit. The clock is read about ten times in a walk over as many rows as may be touched.
@@ -79,7 +79,9 @@ func (b *budget) spent() bool {
 func (b *budget) took(bytes int) {
 	b.rows++
 	if b.bytes += bytes; b.bytes >= largeBytes && b.onLarge != nil {
-		b.onLarge()
+		if !b.onLarge() {
+			b.maxBytes = b.bytes
+		}
 		b.onLarge = nil
 	}
 }

@@ -22,8 +22,9 @@ type Reading struct {
 	Clock  func() time.Time // for the time limit
 	Limits Limits
 	Hidden *Hidden // counts what the read does not show; may be nil
-	// OnLarge is called once an answer has grown to 4 MiB, and may block. It may be nil.
-	OnLarge func()
+	// OnLarge is called once an answer has grown to 4 MiB, and may block. If it returns false, the read ends
+	// as at its limit of bytes. It may be nil.
+	OnLarge func() bool
 }
 
 // Hidden counts the rows that reads came across and did not show. It is safe for concurrent use.

@@ -59,8 +59,8 @@ func (d *disk) note(took time.Duration, released bool) {
 	}
 }
 
-// Waiting reports whether reads of this process have lately waited for a slow disk, so that overlapping them pays.
-func Waiting() bool {
+// waiting reports whether reads of this process have lately waited for a slow disk, so that overlapping them pays.
+func waiting() bool {
 	last := lastWait.Load()
 	if last != 0 && time.Since(epoch)-time.Duration(last) > waitsCountFor {
 		return !lastWait.CompareAndSwap(last, 0)
