@@ -16,6 +16,8 @@ type diskReads struct {
 	lookups   *diskread.Lookups         // has its own goroutines, so readAhead cannot use up the workers (N10)
 	slow      atomic.Int32              // rises with slow reads and falls with fast ones; 0 to about longScoreMax
 	lastLarge atomic.Pointer[time.Time] // when a long read last built a large answer
+	rowBytes  atomic.Int64              // about the largest row of the last point reads; 0 if all workers can hold one
+	busy      atomic.Int64              // workers
 	// workers has no queue: if all are busy the caller does the task, which slows down its connection.
 	workers chan diskTask
 }
@@ -26,6 +28,8 @@ type diskTask interface{ runElsewhere() }
 const (
 	// diskReadWorkers keep 40,000 reads a second going at 3 ms each.
 	diskReadWorkers = 128
+	// diskReadBytes bounds the rows that they read at a time. Each is in memory up to three times.
+	diskReadBytes = 32 << 20
 	// slowDiskWorkers join the pool of long reads while the disk is slow.
 	slowDiskWorkers = 56
 	// narrowFor keeps them out after a large answer, because so many of those would fill the memory.
@@ -56,11 +60,26 @@ func (d *diskReads) take(t diskTask) bool { return d.likely() && d.offer(t) }
 
 // offer reports whether a worker was idle, and took t.
 func (d *diskReads) offer(t diskTask) bool {
-	select {
-	case d.workers <- t:
-		return true
-	default:
-		return false
+	if others := d.busy.Add(1) - 1; others*d.rowBytes.Load() < diskReadBytes {
+		select {
+		case d.workers <- t:
+			return true
+		default:
+		}
+	}
+	d.busy.Add(-1)
+	return false
+}
+
+// noteBytes is told the size of each point read's answer.
+func (d *diskReads) noteBytes(bytes int) {
+	old := d.rowBytes.Load()
+	next := max(int64(bytes), old-old/diskReadWorkers)
+	if next <= diskReadBytes/diskReadWorkers {
+		next = 0
+	}
+	if next != old {
+		d.rowBytes.Store(next)
 	}
 }
 
@@ -84,6 +103,7 @@ func (d *diskReads) run(ctx context.Context) error {
 		running.Go(func() {
 			for t := <-d.workers; t != nil; t = <-d.workers {
 				t.runElsewhere()
+				d.busy.Add(-1)
 			}
 		})
 	}

@@ -33,16 +33,28 @@ func TestSlowPointReadsOverlap(t *testing.T) {
 	read := blockedRead{release}
 
 	note(1000, 5)
-	for taken, deadline := 0, time.Now().Add(time.Minute); taken < diskReadWorkers; runtime.Gosched() {
-		if d.take(read) {
-			taken++
-		} else if time.Now().After(deadline) {
-			t.Fatalf("%d reads are in flight", taken)
+	wantTaken := func(n int) {
+		for taken, deadline := 0, time.Now().Add(time.Minute); taken < n; runtime.Gosched() {
+			if d.take(read) {
+				taken++
+			} else if time.Now().After(deadline) {
+				t.Errorf("%d of %d reads were taken", taken, n)
+				return
+			}
+		}
+		for range 1000 {
+			if runtime.Gosched(); d.take(read) {
+				t.Errorf("more than %d reads were taken", n)
+			}
 		}
 	}
-	if d.take(read) {
-		t.Error("a read was queued behind busy workers")
+	const largeRows = 32
+	d.noteBytes(diskReadBytes / largeRows)
+	wantTaken(largeRows)
+	for range 1000 {
+		d.noteBytes(100)
 	}
+	wantTaken(diskReadWorkers - largeRows)
 	close(release)
 
 	note(1000, 20)

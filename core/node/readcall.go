@@ -247,6 +247,7 @@ func (c *readCall[Q, A, QP, AP]) finish(err error) {
 	read := c.h.opts.Clock()
 	if !c.kind.long {
 		c.h.diskReads.note(read.Sub(c.began))
+		c.h.diskReads.noteBytes(bytes)
 	}
 	c.policy.shared.throttles.ReadBytes.Pay(read, c.p.id.Index, int64(bytes))
 	c.conn.Reply(c.req, wire.ErrOK, AP(&c.answer))
