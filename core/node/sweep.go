@@ -2,6 +2,7 @@ package node
 
 import (
 	"maps"
+	"math"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
@@ -21,7 +22,7 @@ const (
 
 // sweeper removes expired rows and tombstones from the partitions that this node leads. It reads
 // each in passes from its first key to its last, a chunk at a time. Routine passes are slow; see
-// sweeppace.go for the fast ones. It is not safe for concurrent use.
+// sweeppace.go for the fast ones, and sweepsurvey.go for the slowest. It is not safe for concurrent use.
 type sweeper struct {
 	host    Host
 	handler *Handler
@@ -37,6 +38,7 @@ type sweeper struct {
 	selective bool               // passes start only where the forecast expects something
 	assessed  int                // calls of assess
 	hurried   []keys.PartitionID // partitions that are swept without waiting for their turn
+	surveyed  keys.PartitionID   // whose survey is being read
 	settled   chan struct{}      // of capacity 1: a proposal has ended
 }
 
@@ -53,6 +55,7 @@ type pass struct {
 	engine     *engine.Engine // that is led and whose forecast the passes keep up; nil if none
 	idle       bool           // its group slept when it was last assessed
 	wanted     bool           // there may be something to remove
+	expiring   bool           // rows with a TTL, or tombstones, are known to this pass
 	urgent     bool           // much has expired: the rest of this pass is hurried
 	yield      float64        // share of the last chunk's bytes that was removed
 	began      time.Time
@@ -78,7 +81,7 @@ func (s *sweeper) step() (touched int) {
 	for len(s.turn) > 0 {
 		id := s.turn[0]
 		s.turn = s.turn[1:]
-		if s.due(id) && s.chunkOf(id) {
+		if s.due(id) && (!s.selective || !s.passes[id].surveys()) && s.chunkOf(id) {
 			return sweepChunkTouched
 		}
 		if p := s.passes[id]; p != nil && p.done != nil { // there is more where that chunk came from
@@ -145,8 +148,9 @@ func (s *sweeper) chunk(g Group, p *pass) bool {
 	err := g.TryRead(func(v replica.View) error {
 		forecast, sweepable := v.Engine().Forecast(), g.Sweepable(before)
 		if p.next == nil {
+			ever, _ := forecast.Due(math.MaxUint32)
 			forecast.Restart()
-			p.began, p.read = s.clock(), leftBytes{}
+			p.began, p.read, p.expiring = s.clock(), leftBytes{}, ever > 0 || p.last.kept > 0
 		}
 		most, touched := p.chunkSize()
 		var removed, all int64
@@ -154,6 +158,7 @@ func (s *sweeper) chunk(g Group, p *pass) bool {
 			n := engine.RowBytes(row)
 			all += n
 			s.touched++
+			p.expiring = p.expiring || row.ExpireTS != 0 || row.Timetag.Deleted()
 			switch {
 			case sweepable(row):
 				removed += n

@@ -57,6 +57,7 @@ func (s *sweeper) run(ctx context.Context, perSecond int) error {
 			return nil
 		case <-assess.C:
 			s.assess()
+			s.survey()
 		case <-routine.C:
 			s.routine()
 		case <-s.settled:
@@ -97,7 +98,7 @@ func (s *sweeper) assess() {
 		if sleeper, ok := g.(idler); ok {
 			_, p.idle = sleeper.Idle()
 		}
-		err := g.TryRead(func(v replica.View) error { s.forecast(p, v); return nil })
+		err := g.TryRead(func(v replica.View) error { s.forecast(id, v); return nil })
 		if notLeader := (*replica.NotLeaderError)(nil); errors.As(err, &notLeader) {
 			*p = pass{idle: p.idle} // another node sweeps, so the forecast here goes stale
 		}
@@ -108,9 +109,13 @@ func (s *sweeper) assess() {
 }
 
 // forecast updates what a led partition needs.
-func (s *sweeper) forecast(p *pass, v replica.View) {
-	eng, now := v.Engine(), s.clock()
+func (s *sweeper) forecast(id keys.PartitionID, v replica.View) {
+	p, eng, now := s.passes[id], v.Engine(), s.clock()
 	due, complete := eng.Forecast().Due(sweepBefore(now))
+	p.expiring = p.expiring || due > 0
+	if !complete && p.surveys() && id != s.surveyed { // a load may have brought the first TTLs
+		p.next = nil
+	}
 	if p.engine != eng || !complete {
 		p.engine, p.wanted, p.after = eng, true, time.Time{}
 		return
