@@ -21,6 +21,7 @@ type balancer struct {
 	tooLarge map[keys.PartitionID]string // why a partition waits for disk space; rebuilt by each plan
 	noSite   map[keys.PartitionID]bool   // partitions that wait for a node at another site; likewise
 	planned  time.Time
+	freed    time.Time // when a copy last ended that others may wait for; zero once a round has seen that
 	round    *round    // of a large cluster, until its operators have started
 	moved    time.Time // when leaders were last moved for balance
 
@@ -72,6 +73,9 @@ func (b *balancer) advance(now time.Time, planner func() *planner, p *partition)
 	switch d.Verdict {
 	case placement.Done:
 		b.log.Info("operator ends", "operator", op.String())
+		if op.Add != nil && op.Kind != placement.KindMove {
+			b.freed = now
+		}
 		if op.For != "" { // a copy may take longer than the cooldown
 			b.pacer.rest(now, p.ID)
 		}

@@ -50,7 +50,11 @@ func (b *balancer) plan(tx *tx) {
 	if tx.full() {
 		return
 	}
-	if b.round == nil && tx.now.Sub(b.planned) >= b.planEvery() {
+	freed := !b.large() && !b.freed.IsZero() && tx.now.After(b.freed) // not in the write that ends the operator
+	if freed {
+		b.freed = time.Time{}
+	}
+	if b.round == nil && (freed || tx.now.Sub(b.planned) >= b.planEvery()) {
 		b.planned, b.round = tx.now, &round{topology: b.topology(), rules: b.rules()}
 		r := b.round
 		r.rules.Balance = r.rules.Balance && b.parts.calmFor(tx.now) >= b.opts.BalanceAfter

@@ -292,6 +292,9 @@ func (n *Node) take(reply *metaapi.HeartbeatReply) error {
 	n.joined = true
 	n.orders = reply
 	n.mu.Unlock()
+	if addsMember(reply) {
+		n.adding = n.opts.Clock()
+	}
 	if orderCount(reply) > 0 {
 		wake.Signal(n.ordered)
 	}

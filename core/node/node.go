@@ -166,6 +166,7 @@ type Node struct {
 	silent  bool   // nobody took the last one
 	alone   int    // heartbeats in a row that nobody took
 	warnAt  time.Time
+	adding  time.Time // of the last reply for which addsMember holds
 	differ  metaapi.Differ
 	reports []lastReport // in the order of Host.All
 
@@ -355,15 +356,13 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) runHeartbeats(ctx context.Context) error {
 	n.disks.patience, n.impatient = diskPatience, true
 	for {
+		began := time.Now()
 		if err := n.Beat(ctx); err != nil {
 			return err
 		}
+		interval := n.beatInterval(time.Since(began))
 		if retry.Sleep(ctx, minHeartbeatPause) != nil {
 			return nil
-		}
-		interval := n.opts.HeartbeatInterval
-		if n.silent || !n.Joined() { // clients wait for the new leaders' addresses, or its replicas for the answer
-			interval = n.opts.JoinInterval
 		}
 		select {
 		case <-ctx.Done():

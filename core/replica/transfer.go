@@ -17,6 +17,8 @@ import (
 const (
 	// refusalPause is how long a leader waits after a receiver has refused its snapshot.
 	refusalPause = int64(time.Second)
+	// busyPause replaces refusalPause if the receiver only lacks a free slot, which stays unused meanwhile.
+	busyPause = int64(100 * time.Millisecond)
 	// refusalMemory is how long a receiver reports that a snapshot did not fit.
 	refusalMemory = int64(30 * time.Second)
 	// failureLogEvery bounds how often a group warns of failed transfers.
@@ -38,7 +40,9 @@ func refusedByReceiver(err error) bool {
 // transferFailed logs a failure and delays the next attempt. It runs under Group.mu.
 func (g *Group) transferFailed(j job, err error) {
 	now := g.host.opts.Mono()
-	if refusedByReceiver(err) || errors.Is(err, errPostponed) {
+	if refusal, ok := errors.AsType[*transport.RefusedError](err); ok && refusal.Reason == transport.ReasonBusy {
+		g.snaps.retryAt = now + busyPause
+	} else if refusedByReceiver(err) || errors.Is(err, errPostponed) {
 		g.snaps.retryAt = now + refusalPause
 	}
 	log := g.logger.Debug
