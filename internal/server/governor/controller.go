@@ -52,6 +52,7 @@ const (
 // controller turns readings into speeds. It is not safe for concurrent use.
 type controller struct {
 	sources  [sources]source
+	noise    noise
 	speed    float64
 	harmless float64       // the highest speed since latency last rose
 	unused   time.Duration // since background work last waited
@@ -82,21 +83,24 @@ func (c *controller) step(r *reading) float64 {
 	for i := range c.sources {
 		strictest = max(strictest, c.sources[i].judge(&r.latency[i], r.elapsed, c.atFloor > settleFor))
 	}
+	c.noise.observe(r, strictest, c.speed)
 	switch {
 	case strictest == idle:
 		c.speed = math.Inf(1)
 	case c.unused > unusedFor, math.IsInf(c.speed, 1):
-		c.speed, c.harmless = Floor, Floor
+		c.speed, c.harmless, c.noise.steps = Floor, Floor, 0
 	case strictest == relearn:
 		c.speed = Floor
 	case strictest == slower:
-		c.speed = max(c.speed*slowDown, Floor)
-		c.harmless = c.speed
+		c.harmless = max(c.speed*slowDown, c.noise.least())
+		c.speed = min(c.speed, c.harmless)
 	case r.cpu > maxCPU: // shows at once, and is often a garbage collection
 		c.speed = max(c.speed*slowDown, Floor)
 	case strictest == faster && r.limited:
-		c.speed = min(max(c.speed*speedUp, min(c.speed*resume, c.harmless)), Ceiling)
+		c.speed = min(max(c.speed*speedUp, min(c.speed*resume, c.harmless), c.noise.least()), Ceiling)
 		c.harmless = max(c.harmless, c.speed)
+	default:
+		c.speed = max(c.speed, c.noise.least())
 	}
 	return c.speed
 }

@@ -18,6 +18,9 @@ type node struct {
 	cpu       float64
 	working   bool
 	pending   []float64 // speeds whose harm is still to come
+
+	// Stalls that background work does not cause begin at random times.
+	stallEvery, stallFor, stallLeft time.Duration
 }
 
 func newNode(s Source) *node {
@@ -35,11 +38,16 @@ func (n *node) run(d time.Duration) (all *histogram, meanSpeed float64) {
 		n.pending = append(n.pending, n.speed)
 		felt := n.pending[0]
 		n.pending = n.pending[1:]
+		if n.stallEvery > 0 && n.random.Int64N(int64(n.stallEvery/Window)) == 0 {
+			n.stallLeft = n.stallFor
+		}
 		for range n.perWindow {
 			took := time.Duration(float64(n.latency) * (1 + n.random.ExpFloat64()/4))
 			if n.working && n.random.Float64() < (felt-n.harmless)/10 {
 				took *= 10
 			}
+			took += n.stallLeft
+			n.stallLeft = max(n.stallLeft-Window/time.Duration(n.perWindow), 0)
 			r.latency[n.source][bucketOf(took)]++
 			all[bucketOf(took)]++
 		}
@@ -162,6 +170,36 @@ func TestRecoversFromLatencyThatItDidNotCause(t *testing.T) {
 	n.expect(t, "after latency rose", Floor)
 	n.run(time.Minute)
 	n.expect(t, "with a new baseline", Ceiling)
+}
+
+// Without the estimate of noise, the first three cases stay below a speed of 0.3 (V4).
+//
+//suite:norace
+func TestStallsThatItDidNotCauseStarveNoJob(t *testing.T) {
+	const ms = time.Millisecond
+	for _, c := range []struct{ every, lasts time.Duration }{
+		{time.Second, 100 * ms}, {3 * time.Second, 30 * ms}, {3 * time.Second, 300 * ms}, {10 * time.Second, 10 * ms},
+	} {
+		n := newNode(Writes)
+		n.perWindow, n.working, n.stallEvery, n.stallFor = 50, true, c.every, c.lasts
+		n.run(time.Second)    // ends the unlimited speed of an idle node
+		for hour := range 5 { // a backup of 1 TB at speed 1
+			if _, speed := n.run(time.Hour); speed < 0.7 {
+				t.Errorf("stalls of %s every %s: mean speed %.2f in hour %d", c.lasts, c.every, speed, hour)
+			}
+		}
+	}
+}
+
+func TestNoiseHidesNoHarm(t *testing.T) {
+	n := newNode(Writes)
+	n.stallEvery, n.stallFor = 3*time.Second, 10*time.Millisecond
+	before, _ := n.run(5 * time.Minute)
+	n.working, n.harmless = true, 0.5
+	during, speed := n.run(20 * time.Minute)
+	if got, base := during.quantile(0.99), before.quantile(0.99); got > base*2 {
+		t.Errorf("p99 %s after %s, at a mean speed of %.2f", got, base, speed)
+	}
 }
 
 func TestForgetsAHighBaseline(t *testing.T) {

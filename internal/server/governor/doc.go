@@ -18,4 +18,6 @@
 //
 // (governor.V3) A baseline learns only at the floor, so faster background work cannot raise its own
 // threshold. A baseline fades with time; the speed then returns to the floor until it is relearned.
+//
+// (governor.V4) Latency that rises as often near the floor as above it does not keep a long job at the floor.
 package governor
