@@ -99,9 +99,11 @@ func (g *Group) verifyStaged(id, xxh64 string, wait damage.Wait) error {
 	if err == nil {
 		defer f.Close()
 	}
-	for err == nil {
+	for buf := make([]byte, copyBytes); err == nil; {
 		if err = wait(copyBytes); err == nil {
-			_, err = io.CopyN(sum, f, copyBytes)
+			var n int
+			n, err = f.Read(buf)
+			_, _ = sum.Write(buf[:n]) // a hash never fails
 		}
 	}
 	switch {
