@@ -65,6 +65,9 @@ load: {bytes_per_second: 10GiB, parallel: 2}
 limits: {background_percent: 100}
 `
 
+// unpacedAuto leaves load.parallel at the program's default.
+var unpacedAuto = strings.Replace(unpaced, ", parallel: 2", "", 1)
+
 // openLake starts HDFS and three nodes that have these settings beside the usual ones. The caller closes it.
 func (r *runner) openLake(settings string) (*lake, error) {
 	l, err := r.openCluster(3, settings)

@@ -61,7 +61,7 @@ var (
 	measureBuild      = withLake("", (*lake).build)
 	measureBulkload   = withLake(unpaced, (*lake).bulkload)
 	measureBackup     = withLake(unpaced, (*lake).backup)
-	measureRestore    = withLake(unpaced, (*lake).restore)
+	measureRestore    = withLake(unpacedAuto, (*lake).restore)
 	measureRestoreAt  = withLake(unpaced, (*lake).restoreAt)
 	measureBackupLive = withLake("", (*lake).backupLive)
 	measureBackground = withLake("", (*lake).background)

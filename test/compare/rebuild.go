@@ -57,9 +57,10 @@ func (l *lake) fillTwoNodes() (err error) {
 	return err
 }
 
-// fillThirdNode returns once its replicas vote.
+// fillThirdNode returns once its replicas vote. The count is raised first, or the balancer would move
+// replicas to the empty node, and those partitions would be copied twice.
 func (l *lake) fillThirdNode() error {
-	for _, args := range [][]string{{"node", "undrain", "3"}, {"table", "replicas", lakeTable, "3"}} {
+	for _, args := range [][]string{{"table", "replicas", lakeTable, "3"}, {"node", "undrain", "3"}} {
 		if _, err := l.verb(args...); err != nil {
 			return err
 		}
