@@ -81,6 +81,7 @@ func TestSweepHurriesWhenMuchHasExpired(t *testing.T) {
 			putRows(r, "a-live", 10_000, 0)
 			if !c.known {
 				drain(&w.sweeper)
+				w.sweeper.survey() // the last chunk of the first pass
 			}
 			putRows(r, "z-ttl-", c.rows, w.clock.seconds()+60)
 			if c.known {
