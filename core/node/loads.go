@@ -694,20 +694,6 @@ func (r *stagedReader) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// WriteTo spares io.Copy a copy of each chunk.
-func (r *stagedReader) WriteTo(w io.Writer) (written int64, err error) {
-	for {
-		n, err := w.Write(r.chunk)
-		written, r.chunk = written+int64(n), r.chunk[n:]
-		if err != nil || r.end {
-			return written, err
-		}
-		if err := r.fetch(); err != nil {
-			return written, err
-		}
-	}
-}
-
 func (r *stagedReader) fetch() (err error) {
 	addr, known := r.loads.opts.Book.PeerAddr(r.node)
 	if !known {

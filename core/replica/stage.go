@@ -99,11 +99,9 @@ func (g *Group) verifyStaged(id, xxh64 string, wait damage.Wait) error {
 	if err == nil {
 		defer f.Close()
 	}
-	for buf := make([]byte, copyBytes); err == nil; {
+	for err == nil {
 		if err = wait(copyBytes); err == nil {
-			var n int
-			n, err = f.Read(buf)
-			_, _ = sum.Write(buf[:n]) // a hash never fails
+			_, err = io.CopyN(sum, f, copyBytes)
 		}
 	}
 	switch {
