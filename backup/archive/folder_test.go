@@ -55,9 +55,9 @@ func newFullFolder(t *testing.T) *fullFolder {
 	}
 	f.put(object(9), "garbage")
 	must(t, s.Remove(ctx, f.base.ID))
-	f.put("unneeded/0_9000000000000000", "") // put backdates the objects to before their pin
 	_, err := s.Sweep(ctx, false)
 	must(t, errors.Join(err, s.Pin(ctx, "load", "a test")))
+	f.put("unneeded/0_9000000000000000", "") // put backdates the objects to before their pin
 	f.put(object(6), "garbage")
 	_, err = s.Sweep(ctx, false) // this one waits for the pin
 	must(t, err)

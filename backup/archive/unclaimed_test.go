@@ -3,6 +3,7 @@ package archive
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -61,6 +62,12 @@ func TestFolderWithoutManifestsKeepsItsData(t *testing.T) {
 		},
 		"a copy after a removal": func(f *fullFolder) {
 			must(f.t, errors.Join(f.store.Unpin(ctx, "load"), f.store.Remove(ctx, f.first), f.store.Remove(ctx, f.second)))
+			f.put(fmt.Sprintf("objects/00/%064x", 77), "copied")
+		},
+		"a copy with the times of swept objects": func(f *fullFolder) {
+			lose(f)
+			f.put("unneeded/0_9000000000000000", "")
+			gc(f)
 			f.put(fmt.Sprintf("objects/00/%064x", 77), "copied")
 		},
 		"a copy with older times after a failed job": func(f *fullFolder) {
@@ -127,16 +134,42 @@ func (f *fixture) failedJob() {
 	must(f.t, errors.Join(err, f.store.CheckClaimed(ctx), f.store.Unpin(ctx, "failed")))
 }
 
-func TestFailedFirstBackupIsCollected(t *testing.T) {
+func TestFailedFirstJobIsCollected(t *testing.T) {
 	t.Parallel()
-	f := &fullFolder{fixture: &fixture{t: t, dir: t.TempDir()}}
-	files, err := local.Open(f.dir)
-	must(t, err)
-	defer files.Close()
-	f.store, err = store.Create(t.Context(), files, backuptest.Owner)
-	must(t, err)
-	f.failedJob()
-	if must(t, f.collect()); len(f.data()) > 0 || f.store.Warnings() != nil {
-		t.Errorf("%q are left, with the warnings %q", f.data(), f.store.Warnings())
+	ctx, checkpoint := t.Context(), t.TempDir()
+	must(t, os.WriteFile(checkpoint+"/000001.sst", make([]byte, 1<<20), 0o644))
+	upload := func(f *fixture, opts store.UploadOptions) {
+		must(f.t, f.store.Pin(ctx, "job", "a test"))
+		w, err := f.store.Writer(ctx, "job")
+		must(f.t, err)
+		if _, _, err = w.Upload(ctx, checkpoint, opts); len(f.data()) == 0 {
+			f.t.Fatalf("nothing was stored: %v", err)
+		}
+	}
+	for name, fail := range map[string]func(*fixture){
+		"a backup": (*fixture).failedJob,
+		"a killed mirror": func(f *fixture) {
+			upload(f, store.UploadOptions{})
+			must(f.t, (&store.Mirror{From: f.store, To: f.store, Pin: "job"}).Unpin(ctx))
+		},
+		"a late upload": func(f *fixture) {
+			upload(f, store.UploadOptions{Open: func(path string) (io.ReadCloser, error) {
+				file, err := os.Open(path)
+				return file, errors.Join(err, f.store.Unpin(ctx, "job"))
+			}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := &fullFolder{fixture: &fixture{t: t, dir: t.TempDir()}}
+			files, err := local.Open(f.dir)
+			must(t, err)
+			defer files.Close()
+			f.store, err = store.Create(ctx, files, backuptest.Owner)
+			must(t, err)
+			fail(f.fixture)
+			if must(t, f.collect()); len(f.data()) > 0 || f.store.Warnings() != nil {
+				t.Errorf("%q are left, with the warnings %q", f.data(), f.store.Warnings())
+			}
+		})
 	}
 }

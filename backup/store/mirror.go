@@ -33,7 +33,8 @@ func (m *Mirror) Unpin(ctx context.Context) error {
 	for _, s := range []*Store{m.To, m.From} {
 		for info, err := range s.List(ctx, pinsFolder) {
 			if err == nil && strings.HasPrefix(path.Base(info.Name), m.Pin) {
-				err = s.removeCheck(ctx, info.Name)
+				name := strings.TrimSuffix(path.Base(info.Name), jsonSuffix)
+				err = unlessReadOnly(ctx, func(ctx context.Context) error { return s.Unpin(ctx, name) })
 			}
 			if err != nil {
 				return err

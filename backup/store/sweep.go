@@ -77,6 +77,9 @@ func (s *Store) Sweep(ctx context.Context, dryRun bool) (SweepResult, error) {
 	if err := w.run(ctx); err != nil && !errors.Is(err, errUnclaimed) { // Warnings has that
 		return w.result, fmt.Errorf("sweep %s: %w", s, err)
 	}
+	if w.result.Removed > 0 && !dryRun {
+		_ = unlessReadOnly(ctx, s.noteSwept)
+	}
 	w.result.WaitingFor = slices.Sorted(maps.Keys(w.waits))
 	return w.result, nil
 }

@@ -20,6 +20,9 @@ import (
 const (
 	unneededFolder = "unneeded"
 	unneededName   = unneededFolder + "/%d_%d"
+
+	// noteLateFor bounds how long unreachable storage delays the end of a cancelled upload.
+	noteLateFor = 5 * time.Second
 )
 
 // period is a closed range of modification times, in Unix microseconds of the storage's clock.
@@ -27,8 +30,7 @@ type period struct{ from, to int64 }
 
 func (p period) name() string { return fmt.Sprintf(unneededName, p.from, p.to) }
 
-// startOf returns the earliest time of an object of a pin's job. The clocks of a storage's servers differ slightly.
-func startOf(pin blob.Info) int64 { return pin.Modified.Add(-time.Second).UnixMicro() }
+func (p period) has(at int64) bool { return p.from <= at && at <= p.to }
 
 // unneededPeriods returns the folder's records. If the folder has a manifest, they are out of date.
 func (s *Store) unneededPeriods(ctx context.Context) (all []period, _ error) {
@@ -77,11 +79,11 @@ func (s *Store) accountsForData(ctx context.Context) (bool, error) {
 	}
 	for _, f := range pins {
 		if !f.invalid || f.holds() {
-			periods = append(periods, period{startOf(f.Info), math.MaxInt64})
+			periods = append(periods, period{f.Modified.UnixMicro(), math.MaxInt64})
 		}
 	}
 	return !slices.ContainsFunc(times, func(at int64) bool {
-		return !slices.ContainsFunc(periods, func(p period) bool { return p.from <= at && at <= p.to })
+		return !slices.ContainsFunc(periods, func(p period) bool { return p.has(at) })
 	}), nil
 }
 
@@ -114,25 +116,41 @@ func (s *Store) noteUnneeded(ctx context.Context, since int64) error {
 	return s.notePeriod(ctx, period{slices.Min(times), slices.Max(times)})
 }
 
-// removePin removes a pin's file. In a folder that has had no backup since its last record, a record takes its place.
+// firstJobSince returns the time of a pin's file, or 0 if the folder has no record, as after its first backup.
+func (s *Store) firstJobSince(ctx context.Context, pinFile string) (int64, error) {
+	if has, err := s.hasFileIn(ctx, unneededFolder); !has {
+		return 0, err
+	}
+	pin, err := s.files.Stat(ctx, pinFile)
+	return pin.Modified.UnixMicro(), err
+}
+
+// removePin removes a pin's file. In a folder without a backup, a record takes its place.
 func (s *Store) removePin(ctx context.Context, name string) error {
-	if has, err := s.hasFileIn(ctx, unneededFolder); err != nil {
+	since, err := s.firstJobSince(ctx, name)
+	if err == nil && since != 0 {
+		err = s.noteUnneeded(ctx, since)
+	}
+	full := errors.Is(err, blob.ErrFull)
+	if err != nil && !full {
 		return err
-	} else if !has {
-		return s.files.Remove(ctx, name)
 	}
-	pin, err := s.files.Stat(ctx, name)
-	if err != nil {
-		return err
-	}
-	noted := s.noteUnneeded(ctx, startOf(pin))
-	if noted != nil && !errors.Is(noted, blob.ErrFull) {
-		return noted
-	}
-	if err = s.files.Remove(ctx, name); err == nil && noted != nil {
-		_ = s.noteUnneeded(ctx, startOf(pin)) // there may be room for a name now; at worst, the data stays
+	if err = s.files.Remove(ctx, name); err == nil && full {
+		_ = s.noteUnneeded(ctx, since) // there may be room for a name now; at worst, the data stays
 	}
 	return err
+}
+
+// noteLate records the objects of an upload that has outlasted its job, as on a node that was cut off.
+func (w *Writer) noteLate(ctx context.Context) {
+	if w.firstSince == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), noteLateFor)
+	defer cancel()
+	if pinned, err := w.store.hasFile(ctx, pinName(w.pin)); !pinned && err == nil {
+		_ = w.store.noteUnneeded(ctx, w.firstSince) // at worst, the data stays
+	}
 }
 
 // noteBackups removes the records if the folder has a manifest.
@@ -144,6 +162,27 @@ func (s *Store) noteBackups(ctx context.Context) error {
 	if has, err := s.hasManifests(ctx); !has {
 		return err
 	}
+	return s.removePeriods(ctx, periods)
+}
+
+// noteSwept ends the records whose objects are gone, so that they do not cover a later copy of old files.
+func (s *Store) noteSwept(ctx context.Context) error {
+	periods, err := s.unneededPeriods(ctx)
+	if len(periods) == 0 {
+		return err
+	}
+	times, err := s.objectTimes(ctx, 0)
+	periods = slices.DeleteFunc(periods, func(p period) bool { return p == period{} || slices.ContainsFunc(times, p.has) })
+	if err != nil || len(periods) == 0 {
+		return err
+	}
+	if err := s.notePeriod(ctx, period{}); err != nil {
+		return err
+	}
+	return s.removePeriods(ctx, periods)
+}
+
+func (s *Store) removePeriods(ctx context.Context, periods []period) error {
 	for _, p := range periods {
 		if err := s.files.Remove(ctx, p.name()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
