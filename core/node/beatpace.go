@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
@@ -17,11 +18,29 @@ const (
 	addingRestFactor = 10
 )
 
-// addsMember reports whether a reply has an order that adds a member to an existing group.
-func addsMember(reply *metaapi.HeartbeatReply) bool {
-	joins := func(c metaapi.CreateReplica) bool { return len(c.Initial) == 0 }
-	adds := func(s metaapi.Step) bool { return s.Kind == metaapi.StepAddLearner || s.Kind == metaapi.StepPromote }
-	return slices.ContainsFunc(reply.Create, joins) || slices.ContainsFunc(reply.Steps, adds)
+// addOrder identifies an order that adds a member to an existing group. One that creates its replica has no kind.
+type addOrder struct {
+	member keys.ReplicaID
+	kind   metaapi.StepKind
+}
+
+// noteAdding ignores the orders of the previous reply, which may be repeated for hours.
+func (n *Node) noteAdding(reply *metaapi.HeartbeatReply) {
+	var orders []addOrder
+	for _, c := range reply.Create {
+		if len(c.Initial) == 0 {
+			orders = append(orders, addOrder{member: keys.ReplicaID{Partition: c.Partition, Member: c.Member}})
+		}
+	}
+	for _, s := range reply.Steps {
+		if s.Kind == metaapi.StepAddLearner || s.Kind == metaapi.StepPromote {
+			orders = append(orders, addOrder{keys.ReplicaID{Partition: s.Partition, Member: s.Member.Number}, s.Kind})
+		}
+	}
+	if slices.ContainsFunc(orders, func(o addOrder) bool { return !slices.Contains(n.adds, o) }) {
+		n.adding = n.opts.Clock()
+	}
+	n.adds = orders
 }
 
 // beatInterval returns the time until the next heartbeat, given the duration of the last one.

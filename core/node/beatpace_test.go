@@ -24,4 +24,7 @@ func TestHeartbeatsAreFrequentWhileAMemberIsAdded(t *testing.T) {
 	expect("after a slow heartbeat", time.Second/2, time.Second)
 	w.clock.Advance(addingFor)
 	expect("during a long copy", fast, time.Second)
+	expect("after the next order", fast, 100*time.Millisecond, metaapi.Step{Kind: metaapi.StepPromote})
+	w.clock.Advance(addingFor)
+	expect("while that order is repeated", fast, time.Second, metaapi.Step{Kind: metaapi.StepPromote})
 }

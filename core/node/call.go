@@ -41,6 +41,7 @@ type call struct {
 	began    time.Time // the work itself, after waits and queues; arrived where there were none
 	paced    time.Time // up to when a long read has paid for its work
 	large    bool      // it has a place in its table's largeReads
+	extra    bool      // it began beside ReadWorkers others, so without a slow disk it would have seen their answers
 	cutShort bool      // its answer stopped growing, because its connection was full
 }
 
@@ -161,7 +162,7 @@ func (c *call) awaitRoom() bool {
 		c.policy.shared.largeReads <- struct{}{}
 		c.large = true
 	}
-	c.cutShort = c.cutShort || c.conn.Full()
+	c.cutShort = c.cutShort || c.extra && c.conn.Full()
 	return !c.cutShort
 }
 

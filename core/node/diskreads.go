@@ -18,6 +18,7 @@ type diskReads struct {
 	lastLarge atomic.Pointer[time.Time] // when a long read last built a large answer
 	rowBytes  atomic.Int64              // about the largest row of the last point reads; 0 if all workers can hold one
 	busy      atomic.Int64              // workers
+	long      atomic.Int32              // long reads that run
 	// workers has no queue: if all are busy the caller does the task, which slows down its connection.
 	workers chan diskTask
 }

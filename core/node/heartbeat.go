@@ -292,9 +292,7 @@ func (n *Node) take(reply *metaapi.HeartbeatReply) error {
 	n.joined = true
 	n.orders = reply
 	n.mu.Unlock()
-	if addsMember(reply) {
-		n.adding = n.opts.Clock()
-	}
+	n.noteAdding(reply)
 	if orderCount(reply) > 0 {
 		wake.Signal(n.ordered)
 	}

@@ -166,7 +166,8 @@ type Node struct {
 	silent  bool   // nobody took the last one
 	alone   int    // heartbeats in a row that nobody took
 	warnAt  time.Time
-	adding  time.Time // of the last reply for which addsMember holds
+	adding  time.Time  // when the newest addOrder arrived
+	adds    []addOrder // of the last reply
 	differ  metaapi.Differ
 	reports []lastReport // in the order of Host.All
 

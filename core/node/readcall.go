@@ -179,7 +179,9 @@ func (c *readCall[Q, A, QP, AP]) run(ctx context.Context) {
 		return
 	}
 	if c.kind.long && !c.waiting {
-		c.waiting, c.paced = true, c.began
+		running := &c.h.diskReads.long
+		c.waiting, c.paced, c.extra = true, c.began, int(running.Add(1)) > c.h.opts.ReadWorkers
+		defer running.Add(-1)
 		c.try()
 		return
 	}

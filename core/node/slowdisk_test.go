@@ -181,7 +181,7 @@ func TestColdSwapThatLosesGetsItsTurn(t *testing.T) {
 func TestWritesThatHaveWaitedAreCheckedAgain(t *testing.T) {
 	for want, meanwhile := range map[string]func(*coldFixture){
 		"ERR_INVALID_STATE ERR_INVALID_STATE": func(f *coldFixture) { f.setEnvs(map[string]string{"replica.deny_client_request": "reconfig*write"}) },
-		"ERR_OK ERR_BUSY":                     func(f *coldFixture) { f.clock.Advance(maxQueueWait + 1) },
+		"ERR_BUSY ERR_BUSY":                   func(f *coldFixture) { f.clock.Advance(maxQueueWait + 1) },
 		"ERR_OPERATION_DISABLED ERR_OPERATION_DISABLED": func(f *coldFixture) {
 			p := f.partitions.get(testPartition)
 			lapsed := *p.policy.Load()
@@ -261,6 +261,8 @@ func TestLargeAnswersWaitForRoom(t *testing.T) {
 			room <- struct{}{}
 		}
 		small, large := f.start(wire.RPCBatchGet, coldBatch(100)), f.start(wire.RPCBatchGet, coldBatch(520))
+		large.full.Store(true) // one of the usual workers completes its answer all the same
+		f.diskReads.long.Add(int32(f.opts.ReadWorkers))
 		unread := f.start(wire.RPCBatchGet, coldBatch(520))
 		unread.full.Store(true)
 		before := large.state(t)
@@ -293,6 +295,7 @@ func TestAnswersStopGrowingOnceTheirConnectionIsFull(t *testing.T) {
 		lower, upper := keys.HashKeyBounds(hashKey)
 		f.start(wire.RPCGetScanner, &wire.GetScannerRequest{StartKey: lower, StopKey: upper, BatchSize: batch}).read(t, &first)
 		f.disk.released = held
+		f.diskReads.long.Add(int32(f.opts.ReadWorkers))
 
 		multi := f.start(wire.RPCMultiGet, &wire.MultiGetRequest{HashKey: hashKey, StartSortKey: []byte("0750")})
 		f.sent = nil

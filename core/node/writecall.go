@@ -46,6 +46,7 @@ type writeCall[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 	broken error                // what broke the storage under an evaluation
 
 	waiter     waiter // its propose is the method afterTurn, bound once
+	queued     time.Time
 	prefetched bool
 
 	done      func(replica.Result) // the method finish, bound once
@@ -152,6 +153,7 @@ func (c *writeCall[Q, A, QP, AP]) unpackAndGo() {
 	if c.write.RouteKey = c.kind.route(&c.args); c.kind.ticket != nil {
 		c.waiter.ticket = c.kind.ticket(&c.args)
 	}
+	c.queued = c.began
 	if c.kind.evaluate != nil && c.h.diskReads.likely() {
 		if c.p.turns.handOver(c.write.RouteKey, &c.waiter, c.h.diskReads, c) {
 			return
@@ -172,9 +174,9 @@ func (c *writeCall[Q, A, QP, AP]) runElsewhere() {
 }
 
 func (c *writeCall[Q, A, QP, AP]) afterTurn() {
-	switch queued := c.began; {
+	switch {
 	case c.refusedAfterWait():
-	case c.began.Sub(queued) > maxQueueWait:
+	case c.began.Sub(c.queued) > maxQueueWait:
 		c.fail(wire.ErrBusy)
 	default:
 		c.propose()
