@@ -79,6 +79,11 @@ func (r *scanner) readWindows(
 	if shown := notes.Shown[url]; shown.Identity == s.Identity() {
 		maps.Copy(w.lives, shown.Dropped)
 	}
+	for key, life := range notes.Shown[origin].Dropped { // a mirror may have no trace of the table
+		if origin != url && life.End > w.lives[key].End {
+			w.lives[key] = life
+		}
+	}
 	reading, cancel := context.WithTimeout(ctx, readWindowsFor)
 	defer cancel()
 	r.past.Follow(&r.planner)
@@ -146,8 +151,13 @@ func (ws windows) addVanished(ctx context.Context, s *store.Store, url, origin s
 		for _, key := range dropped {
 			life := ws.lives[key]
 			start, first := old.Tables[life.Table], cmp.Or(life.First, life.End)
-			if life.First == 0 && origin != url && life.End > w.Since.UnixMicro() { // a mirror owes what its origin has promised
-				start = cmp.Or(start, notes.Shown[origin].Tables[life.Table])
+			switch { // a mirror may have started after the drop, and copies the oldest backups last
+			case origin == url || p.exact == 0:
+			case life.First != 0 && (start.Window == 0 || life.First < start.UnixMicro):
+				start = retention.Start{UnixMicro: life.First, Window: p.exact}
+				shown.Tables[life.Table] = start
+			case start.Window == 0:
+				start = notes.Shown[origin].OwedByMirror(key, p.exact)
 			}
 			if from, to := time.UnixMicro(start.UnixMicro), time.UnixMicro(first); found && start.Lost(to, time.Now(), p.exact) {
 				w.Gaps = append(w.Gaps, retention.Gap{

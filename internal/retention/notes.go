@@ -48,6 +48,15 @@ func (s Start) Lost(first, now time.Time, window time.Duration) bool {
 	return s.Window > 0 && s.UnixMicro < first.UnixMicro() && now.Sub(first) < min(s.Window, window)
 }
 
+// OwedByMirror returns the start of a dropped table's window in a mirror of this folder that has yet to show one.
+func (s Shown) OwedByMirror(key string, window time.Duration) Start {
+	life := s.Dropped[key]
+	if life.First != 0 {
+		return Start{UnixMicro: life.First, Window: window}
+	}
+	return s.Tables[life.Table]
+}
+
 // AddOtherFolders records folders by their URLs.
 func (n *Notes) AddOtherFolders(urls ...string) {
 	all := slices.Clone(n.OtherFolders)

@@ -210,3 +210,34 @@ func TestStatusShowsVanishedManifests(t *testing.T) {
 	testenv.Must(t, errors.Join(os.RemoveAll(a.dir+"/backups"), os.RemoveAll(a.dir+"/manifest-copies")))
 	await("data but no manifests")
 }
+
+//suite:norace
+//suite:variant
+func TestMirrorOwesATableThatWasDroppedBeforeIt(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	mirror, a := t.TempDir(), newArchived(t)
+	await := func(text string) {
+		t.Helper()
+		testenv.Eventually(t, text, func(context.Context) error {
+			if all := a.protection().Recoverable; !strings.Contains(fmt.Sprint(all), text) {
+				return fmt.Errorf("%+v", all)
+			}
+			return nil
+		})
+	}
+	a.ok("backup schedule set s --cluster --archive --keep 5 --wait --to "+a.url+never, "")
+	old, _ := filepath.Glob(a.dir + "/backups/*.json")
+	until := time.Now().Add(7 * time.Second)
+	a.await("the log has cuts of all tables", func(s admin.Stream) bool { return s.Out.Reached.After(until) })
+	a.ok("table drop t --yes", "")
+	a.ok("table create t --partitions 2", "") // so that no live table has log of that time
+	a.ok("backup mirror start --keep-for 1h "+a.url+" file://"+mirror, "")
+	await(mirror + " ok ")
+	for _, name := range old {
+		for _, folder := range []string{"backups", "manifest-copies"} {
+			testenv.Must(t, os.Remove(filepath.Join(mirror, folder, filepath.Base(name))))
+		}
+	}
+	await("accept-gap file://" + mirror)
+}
