@@ -8,7 +8,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
@@ -142,7 +141,8 @@ func (s *Store) Verifications(ctx context.Context) (all []Verification, err erro
 	return all, nil
 }
 
-// TidyChecks removes the findings and verifications of files that are gone.
+// TidyChecks removes the findings and verifications of files that are gone. Accepted gaps stay, because
+// the control plane may remember a window that begins before the oldest backup.
 func (s *Store) TidyChecks(ctx context.Context) error {
 	findings, err := s.Findings(ctx, "")
 	if err != nil {
@@ -153,16 +153,10 @@ func (s *Store) TidyChecks(ctx context.Context) error {
 		return err
 	}
 	about := map[string][]string{} // checks by their file
-	backups := sync.OnceValues(func() ([]manifest.ID, error) { return s.Backups(ctx) })
 	for _, f := range findings {
-		if strings.HasPrefix(f.Part, gapPrefix) { // an accepted gap matters for as long as a backup precedes it
-			if ids, err := backups(); err != nil {
-				return err
-			} else if len(ids) > 0 && backupName(ids[0]) < f.File {
-				continue
-			}
+		if !strings.HasPrefix(f.Part, gapPrefix) {
+			about[f.File] = append(about[f.File], f.name())
 		}
-		about[f.File] = append(about[f.File], f.name())
 	}
 	for _, v := range verifications {
 		about[backupName(v.Backup)] = append(about[backupName(v.Backup)], v.name())

@@ -240,4 +240,11 @@ func TestMirrorOwesATableThatWasDroppedBeforeIt(t *testing.T) {
 		}
 	}
 	await("accept-gap file://" + mirror)
+	for _, r := range a.protection().Recoverable {
+		if r.Folder == "file://"+mirror {
+			a.ok(strings.TrimPrefix(r.Fix, "pegasus "), "")
+		}
+	}
+	testenv.Must(t, backuptest.Open(t, mirror).TidyChecks(t.Context()))
+	await(mirror + " ok ")
 }
