@@ -81,6 +81,7 @@ func (r *scanner) readWindows(
 	}
 	for key, life := range notes.Shown[origin].Dropped { // a mirror may have no trace of the table
 		if origin != url && life.End > w.lives[key].End {
+			life.First = w.lives[key].First // the origin's oldest backup may expire before it is copied
 			w.lives[key] = life
 		}
 	}
