@@ -28,6 +28,7 @@ type coldNode struct {
 	*runner
 	disk    string // a directory on the disk that is measured
 	delay   time.Duration
+	length  time.Duration // of a measurement
 	cluster *servers
 	table   *coldTable
 
@@ -37,7 +38,7 @@ type coldNode struct {
 
 // openColdNode starts a node on a fresh copy of its table. The caller closes it.
 func (r *runner) openColdNode(delay time.Duration, rowBytes int) (_ *coldNode, err error) {
-	n := &coldNode{runner: r, delay: delay}
+	n := &coldNode{runner: r, delay: delay, length: r.seconds}
 	defer n.closeOnError(&err)
 	if err := r.env.open(r.dir, r.cold); err != nil {
 		return nil, err
@@ -133,7 +134,7 @@ func (n *coldNode) run(l coldLoad) (*coldResult, error) {
 		}
 	}
 	before, beforeErr := n.delayedReads()
-	got, err := n.measure(l, n.seconds)
+	got, err := n.measure(l, n.length)
 	after, afterErr := n.delayedReads()
 	if err := errors.Join(beforeErr, err, afterErr); err != nil {
 		return nil, err

@@ -96,6 +96,7 @@ func (n *coldNode) gets() ([]Figure, error) {
 }
 
 func (n *coldNode) readingWrites() ([]Figure, error) {
+	n.length = 4 * n.seconds // the rate of writes takes longer to level off
 	gets, err := n.run(coldLoad{do: n.table.get, clients: coldClients, reads: 1, probed: true})
 	if err != nil {
 		return nil, err

@@ -15,7 +15,7 @@ var headlineRows = []string{
 	"write64", "write2048", "read256", "parts1", "parts64", "parts1024", "idle",
 	"cold-get-local", "cold-get-1ms", "cold-get-3ms", "cold-write-3ms", "cold-write-20ms", "cold-batch-3ms", "cold-batch-20ms",
 	"cold-100kb-3ms", "cold-1mib-3ms", "rebuild", "initial-sync",
-	"link-peak", "restore", "replay", "backup-live", "ttl", "fill", "fill-reads", "fill-backup", "hbase", "ycsb-slow", "ycsb-local",
+	"link-peak", "restore", "restore-one", "replay", "backup-live", "ttl", "fill", "fill-reads", "fill-backup", "hbase", "ycsb-slow", "ycsb-local",
 }
 
 func (r *row) headline() bool { return slices.Contains(headlineRows, r.name) }

@@ -58,19 +58,17 @@ const (
 	lakeTimeout    = 5 * time.Minute // to start in: the first time the jars of Hadoop are fetched
 )
 
-// unpaced has the work for backups and loads take what it can get.
-const unpaced = `
-backup: {bytes_per_second: 0}
-load: {bytes_per_second: 10GiB, parallel: 2}
-limits: {background_percent: 100}
-`
+// These settings have the work for backups and loads take what it can get. unpacedAuto leaves
+// load.parallel at the program's default.
+const (
+	unpacedBackups = "backup: {bytes_per_second: 0}\nlimits: {background_percent: 100}\n"
+	unpaced        = unpacedBackups + "load: {bytes_per_second: 10GiB, parallel: 2}\n"
+	unpacedAuto    = unpacedBackups + "load: {bytes_per_second: 10GiB}\n"
+)
 
-// unpacedAuto leaves load.parallel at the program's default.
-var unpacedAuto = strings.Replace(unpaced, ", parallel: 2", "", 1)
-
-// openLake starts HDFS and three nodes that have these settings beside the usual ones. The caller closes it.
-func (r *runner) openLake(settings string) (*lake, error) {
-	l, err := r.openCluster(3, settings)
+// openLake starts HDFS, and nodes that have these settings beside the usual ones. The caller closes it.
+func (r *runner) openLake(nodes int, settings string) (*lake, error) {
+	l, err := r.openCluster(nodes, settings)
 	if err != nil {
 		return nil, err
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
-var lakeGroup = &group{Title: "Backups and restores", About: `Three nodes and an HDFS with one NameNode and one DataNode share one machine's cores and disk. Rows
+var lakeGroup = &group{Title: "Backups and restores", About: `Three nodes, unless stated, and an HDFS with one NameNode and one DataNode share one machine's cores and disk. Rows
 have 1,000 incompressible bytes, and the [command](#provenance) gives the table's size.
 
 Restores are unthrottled. Plain copies are the best of Hadoop's own get with 1 and 4 threads, without
@@ -33,7 +33,8 @@ var lakeRows = []row{
 	{name: "build", what: "building a dataset", special: measureBuild, group: lakeOtherGroup},
 	{name: "bulkload", what: "bulk load", special: measureBulkload, group: lakeOtherGroup},
 	{name: "backup", what: "backup", special: measureBackup, group: lakeOtherGroup},
-	{name: "restore", what: "restore", special: measureRestore, group: lakeGroup},
+	{name: "restore", what: "restore, three nodes and replicas", special: measureRestore, group: lakeGroup},
+	{name: "restore-one", what: "restore, one node", special: measureRestoreOne, group: lakeGroup},
 	{name: "restore-at", what: "point-in-time recovery", special: measureRestoreAt, group: lakeOtherGroup},
 	{name: "replay", what: "point-in-time recovery", special: measureReplay, group: lakeGroup},
 	{name: "backup-live", what: "backup under load", special: measureBackupLive, group: lakeGroup},
@@ -41,9 +42,9 @@ var lakeRows = []row{
 }
 
 // withLake runs a measurement on a lake of its own.
-func withLake(settings string, measure func(*lake) ([]Figure, error)) func(*runner, *row) (*Special, error) {
+func withLake(nodes int, settings string, measure func(*lake) ([]Figure, error)) func(*runner, *row) (*Special, error) {
 	return func(r *runner, w *row) (_ *Special, err error) {
-		l, err := r.openLake(settings)
+		l, err := r.openLake(nodes, settings)
 		if err != nil {
 			return nil, err
 		}
@@ -58,13 +59,14 @@ func withLake(settings string, measure func(*lake) ([]Figure, error)) func(*runn
 }
 
 var (
-	measureBuild      = withLake("", (*lake).build)
-	measureBulkload   = withLake(unpaced, (*lake).bulkload)
-	measureBackup     = withLake(unpaced, (*lake).backup)
-	measureRestore    = withLake(unpacedAuto, (*lake).restore)
-	measureRestoreAt  = withLake(unpaced, (*lake).restoreAt)
-	measureBackupLive = withLake("", (*lake).backupLive)
-	measureBackground = withLake("", (*lake).background)
+	measureBuild      = withLake(3, "", (*lake).build)
+	measureBulkload   = withLake(3, unpaced, (*lake).bulkload)
+	measureBackup     = withLake(3, unpaced, (*lake).backup)
+	measureRestore    = withLake(3, unpacedAuto, (*lake).restore)
+	measureRestoreOne = withLake(1, unpacedAuto, (*lake).restore)
+	measureRestoreAt  = withLake(3, unpaced, (*lake).restoreAt)
+	measureBackupLive = withLake(3, "", (*lake).backupLive)
+	measureBackground = withLake(3, "", (*lake).background)
 )
 
 // build is what the builder does for each second of a core.
@@ -303,7 +305,7 @@ func (l *lake) restore() ([]Figure, error) {
 		return nil, err
 	}
 	return []Figure{
-		{What: "speed with three replicas, including verification", Value: float64(l.lake.data) / mebibyte / took.Seconds(), Unit: "MiB/s"},
+		{Key: "speed", What: "speed, including verification", Value: float64(l.lake.data) / mebibyte / took.Seconds(), Unit: "MiB/s"},
 		{Key: "unsynced", What: "speed relative to one unsynced copy out of HDFS", Value: plain.Seconds() / took.Seconds(), Unit: "x"},
 		{Key: "synced", What: "speed relative to a synced copy per replica", Value: synced.Seconds() / took.Seconds(), Unit: "x"},
 	}, nil
