@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/internal/storage/diskread"
 )
 
@@ -82,6 +84,18 @@ func (d *diskReads) noteBytes(bytes int) {
 	if next != old {
 		d.rowBytes.Store(next)
 	}
+}
+
+// sizeNoter calls noteBytes for the rows that a write reads, which its answer need not contain.
+type sizeNoter struct {
+	rows  kv.Reader
+	reads *diskReads
+}
+
+func (s sizeNoter) Get(key []byte) (mutation.Value, bool, error) {
+	v, found, err := s.rows.Get(key)
+	s.reads.noteBytes(len(v.Data))
+	return v, found, err
 }
 
 // note is told how long each point read took.

@@ -161,6 +161,18 @@ func TestColdWritesWithoutAHashKeyOverlap(t *testing.T) {
 	})
 }
 
+func TestRowsThatWritesReadCountAsBytesInFlight(t *testing.T) {
+	onSlowDisk(t, func(t *testing.T, f *coldFixture) {
+		const size = 512 << 10
+		f.start(wire.RPCPut, &wire.UpdateRequest{Key: coldKey(0), Value: make([]byte, size)})
+		f.start(wire.RPCCheckAndSet, &wire.CheckAndSetRequest{HashKey: ownedHashKey(0), CheckType: wire.CheckValueExist})
+		f.release(0)
+		if got := f.diskReads.rowBytes.Load(); got != size {
+			t.Errorf("workers are expected to hold %d bytes each, want %d", got, size)
+		}
+	})
+}
+
 func TestColdSwapThatLosesGetsItsTurn(t *testing.T) {
 	onSlowDisk(t, func(t *testing.T, f *coldFixture) {
 		swap := &wire.SwapRequest{HashKey: ownedHashKey(0), Ticket: 7}

@@ -192,7 +192,7 @@ func (c *writeCall[Q, A, QP, AP]) prefetch() {
 		w.Share = c.h.era.share(c.p.id.Table)
 	}
 	_ = c.p.replica.ReadApplied(func(v replica.View) error {
-		_, err := c.kind.evaluate(w, c.one[:0], v, &c.args, &c.answer)
+		_, err := c.kind.evaluate(w, c.one[:0], sizeNoter{v, c.h.diskReads}, &c.args, &c.answer)
 		return err
 	})
 	var none A
