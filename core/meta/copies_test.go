@@ -82,3 +82,21 @@ func TestMoveExpiresOnlyWithoutProgress(t *testing.T) {
 		t.Errorf("a stalled move began %d times, want 2", c.copies())
 	}
 }
+
+func TestNextRepairStartsWhenACopyEnds(t *testing.T) {
+	const partitions = 32
+	c := newFakeCluster(t, 1, 3)
+	c.step(3 * time.Second)
+	options := wire.CreateAppOptions{PartitionCount: partitions, ReplicaCount: 3, AppType: appType, IsStateful: true}
+	caller{Service: c.leader()}.create(&wire.CreateAppRequest{AppName: "t", Options: options}, func(int32, outcome) {})
+	c.step(5 * time.Second)
+	for _, s := range c.metas {
+		s.opts.PlanEvery = 5 * time.Minute
+	}
+	c.kill(c.nodes[3])
+	c.addNode(4, "c")
+	c.step(9 * time.Minute) // has one regular round
+	if down, _ := c.leader().lead.apiPartitions("", true); len(down) > 0 {
+		t.Errorf("%d of %d partitions wait for the next regular round", len(down), partitions)
+	}
+}

@@ -2,6 +2,8 @@ package replica
 
 import (
 	"context"
+	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -172,5 +174,25 @@ func TestSnapshotsThatRaftNeverSeesAreRemoved(t *testing.T) {
 				return !slices.ContainsFunc(dirs, func(dir string) bool { _, err := g.host.fs.Stat(dir); return err == nil })
 			})
 		})
+	}
+}
+
+func TestPauseAfterAFailedTransferDependsOnTheCause(t *testing.T) {
+	for cause, pause := range map[error]time.Duration{
+		&transport.RefusedError{Reason: transport.ReasonBusy}:        100 * time.Millisecond,
+		&transport.RefusedError{Reason: transport.ReasonNotAdmitted}: time.Second,
+		errPostponed: time.Second,
+	} {
+		var now int64
+		g := &Group{host: new(Host), logger: slog.New(slog.DiscardHandler)}
+		g.host.opts.Mono = func() int64 { return now }
+		g.host.opts.Reserved = func(keys.PartitionID) bool { return true }
+		g.transferFailed(job{send: new(raftpb.Message), out: new(outgoing)}, fmt.Errorf("send: %w", cause))
+		if now = int64(pause) - 1; g.maySend(0) {
+			t.Errorf("%v: a transfer may start before %s", cause, pause)
+		}
+		if now++; !g.maySend(0) {
+			t.Errorf("%v: no transfer may start after %s", cause, pause)
+		}
 	}
 }
