@@ -15,6 +15,7 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.LongAdder;
 import java.util.concurrent.locks.LockSupport;
+import java.util.stream.LongStream;
 import org.HdrHistogram.ConcurrentHistogram;
 import org.HdrHistogram.Histogram;
 import org.apache.hadoop.hbase.HBaseConfiguration;
@@ -93,8 +94,8 @@ public final class HBaseLoad {
     return n ^ n >>> 31;
   }
 
-  private static byte[] key(long row) {
-    return Bytes.toBytes("user" + HexFormat.of().toHexDigits(scramble(row)));
+  private static byte[] key(long id) {
+    return Bytes.toBytes("user" + HexFormat.of().toHexDigits(id));
   }
 
   private long zipfRow(double u) {
@@ -102,9 +103,9 @@ public final class HBaseLoad {
     return Long.remainderUnsigned(scramble(rank), rows);
   }
 
-  private Put put(long row, SplittableRandom random) {
+  private Put put(byte[] key, SplittableRandom random) {
     int at = random.nextInt(VALUE_BLOCK_BYTES);
-    return new Put(key(row)).addColumn(FAMILY, COLUMN, Arrays.copyOfRange(values, at, at + VALUE_BYTES));
+    return new Put(key).addColumn(FAMILY, COLUMN, Arrays.copyOfRange(values, at, at + VALUE_BYTES));
   }
 
   /** Creates the table, writes its rows without the WAL, flushes them and waits for compactions. */
@@ -120,8 +121,9 @@ public final class HBaseLoad {
           .build(), splits);
       SplittableRandom random = new SplittableRandom(1);
       try (BufferedMutator mutator = connection.getBufferedMutator(TABLE)) {
-        for (long row = 0; row < rows; row++) {
-          mutator.mutate(put(row, random).setDurability(Durability.SKIP_WAL));
+        // In key order, because a small heap would otherwise flush tiny files, and rewrite them many times.
+        for (long id : LongStream.range(0, rows).map(HBaseLoad::scramble).sorted().toArray()) {
+          mutator.mutate(put(key(id), random).setDurability(Durability.SKIP_WAL));
         }
       }
       admin.flush(TABLE);
@@ -195,12 +197,12 @@ public final class HBaseLoad {
 
     /** Returns false if the operation failed, or a read did not find its row. */
     private boolean operate(Table table, SplittableRandom random) {
-      long row = zipfRow(random.nextDouble());
+      byte[] key = key(scramble(zipfRow(random.nextDouble())));
       try {
         if (random.nextInt(100) < readPercent) {
-          return !table.get(new Get(key(row)).addColumn(FAMILY, COLUMN)).isEmpty();
+          return !table.get(new Get(key).addColumn(FAMILY, COLUMN)).isEmpty();
         }
-        table.put(put(row, random));
+        table.put(put(key, random));
         return true;
       } catch (IOException e) {
         System.err.println("operation failed: " + e);

@@ -58,6 +58,10 @@ func (r *runner) openHBase(at ycsbSetUp) (_ ycsbStore, err error) {
 		properties["hbase.regionserver.global.memstore.size.lower.limit"] = "0.25"
 	} else { // the defaults of cache and memstores would leave only a fifth of a small heap
 		properties["hbase.regionserver.global.memstore.size"] = "0.25"
+		// By default, compacted files stay for over ten minutes, and would fill the disk.
+		properties["hbase.hfile.compaction.discharger.interval"] = "10000"
+		properties["hbase.master.hfilecleaner.ttl"] = "1000"
+		properties["hbase.master.cleaner.interval"] = "10000"
 	}
 	h.hbase, err = services.StartHBase(ctx, services.HBaseOptions{Dir: h.dir, HeapBytes: at.heapBytes, Properties: properties})
 	if err == nil && at.limit != nil {

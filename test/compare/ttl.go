@@ -4,15 +4,22 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"io"
+	"net/http"
+	"regexp"
+	"strconv"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bench"
 )
 
 var ttlGroup = &group{Title: "Writes while rows expire", Optional: true, About: `Three nodes with default settings take new rows of 1,000 bytes at a fixed rate, once without a TTL and once
-with one, each on a new cluster. The measurement begins when the first rows expire, and lasts three times
-the TTL. Latency counts from when a write was due. Each client writes once a second, so the load
-generator falls behind only if a write takes longer than that.`}
+with one, each on a new cluster. The measurement begins when the nodes start to remove rows, a minute after
+the first have expired, and lasts three times the TTL. Latency counts from when a write was due. Each client
+writes once a second, so the load generator falls behind only if a write takes longer than that.`}
+
+// sweepGrace is how long a node keeps a row that has expired.
+const sweepGrace = time.Minute
 
 var ttlRows = []row{{name: "ttl", what: "writes at a fixed rate", special: measureTTL, group: ttlGroup}}
 
@@ -23,7 +30,7 @@ type ttlOptions struct {
 }
 
 func (o *ttlOptions) register(flags *flag.FlagSet) {
-	flags.DurationVar(&o.ttl, "ttl", time.Minute, "TTL in the row ttl, whose two runs each last four times as long")
+	flags.DurationVar(&o.ttl, "ttl", time.Minute, "TTL in the row ttl, whose two runs each last four times as long, and a minute")
 	flags.IntVar(&o.rate, "ttl-rate", 3000, "writes per second in the row ttl")
 }
 
@@ -39,7 +46,7 @@ func measureTTL(r *runner, w *row) (*Special, error) {
 	return watched(command, func(got *Special) error {
 		var p99s []float64
 		for _, ttl := range []time.Duration{0, r.expiry.ttl} {
-			m, err := r.writeExpiring(ttl)
+			m, removed, err := r.writeExpiring(ttl)
 			if err != nil {
 				return err
 			}
@@ -50,6 +57,7 @@ func measureTTL(r *runner, w *row) (*Special, error) {
 			p99s = append(p99s, m.P99)
 			got.Figures = append(got.Figures,
 				Figure{What: what + "rate, of " + number(float64(r.expiry.rate)) + " offered", Value: m.perSecond(false), Unit: "/s"},
+				Figure{What: what + "rows removed", Value: removed / m.Seconds, Unit: "/s"},
 				Figure{What: what + "p50", Value: m.P50, Unit: "ms"},
 				Figure{What: what + "p99", Value: m.P99, Unit: "ms"},
 				Figure{What: what + "server CPU per write", Value: cpuPerMillion(m), Unit: "µs"},
@@ -61,10 +69,10 @@ func measureTTL(r *runner, w *row) (*Special, error) {
 }
 
 // writeExpiring measures a new cluster whose table has this TTL, or none for 0.
-func (r *runner) writeExpiring(ttl time.Duration) (_ *Measure, err error) {
+func (r *runner) writeExpiring(ttl time.Duration) (_ *Measure, removed float64, err error) {
 	l, err := r.openCluster(3, "")
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	defer func() { err = errors.Join(err, l.close()) }()
 	t, err := l.cluster.createTable(r.ctx, lakeTable)
@@ -72,16 +80,42 @@ func (r *runner) writeExpiring(ttl time.Duration) (_ *Measure, err error) {
 		err = l.cluster.client.SetTableEnvs(r.ctx, lakeTable, map[string]string{"default_ttl": fmt.Sprintf("%.0f", ttl.Seconds())})
 	}
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	o := bench.Options{
 		Clients: r.expiry.rate, Rate: float64(r.expiry.rate), KeySpace: 1 << 40, ValueBytes: datasetValueBytes,
-		WarmUp: r.expiry.ttl, Duration: 3 * r.expiry.ttl, Timeout: stallTimeout,
+		WarmUp: r.expiry.ttl + sweepGrace, Duration: 3 * r.expiry.ttl, Timeout: stallTimeout,
 		Interval: time.Hour, // merging the histograms of so many clients would delay their writes
 	}
 	if err := warmUp(r.ctx, bench.Pegasus(t), o); err != nil {
-		return nil, err
+		return nil, 0, err
 	}
 	o.Seed++ // new keys
-	return measure(r.ctx, bench.Pegasus(t), &loadOrder{PIDs: l.pids(), Bench: o})
+	m, measureErr := measure(r.ctx, bench.Pegasus(t), &loadOrder{PIDs: l.pids(), Bench: o})
+	removed, err = l.sweptRows()
+	return m, removed, errors.Join(measureErr, err)
+}
+
+var sweptMetric = regexp.MustCompile(`(?m)^pegasus_swept_rows_total\b.* (\S+)$`)
+
+// sweptRows is the number of expired rows that all nodes have removed.
+func (l *lake) sweptRows() (sum float64, err error) {
+	for _, n := range l.cluster.Nodes {
+		answer, err := (&http.Client{Timeout: stallTimeout}).Get("http://" + n.Data + "/metrics")
+		if err != nil {
+			return 0, err
+		}
+		text, err := io.ReadAll(answer.Body)
+		if err := errors.Join(err, answer.Body.Close()); err != nil {
+			return 0, err
+		}
+		for _, found := range sweptMetric.FindAllSubmatch(text, -1) {
+			rows, err := strconv.ParseFloat(string(found[1]), 64)
+			if err != nil {
+				return 0, err
+			}
+			sum += rows
+		}
+	}
+	return sum, nil
 }
