@@ -40,7 +40,7 @@ type ycsbOptions struct {
 func (o *ycsbOptions) register(flags *flag.FlagSet) {
 	o.cache = 256 << 20
 	flags.DurationVar(&o.length, "ycsb", 5*time.Minute, "length of each run of the row hbase; a mix has two for each system")
-	flags.DurationVar(&o.warmUp, "ycsb-warm-up", time.Minute, "load before the first run of the rows hbase and ycsb-*, for the JVM's compiler")
+	flags.DurationVar(&o.warmUp, "ycsb-warm-up", 2*time.Minute, "load before the first run of the rows hbase and ycsb-*, for the JVM's compiler")
 	flags.TextVar(&o.cache, "ycsb-cache", o.cache, "`SIZE` of the block cache of both systems in the row hbase; the data is five times that")
 	flags.IntVar(&o.clients, "ycsb-clients", 64, "clients in the rows hbase and ycsb-*")
 }
@@ -130,14 +130,15 @@ func (r *runner) withStore(system string, at ycsbSetUp, use func(ycsbStore) erro
 	return errors.Join(use(store), store.close())
 }
 
-// warm prints the warm-up in parts, which shows whether the rate has levelled off.
+// warm runs the warm-up in parts, each with a number of clients.
 func (r *runner) warm(system string, store ycsbStore) error {
-	const warmUpParts = 4
-	o := bench.Options{Workload: bench.Mixed, Clients: r.ycsb.clients, ReadPercent: ycsbMixes[0].readPercent, Duration: r.ycsb.warmUp / warmUpParts}
+	// All clients together would leave the JVM's compiler no processor, and it would finish during the runs.
+	parts := []int{r.ycsb.clients, 2, 2, 2, 2, r.ycsb.clients}
+	o := bench.Options{Workload: bench.Mixed, ReadPercent: ycsbMixes[0].readPercent, Duration: r.ycsb.warmUp / time.Duration(len(parts))}
 	if system == "Pegasus" { // it only has a cache to warm
-		o.Duration /= 4
+		parts = parts[:1]
 	}
-	for range warmUpParts {
+	for _, o.Clients = range parts {
 		if _, err := r.runMix(system, "warm-up", store, o); err != nil {
 			return err
 		}
