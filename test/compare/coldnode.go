@@ -67,7 +67,7 @@ func (r *runner) writeColdTable(dir string, rowBytes int) (err error) {
 	began, n := time.Now(), &coldNode{runner: r}
 	defer func() { err = errors.Join(err, n.close()) }()
 	// A small budget keeps the raft log small, which each run copies.
-	if err := n.launch(dir, "storage: {memory_bytes: 1GiB}"+unpaced, nil, rowBytes); err != nil {
+	if err := n.launch(dir, "storage: {memory_bytes: 1GiB}\n"+unpaced, nil, rowBytes); err != nil {
 		return err
 	}
 	if err := n.table.fill(r.ctx); err != nil {

@@ -145,7 +145,7 @@ func measureLinkPeak(p *pair) ([]Figure, error) {
 		{Key: peakFigure, What: "peak of the linked table", Value: peak, Unit: "writes/s"},
 		{What: "peak of an unlinked table", Value: other.perSecond(), Unit: "writes/s"},
 		{Key: "relative", What: "linked relative to unlinked", Value: quotient(peak, other.perSecond()), Unit: "x"},
-		{What: fmt.Sprintf("lag after %s at peak", p.turnLength()), Value: linked.drain.Seconds() * 1000, Unit: "ms"},
+		{What: fmt.Sprintf("lag after %s at peak", p.turnLength().Round(time.Second)), Value: linked.drain.Seconds() * 1000, Unit: "ms"},
 		{Key: "lag50", What: "lag at 50 % of peak, p50", Value: quantile(took, 0.5), Unit: "ms"},
 		{Key: "lag99", What: "the same, p99", Value: quantile(took, 0.99), Unit: "ms"},
 	}, nil

@@ -110,7 +110,7 @@ func (s *servers) createTable(ctx context.Context, name string) (_ *client.Table
 			return nil, err
 		}
 	}
-	return s.client.CreateTable(ctx, name, client.TableSpec{Partitions: parts, IfNotExists: true})
+	return s.client.CreateTable(ctx, name, client.TableSpec{Partitions: parts, Replicas: len(s.procs), IfNotExists: true})
 }
 
 // led returns the partitions of a table from createTable by the address of their leader.
