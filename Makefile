@@ -159,7 +159,7 @@ bench: build compare ## measure beside etcd, Redis, HBase and Cassandra, and wri
 	bin/compare run --rows '$(ROWS)' --pairs $(PAIRS) --seconds $(SECONDS) --failovers $(FAILOVERS) --against '$(AGAINST)' --record=$(RECORD) $(COMPARE)
 
 # The figures carry the last commit that changed code, so that committing some of them does not prevent a resume.
-# The sizes and lengths make the run take about two hours on two cores.
+# The sizes and lengths make the run take about two and a half hours on two cores.
 CODE     := . ':!docs' ':!*.md'
 HEADLINE := --seconds 4s --warm-up 1s --try 1s --link-hold 50s --data 1GiB --ycsb 15s --cold-ycsb 10s --ttl 20s
 
