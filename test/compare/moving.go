@@ -10,7 +10,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
-var movingGroup = &group{Title: "Filling a node or a site", Optional: true, About: `The clusters are idle and have default settings. Rows have 1,000 incompressible bytes, 16 to a hash key.
+var movingGroup = &group{Title: "Filling a node or a site", Optional: true, About: `The clusters are idle and have default settings, and the table is compacted.
+Rows have 1,000 incompressible bytes, 16 to a hash key.
 
 The initial sync runs between [linked clusters](#linked-clusters) with three replicas each. Its CPU time
 is per GiB of keys and values, and includes the compactions that follow. In the rebuild, two nodes fill
