@@ -18,6 +18,7 @@ uniform, rows have 1,000 bytes unless stated, and all clients share one connecti
 - The node has just started, so its first scan for expired rows runs meanwhile. CPU time and bytes read include it.
 - fio reads the same files directly, at the same depth. RocksDB's ` + "`db_bench readrandom`" + ` has as many rows and
   threads, and the same limit and disk, but no network.
+- The runs of "writes that read", also their gets, last four times as long as the others.
 - A cached get is sent every 10 ms, whether or not the previous one was answered.`}
 
 // mebibyteRow leaves room for keys within the default limit of a write.

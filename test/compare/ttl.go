@@ -4,13 +4,12 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
-	"net/http"
 	"regexp"
 	"strconv"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/bench"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 var ttlGroup = &group{Title: "Writes while rows expire", Optional: true, About: `Three nodes with default settings take new rows of 1,000 bytes at a fixed rate, once without a TTL and once
@@ -101,12 +100,8 @@ var sweptMetric = regexp.MustCompile(`(?m)^pegasus_swept_rows_total\b.* (\S+)$`)
 // sweptRows is the number of expired rows that all nodes have removed.
 func (l *lake) sweptRows() (sum float64, err error) {
 	for _, n := range l.cluster.Nodes {
-		answer, err := (&http.Client{Timeout: stallTimeout}).Get("http://" + n.Data + "/metrics")
+		text, err := harness.Get(l.ctx, "http://"+n.Data+"/metrics")
 		if err != nil {
-			return 0, err
-		}
-		text, err := io.ReadAll(answer.Body)
-		if err := errors.Join(err, answer.Body.Close()); err != nil {
 			return 0, err
 		}
 		for _, found := range sweptMetric.FindAllSubmatch(text, -1) {

@@ -134,12 +134,12 @@ func (r *runner) withStore(system string, at ycsbSetUp, use func(ycsbStore) erro
 // warm runs the warm-up in parts, each with a number of clients.
 func (r *runner) warm(system string, store ycsbStore) error {
 	// All clients together would leave the JVM's compiler no processor, and it would finish during the runs.
-	parts := []int{r.ycsb.clients, 2, 2, 2, 2, r.ycsb.clients}
-	o := bench.Options{Workload: bench.Mixed, ReadPercent: ycsbMixes[0].readPercent, Duration: r.ycsb.warmUp / time.Duration(len(parts))}
+	clients := []int{r.ycsb.clients, 2, 2, 2, 2, r.ycsb.clients}
+	o := bench.Options{Workload: bench.Mixed, ReadPercent: ycsbMixes[0].readPercent, Duration: r.ycsb.warmUp / time.Duration(len(clients))}
 	if system == "Pegasus" { // it only has a cache to warm
-		parts = parts[:1]
+		clients = clients[:1]
 	}
-	for _, o.Clients = range parts {
+	for _, o.Clients = range clients {
 		if _, err := r.runMix(system, "warm-up", store, o); err != nil {
 			return err
 		}
