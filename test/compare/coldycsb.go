@@ -24,7 +24,10 @@ four times the limit. All three sync an update before they acknowledge it, which
   and a thread for each client. Its slow disks have a read-ahead of 4 KiB. Its client is gocql.
 
 Peak is a closed loop. Each rival's latency is measured at half of its own peak, and that of Pegasus at
-the higher of those two rates. Ratios are to the higher peak and to the lower p99.`}
+the higher of those two rates. Ratios are to the higher peak and to the lower p99.
+
+Each figure is one short run, so the latencies do not rank the systems. A compaction or a pause by the host
+during a run can raise its p99 tenfold. The machine's [drift](#provenance) also affects the ratios of the peaks.`}
 
 var coldYCSBRows = []row{
 	{name: "ycsb-local", what: "YCSB on the local disk", special: coldYCSB(0), group: coldYCSBGroup},

@@ -17,8 +17,7 @@ var ycsbGroup = &group{Title: "HBase", About: `One Pegasus node with one replica
 The mixes are those of YCSB: A has 50 % reads, B 95 % and C 100 %, and the rest are updates. Keys follow
 YCSB's zipfian distribution. The load generators are this tool's own, in Go and in Java with each
 system's client, and a row is one value of 1,000 bytes instead of ten fields. HBase is filled in key
-order, so its files do not overlap. The other systems are filled in random order, and so is HBase
-in figures from commit 66d34071.
+order, so its files do not overlap. The other systems are filled in random order.
 
 Both systems have 16 partitions and the same block cache, and flush when memtables reach that size. The
 data is five times the cache, but less than the machine's memory. Both are warmed up. HBase has a G1 heap
