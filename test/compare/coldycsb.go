@@ -27,7 +27,8 @@ Peak is a closed loop. Each rival's latency is measured at half of its own peak,
 the higher of those two rates. Ratios are to the higher peak and to the lower p99.
 
 Each figure is one short run, so the latencies do not rank the systems. A compaction or a pause by the host
-during a run can raise its p99 tenfold. The machine's [drift](#provenance) also affects the ratios of the peaks.`}
+during a run can raise its p99 tenfold. The machine's [drift](#provenance) also affects the ratios of the peaks:
+another run on the slow disks, with a different warm-up, gave ratios as low as 1.2x.`}
 
 var coldYCSBRows = []row{
 	{name: "ycsb-local", what: "YCSB on the local disk", special: coldYCSB(0), group: coldYCSBGroup},
