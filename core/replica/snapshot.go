@@ -21,12 +21,12 @@ import (
 
 // snapshots are the snapshots that a leader sends, or a follower in its place. Group.mu guards them.
 type snapshots struct {
-	out             *outgoing
-	generating      bool
-	pin             uint64 // while generating: the log may be truncated only up to this index
-	feeding         []*feeding
-	retryAt, warnAt int64 // monotonic ns, see transferFailed
-	delegations     delegations
+	out                       *outgoing
+	generating                bool
+	pin                       uint64 // while generating: the log may be truncated only up to this index
+	feeding                   []*feeding
+	retryAt, warnAt, informAt int64 // monotonic ns, see transferFailed
+	delegations               delegations
 }
 
 func (s *snapshots) idle() bool { return s.out == nil && !s.generating && len(s.feeding) == 0 }

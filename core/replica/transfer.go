@@ -21,7 +21,7 @@ const (
 	busyPause = int64(100 * time.Millisecond)
 	// refusalMemory is how long a receiver reports that a snapshot did not fit.
 	refusalMemory = int64(30 * time.Second)
-	// failureLogEvery bounds how often a group warns of failed transfers.
+	// failureLogEvery bounds how often a group logs failed transfers, and likewise waiting ones.
 	failureLogEvery = int64(time.Minute)
 )
 
@@ -40,16 +40,24 @@ func refusedByReceiver(err error) bool {
 // transferFailed logs a failure and delays the next attempt. It runs under Group.mu.
 func (g *Group) transferFailed(j job, err error) {
 	now := g.host.opts.Mono()
-	if refusal, ok := errors.AsType[*transport.RefusedError](err); ok && refusal.Reason == transport.ReasonBusy {
+	refusal, refused := errors.AsType[*transport.RefusedError](err)
+	busy := refused && refusal.Reason == transport.ReasonBusy
+	if busy {
 		g.snaps.retryAt = now + busyPause
 	} else if refusedByReceiver(err) || errors.Is(err, errPostponed) {
 		g.snaps.retryAt = now + refusalPause
 	}
-	log := g.logger.Debug
-	if now >= g.snaps.warnAt {
-		log, g.snaps.warnAt = g.logger.Warn, now+failureLogEvery
+	log := g.logger.With("to_member", j.send.GetTo(), "node", j.node, "index", j.out.index)
+	switch waiting := busy || errors.Is(err, errPostponed); {
+	case waiting && now >= g.snaps.informAt:
+		g.snaps.informAt = now + failureLogEvery
+		log.Info("a snapshot is waiting to be sent", "reason", err)
+	case !waiting && now >= g.snaps.warnAt:
+		g.snaps.warnAt = now + failureLogEvery
+		log.Warn("send snapshot", "error", err)
+	default:
+		log.Debug("send snapshot", "error", err)
 	}
-	log("send snapshot", "member", j.send.GetTo(), "node", j.node, "index", j.out.index, "error", err)
 }
 
 // abortUselessTransfers aborts transfers that the receiver would discard, since they block the one

@@ -196,3 +196,18 @@ func TestPauseAfterAFailedTransferDependsOnTheCause(t *testing.T) {
 		}
 	}
 }
+
+func TestBusyReceiverIsNoWarningAndHidesNone(t *testing.T) {
+	var log strings.Builder
+	g := &Group{host: new(Host), logger: slog.New(slog.NewTextHandler(&log, nil)).With("member", 1)}
+	g.host.opts.Mono = func() int64 { return 0 }
+	busy := &transport.RefusedError{Reason: transport.ReasonBusy}
+	for _, cause := range []error{busy, busy, transport.ErrStalled, transport.ErrStalled} {
+		g.transferFailed(job{send: new(raftpb.Message), out: new(outgoing)}, cause)
+	}
+	for text, want := range map[string]int{"level=INFO": 1, "level=WARN": 1, transport.ErrStalled.Error(): 1, " member=": 2} {
+		if got := strings.Count(log.String(), text); got != want {
+			t.Errorf("%q appears %d times, want %d:\n%s", text, got, want, &log)
+		}
+	}
+}

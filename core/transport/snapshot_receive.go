@@ -27,15 +27,15 @@ func (t *Transport) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 	if !ok {
 		return
 	}
-	slots := t.receives
+	slots, limit := t.receives, "set by its snapshot.parallel"
 	if r.Header.Get(headerControl) != "" {
-		slots = t.controlReceives
+		slots, limit = t.controlReceives, "for the control plane"
 	}
 	select {
 	case slots <- struct{}{}:
 		defer func() { <-slots }()
 	default:
-		writeRefusal(w, refused(ReasonBusy, "this node is at its limit of concurrent incoming snapshots (%d)", cap(slots)))
+		writeRefusal(w, refused(ReasonBusy, "the receiver is at its limit of concurrent incoming snapshots (%d, %s)", cap(slots), limit))
 		return
 	}
 	conn, err := t.upgrade(w, h, snapshotStream)

@@ -11,6 +11,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -559,4 +560,57 @@ func TestSnapshotRateChangesMidway(t *testing.T) {
 			t.Errorf("after %v of simulated time: %v", time.Since(began), err)
 		}
 	})
+}
+
+// A sender that freezes or vanishes closes no connection. Its slots go to other senders all the same.
+func TestSilentSenderLosesItsSlots(t *testing.T) {
+	h, dir := makeSnapshot(t, 1000)
+	header, err := headerFrame(h, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	chunk := payloadFrame(kindSnapshotChunk, make([]byte, chunkHeadBytes+500))
+	for name, sent := range map[string][]byte{
+		"within the header": header[:1],
+		"within a chunk":    slices.Concat(header, chunk[:100]),
+		"between chunks":    slices.Concat(header, chunk),
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				nodes := memNodes(t, newMemNet(), 3, func(o *Options) { o.Handler = ownDirs{o.Handler, t} })
+				for range cap(nodes[1].receives) {
+					conn, err := nodes[0].dialStream(t.Context(), 2, snapshotStream)
+					if err != nil {
+						t.Fatal(err)
+					}
+					defer conn.Close()
+					go io.Copy(io.Discard, conn) // as the socket's buffer would
+					if _, err := conn.Write(sent); err != nil {
+						t.Fatal(err)
+					}
+				}
+				time.Sleep(nodes[1].opts.StallTimeout - time.Second)
+				if err := nodes[2].SendSnapshot(t.Context(), 2, h, dir); err == nil || !strings.Contains(err.Error(), "snapshot.parallel") {
+					t.Errorf("while the slots are taken: %v", err)
+				}
+				time.Sleep(lingerTimeout + 2*time.Second)
+				if taken := len(nodes[1].receives); taken > 0 {
+					t.Errorf("%d slots are still taken", taken)
+				}
+				if err := nodes[2].SendSnapshot(t.Context(), 2, h, dir); err != nil {
+					t.Errorf("after the stall timeout: %v", err)
+				}
+			})
+		})
+	}
+}
+
+// ownDirs is a handler that gives each snapshot a new directory.
+type ownDirs struct {
+	Handler
+	t *testing.T
+}
+
+func (h ownDirs) BeginSnapshot(keys.NodeID, SnapshotHeader) (string, error) {
+	return h.t.TempDir(), nil
 }
