@@ -20,6 +20,22 @@ func isAuto(value reflect.Value) bool { return value.CanInt() && value.Int() == 
 // derived reports whether a key's value 0 stands for one that is derived at the start.
 func derived(tag reflect.StructTag) bool { return tag.Get("auto") != "" }
 
+// DisplayValue is Value for people: a 0 that stands for a derived value is shown as auto. Scripts keep getting the 0.
+func (f Field) DisplayValue() string {
+	if derived(f.tag) && f.value.IsZero() {
+		return autoText
+	}
+	return f.Value()
+}
+
+// autoHint ends an error about the value of a key.
+func (f Field) autoHint() string {
+	if takesAuto(f.tag) || derived(f.tag) {
+		return "; auto is also allowed"
+	}
+	return ""
+}
+
 // resolveAuto replaces the word by its number before v is decoded.
 func resolveAuto(v *viper.Viper, fields []Field) {
 	for _, f := range fields {

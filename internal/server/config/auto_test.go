@@ -45,3 +45,22 @@ func TestAutoChangesNoOtherValue(t *testing.T) {
 		}
 	}
 }
+
+func TestErrorsOfferAutoWhereItIsAllowed(t *testing.T) {
+	for text, offered := range map[string]bool{
+		"snapshot: {bytes_per_second: -1}": true,
+		"backup: {bytes_per_second: fast}": true,
+		"load: {parallel: 65}":             true,
+		"load: {parallel: many}":           true,
+		"snapshot: {parallel: 65}":         false,
+		"snapshot: {parallel: many}":       false,
+	} {
+		cfg, _, err := load(t, smallest+text)
+		if err == nil {
+			err = cfg.Validate()
+		}
+		if err == nil || strings.Contains(err.Error(), "auto is also allowed") != offered {
+			t.Errorf("%s: %v", text, err)
+		}
+	}
+}

@@ -29,7 +29,8 @@ default.
 - *Buckets* are a YAML list, also in a variable or flag: [{name: vault, profile: vault}].
 
 "pegasus config print" shows each effective value and its source, "pegasus config explain KEY"
-describes a key, and "pegasus config lint FILE" validates a file.
+describes a key, and "pegasus config lint FILE" validates a file. Where auto and 0 mean the same,
+their JSON and YAML output shows 0.
 `
 
 // TypicalKeys are those that a production cluster usually sets. The defaults of the others suit most clusters.
@@ -64,7 +65,7 @@ func writeRole(page *strings.Builder, title, intro string, fields []Field) {
 func docsDefault(f Field) string {
 	switch {
 	case f.Default != "":
-		return "`" + f.Default + "`"
+		return "`" + f.DisplayValue() + "`"
 	case f.Required:
 		return "**must be set**"
 	}

@@ -70,7 +70,7 @@ func Load(cfg any, path string, flags *pflag.FlagSet) (Origins, error) {
 		unmarshal = v.Unmarshal
 	}
 	if err := unmarshal(cfg, decodeOptions); err != nil {
-		return nil, errors.Join(names, explain(err, origins))
+		return nil, errors.Join(names, explain(err, fields, origins))
 	}
 	return origins, names
 }
@@ -262,20 +262,24 @@ func splitList(given any) any {
 }
 
 // explain says of each value that could not be read which key it belongs to and where it was set.
-func explain(err error, origins Origins) error {
+func explain(err error, fields []Field, origins Origins) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var errs []error
 		for _, e := range joined.Unwrap() {
-			errs = append(errs, explain(e, origins))
+			errs = append(errs, explain(e, fields, origins))
 		}
 		return errors.Join(errs...)
 	}
 	if decode, ok := err.(*mapstructure.DecodeError); ok {
 		key, _, _ := strings.Cut(decode.Name(), "[")
-		return fmt.Errorf("%s: %w (%s)", key, readable(decode.Unwrap()), origins[key])
+		hint := ""
+		if i := slices.Index(names(fields), key); i >= 0 {
+			hint = fields[i].autoHint()
+		}
+		return fmt.Errorf("%s: %w%s (%s)", key, readable(decode.Unwrap()), hint, origins[key])
 	}
 	if inner := errors.Unwrap(err); inner != nil {
-		return explain(inner, origins)
+		return explain(inner, fields, origins)
 	}
 	return err
 }

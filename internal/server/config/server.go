@@ -123,7 +123,7 @@ type Balance struct {
 // Snapshot bounds the transfer of whole replicas.
 type Snapshot struct {
 	BytesPerSecond Size `key:"bytes_per_second" reload:"true" adaptive:"true" min:"1MiB" desc:"Total rate at which this node sends snapshots. auto: unlimited between idle nodes, and otherwise 64MiB to 640MiB by the foreground latency of sender and receiver; 64MiB to other sites, between disks, and if limits.background_percent is a number."`
-	Parallel       int  `key:"parallel" min:"1" max:"64" desc:"Maximum number of snapshots that this node sends concurrently."`
+	Parallel       int  `key:"parallel" min:"1" max:"64" desc:"Maximum number of snapshots that this node sends concurrently, and likewise that it receives. Further ones wait. A transfer keeps its slot until it ends or stalls for 30 seconds. The control plane has one more slot of its own."`
 }
 
 // Backup bounds what backups take of the node.

@@ -78,10 +78,10 @@ func (c *complaints) checkRange(f Field) {
 		return
 	}
 	if low := f.tag.Get("min"); low != "" && value < parseBound(f, low) {
-		c.add(f.Key, "%s is below %s", f.Value(), low)
+		c.add(f.Key, "%s is below %s%s", f.Value(), low, f.autoHint())
 	}
 	if high := f.tag.Get("max"); high != "" && value > parseBound(f, high) {
-		c.add(f.Key, "%s is above %s", f.Value(), high)
+		c.add(f.Key, "%s is above %s%s", f.Value(), high, f.autoHint())
 	}
 }
 

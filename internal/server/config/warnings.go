@@ -17,7 +17,7 @@ func (s Server) Warnings(machineBytes uint64) (warnings []string) {
 	for _, f := range Fields(s) {
 		switch rate, ok := f.value.Interface().(Size); {
 		case !ok || !strings.HasSuffix(f.Key, "bytes_per_second") || rate == Auto:
-		case rate < 0:
+		case rate < 0 && f.tag.Get("min") == "": // otherwise Validate rejects it
 			warn(f.Key, "%s is negative, and counts as 0", rate)
 		case rate > 0 && rate < plausibleRate:
 			warn(f.Key, "only %d bytes per second: is a unit missing, as in 64MiB?", int64(rate))

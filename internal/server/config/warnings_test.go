@@ -9,6 +9,8 @@ func TestWarnings(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "",
 		"backup: {bytes_per_second: 0}\nstorage: {memory_bytes: 256MiB}": "",
+		"snapshot: {bytes_per_second: -1}":                               "", // an error instead
+		"export: {bytes_per_second: 64}":                                 "export.bytes_per_second: only 64 bytes",
 		"backup: {bytes_per_second: 64}":                                 "backup.bytes_per_second: only 64 bytes",
 		"storage: {scrub_bytes_per_second: -1}":                          "storage.scrub_bytes_per_second: -1 is negative",
 		"storage: {memory_bytes: 40GiB}":                                 "more than the 8192MiB of this machine",

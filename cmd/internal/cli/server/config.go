@@ -1,7 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"slices"
@@ -47,6 +49,8 @@ type setting struct {
 	Key    string `json:"key"`
 	Value  string `json:"value"`
 	Origin string `json:"origin"`
+
+	display string // Value in a table
 }
 
 type settings []setting
@@ -54,7 +58,7 @@ type settings []setting
 func (s settings) Table() render.Table {
 	t := render.Table{Columns: []string{"KEY", "VALUE", "FROM"}}
 	for _, one := range s {
-		t.Rows = append(t.Rows, []string{one.Key, one.Value, one.Origin})
+		t.Rows = append(t.Rows, []string{one.Key, one.display, one.Origin})
 	}
 	return t
 }
@@ -63,6 +67,9 @@ func newConfigPrintCmd(a *app.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "print",
 		Short: "Print the effective configuration of a node, with the source of each value",
+		Long: `Print the effective configuration of a node, with the source of each value. A value that is
+out of range or conflicts with another gets a warning, and the exit status stays 0. To validate a
+file, use pegasus config lint.`,
 		Example: `  pegasus config print --config deploy/local/node1.yaml
   PEGASUS_RAFT_TICK=50ms pegasus config print -o json`,
 		Args: cobra.NoArgs,
@@ -71,6 +78,7 @@ func newConfigPrintCmd(a *app.App) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			defer a.Warn(invalidValues(cfg, origins)...) // after the long table, where it is seen
 			return a.Out.Print(settingsOf(cfg, origins))
 		},
 	}
@@ -78,10 +86,20 @@ func newConfigPrintCmd(a *app.App) *cobra.Command {
 	return cmd
 }
 
+// invalidValues leaves out required keys that are not set, so that printing the defaults warns of nothing.
+func invalidValues(cfg config.Server, origins config.Origins) (warnings []string) {
+	for _, problem := range flatten(origins.Locate(cfg.Validate())) {
+		if !errors.Is(problem, config.ErrNotSet) {
+			warnings = append(warnings, "a node would not start: "+problem.Error())
+		}
+	}
+	return warnings
+}
+
 func settingsOf(cfg config.Server, origins config.Origins) settings {
 	var all settings
 	for _, f := range config.Fields(cfg) {
-		all = append(all, setting{f.Key, f.Value(), origins[f.Key]})
+		all = append(all, setting{f.Key, f.Value(), origins[f.Key], f.DisplayValue()})
 	}
 	return all
 }
@@ -96,10 +114,12 @@ type explanation struct {
 	Example string `json:"example,omitempty"`
 	Env     string `json:"env"`
 	Flag    string `json:"flag"`
+
+	display string // Default in a table, if there is one
 }
 
 func (e explanation) Table() render.Table {
-	rows := [][]string{{"key", e.Key}, {"what", e.What}, {"kind", e.Kind}, {"default", e.Default}}
+	rows := [][]string{{"key", e.Key}, {"what", e.What}, {"kind", e.Kind}, {"default", cmp.Or(e.display, e.Default)}}
 	if e.Allowed != "" {
 		rows = append(rows, []string{"allowed", e.Allowed})
 	}
@@ -144,7 +164,7 @@ func (s section) Table() render.Table {
 		if slices.Contains(config.TypicalKeys, e.Key) {
 			e.What = "(typical) " + e.What
 		}
-		t.Rows = append(t.Rows, []string{e.Key, e.Default, e.What})
+		t.Rows = append(t.Rows, []string{e.Key, cmp.Or(e.display, e.Default), e.What})
 	}
 	return t
 }
@@ -161,7 +181,7 @@ func sectionOf(name string) section {
 }
 
 func explanationOf(f config.Field) explanation {
-	e := explanation{f.Key, f.Desc, f.Kind, f.Default, f.Allowed, f.Example, f.Env, "--" + f.Flag}
+	e := explanation{f.Key, f.Desc, f.Kind, f.Default, f.Allowed, f.Example, f.Env, "--" + f.Flag, f.DisplayValue()}
 	if f.Required && f.Default == "" {
 		e.Default = "none, must be set"
 	}
