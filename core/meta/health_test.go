@@ -10,11 +10,12 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// The leader may not list such a follower as lagging, but its loss would then cost the quorum.
+// Beside such a follower, the loss of another replica would cost the quorum.
 func TestFollowerThatCannotVoteIsNotHealthy(t *testing.T) {
-	for name, spoil := range map[string]func(*metaapi.ReplicaReport){
-		"an old membership": func(r *metaapi.ReplicaReport) { r.ConfIndex-- },
-		"quarantined":       func(r *metaapi.ReplicaReport) { r.Quarantined = "its log is corrupt" },
+	for name, spoil := range map[string]func(*metaapi.ReplicaReport, *[]uint64){
+		"an old membership": func(r *metaapi.ReplicaReport, _ *[]uint64) { r.ConfIndex-- },
+		"quarantined":       func(r *metaapi.ReplicaReport, _ *[]uint64) { r.Quarantined = "its log is corrupt" },
+		"awaits a snapshot": func(r *metaapi.ReplicaReport, lagging *[]uint64) { *lagging = []uint64{r.Member} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newFakeCluster(t, 1, 3)
@@ -38,7 +39,7 @@ func TestFollowerThatCannotVoteIsNotHealthy(t *testing.T) {
 			check(true)
 			for i := range p.Members {
 				if m := &p.Members[i]; m.Node != l.parts.ledBy(p) {
-					spoil(l.nodes.report(p.ID, m))
+					spoil(l.nodes.report(p.ID, m), &l.parts.last(p.ID).lagging)
 					break
 				}
 			}

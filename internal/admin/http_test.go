@@ -193,7 +193,7 @@ func TestHealthy(t *testing.T) {
 		"learner":   {func(p *Partition) { p.Replicas[1].Role = "learner" }, Degraded, "node 2 is catching up as a learner, 1 of 2 replicas"},
 		"broken":    {func(p *Partition) { p.Replicas[1].Broken = "checksum" }, Degraded, "node 2: checksum, 1 of 2 replicas"},
 		"too few":   {func(p *Partition) { p.Replicas = p.Replicas[:1] }, Degraded, "1 of 2 replicas"},
-		"behind":    {func(p *Partition) { p.Replicas[1].Behind = true }, Healthy, ""},
+		"behind":    {func(p *Partition) { p.Replicas[1].Behind = true }, Degraded, "node 2: its replica is catching up, 1 of 2 replicas"},
 	} {
 		p := good
 		p.Replicas = append([]Replica(nil), good.Replicas...)

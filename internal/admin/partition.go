@@ -18,6 +18,8 @@ const NotCreated = "not created yet"
 // OldMembership is the Replica.Broken of a voter that still counts votes by an earlier membership.
 const OldMembership = "its replica has not applied the last membership change"
 
+const catchingUp = "its replica is catching up"
+
 // State judges a partition.
 func (p Partition) State() string {
 	switch {
@@ -39,11 +41,10 @@ func (p Partition) Problems() []string {
 	}
 	voters := 0
 	for _, r := range p.Replicas {
-		if r.Role != "learner" && r.Alive && r.Broken == "" {
-			voters++
-		}
 		if what := r.problem(); what != "" {
 			problems = append(problems, what)
+		} else {
+			voters++
 		}
 	}
 	if voters < p.Wanted {
@@ -66,6 +67,8 @@ func (r Replica) problem() string {
 		return fmt.Sprintf("node %d is dead or unreachable", r.Node)
 	case r.Role == "learner":
 		return fmt.Sprintf("node %d is catching up as a learner", r.Node)
+	case r.Behind:
+		return fmt.Sprintf("node %d: %s", r.Node, catchingUp)
 	}
 	return ""
 }

@@ -182,7 +182,7 @@ func (s *Survey) correctGroup(p *Partition) {
 		case applied != nil && leader.ConfIndex != nil && *applied < *leader.ConfIndex:
 			r.Broken, r.BrokenCode = OldMembership, errcode.OldMembership
 		case r.Behind:
-			r.Broken, r.BrokenCode = "its replica is catching up", errcode.NotFollowing
+			r.Broken, r.BrokenCode = catchingUp, errcode.NotFollowing
 		}
 	}
 	p.unreported = !p.Serving && leader.Serving

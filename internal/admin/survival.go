@@ -33,7 +33,7 @@ func (p Partition) voters() spread.Group {
 	g := spread.Group{}
 	for _, r := range p.Replicas {
 		if r.Role != "learner" {
-			g = append(g, spread.Voter{Node: r.Node, Current: p.Serving && r.problem() == "" && !r.Behind})
+			g = append(g, spread.Voter{Node: r.Node, Current: p.Serving && r.problem() == ""})
 		}
 	}
 	return g
