@@ -358,7 +358,7 @@ func (a *applier) confChange(e *raftpb.Entry) (dropped bool, err error) {
 	next := current.with(e.GetIndex(), c)
 	a.changes = append(a.changes, appliedChange{cc: cc, next: next})
 	a.batch.PutOwn(ownConf, mustJSON(next))
-	a.g.logger.Info("configuration changed", "kind", string(c.Kind), "member", c.Member.Number, "node", c.Member.Node, "index", e.GetIndex())
+	a.g.logger.Info("configuration changed", "kind", string(c.Kind), "changed_member", c.Member.Number, "node", c.Member.Node, "index", e.GetIndex())
 	return false, nil
 }
 
