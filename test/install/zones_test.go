@@ -31,18 +31,27 @@ func TestChartRefusesWrongSites(t *testing.T) {
 }
 
 // addMachines adds Kubernetes nodes named ZONE-N. A name without a hyphen has no zone.
+//
+// The API server copies a zone from its cache of nodes, which may lag behind the scheduler's. A pod that
+// is bound meanwhile never gets its zone. A real machine is not ready that soon; these are cordoned
+// until a dry run gets the zone.
 func addMachines(t *testing.T, shell *script.Shell, names ...string) {
 	t.Helper()
 	var objects string
+	var dryRuns []string
 	for _, name := range names {
 		labels := fmt.Sprintf(`"kubernetes.io/hostname": %q`, name)
 		if zone, _, ok := strings.Cut(name, "-"); ok {
 			labels += fmt.Sprintf(`, "topology.kubernetes.io/zone": %q`, zone)
+			dryRuns = append(dryRuns, fmt.Sprintf(`kubectl run probe --namespace kube-system --image none --dry-run=server`+
+				` --overrides '{"spec": {"nodeName": %q}}' -o jsonpath={.metadata.labels} # repeat until it prints topology.kubernetes.io/zone`, name))
 		}
 		objects += fmt.Sprintf(`{"apiVersion": "v1", "kind": "Node", "metadata": {"name": %q, "labels": {%s}},`+
-			` "status": {"capacity": {"cpu": "8", "memory": "32Gi", "pods": "9"}}}`, name, labels)
+			` "spec": {"unschedulable": true}, "status": {"capacity": {"cpu": "8", "memory": "32Gi", "pods": "9"}}}`, name, labels)
 	}
 	sh(t, shell, "echo '"+objects+"' | kubectl create --validate=false -f -")
+	sh(t, shell, dryRuns...)
+	sh(t, shell, "kubectl uncordon "+strings.Join(names, " "))
 }
 
 func TestChartTakesSitesFromZones(t *testing.T) {
