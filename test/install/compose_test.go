@@ -81,8 +81,13 @@ func TestComposeSitesDuplicateAndBackUp(t *testing.T) {
 			command = slices.Concat([]string{enter}, image.Entrypoint, image.Cmd)
 			healthchecks = append(healthchecks, enter+" "+quote(s.Healthcheck.Test[1:])+" # repeat until it succeeds")
 		}
-		_, _, err := hosts[name].start(t, command)
+		_, exited, err := hosts[name].start(t, command)
 		must(t, err)
+		defer func() { // before the end of the test kills it
+			if t.Failed() && len(exited) > 0 {
+				t.Error(failure, <-exited)
+			}
+		}()
 	}
 
 	dir := t.TempDir()

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -89,8 +90,8 @@ func (h *host) command(script string, args ...string) []string {
 		"hostname " + h.name + "\n" + script, "sh"}, args)
 }
 
-// start runs a command line until the test ends. exited is closed when it has ended.
-func (h *host) start(t *testing.T, args []string) (_ *os.Process, exited <-chan struct{}, _ error) {
+// start runs a command line until the test ends. When it has ended, exited yields one error that says how.
+func (h *host) start(t *testing.T, args []string) (_ *os.Process, exited <-chan error, _ error) {
 	log, err := os.Create(h.dir + "/log")
 	if err != nil {
 		return nil, nil, err
@@ -101,10 +102,39 @@ func (h *host) start(t *testing.T, args []string) (_ *os.Process, exited <-chan 
 	if err := cmd.Start(); err != nil {
 		return nil, nil, err
 	}
-	done := make(chan struct{})
-	go func() { _ = cmd.Wait(); close(done) }()
+	done := make(chan error, 1)
+	go func() {
+		defer close(done)
+		_ = cmd.Wait() // ProcessState also describes status 0
+		text, err := os.ReadFile(log.Name())
+		done <- errors.Join(fmt.Errorf("%s has exited (%s):\n%s", h.name, cmd.ProcessState, logExcerpt(string(text))), err)
+	}()
 	t.Cleanup(func() { <-done })
 	return cmd.Process, done, nil
+}
+
+// logExcerpt returns the start of a Go crash report, or else the last lines: few enough for isolate to repeat.
+func logExcerpt(log string) string {
+	const most = 6
+	lines := strings.Split(strings.TrimSpace(log), "\n")
+	first := slices.IndexFunc(lines, regexp.MustCompile(`^(panic|fatal error|SIG[A-Z]+): `).MatchString)
+	if first < 0 {
+		first = max(0, len(lines)-most)
+	}
+	return strings.Join(lines[first:min(first+most, len(lines))], "\n")
+}
+
+func TestHostExplainsAnExit(t *testing.T) {
+	for script, want := range map[string]string{
+		"seq 9; exit 2":                "(exit status 2):\n4\n5\n6\n7\n8\n9",
+		"seq 9; echo panic: oh; seq 9": "(exit status 0):\npanic: oh\n1\n2\n3\n4\n5",
+		"kill -KILL $$":                "(signal: killed):\n",
+	} {
+		h := &host{name: "pod", dir: t.TempDir()}
+		_, exited, err := h.start(t, []string{"sh", "-c", script})
+		must(t, err)
+		wantIn(t, fmt.Sprint(<-exited), "pod has exited "+want)
+	}
 }
 
 // mount is a file or directory of this machine, and its place in a container.

@@ -147,15 +147,15 @@ func (k *kubelet) run(ctx context.Context, p pod) (err error) {
 		return err
 	}
 	err = testenv.Retry(ctx, time.Minute, func(context.Context) error {
-		if log, _ := os.ReadFile(h.dir + "/log"); len(log) == 0 {
+		if log, _ := os.ReadFile(h.dir + "/log"); len(log) == 0 && len(exited) == 0 {
 			return fmt.Errorf("%s has logged nothing", name)
 		}
 		return k.network.publish(p.Spec.Hostname+"."+p.Spec.Subdomain+".default.svc.cluster.local", h.address)
 	})
 	for ready := false; err == nil && p.Metadata.DeletionTimestamp == ""; {
 		select {
-		case <-exited:
-			return fmt.Errorf("%s has exited", name)
+		case err := <-exited:
+			return err
 		case <-time.After(kubeletPoll):
 		}
 		if !ready && c.passes(h, c.StartupProbe) && c.passes(h, c.LivenessProbe) && c.passes(h, c.ReadinessProbe) {
