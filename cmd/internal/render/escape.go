@@ -1,7 +1,6 @@
 package render
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"unicode"
@@ -33,8 +32,21 @@ func controls(r rune) bool {
 	return unicode.IsControl(r) && r != '\n' && r != '\t' || r > unicode.MaxLatin1 && unicode.In(r, unicode.Bidi_Control, unicode.Zl, unicode.Zp)
 }
 
+// indexControl is bytes.IndexFunc(text, controls), without a call for each printable ASCII byte.
+func indexControl(text []byte) int {
+	for i, c := range text {
+		if ' ' <= c && c <= '~' || !utf8.RuneStart(c) {
+			continue
+		}
+		if r, _ := utf8.DecodeRune(text[i:]); controls(r) {
+			return i
+		}
+	}
+	return -1
+}
+
 func escape(text []byte) (out []byte) {
-	for i := bytes.IndexFunc(text, controls); i >= 0; i = bytes.IndexFunc(text, controls) {
+	for i := indexControl(text); i >= 0; i = indexControl(text) {
 		r, size := utf8.DecodeRune(text[i:])
 		out, text = fmt.Appendf(out, `%s\u%04x`, text[:i], r), text[i+size:]
 	}

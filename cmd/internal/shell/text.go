@@ -11,28 +11,29 @@ import (
 
 // Escape shows bytes as text: what is printable UTF-8 stays, a backslash is doubled, everything else becomes \n, \t or \xNN.
 func Escape(raw []byte) string {
-	var b strings.Builder
+	const digits = "0123456789abcdef"
+	text := make([]byte, 0, 2*len(raw))
 	for len(raw) > 0 {
 		r, size := utf8.DecodeRune(raw)
 		switch {
-		case r == utf8.RuneError && size == 1:
-			fmt.Fprintf(&b, `\x%02x`, raw[0])
 		case r == '\\':
-			b.WriteString(`\\`)
+			text = append(text, `\\`...)
 		case r == '\n':
-			b.WriteString(`\n`)
+			text = append(text, `\n`...)
 		case r == '\t':
-			b.WriteString(`\t`)
-		case unicode.IsPrint(r):
-			b.WriteRune(r)
+			text = append(text, `\t`...)
+		case ' ' <= r && r <= '~':
+			text = append(text, raw[0])
+		case size > 1 && unicode.IsPrint(r):
+			text = append(text, raw[:size]...)
 		default:
-			for _, c := range raw[:size] {
-				fmt.Fprintf(&b, `\x%02x`, c)
+			for _, c := range raw[:size] { // without fmt, which would dominate a scan of binary values
+				text = append(text, '\\', 'x', digits[c>>4], digits[c&15])
 			}
 		}
 		raw = raw[size:]
 	}
-	return b.String()
+	return string(text)
 }
 
 // Unescape reads what Escape writes; \r, \0 and an escaped quote are understood as well.

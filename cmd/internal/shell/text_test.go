@@ -62,3 +62,10 @@ func FuzzSplit(f *testing.F) {
 	f.Add(`get "a\x00" 'b' # c`)
 	f.Fuzz(func(_ *testing.T, line string) { _, _ = Split(line) })
 }
+
+func TestEscape(t *testing.T) {
+	const raw, want = "\x1f ~\x7f\xc3\\\n\té\u200b\ufffd", `\x1f ~\x7f\xc3\\\n\té\xe2\x80\x8b` + "\ufffd"
+	if got := Escape([]byte(raw)); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
