@@ -94,8 +94,10 @@ job cancel. See docs/guides/restore.md.`,
 			return err
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
-			if err := a.NameIsFree(ctx, c, spec.Table); err != nil {
+			if err := a.NameIsFree(ctx, c, spec.Table); app.ExitCode(err) == app.ExitPrecondition {
 				return fmt.Errorf("%w: restore under another name, then replace it with pegasus table swap", err)
+			} else if err != nil {
+				return err
 			}
 			if old.from != "" {
 				return importTable(ctx, a, c, &old, &spec, *dryRun, wait)
