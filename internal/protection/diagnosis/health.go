@@ -40,6 +40,8 @@ func Health(ctx context.Context, survey *admin.Survey, c admin.Observed) admin.H
 	if err != nil {
 		warn("the state of jobs is unknown: %v", err)
 	}
+	restoring, _ := Restoring(ctx, c, jobs) // Explain has warned if the tables cannot be listed
+	h.Outages = append(h.Outages, restoring...)
 	for _, line := range stuckBacklogs(jobs) {
 		warn("link %s", line)
 	}

@@ -90,7 +90,7 @@ func (a *App) WithCluster(cmd *cobra.Command, body func(ctx context.Context, c C
 		}
 		l.options = a.Rows(a.Client.Timeout, nil)
 	}
-	err = body(cmd.Context(), c)
+	err = ExplainUnopened(cmd.Context(), c, body(cmd.Context(), c))
 	if closed := c.Close(); err == nil {
 		err = closed
 	}

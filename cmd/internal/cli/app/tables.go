@@ -2,9 +2,14 @@ package app
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"slices"
+	"time"
 
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
 )
 
 // TableNames lists the tables that are not dropped.
@@ -62,3 +67,25 @@ func FindTable(ctx context.Context, c Cluster, name string) (admin.Table, error)
 func noTable(name string) error {
 	return Preconditionf("table %s does not exist: see pegasus table ls", name)
 }
+
+// ExplainUnopened names the job if err is about a table that is still being restored. The client
+// protocol shows such a table as partitions without leaders. If the caller may not list jobs, err stays.
+func ExplainUnopened(ctx context.Context, c Cluster, err error) error {
+	failed, ok := errors.AsType[*client.Error](err)
+	if !ok || failed.Code != client.CodeNoLeader || failed.Unknown {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, explainWithin)
+	defer cancel()
+	jobs, _ := c.Jobs(ctx)
+	outages, _ := diagnosis.Restoring(ctx, c, jobs)
+	for _, o := range outages {
+		if o.Table == failed.Table {
+			return fmt.Errorf("%s: %s; follow it with: %s", o.What, o.Why, o.Command)
+		}
+	}
+	return err
+}
+
+// explainWithin bounds the delay of an error when the control plane is down too.
+const explainWithin = 2 * time.Second
