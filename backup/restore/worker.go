@@ -390,7 +390,14 @@ func (r *run) load(ctx context.Context, table int32) error {
 
 // takeIn brings a load that was started to its end. kind and spec say what makes its files.
 func (r *run) takeIn(ctx context.Context, d *load.Driver, kind string, spec json.RawMessage) error {
+	var size int64
+	if r.source != nil { // an import has no backup
+		size = r.spec.Bytes(r.source)
+	}
 	_, err := d.Make(ctx, kind, spec, func(completed, total int64, trouble string) {
+		if size > 0 { // the nodes' total is an estimate, and counts a byte when it is fetched and again when it is written
+			completed, total = int64(float64(completed)/float64(max(total, 1))*float64(size)), size
+		}
 		why := "fetching from " + r.spec.From + " and writing"
 		if r.backup != nil && r.backup.Unpinned != nil {
 			why += "; the backup cannot be pinned, so do not remove it meanwhile"

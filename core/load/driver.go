@@ -180,11 +180,11 @@ type Progress func(completed, total int64, trouble string)
 
 // Make has one replica of each partition make its files, and the others copy them. It returns the rows of all of them.
 func (d *Driver) Make(ctx context.Context, kind string, spec json.RawMessage, progress Progress) (rows uint64, err error) {
-	sum := &sums{of: map[int32]Making{}, troubles: map[int32]error{}, tell: progress}
 	leaders, err := d.Nodes.Leaders(d.Table)
 	if err != nil {
 		return 0, err
 	}
+	sum := &sums{of: map[int32]Making{}, troubles: map[int32]error{}, tell: progress, partitions: int64(len(leaders))}
 	nodes := len(slices.Compact(slices.Sorted(slices.Values(leaders))))
 	parallel := cmp.Or(d.Parallel, max(16, 8*nodes))
 
@@ -196,6 +196,9 @@ func (d *Driver) Make(ctx context.Context, kind string, spec json.RawMessage, pr
 
 	err = d.each(ctx, parallel, func(ctx context.Context, p keys.PartitionID) error {
 		_, err := d.stage(ctx, p, kind, spec, sum)
+		if err == nil {
+			sum.staged(p.Index)
+		}
 		return err
 	})
 	if err != nil {
@@ -263,10 +266,12 @@ func (d *Driver) stage(ctx context.Context, p keys.PartitionID, kind string, spe
 
 // sums add up what partitions say.
 type sums struct {
-	tell Progress
+	tell       Progress
+	partitions int64
 
 	mu       sync.Mutex // guards what follows
 	of       map[int32]Making
+	earlier  int64 // partitions whose files an earlier driver had made
 	rows     uint64
 	troubles map[int32]error
 }
@@ -292,12 +297,31 @@ func (s *sums) note(p int32, m *Making, err error) {
 		first := slices.Min(slices.Collect(maps.Keys(s.troubles)))
 		trouble = fmt.Sprintf("partition %d: %v", first, s.troubles[first])
 	}
-	completed, total := int64(0), int64(0)
+	completed, total := s.bytes()
+	s.tell(completed, total, trouble)
+}
+
+func (s *sums) staged(p int32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, reported := s.of[p]; !reported {
+		s.earlier++
+	}
+}
+
+// bytes is the progress of the whole table. A partition reports its size only once a node works on
+// it, so the others count with the mean size.
+func (s *sums) bytes() (completed, total int64) {
+	known := int64(0)
 	for _, m := range s.of {
 		completed += m.Completed
 		total += m.Total
+		if m.Total > 0 || m.Done {
+			known++
+		}
 	}
-	s.tell(completed, total, trouble)
+	mean, unknown := total/max(known, 1), s.partitions-known
+	return completed + mean*min(s.earlier, unknown), total + mean*unknown
 }
 
 // make has the files of a partition made, and stored with its state; with again, even if they were before.

@@ -132,3 +132,22 @@ func TestMakeOverManyHours(t *testing.T) {
 		})
 	}
 }
+
+func TestProgressCoversTheWholeTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFakeNodes(4, 1)
+		f.partitions[0].state.Made, f.partitions[0].holder = true, 1 // by an earlier driver
+		d := &Driver{Nodes: f, Load: "l", Parallel: 1, Pause: time.Hour}
+		const want = 4 * int64(makeTime)
+		var last int64
+		_, err := d.Make(t.Context(), "kind", nil, func(completed, total int64, _ string) {
+			if total != 0 && total != want || completed < last {
+				t.Errorf("%d of %d after %d, want a total of %d", completed, total, last, want)
+			}
+			last = completed
+		})
+		if err != nil || last != want {
+			t.Errorf("ended at %d of %d: %v", last, want, err)
+		}
+	})
+}
