@@ -22,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
+	"github.com/pegasuskv/pegasus/internal/pairing"
 	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
@@ -99,6 +100,8 @@ type Options struct {
 	PeerControl func(metas []string, timeout time.Duration) (*admin.HTTP, error)
 	// PeerResolved returns linkrole.Listing.Resolved for one of that cluster's links. PeerControl needs it.
 	PeerResolved func(ctx context.Context, metas []string, k *admin.Link) (int64, error)
+	// Pairs expands a pair into links and feeds. A pair needs it, and PeerControl.
+	Pairs pairing.Expander
 	// Membership supplies the current members and changes them. nil: Members, all of them voters.
 	Membership Membership
 	// MemberAlive reports whether another control-plane member is alive. nil: decided by its

@@ -51,6 +51,12 @@ type LinkSet struct {
 	Resume map[string]bool `json:"resume,omitempty"`
 	// Remove or weaken a strict fence although that could leave two writers.
 	RiskTwoWriters bool `json:"risk_two_writers,omitempty"`
+	// The pair to add or change. Only a request with pair or unpair may change the links of a pair.
+	Pair *PairPart `json:"pair,omitempty"`
+	// With pair: the ids of unlinked tables that may become the copies of the remote tables with their names.
+	Adopt []int32 `json:"adopt,omitempty"`
+	// End the pair. Its links stay, unless remove names them.
+	Unpair bool `json:"unpair,omitempty"`
 }
 
 // Remote is another cluster. It outlives its links, because rows that it wrote carry its id.
@@ -99,7 +105,7 @@ type LinkInbound struct {
 
 // LinkChange is one difference between the stored and the requested links.
 type LinkChange struct {
-	Kind   string `json:"kind"` // remote, link, feed or table
+	Kind   string `json:"kind"` // remote, link, feed, table or pair
 	Name   string `json:"name"`
 	Action string `json:"action"` // add, change or remove
 	What   string `json:"what,omitempty"`
@@ -143,6 +149,12 @@ type Link struct {
 	DecidedFor *SourceHistory `json:"decided_for,omitempty"`
 	// The state of automatic failover, if the link has a witness.
 	Automatic *Automatic `json:"automatic,omitempty"`
+	// The name of the pair that maintains the link.
+	Pair string `json:"pair,omitempty"`
+	// A failover of that pair leaves the link out, because its table is new and unprotected, or is being dropped.
+	Joining bool `json:"joining,omitempty"`
+	// The pair is dropping the link's table, and the remote cluster no longer has it.
+	Dropping bool `json:"dropping,omitempty"`
 	// Set only by pegasus link status, which lists change feeds among the links.
 	Feed bool `json:"feed,omitempty"`
 	// Set only by pegasus link status.

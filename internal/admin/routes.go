@@ -159,6 +159,10 @@ var (
 		"Roll back the acknowledged writes that the remote cluster never received")
 	FenceRoute = declare[Fence, Fenced]("POST /api/v1/fences", routes.Admin,
 		"Fence off a remote cluster on several links (one step of a site failover)")
+	PairRoute = declare[none, PairAnswer]("GET /api/v1/pair", routes.Monitor,
+		"Show the cluster's pair, and whether both clusters have the same catalog")
+	CatalogRoute = declare[none, CatalogAnswer]("GET /api/v1/catalog/{id}?known", routes.PeerByID,
+		"Give the catalog to the other cluster of the pair")
 	PeerWordRoute = declare[none, PeerWord]("GET /api/v1/given-up/{id}", routes.PeerByID,
 		"Tell a remote cluster whether it is fenced off, and renew its write leases")
 )
