@@ -1,0 +1,89 @@
+package pairing
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// enrol makes members of the tables that the pair covers.
+func (s *Site) enrol(next *State) {
+	for _, t := range s.outsiders(next) {
+		m := Member{Name: t.Name, Home: s.Site, ID: t.ID}
+		if m.Key = Hash(s.Site, next.Revision, t.ID, t.CreateUnix); s.link(t) != nil {
+			m.Link = s.link(t).Name
+		} else {
+			m.Link, m.Joining = s.freeLinkName(next, t.Name), true
+		}
+		next.Members = append(next.Members, m)
+	}
+	// A table that never arrived gives way to the one that has its name here.
+	next.Members = filter(next.Members, func(m Member) bool {
+		holder := s.named(m.Name)
+		return m.ID != 0 || holder == nil || next.Member(holder.ID).Dropping || next.Member(holder.ID).Name != m.Name
+	})
+}
+
+// LinkName returns the name of a table's first link. It leaves room for a prefix in the names of topics.
+func LinkName(table string) string {
+	if strings.Trim(table, ".") == "" {
+		return "table"
+	}
+	return fmt.Sprintf("%.128s", strings.ReplaceAll(table, ":", "-"))
+}
+
+// freeLinkName names a new link. It avoids the names of earlier ones, whose topics and fences may remain.
+func (s *Site) freeLinkName(next *State, table string) string {
+	taken := map[string]bool{}
+	asTopic := func(name string) string { return strings.ReplaceAll(name, ".", "_") } // Kafka takes those for the same
+	for _, m := range next.Members {
+		taken[asTopic(m.Link)] = true
+	}
+	for _, d := range next.Dropped {
+		taken[asTopic(d.Link)] = true
+	}
+	for _, t := range s.Tables {
+		for _, k := range t.Links {
+			if taken[asTopic(k.Name)] = true; k.Stream != nil {
+				taken[asTopic(k.Table)] = true // its default topic
+			}
+		}
+	}
+	name := LinkName(table)
+	for n := 2; taken[asTopic(name)] || s.Feeds[name].Name != ""; n++ {
+		name = fmt.Sprintf("%s-%d", LinkName(table), n)
+	}
+	return name
+}
+
+// Configure returns the state with a new entry of the links file. s.State is nil for a new pair. Tables that
+// the entry excludes keep their links, as ordinary ones.
+func (s *Site) Configure(part admin.PairPart, adopt []int32) (*State, error) {
+	if s.State == nil {
+		return &State{PairPart: part, Adopt: adopt}, nil
+	}
+	if part.Name != s.Name || part.Site != s.Site || part.Remote != s.Remote {
+		return nil, fmt.Errorf("this cluster is %s in pair %s with %s, and can be in only one pair: keep those names, or first run pegasus site unpair",
+			s.Site, s.Name, s.Remote)
+	}
+	next := s.Clone()
+	next.PairPart, next.Adopt = part, append(next.Adopt, without(adopt, next.Adopt)...)
+	next.Members = filter(next.Members, func(m Member) bool { return part.Covers(m.Name) })
+	before, after := s.settings(&s.PairPart), s.settings(&part)
+	for name := range before {
+		if after[name] == nil {
+			next.undefine(name)
+		}
+	}
+	for name, value := range after {
+		if _, shared := s.Settings[name]; s.Owns() && !bytes.Equal(before[name], value) && (shared || before[name] == nil) {
+			next.define(name, value)
+		}
+	}
+	if s.Owns() && part.Terms != s.Terms {
+		next.Revision++
+	}
+	return next, nil
+}

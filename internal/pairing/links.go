@@ -1,0 +1,90 @@
+package pairing
+
+import (
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
+)
+
+// linkSteps links the tables that both clusters have, and lets them join (P4).
+func (s *Site) linkSteps() (steps []Step) {
+	far, config, active := farTables(s.agreed()), Hash(s.Config), s.Refusal() == ""
+	var joining []*Member
+	for i := range s.Members {
+		m := &s.Members[i]
+		t, there := s.Tables[m.ID], far[m.Key]
+		if t == nil || !m.listed() {
+			continue
+		}
+		if step := s.linkStep(m, t, there.Copy, config); step != nil {
+			steps = append(steps, *step)
+		}
+		switch k := s.link(t); {
+		case k == nil || !m.Joining:
+		case s.mayJoin(t, k, there):
+			joining = append(joining, m)
+		case active && !t.Links.Writer() && there.Copy != nil && there.Copy.Writes:
+			steps = append(steps, s.switchStep(t, k))
+		}
+	}
+	if len(joining) > 0 {
+		steps = append(steps, s.joinStep(joining))
+	}
+	return steps
+}
+
+// linkStep adds a table's link, or updates it after a rename, a rebuild or a change of the pair.
+func (s *Site) linkStep(m *Member, t *Table, there *admin.TableCopy, config string) *Step {
+	k := s.link(t)
+	if there == nil || !there.Available || !t.Available || k == nil && there.Route == nil && m.Home == s.Site {
+		return nil
+	}
+	expanded := Hash(config, t.Name, there.Name, there.ID, there.CreateUnix)
+	if k != nil && m.Expanded == expanded {
+		return nil
+	}
+	return &Step{Name: "link table " + t.Name, Chore: true, Run: func(c Cluster, next *State) error {
+		q := LinkOrder{Name: m.Link, Table: t.Name, Route: admin.LinkRouting{From: m.Home}, Far: *there}
+		if k != nil {
+			q.Name, q.Route = k.Name, *s.routeOf(k)
+		} else if there.Route != nil {
+			q.Route, q.Cede = *there.Route, there.Route.From == s.Site && there.Writes && !s.ActiveActive
+		}
+		next.keyed(m.Key).Expanded = expanded
+		return c.PutLink(q)
+	}}
+}
+
+// mayJoin reports whether the owner is a table's writer. The standby joins first, because it makes the failover.
+func (s *Site) mayJoin(t *Table, k *linkrole.Link, there admin.CatalogTable) bool {
+	switch {
+	case k.Fences():
+		return t.Links.Writer()
+	case there.Copy == nil || there.Copy.Route == nil:
+		return false
+	case s.Owns():
+		return t.Links.Writer() && !there.Joining
+	}
+	return there.Copy.Writes && s.ownedThere(s.Peer)
+}
+
+func (s *Site) joinStep(members []*Member) Step {
+	return Step{Name: "protect tables", Chore: true, Run: func(_ Cluster, next *State) error {
+		err := ErrLater
+		for _, m := range members {
+			if k := s.link(s.Tables[m.ID]); k.Fences() || s.Current(k) {
+				next.keyed(m.Key).Joining, err = false, nil
+			}
+		}
+		return err
+	}}
+}
+
+// switchStep fetches the writes of a table that was joining when the others moved.
+func (s *Site) switchStep(t *Table, k *linkrole.Link) Step {
+	return Step{Name: "become the writer of table " + t.Name, Chore: true, Run: func(c Cluster, _ *State) error {
+		if !s.Current(k) {
+			return ErrLater
+		}
+		return c.Switch(k.Name)
+	}}
+}

@@ -1,0 +1,178 @@
+package pairing
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// This file keeps P1 and P5.
+
+// deciding returns the linked tables whose writer owns the catalog. Joining ones count only if there are no
+// others, and joined is then false.
+func (s *Site) deciding() (tables []*Table, joined bool) {
+	var joining []*Table
+	for _, t := range s.sortedTables() {
+		switch m := s.Member(t.ID); {
+		case s.link(t) == nil || m != nil && !m.listed():
+		case m != nil && m.Joining:
+			joining = append(joining, t)
+		default:
+			tables = append(tables, t)
+		}
+	}
+	if len(tables) == 0 {
+		return joining, false
+	}
+	return tables, true
+}
+
+func writtenElsewhere(t *Table) bool { return !t.Links.Writer() }
+
+// fences reports whether this cluster has failed over from the other one, and awaits the failback.
+func (s *Site) fences() bool {
+	for _, t := range s.Tables {
+		if k := s.link(t); k != nil && k.Fences() {
+			return true
+		}
+	}
+	return false
+}
+
+// ownedThere reports whether the other cluster takes itself for the owner. p may be nil.
+func (s *Site) ownedThere(p *admin.Catalog) bool {
+	return p != nil && p.Owner == s.Remote && !p.Resigned
+}
+
+// Refusal says why the catalog cannot be changed here, "" if it can.
+func (s *Site) Refusal() string {
+	switch {
+	case s.Term == 0:
+		return fmt.Sprintf("pair %s has not begun, which needs cluster %s: see pegasus site status", s.Name, s.Remote)
+	case s.Owns():
+		return s.ownersRefusal()
+	case s.awaitsCatalog():
+		return fmt.Sprintf("the catalog of pair %s is still moving to this cluster: retry in a few seconds, or see pegasus site status", s.Name)
+	}
+	return fmt.Sprintf("cluster %s owns the catalog of pair %s: make the change there", s.Remote, s.Name)
+}
+
+// awaitsCatalog reports whether this cluster is the only writer of all tables.
+func (s *Site) awaitsCatalog() bool {
+	tables, _ := s.deciding()
+	return len(tables) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && !s.ActiveActive
+}
+
+func (s *Site) ownersRefusal() string {
+	tables, _ := s.deciding()
+	if i := slices.IndexFunc(tables, writtenElsewhere); i >= 0 {
+		return fmt.Sprintf("this cluster is not the writer of table %s: retry once all tables of pair %s have one writer; see pegasus site status",
+			tables[i].Name, s.Name)
+	}
+	if s.mayBeReplaced() {
+		return fmt.Sprintf("cluster %s may have taken over pair %s, because this one lacks a write lease: see pegasus site status", s.Remote, s.Name)
+	}
+	if s.Peer != nil && s.Peer.Received > s.Revision {
+		return rolledBack(s.Site, s.Remote)
+	}
+	return ""
+}
+
+// mayBeReplaced reports whether a strict fence allows the other cluster to have taken over by now.
+func (s *Site) mayBeReplaced() bool {
+	tables, joined := s.deciding()
+	if slices.ContainsFunc(tables, func(t *Table) bool { return t.Lapsed }) {
+		return true
+	}
+	// The other cluster can fail over by the link of a table that is dropped here, whose lease is gone with it.
+	p := s.heard()
+	return s.Strict && !joined && !s.Alone && s.LastDrop != 0 && (p == nil || p.Fences)
+}
+
+func rolledBack(owner, other string) string {
+	return fmt.Sprintf("cluster %s has lost changes of the catalog that %s has, as after a start on old disks: fail over to %[2]s to keep them, "+
+		"or run pegasus site unpair --keep-links and pair the sites again", owner, other)
+}
+
+// resigns reports whether this owner has been replaced, or has handed all writes over.
+func (s *Site) resigns() bool {
+	tables, _ := s.deciding()
+	if len(tables) > 0 && !slices.ContainsFunc(tables, func(t *Table) bool { return t.Links.Writer() || s.link(t).Draining() || s.link(t).Fences() }) {
+		return true
+	}
+	// If both clusters have failed over, their links decide which failover counts.
+	p := s.heard()
+	return s.ownedThere(p) && !s.failedOver() && admin.Overrules(p.Term, s.RemoteID, s.Term, s.ClusterID)
+}
+
+// failedOver reports whether a failover has made this cluster the writer of all tables.
+func (s *Site) failedOver() bool {
+	tables, _ := s.deciding()
+	fenced := filter(tables, func(t *Table) bool { return s.link(t).Fences() })
+	return len(fenced) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && (!s.ActiveActive || len(fenced) == len(tables))
+}
+
+// takesOver reports whether this cluster becomes the owner, and whether it does so without the other one's word.
+func (s *Site) takesOver() (takes, alone bool) {
+	tables, _ := s.deciding()
+	p := s.agreed()
+	switch {
+	case slices.ContainsFunc(tables, writtenElsewhere):
+		return false, false
+	case s.Term == 0:
+		return s.First == s.Site && p != nil && p.Term == 0, false
+	case s.failedOver():
+		return true, true
+	case s.heard() == nil:
+		return s.awaitsCatalog() && s.Now.Sub(s.Asked) > silence, true
+	case p == nil || s.ownedThere(p):
+		return false, false
+	case s.followed() != nil:
+		return s.Term == p.Term && s.Received == p.Revision && s.Owner == s.Remote, false
+	}
+	return len(tables) > 0 && (s.Resigned || p.Term != 0), false // the writes have come back, or disks were rolled back
+}
+
+// followed returns the catalog that this cluster must apply, or nil.
+func (s *Site) followed() *admin.Catalog {
+	p := s.agreed()
+	switch {
+	case p == nil || s.Owns() || p.Owner != s.Remote || p.Revision < s.Received:
+		return nil
+	case p.Resigned && s.Resigned && admin.Overrules(s.Term, s.ClusterID, p.Term, s.RemoteID):
+		return nil
+	}
+	return p
+}
+
+// ownershipStep returns the change of ownership that is due, or nil.
+func (s *Site) ownershipStep() *Step {
+	if s.Owns() {
+		if !s.resigns() {
+			return nil
+		}
+		return &Step{Name: "give up the catalog", Run: func(_ Cluster, next *State) error { next.Resigned = true; return nil }}
+	}
+	takes, alone := s.takesOver()
+	if !takes {
+		return nil
+	}
+	return &Step{Name: "take over the catalog", Run: func(_ Cluster, next *State) error {
+		if s.Term == 0 {
+			for name, value := range s.settings(&s.PairPart) {
+				next.define(name, value)
+			}
+		}
+		if s.Peer != nil {
+			next.Term, next.Revision = max(next.Term, s.Peer.Term), max(next.Revision, s.Peer.Received)
+		}
+		next.Owner, next.Term, next.Revision, next.Resigned, next.Alone = s.Site, next.Term+1, next.Revision+1, false, alone
+		next.Unsent, next.Adopt = nil, nil
+		for i := range next.Members {
+			next.Members[i].Stray = false
+		}
+		s.enrol(next)
+		return nil
+	}}
+}

@@ -1,0 +1,95 @@
+package pairing
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/access"
+)
+
+// Step is one write of the control plane.
+type Step struct {
+	// Name identifies the step among those of a plan, and completes "cluster X cannot ...".
+	Name string
+	// Slow is set if the caller tests a storage folder first.
+	Slow bool
+	// Chore is set if the catalogs are equal without the step.
+	Chore bool
+	// Run changes the cluster and next, a clone of its State. The caller stores both, or after an error neither.
+	Run func(c Cluster, next *State) error
+}
+
+// ErrLater is the error of a step that waits for something which needs no operator.
+var ErrLater = errors.New("not yet")
+
+// Cluster carries out steps. Tables are named by their ids here.
+type Cluster interface {
+	// Create makes a table with this cluster's own replica count.
+	Create(name string, partitions int32, envs map[string]string, readOnly string) (id int32, _ error)
+	// Drop also removes the table's link of the pair, and Rename keeps it. Rename renames all tables or none.
+	Drop(id int32) error
+	Rename(names map[int32]string) error
+	SetEnvs(id int32, envs map[string]string) error
+	// SetReadOnly is for a table without links; "" = it accepts writes.
+	SetReadOnly(id int32, why string)
+
+	SetPolicy(access.Policy)
+	// EditAllowedUsers covers all tables, also dropped ones.
+	EditAllowedUsers(edit func(id int32, users []string) []string)
+
+	// PutLink adds or changes a link.
+	PutLink(LinkOrder) error
+	// Switch starts a switchover of a link to this cluster, unless one is running.
+	Switch(link string) error
+
+	PutSchedule(*job.Schedule) error
+	RemoveSchedule(name string)
+	PutFeed(feed admin.FeedPart, table int32) error
+	RemoveFeed(name string)
+}
+
+// Plan lists the steps that are due, the most urgent first. Any of them may run, and then the plan is outdated.
+func (s *Site) Plan() []Step {
+	for _, alone := range []func() *Step{s.revocationStep, s.ownershipStep, s.copyStep} {
+		if step := alone(); step != nil {
+			return []Step{*step}
+		}
+	}
+	return slices.Concat(s.removalSteps(), s.readOnlySteps(), s.dropSteps(), s.renameSteps(), s.createSteps(), s.followSteps(),
+		s.ownerSteps(), s.linkSteps(), s.settingSteps())
+}
+
+// ownerSteps keeps the owner's own state up to date.
+func (s *Site) ownerSteps() (steps []Step) {
+	if !s.Owns() {
+		return nil
+	}
+	if len(s.outsiders(s.State)) > 0 && s.Refusal() == "" {
+		steps = append(steps, Step{Name: "add tables to the pair", Run: func(_ Cluster, next *State) error {
+			next.Revision++
+			s.enrol(next)
+			return nil
+		}})
+	}
+	p := s.agreed()
+	if p == nil || p.Owner != s.Site || p.Term != s.Term {
+		return steps
+	}
+	far, pending := farTables(p), unconfirmed(s.Pending, p.Received)
+	members := filter(s.Members, func(m Member) bool { return m.ID != 0 || far[m.Key].Copy != nil }) // else it was lost with its home
+	if !s.Alone && len(pending) == len(s.Pending) && len(members) == len(s.Members) {
+		return steps
+	}
+	return append(steps, Step{Name: "note what has arrived", Chore: true, Run: func(_ Cluster, next *State) error {
+		if next.Pending, next.Members, next.Alone = pending, members, false; p.Received >= s.LastDrop {
+			next.LastDrop = 0
+		}
+		return nil
+	}})
+}
+
+func unconfirmed(changes []admin.CatalogChange, received int64) []admin.CatalogChange {
+	return filter(changes, func(c admin.CatalogChange) bool { return c.Revision > received })
+}

@@ -1,0 +1,120 @@
+package pairing
+
+import (
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// State is a cluster's row of its pair. It is immutable: a change replaces it with a copy.
+type State struct {
+	admin.PairPart
+	admin.CatalogState
+	Members []Member `json:"members,omitempty"`
+	// Applied has the Settings that are in effect here.
+	Applied map[string]appliedSetting `json:"applied,omitempty"`
+	// Adopt is what is left of admin.LinkSet.Adopt.
+	Adopt []int32 `json:"adopt,omitempty"`
+	// Alone is set from a takeover without the other cluster, until that cluster follows.
+	Alone bool `json:"alone,omitempty"`
+	// LastDrop is the revision of this cluster's latest drop, until the other cluster has it.
+	LastDrop int64 `json:"last_drop,omitempty"`
+}
+
+// Member is a table of the pair.
+type Member struct {
+	admin.TableIdentity
+	Name string `json:"name"` // in the catalog; the table here may have yet to be renamed
+	Home string `json:"home"` // the cluster that had it first
+	ID   int32  `json:"id"`   // of the table here, 0 = there is none yet
+	// Joining is set until the table takes part in failovers (P4).
+	Joining bool `json:"joining,omitempty"`
+	// Dropping is set once the owner has dropped the table, and Stray while its catalog has no word of it (P3).
+	Dropping bool `json:"dropping,omitempty"`
+	Stray    bool `json:"stray,omitempty"`
+	// Expanded is a hash of what its link was made from.
+	Expanded string `json:"expanded,omitempty"`
+}
+
+// Apart reports whether a failover of the pair leaves the table out.
+func (m *Member) Apart() bool { return m.Joining || m.Dropping || m.Stray }
+
+// listed reports whether the catalog has the table.
+func (m *Member) listed() bool { return !m.Dropping && !m.Stray }
+
+// Clone returns a copy that may be changed.
+func (s *State) Clone() *State {
+	c := *s
+	c.Members, c.Adopt, c.Dropped = slices.Clone(s.Members), slices.Clone(s.Adopt), slices.Clone(s.Dropped)
+	c.Pending, c.Unsent = slices.Clone(s.Pending), slices.Clone(s.Unsent)
+	c.Applied, c.Settings, c.Revocations = cloneMap(s.Applied), cloneMap(s.Settings), cloneMap(s.Revocations)
+	return &c
+}
+
+// cloneMap never returns nil.
+func cloneMap[V any](m map[string]V) map[string]V {
+	c := make(map[string]V, len(m))
+	maps.Copy(c, m)
+	return c
+}
+
+// Owns reports whether this cluster takes itself for the catalog's owner.
+func (s *State) Owns() bool { return s.Owner == s.Site && !s.Resigned }
+
+// Member returns the member whose table has an id here, or nil. s may be nil.
+func (s *State) Member(id int32) *Member {
+	if s == nil {
+		return nil
+	}
+	return find(s.Members, func(m *Member) bool { return m.ID == id })
+}
+
+// Maintains reports whether a link is one of the pair. s may be nil.
+func (s *State) Maintains(k *admin.LinkPart) bool {
+	return s != nil && k.Remote == s.Remote && s.Covers(k.Table)
+}
+
+func (s *State) keyed(key string) *Member {
+	return find(s.Members, func(m *Member) bool { return m.Key == key })
+}
+
+func (s *State) forget(key string) {
+	s.Members = slices.DeleteFunc(s.Members, func(m Member) bool { return m.Key == key })
+}
+
+func find[T any](list []T, is func(*T) bool) *T {
+	for i := range list {
+		if is(&list[i]) {
+			return &list[i]
+		}
+	}
+	return nil
+}
+
+// filter returns a new list of the items for which keep holds.
+func filter[T any](list []T, keep func(T) bool) (kept []T) {
+	for _, item := range list {
+		if keep(item) {
+			kept = append(kept, item)
+		}
+	}
+	return kept
+}
+
+// newest returns the last n items.
+func newest[T any](list []T, n int) []T { return list[max(0, len(list)-n):] }
+
+func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// encode is for plain fields and valid JSON, which cannot fail.
+func encode(v any) []byte {
+	data, _ := json.Marshal(v)
+	return data
+}
+
+// Hash returns 96 bits of the SHA-256 of some values' JSON, in hex.
+func Hash(values ...any) string { return fmt.Sprintf("%.12x", sha256.Sum256(encode(values))) }

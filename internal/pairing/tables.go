@@ -1,0 +1,103 @@
+package pairing
+
+import (
+	"fmt"
+	"maps"
+)
+
+// Unlinked is why a member without a link refuses writes (P4).
+const Unlinked = "the table is new in a pair, and this cluster is not known to be its writer: see pegasus site status"
+
+// readOnlySteps keeps P4 for the tables that have no link to decide their role.
+func (s *Site) readOnlySteps() (steps []Step) {
+	writer := s.Owns() && !s.mayBeReplaced()
+	for _, t := range s.sortedTables() {
+		m, why := s.Member(t.ID), ""
+		if m != nil && (m.Home != s.Site || !writer) {
+			why = Unlinked
+		}
+		if len(t.Links) == 0 && t.ReadOnly != why && (t.ReadOnly == "" || t.ReadOnly == Unlinked) {
+			steps = append(steps, Step{Name: "set the role of table " + t.Name, Chore: true, Run: func(c Cluster, _ *State) error {
+				c.SetReadOnly(t.ID, why)
+				return nil
+			}})
+		}
+	}
+	return steps
+}
+
+// dropSteps keeps P3. A table that a lost owner has never sent is dropped by the failback, which lists it.
+func (s *Site) dropSteps() (steps []Step) {
+	for _, m := range s.Members {
+		t := s.Tables[m.ID]
+		k := s.link(t)
+		if t == nil || !m.Dropping && (!m.Stray || k != nil) {
+			continue
+		}
+		steps = append(steps, Step{Name: "drop table " + t.Name, Run: func(c Cluster, next *State) error {
+			if p := s.source(); m.Stray && (p == nil || p.Fences) || k != nil && !s.Drained(k) {
+				return ErrLater
+			}
+			next.forget(m.Key)
+			return c.Drop(t.ID)
+		}})
+	}
+	return steps
+}
+
+// renameSteps renames tables together, because two may have exchanged their names.
+func (s *Site) renameSteps() (steps []Step) {
+	names := map[int32]string{}
+	for _, m := range s.Members {
+		if t := s.Tables[m.ID]; t != nil && m.listed() && t.Name != m.Name {
+			names[m.ID] = m.Name
+		}
+	}
+	free := maps.Clone(names)
+	for before := 0; len(free) != before; {
+		before = len(free)
+		maps.DeleteFunc(free, func(_ int32, name string) bool { return s.named(name) != nil && free[s.named(name).ID] == "" })
+	}
+	if len(free) > 0 {
+		steps = append(steps, Step{Name: "rename tables", Run: func(c Cluster, _ *State) error { return c.Rename(free) }})
+	}
+	for _, m := range s.Members {
+		if names[m.ID] != "" && free[m.ID] == "" {
+			steps = append(steps, Step{
+				Name: fmt.Sprintf("rename table %s to %s", s.Tables[m.ID].Name, m.Name), Run: func(Cluster, *State) error { return s.checkFree(m.Name) },
+			})
+		}
+	}
+	return steps
+}
+
+// checkFree fails if a table has a name.
+func (s *Site) checkFree(name string) error {
+	t := s.named(name)
+	if t == nil {
+		return nil
+	}
+	if m := s.Member(t.ID); m != nil && (!m.listed() || m.Name != name) {
+		return ErrLater
+	}
+	return fmt.Errorf("it has another table named %s: rename or drop that table there", name)
+}
+
+// createSteps creates the copies of the other cluster's tables, once it has all revocations of their users (P2).
+func (s *Site) createSteps() (steps []Step) {
+	far := farTables(s.agreed())
+	for _, m := range s.Members {
+		if there := far[m.Key].Copy; m.ID == 0 && there != nil {
+			steps = append(steps, Step{Name: "create table " + m.Name, Run: func(c Cluster, next *State) (err error) {
+				if s.pendingRevocations() > 0 {
+					return ErrLater
+				}
+				if err = s.checkFree(m.Name); err == nil {
+					next.keyed(m.Key).ID, err = c.Create(m.Name, there.Partitions, sharedEnvs(there.Envs), Unlinked)
+				}
+				return err
+			}})
+		}
+	}
+	return steps
+}
