@@ -3,8 +3,6 @@ package engine
 import (
 	"errors"
 	"fmt"
-	"os"
-	"slices"
 
 	"github.com/cockroachdb/pebble/vfs"
 
@@ -27,25 +25,6 @@ func (e *Engine) Ingest(paths []string) error {
 		return err
 	}
 	return i.Finish()
-}
-
-// NotIngested returns the files that are not hard links of live tables. It also returns those that
-// an ingest has copied, or that were compacted since: ingesting them again is only wasteful.
-func (e *Engine) NotIngested(paths []string) []string {
-	if !e.users.enter() {
-		return paths
-	}
-	defer e.users.leave()
-	live := map[int64][]os.FileInfo{} // by size
-	for table := range e.tables() {
-		if info, err := e.opts.FS.Stat(table); err == nil {
-			live[info.Size()] = append(live[info.Size()], info)
-		}
-	}
-	return slices.DeleteFunc(slices.Clone(paths), func(path string) bool {
-		info, err := e.opts.FS.Stat(path)
-		return err == nil && slices.ContainsFunc(live[info.Size()], func(t os.FileInfo) bool { return os.SameFile(t, info) })
-	})
 }
 
 // Ingesting is an ingest whose rows are not visible yet.

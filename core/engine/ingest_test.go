@@ -110,24 +110,6 @@ func TestIngestInHalves(t *testing.T) {
 	}
 }
 
-func TestNotIngested(t *testing.T) {
-	dir := t.TempDir()
-	e := mustOpen(t, dir+"/db", Options{FS: vfs.Default})
-	paths := []string{dir + "/ingested.sst", dir + "/equal.sst", dir + "/missing.sst"}
-	for _, path := range paths[:2] {
-		writeTable(t, vfs.Default, path, map[string]mutation.Value{string(row("a", "")): value(2, "new")})
-	}
-	i, err := e.BeginIngest(paths[:1])
-	must(t, err)
-	if got := e.NotIngested(paths); !slices.Equal(got, paths) {
-		t.Errorf("linked, but not live: %v", got)
-	}
-	must(t, i.Finish())
-	if got := e.NotIngested(paths); !slices.Equal(got, paths[1:]) {
-		t.Errorf("live: %v", got)
-	}
-}
-
 func TestIngestRefuses(t *testing.T) {
 	fs := vfs.NewMem()
 	e := mustOpen(t, testDir, Options{FS: fs})

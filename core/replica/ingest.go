@@ -165,8 +165,8 @@ func (g *Group) takeIn() {
 	g.host.ingests.ingested.push(g)
 }
 
-// settle makes an ingest durable. Otherwise a restart would repeat it, with all files that were
-// compacted meanwhile.
+// settle makes an ingest durable. Otherwise a restart would ingest the files again, and compactions
+// would rewrite all of them.
 func (g *Group) settle() {
 	g.checkpoints.finish() // a flush would wait for them
 	_ = g.flush()          // the engine reports its own failures
@@ -182,7 +182,7 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 		a.applied.HLC = at
 		return nil
 	}
-	first, repeated := g.host.opts.Mono(), s.Phase == load.Ingesting
+	first := g.host.opts.Mono()
 	s.Phase = load.Ingesting
 	a.storeLoad(s)
 	if err := a.flushBatch(); err != nil {
@@ -192,9 +192,6 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	var files []string
 	for _, f := range s.Files {
 		files = append(files, g.staging.path(s.ID, f.XXH64))
-	}
-	if repeated { // only touched rows were written since the last attempt, and they belong above the files
-		files = a.eng.NotIngested(files)
 	}
 	touched, err := g.touched.take(a.eng, &s)
 	if err != nil {

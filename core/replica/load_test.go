@@ -11,14 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/cockroachdb/pebble/vfs"
 	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
-	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
@@ -694,11 +692,8 @@ func TestIngestWaitsForRoom(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var refused atomic.Int64
 			var full atomic.Bool
-			dir := t.TempDir() // a repeated ingest recognizes its hard links only on a real disk
 			cl := emptyCluster(t, 1, func(n *node) {
-				n.logs = func(o *logstore.Options) { o.FS = vfs.NewMem() }
-				n.opts = func(o *HostOptions) { o.Dir = dir }
-				n.fs = errorfs.Wrap(vfs.Default, errorfs.InjectorFunc(func(op errorfs.Op, path string) error {
+				n.fs = errorfs.Wrap(n.fs, errorfs.InjectorFunc(func(op errorfs.Op, path string) error {
 					if op == errorfs.OpOpen && full.Load() && strings.Contains(path, c.lacks) {
 						refused.Add(1)
 						return syscall.ENOSPC
