@@ -41,6 +41,12 @@ func apiChangePolicy(tx *tx, _ *http.Request, c access.Change) (admin.PolicyRevi
 	if err != nil {
 		return admin.PolicyRevision{}, failed(wire.ErrInvalidParameters, "%v", err)
 	}
+	tx.unlist(c.Unlist)
+	return admin.PolicyRevision{Revision: tx.putPolicy(next)}, done
+}
+
+// putPolicy stages a policy with a new revision, which it returns.
+func (tx *tx) putPolicy(next access.Policy) int64 {
 	if tx.state().version.Acknowledged >= metaapi.Version4 {
 		ids := tx.state().revokedTokens()
 		for _, t := range added(next.Tokens, tx.state().policy.Tokens) {
@@ -50,8 +56,7 @@ func apiChangePolicy(tx *tx, _ *http.Request, c access.Change) (admin.PolicyRevi
 	}
 	next.Revision = max(next.Revision+1, tx.now.UnixMilli()) // so it also grows across a rebuild
 	tx.stage(rowAccess, put(rowAccess, encodeRow(next)), func(st *state) { st.policy = next })
-	tx.unlist(c.Unlist)
-	return admin.PolicyRevision{Revision: next.Revision}, done
+	return next.Revision
 }
 
 // revokedTokens lists the ids of revoked tokens. Below cluster version 4, only events record them.
@@ -69,7 +74,7 @@ type accessFeed struct {
 func (f *accessFeed) written(tx *tx) {
 	for name := range tx.index {
 		switch rowKind(name) {
-		case rowAccess, rowTables, rowLinks, rowRemotes:
+		case rowAccess, rowTables, rowLinks, rowRemotes, rowPair:
 			f.drop()
 		}
 	}
@@ -111,11 +116,20 @@ func allowedUsers(t *metaapi.Table) []string {
 
 // unlist removes names from the allowed users of all tables. A dropped table may be recalled.
 func (tx *tx) unlist(names []string) {
+	tx.pair.Unlisted = names
+	tx.editAllowedUsers(func(_ int32, users []string) []string {
+		return slices.DeleteFunc(users, func(user string) bool { return slices.Contains(names, user) })
+	})
+}
+
+// editAllowedUsers changes the lists of all tables. A list that has become empty allows nobody.
+func (tx *tx) editAllowedUsers(edit func(table int32, users []string) []string) {
 	for _, id := range tx.state().tableIDs() {
-		t := *tx.state().tables[id]
-		users := allowedUsers(&t)
-		if left := slices.DeleteFunc(allowedUsers(&t), func(user string) bool { return slices.Contains(names, user) }); len(left) < len(users) {
-			t.Envs = maps.Clone(t.Envs)
+		old := tx.state().tables[id]
+		if left := edit(id, allowedUsers(old)); !slices.Equal(left, allowedUsers(old)) {
+			t := *old
+			t.Envs = map[string]string{}
+			maps.Copy(t.Envs, old.Envs)
 			t.Envs[access.AllowedUsersEnv] = cmp.Or(strings.Join(left, ","), access.Nobody)
 			tx.putTable(&t)
 		}

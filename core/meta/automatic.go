@@ -104,6 +104,19 @@ func (g *failoverGroup) tables() (names []string) {
 	return names
 }
 
+// standsBy reports whether a link would fail over with its group.
+func (ws *witnesses) standsBy(k *link) bool { return k.StandsBy() && !ws.state.apart(k) }
+
+// reported returns the links of a group that its writer still had when the witness last heard it. The writer of
+// a pair may drop a table while the standby is cut off, and the silence of that link is no loss of the site.
+func (ws *witnesses) reported(g *failoverGroup) []*link {
+	silence := func(k *link) time.Duration { return ws.lead.leases.site(k.Name).SilenceAtWitness() }
+	least := silence(slices.MinFunc(g.links, func(a, b *link) int { return cmp.Compare(silence(a), silence(b)) }))
+	return slices.DeleteFunc(slices.Clone(g.links), func(k *link) bool {
+		return ws.state.pair.Maintains(&k.LinkPart) && silence(k) > least+writelease.Every
+	})
+}
+
 // groups lists the groups of the links for which wanted holds.
 func (ws *witnesses) groups(wanted func(*link) bool) (list []*failoverGroup) {
 	byName := map[string]*failoverGroup{}
@@ -119,12 +132,16 @@ func (ws *witnesses) groups(wanted func(*link) bool) (list []*failoverGroup) {
 // judgeGroup returns the state of a group's standby links: one lost table moves all, and one obstacle
 // stops all. obstacle is "" if only an earlier job has failed.
 func (ws *witnesses) judgeGroup(g *failoverGroup) (all admin.Automatic, obstacle string) {
+	reported := ws.reported(g)
 	for _, k := range g.links {
 		var in *admin.LinkSide
 		if t := ws.state.tables[k.TableID]; t != nil {
 			in = ws.lead.links.linkSide(t, metaapi.SideIn, k.Name, 0, false)
 		}
 		a := ws.judge(k, in)
+		if a.Lost != "" && !slices.Contains(reported, k) {
+			a.Lost = ""
+		}
 		if all.Lost = cmp.Or(all.Lost, a.Lost); all.Why == "" && a.Why != "" && a.Why != ws.failures[g.name] {
 			all.Why = "link " + k.Name + ": " + a.Why
 		}
@@ -149,8 +166,8 @@ func (s *Service) LostSites() (list []LostSite) {
 	if l == nil {
 		return nil
 	}
-	for _, g := range l.witnesses.groups((*link).StandsBy) {
-		if !slices.ContainsFunc(g.links, func(k *link) bool { return l.leases.site(k.Name).PeerLost(l.leases.terms(k), s.opts.Now()) != "" }) {
+	for _, g := range l.witnesses.groups(l.witnesses.standsBy) {
+		if !slices.ContainsFunc(l.witnesses.reported(g), func(k *link) bool { return l.leases.site(k.Name).PeerLost(l.leases.terms(k), s.opts.Now()) != "" }) {
 			delete(l.witnesses.failures, g.name)
 		} else if a, obstacle := l.witnesses.judgeGroup(g); obstacle == "" {
 			lost := LostSite{Group: g.name, Why: a.Lost}
@@ -224,7 +241,7 @@ func (ws *witnesses) reconcile(tx *tx) {
 		return
 	}
 	states := map[string]groupState{}
-	for _, g := range ws.groups((*link).StandsBy) {
+	for _, g := range ws.groups(ws.standsBy) {
 		a, _ := ws.judgeGroup(g)
 		state := groupState{a, tx.now}
 		if old := ws.states[g.name]; old.State == a.State {
@@ -249,6 +266,9 @@ func (ws *witnesses) status(k *link, in *admin.LinkSide) *admin.Automatic {
 	a := ws.judge(k, in)
 	if a != nil && k.StandsBy() {
 		group := ws.states[groupOf(k)]
+		if ws.state.apart(k) {
+			group.Why = "its table is not protected by the pair: see pegasus site status"
+		}
 		a.Lost, a.Why = cmp.Or(a.Lost, group.Lost), cmp.Or(a.Why, group.Why)
 		ws.conclude(a, groupOf(k))
 	}

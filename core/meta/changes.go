@@ -24,7 +24,7 @@ func (tx *tx) noteChanges() {
 	for _, m := range tx.muts {
 		name := string(m.Key[len(rowPrefix):])
 		kind := rowKind(name)
-		if kind == rowParts || kind == rowSequences {
+		if kind == rowParts || kind == rowSequences || kind == rowPair {
 			continue
 		}
 		if m.Op == mutation.OpDelete {

@@ -60,6 +60,7 @@ type leading struct {
 	witnesses *witnesses
 	startup   *startupFence
 	peerLinks map[string]peerLinks // by remote cluster
+	pairWatch *pairWatch
 	drains    []*fencedDrain
 	access    accessFeed
 	refusals  *openRefusals
@@ -193,7 +194,7 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 		tenure: t, s: s, term: term, fence: fence, dirty: true, tables: firstTablesVersion(f, now), waiters: map[int32][]func(error){},
 		told: map[keys.NodeID]toldTables{}, firstTable: st.settings.NextTable,
 		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts), links: newLinkMonitor(t, nodes, parts),
-		splits: &splitter{t, nodes, parts},
+		splits: &splitter{t, nodes, parts}, pairWatch: newPairWatch(now),
 		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil), peerLinks: map[string]peerLinks{},
 	}
 	s.lead.witnesses = newWitnesses(s.lead)
@@ -379,6 +380,7 @@ type tx struct {
 
 	by     string // who has asked for it, "" = the cluster itself
 	events []admin.Event
+	pair   pairRequest
 
 	joined         int    // further commands that share the write
 	lastGeneration uint32 // the highest that an edit of links has staged

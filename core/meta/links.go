@@ -84,10 +84,18 @@ func (tx *tx) applyLinks(q *linksBody, since time.Time) ([]admin.LinkChange, ref
 	if out := e.putAll(q, edit); !out.ok() {
 		return nil, refusedFences{}, out
 	}
+	if out := e.checkPair(q); !out.ok() {
+		return nil, refusedFences{}, out
+	}
 	if refused, out := e.checkFences(edit); !out.ok() {
 		return nil, refused, out
 	}
 	out := e.finish(q.DryRun)
+	if out.ok() && !q.DryRun {
+		if tx.pair.part, tx.pair.adopt = q.Pair, q.Adopt; q.Unpair && tx.state().pair != nil {
+			tx.unpair()
+		}
+	}
 	return e.changes, refusedFences{}, out
 }
 
@@ -484,6 +492,9 @@ func (e *linkEdit) removeLink(name string) outcome {
 func (tx *tx) forgetRemote(name string) outcome {
 	if tx.state().remotes[name] == nil {
 		return failed(wire.ErrObjectNotFound, "there is no remote cluster %q", name)
+	}
+	if p := tx.state().pair; p != nil && p.Remote == name {
+		return failed(wire.ErrInvalidState, "remote cluster %q is paired with this one: run pegasus site unpair first", name)
 	}
 	for _, link := range sortedKeys(tx.state().links) {
 		if tx.state().links[link].Remote == name {

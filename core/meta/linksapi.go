@@ -17,6 +17,7 @@ import (
 // linkRoutes adds the routes for links, feeds and remote clusters.
 func (s *Service) linkRoutes(a api) {
 	s.feedRoutes(a)
+	s.pairRoutes(a)
 	get(a, admin.RemotesRoute, func(l *leading, _ *http.Request) (admin.RemoteList, outcome) {
 		list := []admin.Remote{}
 		for _, name := range sortedKeys(l.state.remotes) {
@@ -78,6 +79,7 @@ func (s *Service) linkRoutes(a api) {
 
 func (l *leading) apiLink(k *link, detail bool) admin.Link {
 	out := l.rolesOf(k.TableID).Describe(k.Name)
+	l.state.describePair(k, &out)
 	if out.Point = l.links.apiPoint(k); out.Role != nil {
 		out.Role.Holds = l.leases.roleUntil(k.Name).After(l.opts.Now())
 	}

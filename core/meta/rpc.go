@@ -43,12 +43,26 @@ func (s *Service) callerOf(r *http.Request) caller {
 	return caller{Service: s, by: serving.Caller(r.Context()), dryRun: routes.IsDryRun(r)}
 }
 
+// command also refuses what the cluster's pair does not allow here.
 func (s caller) command(run func(*tx), answered func(outcome)) {
+	paired := done
+	judged := func(tx *tx) {
+		tx.by = s.by
+		if run(tx); s.link == "" { // the others share a write, and change only a link's role
+			paired = tx.recordInPair()
+		}
+	}
+	answer := func(end outcome) {
+		if end.ok() {
+			end = paired
+		}
+		answered(end)
+	}
 	if s.dryRun {
-		answered(s.discarding(run))
+		answer(s.discarding(judged))
 		return
 	}
-	s.submit(command{run: func(tx *tx) { tx.by = s.by; run(tx) }, link: s.link, by: s.by}, answered)
+	s.submit(command{run: judged, link: s.link, by: s.by}, answer)
 }
 
 func (s caller) decide(run func(*tx) outcome, answered func(outcome)) {

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
+	"github.com/pegasuskv/pegasus/internal/pairing"
 )
 
 // maxSchedules bounds the schedules of a cluster.
@@ -104,7 +105,9 @@ func (tx *tx) pauseSchedule(name, reason string) outcome {
 }
 
 func (tx *tx) removeSchedule(name string) outcome {
-	if tx.state().schedules[name] == nil {
+	if p := tx.state().pair; p != nil && p.Settings[pairing.SchedulePrefix+name].Value != nil {
+		tx.pair.Removed = name
+	} else if tx.state().schedules[name] == nil {
 		return failed(wire.ErrObjectNotFound, "there is no schedule %s", name)
 	}
 	tx.delete(scheduleRow(name), func(st *state) { delete(st.schedules, name) })

@@ -238,6 +238,7 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 	if s.opts.PeerControl != nil {
 		g.Go(func() error { return s.readPeers(ctx) })
+		g.Go(func() error { return s.followPair(ctx) })
 	}
 	if s.opts.AskWitness != nil {
 		g.Go(func() error { return s.watchWitnesses(ctx) })

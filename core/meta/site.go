@@ -21,11 +21,16 @@ func (l *leading) siteOf(t *metaapi.Table) *wire.TableSite {
 	for _, k := range roles.Links {
 		site.Peers = append(site.Peers, l.peerOf(t, roles, k))
 	}
+	paired := l.state.pair.Member(t.ID) != nil
+	if paired && l.state.pairLink(t.ID) == nil { // a table of that name there is not the writer's
+		remote := l.state.remotes[l.state.pair.Remote]
+		site.Peers = append(site.Peers, wire.SitePeer{Cluster: remote.Name, ClusterID: int32(remote.ID)})
+	}
 	if roles.Promoted() {
 		site.State = wire.SitePromoted
 	}
 	switch held := l.startup.held(t); {
-	case !t.Linked:
+	case !t.Linked && !paired:
 		site.State = wire.SiteUnlinked
 	case held.Turn == metaapi.TurnGone:
 		site.State = wire.SiteRedirects

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin/comparison"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/pairing"
 	"github.com/pegasuskv/pegasus/internal/retention"
 	"github.com/pegasuskv/pegasus/internal/salvage"
 )
@@ -171,6 +172,7 @@ type state struct {
 	version    versionRow
 	settings   settings
 	policy     access.Policy
+	pair       *pairing.State // nil = there is none
 	tables     map[int32]*metaapi.Table
 	partitions map[keys.PartitionID]*partition
 	nodes      map[keys.NodeID]*node
@@ -204,6 +206,8 @@ func (s *state) load(name string, value []byte) (err error) {
 		s.settings, err = decodeRow[settings](value)
 	case rowAccess:
 		s.policy, err = decodeRow[access.Policy](value)
+	case rowPair:
+		s.pair, err = decodeRow[*pairing.State](value)
 	case rowSequences:
 		s.sequences, err = decodeRow[map[keys.NodeID]uint64](value)
 	case rowTables:

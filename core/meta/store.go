@@ -102,6 +102,7 @@ const (
 
 	rowClusterVersion = "version"
 	rowAccess         = "access"
+	rowPair           = "pair"
 )
 
 func tableRow(id int32) string { return fmt.Sprintf("%s%010d", rowTables, id) }

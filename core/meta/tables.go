@@ -58,6 +58,7 @@ func CheckTableName(name string) error {
 type filling struct {
 	job            string // "" = none
 	restoredMicros uint64
+	readOnly       string // of a copy that a link will fill
 }
 
 // createTable stages a new table, whose partitions reconcile places later, or finds an existing
@@ -89,7 +90,7 @@ func (tx *tx) createTable(name string, o wire.CreateAppOptions, by filling) (id 
 	t := &metaapi.Table{
 		ID: id, Name: name, Status: metaapi.TableCreating, PartitionCount: o.PartitionCount, ReplicaCount: o.ReplicaCount,
 		Envs: o.Envs, CreateUnix: tx.now.Unix(), AppType: o.AppType, AtomicIdempotent: o.AtomicIdempotent,
-		Filling: by.job, RestoredMicros: by.restoredMicros,
+		Filling: by.job, RestoredMicros: by.restoredMicros, ReadOnly: by.readOnly,
 	}
 	set.inherit(t, set.Vacated[name], tx.now)
 	tx.putSettings(set)
@@ -208,7 +209,7 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	case tx.beingFilled(old):
 		return failed(wire.ErrBusyCreating, "table %q is being filled by job %s: run pegasus job cancel %[2]s first", name, old.Filling)
 	}
-	if names := tx.state().linksOf(old.ID); len(names) > 0 {
+	if names := tx.state().ownLinks(old.ID); len(names) > 0 {
 		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first",
 			name, strings.Join(names, ", "))
 	}
@@ -224,6 +225,7 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	}
 	t := *old
 	t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableDropped, tx.now.Unix(), tx.now.Unix()+hold
+	tx.dropPairLink(&t)
 	startDrain(&t)
 	set := tx.state().settings
 	set.vacate(old)
@@ -284,25 +286,43 @@ func (tx *tx) renameTable(oldName, newName string) outcome {
 	if !out.ok() {
 		return out
 	}
-	if names := tx.state().linksOf(old.ID); len(names) > 0 {
-		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s, and other clusters know it by this name: run pegasus link rm first, then apply the link with the new name",
-			oldName, strings.Join(names, ", "))
-	}
-	if out := withoutFeeds(old); !out.ok() {
+	if out := tx.state().mayRename(old); !out.ok() {
 		return out
 	}
 	if out := tx.freeName(newName); !out.ok() {
 		return out
 	}
-	t := *old
-	t.Name = newName
-	set := tx.state().settings
-	set.inherit(&t, set.Vacated[newName], tx.now)
-	set.vacate(old)
-	tx.putSettings(set)
-	tx.putTable(&t)
-	tx.l.log.Info("rename table", "table", oldName, "to", newName, "id", t.ID)
+	tx.rename(map[int32]string{old.ID: newName})
 	return done
+}
+
+func (s *state) mayRename(t *metaapi.Table) outcome {
+	if names := s.ownLinks(t.ID); len(names) > 0 {
+		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s, and other clusters know it by this name: run pegasus link rm first, then apply the link with the new name",
+			t.Name, strings.Join(names, ", "))
+	}
+	return withoutFeeds(t)
+}
+
+// rename gives tables new names, which are free or those of each other.
+func (tx *tx) rename(names map[int32]string) {
+	set, ids := tx.state().settings, slices.Sorted(maps.Keys(names))
+	vacated := set.Vacated // before any entry makes room
+	for _, id := range ids {
+		set.vacate(tx.state().tables[id])
+	}
+	for _, id := range ids {
+		t, streams := *tx.state().tables[id], vacated[names[id]]
+		if holder := tx.state().tableByName(names[id]); holder != nil {
+			streams = standing(holder)
+		}
+		tx.l.log.Info("rename table", "table", t.Name, "to", names[id], "id", id)
+		t.Name = names[id]
+		set.inherit(&t, streams, tx.now)
+		tx.putTable(&t)
+		tx.renamePairLink(&t)
+	}
+	tx.putSettings(set)
 }
 
 // swapTables gives the table by the name, and so the clients, of the table name. The old table is
@@ -321,7 +341,7 @@ func (tx *tx) swapTables(name, by string) outcome {
 		return failed(wire.ErrInvalidParameters, "table %q cannot replace itself", name)
 	}
 	for _, t := range []*metaapi.Table{old, next} {
-		if names := tx.state().linksOf(t.ID); len(names) > 0 {
+		if names := tx.state().ownLinks(t.ID); len(names) > 0 {
 			return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first", t.Name, strings.Join(names, ", "))
 		}
 		if out := withoutFeeds(t); !out.ok() {
@@ -334,6 +354,8 @@ func (tx *tx) swapTables(name, by string) outcome {
 	set.inherit(&here, standing(old), tx.now)
 	set.remember(by, standing(next))
 	tx.putSettings(set)
+	tx.dropPairLink(&gone)
+	tx.renamePairLink(&here)
 	startDrain(&gone)
 	gone.Status, gone.DropUnix = metaapi.TableDropped, tx.now.Unix()
 	gone.DropExpireUnix = gone.DropUnix + int64(tx.l.opts.DropHold/time.Second)

@@ -21,8 +21,11 @@ func (s *Site) enrol(next *State) {
 	}
 	// A table that never arrived gives way to the one that has its name here.
 	next.Members = filter(next.Members, func(m Member) bool {
+		if m.ID != 0 {
+			return true
+		}
 		holder := s.named(m.Name)
-		return m.ID != 0 || holder == nil || next.Member(holder.ID).Dropping || next.Member(holder.ID).Name != m.Name
+		return holder == nil || next.Member(holder.ID).Dropping || next.Member(holder.ID).Name != m.Name
 	})
 }
 

@@ -56,8 +56,9 @@ func (s *Site) membersAfter(p *admin.Catalog) (members []Member) {
 		}
 		members = append(members, m)
 	}
+	listed := (&State{Members: members}).byID()
 	for _, m := range s.Members {
-		if m.ID != 0 && !slices.ContainsFunc(members, func(o Member) bool { return o.ID == m.ID }) {
+		if m.ID != 0 && listed[m.ID] == nil {
 			m.Dropping = m.Dropping || slices.Contains(p.Dropped, m.TableIdentity)
 			m.Stray = !m.Dropping
 			members = append(members, m)

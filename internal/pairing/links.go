@@ -1,6 +1,8 @@
 package pairing
 
 import (
+	"slices"
+
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
 )
@@ -19,10 +21,16 @@ func (s *Site) linkSteps() (steps []Step) {
 			steps = append(steps, *step)
 		}
 		switch k := s.link(t); {
-		case k == nil || !m.Joining:
+		case k == nil:
+		case !m.Joining && !t.Links.Writer() && s.removedThere(k):
+			steps = append(steps, Step{Name: "set table " + t.Name + " apart", Run: func(_ Cluster, next *State) error {
+				next.keyed(m.Key).Joining = true
+				return nil
+			}})
+		case !m.Joining:
 		case s.mayJoin(t, k, there):
 			joining = append(joining, m)
-		case active && !t.Links.Writer() && there.Copy != nil && there.Copy.Writes:
+		case active && !t.Links.Writer() && there.Copy != nil && there.Copy.Route != nil:
 			steps = append(steps, s.switchStep(t, k))
 		}
 	}
@@ -30,6 +38,15 @@ func (s *Site) linkSteps() (steps []Step) {
 		steps = append(steps, s.joinStep(joining))
 	}
 	return steps
+}
+
+// removedThere reports whether the writer has said that it lacks a link with a witness, and has others. It may
+// have been lost before it could say why, and that link must not prevent the failover (P4).
+func (s *Site) removedThere(k *linkrole.Link) bool {
+	return k.Witness != nil && k.PeerTerms != nil && k.PeerTerms.LeaseMS == 0 && !k.Fences() && slices.ContainsFunc(s.Members, func(m Member) bool {
+		o := s.link(s.Tables[m.ID])
+		return o != nil && o.PeerTerms != nil && o.PeerTerms.LeaseMS > 0
+	})
 }
 
 // linkStep adds a table's link, or updates it after a rename, a rebuild or a change of the pair.
@@ -47,7 +64,7 @@ func (s *Site) linkStep(m *Member, t *Table, there *admin.TableCopy, config stri
 		if k != nil {
 			q.Name, q.Route = k.Name, *s.routeOf(k)
 		} else if there.Route != nil {
-			q.Route, q.Cede = *there.Route, there.Route.From == s.Site && there.Writes && !s.ActiveActive
+			q.Route, q.Cede = *there.Route, there.Route.From == s.Site && (there.Writes || m.Copied) && !s.ActiveActive
 		}
 		next.keyed(m.Key).Expanded = expanded
 		return c.PutLink(q)

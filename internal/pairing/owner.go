@@ -13,8 +13,9 @@ import (
 // others, and joined is then false.
 func (s *Site) deciding() (tables []*Table, joined bool) {
 	var joining []*Table
+	members := s.byID()
 	for _, t := range s.sortedTables() {
-		switch m := s.Member(t.ID); {
+		switch m := members[t.ID]; {
 		case s.link(t) == nil || m != nil && !m.listed():
 		case m != nil && m.Joining:
 			joining = append(joining, t)

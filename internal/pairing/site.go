@@ -103,7 +103,8 @@ func (s *Site) link(t *Table) *linkrole.Link {
 
 // outsiders lists the tables that the pair covers, and that are no members.
 func (s *Site) outsiders(st *State) []*Table {
-	return filter(s.sortedTables(), func(t *Table) bool { return st.Covers(t.Name) && st.Member(t.ID) == nil })
+	members := st.byID()
+	return filter(s.sortedTables(), func(t *Table) bool { return members[t.ID] == nil && st.Covers(t.Name) })
 }
 
 // StaysLocal reports whether an env belongs to one site: it starts something once, or is about placement.

@@ -31,6 +31,8 @@ type Member struct {
 	Name string `json:"name"` // in the catalog; the table here may have yet to be renamed
 	Home string `json:"home"` // the cluster that had it first
 	ID   int32  `json:"id"`   // of the table here, 0 = there is none yet
+	// Copied is set if the pair has created the table here, so that it never had rows of its own.
+	Copied bool `json:"copied,omitempty"`
 	// Joining is set until the table takes part in failovers (P4).
 	Joining bool `json:"joining,omitempty"`
 	// Dropping is set once the owner has dropped the table, and Stray while its catalog has no word of it (P3).
@@ -71,6 +73,16 @@ func (s *State) Member(id int32) *Member {
 		return nil
 	}
 	return find(s.Members, func(m *Member) bool { return m.ID == id })
+}
+
+// byID returns the members that have a table here.
+func (s *State) byID() map[int32]*Member {
+	members := make(map[int32]*Member, len(s.Members))
+	for i := range s.Members {
+		members[s.Members[i].ID] = &s.Members[i]
+	}
+	delete(members, 0)
+	return members
 }
 
 // Maintains reports whether a link is one of the pair. s may be nil.

@@ -10,10 +10,10 @@ const Unlinked = "the table is new in a pair, and this cluster is not known to b
 
 // readOnlySteps keeps P4 for the tables that have no link to decide their role.
 func (s *Site) readOnlySteps() (steps []Step) {
-	writer := s.Owns() && !s.mayBeReplaced()
+	writer, members := s.Owns() && !s.mayBeReplaced(), s.byID()
 	for _, t := range s.sortedTables() {
-		m, why := s.Member(t.ID), ""
-		if m != nil && (m.Home != s.Site || !writer) {
+		m, why := members[t.ID], ""
+		if m != nil && (m.Home != s.Site || m.Copied || !writer) {
 			why = Unlinked
 		}
 		if len(t.Links) == 0 && t.ReadOnly != why && (t.ReadOnly == "" || t.ReadOnly == Unlinked) {
@@ -93,6 +93,7 @@ func (s *Site) createSteps() (steps []Step) {
 					return ErrLater
 				}
 				if err = s.checkFree(m.Name); err == nil {
+					next.keyed(m.Key).Copied = true
 					next.keyed(m.Key).ID, err = c.Create(m.Name, there.Partitions, sharedEnvs(there.Envs), Unlinked)
 				}
 				return err

@@ -205,6 +205,9 @@ func (s *Site) Unleased(k Link, now time.Time) string {
 // Unheard reports whether the peer has not asked for a lease for the length of one.
 func (s *Site) Unheard(k Link, now time.Time) bool { return now.Sub(s.heard) >= k.Length }
 
+// SilenceAtWitness returns for how long the witness had not heard the peer, in its last verdict.
+func (s *Site) SilenceAtWitness() time.Duration { return millis(s.verdict.PeerSilentMS) }
+
 // PeerLost says why this cluster and the witness take the peer for lost, "" if they do not.
 func (s *Site) PeerLost(k Link, now time.Time) string {
 	switch {

@@ -1,0 +1,183 @@
+package meta
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/wake"
+	"github.com/pegasuskv/pegasus/internal/pairing"
+)
+
+const (
+	// readSoon replaces askPeersEvery for a second after a new answer: a new table takes several exchanges.
+	readSoon = 250 * time.Millisecond
+	// catalogPatience bounds one request. A catalog has a few MiB at most, and is sent only if it has changed.
+	catalogPatience = 5 * time.Second
+	// stepEvery is how often steps that wait are tried again, and retryFolder those that test a storage folder.
+	stepEvery   = 500 * time.Millisecond
+	retryFolder = 15 * time.Second
+)
+
+// followPair runs the pair until ctx ends. Neither a silent cluster nor a slow folder delays the other steps.
+func (s *Service) followPair(ctx context.Context) error {
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	news, tested := make(chan struct{}, 1), map[string]time.Time{}
+	loops.Go(func() { wake.Every(ctx, stepEvery, news, func() { s.runPairSteps(ctx) }) })
+	loops.Go(func() { wake.Every(ctx, askPeersEvery, nil, func() { s.runSlowPairSteps(ctx, tested) }) })
+	var changed time.Time
+	for {
+		pause := askPeersEvery
+		if s.readCatalog(ctx) {
+			changed = s.opts.Now()
+			wake.Signal(news)
+		}
+		if s.opts.Now().Sub(changed) < askPeersEvery {
+			pause = readSoon
+		}
+		if wake.Pause(ctx, pause) != nil {
+			return nil
+		}
+	}
+}
+
+// readCatalog asks the other cluster, and reports whether its answer is new.
+func (s *Service) readCatalog(ctx context.Context) (changed bool) {
+	var w *pairWatch
+	var metas []string
+	var known string
+	s.view(func(l *leading) outcome {
+		if p := l.state.pair; p != nil {
+			w, metas, known = l.pairWatch, l.state.remotes[p.Remote].Meta, l.pairWatch.peer.Tag
+		}
+		return done
+	})
+	if w == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, catalogPatience)
+	defer cancel()
+	asked, answer := s.opts.Now(), admin.CatalogAnswer{}
+	control, err := s.opts.PeerControl(metas, catalogPatience)
+	if err == nil {
+		answer, err = admin.CatalogRoute.At(s.opts.ClusterID).With("known", known).Call(ctx, control, nil)
+	}
+	s.locked(func() { w.hear(answer, asked, err) })
+	return err == nil && answer.Catalog != nil
+}
+
+func (w *pairWatch) hear(answer admin.CatalogAnswer, asked time.Time, err error) {
+	if err != nil {
+		w.trouble = err.Error()
+		return
+	}
+	if w.asked, w.trouble = asked, ""; answer.Catalog != nil {
+		w.peer = answer
+	}
+}
+
+// runPairSteps runs the steps that are due, each in a write of its own.
+func (s *Service) runPairSteps(ctx context.Context) {
+	for failed, began := map[string]bool{}, s.opts.Now(); s.opts.Now().Sub(began) < askPeersEvery; {
+		ran := false
+		err := s.ask(ctx, "follow the pair", func(tx *tx) outcome { ran = tx.nextPairStep(failed); return done })
+		if err != nil || !ran {
+			return
+		}
+	}
+}
+
+// nextPairStep stages the first step that succeeds, and reports whether there was one. It skips those in
+// failed, and adds to them.
+func (tx *tx) nextPairStep(failed map[string]bool) bool {
+	plan := tx.l.pairPlan()
+	for _, step := range plan {
+		if !step.Slow && !failed[step.Name] {
+			if failed[step.Name] = tx.runPairStep(step, &pairCluster{tx: tx}) != nil; !failed[step.Name] {
+				return true
+			}
+		}
+	}
+	maps.DeleteFunc(tx.l.pairWatch.failures, func(name, _ string) bool {
+		return !slices.ContainsFunc(plan, func(step pairing.Step) bool { return step.Name == name })
+	})
+	return false
+}
+
+func (l *leading) pairPlan() []pairing.Step {
+	if l.state.pair == nil {
+		return nil
+	}
+	return l.pairSite(l.state).Plan()
+}
+
+// runPairStep stages all of a step or nothing, and records its failure.
+func (tx *tx) runPairStep(step pairing.Step, c *pairCluster) error {
+	next, failures := tx.state().pair.Clone(), tx.l.pairWatch.failures
+	tx.by = "pair " + next.Name
+	err := step.Run(c, next)
+	switch {
+	case err == nil:
+		delete(failures, step.Name)
+		tx.putPair(next)
+		return nil
+	case errors.Is(err, pairing.ErrLater):
+		delete(failures, step.Name)
+	case errors.Is(err, errUntested):
+	default:
+		failures[step.Name] = err.Error()
+		tx.l.warn(tx.now, "pair "+step.Name, "a step of the pair has failed, and is retried", "step", step.Name, "error", err)
+	}
+	tx.discard()
+	return err
+}
+
+// errUntested is the error of a step whose schedule has yet to pass the SettingChecks.
+var errUntested = errors.New("the folder is not tested yet")
+
+// runSlowPairSteps runs the steps that set a schedule. tested says when each schedule was last tried, by its hash.
+func (s *Service) runSlowPairSteps(ctx context.Context, tested map[string]time.Time) {
+	var plan []pairing.Step
+	s.view(func(l *leading) outcome { plan = l.pairPlan(); return done })
+	maps.DeleteFunc(tested, func(_ string, at time.Time) bool { return s.opts.Now().Sub(at) > retryFolder })
+	for _, step := range plan {
+		var wanted *job.Schedule
+		if !step.Slow || !s.trySchedule(ctx, step.Name, func(c *job.Schedule) error { wanted = c; return errUntested }) {
+			continue
+		}
+		if wanted == nil || !tested[pairing.Hash(wanted)].IsZero() {
+			continue
+		}
+		var verdict error
+		if s.opts.SettingChecks != nil && wanted.Paused == "" {
+			verdict = s.opts.SettingChecks.Schedule(ctx, wanted)
+		}
+		if verdict != nil {
+			tested[pairing.Hash(wanted)] = s.opts.Now()
+		}
+		s.trySchedule(ctx, step.Name, func(c *job.Schedule) error {
+			if !same(c, wanted) {
+				return errUntested
+			}
+			return verdict
+		})
+	}
+}
+
+// trySchedule runs a slow step if it is still due, and reports whether the attempt has ended.
+func (s *Service) trySchedule(ctx context.Context, name string, check func(*job.Schedule) error) bool {
+	return s.ask(ctx, name, func(tx *tx) outcome {
+		for _, step := range tx.l.pairPlan() {
+			if step.Name == name {
+				_ = tx.runPairStep(step, &pairCluster{tx: tx, checkSchedule: check}) // it records the error
+			}
+		}
+		return done
+	}) == nil
+}
