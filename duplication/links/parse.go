@@ -146,8 +146,9 @@ func (c *checker) check() {
 		c.feed(fmt.Sprintf("feeds[%d]", i), &c.file.Feeds[i], names, clusters, kafkas)
 	}
 	c.witnesses()
+	c.pairs(clusters, kafkas)
 	if len(c.found) == 0 {
-		c.topology()
+		c.topologyWithPairs()
 		c.feedTopics()
 	}
 }

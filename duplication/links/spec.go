@@ -18,6 +18,7 @@ type File struct {
 	Links     []Link    `yaml:"links"`
 	Feeds     []Feed    `yaml:"feeds"`
 	Witnesses []Witness `yaml:"witnesses,omitempty"`
+	Pairs     []Pair    `yaml:"pairs,omitempty"`
 }
 
 // Cluster is one of the clusters that links connect.

@@ -24,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
 	"github.com/pegasuskv/pegasus/internal/linker"
+	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
 	"github.com/pegasuskv/pegasus/internal/server/envs"
 	"github.com/pegasuskv/pegasus/internal/spread"
 )
@@ -76,6 +77,7 @@ func (s *Server) openMeta() (err error) {
 		MemberVersions: s.member.Versions, MemberDamage: s.member.Damage, MemberPlace: s.member.Place, JobVersions: jobVersions(s.jobs), Load: loadOptions(&s.cfg),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.remotes.Route, AskPeer: s.remotes.Word,
 		AskWitness: linker.AskWitness, PeerControl: s.remotes.Control, PeerResolved: s.remotes.Resolved,
+		Pairs:       linkplan.Expander{CheckStream: s.security.guard.CheckStream},
 		PeerRefusal: s.security.peers.Of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {

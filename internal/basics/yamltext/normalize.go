@@ -69,6 +69,8 @@ func (n normalizer) value(node ast.Node, to reflect.Type, key string) (_ ast.Nod
 		return node, err
 	case to.Kind() == reflect.Slice:
 		problem = "want a list, such as [a, b], found " + describe(node)
+	case to.Kind() == reflect.Map && (isList || isScalar(node)):
+		problem = "want keys and values, such as {NAME: VALUE}"
 	case to.Kind() == reflect.Map || to.Kind() == reflect.Interface:
 	case !isScalar(node):
 		problem = "want a single value, found " + describe(node)

@@ -22,7 +22,7 @@ func (p *Planner) feeds(ctx context.Context, out *Plan, s *site) (err error) {
 		}
 	}
 	for _, f := range s.feeds {
-		if !slices.Contains(wanted, f.Name) {
+		if !slices.Contains(wanted, f.Name) && (s.pair == nil || !s.pair.Covers(f.Table)) {
 			out.noteFeed(f.Name, "the feed is not in the file, and is left unchanged; to remove it: pegasus link rm %s", f.Name)
 		}
 	}
@@ -59,17 +59,11 @@ func (p *Planner) feed(ctx context.Context, out *Plan, s *site, x *links.Feed) {
 	if applied == nil {
 		p.checkEarlierUse(ctx, out, config, s, table.ID)
 	}
-	spec, err := x.Spec()
+	add, err := feedPart(x, config)
 	if err != nil {
 		out.failFeed(x.Name, "%v", err)
 	}
-	out.Set.Feeds = append(out.Set.Feeds, admin.FeedPart{
-		Name: x.Name, Table: x.Table, Snapshot: x.Snapshot == links.SnapshotInitial, Spec: spec,
-		Stream: admin.LinkStream{
-			Name: admin.FeedStream(x.Name), Carries: config.Carries(), Config: links.Encode(config),
-			RetainBytes: uint64(x.RetainBytes), RetainSeconds: int64(x.RetainTime.Seconds()),
-		},
-	})
+	out.Set.Feeds = append(out.Set.Feeds, add)
 }
 
 // checkTopicIsFree checks that no other applied feed or link writes to a topic of a feed.

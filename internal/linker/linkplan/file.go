@@ -51,9 +51,9 @@ func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote, feeds .
 		if err != nil {
 			return nil, fmt.Errorf("feed %s: %w", feed.Name, err)
 		}
-		var spec map[string]any
-		if err := json.Unmarshal(feed.Spec, &spec); err != nil || spec == nil {
-			return nil, fmt.Errorf("feed %s: its settings %q are not an object", feed.Name, feed.Spec)
+		spec, err := feedSpec(&feed.FeedPart)
+		if err != nil {
+			return nil, err
 		}
 		spec["partitions"] = c.Partitions // the default is the table's count, which a split has changed
 		own.Name, f.Feeds = c.Cluster, append(f.Feeds, spec)
@@ -66,33 +66,46 @@ func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote, feeds .
 // written is a links.File in JSON.
 type written struct {
 	Clusters  []links.Cluster   `json:"clusters"`
-	Kafka     []links.Kafka     `json:"kafka"`
-	Links     []json.RawMessage `json:"links"`
+	Kafka     []placedKafka     `json:"kafka"`
+	Links     []json.RawMessage `json:"links,omitempty"`
 	Feeds     []map[string]any  `json:"feeds,omitempty"`
 	Witnesses []json.RawMessage `json:"witnesses,omitempty"`
+	Pairs     []json.RawMessage `json:"pairs,omitempty"`
+}
+
+// placedKafka has the key that the nodes' configurations omit.
+type placedKafka struct {
+	links.Kafka
+	At string `json:"at,omitempty"`
+}
+
+func (w *written) addCluster(c links.Cluster) {
+	if !slices.ContainsFunc(w.Clusters, func(o links.Cluster) bool { return o.Name == c.Name }) {
+		w.Clusters = append(w.Clusters, c)
+	}
 }
 
 // brokers adds the Kafka clusters that a link goes through.
-func (f *written) brokers(k *admin.Link) error {
+func (w *written) brokers(k *admin.Link) error {
 	if k.Stream != nil {
 		c, err := links.ParseStreamConfig(k.Stream.Config)
 		if err != nil {
 			return err
 		}
-		f.addKafka(c.Kafka)
+		w.addKafka(c.Kafka)
 	}
 	if k.Inbound != nil {
 		c, err := links.ParseInboundConfig(k.Inbound.Config)
 		if err != nil {
 			return err
 		}
-		f.addKafka(c.Kafka)
+		w.addKafka(c.Kafka)
 	}
 	return nil
 }
 
-func (f *written) addKafka(kafka links.Kafka) {
-	if !slices.ContainsFunc(f.Kafka, func(o links.Kafka) bool { return o.Name == kafka.Name }) {
-		f.Kafka = append(f.Kafka, kafka)
+func (w *written) addKafka(kafka links.Kafka) {
+	if !slices.ContainsFunc(w.Kafka, func(o placedKafka) bool { return o.Name == kafka.Name }) {
+		w.Kafka = append(w.Kafka, placedKafka{kafka, kafka.At})
 	}
 }

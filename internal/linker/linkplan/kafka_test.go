@@ -87,3 +87,5 @@ feeds: [{name: f, table: users, from: paris, kafka: k, `+settings+`}]`))
 		}
 	}
 }
+
+func (emptyCluster) Pair(context.Context) (*admin.Pair, error) { return nil, nil }

@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -31,6 +32,7 @@ type Control interface {
 	Feeds(ctx context.Context) ([]admin.Feed, error)
 	Remotes(ctx context.Context) ([]admin.Remote, error)
 	ApplyLinks(ctx context.Context, set admin.LinkSet) ([]admin.LinkChange, error)
+	Pair(ctx context.Context) (*admin.Pair, error)
 	// HasRows says whether a table has a row.
 	HasRows(ctx context.Context, table string) (bool, error)
 }
@@ -98,7 +100,8 @@ type site struct {
 	tables  map[string]admin.Table
 	links   []admin.Link // as applied; set by Plan, like feeds
 	feeds   []admin.Feed
-	err     error // why it cannot be asked
+	pair    *admin.Pair // nil = it is in none
+	err     error       // why it cannot be asked
 	// allLinks and removedLinks ask the cluster at their first call.
 	allLinks     func() ([]admin.Link, error)
 	removedLinks func() ([]admin.RemovedLink, error)
@@ -139,6 +142,9 @@ func (p *Planner) site(ctx context.Context, c *links.Cluster) *site {
 	for _, t := range list {
 		s.tables[t.Name] = t
 	}
+	if s.info.ClusterVersion >= metaapi.Version4 {
+		s.pair, s.err = s.control.Pair(ctx)
+	}
 	return s
 }
 
@@ -162,12 +168,17 @@ func (p *Planner) Plan(ctx context.Context, c *links.Cluster) (*Plan, error) {
 	for i := range parts {
 		p.part(ctx, out, s, &parts[i], known)
 	}
+	s.links = have
+	if err := p.pair(ctx, out, s); err != nil {
+		return nil, err
+	}
 	for _, k := range have {
-		if !slices.ContainsFunc(parts, func(part links.Part) bool { return part.Link.Name == k.Name }) {
+		if k.Pair != "" && out.Set.Pair != nil && !out.maintains(&k) {
+			out.note(k.Name, "its table leaves the pair, and the link stays as a single one; to remove it: pegasus link rm %s", k.Name)
+		} else if k.Pair == "" && !out.maintains(&k) && !slices.ContainsFunc(parts, func(part links.Part) bool { return part.Link.Name == k.Name }) {
 			out.note(k.Name, "the link is not in the file, and is left unchanged; to remove it: pegasus link rm %s", k.Name)
 		}
 	}
-	s.links = have
 	if err := p.feeds(ctx, out, s); err != nil {
 		return nil, err
 	}
@@ -211,18 +222,14 @@ func (p *Planner) part(ctx context.Context, out *Plan, s *site, part *links.Part
 	case remote.err == nil && !there:
 		out.fail(name, "table %s does not exist at %s: pegasus table create %s", part.RemoteTable, remote.cluster.Name, part.RemoteTable)
 	}
-	add := admin.LinkPart{Name: name, Table: part.Table, Remote: part.Remote.Name, ReadOnly: part.ReadOnly, RoleMS: part.RoleTime.Milliseconds()}
-	if part.RemoteTable != part.Table {
-		add.RemoteTable = part.RemoteTable
-	}
-	var err error
-	if add.Spec, err = part.Link.Spec(); err != nil {
+	add, err := linkPart(part)
+	if err != nil {
 		out.fail(name, "%v", err)
 	}
 	if problem := tooNew(s, part); problem != "" {
 		out.fail(name, "%s", problem)
 	}
-	add.Group, add.Witness = part.Link.Group, p.witness(ctx, out, s, remote, part, known[name])
+	add.Witness = p.witness(ctx, out, s, remote, part, known[name])
 	if old, applied := known[name]; applied && old.LeaseTerms() != add.LeaseTerms() && (add.RoleMS > 0 || !old.Holds()) {
 		out.note(name, "its fence or witness changes: until cluster %s has the same file, the writer may reject writes", remote.cluster.Name)
 	} else if !applied && add.RoleMS > 0 && add.ReadOnly == "" {
@@ -234,17 +241,19 @@ func (p *Planner) part(ctx context.Context, out *Plan, s *site, part *links.Part
 		}
 	}
 	if part.Publish != nil {
-		add.Stream = p.publish(ctx, out, part, table)
+		p.checkTopic(ctx, out, part, table)
 	}
 	if part.Receive != nil {
 		add.Inbound = p.receive(ctx, out, s, remote, part, far, known)
 		p.checkReader(ctx, out, s, part)
 	}
 	out.Set.Links = append(out.Set.Links, add)
-	if !slices.ContainsFunc(out.Set.Remotes, func(r admin.Remote) bool { return r.Name == part.Remote.Name }) {
-		out.Set.Remotes = append(out.Set.Remotes, admin.Remote{
-			Name: part.Remote.Name, ID: part.Remote.ID, Meta: part.Remote.Meta, Config: reached(part.Remote),
-		})
+	out.addRemote(part.Remote)
+}
+
+func (out *Plan) addRemote(c *links.Cluster) {
+	if !slices.ContainsFunc(out.Set.Remotes, func(r admin.Remote) bool { return r.Name == c.Name }) {
+		out.Set.Remotes = append(out.Set.Remotes, admin.Remote{Name: c.Name, ID: c.ID, Meta: c.Meta, Config: reached(c)})
 	}
 }
 
@@ -261,7 +270,7 @@ func reached(c *links.Cluster) json.RawMessage {
 	return raw
 }
 
-func (p *Planner) publish(ctx context.Context, out *Plan, part *links.Part, table admin.Table) *admin.LinkStream {
+func (p *Planner) checkTopic(ctx context.Context, out *Plan, part *links.Part, table admin.Table) {
 	w := part.Publish
 	if p.opts.CheckTopic != nil && table.Partitions > 0 {
 		warnings, err := p.opts.CheckTopic(ctx, &w.Config, table.Partitions)
@@ -271,10 +280,6 @@ func (p *Planner) publish(ctx context.Context, out *Plan, part *links.Part, tabl
 		if err != nil {
 			out.fail(part.Link.Name, "%v", err)
 		}
-	}
-	return &admin.LinkStream{
-		Name: w.Stream, Carries: w.Carries, RetainBytes: w.RetainBytes, RetainSeconds: int64(w.RetainTime.Seconds()),
-		CutEveryMS: w.CutEvery.Milliseconds(), Config: links.Encode(&w.Config),
 	}
 }
 
@@ -300,7 +305,7 @@ func (p *Planner) receive(ctx context.Context, out *Plan, s, remote *site, part 
 			part.RemoteTable, remote.cluster.Name, s.cluster.Name)
 	}
 	p.decide(ctx, out, s, remote, part, old)
-	return &admin.LinkInbound{Source: part.RemoteTable, Config: links.Encode(&config), Points: config.Mode == links.Consistent}
+	return inboundPart(&config)
 }
 
 // splitSince reports whether the source's table is the one that a link knows, and has split since.
@@ -411,7 +416,7 @@ func (p *Planner) compare(ctx context.Context, out *Plan, s *site, known map[str
 	}
 	set := out.Set
 	set.DryRun = true
-	changes, err := s.control.ApplyLinks(ctx, set)
+	changes, err := s.apply(ctx, set)
 	if err != nil {
 		out.fail("", "%v", err)
 		return nil
@@ -426,6 +431,8 @@ func (p *Planner) compare(ctx context.Context, out *Plan, s *site, known map[str
 		case c.Action == "change" && c.Kind == "link":
 			i := slices.IndexFunc(out.Set.Links, func(k admin.LinkPart) bool { return k.Name == c.Name })
 			change.Settings = linkDifferences(known[c.Name].LinkPart, out.Set.Links[i])
+		case c.Action == "change" && c.Kind == "pair" && s.pair != nil:
+			change.Settings = pairDifferences(&s.pair.PairPart, out.Set.Pair)
 		case c.Action == "change" && c.Kind == "feed":
 			change.Settings = feedDifferences(s, out, c.Name)
 		case c.Action == "change" && c.Kind == "remote":
@@ -465,7 +472,7 @@ func withConnections(own, derived []string) []string {
 func (p *Planner) Apply(ctx context.Context, plan *Plan) ([]admin.LinkChange, error) {
 	for _, s := range p.sites {
 		if s.cluster.Name == plan.Cluster {
-			return s.control.ApplyLinks(ctx, plan.Set)
+			return s.apply(ctx, plan.Set)
 		}
 	}
 	return nil, fmt.Errorf("cluster %s was not queried", plan.Cluster)

@@ -2,7 +2,6 @@ package linkplan
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"time"
 
@@ -62,6 +61,5 @@ func (p *Planner) witness(ctx context.Context, out *Plan, s, remote *site, part 
 	case old.Witness != nil && old.Witness.ID != asked.id && remote.err != nil:
 		out.note(x.Name, "the new witness takes part in nothing until the file is applied at cluster %s too", remote.cluster.Name)
 	}
-	config, _ := json.Marshal(w) // plain fields
-	return &admin.LinkWitness{Name: w.Name, Cluster: s.cluster.Name, ID: asked.id, MaxLossMS: x.MaxLoss.Milliseconds(), Config: config}
+	return witnessPart(w, asked.id, s.cluster.Name, x)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
@@ -49,7 +50,31 @@ func linkResources(q *request) (r resources) {
 	for _, feed := range set.Feeds {
 		r.addConfig(feed.Stream.Config)
 	}
+	if set.Pair != nil {
+		r.addPair(set.Pair)
+	}
 	return r
+}
+
+// addPair adds what the links of future tables will use. No link is made from settings that cannot be read.
+func (r *resources) addPair(pair *admin.PairPart) {
+	r.destinations = append(r.destinations, pair.BackupTo)
+	c, err := linkplan.ParsePair(pair)
+	if err != nil {
+		return
+	}
+	r.addCluster(c.Remote())
+	for _, w := range c.File.Witnesses {
+		r.addCluster(w.AsCluster())
+	}
+	for _, k := range c.File.Kafka {
+		r.addKafka(k)
+	}
+}
+
+func (r *resources) addKafka(k links.Kafka) {
+	files, envs, _ := k.References()
+	r.files, r.envs = append(r.files, files...), append(r.envs, envs...)
 }
 
 // addConfig reads the settings of a stream, feed, archive or link target, whichever they are.
@@ -58,9 +83,8 @@ func (r *resources) addConfig(raw json.RawMessage) {
 		links.InboundConfig
 		To string `json:"to"`
 	}](raw)
-	files, envs, _ := c.Kafka.References()
 	r.sources, r.destinations = append(r.sources, c.SeedFrom), append(r.destinations, c.To)
-	r.files, r.envs = append(r.files, files...), append(r.envs, envs...)
+	r.addKafka(c.Kafka)
 	r.addCluster(&c.Source)
 }
 
@@ -110,6 +134,13 @@ func (g *Guard) CheckSource(folder string) error {
 // CheckDestination is CheckSource for a folder that is written to.
 func (g *Guard) CheckDestination(folder string) error {
 	return g.check(resources{destinations: []string{folder}})
+}
+
+// CheckStream says why this node must not run a stream that no request has named, such as a pair's feed.
+func (g *Guard) CheckStream(config json.RawMessage) error {
+	var r resources
+	r.addConfig(config)
+	return g.check(r)
 }
 
 // Lists reports whether enforce allows a destination.

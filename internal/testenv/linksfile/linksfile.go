@@ -21,6 +21,7 @@ type File struct {
 	Witness  string // the address of the witness named "third", if any
 	Links    []Link
 	Feeds    []Feed
+	Pairs    []Pair
 	// Verbatim has further sections, for tests of the manual's own text.
 	Verbatim string
 }
@@ -42,6 +43,9 @@ type Link struct{ Name, Table, From, To, Direction, Topic, ReverseTopic, Keys st
 // Feed is an entry of the section feeds.
 type Feed struct{ Name, Table, From, Keys string }
 
+// Pair is an entry of the section pairs.
+type Pair struct{ Name, From, To, Keys string }
+
 // New returns a file without links or feeds, whose Kafka is named "main".
 func New(broker string, clusters ...Cluster) *File {
 	return &File{Clusters: clusters, Kafka: Kafka{Name: "main", Broker: broker}}
@@ -58,6 +62,12 @@ func (f *File) Link(l Link) *File {
 func (f *File) Feed(feed Feed) *File {
 	feed.From = cmp.Or(feed.From, f.Clusters[0].Name)
 	f.Feeds = append(f.Feeds, feed)
+	return f
+}
+
+// Pair adds a pair, and returns f. Name defaults to "pair", and From and To as in a link.
+func (f *File) Pair(p Pair) *File {
+	f.Pairs = append(f.Pairs, Pair{cmp.Or(p.Name, "pair"), cmp.Or(p.From, f.Clusters[0].Name), cmp.Or(p.To, f.Clusters[1].Name), p.Keys})
 	return f
 }
 
@@ -89,6 +99,9 @@ func (f *File) String() string {
 	}
 	for _, feed := range f.Feeds {
 		entry("feeds", feed.Name, key("table", feed.Table), key("from", feed.From), kafka, feed.Keys)
+	}
+	for _, p := range f.Pairs {
+		entry("pairs", p.Name, key("from", p.From), key("to", p.To), kafka, p.Keys)
 	}
 	return text.String() + f.Verbatim
 }

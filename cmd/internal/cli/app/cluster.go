@@ -33,6 +33,7 @@ type Cluster interface {
 	ApplyLinks(ctx context.Context, set admin.LinkSet) ([]admin.LinkChange, error)
 	ResolveLink(ctx context.Context, name string, q admin.Resolve) error
 	ChangePolicy(ctx context.Context, c access.Change) (int64, error)
+	Pair(ctx context.Context) (*admin.Pair, error)
 	Protection(ctx context.Context) (admin.Protection, error)
 	RebuildPlan(ctx context.Context) (admin.Rebuild, error)
 	RebuildMeta(ctx context.Context, plan admin.Rebuild) error

@@ -39,6 +39,7 @@ type Fake struct {
 	Rebuild       admin.Rebuild
 	ClusterInfo   admin.Info
 	LinkList      []admin.Link
+	Paired        *admin.Pair
 	RemovedList   []admin.RemovedLink
 	DecidedFor    map[string]admin.SourceHistory // of the last links that were applied
 	FeedList      []admin.Feed
@@ -87,6 +88,7 @@ func NewFake() *Fake {
 	f.answerCluster()
 	f.answerTables()
 	f.answerLinks()
+	show(f, admin.PairRoute, func() admin.PairAnswer { return admin.PairAnswer{Pair: f.Paired} })
 	f.answerJobs()
 	f.answerSecurity()
 	return f

@@ -77,10 +77,14 @@ type lintView struct {
 	Kafka    int    `json:"kafka"`
 	Links    int    `json:"links"`
 	Feeds    int    `json:"feeds,omitempty"`
+	Pairs    int    `json:"pairs,omitempty"`
 }
 
 func (v lintView) Table() render.Table {
 	text := fmt.Sprintf("%s is valid: %s, %s, %s", v.File, units.Plural(v.Clusters, "cluster"), units.Plural(v.Kafka, "Kafka cluster"), units.Plural(v.Links, "link"))
+	if v.Pairs > 0 {
+		text += ", " + units.Plural(v.Pairs, "pair")
+	}
 	if v.Feeds > 0 {
 		text += ", " + units.Plural(v.Feeds, "feed")
 	}
@@ -100,7 +104,7 @@ func newLinkLintCmd(a *app.App) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return a.Out.Print(lintView{*path, len(f.Clusters), len(f.Kafka), len(f.Links), len(f.Feeds)})
+		return a.Out.Print(lintView{*path, len(f.Clusters), len(f.Kafka), len(f.Links), len(f.Feeds), len(f.Pairs)})
 	}
 	return cmd
 }
