@@ -77,7 +77,7 @@ func (s *Server) openMeta() (err error) {
 		MemberVersions: s.member.Versions, MemberDamage: s.member.Damage, MemberPlace: s.member.Place, JobVersions: jobVersions(s.jobs), Load: loadOptions(&s.cfg),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.remotes.Route, AskPeer: s.remotes.Word,
 		AskWitness: linker.AskWitness, PeerControl: s.remotes.Control, PeerResolved: s.remotes.Resolved,
-		Pairs:       linkplan.Expander{CheckStream: s.security.guard.CheckStream},
+		Pairs:       linkplan.Expander{CheckStream: checks.copiedFeed},
 		PeerRefusal: s.security.peers.Of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})
 	if err == nil {

@@ -87,6 +87,11 @@ func (c settingChecks) Stream(ctx context.Context, s *admin.LinkStream) error {
 	return nil
 }
 
+// copiedFeed checks a feed that a pair brings here. The guard is opened after the control plane.
+func (c settingChecks) copiedFeed(config json.RawMessage) error {
+	return c.security.guard.CheckStream(config)
+}
+
 // Job checks mirrors. Other jobs end at once if their folder refuses them.
 func (c settingChecks) Job(ctx context.Context, kind string, raw json.RawMessage) error {
 	spec, is := mirror.SpecOf(kind, raw)
