@@ -93,6 +93,7 @@ func (f *accessFeed) current(st *state) accessFeed {
 	}
 	s := &access.Snapshot{
 		Policy: st.policy, Tables: map[int32]access.Table{}, Links: map[string]access.Link{}, Remotes: map[uint8]string{},
+		NodeCAs: st.trustedCAs(),
 	}
 	for id, t := range st.tables {
 		if t.Status != metaapi.TableDropped {

@@ -141,6 +141,8 @@ func (e *linkEdit) putRemote(r *admin.Remote) outcome {
 		e.note("remote", r.Name, "add", fmt.Sprintf("id %d at %s", r.ID, strings.Join(r.Meta, ", ")))
 	case !slices.Equal(old.Meta, r.Meta):
 		e.note("remote", r.Name, "change", fmt.Sprintf("addresses %s, were %s", strings.Join(r.Meta, ", "), strings.Join(old.Meta, ", ")))
+	case old.NodeCA != r.NodeCA:
+		e.note("remote", r.Name, "change", "the CAs of its nodes")
 	case !bytes.Equal(old.Config, r.Config):
 		e.note("remote", r.Name, "change", "connection settings")
 	default:
@@ -178,7 +180,7 @@ func (e *linkEdit) checkRemote(r *admin.Remote) outcome {
 	if old := e.remotes[r.Name]; old != nil && old.ID != r.ID {
 		return failed(wire.ErrInvalidState, "remote cluster %q is known with id %d, not %d: a cluster's id never changes", r.Name, old.ID, r.ID)
 	}
-	return done
+	return e.tx.checkNodeCA(r)
 }
 
 func (e *linkEdit) putLink(k *link, edit linkrole.Edit) outcome {

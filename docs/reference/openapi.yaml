@@ -11,6 +11,44 @@ info:
   title: Pegasus admin API
   version: v1
 paths:
+  /api/v1/catalog/{id}:
+    get:
+      description: "Role on a secured cluster: link-peer of the cluster with that id."
+      operationId: get_catalog_id
+      parameters:
+      - description: Id of the cluster that asks
+        in: path
+        name: id
+        required: true
+        schema:
+          type: integer
+      - description: The tag of the catalog that the caller has
+        in: query
+        name: known
+        schema:
+          type: string
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/CatalogAnswer"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "400":
+          $ref: "#/components/responses/BadRequest"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+      summary: Give the catalog to the other cluster of the pair
+      tags:
+      - catalog
   /api/v1/clock:
     get:
       description: "Role on a secured cluster: none."
@@ -1036,6 +1074,12 @@ paths:
             schema:
               description: LinkSet is a set of remote clusters, links and feeds to create or update. Others stay unchanged.
               properties:
+                adopt:
+                  description: "With pair: the ids of unlinked tables that may become the copies of the remote tables with their names."
+                  items:
+                    format: int64
+                    type: integer
+                  type: array
                 decided_for:
                   additionalProperties:
                     $ref: "#/components/schemas/SourceHistory"
@@ -1052,6 +1096,8 @@ paths:
                   items:
                     $ref: "#/components/schemas/LinkPart"
                   type: array
+                pair:
+                  $ref: "#/components/schemas/PairPart"
                 remotes:
                   items:
                     $ref: "#/components/schemas/Remote"
@@ -1068,6 +1114,9 @@ paths:
                   type: object
                 risk_two_writers:
                   description: Remove or weaken a strict fence although that could leave two writers.
+                  type: boolean
+                unpair:
+                  description: End the pair. Its links stay, unless remove names them.
                   type: boolean
               type: object
       responses:
@@ -1804,6 +1853,28 @@ paths:
       summary: Start or stop moving replicas off a node
       tags:
       - nodes
+  /api/v1/pair:
+    get:
+      description: "Role on a secured cluster: monitor."
+      operationId: get_pair
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PairAnswer"
+          description: Success.
+        "307":
+          $ref: "#/components/responses/TemporaryRedirect"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "503":
+          $ref: "#/components/responses/ServiceUnavailable"
+      summary: Show the cluster's pair, and whether both clusters have the same catalog
+      tags:
+      - pair
   /api/v1/partitions:
     get:
       description: "Role on a secured cluster: any role."
@@ -2274,6 +2345,24 @@ paths:
       summary: Pause a schedule, or resume it with an empty reason
       tags:
       - schedules
+  /api/v1/security/identity:
+    get:
+      description: "Role on a secured cluster: monitor."
+      operationId: get_security_identity
+      responses:
+        "200":
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Identity"
+          description: Success.
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+      summary: Show the CAs of the cluster's nodes
+      tags:
+      - security
   /api/v1/security/policy:
     get:
       description: "Role on a secured cluster: admin."
@@ -3369,13 +3458,145 @@ components:
           description: "\"\" = anonymous"
           type: string
         via:
-          description: node, certificate, token, kerberos or none
+          description: node, cluster, certificate, token, kerberos or none
           type: string
       required:
       - principal
       - via
       - mode
       - grants
+      type: object
+    Catalog:
+      description: Catalog is one cluster's copy of what a pair shares, and its progress.
+      properties:
+        dropped:
+          description: The latest dropped tables, oldest first.
+          items:
+            $ref: "#/components/schemas/TableIdentity"
+          type: array
+        fences:
+          description: it has failed over, and awaits the failback
+          type: boolean
+        owner:
+          description: the latest owner that the cluster knows of
+          type: string
+        pending:
+          description: as in Pair
+          items:
+            $ref: "#/components/schemas/CatalogChange"
+          type: array
+        policy:
+          $ref: "#/components/schemas/access.Policy"
+        problems:
+          items:
+            type: string
+          type: array
+        received:
+          description: the other cluster's revision that it has applied
+          format: int64
+          type: integer
+        resigned:
+          description: it is that owner, and the writes have left it
+          type: boolean
+        revision:
+          description: rises with each of its own changes
+          format: int64
+          type: integer
+        revocations:
+          additionalProperties:
+            format: int64
+            type: integer
+          description: The number of the latest revocation, by a hash of what was revoked and the id of the revoking cluster.
+          type: object
+        settings:
+          additionalProperties:
+            $ref: "#/components/schemas/CatalogSetting"
+          description: Backup schedules and feeds, by "schedule NAME" and "feed NAME".
+          type: object
+        settled:
+          description: its tables, schedules and feeds are as its copy says
+          type: boolean
+        tables:
+          items:
+            $ref: "#/components/schemas/CatalogTable"
+          type: array
+        term:
+          description: rises with each new owner
+          format: int64
+          type: integer
+        terms:
+          description: as in PairPart
+          type: string
+        unsent:
+          items:
+            $ref: "#/components/schemas/CatalogChange"
+          type: array
+      required:
+      - terms
+      - settled
+      - tables
+      - policy
+      type: object
+    CatalogAnswer:
+      description: CatalogAnswer is what a cluster tells the other cluster of its pair.
+      properties:
+        catalog:
+          $ref: "#/components/schemas/Catalog"
+        tag:
+          description: identifies the content
+          type: string
+      required:
+      - tag
+      type: object
+    CatalogChange:
+      description: CatalogChange describes one change of a pair's catalog.
+      properties:
+        by:
+          type: string
+        revision:
+          format: int64
+          type: integer
+        time:
+          format: date-time
+          type: string
+        what:
+          type: string
+      required:
+      - what
+      type: object
+    CatalogSetting:
+      description: CatalogSetting is a backup schedule or a feed.
+      properties:
+        key:
+          description: tells a feed from an earlier one with its name
+          type: string
+        value:
+          nullable: true
+      required:
+      - value
+      type: object
+    CatalogTable:
+      description: CatalogTable is a table of a pair.
+      properties:
+        copy:
+          $ref: "#/components/schemas/TableCopy"
+        home:
+          description: the cluster that has brought it into the pair
+          type: string
+        joining:
+          description: as in Link
+          type: boolean
+        key:
+          type: string
+        link:
+          type: string
+        name:
+          type: string
+      required:
+      - key
+      - link
+      - name
+      - home
       type: object
     ChangeList:
       description: ChangeList lists what was, or would be, changed.
@@ -3846,6 +4067,16 @@ components:
       - outages
       - problems
       type: object
+    Identity:
+      description: Identity is how other clusters recognize the nodes of this one. It is empty unless they are secured.
+      properties:
+        node_ca:
+          description: the certificates of tls.ca_file, in PEM
+          type: string
+        server_name:
+          description: tls.server_name
+          type: string
+      type: object
     Immutable:
       description: Immutable is the newest state of a table that nobody can destroy, by the storage's own answers.
       properties:
@@ -4112,6 +4343,9 @@ components:
           type: string
         decided_for:
           $ref: "#/components/schemas/SourceHistory"
+        dropping:
+          description: The pair is dropping the link's table, and the remote cluster no longer has it.
+          type: boolean
         failovers:
           $ref: "#/components/schemas/Failovers"
         feed:
@@ -4136,10 +4370,16 @@ components:
           $ref: "#/components/schemas/LinkSide"
         inbound:
           $ref: "#/components/schemas/LinkInbound"
+        joining:
+          description: A failover of that pair leaves the link out, because its table is new and unprotected, or is being dropped.
+          type: boolean
         name:
           type: string
         out:
           $ref: "#/components/schemas/LinkSide"
+        pair:
+          description: The name of the pair that maintains the link.
+          type: string
         paused:
           description: who paused it, and why
           type: string
@@ -4213,7 +4453,7 @@ components:
           description: add, change or remove
           type: string
         kind:
-          description: remote, link, feed or table
+          description: remote, link, feed, table or pair
           type: string
         name:
           type: string
@@ -4417,6 +4657,18 @@ components:
       - name
       - partition
       - state
+      type: object
+    LinkRouting:
+      description: LinkRouting is what a link of a pair keeps for its whole life, with the keys of the links file.
+      properties:
+        from:
+          type: string
+        reverse_topic:
+          type: string
+        topic:
+          type: string
+      required:
+      - from
       type: object
     LinkSide:
       description: LinkSide sums up one direction of a link. Counters restart when a leader changes.
@@ -5068,6 +5320,143 @@ components:
       - answers
       - health
       type: object
+    Pair:
+      description: Pair is the status of a cluster's pair. The status of each link is in Link.
+      properties:
+        active_active:
+          type: boolean
+        backup_to:
+          description: The folder in which this cluster runs the backup schedules that it gets from the remote one.
+          type: string
+        config:
+          description: stored for the duplication feature
+          nullable: true
+        exclude:
+          description: "Tables to leave out: names, or prefixes followed by *."
+          items:
+            type: string
+          type: array
+        first:
+          description: the cluster that owns the catalog when the pair begins
+          type: string
+        in_step:
+          description: Both clusters are known to have the same catalog. Tables may still be in their initial sync.
+          type: boolean
+        name:
+          type: string
+        owner:
+          description: The cluster at which the catalog is changed; absent while the pair begins, and while the catalog moves.
+          type: string
+        pending:
+          description: The latest changes that the owner has made, and that the other cluster has not confirmed.
+          items:
+            $ref: "#/components/schemas/CatalogChange"
+          type: array
+        pending_revocations:
+          description: The number of revocations that the remote cluster is not known to have.
+          format: int64
+          type: integer
+        problems:
+          description: What either cluster cannot carry out, with the remedy.
+          items:
+            type: string
+          type: array
+        refusal:
+          description: Why this cluster refuses changes of the catalog; absent if it accepts them.
+          type: string
+        remote:
+          description: name of the remote cluster
+          type: string
+        site:
+          description: this cluster's name in the links file
+          type: string
+        strict:
+          description: the fence of its links
+          type: boolean
+        tables:
+          items:
+            $ref: "#/components/schemas/PairTable"
+          type: array
+        terms:
+          description: A hash of the settings on which both clusters must agree.
+          type: string
+        unheard:
+          description: Why the remote cluster's catalog is unknown; absent if it was read within the last seconds.
+          type: string
+        unsent:
+          description: The changes that a former owner had not sent when it was replaced. They are undone there.
+          items:
+            $ref: "#/components/schemas/CatalogChange"
+          type: array
+      required:
+      - name
+      - site
+      - remote
+      - first
+      - terms
+      - in_step
+      - tables
+      type: object
+    PairAnswer:
+      description: PairAnswer has the pair of a cluster, if there is one.
+      properties:
+        pair:
+          $ref: "#/components/schemas/Pair"
+      type: object
+    PairPart:
+      description: PairPart is one cluster's part of a pair. It is part of the control plane's stored rows.
+      properties:
+        active_active:
+          type: boolean
+        backup_to:
+          description: The folder in which this cluster runs the backup schedules that it gets from the remote one.
+          type: string
+        config:
+          description: stored for the duplication feature
+          nullable: true
+        exclude:
+          description: "Tables to leave out: names, or prefixes followed by *."
+          items:
+            type: string
+          type: array
+        first:
+          description: the cluster that owns the catalog when the pair begins
+          type: string
+        name:
+          type: string
+        remote:
+          description: name of the remote cluster
+          type: string
+        site:
+          description: this cluster's name in the links file
+          type: string
+        strict:
+          description: the fence of its links
+          type: boolean
+        terms:
+          description: A hash of the settings on which both clusters must agree.
+          type: string
+      required:
+      - name
+      - site
+      - remote
+      - first
+      - terms
+      type: object
+    PairTable:
+      description: PairTable is a table that a pair covers.
+      properties:
+        link:
+          description: it may not exist yet
+          type: string
+        name:
+          type: string
+        unprotected:
+          description: Why a failover would leave the table out. Otherwise the status of its link counts.
+          type: string
+      required:
+      - name
+      type: object
     PartitionDetail:
       description: PartitionDetail is one partition of a table, with its raft state.
       properties:
@@ -5514,6 +5903,9 @@ components:
           type: array
         name:
           type: string
+        node_ca:
+          description: The CAs of its nodes, in PEM. While a link or the pair names the cluster, their certificates have the role link-peer for it.
+          type: string
       required:
       - name
       - id
@@ -5930,6 +6322,52 @@ components:
       - partitions
       - replicas
       - created
+      type: object
+    TableCopy:
+      description: TableCopy is one cluster's table.
+      properties:
+        available:
+          type: boolean
+        create_unix:
+          format: int64
+          type: integer
+        envs:
+          additionalProperties:
+            type: string
+          type: object
+        id:
+          format: int64
+          type: integer
+        name:
+          type: string
+        original_partitions:
+          description: before its first split
+          format: int64
+          type: integer
+        partitions:
+          format: int64
+          type: integer
+        route:
+          $ref: "#/components/schemas/LinkRouting"
+        writes:
+          description: by that link, the cluster is a writer
+          type: boolean
+      required:
+      - id
+      - name
+      - create_unix
+      - partitions
+      type: object
+    TableIdentity:
+      description: TableIdentity identifies a table of a pair at both clusters, whatever its name and ids are.
+      properties:
+        key:
+          type: string
+        link:
+          type: string
+      required:
+      - key
+      - link
       type: object
     TableList:
       description: TableList lists tables by id.

@@ -29,6 +29,8 @@ type Collector struct {
 	// Tables returns the tables that this node knows.
 	Tables func() []metaapi.Table
 	Logger *slog.Logger
+	// Node reaches the linked clusters. It may be nil.
+	Node *direct.Node
 
 	clusters direct.Pool
 
@@ -127,7 +129,7 @@ func (c *Collector) poll(ctx context.Context) error {
 			errs = append(errs, fmt.Errorf("link %s: %w", k.Name, err))
 			heads = nil
 		}
-		heard := k.Roles().Peer != "" || sharesSource(&k, heads) && reportsNoFailbacks(ctx, &k, by[k.Remote])
+		heard := k.Roles().Peer != "" || sharesSource(&k, heads) && c.reportsNoFailbacks(ctx, &k, by[k.Remote])
 		next[k.TableID][k.Name] = c.known(k.TableID)[k.Name].next(&k, heads, heard)
 	}
 	c.mu.Lock()
@@ -137,10 +139,10 @@ func (c *Collector) poll(ctx context.Context) error {
 }
 
 // reportsNoFailbacks reports whether a peer is known to run an earlier release, or to lack the link.
-func reportsNoFailbacks(ctx context.Context, k *admin.Link, r admin.Remote) bool {
+func (c *Collector) reportsNoFailbacks(ctx context.Context, k *admin.Link, r admin.Remote) bool {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	opts, err := direct.Reach(r, direct.Access{})
+	opts, err := c.Node.Reach(r)
 	if err != nil {
 		return false
 	}
@@ -158,7 +160,7 @@ func (c *Collector) known(table int32) map[string]peer {
 func (c *Collector) pollTarget(ctx context.Context, k *admin.Link, r admin.Remote) (Target, error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	opts, err := direct.Reach(r, direct.Access{})
+	opts, err := c.Node.Reach(r)
 	if err != nil {
 		return nil, err
 	}

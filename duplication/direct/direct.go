@@ -1,5 +1,5 @@
 // Package direct connects to another cluster's nodes without Kafka, for initial sync, verification
-// and repair. It finds partition leaders, and authenticates with the link's token.
+// and repair. It finds partition leaders, and authenticates with the link's token or the node's certificate.
 //
 // This package is not meant for applications, which use package core/client.
 package direct
@@ -41,11 +41,16 @@ type Options struct {
 	// Patience is how long a request is tried again while nobody answers: see export.Options.
 	Patience time.Duration
 	Logger   *slog.Logger // discards
+	// Node is the node that connects, nil in a command.
+	Node *Node
+
+	id     uint8
+	nodeCA string // links.Cluster.NodeCA
 }
 
 // To says how a cluster is reached that a file of links describes.
 func To(c *links.Cluster) Options {
-	o := Options{Name: c.Name, Metas: c.Meta, TLS: c.TLS, Secured: c.Secured}
+	o := Options{Name: c.Name, Metas: c.Meta, TLS: c.TLS, Secured: c.Secured || c.NodeCA != "", id: c.ID, nodeCA: c.NodeCA}
 	if c.Token.Set() {
 		o.Token = c.Token.Read
 	}
@@ -56,6 +61,9 @@ func To(c *links.Cluster) Options {
 func (o Options) Credentials() rpc.Credentials {
 	if !o.Secured {
 		return rpc.Credentials{}
+	}
+	if o.byNodeCA() {
+		return rpc.Credentials{Token: o.Token, TLS: o.nodeTLS}
 	}
 	files := client.TLSFiles(o.TLS.CAFile, o.TLS.CertFile, o.TLS.KeyFile)
 	return rpc.Credentials{Token: o.Token, TLS: func() (*tls.Config, error) {
@@ -122,6 +130,9 @@ func (o Options) token() func() (string, error) {
 
 // dialer connects to data nodes.
 func (o Options) dialer() func(ctx context.Context, network, addr string) (net.Conn, error) {
+	if o.byNodeCA() {
+		return o.dialByNodeCA
+	}
 	if o.Secured && !o.TLS.On() { // with the system's CAs
 		return new(tls.Dialer).DialContext
 	}

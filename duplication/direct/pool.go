@@ -18,13 +18,32 @@ type Access struct {
 	CAFile    string // the CA that signed their certificates
 }
 
-// Reach returns the options for a remote cluster that the control plane has stored.
-func Reach(r admin.Remote, a Access) (Options, error) {
-	c := links.Cluster{Name: r.Name, Meta: r.Meta}
+// Remote returns what the control plane stores of a cluster's entry. It holds no secrets.
+func Remote(c *links.Cluster) admin.Remote {
+	config, _ := json.Marshal(struct { // plain fields
+		TLS     links.TLS    `json:"tls,omitzero"`
+		Token   links.Secret `json:"token,omitzero"`
+		Secured bool         `json:"secured,omitempty"`
+	}{c.TLS, c.Token, c.Secured})
+	return admin.Remote{Name: c.Name, ID: c.ID, Meta: c.Meta, Config: config, NodeCA: c.NodeCA}
+}
+
+// Entry is the inverse of Remote.
+func Entry(r admin.Remote) (links.Cluster, error) {
+	c := links.Cluster{Name: r.Name, ID: r.ID, Meta: r.Meta, NodeCA: r.NodeCA}
 	if len(r.Config) > 0 {
 		if err := json.Unmarshal(r.Config, &c); err != nil {
-			return Options{}, fmt.Errorf("read the stored connection settings of cluster %s: %w", r.Name, err)
+			return c, fmt.Errorf("read the stored connection settings of cluster %s: %w", r.Name, err)
 		}
+	}
+	return c, nil
+}
+
+// Reach returns the options for a remote cluster that the control plane has stored.
+func Reach(r admin.Remote, a Access) (Options, error) {
+	c, err := Entry(r)
+	if err != nil {
+		return Options{}, err
 	}
 	if a.TokenFile != "" {
 		c.Token = links.Secret{File: a.TokenFile}

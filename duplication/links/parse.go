@@ -196,6 +196,10 @@ func (c *checker) cluster(at string, x *Cluster, names, ids map[string]string) {
 		ids[id] = at
 	}
 	c.addresses(at+".meta", x.Meta)
+	if x.NodeCA != "" {
+		c.nodeCA(at, x)
+		return
+	}
 	c.tls(at+".tls", &x.TLS)
 	if x.TLS.SystemRoots {
 		c.add(at+".tls.system_roots", "is only for Kafka: set ca_file to the CA that signs this cluster's nodes")

@@ -113,6 +113,7 @@ func (f *File) receive(x *Link, source, table, kafka, topic string) *InboundConf
 		Kafka: *f.kafka(kafka), Topic: topic, Source: *f.cluster(source), SourceTable: table, Mode: x.Mode, OnExisting: x.OnExisting, Fence: x.Fence,
 		Both: x.BothWays(), HashKeyPrefixes: slices.Sorted(slices.Values(x.HashKeyPrefixes)),
 	}
+	c.Source.NodeCA = "" // it is stored once, and not with each table
 	if x.Fence == Strict {
 		c.FenceTimeoutMS = x.FenceTimeout.Milliseconds()
 	}

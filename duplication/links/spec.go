@@ -33,6 +33,8 @@ type Cluster struct {
 	Token Secret `yaml:"token" json:"token,omitzero"`
 	// Secured extends TLS and Token to its control plane, which a cluster that authorizes requests needs.
 	Secured bool `yaml:"secured,omitempty" json:"secured,omitempty"`
+	// NodeCA has the CAs of its nodes, in PEM. It implies Secured, and replaces the token and the files of TLS: nodes present their own certificates.
+	NodeCA string `yaml:"node_ca,omitempty" json:"node_ca,omitempty"`
 }
 
 // Kafka is a Kafka cluster that streams go through.

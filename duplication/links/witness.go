@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Witness is a pegasus witness at a third site.
@@ -15,10 +17,15 @@ type Witness struct {
 	// TLS and Token are the credentials of the clusters' control planes.
 	TLS   TLS    `yaml:"tls" json:"tls,omitzero"`
 	Token Secret `yaml:"token" json:"token,omitzero"`
+	// CA is that of a witness that has set itself up, in PEM. It replaces TLS and Token: nodes present their own certificates.
+	CA string `yaml:"ca,omitempty" json:"ca,omitempty"`
 }
 
 // AsCluster returns a cluster entry that is reached as the witness is.
 func (w *Witness) AsCluster() *Cluster {
+	if w.CA != "" {
+		return &Cluster{Name: w.Name, Meta: []string{w.Address}, TLS: TLS{ServerName: admin.WitnessHost}, Secured: true, NodeCA: w.CA}
+	}
 	return &Cluster{Name: w.Name, Meta: []string{w.Address}, TLS: w.TLS, Token: w.Token, Secured: w.TLS.On()}
 }
 
@@ -41,6 +48,10 @@ func (c *checker) witnesses() {
 		at, w := fmt.Sprintf("witnesses[%d]", i), &c.file.Witnesses[i]
 		c.unique(at+".name", w.Name, names)
 		c.address(at+".address", w.Address)
+		if w.CA != "" {
+			c.witnessCA(at, w)
+			continue
+		}
 		c.tls(at+".tls", &w.TLS)
 		c.secret(at+".token", w.Token)
 		if (w.TLS.On() || w.Token.Set()) && w.TLS.CAFile == "" || w.TLS.SystemRoots {
@@ -64,6 +75,7 @@ func (c *checker) witnesses() {
 
 // witnessed checks what a witness needs of a link. watched has the link with a witness of each table.
 func (c *checker) witnessed(at string, x *Link, watched map[place]string) {
+	c.mutual(at, x)
 	if x.Witness == "" {
 		if x.MaxLoss != 0 {
 			c.add(at+".max_loss", "needs a witness")

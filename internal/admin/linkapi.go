@@ -65,6 +65,8 @@ type Remote struct {
 	ID     uint8           `json:"id"`               // 1 to 127
 	Meta   []string        `json:"meta"`             // addresses of its control plane
 	Config json.RawMessage `json:"config,omitempty"` // stored for the duplication feature
+	// The CAs of its nodes, in PEM. While a link or the pair names the cluster, their certificates have the role link-peer for it.
+	NodeCA string `json:"node_ca,omitempty"`
 }
 
 // LinkPart is one cluster's part of a link.

@@ -183,6 +183,8 @@ var (
 		"List grants and the hashes of tokens")
 	ChangePolicyRoute = declare[access.Change, PolicyRevision]("POST /api/v1/security/policy", routes.Admin,
 		"Add or revoke grants and tokens", routes.DryRun)
+	IdentityRoute = declare[none, Identity]("GET /api/v1/security/identity", routes.Monitor,
+		"Show the CAs of the cluster's nodes", routes.AnyMember)
 	WhoAmIRoute = declare[none, Caller]("GET /api/v1/security/whoami", routes.Anyone,
 		"Show the caller's principal and roles", routes.AnyMember)
 )

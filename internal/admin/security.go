@@ -22,9 +22,15 @@ type PolicyRevision struct {
 // Caller is how a node sees the sender of a request.
 type Caller struct {
 	Principal string         `json:"principal"` // "" = anonymous
-	Via       string         `json:"via"`       // node, certificate, token, kerberos or none
+	Via       string         `json:"via"`       // node, cluster, certificate, token, kerberos or none
 	Mode      string         `json:"mode"`      // the node's security.mode
 	Grants    []access.Grant `json:"grants"`
+}
+
+// Identity is how other clusters recognize the nodes of this one. It is empty unless they are secured.
+type Identity struct {
+	NodeCA     string `json:"node_ca,omitempty"`     // the certificates of tls.ca_file, in PEM
+	ServerName string `json:"server_name,omitempty"` // tls.server_name
 }
 
 // NodeSecurity is the security state of one node.

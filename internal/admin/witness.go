@@ -83,11 +83,35 @@ type WitnessCluster struct {
 	ID   uint8  `json:"id"`
 }
 
+// WitnessJoinPath takes a WitnessJoin, with the secret of the witness's join string as the token.
+const WitnessJoinPath = WitnessPath + "/join"
+
+// WitnessHost is in the certificate of each witness that has set itself up, so its address may change.
+const WitnessHost = "pegasus-witness"
+
+// WitnessJoin makes a witness accept the nodes of clusters. Without any, it only tries the secret.
+type WitnessJoin struct {
+	Clusters []WitnessMember `json:"clusters"`
+}
+
+// WitnessMember is a cluster that has joined a witness.
+type WitnessMember struct {
+	WitnessCluster
+	NodeCA string `json:"node_ca"`
+}
+
+// JoinWitness sends a request to the witness at h.Members[0].
+func (h *HTTP) JoinWitness(ctx context.Context, q WitnessJoin) error {
+	return h.askNode(ctx, h.Members[0], WitnessJoinPath, q, new(WitnessAnswer))
+}
+
 // WitnessQuery is what the leader of a control plane sends to a witness every second.
 type WitnessQuery struct {
 	Witness string          `json:"witness"` // LinkWitness.ID
 	From    WitnessCluster  `json:"from"`
 	Links   []WitnessReport `json:"links"`
+	// NodeCA replaces that of a cluster that has joined the witness, so a new CA needs no join string.
+	NodeCA string `json:"node_ca,omitempty"`
 }
 
 // WitnessStamp is a reading of a witness's clock. A report that repeats one was made after it.

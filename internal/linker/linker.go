@@ -106,7 +106,7 @@ func New(opts Options) *Linker {
 		Appliers: l.appliers, Table: l.table, Self: opts.Self, Backup: l.backupOf,
 		SaveRolledBack: opts.SaveRolledBack, Logger: opts.Logger.With("part", "seeds"),
 	}
-	l.tombstones = &collect.Collector{Control: opts.Control, Tables: l.Tables, Logger: opts.Logger.With("part", "tombstones")}
+	l.tombstones = &collect.Collector{Node: opts.Self().Node, Control: opts.Control, Tables: l.Tables, Logger: opts.Logger.With("part", "tombstones")}
 	return l
 }
 

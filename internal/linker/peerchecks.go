@@ -28,6 +28,8 @@ const (
 
 // Refusals holds why linked clusters cannot be asked, by their names.
 type Refusals struct {
+	Node *direct.Node
+
 	mu      sync.Mutex // guards reasons, which is replaced and never changed
 	reasons map[string]string
 
@@ -64,7 +66,7 @@ func (p *Refusals) check(ctx context.Context, remotes map[string]admin.Remote) (
 	for link, remote := range remotes {
 		checks.Go(func() {
 			answer := p.answers[remote.Name] // stands until the cluster answers again
-			reach, problem := readCredentials(remote)
+			reach, problem := readCredentials(p.Node, remote)
 			if problem == nil {
 				_, err := reach.Control(checkPeerTimeout).Link(ctx, link)
 				if refusal := refusalIn(err, reach.Secured); refusal != nil || accepted(err) {
@@ -89,8 +91,8 @@ func (p *Refusals) check(ctx context.Context, remotes map[string]admin.Remote) (
 }
 
 // readCredentials returns how to reach a cluster, or what is wrong with this node's files for it.
-func readCredentials(remote admin.Remote) (direct.Options, error) {
-	reach, err := direct.Reach(remote, direct.Access{})
+func readCredentials(node *direct.Node, remote admin.Remote) (direct.Options, error) {
+	reach, err := node.Reach(remote)
 	credentials := reach.Credentials()
 	if err == nil && credentials.TLS != nil {
 		_, err = credentials.TLS()

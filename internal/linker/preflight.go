@@ -28,19 +28,19 @@ const (
 
 // Preflight tries this node's credentials for links and feeds. Only the data role uses Kafka, and
 // only the meta role a witness.
-func Preflight(ctx context.Context, q *admin.LinkCheck, data, meta bool) []admin.LinkProblem {
+func Preflight(ctx context.Context, q *admin.LinkCheck, own Own, data, meta bool) []admin.LinkProblem {
 	p := &preflight{query: q, tried: map[string]bool{}, found: []admin.LinkProblem{}}
 	p.checks.SetLimit(checksAtOnce)
+	for _, r := range q.Remotes {
+		if r.NodeCA != "" { // also without a link, as in a pair without tables
+			p.once("trust "+r.Name, admin.LinkProblem{Link: firstLinkWith(q, r.Name)}, func() ([]string, error) { return own.checkRemote(ctx, r) })
+		}
+	}
 	for _, k := range q.Links {
 		about := admin.LinkProblem{Link: k.Name}
 		p.once("remote "+k.Remote+fmt.Sprint(k.Inbound != nil), about, func() ([]string, error) { return checkRemote(ctx, q, &k) })
 		if w := k.Witness; w != nil && meta {
-			p.once("witness "+w.Name, about, func() ([]string, error) {
-				if _, err := AskWitness(ctx, w.Config, &admin.WitnessQuery{Witness: w.ID}); err != nil {
-					return nil, fmt.Errorf("witness %s cannot be asked: %w", w.Name, err)
-				}
-				return nil, nil
-			})
+			p.once("witness "+w.Name, about, func() ([]string, error) { return checkWitness(ctx, own.node(), w) })
 		}
 		if k.Stream != nil && data {
 			p.checkStream(ctx, about, &k)
@@ -123,10 +123,10 @@ func (p *preflight) checkInbound(ctx context.Context, about admin.LinkProblem, k
 // A cluster that is down blocks nothing for good.
 func checkRemote(ctx context.Context, q *admin.LinkCheck, k *admin.LinkPart) (warnings []string, _ error) {
 	i := slices.IndexFunc(q.Remotes, func(r admin.Remote) bool { return r.Name == k.Remote })
-	if i < 0 {
+	if i < 0 || q.Remotes[i].NodeCA != "" {
 		return nil, nil
 	}
-	reach, err := readCredentials(q.Remotes[i])
+	reach, err := readCredentials(nil, q.Remotes[i])
 	if err == nil && reach.Token != nil && k.Inbound != nil {
 		_, err = reach.Token()
 	}

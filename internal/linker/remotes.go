@@ -21,6 +21,7 @@ import (
 // Remotes makes the control plane's requests to linked clusters.
 type Remotes struct {
 	ClusterID uint8 // of this cluster
+	Node      *direct.Node
 	// At returns the linked cluster whose control plane has these addresses.
 	At func(metas []string) (remote admin.Remote, known bool)
 
@@ -35,7 +36,7 @@ func (r *Remotes) reach(metas []string) (admin.Remote, direct.Options, error) {
 	if !known {
 		return remote, direct.Options{}, fmt.Errorf("no linked cluster is at %v any more", metas)
 	}
-	reach, err := direct.Reach(remote, direct.Access{})
+	reach, err := r.Node.Reach(remote)
 	return remote, reach, err
 }
 
@@ -114,12 +115,16 @@ func (r *Remotes) Word(ctx context.Context, metas []string) (meta.PeerWord, erro
 const witnessTimeout = 2 * time.Second
 
 // AskWitness sends a query to the witness of a stored configuration.
-func AskWitness(ctx context.Context, config json.RawMessage, q *admin.WitnessQuery) (admin.WitnessAnswer, error) {
+func (r *Remotes) AskWitness(ctx context.Context, config json.RawMessage, q *admin.WitnessQuery) (admin.WitnessAnswer, error) {
 	var w links.Witness
 	if err := json.Unmarshal(config, &w); err != nil {
 		return admin.WitnessAnswer{}, fmt.Errorf("read the stored settings of a witness: %w", err)
 	}
-	return direct.To(w.AsCluster()).Control(witnessTimeout).Witness(ctx, q)
+	if w.CA != "" && r.Node != nil {
+		own := *q
+		own.NodeCA, q = r.Node.Keys.CAs().PEM(), &own
+	}
+	return r.Node.To(w.AsCluster()).Control(witnessTimeout).Witness(ctx, q)
 }
 
 func (r *Remotes) client(ctx context.Context, key string, opts client.Options) (*client.Client, error) {

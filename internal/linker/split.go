@@ -19,7 +19,7 @@ import (
 const splitLinksTimeout = 10 * time.Second
 
 // CheckSplit returns the reason why the table's links do not allow a split now, or nil.
-func CheckSplit(ctx context.Context, own func(timeout time.Duration) *admin.HTTP, table metaapi.Table) error {
+func CheckSplit(ctx context.Context, node *direct.Node, own func(timeout time.Duration) *admin.HTTP, table metaapi.Table) error {
 	if !table.Linked {
 		return nil
 	}
@@ -37,7 +37,7 @@ func CheckSplit(ctx context.Context, own func(timeout time.Duration) *admin.HTTP
 		if k.TableID != table.ID || i < 0 {
 			continue
 		}
-		if err := checkLinkForSplit(ctx, &k, remotes[i]); err != nil {
+		if err := checkLinkForSplit(ctx, node, &k, remotes[i]); err != nil {
 			return err
 		}
 	}
@@ -45,14 +45,14 @@ func CheckSplit(ctx context.Context, own func(timeout time.Duration) *admin.HTTP
 }
 
 // checkLinkForSplit asks both sources and targets: either one reads this table's partition headers.
-func checkLinkForSplit(ctx context.Context, k *admin.Link, remote admin.Remote) error {
+func checkLinkForSplit(ctx context.Context, node *direct.Node, k *admin.Link, remote admin.Remote) error {
 	switch {
 	case k.SiteRole() == admin.RoleDraining:
 		return fmt.Errorf("a switchover of link %s is in progress: wait for it, or finish it with pegasus site switch --link %[1]s", k.Name)
 	case k.RemoteLost(): // it may never answer again, and an old release would stop at the split record
 		return nil
 	}
-	reach, err := direct.Reach(remote, direct.Access{})
+	reach, err := node.Reach(remote)
 	if err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ func (f *failovers) jobs(kind string) *job.BackgroundRunner {
 			if cluster.ID == here.ID {
 				return f.self(kind)(), nil
 			}
-			return direct.Reach(cluster, direct.Access{})
+			return own.Node.Reach(cluster)
 		}}
 		salvage := handover.Salvage{KeepApplying: f.meta.KeepApplying}
 		if f.identity.ClusterVersion() >= metaapi.Version4 {

@@ -23,7 +23,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/endpoint"
 	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
-	"github.com/pegasuskv/pegasus/internal/linker"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
 	"github.com/pegasuskv/pegasus/internal/server/envs"
 	"github.com/pegasuskv/pegasus/internal/spread"
@@ -76,7 +75,7 @@ func (s *Server) openMeta() (err error) {
 		Split: s.splitChecks(), SettingChecks: checks, Redirect: s.addresses.redirect, CompareEvery: s.cfg.Meta.CompareEvery,
 		MemberVersions: s.member.Versions, MemberDamage: s.member.Damage, MemberPlace: s.member.Place, JobVersions: jobVersions(s.jobs), Load: loadOptions(&s.cfg),
 		MemberAlive: s.member.Alive, Rebuild: s.member.Rebuild, Envs: envs.Rules(), MoreCommands: s.metaCommand, Elsewhere: s.remotes.Route, AskPeer: s.remotes.Word,
-		AskWitness: linker.AskWitness, PeerControl: s.remotes.Control, PeerResolved: s.remotes.Resolved,
+		AskWitness: s.remotes.AskWitness, PeerControl: s.remotes.Control, PeerResolved: s.remotes.Resolved,
 		Pairs:       linkplan.Expander{CheckStream: checks.copiedFeed},
 		PeerRefusal: s.security.peers.Of, Jobs: runners(s.jobs), Version: s.build.Version, Commit: s.build.Commit, Logger: s.log.With("part", "meta"),
 	})

@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"flag"
 	"fmt"
@@ -19,11 +20,16 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/duplication/direct"
+	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/audit"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/security/guard"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/certs"
 )
 
 var update = flag.Bool("update", false, "rewrite testdata/permissions.txt")
@@ -109,18 +115,23 @@ var callers = []struct {
 
 // prober sends requests through a guard, to handlers that accept everything.
 type prober struct {
-	t     *testing.T
-	guard *guard.Guard
-	web   http.Handler
-	conn  *rpc.Client
+	t      *testing.T
+	guard  *guard.Guard
+	web    http.Handler
+	conn   *rpc.Client
+	caller *tls.ConnectionState
 }
 
 type acceptAll struct{}
 
 func (acceptAll) Serve(c *rpc.Conn, req *wire.Request) { c.Reply(req, wire.ErrBusy, nil) }
 
-func newProber(t *testing.T) *prober {
+func newProber(t *testing.T) *prober { return newProberWith(t, nil) }
+
+// newProberWith presents a certificate, unless keys is nil.
+func newProberWith(t *testing.T, keys *pki.Keyring) *prober {
 	cfg := config.DefaultServer()
+	cfg.Security.Admins = []string{"root", "cluster west"}
 	cfg.Security.Mode, cfg.Node.DataDir = config.ModeEnforce, t.TempDir()
 	g := guard.New(cfg, guard.Options{Record: func(audit.Entry) {}, Denied: func(_, _ string) {}})
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -129,8 +140,13 @@ func newProber(t *testing.T) *prober {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	ended := make(chan error)
-	go func() { ended <- rpc.NewServer(rpc.ServerOptions{Handler: g.RPC("data", acceptAll{})}).Serve(ctx, ln) }()
-	p := &prober{t: t, guard: g, conn: rpc.NewClient(ln.Addr().String(), rpc.ClientOptions{})}
+	p, listener, dialer := &prober{t: t, guard: g}, rpc.ServerOptions{Handler: g.RPC("data", acceptAll{})}, rpc.ClientOptions{}
+	if keys != nil {
+		p.caller, listener.TLS = certs.Presented(keys), keys.ServerConfig()
+		dialer.Credentials = (&direct.Node{Keys: keys}).To(&links.Cluster{NodeCA: keys.CAs().PEM()}).Credentials()
+	}
+	go func() { ended <- rpc.NewServer(listener).Serve(ctx, ln) }()
+	p.conn = rpc.NewClient(ln.Addr().String(), dialer)
 	p.web = g.HTTP("meta", http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusTeapot) }))
 	t.Cleanup(func() { _ = p.conn.Close(); stop(); <-ended })
 	return p
@@ -144,17 +160,21 @@ func (p *prober) allowed(try func() bool) (names []string) {
 		for i := range grants {
 			grants[i].Principal = "127.0.0.0/8"
 		}
-		p.guard.SetSnapshot(&access.Snapshot{
-			Policy:  access.Policy{Grants: grants},
-			Tables:  map[int32]access.Table{1: {Name: "mine"}, 2: {Name: "other"}},
-			Links:   map[string]access.Link{"linked": {Table: 1, Remote: "west"}, "far": {Table: 2, Remote: "north"}},
-			Remotes: map[uint8]string{2: "west", 3: "north"},
-		})
+		p.guard.SetSnapshot(snapshotWith(grants...))
 		if try() {
 			names = append(names, c.name)
 		}
 	}
 	return names
+}
+
+func snapshotWith(grants ...access.Grant) *access.Snapshot {
+	return &access.Snapshot{
+		Policy:  access.Policy{Grants: grants},
+		Tables:  map[int32]access.Table{1: {Name: "mine"}, 2: {Name: "other"}},
+		Links:   map[string]access.Link{"linked": {Table: 1, Remote: "west"}, "far": {Table: 2, Remote: "north"}},
+		Remotes: map[uint8]string{2: "west", 3: "north"},
+	}
 }
 
 // bodies are the arguments of RPCs whose rule reads them.
@@ -194,7 +214,7 @@ var pathValues = strings.NewReplacer("{table}", "mine", "{link}", "linked", "{id
 func (p *prober) route(method, path string) bool {
 	const body = `{"table": 1, "kind": "backup", "spec": {"tables": ["mine"]}, "name": "archive/x"}`
 	r := httptest.NewRequest(method, pathValues.Replace(path)+"?table_id=1&name=archive/x", strings.NewReader(body))
-	r.RemoteAddr = "127.0.0.1:1"
+	r.RemoteAddr, r.TLS = "127.0.0.1:1", p.caller
 	w := httptest.NewRecorder()
 	p.web.ServeHTTP(w, r)
 	return w.Code == http.StatusTeapot
@@ -278,5 +298,40 @@ func TestPlantedRequestsWithoutARuleAreFound(t *testing.T) {
 	}
 	if missing := withoutHandler(routesOf(mux)); !slices.Contains(missing, admin.RemoveNodeRoute.Pattern) || slices.Contains(missing, "GET /api/v1/tables") {
 		t.Errorf("without a handler: %v", missing)
+	}
+}
+
+// The certificate has an admin's name, which also has grants, and is among a table's allowed users.
+func TestNodesOfALinkedClusterAreOnlyLinkPeers(t *testing.T) {
+	matrix, err := os.ReadFile("testdata/permissions.txt")
+	testenv.Must(t, err)
+	keys := certs.Node(t, "root")
+	p := newProberWith(t, keys)
+	for remote, column := range map[string]string{"west": "peer", "north": "peer:north"} {
+		names, snapshot := []string{"root", "cluster " + remote, "127.0.0.0/8"}, snapshotWith()
+		for _, name := range names {
+			snapshot.Policy.Grants = append(snapshot.Policy.Grants, access.Grant{Principal: name, Role: access.Admin})
+		}
+		snapshot.Tables[1], snapshot.NodeCAs = access.Table{Name: "mine", AllowedUsers: names}, map[string]string{remote: keys.CAs().PEM()}
+		p.guard.SetSnapshot(snapshot)
+		for line := range strings.Lines(string(matrix)) {
+			var got bool
+			words := strings.Fields(line)
+			switch {
+			case strings.HasPrefix(line, "RPC_"):
+				got = p.rpc(words[0])
+			case line[0] == '/':
+				got = p.route(http.MethodPost, words[0])
+			default:
+				got = p.route(words[0], words[1])
+			}
+			if got != slices.Contains(words, column) {
+				t.Errorf("a node of %s: allowed: %t: %s", remote, got, line)
+			}
+		}
+	}
+	p.guard.SetSnapshot(snapshotWith())
+	if p.rpc(wire.RPCListApps) || p.route(http.MethodGet, "/version") {
+		t.Error("the role has outlived the stored CA")
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/core/node/env"
-	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/protection"
@@ -24,7 +23,7 @@ func (s *Server) openProtection() {
 	folders := folderUses{s.plane}
 	s.protection = protection.New(protection.Options{
 		Control: func() protection.Control { return s.control(ownTimeout) },
-		Dial:    dialLinked, Open: s.remote.openExisting, BackupFolders: s.meta.BackupFolders, Verified: s.meta.LastProven,
+		Dial:    s.dialLinked, Open: s.remote.openExisting, BackupFolders: s.meta.BackupFolders, Verified: s.meta.LastProven,
 		VerifiedOthers: s.meta.LastProvenOthers, Remembered: folders.remembered,
 		Scheduled: folders.scheduled, Known: func() restore.Known { return histories{s.plane}.reported(s.meta.BackupKeys()) }, Key: s.security.backupKey,
 		S3Endpoint: s.remote.storage.S3Endpoint, ClusterCuts: s.tableLists.Trouble, Notes: s.meta,
@@ -60,8 +59,8 @@ func (s *Server) protectionRoutes(mux *http.ServeMux) {
 	})
 }
 
-func dialLinked(remote admin.Remote) (protection.Peer, error) {
-	reach, err := direct.Reach(remote, direct.Access{})
+func (s *Server) dialLinked(remote admin.Remote) (protection.Peer, error) {
+	reach, err := s.security.node.Reach(remote)
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/audit"
@@ -49,6 +50,7 @@ type security struct {
 	clientCAs *pki.Keyring       // nil without tls.client_ca_file
 	kerberos  *kerberos.Acceptor // nil without a keytab
 
+	node           direct.Node
 	peers          linker.Refusals
 	keptFolders    atomic.Pointer[[]string] // see keepArchives
 	plaintextPeers atomic.Bool              // tls.allow_plaintext_peers
@@ -130,6 +132,8 @@ func (s *Server) openGuard() error {
 		endpoint.Grants.Serve(s.transport, s.grants.serveSnapshot)
 	}
 	sec.guard = guard.New(s.cfg, opts)
+	sec.node = direct.Node{Keys: sec.own, StoredCA: sec.storedCA}
+	sec.peers.Node, s.remotes.Node = &sec.node, &sec.node
 	sec.guard.SetAuthorities(poolOf(sec.own), poolOf(sec.clientCAs))
 	sec.confirmed.Store(s.started.UnixMilli())
 	s.registry.MustRegister(metrics.Security(s.security.metrics))
@@ -271,6 +275,11 @@ func (sec *security) status() *admin.NodeSecurity {
 		return status
 	}
 	status.PolicyRevision = snapshot.Policy.Revision
+	for _, remote := range slices.Sorted(maps.Keys(snapshot.NodeCAs)) {
+		if err := sec.forLinks().CheckCA(remote, snapshot.NodeCAs[remote]); err != nil {
+			warn("%v", err)
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(snapshot.Tables)) {
 		if t := snapshot.Tables[id]; len(t.AllowedUsers) > 0 && cfg.Security.Mode != config.ModeEnforce {
 			warn("table %s sets %s, which protects nothing unless security.mode is enforce", t.Name, access.AllowedUsersEnv)

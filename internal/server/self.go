@@ -22,7 +22,7 @@ func (s *Server) self(part string) func() direct.Options {
 		return direct.Options{
 			Name: s.cfg.Cluster.Name, Metas: s.metas(), Token: s.exportOptions().Token, Logger: s.log.With("part", part),
 			TLS:     links.TLS{CAFile: files.CAFile, CertFile: files.CertFile, KeyFile: files.KeyFile, ServerName: s.cfg.TLS.ServerName},
-			Secured: s.security.guard.Config().Secured(),
+			Secured: s.security.guard.Config().Secured(), Node: &s.security.node,
 		}
 	}
 }

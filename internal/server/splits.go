@@ -22,7 +22,7 @@ func (s *Server) splitJobs() *job.BackgroundRunner {
 
 func (s *Server) splitChecks() meta.SplitChecks {
 	return meta.SplitChecks{Blocks: loadsInto, Links: func(ctx context.Context, t metaapi.Table, _ int32) error {
-		return linker.CheckSplit(ctx, s.control, t)
+		return linker.CheckSplit(ctx, &s.security.node, s.control, t)
 	}}
 }
 

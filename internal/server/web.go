@@ -51,6 +51,7 @@ func (s *Server) metaRoutes() *http.ServeMux {
 	}
 	s.meta.Routes(mux)
 	s.protectionRoutes(mux)
+	mux.HandleFunc(admin.IdentityRoute.Pattern, s.security.serveIdentity)
 	s.clusterRoutes(mux)
 	mux.Handle("GET "+console.Path, console.Handler())
 	mux.HandleFunc("GET /{$}", serveIndex)

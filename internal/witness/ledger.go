@@ -19,7 +19,7 @@ import (
 const (
 	ledgerFile = "witness.json"
 	lockFile   = "LOCK"
-	// format is the version of ledgerFile; see docs/formats/witness.md.
+	// format is the version of ledgerFile and membersFile; see docs/formats/witness.md.
 	format = 1
 )
 
@@ -46,29 +46,40 @@ func lockDir(dir string) (*os.File, error) {
 
 // readLedger returns the ledger of a directory, or a new one with a new ID.
 func readLedger(dir string) (*writelease.Ledger, error) {
-	data, err := node.Dir(dir).Read(ledgerFile)
+	stored := storedLedger{Ledger: new(writelease.Ledger)}
+	err := readSealed(dir, ledgerFile, &stored, &stored.Format, "remove it, start the witness, and run pegasus link apply --all")
 	if errors.Is(err, fs.ErrNotExist) {
 		return &writelease.Ledger{ID: rand.Text()}, nil
-	} else if err != nil {
-		return nil, err
 	}
-	stored := storedLedger{Ledger: new(writelease.Ledger)}
-	if data, err = seal.Remove(data); err == nil {
-		err = json.Unmarshal(data, &stored)
-	}
-	switch path := filepath.Join(dir, ledgerFile); {
-	case err != nil:
-		return nil, fmt.Errorf("%s is damaged: %w: remove it, start the witness, and run pegasus link apply --all", path, err)
-	case stored.Format != format:
-		return nil, fmt.Errorf("%s has format %d, and this release reads %d: upgrade the witness", path, stored.Format, format)
-	}
-	return stored.Ledger, nil
+	return stored.Ledger, err
 }
 
 func writeLedger(dir string, l *writelease.Ledger) error {
-	data, err := json.Marshal(storedLedger{format, l})
+	return writeSealed(dir, ledgerFile, storedLedger{format, l})
+}
+
+// readSealed decodes a file into v, of which version is a field. remedy is for a damaged file.
+func readSealed(dir, name string, v any, version *int, remedy string) error {
+	data, err := node.Dir(dir).Read(name)
 	if err != nil {
 		return err
 	}
-	return node.Dir(dir).Replace(ledgerFile, seal.Add(data))
+	if data, err = seal.Remove(data); err == nil {
+		err = json.Unmarshal(data, v)
+	}
+	switch path := filepath.Join(dir, name); {
+	case err != nil:
+		return fmt.Errorf("%s is damaged: %w: %s", path, err, remedy)
+	case *version != format:
+		return fmt.Errorf("%s has format %d, and this release reads %d: upgrade the witness", path, *version, format)
+	}
+	return nil
+}
+
+func writeSealed(dir, name string, v any) error {
+	data, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	return node.Dir(dir).Replace(name, seal.Add(data))
 }

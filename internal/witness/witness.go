@@ -5,6 +5,7 @@ package witness
 import (
 	"crypto/sha256"
 	"crypto/subtle"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -34,13 +35,20 @@ type Options struct {
 	Token func() (string, error)
 	// Certificates accepts a verified client certificate in its place. Without either, anyone is served.
 	Certificates bool
-	Logger       *slog.Logger
+	// Advertise replaces both: the witness makes its own credentials and a join string with this
+	// address, and serves the clusters that have joined.
+	Advertise string
+	Logger    *slog.Logger
 }
 
 // Witness is an http.Handler.
 type Witness struct {
 	*http.ServeMux
 	ID string
+	// These are set with Options.Advertise.
+	TLS    *tls.Config // for its listener
+	Join   Join
+	Unused bool // no cluster had joined when it was opened
 
 	opts      Options
 	lock      *os.File
@@ -48,9 +56,10 @@ type Witness struct {
 	heard     *prometheus.GaugeVec
 	denied    prometheus.Counter
 
-	mu      sync.Mutex // guards arbiter and trouble
+	mu      sync.Mutex // guards the fields below
+	members members
 	arbiter *writelease.Arbiter
-	trouble error // of the last write of the ledger
+	trouble error // of the last write to the directory
 }
 
 // Open opens or creates a data directory. The caller closes the witness.
@@ -66,6 +75,10 @@ func Open(opts Options) (_ *Witness, err error) {
 			return w.trouble
 		}, time.Now())
 	}
+	if err == nil && opts.Advertise != "" {
+		err = w.setUp()
+		w.Handle("POST "+admin.WitnessJoinPath, w.handler(w.join))
+	}
 	if err != nil {
 		return nil, errors.Join(err, w.Close())
 	}
@@ -75,7 +88,7 @@ func Open(opts Options) (_ *Witness, err error) {
 	}
 	w.Handle("GET /metrics", promhttp.HandlerFor(w.openMetrics(), promhttp.HandlerOpts{}))
 	w.HandleFunc("GET /healthz", w.serveHealth)
-	w.HandleFunc("POST "+admin.WitnessPath, w.serveQuery)
+	w.Handle("POST "+admin.WitnessPath, w.handler(w.query))
 	w.HandleFunc("GET "+admin.WitnessPath, func(out http.ResponseWriter, _ *http.Request) {
 		serving.JSON(out, http.StatusOK, admin.WitnessAnswer{ID: w.ID})
 	})
@@ -122,37 +135,68 @@ func (w *Witness) authorized(r *http.Request) bool {
 		w.opts.Logger.Error("cannot read the token, so requests are refused", "error", err)
 		return false
 	}
+	return presents(r, token)
+}
+
+func presents(r *http.Request, token string) bool {
 	want, got := sha256.Sum256([]byte(token)), sha256.Sum256([]byte(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")))
 	return subtle.ConstantTimeCompare(want[:], got[:]) == 1
 }
 
-func (w *Witness) serveQuery(out http.ResponseWriter, r *http.Request) {
-	refuse := func(status int, err error) { serving.JSON(out, status, admin.Failure{Error: err.Error()}) }
-	if !w.authorized(r) {
-		w.denied.Inc()
-		refuse(http.StatusUnauthorized, errors.New("the token or client certificate is missing or wrong: correct the witness's entry in the links file"))
-		return
+var (
+	errCredentials = errors.New("the token or client certificate is missing or wrong: correct the witness's entry in the links file")
+	errBadRequest  = errors.New("cannot read the query")
+)
+
+func decode(r *http.Request, q any) error {
+	if err := json.NewDecoder(r.Body).Decode(q); err != nil {
+		return fmt.Errorf("%w: %w", errBadRequest, err)
+	}
+	return nil
+}
+
+func (w *Witness) query(r *http.Request) (answer admin.WitnessAnswer, err error) {
+	if w.TLS != nil && !w.knows(r.TLS) {
+		return answer, errNotJoined
+	} else if !w.authorized(r) {
+		return answer, errCredentials
 	}
 	var q admin.WitnessQuery
-	if err := json.NewDecoder(http.MaxBytesReader(out, r.Body, maxQueryBytes)).Decode(&q); err != nil {
-		refuse(http.StatusBadRequest, fmt.Errorf("read the query: %w", err))
-		return
+	if err := decode(r, &q); err != nil {
+		return answer, err
 	}
 	w.mu.Lock()
-	answer, err := w.arbiter.Hear(&q, time.Now())
-	w.mu.Unlock()
-	switch {
-	case errors.Is(err, writelease.ErrOtherWitness):
-		refuse(http.StatusConflict, err)
-	case errors.Is(err, writelease.ErrBadReport):
-		refuse(http.StatusBadRequest, err)
-	case err != nil:
-		w.opts.Logger.Error("cannot store a decision, so nothing is answered", "error", err)
-		refuse(http.StatusInternalServerError, err)
-	default:
-		if len(q.Links) > 0 {
-			w.heard.WithLabelValues(q.From.Name).SetToCurrentTime()
+	defer w.mu.Unlock()
+	if err := w.admit(&q, r.TLS); err != nil {
+		return answer, err
+	}
+	if answer, err = w.arbiter.Hear(&q, time.Now()); err == nil && len(q.Links) > 0 {
+		w.heard.WithLabelValues(q.From.Name).SetToCurrentTime()
+	}
+	return answer, err
+}
+
+func (w *Witness) handler(serve func(*http.Request) (admin.WitnessAnswer, error)) http.HandlerFunc {
+	return func(out http.ResponseWriter, r *http.Request) {
+		r.Body = http.MaxBytesReader(out, r.Body, maxQueryBytes)
+		answer, err := serve(r)
+		refuse := func(status int) { serving.JSON(out, status, admin.Failure{Error: err.Error()}) }
+		switch {
+		case err == nil:
+			serving.JSON(out, http.StatusOK, answer)
+		case errors.Is(err, errCredentials), errors.Is(err, errWrongSecret):
+			w.denied.Inc()
+			refuse(http.StatusUnauthorized)
+		case errors.Is(err, errNotJoined):
+			w.denied.Inc()
+			refuse(http.StatusForbidden)
+		case errors.Is(err, writelease.ErrOtherWitness):
+			refuse(http.StatusConflict)
+		case errors.Is(err, writelease.ErrBadReport), errors.Is(err, errBadRequest):
+			refuse(http.StatusBadRequest)
+		default:
+			w.opts.Logger.Error("cannot store a decision, so nothing is answered", "error", err)
+			refuse(http.StatusInternalServerError)
 		}
-		serving.JSON(out, http.StatusOK, answer)
 	}
 }

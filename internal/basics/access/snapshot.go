@@ -39,6 +39,8 @@ type Snapshot struct {
 	Tables  map[int32]Table  `json:"tables"`  // by id, without dropped ones
 	Links   map[string]Link  `json:"links"`   // by name
 	Remotes map[uint8]string `json:"remotes"` // names by cluster id
+	// NodeCAs has admin.Remote.NodeCA by name, for the remote clusters that a link or the pair names.
+	NodeCAs map[string]string `json:"node_cas,omitempty"`
 }
 
 // Table is a table as requests refer to it.

@@ -37,12 +37,8 @@ func CheckDisjoint(upperFile, lowerFile string) error {
 		return err
 	}
 	lower, err := Certificates(lowerFile)
-	for _, low := range lower {
-		for _, up := range upper {
-			if bytes.Equal(low.RawSubjectPublicKeyInfo, up.RawSubjectPublicKeyInfo) || low.CheckSignatureFrom(up) == nil {
-				return fmt.Errorf("CA %q of %s is also trusted by %s", low.Subject.CommonName, lowerFile, upperFile)
-			}
-		}
+	if low := CAs(upper).covered(lower); low != nil {
+		return fmt.Errorf("CA %q of %s is also trusted by %s", low.Subject.CommonName, lowerFile, upperFile)
 	}
 	return err
 }

@@ -60,6 +60,7 @@ func parseAnyPair(cert, key file) (*tls.Certificate, error) {
 type bundle struct {
 	file   file
 	pool   *x509.CertPool
+	certs  CAs
 	latest *x509.Certificate // the one that expires last
 }
 
@@ -94,11 +95,7 @@ func parseBundle(f file, lenient bool) (bundle, error) {
 	if err != nil {
 		return bundle{}, err
 	}
-	b := bundle{file: f, pool: x509.NewCertPool(), latest: slices.MaxFunc(certs, byExpiry)}
-	for _, cert := range certs {
-		b.pool.AddCert(cert)
-	}
-	return b, nil
+	return bundle{file: f, pool: CAs(certs).Pool(), certs: certs, latest: slices.MaxFunc(certs, byExpiry)}, nil
 }
 
 // expiry returns when the authorities stop vouching for pair: the earliest expiry in the chain that

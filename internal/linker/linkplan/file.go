@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 )
 
 // FileOf writes the file of links again that a cluster has applied, as JSON, which YAML can read; nil if it has no links or feeds. What only the file knew is
@@ -22,11 +24,9 @@ func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote, feeds .
 		own.Meta = append(own.Meta, m.Client)
 	}
 	for _, r := range remotes {
-		c := links.Cluster{Name: r.Name, ID: r.ID, Meta: r.Meta}
-		if len(r.Config) > 0 {
-			if err := json.Unmarshal(r.Config, &c); err != nil { // see reached
-				return nil, fmt.Errorf("connection settings of cluster %s: %w", r.Name, err)
-			}
+		c, err := direct.Entry(r)
+		if err != nil {
+			return nil, err
 		}
 		f.Clusters = append(f.Clusters, c)
 	}
@@ -108,4 +108,11 @@ func (w *written) addKafka(kafka links.Kafka) {
 	if !slices.ContainsFunc(w.Kafka, func(o placedKafka) bool { return o.Name == kafka.Name }) {
 		w.Kafka = append(w.Kafka, placedKafka{kafka, kafka.At})
 	}
+}
+
+// shownRemote describes the CAs of a remote cluster by their names.
+func shownRemote(r admin.Remote) admin.Remote {
+	cas, _ := pki.ParseCAs("", r.NodeCA) // it may have none
+	r.NodeCA = cas.String()
+	return r
 }

@@ -9,7 +9,6 @@ package linkplan
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -253,21 +253,8 @@ func (p *Planner) part(ctx context.Context, out *Plan, s *site, part *links.Part
 
 func (out *Plan) addRemote(c *links.Cluster) {
 	if !slices.ContainsFunc(out.Set.Remotes, func(r admin.Remote) bool { return r.Name == c.Name }) {
-		out.Set.Remotes = append(out.Set.Remotes, admin.Remote{Name: c.Name, ID: c.ID, Meta: c.Meta, Config: reached(c)})
+		out.Set.Remotes = append(out.Set.Remotes, direct.Remote(c))
 	}
-}
-
-// reached is how a remote cluster is reached: names of files and variables, no secrets.
-func reached(c *links.Cluster) json.RawMessage {
-	raw, err := json.Marshal(struct {
-		TLS     links.TLS    `json:"tls,omitzero"`
-		Token   links.Secret `json:"token,omitzero"`
-		Secured bool         `json:"secured,omitempty"`
-	}{c.TLS, c.Token, c.Secured})
-	if err != nil {
-		panic(fmt.Sprintf("encode plain fields: %v", err))
-	}
-	return raw
 }
 
 func (p *Planner) checkTopic(ctx context.Context, out *Plan, part *links.Part, table admin.Table) {
@@ -439,7 +426,7 @@ func (p *Planner) compare(ctx context.Context, out *Plan, s *site, known map[str
 			i := slices.IndexFunc(out.Set.Remotes, func(r admin.Remote) bool { return r.Name == c.Name })
 			j := slices.IndexFunc(remotes, func(r admin.Remote) bool { return r.Name == c.Name })
 			if j >= 0 {
-				change.Settings = Differences(remotes[j], out.Set.Remotes[i])
+				change.Settings = Differences(shownRemote(remotes[j]), shownRemote(out.Set.Remotes[i]))
 			}
 		}
 		out.Changes = append(out.Changes, change)

@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"slices"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/audit"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
@@ -18,6 +20,7 @@ import (
 const (
 	viaNone        = "none"
 	viaNode        = "node"
+	viaCluster     = "cluster" // a node of a linked cluster
 	viaCertificate = "certificate"
 	viaToken       = "token"
 	viaKerberos    = "kerberos"
@@ -76,11 +79,7 @@ func (s *state) identify(presented credentials, now time.Time) *caller {
 	case c.token != "":
 		c.via, c.problem = viaToken, s.checkToken(c, now)
 	case len(chain) > 0:
-		c.via, c.problem = viaCertificate, c.verify(chain, s.clientCAs, now)
-		if c.serial = access.Serial(chain[0].SerialNumber); c.problem == nil && s.revoked[c.serial] {
-			c.problem = fmt.Errorf("%w: certificate %s of %s is revoked: pegasus security cert issues another", errUnauthenticated, c.serial, c.principal)
-		}
-		c.chains, c.admin = nil, c.problem == nil && slices.Contains(s.cfg.Security.Admins, c.principal)
+		s.checkCertificate(c, chain, now)
 	default:
 		for _, g := range s.networks {
 			if g.network.Contains(c.addr) {
@@ -88,15 +87,41 @@ func (s *state) identify(presented credentials, now time.Time) *caller {
 			}
 		}
 	}
-	if c.via != viaNone && c.problem == nil {
+	if c.via != viaNone && c.via != viaCluster && c.problem == nil {
 		c.grants = s.grants[c.principal]
 	}
 	c.admin = c.admin || c.has(access.Admin)
 	return c
 }
 
-// maxChain bounds the certificates of a chain that are looked at.
-const maxChain = 5
+// checkCertificate identifies a client, or else a node of a linked cluster. In that order, no stored
+// CA can lock out an admin.
+func (s *state) checkCertificate(c *caller, chain []*x509.Certificate, now time.Time) {
+	if c.via, c.problem = viaCertificate, c.verify(chain, s.clientCAs, now); c.problem != nil {
+		s.checkLinkedNode(c, chain, now)
+	}
+	if c.serial = access.Serial(chain[0].SerialNumber); c.problem == nil && s.revoked[c.serial] {
+		c.problem = fmt.Errorf("%w: certificate %s of %s is revoked: pegasus security cert issues another", errUnauthenticated, c.serial, c.principal)
+	}
+	c.chains, c.admin = nil, c.problem == nil && c.via == viaCertificate && slices.Contains(s.cfg.Security.Admins, c.principal)
+}
+
+// checkLinkedNode keeps G5.
+func (s *state) checkLinkedNode(c *caller, chain []*x509.Certificate, now time.Time) {
+	for _, remote := range slices.Sorted(maps.Keys(s.remoteCAs)) {
+		if c.verify(chain, s.remoteCAs[remote], now) == nil {
+			c.via, c.problem, c.principal = viaCluster, nil, "cluster "+remote
+			c.grants = append(c.grants, access.Grant{Principal: c.principal, Role: access.LinkPeer, Cluster: remote})
+		}
+	}
+	switch {
+	case c.problem == nil || pki.Kind(chain[0]) != "node":
+	case s.snapshot == nil:
+		c.problem = errNoSnapshot
+	default:
+		c.problem = fmt.Errorf("%w; for a node of another cluster, pegasus site pair stores its CA here", c.problem)
+	}
+}
 
 // verify takes the principal and expiry from a chain that leads to one of the roots.
 func (c *caller) verify(chain []*x509.Certificate, roots *x509.CertPool, now time.Time) error {
@@ -104,17 +129,7 @@ func (c *caller) verify(chain []*x509.Certificate, roots *x509.CertPool, now tim
 	if roots == nil { // which would mean the system's
 		return fmt.Errorf("%w: this node has no tls.client_ca_file, so it accepts no client certificate", errUnauthenticated)
 	}
-	opts := x509.VerifyOptions{
-		Roots: roots, Intermediates: x509.NewCertPool(), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	}
-	// Intermediates are checked from the root down. Otherwise a stranger's chain could make the node
-	// try a hundred signatures, with keys of the stranger's choice.
-	for _, cert := range slices.Backward(chain[1:min(len(chain), maxChain)]) {
-		if _, err := cert.Verify(opts); err == nil {
-			opts.Intermediates.AddCert(cert)
-		}
-	}
-	chains, err := leaf.Verify(opts)
+	chains, err := pki.VerifyClient(chain, roots, now)
 	if err != nil {
 		return fmt.Errorf("%w: the certificate of %.64q is not accepted (%v): pegasus security cert issues one from this cluster's client CA",
 			errUnauthenticated, leaf.Subject.CommonName, err)
@@ -168,7 +183,7 @@ func (c *caller) name() string {
 
 // listed reports whether the caller is among a table's allowed users.
 func (c *caller) listed(users []string, realm string) bool {
-	if c.principal == "" || c.principal == access.Nobody {
+	if c.principal == "" || c.principal == access.Nobody || c.via == viaCluster {
 		return false
 	}
 	if c.via == viaKerberos && slices.Contains(users, access.ShortName(c.principal, realm)) {

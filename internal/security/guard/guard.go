@@ -15,6 +15,9 @@
 //
 // (guard.G4) A node's certificate and those of security.admins need no snapshot. Every other caller
 // is told to retry until the node has one.
+//
+// (guard.G5) A certificate from the stored CA of a remote cluster has the role link-peer for that
+// cluster, and nothing else. That cluster chooses the name in it, so the name counts for nothing.
 package guard
 
 import (
@@ -30,6 +33,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/audit"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/security/kerberos"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
@@ -67,12 +71,13 @@ type state struct {
 	nodeCAs   *x509.CertPool // nil without TLS
 	clientCAs *x509.CertPool // nil without tls.client_ca_file
 
-	snapshot *access.Snapshot // nil until the control plane has answered
-	grants   map[string][]access.Grant
-	networks []networkGrant
-	tokens   map[string]access.Token // by hash
-	revoked  map[string]bool         // serial numbers of certificates
-	tableIDs map[string]int32
+	snapshot  *access.Snapshot // nil until the control plane has answered
+	grants    map[string][]access.Grant
+	networks  []networkGrant
+	tokens    map[string]access.Token // by hash
+	revoked   map[string]bool         // serial numbers of certificates
+	tableIDs  map[string]int32
+	remoteCAs map[string]*x509.CertPool // by the remote cluster's name
 }
 
 type networkGrant struct {
@@ -127,6 +132,11 @@ func (g *Guard) SetSnapshot(snapshot *access.Snapshot) {
 		}
 		for _, t := range snapshot.Policy.Tokens {
 			s.tokens[t.SHA256] = t
+		}
+		s.remoteCAs = map[string]*x509.CertPool{}
+		for remote, text := range snapshot.NodeCAs {
+			cas, _ := pki.ParseCAs(remote, text) // unreadable ones vouch for nobody
+			s.remoteCAs[remote] = cas.Pool()
 		}
 		s.revoked = map[string]bool{}
 		for _, c := range snapshot.Policy.Revoked {

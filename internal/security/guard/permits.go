@@ -43,6 +43,9 @@ func anyone(*request) error { return nil }
 func adminOnly(q *request) error { return lacks(q, string(access.Admin)) }
 
 func lacks(q *request, role string) error {
+	if q.caller.via == viaCluster {
+		return fmt.Errorf("permission denied: the nodes of %s are only its link peers, and lack the role %s", q.caller.name(), role)
+	}
 	return fmt.Errorf("permission denied: %s lacks the role %s: an admin gives it with pegasus security grant", q.caller.name(), role)
 }
 

@@ -207,6 +207,7 @@ func (f *Fake) answerSecurity() {
 		f.Access, err = f.Access.Apply(c)
 		return admin.PolicyRevision{Revision: f.Access.Revision}, err
 	})
+	show(f, admin.IdentityRoute, func() admin.Identity { return f.Identity })
 	show(f, admin.WhoAmIRoute, func() admin.Caller {
 		mode := "off"
 		for _, status := range f.Probes {

@@ -43,6 +43,7 @@ type Fake struct {
 	RemovedList   []admin.RemovedLink
 	DecidedFor    map[string]admin.SourceHistory // of the last links that were applied
 	FeedList      []admin.Feed
+	Identity      admin.Identity
 	RemoteList    []admin.Remote
 	JobList       []admin.Job
 	StreamList    []admin.Stream

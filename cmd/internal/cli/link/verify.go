@@ -218,7 +218,11 @@ func compare(ctx context.Context, a *app.App, c *comparison, f *verifyFlags) (ve
 		return c.feed.compare(ctx, a, c.name, f)
 	}
 	began := time.Now()
-	a.AsOperator(&c.link.In.Source)
+	source := &c.link.In.Source
+	if source.Secured && source.TLS.CAFile == "" && !a.KeysFor(source.Name, source.Meta).Secured() {
+		return verified{}, app.Preconditionf("cluster %s is secured: give your credentials for it with pegasus context set %[1]s", source.Name)
+	}
+	a.AsOperator(source)
 	bar := a.Progress("compare "+c.name, 0)
 	defer bar.Done()
 	seen := uint64(0)

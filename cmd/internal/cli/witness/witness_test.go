@@ -24,11 +24,14 @@ import (
 
 func TestUnsafeFlagsAreRefused(t *testing.T) {
 	for flags, want := range map[string]string{
-		"":                              "--data-dir is required",
-		"--data-dir d --listen :34900":  "lets anyone on the network fence off a site",
-		"--data-dir d --listen 34900":   "want HOST:PORT",
-		"--data-dir d --token-file t":   "need TLS",
-		"--data-dir d --tls-cert w.crt": "give both",
+		"": "--data-dir is required",
+		"--data-dir d --listen :34900 --tls-cert c --tls-key k": "lets anyone on the network fence off a site",
+		"--data-dir d --listen 34900":                           "want HOST:PORT",
+		"--data-dir d --advertise oslo":                         "want the HOST:PORT",
+		"--data-dir d --advertise oslo:1":                       "add --listen :1",
+		"--data-dir d --advertise oslo:1 --insecure":            "leave out",
+		"--data-dir d --token-file t":                           "need TLS",
+		"--data-dir d --tls-cert w.crt":                         "give both",
 	} {
 		if got := clitest.Run(t, clitest.NewFake(), "", "witness --dry-run "+flags); got.Code != app.ExitUsage || !strings.Contains(got.Stderr, want) {
 			t.Errorf("%s: %+v", flags, got)
@@ -48,15 +51,7 @@ func TestClustersNeedATokenOrACertificate(t *testing.T) {
 	args := []string{
 		"witness", "--data-dir", t.TempDir(), "--listen", addr, "--tls-cert", own.Cert, "--tls-key", own.Key, "--token-file", token, "--client-ca", trusted.CA,
 	}
-	ctx, stop := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	defer running.Wait()
-	defer stop()
-	running.Go(func() {
-		if code := cli.New(strings.NewReader(""), io.Discard, t.Output()).Run(ctx, args); code != app.ExitOK {
-			t.Errorf("exit status %d", code)
-		}
-	})
+	serve(t, args...)
 	var id string
 	testenv.Eventually(t, "the witness tells its ID", func(ctx context.Context) (err error) {
 		id, err = linkplan.WitnessID(ctx, &links.Witness{Address: addr, TLS: links.TLS{CAFile: own.CA}})
@@ -76,8 +71,22 @@ func TestClustersNeedATokenOrACertificate(t *testing.T) {
 	} {
 		c.Address = addr
 		config, _ := json.Marshal(c.Witness)
-		if _, err := linker.AskWitness(t.Context(), config, &admin.WitnessQuery{Witness: id}); (err == nil) != c.served {
+		if _, err := new(linker.Remotes).AskWitness(t.Context(), config, &admin.WitnessQuery{Witness: id}); (err == nil) != c.served {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+// serve runs a command until stop is called, or the test ends.
+func serve(t *testing.T, args ...string) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if code := cli.New(strings.NewReader(""), io.Discard, t.Output()).Run(ctx, args); code != app.ExitOK {
+			t.Errorf("exit status %d", code)
+		}
+	})
+	stop = func() { cancel(); running.Wait() }
+	t.Cleanup(stop)
+	return stop
 }
