@@ -59,7 +59,7 @@ func (s *Service) linkRoutes(a api) {
 		t.Pause(link, "")
 		return nil
 	})
-	onLink(a, admin.TurnLinkRoute, (*linkrole.Table).Turn)
+	change(a, admin.TurnLinkRoute, apiTurn)
 	onLink(a, admin.GiveUpLinkRoute, (*linkrole.Table).GiveUp)
 	serve(a, admin.FenceRoute, s.serveFence)
 	onLink(a, admin.YieldLinkRoute, (*linkrole.Table).RollBack)

@@ -87,7 +87,7 @@ func (w *writeLeases) tellRoles(now time.Time) map[int32]int64 {
 				"link", k.Name, "table", t.Name, "cluster", k.Remote)
 		}
 		// As on the nodes, either clock can end a lease: the monotonic one stops during a suspend.
-		until := w.rolesOf(id).LeaseEnd()
+		until := w.state.pair.LeaseEnd(id, w.rolesOf)
 		if left := min(until.Sub(now), until.Round(0).Sub(now)); left > 0 {
 			if out == nil {
 				out = map[int32]int64{}

@@ -127,6 +127,17 @@ func onLink[Q any](a api, route routes.Route[Q, none], step func(t *linkrole.Tab
 	})
 }
 
+func apiTurn(tx *tx, r *http.Request, q admin.TurnQuery) (none, outcome) {
+	return nil, tx.transition(func(t *linkrole.Table, link string) error {
+		if k := t.Named(link); q.Turn == admin.TurnLeaving && k == tx.state().pairLink(k.TableID) {
+			if err := tx.state().pair.MayHandOver(k.TableID, tx.l.pairWatch.peer.Catalog); err != nil {
+				return err
+			}
+		}
+		return t.Turn(link, &q)
+	}, r.PathValue("link"))
+}
+
 // roleChanged records the transitions that no operator has asked for as events.
 func (tx *tx) roleChanged(old, k *link) {
 	if k.TwoWritersUnix > old.TwoWritersUnix {

@@ -3,6 +3,7 @@ package pairing
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -19,14 +20,37 @@ func (s *Site) enrol(next *State) {
 		}
 		next.Members = append(next.Members, m)
 	}
-	// A table that never arrived gives way to the one that has its name here.
-	next.Members = filter(next.Members, func(m Member) bool {
-		if m.ID != 0 {
-			return true
+	for _, m := range filter(next.Members, func(m Member) bool { return m.ID == 0 }) {
+		if slices.ContainsFunc(next.Members, func(o Member) bool { return o.ID != 0 && o.listed() && o.Name == m.Name }) {
+			next.abandon(m)
 		}
-		holder := s.named(m.Name)
-		return holder == nil || next.Member(holder.ID).Dropping || next.Member(holder.ID).Name != m.Name
-	})
+	}
+}
+
+// abandon removes a table that has never arrived here from the catalog, with its feeds.
+func (s *State) abandon(m Member) {
+	s.forget(m.Key)
+	for name, v := range s.Settings {
+		if strings.HasPrefix(name, feedPrefix) && decode[admin.FeedPart](v.Value).Table == m.Name {
+			s.undefine(name)
+		}
+	}
+}
+
+// reclaim returns the stray tables of a new owner to the catalog. Those without a link must be enrolled again,
+// because another table may have got the name of their link.
+func (s *Site) reclaim(next *State) {
+	for _, m := range s.Members {
+		switch t := s.Tables[m.ID]; {
+		case !m.Stray:
+		case s.link(t) != nil:
+			next.keyed(m.Key).Stray = false
+		case m.Copied || s.lists(t.Name):
+			next.keyed(m.Key).Stray, next.keyed(m.Key).Dropping = false, true
+		default:
+			next.forget(m.Key)
+		}
+	}
 }
 
 // LinkName returns the name of a table's first link. It leaves room for a prefix in the names of topics.

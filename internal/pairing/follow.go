@@ -34,13 +34,27 @@ func (s *Site) copyStep() *Step {
 		return nil
 	}
 	return &Step{Name: "copy the catalog", Run: func(_ Cluster, next *State) error {
-		next.Unsent = shorten(append(next.Unsent, unconfirmed(s.Pending, p.Received)...), s.Site)
+		next.Unsent = shorten(append(next.Unsent, s.unsent(p, members)...), s.Site)
 		next.Owner, next.Term, next.Revision = p.Owner, p.Term, max(s.Revision, p.Received)
 		next.Resigned, next.Alone, next.Pending, next.LastDrop = false, false, nil, 0
 		next.Members, next.Dropped, next.Settings = members, p.Dropped, p.Settings
 		next.Adopt = filter(next.Adopt, func(id int32) bool { return next.Member(id) == nil })
 		return nil
 	}}
+}
+
+// unsent lists the changes that following a catalog undoes. Among them are the tables of which the owner has
+// heard, but which it could not create.
+func (s *Site) unsent(p *admin.Catalog, members []Member) []admin.CatalogChange {
+	list := unconfirmed(s.Pending, p.Received)
+	for _, m := range members {
+		what := "create table " + m.Name
+		if m.Stray && !s.Member(m.ID).Stray && !m.Copied && s.link(s.Tables[m.ID]) == nil &&
+			!slices.ContainsFunc(list, func(c admin.CatalogChange) bool { return c.What == what }) {
+			list = append(list, admin.CatalogChange{What: what})
+		}
+	}
+	return list
 }
 
 // membersAfter returns the members by the owner's catalog, and those that are left here.
@@ -54,6 +68,7 @@ func (s *Site) membersAfter(p *admin.Catalog) (members []Member) {
 		if m.TableIdentity, m.Name, m.Home, m.Dropping, m.Stray = t.TableIdentity, t.Name, t.Home, false, false; m.ID == 0 {
 			m.ID, m.Joining = s.adopted(&t)
 		}
+		m.Renamed = m.Renamed && s.Tables[m.ID].Name != m.Name
 		members = append(members, m)
 	}
 	listed := (&State{Members: members}).byID()

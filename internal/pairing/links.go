@@ -2,6 +2,7 @@ package pairing
 
 import (
 	"slices"
+	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
@@ -104,4 +105,27 @@ func (s *Site) switchStep(t *Table, k *linkrole.Link) Step {
 		}
 		return c.Switch(k.Name)
 	}}
+}
+
+// LeaseEnd returns the end of a table's write lease. s may be nil.
+//
+// A failover leaves a joining table its lease, and may open another table under a name that the joining one
+// has taken here. Until the other cluster knows of that name, the table also needs the lease of a joined one.
+func (s *State) LeaseEnd(table int32, rolesOf func(table int32) *linkrole.Table) (end time.Time) {
+	own := rolesOf(table).LeaseEnd()
+	if m := s.Member(table); m == nil || !m.Renamed || s.Alone && s.Owns() {
+		return own
+	}
+	for _, m := range s.Members {
+		if m.Apart() {
+			continue
+		}
+		if roles := rolesOf(m.ID); roles.Writer() && roles.LeaseEnd().After(end) {
+			end = roles.LeaseEnd()
+		}
+	}
+	if own.Before(end) {
+		return own
+	}
+	return end
 }

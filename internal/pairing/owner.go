@@ -17,10 +17,10 @@ func (s *Site) deciding() (tables []*Table, joined bool) {
 	for _, t := range s.sortedTables() {
 		switch m := members[t.ID]; {
 		case s.link(t) == nil || m != nil && !m.listed():
-		case m != nil && m.Joining:
-			joining = append(joining, t)
-		default:
+		case m == nil || !m.Joining:
 			tables = append(tables, t)
+		case m.Home == s.Owner && !(m.Copied && m.Home == s.Site): // else it has never been written at the owner
+			joining = append(joining, t)
 		}
 	}
 	if len(tables) == 0 {
@@ -51,6 +51,8 @@ func (s *Site) Refusal() string {
 	switch {
 	case s.Term == 0:
 		return fmt.Sprintf("pair %s has not begun, which needs cluster %s: see pegasus site status", s.Name, s.Remote)
+	case s.divided() != "":
+		return s.divided()
 	case s.Owns():
 		return s.ownersRefusal()
 	case s.awaitsCatalog():
@@ -65,12 +67,18 @@ func (s *Site) awaitsCatalog() bool {
 	return len(tables) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && !s.ActiveActive
 }
 
-func (s *Site) ownersRefusal() string {
+// divided describes tables that have different writers, or none. It is "" at a plain standby.
+func (s *Site) divided() string {
 	tables, _ := s.deciding()
-	if i := slices.IndexFunc(tables, writtenElsewhere); i >= 0 {
-		return fmt.Sprintf("this cluster is not the writer of table %s: retry once all tables of pair %s have one writer; see pegasus site status",
-			tables[i].Name, s.Name)
+	elsewhere := filter(tables, writtenElsewhere)
+	if len(elsewhere) == 0 || len(elsewhere) == len(tables) && !s.Owns() {
+		return ""
 	}
+	return fmt.Sprintf("the tables of pair %s are moving, or have different writers: cluster %s is not that of table %s. "+
+		"If that lasts, run pegasus site switch", s.Name, s.Site, elsewhere[0].Name)
+}
+
+func (s *Site) ownersRefusal() string {
 	if s.mayBeReplaced() {
 		return fmt.Sprintf("cluster %s may have taken over pair %s, because this one lacks a write lease: see pegasus site status", s.Remote, s.Name)
 	}
@@ -83,7 +91,7 @@ func (s *Site) ownersRefusal() string {
 // mayBeReplaced reports whether a strict fence allows the other cluster to have taken over by now.
 func (s *Site) mayBeReplaced() bool {
 	tables, joined := s.deciding()
-	if slices.ContainsFunc(tables, func(t *Table) bool { return t.Lapsed }) {
+	if slices.ContainsFunc(tables, func(t *Table) bool { return t.Lapsed }) || s.outranked() && !s.failedOver() {
 		return true
 	}
 	// The other cluster can fail over by the link of a table that is dropped here, whose lease is gone with it.
@@ -102,15 +110,25 @@ func (s *Site) resigns() bool {
 	if len(tables) > 0 && !slices.ContainsFunc(tables, func(t *Table) bool { return t.Links.Writer() || s.link(t).Draining() || s.link(t).Fences() }) {
 		return true
 	}
-	// If both clusters have failed over, their links decide which failover counts.
-	p := s.heard()
-	return s.ownedThere(p) && !s.failedOver() && admin.Overrules(p.Term, s.RemoteID, s.Term, s.ClusterID)
+	return s.outranked() && !s.failedOver()
 }
 
-// failedOver reports whether a failover has made this cluster the writer of all tables.
+// outranked reports whether the other cluster has become the owner after this one.
+func (s *Site) outranked() bool {
+	p := s.heard()
+	return s.Owner == s.Site && s.ownedThere(p) && admin.Overrules(p.Term, s.RemoteID, s.Term, s.ClusterID)
+}
+
+// failedOver reports whether a failover has made this cluster the writer of all tables. If both clusters have
+// failed over, the links that both still have decide which failover counts. Without any, the later owner does.
 func (s *Site) failedOver() bool {
 	tables, _ := s.deciding()
 	fenced := filter(tables, func(t *Table) bool { return s.link(t).Fences() })
+	if s.outranked() && !slices.ContainsFunc(s.Peer.Tables, func(far admin.CatalogTable) bool {
+		return far.Copy != nil && far.Copy.Route != nil && slices.ContainsFunc(fenced, func(t *Table) bool { return s.link(t).Name == far.Link })
+	}) {
+		return false
+	}
 	return len(fenced) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && (!s.ActiveActive || len(fenced) == len(tables))
 }
 
@@ -170,10 +188,22 @@ func (s *Site) ownershipStep() *Step {
 		}
 		next.Owner, next.Term, next.Revision, next.Resigned, next.Alone = s.Site, next.Term+1, next.Revision+1, false, alone
 		next.Unsent, next.Adopt = nil, nil
-		for i := range next.Members {
-			next.Members[i].Stray = false
-		}
+		s.reclaim(next)
 		s.enrol(next)
 		return nil
 	}}
+}
+
+// MayHandOver refuses the switchover of a table while the other cluster lacks a drop or its rename. Clients
+// could write to the wrong table there. peer is the last answer, and s may be nil.
+func (s *State) MayHandOver(table int32, peer *admin.Catalog) error {
+	m := s.Member(table)
+	if m == nil || !s.Owns() || peer == nil && len(s.Pending) == 0 {
+		return nil
+	}
+	named := func(t admin.CatalogTable) bool { return t.Key == m.Key && t.Copy != nil && t.Copy.Name == m.Name }
+	if peer != nil && peer.Received >= s.LastDrop && slices.ContainsFunc(peer.Tables, named) {
+		return nil
+	}
+	return fmt.Errorf("cluster %s has yet to confirm a drop, or the name of table %s: retry once pegasus site status shows no pending change", s.Remote, m.Name)
 }

@@ -78,13 +78,19 @@ func (s *Site) ownerSteps() (steps []Step) {
 		return steps
 	}
 	far, pending := farTables(p), unconfirmed(s.Pending, p.Received)
-	members := filter(s.Members, func(m Member) bool { return m.ID != 0 || far[m.Key].Copy != nil }) // else it was lost with its home
-	if !s.Alone && len(pending) == len(s.Pending) && len(members) == len(s.Members) {
+	for _, m := range filter(s.Members, func(m Member) bool { return m.ID == 0 && far[m.Key].Copy == nil }) {
+		steps = append(steps, Step{Name: "forget table " + m.Name, Run: func(_ Cluster, next *State) error { next.abandon(m); return nil }})
+	}
+	renamed := len(pending) == 0 && slices.ContainsFunc(s.Members, func(m Member) bool { return m.Renamed })
+	if !s.Alone && len(pending) == len(s.Pending) && !renamed {
 		return steps
 	}
 	return append(steps, Step{Name: "note what has arrived", Chore: true, Run: func(_ Cluster, next *State) error {
-		if next.Pending, next.Members, next.Alone = pending, members, false; p.Received >= s.LastDrop {
+		if next.Pending, next.Alone = pending, false; p.Received >= s.LastDrop {
 			next.LastDrop = 0
+		}
+		for i, m := range next.Members {
+			next.Members[i].Renamed = m.Renamed && !renamed
 		}
 		return nil
 	}})

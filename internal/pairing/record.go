@@ -119,7 +119,7 @@ func (r *recorder) member(m *Member, t, after *Table) {
 		r.err = fmt.Errorf("cannot rename table %s: pair %s excludes the name %s: choose another, or first exclude the table and remove its link",
 			t.Name, r.Name, after.Name)
 	default:
-		r.next.keyed(m.Key).Name = after.Name
+		r.next.keyed(m.Key).Name, r.next.keyed(m.Key).Renamed = after.Name, m.Joining
 		r.change("rename table %s to %s", t.Name, after.Name)
 	}
 	if !maps.Equal(t.Envs, after.Envs) {

@@ -35,6 +35,8 @@ type Member struct {
 	Copied bool `json:"copied,omitempty"`
 	// Joining is set until the table takes part in failovers (P4).
 	Joining bool `json:"joining,omitempty"`
+	// Renamed is set if it got its name while joining, until the other cluster has that name. See LeaseEnd.
+	Renamed bool `json:"renamed,omitempty"`
 	// Dropping is set once the owner has dropped the table, and Stray while its catalog has no word of it (P3).
 	Dropping bool `json:"dropping,omitempty"`
 	Stray    bool `json:"stray,omitempty"`
@@ -88,6 +90,11 @@ func (s *State) byID() map[int32]*Member {
 // Maintains reports whether a link is one of the pair. s may be nil.
 func (s *State) Maintains(k *admin.LinkPart) bool {
 	return s != nil && k.Remote == s.Remote && s.Covers(k.Table)
+}
+
+// lists reports whether the catalog has a table with a name.
+func (s *State) lists(name string) bool {
+	return slices.ContainsFunc(s.Members, func(m Member) bool { return m.listed() && m.Name == name })
 }
 
 func (s *State) keyed(key string) *Member {

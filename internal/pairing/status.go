@@ -78,7 +78,7 @@ func (s *Site) disagreements() []string {
 		return []string{rolledBack(s.Remote, s.Site)}
 	case s.Term == 0 && p.Owner == s.Site:
 		return []string{rolledBack(s.Site, s.Remote)}
-	case s.Owns() && s.Refusal() != "":
+	case s.Owns() && s.Refusal() != "", s.divided() != "":
 		return []string{s.Refusal()}
 	}
 	return nil

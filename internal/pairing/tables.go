@@ -26,7 +26,8 @@ func (s *Site) readOnlySteps() (steps []Step) {
 	return steps
 }
 
-// dropSteps keeps P3. A table that a lost owner has never sent is dropped by the failback, which lists it.
+// dropSteps keeps P3. A table that a lost owner has never sent stays until the failback, unless the
+// new owner has another table with its name.
 func (s *Site) dropSteps() (steps []Step) {
 	for _, m := range s.Members {
 		t := s.Tables[m.ID]
@@ -35,7 +36,7 @@ func (s *Site) dropSteps() (steps []Step) {
 			continue
 		}
 		steps = append(steps, Step{Name: "drop table " + t.Name, Run: func(c Cluster, next *State) error {
-			if p := s.source(); m.Stray && (p == nil || p.Fences) || k != nil && !s.Drained(k) {
+			if p := s.source(); m.Stray && (p == nil || p.Fences && !s.lists(t.Name)) || k != nil && !s.Drained(k) {
 				return ErrLater
 			}
 			next.forget(m.Key)
