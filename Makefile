@@ -201,6 +201,7 @@ sim-links: topologies ## simulate linked clusters from SEEDS seeds, from SEED on
 .PHONY: topologies
 topologies: ## explore who may write in every topology of up to three clusters, DEPTH steps deep (default 1)
 	go test -timeout 0 ./test/topologies -depth $(DEPTH)
+	go test -timeout 0 ./test/topologies/pairs -depth $$(($(DEPTH) + 3))
 
 .PHONY: torture
 torture: ## break a cluster of real processes for MINUTES (default 20) by SEED (0 = by the clock), and check what clients saw

@@ -132,7 +132,7 @@ func (s *Site) failedOver() bool {
 	return len(fenced) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && (!s.ActiveActive || len(fenced) == len(tables))
 }
 
-// takesOver reports whether this cluster becomes the owner, and whether it does so without the other one's word.
+// takesOver reports whether this cluster becomes the owner, and whether it has fenced off the other one.
 func (s *Site) takesOver() (takes, alone bool) {
 	tables, _ := s.deciding()
 	p := s.agreed()
@@ -144,7 +144,7 @@ func (s *Site) takesOver() (takes, alone bool) {
 	case s.failedOver():
 		return true, true
 	case s.heard() == nil:
-		return s.awaitsCatalog() && s.Now.Sub(s.Asked) > silence, true
+		return s.awaitsCatalog() && s.Now.Sub(s.Asked) > silence, false
 	case p == nil || s.ownedThere(p):
 		return false, false
 	case s.followed() != nil:

@@ -19,7 +19,7 @@ type State struct {
 	Applied map[string]appliedSetting `json:"applied,omitempty"`
 	// Adopt is what is left of admin.LinkSet.Adopt.
 	Adopt []int32 `json:"adopt,omitempty"`
-	// Alone is set from a takeover without the other cluster, until that cluster follows.
+	// Alone is set from a takeover by a failover, until the other cluster follows.
 	Alone bool `json:"alone,omitempty"`
 	// LastDrop is the revision of this cluster's latest drop, until the other cluster has it.
 	LastDrop int64 `json:"last_drop,omitempty"`

@@ -128,6 +128,7 @@ func (w *world) recover() {
 func (w *world) dropEmptied() {
 	drop := command("", func(s *site, _ string) bool {
 		t := s.find(func(t *table) bool { return strings.HasPrefix(t.rows, "empty") })
+		maps.DeleteFunc(s.feeds, func(_ string, f admin.FeedPart) bool { return t != nil && f.Table == t.Name })
 		return t != nil && s.Drop(t.ID) == nil
 	})
 	for _, s := range w.sites {
