@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -21,6 +22,16 @@ type Group struct {
 	Every  time.Duration
 	// Done is told the result of each attempt. It may be nil, and must not block.
 	Done func(error)
+	// Name identifies a group without a Label. Any cut that includes its tables serves such a group, and
+	// a change of Every makes it due at once.
+	Name string
+}
+
+func (g *Group) key() string { return cmp.Or(g.Label, g.Name+" "+g.Every.String()) }
+
+// covers reports whether a cut of g also serves o.
+func (g *Group) covers(o *Group) bool {
+	return o.Label == "" && !slices.ContainsFunc(o.Tables, func(id int32) bool { return !slices.Contains(g.Tables, id) })
 }
 
 // labelMark precedes the label in a cut's id. The random part before it is in hex.
@@ -46,11 +57,11 @@ func (r *Regular) groupTurns(groups []Group, tables map[int32]turn, now time.Tim
 	r.groups, awaited = make(map[string]*regular, len(groups)), map[int32]bool{}
 	var due []groupTurn
 	for _, g := range groups {
-		t := groupTurn{Group: g, regular: known[g.Label]}
+		t := groupTurn{Group: g, regular: known[g.key()]}
 		if t.regular == nil {
 			t.regular = &regular{due: now, hold: firstHold}
 		}
-		if r.groups[g.Label] = t.regular; t.busy || now.Before(t.due) {
+		if r.groups[g.key()] = t.regular; t.busy || now.Before(t.due) {
 			continue
 		}
 		for _, id := range g.Tables {
@@ -76,13 +87,17 @@ func (r *Regular) groupTurns(groups []Group, tables map[int32]turn, now time.Tim
 }
 
 func (r *Regular) cutGroup(ctx context.Context, t groupTurn) {
-	opts := Options{Attempts: 1, ID: func() string { return newID() + labelMark + t.Label }}
-	for _, m := range t.members {
-		opts.Partitions = append(opts.Partitions, m.partitions()...)
+	opts, leaders := Options{Attempts: 1, Hold: t.hold}, r.opts.Leaders
+	if t.Label != "" {
+		opts.ID, leaders = func() string { return newID() + labelMark + t.Label }, whileGrouped{leaders, r.opts.Groups, t.Label}
 	}
-	opts.Hold = min(max(t.hold, holdPerPartition*time.Duration(len(opts.Partitions))), maxHold)
+	for _, m := range t.members {
+		opts.Partitions, opts.Hold = append(opts.Partitions, m.partitions()...), max(opts.Hold, m.hold)
+	}
+	opts.Hold = min(max(opts.Hold, holdPerPartition*time.Duration(len(opts.Partitions))), maxHold)
 	began := time.Now()
-	cut, err := Make(ctx, whileGrouped{r.opts.Leaders, r.opts.Groups, t.Label}, opts)
+	cut, err := Make(ctx, leaders, opts)
+	took, groups := time.Since(began), r.opts.Groups()
 	if t.Done != nil && ctx.Err() == nil {
 		t.Done(err)
 	}
@@ -93,12 +108,23 @@ func (r *Regular) cutGroup(ctx context.Context, t groupTurn) {
 			m.counted(cut, began, m.Every)
 		}
 	}
-	if t.busy = false; err == nil {
-		t.counted(cut, began, t.Every)
-	} else {
-		t.failed(min(t.Every, firstRetry))
+	if t.busy = false; err != nil {
+		t.hold = opts.Hold
+		if t.failed(min(t.Every, firstRetry)); t.Label == "" { // cuts of single tables are no substitute
+			t.due = time.Now().Add(max(min(t.Every, firstRetry), time.Duration(min(t.missed, maxRest))*took))
+		}
+		return
+	}
+	t.counted(cut, began, max(t.Every, 2*took))
+	for _, g := range groups {
+		if other := r.groups[g.key()]; other != nil && other != t.regular && !other.busy && t.covers(&g) {
+			other.counted(cut, began, g.Every)
+		}
 	}
 }
+
+// maxRest bounds the pause after a failed attempt of a group without a label, in durations of that attempt.
+const maxRest = 8
 
 // whileGrouped makes a cut invalid whose group has changed before all leaders were paused.
 type whileGrouped struct {

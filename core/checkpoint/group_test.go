@@ -114,3 +114,13 @@ func TestCutOfAChangedGroupIsInvalid(t *testing.T) {
 		t.Errorf("cuts by label: %v", got)
 	}
 }
+
+func TestLabelledCutServesAGroupOfLinks(t *testing.T) {
+	links := checkpoint.Group{Name: "links", Tables: []int32{2, 3}, Every: 5 * time.Second}
+	for want, archived := range map[int]checkpoint.Group{0: group("a", 1, 2, 3), 12: group("a", 1, 2)} {
+		g := &grouped{groups: []checkpoint.Group{archived, links}}
+		if got := g.minute(t); got["a"] != 12 || got[""] != want {
+			t.Errorf("with an archive of %v, cuts by label: %v", archived.Tables, got)
+		}
+	}
+}

@@ -41,7 +41,7 @@ type Regular struct {
 
 	mu     sync.Mutex // guards what follows, and what is in it
 	tables map[int32]*regular
-	groups map[string]*regular // by label
+	groups map[string]*regular // by Group.key
 }
 
 // regular is a table that is cut.

@@ -83,6 +83,10 @@ func (ws *witnesses) recoveryPoint(k *link, in *admin.LinkSide) (_ time.Time, ob
 	}
 	at := in.Reached
 	if p := ws.lead.links.apiPoint(k); p != nil {
+		// Only the witness may know that the writer has dropped the table.
+		if dropped := ws.lead.links.planOf(k).optional && !ws.state.apart(k); p.Apart != "" && !dropped {
+			return time.Time{}, "the table is not at the cut of its group, because " + p.Apart
+		}
 		at = p.At
 	}
 	if at.IsZero() {

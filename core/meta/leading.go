@@ -198,6 +198,7 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil), peerLinks: map[string]peerLinks{},
 	}
 	s.lead.witnesses = newWitnesses(s.lead)
+	s.lead.links.reported = s.lead.witnesses.reported
 	s.lead.refusals = resumeRefusals(st.events.list)
 	s.wakeWitnesses()
 	s.board.Load(slices.Collect(maps.Values(st.jobs)))

@@ -115,17 +115,19 @@ func (l *leading) apiLink(k *link, detail bool) admin.Link {
 }
 
 // linkMonitor combines the nodes' reports on streams into lag, retention, consistent points
-// (points.go) and the progress of drains (drain.go). Its only state is earliest.
+// (points.go) and the progress of drains (drain.go). Its only state is plans.
 type linkMonitor struct {
 	*tenure
 	nodes *liveness
 	parts *partitionTracker
+	// reported is witnesses.reported.
+	reported func(*failoverGroup) []*link
 
-	earliest map[string]metaapi.LinkCut // by link, see metaapi.LinkGoal; as of the last reconcilePoints
+	plans map[string]*pointPlan // by link, as of the last planPoints
 }
 
 func newLinkMonitor(t *tenure, nodes *liveness, parts *partitionTracker) *linkMonitor {
-	return &linkMonitor{tenure: t, nodes: nodes, parts: parts, earliest: map[string]metaapi.LinkCut{}}
+	return &linkMonitor{tenure: t, nodes: nodes, parts: parts, plans: map[string]*pointPlan{}}
 }
 
 // linkSide summarizes the reports of one side of a link. partitions is the expected count, 0 = as
@@ -218,9 +220,8 @@ func (lm *linkMonitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name
 		if seen == nil || !seen.heard || !lm.nodes.alive(id) {
 			continue
 		}
-		for i := range seen.hb.Links {
-			r := &seen.hb.Links[i]
-			if r.Side != side || r.Name != name || r.Partition.Table != t.ID || r.Partition.Index < 0 || r.Partition.Index >= lm.opts.MaxPartitions {
+		for _, r := range seen.links[t.ID] {
+			if r.Side != side || r.Name != name || r.Partition.Index < 0 || r.Partition.Index >= lm.opts.MaxPartitions {
 				continue
 			}
 			if staleReport(t, r) {

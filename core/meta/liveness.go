@@ -37,7 +37,8 @@ type nodeSeen struct {
 	reports map[keys.ReplicaID]*metaapi.ReplicaReport
 	// judged is partitionTracker.rows when all reports were last evaluated and found to need no order.
 	judged uint64
-	news   []*metaapi.ReplicaReport // those of hb that may decide something
+	news   []*metaapi.ReplicaReport        // those of hb that may decide something
+	links  map[int32][]*metaapi.LinkReport // those of hb, by table
 }
 
 // noted is a node's log sequence in one generation.
@@ -64,6 +65,11 @@ func (lv *liveness) absorb(now time.Time, hb *metaapi.Heartbeat) *nodeSeen {
 		seen.returned = now
 	}
 	seen.at, seen.heard, seen.hb = now, true, *hb
+	seen.links = make(map[int32][]*metaapi.LinkReport, len(seen.links))
+	for i := range hb.Links {
+		table := hb.Links[i].Partition.Table
+		seen.links[table] = append(seen.links[table], &hb.Links[i])
+	}
 	if hb.Base == 0 {
 		seen.reports, seen.judged = make(map[keys.ReplicaID]*metaapi.ReplicaReport, len(hb.Replicas)), 0
 	}

@@ -24,6 +24,22 @@ type pointState struct {
 	next     *metaapi.LinkPoint
 	earliest metaapi.LinkCut // the oldest cut that can become the next point, if next is nil
 	waits    string          // which partition the link waits for, and why
+
+	point   *metaapi.LinkPoint  // the link's, unless it is of another source table
+	cuts    [][]metaapi.LinkCut // after the point by partition, once it is reached
+	stopped string              // the state of a partition for which stopsCuts holds
+}
+
+// consistentAt returns the time of the last point that a table has reached, 0 if it is not consistent.
+func (s *pointState) consistentAt(k *link) uint64 {
+	switch {
+	case k.Point == nil:
+	case s.exact:
+		return k.Point.Micros
+	case !s.reached && !s.torn:
+		return k.PointBefore
+	}
+	return 0
 }
 
 // pointOf compares the nodes' reports with the link's current point.
@@ -35,7 +51,9 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 	reports := lm.linkReports(t, metaapi.SideIn, k.Name)
 	partitions, point := int32(0), k.Point
 	for _, r := range reports {
-		partitions = max(partitions, r.Partitions)
+		if partitions = max(partitions, r.Partitions); stopsCuts(r.State) {
+			s.stopped = max(s.stopped, r.State)
+		}
 	}
 	switch {
 	case partitions == 0:
@@ -47,7 +65,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 	default: // the source table was recreated
 		point = nil
 	}
-	s.reached, s.exact = true, point != nil
+	s.reached, s.exact, s.point = true, point != nil, point
 	cuts := make([][]metaapi.LinkCut, partitions)
 	for i := range partitions {
 		r, ancestor := reports[i], ancestorOf(reports, i, partitions)
@@ -73,7 +91,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 		return s
 	}
 	// Reported cuts follow the point in their streams, even if a rebuilt source stamps them earlier.
-	if s.next = metaapi.NextPoint(0, cuts); s.next == nil {
+	if s.cuts, s.next = cuts, metaapi.NextPoint(0, cuts); s.next == nil {
 		s.earliest, s.waits = metaapi.EarliestCut(cuts), lastCut(reports, partitions)
 	}
 	return s
@@ -113,24 +131,23 @@ func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 // reconcilePoints picks the next point of each link that has reached its current one. After a
 // failover it instead marks the link as finished, which stops it from applying.
 func (lm *linkMonitor) reconcilePoints(tx *tx) {
-	clear(lm.earliest)
-	for _, name := range sortedKeys(lm.state.links) {
-		k := lm.state.links[name]
-		if !k.Consistent() || k.Fences() && !k.Finishing() || tx.full() {
-			continue
+	var finished []string
+	for _, g := range lm.planPoints() {
+		if tx.full() { // a group may exceed maxRows, because a failover must find it at one point
+			break
 		}
-		s, next := lm.pointOf(k), *k
-		lm.earliest[name] = s.earliest
-		switch {
-		case s.reached && k.Finishing():
-			tx.transition(func(t *linkrole.Table, link string) error { t.Finish(link, s.exact); return nil }, name)
-		case s.next != nil && !k.Fences():
-			next.Point = s.next
-			if next.PointBefore = 0; s.exact {
-				next.PointBefore = k.Point.Micros
+		for _, p := range g {
+			switch next := *p.link; {
+			case p.reached && next.Finishing() && len(finished) < linksPerWrite:
+				finished = append(finished, next.Name)
+			case p.next != nil && !next.Fences():
+				next.Point, next.PointBefore = p.next, p.at()
+				tx.putLink(&next)
 			}
-			tx.putLink(&next)
 		}
+	}
+	if len(finished) > 0 {
+		tx.transition(func(t *linkrole.Table, link string) error { t.Finish(link, lm.plans[link].exact); return nil }, finished...)
 	}
 }
 
@@ -141,7 +158,10 @@ func (lm *linkMonitor) goals() (list []metaapi.LinkGoal) {
 		if !k.Consistent() {
 			continue
 		}
-		g := metaapi.LinkGoal{Table: k.TableID, Link: name, Earliest: lm.earliest[name]}
+		g := metaapi.LinkGoal{Table: k.TableID, Link: name}
+		if p := lm.plans[name]; p != nil {
+			g.Earliest = p.earliest
+		}
 		if k.Point != nil {
 			g.LinkPoint = *k.Point
 		}
@@ -161,19 +181,22 @@ func (lm *linkMonitor) apiPoint(k *link) *admin.Point {
 	if !k.Consistent() {
 		return nil
 	}
+	plan := lm.planOf(k)
+	out := &admin.Point{Grouped: plan.anchor != "", WaitsFor: plan.waitsFor, Apart: lm.apartFromGroup(plan)}
+	if k.Point != nil {
+		out.Cut = k.Point.ID
+	}
 	if k.Fences() && k.Finished { // nodes no longer report on the link
-		return &admin.Point{At: moment(k.PointBefore)}
+		out.At = moment(k.PointBefore)
+		return out
 	}
 	s := lm.pointOf(k)
-	out := &admin.Point{More: s.next != nil, Waits: s.waits, Ending: k.Finishing()}
-	switch {
-	case k.Point == nil:
-	case s.exact:
-		out.At = moment(k.Point.Micros)
-	case !s.reached && s.torn:
+	if plan.waitsFor != "" && s.next != nil && plan.next == nil {
+		s.next, s.waits = nil, plan.waits
+	}
+	out.At, out.More, out.Waits, out.Ending = moment(s.consistentAt(k)), s.next != nil, s.waits, k.Finishing()
+	if k.Point != nil && !s.reached {
 		out.To = moment(k.Point.Micros)
-	case !s.reached:
-		out.At, out.To = moment(k.PointBefore), moment(k.Point.Micros)
 	}
 	return out
 }

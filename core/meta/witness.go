@@ -42,8 +42,13 @@ func newWitnesses(l *leading) *witnesses {
 	}
 }
 
-// checkWitness validates the witness and the group of a link.
+// checkWitness validates the settings of a link that decide how it fails over: mode, witness and group.
 func (e *linkEdit) checkWitness(k *link) outcome {
+	if k.Consistent() && k.Stream != nil { // an earlier release could not switch it over
+		if err := e.tx.l.requireVersion(metaapi.Version4, "a standby link with mode: consistent"); err != nil {
+			return failed(wire.ErrInvalidVersion, "link %q: %v", k.Name, err)
+		}
+	}
 	if k.Witness == nil && k.Group == "" {
 		return done
 	}

@@ -69,11 +69,25 @@ func (k *KafkaBacklog) newest() (ts hlc.Timestamp) {
 // hasPoint reports whether Kafka may have a consistent point that the target has not reached. step
 // is the point that it is on its way to, if any: some partitions may be there already.
 func (k *KafkaBacklog) hasPoint(step time.Time) bool {
-	var cuts [][]metaapi.LinkCut
+	// A point that the lists do not show is the last listed cut of an incomplete one, or follows it.
+	return k.hasStep(step) || metaapi.NextPoint(0, k.cuts()) != nil || slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool {
+		return !listsAllCuts(&b) && !k.endsBefore(lastCut(&b))
+	})
+}
+
+// hasStep reports whether a partition has yet to reach a cut up to a time of the source.
+func (k *KafkaBacklog) hasStep(to time.Time) bool {
+	return slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool { return len(b.Cuts) > 0 && !b.Cuts[0].At.Time().After(to) })
+}
+
+// lists reports whether a partition has a cut.
+func (k *KafkaBacklog) lists(id string) bool {
+	return slices.ContainsFunc(slices.Concat(k.cuts()...), func(c metaapi.LinkCut) bool { return c.ID == id })
+}
+
+// cuts returns the listed cuts by partition.
+func (k *KafkaBacklog) cuts() (cuts [][]metaapi.LinkCut) {
 	for _, b := range k.Partitions {
-		if len(b.Cuts) > 0 && !b.Cuts[0].At.Time().After(step) { // both by the source's clock
-			return true
-		}
 		for len(cuts) <= int(b.Partition) {
 			cuts = append(cuts, nil)
 		}
@@ -81,10 +95,7 @@ func (k *KafkaBacklog) hasPoint(step time.Time) bool {
 			cuts[b.Partition] = append(cuts[b.Partition], linkCut(c))
 		}
 	}
-	// A point that the lists do not show is the last listed cut of an incomplete one, or follows it.
-	return metaapi.NextPoint(0, cuts) != nil || slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool {
-		return !listsAllCuts(&b) && !k.endsBefore(lastCut(&b))
-	})
+	return cuts
 }
 
 // endsBefore reports whether a partition that cuts from c onwards need is known to have none of them.

@@ -34,7 +34,8 @@
 //
 // (handover.T5) Without Spec.Now, a failover fences the source only once a node of the target has
 // found no unapplied row before the end offsets that Kafka had when the failover began; with mode:
-// consistent, no further point. If that is unknown it refuses. No clock takes part in the decision.
+// consistent, no further point that its group has too.
+// If that is unknown it refuses. No clock takes part in the decision.
 // An automatic failover goes ahead after 30 s without progress, within the bound of its witness
 // (writelease.W4).
 //

@@ -45,7 +45,7 @@ func (f *failover) drain(ctx context.Context) error {
 		if f.automatic() {
 			effort.within = automaticWithin
 		}
-		backlog, err := f.measure(ctx, heads, effort)
+		backlog, err := f.measureWithSibling(ctx, heads, effort)
 		if errors.Is(err, errors.ErrUnsupported) {
 			return f.drainByReports(ctx)
 		} else if err != nil {
@@ -81,7 +81,7 @@ func (f *failover) drain(ctx context.Context) error {
 // consistent point are never applied.
 func (f *failover) pending(b *KafkaBacklog) bool {
 	if p := f.target.Link.Point; p != nil && b.Unknown == "" {
-		return !b.Empty() && b.hasPoint(p.To)
+		return !b.Empty() && b.hasPoint(p.To) && !f.sibling.withholds(p, b)
 	}
 	return !b.Empty()
 }
@@ -118,7 +118,8 @@ func (f *failover) follow(ctx context.Context, b *KafkaBacklog, w *progress, lim
 		}
 		k := &f.target.Link
 		mark, reached := advance(b, f.lost.holdings(heads), k)
-		if mark != w.mark || throttled(k) && b.Unknown == "" && !reached {
+		others, delayed := f.sibling.progress(ctx)
+		if mark += others; mark != w.mark || (delayed || throttled(k)) && b.Unknown == "" && !reached {
 			w.mark, w.at = mark, f.now()
 		}
 		quiet, followed := f.since(w.at), f.since(began)

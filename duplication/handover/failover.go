@@ -88,6 +88,7 @@ type failover struct {
 	left     *KafkaBacklog   // what a complete drain has left there
 	earlier  string          // see missingEarlier
 	caughtUp map[int32]bool  // see drainByReports
+	sibling  *sibling        // as of the last measurement; nil if that needed none
 }
 
 const stepFencing = "fencing"
@@ -261,6 +262,9 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	}
 	if f.planning { // the job looks just before its fence
 		_, r.Others = f.sourceFailover(ctx)
+		if warning := apartWarning(k.Point); warning != "" {
+			r.Others = append(r.Others, warning)
+		}
 	}
 	r.Others = append(r.Others, f.warnOfDifference(k)...)
 	if f.earlier = f.missingEarlier(ctx, heads); f.earlier != "" {
@@ -275,7 +279,7 @@ const noticeableSkew = 2 * time.Second
 func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads []export.Header, e effort) (err error) {
 	var pending bool
 	if r.Kafka = f.left; r.Kafka == nil {
-		r.Kafka, err = f.measure(ctx, heads, e)
+		r.Kafka, err = f.measureWithSibling(ctx, heads, e)
 	}
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
@@ -432,6 +436,9 @@ func (f *failover) promote(ctx context.Context) error {
 		return err
 	}
 	f.State.Failover.endAt(f.target.Link.Point)
+	if warning := apartWarning(f.target.Link.Point); warning != "" {
+		f.note("%s", warning)
+	}
 	if err := f.salvage(ctx); err != nil {
 		return err
 	}

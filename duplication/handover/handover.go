@@ -35,8 +35,10 @@ type Options struct {
 	// Tell hears of each step. None.
 	Tell func(string)
 
-	clock Clock
-	pacer func() *pacer // that of a single link
+	// cutEvery is the interval of the cuts of a link with mode: consistent, else 0.
+	cutEvery time.Duration
+	clock    Clock
+	pacer    func() *pacer // that of a single link
 	// drained is called before the source is marked as drained. An error undoes the switchover.
 	drained func(context.Context) error
 	// blocked reports whether another link keeps the target read-only.
@@ -100,9 +102,13 @@ func Check(ctx context.Context, opts Options) (there, back time.Duration, err er
 	if back, err = behind(target, source); err != nil {
 		return 0, 0, fmt.Errorf("the reverse direction: %w", err)
 	}
-	if there > opts.MostBehind || back > opts.MostBehind {
+	most, mostBack := opts.MostBehind, opts.MostBehind
+	if opts.cutEvery > 0 { // the reverse direction has no rows to apply
+		most, mostBack = most+pointSettled+min(opts.cutEvery, opts.Within), most+pointSettled+opts.cutEvery
+	}
+	if there > most || back > mostBack {
 		err = fmt.Errorf("%w by %s, and the reverse direction by %s; a switchover needs at most %s to keep the write pause short: see pegasus link status",
-			ErrBehind, there.Round(time.Millisecond), back.Round(time.Millisecond), opts.MostBehind)
+			ErrBehind, there.Round(time.Millisecond), back.Round(time.Millisecond), most)
 	}
 	return there, back, err
 }
@@ -192,7 +198,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 	pace := opts.pacer()
 	defer pace.done()
 	for {
-		target, err := opts.Target.Heads(ctx, false)
+		target, err := opts.Target.Heads(ctx, opts.cutEvery > 0) // cuts and points travel in heartbeats
 		if err == nil {
 			err = missing(source, target)
 		}

@@ -174,8 +174,13 @@ func (s *switchover) options() Options {
 	if s.group != nil {
 		drained = func(ctx context.Context) error { return s.group.drains.await(ctx, s.Link) }
 	}
+	var cutEvery time.Duration
+	if out := s.source.Link.Stream; out != nil {
+		cutEvery = time.Duration(out.CutEveryMS) * time.Millisecond
+	}
 	return Options{
-		drained: drained, pacer: s.pacer, blocked: func(ctx context.Context) bool { return errors.As(s.opened(ctx), new(*stopError)) },
+		cutEvery: cutEvery,
+		drained:  drained, pacer: s.pacer, blocked: func(ctx context.Context) bool { return errors.As(s.opened(ctx), new(*stopError)) },
 		Source: s.source, Target: s.target, clock: s.Clock, Within: time.Duration(s.WithinMS) * time.Millisecond,
 		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
 	}

@@ -121,6 +121,7 @@ func TestComplaints(t *testing.T) {
 		"kafka of nowhere":  {strings.Replace(beside(link("")), "at: rome", "at: roma", 1), `kafka[0].at: there is no cluster "roma"`},
 		"kafka that drowns": {link(", mode: consistent"), "links[0].mode: consistent needs a Kafka that survives the loss of paris"},
 		"of several":        {beside(link(", mode: consistent") + "  - {name: on, table: users, from: oslo, to: paris, kafka: main}\n  - {name: all, table: users, from: oslo, to: rome, kafka: main}\n"), "links[0].mode: consistent needs a source table with no inbound link: users at paris receives the rows of users at oslo by link on"},
+		"no way back":       {beside(link(", direction: standby, mode: consistent")), "after a switchover, consistent needs a Kafka that survives the loss of rome"},
 		"both, consistent":  {link(", direction: both, mode: consistent"), "consistent needs a one-way link"},
 		"both, replace":     {link(", direction: both, on_existing: replace"), "replace needs a one-way link"},
 		"reverse, one way":  {link(", reverse_topic: x"), "need direction: both"},

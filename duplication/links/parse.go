@@ -133,8 +133,8 @@ func (c *checker) check() {
 	for i := range c.file.Kafka {
 		at := fmt.Sprintf("kafka[%d]", i)
 		c.kafka(at, &c.file.Kafka[i], kafkas)
-		if beside := c.file.Kafka[i].At; beside != "" && clusters[beside] == "" {
-			c.add(at+".at", "there is no cluster %q", beside)
+		if beside := c.file.Kafka[i].At; beside != "" && beside != thirdSite && clusters[beside] == "" {
+			c.add(at+".at", "there is no cluster %q: name one, or %s", beside, thirdSite)
 		}
 	}
 	for i := range c.file.Links {
@@ -277,8 +277,8 @@ func (c *checker) link(at string, x *Link, names map[string]string) {
 	if err := blob.CheckURL(x.SeedFrom); x.SeedFrom != "" && err != nil {
 		c.add(at+".seed_from", "%v", err)
 	}
-	if x.BothWays() && x.Mode == Consistent {
-		c.add(at+".mode", "consistent needs a one-way link: rows from the other side belong to no consistent point")
+	if x.Direction == Both && x.Mode == Consistent {
+		c.add(at+".mode", "consistent needs a one-way link or direction: standby: the rows of a second writer belong to no consistent point")
 	}
 	if x.Direction == Both && x.Fence == Strict {
 		c.add(at+".fence", "strict needs a single writable side: use direction: standby or one-way")
@@ -344,14 +344,24 @@ func (c *checker) known(field, name, kind string, in map[string]string) {
 	}
 }
 
+// thirdSite is the Kafka.At of brokers that are at the site of no cluster.
+const thirdSite = "third-site"
+
 // references checks what a link names.
 func (c *checker) references(at string, x *Link, clusters, kafkas map[string]string) {
 	c.known(at+".from", x.From, "cluster", clusters)
 	c.known(at+".to", x.To, "cluster", clusters)
 	c.known(at+".kafka", x.Kafka, "kafka", kafkas)
 	c.known(at+".reverse_kafka", x.ReverseKafka, "kafka", kafkas)
-	if _, ok := kafkas[x.Kafka]; ok && x.Mode == Consistent && c.file.kafka(x.Kafka).At != x.To {
-		c.add(at+".mode", "consistent needs a Kafka that survives the loss of %s, so that the target can reach its next consistent point: if %s is at the site of %s, say so (at: %s, in its entry); otherwise name another Kafka, or use mode: fresh",
-			x.From, x.Kafka, x.To, x.To)
+	survives := func(kafka, source string) bool {
+		_, known := kafkas[kafka]
+		return x.Mode != Consistent || !known || cmp.Or(c.file.kafka(kafka).At, source) != source
+	}
+	const needs = "consistent needs a Kafka that survives the loss of %s, so that %s can reach its next consistent point: " +
+		"if %s is at that site or a third one, say so (at: %[2]s or at: " + thirdSite + ", in its entry); otherwise name another as %[4]s, or use mode: fresh"
+	if !survives(x.Kafka, x.From) {
+		c.add(at+".mode", needs, x.From, x.To, x.Kafka, "kafka")
+	} else if x.Direction == Standby && !survives(x.ReverseKafka, x.To) {
+		c.add(at+".mode", "after a switchover, "+needs, x.To, x.From, x.ReverseKafka, "reverse_kafka")
 	}
 }

@@ -41,7 +41,7 @@ type Cluster struct {
 type Kafka struct {
 	Name    string   `yaml:"name" json:"name"`
 	Brokers []string `yaml:"brokers" json:"brokers"` // host:port
-	// At is the cluster beside which it stands: it is there when others are lost. "" = nobody says. Nodes need not know.
+	// At is the cluster at whose site it runs, or "third-site"; "" = unknown. Nodes need not know.
 	At   string `yaml:"at" json:"-"`
 	TLS  TLS    `yaml:"tls" json:"tls,omitzero"`
 	SASL SASL   `yaml:"sasl" json:"sasl,omitzero"`

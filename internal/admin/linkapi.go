@@ -193,6 +193,11 @@ type Point struct {
 	More   bool      `json:"more,omitempty"`   // a later cut is available
 	Waits  string    `json:"waits,omitempty"`  // which partition is waited for, and why
 	Ending bool      `json:"ending,omitempty"` // the source is fenced off, and this step is the last
+	Cut    string    `json:"cut,omitempty"`    // id of the cut being applied, or else of the last one
+
+	Grouped  bool   `json:"grouped,omitempty"`   // the tables of the link's group advance together
+	WaitsFor string `json:"waits_for,omitempty"` // the slowest other link of the group
+	Apart    string `json:"apart,omitempty"`     // why the table is not at the group's cut
 }
 
 // LinkSide sums up one direction of a link. Counters restart when a leader changes.

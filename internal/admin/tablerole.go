@@ -167,6 +167,8 @@ type PeerFacts struct {
 	CreatedUnix int64 `json:"created_unix,omitempty"`
 	// It has cluster version 4 or later, so none of its nodes can run release 0.3.0.
 	Version4 bool `json:"version4,omitempty"`
+	// The group with whose tables it cuts this one, for mode: consistent.
+	CutGroup string `json:"cut_group,omitempty"`
 }
 
 // SiteRole returns the role of the link's table. For the answer of an earlier release, that is the role

@@ -158,6 +158,17 @@ func (k *Link) NeedsLease() bool { return k.asksForLease() && !k.Fences() }
 // Consistent reports whether the link is in consistent mode at this target.
 func (k *Link) Consistent() bool { return k.Inbound != nil && k.Inbound.Points }
 
+// Cuts reports whether this source publishes consistent cuts for the link.
+func (k *Link) Cuts() bool { return k.Stream != nil && k.Stream.CutEveryMS > 0 && k.Paused == "" }
+
+// CutGroup returns the group with whose tables this source cuts the link's table, "" = none.
+func (k *Link) CutGroup(version4 bool) string {
+	if !version4 || !k.Cuts() {
+		return ""
+	}
+	return k.Group
+}
+
 // Finishing reports whether the source is fenced off, and the last step to a consistent point has not ended.
 func (k *Link) Finishing() bool { return k.Consistent() && k.Point != nil && k.Fences() && !k.Finished }
 

@@ -62,7 +62,7 @@ func (t *Table) Answer(name string) Word {
 		Releasing: s.Releasing > 0, Released: k.Doubt == unfenced, Fences: maps.Clone(k.Abandoned),
 		FailedOver: k.failedOver(), Switching: leaves(k), AwaitsDiscard: t.any((*Link).awaitsDiscard),
 		Difference: k.describeRows(new(admin.TableRole)).Difference(),
-		PeerFacts:  admin.PeerFacts{WroteMicros: t.wrote(k), CreatedUnix: k.CreatedUnix, Version4: t.Version4},
+		PeerFacts:  admin.PeerFacts{WroteMicros: t.wrote(k), CreatedUnix: k.CreatedUnix, Version4: t.Version4, CutGroup: k.CutGroup(t.Version4)},
 	}}
 	if k.Peer != nil {
 		w.Link.Defers = k.Peer.Rivals
@@ -153,6 +153,11 @@ func (t *Table) Hear(name string, w Word, asked time.Time) {
 	}
 	t.hearTerms(t.Named(name), w, current)
 	if t.endDeferral(t.Named(name), w); w.Link == nil {
+		if k := t.Named(name); k.Peer != nil && k.Peer.CutGroup != "" { // its group must not wait for it
+			facts := *k.Peer
+			facts.CutGroup = ""
+			t.edit(name, "hear", "cluster "+k.Remote+" lacks the link").Peer = &facts
+		}
 		return
 	}
 	t.follow(t.Named(name), w)
@@ -186,7 +191,8 @@ func (c unchanged) Session(link string) *Session { return new(*c.Cluster.Session
 
 func sameFacts(a, b *admin.PeerFacts) bool {
 	return slices.Equal(a.Partners, b.Partners) && slices.Equal(a.Rivals, b.Rivals) && slices.Equal(a.Defers, b.Defers) &&
-		maps.Equal(a.Lifted, b.Lifted) && a.WroteMicros == b.WroteMicros && a.CreatedUnix == b.CreatedUnix && a.Version4 == b.Version4
+		maps.Equal(a.Lifted, b.Lifted) && a.WroteMicros == b.WroteMicros && a.CreatedUnix == b.CreatedUnix && a.Version4 == b.Version4 &&
+		a.CutGroup == b.CutGroup
 }
 
 // Heard records an answer and its write lease.

@@ -62,6 +62,7 @@ const (
 	Lagging            = "lagging"
 	NoCuts             = "no-cuts"
 	NoPoint            = "no-point"
+	PointApart         = "point-apart"
 	Filtered           = "filtered"
 	NoLeader           = admin.CodeNoLeader
 	Unreachable        = "unreachable"

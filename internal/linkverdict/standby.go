@@ -45,6 +45,8 @@ func (d *Direction) judgeStandby(t *table) {
 	}
 	if target.Point != nil && target.Point.At.IsZero() {
 		limit(NoPoint, No, "the table is at no consistent point", "pegasus link status {link} {target}")
+	} else if target.Point != nil && target.Point.Apart != "" && !target.Joining {
+		limit(PointApart, Partly, "the table is not at the cut of its group, because "+target.Point.Apart, "pegasus link status {link} {target}")
 	}
 	if d.filtered() {
 		limit(Filtered, Partly, "the link has hash_key_prefixes, so "+target.Cluster+" lacks all other rows", "")

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
@@ -85,7 +86,8 @@ func (s *Server) openMeta() (err error) {
 		s.tableLists = s.backups.newTableLists()
 		s.openProtection()
 		s.regular = checkpoint.NewRegular(checkpoint.RegularOptions{
-			Tables: s.meta.CutTables, Groups: s.tableLists.Groups, Leaders: s.backups.cuts, Logger: s.log.With("part", "cuts"),
+			Tables: s.meta.CutTables, Leaders: s.backups.cuts, Logger: s.log.With("part", "cuts"),
+			Groups: func() []checkpoint.Group { return slices.Concat(s.tableLists.Groups(), s.meta.CutGroups()) },
 		})
 		s.serveMetaCalls()
 	}

@@ -71,6 +71,11 @@ func (w Wording) pointText(k admin.Link) string {
 	if !p.To.IsZero() {
 		text += ", advancing to " + w.StampMillis(p.To)
 	}
+	if p.Apart != "" {
+		text += ", apart from group " + k.Group + " because " + p.Apart
+	} else if p.Grouped {
+		text += ", with group " + k.Group + " (cut " + p.Cut + ")"
+	}
 	if k.In != nil && (k.In.LagMS > behindMS(k) || p.At.IsZero()) && p.Waits != "" {
 		text += "; " + p.Waits
 	}

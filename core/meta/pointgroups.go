@@ -1,0 +1,214 @@
+package meta
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
+)
+
+// The source cuts the tables of a group together (cuts.go). At the target, the group's core advances in
+// one write to a cut that all of its tables have. A link that could hold the core back for long trails it
+// instead: it advances alone, never past the core, and so arrives at the core's cut when it can.
+
+// rejoinWithin is how far a table may be behind its group, and still be waited for.
+const rejoinWithin = 30 * time.Second
+
+// pointPlan is what a consistent link does next.
+type pointPlan struct {
+	pointState
+	link *link
+
+	// The rest is set only in a group.
+	trails   string // why the group does not wait for it
+	optional bool   // an automatic failover of the group does without it
+	anchor   string // a link that is at the group's cut
+	waitsFor string // the slowest other link of the core
+}
+
+// pointGroup is consistent links of one source and group.
+type pointGroup []*pointPlan
+
+// planPoints decides the next step of every consistent link. The steps of a group must be stored together.
+func (lm *linkMonitor) planPoints() (all []pointGroup) {
+	clear(lm.plans)
+	named := map[string]pointGroup{}
+	for _, name := range sortedKeys(lm.state.links) {
+		if k := lm.state.links[name]; k.Consistent() {
+			lm.plans[name] = &pointPlan{pointState: lm.pointOf(k), link: k}
+			named[k.Remote+"/"+k.Group] = append(named[k.Remote+"/"+k.Group], lm.plans[name])
+		}
+	}
+	for _, name := range sortedKeys(named) {
+		g := named[name]
+		if len(g) == 1 || g[0].link.Group == "" || !slices.ContainsFunc(g, (*pointPlan).sourceCutsGroups) {
+			all = slices.AppendSeq(all, slices.Chunk(g, 1))
+			continue
+		}
+		lm.markOptional(g)
+		g.plan()
+		all = append(all, g)
+	}
+	return all
+}
+
+func (p *pointPlan) sourceCutsGroups() bool { return p.link.Peer != nil && p.link.Peer.Version4 }
+
+// markOptional finds the tables that a pair does not protect yet, and those that its writer has dropped.
+func (lm *linkMonitor) markOptional(g pointGroup) {
+	var witnessed failoverGroup
+	for _, p := range g {
+		if p.optional = lm.state.apart(p.link); !p.optional && p.link.StandsBy() {
+			witnessed.links = append(witnessed.links, p.link)
+		}
+	}
+	if len(witnessed.links) == 0 {
+		return
+	}
+	reported := lm.reported(&witnessed)
+	for _, k := range witnessed.links {
+		lm.plans[k.Name].optional = !slices.Contains(reported, k)
+	}
+}
+
+func (g pointGroup) where(is func(*pointPlan) bool) pointGroup {
+	return slices.DeleteFunc(slices.Clone(g), func(p *pointPlan) bool { return !is(p) })
+}
+
+// plan replaces the steps that the links would take alone.
+func (g pointGroup) plan() {
+	core := g.core()
+	anchor := cmp.Or(core.anchor(), g.where(func(p *pointPlan) bool { return !p.optional }).anchor())
+	slices.SortStableFunc(core, func(a, b *pointPlan) int { return cmp.Compare(a.horizon(), b.horizon()) })
+	for _, p := range g {
+		if i := slices.IndexFunc(core, func(o *pointPlan) bool { return o != p }); i >= 0 {
+			p.waitsFor = core[i].link.Name
+		}
+		p.anchor = anchor
+	}
+	// A failover may fence its links in several writes, and opens no table before the last.
+	if i := slices.IndexFunc(g, func(p *pointPlan) bool { return p.link.Fences() && !p.link.Holds() }); i >= 0 {
+		for _, p := range g {
+			p.next, p.waits = nil, "the failover of link "+g[i].link.Name+" is unfinished"
+		}
+		return
+	}
+	if len(core) == 0 {
+		return
+	}
+	limit := core.advance()
+	for _, p := range g {
+		if p.trails != "" && p.next != nil {
+			p.next, p.waits = metaapi.PointUpTo(limit, p.cuts), "the table is ahead of its group"
+		}
+	}
+}
+
+// core returns the links that wait for each other, and tells the others why they trail.
+func (g pointGroup) core() pointGroup {
+	var passed uint64 // the previous point, because a long step must not leave its slower tables behind
+	for _, p := range g {
+		if p.trails = p.hindrance(); p.trails == "" {
+			passed = max(passed, min(p.at(), p.link.PointBefore))
+		}
+	}
+	for _, p := range g {
+		if p.trails == "" && p.at()+uint64(rejoinWithin.Microseconds()) < passed {
+			p.trails = "it is catching up"
+		}
+	}
+	return g.where(func(p *pointPlan) bool { return p.trails == "" })
+}
+
+func (p *pointPlan) hindrance() string {
+	switch k := p.link; {
+	case k.RemoteLost() || k.AwaitsFailback():
+		return "its link has failed over"
+	case k.Paused != "":
+		return "its link is paused"
+	case p.stopped != "":
+		return "its link is in the state " + p.stopped
+	case p.optional:
+		return "it is joining or leaving the pair"
+	case k.Peer == nil || k.Peer.CutGroup != k.Group:
+		return "its link is paused, removed or in another group at " + k.Remote
+	}
+	return ""
+}
+
+// stopsCuts reports whether a partition in a state needs a resync or an operator before it finds another cut.
+func stopsCuts(state string) bool {
+	return !linkverdict.Drains(state) && !slices.Contains([]string{"target-unreachable", "clock-skew", metaapi.LinkPaused}, state)
+}
+
+// at returns the time of the last point that the table has reached, 0 if it is not consistent.
+func (p *pointPlan) at() uint64 { return p.consistentAt(p.link) }
+
+// horizon returns the time of the newest cut that the link could go to. It is 0 during a step.
+func (p *pointPlan) horizon() uint64 {
+	if point := cmp.Or(p.next, p.point); p.reached && point != nil {
+		return point.Micros
+	}
+	return 0
+}
+
+// anchor names a link at the cut that most links have, "" if none has one.
+func (g pointGroup) anchor() (name string) {
+	counts, most := map[string]int{}, 0
+	for _, p := range g {
+		if point := p.link.Point; point != nil {
+			if counts[point.ID]++; counts[point.ID] > most {
+				name, most = p.link.Name, counts[point.ID]
+			}
+		}
+	}
+	return name
+}
+
+// advance plans the step of a core whose slowest link is the first. It returns the core's newest point.
+func (g pointGroup) advance() (newest metaapi.LinkPoint) {
+	tables := make([]metaapi.TableCuts, len(g))
+	for i, p := range g {
+		tables[i] = metaapi.TableCuts{Point: p.point, Partitions: p.cuts}
+	}
+	var common []*metaapi.LinkPoint
+	var earliest metaapi.LinkCut
+	if !slices.ContainsFunc(g, func(p *pointPlan) bool { return !p.reached }) {
+		if common = metaapi.NextCommonPoint(tables); common == nil {
+			earliest = metaapi.EarliestCommonCut(tables)
+		}
+	}
+	waits := "the source has not cut the tables of the group together, as while one of them splits or lacks a leader"
+	if slowest := g[0]; slowest.next == nil {
+		waits = fmt.Sprintf("the group waits for link %s: %s", slowest.link.Name, slowest.waits)
+	}
+	for i, p := range g {
+		if p.next, p.earliest, p.waits = nil, earliest, waits; common != nil && common[i] != p.point {
+			p.next = common[i]
+		}
+		if point := cmp.Or(p.next, p.point); point != nil && point.Micros > newest.Micros {
+			newest = *point
+		}
+	}
+	return newest
+}
+
+// planOf returns the plan of a consistent link, usually as of the last reconcile.
+func (lm *linkMonitor) planOf(k *link) *pointPlan {
+	if p := lm.plans[k.Name]; p == nil || p.link != k {
+		lm.planPoints()
+	}
+	return lm.plans[k.Name]
+}
+
+// apartFromGroup says why a failover would open a table at another cut than its group, or returns "".
+func (lm *linkMonitor) apartFromGroup(p *pointPlan) string {
+	anchor := lm.state.links[p.anchor]
+	if anchor == nil || anchor.Point == nil || p.link.Point != nil && p.link.Point.ID == anchor.Point.ID {
+		return ""
+	}
+	return cmp.Or(p.trails, "no common cut has arrived yet")
+}
