@@ -66,7 +66,8 @@
 // and all records up to it have been seen in a Kafka that outlives the source. So a step can always
 // be finished. Once the source is fenced off no further point is chosen, and the table accepts
 // writes when the last step has ended. That step does not wait for a partition with an unfinished
-// resync, and the table is then at no point.
+// resync, and the table is then at no point. The links of a group get their next point in one write,
+// and none while a failover of one of them is unfinished.
 //
 // (meta.M11) A table's partition count is raised only when the rows of all children exist, and a
 // child never has initial members: it would start empty and serve. Until a child has had a leader,

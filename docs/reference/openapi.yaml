@@ -4815,6 +4815,9 @@ components:
           description: When it created its part of the link.
           format: int64
           type: integer
+        cut_group:
+          description: "The group with whose tables it cuts this one, for mode: consistent."
+          type: string
         defers:
           description: The rivals that the asking cluster has named, and that it has stored.
           items:
@@ -5614,12 +5617,21 @@ components:
     Point:
       description: Point is the progress of a target that applies consistent cuts. Times are the source's.
       properties:
+        apart:
+          description: why the table is not at the group's cut
+          type: string
         at:
           description: the last cut reached; absent if not consistent
           format: date-time
           type: string
+        cut:
+          description: id of the cut being applied, or else of the last one
+          type: string
         ending:
           description: the source is fenced off, and this step is the last
+          type: boolean
+        grouped:
+          description: the tables of the link's group advance together
           type: boolean
         more:
           description: a later cut is available
@@ -5630,6 +5642,9 @@ components:
           type: string
         waits:
           description: which partition is waited for, and why
+          type: string
+        waits_for:
+          description: the slowest other link of the group
           type: string
       type: object
     PolicyRevision:
