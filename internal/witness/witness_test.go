@@ -97,3 +97,22 @@ func TestRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestClustersOfFormat1(t *testing.T) {
+	data, err := os.ReadFile("testdata/clusters1.json")
+	testenv.Must(t, err)
+	opts := Options{Dir: withLedger(t, bytes.Clone), Advertise: "oslo:1", Logger: slog.New(slog.DiscardHandler)}
+	path := filepath.Join(opts.Dir, membersFile)
+	testenv.Must(t, os.WriteFile(path, bytes.Replace(data, []byte("paris"), []byte("parma"), 1), 0o600))
+	if _, err := Open(opts); err == nil || !strings.Contains(err.Error(), startOver) {
+		t.Fatalf("a damaged file: %v", err)
+	}
+	testenv.Must(t, os.WriteFile(path, data, 0o600))
+	w, err := Open(opts)
+	testenv.Must(t, err)
+	defer w.Close()
+	testenv.Must(t, w.storeMembers(w.members.Clusters...))
+	if again, err := os.ReadFile(path); err != nil || w.Unused || !bytes.Equal(again, data) {
+		t.Errorf("written again: %s, %v", again, err)
+	}
+}

@@ -165,7 +165,7 @@ func TestDebianPackage(t *testing.T) {
 	// systemd looks for the programs of a unit on this machine, so the installed one is mounted there.
 	unit := system + "/lib/systemd/system/pegasus.service"
 	verify := func() (string, error) {
-		return try("unshare", "--mount", "sh", "-ec", `cp "$(command -v systemd-analyze)" /bin/kill "$0/usr/bin"
+		return try("unshare", "--mount", "sh", "-ec", `cp "$(command -v systemd-analyze)" /bin/kill /bin/sh "$0/usr/bin"
 			mount --bind "$0/usr/bin" /usr/bin; exec /usr/bin/systemd-analyze verify --man=no "$@" 2>&1`,
 			system, unit, system+"/lib/systemd/system/pegasus-witness.service")
 	}

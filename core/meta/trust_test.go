@@ -1,0 +1,21 @@
+package meta
+
+import (
+	"testing"
+)
+
+func TestGoldenRemoteWithNodeCA(t *testing.T) {
+	const row = `{"v":1,"row":{"name":"rome","id":2,"meta":["r:1"],"config":{"secured":true},"node_ca":"PEM"}}`
+	for name, user := range map[string]string{rowLinks + "l": `{"name":"l","remote":"rome"}`, rowPair: `{"name":"p","remote":"rome"}`} {
+		st := newState()
+		if err := st.load(rowRemotes+"rome", []byte(row)); err != nil || string(encodeRow(st.remotes["rome"])) != row {
+			t.Fatalf("got %s, %v", encodeRow(st.remotes["rome"]), err)
+		}
+		if cas := st.trustedCAs(); len(cas) > 0 {
+			t.Errorf("nothing names the cluster, and it is trusted: %v", cas)
+		}
+		if err := st.load(name, []byte(`{"v":1,"row":`+user+`}`)); err != nil || st.trustedCAs()["rome"] != "PEM" {
+			t.Errorf("with row %s: %v, %v", name, st.trustedCAs(), err)
+		}
+	}
+}
