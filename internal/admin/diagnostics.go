@@ -23,6 +23,7 @@ type Observed interface {
 	Links(ctx context.Context) ([]Link, error)
 	Feeds(ctx context.Context) ([]Feed, error)
 	Streams(ctx context.Context) ([]Stream, error)
+	Pair(ctx context.Context) (*Pair, error)
 	Jobs(ctx context.Context) ([]Job, error)
 }
 

@@ -26,6 +26,8 @@ type LinkProblem struct {
 	What string `json:"what"`
 	// Blocks is set if it cannot start. Otherwise that is unknown, or this is a warning.
 	Blocks bool `json:"blocks,omitempty"`
+	// The number of Kafka brokers, if they are too few for the replication factor.
+	Brokers int `json:"brokers,omitempty"`
 }
 
 // CheckLinks asks the node at the address of a meta or data listener.

@@ -24,16 +24,18 @@ func TestLoginsDropTheGatewaysCertificate(t *testing.T) {
 	sites := client.Options{Sites: []client.Site{{Name: "east", TLS: read}, {Name: "west", TLS: read}}}
 	both, err := withTokens(sites, "west="+west+",east="+east)
 	testenv.Must(t, err)
-	for i, site := range append(both.Sites, client.Site{TLS: one.TLS, Token: one.Token}) {
+	paired, err := withTokens(sites, west)
+	testenv.Must(t, err)
+	for i, site := range append(both.Sites, client.Site{TLS: one.TLS, Token: one.Token}, paired.Sites[0], paired.Sites[1]) {
 		config, err := site.TLS()
 		if err != nil || config.Certificates != nil || config.GetClientCertificate != nil || config.ServerName != "nodes" {
 			t.Errorf("R5: %+v, %v", config, err)
 		}
-		if token, _ := site.Token(); token != []string{east, west, east}[i] {
+		if token, _ := site.Token(); token != []string{east, west, east, west, west}[i] {
 			t.Errorf("site %d gets another's token", i)
 		}
 	}
-	for _, password := range []string{east, "east=" + east, "east=" + east + ",west="} {
+	for _, password := range []string{"", east[:20], "east=" + east, "east=" + east + ",west="} {
 		if _, err := withTokens(sites, password); err == nil || !strings.Contains(err.Error(), "east=TOKEN,west=TOKEN") {
 			t.Errorf("a password without a token of each site: %v", err)
 		}

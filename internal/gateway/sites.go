@@ -21,7 +21,7 @@ func sitesOf(o *client.Options) []client.Site {
 func Secured(o *client.Options) bool { return sitesOf(o)[0].TLS != nil }
 
 // withTokens returns the options of a client that presents only what a Redis client has given as its
-// password (R5). With several sites that is SITE=TOKEN for each, separated by commas.
+// password (R5). With several sites that is one token for all, or SITE=TOKEN for each, separated by commas.
 func withTokens(o client.Options, password string) (client.Options, error) {
 	sites := sitesOf(&o)
 	if len(o.Sites) == 0 {
@@ -37,11 +37,14 @@ func withTokens(o client.Options, password string) (client.Options, error) {
 		tokens[site] = token
 	}
 	for i, s := range sites {
+		if access.IsSecret(password) {
+			tokens[s.Name] = password
+		}
 		form = append(form, s.Name+"=TOKEN")
 		sites[i].TLS, sites[i].Token = withoutCertificate(s.TLS), constant(tokens[s.Name])
 	}
 	if slices.ContainsFunc(sites, func(s client.Site) bool { return !access.IsSecret(tokens[s.Name]) }) {
-		return o, redisError("WRONGPASS the password must have a complete token for each of these contexts: " + strings.Join(form, ","))
+		return o, redisError("WRONGPASS the password must be one token for all sites, or have a complete token for each of these contexts: " + strings.Join(form, ","))
 	}
 	o.Sites = sites
 	return o, nil

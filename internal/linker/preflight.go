@@ -84,6 +84,9 @@ func (p *preflight) once(key string, about admin.LinkProblem, check func() (warn
 		for _, about.What = range warnings {
 			p.found = append(p.found, about)
 		}
+		if few, is := errors.AsType[*linkplan.FewBrokersError](err); is {
+			about.Brokers = few.Brokers
+		}
 		if err != nil {
 			about.What, about.Blocks = strings.TrimSuffix(err.Error(), linkplan.FromNodes), true
 			p.found = append(p.found, about)
@@ -135,7 +138,7 @@ func checkRemote(ctx context.Context, q *admin.LinkCheck, k *admin.LinkPart) (wa
 	}
 	ctx, cancel := context.WithTimeout(ctx, remoteCheckTimeout)
 	defer cancel()
-	if _, err = reach.Control(remoteCheckTimeout).Info(ctx); err == nil && k.Inbound != nil {
+	if _, err = reach.Control(remoteCheckTimeout).Info(ctx); err == nil && k.Inbound != nil && k.Inbound.Source != "" {
 		err = tryExport(ctx, reach, k.Inbound.Source)
 	}
 	refusal := refusalIn(err, reach.Secured)

@@ -150,7 +150,11 @@ func (b *backups) Settings(ctx context.Context) (out create.Settings, err error)
 	if err != nil {
 		return out, err
 	}
-	if out.Links, err = linkplan.FileOf(info, known, remotes, feeds...); err != nil {
+	pair, err := own.Pair(ctx)
+	if err != nil {
+		return out, err
+	}
+	if out.Links, err = linkplan.FileOf(info, pair, known, remotes, feeds...); err != nil {
 		return out, err
 	}
 	list, err := own.Schedules(ctx)

@@ -32,6 +32,7 @@ bash, fish, powershell or zsh.
 | %d | Usage error: an unknown command or flag, or an invalid value. |
 | %d | A precondition does not hold, such as a missing table or an unconfirmed prompt. |
 | %d | A check found a problem, or '--wait-timeout' expired. |
+| %d | A revocation is in effect, and still pending at the other site of a pair. |
 
 ## Conventions
 
@@ -55,7 +56,7 @@ func reference(root *cobra.Command) string {
 	var page strings.Builder
 	write := func(format string, args ...any) { fmt.Fprintf(&page, format, args...) }
 	write(strings.ReplaceAll(referenceHead, "'", "`"),
-		app.ExitOK, app.ExitFailed, app.ExitUsage, app.ExitPrecondition, app.ExitUnhealthy)
+		app.ExitOK, app.ExitFailed, app.ExitUsage, app.ExitPrecondition, app.ExitUnhealthy, app.ExitPending)
 	write("\n## Global flags\n%s", flagTable(root.PersistentFlags()))
 	write("\n## Commands\n%s", commandTable(root)+hiddenReference())
 	cli.Walk(root, func(cmd *cobra.Command) {

@@ -7,6 +7,8 @@ package cli
 import (
 	"errors"
 	"io"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -57,7 +59,8 @@ Commands connect to the control plane at --meta (or PEGASUS_CLIENT_META), or to 
 The default is the local cluster that pegasus server --dev starts.
 
 Exit status: 0 success, 1 failure, 2 usage error, 3 unmet precondition, 10 a check found a problem
-or --wait-timeout expired. New users should start with docs/install.md.`,
+or --wait-timeout expired, 11 a revocation is pending at the other site of a pair. New users should
+start with docs/install.md.`,
 		Example: `  pegasus table create users --partitions 8       # create a table
   pegasus kv set users alice name "Alice A."      # write a row: hash key alice, sort key name
   pegasus kv get users alice name
@@ -82,10 +85,12 @@ or --wait-timeout expired. New users should start with docs/install.md.`,
 		table.Command(a), kvcmd.Command(a), redis.Command(a), router.Command(a), backup.Command(a, archive.States), restore.Command(a), archive.Command(a),
 		bulkload.Command(a), bench.Command(a))
 	inGroup(root, groupCluster, cluster.StatusCommand(a, link.StandbyFlags), cluster.Command(a), table.TopCommand(a), cluster.EventsCommand(a),
-		cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), link.SiteCommand(a), job.Command(a),
+		cluster.NodeCommand(a), cluster.PartitionCommand(a), link.Command(a), link.SiteCommand(a, security.WriteContexts), job.Command(a),
 		security.Command(a), security.ContextCommand(a), cluster.UnsafeCommand(a))
 	inGroup(root, groupNode, server.Command(a), witness.Command(a), demo.Command(a), server.ConfigCommand(a), server.DoctorCommand(a), debug.Command(a), newVersionCmd(a))
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return kv.FlagError(err) })
+	followOwner(root, app.OnlyOwner, "table", "backup", "restore", "archive", "bulkload", "link")
+	followOwner(root, app.OrSurvivor, "status", "site", "security", "events", "job")
 	hideCommands(root)
 	groupFlags(root)
 	walk(root, func(cmd *cobra.Command) {
@@ -97,6 +102,17 @@ or --wait-timeout expired. New users should start with docs/install.md.`,
 	})
 	_ = root.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{"table", "json", "yaml"}, cobra.ShellCompDirectiveNoFileComp)) // the flag is there
 	return root
+}
+
+// followOwner gives top-level commands the annotation app.FollowsOwner. Those about nodes never change their site.
+func followOwner(root *cobra.Command, how string, names ...string) {
+	for _, cmd := range root.Commands() {
+		if slices.Contains(names, cmd.Name()) {
+			annotations := map[string]string{app.FollowsOwner: how}
+			maps.Copy(annotations, cmd.Annotations)
+			cmd.Annotations = annotations
+		}
+	}
 }
 
 // sayWhatIsWanted makes every command that is called with the wrong number of arguments say which it wants, by their names.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
+	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 )
 
@@ -70,6 +71,21 @@ func ToJSON(data []byte) ([]byte, error) {
 	var value any
 	if err := yaml.UnmarshalWithOptions(data, &value, yaml.UseOrderedMap()); err != nil {
 		return nil, err
+	}
+	return json.Marshal(ordered{value})
+}
+
+// TextToJSON converts one value from YAML to JSON, with its scalars as in Keep.
+func TextToJSON(text string, typed ...string) ([]byte, error) {
+	file, err := parser.ParseBytes([]byte(text), 0)
+	if err != nil {
+		return nil, err
+	}
+	var value any
+	if len(file.Docs) > 0 && file.Docs[0].Body != nil {
+		if err := yaml.NodeToValue(Keep(file.Docs[0].Body, typed...), &value, yaml.UseOrderedMap()); err != nil {
+			return nil, err
+		}
 	}
 	return json.Marshal(ordered{value})
 }

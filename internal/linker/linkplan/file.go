@@ -12,10 +12,10 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 )
 
-// FileOf writes the file of links again that a cluster has applied, as JSON, which YAML can read; nil if it has no links or feeds. What only the file knew is
+// FileOf writes the file of links again that a cluster has applied, as JSON, which YAML can read; nil if it has no links, feeds or pair. What only the file knew is
 // missing: how other clusters reach this one. Secrets are named in it and not held, as everywhere.
-func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote, feeds ...admin.Feed) (json.RawMessage, error) {
-	if len(known)+len(feeds) == 0 {
+func FileOf(self admin.Info, pair *admin.Pair, known []admin.Link, remotes []admin.Remote, feeds ...admin.Feed) (json.RawMessage, error) {
+	if len(known)+len(feeds) == 0 && pair == nil {
 		return nil, nil
 	}
 	f := written{}
@@ -30,7 +30,19 @@ func FileOf(self admin.Info, known []admin.Link, remotes []admin.Remote, feeds .
 		}
 		f.Clusters = append(f.Clusters, c)
 	}
+	if pair != nil {
+		c, err := ParsePair(&pair.PairPart)
+		if err == nil {
+			own, err = *c.Cluster(pair.Site), f.addPair(c.File, c.Entry)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
 	for _, k := range known {
+		if pair != nil && k.Pair != "" {
+			continue
+		}
 		var ends struct{ From, To string }
 		if err := json.Unmarshal(k.Spec, &ends); err != nil {
 			return nil, fmt.Errorf("link %s: %w", k.Name, err)
@@ -77,12 +89,6 @@ type written struct {
 type placedKafka struct {
 	links.Kafka
 	At string `json:"at,omitempty"`
-}
-
-func (w *written) addCluster(c links.Cluster) {
-	if !slices.ContainsFunc(w.Clusters, func(o links.Cluster) bool { return o.Name == c.Name }) {
-		w.Clusters = append(w.Clusters, c)
-	}
 }
 
 // brokers adds the Kafka clusters that a link goes through.

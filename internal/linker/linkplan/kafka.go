@@ -111,7 +111,18 @@ func inspectTopic(ctx context.Context, c *links.StreamConfig, spec kafka.TopicSp
 			warnings = append(warnings, text)
 		}
 	}
-	return warnings, exists, errors.Join(refused...)
+	if err = errors.Join(refused...); err != nil && !exists {
+		if n, _ := client.Brokers(ctx); n > 0 && n < spec.ReplicationFactor {
+			err = &FewBrokersError{err, n}
+		}
+	}
+	return warnings, exists, err
+}
+
+// FewBrokersError is that of a new topic whose replication factor is above the number of brokers.
+type FewBrokersError struct {
+	error
+	Brokers int
 }
 
 func topicSpec(c *links.StreamConfig, partitions int) kafka.TopicSpec {

@@ -12,7 +12,10 @@ import (
 )
 
 // emptyCluster has one empty table, and no links.
-type emptyCluster struct{ info admin.Info }
+type emptyCluster struct {
+	PairControl
+	info admin.Info
+}
 
 func (c emptyCluster) Info(context.Context) (admin.Info, error)                { return c.info, nil }
 func (emptyCluster) Links(context.Context) ([]admin.Link, error)               { return nil, nil }
@@ -38,7 +41,7 @@ links: [{name: users, table: users, from: paris, to: rome, kafka: k}]`))
 	if err != nil {
 		t.Fatal(err)
 	}
-	opts.File, opts.Connect = file, func(c *links.Cluster) Control { info.ID = c.ID; return emptyCluster{info} }
+	opts.File, opts.Connect = file, func(c *links.Cluster) Control { info.ID = c.ID; return emptyCluster{info: info} }
 	for i := range file.Clusters {
 		plan, err := New(opts).Plan(t.Context(), &file.Clusters[i])
 		if err != nil {
@@ -80,7 +83,9 @@ feeds: [{name: f, table: users, from: paris, kafka: k, `+settings+`}]`))
 		if err != nil {
 			t.Fatal(err)
 		}
-		connect := func(*links.Cluster) Control { return emptyCluster{admin.Info{ID: 1, ClusterVersion: metaapi.Version2}} }
+		connect := func(*links.Cluster) Control {
+			return emptyCluster{info: admin.Info{ID: 1, ClusterVersion: metaapi.Version2}}
+		}
 		plan, err := New(Options{File: file, Connect: connect}).Plan(t.Context(), &file.Clusters[0])
 		if err != nil || strings.Contains(fmt.Sprint(plan.Errors), "need cluster version 3") != refused {
 			t.Errorf("%s: %+v, %v", settings, plan, err)

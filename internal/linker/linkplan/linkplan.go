@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/access"
 )
 
 // Control is what is needed of a cluster's control plane.
@@ -32,9 +33,20 @@ type Control interface {
 	Feeds(ctx context.Context) ([]admin.Feed, error)
 	Remotes(ctx context.Context) ([]admin.Remote, error)
 	ApplyLinks(ctx context.Context, set admin.LinkSet) ([]admin.LinkChange, error)
-	Pair(ctx context.Context) (*admin.Pair, error)
 	// HasRows says whether a table has a row.
 	HasRows(ctx context.Context, table string) (bool, error)
+	PairControl
+}
+
+// PairControl is what only the plan of a pair needs.
+type PairControl interface {
+	Pair(ctx context.Context) (*admin.Pair, error)
+	WhoAmI(ctx context.Context) (admin.Caller, error)
+	Policy(ctx context.Context) (access.Policy, error)
+	ChangePolicy(ctx context.Context, c access.Change) (int64, error)
+	Schedules(ctx context.Context) ([]admin.Schedule, error)
+	PutSchedule(ctx context.Context, name, kind, cron string, spec any) error
+	DryRun(ctx context.Context, steps func(context.Context) error) error
 }
 
 // Options say how clusters and brokers are reached.
@@ -70,6 +82,12 @@ type Plan struct {
 	// Confirm says what an on_existing that was left in the file would overwrite.
 	Confirm []Finding     `json:"confirm,omitempty"`
 	Set     admin.LinkSet `json:"-"`
+	// Brokers is how many a pair's Kafka has, if they are too few for its replication factor.
+	Brokers int `json:"-"`
+
+	pair     *pairPlan
+	tokens   []access.Token // of a pair's standby, which tokensTo must have before either cluster gets the pair
+	tokensTo *site
 }
 
 // Change is a change, with the settings that differ.
@@ -77,6 +95,9 @@ type Change struct {
 	admin.LinkChange
 	Settings []string `json:"settings,omitempty"`
 }
+
+// NotInFile is in the note about a link or feed that only the cluster has.
+const NotInFile = "is not in the file, and is left unchanged"
 
 // Finding is something that is not as it should be.
 type Finding struct {
@@ -90,6 +111,7 @@ type Planner struct {
 	opts      Options
 	sites     map[string]*site     // by the cluster's name
 	witnesses map[string]witnessID // by the witness's name
+	compared  map[string]bool      // the pairs whose clusters have been compared
 }
 
 // site is what was asked of a cluster.
@@ -109,7 +131,7 @@ type site struct {
 
 // New returns a planner.
 func New(opts Options) *Planner {
-	return &Planner{opts: opts, sites: map[string]*site{}, witnesses: map[string]witnessID{}}
+	return &Planner{opts: opts, sites: map[string]*site{}, witnesses: map[string]witnessID{}, compared: map[string]bool{}}
 }
 
 // site asks a cluster who it is, and whether it is the one that the file means.
@@ -143,7 +165,9 @@ func (p *Planner) site(ctx context.Context, c *links.Cluster) *site {
 		s.tables[t.Name] = t
 	}
 	if s.info.ClusterVersion >= metaapi.Version4 {
-		s.pair, s.err = s.control.Pair(ctx)
+		if s.pair, err = s.control.Pair(ctx); p.opts.File.PairOf(c.Name) != nil { // single links need no role that may read it
+			s.err = err
+		}
 	}
 	return s
 }
@@ -176,7 +200,7 @@ func (p *Planner) Plan(ctx context.Context, c *links.Cluster) (*Plan, error) {
 		if k.Pair != "" && out.Set.Pair != nil && !out.maintains(&k) {
 			out.note(k.Name, "its table leaves the pair, and the link stays as a single one; to remove it: pegasus link rm %s", k.Name)
 		} else if k.Pair == "" && !out.maintains(&k) && !slices.ContainsFunc(parts, func(part links.Part) bool { return part.Link.Name == k.Name }) {
-			out.note(k.Name, "the link is not in the file, and is left unchanged; to remove it: pegasus link rm %s", k.Name)
+			out.note(k.Name, "the link "+NotInFile+"; to remove it: pegasus link rm %s", k.Name)
 		}
 	}
 	if err := p.feeds(ctx, out, s); err != nil {
@@ -186,9 +210,11 @@ func (p *Planner) Plan(ctx context.Context, c *links.Cluster) (*Plan, error) {
 		return nil, err
 	}
 	if nodes, ok := s.control.(NodeChecker); ok && p.opts.AskNodes && len(out.Errors) == 0 {
-		askNodes(ctx, out, s, nodes)
+		if askNodes(ctx, out, s, nodes, out.singleLinks(s)); out.pair != nil {
+			err = out.pair.askNodes(ctx, nodes)
+		}
 	}
-	return out, nil
+	return out, err
 }
 
 func (out *Plan) fail(link, format string, args ...any) {
@@ -412,7 +438,7 @@ func (p *Planner) compare(ctx context.Context, out *Plan, s *site, known map[str
 	if err != nil {
 		return err
 	}
-	for _, c := range changes {
+	for at, c := range changes {
 		change := Change{LinkChange: c}
 		switch {
 		case c.Action == "change" && c.Kind == "link":
@@ -429,7 +455,7 @@ func (p *Planner) compare(ctx context.Context, out *Plan, s *site, known map[str
 				change.Settings = Differences(shownRemote(remotes[j]), shownRemote(out.Set.Remotes[i]))
 			}
 		}
-		out.Changes = append(out.Changes, change)
+		out.Changes = slices.Insert(out.Changes, at, change) // before those that follow from a pair
 	}
 	return nil
 }
@@ -457,6 +483,11 @@ func withConnections(own, derived []string) []string {
 
 // Apply carries out a plan that has no errors, and returns what was changed.
 func (p *Planner) Apply(ctx context.Context, plan *Plan) ([]admin.LinkChange, error) {
+	if len(plan.tokens) > 0 {
+		if _, err := plan.tokensTo.control.ChangePolicy(ctx, access.Change{AddTokens: plan.tokens}); err != nil {
+			return nil, fmt.Errorf("copy tokens to cluster %s: %w", plan.tokensTo.cluster.Name, err)
+		}
+	}
 	for _, s := range p.sites {
 		if s.cluster.Name == plan.Cluster {
 			return s.apply(ctx, plan.Set)

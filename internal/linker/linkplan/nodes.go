@@ -24,9 +24,19 @@ const (
 	nodeTimeout = time.Minute
 )
 
+// singleLinks returns the check of a plan's feeds, and of its links outside a pair.
+func (out *Plan) singleLinks(s *site) admin.LinkCheck {
+	check := admin.LinkCheck{LinkSet: out.Set, Partitions: map[string]int{}}
+	check.Links = slices.DeleteFunc(slices.Clone(check.Links), func(k admin.LinkPart) bool { return out.maintains(&admin.Link{LinkPart: k}) })
+	for name, t := range s.tables {
+		check.Partitions[name] = t.Partitions
+	}
+	return check
+}
+
 // askNodes adds what the live nodes find. Each has its own files, so all are asked.
-func askNodes(ctx context.Context, out *Plan, s *site, c NodeChecker) {
-	if len(out.Set.Links)+len(out.Set.Feeds) == 0 {
+func askNodes(ctx context.Context, out *Plan, s *site, c NodeChecker, check admin.LinkCheck) {
+	if len(check.Links)+len(check.Feeds) == 0 {
 		return
 	}
 	nodes, err := c.Nodes(ctx)
@@ -47,10 +57,7 @@ func askNodes(ctx context.Context, out *Plan, s *site, c NodeChecker) {
 			out.note("", "the credentials of node %d were not checked, because it is dead", n.ID)
 		}
 	}
-	check := admin.LinkCheck{LinkSet: out.Set, Cluster: s.cluster.Name, Partitions: map[string]int{}}
-	for name, t := range s.tables {
-		check.Partitions[name] = t.Partitions
-	}
+	check.Cluster = s.cluster.Name
 	ids := slices.Sorted(maps.Keys(addrs))
 	found := make([][]admin.LinkProblem, len(ids))
 	var asking errgroup.Group
@@ -91,7 +98,7 @@ func (out *Plan) addProblems(ids []uint32, found [][]admin.LinkProblem) {
 	}
 	for _, p := range order {
 		f := Finding{Link: p.Link, Feed: p.Feed, What: fmt.Sprintf("on nodes %v: %s", nodes[p], p.What)}
-		if p.Blocks {
+		if out.Brokers = max(out.Brokers, p.Brokers); p.Blocks {
 			out.Blockers = append(out.Blockers, f)
 		} else if !slices.Contains(out.Notes, Finding{p.Link, p.Feed, p.What}) {
 			out.Notes = append(out.Notes, f)

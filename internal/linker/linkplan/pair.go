@@ -48,6 +48,7 @@ func (p *Planner) pair(ctx context.Context, out *Plan, s *site) error {
 			pp.relink(k)
 		}
 	}
+	out.pair = pp
 	return pp.check(ctx)
 }
 
@@ -136,11 +137,9 @@ func (p *pairPlan) adoptable(k *admin.Link, next *admin.LinkPart) error {
 
 // unlinked lists the covered tables of either cluster that have no link with the other one.
 func (p *pairPlan) unlinked(s *site) ([]string, error) {
-	have, err := s.allLinks()
+	have, err := p.linksWith(s)
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(s.tables)), func(table string) bool {
-		return !p.part.Covers(table) || slices.ContainsFunc(have, func(k admin.Link) bool {
-			return k.Table == table && (k.Remote == p.part.Site || k.Remote == p.part.Remote)
-		})
+		return !p.part.Covers(table) || slices.ContainsFunc(have, func(k admin.Link) bool { return k.Table == table })
 	}), err
 }
 
@@ -156,6 +155,7 @@ func pairDifferences(before, after *admin.PairPart) []string {
 			maps.Copy(all, entry)
 		}
 		for _, entry := range slices.Concat(stored.File.Kafka, stored.File.Witnesses) {
+			delete(entry, "ca") // too long to show
 			all[fmt.Sprintf("[%s]", entry["name"])] = entry
 		}
 		return all

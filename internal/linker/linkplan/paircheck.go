@@ -1,24 +1,91 @@
 package linkplan
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// check finds what would keep the pair from working, or would be lost by it.
 func (p *pairPlan) check(ctx context.Context) error {
-	if p.far.err != nil || p.owner() == p.here {
+	if p.checkFolder(ctx); p.far.err != nil {
 		return nil
 	}
-	return p.adoptTables(ctx)
+	owner, standby := p.owner(), p.here
+	if owner == p.here {
+		standby = p.far
+	}
+	// The first plan has what concerns both clusters, because it is applied first.
+	if !p.compared[p.part.Name] {
+		p.compared[p.part.Name] = true
+		if err := cmp.Or(p.checkRoles(owner, standby), p.checkModes(ctx), p.checkAccess(ctx, owner, standby)); err != nil {
+			return err
+		}
+	}
+	if owner == p.here {
+		return nil
+	}
+	p.listEnvs()
+	p.listCopies()
+	return cmp.Or(p.adoptTables(ctx), p.checkSchedules(ctx))
+}
+
+// linksWith lists the links of either cluster that the pair has, or adopts.
+func (p *pairPlan) linksWith(s *site) ([]admin.Link, error) {
+	all, err := s.allLinks()
+	return slices.DeleteFunc(slices.Clone(all), func(k admin.Link) bool {
+		return !p.part.Covers(k.Table) || k.Remote != p.part.Site && k.Remote != p.part.Remote
+	}), err
+}
+
+// checkRoles keeps a cluster without the latest rows from giving its catalog to the other one.
+func (p *pairPlan) checkRoles(owner, standby *site) error {
+	own, ownErr := p.linksWith(owner)
+	others, err := p.linksWith(standby)
+	if err = cmp.Or(ownErr, err); err != nil || standby.pair.Begun() || standby.pair != nil && owner.pair.Owns() {
+		return err
+	}
+	first, second := owner.cluster.Name, standby.cluster.Name
+	elsewhere := slices.IndexFunc(own, func(k admin.Link) bool { return !k.Joining && !k.Holds() })
+	alone := slices.IndexFunc(others, func(k admin.Link) bool {
+		return !slices.ContainsFunc(own, func(o admin.Link) bool { return o.Name == k.Name })
+	})
+	switch begun := owner.pair.Begun(); {
+	case begun && (!owner.pair.Owns() || elsewhere >= 0):
+		p.out.fail("", "only %s has the pair, and is not its writer. If %s has lost its data, first run %s; otherwise %s",
+			first, second, owner.command("site", "failover"), owner.command("site", "unpair", "--keep-links"))
+	case begun && second == p.part.First && slices.ContainsFunc(slices.Collect(maps.Keys(standby.tables)), p.part.Covers):
+		p.out.fail("", "only %s has the pair, and %s has tables of its own. If that cluster was rebuilt, drop them, and the pair copies them again; "+
+			"otherwise first run %s", first, second, owner.command("site", "unpair", "--keep-links"))
+	case elsewhere >= 0:
+		p.out.fail(own[elsewhere].Name, "a pair begins at the writer of all its tables, and %s is not that of %s: name %s first (from), or run %s",
+			first, own[elsewhere].Table, second, owner.command("site", "switch", "--to", first))
+	case alone >= 0:
+		p.out.fail(others[alone].Name, "only %s has this link: apply it at %s too, or run %s", second, first, standby.command("link", "rm", others[alone].Name))
+	}
+	return nil
+}
+
+// listCopies shows the tables that the standby will create.
+func (p *pairPlan) listCopies() {
+	for _, name := range slices.Sorted(maps.Keys(p.far.tables)) {
+		if _, has := p.here.tables[name]; !has && p.part.Covers(name) && !(p.here.pair != nil && p.here.pair.Covers(name)) {
+			p.out.Changes = append(p.out.Changes, Change{LinkChange: admin.LinkChange{Kind: "table", Name: name, Action: "add", What: "a copy from " + p.part.Remote}})
+		}
+	}
 }
 
 // owner returns the cluster whose catalog the other one gets.
 func (p *pairPlan) owner() *site {
-	for _, s := range []*site{p.here, p.far} {
-		if s.pair != nil && s.pair.Owner == s.cluster.Name {
-			return s
+	for _, is := range []func(*admin.Pair) bool{(*admin.Pair).Owns, (*admin.Pair).Begun} {
+		if here := is(p.here.pair); here && !is(p.far.pair) {
+			return p.here
+		} else if !here && is(p.far.pair) {
+			return p.far
 		}
 	}
 	return p.sites[p.part.First]
@@ -41,6 +108,9 @@ func (p *pairPlan) adoptTables(ctx context.Context) error {
 		case rows:
 			p.out.note("", "the rows of table %s are MERGED with those at %s, by last-write-wins", name, p.part.Remote)
 		}
+		p.out.Changes = append(p.out.Changes, Change{LinkChange: admin.LinkChange{
+			Kind: "table", Name: name, Action: "change", What: "becomes the copy of that at " + p.part.Remote,
+		}})
 		p.out.Set.Adopt = append(p.out.Set.Adopt, p.here.tables[name].ID)
 	}
 	return err

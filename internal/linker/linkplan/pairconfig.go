@@ -80,7 +80,7 @@ func (c *PairConfig) part(k *links.Link) (*admin.PairPart, error) {
 
 // PairFile returns a links file, in JSON, with only a pair and the entries that it names.
 func PairFile(f *links.File, x *links.Pair) (json.RawMessage, error) {
-	var w written
+	w := written{Clusters: slices.DeleteFunc(slices.Clone(f.Clusters), func(c links.Cluster) bool { return c.Name != x.From && c.Name != x.To })}
 	if err := w.addPair(f, x); err != nil {
 		return nil, err
 	}
@@ -88,11 +88,6 @@ func PairFile(f *links.File, x *links.Pair) (json.RawMessage, error) {
 }
 
 func (w *written) addPair(f *links.File, x *links.Pair) error {
-	for _, c := range f.Clusters {
-		if c.Name == x.From || c.Name == x.To {
-			w.addCluster(c)
-		}
-	}
 	for _, k := range f.Kafka {
 		if k.Name == x.Kafka || k.Name == x.ReverseKafka {
 			w.addKafka(k)

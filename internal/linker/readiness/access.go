@@ -64,8 +64,10 @@ func (c *comparison) grants(ctx context.Context) error {
 	}
 	writer, standby := &holder{site: c.writer, Policy: policy}, &holder{site: c.standby, Policy: there}
 	unread := cmp.Or(writer.readRevocations(ctx, standby), standby.readRevocations(ctx, writer))
-	c.revocations(writer, standby)
-	c.revocations(standby, writer)
+	if c.pair == nil {
+		c.revocations(writer, standby)
+		c.revocations(standby, writer)
+	}
 	c.missingAccess(writer, standby)
 	c.extraAccess(writer, standby)
 	return cmp.Or(unread, c.admins(ctx, writer, standby), doubtfulToken(writer, standby))
@@ -140,7 +142,7 @@ func (c *comparison) revocations(ended, other *holder) {
 
 func (c *comparison) missingAccess(writer, standby *holder) {
 	for _, g := range writer.Grants {
-		if g.Role == access.LinkPeer || !c.covers(func(table string) bool { return g.Table == "" || g.Covers(table) }) {
+		if g.Role == access.LinkPeer || c.sharesGrant(g) || !c.covers(func(table string) bool { return g.Table == "" || g.Covers(table) }) {
 			continue
 		}
 		wanted := g
@@ -148,19 +150,22 @@ func (c *comparison) missingAccess(writer, standby *holder) {
 			c.once(writer, g, standby.change("grant", wanted),
 				"%s lacks the grant of %s; if it was revoked there, revoke it at %s instead", standby.Name, wanted, writer.Name)
 		}
-		if tokens := writer.validTokens(g.Principal); len(tokens) > 0 && len(standby.validTokens(g.Principal)) == 0 {
+		if tokens := writer.validTokens(g.Principal); c.pair == nil && len(tokens) > 0 && len(standby.validTokens(g.Principal)) == 0 {
 			c.once(writer, tokens[0], standby.command("security", "token", "add", g.Principal, "FILE"),
 				"%s has a valid token at %s, and none at %s", g.Principal, writer.Name, standby.Name)
 		}
 	}
 }
 
+// sharesGrant reports whether a pair keeps a grant equal.
+func (c *comparison) sharesGrant(g access.Grant) bool { return c.pair != nil && c.pair.SharesGrant(g) }
+
 // extraAccess leaves out the grants that reach no linked table.
 func (c *comparison) extraAccess(writer, standby *holder) {
 	for _, g := range standby.Grants {
 		reaches, extra := false, false
 		for table, copied := range c.tables {
-			if g.Role != access.LinkPeer && (g.Table == "" || g.Covers(copied)) {
+			if g.Role != access.LinkPeer && !c.sharesGrant(g) && (g.Table == "" || g.Covers(copied)) {
 				reaches, extra = true, extra || !writer.allows(g, table)
 			}
 		}

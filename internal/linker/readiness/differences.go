@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/pairing"
 )
 
 // Kinds of Difference.
@@ -40,6 +40,7 @@ func Word(text string) string {
 // comparison collects the differences of one direction.
 type comparison struct {
 	*direction
+	pair       *admin.Pair // nil without one
 	onlyLinked bool
 	kind       string
 	told       map[string]bool // see once
@@ -47,8 +48,11 @@ type comparison struct {
 }
 
 func (r *Report) compare(ctx context.Context, d *direction, q *Query, told map[string]bool) {
-	c := &comparison{direction: d, onlyLinked: q.OnlyLinked, told: told}
+	c := &comparison{direction: d, pair: r.Pair, onlyLinked: q.Group != "" || r.Pair != nil, told: told}
 	checks := []func(context.Context) error{c.unlinked, c.envs, c.grants, c.schedules, c.archives, c.feeds}
+	if r.Pair != nil {
+		checks = append(checks[:3], c.pairedSchedules, c.pairedArchives, c.pairedFeeds)
+	}
 	for i, kind := range Kinds {
 		if slices.Contains(q.Ignore, kind) {
 			continue
@@ -129,27 +133,21 @@ func (c *comparison) unlinked(ctx context.Context) error {
 	return err
 }
 
-// staysLocal reports whether an env starts something once, or is about its cluster's own sites.
-func staysLocal(env string) bool {
-	return strings.HasPrefix(env, "manual_compact.once.") || strings.HasPrefix(env, "restore.") ||
-		env == spread.HomeSitesEnv || env == spread.AllowMajorityEnv
-}
-
 func (c *comparison) envs(ctx context.Context) error {
 	tables, standbys, err := c.tablesOf(ctx)
 	for _, t := range tables {
 		there := named(standbys, c.tables[t.Name])
-		if there == nil {
+		if there == nil || c.sharesTable(t.Name) {
 			continue
 		}
 		for _, env := range slices.Sorted(maps.Keys(t.Envs)) {
-			if value := t.Envs[env]; there.Envs[env] != value && !staysLocal(env) {
+			if value := t.Envs[env]; there.Envs[env] != value && !pairing.StaysLocal(env) {
 				c.add(fmt.Sprintf("table %s has %s=%q at %s, and %q at %s", t.Name, env, value, c.writer.Name, there.Envs[env], c.standby.Name),
 					"table", "env", "set", there.Name, env+"="+value)
 			}
 		}
 		for _, env := range slices.Sorted(maps.Keys(there.Envs)) {
-			if _, wanted := t.Envs[env]; !wanted && !staysLocal(env) {
+			if _, wanted := t.Envs[env]; !wanted && !pairing.StaysLocal(env) {
 				c.add(fmt.Sprintf("table %s has %s=%q only at %s", there.Name, env, there.Envs[env], c.standby.Name), "table", "env", "unset", there.Name, env)
 			}
 		}

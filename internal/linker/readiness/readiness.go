@@ -35,6 +35,8 @@ type Control interface {
 	Schedules(ctx context.Context) ([]admin.Schedule, error)
 	Streams(ctx context.Context) ([]admin.Stream, error)
 	Feeds(ctx context.Context) ([]admin.Feed, error)
+	Jobs(ctx context.Context) ([]admin.Job, error)
+	Pair(ctx context.Context) (*admin.Pair, error)
 }
 
 // Site is one of the two clusters.
@@ -50,7 +52,7 @@ type Query struct {
 	Here, There Site
 	Third       []*linkverdict.Site // the other clusters that the tables are linked with
 	Links       []admin.Link        // as Here has them
-	OnlyLinked  bool                // leave out what is about no table of Links
+	Group       string              // of Links, if any: leave out what is about none of their tables
 	Ignore      []string            // of Kinds
 }
 
@@ -60,6 +62,8 @@ type Report struct {
 	Links       []Link       `json:"links"`
 	Differences []Difference `json:"differences"`
 	Unknown     []string     `json:"unknown,omitempty"` // what could not be compared, and why
+	// The pair of the two clusters, as the owner of its catalog sees it if that answers.
+	Pair *admin.Pair `json:"pair,omitempty"`
 }
 
 // Link is one direction of a link. An active-active link has two.
@@ -82,6 +86,7 @@ type site struct {
 	Site
 	err   error // why its links or partitions are unknown
 	links map[string]admin.Link
+	pair  *admin.Pair     // with the other cluster
 	down  map[string]bool // tables with a partition that has no leader
 }
 
@@ -95,6 +100,9 @@ func (s *site) read(ctx context.Context) {
 	var partitions []admin.Partition
 	if err == nil {
 		partitions, err = s.Control.Partitions(ctx, "")
+	}
+	if err == nil {
+		s.pair, err = admin.PairOf(ctx, s.Control)
 	}
 	s.err, s.links, s.down = err, map[string]admin.Link{}, map[string]bool{}
 	for _, k := range list {
@@ -125,13 +133,15 @@ func Check(ctx context.Context, q Query) Report {
 	reading.Wait()
 	r := Report{Differences: []Difference{}}
 	out, in := &direction{here, there, map[string]string{}}, &direction{there, here, map[string]string{}}
-	selected, worst := map[string]bool{}, linkverdict.Yes
+	here.keepPair(there, q.Group)
+	there.keepPair(here, q.Group)
+	selected, worst := map[string]bool{}, r.judgePair(here, there)
 	for _, k := range q.Links {
-		selected[k.Name] = true
+		selected[k.Name] = !k.Dropping
 	}
 	near := here.reported()
 	if near.Err != nil { // it has answered a moment ago
-		near.Links, near.Err, worst = q.Links, nil, linkverdict.Unknown
+		near.Links, near.Err, worst = q.Links, nil, max(worst, linkverdict.Unknown)
 	}
 	others := append([]*linkverdict.Site{there.reported()}, q.Third...)
 	for _, d := range linkverdict.Judge(near, others, func(k *admin.Link) bool { return selected[k.Name] }) {
@@ -142,12 +152,16 @@ func Check(ctx context.Context, q Query) Report {
 		if d.Outbound() == d.Reversed() {
 			way, table, copied = in, copied, table
 		}
-		way.tables[table], worst = copied, max(worst, d.TakeOver())
+		answer := d.TakeOver()
+		if d.Near.Joining { // the other tables fail over without it
+			answer = linkverdict.Partly
+		}
+		way.tables[table], worst = copied, max(worst, answer)
 		r.Links = append(r.Links, linkOf(d, table))
 	}
 	told := map[string]bool{}
 	for _, d := range []*direction{out, in} {
-		if len(d.tables) > 0 {
+		if len(d.tables) > 0 || len(r.Links) == 0 && d.writer.pair.Owns() {
 			r.compare(ctx, d, &q, told)
 		}
 	}

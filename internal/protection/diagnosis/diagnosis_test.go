@@ -32,3 +32,5 @@ func TestUnreadableStreamsAreUnknown(t *testing.T) {
 		t.Errorf("got %s", text)
 	}
 }
+
+func (unreadable) Pair(context.Context) (*admin.Pair, error) { return nil, nil }

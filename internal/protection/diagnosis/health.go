@@ -3,9 +3,11 @@ package diagnosis
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
@@ -27,6 +29,7 @@ func Health(ctx context.Context, survey *admin.Survey, c admin.Observed) admin.H
 		links = append(links, FeedAsLink(f))
 	}
 	addFindings(&h, linkverdict.Judge(&linkverdict.Site{Name: h.Cluster, Links: links}, nil, nil))
+	h.Warnings = append(h.Warnings, pairWarnings(ctx, c)...)
 	streams, err := c.Streams(ctx)
 	if err != nil {
 		warn("the state of log archives is unknown: %v", err)
@@ -46,6 +49,22 @@ func Health(ctx context.Context, survey *admin.Survey, c admin.Observed) admin.H
 		warn("link %s", line)
 	}
 	return h
+}
+
+func pairWarnings(ctx context.Context, c admin.PairReader) (list []string) {
+	p, err := c.Pair(ctx)
+	if err != nil && !admin.Refused(err, http.StatusForbidden) { // the backup role reads the health too
+		return []string{fmt.Sprintf("the state of a pair is unknown: %v", err)}
+	} else if p == nil {
+		return nil
+	}
+	for _, text := range p.Troubles() {
+		list = append(list, fmt.Sprintf("pair %s: %s", p.Name, text))
+	}
+	if n := len(p.Unprotected()); n > 0 {
+		list = append(list, fmt.Sprintf("pair %s: a failover would leave out %s: see pegasus site status", p.Name, units.Plural(n, "unprotected table")))
+	}
+	return list
 }
 
 func stuckBacklogs(jobs []admin.Job) []string {

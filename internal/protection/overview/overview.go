@@ -234,6 +234,11 @@ func (f *Facts) standby(s Standby) Answer {
 			a.add("link "+k.Link+": "+text, "")
 		}
 	}
+	if p := s.Pair; p != nil && len(sites) == 0 {
+		if sites = []string{p.Site}; p.Owns() {
+			sites[0] = p.Remote
+		}
+	}
 	for _, d := range s.Differences {
 		a.add(d.What, d.Fix)
 	}
@@ -247,6 +252,9 @@ func (f *Facts) standby(s Standby) Answer {
 		a.Verdict = Unknown
 	}
 	a.Summary = fmt.Sprintf("could %s take over: %s", strings.Join(slices.Compact(sites), " or "), s.TakeOver)
+	if s.Pair != nil && s.Pair.Owner != "" {
+		a.Summary += "; " + s.Pair.Owner + " owns the pair's catalog"
+	}
 	return a
 }
 

@@ -18,7 +18,8 @@ import (
 
 // Context is the address of a cluster and the credentials for it. It names files, and holds no secret.
 type Context struct {
-	// Sites names the contexts of linked clusters, the preferred one first. It excludes the other fields.
+	// Sites names the contexts of linked clusters, the preferred one first. It excludes the other fields,
+	// except a TokenFile for all sites.
 	Sites []string `yaml:"sites,omitempty" json:"sites,omitempty"`
 
 	Meta       []string `yaml:"meta,omitempty" json:"meta"`
@@ -81,9 +82,18 @@ func (c Contexts) Named(name string) (Context, error) {
 		}
 	}
 	if len(found.Sites) > 0 {
-		return c.Contexts[found.Sites[0]], nil
+		return c.site(found, 0), nil
 	}
 	return found, nil
+}
+
+// site returns one site of a context with several.
+func (c Contexts) site(several Context, i int) Context {
+	site := c.Contexts[several.Sites[i]]
+	if several.TokenFile != "" {
+		site.CertFile, site.KeyFile, site.TokenFile = "", "", several.TokenFile
+	}
+	return site
 }
 
 // Site is one cluster of a context with several.
@@ -94,13 +104,14 @@ type Site struct {
 
 // Sites returns the sites of the context that Resolve has applied to k, nil if it has only one.
 func (k ClientKeys) Sites(all Contexts, origins Origins) (sites []Site) {
-	names, from := all.Contexts[cmp.Or(k.Context, all.Current)].Sites, origins["client.meta"]
+	several := all.Contexts[cmp.Or(k.Context, all.Current)]
+	names, from := several.Sites, origins["client.meta"]
 	if len(names) == 0 || !slices.Equal(k.Meta, all.Contexts[names[0]].Meta) || strings.HasPrefix(from, "flag ") || k.Context == "" && from != "default" {
 		return nil
 	}
 	sites = []Site{{names[0], k}}
-	for _, name := range names[1:] {
-		sites = append(sites, Site{name, k.With(all.Contexts[name])})
+	for i, name := range names[1:] {
+		sites = append(sites, Site{name, k.With(all.site(several, i+1))})
 	}
 	return sites
 }

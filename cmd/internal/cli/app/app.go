@@ -26,7 +26,7 @@ import (
 // App is what the commands of one command line share: the streams, the client's configuration, and the ways to a cluster, which
 // tests replace.
 type App struct {
-	// Sites are those of a context with several. Client is then the first.
+	// Sites are those of a context with several. Client is then the one that is addressed.
 	Sites          []config.Site
 	Root           func(*App) *cobra.Command
 	Stdin          io.Reader

@@ -33,7 +33,6 @@ type Cluster interface {
 	ApplyLinks(ctx context.Context, set admin.LinkSet) ([]admin.LinkChange, error)
 	ResolveLink(ctx context.Context, name string, q admin.Resolve) error
 	ChangePolicy(ctx context.Context, c access.Change) (int64, error)
-	Pair(ctx context.Context) (*admin.Pair, error)
 	Protection(ctx context.Context) (admin.Protection, error)
 	RebuildPlan(ctx context.Context) (admin.Rebuild, error)
 	RebuildMeta(ctx context.Context, plan admin.Rebuild) error
@@ -81,6 +80,7 @@ func (a *App) WithCluster(cmd *cobra.Command, body func(ctx context.Context, c C
 		a.Warn(fmt.Sprintf("no context is current, so this addresses the default cluster at %s: choose one of %v with --context or pegasus context use",
 			a.Client.Meta[0], a.Contexts.Names()))
 	}
+	site := a.addressOwner(cmd)
 	c, err := a.Connect(a.Client)
 	if err != nil {
 		return err
@@ -96,7 +96,8 @@ func (a *App) WithCluster(cmd *cobra.Command, body func(ctx context.Context, c C
 		err = closed
 	}
 	if len(a.Sites) > 1 && errors.Is(err, admin.ErrUnreachable) {
-		err = fmt.Errorf("%w\nthis command addresses only the context's first site, %s: for another, use --context %s", err, a.Sites[0].Name, a.Sites[1].Name)
+		err = fmt.Errorf("%w\nthis command addresses only the context's %s site, %s: for another, use --context %s",
+			err, []string{"first", "second"}[site], a.Sites[site].Name, a.Sites[1-site].Name)
 	}
 	return Classify(err)
 }

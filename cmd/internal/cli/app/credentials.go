@@ -17,6 +17,11 @@ import (
 // credentials of its own context, or none, and never those of --meta.
 func (a *App) KeysFor(name string, metas []string) config.ClientKeys {
 	keys := a.Client
+	for _, s := range a.Sites {
+		if config.Overlap(s.Meta, metas) {
+			keys = s.ClientKeys
+		}
+	}
 	if !config.Overlap(keys.Meta, metas) {
 		other := a.Contexts
 		other.Current = ""

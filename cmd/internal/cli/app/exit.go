@@ -14,6 +14,7 @@ const (
 	ExitUsage        = 2
 	ExitPrecondition = 3  // nothing was done: what was asked does not fit the state of the cluster or the machine
 	ExitUnhealthy    = 10 // it worked, and what it looked at is not well
+	ExitPending      = 11 // a revocation is in effect here, and not yet at the other site of the pair
 )
 
 // CodeError is an error that decides the exit code.

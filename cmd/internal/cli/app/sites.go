@@ -10,7 +10,7 @@ import (
 )
 
 // FollowsSites is the annotation of a group of commands that read and write rows. With a context of
-// several sites they follow each table's writable site, while all others address the first.
+// several sites they follow each table's writable site, while all others address one: see FollowsOwner.
 const FollowsSites = "follows-sites"
 
 // Rows returns the options of an SDK client for such a command. edit, unless nil, changes the keys of

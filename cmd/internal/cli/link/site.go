@@ -22,16 +22,19 @@ import (
 )
 
 // SiteCommand returns `pegasus site`.
-func SiteCommand(a *app.App) *cobra.Command {
-	cmd := app.Group("site", "Check, switch over, fail over and fail back all links between two clusters",
-		newSiteStatusCmd(a), newSiteSwitchCmd(a), newSiteFailoverCmd(a), newSiteFailbackCmd(a))
+func SiteCommand(a *app.App, writeContexts func(*app.App) error) *cobra.Command {
+	cmd := app.Group("site", "Pair two clusters, and check, switch over, fail over and fail back all their links",
+		newSitePairCmd(a, writeContexts), newSiteStatusCmd(a), newSiteSwitchCmd(a), newSiteFailoverCmd(a), newSiteFailbackCmd(a), newSiteUnpairCmd(a))
 	cmd.Long = `Act on all links between the cluster at --meta and another one, or with --group on those that the
 links file gives that group. Each change is one job on the cluster, which checks every link before it
 changes any. A command leaves out the links that it has nothing to do for, so it is safe to repeat.
 --link acts on one link, also if that has failed over before.
 
+In a pair, the catalog moves with the writes, and new tables are left out until they are protected.
+
 See docs/runbooks/site-lost.md, and docs/guides/site-failover.md for automatic failover.`
-	cmd.Example = `  pegasus site status
+	cmd.Example = `  pegasus site pair paris rome --kafka kafka1:9092
+  pegasus site status
   pegasus site switch --to rome --reason "maintenance in paris"
   pegasus site failover --context rome --dry-run`
 	return cmd
@@ -47,9 +50,22 @@ func selectionFlags(cmd *cobra.Command) *selection {
 	return s
 }
 
+// linksAndPair lists a cluster's links. One without a name stands for its pair, which may have no tables.
+func linksAndPair(ctx context.Context, c app.Cluster) ([]admin.Link, error) {
+	all, err := c.Links(ctx)
+	if err != nil {
+		return nil, err
+	}
+	pair, err := admin.PairOf(ctx, c)
+	if pair != nil {
+		all = append(all, admin.Link{LinkPart: admin.LinkPart{Remote: pair.Remote, Group: pair.Name}})
+	}
+	return all, err
+}
+
 // links returns the other cluster, and this one's parts of the selected links.
 func (s *selection) links(ctx context.Context, c app.Cluster) (admin.Remote, []admin.Link, error) {
-	all, err := c.Links(ctx)
+	all, err := linksAndPair(ctx, c)
 	if err != nil {
 		return admin.Remote{}, nil, err
 	}
@@ -66,7 +82,7 @@ func (s *selection) links(ctx context.Context, c app.Cluster) (admin.Remote, []a
 	remote := func(k admin.Link) string { return k.Remote }
 	switch peers := names(list, remote); {
 	case len(all) == 0:
-		return admin.Remote{}, nil, app.Preconditionf("this cluster has no links: see pegasus link apply")
+		return admin.Remote{}, nil, app.Preconditionf("this cluster has no links: see pegasus site pair, or pegasus link apply")
 	case strings.Contains(s.peer, ","):
 		return admin.Remote{}, nil, app.Usagef("--peer %s: only a failover takes several clusters; run this command for each in turn", s.peer)
 	case len(list) == 0:
@@ -75,8 +91,12 @@ func (s *selection) links(ctx context.Context, c app.Cluster) (admin.Remote, []a
 	case len(peers) > 1:
 		return admin.Remote{}, nil, app.Usagef("this cluster has links with %s: choose one with --peer", strings.Join(peers, " and "))
 	}
-	far, err := remoteOf(ctx, c, list[0].RemoteID)
-	return far, list, err
+	remotes, err := c.Remotes(ctx)
+	i := slices.IndexFunc(remotes, func(r admin.Remote) bool { return r.Name == list[0].Remote })
+	if i < 0 {
+		return admin.Remote{}, nil, cmp.Or(err, app.Preconditionf("cluster %s is not linked with this one any more", list[0].Remote))
+	}
+	return remotes[i], slices.DeleteFunc(list, func(k admin.Link) bool { return k.Name == "" }), nil
 }
 
 // activeActive reports whether a link was applied with direction: both.
@@ -91,6 +111,8 @@ type siteCmd struct {
 	peer   admin.Remote
 	links  []admin.Link
 	dryRun bool
+	ends   []*pairEnd // of the pair that the links belong to, this cluster first
+	unsent []admin.CatalogChange
 }
 
 // siteCommand completes a command that runs a job of KindSite, or with --link a job of the kind action.
@@ -112,7 +134,7 @@ func siteCommand(a *app.App, cmd *cobra.Command, action, whose string, body func
 		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {
 			s := &siteCmd{handoverCmd: h, dryRun: *dryRun}
 			if j.Link != "" {
-				return body(ctx, s)
+				return s.inPair(ctx, action, selected, body)
 			}
 			peers := []string{selected.peer}
 			if action == handover.KindFailover {
@@ -128,7 +150,7 @@ func siteCommand(a *app.App, cmd *cobra.Command, action, whose string, body func
 				peers[i], s.peer, s.links = peer.Name, peer, append(s.links, links...)
 			}
 			s.peer.Name = strings.Join(peers, ",") // a failover uses only the name
-			return body(ctx, s)
+			return s.inPair(ctx, action, selected, body)
 		})
 	}
 	return j
@@ -319,7 +341,8 @@ it acknowledged and the other cluster never received. Its nodes first save those
 under lost/ in their data directories, from which pegasus link undelete restores them.
 
 Afterwards the links run again, and the cluster that took over still accepts the writes: move them
-back with pegasus site switch. Run the failback at either cluster.`,
+back with pegasus site switch. Run the failback at either cluster. In a pair, it also lists the changes
+of the catalog that the lost cluster never sent.`,
 		Example: "  pegasus site failback\n  pegasus site switch --to paris",
 	}
 	yes := app.YesFlag(cmd)
@@ -358,13 +381,14 @@ func (s *siteCmd) failBack(ctx context.Context, yes bool) error {
 	question := fmt.Sprintf("resync %s: DELETE or roll back the rows that the other cluster never received (they are saved: pegasus link undelete)",
 		strings.Join(parts, " and "))
 	if s.dryRun {
-		return s.a.Out.Print(app.Done{DryRun: true, What: question})
+		return s.a.Out.Print(failbacksView{app.Done{DryRun: true, What: question}, s.unsent})
 	}
 	what := fmt.Sprintf("resynced %s. Writes that were rolled back are saved there: pegasus link undelete TABLE --dry-run counts them", strings.Join(parts, " and "))
-	return s.a.Change(false, what, func() error {
-		if err := s.a.Confirm(ctx, yes, question, s.peer.Name); err != nil {
-			return err
-		}
-		return s.run(ctx)
-	})
+	if err := s.a.Confirm(ctx, yes, question, s.peer.Name); err != nil {
+		return err
+	}
+	if err := s.run(ctx); err != nil {
+		return err
+	}
+	return s.a.Out.Print(failbacksView{app.Done{What: what}, s.unsent})
 }

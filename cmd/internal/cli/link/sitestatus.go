@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/linker/readiness"
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/protection/overview"
@@ -35,8 +36,13 @@ func (v readinessView) Table() render.Table {
 		}
 	}
 	notes := problems.Lines()
+	if p := v.Pair; p != nil {
+		t.Empty = "no table is linked"
+		notes = slices.Insert(notes, 0, fmt.Sprintf("Pair %s covers %s. Its catalog is changed at %s.",
+			p.Name, units.Plural(len(p.Tables), "table"), cmp.Or(p.Owner, "neither site at the moment")))
+	}
 	for _, d := range v.Differences {
-		notes = append(notes, d.Kind+": "+d.What+"\n  fix: "+d.Fix)
+		notes = append(notes, strings.TrimSuffix(d.Kind+": "+d.What+"\n  fix: "+d.Fix, "\n  fix: "))
 	}
 	for _, text := range v.Unknown {
 		notes = append(notes, "unknown: "+text)
@@ -50,7 +56,10 @@ func newSiteStatusCmd(a *app.App) *cobra.Command {
 		Use:   "status",
 		Short: "Show whether the other site could take over now",
 		Long: `Show whether the standby of each link could take over now, how far it lags, and whether that would
-be automatic. Links copy only rows, so the command also lists what applications would miss there: tables
+be automatic. For a pair, it shows who owns the catalog, the unprotected tables, pending changes and
+revocations, and the schedules and feeds that fail at the standby.
+
+Single links copy only rows, so the command lists what applications would miss at their standby: tables
 without a link, envs, grants, tokens, backup schedules, log archives and change feeds. Each comes with
 the command that fixes it. Access that only the standby still allows is listed too.
 
@@ -93,7 +102,7 @@ func ignoreFlag(cmd *cobra.Command) *[]string {
 func StandbyFlags(a *app.App, cmd *cobra.Command) func(context.Context, app.Cluster) ([]overview.Standby, error) {
 	ignore := ignoreFlag(cmd)
 	return func(ctx context.Context, c app.Cluster) (list []overview.Standby, _ error) {
-		all, err := c.Links(ctx)
+		all, err := linksAndPair(ctx, c)
 		for _, k := range all {
 			if !slices.ContainsFunc(list, func(s overview.Standby) bool { return s.Peer == k.Remote }) {
 				r, err := (&selection{peer: k.Remote}).readiness(ctx, a, c, *ignore)
@@ -129,6 +138,6 @@ func (s *selection) readiness(ctx context.Context, a *app.App, c app.Cluster, ig
 	return readiness.Check(ctx, readiness.Query{
 		Here:  readiness.Site{Name: info.Name, ID: info.ID, Flag: a.Addressing(info.Name, a.Client.Meta), Control: c},
 		There: readiness.Site{Name: peer.Name, ID: peer.ID, Flag: a.Addressing(peer.Name, peer.Meta), Control: far},
-		Third: third, Links: list, OnlyLinked: s.group != "", Ignore: ignore,
+		Third: third, Links: list, Group: s.group, Ignore: ignore,
 	}), nil
 }

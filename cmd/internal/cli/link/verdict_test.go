@@ -105,7 +105,7 @@ func (x topology) verdicts(t *testing.T) (verdicts, codes string) {
 	var p admin.Protection
 	x.Sites["a"].Protections = []admin.Protection{x.protection(t)}
 	status, why := run(link.Command, "link status ab", new(any)), run(link.Command, "link why ab", new(any))
-	if (run(link.SiteCommand, "site status --peer b --ignore schedules", &site) == app.ExitOK) != (site.TakeOver == readiness.Yes) ||
+	if (run(siteCommand, "site status --peer b --ignore schedules", &site) == app.ExitOK) != (site.TakeOver == readiness.Yes) ||
 		(run(cluster.Command, "cluster health", &health) == app.ExitOK) != health.Healthy ||
 		(run(cluster.Command, "cluster protection", &p) == app.ExitOK) != (p.Tables[0].Status == admin.Protected) {
 		t.Errorf("an exit status contradicts its output: %+v, %+v, %+v", site, health, p)
@@ -271,7 +271,7 @@ func TestVerdictsOnSetUps(t *testing.T) {
 }
 
 func (x topology) siteStatus(t *testing.T, at, peer string) (r readiness.Report) {
-	got := x.Run(at, link.SiteCommand, "site status --ignore schedules -o json --peer "+peer)
+	got := x.Run(at, siteCommand, "site status --ignore schedules -o json --peer "+peer)
 	testenv.Must(t, json.Unmarshal([]byte(got.Stdout), &r))
 	return r
 }
@@ -374,3 +374,5 @@ func TestUnfinishedBacklogJobIsMentioned(t *testing.T) {
 type noFolders struct{ protection.Notes }
 
 func (noFolders) FolderNotes() (retention.Notes, bool) { return retention.Notes{}, true }
+
+func siteCommand(a *app.App) *cobra.Command { return link.SiteCommand(a, nil) }

@@ -36,7 +36,8 @@ func newLinkVerifyCmd(a *app.App) *cobra.Command {
 		Short: "Compare a live table with its copy or its feed, and list the keys that differ",
 		Long: `Compare a table with its copy while both accept writes, and list the keys that
 differ. Both sides read all their rows once. With -f FILE the clusters come from the links file, and
-LINK defaults to all its links. Without a file, run this at the target (--meta).
+LINK defaults to all its links. Without a file, run this at the target (--meta). With neither, it
+compares all tables of the cluster's pair.
 
 The comparison covers writes up to the time that both sides have fully received. Keys in transit are
 rechecked until they arrive, for up to --patience. Exits with status 10 if keys differ or remain
@@ -52,6 +53,7 @@ with the table. Keys that are written meanwhile are left out. It keeps the keys 
 partitions in the temporary directory (TMPDIR). To repair a feed, use pegasus link resync.`,
 		Example: `  pegasus link verify users-to-rome
   pegasus link verify -f links.yaml
+  pegasus link verify                                        # all tables of a pair
   pegasus link verify users-to-rome -f links.yaml --repair   # copy the source's rows to the target`,
 		Args: cobra.MaximumNArgs(1),
 	}
@@ -152,19 +154,23 @@ func addRepairs(r, earlier *verify.Report) {
 
 // comparisons are the links that are meant.
 func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (list []comparison, err error) {
-	if *f.file == "" {
-		if name == "" {
-			return nil, app.Usagef("specify a LINK, or -f FILE for all links in a file")
-		}
+	if *f.file == "" && name != "" {
 		one, err := comparisonAt(a, cmd, name, f)
 		return []comparison{one}, err
 	}
-	file, err := readLinks(*f.file)
+	file, err := fileToVerify(a, cmd, *f.file)
 	if err != nil {
 		return nil, err
 	}
 	if feed, ok := feedInFile(a, file, name); ok {
 		return []comparison{feed}, nil
+	}
+	for i := range file.Pairs {
+		if !slices.ContainsFunc(file.Links, func(k links.Link) bool { return k.Name == name }) {
+			if err := addPairLinks(cmd.Context(), a, file, &file.Pairs[i], name == ""); err != nil {
+				return nil, err
+			}
+		}
 	}
 	for i := range file.Clusters {
 		c := &file.Clusters[i]
@@ -178,6 +184,9 @@ func comparisons(a *app.App, cmd *cobra.Command, name string, f *verifyFlags) (l
 				from: clusterTable{p.Receive.Source.Name, p.Receive.SourceTable}, to: clusterTable{c.Name, p.Table}, target: a.KeysFor(c.Name, c.Meta),
 			})
 		}
+	}
+	if len(list) == 0 && name == "" && len(file.Pairs) > 0 {
+		return nil, app.Preconditionf("pair %s has no tables to compare", file.Pairs[0].Name)
 	}
 	if len(list) == 0 && name == "" && len(file.Feeds) > 0 {
 		return nil, app.Preconditionf("%s has only change feeds: name one, such as %s", *f.file, file.Feeds[0].Name)

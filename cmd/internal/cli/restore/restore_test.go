@@ -122,7 +122,7 @@ func TestRestoreLinksAndSchedules(t *testing.T) {
 	l := clitest.NewLinked(t, text)
 	l.Paris.ClusterInfo.Metas = []admin.Meta{{Client: "10.1.0.1:34601"}}
 	l.Want("paris", "apply -f FILE --no-kafka-check", 0)
-	raw, err := linkplan.FileOf(l.Paris.ClusterInfo, l.Paris.LinkList, l.Paris.RemoteList)
+	raw, err := linkplan.FileOf(l.Paris.ClusterInfo, nil, l.Paris.LinkList, l.Paris.RemoteList)
 	if err != nil {
 		t.Fatal(err)
 	}

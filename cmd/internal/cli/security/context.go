@@ -39,13 +39,16 @@ func saveContexts(a *app.App, dryRun bool, what string) error {
 	if err := checkWrite(output{path: path}); err != nil {
 		return err
 	}
-	return a.Change(dryRun, what+" in "+path, func() error {
-		data, err := yaml.Marshal(a.Contexts)
-		if err != nil {
-			return err
-		}
-		return write(output{path, data, private})
-	})
+	return a.Change(dryRun, what+" in "+path, func() error { return WriteContexts(a) })
+}
+
+// WriteContexts replaces the file of contexts by a.Contexts.
+func WriteContexts(a *app.App) error {
+	data, err := yaml.Marshal(a.Contexts)
+	if err != nil {
+		return err
+	}
+	return write(output{a.Client.ContextsPath(), data, private})
 }
 
 func newContextSetCmd(a *app.App) *cobra.Command {
@@ -58,7 +61,9 @@ Commands that reach both ends of a link use the context that has the other clust
 its addresses. One cluster's credentials are never sent to another.
 
 --sites combines the contexts of linked clusters. With it, kv, bench, redis and router follow each
-table's writable site, and all other commands address the first site.`,
+table's writable site. If the sites are a pair, commands about tables, access, backups and links
+address the owner of its catalog. All others address the first site. With --token-file, that token
+is presented to every site, in place of the identities in their contexts.`,
 		Example: `  pegasus context set east --meta 10.0.0.1:34601 --ca ca.crt --cert admin.crt --key admin.key --use
   pegasus context set west --meta 10.1.0.1:34601 --ca west-ca.crt --token-file west.token
   pegasus context set shop --sites east,west`,
@@ -76,8 +81,8 @@ table's writable site, and all other commands address the first site.`,
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		switch {
-		case len(c.Sites) > 0 && (cmd.Flag("meta").Changed || a.Client.With(c).Secured() || c.KeyFile != ""):
-			return app.Usagef("--sites excludes --meta and credentials: each site has its own context")
+		case len(c.Sites) > 0 && (cmd.Flag("meta").Changed || c.TLS || c.CAFile+c.CertFile+c.KeyFile+c.ServerName != ""):
+			return app.Usagef("--sites excludes --meta and credentials other than --token-file: each site has its own context")
 		case len(c.Sites) == 0 && !cmd.Flag("meta").Changed:
 			return app.Usagef("--meta is missing: give the addresses of the cluster's control plane")
 		case args[0] == "":
@@ -159,7 +164,7 @@ func (list contextList) Table() render.Table {
 			current = "yes"
 		}
 		if len(c.Sites) > 0 {
-			t.Rows = append(t.Rows, []string{c.Name, current, "sites " + strings.Join(c.Sites, ","), "of each site"})
+			t.Rows = append(t.Rows, []string{c.Name, current, "sites " + strings.Join(c.Sites, ","), cmp.Or(c.TokenFile, "of each site")})
 			continue
 		}
 		t.Rows = append(t.Rows, []string{c.Name, current, strings.Join(c.Meta, ","), cmp.Or(c.TokenFile, c.CertFile, "none")})

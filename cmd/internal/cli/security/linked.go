@@ -14,8 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 )
 
-// Each cluster has its own policy, and links copy only rows. A revocation therefore names the clusters
-// at which those rows can still be reached.
+// Outside a pair each cluster has its own policy, and links copy only rows. A revocation therefore names the
+// clusters at which those rows can still be reached.
 
 // askWithin bounds the wait for a linked cluster.
 const askWithin = 10 * time.Second
@@ -30,18 +30,20 @@ type linkedCluster struct {
 type remainder func(ctx context.Context, c app.Cluster, at linkedCluster) ([]string, error)
 
 // revokeAndCompare makes a change, and then warns of each linked cluster that has a remainder or does not say.
-func revokeAndCompare(ctx context.Context, a *app.App, c app.Cluster, principal string, change func() error, left remainder) error {
+func revokeAndCompare(ctx context.Context, a *app.App, c app.Cluster, principal string, dryRun bool, change func() error, left remainder) error {
 	info, infoErr := c.Info(ctx) // before the change, which may end the caller's own access
 	queue, linksErr := neighbours(ctx, c, nil)
-	if err := change(); err != nil {
-		return err
+	pair, _ := admin.PairOf(ctx, c) // without it, the other site is asked as any linked cluster is
+	pending := a.Revoke(ctx, c, dryRun, change)
+	if failed(pending) {
+		return pending
 	}
 	if err := cmp.Or(infoErr, linksErr); err != nil {
 		fmt.Fprintf(a.Stderr, "warning: %s may still have access at linked clusters, which cannot be listed: %v\n", principal, err)
 	}
 	for asked := map[uint8]bool{uint8(info.ID): true}; len(queue) > 0; queue = queue[1:] {
 		at := queue[0]
-		if asked[at.ID] {
+		if asked[at.ID] || pair != nil && at.Name == pair.Remote && (dryRun || pending != nil) {
 			continue
 		}
 		asked[at.ID] = true
@@ -61,8 +63,11 @@ func revokeAndCompare(ctx context.Context, a *app.App, c app.Cluster, principal 
 				principal, at.Name, strings.Join(kept, ", "), flag)
 		}
 	}
-	return nil
+	return pending
 }
+
+// failed reports whether a revocation was not made.
+func failed(err error) bool { return err != nil && app.ExitCode(err) != app.ExitPending }
 
 // neighbours lists the clusters that c has links with. copies are those of c, or nil at the first cluster.
 func neighbours(ctx context.Context, c app.Cluster, copies map[string]string) (list []linkedCluster, _ error) {

@@ -24,8 +24,9 @@ func newRevokeCmd(a *app.App) *cobra.Command {
 A certificate works again once its name gets a role. To end a stolen one for good, revoke it with
 --certificate or --serial. That cannot be undone, and leaves the principal's roles as they are.
 
-Each cluster has its own grants. The command warns of every linked cluster at which the access remains,
-or which it cannot ask with your contexts.`,
+In a pair, the command waits up to 10s for the other site, and exits with status 11 if the revocation
+is still pending there. Other linked clusters have their own grants: the command warns of each at which
+the access remains, or which it cannot ask with your contexts.`,
 		Example: `  pegasus security revoke shop --role write --table carts
   pegasus security revoke mallory --all
   pegasus security revoke alice --certificate stolen.crt`,
@@ -62,13 +63,13 @@ or which it cannot ask with your contexts.`,
 			revoke := func() error {
 				return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error { return a.ChangePolicy(ctx, c, change) })
 			}
-			if err := revokeAndCompare(ctx, a, c, name, revoke, remainderOf(name, &change, *all)); err != nil {
+			if err = revokeAndCompare(ctx, a, c, name, *dryRun, revoke, remainderOf(name, &change, *all)); failed(err) {
 				return err
 			}
 			for _, warning := range held.remains(&change, *all, len(*serials) > 0) {
 				fmt.Fprintln(a.Stderr, "warning:", warning)
 			}
-			return nil
+			return err
 		})
 	}
 	return cmd

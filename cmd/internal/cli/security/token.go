@@ -188,7 +188,7 @@ func newTokenRevokeCmd(a *app.App) *cobra.Command {
 				return app.Preconditionf("there is no token with the id %q: see pegasus security token ls", id)
 			}
 			owner := policy.Tokens[i].Principal
-			return revokeAndCompare(ctx, a, c, owner, func() error {
+			return revokeAndCompare(ctx, a, c, owner, *dryRun, func() error {
 				return a.Request(ctx, c, *dryRun, fmt.Sprintf("revoke token %s of %s", id, owner), func(ctx context.Context) error {
 					return a.ChangePolicy(ctx, c, access.Change{RevokeTokens: []string{id}})
 				})

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/server/envs"
 )
 
@@ -79,12 +80,24 @@ func newEnvSetCmd(a *app.App) *cobra.Command {
 			}
 			envs.WarnNoEffect(a.Stderr, set)
 			what := fmt.Sprintf("set %s on table %s", strings.Join(args[1:], " "), table.Name)
-			return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
-				return admin.EditEnvsRoute.At(table.Name).Do(ctx, c, admin.EditEnvs{Set: set})
-			})
+			change := func() error {
+				return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
+					return admin.EditEnvsRoute.At(table.Name).Do(ctx, c, admin.EditEnvs{Set: set})
+				})
+			}
+			if shutsOut(table.Envs[access.AllowedUsersEnv], set[access.AllowedUsersEnv]) {
+				return a.Revoke(ctx, c, *dryRun, change)
+			}
+			return change()
 		})
 	}
 	return cmd
+}
+
+// shutsOut reports whether a new list of allowed users ends someone's access. An empty one restricts nobody.
+func shutsOut(before, after string) bool {
+	old, listed := access.AllowedUsers(before), access.AllowedUsers(after)
+	return len(listed) > 0 && (len(old) == 0 || slices.ContainsFunc(old, func(user string) bool { return !slices.Contains(listed, user) }))
 }
 
 func newEnvUnsetCmd(a *app.App) *cobra.Command {

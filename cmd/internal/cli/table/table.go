@@ -316,7 +316,7 @@ func findUnlinked(ctx context.Context, c app.Cluster, name string) (admin.Table,
 	}
 	links, err := c.Links(ctx)
 	for i := range links {
-		if k := &links[i]; k.TableID == table.ID {
+		if k := &links[i]; k.TableID == table.ID && k.Pair == "" {
 			return table, app.Preconditionf("table %s is duplicated by link %s, and other clusters know it by this name: run pegasus link rm first", name, k.Name)
 		}
 	}

@@ -4,6 +4,7 @@
 import {h} from './dom.js';
 import {bytes, count, duration, sentence, stamp} from './format.js';
 import {lagChart, lagOf} from './lag.js';
+import {pairCard} from './pair.js';
 import {sitesDiagram} from './sites.js';
 import {badge, card, empty, fix} from './widgets.js';
 import {failovers, writerOf} from './writers.js';
@@ -12,18 +13,25 @@ import {failovers, writerOf} from './writers.js';
 const tones = {notice: 'plain', warning: 'warn'};
 
 /** @param {Context} context */
-export function linksPage({read}) {
+export function linksPage({read, readOptional}) {
   const protection = read('protection');
   if (!protection) return null;
+  const pair = readOptional('pair')?.pair;
   if (protection.flows.length === 0) {
+    if (pair) return pairCard(pair);
     return empty(
       'No links',
-      'A link duplicates a table to another cluster through Kafka.',
-      'pegasus link apply -f links.yaml --all',
+      'A pair duplicates all tables to another cluster through Kafka.',
+      'pegasus site pair WRITER STANDBY --kafka HOST:PORT',
     );
   }
   const blockedFirst = protection.flows.toSorted((a, b) => Number(!a.stage) - Number(!b.stage));
-  return [failovers(protection.flows), card('Sites', '', sitesDiagram(protection)), blockedFirst.map(flowCard)];
+  return [
+    failovers(protection.flows),
+    pair && pairCard(pair),
+    card('Sites', '', sitesDiagram(protection)),
+    blockedFirst.map(flowCard),
+  ];
 }
 
 /** @param {Flow} flow */

@@ -4,6 +4,7 @@
  * @typedef {import('pegasus-api').components['schemas']} Schemas
  * @typedef {Schemas['Protection']} Protection
  * @typedef {Schemas['TableProtection']} TableProtection
+ * @typedef {Schemas['Pair']} Pair
  * @typedef {Schemas['Copy']} Copy
  * @typedef {Schemas['Flow']} Flow
  * @typedef {Schemas['LinkSide']} LinkSide
@@ -35,6 +36,7 @@
  * @property {Traffic} traffic
  * @property {EventList} events
  * @property {Cluster} cluster
+ * @property {{pair?: Pair}} pair
  * @property {{tables: Table[]}} tables
  * @property {{nodes: DataNode[]}} nodes
  * @property {{partitions: Partition[]}} partitions

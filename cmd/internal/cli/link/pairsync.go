@@ -1,0 +1,86 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/progress"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/units"
+	"github.com/pegasuskv/pegasus/internal/linkverdict"
+)
+
+// troublePolls times App.Poll is how long a problem may last before it ends the wait for an initial sync. Some
+// are normal until each cluster has read the other's catalog.
+const troublePolls = 20
+
+// followSync waits until a pair protects all its tables.
+func followSync(ctx context.Context, a *app.App, ends []*pairEnd) error {
+	var bar *progress.Bar
+	shown, fine := 0, time.Now()
+	err := a.Await(ctx, a.Poll/2, 0, func() (string, error) {
+		s := syncState{pending: "the state of the pair is unknown"}
+		if err := refreshPair(ctx, ends); err != nil {
+			s.troubles = []string{err.Error()}
+		} else if s = syncOf(ends[0], ends[1]); s.pending == "" {
+			return "", nil
+		}
+		if bar == nil && s.total > 0 {
+			bar = a.Progress("initial sync, in percent", 100)
+		}
+		percent := max(shown, int(100*s.done/max(s.total, 1)))
+		bar.Add(int64(percent - shown))
+		if shown = percent; len(s.troubles) == 0 {
+			fine = time.Now()
+		} else if time.Since(fine) > troublePolls*a.Poll {
+			return "", app.WithCode(app.ExitUnhealthy, fmt.Errorf("the pair is applied and keeps trying, but needs attention:\n%s", strings.Join(s.troubles, "\n")))
+		}
+		return s.pending + ": the pair continues, see pegasus site status", nil
+	})
+	if bar.Done(); err != nil {
+		return err
+	}
+	if p := ends[0].pair; len(ends[0].fenced()) > 0 {
+		fmt.Fprintf(a.Stderr, "cluster %s has failed over from %s: next, run pegasus site failback\n", p.Site, p.Remote)
+	} else {
+		fmt.Fprintf(a.Stderr, "pair %s protects %s, and those that you create at %s\n", p.Name, units.Plural(len(p.Tables), "table"), p.Owner)
+	}
+	return nil
+}
+
+// syncState is the progress of a pair's initial sync.
+type syncState struct {
+	done, total float64 // tables, of which each counts by its partitions
+	pending     string  // "" = there is nothing to wait for
+	troubles    []string
+}
+
+func syncOf(owner, standby *pairEnd) (s syncState) {
+	s.troubles = slices.Compact(slices.Sorted(slices.Values(slices.Concat(owner.pair.Troubles(), standby.pair.Troubles()))))
+	if len(owner.fenced()) > 0 { // the rows follow with the failback
+		s.pending = standby.lagsBehind(owner)
+		return s
+	}
+	copies, left := byName(standby.links), max(len(owner.pair.Unprotected()), len(standby.pair.Unprotected()))
+	var stuck linkverdict.Digest
+	for _, t := range owner.pair.Tables {
+		k := copies[t.Link]
+		if s.total++; k.In == nil {
+			continue
+		}
+		s.done += float64(k.In.States[admin.LinkRunning]) / float64(max(k.In.Partitions, 1))
+		if w := k.In.Worst; t.Unprotected != "" && w != nil && (k.Paused != "" || w.SyncFailure() != "") {
+			stuck.Add(k.Name, "its initial sync fails or is paused: see pegasus link status at "+standby.pair.Site)
+		}
+	}
+	if s.troubles = append(s.troubles, stuck.Lines()...); left > 0 {
+		s.pending = "waiting for the copies of " + units.Plural(left, "table")
+	} else if !owner.pair.InStep || !standby.pair.InStep {
+		s.pending = "the catalogs are not equal yet"
+	}
+	return s
+}

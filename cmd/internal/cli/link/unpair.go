@@ -1,0 +1,113 @@
+package link
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+// unpairing is a run of pegasus site unpair.
+type unpairing struct {
+	a               *app.App
+	keepLinks, risk bool
+}
+
+func newSiteUnpairCmd(a *app.App) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "unpair",
+		Short: "End a pair at both sites, without removing rows",
+		Long: `End the pair of the cluster at --meta, first at the writer and then at the standby. Each keeps its
+tables, rows, grants, tokens, schedules and feeds. Their links are removed, so both then accept writes,
+and writes that had not reached the standby stay at the writer alone.
+
+With --keep-links, the links continue as single links, and only the catalog stops following.
+
+If the other site is lost, --risk-two-writers ends the pair here alone. Repeat the command if that site
+returns, or if the command was interrupted.`,
+		Example: "  pegasus site unpair --dry-run\n  pegasus site unpair --keep-links",
+		Args:    cobra.NoArgs,
+	}
+	u, dryRun, yes := &unpairing{a: a}, app.DryRunFlag(cmd), app.YesFlag(cmd)
+	cmd.Flags().BoolVar(&u.keepLinks, "keep-links", false, "keep the links of the existing tables")
+	riskFlag(cmd, &u.risk)
+	cmd.RunE = a.OnCluster(func(ctx context.Context, _ app.Cluster, _ []string) error {
+		ends, err := u.ends(ctx)
+		defer closeEnds(ends)
+		if err != nil {
+			return err
+		}
+		return u.run(ctx, slices.DeleteFunc(slices.Clone(ends), func(e *pairEnd) bool { return e.pair == nil }), *dryRun, *yes)
+	})
+	return cmd
+}
+
+// ends returns this cluster, and the other one if that still has their pair.
+func (u *unpairing) ends(ctx context.Context) ([]*pairEnd, error) {
+	here := openEnd(ctx, u.a, u.a.Client)
+	ends := []*pairEnd{here}
+	if here.err != nil {
+		return ends, here.err
+	}
+	for _, r := range here.remotes {
+		if here.pair != nil && here.pair.Remote != r.Name {
+			continue
+		}
+		far := openEnd(ctx, u.a, u.a.KeysFor(r.Name, r.Meta))
+		if ends = append(ends, far); far.err != nil || far.info.ID != r.ID || !far.pairedWith(here) {
+			far.pair = nil
+		}
+		if far.err != nil && here.pair != nil && !u.risk {
+			return ends, app.Preconditionf("cluster %s must answer too; if it is lost and stays stopped, add --risk-two-writers: %w", r.Name, far.err)
+		} else if far.err != nil {
+			u.a.Warn(fmt.Sprintf("cluster %s does not answer: if it returns and has the pair, repeat this command", r.Name))
+		}
+	}
+	return ends, nil
+}
+
+func (u *unpairing) run(ctx context.Context, ends []*pairEnd, dryRun, yes bool) error {
+	if len(ends) == 0 {
+		return u.a.Out.Print(app.Done{DryRun: dryRun, What: "nothing: this cluster is in no pair"})
+	}
+	slices.SortStableFunc(ends, func(a, b *pairEnd) int { return b.written() - a.written() })
+	what := fmt.Sprintf("end pair %s at %s", ends[0].pair.Name, ends[0].pair.Site)
+	if len(ends) > 1 {
+		what += " and " + ends[1].pair.Site
+	}
+	effect := ", and remove its links: each site keeps its rows and accepts writes, which no longer reach the other"
+	if u.keepLinks {
+		effect = ", and keep its links: new tables, grants and revocations no longer reach the other site"
+	}
+	if err := u.end(ctx, ends[0], true); err != nil { // the standby's checks pass only after this change
+		return err
+	}
+	return u.a.Change(dryRun, what+effect, func() error {
+		err := u.a.Confirm(ctx, yes, what+effect, ends[0].pair.Name)
+		for i := 0; i < len(ends) && err == nil; i++ {
+			err = u.end(ctx, ends[i], false)
+		}
+		return err
+	})
+}
+
+func (u *unpairing) end(ctx context.Context, e *pairEnd, dryRun bool) error {
+	set := admin.LinkSet{Unpair: true, DryRun: dryRun, RiskTwoWriters: u.risk}
+	list, err := e.Links(ctx) // the pair may have added some during the prompt
+	for _, k := range list {
+		if k.Pair != "" && !u.keepLinks {
+			set.Remove = append(set.Remove, k.Name)
+		}
+	}
+	if err == nil {
+		_, err = e.ApplyLinks(ctx, set)
+	}
+	if err != nil {
+		return fmt.Errorf("cluster %s still has the pair: %w", e.pair.Site, err)
+	}
+	return nil
+}
