@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv"
@@ -44,6 +45,9 @@ type Options struct {
 	ToThird string
 	// Manual leaves out the witness and the strict fence.
 	Manual bool
+	// Paired secures both sites, and makes them a pair with pegasus site pair. LinkKeys are then keys
+	// of the pair. It excludes Topics, OtherIDs, Direction, ToThird and Manual.
+	Paired bool
 	// Settings are further sections of each node's YAML, and Env the environment of each site's nodes.
 	Settings string
 	Env      [2][]string
@@ -64,6 +68,7 @@ type Sites struct {
 	// third is nil without ToThird. The others reach it directly, and it reaches them so.
 	third *harness.Cluster
 
+	pairFile    []byte // what pegasus site pair has printed
 	witnessAddr string
 	toPeer      [2][]*tcpproxy.Proxy
 	toWitness   [2]*tcpproxy.Proxy
@@ -75,7 +80,7 @@ func Table(i int) string { return fmt.Sprintf("t%d", i) }
 // Start returns once the standby could take over. The caller calls Close, also after an error.
 func Start(ctx context.Context, opts Options) (*Sites, error) {
 	s := &Sites{Options: opts}
-	for _, step := range []func(context.Context) error{s.launch, s.launchThird, s.createTables, s.Apply} {
+	for _, step := range []func(context.Context) error{s.launch, s.launchThird, s.createTables, s.pair, s.Apply} {
 		if err := step(ctx); err != nil {
 			return s, err
 		}
@@ -94,7 +99,7 @@ func (s *Sites) launch(ctx context.Context) (err error) {
 	if s.witnessAddr, err = testenv.ReserveAddr(); err != nil {
 		return err
 	}
-	for i, name := range Names {
+	for i := range Names {
 		c := s.newCluster(i)
 		s.Clusters[i] = c
 		if err := os.MkdirAll(c.Dir, 0o700); err != nil {
@@ -115,7 +120,7 @@ func (s *Sites) launch(ctx context.Context) (err error) {
 		if s.toWitness[i], err = tcpproxy.New(s.witnessAddr); err != nil {
 			return err
 		}
-		if err := cmp.Or(c.Launch(s.Nodes), s.Run(ctx, i, nil, "context", "set", name)); err != nil {
+		if err := s.launchNodes(ctx, i); err != nil {
 			return err
 		}
 	}
@@ -126,14 +131,26 @@ func (s *Sites) launch(ctx context.Context) (err error) {
 	return s.StartWitness(ctx)
 }
 
+func (s *Sites) launchNodes(ctx context.Context, site int) error {
+	if s.Paired {
+		return s.launchSecured(ctx, site)
+	}
+	return cmp.Or(s.Clusters[site].Launch(s.Nodes), s.Run(ctx, site, nil, "context", "set", Names[site]))
+}
+
 // StartWitness starts the witness on its data directory, and waits until it answers.
 func (s *Sites) StartWitness(ctx context.Context) error {
 	cmd := s.Command(context.WithoutCancel(ctx), "witness", "--data-dir", s.WitnessDir(), "--listen", s.witnessAddr)
+	witness := direct.Options{Metas: []string{s.witnessAddr}}
+	if s.Paired {
+		cmd.Args = append(cmd.Args, "--advertise", s.witnessAddr)
+		witness.Secured, witness.TLS.CAFile = true, filepath.Join(s.WitnessDir(), "ca.crt")
+	}
 	if err := s.Witness.Exec("the witness", filepath.Join(s.Dir, "witness.log"), cmd); err != nil {
 		return err
 	}
 	return s.Witness.Await(ctx, 20*time.Millisecond, func() error {
-		_, err := harness.Get(ctx, "http://"+s.witnessAddr+"/healthz")
+		_, err := witness.Control(testenv.Patience).Witness(ctx, nil)
 		return err
 	})
 }
@@ -150,6 +167,9 @@ func (s *Sites) createTables(ctx context.Context) error {
 			if err := testenv.Retry(ctx, testenv.Patience, func(ctx context.Context) error {
 				if nodes, err := s.Control(site).Nodes(ctx); len(nodes) < s.Nodes { // else one node may get all partitions
 					return cmp.Or(err, errors.New("a node has yet to join"))
+				}
+				if s.Paired && site == 1 { // the pair creates it
+					return nil
 				}
 				_, err := admin.CreateTableRoute.Call(ctx, s.Control(site), admin.Create{Name: Table(i), Partitions: 2, Replicas: cmp.Or(s.Replicas, s.Nodes), IfNotExists: true})
 				return err
@@ -172,7 +192,11 @@ func (s *Sites) Apply(ctx context.Context) (err error) {
 // ApplyAt applies the links at one site.
 func (s *Sites) ApplyAt(ctx context.Context, site int, flags ...string) error {
 	file := filepath.Join(s.Dir, Name(site)+".yaml")
-	if err := s.linksAt(site).Write(file); err != nil {
+	write := s.linksAt(site).Write
+	if s.Paired {
+		write = func(file string) error { return s.writePairAt(site, file) }
+	}
+	if err := write(file); err != nil {
 		return err
 	}
 	args := append([]string{"link", "apply", "-f", file}, flags...)
@@ -232,7 +256,7 @@ func (s *Sites) Run(ctx context.Context, site int, result any, args ...string) e
 
 // Control returns a site's admin API.
 func (s *Sites) Control(site int) *admin.HTTP {
-	return &admin.HTTP{Members: s.all()[site].Metas(), Timeout: testenv.Patience}
+	return s.AsAdmin(site).Control(testenv.Patience)
 }
 
 // AwaitReady waits until pegasus site status, run at the standby, says yes.

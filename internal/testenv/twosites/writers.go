@@ -42,8 +42,8 @@ func (s *Sites) Probe(ctx context.Context) *Probes {
 	p := &Probes{acks: map[string][]Ack{}, counts: map[string]int64{}}
 	ctx, p.stop = context.WithCancel(ctx)
 	for table := range map[string]bool{Table(0): true, Table(s.Tables - 1): true} {
-		for _, c := range s.all() {
-			p.running.Go(func() { p.write(ctx, c.Metas(), table) })
+		for site := range s.all() {
+			p.running.Go(func() { p.write(ctx, s.As(Application, site).SDK(), table) })
 		}
 	}
 	return p
@@ -51,7 +51,8 @@ func (s *Sites) Probe(ctx context.Context) *Probes {
 
 // write keeps its client, and so its route, for as long as the site accepts its writes. A client that
 // is redirected writes at the other site, which is no fault.
-func (p *Probes) write(ctx context.Context, metas []string, name string) {
+func (p *Probes) write(ctx context.Context, opts client.Options, name string) {
+	opts.Timeout = time.Second
 	var c *client.Client
 	defer func() {
 		if c != nil {
@@ -60,7 +61,7 @@ func (p *Probes) write(ctx context.Context, metas []string, name string) {
 	}()
 	for retry.Sleep(ctx, probeEvery) == nil {
 		if c == nil {
-			c, _ = client.Open(ctx, client.Options{Metas: metas, Timeout: time.Second})
+			c, _ = client.Open(ctx, opts)
 			continue
 		}
 		table, err := c.Table(ctx, name)
