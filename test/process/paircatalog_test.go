@@ -1,0 +1,248 @@
+package process
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/access"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
+	"github.com/pegasuskv/pegasus/internal/testenv/tcpproxy"
+	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
+)
+
+const witnessed = "witness: third, fence_timeout: 5s"
+
+// applyPair replaces the links in both sites' files with a pair, and applies the files.
+func (p *pair) applyPair(keys string, feeds ...linksfile.Feed) {
+	p.t.Helper()
+	f := linksfile.New("")
+	head := f.String()
+	f.Feeds, f.Pairs = feeds, []linksfile.Pair{{Name: "pair", From: "east", To: "west", Keys: keys}}
+	for _, name := range twosites.Names {
+		text, err := os.ReadFile(filepath.Join(p.Dir, name+".yaml"))
+		testenv.Must(p.t, err)
+		addresses, _, _ := strings.Cut(string(text), "\nlinks")
+		file := filepath.Join(p.Dir, name+"-pair.yaml")
+		testenv.Must(p.t, os.WriteFile(file, []byte(addresses+"\n"+strings.TrimPrefix(f.String(), head)), 0o600))
+		p.want(name, "link apply --yes -f "+file, 0)
+	}
+}
+
+// awaitPair waits until a site's status of the pair is as wanted.
+func (p *pair) awaitPair(site int, wanted func(*admin.Pair) bool) (status *admin.Pair) {
+	p.t.Helper()
+	testenv.Must(p.t, p.Await(p.t.Context(), func() (err error) {
+		if status, err = p.Control(site).Pair(p.t.Context()); err == nil && !wanted(status) {
+			status.Config = nil
+			err = fmt.Errorf("at %s: %+v", twosites.Names[site], status)
+		}
+		return err
+	}))
+	return status
+}
+
+// protects waits until a site owns the catalog, and both have exactly these tables, all protected.
+func (p *pair) protects(owner int, tables ...string) {
+	p.t.Helper()
+	for _, site := range []int{owner, 1 - owner} {
+		p.awaitPair(site, func(s *admin.Pair) bool {
+			return s.InStep && s.Owner == twosites.Names[owner] &&
+				slices.EqualFunc(s.Tables, tables, func(t admin.PairTable, name string) bool { return t.Name == name && t.Unprotected == "" })
+		})
+	}
+}
+
+// syncNumber changes with each resync of a link at west.
+func (p *pair) syncNumber(link string) int64 {
+	k, err := p.Control(west).Link(p.t.Context(), link)
+	testenv.Must(p.t, err)
+	return k.Seed
+}
+
+func (p *pair) wantGrants(site int, principals ...string) {
+	p.t.Helper()
+	policy, err := p.Control(site).Policy(p.t.Context())
+	if err != nil || !slices.EqualFunc(policy.Grants, principals, func(g access.Grant, name string) bool { return g.Principal == name }) {
+		p.t.Fatalf("grants at %s: %v, %v; want those of %v", twosites.Names[site], policy.Grants, err, principals)
+	}
+}
+
+func TestPairFollowsTheWriter(t *testing.T) {
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 2, OtherIDs: true, Manual: true})
+	p.want("east", "kv set t1 k s first", 0)
+	adopted := p.syncNumber("t1")
+	p.applyPair("exclude: [tmp*]")
+	p.protects(east, "t0", "t1")
+
+	for _, line := range []string{"table create x", "table drop t0 --yes", "table env set t0 default_ttl=5", "security grant x --role monitor"} {
+		p.want("west", line, 3, "cluster east owns the catalog")
+	}
+	p.want("east", "link rm t0 --yes", 3, "pair pair maintains")
+	p.want("west", "table create tmp_own --partitions 2", 0)
+
+	// A purged table stays recallable at the standby, with its last row, although its name is used again.
+	p.want("east", "kv set t0 k s last", 0)
+	p.want("east", "table drop t0 --hold 1s --yes", 0)
+	p.want("east", "table create t0 --partitions 4", 0)
+	p.want("east", "kv set t0 k s second", 0)
+	p.want("east", "table env set t0 default_ttl=86400", 0)
+	p.want("east", "table rename t1 users --yes", 0)
+	p.protects(east, "t0", "users")
+	p.want("west", "kv get t0 k s", 0, "second")
+	p.want("west", "table env get t0", 0, "86400")
+	p.want("west", "table recall t0 --as saved", 0)
+	p.await("west", "kv get saved k s", 0, "last")
+	p.want("east", "kv set users k s renamed", 0)
+	p.await("west", "kv get users k s", 0, "renamed")
+	if now := p.syncNumber("t1"); now != adopted {
+		t.Errorf("the adoption or the rename has resynced the table: sync %d, was %d", now, adopted)
+	}
+
+	// The standby's own table joins when the catalog moves there.
+	p.want("east", "site switch --to west", 0)
+	p.protects(west, "saved", "t0", "users")
+	p.want("east", "table create x", 3, "cluster west owns the catalog")
+	p.want("west", "table swap t0 saved --yes", 0)
+	p.protects(west, "t0", "users")
+	p.want("west", "site switch --to east", 0)
+	p.await("east", "kv get t0 k s", 0, "last")
+}
+
+//suite:variant
+func TestPairSharesBackupsAndFeeds(t *testing.T) {
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true})
+	feed, folder := linksfile.Feed{Name: "changes", Table: "t0", From: "east"}, "file://"+t.TempDir()
+	p.applyPair("")
+	p.protects(east, "t0")
+	p.want("east", "kv set t0 k s good", 0)
+	testenv.Must(t, p.Run(t.Context(), east, nil, "backup", "schedule", "set", "daily", "--cron", "0 2 * * *", "--cluster", "--archive", "--wait", "--to", folder+"/east"))
+	p.awaitPair(east, func(s *admin.Pair) bool {
+		return !s.InStep && strings.Contains(fmt.Sprint(s.Problems), "--backup-to west=URL")
+	})
+
+	p.applyPair(fmt.Sprintf("backup_to: {west: %q}", folder+"/west"), feed)
+	p.protects(east, "t0")
+	p.await("west", "backup status", 0)
+	p.await("west", "link verify changes", 0)
+	p.want("west", "link status changes -o json", 0, "pegasus.feed.changes.west")
+	p.want("west", "backup schedule pause daily", 3, "cluster east owns the catalog")
+
+	// A restore replaces the table at both sites, also if it is swapped in before its copy is current.
+	p.want("east", "link rm changes --yes", 0)
+	p.want("east", "restore start --table back --source t0 --wait --from "+folder+"/east", 0)
+	p.want("east", "kv set t0 k s bad", 0)
+	p.want("east", "table swap t0 back --yes", 0)
+	p.want("east", "backup schedule pause daily", 0)
+	p.protects(east, "t0")
+	p.want("west", "kv get t0 k s", 0, "good")
+	p.want("west", "backup schedule ls", 0, "paused", folder+"/west")
+}
+
+//suite:variant
+func TestPairUndoesWhatALostWriterNeverSent(t *testing.T) {
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 2, LinkKeys: "fence_timeout: 5s"})
+	p.want("east", "security grant mallory --role monitor", 0)
+	p.applyPair(witnessed)
+	p.want("east", "kv set t1 k s kept", 0)
+	p.protects(east, "t0", "t1")
+	p.await("west", "kv get t1 k s", 0, "kept")
+
+	// The silence of the dropped table's link must not cause a failover.
+	p.Connect(east, tcpproxy.Blocked, tcpproxy.Open)
+	p.Connect(west, tcpproxy.Blocked, tcpproxy.Open)
+	p.want("east", "table drop t1 --yes", 0)
+	p.want("east", "table create unsent --partitions 2", 0)
+	p.want("east", "kv set unsent k s v", 0)
+	p.want("east", "security grant bob --role monitor", 0)
+	p.want("east", "security revoke mallory --all", exitPending, "pending")
+	p.untouched(west)
+
+	p.node(east).Kill()
+	p.awaitPair(west, func(s *admin.Pair) bool { return s.Refusal == "" })
+	p.want("west", "table create later --partitions 2", 0)
+	p.want(twosites.Both, "kv set later k s new", 0)
+	p.want("west", "security grant carol --role monitor", 0)
+	p.Connect(east, tcpproxy.Open, tcpproxy.Open)
+	p.Connect(west, tcpproxy.Open, tcpproxy.Open)
+	testenv.Must(t, p.node(east).Start())
+	p.await("west", "site failback --dry-run", 0, "drop table t1", "create table unsent", "grant monitor to bob")
+	p.want("west", "site failback --yes", 0)
+	p.protects(west, "later", "t0", "t1")
+	p.wantGrants(east, "carol")
+	p.wantGrants(west, "carol")
+	p.want("west", "site switch --to east", 0)
+	p.protects(east, "later", "t0", "t1")
+	p.want("east", "kv get t1 k s", 0, "kept")
+	p.want("east", "kv get later k s", 0, "new")
+	p.want("east", "table recall unsent", 0)
+	p.await("east", "kv get unsent k s", 0, "v")
+}
+
+// The table's copy is paused, so it is never current before the failover.
+//
+//suite:variant
+func TestPairFailsOverWithoutANewTable(t *testing.T) {
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, LinkKeys: "fence_timeout: 5s"})
+	p.applyPair(witnessed)
+	p.protects(east, "t0")
+	p.want("east", "table create fresh --partitions 2", 0)
+	testenv.Must(t, harness.Poll(t.Context(), 20*time.Millisecond, func() error {
+		return admin.PauseLinkRoute.At("fresh").Do(t.Context(), p.Control(west), admin.Because{})
+	}))
+	p.want("east", "kv set fresh k s kept", 0)
+	p.node(east).Kill()
+	status := p.awaitPair(west, func(s *admin.Pair) bool { return s.Refusal == "" })
+	if k, err := p.Control(west).Link(t.Context(), "fresh"); err != nil || k.Writable() || status.Tables[0].Unprotected == "" {
+		t.Fatalf("the incomplete copy has the role %s, and the status %+v: %v", k.SiteRole(), status.Tables, err)
+	}
+	p.want("west", "link resume fresh", 0)
+	testenv.Must(t, p.node(east).Start())
+	p.await("west", "site failback --yes", 0)
+	p.protects(west, "fresh", "t0")
+	p.want("west", "kv get fresh k s", 0, "kept")
+	p.want("west", "kv set fresh k s moved", 0)
+}
+
+//suite:variant
+func TestPairRefillsARebuiltSite(t *testing.T) {
+	t.Parallel()
+	for _, direction := range []string{"standby", "both"} {
+		t.Run(direction, func(t *testing.T) {
+			t.Parallel()
+			p := startPair(t, twosites.Options{Nodes: 1, Tables: 2, OtherIDs: true, Manual: true, Direction: direction})
+			p.applyPair("direction: " + direction)
+			p.protects(east, "t0", "t1")
+			p.want("west", "table create x", 3, "cluster east owns the catalog")
+			p.want("east", "security grant alice --role monitor", 0)
+			p.want("east", "table drop t0 --yes", 0)
+			p.want("east", "kv set t1 k s kept", 0)
+			p.protects(east, "t1")
+			p.node(east).Kill()
+			p.want("west", "site failover --yes", 0)
+			testenv.Must(t, os.RemoveAll(p.node(east).DataDir))
+			testenv.Must(t, p.node(east).Start())
+			p.await("east", "cluster health", 0)
+			p.applyPair("direction: " + direction)
+			p.await("west", "site failback --yes", 0)
+			p.protects(west, "t1")
+			p.want("west", "site switch --to east", 0)
+			p.protects(east, "t1")
+			p.want("east", "kv get t1 k s", 0, "kept")
+			p.wantGrants(east, "alice")
+		})
+	}
+}
+
+const exitPending = 11
