@@ -134,7 +134,7 @@ func TestPairSharesBackupsAndFeeds(t *testing.T) {
 	p.protects(east, "t0")
 	p.await("west", "backup status", 0)
 	p.await("west", "link verify changes", 0)
-	p.want("west", "link status changes -o json", 0, "pegasus.feed.changes.west")
+	p.await("west", "link status changes -o json", 0, "pegasus.feed.changes.west")
 	p.want("west", "backup schedule pause daily", 3, "cluster east owns the catalog")
 
 	// A restore replaces the table at both sites, also if it is swapped in before its copy is current.
@@ -159,8 +159,8 @@ func TestPairUndoesWhatALostWriterNeverSent(t *testing.T) {
 	p.await("west", "kv get t1 k s", 0, "kept")
 
 	// The silence of the dropped table's link must not cause a failover.
-	p.Connect(east, tcpproxy.Blocked, tcpproxy.Open)
-	p.Connect(west, tcpproxy.Blocked, tcpproxy.Open)
+	p.Connect(east, tcpproxy.PassNothing, tcpproxy.PassAll)
+	p.Connect(west, tcpproxy.PassNothing, tcpproxy.PassAll)
 	p.want("east", "table drop t1 --yes", 0)
 	p.want("east", "table create unsent --partitions 2", 0)
 	p.want("east", "kv set unsent k s v", 0)
@@ -173,8 +173,8 @@ func TestPairUndoesWhatALostWriterNeverSent(t *testing.T) {
 	p.want("west", "table create later --partitions 2", 0)
 	p.want(twosites.Both, "kv set later k s new", 0)
 	p.want("west", "security grant carol --role monitor", 0)
-	p.Connect(east, tcpproxy.Open, tcpproxy.Open)
-	p.Connect(west, tcpproxy.Open, tcpproxy.Open)
+	p.Connect(east, tcpproxy.PassAll, tcpproxy.PassAll)
+	p.Connect(west, tcpproxy.PassAll, tcpproxy.PassAll)
 	testenv.Must(t, p.node(east).Start())
 	p.await("west", "site failback --dry-run", 0, "drop table t1", "create table unsent", "grant monitor to bob")
 	p.want("west", "site failback --yes", 0)
