@@ -32,10 +32,7 @@ func newPairWatch(now time.Time) *pairWatch {
 
 func (s *Service) pairRoutes(a api) {
 	get(a, admin.PairRoute, func(l *leading, _ *http.Request) (admin.PairAnswer, outcome) {
-		if l.state.pair == nil {
-			return admin.PairAnswer{}, done
-		}
-		return admin.PairAnswer{Pair: l.pairSite(l.state).Status()}, done
+		return admin.PairAnswer{Pair: l.pairStatus()}, done
 	})
 	get(a, admin.CatalogRoute, func(l *leading, r *http.Request) (admin.CatalogAnswer, outcome) {
 		if p := l.state.pair; p == nil || fmt.Sprint(l.leases.RemoteID(p.Remote)) != r.PathValue("id") {
@@ -48,6 +45,19 @@ func (s *Service) pairRoutes(a api) {
 		}
 		return answer, done
 	})
+}
+
+// Pair returns the status of the cluster's pair. It is nil without one, and on members that do not lead.
+func (s *Service) Pair() (status *admin.Pair) {
+	s.view(func(l *leading) outcome { status = l.pairStatus(); return done })
+	return status
+}
+
+func (l *leading) pairStatus() *admin.Pair {
+	if l.state.pair == nil {
+		return nil
+	}
+	return l.pairSite(l.state).Status()
 }
 
 // pairSite describes the stored rows, or those of tx.overlay.

@@ -218,6 +218,22 @@ groups:
           summary: "link {{ $labels.link }} has a witness, but the loss of a site would stop its writes"
           action: "pegasus site status"
 
+      - alert: PegasusPairOutOfStep
+        expr: min by (pair) (pegasus_pair_in_step) == 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "a site of pair {{ $labels.pair }} may lack tables, grants, revocations, schedules or feeds"
+          action: "pegasus site status"
+
+      - alert: PegasusPairUnprotected
+        expr: max by (pair) (pegasus_pair_unprotected_tables) > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "a failover of pair {{ $labels.pair }} would leave tables out"
+          action: "pegasus site status names them; the initial sync of a large table takes hours"
+
       - alert: PegasusLinkBehind
         expr: max by (side, name, table) (pegasus_link_lag_seconds{name!~"archive/.*"}) > 60
         for: 5m

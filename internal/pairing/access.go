@@ -63,7 +63,7 @@ func without[T comparable](list, other []T) []T {
 
 // revoke records that this cluster has ended a right. The clock keeps old disks from using a number again.
 func (s *Site) revoke(next *State, right string) {
-	number := s.Now.UnixMilli()
+	number := max(1, s.Now.UnixMilli())
 	for _, earlier := range next.Revocations {
 		number = max(number, earlier+1)
 	}

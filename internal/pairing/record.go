@@ -15,8 +15,8 @@ const (
 	maxListed = 200
 	// maxDropped bounds State.Dropped. The other cluster keeps a table whose record is gone (P3).
 	maxDropped = 1000
-	// maxStateBytes leaves room in the row for the revocation of every grant and token.
-	maxStateBytes = 448 << 10
+	// maxStateBytes bounds the row, which each change rewrites. Revocations and removals are never refused.
+	maxStateBytes = 2 << 20
 )
 
 // Request is an operator's change at a cluster.
@@ -72,7 +72,8 @@ func (r *recorder) finish() error {
 		r.next.Pending = append(r.next.Pending, admin.CatalogChange{Revision: r.next.Revision, Time: r.Now.UTC(), By: r.By, What: what})
 	}
 	r.next.Pending, r.next.Dropped = shorten(r.next.Pending, r.State.Site), newest(r.next.Dropped, maxDropped)
-	if size := len(encode(r.next)); size > maxStateBytes && size > len(encode(r.State))+len(encode(newest(r.next.Pending, len(r.changes)))) {
+	shrinks := len(r.next.Members)+len(r.next.Settings) < len(r.Members)+len(r.Settings)
+	if !shrinks && len(encode(r.next)) > maxStateBytes {
 		return fmt.Errorf("cannot %s: the catalog of pair %s has reached its limit of %d KiB: remove feeds or schedules, or reconnect cluster %s",
 			r.changes[0], r.Name, maxStateBytes>>10, r.Remote)
 	}

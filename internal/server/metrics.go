@@ -25,6 +25,7 @@ func (s *Server) registerMetrics() {
 	if s.meta != nil {
 		s.registry.MustRegister(
 			metrics.Schedules(s.meta.Schedules), metrics.Rehearsals(s.restores.lastRehearsed), metrics.Roles(s.meta.Roles), metrics.Automatic(s.meta.AutomaticStates),
+			metrics.Pair(s.meta.Pair),
 			metrics.Cuts(s.regular.Status), metrics.Findings(s.meta.RecentLinks),
 			metrics.Partitions(s.meta.Stats), metrics.Objectives(func() map[string]admin.Objective { return s.protection.Objectives() }),
 			metrics.Verifications(func() (list []metrics.Verified) {

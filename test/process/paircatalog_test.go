@@ -95,7 +95,7 @@ func TestPairFollowsTheWriter(t *testing.T) {
 	p.want("east", "table create t0 --partitions 4", 0)
 	p.want("east", "kv set t0 k s second", 0)
 	p.want("east", "table env set t0 default_ttl=86400", 0)
-	p.want("east", "table rename t1 users --yes", 0)
+	p.want("east", "table rename t1 users", 0)
 	p.protects(east, "t0", "users")
 	p.want("west", "kv get t0 k s", 0, "second")
 	p.want("west", "table env get t0", 0, "86400")
@@ -206,6 +206,12 @@ func TestPairFailsOverWithoutANewTable(t *testing.T) {
 	status := p.awaitPair(west, func(s *admin.Pair) bool { return s.Refusal == "" })
 	if k, err := p.Control(west).Link(t.Context(), "fresh"); err != nil || k.Writable() || status.Tables[0].Unprotected == "" {
 		t.Fatalf("the incomplete copy has the role %s, and the status %+v: %v", k.SiteRole(), status.Tables, err)
+	}
+	metrics, err := harness.Get(t.Context(), "http://"+p.node(west).Meta+"/metrics")
+	for _, line := range []string{`pegasus_pair_in_step{pair="pair"} 0`, `pegasus_pair_unprotected_tables{pair="pair"} 1`} {
+		if !strings.Contains(string(metrics), line) {
+			t.Errorf("no metric %s: %v", line, err)
+		}
 	}
 	p.want("west", "link resume fresh", 0)
 	testenv.Must(t, p.node(east).Start())

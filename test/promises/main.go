@@ -41,7 +41,7 @@ var steps = []step{
 	{"restart", (*world).restart}, {"rollback", (*world).rollBack}, {"clone", (*world).clone}, {"clock", (*world).jumpClock},
 	{"unmount", (*world).unmount}, {"damage", (*world).damage}, {"tail", (*world).loseTail}, {"quota", (*world).underQuota},
 	{"reuse", (*world).reuseID}, {"witness", (*world).witness}, {"cluster", (*world).restoreCluster},
-	{"third", (*world).thirdSite},
+	{"third", (*world).thirdSite}, {"pair", (*world).pair},
 }
 
 type options struct {
@@ -52,12 +52,12 @@ type options struct {
 }
 
 // counts show that the promises were put to the test.
-type counts struct{ Steps, Writes, Restores, Rebuilds, Cures, Failovers, Mirrors, Clusters int }
+type counts struct{ Steps, Writes, Restores, Rebuilds, Cures, Failovers, Mirrors, Clusters, Pairs int }
 
 func (c *counts) add(o counts) {
 	*c = counts{
 		c.Steps + o.Steps, c.Writes + o.Writes, c.Restores + o.Restores, c.Rebuilds + o.Rebuilds, c.Cures + o.Cures,
-		c.Failovers + o.Failovers, c.Mirrors + o.Mirrors, c.Clusters + o.Clusters,
+		c.Failovers + o.Failovers, c.Mirrors + o.Mirrors, c.Clusters + o.Clusters, c.Pairs + o.Pairs,
 	}
 }
 

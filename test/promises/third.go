@@ -16,7 +16,7 @@ func (w *world) thirdSite() {
 		keys = "direction: standby, fence: strict, fence_timeout: " + leaseLength.String()
 	}
 	w.say("the third site has %s", keys)
-	w.withWitness(keys, func(x *witnessed) {
+	w.withWitness(twosites.Options{ToThird: keys}, func(x *witnessed) {
 		x.awaitEqual()
 		if standby && x.chance(0.5) { // west must then claim its token from north
 			x.switchOver(east, north)

@@ -31,24 +31,27 @@ type witnessed struct {
 	*world
 	sites  *twosites.Sites
 	clocks [2]clock
+	// meanwhile, if set, runs under each fault of the network.
+	meanwhile func()
 }
 
 // witness takes two sites and a witness through faults, cures them, and then holds pegasus site status
 // to its word: the loss of any one of the three does not end the writes.
 func (w *world) witness() {
-	w.withWitness("", func(x *witnessed) {
+	w.withWitness(twosites.Options{}, func(x *witnessed) {
 		x.probing(0, func(*twosites.Probes) { x.upset() })
 		writer := x.cure()
 		x.probing(writer, func(p *twosites.Probes) { x.loseOne(p, writer) })
 	})
 }
 
-// withWitness runs fn on sites of its own. toThird is that of twosites.Options.
-func (w *world) withWitness(toThird string, fn func(*witnessed)) {
+// withWitness runs fn on sites of its own. Of kind, only ToThird and Paired count.
+func (w *world) withWitness(kind twosites.Options, fn func(*witnessed)) {
 	x := &witnessed{world: w}
 	name := w.unique("witnessed")
 	opts := twosites.Options{
-		Binary: w.east.Binary, Dir: w.path(name), Broker: w.kafka.Addresses[0], Nodes: 1, Tables: 1, Topics: name + ".", ToThird: toThird,
+		Binary: w.east.Binary, Dir: w.path(name), Broker: w.kafka.Addresses[0], Nodes: 1, Tables: 1, Topics: name + ".",
+		ToThird: kind.ToThird, Paired: kind.Paired,
 		LinkKeys: "fence_timeout: " + leaseLength.String() + ", max_loss: 10m", Settings: "storage: {memory_bytes: 256MiB}",
 	}
 	must(os.Mkdir(opts.Dir, 0o700))
@@ -105,11 +108,15 @@ func (x *witnessed) upset() {
 			x.say("%s reaches its peer with %s, and the witness with %s", name, peer, witness)
 			s.Connect(site, peer, witness)
 		}
+		if x.meanwhile != nil {
+			x.meanwhile()
+		}
 		site, length := x.rng.IntN(2), time.Duration(x.rng.Int64N(int64(2*leaseLength)))
 		switch kind := x.rng.IntN(4); kind {
 		case 0, 1:
-			x.say("the witness restarts; empty: %t", kind == 1)
-			if s.Witness.Kill(); kind == 1 {
+			empty := kind == 1 && !s.Paired // its key would be gone too
+			x.say("the witness restarts; empty: %t", empty)
+			if s.Witness.Kill(); empty {
 				must(os.RemoveAll(s.WitnessDir()))
 			}
 			must(s.StartWitness(x.ctx))
@@ -149,8 +156,8 @@ func (x *witnessed) cure() (writer int) {
 	return slices.Index(twosites.Names[:], r.Links[0].Writer)
 }
 
-// loseOne takes one of the three away for good.
-func (x *witnessed) loseOne(p *twosites.Probes, writer int) {
+// loseOne takes one of the three away for good, and returns the writer after that.
+func (x *witnessed) loseOne(p *twosites.Probes, writer int) int {
 	s, next, lost := x.sites, writer, "the witness"
 	x.awaitWrite(p, writer, time.Now(), "nothing")
 	earlier, err := s.Failovers(x.ctx, 1-writer)
@@ -173,6 +180,7 @@ func (x *witnessed) loseOne(p *twosites.Probes, writer int) {
 	if next != writer {
 		x.checkLoss(p, writer, len(earlier))
 	}
+	return next
 }
 
 func (x *witnessed) awaitWrite(p *twosites.Probes, site int, after time.Time, lost string) {
@@ -198,7 +206,9 @@ func (x *witnessed) checkLoss(p *twosites.Probes, lost, earlier int) {
 		recovery = all[0].Links[twosites.Table(0)].Failover.Oldest
 		return nil
 	}))
-	c, err := client.Open(x.ctx, client.Options{Metas: x.sites.Clusters[1-lost].Metas(), Timeout: patience})
+	opts := x.sites.AsAdmin(1 - lost).SDK()
+	opts.Timeout = patience
+	c, err := client.Open(x.ctx, opts)
 	must(err)
 	defer c.Close()
 	table, err := c.Table(x.ctx, twosites.Table(0))

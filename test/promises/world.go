@@ -70,6 +70,7 @@ const (
 	promiseFeed     = "feed"
 	promiseCure     = "cure"
 	promiseWitness  = "witness"
+	promisePair     = "pair"
 	promiseSetUp    = "set-up"
 )
 

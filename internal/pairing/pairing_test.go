@@ -1,0 +1,133 @@
+package pairing
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/access"
+)
+
+// test/topologies/pairs has the histories of two clusters. These are the cases that it leaves out.
+
+func owner(tables ...string) *Site {
+	s := &Site{ClusterID: 1, RemoteID: 2, Tables: map[int32]*Table{}, State: (&State{
+		PairPart: admin.PairPart{Site: "paris", Remote: "rome", Exclude: []string{"tmp*"}}, CatalogState: admin.CatalogState{Owner: "paris", Term: 1},
+	}).Clone()}
+	for i, name := range tables {
+		s.Tables[int32(i+1)] = &Table{TableCopy: admin.TableCopy{ID: int32(i + 1), Name: name}}
+	}
+	s.enrol(s.State)
+	return s
+}
+
+// Both clusters and all releases must agree on these.
+func TestGoldenRights(t *testing.T) {
+	got := fmt.Sprintln(grantRight(access.Grant{Principal: "a", Role: access.Read, Table: "t"}), tokenRight(access.Token{SHA256: "00"}),
+		certificateRight(access.Certificate{Serial: "1"}), listedRight("k", "a"), unlistedRight("k"))
+	if want := "8737c3e3948ff4844e41a7d3 16ec4d5a33eca21e48e65aa5 89434381ad95d7d777d448eb e1dff1a348c1a3f846cfa933 97f8a29f52e86c72a29967b9\n"; got != want {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestLinkNamesAreDistinctTopics(t *testing.T) {
+	long := strings.Repeat("x", 128)
+	var got []string
+	for _, m := range owner("a.b", "a_b", "a_b:2", "..", "tmp1", long+"1", long+"2").Members {
+		got = append(got, m.Link)
+	}
+	if want := []string{"a.b", "a_b-2", "a_b-2-2", "table", long, long + "-2"}; !slices.Equal(got, want) {
+		t.Errorf("got %q", got)
+	}
+}
+
+// applied keeps what a revocation leaves.
+type applied struct {
+	Cluster
+	policy access.Policy
+	users  map[int32][]string
+}
+
+func (a *applied) SetPolicy(p access.Policy) { a.policy = p }
+
+func (a *applied) EditAllowedUsers(edit func(int32, []string) []string) {
+	for id, users := range a.users {
+		a.users[id] = edit(id, users)
+	}
+}
+
+func TestOldRevocationOutlastsManyNewOnes(t *testing.T) {
+	token := access.Token{SHA256: access.Hash("stolen"), Principal: "shop"}
+	s, far := owner("t"), owner("t")
+	s.Policy.Tokens, far.ClusterID = []access.Token{token}, 2
+	far.Tables[1].Envs = map[string]string{access.AllowedUsersEnv: "alice,mallory"}
+	far.Policy.Revoked = []access.Certificate{{Serial: "1", Principal: "eve"}}
+	far.revoke(far.State, tokenRight(token))
+	far.revoke(far.State, unlistedRight(s.Members[0].Key))
+	s.revoke(s.State, listedRight("", "mallory"))
+	for i := range keptRevocations + 10 {
+		s.revoke(s.State, Hash(i))
+	}
+	s.Peer = far.Catalog()
+	a, next := &applied{users: map[int32][]string{1: nil}}, s.Clone()
+	if err := s.Plan()[0].Run(a, next); err != nil || len(a.policy.Tokens) > 0 || len(a.policy.Revoked) != 1 {
+		t.Errorf("policy %+v, %v", a.policy, err)
+	}
+	if !slices.Equal(a.users[1], []string{"alice"}) || len(next.Revocations) != keptRevocations+3 {
+		t.Errorf("allowed users %v, and %d records", a.users, len(next.Revocations))
+	}
+}
+
+func TestAccessOfOneSiteIsNotShared(t *testing.T) {
+	own := access.Policy{
+		Grants: []access.Grant{{Principal: "oslo", Role: access.LinkPeer, Cluster: "oslo"}, {Principal: "a", Role: access.Read, Table: "tmp1"}},
+		Tokens: []access.Token{{SHA256: access.Hash("own"), Principal: "oslo"}},
+	}
+	s := owner()
+	s.Policy = own
+	far := &admin.Catalog{Policy: access.Policy{
+		Grants: []access.Grant{{Principal: "x", Role: access.LinkPeer, Cluster: "oslo"}}, Tokens: []access.Token{{SHA256: access.Hash("far"), Principal: "oslo"}},
+	}}
+	if c, differs := s.policyChange(far); differs || len(s.Catalog().Policy.Grants)+len(s.Catalog().Policy.Tokens) > 0 {
+		t.Errorf("it applies %+v, and sends %+v", c, s.Catalog().Policy)
+	}
+}
+
+func TestScheduleKeepsWhatBelongsToItsSite(t *testing.T) {
+	s := owner()
+	s.Schedules = map[string]*job.Schedule{"d": {Kind: "backup", Spec: json.RawMessage(`{"to":"here","tables":["old","tmp2"],"keep_last":1}`)}}
+	for far, want := range map[string]string{
+		`d backup {"to":"there","bytes_per_second":5,"tables":["tmp1","t"]}`: `{"tables":["t","tmp2"],"to":"here"}`,
+		`proof rehearsal {"from":"there","schedule":"d"}`:                    `{"from":"here","schedule":"d"}`,
+	} {
+		f := strings.Fields(far)
+		got, err := s.localSchedule(f[0], *shareSchedule(&s.PairPart, &job.Schedule{Kind: f[1], Spec: json.RawMessage(f[2])}))
+		if err != nil || string(got.Spec) != want {
+			t.Errorf("%s: got %+v, %v", far, got, err)
+		}
+	}
+}
+
+func TestFullCatalogStillTakesRevocationsAndDrops(t *testing.T) {
+	s := owner("t")
+	s.Config, s.Policy.Grants = encode(strings.Repeat("x", maxStateBytes)), []access.Grant{{Principal: "a", Role: access.Monitor}}
+	for name, c := range map[string]struct {
+		change func(*Site)
+		ok     bool
+	}{
+		"revoke": {func(a *Site) { a.Policy.Grants = nil }, true},
+		"drop":   {func(a *Site) { a.Tables = nil }, true},
+		"create": {func(a *Site) { a.Tables = owner("t", "u").Tables }, false},
+		"token":  {func(a *Site) { a.Policy.Tokens = []access.Token{{SHA256: "00"}} }, false},
+	} {
+		after := *s
+		c.change(&after)
+		if _, err := s.Record(Request{After: &after}); (err == nil) != c.ok {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
