@@ -87,7 +87,7 @@ func (c *pairCluster) PutLink(q pairing.LinkOrder) error {
 		return err
 	}
 	// An earlier failover of the table ended with its link: the plan of the pair has compared the rows.
-	e, edit := c.tx.editLinks(), linkrole.Edit{Since: c.tx.now, Applied: []string{q.Name}, Resume: map[string]bool{q.Name: false}}
+	e, edit := c.tx.editLinks(), linkrole.Edit{Since: c.tx.now, Applied: []string{q.Name}, SameSources: true, Resume: map[string]bool{q.Name: false}}
 	if out := e.putLink(&link{LinkPart: part}, edit); !out.ok() {
 		return errorOf(out)
 	}

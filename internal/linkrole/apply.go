@@ -19,6 +19,8 @@ type Edit struct {
 	Applied []string  // the links of the file; others are left over from an earlier one
 	// Override allows the changes that would be refused; see OverrideFlag. The caller asks the peers first.
 	Override bool
+	// SameSources says that a source with another name was only renamed.
+	SameSources bool
 	// Resume and DecidedFor are those of admin.LinkSet.
 	Resume     map[string]bool
 	DecidedFor map[string]admin.SourceHistory
@@ -44,7 +46,7 @@ func (t *Table) Apply(part admin.LinkPart, table int32, open *admin.OpenFailover
 	if k.Witness != nil && old.LeaseTerms().Witness != k.Witness.ID {
 		k.Enrolment = t.Number()
 	}
-	if k.Inbound == nil || old.Inbound == nil || old.Remote != k.Remote || old.Inbound.Source != k.Inbound.Source {
+	if k.Inbound == nil || old.Inbound == nil || old.Remote != k.Remote || old.Inbound.Source != k.Inbound.Source && !e.SameSources {
 		k.Point, k.PointBefore, k.Resolution, k.Follows = nil, 0, "", nil
 	}
 	if k.ReadOnly != old.ReadOnly { // clients may write rows that the decision did not cover
