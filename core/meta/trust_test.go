@@ -19,3 +19,10 @@ func TestGoldenRemoteWithNodeCA(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeCAIsChecked(t *testing.T) {
+	const set = `{"remotes":[{"name":"rome","id":9,"meta":["r:1"],"node_ca":"ca.crt"}]}`
+	old, _ := oldCluster(t)
+	linkCluster{old}.refused("PUT", "/api/v1/links", set, 409, "upgrade finalize first")
+	newLinkCluster(t).refused("PUT", "/api/v1/links", set, 400, "is not PEM")
+}

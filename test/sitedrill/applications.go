@@ -54,8 +54,9 @@ func startApplications(ctx context.Context, s *twosites.Sites) (a *applications,
 	a = &applications{sites: s}
 	ctx, a.stop = context.WithCancel(ctx)
 	var opts client.Options
-	for _, c := range s.Clusters {
-		opts.Sites = append(opts.Sites, client.Site{Metas: c.Metas()})
+	for site := range s.Clusters {
+		own := s.As(twosites.Application, site).SDK()
+		opts.Sites = append(opts.Sites, client.Site{Metas: own.Metas, TLS: own.TLS, Token: own.Token})
 	}
 	if a.sdk, err = client.Open(ctx, opts); err != nil {
 		return a, err
@@ -77,7 +78,11 @@ func startApplications(ctx context.Context, s *twosites.Sites) (a *applications,
 	if err := a.gateway.Exec("the gateway", filepath.Join(s.Dir, "gateway.log"), cmd); err != nil {
 		return a, err
 	}
-	a.redis = redis.NewClient(&redis.Options{Addr: addr})
+	token, err := opts.Sites[0].Token()
+	if err != nil {
+		return a, err
+	}
+	a.redis = redis.NewClient(&redis.Options{Addr: addr, Password: token})
 	a.writers = append(a.writers, &writer{name: "redis", table: twosites.Table(0), set: func(ctx context.Context, key string) error {
 		return a.redis.Set(ctx, key, key, 0).Err()
 	}})

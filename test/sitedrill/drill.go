@@ -19,12 +19,13 @@ const fenceTimeout = 10 * time.Second
 
 // fault takes a site away, and returns what brings it back.
 type fault struct {
-	name   string
-	strike func(s *twosites.Sites, site int) (heal func() error)
+	name      string
+	reachable bool // applications and operators still reach the site
+	strike    func(s *twosites.Sites, site int) (heal func() error)
 }
 
 var faults = []fault{
-	{"killed", func(s *twosites.Sites, site int) func() error {
+	{"killed", false, func(s *twosites.Sites, site int) func() error {
 		each(s, site, (*harness.Node).Pause) // so that all end at once
 		each(s, site, (*harness.Node).Kill)
 		return func() (err error) {
@@ -32,11 +33,11 @@ var faults = []fault{
 			return err
 		}
 	}},
-	{"frozen", func(s *twosites.Sites, site int) func() error {
+	{"frozen", false, func(s *twosites.Sites, site int) func() error {
 		each(s, site, (*harness.Node).Pause)
 		return func() error { each(s, site, (*harness.Node).Resume); return nil }
 	}},
-	{"cut off", func(s *twosites.Sites, site int) func() error { // applications still reach it
+	{"cut off", true, func(s *twosites.Sites, site int) func() error {
 		connect := func(p tcpproxy.Passing) error {
 			s.ToKafka[site].Set(p)
 			s.Connect(site, p, p)
@@ -56,13 +57,15 @@ func each(s *twosites.Sites, site int, do func(*harness.Node)) {
 
 type drill struct {
 	*twosites.Sites
-	apps   *applications
-	writer int
+	apps     *applications
+	operator *operator
+	writer   int
 }
 
 // runDrill returns the rounds of each fault.
 func runDrill(ctx context.Context, opts twosites.Options, rounds int, out io.Writer) (results map[string][]result, err error) {
 	d := new(drill)
+	opts.Paired = true
 	d.Sites, err = twosites.Start(ctx, opts)
 	defer func() { err = errors.Join(err, d.Close()) }()
 	if err != nil {
@@ -70,6 +73,9 @@ func runDrill(ctx context.Context, opts twosites.Options, rounds int, out io.Wri
 	}
 	d.apps, err = startApplications(ctx, d.Sites)
 	defer func() { err = errors.Join(err, d.apps.close()) }()
+	if d.operator = (&operator{Sites: d.Sites, sdk: d.apps.sdk}); err == nil {
+		err = d.operator.begin(ctx)
+	}
 	results = map[string][]result{}
 	for i := 0; i < rounds*len(faults) && err == nil; i++ {
 		f, site := faults[i%len(faults)], twosites.Names[d.writer]
@@ -101,37 +107,72 @@ func (d *drill) round(ctx context.Context, f fault) (r result, err error) {
 	if _, err := d.apps.resume(ctx, time.Now()); err != nil {
 		return r, err
 	}
+	if err := d.operator.beforeFault(ctx, lost); err != nil {
+		return r, err
+	}
+	stopWatch := d.operator.watch(ctx)
+	defer func() { err = errors.Join(err, stopWatch()) }()
 	// Leases are renewed every second, and the fault must meet every phase of that.
 	if err := retry.Sleep(ctx, retry.Jitter(2*time.Second)); err != nil {
 		return r, err
 	}
+	if err := d.operator.atLastMoment(ctx, lost); err != nil {
+		return r, err
+	}
 	struck := time.Now()
 	heal := f.strike(d.Sites, lost)
-	resumed, err := d.apps.resume(ctx, time.Now().Add(fenceTimeout))
+	leaseEnds := time.Now().Add(fenceTimeout)
+	if err := d.operator.whileApart(ctx, lost, f.reachable); err != nil {
+		return r, err
+	}
+	resumed, err := d.apps.resume(ctx, leaseEnds)
 	if r.pause = resumed.Sub(struck); err != nil {
 		return r, errors.Join(err, d.Run(ctx, survivor, nil, "site", "status"))
 	}
-	var state handover.SiteState
-	if err := d.Await(ctx, func() error {
-		all, err := d.Failovers(ctx, survivor)
-		if err != nil || len(all) == len(earlier) {
+	state, err := d.awaitFailover(ctx, survivor, len(earlier))
+	if err != nil {
+		return r, err
+	}
+	if err := errors.Join(d.reunite(ctx, heal), twosites.SecondWriter(probes.Stop(), lost)); err != nil {
+		return r, err
+	}
+	r.bound = state.MaxLoss
+	r.loss, err = d.apps.check(ctx, &state)
+	return r, err
+}
+
+// awaitFailover returns a site's latest automatic failover, once it has made more than the earlier ones.
+func (d *drill) awaitFailover(ctx context.Context, site, earlier int) (state handover.SiteState, err error) {
+	err = d.Await(ctx, func() error {
+		all, err := d.Failovers(ctx, site)
+		if err != nil || len(all) == earlier {
 			return errors.Join(err, errors.New("no automatic failover has ended"))
 		}
 		state = all[0]
 		return nil
-	}); err != nil {
-		return r, err
+	})
+	return state, err
+}
+
+// reunite makes the lost writer the standby of the site that has taken over.
+func (d *drill) reunite(ctx context.Context, heal func() error) error {
+	d.writer = 1 - d.writer
+	failback := func() error { return d.Run(ctx, d.writer, nil, "site", "failback", "--yes") }
+	return inTurn(
+		func() error { return d.operator.afterFailover(ctx, d.writer) },
+		heal,
+		func() error { return d.operator.afterReturn(ctx) },
+		func() error { return d.Await(ctx, failback) },
+		func() error { return d.operator.afterFailback(ctx, d.writer) },
+	)
+}
+
+// inTurn stops at the first step that fails.
+func inTurn(steps ...func() error) error {
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
 	}
-	if err := heal(); err != nil {
-		return r, err
-	}
-	if err := d.Await(ctx, func() error { return d.Run(ctx, survivor, nil, "site", "failback", "--yes") }); err != nil {
-		return r, err
-	}
-	d.writer, r.bound = survivor, state.MaxLoss
-	if err := errors.Join(d.AwaitReady(ctx, lost), twosites.SecondWriter(probes.Stop(), lost)); err != nil {
-		return r, err
-	}
-	r.loss, err = d.apps.check(ctx, &state)
-	return r, err
+	return nil
 }

@@ -1,10 +1,12 @@
-// Command sitedrill loses the writing one of two sites again and again, while applications on the
-// SDK and on a Redis client write. A witness fails over, and the drill fails back.
+// Command sitedrill loses the writing one of two paired, secured sites again and again, while
+// applications on the SDK and on a Redis client write, and an operator changes the catalog.
+// A witness fails over, and the drill fails back.
 //
 //	make site-drill ROUNDS=10
 //
-// It fails if both sites accept writes, if more is lost than the failover has stated, or if an
-// application pauses for more than 15 seconds. See docs/testing.md.
+// It fails if both sites accept writes, if more is lost than the failover has stated, if an
+// application pauses for more than 15 seconds, or if a promise about the catalog is broken.
+// See docs/testing.md.
 //
 // With -sites 3 it runs the drill of package threesites instead.
 package main
