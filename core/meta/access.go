@@ -93,8 +93,8 @@ func (f *accessFeed) current(st *state) accessFeed {
 	}
 	s := &access.Snapshot{
 		Policy: st.policy, Tables: map[int32]access.Table{}, Links: map[string]access.Link{}, Remotes: map[uint8]string{},
-		NodeCAs: st.trustedCAs(),
 	}
+	s.NodeCAs, s.FormerCAs = st.nodeCAs()
 	for id, t := range st.tables {
 		if t.Status != metaapi.TableDropped {
 			s.Tables[id] = access.Table{Name: t.Name, AllowedUsers: allowedUsers(t)}

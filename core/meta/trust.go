@@ -21,19 +21,22 @@ func (tx *tx) checkNodeCA(r *admin.Remote) outcome {
 	return done
 }
 
-// trustedCAs returns access.Snapshot.NodeCAs. A remote cluster's row outlives its links; the trust does not.
-func (s *state) trustedCAs() map[string]string {
-	cas := map[string]string{}
-	trust := func(name string) {
-		if r := s.remotes[name]; r != nil && r.NodeCA != "" {
-			cas[name] = r.NodeCA
+// nodeCAs returns the NodeCAs and FormerCAs of an access.Snapshot. A remote cluster's row outlives its
+// links; its role does not.
+func (s *state) nodeCAs() (trusted, former map[string]string) {
+	trusted, former = map[string]string{}, map[string]string{}
+	linked := map[string]bool{}
+	for _, k := range s.links {
+		linked[k.Remote] = true
+	}
+	for name, r := range s.remotes {
+		switch {
+		case r.NodeCA == "":
+		case linked[name] || s.pair != nil && s.pair.Remote == name:
+			trusted[name] = r.NodeCA
+		default:
+			former[name] = r.NodeCA
 		}
 	}
-	for _, k := range s.links {
-		trust(k.Remote)
-	}
-	if s.pair != nil {
-		trust(s.pair.Remote)
-	}
-	return cas
+	return trusted, former
 }

@@ -330,8 +330,14 @@ func TestNodesOfALinkedClusterAreOnlyLinkPeers(t *testing.T) {
 			}
 		}
 	}
-	p.guard.SetSnapshot(snapshotWith())
-	if p.rpc(wire.RPCListApps) || p.route(http.MethodGet, "/version") {
-		t.Error("the role has outlived the stored CA")
+	unlinked := snapshotWith()
+	unlinked.FormerCAs = map[string]string{"west": keys.CAs().PEM()}
+	if p.guard.SetSnapshot(unlinked); p.rpc(wire.RPCListApps) {
+		t.Error("the role has outlived the links")
+	}
+	for path, want := range map[string]bool{"given-up/2": true, "given-up/3": false, "catalog/2": false, "tables": false, "links": false} {
+		if p.route(http.MethodGet, "/api/v1/"+path) != want {
+			t.Errorf("a former peer: %s: want allowed: %t", path, want)
+		}
 	}
 }

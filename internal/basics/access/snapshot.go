@@ -41,6 +41,8 @@ type Snapshot struct {
 	Remotes map[uint8]string `json:"remotes"` // names by cluster id
 	// NodeCAs has admin.Remote.NodeCA by name, for the remote clusters that a link or the pair names.
 	NodeCAs map[string]string `json:"node_cas,omitempty"`
+	// FormerCAs has those of the other remote clusters.
+	FormerCAs map[string]string `json:"former_cas,omitempty"`
 }
 
 // Table is a table as requests refer to it.

@@ -18,6 +18,7 @@
 //
 // (guard.G5) A certificate from the stored CA of a remote cluster has the role link-peer for that
 // cluster, and nothing else. That cluster chooses the name in it, so the name counts for nothing.
+// The role ends with the last link and the pair.
 package guard
 
 import (
@@ -220,6 +221,8 @@ func (q *request) remedy(forApache string) string {
 func authorize(q *request, r rule) error {
 	c := q.caller
 	switch {
+	case c.problem != nil && r.formerPeers && q.fromFormerPeer():
+		return nil
 	case c.problem != nil:
 		return c.problem
 	case !c.admin && q.state.snapshot == nil:

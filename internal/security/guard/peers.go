@@ -4,8 +4,11 @@ import (
 	"bytes"
 	"net/http"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/basics/serving"
 )
 
@@ -29,6 +32,19 @@ func (q *request) seesRemote(name string) bool {
 		}
 	}
 	return q.isPeer(name)
+}
+
+// fromFormerPeer reports whether the caller is a node of the cluster in the path, which has no link
+// here any more. It must be able to learn that, or it could never remove its own part of a strict link.
+func (q *request) fromFormerPeer() bool {
+	s, c := q.state, q.caller
+	id, err := strconv.ParseUint(q.http.PathValue("id"), 10, 8)
+	if err != nil || s.snapshot == nil || c.via != viaCertificate || s.revoked[c.serial] {
+		return false
+	}
+	cas, _ := pki.ParseCAs("", s.snapshot.FormerCAs[s.snapshot.Remotes[uint8(id)]]) // none vouch for nobody
+	_, err = pki.VerifyClient(c.tls.PeerCertificates, cas.Pool(), time.Now())
+	return err == nil
 }
 
 // serveToPeer answers admin.LinksRoute or admin.RemotesRoute with what a link peer may see.

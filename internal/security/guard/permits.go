@@ -28,11 +28,12 @@ type rule struct {
 	// names returns the storage and secrets that the request would have the node use; nil = none.
 	names func(*request) resources
 
-	public    bool // anyone may, also in plaintext
-	anonymous bool // allow is asked also for a caller without credentials or roles
-	audited   bool // it changes something, or exposes the process's memory
-	hasRows   bool // its body must not be logged
-	whole     bool // its body is logged in full
+	public      bool // anyone may, also in plaintext
+	anonymous   bool // allow is asked also for a caller without credentials or roles
+	formerPeers bool // see fromFormerPeer
+	audited     bool // it changes something, or exposes the process's memory
+	hasRows     bool // its body must not be logged
+	whole       bool // its body is logged in full
 }
 
 // permit returns why a caller, who is no admin, may not make a request.

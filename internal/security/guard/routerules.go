@@ -59,6 +59,8 @@ func routeRules() map[string]rule {
 			r.names = linkResources
 		case admin.PutStreamRoute.Declaration:
 			r.names = streamResources
+		case admin.PeerWordRoute.Declaration:
+			r.formerPeers = true
 		case admin.ChangePolicyRoute.Declaration:
 			r.whole = true
 		}
