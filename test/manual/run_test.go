@@ -34,7 +34,7 @@ var preconditions = map[string][]action{
 	"docs/guides/tables.md":             {paris},
 	"docs/guides/clients.md":            {paris, users},
 	"docs/guides/duplication.md":        {paris, rome},
-	"docs/guides/site-failover.md":      {paris, rome, users, linked("standby"), gatewayOnFreePorts, witnessOnAFreePort},
+	"docs/guides/site-failover.md":      {paris, rome, users, gatewayOnFreePorts, witnessOnAFreePort},
 	"docs/guides/change-feeds.md":       {paris, users},
 	"docs/guides/feed-consumers.md":     {paris, users},
 	"docs/guides/backup.md":             {paris, users},
@@ -49,7 +49,7 @@ var preconditions = map[string][]action{
 	"docs/guides/redis.md":              {paris, gatewayOnFreePorts},
 	"docs/guides/geo.md":                {paris, gatewayOnFreePorts},
 	"docs/runbooks/README.md":           {paris, users},
-	"docs/runbooks/site-lost.md":        {paris, rome, users, linked("standby")},
+	"docs/runbooks/site-lost.md":        {paris, rome, users, linked("standby"), paired},
 	"docs/runbooks/cluster-lost.md":     {securedAndLost},
 	"docs/runbooks/bad-write.md":        {paris, rome, users, linked("both"), archived},
 	"docs/runbooks/node-replacement.md": {configure(4), threeNodes, users},
@@ -77,6 +77,10 @@ var events = map[string]action{
 	"paris is back":                       func(s *sandbox) { s.must(s.sites["paris"].Start(s.t.Context())) },
 	"a block is damaged on every replica": damageAlice,
 	"paris is rebuilt":                    rebuildParis,
+	"paris is rebuilt without a pair": func(s *sandbox) {
+		s.sh("pegasus site unpair --keep-links --yes", "pegasus link apply -f links.yaml --all", "pegasus site status # repeat until it succeeds")
+		rebuildParis(s)
+	},
 	"the link diverges again": func(s *sandbox) {
 		s.sh("pegasus link status --meta $ROME # repeat until it succeeds")
 		rebuildParis(s)
@@ -194,7 +198,7 @@ func gatewayOnFreePorts(s *sandbox) {
 
 // witnessOnAFreePort moves the witness and the router to loopback ports of the sandbox.
 func witnessOnAFreePort(s *sandbox) {
-	s.replace["DNS:witness.oslo"], s.replace["witness.oslo:34900"] = "IP:127.0.0.1", "127.0.0.1:34711"
+	s.replace["witness.oslo:34900"] = "127.0.0.1:34711"
 	s.replace["--listen :34900"], s.replace["--listen :34600"] = "--listen 127.0.0.1:34711", "--listen 127.0.0.1:34600"
 	s.replace["--data-dir /var/lib/pegasus-witness"] = "--data-dir witness"
 }
@@ -278,6 +282,11 @@ func linked(direction string) action {
 			"pegasus link status --meta 10.2.0.1:34601 # repeat until it succeeds",
 			"pegasus link status # repeat until it succeeds")
 	}
+}
+
+// paired adopts the links of paris and rome.
+func paired(s *sandbox) {
+	s.sh("pegasus context set paris --meta 10.1.0.1:34601", "pegasus context set rome --meta 10.2.0.1:34601", "pegasus site pair paris rome --yes")
 }
 
 func TestCommands(t *testing.T) {

@@ -89,3 +89,27 @@ func TestManyLinksFitTheAPI(t *testing.T) {
 		t.Errorf("sent %d links", sent)
 	}
 }
+
+func TestDraftChangesOnlyWhatIsSet(t *testing.T) {
+	c, part := pairAt("rome")
+	d := must(StoredDraft(part))
+	for _, text := range []string{"witness=", "min_in_sync=1", "kafka.tls.system_roots=true", "kafka.sasl={mechanism: PLAIN, user: 007, password: {env: P}}"} {
+		if err := d.SetText(text); err != nil {
+			t.Fatal(err)
+		}
+	}
+	south := &c.File.Kafka[0]
+	c.Entry.Witness, c.Entry.MinInSync, south.TLS.SystemRoots = "", 1, true
+	south.SASL = links.SASL{Mechanism: links.Plain, User: "007", Password: links.Secret{Env: "P"}}
+	if f := must(d.File()); !reflect.DeepEqual(f.Pairs, c.File.Pairs) || !reflect.DeepEqual(f.Kafka, c.File.Kafka) {
+		t.Errorf("got %+v", f)
+	}
+}
+
+func TestBackupHasThePairInPlaceOfItsLinks(t *testing.T) {
+	c, part := pairAt("rome")
+	text := must(FileOf(admin.Info{ID: 2}, &admin.Pair{PairPart: *part}, []admin.Link{{Pair: "eu"}}, []admin.Remote{{Name: "paris", ID: 1, Meta: []string{"p:1"}}}))
+	if f := must(links.Parse("backup", text)); !reflect.DeepEqual(f.Pairs, c.File.Pairs) || len(f.Links) > 0 {
+		t.Errorf("got %s", text)
+	}
+}

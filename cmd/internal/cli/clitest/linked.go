@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -58,7 +59,13 @@ func (l *Linked) connect(keys config.ClientKeys) (app.Cluster, error) {
 func (l *Linked) Want(at, line string, code int, texts ...string) string {
 	l.t.Helper()
 	meta := map[string]string{"paris": "10.1.0.1:34601", "rome": "10.2.0.1:34601"}[at]
-	got := run(context.Background(), "", "link "+strings.ReplaceAll(line, "FILE", l.File)+" --meta "+meta, func(a *app.App) { a.Connect = l.connect })
+	return l.Run("link "+strings.ReplaceAll(line, "FILE", l.File)+" --meta "+meta, code, texts...)
+}
+
+// Run is Want for a whole command line.
+func (l *Linked) Run(line string, code int, texts ...string) string {
+	l.t.Helper()
+	got := run(context.Background(), "", line, func(a *app.App) { a.Connect, a.Poll = l.connect, time.Millisecond })
 	if got.Code != code {
 		l.t.Errorf("%s: code %d, want %d\n%s%s", line, got.Code, code, got.Stdout, got.Stderr)
 	}

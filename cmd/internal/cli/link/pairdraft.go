@@ -44,7 +44,7 @@ func (p *pairCmd) open(ctx context.Context) (opened []*pairEnd, _ error) {
 	if len(p.ends) == 1 {
 		return opened, nil
 	}
-	if a, b := opened[0].pair, opened[1].pair; b.Owns() && !a.Owns() || b.Begun() && !a.Begun() || b != nil && a == nil {
+	if opened[1].authority() > opened[0].authority() {
 		slices.Reverse(p.ends)
 	}
 	return opened, cmp.Or(checkPairable(opened[0], opened[1]), checkPairable(opened[1], opened[0]))

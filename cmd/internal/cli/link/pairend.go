@@ -73,6 +73,16 @@ func (e *pairEnd) pairLinks(is func(*admin.Link) bool) (names []string) {
 func (e *pairEnd) written() int     { return len(e.pairLinks((*admin.Link).Holds)) }
 func (e *pairEnd) fenced() []string { return e.pairLinks((*admin.Link).Fences) }
 
+// authority is greater at the cluster whose settings of the pair count.
+func (e *pairEnd) authority() (n int) {
+	for _, has := range []bool{e.pair != nil, e.pair.Begun(), e.pair.Owns(), len(e.fenced()) > 0} {
+		if has {
+			n++
+		}
+	}
+	return n
+}
+
 // lagsBehind says what a cluster that has returned still needs of the one that took over, "" if a failback can begin.
 func (e *pairEnd) lagsBehind(survivor *pairEnd) string {
 	have := byName(e.links)
