@@ -116,6 +116,9 @@ func (t *sharedTopic) ensure(ctx context.Context, create bool) error {
 		return t.err
 	}
 	found, err := t.client.ensureTopic(ctx, t.spec, create)
+	if _, is := errors.AsType[outgrownError](err); is && t.client.GrowTopic(ctx, t.spec.Partitions) == nil { // else err has the command
+		found, err = t.client.ensureTopic(ctx, t.spec, create)
+	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}

@@ -104,8 +104,15 @@ func (c *Client) ensureTopic(ctx context.Context, want TopicSpec, create bool) (
 			warnings = append(warnings, f)
 		}
 	}
+	if len(refused) == 1 && have.partitions < want.Partitions && !want.forFeed() && strings.HasPrefix(c.topic, "pegasus.") {
+		return warnings, outgrownError{refused[0]}
+	}
 	return warnings, errors.Join(refused...)
 }
+
+// outgrownError is that of a link's topic that has a default name and lacks only partitions, which its publisher may add.
+// A pair gives a rebuilt cluster the partition counts of the other one.
+type outgrownError struct{ error }
 
 const uncleanElection = "unclean.leader.election.enable"
 

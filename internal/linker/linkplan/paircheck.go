@@ -57,7 +57,7 @@ func (p *pairPlan) checkRoles(owner, standby *site) error {
 	switch begun := owner.pair.Begun(); {
 	case begun && (!owner.pair.Owns() || elsewhere >= 0):
 		p.out.fail("", "only %s has the pair, and is not its writer. If %s has lost its data, first run %s; otherwise %s",
-			first, second, owner.command("site", "failover"), owner.command("site", "unpair", "--keep-links"))
+			first, second, owner.command("site", "failover", "--force"), owner.command("site", "unpair", "--keep-links"))
 	case begun && second == p.part.First && slices.ContainsFunc(slices.Collect(maps.Keys(standby.tables)), p.part.Covers):
 		p.out.fail("", "only %s has the pair, and %s has tables of its own. If that cluster was rebuilt, drop them, and the pair copies them again; "+
 			"otherwise first run %s", first, second, owner.command("site", "unpair", "--keep-links"))
