@@ -24,6 +24,7 @@ func TestMain(m *testing.M) {
 func TestOneRoundOfEachFault(t *testing.T) {
 	testenv.Must(t, withKafka(t.Context(), rig.Binary(t), t.TempDir(), func(opts twosites.Options) error {
 		opts.LinkKeys, opts.Settings = "max_loss: 10m", opts.Settings+"\nraft: {election_ticks: 30}"
+		opts.Tables = 3 // the drill adds its own
 		results, err := runDrill(t.Context(), opts, 1, t.Output())
 		if err == nil && results["cut off"][0].lost == 0 {
 			t.Error("a site that was cut off has lost nothing, so it must have reached Kafka")
