@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 )
 
@@ -30,7 +31,7 @@ type Collector struct {
 	Tables func() []metaapi.Table
 	Logger *slog.Logger
 	// Node reaches the linked clusters. It may be nil.
-	Node *direct.Node
+	Node *pki.Node
 
 	clusters direct.Pool
 
@@ -142,7 +143,7 @@ func (c *Collector) poll(ctx context.Context) error {
 func (c *Collector) reportsNoFailbacks(ctx context.Context, k *admin.Link, r admin.Remote) bool {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	opts, err := c.Node.Reach(r)
+	opts, err := direct.Reach(r, direct.Access{Node: c.Node})
 	if err != nil {
 		return false
 	}
@@ -160,7 +161,7 @@ func (c *Collector) known(table int32) map[string]peer {
 func (c *Collector) pollTarget(ctx context.Context, k *admin.Link, r admin.Remote) (Target, error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	opts, err := c.Node.Reach(r)
+	opts, err := direct.Reach(r, direct.Access{Node: c.Node})
 	if err != nil {
 		return nil, err
 	}

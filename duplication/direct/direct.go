@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 )
 
@@ -42,7 +43,7 @@ type Options struct {
 	Patience time.Duration
 	Logger   *slog.Logger // discards
 	// Node is the node that connects, nil in a command.
-	Node *Node
+	Node *pki.Node
 
 	id     uint8
 	nodeCA string // links.Cluster.NodeCA

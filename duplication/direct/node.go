@@ -8,32 +8,13 @@ import (
 	"net"
 	"time"
 
-	"github.com/pegasuskv/pegasus/duplication/links"
-	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 )
 
-// Node is how a node shows who it is to clusters and witnesses whose entries have their CAs inline.
-// A nil Node presents nothing.
-type Node struct {
-	// Keys are the node's own, nil if it has no certificate.
-	Keys *pki.Keyring
-	// StoredCA returns the current NodeCA of a linked cluster, or "". It overrides that of an entry, so
-	// that open clusters follow a change of CAs. It may be nil.
-	StoredCA func(cluster uint8) string
-}
-
-// To is the function To for a node.
-func (n *Node) To(c *links.Cluster) Options {
-	o := To(c)
+// From returns the options with which a node connects.
+func (o Options) From(n *pki.Node) Options {
 	o.Node = n
 	return o
-}
-
-// Reach is the function Reach for a node.
-func (n *Node) Reach(r admin.Remote) (Options, error) {
-	c, err := Entry(r)
-	return n.To(&c), err
 }
 
 // byNodeCA reports whether the cluster's entry has a NodeCA. Its copy in a table's descriptor lacks

@@ -2,47 +2,26 @@ package direct
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"sync"
 
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 )
 
 // Access names local credential files. They replace the ones in the links file, which are on the
 // nodes.
 type Access struct {
-	TokenFile string // the export token of the cluster's nodes
-	CAFile    string // the CA that signed their certificates
-}
-
-// Remote returns what the control plane stores of a cluster's entry. It holds no secrets.
-func Remote(c *links.Cluster) admin.Remote {
-	config, _ := json.Marshal(struct { // plain fields
-		TLS     links.TLS    `json:"tls,omitzero"`
-		Token   links.Secret `json:"token,omitzero"`
-		Secured bool         `json:"secured,omitempty"`
-	}{c.TLS, c.Token, c.Secured})
-	return admin.Remote{Name: c.Name, ID: c.ID, Meta: c.Meta, Config: config, NodeCA: c.NodeCA}
-}
-
-// Entry is the inverse of Remote.
-func Entry(r admin.Remote) (links.Cluster, error) {
-	c := links.Cluster{Name: r.Name, ID: r.ID, Meta: r.Meta, NodeCA: r.NodeCA}
-	if len(r.Config) > 0 {
-		if err := json.Unmarshal(r.Config, &c); err != nil {
-			return c, fmt.Errorf("read the stored connection settings of cluster %s: %w", r.Name, err)
-		}
-	}
-	return c, nil
+	TokenFile string    // the export token of the cluster's nodes
+	CAFile    string    // the CA that signed their certificates
+	Node      *pki.Node // as in Options
 }
 
 // Reach returns the options for a remote cluster that the control plane has stored.
 func Reach(r admin.Remote, a Access) (Options, error) {
-	c, err := Entry(r)
-	if err != nil {
+	var c links.Cluster
+	if err := c.Load(r); err != nil {
 		return Options{}, err
 	}
 	if a.TokenFile != "" {
@@ -51,7 +30,7 @@ func Reach(r admin.Remote, a Access) (Options, error) {
 	if a.CAFile != "" {
 		c.TLS = links.TLS{CAFile: a.CAFile, ServerName: c.TLS.ServerName}
 	}
-	return To(&c), nil
+	return To(&c).From(a.Node), nil
 }
 
 // Pool keeps connections to clusters open. It is safe for concurrent use, and its zero value is

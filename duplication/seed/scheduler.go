@@ -239,11 +239,11 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 			return decidedFor(ctx, self.Control(renewTimeout), j.Link, j.Seed, source, far)
 		},
 		Renew: func(ctx context.Context, above uint32) error {
-			return admin.RenewLinkRoute.At(j.Link).Do(ctx, self.Node.To(&c.Source).Control(renewTimeout), admin.Renew{Generation: above})
+			return admin.RenewLinkRoute.At(j.Link).Do(ctx, direct.To(&c.Source).From(self.Node).Control(renewTimeout), admin.Renew{Generation: above})
 		},
 		Advance: func(ctx context.Context, past hlc.Timestamp) error {
 			why := admin.Because{By: "link " + j.Link, Why: "its target has later timestamps of this cluster"}
-			return self.Node.To(&c.Source).Control(renewTimeout).AcceptClock(ctx, j.Link, admin.AcceptClock{Seen: past.Time(), Advance: true, Because: why})
+			return direct.To(&c.Source).From(self.Node).Control(renewTimeout).AcceptClock(ctx, j.Link, admin.AcceptClock{Seen: past.Time(), Advance: true, Because: why})
 		},
 		Progress: func(p Progress) {
 			s.mu.Lock()
@@ -282,7 +282,7 @@ func (s *Scheduler) others(j *applier.JobStatus) (ids []uint8) {
 
 // Source returns the connection to a link's source, which the scheduler owns, and the source table.
 func (s *Scheduler) Source(ctx context.Context, c *links.InboundConfig) (*direct.Cluster, direct.Table, error) {
-	opts := s.Self().Node.To(&c.Source)
+	opts := direct.To(&c.Source).From(s.Self().Node)
 	opts.Logger = s.Logger
 	source, err := s.clusters.Get(ctx, fmt.Sprintf("%+v", c.Source), opts)
 	if err != nil {

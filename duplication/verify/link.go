@@ -20,7 +20,7 @@ type Link struct {
 
 // Compare reaches both clusters and calls Run. Of opts it fills in the sides, OneWay, Prefixes, and Repair if that is wanted.
 func (k *Link) Compare(ctx context.Context, opts Options, repair bool) (_ *Report, err error) {
-	source, err := direct.Open(ctx, k.Target.Node.To(&k.In.Source))
+	source, err := direct.Open(ctx, direct.To(&k.In.Source).From(k.Target.Node))
 	if err != nil {
 		return nil, err
 	}

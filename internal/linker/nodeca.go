@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 
-	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/linker/trust"
@@ -22,7 +21,7 @@ type Own struct {
 }
 
 // node ignores the stored CAs, because a plan may replace them.
-func (o Own) node() *direct.Node { return &direct.Node{Keys: o.Keys} }
+func (o Own) node() *pki.Node { return &pki.Node{Keys: o.Keys} }
 
 // CheckCA says why the nodes of a remote cluster would have another role here than link-peer.
 func (o Own) CheckCA(remote, nodeCA string) error {
@@ -68,7 +67,7 @@ func firstLinkWith(q *admin.LinkCheck, remote string) string {
 }
 
 // checkWitness only warns if the cluster has not joined the witness, as in the dry run of a pair.
-func checkWitness(ctx context.Context, node *direct.Node, w *admin.LinkWitness) (warnings []string, _ error) {
+func checkWitness(ctx context.Context, node *pki.Node, w *admin.LinkWitness) (warnings []string, _ error) {
 	_, err := (&Remotes{Node: node}).AskWitness(ctx, w.Config, &admin.WitnessQuery{Witness: w.ID})
 	if admin.Refused(err, http.StatusForbidden) {
 		return []string{fmt.Sprintf("witness %s %s", w.Name, trust.NotJoined)}, nil

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 )
 
@@ -28,7 +29,7 @@ const (
 
 // Refusals holds why linked clusters cannot be asked, by their names.
 type Refusals struct {
-	Node *direct.Node
+	Node *pki.Node
 
 	mu      sync.Mutex // guards reasons, which is replaced and never changed
 	reasons map[string]string
@@ -91,8 +92,8 @@ func (p *Refusals) check(ctx context.Context, remotes map[string]admin.Remote) (
 }
 
 // readCredentials returns how to reach a cluster, or what is wrong with this node's files for it.
-func readCredentials(node *direct.Node, remote admin.Remote) (direct.Options, error) {
-	reach, err := node.Reach(remote)
+func readCredentials(node *pki.Node, remote admin.Remote) (direct.Options, error) {
+	reach, err := direct.Reach(remote, direct.Access{Node: node})
 	credentials := reach.Credentials()
 	if err == nil && credentials.TLS != nil {
 		_, err = credentials.TLS()

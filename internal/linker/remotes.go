@@ -16,12 +16,13 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 )
 
 // Remotes makes the control plane's requests to linked clusters.
 type Remotes struct {
 	ClusterID uint8 // of this cluster
-	Node      *direct.Node
+	Node      *pki.Node
 	// At returns the linked cluster whose control plane has these addresses.
 	At func(metas []string) (remote admin.Remote, known bool)
 
@@ -36,7 +37,7 @@ func (r *Remotes) reach(metas []string) (admin.Remote, direct.Options, error) {
 	if !known {
 		return remote, direct.Options{}, fmt.Errorf("no linked cluster is at %v any more", metas)
 	}
-	reach, err := r.Node.Reach(remote)
+	reach, err := direct.Reach(remote, direct.Access{Node: r.Node})
 	return remote, reach, err
 }
 
@@ -124,7 +125,7 @@ func (r *Remotes) AskWitness(ctx context.Context, config json.RawMessage, q *adm
 		own := *q
 		own.NodeCA, q = r.Node.Keys.CAs().PEM(), &own
 	}
-	return r.Node.To(w.AsCluster()).Control(witnessTimeout).Witness(ctx, q)
+	return direct.To(w.AsCluster()).From(r.Node).Control(witnessTimeout).Witness(ctx, q)
 }
 
 func (r *Remotes) client(ctx context.Context, key string, opts client.Options) (*client.Client, error) {

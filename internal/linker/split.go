@@ -13,13 +13,14 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 )
 
 // splitLinksTimeout bounds one request to a control plane, and the growth of one topic.
 const splitLinksTimeout = 10 * time.Second
 
 // CheckSplit returns the reason why the table's links do not allow a split now, or nil.
-func CheckSplit(ctx context.Context, node *direct.Node, own func(timeout time.Duration) *admin.HTTP, table metaapi.Table) error {
+func CheckSplit(ctx context.Context, node *pki.Node, own func(timeout time.Duration) *admin.HTTP, table metaapi.Table) error {
 	if !table.Linked {
 		return nil
 	}
@@ -45,14 +46,14 @@ func CheckSplit(ctx context.Context, node *direct.Node, own func(timeout time.Du
 }
 
 // checkLinkForSplit asks both sources and targets: either one reads this table's partition headers.
-func checkLinkForSplit(ctx context.Context, node *direct.Node, k *admin.Link, remote admin.Remote) error {
+func checkLinkForSplit(ctx context.Context, node *pki.Node, k *admin.Link, remote admin.Remote) error {
 	switch {
 	case k.SiteRole() == admin.RoleDraining:
 		return fmt.Errorf("a switchover of link %s is in progress: wait for it, or finish it with pegasus site switch --link %[1]s", k.Name)
 	case k.RemoteLost(): // it may never answer again, and an old release would stop at the split record
 		return nil
 	}
-	reach, err := node.Reach(remote)
+	reach, err := direct.Reach(remote, direct.Access{Node: node})
 	if err != nil {
 		return err
 	}

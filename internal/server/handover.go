@@ -32,7 +32,7 @@ func (f *failovers) jobs(kind string) *job.BackgroundRunner {
 			if cluster.ID == here.ID {
 				return f.self(kind)(), nil
 			}
-			return own.Node.Reach(cluster)
+			return direct.Reach(cluster, direct.Access{Node: own.Node})
 		}}
 		salvage := handover.Salvage{KeepApplying: f.meta.KeepApplying}
 		if f.identity.ClusterVersion() >= metaapi.Version4 {

@@ -143,7 +143,7 @@ func newProberWith(t *testing.T, keys *pki.Keyring) *prober {
 	p, listener, dialer := &prober{t: t, guard: g}, rpc.ServerOptions{Handler: g.RPC("data", acceptAll{})}, rpc.ClientOptions{}
 	if keys != nil {
 		p.caller, listener.TLS = certs.Presented(keys), keys.ServerConfig()
-		dialer.Credentials = (&direct.Node{Keys: keys}).To(&links.Cluster{NodeCA: keys.CAs().PEM()}).Credentials()
+		dialer.Credentials = direct.To(&links.Cluster{NodeCA: keys.CAs().PEM()}).From(&pki.Node{Keys: keys}).Credentials()
 	}
 	go func() { ended <- rpc.NewServer(listener).Serve(ctx, ln) }()
 	p.conn = rpc.NewClient(ln.Addr().String(), dialer)

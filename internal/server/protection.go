@@ -6,6 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/core/node/env"
+	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/protection"
@@ -60,7 +61,7 @@ func (s *Server) protectionRoutes(mux *http.ServeMux) {
 }
 
 func (s *Server) dialLinked(remote admin.Remote) (protection.Peer, error) {
-	reach, err := s.security.node.Reach(remote)
+	reach, err := direct.Reach(remote, direct.Access{Node: &s.security.node})
 	if err != nil {
 		return nil, err
 	}

@@ -20,7 +20,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/transport"
-	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/audit"
@@ -50,7 +49,7 @@ type security struct {
 	clientCAs *pki.Keyring       // nil without tls.client_ca_file
 	kerberos  *kerberos.Acceptor // nil without a keytab
 
-	node           direct.Node
+	node           pki.Node
 	peers          linker.Refusals
 	keptFolders    atomic.Pointer[[]string] // see keepArchives
 	plaintextPeers atomic.Bool              // tls.allow_plaintext_peers
@@ -132,7 +131,7 @@ func (s *Server) openGuard() error {
 		endpoint.Grants.Serve(s.transport, s.grants.serveSnapshot)
 	}
 	sec.guard = guard.New(s.cfg, opts)
-	sec.node = direct.Node{Keys: sec.own, StoredCA: sec.storedCA}
+	sec.node = pki.Node{Keys: sec.own, StoredCA: sec.storedCA}
 	sec.peers.Node, s.remotes.Node = &sec.node, &sec.node
 	sec.guard.SetAuthorities(poolOf(sec.own), poolOf(sec.clientCAs))
 	sec.confirmed.Store(s.started.UnixMilli())

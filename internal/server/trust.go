@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
-// storedCA is direct.Node.StoredCA.
+// storedCA is pki.Node.StoredCA.
 func (sec *security) storedCA(cluster uint8) string {
 	if snapshot := sec.guard.Snapshot(); snapshot != nil {
 		return snapshot.NodeCAs[snapshot.Remotes[cluster]]

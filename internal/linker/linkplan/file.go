@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
@@ -24,8 +23,8 @@ func FileOf(self admin.Info, pair *admin.Pair, known []admin.Link, remotes []adm
 		own.Meta = append(own.Meta, m.Client)
 	}
 	for _, r := range remotes {
-		c, err := direct.Entry(r)
-		if err != nil {
+		var c links.Cluster
+		if err := c.Load(r); err != nil {
 			return nil, err
 		}
 		f.Clusters = append(f.Clusters, c)

@@ -17,7 +17,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -279,7 +278,7 @@ func (p *Planner) part(ctx context.Context, out *Plan, s *site, part *links.Part
 
 func (out *Plan) addRemote(c *links.Cluster) {
 	if !slices.ContainsFunc(out.Set.Remotes, func(r admin.Remote) bool { return r.Name == c.Name }) {
-		out.Set.Remotes = append(out.Set.Remotes, direct.Remote(c))
+		out.Set.Remotes = append(out.Set.Remotes, c.Remote())
 	}
 }
 

@@ -9,7 +9,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
@@ -109,8 +108,8 @@ func clusterEntries(ctx context.Context, ends []*pairEnd) (entries []links.Clust
 			return nil, err
 		}
 		if other := ends[1-i]; other.remote(e) != nil {
-			known, err := direct.Entry(*other.remote(e))
-			if err != nil {
+			var known links.Cluster
+			if err := known.Load(*other.remote(e)); err != nil {
 				return nil, err
 			}
 			inUse := slices.ContainsFunc(other.links, func(k admin.Link) bool { return k.RemoteID == e.info.ID }) || other.pair != nil

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
@@ -47,7 +46,7 @@ func (w *joinable) expect(t *testing.T, what string, keys *pki.Keyring, as *link
 	stored, _ := json.Marshal(w.entry)
 	var remotes linker.Remotes
 	if keys != nil {
-		remotes.Node = &direct.Node{Keys: keys}
+		remotes.Node = &pki.Node{Keys: keys}
 	}
 	_, err := remotes.AskWitness(t.Context(), stored, &admin.WitnessQuery{
 		Witness: w.id, From: admin.WitnessCluster{Name: as.Name, ID: as.ID},
