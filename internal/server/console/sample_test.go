@@ -22,6 +22,7 @@ import (
 
 // sample is a made-up cluster, as the admin API describes it.
 type sample struct {
+	pair       *admin.Pair
 	protection admin.Protection
 	timeline   admin.Timeline
 	info       admin.InfoDetail
@@ -363,6 +364,7 @@ func (s *sample) answer(path string, query url.Values) any {
 		"cluster/traffic":    s.traffic,
 		"events":             s.eventsFor(query),
 		"cluster":            s.info,
+		"pair":               admin.PairAnswer{Pair: s.pair},
 		"nodes":              admin.NodeList[admin.NodeDetail]{Nodes: s.nodes},
 		"partitions":         admin.PartitionList[admin.PartitionDetail]{Partitions: s.partitions},
 		"jobs":               admin.JobList[job.Job]{Jobs: s.jobs},

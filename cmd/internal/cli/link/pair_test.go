@@ -148,3 +148,15 @@ func TestContextOfAPairAddressesTheOwner(t *testing.T) {
 	l.Run("site unpair --yes", app.ExitPrecondition, "--risk-two-writers")
 	l.Run("site unpair --yes --risk-two-writers", app.ExitOK, "end pair eu at paris,")
 }
+
+func TestFailoverLeavesOutUnprotectedTables(t *testing.T) {
+	l := inStep(pairable(t), "paris")
+	for _, name := range []string{"new", "dropped"} {
+		l.Rome.LinkList = append(l.Rome.LinkList, admin.Link{
+			LinkPart: admin.LinkPart{Name: name, Table: name, Remote: "paris"}, Pair: "eu", Joining: true, Dropping: name == "dropped",
+		})
+	}
+	l.Down["10.1.0.1:34601"] = true
+	l.Run("site failover --yes", app.ExitPrecondition, "site rome", "left out: new.", "no protected table")
+	l.Run("site failover --yes --link dropped", app.ExitPrecondition, "table recall")
+}
