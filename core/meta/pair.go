@@ -179,13 +179,17 @@ func (e *linkEdit) checkPairPart(p *admin.PairPart) outcome {
 	return done
 }
 
-// unpair ends the pair, and opens the tables that were waiting for their links.
+// unpair ends the pair, and opens the tables that were waiting for their links. It drops the copies among them,
+// which have never had a row.
 func (tx *tx) unpair() {
 	st := tx.state()
 	tx.delete(rowPair, func(st *state) { st.pair, tx.l.pairWatch = nil, newPairWatch(tx.now) })
 	tx.event("link", st.pair.Name, "unpaired", nil, "pair %s with cluster %s was ended", st.pair.Name, st.pair.Remote)
 	for _, id := range st.tableIDs() {
 		if t := *st.tables[id]; t.ReadOnly == pairing.Unlinked && !tx.staged(tableRow(id)) {
+			if m := st.pair.Member(id); m != nil && m.Copied && !t.Linked {
+				t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableDropped, tx.now.Unix(), tx.now.Unix()
+			}
 			t.ReadOnly = ""
 			tx.putTable(&t)
 		}

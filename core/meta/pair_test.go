@@ -18,7 +18,7 @@ func TestGoldenPair(t *testing.T) {
 		`"backup_to":"file:///b","terms":"ab","config":{},"owner":"paris","term":2,"resigned":true,"revision":3,"received":1,` +
 		`"dropped":[{"key":"k0","link":"t"}],"settings":{"feed f":{"key":"paris-1","value":{}}},"revocations":{"cd/1":5},` +
 		`"pending":` + change + `,"unsent":` + change + `,"members":[{"key":"k1","link":"t-2","name":"t","home":"rome","id":4,"copied":true,` +
-		`"joining":true,"renamed":true,"dropping":true,"stray":true,"expanded":"ef"}],"applied":{"feed f":{"key":"paris-1","hash":"01"}},` +
+		`"joining":true,"renamed":true,"dropping":true,"stray":true,"expanded":"ef"}],"former":[{"key":"k0","id":3}],"applied":{"feed f":{"key":"paris-1","hash":"01"}},` +
 		`"adopt":[7],"alone":true,"last_drop":3}}`
 	st := newState()
 	if err := st.load(rowPair, []byte(row)); err != nil || string(encodeRow(st.pair)) != row {
@@ -82,7 +82,7 @@ func TestStandbyRefusesChangesByEitherProtocol(t *testing.T) {
 	c.wantAnswer(http.MethodGet, "/catalog/2", "", http.StatusOK, `"received":5`)
 
 	c.wantAnswer(http.MethodPut, "/links", `{"remotes":[],"links":[],"unpair":true}`, http.StatusOK, "remove")
-	if a := c.leader().lead.state.tableByName("a"); a == nil || a.ReadOnly != "" {
+	if a := c.leader().lead.state.tableByName("a"); a != nil || c.leader().lead.state.tableByName("tmp1") == nil {
 		t.Errorf("after unpairing: %+v", a)
 	}
 }

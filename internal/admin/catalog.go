@@ -15,12 +15,14 @@ type CatalogAnswer struct {
 // Catalog is one cluster's copy of what a pair shares, and its progress.
 type Catalog struct {
 	CatalogState
-	Terms    string         `json:"terms"`            // as in PairPart
-	Fences   bool           `json:"fences,omitempty"` // it has failed over, and awaits the failback
-	Settled  bool           `json:"settled"`          // its tables, schedules and feeds are as its copy says
-	Tables   []CatalogTable `json:"tables"`
-	Policy   access.Policy  `json:"policy"` // without what belongs to one site
-	Problems []string       `json:"problems,omitempty"`
+	Terms   string         `json:"terms"`            // as in PairPart
+	Fences  bool           `json:"fences,omitempty"` // it has failed over, and awaits the failback
+	Settled bool           `json:"settled"`          // its tables, schedules and feeds are as its copy says
+	Tables  []CatalogTable `json:"tables"`
+	Policy  access.Policy  `json:"policy"` // without what belongs to one site
+	// It has lost the pair with its control plane, and an operator has confirmed that it still has the tables.
+	Recovers bool     `json:"recovers,omitempty"`
+	Problems []string `json:"problems,omitempty"`
 }
 
 // CatalogState is the part of a Catalog that the control plane stores as it is.
@@ -66,6 +68,8 @@ type TableCopy struct {
 	Available          bool              `json:"available,omitempty"`
 	Route              *LinkRouting      `json:"route,omitempty"`  // absent until it has its link
 	Writes             bool              `json:"writes,omitempty"` // by that link, the cluster is a writer
+	// A feed or link of that cluster alone, for which the table must keep its name.
+	UsedBy string `json:"used_by,omitempty"`
 }
 
 // LinkRouting is what a link of a pair keeps for its whole life, with the keys of the links file.

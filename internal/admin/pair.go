@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/basics/access"
@@ -35,7 +34,7 @@ func (p *PairPart) Covers(table string) bool {
 
 // SharesGrant reports whether both clusters have a grant. The others belong to one site.
 func (p *PairPart) SharesGrant(g access.Grant) bool {
-	return g.Role != access.LinkPeer && (g.Table == "" || strings.HasSuffix(g.Table, "*") || p.Covers(g.Table))
+	return g.Role != access.LinkPeer && (g.Table == "" || p.Covers(g.Table))
 }
 
 // PairAnswer has the pair of a cluster, if there is one.

@@ -167,14 +167,16 @@ func (s *Site) revocationStep() *Step {
 		policy.Revoked, next.Revocations = slices.Concat(policy.Revoked, certificates), all
 		c.SetPolicy(policy)
 		c.EditAllowedUsers(func(id int32, users []string) []string {
-			key := ""
-			if m := s.Member(id); m != nil {
-				key = m.Key
+			for _, key := range s.keysOf(id) {
+				if len(users) == 0 && ended[unlistedRight(key)] {
+					users = []string{access.Nobody} // the list is gone with the table there
+					if there := far[key].Copy; there != nil {
+						users = s.withoutOwnRevoked(allowedUsers(there.Envs), key, p)
+					}
+				}
+				users = keepUsers(users, key, ended)
 			}
-			if len(users) == 0 && ended[unlistedRight(key)] && far[key].Copy != nil {
-				users = s.withoutOwnRevoked(allowedUsers(far[key].Copy.Envs), key, p)
-			}
-			return keepUsers(users, key, ended)
+			return users
 		})
 		return nil
 	}}

@@ -3,7 +3,6 @@ package pairing
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -11,7 +10,7 @@ import (
 
 // enrol makes members of the tables that the pair covers.
 func (s *Site) enrol(next *State) {
-	for _, t := range s.outsiders(next) {
+	for _, t := range s.candidates(next) {
 		m := Member{Name: t.Name, Home: s.Site, ID: t.ID}
 		if m.Key = Hash(s.Site, next.Revision, t.ID, t.CreateUnix); s.link(t) != nil {
 			m.Link = s.link(t).Name
@@ -20,11 +19,11 @@ func (s *Site) enrol(next *State) {
 		}
 		next.Members = append(next.Members, m)
 	}
-	for _, m := range filter(next.Members, func(m Member) bool { return m.ID == 0 }) {
-		if slices.ContainsFunc(next.Members, func(o Member) bool { return o.ID != 0 && o.listed() && o.Name == m.Name }) {
-			next.abandon(m)
-		}
-	}
+}
+
+// candidates are the outsiders, except those that are in the way of a member.
+func (s *Site) candidates(st *State) []*Table {
+	return filter(s.outsiders(st), func(t *Table) bool { return !st.lists(t.Name) })
 }
 
 // abandon removes a table that has never arrived here from the catalog, with its feeds.

@@ -38,6 +38,11 @@ func (s *Site) copyStep() *Step {
 		next.Owner, next.Term, next.Revision = p.Owner, p.Term, max(s.Revision, p.Received)
 		next.Resigned, next.Alone, next.Pending, next.LastDrop = false, false, nil, 0
 		next.Members, next.Dropped, next.Settings = members, p.Dropped, p.Settings
+		for name := range s.settings(&s.PairPart) {
+			if v, shared := p.Settings[name]; shared && s.Term == 0 { // the plan has listed it as overwritten
+				next.Applied[name] = appliedSetting{Key: v.Key}
+			}
+		}
 		next.Adopt = filter(next.Adopt, func(id int32) bool { return next.Member(id) == nil })
 		return nil
 	}}

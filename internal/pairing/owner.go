@@ -173,6 +173,13 @@ func (s *Site) ownershipStep() *Step {
 		}
 		return &Step{Name: "give up the catalog", Run: func(_ Cluster, next *State) error { next.Resigned = true; return nil }}
 	}
+	if p := s.agreed(); p != nil && p.Recovers && s.Owner == s.Remote {
+		// The owner gets this copy of its catalog as in a switchover.
+		return &Step{Name: "hand the catalog back", Run: func(_ Cluster, next *State) error {
+			next.Owner, next.Term, next.Revision, next.Resigned = s.Site, s.Term+1, s.Revision+1, true
+			return nil
+		}}
+	}
 	takes, alone := s.takesOver()
 	if !takes {
 		return nil
@@ -194,16 +201,20 @@ func (s *Site) ownershipStep() *Step {
 	}}
 }
 
-// MayHandOver refuses the switchover of a table while the other cluster lacks a drop or its rename. Clients
-// could write to the wrong table there. peer is the last answer, and s may be nil.
-func (s *State) MayHandOver(table int32, peer *admin.Catalog) error {
-	m := s.Member(table)
-	if m == nil || !s.Owns() || peer == nil && len(s.Pending) == 0 {
+// MayHandOver refuses a switchover while the other cluster lacks a table, a drop or a rename. Clients would find
+// no writer there, or the wrong table. peer is the last answer.
+func (s *State) MayHandOver(peer *admin.Catalog) error {
+	if !s.Owns() || peer == nil && len(s.Pending) == 0 {
 		return nil
 	}
-	named := func(t admin.CatalogTable) bool { return t.Key == m.Key && t.Copy != nil && t.Copy.Name == m.Name }
-	if peer != nil && peer.Received >= s.LastDrop && slices.ContainsFunc(peer.Tables, named) {
-		return nil
+	far := farTables(peer)
+	for _, m := range s.Members {
+		if there := far[m.Key].Copy; m.listed() && (there == nil || there.Name != m.Name) {
+			return fmt.Errorf("cluster %s has no copy of table %s under that name yet: see pegasus site status", s.Remote, m.Name)
+		}
 	}
-	return fmt.Errorf("cluster %s has yet to confirm a drop, or the name of table %s: retry once pegasus site status shows no pending change", s.Remote, m.Name)
+	if peer == nil || peer.Received < s.LastDrop {
+		return fmt.Errorf("cluster %s has yet to confirm the drop of a table: see pegasus site status", s.Remote)
+	}
+	return nil
 }

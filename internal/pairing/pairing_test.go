@@ -84,7 +84,7 @@ func TestOldRevocationOutlastsManyNewOnes(t *testing.T) {
 
 func TestAccessOfOneSiteIsNotShared(t *testing.T) {
 	own := access.Policy{
-		Grants: []access.Grant{{Principal: "oslo", Role: access.LinkPeer, Cluster: "oslo"}, {Principal: "a", Role: access.Read, Table: "tmp1"}},
+		Grants: []access.Grant{{Principal: "oslo", Role: access.LinkPeer, Cluster: "oslo"}, {Principal: "a", Role: access.Read, Table: "tmp1*"}},
 		Tokens: []access.Token{{SHA256: access.Hash("own"), Principal: "oslo"}},
 	}
 	s := owner()
@@ -129,5 +129,48 @@ func TestFullCatalogStillTakesRevocationsAndDrops(t *testing.T) {
 		if _, err := s.Record(Request{After: &after}); (err == nil) != c.ok {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestRevocationReachesADroppedTable(t *testing.T) {
+	s, far := owner("t"), owner("t")
+	far.revoke(far.State, listedRight(s.Members[0].Key, "mallory"))
+	s.State, _ = s.Record(Request{After: owner()})
+	s.Tables, s.Peer = nil, far.Catalog()
+	a := &applied{users: map[int32][]string{1: {"alice", "mallory"}}}
+	if err := s.Plan()[0].Run(a, s.Clone()); err != nil || !slices.Equal(a.users[1], []string{"alice"}) {
+		t.Errorf("allowed users %v, %v", a.users, err)
+	}
+}
+
+func wantError(t *testing.T, err error, text string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), text) {
+		t.Errorf("got %v, want %q", err, text)
+	}
+}
+
+func TestOwnTableNeverDisplacesTheWriters(t *testing.T) {
+	writer, standby := owner("t"), owner("t")
+	standby.Members[0].ID = 0 // its table t is one that it has recalled
+	wantError(t, writer.MayHandOver(standby.Catalog()), "no copy of table t")
+	if standby.enrol(standby.State); len(standby.Members) != 1 || standby.Members[0].ID != 0 {
+		t.Errorf("after a takeover: %+v", standby.Members)
+	}
+}
+
+func TestOwnFeedsAndSchedulesAreRespected(t *testing.T) {
+	writer, standby := owner("t"), owner("t")
+	standby.Owner, standby.Feeds = "rome", map[string]admin.FeedPart{"own": {Name: "own", Table: "t"}}
+	writer.Peer = standby.Catalog()
+	_, err := writer.Record(Request{After: owner()})
+	wantError(t, err, "pegasus link rm own")
+
+	without := *standby
+	standby.Schedules = map[string]*job.Schedule{"d": {Kind: "backup", Spec: json.RawMessage(`{"to":"here","keep_last":90}`)}}
+	standby.Settings["schedule d"] = admin.CatalogSetting{Value: json.RawMessage(`{"kind":"backup","folder":"to","spec":{"keep_last":2}}`)}
+	wantError(t, standby.settingSteps()[0].Run(nil, standby.Clone()), "schedule d of its own")
+	if next, err := standby.Record(Request{After: &without, Removed: "d"}); err != nil || next != standby.State {
+		t.Errorf("removing its own schedule: %v", err)
 	}
 }

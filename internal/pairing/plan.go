@@ -66,7 +66,7 @@ func (s *Site) ownerSteps() (steps []Step) {
 	if !s.Owns() {
 		return nil
 	}
-	if len(s.outsiders(s.State)) > 0 && s.Refusal() == "" {
+	if len(s.candidates(s.State)) > 0 && s.Refusal() == "" {
 		steps = append(steps, Step{Name: "add tables to the pair", Run: func(_ Cluster, next *State) error {
 			next.Revision++
 			s.enrol(next)

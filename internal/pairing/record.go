@@ -102,12 +102,38 @@ func (r *recorder) tables() {
 		// A standby may recall, restore and rename tables of its own. They join once it is the owner.
 		if before := r.Tables[t.ID]; before == nil && !t.Recalled || r.Refusal() == "" && (before == nil || before.Name != t.Name) {
 			r.change("create table %s", t.Name)
+			r.claim(t.Name)
 		}
+	}
+}
+
+// claim frees a name that the catalog has for a table which is yet to get it here. Only the table of a
+// lost cluster gives way.
+func (r *recorder) claim(name string) {
+	m := find(r.Members, func(m *Member) bool {
+		return m.listed() && m.Name == name && (m.ID == 0 || r.Tables[m.ID].Name != name)
+	})
+	switch {
+	case m == nil || !r.Owns():
+	case m.ID == 0 && r.Alone:
+		r.next.abandon(*m)
+	default:
+		r.err = fmt.Errorf("pair %s has a table named %s, which is still arriving from cluster %s: see pegasus site status", r.Name, name, r.Remote)
+	}
+}
+
+// checkUnused refuses a drop or rename that the other cluster could not follow.
+func (r *recorder) checkUnused(m *Member) {
+	if there := farTables(r.heard())[m.Key].Copy; there != nil && there.UsedBy != "" && r.Owns() {
+		r.err = fmt.Errorf("table %s has the feed or link %s at cluster %s: first run pegasus link rm %[2]s there", m.Name, there.UsedBy, r.Remote)
 	}
 }
 
 // member records the change of a member's table. after is nil if it is dropped.
 func (r *recorder) member(m *Member, t, after *Table) {
+	if after == nil || after.Name != t.Name {
+		r.checkUnused(m)
+	}
 	switch {
 	case after == nil:
 		if r.next.forget(m.Key); m.listed() {
@@ -120,6 +146,7 @@ func (r *recorder) member(m *Member, t, after *Table) {
 		r.err = fmt.Errorf("cannot rename table %s: pair %s excludes the name %s: choose another, or first exclude the table and remove its link",
 			t.Name, r.Name, after.Name)
 	default:
+		r.claim(after.Name)
 		r.next.keyed(m.Key).Name, r.next.keyed(m.Key).Renamed = after.Name, m.Joining
 		r.change("rename table %s to %s", t.Name, after.Name)
 	}
@@ -185,7 +212,7 @@ func (r *recorder) policy() {
 func (r *recorder) schedulesAndFeeds() {
 	before, after := r.settings(&r.PairPart), r.After.settings(&r.PairPart)
 	for _, name := range sortedKeys(r.Settings) {
-		if before[name] != nil && after[name] == nil || name == SchedulePrefix+r.Removed {
+		if after[name] == nil && (before[name] != nil && r.applies(name) || before[name] == nil && name == SchedulePrefix+r.Removed) {
 			r.next.undefine(name)
 			r.change("remove %s", name)
 		}

@@ -37,6 +37,9 @@ func (s *State) define(name string, value json.RawMessage) {
 	s.Settings[name], s.Applied[name] = v, appliedOf(v)
 }
 
+// applies reports whether the schedule or feed with a name here is the catalog's, and not this cluster's own.
+func (s *State) applies(name string) bool { _, is := s.Applied[name]; return is }
+
 func (s *State) undefine(name string) {
 	delete(s.Settings, name)
 	delete(s.Applied, name)
@@ -155,6 +158,9 @@ func (s *Site) settingSteps() (steps []Step) {
 		}
 		schedule, isSchedule := strings.CutPrefix(name, SchedulePrefix)
 		steps = append(steps, Step{Name: "run " + name, Slow: isSchedule, Run: func(c Cluster, next *State) error {
+			if exists := s.Schedules[schedule] != nil || s.Feeds[strings.TrimPrefix(name, feedPrefix)].Name != ""; exists && !s.applies(name) {
+				return fmt.Errorf("it has a %s of its own: remove that, or give it another name", name)
+			}
 			if next.Applied[name] = appliedOf(v); !isSchedule {
 				return s.putFeed(c, decode[admin.FeedPart](v.Value))
 			}

@@ -135,6 +135,7 @@ func (s *Site) Catalog() *admin.Catalog {
 	c := &admin.Catalog{
 		CatalogState: s.CatalogState, Terms: s.Terms, Fences: s.fences(), Tables: []admin.CatalogTable{},
 		Policy: SharedPolicy(&s.PairPart, s.Policy), Settled: s.settled(plan), Problems: s.problems(plan),
+		Recovers: s.Term == 0 && len(s.Adopt) > 0,
 	}
 	if s.heard() == nil && s.PeerError != "" {
 		c.Problems = append(c.Problems, s.unheard())
@@ -157,6 +158,16 @@ func (s *Site) copyOf(t *Table) *admin.TableCopy {
 	c.Envs = sharedEnvs(t.Envs)
 	if k := s.link(t); k != nil {
 		c.Route, c.Writes = s.routeOf(k), t.Links.Writer()
+	}
+	for _, k := range t.Links {
+		if k != s.link(t) {
+			c.UsedBy = k.Name
+		}
+	}
+	for name, feed := range s.Feeds {
+		if feed.Table == t.Name && !s.applies(feedPrefix+name) {
+			c.UsedBy = max(c.UsedBy, name)
+		}
 	}
 	return &c
 }

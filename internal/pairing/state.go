@@ -15,6 +15,8 @@ type State struct {
 	admin.PairPart
 	admin.CatalogState
 	Members []Member `json:"members,omitempty"`
+	// Former has the latest members that were dropped here. A revocation must reach them, as they can be recalled.
+	Former []formerMember `json:"former,omitempty"`
 	// Applied has the Settings that are in effect here.
 	Applied map[string]appliedSetting `json:"applied,omitempty"`
 	// Adopt is what is left of admin.LinkSet.Adopt.
@@ -42,6 +44,11 @@ type Member struct {
 	Stray    bool `json:"stray,omitempty"`
 	// Expanded is a hash of what its link was made from.
 	Expanded string `json:"expanded,omitempty"`
+}
+
+type formerMember struct {
+	Key string `json:"key"`
+	ID  int32  `json:"id"`
 }
 
 // Apart reports whether a failover of the pair leaves the table out.
@@ -101,7 +108,22 @@ func (s *State) keyed(key string) *Member {
 	return find(s.Members, func(m *Member) bool { return m.Key == key })
 }
 
+// keysOf returns the keys that the table with an id has or had, after "" for all tables.
+func (s *State) keysOf(id int32) []string {
+	keys := []string{""}
+	for _, m := range filter(s.Former, func(m formerMember) bool { return m.ID == id }) {
+		keys = append(keys, m.Key)
+	}
+	if m := s.Member(id); m != nil {
+		keys = append(keys, m.Key)
+	}
+	return keys
+}
+
 func (s *State) forget(key string) {
+	if id := s.keyed(key).ID; id != 0 {
+		s.Former = newest(append(slices.Clip(s.Former), formerMember{key, id}), maxDropped)
+	}
 	s.Members = slices.DeleteFunc(s.Members, func(m Member) bool { return m.Key == key })
 }
 

@@ -54,7 +54,7 @@ func (s *Site) problems(plan []Step) (list []string) {
 		}
 	}
 	if s.standsBy() && s.Received != 0 {
-		for _, t := range s.outsiders(s.State) {
+		for _, t := range s.candidates(s.State) {
 			list = append(list, fmt.Sprintf("table %s is only at %s, and is unprotected until that cluster owns the catalog: "+
 				"switch over to it, or drop or exclude the table", t.Name, s.Site))
 		}

@@ -18,6 +18,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
 )
 
+const exitPending = 11
+
 const witnessed = "witness: third, fence_timeout: 5s"
 
 // applyPair replaces the links in both sites' files with a pair, and applies the files.
@@ -251,4 +253,37 @@ func TestPairRefillsARebuiltSite(t *testing.T) {
 	}
 }
 
-const exitPending = 11
+//suite:variant
+func TestPairReturnsTheCatalogToARebuiltControlPlane(t *testing.T) {
+	t.Parallel()
+	for site, name := range twosites.Names {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := startPair(t, twosites.Options{Nodes: 3, Tables: 1, Manual: true})
+			p.want("east", "kv set t0 k s kept", 0)
+			p.want("east", "security grant alice --role monitor", 0)
+			p.applyPair("fence: strict")
+			p.protects(east, "t0")
+			lost := p.Clusters[site].Nodes[1:]
+			for _, n := range lost {
+				n.Kill()
+				testenv.Must(t, os.RemoveAll(n.DataDir))
+			}
+			for _, n := range lost {
+				testenv.Must(t, n.Start())
+			}
+			p.await(name, "unsafe rebuild-meta --dry-run", 0, "t0")
+			p.want(name, "unsafe rebuild-meta --yes", 0)
+			p.await(name, "unsafe recover --dry-run", 0, "t0")
+			p.await(name, "unsafe recover --yes", 0)
+			p.await(name, "partition ls --down", 0, "no matching")
+			p.applyPair("fence: strict")
+			p.awaitPair(east, func(s *admin.Pair) bool { return s.InStep && s.Refusal == "" })
+			p.wantGrants(site, "alice")
+			p.await("east", "kv set t0 k new v", 0)
+			p.want("east", "kv get t0 k s", 0, "kept")
+			p.await("west", "kv get t0 k new", 0, "v")
+			p.protects(east, "t0")
+		})
+	}
+}

@@ -55,6 +55,7 @@ func (p *pairPlan) checkRoles(owner, standby *site) error {
 		return !slices.ContainsFunc(own, func(o admin.Link) bool { return o.Name == k.Name })
 	})
 	switch begun := owner.pair.Begun(); {
+	case begun && len(own) > 0 && !slices.ContainsFunc(own, func(k admin.Link) bool { return !k.Joining && !standby.keepsCopy(k) }):
 	case begun && (!owner.pair.Owns() || elsewhere >= 0):
 		p.out.fail("", "only %s has the pair, and is not its writer. If %s has lost its data, first run %s; otherwise %s",
 			first, second, owner.command("site", "failover", "--force"), owner.command("site", "unpair", "--keep-links"))
@@ -68,6 +69,17 @@ func (p *pairPlan) checkRoles(owner, standby *site) error {
 		p.out.fail(others[alone].Name, "only %s has this link: apply it at %s too, or run %s", second, first, standby.command("link", "rm", others[alone].Name))
 	}
 	return nil
+}
+
+// keepsCopy reports whether a cluster without the pair still has the table of the other one's link, as after
+// a rebuild of its control plane alone. One that has left the pair remembers the links, or has them.
+func (s *site) keepsCopy(far admin.Link) bool {
+	t, in := s.tables[far.Table], received(&far.LinkPart)
+	removed, err := s.removedLinks()
+	have, unread := s.allLinks()
+	return far.Pair != "" && in != nil && t.Linked && t.ID == in.SourceTableID && !s.pair.Begun() && cmp.Or(err, unread) == nil &&
+		!slices.ContainsFunc(removed, func(r admin.RemovedLink) bool { return r.TableID == t.ID }) &&
+		!slices.ContainsFunc(have, func(k admin.Link) bool { return k.Name == far.Name })
 }
 
 // listCopies shows the tables that the standby will create.
@@ -97,6 +109,10 @@ func (p *pairPlan) adoptTables(ctx context.Context) error {
 	for _, name := range slices.DeleteFunc(names, p.here.isMember) {
 		if _, there := p.far.tables[name]; !there {
 			p.out.note("", "table %s is not at %s, and stays unprotected until this cluster is the writer: drop or exclude it", name, p.part.Remote)
+			continue
+		}
+		if far, _ := p.linksWith(p.far); slices.ContainsFunc(far, func(k admin.Link) bool { return k.Table == name && p.here.keepsCopy(k) }) {
+			p.out.Set.Adopt = append(p.out.Set.Adopt, p.here.tables[name].ID)
 			continue
 		}
 		switch rows, err := p.here.control.HasRows(ctx, name); {

@@ -232,7 +232,7 @@ func (s *site) fetch(t *table) bool {
 	if far == nil || t.plane.Writer() && !far.plane.Writer() || t.link().Fences() || far.link().Fences() || t.rows == "" {
 		return false
 	}
-	if s.other().state.MayHandOver(far.ID, s.other().peer) != nil {
+	if s.other().state.MayHandOver(s.other().peer) != nil {
 		return false
 	}
 	t.plane.Ask(far.plane)

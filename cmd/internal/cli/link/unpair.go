@@ -83,6 +83,9 @@ func (u *unpairing) run(ctx context.Context, ends []*pairEnd, dryRun, yes bool) 
 	if u.keepLinks {
 		effect = ", and keep its links: new tables, grants and revocations no longer reach the other site"
 	}
+	for _, t := range ends[0].pair.Unprotected() {
+		u.a.Warn(fmt.Sprintf("only one site has all rows of table %s: %s", t.Name, t.Unprotected))
+	}
 	if err := u.end(ctx, ends[0], true); err != nil { // the standby's checks pass only after this change
 		return err
 	}

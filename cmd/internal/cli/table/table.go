@@ -433,6 +433,10 @@ func swapTable(ctx context.Context, a *app.App, c app.Cluster, name, by string, 
 	}
 	archived = slices.DeleteFunc(archived, func(s admin.Stream) bool { return !s.Live() })
 	what := fmt.Sprintf("put table %s in the place of %s, and drop the old table (id %d) with all its rows", by, name, old.ID)
+	if pair, _ := admin.PairOf(ctx, c); pair != nil && pair.Covers(name) && // without an answer, only this warning is missing
+		!slices.ContainsFunc(pair.Tables, func(t admin.PairTable) bool { return t.Name == by && t.Unprotected == "" }) {
+		what += fmt.Sprintf("; %s then CANNOT FAIL OVER until the copy of %s at %s is current", name, by, pair.Remote)
+	}
 	if len(archived) > 0 {
 		what += "; its log archive continues with the new table, and needs a new backup for point-in-time recovery"
 	}
