@@ -3495,6 +3495,9 @@ components:
           description: the other cluster's revision that it has applied
           format: int64
           type: integer
+        recovers:
+          description: It has lost the pair with its control plane, and an operator has confirmed that it still has the tables.
+          type: boolean
         resigned:
           description: it is that owner, and the writes have left it
           type: boolean
@@ -6364,6 +6367,9 @@ components:
           type: integer
         route:
           $ref: "#/components/schemas/LinkRouting"
+        used_by:
+          description: A feed or link of that cluster alone, for which the table must keep its name.
+          type: string
         writes:
           description: by that link, the cluster is a writer
           type: boolean
