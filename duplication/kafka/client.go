@@ -154,6 +154,7 @@ func leaderOf(partitions []metadata.ResponsePartition, partition int) (broker in
 // explain gives an error of a request its true reason, where the client's metadata has one.
 func (c *Client) explain(ctx context.Context, doing string, err error) error {
 	if ctx.Err() == nil {
+		c.transport.traffic.watch(&err)()
 		if _, reason := c.reached(ctx); reason != nil {
 			return reason
 		}

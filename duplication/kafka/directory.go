@@ -51,17 +51,21 @@ func newDirectory(p *pool, bootstrap []string, topic string) *directory {
 }
 
 // run refreshes the metadata until ctx ends. It stays with one broker until that fails.
-func (d *directory) run(ctx context.Context) {
+func (d *directory) run(ctx context.Context, seen *traffic) {
 	l, broker := d.query(ctx, rand.IntN(len(d.bootstrap)))
 	d.latest.Store(l)
 	close(d.ready)
-	for {
+	for refreshed := time.Now(); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.wake:
 		case <-time.After(metadataInterval):
+			if !d.identify && seen.calm() && time.Since(refreshed) < calmInterval { // only its id shows a replaced topic
+				continue
+			}
 		}
+		refreshed = time.Now()
 		d.pool.expire()
 		if l, broker = d.query(ctx, broker); l.err == nil || d.latest.Load().err != nil {
 			d.latest.Store(l)

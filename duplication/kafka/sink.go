@@ -306,7 +306,8 @@ func (s *Sink) note(err error) {
 }
 
 // request makes one try. A producer that the broker does not accept is given up, so that the next try takes a new one.
-func (s *Sink) request(ctx context.Context, b *batch) error {
+func (s *Sink) request(ctx context.Context, b *batch) (err error) {
+	defer s.client.transport.traffic.watch(&err)()
 	if s.keyed != nil {
 		if err := s.keyed.audit.recognize(ctx); err != nil {
 			return err

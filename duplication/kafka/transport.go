@@ -34,6 +34,7 @@ type transport struct {
 	bootstrap []string
 	topic     string
 	identify  bool // metadata includes the topic's id; set before the first request
+	traffic   traffic
 
 	mu        sync.Mutex // guards what follows
 	directory *directory // nil before the first request and after close
@@ -51,7 +52,7 @@ func (t *transport) open(ctx context.Context) (*directory, error) {
 		background, stop := context.WithCancel(context.Background())
 		t.directory, t.stop = newDirectory(newPool(t.dialer), t.bootstrap, t.topic), stop
 		t.directory.identify = t.identify
-		go t.directory.run(background)
+		go t.directory.run(background, &t.traffic)
 	}
 	return t.directory, nil
 }

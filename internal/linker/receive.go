@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -14,6 +15,9 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
 )
+
+// pollWait exceeds the second between the records of an idle source, so that each takes one fetch.
+const pollWait = 1500 * time.Millisecond
 
 // receive connects an applier to its topic and its table.
 func (l *Linker) receive(job applier.Job) (opts applier.Options, end func(), err error) {
@@ -28,7 +32,7 @@ func (l *Linker) receive(job applier.Job) (opts applier.Options, end func(), err
 	group := links.ConsumerGroup(l.opts.Cluster, job.Link) // for Kafka's own tools
 	return applier.Options{
 		Open: func(after stream.Position) (applier.Source, error) {
-			return t.client.Source(kafka.SourceOptions{Of: job.Source, After: after, Group: group, CommitInBackground: true}), nil
+			return t.client.Source(kafka.SourceOptions{Of: job.Source, After: after, Group: group, CommitInBackground: true, MaxWait: pollWait}), nil
 		},
 		StateOf: stateOf, Target: to, Load: l.follow(job), Head: l.seeds.SourceHead(job),
 	}, t.close, nil

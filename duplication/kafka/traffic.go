@@ -1,0 +1,52 @@
+package kafka
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// calmInterval replaces metadataInterval while a topic's requests succeed, which shows that its leaders
+	// are known. A node has a client for each topic, so the refreshes would be most of its idle requests.
+	calmInterval = 20 * time.Second
+	// evidenceFor is how long a request's outcome counts, and after which one without an outcome is slow.
+	evidenceFor = 3 * time.Second
+)
+
+// traffic is how a topic's produces and fetches have fared lately. It is safe for concurrent use.
+type traffic struct {
+	mu                sync.Mutex // guards what follows
+	succeeded, failed time.Time
+	pending           map[*error]time.Time // since when
+}
+
+// watch notes a request. The caller calls end once result is final.
+func (t *traffic) watch(result *error) (end func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.pending == nil {
+		t.pending = map[*error]time.Time{}
+	}
+	t.pending[result] = time.Now()
+	return func() {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		if delete(t.pending, result); *result == nil {
+			t.succeeded = time.Now()
+		} else {
+			t.failed = time.Now()
+		}
+	}
+}
+
+// calm reports whether requests succeed, and none has failed or is slow.
+func (t *traffic) calm() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, began := range t.pending {
+		if time.Since(began) > evidenceFor {
+			return false
+		}
+	}
+	return time.Since(t.succeeded) < evidenceFor && time.Since(t.failed) > evidenceFor
+}
