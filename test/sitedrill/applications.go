@@ -87,13 +87,18 @@ func startApplications(ctx context.Context, s *twosites.Sites) (a *applications,
 		return a.redis.Set(ctx, key, key, 0).Err()
 	}})
 	for _, w := range a.writers {
-		a.running.Go(func() { w.run(ctx) })
+		a.running.Go(func() { w.run(ctx, a.interval()) })
 	}
 	return a, nil
 }
 
-func (w *writer) run(ctx context.Context) {
-	for n := 0; retry.Sleep(ctx, writeEvery) == nil; n++ {
+// interval is a writer's pause between two rows. More than ten tables share the load of ten.
+func (a *applications) interval() time.Duration {
+	return max(writeEvery, writeEvery*time.Duration(a.sites.Tables)/10)
+}
+
+func (w *writer) run(ctx context.Context, every time.Duration) {
+	for n := 0; retry.Sleep(ctx, every) == nil; n++ {
 		if next := (write{key: fmt.Sprint(w.name, n), began: time.Now()}); w.set(ctx, next.key) == nil {
 			next.ended = time.Now()
 			w.mu.Lock()

@@ -41,7 +41,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags.SetOutput(stderr)
 	binary := flags.String("pegasus", "bin/pegasus", "the command to test")
 	rounds := flags.Int("rounds", 10, "how often each fault strikes")
-	scale := flags.Int("scale", 0, "instead, time a switchover and a failover of one table and of this many")
+	scale := flags.Int("scale", 0, "instead, measure the idle cost, a switchover and a failover of this many tables in each round")
+	mode := flags.String("mode", "fresh", "of the pair of two sites: fresh or consistent")
 	sites := flags.Int("sites", 2, "2 for two linked clusters, or 3 for one cluster over three sites")
 	untimed := flags.Bool("untimed", false, "with three sites, check no speeds, and let each fault strike only one site in a round")
 	if flags.Parse(args) != nil || flags.NArg() > 0 || *rounds < 1 || *scale < 0 {
@@ -60,8 +61,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = threesites.Run(ctx, threesites.Options{Binary: *binary, Dir: dir, Rounds: *rounds, Untimed: *untimed}, stdout)
 	} else if err == nil {
 		err = withKafka(ctx, *binary, dir, func(opts twosites.Options) error {
-			if *scale > 0 {
-				return timeCommands(ctx, opts, *scale, stdout)
+			if opts.LinkKeys = "mode: " + *mode; *scale > 0 {
+				opts.Tables, opts.Paired = *scale, true
+				return runScale(ctx, opts, *rounds, stdout)
 			}
 			results, err := runDrill(ctx, opts, *rounds, stdout)
 			return errors.Join(err, report(results, stdout))

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
@@ -43,6 +44,7 @@ type Proxy struct {
 	router   Router
 	listener net.Listener
 	running  sync.WaitGroup
+	chunks   atomic.Int64 // see RequestChunks
 
 	mu      sync.Mutex // guards what follows
 	passing Passing
@@ -118,7 +120,21 @@ func (p *Proxy) forward(ctx context.Context, near net.Conn, passing Passing) {
 	if passing == PassAll {
 		p.running.Go(func() { defer cancel(); route.Answers.carry(ctx, far, near) })
 	}
-	route.Requests.carry(ctx, near, far)
+	route.Requests.carry(ctx, near, countedConn{far, &p.chunks})
+}
+
+// RequestChunks counts the writes to the far end. That is the number of requests if they are small,
+// and each waits for the answer to the previous one.
+func (p *Proxy) RequestChunks() int64 { return p.chunks.Load() }
+
+type countedConn struct {
+	net.Conn
+	writes *atomic.Int64
+}
+
+func (c countedConn) Write(data []byte) (int, error) {
+	c.writes.Add(1)
+	return c.Conn.Write(data)
 }
 
 // Set changes what passes. A change ends the connections that were made before.

@@ -90,7 +90,7 @@ func (s *Sites) pair(ctx context.Context) (err error) {
 	if err := s.Admit(ctx, 0, Application, "read,write"); err != nil {
 		return err
 	}
-	if _, err := harness.Output(s.Command(ctx, "site", "pair", Names[0], Names[1], "--kafka", s.Broker,
+	if _, err := harness.Output(s.Command(ctx, "site", "pair", Names[0], Names[1], "--kafka", s.Broker, "--set", "kafka.at=third-site",
 		"--witness", filepath.Join(s.WitnessDir(), "join"), "--exclude", LocalPrefix+"*", "--yes")); err != nil {
 		return err
 	}
