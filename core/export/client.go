@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
+	"github.com/pegasuskv/pegasus/internal/basics/keepalive"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 )
 
@@ -63,7 +64,7 @@ type Client struct {
 // NewClient returns a client. It has nothing to be closed but what Options bring along.
 func NewClient(opts Options) *Client {
 	if opts.HTTP == nil {
-		opts.HTTP = &http.Client{Transport: &http.Transport{DialContext: withStallTimeout(opts.Dial), MaxIdleConnsPerHost: 8, IdleConnTimeout: 30 * time.Second}}
+		opts.HTTP = &http.Client{Transport: keepalive.New(withStallTimeout(opts.Dial), 30*time.Second)}
 	}
 	opts.Patience = cmp.Or(opts.Patience, time.Minute)
 	opts.MaxPause = cmp.Or(opts.MaxPause, 5*time.Second)

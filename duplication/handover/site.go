@@ -54,7 +54,7 @@ type Live struct {
 func (l *Live) Control(cluster admin.Remote) Control { return l.http(cluster) }
 
 func (l *Live) http(cluster admin.Remote) *admin.HTTP {
-	control := &admin.HTTP{Members: cluster.Meta, Timeout: l.Timeout}
+	control := &admin.HTTP{Members: cluster.Meta, Timeout: l.Timeout, Reuse: new(admin.Connections)}
 	if l.Reach == nil {
 		return control
 	}

@@ -67,6 +67,9 @@ func (h *HTTP) readRound(ctx context.Context, path string, answer any) (reached 
 }
 
 func (h *HTTP) inOrder() []string {
+	if leader := h.named.Swap(0); leader > 0 {
+		h.first.Store(leader - 1)
+	}
 	first := min(int(h.first.Load()), len(h.Members))
 	return slices.Concat(h.Members[first:], h.Members[:first])
 }

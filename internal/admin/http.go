@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -75,8 +76,11 @@ type HTTP struct {
 	Credentials rpc.Credentials
 	// Via, if set, receives the calls of routes in place of the members.
 	Via routes.Sender
+	// Reuse, if set, spares secured requests a connection of their own.
+	Reuse *Connections
 
 	first atomic.Int64 // the index of the member that answered the last read, so that a frozen one delays only one call
+	named atomic.Int64 // with Reuse, 1 more than the index of the member that a redirect has just led to, else 0
 }
 
 // Send implements routes.Sender. Under DryRun, a change is only checked.
@@ -222,11 +226,14 @@ func (h *HTTP) ask(ctx context.Context, method, target string, payload []byte, a
 	if err != nil {
 		return err
 	}
-	resp, err := ClientFor(h.Credentials).Do(req)
+	resp, err := h.Reuse.clientFor(h.Credentials).Do(req)
 	if err != nil {
 		return lost(method, err)
 	}
 	defer resp.Body.Close()
+	if host := resp.Request.URL.Host; h.Reuse != nil && host != req.URL.Host {
+		h.named.Store(int64(slices.Index(h.Members, host) + 1))
+	}
 	raw, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswerBytes))
 	if err != nil {
 		return lost(method, err)

@@ -160,7 +160,12 @@ func ClientFor(c rpc.Credentials) *http.Client {
 	if c.TLS == nil && c.Token == nil {
 		return http.DefaultClient
 	}
-	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+	dial := dialWith(c)
+	return &http.Client{Transport: bearer{c.Token, &http.Transport{DialContext: dial, DialTLSContext: dial, DisableKeepAlives: true}}}
+}
+
+func dialWith(c rpc.Credentials) func(ctx context.Context, network, addr string) (net.Conn, error) {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		nc, err := new(net.Dialer).DialContext(ctx, network, addr)
@@ -172,7 +177,6 @@ func ClientFor(c rpc.Credentials) *http.Client {
 		}
 		return nc, nil
 	}
-	return &http.Client{Transport: bearer{c.Token, &http.Transport{DialContext: dial, DialTLSContext: dial, DisableKeepAlives: true}}}
 }
 
 // dialTimeout ends a dial that outlives its request, as net/http lets them.
