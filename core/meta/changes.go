@@ -261,6 +261,7 @@ func (tx *tx) jobChanged(old, j *job.Job) {
 	}
 	spec.Tables = spec.Tables[:min(len(spec.Tables), maxEventsAtOnce)]
 	if by, ok := tx.l.s.askers.Load(j.ID); ok && (old == nil || j.CancelReason != old.CancelReason) {
+		defer func(before string) { tx.by = before }(tx.by) // other jobs may share the write
 		tx.by = by.(string)
 	}
 	name := j.Kind + " job " + j.ID

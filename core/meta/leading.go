@@ -83,6 +83,8 @@ type command struct {
 	done func(err error) // called once the staged rows are durable, or with the error
 	// link is set if the command reads and changes only that link and its table, for the caller by.
 	link, by string
+	// job is set if the command only stores that job.
+	job *job.Job
 }
 
 // errNotLeading fails the commands of a member that does not lead, or stops leading before they
@@ -294,6 +296,8 @@ func (s *Service) pump(now time.Time) {
 		tx := &tx{l: l, now: now, done: c.done, index: map[string]int{}}
 		if c.run(tx); c.link != "" {
 			l.joinLinkCommands(tx, c)
+		} else if c.job != nil {
+			l.joinJobCommands(tx)
 		}
 		s.write(tx)
 	}
@@ -315,11 +319,26 @@ func (l *leading) joinLinkCommands(tx *tx, first *command) {
 		return
 	}
 	for len(l.queue) > 0 && joins(l.queue[0]) {
-		c, earlier := l.queue[0], tx.done
-		l.queue, tx.done = l.queue[1:], func(err error) { earlier(err); c.done(err) }
-		tx.joined++
-		c.run(tx)
+		l.joinNext(tx)
 	}
+}
+
+// joinJobCommands is joinLinkCommands for the rows of small jobs. A failover starts one for each table.
+func (l *leading) joinJobCommands(tx *tx) {
+	const smallBytes = 8 << 10
+	joins := func(j *job.Job) bool {
+		return j != nil && len(j.Spec)+len(j.Data) < smallBytes && !tx.staged(jobRow(j.ID))
+	}
+	for len(l.queue) > 0 && !tx.full() && joins(l.queue[0].job) {
+		l.joinNext(tx)
+	}
+}
+
+func (l *leading) joinNext(tx *tx) {
+	c, earlier := l.queue[0], tx.done
+	l.queue, tx.done = l.queue[1:], func(err error) { earlier(err); c.done(err) }
+	tx.joined++
+	c.run(tx)
 }
 
 // linksPerWrite bounds the links that one write changes, other than by applying them.
@@ -464,7 +483,7 @@ type jobStore struct{ s *Service }
 
 func (js jobStore) PutJob(j *job.Job, done func(error)) {
 	js.s.mu.Lock()
-	js.s.do(js.s.opts.Now(), func(tx *tx) { tx.putJob(j) }, done)
+	js.s.queue(js.s.opts.Now(), &command{run: func(tx *tx) { tx.putJob(j) }, done: done, job: j})
 	js.s.unlock()
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
@@ -61,5 +62,23 @@ func TestStartupFenceStaysUntilAFailoverIsStored(t *testing.T) {
 		if held := s.lead.startup.held(new(c.table(name))); held.ReadOnly == "" && held.Turn != metaapi.TurnGone {
 			t.Errorf("table %s accepts writes", name)
 		}
+	}
+}
+
+func TestJobsShareAWrite(t *testing.T) {
+	c := twoLinks(t)
+	s, stored := c.leader(), []int{}
+	for _, id := range []string{"a", "b", "c", "d"} {
+		jobStore{s}.PutJob(&job.Job{ID: id, Kind: "k", Phase: job.Running}, func(err error) {
+			if stored = append(stored, len(s.lead.state.jobs)); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	for range 5 {
+		c.stepMetas()
+	}
+	if !slices.Equal(stored, []int{1, 4, 4, 4}) {
+		t.Errorf("at the end of each command, %v jobs were stored", stored)
 	}
 }

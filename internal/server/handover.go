@@ -3,6 +3,8 @@ package server
 import (
 	"context"
 
+	"golang.org/x/time/rate"
+
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/job"
@@ -21,6 +23,15 @@ type failovers struct {
 	clusterID uint8
 	identity  *node.Identity
 	self      func(part string) func() direct.Options
+
+	connections admin.Connections // of busyControl
+}
+
+// busyControl is control for the requests that the failover of a site makes for each table.
+func (f *failovers) busyControl() *admin.HTTP {
+	control := f.control(settingsTimeout)
+	control.Reuse = &f.connections
+	return control
 }
 
 // jobs runs the switchovers, failovers or failbacks of links.
@@ -50,16 +61,21 @@ func (f *failovers) saveBacklog(
 	if _, err := f.meta.Jobs().Get(id); err == nil { // an earlier attempt has started it, perhaps at lower positions
 		return id, nil
 	}
-	_, err := f.control(settingsTimeout).CreateJob(ctx, id, backlogjob.Kind, spec)
+	_, err := f.busyControl().CreateJob(ctx, id, backlogjob.Kind, spec)
 	return id, err
 }
+
+// backlogPasses is how many passes all save-backlog jobs begin in a second. Those of a site start together,
+// while applications still wait for the failover.
+const backlogPasses = 3
 
 func (f *failovers) backlogJobs() *job.BackgroundRunner {
 	self := f.self(backlogjob.Kind)
 	return job.Background(backlogjob.Worker{
-		Open: func(ctx context.Context) (backlogjob.Nodes, error) { return direct.Open(ctx, self()) },
+		Passes: rate.NewLimiter(backlogPasses, backlogPasses),
+		Open:   func(ctx context.Context) (backlogjob.Nodes, error) { return direct.Open(ctx, self()) },
 		Link: func(ctx context.Context, name string) (admin.Link, error) {
-			return f.control(settingsTimeout).Link(ctx, name)
+			return f.busyControl().Link(ctx, name)
 		},
 	})
 }

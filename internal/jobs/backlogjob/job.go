@@ -16,6 +16,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -160,6 +162,8 @@ type Worker struct {
 	Open func(context.Context) (Nodes, error)
 	// Link reads a link of this cluster.
 	Link func(ctx context.Context, name string) (admin.Link, error)
+	// Passes, if set, paces the passes of all jobs together.
+	Passes *rate.Limiter
 }
 
 // Check implements job.Worker.
@@ -218,6 +222,9 @@ func (r *run) finish(ctx context.Context) error {
 	}
 	r.graceFrom = time.Now()
 	for backoff := (retry.Backoff{}); ; {
+		if r.Passes != nil && retry.Sleep(ctx, r.Passes.Reserve().Delay()) != nil {
+			return context.Cause(ctx)
+		}
 		err := r.saveAll(ctx)
 		if err == nil && r.last {
 			r.report(r.result())
