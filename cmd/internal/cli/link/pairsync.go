@@ -34,8 +34,8 @@ func followSync(ctx context.Context, a *app.App, ends []*pairEnd) error {
 		}
 		percent := max(shown, int(100*s.done/max(s.total, 1)))
 		bar.Add(int64(percent - shown))
-		if shown = percent; len(s.troubles) == 0 {
-			fine = time.Now()
+		if percent > shown || len(s.troubles) == 0 { // among many tables, some are always just starting
+			shown, fine = percent, time.Now()
 		} else if time.Since(fine) > troublePolls*a.Poll {
 			return "", app.WithCode(app.ExitUnhealthy, fmt.Errorf("the pair is applied and keeps trying, but needs attention:\n%s", strings.Join(s.troubles, "\n")))
 		}
