@@ -339,6 +339,7 @@ func (n *Node) takeTables(reply *metaapi.HeartbeatReply) {
 	for _, t := range tables {
 		n.tables[t.ID] = t
 	}
+	n.encodeTables(reply.Tables)
 	n.mu.Unlock()
 	n.handler.SetTables(tables)
 	if n.opts.OnTables != nil {
@@ -374,16 +375,23 @@ func (n *Node) pushDescriptors() {
 func (n *Node) descriptors() map[int32]json.RawMessage {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	return n.encoded
+}
+
+// encodeTables replaces encoded after some tables have changed. The caller holds mu.
+func (n *Node) encodeTables(changed []metaapi.Table) {
 	out := make(map[int32]json.RawMessage, len(n.tables))
-	for id, t := range n.tables {
+	for id := range n.tables {
+		out[id] = n.encoded[id]
+	}
+	for _, t := range changed {
 		raw, err := json.Marshal(t)
 		if err != nil {
 			n.log.Error("cannot encode a table descriptor", "table", t.Name, "error", err)
-			continue
 		}
-		out[id] = raw
+		out[t.ID] = raw
 	}
-	return out
+	n.encoded = out
 }
 
 func (n *Node) startPush(id keys.PartitionID) bool {

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -176,6 +177,7 @@ type Node struct {
 	mu            sync.Mutex // guards what follows
 	clientAddr    string
 	tables        map[int32]metaapi.Table
+	encoded       map[int32]json.RawMessage // the same; replaced, and never changed
 	tablesVersion uint64
 	joined        bool
 	waits         error // why the node has not joined yet

@@ -151,6 +151,7 @@ type Applier struct {
 	until    time.Time
 	backoff  retry.Backoff
 	commitAt time.Time
+	newRows  bool        // were read since the last commit began
 	commit   *committing // an offset that waits until everything before it is stored
 	ran      bool        // it has read on at least once
 
@@ -571,6 +572,7 @@ func (a *Applier) takeOne(ctx context.Context, r *stream.Record) trouble {
 	if err != nil {
 		return trouble{WrongShape, err.Error()}
 	}
+	a.newRows = a.newRows || slices.ContainsFunc(a.entry.Batches, func(b mutation.Batch) bool { return len(b.Mutations) > 0 })
 	closed := a.entry.Closed
 	if !r.Last {
 		closed = 0 // it holds once all parts are there
@@ -667,12 +669,15 @@ func (a *Applier) laneOf(target int32) *lane {
 	return a.lanes[(target-a.holders[0])/step]
 }
 
+// idleCommits is how many commits are left out while only closed timestamps arrive.
+const idleCommits = 5
+
 // commitOffset keeps an offset as a hint from time to time, once everything before it is stored.
 func (a *Applier) commitOffset(ctx context.Context) {
 	now := a.opts.Clock()
 	switch {
-	case a.commit == nil && !now.Before(a.commitAt):
-		a.commit = &committing{a.source.Offset(), a.reader.Last()}
+	case a.commit == nil && !now.Before(a.commitAt) && (a.newRows || now.Sub(a.commitAt) >= idleCommits*a.opts.CommitEvery):
+		a.commit, a.newRows = &committing{a.source.Offset(), a.reader.Last()}, false
 	case a.commit == nil:
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -72,7 +73,7 @@ func jobsOf(t *metaapi.Table, in *metaapi.Inbound, led func(keys.PartitionID) ([
 	job := Job{Link: in.Link, Table: t.ID, TableName: t.Name, Paused: in.Paused, Yield: in.Yield, Seed: in.Seed, config: string(in.Config)}
 	job.Source, job.Resolution, job.Withdrawn = stream.PartitionOf{Cluster: in.Cluster}, in.Resolution, in.Withdrawn
 	job.Shape = position.Shape{Sources: 1, Targets: max(1, t.PartitionCount)}
-	if c, err := parseConfig(in.Config); err != nil {
+	if c, err := configs.parse(job.config); err != nil {
 		job.Err = err
 	} else {
 		job.Config, job.Source.Table, job.Shape.Sources = *c, c.SourceTableID, c.SourcePartitions
@@ -96,6 +97,29 @@ func jobsOf(t *metaapi.Table, in *metaapi.Inbound, led func(keys.PartitionID) ([
 	}
 	slices.SortFunc(out, func(a, b Job) int { return cmp.Compare(a.Source.Partition, b.Source.Partition) })
 	return out
+}
+
+// configs spares a node from decoding the settings of all links several times a second.
+var configs configCache
+
+// maxConfigs is twice the number of links that a cluster can have. A full cache is emptied.
+const maxConfigs = 2000
+
+type configCache struct {
+	mu     sync.Mutex // guards parsed, whose values are immutable
+	parsed map[string]*links.InboundConfig
+}
+
+func (c *configCache) parse(raw string) (config *links.InboundConfig, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.parsed == nil || len(c.parsed) > maxConfigs {
+		c.parsed = map[string]*links.InboundConfig{}
+	}
+	if c.parsed[raw] == nil {
+		c.parsed[raw], err = parseConfig(json.RawMessage(raw))
+	}
+	return c.parsed[raw], err
 }
 
 func parseConfig(raw json.RawMessage) (*links.InboundConfig, error) {

@@ -56,11 +56,15 @@ func (d *directory) run(ctx context.Context, seen *traffic) {
 	d.latest.Store(l)
 	close(d.ready)
 	for refreshed := time.Now(); ; {
+		pause := metadataInterval
+		if time.Since(refreshed) > pause { // calm topics wake the process together
+			pause = time.Until(time.Now().Truncate(pause).Add(pause))
+		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-d.wake:
-		case <-time.After(metadataInterval):
+		case <-time.After(pause):
 			if !d.identify && seen.calm() && time.Since(refreshed) < calmInterval { // only its id shows a replaced topic
 				continue
 			}

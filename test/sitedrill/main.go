@@ -62,7 +62,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	} else if err == nil {
 		err = withKafka(ctx, *binary, dir, func(opts twosites.Options) error {
 			if opts.LinkKeys = "mode: " + *mode; *scale > 0 {
-				opts.Tables, opts.Paired = *scale, true
+				opts.Tables, opts.Paired, opts.Settings = *scale, true, "storage: {memory_bytes: 1GiB}"
 				return runScale(ctx, opts, *rounds, stdout)
 			}
 			results, err := runDrill(ctx, opts, *rounds, stdout)
