@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/groupcuts"
 	"github.com/pegasuskv/pegasus/internal/linkverdict"
 )
 
@@ -102,7 +103,7 @@ func (g pointGroup) plan() {
 	limit := core.advance()
 	for _, p := range g {
 		if p.trails != "" && p.next != nil {
-			p.next, p.waits = metaapi.PointUpTo(limit, p.cuts), "the table is ahead of its group"
+			p.next, p.waits = groupcuts.UpTo(limit, p.cuts), "the table is ahead of its group"
 		}
 	}
 }
@@ -170,15 +171,15 @@ func (g pointGroup) anchor() (name string) {
 
 // advance plans the step of a core whose slowest link is the first. It returns the core's newest point.
 func (g pointGroup) advance() (newest metaapi.LinkPoint) {
-	tables := make([]metaapi.TableCuts, len(g))
+	tables := make([]groupcuts.Table, len(g))
 	for i, p := range g {
-		tables[i] = metaapi.TableCuts{Point: p.point, Partitions: p.cuts}
+		tables[i] = groupcuts.Table{Point: p.point, Partitions: p.cuts}
 	}
 	var common []*metaapi.LinkPoint
 	var earliest metaapi.LinkCut
 	if !slices.ContainsFunc(g, func(p *pointPlan) bool { return !p.reached }) {
-		if common = metaapi.NextCommonPoint(tables); common == nil {
-			earliest = metaapi.EarliestCommonCut(tables)
+		if common = groupcuts.Next(tables); common == nil {
+			earliest = groupcuts.Earliest(tables)
 		}
 	}
 	waits := "the source has not cut the tables of the group together, as while one of them splits or lacks a leader"

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/export"
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/groupcuts"
 )
 
 // A table of a consistent group advances only to cuts that the others have too. A cut in its own backlog
@@ -60,7 +60,7 @@ func (s *sibling) withholds(p *admin.Point, own *KafkaBacklog) bool {
 	case slices.ContainsFunc(slices.Concat(own.Partitions, s.backlog.Partitions), func(b export.Backlog) bool { return !listsAllCuts(&b) }):
 		return false
 	}
-	return !s.backlog.hasStep(there.To) && metaapi.NextCommonPoint([]metaapi.TableCuts{{Partitions: own.cuts()}, {Partitions: s.backlog.cuts()}}) == nil
+	return !s.backlog.hasStep(there.To) && groupcuts.Next([]groupcuts.Table{{Partitions: own.cuts()}, {Partitions: s.backlog.cuts()}}) == nil
 }
 
 // progress returns a number that changes while the sibling works on its backlog, and whether a quota delays it.

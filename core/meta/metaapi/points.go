@@ -42,52 +42,6 @@ type LinkGoal struct {
 // after (microseconds since 1970), or nil. Valid cuts have the same order in every partition. A cut
 // that precedes a split needs no child of that split.
 func NextPoint(after uint64, partitions [][]LinkCut) (next *LinkPoint) {
-	return newestPoint(pointsIn(partitions), func(p *LinkPoint) bool { return p.Micros > after })
-}
-
-// PointUpTo is NextPoint for a table that must not pass the point of another table.
-func PointUpTo(limit LinkPoint, partitions [][]LinkCut) *LinkPoint {
-	return newestPoint(pointsIn(partitions), func(p *LinkPoint) bool { return p.ID == limit.ID || p.Micros < limit.Micros })
-}
-
-func newestPoint(points []*LinkPoint, qualifies func(*LinkPoint) bool) (newest *LinkPoint) {
-	for _, p := range points {
-		if (newest == nil || p.Micros > newest.Micros) && qualifies(p) {
-			newest = p
-		}
-	}
-	return newest
-}
-
-// TableCuts is the point that a table is at, if any, and the later cuts in each of its partitions.
-type TableCuts struct {
-	Point      *LinkPoint
-	Partitions [][]LinkCut
-}
-
-// NextCommonPoint returns, for each of one or more tables, its point at the newest cut that all have or are
-// at. It returns nil if that would advance none of them. A table that is there already keeps its Point.
-func NextCommonPoint(tables []TableCuts) []*LinkPoint {
-	byCut, ahead := map[string][]*LinkPoint{}, []*LinkPoint{}
-	for i, t := range tables {
-		points := pointsIn(t.Partitions)
-		if ahead = append(ahead, points...); t.Point != nil {
-			points = append(points, t.Point)
-		}
-		for _, p := range points {
-			if len(byCut[p.ID]) == i {
-				byCut[p.ID] = append(byCut[p.ID], p)
-			}
-		}
-	}
-	if newest := newestPoint(ahead, func(p *LinkPoint) bool { return len(byCut[p.ID]) == len(tables) }); newest != nil {
-		return byCut[newest.ID]
-	}
-	return nil
-}
-
-// pointsIn returns the valid cuts that all partitions of a table have.
-func pointsIn(partitions [][]LinkCut) (points []*LinkPoint) {
 	if len(partitions) == 0 {
 		return nil
 	}
@@ -101,11 +55,11 @@ func pointsIn(partitions [][]LinkCut) (points []*LinkPoint) {
 			}
 			p.Places, p.Micros, counts = append(p.Places, cuts[at].Place), max(p.Micros, cuts[at].Micros), counts || cuts[at].Counts
 		}
-		if len(p.Places) == count && counts {
-			points = append(points, &p)
+		if len(p.Places) == count && counts && p.Micros > after && (next == nil || p.Micros > next.Micros) {
+			next = &p
 		}
 	}
-	return points
+	return next
 }
 
 // LeadingCuts is how many cuts a partition reports without omitting one, starting with its first.
@@ -119,29 +73,6 @@ func (c LinkCut) Precedes(o LinkCut) bool { return c.ID != o.ID && c.Micros < o.
 // NextPoint found none. It is zero if no partition reports a cut. Partitions report only a few cuts,
 // so they must forget the earlier ones to arrive at one that all of them have.
 func EarliestCut(partitions [][]LinkCut) (earliest LinkCut) {
-	return EarliestCommonCut([]TableCuts{{Partitions: partitions}})
-}
-
-// EarliestCommonCut is EarliestCut for the tables in which NextCommonPoint found no point.
-func EarliestCommonCut(tables []TableCuts) LinkCut {
-	var earliest, reported LinkCut
-	for i, t := range tables {
-		first, last := cutBounds(t.Partitions)
-		if first.Micros > earliest.Micros {
-			earliest = first
-		}
-		if i == 0 || last.Micros < reported.Micros {
-			reported = last
-		}
-	}
-	if reported.Micros > earliest.Micros {
-		return reported
-	}
-	return earliest
-}
-
-// cutBounds returns the oldest cut that a table can still reach, and the result of reportedByAll.
-func cutBounds(partitions [][]LinkCut) (earliest, reported LinkCut) {
 	needed := len(partitions) // a cut before a split needs no child of that split
 	for _, cuts := range partitions {
 		if len(cuts) > 0 && cuts[0].Partitions != 0 {
@@ -153,7 +84,10 @@ func cutBounds(partitions [][]LinkCut) (earliest, reported LinkCut) {
 			earliest = cuts[0]
 		}
 	}
-	return earliest, reportedByAll(partitions, needed)
+	if reported := reportedByAll(partitions, needed); reported.Micros > earliest.Micros {
+		return reported
+	}
+	return earliest
 }
 
 // reportedByAll returns the cut before which the first n partitions, and the children that it needs,
