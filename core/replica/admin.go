@@ -326,7 +326,9 @@ func (g *Group) maintain() {
 	if g.inbox.len() > 0 { // a quiet group runs no round that would drain the applier's responses
 		g.host.wakeRaft(g)
 	}
-	g.tickStreams()
+	if !g.host.spreadsTicks.Load() {
+		g.tickStreams()
+	}
 	g.queueBirth()
 	if g.checkpoints.expire(hlc.Of(g.host.opts.Wall()), g.host.opts.Mono()) {
 		g.host.cutting.push(g)

@@ -211,6 +211,7 @@ type Host struct {
 	beats           outbox // heartbeats sent by Tick
 	sets            beatSets
 	ticking         ticking
+	spreadsTicks    atomic.Bool // see spreadTicks
 	fitness         fitness
 	jobs            chan job
 	sends           chan job     // transfers can take hours, so other jobs never queue behind them
@@ -512,6 +513,7 @@ func (h *Host) Run(ctx context.Context) error {
 	g.Go(func() error { return every(ctx, maintainEvery, func() { h.verifySuspects(ctx) }) })
 	g.Go(func() error { return every(ctx, h.opts.TickInterval, h.Tick) })
 	g.Go(func() error { return every(ctx, maintainEvery, h.StepMaintain) })
+	g.Go(func() error { return h.spreadTicks(ctx) })
 	// After ctx ends, no worker finishes pending checkpoints, and a flush of their engines would
 	// block. Keep aborting them, and all waits for disk space, until every worker has returned.
 	giveUp := func() {

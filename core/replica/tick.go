@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -23,6 +24,42 @@ const (
 	// their retained log is discarded. By then a member with free space would have taken over.
 	fullNanos = int64(time.Minute)
 )
+
+const (
+	// manyReplicas is from how many on a node spreads its tick entries. At one instant they would share a
+	// sync, but the work that they cause here and at their targets could outlast a leader's lease.
+	manyReplicas = 128
+	// tickSlots is the number of parts of maintainEvery. A standby, whose ticks close no client's write, has
+	// one in standbySlots: with the age of a report, its lag stays below the 3 s that a link's status notes.
+	tickSlots, standbySlots = 5, 9
+)
+
+// spreadTicks proposes the tick entries in place of StepMaintain while the node has many replicas.
+func (h *Host) spreadTicks(ctx context.Context) error {
+	defer h.spreadsTicks.Store(false)
+	slot := 0
+	return every(ctx, maintainEvery/tickSlots, func() {
+		groups := h.all()
+		if h.spreadsTicks.Store(len(groups) >= manyReplicas); len(groups) < manyReplicas {
+			return
+		}
+		slot++
+		for _, g := range groups {
+			if ticksIn(&g.meta.Load().table, slot) {
+				g.tickStreams()
+			}
+		}
+	})
+}
+
+// ticksIn gives all partitions of a table the same slots, because they share requests to Kafka.
+func ticksIn(t *metaapi.Table, slot int) bool {
+	period := tickSlots
+	if t.ReadOnly != "" && len(t.Inbound) > 0 && !t.Turn.Leaves() {
+		period = standbySlots
+	}
+	return (slot+int(t.ID))%period == 0
+}
 
 // tickStreams proposes a tick entry if one is due.
 func (g *Group) tickStreams() {

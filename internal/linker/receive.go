@@ -16,8 +16,8 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
-// pollWait exceeds the second between the records of an idle source, so that each takes one fetch.
-const pollWait = 1500 * time.Millisecond
+// pollWait exceeds the time between the records of an idle source, so that each takes one fetch.
+const pollWait = 2200 * time.Millisecond
 
 // receive connects an applier to its topic and its table.
 func (l *Linker) receive(job applier.Job) (opts applier.Options, end func(), err error) {

@@ -19,7 +19,7 @@ const (
 	// switchGoal is how long a switchover may pause applications.
 	switchGoal = 5 * time.Second
 	// idleFor is how long the sites settle, and then how long their idle cost is measured.
-	idleFor = 15 * time.Second
+	idleFor = 9 * time.Second
 )
 
 // scaleDrill measures a pair with many tables. Its first site writes at the start of each round.
