@@ -53,3 +53,10 @@ func (n *Node) beatInterval(took time.Duration) time.Duration {
 	}
 	return n.opts.HeartbeatInterval
 }
+
+// beatRest returns the least pause after a heartbeat. Each has all reports on links, and a switchover of
+// many tables asks for heartbeats all the time.
+func (n *Node) beatRest() time.Duration {
+	const perReport, most = 1500 * time.Microsecond, 250 * time.Millisecond
+	return max(minHeartbeatPause, min(time.Duration(n.links)*perReport, most))
+}

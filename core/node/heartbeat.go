@@ -231,6 +231,7 @@ func (n *Node) report() *metaapi.Heartbeat {
 	n.reportStopped(hb)
 	if n.opts.LinkReports != nil {
 		hb.Links = n.opts.LinkReports()
+		n.links = len(hb.Links)
 	}
 	if n.alone >= detailAfter {
 		n.detail(hb)
@@ -348,7 +349,7 @@ func (n *Node) takeTables(reply *metaapi.HeartbeatReply) {
 }
 
 // maxPushes bounds the descriptors that one heartbeat has written to logs.
-const maxPushes = 64
+const maxPushes = 128
 
 // pushDescriptors has leaders write to their log what is new about their table, so that it is there after a restart without the control
 // plane, and for whoever reads the log. It has taken effect before.

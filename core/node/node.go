@@ -169,6 +169,7 @@ type Node struct {
 	warnAt  time.Time
 	adding  time.Time  // when the newest addOrder arrived
 	adds    []addOrder // of the last reply
+	links   int        // reports in the last heartbeat
 	differ  metaapi.Differ
 	reports []lastReport // in the order of Host.All
 
@@ -363,14 +364,14 @@ func (n *Node) runHeartbeats(ctx context.Context) error {
 		if err := n.Beat(ctx); err != nil {
 			return err
 		}
-		interval := n.beatInterval(time.Since(began))
-		if retry.Sleep(ctx, minHeartbeatPause) != nil {
+		interval, rest := n.beatInterval(time.Since(began)), n.beatRest()
+		if retry.Sleep(ctx, rest) != nil {
 			return nil
 		}
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(interval - minHeartbeatPause):
+		case <-time.After(interval - rest):
 		case <-n.wake:
 		}
 	}

@@ -61,6 +61,7 @@ type Fencer interface {
 type group struct {
 	*Job
 	members []*member
+	checks  *rendezvous // so that no table pauses while others are still checked
 	drains  *rendezvous
 	pollers chan struct{} // see pacer
 	mu      sync.Mutex    // guards the members' last texts, and State.Site.Failed
@@ -145,6 +146,7 @@ func (g *group) advance(ctx context.Context, i int, last bool) error {
 	}
 	errs := g.each(func(m *member) error {
 		err := m.attempt(ctx, m.steps[i], m.reload)
+		g.checks.leave(m.Link, err)
 		g.drains.leave(m.Link, err)
 		return err
 	})
@@ -271,7 +273,7 @@ func (g *group) prepareDrains(ctx context.Context) error {
 	if g.Clock != nil { // they run in turn
 		return nil
 	}
-	g.drains = newRendezvous(g.Site.Links)
+	g.checks, g.drains = newRendezvous(g.Site.Links), newRendezvous(g.Site.Links)
 	for _, m := range g.members {
 		if r := m.State.Switchover; !g.resumed || r == nil || r.Unneeded {
 			continue
@@ -281,7 +283,7 @@ func (g *group) prepareDrains(ctx context.Context) error {
 			continue // its own step reports that
 		}
 		if s.switched() || s.source.Link.Turn == admin.TurnLeft {
-			g.drains = nil
+			g.checks, g.drains = nil, nil
 			break
 		}
 	}

@@ -39,6 +39,8 @@ type Options struct {
 	cutEvery time.Duration
 	clock    Clock
 	pacer    func() *pacer // that of a single link
+	// checked is called before the source stops accepting writes. An error keeps it open.
+	checked func(context.Context) error
 	// drained is called before the source is marked as drained. An error undoes the switchover.
 	drained func(context.Context) error
 	// blocked reports whether another link keeps the target read-only.
@@ -130,7 +132,11 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 	var r Report
 	var began time.Time
 	if before != metaapi.TurnLeft { // else another run has come so far (handover.T2)
-		if _, _, err := Check(ctx, opts); err != nil {
+		_, _, err := Check(ctx, opts)
+		if err == nil && opts.checked != nil {
+			err = opts.checked(ctx)
+		}
+		if err != nil {
 			if before == metaapi.TurnLeaving { // clients wait for a run that was interrupted
 				err = errors.Join(err, takeOver(ctx, &opts, before), reopen(ctx, &opts, before))
 			}

@@ -10,7 +10,7 @@ import (
 // errOtherLink is wrapped by the error of a switchover that is undone together with another link's.
 var errOtherLink = errors.New("another link could not be switched")
 
-// rendezvous lets the switchovers of several links wait until all are drained. A nil one waits for
+// rendezvous lets the switchovers of several links wait until all have got as far. A nil one waits for
 // nothing.
 type rendezvous struct {
 	over chan struct{} // closed once err is final
@@ -46,7 +46,7 @@ func (r *rendezvous) leave(link string, err error) {
 	}
 }
 
-// await returns nil once all links are drained. All links get the same answer.
+// await returns nil once all links have called it. All links get the same answer.
 func (r *rendezvous) await(ctx context.Context, link string) error {
 	if r == nil {
 		return nil

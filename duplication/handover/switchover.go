@@ -170,8 +170,9 @@ func (s *switchover) switched() bool {
 }
 
 func (s *switchover) options() Options {
-	var drained func(context.Context) error
+	var checked, drained func(context.Context) error
 	if s.group != nil {
+		checked = func(ctx context.Context) error { return s.group.checks.await(ctx, s.Link) }
 		drained = func(ctx context.Context) error { return s.group.drains.await(ctx, s.Link) }
 	}
 	var cutEvery time.Duration
@@ -179,8 +180,8 @@ func (s *switchover) options() Options {
 		cutEvery = time.Duration(out.CutEveryMS) * time.Millisecond
 	}
 	return Options{
-		cutEvery: cutEvery,
-		drained:  drained, pacer: s.pacer, blocked: func(ctx context.Context) bool { return errors.As(s.opened(ctx), new(*stopError)) },
+		cutEvery: cutEvery, checked: checked,
+		drained: drained, pacer: s.pacer, blocked: func(ctx context.Context) bool { return errors.As(s.opened(ctx), new(*stopError)) },
 		Source: s.source, Target: s.target, clock: s.Clock, Within: time.Duration(s.WithinMS) * time.Millisecond,
 		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
 	}
