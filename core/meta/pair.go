@@ -256,7 +256,7 @@ func (tx *tx) putPair(next *pairing.State) {
 		note("owner", "cluster %s owns the catalog of pair %s", next.Owner, next.Name)
 	}
 	for _, c := range added(old.Unsent, next.Unsent) {
-		note("unsent", "cluster %s took over without this change, which is undone: %s", next.Remote, c.What)
+		note("unsent", "cluster %s took over without this change: %s", next.Remote, c.What)
 	}
 }
 

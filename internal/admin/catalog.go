@@ -51,10 +51,12 @@ type TableIdentity struct {
 // CatalogTable is a table of a pair.
 type CatalogTable struct {
 	TableIdentity
-	Name    string     `json:"name"`
-	Home    string     `json:"home"`              // the cluster that has brought it into the pair
-	Joining bool       `json:"joining,omitempty"` // as in Link
-	Copy    *TableCopy `json:"copy,omitempty"`    // absent until this cluster has created it
+	Name    string `json:"name"`
+	Home    string `json:"home"`              // the cluster that has brought it into the pair
+	Joining bool   `json:"joining,omitempty"` // as in Link
+	// A former owner has created the table, and the catalog lacks it.
+	Offered bool       `json:"offered,omitempty"`
+	Copy    *TableCopy `json:"copy,omitempty"` // absent until this cluster has created it
 }
 
 // TableCopy is one cluster's table.

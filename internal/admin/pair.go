@@ -57,7 +57,7 @@ type Pair struct {
 	PendingRevocations int `json:"pending_revocations,omitempty"`
 	// The latest changes that the owner has made, and that the other cluster has not confirmed.
 	Pending []CatalogChange `json:"pending,omitempty"`
-	// The changes that a former owner had not sent when it was replaced. They are undone there.
+	// The changes that a former owner had not sent when it was replaced. They are undone, except for new tables and restrictions of access.
 	Unsent []CatalogChange `json:"unsent,omitempty"`
 	Tables []PairTable     `json:"tables"`
 	// What either cluster cannot carry out, with the remedy.

@@ -2,6 +2,7 @@ package linker
 
 import (
 	"context"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -125,7 +126,11 @@ func (r *Remotes) AskWitness(ctx context.Context, config json.RawMessage, q *adm
 		own := *q
 		own.NodeCA, q = r.Node.Keys.CAs().PEM(), &own
 	}
-	return direct.To(w.AsCluster()).From(r.Node).Control(witnessTimeout).Witness(ctx, q)
+	answer, err := direct.To(w.AsCluster()).From(r.Node).Control(witnessTimeout).Witness(ctx, q)
+	if _, is := errors.AsType[x509.UnknownAuthorityError](err); is && w.CA != "" {
+		err = errors.New("it has another key, as after the loss of its disk: run pegasus site pair --witness with its new join string")
+	}
+	return answer, err
 }
 
 func (r *Remotes) client(ctx context.Context, key string, opts client.Options) (*client.Client, error) {

@@ -182,12 +182,15 @@ func (d *Direction) Reversed() bool {
 func (d *Direction) judgeCredentials() {
 	for end, other := range d.ends {
 		if end.CredentialsRefused != "" {
+			fix := "at the cluster that refuses, create a token with the role link-peer, and put it at the path that the links file names: see docs/security.md"
+			if end.Pair != "" {
+				fix = "repeat pegasus site pair"
+			}
 			d.add(Finding{
 				Code: CredentialsRefused, Severity: Blocked, TakeOver: Partly, Stage: stageSeed,
 				What: fmt.Sprintf("CREDENTIALS ARE REFUSED by %s, so resyncs and switchovers fail, and %s would not learn of a failover: %s",
 					other.Cluster, end.Cluster, end.CredentialsRefused),
-				Fix: "at the cluster that refuses, create a token with the role link-peer, and put it at the path that the " +
-					"links file names: see docs/security.md",
+				Fix: fix,
 			})
 		}
 	}

@@ -36,18 +36,14 @@ func (s *State) abandon(m Member) {
 	}
 }
 
-// reclaim returns the stray tables of a new owner to the catalog. Those without a link must be enrolled again,
-// because another table may have got the name of their link.
+// reclaim returns the stray tables of a new owner to the catalog.
 func (s *Site) reclaim(next *State) {
-	for _, m := range s.Members {
-		switch t := s.Tables[m.ID]; {
-		case !m.Stray:
-		case s.link(t) != nil:
-			next.keyed(m.Key).Stray = false
-		case m.Copied || s.lists(t.Name):
-			next.keyed(m.Key).Stray, next.keyed(m.Key).Dropping = false, true
-		default:
-			next.forget(m.Key)
+	for _, m := range filter(s.Members, func(m Member) bool { return m.Stray }) {
+		own := next.keyed(m.Key)
+		own.Stray, own.Dropping = false, s.link(s.Tables[m.ID]) == nil && !s.offers(m)
+		if s.offers(m) {
+			own.Link = "" // another table may have got that name
+			own.Link = s.freeLinkName(next, m.Name)
 		}
 	}
 }

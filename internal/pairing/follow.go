@@ -34,7 +34,7 @@ func (s *Site) copyStep() *Step {
 		return nil
 	}
 	return &Step{Name: "copy the catalog", Run: func(_ Cluster, next *State) error {
-		next.Unsent = shorten(append(next.Unsent, s.unsent(p, members)...), s.Site)
+		next.Unsent = shorten(append(next.Unsent, unconfirmed(s.Pending, p.Received)...), s.Site)
 		next.Owner, next.Term, next.Revision = p.Owner, p.Term, max(s.Revision, p.Received)
 		next.Resigned, next.Alone, next.Pending, next.LastDrop = false, false, nil, 0
 		next.Members, next.Dropped, next.Settings = members, p.Dropped, p.Settings
@@ -48,27 +48,13 @@ func (s *Site) copyStep() *Step {
 	}}
 }
 
-// unsent lists the changes that following a catalog undoes. Among them are the tables of which the owner has
-// heard, but which it could not create.
-func (s *Site) unsent(p *admin.Catalog, members []Member) []admin.CatalogChange {
-	list := unconfirmed(s.Pending, p.Received)
-	for _, m := range members {
-		what := "create table " + m.Name
-		if m.Stray && !s.Member(m.ID).Stray && !m.Copied && s.link(s.Tables[m.ID]) == nil &&
-			!slices.ContainsFunc(list, func(c admin.CatalogChange) bool { return c.What == what }) {
-			list = append(list, admin.CatalogChange{What: what})
-		}
-	}
-	return list
-}
-
 // membersAfter returns the members by the owner's catalog, and those that are left here.
 func (s *Site) membersAfter(p *admin.Catalog) (members []Member) {
 	own := map[string]Member{}
 	for _, m := range s.Members {
 		own[m.Key] = m
 	}
-	for _, t := range filter(p.Tables, func(t admin.CatalogTable) bool { return s.Covers(t.Name) }) {
+	for _, t := range filter(p.Tables, func(t admin.CatalogTable) bool { return s.Covers(t.Name) && !t.Offered }) {
 		m := own[t.Key]
 		if m.TableIdentity, m.Name, m.Home, m.Dropping, m.Stray = t.TableIdentity, t.Name, t.Home, false, false; m.ID == 0 {
 			m.ID, m.Joining = s.adopted(&t)
@@ -79,7 +65,7 @@ func (s *Site) membersAfter(p *admin.Catalog) (members []Member) {
 	listed := (&State{Members: members}).byID()
 	for _, m := range s.Members {
 		if m.ID != 0 && listed[m.ID] == nil {
-			m.Dropping = m.Dropping || slices.Contains(p.Dropped, m.TableIdentity)
+			m.Dropping = m.Dropping || dropped(p.Dropped, m.Key)
 			m.Stray = !m.Dropping
 			members = append(members, m)
 		}

@@ -95,8 +95,8 @@ func (s *Site) mayBeReplaced() bool {
 		return true
 	}
 	// The other cluster can fail over by the link of a table that is dropped here, whose lease is gone with it.
-	p := s.heard()
-	return s.Strict && !joined && !s.Alone && s.LastDrop != 0 && (p == nil || p.Fences)
+	p, leased := s.heard(), joined && slices.ContainsFunc(tables, func(t *Table) bool { return s.link(t).NeedsLease() })
+	return s.Strict && !leased && s.LastDrop != 0 && (p == nil || p.Fences)
 }
 
 func rolledBack(owner, other string) string {
@@ -134,7 +134,7 @@ func (s *Site) failedOver() bool {
 
 // takesOver reports whether this cluster becomes the owner, and whether it has fenced off the other one.
 func (s *Site) takesOver() (takes, alone bool) {
-	tables, _ := s.deciding()
+	tables, joined := s.deciding()
 	p := s.agreed()
 	switch {
 	case slices.ContainsFunc(tables, writtenElsewhere):
@@ -144,7 +144,7 @@ func (s *Site) takesOver() (takes, alone bool) {
 	case s.failedOver():
 		return true, true
 	case s.heard() == nil:
-		return s.awaitsCatalog() && s.Now.Sub(s.Asked) > silence, false
+		return joined && s.awaitsCatalog() && s.Now.Sub(s.Asked) > silence, false
 	case p == nil || s.ownedThere(p):
 		return false, false
 	case s.followed() != nil:

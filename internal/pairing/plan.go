@@ -77,6 +77,7 @@ func (s *Site) ownerSteps() (steps []Step) {
 	if p == nil || p.Owner != s.Site || p.Term != s.Term {
 		return steps
 	}
+	steps = append(steps, s.acceptSteps(p)...)
 	far, pending := farTables(p), unconfirmed(s.Pending, p.Received)
 	for _, m := range filter(s.Members, func(m Member) bool { return m.ID == 0 && far[m.Key].Copy == nil }) {
 		steps = append(steps, Step{Name: "forget table " + m.Name, Run: func(_ Cluster, next *State) error { next.abandon(m); return nil }})

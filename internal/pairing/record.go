@@ -137,7 +137,10 @@ func (r *recorder) member(m *Member, t, after *Table) {
 	switch {
 	case after == nil:
 		if r.next.forget(m.Key); m.listed() {
-			r.next.Dropped, r.next.LastDrop = append(r.next.Dropped, m.TableIdentity), r.Revision+1
+			r.next.Dropped = append(r.next.Dropped, m.TableIdentity)
+			if k := r.link(t); k != nil && k.Serving() && !k.Fences() {
+				r.next.LastDrop = r.Revision + 1
+			}
 			r.change("drop table %s", t.Name)
 		}
 		return
@@ -173,7 +176,12 @@ func (r *recorder) envs(m *Member, before, after map[string]string) {
 
 // allowedUsers records the revocations in a change of a table's list, and reports whether it has nothing else.
 func (r *recorder) allowedUsers(m *Member, before, after []string) (onlyRevokes bool) {
-	if len(after) == 0 {
+	if len(after) == 0 { // the grants decide again
+		for _, user := range before {
+			if user != access.Nobody && !(r.granted(user, access.Read, m.Name) && r.granted(user, access.Write, m.Name)) {
+				r.revoke(r.next, listedRight(m.Key, user))
+			}
+		}
 		return false
 	}
 	if len(before) == 0 {
@@ -184,6 +192,10 @@ func (r *recorder) allowedUsers(m *Member, before, after []string) (onlyRevokes 
 		r.revoke(r.next, listedRight(m.Key, user))
 	}
 	return len(removed) > 0 && len(without(after, append(before, access.Nobody))) == 0
+}
+
+func (r *recorder) granted(user string, role access.Role, table string) bool {
+	return slices.ContainsFunc(r.Policy.Grants, func(g access.Grant) bool { return g.Principal == user && g.Role == role && g.Covers(table) })
 }
 
 func (r *recorder) policy() {

@@ -141,9 +141,9 @@ func (s *Site) Catalog() *admin.Catalog {
 		c.Problems = append(c.Problems, s.unheard())
 	}
 	for _, m := range s.Members {
-		if m.listed() {
+		if m.listed() || s.offers(m) {
 			c.Tables = append(c.Tables, admin.CatalogTable{
-				TableIdentity: m.TableIdentity, Name: m.Name, Home: m.Home, Joining: m.Joining, Copy: s.copyOf(s.Tables[m.ID]),
+				TableIdentity: m.TableIdentity, Name: m.Name, Home: m.Home, Joining: m.Joining, Offered: m.Stray, Copy: s.copyOf(s.Tables[m.ID]),
 			})
 		}
 	}

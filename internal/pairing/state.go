@@ -23,7 +23,7 @@ type State struct {
 	Adopt []int32 `json:"adopt,omitempty"`
 	// Alone is set from a takeover by a failover, until the other cluster follows.
 	Alone bool `json:"alone,omitempty"`
-	// LastDrop is the revision of this cluster's latest drop, until the other cluster has it.
+	// LastDrop is the revision of the latest drop of a table that the other cluster could fail over, until it has that.
 	LastDrop int64 `json:"last_drop,omitempty"`
 }
 

@@ -37,7 +37,8 @@ func (s *Site) Status() *admin.Pair {
 
 // settled reports whether this cluster has nothing left to apply or to send.
 func (s *Site) settled(plan []Step) bool {
-	return s.agreed() != nil && s.pendingRevocations() == 0 && !slices.ContainsFunc(plan, func(step Step) bool { return !step.Chore })
+	return s.agreed() != nil && s.pendingRevocations() == 0 && !slices.ContainsFunc(s.Members, s.offers) &&
+		!slices.ContainsFunc(plan, func(step Step) bool { return !step.Chore })
 }
 
 // problems lists what this cluster needs an operator for.

@@ -3,6 +3,9 @@ package pairing
 import (
 	"fmt"
 	"maps"
+	"slices"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Unlinked is why a member without a link refuses writes (P4).
@@ -26,18 +29,47 @@ func (s *Site) readOnlySteps() (steps []Step) {
 	return steps
 }
 
-// dropSteps keeps P3. A table that a lost owner has never sent stays until the failback, unless the
-// new owner has another table with its name.
+// offers reports whether a table that this cluster never sent as the owner can still join, with its rows.
+func (s *Site) offers(m Member) bool {
+	return m.Stray && !m.Copied && s.link(s.Tables[m.ID]) == nil && !s.lists(m.Name)
+}
+
+// acceptSteps adds the tables that the other cluster offers to the owner's catalog.
+func (s *Site) acceptSteps(p *admin.Catalog) (steps []Step) {
+	for _, t := range p.Tables {
+		if t.Offered && s.keyed(t.Key) == nil && !s.lists(t.Name) && s.Covers(t.Name) {
+			steps = append(steps, Step{Name: "add table " + t.Name, Run: func(_ Cluster, next *State) error {
+				if dropped(s.Dropped, t.Key) {
+					return ErrLater // the offer is outdated
+				}
+				id := admin.TableIdentity{Key: t.Key, Link: s.freeLinkName(next, t.Name)}
+				next.Members, next.Revision = append(next.Members, Member{TableIdentity: id, Name: t.Name, Home: s.Remote, Joining: true}), s.Revision+1
+				return nil
+			}})
+		}
+	}
+	return steps
+}
+
+func dropped(list []admin.TableIdentity, key string) bool {
+	return slices.ContainsFunc(list, func(d admin.TableIdentity) bool { return d.Key == key })
+}
+
+// dropSteps keeps P3. A table that a lost owner never sent gives way to the new owner's table of that name.
 func (s *Site) dropSteps() (steps []Step) {
 	for _, m := range s.Members {
 		t := s.Tables[m.ID]
 		k := s.link(t)
-		if t == nil || !m.Dropping && (!m.Stray || k != nil) {
+		if t == nil || !m.Dropping && (!m.Stray || k != nil || s.offers(m)) {
 			continue
 		}
 		steps = append(steps, Step{Name: "drop table " + t.Name, Run: func(c Cluster, next *State) error {
-			if p := s.source(); m.Stray && (p == nil || p.Fences && !s.lists(t.Name)) || k != nil && !s.Drained(k) {
+			if k != nil && !s.Drained(k) {
 				return ErrLater
+			}
+			if m.Stray && !m.Copied {
+				what := fmt.Sprintf("table %s is DROPPED at %s, because %s has another of that name: pegasus table recall %d --as NAME", t.Name, s.Site, s.Remote, t.ID)
+				next.Unsent = shorten(append(next.Unsent, admin.CatalogChange{Time: s.Now.UTC(), What: what}), s.Site)
 			}
 			next.forget(m.Key)
 			return c.Drop(t.ID)

@@ -180,15 +180,14 @@ func TestPairUndoesWhatALostWriterNeverSent(t *testing.T) {
 	testenv.Must(t, p.node(east).Start())
 	p.await("west", "site failback --dry-run", 0, "drop table t1", "create table unsent", "grant monitor to bob")
 	p.want("west", "site failback --yes", 0)
-	p.protects(west, "later", "t0", "t1")
+	p.protects(west, "later", "t0", "t1", "unsent")
 	p.wantGrants(east, "carol")
 	p.wantGrants(west, "carol")
 	p.want("west", "site switch --to east", 0)
-	p.protects(east, "later", "t0", "t1")
+	p.protects(east, "later", "t0", "t1", "unsent")
 	p.want("east", "kv get t1 k s", 0, "kept")
 	p.want("east", "kv get later k s", 0, "new")
-	p.want("east", "table recall unsent", 0)
-	p.await("east", "kv get unsent k s", 0, "v")
+	p.want("east", "kv get unsent k s", 0, "v")
 }
 
 // The table's copy is paused, so it is never current before the failover.

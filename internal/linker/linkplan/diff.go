@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 )
 
 // Differences lists the fields in which the JSON of two values differs: "name: before -> after", in the order of their names.
@@ -51,6 +53,11 @@ func walk(out map[string]string, path []string, v any) {
 	}
 	if v == nil {
 		return
+	}
+	if text, is := v.(string); is && strings.HasPrefix(text, "-----BEGIN") {
+		if cas, err := pki.ParseCAs("", text); err == nil {
+			v = cas.String()
+		}
 	}
 	text, _ := json.Marshal(v) // it came from JSON
 	out[strings.Join(path, ".")] = strings.Trim(string(text), `"`)

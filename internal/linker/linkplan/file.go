@@ -8,7 +8,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/basics/pki"
 )
 
 // FileOf writes the file of links again that a cluster has applied, as JSON, which YAML can read; nil if it has no links, feeds or pair. What only the file knew is
@@ -113,11 +112,4 @@ func (w *written) addKafka(kafka links.Kafka) {
 	if !slices.ContainsFunc(w.Kafka, func(o placedKafka) bool { return o.Name == kafka.Name }) {
 		w.Kafka = append(w.Kafka, placedKafka{kafka, kafka.At})
 	}
-}
-
-// shownRemote describes the CAs of a remote cluster by their names.
-func shownRemote(r admin.Remote) admin.Remote {
-	cas, _ := pki.ParseCAs("", r.NodeCA) // it may have none
-	r.NodeCA = cas.String()
-	return r
 }

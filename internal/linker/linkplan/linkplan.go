@@ -451,7 +451,7 @@ func (p *Planner) compare(ctx context.Context, out *Plan, s *site, known map[str
 			i := slices.IndexFunc(out.Set.Remotes, func(r admin.Remote) bool { return r.Name == c.Name })
 			j := slices.IndexFunc(remotes, func(r admin.Remote) bool { return r.Name == c.Name })
 			if j >= 0 {
-				change.Settings = Differences(shownRemote(remotes[j]), shownRemote(out.Set.Remotes[i]))
+				change.Settings = Differences(remotes[j], out.Set.Remotes[i])
 			}
 		}
 		out.Changes = slices.Insert(out.Changes, at, change) // before those that follow from a pair

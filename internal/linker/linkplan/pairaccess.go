@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -63,8 +64,22 @@ func (p *pairPlan) checkAccess(ctx context.Context, owner, standby *site) error 
 		p.checkEnded(owner, wanted, standby, have)
 		p.checkEnded(standby, have, owner, wanted)
 		p.copyTokens(owner, wanted, standby, have)
+		p.listGrants(wanted, standby, have)
 	}
 	return nil
+}
+
+// listGrants shows the access that the standby will begin to allow. A grant leaves no record of its revocation.
+func (p *pairPlan) listGrants(wanted access.Policy, standby *site, have access.Policy) {
+	var added []string
+	for _, g := range pairing.SharedPolicy(p.part, wanted).Grants {
+		if !slices.Contains(have.Grants, g) {
+			added = append(added, g.String())
+		}
+	}
+	if len(added) > 0 {
+		p.out.note("", "%s gets these grants; if you have revoked one there, first revoke it at the writer too: %s", standby.cluster.Name, strings.Join(added, "; "))
+	}
 }
 
 func hasToken(policy access.Policy, t access.Token, is func(access.Token) bool) bool {

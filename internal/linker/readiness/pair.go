@@ -48,6 +48,9 @@ func (r *Report) judgePair(here, there *site) linkverdict.Answer {
 	if len(r.Differences) == 0 && other.pair != nil && !(lead.pair.InStep && other.pair.InStep && len(other.pair.Unprotected()) == 0) {
 		r.differ("", "the clusters are still exchanging changes of the catalog")
 	}
+	if len(r.Pair.Tables) == 0 {
+		r.differ("pegasus table create NAME", "the pair has no table, and its catalog fails over only with one")
+	}
 	if n := len(r.Pair.Tables); n > 0 && len(r.Pair.Unprotected()) == n {
 		return linkverdict.No
 	}

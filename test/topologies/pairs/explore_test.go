@@ -76,6 +76,7 @@ var actions = []action{
 		a.setEnv(access.AllowedUsersEnv, map[bool]string{true: "alice", false: "alice,bob"}[slices.Contains(a.users(), "bob")])
 		return true
 	}),
+	onA("remove the list", func(_ *site, a *table, _ string) bool { a.setEnv(access.AllowedUsersEnv, ""); return true }),
 	command("grant or revoke", func(s *site, _ string) bool {
 		s.policy.Grants = []access.Grant{grant}[len(s.policy.Grants):]
 		return true

@@ -105,16 +105,17 @@ func (s *site) view() *pairing.Site {
 // step runs one step, and reports whether there was one.
 func (s *site) step() bool {
 	for _, step := range s.view().Plan() {
-		next := s.state.Clone()
+		next, tables := s.state.Clone(), slices.Clone(s.tables)
 		if err := step.Run(s, next); err == nil {
-			s.state = next
-			for _, c := range next.Unsent {
-				if t := s.named(strings.TrimPrefix(c.What, "create table ")); t != nil && next.Member(t.ID).Stray {
-					s.w.listed["name of "+t.rows] = true
-					s.w.listed["feed f"] = s.w.listed["feed f"] || s.feeds["f"].Table == t.Name
+			for _, c := range next.Unsent[min(len(s.state.Unsent), len(next.Unsent)):] {
+				for _, t := range tables {
+					if strings.HasPrefix(c.What, "table "+t.Name+" is DROPPED") {
+						s.w.listed["name of "+t.rows], s.w.listed["feed f"] = true, true
+					}
 				}
-				s.w.listed[c.By] = c.By != ""
+				s.w.listed[c.By] = c.By != "" && !strings.HasPrefix(c.What, "create table") // that is kept
 			}
+			s.state = next
 			return true
 		}
 	}

@@ -63,7 +63,7 @@ Files that they name must be on the nodes. KEY= restores the default.`,
 	flags := cmd.Flags()
 	flags.StringSliceVar(&p.brokers, "kafka", nil, "`HOST:PORT,...` of Kafka brokers that all nodes reach")
 	flags.StringVar(&p.witness, "witness", "", "the witness's `JOIN` string or a file with it, or its HOST:PORT for unsecured clusters; makes the fence strict")
-	flags.StringSliceVar(&p.exclude, "exclude", nil, "`TABLE,...` to leave out: names, or prefixes followed by *; replaces the stored list")
+	flags.StringSliceVar(&p.exclude, "exclude", nil, "`TABLE,...` to leave out: names, or prefixes followed by *; replaces the stored list, which --set exclude= empties")
 	flags.StringArrayVar(&p.folders, "backup-to", nil, "`SITE=URL` of the folder in which a site runs the other's backup schedules")
 	flags.StringArrayVar(&p.settings, "set", nil, "another setting as `KEY=VALUE`, such as direction=both or kafka.tls.system_roots=true")
 	flags.BoolVar(&p.print, "print", false, "print the links file instead of applying it; the clusters still join a --witness")

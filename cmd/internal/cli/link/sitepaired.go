@@ -175,9 +175,11 @@ func (s *siteCmd) awaitReturn(ctx context.Context) error {
 		}
 		return "", nil
 	})
+	if len(s.unsent) > 0 {
+		s.a.Warn("new tables and restrictions of access are kept; repeat the other changes below if you still want them")
+	}
 	for _, c := range s.unsent {
-		s.a.Warn(fmt.Sprintf("the lost cluster never sent this change, which is undone; repeat it if you still want it: %s (%s)",
-			c.What, strings.TrimSuffix(app.Stamp(c.Time)+", "+c.By, ", ")))
+		s.a.Warn(fmt.Sprintf("the lost cluster never sent this change: %s (%s)", c.What, strings.TrimSuffix(app.Stamp(c.Time)+", "+c.By, ", ")))
 	}
 	return err
 }

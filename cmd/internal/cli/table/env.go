@@ -80,24 +80,28 @@ func newEnvSetCmd(a *app.App) *cobra.Command {
 			}
 			envs.WarnNoEffect(a.Stderr, set)
 			what := fmt.Sprintf("set %s on table %s", strings.Join(args[1:], " "), table.Name)
-			change := func() error {
-				return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
-					return admin.EditEnvsRoute.At(table.Name).Do(ctx, c, admin.EditEnvs{Set: set})
-				})
-			}
-			if shutsOut(table.Envs[access.AllowedUsersEnv], set[access.AllowedUsersEnv]) {
-				return a.Revoke(ctx, c, *dryRun, change)
-			}
-			return change()
+			return editEnvs(ctx, a, c, table, admin.EditEnvs{Set: set}, *dryRun, what)
 		})
 	}
 	return cmd
 }
 
-// shutsOut reports whether a new list of allowed users ends someone's access. An empty one restricts nobody.
+// editEnvs waits for the other site of a pair if the change may end someone's access.
+func editEnvs(ctx context.Context, a *app.App, c app.Cluster, table admin.Table, edit admin.EditEnvs, dryRun bool, what string) error {
+	change := func() error {
+		return a.Request(ctx, c, dryRun, what, func(ctx context.Context) error { return admin.EditEnvsRoute.At(table.Name).Do(ctx, c, edit) })
+	}
+	users, set := edit.Set[access.AllowedUsersEnv]
+	if (set || slices.Contains(edit.Unset, access.AllowedUsersEnv)) && shutsOut(table.Envs[access.AllowedUsersEnv], users) {
+		return a.Revoke(ctx, c, dryRun, change)
+	}
+	return change()
+}
+
+// shutsOut reports whether a new list of allowed users replaces the table's grants, or lacks a former user.
 func shutsOut(before, after string) bool {
 	old, listed := access.AllowedUsers(before), access.AllowedUsers(after)
-	return len(listed) > 0 && (len(old) == 0 || slices.ContainsFunc(old, func(user string) bool { return !slices.Contains(listed, user) }))
+	return len(old) == 0 && len(listed) > 0 || slices.ContainsFunc(old, func(user string) bool { return !slices.Contains(listed, user) })
 }
 
 func newEnvUnsetCmd(a *app.App) *cobra.Command {
@@ -114,9 +118,7 @@ func newEnvUnsetCmd(a *app.App) *cobra.Command {
 			return err
 		}
 		what := fmt.Sprintf("unset %s on table %s", strings.Join(args[1:], " "), table.Name)
-		return a.Request(ctx, c, *dryRun, what, func(ctx context.Context) error {
-			return admin.EditEnvsRoute.At(table.Name).Do(ctx, c, admin.EditEnvs{Unset: args[1:]})
-		})
+		return editEnvs(ctx, a, c, table, admin.EditEnvs{Unset: args[1:]}, *dryRun, what)
 	})
 	return cmd
 }
