@@ -3595,6 +3595,9 @@ components:
           type: string
         name:
           type: string
+        offered:
+          description: A former owner has created the table, and the catalog lacks it.
+          type: boolean
       required:
       - key
       - link
@@ -5390,7 +5393,7 @@ components:
           description: Why the remote cluster's catalog is unknown; absent if it was read within the last seconds.
           type: string
         unsent:
-          description: The changes that a former owner had not sent when it was replaced. They are undone there.
+          description: The changes that a former owner had not sent when it was replaced. They are undone, except for new tables and restrictions of access.
           items:
             $ref: "#/components/schemas/CatalogChange"
           type: array
