@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+
+	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 )
 
 // CheckLinksPath is where a node, on its meta and data listeners, answers a LinkCheck.
@@ -21,9 +23,10 @@ type LinkCheck struct {
 
 // LinkProblem is something that a node has found about a link or feed.
 type LinkProblem struct {
-	Link string `json:"link,omitempty"`
-	Feed string `json:"feed,omitempty"`
-	What string `json:"what"`
+	Link string       `json:"link,omitempty"`
+	Feed string       `json:"feed,omitempty"`
+	What string       `json:"what"`
+	Code errcode.Code `json:"code,omitempty"`
 	// Blocks is set if it cannot start. Otherwise that is unknown, or this is a warning.
 	Blocks bool `json:"blocks,omitempty"`
 	// The number of Kafka brokers, if they are too few for the replication factor.

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
-	"github.com/pegasuskv/pegasus/internal/linker/trust"
 )
 
 // Own is what decides whether a node and a cluster with a node_ca can accept each other.
@@ -66,11 +66,11 @@ func firstLinkWith(q *admin.LinkCheck, remote string) string {
 	return ""
 }
 
-// checkWitness only warns if the cluster has not joined the witness, as in the dry run of a pair.
+// checkWitness returns errcode.NotJoined if the cluster has not joined the witness, as in the dry run of a pair.
 func checkWitness(ctx context.Context, node *pki.Node, w *admin.LinkWitness) (warnings []string, _ error) {
 	_, err := (&Remotes{Node: node}).AskWitness(ctx, w.Config, &admin.WitnessQuery{Witness: w.ID})
 	if admin.Refused(err, http.StatusForbidden) {
-		return []string{fmt.Sprintf("witness %s %s", w.Name, trust.NotJoined)}, nil
+		return nil, errcode.Errorf(errcode.NotJoined, "witness %s accepts this cluster only after pegasus site pair --witness with its join string", w.Name)
 	} else if err != nil {
 		return nil, fmt.Errorf("witness %s cannot be asked: %w", w.Name, err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
 )
 
@@ -79,6 +80,9 @@ func (p *preflight) once(key string, about admin.LinkProblem, check func() (warn
 	p.tried[key] = true
 	p.checks.Go(func() error {
 		warnings, err := check()
+		if errcode.Of(err) == errcode.NotJoined { // the command may be about to do that
+			about.Code, warnings, err = errcode.NotJoined, []string{err.Error()}, nil
+		}
 		p.mu.Lock()
 		defer p.mu.Unlock()
 		for _, about.What = range warnings {

@@ -25,6 +25,9 @@ var moved = strings.NewReplacer(
 	"json-field pegasus fence_ns", "json-field handover fence_ns",
 	"json-field pegasus others", "json-field handover others",
 	"json-field pegasus to_come", "json-field handover to_come",
+	"json-field linkplan tls", "json-field links tls",
+	"json-field linkplan token", "json-field links token",
+	"json-field linkplan secured", "json-field links secured",
 )
 
 // diagnosisFields are those of `link why` whose type has moved to package admin.
@@ -100,7 +103,7 @@ func TestPlantedRemovals(t *testing.T) {
 		"`cluster.id`":              "config-key cluster.id number",
 		"`default_ttl`":             "table-env default_ttl",
 		"`pegasus_table_bytes`":     "metric pegasus_table_bytes",
-		`yaml:"linger"`:             "links-key linger",
+		`yaml:"linger`:              "links-key linger",
 		"ExitUnhealthy":             "exit-code Unhealthy 10",
 		"PUT /api/v1/cluster/level": "route PUT /api/v1/cluster/level",
 		`json:"deadline_unix"`:      "json-field admin deadline_unix",

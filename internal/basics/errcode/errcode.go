@@ -41,6 +41,12 @@ const (
 	RestoredSchedule Code = "restored-schedule" // it is another cluster's, whose backups have the schedule
 )
 
+// What the plan of a links file warns of.
+const (
+	NotInFile Code = "not-in-file" // only the cluster has the link or feed
+	NotJoined Code = "not-joined"  // the cluster has yet to join its witness
+)
+
 // Why a job is refused or has failed.
 const (
 	UnknownJobKind Code = "unknown-job-kind"

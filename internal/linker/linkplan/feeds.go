@@ -23,7 +23,7 @@ func (p *Planner) feeds(ctx context.Context, out *Plan, s *site) (err error) {
 	}
 	for _, f := range s.feeds {
 		if !slices.Contains(wanted, f.Name) && (s.pair == nil || !s.pair.Covers(f.Table)) {
-			out.noteFeed(f.Name, "the feed "+NotInFile+"; to remove it: pegasus link rm %s", f.Name)
+			out.noteOmitted("feed", Finding{Feed: f.Name})
 		}
 	}
 	return nil

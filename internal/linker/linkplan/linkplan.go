@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
+	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 )
 
 // Control is what is needed of a cluster's control plane.
@@ -95,14 +96,12 @@ type Change struct {
 	Settings []string `json:"settings,omitempty"`
 }
 
-// NotInFile is in the note about a link or feed that only the cluster has.
-const NotInFile = "is not in the file, and is left unchanged"
-
 // Finding is something that is not as it should be.
 type Finding struct {
-	Link string `json:"link,omitempty"`
-	Feed string `json:"feed,omitempty"`
-	What string `json:"what"` // and what to do
+	Link string       `json:"link,omitempty"`
+	Feed string       `json:"feed,omitempty"`
+	What string       `json:"what"` // and what to do
+	Code errcode.Code `json:"-"`
 }
 
 // Planner makes plans. It asks each cluster once, and is for one goroutine.
@@ -199,7 +198,7 @@ func (p *Planner) Plan(ctx context.Context, c *links.Cluster) (*Plan, error) {
 		if k.Pair != "" && out.Set.Pair != nil && !out.maintains(&k) {
 			out.note(k.Name, "its table leaves the pair, and the link stays as a single one; to remove it: pegasus link rm %s", k.Name)
 		} else if k.Pair == "" && !out.maintains(&k) && !slices.ContainsFunc(parts, func(part links.Part) bool { return part.Link.Name == k.Name }) {
-			out.note(k.Name, "the link "+NotInFile+"; to remove it: pegasus link rm %s", k.Name)
+			out.noteOmitted("link", Finding{Link: k.Name})
 		}
 	}
 	if err := p.feeds(ctx, out, s); err != nil {
@@ -222,6 +221,12 @@ func (out *Plan) fail(link, format string, args ...any) {
 
 func (out *Plan) note(link, format string, args ...any) {
 	out.Notes = append(out.Notes, Finding{Link: link, What: fmt.Sprintf(format, args...)})
+}
+
+func (out *Plan) noteOmitted(kind string, f Finding) {
+	f.What = fmt.Sprintf("the %s is not in the file, and is left unchanged; to remove it: pegasus link rm %s", kind, f.Link+f.Feed)
+	f.Code = errcode.NotInFile
+	out.Notes = append(out.Notes, f)
 }
 
 func (out *Plan) failFeed(feed, format string, args ...any) {

@@ -97,10 +97,10 @@ func (out *Plan) addProblems(ids []uint32, found [][]admin.LinkProblem) {
 		}
 	}
 	for _, p := range order {
-		f := Finding{Link: p.Link, Feed: p.Feed, What: fmt.Sprintf("on nodes %v: %s", nodes[p], p.What)}
+		f := Finding{Link: p.Link, Feed: p.Feed, Code: p.Code, What: fmt.Sprintf("on nodes %v: %s", nodes[p], p.What)}
 		if out.Brokers = max(out.Brokers, p.Brokers); p.Blocks {
 			out.Blockers = append(out.Blockers, f)
-		} else if !slices.Contains(out.Notes, Finding{p.Link, p.Feed, p.What}) {
+		} else if !slices.Contains(out.Notes, Finding{p.Link, p.Feed, p.What, p.Code}) {
 			out.Notes = append(out.Notes, f)
 		}
 	}

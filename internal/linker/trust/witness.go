@@ -18,9 +18,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/witness"
 )
 
-// NotJoined ends a node's warning that Witness has not been called for its cluster.
-const NotJoined = "accepts this cluster only after pegasus site pair --witness with its join string"
-
 const (
 	witnessName    = "witness"
 	witnessTimeout = 5 * time.Second

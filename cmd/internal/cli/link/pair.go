@@ -11,10 +11,10 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/basics/yamltext"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
-	"github.com/pegasuskv/pegasus/internal/linker/trust"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
@@ -129,11 +129,11 @@ func (p *pairCmd) plan(ctx context.Context) (planner *linkplan.Planner, plans pl
 // sortFindings makes errors of what would keep the links from starting, unless a site is lost and cannot wait for that.
 func (p *pairCmd) sortFindings(plan *linkplan.Plan) {
 	plan.Notes = slices.DeleteFunc(plan.Notes, func(f linkplan.Finding) bool {
-		unjoined := strings.HasSuffix(f.What, trust.NotJoined)
+		unjoined := f.Code == errcode.NotJoined
 		if unjoined && p.witness == "" {
 			plan.Blockers = append(plan.Blockers, f)
 		}
-		return unjoined || strings.Contains(f.What, linkplan.NotInFile)
+		return unjoined || f.Code == errcode.NotInFile
 	})
 	if len(p.ends) > 1 {
 		plan.Errors, plan.Blockers = append(plan.Errors, plan.Blockers...), nil

@@ -38,7 +38,8 @@ func pairable(t *testing.T) *twoFakes {
 // inStep gives both clusters a pair that excludes their table.
 func inStep(l *twoFakes, owner string) *twoFakes {
 	at := func(site, remote string) *admin.Pair {
-		return &admin.Pair{PairPart: admin.PairPart{Name: "eu", Site: site, Remote: remote, Exclude: []string{"users"}}, Owner: owner, InStep: true}
+		return &admin.Pair{PairPart: admin.PairPart{Name: "eu", Site: site, Remote: remote, Exclude: []string{"users"}}, Owner: owner, InStep: true,
+			Tables: []admin.PairTable{{Name: "t"}}}
 	}
 	l.Paris.Paired, l.Paris.RemoteList = at("paris", "rome"), []admin.Remote{{Name: "rome", ID: 2, Meta: []string{"10.2.0.1:34601"}}}
 	l.Rome.Paired, l.Rome.RemoteList = at("rome", "paris"), []admin.Remote{{Name: "paris", ID: 1, Meta: []string{"10.1.0.1:34601"}}}
@@ -102,6 +103,7 @@ func TestPairKeepsLinksAndTokens(t *testing.T) {
 func TestPairStatusNeedsEvidence(t *testing.T) {
 	inStep(pairable(t), "paris").Run("site status", app.ExitOK, "changed at paris", "now: yes")
 	for want, plant := range map[string]func(*twoFakes){
+		"has no table":        func(l *twoFakes) { l.Paris.Paired.Tables = nil },
 		"still exchanging":    func(l *twoFakes) { l.Rome.Paired.InStep = false },
 		"is not in pair eu":   func(l *twoFakes) { l.Rome.Paired = nil },
 		"no route":            func(l *twoFakes) { l.Rome.Paired.Unheard = "no route" },
