@@ -98,6 +98,7 @@ func (r *Regular) cutGroup(ctx context.Context, t groupTurn) {
 	began := time.Now()
 	cut, err := Make(ctx, leaders, opts)
 	took, groups := time.Since(began), r.opts.Groups()
+	rest := 2 * took // also for its tables, which would otherwise be cut alone meanwhile
 	if t.Done != nil && ctx.Err() == nil {
 		t.Done(err)
 	}
@@ -105,7 +106,7 @@ func (r *Regular) cutGroup(ctx context.Context, t groupTurn) {
 	defer r.mu.Unlock()
 	for _, m := range t.members {
 		if m.busy = false; err == nil {
-			m.counted(cut, began, m.Every)
+			m.counted(cut, began, max(m.Every, rest))
 		}
 	}
 	if t.busy = false; err != nil {
@@ -115,10 +116,10 @@ func (r *Regular) cutGroup(ctx context.Context, t groupTurn) {
 		}
 		return
 	}
-	t.counted(cut, began, max(t.Every, 2*took))
+	t.counted(cut, began, max(t.Every, rest))
 	for _, g := range groups {
 		if other := r.groups[g.key()]; other != nil && other != t.regular && !other.busy && t.covers(&g) {
-			other.counted(cut, began, g.Every)
+			other.counted(cut, began, max(g.Every, rest))
 		}
 	}
 }

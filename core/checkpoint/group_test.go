@@ -1,6 +1,7 @@
 package checkpoint_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -19,6 +20,7 @@ type grouped struct {
 	t          *testing.T
 	mu         sync.Mutex // guards what follows
 	groups     []checkpoint.Group
+	every      time.Duration // of each table: 5 s
 	leaderless int32
 	atBarrier  func()
 	paused     map[int32]string
@@ -75,7 +77,7 @@ func (g *grouped) minute(t *testing.T) map[string]int {
 			Leaders: g,
 			Tables: func() (all []checkpoint.Table) {
 				for id := range int32(3) {
-					all = append(all, checkpoint.Table{ID: id + 1, Partitions: 1, Every: 5 * time.Second})
+					all = append(all, checkpoint.Table{ID: id + 1, Partitions: 1, Every: cmp.Or(g.every, 5*time.Second)})
 				}
 				return all
 			},
@@ -122,5 +124,13 @@ func TestLabelledCutServesAGroupOfLinks(t *testing.T) {
 		if got := g.minute(t); got["a"] != 12 || got[""] != want {
 			t.Errorf("with an archive of %v, cuts by label: %v", archived.Tables, got)
 		}
+	}
+}
+
+func TestTablesRestWithTheirSlowGroup(t *testing.T) {
+	const every = 200 * time.Millisecond // less than twice the time of a cut
+	g := &grouped{every: every, groups: []checkpoint.Group{{Label: "a", Tables: []int32{1, 2, 3}, Every: every}}}
+	if got := g.minute(t); got["a"] == 0 || got[""] != 0 {
+		t.Errorf("cuts by label: %v", got)
 	}
 }
