@@ -156,14 +156,12 @@ func (p *pointPlan) horizon() uint64 {
 	return 0
 }
 
-// anchor names a link at the cut that most links have, "" if none has one.
+// anchor names the link with the newest point, "" if none has one. A link that trails never passes its group.
 func (g pointGroup) anchor() (name string) {
-	counts, most := map[string]int{}, 0
+	var newest uint64
 	for _, p := range g {
-		if point := p.link.Point; point != nil {
-			if counts[point.ID]++; counts[point.ID] > most {
-				name, most = p.link.Name, counts[point.ID]
-			}
+		if point := p.link.Point; point != nil && point.Micros > newest {
+			name, newest = p.link.Name, point.Micros
 		}
 	}
 	return name

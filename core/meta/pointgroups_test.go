@@ -162,3 +162,22 @@ func TestGroupRestsBetweenTheWritesOfAFence(t *testing.T) {
 	g.ok("POST", "/api/v1/links/v/turn", `{"turn":"serving","if":[""]}`)
 	g.expect(3, 2, "failed over")
 }
+
+// A fenced group has no core, and the failover's warning must still name the table that is behind.
+func TestFailoverWarnsOfTheOlderOfTwoTables(t *testing.T) {
+	g := newGroupTarget(t)
+	g.states["u"] = "seeding"
+	g.arrive("v", 3)
+	l := g.leader().lead
+	for i := range 6 {
+		goals := l.links.goals()
+		g.nodes[1].links = []metaapi.LinkReport{g.report(goals[0]), g.report(goals[1])}
+		if g.step(time.Second); i == 3 {
+			g.ok("POST", "/api/v1/links/u/given-up", `{"given_up":true}`)
+			g.ok("POST", "/api/v1/links/v/given-up", `{"given_up":true}`)
+		}
+	}
+	if u, v := l.links.apiPoint(l.state.links["u"]), l.links.apiPoint(l.state.links["v"]); u.Cut != "2" || u.Apart == "" || v.Cut != "3" || v.Apart != "" {
+		t.Errorf("%+v\n%+v", u, v)
+	}
+}
