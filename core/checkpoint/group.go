@@ -25,7 +25,12 @@ type Group struct {
 	// Name identifies a group without a Label. Any cut that includes its tables serves such a group, and
 	// a change of Every makes it due at once.
 	Name string
+	// Asked, if set, is when a caller began to wait for a cut. The group is due at once unless an attempt
+	// has begun since, and until one succeeds it is retried after askedRetry rather than Every.
+	Asked time.Time
 }
+
+const askedRetry = 200 * time.Millisecond
 
 func (g *Group) key() string { return cmp.Or(g.Label, g.Name+" "+g.Every.String()) }
 
@@ -61,7 +66,7 @@ func (r *Regular) groupTurns(groups []Group, tables map[int32]turn, now time.Tim
 		if t.regular == nil {
 			t.regular = &regular{due: now, hold: firstHold}
 		}
-		if r.groups[g.key()] = t.regular; t.busy || now.Before(t.due) {
+		if r.groups[g.key()] = t.regular; t.busy || now.Before(t.due) && !g.Asked.After(t.tried) {
 			continue
 		}
 		for _, id := range g.Tables {
@@ -109,16 +114,20 @@ func (r *Regular) cutGroup(ctx context.Context, t groupTurn) {
 			m.counted(cut, began, max(m.Every, rest))
 		}
 	}
-	if t.busy = false; err != nil {
-		t.hold = opts.Hold
-		if t.failed(min(t.Every, firstRetry)); t.Label == "" { // cuts of single tables are no substitute
-			t.due = time.Now().Add(max(min(t.Every, firstRetry), time.Duration(min(t.missed, maxRest))*took))
+	if t.busy, t.tried = false, began; err != nil {
+		pause := min(t.Every, firstRetry)
+		if t.hold = opts.Hold; t.Asked.After(t.status.Last) {
+			pause = askedRetry
+		}
+		if t.failed(pause); t.Label == "" { // cuts of single tables are no substitute
+			t.due = time.Now().Add(max(pause, time.Duration(min(t.missed, maxRest))*took))
 		}
 		return
 	}
 	t.counted(cut, began, max(t.Every, rest))
 	for _, g := range groups {
 		if other := r.groups[g.key()]; other != nil && other != t.regular && !other.busy && t.covers(&g) {
+			other.tried = began
 			other.counted(cut, began, max(g.Every, rest))
 		}
 	}

@@ -134,3 +134,41 @@ func TestTablesRestWithTheirSlowGroup(t *testing.T) {
 		t.Errorf("cuts by label: %v", got)
 	}
 }
+
+func TestAskedGroupIsCutOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		askedAt, leaderlessUntil time.Duration
+		want                     []time.Duration // the seconds in which cuts begin
+	}{
+		"between cuts":   {2 * time.Second, 0, []time.Duration{0, 2, 7}},
+		"during a cut":   {150 * time.Millisecond, 0, []time.Duration{0, 0, 5}},
+		"while it fails": {2 * time.Second, 3 * time.Second, []time.Duration{3, 8}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began, cuts := time.Now(), []time.Duration{}
+			g := &grouped{t: t, paused: map[int32]string{}, counted: map[string]int{}}
+			g.atBarrier = func() { cuts = append(cuts, time.Since(began)/time.Second) }
+			ctx, stop := context.WithTimeout(t.Context(), 9*time.Second)
+			defer stop()
+			_ = checkpoint.NewRegular(checkpoint.RegularOptions{
+				Leaders: g,
+				Tables:  func() []checkpoint.Table { return []checkpoint.Table{{ID: 1, Partitions: 1, Every: time.Hour}} },
+				Groups: func() []checkpoint.Group {
+					g.mu.Lock()
+					defer g.mu.Unlock()
+					if g.leaderless = 0; time.Since(began) < c.leaderlessUntil {
+						g.leaderless = 1
+					}
+					links := checkpoint.Group{Name: "links", Tables: []int32{1}, Every: 5 * time.Second}
+					if time.Since(began) >= c.askedAt {
+						links.Asked = began.Add(c.askedAt)
+					}
+					return []checkpoint.Group{links}
+				},
+			}).Run(ctx)
+			if !slices.Equal(cuts, c.want) {
+				t.Errorf("%s: cuts in the seconds %d, want %d", name, cuts, c.want)
+			}
+		})
+	}
+}

@@ -47,6 +47,7 @@ type Regular struct {
 // regular is a table that is cut.
 type regular struct {
 	due    time.Time
+	tried  time.Time // when a group's last attempt began
 	busy   bool
 	hold   time.Duration // of the next cut
 	missed int           // attempts that failed since the last cut that counted

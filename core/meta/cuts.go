@@ -49,25 +49,23 @@ func (s *Service) CutTables() (list []checkpoint.Table) {
 	return list
 }
 
-// drainCutEvery replaces a link's interval during a switchover, whose last writes arrive only with a cut.
-const drainCutEvery = 200 * time.Millisecond
-
 // CutGroups lists the tables that are cut together for the links of a group. A link without a group is
-// listed during its switchover. It is empty on members that do not lead.
+// listed once its switchover has asked for a cut. It is empty on members that do not lead.
 func (s *Service) CutGroups() (list []checkpoint.Group) {
 	groups := map[string]checkpoint.Group{}
 	s.view(func(l *leading) outcome {
 		for _, k := range l.state.links {
 			t, group := l.state.tables[k.TableID], k.CutGroup(l.state.version.Acknowledged >= metaapi.Version4)
-			if t == nil || t.Status != metaapi.TableAvailable || !k.Cuts() || group == "" && !k.Draining() {
+			asked := l.leases.Session(k.Name).CutAsked
+			if t == nil || t.Status != metaapi.TableAvailable || !k.Cuts() || group == "" && asked.IsZero() {
 				continue
 			}
 			name, every := k.Remote+"/"+cmp.Or(group, "/"+k.Name), time.Duration(k.Stream.CutEveryMS)*time.Millisecond
-			if k.Draining() {
-				every = drainCutEvery
-			}
 			g := groups[name]
-			groups[name] = checkpoint.Group{Name: name, Tables: append(g.Tables, t.ID), Every: min(cmp.Or(g.Every, every), every)}
+			if g.Asked.After(asked) {
+				asked = g.Asked
+			}
+			groups[name] = checkpoint.Group{Name: name, Tables: append(g.Tables, t.ID), Every: min(cmp.Or(g.Every, every), every), Asked: asked}
 		}
 		return done
 	})

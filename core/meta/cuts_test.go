@@ -37,3 +37,22 @@ func TestTablesAreCutForTheirStreams(t *testing.T) {
 	c.ok("DELETE", "/api/v1/links/k", "")
 	every(0)
 }
+
+// The other tables of a group still accept writes, which each cut pauses.
+func TestSwitchoverAsksForOneCut(t *testing.T) {
+	c := newLinkCluster(t)
+	const link = `{"name":%q,"table":%[1]q,"remote":"rome","group":"g","stream":{"name":"kafka/k/%[1]s","cut_every_ms":5000},"inbound":{"source":%[1]q}}`
+	c.ok("PUT", "/api/v1/links", set(rome, fmt.Sprintf(link, "u"), fmt.Sprintf(link, "v")))
+	turn := func(body string, asked bool) {
+		t.Helper()
+		c.ok("POST", "/api/v1/links/u/turn", body)
+		if list := c.leader().CutGroups(); len(list) != 1 || list[0].Every != 5*time.Second || list[0].Asked.IsZero() == asked {
+			t.Errorf("after %s: %+v", body, list)
+		}
+	}
+	const ask = `{"turn":"leaving","if":["leaving"],"run":"a","wrote_micros":1}`
+	turn(`{"turn":"leaving","if":[""],"run":"a"}`, false)
+	turn(ask, true)
+	turn(`{"turn":"leaving","if":["leaving"],"run":"b"}`, false)
+	c.refused("POST", "/api/v1/links/u/turn", ask, 409, "another switchover")
+}

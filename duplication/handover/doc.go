@@ -34,10 +34,9 @@
 //
 // (handover.T5) Without Spec.Now, a failover fences the source only once a node of the target has
 // found no unapplied row before the end offsets that Kafka had when the failover began; with mode:
-// consistent, no further point that its group has too.
-// If that is unknown it refuses. No clock takes part in the decision.
-// An automatic failover goes ahead after 30 s without progress, within the bound of its witness
-// (writelease.W4).
+// consistent, no further point that its group has too. If that is unknown it refuses. No clock takes
+// part in the decision. An automatic failover goes ahead after 30 s without progress, within the
+// bound of its witness (writelease.W4).
 //
 // (handover.T6) A job of several links checks all before it changes any. A failover fences all or
 // none, and a switchover marks no source as drained before all are.

@@ -62,9 +62,12 @@ type group struct {
 	*Job
 	members []*member
 	checks  *rendezvous // so that no table pauses while others are still checked
+	stops   *rendezvous // see askForCut
 	drains  *rendezvous
 	pollers chan struct{} // see pacer
 	mu      sync.Mutex    // guards the members' last texts, and State.Site.Failed
+
+	cutsAsked sync.Map // by the group of links
 }
 
 // member is the job of one link. It implements its Journal, and stores nothing.
@@ -147,6 +150,7 @@ func (g *group) advance(ctx context.Context, i int, last bool) error {
 	errs := g.each(func(m *member) error {
 		err := m.attempt(ctx, m.steps[i], m.reload)
 		g.checks.leave(m.Link, err)
+		g.stops.leave(m.Link, err)
 		g.drains.leave(m.Link, err)
 		return err
 	})
@@ -273,7 +277,7 @@ func (g *group) prepareDrains(ctx context.Context) error {
 	if g.Clock != nil { // they run in turn
 		return nil
 	}
-	g.checks, g.drains = newRendezvous(g.Site.Links), newRendezvous(g.Site.Links)
+	g.checks, g.stops, g.drains = newRendezvous(g.Site.Links), newRendezvous(g.Site.Links), newRendezvous(g.Site.Links)
 	for _, m := range g.members {
 		if r := m.State.Switchover; !g.resumed || r == nil || r.Unneeded {
 			continue
@@ -283,7 +287,7 @@ func (g *group) prepareDrains(ctx context.Context) error {
 			continue // its own step reports that
 		}
 		if s.switched() || s.source.Link.Turn == admin.TurnLeft {
-			g.checks, g.drains = nil, nil
+			g.checks, g.stops, g.drains = nil, nil, nil
 			break
 		}
 	}

@@ -41,6 +41,8 @@ type Options struct {
 	pacer    func() *pacer // that of a single link
 	// checked is called before the source stops accepting writes. An error keeps it open.
 	checked func(context.Context) error
+	// stopped is called once the source's last writes are known. An error undoes the switchover.
+	stopped func(context.Context) error
 	// drained is called before the source is marked as drained. An error undoes the switchover.
 	drained func(context.Context) error
 	// blocked reports whether another link keeps the target read-only.
@@ -49,6 +51,9 @@ type Options struct {
 
 // headsPoll is the pause between two looks at the partitions while clients wait.
 const headsPoll = 5 * time.Millisecond
+
+// pointPoll replaces it while a consistent target waits for a cut, which takes several heartbeats.
+const pointPoll = 25 * time.Millisecond
 
 func (o *Options) setDefaults() {
 	if o.clock = orReal(o.clock); o.pacer == nil {
@@ -194,6 +199,9 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 	if err == nil {
 		err = loading(source)
 	}
+	if err == nil && opts.stopped != nil {
+		err = opts.stopped(ctx)
+	}
 	if err != nil {
 		return r, err
 	}
@@ -201,8 +209,14 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 		r.Partitions = append(r.Partitions, End{source[i].Partition, source[i].Applied, source[i].Closed})
 	}
 	opts.Tell("waiting for the target to catch up")
-	pace := opts.pacer()
+	pace, poll := opts.pacer(), headsPoll
 	defer pace.done()
+	if opts.cutEvery > 0 { // a look by every link now would be in vain, and slow the cut down
+		poll = pointPoll
+		if err := pace.pause(ctx, poll); err != nil {
+			return r, err
+		}
+	}
 	for {
 		target, err := opts.Target.Heads(ctx, opts.cutEvery > 0) // cuts and points travel in heartbeats
 		if err == nil {
@@ -217,7 +231,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 		if err == nil {
 			return r, opts.Source.Turn(ctx, metaapi.TurnLeft, metaapi.TurnLeaving)
 		}
-		if serr := pace.pause(ctx, headsPoll); serr != nil {
+		if serr := pace.pause(ctx, poll); serr != nil {
 			return r, timedOut(serr, err)
 		}
 	}

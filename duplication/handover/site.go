@@ -191,6 +191,16 @@ func (s *Site) Turn(ctx context.Context, turn metaapi.Turn, from ...metaapi.Turn
 	return s.turnOwing(ctx, 0, turn, from)
 }
 
+// askForCut tells a draining source that Heads has seen its last write.
+func (s *Site) askForCut(ctx context.Context) error {
+	q := s.turn
+	q.Turn, q.If, q.WroteMicros = admin.TurnLeaving, []admin.Turn{admin.TurnLeaving}, int64(s.closed)
+	if err := s.control.TurnLink(ctx, s.Link.Name, q); err != nil {
+		return fmt.Errorf("cluster %s: %w", s.Name, err)
+	}
+	return nil
+}
+
 // redirect sends the site's clients away. Unless owed is 0, it also tells the site of that failover of its
 // peer, which it may not have heard of.
 func (s *Site) redirect(ctx context.Context, owed int64) error {

@@ -175,16 +175,41 @@ func (s *switchover) options() Options {
 		checked = func(ctx context.Context) error { return s.group.checks.await(ctx, s.Link) }
 		drained = func(ctx context.Context) error { return s.group.drains.await(ctx, s.Link) }
 	}
-	var cutEvery time.Duration
-	if out := s.source.Link.Stream; out != nil {
-		cutEvery = time.Duration(out.CutEveryMS) * time.Millisecond
-	}
 	return Options{
-		cutEvery: cutEvery, checked: checked,
+		cutEvery: s.cutEvery(), checked: checked, stopped: s.askForCut,
 		drained: drained, pacer: s.pacer, blocked: func(ctx context.Context) bool { return errors.As(s.opened(ctx), new(*stopError)) },
 		Source: s.source, Target: s.target, clock: s.Clock, Within: time.Duration(s.WithinMS) * time.Millisecond,
 		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
 	}
+}
+
+func (s *switchover) cutEvery() time.Duration {
+	if out := s.source.Link.Stream; out != nil {
+		return time.Duration(out.CutEveryMS) * time.Millisecond
+	}
+	return 0
+}
+
+// askForCut has the source make the cut with which a consistent target gets the last writes. That cut must
+// follow the closed timestamp that each link has read, so the links of a group wait, and then one asks.
+func (s *switchover) askForCut(ctx context.Context) error {
+	var stops *rendezvous
+	if s.group != nil {
+		stops = s.group.stops
+	}
+	if s.cutEvery() == 0 {
+		stops.leave(s.Link, nil)
+		return nil
+	}
+	if err := stops.await(ctx, s.Link); err != nil {
+		return err
+	}
+	if group := s.source.Link.Group; stops != nil && group != "" {
+		if _, asked := s.group.cutsAsked.LoadOrStore(group, true); asked {
+			return nil
+		}
+	}
+	return s.source.askForCut(ctx)
 }
 
 // switchOver ends when one of the two clusters accepts the writes. It never starts to drain the

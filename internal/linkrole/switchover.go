@@ -17,6 +17,8 @@ func (t *Table) Turn(name string, q *admin.TurnQuery) error {
 	switch {
 	case q.Claim:
 		return t.claim(old, q)
+	case q.Turn == metaapi.TurnLeaving && q.WroteMicros != 0:
+		return t.askForCut(old, q.Run)
 	case old.Turn == q.Turn && old.Owed >= q.Owed && (q.Turn != metaapi.TurnLeaving || old.TurnRun == q.Run):
 		if promoted(old) {
 			t.takeOverBy(old)
@@ -43,6 +45,16 @@ func (t *Table) Turn(name string, q *admin.TurnQuery) error {
 		t.Session(name).Leases.TookOver()
 		t.takeOverBy(k)
 	}
+	return nil
+}
+
+// askForCut notes that a switchover has seen the last write of every partition, which reaches a consistent
+// target only with a later cut. It never takes over another run, which may have accepted writes since.
+func (t *Table) askForCut(k *Link, run string) error {
+	if !k.Draining() || k.TurnRun != run {
+		return fmt.Errorf("another switchover or failover has changed link %q (%s)", k.Name, k.TurnWhy)
+	}
+	t.Session(k.Name).CutAsked = t.Now
 	return nil
 }
 
@@ -87,7 +99,8 @@ func (t *Table) setTurn(name string, turn metaapi.Turn, run, why string) *Link {
 	}
 	k.Unheld = turn == metaapi.TurnLeaving && (k.Unheld || !k.Holds() && !k.Draining())
 	k.Turn, k.TurnRun, k.TurnUnix, k.TurnWhy, k.Ceded, k.Waived, k.AwaitsUnfencing = turn, run, t.Now.Unix(), why, false, false, false
-	t.Session(name).changed = t.Now
+	s := t.Session(name)
+	s.changed, s.CutAsked = t.Now, time.Time{}
 	return k
 }
 

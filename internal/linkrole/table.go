@@ -25,6 +25,8 @@ type Session struct {
 	Leases writelease.Site
 	// Releasing counts the edits that wait for the peer to stop relying on the strict fence (R3).
 	Releasing int
+	// CutAsked is when the link's running switchover asked for a consistent cut, zero if it has not.
+	CutAsked time.Time
 
 	heard   Word      // the peer's newest answer
 	asked   time.Time // when that was requested
