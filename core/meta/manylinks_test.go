@@ -2,6 +2,7 @@ package meta
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/pairing"
 )
 
 // twoLinks returns a cluster whose writes end only at stepMetas.
@@ -81,4 +83,21 @@ func TestJobsShareAWrite(t *testing.T) {
 	if !slices.Equal(stored, []int{1, 4, 4, 4}) {
 		t.Errorf("at the end of each command, %v jobs were stored", stored)
 	}
+}
+
+// A retried switchover can finish or undo a drain only after it has taken that over.
+func TestNewTableDoesNotKeepADrainFromEnding(t *testing.T) {
+	c := newLinkCluster(t)
+	const link = `{"name":%q,"table":%[1]q,"remote":"rome","group":"p","stream":{"name":"kafka/k/%[1]s"},"inbound":{"source":%[1]q}}`
+	c.ok("PUT", "/api/v1/links", set(rome, fmt.Sprintf(link, "u"), fmt.Sprintf(link, "v")))
+	c.ok("POST", "/api/v1/links/u/turn", `{"turn":"leaving","if":[""],"run":"a"}`)
+	l, pair := c.leader().lead, &pairing.State{}
+	pair.Name, pair.Remote, pair.Site, pair.Owner = "p", "rome", "here", "here"
+	for _, name := range []string{"u", "v"} { // the standby has a copy of neither
+		pair.Members = append(pair.Members, pairing.Member{TableIdentity: admin.TableIdentity{Key: name, Link: name}, Name: name, ID: c.table(name).ID})
+	}
+	l.state.pair, l.pairWatch.peer.Catalog = pair, new(admin.Catalog)
+	c.refused("POST", "/api/v1/links/v/turn", `{"turn":"leaving","if":[""],"run":"b"}`, 409, "has no copy")
+	c.ok("POST", "/api/v1/links/u/turn", `{"turn":"leaving","if":["leaving"],"run":"b"}`)
+	c.ok("POST", "/api/v1/links/u/turn", `{"turn":"serving","if":["leaving"],"run":"b"}`)
 }
