@@ -43,14 +43,15 @@ func revokeAndCompare(ctx context.Context, a *app.App, c app.Cluster, principal 
 	}
 	for asked := map[uint8]bool{uint8(info.ID): true}; len(queue) > 0; queue = queue[1:] {
 		at := queue[0]
-		if asked[at.ID] || pair != nil && at.Name == pair.Remote && (dryRun || pending != nil) {
+		paired := pair != nil && at.Name == pair.Remote
+		if asked[at.ID] || paired && pending != nil {
 			continue
 		}
 		asked[at.ID] = true
 		var kept []string
 		err := a.AtRemote(ctx, at.Remote, askWithin, func(ctx context.Context, c app.Cluster) error {
 			further, err := neighbours(ctx, c, at.copies)
-			if queue = append(queue, further...); err == nil {
+			if queue = append(queue, further...); err == nil && !(paired && dryRun) { // a real run revokes there too
 				kept, err = left(ctx, c, at)
 			}
 			return err

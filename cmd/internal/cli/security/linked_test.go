@@ -7,6 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/security"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 )
@@ -38,5 +39,19 @@ func TestRevocationsNameLinkedClusters(t *testing.T) {
 			!strings.Contains(got.Stderr, "cluster down, which cannot be asked") {
 			t.Errorf("%s: %+v", line, got)
 		}
+	}
+}
+
+func TestDryRunLooksBeyondThePair(t *testing.T) {
+	sites := clitest.NewSites("writer", "standby", "third")
+	for site, remote := range map[string]string{"writer": "standby", "standby": "third", "third": "standby"} {
+		sites[site].LinkList = []admin.Link{{LinkPart: admin.LinkPart{Table: "users", Remote: remote}}}
+		sites[site].Access.Grants = []access.Grant{{Principal: "leaver", Role: access.Read, Table: "users"}}
+	}
+	sites["writer"].ClusterInfo.ClusterVersion = metaapi.Version4
+	sites["writer"].Paired = &admin.Pair{PairPart: admin.PairPart{Site: "writer", Remote: "standby"}}
+	got := sites.Run("writer", security.Command, "security revoke leaver --all --dry-run")
+	if got.Code != app.ExitOK || strings.Count(got.Stderr, "linked cluster") != 1 || !strings.Contains(got.Stderr, "still has access at linked cluster third") {
+		t.Errorf("%+v", got)
 	}
 }
