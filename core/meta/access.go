@@ -175,12 +175,12 @@ func (s *Service) RemoteAt(metas []string) (found admin.Remote, ok bool) {
 }
 
 // LinkPerRemote returns one link of each remote cluster that is not fenced off, by the link's name.
-// Only the leader knows any.
+// Only the leader knows any. It leaves out those that a pair is adding or dropping, which the remote cluster may lack.
 func (s *Service) LinkPerRemote() map[string]admin.Remote {
 	found, seen := map[string]admin.Remote{}, map[string]bool{}
 	s.view(func(l *leading) outcome {
 		for _, name := range sortedKeys(l.state.links) {
-			if k := l.state.links[name]; !seen[k.Remote] && !k.RemoteLost() {
+			if k := l.state.links[name]; !seen[k.Remote] && !k.RemoteLost() && !l.state.apart(k) {
 				found[name], seen[k.Remote] = *l.state.remotes[k.Remote], true
 			}
 		}

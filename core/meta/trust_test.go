@@ -27,3 +27,21 @@ func TestNodeCAIsChecked(t *testing.T) {
 	linkCluster{old}.refused("PUT", "/api/v1/links", set, 409, "needs cluster version 4")
 	newLinkCluster(t).refused("PUT", "/api/v1/links", set, 400, "is not PEM")
 }
+
+// The other cluster may lack such a link, and would answer as it does to wrong credentials.
+func TestCredentialsAreNotTriedOnALinkThatComesOrGoes(t *testing.T) {
+	c := standbyOfRome(t)
+	st := c.leader().lead.state
+	for i := range st.pair.Members {
+		m, k := &st.pair.Members[i], new(link)
+		k.Name, k.Table, k.TableID, k.Remote = m.Link, m.Name, m.ID, "rome"
+		st.links[k.Name], m.Joining = k, false
+	}
+	for _, first := range [][2]bool{{true, false}, {false, true}} {
+		m := st.pair.Member(st.links["k1"].TableID)
+		m.Joining, m.Dropping = first[0], first[1]
+		if got := c.leader().LinkPerRemote(); len(got) != 1 || got["k2"].Name != "rome" {
+			t.Errorf("with %+v: got %v, want link k2", m, got)
+		}
+	}
+}
