@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/testenv/certs"
+	"github.com/pegasuskv/pegasus/internal/witness"
 )
 
 func TestCheck(t *testing.T) {
@@ -21,5 +22,15 @@ func TestCheck(t *testing.T) {
 		if err := Check(&links.Cluster{Name: "paris", NodeCA: c.paris}, &links.Cluster{Name: "rome", NodeCA: c.rome}); !strings.Contains(fmt.Sprint(err), c.want) {
 			t.Errorf("got %v, want %s", err, c.want)
 		}
+	}
+}
+
+// A pair keeps the credential files of the links that it adopts.
+func TestSecuredClustersAreNotSentToAnInsecureWitness(t *testing.T) {
+	byFiles := &links.Cluster{Name: "paris", ID: 1, Secured: true, TLS: links.TLS{CAFile: "ca.crt"}, Token: links.Secret{File: "token"}}
+	join := witness.Join{Pin: strings.Repeat("0", 64), Secret: strings.Repeat("A", 26), Address: "127.0.0.1:1"}
+	_, err := Witness(t.Context(), join.Text(), true, byFiles)
+	if got := fmt.Sprint(err); !strings.Contains(got, "node_ca") || strings.Contains(got, "--insecure") {
+		t.Errorf("got %s", got)
 	}
 }
