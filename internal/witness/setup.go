@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"time"
@@ -48,7 +47,7 @@ func (w *Witness) setUp() error {
 	}
 	pin := Pin(cas[0])
 	w.Join, w.Unused = Join{pin, secretFor(dir, pin), w.opts.Advertise}, len(w.members.Clusters) == 0
-	return errors.Join(node.Dir(dir).Replace(caFile, ca.PEM().Cert), writeSecret(dir, JoinFile, []byte(w.Join.Text()+"\n")))
+	return errors.Join(node.Dir(dir).Replace(caFile, ca.PEM().Cert), node.Dir(dir).Replace(JoinFile, []byte(w.Join.Text()+"\n")))
 }
 
 // secretFor returns the stored secret, or a new one. That costs nothing, because only joins need it.
@@ -72,7 +71,7 @@ func openAuthority(dir string) (*pki.Authority, error) {
 	if ca, err = pki.NewAuthority("Pegasus witness", validity); err != nil {
 		return nil, err
 	}
-	return ca, writeSecret(dir, keyFile, slices.Concat(ca.PEM().Cert, ca.PEM().Key))
+	return ca, node.Dir(dir).Replace(keyFile, slices.Concat(ca.PEM().Cert, ca.PEM().Key))
 }
 
 // listenerTLS only requests a client's certificate: which CA counts depends on the query.
@@ -86,22 +85,4 @@ func listenerTLS(ca *pki.Authority, address string) (*tls.Config, error) {
 	return &tls.Config{
 		MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequestClientCert, SessionTicketsDisabled: true,
 	}, err
-}
-
-// writeSecret durably replaces a file that only its owner may read.
-func writeSecret(dir, name string, data []byte) error {
-	f, err := os.CreateTemp(dir, name+".*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(f.Name())
-	_, err = f.Write(data)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	folder, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(os.Rename(f.Name(), filepath.Join(dir, name)), folder.Sync(), folder.Close())
 }
