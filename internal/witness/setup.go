@@ -77,7 +77,10 @@ func openAuthority(dir string) (*pki.Authority, error) {
 // listenerTLS only requests a client's certificate: which CA counts depends on the query.
 func listenerTLS(ca *pki.Authority, address string) (*tls.Config, error) {
 	host, _, _ := net.SplitHostPort(address) // Issue refuses an empty one
-	issued, err := ca.Issue(pki.Request{CommonName: "witness", Hosts: []string{admin.WitnessHost, host}, Server: true, Validity: validity})
+	issued, err := ca.Issue(pki.Request{
+		CommonName: "witness", Hosts: []string{admin.WitnessHost, host}, Server: true, Validity: validity,
+		Backdate: validity, // to the CA's start, because the clusters' clocks may be behind this one
+	})
 	if err != nil {
 		return nil, err
 	}

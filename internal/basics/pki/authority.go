@@ -1,6 +1,7 @@
 package pki
 
 import (
+	"cmp"
 	"crypto"
 	"crypto/ecdsa"
 	"crypto/elliptic"
@@ -87,8 +88,8 @@ func parseAuthority(certFile, keyFile file) (*Authority, error) {
 // PEM returns a copy of the authority's own certificate and key.
 func (a *Authority) PEM() Pair { return Pair{slices.Clone(a.pem.Cert), slices.Clone(a.pem.Key)} }
 
-// Issue creates an ECDSA P-256 key and a certificate for it. The certificate is valid from five
-// minutes ago, and never outside the validity of the authority.
+// Issue creates an ECDSA P-256 key and a certificate for it. The certificate is never valid
+// outside the validity of the authority.
 func (a *Authority) Issue(r Request) (Pair, error) {
 	pair, err := a.issue(r)
 	if err != nil {
@@ -106,7 +107,7 @@ func (a *Authority) issue(r Request) (Pair, error) {
 	if err != nil {
 		return Pair{}, err
 	}
-	template.NotBefore = slices.MaxFunc([]time.Time{now.Add(-backdate), a.cert.NotBefore}, time.Time.Compare)
+	template.NotBefore = slices.MaxFunc([]time.Time{now.Add(-cmp.Or(r.Backdate, backdate)), a.cert.NotBefore}, time.Time.Compare)
 	template.NotAfter = slices.MinFunc([]time.Time{now.Add(r.Validity), a.cert.NotAfter}, time.Time.Compare)
 	pair, err := create(template, a)
 	pair.Cert = append(pair.Cert, a.chain...)

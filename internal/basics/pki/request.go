@@ -18,6 +18,7 @@ type Request struct {
 	Server     bool     // valid for server authentication
 	Client     bool     // valid for client authentication
 	Validity   time.Duration
+	Backdate   time.Duration // how long ago its validity began; 0 = five minutes
 }
 
 var dnsName = regexp.MustCompile(`^(\*\.)?[\w-]+(\.[\w-]+)*$`)
