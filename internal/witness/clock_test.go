@@ -3,6 +3,9 @@ package witness
 import (
 	"crypto/x509"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -10,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/certs"
 )
 
 func setUpIn(t *testing.T, dir string) *Witness {
@@ -34,6 +38,20 @@ func TestRestartedWitnessIsTrustedWhateverTheClocksShow(t *testing.T) {
 			if _, err := own.Leaf.Verify(opts); err != nil {
 				t.Errorf("a cluster whose clock differs by %s: %v", offset, err)
 			}
+		}
+	})
+}
+
+func TestWitnessWithALateClockAsksForNoJoin(t *testing.T) {
+	keys := certs.Node(t, "paris")
+	synctest.Test(t, func(t *testing.T) { // its clock starts in the year 2000
+		w := setUpIn(t, t.TempDir())
+		defer w.Close()
+		testenv.Must(t, w.storeMembers(admin.WitnessMember{WitnessCluster: admin.WitnessCluster{Name: "paris", ID: 1}, NodeCA: keys.CAs().PEM()}))
+		r, out := httptest.NewRequest(http.MethodPost, admin.WitnessPath, strings.NewReader(report)), httptest.NewRecorder()
+		r.TLS = certs.Presented(keys)
+		if w.ServeHTTP(out, r); out.Code != http.StatusUnauthorized || !strings.Contains(out.Body.String(), "clock shows 2000-01-01") {
+			t.Errorf("%d %s", out.Code, out.Body)
 		}
 	})
 }

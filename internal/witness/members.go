@@ -20,6 +20,7 @@ const (
 
 var (
 	errWrongSecret = errors.New("the secret in the join string is wrong: " + WhereIsJoin)
+	errNotCurrent  = errors.New("this node's certificate has expired, or is not valid yet")
 	errNotJoined   = errors.New("the witness does not accept this node's certificate for its cluster: " +
 		"run pegasus site pair --witness with the witness's join string")
 )
@@ -72,6 +73,18 @@ func (w *Witness) knows(caller *tls.ConnectionState) bool {
 	all := w.members.Clusters
 	w.mu.Unlock()
 	return slices.ContainsFunc(all, func(c admin.WitnessMember) bool { return vouches(c.NodeCA, caller) })
+}
+
+// whyUnknown explains why knows has failed. No join helps a certificate that is not valid by this clock.
+func whyUnknown(caller *tls.ConnectionState) error {
+	if caller == nil || len(caller.PeerCertificates) == 0 {
+		return errNotJoined
+	}
+	if leaf, now := caller.PeerCertificates[0], time.Now(); now.Before(leaf.NotBefore) || now.After(leaf.NotAfter) {
+		return fmt.Errorf("%w: it is valid from %s to %s, and the witness's clock shows %s: correct that clock, or renew the certificate",
+			errNotCurrent, leaf.NotBefore.Format(time.RFC3339), leaf.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
+	}
+	return errNotJoined
 }
 
 // admit lets a node report only for its own cluster, and takes over that one's CAs. The caller holds mu.

@@ -157,7 +157,7 @@ func decode(r *http.Request, q any) error {
 
 func (w *Witness) query(r *http.Request) (answer admin.WitnessAnswer, err error) {
 	if w.TLS != nil && !w.knows(r.TLS) {
-		return answer, errNotJoined
+		return answer, whyUnknown(r.TLS)
 	} else if !w.authorized(r) {
 		return answer, errCredentials
 	}
@@ -184,7 +184,7 @@ func (w *Witness) handler(serve func(*http.Request) (admin.WitnessAnswer, error)
 		switch {
 		case err == nil:
 			serving.JSON(out, http.StatusOK, answer)
-		case errors.Is(err, errCredentials), errors.Is(err, errWrongSecret):
+		case errors.Is(err, errCredentials), errors.Is(err, errWrongSecret), errors.Is(err, errNotCurrent):
 			w.denied.Inc()
 			refuse(http.StatusUnauthorized)
 		case errors.Is(err, errNotJoined):
