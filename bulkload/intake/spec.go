@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -77,6 +78,11 @@ func (f *Followed) id() string { return fmt.Sprintf("follow-%016x", uint64(f.Tim
 
 // JobID is that of the one job that takes a followed load into a table.
 func (f *Followed) JobID(table int32) string { return fmt.Sprintf("%s-%d", f.id(), table) }
+
+// isForAnother reports whether a job has the JobID of another table. A pair renames tables that have links.
+func (f *Followed) isForAnother(job string, table int32) bool {
+	return strings.HasPrefix(job, f.id()+"-") && job != f.JobID(table)
+}
 
 // partitionLoad is the id by which partitions know a load: its own, if that can be one.
 func partitionLoad(id string) string {

@@ -53,6 +53,13 @@ func TestIDs(t *testing.T) {
 	}
 }
 
+func TestJobOfAFollowedLoadNamesItsTable(t *testing.T) {
+	f := &Followed{Timetag: 1}
+	if f.isForAnother(f.JobID(4), 4) || !f.isForAnother(f.JobID(44), 4) || f.isForAnother("by-hand", 4) {
+		t.Error("only the JobID of another table may be refused")
+	}
+}
+
 func TestFollowedLink(t *testing.T) {
 	for _, c := range []struct {
 		kind string

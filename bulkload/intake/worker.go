@@ -172,6 +172,9 @@ func (w *Worker) check(ctx context.Context, h *job.Handle, spec *Spec) (_ *saved
 	if err != nil {
 		return nil, false, err
 	}
+	if spec.Follow != nil && spec.Follow.isForAnother(h.ID(), table.ID) {
+		return nil, false, fmt.Errorf("the table of link %s no longer has the name %s", spec.Follow.Link, spec.Table)
+	}
 	if table.ReadOnly != "" && spec.Follow == nil {
 		return nil, false, fmt.Errorf("table %s accepts no bulk load: %s", spec.Table, table.ReadOnly)
 	}

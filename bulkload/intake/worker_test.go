@@ -359,6 +359,10 @@ func TestFollowedLoad(t *testing.T) {
 			c.t.Errorf("%+v, want a load by reference with timetag %s", s, followed.Timetag)
 		}
 	})
+	inCluster(t, "is not ingested by a table that has taken the name", d, func(c *cluster) {
+		c.create(followed.JobID(tableID+1), followed)
+		c.expect(followed.JobID(tableID+1), job.Failed, "", "")
+	})
 	inCluster(t, "doubles the limit after an overrun", d, func(c *cluster) {
 		c.stallAt(load.Seal, followed)
 		c.resume(func() { c.loads[1].Phase = load.Overrun })

@@ -44,7 +44,7 @@ func (j *Job) key() key { return key{j.Table, j.Link, j.Source.Partition} }
 // same says whether an applier of one job does for the other.
 func (j *Job) same(o *Job) bool {
 	return j.Source == o.Source && j.Shape == o.Shape && j.Paused == o.Paused && j.Yield == o.Yield && j.Seed == o.Seed && j.config == o.config &&
-		j.Resolution == o.Resolution && j.Withdrawn == o.Withdrawn
+		j.Resolution == o.Resolution && j.Withdrawn == o.Withdrawn && j.TableName == o.TableName
 }
 
 // Jobs lists the appliers that belong on a node: that of source partition p where target partition p mod M is led.

@@ -133,8 +133,10 @@ func TestManager(t *testing.T) {
 		change(func() { led[0], table.Inbound[0] = true, inbound("y", 2, "") })
 		m.Notify()
 		expect(`y 1:0 running "" 11; y 1:1 running "" 11; 5 started, 3 ended`)
+		change(func() { table.Name = "b" }) // resyncs and bulk loads look the table up by its name
+		expect(`y 1:0 running "" 11; y 1:1 running "" 11; 7 started, 5 ended`)
 		topics[0].set(func(t *topic) { t.fail = errors.New("connection refused") })
-		expect(`y 1:0 source-unreachable "connection refused" 11; y 1:1 running "" 11; 5 started, 3 ended`)
+		expect(`y 1:0 source-unreachable "connection refused" 11; y 1:1 running "" 11; 7 started, 5 ended`)
 		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)

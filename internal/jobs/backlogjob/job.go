@@ -256,6 +256,9 @@ func (r *run) readLink(ctx context.Context) error {
 	if r.link = k; k.Inbound != nil {
 		r.graceFrom = time.Now()
 	}
+	if k.TableID == r.spec.TableID { // a pair renames tables that have links
+		r.spec.Table = k.Table
+	}
 	over := !r.spec.inEffect(&k) || time.Since(r.Began) >= within
 	r.last = over && (r.last || r.Done == 0 && r.End == nil)
 	return nil

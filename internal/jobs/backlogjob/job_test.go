@@ -254,3 +254,26 @@ func TestIdleWatchesAreCheapAndSpreadOut(t *testing.T) {
 		t.Errorf("%d passes, up to %d in a second, have read their links %d times", passes, peak, lookups)
 	}
 }
+
+// renamed is a cluster whose table has got another name since the failover.
+type renamed struct{ *watched }
+
+func (r renamed) Table(_ context.Context, name string) (direct.Table, error) {
+	if name != r.k.Table {
+		return direct.Table{ID: 8}, nil
+	}
+	return direct.Table{ID: 7, Partitions: 2}, nil
+}
+
+func TestJobFollowsARenamedTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatched(func(w *watched, _ *export.BacklogQuery) { w.k.GivenUp = "" })
+		w.end, w.k.Table, w.k.TableID = 3, "orders", 7
+		w.run.Open = func(context.Context) (Nodes, error) { return renamed{w}, nil }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+		defer cancel()
+		if err := w.run.finish(ctx); err != nil || !strings.Contains(w.why, "saved 3 row writes from Kafka: pegasus link undelete orders") {
+			t.Errorf("%s: %v", w.why, err)
+		}
+	})
+}
