@@ -42,6 +42,7 @@ func apiChangePolicy(tx *tx, _ *http.Request, c access.Change) (admin.PolicyRevi
 		return admin.PolicyRevision{}, failed(wire.ErrInvalidParameters, "%v", err)
 	}
 	tx.unlist(c.Unlist)
+	tx.pair.Unlisted, tx.pair.Principals = c.Unlist, c.RevokePrincipals
 	return admin.PolicyRevision{Revision: tx.putPolicy(next)}, done
 }
 
@@ -117,7 +118,6 @@ func allowedUsers(t *metaapi.Table) []string {
 
 // unlist removes names from the allowed users of all tables. A dropped table may be recalled.
 func (tx *tx) unlist(names []string) {
-	tx.pair.Unlisted = names
 	tx.editAllowedUsers(func(_ int32, users []string) []string {
 		return slices.DeleteFunc(users, func(user string) bool { return slices.Contains(names, user) })
 	})

@@ -18,8 +18,8 @@ func TestGoldenPair(t *testing.T) {
 		`"backup_to":"file:///b","terms":"ab","config":{},"owner":"paris","term":2,"resigned":true,"revision":3,"received":1,` +
 		`"dropped":[{"key":"k0","link":"t"}],"settings":{"feed f":{"key":"paris-1","value":{}}},"revocations":{"cd/1":5},` +
 		`"pending":` + change + `,"unsent":` + change + `,"members":[{"key":"k1","link":"t-2","name":"t","home":"rome","id":4,"copied":true,` +
-		`"joining":true,"renamed":true,"dropping":true,"stray":true,"expanded":"ef"}],"former":[{"key":"k0","id":3}],"applied":{"feed f":{"key":"paris-1","hash":"01"}},` +
-		`"adopt":[7],"alone":true,"last_drop":3}}`
+		`"joining":true,"orphaned":true,"renamed":true,"dropping":true,"stray":true,"expanded":"ef"}],"former":[{"key":"k0","id":3}],"applied":{"feed f":{"key":"paris-1","hash":"01"}},` +
+		`"adopt":[7],"alone":true,"last_drop":3,"delivered":5}}`
 	st := newState()
 	if err := st.load(rowPair, []byte(row)); err != nil || string(encodeRow(st.pair)) != row {
 		t.Errorf("got %s, %v", encodeRow(st.pair), err)

@@ -320,7 +320,7 @@ type TurnQuery struct {
 	Claim bool `json:"claim,omitempty"`
 	// With serving: the link's epoch that the caller has seen. The request is refused in another one.
 	Epoch int64 `json:"epoch,omitempty"`
-	// With left: a timestamp at or after the cluster's last write.
+	// With left: a timestamp at or after the cluster's last write. With leaving, it asks for a consistent cut after that write.
 	WroteMicros int64 `json:"wrote_micros,omitempty"`
 }
 

@@ -21,6 +21,9 @@ func grantRight(g access.Grant) string             { return Hash("grant", g) }
 func tokenRight(t access.Token) string             { return Hash("token", t.SHA256) }
 func certificateRight(c access.Certificate) string { return Hash("certificate", c.Serial) }
 
+// principalRight stands for all grants and tokens of a principal, also those that only the other cluster knows.
+func principalRight(name string) string { return Hash("principal", name) }
+
 // listedRight is that of a table's allowed user. The key "" stands for all tables.
 func listedRight(key, user string) string { return Hash("listed", key, user) }
 
@@ -101,10 +104,10 @@ func (s *Site) mergedRevocations(p *admin.Catalog) map[string]int64 {
 func (s *Site) heldRights(p *admin.Catalog) map[string]bool {
 	held, own := map[string]bool{}, SharedPolicy(&s.PairPart, s.Policy)
 	for _, g := range slices.Concat(own.Grants, p.Policy.Grants) {
-		held[grantRight(g)] = true
+		held[grantRight(g)], held[principalRight(g.Principal)] = true, true
 	}
 	for _, t := range slices.Concat(own.Tokens, p.Policy.Tokens) {
-		held[tokenRight(t)] = true
+		held[tokenRight(t)], held[principalRight(t.Principal)] = true, true
 	}
 	list := func(key string, envs map[string]string) {
 		if len(allowedUsers(envs)) == 0 {
@@ -141,9 +144,32 @@ func endedSince(known, all map[string]int64) map[string]bool {
 // pendingRevocations counts those that the other cluster is not known to have.
 func (s *Site) pendingRevocations() int {
 	if s.Peer == nil {
-		return len(s.Revocations)
+		return len(s.undelivered())
 	}
 	return len(endedSince(s.Peer.Revocations, s.mergedRevocations(s.Peer)))
+}
+
+// undelivered lists the numbers of this cluster's revocations after State.Delivered.
+func (s *Site) undelivered() (numbers []int64) {
+	own := fmt.Sprintf("/%d", s.ClusterID)
+	for record, number := range s.Revocations {
+		if number > s.Delivered && strings.HasSuffix(record, own) {
+			numbers = append(numbers, number)
+		}
+	}
+	return numbers
+}
+
+// deliverySteps stores what the other cluster has confirmed, for a later leader that cannot ask it.
+func (s *Site) deliverySteps() []Step {
+	numbers := s.undelivered()
+	if len(numbers) == 0 || s.pendingRevocations() > 0 {
+		return nil
+	}
+	return []Step{{Name: "note delivered revocations", Chore: true, Run: func(_ Cluster, next *State) error {
+		next.Delivered = slices.Max(numbers)
+		return nil
+	}}}
 }
 
 // revocationStep applies the other cluster's revocations, whatever else the clusters disagree on. It is nil
@@ -162,8 +188,13 @@ func (s *Site) revocationStep() *Step {
 	}
 	return &Step{Name: "apply revocations", Run: func(c Cluster, next *State) error {
 		ended, policy, far := endedSince(s.Revocations, all), s.Policy, farTables(p)
-		policy.Grants = filter(policy.Grants, func(g access.Grant) bool { return !ended[grantRight(g)] })
-		policy.Tokens = filter(policy.Tokens, func(t access.Token) bool { return !ended[tokenRight(t)] })
+		peers := linkPeers(policy)
+		policy.Grants = filter(policy.Grants, func(g access.Grant) bool {
+			return !ended[grantRight(g)] && (g.Role == access.LinkPeer || !ended[principalRight(g.Principal)])
+		})
+		policy.Tokens = filter(policy.Tokens, func(t access.Token) bool {
+			return !ended[tokenRight(t)] && (peers[t.Principal] || !ended[principalRight(t.Principal)])
+		})
 		policy.Revoked, next.Revocations = slices.Concat(policy.Revoked, certificates), all
 		c.SetPolicy(policy)
 		c.EditAllowedUsers(func(id int32, users []string) []string {

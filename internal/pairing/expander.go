@@ -18,6 +18,6 @@ type LinkOrder struct {
 	// Route has no topics if neither cluster has the link yet.
 	Route admin.LinkRouting
 	Far   admin.TableCopy // the table at the remote cluster
-	// Cede is set if the link began here, and the rows are now at the remote cluster, as after a rebuild.
+	// Cede is set if the link would let this cluster write, and the writes are at the remote one, as after a rebuild.
 	Cede bool
 }

@@ -66,7 +66,9 @@ func (s *Site) membersAfter(p *admin.Catalog) (members []Member) {
 	for _, m := range s.Members {
 		if m.ID != 0 && listed[m.ID] == nil {
 			m.Dropping = m.Dropping || dropped(p.Dropped, m.Key)
-			m.Stray = !m.Dropping
+			if m.Stray = !m.Dropping; m.Stray {
+				m.orphan()
+			}
 			members = append(members, m)
 		}
 	}

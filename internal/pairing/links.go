@@ -25,7 +25,7 @@ func (s *Site) linkSteps() (steps []Step) {
 		case k == nil:
 		case !m.Joining && !t.Links.Writer() && s.removedThere(k):
 			steps = append(steps, Step{Name: "set table " + t.Name + " apart", Run: func(_ Cluster, next *State) error {
-				next.keyed(m.Key).Joining = true
+				next.keyed(m.Key).orphan()
 				return nil
 			}})
 		case !m.Joining:
@@ -67,9 +67,16 @@ func (s *Site) linkStep(m *Member, t *Table, there *admin.TableCopy, config stri
 		} else if there.Route != nil {
 			q.Route, q.Cede = *there.Route, there.Route.From == s.Site && (there.Writes || m.Copied) && !s.ActiveActive
 		}
+		q.Cede = q.Cede || k == nil && m.Copied && s.switchedAway()
 		next.keyed(m.Key).Expanded = expanded
 		return c.PutLink(q)
 	}}
+}
+
+// switchedAway reports whether the writes of an active-active pair have moved to the other cluster.
+func (s *Site) switchedAway() bool {
+	tables, joined := s.deciding()
+	return s.ActiveActive && joined && len(filter(tables, writtenElsewhere)) == len(tables)
 }
 
 // mayJoin reports whether the owner is a table's writer. The standby joins first, because it makes the failover.
@@ -90,7 +97,8 @@ func (s *Site) joinStep(members []*Member) Step {
 		err := ErrLater
 		for _, m := range members {
 			if k := s.link(s.Tables[m.ID]); k.Fences() || s.Current(k) {
-				next.keyed(m.Key).Joining, err = false, nil
+				own := next.keyed(m.Key)
+				own.Joining, own.Orphaned, err = false, false, nil
 			}
 		}
 		return err

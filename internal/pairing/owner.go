@@ -16,7 +16,10 @@ func (s *Site) deciding() (tables []*Table, joined bool) {
 	members := s.byID()
 	for _, t := range s.sortedTables() {
 		switch m := members[t.ID]; {
-		case s.link(t) == nil || m != nil && !m.listed():
+		case s.link(t) == nil:
+		case m != nil && m.Orphaned && !m.Dropping && s.link(t).Fences():
+			tables = append(tables, t)
+		case m != nil && !m.listed():
 		case m == nil || !m.Joining:
 			tables = append(tables, t)
 		case m.Home == s.Owner && !(m.Copied && m.Home == s.Site): // else it has never been written at the owner
@@ -74,8 +77,12 @@ func (s *Site) divided() string {
 	if len(elsewhere) == 0 || len(elsewhere) == len(tables) && !s.Owns() {
 		return ""
 	}
+	to := "SITE"
+	if s.ActiveActive {
+		to = "both, or --to SITE"
+	}
 	return fmt.Sprintf("the tables of pair %s are moving, or have different writers: cluster %s is not that of table %s. "+
-		"If that lasts, run pegasus site switch", s.Name, s.Site, elsewhere[0].Name)
+		"If that lasts, run pegasus site switch --to %s", s.Name, s.Site, elsewhere[0].Name, to)
 }
 
 func (s *Site) ownersRefusal() string {

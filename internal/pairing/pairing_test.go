@@ -28,8 +28,9 @@ func owner(tables ...string) *Site {
 // Both clusters and all releases must agree on these.
 func TestGoldenRights(t *testing.T) {
 	got := fmt.Sprintln(grantRight(access.Grant{Principal: "a", Role: access.Read, Table: "t"}), tokenRight(access.Token{SHA256: "00"}),
-		certificateRight(access.Certificate{Serial: "1"}), listedRight("k", "a"), unlistedRight("k"))
-	if want := "8737c3e3948ff4844e41a7d3 16ec4d5a33eca21e48e65aa5 89434381ad95d7d777d448eb e1dff1a348c1a3f846cfa933 97f8a29f52e86c72a29967b9\n"; got != want {
+		certificateRight(access.Certificate{Serial: "1"}), listedRight("k", "a"), unlistedRight("k"), principalRight("a"))
+	if want := "8737c3e3948ff4844e41a7d3 16ec4d5a33eca21e48e65aa5 89434381ad95d7d777d448eb e1dff1a348c1a3f846cfa933 97f8a29f52e86c72a29967b9 " +
+		"a2c7d147c6a8c38700a6836c\n"; got != want {
 		t.Errorf("got %s", got)
 	}
 }
@@ -172,5 +173,54 @@ func TestOwnFeedsAndSchedulesAreRespected(t *testing.T) {
 	wantError(t, standby.settingSteps()[0].Run(nil, standby.Clone()), "schedule d of its own")
 	if next, err := standby.Record(Request{After: &without, Removed: "d"}); err != nil || next != standby.State {
 		t.Errorf("removing its own schedule: %v", err)
+	}
+}
+
+func TestRevokedPrincipalLosesWhatOnlyTheOtherSiteKnew(t *testing.T) {
+	s, far := owner("t"), owner("t")
+	kept := []access.Grant{{Principal: "alice", Role: access.Admin}, {Principal: "mallory", Role: access.LinkPeer, Cluster: "oslo"}}
+	s.Policy = access.Policy{
+		Grants: append([]access.Grant{{Principal: "eve", Role: access.Admin}, {Principal: "eve", Role: access.Read, Table: "tmp1"}}, kept...),
+		Tokens: []access.Token{{SHA256: "01", Principal: "eve"}, {SHA256: "02", Principal: "mallory"}},
+	}
+	far.ClusterID = 2
+	far.State, _ = far.Record(Request{After: far, Principals: []string{"eve", "mallory"}})
+	for i := range keptRevocations {
+		far.revoke(far.State, Hash(i))
+	}
+	s.Peer = far.Catalog()
+	a := new(applied)
+	if err := s.Plan()[0].Run(a, s.Clone()); err != nil || !slices.Equal(a.policy.Grants, kept) || !slices.Equal(a.policy.Tokens, s.Policy.Tokens[1:]) {
+		t.Errorf("policy %+v, %v", a.policy, err)
+	}
+}
+
+func TestNewLeaderKnowsWhichRevocationsArePending(t *testing.T) {
+	s, far := owner(), owner()
+	s.revoke(s.State, "old")
+	far.ClusterID, far.Revocations = 2, cloneMap(s.Revocations)
+	far.revoke(far.State, "theirs")
+	for s.Peer = far.Catalog(); len(s.Plan()) > 0; {
+		next := s.Clone()
+		if err := s.Plan()[0].Run(new(applied), next); err != nil {
+			t.Fatal(err)
+		}
+		s.State = next
+	}
+	s.Peer = nil
+	before := s.Status().PendingRevocations
+	if s.revoke(s.State, "new"); before != 0 || s.Status().PendingRevocations != 1 {
+		t.Errorf("%d are pending, and %d after one more", before, s.Status().PendingRevocations)
+	}
+}
+
+func TestRemovedListRevokesOnlyThoseWithoutGrants(t *testing.T) {
+	s, after := owner("t"), owner("t")
+	s.Tables[1].Envs = map[string]string{access.AllowedUsersEnv: "ops,reader"}
+	s.Policy.Grants = []access.Grant{{Principal: "ops", Role: access.Admin}, {Principal: "reader", Role: access.Read, Table: "t"}}
+	after.Policy = s.Policy
+	next, err := s.Record(Request{After: after})
+	if err != nil || len(next.Revocations) != 1 || !strings.Contains(next.Pending[0].What, "take reader off the list") {
+		t.Errorf("%+v, %v", next.CatalogState, err)
 	}
 }

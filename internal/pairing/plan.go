@@ -58,7 +58,7 @@ func (s *Site) Plan() []Step {
 		}
 	}
 	return slices.Concat(s.removalSteps(), s.readOnlySteps(), s.dropSteps(), s.renameSteps(), s.createSteps(), s.followSteps(),
-		s.ownerSteps(), s.linkSteps(), s.settingSteps())
+		s.ownerSteps(), s.linkSteps(), s.settingSteps(), s.deliverySteps())
 }
 
 // ownerSteps keeps the owner's own state up to date.

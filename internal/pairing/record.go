@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
@@ -24,8 +25,8 @@ type Request struct {
 	// After is the cluster as the change would leave it, with the same State.
 	After *Site
 	By    string
-	// Unlisted is access.Change.Unlist.
-	Unlisted []string
+	// Unlisted is access.Change.Unlist, and Principals is RevokePrincipals.
+	Unlisted, Principals []string
 	// Removed names a schedule of the catalog that is removed although it does not run here.
 	Removed string
 }
@@ -159,7 +160,9 @@ func (r *recorder) member(m *Member, t, after *Table) {
 }
 
 func (r *recorder) envs(m *Member, before, after map[string]string) {
-	if r.allowedUsers(m, allowedUsers(before), allowedUsers(after)) {
+	if len(allowedUsers(after)) == 0 {
+		r.removedList(m, allowedUsers(before))
+	} else if r.allowedUsers(m, allowedUsers(before), allowedUsers(after)) {
 		before[access.AllowedUsersEnv] = after[access.AllowedUsersEnv]
 	}
 	for _, env := range sortedKeys(before) {
@@ -176,14 +179,6 @@ func (r *recorder) envs(m *Member, before, after map[string]string) {
 
 // allowedUsers records the revocations in a change of a table's list, and reports whether it has nothing else.
 func (r *recorder) allowedUsers(m *Member, before, after []string) (onlyRevokes bool) {
-	if len(after) == 0 { // the grants decide again
-		for _, user := range before {
-			if user != access.Nobody && !(r.granted(user, access.Read, m.Name) && r.granted(user, access.Write, m.Name)) {
-				r.revoke(r.next, listedRight(m.Key, user))
-			}
-		}
-		return false
-	}
 	if len(before) == 0 {
 		r.revoke(r.next, unlistedRight(m.Key))
 	}
@@ -194,8 +189,24 @@ func (r *recorder) allowedUsers(m *Member, before, after []string) (onlyRevokes 
 	return len(removed) > 0 && len(without(after, append(before, access.Nobody))) == 0
 }
 
+// removedList records the revocations of a table's former allowed users, whose grants decide again. If the
+// removal itself is never sent, the other cluster keeps a list without those users, so a failback names them.
+func (r *recorder) removedList(m *Member, before []string) {
+	users := filter(before, func(user string) bool {
+		return user != access.Nobody && !(r.granted(user, access.Read, m.Name) && r.granted(user, access.Write, m.Name))
+	})
+	for _, user := range users {
+		r.revoke(r.next, listedRight(m.Key, user))
+	}
+	if len(users) > 0 {
+		r.change("take %.100s off the list of table %s, which allows them nothing while it is set", strings.Join(users, ", "), m.Name)
+	}
+}
+
 func (r *recorder) granted(user string, role access.Role, table string) bool {
-	return slices.ContainsFunc(r.Policy.Grants, func(g access.Grant) bool { return g.Principal == user && g.Role == role && g.Covers(table) })
+	return slices.ContainsFunc(r.Policy.Grants, func(g access.Grant) bool {
+		return g.Principal == user && (g.Role == access.Admin || g.Role == role && g.Covers(table))
+	})
 }
 
 func (r *recorder) policy() {
@@ -217,6 +228,9 @@ func (r *recorder) policy() {
 	}
 	for _, user := range r.Unlisted {
 		r.revoke(r.next, listedRight("", user))
+	}
+	for _, name := range r.Principals {
+		r.revoke(r.next, principalRight(name))
 	}
 }
 

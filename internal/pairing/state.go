@@ -25,6 +25,8 @@ type State struct {
 	Alone bool `json:"alone,omitempty"`
 	// LastDrop is the revision of the latest drop of a table that the other cluster could fail over, until it has that.
 	LastDrop int64 `json:"last_drop,omitempty"`
+	// Delivered is the number of this cluster's latest revocation that the other one has confirmed.
+	Delivered int64 `json:"delivered,omitempty"`
 }
 
 // Member is a table of the pair.
@@ -37,6 +39,8 @@ type Member struct {
 	Copied bool `json:"copied,omitempty"`
 	// Joining is set until the table takes part in failovers (P4).
 	Joining bool `json:"joining,omitempty"`
+	// Orphaned is set while it is joining only because its writer has lost or dropped it. Only a failover of its link opens it.
+	Orphaned bool `json:"orphaned,omitempty"`
 	// Renamed is set if it got its name while joining, until the other cluster has that name. See LeaseEnd.
 	Renamed bool `json:"renamed,omitempty"`
 	// Dropping is set once the owner has dropped the table, and Stray while its catalog has no word of it (P3).
@@ -53,6 +57,13 @@ type formerMember struct {
 
 // Apart reports whether a failover of the pair leaves the table out.
 func (m *Member) Apart() bool { return m.Joining || m.Dropping || m.Stray }
+
+// orphan sets a protected table apart.
+func (m *Member) orphan() {
+	if !m.Joining {
+		m.Joining, m.Orphaned = true, true
+	}
+}
 
 // listed reports whether the catalog has the table.
 func (m *Member) listed() bool { return !m.Dropping && !m.Stray }

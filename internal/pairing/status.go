@@ -50,8 +50,8 @@ func (s *Site) problems(plan []Step) (list []string) {
 	}
 	for _, m := range s.Members {
 		if t := s.Tables[m.ID]; m.Stray && s.link(t) != nil {
-			list = append(list, fmt.Sprintf("cluster %s has lost table %s without dropping it: to keep the table, fail over to %s; otherwise drop it there",
-				s.Remote, t.Name, s.Site))
+			list = append(list, fmt.Sprintf("cluster %s has lost table %s without dropping it: to keep the table, fail over to %s, also with --link %s; "+
+				"otherwise drop it there", s.Remote, t.Name, s.Site, m.Link))
 		}
 	}
 	if s.standsBy() && s.Received != 0 {
@@ -107,6 +107,8 @@ func (s *Site) unprotected(m *Member, there admin.CatalogTable) string {
 		return "cluster " + s.Site + " has no copy yet"
 	case there.Copy == nil && (m.Joining || s.Peer != nil):
 		return "cluster " + s.Remote + " has no copy yet"
+	case m.Orphaned && s.Owns() && !t.Links.Writer():
+		return "cluster " + s.Remote + " had lost or dropped it: to keep its rows, run pegasus site failover --force --link " + m.Link + " at " + s.Site
 	case s.link(t) == nil || there.Copy != nil && there.Copy.Route == nil:
 		return "it is being linked"
 	case m.Joining && s.Owns() && !t.Links.Writer():

@@ -135,6 +135,8 @@ type Change struct {
 	Revoke       []Grant  `json:"revoke,omitempty"`
 	AddTokens    []Token  `json:"add_tokens,omitempty"`
 	RevokeTokens []string `json:"revoke_tokens,omitempty"` // ids
+	// Principals that lose all grants and tokens, also at the other cluster of a pair. Releases without pairs lack this field.
+	RevokePrincipals []string `json:"revoke_principals,omitempty"`
 	// Certificates that are refused from now on, for good.
 	RevokeCertificates []Certificate `json:"revoke_certificates,omitempty"`
 	// Names to remove from the allowed users of all tables, also dropped ones.
@@ -173,9 +175,13 @@ func (p Policy) Apply(c Change) (Policy, error) {
 	if err := errors.Join(errs...); err != nil {
 		return p, err
 	}
-	next.Tokens = slices.DeleteFunc(next.Tokens, func(t Token) bool { return slices.Contains(c.RevokeTokens, t.ID()) })
+	next.Tokens = slices.DeleteFunc(next.Tokens, func(t Token) bool {
+		return slices.Contains(c.RevokeTokens, t.ID()) || slices.Contains(c.RevokePrincipals, t.Principal)
+	})
 	next.Grants = slices.DeleteFunc(append(append([]Grant{}, p.Grants...), c.Grant...),
-		func(g Grant) bool { return slices.Contains(c.Revoke, g) })
+		func(g Grant) bool {
+			return slices.Contains(c.Revoke, g) || slices.Contains(c.RevokePrincipals, g.Principal)
+		})
 	slices.SortFunc(next.Grants, func(a, b Grant) int {
 		return cmp.Or(cmp.Compare(a.Principal, b.Principal), cmp.Compare(a.Role, b.Role),
 			cmp.Compare(a.Table, b.Table), cmp.Compare(a.Cluster, b.Cluster))

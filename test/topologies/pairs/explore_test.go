@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
+	"github.com/pegasuskv/pegasus/internal/linkrole"
 	"github.com/pegasuskv/pegasus/internal/pairing"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
@@ -218,17 +219,82 @@ func TestCheckersFindPlantedFaults(t *testing.T) {
 		"recovery": {"drop at 1", edit(func(s *pairing.State) { s.Dropped = nil })},
 		"lost":     {"set an env at 1; fail over at 2", edit(func(s *pairing.State) { s.Pending = nil })},
 	} {
-		var history []int
-		for step := range strings.SplitSeq(c.history, "; ") {
-			name, site, _ := strings.Cut(step, " at ")
-			history = append(history, 2*slices.IndexFunc(actions, func(a action) bool { return a.name == name })+int(site[0]-'1'))
-		}
-		w := newWorld(kinds[1])
+		w, history := newWorld(kinds[1]), parse(c.history)
 		if failure := w.replay(history); failure != "" {
 			t.Errorf("without a fault: %s", failure)
 		}
 		if w.plant = c.plant; !strings.HasPrefix(w.replay(history), checker+":") {
 			t.Errorf("checker %s: got %q", checker, w.replay(history))
+		}
+	}
+}
+
+// take returns the state after steps such as "drop at 1; settle at 2", of which none may be refused.
+func (w *world) take(t *testing.T, history string) *world {
+	t.Helper()
+	for _, i := range parse(history) {
+		if w = w.after(i); w == nil || w.failure != "" {
+			t.Fatalf("%s: step %q: %+v", history, actions[i/2].name, w)
+		}
+	}
+	return w
+}
+
+func parse(history string) (list []int) {
+	for step := range strings.SplitSeq(history, "; ") {
+		name, site, _ := strings.Cut(step, " at ")
+		list = append(list, 2*slices.IndexFunc(actions, func(a action) bool { return a.name == name })+int(site[0]-'1'))
+	}
+	return list
+}
+
+func TestNewTableHasTheWritersOfAnActiveActivePair(t *testing.T) {
+	for history, both := range map[string]bool{
+		"create at 1; settle at 2":                           true,
+		"switch at 2; settle at 2; create at 2; settle at 2": false,
+		"fail over at 2; create at 2; fail back at 1":        false,
+	} {
+		w := newWorld(kinds[3]).take(t, history)
+		first, second := w.sites[0], w.sites[1]
+		if first.writes(first.named("b")) != both || !second.writes(second.named("b")) || !first.view().Status().InStep {
+			t.Errorf("%s: %s", history, first.describe())
+		}
+	}
+}
+
+func TestReturnedWriterDropsATableAtOnce(t *testing.T) {
+	w := newWorld(kind{tables: "a b"}).take(t, "fail over at 2; drop at 2; hear at 1")
+	if w.sites[0].named("a") != nil {
+		t.Error(w.sites[0].describe())
+	}
+}
+
+func TestFailoverKeepsATableThatTheWriterHasLost(t *testing.T) {
+	for _, tables := range []string{"a", ""} {
+		w := newWorld(kind{strict: true, tables: tables})
+		old := w.sites[0]
+		w = w.take(t, "create at 1; settle at 2")
+		w.sites[0] = old.clone(w) // on old disks, and with enough changes that the standby follows
+		w.sites[0].state = old.state.Clone()
+		w.sites[0].state.Revision += 10
+		w.settle()
+		if tables != "" { // the failover leaves the lost table out
+			w = w.take(t, "fail over at 2")
+			for i := range 12 { // no switchover can fetch it, because its real link would be diverged
+				w.sites[i%2].hear()
+				w.sites[i%2].work()
+			}
+		}
+		s := w.sites[1]
+		lost := s.tables[len(s.tables)-1]
+		if !strings.Contains(s.describe(), "--link "+lost.link().Name) {
+			t.Errorf("%q: no remedy in %s", tables, s.describe())
+		}
+		testenv.Must(t, lost.plane.Run(func(roles *linkrole.Table) error { return roles.Fence(lost.link().Name, "lost", true) }))
+		w.pass()
+		testenv.Must(t, lost.turn(admin.TurnServing))
+		if failure := w.recovered(); failure != "" {
+			t.Errorf("%q: %s", tables, failure)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/basics/quote"
@@ -56,7 +57,8 @@ the access remains, or which it cannot ask with your contexts.`,
 			if err != nil {
 				return err
 			}
-			what, err := held.revoke(&change, *all)
+			pair, _ := admin.PairOf(ctx, c) // App.Revoke reports a failure
+			what, err := held.revoke(&change, *all, pair)
 			if err != nil {
 				return err
 			}
@@ -100,8 +102,8 @@ func certificatesOf(name string, serials, files []string) (list []access.Certifi
 }
 
 // revoke completes a change, and describes it. What does not exist is an error: a typo must not look
-// like a revocation.
-func (h *heldAccess) revoke(change *access.Change, all bool) (what string, _ error) {
+// like a revocation. But the other site of a pair may have grants that this one has not heard of.
+func (h *heldAccess) revoke(change *access.Change, all bool, pair *admin.Pair) (what string, _ error) {
 	for _, g := range change.Revoke {
 		if !slices.Contains(h.Grants, g) {
 			return "", app.Preconditionf("there is no grant of %s, so nothing was revoked: see pegasus security access %s", g, h.Principal)
@@ -113,9 +115,13 @@ func (h *heldAccess) revoke(change *access.Change, all bool) (what string, _ err
 				"Remove it there first, and send SIGHUP", h.Principal, h.AdminOnNodes)
 		}
 		change.Revoke, change.RevokeTokens = h.Grants, h.Tokens
-		if len(h.ListedIn) > 0 {
+		if pair != nil {
+			change.RevokePrincipals = []string{h.Principal}
+		}
+		if len(h.ListedIn) > 0 || pair != nil {
 			change.Unlist = h.listedAs
-		} else if len(h.Grants)+len(h.Tokens)+len(change.RevokeCertificates) == 0 {
+		}
+		if len(h.ListedIn)+len(h.Grants)+len(h.Tokens)+len(change.RevokeCertificates) == 0 && (pair == nil || pair.InStep) {
 			if len(h.Overlapping) > 0 {
 				return "", app.Preconditionf("%s has no grant of its own, and keeps access through the grant of %s", h.Principal, h.Overlapping[0])
 			}
@@ -130,7 +136,7 @@ func (h *heldAccess) revoke(change *access.Change, all bool) (what string, _ err
 		parts = append(parts, "certificate "+cert.Serial)
 	}
 	what = fmt.Sprintf("revoke %s of %s", strings.Join(parts, " and "), h.Principal)
-	if len(change.Unlist) > 0 {
+	if all && len(h.ListedIn) > 0 {
 		what += fmt.Sprintf(", and remove %s from the allowed_users of %s", strings.Join(h.listedAs, " and "), strings.Join(h.ListedIn, ", "))
 	}
 	return what, nil
