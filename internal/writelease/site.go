@@ -183,7 +183,7 @@ func (s *Site) Unconfirmable(k Link, now time.Time) string {
 	case stale:
 		return "the witness has not answered yet"
 	case !s.verdict.Enrolled:
-		return fmt.Sprintf("the witness has not heard from cluster %s since it was enrolled: run pegasus link apply --all", k.Peer.Name)
+		return fmt.Sprintf("the witness has not heard from cluster %s since it was enrolled: if that lasts, run pegasus link apply --all", k.Peer.Name)
 	case s.verdict.Fenced != 0 && s.verdict.Fenced != k.Peer.ID:
 		return fmt.Sprintf("the witness has fenced this cluster off for cluster %s", k.Peer.Name)
 	}

@@ -6,10 +6,12 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
+	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/pairing"
 )
 
@@ -111,5 +113,19 @@ func TestBackupHasThePairInPlaceOfItsLinks(t *testing.T) {
 	text := must(FileOf(admin.Info{ID: 2}, &admin.Pair{PairPart: *part}, []admin.Link{{Pair: "eu"}}, []admin.Remote{{Name: "paris", ID: 1, Meta: []string{"p:1"}}}))
 	if f := must(links.Parse("backup", text)); !reflect.DeepEqual(f.Pairs, c.File.Pairs) || len(f.Links) > 0 {
 		t.Errorf("got %s", text)
+	}
+}
+
+func TestBackupOfAPairWithATokenLinkCanBeRead(t *testing.T) {
+	c, _ := pairAt("rome")
+	for i := range c.File.Clusters {
+		c.File.Clusters[i].NodeCA = string(must(pki.NewAuthority(c.File.Clusters[i].Name, time.Hour)).PEM().Cert)
+	}
+	part := must(c.part(must(c.sample())))
+	oslo := links.Cluster{Name: "oslo", ID: 3, Meta: []string{"o:1"}, Secured: true, TLS: links.TLS{CAFile: "/ca"}, Token: links.Secret{File: "/token"}}
+	copied := admin.Link{LinkPart: admin.LinkPart{Remote: "oslo", Spec: []byte(`{"name":"x","table":"tmp_x","from":"rome","to":"oslo","kafka":"south"}`)}}
+	text := must(FileOf(admin.Info{ID: 2}, &admin.Pair{PairPart: *part}, []admin.Link{copied}, []admin.Remote{c.Cluster("paris").Remote(), oslo.Remote()}))
+	if _, err := links.Parse("backup", text); err != nil {
+		t.Error(err)
 	}
 }

@@ -48,6 +48,9 @@ func FileOf(self admin.Info, pair *admin.Pair, known []admin.Link, remotes []adm
 		if own.Name = ends.From; own.Name == k.Remote {
 			own.Name = ends.To
 		}
+		if slices.ContainsFunc(f.Clusters, func(c links.Cluster) bool { return c.Name == k.Remote && c.Secured && c.NodeCA == "" }) {
+			own.NodeCA, own.Secured = "", false // that cluster knows this one by files, which only the links file names
+		}
 		if err := f.brokers(&k); err != nil {
 			return nil, fmt.Errorf("link %s: %w", k.Name, err)
 		}

@@ -32,11 +32,7 @@ func (p *pairPlan) checkModes(ctx context.Context) error {
 	if err = cmp.Or(hereErr, err); err != nil || here.Mode == far.Mode {
 		return err
 	}
-	tell := p.out.note
-	if here.Mode == "off" || far.Mode == "off" {
-		tell = p.out.fail
-	}
-	tell("", "security.mode is %s here and %s at %s, so the pair's grants would protect the rows at only one: give both the same mode",
+	p.out.fail("", "security.mode is %s here and %s at %s, so the pair's grants would protect the rows at only one: give both the same mode",
 		here.Mode, far.Mode, p.part.Remote)
 	return nil
 }

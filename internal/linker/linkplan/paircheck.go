@@ -3,6 +3,7 @@ package linkplan
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
 	"slices"
 
@@ -22,7 +23,7 @@ func (p *pairPlan) check(ctx context.Context) error {
 	// The first plan has what concerns both clusters, because it is applied first.
 	if !p.compared[p.part.Name] {
 		p.compared[p.part.Name] = true
-		if err := cmp.Or(p.checkRoles(owner, standby), p.checkModes(ctx), p.checkAccess(ctx, owner, standby)); err != nil {
+		if err := cmp.Or(p.checkRoles(owner, standby), p.checkDirection(owner), p.checkModes(ctx), p.checkAccess(ctx, owner, standby)); err != nil {
 			return err
 		}
 	}
@@ -69,6 +70,29 @@ func (p *pairPlan) checkRoles(owner, standby *site) error {
 		p.out.fail(others[alone].Name, "only %s has this link: apply it at %s too, or run %s", second, first, standby.command("link", "rm", others[alone].Name))
 	}
 	return nil
+}
+
+// checkDirection keeps a new direction from giving the tables different writers. Unless a switchover has moved
+// its writes, a table that is not active-active is written where its link began.
+func (p *pairPlan) checkDirection(owner *site) error {
+	if !owner.pair.Begun() || owner.pair.ActiveActive == p.part.ActiveActive {
+		return nil
+	}
+	own, err := p.linksWith(owner)
+	for _, k := range own {
+		var route admin.LinkRouting
+		_ = json.Unmarshal(k.Spec, &route) // a link that was made by the API may have none
+		switch {
+		case p.part.ActiveActive && k.Turn != "":
+			p.out.note("", "tables keep the writer that a switchover has given them: afterwards run %s", owner.command("site", "switch", "--to", "both"))
+			return err
+		case !p.part.ActiveActive && k.Turn == "" && route.From == k.Remote:
+			p.out.fail("", "only %s would accept writes to table %s. First choose the writer of all tables, as with %s",
+				k.Remote, k.Table, owner.command("site", "switch", "--to", owner.cluster.Name))
+			return err
+		}
+	}
+	return err
 }
 
 // keepsCopy reports whether a cluster without the pair still has the table of the other one's link, as after

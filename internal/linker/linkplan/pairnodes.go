@@ -23,7 +23,7 @@ func (p *pairPlan) askNodes(ctx context.Context, nodes NodeChecker) error {
 		return err
 	}
 	for _, f := range found.Notes {
-		p.out.note("", "%s", f.What)
+		p.out.Notes = append(p.out.Notes, Finding{What: f.What, Code: f.Code})
 	}
 	for _, f := range found.Blockers {
 		p.out.Blockers = append(p.out.Blockers, Finding{What: f.What})

@@ -40,6 +40,7 @@ type Fake struct {
 	ClusterInfo   admin.Info
 	LinkList      []admin.Link
 	Paired        *admin.Pair
+	LinkProblems  []admin.LinkProblem // that each node finds
 	RemovedList   []admin.RemovedLink
 	DecidedFor    map[string]admin.SourceHistory // of the last links that were applied
 	FeedList      []admin.Feed

@@ -60,7 +60,7 @@ func (f *Fake) Readable(context.Context, string, *salvage.Query) (*salvage.Answe
 	return nil, errors.ErrUnsupported
 }
 
-// CheckLinks finds no problem.
+// CheckLinks finds the LinkProblems.
 func (f *Fake) CheckLinks(context.Context, string, admin.LinkCheck) ([]admin.LinkProblem, error) {
-	return nil, nil
+	return f.LinkProblems, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
+	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 )
 
 const (
@@ -62,6 +63,14 @@ func TestPairPlanRefuses(t *testing.T) {
 		"needs cluster version 4": func(l *twoFakes) { l.Rome.ClusterInfo.ClusterVersion = metaapi.Version3 },
 		"the same mode": func(l *twoFakes) {
 			l.Rome.Probes["n"] = admin.NodeStatus{Security: &admin.NodeSecurity{Mode: "enforce"}}
+		},
+		"is log here and enforce": func(l *twoFakes) {
+			l.Paris.Probes["n"] = admin.NodeStatus{Security: &admin.NodeSecurity{Mode: "log"}}
+			l.Rome.Probes["n"] = admin.NodeStatus{Security: &admin.NodeSecurity{Mode: "enforce"}}
+		},
+		"only rome would accept writes to table users": func(l *twoFakes) {
+			singleLink("from: rome, to: paris, kafka: k, direction: both")(l)
+			inStep(l, "paris").Paris.Paired.ActiveActive = true
 		},
 		"users has rows here":    func(l *twoFakes) { l.Rome.Rows = []client.Row{{HashKey: []byte("a"), Value: []byte("v")}} },
 		"grant ops --role admin": func(l *twoFakes) { l.Rome.Access.Grants = []access.Grant{{Principal: "ops", Role: access.Admin}} },
@@ -148,7 +157,8 @@ func TestContextOfAPairAddressesTheOwner(t *testing.T) {
 	}
 	l.Run("security token ls", app.ExitOK)
 	l.Run("site unpair --yes", app.ExitPrecondition, "--risk-two-writers")
-	l.Run("site unpair --yes --risk-two-writers", app.ExitOK, "end pair eu at paris,")
+	l.Paris.Paired.PendingRevocations = 2
+	l.Run("site unpair --yes --risk-two-writers", app.ExitOK, "end pair eu at paris,", "rome has not confirmed 2 revocations")
 }
 
 func TestFailoverLeavesOutUnprotectedTables(t *testing.T) {
@@ -161,4 +171,27 @@ func TestFailoverLeavesOutUnprotectedTables(t *testing.T) {
 	l.Down["10.1.0.1:34601"] = true
 	l.Run("site failover --yes", app.ExitPrecondition, "site rome", "left out: new.", "no protected table")
 	l.Run("site failover --yes --link dropped", app.ExitPrecondition, "table recall")
+}
+
+func TestRevokingAllCoversWhatOnlyTheOtherSiteKnows(t *testing.T) {
+	l := inStep(pairable(t), "paris")
+	var got access.Change
+	clitest.Answer(l.Paris, admin.ChangePolicyRoute, func(_ routes.Request, c access.Change) (admin.PolicyRevision, error) {
+		got = c
+		return admin.PolicyRevision{}, nil
+	})
+	l.Run("security revoke eve --all", app.ExitPrecondition, "has no grants")
+	l.Paris.Paired.InStep, l.Paris.Paired.PendingRevocations = false, 1
+	if l.Run("security revoke eve --all", app.ExitPending); !slices.Equal(got.RevokePrincipals, []string{"eve"}) || !slices.Equal(got.Unlist, []string{"eve"}) {
+		t.Errorf("sent %+v", got)
+	}
+}
+
+func TestPairRefusesASiteThatItsWitnessDoesNotKnow(t *testing.T) {
+	l := pairable(t)
+	l.Rome.ClusterInfo.Metas = slices.Clone(l.Paris.ClusterInfo.Metas[:1])
+	l.Rome.ClusterInfo.Metas[0].Client = "10.2.0.1:34601"
+	l.Run("site pair paris rome --kafka k:1 --dry-run", app.ExitOK)
+	l.Rome.LinkProblems = []admin.LinkProblem{{Code: errcode.NotJoined, What: "it has not joined"}}
+	l.Run("site pair paris rome --kafka k:1 --dry-run", app.ExitPrecondition, "it has not joined")
 }

@@ -75,6 +75,10 @@ func syncOf(owner, standby *pairEnd) (s syncState) {
 		s.done += float64(k.In.States[admin.LinkRunning]) / float64(max(k.In.Partitions, 1))
 		if w := k.In.Worst; t.Unprotected != "" && w != nil && (k.Paused != "" || w.SyncFailure() != "") {
 			stuck.Add(k.Name, "its initial sync fails or is paused: see pegasus link status at "+standby.pair.Site)
+		} else if state := linkverdict.StateOf(k.In.State); t.Unprotected == "" && state.Severity != 0 {
+			if left++; !state.Expected || k.In.State == admin.LinkPaused || w != nil && w.SyncFailure() != "" {
+				stuck.Add(k.Name, "the link is "+k.In.State+": see pegasus link status at "+standby.pair.Site)
+			}
 		}
 	}
 	if s.troubles = append(s.troubles, stuck.Lines()...); left > 0 {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/units"
 )
 
 // unpairing is a run of pegasus site unpair.
@@ -79,12 +80,18 @@ func (u *unpairing) run(ctx context.Context, ends []*pairEnd, dryRun, yes bool) 
 	if len(ends) > 1 {
 		what += " and " + ends[1].pair.Site
 	}
-	effect := ", and remove its links: each site keeps its rows and accepts writes, which no longer reach the other"
+	effect := ", and remove its links: each site keeps its rows and accepts writes to those tables, which no longer reach the other"
 	if u.keepLinks {
 		effect = ", and keep its links: new tables, grants and revocations no longer reach the other site"
 	}
 	for _, t := range ends[0].pair.Unprotected() {
 		u.a.Warn(fmt.Sprintf("only one site has all rows of table %s: %s", t.Name, t.Unprotected))
+	}
+	for _, e := range ends {
+		if n := e.pair.PendingRevocations; n > 0 {
+			u.a.Warn(fmt.Sprintf("cluster %s has not confirmed %s made at %s, and will not get any now: revoke that access there too, "+
+				"as pegasus events at %[3]s lists it", e.pair.Remote, units.Plural(n, "revocation"), e.pair.Site))
+		}
 	}
 	if err := u.end(ctx, ends[0], true); err != nil { // the standby's checks pass only after this change
 		return err
