@@ -1654,7 +1654,7 @@ paths:
                 why:
                   type: string
                 wrote_micros:
-                  description: "With left: a timestamp at or after the cluster's last write."
+                  description: "With left: a timestamp at or after the cluster's last write. With leaving, it asks for a consistent cut after that write."
                   format: int64
                   type: integer
               type: object
@@ -2408,6 +2408,10 @@ paths:
                 revoke_certificates:
                   items:
                     $ref: "#/components/schemas/access.Certificate"
+                  type: array
+                revoke_principals:
+                  items:
+                    type: string
                   type: array
                 revoke_tokens:
                   items:
