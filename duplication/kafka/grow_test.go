@@ -1,10 +1,12 @@
 package kafka
 
 import (
+	"log/slog"
 	"strings"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
 // growTest doubles a topic that is in use.
@@ -49,5 +51,18 @@ func TestGrowTopic(t *testing.T) {
 	want := "kafka-topics.sh --bootstrap-server " + k.Addresses[0] + " --alter --topic " + topic + " --partitions 16"
 	if err := c.GrowTopic(t.Context(), 16); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("without a broker: %v, want %q", err, want)
+	}
+}
+
+func TestPublisherGrowsOnlyATopicWithADefaultName(t *testing.T) {
+	k, _ := fake(t, embedded.Options{})
+	for name, grows := range map[string]bool{"pegasus.paris.orders": true, "orders": false} {
+		c := open(t, links.Kafka{Name: "fake", Brokers: k.Addresses}, name)
+		ensure(t, c, spec())
+		larger := &sharedTopic{client: c, spec: spec(), log: slog.New(slog.DiscardHandler), busy: make(chan struct{}, 1)}
+		larger.spec.Partitions *= 2
+		if err := larger.prepare(t.Context()); (err == nil) != grows {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
