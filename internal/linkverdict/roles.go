@@ -112,6 +112,8 @@ func (d *Direction) judgeWriters(t *table) {
 		f := Finding{Code: NoWriter, Severity: Critical, TakeOver: No, Stage: StageWrite, What: "NO WRITER: no cluster accepts the table's writes"}
 		if f.Fix = d.chooseWriter(d.firstEnd()); d.failedOver() {
 			f.Fix = "follow docs/runbooks/site-lost.md"
+		} else if d.Source.Joining || d.Target.Joining { // only the pair knows which cluster has the rows
+			f.Fix = "see what pegasus site status says of the unprotected table"
 		} else if !d.twoWay() {
 			f.Fix = makeTwoWay
 		}

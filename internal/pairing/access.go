@@ -70,8 +70,10 @@ func (s *Site) revoke(next *State, right string) {
 	for _, earlier := range next.Revocations {
 		number = max(number, earlier+1)
 	}
-	next.Revocations[fmt.Sprintf("%s/%d", right, s.ClusterID)] = number
+	next.Revocations[s.recordOf(right)] = number
 }
+
+func (s *Site) recordOf(right string) string { return fmt.Sprintf("%s/%d", right, s.ClusterID) }
 
 func rightOf(record string) string {
 	right, _, _ := strings.Cut(record, "/")
@@ -141,6 +143,15 @@ func endedSince(known, all map[string]int64) map[string]bool {
 	return ended
 }
 
+// newlyEnded returns the rights that new records end here. A record does not if this cluster has revoked the same
+// right later, because what it has granted since is meant to replace that. Only while the clusters were apart do
+// their clocks decide which was later.
+func (s *Site) newlyEnded(all map[string]int64) map[string]bool {
+	records := maps.Clone(all)
+	maps.DeleteFunc(records, func(record string, number int64) bool { return s.Revocations[s.recordOf(rightOf(record))] > number })
+	return endedSince(s.Revocations, records)
+}
+
 // pendingRevocations counts those that the other cluster is not known to have.
 func (s *Site) pendingRevocations() int {
 	if s.Peer == nil {
@@ -151,9 +162,8 @@ func (s *Site) pendingRevocations() int {
 
 // undelivered lists the numbers of this cluster's revocations after State.Delivered.
 func (s *Site) undelivered() (numbers []int64) {
-	own := fmt.Sprintf("/%d", s.ClusterID)
 	for record, number := range s.Revocations {
-		if number > s.Delivered && strings.HasSuffix(record, own) {
+		if number > s.Delivered && record == s.recordOf(rightOf(record)) {
 			numbers = append(numbers, number)
 		}
 	}
@@ -187,7 +197,7 @@ func (s *Site) revocationStep() *Step {
 		return nil
 	}
 	return &Step{Name: "apply revocations", Run: func(c Cluster, next *State) error {
-		ended, policy, far := endedSince(s.Revocations, all), s.Policy, farTables(p)
+		ended, policy, far := s.newlyEnded(all), s.Policy, farTables(p)
 		peers := linkPeers(policy)
 		policy.Grants = filter(policy.Grants, func(g access.Grant) bool {
 			return !ended[grantRight(g)] && (g.Role == access.LinkPeer || !ended[principalRight(g.Principal)])

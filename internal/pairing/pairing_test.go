@@ -220,7 +220,7 @@ func TestRemovedListRevokesOnlyThoseWithoutGrants(t *testing.T) {
 	s.Policy.Grants = []access.Grant{{Principal: "ops", Role: access.Admin}, {Principal: "reader", Role: access.Read, Table: "t"}}
 	after.Policy = s.Policy
 	next, err := s.Record(Request{After: after})
-	if err != nil || len(next.Revocations) != 1 || !strings.Contains(next.Pending[0].What, "take reader off the list") {
+	if err != nil || len(next.Revocations) != 1 || !strings.Contains(next.Pending[0].What, "take reader off the allowed users") {
 		t.Errorf("%+v, %v", next.CatalogState, err)
 	}
 }

@@ -199,7 +199,7 @@ func (r *recorder) removedList(m *Member, before []string) {
 		r.revoke(r.next, listedRight(m.Key, user))
 	}
 	if len(users) > 0 {
-		r.change("take %.100s off the list of table %s, which allows them nothing while it is set", strings.Join(users, ", "), m.Name)
+		r.change("take %.100s off the allowed users of table %s", strings.Join(users, ", "), m.Name)
 	}
 }
 

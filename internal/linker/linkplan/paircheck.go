@@ -84,7 +84,7 @@ func (p *pairPlan) checkDirection(owner *site) error {
 		_ = json.Unmarshal(k.Spec, &route) // a link that was made by the API may have none
 		switch {
 		case p.part.ActiveActive && k.Turn != "":
-			p.out.note("", "tables keep the writer that a switchover has given them: afterwards run %s", owner.command("site", "switch", "--to", "both"))
+			p.out.note("", "only the tables that no switchover has moved accept writes at both sites. For the others, afterwards run %s", owner.command("site", "switch", "--to", "both"))
 			return err
 		case !p.part.ActiveActive && k.Turn == "" && route.From == k.Remote:
 			p.out.fail("", "only %s would accept writes to table %s. First choose the writer of all tables, as with %s",

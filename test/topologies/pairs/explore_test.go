@@ -293,8 +293,22 @@ func TestFailoverKeepsATableThatTheWriterHasLost(t *testing.T) {
 		testenv.Must(t, lost.plane.Run(func(roles *linkrole.Table) error { return roles.Fence(lost.link().Name, "lost", true) }))
 		w.pass()
 		testenv.Must(t, lost.turn(admin.TurnServing))
+		s.work()
 		if failure := w.recovered(); failure != "" {
 			t.Errorf("%q: %s", tables, failure)
+		}
+	}
+}
+
+func TestGrantAfterARepeatedRevocationStays(t *testing.T) {
+	for history, stays := range map[string]bool{
+		"grant or revoke at 1; fail over at 2; grant or revoke at 2; grant or revoke at 2; fail back at 1": true,
+		"fail over at 2; grant or revoke at 2; grant or revoke at 2; grant or revoke at 1; fail back at 1": false,
+	} {
+		for _, s := range newWorld(kinds[0]).take(t, history).sites {
+			if slices.Contains(s.policy.Grants, grant) != stays {
+				t.Errorf("%s: %s", history, s.describe())
+			}
 		}
 	}
 }
