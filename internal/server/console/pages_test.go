@@ -205,6 +205,7 @@ func TestHangingAPI(t *testing.T) {
 	api := serve(t, healthySample())
 	p := open(t, api.url+"#/links")
 	p.see("main", "Keeps up")
+	eval[bool](p, `AbortSignal.timeout = () => new AbortController().signal; true`) // or a slow browser shows that error instead
 	hangs := make(chan struct{})
 	hang := sync.OnceFunc(func() { close(hangs) })
 	api.change(func() {
