@@ -1,9 +1,11 @@
 package kafka
 
 import (
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
@@ -61,7 +63,9 @@ func TestPublisherGrowsOnlyATopicWithADefaultName(t *testing.T) {
 		ensure(t, c, spec())
 		larger := &sharedTopic{client: c, spec: spec(), log: slog.New(slog.DiscardHandler), busy: make(chan struct{}, 1)}
 		larger.spec.Partitions *= 2
-		if err := larger.prepare(t.Context()); (err == nil) != grows {
+		if grows { // the client's metadata follows a moment later
+			waitFor(t, func() bool { larger.at = time.Time{}; return larger.prepare(t.Context()) == nil })
+		} else if err := larger.prepare(t.Context()); err == nil || errors.As(err, new(outgrownError)) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
