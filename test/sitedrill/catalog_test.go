@@ -22,7 +22,7 @@ func TestCatalogChecksFindPlantedFaults(t *testing.T) {
 	broker, err := embedded.Start(embedded.Options{})
 	testenv.Must(t, err)
 	defer broker.Close()
-	s, err := twosites.Start(ctx, twosites.Options{Binary: rig.Binary(t), Dir: t.TempDir(), Broker: broker.Addresses[0], Nodes: 1, Paired: true})
+	s, err := twosites.Start(ctx, twosites.Options{Binary: rig.Binary(t), Dir: t.TempDir(), Broker: broker.Addresses[0], Nodes: 1, Tables: 1, Paired: true})
 	defer func() { testenv.Must(t, s.Close()) }()
 	testenv.Must(t, err)
 	o := &operator{Sites: s}
