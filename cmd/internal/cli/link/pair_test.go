@@ -1,6 +1,7 @@
 package link_test
 
 import (
+	"errors"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -194,4 +195,16 @@ func TestPairRefusesASiteThatItsWitnessDoesNotKnow(t *testing.T) {
 	l.Run("site pair paris rome --kafka k:1 --dry-run", app.ExitOK)
 	l.Rome.LinkProblems = []admin.LinkProblem{{Code: errcode.NotJoined, What: "it has not joined"}}
 	l.Run("site pair paris rome --kafka k:1 --dry-run", app.ExitPrecondition, "it has not joined")
+}
+
+func TestRevokingAllNeedsToKnowOfThePair(t *testing.T) {
+	l, reads := inStep(pairable(t), "paris"), 0
+	l.Paris.Access.Grants = append(l.Paris.Access.Grants, access.Grant{Principal: "eve", Role: access.Monitor})
+	clitest.Answer(l.Paris, admin.PairRoute, func(routes.Request, routes.None) (admin.PairAnswer, error) {
+		if reads++; reads == 2 { // the first has found the owner
+			return admin.PairAnswer{}, errors.New("the connection was reset")
+		}
+		return admin.PairAnswer{Pair: l.Paris.Paired}, nil
+	})
+	l.Run("security revoke eve --all", app.ExitFailed, "nothing was revoked", "the connection was reset")
 }

@@ -57,7 +57,12 @@ the access remains, or which it cannot ask with your contexts.`,
 			if err != nil {
 				return err
 			}
-			pair, _ := admin.PairOf(ctx, c) // App.Revoke reports a failure
+			var pair *admin.Pair
+			if *all { // the change depends on it
+				if pair, err = admin.PairOf(ctx, c); err != nil {
+					return fmt.Errorf("nothing was revoked, because it is unknown whether the cluster is in a pair: repeat the command: %w", err)
+				}
+			}
 			what, err := held.revoke(&change, *all, pair)
 			if err != nil {
 				return err
