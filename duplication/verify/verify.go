@@ -274,6 +274,9 @@ func (v *verifier) readFrontier(ctx context.Context, goals map[pair]goal) (reach
 	if v.reversed {
 		source, target = other, drive
 	}
+	if err := v.checkRepairable(source[0], target); err != nil {
+		return false, err
+	}
 	v.forget(source, target[0].Cluster)
 	v.others = otherSources(source, target)
 	v.limits = map[[2]int32]hlc.Timestamp{}
@@ -292,6 +295,18 @@ func (v *verifier) readFrontier(ctx context.Context, goals map[pair]goal) (reach
 		}
 	}
 	return reached, nil
+}
+
+// checkRepairable refuses a repair from a table that is not the origin of the target's rows. Tables are found by
+// their names, which a rename or swap changes at one cluster first.
+func (v *verifier) checkRepairable(source *export.Header, target []*export.Header) error {
+	for _, h := range target {
+		if from := h.Receives(source.Cluster); v.opts.Repair != nil && from != 0 && from != source.Table {
+			return fmt.Errorf("nothing was repaired: the target is a copy of the table with id %d, but the source's table of that name has id %d: "+
+				"wait until pegasus link status shows that the rename or resync has arrived", from, source.Table)
+		}
+	}
+	return nil
 }
 
 // forget leaves out what the source has got of the target, where no more of that comes: it says nothing about how far the source is.

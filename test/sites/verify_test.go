@@ -7,9 +7,12 @@ import (
 	"math/rand/v2"
 	"os"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -399,4 +402,24 @@ func (s *site) corrupt(peer *site, key []byte) {
 	v, _ := peer.stored(key)
 	v.Data = []byte("corrupt")
 	s.force(key, &v)
+}
+
+// While a rename or swap is on its way, one name stands for different tables at the two clusters.
+func TestRepairCopiesNothingFromAnotherTable(t *testing.T) {
+	other := &site{t: t, cluster: 1, table: 11, partitions: 1}
+	other.published.Store(1)
+	other.start(vfs.NewMem(), ".", time.Now)
+	other.load(200, 210, value)
+	_, b := seededPair(t, 1)
+	other.closed()
+	b.closed()
+	before := b.digest()
+	_, err := verify.Run(t.Context(), verify.Options{
+		Source: verify.Side{Reader: other.client, Table: other.table, Partitions: 1},
+		Target: verify.Side{Reader: b.client, Table: b.table, Partitions: b.partitions},
+		OneWay: true, Repair: b.client, Settle: time.Nanosecond, Patience: time.Second,
+	})
+	if err == nil || !strings.Contains(err.Error(), "nothing was repaired") || b.digest() != before {
+		t.Errorf("%v; the target has %d rows, and had %d", err, b.digest().Rows, before.Rows)
+	}
 }
