@@ -114,10 +114,13 @@ func (ws *witnesses) standsBy(k *link) bool { return k.StandsBy() && !ws.state.a
 // reported returns the links of a group that its writer still had when the witness last heard it. The writer of
 // a pair may drop a table while the standby is cut off, and the silence of that link is no loss of the site.
 func (ws *witnesses) reported(g *failoverGroup) []*link {
-	silence := func(k *link) time.Duration { return ws.lead.leases.site(k.Name).SilenceAtWitness() }
-	least := silence(slices.MinFunc(g.links, func(a, b *link) int { return cmp.Compare(silence(a), silence(b)) }))
+	sites := make([]*writelease.Site, len(g.links))
+	for i, k := range g.links {
+		sites[i] = ws.lead.leases.site(k.Name)
+	}
+	dropped := writelease.Dropped(sites)
 	return slices.DeleteFunc(slices.Clone(g.links), func(k *link) bool {
-		return ws.state.pair.Maintains(&k.LinkPart) && silence(k) > least+writelease.Every
+		return ws.state.pair.Maintains(&k.LinkPart) && dropped[ws.lead.leases.site(k.Name)]
 	})
 }
 

@@ -3,6 +3,7 @@ package writelease
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -205,8 +206,20 @@ func (s *Site) Unleased(k Link, now time.Time) string {
 // Unheard reports whether the peer has not asked for a lease for the length of one.
 func (s *Site) Unheard(k Link, now time.Time) bool { return now.Sub(s.heard) >= k.Length }
 
-// SilenceAtWitness returns for how long the witness had not heard the peer, in its last verdict.
-func (s *Site) SilenceAtWitness() time.Duration { return millis(s.verdict.PeerSilentMS) }
+// Dropped returns those of a peer's links that were missing from its last report to the witness. A link without
+// a verdict says nothing of that report.
+func Dropped(sites []*Site) map[*Site]bool {
+	least, dropped := int64(math.MaxInt64), map[*Site]bool{}
+	for _, s := range sites {
+		if !s.verdictAt.IsZero() {
+			least = min(least, s.verdict.PeerSilentMS)
+		}
+	}
+	for _, s := range sites {
+		dropped[s] = s.verdict.PeerSilentMS-Every.Milliseconds() > least
+	}
+	return dropped
+}
 
 // PeerLost says why this cluster and the witness take the peer for lost, "" if they do not.
 func (s *Site) PeerLost(k Link, now time.Time) string {

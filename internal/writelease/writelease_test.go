@@ -141,3 +141,15 @@ func TestFenceOutlivesLateReportsAndTheWitnessesDisk(t *testing.T) {
 	x.run(2, b)
 	x.wantWriter(true)
 }
+
+func TestLinkWithoutAVerdictDropsNoOther(t *testing.T) {
+	silent := func(ms int64) *Site {
+		s := new(Site)
+		s.FromWitness(Link{}, new(admin.WitnessReport), time.Now(), time.Now(), admin.WitnessVerdict{PeerSilentMS: ms})
+		return s
+	}
+	unasked, kept, gone := new(Site), silent(9000), silent(60_000)
+	if dropped := Dropped([]*Site{unasked, kept, gone}); dropped[unasked] || dropped[kept] || !dropped[gone] {
+		t.Errorf("without a verdict: %t, kept: %t, gone: %t", dropped[unasked], dropped[kept], dropped[gone])
+	}
+}
