@@ -17,8 +17,6 @@ import (
 const (
 	// readSoon replaces askPeersEvery for a second after a new answer: a new table takes several exchanges.
 	readSoon = 250 * time.Millisecond
-	// catalogPatience bounds one request. A catalog has a few MiB at most, and is sent only if it has changed.
-	catalogPatience = 5 * time.Second
 	// stepEvery is how often steps that wait are tried again, and retryFolder those that test a storage folder.
 	stepEvery   = 500 * time.Millisecond
 	retryFolder = 15 * time.Second
@@ -61,10 +59,10 @@ func (s *Service) readCatalog(ctx context.Context) (changed bool) {
 	if w == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, catalogPatience)
+	ctx, cancel := context.WithTimeout(ctx, pairing.Patience)
 	defer cancel()
 	asked, answer := s.opts.Now(), admin.CatalogAnswer{}
-	control, err := s.opts.PeerControl(metas, catalogPatience)
+	control, err := s.opts.PeerControl(metas, pairing.Patience)
 	if err == nil {
 		answer, err = admin.CatalogRoute.At(s.opts.ClusterID).With("known", known).Call(ctx, control, nil)
 	}
@@ -77,7 +75,7 @@ func (w *pairWatch) hear(answer admin.CatalogAnswer, asked time.Time, err error)
 		w.trouble = err.Error()
 		return
 	}
-	if w.asked, w.trouble = asked, ""; answer.Catalog != nil {
+	if w.asked, w.ahead, w.trouble = asked, asked.Sub(answer.Now), ""; answer.Catalog != nil {
 		w.peer = answer
 	}
 }

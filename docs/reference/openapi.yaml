@@ -3481,6 +3481,12 @@ components:
         fences:
           description: it has failed over, and awaits the failback
           type: boolean
+        history:
+          description: An owner's revisions in order, from the last one that the other cluster has confirmed. The newest may be missing.
+          items:
+            format: int64
+            type: integer
+          type: array
         owner:
           description: the latest owner that the cluster knows of
           type: string
@@ -3549,6 +3555,10 @@ components:
       properties:
         catalog:
           $ref: "#/components/schemas/Catalog"
+        now:
+          description: by the clock of the cluster that answers
+          format: date-time
+          type: string
         tag:
           description: identifies the content
           type: string

@@ -2,14 +2,16 @@ package admin
 
 import (
 	"encoding/json"
+	"time"
 
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 )
 
 // CatalogAnswer is what a cluster tells the other cluster of its pair.
 type CatalogAnswer struct {
-	Tag     string   `json:"tag"`               // identifies the content
-	Catalog *Catalog `json:"catalog,omitempty"` // absent if the caller has sent that tag
+	Tag     string    `json:"tag"`               // identifies the content
+	Catalog *Catalog  `json:"catalog,omitempty"` // absent if the caller has sent that tag
+	Now     time.Time `json:"now,omitzero"`      // by the clock of the cluster that answers
 }
 
 // Catalog is one cluster's copy of what a pair shares, and its progress.
@@ -32,6 +34,8 @@ type CatalogState struct {
 	Resigned bool   `json:"resigned,omitempty"` // it is that owner, and the writes have left it
 	Revision int64  `json:"revision,omitempty"` // rises with each of its own changes
 	Received int64  `json:"received,omitempty"` // the other cluster's revision that it has applied
+	// An owner's revisions in order, from the last one that the other cluster has confirmed. The newest may be missing.
+	History []int64 `json:"history,omitempty"`
 	// The latest dropped tables, oldest first.
 	Dropped []TableIdentity `json:"dropped,omitempty"`
 	// Backup schedules and feeds, by "schedule NAME" and "feed NAME".

@@ -143,12 +143,14 @@ func endedSince(known, all map[string]int64) map[string]bool {
 	return ended
 }
 
-// newlyEnded returns the rights that new records end here. A record does not if this cluster has revoked the same
-// right later, because what it has granted since is meant to replace that. Only while the clusters were apart do
-// their clocks decide which was later.
+// newlyEnded returns the rights that new records end here. A record does not if this cluster has surely revoked the
+// same right later, because what it has granted since is meant to replace that. In doubt the right ends.
 func (s *Site) newlyEnded(all map[string]int64) map[string]bool {
-	records := maps.Clone(all)
-	maps.DeleteFunc(records, func(record string, number int64) bool { return s.Revocations[s.recordOf(rightOf(record))] > number })
+	records, doubt := maps.Clone(all), max(s.Ahead, 0).Milliseconds()+Patience.Milliseconds()
+	maps.DeleteFunc(records, func(record string, number int64) bool {
+		own, repeated := s.Revocations[s.recordOf(rightOf(record))]
+		return repeated && min(own, s.Now.UnixMilli())-doubt > number
+	})
 	return endedSince(s.Revocations, records)
 }
 

@@ -27,5 +27,5 @@
 // created it accepts its writes.
 //
 // (pairing.P5) A pair begins only if neither cluster has had an owner, so a rebuilt cluster follows. A
-// catalog that is older than the one applied is ignored.
+// catalog is ignored if it does not continue the one applied.
 package pairing

@@ -105,7 +105,7 @@ func (s *Site) Configure(part admin.PairPart, adopt []int32) (*State, error) {
 		}
 	}
 	if s.Owns() && part.Terms != s.Terms {
-		next.Revision++
+		s.revise(next)
 	}
 	return next, nil
 }

@@ -34,9 +34,9 @@ func (s *Site) copyStep() *Step {
 		return nil
 	}
 	return &Step{Name: "copy the catalog", Run: func(_ Cluster, next *State) error {
-		next.Unsent = shorten(append(next.Unsent, unconfirmed(s.Pending, p.Received)...), s.Site)
+		next.Unsent = shorten(append(next.Unsent, unconfirmed(&s.CatalogState, p.Received)...), s.Site)
 		next.Owner, next.Term, next.Revision = p.Owner, p.Term, max(s.Revision, p.Received)
-		next.Resigned, next.Alone, next.Pending, next.LastDrop = false, false, nil, 0
+		next.Resigned, next.Alone, next.Pending, next.History, next.LastDrop = false, false, nil, nil, 0
 		next.Members, next.Dropped, next.Settings = members, p.Dropped, p.Settings
 		for name := range s.settings(&s.PairPart) {
 			if v, shared := p.Settings[name]; shared && s.Term == 0 { // the plan has listed it as overwritten

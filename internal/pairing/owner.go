@@ -89,11 +89,14 @@ func (s *Site) ownersRefusal() string {
 	if s.mayBeReplaced() {
 		return fmt.Sprintf("cluster %s may have taken over pair %s, because this one lacks a write lease: see pegasus site status", s.Remote, s.Name)
 	}
-	if s.Peer != nil && s.Peer.Received > s.Revision {
-		return rolledBack(s.Site, s.Remote)
+	if s.rolledBack() {
+		return lostChanges(s.Site, s.Remote)
 	}
 	return ""
 }
+
+// rolledBack reports whether the other cluster has a revision of this one that this one has lost.
+func (s *Site) rolledBack() bool { return s.Peer != nil && lacks(&s.CatalogState, s.Peer.Received) }
 
 // mayBeReplaced reports whether a strict fence allows the other cluster to have taken over by now.
 func (s *Site) mayBeReplaced() bool {
@@ -106,7 +109,7 @@ func (s *Site) mayBeReplaced() bool {
 	return s.Strict && !leased && s.LastDrop != 0 && (p == nil || p.Fences)
 }
 
-func rolledBack(owner, other string) string {
+func lostChanges(owner, other string) string {
 	return fmt.Sprintf("cluster %s has lost changes of the catalog that %s has, as after a start on old disks: fail over to %[2]s to keep them, "+
 		"or run pegasus site unpair --keep-links and pair the sites again", owner, other)
 }
@@ -164,7 +167,7 @@ func (s *Site) takesOver() (takes, alone bool) {
 func (s *Site) followed() *admin.Catalog {
 	p := s.agreed()
 	switch {
-	case p == nil || s.Owns() || p.Owner != s.Remote || p.Revision < s.Received:
+	case p == nil || s.Owns() || p.Owner != s.Remote || lacks(&p.CatalogState, s.Received):
 		return nil
 	case p.Resigned && s.Resigned && admin.Overrules(s.Term, s.ClusterID, p.Term, s.RemoteID):
 		return nil
@@ -183,7 +186,8 @@ func (s *Site) ownershipStep() *Step {
 	if p := s.agreed(); p != nil && p.Recovers && s.Owner == s.Remote {
 		// The owner gets this copy of its catalog as in a switchover.
 		return &Step{Name: "hand the catalog back", Run: func(_ Cluster, next *State) error {
-			next.Owner, next.Term, next.Revision, next.Resigned = s.Site, s.Term+1, s.Revision+1, true
+			s.beginTerm(next)
+			next.Resigned = true
 			return nil
 		}}
 	}
@@ -200,8 +204,8 @@ func (s *Site) ownershipStep() *Step {
 		if s.Peer != nil {
 			next.Term, next.Revision = max(next.Term, s.Peer.Term), max(next.Revision, s.Peer.Received)
 		}
-		next.Owner, next.Term, next.Revision, next.Resigned, next.Alone = s.Site, next.Term+1, next.Revision+1, false, alone
-		next.Unsent, next.Adopt = nil, nil
+		s.beginTerm(next)
+		next.Resigned, next.Alone, next.Unsent, next.Adopt = false, alone, nil, nil
 		s.reclaim(next)
 		s.enrol(next)
 		return nil

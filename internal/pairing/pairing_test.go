@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -222,5 +223,45 @@ func TestRemovedListRevokesOnlyThoseWithoutGrants(t *testing.T) {
 	next, err := s.Record(Request{After: after})
 	if err != nil || len(next.Revocations) != 1 || !strings.Contains(next.Pending[0].What, "take reader off the allowed users") {
 		t.Errorf("%+v, %v", next.CatalogState, err)
+	}
+}
+
+func TestClocksCannotHideALaterRevocation(t *testing.T) {
+	g, start := access.Grant{Principal: "eve", Role: access.Admin}, time.Unix(1_800_000_000, 0)
+	for _, ahead := range []time.Duration{-time.Hour, 0, 3 * time.Second, time.Hour} {
+		for _, repeatAfter := range []time.Duration{-time.Minute, -time.Second, time.Minute} {
+			s, far := owner(), owner()
+			s.Now, far.Now, far.ClusterID = start.Add(repeatAfter+ahead), start, 2
+			s.revoke(s.State, grantRight(g))
+			far.revoke(far.State, grantRight(g))
+			s.Policy.Grants, s.Peer, s.Now, s.Ahead = []access.Grant{g}, far.Catalog(), s.Now.Add(time.Hour), ahead
+			a := new(applied)
+			if err := s.Plan()[0].Run(a, s.Clone()); err != nil || (len(a.policy.Grants) == 1) != (repeatAfter > 0 && ahead >= 0) {
+				t.Errorf("a clock that is %s ahead, and a repeat after %s: %v, %v", ahead, repeatAfter, a.policy.Grants, err)
+			}
+		}
+	}
+}
+
+func TestLongOutageIsNoRollback(t *testing.T) {
+	s := owner()
+	var revisions []int64
+	revise := func(times int) {
+		for range times {
+			s.Now = time.Unix(int64(len(revisions)+1), 0)
+			s.revise(s.State)
+			revisions = append(revisions, s.Revision)
+		}
+	}
+	for _, confirmed := range []int{5, maxHistory + 10, maxHistory + 25} {
+		revise(confirmed + 10 - len(revisions))
+		s.History = confirm(&s.CatalogState, revisions[confirmed])
+		revise(3)
+		if i := slices.IndexFunc(revisions, func(r int64) bool { return lacks(&s.CatalogState, r) }); i >= 0 || len(s.History) > maxHistory {
+			t.Fatalf("revision %d of %d is taken for lost; the history has %d", i, len(revisions), len(s.History))
+		}
+	}
+	if !lacks(&s.CatalogState, s.Revision-1) {
+		t.Error("a foreign revision is not noticed after the outage")
 	}
 }

@@ -68,26 +68,26 @@ func (s *Site) ownerSteps() (steps []Step) {
 	}
 	if len(s.candidates(s.State)) > 0 && s.Refusal() == "" {
 		steps = append(steps, Step{Name: "add tables to the pair", Run: func(_ Cluster, next *State) error {
-			next.Revision++
+			s.revise(next)
 			s.enrol(next)
 			return nil
 		}})
 	}
 	p := s.agreed()
-	if p == nil || p.Owner != s.Site || p.Term != s.Term {
+	if p == nil || p.Owner != s.Site || p.Term != s.Term || s.rolledBack() {
 		return steps
 	}
 	steps = append(steps, s.acceptSteps(p)...)
-	far, pending := farTables(p), unconfirmed(s.Pending, p.Received)
+	far, pending, history := farTables(p), unconfirmed(&s.CatalogState, p.Received), confirm(&s.CatalogState, p.Received)
 	for _, m := range filter(s.Members, func(m Member) bool { return m.ID == 0 && far[m.Key].Copy == nil }) {
 		steps = append(steps, Step{Name: "forget table " + m.Name, Run: func(_ Cluster, next *State) error { next.abandon(m); return nil }})
 	}
 	renamed := len(pending) == 0 && slices.ContainsFunc(s.Members, func(m Member) bool { return m.Renamed })
-	if !s.Alone && len(pending) == len(s.Pending) && !renamed {
+	if !s.Alone && len(pending) == len(s.Pending) && slices.Equal(history, s.History) && !renamed {
 		return steps
 	}
 	return append(steps, Step{Name: "note what has arrived", Chore: true, Run: func(_ Cluster, next *State) error {
-		if next.Pending, next.Alone = pending, false; p.Received >= s.LastDrop {
+		if next.Pending, next.History, next.Alone = pending, history, false; p.Received >= s.LastDrop {
 			next.LastDrop = 0
 		}
 		for i, m := range next.Members {
@@ -95,8 +95,4 @@ func (s *Site) ownerSteps() (steps []Step) {
 		}
 		return nil
 	}})
-}
-
-func unconfirmed(changes []admin.CatalogChange, received int64) []admin.CatalogChange {
-	return filter(changes, func(c admin.CatalogChange) bool { return c.Revision > received })
 }

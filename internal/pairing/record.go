@@ -67,7 +67,7 @@ func (r *recorder) finish() error {
 	if why := r.Refusal(); why != "" {
 		return fmt.Errorf("cannot %s: %s", r.changes[0], why)
 	}
-	r.next.Revision++
+	r.revise(r.next)
 	r.After.enrol(r.next)
 	for _, what := range r.changes {
 		r.next.Pending = append(r.next.Pending, admin.CatalogChange{Revision: r.next.Revision, Time: r.Now.UTC(), By: r.By, What: what})
@@ -140,7 +140,7 @@ func (r *recorder) member(m *Member, t, after *Table) {
 		if r.next.forget(m.Key); m.listed() {
 			r.next.Dropped = append(r.next.Dropped, m.TableIdentity)
 			if k := r.link(t); k != nil && k.Serving() && !k.Fences() {
-				r.next.LastDrop = r.Revision + 1
+				r.next.LastDrop = r.Revision + 1 // no later than the revision of this change
 			}
 			r.change("drop table %s", t.Name)
 		}

@@ -30,6 +30,8 @@ type Site struct {
 	// or else when this leader began.
 	Peer  *admin.Catalog
 	Asked time.Time
+	// Ahead is how far this cluster's clock was ahead of the other one's then, give or take Patience.
+	Ahead time.Duration
 	// PeerError says why the last request has failed, "" if it has not.
 	PeerError string
 	// Failures says why steps have failed, by their names.
@@ -53,6 +55,8 @@ type Table struct {
 }
 
 const (
+	// Patience bounds the request for a catalog, which has a few MiB at most, and is sent only if it has changed.
+	Patience = 5 * time.Second
 	// hearsay is for how long an answer describes the present. It is below the shortest write lease.
 	hearsay = 4 * time.Second
 	// silence is how long a new writer waits for the last catalog of an owner that it has not fenced off.

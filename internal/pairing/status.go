@@ -27,9 +27,9 @@ func (s *Site) Status() *admin.Pair {
 	}
 	out.Problems = append(out.Problems, p.Problems...)
 	confirmed := s.Received == p.Revision
-	if out.Pending = unconfirmed(p.Pending, s.Received); s.Owns() {
+	if out.Pending = unconfirmed(&p.CatalogState, s.Received); s.Owns() {
 		out.Unsent = slices.Concat(p.Unsent, out.Pending)
-		out.Pending, confirmed = unconfirmed(s.Pending, p.Received), p.Received == s.Revision
+		out.Pending, confirmed = unconfirmed(&s.CatalogState, p.Received), p.Received == s.Revision
 	}
 	out.InStep = confirmed && out.Owner != "" && p.Owner == s.Owner && p.Term == s.Term && p.Settled && s.settled(plan) && len(out.Problems) == 0
 	return out
@@ -73,12 +73,12 @@ func (s *Site) disagreements() []string {
 	case p == nil:
 	case p.Terms != s.Terms:
 		return []string{"the clusters have different settings for the pair, so only revocations travel: repeat pegasus site pair, or pegasus link apply --all"}
-	case s.Owns() && p.Received > s.Revision:
-		return []string{rolledBack(s.Site, s.Remote)}
-	case s.ownedThere(p) && s.Received > p.Revision, p.Term == 0 && s.Owner == s.Remote:
-		return []string{rolledBack(s.Remote, s.Site)}
+	case s.Owns() && s.rolledBack():
+		return []string{lostChanges(s.Site, s.Remote)}
+	case s.ownedThere(p) && lacks(&p.CatalogState, s.Received), p.Term == 0 && s.Owner == s.Remote:
+		return []string{lostChanges(s.Remote, s.Site)}
 	case s.Term == 0 && p.Owner == s.Site:
-		return []string{rolledBack(s.Site, s.Remote)}
+		return []string{lostChanges(s.Site, s.Remote)}
 	case s.Owns() && s.Refusal() != "", s.divided() != "":
 		return []string{s.Refusal()}
 	}

@@ -43,7 +43,8 @@ func (s *Site) acceptSteps(p *admin.Catalog) (steps []Step) {
 					return ErrLater // the offer is outdated
 				}
 				id := admin.TableIdentity{Key: t.Key, Link: s.freeLinkName(next, t.Name)}
-				next.Members, next.Revision = append(next.Members, Member{TableIdentity: id, Name: t.Name, Home: s.Remote, Joining: true}), s.Revision+1
+				next.Members = append(next.Members, Member{TableIdentity: id, Name: t.Name, Home: s.Remote, Joining: true})
+				s.revise(next)
 				return nil
 			}})
 		}

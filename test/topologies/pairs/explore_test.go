@@ -274,9 +274,9 @@ func TestFailoverKeepsATableThatTheWriterHasLost(t *testing.T) {
 		w := newWorld(kind{strict: true, tables: tables})
 		old := w.sites[0]
 		w = w.take(t, "create at 1; settle at 2")
-		w.sites[0] = old.clone(w) // on old disks, and with enough changes that the standby follows
+		w.sites[0] = old.clone(w) // on old disks, with a history that was too full to show the gap
 		w.sites[0].state = old.state.Clone()
-		w.sites[0].state.Revision += 10
+		w.sites[0].state.Revision += 1000
 		w.settle()
 		if tables != "" { // the failover leaves the lost table out
 			w = w.take(t, "fail over at 2")
@@ -308,6 +308,37 @@ func TestGrantAfterARepeatedRevocationStays(t *testing.T) {
 		for _, s := range newWorld(kinds[0]).take(t, history).sites {
 			if slices.Contains(s.policy.Grants, grant) != stays {
 				t.Errorf("%s: %s", history, s.describe())
+			}
+		}
+	}
+}
+
+func TestOwnerOnOldDisksNeverRevertsTheStandby(t *testing.T) {
+	lost := []string{"set an env at 1", "add or remove a schedule and a feed at 1", "remove the list at 1", "create at 1"}
+	for _, unconfirmed := range []bool{false, true} { // when the disks were copied
+		for _, change := range lost {
+			for changes := range 4 {
+				w := newWorld(kinds[2])
+				if unconfirmed {
+					w = w.take(t, "set an env at 1")
+				}
+				old := w.sites[0]
+				w = w.take(t, change+"; settle at 2")
+				want := w.sites[1].facts()
+				w.sites[0] = old.clone(w)
+				for range changes {
+					w = w.next("on old disks")
+					actions[parse("set an env at 1")[0]/2].do(w.sites[0])
+				}
+				w.settle()
+				owner, standby := w.sites[0], w.sites[1]
+				if !maps.Equal(standby.facts(), want) || !strings.Contains(standby.describe(), "has lost changes") || owner.view().Refusal() == "" {
+					t.Fatalf("%s, and %d changes on old disks: %s", change, changes, standby.describe())
+				}
+				w = w.take(t, "fail over at 2; fail back at 1")
+				if unsent := w.sites[1].view().Status().Unsent; len(unsent) < changes {
+					t.Errorf("%s: %d changes on old disks, and unsent %v", change, changes, unsent)
+				}
 			}
 		}
 	}
