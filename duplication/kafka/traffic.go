@@ -9,8 +9,10 @@ const (
 	// calmInterval replaces metadataInterval while a topic's requests succeed, which shows that its leaders
 	// are known. A node has a client for each topic, so the refreshes would be most of its idle requests.
 	calmInterval = 20 * time.Second
-	// evidenceFor is how long a request's outcome counts, and after which one without an outcome is slow.
+	// evidenceFor is how long a failure counts, and after which a request without an outcome is slow.
 	evidenceFor = 3 * time.Second
+	// successFor is how long a success counts. It exceeds the pauses of an idle table that publishes with its cuts.
+	successFor = 8 * time.Second
 )
 
 // traffic is how a topic's produces and fetches have fared lately. It is safe for concurrent use.
@@ -48,5 +50,5 @@ func (t *traffic) calm() bool {
 			return false
 		}
 	}
-	return time.Since(t.succeeded) < evidenceFor && time.Since(t.failed) > evidenceFor
+	return time.Since(t.succeeded) < successFor && time.Since(t.failed) > evidenceFor
 }

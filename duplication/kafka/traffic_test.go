@@ -25,5 +25,8 @@ func TestTrafficIsCalmOnlyWhileAllRequestsSucceed(t *testing.T) {
 		end()
 		expect("after a failure", maxPause, false)
 		expect("later", evidenceFor, true)
+		if time.Sleep(7 * time.Second); !seen.calm() {
+			t.Error("not calm between two cuts")
+		}
 	})
 }
