@@ -188,9 +188,14 @@ func (g *group) each(do func(*member) error) map[string]error {
 	for _, m := range members {
 		m.resumed, m.State.Began, m.working = m.resumed || g.resumed, g.State.Began, true
 	}
+	checks := newGate(g.Site.Action == KindSwitchover && !g.resumed) // after an interruption, clients may be waiting
 	for _, m := range members {
 		run := func() {
+			m.checked = checks.enter()
 			err := do(m)
+			if m.checked(); err != nil { // the others would wait for the same timeout in turn
+				checks.open()
+			}
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			if m.working = false; err != nil {

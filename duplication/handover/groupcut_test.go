@@ -1,10 +1,12 @@
 package handover
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -102,4 +104,46 @@ func TestSwitchoverOfAGroupNeedsOneCut(t *testing.T) {
 			t.Errorf("the writes paused for %s", j.State.Site.Links["0"].Switchover.Gap)
 		}
 	})
+}
+
+// slowSites count the requests for links that are under way.
+type slowSites struct {
+	*cutSites
+	under, most *atomic.Int32
+	err         error
+}
+
+type slowControl struct {
+	Control
+	all slowSites
+}
+
+func (s slowSites) Control(r admin.Remote) Control { return slowControl{s.site(r), s} }
+
+func (c slowControl) Link(ctx context.Context, name string) (admin.Link, error) {
+	c.all.mu.Lock()
+	c.all.most.Store(max(c.all.most.Load(), c.all.under.Add(1)))
+	c.all.mu.Unlock()
+	time.Sleep(10 * time.Millisecond)
+	c.all.under.Add(-1)
+	k, err := c.Control.Link(ctx, name)
+	return k, cmp.Or(c.all.err, err)
+}
+
+func TestLinksOfASwitchoverAreCheckedInTurnUntilOneFails(t *testing.T) {
+	for _, failure := range []error{nil, admin.ErrUnreachable} {
+		synctest.Test(t, func(t *testing.T) {
+			s, site := slowSites{&cutSites{links: map[string]*pair{}}, new(atomic.Int32), new(atomic.Int32), failure}, &SiteSpec{Action: KindSwitchover}
+			for i := range 20 {
+				name, p := fmt.Sprint(i), newPair()
+				p.a.link.Name, p.a.link.Table, p.b.link.Name, p.b.link.Table = name, name, name, name
+				s.links[name], site.Links = p, append(site.Links, name)
+			}
+			j, began := &Job{Kind: KindSite, Spec: Spec{To: "b", Site: site}, Here: s.links["0"].b.self, Network: s, Journal: &journal{}}, time.Now()
+			_, err := j.PlanSite(t.Context(), true)
+			if failure == nil && (err != nil || s.most.Load() != checkersAtOnce) || failure != nil && (err == nil || time.Since(began) > 20*time.Millisecond) {
+				t.Errorf("with %v: %d at once, for %s: %v", failure, s.most.Load(), time.Since(began), err)
+			}
+		})
+	}
 }

@@ -106,6 +106,8 @@ type Job struct {
 	lastErr error
 	// group is the job of KindSite that this one is a part of, or nil.
 	group *group
+	// checked lets another link of the group begin its checks.
+	checked func()
 }
 
 // ErrRestarted is wrapped by the error of a switchover that was restarted before it changed anything.

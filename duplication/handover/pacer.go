@@ -2,6 +2,7 @@ package handover
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -45,5 +46,33 @@ func (p *pacer) done() {
 	if p.polls {
 		<-p.group.pollers
 		p.polls = false
+	}
+}
+
+// checkersAtOnce links of a switchover are checked at a time. No client waits for that, and the requests of all
+// links at once could cost a busy node the leadership of its control plane, and so restart the job.
+const checkersAtOnce = 4
+
+// gate admits checkersAtOnce links at a time, until it is opened.
+type gate struct {
+	inside, opened chan struct{}
+	open           func()
+}
+
+func newGate(limits bool) *gate {
+	g := &gate{inside: make(chan struct{}, checkersAtOnce), opened: make(chan struct{})}
+	if g.open = sync.OnceFunc(func() { close(g.opened) }); !limits {
+		g.open()
+	}
+	return g
+}
+
+// enter waits for a link's turn. leave may be called more than once.
+func (g *gate) enter() (leave func()) {
+	select {
+	case g.inside <- struct{}{}:
+		return sync.OnceFunc(func() { <-g.inside })
+	case <-g.opened:
+		return func() {}
 	}
 }

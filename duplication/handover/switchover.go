@@ -172,7 +172,7 @@ func (s *switchover) switched() bool {
 func (s *switchover) options() Options {
 	var checked, drained func(context.Context) error
 	if s.group != nil {
-		checked = func(ctx context.Context) error { return s.group.checks.await(ctx, s.Link) }
+		checked = func(ctx context.Context) error { s.checked(); return s.group.checks.await(ctx, s.Link) }
 		drained = func(ctx context.Context) error { return s.group.drains.await(ctx, s.Link) }
 	}
 	return Options{
