@@ -56,3 +56,14 @@ func TestSwitchoverAsksForOneCut(t *testing.T) {
 	turn(`{"turn":"leaving","if":["leaving"],"run":"b"}`, false)
 	c.refused("POST", "/api/v1/links/u/turn", ask, 409, "another switchover")
 }
+
+func TestStreamHasOnlyCutsUntilAFreshLinkSharesIt(t *testing.T) {
+	c := newLinkCluster(t)
+	consistent := outbound("k", "rome", `,"cut_every_ms":5000`)
+	c.ok("PUT", "/api/v1/links", set(rome, consistent))
+	alone := c.table("u").Streams[0].OnlyCuts
+	c.ok("PUT", "/api/v1/links", set(rome+","+oslo, consistent, outbound("f", "oslo", "")))
+	if shared := c.table("u").Streams; !alone || len(shared) != 1 || shared[0].OnlyCuts {
+		t.Errorf("alone: %t, shared: %+v", alone, shared)
+	}
+}

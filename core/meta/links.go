@@ -436,6 +436,7 @@ func (e *linkEdit) stream(t *metaapi.Table, name string, users []*link) (metaapi
 		s.RetainSeconds = longest(s.RetainSeconds, k.Stream.RetainSeconds)
 		s.CutEveryMS = oftenest(s.CutEveryMS, k.Stream.CutEveryMS)
 	}
+	s.OnlyCuts = e.tx.state().version.Acknowledged >= metaapi.Version4 && !slices.ContainsFunc(users, func(k *link) bool { return k.Stream.CutEveryMS == 0 })
 	s.Generation = e.generation(t, &s)
 	return s, done
 }

@@ -118,6 +118,9 @@ func (g *Group) Barrier(b Barrier, done func(Place, error)) {
 		return
 	}
 	g.host.clock.Push(b.Time)
+	if g.host.spreadsTicks.Load() && ticksWithCuts(&g.meta.Load().table) {
+		g.tickStreams()
+	}
 	record := storedCut{Cut: stream.Cut{ID: b.Cut, Time: b.Time}, Checkpoint: b.Checkpoint}
 	if b.Checkpoint {
 		record.KeepUntil = hlc.Of(g.host.opts.Wall().Add(b.Keep))

@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -173,6 +174,16 @@ func (t *streamTracker) beginTick(state *metadata, at tickTime) ([]mutation.Muta
 	}
 	t.ticking, t.tickedAt, t.idleSince = true, now, now
 	return muts, true
+}
+
+// idleFor returns the nanoseconds since the last tick entry.
+func (t *streamTracker) idleFor(now int64) int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.tickedAt == 0 {
+		return math.MaxInt64
+	}
+	return now - t.tickedAt
 }
 
 // oldestHeld caches the timestamp of the first entry that a stream still needs.

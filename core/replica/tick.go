@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -32,6 +33,9 @@ const (
 	// tickSlots is the number of parts of maintainEvery. A standby, whose ticks close no client's write, has
 	// one in standbySlots: with the age of a report, its lag stays below the 3 s that a link's status notes.
 	tickSlots, standbySlots = 5, 9
+	// uncutNanos is how long a table that ticks with its cuts waits for one. It exceeds their default interval, and
+	// with a slot stays well below the 10 s after which a target calls its source silent.
+	uncutNanos = int64(5500 * time.Millisecond)
 )
 
 // spreadTicks proposes the tick entries in place of StepMaintain while the node has many replicas.
@@ -45,7 +49,7 @@ func (h *Host) spreadTicks(ctx context.Context) error {
 		}
 		slot++
 		for _, g := range groups {
-			if ticksIn(&g.meta.Load().table, slot) {
+			if ticksIn(&g.meta.Load().table, slot, g.streams.idleFor(h.opts.Mono())) {
 				g.tickStreams()
 			}
 		}
@@ -53,12 +57,23 @@ func (h *Host) spreadTicks(ctx context.Context) error {
 }
 
 // ticksIn gives all partitions of a table the same slots, because they share requests to Kafka.
-func ticksIn(t *metaapi.Table, slot int) bool {
+func ticksIn(t *metaapi.Table, slot int, idleNanos int64) bool {
 	period := tickSlots
-	if t.ReadOnly != "" && len(t.Inbound) > 0 && !t.Turn.Leaves() {
+	switch {
+	case ticksWithCuts(t):
+		if idleNanos < uncutNanos {
+			return false
+		}
+	case t.ReadOnly != "" && len(t.Inbound) > 0 && !t.Turn.Leaves():
 		period = standbySlots
 	}
 	return (slot+int(t.ID))%period == 0
+}
+
+// ticksWithCuts reports whether a node with many replicas puts a table's tick entries before its barriers. They
+// then share a sync and a request to Kafka, and a consistent point has a fresh closed timestamp.
+func ticksWithCuts(t *metaapi.Table) bool {
+	return len(t.Streams) > 0 && !slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool { return !s.OnlyCuts })
 }
 
 // tickStreams proposes a tick entry if one is due.

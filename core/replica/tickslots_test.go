@@ -1,9 +1,12 @@
 package replica
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestTicksOfManyTablesAreSpreadEvenly(t *testing.T) {
@@ -15,12 +18,13 @@ func TestTicksOfManyTablesAreSpreadEvenly(t *testing.T) {
 	}{
 		"writer":     {metaapi.Table{Inbound: in}, tickSlots},
 		"standby":    {metaapi.Table{Inbound: in, ReadOnly: "why"}, standbySlots},
+		"uncut":      {metaapi.Table{Inbound: in, ReadOnly: "why", Streams: []metaapi.Stream{{OnlyCuts: true}}}, tickSlots},
 		"switchover": {metaapi.Table{Inbound: in, ReadOnly: "why", Turn: metaapi.TurnLeaving}, tickSlots},
 	} {
 		ticked := map[int32]bool{}
 		for slot := range c.period {
 			for c.table.ID = range tables {
-				if ticksIn(&c.table, slot) {
+				if ticksIn(&c.table, slot, uncutNanos) {
 					ticked[c.table.ID] = true
 				}
 			}
@@ -29,4 +33,31 @@ func TestTicksOfManyTablesAreSpreadEvenly(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestOnlyTablesWithoutOtherReadersWaitForTheirCuts(t *testing.T) {
+	cut, fresh := metaapi.Stream{OnlyCuts: true}, metaapi.Stream{}
+	for name, streams := range map[string][]metaapi.Stream{"none": nil, "fresh": {fresh}, "both": {cut, fresh}, "cut": {cut}} {
+		if ticksIn(&metaapi.Table{Streams: streams}, 0, uncutNanos-1) == (name == "cut") {
+			t.Errorf("streams: %s", name)
+		}
+	}
+}
+
+func TestCutOfManyTablesHasAFreshClosedTimestamp(t *testing.T) {
+	c := newCluster(t, 1)
+	c.table = publishing(`{"name":"kafka/a","generation":1,"only_cuts":true}`)
+	c.create(1)
+	g, cuts := c.leader(), 0
+	testenv.Await(t, "a tick entry before a barrier", func() bool { // one that follows another too soon is left out
+		cuts++
+		at, err := g.Clock()
+		testenv.Must(t, err)
+		g.host.spreadsTicks.Store(true)
+		place, err := logBarrier(g, Barrier{Cut: fmt.Sprint("c", cuts), Time: at + 1000, Hold: MaxHold})
+		testenv.Must(t, err)
+		testenv.Must(t, release(g, fmt.Sprint("c", cuts), true))
+		h, err := mutation.ParseHeader(read(t, g, place.Index-1)[0].Data)
+		return err == nil && h.Closed > at+1000
+	})
 }

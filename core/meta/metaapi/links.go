@@ -27,6 +27,8 @@ type Stream struct {
 	// CutEveryMS is the interval of the consistent cuts (stream.KindCut) that the stream needs, 0 =
 	// none. A table is cut at the shortest interval of its streams.
 	CutEveryMS int64 `json:"cut_every_ms,omitempty"`
+	// OnlyCuts is set if all its readers advance from cut to cut, so that closed timestamps in between are of no use.
+	OnlyCuts bool `json:"only_cuts,omitempty"`
 	// Standing marks a standalone stream, such as a log archive. It belongs to no link, and stays
 	// until it is removed by name.
 	Standing bool `json:"standing,omitempty"`
