@@ -3,10 +3,12 @@ package linker
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"iter"
+	"net/http"
 	"slices"
 	"time"
 
@@ -38,16 +40,30 @@ func (l *Linker) follow(link applier.Job) func(context.Context, *stream.Load) (b
 		}
 		followed := &intake.Followed{Link: link.Link, Load: from.ID, Timetag: from.Timetag, Content: from.Sum}
 		control := l.opts.Control(followTimeout) // with the credentials of the current security.mode
-		j, err := control.CreateJob(ctx, followed.JobID(link.Table), intake.FollowKind, intake.Spec{From: from.From, Table: link.TableName, Follow: followed})
-		var refused *admin.RefusedError
-		switch {
-		case errors.As(err, &refused) && refused.Code == string(wire.ErrInvalidParameters):
-			return false, fmt.Errorf("%w: %w", applier.ErrNoLoad, err)
-		case err == nil && j.Ended() && j.Phase != string(job.Done):
+		j, err := followingJob(ctx, control, followed.JobID(link.Table), intake.Spec{From: from.From, Table: link.TableName, Follow: followed})
+		if err == nil && j.Ended() && j.Phase != string(job.Done) {
 			return false, fmt.Errorf("%w: job %s: %s", applier.ErrNoLoad, j.ID, j.Why)
 		}
 		return err == nil && j.Ended(), err
 	}
+}
+
+// followingJob returns the job of a followed load, which it creates if there is none. The job may have been
+// created under an earlier name of the table: a pair renames tables that have links.
+func followingJob(ctx context.Context, control *admin.HTTP, id string, spec intake.Spec) (admin.Job, error) {
+	j, err := control.CreateJob(ctx, id, intake.FollowKind, spec)
+	refused, is := errors.AsType[*admin.RefusedError](err)
+	if !is || refused.Code != string(wire.ErrInvalidParameters) {
+		return j, err
+	}
+	var earlier intake.Spec
+	switch j, err = control.Job(ctx, id); {
+	case err != nil && !admin.Refused(err, http.StatusNotFound):
+		return j, err
+	case json.Unmarshal(j.Spec, &earlier) == nil && earlier.Follow != nil && *earlier.Follow == *spec.Follow:
+		return j, nil
+	}
+	return j, fmt.Errorf("%w: %w", applier.ErrNoLoad, refused)
 }
 
 // followTimeout bounds a request to the control plane.
