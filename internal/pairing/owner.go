@@ -1,6 +1,7 @@
 package pairing
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -110,8 +111,8 @@ func (s *Site) mayBeReplaced() bool {
 }
 
 func lostChanges(owner, other string) string {
-	return fmt.Sprintf("cluster %s has lost changes of the catalog that %s has, as after a start on old disks: fail over to %[2]s to keep them, "+
-		"or run pegasus site unpair --keep-links and pair the sites again", owner, other)
+	return fmt.Sprintf("cluster %s has lost changes of the catalog that %s has, as after a start on old disks: to keep them, "+
+		"run pegasus site failover --force at %[2]s; otherwise run pegasus site unpair --keep-links and pair the sites again", owner, other)
 }
 
 // resigns reports whether this owner has been replaced, or has handed all writes over.
@@ -157,6 +158,8 @@ func (s *Site) takesOver() (takes, alone bool) {
 		return joined && s.awaitsCatalog() && s.Now.Sub(s.Asked) > silence, false
 	case p == nil || s.ownedThere(p):
 		return false, false
+	case p.Owner == s.Site && p.Term > s.Term: // that cluster is about to hand the catalog back
+		return false, false
 	case s.followed() != nil:
 		return s.Term == p.Term && s.Received == p.Revision && s.Owner == s.Remote, false
 	}
@@ -175,6 +178,12 @@ func (s *Site) followed() *admin.Catalog {
 	return p
 }
 
+// forgottenThere reports whether the owner is back on disks from a time when it did not own the catalog. It has
+// then made no changes of its own, so nothing needs an operator's choice.
+func (s *Site) forgottenThere(p *admin.Catalog) bool {
+	return p.Term != 0 && p.Term < s.Term && !s.ownedThere(p)
+}
+
 // ownershipStep returns the change of ownership that is due, or nil.
 func (s *Site) ownershipStep() *Step {
 	if s.Owns() {
@@ -183,7 +192,7 @@ func (s *Site) ownershipStep() *Step {
 		}
 		return &Step{Name: "give up the catalog", Run: func(_ Cluster, next *State) error { next.Resigned = true; return nil }}
 	}
-	if p := s.agreed(); p != nil && p.Recovers && s.Owner == s.Remote {
+	if p := s.agreed(); p != nil && s.Owner == s.Remote && (p.Recovers || s.forgottenThere(p)) {
 		// The owner gets this copy of its catalog as in a switchover.
 		return &Step{Name: "hand the catalog back", Run: func(_ Cluster, next *State) error {
 			s.beginTerm(next)
@@ -217,6 +226,9 @@ func (s *Site) ownershipStep() *Step {
 func (s *State) MayHandOver(peer *admin.Catalog) error {
 	if !s.Owns() || peer == nil && len(s.Pending) == 0 {
 		return nil
+	}
+	if peer != nil && lacks(&s.CatalogState, peer.Received) { // it may not know of all tables
+		return errors.New(lostChanges(s.Site, s.Remote))
 	}
 	far := farTables(peer)
 	for _, m := range s.Members {

@@ -265,3 +265,13 @@ func TestLongOutageIsNoRollback(t *testing.T) {
 		t.Error("a foreign revision is not noticed after the outage")
 	}
 }
+
+func TestRevisionsOfAClockThatWasAheadAreNotRepeated(t *testing.T) {
+	s, lost := owner(), owner()
+	s.Revision, lost.Revision = 1<<50, 1<<50
+	lost.Now, s.Now = time.UnixMilli(1_800_000_000_100), time.UnixMilli(1_800_000_060_200)
+	lost.revise(lost.State)
+	if s.revise(s.State); !lacks(&s.CatalogState, lost.Revision) {
+		t.Errorf("both have revision %d", s.Revision)
+	}
+}

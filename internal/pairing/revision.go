@@ -15,7 +15,9 @@ const maxHistory = 1000
 // revise gives the catalog its next revision.
 func (s *Site) revise(next *State) {
 	last := next.Revision
-	next.Revision = max(last+1, s.Now.UnixMilli())
+	if next.Revision = s.Now.UnixMilli(); next.Revision <= last { // a clock was ahead: a step of one would repeat lost revisions
+		next.Revision = last + 1 + next.Revision&1023
+	}
 	switch n := len(next.History); {
 	case n == 0:
 		next.History = []int64{last, next.Revision}

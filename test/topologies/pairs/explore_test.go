@@ -2,6 +2,7 @@
 package pairs
 
 import (
+	"cmp"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -339,6 +340,33 @@ func TestOwnerOnOldDisksNeverRevertsTheStandby(t *testing.T) {
 				if unsent := w.sites[1].view().Status().Unsent; len(unsent) < changes {
 					t.Errorf("%s: %d changes on old disks, and unsent %v", change, changes, unsent)
 				}
+			}
+		}
+	}
+}
+
+func TestOldDisksOfAnyEarlierRoleNeverRevertTheStandby(t *testing.T) {
+	history := strings.Split("set an env at 1; switch at 2; hear at 1; settle at 2; set an env at 2; settle at 2; switch at 1; hear at 2; settle at 2; "+
+		"set an env at 1; create at 1; add or remove a schedule and a feed at 1; settle at 2", "; ")
+	for copied := range len(history) - 3 {
+		for writer := range 2 {
+			w := newWorld(kinds[2])
+			var old *site
+			for i, step := range history {
+				if i == copied {
+					old = w.sites[0]
+				}
+				w = cmp.Or(w.after(parse(step)[0]), w)
+			}
+			want := w.sites[1].facts()
+			w.sites[0] = old.clone(w)
+			w.settle()
+			w.sites[writer].switchOver(1)
+			w.settle()
+			returned, kept := w.sites[0], w.sites[1]
+			cured := maps.Equal(returned.facts(), want)
+			if !maps.Equal(kept.facts(), want) || !cured && !strings.Contains(kept.describe(), "has lost changes") {
+				t.Errorf("disks from before %q (%d), and writer %d: %s\nand %s", history[copied], copied, writer+1, kept.describe(), returned.describe())
 			}
 		}
 	}
