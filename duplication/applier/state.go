@@ -51,7 +51,7 @@ var (
 	ErrNoLoad = errors.New("this cluster cannot ingest the load from that location")
 )
 
-// silentAfter is how long a source may say nothing. One that is idle says so every second.
+// silentAfter is how long a source may say nothing. One that is idle says so every second, or with each cut.
 const silentAfter = 10 * time.Second
 
 // Status is what an applier says of itself.

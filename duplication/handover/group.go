@@ -188,7 +188,7 @@ func (g *group) each(do func(*member) error) map[string]error {
 	for _, m := range members {
 		m.resumed, m.State.Began, m.working = m.resumed || g.resumed, g.State.Began, true
 	}
-	checks := newGate(g.Site.Action == KindSwitchover && !g.resumed) // after an interruption, clients may be waiting
+	checks := newGate(g.Site.Action == KindSwitchover && (!g.resumed || g.State.Step == stepChecking)) // else clients may be waiting
 	for _, m := range members {
 		run := func() {
 			m.checked = checks.enter()

@@ -35,6 +35,8 @@ type SwitchoverReport struct {
 // ErrNoDirection is wrapped if both clusters accept writes and Spec.To is empty.
 var ErrNoDirection = errors.New("both clusters accept writes")
 
+const stepChecking = "checking"
+
 type switchover struct {
 	*Job
 	source, target *Site
@@ -46,7 +48,7 @@ func (s *switchover) steps() ([]step, func(context.Context) error) {
 		do = s.openBoth
 	}
 	return []step{
-		{name: "checking", what: "checking the lag of both directions", do: s.check},
+		{name: stepChecking, what: "checking the lag of both directions", do: s.check},
 		{name: "switching", what: "moving the writes", do: do, decided: true, retried: true},
 	}, s.reload
 }
