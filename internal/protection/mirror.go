@@ -91,7 +91,8 @@ func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix st
 	case r.State != admin.RecoverableOK && r.State != admin.RecoverableIncomplete:
 		problem, fix = "cannot restore the latest writes: "+r.Why, v.backUpTo(origin)
 	case own.Base == nil:
-		if r.State, problem = admin.RecoverableNeedsBackup, "has no backup of it yet: "+job.Why; !job.copying() && job.Retrying() {
+		overdue := theirs.Base != nil && d.Checked.Sub(theirs.Base.Completed) > limit // a new backup has the job compare the folders
+		if r.State, problem = admin.RecoverableNeedsBackup, "has no backup of it yet: "+job.Why; !job.copying() && (job.Retrying() || overdue) {
 			fix = v.backUpTo(origin)
 		}
 		r.Why = "the mirror has no backup of the table yet"

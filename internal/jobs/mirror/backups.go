@@ -43,7 +43,7 @@ func (r *run) followBackups(ctx context.Context, m, metered store.Mirror) error 
 		skipped: map[manifest.ID]error{}, locked: map[manifest.ID]bool{},
 	}
 	var present recognizers
-	var seen []manifest.ID
+	var seen, kept []manifest.ID // of the origin and of the mirror
 	var due time.Time
 	for {
 		if err := present.check(ctx, &m); err != nil {
@@ -53,18 +53,34 @@ func (r *run) followBackups(ctx context.Context, m, metered store.Mirror) error 
 		if err != nil {
 			return err
 		}
-		if time.Now().After(due) || !slices.Equal(ids, seen) {
+		own, err := m.To.Backups(ctx)
+		if err != nil {
+			return err
+		}
+		lost := func(id manifest.ID) bool { _, found := slices.BinarySearch(own, id); return !found }
+		if time.Now().After(due) || !slices.Equal(ids, seen) || slices.ContainsFunc(kept, lost) {
 			clear(b.skipped)
 			again, err := b.catchUp(ctx)
 			if err != nil {
 				return err
 			}
-			seen, due = ids, time.Now().Add(again)
+			seen, kept, due = ids, b.held(), time.Now().Add(again)
 		}
 		if err := retry.Sleep(ctx, r.spec.Every()); err != nil {
 			return err
 		}
 	}
+}
+
+// held lists the backups that the mirror had at the last survey, and those that were copied before it.
+func (b *backups) held() []manifest.ID {
+	ids := slices.Clone(b.mirror.IDs())
+	for id, err := range b.skipped {
+		if err == nil {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // catchUp copies backups, the newest first, and returns when to look again at the latest. Retention

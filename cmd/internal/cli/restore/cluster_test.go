@@ -383,3 +383,19 @@ func TestMirrorRestoresWithoutItsOrigin(t *testing.T) {
 	a.ok("backup mirror stop "+url, "")
 	a.ok("backup mirror status", "no folder is mirrored")
 }
+
+func TestMirrorReplacesALostManifestAtOnce(t *testing.T) {
+	t.Parallel()
+	a, dir := newCluster(t), t.TempDir()
+	a.ok("table create t --partitions 2", "")
+	a.ok("backup create --tables t --wait --to "+a.url, "")
+	a.ok("backup mirror start --every 200ms "+a.url+" file://"+dir, "")
+	for range 3 { // the first loss may precede the end of the job's first comparison
+		var manifests []string
+		testenv.Await(t, "a manifest in the mirror", func() bool {
+			manifests, _ = filepath.Glob(filepath.Join(dir, "backups", "2*.json"))
+			return len(manifests) == 1
+		})
+		testenv.Must(t, os.Remove(manifests[0]))
+	}
+}
