@@ -91,9 +91,33 @@ type command struct {
 // run.
 var errNotLeading = fmt.Errorf("%w: this meta member does not lead", ErrNotWritten)
 
+const (
+	// lapsePatience is how long after it last had its lease a leader still waits for it. With the time between two
+	// heartbeats it is below the silence after which a node, or a linked cluster, is taken for lost.
+	lapsePatience = 2 * time.Second
+	lapsePoll     = 5 * time.Millisecond
+)
+
+// status returns the raft status, after outwaiting a short lapse of the lease. Starting over would restart all
+// jobs, undo a switchover, and delay a failover by a whole write lease. The wait holds mu, so nothing is decided or
+// answered meanwhile. If the lease returns in the same term, no other member has led.
+func (s *Service) status() StoreStatus {
+	for {
+		st := s.opts.Store.Status()
+		if st.Serving {
+			s.served = s.opts.Now()
+		}
+		lapsed := !st.Serving && s.lead != nil && st.Term == s.lead.term && st.Leader == s.opts.Self
+		if !lapsed || s.opts.Sleep == nil || s.opts.Now().Sub(s.served) >= lapsePatience {
+			return st
+		}
+		s.opts.Sleep(lapsePoll)
+	}
+}
+
 // follow starts or stops leading, according to the raft status of this member.
 func (s *Service) follow(now time.Time) {
-	st := s.opts.Store.Status()
+	st := s.status()
 	if s.lead != nil && (!st.Serving || st.Term != s.lead.term) {
 		if st.Term == s.lead.term && st.Leader == s.opts.Self && s.parked == nil { // only the lease has lapsed
 			s.parked, s.lead.flight = s.lead.flight, nil

@@ -2,6 +2,7 @@ package meta
 
 import (
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/linkrole"
@@ -27,6 +28,37 @@ func TestWriteThatOutlastsTheLeaseIsAnsweredWithItsOutcome(t *testing.T) {
 		c.store.tick()
 		if s.Step(c.now); len(answers) != 1 || answers[0].ok() == stops {
 			t.Errorf("stops %t: %v", stops, answers)
+		}
+	}
+}
+
+func TestLeaderOutwaitsOnlyAShortLapseInItsTerm(t *testing.T) {
+	for name, lapse := range map[string]struct {
+		frozen, lasts time.Duration
+		election      bool
+	}{
+		"short": {lasts: time.Second}, "long": {lasts: time.Minute}, "after a freeze": {frozen: time.Minute, lasts: time.Second},
+		"election": {lasts: time.Second, election: true},
+	} {
+		c := newFakeCluster(t, 1, 3)
+		c.step(3 * time.Second)
+		s := c.leader()
+		before, began := s.lead, c.now.Add(lapse.frozen)
+		c.now, c.store.lapsed = began, true
+		s.opts.Sleep = func(d time.Duration) {
+			c.now = c.now.Add(d)
+			if c.store.lapsed = c.now.Sub(began) < lapse.lasts; lapse.election {
+				c.store.term++
+			}
+		}
+		out := s.view(func(*leading) outcome {
+			if c.store.lapsed {
+				t.Errorf("%s: answered without a lease", name)
+			}
+			return done
+		})
+		if kept := s.lead == before; kept != (name == "short") || out.ok() != kept || c.now.Sub(began) > lapsePatience {
+			t.Errorf("%s: kept its state: %t, after %s: %v", name, kept, c.now.Sub(began), out)
 		}
 	}
 }

@@ -65,6 +65,9 @@ type Options struct {
 	// percent of the average: 2 and 10.
 	LeaderSlack, LeaderSlackPercent int
 
+	// Sleep, if set, lets a leader wait for a lease that has just lapsed. Without it the leader starts over at once.
+	Sleep func(time.Duration)
+
 	// Load configures balancing by load and disk use.
 	Load LoadOptions
 
@@ -199,6 +202,7 @@ type Service struct {
 	gathered   map[keys.NodeID]gathered         // heartbeats received while not leading, for a rebuild
 	lead       *leading                         // nil while this member does not lead, or has not loaded the state yet
 	claim      *claim                           // the take-over in progress, or nil
+	served     time.Time                        // when this member was last seen to have its lease
 	parked     *tx                              // the write that was in flight when the lease lapsed, or nil
 	far        map[int32]*wire.QueryCfgResponse // routing of tables that other clusters took over, by local id
 	farWaiters []func()                         // clients waiting for an entry in far

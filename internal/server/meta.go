@@ -7,6 +7,7 @@ import (
 	"errors"
 	"net/http"
 	"slices"
+	"time"
 
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/restore"
@@ -70,6 +71,7 @@ func (s *Server) openMeta() (err error) {
 	}
 	checks := settingChecks{meta: s.plane, folders: folderUses{s.plane}, remote: s.remote, security: &s.security, log: s.log}
 	s.meta, err = meta.New(meta.Options{
+		Sleep: time.Sleep,
 		Store: metagroup.Store{Host: s.host}, ClusterName: s.cfg.Cluster.Name, ClusterID: uint8(s.cfg.Cluster.ID),
 		Self: keys.NodeID(s.cfg.Node.ID), Members: known, Membership: s.member,
 		NodeTimeout: s.cfg.Meta.NodeTimeout, RepairDelay: s.cfg.Meta.RepairDelay, DropHold: s.cfg.Meta.DropHold, Replicas: s.cfg.Meta.Replicas,
