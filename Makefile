@@ -2,6 +2,9 @@ SHELL := /bin/bash
 .SHELLFLAGS := -o pipefail -ec
 .DEFAULT_GOAL := help
 
+# Without paths in what it compiles, Go's cache also serves another checkout, such as that of CI.
+export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+
 BIN       := bin/pegasus
 VERSION   := $(shell deploy/dist/version)
 LDFLAGS    = -X main.buildVersion=$(VERSION)
