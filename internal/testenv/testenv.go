@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -107,11 +108,19 @@ func ReservePort() (int, error) {
 			continue
 		}
 		reservations.Store(port, reservation)
-		if l, err := net.Listen("tcp", addr); err == nil {
-			return port, l.Close()
+		if canListen(addr) {
+			return port, nil
 		}
 	}
 	return 0, fmt.Errorf("no free port between %d and %d", first, last)
+}
+
+// canListen lets no child process start meanwhile, which would keep the listener open until its exec.
+func canListen(addr string) bool {
+	syscall.ForkLock.RLock()
+	defer syscall.ForkLock.RUnlock()
+	l, err := net.Listen("tcp", addr)
+	return err == nil && l.Close() == nil
 }
 
 // ReserveAddr is ReservePort for an address.
