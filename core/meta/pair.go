@@ -20,8 +20,7 @@ import (
 // pairWatch is what one leader knows of the other cluster of its pair.
 type pairWatch struct {
 	peer     admin.CatalogAnswer
-	asked    time.Time     // see pairing.Site
-	ahead    time.Duration // see pairing.Site
+	asked    time.Time // see pairing.Site
 	trouble  string
 	failures map[string]string    // by step
 	arrivals map[string]*arrivals // by the links of tables that are being dropped
@@ -40,7 +39,7 @@ func (s *Service) pairRoutes(a api) {
 			return admin.CatalogAnswer{}, failed(wire.ErrObjectNotFound, "cluster %s is not paired with the caller: run pegasus site pair, or site unpair",
 				l.state.cluster.Name)
 		}
-		answer := admin.CatalogAnswer{Catalog: l.pairSite(l.state).Catalog(), Now: l.opts.Now()}
+		answer := admin.CatalogAnswer{Catalog: l.pairSite(l.state).Catalog()}
 		if answer.Tag = pairing.Hash(answer.Catalog); answer.Tag == r.FormValue("known") {
 			answer.Catalog = nil
 		}
@@ -67,7 +66,7 @@ func (l *leading) pairSite(st *state) *pairing.Site {
 	site := &pairing.Site{
 		State: st.pair, ClusterID: st.cluster.ID, Now: l.opts.Now(), Tables: map[int32]*pairing.Table{}, Policy: st.policy,
 		Schedules: st.schedules, Feeds: map[string]admin.FeedPart{}, Current: l.copyIsCurrent, Drained: l.linkIsDrained,
-		Peer: w.peer.Catalog, Asked: w.asked, Ahead: w.ahead, PeerError: w.trouble, Failures: w.failures,
+		Peer: w.peer.Catalog, Asked: w.asked, PeerError: w.trouble, Failures: w.failures,
 	}
 	if st.pair != nil {
 		site.RemoteID = l.leases.RemoteID(st.pair.Remote)

@@ -75,7 +75,7 @@ func (w *pairWatch) hear(answer admin.CatalogAnswer, asked time.Time, err error)
 		w.trouble = err.Error()
 		return
 	}
-	if w.asked, w.ahead, w.trouble = asked, asked.Sub(answer.Now), ""; answer.Catalog != nil {
+	if w.asked, w.trouble = asked, ""; answer.Catalog != nil {
 		w.peer = answer
 	}
 }

@@ -3478,15 +3478,15 @@ components:
           items:
             $ref: "#/components/schemas/TableIdentity"
           type: array
+        fenced:
+          additionalProperties:
+            format: int64
+            type: integer
+          description: The term of each of its own unconfirmed revocations, if the cluster was then the only possible writer.
+          type: object
         fences:
           description: it has failed over, and awaits the failback
           type: boolean
-        history:
-          description: An owner's revisions in order, from the last one that the other cluster has confirmed. The newest may be missing.
-          items:
-            format: int64
-            type: integer
-          type: array
         owner:
           description: the latest owner that the cluster knows of
           type: string
@@ -3515,6 +3515,11 @@ components:
           description: rises with each of its own changes
           format: int64
           type: integer
+        revisions:
+          description: An owner's revisions in order, from the last one that the other cluster has confirmed.
+          items:
+            $ref: "#/components/schemas/RevisionRange"
+          type: array
         revocations:
           additionalProperties:
             format: int64
@@ -3555,10 +3560,6 @@ components:
       properties:
         catalog:
           $ref: "#/components/schemas/Catalog"
-        now:
-          description: by the clock of the cluster that answers
-          format: date-time
-          type: string
         tag:
           description: identifies the content
           type: string
@@ -6021,6 +6022,19 @@ components:
         unknown:
           description: a partition is unreported, so less may be left
           type: boolean
+      type: object
+    RevisionRange:
+      description: RevisionRange has revisions of a catalog, none of which its owner is known to have lost.
+      properties:
+        first:
+          format: int64
+          type: integer
+        last:
+          format: int64
+          type: integer
+      required:
+      - first
+      - last
       type: object
     Role:
       description: Role is the write lease of a link with a strict fence.

@@ -2,16 +2,14 @@ package admin
 
 import (
 	"encoding/json"
-	"time"
 
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 )
 
 // CatalogAnswer is what a cluster tells the other cluster of its pair.
 type CatalogAnswer struct {
-	Tag     string    `json:"tag"`               // identifies the content
-	Catalog *Catalog  `json:"catalog,omitempty"` // absent if the caller has sent that tag
-	Now     time.Time `json:"now,omitzero"`      // by the clock of the cluster that answers
+	Tag     string   `json:"tag"`               // identifies the content
+	Catalog *Catalog `json:"catalog,omitempty"` // absent if the caller has sent that tag
 }
 
 // Catalog is one cluster's copy of what a pair shares, and its progress.
@@ -34,16 +32,24 @@ type CatalogState struct {
 	Resigned bool   `json:"resigned,omitempty"` // it is that owner, and the writes have left it
 	Revision int64  `json:"revision,omitempty"` // rises with each of its own changes
 	Received int64  `json:"received,omitempty"` // the other cluster's revision that it has applied
-	// An owner's revisions in order, from the last one that the other cluster has confirmed. The newest may be missing.
-	History []int64 `json:"history,omitempty"`
+	// An owner's revisions in order, from the last one that the other cluster has confirmed.
+	History []RevisionRange `json:"revisions,omitempty"`
 	// The latest dropped tables, oldest first.
 	Dropped []TableIdentity `json:"dropped,omitempty"`
 	// Backup schedules and feeds, by "schedule NAME" and "feed NAME".
 	Settings map[string]CatalogSetting `json:"settings,omitempty"`
 	// The number of the latest revocation, by a hash of what was revoked and the id of the revoking cluster.
 	Revocations map[string]int64 `json:"revocations,omitempty"`
-	Pending     []CatalogChange  `json:"pending,omitempty"` // as in Pair
-	Unsent      []CatalogChange  `json:"unsent,omitempty"`
+	// The term of each of its own unconfirmed revocations, if the cluster was then the only possible writer.
+	Fenced  map[string]int64 `json:"fenced,omitempty"`
+	Pending []CatalogChange  `json:"pending,omitempty"` // as in Pair
+	Unsent  []CatalogChange  `json:"unsent,omitempty"`
+}
+
+// RevisionRange has revisions of a catalog, none of which its owner is known to have lost.
+type RevisionRange struct {
+	First int64 `json:"first"`
+	Last  int64 `json:"last"`
 }
 
 // TableIdentity identifies a table of a pair at both clusters, whatever its name and ids are.

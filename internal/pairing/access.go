@@ -70,7 +70,11 @@ func (s *Site) revoke(next *State, right string) {
 	for _, earlier := range next.Revocations {
 		number = max(number, earlier+1)
 	}
-	next.Revocations[s.recordOf(right)] = number
+	record := s.recordOf(right)
+	next.Revocations[record] = number
+	if delete(next.Fenced, record); s.soleOwner() {
+		next.Fenced[record] = s.Term
+	}
 }
 
 func (s *Site) recordOf(right string) string { return fmt.Sprintf("%s/%d", right, s.ClusterID) }
@@ -144,13 +148,16 @@ func endedSince(known, all map[string]int64) map[string]bool {
 }
 
 // newlyEnded returns the rights that new records end here. A record does not if this cluster has surely revoked the
-// same right later, because what it has granted since is meant to replace that. In doubt the right ends.
+// same right later, because what it has granted since is meant to replace that. Only a strict fence proves that order:
+// either clock may have been wrong, and corrected since.
 func (s *Site) newlyEnded(all map[string]int64) map[string]bool {
-	records, doubt := maps.Clone(all), max(s.Ahead, 0).Milliseconds()+Patience.Milliseconds()
-	maps.DeleteFunc(records, func(record string, number int64) bool {
-		own, repeated := s.Revocations[s.recordOf(rightOf(record))]
-		return repeated && min(own, s.Now.UnixMilli())-doubt > number
-	})
+	records := maps.Clone(all)
+	if s.soleOwner() {
+		maps.DeleteFunc(records, func(record string, _ int64) bool {
+			term := s.Peer.Fenced[record]
+			return term != 0 && term < s.Term && s.Fenced[s.recordOf(rightOf(record))] == s.Term
+		})
+	}
 	return endedSince(s.Revocations, records)
 }
 
@@ -179,7 +186,7 @@ func (s *Site) deliverySteps() []Step {
 		return nil
 	}
 	return []Step{{Name: "note delivered revocations", Chore: true, Run: func(_ Cluster, next *State) error {
-		next.Delivered = slices.Max(numbers)
+		next.Delivered, next.Fenced = slices.Max(numbers), nil
 		return nil
 	}}}
 }

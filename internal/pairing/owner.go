@@ -110,6 +110,13 @@ func (s *Site) mayBeReplaced() bool {
 	return s.Strict && !leased && s.LastDrop != 0 && (p == nil || p.Fences)
 }
 
+// soleOwner reports whether this cluster owns the catalog, and a strict fence keeps the other one from owning it.
+func (s *Site) soleOwner() bool {
+	tables, joined := s.deciding()
+	return s.Strict && joined && s.Refusal() == "" &&
+		!slices.ContainsFunc(tables, func(t *Table) bool { return !s.link(t).NeedsLease() && !s.link(t).Fences() })
+}
+
 func lostChanges(owner, other string) string {
 	return fmt.Sprintf("cluster %s has lost changes of the catalog that %s has, as after a start on old disks: to keep them, "+
 		"run pegasus site failover --force at %[2]s; otherwise run pegasus site unpair --keep-links and pair the sites again", owner, other)

@@ -226,18 +226,41 @@ func TestRemovedListRevokesOnlyThoseWithoutGrants(t *testing.T) {
 	}
 }
 
+// The clock is right again when the sites meet.
 func TestClocksCannotHideALaterRevocation(t *testing.T) {
 	g, start := access.Grant{Principal: "eve", Role: access.Admin}, time.Unix(1_800_000_000, 0)
 	for _, ahead := range []time.Duration{-time.Hour, 0, 3 * time.Second, time.Hour} {
-		for _, repeatAfter := range []time.Duration{-time.Minute, -time.Second, time.Minute} {
-			s, far := owner(), owner()
-			s.Now, far.Now, far.ClusterID = start.Add(repeatAfter+ahead), start, 2
-			s.revoke(s.State, grantRight(g))
-			far.revoke(far.State, grantRight(g))
-			s.Policy.Grants, s.Peer, s.Now, s.Ahead = []access.Grant{g}, far.Catalog(), s.Now.Add(time.Hour), ahead
-			a := new(applied)
-			if err := s.Plan()[0].Run(a, s.Clone()); err != nil || (len(a.policy.Grants) == 1) != (repeatAfter > 0 && ahead >= 0) {
-				t.Errorf("a clock that is %s ahead, and a repeat after %s: %v, %v", ahead, repeatAfter, a.policy.Grants, err)
+		s, far := owner(), owner()
+		s.Now, far.Now, far.ClusterID = start.Add(ahead), start.Add(time.Minute), 2
+		s.revoke(s.State, grantRight(g))
+		far.revoke(far.State, grantRight(g))
+		s.Policy.Grants, s.Peer, s.Now = []access.Grant{g}, far.Catalog(), start.Add(2*time.Hour)
+		a := new(applied)
+		if err := s.Plan()[0].Run(a, s.Clone()); err != nil || len(a.policy.Grants) != 0 {
+			t.Errorf("a clock that was %s ahead: %v, %v", ahead, a.policy.Grants, err)
+		}
+	}
+}
+
+func TestRollbackIsNoticedAmongManyChanges(t *testing.T) {
+	counts := []int{0, 1, maxHistory - 1, maxHistory, 3 * maxHistory}
+	revise := func(s *Site, times int) {
+		for range times {
+			s.Now = s.Now.Add(time.Second)
+			s.revise(s.State)
+		}
+	}
+	for _, before := range counts {
+		for _, after := range counts {
+			s := owner()
+			s.Now = time.Unix(1_800_000_000, 0)
+			revise(s, 1+before)
+			disks := s.Clone()
+			revise(s, 1)
+			received := s.Revision
+			s.State, s.Now = disks, s.Now.Add(time.Minute)
+			if revise(s, after); !lacks(&s.CatalogState, received) {
+				t.Errorf("not noticed with %d changes before the copy, and %d after the rollback", before, after)
 			}
 		}
 	}
@@ -261,7 +284,7 @@ func TestLongOutageIsNoRollback(t *testing.T) {
 			t.Fatalf("revision %d of %d is taken for lost; the history has %d", i, len(revisions), len(s.History))
 		}
 	}
-	if !lacks(&s.CatalogState, s.Revision-1) {
+	if s.History = confirm(&s.CatalogState, revisions[len(revisions)-2]); len(s.History) > 2 || !lacks(&s.CatalogState, s.Revision-1) {
 		t.Error("a foreign revision is not noticed after the outage")
 	}
 }

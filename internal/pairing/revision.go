@@ -1,6 +1,7 @@
 package pairing
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -9,45 +10,55 @@ import (
 // This file keeps P5. Revisions are times, so an owner on old disks does not use those again that it has lost, and
 // its history has a gap where they were. No revision is compared with one of the other cluster.
 
-// maxHistory bounds CatalogState.History. A full history keeps its oldest revisions, among which a gap would be.
-const maxHistory = 1000
+// maxHistory bounds CatalogState.History. A full history closes its shortest gap: that of a rollback lasts from
+// the copy of the disks until they are used.
+const maxHistory = 500
 
 // revise gives the catalog its next revision.
 func (s *Site) revise(next *State) {
-	last := next.Revision
+	last, history := next.Revision, slices.Clone(next.History)
 	if next.Revision = s.Now.UnixMilli(); next.Revision <= last { // a clock was ahead: a step of one would repeat lost revisions
 		next.Revision = last + 1 + next.Revision&1023
 	}
-	switch n := len(next.History); {
-	case n == 0:
-		next.History = []int64{last, next.Revision}
-	case n < maxHistory && next.History[n-1] == last:
-		next.History = append(slices.Clip(next.History), next.Revision)
+	if len(history) == 0 {
+		history = append(history, only(last))
 	}
+	if next.History = append(history, only(next.Revision)); len(next.History) > maxHistory {
+		next.History = closeShortestGap(next.History)
+	}
+}
+
+func only(revision int64) admin.RevisionRange {
+	return admin.RevisionRange{First: revision, Last: revision}
+}
+
+func closeShortestGap(history []admin.RevisionRange) []admin.RevisionRange {
+	gapBefore, shortest := func(i int) int64 { return history[i].First - history[i-1].Last }, 1
+	for i := 2; i < len(history); i++ {
+		if gapBefore(i) < gapBefore(shortest) {
+			shortest = i
+		}
+	}
+	history[shortest-1].Last = history[shortest].Last
+	return slices.Delete(history, shortest, shortest+1)
 }
 
 // beginTerm makes this cluster the owner. Its catalog replaces whatever the other cluster has from earlier terms.
 func (s *Site) beginTerm(next *State) {
 	s.revise(next)
-	next.Owner, next.Term, next.History = s.Site, next.Term+1, []int64{next.Revision}
+	next.Owner, next.Term, next.History = s.Site, next.Term+1, []admin.RevisionRange{only(next.Revision)}
 }
 
 // lacks reports whether an owner has lost a revision that the other cluster has received from it.
 func lacks(owner *admin.CatalogState, received int64) bool {
-	i, found := slices.BinarySearch(owner.History, received)
-	return received > owner.Revision || !found && i > 0 && i < len(owner.History)
+	rest := confirm(owner, received)
+	return received > owner.Revision || len(rest) > 0 && len(rest) < len(owner.History) && received < rest[0].First
 }
 
-// confirm returns an owner's history without the revisions before one that the other cluster has received.
-func confirm(owner *admin.CatalogState, received int64) []int64 {
-	i, _ := slices.BinarySearch(owner.History, received)
-	switch {
-	case i == 0 || lacks(owner, received):
-		return owner.History
-	case i == len(owner.History):
-		return []int64{owner.Revision}
-	}
-	return owner.History[i:]
+// confirm returns an owner's history without the ranges before a revision that the other cluster has received.
+func confirm(owner *admin.CatalogState, received int64) []admin.RevisionRange {
+	before, _ := slices.BinarySearchFunc(owner.History, received, func(r admin.RevisionRange, received int64) int { return cmp.Compare(r.Last, received) })
+	return owner.History[before:]
 }
 
 // unconfirmed returns the changes of an owner that the other cluster may not have.

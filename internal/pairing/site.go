@@ -30,8 +30,6 @@ type Site struct {
 	// or else when this leader began.
 	Peer  *admin.Catalog
 	Asked time.Time
-	// Ahead is how far this cluster's clock was ahead of the other one's then, give or take Patience.
-	Ahead time.Duration
 	// PeerError says why the last request has failed, "" if it has not.
 	PeerError string
 	// Failures says why steps have failed, by their names.

@@ -74,6 +74,7 @@ func (s *State) Clone() *State {
 	c.Members, c.Adopt, c.Dropped = slices.Clone(s.Members), slices.Clone(s.Adopt), slices.Clone(s.Dropped)
 	c.Pending, c.Unsent = slices.Clone(s.Pending), slices.Clone(s.Unsent)
 	c.Applied, c.Settings, c.Revocations = cloneMap(s.Applied), cloneMap(s.Settings), cloneMap(s.Revocations)
+	c.Fenced = cloneMap(s.Fenced)
 	return &c
 }
 

@@ -306,9 +306,11 @@ func TestGrantAfterARepeatedRevocationStays(t *testing.T) {
 		"grant or revoke at 1; fail over at 2; grant or revoke at 2; grant or revoke at 2; fail back at 1": true,
 		"fail over at 2; grant or revoke at 2; grant or revoke at 2; grant or revoke at 1; fail back at 1": false,
 	} {
-		for _, s := range newWorld(kinds[0]).take(t, history).sites {
-			if slices.Contains(s.policy.Grants, grant) != stays {
-				t.Errorf("%s: %s", history, s.describe())
+		for _, k := range kinds[:3] {
+			for _, s := range newWorld(k).take(t, history).sites {
+				if slices.Contains(s.policy.Grants, grant) != (stays && k.strict) { // nothing else proves the order
+					t.Errorf("%+v: %s: %s", k, history, s.describe())
+				}
 			}
 		}
 	}
