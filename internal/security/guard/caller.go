@@ -71,7 +71,7 @@ func (s *state) identify(presented credentials, now time.Time) *caller {
 		chain = c.tls.PeerCertificates
 	}
 	switch {
-	case len(chain) > 0 && c.verify(chain, s.nodeCAs, now) == nil:
+	case len(chain) > 0 && s.verify(c, chain, s.nodeCAs, now) == nil:
 		c.via, c.admin = viaNode, true
 		return c
 	case c.kerberos != "":
@@ -97,7 +97,7 @@ func (s *state) identify(presented credentials, now time.Time) *caller {
 // checkCertificate identifies a client, or else a node of a linked cluster. In that order, no stored
 // CA can lock out an admin.
 func (s *state) checkCertificate(c *caller, chain []*x509.Certificate, now time.Time) {
-	if c.via, c.problem = viaCertificate, c.verify(chain, s.clientCAs, now); c.problem != nil {
+	if c.via, c.problem = viaCertificate, s.verify(c, chain, s.clientCAs, now); c.problem != nil {
 		s.checkLinkedNode(c, chain, now)
 	}
 	if c.serial = access.Serial(chain[0].SerialNumber); c.problem == nil && s.revoked[c.serial] {
@@ -109,7 +109,7 @@ func (s *state) checkCertificate(c *caller, chain []*x509.Certificate, now time.
 // checkLinkedNode keeps G5.
 func (s *state) checkLinkedNode(c *caller, chain []*x509.Certificate, now time.Time) {
 	for _, remote := range slices.Sorted(maps.Keys(s.remoteCAs)) {
-		if c.verify(chain, s.remoteCAs[remote], now) == nil {
+		if s.verify(c, chain, s.remoteCAs[remote], now) == nil {
 			c.via, c.problem, c.principal = viaCluster, nil, "cluster "+remote
 			c.grants = append(c.grants, access.Grant{Principal: c.principal, Role: access.LinkPeer, Cluster: remote})
 		}
@@ -123,13 +123,13 @@ func (s *state) checkLinkedNode(c *caller, chain []*x509.Certificate, now time.T
 	}
 }
 
-// verify takes the principal and expiry from a chain that leads to one of the roots.
-func (c *caller) verify(chain []*x509.Certificate, roots *x509.CertPool, now time.Time) error {
+// verify gives the caller the principal and expiry of a chain that leads to one of the roots.
+func (s *state) verify(c *caller, chain []*x509.Certificate, roots *x509.CertPool, now time.Time) error {
 	leaf := chain[0]
 	if roots == nil { // which would mean the system's
 		return fmt.Errorf("%w: this node has no tls.client_ca_file, so it accepts no client certificate", errUnauthenticated)
 	}
-	chains, err := pki.VerifyClient(chain, roots, now)
+	chains, err := s.verifier.VerifyClient(chain, roots, now)
 	if err != nil {
 		return fmt.Errorf("%w: the certificate of %.64q is not accepted (%v): pegasus security cert issues one from this cluster's client CA",
 			errUnauthenticated, leaf.Subject.CommonName, err)

@@ -71,6 +71,7 @@ type state struct {
 	plaintext []netip.Prefix
 	nodeCAs   *x509.CertPool // nil without TLS
 	clientCAs *x509.CertPool // nil without tls.client_ca_file
+	verifier  *pki.Verifier
 
 	snapshot  *access.Snapshot // nil until the control plane has answered
 	grants    map[string][]access.Grant
@@ -89,7 +90,7 @@ type networkGrant struct {
 // New returns a guard for a valid configuration.
 func New(cfg config.Server, opts Options) *Guard {
 	g := &Guard{opts: opts}
-	g.state.Store(&state{})
+	g.state.Store(&state{verifier: new(pki.Verifier)})
 	g.SetConfig(cfg)
 	return g
 }
