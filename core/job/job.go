@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
@@ -105,8 +106,7 @@ func (j *Job) copyAt(now time.Time) *Job {
 	return &c
 }
 
+// equal runs for each job at each step of the control plane, and a job's data may be large.
 func (j *Job) equal(o *Job) bool {
-	a, _ := json.Marshal(j)
-	b, _ := json.Marshal(o)
-	return string(a) == string(b)
+	return reflect.DeepEqual(j.copyAt(time.Time{}), o.copyAt(time.Time{}))
 }
