@@ -9,8 +9,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/keepalive"
 )
 
-// reuseFor bounds how long connections take requests, and so present a certificate that has been renewed.
-const reuseFor = 5 * time.Second
+// reuseFor bounds how long connections take requests, and so ignore renewed certificates and CAs.
+const reuseFor = 20 * time.Second
 
 // Connections are shared by clients with the same credentials that make requests for many tables. Idle ones
 // close by themselves. The zero value is ready, and safe for concurrent use.
@@ -33,4 +33,25 @@ func (c *Connections) clientFor(credentials rpc.Credentials) *http.Client {
 		c.current, c.since = &http.Client{Transport: bearer{credentials.Token, transport}}, time.Now()
 	}
 	return c.current
+}
+
+// do sends a request whose body can be read again. The certificate of an open connection may
+// have expired since its renewal, so a request that is refused for its credentials gets a new connection.
+func (c *Connections) do(credentials rpc.Credentials, request *http.Request) (*http.Response, error) {
+	client := c.clientFor(credentials)
+	response, err := client.Do(request)
+	if err != nil || response.StatusCode != http.StatusUnauthorized || c == nil || credentials.TLS == nil {
+		return response, err
+	}
+	_ = response.Body.Close() // the next answer counts
+	c.mu.Lock()
+	if c.current == client {
+		c.since = time.Time{}
+	}
+	c.mu.Unlock()
+	again := request.Clone(request.Context())
+	if again.Body, err = request.GetBody(); err != nil {
+		return nil, err
+	}
+	return c.clientFor(credentials).Do(again)
 }

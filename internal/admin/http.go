@@ -226,7 +226,7 @@ func (h *HTTP) ask(ctx context.Context, method, target string, payload []byte, a
 	if err != nil {
 		return err
 	}
-	resp, err := h.Reuse.clientFor(h.Credentials).Do(req)
+	resp, err := h.Reuse.do(h.Credentials, req)
 	if err != nil {
 		return lost(method, err)
 	}

@@ -27,9 +27,10 @@ type Remotes struct {
 	// At returns the linked cluster whose control plane has these addresses.
 	At func(metas []string) (remote admin.Remote, known bool)
 
-	aliases sync.Map                  // the ids of the clusters whose nodes accept wire.TableAlias
-	mu      sync.Mutex                // guards clients
-	clients map[string]*client.Client // by the addresses of the control plane and the credentials
+	aliases     sync.Map                  // the ids of the clusters whose nodes accept wire.TableAlias
+	connections sync.Map                  // for Control, by the same key as clients
+	mu          sync.Mutex                // guards clients
+	clients     map[string]*client.Client // by the addresses of the control plane and the credentials
 }
 
 // reach says how the linked cluster at metas is reached.
@@ -89,11 +90,14 @@ func (r *Remotes) Route(ctx context.Context, metas []string, table string) (*wir
 
 // Control returns a client of the control plane at metas.
 func (r *Remotes) Control(metas []string, timeout time.Duration) (*admin.HTTP, error) {
-	_, reach, err := r.reach(metas)
+	remote, reach, err := r.reach(metas)
 	if err != nil {
 		return nil, err
 	}
-	return reach.Control(timeout), nil
+	control := reach.Control(timeout)
+	connections, _ := r.connections.LoadOrStore(fmt.Sprintf("%v %s", metas, remote.Config), new(admin.Connections))
+	control.Reuse = connections.(*admin.Connections)
+	return control, nil
 }
 
 // Word returns the view that the cluster at metas has of this one: fences and writer roles.

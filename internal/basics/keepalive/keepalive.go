@@ -17,6 +17,10 @@ const (
 	// atOnce requests to a host are under way, besides those that have taken longer than slow.
 	atOnce = 8
 	slow   = 250 * time.Millisecond
+	// slowest bounds the patience with an overloaded host.
+	slowest = 2 * time.Second
+	// A host is far away if none of its first farAfter answers, or of the later ones, came within near.
+	near, farAfter = 20 * time.Millisecond, 2 * atOnce
 	// maxIdle connections to a host stay open.
 	maxIdle = 64
 )
@@ -24,7 +28,36 @@ const (
 // Transport is an http.RoundTripper. It is safe for concurrent use.
 type Transport struct {
 	*http.Transport
-	slots sync.Map // by host: a channel of capacity atOnce
+	hosts sync.Map // of *host, by address
+}
+
+type host struct {
+	slots chan struct{} // of capacity atOnce
+
+	mu            sync.Mutex    // guards what follows
+	least, recent time.Duration // of the times until an answer began
+	answers       int
+}
+
+// patience is how long a request keeps its slot. A host that answers more slowly than it can is overloaded, and
+// more handshakes would make that worse. One that is far away gets about maxIdle requests in each round trip.
+func (h *host) patience() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	least := slow
+	if h.answers >= farAfter && h.least >= near {
+		least = min(slow, h.least*atOnce/maxIdle)
+	}
+	return min(max(least, 4*(h.recent-h.least)), slowest)
+}
+
+func (h *host) answeredAfter(took time.Duration) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if took = min(took, slowest); h.least == 0 || took < h.least {
+		h.least = took
+	}
+	h.recent, h.answers = h.recent+(took-h.recent)/4, h.answers+1
 }
 
 // New returns a transport that closes connections which have been unused for idle. dial may be nil.
@@ -34,14 +67,15 @@ func New(dial func(ctx context.Context, network, addr string) (net.Conn, error),
 
 // RoundTrip waits for the request's turn, and sends it.
 func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
-	stored, _ := t.slots.LoadOrStore(r.URL.Host, make(chan struct{}, atOnce))
-	slots := stored.(chan struct{})
+	stored, _ := t.hosts.LoadOrStore(r.URL.Host, &host{slots: make(chan struct{}, atOnce)})
+	h := stored.(*host)
+	slots := h.slots
 	select {
 	case slots <- struct{}{}:
 	case <-r.Context().Done():
 		return t.Transport.RoundTrip(r) // which fails, and closes the body
 	}
-	timer := time.AfterFunc(slow, func() { <-slots })
+	began, timer := time.Now(), time.AfterFunc(h.patience(), func() { <-slots })
 	release := func() {
 		if timer.Stop() {
 			<-slots
@@ -52,6 +86,7 @@ func (t *Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 		release()
 		return nil, err
 	}
+	h.answeredAfter(time.Since(began))
 	response.Body = body{response.Body, release}
 	return response, nil
 }

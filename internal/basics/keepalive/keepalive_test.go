@@ -13,25 +13,33 @@ import (
 	"time"
 )
 
-func answerAfter(delay time.Duration, conn net.Conn) {
+func answerAfter(delay func() time.Duration, conn net.Conn) {
 	for requests := bufio.NewReader(conn); ; {
 		if _, err := http.ReadRequest(requests); err != nil {
 			return
 		}
-		time.Sleep(delay)
+		time.Sleep(delay())
 		_, _ = io.WriteString(conn, "HTTP/1.1 204 No Content\r\n\r\n")
 	}
 }
 
 func TestOnlySlowRequestsGetMoreConnections(t *testing.T) {
 	const burst = 100
-	for delay, want := range map[time.Duration]int64{slow / 2: atOnce, time.Minute: burst} {
+	for name, c := range map[string]struct {
+		first, step time.Duration // each answer takes a step longer
+		least, most int64
+	}{
+		"fast":       {near / 2, 0, atOnce, atOnce},
+		"far away":   {3 * near, 0, maxIdle / 2, maxIdle + atOnce},
+		"blocked":    {time.Minute, 0, burst, burst},
+		"overloaded": {time.Millisecond, slow / 25, atOnce, atOnce},
+	} {
 		synctest.Test(t, func(t *testing.T) {
-			var dials atomic.Int64
+			var dials, answers atomic.Int64
 			client := &http.Client{Transport: New(func(context.Context, string, string) (net.Conn, error) {
 				near, far := net.Pipe()
 				dials.Add(1)
-				go answerAfter(delay, far)
+				go answerAfter(func() time.Duration { return c.first + time.Duration(answers.Add(1))*c.step }, far)
 				return near, nil
 			}, time.Hour)}
 			defer client.CloseIdleConnections()
@@ -43,8 +51,8 @@ func TestOnlySlowRequestsGetMoreConnections(t *testing.T) {
 					}
 				})
 			}
-			if requests.Wait(); dials.Load() != want {
-				t.Errorf("requests of %s took %d connections, want %d", delay, dials.Load(), want)
+			if requests.Wait(); dials.Load() < c.least || dials.Load() > c.most {
+				t.Errorf("a host that is %s got %d connections, want %d to %d", name, dials.Load(), c.least, c.most)
 			}
 		})
 	}
