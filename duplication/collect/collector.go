@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -75,6 +76,8 @@ func sharesSource(k *admin.Link, heads Target) bool {
 const (
 	pollEvery   = 30 * time.Second // far above the age of admin.TableRole.Peer
 	pollTimeout = 5 * time.Second  // of one target
+	// Each node polls all links, so it pauses before each one after the first pollsAtOnce.
+	pollsAtOnce, pollApart = 8, time.Second
 )
 
 // Run polls until ctx ends.
@@ -96,8 +99,6 @@ var errUnreachable = errors.New("the remote cluster did not answer")
 
 // poll reads the links from the control plane, and the progress of each from its target.
 func (c *Collector) poll(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, pollEvery)
-	defer cancel()
 	control := c.Control(pollEvery)
 	list, err := control.Links(ctx)
 	if err != nil {
@@ -114,7 +115,7 @@ func (c *Collector) poll(ctx context.Context) error {
 	next := map[int32]map[string]peer{}
 	var errs []error
 	down := map[string]bool{} // clusters that did not answer are tried once per poll
-	for _, k := range list {
+	for i, k := range list {
 		if next[k.TableID] == nil {
 			next[k.TableID] = map[string]peer{}
 		}
@@ -123,10 +124,13 @@ func (c *Collector) poll(ctx context.Context) error {
 		}
 		heads, err := Target(nil), errUnreachable
 		if !down[k.Remote] {
+			if i >= pollsAtOnce && retry.Sleep(ctx, pollApart) != nil {
+				return ctx.Err()
+			}
 			heads, err = c.pollTarget(ctx, &k, by[k.Remote])
 		}
 		if err != nil {
-			down[k.Remote] = true
+			down[k.Remote] = !errors.Is(err, client.ErrTableNotFound) // which says nothing of the other links
 			errs = append(errs, fmt.Errorf("link %s: %w", k.Name, err))
 			heads = nil
 		}
