@@ -31,6 +31,7 @@ type streamTracker struct {
 	onApplied []func() // replaced when it grows, never changed in place
 	ticking   bool     // a tick entry is in flight; there is at most one
 	tickedAt  int64    // monotonic ns of the newest tick entry
+	tickedTo  uint64   // the applied index at that time
 	term      uint64   // of the last beginTick
 	idleSince int64    // monotonic ns of the newest tick entry in term, or of the first beginTick in it
 }
@@ -46,6 +47,7 @@ type tickTime struct {
 	term     uint64
 	mono     int64
 	wall     time.Time
+	applied  uint64
 	diskFull bool
 	version3 bool // every member stores the times of a stream.Gap
 }
@@ -172,18 +174,23 @@ func (t *streamTracker) beginTick(state *metadata, at tickTime) ([]mutation.Muta
 	if at.diskFull && !freed { // on a full disk, only an entry that releases log is worth writing
 		return nil, false
 	}
-	t.ticking, t.tickedAt, t.idleSince = true, now, now
+	t.ticking, t.tickedAt, t.tickedTo, t.idleSince = true, now, at.applied, now
 	return muts, true
 }
 
-// idleFor returns the nanoseconds since the last tick entry.
-func (t *streamTracker) idleFor(now int64) int64 {
+// sinceTick is what has passed since the last tick entry.
+type sinceTick struct {
+	nanos   int64
+	entries uint64
+}
+
+func (t *streamTracker) sinceTick(now int64, applied uint64) sinceTick {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.tickedAt == 0 {
-		return math.MaxInt64
+		return sinceTick{math.MaxInt64, math.MaxUint64}
 	}
-	return now - t.tickedAt
+	return sinceTick{now - t.tickedAt, applied - t.tickedTo}
 }
 
 // oldestHeld caches the timestamp of the first entry that a stream still needs.

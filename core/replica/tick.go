@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // While a table publishes or receives, each of its leaders proposes a tick entry about once a
@@ -30,9 +31,11 @@ const (
 	// manyReplicas is from how many on a node spreads its tick entries. At one instant they would share a
 	// sync, but the work that they cause here and at their targets could outlast a leader's lease.
 	manyReplicas = 128
-	// tickSlots is the number of parts of maintainEvery. A standby, whose ticks close no client's write, has
-	// one in standbySlots: with the age of a report, its lag stays below the 3 s that a link's status notes.
-	tickSlots, standbySlots = 5, 9
+	// tickSlots is the number of parts of maintainEvery. A partition with fewer than busyEntries since its last tick
+	// has one in idleSlots: with the age of a report, its lag stays below the 3 s that a link's status notes.
+	tickSlots, idleSlots, busyEntries = 5, 9, 16
+	// standbySlots is the period of a standby, whose ticks close no client's write.
+	standbySlots = int(admin.StandbyCloseEvery * tickSlots / maintainEvery)
 	// uncutNanos is how long a table that ticks with its cuts waits for one. It exceeds their default interval, and
 	// with a slot stays well below the 10 s after which a target calls its source silent.
 	uncutNanos = int64(5500 * time.Millisecond)
@@ -49,7 +52,7 @@ func (h *Host) spreadTicks(ctx context.Context) error {
 		}
 		slot++
 		for _, g := range groups {
-			if ticksIn(&g.meta.Load().table, slot, g.streams.idleFor(h.opts.Mono())) {
+			if ticksIn(&g.meta.Load().table, slot, g.streams.sinceTick(h.opts.Mono(), g.applied.Load())) {
 				g.tickStreams()
 			}
 		}
@@ -57,15 +60,18 @@ func (h *Host) spreadTicks(ctx context.Context) error {
 }
 
 // ticksIn gives all partitions of a table the same slots, because they share requests to Kafka.
-func ticksIn(t *metaapi.Table, slot int, idleNanos int64) bool {
+func ticksIn(t *metaapi.Table, slot int, since sinceTick) bool {
 	period := tickSlots
 	switch {
 	case ticksWithCuts(t):
-		if idleNanos < uncutNanos {
+		if since.nanos < uncutNanos {
 			return false
 		}
-	case t.ReadOnly != "" && len(t.Inbound) > 0 && !t.Turn.Leaves():
+	case t.Turn.Leaves():
+	case t.ReadOnly != "" && len(t.Inbound) > 0:
 		period = standbySlots
+	case since.entries < busyEntries:
+		period = idleSlots
 	}
 	return (slot+int(t.ID))%period == 0
 }
@@ -91,7 +97,7 @@ func (g *Group) tickStreams() {
 	if !ok {
 		return
 	}
-	at := tickTime{term: term, mono: g.host.opts.Mono(), wall: g.host.opts.Wall(), diskFull: g.host.diskFull.Load(), version3: g.usesTimelines()}
+	at := tickTime{term: term, mono: g.host.opts.Mono(), wall: g.host.opts.Wall(), diskFull: g.host.diskFull.Load(), version3: g.usesTimelines(), applied: g.applied.Load()}
 	muts, ok := g.streams.beginTick(state, at)
 	if !ok {
 		return

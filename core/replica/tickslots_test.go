@@ -10,21 +10,23 @@ import (
 )
 
 func TestTicksOfManyTablesAreSpreadEvenly(t *testing.T) {
-	const tables = tickSlots * standbySlots
+	const tables = idleSlots * standbySlots
 	in := []metaapi.Inbound{{}}
 	for name, c := range map[string]struct {
-		table  metaapi.Table
-		period int
+		table   metaapi.Table
+		period  int
+		entries uint64
 	}{
-		"writer":     {metaapi.Table{Inbound: in}, tickSlots},
-		"standby":    {metaapi.Table{Inbound: in, ReadOnly: "why"}, standbySlots},
-		"uncut":      {metaapi.Table{Inbound: in, ReadOnly: "why", Streams: []metaapi.Stream{{OnlyCuts: true}}}, tickSlots},
-		"switchover": {metaapi.Table{Inbound: in, ReadOnly: "why", Turn: metaapi.TurnLeaving}, tickSlots},
+		"writer":     {metaapi.Table{Inbound: in}, tickSlots, busyEntries},
+		"idle":       {metaapi.Table{Inbound: in}, idleSlots, busyEntries - 1},
+		"standby":    {metaapi.Table{Inbound: in, ReadOnly: "why"}, standbySlots, busyEntries},
+		"uncut":      {metaapi.Table{Inbound: in, ReadOnly: "why", Streams: []metaapi.Stream{{OnlyCuts: true}}}, tickSlots, 0},
+		"switchover": {metaapi.Table{Inbound: in, ReadOnly: "why", Turn: metaapi.TurnLeaving}, tickSlots, 0},
 	} {
 		ticked := map[int32]bool{}
 		for slot := range c.period {
-			for c.table.ID = range tables {
-				if ticksIn(&c.table, slot, uncutNanos) {
+			for c.table.ID = range int32(tables) {
+				if ticksIn(&c.table, slot, sinceTick{uncutNanos, c.entries}) {
 					ticked[c.table.ID] = true
 				}
 			}
@@ -38,7 +40,7 @@ func TestTicksOfManyTablesAreSpreadEvenly(t *testing.T) {
 func TestOnlyTablesWithoutOtherReadersWaitForTheirCuts(t *testing.T) {
 	cut, fresh := metaapi.Stream{OnlyCuts: true}, metaapi.Stream{}
 	for name, streams := range map[string][]metaapi.Stream{"none": nil, "fresh": {fresh}, "both": {cut, fresh}, "cut": {cut}} {
-		if ticksIn(&metaapi.Table{Streams: streams}, 0, uncutNanos-1) == (name == "cut") {
+		if ticksIn(&metaapi.Table{Streams: streams}, 0, sinceTick{nanos: uncutNanos - 1}) == (name == "cut") {
 			t.Errorf("streams: %s", name)
 		}
 	}

@@ -223,6 +223,8 @@ const (
 	leastGather = 2 * time.Millisecond
 	// idleWait is how long an idle publisher sleeps before it checks that its replica still leads.
 	idleWait = 500 * time.Millisecond
+	// doneWait replaces it once the sink has confirmed the whole log. Only a new entry then changes the Status.
+	doneWait = 5 * time.Second
 )
 
 // NewPublisher returns a publisher. Drive it with Run or Step.
@@ -287,9 +289,12 @@ func (p *Publisher) Wake() { wake.Signal(p.wake) }
 // already sent are still confirmed.
 func (p *Publisher) Pause(reason string) {
 	p.mu.Lock()
+	changed := p.pause != reason
 	p.pause = reason
 	p.mu.Unlock()
-	p.Wake()
+	if changed {
+		p.Wake()
+	}
 }
 
 // Limit changes PublisherOptions.InFlightBytes.
@@ -361,6 +366,8 @@ func (p *Publisher) step(now time.Time) (state, why string, wait time.Duration) 
 		return p.running(min(max(p.notBefore.Sub(now), p.backfill.notBefore.Sub(now), 0), idleWait))
 	case !p.caughtUp:
 		return p.running(max(p.notBefore.Sub(now), p.opts.Beat.Wait(now, p.opts.Gather)))
+	case len(p.window) == 0 && p.feed == nil:
+		return p.running(doneWait)
 	}
 	return p.running(idleWait)
 }

@@ -70,22 +70,18 @@ func JobsAt(tables []metaapi.Table, led func(keys.PartitionID) ([]stream.Seeding
 }
 
 func jobsOf(t *metaapi.Table, in *metaapi.Inbound, led func(keys.PartitionID) ([]stream.Seeding, bool)) []Job {
-	job := Job{Link: in.Link, Table: t.ID, TableName: t.Name, Paused: in.Paused, Yield: in.Yield, Seed: in.Seed, config: string(in.Config)}
-	job.Source, job.Resolution, job.Withdrawn = stream.PartitionOf{Cluster: in.Cluster}, in.Resolution, in.Withdrawn
-	job.Shape = position.Shape{Sources: 1, Targets: max(1, t.PartitionCount)}
-	if c, err := configs.parse(job.config); err != nil {
-		job.Err = err
-	} else {
-		job.Config, job.Source.Table, job.Shape.Sources = *c, c.SourceTableID, c.SourcePartitions
-	}
+	var job *Job // made only if the node leads a partition
 	var out []Job
-	for q := range job.Shape.Targets {
+	for q := range max(1, t.PartitionCount) {
 		seeds, ok := led(keys.PartitionID{Table: t.ID, Index: q})
 		if !ok {
 			continue
 		}
+		if job == nil {
+			job = jobOf(t, in)
+		}
 		for p := q; p < job.Shape.Sources; p += job.Shape.Targets {
-			j := job
+			j := *job
 			j.Source.Partition = p
 			i := slices.IndexFunc(seeds, func(s stream.Seeding) bool { return s.Source == j.Source })
 			if i >= 0 && stream.SplitsTo(j.Shape.Sources, seeds[i].Partitions) {
@@ -93,10 +89,23 @@ func jobsOf(t *metaapi.Table, in *metaapi.Inbound, led func(keys.PartitionID) ([
 			}
 			out = append(out, j)
 		}
-		out = append(out, childrenAt(job, q, seeds)...)
+		out = append(out, childrenAt(*job, q, seeds)...)
 	}
 	slices.SortFunc(out, func(a, b Job) int { return cmp.Compare(a.Source.Partition, b.Source.Partition) })
 	return out
+}
+
+// jobOf returns what the jobs of a link have in common.
+func jobOf(t *metaapi.Table, in *metaapi.Inbound) *Job {
+	job := &Job{Link: in.Link, Table: t.ID, TableName: t.Name, Paused: in.Paused, Yield: in.Yield, Seed: in.Seed, config: string(in.Config)}
+	job.Source, job.Resolution, job.Withdrawn = stream.PartitionOf{Cluster: in.Cluster}, in.Resolution, in.Withdrawn
+	job.Shape = position.Shape{Sources: 1, Targets: max(1, t.PartitionCount)}
+	if c, err := configs.parse(job.config); err != nil {
+		job.Err = err
+	} else {
+		job.Config, job.Source.Table, job.Shape.Sources = *c, c.SourceTableID, c.SourcePartitions
+	}
+	return job
 }
 
 // configs spares a node from decoding the settings of all links several times a second.

@@ -86,6 +86,9 @@ const (
 	leastRoom = 128 << 10
 )
 
+// Beyond manyAppliers on a node, the offsets for Kafka's own tools would take a large share of its requests.
+const manyAppliers, rareCommits = 16, 20 * time.Second
+
 // NewManager returns a manager.
 func NewManager(opts ManagerOptions) *Manager {
 	opts.Interval = cmp.Or(opts.Interval, 500*time.Millisecond)
@@ -187,6 +190,9 @@ func (m *Manager) start(ctx context.Context, g *errgroup.Group, r *run, now time
 	opts.Source, opts.Shape, opts.Budget, opts.Clock = r.job.Source, r.job.Shape, m.budget, m.opts.Clock
 	opts.Yield, opts.Seed, opts.Child = r.job.Yield, r.job.Seed, r.job.IsChild()
 	opts.Points = r.job.Config.Mode == links.Consistent
+	if len(m.runs) > manyAppliers {
+		opts.CommitEvery = cmp.Or(opts.CommitEvery, rareCommits)
+	}
 	opts.Room = func() int { return int(m.share.Load()) }
 	opts.Logger = m.opts.Logger.With("link", r.job.Link, "table", r.job.TableName)
 	opts.seedsDue = m.due

@@ -451,6 +451,7 @@ func (f *failover) promote(ctx context.Context) error {
 	if err := f.target.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil {
 		return err
 	}
+	f.lap(ctx, lapServing)
 	err := f.await(ctx, nodePoll, func(k *admin.Link) (string, error) {
 		if k.Roles().ThirdSite && !k.Writable() { // another link of this job opens the table, or a third cluster has intervened
 			return "", f.completeTakeover(ctx)

@@ -64,6 +64,7 @@ type group struct {
 	checks  *rendezvous // so that no table pauses while others are still checked
 	stops   *rendezvous // see askForCut
 	drains  *rendezvous
+	laps    [laps]*rendezvous
 	pollers chan struct{} // see pacer
 	mu      sync.Mutex    // guards the members' last texts, and State.Site.Failed
 
@@ -147,8 +148,17 @@ func (g *group) advance(ctx context.Context, i int, last bool) error {
 			return err
 		}
 	}
+	if g.Clock == nil { // else they run in turn
+		running := slices.DeleteFunc(slices.Clone(g.Site.Links), func(name string) bool { return g.State.Site.Failed[name] != "" })
+		for point := range g.laps {
+			g.laps[point] = newRendezvous(running)
+		}
+	}
 	errs := g.each(func(m *member) error {
 		err := m.attempt(ctx, m.steps[i], m.reload)
+		for _, lap := range g.laps {
+			lap.leave(m.Link, nil)
+		}
 		g.checks.leave(m.Link, err)
 		g.stops.leave(m.Link, err)
 		g.drains.leave(m.Link, err)

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // Side is the table of the link at one of its two clusters.
@@ -38,7 +39,8 @@ type Options struct {
 	// cutEvery is the interval of the cuts of a link with mode: consistent, else 0.
 	cutEvery time.Duration
 	clock    Clock
-	pacer    func() *pacer // that of a single link
+	pacer    func() *pacer                        // that of a single link
+	lap      func(ctx context.Context, point int) // see Job.lap
 	// checked is called before the source stops accepting writes. An error keeps it open.
 	checked func(context.Context) error
 	// stopped is called once the source's last writes are known. An error undoes the switchover.
@@ -58,6 +60,9 @@ const pointPoll = 25 * time.Millisecond
 func (o *Options) setDefaults() {
 	if o.clock = orReal(o.clock); o.pacer == nil {
 		o.pacer = func() *pacer { return &pacer{clock: o.clock} }
+	}
+	if o.lap == nil {
+		o.lap = func(context.Context, int) {}
 	}
 	o.Within = cmp.Or(o.Within, 10*time.Second)
 	o.MostBehind = cmp.Or(o.MostBehind, 5*time.Second)
@@ -110,6 +115,9 @@ func Check(ctx context.Context, opts Options) (there, back time.Duration, err er
 		return 0, 0, fmt.Errorf("the reverse direction: %w", err)
 	}
 	most, mostBack := opts.MostBehind, opts.MostBehind
+	if !slices.ContainsFunc(target, func(h export.Header) bool { return h.ReadOnly == "" }) {
+		mostBack += admin.StandbyCloseEvery
+	}
 	if opts.cutEvery > 0 { // the reverse direction has no rows to apply
 		most, mostBack = most+pointSettled+min(opts.cutEvery, opts.Within), most+pointSettled+opts.cutEvery
 	}
@@ -163,7 +171,7 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 	}
 	opts.Tell("redirecting the source's clients to the target")
 	err = opts.Source.Turn(ctx, metaapi.TurnGone, metaapi.TurnLeft)
-	if err == nil {
+	if opts.lap(ctx, lapGone); err == nil {
 		_, err = opts.Source.Heads(ctx, true)
 	}
 	if err != nil {
@@ -190,6 +198,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 	if there, err := opts.Target.Now(ctx); err != nil || there.Leaves() { // of two opposite runs one sees the other here
 		return r, cmp.Or(err, errLeaves)
 	}
+	opts.lap(ctx, lapLeaving)
 	source, err := await(ctx, opts, opts.Source, func(h *export.Header) error {
 		if h.ReadOnly == "" || h.Closed == 0 {
 			return fmt.Errorf("source partition %d still accepts writes", h.Partition)
@@ -290,7 +299,7 @@ func open(ctx context.Context, opts *Options) error {
 	if err := opts.Target.Turn(ctx, metaapi.TurnServing, "", metaapi.TurnGone, metaapi.TurnServing); err != nil {
 		return err
 	}
-	if opts.blocked != nil && opts.blocked(ctx) {
+	if opts.lap(ctx, lapServing); opts.blocked != nil && opts.blocked(ctx) {
 		return nil
 	}
 	_, err := await(ctx, opts, opts.Target, func(h *export.Header) error {

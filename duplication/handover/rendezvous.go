@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 )
 
 // errOtherLink is wrapped by the error of a switchover that is undone together with another link's.
@@ -58,4 +59,26 @@ func (r *rendezvous) await(ctx context.Context, link string) error {
 		r.leave(link, ctx.Err())
 	}
 	return r.err
+}
+
+// The points of a step at which the links of a job wait for each other, only to save work. Nodes then hear of all
+// tables at once, and no link polls them while another still needs the control plane.
+const (
+	lapLeaving = iota
+	lapServing
+	lapGone
+	lapSwitched
+	laps
+)
+
+// lapWithin ends the wait for a link that is stuck.
+const lapWithin = 2 * time.Second
+
+// lap waits for the other links of a job, if it has any.
+func (j *Job) lap(ctx context.Context, point int) {
+	if j.group != nil {
+		ctx, cancel := context.WithTimeout(ctx, lapWithin)
+		defer cancel()
+		_ = j.group.laps[point].await(ctx, j.Link) // the first to give up releases all
+	}
 }

@@ -178,3 +178,23 @@ func TestOnlyTheSourceOfASwitchoverMayBeFull(t *testing.T) {
 		}
 	}
 }
+
+func TestSwitchoverAllowsForTheRareTicksOfAStandby(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	side := func(cluster uint8, readOnly string, lacks time.Duration) Side {
+		return standing{head: export.Header{
+			Cluster: cluster, Partitions: 1, HLC: hlc.Of(now), ReadOnly: readOnly,
+			Inbound: []export.Inbound{{Source: stream.PartitionOf{Cluster: 3 - cluster}, Closed: hlc.Of(now.Add(-lacks))}},
+		}}
+	}
+	for name, o := range map[string]Options{
+		"":                       {Source: side(1, "", 8*time.Second), Target: side(2, "standby", 0)},
+		"behind a writer":        {Source: side(1, "", 8*time.Second), Target: side(2, "", 0)},
+		"far behind the standby": {Source: side(1, "", 11*time.Second), Target: side(2, "standby", 0)},
+		"the standby is behind":  {Source: side(1, "", 0), Target: side(2, "standby", 8*time.Second)},
+	} {
+		if _, _, err := Check(t.Context(), o); errors.Is(err, ErrBehind) != (name != "") {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+}

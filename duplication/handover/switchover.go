@@ -179,7 +179,7 @@ func (s *switchover) options() Options {
 	}
 	return Options{
 		cutEvery: s.cutEvery(), checked: checked, stopped: s.askForCut,
-		drained: drained, pacer: s.pacer, blocked: func(ctx context.Context) bool { return errors.As(s.opened(ctx), new(*stopError)) },
+		drained: drained, pacer: s.pacer, lap: s.lap, blocked: func(ctx context.Context) bool { return errors.As(s.opened(ctx), new(*stopError)) },
 		Source: s.source, Target: s.target, clock: s.Clock, Within: time.Duration(s.WithinMS) * time.Millisecond,
 		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
 	}
@@ -233,6 +233,7 @@ func (s *switchover) switchOver(ctx context.Context) error {
 	report, err := Run(ctx, s.options())
 	if err == nil {
 		s.State.Switchover.Report = report
+		s.lap(ctx, lapSwitched)
 		s.awaitConfirmed(ctx, s.source)
 		return s.opened(ctx)
 	} else if s.source.reload(ctx) == nil && !s.source.draining() && !s.switched() || errors.Is(err, errLeaves) {

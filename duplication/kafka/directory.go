@@ -55,7 +55,7 @@ func (d *directory) run(ctx context.Context, seen *traffic) {
 	l, broker := d.query(ctx, rand.IntN(len(d.bootstrap)))
 	d.latest.Store(l)
 	close(d.ready)
-	for refreshed := time.Now(); ; {
+	for refreshed, repeats := time.Now(), 0; ; {
 		pause := metadataInterval
 		if time.Since(refreshed) > pause { // calm topics wake the process together
 			pause = time.Until(time.Now().Truncate(pause).Add(pause))
@@ -65,16 +65,29 @@ func (d *directory) run(ctx context.Context, seen *traffic) {
 			return
 		case <-d.wake:
 		case <-time.After(pause):
-			if !d.identify && seen.calm() && time.Since(refreshed) < calmInterval { // only its id shows a replaced topic
+			calm := seen.calm()
+			if calm {
+				repeats = 0
+			}
+			if !d.identify && time.Since(refreshed) < refreshAfter(calm, repeats) { // only its id shows a replaced topic
 				continue
 			}
 		}
-		refreshed = time.Now()
+		refreshed, repeats = time.Now(), repeats+1
 		d.pool.expire()
 		if l, broker = d.query(ctx, broker); l.err == nil || d.latest.Load().err != nil {
 			d.latest.Store(l)
 		}
 	}
+}
+
+// refreshAfter slows down while the refreshes bring no calm. A broker that is slow for all topics would otherwise
+// get more requests for their metadata than for their records.
+func refreshAfter(calm bool, repeats int) time.Duration {
+	if calm {
+		return calmInterval
+	}
+	return min(time.Duration(repeats/2)*metadataInterval, maxPause)
 }
 
 // query tries each broker once, starting at an index, and returns the index to use next. The

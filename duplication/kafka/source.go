@@ -91,7 +91,7 @@ func (s *Source) Next(ctx context.Context) ([]stream.Record, error) {
 }
 
 func (s *Source) read(ctx context.Context) (out []stream.Record, err error) {
-	defer s.client.transport.traffic.watch(&err)()
+	defer s.client.transport.traffic.watchPoll(&err, s.opts.MaxWait)()
 	defer func() { s.placed = s.placed && err == nil }()
 	if !s.placed {
 		if err := s.place(ctx); err != nil {

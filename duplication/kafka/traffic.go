@@ -19,17 +19,20 @@ const (
 type traffic struct {
 	mu                sync.Mutex // guards what follows
 	succeeded, failed time.Time
-	pending           map[*error]time.Time // since when
+	pending           map[*error]time.Time // since when an answer is due
 }
 
 // watch notes a request. The caller calls end once result is final.
-func (t *traffic) watch(result *error) (end func()) {
+func (t *traffic) watch(result *error) (end func()) { return t.watchPoll(result, 0) }
+
+// watchPoll is watch for a request that the broker may hold for some time.
+func (t *traffic) watchPoll(result *error, held time.Duration) (end func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.pending == nil {
 		t.pending = map[*error]time.Time{}
 	}
-	t.pending[result] = time.Now()
+	t.pending[result] = time.Now().Add(held)
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()

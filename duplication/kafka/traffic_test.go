@@ -25,6 +25,12 @@ func TestTrafficIsCalmOnlyWhileAllRequestsSucceed(t *testing.T) {
 		end()
 		expect("after a failure", maxPause, false)
 		expect("later", evidenceFor, true)
+		end = seen.watchPoll(new(error), 2*evidenceFor)
+		expect("while the broker may hold a poll", 2*evidenceFor, true)
+		expect("when its answer is overdue", 2*evidenceFor, false)
+		if end(); refreshAfter(false, 1) > metadataInterval || refreshAfter(false, 100) != maxPause {
+			t.Error("the refreshes do not begin at once, or do not slow down")
+		}
 		if time.Sleep(7 * time.Second); !seen.calm() {
 			t.Error("not calm between two cuts")
 		}

@@ -170,6 +170,10 @@ func (s *Survey) judgeListeners(h *Health) {
 // denyEnv is the table setting that refuses clients' requests.
 const denyEnv = "replica.deny_client_request"
 
+// StandbyCloseEvery is the longest time between two closed timestamps of a standby's partition. That much lag is
+// normal in the direction from a standby, which has no writes.
+const StandbyCloseEvery = 5 * time.Second
+
 // StalledLag is the lag from which health and the event log point at a link.
 const StalledLag = 30 * time.Second
 

@@ -9,7 +9,6 @@ import (
 	"context"
 	"log/slog"
 	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -180,8 +179,10 @@ func (l *Linker) table(id int32) *metaapi.Table {
 // anyTable also finds a dropped table, whose streams may still drain.
 func (l *Linker) anyTable(id int32) *metaapi.Table {
 	list := l.Tables()
-	if i := slices.IndexFunc(list, func(t metaapi.Table) bool { return t.ID == id }); i >= 0 {
-		return &list[i]
+	for i := range list { // without copying the descriptors
+		if list[i].ID == id {
+			return &list[i]
+		}
 	}
 	return nil
 }

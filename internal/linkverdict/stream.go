@@ -124,6 +124,9 @@ func (d *Direction) measureLag() {
 // normalLagMS is the lag up to which the direction keeps up. Consistent points add a cut and a step.
 func (d *Direction) normalLagMS() int64 {
 	if d.Target.Point == nil {
+		if len(d.Writers) > 0 && !slices.Contains(d.Writers, d.Source.Cluster) {
+			return enoughLagMS + admin.StandbyCloseEvery.Milliseconds()
+		}
 		return enoughLagMS
 	}
 	every, _ := time.ParseDuration(specOf(&d.Target.Link).CutEvery) // without it, the least counts

@@ -1,6 +1,7 @@
 package linkverdict
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -137,6 +138,22 @@ func TestDiagnosisNamesADiscardedLog(t *testing.T) {
 			d := diagnose(&admin.LinkSide{State: state, Worst: r, LastError: r}, nil)
 			if strings.Contains(d.What, "discarded") != discarded {
 				t.Errorf("%+v: %s", r, d.What)
+			}
+		}
+	}
+}
+
+func TestRareClosedTimestampsOfAStandbyAreNoBacklog(t *testing.T) {
+	for lagMS, lagging := range map[int64][]string{2000: nil, 6000: {"a"}, 9000: {"a", "b"}} {
+		site := func(name, remote, readOnly string) *Site {
+			return &Site{Name: name, Links: []admin.Link{{
+				LinkPart: admin.LinkPart{Remote: remote, Stream: new(admin.LinkStream), Inbound: new(admin.LinkInbound), ReadOnly: readOnly},
+				Out:      &admin.LinkSide{State: admin.LinkRunning}, In: &admin.LinkSide{State: admin.LinkRunning, LagMS: lagMS, Worst: new(admin.LinkReport)},
+			}}}
+		}
+		for _, d := range Judge(site("a", "b", ""), []*Site{site("b", "a", "a standby")}, nil) {
+			if slices.ContainsFunc(d.Findings, func(f Finding) bool { return f.Code == Lagging }) != slices.Contains(lagging, d.Source.Cluster) {
+				t.Errorf("a lag of %d ms from %s: %+v", lagMS, d.Source.Cluster, d.Findings)
 			}
 		}
 	}

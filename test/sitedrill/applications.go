@@ -92,9 +92,12 @@ func startApplications(ctx context.Context, s *twosites.Sites) (a *applications,
 	return a, nil
 }
 
-// interval is a writer's pause between two rows. More than ten tables share the load of ten.
+// interval is a writer's pause between two rows. Beyond ten tables, all write 100 rows a second together.
 func (a *applications) interval() time.Duration {
-	return max(writeEvery, writeEvery*time.Duration(a.sites.Tables)/10)
+	if a.sites.Tables > 10 {
+		return time.Duration(a.sites.Tables) * time.Second / 100
+	}
+	return writeEvery
 }
 
 func (w *writer) run(ctx context.Context, every time.Duration) {

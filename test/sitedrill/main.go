@@ -109,7 +109,9 @@ func withKafka(ctx context.Context, binary, dir string, use func(twosites.Option
 		defer toKafka[site].Close()
 		proxied[addr] = toKafka[site].Addr
 	}
-	kafka, err := services.StartKafka(ctx, services.KafkaOptions{Dir: filepath.Join(dir, "kafka"), Proxied: proxied})
+	// Kafka's own timers. With those of tests, a broker of 400 partitions on a busy machine fences itself.
+	timers := map[string]string{"broker.session.timeout.ms": "9000", "broker.heartbeat.interval.ms": "2000", "log.retention.check.interval.ms": "300000"}
+	kafka, err := services.StartKafka(ctx, services.KafkaOptions{Dir: filepath.Join(dir, "kafka"), Proxied: proxied, Properties: timers})
 	if err != nil {
 		return err
 	}

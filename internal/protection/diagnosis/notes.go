@@ -55,6 +55,9 @@ func behindMS(k admin.Link) int64 {
 	if k.Point != nil {
 		return 30000
 	}
+	if k.Writable() { // its source may be a standby
+		return 3000 + admin.StandbyCloseEvery.Milliseconds()
+	}
 	return 5000
 }
 
