@@ -114,7 +114,9 @@ func (d *scaleDrill) switchOver(ctx context.Context) error {
 	if _, err := d.apps.resume(ctx, time.Now()); err != nil {
 		return err
 	}
-	d.judge(fmt.Sprintf("switchover, which states %.1f s", stated.Gap.Seconds()), d.apps.longestWait(began), switchGoal)
+	waited := d.apps.longestWait(began) // misses the part of the pause before an application's next attempt
+	d.judge(fmt.Sprintf("switchover, which states %.1f s, and keeps a write waiting for %.1f s", stated.Gap.Seconds(), waited.Seconds()),
+		max(stated.Gap, waited), switchGoal)
 	return d.AwaitReady(ctx, 0)
 }
 
