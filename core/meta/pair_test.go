@@ -51,7 +51,7 @@ func (c *fakeCluster) follow(revision int64, tables ...string) {
 		})
 	}
 	for ran := true; ran; {
-		c.leader().lead.pairWatch.hear(admin.CatalogAnswer{Catalog: catalog, Now: c.now}, c.now, nil)
+		c.leader().lead.pairWatch.hear(admin.CatalogAnswer{Catalog: catalog}, c.now, nil)
 		c.text(func(tx *tx) outcome { ran = tx.nextPairStep(map[string]bool{}); return done })
 	}
 	c.step(3 * time.Second)
