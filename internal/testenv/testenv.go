@@ -45,11 +45,18 @@ func Count[N any](short, full N) N {
 
 // Soak returns a number of repetitions: usual, or soak if PEGASUS_SOAK is set, as `make soak` does.
 func Soak[N any](usual, soak N) N {
-	if os.Getenv("PEGASUS_SOAK") != "" {
+	if soaking {
 		return soak
 	}
 	return usual
 }
+
+// soaking takes its variable out of the environment, where the nodes of a test would refuse it as an unknown key.
+var soaking = func() bool {
+	const name = "PEGASUS_SOAK"
+	defer os.Unsetenv(name)
+	return os.Getenv(name) != ""
+}()
 
 // Must ends the test at an error.
 func Must(tb testing.TB, err error) {
