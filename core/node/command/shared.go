@@ -2,6 +2,8 @@ package command
 
 import (
 	"encoding/json"
+	"regexp"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,9 +44,9 @@ type perfAnswer struct {
 	Counters     []metrics.PerfCounter `json:"counters"`
 }
 
-// PerfCounters answers the perf-counters commands, which pick by equality, substring, prefix or postfix of a name.
+// PerfCounters answers the perf-counters commands, which pick by regular expression, substring, prefix or postfix of a name.
 func PerfCounters(counters func() []metrics.PerfCounter, clock func() time.Time) []Command {
-	variant := func(name, help string, match func(name, arg string) bool) Command {
+	variant := func(name, help string, match matcher) Command {
 		return Command{Names: []string{name}, Usage: "[name...]", Help: help, Run: func(args []string) string {
 			now := clock()
 			return JSON(perfAnswer{
@@ -54,24 +56,38 @@ func PerfCounters(counters func() []metrics.PerfCounter, clock func() time.Time)
 		}}
 	}
 	return []Command{
-		variant("perf-counters", "Counters with these names, or all.", func(name, arg string) bool { return name == arg }),
-		variant("perf-counters-by-substr", "Counters whose name contains one of the arguments.", strings.Contains),
-		variant("perf-counters-by-prefix", "Counters whose name starts with one of the arguments.", strings.HasPrefix),
-		variant("perf-counters-by-postfix", "Counters whose name ends with one of the arguments.", strings.HasSuffix),
+		variant("perf-counters", "Counters with these names or matching these regular expressions, or all.", byPattern),
+		variant("perf-counters-by-substr", "Counters whose name contains one of the arguments.", by(strings.Contains)),
+		variant("perf-counters-by-prefix", "Counters whose name starts with one of the arguments.", by(strings.HasPrefix)),
+		variant("perf-counters-by-postfix", "Counters whose name ends with one of the arguments.", by(strings.HasSuffix)),
 	}
 }
 
-func pick(all []metrics.PerfCounter, args []string, match func(name, arg string) bool) []metrics.PerfCounter {
+// matcher returns the test of names for an argument.
+type matcher func(arg string) func(name string) bool
+
+func by(match func(name, arg string) bool) matcher {
+	return func(arg string) func(string) bool { return func(name string) bool { return match(name, arg) } }
+}
+
+// byPattern also takes a name as it is, although its asterisks mean something else in a regular expression.
+func byPattern(arg string) func(name string) bool {
+	pattern, err := regexp.Compile("^(?:" + arg + ")$")
+	return func(name string) bool { return name == arg || err == nil && pattern.MatchString(name) }
+}
+
+func pick(all []metrics.PerfCounter, args []string, match matcher) []metrics.PerfCounter {
 	if len(args) == 0 {
 		return all
 	}
+	var tests []func(string) bool
+	for _, arg := range args {
+		tests = append(tests, match(arg))
+	}
 	out := []metrics.PerfCounter{}
 	for _, c := range all {
-		for _, arg := range args {
-			if match(c.Name, arg) {
-				out = append(out, c)
-				break
-			}
+		if slices.ContainsFunc(tests, func(matches func(string) bool) bool { return matches(c.Name) }) {
+			out = append(out, c)
 		}
 	}
 	return out
