@@ -21,7 +21,8 @@ const (
 // value.
 //
 // BatchGet is not atomic: each row is read at some time during the call. If some reads fail, the
-// error is a [*BatchError], and the other values are still valid.
+// error is a [*BatchError], and the other values are still valid. In a batch of up to 256 keys with
+// 256 KiB, the rows of one hash key are read in order.
 func (t *Table) BatchGet(ctx context.Context, ks []Key) ([][]byte, error) {
 	return t.batchGet(ctx, ks, fromLeader)
 }

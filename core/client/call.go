@@ -206,7 +206,7 @@ func (t *Table) exchange(r *route, deadline time.Time, q *request) exchange {
 	x.request = wire.Request{
 		AppID: r.table, PartitionIndex: q.partition, PartitionHash: q.wireHash(), TimeoutMS: timeoutMS(x.end.Sub(now)), Name: q.rpc,
 	}
-	if q.class == read && (t.client.opts.LeasedReads || q.rpc == wire.RPCGetVersion) { // an update, as of a lock, decides by that read
+	if q.class == read && (t.client.opts.LeasedReads || q.rpc == wire.RPCGetVersion || q.rpc == wire.RPCSelect) { // an update, as of a lock, decides by that read
 		x.request.Version, x.request.Leased = 1, true
 	}
 	if x.worryAt = now.Add(q.patience()); x.worryAt.Before(x.end) {

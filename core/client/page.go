@@ -47,20 +47,43 @@ func (t *Table) scanPage(ctx context.Context, op string, cursor uint64, opts Sca
 	c, all := t.newCursor(op, opts), wholeTable(opts)
 	c.at = fixed{site: r.site, table: r.table, index: int32(cursor&indexMask) & (count - 1), count: count}
 	c.args.StartKey, c.args.StopKey, c.args.FullScan = all.start, all.stop, true
-	var resp wire.PageResponse
-	q := c.request(wire.RPCScanPage, &wire.PageRequest{Scan: c.args, Bookmark: int64(cursor >> indexBits)}, &resp)
-	if err := t.do(ctx, q); err != nil {
+	rows, bookmark, err := c.page(ctx, cursor>>indexBits)
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case bookmark != 0:
+		return rows, bookmark<<indexBits | uint64(c.at.index), nil
+	}
+	return rows, uint64(nextPartition(uint32(c.at.index), uint32(count))), nil
+}
+
+// HashKeyPage is like [Table.ScanPage], for the rows of one hash key. After a split or a change of
+// leader, it may start over. [Table.Range] never does, but its position is a whole sort key.
+func (t *Table) HashKeyPage(ctx context.Context, hashKey []byte, cursor uint64, opts ScanOptions) (rows []Row, next uint64, err error) {
+	const op = "hash_key_page"
+	ctx, end := t.begin(ctx, op)
+	defer end.with(&err)
+	c, err := t.hashCursor(hashKey, SortKeyRange{}, opts)
+	if err != nil {
 		return nil, 0, err
 	}
-	if err := t.status(q, resp.Error); err != nil {
+	c.op = op
+	return c.page(ctx, cursor)
+}
+
+// page reads from a bookmark, and returns the next one, or 0 at the end of the cursor's range.
+func (c *cursor) page(ctx context.Context, bookmark uint64) ([]Row, uint64, error) {
+	var resp wire.PageResponse
+	q := c.request(wire.RPCScanPage, &wire.PageRequest{Scan: c.args, Bookmark: int64(bookmark)}, &resp)
+	if err := c.table.do(ctx, q); err != nil {
+		return nil, 0, err
+	}
+	if err := c.table.status(q, resp.Error); err != nil {
 		return nil, 0, err
 	}
 	c.node, c.index = q.node, q.partition
 	rows, err := c.rows(&wire.ScanResponse{KVs: resp.KVs})
-	if resp.Bookmark != 0 {
-		return rows, uint64(resp.Bookmark)<<indexBits | uint64(c.at.index), err
-	}
-	return rows, uint64(nextPartition(uint32(c.at.index), uint32(count))), err
+	return rows, uint64(resp.Bookmark), err
 }
 
 // nextPartition counts with the bits reversed, and returns 0 after the last. In that order the halves

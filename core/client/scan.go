@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -23,6 +24,7 @@ type ScanOptions struct {
 	BatchRows int
 	NoValues  bool // return only keys, with empty values
 	WithTTL   bool // set Row.Expires
+	FirstRows bool // return only the first row of each hash key that passes the filters
 	// Parallel is the number of partitions that ScanAll, ScanHashKeys and Count read concurrently.
 	// The default is 1. With more, the rows of different partitions are interleaved.
 	Parallel int
@@ -208,12 +210,13 @@ func (t *Table) Count(ctx context.Context, opts ScanOptions) (_ int64, err error
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(max(opts.Parallel, 1))
 	cursors := t.cursors(ctx, wholeTable(opts), 0, 1)
+	var listed atomic.Int64
 	for _, c := range cursors {
-		c.args.OnlyReturnCount = true
-		g.Go(func() error { return c.each(ctx, func([]Row) error { return nil }) })
+		c.args.OnlyReturnCount = !opts.FirstRows // older nodes would count all rows
+		g.Go(func() error { return c.each(ctx, func(rows []Row) error { listed.Add(int64(len(rows))); return nil }) })
 	}
 	err = g.Wait()
-	total := int64(0)
+	total := listed.Load()
 	for _, c := range cursors {
 		total += c.counted
 	}
@@ -247,7 +250,7 @@ func (t *Table) newCursor(op string, opts ScanOptions) *cursor {
 		batch = defaultBatchRows
 	}
 	return &cursor{table: t, op: op, context: noContext, args: wire.GetScannerRequest{
-		StartInclusive: true, BatchSize: int32(min(batch, maxBatchRows)), NoValue: opts.NoValues, ReturnExpireTS: opts.WithTTL,
+		StartInclusive: true, BatchSize: int32(min(batch, maxBatchRows)), NoValue: opts.NoValues, ReturnExpireTS: opts.WithTTL, FirstRows: opts.FirstRows,
 		HashKeyFilterType: wire.FilterType(opts.HashKeys.Kind), HashKeyFilterPattern: opts.HashKeys.Pattern,
 		SortKeyFilterType: wire.FilterType(opts.SortKeys.Kind), SortKeyFilterPattern: opts.SortKeys.Pattern,
 	}}
@@ -475,10 +478,13 @@ func (c *cursor) rows(resp *wire.ScanResponse) ([]Row, error) {
 		return nil, nil
 	}
 	mem := newArena(resp.KVs)
-	rows := make([]Row, len(resp.KVs))
+	rows := make([]Row, 0, len(resp.KVs))
 	for i := range resp.KVs {
 		kv := &resp.KVs[i]
 		if bytes.Compare(kv.Key, c.args.StartKey) < 0 || !c.args.StartInclusive && bytes.Equal(kv.Key, c.args.StartKey) {
+			if c.args.FirstRows { // older nodes return all
+				continue
+			}
 			return nil, c.garbled(errors.New("the server returned keys out of order"))
 		}
 		key := mem.copy(kv.Key)
@@ -486,8 +492,10 @@ func (c *cursor) rows(resp *wire.ScanResponse) ([]Row, error) {
 		if err != nil {
 			return nil, c.garbled(err)
 		}
-		rows[i] = Row{HashKey: hashKey, SortKey: sortKey, Value: mem.copy(kv.Value), Expires: expiresAt(kv.ExpireTSSeconds)}
-		c.args.StartKey, c.args.StartInclusive = key, false
+		rows = append(rows, Row{HashKey: hashKey, SortKey: sortKey, Value: mem.copy(kv.Value), Expires: expiresAt(kv.ExpireTSSeconds)})
+		if c.args.StartKey, c.args.StartInclusive = key, c.args.FirstRows; c.args.FirstRows {
+			_, c.args.StartKey = keys.HashKeyBounds(hashKey)
+		}
 	}
 	c.args.StartKey = bytes.Clone(c.args.StartKey) // the rows belong to the caller
 	return rows, nil

@@ -140,9 +140,10 @@ type Row struct {
 type WriteOption func(*writeOptions)
 
 type writeOptions struct {
-	ttl   time.Duration
-	at    time.Time // absolute expiry, used instead of ttl
-	clear bool
+	ttl     time.Duration
+	at      time.Time // absolute expiry, used instead of ttl
+	clear   bool
+	decimal bool
 }
 
 // WithTTL makes the written rows expire after d on the client's clock. The expiry is rounded up to a
@@ -161,6 +162,10 @@ func WithExpiry(t time.Time) WriteOption { return func(o *writeOptions) { o.ttl,
 // ClearTTL makes [Table.Incr] remove the counter's expiry, and overrides the other options there.
 // Other writes ignore ClearTTL, because they always replace the expiry.
 func ClearTTL() WriteOption { return func(o *writeOptions) { o.clear = true } }
+
+// OnlyDecimal makes [Table.Incr] refuse a value that it would not write itself, such as "", " 1" or
+// "010". Other writes ignore it, and so do nodes of release 0.3.0 or older.
+func OnlyDecimal() WriteOption { return func(o *writeOptions) { o.decimal = true } }
 
 // maxTTL is the longest TTL. Older servers receive an expiry as 31 bits of seconds since 2016,
 // which overflow in 2084.

@@ -143,7 +143,7 @@ func (t *Table) incr(ctx context.Context, op, rpc string, hashKey, sortKey []byt
 		expires = -1
 	}
 	var resp wire.IncrResponse
-	args := &wire.IncrRequest{Key: key, Increment: delta, ExpireTSSeconds: expires}
+	args := &wire.IncrRequest{Key: key, Increment: delta, ExpireTSSeconds: expires, Decimal: o.decimal}
 	q := keyed(op, rpc, once, hashKey, sortKey, args, &resp)
 	if err := t.do(ctx, q); err != nil {
 		return none, err

@@ -19,7 +19,8 @@
 // (node.N1) Every request ends in exactly one Reply or Drop. Dropped are CLEAR_SCANNER, and the
 // requests that an operator's switch or a table setting says to ignore.
 //
-// (node.N2) Handler.Serve waits for no other node, no queue, and no disk except in a point read.
+// (node.N2) Handler.Serve waits for no other node, no queue, and no disk except in a point read,
+// or for the rows that a swap's client has just read.
 //
 // (node.N3) Queued reads, delayed requests and open scans are bounded. At the first two bounds the
 // client gets a busy error; at the third the oldest scan is closed.

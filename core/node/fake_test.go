@@ -59,6 +59,10 @@ func (v fakeView) Get(key []byte) (mutation.Value, bool, error) { return v.eng.G
 func (v fakeView) Applied() uint64                              { return v.eng.Applied().Index }
 func (v fakeView) Engine() *engine.Engine                       { return v.eng }
 
+func (v fakeView) Settled(_, _ []byte, read func(*engine.Engine) error) (bool, error) {
+	return true, read(v.eng)
+}
+
 func (r *fakeReplica) ID() keys.ReplicaID { return r.id }
 
 func (r *fakeReplica) Table() json.RawMessage {

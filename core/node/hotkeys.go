@@ -125,6 +125,8 @@ func hashKeyRead(name string, args any) []byte {
 		return kv.RouteOf(q.Key)
 	case *wire.MultiGetRequest:
 		return q.HashKey
+	case *wire.SelectRequest:
+		return q.HashKey
 	case *wire.BatchGetRequest:
 		if len(q.Keys) > 0 {
 			return q.Keys[rand.IntN(len(q.Keys))].HashKey

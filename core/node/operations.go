@@ -53,6 +53,10 @@ func operationOf(name string) operation {
 		return getVersionCalls
 	case wire.RPCSwap:
 		return swapCalls
+	case wire.RPCSelect:
+		return selectCalls
+	case wire.RPCSwapRows:
+		return swapRowsCalls
 	case wire.RPCScanPage:
 		return pageCalls
 	case wire.RPCBatchGet:
@@ -321,6 +325,8 @@ var swapCalls = newWrite(&writeKind[wire.SwapRequest, wire.VersionResponse, *wir
 	route:    func(args *wire.SwapRequest) []byte { return args.HashKey },
 	evaluate: kv.Writing.Swap,
 	ticket:   func(args *wire.SwapRequest) int64 { return args.Ticket },
-	lost:     func(answer *wire.VersionResponse) bool { return answer.Error == wire.StatusTryAgain },
+	lost:     swapLost,
 	seal:     sealVersion,
 })
+
+func swapLost(answer *wire.VersionResponse) bool { return answer.Error == wire.StatusTryAgain }

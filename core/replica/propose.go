@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
@@ -383,6 +384,28 @@ func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
 	}
 	// An entry leaves the overlay only after the engine shows it, so the two lookups miss nothing.
 	return r.p.g.engineGet(key)
+}
+
+// Settled implements RangeReader. The caller's latch keeps new writes out of the range.
+func (r *overlayReader) Settled(lower, upper []byte, read func(*engine.Engine) error) (bool, error) {
+	defer func() { r.moved = r.moved || r.p.g.moved(lower) }()
+	if r.p.covers(lower, upper) {
+		r.hit = true
+		return false, nil
+	}
+	return withEngine(r.p.g, func(e *engine.Engine) (bool, error) { return true, read(e) })
+}
+
+// covers reports whether the overlay has a key in [lower, upper).
+func (p *proposer) covers(lower, upper []byte) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for key := range p.overlay {
+		if key >= string(lower) && key < string(upper) {
+			return true
+		}
+	}
+	return false
 }
 
 // ProposeSweep proposes, in a separate entry, to remove expired rows and tombstones, each only if

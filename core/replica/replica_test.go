@@ -138,9 +138,17 @@ func TestFailedCheckWaitsForWhatItRead(t *testing.T) {
 		}
 		return nil, errExists
 	}, Done: func(r Result) { checked <- r }})
+	walked := make(chan Result, 1)
+	g.Propose(&Write{RouteKey: []byte("h0"), Evaluate: func(r Reader, _ Now) ([]mutation.Mutation, error) {
+		lower, upper := keys.HashKeyBounds([]byte("h0"))
+		_, err := r.(RangeReader).Settled(lower, upper, func(*engine.Engine) error { return errors.New("a range is read without the proposed row") })
+		return nil, err
+	}, Done: func(r Result) { walked <- r }})
 	select {
 	case r := <-checked:
 		t.Fatalf("answered %v before the row it read was applied", r.Err)
+	case r := <-walked:
+		t.Fatalf("answered %v before the range was settled", r.Err)
 	case <-time.After(50 * time.Millisecond):
 	}
 	c.net.lose(nil)
@@ -148,6 +156,9 @@ func TestFailedCheckWaitsForWhatItRead(t *testing.T) {
 		t.Fatal(r.Err)
 	}
 	if r := <-checked; !errors.Is(r.Err, errExists) {
+		t.Fatal(r.Err)
+	}
+	if r := <-walked; r.Err != nil {
 		t.Fatal(r.Err)
 	}
 }

@@ -1960,6 +1960,7 @@ type IncrRequest struct {
 	Key             []byte
 	Increment       int64
 	ExpireTSSeconds int32 // 0 keeps the stored expiry, below 0 clears it
+	Decimal         bool  // a stored value must be written as INCR writes its sums
 }
 
 // Encode implements Message.
@@ -1967,6 +1968,7 @@ func (m *IncrRequest) Encode(w *Writer) {
 	w.blob(1, m.Key)
 	w.i64(2, m.Increment)
 	w.i32(3, m.ExpireTSSeconds)
+	unlessZero(w.bool, 100, m.Decimal)
 	w.stop()
 }
 
@@ -1981,6 +1983,8 @@ func (m *IncrRequest) Decode(r *Reader) {
 			m.Increment = r.i64()
 		case 3:
 			m.ExpireTSSeconds = r.i32()
+		case 100:
+			m.Decimal = r.bool()
 		default:
 			r.skip()
 		}
@@ -2682,6 +2686,7 @@ type GetScannerRequest struct {
 	ReturnExpireTS        bool
 	FullScan              bool
 	OnlyReturnCount       bool
+	FirstRows             bool // only the first row of each hash key
 }
 
 // Encode implements Message.
@@ -2702,6 +2707,7 @@ func (m *GetScannerRequest) Encode(w *Writer) {
 	unlessZero(w.bool, 12, m.ReturnExpireTS)
 	unlessZero(w.bool, 13, m.FullScan)
 	unlessZero(w.bool, 14, m.OnlyReturnCount)
+	unlessZero(w.bool, 100, m.FirstRows)
 	w.stop()
 }
 
@@ -2738,6 +2744,8 @@ func (m *GetScannerRequest) Decode(r *Reader) {
 			m.FullScan = r.bool()
 		case 14:
 			m.OnlyReturnCount = r.bool()
+		case 100:
+			m.FirstRows = r.bool()
 		default:
 			r.skip()
 		}
@@ -2904,6 +2912,180 @@ func (m *SwapRequest) Decode(r *Reader) {
 			m.Ticket = r.i64()
 		case 6:
 			m.GiveUp = r.bool()
+		default:
+			r.skip()
+		}
+	}
+}
+
+// SelectRequest is the argument of SELECT, which reads rows of one hash key.
+type SelectRequest struct {
+	HashKey  []byte
+	SortKeys [][]byte // rows to read
+	First    int32    // so many of the first rows are read too
+	NoValues bool     // of those first rows, unless SortKeys names them
+}
+
+// Encode implements Message.
+func (m *SelectRequest) Encode(w *Writer) {
+	w.blob(1, m.HashKey)
+	w.field(2, typeList)
+	w.rawList(typeStruct, len(m.SortKeys))
+	for i0 := range m.SortKeys {
+		w.rawBytes(m.SortKeys[i0])
+	}
+	w.i32(3, m.First)
+	w.bool(4, m.NoValues)
+	w.stop()
+}
+
+// Decode implements Message.
+func (m *SelectRequest) Decode(r *Reader) {
+	*m = SelectRequest{}
+	for r.next() {
+		switch r.id {
+		case 1:
+			m.HashKey = r.blob()
+		case 2:
+			m.SortKeys = make([][]byte, r.list(typeStruct, 4))
+			for i0 := range m.SortKeys {
+				m.SortKeys[i0] = r.rawBytes()
+			}
+		case 3:
+			m.First = r.i32()
+		case 4:
+			m.NoValues = r.bool()
+		default:
+			r.skip()
+		}
+	}
+}
+
+// SelectedRow is a row that SELECT has found.
+type SelectedRow struct {
+	SortKey         []byte
+	Value           []byte
+	ExpireTSSeconds int32
+	HasValue        bool
+}
+
+// Encode implements Message.
+func (m *SelectedRow) Encode(w *Writer) {
+	w.blob(1, m.SortKey)
+	w.blob(2, m.Value)
+	w.i32(3, m.ExpireTSSeconds)
+	w.bool(4, m.HasValue)
+	w.stop()
+}
+
+// Decode implements Message.
+func (m *SelectedRow) Decode(r *Reader) {
+	*m = SelectedRow{}
+	for r.next() {
+		switch r.id {
+		case 1:
+			m.SortKey = r.blob()
+		case 2:
+			m.Value = r.blob()
+		case 3:
+			m.ExpireTSSeconds = r.i32()
+		case 4:
+			m.HasValue = r.bool()
+		default:
+			r.skip()
+		}
+	}
+}
+
+// SelectResponse answers SELECT.
+type SelectResponse struct {
+	Error     int32
+	Rows      []SelectedRow // ascending
+	First     int32         // how many of Rows are the first of the hash key
+	More      bool          // the hash key may have rows behind those first ones
+	Version   int64         // changes with the above, and with each write to a row whose value was read
+	NowMicros int64         // since 1970, by the leader's clock
+}
+
+// Encode implements Message.
+func (m *SelectResponse) Encode(w *Writer) {
+	w.i32(1, m.Error)
+	w.field(2, typeList)
+	w.rawList(typeStruct, len(m.Rows))
+	for i0 := range m.Rows {
+		m.Rows[i0].Encode(w)
+	}
+	w.i32(3, m.First)
+	w.bool(4, m.More)
+	w.i64(5, m.Version)
+	w.i64(6, m.NowMicros)
+	w.stop()
+}
+
+// Decode implements Message.
+func (m *SelectResponse) Decode(r *Reader) {
+	*m = SelectResponse{}
+	for r.next() {
+		switch r.id {
+		case 1:
+			m.Error = r.i32()
+		case 2:
+			m.Rows = make([]SelectedRow, r.list(typeStruct, 1))
+			for i0 := range m.Rows {
+				m.Rows[i0].Decode(r)
+			}
+		case 3:
+			m.First = r.i32()
+		case 4:
+			m.More = r.bool()
+		case 5:
+			m.Version = r.i64()
+		case 6:
+			m.NowMicros = r.i64()
+		default:
+			r.skip()
+		}
+	}
+}
+
+// SwapRowsRequest is the argument of SWAP_ROWS, which changes rows if a SELECT still gives a version.
+type SwapRowsRequest struct {
+	Select  SelectRequest
+	Version int64
+	Changes []Mutate
+	Ticket  int64 // as in SwapRequest
+}
+
+// Encode implements Message.
+func (m *SwapRowsRequest) Encode(w *Writer) {
+	w.field(1, typeStruct)
+	m.Select.Encode(w)
+	w.i64(2, m.Version)
+	w.field(3, typeList)
+	w.rawList(typeStruct, len(m.Changes))
+	for i0 := range m.Changes {
+		m.Changes[i0].Encode(w)
+	}
+	w.i64(4, m.Ticket)
+	w.stop()
+}
+
+// Decode implements Message.
+func (m *SwapRowsRequest) Decode(r *Reader) {
+	*m = SwapRowsRequest{}
+	for r.next() {
+		switch r.id {
+		case 1:
+			r.structure(&m.Select)
+		case 2:
+			m.Version = r.i64()
+		case 3:
+			m.Changes = make([]Mutate, r.list(typeStruct, 1))
+			for i0 := range m.Changes {
+				m.Changes[i0].Decode(r)
+			}
+		case 4:
+			m.Ticket = r.i64()
 		default:
 			r.skip()
 		}

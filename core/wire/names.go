@@ -22,10 +22,12 @@ const (
 	RPCClearScanner   = "RPC_RRDB_RRDB_CLEAR_SCANNER"
 	// RPCIncrShare is not part of Apache Pegasus. It is RPCIncr on a row that only this site writes.
 	RPCIncrShare = "RPC_PEGASUS_INCR_SHARE"
-	// RPCGetVersion, RPCSwap and RPCScanPage are not part of it either; see docs/formats/wire.md.
+	// RPCGetVersion and the following are not part of it either; see docs/formats/wire.md.
 	RPCGetVersion = "RPC_PEGASUS_GET_VERSION"
 	RPCSwap       = "RPC_PEGASUS_SWAP"
 	RPCScanPage   = "RPC_PEGASUS_SCAN_PAGE"
+	RPCSelect     = "RPC_PEGASUS_SELECT"
+	RPCSwapRows   = "RPC_PEGASUS_SWAP_ROWS"
 )
 
 // Names of the questions to meta.
@@ -99,6 +101,8 @@ var interned = intern(
 	RPCGetVersion,
 	RPCSwap,
 	RPCScanPage,
+	RPCSelect,
+	RPCSwapRows,
 	RPCCheckAndSet,
 	RPCCheckAndMutate,
 	RPCGet,

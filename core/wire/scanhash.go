@@ -17,3 +17,10 @@ func ScanCount(hash uint64) int32 {
 
 // BookmarkBits is the width of PageResponse.Bookmark.
 const BookmarkBits = 40
+
+// Limits of a SELECT. The bytes are those of sort keys and values, give or take one row. They apply to
+// the first rows, and again to the named ones behind those.
+const (
+	MaxSelectedRows  = 1 << 16
+	MaxSelectedBytes = 16 << 20
+)

@@ -53,6 +53,7 @@ IncrRequest
 	1 blob Key
 	2 i64 Increment
 	3 i32 ExpireTSSeconds
+	100 bool~ Decimal
 IncrResponse
 	1 i32 Error
 	2 i64 NewValue
@@ -152,6 +153,28 @@ SwapRequest
 	4 Mutate Change
 	5 i64 Ticket
 	6 bool GiveUp
+SelectRequest
+	1 blob HashKey
+	2 []blob SortKeys
+	3 i32 First
+	4 bool NoValues
+SelectedRow
+	1 blob SortKey
+	2 blob Value
+	3 i32 ExpireTSSeconds
+	4 bool HasValue
+SelectResponse
+	1 i32 Error
+	2 []SelectedRow Rows
+	3 i32 First
+	4 bool More
+	5 i64 Version
+	6 i64 NowMicros
+SwapRowsRequest
+	1 SelectRequest Select
+	2 i64 Version
+	3 []Mutate Changes
+	4 i64 Ticket
 PageRequest
 	1 GetScannerRequest Scan
 	2 i64 Bookmark
@@ -189,6 +212,7 @@ GetScannerRequest
 	12 bool~ ReturnExpireTS
 	13 bool~ FullScan
 	14 bool~ OnlyReturnCount
+	100 bool~ FirstRows
 ScanRequest
 	1 i64 ContextID
 ScanResponse
@@ -702,6 +726,10 @@ var samples = []Message{
 	new(BatchGetResponse),
 	new(VersionResponse),
 	new(SwapRequest),
+	new(SelectRequest),
+	new(SelectedRow),
+	new(SelectResponse),
+	new(SwapRowsRequest),
 	new(PageRequest),
 	new(PageResponse),
 	new(GetScannerRequest),

@@ -57,7 +57,7 @@ func TestConformance(t *testing.T) {
 	both := map[string]*client.Client{"server": server(t), "clienttest": fake(t)}
 	for name, check := range map[string]func(*testing.T, *client.Table){
 		"counters": checkCounters, "ttl": checkTTL, "expired": checkRangeBehindExpired, "range": checkRange,
-		"update": checkUpdate, "pages": checkPages,
+		"update": checkUpdate, "pages": checkPages, "update_rows": checkUpdateRows, "hash_keys": checkRowsOfHashKeys,
 	} {
 		for kind, c := range both {
 			t.Run(kind+"/"+name, func(t *testing.T) { check(t, create(t, c, name)) })

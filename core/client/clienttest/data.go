@@ -38,15 +38,29 @@ func (c *Cluster) serveData(node int, req *wire.Request) (wire.ErrorCode, wire.M
 	if p.leader != node && !(req.Backup && slices.Contains(followerReads, req.Name)) {
 		return wire.ErrInvalidState, nil
 	}
+	if t.outdated(req) {
+		return wire.ErrParentPartitionMisused, nil
+	}
 	if req.FrameBytes > maxWriteBytes {
 		return wire.ErrInvalidData, nil
 	}
 	at := kv.Reading{Now: now(), Clock: time.Now, Limits: kv.DefaultLimits()}
 	code, answer := serve(&call{partition: p, cluster: c, table: t, req: req, at: at})
-	if version, ok := answer.(*wire.VersionResponse); ok {
-		version.NowMicros = time.Now().UnixMicro()
+	switch timed := answer.(type) {
+	case *wire.VersionResponse:
+		timed.NowMicros = time.Now().UnixMicro()
+	case *wire.SelectResponse:
+		timed.NowMicros = time.Now().UnixMicro()
 	}
 	return code, answer
+}
+
+// outdated reports whether a request was routed by the partition count from before a split.
+func (t *table) outdated(req *wire.Request) bool {
+	if count := wire.ScanCount(req.PartitionHash); count != 0 {
+		return int(count) < len(t.partitions)
+	}
+	return req.PartitionHash != 0 && keys.PartitionOf(req.PartitionHash, int32(len(t.partitions))) != req.PartitionIndex
 }
 
 // call is one data request. Package kv evaluates it, as in a real node, and returns only errors of
@@ -134,6 +148,9 @@ var dataHandlers = map[string]dataHandler{
 	wire.RPCScanPage: reads(func(c *call, args *wire.PageRequest, answer *wire.PageResponse) error {
 		return c.bookmarks.Page(c, c.at, keys.PartitionID{}, wire.ScanCount(c.req.PartitionHash), nil, args, answer)
 	}),
+	wire.RPCSelect: reads(func(c *call, args *wire.SelectRequest, answer *wire.SelectResponse) error {
+		return kv.Select(c, c, c.at, args, answer)
+	}),
 	wire.RPCGetScanner:   reads(getScanner),
 	wire.RPCScan:         reads(nextScan),
 	wire.RPCClearScanner: clearScanner,
@@ -149,6 +166,9 @@ var dataHandlers = map[string]dataHandler{
 	wire.RPCCheckAndSet:    updates(kv.Writing.CheckAndSet),
 	wire.RPCCheckAndMutate: updates(kv.Writing.CheckAndMutate),
 	wire.RPCSwap:           updates(kv.Writing.Swap),
+	wire.RPCSwapRows: updates(func(w kv.Writing, dst mutations, r kv.Reader, args *wire.SwapRowsRequest, answer *wire.VersionResponse) (mutations, error) {
+		return w.SwapRows(dst, r, r.(*call), args, answer)
+	}),
 }
 
 func getScanner(c *call, args *wire.GetScannerRequest, answer *wire.ScanResponse) error {

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"sync"
 
@@ -33,12 +34,17 @@ type bookmark struct {
 	previous int64 // is kept until this one is used, so that a page can be asked for again
 }
 
+// isIn is false for the bookmark of another range, such as that of another hash key.
+func (m bookmark) isIn(args *wire.GetScannerRequest) bool {
+	return bytes.Compare(args.StartKey, m.next) <= 0 && bytes.Compare(m.next, args.StopKey) <= 0
+}
+
 // Page answers SCAN_PAGE for a partition of a table that the client takes to have count of them.
 // owner is as for NewScan.
 func (b *Bookmarks) Page(rows Rows, at Reading, p keys.PartitionID, count int32, owner *Owner, req *wire.PageRequest, resp *wire.PageResponse) error {
 	args := req.Scan
 	// With a larger count, the earlier pages have covered only a part of this partition.
-	if mark, ok := b.use(bookmarkID{p, req.Bookmark}); ok && mark.count <= count {
+	if mark, ok := b.use(bookmarkID{p, req.Bookmark}); ok && mark.count <= count && mark.isIn(&args) {
 		args.StartKey, args.StartInclusive = mark.next, true
 	}
 	scan, ok := NewScan(&args, at.Limits, owner)

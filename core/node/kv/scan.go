@@ -23,6 +23,7 @@ type Scan struct {
 
 	hashFilter, sortFilter         filter
 	noValue, expireTS, onlyCounted bool
+	firstRows                      bool
 	owner                          *Owner // nil = hand out all rows
 }
 
@@ -36,6 +37,7 @@ func NewScan(req *wire.GetScannerRequest, limits Limits, owner *Owner) (_ *Scan,
 		noValue:     req.NoValue,
 		expireTS:    req.ReturnExpireTS,
 		onlyCounted: req.OnlyReturnCount,
+		firstRows:   req.FirstRows,
 	}
 	if !s.hashFilter.valid() || !s.sortFilter.valid() {
 		return nil, false
@@ -93,8 +95,13 @@ func (s *Scan) batch(rows Rows, at Reading, maxTouched int, resp *wire.ScanRespo
 	b.maxRows, b.maxBytes = s.batchRows, at.Limits.ScanBytes
 	w := walk{it: it, budget: b}
 	t := scanTaker{scan: s, at: at}
-	for w.start(s.next); w.ok && !b.spent(); w.next() {
-		t.take(&w)
+	for w.start(s.next); w.ok && !b.spent(); {
+		if t.take(&w) && s.firstRows {
+			_, behind := keys.HashKeyBounds(RouteOf(w.key))
+			w.start(behind)
+		} else {
+			w.next()
+		}
 	}
 	if more = w.ok || b.late; more { // where time is up the iterator is at a row that was not looked at
 		s.next = append(s.next[:0], it.Key()...)
@@ -126,16 +133,16 @@ type scanTaker struct {
 }
 
 // take counts the row that the walk is at, and collects it unless it has expired or does not match.
-func (t *scanTaker) take(w *walk) {
+func (t *scanTaker) take(w *walk) (taken bool) {
 	s := t.scan
 	w.budget.touched++
 	if t.at.Hidden.expired(w.value.ExpireTS, t.at.Now) || !t.at.Hidden.passed(s.match(w.key)) {
-		return
+		return false
 	}
 	t.count++
 	if s.onlyCounted {
 		w.budget.took(0)
-		return
+		return true
 	}
 	kv := wire.KeyValue{Key: t.copies.copy(w.key)}
 	if !s.noValue {
@@ -146,6 +153,7 @@ func (t *scanTaker) take(w *walk) {
 	}
 	t.kvs = append(t.kvs, kv)
 	w.budget.took(len(kv.Key) + len(kv.Value))
+	return true
 }
 
 // match says whether a row's key passes the filters and belongs to the scanned partition.

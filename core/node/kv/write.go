@@ -142,13 +142,13 @@ func (w Writing) Incr(dst []mutation.Mutation, r Reader, req *wire.IncrRequest, 
 		resp.Error = wire.StatusInvalidArgument
 		return dst, nil
 	}
-	v, _, err := live(r, req.Key, w.Now, nil)
+	v, exists, err := live(r, req.Key, w.Now, nil)
 	if err != nil {
 		resp.Error = wire.StatusIOError
 		return dst, err
 	}
 	old, ok := counter(v.Data)
-	if !ok {
+	if !ok || req.Decimal && exists && string(v.Data) != strconv.FormatInt(old, 10) {
 		resp.Error = wire.StatusInvalidArgument
 		return dst, nil
 	}

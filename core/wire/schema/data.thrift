@@ -62,6 +62,7 @@ struct IncrRequest {
   1: blob Key
   2: i64 Increment
   3: i32 ExpireTSSeconds // 0 keeps the stored expiry, below 0 clears it
+  100: bool Decimal (omit = "zero") // a stored value must be written as INCR writes its sums
 }
 
 // IncrResponse answers INCR. On an overflow NewValue is the old value.
@@ -226,6 +227,7 @@ struct GetScannerRequest {
   12: bool ReturnExpireTS (omit = "zero")
   13: bool FullScan (omit = "zero")
   14: bool OnlyReturnCount (omit = "zero")
+  100: bool FirstRows (omit = "zero") // only the first row of each hash key
 }
 
 // ScanRequest is the argument of SCAN.
@@ -261,6 +263,40 @@ struct SwapRequest {
   4: Mutate Change // its SortKey is ignored
   5: i64 Ticket // if not 0, a failure reserves the next write to the hash key for this ticket
   6: bool GiveUp // only ends the ticket's reservation
+}
+
+// SelectRequest is the argument of SELECT, which reads rows of one hash key.
+struct SelectRequest {
+  1: blob HashKey
+  2: list<blob> SortKeys // rows to read
+  3: i32 First // so many of the first rows are read too
+  4: bool NoValues // of those first rows, unless SortKeys names them
+}
+
+// SelectedRow is a row that SELECT has found.
+struct SelectedRow {
+  1: blob SortKey
+  2: blob Value
+  3: i32 ExpireTSSeconds
+  4: bool HasValue
+}
+
+// SelectResponse answers SELECT.
+struct SelectResponse {
+  1: i32 Error
+  2: list<SelectedRow> Rows // ascending
+  3: i32 First // how many of Rows are the first of the hash key
+  4: bool More // the hash key may have rows behind those first ones
+  5: i64 Version // changes with the above, and with each write to a row whose value was read
+  6: i64 NowMicros // since 1970, by the leader's clock
+}
+
+// SwapRowsRequest is the argument of SWAP_ROWS, which changes rows if a SELECT still gives a version.
+struct SwapRowsRequest {
+  1: SelectRequest Select
+  2: i64 Version
+  3: list<Mutate> Changes
+  4: i64 Ticket // as in SwapRequest
 }
 
 // PageRequest is the argument of SCAN_PAGE.

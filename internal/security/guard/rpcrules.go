@@ -98,7 +98,7 @@ var rpcRules = map[string]rpcRule{
 	wire.RPCGetScanner: reads, wire.RPCScan: reads, wire.RPCClearScanner: reads,
 	wire.RPCPut: writes, wire.RPCMultiPut: writes, wire.RPCRemove: writes, wire.RPCMultiRemove: writes,
 	wire.RPCIncr: updates, wire.RPCIncrShare: updates, wire.RPCCheckAndSet: updates, wire.RPCCheckAndMutate: updates,
-	wire.RPCGetVersion: reads, wire.RPCSwap: updates, wire.RPCScanPage: reads,
+	wire.RPCGetVersion: reads, wire.RPCSwap: updates, wire.RPCScanPage: reads, wire.RPCSelect: reads, wire.RPCSwapRows: updates,
 
 	wire.RPCQueryCfg: query(anyRole), wire.RPCListApps: query(anyRole), wire.RPCListNodes: query(anyRole),
 	wire.RPCClusterInfo: query(anyRole), wire.RPCGetMaxReplicaCount: query(anyRole), wire.RPCGetAtomicIdempotent: query(anyRole),

@@ -1,0 +1,57 @@
+package node
+
+import (
+	"errors"
+
+	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/core/node/kv"
+	"github.com/pegasuskv/pegasus/core/node/metrics"
+	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/core/wire"
+)
+
+var selectCalls = newRead(metrics.MultiGet, true,
+	func(c *call, args *wire.SelectRequest) bool { return c.ownsHashKey(args.HashKey) }, selectRows,
+	func(c *call, args *wire.SelectRequest, answer *wire.SelectResponse) (int32, int) {
+		answer.NowMicros = c.h.opts.Clock().UnixMicro()
+		bytes := len(args.HashKey)
+		for i := range answer.Rows {
+			bytes += len(answer.Rows[i].SortKey) + len(answer.Rows[i].Value)
+		}
+		return answer.Error, bytes
+	})
+
+func selectRows(c *readState, v replica.View, args *wire.SelectRequest, answer *wire.SelectResponse) error {
+	if args.First > 0 {
+		snapshot := v.Engine().NewSnapshot()
+		return errors.Join(kv.Select(snapshot, engineRows{snapshot}, c.reading(), args, answer), snapshot.Close())
+	}
+	key := func(i int) wire.FullKey { return wire.FullKey{HashKey: args.HashKey, SortKey: args.SortKeys[i]} }
+	return c.inOneState(v, len(args.SortKeys), key, func(r kv.Reader) error { return kv.Select(r, nil, c.reading(), args, answer) })
+}
+
+var swapRowsCalls = newWrite(&writeKind[wire.SwapRowsRequest, wire.VersionResponse, *wire.SwapRowsRequest, *wire.VersionResponse]{
+	op:       metrics.CheckAndMutate,
+	route:    func(args *wire.SwapRowsRequest) []byte { return args.Select.HashKey },
+	evaluate: swapRows,
+	ticket:   func(args *wire.SwapRowsRequest) int64 { return args.Ticket },
+	lost:     swapLost,
+	seal:     sealVersion,
+})
+
+// swapRows lets a swap that must walk over rows lose to any write to its hash key that is still in
+// flight. The answer waits until that write is applied, and the swap's turn keeps out later ones (N11).
+func swapRows(w kv.Writing, dst []mutation.Mutation, r kv.Reader, args *wire.SwapRowsRequest, answer *wire.VersionResponse) ([]mutation.Mutation, error) {
+	if args.Select.First <= 0 || keys.CheckHashKey(args.Select.HashKey) != nil {
+		return w.SwapRows(dst, r, nil, args, answer)
+	}
+	answer.Error = wire.StatusTryAgain
+	lower, upper := keys.HashKeyBounds(args.Select.HashKey)
+	_, err := r.(replica.RangeReader).Settled(lower, upper, func(e *engine.Engine) (err error) {
+		dst, err = w.SwapRows(dst, e, engineRows{e}, args, answer)
+		return err
+	})
+	return dst, err
+}
