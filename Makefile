@@ -124,7 +124,7 @@ lint: vet ## vet and staticcheck
 
 # The folders of fixtures beside the script are named like the packages that it imports.
 PYTHON_SOURCE := bulkload/rowfile/testdata/generate.py
-PYTHON_TESTS  := test/redis/testdata/client.py test/redis/testdata/libraries.py cmd/internal/cli/scenarios/testdata/smoke.py
+PYTHON_TESTS  := test/redis/testdata/client.py test/redis/testdata/libraries.py test/redis/testdata/feature_store.py cmd/internal/cli/scenarios/testdata/smoke.py
 PYTHON_TOOLS  := .cache/python-lint
 
 .PHONY: lint-python
@@ -276,6 +276,7 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	go test -count=1 -timeout 60m -v -tags release ./spark -run TestStandaloneCluster -spark.version 4.2.0
 	go test -count=1 -timeout 120m -v -tags release -run '^TestSparkRebuilds' ./test/feeds -feed.rounds 20
 	$(MAKE) feed-consumers
+	go test -count=1 -timeout 30m -v -tags release,soak -run '^TestFea' ./test/redis
 	PEGASUS_VERIFY_ROWS=$(VERIFYROWS) go test -count=1 -timeout 120m -v -run 'TestVerifyFindsWhatIsPlanted/.4_8.' ./test/sites
 	PEGASUS_SOAK=1 PEGASUS_KAFKA_ROUNDS=$(KAFKAROUNDS) go test -race -count=1 -timeout 120m -v -run '^TestRealKafka' ./duplication/kafka
 

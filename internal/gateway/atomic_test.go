@@ -24,7 +24,7 @@ func TestScriptTakesEffectWholeOrNotAtAll(t *testing.T) {
 		`redis.pcall('mset', 'a', 1, 'b', 1)`:        "-CROSSSLOT...",
 		`redis.pcall('msetnx', 'a', 1, 'b', 1)`:      "-CROSSSLOT...",
 		`error('no')`:                                "-ERR user_script:1: no script: ...",
-		`redis.call('hset', 'a', 1, 1)`:              "-ERR unknown command 'hset': hashes are out of scope...",
+		`redis.call('hset', 'a', 1, 1)`:              "-ERR unknown command 'hset': start the gateway with --hashes...",
 		`redis.call('flushdb')`:                      "-ERR This Redis command is not allowed from script...",
 		`redis.call('auth', 'x')`:                    "-ERR This Redis command is not allowed from script...",
 		`redis.call('append', 'a', ('x'):rep(2^21))`: "-ERR update on table...",

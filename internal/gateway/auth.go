@@ -54,7 +54,7 @@ func (s *session) authenticate(ctx context.Context, user, password string) (err 
 func (s *session) presentToken(ctx context.Context, token string) error {
 	ctx, cancel := context.WithTimeout(ctx, s.gateway.opts.Cluster.Timeout)
 	defer cancel()
-	cluster, logout, err := s.gateway.logins.login(ctx, token)
+	cluster, logout, err := s.gateway.logins.login(ctx, token, true)
 	if errors.Is(err, client.ErrDenied) {
 		return redisError("WRONGPASS the token is unknown, expired or revoked, or its principal has no role")
 	}

@@ -38,6 +38,10 @@ type command struct {
 	indivisible bool
 	// controls says that it runs at once in a transaction, and is not queued.
 	controls bool
+	// ofHashes commands exist only with Options.Hashes.
+	ofHashes bool
+	// needs, if set, says what the command reads of its key's hash, as far as its arguments tell.
+	needs func(args [][]byte) need
 	// before, if set, runs on the session's goroutine, in the order of the commands.
 	before func(c *call) error
 	// run encodes the reply in c, or returns an error.
@@ -63,14 +67,14 @@ func init() {
 		{name: "multi", arity: 1, controls: true, run: multi},
 		{name: "exec", arity: 1, scope: wholeTable, writes: true, controls: true, before: beforeExec, run: exec},
 		{name: "discard", arity: 1, controls: true, run: discard},
-		{name: "watch", arity: -2, scope: wholeTable, controls: true, before: beforeWatch, run: watch},
+		{name: "watch", arity: -2, scope: wholeTable, controls: true, needs: allValues, before: beforeWatch, run: watch},
 		{name: "unwatch", arity: 1, repeatable: true, run: unwatch},
 
 		{name: "script", arity: -2, run: scriptCommand},
-		{name: "eval", arity: -3, scope: scriptKeys, writes: true, indivisible: true, before: beforeEval, run: eval},
-		{name: "evalsha", arity: -3, scope: scriptKeys, writes: true, indivisible: true, before: beforeEvalSHA, run: eval},
-		{name: "eval_ro", arity: -3, scope: scriptKeys, indivisible: true, before: beforeEval, run: eval},
-		{name: "evalsha_ro", arity: -3, scope: scriptKeys, indivisible: true, before: beforeEvalSHA, run: eval},
+		{name: "eval", arity: -3, scope: scriptKeys, writes: true, indivisible: true, needs: someFields, before: beforeEval, run: eval},
+		{name: "evalsha", arity: -3, scope: scriptKeys, writes: true, indivisible: true, needs: someFields, before: beforeEvalSHA, run: eval},
+		{name: "eval_ro", arity: -3, scope: scriptKeys, indivisible: true, needs: someFields, before: beforeEval, run: eval},
+		{name: "evalsha_ro", arity: -3, scope: scriptKeys, indivisible: true, needs: someFields, before: beforeEvalSHA, run: eval},
 
 		{name: "scan", arity: -2, scope: wholeTable, run: scan},
 		{name: "keys", arity: 2, scope: wholeTable, run: listKeys},
@@ -80,7 +84,7 @@ func init() {
 
 		{name: "get", arity: 2, scope: oneKey, run: get},
 		{name: "strlen", arity: 2, scope: oneKey, run: strlen},
-		{name: "type", arity: 2, scope: oneKey, run: keyType},
+		{name: "type", arity: 2, scope: oneKey, needs: someFields, run: keyType},
 		{name: "set", arity: -3, scope: oneKey, writes: true, run: set},
 		{name: "setnx", arity: 3, scope: oneKey, writes: true, run: setNX},
 		{name: "setex", arity: 4, scope: oneKey, writes: true, run: setExpiring(inSeconds)},
@@ -102,12 +106,12 @@ func init() {
 		{name: "bitfield_ro", arity: -2, scope: oneKey, run: bitfield},
 
 		{name: "mget", arity: -2, scope: allKeys, run: mget},
-		{name: "exists", arity: -2, scope: allKeys, run: exists},
-		{name: "touch", arity: -2, scope: allKeys, run: exists},
+		{name: "exists", arity: -2, scope: allKeys, needs: someFields, run: exists},
+		{name: "touch", arity: -2, scope: allKeys, needs: someFields, run: exists},
 		{name: "mset", arity: -3, scope: keysAndValues, writes: true, run: mset},
 		{name: "msetnx", arity: -3, scope: keysAndValues, writes: true, indivisible: true, run: msetNX},
-		{name: "del", arity: -2, scope: allKeys, writes: true, run: del},
-		{name: "unlink", arity: -2, scope: allKeys, writes: true, run: del},
+		{name: "del", arity: -2, scope: allKeys, writes: true, needs: allNames, run: del},
+		{name: "unlink", arity: -2, scope: allKeys, writes: true, needs: allNames, run: del},
 
 		{name: "incr", arity: 2, scope: oneKey, writes: true, run: increment(+1)},
 		{name: "decr", arity: 2, scope: oneKey, writes: true, run: increment(-1)},
@@ -115,15 +119,15 @@ func init() {
 		{name: "decrby", arity: 3, scope: oneKey, writes: true, run: increment(-1)},
 		{name: "incrbyfloat", arity: 3, scope: oneKey, writes: true, run: incrementFloat},
 
-		{name: "ttl", arity: 2, scope: oneKey, run: showExpiry(inSeconds)},
-		{name: "pttl", arity: 2, scope: oneKey, run: showExpiry(inMilliseconds)},
-		{name: "expiretime", arity: 2, scope: oneKey, run: showExpiry(atSeconds)},
-		{name: "pexpiretime", arity: 2, scope: oneKey, run: showExpiry(atMilliseconds)},
-		{name: "persist", arity: 2, scope: oneKey, writes: true, run: persist},
-		{name: "expire", arity: -3, scope: oneKey, writes: true, run: expire(inSeconds)},
-		{name: "pexpire", arity: -3, scope: oneKey, writes: true, run: expire(inMilliseconds)},
-		{name: "expireat", arity: -3, scope: oneKey, writes: true, run: expire(atSeconds)},
-		{name: "pexpireat", arity: -3, scope: oneKey, writes: true, run: expire(atMilliseconds)},
+		{name: "ttl", arity: 2, scope: oneKey, needs: someFields, run: showExpiry(inSeconds)},
+		{name: "pttl", arity: 2, scope: oneKey, needs: someFields, run: showExpiry(inMilliseconds)},
+		{name: "expiretime", arity: 2, scope: oneKey, needs: someFields, run: showExpiry(atSeconds)},
+		{name: "pexpiretime", arity: 2, scope: oneKey, needs: someFields, run: showExpiry(atMilliseconds)},
+		{name: "persist", arity: 2, scope: oneKey, writes: true, needs: allValues, run: persist},
+		{name: "expire", arity: -3, scope: oneKey, writes: true, needs: allValues, run: expire(inSeconds)},
+		{name: "pexpire", arity: -3, scope: oneKey, writes: true, needs: allValues, run: expire(inMilliseconds)},
+		{name: "expireat", arity: -3, scope: oneKey, writes: true, needs: allValues, run: expire(atSeconds)},
+		{name: "pexpireat", arity: -3, scope: oneKey, writes: true, needs: allValues, run: expire(atMilliseconds)},
 
 		{name: "geoadd", arity: -5, scope: geoSet, writes: true, run: withIndex(geoAdd)},
 		{name: "zrem", arity: -3, scope: geoSet, writes: true, run: withIndex(geoRemove)},
@@ -137,6 +141,17 @@ func init() {
 	} {
 		commands[c.name] = c
 	}
+	for _, c := range hashCommands() {
+		c.scope, c.ofHashes, commands[c.name] = oneKey, true, c
+	}
+}
+
+// lookup returns the command with a lower-case name, or nil if this gateway has none.
+func (g *Gateway) lookup(name string) *command {
+	if c := commands[name]; c != nil && (g.opts.Hashes || !c.ofHashes) {
+		return c
+	}
+	return nil
 }
 
 // keys returns the arguments that are hash keys.
@@ -184,7 +199,7 @@ func (s *session) prepare(r request) (call, error) {
 			maxCommandBytes>>20, maxArguments)
 	}
 	name := keyword(r.args[0])
-	c.command, c.args = commands[name], r.args[1:]
+	c.command, c.args = s.gateway.lookup(name), r.args[1:]
 	switch {
 	case name == "post" || name == "host:":
 		// A web page can make a browser send HTTP to a loopback port, with commands in the body.

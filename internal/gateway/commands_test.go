@@ -223,7 +223,7 @@ func TestKeysThatFindsNothingInTimeNamesScan(t *testing.T) {
 	f.on(wire.RPCGetScanner, func(clienttest.Request) clienttest.Action { return clienttest.Action{Silent: true} })
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
-	err := listKeys(ctx, &call{table: f.table, command: commands["keys"], args: [][]byte{[]byte("rare*")}})
+	err := listKeys(ctx, &call{session: &session{gateway: f.gateway}, table: f.table, command: commands["keys"], args: [][]byte{[]byte("rare*")}})
 	if text := errorText(err); !strings.HasPrefix(text, "UNAVAILABLE ") || !strings.HasSuffix(text, "use SCAN") {
 		t.Error(text)
 	}

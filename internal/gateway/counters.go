@@ -11,6 +11,11 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
+const (
+	errOverflow = redisError("ERR increment or decrement would overflow")
+	errNotFloat = redisError("ERR value is not a valid float")
+)
+
 // increment returns INCR and INCRBY for the sign +1, and DECR and DECRBY for -1.
 func increment(sign int64) func(context.Context, *call) error {
 	return func(ctx context.Context, c *call) error {
@@ -37,7 +42,7 @@ func increment(sign int64) func(context.Context, *call) error {
 func (c *call) explainIncrement(ctx context.Context) error {
 	value, _ := c.load(ctx) // without it, the more general error is still true
 	if _, isInteger := parseInteger(value); isInteger {
-		return errorf("increment or decrement would overflow")
+		return errOverflow
 	}
 	return errNotInteger
 }
@@ -58,7 +63,7 @@ func parseLongDouble(text []byte) (*big.Float, error) {
 			return f, nil
 		}
 	}
-	return nil, errorf("value is not a valid float")
+	return nil, errNotFloat
 }
 
 func incrementFloat(ctx context.Context, c *call) error {
@@ -66,21 +71,30 @@ func incrementFloat(ctx context.Context, c *call) error {
 	if err != nil {
 		return err
 	}
-	return c.rewrite(ctx, func(r *row) (err error) {
-		sum := new(big.Float)
-		if r.Value != nil {
-			if sum, err = parseLongDouble(r.Value); err != nil {
-				return err
-			}
+	return c.rewrite(ctx, func(r *row) error {
+		sum, err := addFloat(r.Value, amount)
+		if err != nil {
+			return err
 		}
-		if sum.IsInf() || amount.IsInf() || sum.Add(sum, amount).MantExp(nil) > floatMaxExponent {
-			return errorf("increment would produce NaN or Infinity")
-		}
-		text := strings.TrimSuffix(strings.TrimRight(sum.Text('f', 17), "0"), ".")
-		if text == "-0" {
-			text = "0"
-		}
-		c.text(text)
-		return r.set([]byte(text), r.Expires)
+		c.bulk(sum)
+		return r.set(sum, r.Expires)
 	})
+}
+
+// addFloat adds to a stored number, which is nil if there is none.
+func addFloat(stored []byte, amount *big.Float) (_ []byte, err error) {
+	sum := new(big.Float)
+	if stored != nil {
+		if sum, err = parseLongDouble(stored); err != nil {
+			return nil, err
+		}
+	}
+	if sum.IsInf() || amount.IsInf() || sum.Add(sum, amount).MantExp(nil) > floatMaxExponent {
+		return nil, errorf("increment would produce NaN or Infinity")
+	}
+	text := strings.TrimSuffix(strings.TrimRight(sum.Text('f', 17), "0"), ".")
+	if text == "-0" {
+		text = "0"
+	}
+	return []byte(text), nil
 }

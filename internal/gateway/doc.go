@@ -1,24 +1,27 @@
 // Package gateway serves one table over the Redis protocol, RESP2 and RESP3. It keeps no data:
-// every command becomes requests of the SDK. A Redis key is the hash key of a row whose sort key is
-// empty.
+// every command becomes requests of the SDK. A Redis key is a hash key. Its string is the row whose sort
+// key is empty, and with Options.Hashes, the other rows are the fields of its hash. Package rest serves
+// all rows of the table over HTTP, with the same credentials.
 //
 // A connection has two goroutines. One reads the socket into an inbox. The other parses commands,
 // runs them in stages, and writes the replies. A stage is a run of commands that have arrived
 // together and have one key each, or any single other command.
 //
 // What no single request of the SDK can do runs on a copy of the key's row, which client.Table.Update
-// then stores if the key has not changed meanwhile. Otherwise it runs again.
+// then stores if the key has not changed meanwhile. Otherwise it runs again. With fields, that is
+// client.Table.UpdateRows, and the copy has only those that the commands need.
 //
 // (gateway.R1) Replies are in the order of the commands, and a connection's commands on one key
 // take effect in that order. Commands of one stage on different keys run concurrently.
 //
-// (gateway.R2) A string command is atomic for each key, and so are a script and a transaction on
+// (gateway.R2) A string or hash command is atomic for each key, and so are a script and a transaction on
 // one key. What needs more is refused and has no effect, unless Options.AtomicPerKey accepts it.
 //
 // (gateway.R3) After an error other than OUTCOMEUNKNOWN, a command has changed nothing. An error that
 // a script returns as its result is no such error.
 //
 // (gateway.R4) A key never expires before the time that was asked for, given synchronized clocks.
+// A hash expires with its last field, and a field that is set later does not postpone that.
 //
 // (gateway.R5) A cluster that is reached over TLS sees only the token that a Redis client has
 // presented, never a credential of the gateway.

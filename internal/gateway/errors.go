@@ -45,10 +45,20 @@ func errorText(err error) string {
 		return "NOPERM " + explainDenial(err)
 	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrBusy), errors.Is(err, context.DeadlineExceeded):
 		return "UNAVAILABLE " + err.Error()
+	case errors.Is(err, client.ErrUnsupported) && isOfRows(err):
+		return "ERR --hashes needs nodes of a release after 0.3.0: " + err.Error()
+	case errors.Is(err, client.ErrTooLarge) && isOfRows(err):
+		return "ERR too much of the hash for one atomic step: name fewer fields, or use HSCAN with HDEL or HEXPIRE: " + err.Error()
 	case errors.Is(err, client.ErrUnsupported):
 		return "ERR this command needs nodes of release 0.3.0 or later: " + err.Error()
 	}
 	return "ERR " + err.Error()
+}
+
+// isOfRows reports whether an error is one of client.Table.UpdateRows.
+func isOfRows(err error) bool {
+	failed, ok := errors.AsType[*client.Error](err)
+	return ok && failed.Op == "update_rows"
 }
 
 // explainDenial says what the caller lacks, without the addresses and codes of the request.
@@ -64,7 +74,7 @@ func explainDenial(err error) string {
 	switch failed.Op {
 	case "set", "delete":
 		roles = "the role write"
-	case "incr", "check_and_set", "check_and_mutate", "update":
+	case "incr", "check_and_set", "check_and_mutate", "update", "update_rows":
 		roles = "the roles read and write"
 	case "open_table":
 		roles = "the role read or write"

@@ -49,18 +49,21 @@ const (
 func showExpiry(f timeFormat) func(context.Context, *call) error {
 	return func(ctx context.Context, c *call) error {
 		at, exists, err := c.expiry(ctx)
-		switch {
-		case !exists:
-			c.integer(ttlOfMissingKey)
-		case at.IsZero():
-			c.integer(ttlOfPermanentKey)
-		case f.relative:
-			c.integer(max(at.Sub(c.now()).Milliseconds(), 1) / f.unitMillis) // it was alive at the node
-		default:
-			c.integer(at.UnixMilli() / f.unitMillis)
-		}
+		c.integer(f.show(at, exists, c.now()))
 		return err
 	}
+}
+
+func (f timeFormat) show(at time.Time, exists bool, now time.Time) int64 {
+	switch {
+	case !exists:
+		return ttlOfMissingKey
+	case at.IsZero():
+		return ttlOfPermanentKey
+	case f.relative:
+		return max(at.Sub(now).Milliseconds(), 1) / f.unitMillis // it was alive at the node
+	}
+	return at.UnixMilli() / f.unitMillis
 }
 
 // expiryConditions are the options of EXPIRE.
@@ -108,12 +111,13 @@ func expire(format timeFormat) func(context.Context, *call) error {
 		}
 		var done bool
 		err = c.rewrite(ctx, func(r *row) error {
-			if done = r.Value != nil && conditions.allow(r.Expires, at); !done {
-				return nil
+			old, exists, err := r.keyExpiry()
+			if done = exists && conditions.allow(old, at); !done || err != nil {
+				return err
 			}
-			return r.set(r.Value, at)
+			return r.expireKey(at)
 		})
-		if errors.Is(err, client.ErrUnsupported) && len(c.args) == 2 {
+		if errors.Is(err, client.ErrUnsupported) && len(c.args) == 2 && !c.hashes() {
 			done, err = c.expireOnOldNode(ctx, at)
 		}
 		c.flag(done)
@@ -134,10 +138,11 @@ func (c *call) expireOnOldNode(ctx context.Context, at time.Time) (existed bool,
 
 func persist(ctx context.Context, c *call) error {
 	return c.rewrite(ctx, func(r *row) error {
-		if c.flag(!r.Expires.IsZero()); r.Expires.IsZero() {
-			return nil
+		at, _, err := r.keyExpiry()
+		if c.flag(!at.IsZero()); at.IsZero() || err != nil {
+			return err
 		}
-		return r.set(r.Value, time.Time{})
+		return r.expireKey(time.Time{})
 	})
 }
 

@@ -47,6 +47,9 @@ type Options struct {
 	// AtomicPerKey accepts MSET, and transactions without WATCH, on several keys. They are then atomic
 	// for each key only.
 	AtomicPerKey bool
+	// Hashes serves the rows with a sort key as the fields of hashes. The members of geo sets are such rows, so it
+	// excludes GeoTable.
+	Hashes bool
 	// AllowFlush accepts FLUSHDB and FLUSHALL. They leave geo sets, so it excludes GeoTable.
 	AllowFlush bool
 	// Version is reported by INFO.
@@ -55,7 +58,7 @@ type Options struct {
 	Logger *slog.Logger
 }
 
-// Gateway serves Redis clients.
+// Gateway serves Redis and HTTP clients.
 type Gateway struct {
 	opts    Options
 	began   time.Time
@@ -67,6 +70,7 @@ type Gateway struct {
 	lua     *script.Pool
 	monitor monitor
 	warning rate.Sometimes
+	hinter  hinter
 
 	keyOutages, geoOutages outages
 
@@ -90,6 +94,7 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	}
 	g := &Gateway{opts: opts, began: time.Now(), workers: newWorkers(), lua: script.NewPool()}
 	g.openMonitor()
+	g.hinter.open()
 	g.warning.First, g.warning.Interval = 10, time.Second
 	g.keyOutages.log = opts.Logger.With("table", opts.Table)
 	g.geoOutages.log = g.keyOutages.log.With("geo_table", opts.GeoTable)
@@ -106,7 +111,7 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	return g, nil
 }
 
-// Close closes the connections to the cluster. Call it once, after Serve has returned.
+// Close closes the connections to the cluster. Call it once, after Serve and ServeRows have returned.
 func (g *Gateway) Close() error {
 	g.workers.close()
 	g.lua.Close()
@@ -147,9 +152,7 @@ func (g *Gateway) Serve(ctx context.Context, l net.Listener) error {
 
 func (g *Gateway) admit(ctx context.Context, conn net.Conn, sessions *sync.WaitGroup) {
 	if g.connections.Load() >= int64(g.opts.MaxConnections) {
-		g.rejected.Add(1)
-		g.warn("refused a connection: raise --max-connections", "from", conn.RemoteAddr(), "limit",
-			g.opts.MaxConnections)
+		g.noteRejected(conn)
 		if g.opts.TLS == nil {
 			refuseConnection(conn, "ERR max number of clients reached")
 		}
@@ -165,6 +168,11 @@ func (g *Gateway) admit(ctx context.Context, conn net.Conn, sessions *sync.WaitG
 			newSession(g, id, stream).run(ctx)
 		}
 	})
+}
+
+func (g *Gateway) noteRejected(conn net.Conn) {
+	g.rejected.Add(1)
+	g.warn("refused a connection: raise --max-connections", "from", conn.RemoteAddr(), "limit", g.opts.MaxConnections)
 }
 
 // handshake starts TLS, if the gateway has it.

@@ -50,7 +50,8 @@ func heapBytes() uint64 {
 
 // describeCommands is COMMAND. It refuses COMMAND DOCS, so that redis-cli uses its built-in help.
 func describeCommands(_ context.Context, c *call) error {
-	names := slices.Sorted(maps.Keys(commands))
+	g := c.session.gateway
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(commands)), func(name string) bool { return g.lookup(name) == nil })
 	sub := "info"
 	if len(c.args) > 0 {
 		sub = keyword(c.args[0])
@@ -66,7 +67,7 @@ func describeCommands(_ context.Context, c *call) error {
 	case sub == "info" && len(c.args) > 1:
 		c.array(len(c.args) - 1)
 		for _, name := range c.args[1:] {
-			c.describe(commands[keyword(name)])
+			c.describe(g.lookup(keyword(name)))
 		}
 	case sub == "info":
 		c.array(len(names))

@@ -21,28 +21,52 @@ const (
 )
 
 // isKey tells the rows of Redis keys from others, such as the members of geo sets.
-func isKey(r client.Row) bool { return len(r.HashKey) > 0 && len(r.SortKey) == 0 }
-
-func (g glob) scanOptions() client.ScanOptions {
-	return client.ScanOptions{NoValues: true, HashKeys: client.Filter{Kind: client.Prefix, Pattern: g.prefix()}}
+func (c *call) isKey(r client.Row) bool {
+	return len(r.HashKey) > 0 && (len(r.SortKey) == 0 || c.hashes())
 }
 
-// scanning is the options of SCAN.
+// kindOf returns the type of a key from its first row.
+func kindOf(first client.Row) string {
+	if len(first.SortKey) == 0 {
+		return kindString
+	}
+	return kindHash
+}
+
+// keysLike selects one row of each key that may match a pattern.
+func (c *call) keysLike(g glob) client.ScanOptions {
+	return client.ScanOptions{NoValues: true, FirstRows: c.hashes(), HashKeys: client.Filter{Kind: client.Prefix, Pattern: g.prefix()}}
+}
+
+// scanning is the arguments of SCAN or HSCAN.
 type scanning struct {
-	pattern glob
-	count   int
-	strings bool // are of the wanted type
+	cursor   uint64
+	pattern  glob
+	count    int
+	kind     *string // nil for any
+	noValues bool
 }
 
-func parseScan(options [][]byte) (s scanning, err error) {
-	s = scanning{pattern: glob("*"), count: 10, strings: true}
-	for ; len(options) >= 2 && err == nil; options = options[2:] {
-		switch value := options[1]; keyword(options[0]) {
-		case "match":
+func parseScan(args [][]byte, ofHash bool) (s scanning, err error) {
+	s = scanning{pattern: glob("*"), count: 10}
+	if s.cursor, err = strconv.ParseUint(string(args[0]), 10, 53); err != nil {
+		return s, errorf("invalid cursor")
+	}
+	for options := args[1:]; len(options) > 0 && err == nil; options = options[1:] {
+		option := keyword(options[0])
+		if ofHash && option == "novalues" {
+			s.noValues = true
+			continue
+		}
+		if options = options[1:]; len(options) == 0 {
+			return s, errSyntax
+		}
+		switch value := options[0]; {
+		case option == "match":
 			s.pattern, err = newGlob(value)
-		case "type":
-			s.strings = keyword(value) == "string"
-		case "count":
+		case option == "type" && !ofHash:
+			s.kind = new(keyword(value))
+		case option == "count":
 			n, ok := parseInteger(value)
 			if s.count = int(min(n, maxListedKeys)); !ok {
 				err = errNotInteger
@@ -53,23 +77,16 @@ func parseScan(options [][]byte) (s scanning, err error) {
 			err = errSyntax
 		}
 	}
-	if err == nil && len(options) > 0 {
-		err = errSyntax
-	}
 	return s, err
 }
 
 func scan(ctx context.Context, c *call) error {
-	cursor, err := strconv.ParseUint(string(c.args[0]), 10, 53)
-	if err != nil {
-		return errorf("invalid cursor")
-	}
-	s, err := parseScan(c.args[1:])
+	s, err := parseScan(c.args, false)
 	if err != nil {
 		return err
 	}
 	var found reply
-	opts, n := s.pattern.scanOptions(), 0
+	opts, cursor, n := c.keysLike(s.pattern), s.cursor, 0
 	for page, read := 0, 0; page == 0 || cursor != 0 && page < maxPages && read < s.count && len(found.buf) < maxStageBytes; page++ {
 		var rows []client.Row
 		opts.BatchRows = s.count - read
@@ -77,7 +94,7 @@ func scan(ctx context.Context, c *call) error {
 			return err
 		}
 		for _, r := range rows {
-			if read++; s.strings && isKey(r) && s.pattern.matches(r.HashKey) {
+			if read++; (s.kind == nil || *s.kind == kindOf(r)) && c.isKey(r) && s.pattern.matches(r.HashKey) {
 				found.bulk(r.HashKey)
 				n++
 			}
@@ -90,11 +107,10 @@ func scan(ctx context.Context, c *call) error {
 	return nil
 }
 
-// allKeys yields the keys that match a pattern. instead is what to do if there is no time for all.
-func (c *call) allKeys(ctx context.Context, pattern glob, instead string) iter.Seq2[[]byte, error] {
-	opts := pattern.scanOptions()
+// allKeys yields the rows of keys that opts selects. instead is what to do if there is no time for all.
+func (c *call) allKeys(ctx context.Context, opts client.ScanOptions, instead string) iter.Seq2[client.Row, error] {
 	opts.Parallel, opts.BatchRows = parallelScans, flushBatch
-	return func(yield func([]byte, error) bool) {
+	return func(yield func(client.Row, error) bool) {
 		progress := false
 		for r, err := range c.table.ScanAll(ctx, opts) {
 			if late := errors.Is(err, context.DeadlineExceeded); late && progress {
@@ -102,7 +118,7 @@ func (c *call) allKeys(ctx context.Context, pattern glob, instead string) iter.S
 			} else if late { // an outage, or the nodes have found no key with the prefix yet
 				err = fmt.Errorf("%w; if the table is large, %s", err, instead)
 			}
-			if progress = true; (err != nil || isKey(r) && pattern.matches(r.HashKey)) && !yield(r.HashKey, err) {
+			if progress = true; (err != nil || c.isKey(r)) && !yield(r, err) {
 				return
 			}
 		}
@@ -116,11 +132,14 @@ func listKeys(ctx context.Context, c *call) error {
 	}
 	var found reply
 	n := 0
-	for key, err := range c.allKeys(ctx, pattern, "use SCAN") {
+	for r, err := range c.allKeys(ctx, c.keysLike(pattern), "use SCAN") {
 		if err != nil {
 			return err
 		}
-		found.bulk(key)
+		if !pattern.matches(r.HashKey) {
+			continue
+		}
+		found.bulk(r.HashKey)
 		if n++; n > maxListedKeys || len(found.buf) > maxReplyBytes {
 			return errorf("more than %d keys or %d MiB match: use SCAN", maxListedKeys, maxReplyBytes>>20)
 		}
@@ -132,7 +151,7 @@ func listKeys(ctx context.Context, c *call) error {
 
 func countKeys(ctx context.Context, c *call) error {
 	var n int64
-	for _, err := range c.allKeys(ctx, glob("*"), "use pegasus kv count") {
+	for _, err := range c.allKeys(ctx, c.keysLike(nil), "use pegasus kv count") {
 		if n++; err != nil {
 			return err
 		}
@@ -145,10 +164,12 @@ func isFlushMode(args [][]byte) bool {
 	return len(args) == 0 || len(args) == 1 && (keyword(args[0]) == "sync" || keyword(args[0]) == "async")
 }
 
-// flush deletes the keys one by one.
+var errNoFlush = errors.New("no --allow-flush")
+
+// flush deletes the rows one by one.
 func flush(ctx context.Context, c *call) error {
 	if !c.session.gateway.opts.AllowFlush {
-		return errorf("%s deletes all keys of table %s, and is disabled: start the gateway with --allow-flush", c.command.name, c.table.Name())
+		return errors.Join(errorf("%s deletes all keys of table %s, and is disabled: start the gateway with --allow-flush", c.command.name, c.table.Name()), errNoFlush)
 	}
 	if !isFlushMode(c.args) {
 		return errSyntax
@@ -161,8 +182,8 @@ func flush(ctx context.Context, c *call) error {
 			begun, failed, batch = true, c.table.BatchDelete(ctx, batch), nil
 		}
 	}
-	for key, err := range c.allKeys(ctx, glob("*"), "repeat it") {
-		if batch, failed = append(batch, client.Key{HashKey: key}), err; len(batch) == flushBatch {
+	for r, err := range c.allKeys(ctx, client.ScanOptions{NoValues: true}, "repeat it") {
+		if batch, failed = append(batch, client.Key{HashKey: r.HashKey, SortKey: r.SortKey}), err; len(batch) == flushBatch {
 			remove()
 		}
 		if failed != nil {

@@ -42,8 +42,8 @@ func newLogins(options client.Options) *logins {
 }
 
 // login returns the client of a token, to be used until logout. The error matches client.ErrDenied if
-// the cluster refuses the token.
-func (l *logins) login(ctx context.Context, token string) (_ *client.Client, logout func(), err error) {
+// the cluster refuses the token. Without anew, a token that it has once accepted is not presented again.
+func (l *logins) login(ctx context.Context, token string, anew bool) (_ *client.Client, logout func(), err error) {
 	options, err := withTokens(l.options, token)
 	if err != nil {
 		return nil, nil, err
@@ -54,7 +54,7 @@ func (l *logins) login(ctx context.Context, token string) (_ *client.Client, log
 		if in, err = l.open(ctx, hash, options); err != nil {
 			return nil, nil, err
 		}
-	} else if len(options.Sites) == 0 { // of several, one may be rebuilt and lack its tokens
+	} else if anew && len(options.Sites) == 0 { // of several, one may be rebuilt and lack its tokens
 		if err := recheck(ctx, in.cluster); err != nil {
 			l.leave(in)
 			return nil, nil, err

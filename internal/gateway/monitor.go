@@ -36,6 +36,7 @@ type monitor struct {
 	registry *prometheus.Registry
 	calls    map[*command]prometheus.Counter // never changed after openMonitor
 	errors   *prometheus.CounterVec
+	requests *prometheus.CounterVec // over HTTP
 	stages   prometheus.Histogram
 	answered atomic.Int64 // when the cluster last answered a command, since Gateway.began
 	serving  atomic.Bool
@@ -51,6 +52,9 @@ func (g *Gateway) openMonitor() {
 	m.errors = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "pegasus_redis_errors_total", Help: "Commands of the Redis gateway that failed, by the first word of the reply.",
 	}, []string{"code"})
+	m.requests = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "pegasus_redis_http_requests_total", Help: "Requests for rows over HTTP, by the code of their error, or ok.",
+	}, []string{"operation", "code"})
 	m.stages = prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name: "pegasus_redis_duration_seconds", Help: "Time that the Redis gateway took for a command, or for the pipelined commands that ran together.",
 		Buckets: prometheus.ExponentialBuckets(125e-6, 2, 16),
@@ -60,7 +64,7 @@ func (g *Gateway) openMonitor() {
 		m.calls[c] = calls.WithLabelValues(name)
 	}
 	value := func(n *atomic.Int64) func() float64 { return func() float64 { return float64(n.Load()) } }
-	registry.MustRegister(calls, m.errors, m.stages, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+	registry.MustRegister(calls, m.errors, m.requests, m.stages, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 			Name: "pegasus_redis_connections", Help: "Open client connections of the Redis gateway.",
 		}, value(&g.connections)),
@@ -117,6 +121,7 @@ func (g *Gateway) count(c *call) {
 	if c.err != nil {
 		code, _, _ := strings.Cut(errorText(c.err), " ")
 		g.monitor.errors.WithLabelValues(code).Inc()
+		g.hint(c)
 	}
 }
 

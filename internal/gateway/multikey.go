@@ -70,14 +70,14 @@ func msetNX(ctx context.Context, c *call) error {
 }
 
 func exists(ctx context.Context, c *call) error {
-	return c.countEach(c.args, func(i int) (bool, error) { return c.exists(ctx, c.args[i]) })
+	return c.countEach(c.args, func(i int) (bool, error) {
+		kind, err := c.kind(ctx, c.args[i])
+		return kind != kindNone, err
+	})
 }
 
 func del(ctx context.Context, c *call) error {
-	return c.countEach(c.args, func(i int) (bool, error) {
-		_, existed, err := c.remove(ctx, c.args[i], client.Check{Type: client.CheckPresent})
-		return existed, err
-	})
+	return c.countEach(c.args, func(i int) (bool, error) { return c.removeKey(ctx, c.args[i]) })
 }
 
 // countEach runs one independent part of a command for each key, and replies with the number of parts

@@ -73,7 +73,11 @@ func (c *call) runGroup(ctx context.Context, key []byte, group []*call, replyByt
 	if key == nil {
 		err = run(newRow(nil, client.Current{}))
 	} else {
-		err = c.session.gateway.updates.do(ctx, c.table, key, run)
+		var needs need
+		for _, part := range group {
+			needs = needs.and(part.needs())
+		}
+		err = c.session.gateway.updates.do(ctx, c.table, key, needs, run)
 	}
 	if err == nil {
 		replyBytes.Add(int64(size))

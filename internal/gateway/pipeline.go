@@ -106,6 +106,10 @@ func (s *session) runStage(ctx context.Context) {
 		}
 	case len(s.stage) > 1 && !slices.ContainsFunc(s.stage, isNotGet):
 		getTogether(ctx, table, s.stage)
+	case len(s.stage) > 1 && !slices.ContainsFunc(s.stage, isNotHGet):
+		for some := range slices.Chunk(s.stage, orderedGets) {
+			hgetTogether(ctx, table, some)
+		}
 	default:
 		s.gateway.workers.inKeyOrder(len(s.stage), len(s.stage), func(i int) []byte { return s.stage[i].onlyKey() },
 			func(i int) {
@@ -152,6 +156,46 @@ func getTogether(ctx context.Context, table *client.Table, gets []call) {
 		row := rowOf[string(gets[i].key())]
 		if gets[i].value(values[row]); failed != nil {
 			gets[i].finish(failed.Items[row])
+		}
+	}
+}
+
+// client.Table.BatchGet keeps the order of so many reads (R1), whose keys and fields have up to so many bytes each.
+const (
+	orderedGets     = 256
+	orderedGetBytes = 1024
+)
+
+func isNotHGet(c call) bool {
+	return c.command.name != "hget" || len(c.args[1]) == 0 || len(c.args[0])+len(c.args[1]) > orderedGetBytes
+}
+
+// hgetTogether is getTogether for HGET. For a missing field, it then checks that the key is no string.
+func hgetTogether(ctx context.Context, table *client.Table, gets []call) {
+	rows := make([]client.Key, len(gets))
+	for i := range gets {
+		rows[i] = client.Key{HashKey: gets[i].args[0], SortKey: gets[i].args[1]}
+	}
+	values, err := table.BatchGet(ctx, rows)
+	failed, _ := errors.AsType[*client.BatchError](err)
+	var missed []*call
+	rows = rows[:0]
+	for i := range gets {
+		if gets[i].value(values[i]); failed != nil {
+			gets[i].finish(failed.Items[i])
+		}
+		if values[i] == nil && gets[i].err == nil {
+			missed, rows = append(missed, &gets[i]), append(rows, client.Key{HashKey: gets[i].key()})
+		}
+	}
+	if len(missed) == 0 {
+		return
+	}
+	values, err = table.BatchGet(ctx, rows)
+	for i, c := range missed {
+		if values[i] != nil || err != nil {
+			c.buf = nil
+			c.execute(ctx, table)
 		}
 	}
 }

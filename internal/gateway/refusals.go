@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"errors"
 	"slices"
 	"strings"
 )
@@ -21,7 +22,6 @@ var refusals = map[string]string{
 
 // outOfScope has the commands of the other types of Redis.
 var outOfScope = map[string]string{
-	"hashes": "hdel hexists hexpire hget hgetall hincrby hincrbyfloat hkeys hlen hmget hmset hrandfield hscan hset hsetnx hstrlen hvals",
 	"lists": "blmove blmpop blpop brpop brpoplpush lindex linsert llen lmove lmpop lpop lpos lpush lpushx lrange lrem lset ltrim " +
 		"rpop rpoplpush rpush rpushx",
 	"sets": "sadd scard sdiff sdiffstore sinter sintercard sinterstore sismember smembers smismember smove spop srandmember srem " +
@@ -34,15 +34,20 @@ var outOfScope = map[string]string{
 	"publish and subscribe": "psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe",
 }
 
+var errNoHashes = errors.New("no --hashes")
+
 // unknownCommand says why a command is refused. For one without a reason of its own, the error begins
 // like that of Redis, which clients match to detect features.
 func unknownCommand(name string, typed []byte) error {
 	if reason, known := refusals[name]; known {
 		return errorf("%s is not supported: %s", strings.ToUpper(name), reason)
 	}
+	if commands[name] != nil {
+		return errors.Join(errorf("unknown command '%s': start the gateway with --hashes to use hashes", clip(typed)), errNoHashes)
+	}
 	for kind, names := range outOfScope {
 		if slices.Contains(strings.Fields(names), name) {
-			return errorf("unknown command '%s': %s are out of scope for the Pegasus gateway, which has only strings", clip(typed), kind)
+			return errorf("unknown command '%s': %s are out of scope for the Pegasus gateway, which has strings and hashes", clip(typed), kind)
 		}
 	}
 	return errorf("unknown command '%s': the Pegasus gateway implements those in COMMAND LIST", clip(typed))

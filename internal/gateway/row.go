@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/core/node/kv"
 )
 
 // maxExpiry is how far away the SDK lets an expiry be.
@@ -17,12 +17,15 @@ const maxExpiry = 40 * 365 * 24 * time.Hour
 
 var errValueTooLarge = errorf("string exceeds maximum allowed size: see limits.write_request_bytes")
 
-// row is a key during an atomic update. Its value is replaced and never changed in place, so a copy
-// of a row can undo a command.
+// row is a key during an atomic update. Its values are replaced and never changed in place, so revert
+// can undo a command from a copy of the row.
 type row struct {
 	key []byte // nil until a command names one
 	client.Current
-	changed bool
+	changed bool // its string
+	// hash is nil if no fields were read.
+	hash  *hash
+	edits []edit
 	// began is the time of all its commands, so that a PTTL that is written back keeps the expiry.
 	began time.Time
 }
@@ -41,21 +44,37 @@ func (c *call) now() time.Time {
 
 // set replaces the value and the expiry, which it rounds as the SDK does.
 func (r *row) set(value []byte, expires time.Time) error {
-	switch left := expires.Sub(r.began.Truncate(time.Millisecond)); {
-	case len(value) > maxCommandBytes:
+	if len(value) > maxCommandBytes {
 		return errValueTooLarge
-	case expires.IsZero(), expires.Equal(r.Expires):
-	case left <= 0:
-		r.remove()
-		return nil
-	case left > maxExpiry:
-		return errorf("the expiry is more than %d years away", maxExpiry/(365*24*time.Hour))
+	}
+	if !expires.Equal(r.Expires) {
+		if over, err := r.isOver(expires); over || err != nil {
+			r.remove() // an error undoes it
+			return err
+		}
 	}
 	if value == nil {
 		value = []byte{}
 	}
 	r.Value, r.Expires, r.changed = value, roundUp(expires), true
 	return nil
+}
+
+// isOver reports whether an expiry that a client asks for has passed.
+func (r *row) isOver(expires time.Time) (bool, error) {
+	left := expires.Sub(r.began.Truncate(time.Millisecond))
+	if left > maxExpiry {
+		return false, errorf("the expiry is more than %d years away", maxExpiry/(365*24*time.Hour))
+	}
+	return left <= 0 && !expires.IsZero(), nil
+}
+
+// revert undoes the changes since an earlier copy of the row.
+func (r *row) revert(earlier row) {
+	for _, e := range slices.Backward(r.edits[len(earlier.edits):]) {
+		r.hash.fields[e.name] = e.before
+	}
+	*r = earlier
 }
 
 func roundUp(t time.Time) time.Time { return t.Add(time.Second - 1).Truncate(time.Second) }
@@ -92,17 +111,29 @@ func (c *call) load(ctx context.Context) ([]byte, error) {
 	return value, err
 }
 
-func (c *call) exists(ctx context.Context, key []byte) (bool, error) {
-	if c.row != nil {
-		return c.row.Value != nil, nil
+// kind returns the type of a key, as TYPE names it. A string comes before a hash.
+func (c *call) kind(ctx context.Context, key []byte) (kind string, err error) {
+	if c.row == nil && !c.hashes() {
+		if found, err := c.table.Exists(ctx, key, nil); !found {
+			return kindNone, err
+		}
+		return kindString, nil
 	}
-	return c.table.Exists(ctx, key, nil)
+	err = c.view(ctx, key, func(r *row) (err error) {
+		kind, err = r.kind()
+		return err
+	})
+	return kind, err
 }
 
 // expiry scans the key's one row, because that returns the time of its expiry without its value.
-func (c *call) expiry(ctx context.Context) (at time.Time, exists bool, _ error) {
-	if c.row != nil {
-		return c.row.Expires, c.row.Value != nil, nil
+func (c *call) expiry(ctx context.Context) (at time.Time, exists bool, err error) {
+	if c.row != nil || c.hashes() {
+		err = c.view(ctx, c.key(), func(r *row) (err error) {
+			at, exists, err = r.keyExpiry()
+			return err
+		})
+		return at, exists, err
 	}
 	emptySortKey := client.SortKeyRange{Stop: []byte{0}}
 	for row, err := range c.table.Scan(ctx, c.key(), emptySortKey, client.ScanOptions{NoValues: true, WithTTL: true}) {
@@ -147,7 +178,24 @@ func (c *call) assignRow(ctx context.Context, a assignment) (previous []byte, do
 	return previous, done, err
 }
 
-// remove deletes a key if a check holds, and returns its value if the check asks for it.
+// removeKey deletes the string and the hash of a key.
+func (c *call) removeKey(ctx context.Context, key []byte) (existed bool, err error) {
+	change := func(r *row) (err error) {
+		existed, err = r.removeKey()
+		return err
+	}
+	switch {
+	case !c.hashes():
+		_, existed, err = c.remove(ctx, key, client.Check{Type: client.CheckPresent})
+	case c.row != nil:
+		err = change(c.row)
+	default:
+		err = c.session.gateway.updates.do(ctx, c.table, key, allNames(nil), change)
+	}
+	return existed, err
+}
+
+// remove deletes a string if a check holds, and returns its value if the check asks for it.
 func (c *call) remove(ctx context.Context, key []byte, check client.Check) (value []byte, removed bool, err error) {
 	if c.row == nil {
 		return conditional(c.table.CheckAndMutate(ctx, key, check, []client.Mutation{client.DeleteRow(nil)}))
@@ -169,13 +217,25 @@ func conditional(checked client.Checked, err error) (previous []byte, held bool,
 // add increments the call's key. The error matches client.ErrInvalid for no integer or an overflow.
 func (c *call) add(ctx context.Context, amount int64) (sum int64, _ error) {
 	if c.row == nil {
-		return c.table.Incr(ctx, c.key(), nil, amount)
+		return c.table.Incr(ctx, c.key(), nil, amount, client.OnlyDecimal())
 	}
-	old, ok := kv.ParseInt(c.row.Value)
-	if !ok && len(c.row.Value) > 0 || amount > 0 && old > math.MaxInt64-amount || amount < 0 && old < math.MinInt64-amount {
+	old, ok := parseInteger(c.row.Value)
+	if !ok && c.row.Value != nil || overflows(old, amount) {
 		return 0, client.ErrInvalid
 	}
 	return old + amount, c.row.set(strconv.AppendInt(nil, old+amount, 10), c.row.Expires)
+}
+
+func overflows(a, b int64) bool {
+	return b > 0 && a > math.MaxInt64-b || b < 0 && a < math.MinInt64-b
+}
+
+// view reads a key at one moment. look may run several times.
+func (c *call) view(ctx context.Context, key []byte, look func(*row) error) error {
+	if c.row != nil {
+		return look(c.row)
+	}
+	return updatedKey{c.table, string(key)}.alone(&update{ctx: ctx, needs: c.needs(), change: look})
 }
 
 // rewrite changes the call's key atomically. change may run several times, each with an empty reply.
@@ -184,11 +244,11 @@ func (c *call) rewrite(ctx context.Context, change func(*row) error) error {
 	if c.row != nil {
 		return change(c.row) // within undoes a failure
 	}
-	return c.update(ctx, c.key(), change)
+	return c.update(ctx, c.key(), c.needs(), change)
 }
 
-func (c *call) update(ctx context.Context, key []byte, change func(*row) error) error {
-	return c.session.gateway.updates.do(ctx, c.table, key, func(r *row) error {
+func (c *call) update(ctx context.Context, key []byte, needs need, change func(*row) error) error {
+	return c.session.gateway.updates.do(ctx, c.table, key, needs, func(r *row) error {
 		c.buf = nil
 		return change(r)
 	})
@@ -204,7 +264,7 @@ func (keyNeeded) Error() string { return errSecondKey.Error() }
 
 // atomically is like rewrite, for a script or a transaction. If its key is not known, it runs without
 // one until it names it, and then again.
-func (c *call) atomically(ctx context.Context, key []byte, change func(*row) error) error {
+func (c *call) atomically(ctx context.Context, key []byte, needs need, change func(*row) error) error {
 	switch {
 	case c.row != nil:
 		return change(c.row)
@@ -216,7 +276,7 @@ func (c *call) atomically(ctx context.Context, key []byte, change func(*row) err
 		}
 		key = needed
 	}
-	return c.update(ctx, key, change)
+	return c.update(ctx, key, needs, change)
 }
 
 // within runs a command of a script or a transaction, and returns its reply. The error is one that
@@ -229,11 +289,16 @@ func (c call) within(ctx context.Context, r *row) (reply []byte, _ error) {
 			return nil, errSecondKey
 		}
 	}
+	if r.key != nil {
+		if err := r.require(c.needs()); err != nil {
+			return nil, err
+		}
+	}
 	before := *r
 	c.row, c.buf = r, nil
 	err := c.command.run(ctx, &c)
 	if err != nil {
-		*r = before
+		r.revert(before)
 	}
 	if _, own := errors.AsType[redisError](err); err != nil && (!own || errors.Is(err, errSecondKey)) {
 		return nil, err

@@ -124,7 +124,7 @@ func eval(ctx context.Context, c *call) (err error) {
 		return err
 	}
 	s.Source = c.script.text
-	return c.atomically(ctx, c.onlyKey(), func(r *row) (err error) {
+	return c.atomically(ctx, c.onlyKey(), c.needs(), func(r *row) (err error) {
 		var fatal error // which the script cannot catch
 		c.buf, err = c.runScript(ctx, s, func(args [][]byte) (reply []byte) {
 			inner, refused := c.commandOfScript(args)
@@ -138,6 +138,9 @@ func eval(ctx context.Context, c *call) (err error) {
 			}
 			return reply
 		})
+		if more, ok := errors.AsType[need](fatal); ok {
+			return more.and(r.likelyFields(s.Args))
+		}
 		if fatal != nil {
 			return fatal
 		}
@@ -159,7 +162,7 @@ func (c *call) runScript(ctx context.Context, s script.Script, call func([][]byt
 // commandOfScript is prepare for redis.call.
 func (c *call) commandOfScript(args [][]byte) (call, error) {
 	name := keyword(args[0])
-	inner := call{session: c.session, command: commands[name], args: args[1:]}
+	inner := call{session: c.session, command: c.session.gateway.lookup(name), args: args[1:]}
 	switch {
 	case inner.command == nil:
 		return inner, unknownCommand(name, args[0])

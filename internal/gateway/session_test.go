@@ -147,7 +147,7 @@ func TestStopAnswersWhatHasBegun(t *testing.T) {
 }
 
 func TestPassword(t *testing.T) {
-	f := start(t, Options{Password: "sesame"})
+	f := start(t, Options{Password: "sesame", Hashes: true})
 	p := f.dial()
 	for name, c := range commands {
 		if !c.anonymous {

@@ -20,12 +20,8 @@ func strlen(ctx context.Context, c *call) error {
 }
 
 func keyType(ctx context.Context, c *call) error {
-	found, err := c.exists(ctx, c.key())
-	if found {
-		c.status("string")
-	} else {
-		c.status("none")
-	}
+	kind, err := c.kind(ctx, c.key())
+	c.status(kind)
 	return err
 }
 
@@ -121,9 +117,10 @@ func getDel(ctx context.Context, c *call) error {
 
 // delEx is DELEX of Redis 8.4. With IFEQ, it releases a lock only if the caller still holds it.
 func delEx(ctx context.Context, c *call) error {
-	check := client.Check{Type: client.CheckPresent}
+	var check client.Check
 	switch {
 	case len(c.args) == 1:
+		return del(ctx, c)
 	case len(c.args) != 3:
 		return wrongArity(c.command.name)
 	case keyword(c.args[1]) == "ifeq":

@@ -6,9 +6,13 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 )
 
-// table returns the table that has a name now (R6).
 func (s *session) table(ctx context.Context, name string) (*client.Table, error) {
-	table, err := s.cluster.Table(ctx, name)
+	return tableOf(ctx, s.cluster, name)
+}
+
+// tableOf returns the table that has a name now (R6).
+func tableOf(ctx context.Context, cluster *client.Client, name string) (*client.Table, error) {
+	table, err := cluster.Table(ctx, name)
 	if err != nil {
 		return nil, err
 	}

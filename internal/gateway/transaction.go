@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-
-	"github.com/pegasuskv/pegasus/core/client"
 )
 
 // Commands that wait for EXEC are bounded for one connection, and for all.
@@ -133,11 +131,14 @@ func beforeWatch(c *call) error {
 
 func watch(ctx context.Context, c *call) error {
 	t := &c.session.transaction
-	err := c.table.Update(ctx, c.key(), nil, func(row *client.Current) (bool, error) {
-		if !t.watched {
-			t.watched, t.key, t.version = true, bytes.Clone(c.key()), row.Version
+	err := c.view(ctx, c.key(), func(r *row) error {
+		if r.hash != nil && !r.hash.all {
+			return errHashTooLarge
 		}
-		return false, nil
+		if !t.watched {
+			t.watched, t.key, t.version = true, bytes.Clone(c.key()), r.Version
+		}
+		return nil
 	})
 	if err == nil && t.refused == errWatchFailed {
 		t.refused = nil
@@ -165,8 +166,15 @@ func exec(ctx context.Context, c *call) error {
 	if t.several {
 		return c.execPerKey(ctx, t.queued)
 	}
-	return c.atomically(ctx, t.key, func(r *row) error {
-		if t.watched && (r.changed || r.Version != t.version) {
+	var needs need
+	if t.watched && c.hashes() { // which gives the version that WATCH got
+		needs = allValues(nil)
+	}
+	for i := range t.queued {
+		needs = needs.and(t.queued[i].needs())
+	}
+	return c.atomically(ctx, t.key, needs, func(r *row) error {
+		if t.watched && (r.changed || len(r.edits) > 0 || r.Version != t.version) {
 			c.nullArray()
 			return nil
 		}

@@ -29,6 +29,7 @@ type updatedKey struct {
 
 type update struct {
 	ctx    context.Context
+	needs  need // change returns what else it needs
 	change func(*row) error
 	err    error
 	// wake gets the batch that this update is to run, or nil when another has set err.
@@ -40,8 +41,8 @@ type update struct {
 var errAlone = errors.New("the batch has failed")
 
 // do is client.Table.Update for the changes of commands.
-func (u *updates) do(ctx context.Context, table *client.Table, key []byte, change func(*row) error) error {
-	k, me := updatedKey{table, string(key)}, &update{ctx: ctx, change: change, wake: make(chan []*update, 1)}
+func (u *updates) do(ctx context.Context, table *client.Table, key []byte, needs need, change func(*row) error) error {
+	k, me := updatedKey{table, string(key)}, &update{ctx: ctx, needs: needs, change: change, wake: make(chan []*update, 1)}
 	if batch := u.await(k, me); batch != nil {
 		k.run(batch)
 		u.handOver(k)
@@ -50,9 +51,15 @@ func (u *updates) do(ctx context.Context, table *client.Table, key []byte, chang
 		}
 	}
 	if me.err == errAlone {
-		k.run([]*update{me})
+		return k.alone(me)
 	}
 	return me.err
+}
+
+// alone runs an update without waiting for others.
+func (k updatedKey) alone(u *update) error {
+	k.run([]*update{u})
+	return u.err
 }
 
 // await returns the batch that begins with me, or nil once me.err is set.
@@ -105,20 +112,23 @@ func (k updatedKey) run(batch []*update) {
 		y, _ := b.ctx.Deadline()
 		return x.Compare(y)
 	})
-	key := []byte(k.key)
-	err := k.table.Update(first.ctx, key, nil, func(current *client.Current) (bool, error) {
-		r := *newRow(key, *current)
+	var needs need
+	for _, u := range batch {
+		needs = needs.and(u.needs)
+	}
+	err := k.widen(first.ctx, needs, func(r *row) error {
 		for _, u := range batch {
-			before := r
-			if u.err = u.change(&r); u.err != nil {
-				r = before
+			before := *r
+			if u.err = u.change(r); errors.As(u.err, new(need)) {
+				return u.err
+			} else if u.err != nil {
+				r.revert(before)
 			}
 			if err := first.ctx.Err(); err != nil {
-				return false, err
+				return err
 			}
 		}
-		*current = r.Current
-		return r.changed, nil
+		return nil
 	})
 	if err == nil {
 		return
@@ -129,4 +139,48 @@ func (k updatedKey) run(batch []*update) {
 	for _, u := range batch {
 		u.err = err
 	}
+}
+
+// A script does not say which fields it reads, and starts again for each that is missing. After
+// guessAfter starts, each reads four times as many of the first fields, up to all that it may.
+const (
+	guessAfter = 8
+	maxStarts  = 16
+)
+
+var errManyFields = errorf("the script reads too many single fields of a hash with over %d fields or %d MiB: "+
+	"pass their names as arguments, or read them with one HMGET", client.MaxSelectedRows, client.MaxSelectedBytes>>20)
+
+// widen stores a change, and reads more of the key's hash as long as the change needs it.
+func (k updatedKey) widen(ctx context.Context, needs need, change func(*row) error) error {
+	for starts := 1; starts <= maxStarts; starts++ {
+		err := k.store(ctx, needs, change)
+		more, ok := errors.AsType[need](err)
+		if !ok {
+			return err
+		}
+		if needs = needs.and(more); starts >= guessAfter {
+			needs = needs.and(need{first: min(256<<(2*(starts-guessAfter)), client.MaxSelectedRows), values: true})
+		}
+	}
+	return errManyFields
+}
+
+func (k updatedKey) store(ctx context.Context, needs need, change func(*row) error) error {
+	key := []byte(k.key)
+	if needs.isEmpty() {
+		return k.table.Update(ctx, key, nil, func(current *client.Current) (bool, error) {
+			r := newRow(key, *current)
+			err := change(r)
+			*current = r.Current
+			return r.changed, err
+		})
+	}
+	return k.table.UpdateRows(ctx, key, needs.selection(), func(found client.Selected) ([]client.Row, error) {
+		r := rowWithHash(key, needs, found)
+		if err := change(r); err != nil {
+			return nil, err
+		}
+		return r.writes(), nil
+	})
 }

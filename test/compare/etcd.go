@@ -72,5 +72,6 @@ func etcdConfig(name, dir, clientURL, peerURL, cluster string) (*embed.Config, e
 	cfg.InitialCluster = cluster
 	cfg.QuotaBackendBytes = etcdQuotaBytes
 	cfg.LogLevel = "warn"
+	cfg.EnableGRPCGateway = true // as in etcd's own program
 	return cfg, nil
 }

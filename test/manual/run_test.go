@@ -47,6 +47,8 @@ var preconditions = map[string][]action{
 	"docs/guides/monitoring.md":         {paris, users},
 	"docs/guides/console.md":            {paris, users},
 	"docs/guides/redis.md":              {paris, gatewayOnFreePorts},
+	"docs/guides/hashes.md":             {paris, gatewayOnFreePorts},
+	"docs/guides/http.md":               {paris, gatewayOnFreePorts},
 	"docs/guides/geo.md":                {paris, gatewayOnFreePorts},
 	"docs/runbooks/README.md":           {paris, users},
 	"docs/runbooks/site-lost.md":        {paris, rome, users, linked("standby"), paired},
@@ -193,6 +195,7 @@ func initOnFreePorts(s *sandbox) {
 // gatewayOnFreePorts moves the Redis gateways to loopback ports of the sandbox.
 func gatewayOnFreePorts(s *sandbox) {
 	s.replace[":6379"], s.replace["-p 6379"] = ":34610", "-p 34610"
+	s.replace[":6381"] = ":34612"
 	s.replace["0.0.0.0:6380"], s.replace["gateway.example.com -p 6380"] = "127.0.0.1:34611", "127.0.0.1 -p 34611"
 }
 

@@ -101,17 +101,23 @@ func (p *pair) keepWriting(table *client.Table, partition int32) (check func()) 
 func (p *pair) watchReaders() (check func()) {
 	t, key, metas := p.t, []byte("flag"), p.Clusters[east].Metas()
 	plain, follows := p.open(client.Options{Metas: metas}), p.open(client.Options{Sites: p.both()[:1]})
-	gateway, addr, web := new(harness.Process), testenv.FreeAddr(t), testenv.FreeAddr(t)
+	gateway, addr, web, rows := new(harness.Process), testenv.FreeAddr(t), testenv.FreeAddr(t), testenv.FreeAddr(t)
 	testenv.Must(t, gateway.Exec("the gateway", filepath.Join(p.Dir, "gateway.log"),
-		p.Command(context.Background(), "redis", "--context", "east", "--table", "t0", "--listen", addr, "--http-listen", web)))
+		p.Command(context.Background(), "redis", "--context", "east", "--table", "t0", "--listen", addr, "--http-listen", web,
+			"--hashes", "--rows-listen", rows)))
 	t.Cleanup(gateway.Kill)
 	cache := redis.NewClient(&redis.Options{Addr: addr})
 	t.Cleanup(func() { _ = cache.Close() })
 	router := rpc.NewClient(p.startRouter(), rpc.ClientOptions{})
 	t.Cleanup(func() { router.Close() })
 	readers := map[string]func(context.Context) error{
-		"GET":               func(ctx context.Context) error { return cache.Get(ctx, string(key)).Err() },
-		"/readyz":           func(ctx context.Context) error { _, err := harness.Get(ctx, "http://"+web+"/readyz"); return err },
+		"GET":     func(ctx context.Context) error { return cache.Get(ctx, string(key)).Err() },
+		"/readyz": func(ctx context.Context) error { _, err := harness.Get(ctx, "http://"+web+"/readyz"); return err },
+		"HGETALL": func(ctx context.Context) error { return cache.HGetAll(ctx, "none").Err() },
+		"HTTP": func(ctx context.Context) error {
+			_, err := harness.Get(ctx, "http://"+rows+"/v1/row?hash_key=flag")
+			return err
+		},
 		"a client of sites": func(ctx context.Context) error { _, err := follows.Get(ctx, key, nil); return err },
 		"an update, as of a lock": func(ctx context.Context) error {
 			return plain.Update(ctx, key, nil, func(*client.Current) (bool, error) { return false, nil })

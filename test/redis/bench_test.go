@@ -2,8 +2,13 @@ package redis
 
 import (
 	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"net/http"
 	"os/exec"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -15,6 +20,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
@@ -108,4 +114,127 @@ func rate(b *testing.B, callers, depth int64, call func(n int64) error) float64 
 	}
 	testenv.Must(b, workers.Wait())
 	return float64(done.Load()) / time.Since(began).Seconds()
+}
+
+// BenchmarkHashes compares HSET and HGET of one field with SET and GET, through one gateway.
+func BenchmarkHashes(b *testing.B) {
+	cluster := rig.Start(b, 3, "")
+	table, addr := cluster.CreateTable("bench", 8), testenv.FreeAddr(b)
+	serve(b, cluster.Command(context.Background(), "redis", "--table", "bench", "--listen", addr, "--hashes"), addr)
+	r := goRedis(b, goredis.Options{Addr: addr, PoolSize: 64})
+	ctx, value := context.Background(), strings.Repeat("v", 100)
+	key := func(kind string, n int64) string { return kind + strconv.FormatInt(n%benchKeys, 10) }
+	var rows []client.Row
+	for n := range int64(benchKeys) {
+		rows = append(rows, client.Row{HashKey: []byte(key("s", n)), Value: []byte(value)})
+		for _, field := range []string{"a", "b", "c", "d"} {
+			rows = append(rows, client.Row{HashKey: []byte(key("h", n)), SortKey: []byte(field), Value: []byte(value)})
+		}
+	}
+	testenv.Must(b, table.BatchSet(ctx, rows))
+	for _, op := range []struct {
+		name        string
+		plain, hash func(n int64) []any
+	}{
+		{"hset", func(n int64) []any { return []any{"set", key("s", n), value} }, func(n int64) []any { return []any{"hset", key("h", n), "b", value} }},
+		{"hget", func(n int64) []any { return []any{"get", key("s", n)} }, func(n int64) []any { return []any{"hget", key("h", n), "b"} }},
+	} {
+		for _, load := range [][2]int64{{64, 1}, {16, 16}} {
+			send := func(command func(n int64) []any) func(n int64) error {
+				return func(n int64) error {
+					p := r.Pipeline()
+					for i := range load[1] {
+						p.Do(ctx, command(n+i)...)
+					}
+					_, err := p.Exec(ctx)
+					return err
+				}
+			}
+			b.Run(fmt.Sprintf("%s/connections=%d/pipeline=%d", op.name, load[0], load[1]), func(b *testing.B) {
+				compareRates(b, load[0], load[1], send(op.hash), send(op.plain))
+			})
+		}
+	}
+}
+
+// compareRates alternates between two calls.
+func compareRates(b *testing.B, callers, depth int64, call, other func(n int64) error) {
+	var ours, theirs float64
+	for b.Loop() {
+		ours, theirs = ours+rate(b, callers, depth, call), theirs+rate(b, callers, depth, other)
+	}
+	b.ReportMetric(0, "ns/op")
+	b.ReportMetric(ours/float64(b.N), "ops/s")
+	b.ReportMetric(theirs/float64(b.N), "other-ops/s")
+	b.ReportMetric(ours/theirs, "ratio")
+}
+
+// BenchmarkHTTP compares --rows-listen with etcd's HTTP gateway, with three members each and linearizable reads.
+// The clients use etcd's leader, which is its best case. make compare builds that etcd.
+func BenchmarkHTTP(b *testing.B) {
+	cluster := rig.Start(b, 3, "")
+	cluster.CreateTable("bench", 8)
+	addr, ctx, value := testenv.FreeAddr(b), context.Background(), strings.Repeat("v", 100)
+	serve(b, cluster.Command(ctx, "redis", "--table", "bench", "--listen", testenv.FreeAddr(b), "--rows-listen", addr), addr)
+	web := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}
+	rows, etcd := api{Client: web, url: "http://" + addr + "/v1"}, startEtcd(b, web)
+	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
+	key := func(n int64) string { return "key" + strconv.FormatInt(n%benchKeys, 10) }
+	send := func(to api, method, path, body, want string) error {
+		status, text, _, err := to.do(ctx, method, path, body)
+		if err == nil && (status >= 300 || !strings.Contains(text, want)) {
+			err = fmt.Errorf("%s: status %d: %s", path, status, text)
+		}
+		return err
+	}
+	stored := encode(value)
+	puts := []func(n int64) error{
+		func(n int64) error { return send(rows, "PUT", "/row?hash_key="+key(n), value, "") },
+		func(n int64) error {
+			return send(etcd, "POST", "/kv/put", `{"key":"`+encode(key(n))+`","value":"`+stored+`"}`, "")
+		},
+	}
+	var filling errgroup.Group
+	filling.SetLimit(64)
+	for n := range int64(2 * benchKeys) {
+		filling.Go(func() error { return puts[n%2](n / 2) })
+	}
+	testenv.Must(b, filling.Wait())
+	b.Run("put", func(b *testing.B) { compareRates(b, 64, 1, puts[0], puts[1]) })
+	b.Run("get", func(b *testing.B) {
+		compareRates(b, 64, 1, func(n int64) error { return send(rows, "GET", "/row?hash_key="+key(n), "", value) },
+			func(n int64) error { return send(etcd, "POST", "/kv/range", `{"key":"`+encode(key(n))+`"}`, stored) })
+	})
+}
+
+// startEtcd starts three members, and returns their leader.
+func startEtcd(b *testing.B, web *http.Client) (leader api) {
+	var clients, peers, members []string
+	for i := range 3 {
+		clients, peers = append(clients, testenv.FreeAddr(b)), append(peers, "http://"+testenv.FreeAddr(b))
+		members = append(members, fmt.Sprint("m", i, "=", peers[i]))
+	}
+	for i := range 3 {
+		member := new(harness.Process)
+		testenv.Must(b, member.Exec("etcd, of make compare", filepath.Join(b.TempDir(), "log"), exec.Command("../../bin/compare", "etcd",
+			"--name", fmt.Sprint("m", i), "--dir", b.TempDir(), "--client", "http://"+clients[i], "--peer", peers[i], "--cluster", strings.Join(members, ","))))
+		b.Cleanup(member.Kill)
+	}
+	asked := 0
+	testenv.Eventually(b, "find etcd's leader", func(ctx context.Context) error {
+		asked++
+		leader = api{Client: web, url: "http://" + clients[asked%3] + "/v3"}
+		_, text, _, err := leader.do(ctx, "POST", "/maintenance/status", "{}")
+		var status struct {
+			Leader string
+			Header struct {
+				Member string `json:"member_id"`
+			}
+		}
+		if err == nil && (json.Unmarshal([]byte(text), &status) != nil || status.Leader == "" || status.Leader != status.Header.Member) {
+			err = errors.New(text)
+		}
+		return err
+	})
+	return leader
 }

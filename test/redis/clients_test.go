@@ -90,11 +90,15 @@ func (s servers) testGoRedis(t *testing.T) {
 }
 
 // python returns an interpreter that has the libraries. The first run installs it below .cache.
-func python(t *testing.T) string {
-	dir := installed(t, "python", "testdata/requirements.txt", "PyPI, and Python with venv: sudo apt-get install python3-venv", func(dir string) [][]string {
+func python(t *testing.T) string { return pythonWith(t, "requirements") }
+
+// pythonWith returns a Python that has the packages of a list in testdata.
+func pythonWith(t *testing.T, name string) string {
+	list := "testdata/" + name + ".txt"
+	dir := installed(t, "python", list, "PyPI, and Python with venv: sudo apt-get install python3-venv", func(dir string) [][]string {
 		return [][]string{
 			{"python3", "-m", "venv", "--clear", dir},
-			{dir + "/bin/python3", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile", "-r", "testdata/requirements.txt"},
+			{dir + "/bin/python3", "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-compile", "-r", list},
 		}
 	})
 	return dir + "/bin/python3"

@@ -31,6 +31,10 @@ func TestAgainstRedis(t *testing.T) {
 	t.Run("patterns", both.testPatterns)
 	batches := servers{both.redis, startGateway(t, s, "batches", "--atomic-per-key")}
 	t.Run("random batches", batches.testRandomBatches)
+	hashes := servers{startRedis(t), startGateway(t, s, "hashes", "--hashes", "--atomic-per-key")}
+	t.Run("hash edge cases", hashes.testHashEdgeCases)
+	t.Run("random hashes", hashes.testRandomHashes)
+	t.Run("random strings beside hashes", hashes.testRandomCommands)
 	t.Run("geo edge cases", both.testGeoEdgeCases)
 	t.Run("random geo", both.testRandomGeo)
 	t.Run("reindex", func(t *testing.T) { testReindex(t, s, both.gateway) })
@@ -111,6 +115,8 @@ const edgeCases = `
 	SET a 9223372036854775807; INCR a; DECR a; INCRBY a 2; SET a -9223372036854775808; DECR a; INCRBY a 0
 	DECRBY a -9223372036854775808; INCRBY a 9223372036854775808; INCRBY a +1; INCRBY a -0; INCRBY a 1.0; INCRBY a ""
 	SET a 9223372036854775808; INCR a; SET a 1.5; INCR a; DEL a
+	SET a 010; INCR a; SET a 0x10; INCR a; SET a +1; INCR a; SET a -0; INCR a; SET a ""; INCR a; MULTI; INCR a; EXEC
+	EVAL redis.call('set','a','\03211') 0; INCR a; MULTI; INCR a; EXEC; DEL a
 	APPEND a ""; EXISTS a; BITPOS a 0; BITPOS a 1 0; BITCOUNT a; SETRANGE a 3 ""; DEL a; SETRANGE a 3 ""; EXISTS a
 	SETRANGE a -1 x; SETRANGE a x x; GETRANGE a x 1; GETRANGE a 0 -1; SETBIT a -1 1; SETBIT a 1 2; GETBIT a 4294967296
 	BITPOS a 2; BITPOS a x; BITPOS a 0 x; BITCOUNT a x; SET a abc; BITCOUNT a 1; BITCOUNT a 0 1 NOPE; BITPOS a 1 0 1 BIT x
@@ -191,10 +197,6 @@ func (s servers) testPlantedFaults(t *testing.T) {
 func (s servers) testKnownDifferences(t *testing.T) {
 	redis, gateway := dial(t, s.redis, "2"), dial(t, s.gateway, "2")
 	for text, want := range map[string]string{
-		`SET d 010; INCR d`:                               ":9",
-		`SET d 0x10; INCR d`:                              ":17",
-		`SET d +1; INCR d`:                                ":2",
-		`SET d ""; INCR d`:                                ":1",
 		`GET ""`:                                          "-ERR the key is empty",
 		`SET d 1 EX 2000000000`:                           "-ERR set",
 		`MSET d 1 f 2`:                                    "-CROSSSLOT",

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,12 +31,14 @@ func TestFaults(t *testing.T) {
 	c := rig.Start(t, 3, "")
 	table := c.CreateTable("cache", 2)
 	var gateways []string
+	var apis []api
 	for range 3 {
-		addr := testenv.FreeAddr(t)
-		serve(t, c.Command(context.Background(), "redis", "--table", "cache", "--listen", addr, "--timeout", testenv.Patience.String()), addr)
-		gateways = append(gateways, addr)
+		addr, rows := testenv.FreeAddr(t), testenv.FreeAddr(t)
+		serve(t, c.Command(context.Background(), "redis", "--table", "cache", "--listen", addr, "--hashes", "--rows-listen", rows,
+			"--timeout", testenv.Patience.String()), addr)
+		gateways, apis = append(gateways, addr), append(apis, api{url: "http://" + rows + "/v1"})
 	}
-	t.Run("scripts and transactions", func(t *testing.T) { testLinearizable(t, c, gateways) })
+	t.Run("scripts and transactions", func(t *testing.T) { testLinearizable(t, c, gateways, apis) })
 	t.Run("scan", func(t *testing.T) { testScanAcrossASplit(t, c, table, gateways) })
 }
 
@@ -77,8 +81,11 @@ const appendScript = `
 	redis.call('set', KEYS[1], seen .. ARGV[1] .. ')')
 	return #seen`
 
-func appendOnce(ctx context.Context, r *goredis.Client, id string) (before int, err error) {
-	switch rand.N(3) {
+// appendOnce appends to the string of a key, or over HTTP to the same row.
+func appendOnce(ctx context.Context, r *goredis.Client, rows api, id string) (before int, err error) {
+	switch rand.N(4) {
+	case 3:
+		return appendOverHTTP(ctx, rows, id)
 	case 0:
 		return r.Eval(ctx, appendScript, []string{"list"}, id).Int()
 	case 1:
@@ -99,6 +106,55 @@ func appendOnce(ctx context.Context, r *goredis.Client, id string) (before int, 
 		return err
 	}, "list")
 	return before, err
+}
+
+func appendOverHTTP(ctx context.Context, rows api, id string) (before int, _ error) {
+	status, seen, etag, err := rows.do(ctx, "GET", "/row?hash_key=list", "")
+	text := seen
+	if status == http.StatusOK {
+		status, text, _, err = rows.do(ctx, "PUT", "/row?hash_key=list", seen+words(id), "If-Match", etag)
+	}
+	switch status {
+	case http.StatusNoContent:
+		return len(seen) + 1 + len(id), nil
+	case http.StatusPreconditionFailed:
+		return 0, goredis.TxFailedErr
+	case http.StatusFailedDependency:
+		return 0, errors.New("OUTCOMEUNKNOWN")
+	}
+	return 0, fmt.Errorf("status %d: %s, %v", status, text, err)
+}
+
+// In a hash, each append is a field of its own, whose value is its place. So only a swap that notices new
+// fields keeps the places apart.
+const appendFieldScript = `
+	local at = 0
+	for _, id in ipairs(redis.call('hkeys', KEYS[1])) do at = at + 2 + 2 * #id end
+	redis.call('hset', KEYS[1], ARGV[1], at)
+	return at`
+
+func appendField(ctx context.Context, r *goredis.Client, _ api, id string) (before int, err error) {
+	if rand.N(2) == 0 {
+		before, err = r.Eval(ctx, appendFieldScript, []string{"fields"}, id).Int()
+		return before + 1 + len(id), err
+	}
+	err = r.Watch(ctx, func(tx *goredis.Tx) error {
+		ids, err := tx.HKeys(ctx, "fields").Result()
+		if before = 2 * (len(ids) + len(strings.Join(ids, ""))); err == nil {
+			_, err = tx.TxPipelined(ctx, func(p goredis.Pipeliner) error { return p.HSetNX(ctx, "fields", id, before).Err() })
+		}
+		return err
+	}, "fields")
+	return before + 1 + len(id), err
+}
+
+// listOf returns the list that the fields of a hash stand for.
+func listOf(fields map[string]string) (list string) {
+	place := func(id string) int { n, _ := strconv.Atoi(fields[id]); return n }
+	for _, id := range slices.SortedFunc(maps.Keys(fields), func(a, b string) int { return place(a) - place(b) }) {
+		list += words(id)
+	}
+	return list
 }
 
 // checkAppends checks appends against the key's last value, which was read after them. The list's
@@ -124,22 +180,23 @@ func checkAppends(appends []appended, last string) (problems []string) {
 	}), testenv.Patience)
 }
 
-func testLinearizable(t *testing.T, c *rig.Cluster, gateways []string) {
+func testLinearizable(t *testing.T, c *rig.Cluster, gateways []string, apis []api) {
 	ctx, began := t.Context(), time.Now()
 	first := goRedis(t, goredis.Options{Addr: gateways[0]})
 	testenv.Must(t, first.Set(ctx, "list", "", 0).Err())
 	var mu sync.Mutex
-	var appends []appended
+	var appends [2][]appended // to the string, and to the hash
+	appenders := [2]func(context.Context, *goredis.Client, api, string) (int, error){appendOnce, appendField}
 	var ids atomic.Int64
 	var stopped atomic.Bool
 	var clients sync.WaitGroup
-	done := make([]atomic.Int64, 9)
+	done := make([]atomic.Int64, 12)
 	for i := range done {
 		r := goRedis(t, goredis.Options{Addr: gateways[i%len(gateways)]})
 		clients.Go(func() {
 			for ; !stopped.Load(); time.Sleep(rand.N(20 * time.Millisecond)) { // which keeps the value small
 				a := appended{id: strconv.FormatInt(ids.Add(1), 36) + ".", client: i, began: time.Since(began)}
-				before, err := appendOnce(ctx, r, a.id)
+				before, err := appenders[i%2](ctx, r, apis[i%len(apis)], a.id)
 				a.before, a.unknown = before, err != nil && strings.HasPrefix(err.Error(), "OUTCOMEUNKNOWN")
 				if err == nil {
 					done[i].Add(1)
@@ -151,7 +208,7 @@ func testLinearizable(t *testing.T, c *rig.Cluster, gateways []string) {
 				}
 				a.ended = time.Since(began)
 				mu.Lock()
-				appends = append(appends, a)
+				appends[i%2] = append(appends[i%2], a)
 				mu.Unlock()
 			}
 		})
@@ -165,15 +222,30 @@ func testLinearizable(t *testing.T, c *rig.Cluster, gateways []string) {
 		}
 	}
 	kills := testenv.Soak(3, 30)
-	for range kills {
-		progress()
-		killLeader(t, c, "list", progress)
+	for i := range kills {
+		if progress(); i == 1 {
+			split(t, c, 4)
+		}
+		killLeader(t, c, []string{"fields", "list"}[i%2], progress)
 	}
 	stop()
 	last, err := first.Get(ctx, "list").Result()
-	testenv.Must(t, err)
+	fields, other := first.HGetAll(ctx, "fields").Result()
+	testenv.Must(t, errors.Join(err, other))
+	judgeAppends(t, "a string", appends[0], last)
+	judgeAppends(t, "a hash", appends[1], listOf(fields))
+}
+
+func split(t *testing.T, c *rig.Cluster, partitions int) {
+	testenv.Eventually(t, "split", func(ctx context.Context) error { // it is refused while a follower catches up
+		_, err := c.Try(ctx, "table", "split", "cache", "--partitions", strconv.Itoa(partitions), "--wait", "--yes")
+		return err
+	})
+}
+
+func judgeAppends(t *testing.T, what string, appends []appended, last string) {
 	unknown := slices.DeleteFunc(slices.Clone(appends), func(a appended) bool { return !a.unknown })
-	t.Logf("report: %d scripts and transactions, %d with an unknown outcome, through %d leader kills", len(appends), len(unknown), kills)
+	t.Logf("report: %d updates of %s, %d with an unknown outcome, through leader kills and a split", len(appends), what, len(unknown))
 	if problems := checkAppends(appends, last); problems != nil {
 		t.Fatalf("%s\nthe list: %s\n%+v", problems[0], last, appends)
 	}
@@ -192,26 +264,36 @@ func testLinearizable(t *testing.T, c *rig.Cluster, gateways []string) {
 func testScanAcrossASplit(t *testing.T, c *rig.Cluster, table *client.Table, gateways []string) {
 	var rows []client.Row
 	for i := range 600 {
-		rows = append(rows, client.Row{HashKey: fmt.Appendf(nil, "key:%d", i)})
+		rows = append(rows, client.Row{HashKey: fmt.Appendf(nil, "key:%d", i)}, client.Row{HashKey: []byte("wide"), SortKey: fmt.Append(nil, i)})
 	}
 	testenv.Eventually(t, "write", func(ctx context.Context) error { return table.BatchSet(ctx, rows) })
 	var conns []*conn
 	for _, addr := range gateways {
 		conns = append(conns, dial(t, addr, "2"))
 	}
-	page := 0
-	found := scanAll(conns, func() {
-		switch page++; page {
-		case 10:
-			testenv.Eventually(t, "split", func(ctx context.Context) error { // it is refused while a follower catches up
-				_, err := c.Try(ctx, "table", "split", "cache", "--partitions", "4", "--wait", "--yes")
-				return err
-			})
-		case 25:
-			killLeader(t, c, "list", func() {})
+	page, fields, cursor := 0, map[string]bool{}, "0"
+	scanFields := func() {
+		reply := conns[page%len(conns)].do([][]string{{"HSCAN", "wide", cursor, "NOVALUES"}})[0]
+		cursor = strings.TrimPrefix(reply[1], `$"`)
+		for _, field := range reply[3:] {
+			fields[field] = true
 		}
-	}, "MATCH", "key:*")
-	if found = slices.Compact(slices.Sorted(slices.Values(found))); len(found) != len(rows) || page < 25 {
-		t.Errorf("%d different keys in %d pages", len(found), page)
+	}
+	found := scanAll(conns, func() {
+		if page++; page == 1 || cursor != "0" {
+			scanFields()
+		}
+		switch page {
+		case 10:
+			split(t, c, 8)
+		case 25:
+			killLeader(t, c, "wide", func() {})
+		}
+	}, []string{"SCAN"}, "MATCH", "key:*")
+	for cursor != "0" {
+		scanFields()
+	}
+	if found = slices.Compact(slices.Sorted(slices.Values(found))); len(found) != len(rows)/2 || len(fields) != len(rows)/2 || page < 25 {
+		t.Errorf("%d different keys in %d pages, and %d fields", len(found), page, len(fields))
 	}
 }

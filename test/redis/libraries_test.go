@@ -31,6 +31,7 @@ func TestLibraries(t *testing.T) {
 	plain := two("cache")
 	t.Run("python", func(t *testing.T) { runPython(t, "redis_py,django,fixed_window", plain...) })
 	t.Run("python batches", func(t *testing.T) { runPython(t, "batches", two("batches", "--atomic-per-key", "--allow-flush")...) })
+	t.Run("python hashes", func(t *testing.T) { runPython(t, "redis_dict,http_cache", two("hashes", "--hashes")...) })
 	t.Run("django-redis in an outage", testDjangoInAnOutage)
 	t.Run("node", func(t *testing.T) { testNode(t, plain) })
 	t.Run("redsync", func(t *testing.T) { testRedsync(t, plain) })

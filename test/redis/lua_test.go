@@ -19,6 +19,9 @@ const luaCases = `
 	return {KEYS[1], ARGV[3], #KEYS, #ARGV}
 	return {{ok = 'fine'}, {err = 'MY error'}, redis.status_reply('a'), redis.error_reply('b'), redis.error_reply('-MY c')}
 	return false
+	math.randomseed(42) return {math.random(1000000), math.random(-5, 5), tostring(math.random()), math.random('7')}
+	math.randomseed(-1) local a = math.random(2^31 - 1) math.randomseed('20261231') return {a, math.random(100), (pcall(math.random, 0)), (pcall(math.random, 1, 2, 3))}
+	return {collectgarbage(), collectgarbage('count') > 0, collectgarbage('restart'), (pcall(collectgarbage, 'x'))}
 	return {redis.call('ping'), type(redis.call('ping')), redis.call('mget', 'lua', 'lua'), type(redis.call('strlen', 'lua'))}
 	redis.call('del', 'lua') return {redis.call('get', 'lua') == false, redis.call('mget', 'lua')}
 	for _, n in ipairs{1, 0.1, 1e15, 1e17, -2^53} do redis.call('append', 'lua', n) end return redis.call('get', 'lua')

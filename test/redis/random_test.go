@@ -33,8 +33,7 @@ var (
 	}
 )
 
-// generator makes commands on a few keys that begin with a prefix. Only the counters k are incremented:
-// the other commands make values that the gateway takes for integers, and Redis does not.
+// generator makes commands on a few keys that begin with a prefix.
 type generator struct {
 	*rand.Rand
 	prefix string
@@ -47,6 +46,8 @@ func (g generator) fill(word string) string {
 	switch word {
 	case "k":
 		return g.prefix + g.pick("a", "c", "\x00\xff\r\n", "long key")
+	case "h":
+		return g.prefix + g.pick("1", "2")
 	case "b", "e", "f":
 		return g.prefix + word
 	case "at":
@@ -147,7 +148,7 @@ func (s servers) testPatterns(t *testing.T) {
 		pattern := word(6, "a", "b", "c", "*", "*", "?", "[", "]", "^", "-", `\`, "[a-c]", "[^b]")
 		keys := [][]string{{"KEYS", pattern}}
 		want, got := redis.do(keys)[0][1:], gateway.do(keys)[0][1:]
-		scanned := scanAll([]*conn{gateway}, func() {}, "MATCH", pattern, "COUNT", "20")
+		scanned := scanAll([]*conn{gateway}, func() {}, []string{"SCAN"}, "MATCH", pattern, "COUNT", "20")
 		for _, list := range [][]string{want, got, scanned} {
 			slices.Sort(list)
 		}
@@ -158,11 +159,11 @@ func (s servers) testPatterns(t *testing.T) {
 }
 
 // scanAll asks the gateways in turn, and calls between after each page.
-func scanAll(gateways []*conn, between func(), options ...string) (keys []string) {
+func scanAll(gateways []*conn, between func(), command []string, options ...string) (keys []string) {
 	for cursor, i := "0", 0; i == 0 || cursor != "0"; i++ {
-		reply := gateways[i%len(gateways)].do([][]string{append([]string{"SCAN", cursor}, options...)})[0]
+		reply := gateways[i%len(gateways)].do([][]string{slices.Concat(command, []string{cursor}, options)})[0]
 		if reply[0] != "*2" {
-			gateways[0].tb.Fatalf("SCAN %s: %q", cursor, reply)
+			gateways[0].tb.Fatalf("%s %s: %q", command, cursor, reply)
 		}
 		cursor, keys = reply[1][2:], append(keys, reply[3:]...)
 		between()

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -25,7 +26,8 @@ func TestSecuredCluster(t *testing.T) {
 	t.Parallel()
 	s, ctx := startSite(t, true), t.Context()
 	caFile, certFile, keyFile := gatewayCertificate(t)
-	addr := startGateway(t, s, "cache", "--tls-cert", certFile, "--tls-key", keyFile)
+	rowsAddr := testenv.FreeAddr(t)
+	addr := startGateway(t, s, "cache", "--tls-cert", certFile, "--tls-key", keyFile, "--hashes", "--rows-listen", rowsAddr)
 	pegasus(t, s, "security", "grant", "127.0.0.0/8", "--role", "read,write", "--table", "cache")
 	token := func(name, roles, table string) string {
 		file := filepath.Join(t.TempDir(), "token")
@@ -61,6 +63,23 @@ func TestSecuredCluster(t *testing.T) {
 	want("not a token", connect("admin").Get(ctx, "a"), "WRONGPASS")
 	want("unknown token", connect(access.NewSecret()).Get(ctx, "a"), "WRONGPASS")
 
+	want("shop", open.HSet(ctx, "h", "f", "field"), ": 1")
+	want("viewer", connect(viewer).HGetAll(ctx, "h"), "f:field")
+	want("viewer", connect(viewer).HSet(ctx, "h", "f", "2"), "needs the roles read and write on table cache")
+	want("another table's reader", connect(stranger).HGetAll(ctx, "h"), "NOPERM")
+
+	https := &http.Client{Transport: &http.Transport{TLSClientConfig: config}}
+	defer https.CloseIdleConnections()
+	rows := func(token string) api { return api{https, "https://" + rowsAddr + "/v1", token} }
+	const row = "/row?hash_key=h&sort_key=f"
+	rows(shop).want(t, "PUT", row, "over HTTPS", http.StatusNoContent, "")
+	rows(viewer).want(t, "GET", row, "", http.StatusOK, "over HTTPS")
+	rows(viewer).want(t, "DELETE", row, "", http.StatusForbidden, "denied")
+	rows(stranger).want(t, "POST", "/scan", "{}", http.StatusForbidden, "denied")
+	for _, token := range []string{"", "admin", access.NewSecret()} {
+		rows(token).want(t, "GET", row, "", http.StatusUnauthorized, "unauthenticated")
+	}
+
 	typed := fmt.Sprintf("auth %s\nset a 1\nauth anyone %s\nset a 1\n", shop, viewer)
 	if got := redisCLI(t, addr, typed, "--tls", "--cacert", caFile); !strings.HasPrefix(got, "OK\nOK\nOK\nNOPERM") {
 		t.Errorf("redis-cli changes its token: %s", got)
@@ -75,6 +94,7 @@ func TestSecuredCluster(t *testing.T) {
 
 	pegasus(t, s, "security", "token", "revoke", access.Token{SHA256: access.Hash(shop)}.ID())
 	want("revoked, on an open connection", open.Get(ctx, "a"), "NOPERM the cluster does not accept the token")
+	rows(shop).want(t, "GET", row, "", http.StatusUnauthorized, "unauthenticated")
 	want("revoked, at a new login", connect(shop).Get(ctx, "a"), "WRONGPASS")
 
 	testenv.Must(t, s.SetContext(ctx, "anonymous"))

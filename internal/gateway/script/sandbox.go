@@ -4,6 +4,7 @@ import (
 	"crypto/sha1"
 	"errors"
 	"fmt"
+	"runtime/metrics"
 	"slices"
 	"strings"
 
@@ -34,6 +35,7 @@ func run(proto *lua.FunctionProto, s *Script, call func([][]byte) []byte) (reply
 	defer L.Close()
 	openStandard(L)
 	openNumbers(L)
+	openRandom(L)
 	openJSON(L)
 	openRedis(L, call)
 	L.SetGlobal("KEYS", listOf(L, s.Keys))
@@ -81,6 +83,7 @@ func openStandard(L *lua.LState) {
 	L.SetFuncs(L.GetGlobal("table").(*lua.LTable), tableLibrary)
 	L.SetFuncs(L.G.Global, helpers)
 	L.Register("unpack", unpack)
+	L.Register("collectgarbage", returning(collectGarbage))
 	L.Register("pcall", func(L *lua.LState) int {
 		n, raised := protected(L, L.GetTop())
 		if text, ok := field(raised, "err"); ok { // Redis returns the text of a command's error
@@ -99,6 +102,24 @@ func openStandard(L *lua.LState) {
 		L.Call(push(L, lua.LFalse, L.Get(2), raised)-2, 1)
 		return 2
 	})
+}
+
+// collectGarbage leaves the work to Go's collector, which needs no help to keep a script within its memory.
+func collectGarbage(L *lua.LState) lua.LValue {
+	switch L.OptString(1, "collect") {
+	case "count":
+		heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
+		metrics.Read(heap)
+		return lua.LNumber(float64(heap[0].Value.Uint64()) / 1024)
+	case "step":
+		return lua.LTrue
+	case "setpause", "setstepmul":
+		return lua.LNumber(200)
+	case "collect", "stop", "restart":
+	default:
+		L.ArgError(1, "invalid option")
+	}
+	return lua.LNumber(0)
 }
 
 // protected calls the first of n arguments with the others, and pushes true and the results. It uses

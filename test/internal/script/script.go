@@ -41,7 +41,7 @@ func Parse(text string) (steps []Step, skipped int, err error) {
 		}
 		m := marker.FindStringSubmatch(strings.TrimSpace(lines[max(first-2, 0)]))
 		switch {
-		case language == "go" || language == "properties" || language == "python" || language == "sql" || language == "text":
+		case language == "go" || language == "java" || language == "properties" || language == "python" || language == "sql" || language == "text":
 			continue
 		case language == "output" && len(steps) > 0:
 			steps[len(steps)-1].shown = strings.Join(lines[first:i], "\n")

@@ -4,9 +4,13 @@ import sys
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from threading import Thread
 
 import limits
+import pottery
 import redis
+import requests_cache
 from django.conf import settings
 from django.core.cache import caches
 
@@ -77,6 +81,46 @@ def batches() -> None:
     assert cache.delete_pattern("user:*") == 200 and cache.keys("*") == ["other"]
     cache.clear()
     assert r.dbsize() == 0
+
+
+def redis_dict() -> None:
+    dicts = {url: pottery.RedisDict(redis=clients[url], key="dict") for url in URLS}
+    d = dicts[URLS[0]]
+    d.update({"name": "Alice", "tags": [1, 2], 7: None})
+    assert d.pop("tags") == [1, 2] and 7 in d and "tags" not in d and d.to_dict() == {"name": "Alice", 7: None}
+    numbers = iter(range(CALLS))
+    contend(lambda url: dicts[url].setdefault(f"n{next(numbers)}", url))
+    assert len(d) == len(set(dicts[URLS[1]])) == CALLS + 2
+    assert pottery.RedisDict({"a": 1}, redis=r, key="new") == {"a": 1}
+    d.clear()
+    assert not d and not r.exists("dict")
+
+
+def http_cache() -> None:
+    served = []
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            served.append(self.path)
+            self.send_response(302 if self.path == "/old" else 200)
+            self.send_header("Location", "/new")
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+
+        def log_message(self, *_: object) -> None:
+            pass
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+        Thread(target=server.serve_forever, daemon=True).start()
+        base = f"http://127.0.0.1:{server.server_port}"
+        backends = [requests_cache.RedisCache(connection=clients[url]) for url in URLS]
+        first, second = (requests_cache.CachedSession(backend=backend, expire_after=600) for backend in backends)
+        assert not first.get(base + "/old").from_cache
+        assert second.get(base + "/old").from_cache and second.get(base + "/new").from_cache
+        assert served == ["/old", "/new"] and len(first.cache.redirects) == 1
+        second.cache.clear()
+        assert len(first.cache.redirects) == 0 and not first.get(base + "/new").from_cache
+        server.shutdown()
 
 
 def outage() -> None:

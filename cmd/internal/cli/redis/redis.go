@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"golang.org/x/net/netutil"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/tcp"
@@ -35,6 +36,7 @@ var errSameTable = app.Usagef("--geo-table must differ from --table: create a se
 type plan struct {
 	gateway.Options
 	listen       string
+	rowsListen   string
 	httpListen   string
 	passwordFile string
 	certificate  pki.Files
@@ -46,13 +48,17 @@ func Command(a *app.App) *cobra.Command {
 	var p plan
 	cmd := &cobra.Command{
 		Use:   "redis",
-		Short: "Serve a table to Redis clients",
+		Short: "Serve a table to Redis and HTTP clients",
 		Long: `Serve a table to Redis clients, until SIGINT or SIGTERM. A Redis key is the hash key of a row
-with an empty sort key. The gateway keeps no data, so any number of them can serve one table.
+with an empty sort key. With --hashes, its other rows are the fields of a hash. The gateway keeps no
+data, so any number of them can serve one table.
 
 If the cluster is secured, each Redis client gives one of the cluster's tokens as its password, and
 has that token's roles. The gateway never lends clients its own credentials. docs/guides/redis.md
 lists the commands and the differences from Redis.
+
+With --rows-listen it also serves all rows over HTTP, with the same TLS and credentials: see
+docs/guides/http.md.
 
 With a context of several sites, the gateway follows the table's writable site.
 
@@ -75,8 +81,11 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 			if err := app.CheckListen("--listen", p.listen); err != nil {
 				return err
 			}
-			if p.httpListen != "" {
-				if err := app.CheckListen("--http-listen", p.httpListen); err != nil {
+			for flag, addr := range map[string]string{"--http-listen": p.httpListen, "--rows-listen": p.rowsListen} {
+				if addr == "" {
+					continue
+				}
+				if err := app.CheckListen(flag, addr); err != nil {
 					return err
 				}
 			}
@@ -93,6 +102,7 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 	flags.StringVar(&p.Table, "table", "", "table to serve (required)")
 	flags.StringVar(&p.GeoTable, "geo-table", "", "table for the index of the GEO commands, which need one")
 	flags.StringVar(&p.listen, "listen", "127.0.0.1:6379", "address to listen on, `HOST:PORT`")
+	flags.StringVar(&p.rowsListen, "rows-listen", "", "also serve rows over HTTP at `HOST:PORT`, with the TLS and credentials of --listen")
 	flags.StringVar(&p.httpListen, "http-listen", "", "serve /metrics, /healthz and /readyz at `HOST:PORT`, without TLS or authentication")
 	flags.StringVar(&p.passwordFile, "password-file", "",
 		"`FILE` with the password for AUTH, if the cluster is not secured")
@@ -106,6 +116,8 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 		"most pipelined commands of a connection that run at a time; 1 keeps their order across keys too")
 	flags.BoolVar(&p.AtomicPerKey, "atomic-per-key", false,
 		"accept MSET and MULTI on several keys as batches, which are atomic for each key only")
+	flags.BoolVar(&p.Hashes, "hashes", false,
+		"serve rows with a sort key as the fields of hashes; DEL, EXPIRE and FLUSHDB then change those rows too")
 	flags.BoolVar(&p.AllowFlush, "allow-flush", false, "accept FLUSHDB and FLUSHALL, which delete all keys of the table")
 	cmd.AddCommand(reindexCommand(a))
 	return cmd
@@ -126,7 +138,10 @@ func (p *plan) complete(a *app.App, timeout time.Duration) (err error) {
 	if err := p.checkFlags(secured); err != nil {
 		return err
 	}
-	if err := p.checkExposure(secured); err != nil {
+	if err = p.checkExposure("--listen", p.listen, secured); err == nil && p.rowsListen != "" {
+		err = p.checkExposure("--rows-listen", p.rowsListen, secured)
+	}
+	if err != nil {
 		return err
 	}
 	if p.passwordFile != "" {
@@ -173,6 +188,8 @@ func (p *plan) checkFlags(secured bool) error {
 		return errSameTable
 	case p.AllowFlush && p.GeoTable != "":
 		return app.Usagef("--allow-flush excludes --geo-table, because FLUSHDB would leave the geo sets: serve those from another table")
+	case p.Hashes && p.GeoTable != "":
+		return app.Usagef("--hashes excludes --geo-table, because the members of geo sets would look like hashes: serve those from another table")
 	case p.MaxConnections < 1:
 		return app.Usagef("--max-connections %d: want at least 1", p.MaxConnections)
 	case p.Pipeline < 1 || p.Pipeline > maxPipeline:
@@ -187,19 +204,19 @@ func (p *plan) checkFlags(secured bool) error {
 }
 
 // checkExposure refuses to put the table or the clients' passwords on a network by accident.
-func (p *plan) checkExposure(secured bool) error {
-	addr, err := net.ResolveTCPAddr("tcp", p.listen)
+func (p *plan) checkExposure(flag, listen string, secured bool) error {
+	addr, err := net.ResolveTCPAddr("tcp", listen)
 	switch {
 	case err != nil:
-		return app.Usagef("--listen %s: want HOST:PORT, such as 127.0.0.1:6379: %w", p.listen, err)
+		return app.Usagef("%s %s: want HOST:PORT, such as 127.0.0.1:6379: %w", flag, listen, err)
 	case addr.IP.IsLoopback() || p.insecure:
 		return nil
 	case !secured && p.passwordFile == "":
-		return app.Usagef("--listen %s lets anyone on the network read and write table %s: "+
-			"add --password-file, --tls-cert and --tls-key, or accept that with --insecure", p.listen, p.Table)
+		return app.Usagef("%s %s lets anyone on the network read and write table %s: "+
+			"add --password-file, --tls-cert and --tls-key, or accept that with --insecure", flag, listen, p.Table)
 	case p.certificate.CertFile == "":
-		return app.Usagef("--listen %s has clients send their passwords unencrypted: "+
-			"add --tls-cert and --tls-key, or accept that with --insecure", p.listen)
+		return app.Usagef("%s %s has clients send their passwords unencrypted: "+
+			"add --tls-cert and --tls-key, or accept that with --insecure", flag, listen)
 	}
 	return nil
 }
@@ -246,9 +263,20 @@ func (p *plan) serve(ctx context.Context) (err error) {
 	if err != nil {
 		return app.Preconditionf("%w: choose another address with --listen", err)
 	}
+	defer l.Close()
+	serving, ctx := errgroup.WithContext(ctx)
+	if p.rowsListen != "" {
+		l, err := (&net.ListenConfig{KeepAliveConfig: tcp.KeepAlive}).Listen(ctx, "tcp", p.rowsListen)
+		if err != nil {
+			return app.Preconditionf("%w: choose another address with --rows-listen", err)
+		}
+		p.Logger.Info("serving rows over HTTP", "listen", l.Addr(), "table", p.Table)
+		serving.Go(func() error { return g.ServeRows(ctx, l) })
+	}
 	p.Logger.Info("serving Redis clients", "listen", l.Addr(), "table", p.Table,
 		"tls", p.TLS != nil, "auth", p.authentication(), "timeout", p.Cluster.Timeout)
-	if err := g.Serve(ctx, l); err != nil {
+	serving.Go(func() error { return g.Serve(ctx, l) })
+	if err := serving.Wait(); err != nil {
 		return err
 	}
 	p.Logger.Info("stopped")

@@ -1,0 +1,91 @@
+package gateway
+
+import (
+	"slices"
+	"time"
+)
+
+// What HEXPIRE and HPERSIST answer for a field that exists. For another it is ttlOfMissingKey.
+const (
+	expiryKept    = 0
+	expiryChanged = 1
+	fieldDeleted  = 2
+)
+
+// listedFields is the need of a command that ends in FIELDS, a count and the fields.
+func listedFields(args [][]byte) need {
+	at := slices.IndexFunc(args[1:], func(arg []byte) bool { return keyword(arg) == "fields" })
+	return namedFields(args[min(at+2, len(args)-1):])
+}
+
+// parseFields reads FIELDS, a count and the fields.
+func parseFields(args [][]byte) ([][]byte, error) {
+	if len(args) < 2 || keyword(args[0]) != "fields" {
+		return nil, errorf("Mandatory argument FIELDS is missing or not at the right position")
+	}
+	switch n, ok := parseInteger(args[1]); {
+	case !ok || n < 1:
+		return nil, errorf("Parameter `numFields` should be greater than 0")
+	case n != int64(len(args)-2):
+		return nil, errorf("The `numfields` parameter must match the number of arguments")
+	}
+	return args[2:], nil
+}
+
+// eachField replies with a number for each field that args list.
+func (c *call) eachField(r *row, args [][]byte, answer func(name string, f field) (int64, error)) error {
+	names, err := parseFields(args)
+	c.array(len(names))
+	for i := 0; i < len(names) && err == nil; i++ {
+		n := int64(ttlOfMissingKey)
+		if f := r.field(names[i]); f.exists {
+			n, err = answer(string(names[i]), f)
+		}
+		c.integer(n)
+	}
+	return err
+}
+
+// expireFields returns HEXPIRE or one of its variants.
+func expireFields(format timeFormat) func(*call, *row) error {
+	return func(c *call, r *row) error {
+		if n, _ := parseInteger(c.args[1]); n < 0 {
+			return errorf("invalid expire time, must be >= 0")
+		}
+		at, err := format.parse(c, c.args[1], false)
+		if err != nil {
+			return err
+		}
+		rest := c.args[2:]
+		conditions, err := parseConditions(rest[:1])
+		if err == nil {
+			rest = rest[1:]
+		}
+		return c.eachField(r, rest, func(name string, f field) (int64, error) {
+			if !conditions.allow(f.expires, at) {
+				return expiryKept, nil
+			}
+			if deleted, err := r.expireField(name, at); !deleted {
+				return expiryChanged, err
+			}
+			return fieldDeleted, nil
+		})
+	}
+}
+
+func persistFields(c *call, r *row) error {
+	return c.eachField(r, c.args[1:], func(name string, f field) (int64, error) {
+		if f.expires.IsZero() {
+			return ttlOfPermanentKey, nil
+		}
+		_, err := r.expireField(name, time.Time{})
+		return expiryChanged, err
+	})
+}
+
+// showFieldExpiries returns HTTL or one of its variants.
+func showFieldExpiries(format timeFormat) func(*call, *row) error {
+	return func(c *call, r *row) error {
+		return c.eachField(r, c.args[1:], func(_ string, f field) (int64, error) { return format.show(f.expires, true, c.now()), nil })
+	}
+}

@@ -1,0 +1,260 @@
+package rest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"maps"
+	"mime"
+	"net"
+	"net/http"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/pegasuskv/pegasus/core/client"
+)
+
+const (
+	// maxBodyBytes leaves room for the encoding of the default limit of a write.
+	maxBodyBytes = 8 << 20
+	// bufferBytes of bodies and responses are held at a time. A request beyond that is refused.
+	bufferBytes = 256 << 20
+	// parallelReads of several rows run at a time, because their sizes are unknown until they end. Others wait.
+	parallelReads = 32
+)
+
+// Options of New. All are required, except Anonymous.
+type Options struct {
+	// Table returns the table for a bearer token, which is "" if there is none. The handler calls release unless it fails.
+	Table func(ctx context.Context, token string) (_ *client.Table, release func(), _ error)
+	// Anonymous is set if Table needs no token.
+	Anonymous bool
+	// Timeout bounds the work for a request, without the transfer of its bodies.
+	Timeout time.Duration
+	// Observe hears of each request. code is that of the error, or "ok".
+	Observe func(operation, code string, err error)
+}
+
+// operation is a method on a path.
+type operation struct {
+	name string
+	run  func(*call) error
+	kind kind
+}
+
+type kind int
+
+const (
+	readsRow kind = iota
+	readsRows
+	writes
+)
+
+var operations = map[string]map[string]operation{
+	"/v1/row": {
+		http.MethodGet: {"get", getRow, readsRow}, http.MethodHead: {"get", getRow, readsRow},
+		http.MethodPut: {"put", putRow, writes}, http.MethodDelete: {"delete", deleteRow, writes},
+	},
+	"/v1/increment":   {http.MethodPost: {"increment", withJSON(increment), writes}},
+	"/v1/rows/get":    {http.MethodPost: {"get_rows", withJSON(getRows), readsRows}},
+	"/v1/rows/put":    {http.MethodPost: {"put_rows", withJSON(putRows), writes}},
+	"/v1/rows/delete": {http.MethodPost: {"delete_rows", withJSON(deleteRows), writes}},
+	"/v1/range":       {http.MethodPost: {"range", withJSON(readRange), readsRows}},
+	"/v1/batch-get":   {http.MethodPost: {"batch_get", withJSON(batchGet), readsRows}},
+	"/v1/scan":        {http.MethodPost: {"scan", withJSON(scan), readsRows}},
+}
+
+type handler struct {
+	Options
+	buffers, readers *semaphore.Weighted
+}
+
+// New returns the handler of all routes.
+func New(opts Options) http.Handler {
+	return &handler{opts, semaphore.NewWeighted(bufferBytes), semaphore.NewWeighted(parallelReads)}
+}
+
+// call is one request. Its response is written once the operation has returned.
+type call struct {
+	ctx     context.Context
+	request *http.Request
+	table   *client.Table
+	body    []byte
+	held    int64 // of handler.buffers
+
+	header http.Header
+	status int
+	answer []byte
+}
+
+// ServeHTTP implements http.Handler.
+func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c := &call{request: r, header: w.Header(), status: http.StatusNoContent}
+	defer func() { h.buffers.Release(c.held) }()
+	op, err := c.route()
+	if err == nil {
+		err = h.run(w, c, op)
+	}
+	result := codeOK
+	if err != nil {
+		result = c.refuse(failureOf(err, op.kind == writes))
+	}
+	h.Observe(op.name, string(result), err)
+	c.header.Set("Cache-Control", "no-store, no-transform")
+	c.header.Set("X-Content-Type-Options", "nosniff") // (H3)
+	c.header.Set("Content-Security-Policy", "default-src 'none'; sandbox")
+	if c.answer != nil {
+		c.header.Set("Content-Length", strconv.Itoa(len(c.answer)))
+	}
+	w.WriteHeader(c.status)
+	_, _ = w.Write(c.answer) // nobody is left to tell
+}
+
+func (c *call) route() (operation, error) {
+	r, unknown := c.request, operation{name: "unknown"}
+	methods := operations[r.URL.Path]
+	if methods == nil {
+		return unknown, fail(codeNoRoute, "there is no route %.100q: use one of %s", r.URL.Path, strings.Join(slices.Sorted(maps.Keys(operations)), ", "))
+	}
+	op, allowed := methods[r.Method]
+	if !allowed {
+		all := strings.Join(slices.Sorted(maps.Keys(methods)), ", ")
+		c.header.Set("Allow", all)
+		return unknown, fail(codeMethod, "%s takes only %s", r.URL.Path, all)
+	}
+	return op, nil
+}
+
+func (h *handler) run(w http.ResponseWriter, c *call, op operation) (err error) {
+	if h.Anonymous && rebound(c.request) {
+		return fail(codeDenied, "a gateway on loopback without a password answers only to localhost and IP addresses: start it with --password-file")
+	}
+	// A client that hangs up cancels nothing, which would make the outcome of its write unknown.
+	base := context.WithoutCancel(c.request.Context())
+	ctx, cancel := context.WithTimeout(base, h.Timeout)
+	defer cancel()
+	table, release, err := h.Table(ctx, bearer(c.request))
+	if err != nil {
+		return untouched(err)
+	}
+	defer release()
+	if c.ctx, c.table = ctx, table; c.request.ContentLength != 0 {
+		deadline, _ := ctx.Deadline()
+		left := time.Until(deadline)
+		if err := h.readBody(w, c); err != nil {
+			return err
+		}
+		c.ctx, cancel = context.WithTimeout(base, left)
+		defer cancel()
+	}
+	if op.kind == readsRows {
+		if h.readers.Acquire(c.ctx, 1) != nil {
+			return errBusy
+		}
+		defer h.readers.Release(1)
+	}
+	if err := op.run(c); err != nil || op.kind == writes { // whose answer is small, and must not be lost
+		return err
+	}
+	return h.hold(c, int64(len(c.answer)))
+}
+
+// untouched is for an error that came before any write.
+func untouched(err error) error { return errors.Join(failureOf(err, false), err) }
+
+var errBusy = fail(codeUnavailable, "the gateway holds too many large requests and responses: retry, or add a gateway")
+
+func (h *handler) hold(c *call, bytes int64) error {
+	if !h.buffers.TryAcquire(bytes) {
+		return errBusy
+	}
+	c.held += bytes
+	return nil
+}
+
+var errBodyTooLarge = fail(codeTooLarge, "the body has more than %d MiB: send fewer rows at a time", maxBodyBytes>>20)
+
+// readBody counts the bytes as they arrive, so that a client which only declares them holds nothing.
+func (h *handler) readBody(w http.ResponseWriter, c *call) error {
+	const step = 64 << 10
+	if c.request.ContentLength > maxBodyBytes {
+		return errBodyTooLarge
+	}
+	if coding := c.request.Header.Get("Content-Encoding"); coding != "" && coding != "identity" {
+		return fail(codeInvalid, "Content-Encoding %.40q is not supported: send the body as it is", coding)
+	}
+	for body := http.MaxBytesReader(w, c.request.Body, maxBodyBytes); ; {
+		part, err := io.ReadAll(io.LimitReader(body, step))
+		if _, tooLarge := errors.AsType[*http.MaxBytesError](err); tooLarge {
+			return errBodyTooLarge
+		} else if err != nil {
+			return fail(codeInvalid, "cannot read the body: %v", err)
+		}
+		if err := h.hold(c, int64(len(part))); err != nil {
+			return err
+		}
+		if c.body = append(c.body, part...); len(part) < step {
+			return nil
+		}
+	}
+}
+
+func bearer(r *http.Request) string {
+	if scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " "); strings.EqualFold(scheme, "Bearer") {
+		return strings.TrimSpace(token)
+	}
+	return ""
+}
+
+// rebound reports whether a request may come from a web page whose name was pointed at loopback (H3).
+func rebound(r *http.Request) bool {
+	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	host := (&url.URL{Host: r.Host}).Hostname()
+	_, err := netip.ParseAddr(host)
+	return local != nil && local.IP.IsLoopback() && r.TLS == nil && err != nil && !strings.EqualFold(host, "localhost")
+}
+
+func (c *call) refuse(f *failure) code {
+	c.header.Del("Etag")
+	c.header.Del(expiresHeader)
+	_ = c.reply(f) // strings always have a JSON form
+	switch c.status = statuses[f.Code]; c.status {
+	case http.StatusUnauthorized:
+		c.header.Set("WWW-Authenticate", "Bearer")
+	case http.StatusServiceUnavailable:
+		c.header.Set("Retry-After", "1")
+	}
+	return f.Code
+}
+
+func (c *call) reply(answer any) (err error) {
+	c.header.Set("Content-Type", "application/json")
+	c.status = http.StatusOK
+	c.answer, err = json.Marshal(answer)
+	c.answer = append(c.answer, '\n')
+	return err
+}
+
+// withJSON adapts an operation with a JSON body. A web page cannot send that type to another origin unasked (H3).
+func withJSON[Q any](run func(*call, *Q) error) func(*call) error {
+	return func(c *call) error {
+		if kind, _, _ := mime.ParseMediaType(c.request.Header.Get("Content-Type")); kind != "application/json" {
+			return fail(codeNotJSON, "send the header Content-Type: application/json, as curl --json does")
+		}
+		if c.request.URL.RawQuery != "" || conditionOf(c.request).set() {
+			return fail(codeInvalid, "%s takes no query and no condition: put all arguments into the body", c.request.URL.Path)
+		}
+		var q *Q
+		if err := decodeStrictly(c.body, &q); err != nil || q == nil {
+			return fail(codeInvalid, "the body is not the JSON object of %s: %.300v", c.request.URL.Path, err)
+		}
+		return run(c, q)
+	}
+}

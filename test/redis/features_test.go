@@ -1,0 +1,76 @@
+//go:build release && soak
+
+package redis
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
+	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
+)
+
+func TestFeast(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), pythonWith(t, "features"), absolute(t, "testdata/feature_store.py"),
+		startGateway(t, startSite(t, false), "features", "--hashes"))
+	cmd.Dir = t.TempDir()
+	if got := output(t, cmd); !strings.HasSuffix(got, "ok\n") {
+		t.Errorf("it printed %q", got)
+	}
+}
+
+// The recipe of docs/guides/hashes.md, on a secured pair whose writer is then killed.
+func TestFeaturesFromSpark(t *testing.T) {
+	ctx, dir, python := t.Context(), t.TempDir(), pythonWith(t, "features")
+	kafka, err := embedded.Start(embedded.Options{})
+	testenv.Must(t, err)
+	t.Cleanup(func() { kafka.Close() })
+	sites, err := twosites.Start(ctx, twosites.Options{Binary: rig.Binary(t), Dir: t.TempDir(), Broker: kafka.Addresses[0], Nodes: 1, Tables: 1, Paired: true})
+	t.Cleanup(func() { testenv.Must(t, sites.Close()) })
+	testenv.Must(t, err)
+	pegasus := func(args ...string) error {
+		_, err := harness.Output(sites.Command(ctx, append(args, "--context", twosites.Names[0])...))
+		return err
+	}
+	testenv.Must(t, pegasus("table", "create", "features", "--partitions", "8", "--replicas", "1"))
+	caFile, certFile, keyFile := gatewayCertificate(t)
+	addr, set := testenv.FreeAddr(t), "file://"+filepath.Join(dir, "set")
+	host, port, _ := strings.Cut(addr, ":")
+	here := strings.NewReplacer("hdfs://namenode/sets/features", set, "gateway.example.com", host, "6380", port,
+		"gateway-ca.crt", caFile, "shop.token", sites.TokenFile(twosites.Application))
+	recipe := examples(t, "hashes.md", "python")
+
+	output(t, exec.CommandContext(ctx, "make", "-C", "../..", "spark"))
+	job := filepath.Join(dir, "job.py")
+	testenv.Must(t, os.WriteFile(job, []byte(here.Replace(recipe[0])), 0o600))
+	submit := exec.CommandContext(ctx, filepath.Join(filepath.Dir(python), "spark-submit"), "--conf", "spark.ui.enabled=false",
+		"--jars", absolute(t, "../../spark/connector/target/pegasus-spark.jar"), job)
+	submit.Dir, submit.Env = dir, append(os.Environ(), "SPARK_LOCAL_IP=127.0.0.1", "PYSPARK_PYTHON="+python, "PYSPARK_DRIVER_PYTHON="+python)
+	output(t, submit)
+	testenv.Must(t, sites.AwaitReady(ctx, 1))
+	testenv.Must(t, pegasus("bulkload", "start", set, "--table", "features", "--wait"))
+	testenv.Must(t, sites.Await(ctx, func() error { return sites.Run(ctx, 1, nil, "kv", "get", "features", "user:7", "orders") }))
+	testenv.Must(t, sites.AwaitReady(ctx, 1))
+
+	serve(t, sites.Command(context.Background(), "redis", "--table", "features", "--hashes", "--context", twosites.Both,
+		"--listen", addr, "--tls-cert", certFile, "--tls-key", keyFile), addr)
+	read := func() {
+		testenv.Eventually(t, "read", func(ctx context.Context) error {
+			out, err := harness.Output(exec.CommandContext(ctx, python, "-c", here.Replace(recipe[1])))
+			if err == nil && string(out) != "[b'7', b'21', None]\n" {
+				t.Errorf("it printed %q", out)
+			}
+			return err
+		})
+	}
+	read()
+	sites.Clusters[0].Kill()
+	read()
+}
