@@ -56,7 +56,7 @@ func (t *Table) UpdateRows(ctx context.Context, hashKey []byte, s Selection, cha
 	if err := t.checkHashKey(op, hashKey); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithDeadline(ctx, t.client.deadline(ctx))
+	ctx, cancel := t.client.bounded(ctx)
 	defer cancel()
 	args := wire.SwapRowsRequest{Ticket: rand.Int64() | 1, Select: wire.SelectRequest{
 		HashKey: hashKey, SortKeys: s.SortKeys, First: int32(min(max(s.First, 0), MaxSelectedRows)), NoValues: s.NoValues,

@@ -37,7 +37,7 @@ func (t *Table) Update(ctx context.Context, hashKey, sortKey []byte, change func
 	if err := t.checkHashKey(op, hashKey); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithDeadline(ctx, t.client.deadline(ctx))
+	ctx, cancel := t.client.bounded(ctx)
 	defer cancel()
 	key, _ := t.encode(op, hashKey, sortKey) // it was checked
 	var found wire.VersionResponse
@@ -68,6 +68,14 @@ func (t *Table) Update(ctx context.Context, hashKey, sortKey []byte, change func
 			return t.status(q, found.Error)
 		}
 	}
+}
+
+// bounded gives the requests of one call a common deadline.
+func (c *Client) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
+	if _, has := ctx.Deadline(); has {
+		return ctx, func() {}
+	}
+	return context.WithDeadline(ctx, c.deadline(ctx))
 }
 
 // prepareSwap calls change with a row, and fills m with the result.

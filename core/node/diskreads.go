@@ -6,9 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/internal/storage/diskread"
 )
 
@@ -89,7 +88,7 @@ func (d *diskReads) noteBytes(bytes int) {
 
 // sizeNoter calls noteBytes for the rows that a write reads, which its answer need not contain.
 type sizeNoter struct {
-	rows  replica.View
+	rows  kv.Reader
 	reads *diskReads
 }
 
@@ -97,11 +96,6 @@ func (s sizeNoter) Get(key []byte) (mutation.Value, bool, error) {
 	v, found, err := s.rows.Get(key)
 	s.reads.noteBytes(len(v.Data))
 	return v, found, err
-}
-
-// Settled implements replica.RangeReader, for an evaluation whose result is discarded.
-func (s sizeNoter) Settled(_, _ []byte, read func(*engine.Engine) error) (bool, error) {
-	return true, read(s.rows.Engine())
 }
 
 // note is told how long each point read took.

@@ -36,6 +36,7 @@ var swapRowsCalls = newWrite(&writeKind[wire.SwapRowsRequest, wire.VersionRespon
 	op:       metrics.CheckAndMutate,
 	route:    func(args *wire.SwapRowsRequest) []byte { return args.Select.HashKey },
 	evaluate: swapRows,
+	cached:   true,
 	ticket:   func(args *wire.SwapRowsRequest) int64 { return args.Ticket },
 	lost:     swapLost,
 	seal:     sealVersion,

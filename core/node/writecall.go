@@ -21,7 +21,9 @@ import (
 // writeKind is one kind of write. Its calls are reused. Exactly one of resolve and evaluate is set.
 type writeKind[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 	share bool // evaluate needs kv.Writing.Share
-	op    metrics.Op
+	// cached says that the client has just read what evaluate reads, so its time says nothing about the disk.
+	cached bool
+	op     metrics.Op
 	// route is the latch of the rows that the request touches.
 	route func(args *Q) []byte
 	// resolve makes mutations of a blind write, appended to dst; none where it says in the answer what is wrong.
@@ -154,7 +156,7 @@ func (c *writeCall[Q, A, QP, AP]) unpackAndGo() {
 		c.waiter.ticket = c.kind.ticket(&c.args)
 	}
 	c.queued = c.began
-	if c.kind.evaluate != nil && c.h.diskReads.likely() {
+	if c.kind.evaluate != nil && !c.kind.cached && c.h.diskReads.likely() {
 		if c.p.turns.handOver(c.write.RouteKey, &c.waiter, c.h.diskReads, c) {
 			return
 		}
@@ -256,7 +258,7 @@ func (c *writeCall[Q, A, QP, AP]) evaluate(r replica.Reader, now replica.Now) ([
 	latched := c.h.opts.Clock().Sub(c.began)
 	muts, err := c.kind.evaluate(w, c.one[:0], r, &c.args, &c.answer)
 	c.broken = err
-	if c.evaluated = c.h.opts.Clock().Sub(c.began); !c.prefetched {
+	if c.evaluated = c.h.opts.Clock().Sub(c.began); !c.prefetched && !c.kind.cached {
 		c.h.diskReads.note(c.evaluated - latched)
 	}
 	if c.misplaced(muts) || c.everSplit() && !c.ownsHashKey(c.write.RouteKey) {

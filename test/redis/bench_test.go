@@ -1,11 +1,15 @@
 package redis
 
 import (
+	"bufio"
+	"bytes"
 	"context"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"os/exec"
 	"path/filepath"
@@ -176,22 +180,14 @@ func BenchmarkHTTP(b *testing.B) {
 	cluster.CreateTable("bench", 8)
 	addr, ctx, value := testenv.FreeAddr(b), context.Background(), strings.Repeat("v", 100)
 	serve(b, cluster.Command(ctx, "redis", "--table", "bench", "--listen", testenv.FreeAddr(b), "--rows-listen", addr), addr)
-	web := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 64}}
-	rows, etcd := api{Client: web, url: "http://" + addr + "/v1"}, startEtcd(b, web)
+	etcd, rows := dialHTTP(b, startEtcd(b)), dialHTTP(b, addr)
 	encode := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 	key := func(n int64) string { return "key" + strconv.FormatInt(n%benchKeys, 10) }
-	send := func(to api, method, path, body, want string) error {
-		status, text, _, err := to.do(ctx, method, path, body)
-		if err == nil && (status >= 300 || !strings.Contains(text, want)) {
-			err = fmt.Errorf("%s: status %d: %s", path, status, text)
-		}
-		return err
-	}
 	stored := encode(value)
 	puts := []func(n int64) error{
-		func(n int64) error { return send(rows, "PUT", "/row?hash_key="+key(n), value, "") },
+		func(n int64) error { return rows.send("PUT /v1/row?hash_key="+key(n), value, "") },
 		func(n int64) error {
-			return send(etcd, "POST", "/kv/put", `{"key":"`+encode(key(n))+`","value":"`+stored+`"}`, "")
+			return etcd.send("POST /v3/kv/put", `{"key":"`+encode(key(n))+`","value":"`+stored+`"}`, "")
 		},
 	}
 	var filling errgroup.Group
@@ -202,13 +198,46 @@ func BenchmarkHTTP(b *testing.B) {
 	testenv.Must(b, filling.Wait())
 	b.Run("put", func(b *testing.B) { compareRates(b, 64, 1, puts[0], puts[1]) })
 	b.Run("get", func(b *testing.B) {
-		compareRates(b, 64, 1, func(n int64) error { return send(rows, "GET", "/row?hash_key="+key(n), "", value) },
-			func(n int64) error { return send(etcd, "POST", "/kv/range", `{"key":"`+encode(key(n))+`"}`, stored) })
+		compareRates(b, 64, 1, func(n int64) error { return rows.send("GET /v1/row?hash_key="+key(n), "", value) },
+			func(n int64) error { return etcd.send("POST /v3/kv/range", `{"key":"`+encode(key(n))+`"}`, stored) })
 	})
 }
 
-// startEtcd starts three members, and returns their leader.
-func startEtcd(b *testing.B, web *http.Client) (leader api) {
+// connections are idle ones to an HTTP server. An http.Client would take as much CPU as the server that it measures.
+type connections chan *bufio.ReadWriter
+
+func dialHTTP(b *testing.B, addr string) connections {
+	idle := make(connections, 64)
+	for range cap(idle) {
+		conn, err := net.Dial("tcp", addr)
+		testenv.Must(b, err)
+		b.Cleanup(func() { conn.Close() })
+		idle <- bufio.NewReadWriter(bufio.NewReader(conn), bufio.NewWriter(conn))
+	}
+	return idle
+}
+
+// send fails unless the response is a success whose body contains want.
+func (idle connections) send(request, body, want string) error {
+	conn := <-idle
+	defer func() { idle <- conn }()
+	fmt.Fprintf(conn, "%s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s", request, len(body), body)
+	if err := conn.Flush(); err != nil {
+		return err
+	}
+	resp, err := http.ReadResponse(conn.Reader, nil)
+	if err != nil {
+		return err
+	}
+	text, err := io.ReadAll(resp.Body)
+	if resp.StatusCode >= 300 || !bytes.Contains(text, []byte(want)) {
+		return fmt.Errorf("%s: %s: %s", request, resp.Status, text)
+	}
+	return err
+}
+
+// startEtcd starts three members, and returns the address of their leader.
+func startEtcd(b *testing.B) (leader string) {
 	var clients, peers, members []string
 	for i := range 3 {
 		clients, peers = append(clients, testenv.FreeAddr(b)), append(peers, "http://"+testenv.FreeAddr(b))
@@ -223,8 +252,8 @@ func startEtcd(b *testing.B, web *http.Client) (leader api) {
 	asked := 0
 	testenv.Eventually(b, "find etcd's leader", func(ctx context.Context) error {
 		asked++
-		leader = api{Client: web, url: "http://" + clients[asked%3] + "/v3"}
-		_, text, _, err := leader.do(ctx, "POST", "/maintenance/status", "{}")
+		leader = clients[asked%3]
+		_, text, _, err := api{url: "http://" + leader}.do(ctx, "POST", "/v3/maintenance/status", "{}")
 		var status struct {
 			Leader string
 			Header struct {

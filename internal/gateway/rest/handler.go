@@ -94,6 +94,13 @@ type call struct {
 	answer []byte
 }
 
+// inertHeader is part of every response (H3). Nothing changes its values.
+var inertHeader = http.Header{
+	"Cache-Control":           {"no-store, no-transform"},
+	"X-Content-Type-Options":  {"nosniff"},
+	"Content-Security-Policy": {"default-src 'none'; sandbox"},
+}
+
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := &call{request: r, header: w.Header(), status: http.StatusNoContent}
@@ -107,9 +114,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		result = c.refuse(failureOf(err, op.kind == writes))
 	}
 	h.Observe(op.name, string(result), err)
-	c.header.Set("Cache-Control", "no-store, no-transform")
-	c.header.Set("X-Content-Type-Options", "nosniff") // (H3)
-	c.header.Set("Content-Security-Policy", "default-src 'none'; sandbox")
+	maps.Copy(c.header, inertHeader)
 	if c.answer != nil {
 		c.header.Set("Content-Length", strconv.Itoa(len(c.answer)))
 	}
@@ -217,8 +222,11 @@ func bearer(r *http.Request) string {
 func rebound(r *http.Request) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	host := (&url.URL{Host: r.Host}).Hostname()
+	if local == nil || !local.IP.IsLoopback() || r.TLS != nil || strings.EqualFold(host, "localhost") {
+		return false
+	}
 	_, err := netip.ParseAddr(host)
-	return local != nil && local.IP.IsLoopback() && r.TLS == nil && err != nil && !strings.EqualFold(host, "localhost")
+	return err != nil
 }
 
 func (c *call) refuse(f *failure) code {

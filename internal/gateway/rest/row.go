@@ -2,7 +2,6 @@ package rest
 
 import (
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
@@ -100,10 +99,10 @@ func (k condition) check(q *rowQuery) error {
 	return nil
 }
 
-func etagOf(row *client.Current) string { return fmt.Sprintf(`"%016x"`, uint64(row.Version)) }
+func etagOf(row *client.Current) string { return `"` + strconv.FormatUint(uint64(row.Version), 16) + `"` }
 
 func lists(tags []string, row *client.Current, prefix string) bool {
-	return row.Value != nil && (slices.Contains(tags, "*") || slices.Contains(tags, etagOf(row)) || slices.Contains(tags, prefix+etagOf(row)))
+	return tags != nil && row.Value != nil && (slices.Contains(tags, "*") || slices.Contains(tags, etagOf(row)) || slices.Contains(tags, prefix+etagOf(row)))
 }
 
 func (k condition) matches(row *client.Current) bool {
