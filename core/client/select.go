@@ -47,8 +47,9 @@ type Selected struct {
 // missing is still missing. Otherwise change is called again.
 //
 // The error matches [ErrTooLarge] if the named rows are too large, or if over 262,144 deleted and
-// expired rows are in the way of the first ones. It matches [ErrUnsupported] if the nodes are of release 0.3.0
-// or older.
+// expired rows are in the way of the first ones. It matches [ErrDisabled] for a change of only the expiry of
+// a row from before a running bulk load, which would hide the loaded value. It matches [ErrUnsupported] if the
+// nodes are of release 0.3.0 or older.
 func (t *Table) UpdateRows(ctx context.Context, hashKey []byte, s Selection, change func(Selected) ([]Row, error)) (err error) {
 	const op = "update_rows"
 	ctx, end := t.begin(ctx, op)
@@ -75,10 +76,17 @@ func (t *Table) UpdateRows(ctx context.Context, hashKey []byte, s Selection, cha
 		if err := t.do(ctx, q); err != nil {
 			return err
 		}
-		if resp.Error != wire.StatusTryAgain {
+		if resp.Error == wire.StatusBusy {
+			return t.refused(q, resp.Error, ErrDisabled, "a new expiry would keep old values that a running bulk load may replace: repeat it after the load")
+		} else if resp.Error != wire.StatusTryAgain {
 			return t.status(q, resp.Error)
 		}
 	}
+}
+
+// refused is the error for a status that has a meaning of its own here. The request had no effect.
+func (t *Table) refused(q *request, status int32, outcome error, hint string) error {
+	return t.failed(q, &failure{code: statusCode(status)}, verdict{rule: rule{outcome: outcome, hint: hint}}, errNoMore)
 }
 
 // prepareSwapRows reads the selection, and fills args with its version and changes. It returns about their size.
@@ -92,8 +100,8 @@ func (t *Table) prepareSwapRows(ctx context.Context, op string, args *wire.SwapR
 		return 0, err
 	}
 	if resp.Error == wire.StatusIncomplete {
-		hint := "the named rows exceed 16 MiB, or too many deleted and expired rows still await their removal: select fewer, or scan"
-		return 0, t.failed(q, &failure{code: statusCode(resp.Error)}, verdict{rule: rule{outcome: ErrTooLarge, hint: hint}}, errNoMore)
+		return 0, t.refused(q, resp.Error, ErrTooLarge,
+			"the named rows exceed 16 MiB, or too many deleted and expired rows still await their removal: select fewer, or scan")
 	}
 	if err := t.status(q, resp.Error); err != nil {
 		return 0, err

@@ -204,7 +204,7 @@ func refusalCode(err error) wire.ErrorCode {
 		return elsewhere
 	case stopped(err):
 		return wire.ErrObjectNotFound
-	case errors.Is(err, replica.ErrBusy):
+	case errors.Is(err, replica.ErrBusy), errors.Is(err, replica.ErrLoading):
 		return wire.ErrBusy
 	case errors.Is(err, replica.ErrTooLarge):
 		return wire.ErrInvalidData

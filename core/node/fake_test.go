@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
@@ -34,6 +35,7 @@ type fakeReplica struct {
 	id    keys.ReplicaID
 	eng   *engine.Engine
 	table metaapi.Table
+	load  load.State // the active one, if it has an ID
 
 	mu       sync.Mutex // guards what follows, and the order of writes
 	refusal  error      // of TryRead, Read and Propose
@@ -62,6 +64,8 @@ func (v fakeView) Engine() *engine.Engine                       { return v.eng }
 func (v fakeView) Settled(_, _ []byte, read func(*engine.Engine) error) (bool, error) {
 	return true, read(v.eng)
 }
+
+func (r *fakeReplica) ActiveLoad() (load.State, bool) { return r.load, r.load.ID != "" }
 
 func (r *fakeReplica) ID() keys.ReplicaID { return r.id }
 

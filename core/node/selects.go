@@ -33,13 +33,14 @@ func selectRows(c *readState, v replica.View, args *wire.SelectRequest, answer *
 }
 
 var swapRowsCalls = newWrite(&writeKind[wire.SwapRowsRequest, wire.VersionResponse, *wire.SwapRowsRequest, *wire.VersionResponse]{
-	op:       metrics.CheckAndMutate,
-	route:    func(args *wire.SwapRowsRequest) []byte { return args.Select.HashKey },
-	evaluate: swapRows,
-	cached:   true,
-	ticket:   func(args *wire.SwapRowsRequest) int64 { return args.Ticket },
-	lost:     swapLost,
-	seal:     sealVersion,
+	op:        metrics.CheckAndMutate,
+	route:     func(args *wire.SwapRowsRequest) []byte { return args.Select.HashKey },
+	evaluate:  swapRows,
+	cached:    true,
+	seesLoads: true,
+	ticket:    func(args *wire.SwapRowsRequest) int64 { return args.Ticket },
+	lost:      swapLost,
+	seal:      sealVersion,
 })
 
 // swapRows lets a swap that must walk over rows lose to any write to its hash key that is still in

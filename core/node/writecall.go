@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/node/kv"
@@ -23,7 +24,9 @@ type writeKind[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 	share bool // evaluate needs kv.Writing.Share
 	// cached says that the client has just read what evaluate reads, so its time says nothing about the disk.
 	cached bool
-	op     metrics.Op
+	// seesLoads says that evaluate needs kv.Writing.Loading.
+	seesLoads bool
+	op        metrics.Op
 	// route is the latch of the rows that the request touches.
 	route func(args *Q) []byte
 	// resolve makes mutations of a blind write, appended to dst; none where it says in the answer what is wrong.
@@ -253,6 +256,12 @@ func (c *writeCall[Q, A, QP, AP]) evaluate(r replica.Reader, now replica.Now) ([
 	if c.kind.share {
 		if w.Share = c.h.era.share(c.p.id.Table); w.Share == "" {
 			return nil, replica.ErrNotReady
+		}
+	}
+	if loads, can := c.p.replica.(interface{ ActiveLoad() (load.State, bool) }); can && c.kind.seesLoads {
+		running, active := loads.ActiveLoad()
+		if c.write.YieldToLoads = !active; active { // a start that is not applied yet makes the client try again
+			w.Loading = running.Timetag
 		}
 	}
 	latched := c.h.opts.Clock().Sub(c.began)

@@ -181,11 +181,12 @@ func (r *row) setField(name, value []byte, expires time.Time) error {
 
 // expireField gives a field an expiry that a client asks for, and reports whether that has deleted it.
 func (r *row) expireField(name string, at time.Time) (deleted bool, err error) {
-	f := field{true, r.hash.fields[name].value, roundUp(at)}
-	if deleted, err = r.isOver(at); deleted {
-		f = field{}
+	switch deleted, err = r.isOver(at); {
+	case deleted:
+		r.putField(name, field{})
+	case err == nil && !r.hash.fields[name].expires.Equal(roundUp(at)): // the same row again would win against a bulk load
+		r.putField(name, field{true, r.hash.fields[name].value, roundUp(at)})
 	}
-	r.putField(name, f) // an error undoes it
 	return deleted, err
 }
 
@@ -238,7 +239,7 @@ func (r *row) expireKey(at time.Time) error {
 			}
 		}
 	}
-	if r.Value == nil {
+	if r.Value == nil || r.hash != nil && r.Expires.Equal(roundUp(at)) && at.After(r.began) { // as in expireField
 		return nil
 	}
 	return r.set(r.Value, at)

@@ -59,9 +59,28 @@ func (w Writing) SwapRows(dst []mutation.Mutation, r Reader, rows Rows, req *wir
 	}
 	last := newLastPerKey(dst, len(req.Changes))
 	for i := range req.Changes {
-		last.add(w.mutate(req.Select.HashKey, &req.Changes[i]))
+		m := w.mutate(req.Select.HashKey, &req.Changes[i])
+		if resp.Error, err = w.checkLoad(r, &m); resp.Error != wire.StatusOK {
+			return dst, err
+		}
+		last.add(m)
 	}
 	return last.muts, nil
+}
+
+// checkLoad refuses to change only the expiry of a row that a bulk load may replace. The row would become newer
+// than the load's, so its old value would win.
+func (w Writing) checkLoad(r Reader, m *mutation.Mutation) (status int32, _ error) {
+	if w.Loading == 0 || m.Op != mutation.OpPut {
+		return wire.StatusOK, nil
+	}
+	switch v, found, err := live(r, m.Key, w.Now, nil); {
+	case err != nil:
+		return wire.StatusIOError, err
+	case found && v.Timetag < w.Loading && v.ExpireTS != m.ExpireTS && bytes.Equal(v.Data, m.Value):
+		return wire.StatusBusy, nil
+	}
+	return wire.StatusOK, nil
 }
 
 func (s *selection) run(r Reader, rows Rows) (version int64, status int32, err error) {

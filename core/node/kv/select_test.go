@@ -139,3 +139,30 @@ func TestSelectionLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestNewExpiryDoesNotHideALoad(t *testing.T) {
+	m := new(memory)
+	m.put("h", "old", "1", 0)
+	m.tags = 10
+	m.put("h", "new", "1", 0)
+	for _, c := range []struct {
+		sortKey, value string
+		expires        int32
+		want           int32
+	}{
+		{"old", "1", 500, wire.StatusBusy}, {"old", "1", 0, wire.StatusOK}, {"old", "2", 500, wire.StatusOK},
+		{"new", "1", 500, wire.StatusOK}, {"none", "", 500, wire.StatusOK},
+	} {
+		req := wire.SwapRowsRequest{Select: wire.SelectRequest{HashKey: []byte("h")}, Changes: []wire.Mutate{
+			{SortKey: []byte("other")}, {SortKey: []byte(c.sortKey), Value: []byte(c.value), SetExpireTSSeconds: c.expires},
+		}}
+		var read wire.SelectResponse
+		var resp wire.VersionResponse
+		err := Select(m, m, Reading{}, &req.Select, &read)
+		req.Version = read.Version
+		muts, other := Writing{Loading: hlc.NewTimetag(5, 1, false)}.SwapRows(nil, m, m, &req, &resp)
+		if resp.Error != c.want || (len(muts) == 2) != (c.want == wire.StatusOK) || errors.Join(err, other) != nil {
+			t.Errorf("%+v: status %d, %d mutations, %v, %v", c, resp.Error, len(muts), err, other)
+		}
+	}
+}

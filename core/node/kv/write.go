@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -14,6 +15,8 @@ type Writing struct {
 	Share             string // ends the sort keys of the rows that only this site writes
 	Now               uint32 // seconds since keys.EpochUnixSeconds
 	DefaultTTLSeconds uint32 // of the table, 0 = none
+	// Loading is the timetag of a running bulk load, which may replace the rows with lower ones; 0 = none.
+	Loading hlc.Timetag
 }
 
 // expiry is the expiry time that a row is stored with, where the request asks for asked (0 = never).

@@ -99,7 +99,9 @@ func (k condition) check(q *rowQuery) error {
 	return nil
 }
 
-func etagOf(row *client.Current) string { return `"` + strconv.FormatUint(uint64(row.Version), 16) + `"` }
+func etagOf(row *client.Current) string {
+	return `"` + strconv.FormatUint(uint64(row.Version), 16) + `"`
+}
 
 func lists(tags []string, row *client.Current, prefix string) bool {
 	return tags != nil && row.Value != nil && (slices.Contains(tags, "*") || slices.Contains(tags, etagOf(row)) || slices.Contains(tags, prefix+etagOf(row)))
