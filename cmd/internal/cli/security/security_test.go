@@ -7,6 +7,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
@@ -68,6 +70,13 @@ func TestCommands(t *testing.T) {
 			strings.Contains(got.Stdout+got.Stderr, "pgt_") {
 			t.Errorf("%s: %+v, want %d and %q", v.line, got, v.code, v.want)
 		}
+	}
+	revoked, _ := os.ReadFile("shop.token")
+	clitest.Answer(f, admin.PolicyRoute, func(routes.Request, routes.None) (access.Policy, error) {
+		return access.Policy{RevokedTokens: []string{access.Token{SHA256: access.Hash(strings.TrimSpace(string(revoked)))}.ID()}}, nil
+	})
+	if got := clitest.Run(t, f, "", "security token add shop shop.token"); got.Code != app.ExitOK || !strings.Contains(got.Stderr, "was revoked") {
+		t.Errorf("a revoked token is added again: %+v", got)
 	}
 	for _, file := range []string{"s/ca/ca.key", "s/node1/node.key", "s/admin/admin.key", "alice.key", "shop.token"} {
 		if info, err := os.Stat(file); err != nil || info.Mode().Perm() != 0o600 {

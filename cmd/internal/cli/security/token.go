@@ -73,6 +73,9 @@ func addTokenFlags(a *app.App, cmd *cobra.Command) register {
 			return app.Usagef("--valid %v: want at least 1s", *valid)
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
+			if before, err := c.Policy(ctx); err == nil && slices.Contains(before.RevokedTokens, t.ID()) { // the change reports any error
+				fmt.Fprintf(a.Stderr, "pegasus: token %s was revoked, and this makes it valid again: if it has leaked, revoke it and create another\n", t.ID())
+			}
 			if *dryRun {
 				return a.Request(ctx, c, true, "add a token of "+principal, func(ctx context.Context) error { return a.ChangePolicy(ctx, c, change) })
 			}
