@@ -26,10 +26,10 @@ var selectCalls = newRead(metrics.MultiGet, true,
 func selectRows(c *readState, v replica.View, args *wire.SelectRequest, answer *wire.SelectResponse) error {
 	if args.First > 0 {
 		snapshot := v.Engine().NewSnapshot()
-		return errors.Join(kv.Select(snapshot, engineRows{snapshot}, c.reading(), args, answer), snapshot.Close())
+		return errors.Join(c.reading().Select(snapshot, engineRows{snapshot}, args, answer), snapshot.Close())
 	}
 	key := func(i int) wire.FullKey { return wire.FullKey{HashKey: args.HashKey, SortKey: args.SortKeys[i]} }
-	return c.inOneState(v, len(args.SortKeys), key, func(r kv.Reader) error { return kv.Select(r, nil, c.reading(), args, answer) })
+	return c.inOneState(v, len(args.SortKeys), key, func(r kv.Reader) error { return c.reading().Select(r, nil, args, answer) })
 }
 
 var swapRowsCalls = newWrite(&writeKind[wire.SwapRowsRequest, wire.VersionResponse, *wire.SwapRowsRequest, *wire.VersionResponse]{
@@ -43,6 +43,11 @@ var swapRowsCalls = newWrite(&writeKind[wire.SwapRowsRequest, wire.VersionRespon
 	seal:      sealVersion,
 })
 
+// rangeReader is the replica.Reader of an evaluation.
+type rangeReader interface {
+	Settled(lower, upper []byte, read func(*engine.Engine) error) (settled bool, err error)
+}
+
 // swapRows lets a swap that must walk over rows lose to any write to its hash key that is still in
 // flight. The answer waits until that write is applied, and the swap's turn keeps out later ones (N11).
 func swapRows(w kv.Writing, dst []mutation.Mutation, r kv.Reader, args *wire.SwapRowsRequest, answer *wire.VersionResponse) ([]mutation.Mutation, error) {
@@ -51,7 +56,7 @@ func swapRows(w kv.Writing, dst []mutation.Mutation, r kv.Reader, args *wire.Swa
 	}
 	answer.Error = wire.StatusTryAgain
 	lower, upper := keys.HashKeyBounds(args.Select.HashKey)
-	_, err := r.(replica.RangeReader).Settled(lower, upper, func(e *engine.Engine) (err error) {
+	_, err := r.(rangeReader).Settled(lower, upper, func(e *engine.Engine) (err error) {
 		dst, err = w.SwapRows(dst, e, engineRows{e}, args, answer)
 		return err
 	})

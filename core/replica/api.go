@@ -54,14 +54,6 @@ type Reader interface {
 	Get(key []byte) (v mutation.Value, found bool, err error)
 }
 
-// RangeReader is the Reader of an evaluation.
-type RangeReader interface {
-	Reader
-	// Settled calls read with the applied rows, unless a write to [lower, upper) is proposed and not
-	// applied. The range must be within the write's hash key, and read must not call Get.
-	Settled(lower, upper []byte, read func(*engine.Engine) error) (settled bool, err error)
-}
-
 // Now is the time of an evaluation.
 type Now struct {
 	Wall    hlc.Timestamp

@@ -386,7 +386,8 @@ func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
 	return r.p.g.engineGet(key)
 }
 
-// Settled implements RangeReader. The caller's latch keeps new writes out of the range.
+// Settled calls read with the applied rows, unless a write to [lower, upper) is proposed and not applied. The
+// range must be within the evaluation's hash key, whose latch keeps new writes out. read must not call Get.
 func (r *overlayReader) Settled(lower, upper []byte, read func(*engine.Engine) error) (bool, error) {
 	defer func() { r.moved = r.moved || r.p.g.moved(lower) }()
 	if r.p.covers(lower, upper) {

@@ -141,7 +141,7 @@ func TestFailedCheckWaitsForWhatItRead(t *testing.T) {
 	walked := make(chan Result, 1)
 	g.Propose(&Write{RouteKey: []byte("h0"), Evaluate: func(r Reader, _ Now) ([]mutation.Mutation, error) {
 		lower, upper := keys.HashKeyBounds([]byte("h0"))
-		_, err := r.(RangeReader).Settled(lower, upper, func(*engine.Engine) error { return errors.New("a range is read without the proposed row") })
+		_, err := r.(*overlayReader).Settled(lower, upper, func(*engine.Engine) error { return errors.New("a range is read without the proposed row") })
 		return nil, err
 	}, Done: func(r Result) { walked <- r }})
 	select {

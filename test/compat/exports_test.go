@@ -86,7 +86,9 @@ func TestNewExportedNamesAreListed(t *testing.T) {
 
 // A released type sometimes needs a new field or method. Anything else that is new can be internal.
 func TestNewDeclarationsAreForTheSDK(t *testing.T) {
-	const exceptions = 14 // they use private parts of released packages; lower this when a release empties the list
+	// They use private parts of released packages, and eight are the SDK's requests in core/wire. Lower this when a
+	// release empties the list.
+	const exceptions = 22
 	var found []string
 	for name := range strings.Lines(string(readFile(t, newNamesFile))) {
 		exempt := name[0] == '#' || strings.HasPrefix(name, "core/client") || strings.HasPrefix(name, "core/meta/metaapi.Version")

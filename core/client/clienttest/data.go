@@ -149,7 +149,7 @@ var dataHandlers = map[string]dataHandler{
 		return c.bookmarks.Page(c, c.at, keys.PartitionID{}, wire.ScanCount(c.req.PartitionHash), nil, args, answer)
 	}),
 	wire.RPCSelect: reads(func(c *call, args *wire.SelectRequest, answer *wire.SelectResponse) error {
-		return kv.Select(c, c, c.at, args, answer)
+		return c.at.Select(c, c, args, answer)
 	}),
 	wire.RPCGetScanner:   reads(getScanner),
 	wire.RPCScan:         reads(nextScan),

@@ -35,7 +35,7 @@ type selection struct {
 
 // Select answers SELECT, but for the time. r and rows show the same state; rows is used only if the
 // request asks for first rows.
-func Select(r Reader, rows Rows, at Reading, req *wire.SelectRequest, resp *wire.SelectResponse) (err error) {
+func (at Reading) Select(r Reader, rows Rows, req *wire.SelectRequest, resp *wire.SelectResponse) (err error) {
 	s := selection{req: req, now: at.Now, hidden: at.Hidden, resp: resp, onLarge: at.OnLarge}
 	if resp.Version, resp.Error, err = s.run(r, rows); resp.Error != wire.StatusOK {
 		*resp = wire.SelectResponse{Error: resp.Error}

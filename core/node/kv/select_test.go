@@ -87,7 +87,7 @@ func TestEverySelection(t *testing.T) {
 			states := string([]byte{kinds[s%6], kinds[s/6%6], kinds[s/36]})
 			m, want := hashKeyIn(states), expected(states, &req)
 			var resp wire.SelectResponse
-			if err := Select(m, m, Reading{Now: selectedAt}, &req, &resp); err != nil || described(&resp) != want {
+			if err := (Reading{Now: selectedAt}).Select(m, m, &req, &resp); err != nil || described(&resp) != want {
 				t.Fatalf("%s, %+v: %s, %v; want %s", states, req, described(&resp), err, want)
 			}
 			if v, seen := versions[want]; seen && v != resp.Version || !seen && answers[resp.Version] != "" {
@@ -133,7 +133,7 @@ func TestSelectionLimits(t *testing.T) {
 	} {
 		var resp wire.SelectResponse
 		c.req.HashKey = []byte("h")
-		err := Select(c.m, c.m, Reading{}, &c.req, &resp)
+		err := (Reading{}).Select(c.m, c.m, &c.req, &resp)
 		if got := fmt.Sprint(resp.Error, len(resp.Rows), resp.More); got != c.want || (err != nil) != strings.HasPrefix(name, "broken") {
 			t.Errorf("%s: %s, %v; want %s", name, got, err, c.want)
 		}
@@ -158,7 +158,7 @@ func TestNewExpiryDoesNotHideALoad(t *testing.T) {
 		}}
 		var read wire.SelectResponse
 		var resp wire.VersionResponse
-		err := Select(m, m, Reading{}, &req.Select, &read)
+		err := (Reading{}).Select(m, m, &req.Select, &read)
 		req.Version = read.Version
 		muts, other := Writing{Loading: hlc.NewTimetag(5, 1, false)}.SwapRows(nil, m, m, &req, &resp)
 		if resp.Error != c.want || (len(muts) == 2) != (c.want == wire.StatusOK) || errors.Join(err, other) != nil {
