@@ -128,9 +128,9 @@ func TestWatch(t *testing.T) {
 		}
 		return clienttest.Action{}
 	})
-	p.want("WATCH a\nWATCH a\nMULTI\nINCR a\nEXEC", "-ERR update...", "+OK", "+OK", "+QUEUED", "*1", ":3")
+	p.want("WATCH a\nWATCH a\nMULTI\nINCR a\nEXEC", "-ERR read...", "+OK", "+OK", "+QUEUED", "*1", ":3")
 	failed.Store(false)
-	p.want("WATCH a\nMULTI\nINCR a\nEXEC\nGET a", "-ERR update...", "+OK", "+QUEUED", "-EXECABORT...", "3")
+	p.want("WATCH a\nMULTI\nINCR a\nEXEC\nGET a", "-ERR read...", "+OK", "+QUEUED", "-EXECABORT...", "3")
 }
 
 func TestBatchSaysWhichKeysFailed(t *testing.T) {

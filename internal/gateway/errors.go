@@ -48,7 +48,7 @@ func errorText(err error) string {
 	case errors.Is(err, client.ErrUnsupported) && isOfRows(err):
 		return "ERR --hashes needs nodes of a release after 0.3.0: " + err.Error()
 	case errors.Is(err, client.ErrTooLarge) && isOfRows(err):
-		return "ERR too much of the hash for one atomic step: name fewer fields, or use HSCAN with HDEL or HEXPIRE: " + err.Error()
+		return "ERR " + explainSize(err)
 	case errors.Is(err, client.ErrUnsupported):
 		return "ERR this command needs nodes of release 0.3.0 or later: " + err.Error()
 	}
@@ -58,7 +58,16 @@ func errorText(err error) string {
 // isOfRows reports whether an error is one of client.Table.UpdateRows.
 func isOfRows(err error) bool {
 	failed, ok := errors.AsType[*client.Error](err)
-	return ok && failed.Op == "update_rows"
+	return ok && (failed.Op == "update_rows" || failed.Op == "read_rows")
+}
+
+// explainSize names the limit of client.Table.UpdateRows that a command has met.
+func explainSize(err error) string {
+	if failed, _ := errors.AsType[*client.Error](err); failed.Code != client.Code(wire.ErrInvalidData) && failed.Code != client.CodeTooLarge {
+		return "the command must read too much at once: " + failed.Hint
+	}
+	return "the command must write more than limits.write_request_bytes at once (1 MiB by default): " +
+		"write fewer or smaller fields, or instead of DEL and EXPIRE, use HSCAN with HDEL and HEXPIRE"
 }
 
 // explainDenial says what the caller lacks, without the addresses and codes of the request.

@@ -138,11 +138,10 @@ func (c *call) expireOnOldNode(ctx context.Context, at time.Time) (existed bool,
 
 func persist(ctx context.Context, c *call) error {
 	return c.rewrite(ctx, func(r *row) error {
-		at, _, err := r.keyExpiry()
-		if c.flag(!at.IsZero()); at.IsZero() || err != nil {
-			return err
-		}
-		return r.expireKey(time.Time{})
+		expiring, edits := !r.Expires.IsZero(), len(r.edits)
+		err := r.expireKey(time.Time{})
+		c.flag(expiring || len(r.edits) > edits)
+		return err
 	})
 }
 

@@ -19,13 +19,13 @@ func listedFields(args [][]byte) need {
 }
 
 // parseFields reads FIELDS, a count and the fields.
-func parseFields(args [][]byte) ([][]byte, error) {
+func parseFields(args [][]byte, badCount string) ([][]byte, error) {
 	if len(args) < 2 || keyword(args[0]) != "fields" {
 		return nil, errorf("Mandatory argument FIELDS is missing or not at the right position")
 	}
 	switch n, ok := parseInteger(args[1]); {
 	case !ok || n < 1:
-		return nil, errorf("Parameter `numFields` should be greater than 0")
+		return nil, errorf("%s", badCount)
 	case n != int64(len(args)-2):
 		return nil, errorf("The `numfields` parameter must match the number of arguments")
 	}
@@ -34,7 +34,11 @@ func parseFields(args [][]byte) ([][]byte, error) {
 
 // eachField replies with a number for each field that args list.
 func (c *call) eachField(r *row, args [][]byte, answer func(name string, f field) (int64, error)) error {
-	names, err := parseFields(args)
+	badCount := "Number of fields must be a positive integer"
+	if len(args) < len(c.args)-1 { // the words of Redis for the commands with a time
+		badCount = "Parameter `numFields` should be greater than 0"
+	}
+	names, err := parseFields(args, badCount)
 	c.array(len(names))
 	for i := 0; i < len(names) && err == nil; i++ {
 		n := int64(ttlOfMissingKey)

@@ -223,23 +223,17 @@ func (r *row) keyExpiry() (at time.Time, exists bool, err error) {
 	return at, exists, err
 }
 
-// expireKey replaces the expiry of the key; the zero time is none. A field keeps an expiry of its own that
-// is before both the old and the new one.
+// expireKey replaces the expiry of the string and of every field; the zero time is none. An expiry that a field had
+// of its own is replaced too: it looks like that of an earlier EXPIRE, and keeping that one would break R4.
 func (r *row) expireKey(at time.Time) error {
 	names, err := r.hash.names()
+	for i := 0; i < len(names) && err == nil; i++ {
+		_, err = r.expireField(names[i], at)
+	}
 	if err != nil {
 		return err
 	}
-	old, _ := r.hash.expiry() // all fields are known
-	for _, name := range names {
-		own := r.hash.fields[name].expires
-		if own.IsZero() || own.Equal(old) || !at.IsZero() && !own.Before(at) {
-			if _, err := r.expireField(name, at); err != nil {
-				return err
-			}
-		}
-	}
-	if r.Value == nil || r.hash != nil && r.Expires.Equal(roundUp(at)) && at.After(r.began) { // as in expireField
+	if r.Value == nil || r.Expires.Equal(roundUp(at)) && (at.IsZero() || r.hash != nil && at.After(r.began)) { // as in expireField
 		return nil
 	}
 	return r.set(r.Value, at)

@@ -54,8 +54,8 @@ func TestExpiriesOfFields(t *testing.T) {
 		"HEXPIREAT k @3 FIELDS 1 a; HSET k c 1":                               "@3 -1 -1 -1",
 		"HEXPIREAT k @3 FIELDS 1 a; HINCRBY k a 1; HINCRBYFLOAT k a 1":        "@3 -1 -2 -1",
 		"HEXPIREAT k @3 FIELDS 1 a; HSET k a 2":                               "-1 -1 -2 -1",
-		"HEXPIREAT k @3 FIELDS 1 a; EXPIREAT k @5; HSET k c 1; EXPIREAT k @7": "@3 @7 @7 @7",
-		"HEXPIREAT k @3 FIELDS 1 a; EXPIREAT k @5; PERSIST k":                 "@3 -1 -2 -1",
+		"HEXPIREAT k @3 FIELDS 1 a; EXPIREAT k @5; HSET k c 1; EXPIREAT k @7": "@7 @7 @7 @7",
+		"HEXPIREAT k @3 FIELDS 1 a; EXPIREAT k @5; PERSIST k":                 "-1 -1 -2 -1",
 		"HEXPIREAT k @7 FIELDS 1 a; EXPIREAT k @5":                            "@5 @5 -2 @5",
 		"HEXPIREAT k @3 FIELDS 1 a; HEXPIREAT k @4 FIELDS 1 b; HSET k c 1":    "@3 @4 @4 @4",
 		"EXPIREAT k @5; HPERSIST k FIELDS 1 a; HSET k c 1":                    "-1 @5 -1 -1",
@@ -64,7 +64,11 @@ func TestExpiriesOfFields(t *testing.T) {
 		"HEXPIREAT k @3 FIELDS 1 a; HPEXPIREAT k @3001 LT FIELDS 2 a b":       "@3 @4 -2 @4",
 		"HEXPIRE k 0 FIELDS 1 a; HEXPIRE k 9999999999 FIELDS 1 b":             "-2 -1 -2 -1",
 		"HSET k fields 1; HEXPIREAT k @3 FIELDS 2 fields a; HDEL k b":         "@3 -2 -2 @3",
-		"EXPIRE k 0": "-2 -2 -2 -2",
+		"EXPIREAT k @5; HEXPIREAT k @3 FIELDS 1 a; HSET k c 1":                "@3 @5 @5 @5",
+		"EXPIREAT k @3; HPERSIST k FIELDS 1 a; EXPIREAT k @5":                 "@5 @5 -2 @5",
+		"EXPIREAT k @3; HPERSIST k FIELDS 1 a; PERSIST k":                     "-1 -1 -2 -1",
+		"EXPIREAT k @3; SET k s; PERSIST k":                                   "-1 -1 -2 -1",
+		"EXPIRE k 0":                                                          "-2 -2 -2 -2",
 	} {
 		for _, frame := range []string{"%s", "MULTI; %s; EXEC"} {
 			p.send(strings.NewReplacer("; ", "\n", "@", "300000000").Replace("DEL k; HSET k a 1 b 1; "+fmt.Sprintf(frame, commands)) + "\nECHO done\n")
@@ -80,7 +84,7 @@ func TestExpiriesOfFields(t *testing.T) {
 	p.want("HSET r a 1 b 1\nHEXPIRE r 100 XX FIELDS 2 a c\nHEXPIRE r 100 FIELDS 1 a\nHPERSIST r FIELDS 3 a b c\nHPEXPIRE r 0 FIELDS 1 b\nHTTL r FIELDS 2 a b",
 		":2", "*2", ":0", ":-2", "*1", ":1", "*3", ":1", ":-1", ":-2", "*1", ":2", "*2", ":-1", ":-2")
 	p.want("HEXPIRE r -1 FIELDS 1 a\nHEXPIRE r 1 FIELDS 2 a\nHEXPIRE r 1 NOPE 1 a\nHTTL r FIELDS 0 a\nHEXPIRE r 1 NX NX FIELDS",
-		"-ERR invalid expire time...", "-ERR The `numfields`...", "-ERR Mandatory...", "-ERR Parameter...", "-ERR Mandatory...")
+		"-ERR invalid expire time...", "-ERR The `numfields`...", "-ERR Mandatory...", "-ERR Number of fields...", "-ERR Mandatory...")
 }
 
 func (f *fixture) fill(key string, fields int, value []byte, opts ...client.WriteOption) {
@@ -99,7 +103,7 @@ func TestLargeHashesAreNeverAnsweredInPart(t *testing.T) {
 	p, tooLarge := f.dial(), "-"+errHashTooLarge.Error()
 	p.want("HGETALL heavy\nHVALS heavy\nEXPIRE heavy 100\nWATCH heavy\nUNWATCH\nHLEN heavy\nTTL heavy", tooLarge, tooLarge, tooLarge, tooLarge, "+OK", ":36", ":-1")
 	f.fill("wide", 3, make([]byte, 500_000))
-	p.want("EXPIRE wide 100\nHTTL wide FIELDS 1 f00000\nDEL wide heavy", "-ERR too much of the hash...", "*1", ":-1", ":2")
+	p.want("EXPIRE wide 100\nHTTL wide FIELDS 1 f00000\nDEL wide heavy", "-ERR the command must write more...", "*1", ":-1", ":2")
 
 	f.fill("many", client.MaxSelectedRows+1, nil, client.WithTTL(time.Hour))
 	p.want("HLEN many\nDEL many\nHSET many a 1\nHINCRBY many f00007 1\nHDEL many f00001\nHLEN many",

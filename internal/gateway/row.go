@@ -7,6 +7,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
@@ -235,7 +236,11 @@ func (c *call) view(ctx context.Context, key []byte, look func(*row) error) erro
 	if c.row != nil {
 		return look(c.row)
 	}
-	return updatedKey{c.table, string(key)}.alone(&update{ctx: ctx, needs: c.needs(), change: look})
+	err := updatedKey{c.table, string(key)}.alone(&update{ctx: ctx, needs: c.needs(), change: look})
+	if failed, ok := errors.AsType[*client.Error](err); ok {
+		failed.Op = strings.Replace(failed.Op, "update", "read", 1)
+	}
+	return err
 }
 
 // rewrite changes the call's key atomically. change may run several times, each with an empty reply.

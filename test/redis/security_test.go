@@ -66,7 +66,7 @@ func TestSecuredCluster(t *testing.T) {
 	want("shop", open.HSet(ctx, "h", "f", "field"), ": 1")
 	want("viewer", connect(viewer).HGetAll(ctx, "h"), "f:field")
 	want("viewer", connect(viewer).HSet(ctx, "h", "f", "2"), "needs the roles read and write on table cache")
-	want("another table's reader", connect(stranger).HGetAll(ctx, "h"), "NOPERM")
+	want("another table's reader", connect(stranger).HGetAll(ctx, "h"), "NOPERM this command needs the role read")
 
 	https := &http.Client{Transport: &http.Transport{TLSClientConfig: config}}
 	defer https.CloseIdleConnections()

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -176,11 +177,11 @@ func untouched(err error) error { return errors.Join(failureOf(err, false), err)
 
 var errBusy = fail(codeUnavailable, "the gateway holds too many large requests and responses: retry, or add a gateway")
 
-func (h *handler) hold(c *call, bytes int64) error {
-	if !h.buffers.TryAcquire(bytes) {
+func (h *handler) hold(c *call, size int64) error {
+	if !h.buffers.TryAcquire(size) {
 		return errBusy
 	}
-	c.held += bytes
+	c.held += size
 	return nil
 }
 
@@ -222,7 +223,7 @@ func bearer(r *http.Request) string {
 func rebound(r *http.Request) bool {
 	local, _ := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
 	host := (&url.URL{Host: r.Host}).Hostname()
-	if local == nil || !local.IP.IsLoopback() || r.TLS != nil || strings.EqualFold(host, "localhost") {
+	if local == nil || !local.IP.IsLoopback() || r.TLS != nil || host == "" || strings.EqualFold(host, "localhost") {
 		return false
 	}
 	_, err := netip.ParseAddr(host)
@@ -260,7 +261,10 @@ func withJSON[Q any](run func(*call, *Q) error) func(*call) error {
 			return fail(codeInvalid, "%s takes no query and no condition: put all arguments into the body", c.request.URL.Path)
 		}
 		var q *Q
-		if err := decodeStrictly(c.body, &q); err != nil || q == nil {
+		if !bytes.HasPrefix(bytes.TrimSpace(c.body), []byte("{")) {
+			return fail(codeInvalid, "the body of %s must be a JSON object", c.request.URL.Path)
+		}
+		if err := decodeStrictly(c.body, &q); err != nil {
 			return fail(codeInvalid, "the body is not the JSON object of %s: %.300v", c.request.URL.Path, err)
 		}
 		return run(c, q)

@@ -133,6 +133,9 @@ func getRow(c *call) error {
 	} else {
 		err = c.table.Update(c.ctx, q.hashKey, q.sortKey, func(found *client.Current) (bool, error) { row = *found; return false, nil })
 	}
+	if failed, ok := errors.AsType[*client.Error](err); ok {
+		failed.Op = "get"
+	}
 	switch {
 	case err != nil && !errors.Is(err, client.ErrNotFound):
 		return err
