@@ -15,7 +15,7 @@ import (
 func TestGoldenPair(t *testing.T) {
 	const change = `[{"revision":3,"time":"2027-01-03T00:00:00Z","by":"alice","what":"drop table t"}]`
 	const row = `{"v":1,"row":{"name":"p","site":"paris","remote":"rome","first":"paris","exclude":["tmp*"],"active_active":true,"strict":true,` +
-		`"backup_to":"file:///b","terms":"ab","config":{},"owner":"paris","term":2,"resigned":true,"revision":3,"received":1,"history":[2,3],` +
+		`"backup_to":"file:///b","terms":"ab","config":{},"owner":"paris","term":2,"resigned":true,"revision":3,"received":1,"revisions":[{"first":2,"last":3}],` +
 		`"dropped":[{"key":"k0","link":"t"}],"settings":{"feed f":{"key":"paris-1","value":{}}},"revocations":{"cd/1":5},` +
 		`"pending":` + change + `,"unsent":` + change + `,"members":[{"key":"k1","link":"t-2","name":"t","home":"rome","id":4,"copied":true,` +
 		`"joining":true,"orphaned":true,"renamed":true,"dropping":true,"stray":true,"expanded":"ef"}],"former":[{"key":"k0","id":3}],"applied":{"feed f":{"key":"paris-1","hash":"01"}},` +
