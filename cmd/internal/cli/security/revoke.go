@@ -110,13 +110,9 @@ func certificatesOf(name string, serials, files []string) (list []access.Certifi
 // like a revocation. But the other site of a pair may have grants that this one has not heard of.
 func (h *heldAccess) revoke(change *access.Change, all bool, pair *admin.Pair) (what string, _ error) {
 	for _, g := range change.Revoke {
-		switch {
-		case slices.Contains(h.Grants, g):
-		case pair != nil:
-			return "", app.Preconditionf("there is no grant of %s at this site, so nothing was revoked. The other site may still have one: "+
-				"pegasus site status shows what is pending, and --all also ends what only that site knows", g)
-		default:
-			return "", app.Preconditionf("there is no grant of %s, so nothing was revoked: see pegasus security access %s", g, h.Principal)
+		if !slices.Contains(h.Grants, g) {
+			return "", app.Preconditionf("there is no grant of %s, so nothing was revoked: see pegasus security access %s. "+
+				"In a pair, --all also ends the grants that only the other site knows", g, h.Principal)
 		}
 	}
 	if all {

@@ -56,6 +56,7 @@ func TestCommands(t *testing.T) {
 		{"security grant shop --role read", app.ExitUsage, "needs a table"},
 		{"security grant shop --role read,write --table users,usres", app.ExitOK, "no table matches usres"},
 		{"security revoke shop --role read --table user", app.ExitPrecondition, "nothing was revoked"},
+		{"security revoke shop --role read --table user", app.ExitPrecondition, "only the other site knows"},
 		{"security revoke shpo --all", app.ExitPrecondition, "no grants and no tokens"},
 		{"security token create shop missing/shop.token", app.ExitPrecondition, "cannot write"},
 		{"security token create shop shop.token --valid 2d", app.ExitOK, "shop"},
