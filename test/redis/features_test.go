@@ -4,12 +4,14 @@ package redis
 
 import (
 	"context"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
@@ -59,8 +61,14 @@ func TestFeaturesFromSpark(t *testing.T) {
 	testenv.Must(t, sites.Await(ctx, func() error { return sites.Run(ctx, 1, nil, "kv", "get", "features", "user:7", "orders") }))
 	testenv.Must(t, sites.AwaitReady(ctx, 1))
 
+	rowsAddr := testenv.FreeAddr(t)
+	config, err := client.TLSFiles(caFile, "", "")()
+	testenv.Must(t, err)
+	token, err := client.TokenFile(sites.TokenFile(twosites.Application))()
+	testenv.Must(t, err)
+	rows := api{&http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}, "https://" + rowsAddr + "/v1", token}
 	serve(t, sites.Command(context.Background(), "redis", "--table", "features", "--hashes", "--context", twosites.Both,
-		"--listen", addr, "--tls-cert", certFile, "--tls-key", keyFile), addr)
+		"--listen", addr, "--rows-listen", rowsAddr, "--tls-cert", certFile, "--tls-key", keyFile), addr)
 	read := func() {
 		testenv.Eventually(t, "read", func(ctx context.Context) error {
 			out, err := harness.Output(exec.CommandContext(ctx, python, "-c", here.Replace(recipe[1])))
@@ -69,6 +77,7 @@ func TestFeaturesFromSpark(t *testing.T) {
 			}
 			return err
 		})
+		rows.want(t, "GET", "/row?hash_key=user:7&sort_key=spent", "", http.StatusOK, "21")
 	}
 	read()
 	sites.Clusters[0].Kill()

@@ -93,7 +93,7 @@ func TestRowsOverHTTP(t *testing.T) {
 
 	description := absolute(t, "../../docs/reference/rows-openapi.yaml")
 	run(filepath.Join(filepath.Dir(python(t)), "schemathesis"), "--config-file", absolute(t, "testdata/schemathesis.toml"), "run", description,
-		"--url", "http://"+addr, "--no-color",
+		"--url", "http://"+addr, "--no-color", "--suppress-health-check", "too_slow",
 		"--max-examples", fmt.Sprint(testenv.Soak(10, 200)), "--request-timeout", fmt.Sprint(testenv.Patience.Seconds()))
 
 	testenv.Must(t, os.WriteFile(password, []byte("sesame\n"), 0o600))

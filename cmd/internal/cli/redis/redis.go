@@ -259,19 +259,23 @@ func (p *plan) serve(ctx context.Context) (err error) {
 		go web.Serve(netutil.LimitListener(l, webConnections))
 		defer web.Close()
 	}
-	l, err := (&net.ListenConfig{KeepAliveConfig: tcp.KeepAlive}).Listen(ctx, "tcp", p.listen)
+	// The Redis port opens last, so that a probe of that port finds the others open too.
+	clients := net.ListenConfig{KeepAliveConfig: tcp.KeepAlive}
+	var rows net.Listener
+	if p.rowsListen != "" {
+		if rows, err = clients.Listen(ctx, "tcp", p.rowsListen); err != nil {
+			return app.Preconditionf("%w: choose another address with --rows-listen", err)
+		}
+		defer rows.Close()
+	}
+	l, err := clients.Listen(ctx, "tcp", p.listen)
 	if err != nil {
 		return app.Preconditionf("%w: choose another address with --listen", err)
 	}
-	defer l.Close()
 	serving, ctx := errgroup.WithContext(ctx)
-	if p.rowsListen != "" {
-		l, err := (&net.ListenConfig{KeepAliveConfig: tcp.KeepAlive}).Listen(ctx, "tcp", p.rowsListen)
-		if err != nil {
-			return app.Preconditionf("%w: choose another address with --rows-listen", err)
-		}
-		p.Logger.Info("serving rows over HTTP", "listen", l.Addr(), "table", p.Table)
-		serving.Go(func() error { return g.ServeRows(ctx, l) })
+	if rows != nil {
+		p.Logger.Info("serving rows over HTTP", "listen", rows.Addr(), "table", p.Table)
+		serving.Go(func() error { return g.ServeRows(ctx, rows) })
 	}
 	p.Logger.Info("serving Redis clients", "listen", l.Addr(), "table", p.Table,
 		"tls", p.TLS != nil, "auth", p.authentication(), "timeout", p.Cluster.Timeout)
