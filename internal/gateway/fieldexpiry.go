@@ -18,14 +18,20 @@ func listedFields(args [][]byte) need {
 	return namedFields(args[min(at+2, len(args)-1):])
 }
 
+// Redis words a bad count of fields differently in the commands that take a time.
+const (
+	errFieldCount      = redisError("ERR Number of fields must be a positive integer")
+	errTimedFieldCount = redisError("ERR Parameter `numFields` should be greater than 0")
+)
+
 // parseFields reads FIELDS, a count and the fields.
-func parseFields(args [][]byte, badCount string) ([][]byte, error) {
+func parseFields(args [][]byte, badCount error) ([][]byte, error) {
 	if len(args) < 2 || keyword(args[0]) != "fields" {
 		return nil, errorf("Mandatory argument FIELDS is missing or not at the right position")
 	}
 	switch n, ok := parseInteger(args[1]); {
 	case !ok || n < 1:
-		return nil, errorf("%s", badCount)
+		return nil, badCount
 	case n != int64(len(args)-2):
 		return nil, errorf("The `numfields` parameter must match the number of arguments")
 	}
@@ -33,11 +39,7 @@ func parseFields(args [][]byte, badCount string) ([][]byte, error) {
 }
 
 // eachField replies with a number for each field that args list.
-func (c *call) eachField(r *row, args [][]byte, answer func(name string, f field) (int64, error)) error {
-	badCount := "Number of fields must be a positive integer"
-	if len(args) < len(c.args)-1 { // the words of Redis for the commands with a time
-		badCount = "Parameter `numFields` should be greater than 0"
-	}
+func (c *call) eachField(r *row, args [][]byte, badCount error, answer func(name string, f field) (int64, error)) error {
 	names, err := parseFields(args, badCount)
 	c.array(len(names))
 	for i := 0; i < len(names) && err == nil; i++ {
@@ -65,7 +67,7 @@ func expireFields(format timeFormat) func(*call, *row) error {
 		if err == nil {
 			rest = rest[1:]
 		}
-		return c.eachField(r, rest, func(name string, f field) (int64, error) {
+		return c.eachField(r, rest, errTimedFieldCount, func(name string, f field) (int64, error) {
 			if !conditions.allow(f.expires, at) {
 				return expiryKept, nil
 			}
@@ -78,7 +80,7 @@ func expireFields(format timeFormat) func(*call, *row) error {
 }
 
 func persistFields(c *call, r *row) error {
-	return c.eachField(r, c.args[1:], func(name string, f field) (int64, error) {
+	return c.eachField(r, c.args[1:], errFieldCount, func(name string, f field) (int64, error) {
 		if f.expires.IsZero() {
 			return ttlOfPermanentKey, nil
 		}
@@ -90,6 +92,6 @@ func persistFields(c *call, r *row) error {
 // showFieldExpiries returns HTTL or one of its variants.
 func showFieldExpiries(format timeFormat) func(*call, *row) error {
 	return func(c *call, r *row) error {
-		return c.eachField(r, c.args[1:], func(_ string, f field) (int64, error) { return format.show(f.expires, true, c.now()), nil })
+		return c.eachField(r, c.args[1:], errFieldCount, func(_ string, f field) (int64, error) { return format.show(f.expires, true, c.now()), nil })
 	}
 }

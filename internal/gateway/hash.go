@@ -244,10 +244,13 @@ func (r *row) removeKey() (existed bool, _ error) {
 		return false, err
 	}
 	names, err := r.hash.names()
+	if err != nil {
+		return false, err
+	}
 	existed = r.Value != nil || len(names) > 0
 	for _, name := range names {
 		r.putField(name, field{})
 	}
-	r.remove() // an error undoes it
-	return existed, err
+	r.remove()
+	return existed, nil
 }

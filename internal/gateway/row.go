@@ -49,9 +49,12 @@ func (r *row) set(value []byte, expires time.Time) error {
 		return errValueTooLarge
 	}
 	if !expires.Equal(r.Expires) {
-		if over, err := r.isOver(expires); over || err != nil {
-			r.remove() // an error undoes it
+		switch over, err := r.isOver(expires); {
+		case err != nil:
 			return err
+		case over:
+			r.remove()
+			return nil
 		}
 	}
 	if value == nil {
