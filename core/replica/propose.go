@@ -158,15 +158,25 @@ func (g *Group) admit(w *Write) error {
 	if g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition) {
 		return ErrDiskFull
 	}
-	size := 0
-	for i := range w.Mutations {
-		size += len(w.Mutations[i].Key) + len(w.Mutations[i].Value)
-	}
-	if size > g.host.opts.MaxWriteBytes {
+	if bytesOf(w.Mutations) > g.host.opts.MaxWriteBytes {
 		return ErrTooLarge
 	}
 	return nil
 }
+
+func bytesOf(muts []mutation.Mutation) (size int) {
+	for i := range muts {
+		size += len(muts[i].Key) + len(muts[i].Value)
+	}
+	return size
+}
+
+// maxEvaluatedBytes bounds the encoded result of an evaluation, so that its entry fits into a raft message of 32 MiB.
+// The limit of the request does not do that, because each mutation repeats the hash key.
+const (
+	maxEvaluatedBytes = 31 << 20
+	mutationHeadBytes = 20
+)
 
 // evaluate runs a write's evaluation under its latch and appends the result. If finish is nil, Done
 // will be called later; otherwise the caller must run finish without locks.
@@ -182,6 +192,9 @@ func (p *proposer) evaluate(w *Write) (finish func()) {
 	muts, err := w.Evaluate(r, Now{Wall: hlc.Of(wall), Seconds: keys.ExpiryNow(wall)})
 	if r.moved {
 		return func() { w.Done(Result{Err: ErrMoved}) }
+	}
+	if err == nil && bytesOf(muts)+len(muts)*mutationHeadBytes > maxEvaluatedBytes {
+		err = ErrTooLarge
 	}
 	if err != nil || len(muts) == 0 {
 		return p.answerRead(w.Done, err, epoch, r.hit)

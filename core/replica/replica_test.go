@@ -565,6 +565,13 @@ func TestLimits(t *testing.T) {
 	if r := put(g, key(1), string(make([]byte, 1<<20))); !errors.Is(r.Err, ErrTooLarge) {
 		t.Fatalf("a write over the limit: %v", r.Err)
 	}
+	evaluated := make(chan Result, 1)
+	g.Propose(&Write{Done: func(r Result) { evaluated <- r }, Evaluate: func(Reader, Now) ([]mutation.Mutation, error) {
+		return []mutation.Mutation{{Op: mutation.OpPut, Key: key(1), Value: make([]byte, maxEvaluatedBytes)}}, nil
+	}})
+	if r := <-evaluated; !errors.Is(r.Err, ErrTooLarge) {
+		t.Fatalf("a result that fits into no raft message: %v", r.Err)
+	}
 	g.host.SetDiskFull(true)
 	if r := put(g, key(1), "x"); !errors.Is(r.Err, ErrDiskFull) {
 		t.Fatalf("a write to a full disk: %v", r.Err)
