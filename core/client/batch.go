@@ -212,6 +212,7 @@ func runsOf(n int, item func(i int) (hashKey []byte, bytes int)) []run {
 	size := 0
 	for i := range n {
 		h, bytes := item(i)
+		bytes += len(h) // a node counts it for each row
 		last := len(runs) - 1
 		if last >= 0 && len(h) > 0 && string(h) == string(hashKey) && i-runs[last].from < batchItems && size+bytes <= batchBytes {
 			runs[last].to = i + 1

@@ -68,8 +68,17 @@ type failure struct {
 // do sends a request, and retries it as the retry table and the deadline allow. The error is an
 // *Error or errRerouted.
 func (t *Table) do(ctx context.Context, q *request) error {
+	return t.doBy(ctx, t.client.deadline(ctx), q)
+}
+
+// doBy is do for the requests of one call, which share a deadline.
+func (t *Table) doBy(ctx context.Context, deadline time.Time, q *request) error {
+	if time.Until(deadline) <= 0 { // so that it is not sent
+		var cancel func()
+		ctx, cancel = context.WithDeadline(ctx, deadline)
+		defer cancel()
+	}
 	q.table = t
-	deadline := t.client.deadline(ctx)
 	f := t.try(ctx, deadline, q)
 	if f != nil && q.atFollower {
 		f = t.try(ctx, deadline, q)

@@ -37,12 +37,11 @@ func (t *Table) Update(ctx context.Context, hashKey, sortKey []byte, change func
 	if err := t.checkHashKey(op, hashKey); err != nil {
 		return err
 	}
-	ctx, cancel := t.client.bounded(ctx)
-	defer cancel()
+	deadline := t.client.deadline(ctx)
 	key, _ := t.encode(op, hashKey, sortKey) // it was checked
 	var found wire.VersionResponse
 	q := keyed(op, wire.RPCGetVersion, read, hashKey, nil, &wire.KeyRequest{Key: key}, &found)
-	if err := t.do(ctx, q); err != nil {
+	if err := t.doBy(ctx, deadline, q); err != nil {
 		return err
 	}
 	if err := t.status(q, found.Error); err != nil {
@@ -61,21 +60,13 @@ func (t *Table) Update(ctx context.Context, hashKey, sortKey []byte, change func
 		found = wire.VersionResponse{}
 		q := keyed(op, wire.RPCSwap, once, hashKey, nil, args, &found)
 		q.bytes = len(key) + len(args.Change.Value)
-		if err := t.do(ctx, q); err != nil {
+		if err := t.doBy(ctx, deadline, q); err != nil {
 			return err
 		}
 		if found.Error != wire.StatusTryAgain {
 			return t.status(q, found.Error)
 		}
 	}
-}
-
-// bounded gives the requests of one call a common deadline.
-func (c *Client) bounded(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, has := ctx.Deadline(); has {
-		return ctx, func() {}
-	}
-	return context.WithDeadline(ctx, c.deadline(ctx))
 }
 
 // prepareSwap calls change with a row, and fills m with the result.

@@ -264,6 +264,21 @@ func TestGarbageArgumentsAreRefused(t *testing.T) {
 	}
 }
 
+func TestRepeatedHashKeyIsRefusedBeforeItIsExpanded(t *testing.T) {
+	f, long := newFixture(t), make([]byte, 60_000)
+	for name, args := range map[string]wire.Message{
+		wire.RPCMultiPut:       &wire.MultiPutRequest{HashKey: long, KVs: make([]wire.KeyValue, 600)},
+		wire.RPCMultiRemove:    &wire.MultiRemoveRequest{HashKey: long, SortKeys: make([][]byte, 600)},
+		wire.RPCCheckAndMutate: &wire.CheckAndMutateRequest{HashKey: long, MutateList: make([]wire.Mutate, 600)},
+		wire.RPCSwapRows:       &wire.SwapRowsRequest{Select: wire.SelectRequest{HashKey: long}, Renewals: make([]wire.Mutate, 600)},
+	} {
+		conn := f.send(&wire.Request{Name: name, AppID: 2, PartitionIndex: 1}, args)
+		if got := conn.state(t); got != string(wire.ErrInvalidData) || f.replica.proposed > 0 {
+			t.Errorf("%s: %s, after %d proposals", name, got, f.replica.proposed)
+		}
+	}
+}
+
 func TestRequestsOfATableThatIsNotOpenFindNothing(t *testing.T) {
 	for _, change := range []func(*metaapi.Table){
 		func(t *metaapi.Table) { t.Status = metaapi.TableDropped },

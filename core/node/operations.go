@@ -254,6 +254,7 @@ var removeCalls = newWrite(&writeKind[wire.KeyRequest, wire.UpdateResponse, *wir
 var multiPutCalls = newWrite(&writeKind[wire.MultiPutRequest, wire.UpdateResponse, *wire.MultiPutRequest, *wire.UpdateResponse]{
 	op:    metrics.MultiPut,
 	route: func(args *wire.MultiPutRequest) []byte { return args.HashKey },
+	rows:  func(args *wire.MultiPutRequest) int { return len(args.KVs) },
 	resolve: func(w kv.Writing, dst []mutation.Mutation, args *wire.MultiPutRequest, answer *wire.UpdateResponse) []mutation.Mutation {
 		return w.MultiPut(dst, args, answer)
 	},
@@ -263,6 +264,7 @@ var multiPutCalls = newWrite(&writeKind[wire.MultiPutRequest, wire.UpdateRespons
 var multiRemoveCalls = newWrite(&writeKind[wire.MultiRemoveRequest, wire.MultiRemoveResponse, *wire.MultiRemoveRequest, *wire.MultiRemoveResponse]{
 	op:    metrics.MultiRemove,
 	route: func(args *wire.MultiRemoveRequest) []byte { return args.HashKey },
+	rows:  func(args *wire.MultiRemoveRequest) int { return len(args.SortKeys) },
 	resolve: func(w kv.Writing, dst []mutation.Mutation, args *wire.MultiRemoveRequest, answer *wire.MultiRemoveResponse) []mutation.Mutation {
 		return w.MultiRemove(dst, args, answer)
 	},
@@ -311,6 +313,7 @@ var checkAndSetCalls = newWrite(&writeKind[wire.CheckAndSetRequest, wire.CheckAn
 var checkAndMutateCalls = newWrite(&writeKind[wire.CheckAndMutateRequest, wire.CheckAndMutateResponse, *wire.CheckAndMutateRequest, *wire.CheckAndMutateResponse]{
 	op:    metrics.CheckAndMutate,
 	route: func(args *wire.CheckAndMutateRequest) []byte { return args.HashKey },
+	rows:  func(args *wire.CheckAndMutateRequest) int { return len(args.MutateList) },
 	evaluate: func(w kv.Writing, dst []mutation.Mutation, r kv.Reader, args *wire.CheckAndMutateRequest, answer *wire.CheckAndMutateResponse) ([]mutation.Mutation, error) {
 		return w.CheckAndMutate(dst, r, args, answer)
 	},

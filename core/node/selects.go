@@ -35,6 +35,7 @@ func selectRows(c *readState, v replica.View, args *wire.SelectRequest, answer *
 var swapRowsCalls = newWrite(&writeKind[wire.SwapRowsRequest, wire.VersionResponse, *wire.SwapRowsRequest, *wire.VersionResponse]{
 	op:        metrics.CheckAndMutate,
 	route:     func(args *wire.SwapRowsRequest) []byte { return args.Select.HashKey },
+	rows:      func(args *wire.SwapRowsRequest) int { return len(args.Changes) + len(args.Renewals) },
 	evaluate:  swapRows,
 	cached:    true,
 	seesLoads: true,

@@ -13,8 +13,8 @@ func TestSwapOfAnExpiryMeetsALoad(t *testing.T) {
 	f := newFixture(t)
 	f.put("g", "s", "v")
 	swap := wire.SwapRowsRequest{
-		Select:  wire.SelectRequest{HashKey: []byte("g"), First: 10},
-		Changes: []wire.Mutate{{SortKey: []byte("s"), Value: []byte("v"), SetExpireTSSeconds: math.MaxInt32}},
+		Select:   wire.SelectRequest{HashKey: []byte("g"), First: 10},
+		Renewals: []wire.Mutate{{SortKey: []byte("s"), SetExpireTSSeconds: math.MaxInt32}},
 	}
 	var read wire.SelectResponse
 	f.mustOK(wire.RPCSelect, &swap.Select, &read)

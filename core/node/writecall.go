@@ -29,6 +29,8 @@ type writeKind[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 	op        metrics.Op
 	// route is the latch of the rows that the request touches.
 	route func(args *Q) []byte
+	// rows, if set, counts the rows that the request names under that hash key.
+	rows func(args *Q) int
 	// resolve makes mutations of a blind write, appended to dst; none where it says in the answer what is wrong.
 	resolve func(w kv.Writing, dst []mutation.Mutation, args *Q, answer *A) []mutation.Mutation
 	// evaluate makes them of what is stored.
@@ -150,6 +152,10 @@ func (c *writeCall[Q, A, QP, AP]) throttle() bool {
 	return c.throttled(c.task, metrics.Writes, verdict, wait)
 }
 
+// maxRepeatedKeyBytes is more than a replica accepts. Each mutation repeats the hash key, so a small request could
+// otherwise take gigabytes of memory before the replica refuses it.
+const maxRepeatedKeyBytes = 32 << 20
+
 func (c *writeCall[Q, A, QP, AP]) unpackAndGo() {
 	if !c.h.unpacked(c.conn, c.req, QP(&c.args)) {
 		c.release()
@@ -157,6 +163,10 @@ func (c *writeCall[Q, A, QP, AP]) unpackAndGo() {
 	}
 	if c.write.RouteKey = c.kind.route(&c.args); c.kind.ticket != nil {
 		c.waiter.ticket = c.kind.ticket(&c.args)
+	}
+	if c.kind.rows != nil && c.kind.rows(&c.args) > maxRepeatedKeyBytes/max(len(c.write.RouteKey), 1) {
+		c.fail(wire.ErrInvalidData)
+		return
 	}
 	c.queued = c.began
 	if c.kind.evaluate != nil && !c.kind.cached && c.h.diskReads.likely() {
@@ -246,7 +256,7 @@ func refuseMisplaced(replica.Reader, replica.Now) ([]mutation.Mutation, error) {
 }
 
 func (c *call) writing(now uint32) kv.Writing {
-	return kv.Writing{Now: now, DefaultTTLSeconds: c.policy.env.DefaultTTLSeconds}
+	return kv.Writing{Now: now, DefaultTTLSeconds: c.policy.env.DefaultTTLSeconds, MaxRenewedBytes: c.h.opts.MaxWriteBytes}
 }
 
 // evaluate runs within the replica. A storage error is kept for the answer: as an error of the evaluation it would look like one of the

@@ -2920,10 +2920,11 @@ func (m *SwapRequest) Decode(r *Reader) {
 
 // SelectRequest is the argument of SELECT, which reads rows of one hash key.
 type SelectRequest struct {
-	HashKey  []byte
-	SortKeys [][]byte // rows to read
-	First    int32    // so many of the first rows are read too
-	NoValues bool     // of those first rows, unless SortKeys names them
+	HashKey        []byte
+	SortKeys       [][]byte // rows to read
+	First          int32    // so many of the first rows are read too
+	NoValues       bool     // of those first rows, unless SortKeys names them
+	UntilPermanent bool     // the first rows end once a row without an expiry was read, even a named one
 }
 
 // Encode implements Message.
@@ -2936,6 +2937,7 @@ func (m *SelectRequest) Encode(w *Writer) {
 	}
 	w.i32(3, m.First)
 	w.bool(4, m.NoValues)
+	w.bool(5, m.UntilPermanent)
 	w.stop()
 }
 
@@ -2955,6 +2957,8 @@ func (m *SelectRequest) Decode(r *Reader) {
 			m.First = r.i32()
 		case 4:
 			m.NoValues = r.bool()
+		case 5:
+			m.UntilPermanent = r.bool()
 		default:
 			r.skip()
 		}
@@ -3001,8 +3005,7 @@ func (m *SelectedRow) Decode(r *Reader) {
 type SelectResponse struct {
 	Error     int32
 	Rows      []SelectedRow // ascending
-	First     int32         // how many of Rows are the first of the hash key
-	More      bool          // the hash key may have rows behind those first ones
+	More      bool          // the hash key may have other rows
 	Version   int64         // changes with the above, and with each write to a row whose value was read
 	NowMicros int64         // since 1970, by the leader's clock
 }
@@ -3015,10 +3018,9 @@ func (m *SelectResponse) Encode(w *Writer) {
 	for i0 := range m.Rows {
 		m.Rows[i0].Encode(w)
 	}
-	w.i32(3, m.First)
-	w.bool(4, m.More)
-	w.i64(5, m.Version)
-	w.i64(6, m.NowMicros)
+	w.bool(3, m.More)
+	w.i64(4, m.Version)
+	w.i64(5, m.NowMicros)
 	w.stop()
 }
 
@@ -3035,12 +3037,10 @@ func (m *SelectResponse) Decode(r *Reader) {
 				m.Rows[i0].Decode(r)
 			}
 		case 3:
-			m.First = r.i32()
-		case 4:
 			m.More = r.bool()
-		case 5:
+		case 4:
 			m.Version = r.i64()
-		case 6:
+		case 5:
 			m.NowMicros = r.i64()
 		default:
 			r.skip()
@@ -3050,10 +3050,11 @@ func (m *SelectResponse) Decode(r *Reader) {
 
 // SwapRowsRequest is the argument of SWAP_ROWS, which changes rows if a SELECT still gives a version.
 type SwapRowsRequest struct {
-	Select  SelectRequest
-	Version int64
-	Changes []Mutate
-	Ticket  int64 // as in SwapRequest
+	Select   SelectRequest
+	Version  int64
+	Changes  []Mutate
+	Ticket   int64    // as in SwapRequest
+	Renewals []Mutate // rows that keep their values, and only get SetExpireTSSeconds
 }
 
 // Encode implements Message.
@@ -3067,6 +3068,11 @@ func (m *SwapRowsRequest) Encode(w *Writer) {
 		m.Changes[i0].Encode(w)
 	}
 	w.i64(4, m.Ticket)
+	w.field(5, typeList)
+	w.rawList(typeStruct, len(m.Renewals))
+	for i0 := range m.Renewals {
+		m.Renewals[i0].Encode(w)
+	}
 	w.stop()
 }
 
@@ -3086,6 +3092,11 @@ func (m *SwapRowsRequest) Decode(r *Reader) {
 			}
 		case 4:
 			m.Ticket = r.i64()
+		case 5:
+			m.Renewals = make([]Mutate, r.list(typeStruct, 1))
+			for i0 := range m.Renewals {
+				m.Renewals[i0].Decode(r)
+			}
 		default:
 			r.skip()
 		}

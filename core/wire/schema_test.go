@@ -158,6 +158,7 @@ SelectRequest
 	2 []blob SortKeys
 	3 i32 First
 	4 bool NoValues
+	5 bool UntilPermanent
 SelectedRow
 	1 blob SortKey
 	2 blob Value
@@ -166,15 +167,15 @@ SelectedRow
 SelectResponse
 	1 i32 Error
 	2 []SelectedRow Rows
-	3 i32 First
-	4 bool More
-	5 i64 Version
-	6 i64 NowMicros
+	3 bool More
+	4 i64 Version
+	5 i64 NowMicros
 SwapRowsRequest
 	1 SelectRequest Select
 	2 i64 Version
 	3 []Mutate Changes
 	4 i64 Ticket
+	5 []Mutate Renewals
 PageRequest
 	1 GetScannerRequest Scan
 	2 i64 Bookmark

@@ -49,6 +49,8 @@ func errorText(err error) string {
 		return "ERR --hashes needs nodes of a release after 0.3.0: " + err.Error()
 	case errors.Is(err, client.ErrTooLarge) && isOfRows(err):
 		return "ERR " + explainSize(err)
+	case errors.Is(err, client.ErrDisabled) && isOfRows(err):
+		return "ERR " + explainDisabled(err)
 	case errors.Is(err, client.ErrUnsupported):
 		return "ERR this command needs nodes of release 0.3.0 or later: " + err.Error()
 	}
@@ -59,6 +61,14 @@ func errorText(err error) string {
 func isOfRows(err error) bool {
 	failed, ok := errors.AsType[*client.Error](err)
 	return ok && (failed.Op == "update_rows" || failed.Op == "read_rows")
+}
+
+// explainDisabled gives the refusal during a bulk load without the addresses and codes of the request.
+func explainDisabled(err error) string {
+	if failed, _ := errors.AsType[*client.Error](err); failed.Code == "STATUS_BUSY" {
+		return failed.Hint
+	}
+	return err.Error()
 }
 
 // explainSize names the limit of client.Table.UpdateRows that a command has met.

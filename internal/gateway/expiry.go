@@ -163,7 +163,7 @@ func getExpiring(ctx context.Context, c *call) error {
 				return err
 			}
 		}
-		return r.set(r.Value, at)
+		return r.renew(at)
 	})
 }
 

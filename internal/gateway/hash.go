@@ -36,6 +36,7 @@ type field struct {
 	exists  bool
 	value   []byte // nil if it is missing, or was not read
 	expires time.Time
+	set     bool // the update has given it the value
 }
 
 // edit is the change of a field.
@@ -51,27 +52,27 @@ func rowWithHash(key []byte, read need, found client.Selected) *row {
 		r.hash.fields[string(name)] = field{}
 	}
 	for _, stored := range found.Rows {
-		if len(stored.SortKey) == 0 {
-			r.Value, r.Expires = stored.Value, stored.Expires
-		} else {
-			r.hash.fields[string(stored.SortKey)] = field{true, stored.Value, stored.Expires}
+		if len(stored.SortKey) > 0 {
+			r.hash.fields[string(stored.SortKey)] = field{exists: true, value: stored.Value, expires: stored.Expires}
+		} else if r.Value, r.Expires = stored.Value, stored.Expires; r.Value == nil { // a blind need only asks whether it exists
+			r.Value = []byte{}
 		}
 	}
 	return r
 }
 
-// writes returns the rows that store the changes.
-func (r *row) writes() (rows []client.Row) {
+func (r *row) changes() (all []client.Change) {
 	if r.changed {
-		rows = append(rows, client.Row{Value: r.Value, Expires: r.Expires})
+		all = append(all, client.Change{Value: r.Value, Expires: r.Expires, OnlyExpiry: r.Value != nil && !r.assigned})
 	}
 	seen := make(map[string]bool, len(r.edits))
 	for _, e := range r.edits {
 		if f := r.hash.fields[e.name]; !seen[e.name] {
-			seen[e.name], rows = true, append(rows, client.Row{SortKey: []byte(e.name), Value: f.value, Expires: f.expires})
+			seen[e.name] = true
+			all = append(all, client.Change{SortKey: []byte(e.name), Value: f.value, Expires: f.expires, OnlyExpiry: f.exists && !f.set})
 		}
 	}
-	return rows
+	return all
 }
 
 // require returns n as an error unless it has been read.
@@ -175,17 +176,19 @@ func (r *row) setField(name, value []byte, expires time.Time) error {
 	if value == nil {
 		value = []byte{}
 	}
-	r.putField(string(name), field{true, value, expires})
+	r.putField(string(name), field{exists: true, value: value, expires: expires, set: true})
 	return nil
 }
 
 // expireField gives a field an expiry that a client asks for, and reports whether that has deleted it.
 func (r *row) expireField(name string, at time.Time) (deleted bool, err error) {
+	f := r.hash.fields[name]
 	switch deleted, err = r.isOver(at); {
 	case deleted:
 		r.putField(name, field{})
-	case err == nil && !r.hash.fields[name].expires.Equal(roundUp(at)): // the same row again would win against a bulk load
-		r.putField(name, field{true, r.hash.fields[name].value, roundUp(at)})
+	case err == nil && !f.expires.Equal(roundUp(at)):
+		f.expires = roundUp(at)
+		r.putField(name, f)
 	}
 	return deleted, err
 }
@@ -233,10 +236,10 @@ func (r *row) expireKey(at time.Time) error {
 	if err != nil {
 		return err
 	}
-	if r.Value == nil || r.Expires.Equal(roundUp(at)) && (at.IsZero() || r.hash != nil && at.After(r.began)) { // as in expireField
+	if r.Value == nil || r.Expires.IsZero() && at.IsZero() {
 		return nil
 	}
-	return r.set(r.Value, at)
+	return r.renew(at)
 }
 
 func (r *row) removeKey() (existed bool, _ error) {

@@ -101,7 +101,7 @@ func TestLargeHashesAreNeverAnsweredInPart(t *testing.T) {
 	f := start(t, Options{Hashes: true})
 	f.fill("heavy", 36, make([]byte, 500_000))
 	p, tooLarge := f.dial(), "-"+errHashTooLarge.Error()
-	p.want("HGETALL heavy\nHVALS heavy\nEXPIRE heavy 100\nWATCH heavy\nUNWATCH\nHLEN heavy\nTTL heavy", tooLarge, tooLarge, tooLarge, tooLarge, "+OK", ":36", ":-1")
+	p.want("HGETALL heavy\nHVALS heavy\nWATCH heavy\nUNWATCH\nHLEN heavy\nTTL heavy", tooLarge, tooLarge, tooLarge, "+OK", ":36", ":-1")
 	f.fill("wide", 3, make([]byte, 500_000))
 	p.want("EXPIRE wide 100\nHTTL wide FIELDS 1 f00000\nDEL wide heavy", "-ERR the command must write more...", "*1", ":-1", ":2")
 
@@ -150,4 +150,16 @@ func TestFieldBetweenReadAndSwapGetsTheExpiry(t *testing.T) {
 	p.want("HINCRBY k a 1\nHGET k a", "-OUTCOMEUNKNOWN...", "2")
 	f.on(wire.RPCSelect, func(clienttest.Request) clienttest.Action { return clienttest.Answer(wire.ErrHandlerNotFound) })
 	p.want("EXPIRE k 1\nDEL k", "-ERR --hashes needs nodes...", "-ERR --hashes needs nodes...")
+}
+
+func TestCommandsOnKeysLeaveValuesAtTheNode(t *testing.T) {
+	for _, name := range strings.Fields("exists type ttl del expire persist") {
+		if s := commands[name].needs(nil).selection(); !s.NoValues || len(s.SortKeys) > 0 {
+			t.Errorf("%s selects %+v", name, s)
+		}
+	}
+	p := start(t, Options{Hashes: true}).dial()
+	p.want("SET s value\nHSET h a 1 b 2", "+OK", ":2")
+	p.want("EXISTS s h\nTYPE s\nTYPE h\nEXPIREAT s 3000000000\nEXPIRE h 100\nEXPIRETIME s\nPERSIST h\nTTL h\nGET s\nHGET h b\nDEL s h",
+		":2", "+string", "+hash", ":1", ":1", ":3000000000", ":1", ":-1", "value", "2", ":2")
 }

@@ -151,7 +151,7 @@ func listKeys(ctx context.Context, c *call) error {
 
 func countKeys(ctx context.Context, c *call) error {
 	var n int64
-	for _, err := range c.allKeys(ctx, c.keysLike(nil), "use pegasus kv count") {
+	for _, err := range c.allKeys(ctx, c.keysLike(nil), "use SCAN, or pegasus kv count for the number of rows") {
 		if n++; err != nil {
 			return err
 		}

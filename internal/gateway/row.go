@@ -23,7 +23,8 @@ var errValueTooLarge = errorf("string exceeds maximum allowed size: see limits.w
 type row struct {
 	key []byte // nil until a command names one
 	client.Current
-	changed bool // its string
+	changed  bool // its string
+	assigned bool // the value of its string, and not only the expiry
 	// hash is nil if no fields were read.
 	hash  *hash
 	edits []edit
@@ -48,6 +49,17 @@ func (r *row) set(value []byte, expires time.Time) error {
 	if len(value) > maxCommandBytes {
 		return errValueTooLarge
 	}
+	if value == nil {
+		value = []byte{}
+	}
+	r.assigned = true
+	return r.store(value, expires)
+}
+
+// renew replaces only the expiry of the string.
+func (r *row) renew(expires time.Time) error { return r.store(r.Value, expires) }
+
+func (r *row) store(value []byte, expires time.Time) error {
 	if !expires.Equal(r.Expires) {
 		switch over, err := r.isOver(expires); {
 		case err != nil:
@@ -56,9 +68,6 @@ func (r *row) set(value []byte, expires time.Time) error {
 			r.remove()
 			return nil
 		}
-	}
-	if value == nil {
-		value = []byte{}
 	}
 	r.Value, r.Expires, r.changed = value, roundUp(expires), true
 	return nil

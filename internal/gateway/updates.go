@@ -112,7 +112,7 @@ func (k updatedKey) run(batch []*update) {
 		y, _ := b.ctx.Deadline()
 		return x.Compare(y)
 	})
-	var needs need
+	needs := need{blind: true}
 	for _, u := range batch {
 		needs = needs.and(u.needs)
 	}
@@ -176,11 +176,11 @@ func (k updatedKey) store(ctx context.Context, needs need, change func(*row) err
 			return r.changed, err
 		})
 	}
-	return k.table.UpdateRows(ctx, key, needs.selection(), func(found client.Selected) ([]client.Row, error) {
+	return k.table.UpdateRows(ctx, key, needs.selection(), func(found client.Selected) ([]client.Change, error) {
 		r := rowWithHash(key, needs, found)
 		if err := change(r); err != nil {
 			return nil, err
 		}
-		return r.writes(), nil
+		return r.changes(), nil
 	})
 }

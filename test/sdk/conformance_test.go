@@ -58,6 +58,7 @@ func TestConformance(t *testing.T) {
 	for name, check := range map[string]func(*testing.T, *client.Table){
 		"counters": checkCounters, "ttl": checkTTL, "expired": checkRangeBehindExpired, "range": checkRange,
 		"update": checkUpdate, "pages": checkPages, "update_rows": checkUpdateRows, "hash_keys": checkRowsOfHashKeys,
+		"long_hash_key": checkLongHashKey,
 	} {
 		for kind, c := range both {
 			t.Run(kind+"/"+name, func(t *testing.T) { check(t, create(t, c, name)) })

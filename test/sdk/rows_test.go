@@ -24,11 +24,11 @@ func checkUpdateRows(t *testing.T, table *client.Table) {
 		g.Go(func() (err error) {
 			for i := 0; i < each && err == nil; i++ {
 				attempts := 0
-				err = table.UpdateRows(ctx, b("h"), client.Selection{First: 1000, NoValues: true}, func(found client.Selected) ([]client.Row, error) {
+				err = table.UpdateRows(ctx, b("h"), client.Selection{First: 1000, NoValues: true}, func(found client.Selected) ([]client.Change, error) {
 					if attempts++; attempts > 100 || !found.All {
 						return nil, fmt.Errorf("attempt %d has all rows: %t", attempts, found.All)
 					}
-					return []client.Row{{SortKey: fmt.Appendf(nil, "%d.%d", w, i), Value: b(strconv.Itoa(len(found.Rows)))}}, nil
+					return []client.Change{{SortKey: fmt.Appendf(nil, "%d.%d", w, i), Value: b(strconv.Itoa(len(found.Rows)))}}, nil
 				})
 			}
 			return err
@@ -36,14 +36,23 @@ func checkUpdateRows(t *testing.T, table *client.Table) {
 	}
 	testenv.Must(t, g.Wait())
 	seen := map[string]bool{}
-	testenv.Must(t, table.UpdateRows(ctx, b("h"), client.Selection{First: 1000}, func(found client.Selected) (deletes []client.Row, _ error) {
+	testenv.Must(t, table.UpdateRows(ctx, b("h"), client.Selection{First: 1000}, func(found client.Selected) (deletes []client.Change, _ error) {
 		for _, row := range found.Rows {
-			seen[string(row.Value)], deletes = true, append(deletes, client.Row{SortKey: row.SortKey})
+			seen[string(row.Value)], deletes = true, append(deletes, client.Change{SortKey: row.SortKey})
 		}
-		return append(deletes, client.Row{Value: b(""), Expires: found.Now.Add(time.Hour)}), nil
+		return append(deletes, client.Change{Value: b(""), Expires: found.Now.Add(time.Hour)}), nil
 	}))
 	if left, _ := table.SortKeyCount(ctx, b("h")); len(seen) != writers*each || left != 1 || expiryOf(t, table, "h").IsZero() {
 		t.Errorf("%d different counts, and %d rows left", len(seen), left)
+	}
+	testenv.Must(t, table.MultiSet(ctx, b("renewed"), []client.KeyValue{{Value: b("kept")}}))
+	testenv.Must(t, table.UpdateRows(ctx, b("renewed"), client.Selection{}, func(found client.Selected) ([]client.Change, error) {
+		later := found.Now.Add(time.Hour)
+		return []client.Change{{Expires: later, OnlyExpiry: true}, {SortKey: b("missing"), Expires: later, OnlyExpiry: true}}, nil
+	}))
+	value, _ := table.Get(ctx, b("renewed"), nil)
+	if n, _ := table.SortKeyCount(ctx, b("renewed")); n != 1 || string(value) != "kept" || expiryOf(t, table, "renewed").IsZero() {
+		t.Errorf("%d rows and the value %q after a renewal", n, value)
 	}
 	if err := table.UpdateRows(ctx, nil, client.Selection{}, nil); !errors.Is(err, client.ErrInvalid) {
 		t.Errorf("without a hash key: %v", err)
@@ -76,6 +85,28 @@ func checkRowsOfHashKeys(t *testing.T, table *client.Table) {
 		}
 		if n != 1+i {
 			t.Errorf("%d rows of hash key %d", n, i)
+		}
+	}
+}
+
+// The request is small, but each of its rows repeats the hash key in the log.
+func checkLongHashKey(t *testing.T, table *client.Table) {
+	ctx, long := t.Context(), make([]byte, 60_000)
+	if err := table.MultiSet(ctx, long, numbered(0, 20)); !errors.Is(err, client.ErrTooLarge) {
+		t.Errorf("MultiSet: %v", err)
+	}
+	var batch []client.Row
+	for _, row := range numbered(0, 20) {
+		batch = append(batch, client.Row{HashKey: long, SortKey: row.SortKey, Value: row.Value})
+	}
+	testenv.Must(t, table.BatchSet(ctx, batch))
+	for rows, want := range map[int]error{20: nil, 550: client.ErrTooLarge, 1500: client.ErrTooLarge} {
+		var deletes []client.Mutation
+		for _, row := range numbered(0, rows) {
+			deletes = append(deletes, client.DeleteRow(row.SortKey))
+		}
+		if _, err := table.CheckAndMutate(ctx, long, client.Check{}, deletes); !errors.Is(err, want) || errors.Is(err, client.ErrOutcomeUnknown) {
+			t.Errorf("%d rows: %v", rows, err)
 		}
 	}
 }

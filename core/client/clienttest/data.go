@@ -1,6 +1,7 @@
 package clienttest
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -14,6 +15,9 @@ import (
 
 // maxWriteBytes is a real node's default limit for a write. The fake applies it to all data requests.
 const maxWriteBytes = 1 << 20
+
+// maxEvaluatedBytes is a real node's limit for the rows of a conditional write, each with its hash key.
+const maxEvaluatedBytes = 31 << 20
 
 // maxBatchGetBytes limits the values in one batch_get response, give or take one row. Real nodes
 // return far more.
@@ -101,7 +105,10 @@ func updates[Q, A any, QP message[Q], AP message[A]](f func(kv.Writing, mutation
 		if s := c.table.site; s != nil {
 			site = int(s.ClusterID)
 		}
-		muts, err := f(kv.Writing{Now: c.at.Now, Share: fmt.Sprintf("%d.%d.0", site, c.table.id)}, nil, c, args, answer)
+		muts, err := f(kv.Writing{Now: c.at.Now, Share: fmt.Sprintf("%d.%d.0", site, c.table.id), MaxRenewedBytes: maxWriteBytes}, nil, c, args, answer)
+		if bytesOf(muts) > maxEvaluatedBytes {
+			return errTooLarge
+		}
 		c.cluster.writes++
 		c.apply(muts, hlc.NewTimetag(c.cluster.writes, 1, false))
 		return err
@@ -117,8 +124,20 @@ func updates[Q, A any, QP message[Q], AP message[A]](f func(kv.Writing, mutation
 // writes returns the handler of a blind write.
 func writes[Q, A any, QP message[Q], AP message[A]](f func(kv.Writing, mutations, QP, AP) mutations) dataHandler {
 	return updates(func(w kv.Writing, dst mutations, _ kv.Reader, args QP, answer AP) (mutations, error) {
-		return f(w, dst, args, answer), nil
+		if dst = f(w, dst, args, answer); bytesOf(dst) > maxWriteBytes {
+			return nil, errTooLarge
+		}
+		return dst, nil
 	})
+}
+
+var errTooLarge = errors.New("the write is too large")
+
+func bytesOf(muts mutations) (size int) {
+	for i := range muts {
+		size += len(muts[i].Key) + len(muts[i].Value)
+	}
+	return size
 }
 
 var dataHandlers = map[string]dataHandler{

@@ -17,6 +17,9 @@ import (
 // and must get the same answer, so the limits are counts and not times.
 const maxSkipped = 4 * wire.MaxSelectedRows
 
+// maxLookedUpBytes bounds the hash key times the named rows, and so the time under that latch.
+const maxLookedUpBytes = 2 * wire.MaxSelectedBytes
+
 // errOverLimit is StatusIncomplete.
 var errOverLimit = errors.New("the selection is over a limit")
 
@@ -25,9 +28,11 @@ type selection struct {
 	req    *wire.SelectRequest
 	now    uint32
 	hidden *Hidden
-	named  [][]byte // ascending: those that were not looked for yet
-	sum    xxhash.Digest
-	bytes  int // taken so far
+	named  [][]byte // ascending
+	// sum is that of the rows' hashes, so that it does not matter whether a row was named or among the first.
+	sum       uint64
+	bytes     int  // taken so far
+	permanent bool // a row without an expiry was taken
 	// resp is nil for a swap, which needs only the version.
 	resp    *wire.SelectResponse
 	onLarge func() bool // see Reading
@@ -40,12 +45,13 @@ func (at Reading) Select(r Reader, rows Rows, req *wire.SelectRequest, resp *wir
 	if resp.Version, resp.Error, err = s.run(r, rows); resp.Error != wire.StatusOK {
 		*resp = wire.SelectResponse{Error: resp.Error}
 	}
+	slices.SortFunc(resp.Rows, func(a, b wire.SelectedRow) int { return bytes.Compare(a.SortKey, b.SortKey) })
 	return err
 }
 
 // SwapRows resolves SWAP_ROWS, but for the time and the ticket. r and rows are as for Select.
 func (w Writing) SwapRows(dst []mutation.Mutation, r Reader, rows Rows, req *wire.SwapRowsRequest, resp *wire.VersionResponse) (_ []mutation.Mutation, err error) {
-	if !validMutates(req.Changes) {
+	if !validMutates(req.Changes) && (len(req.Changes) > 0 || len(req.Renewals) == 0) {
 		resp.Error = wire.StatusInvalidArgument
 		return dst, nil
 	}
@@ -57,28 +63,35 @@ func (w Writing) SwapRows(dst []mutation.Mutation, r Reader, rows Rows, req *wir
 	if resp.Error != wire.StatusOK {
 		return dst, err
 	}
-	last := newLastPerKey(dst, len(req.Changes))
+	last := newLastPerKey(dst, len(req.Renewals)+len(req.Changes))
+	if resp.Error, err = w.renew(&last, r, req.Select.HashKey, req.Renewals); resp.Error != wire.StatusOK {
+		return dst, err
+	}
 	for i := range req.Changes {
-		m := w.mutate(req.Select.HashKey, &req.Changes[i])
-		if resp.Error, err = w.checkLoad(r, &m); resp.Error != wire.StatusOK {
-			return dst, err
-		}
-		last.add(m)
+		last.add(w.mutate(req.Select.HashKey, &req.Changes[i]))
 	}
 	return last.muts, nil
 }
 
-// checkLoad refuses to change only the expiry of a row that a bulk load may replace. The row would become newer
-// than the load's, so its old value would win.
-func (w Writing) checkLoad(r Reader, m *mutation.Mutation) (status int32, _ error) {
-	if w.Loading == 0 || m.Op != mutation.OpPut {
-		return wire.StatusOK, nil
-	}
-	switch v, found, err := live(r, m.Key, w.Now, nil); {
-	case err != nil:
-		return wire.StatusIOError, err
-	case found && v.Timetag < w.Loading && v.ExpireTS != m.ExpireTS && bytes.Equal(v.Data, m.Value):
-		return wire.StatusBusy, nil
+// renew writes rows again with new expiries. It refuses a row that a bulk load may replace: the row would become
+// newer than the load's, so its old value would win.
+func (w Writing) renew(into *lastPerKey, r Reader, hashKey []byte, renewals []wire.Mutate) (status int32, _ error) {
+	size := 0
+	for i := range renewals {
+		key := keys.Encode(hashKey, renewals[i].SortKey)
+		v, found, err := live(r, key, w.Now, nil)
+		m := w.put(key, v.Data, uint32(renewals[i].SetExpireTSSeconds))
+		switch size += len(renewals[i].SortKey) + len(v.Data); {
+		case err != nil:
+			return wire.StatusIOError, err
+		case size > w.MaxRenewedBytes:
+			return wire.StatusIncomplete, nil
+		case !found || v.ExpireTS == m.ExpireTS:
+		case v.Timetag < w.Loading:
+			return wire.StatusBusy, nil
+		default:
+			into.add(m)
+		}
 	}
 	return wire.StatusOK, nil
 }
@@ -87,14 +100,12 @@ func (s *selection) run(r Reader, rows Rows) (version int64, status int32, err e
 	if len(s.req.HashKey) == 0 || keys.CheckHashKey(s.req.HashKey) != nil || s.req.First < 0 {
 		return 0, wire.StatusInvalidArgument, nil
 	}
-	s.sum.Reset()
-	s.named = slices.CompactFunc(slices.SortedFunc(slices.Values(s.req.SortKeys), bytes.Compare), bytes.Equal)
+	s.named = slices.Clone(s.req.SortKeys)
+	slices.SortFunc(s.named, bytes.Compare)
+	s.named = slices.CompactFunc(s.named, bytes.Equal)
 	more := true
-	if s.req.First > 0 {
+	if err = s.takeNamed(r); err == nil && s.req.First > 0 && !s.satisfied() {
 		more, err = s.takeFirst(rows)
-	}
-	if more && err == nil {
-		err = s.takeNamed(r)
 	}
 	switch {
 	case errors.Is(err, errOverLimit):
@@ -106,12 +117,34 @@ func (s *selection) run(r Reader, rows Rows) (version int64, status int32, err e
 		s.resp.More = more
 	}
 	if more {
-		return ^int64(s.sum.Sum64()), wire.StatusOK, nil
+		return ^int64(s.sum), wire.StatusOK, nil
 	}
-	return int64(s.sum.Sum64()), wire.StatusOK, nil
+	return int64(s.sum), wire.StatusOK, nil
 }
 
-// takeFirst walks over the first rows, and reports whether another follows them.
+func (s *selection) satisfied() bool { return s.req.UntilPermanent && s.permanent }
+
+func (s *selection) takeNamed(r Reader) error {
+	if len(s.named) > maxLookedUpBytes/len(s.req.HashKey) {
+		return errOverLimit
+	}
+	var key []byte
+	for _, sortKey := range s.named {
+		key = keys.AppendKey(key[:0], s.req.HashKey, sortKey)
+		v, found, err := live(r, key, s.now, s.hidden)
+		if found && s.bytes > wire.MaxSelectedBytes {
+			err = errOverLimit
+		} else if found {
+			err = s.take(sortKey, v, true)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// takeFirst walks over the first rows, and reports whether others may follow them.
 func (s *selection) takeFirst(rows Rows) (more bool, err error) {
 	lower, upper := keys.HashKeyBounds(s.req.HashKey)
 	it, err := rows.Iter(lower, upper)
@@ -119,7 +152,7 @@ func (s *selection) takeFirst(rows Rows) (more bool, err error) {
 		return false, err
 	}
 	defer func() { err = errors.Join(err, it.Error(), it.Close()) }()
-	left, skipped := min(s.req.First, wire.MaxSelectedRows), 0
+	left, skipped, limit := min(s.req.First, wire.MaxSelectedRows), 0, s.bytes+wire.MaxSelectedBytes
 	for ok := it.SeekGE(lower); ok; ok = it.Next() {
 		v, err := it.Value()
 		switch {
@@ -130,42 +163,19 @@ func (s *selection) takeFirst(rows Rows) (more bool, err error) {
 				return false, errOverLimit
 			}
 			continue
-		case left == 0 || s.bytes > wire.MaxSelectedBytes:
+		case left == 0 || s.bytes > limit:
 			return true, nil
 		}
+		left--
 		sortKey := it.Key()[len(lower):]
-		at, named := slices.BinarySearchFunc(s.named, sortKey, bytes.Compare)
-		if named {
-			at++
+		if _, named := slices.BinarySearchFunc(s.named, sortKey, bytes.Compare); named {
+			continue
 		}
-		s.named = s.named[at:]
-		if err := s.take(sortKey, v, named || !s.req.NoValues); err != nil {
-			return false, err
-		}
-		if left--; s.resp != nil {
-			s.resp.First++
+		if err := s.take(sortKey, v, !s.req.NoValues); err != nil || s.satisfied() {
+			return true, err
 		}
 	}
 	return false, nil
-}
-
-// takeNamed looks up the named rows that are behind the first ones.
-func (s *selection) takeNamed(r Reader) error {
-	var key []byte
-	limit := s.bytes + wire.MaxSelectedBytes
-	for _, sortKey := range s.named {
-		key = keys.AppendKey(key[:0], s.req.HashKey, sortKey)
-		v, found, err := live(r, key, s.now, s.hidden)
-		if found && s.bytes > limit {
-			err = errOverLimit
-		} else if found {
-			err = s.take(sortKey, v, true)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // take adds a row to the version and the answer.
@@ -178,9 +188,12 @@ func (s *selection) take(sortKey []byte, v mutation.Value, withValue bool) error
 	binary.BigEndian.PutUint32(head[4:], v.ExpireTS)
 	binary.BigEndian.PutUint64(head[8:], uint64(len(v.Data)))
 	binary.BigEndian.PutUint64(head[16:], uint64(v.Timetag))
+	var digest xxhash.Digest
+	digest.Reset()
 	for _, part := range [][]byte{head[:], sortKey, v.Data} {
-		_, _ = s.sum.Write(part) // never fails
+		_, _ = digest.Write(part) // never fails
 	}
+	s.sum, s.permanent = s.sum+digest.Sum64(), s.permanent || v.ExpireTS == 0
 	if s.resp != nil {
 		s.resp.Rows = append(s.resp.Rows, wire.SelectedRow{
 			SortKey: bytes.Clone(sortKey), Value: bytes.Clone(v.Data), ExpireTSSeconds: int32(v.ExpireTS), HasValue: withValue,

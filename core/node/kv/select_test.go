@@ -41,24 +41,35 @@ func hashKeyIn(states string) *memory {
 // expected describes the answer to a request, without the code under test.
 func expected(states string, req *wire.SelectRequest) string {
 	var rows []string
-	first, more := 0, req.First == 0
+	named := func(sortKey string) bool {
+		return slices.ContainsFunc(req.SortKeys, func(k []byte) bool { return string(k) == sortKey })
+	}
+	left := req.First
+	for i, sortKey := range selectable {
+		if req.UntilPermanent && named(sortKey) && strings.Contains("12", states[i:i+1]) {
+			left = 0
+		}
+	}
+	more := left == 0
 	for i, sortKey := range selectable {
 		value := map[byte]string{'1': "1", '2': "2", 'e': "1"}[states[i]]
 		if value == "" {
 			continue
 		}
-		named := slices.ContainsFunc(req.SortKeys, func(k []byte) bool { return string(k) == sortKey })
-		if first < int(req.First) {
-			first++
-		} else if more = true; !named {
+		if left > 0 {
+			left--
+		} else if more = true; !named(sortKey) {
 			continue
 		}
-		if !named && req.NoValues {
+		if req.UntilPermanent && states[i] != 'e' {
+			left, more = 0, true
+		}
+		if !named(sortKey) && req.NoValues {
 			value = "?"
 		}
 		rows = append(rows, fmt.Sprint(sortKey, "=", value, states[i] == 'e'))
 	}
-	return fmt.Sprint(rows, first, more)
+	return fmt.Sprint(rows, more)
 }
 
 func described(resp *wire.SelectResponse) string {
@@ -69,14 +80,14 @@ func described(resp *wire.SelectResponse) string {
 		}
 		rows = append(rows, fmt.Sprint(string(r.SortKey), "=", string(r.Value), r.ExpireTSSeconds != 0))
 	}
-	return fmt.Sprint(rows, resp.First, resp.More)
+	return fmt.Sprint(rows, resp.More)
 }
 
 // For every state of three rows and every request, a swap succeeds exactly if the answer is the same.
 func TestEverySelection(t *testing.T) {
 	const kinds = "-dx12e"
-	for n := range 8 * 4 * 2 {
-		req := wire.SelectRequest{HashKey: []byte("h"), First: int32(n / 8 % 4), NoValues: n >= 32}
+	for n := range 8 * 4 * 2 * 2 {
+		req := wire.SelectRequest{HashKey: []byte("h"), First: int32(n / 8 % 4), NoValues: n/32%2 == 1, UntilPermanent: n >= 64}
 		for i, sortKey := range slices.Backward(selectable) {
 			if n>>i&1 == 1 {
 				req.SortKeys = append(req.SortKeys, []byte(sortKey), []byte(sortKey))
@@ -140,29 +151,44 @@ func TestSelectionLimits(t *testing.T) {
 	}
 }
 
-func TestNewExpiryDoesNotHideALoad(t *testing.T) {
+func TestRenewals(t *testing.T) {
 	m := new(memory)
 	m.put("h", "old", "1", 0)
 	m.tags = 10
-	m.put("h", "new", "1", 0)
+	m.put("h", "new", "2", 0)
+	m.put("h", "large", "12345678", 0)
+	m.put("h", "expired", "3", selectedAt)
+	load := hlc.NewTimetag(5, 1, false)
 	for _, c := range []struct {
-		sortKey, value string
-		expires        int32
-		want           int32
+		sortKey string
+		expires int32
+		w       Writing
+		want    string // status, then each written value and expiry
 	}{
-		{"old", "1", 500, wire.StatusBusy}, {"old", "1", 0, wire.StatusOK}, {"old", "2", 500, wire.StatusOK},
-		{"new", "1", 500, wire.StatusOK}, {"none", "", 500, wire.StatusOK},
+		{"old", 500, Writing{}, "0 1 500"},
+		{"old", 0, Writing{DefaultTTLSeconds: 7}, "0 1 107"},
+		{"old", 500, Writing{Loading: load}, "11"},
+		{"old", 0, Writing{Loading: load, DefaultTTLSeconds: 7}, "11"},
+		{"old", 0, Writing{Loading: load}, "0"},
+		{"new", 500, Writing{Loading: load}, "0 2 500"},
+		{"none", 500, Writing{Loading: load}, "0"},
+		{"expired", 500, Writing{}, "0"},
+		{"large", 500, Writing{}, "7"},
 	} {
-		req := wire.SwapRowsRequest{Select: wire.SelectRequest{HashKey: []byte("h")}, Changes: []wire.Mutate{
-			{SortKey: []byte("other")}, {SortKey: []byte(c.sortKey), Value: []byte(c.value), SetExpireTSSeconds: c.expires},
-		}}
+		req := wire.SwapRowsRequest{
+			Select: wire.SelectRequest{HashKey: []byte("h")}, Renewals: []wire.Mutate{{SortKey: []byte(c.sortKey), SetExpireTSSeconds: c.expires}},
+		}
 		var read wire.SelectResponse
 		var resp wire.VersionResponse
 		err := (Reading{}).Select(m, m, &req.Select, &read)
-		req.Version = read.Version
-		muts, other := Writing{Loading: hlc.NewTimetag(5, 1, false)}.SwapRows(nil, m, m, &req, &resp)
-		if resp.Error != c.want || (len(muts) == 2) != (c.want == wire.StatusOK) || errors.Join(err, other) != nil {
-			t.Errorf("%+v: status %d, %d mutations, %v, %v", c, resp.Error, len(muts), err, other)
+		req.Version, c.w.Now, c.w.MaxRenewedBytes = read.Version, selectedAt, 10
+		muts, other := c.w.SwapRows(nil, m, m, &req, &resp)
+		got := fmt.Sprint(resp.Error)
+		for _, m := range muts {
+			got += fmt.Sprintf(" %s %d", m.Value, m.ExpireTS)
+		}
+		if got != c.want || errors.Join(err, other) != nil {
+			t.Errorf("%+v: %s, %v, %v", c, got, err, other)
 		}
 	}
 }

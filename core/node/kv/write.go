@@ -17,6 +17,8 @@ type Writing struct {
 	DefaultTTLSeconds uint32 // of the table, 0 = none
 	// Loading is the timetag of a running bulk load, which may replace the rows with lower ones; 0 = none.
 	Loading hlc.Timetag
+	// MaxRenewedBytes bounds the stored rows that one request writes again.
+	MaxRenewedBytes int
 }
 
 // expiry is the expiry time that a row is stored with, where the request asks for asked (0 = never).

@@ -271,6 +271,7 @@ struct SelectRequest {
   2: list<blob> SortKeys // rows to read
   3: i32 First // so many of the first rows are read too
   4: bool NoValues // of those first rows, unless SortKeys names them
+  5: bool UntilPermanent // the first rows end once a row without an expiry was read, even a named one
 }
 
 // SelectedRow is a row that SELECT has found.
@@ -285,10 +286,9 @@ struct SelectedRow {
 struct SelectResponse {
   1: i32 Error
   2: list<SelectedRow> Rows // ascending
-  3: i32 First // how many of Rows are the first of the hash key
-  4: bool More // the hash key may have rows behind those first ones
-  5: i64 Version // changes with the above, and with each write to a row whose value was read
-  6: i64 NowMicros // since 1970, by the leader's clock
+  3: bool More // the hash key may have other rows
+  4: i64 Version // changes with the above, and with each write to a row whose value was read
+  5: i64 NowMicros // since 1970, by the leader's clock
 }
 
 // SwapRowsRequest is the argument of SWAP_ROWS, which changes rows if a SELECT still gives a version.
@@ -297,6 +297,7 @@ struct SwapRowsRequest {
   2: i64 Version
   3: list<Mutate> Changes
   4: i64 Ticket // as in SwapRequest
+  5: list<Mutate> Renewals // rows that keep their values, and only get SetExpireTSSeconds
 }
 
 // PageRequest is the argument of SCAN_PAGE.
