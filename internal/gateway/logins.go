@@ -91,6 +91,11 @@ func (l *logins) leave(in *login) {
 }
 
 func (l *logins) open(ctx context.Context, hash string, options client.Options) (*login, error) {
+	if _, has := ctx.Deadline(); !has {
+		var cancel func()
+		ctx, cancel = context.WithTimeout(ctx, options.Timeout)
+		defer cancel()
+	}
 	if err := l.opening.Acquire(ctx, 1); err != nil {
 		return nil, redisError("UNAVAILABLE too many logins are waiting for the cluster")
 	}

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"net/http"
 	"os/exec"
 	"path/filepath"
 	"strconv"
@@ -128,6 +127,8 @@ func BenchmarkHashes(b *testing.B) {
 	r := goRedis(b, goredis.Options{Addr: addr, PoolSize: 64})
 	ctx, value := context.Background(), strings.Repeat("v", 100)
 	key := func(kind string, n int64) string { return kind + strconv.FormatInt(n%benchKeys, 10) }
+	var made atomic.Int64
+	fresh := func() string { return "new" + strconv.FormatInt(made.Add(1), 10) }
 	var rows []client.Row
 	for n := range int64(benchKeys) {
 		rows = append(rows, client.Row{HashKey: []byte(key("s", n)), Value: []byte(value)})
@@ -142,6 +143,10 @@ func BenchmarkHashes(b *testing.B) {
 	}{
 		{"hset", func(n int64) []any { return []any{"set", key("s", n), value} }, func(n int64) []any { return []any{"hset", key("h", n), "b", value} }},
 		{"hget", func(n int64) []any { return []any{"get", key("s", n)} }, func(n int64) []any { return []any{"hget", key("h", n), "b"} }},
+		{
+			"hset-new", func(n int64) []any { return []any{"set", key("s", n) + fresh(), value} },
+			func(n int64) []any { return []any{"hset", key("h", n), fresh(), value} },
+		},
 	} {
 		for _, load := range [][2]int64{{64, 1}, {16, 16}} {
 			send := func(command func(n int64) []any) func(n int64) error {
@@ -203,7 +208,8 @@ func BenchmarkHTTP(b *testing.B) {
 	})
 }
 
-// connections are idle ones to an HTTP server. An http.Client would take as much CPU as the server that it measures.
+// connections are idle ones to an HTTP server. The clients of net/http would take much of the CPU of the
+// server that they measure.
 type connections chan *bufio.ReadWriter
 
 func dialHTTP(b *testing.B, addr string) connections {
@@ -225,13 +231,19 @@ func (idle connections) send(request, body, want string) error {
 	if err := conn.Flush(); err != nil {
 		return err
 	}
-	resp, err := http.ReadResponse(conn.Reader, nil)
+	line, err := conn.ReadSlice('\n')
+	succeeded, length := bytes.HasPrefix(line, []byte("HTTP/1.1 2")), 0
+	for ; err == nil && len(line) > len("\r\n"); line, err = conn.ReadSlice('\n') {
+		if digits, is := bytes.CutPrefix(line, []byte("Content-Length: ")); is {
+			length, _ = strconv.Atoi(string(bytes.TrimSpace(digits)))
+		}
+	}
 	if err != nil {
 		return err
 	}
-	text, err := io.ReadAll(resp.Body)
-	if resp.StatusCode >= 300 || !bytes.Contains(text, []byte(want)) {
-		return fmt.Errorf("%s: %s: %s", request, resp.Status, text)
+	text := make([]byte, length)
+	if _, err = io.ReadFull(conn, text); err == nil && (!succeeded || !bytes.Contains(text, []byte(want))) {
+		return fmt.Errorf("%s: %s", request, text)
 	}
 	return err
 }

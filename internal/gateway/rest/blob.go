@@ -5,7 +5,9 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"regexp"
+	"slices"
 	"unicode/utf8"
 )
 
@@ -73,5 +75,38 @@ func decodeStrictly(raw []byte, into any) error {
 	if len(bytes.TrimSpace(raw[d.InputOffset():])) > 0 {
 		return errors.New("there is more after the first JSON value")
 	}
+	return checkNames(raw)
+}
+
+// checkNames refuses the names in valid JSON that encoding/json would merge with others: those that repeat, or
+// are not in lower case.
+func checkNames(raw []byte) error {
+	var objects [][]string // the names so far, of each open object
+	var text []byte        // the last string, with its quotes
+	for i := 0; i < len(raw); i++ {
+		switch raw[i] {
+		case '{':
+			objects = append(objects, nil)
+		case '}':
+			objects = objects[:len(objects)-1]
+		case '"':
+			start := i
+			for i++; raw[i] != '"'; i++ {
+				if raw[i] == '\\' {
+					i++
+				}
+			}
+			text = raw[start : i+1]
+		case ':':
+			var name string
+			seen := &objects[len(objects)-1]
+			if json.Unmarshal(text, &name) != nil || !plainName.MatchString(name) || slices.Contains(*seen, name) {
+				return fmt.Errorf("field %.40s is repeated, or not in lower case", text)
+			}
+			*seen = append(*seen, name)
+		}
+	}
 	return nil
 }
+
+var plainName = regexp.MustCompile(`^[a-z0-9_]+$`)

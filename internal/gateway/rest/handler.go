@@ -37,7 +37,7 @@ type Options struct {
 	Table func(ctx context.Context, token string) (_ *client.Table, release func(), _ error)
 	// Anonymous is set if Table needs no token.
 	Anonymous bool
-	// Timeout bounds the work for a request, without the transfer of its bodies.
+	// Timeout bounds the work for a request, without the transfer of its bodies. It is that of the tables' clients.
 	Timeout time.Duration
 	// Observe hears of each request. code is that of the error, or "ok".
 	Observe func(operation, code string, err error)
@@ -117,7 +117,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h.Observe(op.name, string(result), err)
 	maps.Copy(c.header, inertHeader)
 	if c.answer != nil {
-		c.header.Set("Content-Length", strconv.Itoa(len(c.answer)))
+		c.header["Content-Length"] = []string{strconv.Itoa(len(c.answer))}
 	}
 	w.WriteHeader(c.status)
 	_, _ = w.Write(c.answer) // nobody is left to tell
@@ -144,21 +144,22 @@ func (h *handler) run(w http.ResponseWriter, c *call, op operation) (err error) 
 	}
 	// A client that hangs up cancels nothing, which would make the outcome of its write unknown.
 	base := context.WithoutCancel(c.request.Context())
-	ctx, cancel := context.WithTimeout(base, h.Timeout)
-	defer cancel()
-	table, release, err := h.Table(ctx, bearer(c.request))
+	began := time.Now()
+	table, release, err := h.Table(base, bearer(c.request))
 	if err != nil {
 		return untouched(err)
 	}
 	defer release()
-	if c.ctx, c.table = ctx, table; c.request.ContentLength != 0 {
-		deadline, _ := ctx.Deadline()
-		left := time.Until(deadline)
+	spent := time.Since(began)
+	if c.ctx, c.table = base, table; c.request.ContentLength != 0 {
 		if err := h.readBody(w, c); err != nil {
 			return err
 		}
-		c.ctx, cancel = context.WithTimeout(base, left)
+	}
+	if op.kind != readsRow || spent > h.Timeout/100 { // otherwise the timeout of its one call does the same for less
+		ctx, cancel := context.WithTimeout(base, h.Timeout-spent)
 		defer cancel()
+		c.ctx = ctx
 	}
 	if op.kind == readsRows {
 		if h.readers.Acquire(c.ctx, 1) != nil {

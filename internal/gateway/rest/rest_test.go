@@ -202,6 +202,13 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 		`{"hash_key":"a","by":1.5}`, `{"hash_key":"a","by":9223372036854775808}`, `{"hash_key":"a","ttl":-1}`} {
 		f.want("POST increment", body, 400, `"invalid"`)
 	}
+	for _, body := range []string{
+		`{"hash_key": "a", "hash_key": "b"}`, `{"hash_key": "a", "hash\u005fkey": "b"}`, `{"Hash_Key": "a"}`,
+		`{"hash_key": "a", "rows": [{"value": "1"}, {"value": "1", "value": "2"}]}`,
+	} {
+		f.want("POST rows/put", body, 400, "is repeated, or not in lower case")
+	}
+	f.want("POST rows/get", `{"hash_key": "{\"a\":1,\"a\":\\", "sort_keys": ["}:"]}`, 200, "rows")
 	f.want("POST rows/put", `{"hash_key":"a","rows":[{"sort_key":"a","value":"v"},{"sort_key":"b"}]}`, 400, "rows[1]")
 	f.want("POST rows/get", `{"hash_key":"a","sort_keys":[]}`, 400, "sort_keys")
 	f.want("POST range", `{"hash_key":"a","limit":1001}`, 400, "limit")

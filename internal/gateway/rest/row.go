@@ -34,32 +34,47 @@ type rowQuery struct {
 	ttl              time.Duration
 }
 
+var rowParameters = [...]string{"hash_key", "sort_key", "ttl"}
+
 func (c *call) rowQuery() (q rowQuery, err error) {
-	values, err := url.ParseQuery(c.request.URL.RawQuery)
-	if err != nil {
-		return q, fail(codeInvalid, "%.200v: percent-encode the keys", err)
+	names, values := rowParameters[:], [len(rowParameters)]optional[string]{}
+	if c.request.Method != http.MethodPut {
+		names = names[:2]
 	}
-	names := []string{"hash_key", "sort_key"}
-	if c.request.Method == http.MethodPut {
-		names = append(names, "ttl")
+	if err := parseQuery(c.request.URL.RawQuery, names, values[:]); err != nil {
+		return q, err
 	}
-	for name, list := range values {
-		if !slices.Contains(names, name) || len(list) > 1 {
-			return q, fail(codeInvalid, "parameter %.100q is unknown or repeated: use %s, and percent-encode the keys", name, strings.Join(names, ", "))
-		}
-	}
-	if !values.Has("hash_key") {
+	hashKey, sortKey, lifetime := values[0], values[1], values[2]
+	if !hashKey.given {
 		return q, errNoHashKey
 	}
-	if q.hashKey, q.sortKey = []byte(values.Get("hash_key")), []byte(values.Get("sort_key")); !values.Has("ttl") {
+	if q.hashKey, q.sortKey = []byte(hashKey.value), []byte(sortKey.value); !lifetime.given {
 		return q, nil
 	}
-	seconds, err := strconv.ParseInt(values.Get("ttl"), 10, 64)
+	seconds, err := strconv.ParseInt(lifetime.value, 10, 64)
 	if err != nil {
-		return q, fail(codeInvalid, "ttl %.40q: want whole seconds", values.Get("ttl"))
+		return q, fail(codeInvalid, "ttl %.40q: want whole seconds", lifetime.value)
 	}
 	q.ttl, err = durationOf(ttl{integer(seconds), true})
 	return q, err
+}
+
+// parseQuery gives each of names its value. It refuses a semicolon, which some proxies take for a separator.
+func parseQuery(query string, names []string, values []optional[string]) error {
+	for pair := range strings.FieldsFuncSeq(query, func(r rune) bool { return r == '&' }) {
+		name, value, _ := strings.Cut(pair, "=")
+		name, badName := url.QueryUnescape(name)
+		value, badValue := url.QueryUnescape(value)
+		at := slices.Index(names, name)
+		switch {
+		case badName != nil || badValue != nil || strings.Contains(pair, ";"):
+			return fail(codeInvalid, "%.100q has a semicolon or a bad escape: percent-encode the keys", pair)
+		case at < 0 || values[at].given:
+			return fail(codeInvalid, "parameter %.100q is unknown or repeated: use %s, and percent-encode the keys", name, strings.Join(names, ", "))
+		}
+		values[at] = optional[string]{value, true}
+	}
+	return nil
 }
 
 var (
@@ -74,7 +89,7 @@ type condition struct{ match, noneMatch []string }
 
 func conditionOf(r *http.Request) condition {
 	tags := func(header string) (list []string) {
-		for _, line := range r.Header.Values(header) {
+		for _, line := range r.Header[header] {
 			for tag := range strings.SplitSeq(line, ",") {
 				list = append(list, strings.TrimSpace(tag))
 			}
@@ -122,6 +137,8 @@ func (c *call) conditionalQuery() (rowQuery, condition, error) {
 	return q, k, err
 }
 
+var octetStream, attachment = []string{"application/octet-stream"}, []string{"attachment"}
+
 func getRow(c *call) error {
 	q, k, err := c.conditionalQuery()
 	if err != nil {
@@ -151,8 +168,7 @@ func getRow(c *call) error {
 		c.header.Set(expiresHeader, strconv.FormatInt(row.Expires.Unix(), 10))
 	}
 	if c.status = http.StatusNotModified; !k.excludes(&row) {
-		c.header.Set("Content-Type", "application/octet-stream") // (H3)
-		c.header.Set("Content-Disposition", "attachment")
+		c.header["Content-Type"], c.header["Content-Disposition"] = octetStream, attachment // (H3)
 		c.status, c.answer = http.StatusOK, row.Value
 	}
 	return nil
