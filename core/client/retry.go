@@ -100,7 +100,7 @@ var rules = map[Code]rule{
 
 	// Retrying does not help.
 	Code(wire.ErrDiskInsufficient):  {notDone, false, never, ErrDiskFull, "free space or add nodes"},
-	Code(wire.ErrInvalidData):       {notDone, false, never, ErrTooLarge, "split the request: the default limit of a write is 1 MiB"},
+	Code(wire.ErrInvalidData):       {notDone, false, never, ErrTooLarge, "split the request: the default limit of a write is 1 MiB, with the hash key for each row"},
 	CodeTooLarge:                    {notDone, false, never, ErrTooLarge, "split the request"},
 	Code(wire.ErrInvalidParameters): {notDone, false, never, ErrInvalid, ""},
 	Code(wire.ErrOperationDisabled): {notDone, false, never, ErrDisabled, "is the table the target of a link, being loaded, or without its write lease? see pegasus cluster health"},

@@ -115,7 +115,8 @@ func (t *Table) prepareSwapRows(ctx context.Context, deadline time.Time, op stri
 	}
 	if resp.Error == wire.StatusIncomplete {
 		return 0, t.refused(q, statusCode(resp.Error), ErrTooLarge,
-			"the named rows exceed 16 MiB, or too many deleted and expired rows still await their removal: select fewer, or scan")
+			"the named rows exceed 16 MiB, or 32 MiB with the hash key for each, or the read took too long, "+
+				"or too many deleted and expired rows still await their removal: name fewer rows, or scan")
 	}
 	if err := t.status(q, resp.Error); err != nil {
 		return 0, err

@@ -76,7 +76,7 @@ func explainSize(err error) string {
 	if failed, _ := errors.AsType[*client.Error](err); failed.Code != client.Code(wire.ErrInvalidData) && failed.Code != client.CodeTooLarge {
 		return "the command must read too much at once: " + failed.Hint
 	}
-	return "the command must write more than limits.write_request_bytes at once (1 MiB by default): " +
+	return "the command must write more than limits.write_request_bytes at once (1 MiB by default), or 31 MiB with the key for each field: " +
 		"write fewer or smaller fields, or instead of DEL and EXPIRE, use HSCAN with HDEL and HEXPIRE"
 }
 

@@ -163,3 +163,11 @@ func TestCommandsOnKeysLeaveValuesAtTheNode(t *testing.T) {
 	p.want("EXISTS s h\nTYPE s\nTYPE h\nEXPIREAT s 3000000000\nEXPIRE h 100\nEXPIRETIME s\nPERSIST h\nTTL h\nGET s\nHGET h b\nDEL s h",
 		":2", "+string", "+hash", ":1", ":1", ":3000000000", ":1", ":-1", "value", "2", ":2")
 }
+
+func TestLongKeyHasFewFields(t *testing.T) {
+	f, key := start(t, Options{Hashes: true}), strings.Repeat("k", 65534)
+	f.fill(key, 15, nil)
+	p, refusal := f.dial(), "-ERR a key of 65534 bytes can have 16 fields..."
+	p.want(encode("HSET", key, "a", "1", "b", "1")+encode("HSET", key, "a", "1")+encode("HINCRBY", key, "b", "1"), refusal, ":1", refusal)
+	p.want(encode("HINCRBY", key, "a", "1")+encode("EXPIRE", key, "100")+encode("HLEN", key)+encode("DEL", key), ":2", ":1", ":16", ":1")
+}

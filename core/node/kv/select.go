@@ -14,7 +14,7 @@ import (
 )
 
 // maxSkipped tombstones and expired rows fail a selection. A swap repeats the selection under a latch,
-// and must get the same answer, so the limits are counts and not times.
+// and must get the same answer, so only counts may shorten an answer.
 const maxSkipped = 4 * wire.MaxSelectedRows
 
 // maxLookedUpBytes bounds the hash key times the named rows, and so the time under that latch.
@@ -36,12 +36,13 @@ type selection struct {
 	// resp is nil for a swap, which needs only the version.
 	resp    *wire.SelectResponse
 	onLarge func() bool // see Reading
+	clock   budget      // only its time counts. A swap has none: its client has just got the selection in time
 }
 
 // Select answers SELECT, but for the time. r and rows show the same state; rows is used only if the
 // request asks for first rows.
 func (at Reading) Select(r Reader, rows Rows, req *wire.SelectRequest, resp *wire.SelectResponse) (err error) {
-	s := selection{req: req, now: at.Now, hidden: at.Hidden, resp: resp, onLarge: at.OnLarge}
+	s := selection{req: req, now: at.Now, hidden: at.Hidden, resp: resp, onLarge: at.OnLarge, clock: *newBudget(at, 0)}
 	if resp.Version, resp.Error, err = s.run(r, rows); resp.Error != wire.StatusOK {
 		*resp = wire.SelectResponse{Error: resp.Error}
 	}
@@ -132,7 +133,7 @@ func (s *selection) takeNamed(r Reader) error {
 	for _, sortKey := range s.named {
 		key = keys.AppendKey(key[:0], s.req.HashKey, sortKey)
 		v, found, err := live(r, key, s.now, s.hidden)
-		if found && s.bytes > wire.MaxSelectedBytes {
+		if found && s.bytes > wire.MaxSelectedBytes || err == nil && s.clock.timeUp() {
 			err = errOverLimit
 		} else if found {
 			err = s.take(sortKey, v, true)
@@ -158,6 +159,8 @@ func (s *selection) takeFirst(rows Rows) (more bool, err error) {
 		switch {
 		case err != nil:
 			return false, err
+		case s.clock.timeUp():
+			return false, errOverLimit
 		case v.Timetag.Deleted() || s.hidden.expired(v.ExpireTS, s.now):
 			if skipped++; skipped > maxSkipped {
 				return false, errOverLimit

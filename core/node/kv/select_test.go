@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -189,6 +190,22 @@ func TestRenewals(t *testing.T) {
 		}
 		if got != c.want || errors.Join(err, other) != nil {
 			t.Errorf("%+v: %s, %v, %v", c, got, err, other)
+		}
+	}
+}
+
+func TestSelectionEndsWithItsTime(t *testing.T) {
+	m, now := new(memory), time.Now()
+	var names [][]byte
+	for i := range 5000 {
+		names = append(names, fmt.Appendf(nil, "%05d", i))
+		m.put("h", string(names[i]), "", 0)
+	}
+	at := Reading{Limits: DefaultLimits(), Clock: func() time.Time { now = now.Add(time.Minute); return now }}
+	for _, req := range []wire.SelectRequest{{HashKey: []byte("h"), SortKeys: names}, {HashKey: []byte("h"), First: 5000}} {
+		var resp wire.SelectResponse
+		if err := at.Select(m, m, &req, &resp); err != nil || resp.Error != wire.StatusIncomplete || len(resp.Rows) > 0 {
+			t.Errorf("status %d and %d rows, %v", resp.Error, len(resp.Rows), err)
 		}
 	}
 }
