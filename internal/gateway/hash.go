@@ -25,13 +25,6 @@ var (
 	errEmptyField = errorf("the field is empty: that row is the key's string, so a field needs at least one byte")
 )
 
-// Each row under a longer key fills a block of a table file, whose index then repeats the key. Thousands of such rows
-// make the index too large for the cache, which slows all keys of the partition.
-const (
-	longKeyBytes     = 2 << 10
-	maxLongKeysBytes = 1 << 20
-)
-
 // hash is what an update has read of a key's fields, with its changes.
 type hash struct {
 	read   need
@@ -179,12 +172,6 @@ func (r *row) putField(name string, f field) {
 func (r *row) setField(name, value []byte, expires time.Time) error {
 	if len(name) == 0 {
 		return errEmptyField
-	}
-	if len(r.key) > longKeyBytes && !r.field(name).exists {
-		if names, err := r.hash.names(); err != nil || len(names) >= maxLongKeysBytes/len(r.key) {
-			return errorf("a key of %d bytes can have %d fields, because each stores the key again: use a key of up to %d bytes",
-				len(r.key), maxLongKeysBytes/len(r.key), longKeyBytes)
-		}
 	}
 	if value == nil {
 		value = []byte{}

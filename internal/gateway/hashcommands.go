@@ -26,7 +26,7 @@ func hashCommands() []*command {
 
 		{name: "hset", arity: -4, writes: true, needs: fieldsToSet, run: hset},
 		{name: "hmset", arity: -4, writes: true, needs: fieldsToSet, run: hset},
-		{name: "hsetnx", arity: 4, writes: true, needs: fieldsToSet, run: onHash(hsetNX)},
+		{name: "hsetnx", arity: 4, writes: true, needs: fieldsToSet, run: hsetNX},
 		{name: "hdel", arity: -3, writes: true, needs: namedFields, run: onHash(hdel)},
 		{name: "hincrby", arity: 4, writes: true, needs: fieldsToSet, run: hincrBy},
 		{name: "hincrbyfloat", arity: 4, writes: true, needs: fieldsToSet, run: hincrByFloat},
@@ -63,6 +63,18 @@ func (c *call) onHash(ctx context.Context, run func(*row) error) error {
 		return c.rewrite(ctx, checked)
 	}
 	return c.view(ctx, c.key(), checked)
+}
+
+// maxHashKeyBytes keeps the indexes of table files small. Under a much longer key each field fills a block, so the index
+// repeats the key for each. An index that is too large for the cache slows all keys of the partition.
+const maxHashKeyBytes = 2 << 10
+
+// setFields is onHash for a command that may add fields.
+func (c *call) setFields(ctx context.Context, run func(*row) error) error {
+	if len(c.key()) > maxHashKeyBytes {
+		return errorf("the key has %d bytes, and that of a hash may have %d: use a shorter key, such as its SHA-256", len(c.key()), maxHashKeyBytes)
+	}
+	return c.onHash(ctx, run)
 }
 
 func hget(ctx context.Context, c *call) error {
@@ -130,7 +142,7 @@ func hset(ctx context.Context, c *call) error {
 	if len(c.args)%2 == 0 {
 		return wrongArity(c.command.name)
 	}
-	return c.onHash(ctx, func(r *row) error {
+	return c.setFields(ctx, func(r *row) error {
 		expires, err := r.hash.expiry()
 		if err != nil {
 			return err
@@ -164,12 +176,14 @@ func (r *row) replaceValue(name, value []byte) (err error) {
 	return r.setField(name, value, f.expires)
 }
 
-func hsetNX(c *call, r *row) error {
-	exists := r.field(c.args[1]).exists
-	if c.flag(!exists); exists {
-		return nil
-	}
-	return r.replaceValue(c.args[1], c.args[2])
+func hsetNX(ctx context.Context, c *call) error {
+	return c.setFields(ctx, func(r *row) error {
+		exists := r.field(c.args[1]).exists
+		if c.flag(!exists); exists {
+			return nil
+		}
+		return r.replaceValue(c.args[1], c.args[2])
+	})
 }
 
 func hdel(c *call, r *row) error {
@@ -189,7 +203,7 @@ func hincrBy(ctx context.Context, c *call) error {
 	if !ok {
 		return errNotInteger
 	}
-	return c.onHash(ctx, func(r *row) error {
+	return c.setFields(ctx, func(r *row) error {
 		f := r.field(c.args[1])
 		old, ok := parseInteger(f.value)
 		switch {
@@ -211,7 +225,7 @@ func hincrByFloat(ctx context.Context, c *call) error {
 	if amount.IsInf() {
 		return errorf("value is NaN or Infinity")
 	}
-	return c.onHash(ctx, func(r *row) error {
+	return c.setFields(ctx, func(r *row) error {
 		sum, err := addFloat(r.field(c.args[1]).value, amount)
 		if errors.Is(err, errNotFloat) {
 			return errorf("hash value is not a float")

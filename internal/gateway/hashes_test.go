@@ -164,10 +164,11 @@ func TestCommandsOnKeysLeaveValuesAtTheNode(t *testing.T) {
 		":2", "+string", "+hash", ":1", ":1", ":3000000000", ":1", ":-1", "value", "2", ":2")
 }
 
-func TestLongKeyHasFewFields(t *testing.T) {
-	f, key := start(t, Options{Hashes: true}), strings.Repeat("k", 65534)
-	f.fill(key, 15, nil)
-	p, refusal := f.dial(), "-ERR a key of 65534 bytes can have 16 fields..."
-	p.want(encode("HSET", key, "a", "1", "b", "1")+encode("HSET", key, "a", "1")+encode("HINCRBY", key, "b", "1"), refusal, ":1", refusal)
-	p.want(encode("HINCRBY", key, "a", "1")+encode("EXPIRE", key, "100")+encode("HLEN", key)+encode("DEL", key), ":2", ":1", ":16", ":1")
+func TestNoFieldIsSetUnderALongKey(t *testing.T) {
+	f, key := start(t, Options{Hashes: true}), strings.Repeat("k", maxHashKeyBytes+1)
+	f.fill(key, 2, []byte("1"))
+	p, refusal := f.dial(), "-ERR the key has 2049 bytes..."
+	p.want(encode("HSET", key, "a", "1")+encode("HSETNX", key, "a", "1")+encode("HINCRBY", key, "f00000", "1")+
+		encode("HINCRBYFLOAT", key, "a", "1"), refusal, refusal, refusal, refusal)
+	p.want(encode("HGET", key, "f00000")+encode("EXPIRE", key, "100")+encode("DEL", key)+encode("HSET", key[1:], "a", "1"), "1", ":1", ":1", ":1")
 }

@@ -39,9 +39,6 @@ func namedFields(args [][]byte) need { return need{fields: slices.Clip(args[1:])
 // fieldsToSet is for a command whose other arguments alternate between fields and values.
 func fieldsToSet(args [][]byte) need {
 	n := keyLifetime(args)
-	if len(args[0]) > longKeyBytes {
-		n = allNames(args)
-	}
 	for pair := range slices.Chunk(args[1:], 2) {
 		n.fields = append(n.fields, pair[0])
 	}

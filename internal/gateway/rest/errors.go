@@ -103,6 +103,9 @@ func failureOf(err error, writes bool) *failure {
 			break
 		}
 	}
+	if writes && f.Code == codeTooLarge {
+		return &failure{f.Code, "the write exceeds limits.write_request_bytes (1 MiB by default), with the hash key for each row: send fewer or smaller rows"}
+	}
 	if failed, ok := errors.AsType[*client.Error](err); ok && f.Code == codeDenied && failed.Code == client.Code(wire.ErrUnauthenticated) {
 		f.Code = codeUnauthenticated
 	}

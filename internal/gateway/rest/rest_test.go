@@ -253,7 +253,7 @@ func TestSizes(t *testing.T) {
 	if f.post("range", object{"hash_key": "h"}, &p); len(p.Rows) != 9 || string(p.Next) != "8" {
 		t.Errorf("%d rows, and next is %q", len(p.Rows), p.Next)
 	}
-	f.want("PUT row?hash_key=h", large+large, 413, "too_large")
+	f.want("PUT row?hash_key=h", large+large, 413, `"too_large","error":"the write exceeds`)
 	f.want("PUT row?hash_key=h", strings.Repeat(large, 9), 413, "8 MiB", "Expect: 100-continue")
 	testenv.Must(t, f.handler.buffers.Acquire(t.Context(), bufferBytes-100))
 	defer f.handler.buffers.Release(bufferBytes - 100)
