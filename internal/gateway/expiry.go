@@ -30,7 +30,7 @@ func (f timeFormat) parse(c *call, arg []byte, mustBePositive bool) (time.Time, 
 		return time.Time{}, errNotInteger
 	}
 	var base int64
-	if f.relative {
+	if f.relative && n != 0 { // 0 is over, whichever reading of the clock judges it
 		base = c.now().UnixMilli()
 	}
 	if n > (math.MaxInt64-base)/f.unitMillis || n < math.MinInt64/f.unitMillis || mustBePositive && n <= 0 {

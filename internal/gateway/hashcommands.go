@@ -3,6 +3,7 @@ package gateway
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -71,8 +72,8 @@ const maxHashKeyBytes = 2 << 10
 
 // setFields is onHash for a command that may add fields.
 func (c *call) setFields(ctx context.Context, run func(*row) error) error {
-	if len(c.key()) > maxHashKeyBytes {
-		return errorf("the key has %d bytes, and that of a hash may have %d: use a shorter key, such as its SHA-256", len(c.key()), maxHashKeyBytes)
+	if len(c.key()) > maxHashKeyBytes { // no redisError, so that a transaction does not store its DEL without the new fields
+		return fmt.Errorf("the key has %d bytes, and that of a hash may have %d: use a shorter key, such as its SHA-256", len(c.key()), maxHashKeyBytes)
 	}
 	return c.onHash(ctx, run)
 }

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"bytes"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -170,5 +171,15 @@ func TestNoFieldIsSetUnderALongKey(t *testing.T) {
 	p, refusal := f.dial(), "-ERR the key has 2049 bytes..."
 	p.want(encode("HSET", key, "a", "1")+encode("HSETNX", key, "a", "1")+encode("HINCRBY", key, "f00000", "1")+
 		encode("HINCRBYFLOAT", key, "a", "1"), refusal, refusal, refusal, refusal)
+	p.want("MULTI\n"+encode("DEL", key)+encode("HSET", key, "a", "1")+"EXEC", "+OK", "+QUEUED", "+QUEUED", refusal)
 	p.want(encode("HGET", key, "f00000")+encode("EXPIRE", key, "100")+encode("DEL", key)+encode("HSET", key[1:], "a", "1"), "1", ":1", ":1", ":1")
+}
+
+func TestFieldExpiryOfZeroDeletesAfterAnyDelay(t *testing.T) {
+	r := rowWithHash([]byte("k"), need{}, client.Selected{All: true, Rows: []client.Row{{SortKey: []byte("a"), Value: []byte("1")}}})
+	r.began = r.began.Add(-time.Second)
+	c := &call{command: commands["hexpire"], args: bytes.Fields([]byte("k 0 FIELDS 1 a"))}
+	if err := expireFields(inSeconds)(c, r); err != nil || r.field([]byte("a")).exists {
+		t.Errorf("the reply is %q: %v", c.buf, err)
+	}
 }
