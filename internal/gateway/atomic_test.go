@@ -27,7 +27,7 @@ func TestScriptTakesEffectWholeOrNotAtAll(t *testing.T) {
 		`redis.call('hset', 'a', 1, 1)`:              "-ERR unknown command 'hset': start the gateway with --hashes...",
 		`redis.call('flushdb')`:                      "-ERR This Redis command is not allowed from script...",
 		`redis.call('auth', 'x')`:                    "-ERR This Redis command is not allowed from script...",
-		`redis.call('append', 'a', ('x'):rep(2^21))`: "-ERR update on table...",
+		`redis.call('append', 'a', ('x'):rep(2^21))`: "-ERR string exceeds...",
 		`local t = {} t[1] = t return t`:             "-ERR ...",
 	} {
 		p.want(encode("EVAL", "redis.call('set', 'a', 1) "+tail, "0")+encode("EVAL", "redis.call('set', 'a', 1) "+tail, "1", "a"), want, want)

@@ -51,11 +51,11 @@ func TestSizeLimits(t *testing.T) {
 	x := func(n int) string { return strings.Repeat("x", n) }
 	p.want(encode("SET", "", "1")+encode("MGET", "a", ""), "-ERR the key is empty...", "-ERR the key is empty...")
 	p.want(encode("SET", x(65534), "1")+encode("SET", x(65535), "1"), "+OK", "-ERR the key is too long...")
-	p.want(encode("SET", "a", x(2<<20)), "-ERR set ...")
+	p.want(encode("SET", "a", x(2<<20)), "-"+errValueTooLarge.Error())
 	p.want(encode("SET", "a", x(maxCommandBytes)), "-ERR command is too large...")
 	p.want(encode(make([]string, maxArguments+1)...), "-ERR command is too large...")
 	p.want(encode("SET", "a", x(900<<10))+"EXPIRE a 100\nTTL a", "+OK", ":1", ":...")
-	p.want(encode("APPEND", "a", x(900<<10))+"SETBIT a 4294967295 1", "-ERR update ...", "-ERR string exceeds...")
+	p.want(encode("APPEND", "a", x(900<<10))+"SETBIT a 4294967295 1", "-ERR string exceeds...", "-ERR string exceeds...")
 	p.want("MGET"+strings.Repeat(" a", 80), "-ERR the reply exceeds 64 MiB...")
 	p.want("SET a 1 EX 2000000000\nEXPIREAT b 9000000000000000\nSTRLEN a", "-ERR set ...", ":0", ":921600")
 }

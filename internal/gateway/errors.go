@@ -49,6 +49,8 @@ func errorText(err error) string {
 		return "ERR --hashes needs nodes of a release after 0.3.0: " + err.Error()
 	case errors.Is(err, client.ErrTooLarge) && isOfRows(err):
 		return "ERR " + explainSize(err)
+	case exceedsWriteLimit(err):
+		return errValueTooLarge.Error()
 	case errors.Is(err, client.ErrDisabled) && isOfRows(err):
 		return "ERR " + explainDisabled(err)
 	case errors.Is(err, client.ErrUnsupported):
@@ -63,6 +65,12 @@ func isOfRows(err error) bool {
 	return ok && (failed.Op == "update_rows" || failed.Op == "read_rows")
 }
 
+// exceedsWriteLimit reports whether a request was refused for its own size, and not for that of its answer.
+func exceedsWriteLimit(err error) bool {
+	failed, ok := errors.AsType[*client.Error](err)
+	return ok && (failed.Code == client.Code(wire.ErrInvalidData) || failed.Code == client.CodeTooLarge)
+}
+
 // explainDisabled gives the refusal during a bulk load without the addresses and codes of the request.
 func explainDisabled(err error) string {
 	if failed, _ := errors.AsType[*client.Error](err); failed.Code == "STATUS_BUSY" {
@@ -73,7 +81,7 @@ func explainDisabled(err error) string {
 
 // explainSize names the limit of client.Table.UpdateRows that a command has met.
 func explainSize(err error) string {
-	if failed, _ := errors.AsType[*client.Error](err); failed.Code != client.Code(wire.ErrInvalidData) && failed.Code != client.CodeTooLarge {
+	if failed, _ := errors.AsType[*client.Error](err); !exceedsWriteLimit(err) {
 		return "the command must read too much at once: " + failed.Hint
 	}
 	return "the command must write more than limits.write_request_bytes at once (1 MiB by default), or 31 MiB with the key for each field: " +
