@@ -16,7 +16,7 @@ import (
 // maxExpiry is how far away the SDK lets an expiry be.
 const maxExpiry = 40 * 365 * 24 * time.Hour
 
-var errValueTooLarge = errorf("string exceeds maximum allowed size: see limits.write_request_bytes")
+var errValueTooLarge = errorf("string exceeds maximum allowed size: see limits.write_request_bytes (1 MiB by default)")
 
 // row is a key during an atomic update. Its values are replaced and never changed in place, so revert
 // can undo a command from a copy of the row.

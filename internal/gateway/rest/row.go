@@ -181,6 +181,8 @@ func putRow(c *call) error {
 		return err
 	case c.request.Header.Get("Content-Range") != "":
 		return fail(codeInvalid, "a PUT replaces the whole value: send it without Content-Range")
+	case c.request.Header.Get(expiresHeader) != "":
+		return fail(codeInvalid, "%s is only for responses: give the lifetime in seconds with the parameter ttl", expiresHeader)
 	case !k.set():
 		return c.table.Set(c.ctx, q.hashKey, q.sortKey, c.body, client.WithTTL(q.ttl))
 	}
