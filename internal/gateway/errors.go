@@ -81,7 +81,8 @@ func explainDisabled(err error) string {
 
 // explainSize names the limit of client.Table.UpdateRows that a command has met.
 func explainSize(err error) string {
-	if failed, _ := errors.AsType[*client.Error](err); !exceedsWriteLimit(err) {
+	if !exceedsWriteLimit(err) {
+		failed, _ := errors.AsType[*client.Error](err)
 		return "the command must read too much at once: " + failed.Hint
 	}
 	return "the command must write more than limits.write_request_bytes at once (1 MiB by default), or 31 MiB with the key for each field: " +

@@ -23,15 +23,15 @@ var (
 	atMilliseconds = timeFormat{1, false}
 )
 
-// parse returns the time that an argument means.
-func (f timeFormat) parse(c *call, arg []byte, mustBePositive bool) (time.Time, error) {
+// parse returns the time that an argument means at the time now.
+func (f timeFormat) parse(c *call, arg []byte, now time.Time, mustBePositive bool) (time.Time, error) {
 	n, ok := parseInteger(arg)
 	if !ok {
 		return time.Time{}, errNotInteger
 	}
 	var base int64
-	if f.relative && n != 0 { // 0 is over, whichever reading of the clock judges it
-		base = c.now().UnixMilli()
+	if f.relative {
+		base = now.UnixMilli()
 	}
 	if n > (math.MaxInt64-base)/f.unitMillis || n < math.MinInt64/f.unitMillis || mustBePositive && n <= 0 {
 		return time.Time{}, errorf("invalid expire time in '%s' command", c.command.name)
@@ -102,7 +102,7 @@ func expire(format timeFormat) func(context.Context, *call) error {
 		if err != nil {
 			return err
 		}
-		at, err := format.parse(c, c.args[1], false)
+		at, err := format.parse(c, c.args[1], c.now(), false)
 		if err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ func getExpiring(ctx context.Context, c *call) error {
 		}
 		var at time.Time
 		if timed {
-			if at, err = format.parse(c, c.args[2], true); err != nil {
+			if at, err = format.parse(c, c.args[2], c.now(), true); err != nil {
 				return err
 			}
 		}

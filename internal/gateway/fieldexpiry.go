@@ -58,7 +58,7 @@ func expireFields(format timeFormat) func(*call, *row) error {
 		if n, _ := parseInteger(c.args[1]); n < 0 {
 			return errorf("invalid expire time, must be >= 0")
 		}
-		at, err := format.parse(c, c.args[1], false)
+		at, err := format.parse(c, c.args[1], r.began, false)
 		if err != nil {
 			return err
 		}

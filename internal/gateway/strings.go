@@ -79,7 +79,7 @@ func (c *call) parseSet(value []byte, options [][]byte) (a assignment, err error
 		}
 	}
 	if format != (timeFormat{}) {
-		a.expires, err = format.parse(c, when, true)
+		a.expires, err = format.parse(c, when, c.now(), true)
 	}
 	return a, err
 }
@@ -93,7 +93,7 @@ func setNX(ctx context.Context, c *call) error {
 // setExpiring returns SETEX or PSETEX.
 func setExpiring(format timeFormat) func(context.Context, *call) error {
 	return func(ctx context.Context, c *call) error {
-		at, err := format.parse(c, c.args[1], true)
+		at, err := format.parse(c, c.args[1], c.now(), true)
 		if err != nil {
 			return err
 		}
