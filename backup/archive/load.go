@@ -213,23 +213,38 @@ func (r *replayer) load(ctx context.Context, s *store.Store, table int32, l *loa
 	return nil
 }
 
+// loadedTableBytes is more than a file of a load has, so only long keys make several tables of one.
+const loadedTableBytes = 128 << 20
+
 func (r *replayer) loadFile(ctx context.Context, s *store.Store, f *manifest.File, tag hlc.Timetag) (err error) {
 	from := r.table + ".load"
 	defer func() { err = errors.Join(err, r.fs.RemoveAll(from), r.fs.RemoveAll(r.table)) }()
 	if err := fetchTo(ctx, s, f, r.fs, from); err != nil {
 		return err
 	}
-	w, err := engine.NewTableWriter(r.fs, r.table)
+	return r.loadTable(ctx, from, tag)
+}
+
+// loadTable ingests the rows of a local table, except those that were written after the load.
+func (r *replayer) loadTable(ctx context.Context, from string, tag hlc.Timetag) error {
+	stored, err := r.eng.NewIter(engine.IterOptions{})
 	if err != nil {
 		return err
 	}
-	stored, err := r.eng.NewIter(engine.IterOptions{})
-	if err != nil {
-		return errors.Join(err, w.Close())
-	}
 	stored.First()
+	var w *engine.TableWriter // nil between tables
+	ingest := func(failed error) error {
+		if w == nil {
+			return failed
+		}
+		err := errors.Join(failed, w.Close())
+		if w = nil; err == nil {
+			err = r.eng.Ingest([]string{r.table})
+		}
+		return errors.Join(err, r.fs.Remove(r.table)) // the engine has a link to it, so it must not be overwritten
+	}
 	rows := 0
-	err = engine.ReadTable(r.fs, from, func(key []byte, v mutation.Value) error {
+	err = engine.ReadTable(r.fs, from, func(key []byte, v mutation.Value) (err error) {
 		if rows%1024 == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -242,15 +257,20 @@ func (r *replayer) loadFile(ctx context.Context, s *store.Store, f *manifest.Fil
 			}
 		}
 		rows++
-		return w.Add(key, v)
+		if w == nil {
+			if w, err = engine.NewTableWriter(r.fs, r.table); err != nil {
+				return err
+			}
+		}
+		if err := w.Add(key, v); err != nil || w.EstimatedBytes() < loadedTableBytes {
+			return err
+		}
+		return ingest(stored.Error())
 	})
 	if errors.Is(err, engine.ErrCorrupt) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	if err := errors.Join(err, stored.Error(), stored.Close(), w.Close()); err != nil || rows == 0 {
-		return err
-	}
-	return r.eng.Ingest([]string{r.table})
+	return ingest(errors.Join(err, stored.Error(), stored.Close()))
 }
 
 func fetchTo(ctx context.Context, s *store.Store, f *manifest.File, to engine.FS, path string) error {

@@ -25,6 +25,7 @@ type Batch struct {
 	expiring *[]expiring // for the Forecast; a pointer, so that a Batch stays comparable
 	deletes  uint64      // of rows, including tombstones
 	netRows  int64       // puts minus deletes
+	longKeys longKeys    // at worst: the neighbours of a row are not known yet
 }
 
 // NewBatch returns an empty batch, which the caller must close.
@@ -40,6 +41,7 @@ func (b *Batch) Put(key []byte, v mutation.Value) {
 	mutation.AppendValue(op.Value[:0], v)
 	b.fail(op.Finish())
 	b.netRows++
+	b.longKeys.add(len(key), len(key)+len(v.Data))
 	*b.expiring = appendExpiring(*b.expiring, v)
 	if v.Timetag.Deleted() {
 		b.deletes++
@@ -52,6 +54,7 @@ func (b *Batch) Delete(key []byte) {
 		b.fail(b.b.Delete(key, nil))
 		b.deletes++
 		b.netRows--
+		b.longKeys.add(len(key), len(key))
 	}
 }
 

@@ -44,6 +44,7 @@ func (e *Engine) commit(b *Batch, admitted bool) error {
 	if err := e.awaitRoom(size, admitted); err != nil {
 		return err
 	}
+	e.blocks.committing(b.longKeys)
 	if err := e.apply(b, size); err != nil {
 		return err
 	}

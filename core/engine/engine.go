@@ -54,6 +54,7 @@ type Engine struct {
 	durable   durable
 	unflushed unflushed
 	lookups   lookups
+	blocks    blockSizes
 
 	flushes     atomic.Uint64 // finished flushes, including failed ones
 	links       atomic.Uint64 // hard links made for ingests
@@ -66,8 +67,8 @@ type Engine struct {
 	room        chan struct{} // holds one token when a flush or compaction has ended
 	stepping    chan struct{} // holds one token while a step of a manual compaction runs
 
-	censusMu sync.Mutex // guards census; held while taking one
-	census   census
+	censusMu sync.Mutex // held while taking a census
+	census   atomic.Pointer[census]
 
 	forecast       Forecast
 	reclaimer      reclaimer
@@ -133,6 +134,7 @@ func newEngine(dir string, opts Options) *Engine {
 	e.unflushed.segmentBytes = int64(opts.MemTableBytes) / segmentsPerMemTable
 	e.unflushed.total = e.shared.account
 	e.applied.Store(&Applied{})
+	e.census.Store(&census{})
 	return e
 }
 
@@ -147,6 +149,7 @@ func (e *Engine) open() (err error) {
 		return err
 	}
 	p := pebbleOptions(e.opts, e.fence, e.shared)
+	e.blocks.levels = p.Levels
 	p.MaxConcurrentCompactions = e.fence.compaction.allowed
 	p.Logger = pebbleLogger{log: e.opts.Logger, fail: e.fail}
 	p.EventListener = e.listener()

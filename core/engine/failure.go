@@ -110,7 +110,10 @@ func (e *Engine) listener() *pebble.EventListener {
 				e.fail(err)
 			}
 		},
-		FlushBegin: func(pebble.FlushInfo) { e.flushedDeletes.Store(e.deletes.Load()) },
+		FlushBegin: func(pebble.FlushInfo) {
+			e.flushedDeletes.Store(e.deletes.Load())
+			e.blocks.beginFlush()
+		},
 		FlushEnd: func(pebble.FlushInfo) {
 			e.flushes.Add(1)
 			e.signalRoom()
@@ -120,12 +123,14 @@ func (e *Engine) listener() *pebble.EventListener {
 			e.shared.compactions.begun.Add(1)
 			e.fence.compaction.refused.Store(0)
 			e.fence.merges.begin(&c)
+			e.blocks.beginCompaction(&c, e.longKeysOfTable)
 			e.fence.pause()
 		},
 		TableCreated: e.tableCreated,
 		CompactionEnd: func(c pebble.CompactionInfo) {
 			e.shared.compactions.begun.Add(-1)
 			e.fence.merges.end(&c)
+			e.blocks.endCompaction()
 			e.fence.compaction.release()
 			e.signalRoom()
 		},

@@ -31,6 +31,8 @@ type tableCounts struct {
 
 	netRows    int64 // see Contents
 	indexBytes uint64
+	longKeys   longKeys
+	oversized  bool // see hasOversizedIndex
 }
 
 func countsOf(p *sstable.Properties) tableCounts {
@@ -40,7 +42,10 @@ func countsOf(p *sstable.Properties) tableCounts {
 	// count as rows: they seem garbage only while they are a large share of their range.
 	least := sets * (mutation.ValueHeaderBytes + 1)
 	tombstones := min(least-min(p.RawValueSize, least), sets)
-	return tableCounts{rows: sets, deletes: p.NumDeletions + tombstones, indexBytes: p.IndexSize + p.FilterSize}
+	return tableCounts{
+		rows: sets, deletes: p.NumDeletions + tombstones, indexBytes: p.IndexSize + p.FilterSize,
+		longKeys: longKeysOf(p), oversized: hasOversizedIndex(p),
+	}
 }
 
 // census is the engine's tables with their counts.
@@ -51,6 +56,7 @@ type census struct {
 
 	netRows    int64 // of all tables
 	indexBytes uint64
+	oversized  []pebble.SSTableInfo
 }
 
 // currentCensus takes a census only if the tables have changed since the last one. The caller has
@@ -58,14 +64,15 @@ type census struct {
 func (e *Engine) currentCensus() (census, error) {
 	e.censusMu.Lock()
 	defer e.censusMu.Unlock()
-	if e.census.levels == nil || e.census.events != e.events.Load() {
-		c, err := e.takeCensus(e.census)
-		if err != nil {
-			return census{}, err
-		}
-		e.census = c
+	previous := *e.census.Load()
+	if previous.levels != nil && previous.events == e.events.Load() {
+		return previous, nil
 	}
-	return e.census, nil
+	c, err := e.takeCensus(previous)
+	if err == nil {
+		e.census.Store(&c)
+	}
+	return c, err
 }
 
 // takeCensus reads the properties of the tables that are not in the previous one.
@@ -89,6 +96,9 @@ func (e *Engine) takeCensus(previous census) (c census, err error) {
 		}
 		c.counts[t.FileNum], err = counts, nil
 		c.netRows, c.indexBytes = c.netRows+counts.netRows, c.indexBytes+counts.indexBytes
+		if counts.oversized {
+			c.oversized = append(c.oversized, t)
+		}
 	}
 	return c, nil
 }

@@ -113,6 +113,7 @@ func pebbleOptions(o Options, fs vfs.FS, shared *Shared) *pebble.Options {
 		Comparer:                    wholeKeys,
 		Merger:                      refuseMerge,
 		Levels:                      levels(),
+		TablePropertyCollectors:     collectors,
 		MaxManifestFileSize:         damage.KeptManifestBytes,
 		LBaseMaxBytes:               baseLevelBytes(o.MemTableBytes),
 		L0CompactionThreshold:       2 * flushesPerMerge, // Pebble counts each sublevel twice
@@ -123,10 +124,14 @@ func pebbleOptions(o Options, fs vfs.FS, shared *Shared) *pebble.Options {
 	return p
 }
 
+var collectors = []func() pebble.TablePropertyCollector{
+	func() pebble.TablePropertyCollector { return &longKeysCollector{} },
+}
+
 // bloomFilter has ten bits per key. Filters cover whole keys, one per table, as RocksDB expects.
 const bloomFilter = bloom.FilterPolicy(10)
 
-// levels returns the options of each level. Only the file size of level 0 differs.
+// levels returns the options of each level. Only the file size of level 0 differs. blockSizes changes them later.
 func levels() []pebble.LevelOptions {
 	l := pebble.LevelOptions{
 		Compression:    pebble.SnappyCompression,

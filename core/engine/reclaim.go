@@ -39,7 +39,7 @@ func (s *Shared) runReclaim(ctx context.Context) {
 }
 
 // StepReclaim compacts one range in each engine where that frees enough space, and reports whether
-// any shrank. It is for one goroutine; Run calls it.
+// any shrank. It also rewrites the tables whose index is oversized. It is for one goroutine; Run calls it.
 func (s *Shared) StepReclaim(ctx context.Context) (shrank bool) {
 	for _, e := range s.list() {
 		if e.opts.DisableAutomaticCompactions || s.opts.Now().Before(e.reclaimer.after) {
@@ -53,7 +53,7 @@ func (s *Shared) StepReclaim(ctx context.Context) (shrank bool) {
 			s.reclaimed.Add(freed)
 			shrank = shrank || freed > 0
 		case !errors.Is(err, ErrClosed) && !errors.Is(err, ErrFailed):
-			e.opts.Logger.Warn("cannot compact deleted rows; retrying later", "error", err)
+			e.opts.Logger.Warn("cannot compact tables; retrying later", "error", err)
 			e.reclaimer.after = s.opts.Now().Add(reclaimBackoff)
 		}
 	}
@@ -66,6 +66,8 @@ func (e *Engine) reclaim(ctx context.Context) (freed uint64, err error) {
 		return 0, err
 	}
 	defer e.users.leave()
+	failed := e.resizeBlocks(ctx) // if it lacks space, the rest may free some
+	defer func() { err = errors.Join(err, failed) }()
 	g, due, err := e.dueGarbage()
 	if err != nil || !due {
 		return 0, err

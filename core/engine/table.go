@@ -8,6 +8,7 @@ import (
 	"hash"
 	"io"
 	"io/fs"
+	"math"
 
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/objstorage"
@@ -21,12 +22,18 @@ import (
 // TableWriter writes an SSTable for Ingest, in the format of RocksDB's SstFileWriter. It is not
 // safe for concurrent use.
 type TableWriter struct {
-	w    *sstable.Writer
-	file *tableFile // nil for StreamTable
-	path string
-	last []byte
-	buf  []byte
+	w       *sstable.Writer // nil until the block size is chosen
+	to      objstorage.Writable
+	options sstable.WriterOptions
+	first   []rawRow // the rows that wait for that
+	rows    longKeysCollector
+	file    *tableFile // nil for StreamTable
+	path    string
+	last    []byte
+	buf     []byte
 }
+
+type rawRow struct{ key, value []byte }
 
 // NewTableWriter creates or replaces the file. A nil fs means the operating system's. Every byte of
 // the file is also written to hashes.
@@ -67,7 +74,7 @@ func createFile(fs FS, path string, smooth bool) (vfs.File, error) {
 func newTableWriter(f vfs.File, path string, options sstable.WriterOptions, hashes []hash.Hash) *TableWriter {
 	options.FilterPolicy, options.FilterType = bloomFilter, sstable.TableFilter
 	file := &tableFile{file: f, buf: bufio.NewWriterSize(f, tableBufferBytes), hashes: hashes}
-	return &TableWriter{w: sstable.NewWriter(file, options), file: file, path: path}
+	return &TableWriter{to: file, options: options, file: file, path: path}
 }
 
 // tableBufferBytes is the size of a TableWriter's write buffer.
@@ -102,6 +109,7 @@ func (t *tableFile) Abort() { _ = t.file.Close() }
 
 func tableOptions() sstable.WriterOptions {
 	return sstable.WriterOptions{
+		BlockSize:   defaultBlockBytes,
 		Compression: sstable.SnappyCompression,
 		MergerName:  refuseMerge.Name,
 		TableFormat: sstable.TableFormatRocksDBv2,
@@ -111,7 +119,7 @@ func tableOptions() sstable.WriterOptions {
 // StreamTable writes a table for sequential reading, without a bloom filter. The table is complete
 // once Close returns nil. The caller flushes, syncs and closes to. name appears in errors.
 func StreamTable(to io.Writer, name string) *TableWriter {
-	return &TableWriter{w: sstable.NewWriter(stream{to}, tableOptions()), path: name}
+	return &TableWriter{to: stream{to}, options: tableOptions(), path: name}
 }
 
 // stream adapts an io.Writer to objstorage.Writable.
@@ -164,14 +172,64 @@ func (t *TableWriter) Add(key []byte, v mutation.Value) error {
 	}
 	t.last = append(t.last[:0], key...)
 	t.buf = mutation.AppendValue(t.buf[:0], v)
-	if err := t.w.Set(key, t.buf); err != nil {
+	if err := t.set(key, t.buf); err != nil {
 		return fmt.Errorf("add row to %s: %w", t.path, err)
 	}
 	return nil
 }
 
-// EstimatedBytes estimates the size of the file if it were closed now.
-func (t *TableWriter) EstimatedBytes() uint64 { return t.w.EstimatedSize() }
+// The first rows of a table choose its block size if their keys are long. These limit their number.
+const (
+	firstRows     = 16
+	firstRowBytes = 16 << 20
+)
+
+func (t *TableWriter) set(key, value []byte) error {
+	if t.w != nil {
+		return t.w.Set(key, value)
+	}
+	t.first = append(t.first, rawRow{bytes.Clone(key), bytes.Clone(value)})
+	if len(key) > longKeyBytes && len(t.first) < firstRows && t.EstimatedBytes() < firstRowBytes {
+		return nil
+	}
+	return t.begin()
+}
+
+// begin chooses blocks that suit any number of rows like the first ones, and writes those.
+func (t *TableWriter) begin() error {
+	var expected longKeys
+	for i := 1; i < len(t.first); i++ {
+		expected.add(len(wholeKeys.Separator(nil, t.first[i-1].key, t.first[i].key)), math.MaxInt)
+	}
+	t.options.BlockSize = max(t.options.BlockSize, expected.blockBytes())
+	t.options.TablePropertyCollectors = []func() sstable.TablePropertyCollector{
+		func() sstable.TablePropertyCollector { return &t.rows },
+	}
+	t.w = sstable.NewWriter(t.to, t.options)
+	for _, r := range t.first {
+		if err := t.w.Set(r.key, r.value); err != nil {
+			return err
+		}
+	}
+	t.first = nil
+	return nil
+}
+
+// EstimatedBytes estimates the size of the file if it were closed now. It is math.MaxInt64 once the
+// keys share prefixes that are too long for the file's blocks. The caller should then begin another
+// file, because the index is kept in memory, and grows by a key with each row.
+func (t *TableWriter) EstimatedBytes() (n uint64) {
+	if t.w == nil {
+		for _, r := range t.first {
+			n += uint64(len(r.key) + len(r.value))
+		}
+		return n
+	}
+	if t.rows.indexBytes > oversizedIndexBytes && t.rows.outgrow(t.options.BlockSize) {
+		return math.MaxInt64
+	}
+	return t.w.EstimatedSize()
+}
 
 // Bytes returns the size of the file once Close has returned nil. It is not for StreamTable.
 func (t *TableWriter) Bytes() int64 { return t.file.bytes }
@@ -179,7 +237,11 @@ func (t *TableWriter) Bytes() int64 { return t.file.bytes }
 // Close completes and syncs the file; the caller syncs its directory. The file is a valid table
 // only after Close succeeds.
 func (t *TableWriter) Close() error {
-	if err := t.w.Close(); err != nil {
+	var err error
+	if t.w == nil {
+		err = t.begin()
+	}
+	if err := errors.Join(err, t.w.Close()); err != nil {
 		return fmt.Errorf("complete table %s: %w", t.path, err)
 	}
 	return nil
