@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"errors"
-	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -64,18 +63,6 @@ func (c *call) onHash(ctx context.Context, run func(*row) error) error {
 		return c.rewrite(ctx, checked)
 	}
 	return c.view(ctx, c.key(), checked)
-}
-
-// maxHashKeyBytes keeps the indexes of table files small. Under a much longer key each field fills a block, so the index
-// repeats the key for each. An index that is too large for the cache slows all keys of the partition.
-const maxHashKeyBytes = 2 << 10
-
-// setFields is onHash for a command that may add fields.
-func (c *call) setFields(ctx context.Context, run func(*row) error) error {
-	if len(c.key()) > maxHashKeyBytes { // no redisError, so that a transaction does not store its DEL without the new fields
-		return fmt.Errorf("the key has %d bytes, and that of a hash may have %d: use a shorter key, such as its SHA-256", len(c.key()), maxHashKeyBytes)
-	}
-	return c.onHash(ctx, run)
 }
 
 func hget(ctx context.Context, c *call) error {
@@ -143,7 +130,7 @@ func hset(ctx context.Context, c *call) error {
 	if len(c.args)%2 == 0 {
 		return wrongArity(c.command.name)
 	}
-	return c.setFields(ctx, func(r *row) error {
+	return c.onHash(ctx, func(r *row) error {
 		expires, err := r.hash.expiry()
 		if err != nil {
 			return err
@@ -178,7 +165,7 @@ func (r *row) replaceValue(name, value []byte) (err error) {
 }
 
 func hsetNX(ctx context.Context, c *call) error {
-	return c.setFields(ctx, func(r *row) error {
+	return c.onHash(ctx, func(r *row) error {
 		exists := r.field(c.args[1]).exists
 		if c.flag(!exists); exists {
 			return nil
@@ -204,7 +191,7 @@ func hincrBy(ctx context.Context, c *call) error {
 	if !ok {
 		return errNotInteger
 	}
-	return c.setFields(ctx, func(r *row) error {
+	return c.onHash(ctx, func(r *row) error {
 		f := r.field(c.args[1])
 		old, ok := parseInteger(f.value)
 		switch {
@@ -226,7 +213,7 @@ func hincrByFloat(ctx context.Context, c *call) error {
 	if amount.IsInf() {
 		return errorf("value is NaN or Infinity")
 	}
-	return c.setFields(ctx, func(r *row) error {
+	return c.onHash(ctx, func(r *row) error {
 		sum, err := addFloat(r.field(c.args[1]).value, amount)
 		if errors.Is(err, errNotFloat) {
 			return errorf("hash value is not a float")

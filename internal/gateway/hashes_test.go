@@ -165,14 +165,10 @@ func TestCommandsOnKeysLeaveValuesAtTheNode(t *testing.T) {
 		":2", "+string", "+hash", ":1", ":1", ":3000000000", ":1", ":-1", "value", "2", ":2")
 }
 
-func TestNoFieldIsSetUnderALongKey(t *testing.T) {
-	f, key := start(t, Options{Hashes: true}), strings.Repeat("k", maxHashKeyBytes+1)
-	f.fill(key, 2, []byte("1"))
-	p, refusal := f.dial(), "-ERR the key has 2049 bytes..."
-	p.want(encode("HSET", key, "a", "1")+encode("HSETNX", key, "a", "1")+encode("HINCRBY", key, "f00000", "1")+
-		encode("HINCRBYFLOAT", key, "a", "1"), refusal, refusal, refusal, refusal)
-	p.want("MULTI\n"+encode("DEL", key)+encode("HSET", key, "a", "1")+"EXEC", "+OK", "+QUEUED", "+QUEUED", refusal)
-	p.want(encode("HGET", key, "f00000")+encode("EXPIRE", key, "100")+encode("DEL", key)+encode("HSET", key[1:], "a", "1"), "1", ":1", ":1", ":1")
+func TestFieldsAreSetUnderTheLongestKey(t *testing.T) {
+	p, key := start(t, Options{Hashes: true}).dial(), strings.Repeat("k", 65534)
+	p.want(encode("HSET", key, "a", "1")+encode("HINCRBY", key, "b", "2")+encode("HLEN", key)+encode("EXPIRE", key, "100")+encode("DEL", key),
+		":1", ":2", ":2", ":1", ":1")
 }
 
 func TestFieldExpiryOfZeroDeletesAfterAnyDelay(t *testing.T) {
