@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -25,7 +26,7 @@ type Batch struct {
 	expiring *[]expiring // for the Forecast; a pointer, so that a Batch stays comparable
 	deletes  uint64      // of rows, including tombstones
 	netRows  int64       // puts minus deletes
-	longKeys longKeys    // at worst: the neighbours of a row are not known yet
+	longKeys *longKeys   // at worst: the neighbours of a row are not known yet
 }
 
 // NewBatch returns an empty batch, which the caller must close.
@@ -41,7 +42,7 @@ func (b *Batch) Put(key []byte, v mutation.Value) {
 	mutation.AppendValue(op.Value[:0], v)
 	b.fail(op.Finish())
 	b.netRows++
-	b.longKeys.add(len(key), len(key)+len(v.Data))
+	b.addKey(key, mutation.ValueHeaderBytes+len(v.Data))
 	*b.expiring = appendExpiring(*b.expiring, v)
 	if v.Timetag.Deleted() {
 		b.deletes++
@@ -54,7 +55,14 @@ func (b *Batch) Delete(key []byte) {
 		b.fail(b.b.Delete(key, nil))
 		b.deletes++
 		b.netRows--
-		b.longKeys.add(len(key), len(key))
+		b.addKey(key, 0)
+	}
+}
+
+func (b *Batch) addKey(key []byte, valueBytes int) {
+	if len(key) > longKeyBytes {
+		b.longKeys = cmp.Or(b.longKeys, new(longKeys))
+		b.longKeys.add(len(key), len(key)+valueBytes)
 	}
 }
 

@@ -2,7 +2,9 @@ package engine
 
 import (
 	"bytes"
+	"encoding/binary"
 	"fmt"
+	"io"
 	"maps"
 	"math/rand/v2"
 	"path/filepath"
@@ -119,9 +121,9 @@ func TestLongKeysKeepIndexesSmall(t *testing.T) {
 
 //suite:norace
 func TestOnlySharedPrefixesEnlargeBlocks(t *testing.T) {
-	wantDefault := func(t *testing.T, p *sstable.Properties, rowsPerBlock uint64) {
+	wantDefault := func(t *testing.T, p *sstable.Properties, most uint64) {
 		t.Helper()
-		if p.NumEntries > rowsPerBlock*p.NumDataBlocks || len(p.UserProperties[longKeysProperty]) > 0 || p.PropertyCollectorNames != "[]" {
+		if p.NumEntries > most*p.NumDataBlocks || p.UserProperties[longKeysProperty]+p.UserProperties[blockBytesProperty] != "" || p.PropertyCollectorNames != "[]" {
 			t.Errorf("the table has\n%s", p)
 		}
 	}
@@ -185,7 +187,7 @@ func wantResized(t *testing.T, e *Engine, want map[string]mutation.Value) {
 	}
 	applied := e.Applied()
 	e.shared.StepReclaim(t.Context())
-	e.shared.StepReclaim(t.Context()) // the estimate for an old table may be too low
+	e.shared.StepReclaim(t.Context()) // the estimate for an old table may be wrong
 	wantSmallIndexes(t, e, "after the rewrite")
 	wantRows(t, e, want)
 	if durable, err := e.DurableApplied(); err != nil || durable != applied || e.Applied() != applied {
@@ -234,6 +236,109 @@ func TestPrefixesThatOnlyAMergeRevealsAreRewritten(t *testing.T) {
 		maps.Copy(want, s.model())
 	}
 	wantResized(t, e, want)
+}
+
+// ordinary rows lie around the long ones of "sort keys among short rows".
+var ordinary = shape{20000, func(i int) []byte { return row(fmt.Sprintf("%05d", i), "ordinary") }}
+
+func rowsPerBlock(t *testing.T, e *Engine) (most uint64) {
+	t.Helper()
+	for _, p := range propertiesOf(t, e) {
+		most = max(most, p.NumEntries/p.NumDataBlocks)
+	}
+	return most
+}
+
+// A block of 4 KiB holds fewer ordinary rows than this.
+const defaultRowsPerBlock = 200
+
+//suite:norace
+func TestAFewLongKeysLeaveOtherRowsAlone(t *testing.T) {
+	e := mustOpen(t, testDir, Options{})
+	few := shape{6, func(i int) []byte { return row("10000", padded("", 500000)+fmt.Sprint(i)) }}
+	for _, s := range []shape{few, ordinary, ordinary} {
+		change(t, e, 0, s.rows, s.put)
+		must(t, e.CompactRange(t.Context(), nil, nil))
+	}
+	if n := rowsPerBlock(t, e); n > defaultRowsPerBlock {
+		t.Errorf("%d rows in a block", n)
+	}
+}
+
+//suite:norace
+func TestBlocksShrinkOnceLongKeysAreGone(t *testing.T) {
+	for name, s := range longShapes {
+		t.Run(name, func(t *testing.T) {
+			opts := Options{FS: vfs.NewMem()}
+			e := mustOpen(t, testDir, opts)
+			change(t, e, 0, ordinary.rows, ordinary.put)
+			change(t, e, 0, s.rows, s.put)
+			must(t, e.CompactRange(t.Context(), nil, nil))
+			e.shared.StepReclaim(t.Context())
+			before := e.Metrics().Compactions
+			if e.shared.StepReclaim(t.Context()); e.Metrics().Compactions != before {
+				t.Error("the table is rewritten again and again")
+			}
+			change(t, e, 0, s.rows, func(b *Batch, i int) { b.Delete(s.key(i)) })
+			must(t, e.CompactRange(t.Context(), nil, nil))
+			must(t, e.Close())
+			e = mustOpen(t, testDir, opts)
+			e.shared.StepReclaim(t.Context())
+			if n := rowsPerBlock(t, e); n > defaultRowsPerBlock {
+				t.Errorf("%d rows in a block", n)
+			}
+			wantRows(t, e, ordinary.model())
+		})
+	}
+}
+
+//suite:norace
+func TestResizingEndsWhateverRowsAreLeft(t *testing.T) {
+	s := longShapes["the longest hash key"]
+	for left := range 3 {
+		e := mustOpen(t, testDir, Options{})
+		change(t, e, 0, s.rows, s.put)
+		must(t, e.CompactRange(t.Context(), nil, nil))
+		change(t, e, left, s.rows, func(b *Batch, i int) { b.Delete(s.key(i)) })
+		must(t, e.CompactRange(t.Context(), nil, nil))
+		must(t, e.resizeBlocks(t.Context()))
+		if c, err := e.currentCensus(); err != nil || len(c.misfits) > 0 {
+			t.Errorf("with %d rows, %d tables are still to be rewritten: %v", left, len(c.misfits), err)
+		}
+	}
+}
+
+// The prediction is compared with Pebble's writer, for every combination.
+//
+//suite:norace
+func TestChosenBlockSizeFitsTheIndex(t *testing.T) {
+	for _, keyBytes := range []int{300, 1000, 2040, 4090, 4100, 20000, 33000, 65500, 70000, 500000} {
+		for _, c := range []struct{ valueBytes, rowsPerPrefix int }{{0, 1 << 30}, {1000, 1 << 30}, {50000, 1 << 30}, {0, 2}, {0, 5}} {
+			valueBytes, rowsPerPrefix := c.valueBytes, c.rowsPerPrefix
+			write := func(blockBytes int) layout {
+				var c layoutCollector
+				w := sstable.NewWriter(stream{io.Discard}, sstable.WriterOptions{
+					BlockSize: blockBytes, Compression: sstable.NoCompression, TableFormat: sstable.TableFormatRocksDBv2,
+					TablePropertyCollectors: []func() sstable.TablePropertyCollector{func() sstable.TablePropertyCollector { return &c }},
+				})
+				key, value := make([]byte, keyBytes), make([]byte, valueBytes)
+				for i := range (32 << 20) / (keyBytes + valueBytes) {
+					binary.BigEndian.PutUint32(key, uint32(i/rowsPerPrefix))
+					binary.BigEndian.PutUint32(key[keyBytes-4:], uint32(i))
+					must(t, w.Set(key, value))
+				}
+				must(t, w.Close())
+				m, err := w.Metadata()
+				must(t, err)
+				return layoutOf(&m.Properties)
+			}
+			small := write(defaultBlockBytes)
+			size := small.blockBytes()
+			if got := write(size).topLevelBytes; got > oversizedIndexBytes*5/4 || size > defaultBlockBytes && small.topLevelBytes < oversizedIndexBytes/2 {
+				t.Errorf("keys of %d bytes, %+v: blocks of %d take the index from %d to %d bytes", keyBytes, c, size, small.topLevelBytes, got)
+			}
+		}
+	}
 }
 
 // A checkpoint is finished by the applier, so a rewrite must not keep it from committing meanwhile.

@@ -44,7 +44,9 @@ func (e *Engine) commit(b *Batch, admitted bool) error {
 	if err := e.awaitRoom(size, admitted); err != nil {
 		return err
 	}
-	e.blocks.committing(b.longKeys)
+	if b.longKeys != nil {
+		e.blocks.committing(*b.longKeys)
+	}
 	if err := e.apply(b, size); err != nil {
 		return err
 	}

@@ -149,7 +149,7 @@ func (e *Engine) open() (err error) {
 		return err
 	}
 	p := pebbleOptions(e.opts, e.fence, e.shared)
-	e.blocks.levels = p.Levels
+	e.blocks.attach(p)
 	p.MaxConcurrentCompactions = e.fence.compaction.allowed
 	p.Logger = pebbleLogger{log: e.opts.Logger, fail: e.fail}
 	p.EventListener = e.listener()

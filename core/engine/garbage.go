@@ -31,8 +31,7 @@ type tableCounts struct {
 
 	netRows    int64 // see Contents
 	indexBytes uint64
-	longKeys   longKeys
-	oversized  bool // see hasOversizedIndex
+	layout     layout
 }
 
 func countsOf(p *sstable.Properties) tableCounts {
@@ -42,10 +41,7 @@ func countsOf(p *sstable.Properties) tableCounts {
 	// count as rows: they seem garbage only while they are a large share of their range.
 	least := sets * (mutation.ValueHeaderBytes + 1)
 	tombstones := min(least-min(p.RawValueSize, least), sets)
-	return tableCounts{
-		rows: sets, deletes: p.NumDeletions + tombstones, indexBytes: p.IndexSize + p.FilterSize,
-		longKeys: longKeysOf(p), oversized: hasOversizedIndex(p),
-	}
+	return tableCounts{rows: sets, deletes: p.NumDeletions + tombstones, indexBytes: p.IndexSize + p.FilterSize, layout: layoutOf(p)}
 }
 
 // census is the engine's tables with their counts.
@@ -56,7 +52,7 @@ type census struct {
 
 	netRows    int64 // of all tables
 	indexBytes uint64
-	oversized  []pebble.SSTableInfo
+	misfits    []pebble.SSTableInfo
 }
 
 // currentCensus takes a census only if the tables have changed since the last one. The caller has
@@ -96,10 +92,8 @@ func (e *Engine) takeCensus(previous census) (c census, err error) {
 		}
 		c.counts[t.FileNum], err = counts, nil
 		c.netRows, c.indexBytes = c.netRows+counts.netRows, c.indexBytes+counts.indexBytes
-		if counts.oversized {
-			c.oversized = append(c.oversized, t)
-		}
 	}
+	c.misfits = c.findMisfits()
 	return c, nil
 }
 

@@ -1,8 +1,9 @@
 package engine
 
 import (
-	"fmt"
-	"math"
+	"encoding/json"
+	"math/bits"
+	"strconv"
 
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/sstable"
@@ -13,99 +14,139 @@ const (
 	maxBlockBytes     = 8 << 20
 	// longKeyBytes is the longest index key for which the default block size is always enough.
 	longKeyBytes = 256
-	// topIndexBytes is the intended limit of a table's top-level index. Every read of the table needs
-	// that block, and the block cache keeps none that is larger than one of its shards.
-	topIndexBytes = 1 << 20
-	// oversizedIndexBytes is the size from which it is worth another file to stay nearer that limit.
-	oversizedIndexBytes = 4 * topIndexBytes
-	// keysPerBlock makes the top-level index a thousandth of the uncompressed table, whatever its rows.
-	keysPerBlock = 32
+	// Every read of a table needs its top-level index, and the block cache keeps no block that is
+	// larger than one of its shards. Blocks grow once that index would exceed oversizedIndexBytes,
+	// and then until it has wantedIndexBytes.
+	oversizedIndexBytes = 4 << 20
+	wantedIndexBytes    = 1 << 20
+	// restartInterval is Pebble's default: every so many rows of a block have their whole key.
+	restartInterval = 16
 )
 
-// longKeys sums up the rows whose index keys would be long, to choose a table's block size; see
-// DESIGN.md. The zero value has no such rows.
-type longKeys struct {
-	weight  float64 // the sum of index key length² × row length
-	longest int
+// longKeys sums up the rows whose index keys would be long, by the bit length of that length. It
+// chooses a table's block size; see DESIGN.md. nil has no such rows.
+type longKeys map[int]rowSums
+
+type rowSums struct {
+	Rows    int64 `json:"rows"`
+	Longest int64 `json:"longest"` // of their index keys
+	Bytes   int64 `json:"bytes"`   // in data blocks, without the prefixes that they share with the rows before them
 }
 
-// add counts a row whose index key, if the row ends a block, has at most keyBytes.
+// add counts a row whose index key, if the row ends a block, has keyBytes.
 func (l *longKeys) add(keyBytes, rowBytes int) {
 	if keyBytes > longKeyBytes {
-		l.merge(longKeys{weight: float64(keyBytes) * float64(keyBytes) * float64(rowBytes), longest: keyBytes})
+		l.addSums(rowSums{Rows: 1, Longest: int64(keyBytes), Bytes: int64(rowBytes)})
 	}
+}
+
+func (l *longKeys) addSums(more rowSums) {
+	if *l == nil {
+		*l = longKeys{}
+	}
+	class := bits.Len64(uint64(more.Longest))
+	s := (*l)[class]
+	(*l)[class] = rowSums{Rows: s.Rows + more.Rows, Longest: max(s.Longest, more.Longest), Bytes: s.Bytes + more.Bytes}
 }
 
 func (l *longKeys) merge(other longKeys) {
-	l.weight, l.longest = l.weight+other.weight, max(l.longest, other.longest)
+	for _, sums := range other {
+		l.addSums(sums)
+	}
 }
 
-// blockBytes is the size of data and index blocks for a table of these rows. With blocks of size b,
-// the top-level index has about weight / b² bytes.
+// topIndexBytes predicts what these rows add to a top-level index, given the size of data and index blocks.
+func (l longKeys) topIndexBytes(blockBytes int) (sum int64) {
+	size := float64(blockBytes)
+	for _, s := range l {
+		key, blocks := float64(s.Longest), float64(s.Rows)
+		if size > key { // a block begins with a whole key
+			blocks = min(blocks, float64(s.Bytes+s.Rows*s.Longest/restartInterval)/(size-key))
+		}
+		sum += int64(blocks * min(1, key/size) * key)
+	}
+	return sum
+}
+
+// blockBytes is the size of data and index blocks for a table of these rows. More rows never lower it.
 func (l longKeys) blockBytes() int {
-	return int(max(defaultBlockBytes, min(math.Sqrt(l.weight/topIndexBytes), float64(keysPerBlock*l.longest), maxBlockBytes)))
+	size := defaultBlockBytes
+	if l.topIndexBytes(size) > oversizedIndexBytes {
+		for size < maxBlockBytes && l.topIndexBytes(size) > wantedIndexBytes {
+			size *= 2
+		}
+	}
+	return size
 }
 
-// outgrow reports whether blocks of the given size are much too small for these rows.
-func (l longKeys) outgrow(blockBytes int) bool { return l.blockBytes() > 2*blockBytes }
-
-// longKeysProperty stores the longKeys of a table, if it has any.
+// A table has these properties only if it has long keys, or larger blocks than the default.
 const (
-	longKeysProperty = "pegasus.long.keys"
-	longKeysFormat   = "%g %d"
+	longKeysProperty   = "pegasus.long.keys"
+	blockBytesProperty = "pegasus.block.bytes"
 )
 
-// longKeysOf returns the longKeys of a table. For a table that has no such property, such as one of
-// release 0.3.0, the entries of the top-level index give an estimate.
-func longKeysOf(p *sstable.Properties) (l longKeys) {
-	if _, err := fmt.Sscanf(p.UserProperties[longKeysProperty], longKeysFormat, &l.weight, &l.longest); err == nil {
+// layout is what a table's properties say about its blocks.
+type layout struct {
+	longKeys
+	writtenBlockBytes int
+	topLevelBytes     uint64
+}
+
+func layoutOf(p *sstable.Properties) layout {
+	l := layout{writtenBlockBytes: defaultBlockBytes, topLevelBytes: p.TopLevelIndexSize}
+	if size, err := strconv.Atoi(p.UserProperties[blockBytesProperty]); err == nil {
+		l.writtenBlockBytes = size
+	}
+	if sums, ok := p.UserProperties[longKeysProperty]; ok && json.Unmarshal([]byte(sums), &l.longKeys) == nil {
 		return l
 	}
-	l = longKeys{}
-	if entry := p.TopLevelIndexSize / max(p.IndexPartitions, 1); entry > 2*longKeyBytes { // an entry is more than its key
-		l.add(int(entry), int(p.RawKeySize+p.RawValueSize))
+	// A table of release 0.3.0 has no such property. An entry of its index is a little more than a key.
+	if key := p.TopLevelIndexSize / max(p.IndexPartitions, 1); p.TopLevelIndexSize > wantedIndexBytes && key > 2*longKeyBytes {
+		rows := min(p.NumEntries, p.RawKeySize/key)
+		l.addSums(rowSums{Rows: int64(rows), Longest: int64(key), Bytes: int64(p.RawKeySize + p.RawValueSize)})
 	}
 	return l
 }
 
-// hasOversizedIndex reports whether a table is slow to read, and would not be with larger blocks.
-func hasOversizedIndex(p *sstable.Properties) bool {
-	if p.TopLevelIndexSize <= oversizedIndexBytes || p.IndexPartitions < 2 {
-		return false
-	}
-	indexBlockBytes := (p.IndexSize - p.TopLevelIndexSize) / (p.IndexPartitions - 1) // the last may be nearly empty
-	return longKeysOf(p).outgrow(int(indexBlockBytes))
+// tooSmall reports whether the table's index is slow to read, and would not be with larger blocks.
+func (l layout) tooSmall() bool {
+	return l.topLevelBytes > oversizedIndexBytes && l.blockBytes() > l.writtenBlockBytes
 }
 
-// longKeysCollector is the pebble.TablePropertyCollector of longKeysProperty.
-type longKeysCollector struct {
+// layoutCollector is the pebble.TablePropertyCollector of a table's layout.
+type layoutCollector struct {
 	longKeys
-	last       []byte // the previous key, if it is long
-	lastBytes  int    // of its row
-	separator  []byte
-	indexBytes int // of the long keys in an index of all rows
+	enlargedTo int // the table's block size; defaultBlockBytes or less is not recorded
+
+	last      []byte // the previous key, if it is long
+	lastBytes int    // of its row, see rowSums.Bytes
+	separator []byte
 }
 
-func (c *longKeysCollector) Add(key pebble.InternalKey, value []byte) error {
+func (c *layoutCollector) Add(key pebble.InternalKey, value []byte) error {
+	c.separator = c.separator[:0]
 	if len(c.last) > 0 {
-		c.separator = wholeKeys.Separator(c.separator[:0], c.last, key.UserKey)
-		if c.add(len(c.separator), c.lastBytes); len(c.separator) > longKeyBytes {
-			c.indexBytes += len(c.separator)
-		}
+		c.separator = wholeKeys.Separator(c.separator, c.last, key.UserKey)
+		c.add(len(c.separator), c.lastBytes)
 		c.last = c.last[:0]
 	}
 	if len(key.UserKey) > longKeyBytes {
-		c.last, c.lastBytes = append(c.last, key.UserKey...), len(key.UserKey)+len(value)
+		c.last, c.lastBytes = append(c.last, key.UserKey...), max(key.Size()-len(c.separator), 0)+len(value)
 	}
 	return nil
 }
 
-func (c *longKeysCollector) Finish(properties map[string]string) error {
-	if c.longest > 0 {
-		properties[longKeysProperty] = fmt.Sprintf(longKeysFormat, c.weight, c.longest)
+func (c *layoutCollector) Finish(properties map[string]string) error {
+	if c.enlargedTo > defaultBlockBytes {
+		properties[blockBytesProperty] = strconv.Itoa(c.enlargedTo)
 	}
-	return nil
+	if c.longKeys == nil {
+		return nil
+	}
+	sums, err := json.Marshal(c.longKeys)
+	properties[longKeysProperty] = string(sums)
+	return err
 }
 
 // Name is empty, so that the collector changes no byte of a table without long keys.
-func (*longKeysCollector) Name() string { return "" }
+func (*layoutCollector) Name() string { return "" }

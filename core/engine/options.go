@@ -113,7 +113,6 @@ func pebbleOptions(o Options, fs vfs.FS, shared *Shared) *pebble.Options {
 		Comparer:                    wholeKeys,
 		Merger:                      refuseMerge,
 		Levels:                      levels(),
-		TablePropertyCollectors:     collectors,
 		MaxManifestFileSize:         damage.KeptManifestBytes,
 		LBaseMaxBytes:               baseLevelBytes(o.MemTableBytes),
 		L0CompactionThreshold:       2 * flushesPerMerge, // Pebble counts each sublevel twice
@@ -122,10 +121,6 @@ func pebbleOptions(o Options, fs vfs.FS, shared *Shared) *pebble.Options {
 		ErrorIfNotExists:            o.ReadOnly || o.MustExist,
 	}
 	return p
-}
-
-var collectors = []func() pebble.TablePropertyCollector{
-	func() pebble.TablePropertyCollector { return &longKeysCollector{} },
 }
 
 // bloomFilter has ten bits per key. Filters cover whole keys, one per table, as RocksDB expects.

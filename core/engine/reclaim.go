@@ -39,7 +39,7 @@ func (s *Shared) runReclaim(ctx context.Context) {
 }
 
 // StepReclaim compacts one range in each engine where that frees enough space, and reports whether
-// any shrank. It also rewrites the tables whose index is oversized. It is for one goroutine; Run calls it.
+// any shrank. It also rewrites the tables whose block size is wrong. It is for one goroutine; Run calls it.
 func (s *Shared) StepReclaim(ctx context.Context) (shrank bool) {
 	for _, e := range s.list() {
 		if e.opts.DisableAutomaticCompactions || s.opts.Now().Before(e.reclaimer.after) {

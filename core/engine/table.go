@@ -26,7 +26,7 @@ type TableWriter struct {
 	to      objstorage.Writable
 	options sstable.WriterOptions
 	first   []rawRow // the rows that wait for that
-	rows    longKeysCollector
+	rows    layoutCollector
 	file    *tableFile // nil for StreamTable
 	path    string
 	last    []byte
@@ -195,13 +195,21 @@ func (t *TableWriter) set(key, value []byte) error {
 	return t.begin()
 }
 
-// begin chooses blocks that suit any number of rows like the first ones, and writes those.
+// fullTableBytes is what the blocks of a typical table hold before compression.
+const fullTableBytes = 2 * bottomTableBytes
+
+// begin chooses blocks that suit a full table of rows like the first ones, and writes those.
 func (t *TableWriter) begin() error {
-	var expected longKeys
+	var longest int64
 	for i := 1; i < len(t.first); i++ {
-		expected.add(len(wholeKeys.Separator(nil, t.first[i-1].key, t.first[i].key)), math.MaxInt)
+		longest = max(longest, int64(len(wholeKeys.Separator(nil, t.first[i-1].key, t.first[i].key))))
 	}
-	t.options.BlockSize = max(t.options.BlockSize, expected.blockBytes())
+	if longest > longKeyBytes {
+		var expected longKeys
+		expected.addSums(rowSums{Rows: fullTableBytes / longest, Longest: longest, Bytes: fullTableBytes})
+		t.rows.enlargedTo = expected.blockBytes()
+		t.options.BlockSize = max(t.options.BlockSize, t.rows.enlargedTo)
+	}
 	t.options.TablePropertyCollectors = []func() sstable.TablePropertyCollector{
 		func() sstable.TablePropertyCollector { return &t.rows },
 	}
@@ -225,7 +233,7 @@ func (t *TableWriter) EstimatedBytes() (n uint64) {
 		}
 		return n
 	}
-	if t.rows.indexBytes > oversizedIndexBytes && t.rows.outgrow(t.options.BlockSize) {
+	if t.options.BlockSize < maxBlockBytes && t.rows.topIndexBytes(t.options.BlockSize) > oversizedIndexBytes {
 		return math.MaxInt64
 	}
 	return t.w.EstimatedSize()
