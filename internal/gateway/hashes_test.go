@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"fmt"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -169,6 +170,14 @@ func TestFieldsAreSetUnderTheLongestKey(t *testing.T) {
 	p, key := start(t, Options{Hashes: true}).dial(), strings.Repeat("k", 65534)
 	p.want(encode("HSET", key, "a", "1")+encode("HINCRBY", key, "b", "2")+encode("HLEN", key)+encode("EXPIRE", key, "100")+encode("DEL", key),
 		":1", ":2", ":2", ":1", ":1")
+}
+
+func TestFlushDeletesLongKeysInSeveralBatches(t *testing.T) {
+	p := start(t, Options{Hashes: true, AllowFlush: true}).dial()
+	for i := range 50 {
+		p.want(encode("HSET", strings.Repeat("k", flushBatchBytes/20), strconv.Itoa(i), "1"), ":1")
+	}
+	p.want("FLUSHDB\nDBSIZE", "+OK", ":0")
 }
 
 func TestFieldExpiryOfZeroDeletesAfterAnyDelay(t *testing.T) {

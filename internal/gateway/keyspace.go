@@ -17,7 +17,9 @@ const (
 	maxPages = 16
 	// parallelScans is how many partitions are read at a time for all keys.
 	parallelScans = 8
-	flushBatch    = 1000
+	// FLUSHDB deletes so many rows at a time, or so many bytes of keys.
+	flushBatch      = 1000
+	flushBatchBytes = 1 << 20
 )
 
 // isKey tells the rows of Redis keys from others, such as the members of geo sets.
@@ -176,14 +178,15 @@ func flush(ctx context.Context, c *call) error {
 	}
 	var batch []client.Key
 	var failed error
-	begun := false
+	begun, size := false, 0
 	remove := func() {
 		if failed == nil && len(batch) > 0 {
-			begun, failed, batch = true, c.table.BatchDelete(ctx, batch), nil
+			begun, failed, batch, size = true, c.table.BatchDelete(ctx, batch), nil, 0
 		}
 	}
 	for r, err := range c.allKeys(ctx, client.ScanOptions{NoValues: true}, "repeat it") {
-		if batch, failed = append(batch, client.Key{HashKey: r.HashKey, SortKey: r.SortKey}), err; len(batch) == flushBatch {
+		batch, failed = append(batch, client.Key{HashKey: r.HashKey, SortKey: r.SortKey}), err
+		if size += len(r.HashKey) + len(r.SortKey); len(batch) == flushBatch || size >= flushBatchBytes {
 			remove()
 		}
 		if failed != nil {
