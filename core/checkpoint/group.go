@@ -66,6 +66,7 @@ func (r *Regular) groupTurns(groups []Group, tables map[int32]turn, now time.Tim
 		if t.regular == nil {
 			t.regular = &regular{due: now, hold: firstHold}
 		}
+		t.follow(g.Every, now)
 		if r.groups[g.key()] = t.regular; t.busy || now.Before(t.due) && !g.Asked.After(t.tried) {
 			continue
 		}

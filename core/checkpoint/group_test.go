@@ -76,6 +76,8 @@ func (g *grouped) minute(t *testing.T) map[string]int {
 		_ = checkpoint.NewRegular(checkpoint.RegularOptions{
 			Leaders: g,
 			Tables: func() (all []checkpoint.Table) {
+				g.mu.Lock()
+				defer g.mu.Unlock()
 				for id := range int32(3) {
 					all = append(all, checkpoint.Table{ID: id + 1, Partitions: 1, Every: cmp.Or(g.every, 5*time.Second)})
 				}
@@ -114,6 +116,23 @@ func TestCutOfAChangedGroupIsInvalid(t *testing.T) {
 	g.atBarrier = func() { g.groups = []checkpoint.Group{group("new", 1, 2, 3)} }
 	if got := g.minute(t); got["old"] != 0 || got["new"] != 12 {
 		t.Errorf("cuts by label: %v", got)
+	}
+}
+
+func TestShorterIntervalAppliesAtOnce(t *testing.T) {
+	for label, want := range map[string]int{"a": 12, "": 3 * 12} {
+		g := &grouped{every: time.Hour}
+		if label != "" {
+			g.groups = []checkpoint.Group{{Label: label, Tables: []int32{1, 2, 3}, Every: time.Hour}}
+		}
+		g.atBarrier = func() { // during the first cut, which then schedules the next one by the old interval
+			if g.every = 5 * time.Second; label != "" {
+				g.groups = []checkpoint.Group{group(label, 1, 2, 3)}
+			}
+		}
+		if got := g.minute(t); got[label] < want || got[label] > want+3 || len(got) != 1 {
+			t.Errorf("cuts by label: %v, want about %d of %q", got, want, label)
+		}
 	}
 }
 

@@ -47,7 +47,8 @@ type Regular struct {
 // regular is a table that is cut.
 type regular struct {
 	due    time.Time
-	tried  time.Time // when a group's last attempt began
+	every  time.Duration // the interval that due was computed with
+	tried  time.Time     // when a group's last attempt began
 	busy   bool
 	hold   time.Duration // of the next cut
 	missed int           // attempts that failed since the last cut that counted
@@ -122,6 +123,9 @@ func (r *Regular) turns(now time.Time) (together []groupTurn, alone []turn) {
 		k.status.Every = t.Every
 		r.tables[t.ID], all[t.ID] = k, turn{t, k}
 	}
+	for _, t := range all {
+		t.follow(t.Every, now)
+	}
 	together, awaited := r.groupTurns(groups, all, now)
 	for _, t := range wanted {
 		if k := r.tables[t.ID]; !k.busy && !awaited[t.ID] && !now.Before(k.due) {
@@ -159,6 +163,18 @@ func (r *Regular) cut(ctx context.Context, t turn) {
 		}
 		t.counted(cut, began, t.Every)
 	}
+}
+
+// follow makes a cut due at once if its interval has become shorter. A cut under way sets the next
+// one by the old interval, so follow leaves that to a later call.
+func (k *regular) follow(every time.Duration, now time.Time) {
+	if k.busy {
+		return
+	}
+	if every < k.every && now.Before(k.due) {
+		k.due = now
+	}
+	k.every = every
 }
 
 // failed puts the next attempt off by as much as leaders may stand longer for it.

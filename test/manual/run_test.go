@@ -241,8 +241,9 @@ func securedAndLost(s *sandbox) {
 		"pegasus archive start users --cut-every 200ms --to "+folder,
 		"pegasus backup mirror start "+folder+" hdfs://far:8020/backups/paris --keep-for 720h --every 1s",
 		"pegasus backup create --cluster --wait --to "+folder, "pegasus kv set users alice name Alice --context shop")
-	s.sh("pegasus restore start --table probe --source users --dry-run --key-file safe/backup.key --from "+folder+
-		" --at "+time.Now().Add(time.Second).UTC().Format(time.RFC3339Nano)+" # repeat until it succeeds",
+	written := time.Now().UTC().Format("2006-01-02T15:04:05.000000Z,") // the log must have a cut after that
+	s.sh("pegasus restore start --table probe --source users --dry-run --key-file safe/backup.key --at latest --from "+folder+
+		` | awk '/^point in time/ && $4 > "`+written+`"' | grep . # repeat until it succeeds`,
 		"ssh lost systemctl kill pegasus", "rm -r old node1")
 }
 
