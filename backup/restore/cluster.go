@@ -85,24 +85,21 @@ func (s *ClusterSpec) Plan(ctx context.Context, from *store.Store) (*ClusterPlan
 }
 
 // checkLatest refuses a plan for the latest state if the folder has a backup from after its cut, and
-// the log no longer followed by then. One that only the archive's lag explains gets a warning.
+// the log no longer followed by then. Any other such backup gets a warning.
 func (c *clusterPlanning) checkLatest(ctx context.Context, plan *ClusterPlan) error {
 	var newer manifest.ID
 	for b, err := range c.planner.After(ctx, plan.At) { // a stopped log goes on briefly after its last cut
 		if err != nil && !errors.Is(err, manifest.ErrInvalid) {
 			return err
 		}
-		ahead := b.ID.Time().Sub(c.until.Time())
-		if !b.Archived || ahead > oldCut {
+		if !b.Archived || b.ID.Time().Sub(c.until.Time()) > oldCut {
 			return precondition{archive.ErrOutside, fmt.Errorf("the last cut in the log archive is at %s, and backup %s is newer: "+
 				"restore that one with --backup, or the cut with --at %[1]s", plan.At, c.planner.IDs()[len(c.planner.IDs())-1])}
 		}
-		if ahead > 0 {
-			newer = b.ID
-		}
+		newer = b.ID
 	}
 	if newer != "" {
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("backup %s is a few seconds newer than the log: --backup restores its tables", newer))
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("backup %s is newer than the cut: --backup restores its tables", newer))
 	}
 	return nil
 }

@@ -100,6 +100,37 @@ func awaitCut(t *testing.T, dir string) (at string) {
 	return at
 }
 
+func TestLatestWarnsOfABackupBetweenTheCutAndTheEndOfTheLog(t *testing.T) {
+	a := newCluster(t)
+	a.ok("table create t --partitions 2", "")
+	a.protect()
+	awaitCut(t, a.dir)
+	a.ok("archive start t --cut-every 1m --to "+a.url, "")
+	files, err := local.Open(a.dir)
+	testenv.Must(t, err)
+	defer files.Close()
+	s, err := store.Open(t.Context(), files)
+	testenv.Must(t, err)
+	for range 3 { // the short interval may have scheduled one more cut
+		a.ok("backup create --cluster --wait --to "+a.url, "")
+		ids, err := s.Backups(t.Context())
+		testenv.Must(t, err)
+		backup := ids[len(ids)-1]
+		testenv.Eventually(t, "log after the backup", func(ctx context.Context) error {
+			_, err := (&restore.ClusterSpec{At: hlc.Of(backup.Time()) + 1}).Plan(ctx, s)
+			return err
+		})
+		plan, err := (&restore.ClusterSpec{At: hlc.MaxTimestamp}).Plan(t.Context(), s)
+		if testenv.Must(t, err); plan.At.Time().Before(backup.Time()) {
+			if !slices.ContainsFunc(plan.Warnings, func(w string) bool { return strings.Contains(w, string(backup)) }) {
+				t.Errorf("the cut is at %s, and the warnings do not name backup %s: %q", plan.At, backup, plan.Warnings)
+			}
+			return
+		}
+	}
+	t.Error("every backup was followed by a cut")
+}
+
 // count increments a row in each table in turn, until stop is called.
 func (a *archived) count(tables ...string) (stop func()) {
 	c, err := client.Open(a.t.Context(), client.Options{Metas: a.look.Members})
