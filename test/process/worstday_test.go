@@ -99,6 +99,9 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 	o.await(exitOK, "HDFS is in safe mode", "job ls -o json")
 	hadoop(dfsadmin, "-safemode leave")
 	o.await(exitOK, "running", "archive status")
+	// The list of tables that the new log names has its own retries, which must end before the quota begins.
+	o.await(exitOK, "", "restore start --dry-run --source users --table probe --exact "+time.Now().UTC().Format(time.RFC3339Nano)+" --from "+folder)
+	o.await(exitOK, "", "backup verify "+folder)
 
 	files, err := remote.Default().Open(t.Context(), "hdfs://"+hdfs.Address+"/q", nil)
 	succeed(t, err)
