@@ -26,6 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/storage/ingester"
 )
 
 // loadedAt is a bulk load that a partition has taken in, and where that stands in its log.
@@ -232,19 +233,9 @@ func (r *replayer) loadTable(ctx context.Context, from string, tag hlc.Timetag) 
 		return err
 	}
 	stored.First()
-	var w *engine.TableWriter // nil between tables
-	ingest := func(failed error) error {
-		if w == nil {
-			return failed
-		}
-		err := errors.Join(failed, w.Close())
-		if w = nil; err == nil {
-			err = r.eng.Ingest([]string{r.table})
-		}
-		return errors.Join(err, r.fs.Remove(r.table)) // the engine has a link to it, so it must not be overwritten
-	}
+	out := &ingester.Writer{FS: r.fs, Into: r.eng, Path: r.table, TableBytes: loadedTableBytes}
 	rows := 0
-	err = engine.ReadTable(r.fs, from, func(key []byte, v mutation.Value) (err error) {
+	err = engine.ReadTable(r.fs, from, func(key []byte, v mutation.Value) error {
 		if rows%1024 == 0 && ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
@@ -257,20 +248,18 @@ func (r *replayer) loadTable(ctx context.Context, from string, tag hlc.Timetag) 
 			}
 		}
 		rows++
-		if w == nil {
-			if w, err = engine.NewTableWriter(r.fs, r.table); err != nil {
-				return err
-			}
-		}
-		if err := w.Add(key, v); err != nil || w.EstimatedBytes() < loadedTableBytes {
+		if err := stored.Error(); err != nil { // the row may have a newer version
 			return err
 		}
-		return ingest(stored.Error())
+		return out.Add(key, v)
 	})
 	if errors.Is(err, engine.ErrCorrupt) {
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	return ingest(errors.Join(err, stored.Error(), stored.Close()))
+	if err := errors.Join(err, stored.Error(), stored.Close()); err != nil {
+		return errors.Join(err, out.Discard())
+	}
+	return out.Finish()
 }
 
 func fetchTo(ctx context.Context, s *store.Store, f *manifest.File, to engine.FS, path string) error {

@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/storage/ingester"
 )
 
 // Salvage creates a replica from the readable parts of retired ones. Like Recover, it makes that the
@@ -118,7 +119,7 @@ func (s *salvager) writeRows(ctx context.Context, e *engine.Engine, owner *keys.
 	if err != nil {
 		return nil, err
 	}
-	out := &ingester{fs: s.host.fs, into: e, path: filepath.Join(filepath.Dir(e.Dir()), "salvaged.sst")}
+	out := &ingester.Writer{FS: s.host.fs, Into: e, Path: filepath.Join(filepath.Dir(e.Dir()), "salvaged.sst"), TableBytes: salvagedTableBytes}
 	holes, err := s.Rows(ctx, func(key []byte, v mutation.Value) error {
 		switch s.Applied.MaxTimetag = max(s.Applied.MaxTimetag, v.Timetag); {
 		case s.host.diskFull.Load():
@@ -126,40 +127,9 @@ func (s *salvager) writeRows(ctx context.Context, e *engine.Engine, owner *keys.
 		case v.Timetag.Deleted() && !stored.Linked && !linked, owner != nil && !owner.Foreign && !owner.Keeps(key):
 			return nil
 		}
-		return out.add(key, v)
+		return out.Add(key, v)
 	})
-	return holes, errors.Join(err, out.finish())
-}
-
-// ingester adds ascending rows to an engine, a file at a time.
-type ingester struct {
-	fs   engine.FS
-	into *engine.Engine
-	path string
-	file *engine.TableWriter
-}
-
-func (i *ingester) add(key []byte, v mutation.Value) (err error) {
-	if i.file == nil {
-		if i.file, err = engine.NewTableWriter(i.fs, i.path); err != nil {
-			return err
-		}
-	}
-	if err := i.file.Add(key, v); err != nil || i.file.EstimatedBytes() < salvagedTableBytes {
-		return err
-	}
-	return i.finish()
-}
-
-func (i *ingester) finish() error {
-	if i.file == nil {
-		return nil
-	}
-	err := i.file.Close()
-	if i.file = nil; err == nil {
-		err = i.into.Ingest([]string{i.path})
-	}
-	return errors.Join(err, i.fs.Remove(i.path))
+	return holes, errors.Join(err, out.Finish())
 }
 
 func (s *salvager) writeMetadata(e *engine.Engine, owner *keys.Owner, incomplete bool) error {
