@@ -12,12 +12,14 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/sstable"
 	"github.com/cockroachdb/pebble/vfs"
+	"github.com/cockroachdb/pebble/vfs/errorfs"
 
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/testenv"
@@ -338,6 +340,37 @@ func TestChosenBlockSizeFitsTheIndex(t *testing.T) {
 				t.Errorf("keys of %d bytes, %+v: blocks of %d take the index from %d to %d bytes", keyBytes, c, size, small.topLevelBytes, got)
 			}
 		}
+	}
+}
+
+// A read error that passed for an absent key would make commitAgain delete a row, or bring back its old value.
+func TestCommitAgainLosesNothingAtAnyReadError(t *testing.T) {
+	key, want := row("a", ""), value(2, "new")
+	for nth, injected := int64(1), true; injected; nth++ {
+		var left atomic.Int64
+		mem := vfs.NewMem()
+		opts := Options{DisableAutomaticCompactions: true, FS: errorfs.Wrap(mem, errorfs.InjectorFunc(func(op errorfs.Op, path string) error {
+			if op.OpKind() == errorfs.OpKindRead && strings.HasSuffix(path, ".sst") && left.Add(-1) == 0 {
+				return errorfs.ErrInjected
+			}
+			return nil
+		}))}
+		e := mustOpen(t, testDir, opts)
+		for i, v := range []mutation.Value{value(1, "old"), want} {
+			put(t, e, uint64(i+1), key, v)
+			must(t, e.Flush())
+		}
+		left.Store(nth)
+		err := e.commitAgain(key)
+		if injected = left.Swap(0) <= 0; !injected {
+			must(t, err)
+		}
+		if !injected && nth == 1 {
+			t.Fatal("commitAgain read no table")
+		}
+		_ = e.Flush() // fails if the read error has stopped the engine
+		must(t, e.Close())
+		wantRows(t, mustOpen(t, testDir, Options{FS: mem}), map[string]mutation.Value{string(key): want})
 	}
 }
 
