@@ -1,7 +1,6 @@
 package engine
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -26,7 +25,7 @@ type Batch struct {
 	expiring *[]expiring // for the Forecast; a pointer, so that a Batch stays comparable
 	deletes  uint64      // of rows, including tombstones
 	netRows  int64       // puts minus deletes
-	longKeys *longKeys   // at worst: the neighbours of a row are not known yet
+	longKeys *longKeys   // by whole keys, since the rows' neighbours are not known yet
 }
 
 // NewBatch returns an empty batch, which the caller must close.
@@ -60,10 +59,13 @@ func (b *Batch) Delete(key []byte) {
 }
 
 func (b *Batch) addKey(key []byte, valueBytes int) {
-	if len(key) > longKeyBytes {
-		b.longKeys = cmp.Or(b.longKeys, new(longKeys))
-		b.longKeys.add(len(key), len(key)+valueBytes)
+	if len(key) <= longKeyBytes {
+		return
 	}
+	if b.longKeys == nil {
+		b.longKeys = new(longKeys)
+	}
+	b.longKeys.add(len(key), len(key)+valueBytes)
 }
 
 // PutOwn stores a metadata key. The names "applied" and "owner" are reserved.

@@ -62,8 +62,9 @@ func (s *blockSizes) beginCompaction(c *pebble.CompactionInfo, of func(pebble.Ta
 			rows.merge(of(t))
 		}
 	}
-	s.set(c.Output.Level, rows.blockBytes())
-	s.compacting.Store(int64(rows.blockBytes()))
+	size := rows.blockBytes()
+	s.set(c.Output.Level, size)
+	s.compacting.Store(int64(size))
 }
 
 func (s *blockSizes) endCompaction() {
