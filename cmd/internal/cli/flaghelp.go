@@ -11,12 +11,19 @@ import (
 // fewFlags is the most flags that help shows in one group.
 const fewFlags = 6
 
-// cobra's template functions are global, and tests build several command trees at once.
-func init() { cobra.AddTemplateFunc("groupedFlags", groupedFlags) }
-
-// groupFlags makes the help of all commands list the common flags first.
+// groupFlags makes the help of all commands list the common flags first. It edits cobra's own text, because
+// a usage template would keep every unused method of every package in the binary.
 func groupFlags(root *cobra.Command) {
-	root.SetUsageTemplate(strings.Replace(root.UsageTemplate(), ".LocalFlags.FlagUsages", "groupedFlags .", 1))
+	printUsage := root.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		var usage strings.Builder
+		out := cmd.OutOrStderr()
+		cmd.SetOut(&usage)
+		err := printUsage(cmd)
+		cmd.SetOut(out)
+		cmd.Print(strings.Replace(usage.String(), cmd.LocalFlags().FlagUsages(), groupedFlags(cmd), 1))
+		return err
+	})
 }
 
 func groupedFlags(cmd *cobra.Command) string {
