@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 )
 
-var update = flag.Bool("update", false, "rewrite docs/reference/cli.md")
+var update = flag.Bool("update", false, "rewrite docs/reference/cli.md and testdata/verdicts.txt")
 
 const referenceHead = `# Command-line reference
 
@@ -118,7 +118,7 @@ func commandTable(cmd *cobra.Command) string {
 			rows += fmt.Sprintf("| [`%s`](#%s) | %s |\n", sub.Name(), strings.ReplaceAll(sub.CommandPath(), " ", "-"), cell(sub.Short))
 		}
 	}
-	return table("| command | description |\n|---|---|\n", rows)
+	return markdownTable("| command | description |\n|---|---|\n", rows)
 }
 
 func flagTable(flags *pflag.FlagSet) string {
@@ -150,10 +150,10 @@ func flagTable(flags *pflag.FlagSet) string {
 	if configKeys {
 		rows += "| `--SECTION.KEY VALUE` | | set a [configuration key](config.md) |\n"
 	}
-	return table("| flag | default | description |\n|---|---|---|\n", rows)
+	return markdownTable("| flag | default | description |\n|---|---|---|\n", rows)
 }
 
-func table(head, rows string) string {
+func markdownTable(head, rows string) string {
 	if rows == "" {
 		return ""
 	}

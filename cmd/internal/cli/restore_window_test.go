@@ -1,0 +1,250 @@
+package cli_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/backup/backuptest"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+)
+
+func TestStatusShowsALossEarlyInTheWindow(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	a := newArchived(t)
+	await := func(state string) (r admin.Recoverable) {
+		t.Helper()
+		testenv.Eventually(t, state, func(context.Context) error {
+			if r = a.protection().Recoverable[0]; r.State != state || r.Since.IsZero() {
+				return fmt.Errorf("%+v", r)
+			}
+			return nil
+		})
+		return r
+	}
+	a.ok("backup schedule set s --cluster --keep-for 1h --to "+a.url+never, "")
+	whole := await(admin.RecoverableOK)
+	a.write("k", "early")
+	segments, _ := filepath.Glob(filepath.Join(a.dir, "archive/1/*/*.log"))
+	a.write("k", "late")
+	a.backUp()
+
+	base := filepath.Join(a.dir, "backups", whole.Base+".json")
+	testenv.Must(t, os.Rename(base, a.dir+"/.away"))
+	await(admin.RecoverableIncomplete)
+	testenv.Must(t, os.Rename(a.dir+"/.away", base))
+	await(admin.RecoverableOK)
+
+	spare := filepath.Join(a.dir, "manifest-copies", whole.Base+".json")
+	testenv.Must(t, os.Remove(spare))
+	testenv.Must(t, os.Rename(base, a.dir+"/.away"))
+	await(admin.RecoverableIncomplete)
+	testenv.Must(t, os.Rename(a.dir+"/.away", base))
+	await(admin.RecoverableOK)
+
+	for _, name := range segments {
+		testenv.Must(t, os.Remove(name))
+	}
+	fix := await(admin.RecoverableIncomplete).Fix
+	a.pegasus("archive status", app.ExitUnhealthy, "running, incomplete")
+	a.pegasus("backup status", app.ExitUnhealthy, "next: "+fix)
+	a.ok(strings.TrimPrefix(fix, "pegasus "), "")
+	if r := await(admin.RecoverableOK); !r.Since.After(whole.Since) || len(r.Warnings) != 1 {
+		t.Errorf("before: %+v\nafter: %+v", whole, r)
+	}
+}
+
+//suite:norace
+func TestStatusShowsALostEarlyTableList(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	a := newArchived(t)
+	a.protect()
+	await := func(text string) (p admin.TableProtection) {
+		t.Helper()
+		testenv.Eventually(t, text, func(context.Context) error {
+			if p = a.protection(); !strings.Contains(fmt.Sprint(p), text) {
+				return fmt.Errorf("%+v", p)
+			}
+			return nil
+		})
+		return p
+	}
+	nextList := func(old string) (sum string) {
+		testenv.Eventually(t, "a cut with a new list", func(ctx context.Context) error {
+			cut, _, err := archive.LastClusterCut(ctx, backuptest.Open(t, a.dir), archive.Newest)
+			if cut == nil || archive.TableListOf(cut.ID) == old {
+				return fmt.Errorf("the last cut is %+v: %v", cut, err)
+			}
+			sum = archive.TableListOf(cut.ID)
+			return nil
+		})
+		return sum
+	}
+	a.ok("table env set t default_ttl=1000", "")
+	first := nextList("")
+	a.ok("table env set t default_ttl=2000", "")
+	early := nextList(first)
+	a.ok("table env set t default_ttl=3000", "")
+	nextList(early)
+	files, _ := filepath.Glob(filepath.Join(a.dir, "table-lists/*", early+".json"))
+	for _, name := range files {
+		testenv.Must(t, os.Remove(name))
+	}
+	await("only by itself")
+	a.ok(strings.TrimPrefix(await(admin.RecoverableIncomplete).Recoverable[0].Fix, "pegasus "), "")
+	await(a.url + " ok ")
+	a.wantNoGapAcceptedFor(1)
+	a.ok("backup status t", "Log archives:")
+	a.pegasus("backup status absent", app.ExitPrecondition, "does not exist")
+	a.ok("backup schedule pause all", "")
+	a.pegasus("backup status", app.ExitUnhealthy, "schedule all is paused")
+}
+
+// wantNoGapAcceptedFor checks that a later loss of a table's log would show.
+func (a *archived) wantNoGapAcceptedFor(table int32) {
+	findings, err := backuptest.Open(a.t, a.dir).Findings(a.t.Context(), "")
+	testenv.Must(a.t, err)
+	for _, f := range findings {
+		if f.Accepts(table, time.Now(), "") {
+			a.t.Errorf("%v accepts gaps of table %d", f, table)
+		}
+	}
+}
+
+//suite:norace
+//suite:variant
+func TestStatusShowsTheLostLogOfADroppedTable(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	a := newArchived(t)
+	a.ok("table create dropped --partitions 2", "")
+	a.protect()
+	logGoesOn := func(d time.Duration) {
+		until := time.Now().Add(d)
+		a.await("time passes in the log", func(s admin.Stream) bool { return s.Out.Reached.After(until) })
+	}
+	logGoesOn(7 * time.Second)
+	a.ok("table drop dropped --yes", "")
+	a.ok("table drop t --yes", "")
+	a.ok("table create t --partitions 2", "") // so that no live table has log of that time
+	logGoesOn(12 * time.Second)
+	a.ok("backup status", "")
+	for _, lost := range []struct{ name, log string }{{"dropped", "archive/2"}, {"t", "archive/1"}} {
+		testenv.Must(t, os.RemoveAll(filepath.Join(a.dir, lost.log)))
+		testenv.Eventually(t, "the loss shows", func(context.Context) error {
+			r := a.protection().Recoverable[0]
+			if !strings.Contains(r.Why, "dropped table "+lost.name) {
+				return fmt.Errorf("%+v", r)
+			}
+			a.ok(strings.TrimPrefix(r.Fix, "pegasus "), "")
+			return nil
+		})
+		a.ok("backup status", "warning")
+	}
+	a.wantNoGapAcceptedFor(3)
+}
+
+//suite:norace
+//suite:variant
+func TestStatusShowsVanishedManifests(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	mirror, a := t.TempDir(), newArchived(t)
+	await := func(text string) (r admin.Recoverable) {
+		t.Helper()
+		testenv.Eventually(t, text, func(context.Context) error {
+			all := a.protection().Recoverable
+			if r = all[0]; !strings.Contains(fmt.Sprint(all), text) {
+				return fmt.Errorf("%+v", all)
+			}
+			return nil
+		})
+		return r
+	}
+	cutAfter := func(at time.Time) {
+		testenv.Eventually(t, "a later cut", func(ctx context.Context) error {
+			if cut, _, err := archive.LastClusterCut(ctx, backuptest.Open(t, a.dir), archive.Newest); cut == nil || !cut.At.Time().After(at) {
+				return fmt.Errorf("the last cut is %+v: %v", cut, err)
+			}
+			return nil
+		})
+	}
+	a.ok("backup schedule set s --cluster --archive --keep-for 1h --wait --to "+a.url+never, "")
+	older, _ := filepath.Glob(a.dir + "/manifest-copies/*.json")
+	a.ok("table create v --partitions 2", "")
+	var own []string
+	testenv.Eventually(t, "its first backup", func(context.Context) error {
+		if own, _ = filepath.Glob(a.dir + "/manifest-copies/*.json"); len(own) == len(older) {
+			return os.ErrNotExist
+		}
+		return nil
+	})
+	cutAfter(time.Now())
+	a.ok("backup status", "")
+	a.ok("table drop v --yes", "")
+	cutAfter(time.Now())
+	a.ok("backup status", "")
+	for _, name := range own[len(older):] {
+		testenv.Must(t, errors.Join(os.Remove(a.dir+"/backups/"+filepath.Base(name)), os.Remove(name)))
+	}
+	fix := strings.TrimPrefix(await("dropped table v: its backups").Fix, "pegasus ")
+	a.ok("backup mirror start --keep-for 1h "+a.url+" file://"+mirror, "")
+	await("accept-gap file://" + mirror)
+	for _, url := range []string{a.url, "file://" + mirror} {
+		a.ok(strings.Replace(fix, a.url, url, 1), "")
+		await(url + " ok ")
+		await(url + " has no backup of 1 dropped table")
+	}
+
+	a.ok("backup schedule pause s", "")
+	testenv.Must(t, errors.Join(os.RemoveAll(a.dir+"/backups"), os.RemoveAll(a.dir+"/manifest-copies")))
+	await("data but no manifests")
+}
+
+//suite:norace
+//suite:variant
+func TestMirrorOwesATableThatWasDroppedBeforeIt(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	mirror, a := t.TempDir(), newArchived(t)
+	await := func(text string) {
+		t.Helper()
+		testenv.Eventually(t, text, func(context.Context) error {
+			if all := a.protection().Recoverable; !strings.Contains(fmt.Sprint(all), text) {
+				return fmt.Errorf("%+v", all)
+			}
+			return nil
+		})
+	}
+	a.ok("backup schedule set s --cluster --archive --keep 5 --wait --to "+a.url+never, "")
+	old, _ := filepath.Glob(a.dir + "/backups/*.json")
+	until := time.Now().Add(7 * time.Second)
+	a.await("the log has cuts of all tables", func(s admin.Stream) bool { return s.Out.Reached.After(until) })
+	a.ok("table drop t --yes", "")
+	a.ok("table create t --partitions 2", "") // so that no live table has log of that time
+	a.ok("backup mirror start --keep-for 1h "+a.url+" file://"+mirror, "")
+	await(mirror + " ok ")
+	for _, name := range old {
+		for _, folder := range []string{"backups", "manifest-copies"} {
+			testenv.Must(t, os.Remove(filepath.Join(mirror, folder, filepath.Base(name))))
+		}
+	}
+	await("accept-gap file://" + mirror)
+	for _, r := range a.protection().Recoverable {
+		if r.Folder == "file://"+mirror {
+			a.ok(strings.TrimPrefix(r.Fix, "pegasus "), "")
+		}
+	}
+	testenv.Must(t, backuptest.Open(t, mirror).TidyChecks(t.Context()))
+	await(mirror + " ok ")
+}
