@@ -13,6 +13,10 @@ PGO       := off
 dist bench-headline: PGO := deploy/dist/cpu.pprof
 # The commit of AGAINST is built without it, so this one is too.
 bench: PGO = $(if $(AGAINST),off,deploy/dist/cpu.pprof)
+# Flags of `make test`. Many tests wait, so more packages run at once than there are cores; `make test-all` vets.
+TESTFLAGS ?= -p 4 -vet=off
+# The commit or branch whose difference from this tree `make test-affected` tests.
+SINCE     ?= main
 # Where `make dist` writes, and for which architectures (empty: all).
 DIST      ?= dist
 ARCHES    ?=
@@ -88,23 +92,28 @@ dist: ## build archives, Debian packages, the Spark jar and checksums into dist/
 	VERSION='$(VERSION)' ARCHES='$(ARCHES)' PGO='$(PGO)' deploy/dist/build release '$(DIST)'
 
 # Tests choose their tier themselves: see docs/testing.md.
-.PHONY: quick
-quick: format layers vet ## vet, layers, unit tests and a smoke test, in 3 minutes; needs only Go
-	@go run ./test/suite quick
-
 .PHONY: test
-test: tools format ## also linters, the race detector, processes and real services
-	@status=0; go run ./test/suite test || status=1; \
-	$(MAKE) --no-print-directory --jobs 3 --output-sync lint lint-python lint-shell lint-js compare; \
+test: ## go test ./...: unit tests, short simulations and a few scenarios with real processes; needs only Go
+	go test $(TESTFLAGS) ./...
+	@echo "passed; make test-all runs the linters, the race detector and the tests that need more than Go"
+
+.PHONY: test-all
+test-all: release-tools ## the linters and every test, with the race detector and real services; installs the tools
+	$(call suite)
+
+.PHONY: test-affected
+test-affected: release-tools ## make test-all for the packages that the changes since SINCE (default main) affect
+	$(call suite,-since '$(SINCE)')
+
+# A failed test does not hide what the linters find.
+suite = @status=0; go run ./test/suite $(1) || status=1; \
+	$(MAKE) --no-print-directory --keep-going --jobs 3 --output-sync format lint lint-python lint-shell lint-js compare; \
 	[ $$status = 0 ] || { echo "tests have failed: see above"; exit 1; }
 
-.PHONY: test-variants
-test-variants: tools ## the scenarios of make test again, with other faults and features
-	@go run ./test/suite variants
-
-.PHONY: test-release
-test-release: release-tools ## packages, containers, upgrades and the manual; needs micromamba
-	@go run ./test/suite release
+# Earlier names.
+.PHONY: quick test-variants test-release
+quick: test
+test-variants test-release: test-all
 
 .PHONY: check
 check: format layers lint ## only gofmt, the layers, vet and staticcheck
@@ -146,11 +155,11 @@ layers: ## check the import rules of docs/architecture.md
 	go test -count=1 -run 'Layers|Planted' .
 
 .PHONY: tools
-tools: ## install what make test needs besides Go
+tools: ## install what most slow tests need besides Go
 	@deploy/dev/tools
 
 .PHONY: release-tools
-release-tools: ## install what make test-release needs besides Go and micromamba
+release-tools: ## install what make test-all needs besides Go and micromamba
 	@deploy/dev/tools release
 
 .PHONY: bench-tools
@@ -203,8 +212,8 @@ sim-links: topologies ## simulate linked clusters from SEEDS seeds, from SEED on
 
 .PHONY: topologies
 topologies: ## explore who may write in every topology of up to three clusters, DEPTH steps deep (default 1)
-	go test -timeout 0 ./test/topologies -depth $(DEPTH)
-	go test -timeout 0 ./test/topologies/pairs -depth $$(($(DEPTH) + 3))
+	PEGASUS_TESTS=all go test -timeout 0 ./test/topologies -depth $(DEPTH)
+	PEGASUS_TESTS=all go test -timeout 0 ./test/topologies/pairs -depth $$(($(DEPTH) + 3))
 
 .PHONY: torture
 torture: ## break a cluster of real processes for MINUTES (default 20) by SEED (0 = by the clock), and check what clients saw
@@ -245,7 +254,7 @@ feed-consumers: ## follow change feeds with real Flink SQL and Kafka Connect, by
 
 .PHONY: soak
 soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERIFYROWS, KAFKAROUNDS, ... in the Makefile)
-	go test -race -p 2 -count=1 -timeout 0 ./...
+	PEGASUS_TESTS=all go test -race -p 2 -count=1 -timeout 0 ./...
 	PEGASUS_SOAK=1 go test -p 2 -count=1 -timeout 0 ./...
 	$(MAKE) torture MINUTES=30
 	PEGASUS_SOAK=1 go test -count=1 -timeout 60m -v -tags release -run '^Test(RollingUpgrade|VersionOfNewCluster)$$' ./test/compat

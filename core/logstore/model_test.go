@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
@@ -32,8 +33,8 @@ func eachSeed(t *testing.T, rounds int, fn func(t *testing.T, seed uint64)) {
 	}
 	if *roundFlag > 0 {
 		rounds = *roundFlag
-	} else if testing.Short() {
-		rounds = max(1, rounds/10)
+	} else {
+		rounds = testenv.Count(max(1, rounds/10), rounds)
 	}
 	for seed := uint64(1); seed <= uint64(rounds); seed++ {
 		if !t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { fn(t, seed) }) {

@@ -179,11 +179,7 @@ func failAt(t *testing.T, at int, f fault, now bool) {
 //
 //suite:norace
 func TestRandomHistories(t *testing.T) {
-	n := *seeds
-	if testing.Short() {
-		n /= 6
-	}
-	for seed := range n {
+	for seed := range testenv.Count(*seeds/6, *seeds) {
 		c := newFakeCluster(t, seed, 4+int(seed%3))
 		r := rand.New(rand.NewPCG(seed, 77))
 		c.store.now = seed%2 == 0

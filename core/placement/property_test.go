@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var seeds = flag.Uint64("seeds", 400, "random histories to run")
@@ -16,11 +17,7 @@ var seeds = flag.Uint64("seeds", 400, "random histories to run")
 //
 //suite:norace
 func TestRandomTopologies(t *testing.T) {
-	n := *seeds
-	if testing.Short() {
-		n /= 6
-	}
-	for seed := range n {
+	for seed := range testenv.Count(*seeds/6, *seeds) {
 		r := rand.New(rand.NewPCG(seed, 7))
 		m := randomModel(t, r)
 		for range 30 {

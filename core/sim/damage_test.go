@@ -23,8 +23,6 @@ import (
 var damageFlag = flag.Bool("sim.damage", false, "a worker runs the seeds of TestDamage")
 
 // As long as each row is intact on some replica, no row is lost, whatever the operator does by the runbooks.
-//
-//suite:variant
 func TestDamage(t *testing.T) {
 	total, failed, count := report{Faults: map[string]int{}}, 0, cmp.Or(*seedsFlag, testenv.Count(2, testenv.Soak(12, 500)))
 	if *traceFlag {

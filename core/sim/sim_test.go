@@ -22,7 +22,7 @@ import (
 
 var (
 	seedFlag   = flag.Uint64("sim.seed", 1, "first seed")
-	seedsFlag  = flag.Int("sim.seeds", 0, "how many seeds; 0 = those of make quick or make test")
+	seedsFlag  = flag.Int("sim.seeds", 0, "how many seeds; 0 = those of make test or make test-all")
 	tailFlag   = flag.Int("sim.tail", 60, "lines of the end of the trace that are printed of a seed that failed")
 	traceFlag  = flag.Bool("sim.trace", false, "print the whole trace of each seed")
 	workerFlag = flag.Bool("sim.worker", false, "run seeds that come on standard input")

@@ -11,7 +11,6 @@ import (
 // take nine seconds to give up one that is dead. That one is the only one listed.
 //
 //suite:norace
-//suite:variant
 func TestRealKafkaAtItsDefaults(t *testing.T) {
 	k := services.RunKafka(t, services.KafkaOptions{Brokers: 3, Defaults: true})
 	listed := k.Addresses[:1]

@@ -46,7 +46,6 @@ func TestThrottledFetchIsNeitherAnErrorNorTheEnd(t *testing.T) {
 // (K5) Both quotas of a real broker apply, in a short window.
 //
 //suite:norace
-//suite:variant
 func TestRealKafkaQuotasAreNoFailure(t *testing.T) {
 	k := services.RunKafka(t, services.KafkaOptions{Properties: map[string]string{"quota.window.num": "2"}})
 	c := open(t, links.Kafka{Brokers: k.Addresses}, topic)

@@ -262,7 +262,6 @@ func TestRealKafka(t *testing.T) {
 // is in turn, once all are in sync again.
 //
 //suite:norace
-//suite:variant
 func TestRealKafkaOfThree(t *testing.T) {
 	k := services.RunKafka(t, services.KafkaOptions{Brokers: 3})
 	inSync := func(n int) step { return func(ctx context.Context) error { return k.InSync(ctx, n) } }

@@ -117,8 +117,6 @@ func TestTombstonesOutlastARemovedLink(t *testing.T) {
 // 388: a rollback loses no closed timestamp. 390: a table is swapped while a third cluster's seed runs.
 // 437: a seed's request arrives after the seed has ended, and after the delete of its row.
 // 592, 642: the replaced table's last timestamps are ahead of its successor's.
-//
-//suite:variant
 func TestRareDisasters(t *testing.T) {
 	testenv.Slow(t)
 	for _, seed := range testenv.Soak([]uint64{49, 437, 592}, []uint64{49, 388, 390, 437, 468, 592, 642}) {

@@ -6,11 +6,9 @@ package testenv
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"sync"
 	"syscall"
 	"testing"
@@ -18,45 +16,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 )
-
-// Slow keeps a test out of `make quick` and `go test -short`. It is for tests that take over two
-// seconds, or need a program besides Go.
-func Slow(tb testing.TB) {
-	tb.Helper()
-	if testing.Short() {
-		tb.Skip("runs in make test")
-	}
-}
-
-// SlowMain is Slow for all tests of a package. TestMain calls it first.
-func SlowMain() {
-	if flag.Parse(); testing.Short() {
-		os.Exit(0)
-	}
-}
-
-// Count returns a number of repetitions: short with -short, else full.
-func Count[N any](short, full N) N {
-	if testing.Short() {
-		return short
-	}
-	return full
-}
-
-// Soak returns a number of repetitions: usual, or soak if PEGASUS_SOAK is set, as `make soak` does.
-func Soak[N any](usual, soak N) N {
-	if soaking {
-		return soak
-	}
-	return usual
-}
-
-// soaking takes its variable out of the environment, where the nodes of a test would refuse it as an unknown key.
-var soaking = func() bool {
-	const name = "PEGASUS_SOAK"
-	defer os.Unsetenv(name)
-	return os.Getenv(name) != ""
-}()
 
 // Must ends the test at an error.
 func Must(tb testing.TB, err error) {

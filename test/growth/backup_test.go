@@ -78,7 +78,6 @@ func (r *ring) now() instant {
 
 func (i instant) String() string { return i.at.UTC().Format(time.RFC3339Nano) }
 
-//suite:variant
 func TestBackupsAcrossASplit(t *testing.T) {
 	t.Parallel()
 	const groups = 100

@@ -13,8 +13,6 @@ import (
 
 // A node has two disks in memory, one of which fills up with other data. Its followers there move to
 // the other disk, and the rows survive on them.
-//
-//suite:variant
 func TestFollowersMoveToTheEmptierDisk(t *testing.T) {
 	t.Parallel()
 	const diskBytes, rows = 128 << 20, 400

@@ -57,7 +57,6 @@ func (c *cluster) arrange(nodes ...uint32) {
 	})
 }
 
-//suite:variant
 func TestReplicaIsCopiedWithinItsSite(t *testing.T) {
 	testenv.Slow(t)
 	c := startCluster(t, 5, "")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
 
@@ -38,6 +39,7 @@ func (s service) env() (list []string) {
 }
 
 func TestComposeRefusesAPlantedMistake(t *testing.T) {
+	testenv.Slow(t)
 	need(t, "docker-compose")
 	planted := t.TempDir() + "/compose.yaml"
 	must(t, write(planted, strings.Replace(read(t, root+"/"+composeFile), "read_only:", "readonly:", 1), 0o644))
@@ -47,6 +49,7 @@ func TestComposeRefusesAPlantedMistake(t *testing.T) {
 }
 
 func TestComposeSitesDuplicateAndBackUp(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	need(t, "docker-compose")
 	image := buildImage(t)

@@ -15,6 +15,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // network stands in for that of a container engine: a bridge to a namespace for each host, and a
@@ -125,6 +127,7 @@ func logExcerpt(log string) string {
 }
 
 func TestHostExplainsAnExit(t *testing.T) {
+	testenv.Slow(t)
 	for script, want := range map[string]string{
 		"seq 9; exit 2":                "(exit status 2):\n4\n5\n6\n7\n8\n9",
 		"seq 9; echo panic: oh; seq 9": "(exit status 0):\npanic: oh\n1\n2\n3\n4\n5",

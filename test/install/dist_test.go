@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
@@ -56,6 +57,7 @@ func runDemo(t *testing.T, binary string) {
 }
 
 func TestChecksumsCoverEveryFile(t *testing.T) {
+	testenv.Slow(t)
 	sums := dist(t, "SHA256SUMS")
 	files, err := os.ReadDir(filepath.Dir(sums))
 	must(t, err)
@@ -80,6 +82,7 @@ func isStatic(t *testing.T, path string) bool {
 
 // The binary of the other architecture runs under emulation.
 func TestArchivesRunANode(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	if dist(t, "SHA256SUMS"); !isolate(t) {
 		return
@@ -116,12 +119,14 @@ func TestArchivesRunANode(t *testing.T) {
 }
 
 func TestArchiveRunsTheDemo(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	runDemo(t, unpack(t, runtime.GOARCH)+"/pegasus")
 }
 
 // It installs the last commit. The module cache is a new one, filled from the files of the usual one.
 func TestGoInstallFromGit(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	dist(t, "SHA256SUMS") // with the same flags, the dependencies are compiled only once
 	const module = "github.com/pegasuskv/pegasus"
@@ -141,6 +146,7 @@ func TestGoInstallFromGit(t *testing.T) {
 }
 
 func TestDebianPackage(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	need(t, "dpkg", "useradd", "systemd-analyze")
 	deb := dist(t, "*_"+runtime.GOARCH+".deb")

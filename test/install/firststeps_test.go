@@ -8,11 +8,13 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
 
 // From the archive alone: a node runs, redis-cli writes a row, and the console shows its backup.
 func TestFirstStepsFromTheArchive(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	need(t, "redis-cli", "chromium")
 	archive := dist(t, "*-linux-"+runtime.GOARCH+".tar.gz")

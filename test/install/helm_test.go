@@ -10,6 +10,7 @@ import (
 
 	"github.com/goccy/go-yaml"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
 
@@ -19,6 +20,7 @@ const (
 )
 
 func TestChartRefusesMistakes(t *testing.T) {
+	testenv.Slow(t)
 	need(t, "helm")
 	run(t, "helm", "lint", "--strict", chart, "--set", minimalValues)
 	for values, want := range map[string]string{
@@ -46,6 +48,7 @@ func TestChartRefusesMistakes(t *testing.T) {
 }
 
 func TestChartRendersValidConfigurations(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	need(t, "helm")
 	pegasus := buildImage(t).files + "/usr/bin/pegasus"
@@ -86,6 +89,7 @@ pod=$2; shift 3; exec `+pods+`/$pod "$@"
 }
 
 func TestChartInstallsUpgradesAndScales(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	image := buildImage(t)
 	if !isolate(t) {

@@ -13,6 +13,7 @@ import (
 
 // A node runs with the restrictions of the chart's pods, stops cleanly, and keeps its rows in a volume.
 func TestImageRunsUnderPodman(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	need(t, "podman", "runc")
 	image := buildImage(t)

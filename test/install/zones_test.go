@@ -7,12 +7,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
 
 const zonedValues = minimalValues + ",sitesFromZones=true,security.enabled=false"
 
 func TestChartRefusesWrongSites(t *testing.T) {
+	testenv.Slow(t)
 	need(t, "helm")
 	for flag, want := range map[string]string{
 		"--kube-version=1.32.0":                           "cannot tell a pod its zone",
@@ -55,6 +57,7 @@ func addMachines(t *testing.T, shell *script.Shell, names ...string) {
 }
 
 func TestChartTakesSitesFromZones(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	need(t, "kube-scheduler", "jq")
 	image := buildImage(t)

@@ -163,8 +163,6 @@ func TestMemberWithoutRoomIsNamed(t *testing.T) {
 }
 
 // Many small partitions are copied one behind the other, without a pause.
-//
-//suite:variant
 func TestCopiesFollowEachOther(t *testing.T) {
 	testenv.Slow(t)
 	synctest.Test(t, func(t *testing.T) {

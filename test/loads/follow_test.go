@@ -306,7 +306,6 @@ func differences(want map[string]string, a, b map[string]mutation.Value) (wrong 
 // matter that the set is removed: once the first cluster has decided, or while the other one reads it.
 //
 //suite:norace
-//suite:variant
 func TestLinkedTableFollowsALoad(t *testing.T) {
 	testenv.Slow(t)
 	const rows = 500

@@ -85,9 +85,8 @@ func pauseMidBlock(t *testing.T, h *services.HDFS) {
 
 // A backup of two tables under load to a real HDFS. The DataNode, the node that coordinates it and the NameNode are killed while the files are on their way:
 // it verifies, what was acknowledged before it began is in it, and nothing that was written after the cut.
-//
-//suite:variant
 func TestBackupWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	hdfs := services.RunHDFS(t, services.HDFSOptions{})
 	nodes, metas := processes(t)

@@ -35,7 +35,7 @@ func blockValue(i int) []byte {
 }
 
 func newBlocks(t *testing.T) *blocks {
-	c := newCluster(t, t.TempDir(), "blocks", "repair_delay: 10m", "node_timeout: 4s")
+	c := newCluster(t, "blocks", "repair_delay: 10m", "node_timeout: 4s")
 	c.Settings += "\nstorage: {scrub_pause: 1s}"
 	b := &blocks{t: t}
 	b.nodes, b.metas = launch(t, c, 3)
@@ -134,6 +134,7 @@ func (b *blocks) flipFlushed(rows ...[]int) {
 }
 
 func TestDamageOnSeveralNodes(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b, folder := newBlocks(t), "file://"+t.TempDir()
 	b.expect("archive start users --to "+folder, exitOK, "")
@@ -173,9 +174,8 @@ func TestDamageOnSeveralNodes(t *testing.T) {
 }
 
 // The intact replica is down during a merge, and returns when the lost ranges are forgotten.
-//
-//suite:variant
 func TestReplicaThatAMergeHasMissedIsSetAside(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b := newBlocks(t)
 	b.flip([]int{1}, []int{1})
@@ -194,9 +194,8 @@ func TestReplicaThatAMergeHasMissedIsSetAside(t *testing.T) {
 }
 
 // Three replicas are set aside. One node is down, and later another is emptied.
-//
-//suite:variant
 func TestSaveAsideSavesWhatItCan(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b, file := newBlocks(t), filepath.Join(t.TempDir(), "missing.jsonl")
 	b.flip([]int{1}, []int{1})
@@ -224,9 +223,8 @@ func TestSaveAsideSavesWhatItCan(t *testing.T) {
 }
 
 // Two nodes go back to old disks while the third, which alone has a write, is down.
-//
-//suite:variant
 func TestReplicaWithLostWritesIsSetAside(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b, dir := newBlocks(t), t.TempDir()
 	b.await("cluster health", exitOK, "")
@@ -280,9 +278,8 @@ func TestReplicaWithLostWritesIsSetAside(t *testing.T) {
 }
 
 // The resync after a recovery must not take the rows of an unreadable block for deleted.
-//
-//suite:variant
 func TestStandbyKeepsAndReturnsSalvagedRows(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)
 	writer, standby := sites[0], sites[1]

@@ -12,12 +12,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Files on a real HDFS become a set there: Parquet in a folder, as Spark leaves it, and CSV.
-//
-//suite:variant
 func TestBuildFromHDFS(t *testing.T) {
+	testenv.Slow(t)
 	server := services.RunHDFS(t, services.HDFSOptions{})
 	root := "hdfs://" + server.Address
 	files, err := remote.Default().Open(t.Context(), root+"/exports", nil)

@@ -27,7 +27,7 @@ type fleet struct {
 
 // newFleet starts a healthy cluster of the given members.
 func newFleet(t *testing.T, members ...int) *fleet {
-	f := &fleet{t: t, nodes: map[int]*proc{}, meta: map[int]string{}, cluster: newCluster(t, t.TempDir(), "fleet")}
+	f := &fleet{t: t, nodes: map[int]*proc{}, meta: map[int]string{}, cluster: newCluster(t, "fleet")}
 	for id := 1; id <= 5; id++ {
 		f.nodes[id] = addNode(t, f.cluster)
 		f.meta[id] = f.nodes[id].Meta
@@ -138,6 +138,7 @@ func TestRollingRestart(t *testing.T) {
 }
 
 func TestControlPlaneGrowsFromOneToThree(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	f := newFleet(t, 1)
 	f.expect("cluster member remove 1 --yes", exitPrecondition, "last voter")
@@ -156,6 +157,7 @@ func TestControlPlaneGrowsFromOneToThree(t *testing.T) {
 
 // Editing meta.members removes no voter, and health says so until the operator has removed them.
 func TestControlPlaneShrinksFromFiveToThree(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	f := newFleet(t, 1, 2, 3, 4, 5)
 	for _, p := range f.nodes {
@@ -177,9 +179,8 @@ func TestControlPlaneShrinksFromFiveToThree(t *testing.T) {
 }
 
 // The procedure of docs/runbooks/node-replacement.md, applied to the leader.
-//
-//suite:variant
 func TestReplaceAMemberOfThree(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	f := newFleet(t, 1, 2, 3)
 	data := f.rows()
@@ -212,6 +213,7 @@ func TestReplaceAMemberOfThree(t *testing.T) {
 }
 
 func TestAnotherClusterIDIsRefused(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	f := newFleet(t, 1)
 	p := f.configure(2, 1).editConfig("fleet, id: 1", "fleet, id: 9")

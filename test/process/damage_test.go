@@ -95,9 +95,8 @@ func metric(ctx context.Context, addr, name string) string {
 
 // All files of the rows on one node are damaged while it runs. The node finds it, and what it had is made anew from the others; who reads
 // and writes meanwhile sees nothing but right answers.
-//
-//suite:variant
 func TestDamagedFilesAreMadeAnew(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	nodes, metas := processes(t)
 	for _, p := range nodes {
@@ -158,9 +157,8 @@ func TestDamagedFilesAreMadeAnew(t *testing.T) {
 }
 
 // A node loses one of its data directories: what was in there is made anew from the others, what was elsewhere serves on.
-//
-//suite:variant
 func TestLostDataDirectoryIsMadeAnew(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	nodes, metas := processes(t)
 	dirOf := func(p *proc, disk string) string {

@@ -76,9 +76,8 @@ func (p *proc) ended() bool {
 
 // The disk of one node fills up to the last byte, then those of all nodes. With one, clients go on; with all of them, writes are refused as what
 // they are, and reads go on. With room again everything goes on by itself.
-//
-//suite:variant
 func TestFullDisks(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	nodes, metas := processes(t)
 	for _, p := range nodes {

@@ -59,7 +59,7 @@ func linkSitesAt(t *testing.T, broker string, nodes int, partitions ...int) (sit
 	t.Cleanup(kafka.stop)
 	file = &linksFile{linksfile.New(cmp.Or(broker, fmt.Sprint("127.0.0.1:", kafka.port))), t, dir}
 	for i, n := range partitions {
-		s := startSite(t, filepath.Join(dir, fmt.Sprint(i)), fmt.Sprintf("site%d", i+1), i+1, nodes)
+		s := startSite(t, fmt.Sprintf("site%d", i+1), i+1, nodes)
 		s.open(n)
 		sites = append(sites, s)
 		file.Clusters = append(file.Clusters, linksfile.Cluster{Name: s.name, ID: s.id, Metas: s.metas})
@@ -96,13 +96,10 @@ func (b *brokerProc) stop() {
 	b.kafka = nil
 }
 
-func startSite(t *testing.T, dir, name string, id, size int) *linkSite {
+func startSite(t *testing.T, name string, id, size int) *linkSite {
 	t.Helper()
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
 	s := &linkSite{t: t, name: name, id: id}
-	c := newCluster(t, dir, name, "repair_delay: 10m", fmt.Sprint("replicas: ", size))
+	c := newCluster(t, name, "repair_delay: 10m", fmt.Sprint("replicas: ", size))
 	c.ID = id
 	s.nodes, s.metas = launch(t, c, size)
 	return s
@@ -284,9 +281,8 @@ func (s *linkSite) killOne(i int, between func()) {
 }
 
 // Rows that are written at one cluster arrive at the other, whatever is killed meanwhile; the other takes no writes of clients.
-//
-//suite:variant
 func TestLinkOneWayWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8)
 	a, b := sites[0], sites[1]
@@ -426,6 +422,7 @@ func (s *linkSite) keepWriting() (stop func() int) {
 // Both sides are written to, the same keys as well. Meanwhile nodes of both are killed, and the real Kafka between them is stopped and killed: both end with
 // the same rows, and no seed had to bring them.
 func TestLinkBothWaysWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	kafka := services.RunKafka(t, services.KafkaOptions{})
 	broker := kafka.Brokers[0]
@@ -497,9 +494,8 @@ func TestLinkBothWaysWithProcesses(t *testing.T) {
 
 // Kafka is away, and the source takes writes all the same: the target gets them later. Away for longer than the source may keep its log, the
 // target sees a gap, and is seeded by itself, with what was deleted meanwhile.
-//
-//suite:variant
 func TestLinkGapWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file, kafka := linkSitesAt(t, "", 1, 4, 2)
 	a, b := sites[0], sites[1]
@@ -566,9 +562,8 @@ func TestLinkGapWithProcesses(t *testing.T) {
 
 // Kafka is away for longer than the source may keep its log, and the source is killed meanwhile. The log archive has everything: the target gets it, and is
 // not seeded again.
-//
-//suite:variant
 func TestLinkCatchesUpWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file, kafka := linkSitesAt(t, "", 1, 2, 2)
 	a, b := sites[0], sites[1]
@@ -667,9 +662,8 @@ func spoil(t *testing.T, target *linkSite) {
 
 // Three clusters of different partition counts, each linked with both others: what is written anywhere is everywhere, once, and a key that all
 // of them write ends the same at all.
-//
-//suite:variant
 func TestLinkMeshWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8, 16)
 	sites[0].set(0, 30, "from before")

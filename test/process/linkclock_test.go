@@ -82,9 +82,8 @@ func (s *linkSite) failover(flags ...string) (v handover.FailoverReport) {
 }
 
 // The command that link why prints cures a link whose source has timestamps in the future.
-//
-//suite:variant
 func TestLinkClockJumpIsCuredWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)
 	a, b := sites[0], sites[1]
@@ -140,9 +139,8 @@ func TestLinkClockJumpIsCuredWithProcesses(t *testing.T) {
 
 // A failover applies all that Kafka has, although its timestamps are an hour ahead. Later writes win
 // over those rows, also at the source when it returns.
-//
-//suite:variant
 func TestLinkFailoverAfterClockJumpWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file, kafka := linkSitesAt(t, "", 1, 2, 4)
 	a, b := sites[0], sites[1]
@@ -187,9 +185,8 @@ func TestLinkFailoverAfterClockJumpWithProcesses(t *testing.T) {
 
 // The source is rolled back to before its clock jumped, so its timestamps are an hour behind those
 // that the target has from it. The resync must not wait for that hour.
-//
-//suite:variant
 func TestLinkRollbackAfterClockJumpWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)
 	a, b := sites[0], sites[1]
@@ -256,8 +253,8 @@ func blockedFailback(t *testing.T) (primary, standby *linkSite) {
 	return primary, standby
 }
 
-//suite:variant
 func TestLinkFailbackNamesARefusedClockWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	primary, standby := blockedFailback(t)
 	primary.does("accept-clock", "one")
@@ -266,9 +263,8 @@ func TestLinkFailbackNamesARefusedClockWithProcesses(t *testing.T) {
 }
 
 // The unfinished rollback must neither block the next failback, nor remove the primary's new rows.
-//
-//suite:variant
 func TestLinkFailoverDuringAFailbackWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	primary, standby := blockedFailback(t)
 	standby.nodes[0].Kill()

@@ -31,9 +31,8 @@ func (s *linkSite) remedy(cause string) string {
 }
 
 // Each fault is cured by what `link why` says, with its commands run as they are printed.
-//
-//suite:variant
 func TestLinkWhyCuresWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file, kafka := linkSitesAt(t, "", 1, 2, 4)
 	a, b := sites[0], sites[1]

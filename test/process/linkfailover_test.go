@@ -17,11 +17,13 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 // A source is lost with writes that were never shipped. The target takes over within seconds; the source is back and takes no writes before it has
 // asked; its tail is kept in a file and gives way; and the link is whole again.
 func TestLinkFailoverWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file, kafka := linkSitesAt(t, "", 1, 4, 8)
 	a, b := sites[0], sites[1]
@@ -98,9 +100,8 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 
 // One of three clusters is lost when only one of the others had got its newest rows. Those that are left give it up and become equal; it comes back, gives
 // way, and all take writes again.
-//
-//suite:variant
 func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file, _ := linkSitesAt(t, "", 1, 2, 4, 2)
 	one, two, lost := sites[0], sites[1], sites[2]
@@ -150,9 +151,8 @@ func TestLinkFailoverOfOneInThreeWithProcesses(t *testing.T) {
 }
 
 // A failover does not drop in silence what is still on its way: records behind a pause, and a load. Told to go without the load, it ends that for good.
-//
-//suite:variant
 func TestLinkFailoverWithMoreToComeWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)
 	a, b := sites[0], sites[1]
@@ -206,7 +206,7 @@ func TestLinkFailoverWithMoreToComeWithProcesses(t *testing.T) {
 func (s *linkSite) abandon(args ...string) {
 	s.t.Helper()
 	meta := "--meta=" + strings.Join(s.metas, ",")
-	cmd := exec.CommandContext(s.t.Context(), binary, slices.Concat([]string{"link"}, args, []string{meta})...)
+	cmd := exec.CommandContext(s.t.Context(), rig.Binary(s.t), slices.Concat([]string{"link"}, args, []string{meta})...)
 	stderr, err := cmd.StderrPipe()
 	if err == nil {
 		err = cmd.Start()
@@ -221,7 +221,7 @@ func (s *linkSite) abandon(args ...string) {
 	if _, err := fmt.Sscanf(line, "job %s runs", &id); err != nil {
 		s.t.Fatalf("pegasus link %s started no job: %s", args[0], line)
 	}
-	if out, err := exec.CommandContext(s.t.Context(), binary, "job", "watch", id, meta).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(s.t.Context(), rig.Binary(s.t), "job", "watch", id, meta).CombinedOutput(); err != nil {
 		s.t.Fatalf("job %s: %v\n%s", id, err, out)
 	}
 }

@@ -59,9 +59,8 @@ func (w *ackedWrites) seen() (first, last time.Time, refusal error) {
 
 // Two sites are cut off from each other, and clients reach both. With a strict fence the source stops to take writes before the target, which is told to
 // take over, begins to; healed, the source sends its clients there.
-//
-//suite:variant
 func TestLinkStrictFenceWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8)
 	a, b := sites[0], sites[1]

@@ -87,9 +87,8 @@ func (s *linkSite) moveSite(args ...string) {
 }
 
 // The intervals differ, so tables that are cut alone end at different numbers.
-//
-//suite:variant
 func TestGroupFailsOverToOneCut(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file, _ := linkSitesAt(t, "", 1, 2, 2)
 	a, b := sites[0], sites[1]

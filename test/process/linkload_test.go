@@ -36,9 +36,8 @@ func (s *linkSite) loadUsers(url string) {
 
 // A set that is loaded at one cluster gets to the other by itself, into another number of partitions, while clients write at both and a node of each is
 // killed; also where the set is gone by the time that the other one hears of it.
-//
-//suite:variant
 func TestLinkFollowsALoadWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 3, 4, 8)
 	a, b := sites[0], sites[1]

@@ -85,8 +85,8 @@ func editFile(t *testing.T, file, from, to string) {
 	succeed(t, os.WriteFile(file, []byte(strings.Replace(string(text), from, to, 1)), 0o600))
 }
 
-//suite:variant
 func TestActiveSiteIsRefilledWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 4)
 	a, b := sites[0], sites[1]
@@ -122,8 +122,8 @@ func TestActiveSiteIsRefilledWithProcesses(t *testing.T) {
 	equal(t, 175, a, b)
 }
 
-//suite:variant
 func TestDivergedLinkWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 4)
 	a, b := sites[0], sites[1]
@@ -192,9 +192,8 @@ func TestDivergedLinkWithProcesses(t *testing.T) {
 }
 
 // The site that took over is rebuilt before the failback. `link why` leads back to service.
-//
-//suite:variant
 func TestForgottenFailoverWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)
 	a, b := sites[0], sites[1]

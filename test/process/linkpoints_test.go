@@ -73,9 +73,8 @@ func gap(ctx context.Context, table *client.Table) (missing, last int, err error
 
 // The source is killed while writers hand numbers to each other. A target that goes by consistent points says at which it is, and has no number without those
 // before it. One that is fresh is looked at as well: it may tear.
-//
-//suite:variant
 func TestLinkConsistentWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file, _ := linkSitesAt(t, "", 1, 4, 8)
 	a, b := sites[0], sites[1]
@@ -152,9 +151,8 @@ func TestLinkConsistentWithProcesses(t *testing.T) {
 
 // A bulk load into the source of a link that goes by consistent points, while writers hand numbers to each other. Its rows are not in the stream, and come with
 // a seed, behind which the target finds its way to a consistent point again: one that has the whole load, and no number without those before it.
-//
-//suite:variant
 func TestLinkConsistentTakesALoadWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file, _ := linkSitesAt(t, "", 1, 4, 2)
 	a, b := sites[0], sites[1]

@@ -6,14 +6,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
 )
 
 // A mistake at one of two clusters that are linked both ways has come to the other one. The table is restored to before it, takes its place, and is
 // linked again: both sides hold the restored rows, and go on.
-//
-//suite:variant
 func TestRestoreOfALinkedTableWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8)
 	a, b := sites[0], sites[1]

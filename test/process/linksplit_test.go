@@ -62,9 +62,8 @@ func (s *linkSite) syncs() map[hlc.Timestamp]bool {
 
 // Both ends of a two-way link split under writes. Then one splits again and ingests a bulk load while
 // the other is paused. Nothing is resynced, and switchover, failover and failback work afterwards.
-//
-//suite:variant
 func TestLinkedTablesSplitWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)
 	a, b := sites[0], sites[1]
@@ -124,9 +123,8 @@ func TestLinkedTablesSplitWithProcesses(t *testing.T) {
 
 // A consistent link moves from point to point across splits of both ends, although it finds two
 // splits of its source in the backlog.
-//
-//suite:variant
 func TestConsistentLinkAcrossSplitsWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file, _ := linkSitesAt(t, "", 1, 2, 2)
 	a, b := sites[0], sites[1]
@@ -173,9 +171,8 @@ func TestConsistentLinkAcrossSplitsWithProcesses(t *testing.T) {
 
 // The link starts from a backup with half of the source's partitions. It then publishes a second split
 // from the log archive, because it was paused for longer than the source keeps its log.
-//
-//suite:variant
 func TestLinkUsesBackupAndArchiveAcrossSplitsWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)
 	a, b := sites[0], sites[1]

@@ -20,6 +20,7 @@ import (
 
 // A table changes its side under load, and back: no increment is lost, and clients that only know the old side follow by themselves.
 func TestLinkSwitchWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8)
 	a, b := sites[0], sites[1]

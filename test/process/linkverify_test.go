@@ -25,9 +25,8 @@ import (
 
 // With processes and a Kafka between them: two tables that a link made equal are found equal, what is planted is named, and repaired; nobody gets at
 // rows without the token, and nodes that show no certificate of the authority that the file names are not believed. The seed goes by a backup.
-//
-//suite:variant
 func TestLinkVerifyWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8)
 	a, b := sites[0], sites[1]

@@ -40,6 +40,7 @@ func (p *proc) awaitLogEnd() {
 }
 
 func TestLogWithoutItsEnd(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	t.Run("of a single node", func(t *testing.T) {
 		t.Parallel()

@@ -12,9 +12,8 @@ import (
 )
 
 // The rows are only in the raft logs, and each of those has lost another block.
-//
-//suite:variant
 func TestCorruptLogStoresAreMerged(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b := newBlocks(t)
 	segments := make([]string, len(b.nodes))

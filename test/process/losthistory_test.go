@@ -8,9 +8,8 @@ import (
 )
 
 // Nodes 1 and 3 go back to their disks from before a drop. Node 2 returns as it is.
-//
-//suite:variant
 func TestMemberOfALostHistoryIsReplaced(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	f := newFleet(t, 1, 2, 3)
 	data := f.rows()

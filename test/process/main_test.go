@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 // proc is a node whose errors fail the test.
@@ -30,27 +32,17 @@ func (p *proc) start() {
 	}
 }
 
-// binary is the pegasus command.
-var binary string
-
-// TestMain builds the command, and gives it a long timeout instead of the user's own configuration.
+// TestMain gives the pegasus command a long timeout instead of the user's own configuration.
 func TestMain(m *testing.M) {
-	testenv.SlowMain()
-	dir, err := os.MkdirTemp("", "pegasus-test-")
-	if err == nil {
-		binary, err = harness.Build(context.Background(), dir)
-		config := filepath.Join(dir, "home", "pegasus")
-		err = errors.Join(err, os.Setenv("XDG_CONFIG_HOME", filepath.Dir(config)), os.MkdirAll(config, 0o755),
+	home, err := os.MkdirTemp("", "pegasus-test-")
+	if config := filepath.Join(home, "pegasus"); err == nil {
+		err = errors.Join(os.Setenv("XDG_CONFIG_HOME", home), os.Mkdir(config, 0o755),
 			os.WriteFile(filepath.Join(config, "client.yaml"), fmt.Appendf(nil, "client: {timeout: %s}\n", patience), 0o600))
 	}
-	code := 1
-	if err == nil {
-		code = m.Run()
-	} else {
-		fmt.Fprintln(os.Stderr, err)
+	if err != nil {
+		log.Fatal(err)
 	}
-	_ = os.RemoveAll(dir)
-	os.Exit(code)
+	rig.Main(m, func() { _ = os.RemoveAll(home) })
 }
 
 // The exit codes of docs/reference/cli.md.
@@ -63,6 +55,11 @@ const (
 
 // run runs the command and returns its exit code, or -1 if it has none. The end of ctx interrupts it.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
+	binary, err := rig.Build()
+	if err != nil {
+		fmt.Fprintln(stderr, err)
+		return -1
+	}
 	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.Stdout, cmd.Stderr = stdout, stderr
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, time.Minute
@@ -78,19 +75,11 @@ const steadyLeaders = "raft: {election_ticks: 30}"
 // patience ends a test that hangs. How fast things are is nothing that is tested here: beside others each step takes its time.
 const patience = testenv.Patience
 
-// newCluster returns a cluster without nodes. The end of the test kills them, and shows their logs
-// if it has failed.
-func newCluster(t *testing.T, dir, name string, metaSettings ...string) *harness.Cluster {
-	c := &harness.Cluster{Binary: binary, Dir: dir, Name: name, Settings: steadyLeaders, MetaSettings: metaSettings}
-	t.Cleanup(func() {
-		c.Kill()
-		for _, n := range c.Nodes {
-			if t.Failed() {
-				t.Logf("end of the log of node %d of %s:\n%s", n.ID, name, n.Tail())
-			}
-		}
-	})
-	return c
+// newCluster returns a cluster without nodes.
+func newCluster(t *testing.T, name string, metaSettings ...string) *harness.Cluster {
+	c := rig.New(t, name)
+	c.Settings, c.MetaSettings, c.MayExit = steadyLeaders, metaSettings, true
+	return c.Cluster
 }
 
 func addNode(t *testing.T, c *harness.Cluster) *proc {
@@ -117,7 +106,7 @@ func launch(t *testing.T, c *harness.Cluster, size int) (nodes []*proc, metas []
 // processes starts a cluster of three nodes.
 func processes(t *testing.T) (nodes []*proc, metas []string) {
 	t.Helper()
-	return launch(t, newCluster(t, t.TempDir(), "torture", "repair_delay: 10m"), 3)
+	return launch(t, newCluster(t, "torture", "repair_delay: 10m"), 3)
 }
 
 func openTable(t *testing.T, metas []string, name string, partitions int) (*client.Client, *client.Table) {

@@ -47,13 +47,12 @@ func limitedGroup(t *testing.T, bytes int) string {
 
 // The table is larger than the block cache, and the last clients send half of the budget at once.
 // The peak may be a tenth over, because other tests can keep the node from running.
-//
-//suite:variant
 func TestNodeKeepsItsMemoryBudget(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const budgetMiB = 320
 	members := limitedGroup(t, budgetMiB*5/4<<20) // with room for dirty pages
-	f := &fleet{t: t, nodes: map[int]*proc{}, cluster: newCluster(t, t.TempDir(), "fleet")}
+	f := &fleet{t: t, nodes: map[int]*proc{}, cluster: newCluster(t, "fleet")}
 	f.cluster.Settings += fmt.Sprintf("\nstorage: {memory_bytes: %dMiB}", budgetMiB)
 	p := addNode(t, f.cluster)
 	f.nodes[1], f.meta = p, map[int]string{1: p.Meta}

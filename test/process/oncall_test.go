@@ -21,8 +21,9 @@ import (
 
 // A node has 1,024 descriptors and a log that nobody reads, and a client leaks connections.
 func TestNeighboursStopNoNode(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
-	f := &fleet{t: t, nodes: map[int]*proc{}, cluster: newCluster(t, t.TempDir(), "fleet")}
+	f := &fleet{t: t, nodes: map[int]*proc{}, cluster: newCluster(t, "fleet")}
 	p := addNode(t, f.cluster)
 	f.nodes[1], f.meta = p, map[int]string{1: p.Meta}
 	pipe := filepath.Join(t.TempDir(), "stderr")
@@ -65,6 +66,7 @@ func TestNeighboursStopNoNode(t *testing.T) {
 }
 
 func TestIncidentIsExplained(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	f := newFleet(t, 1, 2, 3)
 	f.expect("table create single --partitions 4 --replicas 1", exitOK, "")

@@ -78,6 +78,7 @@ func (p *pair) wantGrants(site int, principals ...string) {
 }
 
 func TestPairFollowsTheWriter(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 2, OtherIDs: true, Manual: true})
 	p.want("east", "kv set t1 k s first", 0)
@@ -119,8 +120,8 @@ func TestPairFollowsTheWriter(t *testing.T) {
 	p.await("east", "kv get t0 k s", 0, "last")
 }
 
-//suite:variant
 func TestPairSharesBackupsAndFeeds(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true})
 	feed, folder := linksfile.Feed{Name: "changes", Table: "t0", From: "east"}, "file://"+t.TempDir()
@@ -150,7 +151,6 @@ func TestPairSharesBackupsAndFeeds(t *testing.T) {
 	p.want("west", "backup schedule ls", 0, "paused", folder+"/west")
 }
 
-//suite:variant
 func TestPairUndoesWhatALostWriterNeverSent(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 2, LinkKeys: "fence_timeout: 5s"})
@@ -191,9 +191,8 @@ func TestPairUndoesWhatALostWriterNeverSent(t *testing.T) {
 }
 
 // The table's copy is paused, so it is never current before the failover.
-//
-//suite:variant
 func TestPairFailsOverWithoutANewTable(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, LinkKeys: "fence_timeout: 5s"})
 	p.applyPair(witnessed)
@@ -222,8 +221,8 @@ func TestPairFailsOverWithoutANewTable(t *testing.T) {
 	p.want("west", "kv set fresh k s moved", 0)
 }
 
-//suite:variant
 func TestPairRefillsARebuiltSite(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for _, direction := range []string{"standby", "both"} {
 		t.Run(direction, func(t *testing.T) {
@@ -252,8 +251,8 @@ func TestPairRefillsARebuiltSite(t *testing.T) {
 	}
 }
 
-//suite:variant
 func TestPairReturnsTheCatalogToARebuiltControlPlane(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	for site, name := range twosites.Names {
 		t.Run(name, func(t *testing.T) {

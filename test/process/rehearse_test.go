@@ -17,9 +17,8 @@ import (
 
 // The newest backups of two tables are rehearsed while the node is killed that leads it. Both can be restored, the age of that is a metric, and no
 // scratch table is left.
-//
-//suite:variant
 func TestRehearsalWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	nodes, metas := processes(t)
 	folder := "file://" + filepath.Join(t.TempDir(), "backups")

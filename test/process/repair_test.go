@@ -164,9 +164,8 @@ func (r *rows) check() {
 
 // A node whose disk was lost, and one whose disk was set back, come back without anybody doing anything: as a data node and as a member of
 // the control plane. What was acknowledged stays, also when the other two are all that knows it.
-//
-//suite:variant
 func TestWipedAndOldDisks(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	nodes, metas := processes(t)
 	c, tbl := openTable(t, metas, "disks", 8)
@@ -246,9 +245,8 @@ func TestWipedAndOldDisks(t *testing.T) {
 
 // Two of three members of the control plane without disks do not make a control plane of their own: the cluster waits for the third one, and
 // what it held is there then.
-//
-//suite:variant
 func TestTwoWipedMembersElectNobody(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	nodes, metas := processes(t)
 	c, tbl := openTable(t, metas, "kept", 4)
@@ -300,7 +298,7 @@ func TestTwoWipedMembersElectNobody(t *testing.T) {
 // that is gone when the test ends. Data nodes are numbered from 2. All of them have joined: a table made now is spread over all.
 func dataNodes(t *testing.T, size int, repairDelay time.Duration, racks ...string) (c *dataCluster) {
 	t.Helper()
-	c = &dataCluster{t: t, repairDelay: repairDelay, Cluster: newCluster(t, t.TempDir(), "repair", fmt.Sprint("repair_delay: ", repairDelay))}
+	c = &dataCluster{t: t, repairDelay: repairDelay, Cluster: newCluster(t, "repair", fmt.Sprint("repair_delay: ", repairDelay))}
 	c.Settings = ""
 	c.meta = addNode(t, c.Cluster)
 	c.meta.MetaOnly, c.Members, c.metas = true, c.Nodes, []string{c.meta.Meta}
@@ -325,6 +323,7 @@ func dataNodes(t *testing.T, size int, repairDelay time.Duration, racks ...strin
 
 // Jobs run on the control plane's leader, which has no data role here.
 func TestBackupAndRestoreWithADedicatedControlPlane(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c, folder := dataNodes(t, 1, time.Hour), "file://"+t.TempDir()
 	c.run("table", "create", "users", "--partitions", "2", "--replicas", "1")
@@ -399,6 +398,7 @@ func (c *dataCluster) heard(id uint32) time.Time {
 // Two of three replicas are lost for good: what is left says what would be lost, carries on when it is told to, and is filled up. Other partitions
 // never notice.
 func TestUnsafeRecoverWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := dataNodes(t, 4, 10*time.Minute)
 	cl, tbl := openTable(t, c.metas, "recovered", 4)
@@ -459,9 +459,8 @@ func TestUnsafeRecoverWithProcesses(t *testing.T) {
 
 // Two of three members of the control plane are lost for good, and the third one is shut out with them: it is rebuilt from the replicas that the
 // nodes hold, and rows, tables and settings are there again. The data of the wiped nodes comes from the third one's copies.
-//
-//suite:variant
 func TestRebuildMetaWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	nodes, metas := processes(t)
 	verb := func(args ...string) (string, error) {
@@ -608,9 +607,8 @@ func (c *dataCluster) whole(racks map[uint32]string, without ...uint32) error {
 
 // A node that stays away is replaced after the delay, within its rack; a drained one is emptied and can be removed; a new one gets its share. All
 // that while clients write.
-//
-//suite:variant
 func TestRepairUnderLoad(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	c := dataNodes(t, 4, 8*time.Second, "a", "b", "c", "c") // nodes 2, 3, 4, 5
 	racks := map[uint32]string{2: "a", 3: "b", 4: "c", 5: "c", 6: "c"}

@@ -18,6 +18,7 @@ import (
 // A table is backed up, a range of it is deleted, and all comes back: as a new table of another shape, while the node is killed that leads the
 // restore, and as rows written back into the old one, whose place the new one takes then.
 func TestRestoreWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	nodes, metas := processes(t)
 	from := "file://" + filepath.Join(t.TempDir(), "backups")

@@ -48,9 +48,8 @@ func (b *blocks) wantAside(value string) {
 }
 
 // Both recoveries choose the same epoch, and the node that was given up has the longer log.
-//
-//suite:variant
 func TestGivenUpNodeWithItsOwnRecoveryIsSetAside(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b := newBlocks(t)
 	b.await("cluster health", exitOK, "")
@@ -67,9 +66,8 @@ func TestGivenUpNodeWithItsOwnRecoveryIsSetAside(t *testing.T) {
 }
 
 // The only replica of a parent is on a disk from before the split, while its child runs.
-//
-//suite:variant
 func TestParentThatSplitsAgainSetsItsHalfAside(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	b := newBlocks(t)
 	row, old := "users "+string(harness.KeysOf("moved", 2, 4, 1)[0])+" s", filepath.Join(t.TempDir(), "old")

@@ -23,6 +23,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 	"github.com/pegasuskv/pegasus/internal/testenv/tcpproxy"
 	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
 )
@@ -40,7 +41,7 @@ func startPair(t *testing.T, opts twosites.Options) *pair {
 	p := &pair{t: t, kafka: &brokerProc{t: t, dir: t.TempDir(), port: int(netip.MustParseAddrPort(testenv.FreeAddr(t)).Port())}}
 	p.kafka.start()
 	t.Cleanup(p.kafka.stop)
-	opts.Binary, opts.Dir, opts.Broker, opts.Settings = binary, t.TempDir(), p.kafka.kafka.Addresses[0], steadyLeaders
+	opts.Binary, opts.Dir, opts.Broker, opts.Settings = rig.Binary(t), t.TempDir(), p.kafka.kafka.Addresses[0], steadyLeaders
 	var err error
 	p.Sites, err = twosites.Start(t.Context(), opts)
 	t.Cleanup(func() {
@@ -122,6 +123,7 @@ func (p *pair) startRouter() (addr string) {
 }
 
 func TestSiteCommandsWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 3, Manual: true, LinkKeys: "group: NAME"})
 	routed := p.open(client.Options{Metas: []string{p.startRouter()}})
@@ -184,7 +186,7 @@ func (p *pair) fixesDifferences() {
 	})
 	for _, d := range r.Differences {
 		command, _, _ := strings.Cut(strings.Replace(d.Fix, "URL", "file://"+t.TempDir(), 1), ";")
-		shell := exec.CommandContext(t.Context(), "sh", "-c", binary+strings.TrimPrefix(command, "pegasus"))
+		shell := exec.CommandContext(t.Context(), "sh", "-c", p.Binary+strings.TrimPrefix(command, "pegasus"))
 		shell.Env = p.Command(t.Context()).Env
 		_, err := harness.Output(shell)
 		testenv.Must(t, err)
@@ -193,8 +195,8 @@ func (p *pair) fixesDifferences() {
 	p.await("west", "site status --ignore tables", exitOK, "could take over now: yes")
 }
 
-//suite:variant
 func TestWitnessRefusesALossOverItsBound(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, LinkKeys: "fence_timeout: 5s, max_loss: 12s"})
 	p.leaveInKafka()
@@ -215,9 +217,8 @@ func TestWitnessRefusesALossOverItsBound(t *testing.T) {
 }
 
 // A change at one site must not leave the other one relying on the witness (writelease.W5).
-//
-//suite:variant
 func TestWitnessNeedsTheSameTermsAtBothSites(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, LinkKeys: "fence_timeout: 5s, max_loss: 10m"})
 	witnessed := p.Options
@@ -256,6 +257,7 @@ func TestWitnessNeedsTheSameTermsAtBothSites(t *testing.T) {
 }
 
 func TestSiteWithoutAPartitionIsLost(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 3, Replicas: 1, Tables: 1, LinkKeys: "fence_timeout: 5s, max_loss: 10m"})
 	table := p.open(client.Options{Sites: p.both()})
@@ -281,9 +283,8 @@ func TestSiteWithoutAPartitionIsLost(t *testing.T) {
 }
 
 // Every acknowledged increment counts once, also after a rollback and a rebuild (counter.N1).
-//
-//suite:variant
 func TestCountersOnActiveSites(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true, Direction: "both"})
 	follows := p.open(client.Options{Sites: p.both()})
@@ -357,6 +358,7 @@ func TestCountersOnActiveSites(t *testing.T) {
 // The Java client sends header version 1. It repeats a request with the table id that it began with,
 // at the node of the newest route.
 func TestRepeatedRequestFindsItsTableAtTheOtherSite(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 2, Manual: true, OtherIDs: true})
 	call := func(ctx context.Context, addr string, req wire.Request, args, result wire.Message) error {
@@ -394,8 +396,8 @@ func TestRepeatedRequestFindsItsTableAtTheOtherSite(t *testing.T) {
 	}
 }
 
-//suite:variant
 func TestPlanAsksTheNodes(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)
 	token := func(name string) string {

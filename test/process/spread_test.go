@@ -12,11 +12,10 @@ import (
 )
 
 // The member in oslo has no data role, so only its roll calls tell its site.
-//
-//suite:variant
 func TestStatusesOverThreeSites(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
-	c := newCluster(t, t.TempDir(), "spread", "repair_delay: 6s")
+	c := newCluster(t, "spread", "repair_delay: 6s")
 	for i, site := range []string{"paris", "rome", "oslo", "Paris", "oslo"} {
 		n, err := c.Add()
 		testenv.Must(t, err)

@@ -7,8 +7,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
 )
 
-//suite:variant
 func TestThreeStandbysHaveOneWriter(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	const north, strict = twosites.Third, "fence: strict, fence_timeout: 5s"
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true, LinkKeys: strict, ToThird: "direction: standby, " + strict})
@@ -50,9 +50,8 @@ func TestThreeStandbysHaveOneWriter(t *testing.T) {
 }
 
 // North misses the failover, and west removes the link to east, which then returns all the same.
-//
-//suite:variant
 func TestFailoverOutlivesItsLinkWithProcesses(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true, LinkKeys: "fence: strict, fence_timeout: 5s", ToThird: "direction: one-way"})
 	north := p.Cluster(twosites.Third).Nodes[0]

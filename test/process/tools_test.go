@@ -15,6 +15,7 @@ import (
 
 // The calls of Apache Pegasus's admin-cli back a table up, restore it under another name, and load a set into it, all by the same jobs as the verbs.
 func TestToolsDriveJobs(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, metas := processes(t)
 	c, users := openTable(t, metas, "users", 4)

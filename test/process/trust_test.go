@@ -114,9 +114,8 @@ func (p *pair) checkNoDenials(since time.Time) {
 }
 
 // The paths between the sites are tried after the rotation, when no connection from before is of use.
-//
-//suite:variant
 func TestSecuredPairOutlivesItsCertificates(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Paired: true, LinkKeys: "fence_timeout: 1m"})
 	began, stop, old := time.Now(), p.writeWithoutFail(), p.asNode(east, west)

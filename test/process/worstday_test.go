@@ -45,9 +45,8 @@ func (o storageOperator) await(code int, want, line string) {
 }
 
 // A table is dropped just after a write, and comes back from a real HDFS that accepts no writes.
-//
-//suite:variant
 func TestRestoreFromUnwritableHDFS(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	hdfs := services.RunHDFS(t, services.HDFSOptions{})
 	hadoop := func(class, args string) {
@@ -126,6 +125,7 @@ func TestRestoreFromUnwritableHDFS(t *testing.T) {
 
 // A bulk-loaded row that exceeds the limit of a write does not keep the other rows from coming back.
 func TestRestoreRowsOverTheWriteLimit(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	_, metas := processes(t)
 	c, _ := openTable(t, metas, "users", 2)

@@ -10,8 +10,6 @@ import (
 )
 
 // A short run takes only the faults that need a cure.
-//
-//suite:variant
 func TestPromises(t *testing.T) {
 	testenv.Slow(t)
 	kinds, err := stepsNamed("rollback,damage,tail,key")

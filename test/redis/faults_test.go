@@ -25,7 +25,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
-//suite:variant
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	c := rig.Start(t, 3, "")

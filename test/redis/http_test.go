@@ -70,7 +70,6 @@ func examples(t *testing.T, guide, language string) (blocks []string) {
 	return blocks
 }
 
-//suite:variant
 func TestRowsOverHTTP(t *testing.T) {
 	t.Parallel()
 	addr, password := testenv.FreeAddr(t), filepath.Join(t.TempDir(), "password")

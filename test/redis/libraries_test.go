@@ -21,7 +21,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
-//suite:variant
 func TestLibraries(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, false)

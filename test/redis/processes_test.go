@@ -70,6 +70,7 @@ func startRedis(tb testing.TB) string {
 
 // startSite starts a cluster of one node.
 func startSite(tb testing.TB, secured bool) *site.Site {
+	testenv.Slow(tb)
 	dir := tb.TempDir()
 	s, err := site.New(rig.Binary(tb), dir, "redis", 1)
 	testenv.Must(tb, err)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/testenv"
-	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
@@ -28,10 +27,8 @@ func TestALinkIsSeededFromABackup(t *testing.T) {
 	newWriter(t, east).write(40, 10<<10)
 	east.Pegasus("backup", "create", "--tables", "users", "--to", root, "--wait")
 
-	west := &rig.Cluster{TB: t, Cluster: &harness.Cluster{
-		Binary: rig.Binary(t), Dir: t.TempDir(), Name: "west", ID: 2, Settings: s.settings(), MetaSettings: []string{"replicas: 1"},
-	}}
-	defer west.Kill()
+	west := rig.New(t, "west")
+	west.ID, west.Settings, west.MetaSettings = 2, s.settings(), []string{"replicas: 1"}
 	testenv.Must(t, west.Launch(1))
 	testenv.Eventually(t, "west is ready", west.Nodes[0].AwaitReady)
 	west.Pegasus("table", "create", "users", "--partitions", "2")

@@ -38,8 +38,6 @@ func TestStaleReadsLeaveAFollowerThatIsCutOff(t *testing.T) {
 }
 
 // The near node hears of the split from the control plane long before its replicas apply the split.
-//
-//suite:variant
 func TestStaleReadsAcrossASplit(t *testing.T) {
 	c := startNearFollower(t)
 	table, id := c.create(3), c.info("t").ID
@@ -66,7 +64,6 @@ func TestStaleReadsAcrossASplit(t *testing.T) {
 	}
 }
 
-//suite:variant
 func TestStaleReadsOfATableThatRefusesReads(t *testing.T) {
 	for name, test := range map[string]struct {
 		refuse func(context.Context, *nearFollower) error
@@ -106,7 +103,6 @@ func TestStaleReadsOfATableThatRefusesReads(t *testing.T) {
 	}
 }
 
-//suite:variant
 func TestStaleReadsAvoidAnEmptyReplica(t *testing.T) {
 	c := startNearFollower(t)
 	testenv.Eventually(t, "keep the table off the near node", func(ctx context.Context) error {
@@ -126,8 +122,6 @@ func TestStaleReadsAvoidAnEmptyReplica(t *testing.T) {
 }
 
 // The near node is cut off, so the restore opens the table while that node's replicas are empty.
-//
-//suite:variant
 func TestStaleReadsDuringARestore(t *testing.T) {
 	c := startNearFollower(t)
 	c.create(3)

@@ -35,9 +35,9 @@ type cluster struct {
 
 // layOut writes the plain configuration of a cluster, and starts nothing.
 func layOut(t *testing.T, name string, nodes int, settings string) *cluster {
-	c := &cluster{t: t, Cluster: &harness.Cluster{
-		Binary: rig.Binary(t), Dir: t.TempDir(), Name: name, Settings: settings, MetaSettings: []string{fmt.Sprint("replicas: ", nodes)},
-	}}
+	testenv.Slow(t)
+	c := &cluster{t: t, Cluster: rig.New(t, name).Cluster}
+	c.Settings, c.MetaSettings = settings, []string{fmt.Sprint("replicas: ", nodes)}
 	for range nodes {
 		_, err := c.Add()
 		testenv.Must(t, err)
@@ -46,17 +46,6 @@ func layOut(t *testing.T, name string, nodes int, settings string) *cluster {
 	for _, n := range c.Nodes {
 		testenv.Must(t, c.Configure(n))
 	}
-	t.Cleanup(func() {
-		c.Kill()
-		for _, n := range c.Nodes {
-			for _, surprise := range n.Surprises() {
-				t.Error(surprise)
-			}
-			if t.Failed() {
-				t.Logf("log of node %d:\n%s", n.ID, n.Tail())
-			}
-		}
-	})
 	return c
 }
 

@@ -43,18 +43,14 @@ type kerberosNode struct {
 
 func startKerberosNode(t *testing.T, keytab string) *kerberosNode {
 	t.Helper()
-	dir := t.TempDir()
-	program := rig.Binary(t)
-	n := &kerberosNode{secure: filepath.Join(dir, "secure"), keytab: filepath.Join(dir, "node.keytab")}
-	if _, err := harness.Output(exec.CommandContext(t.Context(), program, "security", "init", n.secure)); err != nil {
+	testenv.Slow(t)
+	c := rig.New(t, "local")
+	n := &kerberosNode{secure: filepath.Join(c.Dir, "secure"), keytab: filepath.Join(c.Dir, "node.keytab")}
+	if _, err := harness.Output(exec.CommandContext(t.Context(), c.Binary, "security", "init", n.secure)); err != nil {
 		t.Fatal(err)
 	}
 	n.installKeytab(t, keytab)
-	c := &harness.Cluster{
-		Binary: program, Dir: dir, Name: "local", MetaSettings: []string{"replicas: 1"},
-		Settings: fmt.Sprintf(kerberosSettings, n.secure, n.keytab),
-	}
-	t.Cleanup(c.Kill)
+	c.Settings, c.MetaSettings = fmt.Sprintf(kerberosSettings, n.secure, n.keytab), []string{"replicas: 1"}
 	if err := c.Launch(1); err != nil {
 		t.Fatal(err)
 	}

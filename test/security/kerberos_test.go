@@ -14,8 +14,6 @@ import (
 )
 
 // TestKerberos runs the JDK's GSSAPI client against a real KDC and a real node.
-//
-//suite:variant
 func TestKerberos(t *testing.T) {
 	const service = "pegasus/localhost"
 	alice, bob := kerberosLogin{principal: "alice/app", service: service}, kerberosLogin{principal: "bob", service: service}

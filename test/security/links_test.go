@@ -39,8 +39,6 @@ func (c *cluster) eventually(line string) {
 }
 
 // The role link-peer must suffice for all that clusters ask of each other, and for nothing else.
-//
-//suite:variant
 func TestLinkedSecuredClusters(t *testing.T) {
 	t.Parallel()
 	broker, err := embedded.Start(embedded.Options{Brokers: 1})

@@ -58,8 +58,6 @@ func (l *load) progresses() {
 }
 
 // The steps are those of docs/security.md.
-//
-//suite:variant
 func TestSecureARunningCluster(t *testing.T) {
 	t.Parallel()
 	c := layOut(t, "east", 3, "")

@@ -23,8 +23,6 @@ import (
 )
 
 // Node 4 takes over the replicas of node 3, its neighbour in oslo, and then serves stale reads.
-//
-//suite:variant
 func TestSecuredClusterOverThreeSites(t *testing.T) {
 	t.Parallel()
 	c := layOut(t, "europe", 4, "")

@@ -15,9 +15,8 @@ import (
 )
 
 // Each fault is planted in a real pair, behind the operator's back.
-//
-//suite:variant
 func TestCatalogChecksFindPlantedFaults(t *testing.T) {
+	testenv.Slow(t)
 	ctx := t.Context()
 	broker, err := embedded.Start(embedded.Options{})
 	testenv.Must(t, err)

@@ -19,9 +19,8 @@ func TestMain(m *testing.M) {
 }
 
 // The time to recover is measured by make site-drill, on a machine that does nothing else.
-//
-//suite:variant
 func TestOneRoundOfEachFault(t *testing.T) {
+	testenv.Slow(t)
 	testenv.Must(t, withKafka(t.Context(), rig.Binary(t), t.TempDir(), func(opts twosites.Options) error {
 		opts.LinkKeys, opts.Settings = "max_loss: 10m", opts.Settings+"\nraft: {election_ticks: 30}"
 		opts.Tables = 3 // the drill adds its own

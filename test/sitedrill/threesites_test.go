@@ -14,8 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
-//suite:variant
 func TestThreeSitesLoseNoWrite(t *testing.T) {
+	testenv.Slow(t)
 	out := t.Output()
 	if status := run(t.Context(), []string{"-pegasus", rig.Binary(t), "-sites=3", "-rounds=1", "-untimed"}, out, out); status != 0 {
 		t.Fatalf("the drill exits with %d", status)
@@ -23,8 +23,6 @@ func TestThreeSitesLoseNoWrite(t *testing.T) {
 }
 
 // One site has most of the nodes, so a placement that ignored sites would give it majorities.
-//
-//suite:variant
 func TestThreeSitesLinkSplitAndRestore(t *testing.T) {
 	const rows = 100
 	ctx, dir := t.Context(), t.TempDir()

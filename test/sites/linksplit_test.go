@@ -115,8 +115,6 @@ func newSeededFlow(t *testing.T, sources, targets int32) *flow {
 }
 
 // No seed runs in this test, so the tables can only become equal through the streams.
-//
-//suite:variant
 func TestBothEndsSplitUnderWrites(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

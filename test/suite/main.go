@@ -1,21 +1,20 @@
-// Suite runs one tier of the tests, and reports on it. Run it at the root of the repository:
+// Suite runs all tests for make test-all. It adds to go test only what that command cannot do:
 //
-//	go run ./test/suite quick|test|variants|release
+//   - It chooses for each test whether the race detector watches, and whether other tests run meanwhile.
+//   - It fails unless each test has passed, so a skipped test fails the run.
+//   - With -since COMMIT, it runs only the packages that the changes since that commit affect.
 //
-// The report has a line per package, all that failed tests printed, the skipped and the slowest
-// tests, and the lines that tests logged with the prefix "report: ". Suite exits with 1 if anything
-// failed, or nothing ran.
+// Run it at the root of the repository. With -list it prints the tests, and runs none.
 package main
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
 	"os/exec"
-	"path"
 	"strings"
-	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -23,42 +22,44 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/diskusage"
 )
 
-// tier is a set of tests.
-type tier struct {
-	budget time.Duration // on two cores, with a warm build cache
-	plan   func([]pkg) []stage
-	flags  string // that repeat one of its tests
-	skips  bool   // tests are expected to skip themselves
-}
-
-var tiers = map[string]tier{
-	"quick":    {budget: 3 * time.Minute, plan: planQuick, flags: " -short", skips: true},
-	"test":     {budget: 15 * time.Minute, plan: planTest},
-	"variants": {budget: 12 * time.Minute, plan: planVariants},
-	"release":  {budget: 12 * time.Minute, plan: planRelease, flags: " -tags " + releaseTag},
-}
-
 func main() {
-	t, ok := tiers[strings.Join(os.Args[1:], " ")]
-	if !ok {
-		fmt.Fprintln(os.Stderr, "usage: go run ./test/suite quick|test|variants|release")
-		os.Exit(2)
-	}
-	packages, err := readPackages(".")
-	commands, toolsErr := goTools()
-	disk, diskErr := diskusage.Of(os.TempDir())
-	if err := errors.Join(err, toolsErr, diskErr, checkRoom(disk)); err != nil {
+	since := flag.String("since", "", "run only the packages that the changes since this `commit` affect")
+	list := flag.Bool("list", false, "print the tests, and run none")
+	flag.Parse()
+	if err := run(*since, *list); err != nil {
 		fmt.Fprintln(os.Stderr, "suite:", err)
 		os.Exit(1)
 	}
-	fmt.Println("building the server, which takes minutes the first time")
-	if out, err := exec.Command("go", "run", "-exec", "true", "./cmd/pegasus").CombinedOutput(); err != nil { // many tests would each do it
-		fmt.Fprintf(os.Stderr, "%ssuite: %v\n", out, err)
-		os.Exit(1)
+}
+
+func run(since string, list bool) error {
+	packages, err := readPackages(".")
+	if err != nil {
+		return err
 	}
-	if !t.run(packages, os.Stdout, commands) {
-		os.Exit(1)
+	if since != "" {
+		changed, err := changedFiles(".", since)
+		if err != nil {
+			return err
+		}
+		if packages = affected(packages, changed); len(packages) == 0 {
+			fmt.Printf("no change since %s affects a test\n", since)
+			return nil
+		}
 	}
+	stages := plan(packages)
+	if list {
+		printPlan(os.Stdout, stages)
+		return nil
+	}
+	disk, err := diskusage.Of(os.TempDir())
+	if err := errors.Join(err, checkRoom(disk)); err != nil {
+		return err
+	}
+	if err := compile(stages); err != nil {
+		return err
+	}
+	return runStages(stages, os.Stdout, goTest)
 }
 
 // checkRoom refuses a disk that the tests would fill beyond 90 %. Nodes then refuse splits and new
@@ -72,63 +73,68 @@ func checkRoom(disk diskusage.Usage) error {
 	return nil
 }
 
-// run builds and runs every job, also after a failed one, and reports whether all passed.
-func (t tier) run(packages []pkg, out io.Writer, commands tools) bool {
-	start, r := time.Now(), newReport(out)
-	r.flags = t.flags
-	stages := t.plan(packages)
-	batches := batchesOf(stages)
-	for _, stage := range stages {
-		r.jobs += len(stage.jobs)
+func printPlan(out io.Writer, stages []stage) {
+	for _, j := range jobsOf(stages) {
+		for _, name := range j.tests {
+			fmt.Fprintln(out, j.pkg.dir, name, j.mode)
+		}
 	}
-	var compiling sync.WaitGroup
-	compiling.Go(func() { compile(batches, commands, r) })
-	for _, stage := range stages {
-		var jobs errgroup.Group
-		jobs.SetLimit(stage.width)
-		for _, j := range stage.jobs {
-			if batchFor(batches, j).await() {
-				jobs.Go(func() error { r.run(commands.test(j), j); return nil })
+}
+
+// compile fills the build cache with the packages that tests import. Concurrent go commands would
+// each compile them.
+func compile(stages []stage) error {
+	for _, m := range []mode{plain, raced} {
+		var imports []string
+		for _, j := range jobsOf(stages) {
+			if j.mode == m {
+				imports = append(imports, j.pkg.imports...)
 			}
 		}
-		_ = jobs.Wait() // the report has the failures
-		compiling.Wait()
-	}
-	if t.skips {
-		r.skipped = nil
-	}
-	if commands.timesFile != "" {
-		if err := os.WriteFile(commands.timesFile, r.times.Bytes(), 0o644); err != nil {
-			fmt.Fprintln(out, "suite:", err)
+		if len(imports) == 0 {
+			continue
+		}
+		fmt.Println("compiling with", m, "which takes minutes the first time")
+		if _, err := output(".", "go", append([]string{"build", string(m)}, sortedSet(imports)...)...); err != nil {
+			return err
 		}
 	}
-	r.finish(time.Since(start), t.budget)
-	return !r.failed()
+	return nil
 }
 
-// tools make the commands of a run.
-type tools struct {
-	compile   func(args []string) *exec.Cmd
-	test      func(job) *exec.Cmd
-	timesFile string // gets the duration of each test, and the CPU time of each job
-}
-
-// goTools builds with the go command, and reports through test2json, as go test -json does.
-func goTools() (tools, error) {
-	test2json, err := exec.Command("go", "tool", "-n", "test2json").Output()
-	if err != nil {
-		return tools{}, fmt.Errorf("go tool -n test2json: %w", err)
+// runStages runs every job, also after a failed one.
+func runStages(stages []stage, out io.Writer, command func(job) *exec.Cmd) error {
+	start, r := time.Now(), &report{out: out, jobs: len(jobsOf(stages))}
+	for _, s := range stages {
+		var jobs errgroup.Group
+		jobs.SetLimit(s.width)
+		for _, j := range s.jobs {
+			jobs.Go(func() error { r.add(runJob(j, command(j))); return nil })
+		}
+		_ = jobs.Wait() // the report has the failures
 	}
-	root, err := os.Getwd()
-	compile := func(args []string) *exec.Cmd { return exec.Command("nice", append([]string{"go"}, args...)...) }
-	return tools{compile: compile, timesFile: ".cache/tests/times.tsv", test: func(j job) *exec.Cmd {
-		dir := path.Clean(j.pkg.dir)
-		binary := path.Join(root, j.folder(), path.Base(path.Join(rootPackage, dir))+".test")
-		args := []string{"-t", "-p", dir, binary, "-test.v=test2json", "-test.paniconexit0", "-test.timeout=40m"}
-		cmd := exec.Command(strings.TrimSpace(string(test2json)), append(args, j.flags...)...)
-		cmd.Dir = dir
-		// Tests make much garbage on small heaps, and the race detector would sleep a second at each exit.
-		cmd.Env = append(cmd.Environ(), "GOGC=400", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
-		return cmd
-	}}, err
+	return r.finish(time.Since(start))
+}
+
+// goTest returns the command of a job. make lint has vetted the code.
+func goTest(j job) *exec.Cmd {
+	args := []string{"test", "-json", "-count=1", "-vet=off", "-timeout=60m", string(j.mode), "-run=^(" + strings.Join(j.tests, "|") + ")$"}
+	if j.pkg.waits {
+		args = append(args, fmt.Sprint("-parallel=", crowded))
+	}
+	cmd := exec.Command("go", append(args, j.pkg.dir)...)
+	// Tests make much garbage on small heaps, and the race detector would sleep a second at each exit.
+	cmd.Env = append(cmd.Environ(), "PEGASUS_TESTS=all", "GOGC=400", "GORACE=atexit_sleep_ms=0 "+os.Getenv("GORACE"))
+	return cmd
+}
+
+// output runs a program in dir, and returns its standard output.
+func output(dir, program string, args ...string) ([]byte, error) {
+	cmd := exec.Command(program, args...)
+	cmd.Dir, cmd.Stderr = dir, os.Stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return nil, fmt.Errorf("%s %s: %w", program, args[0], err)
+	}
+	return out, nil
 }

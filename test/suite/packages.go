@@ -1,15 +1,15 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
-	"errors"
+	"encoding/json"
 	"fmt"
 	"go/ast"
-	"go/build"
 	"go/build/constraint"
+	"go/doc"
 	"go/parser"
 	"go/token"
-	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
@@ -18,116 +18,145 @@ import (
 )
 
 // A directive stands above a test function, or above the package clause of a test file for all
-// tests of its package. It changes how and when CI runs a test, never whether.
+// tests of its package. It changes how make test-all runs a test, never whether.
 const (
 	directive = "//suite:"
 	// noRace is for tests that take very many steps one after the other, or only drive processes.
 	noRace = directive + "norace"
 	// alone is for tests that bound latencies or outages, which other tests would upset.
 	alone = directive + "alone"
-	// variant is for costly tests that repeat a scenario of make test with another fault or feature.
-	variant = directive + "variant"
 )
 
-const (
-	releaseTag  = "release" // the build tag of the release tier
-	rootPackage = "pegasus" // names the test binary of the module's root
-)
+// releaseTag is the build tag of the tests of what is released.
+const releaseTag = "release"
 
-// pkg is a package with tests.
+// pkg is a package of the module.
 type pkg struct {
-	dir       string // as go test takes it
-	waits     bool   // it starts processes or services, and mostly waits for them
-	size      int    // of its test files, and more for slow tests; it stands for its duration
-	tests     []test
-	namesakes int // earlier packages of the same name, whose binaries need other folders
+	path    string   // by which it is imported
+	dir     string   // as go test takes it
+	deps    []string // all that its code imports, also indirectly
+	imports []string // what its code and its tests import directly
+	tests   []test
+
+	waits     bool // it starts processes or services, and mostly waits for them
+	readsTree bool // it names a path outside its directory
+	size      int  // of its test files, and more for slow tests; it stands for its duration
 }
 
 // test is a test function, a fuzz target or an example.
 type test struct {
-	name                            string
-	release, variant, noRace, alone bool
+	name string
+	marks
 }
 
-// readPackages reads the tests of the module at root, and returns the largest packages first.
-func readPackages(root string) (packages []pkg, err error) {
-	context, names := build.Default, map[string]int{rootPackage: 1}
-	context.BuildTags = []string{releaseTag}
-	err = filepath.WalkDir(root, func(dir string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.IsDir() {
-			return err
+type marks struct{ release, noRace, alone bool }
+
+// listed has the fields of go list that are used.
+type listed struct {
+	ImportPath, Dir                          string
+	Module                                   struct{ Path string }
+	Deps, Imports, TestImports, XTestImports []string
+	GoFiles, TestGoFiles, XTestGoFiles       []string
+}
+
+// readPackages reads the module at root, and returns the largest packages first.
+func readPackages(root string) (packages []pkg, _ error) {
+	out, err := output(root, "go", "list", "-json", "-tags", releaseTag, "./...")
+	if err != nil {
+		return nil, err
+	}
+	for list := json.NewDecoder(bytes.NewReader(out)); list.More(); {
+		var l listed
+		if err := list.Decode(&l); err != nil {
+			return nil, fmt.Errorf("read the output of go list: %w", err)
 		}
-		_, noModule := os.Stat(filepath.Join(dir, "go.mod"))
-		if name := entry.Name(); dir != root && (noModule == nil || name == "testdata" || strings.ContainsAny(name[:1], "._")) {
-			return fs.SkipDir
+		p, err := readPackage(l)
+		if err != nil {
+			return nil, err
 		}
-		found, err := context.ImportDir(dir, 0)
-		if _, empty := errors.AsType[*build.NoGoError](err); empty {
-			return nil
-		} else if err != nil {
-			return err
-		}
-		p, err := readPackage(found)
-		if rel, _ := filepath.Rel(root, dir); len(p.tests) > 0 {
-			p.dir, p.namesakes = "./"+filepath.ToSlash(rel), names[entry.Name()]
-			names[entry.Name()]++
-			packages = append(packages, p)
-		}
-		return err
-	})
+		packages = append(packages, p)
+	}
 	slices.SortStableFunc(packages, func(a, b pkg) int { return cmp.Compare(b.size, a.size) })
-	return packages, err
+	return packages, nil
 }
 
-func readPackage(found *build.Package) (p pkg, _ error) {
-	p.waits = slices.ContainsFunc(slices.Concat(found.Imports, found.TestImports, found.XTestImports, []string{found.Name}), func(imported string) bool {
+func readPackage(l listed) (pkg, error) {
+	p := pkg{path: l.ImportPath, dir: "." + strings.TrimPrefix(l.ImportPath, l.Module.Path), deps: l.Deps}
+	p.imports = slices.DeleteFunc(sortedSet(slices.Concat(l.Imports, l.TestImports, l.XTestImports)), func(imported string) bool {
+		return imported == "C" || imported == p.path
+	})
+	p.waits = slices.ContainsFunc(append([]string{p.path}, p.imports...), func(imported string) bool {
 		return slices.Contains([]string{"harness", "rig", "site", "services"}, path.Base(imported))
 	})
-	var all test
-	for _, name := range slices.Concat(found.TestGoFiles, found.XTestGoFiles) {
-		name = filepath.Join(found.Dir, name)
-		text, readErr := os.ReadFile(name)
-		file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ParseComments|parser.SkipObjectResolution)
-		if err = cmp.Or(readErr, err); err != nil {
+	var all marks
+	for _, name := range slices.Concat(l.GoFiles, l.TestGoFiles, l.XTestGoFiles) {
+		name = filepath.Join(l.Dir, name)
+		text, err := os.ReadFile(name)
+		if err != nil {
 			return p, err
 		}
-		p.size += len(text) + 20_000*strings.Count(string(text), "testenv.Slow(")
-		places := map[*ast.CommentGroup]*test{file.Doc: &all}
-		var tests []*test
-		for _, decl := range file.Decls {
-			if f, ok := decl.(*ast.FuncDecl); ok && f.Recv == nil && isTest(f.Name.Name) {
-				places[f.Doc] = &test{name: f.Name.Name}
-				tests = append(tests, places[f.Doc])
-			}
+		p.readsTree = p.readsTree || bytes.Contains(text, []byte(`"../`)) || bytes.Contains(text, []byte("harness.SourceDir("))
+		if !strings.HasSuffix(name, "_test.go") {
+			continue
 		}
-		release := false
-		for _, group := range file.Comments {
-			for _, c := range group.List {
-				switch t := places[group]; {
-				case constraint.IsGoBuild(c.Text):
-					release = slices.Contains(strings.Fields(c.Text), releaseTag)
-				case t != nil && c.Text == noRace:
-					t.noRace = true
-				case t != nil && c.Text == alone:
-					t.alone = true
-				case t != nil && c.Text == variant:
-					t.variant = true
-				case strings.HasPrefix(c.Text, directive):
-					return p, fmt.Errorf("%s: %s: put %s, %s or %s directly above a test or the package clause", name, c.Text, noRace, alone, variant)
-				}
-			}
+		tests, err := readTests(name, text, &all)
+		if err != nil {
+			return p, err
 		}
-		for _, t := range tests {
-			t.release = release
-			p.tests = append(p.tests, *t)
-		}
+		p.tests = append(p.tests, tests...)
+		p.size += len(text) + 20_000*bytes.Count(text, []byte("testenv.Slow("))
 	}
-	for i, t := range p.tests {
-		p.tests[i].noRace, p.tests[i].alone, p.tests[i].variant = t.noRace || all.noRace, t.alone || all.alone, t.variant || all.variant
+	for i := range p.tests {
+		t := &p.tests[i]
+		t.noRace, t.alone = t.noRace || all.noRace, t.alone || all.alone
 	}
 	return p, nil
 }
 
-func isTest(name string) bool {
-	return name != "TestMain" && slices.ContainsFunc([]string{"Test", "Fuzz", "Example"}, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+// readTests returns the tests of a file, and adds the directives above its package clause to all.
+func readTests(name string, text []byte, all *marks) ([]test, error) {
+	file, err := parser.ParseFile(token.NewFileSet(), name, text, parser.ParseComments|parser.SkipObjectResolution)
+	if err != nil {
+		return nil, err
+	}
+	tests := make([]test, 0, len(file.Decls)) // never grows, so the pointers into it stay valid
+	places := map[*ast.CommentGroup]*marks{file.Doc: all}
+	for _, decl := range file.Decls {
+		if f, ok := decl.(*ast.FuncDecl); ok && isTest(f, file) {
+			tests = append(tests, test{name: f.Name.Name})
+			places[f.Doc] = &tests[len(tests)-1].marks
+		}
+	}
+	for _, group := range file.Comments {
+		for _, c := range group.List {
+			switch m := places[group]; {
+			case constraint.IsGoBuild(c.Text):
+				for i := range tests {
+					tests[i].release = slices.Contains(strings.Fields(c.Text), releaseTag)
+				}
+			case m != nil && c.Text == noRace:
+				m.noRace = true
+			case m != nil && c.Text == alone:
+				m.alone = true
+			case strings.HasPrefix(c.Text, directive):
+				return nil, fmt.Errorf("%s: %s: put %s or %s directly above a test or the package clause", name, c.Text, noRace, alone)
+			}
+		}
+	}
+	return tests, nil
+}
+
+// isTest reports whether go test runs a function. It only compiles an example without an output.
+func isTest(f *ast.FuncDecl, file *ast.File) bool {
+	name := f.Name.Name
+	if strings.HasPrefix(name, "Example") {
+		return slices.ContainsFunc(doc.Examples(file), func(e *doc.Example) bool {
+			return "Example"+e.Name == name && (e.Output != "" || e.EmptyOutput)
+		})
+	}
+	return f.Recv == nil && name != "TestMain" && (strings.HasPrefix(name, "Test") || strings.HasPrefix(name, "Fuzz"))
+}
+
+func sortedSet(names []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(names)))
 }

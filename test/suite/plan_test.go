@@ -6,9 +6,9 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"path"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"unicode"
@@ -19,17 +19,16 @@ import (
 // runs returns the jobs of CI that run each test, by folder and name.
 func runs(packages []pkg) map[string][]job {
 	found := map[string][]job{}
-	for _, stage := range slices.Concat(planTest(packages), planVariants(packages), planRelease(packages)) {
-		for _, j := range stage.jobs {
-			for name := range strings.SplitSeq(strings.Trim(strings.TrimPrefix(j.flags[0], "-test.run="), "^()$"), "|") {
-				found[j.pkg.dir+" "+name] = append(found[j.pkg.dir+" "+name], j)
-			}
+	for _, j := range jobsOf(plan(packages)) {
+		for _, name := range j.tests {
+			key := path.Clean(j.pkg.dir) + " " + name
+			found[key] = append(found[key], j)
 		}
 	}
 	return found
 }
 
-// go list, not the suite's own walk, says which test files there are.
+// A pattern, and not the suite's own parser, says which tests there are.
 func TestEveryTestRunsOnce(t *testing.T) {
 	packages, err := readPackages("../..")
 	testenv.Must(t, err)
@@ -52,7 +51,7 @@ func TestEveryTestRunsOnce(t *testing.T) {
 		testenv.Must(t, err)
 		for _, m := range function.FindAllStringSubmatch(string(code), -1) {
 			if unicode.IsUpper(rune(m[1][0])) {
-				if tests++; len(planned["./"+dir+" "+m[1]]) != 1 {
+				if tests++; len(planned[dir+" "+m[1]]) != 1 {
 					t.Errorf("%s %s does not run exactly once", dir, m[1])
 				}
 			}
@@ -65,6 +64,7 @@ func TestEveryTestRunsOnce(t *testing.T) {
 
 func readFiles(t *testing.T, files map[string]string) ([]pkg, error) {
 	root := t.TempDir()
+	files["go.mod"] = "module m"
 	for name, text := range files {
 		testenv.Must(t, os.MkdirAll(filepath.Join(root, filepath.Dir(name)), 0o755))
 		testenv.Must(t, os.WriteFile(filepath.Join(root, name), []byte(text), 0o644))
@@ -76,7 +76,9 @@ func TestTestsChooseHowTheyRun(t *testing.T) {
 	packages, err := readFiles(t, map[string]string{
 		"a/a_test.go":       "package a\nfunc TestPlain() {}\n// Why.\n" + noRace + "\nfunc TestStepped() {}\nfunc TestMain() {}",
 		"a/release_test.go": "//go:build release\n\npackage a\nfunc TestUpgrade() {}",
-		"b/a_test.go":       "package b\nimport _ \"x/rig\"\nfunc TestStepped() {}",
+		"a/doc_test.go":     "package a\nfunc ExampleCompiled() {}\nfunc ExampleRun() {\n// Output: 1\n}",
+		"b/a_test.go":       "package b\nimport _ \"m/harness\"\nfunc TestStepped() {}",
+		"harness/h.go":      "package harness",
 		"b/b_test.go":       noRace + "\npackage b",
 		"c/go.mod":          "module c",
 		"c/c_test.go":       "package c\nfunc TestElsewhere() {}",
@@ -85,16 +87,16 @@ func TestTestsChooseHowTheyRun(t *testing.T) {
 	testenv.Must(t, err)
 	got := map[string]string{}
 	for name, jobs := range runs(packages) {
-		got[name] = fmt.Sprint(append([]string{string(jobs[0].mode)}, jobs[0].flags[1:]...))
+		got[name] = fmt.Sprint(jobs[0].mode, " ", jobs[0].pkg.waits)
 	}
 	want := map[string]string{
-		"./a TestPlain": "[-race]", "./a TestStepped": "[-race=false]", "./a TestUpgrade": "[-tags=release]",
-		"./b TestStepped": fmt.Sprintf("[-race=false -test.parallel=%d]", crowded), "./d TestLatency": "[-race]",
+		"a TestPlain": "-race false", "a ExampleRun": "-race false", "a TestStepped": "-race=false false",
+		"a TestUpgrade": "-tags=release false", "b TestStepped": "-race=false true", "d TestLatency": "-race false",
 	}
 	if !maps.Equal(got, want) {
 		t.Errorf("got %q\nwant %q", got, want)
 	}
-	if last := planTest(packages)[1]; last.width != 1 || len(last.jobs) != 1 || last.jobs[0].pkg.dir != "./d" {
+	if last := plan(packages)[2]; last.width != 1 || len(last.jobs) != 1 || last.jobs[0].pkg.dir != "./d" {
 		t.Errorf("the last stage is %v, want only ./d", last)
 	}
 }

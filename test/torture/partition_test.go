@@ -129,7 +129,6 @@ func stills(ctx context.Context, d time.Duration) (n int) {
 //
 //suite:alone
 //suite:norace
-//suite:variant
 func TestCutsCauseNoElectionStorm(t *testing.T) {
 	testenv.Slow(t)
 	const partitions, cut = 8, 8 * time.Second

@@ -322,7 +322,6 @@ func TestRecoveryIsCountedFromTheFault(t *testing.T) {
 // All nodes die at each stage of a partition split, under load.
 //
 //suite:norace
-//suite:variant
 func TestSplitsAreBroken(t *testing.T) {
 	testenv.Slow(t)
 	var out strings.Builder

@@ -212,8 +212,6 @@ func TestClusterIsRestoredToAPointInTime(t *testing.T) {
 }
 
 // The cuts for one folder are in the other's log too.
-//
-//suite:variant
 func TestFoldersThatShareATable(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t)
@@ -237,7 +235,6 @@ func TestFoldersThatShareATable(t *testing.T) {
 	a.ok("backup ls "+a.url, "own shared")
 }
 
-//suite:variant
 func TestClusterRestoreNamesWhatIsLost(t *testing.T) {
 	t.Parallel()
 	old := newCluster(t)
@@ -272,7 +269,6 @@ func TestClusterRestoreNamesWhatIsLost(t *testing.T) {
 	fresh.ok("kv get good k s", "v")
 }
 
-//suite:variant
 func TestANewTableIsNeitherAllThatIsCheckedNorLeftOut(t *testing.T) {
 	t.Parallel()
 	a := newCluster(t)

@@ -59,7 +59,6 @@ func TestRevokedGrantsDoNotReturn(t *testing.T) {
 	a.ok("restore start --table u --source t --dry-run --from "+a.url, "lacks the manifests")
 }
 
-//suite:variant
 func TestPerTableExplainsItsLoss(t *testing.T) {
 	t.Parallel()
 	key, other := newKeyFile(t), newKeyFile(t)

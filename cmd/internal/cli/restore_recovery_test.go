@@ -124,7 +124,6 @@ func TestStatusesFollowWhatRestoresFind(t *testing.T) {
 }
 
 //suite:norace
-//suite:variant
 func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -170,7 +169,6 @@ func TestNamesAndFoldersAreNoIdentities(t *testing.T) {
 }
 
 //suite:norace
-//suite:variant
 func TestLogThatIsLostRightAfterItsBase(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -207,7 +205,6 @@ func TestVerifySaysThatAllLogIsGone(t *testing.T) {
 	a.ok("backup copy "+a.url+" latest file://"+dir, "contents were not read")
 }
 
-//suite:variant
 func TestRollbackShowsWithoutAnArchive(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

@@ -122,7 +122,6 @@ func (a *archived) wantNoGapAcceptedFor(table int32) {
 }
 
 //suite:norace
-//suite:variant
 func TestStatusShowsTheLostLogOfADroppedTable(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -155,7 +154,6 @@ func TestStatusShowsTheLostLogOfADroppedTable(t *testing.T) {
 }
 
 //suite:norace
-//suite:variant
 func TestStatusShowsVanishedManifests(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -212,7 +210,6 @@ func TestStatusShowsVanishedManifests(t *testing.T) {
 }
 
 //suite:norace
-//suite:variant
 func TestMirrorOwesATableThatWasDroppedBeforeIt(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

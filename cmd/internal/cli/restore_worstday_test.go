@@ -97,7 +97,6 @@ func TestTheChoicesAfterASlowDeathWork(t *testing.T) {
 	}
 }
 
-//suite:variant
 func TestSettingsAreCheckedAndMoved(t *testing.T) {
 	t.Parallel()
 	old, a := newCluster(t), newCluster(t)

@@ -43,8 +43,6 @@ func configuration(parts ...string) string {
 func includeOf(href string) string { return `<xi:include href="` + href + `"/>` }
 
 // Hadoop's own client reads the same directory, and must find the same values and files.
-//
-//suite:variant
 func TestConfigurationAgreesWithHadoop(t *testing.T) {
 	t.Setenv("CONF_SET", "set")
 	t.Setenv("CONF_EMPTY", "")

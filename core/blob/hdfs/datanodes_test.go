@@ -16,8 +16,6 @@ import (
 
 // (H5) With two DataNodes and two replicas, the NameNode puts the dead one into every pipeline that
 // does not exclude it.
-//
-//suite:variant
 func TestDeadDataNodeIsAvoided(t *testing.T) {
 	victim, address := cluster.DataNodes[1], cluster.DataAddresses[1]
 	for name, fault := range map[string]struct{ begin, end func(*services.Daemon) error }{

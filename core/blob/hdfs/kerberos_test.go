@@ -24,7 +24,6 @@ import (
 // Three secured clusters, one after the other, share a KDC.
 //
 //suite:norace
-//suite:variant
 func TestKerberos(t *testing.T) {
 	kdc := services.RunKDC(t, "backup", "stranger")
 	t.Run("login", func(t *testing.T) { testLogin(t, kdc) })

@@ -24,16 +24,14 @@ import (
 
 // cluster is a cluster of real processes.
 type cluster struct {
-	harness.Cluster
+	*harness.Cluster
 	t *testing.T
 }
 
 func newCluster(t *testing.T, name string, id int) *cluster {
-	dir := t.TempDir()
-	binary := filepath.Join(dir, "pegasus")
-	must(t, os.Symlink(rig.Binary(t), binary))
-	c := &cluster{harness.Cluster{Binary: binary, Dir: dir, Name: name, ID: id, MetaSettings: []string{"replicas: 1"}}, t}
-	t.Cleanup(c.Kill)
+	testenv.Slow(t)
+	c := &cluster{rig.New(t, name).Cluster, t}
+	c.ID, c.MetaSettings = id, []string{"replicas: 1"}
 	return c
 }
 
@@ -47,7 +45,7 @@ func (c *cluster) launch(size int) *cluster {
 func (c *cluster) shell(line string) (string, error) {
 	cmd := exec.CommandContext(c.t.Context(), "sh", "-ec", line)
 	cmd.Dir, cmd.Env = c.Dir, append(os.Environ(),
-		"PATH="+c.Dir+":"+os.Getenv("PATH"), "PEGASUS_CLIENT_META="+strings.Join(c.Metas(), ","),
+		"PATH="+filepath.Dir(c.Binary)+":"+os.Getenv("PATH"), "PEGASUS_CLIENT_META="+strings.Join(c.Metas(), ","),
 		"PEGASUS_CLIENT_TIMEOUT=2m", "PEGASUS_CLIENT_CONTEXTS_FILE="+filepath.Join(c.Dir, "contexts.yaml"))
 	out, err := harness.Output(cmd)
 	return string(out), err

@@ -17,6 +17,7 @@ import (
 	"syscall"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // environment is the one that the process started with. Tests may change where Go finds its settings.
@@ -54,7 +55,11 @@ func Overlay(dir string, sources map[string][]byte) (string, error) {
 }
 
 // Build compiles the pegasus command into dir, with further flags of go build, and returns its path.
+// A test calls it, and never TestMain: see testenv.DependOnTree.
 func Build(ctx context.Context, dir string, flags ...string) (string, error) {
+	if err := testenv.DependOnTree(); err != nil {
+		return "", err
+	}
 	binary := filepath.Join(dir, "pegasus")
 	args := slices.Concat([]string{"run", "-exec", "cp"}, flags, []string{"github.com/pegasuskv/pegasus/cmd/pegasus", binary}) // go run caches what it links, go build does not
 	cmd := exec.CommandContext(ctx, "go", args...)

@@ -17,15 +17,15 @@ import (
 
 var buildDir string
 
-// binary builds the pegasus command once.
-var binary = sync.OnceValues(func() (path string, err error) {
+// Build builds the pegasus command once, and returns its path. Tests call it, and never TestMain.
+var Build = sync.OnceValues(func() (path string, err error) {
 	if buildDir, err = os.MkdirTemp("", "pegasus-rig"); err != nil {
 		return "", err
 	}
 	return harness.Build(context.Background(), buildDir)
 })
 
-// Main is the TestMain of a package that uses Start or Binary. It calls cleanups after the tests.
+// Main is the TestMain of a package that uses this one. It calls cleanups after the tests.
 func Main(m *testing.M, cleanups ...func()) {
 	code := m.Run()
 	for _, cleanup := range cleanups {
@@ -37,24 +37,44 @@ func Main(m *testing.M, cleanups ...func()) {
 	os.Exit(code)
 }
 
-// Binary returns the pegasus command, which is built once. It keeps the test out of make quick.
+// Binary is Build for a test.
 func Binary(tb testing.TB) string {
 	tb.Helper()
-	testenv.Slow(tb)
-	path, err := binary()
+	path, err := Build()
 	testenv.Must(tb, err)
 	return path
 }
 
-// Cluster is a running cluster, which ends with its test.
+// Cluster is a cluster that ends with its test.
 type Cluster struct {
 	*harness.Cluster
-	TB     testing.TB
+	TB testing.TB
+	// MayExit lets nodes exit by themselves, which otherwise fails the test.
+	MayExit bool
+	// Admin and Client are set by Start.
 	Admin  *admin.HTTP
 	Client *client.Client
 }
 
-// Start starts nodes. settings are further top-level sections of their YAML.
+// New returns a cluster without nodes. The end of the test kills them, and shows their logs if it has failed.
+func New(tb testing.TB, name string) *Cluster {
+	tb.Helper()
+	c := &Cluster{TB: tb, Cluster: &harness.Cluster{Binary: Binary(tb), Dir: tb.TempDir(), Name: name}}
+	tb.Cleanup(func() {
+		c.Kill()
+		for _, n := range c.Nodes {
+			if surprises := n.Surprises(); len(surprises) > 0 && !c.MayExit {
+				tb.Error(surprises)
+			}
+			if tb.Failed() {
+				tb.Logf("end of the log of node %d of %s:\n%s", n.ID, name, n.Tail())
+			}
+		}
+	})
+	return c
+}
+
+// Start starts nodes, in a test that is slow. settings are further top-level sections of their YAML.
 func Start(tb testing.TB, nodes int, settings string) *Cluster {
 	tb.Helper()
 	return StartLabelled(tb, make([]string, nodes), settings)
@@ -63,18 +83,9 @@ func Start(tb testing.TB, nodes int, settings string) *Cluster {
 // StartLabelled is Start with a node for each label, such as site=paris.
 func StartLabelled(tb testing.TB, labels []string, settings string) *Cluster {
 	tb.Helper()
-	c := &Cluster{TB: tb, Cluster: &harness.Cluster{Binary: Binary(tb), Dir: tb.TempDir(), Name: "rig", Settings: settings}}
-	tb.Cleanup(func() {
-		c.Kill()
-		for _, n := range c.Nodes {
-			for _, surprise := range n.Surprises() {
-				tb.Error(surprise)
-			}
-			if tb.Failed() {
-				tb.Logf("log of node %d:\n%s", n.ID, n.Tail())
-			}
-		}
-	})
+	testenv.Slow(tb)
+	c := New(tb, "rig")
+	c.Settings = settings
 	for _, label := range labels {
 		n, err := c.Add()
 		testenv.Must(tb, err)

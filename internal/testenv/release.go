@@ -1,0 +1,5 @@
+//go:build release
+
+package testenv
+
+func init() { releaseTag = true }
