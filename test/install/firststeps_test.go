@@ -12,6 +12,18 @@ import (
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
 
+func TestFirstStepsOfTheReadme(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	archive := dist(t, "*-linux-"+runtime.GOARCH+".tar.gz")
+	if !isolate(t) {
+		return
+	}
+	shell := script.NewShell(t, t.TempDir())
+	sh(t, shell, "tar -xzf "+archive, "export PATH=$(echo $PWD/pegasus-*/):$PATH")
+	follow(t, shell, section(t, "README.md", "Try it"))
+}
+
 // From the archive alone: a node runs, redis-cli writes a row, and the console shows its backup.
 func TestFirstStepsFromTheArchive(t *testing.T) {
 	testenv.Slow(t)
