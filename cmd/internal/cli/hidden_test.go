@@ -28,7 +28,7 @@ func hiddenReference() string {
 	}
 	return "\n## Hidden commands\n\nHelp and completion do not offer these commands. They keep their flags, output and exit status, and\n" +
 		"`pegasus help COMMAND` describes each.\n" +
-		table("| older spelling | use instead |\n|---|---|\n", older) + table("| rare command | needed when |\n|---|---|\n", rare)
+		markdownTable("| older spelling | use instead |\n|---|---|\n", older) + markdownTable("| rare command | needed when |\n|---|---|\n", rare)
 }
 
 func TestHiddenCommandsAndTheirReplacementsExist(t *testing.T) {
