@@ -1,6 +1,6 @@
 // Package testenv has what tests of every layer share: tiers, waiting and free ports. The packages
 // below it start nodes, always through the server's own wiring: inprocess in the test's process, and
-// harness as processes, which rig binds to a test. Tests of running nodes share linksfile, history
+// harness as processes, which rig ties to a test. Tests of running nodes share linksfile, history
 // and tcpproxy.
 package testenv
 

@@ -12,7 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
 )
 
 // The principals of each site, besides its admin.
@@ -31,7 +32,7 @@ type principal struct {
 	operator bool     // it runs commands, so it has a context
 }
 
-func (d *drill) principals(s *site.Site) []principal {
+func (d *drill) principals(s *harness.Cluster) []principal {
 	all := []principal{
 		{name: writerName, roles: []string{"--role", "write", "--table", table}},
 		{name: checkerName, roles: []string{"--role", "read", "--table", table + "," + restoredTable}},
@@ -46,37 +47,37 @@ func (d *drill) principals(s *site.Site) []principal {
 }
 
 // hasCertificate reports whether a principal has a client certificate. All others have tokens.
-func (d *drill) hasCertificate(s *site.Site, name string) bool {
+func (d *drill) hasCertificate(s *harness.Cluster, name string) bool {
 	return s == d.west && name == writerName
 }
 
-func (d *drill) linkSecrets() site.Secrets { return site.Secrets(filepath.Join(d.dir, "links")) }
-func (d *drill) clientsDir() string        { return filepath.Join(d.dir, "clients") }
+func (d *drill) linkSecrets() linkSecrets { return linkSecrets(filepath.Join(d.dir, "links")) }
+func (d *drill) clientsDir() string       { return filepath.Join(d.dir, "clients") }
 
-func contextOf(s *site.Site, name string) string { return s.Name + "-" + name }
+func contextOf(s *harness.Cluster, name string) string { return s.Name + "-" + name }
 
 // certificate is the name of a principal's certificate and key, without .crt and .key.
-func (d *drill) certificate(s *site.Site, name string) string {
+func (d *drill) certificate(s *harness.Cluster, name string) string {
 	return filepath.Join(d.clientsDir(), contextOf(s, name))
 }
 
-func (d *drill) tokenFile(s *site.Site, name string) string {
+func (d *drill) tokenFile(s *harness.Cluster, name string) string {
 	if name == peerName {
-		return d.linkSecrets().TokenFile(s.Name)
+		return d.linkSecrets().tokenFile(s.Name)
 	}
 	return filepath.Join(d.clientsDir(), contextOf(s, name)+".token")
 }
 
 // as returns the site as an operator other than the admin sees it.
-func (d *drill) as(s *site.Site, name string) *site.Site {
+func (d *drill) as(s *harness.Cluster, name string) *harness.Cluster {
 	if !d.secure {
 		return s
 	}
 	return s.As(contextOf(s, name))
 }
 
-func (d *drill) clientOptions(s *site.Site, name string) client.Options {
-	opts := client.Options{Metas: []string{s.Meta}}
+func (d *drill) clientOptions(s *harness.Cluster, name string) client.Options {
+	opts := client.Options{Metas: []string{s.Nodes[0].Meta}}
 	if base := d.certificate(s, name); d.secure && d.hasCertificate(s, name) {
 		opts.TLS = client.TLSFiles(s.CAFile(), base+".crt", base+".key")
 	} else if d.secure {
@@ -86,7 +87,7 @@ func (d *drill) clientOptions(s *site.Site, name string) client.Options {
 }
 
 // secureSite gives a site that is not running new CAs, and a configuration that enforces roles.
-func (d *drill) secureSite(ctx context.Context, s *site.Site) error {
+func (d *drill) secureSite(ctx context.Context, s *harness.Cluster) error {
 	if err := errors.Join(os.MkdirAll(d.clientsDir(), 0o700), os.MkdirAll(string(d.linkSecrets()), 0o700)); err != nil {
 		return err
 	}
@@ -94,11 +95,12 @@ func (d *drill) secureSite(ctx context.Context, s *site.Site) error {
 	if err != nil {
 		return err
 	}
-	sec := site.Security{
-		Dir: dir, Storage: d.url(rootPath), Links: d.linkSecrets(), ContextsFile: filepath.Join(d.clientsDir(), "contexts.yaml"),
-	}
-	sec.Settings, sec.Env = d.files.login()
-	if err := s.Secure(ctx, sec); err != nil {
+	links := d.linkSecrets()
+	settings, env := d.files.login()
+	s.Settings = fmt.Sprintf("security: {secret_files: [%q], audit_file: %q}\n%s", links, auditLog(s), settings)
+	s.LinkKeys = linksfile.Secured(links.caFile(s.Name), links.tokenFile(s.Name))
+	s.CommandEnv = append(env, "PEGASUS_CLIENT_CONTEXTS_FILE="+filepath.Join(d.clientsDir(), "contexts.yaml"))
+	if err := s.Secure(ctx, dir, d.url(rootPath)); err != nil {
 		return err
 	}
 	keys, _ := filepath.Glob(filepath.Join(dir, "*", "*.key")) // the pattern is valid
@@ -108,7 +110,7 @@ func (d *drill) secureSite(ctx context.Context, s *site.Site) error {
 // setUpAccess gives the principals of both sites their roles and credentials, and writes the links file.
 func (d *drill) setUpAccess(ctx context.Context) error {
 	d.halfLinked = append(d.halfLinked, period{from: time.Now()})
-	for _, s := range []*site.Site{d.east, d.west} {
+	for _, s := range []*harness.Cluster{d.east, d.west} {
 		for _, p := range d.principals(s) {
 			if err := s.Run(ctx, nil, append([]string{"security", "grant", p.name}, p.roles...)...); err != nil {
 				return err
@@ -126,13 +128,15 @@ func (d *drill) setUpAccess(ctx context.Context) error {
 		}
 	}
 	d.secrets[services.ScramPassword] = "Kafka's password"
-	return site.WriteSecuredLinks(d.linksFile(), table, site.Broker{
-		Address: d.kafka.SecureAddresses[0], CAFile: d.kafka.CAFile, User: services.ScramUser, Password: services.ScramPassword,
-	}, d.east, d.west)
+	links := harness.BothWays(table, d.kafka.SecureAddresses[0], d.east, d.west)
+	if err := d.linkSecrets().addBroker(links, d.kafka.CAFile, services.ScramUser, services.ScramPassword); err != nil {
+		return err
+	}
+	return links.Write(d.linksFile())
 }
 
 // handOutCA makes a site's operators and its peer trust its current CA.
-func (d *drill) handOutCA(ctx context.Context, s *site.Site) error {
+func (d *drill) handOutCA(ctx context.Context, s *harness.Cluster) error {
 	for _, p := range d.principals(s) {
 		if !p.operator {
 			continue
@@ -141,11 +145,11 @@ func (d *drill) handOutCA(ctx context.Context, s *site.Site) error {
 			return err
 		}
 	}
-	return d.linkSecrets().Trust(s.Name, s.CAFile())
+	return d.linkSecrets().trust(s.Name, s.CAFile())
 }
 
 // issueToken creates or replaces a principal's token. The previous one stays valid.
-func (d *drill) issueToken(ctx context.Context, s *site.Site, name string, flags ...string) error {
+func (d *drill) issueToken(ctx context.Context, s *harness.Cluster, name string, flags ...string) error {
 	file := d.tokenFile(s, name)
 	if err := s.Run(ctx, nil, append([]string{"security", "token", "create", name, file, "--replace"}, flags...)...); err != nil {
 		return err
@@ -154,12 +158,12 @@ func (d *drill) issueToken(ctx context.Context, s *site.Site, name string, flags
 }
 
 // issueCertificate creates or replaces a principal's client certificate.
-func (d *drill) issueCertificate(ctx context.Context, s *site.Site, name string, flags ...string) error {
+func (d *drill) issueCertificate(ctx context.Context, s *harness.Cluster, name string, flags ...string) error {
 	return d.writeCertificate(ctx, s, name, d.certificate(s, name), flags...)
 }
 
-func (d *drill) writeCertificate(ctx context.Context, s *site.Site, name, base string, flags ...string) error {
-	args := append([]string{"security", "cert", name, "--dir", s.SecurityDir(), "--out", base, "--replace"}, flags...)
+func (d *drill) writeCertificate(ctx context.Context, s *harness.Cluster, name, base string, flags ...string) error {
+	args := append([]string{"security", "cert", name, "--dir", s.SecurityDir, "--out", base, "--replace"}, flags...)
 	if err := s.Run(ctx, nil, args...); err != nil {
 		return err
 	}

@@ -11,8 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/history"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // copies of the data that exist at once: two sites, two backups, the restored table, and scratch space.
@@ -28,10 +28,10 @@ type drill struct {
 
 	kafka      *services.Kafka
 	files      storage
-	east, west *site.Site // east is the one that is lost
+	east, west *harness.Cluster // east is the one that is lost
 
 	writers    []*writer
-	stopWriter map[*site.Site]func()
+	stopWriter map[*harness.Cluster]func()
 
 	keyFiles []string // of east's backups, the newest first
 
@@ -58,7 +58,7 @@ func run(ctx context.Context, o options, out io.Writer) error {
 	}
 	d := &drill{
 		options: o, out: out, oracle: &oracle{loadedRows: int(o.size / valueBytes)}, usage: newUsage(),
-		stopWriter: map[*site.Site]func(){}, secrets: secrets{},
+		stopWriter: map[*harness.Cluster]func(){}, secrets: secrets{},
 	}
 	d.files = storages[o.storage](d)
 	defer d.close()
@@ -91,7 +91,7 @@ func (d *drill) onClose(cleanup func()) { d.cleanups = append(d.cleanups, cleanu
 
 func (d *drill) notef(format string, args ...any) { fmt.Fprintf(d.out, "    "+format+"\n", args...) }
 
-func (d *drill) openTable(ctx context.Context, s *site.Site, principal, name string) (*client.Table, error) {
+func (d *drill) openTable(ctx context.Context, s *harness.Cluster, principal, name string) (*client.Table, error) {
 	c, err := client.Open(ctx, d.clientOptions(s, principal))
 	if err != nil {
 		return nil, err
@@ -101,7 +101,7 @@ func (d *drill) openTable(ctx context.Context, s *site.Site, principal, name str
 }
 
 // startWriter starts a writer on the next lane, in place of the one that the site has.
-func (d *drill) startWriter(ctx context.Context, s *site.Site) error {
+func (d *drill) startWriter(ctx context.Context, s *harness.Cluster) error {
 	t, err := d.openTable(ctx, s, writerName, table)
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func (d *drill) startWriter(ctx context.Context, s *site.Site) error {
 }
 
 // check compares every row of a table with the oracle.
-func (d *drill) check(ctx context.Context, s *site.Site, name string, claim history.Claim) (tally, error) {
+func (d *drill) check(ctx context.Context, s *harness.Cluster, name string, claim history.Claim) (tally, error) {
 	t, err := d.openTable(ctx, s, checkerName, name)
 	if err != nil {
 		return tally{}, err

@@ -11,13 +11,12 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // The steps of this file leave two histories and two keys in the folder that the restore reads.
 
 // start starts a site's node. East encrypts its backups with the newest key.
-func (d *drill) start(ctx context.Context, s *site.Site, label string) error {
+func (d *drill) start(ctx context.Context, s *harness.Cluster, label string) error {
 	var flags []string
 	if s.Name == eastName {
 		flags = []string{"--backup.key_file=" + d.keyFiles[0], "--backup.decryption_key_files=" + strings.Join(d.keyFiles[1:], ",")}
@@ -25,7 +24,7 @@ func (d *drill) start(ctx context.Context, s *site.Site, label string) error {
 	if err := s.Start(ctx, flags...); err != nil {
 		return err
 	}
-	d.usage.daemons[label] = s.Pid()
+	d.usage.daemons[label] = s.Nodes[0].Pid()
 	return nil
 }
 
@@ -68,9 +67,9 @@ func (d *drill) rotateKey(ctx context.Context) error {
 // rollBack puts east back to an image of its disk, after its later writes have reached west and the
 // archive. West must return them, and the operator takes the backup that the archive then needs.
 func (d *drill) rollBack(ctx context.Context) error {
-	image, backup := d.east.DataDir+".image", d.as(d.east, backupName)
+	image, backup := d.east.Nodes[0].DataDir+".image", d.as(d.east, backupName)
 	d.killEast()
-	if _, err := harness.Output(exec.CommandContext(ctx, "cp", "-a", d.east.DataDir, image)); err != nil {
+	if _, err := harness.Output(exec.CommandContext(ctx, "cp", "-a", d.east.Nodes[0].DataDir, image)); err != nil {
 		return err
 	}
 	if err := d.start(ctx, d.east, eastName); err != nil {
@@ -82,7 +81,7 @@ func (d *drill) rollBack(ctx context.Context) error {
 	if err := d.loseEast(ctx); err != nil {
 		return err
 	}
-	if err := errors.Join(os.RemoveAll(d.east.DataDir), os.Rename(image, d.east.DataDir)); err != nil {
+	if err := errors.Join(os.RemoveAll(d.east.Nodes[0].DataDir), os.Rename(image, d.east.Nodes[0].DataDir)); err != nil {
 		return err
 	}
 	if err := d.start(ctx, d.east, eastName); err != nil {

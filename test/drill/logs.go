@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // secrets maps texts that no log may contain to their origin.
@@ -63,12 +63,12 @@ type auditLine struct {
 }
 
 // auditFiles returns a site's audit log with the files that were rotated out of it.
-func auditFiles(s *site.Site) []string {
-	older, _ := filepath.Glob(s.AuditLog() + ".[0-9]") // the pattern is valid
-	return append(older, s.AuditLog())
+func auditFiles(s *harness.Cluster) []string {
+	older, _ := filepath.Glob(auditLog(s) + ".[0-9]") // the pattern is valid
+	return append(older, auditLog(s))
 }
 
-func readAudit(s *site.Site) (lines []auditLine, _ error) {
+func readAudit(s *harness.Cluster) (lines []auditLine, _ error) {
 	for _, file := range auditFiles(s) {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -128,8 +128,8 @@ func checkDenials(lines []auditLine, provoked []refusal, halfLinked []period) (d
 // checkLogs searches the logs of both sites, including those of the lost east, for secrets and denials.
 func (d *drill) checkLogs(context.Context) error {
 	var all []auditLine
-	for _, s := range []*site.Site{d.east, d.west} {
-		for _, file := range append(auditFiles(s), s.Log) {
+	for _, s := range []*harness.Cluster{d.east, d.west} {
+		for _, file := range append(auditFiles(s), s.Nodes[0].Log) {
 			if err := d.secrets.checkFile(file); err != nil {
 				return err
 			}

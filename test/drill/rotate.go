@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 const (
@@ -112,23 +112,23 @@ func (d *drill) awaitExpiry(ctx context.Context, expires time.Time) error {
 }
 
 // rotateNode replaces a node's certificate, and waits until its listeners serve the new one.
-func (d *drill) rotateNode(ctx context.Context, s *site.Site) error {
-	old, err := servedCertificate(ctx, s, s.Data)
+func (d *drill) rotateNode(ctx context.Context, s *harness.Cluster) error {
+	old, err := servedCertificate(ctx, s, s.Nodes[0].Data)
 	if err != nil {
 		return err
 	}
-	host, _, _ := net.SplitHostPort(s.Data)
-	if err := d.writeCertificate(ctx, s, old.Subject.CommonName, s.NodeCert(), "--hosts", host); err != nil {
+	host, _, _ := net.SplitHostPort(s.Nodes[0].Data)
+	if err := d.writeCertificate(ctx, s, old.Subject.CommonName, nodeCert(s), "--hosts", host); err != nil {
 		return err
 	}
-	issued, err := readCertificate(s.NodeCert())
+	issued, err := readCertificate(nodeCert(s))
 	if err != nil {
 		return err
 	}
 	if issued.SerialNumber.Cmp(old.SerialNumber) == 0 {
 		return fmt.Errorf("the new certificate has the old serial %x", old.SerialNumber)
 	}
-	for _, addr := range []string{s.Meta, s.Data} {
+	for _, addr := range []string{s.Nodes[0].Meta, s.Nodes[0].Data} {
 		err := d.await(ctx, func() (status, error) {
 			served, err := servedCertificate(ctx, s, addr)
 			if err != nil {
@@ -153,7 +153,7 @@ func readCertificate(base string) (*x509.Certificate, error) {
 }
 
 // servedCertificate returns the verified certificate of one of a site's listeners.
-func servedCertificate(ctx context.Context, s *site.Site, addr string) (*x509.Certificate, error) {
+func servedCertificate(ctx context.Context, s *harness.Cluster, addr string) (*x509.Certificate, error) {
 	config, err := client.TLSFiles(s.CAFile(), "", "")()
 	if err != nil {
 		return nil, err
@@ -168,7 +168,7 @@ func servedCertificate(ctx context.Context, s *site.Site, addr string) (*x509.Ce
 
 // rotateToken replaces a principal's token and revokes the old one, which must work until then and
 // not afterwards.
-func (d *drill) rotateToken(ctx context.Context, s *site.Site, name string) error {
+func (d *drill) rotateToken(ctx context.Context, s *harness.Cluster, name string) error {
 	current := client.TokenFile(d.tokenFile(s, name))
 	secret, err := current()
 	if err != nil {
@@ -194,8 +194,8 @@ func (d *drill) rotateToken(ctx context.Context, s *site.Site, name string) erro
 }
 
 // tryToken looks up the table, which any role may.
-func tryToken(ctx context.Context, s *site.Site, token func() (string, error)) error {
-	c, err := client.Open(ctx, client.Options{Metas: []string{s.Meta}, TLS: client.TLSFiles(s.CAFile(), "", ""), Token: token})
+func tryToken(ctx context.Context, s *harness.Cluster, token func() (string, error)) error {
+	c, err := client.Open(ctx, client.Options{Metas: []string{s.Nodes[0].Meta}, TLS: client.TLSFiles(s.CAFile(), "", ""), Token: token})
 	if err != nil {
 		return err
 	}

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/history"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 const (
@@ -76,7 +76,7 @@ func (d *drill) startSites(ctx context.Context) (err error) {
 	if d.secure {
 		err = d.setUpAccess(ctx)
 	} else {
-		err = site.Links(table, d.kafka.Addresses[0], d.east, d.west).Write(d.linksFile())
+		err = harness.BothWays(table, d.kafka.Addresses[0], d.east, d.west).Write(d.linksFile())
 	}
 	if err != nil {
 		return err
@@ -84,8 +84,8 @@ func (d *drill) startSites(ctx context.Context) (err error) {
 	return d.startWriter(ctx, d.east)
 }
 
-func (d *drill) newSite(ctx context.Context, name string, id int) (*site.Site, error) {
-	s, err := site.New(d.binary, d.dir, name, id)
+func (d *drill) newSite(ctx context.Context, name string, id int) (*harness.Cluster, error) {
+	s, err := harness.OneNode(d.binary, d.dir, name, id)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (d *drill) newSite(ctx context.Context, name string, id int) (*site.Site, e
 
 // startEmpty starts a site without data, with new CAs if it is secured, and creates the table. label
 // names the process in the report.
-func (d *drill) startEmpty(ctx context.Context, s *site.Site, label string) error {
+func (d *drill) startEmpty(ctx context.Context, s *harness.Cluster, label string) error {
 	if d.secure {
 		if err := d.secureSite(ctx, s); err != nil {
 			return err
@@ -108,7 +108,7 @@ func (d *drill) startEmpty(ctx context.Context, s *site.Site, label string) erro
 }
 
 func (d *drill) buildSet(ctx context.Context) error {
-	cmd := d.as(d.east, loaderName).Command(ctx, "bulkload", "build", "--input", "/dev/stdin", "--format", "csv",
+	cmd := d.as(d.east, loaderName).Command(ctx, "bulkload", "build", "-o", "json", "--input", "/dev/stdin", "--format", "csv",
 		"--table", table, "--to", d.url(setPath), "--scratch", d.dir)
 	cmd.Stdin = newCSVReader(d.oracle.loadedRows)
 	_, err := d.runTool(ctx, "bulkload build", 1<<20, cmd)
@@ -126,7 +126,7 @@ func (d *drill) load(ctx context.Context) error {
 }
 
 // link applies the links file, waits until the empty site is filled, and sends a writer there.
-func (d *drill) link(ctx context.Context, empty *site.Site) error {
+func (d *drill) link(ctx context.Context, empty *harness.Cluster) error {
 	if err := d.east.Run(ctx, nil, "link", "apply", "-f", d.linksFile(), "--all"); err != nil {
 		return err
 	}
@@ -140,9 +140,9 @@ func (d *drill) link(ctx context.Context, empty *site.Site) error {
 }
 
 // awaitLinks waits until each site has all that the other has now. The status of behind shows the progress.
-func (d *drill) awaitLinks(ctx context.Context, behind *site.Site) error {
+func (d *drill) awaitLinks(ctx context.Context, behind *harness.Cluster) error {
 	now := time.Now()
-	for _, s := range []*site.Site{behind, d.east, d.west} {
+	for _, s := range []*harness.Cluster{behind, d.east, d.west} {
 		if err := d.awaitLink(ctx, s, now); err != nil {
 			return err
 		}
@@ -208,7 +208,7 @@ func (d *drill) destroy(ctx context.Context) error {
 	if err := d.loseEast(ctx); err != nil {
 		return err
 	}
-	if err := os.RemoveAll(d.east.DataDir); err != nil {
+	if err := os.RemoveAll(d.east.Nodes[0].DataDir); err != nil {
 		return err
 	}
 	return d.startEmpty(ctx, d.east, "east, rebuilt")
@@ -246,7 +246,7 @@ func (d *drill) count(ctx context.Context) error {
 }
 
 func (d *drill) verify(ctx context.Context) error {
-	cmd := d.east.Command(ctx, "link", "verify", "-f", d.linksFile(), "--named", "3")
+	cmd := d.east.Command(ctx, "link", "verify", "-o", "json", "-f", d.linksFile(), "--named", "3")
 	_, err := d.runTool(ctx, "link verify", 1<<10, cmd)
 	return err
 }
@@ -257,7 +257,7 @@ func (d *drill) checkSites(ctx context.Context) error {
 		stop()
 	}
 	now := time.Now()
-	for _, s := range []*site.Site{d.east, d.west} {
+	for _, s := range []*harness.Cluster{d.east, d.west} {
 		if err := d.awaitLink(ctx, s, now); err != nil {
 			return err
 		}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // status is one observation of something that the drill waits for.
@@ -48,7 +47,7 @@ func (d *drill) await(ctx context.Context, observe func() (status, error)) error
 }
 
 // runJob runs a command that starts a job, and waits for the job.
-func (d *drill) runJob(ctx context.Context, s *site.Site, args ...string) error {
+func (d *drill) runJob(ctx context.Context, s *harness.Cluster, args ...string) error {
 	var job struct {
 		ID, Phase, State, Why, Unit string
 		Completed, Total            int64
@@ -93,7 +92,7 @@ func (s stream) reaches(t time.Time) status {
 }
 
 // awaitLink waits until a site reports that it has all writes of the other up to t.
-func (d *drill) awaitLink(ctx context.Context, s *site.Site, t time.Time) error {
+func (d *drill) awaitLink(ctx context.Context, s *harness.Cluster, t time.Time) error {
 	return d.await(ctx, func() (status, error) {
 		var link struct{ In stream }
 		err := s.Status(ctx, &link, "link", "status", table)
@@ -102,7 +101,7 @@ func (d *drill) awaitLink(ctx context.Context, s *site.Site, t time.Time) error 
 }
 
 // awaitArchive waits until the log archive of a site has all writes up to t.
-func (d *drill) awaitArchive(ctx context.Context, s *site.Site, t time.Time) error {
+func (d *drill) awaitArchive(ctx context.Context, s *harness.Cluster, t time.Time) error {
 	return d.await(ctx, func() (status, error) {
 		var archives [1]struct{ Out stream }
 		err := s.Status(ctx, &archives, "archive", "status")

@@ -17,7 +17,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
 
@@ -119,7 +118,7 @@ func damageAlice(s *sandbox) {
 	paris := s.sites["paris"]
 	s.sh("pegasus table compact users --wait")
 	paris.Kill()
-	names, _ := filepath.Glob(filepath.Join(paris.DataDir, "replicas", "1.*", "db-*", "*.sst"))
+	names, _ := filepath.Glob(filepath.Join(paris.Nodes[0].DataDir, "replicas", "1.*", "db-*", "*.sst"))
 	for _, name := range names {
 		data, err := os.ReadFile(name)
 		s.must(err)
@@ -134,16 +133,16 @@ func damageAlice(s *sandbox) {
 func rebuildParis(s *sandbox) {
 	paris := s.sites["paris"]
 	paris.Kill()
-	s.must(os.RemoveAll(paris.DataDir))
+	s.must(os.RemoveAll(paris.Nodes[0].DataDir))
 	s.must(paris.Start(s.t.Context()))
 }
 
 func (s *sandbox) startSite(name string, id int) {
-	started, err := site.New(s.binary, s.dir, name, id)
+	started, err := harness.OneNode(s.binary, s.dir, name, id)
 	s.must(err)
 	s.t.Cleanup(started.Kill)
 	s.must(started.Start(s.t.Context()))
-	s.sites[name], s.replace[fmt.Sprintf("10.%d.0.1:34601", id)] = started, started.Meta
+	s.sites[name], s.replace[fmt.Sprintf("10.%d.0.1:34601", id)] = started, started.Nodes[0].Meta
 }
 
 // configure writes the configuration of nodes 1 to n. Node 4 is to replace node 3.

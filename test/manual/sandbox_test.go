@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
 
@@ -26,7 +26,7 @@ type sandbox struct {
 	basePort int
 	shell    *script.Shell
 	replace  map[string]string // literal substitutions
-	sites    map[string]*site.Site
+	sites    map[string]*harness.Cluster
 }
 
 // ssh stands in for "ssh nodeN systemctl VERB pegasus", with a local process for each node.
@@ -50,7 +50,7 @@ esac
 `
 
 func newSandbox(t *testing.T, binary string) *sandbox {
-	s := &sandbox{t: t, dir: t.TempDir(), binary: binary, sites: map[string]*site.Site{}}
+	s := &sandbox{t: t, dir: t.TempDir(), binary: binary, sites: map[string]*harness.Cluster{}}
 	s.basePort = freePorts(t)
 	broker, err := embedded.Start(embedded.Options{Brokers: 3})
 	s.must(err)

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/testenv"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // clusterPlan is the output of pegasus restore cluster --dry-run.
@@ -37,7 +37,7 @@ func (w *world) restoreCluster() {
 
 	dir := w.path(w.unique("south"))
 	must(os.Mkdir(dir, 0o700))
-	south, err := site.New(w.east.Binary, dir, "south", 3)
+	south, err := harness.OneNode(w.east.Binary, dir, "south", 3)
 	must(err)
 	defer south.Kill()
 	w.start(south)
@@ -57,7 +57,7 @@ func (w *world) restoreCluster() {
 }
 
 // awaitClusterCut returns the first plan that restores a new table.
-func (w *world) awaitClusterCut(south *site.Site, from string, restore []string, name string, id int32) (plan clusterPlan) {
+func (w *world) awaitClusterCut(south *harness.Cluster, from string, restore []string, name string, id int32) (plan clusterPlan) {
 	err := testenv.Retry(w.ctx, statusLag, func(context.Context) error {
 		w.pause(time.Second)
 		r := w.protection().RecoverableOf(id, from)
@@ -84,7 +84,7 @@ func (w *world) awaitClusterCut(south *site.Site, from string, restore []string,
 	return plan
 }
 
-func (w *world) checkCluster(south *site.Site, plan clusterPlan, want map[string]*tableHistory, objective string) {
+func (w *world) checkCluster(south *harness.Cluster, plan clusterPlan, want map[string]*tableHistory, objective string) {
 	var names []string
 	for _, t := range plan.Tables {
 		if names = append(names, t.Table); t.Refusal != "" || want[t.Table] == nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // The steps of this file are faults.
@@ -31,11 +30,11 @@ func (w *world) image(to string) map[string]*tableHistory {
 		w.east.Kill()
 		defer w.start(w.east)
 	} else {
-		w.east.Pause()
-		defer w.east.Resume()
+		w.east.Nodes[0].Pause()
+		defer w.east.Nodes[0].Resume()
 		w.pause(100 * time.Millisecond) // for system calls that were under way
 	}
-	w.copyDir(w.east.DataDir, to)
+	w.copyDir(w.east.Nodes[0].DataDir, to)
 	known := maps.Clone(w.live)
 	for name, h := range known {
 		known[name] = h.fork()
@@ -52,7 +51,7 @@ func (w *world) abandon(histories map[string]*tableHistory) {
 // putBack replaces the disk of east, which is down, and the client's knowledge with an image.
 func (w *world) putBack(image string, known map[string]*tableHistory) {
 	w.say("east is rolled back")
-	replaceDir(w.east.DataDir, image)
+	replaceDir(w.east.Nodes[0].DataDir, image)
 	w.abandon(w.live)
 	w.live = known
 }
@@ -119,10 +118,10 @@ func (w *world) reuseID() {
 func (w *world) clone() {
 	dir := w.path(w.unique("clone"))
 	must(os.Mkdir(dir, 0o700))
-	twin, err := site.New(w.east.Binary, dir, w.east.Name, w.east.ID)
+	twin, err := harness.OneNode(w.east.Binary, dir, w.east.Name, w.east.ID)
 	must(err)
 	defer twin.Kill()
-	known := w.image(twin.DataDir)
+	known := w.image(twin.Nodes[0].DataDir)
 	w.start(twin)
 	for range 3 {
 		w.writeBoth()

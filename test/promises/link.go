@@ -51,7 +51,7 @@ func (w *world) awaitPublished() {
 
 // appliedIndexes returns where the logs of the linked table end at east.
 func (w *world) appliedIndexes() (indexes []uint64) {
-	nodes, err := direct.Open(w.ctx, direct.Options{Metas: []string{w.east.Meta}})
+	nodes, err := direct.Open(w.ctx, direct.Options{Metas: []string{w.east.Nodes[0].Meta}})
 	must(err)
 	defer nodes.Close()
 	t, err := nodes.Table(w.ctx, linked)

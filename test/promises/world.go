@@ -15,9 +15,9 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/history"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 const (
@@ -40,7 +40,7 @@ type world struct {
 	dir   string
 	trace io.Writer
 
-	east, west *site.Site
+	east, west *harness.Cluster
 	clock      clock // of east
 	kafka      *embedded.Kafka
 	keyFiles   []string // of east, the one that encrypts first
@@ -103,9 +103,9 @@ func (w *world) eventually(try func(ctx context.Context) error) {
 }
 
 // run runs a command that must succeed, and decodes its output into result unless that is nil.
-func (w *world) run(s *site.Site, result any, args ...string) { must(w.try(s, result, args...)) }
+func (w *world) run(s *harness.Cluster, result any, args ...string) { must(w.try(s, result, args...)) }
 
-func (w *world) try(s *site.Site, result any, args ...string) error {
+func (w *world) try(s *harness.Cluster, result any, args ...string) error {
 	ctx, cancel := context.WithTimeout(w.ctx, patience)
 	defer cancel()
 	w.say("%s: pegasus %s", s.Name, strings.Join(args, " "))
@@ -115,12 +115,12 @@ func (w *world) try(s *site.Site, result any, args ...string) error {
 // keyFlag gives a command that reads the folder itself the keys that east has.
 func (w *world) keyFlag() string { return "--key-file=" + strings.Join(w.keyFiles, ",") }
 
-func control(s *site.Site) *admin.HTTP {
-	return &admin.HTTP{Members: []string{s.Meta}, Timeout: patience}
+func control(s *harness.Cluster) *admin.HTTP {
+	return &admin.HTTP{Members: []string{s.Nodes[0].Meta}, Timeout: patience}
 }
 
 // start starts a site, and waits until its tables serve.
-func (w *world) start(s *site.Site) {
+func (w *world) start(s *harness.Cluster) {
 	flags := []string{"--storage.memory_bytes=256MiB"}
 	if s != w.west && len(w.keyFiles) > 0 {
 		flags = append(flags, "--backup.key_file="+w.keyFiles[0], "--backup.decryption_key_files="+strings.Join(w.keyFiles[1:], ","))
@@ -157,16 +157,16 @@ func (w *world) withoutKafka(fn func()) {
 
 func (w *world) setUp(binary string) {
 	var err error
-	w.east, err = site.New(binary, w.dir, "east", 1)
+	w.east, err = harness.OneNode(binary, w.dir, "east", 1)
 	must(err)
-	w.west, err = site.New(binary, w.dir, "west", 2)
+	w.west, err = harness.OneNode(binary, w.dir, "west", 2)
 	must(err)
 	broker, err := testenv.ReserveAddr()
 	must(err)
 	w.startKafka(broker)
 	w.clock.file = w.path("clock")
 	must(w.clock.set(0))
-	w.east.Env = []string{"PROMISES_CLOCK=" + w.clock.file}
+	w.east.Nodes[0].Env = []string{"PROMISES_CLOCK=" + w.clock.file}
 	if w.chance(0.7) {
 		w.keyFiles = []string{w.newKey()}
 	}
@@ -179,7 +179,7 @@ func (w *world) setUp(binary string) {
 		w.write(name)
 		w.run(w.east, nil, "archive", "start", name, "--to", w.folder(), "--cut-every", "1s")
 	}
-	links := linksfile.New(broker, w.east.Cluster.Entry(), w.west.Cluster.Entry())
+	links := linksfile.New(broker, w.east.Entry(), w.west.Entry())
 	links.Kafka.Keys = "at: west"
 	links.Link(linksfile.Link{Name: linkName, Table: linked, Direction: "standby"})
 	links.Feed(linksfile.Feed{Name: feedName, Table: linked, Keys: "encoding: text, resolved: 1s, topic: " + feedName})
@@ -191,11 +191,11 @@ func (w *world) setUp(binary string) {
 
 func (w *world) tearDown() error {
 	var errs []error
-	for _, s := range []*site.Site{w.east, w.west} {
+	for _, s := range []*harness.Cluster{w.east, w.west} {
 		if s != nil {
 			s.Kill()
-			for _, surprise := range s.Surprises() {
-				errs = append(errs, &failure{promiseSetUp, fmt.Errorf("%s: %s\n%s", s.Name, surprise, s.Tail())})
+			for _, surprise := range s.Nodes[0].Surprises() {
+				errs = append(errs, &failure{promiseSetUp, fmt.Errorf("%s: %s\n%s", s.Name, surprise, s.Nodes[0].Tail())})
 			}
 		}
 	}
@@ -211,12 +211,12 @@ func (w *world) newKey() string {
 	return file
 }
 
-func (w *world) createTable(s *site.Site, name string) *tableHistory {
+func (w *world) createTable(s *harness.Cluster, name string) *tableHistory {
 	w.run(s, nil, "table", "create", name, "--partitions", fmt.Sprint(2<<w.rng.IntN(2)))
 	return newHistory(w.describe(s, name).ID)
 }
 
-func (w *world) describe(s *site.Site, name string) admin.Table {
+func (w *world) describe(s *harness.Cluster, name string) admin.Table {
 	all, err := control(s).Tables(w.ctx, false)
 	must(err)
 	i := slices.IndexFunc(all, func(t admin.Table) bool { return t.Name == name })
@@ -226,7 +226,7 @@ func (w *world) describe(s *site.Site, name string) admin.Table {
 	return all[i]
 }
 
-func (w *world) scan(s *site.Site, name string) rows {
+func (w *world) scan(s *harness.Cluster, name string) rows {
 	got := rows{}
 	must(s.Scan(w.ctx, name, client.ScanOptions{}, func(row client.Row) { got[string(row.HashKey)] = string(row.Value) }))
 	return got
@@ -247,7 +247,7 @@ func (w *world) writeBoth() {
 }
 
 // writeTo puts, deletes and expires rows. Each write must be acknowledged, so the history is certain.
-func (w *world) writeTo(s *site.Site, name string, h *tableHistory) {
+func (w *world) writeTo(s *harness.Cluster, name string, h *tableHistory) {
 	count := 5 + w.rng.IntN(40)
 	w.say("%s: %d writes to %s", s.Name, count, name)
 	w.counts.Writes += count

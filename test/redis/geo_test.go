@@ -12,7 +12,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/pegasuskv/pegasus/internal/testenv"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 const geoEdgeCases = `
@@ -91,7 +91,7 @@ func (s servers) testRandomGeo(t *testing.T) {
 	}
 }
 
-func testReindex(t *testing.T, s *site.Site, addr string) {
+func testReindex(t *testing.T, s *harness.Cluster, addr string) {
 	gateway := dial(t, addr, "2")
 	search := func() string { return strings.Join(gateway.do(script(`GEORADIUS poles 0 90 1 m`))[0], " ") }
 	pegasus(t, s, "kv", "set", "cache", "pole", "poles", "id|name|||0.000000|90.000000|note")

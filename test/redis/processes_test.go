@@ -3,6 +3,7 @@ package redis
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net"
 	"os/exec"
 	"path/filepath"
@@ -11,8 +12,8 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 func TestMain(m *testing.M) { rig.Main(m) }
@@ -69,29 +70,28 @@ func startRedis(tb testing.TB) string {
 }
 
 // startSite starts a cluster of one node.
-func startSite(tb testing.TB, secured bool) *site.Site {
+func startSite(tb testing.TB, secured bool) *harness.Cluster {
 	testenv.Slow(tb)
 	dir := tb.TempDir()
-	s, err := site.New(rig.Binary(tb), dir, "redis", 1)
+	s, err := harness.OneNode(rig.Binary(tb), dir, "redis", 1)
 	testenv.Must(tb, err)
 	if secured {
-		testenv.Must(tb, s.Secure(tb.Context(), site.Security{
-			Dir: filepath.Join(dir, "secure"), Storage: "file://" + tb.TempDir(), Links: site.Secrets(tb.TempDir()),
-			ContextsFile: filepath.Join(dir, "contexts.yaml"),
-		}))
+		s.Settings = fmt.Sprintf("security: {audit_file: %q}", filepath.Join(dir, "audit.jsonl"))
+		s.CommandEnv = []string{"PEGASUS_CLIENT_CONTEXTS_FILE=" + filepath.Join(dir, "contexts.yaml")}
+		testenv.Must(tb, s.Secure(tb.Context(), filepath.Join(dir, "secure"), "file://"+tb.TempDir()))
 	}
 	tb.Cleanup(s.Kill)
 	testenv.Must(tb, s.Start(tb.Context()))
 	return s
 }
 
-func pegasus(tb testing.TB, s *site.Site, args ...string) {
+func pegasus(tb testing.TB, s *harness.Cluster, args ...string) {
 	tb.Helper()
 	testenv.Must(tb, s.Run(tb.Context(), nil, args...))
 }
 
 // startGateway creates a table, and returns the address of a gateway that serves it.
-func startGateway(tb testing.TB, s *site.Site, table string, flags ...string) string {
+func startGateway(tb testing.TB, s *harness.Cluster, table string, flags ...string) string {
 	pegasus(tb, s, "table", "create", table, "--partitions", "4", "--if-not-exists")
 	addr := testenv.FreeAddr(tb)
 	args := append([]string{"redis", "--table", table, "--listen", addr, "--timeout", testenv.Patience.String()}, flags...)

@@ -9,11 +9,11 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/pegasuskv/pegasus/internal/testenv"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // A running gateway moves to the new table that takes its table's name (gateway.R6).
-func testRename(t *testing.T, s *site.Site) {
+func testRename(t *testing.T, s *harness.Cluster) {
 	c := goRedis(t, goredis.Options{Addr: startGateway(t, s, "rn")})
 	testenv.Must(t, c.Set(t.Context(), "a", "old", 0).Err())
 	pegasus(t, s, "table", "rename", "rn", "rn_old")

@@ -9,9 +9,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 func TestThreeSitesLoseNoWrite(t *testing.T) {
@@ -46,13 +46,13 @@ func TestThreeSitesLinkSplitAndRestore(t *testing.T) {
 	broker, err := embedded.Start(embedded.Options{})
 	testenv.Must(t, err)
 	defer broker.Close()
-	tokyo, err := site.New(c.Binary, dir, "tokyo", 2)
+	tokyo, err := harness.OneNode(c.Binary, dir, "tokyo", 2)
 	testenv.Must(t, err)
 	defer tokyo.Kill()
 	testenv.Must(t, tokyo.Start(ctx))
 	testenv.Must(t, tokyo.Run(ctx, nil, "table", "create", "users", "--partitions", "2"))
 	links, backups := filepath.Join(dir, "links.yaml"), "file://"+t.TempDir()
-	testenv.Must(t, linksfile.New(broker.Addresses[0], c.Entry(), tokyo.Cluster.Entry()).Link(linksfile.Link{Table: "users"}).Write(links))
+	testenv.Must(t, linksfile.New(broker.Addresses[0], c.Entry(), tokyo.Entry()).Link(linksfile.Link{Table: "users"}).Write(links))
 	c.Pegasus("link", "apply", "--all", "-f", links)
 	testenv.Eventually(t, "the initial sync", func(ctx context.Context) error { return tokyo.Run(ctx, nil, "link", "status") })
 

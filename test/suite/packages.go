@@ -86,7 +86,7 @@ func readPackage(l listed) (pkg, error) {
 		return imported == "C" || imported == p.path
 	})
 	p.waits = slices.ContainsFunc(append([]string{p.path}, p.imports...), func(imported string) bool {
-		return slices.Contains([]string{"harness", "rig", "site", "services"}, path.Base(imported))
+		return slices.Contains([]string{"harness", "rig", "services"}, path.Base(imported))
 	})
 	var all marks
 	for _, name := range slices.Concat(l.GoFiles, l.TestGoFiles, l.XTestGoFiles) {

@@ -6,17 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
 )
 
-// Cluster lays out nodes and writes their configuration files. Set the fields up to LinkKeys, call
-// Launch, or Add, Configure and Node.Start, and Kill in the end, also after an error.
+// Cluster lays out nodes and writes their configuration files. Set the fields up to CommandEnv, call
+// Launch, or Add and Start, and Kill in the end, also after an error.
 type Cluster struct {
 	Binary, Dir string
 	Name        string
@@ -29,7 +27,22 @@ type Cluster struct {
 	// LinkKeys are further keys of its entry in a links file.
 	LinkKeys string
 
-	Nodes []*Node // all that were added
+	// Context is that of its commands, which otherwise give --meta. CommandEnv has further variables for them.
+	Context    string
+	CommandEnv []string
+
+	Nodes       []*Node // all that were added
+	SecurityDir string  // what pegasus security init has written, after Secure
+}
+
+// OneNode lays out a cluster of one node with one replica per partition, and otherwise default settings.
+// The node's files begin with dir/name. OneNode starts nothing.
+func OneNode(binary, dir, name string, id int) (*Cluster, error) {
+	c := &Cluster{Binary: binary, Dir: dir, Name: name, ID: id, MetaSettings: []string{"replicas: 1"}}
+	n, err := c.Add()
+	n.DataDir = filepath.Join(dir, name)
+	n.Config, n.Log, c.Members = n.DataDir+".node.yaml", n.DataDir+".log", c.Nodes
+	return c, err
 }
 
 // Add adds a node with free addresses.
@@ -53,7 +66,7 @@ func (c *Cluster) AddAt(meta, data, peer string) *Node {
 	return n
 }
 
-// Configure writes a node's configuration file.
+// Configure writes a node's configuration file. For a secured node that is the input of Secure.
 func (c *Cluster) Configure(n *Node) error {
 	roles := "data"
 	if n.MetaOnly {
@@ -75,7 +88,7 @@ func (c *Cluster) Configure(n *Node) error {
 	for _, m := range c.Members {
 		text += fmt.Sprintf("    - {id: %d, client: %q, peer: %q}\n", m.ID, m.Meta, cmp.Or(m.Proxy, m.Peer))
 	}
-	return os.WriteFile(n.Config, []byte(text), 0o600)
+	return os.WriteFile(cmp.Or(n.plainConfig, n.Config), []byte(text), 0o600)
 }
 
 // Launch adds nodes until there are size of them, makes the first three or fewer the control plane,
@@ -87,11 +100,24 @@ func (c *Cluster) Launch(size int) error {
 		}
 	}
 	c.Members = c.Nodes[:min(size, 3)]
+	return c.startNodes()
+}
+
+// Start starts all nodes with further flags, and waits until they are ready.
+func (c *Cluster) Start(ctx context.Context, flags ...string) error {
+	err := c.startNodes(flags...)
+	for i := 0; err == nil && i < len(c.Nodes); i++ {
+		err = c.Nodes[i].AwaitReady(ctx)
+	}
+	return err
+}
+
+func (c *Cluster) startNodes(flags ...string) error {
 	for _, n := range c.Nodes {
 		if err := c.Configure(n); err != nil {
 			return err
 		}
-		if err := n.Start(); err != nil {
+		if err := n.Start(flags...); err != nil {
 			return err
 		}
 	}
@@ -106,14 +132,14 @@ func (c *Cluster) Metas() (addrs []string) {
 	return addrs
 }
 
-// Command returns a pegasus command that addresses the cluster.
-func (c *Cluster) Command(ctx context.Context, args ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, c.Binary, append([]string{"--meta", strings.Join(c.Metas(), ",")}, args...)...)
-}
-
 // Entry returns the cluster's entry in a links file.
 func (c *Cluster) Entry() linksfile.Cluster {
 	return linksfile.Cluster{Name: c.Name, ID: cmp.Or(c.ID, 1), Metas: c.Metas(), Keys: c.LinkKeys}
+}
+
+// BothWays returns a links file that duplicates a table in both directions.
+func BothWays(table, broker string, from, to *Cluster) *linksfile.File {
+	return linksfile.New(broker, from.Entry(), to.Entry()).Link(linksfile.Link{Table: table, Direction: "both"})
 }
 
 // Kill ends all nodes with SIGKILL. Their files stay.

@@ -28,6 +28,8 @@ type Node struct {
 	// These are optional, and are set before Start.
 	Env  []string
 	Wrap []string // a command that runs the node's command line, in a mount namespace of its own
+
+	plainConfig string // Config before Cluster.Secure
 }
 
 // Start starts the process with further flags, unless it is running.

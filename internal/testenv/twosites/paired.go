@@ -4,10 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/direct"
@@ -52,23 +50,16 @@ func (s *Sites) Admit(ctx context.Context, site int, principal, roles string) er
 		s.Run(ctx, site, nil, "security", "token", "create", principal, s.TokenFile(principal)))
 }
 
-func (s *Sites) launchSecured(ctx context.Context, site int) (err error) {
-	c, dir := s.Clusters[site], s.SecurityDir(site)
+func (s *Sites) launchSecured(ctx context.Context, site int) error {
+	c := s.Clusters[site]
 	c.Members = c.Nodes[:min(s.Nodes, 3)]
-	var configs []string
-	for _, n := range c.Nodes {
-		configs, err = append(configs, n.Config), cmp.Or(err, c.Configure(n))
-		n.Config = filepath.Join(dir, fmt.Sprint("node", n.ID), "node.yaml")
-	}
 	storage := "file://" + filepath.Dir(s.Dir) // which has a test's other temporary directories
-	if err = cmp.Or(err, s.Run(ctx, site, nil, "security", "init", dir, "--config", strings.Join(configs, ","), "--storage", storage)); err != nil {
+	if err := c.Secure(ctx, s.SecurityDir(site), storage); err != nil {
 		return err
 	}
-	for _, n := range c.Nodes {
-		err = cmp.Or(err, n.Start())
-	}
+	c.Context = "" // commands find the context by its addresses
 	own := s.AsAdmin(site).TLS
-	return cmp.Or(err, AppendCA(s.CAFile(), filepath.Join(dir, "admin", "ca.crt")),
+	return cmp.Or(c.Launch(s.Nodes), AppendCA(s.CAFile(), c.CAFile()),
 		s.Run(ctx, site, nil, "context", "set", c.Name, "--ca", own.CAFile, "--cert", own.CertFile, "--key", own.KeyFile))
 }
 

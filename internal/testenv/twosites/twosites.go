@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -91,7 +90,7 @@ func Start(ctx context.Context, opts Options) (*Sites, error) {
 func (s *Sites) newCluster(site int) *harness.Cluster {
 	return &harness.Cluster{
 		Binary: s.Binary, Dir: filepath.Join(s.Dir, Name(site)), Name: Name(site), ID: site + 1, Settings: s.Settings,
-		MetaSettings: []string{fmt.Sprint("replicas: ", s.Nodes)},
+		MetaSettings: []string{fmt.Sprint("replicas: ", s.Nodes)}, CommandEnv: s.commandEnv(),
 	}
 }
 
@@ -238,20 +237,17 @@ func (s *Sites) topic(site, i int) string { return s.Topics + Name(site) + "." +
 // Command returns a pegasus command that knows the contexts.
 func (s *Sites) Command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, s.Binary, args...)
-	cmd.Env = append(os.Environ(), "PEGASUS_CLIENT_CONTEXTS_FILE="+filepath.Join(s.Dir, "contexts.yaml"))
+	cmd.Env = append(os.Environ(), s.commandEnv()...)
 	return cmd
+}
+
+func (s *Sites) commandEnv() []string {
+	return []string{"PEGASUS_CLIENT_CONTEXTS_FILE=" + filepath.Join(s.Dir, "contexts.yaml")}
 }
 
 // Run runs a command at a site, and decodes its output into result unless that is nil, also if it fails.
 func (s *Sites) Run(ctx context.Context, site int, result any, args ...string) error {
-	out, err := harness.Output(s.Command(ctx, slices.Concat(args, []string{"-o", "json", "--meta", strings.Join(s.all()[site].Metas(), ",")})...))
-	if result != nil && (err == nil || len(out) > 0) {
-		err = cmp.Or(json.Unmarshal(out, result), err)
-	}
-	if err != nil {
-		return fmt.Errorf("%w\n%s", err, out)
-	}
-	return nil
+	return s.Cluster(site).Run(ctx, result, args...)
 }
 
 // Control returns a site's admin API.
