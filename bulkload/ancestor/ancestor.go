@@ -8,10 +8,11 @@
 //	.../TABLE_ID/PARTITION/chkpt_HOST_PORT/backup_metadata   its files, with sizes and MD5
 //
 // Each partition of such a backup is from a different point in time. Timetags are discarded,
-// because a bulk load assigns its own.
+// because a bulk load assigns its own. A row is taken only from the partition that owns its key.
 package ancestor
 
 import (
+	"cmp"
 	"context"
 	"crypto/md5"
 	"encoding/binary"
@@ -47,6 +48,7 @@ const (
 	parallelCopies = 4
 	metaFamily     = "pegasus_meta_cf"
 	versionKey     = "pegasus_data_version"
+	backUpAgain    = "copy the whole backup, or take a new one while no split is running"
 )
 
 // Table is a table of a backup.
@@ -56,9 +58,15 @@ type Table struct {
 	Replicas   int32             // 0: the backup does not say
 	Envs       map[string]string // as far as the backup has them
 	Bytes      int64             // of all files of its valid checkpoints
-	files      blob.Store
-	folder     string
-	parts      []part // by index
+
+	// OnMisplaced is the rule for rows in a partition that does not own them. With "keep" all are read,
+	// with "skip" none. Otherwise the copies that a split left are skipped, and others are ErrMisplaced.
+	OnMisplaced string
+
+	initial int32 // partitions before the first split
+	files   blob.Store
+	folder  string
+	parts   []part // by index
 }
 
 // part is a partition's checkpoint.
@@ -79,6 +87,7 @@ var tableFolder = regexp.MustCompile(`^(.+)_[0-9]+$`)
 // one only.
 func Find(ctx context.Context, files blob.Store, name string) (*Table, error) {
 	found := map[string]string{} // folder: name
+	highest := map[string]int{}  // folder: partition
 	for info, err := range files.List(ctx, "") {
 		if err != nil {
 			return nil, err
@@ -93,7 +102,8 @@ func Find(ctx context.Context, files blob.Store, name string) (*Table, error) {
 			base = files.String()
 		}
 		if m := tableFolder.FindStringSubmatch(path.Base(base)); m != nil {
-			found[folder] = m[1]
+			index, _ := strconv.Atoi(path.Base(partition)) // other folders are not read
+			found[folder], highest[folder] = m[1], max(highest[folder], index)
 		}
 	}
 	folder, err := choose(found, name)
@@ -101,7 +111,11 @@ func Find(ctx context.Context, files blob.Store, name string) (*Table, error) {
 		return nil, fmt.Errorf("%w: %s %w", ErrBackup, files, err)
 	}
 	t := &Table{Name: found[folder], files: files, folder: folder}
-	return t, t.read(ctx)
+	if err = t.read(ctx); err == nil && highest[folder] >= len(t.parts) {
+		err = fmt.Errorf("%w: %s/%s has partition %d, but its partition_count is %d: %s",
+			ErrBackup, files, folder, highest[folder], t.Partitions, backUpAgain)
+	}
+	return t, err
 }
 
 // choose finds the folder of the table that is meant.
@@ -130,6 +144,7 @@ func choose(found map[string]string, name string) (string, error) {
 func (t *Table) read(ctx context.Context) error {
 	var app struct {
 		Partitions int32             `json:"partition_count"`
+		Initial    int32             `json:"init_partition_count"`
 		Replicas   int32             `json:"max_replica_count"`
 		Envs       map[string]string `json:"envs"`
 	}
@@ -139,7 +154,7 @@ func (t *Table) read(ctx context.Context) error {
 	if app.Partitions < 1 || app.Partitions > maxPartitions {
 		return fmt.Errorf("%w: %s/%s/meta/app_metadata: partition_count is %d", ErrBackup, t.files, t.folder, app.Partitions)
 	}
-	t.Replicas, t.Envs = app.Replicas, app.Envs
+	t.Replicas, t.Envs, t.initial = app.Replicas, app.Envs, initialCount(app.Partitions, app.Initial)
 	t.Partitions, t.parts = app.Partitions, make([]part, app.Partitions)
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelCopies)
@@ -185,7 +200,7 @@ func (t *Table) readPart(ctx context.Context, index int) error {
 func (t *Table) text(ctx context.Context, name string) ([]byte, error) {
 	data, err := blob.ReadAll(ctx, t.files, path.Join(t.folder, name), maxTextBytes)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("%w: %w", ErrBackup, err)
+		return nil, fmt.Errorf("%w: %w: %s", ErrBackup, err, backUpAgain)
 	}
 	return data, err
 }
@@ -209,8 +224,10 @@ type Rows struct {
 	read    func(bytes int64)
 	next    int // partition
 	dir     string
-	rows    *sst.Rows // nil between partitions
-	version int       // of the values
+	rows    *sst.Rows   // nil between partitions
+	version int         // of the values
+	seen    []ownership // by partition
+	leftOut int64
 }
 
 var _ build.Source = (*Rows)(nil)
@@ -221,7 +238,7 @@ func (t *Table) Rows(ctx context.Context, scratch string, read func(bytes int64)
 	if read == nil {
 		read = func(int64) {}
 	}
-	return &Rows{ctx: ctx, table: t, scratch: scratch, read: read}
+	return &Rows{ctx: ctx, table: t, scratch: scratch, read: read, seen: make([]ownership, len(t.parts))}
 }
 
 // Where implements build.Source.
@@ -247,7 +264,7 @@ func (r *Rows) Next() (build.Row, error) {
 	for {
 		if r.rows == nil {
 			if r.next == len(r.table.parts) {
-				return build.Row{}, io.EOF
+				return build.Row{}, cmp.Or(r.checkNumbering(), io.EOF)
 			}
 			if err := r.open(r.table.parts[r.next]); err != nil {
 				return build.Row{}, fmt.Errorf("%s: %w", r.Where(uint64(r.next)), err)
@@ -268,11 +285,17 @@ func (r *Rows) Next() (build.Row, error) {
 			}
 			row, err = parse(key, value, r.version)
 		}
-		if err != nil {
-			return build.Row{}, fmt.Errorf("%s: %w", r.Where(uint64(r.next-1)), err)
-		}
 		row.Origin = uint64(r.next - 1)
-		return row, nil
+		accepted := false
+		if err == nil {
+			accepted, err = r.accept(row)
+		}
+		if err != nil {
+			return build.Row{}, fmt.Errorf("%s: %w", r.Where(row.Origin), err)
+		}
+		if accepted {
+			return row, nil
+		}
 	}
 }
 
@@ -311,7 +334,9 @@ func (r *Rows) open(p part) (err error) {
 	if r.version, err = dataVersion(db); err != nil {
 		return err
 	}
-	r.rows, err = db.Rows("default")
+	if r.rows, err = db.Rows("default"); err == nil {
+		r.rows.Deleted = r.noteDeletion
+	}
 	return err
 }
 

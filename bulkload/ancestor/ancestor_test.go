@@ -124,7 +124,7 @@ func compare(t *testing.T, made string, table *Table) {
 	}
 }
 
-// The partitions of this backup hold the same keys, so one row of each is loaded.
+// buildSet loads every row once, into another number of partitions.
 func buildSet(t *testing.T, backup, store blob.Store) {
 	t.Helper()
 	table, err := Find(t.Context(), backup, "users")
@@ -133,7 +133,7 @@ func buildSet(t *testing.T, backup, store blob.Store) {
 	}
 	rows := table.Rows(t.Context(), t.TempDir(), nil)
 	report, err := build.Build(t.Context(), rows, store, build.Options{Set: set.Options{Table: set.Table{Name: "users", PartitionCount: 4}}})
-	if err != nil || report.Manifest.Rows == 0 || report.Read != int64(report.Manifest.Rows)+report.Duplicates {
+	if err != nil || report.Manifest.Rows == 0 || report.Read != int64(report.Manifest.Rows) || rows.LeftOut() != 0 {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	if err := set.Verify(t.Context(), store, report.Manifest, set.VerifyOptions{}); err != nil {

@@ -65,6 +65,9 @@ func (db *DB) checkLogs() error {
 // Rows goes through the rows of a column family in order: of each key the newest entry, unless that is a deletion. It is not safe for
 // concurrent use.
 type Rows struct {
+	// Deleted, if set, is called by Next with each key that it skips as deleted. The key is valid during the call.
+	Deleted func(key []byte)
+
 	heads []*run
 	last  []byte // the newest key whose older entries are to be left out
 	begun bool
@@ -130,6 +133,9 @@ func (r *Rows) Next() (key, value []byte, err error) {
 			}
 			if newest.Kind == Put {
 				return newest.Key, newest.Value, nil
+			}
+			if r.Deleted != nil {
+				r.Deleted(newest.Key)
 			}
 		}
 		if err := r.advance(); err != nil {

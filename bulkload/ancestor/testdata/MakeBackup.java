@@ -2,6 +2,7 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.*;
 import java.util.*;
+import java.util.stream.IntStream;
 import org.rocksdb.*;
 
 /** Writes databases as Apache Pegasus keeps a replica, with RocksDB's own library, and beside each what it finds in them: KEY VALUE in hex, a line each. */
@@ -17,6 +18,8 @@ public class MakeBackup {
         "6 kCRC32c LZ4HC_COMPRESSION kBinarySearch",
     };
 
+    static List<byte[]> hashKeys; // those that the current partition owns, in order
+
     public static void main(String[] args) throws Exception {
         RocksDB.loadLibrary();
         for (int i = 0; i < FORMATS.length; i++) {
@@ -26,6 +29,8 @@ public class MakeBackup {
 
     static void make(Path dir, String[] format, int seed) throws Exception {
         Files.createDirectories(dir);
+        hashKeys = IntStream.range(0, 99999).mapToObj(i -> String.format("user%05d", i).getBytes(StandardCharsets.UTF_8))
+            .filter(key -> Long.remainderUnsigned(crc64(key), FORMATS.length) == seed).limit(700).toList();
         BlockBasedTableConfig table = new BlockBasedTableConfig()
             .setFormatVersion(Integer.parseInt(format[0])).setChecksumType(ChecksumType.valueOf(format[1]))
             .setIndexType(IndexType.valueOf(format[3])).setBlockSize(seed % 2 == 0 ? 300 : 4096).setFilterPolicy(new BloomFilter(10, false))
@@ -86,8 +91,19 @@ public class MakeBackup {
     }
 
     static byte[] key(int i) {
-        byte[] hash = String.format("user%05d", i / 3).getBytes(StandardCharsets.UTF_8);
+        byte[] hash = hashKeys.get(i / 3);
         return ByteBuffer.allocate(2 + hash.length + 1).putShort((short) hash.length).put(hash).put((byte) ('a' + i % 3)).array();
+    }
+
+    static long crc64(byte[] data) {
+        long crc = -1;
+        for (byte b : data) {
+            crc ^= b & 0xff;
+            for (int bit = 0; bit < 8; bit++) {
+                crc = crc >>> 1 ^ (crc & 1) * 0x9a6c9329ac4bc9b5L;
+            }
+        }
+        return ~crc;
     }
 
     static byte[] value(int expiry, int version, byte[] data) {

@@ -50,10 +50,11 @@ func TestRestoreFromPegasus(t *testing.T) {
 	pegasus, look := clitest.OnANode(t)
 	start := "restore start --from-pegasus file://" + filepath.Dir(folder) + " --via file://" + via + " --table "
 	pegasus(start+"back", app.ExitPrecondition, "--partitions 7")
-	metadata := `{"partition_count":2,"max_replica_count":1,"envs":{"default_ttl":"86400","no.such.env":"1"}}`
+	metadata := `{"partition_count":7,"max_replica_count":1,"envs":{"default_ttl":"86400","no.such.env":"1"}}`
 	if err := os.WriteFile(filepath.Join(folder, "meta", "app_metadata"), []byte(metadata), 0o644); err != nil {
 		t.Fatal(err)
 	}
+	start = strings.Replace(start, "--table", "--partitions 2 --table", 1)
 	pegasus(start+"back --at 10m", app.ExitUsage, "--at")
 	pegasus(start+"back --source orders", app.ExitPrecondition, "has table users, not orders")
 	pegasus(start+"back --dry-run", app.ExitOK, "2 partitions and 1 env")
@@ -63,7 +64,7 @@ func TestRestoreFromPegasus(t *testing.T) {
 	c, back := openRestored(t, look.Members, "back")
 	defer c.Close()
 	pegasus("table env get back", app.ExitOK, "86400")
-	dump, err := os.ReadFile(filepath.Join(made, "1", "rows")) // partitions have the same keys, and the last one's rows stay
+	dump, err := os.ReadFile(filepath.Join(made, "1", "rows"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -39,6 +39,7 @@ type buildFlags struct {
 	columns, encodings []string
 	separator          string
 	onDuplicate        string
+	onMisplaced        app.OnMisplaced
 	badRows            string
 	maxBadRows         int64
 	memory             string
@@ -74,7 +75,9 @@ What Pegasus writes is loaded with its binary data and expiries: the output of k
 backup cat -o json, both formats of backup export, and a node's saved rows.
 
 --from-pegasus reads the rows and the partition count from a cold backup of Apache Pegasus 2.x. URL
-is the backup's folder, whose name is a number, or the folder of a table in it.
+is the backup's folder, whose name is a number, or the folder of a table in it. Each row is taken
+from the partition that owns its key, and the outdated copies that a split leaves are counted. A
+repeated key is an error, unless --on-duplicate is given.
 
 Invalid rows are written to the --bad-rows file, with their line and the reason. If there are more
 than --max-bad-rows, the build fails and leaves no dataset.`,
@@ -104,6 +107,7 @@ func (f *buildFlags) add(cmd *cobra.Command) {
 	flags.StringArrayVarP(&f.inputs, "input", "i", nil, "input `FILE`, folder, pattern or URL, or - for standard input; "+
 		strings.Join(rowfile.Formats, ", ")+", optionally .gz, .zst or .bz2; repeatable")
 	flags.StringVar(&f.ancestor, "from-pegasus", "", "read the Apache Pegasus backup at `URL` instead of --input")
+	f.onMisplaced.Add(cmd)
 	flags.StringVar(&f.to, "to", "", "`URL` of the folder to write the dataset to")
 	flags.StringVar(&f.table, "table", "", "table that the dataset is for")
 	flags.Int32VarP(&f.partitions, "partitions", "p", 0, "partition count of the table; 0 = query the cluster")
@@ -200,7 +204,7 @@ func (f *buildFlags) check() error {
 	} else if len(separator) == 1 {
 		f.rows.Separator = separator[0]
 	}
-	return cmp.Or(f.checkDialect(), f.checkColumns())
+	return cmp.Or(f.onMisplaced.Check(f.ancestor), f.checkDialect(), f.checkColumns())
 }
 
 func (f *buildFlags) checkColumns() error {
@@ -302,6 +306,9 @@ func importBackup(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 		if err := tableShape(a, cmd, f); err != nil {
 			return err
 		}
+		if table.OnMisplaced = string(f.onMisplaced); !cmd.Flags().Changed("on-duplicate") {
+			f.build.Duplicates = build.Fail
+		}
 		reading := a.Progress("reading "+table.Name, table.Bytes)
 		rows := table.Rows(cmd.Context(), f.build.Set.Scratch, reading.Add)
 		return errors.Join(buildSet(cmd.Context(), a, f, rows, reading, &badRows{}), rows.Close())
@@ -317,8 +324,11 @@ func buildSet(ctx context.Context, a *app.App, f *buildFlags, source build.Sourc
 	}
 	result := built{SetInfo: setInfoOf(f.to, report.Manifest), Duplicates: report.Duplicates, BadRows: bad.count,
 		BadFile: bad.made(), Seconds: time.Since(began).Seconds()}
-	if files, ok := source.(*rowfile.Files); ok {
-		result.Unused = files.Unused()
+	switch source := source.(type) {
+	case *rowfile.Files:
+		result.Unused = source.Unused()
+	case *ancestor.Rows:
+		result.LeftOut = new(source.LeftOut())
 	}
 	return a.Out.Print(result)
 }
@@ -375,6 +385,7 @@ type built struct {
 	BadFile    string   `json:"bad_rows_file,omitempty"`
 	Seconds    float64  `json:"seconds"`
 	Unused     []string `json:"unused_columns,omitempty"`
+	LeftOut    *int64   `json:"rows_left_out,omitempty"` // only of an Apache Pegasus backup
 }
 
 func (b built) Table() render.Table {
@@ -382,6 +393,9 @@ func (b built) Table() render.Table {
 		[]string{"bad rows left out", strings.TrimSpace(fmt.Sprint(b.BadRows, " ", b.BadFile))}, []string{"took", fmt.Sprintf("%.1fs", b.Seconds)})
 	if len(b.Unused) > 0 {
 		lines = slices.Insert(lines, len(lines)-1, []string{"columns left out", quotedList(b.Unused)})
+	}
+	if b.LeftOut != nil {
+		lines = slices.Insert(lines, len(lines)-1, app.LeftOutLine(*b.LeftOut))
 	}
 	return render.Table{Rows: lines}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -28,16 +29,23 @@ import (
 )
 
 // importFlags are those of `pegasus restore start` for a backup of Apache Pegasus.
-type importFlags struct{ from, via, scratch string }
+type importFlags struct {
+	from, via, scratch string
+	onMisplaced        app.OnMisplaced
+}
 
 func (f *importFlags) add(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&f.from, "from-pegasus", "", "`URL` of an Apache Pegasus backup, or of a table in it, instead of --from")
 	cmd.Flags().StringVar(&f.via, "via", "", "with --from-pegasus: `URL` of a staging folder that this machine can write and the nodes can read")
 	cmd.Flags().StringVar(&f.scratch, "scratch", "", "with --from-pegasus: local directory with space for all rows, or twice that for very large tables (default: $TMPDIR)")
+	f.onMisplaced.Add(cmd)
 }
 
 // check sees to it that the flags name one backup, of either kind. own is --from.
 func (f *importFlags) check(cmd *cobra.Command, own string) error {
+	if err := f.onMisplaced.Check(f.from); err != nil {
+		return err
+	}
 	if f.from == "" {
 		if f.via != "" || f.scratch != "" {
 			return app.Usagef("--via and --scratch need --from-pegasus")
@@ -84,15 +92,31 @@ func importTable(ctx context.Context, a *app.App, c app.Cluster, f *importFlags,
 		id := fmt.Sprintf("%s-%s-%.6s", restore.ImportKind, time.Now().UTC().Format("20060102T150405"), strings.ToLower(rand.Text()))
 		spec.From = strings.TrimSuffix(f.via, "/") + "/" + id
 		reading := a.Progress("reading "+old.Name, old.Bytes)
+		old.OnMisplaced = string(f.onMisplaced)
 		rows := old.Rows(ctx, f.scratch, reading.Add)
-		_, err = a.WriteSet(ctx, spec.From, build.Options{MemoryBytes: importMemoryBytes, Set: set.Options{
+		_, err = a.WriteSet(ctx, spec.From, build.Options{MemoryBytes: importMemoryBytes, Duplicates: build.Fail, Set: set.Options{
 			LoadID: id, CreatedBy: "pegasus restore start " + app.Version(), Scratch: f.scratch, Table: set.Table{Name: spec.Table, PartitionCount: spec.Partitions},
 		}}, rows, reading)
+		if errors.Is(err, build.ErrDuplicate) {
+			err = fmt.Errorf("%w: --on-misplaced skip keeps the row of the partition that owns the key", err)
+		}
 		if err = errors.Join(err, rows.Close()); err != nil {
 			return err
 		}
-		return startImport(ctx, a, c, id, spec, wait)
+		return startImport(ctx, a, c, id, spec, wait, rows.LeftOut())
 	})
+}
+
+// imported is what an import prints.
+type imported struct {
+	app.JobInfo
+	LeftOut int64 `json:"rows_left_out"`
+}
+
+func (i imported) Table() render.Table {
+	t := i.JobInfo.Table()
+	t.Rows = append(t.Rows, app.LeftOutLine(i.LeftOut))
+	return t
 }
 
 // planImport says what the new table is to be like. What the cluster would refuse is refused here, before the long conversion.
@@ -118,7 +142,7 @@ func planImport(ctx context.Context, a *app.App, c app.Cluster, old *ancestor.Ta
 }
 
 // startImport hands a set to its job. The set stays as long as there may be a job that reads it.
-func startImport(ctx context.Context, a *app.App, c app.Cluster, id string, spec *restore.ImportSpec, wait bool) error {
+func startImport(ctx context.Context, a *app.App, c app.Cluster, id string, spec *restore.ImportSpec, wait bool, leftOut int64) error {
 	j, err := c.CreateJob(ctx, id, restore.ImportKind, spec)
 	if err != nil {
 		return fmt.Errorf("%w; unless pegasus job ls shows %s, delete the dataset %s, or load it with pegasus bulkload start", err, id, spec.From)
@@ -135,5 +159,5 @@ func startImport(ctx context.Context, a *app.App, c app.Cluster, id string, spec
 	if err != nil {
 		return err
 	}
-	return a.Out.Print(app.JobInfo(j))
+	return a.Out.Print(imported{app.JobInfo(j), leftOut})
 }
