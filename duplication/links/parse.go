@@ -77,10 +77,6 @@ func Parse(name string, data []byte) (_ *File, err error) {
 
 // syntaxError keeps place and message of an error of the YAML library.
 func syntaxError(name string, err error) error {
-	if own, ok := errors.AsType[*Error](err); ok {
-		own.File = name
-		return own
-	}
 	if value, ok := errors.AsType[*yamltext.Error](err); ok {
 		return &Error{File: name, Line: value.Line, Column: value.Column, Field: value.Key, Problem: value.Problem}
 	}

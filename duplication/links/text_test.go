@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/text/encoding/unicode"
+
+	"github.com/pegasuskv/pegasus/duplication/links"
 )
 
 func TestTextFieldsKeepTheirText(t *testing.T) {
@@ -80,5 +82,20 @@ links:
 	}
 	if _, err := parse(t, "# z\xfcrich\n"+text); err != nil {
 		t.Errorf("Latin-1 in a comment: %v", err)
+	}
+}
+
+func TestAddressesInBraces(t *testing.T) {
+	f, err := links.Parse("links.yaml", []byte(`clusters:
+  - &first {name: a, id: 1, meta: [a:34601, 10.0.0.1:34601]}
+  - {name: b, id: 2, meta: [b:34601], <<: *first}
+kafka: [{name: k, brokers: [kafka:9092]}]
+links: [{name: l, table: t, from: a, to: b, kafka: k}]`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := strings.Join(slices.Concat(f.Clusters[0].Meta, f.Clusters[1].Meta, f.Kafka[0].Brokers), " ")
+	if want := "a:34601 10.0.0.1:34601 b:34601 kafka:9092"; got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }

@@ -28,8 +28,8 @@ func errorAt(t *token.Token, key, problem string) *Error {
 	return &Error{Line: t.Position.Line, Column: t.Position.Column, Key: key, Problem: problem}
 }
 
-// SyntaxError converts an error of the YAML parser to an *Error, if it has a position.
-func SyntaxError(err error) error {
+// syntaxError converts an error of the YAML parser to an *Error, if it has a position.
+func syntaxError(err error) error {
 	var at yaml.Error
 	if !errors.As(err, &at) || at.GetToken() == nil {
 		return err
@@ -50,11 +50,11 @@ func SyntaxError(err error) error {
 	if isKey(t) {
 		return errorAt(t, t.Value, at.GetMessage())
 	}
-	return errorAt(t, KeyBefore(t), at.GetMessage())
+	return errorAt(t, keyBefore(t), at.GetMessage())
 }
 
-// KeyBefore returns the last key that precedes t in its file, or "".
-func KeyBefore(t *token.Token) string {
+// keyBefore returns the last key that precedes t in its file, or "".
+func keyBefore(t *token.Token) string {
 	for t = t.Prev; t != nil; t = t.Prev {
 		if isKey(t) {
 			return t.Value

@@ -14,20 +14,17 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/timetext"
 )
 
-// Normalize prepares a document for decoding into target, a pointer to a struct with yaml tags. It
+// Normalize prepares a document of Parse for decoding into target, a pointer to a struct with yaml tags. It
 // rewrites durations such as 7d in the syntax that the decoder knows, and returns an *Error for the
 // first value that does not fit its field. The decoder's own errors name Go types instead of keys,
 // and some have no position. Unknown keys are left to the decoder.
 func Normalize(document ast.Node, target any) error {
-	_, err := normalizer{}.value(document, reflect.TypeOf(target), "")
+	_, err := normalize(document, reflect.TypeOf(target), "")
 	return err
 }
 
-// normalizer holds the anchored nodes seen so far, by name.
-type normalizer map[string]ast.Node
-
-// value returns the node that replaces node.
-func (n normalizer) value(node ast.Node, to reflect.Type, key string) (_ ast.Node, err error) {
+// normalize returns the node that replaces node.
+func normalize(node ast.Node, to reflect.Type, key string) (_ ast.Node, err error) {
 	for to.Kind() == reflect.Pointer {
 		to = to.Elem()
 	}
@@ -35,22 +32,8 @@ func (n normalizer) value(node ast.Node, to reflect.Type, key string) (_ ast.Nod
 	case nil, *ast.NullNode:
 		return node, nil
 	case *ast.TagNode:
-		v.Value, err = n.value(v.Value, to, key)
+		v.Value, err = normalize(v.Value, to, key)
 		return v, err
-	case *ast.AnchorNode:
-		original := v.Value
-		v.Value, err = n.value(original, to, key)
-		n[v.Name.GetToken().Value] = original
-		return v, err
-	case *ast.AliasNode:
-		original, ok := n[v.Value.GetToken().Value]
-		if !ok {
-			return node, errorAt(v.GetToken(), key, fmt.Sprintf("alias %s has no anchor before it", v))
-		}
-		if !isScalar(original) {
-			return node, nil // checked at its anchor
-		}
-		node = original // the anchor's field can have another type
 	}
 	problem := ""
 	switch list, isList := node.(*ast.SequenceNode); {
@@ -61,10 +44,10 @@ func (n normalizer) value(node ast.Node, to reflect.Type, key string) (_ ast.Nod
 			problem = err.Error()
 		}
 	case to.Kind() == reflect.Struct:
-		return node, n.mapping(node, to, key)
+		return node, normalizeMapping(node, to, key)
 	case to.Kind() == reflect.Slice && isList:
 		for i := 0; i < len(list.Values) && err == nil; i++ {
-			list.Values[i], err = n.value(list.Values[i], to.Elem(), fmt.Sprintf("%s[%d]", key, i))
+			list.Values[i], err = normalize(list.Values[i], to.Elem(), fmt.Sprintf("%s[%d]", key, i))
 		}
 		return node, err
 	case to.Kind() == reflect.Slice:
@@ -75,7 +58,7 @@ func (n normalizer) value(node ast.Node, to reflect.Type, key string) (_ ast.Nod
 	case !isScalar(node):
 		problem = "want a single value, found " + describe(node)
 	case to == reflect.TypeFor[time.Duration]():
-		d, err := timetext.Duration(textOf(node))
+		d, err := timetext.Duration(node.GetToken().Value)
 		if err == nil {
 			return &ast.StringNode{BaseNode: &ast.BaseNode{}, Token: node.GetToken(), Value: d.String()}, nil
 		}
@@ -89,7 +72,7 @@ func (n normalizer) value(node ast.Node, to reflect.Type, key string) (_ ast.Nod
 	return node, nil
 }
 
-func (n normalizer) mapping(node ast.Node, to reflect.Type, key string) (err error) {
+func normalizeMapping(node ast.Node, to reflect.Type, key string) (err error) {
 	mapping, ok := node.(ast.MapNode)
 	if !ok {
 		// The value is not quoted, because it can be a password in place of {file: PATH}.
@@ -97,24 +80,11 @@ func (n normalizer) mapping(node ast.Node, to reflect.Type, key string) (err err
 	}
 	for it := mapping.MapRange(); it.Next() && err == nil; {
 		pair, name := it.KeyValue(), it.Key().GetToken().Value
-		if _, several := pair.Value.(*ast.SequenceNode); pair.Key.IsMergeKey() && several {
-			pair.Value, err = n.value(pair.Value, reflect.SliceOf(to), key)
-		} else if pair.Key.IsMergeKey() {
-			pair.Value, err = n.value(pair.Value, to, key)
-		} else if field := fieldType(to, name); field != nil {
-			pair.Value, err = n.value(pair.Value, field, strings.TrimPrefix(key+"."+name, "."))
-		} else {
-			n.collectAnchors(pair.Value)
+		if field := fieldType(to, name); field != nil {
+			pair.Value, err = normalize(pair.Value, field, strings.TrimPrefix(key+"."+name, "."))
 		}
 	}
 	return err
-}
-
-func (n normalizer) collectAnchors(node ast.Node) {
-	for _, found := range ast.Filter(ast.AnchorType, node) {
-		anchor := found.(*ast.AnchorNode)
-		n[anchor.Name.GetToken().Value] = anchor.Value
-	}
 }
 
 // fieldType returns the type of the field with a YAML name, or nil.
@@ -154,20 +124,13 @@ func misfit(node ast.Node, to reflect.Type) string {
 
 func isScalar(node ast.Node) bool {
 	_, ok := node.(ast.ScalarNode)
-	return ok && node.Type() != ast.TagType && node.Type() != ast.AliasType && node.Type() != ast.AnchorType
-}
-
-func textOf(node ast.Node) string {
-	if block, ok := node.(*ast.LiteralNode); ok {
-		return block.Value.Value
-	}
-	return node.GetToken().Value
+	return ok && node.Type() != ast.TagType
 }
 
 func describe(node ast.Node) string {
 	switch {
 	case isScalar(node):
-		return fmt.Sprintf("%.60q", textOf(node))
+		return fmt.Sprintf("%.60q", node.GetToken().Value)
 	case node.Type() == ast.SequenceType:
 		return "a list"
 	}

@@ -1,5 +1,5 @@
-// Package yamltext keeps text unchanged on its way into and out of YAML, which otherwise guesses the
-// type of an unquoted scalar: 007 becomes 7, 0042 becomes 34 and 1.10 becomes 1.1.
+// Package yamltext parses YAML, and keeps text unchanged on its way into and out of YAML, which
+// otherwise guesses the type of an unquoted scalar: 007 becomes 7, 0042 becomes 34 and 1.10 becomes 1.1.
 package yamltext
 
 import (
@@ -12,7 +12,6 @@ import (
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 )
 
@@ -34,12 +33,24 @@ func Keep(node ast.Node, typed ...string) ast.Node {
 		for i, item := range n.Values {
 			n.Values[i] = Keep(item, typed...)
 		}
-	case *ast.AnchorNode:
-		n.Value = Keep(n.Value, typed...)
 	case *ast.TagNode:
 		n.Value = Keep(n.Value, typed...)
 	}
 	return node
+}
+
+// Unmarshal decodes one document into target, a pointer to a struct with yaml tags, with its scalars as
+// in Keep. An unknown key is an error.
+func Unmarshal(data []byte, target any, typed ...string) error {
+	file, err := Parse(data)
+	if err != nil || len(file.Docs) == 0 {
+		return err
+	}
+	body := file.Docs[0].Body
+	if err := Normalize(body, target); err != nil {
+		return err
+	}
+	return syntaxError(yaml.NodeToValue(Keep(body, typed...), target, yaml.Strict()))
 }
 
 // ambiguous matches text that the library leaves unquoted although some YAML reader changes it:
@@ -77,12 +88,12 @@ func ToJSON(data []byte) ([]byte, error) {
 
 // TextToJSON converts one value from YAML to JSON, with its scalars as in Keep.
 func TextToJSON(text string, typed ...string) ([]byte, error) {
-	file, err := parser.ParseBytes([]byte(text), 0)
+	file, err := Parse([]byte(text))
 	if err != nil {
 		return nil, err
 	}
 	var value any
-	if len(file.Docs) > 0 && file.Docs[0].Body != nil {
+	if len(file.Docs) > 0 {
 		if err := yaml.NodeToValue(Keep(file.Docs[0].Body, typed...), &value, yaml.UseOrderedMap()); err != nil {
 			return nil, err
 		}

@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/goccy/go-yaml"
-
 	"github.com/pegasuskv/pegasus/internal/basics/yamltext"
 )
 
@@ -54,8 +52,8 @@ func ReadContexts(path string) (Contexts, error) {
 	var c Contexts
 	data, err := os.ReadFile(path)
 	if err == nil {
-		if err = yaml.UnmarshalWithOptions([]byte(strings.TrimPrefix(string(data), "\ufeff")), &c, yaml.Strict()); err != nil {
-			err = fmt.Errorf("%s:%w: correct the file, or remove it and run pegasus context set", path, yamltext.SyntaxError(err))
+		if err = yamltext.Unmarshal(data, &c, "tls"); err != nil {
+			err = fmt.Errorf("%s:%w: correct the file, or remove it and run pegasus context set", path, err)
 		}
 	} else if errors.Is(err, fs.ErrNotExist) {
 		err = nil

@@ -2,7 +2,6 @@ package config
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,7 +10,6 @@ import (
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
 
 	"github.com/pegasuskv/pegasus/internal/basics/yamltext"
@@ -45,20 +43,14 @@ func (f *file) parse(raw []byte) error {
 	if bytes.IndexByte(raw, 0) >= 0 {
 		return fmt.Errorf("%s: the file is UTF-16 or binary: save it as UTF-8", f.path)
 	}
-	raw = bytes.TrimPrefix(raw, []byte("\uFEFF"))
-	raw = bytes.ReplaceAll(raw, []byte("\r\n"), []byte("\n"))
-	doc, err := parser.ParseBytes(raw, 0)
+	doc, err := yamltext.Parse(raw)
 	if err != nil {
-		return fmt.Errorf("%s:%w%s", f.path, yamltext.SyntaxError(err), invisibleCause(raw))
+		return fmt.Errorf("%s:%w%s", f.path, err, invisibleCause(raw))
 	}
 	if len(doc.Docs) > 1 {
-		line := 1
-		if start := cmp.Or(doc.Docs[1].Start, doc.Docs[0].End); start != nil {
-			line = start.Position.Line
-		}
-		return fmt.Errorf("%s:%d: contains %d YAML documents, want one", f.path, line, len(doc.Docs))
+		return fmt.Errorf("%s:%d: contains %d YAML documents, want one", f.path, doc.Docs[1].Start.Position.Line, len(doc.Docs))
 	}
-	if len(doc.Docs) == 0 || doc.Docs[0].Body == nil {
+	if len(doc.Docs) == 0 {
 		return nil // nothing but comments
 	}
 	return f.section(doc.Docs[0].Body, "", f.values)
@@ -154,14 +146,12 @@ func plain(node ast.Node) (any, error) {
 		return listOf(n, plain)
 	case *ast.NullNode:
 		return nil, nil
-	case *ast.LiteralNode:
-		return n.Value.Value, nil
 	case ast.ScalarNode:
 		return n.GetValue(), nil
 	case ast.MapNode:
 		return plainMap(n)
 	default:
-		return nil, fmt.Errorf("want a value or a list, found %s (anchors, aliases and tags are not supported)", node.Type())
+		return nil, fmt.Errorf("want a value or a list, found %s (only the tag !!str is supported)", node.Type())
 	}
 }
 

@@ -8,7 +8,8 @@ import (
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
-	"github.com/goccy/go-yaml/parser"
+
+	"github.com/pegasuskv/pegasus/internal/basics/yamltext"
 )
 
 // S3Bucket is a bucket with a server and credentials of its own. It inherits no setting, so that no key
@@ -61,7 +62,7 @@ func decodeBuckets(given any) ([]S3Bucket, error) {
 		if strings.TrimSpace(v) == "" {
 			return []S3Bucket{}, nil
 		}
-		if doc, err := parser.ParseBytes([]byte(v), 0); err == nil && len(doc.Docs) == 1 {
+		if doc, err := yamltext.Parse([]byte(v)); err == nil && len(doc.Docs) == 1 {
 			return readBuckets(doc.Docs[0].Body)
 		}
 	}
@@ -102,7 +103,7 @@ func (b *S3Bucket) read(node ast.Node) error {
 		if text, ok := value.(string); ok {
 			fields[i].value.SetString(text)
 		} else if err != nil || value != nil {
-			return fmt.Errorf("%s: want text, without anchors, aliases or tags", key)
+			return fmt.Errorf("%s: want text, without a tag", key)
 		}
 	}
 	return nil

@@ -7,12 +7,12 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/goccy/go-yaml"
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
+	"github.com/pegasuskv/pegasus/internal/basics/yamltext"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
 
@@ -44,7 +44,7 @@ func saveContexts(a *app.App, dryRun bool, what string) error {
 
 // WriteContexts replaces the file of contexts by a.Contexts.
 func WriteContexts(a *app.App) error {
-	data, err := yaml.Marshal(a.Contexts)
+	data, err := yamltext.Marshal(a.Contexts)
 	if err != nil {
 		return err
 	}
