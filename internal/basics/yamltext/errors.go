@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/goccy/go-yaml"
 	"github.com/goccy/go-yaml/token"
@@ -64,5 +65,12 @@ func keyBefore(t *token.Token) string {
 }
 
 func isKey(t *token.Token) bool {
-	return t.Type == token.StringType && t.Next != nil && t.Next.Type == token.MappingValueType
+	return t.Type == token.StringType && t.Next != nil && t.Next.Type == token.MappingValueType && !joined(t.Next)
+}
+
+// joined reports whether a colon has plain text on both sides and no space after it, as in host:34601.
+func joined(colon *token.Token) bool {
+	plain := func(t *token.Token) bool { return t != nil && t.Indicator == token.NotIndicator }
+	return plain(colon.Prev) && plain(colon.Next) && strings.IndexFunc(colon.Next.Origin, unicode.IsSpace) != 0 &&
+		colon.Next.Type != token.ImplicitNullType
 }

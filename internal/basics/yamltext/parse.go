@@ -162,7 +162,12 @@ func (a anchors) node(from ast.Node) *yaml.Node {
 	case *ast.SequenceNode:
 		n.Kind = yaml.SequenceNode
 		for _, item := range v.Values {
-			n.Content = append(n.Content, a.node(item))
+			converted := a.node(item)
+			if colon := item.GetToken(); colon.Type == token.MappingValueType && v.IsFlowStyle && joined(colon) {
+				converted = converted.Content[0] // host:34601, which was taken for a key and a value
+				converted.Value += ":" + colon.Next.Value
+			}
+			n.Content = append(n.Content, converted)
 		}
 	case *ast.LiteralNode:
 		n.Value, n.Style = v.Value.Value, yaml.LiteralStyle
@@ -183,7 +188,7 @@ func checkCharacters(tokens token.Tokens, validUTF8 bool) error {
 		switch {
 		case !validUTF8 && t.Type != token.CommentType && strings.ContainsRune(t.Value, utf8.RuneError):
 			return errorAt(t, keyBefore(t), "invalid UTF-8: save the file as UTF-8")
-		case t.Type == token.StringType && strayNoBreakSpace.MatchString(t.Value):
+		case isPlain(t) && strayNoBreakSpace.MatchString(t.Value):
 			return errorAt(t, keyBefore(t), "no-break space (U+00A0): replace it with an ordinary space, or quote the value")
 		}
 	}

@@ -114,13 +114,14 @@ func TestOtherLibraryAndParseReadWhatMarshalWrites(t *testing.T) {
 // The standard parser refuses these, or reads them otherwise than released versions did.
 func TestLenientSpellingsKeepTheirMeaning(t *testing.T) {
 	for text, want := range map[string]string{
-		"{id:1, name:a}":                     `{"id":1,"name":"a"}`,
-		`{name:"a, b"}`:                      `{"name":"a, b"}`,
-		`{name:"a: b"}`:                      `{"name":"a: b"}`,
-		"{meta:[a], k:{j: 1}}":               `{"k":{"j":1},"meta":["a"]}`,
-		"{k: [user:, a:b:], j: [{a: }]}":     `{"j":[{"a":null}],"k":["user:","a:b:"]}`,
-		"{prefix: user:, k: a: b}":           `{"k":"a: b","prefix":"user:"}`,
-		"j: {a:1}\nk: | # c\n  a b: c\n":     `{"j":{"a":1},"k":"a b: c\n"}`,
+		"{id:1, name:a}":                 `{"id":1,"name":"a"}`,
+		`{name:"a, b"}`:                  `{"name":"a, b"}`,
+		`{name:"a: b"}`:                  `{"name":"a: b"}`,
+		"{meta:[a], k:{j: 1}}":           `{"k":{"j":1},"meta":["a"]}`,
+		"{k: [user:, a:b:], j: [{a: }]}": `{"j":[{"a":null}],"k":["user:","a:b:"]}`,
+		"{prefix: user:, k: a: b}":       `{"k":"a: b","prefix":"user:"}`,
+		"j: {a:1}\nk: | # c\n  a b: c\n": `{"j":{"a":1},"k":"a b: c\n"}`,
+		"{id:1, m: [h:1, 10.0.0.1:2, hdfs://n:1/a, a: 1, \"b\":2]}": `{"id":1,"m":["h:1","10.0.0.1:2","hdfs://n:1/a",{"a":1},{"b":2}]}`,
 		"{a:, b: 1}":                         `{"a":null,"b":1}`,
 		`k: "\ud83d\ude00"`:                  `{"k":"😀"}`,
 		"k: \"a\u0085b\"":                    "{\"k\":\"a\u0085b\"}",
@@ -153,6 +154,7 @@ func TestParseErrorsHaveLineAndColumn(t *testing.T) {
 		"a: {m: [h:1]}\nb: [c\n":                  "2:4: b: ",
 		"{prefix: a table: b}":                    "1:10: prefix: the value contains another key",
 		"a: {m: [h:1] n: 2}":                      "1:14: ",
+		"- {m: [h:1]}\n\t- b":                     "2:1: m: ",
 		bomb:                                      "aliases repeat more than",
 	} {
 		_, err := Parse([]byte(text))
