@@ -60,7 +60,7 @@ type Table struct {
 	Bytes      int64             // of all files of its valid checkpoints
 
 	// OnMisplaced is the rule for rows in a partition that does not own them. With "keep" all are read,
-	// with "skip" none. Otherwise the copies that a split left are skipped, and others are ErrMisplaced.
+	// with "skip" none. Otherwise the copies that a split left are skipped, and others are an error.
 	OnMisplaced string
 
 	initial int32 // partitions before the first split

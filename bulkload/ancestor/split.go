@@ -1,16 +1,21 @@
 package ancestor
 
 import (
-	"errors"
 	"fmt"
 
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/core/keys"
 )
 
-// ErrMisplaced reports rows in a partition that does not own them, where no split can have left them.
-// They may be live, or outdated copies.
-var ErrMisplaced = errors.New("rows are in the wrong partition, and no split of the table explains it")
+// misplacedError reports rows in a partition that does not own them, where no split can have left them.
+// They may be live, or outdated copies. It is a kind of ErrBackup.
+type misplacedError struct{}
+
+func (misplacedError) Error() string {
+	return "rows are in the wrong partition, and no split of the table explains it"
+}
+
+func (misplacedError) Unwrap() error { return ErrBackup }
 
 const misplacedRemedy = "check that the partition folders have their original numbers; then choose " +
 	"--on-misplaced keep to import such rows, or --on-misplaced skip to leave them out"
@@ -45,7 +50,7 @@ func (r *Rows) accept(row build.Row) (bool, error) {
 	}
 	if owner%t.initial != in%t.initial && t.OnMisplaced != "skip" {
 		return false, fmt.Errorf("%w: row %.64q %.64q belongs in partition %d: %s",
-			ErrMisplaced, row.HashKey, row.SortKey, owner, misplacedRemedy)
+			misplacedError{}, row.HashKey, row.SortKey, owner, misplacedRemedy)
 	}
 	r.seen[in].foreign, r.seen[owner].elsewhere = true, true
 	r.leftOut++
@@ -65,7 +70,7 @@ func (r *Rows) checkNumbering() error {
 	for i, p := range r.seen {
 		if p.foreign && p.elsewhere && !p.own && r.table.OnMisplaced != "skip" {
 			return fmt.Errorf("%s: %w: it has only rows of other partitions, and they have its rows: %s",
-				r.Where(uint64(i)), ErrMisplaced, misplacedRemedy)
+				r.Where(uint64(i)), misplacedError{}, misplacedRemedy)
 		}
 	}
 	return nil

@@ -103,7 +103,7 @@ func TestRowsComeFromThePartitionThatOwnsThem(t *testing.T) {
 			}
 			got, leftOut, err := readAll(t, folder, c.onMisplaced)
 			if c.leftOut == refused {
-				if !errors.Is(err, ErrMisplaced) || !strings.Contains(err.Error(), "--on-misplaced") {
+				if !errors.Is(err, ErrBackup) || !strings.Contains(err.Error(), "--on-misplaced") {
 					t.Errorf("got %d rows and %v, want a refusal with its remedy", len(got), err)
 				}
 			} else if err != nil || leftOut != c.leftOut || !maps.Equal(got, c.want) {

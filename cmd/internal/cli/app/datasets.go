@@ -29,7 +29,7 @@ func (a *App) WithSet(ctx context.Context, url string, write bool, body func(fil
 	if coded, ok := errors.AsType[*CodeError](err); ok {
 		return coded
 	}
-	for _, precondition := range []error{set.ErrInvalid, ancestor.ErrBackup, ancestor.ErrMisplaced, fs.ErrNotExist, fs.ErrExist} {
+	for _, precondition := range []error{set.ErrInvalid, ancestor.ErrBackup, fs.ErrNotExist, fs.ErrExist} {
 		if errors.Is(err, precondition) {
 			return WithCode(ExitPrecondition, err)
 		}
