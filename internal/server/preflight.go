@@ -41,9 +41,12 @@ func CheckAuditFile(cfg config.Server) error {
 	return auditFileError(err)
 }
 
-// CheckDataDir returns the error with which a node would refuse the identity, the address book or
-// the owner of its data directory. It does not read the raft log or the replicas.
+// CheckDataDir returns the error with which a node would refuse the place, the identity, the address
+// book or the owner of its data directory. It does not read the raft log or the replicas.
 func CheckDataDir(cfg config.Server) error {
+	if err := CheckNesting(cfg); err != nil {
+		return err
+	}
 	s := &Server{cfg: cfg}
 	for _, name := range []string{lockFile, "log", "replicas"} {
 		if err := unix.Access(s.path(name), unix.R_OK|unix.W_OK); err != nil && !errors.Is(err, fs.ErrNotExist) {

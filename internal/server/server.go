@@ -131,6 +131,9 @@ func Open(ctx context.Context, cfg config.Server, log *slog.Logger, build Build)
 			err = errors.Join(err, s.Close())
 		}
 	}()
+	if err := CheckNesting(cfg); err != nil {
+		return nil, err
+	}
 	if err := s.security.openKeys(); err != nil {
 		return nil, err
 	}

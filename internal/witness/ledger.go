@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/seal"
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 	"github.com/pegasuskv/pegasus/internal/writelease"
 )
 
@@ -26,6 +27,23 @@ const (
 type storedLedger struct {
 	Format int `json:"format"`
 	*writelease.Ledger
+}
+
+// CheckNesting refuses a new witness whose directory contains, or lies inside, that of another. Such a
+// path is probably meant for that witness, and clusters would not believe a new one.
+func CheckNesting(dir string) error {
+	hasLedger := func(dir string) bool {
+		_, err := os.Stat(filepath.Join(dir, ledgerFile))
+		return err == nil
+	}
+	if hasLedger(dir) {
+		return nil
+	}
+	if nested := localpath.Nested(dir, hasLedger); nested != "" {
+		return fmt.Errorf("%s %s, the data directory of another witness, and this one would start empty: "+
+			"name that directory, or a separate one", dir, nested)
+	}
+	return nil
 }
 
 // lockDir creates a data directory, and keeps other processes out until the file is closed. It does

@@ -64,6 +64,9 @@ type Witness struct {
 
 // Open opens or creates a data directory. The caller closes the witness.
 func Open(opts Options) (_ *Witness, err error) {
+	if err := CheckNesting(opts.Dir); err != nil {
+		return nil, err
+	}
 	w := &Witness{ServeMux: http.NewServeMux(), opts: opts}
 	if w.lock, err = lockDir(opts.Dir); err != nil {
 		return nil, err

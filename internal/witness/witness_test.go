@@ -57,6 +57,22 @@ func TestLedgerOfFormat1(t *testing.T) {
 	}
 }
 
+func TestNewWitnessRefusesToNest(t *testing.T) {
+	old := withLedger(t, bytes.Clone)
+	for dir, want := range map[string]string{filepath.Dir(old): "contains", old + "/new": "is inside"} {
+		if _, err := open(dir); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: want %q: %v", dir, want, err)
+		}
+	}
+	inner := old + "/inner" // of an earlier release
+	testenv.Must(t, os.Rename(withLedger(t, bytes.Clone), inner))
+	for _, dir := range []string{old, inner} {
+		w, err := open(dir)
+		testenv.Must(t, err)
+		testenv.Must(t, w.Close())
+	}
+}
+
 func TestUnreadableLedgerIsNoEmptyOne(t *testing.T) {
 	for want, change := range map[string]func([]byte) []byte{
 		"is damaged":   func(data []byte) []byte { return bytes.Replace(data, []byte(`"fenced":1`), []byte(`"fenced":0`), 1) },

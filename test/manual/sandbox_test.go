@@ -56,9 +56,9 @@ func newSandbox(t *testing.T, binary string) *sandbox {
 	s.must(err)
 	t.Cleanup(func() { s.must(broker.Close()) })
 	s.replace = map[string]string{
-		"kafka1.rome:9092": broker.Addresses[0],
-		"/etc/pegasus":     s.dir,
-		"/var/lib/pegasus": s.dir,
+		"kafka1.rome:9092":  broker.Addresses[0],
+		"/etc/pegasus":      s.dir,
+		"/var/lib/pegasus,": s.dir + "/node1,", // the data_dir of the deploy guide
 	}
 	// Never the CLI's default, where a developer's own cluster may run.
 	s.shell = script.NewShell(t, s.dir, s.localize("PEGASUS_CLIENT_META=10.1.0.1:34601,10.1.0.2:34601,10.1.0.3:34601"))

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
@@ -173,7 +174,7 @@ func checkStorage(cfg *config.Server, folder string, strict, mayBeData bool) err
 	if !strict && len(allowed) == 0 || slices.ContainsFunc(allowed, func(root string) bool {
 		r, err := parseFolder(root)
 		return err == nil && r.Scheme == wanted.Scheme && r.User.Username() == wanted.User.Username() &&
-			strings.EqualFold(r.Host, wanted.Host) && within(r.Path, wanted.Path)
+			strings.EqualFold(r.Host, wanted.Host) && localpath.Within(r.Path, wanted.Path)
 	}) {
 		return nil
 	}
@@ -187,13 +188,13 @@ func parseFolder(folder string) (*url.URL, error) {
 		return nil, fmt.Errorf("a storage URL that cannot be parsed is %w: %w", ErrNotAllowed, errors.Unwrap(err))
 	}
 	if u.Path = path.Clean("/" + u.Path); u.Scheme == "file" {
-		u.Path = resolve(u.Path)
+		u.Path = localpath.Resolve(u.Path)
 	}
 	return u, nil
 }
 
 func checkSecretFile(cfg *config.Server, file string, strict bool) error {
-	allowed, real := cfg.Security.SecretFiles, resolve(file)
+	allowed, real := cfg.Security.SecretFiles, localpath.Resolve(file)
 	own := append([]string{cfg.Backup.KeyFile, cfg.Security.KerberosKeytabFile, cfg.TLS.KeyFile, cfg.S3.CredentialsFile},
 		cfg.Backup.DecryptionKeyFiles...)
 	for _, b := range cfg.S3.Buckets {
@@ -204,10 +205,10 @@ func checkSecretFile(cfg *config.Server, file string, strict bool) error {
 		return nil
 	case !filepath.IsAbs(file) || filepath.Clean(file) != file: // the kernel resolves a link before the .. after it
 		return fmt.Errorf("file %.512s is %w: give an absolute path without . or .. or doubled slashes", file, ErrNotAllowed)
-	case inDataDir(cfg, real) || slices.ContainsFunc(own, func(key string) bool { return key != "" && resolve(key) == real }):
+	case inDataDir(cfg, real) || slices.ContainsFunc(own, func(key string) bool { return key != "" && localpath.Resolve(key) == real }):
 		return fmt.Errorf("file %.512s is %w: it holds the data or a key of node %d; give the link credentials of its own",
 			file, ErrNotAllowed, cfg.Node.ID)
-	case slices.ContainsFunc(allowed, func(root string) bool { return within(resolve(root), real) }):
+	case slices.ContainsFunc(allowed, func(root string) bool { return localpath.Within(localpath.Resolve(root), real) }):
 		return nil
 	}
 	return notListed(cfg, "file "+file, "security.secret_files")
@@ -215,24 +216,6 @@ func checkSecretFile(cfg *config.Server, file string, strict bool) error {
 
 func inDataDir(cfg *config.Server, real string) bool {
 	return slices.ContainsFunc(append([]string{cfg.Node.DataDir}, cfg.Node.DataDirs...), func(dir string) bool {
-		return within(resolve(dir), real)
+		return localpath.Within(localpath.Resolve(dir), real)
 	})
-}
-
-// within reports whether a clean, absolute name is root or below it.
-func within(root, name string) bool {
-	return name == root || strings.HasPrefix(name, strings.TrimSuffix(root, "/")+"/")
-}
-
-// resolve returns an absolute name without symbolic links in the part of it that exists.
-func resolve(name string) string {
-	if abs, err := filepath.Abs(name); err == nil {
-		name = abs
-	}
-	for dir := name; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
-		if real, err := filepath.EvalSymlinks(dir); err == nil {
-			return filepath.Join(real, name[len(dir):])
-		}
-	}
-	return name
 }

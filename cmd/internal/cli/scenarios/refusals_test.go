@@ -69,6 +69,10 @@ func TestLintAndDoctorFindWhatStartRefuses(t *testing.T) {
 		{"other node", "", "identity", holding("identity.json", `{"version":1,"cluster":"east","node":7,"incarnation":"x"}`)},
 		{"other cluster id", "", "identity", holding("identity.json", `{"version":1,"cluster":"east","node":1,"incarnation":"x","cluster_id":9}`)},
 		{"newer format", "", "identity", holding("identity.json", `{"version":99}`)},
+		{"inside another node", "", "identity", func(c *config.Server) {
+			holding("identity.json", `{"incarnation":"x"}`)(c)
+			c.Node.DataDir += "/new"
+		}},
 		{"address book", "", "identity", holding("nodes.json", "{")},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -86,6 +86,9 @@ It serves /metrics and /healthz at the same address. See docs/guides/site-failov
 			if _, err := os.ReadDir(p.dir); err != nil && !errors.Is(err, os.ErrNotExist) {
 				return app.Preconditionf("--data-dir: %w", err)
 			}
+			if err := witness.CheckNesting(p.dir); err != nil {
+				return app.Preconditionf("--data-dir: %w", err)
+			}
 			return a.Out.Print(app.Done{DryRun: true, What: "run a witness at " + p.listen + " in " + p.dir})
 		}
 		log, queue := logqueue.Logger(a.Stderr, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) })
