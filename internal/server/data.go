@@ -174,8 +174,11 @@ func (s *Server) newRPC(name string, h rpc.Handler, web http.Handler) *rpc.Serve
 	if rows, ok := h.(*node.Handler); ok {
 		guarded = rows.Unalias(guarded)
 	}
+	if web = g.HTTP(name, web); name != "data" {
+		web = browsersToConsole(web)
+	}
 	srv := rpc.NewServer(rpc.ServerOptions{
-		Handler: guarded, HTTP: g.HTTP(name, web), TLS: s.security.listenerTLS(), Gate: g,
+		Handler: guarded, HTTP: web, TLS: s.security.listenerTLS(), Gate: g,
 		MaxFrameBytes: int(s.cfg.Limits.FrameBytes),
 		MaxConns:      s.files.Connections(name == "data", s.files.replicaCount()), ReservedConns: s.files.AdminConns,
 		MaxOutstandingBytesPerConn: int(s.cfg.Limits.ConnectionQueueBytes), MaxOutstandingBytes: s.listenerQueueBytes(),

@@ -71,13 +71,24 @@ func (s *Server) serveTableReady(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// serveIndex sends browsers to the console, and lists the routes for other clients.
-func serveIndex(w http.ResponseWriter, r *http.Request) {
-	w.Header().Add("Vary", "Accept")
-	if strings.Contains(r.Header.Get("Accept"), "text/html") {
-		http.Redirect(w, r, console.Path, http.StatusFound)
-		return
-	}
+// browsersToConsole redirects a browser that opens / to the console. It comes before the guard, because
+// a browser has no credentials until its user has signed in there.
+func browsersToConsole(guarded http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead) {
+			w.Header().Add("Vary", "Accept")
+			if strings.Contains(r.Header.Get("Accept"), "text/html") {
+				w.Header().Set("Connection", "close") // as the guard does for unknown callers
+				http.Redirect(w, r, console.Path, http.StatusFound)
+				return
+			}
+		}
+		guarded.ServeHTTP(w, r)
+	})
+}
+
+// serveIndex lists the routes.
+func serveIndex(w http.ResponseWriter, _ *http.Request) {
 	serving.JSON(w, http.StatusOK, map[string]string{
 		"/": "This list.", "/version": "Version of this build.", "/recentStartTime": "Start time of this process.",
 		"/config, /configs": "Configuration of this process.", "/metrics": "Prometheus metrics; JSON with ?types, ids, metrics, detail ...",
