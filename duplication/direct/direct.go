@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 )
@@ -66,7 +67,7 @@ func (o Options) Credentials() rpc.Credentials {
 	if o.byNodeCA() {
 		return rpc.Credentials{Token: o.Token, TLS: o.nodeTLS}
 	}
-	files := client.TLSFiles(o.TLS.CAFile, o.TLS.CertFile, o.TLS.KeyFile)
+	files := client.TLSFiles(localpath.Expand(o.TLS.CAFile), localpath.Expand(o.TLS.CertFile), localpath.Expand(o.TLS.KeyFile))
 	return rpc.Credentials{Token: o.Token, TLS: func() (*tls.Config, error) {
 		config, err := files()
 		if err == nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/jcmturner/gokrb5/v8/types"
 
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 )
 
 // ticket is a Kerberos ticket for one broker. It is immutable.
@@ -82,7 +83,7 @@ func nextTicket(c *client.Client, granting messages.KDCRepFields, realm, service
 }
 
 func kerberosClient(s links.SASL) (*client.Client, error) {
-	config, err := krbconfig.Load(s.Krb5Conf())
+	config, err := krbconfig.Load(localpath.Expand(s.Krb5Conf()))
 	if _, ignorable := errors.AsType[krbconfig.UnsupportedDirective](err); err != nil && !ignorable { // Kerberos 4 settings
 		return nil, fmt.Errorf("read sasl.krb5_conf_file %s: %w", s.Krb5Conf(), err)
 	}
@@ -90,7 +91,7 @@ func kerberosClient(s links.SASL) (*client.Client, error) {
 	if realm = cmp.Or(realm, config.LibDefaults.DefaultRealm); realm == "" {
 		return nil, fmt.Errorf("%s has no default_realm: write sasl.principal as %s@REALM", s.Krb5Conf(), user)
 	}
-	data, err := os.ReadFile(s.KeytabFile)
+	data, err := os.ReadFile(localpath.Expand(s.KeytabFile))
 	if err != nil {
 		return nil, fmt.Errorf("read sasl.keytab_file: %w", err)
 	}

@@ -171,12 +171,14 @@ func TestSecrets(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Setenv("LINKS_TEST_SECRET", "from the environment")
+	t.Setenv("HOME", filepath.Dir(path))
 	for _, c := range []struct {
 		secret links.Secret
 		want   string
 		err    string
 	}{
 		{links.Secret{File: path}, "open sesame", ""},
+		{links.Secret{File: "~/" + filepath.Base(path)}, "open sesame", ""},
 		{links.Secret{Env: "LINKS_TEST_SECRET"}, "from the environment", ""},
 		{links.Secret{Env: "LINKS_TEST_NO_SECRET"}, "", "LINKS_TEST_NO_SECRET is not set"},
 		{links.Secret{File: path + "x"}, "", path + "x"},

@@ -3,6 +3,8 @@ package links
 import (
 	"os"
 	"slices"
+
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 )
 
 // References lists what the settings make a node use when it connects, besides the brokers: local
@@ -32,7 +34,7 @@ func (k Kafka) Readable() error {
 		}
 	}
 	for _, path := range files {
-		f, err := os.Open(path)
+		f, err := os.Open(localpath.Expand(path))
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"github.com/pegasuskv/pegasus/core/bytesize"
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 )
 
 // File is a file of links. Its names are unique within their kind.
@@ -136,7 +137,7 @@ func (s Secret) Read() (string, error) {
 		}
 		return v, nil
 	}
-	data, err := os.ReadFile(s.File)
+	data, err := os.ReadFile(localpath.Expand(s.File))
 	if err != nil {
 		return "", fmt.Errorf("read secret: %w", err)
 	}

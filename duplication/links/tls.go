@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 )
 
@@ -53,7 +54,7 @@ func (t TLS) config(addr string) (*tls.Config, error) {
 		return nil, err
 	}
 	if t.CertFile != "" {
-		own, err := tls.LoadX509KeyPair(t.CertFile, t.KeyFile)
+		own, err := tls.LoadX509KeyPair(localpath.Expand(t.CertFile), localpath.Expand(t.KeyFile))
 		if err != nil {
 			return nil, fmt.Errorf("read cert_file and key_file: %w", err)
 		}
@@ -73,7 +74,7 @@ func (t TLS) Roots() (roots *x509.CertPool, err error) {
 			return roots, nil
 		}
 	}
-	if err := pki.AddCAs(roots, "ca_file", t.CAFile); err != nil {
+	if err := pki.AddCAs(roots, "ca_file", localpath.Expand(t.CAFile)); err != nil {
 		return nil, err
 	}
 	return roots, nil
