@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"strings"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -19,8 +20,9 @@ func readCommands() []*Command {
 	return []*Command{
 		{
 			Name: "get", Others: []string{"read", "show"}, Args: "HASH SORT", Short: "Print the value of a row", min: 2, max: 2,
-			Long: `Print the value of a row. Unprintable bytes are escaped; --raw prints them unchanged,
-for a file or a pipe.`,
+			Long: `Print the value of a row. Backslashes and unprintable bytes are escaped, and trailing
+spaces are dropped. For a file or a pipe, use --raw, which prints the value unchanged: without it, a
+changed value causes a warning there.`,
 			Example: []string{"get alice name", "get alice photo --raw > photo.jpg"},
 			flags:   func(f *pflag.FlagSet) { f.Bool("raw", false, "print only the raw bytes of the value") },
 			run:     get,
@@ -63,7 +65,11 @@ func get(ctx context.Context, env *Env, in *input) error {
 		_, err := render.Raw(env.Out.Out).Write(value)
 		return err
 	}
-	return env.Out.Print(word{name: "value", text: shell.Escape(value), value: quote.Text(value)})
+	text := shell.Escape(value)
+	if strings.TrimRight(text, " ") != string(value) { // a table's lines end without spaces
+		env.Out.WarnChanged("--raw")
+	}
+	return env.Out.Print(word{name: "value", text: text, value: quote.Text(value)})
 }
 
 func ttl(ctx context.Context, env *Env, in *input) error {
@@ -97,6 +103,9 @@ func multiGet(ctx context.Context, env *Env, in *input) error {
 	out := rowsOut{}
 	for _, row := range rows {
 		out = append(out, newRowOut(client.Row{HashKey: in.args[0], SortKey: row.SortKey, Value: row.Value}, false))
+		if strings.Contains(out[len(out)-1].line(), `\`) {
+			env.Out.WarnChanged("-o json")
+		}
 	}
 	return env.Out.Print(out)
 }
@@ -219,7 +228,7 @@ func scan(ctx context.Context, env *Env, in *input) error {
 			return fmt.Errorf("after %s: %w", units.Plural(seen, "row"), err)
 		}
 		out := newRowOut(row, s.NoValues)
-		if err := env.Out.Line(out, out.line()); err != nil {
+		if err := env.Out.RowLine(out, out.line()); err != nil {
 			return err
 		}
 		if seen++; seen == limit {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 )
 
@@ -86,7 +87,7 @@ func (in *input) value(env *Env) ([]byte, error) {
 		}
 		return readValue(env.In)
 	}
-	file, err := os.Open(name)
+	file, err := os.Open(localpath.Expand(name))
 	if err != nil {
 		return nil, fmt.Errorf("--file: %w", err)
 	}

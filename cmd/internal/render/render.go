@@ -41,6 +41,24 @@ type Tabler interface{ Table() Table }
 type Printer struct {
 	Out  io.Writer
 	Form string
+	// Warn is set if a program may read the form for people. It shows only its first warning.
+	Warn func(text string)
+}
+
+// WarnChanged warns a reading program that keys or values are not printed as they are stored, and
+// names the flag that avoids it.
+func (p Printer) WarnChanged(flag string) {
+	if p.Warn != nil {
+		p.Warn("the output differs from the stored bytes, because it is formatted for people: add " + flag + " to get them exactly")
+	}
+}
+
+// RowLine is Line for a row, whose text has escapes if it has a backslash.
+func (p Printer) RowLine(row any, text string) error {
+	if strings.Contains(text, `\`) {
+		p.WarnChanged("-o json")
+	}
+	return p.Line(row, text)
 }
 
 // Print writes one value.

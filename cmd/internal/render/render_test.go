@@ -30,7 +30,7 @@ func TestPrint(t *testing.T) {
 		FormYAML:  "- name: Äpfel\n  count: 1200\n- name: figs\n  count: 3\n",
 	} {
 		var out bytes.Buffer
-		if err := (Printer{&out, form}).Print(basket); err != nil {
+		if err := (Printer{Out: &out, Form: form}).Print(basket); err != nil {
 			t.Fatal(err)
 		}
 		if out.String() != want {
@@ -42,7 +42,7 @@ func TestPrint(t *testing.T) {
 func TestPrintNothing(t *testing.T) {
 	for form, want := range map[string]string{FormTable: "no fruits\n", FormJSON: "[]\n", FormYAML: "[]\n"} {
 		var out bytes.Buffer
-		if err := (Printer{&out, form}).Print(fruits{}); err != nil {
+		if err := (Printer{Out: &out, Form: form}).Print(fruits{}); err != nil {
 			t.Fatal(err)
 		}
 		if out.String() != want {
@@ -58,7 +58,7 @@ func TestLine(t *testing.T) {
 		FormYAML:  "- name: figs\n  count: 3\n- name: figs\n  count: 3\n",
 	} {
 		var out bytes.Buffer
-		p := Printer{&out, form}
+		p := Printer{Out: &out, Form: form}
 		for range 2 {
 			if err := p.Line(fruit{"figs", 3}, "3 figs"); err != nil {
 				t.Fatal(err)

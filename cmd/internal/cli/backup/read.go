@@ -117,7 +117,7 @@ func printBackedUp(a *app.App, row stored.Row) error {
 		t := time.Unix(int64(e)+keys.EpochUnixSeconds, 0).UTC()
 		out.Expires = &t
 	}
-	return a.Out.Line(out, shell.Quote(hash)+"  "+shell.Quote(sort)+"  "+shell.Quote(row.Value.Data))
+	return a.Out.RowLine(out, shell.Quote(hash)+"  "+shell.Quote(sort)+"  "+shell.Quote(row.Value.Data))
 }
 
 // backupDiff is what is different in a table.

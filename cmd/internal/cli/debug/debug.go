@@ -174,7 +174,7 @@ func printRows(a *app.App, dir *inspect.DataDir, replica, from string, limit int
 		if seen++; limit > 0 && seen > limit {
 			return errEnough
 		}
-		return a.Out.Line(row, rowText(row))
+		return a.Out.RowLine(row, rowText(row))
 	})
 	if errors.Is(err, errEnough) {
 		return nil
