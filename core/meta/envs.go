@@ -9,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
+	"github.com/pegasuskv/pegasus/internal/basics/spelling"
 )
 
 // EnvRule describes one table setting ("env"), as defined by the code that uses it.
@@ -126,8 +127,10 @@ func (s *Service) checkEnv(key, value string) error {
 	if !utf8.ValidString(value) {
 		return fmt.Errorf("app_env '%s' is not valid UTF-8", key)
 	}
+	var names []string
 	for _, r := range s.opts.Envs {
 		if r.Name != key {
+			names = append(names, r.Name)
 			continue
 		}
 		if e := newEnv(r); e.Effect == Refused {
@@ -143,5 +146,5 @@ func (s *Service) checkEnv(key, value string) error {
 		}
 		return r.Check(value)
 	}
-	return fmt.Errorf("app_env '%s' is not supported", key)
+	return fmt.Errorf("app_env '%s' is not supported%s", key, spelling.DidYouMean(key, names))
 }

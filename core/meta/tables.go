@@ -48,7 +48,7 @@ func CheckTableName(name string) error {
 	}
 	for _, c := range name {
 		if !strings.ContainsRune("0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_.:", c) {
-			return fmt.Errorf("table name %q: only letters, digits and _ . : are allowed", name)
+			return fmt.Errorf("table name %q: only ASCII letters, digits and _ . : are allowed", name)
 		}
 	}
 	return nil

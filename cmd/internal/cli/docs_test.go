@@ -29,8 +29,8 @@ bash, fish, powershell or zsh.
 |---|---|
 | %d | Success. |
 | %d | The command failed, or the job that it waited for failed or was cancelled. |
-| %d | Usage error: an unknown command or flag, or an invalid value. |
-| %d | A precondition does not hold, such as a missing table or an unconfirmed prompt. |
+| %d | Usage error: an unknown command or flag, a missing one, or an invalid value. |
+| %d | A precondition does not hold, such as a missing table or an unconfirmed prompt, or the cluster refused the request. |
 | %d | A check found a problem, or '--wait-timeout' expired. |
 | %d | A revocation is in effect, and still pending at the other site of a pair. |
 
@@ -49,6 +49,7 @@ bash, fish, powershell or zsh.
   safe-to-stop', '--wait' itself takes a duration. When that expires, the two checks exit with status 10
   and the others with status 1.
 - An empty flag value is a usage error, except for free text, keys and optional paths.
+- A leading '~' in a local path is the home directory, also in '--flag=~/path'.
 `
 
 // reference renders the command tree as one Markdown page.

@@ -97,6 +97,7 @@ start with docs/install.md.`,
 		makeRegular(a, cmd)
 		sayWhatIsWanted(cmd)
 		refuseEmptyFlags(cmd)
+		expandPaths(cmd)
 		foldHelp(cmd)
 		completeArguments(a, cmd)
 	})

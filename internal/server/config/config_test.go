@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/pegasuskv/pegasus/internal/basics/spelling"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated page docs/reference/config.md")
@@ -178,18 +180,6 @@ func TestUnknownVariable(t *testing.T) {
 	}
 }
 
-// What Kubernetes sets beside services that are named pegasus, pegasus-meta and so on is not a mistake of anybody.
-func TestServiceLinksAreIgnored(t *testing.T) {
-	links := []string{
-		"PEGASUS_SERVICE_HOST=10.0.0.1", "PEGASUS_SERVICE_PORT=34601", "PEGASUS_PORT=tcp://10.0.0.1:34601",
-		"PEGASUS_META_SERVICE_HOST=10.0.0.1", "PEGASUS_META_SERVICE_PORT_CLIENT=34601",
-		"PEGASUS_META_PORT_34601_TCP=tcp://10.0.0.1:34601", "PEGASUS_META_PORT_34601_TCP_ADDR=10.0.0.1",
-	}
-	if err := checkEnvironment(links); err != nil {
-		t.Error(err)
-	}
-}
-
 func TestValidate(t *testing.T) {
 	valid := func() Server {
 		cfg := DefaultServer()
@@ -291,7 +281,7 @@ func TestNearest(t *testing.T) {
 	for name, want := range map[string]string{
 		"node.datadir": "node.data_dir", "raft.tik": "raft.tick", "loglevel": "log.level", "completely.different.thing": "",
 	} {
-		if got := Nearest(name, keys); got != want {
+		if got := spelling.Nearest(name, keys); got != want {
 			t.Errorf("Nearest(%q) = %q, want %q", name, got, want)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 	"github.com/pegasuskv/pegasus/internal/basics/yamltext"
 )
 
@@ -138,8 +139,8 @@ func Overlap(a, b []string) bool {
 
 // With returns k with the address and all credentials of a context.
 func (k ClientKeys) With(c Context) ClientKeys {
-	k.Meta, k.TLS, k.CAFile, k.ServerName = c.Meta, c.TLS, c.CAFile, c.ServerName
-	k.CertFile, k.KeyFile, k.TokenFile = c.CertFile, c.KeyFile, c.TokenFile
+	k.Meta, k.TLS, k.CAFile, k.ServerName = c.Meta, c.TLS, localpath.Expand(c.CAFile), c.ServerName
+	k.CertFile, k.KeyFile, k.TokenFile = localpath.Expand(c.CertFile), localpath.Expand(c.KeyFile), localpath.Expand(c.TokenFile)
 	return k
 }
 

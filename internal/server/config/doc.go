@@ -9,8 +9,8 @@
 // (config.F1) Each key is one exported field. Its documentation, environment variable, flag, range
 // and validation all come from its tags, so they cannot disagree.
 //
-// (config.F2) An unknown key in the file or the environment is an error, which suggests the nearest
-// key.
+// (config.F2) An unknown key in the file, or a misspelled one in the environment, is an error, which
+// suggests the nearest key.
 //
 // (config.F3) A number without a unit is never accepted as a duration.
 //

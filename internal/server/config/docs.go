@@ -20,7 +20,11 @@ default.
 | environment | PEGASUS_NODE_DATA_DIR=/var/lib/pegasus |
 | file (--config, or the variable PEGASUS_CONFIG) | node: {data_dir: /var/lib/pegasus} |
 
-- An unknown key is an error, both in the file and in a variable that starts with PEGASUS_.
+- An unknown key in the file is an error. So is a variable that is within two characters of a key's,
+  such as PEGASUS_NODE_DATADIR. Other variables that start with PEGASUS_ are ignored, with a warning if
+  they resemble a key.
+- In the path of a file or directory, a leading ~/ or a lone "~" is the home directory of the user who
+  runs the process. The exception is a path that exists as written, in a folder that is named ~.
 - A *size* is a number of bytes, or a number with KiB, MiB, GiB or TiB: 64MiB.
 - A *duration* needs a unit: 250ms, 10s, 1h30m.
 - A *list* is a YAML list in the file, and comma-separated in a variable or flag.

@@ -12,6 +12,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/token"
 
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 	"github.com/pegasuskv/pegasus/internal/basics/yamltext"
 )
 
@@ -32,7 +33,7 @@ func readFile(path string, fields []Field) (*file, error) {
 	if path == "" {
 		return f, nil
 	}
-	raw, err := os.ReadFile(path)
+	raw, err := os.ReadFile(localpath.Expand(path))
 	if err != nil {
 		return nil, fmt.Errorf("read configuration: %w", err)
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +15,7 @@ import (
 	"github.com/spf13/viper"
 
 	"github.com/pegasuskv/pegasus/core/bytesize"
+	"github.com/pegasuskv/pegasus/internal/basics/spelling"
 	"github.com/pegasuskv/pegasus/internal/basics/timetext"
 )
 
@@ -51,14 +51,22 @@ func (o Origins) Locate(err error) error {
 
 // Load fills cfg, a pointer to a struct that holds the defaults, from the file at path ("" = none), the environment and the flags
 // of AddFlags that were given. It does not Validate. Every name that is not a key and every value that cannot be read is part of
-// the error; cfg is then not to be used.
+// the error; cfg is then not to be used. A leading ~ in a path is expanded.
 func Load(cfg any, path string, flags *pflag.FlagSet) (Origins, error) {
+	origins, err := LoadAsWritten(cfg, path, flags)
+	expandPaths(Fields(cfg))
+	return origins, err
+}
+
+// LoadAsWritten is Load without the expansion of ~, for a configuration that another user will run.
+func LoadAsWritten(cfg any, path string, flags *pflag.FlagSet) (Origins, error) {
 	fields := Fields(cfg)
 	f, err := readFile(path, fields)
 	if err != nil {
 		return nil, err
 	}
-	names := errors.Join(f.checkKeys(fields), checkEnvironment(os.Environ()))
+	_, misspelled := CheckEnvironment(os.Environ())
+	names := errors.Join(f.checkKeys(fields), misspelled)
 	v := viper.New()
 	if err := v.MergeConfigMap(f.values); err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
@@ -73,6 +81,21 @@ func Load(cfg any, path string, flags *pflag.FlagSet) (Origins, error) {
 		return nil, errors.Join(names, explain(err, fields, origins))
 	}
 	return origins, names
+}
+
+// CheckClientFlags validates the client's flags alone, without its file and variables.
+func CheckClientFlags(flags *pflag.FlagSet) error {
+	cfg, v, origins := DefaultClient(), viper.New(), Origins{}
+	for _, field := range Fields(cfg) {
+		if flag := lookup(flags, field.Flag); flag != nil && flag.Changed {
+			v.Set(field.Key, flag.Value.String())
+			origins[field.Key] = "flag --" + field.Flag
+		}
+	}
+	if err := v.Unmarshal(&cfg, decodeOptions); err != nil {
+		return explain(err, Fields(cfg), origins)
+	}
+	return origins.Locate(cfg.Validate())
 }
 
 // bind tells v of every key's variable and flag, and notes which source wins.
@@ -116,7 +139,7 @@ func (f *file) checkKeys(fields []Field) error {
 			errs = append(errs, fmt.Errorf("%s:%d: %s is a value, not a section", f.path, line, key))
 			continue
 		}
-		errs = append(errs, fmt.Errorf("%s:%d: unknown key %s%s", f.path, line, key, didYouMean(key, known)))
+		errs = append(errs, fmt.Errorf("%s:%d: unknown key %s%s", f.path, line, key, spelling.DidYouMean(key, known)))
 	}
 	slices.SortFunc(errs, func(a, b error) int { return strings.Compare(a.Error(), b.Error()) })
 	return errors.Join(errs...)
@@ -132,34 +155,6 @@ func cutLast(key string) (parent, name string, ok bool) {
 		return "", key, false
 	}
 	return key[:i], key[i+1:], true
-}
-
-func didYouMean(name string, candidates []string) string {
-	if near := Nearest(name, candidates); near != "" {
-		return ", did you mean " + near + "?"
-	}
-	return ""
-}
-
-// Kubernetes tells every container of the services beside it, in variables that start with the service's name: a service that is
-// called pegasus, or pegasus-meta, must not keep a node from starting.
-var serviceLink = regexp.MustCompile(`^PEGASUS_(.+_)?(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
-
-// checkEnvironment complains about variables with our prefix that are no key of any role.
-func checkEnvironment(environ []string) error {
-	known := []string{EnvServerFile, EnvClientFile}
-	for _, field := range slices.Concat(Fields(DefaultServer()), Fields(DefaultClient())) {
-		known = append(known, field.Env)
-	}
-	var errs []error
-	for _, entry := range environ {
-		name, _, _ := strings.Cut(entry, "=")
-		if !strings.HasPrefix(name, EnvPrefix) || slices.Contains(known, name) || serviceLink.MatchString(name) {
-			continue
-		}
-		errs = append(errs, fmt.Errorf("environment: unknown key %s%s", name, didYouMean(name, known)))
-	}
-	return errors.Join(errs...)
 }
 
 // AddFlags adds one flag per key of cfg. Keys without a usage tag are hidden: the help of a command would drown in them, and the

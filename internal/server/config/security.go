@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/basics/localpath"
 )
 
 // The values of security.mode.
@@ -87,7 +88,7 @@ func (s Server) checkSecurity(found *complaints) {
 		}
 	}
 	for _, path := range sec.SecretFiles {
-		if !filepath.IsAbs(path) || strings.Contains(path, "*") {
+		if !filepath.IsAbs(localpath.Expand(path)) || strings.Contains(path, "*") {
 			found.add("security.secret_files", "%q: give the absolute path of a file or directory, without *", path)
 		}
 	}

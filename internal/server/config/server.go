@@ -48,7 +48,7 @@ type Cluster struct {
 type Node struct {
 	ID          uint32        `key:"id" required:"true" min:"1" example:"1" desc:"ID of the node, unique in its cluster. Never reuse it for another machine."`
 	Roles       []string      `key:"roles" oneof:"meta data" desc:"Roles of the node: meta is a control plane member (and must be listed in meta.members); data hosts replicas and serves clients."`
-	DataDir     string        `key:"data_dir" required:"true" example:"/var/lib/pegasus" desc:"Directory for the node's raft log, replicas and identity. It is created if its parent exists. Losing it loses the node."`
+	DataDir     string        `key:"data_dir" required:"true" example:"/var/lib/pegasus" desc:"Directory for the node's raft log, replicas and identity. It is created if its parent exists. A new node refuses one that contains another node's directory, or is inside one. Losing it loses the node."`
 	DataDirs    []string      `key:"data_dirs" example:"[/mnt/disk1/pegasus, /mnt/disk2/pegasus]" desc:"Directories for replica data, one per disk (default: node.data_dir). New replicas are spread over them, and the replicas of a lost directory are rebuilt. Each is created if its parent exists. The raft log and the control plane stay in node.data_dir."`
 	Labels      []string      `key:"labels" example:"[rack=r1]" desc:"Location labels, each NAME=VALUE. The replicas of a partition are spread over different values of site, and then of rack."`
 	StopTimeout time.Duration `key:"stop_timeout" min:"0s" desc:"How long a stopping node tries to transfer its leaderships before it shuts down anyway."`

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/env"
+	"github.com/pegasuskv/pegasus/internal/basics/spelling"
 	"github.com/pegasuskv/pegasus/internal/spread"
 )
 
@@ -27,6 +28,18 @@ func Rules() []meta.EnvRule {
 		rules = append(rules, rule)
 	}
 	return rules
+}
+
+// DidYouMean returns the end of a message that suggests an env for a mistyped name, or "".
+func DidYouMean(name string) string {
+	var names []string
+	for _, k := range env.Keys() {
+		if k.Name == name {
+			return ""
+		}
+		names = append(names, k.Name)
+	}
+	return spelling.DidYouMean(name, names)
 }
 
 // WarnNoEffect writes a warning for each of these envs that is stored but has no effect.

@@ -71,15 +71,21 @@ func (s *Storage) OpenForeign(ctx context.Context, url string) (blob.Store, erro
 	return s.open(ctx, url, s3.Foreign, nil)
 }
 
+// URLError is the error of opening a URL that Check refuses.
+type URLError struct{ error }
+
+func (e URLError) Unwrap() error { return e.error }
+
 func (s *Storage) open(ctx context.Context, url string, mode s3.Mode, logger *slog.Logger) (blob.Store, error) {
 	if s3.IsView(url) {
 		return s.openView(ctx, url, mode, logger)
 	}
-	if strings.HasPrefix(url, s3.Scheme) {
-		return s.s3For(url).Open(ctx, url, mode, logger)
+	isS3 := strings.HasPrefix(url, s3.Scheme)
+	if err := Check(url); err != nil && (!isS3 || mode != s3.Foreign) { // other tools also write where Pegasus does not
+		return nil, URLError{err}
 	}
-	if err := Check(url); err != nil {
-		return nil, err
+	if isS3 {
+		return s.s3For(url).Open(ctx, url, mode, logger)
 	}
 	if path, ok := strings.CutPrefix(url, "file://"); ok {
 		if _, err := os.Stat(path); err != nil && mode != s3.Make {

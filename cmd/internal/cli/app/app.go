@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -61,6 +62,7 @@ func (a *App) Run(ctx context.Context, args []string) int {
 	root.SetIn(a.Stdin)
 	root.SetOut(a.Stdout)
 	root.SetErr(a.Stderr)
+	addBuiltins(root)
 	ran, err := root.ExecuteContextC(blob.OnRetry(ctx, a.retryNotice()))
 	if err == nil {
 		return ExitOK
@@ -73,7 +75,7 @@ func (a *App) Run(ctx context.Context, args []string) int {
 		what = Interrupted + ": " + what
 	}
 	fmt.Fprintf(a.Stderr, "pegasus: %s\n", what)
-	if !a.Began {
+	if !a.Began || ran.ValidateRequiredFlags() != nil || ran.ValidateFlagGroups() != nil { // cobra checks these after Begin
 		fmt.Fprintf(a.Stderr, "See: %s --help\n", ran.CommandPath())
 		return ExitUsage
 	}
@@ -96,6 +98,21 @@ func (a *App) Begin(cmd *cobra.Command) error { return a.begin(cmd, true) }
 // BeginWithoutContext is Begin that applies no context.
 func (a *App) BeginWithoutContext(cmd *cobra.Command) error { return a.begin(cmd, false) }
 
+// BeginWithoutClient is the PersistentPreRunE of a command that reads neither the client's file nor its variables.
+func (a *App) BeginWithoutClient(cmd *cobra.Command, _ []string) error {
+	if err := config.CheckClientFlags(cmd.Flags()); err != nil {
+		return err
+	}
+	a.began()
+	return nil
+}
+
+func (a *App) began() {
+	warnings, _ := config.CheckEnvironment(os.Environ()) // config.Load reports the errors
+	a.Warn(warnings...)
+	a.Began = true
+}
+
 func (a *App) begin(cmd *cobra.Command, withContext bool) error {
 	cfg := config.DefaultClient()
 	origins, err := config.Load(&cfg, clientFile(), cmd.Flags())
@@ -116,7 +133,11 @@ func (a *App) begin(cmd *cobra.Command, withContext bool) error {
 		a.unchosen = len(a.Contexts.Contexts) > 0 && a.Contexts.Current == "" && a.Client.Context == "" && origins["client.meta"] == "default"
 	}
 	a.Out = render.Printer{Out: a.Stdout, Form: cfg.Client.Output}
-	a.Began = true
+	if a.Out.Form == render.FormTable && !IsTerminal(a.Stdout) {
+		var once sync.Once
+		a.Out.Warn = func(text string) { once.Do(func() { a.Warn(text) }) }
+	}
+	a.began()
 	return nil
 }
 

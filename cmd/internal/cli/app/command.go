@@ -79,6 +79,25 @@ func NoSuchCommand(cmd *cobra.Command, args []string) error {
 	return Usagef("unknown command %q for %q%s", args[0], cmd.CommandPath(), meant)
 }
 
+// addBuiltins adds cobra's commands help and completion, and makes them refuse unknown commands as a Group does.
+func addBuiltins(root *cobra.Command) {
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	for _, cmd := range root.Commands() {
+		switch cmd.Name() {
+		case "completion":
+			cmd.Args, cmd.RunE = NoSuchCommand, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+		case "help":
+			cmd.Args = func(_ *cobra.Command, args []string) error {
+				if topic, rest, err := root.Find(args); err == nil && topic.HasSubCommands() {
+					return NoSuchCommand(topic, rest)
+				}
+				return nil
+			}
+		}
+	}
+}
+
 // verbsLike finds the commands that a word may mean: those that others call so, one level below as well, or else those with a similar name.
 func verbsLike(cmd *cobra.Command, word string) []string {
 	var paths []string

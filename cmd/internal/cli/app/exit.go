@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/pegasuskv/pegasus/internal/storage/remote"
 )
 
 // Exit codes. Scripts rely on them.
@@ -50,6 +52,8 @@ func ExitCode(err error) int {
 		return ExitOK
 	case errors.As(err, &coded):
 		return coded.code
+	case errors.As(err, new(remote.URLError)):
+		return ExitUsage
 	}
 	return ExitFailed
 }

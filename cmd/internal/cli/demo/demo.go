@@ -46,7 +46,7 @@ Everything is stopped and removed at the end. With --keep, both clusters run on 
 Ctrl-C, and the addresses of their web consoles are printed.`,
 		Example:           "  pegasus demo\n  pegasus demo --rows 100000\n  pegasus demo --keep",
 		Args:              cobra.NoArgs,
-		PersistentPreRunE: func(*cobra.Command, []string) error { a.Began = true; return nil },
+		PersistentPreRunE: a.BeginWithoutClient,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if rows < 1 {
 				return app.Usagef("--rows: %d is not a valid row count", rows)

@@ -35,7 +35,7 @@ Everything is stopped and removed at the end, including the remote files.
 ` + "`make demo-spark`" + ` runs this with its own HDFS and Spark.`,
 		Example:           "  pegasus demo spark --remote hdfs://namenode:8020/tmp -- spark-submit --jars pegasus-spark.jar job.py {backups} {set}",
 		Args:              cobra.MinimumNArgs(1),
-		PersistentPreRunE: func(*cobra.Command, []string) error { a.Began = true; return nil },
+		PersistentPreRunE: a.BeginWithoutClient,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if rows < 1 {
 				return app.Usagef("--rows: %d is not a valid row count", rows)

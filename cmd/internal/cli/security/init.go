@@ -61,7 +61,7 @@ docs/security.md describes.`,
 	flags.StringSliceVar(&s.hosts, "hosts", nil, "`HOST,...` of the nodes of a new cluster; the first three run the control plane")
 	flags.StringSliceVar(&s.configs, "config", nil, "existing configuration `FILE,...`, one for each node")
 	flags.StringVar(&s.installDir, "install-dir", "", "`DIRECTORY` that each nodeN is copied to on its machine (default: it is used in place)")
-	flags.StringSliceVar(&s.storage, "storage", nil, "`URL,...` of the folders allowed for backups and bulk loads")
+	flags.StringSliceVar(&s.storage, "storage", nil, "`URL,...` of the folders allowed for backups, restores and bulk loads (default: none)")
 	flags.StringVar(&s.caDir, "ca-dir", "", "reuse the CAs in this `DIRECTORY`, the ca/ of a lost cluster, so that its clients' files stay valid")
 	flags.BoolVar(&s.running, "running", false, "the cluster of --config is running: turn on TLS, but enforce nothing yet")
 	flags.DurationVar(&s.valid, "valid", defaultValidity, "how long the node and admin certificates are valid; the CAs last ten years")
@@ -116,6 +116,10 @@ func (s *setup) run(dryRun bool) error {
 	if err := checkWrite(s.files...); err != nil {
 		return err
 	}
+	if len(s.storage) == 0 && slices.ContainsFunc(nodes, func(n config.Server) bool { return len(n.Security.StorageURLs) == 0 }) {
+		defer s.a.Warn("without --storage, nodes that enforce roles refuse all backups, restores and bulk loads: " +
+			"to allow them, list their folders as security.storage_urls in each node.yaml, and reload the nodes")
+	}
 	if result.DryRun = dryRun; dryRun {
 		return s.a.Out.Print(result)
 	}
@@ -137,7 +141,7 @@ func (s *setup) nodes() (nodes []config.Server, _ error) {
 	}
 	for _, file := range s.configs {
 		cfg := config.DefaultServer()
-		origins, err := config.Load(&cfg, file, nil)
+		origins, err := config.LoadAsWritten(&cfg, file, nil)
 		if err == nil {
 			err = origins.Locate(cfg.Validate())
 		}

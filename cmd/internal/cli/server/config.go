@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
+	"github.com/pegasuskv/pegasus/internal/basics/spelling"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/server/config"
 )
@@ -76,7 +77,7 @@ file, use pegasus config lint.`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, origins, err := loadServer(cmd)
 			if err != nil {
-				return err
+				return app.Usagef("%w", err)
 			}
 			defer a.Warn(invalidValues(cfg, origins)...) // after the long table, where it is seen
 			return a.Out.Print(settingsOf(cfg, origins))
@@ -209,7 +210,7 @@ func explainKey(key string) (explanation, error) {
 	if ending := slices.DeleteFunc(allKeys(), func(k string) bool { return !strings.HasSuffix(k, "."+strings.ToLower(key)) }); len(ending) > 0 {
 		return explanation{}, app.Usagef("unknown key %s, did you mean %s?", key, strings.Join(ending, " or "))
 	}
-	if near := config.Nearest(key, allKeys()); near != "" {
+	if near := spelling.Nearest(key, allKeys()); near != "" {
 		return explanation{}, app.Usagef("unknown key %s, did you mean %s?", key, near)
 	}
 	return explanation{}, app.Usagef("unknown key %s: docs/reference/config.md lists all keys", key)

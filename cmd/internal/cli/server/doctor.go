@@ -44,7 +44,7 @@ if a check fails. It changes nothing, except that --storage writes and removes a
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, _, err := loadServer(cmd)
 			if err != nil {
-				return err
+				return app.Usagef("%w", err)
 			}
 			checks := checksOf(cfg, cmd.Flag("config").Value.String() != "" || isDev(cmd))
 			return examine(cmd.Context(), a, append(checks, storageChecks(cfg, folders)...))

@@ -44,7 +44,7 @@ Every key in docs/reference/config.md is also a flag, such as --log.level=debug.
   pegasus server --config /etc/pegasus/node.yaml --dry-run     # only validate the configuration`,
 		Args: cobra.NoArgs,
 		// A node reads nothing of the client's configuration: a mistake there must not keep it from starting.
-		PersistentPreRunE: func(*cobra.Command, []string) error { a.Began = true; return nil },
+		PersistentPreRunE: a.BeginWithoutClient,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, origins, err := loadValid(cmd)
 			if err != nil {
@@ -60,6 +60,9 @@ Every key in docs/reference/config.md is also a flag, such as --log.level=debug.
 				return app.Preconditionf("a node is already running with the data in %s: use it, or stop it", cfg.Node.DataDir)
 			}
 			if kafkaPort != 0 {
+				if err := server.CheckNesting(cfg); err != nil { // before the broker creates the directory
+					return err
+				}
 				broker, err := startDevKafka(a, cfg, kafkaPort)
 				if err != nil {
 					return err

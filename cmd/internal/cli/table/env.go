@@ -48,7 +48,7 @@ func newEnvGetCmd(a *app.App) *cobra.Command {
 			maps.Copy(found, table.Envs)
 			for _, name := range args[1:] {
 				if _, set := table.Envs[name]; !set {
-					return fmt.Errorf("%s is not set on table %s", name, table.Name)
+					return fmt.Errorf("%s is not set on table %s%s", name, table.Name, envs.DidYouMean(name))
 				}
 			}
 			if len(args) > 1 {
@@ -116,6 +116,11 @@ func newEnvUnsetCmd(a *app.App) *cobra.Command {
 		table, err := app.FindTable(ctx, c, args[0])
 		if err != nil {
 			return err
+		}
+		for _, name := range args[1:] {
+			if _, set := table.Envs[name]; !set && envs.DidYouMean(name) != "" {
+				a.Warn(fmt.Sprintf("%s is not set on table %s%s", name, table.Name, envs.DidYouMean(name)))
+			}
 		}
 		what := fmt.Sprintf("unset %s on table %s", strings.Join(args[1:], " "), table.Name)
 		return editEnvs(ctx, a, c, table, admin.EditEnvs{Unset: args[1:]}, *dryRun, what)

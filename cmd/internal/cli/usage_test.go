@@ -1,0 +1,86 @@
+package cli_test
+
+import (
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+)
+
+// misuses returns command lines that misuse a command, each with a part of its error.
+func misuses(cmd *cobra.Command) map[string]string {
+	path := strings.Join(strings.Fields(cmd.CommandPath())[1:], " ")
+	lines, valid := map[string]string{}, path
+	var accepted []int
+	for n := range 7 {
+		if args := slices.Repeat([]string{"nonsense"}, n); cmd.ValidateArgs(args) != nil {
+			lines[path+" "+strings.Join(args, " ")] = ""
+		} else {
+			accepted = append(accepted, n)
+		}
+	}
+	if cmd.HasSubCommands() {
+		lines[path+" nonsense"] = "unknown command"
+	}
+	valid += strings.Repeat(" 1", accepted[0])
+	for flag, want := range map[string]string{
+		"--nonsense": "unknown flag", "-o xml": "client.output", "--timeout soon": "client.timeout", "--meta": "needs an argument",
+	} {
+		lines[valid+" "+flag] = want
+	}
+	cmd.LocalNonPersistentFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Annotations[cobra.BashCompOneRequiredFlag] != nil || strings.Contains(f.Usage, "(required)") {
+			lines[valid] = ""
+		}
+		kind := f.Value.Type()
+		if f.Name == "raft.tick" || !strings.Contains(f.Name, ".") && !strings.HasPrefix(kind, "string") {
+			lines[valid+" --"+f.Name+"=nonsense"] = f.Name
+		}
+	})
+	return lines
+}
+
+//suite:norace
+func TestEveryUsageErrorExitsWith2(t *testing.T) {
+	t.Chdir(t.TempDir())
+	tried := 0
+	cli.Walk(cli.Root(cli.New(nil, io.Discard, io.Discard)), func(cmd *cobra.Command) {
+		for line, want := range misuses(cmd) {
+			tried++
+			if got := clitest.Run(t, nil, "", line); got.Code != app.ExitUsage || !strings.Contains(got.Stderr, want) || got.Stdout != "" {
+				t.Errorf("%s: exit status %d, want 2 with %q: %.200s", line, got.Code, want, got.Stderr)
+			}
+		}
+	})
+	if tried < 1000 {
+		t.Errorf("only %d command lines were tried", tried)
+	}
+}
+
+// These are found by the commands themselves, or belong to commands that cobra adds.
+func TestInvalidValuesExitWith2(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for line, want := range map[string]string{
+		"help nonsense":                           `unknown command "nonsense"`,
+		"help table craete":                       "did you mean pegasus table create?",
+		"completion nonsense":                     `unknown command "nonsense"`,
+		"doctor --dev --config node.yaml":         "remove one of the two",
+		"config print --dev --config node.yaml":   "remove one of the two",
+		"config print --config missing.yaml":      "no such file",
+		"backup ls backups":                       "not a storage URL",
+		"bulkload verify sets":                    "not a storage URL",
+		"backup create --tables users":            `"to" not set`,
+		"backup schedule set nightly --to file:/": `"cron" not set`,
+	} {
+		if got := clitest.Run(t, clitest.NewFake(), "", line); got.Code != app.ExitUsage || !strings.Contains(got.Stderr, want) {
+			t.Errorf("%s: exit status %d, want 2 with %q: %s", line, got.Code, want, got.Stderr)
+		}
+	}
+}
