@@ -30,7 +30,7 @@ func TestBackupVerbs(t *testing.T) {
 		{"ls URL -o json", 0, `"tables": [`},
 		{"ls file:///nowhere/at/all", 3, "no such file"},
 		{"ls file://" + out, 3, "not a backup folder"},
-		{"ls /nowhere", 1, "use hdfs://HOST:PORT/PATH"},
+		{"ls /nowhere", 2, "use hdfs://HOST:PORT/PATH"},
 		{"show URL latest", 0, "visits           1"},
 		{"show URL 2", 2, "is ambiguous: it matches 2 backups"},
 		{"show URL x", 3, "there is no backup x"},

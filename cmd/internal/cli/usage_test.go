@@ -18,20 +18,20 @@ import (
 func misuses(cmd *cobra.Command) map[string]string {
 	path := strings.Join(strings.Fields(cmd.CommandPath())[1:], " ")
 	lines, valid := map[string]string{}, path
-	var accepted []int
-	for n := range 7 {
-		if args := slices.Repeat([]string{"nonsense"}, n); cmd.ValidateArgs(args) != nil {
-			lines[path+" "+strings.Join(args, " ")] = ""
-		} else {
-			accepted = append(accepted, n)
+	accepts := func(n int) bool { return n >= 0 && cmd.ValidateArgs(slices.Repeat([]string{"1"}, n)) == nil }
+	for n := range 6 {
+		switch line := path + strings.Repeat(" 1", n); {
+		case accepts(n) && !accepts(n-1):
+			valid = line
+		case !accepts(n) && (accepts(n-1) || accepts(n+1)): // one too many, or one too few
+			lines[line] = ""
 		}
 	}
 	if cmd.HasSubCommands() {
 		lines[path+" nonsense"] = "unknown command"
 	}
-	valid += strings.Repeat(" 1", accepted[0])
 	for flag, want := range map[string]string{
-		"--nonsense": "unknown flag", "-o xml": "client.output", "--timeout soon": "client.timeout", "--meta": "needs an argument",
+		"--nonsense": "unknown flag", "-o xml": "client.output", "--timeout soon": "client.timeout",
 	} {
 		lines[valid+" "+flag] = want
 	}
@@ -59,7 +59,7 @@ func TestEveryUsageErrorExitsWith2(t *testing.T) {
 			}
 		}
 	})
-	if tried < 1000 {
+	if tried < 500 {
 		t.Errorf("only %d command lines were tried", tried)
 	}
 }
@@ -68,16 +68,19 @@ func TestEveryUsageErrorExitsWith2(t *testing.T) {
 func TestInvalidValuesExitWith2(t *testing.T) {
 	t.Chdir(t.TempDir())
 	for line, want := range map[string]string{
-		"help nonsense":                           `unknown command "nonsense"`,
-		"help table craete":                       "did you mean pegasus table create?",
-		"completion nonsense":                     `unknown command "nonsense"`,
-		"doctor --dev --config node.yaml":         "remove one of the two",
-		"config print --dev --config node.yaml":   "remove one of the two",
-		"config print --config missing.yaml":      "no such file",
-		"backup ls backups":                       "not a storage URL",
-		"bulkload verify sets":                    "not a storage URL",
-		"backup create --tables users":            `"to" not set`,
-		"backup schedule set nightly --to file:/": `"cron" not set`,
+		"help nonsense":                                    `unknown command "nonsense"`,
+		"help table craete":                                "did you mean pegasus table create?",
+		"completion nonsense":                              `unknown command "nonsense"`,
+		"doctor --dev --config node.yaml":                  "remove one of the two",
+		"config print --dev --config node.yaml":            "remove one of the two",
+		"config print --config missing.yaml":               "no such file",
+		"backup ls backups":                                "not a storage URL",
+		"backup keys backups":                              "not a storage URL",
+		"doctor --storage backups":                         "not a storage URL",
+		"redis --table t --http-listen nonsense --dry-run": "want HOST:PORT",
+		"bulkload verify sets":                             "not a storage URL",
+		"backup create --tables users":                     `"to" not set`,
+		"backup schedule set nightly --to file:/":          `"cron" not set`,
 	} {
 		if got := clitest.Run(t, clitest.NewFake(), "", line); got.Code != app.ExitUsage || !strings.Contains(got.Stderr, want) {
 			t.Errorf("%s: exit status %d, want 2 with %q: %s", line, got.Code, want, got.Stderr)

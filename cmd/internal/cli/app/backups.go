@@ -22,6 +22,16 @@ var backupPreconditions = []error{store.ErrNoStore, store.ErrForeign, store.ErrN
 // Storage opens remote folders with the client's settings.
 func (a *App) Storage() *remote.Storage { return remote.New(a.Client.HDFS, a.Client.S3) }
 
+// CheckURLs returns a usage error for the first text that is no storage URL.
+func CheckURLs(urls []string) error {
+	for _, url := range urls {
+		if err := remote.Check(url); err != nil {
+			return Usagef("%w", err)
+		}
+	}
+	return nil
+}
+
 // WithBackups runs a command's body with a folder of backups.
 func (a *App) WithBackups(ctx context.Context, url string, body func(s *store.Store) error) error {
 	key, err := store.ReadKeyList(a.Client.BackupKeyFile)

@@ -333,6 +333,9 @@ With --unused, it exits with 0 only if that key is unused.`,
 	unused := cmd.Flags().String("unused", "", "check that the key in `FILE` may be destroyed")
 	gone := cmd.Flags().StringArray("gone", nil, "leave out the folder at `URL`, which was deleted")
 	cmd.RunE = func(cmd *cobra.Command, urls []string) error {
+		if err := app.CheckURLs(urls); err != nil {
+			return err
+		}
 		asked, err := store.ReadKey(*unused)
 		if err != nil && keyID.MatchString(*unused) {
 			return app.Usagef("--unused takes the key's file, not its id")

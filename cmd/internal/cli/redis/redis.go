@@ -138,6 +138,9 @@ func (p *plan) complete(a *app.App, timeout time.Duration) (err error) {
 	if err := p.checkFlags(secured); err != nil {
 		return err
 	}
+	if _, _, err := net.SplitHostPort(p.httpListen); err != nil && p.httpListen != "" {
+		return app.Usagef("--http-listen %s: want HOST:PORT", p.httpListen)
+	}
 	if err = p.checkExposure("--listen", p.listen, secured); err == nil && p.rowsListen != "" {
 		err = p.checkExposure("--rows-listen", p.rowsListen, secured)
 	}

@@ -46,6 +46,9 @@ if a check fails. It changes nothing, except that --storage writes and removes a
 			if err != nil {
 				return app.Usagef("%w", err)
 			}
+			if err := app.CheckURLs(folders); err != nil {
+				return err
+			}
 			checks := checksOf(cfg, cmd.Flag("config").Value.String() != "" || isDev(cmd))
 			return examine(cmd.Context(), a, append(checks, storageChecks(cfg, folders)...))
 		},

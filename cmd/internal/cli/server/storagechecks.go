@@ -27,7 +27,7 @@ func storageChecks(cfg config.Server, folders []string) (checks []doctor.Check) 
 	storage := remote.New(cfg.HDFS, cfg.S3)
 	for _, url := range folders {
 		checks = append(checks, storageCheck(url, "a file was written, read, listed and removed", func(ctx context.Context) error {
-			if remote.Check(url) == nil && !guard.Allows(&cfg, url) {
+			if !guard.Allows(&cfg, url) {
 				return errors.New("this node may not write there: add it to security.storage_urls, outside the data directories")
 			}
 			return storage.Try(ctx, url)
