@@ -29,7 +29,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-
 // topology is the clusters a, b and c. The commands run at a, and ask about its link ab.
 type topology struct{ clitest.Sites }
 
