@@ -4,7 +4,7 @@
 
   <groupId>io.github.pegasuskv</groupId>
   <artifactId>pegasus-spark-parent</artifactId>
-  <version>0.4.0-dev</version>
+  <version>0.5.0-dev</version>
   <packaging>pom</packaging>
   <name>Pegasus for Spark</name>
 

@@ -5,7 +5,7 @@
   <parent>
     <groupId>io.github.pegasuskv</groupId>
     <artifactId>pegasus-spark-parent</artifactId>
-    <version>0.4.0-dev</version>
+    <version>0.5.0-dev</version>
   </parent>
   <artifactId>pegasus-spark</artifactId>
   <name>Pegasus for Spark: the connector</name>

@@ -6,7 +6,7 @@
   <parent>
     <groupId>io.github.pegasuskv</groupId>
     <artifactId>pegasus-spark-parent</artifactId>
-    <version>0.4.0-dev</version>
+    <version>0.5.0-dev</version>
   </parent>
   <artifactId>pegasus-feed-example</artifactId>
   <name>Pegasus: a change feed in Spark Structured Streaming</name>

@@ -5,7 +5,7 @@
   <parent>
     <groupId>io.github.pegasuskv</groupId>
     <artifactId>pegasus-spark-parent</artifactId>
-    <version>0.4.0-dev</version>
+    <version>0.5.0-dev</version>
   </parent>
   <artifactId>pegasus-spark-tests</artifactId>
   <name>Pegasus for Spark: tests on a real Spark</name>
@@ -21,7 +21,7 @@
     <dependency>
       <groupId>io.github.pegasuskv</groupId>
       <artifactId>pegasus-spark</artifactId>
-      <version>0.4.0-dev</version>
+      <version>0.5.0-dev</version>
       <scope>test</scope>
     </dependency>
     <dependency>
