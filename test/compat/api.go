@@ -8,13 +8,15 @@ import (
 	"go/token"
 	"go/types"
 	"os"
+	"slices"
 	"strings"
 
 	"golang.org/x/tools/go/gcexportdata"
 	"golang.org/x/tools/go/packages"
 )
 
-// loadAPI returns the packages of the module in dir that other modules can import.
+// loadAPI returns the packages of the module in dir that are not internal. Commands are among them if they
+// export a name: they cannot be imported, but the apidiff command compares them too.
 func loadAPI(dir string) (api []*types.Package, _ error) {
 	all, err := packages.Load(&packages.Config{Dir: dir, Mode: packages.NeedName | packages.NeedTypes}, "./...")
 	if err != nil {
@@ -24,7 +26,11 @@ func loadAPI(dir string) (api []*types.Package, _ error) {
 		if len(p.Errors) > 0 {
 			return nil, fmt.Errorf("load %s: %w", p.PkgPath, p.Errors[0])
 		}
-		if p.Name != "main" && !strings.Contains(p.PkgPath+"/", "/internal/") && p.Types.Scope().Len() > 0 {
+		names := p.Types.Scope().Names()
+		if p.Name == "main" {
+			names = slices.DeleteFunc(names, func(name string) bool { return !token.IsExported(name) })
+		}
+		if len(names) > 0 && !strings.Contains(p.PkgPath+"/", "/internal/") {
 			api = append(api, p.Types)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -36,8 +37,13 @@ func apiBreaks(t *testing.T, recording, dir string) (breaks []string) {
 	report := apidiff.ModuleChanges(
 		&apidiff.Module{Path: module, Packages: released}, &apidiff.Module{Path: module, Packages: current})
 	for _, c := range report.Changes {
-		if !c.Compatible && !raisesVersion(c.Message) && !movesInternalType(c.Message) {
+		if !c.Compatible && !raisesVersion(c.Message) && !movesInternalType(c.Message) && !movesBehindAlias(c.Message, released, current) {
 			breaks = append(breaks, c.Message)
+		}
+	}
+	for _, p := range released {
+		if p.Name() != "main" && slices.ContainsFunc(current, func(q *types.Package) bool { return q.Path() == p.Path() && q.Name() == "main" }) {
+			breaks = append(breaks, "package "+p.Path()+": changed to a command")
 		}
 	}
 	return breaks
@@ -64,6 +70,33 @@ func movesInternalType(change string) bool {
 	_, both, _ := strings.Cut(internalFolders.ReplaceAllString(change, "internal/"), ": changed from ")
 	from, to, ok := strings.Cut(both, " to ")
 	return ok && from == to && internalFolders.MatchString(change)
+}
+
+var typeChanged = regexp.MustCompile(`^(?:\.(/[^.]+)\.)?[\w.]+: changed from (\w+) to (\S+)$`)
+
+// movesBehindAlias reports whether a change is only that a struct has moved to another package with all its
+// fields and methods, and has left an alias. Programs still compile, but apidiff follows no alias out of a package.
+func movesBehindAlias(change string, released, current []*types.Package) bool {
+	m := typeChanged.FindStringSubmatch(change)
+	if m == nil {
+		return false
+	}
+	lookup := func(api []*types.Package) types.Object {
+		if i := slices.IndexFunc(api, func(p *types.Package) bool { return p.Path() == module+m[1] }); i >= 0 {
+			return api[i].Scope().Lookup(m[2])
+		}
+		return nil
+	}
+	old, alias := lookup(released), lookup(current)
+	if old == nil || alias == nil || types.Unalias(alias.Type()).String() != m[3] {
+		return false
+	}
+	_, isStruct := old.Type().Underlying().(*types.Struct)
+	return isStruct && types.Comparable(old.Type()) == types.Comparable(alias.Type()) &&
+		!slices.ContainsFunc(membersOf(old), func(member types.Object) bool {
+			kept, _, _ := types.LookupFieldOrMethod(alias.Type(), true, nil, member.Name())
+			return member.Exported() && (kept == nil || kept.Type().String() != member.Type().String())
+		})
 }
 
 func TestOnlyMovesOfInternalTypesAreExcused(t *testing.T) {
@@ -113,6 +146,30 @@ func Open(name string) {}
 		write("p.go", strings.Replace(released, c.from, c.to, 1)+"func main() {}\n")
 		if found := apiBreaks(t, recording, dir); (len(found) > 0) != c.breaks {
 			t.Errorf("from %q to %q: found %q", c.from, c.to, found)
+		}
+	}
+}
+
+func TestPlantedRemovalFromACommand(t *testing.T) {
+	dir := t.TempDir()
+	write := func(name, text string) { must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644)) }
+	write("go.mod", "module "+module+"\n")
+	must(t, os.Mkdir(filepath.Join(dir, "q"), 0o755))
+	write("q/q.go", "package q\ntype Wider struct{ N, M int }\ntype Retyped struct{ N string }\ntype Narrower struct{}\n")
+	write("main.go", "package main\ntype Counts struct{ N int }\ntype Report struct{}\nfunc main() {}\n")
+	recording := filepath.Join(dir, apiFile)
+	must(t, recordAPI(dir, recording))
+	const changed = "Counts: changed from Counts to " + module
+	for declarations, want := range map[string]string{
+		"var _ q.Wider":                                  "package " + module + ": removed",
+		"type Report struct{}; var _ q.Wider":            "Counts: removed",
+		"type Report struct{}; type Counts = q.Wider":    "",
+		"type Report struct{}; type Counts = q.Retyped":  changed + "/q.Retyped",
+		"type Report struct{}; type Counts = q.Narrower": changed + "/q.Narrower",
+	} {
+		write("main.go", "package main\nimport \""+module+"/q\"\n"+declarations+"\nfunc main() {}\n")
+		if found := strings.Join(apiBreaks(t, recording, dir), "; "); found != want {
+			t.Errorf("with %q: found %q, want %q", declarations, found, want)
 		}
 	}
 }

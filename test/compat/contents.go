@@ -37,6 +37,7 @@ type contents struct {
 	Headers                [partitions][][]kafka.Header // of Messages, from release 0.3.0 on
 	Version2               *version2                    `json:",omitempty"` // nil for a release without it
 	Version3               *version3                    `json:",omitempty"`
+	Version4               *version4                    `json:",omitempty"`
 }
 
 // folder describes a backup with a log archive.

@@ -74,7 +74,7 @@ func listProblems(t *testing.T, recording, dir, list string) (unlisted, stale []
 }
 
 func TestNewExportedNamesAreListed(t *testing.T) {
-	unlisted, stale := listProblems(t, filepath.Join(thirdRelease, apiFile), root, string(readFile(t, newNamesFile)))
+	unlisted, stale := listProblems(t, filepath.Join(fourthRelease, apiFile), root, string(readFile(t, newNamesFile)))
 	if len(unlisted) > 0 {
 		t.Errorf("a release would freeze these names: unexport them, move them under internal, or add them to test/compat/%s:\n%s",
 			newNamesFile, strings.Join(unlisted, "\n"))
@@ -86,9 +86,8 @@ func TestNewExportedNamesAreListed(t *testing.T) {
 
 // A released type sometimes needs a new field or method. Anything else that is new can be internal.
 func TestNewDeclarationsAreForTheSDK(t *testing.T) {
-	// They use private parts of released packages, and eight are the SDK's requests in core/wire. Lower this when a
-	// release empties the list.
-	const exceptions = 22
+	// The alias test/torture.NetCounts restores a name of 0.3.0. Lower this when a release empties the list.
+	const exceptions = 1
 	var found []string
 	for name := range strings.Lines(string(readFile(t, newNamesFile))) {
 		exempt := name[0] == '#' || strings.HasPrefix(name, "core/client") || strings.HasPrefix(name, "core/meta/metaapi.Version")
@@ -120,6 +119,9 @@ func TestOnlyTheSDKIsOfferedToApplications(t *testing.T) {
 	api, err := loadAPI(root)
 	must(t, err)
 	for _, p := range api {
+		if p.Name() == "main" {
+			continue
+		}
 		dir := strings.TrimPrefix(p.Path(), module+"/")
 		files, _ := filepath.Glob(filepath.Join(root, dir, "*.go")) // the pattern is valid
 		says := slices.ContainsFunc(files, func(file string) bool {

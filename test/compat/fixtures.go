@@ -91,6 +91,9 @@ func (r *recorder) play(version int) {
 	if version >= 3 {
 		r.playVersion3()
 	}
+	if version >= 4 {
+		r.playVersion4()
+	}
 }
 
 func (r *recorder) do(step func() error) {
@@ -105,9 +108,11 @@ func (r *recorder) run(args ...string) {
 
 func (r *recorder) scan() rows { return r.scanTable(table) }
 
-func (r *recorder) scanTable(name string) (found rows) {
+func (r *recorder) scanTable(name string) rows { return r.scanAt(r.east, name) }
+
+func (r *recorder) scanAt(s *site.Site, name string) (found rows) {
 	r.do(func() (err error) {
-		found, err = scan(r.ctx, r.east, name)
+		found, err = scan(r.ctx, s, name)
 		return err
 	})
 	return found

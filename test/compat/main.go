@@ -45,7 +45,7 @@ func record(source, binary, out string) error {
 		return err
 	}
 	version := 1 // the release's newest cluster version
-	for _, added := range []string{"command pegasus table split", "command pegasus witness"} {
+	for _, added := range []string{"command pegasus table split", "command pegasus witness", "command pegasus site pair"} {
 		if slices.Contains(names, added) {
 			version++
 		}

@@ -17,6 +17,7 @@ const (
 	firstRelease  = "testdata/" + harness.FirstRelease
 	secondRelease = "testdata/" + harness.SecondRelease
 	thirdRelease  = "testdata/" + harness.ThirdRelease
+	fourthRelease = "testdata/" + harness.FourthRelease
 )
 
 // binary is the pegasus command of the current tree.

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
 	"github.com/pegasuskv/pegasus/internal/testenv/site"
@@ -52,7 +54,7 @@ func (r *recorder) playVersion2() {
 	r.writeEvents()
 	v.Foreign = r.scanTable(splitTable)
 	for caught := false; !caught && r.err == nil; {
-		if v.Partitions *= 2; v.Partitions > 32 {
+		if v.Partitions *= 2; v.Partitions > 8 { // each partition adds 20 kB to several manifests
 			r.err = errors.New("every purge after a split ended before the backup: record again")
 		}
 		r.do(func() (err error) { caught, err = r.backUpDuringSplit(v.Partitions); return err })
@@ -94,6 +96,8 @@ func (r *recorder) backUpDuringSplit(count int) (caught bool, _ error) {
 		ended <- r.east.Run(r.ctx, nil, "table", "split", splitTable, "--partitions", fmt.Sprint(count), "--scan-refusal", "1s", "--wait")
 	}()
 	for i := 0; len(ended) == 0; i++ {
+		// A backup takes longer than the purge, so its start must not be in step with the split.
+		_ = retry.Sleep(r.ctx, rand.N(time.Second)) // the next command reports the end of the context
 		dir := filepath.Join(r.scratch, fmt.Sprintf("%s-%d-%d", foreignDir, count, i))
 		if err := r.east.Run(r.ctx, nil, "backup", "create", "--tables", splitTable, "--to", "file://"+dir, "--wait"); err != nil {
 			return false, err

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -72,15 +73,16 @@ func withRowFeeds(f *linksfile.File) *linksfile.File {
 	return f
 }
 
-// readdress replaces addresses, given in pairs, in a site's links and feeds. A links file cannot name nowhere.
+// readdress replaces addresses, given in pairs, in a site's links, feeds and pair. A links file cannot name nowhere.
 func readdress(ctx context.Context, s *site.Site, pairs ...string) error {
-	control := &admin.HTTP{Members: []string{s.Meta}, Timeout: testenv.Patience}
+	control := controlOf(s)
 	remotes, err1 := control.Remotes(ctx)
 	links, err2 := control.Links(ctx)
 	feeds, err3 := control.Feeds(ctx)
-	text, err4 := json.Marshal(map[string]any{"remotes": remotes, "links": links, "feeds": feeds})
+	pair, err4 := admin.PairOf(ctx, control)
+	text, err5 := json.Marshal(map[string]any{"remotes": remotes, "links": links, "feeds": feeds, "pair": pair})
 	var set admin.LinkSet // takes only the definitions
-	if err := errors.Join(err1, err2, err3, err4, json.Unmarshal([]byte(strings.NewReplacer(pairs...).Replace(string(text))), &set)); err != nil {
+	if err := errors.Join(err1, err2, err3, err4, err5, json.Unmarshal([]byte(strings.NewReplacer(pairs...).Replace(string(text))), &set)); err != nil {
 		return err
 	}
 	_, err := control.ApplyLinks(ctx, set)
@@ -88,16 +90,16 @@ func readdress(ctx context.Context, s *site.Site, pairs ...string) error {
 }
 
 // startWitness runs a witness on a data directory, and returns its address.
-func startWitness(ctx context.Context, p *harness.Process, binary, dir, log string) (string, error) {
+func startWitness(ctx context.Context, p *harness.Process, binary, dir, log string, flags ...string) (string, error) {
 	addr, err := testenv.ReserveAddr()
 	if err == nil {
-		err = p.Exec("the witness", log, exec.CommandContext(ctx, binary, "witness", "--data-dir", dir, "--listen", addr))
+		err = p.Exec("the witness", log, exec.CommandContext(ctx, binary, append([]string{"witness", "--data-dir", dir, "--listen", addr}, flags...)...))
 	}
 	if err != nil {
 		return "", err
 	}
 	return addr, p.Await(ctx, 20*time.Millisecond, func() error {
-		_, err := harness.Get(ctx, "http://"+addr+"/healthz")
+		_, _, err := harness.Request(ctx, http.MethodGet, "http://"+addr+"/healthz", nil) // a listener with TLS answers 400
 		return err
 	})
 }
@@ -125,11 +127,12 @@ func (r *recorder) playVersion3() {
 		return withRowFeeds(survivorLinks(r.broker, addr, north, south)).Write(file)
 	})
 	r.retry(north, "link", "apply", "-f", file, "--all")
-	r.retry(south, "site", "status")
+	r.retry(south, "site", "status", "--group", "shop") // the other links have no witness
+	r.retry(south, "link", "status")
 	r.count(north, 100)
 	r.retry(south, "link", "switch", switchedTable, "--to", survivorName)
 	v := &version3{Counter: r.count(south, 20), Feeds: map[string][]keyed{}}
-	r.do(func() (err error) { v.Rows, err = scan(r.ctx, south, switchedTable); return err })
+	v.Rows = r.scanAt(south, switchedTable)
 	for _, format := range rowFormats {
 		r.do(func() (err error) { v.Feeds[format], err = awaitRowFeed(r.ctx, r.broker, format, v.Rows); return err })
 	}

@@ -35,10 +35,22 @@ func timelinesIn(headers []kafka.Header) (stream.Timelines, error) {
 	return stream.Timelines{}, errors.New("a record has no timelines")
 }
 
+// expectFiles looks for a file with each name pattern whose content matches a regular expression.
+func expectFiles(t *testing.T, dir string, contents map[string]string) {
+	t.Helper()
+	for pattern, content := range contents {
+		files, err := filepath.Glob(filepath.Join(dir, pattern))
+		must(t, err)
+		if !slices.ContainsFunc(files, func(file string) bool { return regexp.MustCompile(content).Match(readFile(t, file)) }) {
+			t.Errorf("none of the %d files %s has %s", len(files), pattern, content)
+		}
+	}
+}
+
 // The recording has the formats that it is there for.
 func TestRecordedFormatsOfVersion3(t *testing.T) {
 	dir, want := unpack(t, thirdRelease)
-	for pattern, content := range map[string]string{
+	expectFiles(t, dir, map[string]string{
 		siteName + "/identity.json":         `"version":3,`,
 		siteName + "/log/*.seg":             `no hash key`,
 		witnessDir + "/witness.json":        `(?s)"format": ?1,.*"writer": ?4`,
@@ -48,13 +60,7 @@ func TestRecordedFormatsOfVersion3(t *testing.T) {
 		encryptedDir + "/archive/*/*/*.log": `\{"format":5,`,
 		scheduledDir + "/backups/*.json":    `"revoked_certificates"`,
 		scheduledDir + "/table-lists/*/*":   switchedTable,
-	} {
-		files, err := filepath.Glob(filepath.Join(dir, pattern))
-		must(t, err)
-		if !slices.ContainsFunc(files, func(file string) bool { return regexp.MustCompile(content).Match(readFile(t, file)) }) {
-			t.Errorf("none of the %d files %s has %s", len(files), pattern, content)
-		}
-	}
+	})
 	for _, format := range rowFormats {
 		records := want.Version3.Feeds[format]
 		must(t, checkRowFeed(records, format, want.Version3.Rows))
@@ -156,7 +162,7 @@ func expectEventsAndRevocation(ctx context.Context, t *testing.T, s *site.Site, 
 	if len(before.Events) == 0 || slices.ContainsFunc(before.Events, lost) {
 		t.Errorf("events: %v, want all of %v", now, before)
 	}
-	policy, err := (&admin.HTTP{Members: []string{s.Meta}, Timeout: testenv.Patience}).Policy(ctx)
+	policy, err := controlOf(s).Policy(ctx)
 	must(t, err)
 	if text, _ := json.Marshal(policy); !bytes.Contains(bytes.ToLower(text), []byte(`"`+revokedSerial+`"`)) {
 		t.Errorf("the certificate is no longer revoked: %s", text)

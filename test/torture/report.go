@@ -36,7 +36,7 @@ type Report struct {
 	Faults     map[string]int         `json:"faults"`
 	Partitions int                    `json:"partitions"` // of the table, at the end
 	Points     map[string]*PointTally `json:"crash_points"`
-	Network    tcpproxy.Counts        `json:"network"`
+	Network    NetCounts              `json:"network"`
 
 	Recoveries []float64          `json:"recovery_seconds"` // from the end of the last fault until every partition took a write
 	Outages    map[string]Summary `json:"unavailable_seconds"`
@@ -47,6 +47,9 @@ type Report struct {
 	Events   []Event  `json:"events"`
 	Problems []string `json:"problems"`
 }
+
+// NetCounts is what the proxies between the nodes have carried, and the faults that they have injected.
+type NetCounts = tcpproxy.Counts
 
 // PointTally says how often a crash point was switched on, and how often a process died there.
 type PointTally struct {

@@ -12,7 +12,8 @@ const (
 	Version3 ClusterVersion = 3 // adds timelines, and the other identities that a recovery checks
 	Version4 ClusterVersion = 4 // adds standbys that follow a failover, saved backlogs and revoked tokens
 
-	// NewestVersion is the highest version that this build supports.
+	// NewestVersion is the highest version that this build supports. Version4 is released, so the
+	// next new format must add Version5.
 	NewestVersion = Version4
 )
 

@@ -18,6 +18,9 @@ const SecondRelease = "e0fe98f"
 // ThirdRelease is the commit of the release whose newest cluster version is 3.
 const ThirdRelease = "dbdb3e5f"
 
+// FourthRelease is the commit of the release whose newest cluster version is 4.
+const FourthRelease = "457ba363"
+
 // BuildRelease returns the path of the pegasus command of an earlier commit. It is built once and
 // kept in the repository's .cache directory.
 func BuildRelease(ctx context.Context, commit string) (string, error) {
