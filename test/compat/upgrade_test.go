@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
@@ -30,7 +31,7 @@ import (
 const patience = 2 * time.Minute
 
 // commits are those of the releases. The newest cluster version of each is its position, from 1.
-var commits = []string{harness.FirstRelease, harness.SecondRelease, harness.ThirdRelease}
+var commits = []string{harness.FirstRelease, harness.SecondRelease, harness.ThirdRelease, harness.FourthRelease}
 
 var releases = map[string]func() (string, error){}
 
@@ -149,6 +150,21 @@ func (f *fleet) upgrade() (status admin.Upgrade) {
 	return status
 }
 
+// awaitReleases waits until the data nodes report a number of different releases.
+func (f *fleet) awaitReleases(want int) {
+	f.t.Helper()
+	f.await(func(context.Context) error {
+		found := map[string]bool{}
+		for _, n := range f.upgrade().Nodes {
+			found[n.Release] = true
+		}
+		if delete(found, ""); len(found) != want {
+			return fmt.Errorf("the nodes report the releases %v, want %d", found, want)
+		}
+		return nil
+	})
+}
+
 // expectRefused starts a node with a binary, and expects it to exit with a message.
 func (f *fleet) expectRefused(n *harness.Node, with, message string) {
 	f.t.Helper()
@@ -159,6 +175,24 @@ func (f *fleet) expectRefused(n *harness.Node, with, message string) {
 	if err == nil || ctx.Err() != nil || !strings.Contains(err.Error(), message) {
 		f.t.Fatalf("node %d with the old release: %v, want an exit with %q", n.ID, err, message)
 	}
+}
+
+// expectAllRefused expects a release of a lower cluster version to exit, with or without data.
+func (f *fleet) expectAllRefused(old string, version int) {
+	f.t.Helper()
+	refusal := "upgrade this node"
+	if version < 3 {
+		refusal = "format version 2 is not known" // of the raft log store, which a node opens first
+	}
+	for _, n := range f.Nodes[2:] {
+		f.expectRefused(n, old, refusal)
+		must(f.t, n.Start())
+		f.expect(0, "", "cluster health --wait 2m")
+	}
+	empty, err := f.Add()
+	must(f.t, err)
+	must(f.t, f.Configure(empty))
+	f.expectRefused(empty, old, fmt.Sprint("the cluster is at version ", metaapi.NewestVersion))
 }
 
 // missing returns an error that names a key which the table lacks.
@@ -288,22 +322,32 @@ func (s *sites) restore() {
 	must(s.east.t, s.east.missing(s.east.t.Context(), name, rows))
 }
 
-func TestRollingUpgrade(t *testing.T) {
+// fromReleases runs a subtest from the previous release, and in a soak run from each. It passes the
+// release's binary and its newest cluster version.
+func fromReleases(t *testing.T, test func(t *testing.T, old string, version int)) {
 	t.Parallel()
 	for version := testenv.Soak(len(commits), 1); version <= len(commits); version++ {
 		commit := commits[version-1]
 		t.Run(commit, func(t *testing.T) {
 			t.Parallel()
-			rollingUpgrade(t, released(t, commit), version)
+			test(t, released(t, commit), version)
 		})
 	}
 }
 
-// rollingUpgrade starts from a release whose newest cluster version is version.
+// isNewest reports whether a cluster version leaves nothing to finalize. A release with that version must
+// be able to run on whatever the current build has written.
+func isNewest(version int) bool { return metaapi.ClusterVersion(version) == metaapi.NewestVersion }
+
+func TestRollingUpgrade(t *testing.T) { fromReleases(t, rollingUpgrade) }
+
 func rollingUpgrade(t *testing.T, old string, version int) {
 	const inProcess, asJob = "runs in this process", "runs on cluster east"
 	s := newSites(t, old)
-	east, before := s.east, asJob
+	east, before, upgraded := s.east, asJob, admin.UpgradeReady
+	if isNewest(version) {
+		upgraded = admin.UpgradeFinalized
+	}
 	if version == 1 {
 		before = inProcess // that release could not resume a job
 		east.expect(0, "mixed", "cluster upgrade status")
@@ -313,16 +357,22 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 	s.switchOverAndBack(before)
 	s.check("released")
 
-	east.restart(binary, 1, 2, 4)
+	east.restart(binary, 1)
+	east.awaitReleases(2)
+	if version >= 4 {
+		east.eventually("", "table verify users") // both releases compute the same digests
+	}
+	east.restart(binary, 2, 4)
+	east.awaitReleases(1)
 	// Node 3 has only the meta role, and may lead.
 	out, status := east.try("cluster upgrade finalize --yes")
 	refused := status == 3 && strings.Contains(out, fmt.Sprint("supports only version ", version))
-	if !refused || int(east.upgrade().Version) != version {
+	if isNewest(version) && status != 0 || !isNewest(version) && !refused || int(east.upgrade().Version) != version {
 		t.Fatalf("finalize with a node of the old release: status %d:\n%s", status, out)
 	}
 	s.check("mixed")
 	east.restart(binary, 3)
-	east.eventually("ready", "cluster upgrade status")
+	east.eventually(upgraded, "cluster upgrade status")
 	east.expect(0, "", "cluster upgrade finalize --dry-run")
 	s.switchOverAndBack(before)
 	east.expect(0, "", "backup create --cluster --wait --to "+s.folder)
@@ -335,7 +385,7 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 	s.restore() // the old release reads the backup and the archive of the new one
 
 	east.restart(binary, 1, 2, 3, 4)
-	east.eventually("ready", "cluster upgrade status")
+	east.eventually(upgraded, "cluster upgrade status")
 	east.expect(0, "", "cluster upgrade finalize --yes")
 	u := east.upgrade()
 	if u.State != admin.UpgradeFinalized || u.Version != u.Newest || len(u.Nodes) != 4 {
@@ -344,19 +394,13 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 	s.switchOverAndBack(asJob)
 	s.check("finalized, beside a released site")
 
-	refusal := "upgrade this node"
-	if version < 3 {
-		refusal = "format version 2 is not known" // of the raft log store, which a node opens first
+	if isNewest(version) {
+		east.restart(old, 3, 4)
+		east.awaitReleases(2)
+		s.check("finalized, and partly rolled back")
+	} else {
+		east.expectAllRefused(old, version)
 	}
-	for _, n := range east.Nodes[2:] {
-		east.expectRefused(n, old, refusal)
-		must(t, n.Start())
-		east.expect(0, "", "cluster health --wait 2m")
-	}
-	empty, err := east.Add()
-	must(t, err)
-	must(t, east.Configure(empty))
-	east.expectRefused(empty, old, fmt.Sprint("the cluster is at version ", u.Version))
 
 	s.west.restart(binary, 1)
 	s.west.eventually("", "cluster upgrade finalize --yes")
@@ -367,28 +411,33 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 	t.Logf("report: %d writes acknowledged and found, %d failed", len(s.writer.acked), s.writer.failed)
 }
 
-func TestVersionOfNewCluster(t *testing.T) {
-	t.Parallel()
-	version := testenv.Soak(len(commits), 1)
-	old := released(t, commits[version-1])
+func TestVersionOfNewCluster(t *testing.T) { fromReleases(t, versionOfNewCluster) }
+
+func versionOfNewCluster(t *testing.T, old string, version int) {
 	f := newFleet(t, "new", 1, binary, binary, binary)
 	f.eventually("finalized", "cluster upgrade status")
 
-	// A member that has lost its disk cannot come back with the old release.
+	// A member that has lost its disk can come back with the old release only if that has the newest version.
 	n := f.Nodes[2]
 	n.Kill()
 	must(t, os.RemoveAll(n.DataDir))
 	n.Binary = old
 	must(t, n.Start())
-	f.await(func(context.Context) error {
-		if !strings.Contains(n.Tail(), fmt.Sprintf("node 3 supports only version %d: upgrade that node", version)) {
-			return errors.New("the old member was not told why it cannot join")
-		}
-		return nil
-	})
+	state := admin.UpgradeMixed
+	if isNewest(version) {
+		state = admin.UpgradeFinalized
+		f.eventually("", "node safe-to-stop 1") // the majority without node 1 needs the old member
+	} else {
+		f.await(func(context.Context) error {
+			if !strings.Contains(n.Tail(), fmt.Sprintf("node 3 supports only version %d: upgrade that node", version)) {
+				return errors.New("the old member was not told why it cannot join")
+			}
+			return nil
+		})
+	}
 	f.Kill()
 
-	if u := newFleet(t, "mixed", 1, binary, binary, old).upgrade(); int(u.Version) != version || u.State != admin.UpgradeMixed {
+	if u := newFleet(t, "mixed", 1, binary, binary, old).upgrade(); int(u.Version) != version || u.State != state {
 		t.Errorf("a new cluster with an old member: %+v", u)
 	}
 }

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
 	"github.com/pegasuskv/pegasus/test/internal/script"
@@ -56,7 +57,7 @@ var preconditions = map[string][]action{
 	"docs/runbooks/node-replacement.md": {configure(4), threeNodes, users},
 	"docs/runbooks/quorum-lost.md":      {configure(3), threeNodes, users},
 	"docs/runbooks/damage.md":           {paris, users, archived},
-	"docs/runbooks/upgrade.md":          {configure(3), installRelease, threeNodes, users},
+	"docs/runbooks/upgrade.md":          {configure(3), installRelease, threeNodes, users, awaitOldNodes(3)},
 }
 
 // events are what pages ask for with <!-- test: EVENT -->.
@@ -92,9 +93,9 @@ var events = map[string]action{
 		s.writeConfig(1, 1, 2, 4)
 		s.writeConfig(2, 1, 2, 4)
 	},
-	"the previous release is installed": installRelease,
+	"the previous release is installed": func(s *sandbox) { awaitOldNodes(0)(s); installRelease(s) },
 	"the new release is installed":      func(s *sandbox) { s.sh("SERVER=pegasus") },
-	"node 3 is upgraded again":          func(s *sandbox) { s.sh("SERVER=pegasus", "ssh node3 systemctl restart pegasus") },
+	"node 3 is upgraded again":          func(s *sandbox) { s.sh("SERVER=pegasus", "ssh node3 systemctl restart pegasus"); awaitOldNodes(0)(s) },
 	"the cluster is secured":            replaceBySecured,
 	"the feed gets a new topic":         func(s *sandbox) { s.sh("sed -i s/users-topic/users-topic-2/ old-links.yaml") },
 	"revoked access stays revoked": func(s *sandbox) {
@@ -175,11 +176,24 @@ meta:
 	s.write(fmt.Sprintf("node%d.yaml", id), text)
 }
 
-// installRelease makes nodes start with the previous release from now on.
+// The upgrade runbook starts from the previous release, which it names. A soak run starts from the one
+// before, which has a cluster version to finalize.
+const documentedVersion = "v0.4.0"
+
+var oldCommit, oldVersion = testenv.Soak(harness.FourthRelease, harness.ThirdRelease), testenv.Soak(documentedVersion, "v0.3.0")
+
+// installRelease makes nodes start with the old release from now on.
 func installRelease(s *sandbox) {
-	old, err := harness.BuildRelease(s.t.Context(), harness.ThirdRelease)
+	old, err := harness.BuildRelease(s.t.Context(), oldCommit)
 	s.must(err)
 	s.sh("SERVER='" + old + "'")
+}
+
+// awaitOldNodes waits until a number of nodes report the old release.
+func awaitOldNodes(n int) action {
+	return func(s *sandbox) {
+		s.sh(fmt.Sprintf("pegasus cluster upgrade status | awk '/release %s/ {n++} END {if (NR) print n+0}' | grep -x %d # repeat until it succeeds", oldVersion, n))
+	}
 }
 
 func useDocumentedConfig(s *sandbox) { s.sh("ln -sf node.yaml node1.yaml") }
@@ -306,7 +320,7 @@ func TestCommands(t *testing.T) {
 	ran, skipped := 0, 0
 	// The runbooks take longest, and sort last.
 	for _, page := range slices.Backward(slices.Sorted(maps.Keys(manual))) {
-		steps, n, err := script.Parse(manual[page])
+		steps, n, err := script.Parse(strings.ReplaceAll(manual[page], "prints "+documentedVersion, "prints "+oldVersion))
 		actions, ok := preconditions[page]
 		if err != nil || !ok || len(steps) == 0 {
 			t.Errorf("%s: %d steps, listed in preconditions: %t, error: %v", page, len(steps), ok, err)

@@ -1,7 +1,7 @@
 // Program torture runs a cluster of real processes under load, breaks it in every way that it knows, and checks what clients saw.
 //
 //	go run ./test/torture -minutes 20 -seed 7     # faults, and a checked history
-//	go run ./test/torture -from dbdb3e5f          # the same while nodes of that release and of this tree are mixed
+//	go run ./test/torture -from 457ba363          # the same while nodes of that release and of this tree are mixed
 //	go run ./test/torture -loads 5                # kill -9 of all nodes at each step of a bulk load
 //	go run ./test/torture -splits 5               # the same at each step of a partition split
 //	go run ./test/torture -follows 5              # the same to a cluster that takes in what a linked one has loaded
