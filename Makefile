@@ -258,6 +258,8 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	PEGASUS_SOAK=1 go test -p 2 -count=1 -timeout 0 ./...
 	$(MAKE) torture MINUTES=30
 	PEGASUS_SOAK=1 go test -count=1 -timeout 60m -v -tags release -run '^Test(RollingUpgrade|VersionOfNewCluster)$$' ./test/compat
+	PEGASUS_SOAK=1 go test -count=1 -timeout 30m -tags release -run '^TestCommands$$/runbooks-upgrade' ./test/manual
+	go run ./test/torture -from 457ba363 -minutes 5
 	go run ./test/torture -from dbdb3e5f -minutes 5
 	go run ./test/torture -from e0fe98f -minutes 5
 	go run ./test/torture -loads 5

@@ -461,7 +461,7 @@ func TestAPI(t *testing.T) {
 		{"POST", "/api/v1/tables", `{"name":"t","partitions":4}`, 409, `ERR_BUSY_CREATING`},
 		{"POST", "/api/v1/tables", `{"name":"t","partitoins":4}`, 400, `unknown field`},
 		{"POST", "/api/v1/tables", `{"name":"u","partitions":4294967300}`, 400, `partition count`},
-		{"POST", "/api/v1/tables", `{"name":"t/u","partitions":4}`, 400, `only letters`},
+		{"POST", "/api/v1/tables", `{"name":"t/u","partitions":4}`, 400, `only ASCII letters`},
 		{"STEP", "", "", 0, ""},
 		{"POST", "/api/v1/tables", `{"name":"t","partitions":4,"envs":{"default_ttl":"60"},"if_not_exists":true}`, 200, `"id":1`},
 		{"GET", "/api/v1/tables", "", 200, `"name":"t","status":"available","partitions":4,"replicas":3,"envs":{"default_ttl":"60"}`},

@@ -55,10 +55,8 @@ func (m module) write(name, text string) {
 
 // writeTest adds a package whose test runs the server after the statement first.
 func (m module) writeTest(pkg, first, declarations string) {
-	m.write(pkg+"/a_test.go", `package a
-import ("os/exec"; "testing"; testenv "m/env")
-func TestServer(t *testing.T) { `+first+`; testenv.Must(t, exec.Command("go", "run", "m/server").Run()) }
-`+declarations)
+	test := `func TestServer(t *testing.T) { ` + first + `; testenv.Must(t, exec.Command("go", "run", "m/server").Run()) }`
+	m.write(pkg+"/a_test.go", `package a; import ("os/exec"; "testing"; testenv "m/env"); `+test+"\n"+declarations)
 }
 
 func (m module) expect(pkg, tests, want string) {

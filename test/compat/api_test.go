@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"golang.org/x/exp/apidiff"
 	"golang.org/x/tools/go/gcexportdata"
 )
@@ -100,6 +101,7 @@ func movesBehindAlias(change string, released, current []*types.Package) bool {
 }
 
 func TestOnlyMovesOfInternalTypesAreExcused(t *testing.T) {
+	testenv.Slow(t)
 	for to, want := range map[string]bool{"/internal/b/a.T": true, "/internal/b/a.U": false, "/internal/b.T": false, "/core/a.T": false} {
 		if movesInternalType("p.F: changed from func() "+module+"/internal/a.T to func() "+module+to) != want {
 			t.Errorf("to %s: want %t", to, want)
@@ -108,6 +110,7 @@ func TestOnlyMovesOfInternalTypesAreExcused(t *testing.T) {
 }
 
 func TestGoAPI(t *testing.T) {
+	testenv.Slow(t)
 	eachRelease(t, func(t *testing.T, dir string) {
 		for _, b := range apiBreaks(t, filepath.Join(dir, apiFile), root) {
 			t.Errorf("%s: keep the released form, and add the new one beside it", b)
@@ -116,6 +119,7 @@ func TestGoAPI(t *testing.T) {
 }
 
 func TestPlantedAPIBreaks(t *testing.T) {
+	testenv.Slow(t)
 	const released = `package p
 const Limit = 1
 const NewestFormat = 5
@@ -151,6 +155,7 @@ func Open(name string) {}
 }
 
 func TestPlantedRemovalFromACommand(t *testing.T) {
+	testenv.Slow(t)
 	dir := t.TempDir()
 	write := func(name, text string) { must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644)) }
 	write("go.mod", "module "+module+"\n")

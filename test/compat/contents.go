@@ -9,7 +9,7 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // The cluster that writes the fixtures.
@@ -55,7 +55,7 @@ func (r rows) put(row client.Row) {
 	r[rowKey(row.HashKey, row.SortKey)] = fmt.Sprintf("%.8x expires %d", sha256.Sum256(row.Value), max(row.Expires.Unix(), 0))
 }
 
-func scan(ctx context.Context, s *site.Site, name string) (rows, error) {
+func scan(ctx context.Context, s *harness.Cluster, name string) (rows, error) {
 	found := rows{}
 	return found, s.Scan(ctx, name, client.ScanOptions{WithTTL: true}, found.put)
 }

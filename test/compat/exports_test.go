@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // newNamesFile lists the exported names that no release has had yet.
@@ -74,6 +76,7 @@ func listProblems(t *testing.T, recording, dir, list string) (unlisted, stale []
 }
 
 func TestNewExportedNamesAreListed(t *testing.T) {
+	testenv.Slow(t)
 	unlisted, stale := listProblems(t, filepath.Join(fourthRelease, apiFile), root, string(readFile(t, newNamesFile)))
 	if len(unlisted) > 0 {
 		t.Errorf("a release would freeze these names: unexport them, move them under internal, or add them to test/compat/%s:\n%s",
@@ -86,6 +89,7 @@ func TestNewExportedNamesAreListed(t *testing.T) {
 
 // A released type sometimes needs a new field or method. Anything else that is new can be internal.
 func TestNewDeclarationsAreForTheSDK(t *testing.T) {
+	testenv.Slow(t)
 	// The alias test/torture.NetCounts restores a name of 0.3.0. Lower this when a release empties the list.
 	const exceptions = 1
 	var found []string
@@ -101,6 +105,7 @@ func TestNewDeclarationsAreForTheSDK(t *testing.T) {
 }
 
 func TestPlantedExportsAreFound(t *testing.T) {
+	testenv.Slow(t)
 	dir := t.TempDir()
 	write := func(name, text string) { must(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644)) }
 	write("go.mod", "module "+module+"/p\n")
@@ -115,6 +120,7 @@ func TestPlantedExportsAreFound(t *testing.T) {
 }
 
 func TestOnlyTheSDKIsOfferedToApplications(t *testing.T) {
+	testenv.Slow(t)
 	const notice = "This package is not meant for applications"
 	api, err := loadAPI(root)
 	must(t, err)

@@ -15,7 +15,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
 // recorder has a release write the fixtures. After an error its steps do nothing.
@@ -23,7 +23,7 @@ type recorder struct {
 	ctx          context.Context
 	dir, scratch string // dir becomes the zip file
 	broker       string
-	east, west   *site.Site
+	east, west   *harness.Cluster
 	round        int
 	contents     contents
 	err          error
@@ -41,11 +41,11 @@ func recordFixtures(ctx context.Context, binary, file string, version int) error
 	}
 	defer k.Close()
 	r := &recorder{ctx: ctx, dir: filepath.Join(scratch, "fixtures"), scratch: scratch, broker: k.Addresses[0]}
-	if r.east, err = site.New(binary, scratch, siteName, siteID); err != nil {
+	if r.east, err = harness.OneNode(binary, scratch, siteName, siteID); err != nil {
 		return err
 	}
 	defer r.east.Kill()
-	if r.west, err = site.New(binary, scratch, "west", siteID+1); err != nil {
+	if r.west, err = harness.OneNode(binary, scratch, "west", siteID+1); err != nil {
 		return err
 	}
 	defer r.west.Kill()
@@ -110,7 +110,7 @@ func (r *recorder) scan() rows { return r.scanTable(table) }
 
 func (r *recorder) scanTable(name string) rows { return r.scanAt(r.east, name) }
 
-func (r *recorder) scanAt(s *site.Site, name string) (found rows) {
+func (r *recorder) scanAt(s *harness.Cluster, name string) (found rows) {
 	r.do(func() (err error) {
 		found, err = scan(r.ctx, s, name)
 		return err
@@ -119,14 +119,14 @@ func (r *recorder) scanAt(s *site.Site, name string) (found rows) {
 }
 
 func (r *recorder) link() {
-	for _, s := range []*site.Site{r.east, r.west} {
+	for _, s := range []*harness.Cluster{r.east, r.west} {
 		r.do(func() error { return s.Start(r.ctx) })
 		r.do(func() error {
 			return s.Run(r.ctx, nil, "table", "create", table, "--partitions", fmt.Sprint(partitions))
 		})
 	}
 	file := filepath.Join(r.scratch, "links.yaml")
-	r.do(func() error { return site.Links(table, r.broker, r.east, r.west).Write(file) })
+	r.do(func() error { return harness.BothWays(table, r.broker, r.east, r.west).Write(file) })
 	r.run("link", "apply", "-f", file, "--all")
 	r.awaitSent("link")
 }
@@ -196,7 +196,7 @@ func (r *recorder) pack(file string) error {
 	w := zip.NewWriter(&data)
 	err = errors.Join(
 		os.WriteFile(filepath.Join(r.dir, contentsFile), text, 0o644),
-		os.Rename(r.east.DataDir, filepath.Join(r.dir, siteName)),
+		os.Rename(r.east.Nodes[0].DataDir, filepath.Join(r.dir, siteName)),
 		w.AddFS(os.DirFS(r.dir)), w.Close())
 	if err != nil {
 		return err

@@ -19,7 +19,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 // unpack returns a private copy of a release's fixtures.
@@ -37,6 +39,7 @@ func unpack(t *testing.T, release string) (dir string, want contents) {
 
 // The current binary starts on the release's data directory, and takes in all its other files.
 func TestStoredData(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	eachRelease(t, func(t *testing.T, release string) {
 		t.Parallel()
@@ -44,7 +47,7 @@ func TestStoredData(t *testing.T) {
 		defer cancel()
 		dir, want := unpack(t, release)
 		key := filepath.Join(dir, keyFile)
-		s, err := site.New(binary, dir, siteName, siteID)
+		s, err := harness.OneNode(rig.Binary(t), dir, siteName, siteID)
 		must(t, err)
 		defer s.Kill()
 		must(t, s.Start(ctx, "--backup.key_file="+key))
@@ -88,6 +91,7 @@ func TestStoredData(t *testing.T) {
 }
 
 func TestKafkaRecords(t *testing.T) {
+	testenv.Slow(t)
 	eachRelease(t, func(t *testing.T, release string) {
 		_, want := unpack(t, release)
 		must(t, checkMessages(want))
@@ -164,6 +168,7 @@ func apply(body []byte, into rows) error {
 }
 
 func TestPlantedDataFaults(t *testing.T) {
+	testenv.Slow(t)
 	untouched := client.Row{HashKey: []byte("user49"), SortKey: []byte("loaded"), Value: []byte("value 49")}
 	for name, plant := range map[string]func(c *contents, row client.Row){
 		"lost row":       func(c *contents, row client.Row) { delete(c.Set, rowKey(row.HashKey, row.SortKey)) },

@@ -2,14 +2,12 @@
 package main
 
 import (
-	"context"
-	"log"
 	"os"
 	"path/filepath"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 const (
@@ -20,21 +18,7 @@ const (
 	fourthRelease = "testdata/" + harness.FourthRelease
 )
 
-// binary is the pegasus command of the current tree.
-var binary string
-
-func TestMain(m *testing.M) {
-	testenv.SlowMain()
-	dir, err := os.MkdirTemp("", "pegasus-compat-")
-	if err != nil {
-		log.Panic(err)
-	}
-	defer os.RemoveAll(dir)
-	if binary, err = harness.Build(context.Background(), dir); err != nil {
-		log.Panic(err)
-	}
-	m.Run()
-}
+func TestMain(m *testing.M) { rig.Main(m) }
 
 // eachRelease runs a subtest for each recording.
 func eachRelease(t *testing.T, test func(t *testing.T, dir string)) {

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 // moved lists JSON fields whose type is now in another package, which users cannot observe, and a
@@ -70,13 +73,17 @@ var helpTexts = map[string]string{}
 func help(command []string) (text string, err error) {
 	key := strings.Join(command, " ")
 	if text = helpTexts[key]; text == "" {
-		text, err = helpOf(binary)(command)
+		var binary string
+		if binary, err = rig.Build(); err == nil {
+			text, err = helpOf(binary)(command)
+		}
 		helpTexts[key] = text
 	}
 	return text, err
 }
 
 func TestPublicNames(t *testing.T) {
+	testenv.Slow(t)
 	eachRelease(t, func(t *testing.T, dir string) {
 		for _, name := range missingNames(t, dir, os.DirFS(root), help) {
 			t.Errorf("%s is gone: released names may be deprecated, but must keep working", name)
@@ -96,6 +103,7 @@ func (e editedFS) ReadFile(name string) ([]byte, error) {
 }
 
 func TestPlantedRemovals(t *testing.T) {
+	testenv.Slow(t)
 	removals := map[string]string{ // text that is removed: the name that must be missed
 		"link failback ":            "command pegasus link failback",
 		"--max-writes":              "flag pegasus bulkload start --max-writes",

@@ -25,6 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 // patience bounds each wait. It is generous, for a busy machine.
@@ -57,21 +58,12 @@ type fleet struct {
 // newFleet starts a node for each binary. The first three are the control plane, and the third has no
 // data role. Four nodes span three sites.
 func newFleet(t *testing.T, name string, id int, binaries ...string) *fleet {
-	f := &fleet{&harness.Cluster{Dir: t.TempDir(), Name: name, ID: id}, t}
+	c := rig.New(t, name)
+	c.ID = id
+	f := &fleet{c.Cluster, t}
 	if len(binaries) < 4 {
 		f.MetaSettings = []string{"replicas: 1"}
 	}
-	t.Cleanup(func() {
-		f.Kill()
-		for _, n := range f.Nodes {
-			for _, surprise := range n.Surprises() {
-				t.Error(surprise)
-			}
-			if t.Failed() {
-				t.Logf("the log of node %d of %s ends with:\n%s", n.ID, name, n.Tail())
-			}
-		}
-	})
 	for i, b := range binaries {
 		n, err := f.Add()
 		must(t, err)
@@ -98,7 +90,7 @@ func newFleet(t *testing.T, name string, id int, binaries ...string) *fleet {
 func (f *fleet) try(line string) (string, int) {
 	ctx, cancel := context.WithTimeout(f.t.Context(), patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, binary, append(strings.Fields(line), "--meta", strings.Join(f.Metas(), ","))...)
+	cmd := f.Command(ctx, strings.Fields(line)...)
 	out, _ := cmd.CombinedOutput() // the status says the same
 	return string(out), cmd.ProcessState.ExitCode()
 }
@@ -357,12 +349,12 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 	s.switchOverAndBack(before)
 	s.check("released")
 
-	east.restart(binary, 1)
+	east.restart(rig.Binary(t), 1)
 	east.awaitReleases(2)
 	if version >= 4 {
 		east.eventually("", "table verify users") // both releases compute the same digests
 	}
-	east.restart(binary, 2, 4)
+	east.restart(rig.Binary(t), 2, 4)
 	east.awaitReleases(1)
 	// Node 3 has only the meta role, and may lead.
 	out, status := east.try("cluster upgrade finalize --yes")
@@ -371,7 +363,7 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 		t.Fatalf("finalize with a node of the old release: status %d:\n%s", status, out)
 	}
 	s.check("mixed")
-	east.restart(binary, 3)
+	east.restart(rig.Binary(t), 3)
 	east.eventually(upgraded, "cluster upgrade status")
 	east.expect(0, "", "cluster upgrade finalize --dry-run")
 	s.switchOverAndBack(before)
@@ -384,7 +376,7 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 	s.check("rolled back")
 	s.restore() // the old release reads the backup and the archive of the new one
 
-	east.restart(binary, 1, 2, 3, 4)
+	east.restart(rig.Binary(t), 1, 2, 3, 4)
 	east.eventually(upgraded, "cluster upgrade status")
 	east.expect(0, "", "cluster upgrade finalize --yes")
 	u := east.upgrade()
@@ -402,7 +394,7 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 		east.expectAllRefused(old, version)
 	}
 
-	s.west.restart(binary, 1)
+	s.west.restart(rig.Binary(t), 1)
 	s.west.eventually("", "cluster upgrade finalize --yes")
 	s.check("both finalized")
 	s.restore()
@@ -414,7 +406,7 @@ func rollingUpgrade(t *testing.T, old string, version int) {
 func TestVersionOfNewCluster(t *testing.T) { fromReleases(t, versionOfNewCluster) }
 
 func versionOfNewCluster(t *testing.T, old string, version int) {
-	f := newFleet(t, "new", 1, binary, binary, binary)
+	f := newFleet(t, "new", 1, rig.Binary(t), rig.Binary(t), rig.Binary(t))
 	f.eventually("finalized", "cluster upgrade status")
 
 	// A member that has lost its disk can come back with the old release only if that has the newest version.
@@ -437,7 +429,7 @@ func versionOfNewCluster(t *testing.T, old string, version int) {
 	}
 	f.Kill()
 
-	if u := newFleet(t, "mixed", 1, binary, binary, old).upgrade(); int(u.Version) != version || u.State != state {
+	if u := newFleet(t, "mixed", 1, rig.Binary(t), rig.Binary(t), old).upgrade(); int(u.Version) != version || u.State != state {
 		t.Errorf("a new cluster with an old member: %+v", u)
 	}
 }

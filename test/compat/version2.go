@@ -17,8 +17,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // The fixtures of cluster version 2: a table that is split under a feed and a log archive, and a grant.
@@ -119,9 +119,9 @@ func onlyManifest(dir string) ([]byte, error) {
 }
 
 // applyFeed publishes splitTable to a broker.
-func applyFeed(ctx context.Context, s *site.Site, dir, broker string) error {
+func applyFeed(ctx context.Context, s *harness.Cluster, dir, broker string) error {
 	file := filepath.Join(dir, "feeds.yaml")
-	if err := linksfile.New(broker, s.Cluster.Entry()).Feed(linksfile.Feed{Name: feedName, Table: splitTable}).Write(file); err != nil {
+	if err := linksfile.New(broker, s.Entry()).Feed(linksfile.Feed{Name: feedName, Table: splitTable}).Write(file); err != nil {
 		return err
 	}
 	return s.Run(ctx, nil, "link", "apply", "-f", file)

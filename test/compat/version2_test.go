@@ -16,7 +16,8 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/testenv"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 func backupFormat(t *testing.T, dir string) int {
@@ -30,6 +31,7 @@ func backupFormat(t *testing.T, dir string) int {
 
 // The recording has the formats that it is there for.
 func TestRecordedFormats(t *testing.T) {
+	testenv.Slow(t)
 	dir, want := unpack(t, secondRelease)
 	for folder, format := range map[string]int{splitDir: 1, foreignDir: 2, grantsDir: 3, encryptedDir: 3} {
 		if got := backupFormat(t, filepath.Join(dir, folder)); got != format {
@@ -52,11 +54,12 @@ func TestRecordedFormats(t *testing.T) {
 
 // A backup of format 3 brings back its tables and its grants.
 func TestBackupWithGrants(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	dir, want := unpack(t, secondRelease)
-	s, err := site.New(binary, dir, "rebuilt", siteID)
+	s, err := harness.OneNode(rig.Binary(t), dir, "rebuilt", siteID)
 	must(t, err)
 	defer s.Kill()
 	must(t, s.Start(ctx))
@@ -67,7 +70,7 @@ func TestBackupWithGrants(t *testing.T) {
 	expectGrant(ctx, t, s)
 }
 
-func expectGrant(ctx context.Context, t *testing.T, s *site.Site) {
+func expectGrant(ctx context.Context, t *testing.T, s *harness.Cluster) {
 	t.Helper()
 	var grants []access.Grant
 	must(t, s.Run(ctx, &grants, "security", "grants"))
@@ -78,7 +81,7 @@ func expectGrant(ctx context.Context, t *testing.T, s *site.Site) {
 
 // continueFeed finds the release's feed paused, and moves it to a new broker. The consumer of the
 // recorded records must rebuild the same rows from the new ones.
-func continueFeed(ctx context.Context, t *testing.T, s *site.Site, recorded contents) {
+func continueFeed(ctx context.Context, t *testing.T, s *harness.Cluster, recorded contents) {
 	want := recorded.Version2
 	var status json.RawMessage
 	must(t, s.Status(ctx, &status, "link", "status", feedName))

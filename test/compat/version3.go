@@ -21,7 +21,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 )
 
 // The fixtures of cluster version 3 add the data directories of a witness, and of a site that has outlived
@@ -57,8 +56,8 @@ type version3 struct {
 // keyed is a Kafka record.
 type keyed struct{ Key, Value []byte }
 
-func survivorLinks(broker, witness string, lost, survivor *site.Site) *linksfile.File {
-	f := linksfile.New(broker, lost.Cluster.Entry(), survivor.Cluster.Entry())
+func survivorLinks(broker, witness string, lost, survivor *harness.Cluster) *linksfile.File {
+	f := linksfile.New(broker, lost.Entry(), survivor.Entry())
 	f.Witness = witness
 	f.Link(linksfile.Link{Table: switchedTable, Direction: "standby", Keys: "fence: strict, witness: third, group: shop"})
 	f.Link(linksfile.Link{Table: failedTable, Direction: "standby"})
@@ -74,7 +73,7 @@ func withRowFeeds(f *linksfile.File) *linksfile.File {
 }
 
 // readdress replaces addresses, given in pairs, in a site's links, feeds and pair. A links file cannot name nowhere.
-func readdress(ctx context.Context, s *site.Site, pairs ...string) error {
+func readdress(ctx context.Context, s *harness.Cluster, pairs ...string) error {
 	control := controlOf(s)
 	remotes, err1 := control.Remotes(ctx)
 	links, err2 := control.Links(ctx)
@@ -105,8 +104,8 @@ func startWitness(ctx context.Context, p *harness.Process, binary, dir, log stri
 }
 
 func (r *recorder) playVersion3() {
-	south, err1 := site.New(r.east.Binary, r.scratch, survivorName, survivorID)
-	north, err2 := site.New(r.east.Binary, r.scratch, lostName, lostID)
+	south, err1 := harness.OneNode(r.east.Binary, r.scratch, survivorName, survivorID)
+	north, err2 := harness.OneNode(r.east.Binary, r.scratch, lostName, lostID)
 	if r.err = cmp.Or(r.err, err1, err2); r.err != nil {
 		return
 	}
@@ -117,7 +116,7 @@ func (r *recorder) playVersion3() {
 	file := filepath.Join(r.scratch, "sites.yaml")
 	var addr string
 	addr, r.err = startWitness(r.ctx, &witness, south.Binary, filepath.Join(r.dir, witnessDir), filepath.Join(r.scratch, "witness.log"))
-	for _, s := range []*site.Site{north, south} {
+	for _, s := range []*harness.Cluster{north, south} {
 		r.do(func() error { return s.Start(r.ctx) })
 		for _, name := range []string{switchedTable, failedTable, standbyTable} {
 			r.retry(s, "table", "create", name, "--partitions", fmt.Sprint(partitions))
@@ -141,24 +140,26 @@ func (r *recorder) playVersion3() {
 
 	north.Kill()
 	r.retry(south, "link", "failover", failedTable, "--yes")
-	r.do(func() error { return readdress(r.ctx, south, north.Meta, nowhere, addr, noWitness, r.broker, nowhere) })
+	r.do(func() error {
+		return readdress(r.ctx, south, north.Nodes[0].Meta, nowhere, addr, noWitness, r.broker, nowhere)
+	})
 	r.do(func() error { return south.Run(r.ctx, &v.Events, "events") })
 	south.Kill()
-	r.do(func() error { return os.Rename(south.DataDir, filepath.Join(r.dir, survivorName)) })
+	r.do(func() error { return os.Rename(south.Nodes[0].DataDir, filepath.Join(r.dir, survivorName)) })
 	r.contents.Version3 = v
 }
 
 // retry repeats a command until it succeeds.
-func (r *recorder) retry(s *site.Site, args ...string) {
+func (r *recorder) retry(s *harness.Cluster, args ...string) {
 	r.do(func() error { return eventually(r.ctx, s, args...) })
 }
 
-func eventually(ctx context.Context, s *site.Site, args ...string) error {
+func eventually(ctx context.Context, s *harness.Cluster, args ...string) error {
 	return testenv.Retry(ctx, 2*time.Minute, func(ctx context.Context) error { return s.Run(ctx, nil, args...) })
 }
 
 // schedule fills scheduledDir, and then makes the site forget the folder.
-func (r *recorder) schedule(s *site.Site) {
+func (r *recorder) schedule(s *harness.Cluster) {
 	url := "file://" + filepath.Join(r.dir, scheduledDir)
 	r.retry(s, "backup", "schedule", "set", "yearly", "--cron", "0 0 1 7 *", "--cluster", "--archive", "--to", url, "--wait")
 	r.retry(s, "restore", "start", "--table", "copy", "--source", switchedTable, "--from", url, "--at", "latest", "--dry-run")
@@ -168,7 +169,7 @@ func (r *recorder) schedule(s *site.Site) {
 
 // count gives a site's part of the counter a row of each kind, and deletes another row. It returns the
 // counter's value.
-func (r *recorder) count(s *site.Site, n int64) (value int64) {
+func (r *recorder) count(s *harness.Cluster, n int64) (value int64) {
 	r.retry(s, "kv", "set", switchedTable, s.Name, "deleted", "soon")
 	r.do(func() error {
 		return s.WithTable(r.ctx, switchedTable, func(t *client.Table) (err error) {

@@ -22,7 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 	"github.com/pegasuskv/pegasus/internal/writelease"
 )
 
@@ -49,6 +49,7 @@ func expectFiles(t *testing.T, dir string, contents map[string]string) {
 
 // The recording has the formats that it is there for.
 func TestRecordedFormatsOfVersion3(t *testing.T) {
+	testenv.Slow(t)
 	dir, want := unpack(t, thirdRelease)
 	expectFiles(t, dir, map[string]string{
 		siteName + "/identity.json":         `"version":3,`,
@@ -77,12 +78,13 @@ func TestRecordedFormatsOfVersion3(t *testing.T) {
 // The current binary runs the release's surviving site and its witness. Each table keeps its role, also
 // at the newest cluster version. The peer is gone, so only the witness can grant the write lease.
 func TestStoredLinksAndWitness(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	dir, recorded := unpack(t, thirdRelease)
 	want := recorded.Version3
-	s, err := site.New(binary, dir, survivorName, survivorID)
+	s, err := harness.OneNode(rig.Binary(t), dir, survivorName, survivorID)
 	must(t, err)
 	defer s.Kill()
 	must(t, s.Start(ctx))
@@ -91,7 +93,7 @@ func TestStoredLinksAndWitness(t *testing.T) {
 
 	var witness harness.Process
 	defer witness.Kill()
-	addr, err := startWitness(ctx, &witness, binary, filepath.Join(dir, witnessDir), filepath.Join(dir, "witness.log"))
+	addr, err := startWitness(ctx, &witness, rig.Binary(t), filepath.Join(dir, witnessDir), filepath.Join(dir, "witness.log"))
 	must(t, err)
 	reportAsStandby(ctx, t, addr, filepath.Join(dir, witnessDir, "witness.json"))
 	must(t, readdress(ctx, s, noWitness, addr))
@@ -135,7 +137,7 @@ func reportAsStandby(ctx context.Context, t *testing.T, addr, ledgerFile string)
 }
 
 // expectWritable waits until exactly these of the survivor's tables accept writes. It changes no row.
-func expectWritable(t *testing.T, s *site.Site, writable ...string) {
+func expectWritable(t *testing.T, s *harness.Cluster, writable ...string) {
 	t.Helper()
 	for _, name := range []string{switchedTable, failedTable, standbyTable} {
 		want := client.ErrDisabled
@@ -152,7 +154,7 @@ func expectWritable(t *testing.T, s *site.Site, writable ...string) {
 	}
 }
 
-func expectEventsAndRevocation(ctx context.Context, t *testing.T, s *site.Site, want *version3) {
+func expectEventsAndRevocation(ctx context.Context, t *testing.T, s *harness.Cluster, want *version3) {
 	t.Helper()
 	var before, now struct{ Events []admin.Event }
 	must(t, errors.Join(json.Unmarshal(want.Events, &before), s.Run(ctx, &now, "events", "--since", "2016-01-01T00:00:00Z")))
@@ -171,12 +173,12 @@ func expectEventsAndRevocation(ctx context.Context, t *testing.T, s *site.Site, 
 
 // continueRowFeeds moves the stored feeds to a new broker. The consumer of the recorded records must
 // rebuild the same rows from the new ones.
-func continueRowFeeds(ctx context.Context, t *testing.T, s *site.Site, want rows) {
+func continueRowFeeds(ctx context.Context, t *testing.T, s *harness.Cluster, want rows) {
 	broker, err := embedded.Start(embedded.Options{})
 	must(t, err)
 	defer broker.Close()
 	file := filepath.Join(t.TempDir(), "feeds.yaml")
-	must(t, withRowFeeds(linksfile.New(broker.Addresses[0], s.Cluster.Entry())).Write(file))
+	must(t, withRowFeeds(linksfile.New(broker.Addresses[0], s.Entry())).Write(file))
 	must(t, s.Run(ctx, nil, "link", "apply", "-f", file))
 	for _, format := range rowFormats {
 		must(t, s.Run(ctx, nil, "link", "resync", format, "--yes"))

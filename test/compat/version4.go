@@ -22,7 +22,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
 	"github.com/pegasuskv/pegasus/internal/witness"
 )
 
@@ -73,14 +72,14 @@ type lostRanges struct {
 }
 
 // newLabelledSite is site.New for a node whose label site is its cluster's name.
-func newLabelledSite(binary, dir, name string, id int) (*site.Site, error) {
-	s, err := site.New(binary, dir, name, id)
-	s.Label = "site=" + name
+func newLabelledSite(binary, dir, name string, id int) (*harness.Cluster, error) {
+	s, err := harness.OneNode(binary, dir, name, id)
+	s.Nodes[0].Label = "site=" + name
 	return s, err
 }
 
-func controlOf(s *site.Site) *admin.HTTP {
-	return &admin.HTTP{Members: []string{s.Meta}, Timeout: testenv.Patience}
+func controlOf(s *harness.Cluster) *admin.HTTP {
+	return &admin.HTTP{Members: []string{s.Nodes[0].Meta}, Timeout: testenv.Patience}
 }
 
 func (r *recorder) playVersion4() {
@@ -94,7 +93,7 @@ func (r *recorder) playVersion4() {
 	v := &version4{}
 	r.contents.Version4 = v
 	r.do(func() error { return r.joinWitness(ca.PEM()) })
-	for _, s := range []*site.Site{paris, rome, oslo} {
+	for _, s := range []*harness.Cluster{paris, rome, oslo} {
 		defer s.Kill()
 		r.do(func() error { return s.Start(r.ctx) })
 		r.retry(s, "table", "create", sharedTable, "--partitions", fmt.Sprint(partitions))
@@ -106,10 +105,10 @@ func (r *recorder) playVersion4() {
 	r.failOver(paris, rome, oslo, v)
 	r.retry(rome, "table", "env", "set", sharedTable, "home_sites="+pairedName, "allow_site_majority=true")
 
-	for _, s := range []*site.Site{rome, oslo} {
+	for _, s := range []*harness.Cluster{rome, oslo} {
 		withCA, _ := json.Marshal(string(ca.PEM().Cert)) // a string
 		r.do(func() error {
-			return readdress(r.ctx, s, `"`+paris.Meta+`"]`, `"`+nowhere+`"],"node_ca":`+string(withCA), rome.Meta, nowhere, oslo.Meta, nowhere, r.broker, nowhere)
+			return readdress(r.ctx, s, `"`+paris.Nodes[0].Meta+`"]`, `"`+nowhere+`"],"node_ca":`+string(withCA), rome.Nodes[0].Meta, nowhere, oslo.Nodes[0].Meta, nowhere, r.broker, nowhere)
 		})
 	}
 	r.do(func() error {
@@ -120,15 +119,15 @@ func (r *recorder) playVersion4() {
 		}
 		return err
 	})
-	for _, s := range []*site.Site{rome, oslo} {
+	for _, s := range []*harness.Cluster{rome, oslo} {
 		s.Kill()
-		r.do(func() error { return os.Rename(s.DataDir, filepath.Join(r.dir, s.Name)) })
+		r.do(func() error { return os.Rename(s.Nodes[0].DataDir, filepath.Join(r.dir, s.Name)) })
 	}
 }
 
 // pair links the three sites, and gives the pair's catalog a table, a grant, a token and a revoked token.
-func (r *recorder) pair(paris, rome, oslo *site.Site) {
-	f := linksfile.New(r.broker, paris.Cluster.Entry(), rome.Cluster.Entry(), oslo.Cluster.Entry())
+func (r *recorder) pair(paris, rome, oslo *harness.Cluster) {
+	f := linksfile.New(r.broker, paris.Entry(), rome.Entry(), oslo.Entry())
 	f.Kafka.Keys = "at: third-site"
 	f.Pair(linksfile.Pair{Name: pairName, Keys: "mode: consistent, cut_every: 1s, exclude: [" + sharedTable + "]"})
 	for _, ends := range [][2]string{{writerName, pairedName}, {writerName, followerName}, {pairedName, followerName}} {
@@ -152,7 +151,7 @@ func (r *recorder) pair(paris, rome, oslo *site.Site) {
 }
 
 // failOver loses the writer while Kafka has an insert, an update and a delete that the standby has not applied.
-func (r *recorder) failOver(paris, rome, oslo *site.Site, v *version4) {
+func (r *recorder) failOver(paris, rome, oslo *harness.Cluster, v *version4) {
 	for _, key := range []string{"kept", "updated", "deleted"} {
 		r.retry(paris, "kv", "set", pairedTable, key, "s", "old")
 		r.retry(paris, "kv", "set", sharedTable, key, "s", "old")
@@ -203,7 +202,7 @@ func (r *recorder) failOver(paris, rome, oslo *site.Site, v *version4) {
 // savedBacklog is in the result of the job that saves the unapplied writes.
 const savedBacklog = "saved 3 row writes"
 
-func checkFollows(ctx context.Context, follower *site.Site) error {
+func checkFollows(ctx context.Context, follower *harness.Cluster) error {
 	k, err := controlOf(follower).Link(ctx, writerName+"-"+followerName)
 	if err == nil && k.TableRole.Follows != pairedName {
 		err = fmt.Errorf("%s does not follow %s: %+v", followerName, pairedName, k.TableRole)
@@ -215,7 +214,7 @@ func (r *recorder) await(try func(context.Context) error) {
 	r.do(func() error { return testenv.Retry(r.ctx, 2*time.Minute, try) })
 }
 
-func awaitRows(ctx context.Context, s *site.Site, name string, want rows) error {
+func awaitRows(ctx context.Context, s *harness.Cluster, name string, want rows) error {
 	return testenv.Retry(ctx, 2*time.Minute, func(ctx context.Context) error {
 		got, err := scan(ctx, s, name)
 		return cmp.Or(err, compare(got, want))
@@ -223,7 +222,7 @@ func awaitRows(ctx context.Context, s *site.Site, name string, want rows) error 
 }
 
 // mergeDamage fills mergedTable and longTable, damages one block of the first, and merges what is left.
-func (r *recorder) mergeDamage(s *site.Site, v *version4) {
+func (r *recorder) mergeDamage(s *harness.Cluster, v *version4) {
 	const damaged = "this block is damaged"
 	for name, hashKey := range map[string]string{mergedTable: "short", longTable: strings.Repeat("long", 1000)} {
 		values := make([]client.KeyValue, 100)
@@ -240,7 +239,7 @@ func (r *recorder) mergeDamage(s *site.Site, v *version4) {
 		r.retry(s, "table", "compact", name, "--wait")
 	}
 	s.Kill()
-	files, _ := filepath.Glob(filepath.Join(s.DataDir, "replicas", "*", "db-*", "*.sst")) // the pattern is valid
+	files, _ := filepath.Glob(filepath.Join(s.Nodes[0].DataDir, "replicas", "*", "db-*", "*.sst")) // the pattern is valid
 	for _, file := range files {
 		r.do(func() error {
 			data, err := os.ReadFile(file)
@@ -259,7 +258,7 @@ func (r *recorder) mergeDamage(s *site.Site, v *version4) {
 var widerKey = bytes.Repeat([]byte{'w'}, 60_000)
 
 // enlargeBlocks fills widerTable. A compaction chooses its block size from the properties of the previous files.
-func (r *recorder) enlargeBlocks(s *site.Site) {
+func (r *recorder) enlargeBlocks(s *harness.Cluster) {
 	r.retry(s, "table", "create", widerTable, "--partitions", fmt.Sprint(partitions))
 	for _, count := range []int{widerRows, 1} {
 		r.do(func() error {
@@ -275,7 +274,7 @@ func (r *recorder) enlargeBlocks(s *site.Site) {
 }
 
 // markFolders fills markedDir, emptiedDir and unclaimedDir.
-func (r *recorder) markFolders(s *site.Site, v *version4) {
+func (r *recorder) markFolders(s *harness.Cluster, v *version4) {
 	url := func(name string) string { return "file://" + filepath.Join(r.dir, name) }
 	backUp := func(table, to string) (id string) {
 		r.retry(s, "backup", "create", "--tables", table, "--to", url(to), "--wait")

@@ -21,11 +21,12 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
-	"github.com/pegasuskv/pegasus/internal/testenv/site"
+	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
 // The recording has the formats that it is there for.
 func TestRecordedFormatsOfVersion4(t *testing.T) {
+	testenv.Slow(t)
 	dir, _ := unpack(t, fourthRelease)
 	expectFiles(t, dir, map[string]string{
 		pairedName + "/identity.json":              `"version":4,`,
@@ -49,9 +50,9 @@ func TestRecordedFormatsOfVersion4(t *testing.T) {
 }
 
 // startStored starts the current binary on the recorded data directory of a site of cluster version 4.
-func startStored(t *testing.T, dir, name string, id int) *site.Site {
+func startStored(t *testing.T, dir, name string, id int) *harness.Cluster {
 	t.Helper()
-	s, err := newLabelledSite(binary, dir, name, id)
+	s, err := newLabelledSite(rig.Binary(t), dir, name, id)
 	must(t, err)
 	t.Cleanup(s.Kill)
 	must(t, s.Start(t.Context()))
@@ -60,6 +61,7 @@ func startStored(t *testing.T, dir, name string, id int) *site.Site {
 
 // The standby that took over keeps its pair with the catalog, and restores the writes that it had not applied.
 func TestStoredPair(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	dir, recorded := unpack(t, fourthRelease)
@@ -101,6 +103,7 @@ func TestStoredPair(t *testing.T) {
 
 // The third site still follows the new writer, and knows which rows its merge has lost.
 func TestStoredFollowerAndMerge(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	dir, recorded := unpack(t, fourthRelease)
@@ -129,7 +132,7 @@ func TestStoredFollowerAndMerge(t *testing.T) {
 		return nil
 	})
 	stopped := func() int {
-		files, _ := filepath.Glob(filepath.Join(s.DataDir, "replicas", "*", "STOPPED")) // the pattern is valid
+		files, _ := filepath.Glob(filepath.Join(s.Nodes[0].DataDir, "replicas", "*", "STOPPED")) // the pattern is valid
 		return len(files)
 	}
 	if stopped() != 1 {
@@ -156,7 +159,7 @@ func sameJSON(t *testing.T, a, b any) bool {
 }
 
 // expectOutput runs a command, and looks for texts in its output and its warnings.
-func expectOutput(t *testing.T, s *site.Site, args []string, texts ...string) {
+func expectOutput(t *testing.T, s *harness.Cluster, args []string, texts ...string) {
 	t.Helper()
 	out, err := s.Command(t.Context(), args...).CombinedOutput()
 	if err != nil || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(string(out), text) }) {
@@ -166,6 +169,7 @@ func expectOutput(t *testing.T, s *site.Site, args []string, texts ...string) {
 
 // The witness keeps its CA and its secret, and accepts only the nodes of the cluster that has joined.
 func TestStoredClustersOfAWitness(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	dir, _ := unpack(t, fourthRelease)
@@ -176,7 +180,7 @@ func TestStoredClustersOfAWitness(t *testing.T) {
 	must(t, err)
 	var p harness.Process
 	defer p.Kill()
-	addr, err := startWitness(ctx, &p, binary, dataDir, filepath.Join(dir, "witness.log"), "--advertise", join.Address)
+	addr, err := startWitness(ctx, &p, rig.Binary(t), dataDir, filepath.Join(dir, "witness.log"), "--advertise", join.Address)
 	must(t, err)
 	report := func(ca *pki.Authority, from admin.WitnessCluster) error {
 		issued, err := ca.Issue(pki.Request{CommonName: "node1", Client: true, Validity: time.Hour})
@@ -221,6 +225,7 @@ func openFolder(t *testing.T, dir string) *store.Store {
 
 // The copies in a folder retain its data when the originals are lost, and replace them.
 func TestStoredCopies(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	dir, want := unpack(t, fourthRelease)
@@ -251,11 +256,12 @@ func TestStoredCopies(t *testing.T) {
 }
 
 func TestStoredMarkers(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	ctx := t.Context()
 	dir, recorded := unpack(t, fourthRelease)
 	want := recorded.Version4
-	cli, err := site.New(binary, dir, "unused", siteID) // gc needs no node
+	cli, err := harness.OneNode(rig.Binary(t), dir, "unused", siteID) // gc needs no node
 	must(t, err)
 	afterGC := func(t *testing.T, name string, warnings ...string) []string {
 		expectOutput(t, cli, []string{"backup", "gc", "file://" + filepath.Join(dir, name)}, warnings...)

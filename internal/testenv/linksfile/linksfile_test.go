@@ -43,7 +43,7 @@ var withLiterals = map[string]string{
 	"internal/linker/linkplan":   "parsed, and never applied",
 	"test/topologies":            "parsed, and applied to models",
 	"cmd/internal/cli/clitest":   "applied to fake clusters",
-	"cmd/internal/cli/link":      "bad input",
+	"cmd/internal/cli":           "bad input",
 }
 
 // brokerList is in every links file, in flow or block style.
