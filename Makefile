@@ -92,8 +92,12 @@ dist: ## build archives, Debian packages, the Spark jar and checksums into dist/
 	VERSION='$(VERSION)' ARCHES='$(ARCHES)' PGO='$(PGO)' deploy/dist/build release '$(DIST)'
 
 # Tests choose their tier themselves: see docs/testing.md.
+# go test prints nothing while it compiles, so the server is built first. Fewer garbage collections save a fifth of that time.
 .PHONY: test
+test: export GOGC ?= 400
 test: ## go test ./...: unit tests, short simulations and a few scenarios with real processes; needs only Go
+	@echo "building the server"; go run -v -exec true ./cmd/pegasus 2>&1 | { n=0; while read -r line; do \
+		if [[ $$line == *' '* ]]; then echo "$$line"; elif ((++n % 50 == 0)); then echo "compiled $$n packages"; fi; done; }
 	go test $(TESTFLAGS) ./...
 	@echo "passed; make test-all runs the linters, the race detector and the tests that need more than Go"
 

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httptrace"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -169,13 +170,25 @@ func TestLostAnswer(t *testing.T) {
 
 func TestNobodyLeads(t *testing.T) {
 	m := newMember(t, refuse(503, "ERR_FORWARD_TO_OTHERS", "nobody leads"))
-	h := plane(m)
-	h.Timeout = time.Second
-	if err := RenameTableRoute.At("t").Do(context.Background(), h, Rename{Name: "u"}); err == nil || !strings.Contains(err.Error(), "the control plane has no leader") || !strings.Contains(err.Error(), m.addr()) {
+	// The call ends between two requests. The outcome of a request in flight would be unknown.
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{PutIdleConn: func(error) {
+		if len(m.seen()) == 3 {
+			cancel()
+		}
+	}})
+	err := RenameTableRoute.At("t").Do(ctx, plane(m), Rename{Name: "u"})
+	if err == nil || !strings.Contains(err.Error(), "the control plane has no leader") || !strings.Contains(err.Error(), m.addr()) {
 		t.Errorf("got %v", err)
 	}
-	if n := len(m.seen()); n < 2 {
+	if n := len(m.seen()); n != 3 {
 		t.Errorf("asked %d times, want again and again", n)
+	}
+	h := plane(m)
+	h.Timeout = 50 * time.Millisecond
+	if err := RenameTableRoute.At("t").Do(t.Context(), h, Rename{Name: "u"}); !errors.Is(err, ErrNoLeader) && !errors.Is(err, context.DeadlineExceeded) {
+		t.Errorf("after the timeout: got %v", err)
 	}
 }
 
