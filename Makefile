@@ -3,7 +3,9 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 # Without paths in what it compiles, Go's cache also serves another checkout, such as that of CI.
-export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+# Data for debuggers takes a tenth of the compiler's time, and tests and releases are linked without it.
+BUILDFLAGS := -trimpath -gcflags=all=-dwarf=false
+export GOFLAGS := $(filter-out $(BUILDFLAGS),$(shell go env GOFLAGS)) $(BUILDFLAGS)
 
 BIN       := bin/pegasus
 VERSION   := $(shell deploy/dist/version)
@@ -14,7 +16,7 @@ dist bench-headline: PGO := deploy/dist/cpu.pprof
 # The commit of AGAINST is built without it, so this one is too.
 bench: PGO = $(if $(AGAINST),off,deploy/dist/cpu.pprof)
 # Flags of `make test`. Many tests wait, so more packages run at once than there are cores; `make test-all` vets.
-TESTFLAGS ?= -p 4 -vet=off
+TESTFLAGS ?= -p 6 -vet=off
 # The commit or branch whose difference from this tree `make test-affected` tests.
 SINCE     ?= main
 # Where `make dist` writes, and for which architectures (empty: all).
@@ -93,12 +95,13 @@ dist: ## build archives, Debian packages, the Spark jar and checksums into dist/
 
 # Tests choose their tier themselves: see docs/testing.md.
 # go test prints nothing while it compiles, so the server is built first. Fewer garbage collections save a fifth of that time.
+# The tests of processes mostly wait, and so start first.
 .PHONY: test
 test: export GOGC ?= 400
 test: ## go test ./...: unit tests, short simulations and a few scenarios with real processes; needs only Go
 	@echo "building the server"; go run -v -exec true ./cmd/pegasus 2>&1 | { n=0; while read -r line; do \
 		if [[ $$line == *' '* ]]; then echo "$$line"; elif ((++n % 50 == 0)); then echo "compiled $$n packages"; fi; done; }
-	go test $(TESTFLAGS) ./...
+	go test $(TESTFLAGS) ./test/process ./...
 	@echo "passed; make test-all runs the linters, the race detector and the tests that need more than Go"
 
 .PHONY: test-all

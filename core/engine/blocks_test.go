@@ -203,6 +203,7 @@ func wantResized(t *testing.T, e *Engine, want map[string]mutation.Value) {
 
 //suite:norace
 func TestOldTablesWithLargeIndexesAreRewritten(t *testing.T) {
+	testenv.Slow(t)
 	for name, s := range longShapes {
 		for _, changed := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, ", changed since: ", changed), func(t *testing.T) {
@@ -314,6 +315,7 @@ func TestResizingEndsWhateverRowsAreLeft(t *testing.T) {
 //
 //suite:norace
 func TestChosenBlockSizeFitsTheIndex(t *testing.T) {
+	testenv.Slow(t)
 	for _, keyBytes := range []int{300, 1000, 2040, 4090, 4100, 20000, 33000, 65500, 70000, 500000} {
 		for _, c := range []struct{ valueBytes, rowsPerPrefix int }{{0, 1 << 30}, {1000, 1 << 30}, {50000, 1 << 30}, {0, 2}, {0, 5}} {
 			valueBytes, rowsPerPrefix := c.valueBytes, c.rowsPerPrefix

@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestScriptTakesEffectWholeOrNotAtAll(t *testing.T) {
@@ -57,6 +58,7 @@ func TestScriptsAreConfined(t *testing.T) {
 
 //suite:norace
 func TestScriptLimits(t *testing.T) {
+	testenv.Slow(t)
 	t.Parallel()
 	p := start(t, Options{}).dial()
 	for _, runaway := range []string{

@@ -138,7 +138,7 @@ func TestGoInstallFromGit(t *testing.T) {
 	goEnv := func(name string) string { return strings.TrimSpace(run(t, "go", "env", name)) }
 	run(t, "env", "-C", dir, "GOBIN="+dir, "GOMODCACHE="+dir+"/modules", "GOPRIVATE="+module, "GOSUMDB=off",
 		"GOPROXY=file://"+goEnv("GOMODCACHE")+"/cache/download,"+goEnv("GOPROXY"),
-		"GOFLAGS=-modcacherw -trimpath -tags=netgo,osusergo", "CC=gcc",
+		"GOFLAGS="+os.Getenv("GOFLAGS")+" -modcacherw -trimpath -tags=netgo,osusergo", "CC=gcc",
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+dir+"/origin.insteadOf", "GIT_CONFIG_VALUE_0=https://"+module,
 		"go", "install", module+"/cmd/pegasus@tested")
 	wantIn(t, run(t, dir+"/pegasus", "version"), commit[:12])

@@ -12,6 +12,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 
@@ -192,6 +193,7 @@ func depthOf(t topology) int {
 }
 
 func TestEveryTopology(t *testing.T) {
+	testenv.Slow(t)
 	before := debug.SetGCPercent(800) // little memory and much garbage
 	var files, states atomic.Int64
 	t.Cleanup(func() {

@@ -51,6 +51,7 @@ func orders(steps []string) (all [][]string) {
 
 // Each survivor must resync from the other after that has stopped applying the lost writer.
 func TestSurvivorsOfAnyReleasesReconcile(t *testing.T) {
+	testenv.Slow(t)
 	for _, second := range releases {
 		for _, third := range releases {
 			if second == silent && third == silent {

@@ -5,6 +5,8 @@ import (
 	"math/rand/v2"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // node simulates foreground work whose latency depends on the speed of background work.
@@ -176,6 +178,7 @@ func TestRecoversFromLatencyThatItDidNotCause(t *testing.T) {
 //
 //suite:norace
 func TestStallsThatItDidNotCauseStarveNoJob(t *testing.T) {
+	testenv.Slow(t)
 	const ms = time.Millisecond
 	for _, c := range []struct{ every, lasts time.Duration }{
 		{time.Second, 100 * ms}, {3 * time.Second, 30 * ms}, {3 * time.Second, 300 * ms}, {10 * time.Second, 10 * ms},
