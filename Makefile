@@ -95,13 +95,13 @@ dist: ## build archives, Debian packages, the Spark jar and checksums into dist/
 
 # Tests choose their tier themselves: see docs/testing.md.
 # go test prints nothing while it compiles, so the server is built first. Fewer garbage collections save a fifth of that time.
-# The tests of processes mostly wait, and so start first.
+# The tests in core and test wait longest, and so start first.
 .PHONY: test
 test: export GOGC ?= 400
 test: ## go test ./...: unit tests, short simulations and a few scenarios with real processes; needs only Go
 	@echo "building the server"; go run -v -exec true ./cmd/pegasus 2>&1 | { n=0; while read -r line; do \
 		if [[ $$line == *' '* ]]; then echo "$$line"; elif ((++n % 50 == 0)); then echo "compiled $$n packages"; fi; done; }
-	go test $(TESTFLAGS) ./test/process ./...
+	go test $(TESTFLAGS) ./core/... ./test/... ./...
 	@echo "passed; make test-all runs the linters, the race detector and the tests that need more than Go"
 
 .PHONY: test-all
