@@ -161,7 +161,7 @@ func sameJSON(t *testing.T, a, b any) bool {
 // expectOutput runs a command, and looks for texts in its output and its warnings.
 func expectOutput(t *testing.T, s *harness.Cluster, args []string, texts ...string) {
 	t.Helper()
-	out, err := s.Command(t.Context(), args...).CombinedOutput()
+	out, err := s.Command(t.Context(), append(args, "-o", "json")...).CombinedOutput()
 	if err != nil || slices.ContainsFunc(texts, func(text string) bool { return !strings.Contains(string(out), text) }) {
 		t.Errorf("pegasus %s: %v, want %q in:\n%s", strings.Join(args, " "), err, texts, out)
 	}
