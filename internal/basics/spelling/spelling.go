@@ -12,14 +12,16 @@ func DidYouMean(name string, candidates []string) string {
 }
 
 // Nearest returns the first candidate whose last words are name, or else the one with the fewest edits
-// from name. It returns "" when none is near enough to be what was meant.
+// from name. It ignores case, and returns "" when none is near enough to be what was meant.
 func Nearest(name string, candidates []string) string {
 	best, bestEdits := "", len(name)/3+2 // more edits than that are a different word
+	name = strings.ToLower(name)
 	for _, candidate := range candidates {
-		if strings.HasSuffix(candidate, "."+name) || strings.HasSuffix(candidate, "_"+name) {
+		lower := strings.ToLower(candidate)
+		if strings.HasSuffix(lower, "."+name) || strings.HasSuffix(lower, "_"+name) {
 			return candidate
 		}
-		if edits := Edits(name, candidate); edits < bestEdits {
+		if edits := Edits(name, lower); edits < bestEdits {
 			best, bestEdits = candidate, edits
 		}
 	}

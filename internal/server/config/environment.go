@@ -17,10 +17,13 @@ var ofKubernetes = regexp.MustCompile(`^PEGASUS_(.+_)?(IP|SERVICE_HOST|SERVICE_P
 // maxTypoEdits is the largest distance from a key at which a variable is taken for a misspelling of it.
 const maxTypoEdits = 2
 
+// protective matches the names that may be meant to turn on access control or encryption.
+var protective = regexp.MustCompile(`^(SECURITY|TLS|AUTH)(_|$)|^BACKUP_.*KEY`)
+
 // CheckEnvironment judges the variables that have our prefix but are no key of any role. Scripts and
-// other programs use the prefix too, as in PEGASUS_VERSION. So only a misspelled key is an error. A
-// name that has a key's section, or is a key without its section, gets a warning.
-func CheckEnvironment(environ []string) (warnings []string, _ error) {
+// other programs use the prefix too, as in PEGASUS_VERSION. So a name that only resembles a key gets a
+// warning. A misspelled key is an error, and for a node so is a name whose loss could leave it unprotected.
+func CheckEnvironment(environ []string, forNode bool) (warnings []string, _ error) {
 	known := []string{strings.TrimPrefix(EnvServerFile, EnvPrefix), strings.TrimPrefix(EnvClientFile, EnvPrefix)}
 	for _, field := range slices.Concat(Fields(DefaultClient()), Fields(DefaultServer())) {
 		known = append(known, strings.TrimPrefix(field.Env, EnvPrefix))
@@ -33,17 +36,33 @@ func CheckEnvironment(environ []string) (warnings []string, _ error) {
 			continue
 		}
 		name = strings.ToUpper(name)
-		near, hint := spelling.Nearest(name, known), ""
-		if near != "" {
+		near := spelling.Nearest(name, known)
+		misspelled := near != "" && spelling.Edits(name, near) <= maxTypoEdits
+		similar := slices.DeleteFunc(slices.Clone(known), func(key string) bool { return !resembles(name, key) })
+		section, _, _ := strings.Cut(name, "_")
+		if !misspelled && len(similar) > 0 {
+			near = slices.MinFunc(similar, func(a, b string) int { return spelling.Edits(name, a) - spelling.Edits(name, b) })
+		}
+		hint := ": see docs/reference/config.md"
+		if misspelled || len(similar) > 0 {
 			hint = ", did you mean " + EnvPrefix + near + "?"
 		}
-		section, _, _ := strings.Cut(name, "_")
 		switch {
-		case near != "" && spelling.Edits(name, near) <= maxTypoEdits:
+		case misspelled || forNode && protective.MatchString(name):
 			errs = append(errs, fmt.Errorf("environment: unknown key %s%s", variable, hint))
-		case slices.ContainsFunc(known, func(key string) bool { return strings.HasPrefix(key, section+"_") || strings.HasSuffix(key, "_"+name) }):
+		case len(similar) > 0 || slices.ContainsFunc(known, func(key string) bool { return strings.HasPrefix(key, section+"_") }):
 			warnings = append(warnings, fmt.Sprintf("environment: %s is no configuration key, and is ignored%s", variable, hint))
 		}
 	}
 	return warnings, errors.Join(errs...)
+}
+
+// resembles reports whether name is key, with or without its section, apart from underscores or from
+// words that one of the two has at its end.
+func resembles(name, key string) bool {
+	_, short, _ := strings.Cut(key, "_")
+	return slices.ContainsFunc([]string{key, short}, func(key string) bool {
+		return strings.ReplaceAll(name, "_", "") == strings.ReplaceAll(key, "_", "") ||
+			strings.HasPrefix(name, key+"_") || strings.HasPrefix(key, name+"_")
+	})
 }

@@ -65,7 +65,8 @@ func LoadAsWritten(cfg any, path string, flags *pflag.FlagSet) (Origins, error) 
 	if err != nil {
 		return nil, err
 	}
-	_, misspelled := CheckEnvironment(os.Environ())
+	_, forNode := cfg.(*Server)
+	_, misspelled := CheckEnvironment(os.Environ(), forNode)
 	names := errors.Join(f.checkKeys(fields), misspelled)
 	v := viper.New()
 	if err := v.MergeConfigMap(f.values); err != nil {

@@ -108,7 +108,7 @@ func (a *App) BeginWithoutClient(cmd *cobra.Command, _ []string) error {
 }
 
 func (a *App) began() {
-	warnings, _ := config.CheckEnvironment(os.Environ()) // config.Load reports the errors
+	warnings, _ := config.CheckEnvironment(os.Environ(), false) // config.Load reports the errors
 	a.Warn(warnings...)
 	a.Began = true
 }
