@@ -31,6 +31,7 @@ func checkCommands() []*Command {
 			"the condition does not hold. The conditions are:\n  " + wrapped(Conditions),
 		Example: []string{"cas alice lock me --if not_exist --ttl 10s", "cas alice stock 4 --if int_equal --operand 5", "cas alice name Al --if exist --check-sort id"},
 		flags:   checkFlags,
+		check:   func(in *input) error { return cmp.Or(errorOf(in.check()), errorOf(in.positiveTTL())) },
 		run:     checkAndSet,
 	}}
 }
@@ -81,6 +82,9 @@ func checkAndSet(ctx context.Context, env *Env, in *input) error {
 		err = ErrConditionFailed
 	} else if err != nil {
 		return err
+	}
+	if strings.Contains(shell.Quote(was.Value), `\`) {
+		env.Out.WarnChanged("-o json")
 	}
 	return cmp.Or(env.Out.Print(checkedOut{err == nil, was.Exists, was.Value}), err)
 }

@@ -52,6 +52,7 @@ type Command struct {
 	changes bool     // rows
 	silent  bool     // prints nothing when it worked
 	flags   func(*pflag.FlagSet)
+	check   func(*input) error // finds the usage errors that need no cluster; may be nil
 	run     func(ctx context.Context, env *Env, in *input) error
 }
 
@@ -86,10 +87,24 @@ func FlagError(err error) error {
 	return usagef("%s", text)
 }
 
+// Check finds the usage errors of Execute without a cluster.
+func (c *Command) Check(args []string, flags *pflag.FlagSet) error {
+	_, err := c.parse(args, flags)
+	return err
+}
+
 // Execute runs the command. flags are those that AddFlags added, parsed.
 func (c *Command) Execute(ctx context.Context, env *Env, args []string, flags *pflag.FlagSet) error {
-	if err := c.CheckArgs(args); err != nil {
+	in, err := c.parse(args, flags)
+	if err != nil {
 		return err
+	}
+	return c.run(ctx, env, in)
+}
+
+func (c *Command) parse(args []string, flags *pflag.FlagSet) (*input, error) {
+	if err := c.CheckArgs(args); err != nil {
+		return nil, err
 	}
 	in := &input{flags: flags}
 	escaped := in.flag("escaped") == "true"
@@ -98,16 +113,19 @@ func (c *Command) Execute(ctx context.Context, env *Env, args []string, flags *p
 		if escaped {
 			var err error
 			if raw, err = shell.Unescape(arg); err != nil {
-				return usagef("%v", err)
+				return nil, usagef("%v", err)
 			}
 		}
 		in.args = append(in.args, raw)
 	}
-	if err := in.checkHashKey(); err != nil {
-		return err
+	if err := in.checkHashKey(); err != nil || c.check == nil {
+		return in, err
 	}
-	return c.run(ctx, env, in)
+	return in, c.check(in)
 }
+
+// errorOf drops the result of a function that reads input.
+func errorOf[T any](_ T, err error) error { return err }
 
 // input is what a command was called with.
 type input struct {

@@ -1,6 +1,7 @@
 package kv
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -43,6 +44,7 @@ changed value causes a warning there.`,
 				"With -o json, each row is one line (JSON Lines) with its expiry, which bulkload build can load.",
 			Example: []string{"scan alice", "scan alice --start a --stop c", "scan --sort-prefix 2024- --limit 10", "scan --keys-only"},
 			flags:   scanFlags,
+			check:   func(in *input) error { return cmp.Or(errorOf(in.scanOf()), errorOf(in.limit())) },
 			run:     scan,
 		},
 		{
@@ -51,6 +53,7 @@ changed value causes a warning there.`,
 count it.`,
 			Example: []string{"count alice", "count --hash-prefix al"},
 			flags:   rangeFlags,
+			check:   func(in *input) error { return errorOf(in.scanOf()) },
 			run:     count,
 		},
 	}
@@ -205,6 +208,14 @@ func (in *input) filters(s *selection) error {
 	return nil
 }
 
+func (in *input) limit() (int64, error) {
+	limit, err := in.flags.GetInt64("limit")
+	if limit < 0 {
+		return 0, usagef("--limit %d is negative", limit)
+	}
+	return limit, err
+}
+
 func scan(ctx context.Context, env *Env, in *input) error {
 	s, err := in.scanOf()
 	if err != nil {
@@ -212,12 +223,9 @@ func scan(ctx context.Context, env *Env, in *input) error {
 	}
 	s.NoValues = in.flag("keys-only") == "true"
 	s.WithTTL = !s.NoValues && env.Out.Form != render.FormTable
-	limit, err := in.flags.GetInt64("limit")
+	limit, err := in.limit()
 	if err != nil {
 		return err
-	}
-	if limit < 0 {
-		return usagef("--limit %d is negative", limit)
 	}
 	if limit > 0 && limit < 1000 {
 		s.BatchRows = int(limit)

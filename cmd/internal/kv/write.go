@@ -25,12 +25,14 @@ func writeCommands() []*Command {
 				ttlFlag(f)
 				f.String("file", "", "read the value from this file; - is standard input")
 			},
-			run: set,
+			check: checkSet,
+			run:   set,
 		},
 		{
 			Name: "mset", Args: "HASH SORT VALUE [SORT VALUE]...", Short: "Write several rows of a hash key atomically", min: 3, max: -1, changes: true, silent: true,
 			Example: []string{"mset alice name Alice city Fes"},
 			flags:   ttlFlag,
+			check:   checkMultiSet,
 			run:     multiSet,
 		},
 		{
@@ -39,6 +41,7 @@ func writeCommands() []*Command {
 				"It works in batches and is not atomic: rows written meanwhile may or may not be deleted.",
 			Example: []string{"del alice session", "del alice name city --dry-run", "del alice --all"},
 			flags:   func(f *pflag.FlagSet) { f.Bool("all", false, "delete all rows of the hash key") },
+			check:   checkDel,
 			run:     del,
 		},
 		{
@@ -49,9 +52,17 @@ func writeCommands() []*Command {
 			flags: func(f *pflag.FlagSet) {
 				f.Duration("ttl", 0, "new time to live; 0s keeps the current one, and a negative value removes the expiry")
 			},
-			run: incr,
+			check: func(in *input) error { return cmp.Or(errorOf(in.ttl()), errorOf(in.increment())) },
+			run:   incr,
 		},
 	}
+}
+
+func checkSet(in *input) error {
+	if (len(in.args) == 3) == (in.flag("file") != "") {
+		return usagef("set needs HASH SORT and either VALUE or --file FILE")
+	}
+	return errorOf(in.positiveTTL())
 }
 
 func set(ctx context.Context, env *Env, in *input) error {
@@ -75,9 +86,6 @@ func set(ctx context.Context, env *Env, in *input) error {
 // value is what set writes: its last argument, or what a file holds.
 func (in *input) value(env *Env) ([]byte, error) {
 	name := in.flag("file")
-	if (len(in.args) == 3) == (name != "") {
-		return nil, usagef("set needs HASH SORT and either VALUE or --file FILE")
-	}
 	if name == "" {
 		return in.args[2], nil
 	}
@@ -109,15 +117,19 @@ func readValue(from io.Reader) ([]byte, error) {
 	return value, nil
 }
 
+func checkMultiSet(in *input) error {
+	if pairs := in.args[1:]; len(pairs)%2 != 0 {
+		return usagef("mset needs a value for each sort key, but %q has none", pairs[len(pairs)-1])
+	}
+	return errorOf(in.positiveTTL())
+}
+
 func multiSet(ctx context.Context, env *Env, in *input) error {
 	ttl, err := in.positiveTTL()
 	if err != nil {
 		return err
 	}
 	hash, pairs := in.args[0], in.args[1:]
-	if len(pairs)%2 != 0 {
-		return usagef("mset needs a value for each sort key, but %q has none", pairs[len(pairs)-1])
-	}
 	var rows []client.KeyValue
 	var sorts [][]byte
 	for i := 0; i < len(pairs); i += 2 {
@@ -137,12 +149,17 @@ func multiSet(ctx context.Context, env *Env, in *input) error {
 	return env.Table.MultiSet(ctx, hash, rows, client.WithTTL(ttl))
 }
 
+func checkDel(in *input) error {
+	if (in.flag("all") == "true") == (len(in.args) > 1) {
+		return usagef("del needs HASH and either SORT... or --all")
+	}
+	return nil
+}
+
 func del(ctx context.Context, env *Env, in *input) error {
 	hash, sorts := in.args[0], in.args[1:]
 	all := in.flag("all") == "true"
 	switch {
-	case all == (len(sorts) > 0):
-		return usagef("del needs HASH and either SORT... or --all")
 	case in.dryRun() && len(sorts) != 1 && len(hash) == 0:
 		return needHashKey(hash)
 	case in.dryRun():
@@ -166,16 +183,25 @@ func del(ctx context.Context, env *Env, in *input) error {
 	return env.Table.MultiDelete(ctx, hash, sorts)
 }
 
+func (in *input) increment() (int64, error) {
+	if len(in.args) < 3 {
+		return 1, nil
+	}
+	by, err := strconv.ParseInt(string(in.args[2]), 10, 64)
+	if err != nil {
+		return 0, usagef("%q is not a 64-bit integer", in.args[2])
+	}
+	return by, nil
+}
+
 func incr(ctx context.Context, env *Env, in *input) error {
 	ttl, err := in.ttl()
 	if err != nil {
 		return err
 	}
-	by := int64(1)
-	if len(in.args) == 3 {
-		if by, err = strconv.ParseInt(string(in.args[2]), 10, 64); err != nil {
-			return usagef("%q is not a 64-bit integer", in.args[2])
-		}
+	by, err := in.increment()
+	if err != nil {
+		return err
 	}
 	if in.dryRun() {
 		put := client.PutRow(in.args[1], nil, client.WithTTL(max(ttl, 0)))

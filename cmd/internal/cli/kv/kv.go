@@ -44,6 +44,9 @@ func newKVVerb(a *app.App, command *kv.Command) *cobra.Command {
 			return nil
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := command.Check(args[1:], cmd.Flags()); err != nil {
+				return app.Usagef("%w", err)
+			}
 			return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 				store, err := c.Open(ctx, args[0])
 				if err != nil {
