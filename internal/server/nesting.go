@@ -26,6 +26,17 @@ func CheckNesting(cfg config.Server) error {
 	if _, err := os.Stat(filepath.Join(cfg.Node.DataDir, identityFile)); !errors.Is(err, fs.ErrNotExist) {
 		return nil // opening it reports other errors
 	}
+	if nested := Nesting(cfg); nested != "" {
+		return fmt.Errorf("%s, and this node would start empty: to run that node, set its directory in the configuration; "+
+			"for a new node, choose a separate directory, or move the old one away", nested)
+	}
+	return nil
+}
+
+// Nesting describes how a directory of a node contains, or lies inside, one of another node. It returns ""
+// if none does.
+func Nesting(cfg config.Server) string {
+	own := localpath.Resolve(cfg.Node.DataDir)
 	var disks []string // a node that has lost node.data_dir finds its own markers in these
 	for _, dir := range cfg.Node.DataDirs {
 		if filepath.Clean(dir) != filepath.Clean(cfg.Node.DataDir) {
@@ -33,18 +44,19 @@ func CheckNesting(cfg config.Server) error {
 		}
 	}
 	ofAnother := func(dir string) bool {
-		return hasIdentity(dir) || isFile(filepath.Join(dir, diskMarker)) && !slices.Contains(disks, localpath.Resolve(dir))
+		if hasIdentity(dir) {
+			return localpath.Resolve(dir) != own
+		}
+		return isFile(filepath.Join(dir, diskMarker)) && !slices.Contains(disks, localpath.Resolve(dir))
 	}
 	key := "node.data_dir"
 	for _, dir := range append([]string{cfg.Node.DataDir}, cfg.Node.DataDirs...) {
 		if nested := localpath.Nested(dir, ofAnother); nested != "" {
-			return fmt.Errorf("%s: %s %s, the data directory of another node, and this node would start empty: "+
-				"to run that node, set its directory in the configuration; for a new node, choose a separate directory, "+
-				"or move the old one away", key, dir, nested)
+			return fmt.Sprintf("%s: %s %s, the data directory of another node", key, dir, nested)
 		}
 		key = "node.data_dirs"
 	}
-	return nil
+	return ""
 }
 
 // hasIdentity reports whether dir is a node's node.data_dir. Other programs have an identity.json

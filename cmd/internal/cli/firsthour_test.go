@@ -68,6 +68,7 @@ func TestChangedOutputInAPipeIsReportedOnce(t *testing.T) {
 		{"shell users", "get k dir\nget k lines\n", `C:\\temp`, "--raw"},
 		{"mget users k json name", "", `"{\"a\":1}"`, "-o json"},
 		{"mget users k name", "", "Zoë", ""},
+		{"cas users k dir new --if exist", "", `C:\\temp`, "-o json"},
 		{"scan users k", "", `C:\\temp`, "-o json"},
 		{"scan users k --keys-only", "", "k  dir", ""},
 		{"scan users k -o json", "", `C:\\temp`, ""},
@@ -120,6 +121,7 @@ meta: {replicas: 1, members: [{id: 1, client: "127.0.0.1:34601", peer: "127.0.0.
 func TestTildeIsTheHomeDirectory(t *testing.T) {
 	home := newHome(t)
 	putFile(t, home+"/node.yaml", oneNode+"node: {id: 1, data_dir: ~/data}\nsecurity: {secret_files: [~/links]}\n")
+	mustSay(t, "security init secure --install-dir ~/etc", app.ExitUsage, "want an absolute path") // of other machines
 	mustSay(t, "config lint ~/node.yaml", app.ExitOK, "no problems")
 	mustSay(t, "config print --config=~/node.yaml", app.ExitOK, home+"/data")
 	mustSay(t, "witness --dry-run --listen "+testenv.FreeAddr(t)+" --data-dir=~/witness", app.ExitOK, home+"/witness")
@@ -153,6 +155,9 @@ func TestEveryPathFlagExpandsTilde(t *testing.T) {
 			if !isPath.MatchString(f.Name) || !strings.HasPrefix(f.Value.Type(), "string") || cmd.Parent().Name() == "kv" {
 				return // kv expands --file itself, also in its shell
 			}
+			if f.Name == "install-dir" { // a path on other machines
+				return
+			}
 			tried++
 			testenv.Must(t, cmd.Flags().Set(f.Name, "~/x"))
 			_ = cmd.ValidateArgs(nil) // the arguments are missing
@@ -185,6 +190,7 @@ func TestMistypedEnvGetsASuggestion(t *testing.T) {
 	pegasus("table create t -p 2 --env default_tll=5", app.ExitPrecondition, meant)
 	pegasus("table create t -p 2 --env default_ttl=5", app.ExitOK, "")
 	pegasus("table env set t ttl=5", app.ExitPrecondition, meant)
+	pegasus("table env set t DEFAULT_TTL=5", app.ExitPrecondition, meant)
 	pegasus("table env get t default-ttl", app.ExitFailed, meant)
 	pegasus("table env unset t defaultttl", app.ExitOK, meant)
 	if said := pegasus("table env unset t default_ttl replica.write_throttling", app.ExitOK, ""); strings.Contains(said, "warning") {
@@ -227,5 +233,18 @@ func TestDevNodeInsideAnotherCreatesNothing(t *testing.T) {
 	mustSay(t, line, app.ExitFailed, "is inside")
 	if _, err := os.Stat("pegasus-data"); err == nil {
 		t.Error("the directory was created")
+	}
+}
+
+func TestDoctorWarnsOfAnExistingNodeAroundAnother(t *testing.T) {
+	newHome(t)
+	const identity = `{"version":1,"cluster":"dev","node":1,"incarnation":"x"}`
+	putFile(t, "pegasus-data/identity.json", identity)
+	warns := func() bool { return strings.Contains(clitest.Run(t, nil, "", "doctor --dev").Stdout, "contains /") }
+	if warns() {
+		t.Error("doctor takes the node's own directory for that of another")
+	}
+	if putFile(t, "pegasus-data/node1/identity.json", identity); !warns() {
+		t.Error("doctor does not mention the other node")
 	}
 }

@@ -19,6 +19,9 @@ func isPath(placeholder string) bool {
 // pathFlags take a path, although their help has no such name for it.
 var pathFlags = []string{"scratch", "witness"}
 
+// remotePathFlag takes a path on other machines, which have other home directories.
+const remotePathFlag = "install-dir"
+
 // expandPaths replaces a leading ~ in the flags and arguments that are paths. Shells leave it in
 // --flag=~/path and in quotes.
 func expandPaths(cmd *cobra.Command) {
@@ -31,7 +34,7 @@ func expandPaths(cmd *cobra.Command) {
 			}
 		}
 		cmd.Flags().Visit(func(f *pflag.Flag) {
-			if name, _ := pflag.UnquoteUsage(f); isPath(name) || slices.Contains(pathFlags, f.Name) {
+			if name, _ := pflag.UnquoteUsage(f); isPath(name) && f.Name != remotePathFlag || slices.Contains(pathFlags, f.Name) {
 				err = errors.Join(err, expandFlag(f.Value))
 			}
 		})

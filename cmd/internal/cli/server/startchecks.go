@@ -26,6 +26,12 @@ func startChecks(cfg config.Server) (checks []doctor.Check) {
 	}
 	if cfg.Node.DataDir != "" {
 		add("identity", "the data directory is new, or belongs to this node", server.CheckDataDir)
+		if nested := server.Nesting(cfg); nested != "" && server.CheckNesting(cfg) == nil { // it was created by an earlier release
+			checks = append(checks, func(context.Context) doctor.Finding {
+				return doctor.Finding{Check: "nested directories", Verdict: doctor.Warn, Found: nested,
+					Advice: "if tables are missing, that directory may have them: stop the node, and set node.data_dir to it"}
+			})
+		}
 	}
 	if cfg.Backup.KeyFile != "" || len(cfg.Backup.DecryptionKeyFiles) > 0 || cfg.Security.KerberosKeytabFile != "" || cfg.TLS.Enabled() {
 		add("key files", "the node can use them", server.CheckKeys)
