@@ -45,7 +45,7 @@ func (l *leading) planSplit(t *metaapi.Table, count int32, by string) (admin.Spl
 		return plan, failed(wire.ErrInvalidParameters, "table %q already has %s", t.Name, units.Plural(now, "partition"))
 	case count < now:
 		return plan, failed(wire.ErrInvalidParameters,
-			"table %q has %d partitions, and partitions cannot be merged: restore a backup into a table with %d", t.Name, now, count)
+			"table %q has %d partitions, and partitions cannot be merged: restore a backup into a table with fewer", t.Name, now)
 	case count > l.opts.MaxPartitions:
 		return plan, failed(wire.ErrInvalidParameters, "partition count %d: a table can have at most %d", count, l.opts.MaxPartitions)
 	case count%now != 0 || bits.OnesCount32(uint32(count/now)) != 1:
