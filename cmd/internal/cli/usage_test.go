@@ -91,7 +91,7 @@ func TestInvalidValuesExitWith2(t *testing.T) {
 func TestUsageErrorsOnRowsNeedNoCluster(t *testing.T) {
 	for _, line := range []string{
 		"set t a b v --ttl -1s", "set t a b", "mset t a b v c", "del t a", "del t a b --all", "incr t a b x", "incr t a b --ttl 1ms",
-		"cas t a b v", "cas t a b v --if bogus", "scan t --limit -1", "scan t --start a", "count t a --hash-prefix a", `get t a \x -e`,
+		"mset t ∅ b v", "del t ∅ --all", "cas t ∅ b v --if exist", "cas t a b v", "cas t a b v --if bogus", "scan t --limit -1", "scan t --start a", "count t a --hash-prefix a", `get t a \x -e`,
 	} {
 		if got := clitest.Run(t, nil, "", "kv "+line); got.Code != app.ExitUsage {
 			t.Errorf("%s: exit status %d, want 2: %s", line, got.Code, got.Stderr)

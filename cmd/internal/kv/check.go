@@ -31,8 +31,10 @@ func checkCommands() []*Command {
 			"the condition does not hold. The conditions are:\n  " + wrapped(Conditions),
 		Example: []string{"cas alice lock me --if not_exist --ttl 10s", "cas alice stock 4 --if int_equal --operand 5", "cas alice name Al --if exist --check-sort id"},
 		flags:   checkFlags,
-		check:   func(in *input) error { return cmp.Or(errorOf(in.check()), errorOf(in.positiveTTL())) },
-		run:     checkAndSet,
+		check: func(in *input) error {
+			return cmp.Or(needHashKey(in.args[0]), errorOf(in.check()), errorOf(in.positiveTTL()))
+		},
+		run: checkAndSet,
 	}}
 }
 
@@ -72,7 +74,7 @@ func checkAndSet(ctx context.Context, env *Env, in *input) error {
 	}
 	if in.dryRun() {
 		hash, put := in.args[0], client.PutRow(in.args[1], in.args[2], client.WithTTL(ttl))
-		if err := cmp.Or(needHashKey(hash), env.checkWrite(ctx, hash, put), checkCondition(ctx, env.Table, hash, check)); err != nil {
+		if err := cmp.Or(env.checkWrite(ctx, hash, put), checkCondition(ctx, env.Table, hash, check)); err != nil {
 			return err
 		}
 		return wouldDo(env, "set, if "+in.flag("if")+",", in.args[0], in.args[1])

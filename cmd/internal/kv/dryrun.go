@@ -98,7 +98,7 @@ func checkCondition(ctx context.Context, t *client.Table, hash []byte, c client.
 // needHashKey is the SDK's check of writes to several rows, and of conditional ones.
 func needHashKey(hash []byte) error {
 	if len(hash) == 0 {
-		return fmt.Errorf("%w: the hash key is empty", client.ErrInvalid)
+		return usagef("the hash key is empty: this command needs one")
 	}
 	return nil
 }

@@ -121,7 +121,7 @@ func checkMultiSet(in *input) error {
 	if pairs := in.args[1:]; len(pairs)%2 != 0 {
 		return usagef("mset needs a value for each sort key, but %q has none", pairs[len(pairs)-1])
 	}
-	return errorOf(in.positiveTTL())
+	return cmp.Or(needHashKey(in.args[0]), errorOf(in.positiveTTL()))
 }
 
 func multiSet(ctx context.Context, env *Env, in *input) error {
@@ -141,7 +141,7 @@ func multiSet(ctx context.Context, env *Env, in *input) error {
 		for _, row := range rows {
 			puts = append(puts, client.PutRow(row.SortKey, row.Value, client.WithTTL(ttl)))
 		}
-		if err := cmp.Or(needHashKey(hash), env.checkWrite(ctx, hash, puts...)); err != nil {
+		if err := env.checkWrite(ctx, hash, puts...); err != nil {
 			return err
 		}
 		return wouldDo(env, "set", hash, sorts...)
@@ -153,6 +153,9 @@ func checkDel(in *input) error {
 	if (in.flag("all") == "true") == (len(in.args) > 1) {
 		return usagef("del needs HASH and either SORT... or --all")
 	}
+	if len(in.args) != 2 { // several rows
+		return needHashKey(in.args[0])
+	}
 	return nil
 }
 
@@ -160,8 +163,6 @@ func del(ctx context.Context, env *Env, in *input) error {
 	hash, sorts := in.args[0], in.args[1:]
 	all := in.flag("all") == "true"
 	switch {
-	case in.dryRun() && len(sorts) != 1 && len(hash) == 0:
-		return needHashKey(hash)
 	case in.dryRun():
 		if err := env.checkWrite(ctx, hash); err != nil {
 			return err
