@@ -22,7 +22,7 @@ default.
 
 - An unknown key in the file is an error. So is a variable that is within two characters of a key's,
   such as PEGASUS_NODE_DATADIR. A node also refuses an unknown variable that may be meant to protect
-  it: one that begins with PEGASUS_SECURITY, PEGASUS_TLS or PEGASUS_AUTH, or names a backup key. Other
+  it: one whose name mentions security, TLS, SSL, authentication, encryption or a backup key. Other
   variables that start with PEGASUS_ are ignored, with a warning if they resemble a key.
 - In the path of a file or directory, a leading ~/ or a lone "~" is the home directory of the user who
   runs the process. The exception is a path that exists as written, in a folder that is named ~.

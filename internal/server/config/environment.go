@@ -18,7 +18,7 @@ var ofKubernetes = regexp.MustCompile(`^PEGASUS_(.+_)?(IP|SERVICE_HOST|SERVICE_P
 const maxTypoEdits = 2
 
 // protective matches the names that may be meant to turn on access control or encryption.
-var protective = regexp.MustCompile(`^(SECURITY|TLS|AUTH)(_|$)|^BACKUP_.*KEY`)
+var protective = regexp.MustCompile(`SECUR|TLS|SSL|AUTH(_|$|N|Z|ENT|ORI)|ENCRYPT|^BACKUP_.*KEY`)
 
 // CheckEnvironment judges the variables that have our prefix but are no key of any role. Scripts and
 // other programs use the prefix too, as in PEGASUS_VERSION. So a name that only resembles a key gets a
@@ -48,10 +48,13 @@ func CheckEnvironment(environ []string, forNode bool) (warnings []string, _ erro
 			hint = ", did you mean " + EnvPrefix + near + "?"
 		}
 		switch {
-		case misspelled || forNode && protective.MatchString(name):
+		case misspelled:
 			errs = append(errs, fmt.Errorf("environment: unknown key %s%s", variable, hint))
+		case forNode && protective.MatchString(name):
+			errs = append(errs, fmt.Errorf("environment: unknown key %s, which would not protect this node: "+
+				"unset the variable, and set the keys of security, tls or backup in docs/reference/config.md", variable))
 		case len(similar) > 0 || slices.ContainsFunc(known, func(key string) bool { return strings.HasPrefix(key, section+"_") }):
-			warnings = append(warnings, fmt.Sprintf("environment: %s is no configuration key, and is ignored%s", variable, hint))
+			warnings = append(warnings, fmt.Sprintf("environment: %s is no configuration key, and has no effect%s", variable, hint))
 		}
 	}
 	return warnings, errors.Join(errs...)

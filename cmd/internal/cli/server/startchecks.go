@@ -29,7 +29,7 @@ func startChecks(cfg config.Server) (checks []doctor.Check) {
 		if nested := server.Nesting(cfg); nested != "" && server.CheckNesting(cfg) == nil { // it was created by an earlier release
 			checks = append(checks, func(context.Context) doctor.Finding {
 				return doctor.Finding{Check: "nested directories", Verdict: doctor.Warn, Found: nested,
-					Advice: "if tables are missing, that directory may have them: stop the node, and set node.data_dir to it"}
+					Advice: "if tables are missing, the other node may have them: stop this node, and configure the directories of the other"}
 			})
 		}
 	}
