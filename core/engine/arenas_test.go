@@ -13,6 +13,8 @@ import (
 )
 
 // TestMemtablesCostWhatIsUsedOfThem: also when arenas were freed before, which is when glibc would start to keep them.
+//
+//suite:norace
 func TestMemtablesCostWhatIsUsedOfThem(t *testing.T) {
 	if os.Getenv("MALLOC_MMAP_THRESHOLD_") != "" {
 		t.Fatal("unset MALLOC_MMAP_THRESHOLD_: this test is about the threshold that the engine sets")

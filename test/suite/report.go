@@ -70,7 +70,7 @@ func judge(j job, events []byte, exit error) outcome {
 	for _, name := range j.tests {
 		if _, ok := o.passed[name]; !ok {
 			o.failed = append(o.failed, fmt.Sprintf("%s -run '^%s$'", command, name))
-			o.printed += outputOf(name, printed)
+			o.printed += cmp.Or(outputOf(name, printed), name+" did not run: look for a build constraint, or an exit in TestMain\n")
 		}
 		if skipped[name] {
 			o.printed += name + " was skipped, in whole or in part, which fails make test-all\n"

@@ -74,7 +74,7 @@ func TestOneFailureCountsOnce(t *testing.T) {
 		"cut short":      {cutShort, 1, "timed out after 1s"},
 		"skipped":        {skipped, 0, "ldb is not installed"},
 		"partly skipped": {partlySkipped, 0, "ldb is not installed"},
-		"never started":  {"", 0, "FAIL  ./a"},
+		"never started":  {"", 0, "TestOther did not run"},
 	} {
 		out, err := replay(good+c.events, c.status)
 		for _, want := range []string{c.want, "failed:\n  go test -race ./a -run '^TestOther$'\n\n1 passed, 1 failed"} {
