@@ -65,6 +65,9 @@ func Build(ctx context.Context, dir string, flags ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "go", args...)
 	cmd.Env = environment
 	_, err := Output(cmd)
+	if err == nil { // tests would wait minutes for a binary that cannot start
+		_, err = Output(exec.CommandContext(ctx, binary, "--help"))
+	}
 	return binary, err
 }
 
