@@ -85,9 +85,7 @@ func checkAndSet(ctx context.Context, env *Env, in *input) error {
 	} else if err != nil {
 		return err
 	}
-	if strings.Contains(shell.Quote(was.Value), `\`) {
-		env.Out.WarnChanged("-o json")
-	}
+	env.Out.WarnIfEscaped(shell.Quote(was.Value))
 	return cmp.Or(env.Out.Print(checkedOut{err == nil, was.Exists, was.Value}), err)
 }
 

@@ -106,9 +106,7 @@ func multiGet(ctx context.Context, env *Env, in *input) error {
 	out := rowsOut{}
 	for _, row := range rows {
 		out = append(out, newRowOut(client.Row{HashKey: in.args[0], SortKey: row.SortKey, Value: row.Value}, false))
-		if strings.Contains(out[len(out)-1].line(), `\`) {
-			env.Out.WarnChanged("-o json")
-		}
+		env.Out.WarnIfEscaped(out[len(out)-1].line())
 	}
 	return env.Out.Print(out)
 }

@@ -53,11 +53,16 @@ func (p Printer) WarnChanged(flag string) {
 	}
 }
 
-// RowLine is Line for a row, whose text has escapes if it has a backslash.
-func (p Printer) RowLine(row any, text string) error {
+// WarnIfEscaped is WarnChanged for quoted keys and values, whose text has escapes if it has a backslash.
+func (p Printer) WarnIfEscaped(text string) {
 	if strings.Contains(text, `\`) {
 		p.WarnChanged("-o json")
 	}
+}
+
+// RowLine is Line for a row.
+func (p Printer) RowLine(row any, text string) error {
+	p.WarnIfEscaped(text)
 	return p.Line(row, text)
 }
 
