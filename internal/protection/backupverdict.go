@@ -187,7 +187,7 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 		due, overdue := (&job.Schedule{Cron: p.Cron, DoneUnix: p.DoneUnix}).Due(v.facts.now.Add(-startsWithin))
 		switch {
 		case d.foreign:
-			v.complain(backupFailed, v.facts.moveCommand(p, plans), "schedule %s cannot write to %s, which belongs to another cluster", p.Name, d.URL)
+			v.complain(backupFailed, v.facts.moveCommand(p, plans), writesToForeign, p.Name, d.URL)
 		case p.Paused != "":
 			v.complain(schedulePaused, v.facts.command("backup", "schedule", "resume", p.Name),
 				"schedule %s is paused: %s; its backups and the log after them do not expire meanwhile", p.Name, p.Paused)
@@ -217,7 +217,7 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 			v.complain(noClusterRestore, v.facts.command("backup", "verify", d.URL, "latest"), "it can be restored from %s only by itself: %v", d.URL, d.unlisted)
 		}
 		if why := p.retention.Failure; why != "" {
-			v.complain(retentionFailed, "", "schedule %s frees no space in %s: %s; remove the cause, and its next run tries again", p.Name, d.URL, why)
+			v.complain(retentionFailed, "", scheduleFreesNothing, p.Name, d.URL, why)
 		}
 	}
 	return scheduled

@@ -36,6 +36,13 @@ var (
 	siteNotSurvived   = kind{admin.ProblemSites, admin.SeverityAtRisk}
 )
 
+// Texts of findings that a table or a folder can have.
+const (
+	writesToForeign      = "schedule %s cannot write to %s, which belongs to another cluster"
+	scheduleFreesNothing = "schedule %s frees no space in %s: %s; remove the cause, and its next run tries again"
+	mirrorFreesNothing   = "the mirror frees no space in %s: %s; remove the cause, and it tries again within a minute"
+)
+
 // add records a finding about the table, and the Problem that programs of earlier releases read.
 func (v *verdict) add(k kind, p admin.Problem) {
 	v.Problems = append(v.Problems, p)

@@ -120,7 +120,7 @@ func (v *verdict) judgeMirror(d *folder) {
 		})
 	}
 	if why := mirror.RetentionFailure(d.mirror.Job); why != "" {
-		v.complain(retentionFailed, "", "the mirror frees no space in %s: %s; remove the cause, and it tries again within a minute", d.URL, why)
+		v.complain(retentionFailed, "", mirrorFreesNothing, d.URL, why)
 	}
 	v.countPlan(d, &r, v.facts.archiveIn(origin, v.TableID) != nil)
 	if d.State == admin.FolderOK {

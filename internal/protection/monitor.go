@@ -210,7 +210,7 @@ func (f *facts) report() admin.Protection {
 	}
 	for i := range f.folders {
 		d := &f.folders[i]
-		d.Findings = f.findingsOf(d)
+		d.Findings = f.judgeFolder(d, plans)
 		p.Folders = append(p.Folders, d.BackupFolder)
 	}
 	return p

@@ -342,31 +342,6 @@ func remedyOf(folder string, table int32, gap *retention.Gap, repair string) (wh
 	return describeGap(folder, gap) + "; another folder has some or all of those times, so copy them. To accept the loss instead, run " + accept, repair
 }
 
-// findingsOf reports the gaps of a folder's dropped tables, unless a live table's status has a gap there.
-func (f *facts) findingsOf(d *folder) []admin.Finding {
-	ws := d.windows
-	if _, isPromised := ws.promises[retention.AllTables]; !isPromised {
-		return nil
-	}
-	for table := range ws.promises {
-		if table != retention.AllTables && ws.byID[table].Broken() != nil {
-			return nil
-		}
-	}
-	found := admin.Finding{Code: notRestorable.code, Severity: notRestorable.severity, Subject: "folder " + d.URL}
-	switch gap := ws.byID[retention.AllTables].Broken(); {
-	case ws.unknown != nil && len(d.byID) == 0:
-		found.What = fmt.Sprintf("it is unknown what %s can restore: %v", d.URL, ws.unknown)
-	case ws.unknown == nil && gap != nil && d.mirror != nil && d.mirror.copying():
-		found.What, found.Fix = "the mirror is still copying, and "+describeGap(d.URL, gap), f.command("job", "watch", d.mirror.ID)
-	case ws.unknown == nil && gap != nil:
-		found.What, found.Fix = remedyOf(d.URL, retention.AllTables, gap, f.copyBack(d, retention.AllTables, gap))
-	default:
-		return nil
-	}
-	return []admin.Finding{found}
-}
-
 // wholeSecond rounds the start of a range up if that fits, because people see, and then type, whole seconds.
 func wholeSecond(from, to time.Time) time.Time {
 	if whole := from.Add(time.Second - 1).Truncate(time.Second); !whole.After(to) {

@@ -142,6 +142,29 @@ func TestStatusShowsThatTheOnlyDroppedTableHasLostItsBackups(t *testing.T) {
 }
 
 //suite:norace
+func TestStatusShowsThatTheFolderOfADroppedTableIsGone(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	a := newArchived(t)
+	a.ok("backup schedule set s --tables t --keep-for 1h --to "+a.url+never, "")
+	a.awaitRemedy(a.url, "")
+	a.ok("table drop t --yes", "")
+	a.awaitRemedy(a.url, "")
+	testenv.Must(t, os.Rename(a.dir, filepath.Join(t.TempDir(), "away")))
+	testenv.Eventually(t, "the folder is missing", func(ctx context.Context) error {
+		if p, err := a.look.Protection(ctx); err != nil || p.Folders[0].State != admin.FolderMissing {
+			return fmt.Errorf("%+v: %v", p.Folders, err)
+		}
+		return nil
+	})
+	for _, command := range []string{"backup status", "status", "cluster protection"} {
+		a.pegasus(command, app.ExitUnhealthy, "backups of dropped tables")
+	}
+	a.ok("backup schedule rm s", "")
+	a.ok("backup status", "")
+}
+
+//suite:norace
 func TestAnOlderBackupDoesNotHideTheLossOfAnArchivesFirst(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
