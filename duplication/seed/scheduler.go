@@ -51,7 +51,7 @@ type Scheduler struct {
 
 	mu      sync.Mutex // guards what follows, and the fields of tasks
 	tasks   map[taskKey]*task
-	digests map[taskKey]*atomic.Pointer[export.Digests] // Options.Shared, by holderOf
+	digests map[taskKey]*atomic.Pointer[export.Digests] // Options.Shared of the running syncs, by holderOf
 }
 
 type taskKey struct {
@@ -121,15 +121,15 @@ func (s *Scheduler) schedule(ctx context.Context, run syncFunc) {
 	var running sync.WaitGroup
 	freed := s.Appliers.SeedsDue() // also when a sync has ended, so that the next need not wait
 	wake.Signal(freed)
-	wake.Every(ctx, scheduleEvery, freed, func() { s.step(ctx, run, &running, freed) })
+	wake.Every(ctx, scheduleEvery, freed, func() { s.step(ctx, s.Appliers.Status(), run, &running, freed) })
 	running.Wait()
 }
 
 // step stops the syncs that no applier needs any more, and starts the ones that are due.
-func (s *Scheduler) step(ctx context.Context, run syncFunc, running *sync.WaitGroup, freed chan<- struct{}) {
+func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run syncFunc, running *sync.WaitGroup, freed chan<- struct{}) {
 	now := time.Now()
 	wanted, starting := map[taskKey]applier.JobStatus{}, map[taskKey]bool{}
-	for _, j := range s.Appliers.Status() {
+	for _, j := range jobs {
 		switch k := (taskKey{j.Table, j.Link, j.Job.Source.Partition}); {
 		case j.Status.WantsSeed(now):
 			wanted[k] = j
@@ -166,23 +166,35 @@ func (s *Scheduler) step(ctx context.Context, run syncFunc, running *sync.WaitGr
 			delete(s.tasks, k)
 		}
 	}
+	// A holder is finished before the next one begins, so that few holders' digests take memory.
+	var first, others []*task // in random order, so that no table waits for all of another
 	for k, j := range wanted {
 		t := s.tasks[k]
 		if t == nil {
 			t = &task{number: j.Seed}
 			s.tasks[k] = t
 		}
-		holder := holderOf(&j)
-		s.digests[holder] = cmp.Or(kept[holder], s.digests[holder], new(atomic.Pointer[export.Digests]))
 		if t.job = j; t.done && t.needsRepeat(j.Status.Since, now) {
 			t.done = false
 		}
+		if kept[holderOf(&j)] != nil && t.began.IsZero() {
+			first = append(first, t)
+		} else {
+			others = append(others, t)
+		}
+	}
+	for _, t := range append(first, others...) {
+		j := t.job
+		holder := holderOf(&j)
 		if busy < syncsAtOnce && t.cancel == nil && !t.done && now.Sub(t.ended) >= t.pause && !taken[holder] {
 			busy++
 			taken[holder] = true
 			ctx, cancel := context.WithCancel(ctx)
 			t.cancel, t.number, t.began, t.progress, t.meter = cancel, j.Seed, now, Progress{}, meter{}
 			running.Go(func() { s.attempt(ctx, run, t, &j, freed); wake.Signal(freed) })
+		}
+		if t.cancel != nil {
+			s.digests[holder] = cmp.Or(kept[holder], s.digests[holder], new(atomic.Pointer[export.Digests]))
 		}
 	}
 }

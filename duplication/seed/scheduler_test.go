@@ -1,27 +1,62 @@
 package seed
 
 import (
+	"context"
 	"errors"
+	"log/slog"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/duplication/applier"
+	"github.com/pegasuskv/pegasus/duplication/position"
 )
+
+func TestAHolderIsFinishedBeforeTheNextBegins(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shape := position.Shape{Sources: 256, Targets: 16}
+		jobs := make([]applier.JobStatus, shape.Sources)
+		for i := range jobs {
+			jobs[i].Shape, jobs[i].Job.Source.Partition, jobs[i].Status.State = shape, int32(i), applier.Unseeded
+		}
+		s := Scheduler{Appliers: new(applier.Manager), Logger: slog.New(slog.DiscardHandler)}
+		finish, shares := make(chan struct{}), map[any]int{}
+		run := func(_ context.Context, _ *task, j *applier.JobStatus) (Result, error) {
+			<-finish
+			_, shared := s.siblingsOf(j)
+			shares[shared]++
+			return Result{}, nil
+		}
+		var running sync.WaitGroup
+		for range jobs {
+			s.step(t.Context(), jobs, run, &running, make(chan struct{}))
+			if len(s.digests) > syncsAtOnce {
+				t.Errorf("the digests of %d holders are kept", len(s.digests))
+			}
+			finish <- struct{}{}
+			synctest.Wait()
+		}
+		if running.Wait(); len(shares) != int(shape.Targets) {
+			t.Errorf("%d holders have had %d sets of digests", shape.Targets, len(shares))
+		}
+	})
+}
 
 func TestARetryDoesNotWaitForTheNextRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var sync task
+		var retried task
 		due := make(chan struct{}, 1)
 		wait := func() time.Duration {
 			began := time.Now()
-			sync.failed(errors.New("the source does not publish the stream"), due)
+			retried.failed(errors.New("the source does not publish the stream"), due)
 			<-due
 			return time.Since(began)
 		}
-		if first := wait(); first < sync.pause || first >= scheduleEvery/2 {
-			t.Errorf("the first retry is signalled after %s, with a pause of %s", first, sync.pause)
+		if first := wait(); first < retried.pause || first >= scheduleEvery/2 {
+			t.Errorf("the first retry is signalled after %s, with a pause of %s", first, retried.pause)
 		}
 		for range 10 {
 			wait()
@@ -34,8 +69,8 @@ func TestARetryDoesNotWaitForTheNextRound(t *testing.T) {
 
 func TestAQueuedRetryHidesItsOldError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sync := &task{err: errors.New("the source does not publish the stream"), ended: time.Now(), pause: time.Second}
-		s := Scheduler{tasks: map[taskKey]*task{{}: sync}}
+		retried := &task{err: errors.New("the source does not publish the stream"), ended: time.Now(), pause: time.Second}
+		s := Scheduler{tasks: map[taskKey]*task{{}: retried}}
 		fails := func() bool {
 			var r metaapi.LinkReport
 			s.Report(&r)
@@ -44,7 +79,7 @@ func TestAQueuedRetryHidesItsOldError(t *testing.T) {
 		before := fails()
 		time.Sleep(time.Minute)
 		queued := fails()
-		sync.cancel = func() {}
+		retried.cancel = func() {}
 		if stalled := fails(); !before || queued || !stalled {
 			t.Errorf("the error shows before the retry: %t, in the queue: %t, during the retry: %t", before, queued, stalled)
 		}
