@@ -187,7 +187,7 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 		due, overdue := (&job.Schedule{Cron: p.Cron, DoneUnix: p.DoneUnix}).Due(v.facts.now.Add(-startsWithin))
 		switch {
 		case d.foreign:
-			v.complain(backupFailed, v.facts.moveCommand(p, plans), writesToForeign, p.Name, d.URL)
+			v.complain(backupFailed, v.facts.moveCommand(p, plans), "schedule %s cannot write to %s, which belongs to another cluster", p.Name, d.URL)
 		case p.Paused != "":
 			v.complain(schedulePaused, v.facts.command("backup", "schedule", "resume", p.Name),
 				"schedule %s is paused: %s; its backups and the log after them do not expire meanwhile", p.Name, p.Paused)
@@ -209,7 +209,7 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 				"and accept the new one only if it is lost for good", p.Name, d.URL, store.ErrNotMounted)
 		case newest.IsZero():
 			v.complain(backupMissing, v.backUpTo(d), "schedule %s has no backup of this table in %s", p.Name, d.URL)
-		case newest.Before(time.Unix(p.GoodUnix, 0).Add(-slack)):
+		case p.newerThan(newest):
 			v.complain(backupMissing, v.backUpTo(d), "the last backup of schedule %s is not in %s, or lacks this table", p.Name, d.URL)
 		case p.spec.Archive && d.uncut != nil:
 			v.complain(noClusterRestore, v.facts.command("cluster", "health"), "it can be restored from %s only by itself, because %v", d.URL, d.uncut)

@@ -38,7 +38,6 @@ var (
 
 // Texts of findings that a table or a folder can have.
 const (
-	writesToForeign      = "schedule %s cannot write to %s, which belongs to another cluster"
 	scheduleFreesNothing = "schedule %s frees no space in %s: %s; remove the cause, and its next run tries again"
 	mirrorFreesNothing   = "the mirror frees no space in %s: %s; remove the cause, and it tries again within a minute"
 )

@@ -30,22 +30,20 @@ func (f *facts) judgeFolder(d *folder, plans []plan) (all []admin.Finding) {
 		}
 	}
 	if len(idle) > 0 && !shown && !origin.unused() {
-		p := idle[0]
-		name := cmp.Or(p.spec.Schedule, p.Name)
-		const lost = "backup folder %s, which may have the backups of dropped tables: %v; mount it again, and remove schedule %s only if it is lost for good"
-		switch remove := f.command("backup", "schedule", "rm", name); {
-		case d.mirror != nil && d.State != admin.FolderOK:
-			add(mirrorBehind, f.command("job", "show", d.mirror.ID), "the mirror in %s cannot be checked: %s", d.URL, d.Error)
-		case d.mirror != nil && mirror.RetentionFailure(d.mirror.Job) != "":
-			add(retentionFailed, "", mirrorFreesNothing, d.URL, mirror.RetentionFailure(d.mirror.Job))
-		case d.foreign:
-			add(backupFailed, f.moveCommand(p, plans), writesToForeign, name, d.URL)
-		case d.State == admin.FolderMissing:
-			add(folderMissing, remove, lost, d.URL, d.Error, name)
-		case d.State != admin.FolderOK:
+		p := slices.MaxFunc(idle, func(a, b *plan) int { return cmp.Compare(a.GoodUnix, b.GoodUnix) })
+		switch why := f.lossIn(d, p); {
+		case d.State != admin.FolderOK && d.State != admin.FolderMissing:
 			add(folderUnreadable, f.command("backup", "ls", d.URL), "it is unknown what %s can restore: %s", d.URL, d.Error)
-		case d.replaced():
-			add(folderMissing, remove, lost, d.URL, store.ErrNotMounted, name)
+		case why != "" && d.mirror != nil:
+			add(mirrorBehind, f.repeatMirror(&d.mirror.spec)+" --new-folder", lostFolder, d.URL, why, "start a new mirror")
+		case why != "":
+			add(folderMissing, f.command("backup", "schedule", "rm", p.Name), lostFolder, d.URL, why, "remove schedule "+p.Name)
+		}
+		if len(all) > 0 { // its gaps would have another remedy
+			return all
+		}
+		if d.mirror != nil && mirror.RetentionFailure(d.mirror.Job) != "" {
+			add(retentionFailed, "", mirrorFreesNothing, d.URL, mirror.RetentionFailure(d.mirror.Job))
 		}
 	}
 	for _, p := range idle {
@@ -57,6 +55,30 @@ func (f *facts) judgeFolder(d *folder, plans []plan) (all []admin.Finding) {
 		add(notRestorable, fix, "%s", why)
 	}
 	return all
+}
+
+const lostFolder = "backup folder %s, which may have the backups of dropped tables: %s; mount it again, and %s only if it is lost for good"
+
+// lossIn says why a folder is not the one that a schedule or its mirror has written, or "".
+func (f *facts) lossIn(d *folder, p *plan) string {
+	used := d.Identity
+	if d.mirror != nil {
+		used = mirror.FolderOf(d.mirror.Data)
+	}
+	switch {
+	case d.State != admin.FolderOK:
+		return d.Error
+	case d.replaced(), used != "" && used != d.identity:
+		return store.ErrNotMounted.Error()
+	case d.mirror != nil || p.GoodUnix == 0:
+		return ""
+	}
+	for _, backups := range d.byName {
+		if !p.newerThan(f.lastBackedUp(backups)) {
+			return ""
+		}
+	}
+	return "it lacks the last backup of schedule " + p.Name
 }
 
 // gapOfDropped explains a gap of a folder's dropped tables, unless a live table's status has a gap there.

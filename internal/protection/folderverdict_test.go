@@ -22,7 +22,8 @@ func TestAFolderThatFailsIsAFindingWithoutItsTables(t *testing.T) {
 		"missing":    {func(w *world) { w.remove("") }, folderMissing},
 		"unreadable": {func(w *world) { w.openErr = errors.New("connection refused") }, folderUnreadable},
 		"replaced":   {func(w *world) { w.expected = "uuid/1" }, folderMissing},
-		"foreign":    {func(w *world) { w.uuid = "another" }, backupFailed},
+		"foreign":    {func(w *world) { w.uuid = "another" }, folderMissing},
+		"older copy": {func(w *world) { w.schedules[0].GoodUnix += 3600 }, folderMissing},
 		"never freed": {func(w *world) {
 			data, _ := json.Marshal(retention.Outcome{Failure: "permission denied"})
 			w.jobs = []admin.Job{{Kind: create.Kind, Phase: "done", Spec: w.schedules[0].Spec, Data: data}}
@@ -48,7 +49,10 @@ func TestAFolderThatFailsIsAFindingWithoutItsTables(t *testing.T) {
 					if len(found) > 0 {
 						t.Errorf("%s: the folder repeats its table's finding: %+v", name, found)
 					}
-					found = p.Tables[0].Findings
+					if found = p.Tables[0].Findings; (len(found) == 0) != (c.want.code == "") {
+						t.Errorf("%s: the live table has the findings %+v", name, found)
+					}
+					continue
 				}
 				if c.want.code == "" && len(found) > 0 || c.want.code != "" && !slices.ContainsFunc(found, func(f admin.Finding) bool { return f.Code == c.want.code }) {
 					t.Errorf("%s, table %s, no log %t: want %q, got %+v", name, tables, noLog, c.want.code, found)
@@ -86,6 +90,13 @@ func TestALostMirrorOfDroppedTablesIsAFinding(t *testing.T) {
 	for want, err := range []error{errGone, nil} { // an origin without a first backup has nothing to copy
 		if origin.setState(err); len(f.judgeFolder(d, f.backupPlans())) != want {
 			t.Errorf("the origin is %s: %+v", origin.State, f.judgeFolder(d, f.backupPlans()))
+		}
+	}
+	d.setState(nil)
+	d.mirror.Data = json.RawMessage(`{"folder": "own"}`)
+	for want, identity := range []string{"own", "other"} {
+		if d.identity = identity; len(f.judgeFolder(d, f.backupPlans())) != want {
+			t.Errorf("in the %s folder: %+v", identity, f.judgeFolder(d, f.backupPlans()))
 		}
 	}
 }

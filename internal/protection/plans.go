@@ -27,6 +27,11 @@ type plan struct {
 
 func (p *plan) covers(table string) bool { return p.spec.All || slices.Contains(p.spec.Tables, table) }
 
+// newerThan reports whether the last good run has made a later backup than one of some time.
+func (p *plan) newerThan(backup time.Time) bool {
+	return backup.Before(time.Unix(p.GoodUnix, 0).Add(-slack))
+}
+
 // moveCommand sets a schedule again, with a placeholder for each folder of another cluster.
 func (f *facts) moveCommand(p *plan, plans []plan) string {
 	args := []string{"backup", "schedule", "set", cmp.Or(p.spec.Schedule, p.Name), "--cron", p.Cron}

@@ -38,14 +38,14 @@ func (f folderUses) scheduled(url string) string {
 		var spec create.Spec
 		return kind == create.Kind && json.Unmarshal(raw, &spec) == nil && spec.To == url
 	}
-	hasSucceeded := func(c job.Schedule) bool { // perhaps only with first backups, which are no runs of it
+	written, used := f.meta.BackupFolders()[url] // release 0.1.0 has only its jobs to show that
+	hasSucceeded := func(c job.Schedule) bool {  // perhaps only with first backups, which are no runs of it
 		var spec create.Spec
-		return c.GoodUnix != 0 || json.Unmarshal(c.Spec, &spec) == nil && spec.Archive && f.hasBasedArchive(url)
+		return c.GoodUnix != 0 || json.Unmarshal(c.Spec, &spec) == nil && spec.Archive && (written.Unix() >= c.MadeUnix || f.hasBasedArchive(url))
 	}
 	if !slices.ContainsFunc(f.meta.Schedules(), func(c job.Schedule) bool { return writesThere(c.Kind, c.Spec) && hasSucceeded(c) }) {
 		return ""
 	}
-	_, used := f.meta.BackupFolders()[url] // release 0.1.0 has only its jobs to show that
 	if !used && !slices.ContainsFunc(f.meta.Jobs().List(), func(j *job.Job) bool { return j.Phase == job.Done && writesThere(j.Kind, j.Spec) }) {
 		return ""
 	}

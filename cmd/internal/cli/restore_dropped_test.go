@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv"
@@ -162,6 +163,29 @@ func TestStatusShowsThatTheFolderOfADroppedTableIsGone(t *testing.T) {
 	}
 	a.ok("backup schedule rm s", "")
 	a.ok("backup status", "")
+}
+
+//suite:norace
+func TestAScheduleWithOnlyFirstBackupsKnowsItsFolderAfterADrop(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	a, dir := newArchived(t), t.TempDir()
+	url := "file://" + dir
+	a.ok("archive stop t", "")
+	a.ok("backup schedule set s --cluster --archive --keep 3 --wait --to "+url+never, "")
+	a.ok("table drop t --yes", "")
+	a.awaitRemedy(url, "")
+	testenv.Must(t, os.RemoveAll(dir))
+	testenv.Must(t, os.CopyFS(dir, os.DirFS(a.dir)))
+	a.awaitRemedy(url, "schedule rm s")
+	a.ok("table create u --partitions 2", "")
+	testenv.Eventually(t, "the schedule refuses the other folder", func(ctx context.Context) error {
+		p, err := a.look.Protection(ctx)
+		if said := fmt.Sprintf("%+v", p.Tables); err != nil || !strings.Contains(said, store.ErrNotMounted.Error()) {
+			return fmt.Errorf("%s: %v", said, err)
+		}
+		return nil
+	})
 }
 
 //suite:norace
