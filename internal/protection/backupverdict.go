@@ -199,14 +199,14 @@ func (v *verdict) judgeSchedules(d *folder, plans []plan) (scheduled bool) {
 			v.complain(backupFailed, fix, "the last backup of schedule %s %s (job %s): %s", p.Name, p.failed.Phase, p.failed.ID, p.failed.Why)
 		case overdue && newest.Before(due):
 			v.complain(backupOverdue, v.backUpTo(d), "schedule %s is overdue: its run of %s has not started%s", p.Name, stamp(due), p.holdUp())
+		case d.State == admin.FolderOK && d.replaced():
+			v.complain(folderMissing, v.backUpTo(d)+" --new-folder", "schedule %s cannot continue in %s, because %v: mount that again, "+
+				"and accept the new one only if it is lost for good", p.Name, d.URL, store.ErrNotMounted)
 		case p.spec.Archive && !v.facts.backedUp(d, v.TableID):
 			v.complainOfFirst(p, d, plans)
 		case d.unused():
 			v.complain(backupMissing, v.backUpTo(d), "schedule %s has not made its first backup in %s yet; wait for its run, or back up now", p.Name, d.URL)
 		case d.State != admin.FolderOK:
-		case d.replaced():
-			v.complain(folderMissing, v.backUpTo(d)+" --new-folder", "schedule %s cannot continue in %s, because %v: mount that again, "+
-				"and accept the new one only if it is lost for good", p.Name, d.URL, store.ErrNotMounted)
 		case newest.IsZero():
 			v.complain(backupMissing, v.backUpTo(d), "schedule %s has no backup of this table in %s", p.Name, d.URL)
 		case p.newerThan(newest):

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/testenv"
@@ -181,7 +180,7 @@ func TestAScheduleWithOnlyFirstBackupsKnowsItsFolderAfterADrop(t *testing.T) {
 	a.ok("table create u --partitions 2", "")
 	testenv.Eventually(t, "the schedule refuses the other folder", func(ctx context.Context) error {
 		p, err := a.look.Protection(ctx)
-		if said := fmt.Sprintf("%+v", p.Tables); err != nil || !strings.Contains(said, store.ErrNotMounted.Error()) {
+		if said := fmt.Sprintf("%+v", p.Tables); err != nil || !strings.Contains(said, "accept the new one only") {
 			return fmt.Errorf("%s: %v", said, err)
 		}
 		return nil
