@@ -272,6 +272,9 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 		return Result{}, errcode.Errorf(errcode.LinkOutdated, "table %s of cluster %s has id %d, but had %d when the link was applied: it was recreated; apply the link again",
 			c.SourceTable, c.Source.Name, far.ID, c.SourceTableID)
 	}
+	if p := j.Job.Source.Partition; p >= far.Partitions { // waiting for its leader would hold up the other partitions of its holder
+		return Result{}, fmt.Errorf("table %s of cluster %s has no partition %d, as after a rollback to before a split", c.SourceTable, c.Source.Name, p)
+	}
 	if _, err := own.Table(ctx, j.TableName); err != nil {
 		return Result{}, err
 	}

@@ -4,15 +4,19 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/client/clienttest"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/applier"
+	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestAHolderIsFinishedBeforeTheNextBegins(t *testing.T) {
@@ -43,6 +47,24 @@ func TestAHolderIsFinishedBeforeTheNextBegins(t *testing.T) {
 			t.Errorf("%d holders have had %d sets of digests", shape.Targets, len(shares))
 		}
 	})
+}
+
+// A source that is rolled back to before a split leaves appliers of partitions that it no longer has.
+func TestASyncDoesNotWaitForAPartitionThatItsSourceLacks(t *testing.T) {
+	cluster, err := clienttest.Start(clienttest.Options{})
+	testenv.Must(t, err)
+	defer cluster.Close()
+	testenv.Must(t, cluster.CreateTable("users", 4))
+	s := Scheduler{Self: func() direct.Options { return direct.Options{Metas: cluster.Metas()} }}
+	defer s.clusters.Close()
+	var j applier.JobStatus
+	j.Config.Source.Meta, j.Config.SourceTable, j.Job.Source.Partition = cluster.Metas(), "users", 4
+	_, table, err := s.Source(t.Context(), &j.Config)
+	testenv.Must(t, err)
+	j.Config.SourceTableID = table.ID
+	if _, err := s.sync(t.Context(), new(task), &j); err == nil || !strings.Contains(err.Error(), "has no partition 4") {
+		t.Errorf("the sync ends with %v", err)
+	}
 }
 
 func TestARetryDoesNotWaitForTheNextRound(t *testing.T) {
