@@ -320,6 +320,9 @@ func (h *Host) ClusterID() uint8 { return uint8(h.cluster.Load()) }
 // HostOptions.Reserved are exempt.
 func (h *Host) SetDiskFull(full bool) { h.diskFull.Store(full) }
 
+// DiskFull returns what SetDiskFull has set.
+func (h *Host) DiskFull() bool { return h.diskFull.Load() }
+
 // Group returns the member that this node has in a partition's group, nil if it has none.
 func (h *Host) Group(p keys.PartitionID) *Group {
 	h.mu.RLock()

@@ -30,6 +30,8 @@ type NodeStatus struct {
 	Settings *NodeSettings `json:"settings,omitempty"`
 	// The nodes that do not answer it, whether they run or not. Release 0.4.0 and earlier report none.
 	Unreached []uint32 `json:"unreached,omitempty"`
+	// It refuses writes for lack of space. Release 0.4.0 and earlier report that only to the control plane.
+	DiskFull bool `json:"disk_full,omitempty"`
 	// Its processor time and memory; absent if its release does not report them.
 	Usage *NodeUsage `json:"usage,omitempty"`
 }

@@ -218,12 +218,18 @@ func (s *Survey) correct() {
 		if o, down := s.down[s.nodes[i].ID]; down && s.nodes[i].State == "alive" {
 			s.nodes[i].State, s.nodes[i].Reason = o.state, o.reason
 		}
+		if s.statuses[s.nodes[i].ID].DiskFull && !diskFull(s.nodes[i]) {
+			s.nodes[i].Impaired, s.nodes[i].ImpairedCode = admin.DiskFull, errcode.DiskFull
+		}
 	}
 	s.control.Serving = true
 	for i := range s.info.Metas {
 		m := &s.info.Metas[i]
 		if !m.Alive { // the control plane's own finding counts
 			delete(s.down, m.Node)
+		}
+		if s.statuses[m.Node].DiskFull && !slices.ContainsFunc(s.nodes, func(n admin.Node) bool { return n.ID == m.Node }) {
+			m.Impaired = admin.DiskFull
 		}
 		m.Alive = m.Alive && s.runs(m.Node)
 		if probe, closed := s.closed[m.Node]; closed && m.Alive && s.passed(m.Node) {

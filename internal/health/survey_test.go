@@ -84,6 +84,20 @@ func TestSurveySeesWhatHeartbeatsMiss(t *testing.T) {
 	}
 }
 
+// A new leader of the control plane learns of a full disk only with the node's next heartbeat.
+func TestSurveySeesAFullDiskBeforeTheControlPlane(t *testing.T) {
+	c := newSurveyed()
+	c.statuses["2"].DiskFull = true
+	delete(c.statuses, "3")
+	s, err := TakeSurvey(t.Context(), c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if h := s.Health(); !strings.Contains(h.Serving, "refuses writes") || !strings.Contains(fmt.Sprint(h.Problems), "cannot store changes") {
+		t.Errorf("%s: %q", h.Serving, h.Problems)
+	}
+}
+
 func TestUnconfirmedSiteIsNotHealthy(t *testing.T) {
 	s, err := TakeSurvey(t.Context(), newSurveyed())
 	if err != nil {

@@ -28,7 +28,7 @@ func (s *Server) status() admin.NodeStatus {
 		Cluster: cfg.Cluster.Name, Node: cfg.Node.ID, ElectionMillis: cfg.Raft.Tick.Milliseconds() * int64(cfg.Raft.ElectionTicks),
 		Security: s.security.status(), BackupKeys: s.security.backupKeys(), Usage: processUsage(cfg.Node.ID, s.started),
 		Warnings: slices.Concat(s.logWarnings(), s.files.warnings()), FullListeners: s.listeners.full(), Settings: s.security.nodeSettings(),
-		Unreached: s.reach.prober.Unreached(),
+		Unreached: s.reach.prober.Unreached(), DiskFull: s.host.DiskFull() || s.reach.diskFull.Load(),
 	}
 	ready := s.startedUp
 	if n := s.data.Load(); n != nil {
