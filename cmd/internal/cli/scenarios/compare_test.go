@@ -47,7 +47,7 @@ func TestReplicasAreCompared(t *testing.T) {
 	cfg, nodes := cfgs[0], make([]*inprocess.Node, len(cfgs))
 	start := func(every time.Duration) {
 		for i := range cfgs {
-			cfgs[i].Meta.CompareEvery = every
+			cfgs[i].Meta.CompareEvery, cfgs[i].Meta.NodeTimeout = every, 30*time.Second // no node is to count as dead
 			nodes[i] = inprocess.Start(t, cfgs[i])
 		}
 		operate(t, cfg, "cluster health --wait 1m")
