@@ -31,7 +31,7 @@ func TestWebHDFS(t *testing.T) {
 		o.must(exitOK, "", "bulkload start "+root+"/set --wait --table "+table)
 		o.await(exitOK, "loaded", "kv get "+table+" k s")
 
-		o.must(exitOK, "", "archive start "+table+" --to "+folder)
+		o.must(exitOK, "", "archive start "+table+" --wait-timeout 3m --to "+folder) // five JVMs share the cores
 		o.must(exitOK, "", "backup create --wait --tables "+table+" --to "+folder)
 		o.await(exitOK, "", "kv set "+table+" k after right")
 		restore := "restore start --source " + table + " --table " + table + "2 --exact " + time.Now().UTC().Format(time.RFC3339Nano) + " --from " + folder
