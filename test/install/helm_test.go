@@ -88,6 +88,17 @@ pod=$2; shift 3; exec `+pods+`/$pod "$@"
 	return shell, &kubelet{t: t, api: startKubernetes(t, shell, dir), network: network, image: image, dir: pods}
 }
 
+// replacePod deletes a pod once the controller knows the last upgrade, and waits for the pod's successor.
+// kubectl's own wait never ends if the successor appears before kubectl watches the name.
+func replacePod(t *testing.T, shell *script.Shell, name string) {
+	t.Helper()
+	uid := "kubectl get pod " + name + " -o jsonpath={.metadata.uid}"
+	sh(t, shell, "generation=$(kubectl get statefulset pegasus -o jsonpath={.metadata.generation})",
+		"kubectl wait statefulset/pegasus --for=jsonpath={.status.observedGeneration}=$generation --timeout=1m",
+		"old=$("+uid+")", "kubectl delete pod "+name+" --wait=false",
+		"new=$("+uid+") && [ $new != $old ] # repeat until it succeeds")
+}
+
 func TestChartInstallsUpgradesAndScales(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()
@@ -128,8 +139,10 @@ func TestChartInstallsUpgradesAndScales(t *testing.T) {
 	repair := section(t, "docs/containers.md", "Repair a broken pod")
 	pause, resume := repair[:1], repair[len(repair)-2:len(repair)-1]
 	follow(t, shell, pause)
-	sh(t, shell, upgrade+"safeToStopSeconds=1", "kubectl delete pod pegasus-3", "$CLI cluster health --wait 2m",
-		upgrade+"image="+brokenImage, "kubectl delete pod pegasus-2")
+	sh(t, shell, upgrade+"safeToStopSeconds=1")
+	replacePod(t, shell, "pegasus-3")
+	sh(t, shell, "$CLI cluster health --wait 2m", upgrade+"image="+brokenImage)
+	replacePod(t, shell, "pegasus-2")
 	follow(t, shell, resume)
 	sh(t, shell, upgrade+"image=other # prints spare and exits with 1", upgrade+"replicas=4 --dry-run=server")
 
