@@ -241,7 +241,7 @@ func (e *linkEdit) putLink(k *link, edit linkrole.Edit) outcome {
 func (e *linkEdit) resumeLost(t *metaapi.Table, k *link) {
 	i := slices.IndexFunc(t.Inbound, func(in metaapi.Inbound) bool { return in.Link == k.Name && in.Cluster == e.RemoteID(k.Remote) })
 	if i >= 0 && k.Inbound != nil && e.tx.state().links[k.Name] == nil && t.Inbound[i].Paused == "" {
-		k.Seed = t.Inbound[i].Seed
+		k.Seed, k.FirstSeed = t.Inbound[i].Seed, t.Inbound[i].FirstSeed
 	}
 }
 

@@ -27,6 +27,7 @@ type Job struct {
 	Yield      int64               // see Options
 	Seed       int64               // see Options
 	Resolution metaapi.Resolution  // of that seed
+	FirstSeed  int64               // see metaapi.Inbound
 	Withdrawn  bool                // see metaapi.Inbound
 	config     string              // Config as it came: another one needs another applier
 	partitions int32               // the source's count as the runner has stored it, 0 = not known
@@ -99,6 +100,7 @@ func jobsOf(t *metaapi.Table, in *metaapi.Inbound, led func(keys.PartitionID) ([
 func jobOf(t *metaapi.Table, in *metaapi.Inbound) *Job {
 	job := &Job{Link: in.Link, Table: t.ID, TableName: t.Name, Paused: in.Paused, Yield: in.Yield, Seed: in.Seed, config: string(in.Config)}
 	job.Source, job.Resolution, job.Withdrawn = stream.PartitionOf{Cluster: in.Cluster}, in.Resolution, in.Withdrawn
+	job.FirstSeed = in.FirstSeed
 	job.Shape = position.Shape{Sources: 1, Targets: max(1, t.PartitionCount)}
 	if c, err := configs.parse(job.config); err != nil {
 		job.Err = err

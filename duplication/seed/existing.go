@@ -52,21 +52,68 @@ func (s *seeder) liveRows(ctx context.Context, q export.Partition) (rows uint64,
 	return rows, nil
 }
 
+// exact reports whether the target is to have no rows but those of its links.
+func (s *seeder) exact() bool { return s.opts.OneWay && s.opts.Existing != Merge }
+
+// checkReadOnly keeps a sync from dating the rows that exist while a holder's clients can still add some.
+func (s *seeder) checkReadOnly() error {
+	for _, h := range s.lineage.heads {
+		if s.exact() && s.opts.ReadOnly && h.ReadOnly == "" {
+			return fmt.Errorf("target partition %d has yet to stop accepting client writes: if this persists, check its health", h.Partition)
+		}
+	}
+	return nil
+}
+
+// startsOver reports whether a link that was added again needs another initial sync, because the target has got
+// other rows or tombstones than those of its links. A resync would keep them.
+func (s *seeder) startsOver(ctx context.Context) (bool, error) {
+	earlier := func(h *export.Header) bool {
+		k := h.SeedOf(s.opts.Of)
+		return k != nil && s.ofEarlierLink(k)
+	}
+	if !s.exact() || !slices.ContainsFunc(s.lineage.heads, earlier) {
+		return false, nil
+	}
+	foreign := func(row *export.Row) bool {
+		origin := row.Timetag.Cluster()
+		return origin != s.opts.Of.Cluster && !slices.Contains(s.opts.Keep, origin)
+	}
+	for _, q := range s.holders {
+		if found, err := s.countRows(ctx, q, 1, foreign); found > 0 || err != nil {
+			return found > 0, err
+		}
+	}
+	return false, nil
+}
+
+func (s *seeder) ofEarlierLink(k *stream.Seeding) bool { return k.Number < s.opts.FirstNumber }
+
+// superseded reports whether a record no longer says that the initial sync has begun or ended.
+func (s *seeder) superseded(k *stream.Seeding) bool { return s.relinked && s.ofEarlierLink(k) }
+
 // writtenHere counts the live rows whose origin is the target's cluster.
-func (s *seeder) writtenHere(ctx context.Context, q export.Partition, cluster uint8) (count uint64, _ error) {
+func (s *seeder) writtenHere(ctx context.Context, q export.Partition, cluster uint8) (uint64, error) {
+	now := keys.ExpiryNow(s.opts.Clock())
+	return s.countRows(ctx, q, math.MaxUint64, func(row *export.Row) bool { return row.Timetag.Cluster() == cluster && row.Live(now) })
+}
+
+// countRows counts a holder's rows and tombstones that match, up to most.
+func (s *seeder) countRows(ctx context.Context, q export.Partition, most uint64, match func(*export.Row) bool) (count uint64, _ error) {
 	rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.filter(), Numbers: true})
 	if err != nil {
 		return 0, err
 	}
-	cursor, now := export.NewCursor(rows), keys.ExpiryNow(s.opts.Clock())
+	cursor := export.NewCursor(rows)
 	defer cursor.Close()
-	for ; ; cursor.Skip() {
+	for ; count < most; cursor.Skip() {
 		row, err := cursor.Peek()
 		if row == nil || err != nil {
 			return count, err
 		}
-		if row.Timetag.Cluster() == cluster && row.Live(now) {
+		if match(row) {
 			count++
 		}
 	}
+	return count, nil
 }

@@ -288,11 +288,13 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 		path       string
 	}
 	siblings, shared := s.siblingsOf(j)
+	table := s.Table(j.Table)
 	result, err := Run(ctx, Options{
 		Siblings: siblings, Shared: shared,
 		Source: source, Of: j.Job.Source, Sources: j.Shape.Sources, Stream: links.StreamName(c.Kafka.Name, c.Topic),
 		Target: own, Table: j.Table, Targets: j.Shape.Targets, Existing: existing(c), OneWay: !c.Both, Keep: s.others(j),
-		Yield: j.Yield, Withdrawn: j.Withdrawn, Number: j.Seed, Resolution: j.Resolution, Forked: j.Status.State == applier.Regression,
+		Yield: j.Yield, Withdrawn: j.Withdrawn, Number: j.Seed, FirstNumber: j.FirstSeed, Resolution: j.Resolution,
+		Forked: j.Status.State == applier.Regression, ReadOnly: table != nil && table.ReadOnly != "",
 		Prefixes: c.Prefixes(), Backup: s.Backup(ctx, c, j.Job.Source.Partition), Logger: s.Logger,
 		Loads: s.loadsFor(t, j), Link: j.Link, LeastLoadBytes: 512 << 10,
 		Lost: func(rows []export.Row) (err error) {

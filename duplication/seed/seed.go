@@ -88,6 +88,8 @@ type Options struct {
 	Existing Existing
 	// OneWay: the target's clients do not write. It has deleted nothing by itself then, so all of the source's rows are taken.
 	OneWay bool
+	// ReadOnly says that the target's control plane forbids writes. Replace and Refuse then wait until all holders do.
+	ReadOnly bool
 	// Keep are origins that the target gets by other links: Replace leaves their rows alone, and Refuse accepts what those links bring.
 	Keep []uint8
 	// Yield, where it is higher than that of the last seed, says that the target was given up meanwhile: its own rows and tombstones give way
@@ -97,6 +99,8 @@ type Options struct {
 	Withdrawn bool
 	// Number of the seed that the target's control plane asks for, see stream.Seeding. One that was begun under another number is not gone on with.
 	Number int64
+	// FirstNumber is the Number with which the link was added. 0: all records are of this link.
+	FirstNumber int64
 	// Resolution is the operator's decision for the seed of that Number, see ErrDiverged. None.
 	Resolution metaapi.Resolution
 	// DecidedFor returns the history of the source for which Resolution, Yield or Replace may remove
@@ -204,6 +208,7 @@ type seeder struct {
 	reading  []*export.Rows // by holder: the rows of the span at hand
 	backup   *backup        // nil: all rows come from the source's nodes
 	resumed  bool
+	relinked bool // see startsOver
 	began    time.Time
 	stored   time.Time // when the state was stored last
 	progress Progress
@@ -272,6 +277,12 @@ func (s *seeder) open(ctx context.Context) error {
 		return err
 	}
 	s.lineage = compareLineage(&s.opts, source, heads)
+	if err := s.checkReadOnly(); err != nil {
+		return err
+	}
+	if s.relinked, err = s.startsOver(ctx); err != nil {
+		return err
+	}
 	if err := s.yield(source, heads); err != nil {
 		return err
 	}
@@ -406,7 +417,7 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 func (s *seeder) firstBegun(heads []*export.Header) (begun hlc.Timestamp) {
 	for _, h := range heads {
 		for i := range h.Seeds {
-			if k := &h.Seeds[i]; k.Source == s.opts.Of && k.First && k.Begun != 0 && (begun == 0 || k.Begun < begun) {
+			if k := &h.Seeds[i]; k.Source == s.opts.Of && k.First && !s.superseded(k) && k.Begun != 0 && (begun == 0 || k.Begun < begun) {
 				begun = k.Begun
 			}
 		}
@@ -447,11 +458,11 @@ func (s *seeder) mayResume(old *stream.Seeding, at stream.Position) bool {
 		old.Partitions == s.opts.Sources && old.Yield == s.opts.Yield && old.Number == s.opts.Number && samePrefixes && age < s.opts.ResumeWithin
 }
 
-// first says whether some holder was never seeded from this source.
+// first says whether some holder was never seeded from this source, or starts over.
 func (s *seeder) first(heads []*export.Header) bool {
 	return slices.ContainsFunc(heads, func(h *export.Header) bool {
 		i := slices.IndexFunc(h.Seeds, func(k stream.Seeding) bool { return k.Source == s.opts.Of })
-		return i < 0 || h.Seeds[i].First
+		return i < 0 || h.Seeds[i].First || s.superseded(&h.Seeds[i])
 	})
 }
 

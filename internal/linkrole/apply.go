@@ -42,6 +42,7 @@ func (t *Table) Apply(part admin.LinkPart, table int32, open *admin.OpenFailover
 	k.TableID, k.ChangedUnix, k.LongestRoleMS = table, t.Now.Unix(), max(k.LongestRoleMS, k.RoleMS)
 	if k.Inbound != nil && old.Inbound == nil {
 		k.Seed = t.Number()
+		k.FirstSeed = k.Seed
 	}
 	if k.Witness != nil && old.LeaseTerms().Witness != k.Witness.ID {
 		k.Enrolment = t.Number()

@@ -87,8 +87,9 @@ type State struct {
 	Enrolment int64 `json:"enrolment,omitempty"`
 	// PeerTerms is what the other cluster last said of a link with a witness; see writelease.W5.
 	PeerTerms *admin.LeaseTerms `json:"peer_terms,omitempty"`
-	// Seed numbers the latest initial sync or resync that the link requires. See metaapi.Inbound.
-	Seed int64 `json:"seed,omitempty"`
+	// Seed numbers the latest initial sync or resync that the link requires, and FirstSeed its initial sync. See metaapi.Inbound.
+	Seed      int64 `json:"seed,omitempty"`
+	FirstSeed int64 `json:"first_seed,omitempty"`
 	// Resolution is an operator's decision. It is valid only for the resync numbered ResolutionSeed.
 	Resolution     metaapi.Resolution `json:"resolution,omitempty"`
 	ResolutionSeed int64              `json:"resolution_seed,omitempty"`

@@ -95,7 +95,7 @@ func (t *Table) Derive(d *metaapi.Table) {
 		if k.Inbound != nil {
 			d.Inbound = append(d.Inbound, metaapi.Inbound{
 				Link: k.Name, Cluster: t.RemoteID(k.Remote), Paused: t.Stopped(k), Config: k.Inbound.Config,
-				Yield: k.Yield, Withdrawn: k.Withdrawn, Seed: k.Seed, Resolution: k.resolution(),
+				Yield: k.Yield, Withdrawn: k.Withdrawn, Seed: k.Seed, FirstSeed: k.FirstSeed, Resolution: k.resolution(),
 				Follows: cmp.Or(k.Follows, new(Failover)).Number,
 			})
 		}

@@ -122,6 +122,37 @@ func TestActiveSiteIsRefilledWithProcesses(t *testing.T) {
 	equal(t, 175, a, b)
 }
 
+// The copy accepts writes between the removal of its link and the next one.
+func TestRelinkReplacesTheCopysWrites(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	sites, file := linkSites(t, 1, 2, 4)
+	a, b := sites[0], sites[1]
+	file.add(linksfile.Link{Name: "one"})
+	a.does("apply", "-f", file.save(), "--all")
+	a.set(0, 40, "v")
+	equal(t, 40, a, b)
+	writeUnlinked := func() {
+		b.must("rm", "one", "--yes")
+		b.set(30, 50, "own")
+		b.delete(0, 5)
+	}
+
+	writeUnlinked()
+	file.Links[0].Keys = "on_existing: replace"
+	a.does("apply", "-f", file.save(), "--all")
+	b.runs("one")
+	equal(t, 40, a, b)
+
+	writeUnlinked() // the line that is left in the file does not cover these rows
+	a.does("apply", "-f", file.save(), "--all")
+	b.reaches("one", "diverged")
+	equal(t, 45, b)
+	b.must("resolve", "one", "--discard", "--yes")
+	b.runs("one")
+	equal(t, 40, a, b)
+}
+
 func TestDivergedLinkWithProcesses(t *testing.T) {
 	testenv.Slow(t)
 	t.Parallel()

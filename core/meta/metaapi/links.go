@@ -116,7 +116,10 @@ type Inbound struct {
 	// earlier one is not resumed. It grows when the link is added, even under a name used before, and
 	// when a resync is requested. 0 = any.
 	Seed int64 `json:"seed,omitempty"`
-	// Resolution is what that resync does with rows that the source has lost, "" = undecided.
+	// FirstSeed is the Seed with which the link was added. Syncs with lower numbers belong to earlier links.
+	// It is 0 if release 0.4.0 or an earlier one has stored the link.
+	FirstSeed int64 `json:"first_seed,omitempty"`
+	// Resolution is what the resync of Seed does with rows that the source has lost, "" = undecided.
 	Resolution Resolution `json:"resolution,omitempty"`
 	// Follows is the number of a third cluster's failover from the source. While it is set, partitions
 	// refuse the source's rows.
