@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
+	"github.com/pegasuskv/pegasus/internal/basics/errtext"
 	"github.com/pegasuskv/pegasus/internal/fill"
 )
 
@@ -53,7 +54,9 @@ func (s *seeder) fill(ctx context.Context) error {
 		now, failed := export.Head(ctx, s.opts.Target, s.holders[0])
 		if failed == nil && (!now.Fillable || len(now.Seeds) > len(all)) {
 			return nil
-		} // otherwise an attempt on a former leader has replaced a record, and the next one resumes that
+		}
+		// An attempt on a former leader has replaced a record, and the next one resumes that.
+		err = errtext.Reword(fmt.Sprintf("target partition %d has refused an outdated load: the sync resumes by itself", holder.Index), err)
 	}
 	if err != nil {
 		return err

@@ -148,6 +148,8 @@ func (p Progress) String() string {
 	switch {
 	case p.Bytes == 0 && p.Total > 0:
 		return fmt.Sprintf("about %s to copy", units.Bytes(p.Total))
+	case p.Rows+p.Bytes+p.Same+p.Removed == 0:
+		return fmt.Sprintf("nothing copied in %s", p.Elapsed.Round(time.Millisecond))
 	case p.Rows == 0 && p.Bytes > 0:
 		return fmt.Sprintf("%s in %s", units.Bytes(p.Bytes), p.Elapsed.Round(time.Millisecond))
 	}

@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -43,7 +44,7 @@ func followSync(ctx context.Context, a *app.App, ends []*pairEnd) error {
 		} else if time.Since(fine) > troublePolls*a.Poll {
 			return "", app.WithCode(app.ExitUnhealthy, fmt.Errorf("the pair is applied and keeps trying, but needs attention:\n%s", strings.Join(s.troubles, "\n")))
 		}
-		return s.pending + ": the pair continues, see pegasus site status", nil
+		return strings.Join(append([]string{s.pending + ": the pair continues, see pegasus site status"}, s.troubles...), "\n"), nil
 	})
 	if bar.Done(); err != nil {
 		return err
@@ -106,10 +107,12 @@ func syncOf(owner, standby *pairEnd) (s syncState) {
 	var stuck linkverdict.Digest
 	s.sizes = map[string]uint64{}
 	for _, t := range owner.pair.Tables {
-		if out := sources[t.Link].Out; out != nil && out.Worst != nil && out.Worst.State == stream.StateFailing {
+		out, k := cmp.Or(sources[t.Link].Out, &admin.LinkSide{State: admin.LinkUnreported}), copies[t.Link]
+		if out.Worst != nil && out.Worst.State == stream.StateFailing {
 			stuck.Add(t.Link, "cluster "+owner.pair.Site+" cannot publish: "+out.Worst.Why)
+		} else if t.Unprotected == "" && needsAttention(out) {
+			stuck.Add(t.Link, "the link is "+out.State+": see pegasus link status at "+owner.pair.Site)
 		}
-		k := copies[t.Link]
 		if s.total++; k.In == nil || k.In.Sync.TotalBytes == 0 && k.In.State != admin.LinkRunning {
 			s.waiting++
 		} else {
@@ -122,10 +125,12 @@ func syncOf(owner, standby *pairEnd) (s syncState) {
 		s.bytes = s.bytes.Plus(k.In.Sync)
 		if w := k.In.Worst; t.Unprotected != "" && w != nil && (k.Paused != "" || w.SyncFailure() != "") {
 			stuck.Add(k.Name, "its initial sync fails or is paused: see pegasus link status at "+standby.pair.Site)
-		} else if state := linkverdict.StateOf(k.In.State); t.Unprotected == "" && state.Severity != 0 {
-			if left++; !state.Expected || k.In.State == admin.LinkPaused || w != nil && w.SyncFailure() != "" {
-				stuck.Add(k.Name, "the link is "+k.In.State+": see pegasus link status at "+standby.pair.Site)
-			}
+		} else if t.Unprotected == "" && needsAttention(k.In) {
+			stuck.Add(k.Name, "the link is "+k.In.State+": see pegasus link status at "+standby.pair.Site)
+		}
+		// A copy runs as soon as it is synced, although its source may never have published.
+		if t.Unprotected == "" && (k.In.State != admin.LinkRunning || out.State != admin.LinkRunning) {
+			left++
 		}
 	}
 	if s.troubles = append(s.troubles, stuck.Lines()...); left > 0 {
@@ -134,4 +139,9 @@ func syncOf(owner, standby *pairEnd) (s syncState) {
 		s.pending = "the catalogs are not equal yet"
 	}
 	return s
+}
+
+// needsAttention reports whether one side of a link will not start to run by itself.
+func needsAttention(s *admin.LinkSide) bool {
+	return !linkverdict.StateOf(s.State).Expected || s.State == admin.LinkPaused || s.Worst != nil && s.Worst.SyncFailure() != ""
 }

@@ -8,13 +8,16 @@ import (
 )
 
 func TestPairProtectsOnlyTablesWhoseLinksRun(t *testing.T) {
-	for state, want := range map[string]struct{ waits, troubled bool }{
-		"running": {}, "seeding": {waits: true}, "gap": {true, true}, "paused": {true, true},
+	for states, want := range map[[2]string]struct{ waits, troubled bool }{
+		{"running", "running"}: {}, {"running", "seeding"}: {waits: true}, {"running", "gap"}: {true, true}, {"running", "paused"}: {true, true},
+		{"waiting", "running"}: {waits: true}, {"failing", "running"}: {true, true}, {"paused", "running"}: {true, true},
+		{"unreported", "running"}: {true, true},
 	} {
 		pair := &admin.Pair{InStep: true, Tables: []admin.PairTable{{Name: "t", Link: "t"}}}
-		standby := &pairEnd{pair: pair, links: []admin.Link{{LinkPart: admin.LinkPart{Name: "t"}, In: &admin.LinkSide{State: state}}}}
-		if s := syncOf(&pairEnd{pair: pair}, standby); s.pending != "" != want.waits || len(s.troubles) > 0 != want.troubled {
-			t.Errorf("%s: %+v", state, s)
+		owner := &pairEnd{pair: pair, links: []admin.Link{{LinkPart: admin.LinkPart{Name: "t"}, Out: &admin.LinkSide{State: states[0]}}}}
+		standby := &pairEnd{pair: pair, links: []admin.Link{{LinkPart: admin.LinkPart{Name: "t"}, In: &admin.LinkSide{State: states[1]}}}}
+		if s := syncOf(owner, standby); s.pending != "" != want.waits || len(s.troubles) > 0 != want.troubled {
+			t.Errorf("%s: %+v", states, s)
 		}
 	}
 }

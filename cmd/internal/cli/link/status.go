@@ -69,6 +69,9 @@ func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
 	if text := linkverdict.Throttled(s); text != "" {
 		list = append(list, text)
 	}
+	if s.Sync.TotalBytes > 0 {
+		list = append(list, "copied "+s.Sync.String())
+	}
 	if text := diagnosis.HeldBack(k, s); text != "-" {
 		list = append(list, text)
 	}
