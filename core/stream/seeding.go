@@ -56,6 +56,8 @@ type Seeding struct {
 	Version int64 `json:"version,omitempty"`
 	// First is set if no sync from this source has finished here before.
 	First bool `json:"first,omitempty"`
+	// WasEmpty is set if the target had never had a row before this sync, which is its first. It needs cluster version 5.
+	WasEmpty bool `json:"was_empty,omitempty"`
 	// MissedSplit is set if Partitions was raised without the split record, which makes the
 	// position unusable until the next sync. See SkippedSplits.
 	MissedSplit bool `json:"missed_split,omitempty"`

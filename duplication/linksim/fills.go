@@ -33,7 +33,7 @@ func (x *world) disturbFill() {
 			x.split(target, func() {})
 		case n < 4 && x.direction == links.Standby && !x.disaster: // as after a removal of the link; the rows then go to the source
 			x.res.Upset += "open the target, "
-			target.opened = true
+			target.opened, target.wrote = true, true
 			target.Described()
 			x.later(x.Between(time.Second, 3*time.Second), func() {
 				target.opened = false

@@ -198,6 +198,14 @@ func TestStandbys(t *testing.T) {
 	}
 }
 
+// In this run the source deletes rows, and collects their tombstones, between a load and the end of its sync.
+func TestAnUnfinishedSyncKeepsNoDeletedRow(t *testing.T) {
+	testenv.Slow(t)
+	if r := linksim.Run(linksim.Plan{Seed: 337, Profile: "fills"}); r.Err != nil {
+		t.Error(r.Err)
+	}
+}
+
 func TestFills(t *testing.T) {
 	testenv.Slow(t)
 	fills := 0

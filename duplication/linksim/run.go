@@ -89,6 +89,7 @@ type site struct {
 	mayLose  bool               // the operator has confirmed that it may lose rows
 	unlinked bool               // its table is being replaced
 	opened   bool               // its clients write, although it is a standby
+	wrote    bool               // they have, at some time
 	down     bool               // it was rolled back, and has not started again
 
 	linkedAt  int32 // its table's partition count when the links were applied

@@ -187,6 +187,9 @@ func (x *world) collectable(s *site, p *sim.Process, id keys.PartitionID, origin
 	if t < 0 || g < 0 || s.unlinked {
 		return 0
 	}
+	if s.wrote && s.out.removed { // a table without links keeps its tombstones, and a standby's deletes have no other record
+		return 0
+	}
 	for _, in := range tables[t].Inbound { // as a collect.Collector
 		if k := s.plane.Named(linkName(s, x.sites[in.Cluster-1])); k != nil && in.Seed < k.Seed {
 			return 0

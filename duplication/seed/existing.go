@@ -92,6 +92,16 @@ func (s *seeder) ofEarlierLink(k *stream.Seeding) bool { return k.Number < s.opt
 // superseded reports whether a record no longer says that the initial sync has begun or ended.
 func (s *seeder) superseded(k *stream.Seeding) bool { return s.relinked && s.ofEarlierLink(k) }
 
+// wasEmpty reports whether no holder had ever had a row before it was first synced from the source's table.
+func (s *seeder) wasEmpty() bool {
+	began := func(k stream.Seeding) bool {
+		return k.WasEmpty && k.Source.Cluster == s.opts.Of.Cluster && k.Source.Table == s.opts.Of.Table
+	}
+	hadRows := func(h *export.Header) bool { return !h.Fillable && !slices.ContainsFunc(h.Seeds, began) }
+	atVersion5 := s.opts.Loads != nil
+	return atVersion5 && !s.lineage.replaced && !slices.ContainsFunc(s.lineage.heads, hadRows)
+}
+
 // writtenHere counts the live rows whose origin is the target's cluster.
 func (s *seeder) writtenHere(ctx context.Context, q export.Partition, cluster uint8) (uint64, error) {
 	now := keys.ExpiryNow(s.opts.Clock())

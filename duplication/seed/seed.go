@@ -394,7 +394,7 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 	s.seeding = stream.Seeding{
 		Source: s.opts.Of, Partitions: s.opts.Sources, Prefixes: s.opts.Prefixes,
 		Position: at, Newest: at, Trail: trailOf(source), Closed: source.Closed, Vector: stream.VectorOf(s.vector(source, heads[0].Cluster)), Restored: restored, First: first,
-		Yield: s.opts.Yield, Yielded: s.yielded, Number: s.opts.Number, Lineage: s.record(),
+		Yield: s.opts.Yield, Yielded: s.yielded, Number: s.opts.Number, Lineage: s.record(), WasEmpty: first && s.wasEmpty(),
 	}
 	if begun := s.firstBegun(heads); begun != 0 && !s.rejoins() {
 		s.seeding.Begun = begun // what came since is of this link, and of attempts that did not end
@@ -513,6 +513,8 @@ func (s *seeder) setRules(heads []*export.Header) {
 	switch {
 	case !first:
 		s.rules.sourceSeeds = s.lineage.source.Witnesses(heads...)
+	case s.opts.Existing == Merge && s.seeding.WasEmpty && s.lineage.source.ReadOnly == "":
+		// There is nothing to merge, and the source may have deleted rows since an earlier attempt has brought them.
 	case s.opts.Existing == Merge:
 		s.rules.removable = none
 	case s.opts.Existing == Restored: // what the table that one of them replaces had seen does not count
