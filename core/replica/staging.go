@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/internal/storage/damage"
 )
 
 const (
@@ -63,13 +64,13 @@ func (s *staging) complete(l *load.State) error {
 	return err
 }
 
-// write creates and syncs a file, and describes what fill has written to it.
+// write creates and syncs a copy of a file, and describes what fill has written to it.
 func (s *staging) write(path string, fill func(io.Writer) error) (load.File, error) {
 	out, err := engine.CreateSmooth(s.disk.fs, path)
 	if err != nil {
 		return load.File{}, err
 	}
-	sum := xxhash.New()
+	out, sum := damage.WriteUncached(out), xxhash.New()
 	// Hash first: a file's Write may modify the buffer.
 	if err := errors.Join(fill(io.MultiWriter(sum, out)), out.Sync(), out.Close()); err != nil {
 		return load.File{}, err
