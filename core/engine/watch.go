@@ -18,7 +18,7 @@ func (f *fence) Open(name string, opts ...vfs.OpenOption) (vfs.File, error) {
 	if err != nil || !f.inside(name) || !damage.IsTable(name) {
 		return file, err
 	}
-	return damage.Watch(file, name, f.damaged)
+	return damage.Watch(file, name, f.damaged, opts...)
 }
 
 func (f *fence) damaged(err error) {

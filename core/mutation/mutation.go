@@ -125,6 +125,9 @@ func (b *Builder) Bytes() int { return len(b.buf) }
 // Batches is the number of batches so far.
 func (b *Builder) Batches() int { return int(b.batches) }
 
+// Grow makes room for so many more bytes.
+func (b *Builder) Grow(bytes int) { b.buf = slices.Grow(b.buf, bytes) }
+
 // room is about what a batch takes in an entry, the checksum behind it included: growing piece by piece would copy a long one several times.
 func (b *Batch) room() int {
 	const batchBytes, mutationBytes = 8 + 4*2, 1 + 4 + 8 + 2*3

@@ -302,8 +302,8 @@ func (c *writeCall[Q, A, QP, AP]) finish(r replica.Result) {
 		c.letGo()
 		return
 	}
-	code := frameError(r.Err)
-	if code == wire.ErrOK && c.policy.over(c.h.opts.Clock()) { // another cluster may have taken over: it is here, and may give way
+	code, known := frameError(r.Err), c.h.opts.Clock()
+	if code == wire.ErrOK && c.policy.over(known) { // another cluster may have taken over: it is here, and may give way
 		code = wire.ErrTimeout
 	}
 	if code != wire.ErrOK {
@@ -315,7 +315,6 @@ func (c *writeCall[Q, A, QP, AP]) finish(r replica.Result) {
 	if sampled() {
 		c.p.writeKeys.add(c.write.RouteKey)
 	}
-	known := c.h.opts.Clock()
 	c.conn.Reply(c.req, wire.ErrOK, AP(&c.answer))
 	now := c.h.opts.Clock()
 	c.answered(status, now.Sub(c.arrived), len(c.req.Body))

@@ -251,6 +251,9 @@ func (p *proposer) append(muts []mutation.Mutation, done func(Result), epoch *ui
 	return p.appendLocked(muts, done, epoch, from)
 }
 
+// maxExpectedBytes bounds the room that an entry reserves for writes that have yet to arrive.
+const maxExpectedBytes = 64 << 10
+
 func (p *proposer) appendLocked(muts []mutation.Mutation, done func(Result), epoch *uint64, from origin) (finish func()) {
 	err := p.refusal()
 	switch {
@@ -269,6 +272,11 @@ func (p *proposer) appendLocked(muts []mutation.Mutation, done func(Result), epo
 	}
 	now := p.g.host.opts.Mono()
 	e := p.openEntry(mutation.KindData, now)
+	if last := len(p.inflight) - 1; len(e.writes) == 1 && last >= 0 {
+		// Writes that wait for an entry tend to be as many as it has. Growing step by step would copy them several times.
+		e.builder.Grow(min(p.inflight[last].bytes, maxExpectedBytes))
+		e.writes = slices.Grow(e.writes, len(p.inflight[last].writes))
+	}
 	ts := p.timestamp()
 	if from == own {
 		p.stamp(muts, ts)
@@ -748,6 +756,7 @@ func (e *pendingEntry) resolve(out []completion, a appliedEntry, now int64) []co
 }
 
 func (e *pendingEntry) complete(out []completion, r Result) []completion {
+	out = slices.Grow(out, len(e.writes))
 	for _, w := range e.writes {
 		res := r
 		if r.Err == nil {

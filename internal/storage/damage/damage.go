@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -42,11 +43,14 @@ type table struct {
 
 // Watch wraps f so that report is called, on the reading goroutine, for each block that cannot be
 // read or verified. The result of the read is unchanged. Watch takes ownership of f; if it cannot
-// read the footer, it closes f and returns the error.
-func Watch(f vfs.File, name string, report func(error)) (vfs.File, error) {
+// read the footer, it closes f and returns the error. opts are those with which f was opened.
+func Watch(f vfs.File, name string, report func(error), opts ...vfs.OpenOption) (vfs.File, error) {
 	t := &table{File: f, blocks: diskread.Of(f), name: name, report: report}
 	if err := t.readFooter(); err != nil {
 		return nil, errors.Join(fmt.Errorf("read footer of %s: %w", name, err), f.Close())
+	}
+	if slices.Contains(opts, vfs.SequentialReadsOption) {
+		t.blocks = diskread.Ahead(t.blocks, t.size)
 	}
 	return t, nil
 }
