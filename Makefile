@@ -180,7 +180,7 @@ bench: build compare ## measure beside etcd, Redis, HBase and Cassandra, and wri
 # The figures carry the last commit that changed code, so that committing some of them does not prevent a resume.
 # Each row runs at least three times, so the sizes and lengths are reduced.
 CODE     := . ':!docs' ':!*.md'
-HEADLINE := --seconds 4s --warm-up 1s --try 1s --link-hold 50s --data 1GiB --ycsb 15s --failovers $(FAILOVERS)
+HEADLINE := --seconds 4s --warm-up 1s --try 1s --link-hold 50s --data 1GiB --ycsb 10s --failovers $(FAILOVERS)
 
 .PHONY: bench-headline
 bench-headline: VERSION = $(shell git log -1 --format=%h -- $(CODE))

@@ -45,8 +45,8 @@ var States = map[string]State{
 	"unreported": {Blocked, Unclear, Unknown, false, stageLog, "wait for a node that has just started, and start those that cluster health shows as down"},
 
 	// Of a publisher.
-	"waiting":     {Blocked, Unclear, Unknown, true, stageLog, "nothing: this state passes by itself, as after a change of the leader"},
-	"failing":     {Blocked, Unclear, Unknown, false, stageBroker, "make the Kafka brokers reachable from the source's nodes, or correct the topic, " +
+	"waiting": {Blocked, Unclear, Unknown, true, stageLog, "nothing: this state passes by itself, as after a change of the leader"},
+	"failing": {Blocked, Unclear, Unknown, false, stageBroker, "make the Kafka brokers reachable from the source's nodes, or correct the topic, " +
 		"depending on the error: pegasus link status {link} {source}"},
 	"catching-up": {Blocked, Unclear, Unknown, true, stageLog, "nothing while the lag falls. Otherwise check the log archive: pegasus backup status {source}"},
 	"backfilling": {Blocked, Unclear, Unknown, true, stageLog, "nothing: the feed is publishing a snapshot or a bulk load"},
