@@ -65,22 +65,26 @@ func (s *seeder) checkReadOnly() error {
 	return nil
 }
 
-// startsOver reports whether a link that was added again needs another initial sync, because the target has got
-// other rows or tombstones than those of its links. A resync would keep them.
+// startsOver reports whether a link that was added again needs another initial sync, because a resync would keep rows or
+// tombstones that Options.Existing forbids. Refuse allows no removal, so only the target's writes since the last sync count.
 func (s *seeder) startsOver(ctx context.Context) (bool, error) {
-	earlier := func(h *export.Header) bool {
+	i := slices.IndexFunc(s.lineage.heads, func(h *export.Header) bool {
 		k := h.SeedOf(s.opts.Of)
 		return k != nil && s.ofEarlierLink(k)
-	}
-	if !s.exact() || !slices.ContainsFunc(s.lineage.heads, earlier) {
+	})
+	if !s.exact() || i < 0 {
 		return false, nil
 	}
-	foreign := func(row *export.Row) bool {
+	target, begun := s.lineage.heads[i].Cluster, s.lineage.heads[i].SeedOf(s.opts.Of).Begun
+	forbidden := func(row *export.Row) bool {
 		origin := row.Timetag.Cluster()
+		if s.opts.Existing == Refuse {
+			return origin == target && row.Timetag.Timestamp() > begun
+		}
 		return origin != s.opts.Of.Cluster && !slices.Contains(s.opts.Keep, origin)
 	}
 	for _, q := range s.holders {
-		if found, err := s.countRows(ctx, q, 1, foreign); found > 0 || err != nil {
+		if found, err := s.countRows(ctx, q, 1, forbidden); found > 0 || err != nil {
 			return found > 0, err
 		}
 	}

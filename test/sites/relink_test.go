@@ -111,3 +111,17 @@ func TestReplaceWaitsForTheLastClientWrite(t *testing.T) {
 		t.Errorf("%v; the source has %v, and the target %v", err, a.digest(), b.digest())
 	}
 }
+
+// An initial sync would overrule the rows that a resync keeps because the source has lost them.
+func TestRefuseResyncsACopyThatNoClientHasWritten(t *testing.T) {
+	t.Parallel()
+	a, b := unlinkedCopy(t, 1, 1)
+	third := newSite(t, 3, 1)
+	third.load(200, 210, value)
+	third.closed()
+	seedAll(t, third, b, func(o *seed.Options) { o.OneWay, o.Existing = true, seed.Merge })
+	before := b.digest()
+	if seedAll(t, a, b, relinked(seed.Refuse)); b.digest() != before {
+		t.Errorf("the target had %v, and has %v", before, b.digest())
+	}
+}
