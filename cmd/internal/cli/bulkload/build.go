@@ -17,14 +17,12 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/bulkload/ancestor"
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/bulkload/rowfile"
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/progress"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
-	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/basics/timetext"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/server/config"
@@ -33,13 +31,12 @@ import (
 // buildFlags are those of `pegasus bulkload build`.
 type buildFlags struct {
 	inputs             []string
-	ancestor           string
+	apache             apacheFlags
 	to, table, like    string
 	partitions         int32
 	columns, encodings []string
 	separator          string
 	onDuplicate        string
-	onMisplaced        app.OnMisplaced
 	badRows            string
 	maxBadRows         int64
 	memory             string
@@ -74,10 +71,7 @@ warning names the flag that chooses one.
 What Pegasus writes is loaded with its binary data and expiries: the output of kv scan -o json and
 backup cat -o json, both formats of backup export, and a node's saved rows.
 
---from-pegasus reads the rows and the partition count from a cold backup of Apache Pegasus 2.x. URL
-is the backup's folder, whose name is a number, or the folder of a table in it. Each row is taken
-from the partition that owns its key, and the outdated copies that a split leaves are counted. A
-repeated key is an error, unless --on-duplicate is given.
+` + apacheHelp + `
 
 Invalid rows are written to the --bad-rows file, with their line and the reason. If there are more
 than --max-bad-rows, the build fails and leaves no dataset.`,
@@ -106,8 +100,7 @@ func (f *buildFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVarP(&f.inputs, "input", "i", nil, "input `FILE`, folder, pattern or URL, or - for standard input; "+
 		strings.Join(rowfile.Formats, ", ")+", optionally .gz, .zst or .bz2; repeatable")
-	flags.StringVar(&f.ancestor, "from-pegasus", "", "read the Apache Pegasus backup at `URL` instead of --input")
-	f.onMisplaced.Add(cmd)
+	f.apache.add(cmd)
 	flags.StringVar(&f.to, "to", "", "`URL` of the folder to write the dataset to")
 	flags.StringVar(&f.table, "table", "", "table that the dataset is for")
 	flags.Int32VarP(&f.partitions, "partitions", "p", 0, "partition count of the table; 0 = query the cluster")
@@ -176,12 +169,12 @@ func (f *buildFlags) checkDialect() (err error) {
 
 // check reads what the flags say.
 func (f *buildFlags) check() error {
-	for _, needed := range []struct{ flag, value string }{{"--input", strings.Join(f.inputs, "") + f.ancestor}, {"--table", f.table}, {"--to", f.to}} {
+	for _, needed := range []struct{ flag, value string }{{"--input", strings.Join(f.inputs, "") + f.apache.from}, {"--table", f.table}, {"--to", f.to}} {
 		if needed.value == "" && (needed.flag != "--to" || !f.dryRun) && (needed.flag == "--input" || !f.preview) {
 			return app.Usagef("%s is required", needed.flag)
 		}
 	}
-	if f.ancestor != "" && (len(f.inputs) > 0 || f.dryRun || f.preview) {
+	if f.apache.from != "" && (len(f.inputs) > 0 || f.dryRun || f.preview) {
 		return app.Usagef("--from-pegasus cannot be combined with --input, --dry-run or --preview")
 	}
 	if f.partitions != 0 && (f.partitions < 1 || f.partitions > set.MaxPartitions) {
@@ -204,7 +197,7 @@ func (f *buildFlags) check() error {
 	} else if len(separator) == 1 {
 		f.rows.Separator = separator[0]
 	}
-	return cmp.Or(f.onMisplaced.Check(f.ancestor), f.checkDialect(), f.checkColumns())
+	return cmp.Or(f.apache.check(), f.checkDialect(), f.checkColumns())
 }
 
 func (f *buildFlags) checkColumns() error {
@@ -234,7 +227,7 @@ func bulkloadBuild(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 	}
 	shape := &f.build.Set
 	shape.Table, shape.CreatedBy = set.Table{Name: f.table, PartitionCount: f.partitions}, "pegasus bulkload build "+app.Version()
-	if f.ancestor != "" {
+	if f.apache.from != "" {
 		return importBackup(a, cmd, f)
 	}
 	if !f.preview {
@@ -293,28 +286,6 @@ func openRows(ctx context.Context, files *inputFiles, rocksDB bool, opts rowfile
 	return source, nil
 }
 
-// importBackup builds a set of a backup of Apache Pegasus.
-func importBackup(a *app.App, cmd *cobra.Command, f *buildFlags) error {
-	return a.WithSet(cmd.Context(), f.ancestor, false, func(files blob.Store) error {
-		table, err := ancestor.Find(cmd.Context(), files, f.table)
-		if err != nil {
-			return err
-		}
-		if f.partitions == 0 && f.like == "" {
-			f.build.Set.Table.PartitionCount = table.Partitions
-		}
-		if err := tableShape(a, cmd, f); err != nil {
-			return err
-		}
-		if table.OnMisplaced = string(f.onMisplaced); !cmd.Flags().Changed("on-duplicate") {
-			f.build.Duplicates = build.Fail
-		}
-		reading := a.Progress("reading "+table.Name, table.Bytes)
-		rows := table.Rows(cmd.Context(), f.build.Set.Scratch, reading.Add)
-		return errors.Join(buildSet(cmd.Context(), a, f, rows, reading, &badRows{}), rows.Close())
-	})
-}
-
 // buildSet builds and prints. reading is the bar that the source moves.
 func buildSet(ctx context.Context, a *app.App, f *buildFlags, source build.Source, reading *progress.Bar, bad *badRows) error {
 	began := time.Now()
@@ -327,7 +298,7 @@ func buildSet(ctx context.Context, a *app.App, f *buildFlags, source build.Sourc
 	switch source := source.(type) {
 	case *rowfile.Files:
 		result.Unused = source.Unused()
-	case *ancestor.Rows:
+	case interface{ LeftOut() int64 }:
 		result.LeftOut = new(source.LeftOut())
 	}
 	return a.Out.Print(result)
