@@ -26,12 +26,14 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/timetext"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/storage/fromredis"
 )
 
 // buildFlags are those of `pegasus bulkload build`.
 type buildFlags struct {
 	inputs             []string
-	apache             apacheFlags
+	apache             app.Apache
+	redis              redisFlags
 	to, table, like    string
 	partitions         int32
 	columns, encodings []string
@@ -52,7 +54,7 @@ func newBulkloadBuildCmd(a *app.App) *cobra.Command {
 	var f buildFlags
 	cmd := &cobra.Command{
 		Use:   "build",
-		Short: "Build a dataset from CSV, JSON Lines or Parquet files, or from an Apache Pegasus backup",
+		Short: "Build a dataset from CSV, JSON Lines or Parquet files, from Apache Pegasus or from Redis",
 		Long: `Build a bulk-load dataset from CSV, JSON Lines or Parquet files, whose rows can be in
 any order. An input is a file, a folder or a quoted pattern, local or at a URL such as
 hdfs://HOST:PORT/PATH or s3://BUCKET/PATH, or - for standard input. Folders named NAME=VALUE count
@@ -73,6 +75,8 @@ backup cat -o json, both formats of backup export, and a node's saved rows.
 
 ` + apacheHelp + `
 
+` + redisHelp + `
+
 Invalid rows are written to the --bad-rows file, with their line and the reason. If there are more
 than --max-bad-rows, the build fails and leaves no dataset.`,
 		Example: `  pegasus bulkload build --input 'exports/day=*/*.csv.zst' --preview
@@ -82,11 +86,15 @@ than --max-bad-rows, the build fails and leaves no dataset.`,
   pegasus bulkload build --input hdfs://namenode:8020/exports/users --table users --to hdfs://namenode:8020/loads/users
   pegasus bulkload build --from-pegasus hdfs://namenode:8020/backup/onebox/1700000000000 \
     --table users --to hdfs://namenode:8020/loads/users
+  pegasus bulkload build --from-redis redis://cache:6379 --redis-password-file redis.password --dry-run
   pegasus bulkload build --input users.csv --table users --partitions 8 --max-bad-rows -1 --dry-run   # only look for bad rows`,
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 && len(f.inputs) > 0 {
 				return app.Usagef("bulkload build takes no arguments, but got %s: "+
 					"repeat --input, or quote its pattern", args[0])
+			}
+			if len(args) > 0 && len(f.redis.from) > 0 { // the argument may have a password
+				return app.Usagef("bulkload build takes no arguments: repeat --from-redis for each URL")
 			}
 			return cobra.NoArgs(cmd, args)
 		},
@@ -100,7 +108,8 @@ func (f *buildFlags) add(cmd *cobra.Command) {
 	flags := cmd.Flags()
 	flags.StringArrayVarP(&f.inputs, "input", "i", nil, "input `FILE`, folder, pattern or URL, or - for standard input; "+
 		strings.Join(rowfile.Formats, ", ")+", optionally .gz, .zst or .bz2; repeatable")
-	f.apache.add(cmd)
+	f.apache.AddFlags(cmd, "--input")
+	f.redis.add(cmd)
 	flags.StringVar(&f.to, "to", "", "`URL` of the folder to write the dataset to")
 	flags.StringVar(&f.table, "table", "", "table that the dataset is for")
 	flags.Int32VarP(&f.partitions, "partitions", "p", 0, "partition count of the table; 0 = query the cluster")
@@ -169,12 +178,15 @@ func (f *buildFlags) checkDialect() (err error) {
 
 // check reads what the flags say.
 func (f *buildFlags) check() error {
-	for _, needed := range []struct{ flag, value string }{{"--input", strings.Join(f.inputs, "") + f.apache.from}, {"--table", f.table}, {"--to", f.to}} {
-		if needed.value == "" && (needed.flag != "--to" || !f.dryRun) && (needed.flag == "--input" || !f.preview) {
-			return app.Usagef("%s is required", needed.flag)
-		}
+	switch fromRedis := len(f.redis.from) > 0; {
+	case strings.Join(f.inputs, "")+f.apache.From == "" && !fromRedis:
+		return app.Usagef("--input is required")
+	case f.table == "" && !f.preview && !(fromRedis && f.dryRun):
+		return app.Usagef("--table is required")
+	case f.to == "" && !f.preview && !f.dryRun:
+		return app.Usagef("--to is required")
 	}
-	if f.apache.from != "" && (len(f.inputs) > 0 || f.dryRun || f.preview) {
+	if f.apache.From != "" && (len(f.inputs) > 0 || f.dryRun || f.preview) {
 		return app.Usagef("--from-pegasus cannot be combined with --input, --dry-run or --preview")
 	}
 	if f.partitions != 0 && (f.partitions < 1 || f.partitions > set.MaxPartitions) {
@@ -197,7 +209,7 @@ func (f *buildFlags) check() error {
 	} else if len(separator) == 1 {
 		f.rows.Separator = separator[0]
 	}
-	return cmp.Or(f.apache.check(), f.checkDialect(), f.checkColumns())
+	return cmp.Or(f.apache.Check(), f.checkDialect(), f.checkColumns())
 }
 
 func (f *buildFlags) checkColumns() error {
@@ -222,13 +234,16 @@ func eachField(flag string, values []string, set func(field int, value string)) 
 }
 
 func bulkloadBuild(a *app.App, cmd *cobra.Command, f *buildFlags) error {
-	if err := f.check(); err != nil {
+	if err := cmp.Or(f.redis.check(cmd), f.check()); err != nil {
 		return err
 	}
 	shape := &f.build.Set
 	shape.Table, shape.CreatedBy = set.Table{Name: f.table, PartitionCount: f.partitions}, "pegasus bulkload build "+app.Version()
-	if f.apache.from != "" {
+	if f.apache.From != "" {
 		return importBackup(a, cmd, f)
+	}
+	if len(f.redis.from) > 0 {
+		return importRedis(a, cmd, f)
 	}
 	if !f.preview {
 		if err := tableShape(a, cmd, f); err != nil {
@@ -298,8 +313,9 @@ func buildSet(ctx context.Context, a *app.App, f *buildFlags, source build.Sourc
 	switch source := source.(type) {
 	case *rowfile.Files:
 		result.Unused = source.Unused()
-	case interface{ LeftOut() int64 }:
-		result.LeftOut = new(source.LeftOut())
+	case *fromredis.Source:
+		result.Redis = new(source.Report())
+		a.Warn(result.Redis.Warnings...)
 	}
 	return a.Out.Print(result)
 }
@@ -351,12 +367,14 @@ func tableShape(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 // built is what a build prints.
 type built struct {
 	SetInfo
-	Duplicates int64    `json:"duplicates"`
-	BadRows    int64    `json:"bad_rows"`
-	BadFile    string   `json:"bad_rows_file,omitempty"`
-	Seconds    float64  `json:"seconds"`
-	Unused     []string `json:"unused_columns,omitempty"`
-	LeftOut    *int64   `json:"rows_left_out,omitempty"` // only of an Apache Pegasus backup
+	Duplicates        int64    `json:"duplicates"`
+	BadRows           int64    `json:"bad_rows"`
+	BadFile           string   `json:"bad_rows_file,omitempty"`
+	Seconds           float64  `json:"seconds"`
+	Unused            []string `json:"unused_columns,omitempty"`
+	*app.ApacheCounts          // only with --from-pegasus
+
+	Redis *fromredis.Report `json:"redis,omitempty"`
 }
 
 func (b built) Table() render.Table {
@@ -365,8 +383,11 @@ func (b built) Table() render.Table {
 	if len(b.Unused) > 0 {
 		lines = slices.Insert(lines, len(lines)-1, []string{"columns left out", quotedList(b.Unused)})
 	}
-	if b.LeftOut != nil {
-		lines = slices.Insert(lines, len(lines)-1, app.LeftOutLine(*b.LeftOut))
+	if b.ApacheCounts != nil {
+		lines = slices.Insert(lines, len(lines)-1, b.ApacheCounts.Lines()...)
+	}
+	if b.Redis != nil {
+		lines = slices.Insert(lines, len(lines)-1, redisLines(*b.Redis)...)
 	}
 	return render.Table{Rows: lines}
 }

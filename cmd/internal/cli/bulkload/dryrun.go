@@ -16,10 +16,8 @@ import (
 
 // tryBuild is the dry run of a build.
 func tryBuild(ctx context.Context, a *app.App, f *buildFlags, source build.Source, bad *badRows) (err error) {
-	if f.to != "" {
-		if err := a.CheckDestination(ctx, f.to, func(files blob.Store) error { return checkUnused(ctx, files, f.build.Set.Replace) }); err != nil {
-			return err
-		}
+	if err := checkDestination(ctx, a, f); err != nil {
+		return err
 	}
 	var rows int64
 	if f.onDuplicate == "fail" {
@@ -35,6 +33,14 @@ func tryBuild(ctx context.Context, a *app.App, f *buildFlags, source build.Sourc
 		what += ", listed in " + file
 	}
 	return a.Change(true, what, nil)
+}
+
+// checkDestination checks --to for a dry run, if it is given.
+func checkDestination(ctx context.Context, a *app.App, f *buildFlags) error {
+	if f.to == "" {
+		return nil
+	}
+	return a.CheckDestination(ctx, f.to, func(files blob.Store) error { return checkUnused(ctx, files, f.build.Set.Replace) })
 }
 
 // checkUnused refuses a folder with a dataset, or the rest of one.

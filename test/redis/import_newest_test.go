@@ -1,0 +1,22 @@
+//go:build release
+
+package redis
+
+import (
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+)
+
+func TestImportFromNewestRedis(t *testing.T) {
+	root, err := harness.SourceDir(t.Context())
+	testenv.Must(t, err)
+	program, err := exec.LookPath(filepath.Join(root, ".cache", "newest-redis", "bin", "redis-server"))
+	if err != nil {
+		t.Fatalf("the newest Redis is missing: run make release-tools: %v", err)
+	}
+	testImport(t, release{program: program, fieldExpiry: true})
+}
