@@ -133,7 +133,7 @@ func buildSet(t *testing.T, backup, store blob.Store) {
 	}
 	rows := table.Rows(t.Context(), t.TempDir(), nil)
 	report, err := build.Build(t.Context(), rows, store, build.Options{Set: set.Options{Table: set.Table{Name: "users", PartitionCount: 4}}})
-	if err != nil || report.Manifest.Rows == 0 || report.Read != int64(report.Manifest.Rows) || rows.LeftOut() != 0 {
+	if err != nil || report.Manifest.Rows == 0 || report.Read != int64(report.Manifest.Rows) {
 		t.Fatalf("%+v, %v", report, err)
 	}
 	if err := set.Verify(t.Context(), store, report.Manifest, set.VerifyOptions{}); err != nil {

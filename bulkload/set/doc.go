@@ -17,4 +17,7 @@
 //
 // (set.B3) A defect of a dataset is ErrInvalid, and names the file and the remedy. Storage errors
 // are not ErrInvalid, because a retry may succeed.
+//
+// (set.B4) Resume continues only from a checkpoint of the same input whose tables are all stored. A
+// checkpoint is written after its tables, and removed before them.
 package set

@@ -122,6 +122,9 @@ func (m *Manifest) CheckCluster(uuid string) error {
 func Read(ctx context.Context, store blob.Store) (*Manifest, error) {
 	info, err := store.Stat(ctx, ManifestName)
 	if errors.Is(err, fs.ErrNotExist) {
+		if _, apache := store.Stat(ctx, "bulk_load_info"); apache == nil {
+			return nil, fmt.Errorf("%s is a bulk-load folder of Apache Pegasus: convert it with pegasus bulkload build --from-pegasus: %w", store, err)
+		}
 		return nil, fmt.Errorf("%s has no %s: it is not a bulk-load dataset, or its build did not finish: build it again: %w", store, ManifestName, err)
 	}
 	if err != nil {

@@ -13,9 +13,10 @@ import (
 	"fmt"
 	"hash"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -55,7 +56,12 @@ type Options struct {
 // Write makes a set of the rows that fill adds. The manifest comes last and only if fill returned nil; otherwise what was uploaded is
 // removed again. fs.ErrExist if the folder holds a set, or the rest of one, and opts.Replace is false, or if there are other files
 // where a set has its tables. It returns the manifest.
-func Write(ctx context.Context, store blob.Store, opts Options, fill func(ctx context.Context, w *Writer) error) (_ *Manifest, err error) {
+func Write(ctx context.Context, store blob.Store, opts Options, fill func(ctx context.Context, w *Writer) error) (*Manifest, error) {
+	return write(ctx, store, opts, "", fill)
+}
+
+// write is Write. It can be resumed if input identifies the rows; see Resume.
+func write(ctx context.Context, store blob.Store, opts Options, input string, fill func(context.Context, *Writer) error) (_ *Manifest, err error) {
 	opts.LoadID = cmp.Or(opts.LoadID, newUUID())
 	opts.TableBytes = cmp.Or(opts.TableBytes, 64<<20)
 	if n := opts.Table.PartitionCount; n < 1 || n > MaxPartitions {
@@ -64,7 +70,8 @@ func Write(ctx context.Context, store blob.Store, opts Options, fill func(ctx co
 	if err := (&Manifest{LoadID: opts.LoadID, ClusterUUID: opts.ClusterUUID, Table: opts.Table}).checkNames(); err != nil {
 		return nil, err
 	}
-	if err := makeRoom(ctx, store, opts.Replace); err != nil {
+	kept, err := makeRoom(ctx, store, opts.Replace, input)
+	if err != nil {
 		return nil, err
 	}
 	scratch, err := os.MkdirTemp(opts.Scratch, "pegasus-set-")
@@ -72,7 +79,8 @@ func Write(ctx context.Context, store blob.Store, opts Options, fill func(ctx co
 		return nil, fmt.Errorf("write dataset: %w", err)
 	}
 	defer os.RemoveAll(scratch)
-	w := &Writer{store: store, opts: opts, scratch: scratch, partitions: make([]partition, opts.Table.PartitionCount)}
+	w := &Writer{store: store, opts: opts, input: input, scratch: scratch, saved: kept, uploaded: map[string]bool{}}
+	w.partitions = make([]partition, opts.Table.PartitionCount)
 	w.budget = newBudget(MaxManifestBytes, opts.Table.PartitionCount)
 	defer func() {
 		if err != nil {
@@ -83,75 +91,6 @@ func Write(ctx context.Context, store blob.Store, opts Options, fill func(ctx co
 		return nil, err
 	}
 	return w.commit(ctx)
-}
-
-// makeRoom sees to it that the folder holds nothing of a set. The manifest goes first: without it there is no set.
-func makeRoom(ctx context.Context, store blob.Store, replace bool) error {
-	tables, err := tablesIn(ctx, store)
-	if err != nil {
-		return err
-	}
-	_, err = store.Stat(ctx, ManifestName)
-	switch {
-	case err == nil && !replace:
-		return fmt.Errorf("%s already has a bulk-load dataset: choose another folder, or replace it (--replace): %w", store, fs.ErrExist)
-	case err == nil:
-		err = store.Remove(ctx, ManifestName)
-	}
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	for _, name := range tables {
-		if !replace {
-			return fmt.Errorf("%s has %s and no %s: a build was interrupted or is still running: choose another folder, or replace it (--replace): %w",
-				store, name, ManifestName, fs.ErrExist)
-		}
-		if err := store.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
-}
-
-// Remove removes the set of a load, and no other. None is a success. The manifest goes last, so that it can be repeated.
-func Remove(ctx context.Context, store blob.Store, loadID string) error {
-	m, err := Read(ctx, store)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if m.LoadID != loadID {
-		return fmt.Errorf("%s has load %s, not %s", store, m.LoadID, loadID)
-	}
-	tables, err := tablesIn(ctx, store)
-	if err != nil {
-		return err
-	}
-	for _, name := range append(tables, ManifestName) {
-		if err := store.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
-}
-
-// tableName is how the tables of a set are named, here and by Spark.
-var tableName = regexp.MustCompile(`^` + dataFolder + `/\d{5}/\d{6}\.sst$`)
-
-// tablesIn lists the tables that builds have left in a folder. Any other file among them is an error: many a folder is called data.
-func tablesIn(ctx context.Context, store blob.Store) (names []string, err error) {
-	for info, err := range store.List(ctx, dataFolder) {
-		if err != nil {
-			return nil, err
-		}
-		if !tableName.MatchString(info.Name) {
-			return nil, fmt.Errorf("%s has %s, which is not part of a bulk-load dataset: choose another folder: %w", store, info.Name, fs.ErrExist)
-		}
-		names = append(names, info.Name)
-	}
-	return names, nil
 }
 
 // newUUID is a random UUID, version 4.
@@ -166,13 +105,15 @@ func newUUID() string {
 type Writer struct {
 	store   blob.Store
 	opts    Options
+	input   string // identifies the rows of a build that can be resumed; else ""
 	scratch string
 	budget  *budget
 	upload  func(f File, path string) error // in the background; waits while too many are on their way
 
 	mu         sync.Mutex // guards what follows
 	partitions []partition
-	uploaded   []string
+	uploaded   map[string]bool       // the tables to remove after a failure
+	saved      map[int32]*checkpoint // the newest of each partition
 }
 
 type partition struct {
@@ -200,7 +141,7 @@ func (w *Writer) put(ctx context.Context, f File, path string) error {
 		return err
 	}
 	w.mu.Lock()
-	w.uploaded = append(w.uploaded, f.Name)
+	w.uploaded[f.Name] = true
 	w.mu.Unlock()
 	if w.opts.Uploaded != nil {
 		w.opts.Uploaded(f.Bytes)
@@ -208,9 +149,13 @@ func (w *Writer) put(ctx context.Context, f File, path string) error {
 	return nil
 }
 
-// undo removes what was uploaded.
+// undo removes the tables that were uploaded and that no checkpoint lists.
 func (w *Writer) undo(ctx context.Context) error {
-	for _, name := range w.uploaded {
+	names := slices.Sorted(maps.Keys(w.uploaded))
+	if w.input != "" {
+		names = append(names, runningName)
+	}
+	for _, name := range names {
 		ctx, cancel := context.WithTimeout(ctx, removeTimeout)
 		err := w.store.Remove(ctx, name)
 		cancel()
@@ -249,17 +194,19 @@ func (w *Writer) commit(ctx context.Context) (*Manifest, error) {
 
 // Partition begins a partition. Each is begun at most once, and closed; one that is never begun is empty.
 func (w *Writer) Partition(index int32) *PartitionWriter {
-	return &PartitionWriter{w: w, index: index, hasher: digest.NewHasher(digest.Options{Stored: true, Content: true})}
+	return &PartitionWriter{w: w, index: index, upload: w.upload, hasher: digest.NewHasher(digest.Options{Stored: true, Content: true})}
 }
 
 // PartitionWriter takes the rows of one partition. It is not safe for concurrent use.
 type PartitionWriter struct {
 	w      *Writer
 	index  int32
+	upload func(f File, path string) error // of each complete table
 	hasher *digest.Hasher
 	last   []byte
 	table  *table // nil between tables
 	tables int
+	before digest.Digest // of the rows that an earlier run has written
 }
 
 // table is one that is being written.
@@ -344,7 +291,7 @@ func (p *PartitionWriter) end() error {
 	files := &p.w.partitions[p.index].files
 	*files = append(*files, t.info)
 	p.w.mu.Unlock()
-	return p.w.upload(t.info, t.file.Name())
+	return p.upload(t.info, t.file.Name())
 }
 
 // Close completes the partition. After an error of Add it only releases what the partition held.
@@ -356,6 +303,6 @@ func (p *PartitionWriter) Close() error {
 	}
 	p.w.mu.Lock()
 	defer p.w.mu.Unlock()
-	p.w.partitions[p.index].digest = p.hasher.Digest()
+	p.w.partitions[p.index].digest = p.before.Merge(p.hasher.Digest())
 	return nil
 }

@@ -67,6 +67,11 @@ func (db *DB) checkLogs() error {
 type Rows struct {
 	// Deleted, if set, is called by Next with each key that it skips as deleted. The key is valid during the call.
 	Deleted func(key []byte)
+	// Open opens a table by its file name, when its first row is needed. The file is closed after its last row.
+	// It may be replaced before the first call of Next.
+	Open func(name string) (*os.File, error)
+	// After, if set before the first call of Next, is a key up to which the rows are skipped.
+	After []byte
 
 	heads []*run
 	last  []byte // the newest key whose older entries are to be left out
@@ -75,10 +80,31 @@ type Rows struct {
 
 // run is a sequence of tables that do not overlap.
 type run struct {
-	dir    string
-	tables []Meta // those that are still to be opened
+	rows   *Rows
+	tables []runTable // those that are still to be opened
+	name   string     // of file
 	file   *os.File
 	iter   *Iter
+}
+
+type runTable struct {
+	name     string
+	smallest []byte // key
+	sequence uint64 // of its entries, if it was ingested
+	external bool   // it is in no database, so sequence numbers in the file mean nothing
+}
+
+func newRows(dir string) *Rows {
+	return &Rows{Open: func(name string) (*os.File, error) { return os.Open(filepath.Join(dir, name)) }}
+}
+
+// Ingested returns the rows that an empty database has after it ingests the named tables of a directory, in that order.
+func Ingested(dir string, names []string) *Rows {
+	r := newRows(dir)
+	for i, name := range names {
+		r.heads = append(r.heads, &run{rows: r, tables: []runTable{{name: name, sequence: uint64(i), external: true}}})
+	}
+	return r
 }
 
 // Rows opens a column family. fs.ErrNotExist if there is none with this name.
@@ -88,17 +114,17 @@ func (db *DB) Rows(family string) (*Rows, error) {
 		return nil, fmt.Errorf("column family %q: %w", family, fs.ErrNotExist)
 	}
 	levels := map[int]*run{}
-	r := &Rows{}
+	r := newRows(db.dir)
 	for _, m := range db.tables {
 		if m.ColumnFamily != number {
 			continue
 		}
 		one := levels[m.Level]
 		if one == nil || m.Level == 0 {
-			one = &run{dir: db.dir}
+			one = &run{rows: r}
 			levels[m.Level], r.heads = one, append(r.heads, one)
 		}
-		one.tables = append(one.tables, m)
+		one.tables = append(one.tables, runTable{name: m.FileName(), smallest: m.Smallest, sequence: m.LargestSequence})
 	}
 	return r, nil
 }
@@ -149,7 +175,7 @@ func (r *Rows) begin() error {
 	r.begun = true
 	var with []*run
 	for _, h := range r.heads {
-		switch err := h.next(); err {
+		switch err := h.seek(r.After); err {
 		case nil:
 			with = append(with, h)
 		case io.EOF:
@@ -202,6 +228,21 @@ func (h *run) before(other *run) bool {
 	return h.iter.Sequence > other.iter.Sequence
 }
 
+// seek goes to the first entry above a key, or to the first of all if the key is nil. It does not open tables that end before the key.
+func (h *run) seek(after []byte) error {
+	if after == nil {
+		return h.next()
+	}
+	for len(h.tables) > 1 && bytes.Compare(h.tables[1].smallest, after) <= 0 {
+		h.tables = h.tables[1:]
+	}
+	for {
+		if err := h.next(); err != nil || bytes.Compare(h.iter.Key, after) > 0 {
+			return err
+		}
+	}
+}
+
 // next goes to the next entry of the run. io.EOF after the last one; the run is closed then.
 func (h *run) next() error {
 	for {
@@ -210,7 +251,7 @@ func (h *run) next() error {
 				return io.EOF
 			}
 			if err := h.open(h.tables[0]); err != nil {
-				return fmt.Errorf("%s: %w", h.tables[0].FileName(), err)
+				return fmt.Errorf("%s: %w", h.name, err)
 			}
 			h.tables = h.tables[1:]
 		}
@@ -222,14 +263,15 @@ func (h *run) next() error {
 			continue
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", filepath.Base(h.file.Name()), err)
+			return fmt.Errorf("%s: %w", h.name, err)
 		}
 		return nil
 	}
 }
 
-func (h *run) open(m Meta) error {
-	f, err := os.Open(filepath.Join(h.dir, m.FileName()))
+func (h *run) open(table runTable) error {
+	h.name = table.name
+	f, err := h.rows.Open(table.name)
 	if err != nil {
 		return err
 	}
@@ -240,7 +282,11 @@ func (h *run) open(m Meta) error {
 	}
 	t, err := Open(f, info.Size())
 	if err == nil {
-		t.SetSequence(m.LargestSequence)
+		t.SetSequence(table.sequence)
+		if table.external {
+			t.hasGlobal = true
+			t.globalSequence = table.sequence
+		}
 		h.iter, err = t.Iter()
 	}
 	if err != nil {

@@ -23,12 +23,20 @@ func (m Meta) FileName() string { return fmt.Sprintf("%06d.sst", m.Number) }
 type version struct {
 	tables   map[uint64]Meta
 	families map[string]uint32
+	fork     bool // edits are read as Apache Pegasus 2.0 writes them
+	marked   bool // an edit had the field that only that release writes
 }
 
 // ParseManifest returns the tables of a database, and the numbers of its column families by their names.
 func ParseManifest(data []byte) (tables []Meta, families map[string]uint32, err error) {
-	v := version{tables: map[uint64]Meta{}, families: map[string]uint32{"default": 0}}
-	if err := eachRecord(data, v.apply); err != nil {
+	v, err := readVersion(data, false)
+	if err != nil {
+		// The two encodings give one field different lengths, so only a whole reading tells them apart.
+		if fork, forkErr := readVersion(data, true); fork.marked {
+			v, err = fork, forkErr
+		}
+	}
+	if err != nil {
 		return nil, nil, err
 	}
 	for _, m := range v.tables {
@@ -41,6 +49,11 @@ func ParseManifest(data []byte) (tables []Meta, families map[string]uint32, err 
 		return bytes.Compare(a.Smallest, b.Smallest)
 	})
 	return tables, v.families, nil
+}
+
+func readVersion(data []byte, fork bool) (*version, error) {
+	v := &version{tables: map[uint64]Meta{}, families: map[string]uint32{"default": 0}, fork: fork}
+	return v, eachRecord(data, v.apply)
 }
 
 // eachRecord takes the log's framing away: blocks of 32 KiB, records of u32 checksum | u16 length | u8 type | data, in parts where one does
@@ -118,7 +131,11 @@ func (v *version) apply(edit []byte) error {
 	var family uint32
 	var added []Meta
 	for f.err == nil && len(f.rest) > 0 {
-		switch field := f.number(); field {
+		field := f.number()
+		if v.fork && v.skipForkField(field, f) {
+			continue
+		}
+		switch field {
 		case fieldComparator:
 			if name := string(f.text()); f.err == nil && name != "leveldb.BytewiseComparator" {
 				return fmt.Errorf("%w: keys ordered by %.80q", ErrUnsupported, name)
@@ -155,6 +172,22 @@ func (v *version) apply(edit []byte) error {
 		v.tables[m.Number] = m
 	}
 	return f.err
+}
+
+// skipForkField skips a field that the RocksDB of Apache Pegasus 2.0 adds or redefines, and reports whether it was one.
+func (v *version) skipForkField(field uint64, f *fields) bool {
+	const flushedDecree, oldestLog, dataVersion, compactedAt = 10, 11, 204, 205
+	switch field {
+	case flushedDecree:
+		f.number() // a sequence number precedes the decree
+	case dataVersion:
+		v.marked = true
+	case oldestLog, compactedAt:
+	default:
+		return false
+	}
+	f.number()
+	return true
 }
 
 // table reads a new table, in one of four forms.

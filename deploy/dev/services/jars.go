@@ -48,11 +48,12 @@ const (
 	hadoopJars  jarSet = "hadoop"
 	minikdcJars jarSet = "minikdc"
 	rocksdbJars jarSet = "rocksdb"
+	apacheJars  jarSet = "rocksdb6"
 )
 
 // Fetch brings all jars into the cache, so that later starts need no network.
 func Fetch(ctx context.Context) error {
-	for _, set := range []jarSet{kafkaJars, hadoopJars, minikdcJars, rocksdbJars} {
+	for _, set := range []jarSet{kafkaJars, hadoopJars, minikdcJars, rocksdbJars, apacheJars} {
 		if _, err := set.fetch(ctx); err != nil {
 			return err
 		}

@@ -3,22 +3,17 @@ package backup
 import (
 	"context"
 	"fmt"
-	"io/fs"
-	"path/filepath"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/backup/diff"
-	"github.com/pegasuskv/pegasus/backup/export"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	stored "github.com/pegasuskv/pegasus/backup/rows"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
-	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/quote"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
@@ -236,115 +231,4 @@ func diffTable(ctx context.Context, a *app.App, s *store.Store, name string, fir
 		d.Keys = append(d.Keys, changedKey{k.Change, hash, sort})
 	}
 	return d, nil
-}
-
-func newBackupExportCmd(a *app.App) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "export URL ID [TABLE...]",
-		Short: "Export tables of a backup as RocksDB directories or Parquet files",
-		Long: `Export tables of a backup (default: all) in an open format. TO, the value of --to, is
-a local directory or a URL.
-
-  rocksdb   TO/TABLE/PARTITION/, a directory that RocksDB's tools can open; see docs/formats/engine.md
-  parquet   TO/TABLE/part-00000.parquet, one file per partition, with the columns
-            hash_key, sort_key, value, expires_at, written_at and cluster`,
-		Example: `  pegasus backup export hdfs://namenode:8020/backups/east latest users --as parquet --to hdfs://namenode:8020/lake/users
-  pegasus backup export hdfs://namenode:8020/backups/east latest users --as rocksdb --to /tmp/users`,
-		Args: cobra.MinimumNArgs(2),
-	}
-	as := cmd.Flags().String("as", "", "`FORMAT`: rocksdb or parquet")
-	to := cmd.Flags().String("to", "", "local `FOLDER` or URL to write to; it must not contain these tables yet")
-	dryRun := app.DryRunFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		write := map[string]exporter{"rocksdb": export.RocksDB, "parquet": export.Parquet}[*as]
-		if write == nil || *to == "" {
-			return app.Usagef("specify --as rocksdb or --as parquet, and the destination with --to")
-		}
-		return a.WithBackups(cmd.Context(), args[0], func(s *store.Store) error {
-			m, err := app.FindBackup(cmd.Context(), s, args[1])
-			if err != nil {
-				return err
-			}
-			what := fmt.Sprintf("export %s of %s as %s to %s", strings.Join(tablesOfBoth(m, m, args[2:]), ", "), m.ID, *as, *to)
-			if *dryRun {
-				if err := checkExport(cmd.Context(), a, m, args[2:], *as, *to); err != nil {
-					return err
-				}
-			}
-			return a.Change(*dryRun, what, func() error {
-				return a.WithPin(cmd.Context(), s, m.ID, "export to "+*to, func() error { return exportBackup(cmd.Context(), a, s, m, args[2:], write, *to) })
-			})
-		})
-	}
-	return cmd
-}
-
-type exporter func(context.Context, *store.Store, *manifest.Table, blob.Store, export.Options) error
-
-func exportURL(to string) (string, error) {
-	if strings.Contains(to, "://") {
-		return to, nil
-	}
-	path, err := filepath.Abs(to)
-	return "file://" + path, err
-}
-
-// checkExport returns the error that exportBackup would get for a table that is missing or already exported.
-func checkExport(ctx context.Context, a *app.App, m *manifest.Manifest, tables []string, as, to string) error {
-	url, err := exportURL(to)
-	if err != nil {
-		return err
-	}
-	for _, name := range tablesOfBoth(m, m, tables) {
-		if _, err := app.BackedUpTable(m, name); err != nil {
-			return err
-		}
-		if err := a.CheckDestination(ctx, url, func(files blob.Store) error { return checkNotExported(ctx, files, name, as) }); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func checkNotExported(ctx context.Context, files blob.Store, table, as string) error {
-	suffix := map[string]string{"parquet": "/part-00000.parquet", "rocksdb": "/CURRENT"}[as]
-	for file, err := range files.List(ctx, export.Folder(table)) {
-		if err != nil {
-			return err
-		} else if strings.HasSuffix(file.Name, suffix) {
-			return fmt.Errorf("%s in %s: %w: choose another folder", file.Name, files, fs.ErrExist)
-		}
-	}
-	return nil
-}
-
-func exportBackup(ctx context.Context, a *app.App, s *store.Store, m *manifest.Manifest, tables []string, write exporter, url string) error {
-	url, err := exportURL(url)
-	if err != nil {
-		return err
-	}
-	to, err := a.Storage().Open(ctx, url, nil)
-	if err != nil {
-		return err
-	}
-	defer to.Close()
-	for _, name := range tablesOfBoth(m, m, tables) {
-		t, err := app.BackedUpTable(m, name)
-		if err != nil {
-			return err
-		}
-		bytes := int64(0)
-		for _, p := range t.Partitions {
-			for _, f := range p.Files {
-				bytes += f.Bytes
-			}
-		}
-		bar := a.Progress("exporting "+name, bytes)
-		err = write(ctx, s, t, to, export.Options{Progress: bar.Add})
-		bar.Done()
-		if err != nil {
-			return err
-		}
-	}
-	return nil
 }

@@ -51,8 +51,9 @@ The command refuses at once whatever --dry-run refuses, and says which points in
 After a disk rollback it follows the live table's history; --history chooses another. If a swap or a
 drop has given the name to another table, --at latest needs --source-id.
 
---from-pegasus imports a cold backup of Apache Pegasus 2.x. This machine first converts it to a
-bulk-load dataset under --via, which is deleted when the job ends.
+--from-pegasus imports a cold backup of Apache Pegasus 2.x, or one of its bulk-load folders. This
+machine first converts it to a dataset under --via, which is deleted when the job ends. Repeat an
+interrupted command to continue. Give the table's envs with --env. See docs/guides/migrate.md.
 
 The command starts a job and returns. Follow it with pegasus job watch, or stop it with pegasus
 job cancel. See docs/guides/restore.md.`,
@@ -90,7 +91,7 @@ job cancel. See docs/guides/restore.md.`,
 			} else if err != nil {
 				return err
 			}
-			if old.from != "" {
+			if old.From != "" {
 				return importTable(ctx, a, c, &old, &spec, *dryRun, wait)
 			}
 			if err := resolveBackup(ctx, a, &spec, backup); err != nil {

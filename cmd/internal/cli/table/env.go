@@ -69,7 +69,7 @@ func newEnvSetCmd(a *app.App) *cobra.Command {
 	}
 	dryRun := app.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		set, err := parseEnvs(args[1:])
+		set, err := app.ParseEnvs(args[1:])
 		if err != nil {
 			return err
 		}

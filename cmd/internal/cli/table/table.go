@@ -8,7 +8,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -88,7 +87,7 @@ ASCII letters, digits, underscores, dots and colons.`,
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		spec.Name = args[0]
 		var err error
-		if spec.Envs, err = parseEnvs(envs); err == nil {
+		if spec.Envs, err = app.ParseEnvs(envs); err == nil {
 			err = app.CheckCreate(spec)
 		}
 		if err != nil {
@@ -155,23 +154,6 @@ func servingOf(ctx context.Context, c app.Cluster, table admin.Table) (serving i
 	tables, err := c.Tables(ctx, false)
 	creating := slices.ContainsFunc(tables, func(t admin.Table) bool { return t.ID == table.ID && t.Status == "creating" })
 	return serving, !creating, err
-}
-
-// parseEnvs reads NAME=VALUE pairs.
-func parseEnvs(pairs []string) (map[string]string, error) {
-	envs := map[string]string{}
-	for _, pair := range pairs {
-		name, value, ok := strings.Cut(pair, "=")
-		if !ok || name == "" {
-			return nil, app.Usagef("%q is not NAME=VALUE", pair)
-		}
-		value, err := storedEnv(name, value)
-		if err != nil {
-			return nil, app.Preconditionf("%s: %v", name, err) // as when the cluster refuses a value
-		}
-		envs[name] = value
-	}
-	return envs, nil
 }
 
 // tableFields lends its fields to tableDetail, under a name that leaves the method Table free.

@@ -8,7 +8,7 @@ import org.rocksdb.*;
 
 /**
  * Writes splits.zip, a backup whose tables were split as Apache Pegasus does it: a child starts as a checkpoint of its parent.
- * Run it with rocksdbjni: java -cp rocksdbjni.jar MakeSplits.java splits.zip
+ * Run it with rocksdbjni 6.6.4: java -cp rocksdbjni.jar MakeSplits.java splits.zip
  *
  * <p>Row i has the hash key k{i} and the sort key s, or from 40 on an empty hash key and the sort key k{i}. All start as "old".
  * <ul>

@@ -1,4 +1,4 @@
-package ancestor
+package apache
 
 import (
 	"archive/zip"
@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/bulkload/set"
 )
 
 // splits unpacks the backup that testdata/MakeSplits.java describes, and returns the folder of a table.
@@ -47,7 +49,7 @@ func readAll(t *testing.T, folder, onMisplaced string) (map[string]string, int64
 	for {
 		row, err := rows.Next()
 		if err == io.EOF {
-			return values, rows.LeftOut(), nil
+			return values, rows.Summary().LeftOut, nil
 		} else if err != nil {
 			return nil, 0, err
 		}
@@ -102,6 +104,14 @@ func TestRowsComeFromThePartitionThatOwnsThem(t *testing.T) {
 				swap(t, folder, c.swap[0], c.swap[1])
 			}
 			got, leftOut, err := readAll(t, folder, c.onMisplaced)
+			if c.onMisplaced != "keep" {
+				table := find(t, folder)
+				table.OnMisplaced = c.onMisplaced
+				_, summary, convertErr := convert(t, table, open(t, t.TempDir()), set.Options{})
+				if (convertErr == nil) != (err == nil) || summary.LeftOut != leftOut && err == nil {
+					t.Errorf("Convert left out %d rows with %v, and Rows %d with %v", summary.LeftOut, convertErr, leftOut, err)
+				}
+			}
 			if c.leftOut == refused {
 				if !errors.Is(err, ErrBackup) || !strings.Contains(err.Error(), "--on-misplaced") {
 					t.Errorf("got %d rows and %v, want a refusal with its remedy", len(got), err)

@@ -1,13 +1,31 @@
-package table
+package app
 
 import (
 	"errors"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/internal/basics/timetext"
 )
+
+// ParseEnvs reads NAME=VALUE pairs.
+func ParseEnvs(pairs []string) (map[string]string, error) {
+	envs := map[string]string{}
+	for _, pair := range pairs {
+		name, value, ok := strings.Cut(pair, "=")
+		if !ok || name == "" {
+			return nil, Usagef("%q is not NAME=VALUE", pair)
+		}
+		value, err := storedEnv(name, value)
+		if err != nil {
+			return nil, Preconditionf("%s: %v", name, err) // as when the cluster refuses a value
+		}
+		envs[name] = value
+	}
+	return envs, nil
+}
 
 // storedEnv converts a duration or time to the seconds that the table setting stores. Other
 // settings and plain numbers stay as they are.

@@ -1,4 +1,4 @@
-package ancestor
+package apache
 
 import (
 	"fmt"
@@ -29,48 +29,39 @@ func initialCount(count, recorded int32) int32 {
 	return count
 }
 
-// ownership notes whose keys a partition holds.
-type ownership struct {
-	own       bool // it has a row or a deletion of a key that it owns
-	foreign   bool // it has a row that another partition owns
-	elsewhere bool // another partition has a row that it owns
-}
-
-// LeftOut returns how many rows were skipped so far, because another partition owns their keys.
-func (r *Rows) LeftOut() int64 { return r.leftOut }
-
 // accept reports whether to import a row. A split copies all rows of a partition to its child. Each
 // keeps the other's rows until they are compacted, but only the owner sees later writes and deletes.
-func (r *Rows) accept(row build.Row) (bool, error) {
-	t, in := r.table, int32(row.Origin)
+func (p *partition) accept(row build.Row) (bool, error) {
+	t := p.table
 	owner := keys.PartitionOf(keys.Hash(keys.RouteKey(row.HashKey, row.SortKey)), t.Partitions)
-	if owner == in || t.OnMisplaced == "keep" {
-		r.seen[in].own = true
+	if owner == p.index || t.OnMisplaced == "keep" {
+		p.tally.Own = true
 		return true, nil
 	}
-	if owner%t.initial != in%t.initial && t.OnMisplaced != "skip" {
+	if owner%t.initial != p.index%t.initial && t.OnMisplaced != "skip" {
 		return false, fmt.Errorf("%w: row %.64q %.64q belongs in partition %d: %s",
 			misplacedError{}, row.HashKey, row.SortKey, owner, misplacedRemedy)
 	}
-	r.seen[in].foreign, r.seen[owner].elsewhere = true, true
-	r.leftOut++
-	return false, nil
-}
-
-// noteDeletion is told of the deleted keys of the partition that is being read.
-func (r *Rows) noteDeletion(key []byte) {
-	if in := r.next - 1; int(keys.PartitionOf(keys.RouteHash(key), r.table.Partitions)) == in {
-		r.seen[in].own = true
+	if p.tally.Foreign == nil {
+		p.tally.Foreign = map[int32]int64{}
 	}
+	p.tally.Foreign[owner]++
+	return false, nil
 }
 
 // checkNumbering runs after the last row. A partition that still has copies from a split has not been
 // fully compacted since, so it also has its own keys of that time, as rows or as deletions.
-func (r *Rows) checkNumbering() error {
-	for i, p := range r.seen {
-		if p.foreign && p.elsewhere && !p.own && r.table.OnMisplaced != "skip" {
+func (t *Table) checkNumbering(tallies []tally) error {
+	elsewhere := map[int32]bool{} // another partition has a row that this one owns
+	for _, seen := range tallies {
+		for owner := range seen.Foreign {
+			elsewhere[owner] = true
+		}
+	}
+	for i, seen := range tallies {
+		if len(seen.Foreign) > 0 && elsewhere[int32(i)] && !seen.Own && t.OnMisplaced != "skip" {
 			return fmt.Errorf("%s: %w: it has only rows of other partitions, and they have its rows: %s",
-				r.Where(uint64(i)), misplacedError{}, misplacedRemedy)
+				t.where(uint64(i)), misplacedError{}, misplacedRemedy)
 		}
 	}
 	return nil

@@ -1,4 +1,4 @@
-package table
+package app
 
 import "testing"
 
@@ -9,7 +9,7 @@ func TestEnvsAcceptTimes(t *testing.T) {
 		{once, "2026-12-25 06:59:19+00", "1798181959"}, {once, "0", "0"}, {once, "2h", ""},
 		{"business.info", "7d", "7d"},
 	} {
-		got, err := parseEnvs([]string{c.name + "=" + c.value})
+		got, err := ParseEnvs([]string{c.name + "=" + c.value})
 		if got[c.name] != c.want || (err != nil) != (c.want == "") {
 			t.Errorf("%s=%s: got %v, %v; want %q", c.name, c.value, got, err, c.want)
 		}
