@@ -216,8 +216,7 @@ func dump(t *testing.T, c *goredis.Client, fieldExpiry bool) map[cell]content {
 	ctx := t.Context()
 	all := map[cell]content{}
 	names := c.Scan(ctx, 0, "", 1000).Iterator()
-	for names.Next(ctx) {
-		key := names.Val()
+	for key := range names.Vals(ctx) {
 		pipe := c.Pipeline()
 		kind := pipe.Type(ctx, key)
 		expiry := pipe.Do(ctx, "pexpiretime", key)
