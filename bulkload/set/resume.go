@@ -52,7 +52,7 @@ func Resume[S any](ctx context.Context, store blob.Store, opts Options, input st
 		writer = w
 		states := make([]S, len(w.partitions))
 		g, filling := errgroup.WithContext(ctx)
-		g.SetLimit(runtime.GOMAXPROCS(0) + uploading) // each also waits for its transfers
+		g.SetLimit(runtime.GOMAXPROCS(0) + 2) // each also waits for its transfers
 		for index := range opts.Table.PartitionCount {
 			g.Go(func() error {
 				to, err := w.resume(filling, index, &states[index])

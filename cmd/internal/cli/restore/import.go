@@ -41,7 +41,7 @@ func (f *importFlags) add(cmd *cobra.Command) {
 	f.AddFlags(cmd, "--from")
 	cmd.Flags().StringVar(&f.via, "via", "", "with --from-pegasus: `URL` of a staging folder that this machine can write and the nodes can read")
 	cmd.Flags().StringVar(&f.scratch, "scratch", "",
-		"with --from-pegasus: local directory for the files being converted; with another partition count, for all rows (default: $TMPDIR)")
+		"with --from-pegasus: local directory for the files being converted (default: $TMPDIR)")
 	cmd.Flags().StringArrayVarP(&f.envPairs, "env", "e", nil, "with --from-pegasus: setting that the table opens with, `NAME=VALUE`; repeatable")
 }
 
@@ -97,7 +97,7 @@ func importTable(ctx context.Context, a *app.App, c app.Cluster, f *importFlags,
 		id := fmt.Sprintf("%s-%s-%.6s", restore.ImportKind, time.Now().UTC().Format("20060102T150405"), strings.ToLower(rand.Text()))
 		converted, err := a.Convert(ctx, old, spec.From, build.Options{MemoryBytes: importMemoryBytes, Duplicates: build.Fail, Set: set.Options{
 			LoadID: id, CreatedBy: "pegasus restore start " + app.Version(), Scratch: f.scratch, Replace: true,
-			Table: set.Table{Name: spec.Table, PartitionCount: spec.Partitions},
+			Table: set.Table{Name: spec.Table, PartitionCount: datasetPartitions(old.Partitions, spec.Partitions)},
 		}}, func(build.Row) {})
 		if errors.Is(err, build.ErrDuplicate) {
 			err = fmt.Errorf("%w: --on-misplaced skip keeps the row of the partition that owns the key", err)
@@ -111,6 +111,14 @@ func importTable(ctx context.Context, a *app.App, c app.Cluster, f *importFlags,
 		}
 		return a.Out.Print(imported{j, converted.Counts()})
 	})
+}
+
+// datasetPartitions keeps the old count, which needs no sort, if the nodes can simply divide or merge its partitions.
+func datasetPartitions(old, wanted int32) int32 {
+	if max(old, wanted)%min(old, wanted) == 0 {
+		return old
+	}
+	return wanted
 }
 
 // stagingFolder is the same for each attempt to import a table into a cluster, so that an attempt finds the work of the one before.
