@@ -3,8 +3,10 @@
 package manual_test
 
 import (
+	"archive/zip"
 	"flag"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -40,6 +42,7 @@ var preconditions = map[string][]action{
 	"docs/guides/backup.md":             {paris, users},
 	"docs/guides/restore.md":            {paris, rome, users, archived},
 	"docs/guides/bulkload.md":           {paris, users},
+	"docs/guides/migrate.md":            {paris, apacheFolders, oldRedis, gatewayOnFreePorts},
 	"docs/guides/spark.md":              {paris, users},
 	"docs/guides/balancing.md":          {paris, users},
 	"docs/guides/split.md":              {paris},
@@ -203,6 +206,26 @@ func initOnFreePorts(s *sandbox) {
 	s.writeConfig(1, 1)
 	s.sh("echo '  replicas: 1' >>node1.yaml")
 	s.replace["security init secure "] = "security init secure --config node1.yaml "
+}
+
+// apacheFolders provides a backup of Apache Pegasus, and one of its bulk-load folders.
+func apacheFolders(s *sandbox) {
+	archive, err := zip.OpenReader("../../internal/apache/testdata/splits.zip")
+	s.must(err)
+	defer archive.Close()
+	table, err := fs.Sub(archive, "plain_1")
+	s.must(err)
+	s.must(os.CopyFS(filepath.Join(s.dir, "hdfs/namenode/backup/onebox/1700000000000/users_2"), table))
+	users(s)
+	s.sh("pegasus backup create --tables users --to hdfs://namenode:8020/source --wait", "pegasus table drop users --yes",
+		"pegasus backup export hdfs://namenode:8020/source latest --as apache --apache-table-id 2 --to hdfs://namenode:8020/bulk_load_root/onebox")
+}
+
+// oldRedis starts the Redis that a page moves from.
+func oldRedis(s *sandbox) {
+	s.replace["10.0.0.5"] = "127.0.0.1:34613"
+	s.sh("redis-server --bind 127.0.0.1 --port 34613 --save '' >old-redis.log 2>&1 &",
+		"redis-cli -p 34613 hset session:1 user alice # repeat until it prints 1")
 }
 
 // gatewayOnFreePorts moves the Redis gateways to loopback ports of the sandbox.
