@@ -293,6 +293,8 @@ soak: ## run all fault tests at full size, for hours (SOAKSEEDS, LINKSEEDS, VERI
 	go test -count=1 -timeout 60m -v -tags release ./spark -spark.version 3.5.9
 	go test -count=1 -timeout 60m -v -tags release ./spark -spark.version 4.0.2
 	go test -count=1 -timeout 60m -v -tags release ./spark -spark.version 4.3.0
+	go test -count=1 -timeout 30m -v -tags release,soak -run '^TestFromHBase$$' ./spark
+	go test -count=1 -timeout 30m -v -tags release,soak -run '^TestFromHBase$$' ./spark -spark.version 4.3.0
 	go test -count=1 -timeout 120m -v -tags release -run '^TestSparkRebuilds' ./test/feeds -feed.rounds 20
 	$(MAKE) feed-consumers
 	go test -count=1 -timeout 30m -v -tags release,soak -run '^TestFea' ./test/redis

@@ -20,6 +20,10 @@
       <id>cluster</id>
       <modules><module>cluster</module></modules>
     </profile>
+    <profile>
+      <id>hbase</id>
+      <modules><module>hbase</module></modules>
+    </profile>
   </profiles>
 
   <properties>

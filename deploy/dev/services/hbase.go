@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
-// hbaseJars serve only the benchmarks, so Fetch leaves them out.
+// hbaseJars serve only the benchmarks and make soak, so Fetch leaves them out.
 const hbaseJars jarSet = "hbase"
 
 // HBaseOptions say which HBase to start.
