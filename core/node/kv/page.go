@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// generationBytes of new bookmarks make Bookmarks forget those from before the last such amount.
+	// generationBytes of new bookmarks make a set forget those from before the last such amount.
 	generationBytes       = 8 << 20
 	bookmarkOverheadBytes = 96
 )
@@ -18,7 +18,14 @@ const (
 // Bookmarks remembers where paged scans stand, so that their cursors are short. It holds no
 // snapshots. The zero value is empty, and it is safe for concurrent use.
 type Bookmarks struct {
-	mu         sync.Mutex // guards what follows
+	mu sync.Mutex // guards what follows
+	// passed has the bookmarks whose successors were used. They serve clients that go back, and are kept
+	// apart so that the many pages of one scan do not displace the newest bookmarks of others.
+	newest, passed bookmarkSet
+}
+
+// bookmarkSet keeps at least the last generationBytes of its bookmarks, and at most twice that.
+type bookmarkSet struct {
 	young, old map[bookmarkID]bookmark
 	bytes      int // in young
 }
@@ -31,7 +38,7 @@ type bookmarkID struct {
 type bookmark struct {
 	next     []byte
 	count    int32 // of the table's partitions, as the scan saw it
-	previous int64 // is kept until this one is used, so that a page can be asked for again
+	previous int64 // of the page that ended here
 }
 
 // isIn is false for the bookmark of another range, such as that of another hash key.
@@ -66,25 +73,47 @@ func (b *Bookmarks) Page(rows Rows, at Reading, p keys.PartitionID, count int32,
 func (b *Bookmarks) use(id bookmarkID) (bookmark, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	mark, ok := b.young[id]
+	mark, ok := b.newest.get(id)
 	if !ok {
-		mark, ok = b.old[id]
+		return b.passed.get(id)
 	}
 	id.number = mark.previous
-	if previous, there := b.young[id]; there {
-		b.bytes -= bookmarkOverheadBytes + len(previous.next)
-		delete(b.young, id)
+	if previous, there := b.newest.get(id); there {
+		b.newest.remove(id)
+		b.passed.put(id, previous)
 	}
-	return mark, ok
+	return mark, true
 }
 
 func (b *Bookmarks) add(p keys.PartitionID, mark bookmark) int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.young == nil || b.bytes > generationBytes {
-		b.old, b.young, b.bytes = b.young, map[bookmarkID]bookmark{}, 0
-	}
 	id := bookmarkID{p, 1 + rand.Int64N(1<<wire.BookmarkBits-1)}
-	b.young[id], b.bytes = mark, b.bytes+bookmarkOverheadBytes+len(mark.next)
+	b.newest.put(id, mark)
 	return id.number
+}
+
+func (s *bookmarkSet) get(id bookmarkID) (bookmark, bool) {
+	mark, ok := s.young[id]
+	if !ok {
+		mark, ok = s.old[id]
+	}
+	return mark, ok
+}
+
+func (s *bookmarkSet) put(id bookmarkID, mark bookmark) {
+	if s.young == nil || s.bytes > generationBytes {
+		s.old, s.young = s.young, map[bookmarkID]bookmark{}
+		s.bytes = 0
+	}
+	s.young[id] = mark
+	s.bytes += bookmarkOverheadBytes + len(mark.next)
+}
+
+func (s *bookmarkSet) remove(id bookmarkID) {
+	if mark, ok := s.young[id]; ok {
+		s.bytes -= bookmarkOverheadBytes + len(mark.next)
+	}
+	delete(s.young, id)
+	delete(s.old, id)
 }

@@ -1,6 +1,8 @@
 package kv
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -20,11 +22,15 @@ func TestBookmarks(t *testing.T) {
 	}
 	p := keys.PartitionID{Table: 1}
 	var at int64
+	var earlier []int64
 	for range 10 {
+		earlier = append(earlier, at)
 		_, at = page(p, 4, at)
 	}
-	if len(marks.young) != 2 {
-		t.Errorf("one scan has %d bookmarks", len(marks.young))
+	for i, from := range slices.Backward(earlier) {
+		if got, _ := page(p, 4, from); got != fmt.Sprintf("s%03d", 2*i) {
+			t.Errorf("page %d begins at %s when it is read again", i, got)
+		}
 	}
 	for _, c := range []struct {
 		p     keys.PartitionID
@@ -35,10 +41,23 @@ func TestBookmarks(t *testing.T) {
 			t.Errorf("%v of %d partitions goes on at %s, want %s", c.p, c.count, got, c.want)
 		}
 	}
-	for range 3 * generationBytes >> 16 {
-		marks.add(p, bookmark{next: make([]byte, 1<<16)})
+	large := bookmark{next: make([]byte, 1<<16)}
+	for range 3 * generationBytes >> 16 { // one long scan
+		large.previous = marks.add(p, large)
+		marks.use(bookmarkID{p, large.previous})
 	}
-	if got, _ := page(p, 4, at); got != "s000" || len(marks.young)+len(marks.old) > 2*generationBytes>>16+2 {
-		t.Errorf("an old bookmark goes on at %s, among %d", got, len(marks.young)+len(marks.old))
+	if got, _ := page(p, 4, at); got != "s020" {
+		t.Errorf("after another scan, the newest bookmark goes on at %s", got)
+	}
+	for range 3 * generationBytes >> 16 {
+		marks.add(p, large)
+	}
+	for _, set := range []bookmarkSet{marks.newest, marks.passed} {
+		if n := len(set.young) + len(set.old); n > 2*generationBytes>>16+2 {
+			t.Errorf("a set has %d large bookmarks", n)
+		}
+	}
+	if got, _ := page(p, 4, at); got != "s000" {
+		t.Errorf("a forgotten bookmark goes on at %s", got)
 	}
 }
