@@ -1,8 +1,10 @@
 package client
 
 import (
+	"bytes"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -25,6 +27,9 @@ type Selection struct {
 	NoValues bool
 	// UntilPermanent ends the first rows at one that has no expiry. If SortKeys names such a row, it selects none.
 	UntilPermanent bool
+	// Expiries also selects up to First later rows whose expiry differs from that of the last first row. Its cost
+	// does not grow with the rows that expire together. See [Selected.AllExpiries].
+	Expiries bool
 }
 
 // Change is what [Table.UpdateRows] does to a row.
@@ -42,10 +47,17 @@ type Selected struct {
 	Rows []Row
 	// All says that the hash key has no other rows. It is false unless the first rows were read to the end.
 	All bool
+	// AllExpiries says that there are other rows, and that each expires with Rows[First-1]. Only
+	// [Selection.Expiries] makes it true, and never at nodes of release 0.4.0.
+	AllExpiries bool
 	// Version changes with the above, and with each write to a row whose value was read. It has no order.
 	Version int64
 	// Now is a time during the call, by the clock of the partition's leader, which judges expiries.
 	Now time.Time
+	// DefaultTTL is the table's default_ttl, which a row gets if it is stored without an expiry.
+	DefaultTTL time.Duration
+	// ClusterVersion is the finalized cluster version. Nodes of release 0.4.0 report 0, also for DefaultTTL.
+	ClusterVersion int
 }
 
 // UpdateRows is like [Table.Update], for several rows of a hash key. change receives the selected
@@ -55,8 +67,8 @@ type Selected struct {
 // The changes are stored only if the selection still gives the same result, so a row that was selected and
 // missing is still missing. Otherwise change is called again.
 //
-// The error matches [ErrTooLarge] if the named rows are too large, or if over 262,144 deleted and
-// expired rows are in the way of the first ones, or if the rows of [Change.OnlyExpiry] exceed the size of a write.
+// The error matches [ErrTooLarge] if the named rows are too large, or the changes exceed the size of a write. From cluster
+// version 5 on, that size does not bound the deletion of selected rows, or one new expiry for up to 16 MiB of them.
 // It matches [ErrDisabled] if such a row is from before a running bulk load, whose value it would hide. It matches
 // [ErrUnsupported] if the nodes are of release 0.3.0 or older.
 func (t *Table) UpdateRows(ctx context.Context, hashKey []byte, s Selection, change func(Selected) ([]Change, error)) (err error) {
@@ -69,11 +81,11 @@ func (t *Table) UpdateRows(ctx context.Context, hashKey []byte, s Selection, cha
 	deadline := t.client.deadline(ctx)
 	args := wire.SwapRowsRequest{Ticket: rand.Int64() | 1, Select: wire.SelectRequest{
 		HashKey: hashKey, SortKeys: s.SortKeys, First: int32(min(max(s.First, 0), MaxSelectedRows)),
-		NoValues: s.NoValues, UntilPermanent: s.UntilPermanent,
+		NoValues: s.NoValues, UntilPermanent: s.UntilPermanent, Expiries: s.Expiries,
 	}}
 	for lost := false; ; lost = true {
 		bytes, err := t.prepareSwapRows(ctx, deadline, op, &args, change)
-		if err != nil || len(args.Changes)+len(args.Renewals) == 0 {
+		if err != nil || len(args.Changes)+len(args.Renewals)+len(args.Chosen) == 0 {
 			if lost {
 				t.giveUp(ctx, hashKey, args.Ticket)
 			}
@@ -91,7 +103,7 @@ func (t *Table) UpdateRows(ctx context.Context, hashKey []byte, s Selection, cha
 			return t.refused(q, statusCode(resp.Error), ErrDisabled,
 				"a bulk load is running, and a new expiry would keep old values in place of loaded ones: repeat it after the load")
 		case wire.StatusIncomplete:
-			return t.refused(q, CodeTooLarge, ErrTooLarge, "the rows that get a new expiry exceed limits.write_request_bytes: change fewer at a time")
+			return t.refused(q, CodeTooLarge, ErrTooLarge, "the rows that get a new expiry exceed 16 MiB, or limits.write_request_bytes: change fewer at a time")
 		default:
 			return t.status(q, resp.Error)
 		}
@@ -116,7 +128,7 @@ func (t *Table) prepareSwapRows(ctx context.Context, deadline time.Time, op stri
 	if resp.Error == wire.StatusIncomplete {
 		return 0, t.refused(q, statusCode(resp.Error), ErrTooLarge,
 			"the named rows exceed 16 MiB, or 32 MiB with the hash key for each, or the read took too long, "+
-				"or too many deleted and expired rows still await their removal: name fewer rows, or scan")
+				"as it can among millions of deleted rows: repeat it, name fewer rows, or scan")
 	}
 	if err := t.status(q, resp.Error); err != nil {
 		return 0, err
@@ -140,11 +152,49 @@ func (t *Table) prepareSwapRows(ctx context.Context, deadline time.Time, op stri
 		}
 		bytes += len(m.SortKey) + len(m.Value)
 	}
+	args.Chosen = nil
+	if err == nil && resp.ClusterVersion >= versionWithChosen {
+		choose(args, resp.Rows)
+	}
 	return bytes, err
 }
 
+// versionWithChosen is the cluster version from which every node understands wire.SwapRowsRequest.Chosen.
+const versionWithChosen = 5
+
+// choose replaces the most frequent renewal or deletion of selected rows by a bit for each row. Otherwise their
+// sort keys alone could exceed the size of a write.
+func choose(args *wire.SwapRowsRequest, selected []wire.SelectedRow) {
+	counts, most := map[int32]int{}, 0
+	for _, m := range args.Renewals {
+		counts[m.SetExpireTSSeconds]++
+		if n := counts[m.SetExpireTSSeconds]; n > most {
+			most, args.OfChosen = n, wire.Mutate{Operation: wire.MutatePut, SetExpireTSSeconds: m.SetExpireTSSeconds}
+		}
+	}
+	from := &args.Renewals
+	if most == 0 {
+		from, args.OfChosen = &args.Changes, wire.Mutate{Operation: wire.MutateDelete}
+	}
+	*from = slices.DeleteFunc(*from, func(m wire.Mutate) bool {
+		if m.Operation != args.OfChosen.Operation || m.SetExpireTSSeconds != args.OfChosen.SetExpireTSSeconds {
+			return false
+		}
+		i, found := slices.BinarySearchFunc(selected, m.SortKey, func(row wire.SelectedRow, key []byte) int { return bytes.Compare(row.SortKey, key) })
+		if !found {
+			return false
+		}
+		if args.Chosen == nil {
+			args.Chosen = make([]byte, (len(selected)+7)/8)
+		}
+		args.Chosen[i/8] |= 1 << (i % 8)
+		return true
+	})
+}
+
 func selected(hashKey []byte, resp *wire.SelectResponse) Selected {
-	s := Selected{Rows: make([]Row, len(resp.Rows)), All: !resp.More, Version: resp.Version, Now: time.UnixMicro(resp.NowMicros)}
+	s := Selected{Rows: make([]Row, len(resp.Rows)), All: !resp.More, Version: resp.Version, Now: time.UnixMicro(resp.NowMicros),
+		AllExpiries: resp.AllExpiries, DefaultTTL: time.Duration(resp.DefaultTTLSeconds) * time.Second, ClusterVersion: int(resp.ClusterVersion)}
 	for i := range resp.Rows {
 		row := &resp.Rows[i]
 		s.Rows[i] = Row{HashKey: hashKey, SortKey: own(row.SortKey), Expires: expiresAt(&row.ExpireTSSeconds)}

@@ -70,7 +70,7 @@ func (e *Engine) apply(b *Batch, size batchSize) error {
 		e.ownerMu.Lock()
 		defer e.ownerMu.Unlock()
 	}
-	if err := e.db.Apply(b.b, pebble.NoSync); err != nil {
+	if err := e.skips.Change(b.rows, func() error { return e.db.Apply(b.b, pebble.NoSync) }); err != nil {
 		return err
 	}
 	if b.owner != nil {

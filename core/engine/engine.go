@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/dirsync"
 	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/storage/skipindex"
 )
 
 // Engine is the applied state of one replica. It is safe for concurrent use; commits are
@@ -54,6 +55,7 @@ type Engine struct {
 	durable   durable
 	unflushed unflushed
 	lookups   lookups
+	skips     skipindex.Index
 	blocks    blockSizes
 
 	flushes     atomic.Uint64 // finished flushes, including failed ones

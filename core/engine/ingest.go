@@ -107,7 +107,7 @@ func (i *Ingesting) finish() error {
 	if err := e.finish(r); err != nil {
 		return err
 	}
-	if err := e.db.Ingest(i.links); err != nil {
+	if err := e.skips.Change(nil, func() error { return e.db.Ingest(i.links) }); err != nil {
 		return err
 	}
 	e.events.Add(1)

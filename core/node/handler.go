@@ -87,6 +87,7 @@ type Handler struct {
 	slow       *slowLog
 	traffic    *traffic.Recorder
 	era        era
+	identity   *Identity              // nil in a handler without a node
 	server     atomic.Pointer[string] // the address that answers name; at first HandlerOptions.Server
 
 	neighbours neighbours
@@ -101,6 +102,14 @@ type Handler struct {
 }
 
 var _ rpc.Handler = (*Handler)(nil)
+
+// clusterVersion is the finalized cluster version, or 0 if it is unknown.
+func (h *Handler) clusterVersion() metaapi.ClusterVersion {
+	if h.identity == nil {
+		return 0
+	}
+	return h.identity.ClusterVersion()
+}
 
 // NewHandler returns a handler. It answers at once; Run does what cannot be done at once.
 func NewHandler(opts HandlerOptions) *Handler {

@@ -222,6 +222,7 @@ func New(opts Options) (*Node, error) {
 	n.compactions.init(opts.Clock)
 	t := &tools{n: n}
 	n.handler = NewHandler(n.handlerOptions(t))
+	n.handler.identity = opts.Identity
 	n.exports = newExporter(n, opts.Export)
 	t.commands = command.NewSet(t.list()...)
 	n.sweeper = sweeper{

@@ -2925,6 +2925,7 @@ type SelectRequest struct {
 	First          int32    // so many of the first rows are read too
 	NoValues       bool     // of those first rows, unless SortKeys names them
 	UntilPermanent bool     // the first rows end once a row without an expiry was read, even a named one
+	Expiries       bool     // after the first rows, as many again are read of those whose expiry differs from that of the last first row
 }
 
 // Encode implements Message.
@@ -2938,6 +2939,7 @@ func (m *SelectRequest) Encode(w *Writer) {
 	w.i32(3, m.First)
 	w.bool(4, m.NoValues)
 	w.bool(5, m.UntilPermanent)
+	w.bool(6, m.Expiries)
 	w.stop()
 }
 
@@ -2959,6 +2961,8 @@ func (m *SelectRequest) Decode(r *Reader) {
 			m.NoValues = r.bool()
 		case 5:
 			m.UntilPermanent = r.bool()
+		case 6:
+			m.Expiries = r.bool()
 		default:
 			r.skip()
 		}
@@ -3003,11 +3007,14 @@ func (m *SelectedRow) Decode(r *Reader) {
 
 // SelectResponse answers SELECT.
 type SelectResponse struct {
-	Error     int32
-	Rows      []SelectedRow // ascending
-	More      bool          // the hash key may have other rows
-	Version   int64         // changes with the above, and with each write to a row whose value was read
-	NowMicros int64         // since 1970, by the leader's clock
+	Error             int32
+	Rows              []SelectedRow // ascending
+	More              bool          // the hash key may have other rows
+	Version           int64         // changes with the above, and with each write to a row whose value was read
+	NowMicros         int64         // since 1970, by the leader's clock
+	AllExpiries       bool          // the request had Expiries, and every other row expires with the last first row
+	DefaultTTLSeconds int32         // of the table
+	ClusterVersion    int32         // 0 from releases up to 0.4.0
 }
 
 // Encode implements Message.
@@ -3021,6 +3028,9 @@ func (m *SelectResponse) Encode(w *Writer) {
 	w.bool(3, m.More)
 	w.i64(4, m.Version)
 	w.i64(5, m.NowMicros)
+	w.bool(6, m.AllExpiries)
+	w.i32(7, m.DefaultTTLSeconds)
+	w.i32(8, m.ClusterVersion)
 	w.stop()
 }
 
@@ -3042,6 +3052,12 @@ func (m *SelectResponse) Decode(r *Reader) {
 			m.Version = r.i64()
 		case 5:
 			m.NowMicros = r.i64()
+		case 6:
+			m.AllExpiries = r.bool()
+		case 7:
+			m.DefaultTTLSeconds = r.i32()
+		case 8:
+			m.ClusterVersion = r.i32()
 		default:
 			r.skip()
 		}
@@ -3055,6 +3071,8 @@ type SwapRowsRequest struct {
 	Changes  []Mutate
 	Ticket   int64    // as in SwapRequest
 	Renewals []Mutate // rows that keep their values, and only get SetExpireTSSeconds
+	Chosen   []byte   // bit i%8 of byte i/8 chooses row i of the SELECT's answer. It needs cluster version 5
+	OfChosen Mutate   // deletes the chosen rows, or renews them; its SortKey and Value are ignored
 }
 
 // Encode implements Message.
@@ -3073,6 +3091,9 @@ func (m *SwapRowsRequest) Encode(w *Writer) {
 	for i0 := range m.Renewals {
 		m.Renewals[i0].Encode(w)
 	}
+	w.blob(6, m.Chosen)
+	w.field(7, typeStruct)
+	m.OfChosen.Encode(w)
 	w.stop()
 }
 
@@ -3097,6 +3118,10 @@ func (m *SwapRowsRequest) Decode(r *Reader) {
 			for i0 := range m.Renewals {
 				m.Renewals[i0].Decode(r)
 			}
+		case 6:
+			m.Chosen = r.blob()
+		case 7:
+			r.structure(&m.OfChosen)
 		default:
 			r.skip()
 		}

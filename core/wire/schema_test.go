@@ -159,6 +159,7 @@ SelectRequest
 	3 i32 First
 	4 bool NoValues
 	5 bool UntilPermanent
+	6 bool Expiries
 SelectedRow
 	1 blob SortKey
 	2 blob Value
@@ -170,12 +171,17 @@ SelectResponse
 	3 bool More
 	4 i64 Version
 	5 i64 NowMicros
+	6 bool AllExpiries
+	7 i32 DefaultTTLSeconds
+	8 i32 ClusterVersion
 SwapRowsRequest
 	1 SelectRequest Select
 	2 i64 Version
 	3 []Mutate Changes
 	4 i64 Ticket
 	5 []Mutate Renewals
+	6 blob Chosen
+	7 Mutate OfChosen
 PageRequest
 	1 GetScannerRequest Scan
 	2 i64 Bookmark

@@ -8,6 +8,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -55,6 +56,7 @@ func (c *Cluster) serveData(node int, req *wire.Request) (wire.ErrorCode, wire.M
 		timed.NowMicros = time.Now().UnixMicro()
 	case *wire.SelectResponse:
 		timed.NowMicros = time.Now().UnixMicro()
+		timed.ClusterVersion = int32(metaapi.NewestVersion)
 	}
 	return code, answer
 }

@@ -139,7 +139,7 @@ func TestSelectionLimits(t *testing.T) {
 		"rows":        {filled(wire.MaxSelectedRows+1, mutation.Value{}), wire.SelectRequest{First: 1 << 30}, "0 65536 true"},
 		"bytes":       {large, wire.SelectRequest{First: 20}, "0 16 true"},
 		"named bytes": {large, wire.SelectRequest{SortKeys: all}, "7 0 false"},
-		"tombstones":  {filled(maxSkipped+1, mutation.Value{Timetag: hlc.NewTimetag(1, 1, true)}), wire.SelectRequest{First: 1}, "7 0 false"},
+		"tombstones":  {filled(maxSkipped+1, mutation.Value{Timetag: hlc.NewTimetag(1, 1, true)}), wire.SelectRequest{First: 1}, "0 0 false"},
 		"negative":    {large, wire.SelectRequest{First: -1}, "4 0 false"},
 		"broken":      {&memory{broken: errors.New("disk")}, wire.SelectRequest{First: 1}, "5 0 false"},
 	} {

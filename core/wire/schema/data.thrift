@@ -272,6 +272,7 @@ struct SelectRequest {
   3: i32 First // so many of the first rows are read too
   4: bool NoValues // of those first rows, unless SortKeys names them
   5: bool UntilPermanent // the first rows end once a row without an expiry was read, even a named one
+  6: bool Expiries // after the first rows, as many again are read of those whose expiry differs from that of the last first row
 }
 
 // SelectedRow is a row that SELECT has found.
@@ -289,6 +290,9 @@ struct SelectResponse {
   3: bool More // the hash key may have other rows
   4: i64 Version // changes with the above, and with each write to a row whose value was read
   5: i64 NowMicros // since 1970, by the leader's clock
+  6: bool AllExpiries // the request had Expiries, and every other row expires with the last first row
+  7: i32 DefaultTTLSeconds // of the table
+  8: i32 ClusterVersion // 0 from releases up to 0.4.0
 }
 
 // SwapRowsRequest is the argument of SWAP_ROWS, which changes rows if a SELECT still gives a version.
@@ -298,6 +302,8 @@ struct SwapRowsRequest {
   3: list<Mutate> Changes
   4: i64 Ticket // as in SwapRequest
   5: list<Mutate> Renewals // rows that keep their values, and only get SetExpireTSSeconds
+  6: blob Chosen // bit i%8 of byte i/8 chooses row i of the SELECT's answer. It needs cluster version 5
+  7: Mutate OfChosen // deletes the chosen rows, or renews them; its SortKey and Value are ignored
 }
 
 // PageRequest is the argument of SCAN_PAGE.

@@ -1,0 +1,34 @@
+package engine
+
+import (
+	"github.com/cockroachdb/pebble"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/storage/skipindex"
+)
+
+// SkipIndex returns the index that every commit and ingest keeps current.
+func (e *Engine) SkipIndex() *skipindex.Index { return &e.skips }
+
+// rows yields the rows that the batch puts, and with nil those that it deletes.
+func (b *Batch) rows(yield func(key []byte, v *mutation.Value) bool) {
+	var v mutation.Value
+	for reader := b.b.Reader(); ; {
+		kind, key, raw, ok, _ := reader.Next() // this process has just encoded the batch
+		if !ok {
+			return
+		}
+		if keys.IsOwn(key) {
+			continue
+		}
+		var put *mutation.Value
+		if kind == pebble.InternalKeyKindSet {
+			v, _ = mutation.ParseValue(raw)
+			put = &v
+		}
+		if !yield(key, put) {
+			return
+		}
+	}
+}
