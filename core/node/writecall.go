@@ -311,6 +311,7 @@ func (c *writeCall[Q, A, QP, AP]) finish(r replica.Result) {
 		c.letGo()
 		return
 	}
+	kv.ReportVersion(QP(&c.args), AP(&c.answer), &c.one[0]) // the replica has stamped it in place
 	status := c.kind.seal(&c.call, int64(r.Index), &c.answer)
 	if sampled() {
 		c.p.writeKeys.add(c.write.RouteKey)

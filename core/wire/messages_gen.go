@@ -1732,6 +1732,7 @@ type UpdateRequest struct {
 	Key             []byte
 	Value           []byte
 	ExpireTSSeconds int32 // seconds since 2016-01-01T00:00:00Z, unsigned; 0 = never
+	WithVersion     bool  // asks for UpdateResponse.Version
 }
 
 // Encode implements Message.
@@ -1739,6 +1740,7 @@ func (m *UpdateRequest) Encode(w *Writer) {
 	w.blob(1, m.Key)
 	w.blob(2, m.Value)
 	w.i32(3, m.ExpireTSSeconds)
+	unlessZero(w.bool, 100, m.WithVersion)
 	w.stop()
 }
 
@@ -1753,6 +1755,8 @@ func (m *UpdateRequest) Decode(r *Reader) {
 			m.Value = r.blob()
 		case 3:
 			m.ExpireTSSeconds = r.i32()
+		case 100:
+			m.WithVersion = r.bool()
 		default:
 			r.skip()
 		}
@@ -1766,6 +1770,7 @@ type UpdateResponse struct {
 	PartitionIndex int32
 	Decree         int64
 	Server         string // host:port, for information only
+	Version        int64  // of the row that PUT has written, as in VersionResponse; 0 from releases up to 0.4.0
 }
 
 // Encode implements Message.
@@ -1775,6 +1780,7 @@ func (m *UpdateResponse) Encode(w *Writer) {
 	w.i32(3, m.PartitionIndex)
 	w.i64(4, m.Decree)
 	w.string(5, m.Server)
+	unlessZero(w.i64, 100, m.Version)
 	w.stop()
 }
 
@@ -1793,6 +1799,8 @@ func (m *UpdateResponse) Decode(r *Reader) {
 			m.Decree = r.i64()
 		case 5:
 			m.Server = r.string()
+		case 100:
+			m.Version = r.i64()
 		default:
 			r.skip()
 		}
@@ -1961,6 +1969,7 @@ type IncrRequest struct {
 	Increment       int64
 	ExpireTSSeconds int32 // 0 keeps the stored expiry, below 0 clears it
 	Decimal         bool  // a stored value must be written as INCR writes its sums
+	WithVersion     bool  // asks for IncrResponse.Version
 }
 
 // Encode implements Message.
@@ -1969,6 +1978,7 @@ func (m *IncrRequest) Encode(w *Writer) {
 	w.i64(2, m.Increment)
 	w.i32(3, m.ExpireTSSeconds)
 	unlessZero(w.bool, 100, m.Decimal)
+	unlessZero(w.bool, 101, m.WithVersion)
 	w.stop()
 }
 
@@ -1985,6 +1995,8 @@ func (m *IncrRequest) Decode(r *Reader) {
 			m.ExpireTSSeconds = r.i32()
 		case 100:
 			m.Decimal = r.bool()
+		case 101:
+			m.WithVersion = r.bool()
 		default:
 			r.skip()
 		}
@@ -2000,6 +2012,7 @@ type IncrResponse struct {
 	Decree         int64
 	Server         string
 	Share          string // what INCR_SHARE has appended to the sort key
+	Version        int64  // as in UpdateResponse
 }
 
 // Encode implements Message.
@@ -2011,6 +2024,7 @@ func (m *IncrResponse) Encode(w *Writer) {
 	w.i64(5, m.Decree)
 	w.string(6, m.Server)
 	unlessZero(w.string, 100, m.Share)
+	unlessZero(w.i64, 101, m.Version)
 	w.stop()
 }
 
@@ -2033,6 +2047,8 @@ func (m *IncrResponse) Decode(r *Reader) {
 			m.Server = r.string()
 		case 100:
 			m.Share = r.string()
+		case 101:
+			m.Version = r.i64()
 		default:
 			r.skip()
 		}
@@ -2834,6 +2850,7 @@ func (m *ScanResponse) Decode(r *Reader) {
 }
 
 // VersionResponse answers GET_VERSION, and SWAP. If that has failed, it has the row that was found.
+// Otherwise Version is that of the row that was written, or 0 from releases up to 0.4.0.
 type VersionResponse struct {
 	Error           int32
 	Version         int64 // changes with every write; 0 = no row
@@ -3132,6 +3149,8 @@ func (m *SwapRowsRequest) Decode(r *Reader) {
 type PageRequest struct {
 	Scan     GetScannerRequest
 	Bookmark int64 // of the previous page; 0, or one that the node has lost, starts at the beginning
+	ByKey    bool  // asks for Next instead of a bookmark; releases up to 0.4.0 give a bookmark
+	MaxBytes int32 // of keys and values end the page; releases up to 0.4.0 may return more
 }
 
 // Encode implements Message.
@@ -3139,6 +3158,8 @@ func (m *PageRequest) Encode(w *Writer) {
 	w.field(1, typeStruct)
 	m.Scan.Encode(w)
 	w.i64(2, m.Bookmark)
+	unlessZero(w.bool, 3, m.ByKey)
+	unlessZero(w.i32, 4, m.MaxBytes)
 	w.stop()
 }
 
@@ -3151,6 +3172,10 @@ func (m *PageRequest) Decode(r *Reader) {
 			r.structure(&m.Scan)
 		case 2:
 			m.Bookmark = r.i64()
+		case 3:
+			m.ByKey = r.bool()
+		case 4:
+			m.MaxBytes = r.i32()
 		default:
 			r.skip()
 		}
@@ -3161,7 +3186,8 @@ func (m *PageRequest) Decode(r *Reader) {
 type PageResponse struct {
 	Error    int32
 	KVs      []KeyValue
-	Bookmark int64 // below 2^40; 0 = the end
+	Bookmark int64  // below 2^40; 0 without Next = the end
+	Next     string // the first encoded key that was not looked at
 }
 
 // Encode implements Message.
@@ -3173,6 +3199,7 @@ func (m *PageResponse) Encode(w *Writer) {
 		m.KVs[i0].Encode(w)
 	}
 	w.i64(3, m.Bookmark)
+	unlessZero(w.string, 4, m.Next)
 	w.stop()
 }
 
@@ -3190,6 +3217,8 @@ func (m *PageResponse) Decode(r *Reader) {
 			}
 		case 3:
 			m.Bookmark = r.i64()
+		case 4:
+			m.Next = r.string()
 		default:
 			r.skip()
 		}

@@ -24,12 +24,14 @@ UpdateRequest
 	1 blob Key
 	2 blob Value
 	3 i32 ExpireTSSeconds
+	100 bool~ WithVersion
 UpdateResponse
 	1 i32 Error
 	2 i32 AppID
 	3 i32 PartitionIndex
 	4 i64 Decree
 	5 string Server
+	100 i64~ Version
 KeyValue
 	1 blob Key
 	2 blob Value
@@ -54,6 +56,7 @@ IncrRequest
 	2 i64 Increment
 	3 i32 ExpireTSSeconds
 	100 bool~ Decimal
+	101 bool~ WithVersion
 IncrResponse
 	1 i32 Error
 	2 i64 NewValue
@@ -62,6 +65,7 @@ IncrResponse
 	5 i64 Decree
 	6 string Server
 	100 string~ Share
+	101 i64~ Version
 CheckAndSetRequest
 	1 blob HashKey
 	2 blob CheckSortKey

@@ -112,7 +112,12 @@ func updates[Q, A any, QP message[Q], AP message[A]](f func(kv.Writing, mutation
 			return errTooLarge
 		}
 		c.cluster.writes++
-		c.apply(muts, hlc.NewTimetag(c.cluster.writes, 1, false))
+		tag := hlc.NewTimetag(c.cluster.writes, 1, false)
+		c.apply(muts, tag)
+		if len(muts) == 1 {
+			muts[0].Timetag = tag
+			kv.ReportVersion(args, answer, &muts[0])
+		}
 		return err
 	})
 	return func(c *call) (wire.ErrorCode, wire.Message) {

@@ -61,10 +61,14 @@ func (b *Bookmarks) Page(rows Rows, at Reading, p keys.PartitionID, count int32,
 	if scan == nil {
 		return nil
 	}
+	at.Limits.ScanBytes = smaller(at.Limits.ScanBytes, req.MaxBytes)
 	var batch wire.ScanResponse
 	more, err := scan.First(rows, at, &batch)
 	resp.Error, resp.KVs = batch.Error, batch.KVs
-	if more {
+	switch {
+	case more && req.ByKey:
+		resp.Next = string(scan.next)
+	case more:
 		resp.Bookmark = b.add(p, bookmark{next: scan.next, count: count, previous: req.Bookmark})
 	}
 	return err

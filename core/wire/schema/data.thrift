@@ -15,6 +15,7 @@ struct UpdateRequest {
   1: blob Key
   2: blob Value
   3: i32 ExpireTSSeconds // seconds since 2016-01-01T00:00:00Z, unsigned; 0 = never
+  100: bool WithVersion (omit = "zero") // asks for UpdateResponse.Version
 }
 
 // UpdateResponse answers PUT, REMOVE and MULTI_PUT.
@@ -24,6 +25,7 @@ struct UpdateResponse {
   3: i32 PartitionIndex
   4: i64 Decree
   5: string Server // host:port, for information only
+  100: i64 Version (omit = "zero") // of the row that PUT has written, as in VersionResponse; 0 from releases up to 0.4.0
 }
 
 // KeyValue is one row. Key is a sort key in MULTI_PUT and MULTI_GET, an encoded key in scans.
@@ -63,6 +65,7 @@ struct IncrRequest {
   2: i64 Increment
   3: i32 ExpireTSSeconds // 0 keeps the stored expiry, below 0 clears it
   100: bool Decimal (omit = "zero") // a stored value must be written as INCR writes its sums
+  101: bool WithVersion (omit = "zero") // asks for IncrResponse.Version
 }
 
 // IncrResponse answers INCR. On an overflow NewValue is the old value.
@@ -74,6 +77,7 @@ struct IncrResponse {
   5: i64 Decree
   6: string Server
   100: string Share (omit = "zero") // what INCR_SHARE has appended to the sort key
+  101: i64 Version (omit = "zero") // as in UpdateResponse
 }
 
 // CheckAndSetRequest is the argument of CHECK_AND_SET.
@@ -247,6 +251,7 @@ struct ScanResponse {
 }
 
 // VersionResponse answers GET_VERSION, and SWAP. If that has failed, it has the row that was found.
+// Otherwise Version is that of the row that was written, or 0 from releases up to 0.4.0.
 struct VersionResponse {
   1: i32 Error
   2: i64 Version // changes with every write; 0 = no row
@@ -310,11 +315,14 @@ struct SwapRowsRequest {
 struct PageRequest {
   1: GetScannerRequest Scan
   2: i64 Bookmark // of the previous page; 0, or one that the node has lost, starts at the beginning
+  3: bool ByKey (omit = "zero") // asks for Next instead of a bookmark; releases up to 0.4.0 give a bookmark
+  4: i32 MaxBytes (omit = "zero") // of keys and values end the page; releases up to 0.4.0 may return more
 }
 
 // PageResponse answers SCAN_PAGE. Keys are encoded keys.
 struct PageResponse {
   1: i32 Error
   2: list<KeyValue> KVs
-  3: i64 Bookmark // below 2^40; 0 = the end
+  3: i64 Bookmark // below 2^40; 0 without Next = the end
+  4: string Next (omit = "zero") // the first encoded key that was not looked at
 }
