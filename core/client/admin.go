@@ -71,6 +71,9 @@ type NodeInfo struct {
 // [ErrInvalid] if the server rejects the name or spec. If the deadline passes while waiting for
 // leaders, the error matches [ErrUnavailable], but the table exists.
 func (c *Client) CreateTable(ctx context.Context, name string, spec TableSpec) (*Table, error) {
+	if spec.Replicas < ClusterDefault {
+		return nil, invalid("create_table", name, "TableSpec.Replicas is %d: give a positive number, or ClusterDefault", spec.Replicas)
+	}
 	ctx, cancel := context.WithDeadline(ctx, c.deadline(ctx))
 	defer cancel()
 	replicas := cmp.Or(spec.Replicas, 3) // ClusterDefault is sent as 0
@@ -132,7 +135,7 @@ func (t *Table) led() bool {
 // DropOptions configures [Client.DropTable].
 type DropOptions struct {
 	// KeepData is how long the data is retained for [Client.RecallTable], rounded up to whole
-	// seconds. Zero selects the server's setting, by default seven days.
+	// seconds. Zero selects the server's setting, by default seven days. It must not be negative.
 	KeepData time.Duration
 	// IfExists makes DropTable succeed if the table does not exist.
 	IfExists bool
@@ -141,6 +144,9 @@ type DropOptions struct {
 // DropTable drops a table and frees its name immediately. The error matches [ErrTableNotFound] if
 // the table does not exist and opts.IfExists is not set.
 func (c *Client) DropTable(ctx context.Context, name string, opts DropOptions) error {
+	if opts.KeepData < 0 {
+		return invalid("drop_table", name, "DropOptions.KeepData is %s: give a second or more, or 0 for the server's setting", opts.KeepData)
+	}
 	args := &wire.DropAppRequest{AppName: name, Options: wire.DropAppOptions{
 		SuccessIfNotExist: opts.IfExists, ReserveSeconds: int64((opts.KeepData + time.Second - 1) / time.Second),
 	}}

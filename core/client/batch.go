@@ -161,15 +161,22 @@ func (b *batchGet) match(items []int, data []wire.FullData) (behind int, ok bool
 }
 
 // BatchSet writes rows with any hash keys, using up to [Options.BatchParallel] concurrent requests.
-// Adjacent rows with the same hash key share requests. opts apply to all rows, and [Row.Expires] is
-// ignored. If a key appears more than once, which value wins is undefined.
+// Adjacent rows with the same hash key and expiry share requests. If a key appears more than once,
+// which value wins is undefined.
+//
+// Each row gets its [Row.Expires], as by [WithExpiry], so the rows of a scan with
+// [ScanOptions.WithTTL] keep theirs. An expiry in opts, or [ClearTTL], replaces those of all rows.
 //
 // BatchSet is not atomic. If some writes fail, the error is a [*BatchError].
 func (t *Table) BatchSet(ctx context.Context, rows []Row, opts ...WriteOption) (err error) {
 	ctx, end := t.begin(ctx, "batch_set")
 	defer end.with(&err)
-	runs := runsOf(len(rows), func(i int) ([]byte, int) { return rows[i].HashKey, len(rows[i].SortKey) + len(rows[i].Value) })
+	runs := runsOf(len(rows), func(i int) Row { return rows[i] })
 	return t.batchWrite(ctx, len(rows), runs, func(ctx context.Context, from, to int) error {
+		opts := opts
+		if expires := rows[from].Expires; !expires.IsZero() {
+			opts = append([]WriteOption{WithExpiry(expires)}, opts...)
+		}
 		if to-from == 1 {
 			return t.Set(ctx, rows[from].HashKey, rows[from].SortKey, rows[from].Value, opts...)
 		}
@@ -188,7 +195,7 @@ func (t *Table) BatchSet(ctx context.Context, rows []Row, opts ...WriteOption) (
 func (t *Table) BatchDelete(ctx context.Context, ks []Key) (err error) {
 	ctx, end := t.begin(ctx, "batch_delete")
 	defer end.with(&err)
-	runs := runsOf(len(ks), func(i int) ([]byte, int) { return ks[i].HashKey, len(ks[i].SortKey) })
+	runs := runsOf(len(ks), func(i int) Row { return Row{HashKey: ks[i].HashKey, SortKey: ks[i].SortKey} })
 	return t.batchWrite(ctx, len(ks), runs, func(ctx context.Context, from, to int) error {
 		if to-from == 1 {
 			return t.Delete(ctx, ks[from].HashKey, ks[from].SortKey)
@@ -204,23 +211,24 @@ func (t *Table) BatchDelete(ctx context.Context, ks []Key) (err error) {
 // run is a range [from, to) of items that share a request.
 type run struct{ from, to int }
 
-// runsOf splits n items into runs that have one hash key and fit in one request. Each item with an
-// empty hash key is its own run, because such items belong to different partitions.
-func runsOf(n int, item func(i int) (hashKey []byte, bytes int)) []run {
+// runsOf splits n items into runs that have one hash key and expiry, and fit in one request. Each
+// item with an empty hash key is its own run, because such items belong to different partitions.
+func runsOf(n int, item func(i int) Row) []run {
 	var runs []run
-	var hashKey []byte
+	var first Row // of the last run
 	size := 0
 	for i := range n {
-		h, bytes := item(i)
-		bytes += len(h) // a node counts it for each row
+		row := item(i)
+		bytes := len(row.HashKey) + len(row.SortKey) + len(row.Value) // a node counts the hash key for each row
+		alike := len(row.HashKey) > 0 && string(row.HashKey) == string(first.HashKey) && row.Expires.Equal(first.Expires)
 		last := len(runs) - 1
-		if last >= 0 && len(h) > 0 && string(h) == string(hashKey) && i-runs[last].from < batchItems && size+bytes <= batchBytes {
+		if alike && i-runs[last].from < batchItems && size+bytes <= batchBytes {
 			runs[last].to = i + 1
 			size += bytes
 			continue
 		}
 		runs = append(runs, run{from: i, to: i + 1})
-		hashKey, size = h, bytes
+		first, size = row, bytes
 	}
 	return runs
 }

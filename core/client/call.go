@@ -27,6 +27,8 @@ type request struct {
 	only         *node
 	args, result wire.Message
 	bytes        int // approximate size of args; 0 for requests that are always small
+	// invalid, if not nil, is returned instead of sending the request.
+	invalid error
 
 	// State of the attempts so far.
 	table     *Table
@@ -74,6 +76,9 @@ func (t *Table) do(ctx context.Context, q *request) error {
 
 // doBy is do for the requests of one call, which share a deadline.
 func (t *Table) doBy(ctx context.Context, deadline time.Time, q *request) error {
+	if q.invalid != nil {
+		return q.invalid
+	}
 	if time.Until(deadline) <= 0 { // so that it is not sent
 		var cancel func()
 		ctx, cancel = context.WithDeadline(ctx, deadline)

@@ -10,18 +10,54 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 )
 
-// Range returns an iterator over the rows of hashKey whose sort keys are in r, in ascending order,
-// or descending with opts.Reverse. It ends only with the range or an error, which is yielded once.
+// rangeBytes limits each request of a ReadRange that has no MaxBytes.
+const rangeBytes = 8 << 20
+
+// ReadRange returns an iterator over the rows of hashKey whose sort keys are in r, in ascending
+// order, or descending with opts.Reverse. It ends with the range, at a limit in opts, or with an
+// error, which is yielded once.
 //
-// The limits in opts are those of each request, and by default it asks for 500 rows. Each request
-// is atomic, and the whole is not (client.I4). If ctx has no deadline, [Options.Timeout] applies to
+// Each request asks for what is left of the limits, or else for 500 rows and 8 MiB. Each request is
+// atomic, and the whole is not (client.I4). If ctx has no deadline, [Options.Timeout] applies to
 // each request.
+func (t *Table) ReadRange(ctx context.Context, hashKey []byte, r SortKeyRange, opts ReadOptions) iter.Seq2[KeyValue, error] {
+	return t.readPages(ctx, hashKey, r, func(rows, size int) (ReadOptions, bool) {
+		page := opts
+		page.MaxRows = remaining(opts.MaxRows, rows, defaultBatchRows)
+		page.MaxBytes = remaining(opts.MaxBytes, size, rangeBytes)
+		return page, page.MaxRows > 0 && page.MaxBytes > 0
+	})
+}
+
+func remaining(limit, used, withoutLimit int) int {
+	if limit <= 0 {
+		return withoutLimit
+	}
+	return limit - used
+}
+
+// Range is like [Table.ReadRange], but opts.MaxRows and opts.MaxBytes limit only each request: the
+// iterator always returns the whole range.
+//
+// Deprecated: Use [Table.ReadRange], where these options limit the result. To read the whole range,
+// omit them.
 func (t *Table) Range(ctx context.Context, hashKey []byte, r SortKeyRange, opts ReadOptions) iter.Seq2[KeyValue, error] {
 	if opts.MaxRows <= 0 {
 		opts.MaxRows = defaultBatchRows
 	}
+	return t.readPages(ctx, hashKey, r, func(int, int) (ReadOptions, bool) { return opts, true })
+}
+
+// readPages yields the rows of a range. next receives the number and size of the rows so far, and
+// returns the options of the next request, or false to stop.
+func (t *Table) readPages(ctx context.Context, hashKey []byte, r SortKeyRange, next func(rows, size int) (ReadOptions, bool)) iter.Seq2[KeyValue, error] {
 	return observed(ctx, t, "range", func(ctx context.Context, yield func(KeyValue, error) bool) {
+		var rows, size int
 		for r, more := r, true; more; {
+			opts, ok := next(rows, size)
+			if !ok {
+				return
+			}
 			resp, err := t.multiGetPage(ctx, r.request(hashKey, opts.Reverse), opts, fromLeader, true)
 			if err != nil {
 				yield(KeyValue{}, err)
@@ -32,6 +68,8 @@ func (t *Table) Range(ctx context.Context, hashKey []byte, r SortKeyRange, opts 
 			}
 			more = resp.Error != wire.StatusOK && r.skip(resp, opts.Reverse)
 			for _, row := range ownRows(resp.KVs) {
+				rows++
+				size += len(row.SortKey) + len(row.Value)
 				if !yield(row, nil) {
 					return
 				}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -110,10 +111,19 @@ const (
 	Suffix   FilterKind = FilterKind(wire.FilterMatchPostfix)
 )
 
-// Filter selects keys by a literal byte pattern. The zero value selects all keys.
+// Filter selects keys by a literal byte pattern. The zero value selects all keys. A Pattern without
+// a Kind fails with [ErrInvalid].
 type Filter struct {
 	Kind    FilterKind
 	Pattern []byte
+}
+
+// checkFilter refuses a filter that seems to select keys, and selects all. field names it in the error.
+func (t *Table) checkFilter(op, field string, f Filter) error {
+	if f.Kind == NoFilter && len(f.Pattern) > 0 {
+		return invalid(op, t.name, "%s has a Pattern but no Kind: set Kind to Prefix, Suffix or Contains", field)
+	}
+	return nil
 }
 
 // SortKeyRange is a range of sort keys within one hash key, by default [Start, Stop). The zero
@@ -126,14 +136,14 @@ type SortKeyRange struct {
 	Filter         Filter // applied to the sort keys in the range
 }
 
-// ReadOptions configures [Table.MultiGet], [Table.MultiGetRange] and [Table.Range]. The server also
-// limits each response, by default to 3,000 rows, and to 64 MiB for MultiGet or 30 MiB otherwise.
+// ReadOptions configures [Table.MultiGet], [Table.MultiGetRange] and [Table.ReadRange]. The server
+// also limits each response, by default to 3,000 rows, and to 64 MiB for MultiGet or 30 MiB otherwise.
 type ReadOptions struct {
-	MaxRows  int  // maximum number of rows; 0 means the server's limit
-	MaxBytes int  // approximate limit on sort keys and values; 0 means the server's limit
+	MaxRows  int  // maximum number of rows in the result; 0 or less sets no limit
+	MaxBytes int  // ends the result once its sort keys and values reach this size; 0 or less sets no limit
 	NoValues bool // return only sort keys, with empty values
-	// Reverse makes MultiGetRange return the last rows of the range, instead of the first, when it
-	// reaches a limit. The rows are still in ascending order. Range returns them in descending order.
+	// Reverse reads from the end, so a limit keeps the last rows instead of the first. ReadRange then
+	// returns the rows in descending order. MultiGet and MultiGetRange keep their usual order.
 	Reverse bool
 }
 
@@ -148,15 +158,23 @@ func (t *Table) multiGetKeys(ctx context.Context, hashKey []byte, sortKeys [][]b
 	if len(sortKeys) == 0 {
 		return nil, false, invalid("multi_get", t.name, "no sort keys: use MultiGetRange for all rows of a hash key")
 	}
-	return t.multiGet(ctx, &wire.MultiGetRequest{HashKey: hashKey, SortKeys: sortKeys}, opts, from)
+	if opts.Reverse {
+		sortKeys = slices.Clone(sortKeys)
+		slices.Reverse(sortKeys)
+	}
+	rows, complete, err := t.multiGet(ctx, &wire.MultiGetRequest{HashKey: hashKey, SortKeys: sortKeys}, opts, from)
+	if opts.Reverse {
+		slices.Reverse(rows)
+	}
+	return rows, complete, err
 }
 
 // MultiGetRange atomically reads the rows of hashKey whose sort keys are in r, in ascending order.
 // complete is false if a limit in opts or on the server may have truncated the result. There is
-// then at least one row. [Table.Range] reads the rest too.
+// then at least one row. [Table.ReadRange] reads the rest too.
 //
 // The error matches [ErrUnavailable] if the server finds no row among the millions of expired or
-// filtered ones that it can pass in a second. Range gets past those.
+// filtered ones that it can pass in a second. ReadRange gets past those.
 func (t *Table) MultiGetRange(ctx context.Context, hashKey []byte, r SortKeyRange, opts ReadOptions) (rows []KeyValue, complete bool, err error) {
 	return t.multiGet(ctx, r.request(hashKey, opts.Reverse), opts, fromLeader)
 }
@@ -178,7 +196,7 @@ func (t *Table) multiGet(ctx context.Context, args *wire.MultiGetRequest, opts R
 	return ownRows(resp.KVs), resp.Error == wire.StatusOK, nil
 }
 
-var foundNoRow = rule{outcome: ErrUnavailable, hint: "the server stopped at its limit before it found a row: use Range or Scan"}
+var foundNoRow = rule{outcome: ErrUnavailable, hint: "the server stopped at its limit before it found a row: use ReadRange or Scan"}
 
 // multiGetPage returns a response that is complete, has rows, or if resumable, says where to go on.
 func (t *Table) multiGetPage(ctx context.Context, args *wire.MultiGetRequest, opts ReadOptions, from source, resumable bool) (*wire.MultiGetResponse, error) {
@@ -186,7 +204,11 @@ func (t *Table) multiGetPage(ctx context.Context, args *wire.MultiGetRequest, op
 	if err := t.checkHashKey(op, args.HashKey); err != nil {
 		return nil, err
 	}
-	args.MaxKVCount, args.MaxKVSize, args.NoValue = clampInt32(opts.MaxRows), clampInt32(opts.MaxBytes), opts.NoValues
+	if err := t.checkFilter(op, "SortKeyRange.Filter", Filter{FilterKind(args.SortKeyFilterType), args.SortKeyFilterPattern}); err != nil {
+		return nil, err
+	}
+	args.MaxKVCount, args.MaxKVSize = clampInt32(opts.MaxRows), clampInt32(opts.MaxBytes)
+	args.NoValue = opts.NoValues
 	var resp wire.MultiGetResponse
 	q := keyed(op, wire.RPCMultiGet, read, args.HashKey, nil, args, &resp)
 	q.bytes, q.from = bytesOf(args.SortKeys), from

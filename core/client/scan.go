@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -26,7 +27,8 @@ type ScanOptions struct {
 	WithTTL   bool // set Row.Expires
 	FirstRows bool // return only the first row of each hash key that passes the filters
 	// Parallel is the number of partitions that ScanAll, ScanHashKeys and Count read concurrently.
-	// The default is 1. With more, the rows of different partitions are interleaved.
+	// The default is 1. With more, the rows of different partitions are interleaved. The other
+	// methods read one partition at a time, which any value allows.
 	Parallel int
 }
 
@@ -96,7 +98,8 @@ func (t *Table) scanTable(ctx context.Context, opts tableScan) iter.Seq2[Row, er
 
 // ScanSplits divides the table's partitions among n iterators (at least one), which together yield
 // the same rows as [Table.ScanAll]. The division is deterministic, so workers in different
-// processes can each run one iterator. opts.Parallel is ignored.
+// processes can each run one iterator. Each iterator reads its partitions in turn: n sets the
+// concurrency, not opts.Parallel.
 //
 // If the table may be split while the workers start, choose a power of two for n, no larger than
 // the partition count. With any other n, a split moves rows between iterators.
@@ -233,6 +236,8 @@ type cursor struct {
 	at    fixed // partition to scan; at.count is 0 in a scan that is routed by its hash key
 	hash  uint64
 	args  wire.GetScannerRequest
+	// invalid, if not nil, refuses the options. Each request then fails with it.
+	invalid error
 
 	context  int64 // id of the server's scan context, or noContext
 	node     *node // holds the context
@@ -249,7 +254,8 @@ func (t *Table) newCursor(op string, opts ScanOptions) *cursor {
 	if batch <= 0 {
 		batch = defaultBatchRows
 	}
-	return &cursor{table: t, op: op, context: noContext, args: wire.GetScannerRequest{
+	err := cmp.Or(t.checkFilter(op, "ScanOptions.HashKeys", opts.HashKeys), t.checkFilter(op, "ScanOptions.SortKeys", opts.SortKeys))
+	return &cursor{table: t, op: op, invalid: err, context: noContext, args: wire.GetScannerRequest{
 		StartInclusive: true, BatchSize: int32(min(batch, maxBatchRows)), NoValue: opts.NoValues, ReturnExpireTS: opts.WithTTL, FirstRows: opts.FirstRows,
 		HashKeyFilterType: wire.FilterType(opts.HashKeys.Kind), HashKeyFilterPattern: opts.HashKeys.Pattern,
 		SortKeyFilterType: wire.FilterType(opts.SortKeys.Kind), SortKeyFilterPattern: opts.SortKeys.Pattern,
@@ -260,6 +266,9 @@ func (t *Table) newCursor(op string, opts ScanOptions) *cursor {
 func (t *Table) hashCursor(hashKey []byte, r SortKeyRange, opts ScanOptions) (*cursor, error) {
 	const op = "scan"
 	if err := t.checkHashKey(op, hashKey); err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(t.checkFilter(op, "SortKeyRange.Filter", r.Filter), t.checkFilter(op, "ScanOptions.SortKeys", opts.SortKeys)); err != nil {
 		return nil, err
 	}
 	if r.Filter.Kind != NoFilter && opts.SortKeys.Kind != NoFilter {
@@ -439,7 +448,7 @@ func (c *cursor) resume(ctx context.Context, resp *wire.ScanResponse) (bool, err
 }
 
 func (c *cursor) request(rpc string, args, resp wire.Message) *request {
-	q := &request{op: c.op, rpc: rpc, class: read, hash: c.hash, args: args, result: resp}
+	q := &request{op: c.op, rpc: rpc, class: read, hash: c.hash, args: args, result: resp, invalid: c.invalid}
 	if c.at.count > 0 {
 		q.fixed = &c.at
 	}

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"math/rand/v2"
 	"slices"
@@ -32,15 +31,6 @@ type Selection struct {
 	Expiries bool
 }
 
-// Change is what [Table.UpdateRows] does to a row.
-type Change struct {
-	SortKey []byte
-	Value   []byte    // nil deletes the row
-	Expires time.Time // zero = never
-	// OnlyExpiry keeps the stored value, which need not have been read. It leaves a missing row missing.
-	OnlyExpiry bool
-}
-
 // Selected is the state of the selected rows at one moment.
 type Selected struct {
 	// Rows are those that exist, by ascending sort key. A Value is nil if it was not read.
@@ -63,6 +53,8 @@ type Selected struct {
 // UpdateRows is like [Table.Update], for several rows of a hash key. change receives the selected
 // rows, and returns changes to store together, at most one for each row. Those rows need not be selected.
 // If change returns none, UpdateRows was a linearizable read.
+//
+// Unlike in Update, a changed row loses its expiry, unless the change has Expires or [Change.KeepExpiry].
 //
 // The changes are stored only if the selection still gives the same result, so a row that was selected and
 // missing is still missing. Otherwise change is called again.
@@ -136,18 +128,13 @@ func (t *Table) prepareSwapRows(ctx context.Context, deadline time.Time, op stri
 	found := selected(args.Select.HashKey, &resp)
 	changes, err := change(found)
 	args.Version, args.Changes, args.Renewals, bytes = resp.Version, nil, nil, q.bytes
+	set := t.newChangeSet(op, &args.Select, &resp, changes)
 	for i := 0; i < len(changes) && err == nil; i++ {
-		c := &changes[i]
-		m := wire.Mutate{Operation: wire.MutatePut, SortKey: c.SortKey}
-		if c.Value == nil && !c.OnlyExpiry {
-			m.Operation = wire.MutateDelete
-		} else if !c.Expires.IsZero() {
-			m.SetExpireTSSeconds, err = t.expiryAt(op, c.Expires, found.Now)
-		}
-		if c.OnlyExpiry {
+		var m wire.Mutate
+		m, err = set.mutate(&changes[i])
+		if changes[i].OnlyExpiry {
 			args.Renewals = append(args.Renewals, m)
 		} else {
-			m.Value = c.Value
 			args.Changes = append(args.Changes, m)
 		}
 		bytes += len(m.SortKey) + len(m.Value)
@@ -180,7 +167,7 @@ func choose(args *wire.SwapRowsRequest, selected []wire.SelectedRow) {
 		if m.Operation != args.OfChosen.Operation || m.SetExpireTSSeconds != args.OfChosen.SetExpireTSSeconds {
 			return false
 		}
-		i, found := slices.BinarySearchFunc(selected, m.SortKey, func(row wire.SelectedRow, key []byte) int { return bytes.Compare(row.SortKey, key) })
+		i, found := findRow(selected, m.SortKey)
 		if !found {
 			return false
 		}

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -129,14 +130,14 @@ type Row struct {
 	HashKey []byte
 	SortKey []byte
 	Value   []byte
-	// Expires is the row's expiry, or the zero time if it has none. Only scans with
-	// [ScanOptions.WithTTL] set it, and [Table.BatchSet] ignores it.
+	// Expires is the row's expiry, or the zero time if it has none. A scan sets it only with
+	// [ScanOptions.WithTTL]. [Table.BatchSet] stores it.
 	Expires time.Time
 }
 
-// WriteOption sets the expiry of written rows: see [WithTTL], [WithExpiry] and [ClearTTL]. If both
-// WithTTL and WithExpiry are given, the last one applies. In a table with the setting default_ttl,
-// a row that would be written without an expiry gets that TTL instead.
+// WriteOption configures a write. [WithTTL], [WithExpiry] and [ClearTTL] set the expiry of the
+// written rows, and the last of them applies. In a table with the setting default_ttl, a row that
+// would be written without an expiry gets that TTL instead.
 type WriteOption func(*writeOptions)
 
 type writeOptions struct {
@@ -159,13 +160,28 @@ func WithTTL(d time.Duration) WriteOption {
 // time, as in [Row.Expires], is equivalent to WithTTL(0).
 func WithExpiry(t time.Time) WriteOption { return func(o *writeOptions) { o.ttl, o.at = 0, t } }
 
-// ClearTTL makes [Table.Incr] remove the counter's expiry, and overrides the other options there.
-// Other writes ignore ClearTTL, because they always replace the expiry.
-func ClearTTL() WriteOption { return func(o *writeOptions) { o.clear = true } }
+// ClearTTL writes rows without an expiry. That is the default, except that [Table.Incr] otherwise
+// keeps the counter's expiry. In Incr, ClearTTL also overrides the options that follow it.
+func ClearTTL() WriteOption {
+	return func(o *writeOptions) { *o = writeOptions{clear: true, decimal: o.decimal} }
+}
 
-// OnlyDecimal makes [Table.Incr] refuse a value that it would not write itself, such as "", " 1" or
-// "010". Other writes ignore it, and so do nodes of release 0.3.0 or older.
+// OnlyDecimal makes a write fail with [ErrInvalid] for a value that [Table.Incr] would not write
+// itself, such as "", " 1" or "010". Incr tests the stored value, which nodes of release 0.3.0 or
+// older cannot do. Other writes test the values that they are given.
 func OnlyDecimal() WriteOption { return func(o *writeOptions) { o.decimal = true } }
+
+// checkValue applies OnlyDecimal to the value of a row that is about to be written.
+func (t *Table) checkValue(op string, o writeOptions, sortKey, value []byte) error {
+	if !o.decimal {
+		return nil
+	}
+	if n, err := strconv.ParseInt(string(value), 10, 64); err == nil && strconv.FormatInt(n, 10) == string(value) {
+		return nil
+	}
+	return invalid(op, t.name, "the value for sort key %.64q is not a decimal integer: use strconv.FormatInt, or omit OnlyDecimal",
+		string(sortKey)) // a copy, so that the keys of all writes need not be on the heap
+}
 
 // maxTTL is the longest TTL. Older servers receive an expiry as 31 bits of seconds since 2016,
 // which overflow in 2084.

@@ -21,8 +21,9 @@ type Current struct {
 }
 
 // Update atomically reads a row and replaces it. change receives the row, and returns true to store
-// the Value and Expires that it has left there. A nil Value deletes the row. If change returns false,
-// Update was a linearizable read. An error of change is returned as it is, and nothing is written.
+// the Value and Expires that it has left there, so the row keeps its expiry by default. A nil Value
+// deletes the row. If change returns false, Update was a linearizable read. An error of change is
+// returned as it is, and nothing is written.
 //
 // If another write comes in between, change is called again with the new row, so it must have no
 // other effects. The leader then holds back other writes to the hash key for up to half a second, so

@@ -2,6 +2,7 @@ package client
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 
@@ -16,8 +17,11 @@ func (t *Table) Set(ctx context.Context, hashKey, sortKey, value []byte, opts ..
 	if err != nil {
 		return err
 	}
-	expires, _, err := t.expiry("set", opts)
+	expires, o, err := t.expiry("set", opts)
 	if err != nil {
+		return err
+	}
+	if err := t.checkValue("set", o, sortKey, value); err != nil {
 		return err
 	}
 	var resp wire.UpdateResponse
@@ -58,7 +62,7 @@ func (t *Table) MultiSet(ctx context.Context, hashKey []byte, rows []KeyValue, o
 	if len(rows) == 0 {
 		return invalid(op, t.name, "no rows")
 	}
-	expires, _, err := t.expiry(op, opts)
+	expires, o, err := t.expiry(op, opts)
 	if err != nil {
 		return err
 	}
@@ -66,6 +70,9 @@ func (t *Table) MultiSet(ctx context.Context, hashKey []byte, rows []KeyValue, o
 	var resp wire.UpdateResponse
 	q := keyed(op, wire.RPCMultiPut, idempotent, hashKey, nil, args, &resp)
 	for i, row := range rows {
+		if err := t.checkValue(op, o, row.SortKey, row.Value); err != nil {
+			return err
+		}
 		args.KVs[i] = wire.KeyValue{Key: row.SortKey, Value: row.Value}
 		q.bytes += len(row.SortKey) + len(row.Value)
 	}
@@ -191,10 +198,21 @@ const (
 // Operand, as Type specifies.
 type Check struct {
 	SortKey []byte
-	Type    CheckType
+	Type    CheckType // the default is CheckAlways
+	// Operand must be empty for [CheckAlways], [CheckPresent] and [CheckNotEmpty], which would hold
+	// for any other value too. The write otherwise fails with [ErrInvalid].
 	Operand []byte
 	// ReturnValue requests the tested value, which is returned in [Checked].
 	ReturnValue bool
+}
+
+// checkOperand refuses a condition that seems to compare a value, and does not.
+func (t *Table) checkOperand(op string, c Check) error {
+	if len(c.Operand) > 0 && (c.Type == CheckAlways || c.Type == CheckPresent || c.Type == CheckNotEmpty) {
+		return invalid(op, t.name, "the Check of sort key %.64q has an Operand, but no Type that compares it: "+
+			"set a Type such as CheckBytesEqual, or omit Operand", c.SortKey)
+	}
+	return nil
 }
 
 // Checked is the state of the tested row before a conditional write. It is filled in only if
@@ -214,8 +232,8 @@ func (t *Table) CheckAndSet(ctx context.Context, hashKey []byte, check Check, so
 	if err := t.checkHashKey(op, hashKey); err != nil {
 		return Checked{}, err
 	}
-	expires, _, err := t.expiry(op, opts)
-	if err != nil {
+	expires, o, err := t.expiry(op, opts)
+	if err = cmp.Or(err, t.checkValue(op, o, sortKey, value), t.checkOperand(op, check)); err != nil {
 		return Checked{}, err
 	}
 	args := &wire.CheckAndSetRequest{
@@ -266,7 +284,7 @@ func (t *Table) CheckAndMutate(ctx context.Context, hashKey []byte, check Check,
 		return Checked{}, err
 	}
 	list, err := t.mutateList(op, mutations)
-	if err != nil {
+	if err = cmp.Or(err, t.checkOperand(op, check)); err != nil {
 		return Checked{}, err
 	}
 	args := &wire.CheckAndMutateRequest{
@@ -295,8 +313,8 @@ func (t *Table) mutateList(op string, mutations []Mutation) ([]wire.Mutate, erro
 			list[i] = wire.Mutate{Operation: wire.MutateDelete, SortKey: m.sortKey}
 			continue
 		}
-		expires, _, err := t.expiry(op, m.opts)
-		if err != nil {
+		expires, o, err := t.expiry(op, m.opts)
+		if err = cmp.Or(err, t.checkValue(op, o, m.sortKey, m.value)); err != nil {
 			return nil, err
 		}
 		list[i] = wire.Mutate{Operation: wire.MutatePut, SortKey: m.sortKey, Value: m.value, SetExpireTSSeconds: expires}

@@ -93,7 +93,7 @@ func transcript(ctx context.Context, table *client.Table, seed uint64) (lines []
 			Filter: client.Filter{Kind: client.FilterKind(r.IntN(4)), Pattern: pick("a", "")},
 		}
 		opts := client.ReadOptions{MaxRows: r.IntN(3), MaxBytes: r.IntN(4), Reverse: r.IntN(2) == 0}
-		check := client.Check{SortKey: other, Type: client.CheckType(r.IntN(19)), Operand: pick("8", "010", "t"), ReturnValue: true}
+		check := client.Check{SortKey: other, Type: client.CheckType(r.IntN(19)), Operand: pick("8", "010", "t", "", ""), ReturnValue: true}
 		note := func(results ...any) {
 			for i, result := range results {
 				if failed, ok := result.(*client.Error); ok {
@@ -111,7 +111,7 @@ func transcript(ctx context.Context, table *client.Table, seed uint64) (lines []
 			func() { note(table.MultiSet(ctx, h, []client.KeyValue{{SortKey: s, Value: v}, {SortKey: other}})) },
 			func() { note(table.MultiGet(ctx, h, [][]byte{s, other}, opts)) },
 			func() { note(table.MultiGetRange(ctx, h, span, client.ReadOptions{MaxRows: opts.MaxRows})) },
-			func() { note(collect(table.Range(ctx, h, span, opts))) },
+			func() { note(collect(table.ReadRange(ctx, h, span, opts))) },
 			func() { note(table.CheckAndSet(ctx, h, check, s, v)) },
 			func() { note(table.CheckAndMutate(ctx, h, check, []client.Mutation{client.DeleteRow(s)})) },
 			func() { note(table.SortKeyCount(ctx, h)) },
@@ -177,7 +177,7 @@ func checkRangeBehindExpired(t *testing.T, table *client.Table) {
 		if page, complete, err := table.MultiGetRange(t.Context(), b("h"), client.SortKeyRange{}, opts); len(page) != 4 || complete || err != nil {
 			t.Errorf("reverse %t: %d rows, complete %t, %v", reverse, len(page), complete, err)
 		}
-		if all, err := collect(table.Range(t.Context(), b("h"), client.SortKeyRange{}, opts)); len(all) != 10 {
+		if all, err := collect(table.ReadRange(t.Context(), b("h"), client.SortKeyRange{}, client.ReadOptions{Reverse: reverse})); len(all) != 10 {
 			t.Errorf("reverse %t: %v, %v", reverse, all, err)
 		}
 	}
@@ -192,6 +192,7 @@ func checkRange(t *testing.T, table *client.Table) {
 	}
 	for _, reverse := range []bool{false, true} {
 		for rows := range 7 {
+			//lint:ignore SA1019 released programs rely on its page size
 			got, err := collect(table.Range(t.Context(), b("h"), client.SortKeyRange{}, client.ReadOptions{MaxRows: rows, Reverse: reverse}))
 			if !slices.Equal(got, want) {
 				t.Errorf("reverse %t, pages of %d: %q, %v", reverse, rows, got, err)

@@ -201,6 +201,8 @@ type table struct {
 	replicas   int32
 	envs       map[string]string
 	partitions []*partition
+	dropped    int64 // in Unix seconds, like expires; 0 unless the table is dropped
+	expires    int64
 }
 
 // CreateTable creates a table, and assigns its partitions' leaders to the nodes round-robin. It

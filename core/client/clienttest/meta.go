@@ -136,11 +136,16 @@ func (c *Cluster) createApp(args *wire.CreateAppRequest) wire.Message {
 	return &wire.CreateAppResponse{Err: wire.ErrOK, AppID: c.create(args.AppName, int(o.PartitionCount), cmp.Or(o.ReplicaCount, 3), o.Envs).id}
 }
 
+// keepDataSeconds is a real cluster's default. The fake reports it, and never deletes a dropped table.
+const keepDataSeconds = 7 * 24 * 60 * 60
+
 func (c *Cluster) dropApp(args *wire.DropAppRequest) wire.Message {
 	t := c.find(args.AppName)
 	switch {
 	case t != nil:
 		t.status = wire.AppStatusDropped
+		t.dropped = time.Now().Unix()
+		t.expires = t.dropped + cmp.Or(args.Options.ReserveSeconds, keepDataSeconds)
 	case !args.Options.SuccessIfNotExist:
 		return &wire.DropAppResponse{Err: wire.ErrAppNotExist}
 	}
@@ -158,6 +163,7 @@ func (c *Cluster) recallApp(args *wire.RecallAppRequest) wire.Message {
 		return &wire.RecallAppResponse{Err: wire.ErrAppExist}
 	}
 	t.name, t.status = name, wire.AppStatusAvailable
+	t.dropped, t.expires = 0, 0
 	return &wire.RecallAppResponse{Err: wire.ErrOK, Info: t.info()}
 }
 
@@ -177,6 +183,7 @@ func (t *table) info() wire.AppInfo {
 	return wire.AppInfo{
 		Status: t.status, AppType: "pegasus", AppName: t.name, AppID: t.id, PartitionCount: int32(len(t.partitions)),
 		Envs: maps.Clone(t.envs), IsStateful: true, MaxReplicaCount: t.replicas, InitPartitionCount: -1, CreateSecond: time.Now().Unix(),
+		DropSecond: t.dropped, ExpireSecond: t.expires,
 	}
 }
 

@@ -30,6 +30,7 @@ type Counter struct {
 	table   *client.Table
 	key     []byte
 	expires time.Time // zero = never
+	invalid error     // if not nil, the result of every operation
 }
 
 // New returns the counter with a key, which is the hash key of its rows and must not be empty. A
@@ -41,14 +42,23 @@ func New(table *client.Table, key []byte) Counter { return Counter{table: table,
 // different expiries are independent.
 func (c Counter) Until(t time.Time) Counter {
 	c.expires = t.Add(time.Second - 1).Truncate(time.Second)
+	if c.expires.Unix() == 0 { // in a sort key, 0 names the counter that never expires
+		c.expires = time.Unix(1, 0)
+	}
+	c.invalid = nil
 	return c
 }
 
 // Window returns the counter of the same key for the current period, as in a rate limit. Periods are
 // counted from 1970 by this machine's clock, and a counter expires at the end of its period. The
-// length is rounded up to whole seconds.
+// length is rounded up to whole seconds. If it is not positive, the counter's operations fail with
+// [client.ErrInvalid].
 func (c Counter) Window(length time.Duration) Counter {
-	seconds := max(1, int64((length+time.Second-1)/time.Second))
+	if length <= 0 {
+		c.invalid = fmt.Errorf("counter %q: %w: its Window is %s: give a positive length", c.key, client.ErrInvalid, length)
+		return c
+	}
+	seconds := int64((length-1)/time.Second) + 1
 	return c.Until(time.Unix((time.Now().Unix()/seconds+1)*seconds, 0))
 }
 
@@ -63,6 +73,9 @@ func (c Counter) prefix() string {
 // Add adds delta, which may be negative, with one write at the current site. If the error matches
 // [client.ErrOutcomeUnknown], it may have counted, and calling Add again may count it twice.
 func (c Counter) Add(ctx context.Context, delta int64) error {
+	if c.invalid != nil {
+		return c.invalid
+	}
 	kind := plus
 	if delta < 0 {
 		kind, delta = minus, -delta
@@ -77,6 +90,9 @@ func (c Counter) Add(ctx context.Context, delta int64) error {
 // Value returns the sum of the increments that the current site has, except for those that a reset
 // has seen. It reads all rows atomically.
 func (c Counter) Value(ctx context.Context) (int64, error) {
+	if c.invalid != nil {
+		return 0, c.invalid
+	}
 	s, err := c.read(ctx)
 	if err != nil {
 		return 0, err
@@ -92,6 +108,9 @@ func (c Counter) Value(ctx context.Context) (int64, error) {
 // delivered yet still count, and so do concurrent ones. Reset also repairs a counter that ignores the
 // current site's increments because one of its rows was deleted or overwritten.
 func (c Counter) Reset(ctx context.Context) error {
+	if c.invalid != nil {
+		return c.invalid
+	}
 	expiry := client.WithExpiry(c.expires)
 	share, err := c.table.IncrShare(ctx, c.key, []byte(c.prefix()+plus), 0, expiry) // for its name
 	if err != nil {

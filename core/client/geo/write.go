@@ -20,6 +20,9 @@ type SetOptions struct {
 	TTL time.Duration
 }
 
+// maxTTL is the limit of [client.WithTTL], which Set must apply before it writes the index row.
+const maxTTL = 40 * 365 * 24 * time.Hour
+
 // Set writes a row whose value contains a position, and indexes it. It returns the row's previous
 // value, or nil if the row did not exist.
 //
@@ -35,6 +38,9 @@ func (x *Index) Set(ctx context.Context, key client.Key, value []byte, opts SetO
 	}
 	if !slices.Contains([]client.CheckType{client.CheckAlways, client.CheckAbsent, client.CheckPresent}, opts.If) {
 		return nil, invalid("option If: want CheckAlways, CheckAbsent or CheckPresent")
+	}
+	if opts.TTL < 0 || opts.TTL > maxTTL {
+		return nil, invalid("option TTL %s: want 0 to %s", opts.TTL, maxTTL)
 	}
 	// The index row gets its expiry only afterwards: it may also index the current value, which
 	// must remain indexed if the next write fails.

@@ -157,7 +157,7 @@ func readRange(c *call, q *rangeRequest) error {
 	if !some {
 		return c.reply(answer)
 	}
-	for kv, err := range c.table.Range(c.ctx, q.HashKey, r, client.ReadOptions{MaxRows: limit + 1, MaxBytes: pageBytes, Reverse: q.Reverse.value}) {
+	for kv, err := range c.table.ReadRange(c.ctx, q.HashKey, r, client.ReadOptions{MaxRows: limit + 1, Reverse: q.Reverse.value}) {
 		if err != nil {
 			return err
 		}

@@ -136,7 +136,7 @@ func (l *load) finish(ctx context.Context) (calls, error) {
 func (l *load) rows(ctx context.Context) (map[string]bool, error) {
 	rows := map[string]bool{}
 	for key, table := range l.keys {
-		for row, err := range table.Range(ctx, []byte(key), client.SortKeyRange{}, client.ReadOptions{}) {
+		for row, err := range table.ReadRange(ctx, []byte(key), client.SortKeyRange{}, client.ReadOptions{}) {
 			if err != nil {
 				return nil, err
 			}
