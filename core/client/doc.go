@@ -1,5 +1,20 @@
 // Package client is the Go SDK for Pegasus, a replicated key-value store.
 //
+// # Common methods
+//
+// Most programs need only these ten methods of [Table]. Each has an example.
+//
+//   - [Table.Get] reads a row.
+//   - [Table.Set] writes a row, with an optional expiry.
+//   - [Table.Delete] deletes a row.
+//   - [Table.Incr] adds to a counter.
+//   - [Table.Update] changes a row by any rule, atomically.
+//   - [Table.CheckAndSet] writes a row if a condition holds, such as that it is absent.
+//   - [Table.MultiGet] reads several rows of a hash key, atomically.
+//   - [Table.MultiSet] writes several rows of a hash key, atomically.
+//   - [Table.ReadRange] iterates over the rows of a hash key, in either direction.
+//   - [Table.ScanAll] iterates over the table.
+//
 // # Connecting
 //
 // [Open] connects to a cluster through its meta servers, and [Client.Table] returns a handle for
@@ -18,14 +33,20 @@
 // key selects the partition, and is at most 65,534 bytes long. Rows with the same hash key are
 // stored in sort key order, and can be read and written together atomically.
 //
-//   - One row: [Table.Get], [Table.Set], [Table.Delete], [Table.Incr].
-//   - Rows of one hash key, atomically: [Table.MultiGet], [Table.MultiGetRange], [Table.MultiSet],
-//     [Table.MultiDelete].
-//   - Conditional writes within one hash key: [Table.CheckAndSet], [Table.CheckAndMutate].
-//   - Any change to one row, atomically: [Table.Update].
-//   - Any rows, not atomically: [Table.BatchGet], [Table.BatchSet], [Table.BatchDelete].
-//   - Iteration: [Table.Range] and [Table.Scan] for one hash key, [Table.ScanAll] for the table, and
-//     [Table.ScanPage] for pages that another process can continue.
+// The other methods of [Table] serve these needs:
+//
+//   - More about a row: [Table.Exists], [Table.TTL].
+//   - Several rows of one hash key, atomically: [Table.MultiGetRange], [Table.MultiDelete],
+//     [Table.CheckAndMutate], [Table.UpdateRows].
+//   - Many rows, not atomically: [Table.BatchGet], [Table.BatchSet], [Table.BatchDelete],
+//     [Table.DeleteRange], [Table.DeleteHashKey].
+//   - Scans: [Table.Scan] for one hash key with its expiries, [Table.ScanHashKeys], [Table.ScanSplits]
+//     for several workers, and [Table.ScanPage] and [Table.HashKeyPage] for pages that another process
+//     can continue.
+//   - Counts: [Table.SortKeyCount], [Table.Count].
+//
+// An option that would change the result is either honoured, or refused with [ErrInvalid] before the
+// write has any effect. One that cannot change it, such as NoValues in a count, is accepted.
 //
 // A row with an empty hash key is placed by its sort key. The operations on one hash key, including
 // conditional writes, reject an empty one with [ErrInvalid].

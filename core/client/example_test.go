@@ -182,6 +182,88 @@ func ExampleTable_MultiGet() {
 	// complete: true
 }
 
+func ExampleTable_MultiSet() {
+	table, done := exampleTable()
+	defer done()
+	ctx := context.Background()
+	session := []byte("session-42")
+	check(table.MultiSet(ctx, session, []client.KeyValue{ // a reader sees both rows or neither
+		{SortKey: []byte("user"), Value: []byte("alice")},
+		{SortKey: []byte("theme"), Value: []byte("dark")},
+	}, client.WithTTL(30*time.Minute)))
+	n, err := table.SortKeyCount(ctx, session)
+	check(err)
+	fmt.Println(n, "rows")
+	// Output:
+	// 2 rows
+}
+
+func ExampleTable_ReadRange() {
+	table, done := exampleTable()
+	defer done()
+	ctx := context.Background()
+	for i := range 50 {
+		check(table.Set(ctx, []byte("inbox"), fmt.Appendf(nil, "%04d", i), fmt.Appendf(nil, "message %d", i)))
+	}
+	newest := client.ReadOptions{MaxRows: 3, Reverse: true}
+	for row, err := range table.ReadRange(ctx, []byte("inbox"), client.SortKeyRange{}, newest) {
+		check(err)
+		fmt.Printf("%s: %s\n", row.SortKey, row.Value)
+	}
+	// Output:
+	// 0049: message 49
+	// 0048: message 48
+	// 0047: message 47
+}
+
+func ExampleTable_Update() {
+	table, done := exampleTable()
+	defer done()
+	ctx := context.Background()
+	user, cart := []byte("alice"), []byte("cart")
+	for _, item := range []string{"tea", "milk"} {
+		// The function runs again if another client writes the row meanwhile.
+		check(table.Update(ctx, user, cart, func(row *client.Current) (write bool, err error) {
+			if row.Value == nil { // a new cart; an existing one keeps its expiry
+				row.Expires = row.Now.Add(time.Hour)
+			}
+			row.Value = fmt.Appendf(row.Value, "[%s]", item)
+			return true, nil
+		}))
+	}
+	value, err := table.Get(ctx, user, cart)
+	check(err)
+	ttl, err := table.TTL(ctx, user, cart)
+	check(err)
+	fmt.Printf("%s expires in %s\n", value, ttl.Round(time.Minute))
+	// Output:
+	// [tea][milk] expires in 1h0m0s
+}
+
+func ExampleTable_UpdateRows() {
+	table, done := exampleTable()
+	defer done()
+	ctx := context.Background()
+	session, theme := []byte("session-42"), []byte("theme")
+	check(table.Set(ctx, session, theme, []byte("dark"), client.WithTTL(time.Hour)))
+	check(table.UpdateRows(ctx, session, client.Selection{SortKeys: [][]byte{theme}}, func(found client.Selected) ([]client.Change, error) {
+		if len(found.Rows) == 0 {
+			return nil, nil // the session has expired
+		}
+		return []client.Change{
+			{SortKey: theme, Value: []byte("light"), KeepExpiry: true},
+			{SortKey: []byte("previous theme"), Value: found.Rows[0].Value, Expires: found.Rows[0].Expires},
+		}, nil
+	}))
+	for row, err := range table.Scan(ctx, session, client.SortKeyRange{}, client.ScanOptions{WithTTL: true}) {
+		check(err)
+		fmt.Printf("%s=%s for %s\n", row.SortKey, row.Value, time.Until(row.Expires).Round(time.Minute))
+	}
+	// Output:
+	// previous theme=dark for 1h0m0s
+	// theme=light for 1h0m0s
+}
+
 func ExampleTable_MultiGetRange() {
 	table, done := exampleTable()
 	defer done()
