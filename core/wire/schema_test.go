@@ -189,10 +189,13 @@ SwapRowsRequest
 PageRequest
 	1 GetScannerRequest Scan
 	2 i64 Bookmark
+	3 bool~ ByKey
+	4 i32~ MaxBytes
 PageResponse
 	1 i32 Error
 	2 []KeyValue KVs
 	3 i64 Bookmark
+	4 string~ Next
 FullKey
 	1 blob HashKey
 	2 blob SortKey
