@@ -36,6 +36,8 @@ type command struct {
 	repeatable bool
 	// indivisible commands are refused with different keys, even with Options.AtomicPerKey.
 	indivisible bool
+	// stepwise commands make several writes, so they cannot be part of a transaction or a script.
+	stepwise bool
 	// controls says that it runs at once in a transaction, and is not queued.
 	controls bool
 	// ofHashes commands exist only with Options.Hashes.
@@ -110,8 +112,10 @@ func init() {
 		{name: "touch", arity: -2, scope: allKeys, needs: keyKind, run: exists},
 		{name: "mset", arity: -3, scope: keysAndValues, writes: true, run: mset},
 		{name: "msetnx", arity: -3, scope: keysAndValues, writes: true, indivisible: true, run: msetNX},
-		{name: "del", arity: -2, scope: allKeys, writes: true, needs: allNames, run: del},
-		{name: "unlink", arity: -2, scope: allKeys, writes: true, needs: allNames, run: del},
+		{name: "del", arity: -2, scope: allKeys, writes: true, needs: wholeKey, run: del},
+		{name: "unlink", arity: -2, scope: allKeys, writes: true, needs: wholeKey, run: unlink},
+		{name: "rename", arity: 3, scope: allKeys, writes: true, stepwise: true, needs: wholeCopy, run: rename},
+		{name: "renamenx", arity: 3, scope: allKeys, writes: true, stepwise: true, needs: wholeCopy, run: rename},
 
 		{name: "incr", arity: 2, scope: oneKey, writes: true, run: increment(+1)},
 		{name: "decr", arity: 2, scope: oneKey, writes: true, run: increment(-1)},
@@ -123,11 +127,11 @@ func init() {
 		{name: "pttl", arity: 2, scope: oneKey, needs: keyLifetime, run: showExpiry(inMilliseconds)},
 		{name: "expiretime", arity: 2, scope: oneKey, needs: keyLifetime, run: showExpiry(atSeconds)},
 		{name: "pexpiretime", arity: 2, scope: oneKey, needs: keyLifetime, run: showExpiry(atMilliseconds)},
-		{name: "persist", arity: 2, scope: oneKey, writes: true, needs: allNames, run: persist},
-		{name: "expire", arity: -3, scope: oneKey, writes: true, needs: allNames, run: expire(inSeconds)},
-		{name: "pexpire", arity: -3, scope: oneKey, writes: true, needs: allNames, run: expire(inMilliseconds)},
-		{name: "expireat", arity: -3, scope: oneKey, writes: true, needs: allNames, run: expire(atSeconds)},
-		{name: "pexpireat", arity: -3, scope: oneKey, writes: true, needs: allNames, run: expire(atMilliseconds)},
+		{name: "persist", arity: 2, scope: oneKey, writes: true, needs: newLifetime, run: persist},
+		{name: "expire", arity: -3, scope: oneKey, writes: true, needs: newLifetime, run: expire(inSeconds)},
+		{name: "pexpire", arity: -3, scope: oneKey, writes: true, needs: newLifetime, run: expire(inMilliseconds)},
+		{name: "expireat", arity: -3, scope: oneKey, writes: true, needs: newLifetime, run: expire(atSeconds)},
+		{name: "pexpireat", arity: -3, scope: oneKey, writes: true, needs: newLifetime, run: expire(atMilliseconds)},
 
 		{name: "geoadd", arity: -5, scope: geoSet, writes: true, run: withIndex(geoAdd)},
 		{name: "zrem", arity: -3, scope: geoSet, writes: true, run: withIndex(geoRemove)},
@@ -185,7 +189,7 @@ func (c *command) accepts(args [][]byte) bool {
 
 // nests reports whether the command can be part of a transaction, which may run several times.
 func (c *command) nests() bool {
-	return c.repeatable || c.scope != connection && c.scope != wholeTable && c.scope != geoSet
+	return c.repeatable || !c.stepwise && c.scope != connection && c.scope != wholeTable && c.scope != geoSet
 }
 
 // prepare finds the command of a request, and checks all that does not depend on the command.

@@ -16,12 +16,13 @@
 //
 // (gateway.R2) A string or hash command is atomic for each key, and so are a script and a transaction on
 // one key. What needs more is refused and has no effect, unless Options.AtomicPerKey accepts it.
+// Only UNLINK works in steps, on a hash that is too large for one write.
 //
 // (gateway.R3) After an error other than OUTCOMEUNKNOWN, a command has changed nothing. An error that
 // a script returns as its result is no such error.
 //
 // (gateway.R4) A key never expires before the time that was asked for, given synchronized clocks.
-// A hash expires with its last field, and a field that is set later does not postpone that.
+// A field expires at the earlier of its own expiry and its hash's, and changing one leaves the other.
 //
 // (gateway.R5) A cluster that is reached over TLS sees only the token that a Redis client has
 // presented, never a credential of the gateway.

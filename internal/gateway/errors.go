@@ -86,7 +86,7 @@ func explainSize(err error) string {
 		return "the command must read too much at once: " + failed.Hint
 	}
 	return "the command must write more than limits.write_request_bytes at once (1 MiB by default), or 31 MiB with the key for each field: " +
-		"write smaller values or fewer fields, whose names count twice, or instead of DEL and EXPIRE, use HSCAN with HDEL and HEXPIRE"
+		"write smaller values or fewer fields, whose names count twice, or use UNLINK instead of DEL"
 }
 
 // explainDenial says what the caller lacks, without the addresses and codes of the request.

@@ -138,8 +138,12 @@ func (c *call) expireOnOldNode(ctx context.Context, at time.Time) (existed bool,
 
 func persist(ctx context.Context, c *call) error {
 	return c.rewrite(ctx, func(r *row) error {
-		expiring, edits := !r.Expires.IsZero(), len(r.edits)
-		err := r.expireKey(time.Time{})
+		key, _, err := r.keyExpiry()
+		if err != nil {
+			return err
+		}
+		expiring, edits := !key.IsZero(), len(r.edits)
+		err = r.expireKey(time.Time{})
 		c.flag(expiring || len(r.edits) > edits)
 		return err
 	})

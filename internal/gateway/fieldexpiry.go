@@ -15,7 +15,7 @@ const (
 // listedFields is the need of a command that ends in FIELDS, a count and the fields.
 func listedFields(args [][]byte) need {
 	at := slices.IndexFunc(args[1:], func(arg []byte) bool { return keyword(arg) == "fields" })
-	return namedFields(args[min(at+2, len(args)-1):])
+	return namedFields(args[min(at+2, len(args)-1):]).and(keyLifetime(args))
 }
 
 // Redis words a bad count of fields differently in the commands that take a time.
@@ -38,27 +38,35 @@ func parseFields(args [][]byte, badCount error) ([][]byte, error) {
 	return args[2:], nil
 }
 
-// eachField replies with a number for each field that args list.
-func (c *call) eachField(r *row, args [][]byte, badCount error, answer func(name string, f field) (int64, error)) error {
+// eachField replies with a number for each field that args list. answer gets the field's own expiry.
+func (c *call) eachField(r *row, args [][]byte, badCount error, answer func(name string, own time.Time) (int64, error)) error {
 	names, err := parseFields(args, badCount)
+	if err != nil {
+		return err
+	}
+	own, err := r.ownExpiries()
 	c.array(len(names))
 	for i := 0; i < len(names) && err == nil; i++ {
 		n := int64(ttlOfMissingKey)
 		if f := r.field(names[i]); f.exists {
-			n, err = answer(string(names[i]), f)
+			n, err = answer(string(names[i]), own(f))
 		}
 		c.integer(n)
 	}
 	return err
 }
 
+func parseFieldDeadline(c *call, r *row, format timeFormat, arg []byte) (time.Time, error) {
+	if n, _ := parseInteger(arg); n < 0 {
+		return time.Time{}, errorf("invalid expire time, must be >= 0")
+	}
+	return format.parse(c, arg, r.began, false)
+}
+
 // expireFields returns HEXPIRE or one of its variants.
 func expireFields(format timeFormat) func(*call, *row) error {
 	return func(c *call, r *row) error {
-		if n, _ := parseInteger(c.args[1]); n < 0 {
-			return errorf("invalid expire time, must be >= 0")
-		}
-		at, err := format.parse(c, c.args[1], r.began, false)
+		at, err := parseFieldDeadline(c, r, format, c.args[1])
 		if err != nil {
 			return err
 		}
@@ -67,8 +75,8 @@ func expireFields(format timeFormat) func(*call, *row) error {
 		if err == nil {
 			rest = rest[1:]
 		}
-		return c.eachField(r, rest, errTimedFieldCount, func(name string, f field) (int64, error) {
-			if !conditions.allow(f.expires, at) {
+		return c.eachField(r, rest, errTimedFieldCount, func(name string, own time.Time) (int64, error) {
+			if !conditions.allow(own, at) {
 				return expiryKept, nil
 			}
 			if deleted, err := r.expireField(name, at); !deleted {
@@ -80,8 +88,8 @@ func expireFields(format timeFormat) func(*call, *row) error {
 }
 
 func persistFields(c *call, r *row) error {
-	return c.eachField(r, c.args[1:], errFieldCount, func(name string, f field) (int64, error) {
-		if f.expires.IsZero() {
+	return c.eachField(r, c.args[1:], errFieldCount, func(name string, own time.Time) (int64, error) {
+		if own.IsZero() {
 			return ttlOfPermanentKey, nil
 		}
 		_, err := r.expireField(name, time.Time{})
@@ -92,6 +100,8 @@ func persistFields(c *call, r *row) error {
 // showFieldExpiries returns HTTL or one of its variants.
 func showFieldExpiries(format timeFormat) func(*call, *row) error {
 	return func(c *call, r *row) error {
-		return c.eachField(r, c.args[1:], errFieldCount, func(_ string, f field) (int64, error) { return format.show(f.expires, true, c.now()), nil })
+		return c.eachField(r, c.args[1:], errFieldCount, func(_ string, own time.Time) (int64, error) {
+			return format.show(own, true, c.now()), nil
+		})
 	}
 }

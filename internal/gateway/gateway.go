@@ -44,7 +44,7 @@ type Options struct {
 	MaxConnections int
 	// Pipeline bounds the commands of a stage. With 1, all commands of a connection run in order.
 	Pipeline int
-	// AtomicPerKey accepts MSET, and transactions without WATCH, on several keys. They are then atomic
+	// AtomicPerKey accepts MSET, RENAME, and transactions without WATCH, on several keys. They are then atomic
 	// for each key only.
 	AtomicPerKey bool
 	// Hashes serves the rows with a sort key as the fields of hashes. The members of geo sets are such rows, so it

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/gateway/expiryrow"
 )
 
 // The types of keys.
@@ -19,10 +20,9 @@ const errWrongType = redisError("WRONGTYPE Operation against a key holding the w
 
 var (
 	errHashTooLarge = errorf("this command must read the whole hash at once, which has over %d fields or %d MiB: "+
-		"use HSCAN, with HDEL or HEXPIRE to change it", client.MaxSelectedRows, client.MaxSelectedBytes>>20)
-	errExpiryUnknown = errorf("the expiry of the hash is unknown, because its first %d fields all expire: "+
-		"spread the fields over several keys, or write them with the SDK or over HTTP", client.MaxSelectedRows)
-	errEmptyField = errorf("the field is empty: that row is the key's string, so a field needs at least one byte")
+		"read it with HSCAN, or delete it with UNLINK outside a transaction", client.MaxSelectedRows, client.MaxSelectedBytes>>20)
+	errEmptyField    = errorf("the field is empty: that row is the key's string, so a field needs at least one byte")
+	errReservedField = errorf("the field %+q is reserved for the expiries of the hash", expiryrow.SortKey)
 )
 
 // hash is what an update has read of a key's fields, with its changes.
@@ -30,13 +30,19 @@ type hash struct {
 	read   need
 	fields map[string]field // includes the named ones that are missing
 	all    bool             // no other field exists
+	unread *time.Time       // the expiry of all other fields, if they are known to have one in common
+
+	storedExpiries client.Row // zero if it is missing, or was not read
+	clusterVersion int
+	defaultTTL     time.Duration
 }
 
 type field struct {
 	exists  bool
-	value   []byte // nil if it is missing, or was not read
-	expires time.Time
-	set     bool // the update has given it the value
+	value   []byte    // nil if it is missing, or was not read
+	expires time.Time // of its row
+	later   time.Time // see expiryrow.Row.Later
+	set     bool      // the update has given it the value
 }
 
 // edit is the change of a field.
@@ -45,23 +51,50 @@ type edit struct {
 	before field
 }
 
+// isField tells the sort key of a field from those of the key's string and of its expiries.
+func isField(sortKey []byte) bool { return len(sortKey) > 0 && string(sortKey) != expiryrow.SortKey }
+
 func rowWithHash(key []byte, read need, found client.Selected) *row {
 	r := newRow(key, client.Current{Version: found.Version, Now: found.Now})
-	r.hash = &hash{read: read, fields: make(map[string]field, len(found.Rows)+len(read.fields)), all: found.All}
+	r.hash = &hash{read: read, fields: make(map[string]field, len(found.Rows)+len(read.fields)), all: found.All,
+		clusterVersion: found.ClusterVersion, defaultTTL: found.DefaultTTL}
+	if found.AllExpiries {
+		r.hash.unread = &found.Rows[read.firstRows()-1].Expires
+	}
 	for _, name := range read.fields {
 		r.hash.fields[string(name)] = field{}
 	}
 	for _, stored := range found.Rows {
-		if len(stored.SortKey) > 0 {
+		switch {
+		case isField(stored.SortKey):
 			r.hash.fields[string(stored.SortKey)] = field{exists: true, value: stored.Value, expires: stored.Expires}
-		} else if r.Value, r.Expires = stored.Value, stored.Expires; r.Value == nil { // a blind need only asks whether it exists
-			r.Value = []byte{}
+		case len(stored.SortKey) > 0:
+			r.hash.storedExpiries = stored
+			r.expiries = parseExpiries(stored)
+		case stored.Value == nil: // a blind need only asks whether it exists
+			r.Value, r.Expires = []byte{}, stored.Expires
+		default:
+			r.Value, r.Expires = stored.Value, stored.Expires
+		}
+	}
+	for name, later := range r.expiries.Later {
+		if f := r.hash.fields[name]; f.exists && f.expires.Equal(r.expiries.Key) { // otherwise another client has replaced the row
+			f.later = later
+			r.hash.fields[name] = f
 		}
 	}
 	return r
 }
 
-func (r *row) changes() (all []client.Change) {
+// isChanged reports whether the update has changed anything so far.
+func (r *row) isChanged() bool { return r.changed || len(r.edits) > 0 || r.expiries.changed }
+
+// changes ends the update.
+func (r *row) changes() ([]client.Change, error) {
+	all, err := r.settleExpiries()
+	if err != nil {
+		return nil, err
+	}
 	if r.changed {
 		all = append(all, client.Change{Value: r.Value, Expires: r.Expires, OnlyExpiry: r.Value != nil && !r.assigned})
 	}
@@ -72,7 +105,7 @@ func (r *row) changes() (all []client.Change) {
 			all = append(all, client.Change{SortKey: []byte(e.name), Value: f.value, Expires: f.expires, OnlyExpiry: f.exists && !f.set})
 		}
 	}
-	return all
+	return all, nil
 }
 
 // require returns n as an error unless it has been read.
@@ -81,7 +114,7 @@ func (r *row) require(n need) error {
 	switch {
 	case n.isEmpty():
 		return nil
-	case h == nil, n.first > h.read.first && !h.all, n.values && !h.read.values:
+	case h == nil, n.first > h.read.first && !h.all, n.values && !h.read.values, n.expiries && !h.read.expiries:
 		return n
 	}
 	for _, name := range n.fields {
@@ -105,11 +138,16 @@ func (r *row) likelyFields(args [][]byte) need {
 
 // further returns the need of more fields, or atLimit if there can be no more.
 func (h *hash) further(atLimit error) error {
-	switch {
-	case h.read.first < fewRows:
+	if h.read.first < fewRows || !h.read.lifetime && h.read.first < client.MaxSelectedRows {
 		return someFields(nil)
-	case h.read.first < client.MaxSelectedRows:
-		return allNames(nil)
+	}
+	return h.needAll(atLimit)
+}
+
+// needAll returns the need of all fields, or atLimit if there are too many.
+func (h *hash) needAll(atLimit error) error {
+	if h.read.first < client.MaxSelectedRows {
+		return wholeKey(nil)
 	}
 	return atLimit
 }
@@ -128,25 +166,6 @@ func (h *hash) exists() (bool, error) {
 		return false, nil
 	}
 	return false, h.further(errHashTooLarge)
-}
-
-// expiry is when the last field expires. It is the zero time if some field never does, or there is none.
-// No row stores the expiry of a hash, so this is the only rule about it.
-func (h *hash) expiry() (last time.Time, _ error) {
-	if h == nil {
-		return last, nil
-	}
-	for _, f := range h.fields {
-		if f.exists && f.expires.IsZero() {
-			return f.expires, nil
-		} else if f.expires.After(last) {
-			last = f.expires
-		}
-	}
-	if !h.all {
-		return last, h.further(errExpiryUnknown)
-	}
-	return last, nil
 }
 
 // names returns those of all fields, in order. The command must have needed them.
@@ -168,29 +187,61 @@ func (r *row) putField(name string, f field) {
 	r.hash.fields[name] = f
 }
 
-// setField gives a field a value, with an expiry that a field has had.
-func (r *row) setField(name, value []byte, expires time.Time) error {
+// setField gives a field a value, and the expiries that f has.
+func (r *row) setField(name, value []byte, f field) error {
 	if len(name) == 0 {
 		return errEmptyField
 	}
-	if value == nil {
-		value = []byte{}
+	if !isField(name) {
+		return errReservedField
 	}
-	r.putField(string(name), field{exists: true, value: value, expires: expires, set: true})
+	if f.value = value; value == nil {
+		f.value = []byte{}
+	}
+	f.exists, f.set = true, true
+	r.putField(string(name), f)
 	return nil
 }
 
-// expireField gives a field an expiry that a client asks for, and reports whether that has deleted it.
-func (r *row) expireField(name string, at time.Time) (deleted bool, err error) {
-	f := r.hash.fields[name]
-	switch deleted, err = r.isOver(at); {
-	case deleted:
-		r.putField(name, field{})
-	case err == nil && !f.expires.Equal(roundUp(at)):
-		f.expires = roundUp(at)
-		r.putField(name, f)
+// newField returns a field that has only the expiry of the hash. A hash whose fields are all gone starts afresh.
+func (r *row) newField() (field, error) {
+	if r.expiries.present {
+		if exists, err := r.hash.exists(); err != nil {
+			return field{}, err
+		} else if !exists {
+			r.dropExpiries()
+		}
 	}
-	return deleted, err
+	expires, err := r.hashExpiry()
+	return field{expires: expires}, err
+}
+
+// setFields sets fields without an expiry of their own, and counts the new ones. pairs alternates between names and values.
+func (r *row) setFields(pairs [][]byte) (added int64, _ error) {
+	f, err := r.newField()
+	if err != nil {
+		return 0, err
+	}
+	for pair := range slices.Chunk(pairs, 2) {
+		if !r.field(pair[0]).exists {
+			added++
+		}
+		if err := r.setField(pair[0], pair[1], f); err != nil {
+			return 0, err
+		}
+	}
+	return added, nil
+}
+
+// replaceValue keeps the expiry of a field, and gives a new one that of the hash.
+func (r *row) replaceValue(name, value []byte) (err error) {
+	f := r.field(name)
+	if !f.exists {
+		if f, err = r.newField(); err != nil {
+			return err
+		}
+	}
+	return r.setField(name, value, f)
 }
 
 // The following are about the whole key, which may have both a string and a hash.
@@ -221,30 +272,30 @@ func (r *row) keyExpiry() (at time.Time, exists bool, err error) {
 		return r.Expires, true, nil
 	}
 	if exists, err = r.hash.exists(); exists {
-		at, err = r.hash.expiry()
+		at, err = r.hashExpiry()
 	}
 	return at, exists, err
 }
 
-// expireKey replaces the expiry of the string and of every field; the zero time is none. An expiry that a field had
-// of its own is replaced too: it looks like that of an earlier EXPIRE, and keeping that one would break R4.
+// expireKey replaces the expiry of the string and of the hash; the zero time is none.
 func (r *row) expireKey(at time.Time) error {
-	names, err := r.hash.names()
-	for i := 0; i < len(names) && err == nil; i++ {
-		_, err = r.expireField(names[i], at)
+	over, err := r.isOver(at)
+	if over {
+		_, err = r.removeKey()
+	} else if err == nil {
+		err = r.expireHash(roundUp(at))
 	}
-	if err != nil {
+	if err != nil || r.Value == nil || r.Expires.IsZero() && at.IsZero() {
 		return err
-	}
-	if r.Value == nil || r.Expires.IsZero() && at.IsZero() {
-		return nil
 	}
 	return r.renew(at)
 }
 
 func (r *row) removeKey() (existed bool, _ error) {
-	if err := r.require(allNames(nil)); err != nil {
-		return false, err
+	if r.hash != nil {
+		if err := r.require(wholeKey(nil)); err != nil {
+			return false, err
+		}
 	}
 	names, err := r.hash.names()
 	if err != nil {
@@ -254,6 +305,7 @@ func (r *row) removeKey() (existed bool, _ error) {
 	for _, name := range names {
 		r.putField(name, field{})
 	}
+	r.dropExpiries()
 	r.remove()
 	return existed, nil
 }

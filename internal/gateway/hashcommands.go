@@ -27,7 +27,10 @@ func hashCommands() []*command {
 		{name: "hset", arity: -4, writes: true, needs: fieldsToSet, run: hset},
 		{name: "hmset", arity: -4, writes: true, needs: fieldsToSet, run: hset},
 		{name: "hsetnx", arity: 4, writes: true, needs: fieldsToSet, run: hsetNX},
-		{name: "hdel", arity: -3, writes: true, needs: namedFields, run: onHash(hdel)},
+		{name: "hdel", arity: -3, writes: true, needs: deletedFields, run: onHash(hdel)},
+		{name: "hsetex", arity: -6, writes: true, needs: fieldsWithValues, run: onHash(hsetEx)},
+		{name: "hgetex", arity: -5, writes: true, needs: listedFields, run: onHash(hgetEx)},
+		{name: "hgetdel", arity: -5, writes: true, needs: listedFields, run: onHash(hgetDel)},
 		{name: "hincrby", arity: 4, writes: true, needs: fieldsToSet, run: hincrBy},
 		{name: "hincrbyfloat", arity: 4, writes: true, needs: fieldsToSet, run: hincrByFloat},
 
@@ -66,7 +69,7 @@ func (c *call) onHash(ctx context.Context, run func(*row) error) error {
 }
 
 func hget(ctx context.Context, c *call) error {
-	if c.row == nil && len(c.args[1]) > 0 {
+	if c.row == nil && isField(c.args[1]) {
 		if value, err := c.table.Get(ctx, c.key(), c.args[1]); !errors.Is(err, client.ErrNotFound) {
 			c.value(value)
 			return err
@@ -79,13 +82,7 @@ func hget(ctx context.Context, c *call) error {
 }
 
 func hmget(c *call, r *row) error {
-	c.array(len(c.args) - 1)
-	for _, name := range c.args[1:] {
-		if c.value(r.field(name).value); len(c.buf) > maxReplyBytes {
-			return errReplyTooLarge
-		}
-	}
-	return nil
+	return c.getFields(r, c.args[1:], func(string) error { return nil })
 }
 
 func hexists(c *call, r *row) error {
@@ -131,18 +128,9 @@ func hset(ctx context.Context, c *call) error {
 		return wrongArity(c.command.name)
 	}
 	return c.onHash(ctx, func(r *row) error {
-		expires, err := r.hash.expiry()
+		added, err := r.setFields(c.args[1:])
 		if err != nil {
 			return err
-		}
-		var added int64
-		for pair := range slices.Chunk(c.args[1:], 2) {
-			if !r.field(pair[0]).exists {
-				added++
-			}
-			if err := r.setField(pair[0], pair[1], expires); err != nil {
-				return err
-			}
 		}
 		if c.command.name == "hmset" {
 			c.ok()
@@ -151,17 +139,6 @@ func hset(ctx context.Context, c *call) error {
 		}
 		return nil
 	})
-}
-
-// replaceValue keeps the expiry of a field, and gives a new one that of the hash.
-func (r *row) replaceValue(name, value []byte) (err error) {
-	f := r.field(name)
-	if !f.exists {
-		if f.expires, err = r.hash.expiry(); err != nil {
-			return err
-		}
-	}
-	return r.setField(name, value, f.expires)
 }
 
 func hsetNX(ctx context.Context, c *call) error {
@@ -307,7 +284,7 @@ func hscan(ctx context.Context, c *call) error {
 	if s.cursor == 0 && next == 0 && len(rows) == 1 && kindOf(rows[0]) == kindString {
 		return errWrongType
 	}
-	rows = slices.DeleteFunc(rows, func(r client.Row) bool { return len(r.SortKey) == 0 || !s.pattern.matches(r.SortKey) })
+	rows = slices.DeleteFunc(rows, func(r client.Row) bool { return !isField(r.SortKey) || !s.pattern.matches(r.SortKey) })
 	c.array(2)
 	if c.text(strconv.FormatUint(next, 10)); s.noValues {
 		c.array(len(rows))

@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/gateway/expiryrow"
 )
 
 func TestHashesAreOptIn(t *testing.T) {
@@ -41,36 +43,53 @@ func TestStringBesideAHash(t *testing.T) {
 	p := start(t, Options{Hashes: true}).dial()
 	p.want("HSET k a 1\nGET k\nSET k s\nTYPE k\nHGETALL k\nHSET k b 2\nGET k", ":1", "$-1", "+OK", "+string", "*2", "a", "1", ":1", "s")
 	p.want("HGET k \"\"\nHGET k \"\"\nHDEL k \"\"\nHSET k c 1 \"\" 1\nHLEN k", "$-1", "$-1", ":0", "-ERR the field is empty...", ":2")
-	p.want("EXPIREAT k 3000000000\nHEXPIRETIME k FIELDS 1 a\nEXPIRETIME k\nGETDEL k\nTYPE k", ":1", "*1", ":3000000000", ":3000000000", "s", "+hash")
+	p.want("EXPIREAT k 3000000000\nHEXPIRETIME k FIELDS 1 a\nEXPIRETIME k\nGETDEL k\nTYPE k", ":1", "*1", ":-1", ":3000000000", "s", "+hash")
 	p.want("SET k s\nDEL k\nEXISTS k", "+OK", ":1", ":0")
 }
 
-// The times are in 2065, and only their last digit matters.
+// storedRows describes the rows of key k by their expiries, with "+" for that of its expiries.
+func (f *fixture) storedRows() string {
+	var rows []string
+	for r, err := range f.table.Scan(f.t.Context(), []byte("k"), client.SortKeyRange{}, client.ScanOptions{WithTTL: true}) {
+		must(f.t, err)
+		rows = append(rows, strings.Replace(string(r.SortKey), expiryrow.SortKey, "+", 1)+fmt.Sprint(max(r.Expires.Unix(), 3e9)-3e9))
+	}
+	return strings.Join(rows, " ")
+}
+
+// The times are in 2065, and only their last digit matters. In the rows, 0 is never.
 func TestExpiriesOfFields(t *testing.T) {
-	p := start(t, Options{Hashes: true}).dial()
-	for commands, want := range map[string]string{ // of a, b, c and the key
-		"EXPIREAT k @5; HSET k c 1":                                           "@5 @5 @5 @5",
-		"EXPIREAT k @5; HINCRBY k c 1; HSET k a 2":                            "@5 @5 @5 @5",
-		"EXPIREAT k @5; HDEL k a b; HSETNX k c 1":                             "-2 -2 -1 -1",
-		"EXPIREAT k @5; PERSIST k; HSET k c 1":                                "-1 -1 -1 -1",
-		"HEXPIREAT k @3 FIELDS 1 a; HSET k c 1":                               "@3 -1 -1 -1",
-		"HEXPIREAT k @3 FIELDS 1 a; HINCRBY k a 1; HINCRBYFLOAT k a 1":        "@3 -1 -2 -1",
-		"HEXPIREAT k @3 FIELDS 1 a; HSET k a 2":                               "-1 -1 -2 -1",
-		"HEXPIREAT k @3 FIELDS 1 a; EXPIREAT k @5; HSET k c 1; EXPIREAT k @7": "@7 @7 @7 @7",
-		"HEXPIREAT k @3 FIELDS 1 a; EXPIREAT k @5; PERSIST k":                 "-1 -1 -2 -1",
-		"HEXPIREAT k @7 FIELDS 1 a; EXPIREAT k @5":                            "@5 @5 -2 @5",
-		"HEXPIREAT k @3 FIELDS 1 a; HEXPIREAT k @4 FIELDS 1 b; HSET k c 1":    "@3 @4 @4 @4",
-		"EXPIREAT k @5; HPERSIST k FIELDS 1 a; HSET k c 1":                    "-1 @5 -1 -1",
-		"HEXPIREAT k @3 FIELDS 1 a; HEXPIREAT k @4 NX FIELDS 3 a b c":         "@3 @4 -2 @4",
-		"HEXPIREAT k @3 FIELDS 1 a; HEXPIREAT k @4 GT FIELDS 2 a b":           "@4 -1 -2 -1",
-		"HEXPIREAT k @3 FIELDS 1 a; HPEXPIREAT k @3001 LT FIELDS 2 a b":       "@3 @4 -2 @4",
-		"HEXPIRE k 0 FIELDS 1 a; HEXPIRE k 9999999999 FIELDS 1 b":             "-2 -1 -2 -1",
-		"HSET k fields 1; HEXPIREAT k @3 FIELDS 2 fields a; HDEL k b":         "@3 -2 -2 @3",
-		"EXPIREAT k @5; HEXPIREAT k @3 FIELDS 1 a; HSET k c 1":                "@3 @5 @5 @5",
-		"EXPIREAT k @3; HPERSIST k FIELDS 1 a; EXPIREAT k @5":                 "@5 @5 -2 @5",
-		"EXPIREAT k @3; HPERSIST k FIELDS 1 a; PERSIST k":                     "-1 -1 -2 -1",
-		"EXPIREAT k @3; SET k s; PERSIST k":                                   "-1 -1 -2 -1",
-		"EXPIRE k 0":                                                          "-2 -2 -2 -2",
+	f := start(t, Options{Hashes: true})
+	p := f.dial()
+	for commands, want := range map[string]string{ // the own expiries of a, b and c, that of the key, and the rows
+		"EXPIREAT k @5; HSET k c 1":                                            "-1 -1 -1 @5: a5 b5 c5",
+		"EXPIREAT k @5; HINCRBY k c 1; HSET k a 2":                             "-1 -1 -1 @5: a5 b5 c5",
+		"EXPIREAT k @5; HDEL k a b; HSETNX k c 1":                              "-2 -2 -1 -1: c0",
+		"EXPIREAT k @5; PERSIST k; HSET k c 1":                                 "-1 -1 -1 -1: a0 b0 c0",
+		"EXPIREAT k @5; HPERSIST k FIELDS 1 a; HSET k c 1":                     "-1 -1 -1 @5: a5 b5 c5",
+		"HEXPIREAT k @3 FIELDS 1 a; HSET k c 1":                                "@3 -1 -1 -1: a3 b0 c0 +3",
+		"HEXPIREAT k @3 FIELDS 1 a; HINCRBY k a 1; HINCRBYFLOAT k a 1":         "@3 -1 -2 -1: a3 b0 +3",
+		"HEXPIREAT k @3 FIELDS 1 a; HSET k a 2; EXPIREAT k @5":                 "-1 -1 -2 @5: a5 b5",
+		"HEXPIREAT k @3 FIELDS 1 a; EXPIREAT k @5; HSET k c 1; EXPIREAT k @7":  "@3 -1 -1 @7: a3 b7 c7 +7",
+		"HEXPIREAT k @3 FIELDS 1 a; EXPIREAT k @5; PERSIST k":                  "@3 -1 -2 -1: a3 b0 +3",
+		"HEXPIREAT k @7 FIELDS 1 a; EXPIREAT k @5; HINCRBY k a 1":              "@7 -1 -2 @5: a5 b5 +5",
+		"HEXPIREAT k @7 FIELDS 1 a; EXPIREAT k @5; EXPIREAT k @9":              "@7 -1 -2 @9: a7 b9 +9",
+		"EXPIREAT k @5; HEXPIREAT k @5 FIELDS 1 a; PERSIST k":                  "@5 -1 -2 -1: a5 b0 +5",
+		"EXPIREAT k @5; HEXPIREAT k @7 FIELDS 1 a; HSET k a 2; PERSIST k":      "-1 -1 -2 -1: a0 b0",
+		"HEXPIREAT k @3 FIELDS 1 a; HEXPIREAT k @4 FIELDS 1 b; HSET k c 1":     "@3 @4 -1 -1: a3 b4 c0 +4",
+		"HEXPIREAT k @3 FIELDS 1 a; HEXPIREAT k @4 NX FIELDS 3 a b c":          "@3 @4 -2 -1: a3 b4 +4",
+		"HEXPIREAT k @3 FIELDS 1 a; HEXPIREAT k @4 GT FIELDS 2 a b":            "@4 -1 -2 -1: a4 b0 +4",
+		"HEXPIREAT k @3 FIELDS 1 a; HPEXPIREAT k @3001 LT FIELDS 2 a b":        "@3 @4 -2 -1: a3 b4 +4",
+		"HEXPIRE k 0 FIELDS 1 a; HEXPIRE k 9999999999 FIELDS 1 b":              "-2 -1 -2 -1: b0",
+		"HSET k fields 1; HEXPIREAT k @3 FIELDS 2 fields a; HDEL k b":          "@3 -2 -2 -1: a3 fields3 +3",
+		"EXPIREAT k @5; HEXPIREAT k @3 FIELDS 1 a; HDEL k b; HSET k c 1":       "@3 -2 -1 @5: a3 c5 +5",
+		"EXPIREAT k @5; HEXPIREAT k @3 FIELDS 1 a; HDEL k a b; HSET k c 1":     "-2 -2 -1 -1: c0",
+		"HSETEX k EXAT @3 FIELDS 1 c 1; HSETEX k KEEPTTL FIELDS 2 a 2 c 2":     "-1 -1 @3 -1: a0 b0 c3 +3",
+		"HGETEX k EXAT @3 FIELDS 2 a b; HGETEX k PERSIST FIELDS 1 b":           "@3 -1 -2 -1: a3 b0 +3",
+		"HSETEX k FNX EXAT @3 FIELDS 2 c 1 a 2; HSETEX k FXX FIELDS 2 a 2 c 1": "-1 -1 -2 -1: a0 b0",
+		"HEXPIREAT k @3 FIELDS 1 a; HGETDEL k FIELDS 2 a b":                    "-2 -2 -2 -2: ",
+		"HEXPIREAT k @3 FIELDS 1 a; EXPIRE k 0":                                "-2 -2 -2 -2: ",
+		"EXPIREAT k @3; SET k s; PERSIST k":                                    "-1 -1 -2 -1: 0 a0 b0",
 	} {
 		for _, frame := range []string{"%s", "MULTI; %s; EXEC"} {
 			p.send(strings.NewReplacer("; ", "\n", "@", "300000000").Replace("DEL k; HSET k a 1 b 1; "+fmt.Sprintf(frame, commands)) + "\nECHO done\n")
@@ -78,7 +97,7 @@ func TestExpiriesOfFields(t *testing.T) {
 			}
 			p.want("HEXPIRETIME k FIELDS 3 a b c\nEXPIRETIME k", "*3")
 			got := strings.NewReplacer("300000000", "@", ":", "").Replace(strings.Join([]string{p.line(), p.line(), p.line(), p.line()}, " "))
-			if got != want {
+			if got += ": " + f.storedRows(); got != want {
 				t.Errorf(frame+": got %s, want %s", commands, got, want)
 			}
 		}
@@ -105,11 +124,99 @@ func TestLargeHashesAreNeverAnsweredInPart(t *testing.T) {
 	p, tooLarge := f.dial(), "-"+errHashTooLarge.Error()
 	p.want("HGETALL heavy\nHVALS heavy\nWATCH heavy\nUNWATCH\nHLEN heavy\nTTL heavy", tooLarge, tooLarge, tooLarge, "+OK", ":36", ":-1")
 	f.fill("wide", 3, make([]byte, 500_000))
-	p.want("EXPIRE wide 100\nHTTL wide FIELDS 1 f00000\nDEL wide heavy", "-ERR the command must write more...", "*1", ":-1", ":2")
+	p.want("EXPIRE heavy 100\nTTL heavy\nEXPIRE wide 100\nDEL wide heavy", "-ERR the command must write more...", ":-1", ":1", ":2")
 
-	f.fill("many", client.MaxSelectedRows+1, nil, client.WithTTL(time.Hour))
-	p.want("HLEN many\nDEL many\nHSET many a 1\nHINCRBY many f00007 1\nHDEL many f00001\nHLEN many",
-		tooLarge, tooLarge, "-"+errExpiryUnknown.Error(), "-ERR hash value is not an integer", ":1", ":65536")
+	f.fill("many", client.MaxSelectedRows+1, nil, client.WithExpiry(time.Unix(3e9, 0)))
+	p.want("HLEN many\nDEL many\nEXPIRE many 100\nMULTI\nUNLINK many\nEXEC", tooLarge, tooLarge, tooLarge, "+OK", "+QUEUED", "*1", tooLarge)
+	p.want("MULTI\nHINCRBY many a 1\nEXPIREAT many 3000000000\nEXEC\nEXPIRETIME many", "+OK", "+QUEUED", "+QUEUED", "*2", ":1", ":1", ":3000000000")
+	p.want("HDEL many a f00001\nHLEN many\nEXPIREAT many 3000000001\nEXPIRETIME many", ":2", ":65536", ":1", ":3000000001")
+	p.want("HSET many a 1 b 1\nHEXPIRE many 100 FIELDS 1 a\nUNLINK many none", ":2", "*1", ":1", ":1")
+	if rows := f.Rows("t"); rows != 0 {
+		t.Errorf("%d rows are left", rows)
+	}
+}
+
+// The same deadline again reads a few rows, and still finds a row that another client has given another expiry.
+func TestSameExpiryOfALargeHash(t *testing.T) {
+	f := start(t, Options{Hashes: true})
+	f.fill("k", 1000, []byte("1"), client.WithExpiry(time.Unix(3e9, 0)))
+	var reads atomic.Int32
+	f.on(wire.RPCSelect, func(clienttest.Request) clienttest.Action { reads.Add(1); return clienttest.Action{} })
+	p := f.dial()
+	for _, outlier := range []string{"", "f00900"} {
+		if outlier != "" {
+			must(t, f.table.Set(t.Context(), []byte("k"), []byte(outlier), nil))
+		}
+		reads.Store(0)
+		p.want("MULTI\nHINCRBY k f00500 0\nEXPIREAT k 3000000000\nEXEC", "+OK", "+QUEUED", "+QUEUED", "*2", ":1", ":1")
+		if reads.Load() != 1 {
+			t.Errorf("%d reads with the outlier %q", reads.Load(), outlier)
+		}
+		p.want("EXPIRETIME k", ":3000000000")
+	}
+}
+
+func TestRowOfExpiriesIsNoField(t *testing.T) {
+	f := start(t, Options{Hashes: true, AllowFlush: true})
+	p, name := f.dial(), expiryrow.SortKey
+	p.want("HSET k a 1\nEXPIRE k 1000\nHEXPIRE k 100 FIELDS 1 a\nHGETALL k\nHLEN k\nHSCAN k 0", ":1", ":1", "*1", ":1", "*2", "a", "1", ":1", "*2", "0", "*2", "a", "1")
+	p.want(encode("HGET", "k", name)+encode("HGET", "k", name), "$-1", "$-1")
+	p.want(encode("HDEL", "k", name)+encode("HSET", "k", name, "1"), ":0", "-ERR the field...")
+
+	must(t, f.table.Delete(t.Context(), []byte("k"), []byte("a"))) // as when it expires
+	p.want("EXISTS k\nTTL k\nDBSIZE\nKEYS *\nSCAN 0 COUNT 99\nEXPIRE k 5", ":0", ":-2", ":0", "*0", "*2", "0", "*0", ":0")
+	must(t, f.table.Set(t.Context(), []byte("k"), []byte("\xff"), nil)) // which sorts after the row
+	p.want("DBSIZE\nSCAN 0 TYPE hash COUNT 99", ":1", "*2", "0", "*1", "k")
+
+	must(t, f.table.Set(t.Context(), []byte("k"), []byte(name), []byte(`{"format":2}`)))
+	p.want("HLEN k\nHSET k a 1\nEXPIRE k 5\nDEL k", ":1", "-ERR the row...", "-ERR the row...", ":1")
+	if p.want("HSETEX k EX 100 FIELDS 1 a 1\nFLUSHDB", ":1", "+OK"); f.Rows("t") != 0 {
+		t.Errorf("%d rows are left", f.Rows("t"))
+	}
+}
+
+// change runs commands on a hash with the permanent field a, and returns its changes.
+func change(t *testing.T, found client.Selected, commands ...string) (replies, changes string) {
+	found.All, found.Now = true, time.Unix(3e9, 0)
+	found.Rows = []client.Row{{SortKey: []byte("a"), Value: []byte("1")}}
+	r := rowWithHash([]byte("k"), wholeCopy(nil), found)
+	s := &session{gateway: &Gateway{opts: Options{Hashes: true}}}
+	for _, line := range commands {
+		args := bytes.Fields([]byte(strings.ReplaceAll(line, "@", "300000000")))
+		reply, err := call{session: s, command: s.gateway.lookup(string(args[0])), args: args[1:]}.within(t.Context(), r)
+		must(t, err)
+		replies += string(reply)
+	}
+	all, err := r.changes()
+	must(t, err)
+	for _, c := range all {
+		changes += fmt.Sprintf("%s%d ", strings.Replace(string(c.SortKey), expiryrow.SortKey, "+", 1), max(c.Expires.Unix(), 3e9)-3e9)
+	}
+	return replies, changes
+}
+
+func TestNoRowOfExpiriesBeforeTheClusterVersion(t *testing.T) {
+	replies, changes := change(t, client.Selected{ClusterVersion: 4}, "hexpireat k @3 FIELDS 1 a", "hexpiretime k FIELDS 1 a", "hsetex k EX 5 FIELDS 1 b 1")
+	if changes != "a3 " || !strings.Contains(replies, ":3000000003") || !strings.Contains(replies, "needs cluster version 5") {
+		t.Errorf("%q, with the changes %s", replies, changes)
+	}
+}
+
+func TestDefaultTTLBecomesThatOfTheHash(t *testing.T) {
+	for own, want := range map[string]string{"@3": "+5 a3 b5 ", "@7": "+8 a7 b8 "} {
+		_, changes := change(t, client.Selected{ClusterVersion: 5, DefaultTTL: 5 * time.Second}, "hexpireat k "+own+" FIELDS 1 a", "hset k b 1")
+		if changes != want {
+			t.Errorf("%s: got %s, want %s", own, changes, want)
+		}
+	}
+}
+
+func TestRedissonLockIsRefusedAtOnce(t *testing.T) {
+	const script = `if redis.call('hexists', KEYS[1], ARGV[2]) == 0 then redis.call('hset', KEYS[1], ARGV[2], 1) ` +
+		`redis.call('pexpire', KEYS[1], ARGV[1]) end return redis.call('pttl', KEYS[1]) > 0`
+	p := start(t, Options{Hashes: true}).dial()
+	p.want(encode("EVAL", script, "1", "k", "30000", "6ba7b810-9dad-11d1-80b4-00c04fd430c8:41")+"EXISTS k", "-ERR the locks of Redisson...", ":0")
+	p.want(encode("EVAL", script, "1", "k", "30000", "worker:41"), ":1")
 }
 
 func TestScriptsFindTheirFields(t *testing.T) {
@@ -147,7 +254,7 @@ func TestFieldBetweenReadAndSwapGetsTheExpiry(t *testing.T) {
 		}
 		return clienttest.Action{}
 	})
-	p.want("EXPIREAT k 3000000000\nHEXPIRETIME k FIELDS 1 b", ":1", "*1", ":3000000000")
+	p.want("EXPIREAT k 3000000000\nEXPIRETIME k", ":1", ":3000000000")
 	f.on(wire.RPCSwapRows, func(clienttest.Request) clienttest.Action { return clienttest.CutAfter })
 	p.want("HINCRBY k a 1\nHGET k a", "-OUTCOMEUNKNOWN...", "2")
 	f.on(wire.RPCSelect, func(clienttest.Request) clienttest.Action { return clienttest.Answer(wire.ErrHandlerNotFound) })
@@ -156,7 +263,7 @@ func TestFieldBetweenReadAndSwapGetsTheExpiry(t *testing.T) {
 
 func TestCommandsOnKeysLeaveValuesAtTheNode(t *testing.T) {
 	for _, name := range strings.Fields("exists type ttl del expire persist") {
-		if s := commands[name].needs(nil).selection(); !s.NoValues || len(s.SortKeys) > 0 {
+		if s := commands[name].needs(nil).selection(); !s.NoValues || slices.ContainsFunc(s.SortKeys, func(key []byte) bool { return len(key) == 0 }) {
 			t.Errorf("%s selects %+v", name, s)
 		}
 	}

@@ -17,6 +17,8 @@ var hints = [...]struct {
 }{
 	{errSeveralKeys, "refused a transaction on several keys (CROSSSLOT)", "--atomic-per-key"},
 	{errSeveralValues, "refused an MSET of several keys (CROSSSLOT)", "--atomic-per-key"},
+	{errRenameTwoSteps, "refused RENAME (CROSSSLOT)", "--atomic-per-key"},
+	{errRedissonLock, "refused a lock of Redisson", "no flag"},
 	{errWatchedKeys, "refused a transaction with WATCH on several keys (CROSSSLOT)", "no flag"},
 	{errSecondKey, "refused a script or MSETNX on several keys (CROSSSLOT)", "no flag"},
 	{errNoHashes, "refused a hash command", "--hashes"},

@@ -35,6 +35,21 @@ func kindOf(first client.Row) string {
 	return kindHash
 }
 
+// kindOfScanned is kindOf, but looks the key up if the row is its expiries: those can outlive all fields.
+func (c *call) kindOfScanned(ctx context.Context, first client.Row) (kind string, err error) {
+	if !c.isKey(first) {
+		return kindNone, nil
+	}
+	if len(first.SortKey) == 0 || isField(first.SortKey) {
+		return kindOf(first), nil
+	}
+	err = updatedKey{c.table, string(first.HashKey)}.alone(&update{ctx: ctx, needs: keyKind(nil), change: func(r *row) (err error) {
+		kind, err = r.kind()
+		return err
+	}})
+	return kind, err
+}
+
 // keysLike selects one row of each key that may match a pattern.
 func (c *call) keysLike(g glob) client.ScanOptions {
 	return client.ScanOptions{NoValues: true, FirstRows: c.hashes(), HashKeys: client.Filter{Kind: client.Prefix, Pattern: g.prefix()}}
@@ -96,7 +111,12 @@ func scan(ctx context.Context, c *call) error {
 			return err
 		}
 		for _, r := range rows {
-			if read++; (s.kind == nil || *s.kind == kindOf(r)) && c.isKey(r) && s.pattern.matches(r.HashKey) {
+			read++
+			kind, err := c.kindOfScanned(ctx, r)
+			if err != nil {
+				return err
+			}
+			if kind != kindNone && (s.kind == nil || *s.kind == kind) && s.pattern.matches(r.HashKey) {
 				found.bulk(r.HashKey)
 				n++
 			}
@@ -120,7 +140,14 @@ func (c *call) allKeys(ctx context.Context, opts client.ScanOptions, instead str
 			} else if late { // an outage, or the nodes have found no key with the prefix yet
 				err = fmt.Errorf("%w; if the table is large, %s", err, instead)
 			}
-			if progress = true; (err != nil || c.isKey(r)) && !yield(r, err) {
+			progress = true
+			wanted := c.isKey(r)
+			if err == nil && opts.FirstRows {
+				var kind string
+				kind, err = c.kindOfScanned(ctx, r)
+				wanted = kind != kindNone
+			}
+			if (err != nil || wanted) && !yield(r, err) {
 				return
 			}
 		}

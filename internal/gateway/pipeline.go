@@ -167,7 +167,7 @@ const (
 )
 
 func isNotHGet(c call) bool {
-	return c.command.name != "hget" || len(c.args[1]) == 0 || len(c.args[0])+len(c.args[1]) > orderedGetBytes
+	return c.command.name != "hget" || !isField(c.args[1]) || len(c.args[0])+len(c.args[1]) > orderedGetBytes
 }
 
 // hgetTogether is getTogether for HGET. For a missing field, it then checks that the key is no string.

@@ -15,7 +15,7 @@ const (
 
 // refusals explains the missing commands that an application of strings is likely to try.
 var refusals = map[string]string{
-	"rename": acrossKeys, "renamenx": acrossKeys, "copy": acrossKeys, "bitop": acrossKeys, "lcs": acrossKeys,
+	"copy": acrossKeys, "bitop": acrossKeys, "lcs": acrossKeys,
 	"fcall": noFunction, "fcall_ro": noFunction, "function": noFunction,
 	"geosearchstore": noStore,
 }

@@ -26,8 +26,9 @@ type row struct {
 	changed  bool // its string
 	assigned bool // the value of its string, and not only the expiry
 	// hash is nil if no fields were read.
-	hash  *hash
-	edits []edit
+	hash     *hash
+	edits    []edit
+	expiries expiries
 	// began is the time of all its commands, so that a PTTL that is written back keeps the expiry.
 	began time.Time
 }
@@ -203,7 +204,7 @@ func (c *call) removeKey(ctx context.Context, key []byte) (existed bool, err err
 	case c.row != nil:
 		err = change(c.row)
 	default:
-		err = c.session.gateway.updates.do(ctx, c.table, key, allNames(nil), change)
+		err = c.session.gateway.updates.do(ctx, c.table, key, wholeKey(nil), change)
 	}
 	return existed, err
 }

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"regexp"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/pegasuskv/pegasus/core/client"
@@ -24,6 +26,19 @@ const errNoScript = redisError("NOSCRIPT No matching script. Please use EVAL.")
 // error reply with a GET and a SET, which loses the increments of others without a trace. So when the
 // cluster fails them, the gateway closes the connection instead, and the application gets an exception.
 var fallingBack = []string{"f4a7da3e5d8ea3b46642af08427151cae0190400", "4d15273b16b10c15e1d9202cbe93c959ab7d250b"}
+
+// errRedissonLock refuses a lock that could be taken and never released: Redisson's unlock uses three keys, and publishes.
+const errRedissonLock = redisError("ERR the locks of Redisson are not supported, because unlock needs publish and subscribe: " +
+	"use SET with NX and PX, as in RBucket.setIfAbsent")
+
+// redissonHolder is how Redisson names a thread that holds a lock.
+var redissonHolder = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}:\d+(:write)?$`)
+
+// takesRedissonLock goes by the arguments, a lease and a holder, because the scripts differ between releases.
+func takesRedissonLock(s script.Script) bool {
+	return len(s.Args) >= 2 && redissonHolder.Match(s.Args[1]) && strings.Contains(s.Source, "'pexpire'") &&
+		strings.Contains(s.Source, "'hexists'") && strings.Contains(s.Source, "'pttl'")
+}
 
 type source struct{ digest, text string }
 
@@ -123,7 +138,9 @@ func eval(ctx context.Context, c *call) (err error) {
 	if err != nil {
 		return err
 	}
-	s.Source = c.script.text
+	if s.Source = c.script.text; takesRedissonLock(s) {
+		return errRedissonLock
+	}
 	return c.atomically(ctx, c.onlyKey(), c.needs(), func(r *row) (err error) {
 		var fatal error // which the script cannot catch
 		c.buf, err = c.runScript(ctx, s, func(args [][]byte) (reply []byte) {

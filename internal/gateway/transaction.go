@@ -174,7 +174,7 @@ func exec(ctx context.Context, c *call) error {
 		needs = needs.and(t.queued[i].needs())
 	}
 	return c.atomically(ctx, t.key, needs, func(r *row) error {
-		if t.watched && (r.changed || len(r.edits) > 0 || r.Version != t.version) {
+		if t.watched && (r.isChanged() || r.Version != t.version) {
 			c.nullArray()
 			return nil
 		}

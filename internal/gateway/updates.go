@@ -181,6 +181,6 @@ func (k updatedKey) store(ctx context.Context, needs need, change func(*row) err
 		if err := change(r); err != nil {
 			return nil, err
 		}
-		return r.changes(), nil
+		return r.changes()
 	})
 }

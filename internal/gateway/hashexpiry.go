@@ -1,0 +1,220 @@
+package gateway
+
+import (
+	"bytes"
+	"maps"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/gateway/expiryrow"
+)
+
+// This file has the rules for the two expiries of a field: its own, and that of its hash (R4).
+
+var errExpiryUnknown = errorf("the expiry of the hash is unknown, because its first %d fields expire at different times: "+
+	"spread the fields over several keys, or write them with the SDK or over HTTP", client.MaxSelectedRows)
+
+// expiries is a hash's expiryrow.Row during an update. Its map is never changed: field.later has the changes.
+type expiries struct {
+	expiryrow.Row
+	present bool
+	changed bool
+	// latest is no earlier than any field's own expiry. Without an expiry of the hash, the row is needed until then.
+	latest time.Time
+	broken error // the stored row cannot be read
+}
+
+func parseExpiries(stored client.Row) expiries {
+	e := expiries{present: true, latest: stored.Expires}
+	var err error
+	if e.Row, err = expiryrow.Parse(stored.Value); err != nil && stored.Value != nil {
+		e.broken = errorf("the row %+q of this hash cannot be read: %v: upgrade the gateway, or delete the key", expiryrow.SortKey, err)
+	}
+	return e
+}
+
+func (r *row) dropExpiries() {
+	r.expiries = expiries{changed: r.expiries.present || r.expiries.changed}
+}
+
+// separatesExpiries is false during an upgrade from 0.4.0. A field then has one expiry, which is also its own.
+func (r *row) separatesExpiries() bool {
+	return r.expiries.present || r.hash.clusterVersion >= expiryrow.ClusterVersion
+}
+
+// hashExpiry is the zero time if the hash never expires, or has no field.
+func (r *row) hashExpiry() (time.Time, error) {
+	h := r.hash
+	if h == nil {
+		return time.Time{}, nil
+	}
+	if !r.expiries.present {
+		return h.lastExpiry()
+	}
+	if exists, err := h.exists(); !exists {
+		return time.Time{}, err
+	}
+	return r.expiries.Key, r.expiries.broken
+}
+
+// lastExpiry is when the last field expires. That is the expiry of a hash without an expiryrow.Row.
+func (h *hash) lastExpiry() (last time.Time, _ error) {
+	for _, f := range h.fields {
+		if f.exists && f.expires.IsZero() {
+			return f.expires, nil
+		} else if f.expires.After(last) {
+			last = f.expires
+		}
+	}
+	if h.all || h.unread != nil && !h.unread.IsZero() && !last.Before(*h.unread) {
+		return last, nil
+	}
+	return last, h.further(errExpiryUnknown)
+}
+
+// ownExpiries returns the function that gives a field's own expiry. It stays valid while only such expiries change.
+func (r *row) ownExpiries() (func(field) time.Time, error) {
+	if !r.separatesExpiries() {
+		return func(f field) time.Time { return f.expires }, nil
+	}
+	key, err := r.hashExpiry()
+	return func(f field) time.Time { return expiryrow.Own(f.expires, f.later, key) }, err
+}
+
+// expireField gives a field the own expiry that a client asks for, and reports whether that has deleted it. The zero time is none.
+func (r *row) expireField(name string, at time.Time) (deleted bool, err error) {
+	if deleted, err = r.isOver(at); err != nil {
+		return false, err
+	}
+	if deleted {
+		r.putField(name, field{})
+		return true, nil
+	}
+	own := roundUp(at)
+	var key time.Time
+	if r.separatesExpiries() {
+		if key, err = r.hashExpiry(); err != nil {
+			return false, err
+		}
+		if !own.IsZero() {
+			r.noteOwnExpiry(own, key)
+		}
+	}
+	r.retime(name, own, key)
+	return false, nil
+}
+
+func (r *row) noteOwnExpiry(own, key time.Time) {
+	e := &r.expiries
+	e.present, e.changed = true, true
+	e.Key = key
+	if own.After(e.latest) {
+		e.latest = own
+	}
+}
+
+// retime stores a field's two expiries.
+func (r *row) retime(name string, own, key time.Time) {
+	f := r.hash.fields[name]
+	if stored, later := expiryrow.Split(own, key); !stored.Equal(f.expires) || !later.Equal(f.later) {
+		f.expires, f.later = stored, later
+		r.putField(name, f)
+	}
+}
+
+// expireHash gives the hash an expiry that has not passed, or none. Without an expiryrow.Row, that replaces the expiry of
+// every field: a row that expires earlier may be from before a later one was added without the gateway.
+func (r *row) expireHash(at time.Time) error {
+	h, e := r.hash, &r.expiries
+	if h == nil {
+		return nil
+	}
+	unchanged := h.unread != nil && h.unread.Equal(at) && (!e.present || e.Key.Equal(at))
+	if !h.all && !unchanged {
+		return h.needAll(errHashTooLarge)
+	}
+	var latest time.Time
+	for name, f := range h.fields {
+		var own time.Time
+		if e.present {
+			own = expiryrow.Own(f.expires, f.later, e.Key)
+		}
+		if f.exists {
+			r.retime(name, own, at)
+		}
+		if own.After(latest) {
+			latest = own
+		}
+	}
+	switch {
+	case e.broken != nil:
+		return e.broken
+	case !e.present || !h.all:
+	case latest.IsZero():
+		r.dropExpiries()
+	default:
+		e.changed = e.changed || !e.Key.Equal(at)
+		e.Key, e.latest = at, latest
+	}
+	return nil
+}
+
+// settleExpiries ends an update, and returns the change of the expiryrow.Row, if there is one.
+func (r *row) settleExpiries() ([]client.Change, error) {
+	h, e := r.hash, &r.expiries
+	if e.broken != nil || !e.changed && (!e.present || len(r.edits) == 0) {
+		return nil, nil
+	}
+	if e.present {
+		if exists, err := h.exists(); err != nil {
+			return nil, err
+		} else if !exists {
+			r.dropExpiries()
+		}
+	}
+	change := client.Change{SortKey: []byte(expiryrow.SortKey)}
+	if e.present {
+		r.applyDefaultTTL()
+		change.Value = expiryrow.Row{Key: e.Key, Later: r.laterExpiries()}.Encode()
+		if change.Expires = e.Key; e.Key.IsZero() {
+			change.Expires = e.latest
+		}
+	}
+	if bytes.Equal(change.Value, h.storedExpiries.Value) && change.Expires.Equal(h.storedExpiries.Expires) {
+		return nil, nil
+	}
+	return []client.Change{change}, nil
+}
+
+// applyDefaultTTL gives the table's default_ttl to the hash, if the node would give it to a field, as if it were the field's own.
+// That never shortens an expiry that a client has asked for.
+func (r *row) applyDefaultTTL() {
+	e := &r.expiries
+	if r.hash.defaultTTL == 0 || !e.Key.IsZero() {
+		return
+	}
+	key := roundUp(r.Now.Add(r.hash.defaultTTL))
+	if !key.After(e.latest) {
+		key = e.latest.Add(time.Second)
+	}
+	for _, edited := range r.edits {
+		if f := r.hash.fields[edited.name]; f.exists && f.expires.IsZero() {
+			e.Key = key
+			r.retime(edited.name, time.Time{}, key)
+		}
+	}
+}
+
+// laterExpiries returns expiryrow.Row.Later with the changes of the update.
+func (r *row) laterExpiries() map[string]time.Time {
+	later := map[string]time.Time{}
+	if !r.hash.all {
+		maps.Copy(later, r.expiries.Later)
+	}
+	for name, f := range r.hash.fields {
+		if delete(later, name); !f.later.IsZero() {
+			later[name] = f.later
+		}
+	}
+	return later
+}
