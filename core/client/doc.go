@@ -41,8 +41,8 @@
 //   - Many rows, not atomically: [Table.BatchGet], [Table.BatchSet], [Table.BatchDelete],
 //     [Table.DeleteRange], [Table.DeleteHashKey].
 //   - Scans: [Table.Scan] for one hash key with its expiries, [Table.ScanHashKeys], [Table.ScanSplits]
-//     for several workers, and [Table.ScanPage] and [Table.HashKeyPage] for pages that another process
-//     can continue.
+//     for several workers, and [Table.ScanFrom], [Table.ScanPage] and [Table.HashKeyPage] for pages
+//     that another process can continue.
 //   - Counts: [Table.SortKeyCount], [Table.Count].
 //
 // An option that would change the result is either honoured, or refused with [ErrInvalid] before the

@@ -217,6 +217,9 @@ func scanCases() []optionCase {
 		takes("Table.ScanPage", none, func(w *world, o client.ScanOptions) any {
 			return w.paged(func(cursor uint64) ([]client.Row, uint64, error) { return w.table.ScanPage(w.ctx, cursor, o) })
 		}).except(sequential, "Parallel"),
+		takes("Table.ScanFrom", none, func(w *world, o client.ScanOptions) any {
+			return w.results(pagesFrom(w.ctx, w.table, "", o))
+		}).except(sequential, "Parallel"),
 		takes("Table.HashKeyPage", none, func(w *world, o client.ScanOptions) any {
 			return w.paged(func(cursor uint64) ([]client.Row, uint64, error) { return w.table.HashKeyPage(w.ctx, h0, cursor, o) })
 		}).except(sequential, "Parallel"),

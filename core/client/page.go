@@ -16,11 +16,14 @@ const (
 
 // ScanPage returns up to opts.BatchRows rows of the table, and the cursor of the next page. Start
 // with 0, and go on until next is 0; a page before that may be empty. Any client of the cluster can
-// continue, so a cursor can be handed to a browser. opts.Parallel is ignored.
+// continue, so a cursor can be handed to a browser. Partitions are read one at a time, which any
+// opts.Parallel allows.
 //
 // Each row that exists throughout is returned at least once, across splits and changes of leader.
 // Unlike in [Table.ScanAll], it can be returned again: a cursor refers to a position in the memory of
-// the partition's leader, and without that the partition starts over.
+// the partition's leader, and without that the partition starts over. A cursor can be used again, also
+// after later pages, until its leader changes, the table is split, or the node has served some 50,000
+// further pages. For a cursor that always gives its page, use [Table.ScanFrom].
 //
 // The error matches [ErrUnsupported] if the nodes are of release 0.2.0 or older.
 func (t *Table) ScanPage(ctx context.Context, cursor uint64, opts ScanOptions) (rows []Row, next uint64, err error) {
@@ -39,26 +42,37 @@ func (t *Table) ScanPage(ctx context.Context, cursor uint64, opts ScanOptions) (
 }
 
 func (t *Table) scanPage(ctx context.Context, op string, cursor uint64, opts ScanOptions) ([]Row, uint64, error) {
-	r := t.router.current.Load()
-	count := r.count()
-	if count&(count-1) != 0 || count > 1<<indexBits {
-		return nil, 0, invalid(op, t.name, "it has %d partitions: want a power of two up to %d", count, 1<<indexBits)
+	r, err := t.pageRoute(op)
+	if err != nil {
+		return nil, 0, err
 	}
+	count := r.count()
 	c, all := t.newCursor(op, opts), wholeTable(opts)
 	c.at = fixed{site: r.site, table: r.table, index: int32(cursor&indexMask) & (count - 1), count: count}
 	c.args.StartKey, c.args.StopKey, c.args.FullScan = all.start, all.stop, true
-	rows, bookmark, err := c.page(ctx, cursor>>indexBits)
+	rows, resp, err := c.page(ctx, &wire.PageRequest{Scan: c.args, Bookmark: int64(cursor >> indexBits)})
 	switch {
 	case err != nil:
 		return nil, 0, err
-	case bookmark != 0:
-		return rows, bookmark<<indexBits | uint64(c.at.index), nil
+	case resp.Bookmark != 0:
+		return rows, uint64(resp.Bookmark)<<indexBits | uint64(c.at.index), nil
 	}
 	return rows, uint64(nextPartition(uint32(c.at.index), uint32(count))), nil
 }
 
-// HashKeyPage is like [Table.ScanPage], for the rows of one hash key. After a split or a change of
-// leader, it may start over. [Table.Range] never does, but its position is a whole sort key.
+// pageable reports whether cursors can name the partitions of a table.
+func pageable(count int32) bool { return count&(count-1) == 0 && count <= 1<<indexBits }
+
+func (t *Table) pageRoute(op string) (*route, error) {
+	r := t.router.current.Load()
+	if !pageable(r.count()) {
+		return nil, invalid(op, t.name, "it has %d partitions: want a power of two up to %d", r.count(), 1<<indexBits)
+	}
+	return r, nil
+}
+
+// HashKeyPage is like [Table.ScanPage], for the rows of one hash key, and starts over in the same cases.
+// For a position that always gives its page, call [Table.Scan] with the last sort key as an exclusive start.
 func (t *Table) HashKeyPage(ctx context.Context, hashKey []byte, cursor uint64, opts ScanOptions) (rows []Row, next uint64, err error) {
 	const op = "hash_key_page"
 	ctx, end := t.begin(ctx, op)
@@ -68,22 +82,22 @@ func (t *Table) HashKeyPage(ctx context.Context, hashKey []byte, cursor uint64, 
 		return nil, 0, err
 	}
 	c.op = op
-	return c.page(ctx, cursor)
+	rows, resp, err := c.page(ctx, &wire.PageRequest{Scan: c.args, Bookmark: int64(cursor)})
+	return rows, uint64(resp.Bookmark), err
 }
 
-// page reads from a bookmark, and returns the next one, or 0 at the end of the cursor's range.
-func (c *cursor) page(ctx context.Context, bookmark uint64) ([]Row, uint64, error) {
-	var resp wire.PageResponse
-	q := c.request(wire.RPCScanPage, &wire.PageRequest{Scan: c.args, Bookmark: int64(bookmark)}, &resp)
+// page reads one batch of the cursor's range.
+func (c *cursor) page(ctx context.Context, req *wire.PageRequest) (rows []Row, resp wire.PageResponse, err error) {
+	q := c.request(wire.RPCScanPage, req, &resp)
 	if err := c.table.do(ctx, q); err != nil {
-		return nil, 0, err
+		return nil, wire.PageResponse{}, err
 	}
 	if err := c.table.status(q, resp.Error); err != nil {
-		return nil, 0, err
+		return nil, wire.PageResponse{}, err
 	}
 	c.node, c.index = q.node, q.partition
-	rows, err := c.rows(&wire.ScanResponse{KVs: resp.KVs})
-	return rows, uint64(resp.Bookmark), err
+	rows, err = c.rows(&wire.ScanResponse{KVs: resp.KVs})
+	return rows, resp, err
 }
 
 // nextPartition counts with the bits reversed, and returns 0 after the last. In that order the halves

@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/basics/rowversion"
 )
 
 // Current is a row in [Table.Update].
@@ -65,6 +66,7 @@ func (t *Table) Update(ctx context.Context, hashKey, sortKey []byte, change func
 			return err
 		}
 		if found.Error != wire.StatusTryAgain {
+			rowversion.From(ctx).Set(found.Version)
 			return t.status(q, found.Error)
 		}
 	}

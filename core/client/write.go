@@ -7,6 +7,7 @@ import (
 	"errors"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/basics/rowversion"
 )
 
 // Set writes a row, replacing any existing value and expiry.
@@ -25,12 +26,14 @@ func (t *Table) Set(ctx context.Context, hashKey, sortKey, value []byte, opts ..
 		return err
 	}
 	var resp wire.UpdateResponse
-	args := &wire.UpdateRequest{Key: key, Value: value, ExpireTSSeconds: expires}
+	written := rowversion.From(ctx)
+	args := &wire.UpdateRequest{Key: key, Value: value, ExpireTSSeconds: expires, WithVersion: written != nil}
 	q := keyed("set", wire.RPCPut, idempotent, hashKey, sortKey, args, &resp)
 	q.bytes = len(key) + len(value)
 	if err := t.do(ctx, q); err != nil {
 		return err
 	}
+	written.Set(resp.Version)
 	return t.status(q, resp.Error)
 }
 
@@ -150,7 +153,8 @@ func (t *Table) incr(ctx context.Context, op, rpc string, hashKey, sortKey []byt
 		expires = -1
 	}
 	var resp wire.IncrResponse
-	args := &wire.IncrRequest{Key: key, Increment: delta, ExpireTSSeconds: expires, Decimal: o.decimal}
+	written := rowversion.From(ctx)
+	args := &wire.IncrRequest{Key: key, Increment: delta, ExpireTSSeconds: expires, Decimal: o.decimal, WithVersion: written != nil}
 	q := keyed(op, rpc, once, hashKey, sortKey, args, &resp)
 	if err := t.do(ctx, q); err != nil {
 		return none, err
@@ -162,6 +166,7 @@ func (t *Table) incr(ctx context.Context, op, rpc string, hashKey, sortKey []byt
 	if err != nil {
 		return none, err
 	}
+	written.Set(resp.Version)
 	return resp, nil
 }
 
