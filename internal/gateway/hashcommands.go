@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/gateway/numbers"
 )
 
 func hashCommands() []*command {
@@ -174,7 +175,7 @@ func hincrBy(ctx context.Context, c *call) error {
 		switch {
 		case f.exists && !ok:
 			return errorf("hash value is not an integer")
-		case overflows(old, amount):
+		case numbers.Overflows(old, amount):
 			return errOverflow
 		}
 		c.integer(old + amount)

@@ -4,7 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"math"
-	"strconv"
+
+	"github.com/pegasuskv/pegasus/internal/gateway/numbers"
 )
 
 const (
@@ -154,12 +155,4 @@ func (p *parser) inline() (progress bool, err error) {
 	return true, nil
 }
 
-// parseInteger accepts what Redis does: decimal digits without a plus sign or leading zeros.
-func parseInteger(text []byte) (n int64, ok bool) {
-	digits := bytes.TrimPrefix(text, []byte("-"))
-	if len(digits) == 0 || digits[0] == '+' || digits[0] == '0' && len(text) > 1 {
-		return 0, false
-	}
-	n, err := strconv.ParseInt(string(text), 10, 64)
-	return n, err == nil
-}
+func parseInteger(text []byte) (n int64, ok bool) { return numbers.ParseInteger(text) }

@@ -4,17 +4,17 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/gateway/numbers"
 )
 
 // maxExpiry is how far away the SDK lets an expiry be.
-const maxExpiry = 40 * 365 * 24 * time.Hour
+const maxExpiry = numbers.MaxTTL
 
 var errValueTooLarge = errorf("string exceeds maximum allowed size: see limits.write_request_bytes (1 MiB by default)")
 
@@ -233,15 +233,11 @@ func (c *call) add(ctx context.Context, amount int64) (sum int64, _ error) {
 	if c.row == nil {
 		return c.table.Incr(ctx, c.key(), nil, amount, client.OnlyDecimal())
 	}
-	old, ok := parseInteger(c.row.Value)
-	if !ok && c.row.Value != nil || overflows(old, amount) {
+	sum, ok := numbers.Add(c.row.Value, amount)
+	if !ok {
 		return 0, client.ErrInvalid
 	}
-	return old + amount, c.row.set(strconv.AppendInt(nil, old+amount, 10), c.row.Expires)
-}
-
-func overflows(a, b int64) bool {
-	return b > 0 && a > math.MaxInt64-b || b < 0 && a < math.MinInt64-b
+	return sum, c.row.set(strconv.AppendInt(nil, sum, 10), c.row.Expires)
 }
 
 // view reads a key at one moment. look may run several times.
