@@ -25,7 +25,7 @@ paths:
             ETag: {schema: {type: string}, description: Changes with each write. Absent if the hash key is empty.}
             Pegasus-Expires: {schema: {type: integer}, description: "The expiry in seconds since 1970, if there is one and the hash key is not empty."}
           content:
-            application/octet-stream: {}
+            application/octet-stream: {schema: {type: string, format: binary}}
         "304": {description: If-None-Match lists the row's ETag., headers: *rowHeaders}
         default: {$ref: "#/components/responses/Error"}
     head:
@@ -43,13 +43,18 @@ paths:
         description: The value, whatever its Content-Type.
         content:
           application/octet-stream: {schema: {type: string, format: binary}}
-      responses: &written
-        "204": {description: The write is durable.}
+      responses:
+        "204":
+          description: The write is durable.
+          headers: &writtenHeaders
+            ETag: {schema: {type: string}, description: "That of the written row. Absent if the hash key is empty, or its node is of 0.4.0 or older."}
         default: {$ref: "#/components/responses/Error"}
     delete:
       operationId: delete
       summary: Delete a row, if it exists
-      responses: *written
+      responses: &written
+        "204": {description: The write is durable.}
+        default: {$ref: "#/components/responses/Error"}
   /v1/increment:
     post:
       operationId: increment
@@ -68,9 +73,11 @@ paths:
                 sort_key: {$ref: "#/components/schemas/Bytes"}
                 by: {type: integer, format: int64, minimum: -9223372036854775808, maximum: 9223372036854775807, default: 1}
                 ttl: {$ref: "#/components/schemas/TTL"}
+                ttl_on_create: {$ref: "#/components/schemas/TTL", description: "Applies only if the row is missing. It excludes ttl, and needs a hash_key that is not empty."}
       responses:
         "200":
           description: The sum.
+          headers: *writtenHeaders
           content:
             application/json:
               schema: {type: object, required: [value], properties: {value: {type: integer, format: int64}}}
@@ -80,7 +87,17 @@ paths:
       operationId: getRows
       summary: Atomically read some rows of a hash key
       description: The answer has those that exist, in the order of sort_keys.
-      requestBody: {$ref: "#/components/requestBodies/SortKeys"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [hash_key, sort_keys]
+              properties:
+                hash_key: {$ref: "#/components/schemas/HashKey"}
+                sort_keys: {$ref: "#/components/schemas/SortKeys"}
       responses: &rows
         "200":
           description: Rows.
@@ -113,12 +130,29 @@ paths:
                       sort_key: {$ref: "#/components/schemas/Bytes"}
                       value: {$ref: "#/components/schemas/Bytes"}
                 ttl: {$ref: "#/components/schemas/TTL"}
+                delete:
+                  description: Sort keys of other rows, to delete in the same write. They count towards the 1,000 rows.
+                  type: array
+                  maxItems: 999
+                  items: {$ref: "#/components/schemas/Bytes"}
+                conditions: {$ref: "#/components/schemas/Conditions"}
       responses: *written
   /v1/rows/delete:
     post:
       operationId: deleteRows
       summary: Atomically delete some rows of a hash key
-      requestBody: {$ref: "#/components/requestBodies/SortKeys"}
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [hash_key, sort_keys]
+              properties:
+                hash_key: {$ref: "#/components/schemas/HashKey"}
+                sort_keys: {$ref: "#/components/schemas/SortKeys"}
+                conditions: {$ref: "#/components/schemas/Conditions"}
       responses: *written
   /v1/range:
     post:
@@ -181,7 +215,7 @@ paths:
       operationId: scan
       summary: Read a page of the whole table
       description: >-
-        Each row that exists throughout is returned at least once. A page before the last may be empty.
+        Each row that exists throughout is returned exactly once. Any page may be empty.
       requestBody:
         required: true
         content:
@@ -191,7 +225,7 @@ paths:
               additionalProperties: false
               properties:
                 limit: {$ref: "#/components/schemas/Limit"}
-                after: {type: string, description: The next of the previous page.}
+                after: {type: string, description: "The next of the previous page. It can be used again, and at any gateway."}
       responses: *rows
 components:
   securitySchemes:
@@ -199,18 +233,6 @@ components:
       type: http
       scheme: bearer
       description: A token of a secured cluster, or the gateway's password.
-  requestBodies:
-    SortKeys:
-      required: true
-      content:
-        application/json:
-          schema:
-            type: object
-            additionalProperties: false
-            required: [hash_key, sort_keys]
-            properties:
-              hash_key: {$ref: "#/components/schemas/HashKey"}
-              sort_keys: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Bytes"}}
   responses:
     Error:
       description: Nothing was changed, unless the code is outcome_unknown (status 424).
@@ -259,6 +281,24 @@ components:
       required: [base64]
       properties:
         base64: {type: string, format: byte}
+    SortKeys: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Bytes"}}
+    Conditions:
+      description: The write takes effect only if all of these hold. Otherwise its code is condition_failed.
+      type: array
+      maxItems: 100
+      items: {$ref: "#/components/schemas/Condition"}
+    Condition:
+      description: A test of one row of the hash key, with exactly one of exists, value and etag.
+      type: object
+      additionalProperties: false
+      required: [sort_key]
+      minProperties: 2
+      maxProperties: 2
+      properties:
+        sort_key: {$ref: "#/components/schemas/Bytes"}
+        exists: {type: boolean}
+        value: {$ref: "#/components/schemas/Bytes", description: The row exists with this value.}
+        etag: {type: string, pattern: '^(W/)?"[!#-~]*"$', description: "The row exists with this ETag, including its quotes."}
     TTL: {type: integer, minimum: 1, maximum: 1261440000, description: "Seconds until the rows expire, rounded up to a whole second of the clock."}
     Limit: {type: integer, minimum: 1, maximum: 1000, default: 100, description: The most rows of a page.}
     EntityTags: {type: string, pattern: '^(\*|(W/)?"[!#-+.-~]*"(, ?(W/)?"[!#-+.-~]*")*)$'}

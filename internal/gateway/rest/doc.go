@@ -9,4 +9,6 @@
 // (rest.H3) A browser renders no stored value, and a web page of another origin can neither read nor write.
 //
 // (rest.H4) A response has all that was asked for, or says where to continue. Otherwise it is an error.
+//
+// (rest.H5) The bodies and rows that requests hold stay within bufferBytes, however slowly clients send or read.
 package rest

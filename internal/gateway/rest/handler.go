@@ -15,6 +15,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -27,6 +28,8 @@ const (
 	maxBodyBytes = 8 << 20
 	// bufferBytes of bodies and responses are held at a time. A request beyond that is refused.
 	bufferBytes = 256 << 20
+	// reservedBytes of those are only for requests of up to smallBytes, so that stalled large ones do not stop all others.
+	reservedBytes, smallBytes = 32 << 20, 64 << 10
 	// parallelReads of several rows run at a time, because their sizes are unknown until they end. Others wait.
 	parallelReads = 32
 )
@@ -74,12 +77,13 @@ var operations = map[string]map[string]operation{
 
 type handler struct {
 	Options
-	buffers, readers *semaphore.Weighted
+	buffered atomic.Int64 // bytes that all calls hold
+	readers  *semaphore.Weighted
 }
 
 // New returns the handler of all routes.
 func New(opts Options) http.Handler {
-	return &handler{opts, semaphore.NewWeighted(bufferBytes), semaphore.NewWeighted(parallelReads)}
+	return &handler{Options: opts, readers: semaphore.NewWeighted(parallelReads)}
 }
 
 // call is one request. Its response is written once the operation has returned.
@@ -88,11 +92,14 @@ type call struct {
 	request *http.Request
 	table   *client.Table
 	body    []byte
-	held    int64 // of handler.buffers
+
+	buffered *atomic.Int64 // that of the handler
+	held     int64         // of buffered
 
 	header http.Header
 	status int
 	answer []byte
+	large  streamed // is sent instead of answer
 }
 
 // inertHeader is part of every response (H3). Nothing changes its values.
@@ -104,8 +111,8 @@ var inertHeader = http.Header{
 
 // ServeHTTP implements http.Handler.
 func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	c := &call{request: r, header: w.Header(), status: http.StatusNoContent}
-	defer func() { h.buffers.Release(c.held) }()
+	c := &call{request: r, buffered: &h.buffered, header: w.Header(), status: http.StatusNoContent}
+	defer func() { c.release(c.held) }()
 	op, err := c.route()
 	if err == nil {
 		err = h.run(w, c, op)
@@ -120,7 +127,11 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		c.header["Content-Length"] = []string{strconv.Itoa(len(c.answer))}
 	}
 	w.WriteHeader(c.status)
-	_, _ = w.Write(c.answer) // nobody is left to tell
+	if c.large != nil {
+		_ = send(w, c.large) // after an error, nobody is left to tell
+		return
+	}
+	_, _ = w.Write(c.answer)
 }
 
 func (c *call) route() (operation, error) {
@@ -151,8 +162,9 @@ func (h *handler) run(w http.ResponseWriter, c *call, op operation) (err error) 
 	}
 	defer release()
 	spent := time.Since(began)
-	if c.ctx, c.table = base, table; c.request.ContentLength != 0 {
-		if err := h.readBody(w, c); err != nil {
+	c.ctx, c.table = base, table
+	if c.request.ContentLength != 0 {
+		if err := c.readBody(w); err != nil {
 			return err
 		}
 	}
@@ -170,7 +182,7 @@ func (h *handler) run(w http.ResponseWriter, c *call, op operation) (err error) 
 	if err := op.run(c); err != nil || op.kind == writes { // whose answer is small, and must not be lost
 		return err
 	}
-	return h.hold(c, int64(len(c.answer)))
+	return c.hold(len(c.answer))
 }
 
 // untouched is for an error that came before any write.
@@ -178,18 +190,33 @@ func untouched(err error) error { return errors.Join(failureOf(err, false), err)
 
 var errBusy = fail(codeUnavailable, "the gateway holds too many large requests and responses: retry, or add a gateway")
 
-func (h *handler) hold(c *call, size int64) error {
-	if !h.buffers.TryAcquire(size) {
-		return errBusy
+// hold counts size bytes until the response is sent (H5).
+func (c *call) hold(size int) error {
+	held, limit := c.held+int64(size), int64(bufferBytes)
+	if held > smallBytes {
+		limit -= reservedBytes
 	}
-	c.held += size
-	return nil
+	for {
+		before := c.buffered.Load()
+		if size > 0 && before+int64(size) > limit {
+			return errBusy
+		}
+		if c.buffered.CompareAndSwap(before, before+int64(size)) {
+			c.held = held
+			return nil
+		}
+	}
+}
+
+func (c *call) release(size int64) {
+	c.buffered.Add(-size)
+	c.held -= size
 }
 
 var errBodyTooLarge = fail(codeTooLarge, "the body has more than %d MiB: send fewer rows at a time", maxBodyBytes>>20)
 
 // readBody counts the bytes as they arrive, so that a client which only declares them holds nothing.
-func (h *handler) readBody(w http.ResponseWriter, c *call) error {
+func (c *call) readBody(w http.ResponseWriter) error {
 	const step = 64 << 10
 	if c.request.ContentLength > maxBodyBytes {
 		return errBodyTooLarge
@@ -204,10 +231,11 @@ func (h *handler) readBody(w http.ResponseWriter, c *call) error {
 		} else if err != nil {
 			return fail(codeInvalid, "cannot read the body: %v", err)
 		}
-		if err := h.hold(c, int64(len(part))); err != nil {
+		if err := c.hold(len(part)); err != nil {
 			return err
 		}
-		if c.body = append(c.body, part...); len(part) < step {
+		c.body = append(c.body, part...)
+		if len(part) < step {
 			return nil
 		}
 	}
@@ -234,8 +262,10 @@ func rebound(r *http.Request) bool {
 func (c *call) refuse(f *failure) code {
 	c.header.Del("Etag")
 	c.header.Del(expiresHeader)
+	c.large = nil
 	_ = c.reply(f) // strings always have a JSON form
-	switch c.status = statuses[f.Code]; c.status {
+	c.status = statuses[f.Code]
+	switch c.status {
 	case http.StatusUnauthorized:
 		c.header.Set("WWW-Authenticate", "Bearer")
 	case http.StatusServiceUnavailable:

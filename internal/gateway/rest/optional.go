@@ -18,6 +18,9 @@ func (o *optional[T]) UnmarshalJSON(raw []byte) error {
 	if o.given = true; string(raw) == "null" {
 		return errors.New("a field is null: omit it instead")
 	}
+	if raw[0] == '[' { // its objects may have unknown fields
+		return decodeStrictly(raw, &o.value)
+	}
 	return json.Unmarshal(raw, &o.value)
 }
 

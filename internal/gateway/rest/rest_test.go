@@ -36,24 +36,31 @@ func start(t *testing.T) *fixture {
 	testenv.Must(t, err)
 	t.Cleanup(cluster.Close)
 	testenv.Must(t, cluster.CreateTable("t", 4))
-	sdk, err := client.Open(t.Context(), client.Options{Metas: cluster.Metas(), Timeout: testenv.Patience})
-	testenv.Must(t, err)
-	t.Cleanup(func() { _ = sdk.Close() })
 	f := &fixture{Cluster: cluster, t: t}
-	f.table, err = sdk.Table(t.Context(), "t")
-	testenv.Must(t, err)
+	f.table = f.open()
 	f.handler = New(Options{
 		Table:     func(context.Context, string) (*client.Table, func(), error) { return f.table, func() {}, nil },
 		Anonymous: true, Timeout: testenv.Patience, Observe: func(string, string, error) {},
 	}).(*handler)
 	server := httptest.NewServer(f.handler)
 	t.Cleanup(func() {
-		if server.Close(); !f.handler.buffers.TryAcquire(bufferBytes) || !f.handler.readers.TryAcquire(parallelReads) {
+		server.Close()
+		if f.handler.buffered.Load() != 0 || !f.handler.readers.TryAcquire(parallelReads) {
 			t.Error("a request has kept its share")
 		}
 	})
 	f.url = server.URL
 	return f
+}
+
+// open returns the table, through a new client.
+func (f *fixture) open() *client.Table {
+	sdk, err := client.Open(f.t.Context(), client.Options{Metas: f.Metas(), Timeout: testenv.Patience})
+	testenv.Must(f.t, err)
+	f.t.Cleanup(func() { _ = sdk.Close() })
+	table, err := sdk.Table(f.t.Context(), "t")
+	testenv.Must(f.t, err)
+	return table
 }
 
 // want sends "METHOD PATH", with headers as "Name: value", and checks the status and a part of the body.
@@ -175,7 +182,6 @@ func TestConditions(t *testing.T) {
 	_, first := f.want("GET"+row, "", 200, "")
 	tag := first.Get("ETag")
 	f.want("GET"+row, "", 304, "", "If-None-Match: W/"+tag)
-	f.want("PUT"+row, "2", 412, "", "If-Match: W/"+tag)
 	f.want("PUT"+row, "3", 400, "with its quotes", "If-Match: "+strings.Trim(tag, `"`))
 	f.want("PUT"+row, "4", 400, "no entity tag", "If-Match: ") // as from a variable that is not set
 	f.want("PUT"+row, "", 204, "", `If-Match: "other", `+tag)
@@ -256,8 +262,8 @@ func TestSizes(t *testing.T) {
 	}
 	f.want("PUT row?hash_key=h", large+large, 413, `"too_large","error":"the write exceeds`)
 	f.want("PUT row?hash_key=h", strings.Repeat(large, 9), 413, "8 MiB", "Expect: 100-continue")
-	testenv.Must(t, f.handler.buffers.Acquire(t.Context(), bufferBytes-100))
-	defer f.handler.buffers.Release(bufferBytes - 100)
+	f.handler.buffered.Add(bufferBytes - 100)
+	defer f.handler.buffered.Add(100 - bufferBytes)
 	f.want("GET row?hash_key=h&sort_key=0", "", 503, "unavailable")
 	f.want("PUT row?hash_key=h", large[:200], 503, "unavailable")
 	f.want("POST increment", `{"hash_key":"h"}`, 200, "1")

@@ -4,26 +4,29 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
+	"github.com/pegasuskv/pegasus/internal/basics/rowversion"
+	"github.com/pegasuskv/pegasus/internal/gateway/numbers"
 )
 
 // expiresHeader has a row's expiry in seconds since 1970. Expires would instruct caches.
 const expiresHeader = "Pegasus-Expires"
 
-// maxTTL is that of the SDK, in seconds.
-const maxTTL = 40 * 365 * 24 * 3600
+// maxTTL is in seconds.
+const maxTTL = integer(numbers.MaxTTL / time.Second)
 
 // ttl is in seconds.
 type ttl = optional[integer]
 
-func durationOf(seconds ttl) (time.Duration, error) {
+func durationOf(field string, seconds ttl) (time.Duration, error) {
 	if seconds.given && (seconds.value < 1 || seconds.value > maxTTL) {
-		return 0, fail(codeInvalid, "ttl %d: want 1 to %d seconds, or no ttl", seconds.value, maxTTL)
+		return 0, fail(codeInvalid, "%s %d: want 1 to %d seconds, or no %[1]s", field, seconds.value, maxTTL)
 	}
 	return time.Duration(seconds.value) * time.Second, nil
 }
@@ -55,7 +58,7 @@ func (c *call) rowQuery() (q rowQuery, err error) {
 	if err != nil {
 		return q, fail(codeInvalid, "ttl %.40q: want whole seconds", lifetime.value)
 	}
-	q.ttl, err = durationOf(ttl{integer(seconds), true})
+	q.ttl, err = durationOf("ttl", ttl{integer(seconds), true})
 	return q, err
 }
 
@@ -104,7 +107,7 @@ func (k condition) set() bool { return k.match != nil || k.noneMatch != nil }
 // check refuses a tag without its quotes, which would never match.
 func (k condition) check(q *rowQuery) error {
 	for _, tag := range slices.Concat(k.match, k.noneMatch) {
-		if strong := strings.TrimPrefix(tag, "W/"); tag != "*" && (len(strong) < 2 || strong[0] != '"' || strong[len(strong)-1] != '"') {
+		if tag != "*" && !isEntityTag(tag) {
 			return fail(codeInvalid, "%.100q is no entity tag: send * or the row's ETag, with its quotes", tag)
 		}
 	}
@@ -114,19 +117,53 @@ func (k condition) check(q *rowQuery) error {
 	return nil
 }
 
-func etagOf(row *client.Current) string {
-	return `"` + strconv.FormatUint(uint64(row.Version), 16) + `"`
+func isEntityTag(tag string) bool {
+	strong := strings.TrimPrefix(tag, "W/")
+	return len(strong) >= 2 && strong[0] == '"' && strong[len(strong)-1] == '"'
 }
 
-func lists(tags []string, row *client.Current, prefix string) bool {
-	return tags != nil && row.Value != nil && (slices.Contains(tags, "*") || slices.Contains(tags, etagOf(row)) || slices.Contains(tags, prefix+etagOf(row)))
+func etagOf(version int64) string {
+	return `"` + strconv.FormatUint(uint64(version), 16) + `"`
 }
 
-func (k condition) matches(row *client.Current) bool {
-	return k.match == nil || lists(k.match, row, "")
+// setETag describes a row that was read or written. version is 0 after a delete, or a write to a node of 0.4.0.
+func (c *call) setETag(hashKey []byte, version int64) {
+	if version != 0 && len(hashKey) > 0 {
+		c.header.Set("Etag", etagOf(version))
+	}
 }
 
-func (k condition) excludes(row *client.Current) bool { return lists(k.noneMatch, row, "W/") }
+// reportVersion prepares the call for a write of one row. After the write, done sets the row's ETag.
+func (c *call) reportVersion(hashKey []byte) (done func()) {
+	ctx, written := rowversion.With(c.ctx)
+	c.ctx = ctx
+	return func() { c.setETag(hashKey, written.Version) }
+}
+
+// proxiedTag matches a tag of this gateway, also after a proxy has compressed the response and so has made
+// the tag weak, or appended its coding. The tag still names exactly one version of the row, and a client
+// behind that proxy never sees another form.
+var proxiedTag = regexp.MustCompile(`^(?:W/)?"([0-9a-f]+)(?:--?(?:gzip|br|zstd|deflate))?"$`)
+
+// lists reports whether a row exists, and has one of the tags.
+func lists(tags []string, row *client.Current) bool {
+	return row.Value != nil && slices.ContainsFunc(tags, func(tag string) bool {
+		return tag == "*" || proxiedTag.ReplaceAllString(tag, `"$1"`) == etagOf(row.Version)
+	})
+}
+
+func (k condition) matches(row *client.Current) bool { return k.match == nil || lists(k.match, row) }
+
+func (k condition) excludes(row *client.Current) bool { return lists(k.noneMatch, row) }
+
+// current reads a row with its version and expiry. hashKey must not be empty.
+func (c *call) current(hashKey, sortKey []byte) (row client.Current, err error) {
+	err = c.table.Update(c.ctx, hashKey, sortKey, func(found *client.Current) (bool, error) {
+		row = *found
+		return false, nil
+	})
+	return row, err
+}
 
 func (c *call) conditionalQuery() (rowQuery, condition, error) {
 	q, err := c.rowQuery()
@@ -148,7 +185,7 @@ func getRow(c *call) error {
 	if len(q.hashKey) == 0 {
 		row.Value, err = c.table.Get(c.ctx, nil, q.sortKey)
 	} else {
-		err = c.table.Update(c.ctx, q.hashKey, q.sortKey, func(found *client.Current) (bool, error) { row = *found; return false, nil })
+		row, err = c.current(q.hashKey, q.sortKey)
 	}
 	if failed, ok := errors.AsType[*client.Error](err); ok {
 		failed.Op = "get"
@@ -161,9 +198,7 @@ func getRow(c *call) error {
 	case !k.matches(&row):
 		return errConditionFailed
 	}
-	if row.Version != 0 {
-		c.header.Set("Etag", etagOf(&row))
-	}
+	c.setETag(q.hashKey, row.Version)
 	if !row.Expires.IsZero() {
 		c.header.Set(expiresHeader, strconv.FormatInt(row.Expires.Unix(), 10))
 	}
@@ -183,10 +218,11 @@ func putRow(c *call) error {
 		return fail(codeInvalid, "a PUT replaces the whole value: send it without Content-Range")
 	case c.request.Header.Get(expiresHeader) != "":
 		return fail(codeInvalid, "%s is only for responses: give the lifetime in seconds with the parameter ttl", expiresHeader)
-	case !k.set():
-		return c.table.Set(c.ctx, q.hashKey, q.sortKey, c.body, client.WithTTL(q.ttl))
+	case k.set():
+		return c.replaceIf(&q, k, present(c.body))
 	}
-	return c.replaceIf(&q, k, append([]byte{}, c.body...))
+	defer c.reportVersion(q.hashKey)()
+	return c.table.Set(c.ctx, q.hashKey, q.sortKey, c.body, client.WithTTL(q.ttl))
 }
 
 func deleteRow(c *call) error {
@@ -204,11 +240,13 @@ func deleteRow(c *call) error {
 
 // replaceIf deletes the row if value is nil.
 func (c *call) replaceIf(q *rowQuery, k condition, value []byte) error {
+	defer c.reportVersion(q.hashKey)()
 	return c.table.Update(c.ctx, q.hashKey, q.sortKey, func(row *client.Current) (bool, error) {
 		if !k.matches(row) || k.excludes(row) {
 			return false, errConditionFailed
 		}
-		if row.Value, row.Expires = value, (time.Time{}); q.ttl != 0 {
+		row.Value, row.Expires = value, time.Time{}
+		if q.ttl != 0 {
 			row.Expires = row.Now.Add(q.ttl)
 		}
 		return true, nil
@@ -219,28 +257,4 @@ func (c *call) replaceIf(q *rowQuery, k condition, value []byte) error {
 type key struct {
 	HashKey blob `json:"hash_key"`
 	SortKey blob `json:"sort_key"`
-}
-
-type incrementRequest struct {
-	key
-	By  optional[integer] `json:"by"`
-	TTL ttl               `json:"ttl"`
-}
-
-func increment(c *call, q *incrementRequest) error {
-	lifetime, err := durationOf(q.TTL)
-	if err != nil {
-		return err
-	} else if q.HashKey == nil {
-		return errNoHashKey
-	}
-	sum, err := c.table.Incr(c.ctx, q.HashKey, q.SortKey, int64(q.By.or(1)), client.WithTTL(lifetime))
-	if failed, ok := errors.AsType[*client.Error](err); ok && failed.Attempt > 0 && !failed.Unknown && errors.Is(err, client.ErrInvalid) {
-		return fail(codeNotAnInteger, "the value is not an integer, or the sum does not fit into 64 bits")
-	} else if err != nil {
-		return err
-	}
-	return c.reply(struct {
-		Value int64 `json:"value"`
-	}{sum})
 }

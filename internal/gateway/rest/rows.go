@@ -2,8 +2,9 @@ package rest
 
 import (
 	"cmp"
+	"errors"
 	"slices"
-	"strconv"
+	"strings"
 
 	"github.com/pegasuskv/pegasus/core/client"
 )
@@ -15,6 +16,10 @@ const (
 	pageBytes = 8 << 20
 	// batchKeys of a batch get are read at a time, which bounds what it holds before it notices pageBytes.
 	batchKeys = 32
+	// stepBytes are read at a time, so that little is in memory before it is counted (H5).
+	stepBytes = 1 << 20
+	// rowBytes is what a row takes beside its keys and value.
+	rowBytes = 80
 )
 
 var errAnswerTooLarge = fail(codeTooLarge, "the rows have more than %d MiB: ask for fewer, or use /v1/range", pageBytes>>20)
@@ -45,6 +50,17 @@ type page struct {
 	Next blob  `json:"next,omitzero"`
 }
 
+// addRow adds a row to a page, and holds its memory.
+func (c *call) addRow(p *page, r row) error {
+	p.Rows = append(p.Rows, r)
+	return c.hold(rowBytes + len(r.HashKey) + len(r.SortKey) + len(r.Value))
+}
+
+// batch is the answer of a batch get. The value of a missing row is nil.
+type batch struct {
+	Values []blob `json:"values"`
+}
+
 func checkCount(field string, n int) error {
 	if n < 1 || n > maxRows {
 		return fail(codeInvalid, "%s: want 1 to %d, not %d", field, maxRows, n)
@@ -69,11 +85,18 @@ type sortKeysRequest struct {
 	SortKeys []blob `json:"sort_keys"`
 }
 
-func (q *sortKeysRequest) sortKeys() (list [][]byte, _ error) {
-	for _, k := range q.SortKeys {
-		list = append(list, k)
+func unwrap(blobs []blob) (list [][]byte) {
+	for _, b := range blobs {
+		list = append(list, b)
 	}
-	return list, cmp.Or(checkHashKey(q.HashKey), checkCount("sort_keys", len(list)))
+	return list
+}
+
+func (q *sortKeysRequest) sortKeys() ([][]byte, error) {
+	if err := cmp.Or(checkHashKey(q.HashKey), checkCount("sort_keys", len(q.SortKeys))); err != nil {
+		return nil, err
+	}
+	return unwrap(q.SortKeys), nil
 }
 
 func getRows(c *call, q *sortKeysRequest) error {
@@ -81,7 +104,10 @@ func getRows(c *call, q *sortKeysRequest) error {
 	if err != nil {
 		return err
 	}
-	found, complete, err := c.table.MultiGet(c.ctx, q.HashKey, sortKeys, client.ReadOptions{MaxBytes: pageBytes})
+	found, complete, err := c.table.MultiGet(c.ctx, q.HashKey, sortKeys, client.ReadOptions{MaxBytes: stepBytes})
+	if err == nil && !complete {
+		found, complete, err = c.getLargeRows(q.HashKey, sortKeys)
+	}
 	if err != nil {
 		return err
 	} else if !complete { // (H4)
@@ -89,15 +115,34 @@ func getRows(c *call, q *sortKeysRequest) error {
 	}
 	answer := page{Rows: []row{}}
 	for _, kv := range found {
-		answer.Rows = append(answer.Rows, rowOf(kv))
+		if err := c.addRow(&answer, rowOf(kv)); err != nil {
+			return err
+		}
 	}
-	return c.reply(answer)
+	return c.replyRows(answer)
 }
 
-func deleteRows(c *call, q *sortKeysRequest) error {
+// getLargeRows holds pageBytes while it reads, because the rows come in one piece.
+func (c *call) getLargeRows(hashKey []byte, sortKeys [][]byte) (_ []client.KeyValue, complete bool, _ error) {
+	if err := c.hold(pageBytes); err != nil {
+		return nil, false, err
+	}
+	defer c.release(pageBytes)
+	return c.table.MultiGet(c.ctx, hashKey, sortKeys, client.ReadOptions{MaxBytes: pageBytes})
+}
+
+type deleteRequest struct {
+	sortKeysRequest
+	Conditions optional[[]rowCondition] `json:"conditions"`
+}
+
+func deleteRows(c *call, q *deleteRequest) error {
 	sortKeys, err := q.sortKeys()
 	if err != nil {
 		return err
+	}
+	if len(q.Conditions.value) > 0 {
+		return c.writeIf(q.HashKey, q.Conditions.value, nil, 0, sortKeys)
 	}
 	return c.table.MultiDelete(c.ctx, q.HashKey, sortKeys)
 }
@@ -108,12 +153,14 @@ type putRequest struct {
 		SortKey blob `json:"sort_key"`
 		Value   blob `json:"value"`
 	} `json:"rows"`
-	TTL ttl `json:"ttl"`
+	TTL        ttl                      `json:"ttl"`
+	Delete     optional[[]blob]         `json:"delete"`
+	Conditions optional[[]rowCondition] `json:"conditions"`
 }
 
 func putRows(c *call, q *putRequest) error {
-	lifetime, err := durationOf(q.TTL)
-	if err = cmp.Or(err, checkHashKey(q.HashKey), checkCount("rows", len(q.Rows))); err != nil {
+	lifetime, err := durationOf("ttl", q.TTL)
+	if err = cmp.Or(err, checkHashKey(q.HashKey), checkCount("rows", len(q.Rows)), checkCount("rows and delete", len(q.Rows)+len(q.Delete.value))); err != nil {
 		return err
 	}
 	var rows []client.KeyValue
@@ -122,6 +169,9 @@ func putRows(c *call, q *putRequest) error {
 			return fail(codeInvalid, "rows[%d] needs a sort_key and a value", i)
 		}
 		rows = append(rows, client.KeyValue{SortKey: r.SortKey, Value: r.Value})
+	}
+	if len(q.Conditions.value)+len(q.Delete.value) > 0 {
+		return c.writeIf(q.HashKey, q.Conditions.value, rows, lifetime, unwrap(q.Delete.value))
 	}
 	return c.table.MultiSet(c.ctx, q.HashKey, rows, client.WithTTL(lifetime))
 }
@@ -153,21 +203,28 @@ func readRange(c *call, q *rangeRequest) error {
 		return err
 	}
 	answer, bytes := page{Rows: []row{}}, 0
-	r, some := q.remaining()
-	if !some {
-		return c.reply(answer)
-	}
-	for kv, err := range c.table.ReadRange(c.ctx, q.HashKey, r, client.ReadOptions{MaxRows: limit + 1, Reverse: q.Reverse.value}) {
-		if err != nil {
-			return err
+	for r, some := q.remaining(); some; r, some = q.remaining() {
+		step := client.ReadOptions{MaxRows: limit + 1 - len(answer.Rows), MaxBytes: stepBytes, Reverse: q.Reverse.value}
+		before := bytes
+		for kv, err := range c.table.ReadRange(c.ctx, q.HashKey, r, step) {
+			if err != nil {
+				return err
+			}
+			if len(answer.Rows) == limit || bytes >= pageBytes {
+				answer.Next = q.After
+				return c.replyRows(answer)
+			}
+			if err := c.addRow(&answer, rowOf(kv)); err != nil {
+				return err
+			}
+			q.After = present(kv.SortKey)
+			bytes += len(kv.SortKey) + len(kv.Value)
 		}
-		if len(answer.Rows) == limit || bytes >= pageBytes {
-			answer.Next = answer.Rows[len(answer.Rows)-1].SortKey
+		if bytes-before < stepBytes { // no limit has ended the step
 			break
 		}
-		answer.Rows, bytes = append(answer.Rows, rowOf(kv)), bytes+len(kv.SortKey)+len(kv.Value)
 	}
-	return c.reply(answer)
+	return c.replyRows(answer)
 }
 
 type batchRequest struct {
@@ -185,9 +242,7 @@ func batchGet(c *call, q *batchRequest) error {
 		}
 		keys = append(keys, client.Key{HashKey: k.HashKey, SortKey: k.SortKey})
 	}
-	var answer struct {
-		Values []blob `json:"values"`
-	}
+	var answer batch
 	bytes := 0
 	for some := range slices.Chunk(keys, batchKeys) {
 		values, err := c.table.BatchGet(c.ctx, some)
@@ -195,12 +250,17 @@ func batchGet(c *call, q *batchRequest) error {
 			return err
 		}
 		for _, v := range values {
-			if answer.Values, bytes = append(answer.Values, v), bytes+len(v); bytes > pageBytes && len(keys) > 1 {
+			bytes += len(v)
+			if bytes > pageBytes && len(keys) > 1 {
 				return errAnswerTooLarge
 			}
+			if err := c.hold(rowBytes + len(v)); err != nil {
+				return err
+			}
+			answer.Values = append(answer.Values, v)
 		}
 	}
-	return c.reply(answer)
+	return c.replyRows(answer)
 }
 
 type scanRequest struct {
@@ -213,24 +273,32 @@ func scan(c *call, q *scanRequest) error {
 	if err != nil {
 		return err
 	}
-	var cursor uint64
-	if q.After.given {
-		if cursor, err = strconv.ParseUint(q.After.value, 10, 64); err != nil || cursor == 0 {
-			return fail(codeInvalid, "after %.40q is not the next of a scan: omit it for the first page", q.After.value)
-		}
+	after := q.After.value
+	errCursor := fail(codeInvalid, "after %.40q is not the next of a scan: omit it for the first page", after)
+	switch {
+	case q.After.given && after == "":
+		return errCursor
+	case q.After.given && strings.Trim(after, "0123456789") == "": // its position was in the memory of a node
+		return fail(codeInvalid, "after %.40q is a number, as gateways of 0.4.0 and older gave: omit it, and scan again from the first page", after)
 	}
-	found, cursor, err := c.table.ScanPage(c.ctx, cursor, client.ScanOptions{BatchRows: limit, WithTTL: true})
-	if err != nil {
+	found, next, err := c.table.ScanFrom(c.ctx, after, client.ScanOptions{BatchRows: limit, WithTTL: true})
+	if failed, ok := errors.AsType[*client.Error](err); ok && failed.Attempt == 0 && q.After.given && errors.Is(err, client.ErrInvalid) {
+		return errCursor
+	} else if err != nil {
 		return err
 	}
-	answer := page{Rows: make([]row, len(found))}
-	for i, r := range found {
-		if answer.Rows[i] = (row{HashKey: present(r.HashKey), SortKey: present(r.SortKey), Value: present(r.Value)}); !r.Expires.IsZero() {
-			answer.Rows[i].Expires = r.Expires.Unix()
+	answer := page{Rows: []row{}}
+	for _, r := range found {
+		one := row{HashKey: present(r.HashKey), SortKey: present(r.SortKey), Value: present(r.Value)}
+		if !r.Expires.IsZero() {
+			one.Expires = r.Expires.Unix()
+		}
+		if err := c.addRow(&answer, one); err != nil {
+			return err
 		}
 	}
-	if cursor != 0 {
-		answer.Next = strconv.AppendUint(nil, cursor, 10)
+	if next != "" {
+		answer.Next = blob(next)
 	}
-	return c.reply(answer)
+	return c.replyRows(answer)
 }
