@@ -285,6 +285,8 @@ func writeCases() []optionCase {
 		} {
 			if check.Type == client.CheckAlways {
 				c = c.except("CheckAlways holds for every row", "SortKey")
+			} else if check.Operand == nil {
+				c = c.except("the type says that no value is compared", "Operand")
 			}
 			all = append(all, c)
 		}

@@ -204,8 +204,8 @@ const (
 type Check struct {
 	SortKey []byte
 	Type    CheckType // the default is CheckAlways
-	// Operand must be empty for [CheckAlways], [CheckPresent] and [CheckNotEmpty], which would hold
-	// for any other value too. The write otherwise fails with [ErrInvalid].
+	// Operand needs a Type: with [CheckAlways], the write fails with [ErrInvalid]. The types that test only
+	// whether a row is absent or empty do not read it.
 	Operand []byte
 	// ReturnValue requests the tested value, which is returned in [Checked].
 	ReturnValue bool
@@ -213,7 +213,7 @@ type Check struct {
 
 // checkOperand refuses a condition that seems to compare a value, and does not.
 func (t *Table) checkOperand(op string, c Check) error {
-	if len(c.Operand) > 0 && (c.Type == CheckAlways || c.Type == CheckPresent || c.Type == CheckNotEmpty) {
+	if len(c.Operand) > 0 && c.Type == CheckAlways {
 		return invalid(op, t.name, "the Check of sort key %.64q has an Operand, but no Type that compares it: "+
 			"set a Type such as CheckBytesEqual, or omit Operand", c.SortKey)
 	}
