@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"os"
 	"regexp"
 	"runtime"
 	"slices"
@@ -91,8 +92,8 @@ func (w *Writer) resume(ctx context.Context, index int32, state any) (*Partition
 		return nil, context.Cause(ctx)
 	}
 	p := w.Partition(index)
-	p.upload = func(f File, path string) error {
-		if err := w.put(ctx, f, path); err != nil {
+	p.upload = func(f File, from *os.File) error {
+		if err := w.put(ctx, f, from); err != nil {
 			return err
 		}
 		return p.saveCheckpoint(ctx, state)
@@ -118,7 +119,7 @@ func (w *Writer) resume(ctx context.Context, index int32, state any) (*Partition
 // abandon drops the table that is being written.
 func (p *PartitionWriter) abandon() {
 	if p.table != nil {
-		_ = p.table.rows.Close() // the scratch folder is removed
+		_ = p.table.rows.Close() // the file is dropped
 		_ = p.table.file.Close()
 	}
 }
@@ -159,7 +160,7 @@ func (w *Writer) checkStored(ctx context.Context) error {
 	}
 	for _, p := range w.partitions {
 		if name := firstMissing(p.files, tables); name != "" {
-			return fmt.Errorf("%s/%s was removed or replaced during the build: run only one build in a folder, and start it again", w.store, name)
+			return fmt.Errorf("%s/%s was removed or replaced during the build: %s", w.store, name, oneBuild)
 		}
 	}
 	return nil
@@ -222,7 +223,9 @@ func (e earlier) takeOver(ctx context.Context, store blob.Store, input string, t
 	kept := map[int32]*checkpoint{}
 	for _, name := range slices.Backward(e.checkpoints) {
 		data, err := blob.ReadAll(ctx, store, name, MaxManifestBytes)
-		if err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil, fmt.Errorf("%w: %s", err, oneBuild)
+		} else if err != nil {
 			return nil, err
 		}
 		c, ok := parseCheckpoint(data)

@@ -12,12 +12,11 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -36,6 +35,8 @@ const (
 	uploading = 4
 	// removeTimeout bounds the removal of one file after a failed build.
 	removeTimeout = time.Minute
+
+	oneBuild = "another build uses the folder: run only one, and start it again"
 )
 
 // MaxRowBytes is the largest row, key and value: the most that a cluster can be configured to take in one write.
@@ -70,16 +71,16 @@ func write(ctx context.Context, store blob.Store, opts Options, input string, fi
 	if err := (&Manifest{LoadID: opts.LoadID, ClusterUUID: opts.ClusterUUID, Table: opts.Table}).checkNames(); err != nil {
 		return nil, err
 	}
+	probe, err := scratchFile(opts.Scratch)
+	if err != nil {
+		return nil, err
+	}
+	_ = probe.Close() // nothing was written
 	kept, err := makeRoom(ctx, store, opts.Replace, input)
 	if err != nil {
 		return nil, err
 	}
-	scratch, err := os.MkdirTemp(opts.Scratch, "pegasus-set-")
-	if err != nil {
-		return nil, fmt.Errorf("write dataset: %w", err)
-	}
-	defer os.RemoveAll(scratch)
-	w := &Writer{store: store, opts: opts, input: input, scratch: scratch, saved: kept, uploaded: map[string]bool{}}
+	w := &Writer{store: store, opts: opts, input: input, scratch: opts.Scratch, saved: kept, uploaded: map[string]bool{}}
 	w.partitions = make([]partition, opts.Table.PartitionCount)
 	w.budget = newBudget(MaxManifestBytes, opts.Table.PartitionCount)
 	defer func() {
@@ -91,6 +92,18 @@ func write(ctx context.Context, store blob.Store, opts Options, input string, fi
 		return nil, err
 	}
 	return w.commit(ctx)
+}
+
+// scratchFile creates a file without a name, so that its space is freed even if the process is killed.
+func scratchFile(folder string) (*os.File, error) {
+	f, err := os.CreateTemp(folder, "pegasus-set-")
+	if err != nil {
+		return nil, fmt.Errorf("write dataset: %w: choose another scratch directory (--scratch)", err)
+	}
+	if err := os.Remove(f.Name()); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
 }
 
 // newUUID is a random UUID, version 4.
@@ -108,7 +121,7 @@ type Writer struct {
 	input   string // identifies the rows of a build that can be resumed; else ""
 	scratch string
 	budget  *budget
-	upload  func(f File, path string) error // in the background; waits while too many are on their way
+	upload  func(f File, from *os.File) error // in the background; waits while too many are on their way
 
 	mu         sync.Mutex // guards what follows
 	partitions []partition
@@ -124,8 +137,8 @@ type partition struct {
 func (w *Writer) run(ctx context.Context, fill func(context.Context, *Writer) error) error {
 	g, uploads := errgroup.WithContext(ctx)
 	g.SetLimit(uploading)
-	w.upload = func(f File, path string) error {
-		g.Go(func() error { return w.put(uploads, f, path) })
+	w.upload = func(f File, from *os.File) error {
+		g.Go(func() error { return w.put(uploads, f, from) })
 		return context.Cause(uploads)
 	}
 	err := fill(uploads, w)
@@ -135,9 +148,12 @@ func (w *Writer) run(ctx context.Context, fill func(context.Context, *Writer) er
 	return err
 }
 
-func (w *Writer) put(ctx context.Context, f File, path string) error {
-	defer os.Remove(path)
-	if _, err := w.store.Create(ctx, f.Name, blob.File(path)); err != nil {
+func (w *Writer) put(ctx context.Context, f File, from *os.File) error {
+	defer from.Close()
+	content := func() (io.ReadCloser, error) { return io.NopCloser(io.NewSectionReader(from, 0, f.Bytes)), nil }
+	if _, err := w.store.Create(ctx, f.Name, content); errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("%w: %s", err, oneBuild)
+	} else if err != nil {
 		return err
 	}
 	w.mu.Lock()
@@ -201,7 +217,7 @@ func (w *Writer) Partition(index int32) *PartitionWriter {
 type PartitionWriter struct {
 	w      *Writer
 	index  int32
-	upload func(f File, path string) error // of each complete table
+	upload func(f File, from *os.File) error // of each complete table
 	hasher *digest.Hasher
 	last   []byte
 	table  *table // nil between tables
@@ -260,7 +276,7 @@ func (p *PartitionWriter) Add(key []byte, expireTS uint32, data []byte) error {
 func (p *PartitionWriter) begin(first []byte) error {
 	p.tables++
 	name := fmt.Sprintf("%s/%05d/%06d.sst", dataFolder, p.index, p.tables)
-	f, err := os.Create(filepath.Join(p.w.scratch, strings.ReplaceAll(name, "/", "-")))
+	f, err := scratchFile(p.w.scratch)
 	if err != nil {
 		return err
 	}
@@ -279,19 +295,19 @@ func (p *PartitionWriter) end() error {
 	if err == nil {
 		err = t.buf.Flush()
 	}
-	if err = errors.Join(err, t.file.Close()); err != nil {
-		return err
-	}
 	t.info.LastKey = bytes.Clone(p.last)
 	t.info.SHA256 = hex.EncodeToString(t.sum.Sum(nil))
-	if err := p.w.budget.charge(t.info); err != nil {
-		return err
+	if err == nil {
+		err = p.w.budget.charge(t.info)
+	}
+	if err != nil {
+		return errors.Join(err, t.file.Close())
 	}
 	p.w.mu.Lock()
 	files := &p.w.partitions[p.index].files
 	*files = append(*files, t.info)
 	p.w.mu.Unlock()
-	return p.upload(t.info, t.file.Name())
+	return p.upload(t.info, t.file)
 }
 
 // Close completes the partition. After an error of Add it only releases what the partition held.

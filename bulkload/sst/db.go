@@ -170,6 +170,10 @@ func (r *Rows) Next() (key, value []byte, err error) {
 	}
 }
 
+// Sequence is the sequence number of the row that Next has returned, or of the deletion that Deleted is told of.
+// A later write has a higher one, but a compaction may set it to 0.
+func (r *Rows) Sequence() uint64 { return r.heads[0].iter.Sequence }
+
 // begin brings every run to its first entry.
 func (r *Rows) begin() error {
 	r.begun = true

@@ -30,7 +30,8 @@ type tally struct {
 	Rows     int64           `json:"rows"`              // that were accepted
 	Foreign  map[int32]int64 `json:"foreign,omitempty"` // rows that were left out, by the partition that owns them
 	Own      bool            `json:"own"`               // it has a row or a deletion of a key that it owns
-	Untagged bool            `json:"untagged"`          // a value has no timetag
+	Newest   newest          `json:"newest"`
+	Untagged bool            `json:"untagged"` // a value has no timetag
 	Done     bool            `json:"done"`
 }
 
@@ -205,8 +206,8 @@ func (p *partition) noteDeletion(key []byte) {
 	if p.table.BulkLoad && p.deleted == nil {
 		p.deleted = slices.Clone(key)
 	}
-	if keys.PartitionOf(keys.RouteHash(key), p.table.Partitions) == p.index {
-		p.tally.Own = true
+	if len(key) >= 2 {
+		p.noteWrite(keys.RouteHash(key))
 	}
 }
 

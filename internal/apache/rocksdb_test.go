@@ -3,6 +3,7 @@ package apache
 import (
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -99,12 +100,37 @@ func TestDataOfRocksDB6(t *testing.T) {
 	}
 }
 
+// The halves of a split have each other's keys, so only the order of their writes shows which folder is whose.
+//
+//suite:norace
+func TestFoldersInTheWrongPlace(t *testing.T) {
+	testenv.Slow(t)
+	folder := filepath.Join(made(t, "backup", "1", "6000", "10"), "users_2")
+	refused := func(what string) {
+		if _, _, err := readAll(t, folder, ""); err == nil || !strings.Contains(err.Error(), "original numbers") {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	for a := range 8 {
+		for b := range a {
+			swap(t, folder, fmt.Sprint(a), fmt.Sprint(b))
+			refused(fmt.Sprintf("%d swapped with %d", a, b))
+			swap(t, folder, fmt.Sprint(a), fmt.Sprint(b))
+		}
+	}
+	child := filepath.Join(folder, "5")
+	must(t, errors.Join(os.RemoveAll(child), os.CopyFS(child, os.DirFS(filepath.Join(folder, "1")))))
+	refused("the parent's folder copied over its child's")
+}
+
 // A dataset cannot delete the rows that its table already has.
 func TestDeletionInALoadIsRefused(t *testing.T) {
 	table := find(t, loadFolder(t))
 	p := &partition{table: table, tally: new(tally), scratch: t.TempDir(), read: func(int64) {}}
 	must(t, p.open(t.Context(), nil))
 	defer p.rows.Close()
+	_, _, err := p.next()
+	must(t, err)
 	p.rows.Deleted(keys.Encode([]byte("gone"), nil))
 	if _, _, err := p.next(); err == nil || !strings.Contains(err.Error(), "gone") {
 		t.Errorf("got %v, want a refusal that names the key", err)

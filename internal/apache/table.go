@@ -20,7 +20,7 @@ import (
 )
 
 // ErrBackup: what the folder holds is not a whole backup, or bulk-load folder, of one table.
-var ErrBackup = errors.New("not a complete backup or bulk-load folder of Apache Pegasus")
+var ErrBackup = errors.New("cannot import from Apache Pegasus")
 
 const (
 	maxTextBytes  = 64 << 20 // of a file that describes others
@@ -238,13 +238,20 @@ func (t *Table) readListing(ctx context.Context, folder, name string) (part, err
 // CheckFiles finds a missing or truncated file without reading any.
 func (t *Table) CheckFiles(ctx context.Context) error {
 	sizes := map[string]int64{}
+	tables := map[string]string{} // one of each folder
 	for info, err := range t.files.List(ctx, t.folder) {
 		if err != nil {
 			return err
 		}
 		sizes[info.Name] = info.Bytes
+		if path.Ext(info.Name) == ".sst" {
+			tables[path.Dir(info.Name)] = info.Name
+		}
 	}
 	for _, p := range t.parts {
+		if table := tables[path.Join(t.folder, p.folder)]; table != "" && len(p.files) == 0 {
+			return t.incomplete("%s is in no list of files", t.url(p.folder, path.Base(table)))
+		}
 		for _, f := range p.files {
 			size, found := sizes[path.Join(t.folder, p.folder, f.Name)]
 			if !found {

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -32,6 +33,16 @@ var outOfScope = map[string]string{
 	"streams":               "xack xadd xautoclaim xclaim xdel xgroup xinfo xlen xpending xrange xread xreadgroup xrevrange xsetid xtrim",
 	"HyperLogLogs":          "pfadd pfcount pfmerge",
 	"publish and subscribe": "psubscribe publish pubsub punsubscribe spublish ssubscribe subscribe sunsubscribe unsubscribe",
+}
+
+// Unsupported returns the commands of Redis on data that the gateway refuses whatever its flags, in order.
+func Unsupported() []string {
+	names := slices.Collect(maps.Keys(refusals))
+	for _, ofType := range outOfScope {
+		names = append(names, strings.Fields(ofType)...)
+	}
+	slices.Sort(names)
+	return names
 }
 
 var errNoHashes = errors.New("no --hashes")

@@ -89,7 +89,7 @@ func (r release) testReplica(t *testing.T) {
 	r.fill(t, master, 10)
 	replica := r.start(t, "--replicaof", "127.0.0.1", master.port)
 	replica.await("master_link_status:up", "info", "replication")
-	dryRun(t, replica.url).want(t, 0, `"rows": 20`, `"written_during_scan": "no"`)
+	dryRun(t, replica.url).want(t, 0, r.rowsField(10), `"written_during_scan": "no"`)
 	replica.wantWritten("yes", "1 SET", func() {
 		master.do("set", "a", 1)
 		replica.await("1", "exists", "a")

@@ -11,12 +11,17 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
-func TestImportFromNewestRedis(t *testing.T) {
+// newestRedis returns the path of its server.
+func newestRedis(t *testing.T) string {
 	root, err := harness.SourceDir(t.Context())
 	testenv.Must(t, err)
 	program, err := exec.LookPath(filepath.Join(root, ".cache", "newest-redis", "bin", "redis-server"))
 	if err != nil {
 		t.Fatalf("the newest Redis is missing: run make release-tools: %v", err)
 	}
-	testImport(t, release{program: program, fieldExpiry: true})
+	return program
+}
+
+func TestImportFromNewestRedis(t *testing.T) {
+	testImport(t, release{program: newestRedis(t), fieldExpiry: true})
 }

@@ -131,6 +131,16 @@ func (r release) fill(t *testing.T, c goredis.Cmdable, count int) {
 	testenv.Must(t, err)
 }
 
+// rows is how many rows fill gives. A hash whose fields expire has one more.
+func (r release) rows(count int64) int64 {
+	if r.fieldExpiry {
+		return 2*count + count/10
+	}
+	return 2 * count
+}
+
+func (r release) rowsField(count int64) string { return fmt.Sprintf(`"rows": %d`, r.rows(count)) }
+
 func (o origin) fillHash(key string, fields, valueBytes int) {
 	args := []any{"hset", key}
 	for i := range fields {
@@ -207,8 +217,8 @@ func move(t *testing.T, site *harness.Cluster, table string, args ...string) (*g
 type cell struct{ key, kind, field string }
 
 type content struct {
-	value         string
-	expiresMillis int64 // negative for never
+	value                string
+	keyMillis, ownMillis int64 // the expiries of the key and of the field; negative for none
 }
 
 // dump reads all strings and fields, with the times at which they expire.
@@ -227,7 +237,7 @@ func dump(t *testing.T, c *goredis.Client, fieldExpiry bool) map[cell]content {
 		case "string":
 			value, err := c.Get(ctx, key).Result()
 			testenv.Must(t, err)
-			all[cell{key, "string", ""}] = content{value, expires}
+			all[cell{key, "string", ""}] = content{value, expires, -1}
 		case "hash":
 			values, err := c.HGetAll(ctx, key).Result()
 			testenv.Must(t, err)
@@ -238,10 +248,7 @@ func dump(t *testing.T, c *goredis.Client, fieldExpiry bool) map[cell]content {
 				testenv.Must(t, err)
 			}
 			for i, field := range fields {
-				if times[i] < 0 || expires >= 0 && expires < times[i] {
-					times[i] = expires
-				}
-				all[cell{key, "hash", field}] = content{values[field], times[i]}
+				all[cell{key, "hash", field}] = content{values[field], expires, times[i]}
 			}
 		}
 	}
@@ -259,8 +266,9 @@ func wantSame(t *testing.T, gateway *goredis.Client, want map[cell]content) {
 	}
 	for at, w := range want {
 		g, found := got[at]
-		if later := g.expiresMillis - w.expiresMillis; !found || g.value != w.value || later < 0 || later > laterMillis {
-			t.Fatalf("%.50q: found %t with %.50q until %d, want %.50q until %d", at, found, g.value, g.expiresMillis, w.value, w.expiresMillis)
+		near := func(got, want int64) bool { return got >= want && got-want <= laterMillis }
+		if !found || g.value != w.value || !near(g.keyMillis, w.keyMillis) || !near(g.ownMillis, w.ownMillis) {
+			t.Fatalf("%.50q: found %t with %.50v, want %.50v", at, found, g, w)
 		}
 	}
 }
@@ -271,9 +279,10 @@ func (r release) testEveryKey(t *testing.T, site *harness.Cluster) {
 	o.fillHash("paged", 3000, 10)
 	o.do("pexpire", "paged", 7_200_500)
 	limited := map[string]int64{"large_value": 1, "hyperloglog": 1}
+	expiryRows := 0
 	if r.fieldExpiry {
 		o.do("hpexpire", "paged", 3_600_500, "fields", 1, "f000000007")
-		limited["field_expiry"] = 151
+		expiryRows = 151
 	}
 	const largestRow = 8<<20 - 2
 	o.do("set", "large", strings.Repeat("v", largestRow-len("large")))
@@ -307,8 +316,8 @@ func (r release) testEveryKey(t *testing.T, site *harness.Cluster) {
 	if err != nil || len(lines) != 1+11 || !slices.ContainsFunc(lines, func(line []string) bool { return line[3] == `"queue\n1"` }) {
 		t.Errorf("the bad rows are %q, %v", lines, err)
 	}
-	dryRun(t, o.url, "--max-bad-rows", "11", "-o", "table").want(t, 0, "gateway flags: --hashes", `1 bad row ("tags")`)
-	other := dryRun(t, o.url+"/3").want(t, 0, "gateway has only database 0")
+	dryRun(t, o.url, "--max-bad-rows", "11", "-o", "table").want(t, 0, "gateway flags for the data: --hashes", "the gateway refuses: PFADD, RPUSH, SADD, XADD", `1 bad row ("tags")`)
+	other := dryRun(t, o.url+"/3").want(t, 0, "--database 3=TABLE")
 	if want := []fromredis.Type{{Name: "string", Keys: 1, Bytes: 10, Served: true}}; !slices.Equal(other.Redis.Types, want) ||
 		len(other.Redis.GatewayFlags) > 0 {
 		t.Errorf("database 3 has %+v", other.Redis)
@@ -322,7 +331,7 @@ func (r release) testEveryKey(t *testing.T, site *harness.Cluster) {
 	gateway, built := move(t, site, "all", "--from-redis", o.url, "--max-bad-rows", "11")
 	wantFindings(t, built.Redis.LeftOut, leftOut)
 	wantSame(t, gateway, want)
-	if built.Redis.Rows != int64(len(want)) || built.Redis.Written != "no" {
+	if built.Redis.Rows != int64(len(want)+expiryRows) || built.Redis.Written != "no" {
 		t.Errorf("got %+v, want %d rows and no writes", built.Redis, len(want))
 	}
 }
@@ -330,19 +339,18 @@ func (r release) testEveryKey(t *testing.T, site *harness.Cluster) {
 // The report must name exactly those hashes that the gateway refuses, also close to its limits.
 func (r release) testLimitsOfHashes(t *testing.T, site *harness.Cluster) {
 	o := r.start(t)
-	o.fillHash("below EXPIRE", 1000, 1020)
-	o.fillHash("above EXPIRE", 1000, 1040)
-	o.fillHash("below DEL", 26_800, 0)
-	o.fillHash("above DEL", 27_000, 0)
+	o.fillHash("below EXPIRE", 1000, 16_700)
+	o.fillHash("above EXPIRE", 1000, 16_800)
+	o.fillHash("below DEL", 65_536, 0)
 	o.fillHash("many", 65_537, 0)
 	o.do("expire", "many", 3600)
 	gateway, built := move(t, site, "limits", "--from-redis", o.url)
-	wantFindings(t, built.Redis.Limited, map[string]int64{"hash_expire": 3, "hash_delete": 2, "hash_read": 1, "hash_set": 1})
+	wantFindings(t, built.Redis.Limited, map[string]int64{"hash_expire": 2, "hash_delete": 1, "hash_read": 2})
 	for _, command := range []struct {
 		code, name string
 		args       []any
-	}{{"hash_read", "hgetall", nil}, {"hash_expire", "expire", []any{7200}}, {"hash_set", "hset", []any{"new", 1}}, {"hash_delete", "del", nil}} {
-		for _, key := range []string{"below EXPIRE", "above EXPIRE", "below DEL", "above DEL", "many"} {
+	}{{"hash_read", "hgetall", nil}, {"hash_expire", "expire", []any{7200}}, {"hash_delete", "del", nil}} {
+		for _, key := range []string{"below EXPIRE", "above EXPIRE", "below DEL", "many"} {
 			named := slices.ContainsFunc(built.Redis.Limited, func(f fromredis.Finding) bool {
 				return f.Code == command.code && slices.Contains(f.Examples, fmt.Sprintf("%q", key))
 			})
@@ -388,7 +396,7 @@ func (r release) testCluster(t *testing.T, site *harness.Cluster) {
 	gateway, built := move(t, site, "cluster", "--from-redis", b.url)
 	wantSame(t, gateway, want)
 	built.want(t, 0, a.url, b.url, c.url, "cluster mode off")
-	if all := dryRun(t, a.url, "--from-redis", c.url, "--from-redis", a.url).want(t, 0); all.Redis.Rows != 450+450*3 {
+	if all := dryRun(t, a.url, "--from-redis", c.url, "--from-redis", a.url).want(t, 0); all.Redis.Rows != r.rows(900) {
 		t.Errorf("several addresses gave %d rows", all.Redis.Rows)
 	}
 	dryRun(t, a.url, "--from-redis", r.start(t).url).want(t, 1, "not one database of one Redis Cluster")
@@ -433,7 +441,7 @@ func (r release) testSecured(t *testing.T) {
 	certificates := []string{"--redis-ca", ca, "--redis-cert", cert, "--redis-key", key}
 	all := slices.Concat(password, certificates)
 
-	dryRun(t, url, all...).want(t, 0, `"rows": 40`, `"written_during_scan": "no"`)
+	dryRun(t, url, all...).want(t, 0, r.rowsField(20), `"written_during_scan": "no"`)
 	dryRun(t, url, password...).want(t, 1, "--redis-ca")
 	dryRun(t, url, append(password, "--redis-ca", ca)...).want(t, 1, "--redis-cert")
 	dryRun(t, url, certificates...).want(t, 2, "has a user but no password")
@@ -453,7 +461,7 @@ func (r release) testSecured(t *testing.T) {
 	o.do("acl", "setuser", "mover", "-command")
 	dryRun(t, url, all...).want(t, 0, `"written_during_scan": "unknown"`)
 	o.do("acl", "setuser", "mover", "-info", "-memory")
-	dryRun(t, url, all...).want(t, 0, `"rows": 40`, `"written_during_scan": "unknown"`, "refuses INFO")
+	dryRun(t, url, all...).want(t, 0, r.rowsField(20), `"written_during_scan": "unknown"`, "refuses INFO")
 	needed := []string{"time", "pttl", "get", "hscan", "strlen", "type", "scan"}
 	if r.fieldExpiry {
 		needed = append(needed, "hpttl")

@@ -92,7 +92,8 @@ func TestToApacheAndBackOnACluster(t *testing.T) {
 	restore := "restore start --table back --from-pegasus file://" + dir + "/onebox --via file://" + dir + "/via --wait"
 	pegasus(restore, app.ExitUsage, "--data-version")
 	restore += " --data-version 1"
-	pegasus(restore+" --dry-run", app.ExitOK, "default_ttl")
+	pegasus(restore+" --dry-run", app.ExitOK, "no rows were read")
+	pegasus(restore+" --dry-run --scratch "+dir+"/missing", app.ExitPrecondition, "--scratch")
 	pegasus(restore+" --env default_tll=60", app.ExitPrecondition, "default_tll")
 	pegasus(restore+" --env default_ttl=1h", app.ExitOK, "")
 	pegasus("table env get back", app.ExitOK, "3600")

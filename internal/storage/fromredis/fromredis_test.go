@@ -69,7 +69,7 @@ func TestRecentKeysAreBounded(t *testing.T) {
 func TestExpiryIsRoundedUp(t *testing.T) {
 	second := time.Unix(keys.EpochUnixSeconds+100, 0)
 	for at, want := range map[time.Time]uint32{{}: 0, second: 100, second.Add(time.Microsecond): 101} {
-		if got := expireTS(at); got != want {
+		if got := expireTS(roundUp(at)); got != want {
 			t.Errorf("%s: got %d, want %d", at, got, want)
 		}
 	}

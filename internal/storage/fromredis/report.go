@@ -7,10 +7,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
+	"github.com/pegasuskv/pegasus/internal/gateway"
+	"github.com/pegasuskv/pegasus/internal/gateway/expiryrow"
 )
 
 // Report describes a scan. Its JSON fields are an interface for scripts.
@@ -54,45 +57,43 @@ const maxExamples = 3
 type problem struct{ code, text string }
 
 var (
-	badKeyLength   = &problem{"key_length", fmt.Sprintf("a key must have 1 to %d bytes", keys.MaxHashKeyBytes)}
-	badEmptyField  = &problem{"empty_field", "a field must have a name"}
-	badRowSize     = &problem{"row_size", "key, field and value together exceed " + units.Bytes(maxRowBytes+2)}
-	badExpiry      = &problem{"expiry", "the expiry is over 40 years away: shorten or remove it"}
-	badChangedType = &problem{"changed_type", "the key changed its type while it was read: stop the writers"}
+	badKeyLength     = &problem{"key_length", fmt.Sprintf("a key must have 1 to %d bytes", keys.MaxHashKeyBytes)}
+	badEmptyField    = &problem{"empty_field", "a field must have a name"}
+	badReservedField = &problem{"reserved_field", "the gateway reserves the name of the field"}
+	badLaterExpiries = &problem{"later_expiries", "too many fields have an expiry that is not before the key's: remove those, or the key's"}
+	badRowSize       = &problem{"row_size", "key, field and value together exceed " + units.Bytes(maxRowBytes+2)}
+	badExpiry        = &problem{"expiry", "the expiry is over 40 years away: shorten or remove it"}
+	badChangedType   = &problem{"changed_type", "the key changed its type while it was read: stop the writers"}
 
 	largeValue  = &problem{"large_value", "a value exceeds the default of limits.write_request_bytes: raise that to write it again"}
 	hyperLogLog = &problem{"hyperloglog", "a HyperLogLog is loaded as a string, but the gateway lacks PFADD and PFCOUNT"}
 	hashRead    = &problem{"hash_read", "the hash is too large for HGETALL: use HSCAN"}
-	hashDelete  = &problem{"hash_delete", "the hash is too large for DEL: use HSCAN with HDEL"}
-	hashExpire  = &problem{"hash_expire", "the hash is too large for EXPIRE: use HSCAN with HEXPIRE"}
-	hashSet     = &problem{"hash_set", "the hash has too many expiring fields for HSET and TTL: spread them over several keys"}
-	fieldExpiry = &problem{"field_expiry", "fields have their own expiry, which EXPIRE replaces at the gateway, and new fields may inherit"}
+	hashDelete  = &problem{"hash_delete", "the hash is too large for DEL: use UNLINK"}
+	hashExpire  = &problem{"hash_expire", "the hash is too large for EXPIRE to change its expiry: spread its fields over several keys"}
 	mixedHash   = &problem{"changed_hash", "the hash changed while it was read, so it may mix old and new fields: stop the writers"}
 )
 
 // How nodes measure a write to a hash. A test compares the findings with the gateway's refusals.
 const (
-	requestBytes      = 128      // of a request, beside its key and fields
-	requestFieldBytes = 29       // of each field in a request, beside its name
-	entryFieldBytes   = 22       // of each field in a log entry, beside the key, its name and its value
-	maxEntryBytes     = 31 << 20 // of a log entry
+	entryFieldBytes = 22       // of each field in a log entry, beside the key, its name and its value
+	maxEntryBytes   = 31 << 20 // of a log entry
 )
 
 // hashSize sums up the fields of a hash.
 type hashSize struct {
 	fields, nameBytes, valueBytes int64
 	largest                       int64 // of a field with its value
-	permanent                     bool  // some field never expires
-	fieldExpiry                   bool  // some field has its own expiry
+	// lastOwn is the latest expiry that a field has of its own, and later has those for expiryrow.Row.
+	lastOwn    time.Time
+	later      map[string]time.Time
+	laterBytes int
 }
 
-func (h *hashSize) add(name, value string, expires, ownExpiry bool) {
+func (h *hashSize) add(name, value string) {
 	h.fields++
 	h.nameBytes += int64(len(name))
 	h.valueBytes += int64(len(value))
 	h.largest = max(h.largest, int64(len(name)+len(value)))
-	h.permanent = h.permanent || !expires
-	h.fieldExpiry = h.fieldExpiry || ownExpiry
 }
 
 // tally sums up pieces.
@@ -118,7 +119,9 @@ func (t *tally) add(p piece) {
 	sum.Served = k.kind == kindString || k.kind == kindHash
 	t.rows += int64(len(p.rows))
 	for _, row := range p.rows {
-		sum.Bytes += int64(len(row.SortKey) + len(row.Value))
+		if string(row.SortKey) != expiryrow.SortKey {
+			sum.Bytes += int64(len(row.SortKey) + len(row.Value))
+		}
 	}
 	for _, bad := range p.bad {
 		t.leftOut.add(bad.problem, k.name)
@@ -150,14 +153,11 @@ func (t *tally) checkLimits(p piece) {
 		return
 	}
 	manyFields := h.fields > client.MaxSelectedRows
-	request := requestBytes + keyBytes + h.fields*requestFieldBytes + h.nameBytes
 	entry := h.fields*(entryFieldBytes+keyBytes) + h.nameBytes
-	undeletable := manyFields || request > t.writeBytes || entry > maxEntryBytes
-	note(manyFields || h.nameBytes+h.valueBytes > client.MaxSelectedBytes, hashRead)
-	note(undeletable, hashDelete)
-	note(undeletable || h.nameBytes+h.valueBytes > t.writeBytes || entry+h.valueBytes > maxEntryBytes, hashExpire)
-	note(manyFields && !h.permanent, hashSet)
-	note(h.fieldExpiry, fieldExpiry)
+	unreadable := manyFields || h.nameBytes+h.valueBytes > client.MaxSelectedBytes
+	note(unreadable, hashRead)
+	note(manyFields || h.nameBytes > client.MaxSelectedBytes || entry > maxEntryBytes, hashDelete)
+	note(unreadable || entry+h.valueBytes > maxEntryBytes, hashExpire)
 	note(p.mixed, mixedHash)
 }
 
@@ -205,6 +205,9 @@ func (s *Source) Report() Report {
 		}
 		r.warnOfServer(server)
 	}
+	if t.rows == 0 {
+		r.warn("no rows were found: check the address and the number of the database")
+	}
 	r.warnOfClients(s.servers)
 	return r
 }
@@ -235,7 +238,7 @@ func (r *Report) warnOfClients(servers []*server) {
 		r.warn("the gateway is a single server to its clients: turn their cluster mode off")
 	}
 	if first.DB != 0 {
-		r.warn("the gateway has only database 0: remove database %d from the settings of its clients", first.DB)
+		r.warn("the clients select database %d: give the gateway --database %[1]d=TABLE, or change them to database 0", first.DB)
 	}
 	if info := first.before.info; cmp.Or(info["maxmemory"], "0") != "0" && info["maxmemory_policy"] != "noeviction" {
 		r.warn("Redis evicts keys (%s), but Pegasus does not: give them an expiry, or the table a default_ttl", info["maxmemory_policy"])
@@ -246,9 +249,15 @@ func (r *Report) warnOfClients(servers []*server) {
 		})
 	}
 	if used("mset", "exec") {
-		r.warn("clients have used MSET or MULTI: if they do so on several keys, the gateway needs --atomic-per-key")
+		r.warn("clients have used MSET or MULTI: if they do so on several keys, add --atomic-per-key to the gateway's flags")
+	}
+	if used("rename", "renamenx") {
+		r.warn("clients have used RENAME: if the application does, add --atomic-per-key to the gateway's flags")
 	}
 	if used("flushdb", "flushall") {
-		r.warn("clients have used FLUSHDB or FLUSHALL, for which the gateway needs --allow-flush")
+		r.warn("clients have used FLUSHDB or FLUSHALL: if the application does, add --allow-flush to the gateway's flags")
+	}
+	if refused := slices.DeleteFunc(gateway.Unsupported(), func(command string) bool { return !used(command) }); len(refused) > 0 {
+		r.warn("clients have used commands that the gateway refuses: %s", strings.ToUpper(strings.Join(refused, ", ")))
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/pacer"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
+	"github.com/pegasuskv/pegasus/internal/gateway/expiryrow"
 )
 
 const (
@@ -255,7 +256,7 @@ func (s *scanner) readPages(ctx context.Context, k key) error {
 		_, cursor = page.Val()
 		p.more = cursor != 0 && !r.ended
 		// Expiry also changes the length.
-		expiring := p.hash.fieldExpiry || !p.key.expires.IsZero() && p.key.expires.Before(r.now.Add(time.Second))
+		expiring := !p.hash.lastOwn.IsZero() || !p.key.expires.IsZero() && p.key.expires.Before(r.now.Add(time.Second))
 		if k.fields >= 0 && !expiring && (sizeOf(length) != k.fields || !p.more && fields != k.fields) {
 			p.mixed = true
 		}
@@ -342,7 +343,7 @@ func (r *reply) decode(now time.Time) error {
 		r.leaveOut(badExpiry)
 		return nil
 	case firstPage && ttl >= 0: // all fields get the same second
-		r.piece.key.expires = now.Add(time.Duration(ttl) * time.Millisecond)
+		r.piece.key.expires = roundUp(now.Add(time.Duration(ttl) * time.Millisecond))
 	}
 	switch cmd := r.value.(type) {
 	case *redis.StringCmd:
@@ -386,17 +387,21 @@ func (r *reply) makeRows(now time.Time) error {
 	hashKey := []byte(p.key.name)
 	for i, ttl := range ttls {
 		name, value := r.names[i], r.values[i]
-		expires := p.key.expires
-		own := now.Add(time.Duration(min(ttl, maxTTL.Milliseconds())) * time.Millisecond)
-		if ttl >= 0 && (expires.IsZero() || own.Before(expires)) {
-			expires = own
+		var own time.Time
+		if ttl >= 0 {
+			own = roundUp(now.Add(time.Duration(min(ttl, maxTTL.Milliseconds())) * time.Millisecond))
 		}
+		expires, later := expiryrow.Split(own, p.key.expires)
 		var why *problem
 		switch {
 		case ttl == ttlOfMissing:
 			continue
 		case p.key.kind == kindHash && name == "":
 			why = badEmptyField
+		case name == expiryrow.SortKey:
+			why = badReservedField
+		case !later.IsZero() && p.hash.laterBytes+laterBytes(name) > maxLaterBytes:
+			why = badLaterExpiries
 		case len(hashKey)+len(name)+len(value) > maxRowBytes:
 			why = badRowSize
 		case ttl > maxTTL.Milliseconds() && p.key.expires.IsZero():
@@ -404,7 +409,8 @@ func (r *reply) makeRows(now time.Time) error {
 		default:
 			p.rows = append(p.rows, build.Row{HashKey: hashKey, SortKey: []byte(name), Value: []byte(value),
 				ExpireTS: expireTS(expires), Origin: p.key.server.index})
-			p.hash.add(name, value, !expires.IsZero(), ttl >= 0)
+			p.hash.add(name, value)
+			p.hash.addExpiry(name, own, later)
 		}
 		if why != nil {
 			p.bad = append(p.bad, badPart{problem: why, detail: ", field " + quoted(name)})
@@ -413,18 +419,21 @@ func (r *reply) makeRows(now time.Time) error {
 	return nil
 }
 
-// expireTS rounds up to a second.
+func roundUp(t time.Time) time.Time { return t.Add(time.Second - 1).Truncate(time.Second) }
+
 func expireTS(t time.Time) uint32 {
 	if t.IsZero() {
 		return 0
 	}
-	return keys.ExpiryNow(t.Add(time.Second - 1))
+	return keys.ExpiryNow(t)
 }
 
 // send hands pieces to Source.Next, and then waits as long as the rate limit requires.
 func (s *scanner) send(ctx context.Context, pieces []piece) error {
 	cost := len(pieces) * KeyCostBytes
-	for _, p := range pieces {
+	for i := range pieces {
+		p := &pieces[i]
+		p.addExpiryRow()
 		for _, row := range p.rows {
 			cost += rowCostBytes + len(row.SortKey) + len(row.Value)
 		}

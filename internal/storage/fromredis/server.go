@@ -120,7 +120,8 @@ func remedy(err error) string {
 		return "\nthe server needs a valid certificate for the host in the URL"
 	}
 	if _, ok := errors.AsType[net.Error](err); ok || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return "\ncheck that the server is running, and whether it needs rediss:// or --redis-cert; then repeat the command"
+		return "\nthe connection failed or was cut off, as by a restart: check that the server is running, that the URL has rediss:// " +
+			"only if it uses TLS, and whether it needs --redis-cert; then repeat the command"
 	}
 	return ""
 }

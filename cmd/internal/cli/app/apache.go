@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -98,6 +99,9 @@ func (a *App) Convert(ctx context.Context, t *apache.Table, to string, opts buil
 		c.Report, err = a.WriteSet(ctx, to, opts, watchedSource{rows, watch}, reading)
 		c.Summary = rows.Summary()
 		err = errors.Join(err, rows.Close())
+	}
+	if errors.Is(err, syscall.ENOSPC) && !errors.Is(err, blob.ErrFull) {
+		err = fmt.Errorf("%w: choose a directory with more space with --scratch", err)
 	}
 	if err == nil && c.Tagged {
 		a.Warn("every value starts with 8 bytes that look like a timetag. If they are not your data, convert again with --data-version 1")

@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/apache"
 	toapache "github.com/pegasuskv/pegasus/internal/apache/export"
@@ -58,7 +59,8 @@ func (e *apacheExport) write(ctx context.Context, s *store.Store, t *manifest.Ta
 	e.load.To = to
 	e.load.Folder = export.Folder(t.Name)
 	e.load.TableBytes = 64 << 20
-	e.envs = t.Envs
+	e.envs = maps.Clone(t.Envs)
+	delete(e.envs, env.DenyClientRequest) // it has stopped the writers for the export
 	e.report, err = toapache.Table(ctx, s, t, &e.load, opts.Progress)
 	return err
 }

@@ -316,6 +316,7 @@ func buildSet(ctx context.Context, a *app.App, f *buildFlags, source build.Sourc
 	case *fromredis.Source:
 		result.Redis = new(source.Report())
 		a.Warn(result.Redis.Warnings...)
+		a.Warn("load the dataset into an empty table: a load deletes nothing, so the keys of an earlier one would come back")
 	}
 	return a.Out.Print(result)
 }

@@ -216,7 +216,7 @@ func redisLines(r fromredis.Report) [][]string {
 	lines := [][]string{
 		{"read from", strings.Join(r.Servers, ", ")},
 		{"written during the scan", r.Written},
-		{"gateway flags", cmp.Or(strings.Join(r.GatewayFlags, " "), "none")},
+		{"gateway flags for the data", cmp.Or(strings.Join(r.GatewayFlags, " "), "none")},
 	}
 	if r.Vanished > 0 {
 		lines = append(lines, []string{"keys expired or deleted meanwhile", strconv.FormatInt(r.Vanished, 10)})

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -64,6 +66,9 @@ func (f *importFlags) check(cmd *cobra.Command, own string) (err error) {
 	if f.via == "" {
 		return app.Usagef("--from-pegasus needs a staging folder for the converted rows: --via URL")
 	}
+	if err := app.CheckNewFile(filepath.Join(cmp.Or(f.scratch, os.TempDir()), "pegasus-"+rand.Text())); err != nil {
+		return app.Preconditionf("the scratch directory is unusable: %v: choose another with --scratch", err)
+	}
 	if f.envs, err = app.ParseEnvs(f.envPairs); err != nil {
 		return err
 	}
@@ -91,7 +96,7 @@ func importTable(ctx context.Context, a *app.App, c app.Cluster, f *importFlags,
 			return err
 		}
 		if dryRun {
-			return a.PlanJob(ctx, c, restore.ImportKind, spec, fmt.Sprintf("convert table %s (%s) to a dataset under %s, and create table %s from it, with %s and %s",
+			return a.PlanJob(ctx, c, restore.ImportKind, spec, fmt.Sprintf("convert table %s (%s) to a dataset under %s, and create table %s from it, with %s and %s; no rows were read",
 				old.Name, units.Bytes(uint64(old.Bytes)), f.via, spec.Table, units.Plural(spec.Partitions, "partition"), units.Plural(len(spec.Envs), "env")))
 		}
 		id := fmt.Sprintf("%s-%s-%.6s", restore.ImportKind, time.Now().UTC().Format("20060102T150405"), strings.ToLower(rand.Text()))
@@ -109,7 +114,7 @@ func importTable(ctx context.Context, a *app.App, c app.Cluster, f *importFlags,
 		if err != nil {
 			return err
 		}
-		return a.Out.Print(imported{j, converted.Counts()})
+		return a.Out.Print(imported{j, converted.Counts(), converted.Manifest.Rows, converted.Manifest.ContentDigest})
 	})
 }
 
@@ -134,10 +139,13 @@ func stagingFolder(ctx context.Context, c app.Cluster, via, table string) (strin
 type imported struct {
 	app.JobInfo
 	app.ApacheCounts
+	Rows   uint64 `json:"rows"` // with those that have expired
+	Digest string `json:"content_digest"`
 }
 
 func (i imported) Table() render.Table {
 	t := i.JobInfo.Table()
+	t.Rows = append(t.Rows, []string{"rows", units.Count(int64(i.Rows))}, []string{"content digest", i.Digest})
 	t.Rows = append(t.Rows, i.Lines()...)
 	return t
 }
@@ -171,7 +179,12 @@ func planImport(ctx context.Context, a *app.App, c app.Cluster, old *apache.Tabl
 			return nil, err
 		}
 	}
-	a.WarnOfLostEnvs("give each with --env NAME=VALUE")
+	if !old.BulkLoad {
+		a.WarnOfLostEnvs("give each with --env NAME=VALUE")
+	}
+	if value := given[env.DenyClientRequest]; value != "" {
+		a.Warn(fmt.Sprintf("with %s=%s the table refuses requests until you delete that env", env.DenyClientRequest, value))
+	}
 	return spec, nil
 }
 
