@@ -1,4 +1,4 @@
-// Package gateway serves one table over the Redis protocol, RESP2 and RESP3. It keeps no data:
+// Package gateway serves tables over the Redis protocol, each as a database, RESP2 and RESP3. It keeps no data:
 // every command becomes requests of the SDK. A Redis key is a hash key. Its string is the row whose sort
 // key is empty, and with Options.Hashes, the other rows are the fields of its hash. Package rest serves
 // all rows of the table over HTTP, with the same credentials.

@@ -32,8 +32,12 @@ type Options struct {
 	// Cluster says how the cluster is reached. Its Timeout bounds a stage. If it has TLS, clients must
 	// authenticate with tokens of the cluster, and its own token and certificate are ignored (R5).
 	Cluster client.Options
-	// Table holds the keys.
+	// Table holds the keys of database 0, and the rows of the HTTP routes that name no table. Readiness is about it.
 	Table string
+	// Databases has the tables of the other databases, by their numbers.
+	Databases map[int]string
+	// AllTables lets HTTP clients name any table of the cluster. Otherwise they can name only those above.
+	AllTables bool
 	// GeoTable holds the index of the GEO commands, which are refused without it.
 	GeoTable string
 	// Password, if set, is what clients must give to AUTH. It is for a cluster without TLS.
@@ -72,7 +76,10 @@ type Gateway struct {
 	warning rate.Sometimes
 	hinter  hinter
 
-	keyOutages, geoOutages outages
+	databases  map[int]*database
+	geoOutages outages
+	// otherOutages are those of the tables that only AllTables serves.
+	otherOutages outages
 
 	connections atomic.Int64 // open ones
 	accepted    atomic.Int64
@@ -96,8 +103,9 @@ func Open(ctx context.Context, opts Options) (_ *Gateway, err error) {
 	g.openMonitor()
 	g.hinter.open()
 	g.warning.First, g.warning.Interval = 10, time.Second
-	g.keyOutages.log = opts.Logger.With("table", opts.Table)
-	g.geoOutages.log = g.keyOutages.log.With("geo_table", opts.GeoTable)
+	g.databases = openDatabases(&opts)
+	g.geoOutages.log = opts.Logger.With("table", opts.Table, "geo_table", opts.GeoTable)
+	g.otherOutages.log = opts.Logger
 	switch {
 	case Secured(&opts.Cluster) && opts.Password != "":
 		return nil, errors.New("a gateway of a secured cluster cannot have a password, because its clients present tokens: omit --password-file")

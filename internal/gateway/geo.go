@@ -21,6 +21,9 @@ func withIndex(run func(context.Context, *call, *geo.Index) error) func(context.
 		if name == "" {
 			return errorf("%s needs a geo index: start the gateway with --geo-table", c.command.name)
 		}
+		if c.session.database.number != 0 {
+			return errorf("%s works only in database 0, to which --geo-table belongs", c.command.name)
+		}
 		if len(c.key()) == 0 { // the rows of its members would be those of string keys
 			return errorf("the name of the geo set is empty: it needs at least one byte")
 		}

@@ -121,18 +121,6 @@ func clientCommand(_ context.Context, c *call) error {
 	return nil
 }
 
-func selectDatabase(_ context.Context, c *call) error {
-	n, ok := parseInteger(c.args[0])
-	if !ok {
-		return errNotInteger
-	}
-	if n != 0 {
-		return errorf("DB index is out of range: a gateway serves one table, as database 0")
-	}
-	c.ok()
-	return nil
-}
-
 func ping(ctx context.Context, c *call) error {
 	switch len(c.args) {
 	case 0:

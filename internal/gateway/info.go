@@ -18,7 +18,7 @@ func info(_ context.Context, c *call) error {
 	sections := [][2]string{
 		{"Server", fmt.Sprintf("redis_version:%s redis_mode:standalone "+
 			"pegasus_version:%s pegasus_table:%s uptime_in_seconds:%d",
-			script.RedisVersion, strings.ReplaceAll(g.opts.Version, " ", "_"), g.opts.Table, time.Since(g.began)/time.Second)},
+			script.RedisVersion, strings.ReplaceAll(g.opts.Version, " ", "_"), c.session.database.table, time.Since(g.began)/time.Second)},
 		{"Clients", fmt.Sprintf("connected_clients:%d maxclients:%d blocked_clients:0",
 			g.connections.Load(), g.opts.MaxConnections)},
 		{"Memory", fmt.Sprintf("used_memory:%d", heapBytes())},

@@ -203,6 +203,9 @@ func flush(ctx context.Context, c *call) error {
 	if !isFlushMode(c.args) {
 		return errSyntax
 	}
+	if c.command.name == "flushall" && len(c.session.gateway.databases) > 1 {
+		return errorf("FLUSHALL is not supported with several databases: send FLUSHDB to each")
+	}
 	var batch []client.Key
 	var failed error
 	begun, size := false, 0

@@ -83,7 +83,7 @@ func (g *Gateway) observe(stage []call, began time.Time) {
 		c := &stage[i]
 		g.count(c)
 		switch {
-		case c.local:
+		case c.local || c.session.database.number != 0:
 		case c.err == nil && c.command.writes:
 			succeeded, opened = true, true
 		case c.err == nil:

@@ -68,7 +68,7 @@ func TestReadinessBorrowsAReader(t *testing.T) {
 
 func TestNotReadyOnceAClientHasMissedTheTable(t *testing.T) {
 	f := start(t, Options{})
-	f.gateway.opts.Table = "typo"
+	f.gateway.opts.Table, f.gateway.databases[0].table = "typo", "typo"
 	p := f.dial()
 	p.want("SET a x", "-ERR table not found...")
 	shared := f.gateway.shared

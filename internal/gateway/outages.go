@@ -64,9 +64,9 @@ func (o *outages) succeeded() {
 }
 
 // outagesOf keeps GEO commands apart, because they can fail alone: they need a second table.
-func (g *Gateway) outagesOf(c *command) *outages {
+func (s *session) outagesOf(c *command) *outages {
 	if c.scope == geoSet {
-		return &g.geoOutages
+		return &s.gateway.geoOutages
 	}
-	return &g.keyOutages
+	return &s.database.outages
 }

@@ -99,7 +99,7 @@ func (s *session) runStage(ctx context.Context) {
 	// A stop does not cancel the stage: that would make the outcome of its writes unknown.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.gateway.opts.Cluster.Timeout)
 	defer cancel()
-	switch table, err := s.table(ctx, s.gateway.opts.Table); {
+	switch table, err := s.table(ctx, s.database.table); {
 	case err != nil:
 		for i := range s.stage {
 			s.stage[i].finish(err)
@@ -120,7 +120,7 @@ func (s *session) runStage(ctx context.Context) {
 	for i := range s.stage {
 		c := &s.stage[i]
 		if !c.local {
-			s.gateway.outagesOf(c.command).observe(c.err)
+			s.outagesOf(c.command).observe(c.err)
 		}
 		if c.hangsUp() {
 			s.ended = true

@@ -38,16 +38,17 @@ type session struct {
 	ended      bool   // no further command begins
 	broken     bool   // a write has failed
 
-	cluster *client.Client // nil until the client has authenticated
-	logout  func()         // releases cluster
-	resp3   bool
-	name    []byte
+	cluster  *client.Client // nil until the client has authenticated
+	logout   func()         // releases cluster
+	database *database
+	resp3    bool
+	name     []byte
 
 	transaction transaction
 }
 
 func newSession(g *Gateway, id int64, conn net.Conn) *session {
-	s := &session{gateway: g, id: id, conn: conn, inbox: newInbox(&g.inboxBytes), logout: func() {}}
+	s := &session{gateway: g, id: id, conn: conn, database: g.databases[0], inbox: newInbox(&g.inboxBytes), logout: func() {}}
 	if g.shared != nil && g.opts.Password == "" {
 		s.loggedIn(g.shared, func() {})
 	} else {

@@ -29,10 +29,11 @@ type transaction struct {
 	bytes   int64
 	refused error // why EXEC will fail
 
-	key     []byte // the first that was watched or queued
-	several bool   // there are others, which Options.AtomicPerKey allows
-	watched bool
-	version int64 // of key, at WATCH
+	key      []byte // the first that was watched or queued
+	several  bool   // there are others, which Options.AtomicPerKey allows
+	watched  bool
+	database *database // of key, at WATCH
+	version  int64     // of key, at WATCH
 }
 
 // endTransaction returns the session's transaction, and gives it a new one.
@@ -48,6 +49,9 @@ func (s *session) queue(c call, r request) error {
 	t := &s.transaction
 	if !c.command.nests() {
 		return errorf("%s is not allowed inside a transaction", c.command.name)
+	}
+	if c.changesDatabase() {
+		return errOtherDatabase
 	}
 	c.args = make([][]byte, len(c.args)) // without the buffer that they have arrived in
 	for i, arg := range r.args[1:] {
@@ -83,7 +87,7 @@ func (s *session) queue(c call, r request) error {
 
 // refuse makes EXEC fail, because a command could not be queued.
 func (t *transaction) refuse(err error) {
-	if !errors.Is(err, errSeveralKeys) && !errors.Is(err, errWatchedKeys) { // some clients show only EXEC's error
+	if !errors.Is(err, errSeveralKeys) && !errors.Is(err, errWatchedKeys) && !errors.Is(err, errOtherDatabase) { // some clients show only EXEC's error
 		err = errEarlier
 	}
 	t.refused = cmp.Or(t.refused, err)
@@ -125,6 +129,10 @@ func beforeWatch(c *call) error {
 		t.refused = errWatchedKeys
 		return errWatchedKeys
 	}
+	if t.watched && t.database != c.session.database {
+		t.refused = errWatchedDatabase
+		return errWatchedDatabase
+	}
 	t.refused = cmp.Or[error](t.refused, errWatchFailed)
 	return checkKey("key", c.key())
 }
@@ -137,6 +145,7 @@ func watch(ctx context.Context, c *call) error {
 		}
 		if !t.watched {
 			t.watched, t.key, t.version = true, bytes.Clone(c.key()), r.Version
+			t.database = c.session.database
 		}
 		return nil
 	})
@@ -152,7 +161,11 @@ func beforeExec(c *call) error {
 	if !c.session.transaction.open {
 		return errorf("EXEC without MULTI")
 	}
-	switch c.transaction = c.session.endTransaction(); c.transaction.refused {
+	c.transaction = c.session.endTransaction()
+	if t := c.transaction; t.watched && t.database != c.session.database {
+		t.refused = errWatchedDatabase
+	}
+	switch c.transaction.refused {
 	case nil:
 		return nil
 	case errEarlier:

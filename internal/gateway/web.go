@@ -108,5 +108,5 @@ func (g *Gateway) loginFailure(err error) error {
 
 func (g *Gateway) observeHTTP(operation, code string, err error) {
 	g.monitor.requests.WithLabelValues(operation, code).Inc()
-	g.keyOutages.observe(err)
+	g.databases[0].outages.observe(err)
 }

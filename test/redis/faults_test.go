@@ -125,11 +125,19 @@ func appendOverHTTP(ctx context.Context, rows api, id string) (before int, _ err
 }
 
 // In a hash, each append is a field of its own, whose value is its place. So only a swap that notices new
-// fields keeps the places apart.
+// fields keeps the places apart. The script gives its field an expiry by that place, and the hash one between
+// those of its fields. It returns an impossible place if an earlier expiry is wrong.
 const appendFieldScript = `
-	local at = 0
-	for _, id in ipairs(redis.call('hkeys', KEYS[1])) do at = at + 2 + 2 * #id end
-	redis.call('hset', KEYS[1], ARGV[1], at)
+	local base, at, last = 3000000000, 0, -1
+	local all = redis.call('hgetall', KEYS[1])
+	for i = 1, #all, 2 do
+		local own = redis.call('hexpiretime', KEYS[1], 'fields', 1, all[i])[1]
+		if own ~= -1 and own ~= base + all[i + 1] then return -1000 end
+		at, last = at + 2 + 2 * #all[i], math.max(last, own - base)
+	end
+	if last >= 0 and redis.call('expiretime', KEYS[1]) ~= base + last / 2 then return -1000 end
+	redis.call('hsetex', KEYS[1], 'exat', base + at, 'fields', 1, ARGV[1], at)
+	redis.call('expireat', KEYS[1], base + at / 2)
 	return at`
 
 func appendField(ctx context.Context, r *goredis.Client, _ api, id string) (before int, err error) {

@@ -59,9 +59,13 @@ func (p *plan) checkTables(ctx context.Context, a *app.App) error {
 		return err
 	}
 	defer c.Close()
+	for _, name := range p.tables() {
+		if _, err := c.Table(ctx, name); err != nil {
+			return gateway.ExplainMissingTable(err)
+		}
+	}
 	if p.GeoTable == "" {
-		_, err := c.Table(ctx, p.Table)
-		return gateway.ExplainMissingTable(err)
+		return nil
 	}
 	index, err := openIndex(ctx, c, p.Table, p.GeoTable)
 	if err != nil {

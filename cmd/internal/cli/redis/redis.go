@@ -2,6 +2,7 @@
 package redis
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,6 +36,7 @@ var errSameTable = app.Usagef("--geo-table must differ from --table: create a se
 // plan is what `pegasus redis` was asked to do.
 type plan struct {
 	gateway.Options
+	databases    []string
 	listen       string
 	rowsListen   string
 	httpListen   string
@@ -48,7 +50,7 @@ func Command(a *app.App) *cobra.Command {
 	var p plan
 	cmd := &cobra.Command{
 		Use:   "redis",
-		Short: "Serve a table to Redis and HTTP clients",
+		Short: "Serve tables to Redis and HTTP clients",
 		Long: `Serve a table to Redis clients, until SIGINT or SIGTERM. A Redis key is the hash key of a row
 with an empty sort key. With --hashes, its other rows are the fields of a hash. The gateway keeps no
 data, so any number of them can serve one table.
@@ -60,10 +62,14 @@ lists the commands and the differences from Redis.
 With --rows-listen it also serves all rows over HTTP, with the same TLS and credentials: see
 docs/guides/http.md.
 
+--table is database 0. --database adds others, which Redis clients SELECT. HTTP clients name any of
+those tables in the path, or with --all-tables any table of the cluster, also one that is created later.
+
 With a context of several sites, the gateway follows the table's writable site.
 
 Here --timeout defaults to 4s, so that the gateway answers before clients send a command again.`,
 		Example: `  pegasus redis --table cache                     # then: redis-cli set greeting hello
+  pegasus redis --table cache --database 1=sessions --rows-listen 127.0.0.1:8080 --all-tables
   pegasus redis --table places --geo-table places_index
   pegasus redis --table cache --listen :6379 --tls-cert gateway.crt --tls-key gateway.key --context east`,
 		Args: app.NoSuchCommand,
@@ -89,8 +95,8 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 					return err
 				}
 			}
-			what := fmt.Sprintf("serve table %s to Redis clients at %s, with a timeout of %s",
-				p.Table, p.listen, p.Cluster.Timeout)
+			what := fmt.Sprintf("serve %s to Redis clients at %s, with a timeout of %s",
+				p.served(false), p.listen, p.Cluster.Timeout)
 			return a.Out.Print(app.Done{DryRun: true, What: what})
 		}
 		log, queue := logqueue.Logger(a.Stderr, func(w io.Writer) slog.Handler { return slog.NewTextHandler(w, nil) })
@@ -99,7 +105,9 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 		return app.Classify(p.serve(cmd.Context()))
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&p.Table, "table", "", "table to serve (required)")
+	flags.StringVar(&p.Table, "table", "", "table to serve, as database 0 (required)")
+	flags.StringArrayVar(&p.databases, "database", nil, "serve another table as a Redis database, `NUMBER=TABLE`; repeatable")
+	flags.BoolVar(&p.AllTables, "all-tables", false, "with --rows-listen: serve every table of the cluster by its name")
 	flags.StringVar(&p.GeoTable, "geo-table", "", "table for the index of the GEO commands, which need one")
 	flags.StringVar(&p.listen, "listen", "127.0.0.1:6379", "address to listen on, `HOST:PORT`")
 	flags.StringVar(&p.rowsListen, "rows-listen", "", "also serve rows over HTTP at `HOST:PORT`, with the TLS and credentials of --listen")
@@ -135,7 +143,7 @@ func timeout(a *app.App, cmd *cobra.Command) time.Duration {
 // complete checks the flags and reads the files that they name.
 func (p *plan) complete(a *app.App, timeout time.Duration) (err error) {
 	secured := a.Client.Secured()
-	if err := p.checkFlags(secured); err != nil {
+	if err := cmp.Or(p.checkFlags(secured), p.parseDatabases()); err != nil {
 		return err
 	}
 	if _, _, err := net.SplitHostPort(p.httpListen); err != nil && p.httpListen != "" {
@@ -193,6 +201,8 @@ func (p *plan) checkFlags(secured bool) error {
 		return app.Usagef("--allow-flush excludes --geo-table, because FLUSHDB would leave the geo sets: serve those from another table")
 	case p.Hashes && p.GeoTable != "":
 		return app.Usagef("--hashes excludes --geo-table, because the members of geo sets would look like hashes: serve those from another table")
+	case p.AllTables && p.rowsListen == "":
+		return app.Usagef("--all-tables needs --rows-listen: Redis clients reach other tables with --database")
 	case p.MaxConnections < 1:
 		return app.Usagef("--max-connections %d: want at least 1", p.MaxConnections)
 	case p.Pipeline < 1 || p.Pipeline > maxPipeline:
@@ -215,8 +225,8 @@ func (p *plan) checkExposure(flag, listen string, secured bool) error {
 	case addr.IP.IsLoopback() || p.insecure:
 		return nil
 	case !secured && p.passwordFile == "":
-		return app.Usagef("%s %s lets anyone on the network read and write table %s: "+
-			"add --password-file, --tls-cert and --tls-key, or accept that with --insecure", flag, listen, p.Table)
+		return app.Usagef("%s %s lets anyone on the network read and write %s: "+
+			"add --password-file, --tls-cert and --tls-key, or accept that with --insecure", flag, listen, p.served(flag == "--rows-listen"))
 	case p.certificate.CertFile == "":
 		return app.Usagef("%s %s has clients send their passwords unencrypted: "+
 			"add --tls-cert and --tls-key, or accept that with --insecure", flag, listen)
@@ -277,10 +287,10 @@ func (p *plan) serve(ctx context.Context) (err error) {
 	}
 	serving, ctx := errgroup.WithContext(ctx)
 	if rows != nil {
-		p.Logger.Info("serving rows over HTTP", "listen", rows.Addr(), "table", p.Table)
+		p.Logger.Info("serving rows over HTTP", "listen", rows.Addr(), "table", p.Table, "all_tables", p.AllTables)
 		serving.Go(func() error { return g.ServeRows(ctx, rows) })
 	}
-	p.Logger.Info("serving Redis clients", "listen", l.Addr(), "table", p.Table,
+	p.Logger.Info("serving Redis clients", "listen", l.Addr(), "table", p.Table, "databases", p.databases,
 		"tls", p.TLS != nil, "auth", p.authentication(), "timeout", p.Cluster.Timeout)
 	serving.Go(func() error { return g.Serve(ctx, l) })
 	if err := serving.Wait(); err != nil {

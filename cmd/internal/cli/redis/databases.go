@@ -1,0 +1,51 @@
+package redis
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
+)
+
+// parseDatabases reads the values of --database.
+func (p *plan) parseDatabases() error {
+	p.Databases = map[int]string{}
+	for _, value := range p.databases {
+		text, table, _ := strings.Cut(value, "=")
+		number, err := strconv.ParseUint(text, 10, 31)
+		switch {
+		case err != nil || table == "":
+			return app.Usagef("--database %s: want NUMBER=TABLE, such as 1=sessions", value)
+		case number == 0:
+			return app.Usagef("--database %s: name the table of database 0 with --table", value)
+		case p.Databases[int(number)] != "":
+			return app.Usagef("--database %s: database %d already has table %s", value, number, p.Databases[int(number)])
+		case table == p.GeoTable || slices.Contains(p.tables(), table):
+			return app.Usagef("--database %s: the gateway already uses table %s: give each database its own", value, table)
+		}
+		p.Databases[int(number)] = table
+	}
+	return nil
+}
+
+// tables returns those of the databases, in the order of their numbers.
+func (p *plan) tables() []string {
+	names := []string{p.Table}
+	for _, number := range slices.Sorted(maps.Keys(p.Databases)) {
+		names = append(names, p.Databases[number])
+	}
+	return names
+}
+
+// served names the tables that a listener serves.
+func (p *plan) served(overHTTP bool) string {
+	switch {
+	case overHTTP && p.AllTables:
+		return "every table"
+	case len(p.Databases) == 0:
+		return "table " + p.Table
+	}
+	return "tables " + strings.Join(p.tables(), ", ")
+}
