@@ -10,6 +10,9 @@ info:
     the roles. An admin may make every request.
   title: Pegasus admin API
   version: v1
+security:
+- {}
+- token: []
 paths:
   /api/v1/catalog/{id}:
     get:

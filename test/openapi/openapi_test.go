@@ -34,7 +34,7 @@ func TestDocs(t *testing.T) {
 	var parts map[string]any
 	must(t, json.Unmarshal(raw, &parts))
 	var ordered yaml.MapSlice
-	for _, key := range []string{"openapi", "info", "paths", "components"} {
+	for _, key := range []string{"openapi", "info", "security", "paths", "components"} {
 		ordered = append(ordered, yaml.MapItem{Key: key, Value: parts[key]})
 	}
 	want, err := yaml.MarshalWithOptions(ordered, yaml.UseLiteralStyleIfMultiline(true))
