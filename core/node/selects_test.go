@@ -1,10 +1,14 @@
 package node
 
 import (
+	"fmt"
 	"math"
+	"slices"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
+	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
 )
@@ -33,4 +37,45 @@ func TestSwapOfAnExpiryMeetsALoad(t *testing.T) {
 	f.replica.load = load.State{}
 	check(wire.ErrOK, wire.StatusOK)
 	check(wire.ErrOK, wire.StatusTryAgain)
+}
+
+// A standby that is down keeps tombstones from being collected. The expired rows here are in the way just as they are.
+func TestDeadRowsAreReadOnce(t *testing.T) {
+	f := newFixture(t)
+	const dead = 300_000 // more than a swap may pass over
+	b := f.replica.eng.NewBatch()
+	defer b.Close()
+	for i := range dead {
+		b.Put(keys.Encode([]byte("g"), fmt.Appendf(nil, "%06d", i)), mutation.Value{ExpireTS: 1})
+	}
+	b.SetApplied(f.replica.eng.Applied())
+	if err := f.replica.eng.Commit(b); err != nil {
+		t.Fatal(err)
+	}
+	swap := wire.SwapRowsRequest{Select: wire.SelectRequest{HashKey: []byte("g"), First: 10}}
+	var stored []string
+	for _, sortKey := range []string{"150000", "000007", "z", "299999x"} {
+		var read wire.SelectResponse
+		f.mustOK(wire.RPCSelect, &swap.Select, &read)
+		if got := sortKeysOf(read.Rows); read.Error != wire.StatusOK || read.More || !slices.Equal(got, stored) {
+			t.Fatalf("status %d with the rows %q, want %q", read.Error, got, stored)
+		}
+		var answer wire.VersionResponse
+		swap.Version = read.Version
+		swap.Changes = []wire.Mutate{{Operation: wire.MutatePut, SortKey: []byte(sortKey)}}
+		if f.mustOK(wire.RPCSwapRows, &swap, &answer); answer.Error != wire.StatusOK {
+			t.Fatalf("the swap of %s has status %d", sortKey, answer.Error)
+		}
+		stored = slices.Sorted(slices.Values(append(stored, sortKey)))
+	}
+	if read := f.partitions.get(f.replica.id.Partition).stats.Hidden.Expired.Load(); read < dead || read > dead+1000 {
+		t.Errorf("%d expired rows were read, want each of %d once", read, dead)
+	}
+}
+
+func sortKeysOf(rows []wire.SelectedRow) (sortKeys []string) {
+	for _, row := range rows {
+		sortKeys = append(sortKeys, string(row.SortKey))
+	}
+	return sortKeys
 }
