@@ -11,6 +11,15 @@ import (
 // SkipIndex returns the index that every commit and ingest keeps current.
 func (e *Engine) SkipIndex() *skipindex.Index { return &e.skips }
 
+// HiddenSteps counts the deleted and overwritten entries that the iterator has stepped over going forward.
+func (it *Iter) HiddenSteps() int {
+	if it.it == nil {
+		return 0
+	}
+	steps := it.it.Stats().ForwardStepCount
+	return steps[pebble.InternalIterCall] - steps[pebble.InterfaceCall]
+}
+
 // rows yields the rows that the batch puts, and with nil those that it deletes.
 func (b *Batch) rows(yield func(key []byte, v *mutation.Value) bool) {
 	var v mutation.Value

@@ -1,16 +1,19 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/storage/skipindex"
 )
 
 func TestSwapOfAnExpiryMeetsALoad(t *testing.T) {
@@ -70,6 +73,39 @@ func TestDeadRowsAreReadOnce(t *testing.T) {
 	}
 	if read := f.partitions.get(f.replica.id.Partition).stats.Hidden.Expired.Load(); read < dead || read > dead+1000 {
 		t.Errorf("%d expired rows were read, want each of %d once", read, dead)
+	}
+}
+
+// Without a link, a delete leaves no tombstone, but the engine steps over it until a compaction.
+func TestDeletedRowsAreReadTwice(t *testing.T) {
+	f := newFixture(t)
+	b := f.replica.eng.NewBatch()
+	defer b.Close()
+	for i := range 10_000 {
+		b.Delete(keys.Encode([]byte("g"), fmt.Appendf(nil, "%06d", i)))
+	}
+	b.SetApplied(f.replica.eng.Applied())
+	if err := f.replica.eng.Commit(b); err != nil {
+		t.Fatal(err)
+	}
+	var steps []int
+	for range 3 {
+		err := withSkipView(f.replica.eng, []byte("g"), func(_ *engine.Snapshot, view *skipindex.View) error {
+			lower, upper := keys.HashKeyBounds([]byte("g"))
+			it, err := f.replica.eng.NewIter(engine.IterOptions{Lower: lower, Upper: upper})
+			if err != nil {
+				return err
+			}
+			err = view.Walk(it, lower, skipindex.Filter{}, nil, nil)
+			steps = append(steps, it.HiddenSteps())
+			return errors.Join(err, it.Close())
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !slices.Equal(steps, []int{10_000, 10_000, 0}) {
+		t.Errorf("the walks stepped over %v entries", steps)
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 const (
 	// beginAfter rows that a walk has passed over begin a list.
 	beginAfter = 256
+	// beginAfterHidden is the same for the entries that the storage engine passes over, which costs less.
+	beginAfterHidden = 2048
 	// saveEvery so many rows a walk adds its findings to the list, so that concurrent walks need not start from the beginning.
 	saveEvery = 1 << 16
 	// slackSeconds keeps a list usable for a walk whose clock is a little behind.
@@ -30,6 +32,9 @@ type Iter interface {
 	Value() (mutation.Value, error)
 	Error() error
 }
+
+// hidingIter passes over entries by itself: deletes without a tombstone, until a compaction has removed them.
+type hidingIter interface{ HiddenSteps() int }
 
 // View has the lists of a hash key as of one state of the rows. The zero View has no index.
 type View struct {
@@ -94,7 +99,11 @@ func (v *View) Walk(it Iter, prefix []byte, f Filter, skip func(mutation.Value) 
 		}
 	}
 	if w.list == nil {
-		return w.scan(prefix)
+		err := w.scan(prefix)
+		if hiding, ok := it.(hidingIter); ok && err == nil && v.mayBegin && hiding.HiddenSteps() > beginAfterHidden {
+			v.index.begin(prefix, w.lasting()) // the next walk fills it
+		}
+		return err
 	}
 	defer w.save()
 	w.below = w.list.below
