@@ -141,7 +141,7 @@ lint: vet ## vet and staticcheck
 # The folders of fixtures beside the script are named like the packages that it imports.
 PYTHON_SOURCE := bulkload/rowfile/testdata/generate.py
 PYTHON_TESTS  := test/redis/testdata/client.py test/redis/testdata/libraries.py test/redis/testdata/feature_store.py cmd/internal/cli/scenarios/testdata/smoke.py \
-	$(wildcard test/redis/testdata/generated_*.py)
+	test/redis/testdata/models.py $(wildcard test/redis/testdata/generated_*.py)
 PYTHON_TOOLS  := .cache/python-lint
 
 .PHONY: lint-python

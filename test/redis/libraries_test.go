@@ -36,6 +36,12 @@ func TestLibraries(t *testing.T) {
 	t.Run("redsync", func(t *testing.T) { testRedsync(t, plain) })
 }
 
+func TestRedisOM(t *testing.T) {
+	t.Parallel()
+	gateway := startGateway(t, startSite(t, false), "models", "--hashes")
+	wantOK(t, exec.CommandContext(t.Context(), pythonWith(t, "models"), "testdata/models.py", gateway))
+}
+
 func wantOK(t *testing.T, cmd *exec.Cmd) {
 	t.Helper()
 	if got := output(t, cmd); got != "ok\n" {
