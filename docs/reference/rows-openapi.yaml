@@ -2,9 +2,14 @@ openapi: 3.1.0
 info:
   title: Pegasus rows over HTTP
   version: "1"
-  description: The routes of `pegasus redis --rows-listen`, which serves one table. See docs/guides/http.md.
+  description: The routes of `pegasus redis --rows-listen`. See docs/guides/http.md.
 servers:
   - url: http://127.0.0.1:6381
+    description: The gateway's --table.
+  - url: http://127.0.0.1:6381/tables/{table}
+    description: A table of its --database, or any with --all-tables.
+    variables:
+      table: {default: users}
 security:
   - token: []
   - {}

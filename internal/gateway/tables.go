@@ -29,6 +29,16 @@ func openDatabases(opts *Options) map[int]*database {
 	return all
 }
 
+// databaseOf returns nil for a table that is no database.
+func (g *Gateway) databaseOf(table string) *database {
+	for _, d := range g.databases {
+		if d.table == table {
+			return d
+		}
+	}
+	return nil
+}
+
 // selected returns the database that a SELECT names.
 func (c *call) selected() (*database, error) {
 	n, ok := parseInteger(c.args[0])

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -70,7 +71,7 @@ func (g *Gateway) countHTTP(conn net.Conn, state http.ConnState) {
 }
 
 // tableFor is rest.Options.Table. Nodes check a token in each request, so a known one needs no new login.
-func (g *Gateway) tableFor(ctx context.Context, token string) (_ *client.Table, release func(), err error) {
+func (g *Gateway) tableFor(ctx context.Context, token, name string) (_ *client.Table, release func(), err error) {
 	cluster, release := g.shared, func() {}
 	if g.logins != nil {
 		cluster, release, err = g.logins.login(ctx, token, false)
@@ -80,7 +81,11 @@ func (g *Gateway) tableFor(ctx context.Context, token string) (_ *client.Table, 
 	if err != nil {
 		return nil, nil, g.loginFailure(err)
 	}
-	table, err := tableOf(ctx, cluster, g.opts.Table)
+	if name = cmp.Or(name, g.opts.Table); g.databaseOf(name) == nil && !g.opts.AllTables {
+		release()
+		return nil, nil, fmt.Errorf("%w: the gateway does not serve table %.300q: start it with --all-tables or --database", client.ErrDenied, name)
+	}
+	table, err := tableOf(ctx, cluster, name)
 	if err != nil {
 		release()
 		return nil, nil, ExplainMissingTable(err)
@@ -106,7 +111,11 @@ func (g *Gateway) loginFailure(err error) error {
 	return fmt.Errorf("%w: send the header Authorization: Bearer, followed by %s", rest.ErrUnauthenticated, what)
 }
 
-func (g *Gateway) observeHTTP(operation, code string, err error) {
+func (g *Gateway) observeHTTP(table, operation, code string, err error) {
 	g.monitor.requests.WithLabelValues(operation, code).Inc()
-	g.databases[0].outages.observe(err)
+	if d := g.databaseOf(cmp.Or(table, g.opts.Table)); d != nil {
+		d.outages.observe(err)
+	} else if !errors.Is(err, client.ErrTableNotFound) { // that is the client's mistake
+		g.otherOutages.observe(err)
+	}
 }

@@ -16,6 +16,7 @@ import (
 // route that is now declared with its method.
 var moved = strings.NewReplacer(
 	"json-field server ", "json-field saved ",
+	"json-field ancestor ", "json-field apache ",
 	"json-field clock ", "json-field admin ",
 	"route /api/v1/clock", "route GET /api/v1/clock",
 	"json-field meta ", "json-field admin ",

@@ -27,7 +27,9 @@ func TestSecuredCluster(t *testing.T) {
 	s, ctx := startSite(t, true), t.Context()
 	caFile, certFile, keyFile := gatewayCertificate(t)
 	rowsAddr := testenv.FreeAddr(t)
-	addr := startGateway(t, s, "cache", "--tls-cert", certFile, "--tls-key", keyFile, "--hashes", "--rows-listen", rowsAddr)
+	pegasus(t, s, "table", "create", "staff", "--partitions", "2")
+	addr := startGateway(t, s, "cache", "--tls-cert", certFile, "--tls-key", keyFile, "--hashes", "--rows-listen", rowsAddr,
+		"--database", "1=staff", "--all-tables")
 	pegasus(t, s, "security", "grant", "127.0.0.0/8", "--role", "read,write", "--table", "cache")
 	token := func(name, roles, table string) string {
 		file := filepath.Join(t.TempDir(), "token")
@@ -78,6 +80,13 @@ func TestSecuredCluster(t *testing.T) {
 	rows(stranger).want(t, "POST", "/scan", "{}", http.StatusForbidden, "denied")
 	for _, token := range []string{"", "admin", access.NewSecret()} {
 		rows(token).want(t, "GET", row, "", http.StatusUnauthorized, "unauthenticated")
+	}
+
+	for token, status := range map[string]int{stranger: http.StatusNotFound, shop: http.StatusForbidden, "": http.StatusUnauthorized} {
+		api{https, "https://" + rowsAddr + "/tables/staff/v1", token}.want(t, "GET", row, "", status, "")
+	}
+	for token, reply := range map[string]string{stranger: "redis: nil", shop: "NOPERM this command needs the role read"} {
+		want("database 1", goRedis(t, goredis.Options{Addr: addr, Password: token, TLSConfig: config, DB: 1}).Get(ctx, "a"), reply)
 	}
 
 	typed := fmt.Sprintf("auth %s\nset a 1\nauth anyone %s\nset a 1\n", shop, viewer)

@@ -36,14 +36,15 @@ const (
 
 // Options of New. All are required, except Anonymous.
 type Options struct {
-	// Table returns the table for a bearer token, which is "" if there is none. The handler calls release unless it fails.
-	Table func(ctx context.Context, token string) (_ *client.Table, release func(), _ error)
+	// Table returns a table for a bearer token. token is "" if there is none, and name if the path has none. The handler
+	// calls release unless it fails.
+	Table func(ctx context.Context, token, name string) (_ *client.Table, release func(), _ error)
 	// Anonymous is set if Table needs no token.
 	Anonymous bool
 	// Timeout bounds the work for a request, without the transfer of its bodies. It is that of the tables' clients.
 	Timeout time.Duration
-	// Observe hears of each request. code is that of the error, or "ok".
-	Observe func(operation, code string, err error)
+	// Observe hears of each request. table is as in the path, and code is that of the error, or "ok".
+	Observe func(table, operation, code string, err error)
 }
 
 // operation is a method on a path.
@@ -90,6 +91,7 @@ func New(opts Options) http.Handler {
 type call struct {
 	ctx     context.Context
 	request *http.Request
+	name    string // of the table, if the path has one
 	table   *client.Table
 	body    []byte
 
@@ -121,7 +123,7 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		result = c.refuse(failureOf(err, op.kind == writes))
 	}
-	h.Observe(op.name, string(result), err)
+	h.Observe(c.name, op.name, string(result), err)
 	maps.Copy(c.header, inertHeader)
 	if c.answer != nil {
 		c.header["Content-Length"] = []string{strconv.Itoa(len(c.answer))}
@@ -136,9 +138,16 @@ func (h *handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func (c *call) route() (operation, error) {
 	r, unknown := c.request, operation{name: "unknown"}
-	methods := operations[r.URL.Path]
+	path := r.URL.Path
+	if below, named := strings.CutPrefix(path, "/tables/"); named {
+		if c.name, path, _ = strings.Cut(below, "/"); c.name != "" {
+			path = "/" + path
+		}
+	}
+	methods := operations[path]
 	if methods == nil {
-		return unknown, fail(codeNoRoute, "there is no route %.100q: use one of %s", r.URL.Path, strings.Join(slices.Sorted(maps.Keys(operations)), ", "))
+		return unknown, fail(codeNoRoute, "there is no route %.100q: use one of %s, after /tables/NAME for another table",
+			r.URL.Path, strings.Join(slices.Sorted(maps.Keys(operations)), ", "))
 	}
 	op, allowed := methods[r.Method]
 	if !allowed {
@@ -156,7 +165,7 @@ func (h *handler) run(w http.ResponseWriter, c *call, op operation) (err error) 
 	// A client that hangs up cancels nothing, which would make the outcome of its write unknown.
 	base := context.WithoutCancel(c.request.Context())
 	began := time.Now()
-	table, release, err := h.Table(base, bearer(c.request))
+	table, release, err := h.Table(base, bearer(c.request), c.name)
 	if err != nil {
 		return untouched(err)
 	}

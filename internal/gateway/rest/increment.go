@@ -1,7 +1,6 @@
 package rest
 
 import (
-	"bytes"
 	"cmp"
 	"errors"
 	"strconv"
@@ -19,7 +18,7 @@ type incrementRequest struct {
 }
 
 var errNotAnInteger = fail(codeNotAnInteger, "the row's value is not a decimal integer, or the sum does not fit into 64 bits: "+
-	"store a number without leading zeros")
+	"store a number without spaces, a plus sign or leading zeros")
 
 func increment(c *call, q *incrementRequest) error {
 	lifetime, badTTL := durationOf("ttl", q.TTL)
@@ -50,17 +49,6 @@ func increment(c *call, q *incrementRequest) error {
 // add increments at the node, as Redis's INCRBY does. A lifetime of 0 keeps the expiry.
 func (c *call) add(k key, amount int64, lifetime time.Duration) (int64, error) {
 	sum, err := c.table.Incr(c.ctx, k.HashKey, k.SortKey, amount, client.WithTTL(lifetime), client.OnlyDecimal())
-	if !refusedValue(err) {
-		return sum, err
-	}
-	stored, err := c.table.Get(c.ctx, k.HashKey, k.SortKey)
-	if err != nil && !errors.Is(err, client.ErrNotFound) {
-		return 0, untouched(err)
-	}
-	if _, ok := numbers.Add(trimCounter(stored), amount); !ok {
-		return 0, errNotAnInteger
-	}
-	sum, err = c.table.Incr(c.ctx, k.HashKey, k.SortKey, amount, client.WithTTL(lifetime))
 	if refusedValue(err) {
 		return 0, errNotAnInteger
 	}
@@ -76,7 +64,7 @@ func refusedValue(err error) bool {
 // addOrCreate gives the lifetime only to a new row. No request of the nodes does that in one step.
 func (c *call) addOrCreate(k key, amount int64, lifetime time.Duration) (sum int64, err error) {
 	err = c.table.Update(c.ctx, k.HashKey, k.SortKey, func(row *client.Current) (ok bool, _ error) {
-		sum, ok = numbers.Add(trimCounter(row.Value), amount)
+		sum, ok = numbers.Add(row.Value, amount)
 		if !ok {
 			return false, errNotAnInteger
 		}
@@ -87,20 +75,4 @@ func (c *call) addOrCreate(k key, amount int64, lifetime time.Duration) (sum int
 		return true, nil
 	})
 	return sum, err
-}
-
-// trimCounter rewrites the values that Redis refuses and release 0.4.0 added to correctly over HTTP: the
-// empty one, and those with leading white space, a plus sign, or zeros before a single octal digit. It
-// returns others as they are, such as 010, which nodes would read as 8.
-func trimCounter(stored []byte) []byte {
-	if len(stored) == 0 {
-		return nil
-	}
-	text := bytes.TrimLeft(stored, " \t\n\v\f\r")
-	n, err := strconv.ParseInt(string(text), 10, 64)
-	padded := bytes.HasPrefix(bytes.TrimLeft(text, "+-"), []byte("0"))
-	if err != nil || padded && (n < -7 || n > 7) {
-		return stored
-	}
-	return strconv.AppendInt(nil, n, 10)
 }

@@ -39,8 +39,8 @@ func start(t *testing.T) *fixture {
 	f := &fixture{Cluster: cluster, t: t}
 	f.table = f.open()
 	f.handler = New(Options{
-		Table:     func(context.Context, string) (*client.Table, func(), error) { return f.table, func() {}, nil },
-		Anonymous: true, Timeout: testenv.Patience, Observe: func(string, string, error) {},
+		Table:     func(context.Context, string, string) (*client.Table, func(), error) { return f.table, func() {}, nil },
+		Anonymous: true, Timeout: testenv.Patience, Observe: func(string, string, string, error) {},
 	}).(*handler)
 	server := httptest.NewServer(f.handler)
 	t.Cleanup(func() {

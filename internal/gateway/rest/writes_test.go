@@ -78,7 +78,7 @@ func TestWhatCountsAsANumber(t *testing.T) {
 	const refused = ""
 	for stored, sum := range map[string]string{
 		"0": "1", "-1": "0", "10": "11", "-9223372036854775808": "-9223372036854775807",
-		"": "1", "+15": "16", " 15": "16", "007": "8", "-0": "1", // Redis refuses these, and 0.4.0 added to them correctly
+		"": refused, "+15": refused, " 15": refused, "007": refused, "-0": refused,
 		"010": refused, "-010": refused, " +010": refused, "08": refused, "0x10": refused, "1 ": refused, " ": refused,
 		"1.0": refused, "1e1": refused, "9223372036854775807": refused,
 	} {
