@@ -70,16 +70,16 @@ func rowWithHash(key []byte, read need, found client.Selected) *row {
 			r.hash.fields[string(stored.SortKey)] = field{exists: true, value: stored.Value, expires: stored.Expires}
 		case len(stored.SortKey) > 0:
 			r.hash.storedExpiries = stored
-			r.expiries = parseExpiries(stored)
+			r.expiries = parseExpiries(stored, found.Now)
 		case stored.Value == nil: // a blind need only asks whether it exists
 			r.Value, r.Expires = []byte{}, stored.Expires
 		default:
 			r.Value, r.Expires = stored.Value, stored.Expires
 		}
 	}
-	for name, later := range r.expiries.Later {
+	for name, own := range r.expiries.Later {
 		if f := r.hash.fields[name]; f.exists && f.expires.Equal(r.expiries.Key) { // otherwise another client has replaced the row
-			f.later = later
+			f.later = own
 			r.hash.fields[name] = f
 		}
 	}

@@ -203,12 +203,26 @@ func TestNoRowOfExpiriesBeforeTheClusterVersion(t *testing.T) {
 }
 
 func TestDefaultTTLBecomesThatOfTheHash(t *testing.T) {
-	for own, want := range map[string]string{"@3": "+5 a3 b5 ", "@7": "+8 a7 b8 "} {
-		_, changes := change(t, client.Selected{ClusterVersion: 5, DefaultTTL: 5 * time.Second}, "hexpireat k "+own+" FIELDS 1 a", "hset k b 1")
+	for commands, want := range map[string]string{
+		"hexpireat k @3 FIELDS 1 a; hset k b 1":                "+5 a3 b5 ",
+		"hexpireat k @7 FIELDS 1 a; hset k b 1":                "+7 a7 b5 ",
+		"expireat k @5; hset k b 1; hexpireat k @7 FIELDS 1 a": "+7 a7 b5 ", // as if the node had given the hash that default
+		"hexpireat k @7 FIELDS 1 a; hset k b 1; expireat k @6": "+6 a6 b6 ",
+		"hexpireat k @7 FIELDS 1 a; expireat k @6; persist k":  "+7 a7 ",
+	} {
+		_, changes := change(t, client.Selected{ClusterVersion: 5, DefaultTTL: 5 * time.Second}, strings.Split(commands, "; ")...)
 		if changes != want {
-			t.Errorf("%s: got %s, want %s", own, changes, want)
+			t.Errorf("%s: got %s, want %s", commands, changes, want)
 		}
 	}
+}
+
+// Another client may have extended all rows.
+func TestExpiryThatHasPassedIsNotInherited(t *testing.T) {
+	f := start(t, Options{Hashes: true})
+	stale := client.KeyValue{SortKey: []byte(expiryrow.SortKey), Value: expiryrow.Row{Key: time.Unix(1.7e9, 0)}.Encode()}
+	must(t, f.table.MultiSet(t.Context(), []byte("k"), []client.KeyValue{stale, {SortKey: []byte("a")}}, client.WithTTL(time.Hour)))
+	f.dial().want("HSET k b 1\nHGET k b\nTTL k", ":1", "1", ":-1")
 }
 
 func TestRedissonLockIsRefusedAtOnce(t *testing.T) {

@@ -3,6 +3,7 @@ package gateway
 import (
 	"bytes"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
@@ -19,16 +20,19 @@ type expiries struct {
 	expiryrow.Row
 	present bool
 	changed bool
-	// latest is no earlier than any field's own expiry. Without an expiry of the hash, the row is needed until then.
+	// latest is no earlier than the row of any field with an own expiry. The row is needed until then.
 	latest time.Time
 	broken error // the stored row cannot be read
 }
 
-func parseExpiries(stored client.Row) expiries {
+func parseExpiries(stored client.Row, now time.Time) expiries {
 	e := expiries{present: true, latest: stored.Expires}
 	var err error
 	if e.Row, err = expiryrow.Parse(stored.Value); err != nil && stored.Value != nil {
 		e.broken = errorf("the row %+q of this hash cannot be read: %v: upgrade the gateway, or delete the key", expiryrow.SortKey, err)
+	}
+	if !e.Key.After(now) { // the fields that are left have their own expiries
+		e.Row = expiryrow.Row{}
 	}
 	return e
 }
@@ -96,28 +100,32 @@ func (r *row) expireField(name string, at time.Time) (deleted bool, err error) {
 		if key, err = r.hashExpiry(); err != nil {
 			return false, err
 		}
-		if !own.IsZero() {
-			r.noteOwnExpiry(own, key)
-		}
 	}
-	r.retime(name, own, key)
+	if r.hash.defaultTTL > 0 && own.After(key) { // the hash's expiry may be only that default
+		r.retime(name, own, time.Time{})
+	} else {
+		r.retime(name, own, key)
+	}
+	if e := &r.expiries; !own.IsZero() && r.separatesExpiries() {
+		e.present, e.changed = true, true
+		e.Key = key
+		e.latest = later(e.latest, r.hash.fields[name].expires)
+	}
 	return false, nil
 }
 
-func (r *row) noteOwnExpiry(own, key time.Time) {
-	e := &r.expiries
-	e.present, e.changed = true, true
-	e.Key = key
-	if own.After(e.latest) {
-		e.latest = own
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
 	}
+	return b
 }
 
 // retime stores a field's two expiries.
 func (r *row) retime(name string, own, key time.Time) {
 	f := r.hash.fields[name]
-	if stored, later := expiryrow.Split(own, key); !stored.Equal(f.expires) || !later.Equal(f.later) {
-		f.expires, f.later = stored, later
+	if stored, beyond := expiryrow.Split(own, key); !stored.Equal(f.expires) || !beyond.Equal(f.later) {
+		f.expires, f.later = stored, beyond
 		r.putField(name, f)
 	}
 }
@@ -126,7 +134,7 @@ func (r *row) retime(name string, own, key time.Time) {
 // every field: a row that expires earlier may be from before a later one was added without the gateway.
 func (r *row) expireHash(at time.Time) error {
 	h, e := r.hash, &r.expiries
-	if h == nil {
+	if h == nil || e.present && e.broken == nil && e.Key.IsZero() && at.IsZero() {
 		return nil
 	}
 	unchanged := h.unread != nil && h.unread.Equal(at) && (!e.present || e.Key.Equal(at))
@@ -142,8 +150,8 @@ func (r *row) expireHash(at time.Time) error {
 		if f.exists {
 			r.retime(name, own, at)
 		}
-		if own.After(latest) {
-			latest = own
+		if !own.IsZero() {
+			latest = later(latest, h.fields[name].expires)
 		}
 	}
 	switch {
@@ -174,11 +182,11 @@ func (r *row) settleExpiries() ([]client.Change, error) {
 	}
 	change := client.Change{SortKey: []byte(expiryrow.SortKey)}
 	if e.present {
-		r.applyDefaultTTL()
-		change.Value = expiryrow.Row{Key: e.Key, Later: r.laterExpiries()}.Encode()
-		if change.Expires = e.Key; e.Key.IsZero() {
-			change.Expires = e.latest
+		if err := r.applyDefaultTTL(); err != nil {
+			return nil, err
 		}
+		change.Value = expiryrow.Row{Key: e.Key, Later: r.laterExpiries()}.Encode()
+		change.Expires = later(e.Key, e.latest)
 	}
 	if bytes.Equal(change.Value, h.storedExpiries.Value) && change.Expires.Equal(h.storedExpiries.Expires) {
 		return nil, nil
@@ -186,35 +194,44 @@ func (r *row) settleExpiries() ([]client.Change, error) {
 	return []client.Change{change}, nil
 }
 
-// applyDefaultTTL gives the table's default_ttl to the hash, if the node would give it to a field, as if it were the field's own.
-// That never shortens an expiry that a client has asked for.
-func (r *row) applyDefaultTTL() {
-	e := &r.expiries
-	if r.hash.defaultTTL == 0 || !e.Key.IsZero() {
-		return
+// applyDefaultTTL gives the table's default_ttl to the hash, if the node would give it to a field as if it were the field's own.
+// It shortens no own expiry.
+func (r *row) applyDefaultTTL() error {
+	h, e := r.hash, &r.expiries
+	getsDefault := func(edited edit) bool { return h.fields[edited.name].exists && h.fields[edited.name].expires.IsZero() }
+	if h.defaultTTL == 0 || !e.Key.IsZero() || !slices.ContainsFunc(r.edits, getsDefault) {
+		return nil
 	}
-	key := roundUp(r.Now.Add(r.hash.defaultTTL))
-	if !key.After(e.latest) {
-		key = e.latest.Add(time.Second)
-	}
-	for _, edited := range r.edits {
-		if f := r.hash.fields[edited.name]; f.exists && f.expires.IsZero() {
-			e.Key = key
-			r.retime(edited.name, time.Time{}, key)
+	e.Key = roundUp(r.Now.Add(h.defaultTTL))
+	if !h.all && !e.Key.After(e.latest) { // an unread field may have that very second as its own
+		if err := h.needAll(nil); err != nil {
+			return err
 		}
 	}
+	for name, f := range h.fields {
+		if f.expires.Equal(e.Key) {
+			r.retime(name, f.expires, e.Key)
+		}
+	}
+	for _, edited := range r.edits {
+		if getsDefault(edited) {
+			r.retime(edited.name, time.Time{}, e.Key)
+		}
+	}
+	return nil
 }
 
 // laterExpiries returns expiryrow.Row.Later with the changes of the update.
 func (r *row) laterExpiries() map[string]time.Time {
-	later := map[string]time.Time{}
+	all := map[string]time.Time{}
 	if !r.hash.all {
-		maps.Copy(later, r.expiries.Later)
+		maps.Copy(all, r.expiries.Later)
 	}
 	for name, f := range r.hash.fields {
-		if delete(later, name); !f.later.IsZero() {
-			later[name] = f.later
+		delete(all, name)
+		if !f.later.IsZero() {
+			all[name] = f.later
 		}
 	}
-	return later
+	return all
 }

@@ -36,6 +36,9 @@ var redissonHolder = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{
 
 // takesRedissonLock goes by the arguments, a lease and a holder, because the scripts differ between releases.
 func takesRedissonLock(s script.Script) bool {
+	if len(s.Args) >= 4 && redissonHolder.Match(s.Args[2]) { // a lock on a group of values
+		return strings.Contains(s.Source, ":lock_count")
+	}
 	return len(s.Args) >= 2 && redissonHolder.Match(s.Args[1]) && strings.Contains(s.Source, "'pexpire'") &&
 		strings.Contains(s.Source, "'hexists'") && strings.Contains(s.Source, "'pttl'")
 }

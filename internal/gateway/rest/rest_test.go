@@ -163,6 +163,7 @@ func TestRowsOfAHashKey(t *testing.T) {
 	f.want("POST rows/put", `{"hash_key":"h","ttl":60,"rows":[{"sort_key":"","value":""},{"sort_key":"b","value":{"base64":"/wA="}}]}`, 204, "")
 	f.want("POST rows/get", `{"hash_key":"h","sort_keys":["b","x",""]}`, 200, `{"rows":[{"sort_key":"b","value":{"base64":"/wA="}},{"sort_key":"","value":""}]}`)
 	f.want("POST batch-get", `{"keys":[{"hash_key":"h"},{"hash_key":"x"}]}`, 200, `{"values":["",null]}`)
+	f.want("PUT row?hash_key=h&ttl=60", "0", 204, "")
 	f.want("POST increment", `{"hash_key":"h"}`, 200, `{"value":1}`)
 	f.want("POST increment", `{"hash_key":"h","by":9223372036854775806}`, 200, `9223372036854775807`)
 	f.want("POST increment", `{"hash_key":"h"}`, 409, "not_an_integer")

@@ -32,7 +32,7 @@ func TestAWriteReturnsItsETag(t *testing.T) {
 	}
 	written(f.want("PUT row?hash_key=h", "1", 204, "", "If-None-Match: *"))
 	written(f.want("PUT row?hash_key=h&ttl=60", "1", 204, ""))
-	written(f.want("PUT row?hash_key=h", "+1", 204, "", "If-Match: "+tag))
+	written(f.want("PUT row?hash_key=h", "1", 204, "", "If-Match: "+tag))
 	written(f.want("POST increment", `{"hash_key":"h"}`, 200, "2"))
 	written(f.want("POST increment", `{"hash_key":"h"}`, 200, "3"))
 	written(f.want("POST increment", `{"hash_key":"h","ttl_on_create":60}`, 200, "4"))

@@ -13,7 +13,7 @@ import (
 )
 
 // RedisVersion is the release of Redis whose replies the gateway follows. Clients choose commands by it.
-const RedisVersion = "7.0.0"
+const RedisVersion = "7.4.0"
 
 // Digest returns the name by which EVALSHA knows a script.
 func Digest(source []byte) string { return fmt.Sprintf("%x", sha1.Sum(source)) }
@@ -182,6 +182,6 @@ func openRedis(L *lua.LState, call func([][]byte) []byte) {
 		redis.RawSetString(name, lua.LNumber(level))
 	}
 	redis.RawSetString("REDIS_VERSION", lua.LString(RedisVersion))
-	redis.RawSetString("REDIS_VERSION_NUM", lua.LNumber(7<<16))
+	redis.RawSetString("REDIS_VERSION_NUM", lua.LNumber(7<<16|4<<8))
 	L.SetGlobal("redis", redis)
 }

@@ -72,6 +72,17 @@ def fixed_window() -> None:
     assert contend(lambda url: limiters[url].hit(limit, "alice")).count(True) == 30
     stats = limiters[URLS[0]].get_window_stats(limit, "alice")
     assert stats.remaining == 0 and 3000 < stats.reset_time - time.time() <= 3601, stats
+    storage = limiters[URLS[0]].storage
+    for refused in (
+        lambda: limits.strategies.MovingWindowRateLimiter(storage).hit(limit, "bob"),
+        lambda: limits.strategies.SlidingWindowCounterRateLimiter(storage).hit(limit, "bob"),
+        storage.reset,
+    ):
+        try:
+            refused()
+            raise AssertionError("what the guide lists as refused was accepted")
+        except redis.ResponseError:
+            pass
 
 
 def batches() -> None:
