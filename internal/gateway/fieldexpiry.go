@@ -38,18 +38,18 @@ func parseFields(args [][]byte, badCount error) ([][]byte, error) {
 	return args[2:], nil
 }
 
-// eachField replies with a number for each field that args list. answer gets the field's own expiry.
-func (c *call) eachField(r *row, args [][]byte, badCount error, answer func(name string, own time.Time) (int64, error)) error {
+// eachField replies with a number for each field that args list.
+func (c *call) eachField(r *row, args [][]byte, badCount error, answer func(t fieldTimes, name string, f field) (int64, error)) error {
 	names, err := parseFields(args, badCount)
 	if err != nil {
 		return err
 	}
-	own, err := r.ownExpiries()
+	times, err := r.fieldTimes()
 	c.array(len(names))
 	for i := 0; i < len(names) && err == nil; i++ {
 		n := int64(ttlOfMissingKey)
 		if f := r.field(names[i]); f.exists {
-			n, err = answer(string(names[i]), own(f))
+			n, err = answer(times, string(names[i]), f)
 		}
 		c.integer(n)
 	}
@@ -75,11 +75,11 @@ func expireFields(format timeFormat) func(*call, *row) error {
 		if err == nil {
 			rest = rest[1:]
 		}
-		return c.eachField(r, rest, errTimedFieldCount, func(name string, own time.Time) (int64, error) {
-			if !conditions.allow(own, at) {
+		return c.eachField(r, rest, errTimedFieldCount, func(t fieldTimes, name string, f field) (int64, error) {
+			if !conditions.allow(t.own(f), at) {
 				return expiryKept, nil
 			}
-			if deleted, err := r.expireField(name, at); !deleted {
+			if deleted, err := t.set(name, at); !deleted {
 				return expiryChanged, err
 			}
 			return fieldDeleted, nil
@@ -88,11 +88,11 @@ func expireFields(format timeFormat) func(*call, *row) error {
 }
 
 func persistFields(c *call, r *row) error {
-	return c.eachField(r, c.args[1:], errFieldCount, func(name string, own time.Time) (int64, error) {
-		if own.IsZero() {
+	return c.eachField(r, c.args[1:], errFieldCount, func(t fieldTimes, name string, f field) (int64, error) {
+		if t.own(f).IsZero() {
 			return ttlOfPermanentKey, nil
 		}
-		_, err := r.expireField(name, time.Time{})
+		_, err := t.set(name, time.Time{})
 		return expiryChanged, err
 	})
 }
@@ -100,8 +100,8 @@ func persistFields(c *call, r *row) error {
 // showFieldExpiries returns HTTL or one of its variants.
 func showFieldExpiries(format timeFormat) func(*call, *row) error {
 	return func(c *call, r *row) error {
-		return c.eachField(r, c.args[1:], errFieldCount, func(_ string, own time.Time) (int64, error) {
-			return format.show(own, true, c.now()), nil
+		return c.eachField(r, c.args[1:], errFieldCount, func(t fieldTimes, _ string, f field) (int64, error) {
+			return format.show(t.own(f), true, c.now()), nil
 		})
 	}
 }

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/gateway/expiryrow"
@@ -44,7 +45,7 @@ func parseFieldOptions(args [][]byte, setting bool) (o fieldOptions, _ error) {
 			used = 2 + int(n*perField)
 			o.items = args[2:used]
 		case (timed || option == untimed) && o.expiry != "":
-			return o, errorf("Only one of EX, PX, EXAT, PXAT or %s arguments can be specified", map[bool]string{true: "KEEPTTL", false: "PERSIST"}[setting])
+			return o, errorf("Only one of EX, PX, EXAT, PXAT or %s arguments can be specified", strings.ToUpper(untimed))
 		case timed:
 			o.expiry, o.time = option, args[1]
 			used = 2
@@ -79,7 +80,7 @@ func (o fieldOptions) deadline(c *call, r *row) (time.Time, error) {
 // fieldsWithValues is the need of HSETEX.
 func fieldsWithValues(args [][]byte) need {
 	o, _ := parseFieldOptions(args[1:], true) // the command reports the error
-	return fieldsToSet(append(args[:1:1], o.items...))
+	return fieldsToSet(append(args[:1:1], o.items...)).and(keyLifetime(args))
 }
 
 func hsetEx(c *call, r *row) error {
@@ -99,22 +100,17 @@ func hsetEx(c *call, r *row) error {
 	}
 	c.integer(1)
 	if o.expiry == "keepttl" {
-		for pair := range slices.Chunk(o.items, 2) {
-			if err := r.replaceValue(pair[0], pair[1]); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	if _, err := r.setFields(o.items); err != nil || at.IsZero() {
+		_, err := r.setFields(o.items, true)
 		return err
 	}
-	for pair := range slices.Chunk(o.items, 2) {
-		if _, err := r.expireField(string(pair[0]), at); err != nil {
-			return err
-		}
+	if _, err := r.setFields(o.items, false); err != nil || at.IsZero() {
+		return err
 	}
-	return nil
+	times, err := r.fieldTimes()
+	for i := 0; i < len(o.items) && err == nil; i += 2 {
+		_, err = times.set(string(o.items[i]), at)
+	}
+	return err
 }
 
 func hgetEx(c *call, r *row) error {
@@ -126,9 +122,13 @@ func hgetEx(c *call, r *row) error {
 	if err != nil {
 		return err
 	}
+	times, err := r.fieldTimes()
+	if err != nil {
+		return err
+	}
 	return c.getFields(r, o.items, func(name string) (err error) {
 		if o.expiry != "" {
-			_, err = r.expireField(name, at)
+			_, err = times.set(name, at)
 		}
 		return err
 	})

@@ -33,6 +33,7 @@ type hash struct {
 	unread *time.Time       // the expiry of all other fields, if they are known to have one in common
 
 	storedExpiries client.Row // zero if it is missing, or was not read
+	knowsExpiries  bool       // that row was read, or is known to be missing
 	clusterVersion int
 	defaultTTL     time.Duration
 }
@@ -58,6 +59,7 @@ func rowWithHash(key []byte, read need, found client.Selected) *row {
 	r := newRow(key, client.Current{Version: found.Version, Now: found.Now})
 	r.hash = &hash{read: read, fields: make(map[string]field, len(found.Rows)+len(read.fields)), all: found.All,
 		clusterVersion: found.ClusterVersion, defaultTTL: found.DefaultTTL}
+	r.hash.knowsExpiries = read.expiries || found.All
 	if found.AllExpiries {
 		r.hash.unread = &found.Rows[read.firstRows()-1].Expires
 	}
@@ -68,7 +70,10 @@ func rowWithHash(key []byte, read need, found client.Selected) *row {
 		switch {
 		case isField(stored.SortKey):
 			r.hash.fields[string(stored.SortKey)] = field{exists: true, value: stored.Value, expires: stored.Expires}
+		case len(stored.SortKey) > 0 && stored.Value == nil:
+			r.hash.knowsExpiries = false
 		case len(stored.SortKey) > 0:
+			r.hash.knowsExpiries = true
 			r.hash.storedExpiries = stored
 			r.expiries = parseExpiries(stored, found.Now)
 		case stored.Value == nil: // a blind need only asks whether it exists
@@ -114,7 +119,7 @@ func (r *row) require(n need) error {
 	switch {
 	case n.isEmpty():
 		return nil
-	case h == nil, n.first > h.read.first && !h.all, n.values && !h.read.values, n.expiries && !h.read.expiries:
+	case h == nil, n.first > h.read.first && !h.all, n.values && !h.read.values, n.expiries && !h.knowsExpiries:
 		return n
 	}
 	for _, name := range n.fields {
@@ -216,15 +221,19 @@ func (r *row) newField() (field, error) {
 	return field{expires: expires}, err
 }
 
-// setFields sets fields without an expiry of their own, and counts the new ones. pairs alternates between names and values.
-func (r *row) setFields(pairs [][]byte) (added int64, _ error) {
-	f, err := r.newField()
+// setFields counts the new fields. pairs alternates between names and values. A field loses its own expiry, unless keepTTL is set.
+func (r *row) setFields(pairs [][]byte, keepTTL bool) (added int64, _ error) {
+	fresh, err := r.newField()
 	if err != nil {
 		return 0, err
 	}
 	for pair := range slices.Chunk(pairs, 2) {
-		if !r.field(pair[0]).exists {
+		f := r.field(pair[0])
+		if !f.exists {
 			added++
+		}
+		if !f.exists || !keepTTL {
+			f = fresh
 		}
 		if err := r.setField(pair[0], pair[1], f); err != nil {
 			return 0, err

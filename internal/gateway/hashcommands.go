@@ -129,7 +129,7 @@ func hset(ctx context.Context, c *call) error {
 		return wrongArity(c.command.name)
 	}
 	return c.onHash(ctx, func(r *row) error {
-		added, err := r.setFields(c.args[1:])
+		added, err := r.setFields(c.args[1:], false)
 		if err != nil {
 			return err
 		}

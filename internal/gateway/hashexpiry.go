@@ -28,7 +28,7 @@ type expiries struct {
 func parseExpiries(stored client.Row, now time.Time) expiries {
 	e := expiries{present: true, latest: stored.Expires}
 	var err error
-	if e.Row, err = expiryrow.Parse(stored.Value); err != nil && stored.Value != nil {
+	if e.Row, err = expiryrow.Parse(stored.Value); err != nil {
 		e.broken = errorf("the row %+q of this hash cannot be read: %v: upgrade the gateway, or delete the key", expiryrow.SortKey, err)
 	}
 	if !e.Key.After(now) { // the fields that are left have their own expiries
@@ -52,6 +52,9 @@ func (r *row) hashExpiry() (time.Time, error) {
 	if h == nil {
 		return time.Time{}, nil
 	}
+	if !h.knowsExpiries && !h.hasPermanentField() {
+		return time.Time{}, keyLifetime(nil)
+	}
 	if !r.expiries.present {
 		return h.lastExpiry()
 	}
@@ -63,12 +66,11 @@ func (r *row) hashExpiry() (time.Time, error) {
 
 // lastExpiry is when the last field expires. That is the expiry of a hash without an expiryrow.Row.
 func (h *hash) lastExpiry() (last time.Time, _ error) {
+	if h.hasPermanentField() {
+		return last, nil
+	}
 	for _, f := range h.fields {
-		if f.exists && f.expires.IsZero() {
-			return f.expires, nil
-		} else if f.expires.After(last) {
-			last = f.expires
-		}
+		last = later(last, f.expires)
 	}
 	if h.all || h.unread != nil && !h.unread.IsZero() && !last.Before(*h.unread) {
 		return last, nil
@@ -76,17 +78,34 @@ func (h *hash) lastExpiry() (last time.Time, _ error) {
 	return last, h.further(errExpiryUnknown)
 }
 
-// ownExpiries returns the function that gives a field's own expiry. It stays valid while only such expiries change.
-func (r *row) ownExpiries() (func(field) time.Time, error) {
-	if !r.separatesExpiries() {
-		return func(f field) time.Time { return f.expires }, nil
+func (h *hash) hasPermanentField() bool {
+	for _, f := range h.fields {
+		if f.exists && f.expires.IsZero() {
+			return true
+		}
 	}
-	key, err := r.hashExpiry()
-	return func(f field) time.Time { return expiryrow.Own(f.expires, f.later, key) }, err
+	return false
 }
 
-// expireField gives a field the own expiry that a client asks for, and reports whether that has deleted it. The zero time is none.
-func (r *row) expireField(name string, at time.Time) (deleted bool, err error) {
+// fieldTimes reads and sets the own expiries of fields. It is valid until the expiry of the hash changes.
+type fieldTimes struct {
+	r   *row
+	key time.Time // the expiry of the hash; zero unless the row separates expiries
+}
+
+func (r *row) fieldTimes() (t fieldTimes, err error) {
+	t.r = r
+	if r.separatesExpiries() {
+		t.key, err = r.hashExpiry()
+	}
+	return t, err
+}
+
+func (t fieldTimes) own(f field) time.Time { return expiryrow.Own(f.expires, f.later, t.key) }
+
+// set gives a field the own expiry that a client asks for, and reports whether that has deleted it. The zero time is none.
+func (t fieldTimes) set(name string, at time.Time) (deleted bool, err error) {
+	r := t.r
 	if deleted, err = r.isOver(at); err != nil {
 		return false, err
 	}
@@ -94,13 +113,7 @@ func (r *row) expireField(name string, at time.Time) (deleted bool, err error) {
 		r.putField(name, field{})
 		return true, nil
 	}
-	own := roundUp(at)
-	var key time.Time
-	if r.separatesExpiries() {
-		if key, err = r.hashExpiry(); err != nil {
-			return false, err
-		}
-	}
+	own, key := roundUp(at), t.key
 	if r.hash.defaultTTL > 0 && own.After(key) { // the hash's expiry may be only that default
 		r.retime(name, own, time.Time{})
 	} else {

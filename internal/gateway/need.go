@@ -14,7 +14,7 @@ type need struct {
 	values bool // of those
 	// lifetime asks for the fields that show when the hash expires. It only saves round trips: see hash.further.
 	lifetime bool
-	// expiries asks for the expiryrow.Row, without which no field may be changed.
+	// expiries asks for the expiryrow.Row.
 	expiries bool
 	// blind says that the value of the key's string is not used. The zero need is that of a string command.
 	blind bool
@@ -50,9 +50,10 @@ func namedFields(args [][]byte) need { return need{fields: slices.Clip(args[1:])
 // deletedFields is namedFields for a command that changes them.
 func deletedFields(args [][]byte) need { return need{fields: slices.Clip(args[1:]), expiries: true} }
 
-// fieldsToSet is for a command whose other arguments alternate between fields and values.
+// fieldsToSet is for a command whose other arguments alternate between fields and values. Most hashes show that
+// they have no expiryrow.Row, or that it does not matter, so a lookup of that row is left to row.hashExpiry.
 func fieldsToSet(args [][]byte) need {
-	n := keyLifetime(args)
+	n := need{lifetime: true, blind: true}
 	for pair := range slices.Chunk(args[1:], 2) {
 		n.fields = append(n.fields, pair[0])
 	}
