@@ -16,6 +16,8 @@ import (
 type Summary struct {
 	LeftOut int64 // rows that were skipped because another partition owns their keys
 	Resumed int64 // rows that an earlier run had converted
+	// Unconfirmed counts the partitions whose newest write is for another. They were not written since a split, or have the wrong number.
+	Unconfirmed int
 	// Tagged: a bulk-load folder was read as data version 0, although every value looks like one of version 1.
 	Tagged bool
 }
@@ -25,6 +27,9 @@ func (t *Table) summarize(tallies []tally) (s Summary) {
 	untagged := false
 	for _, seen := range tallies {
 		rows += seen.Rows
+		if n := seen.Newest; len(n.Foreign) > 0 && n.Foreign[0].Sequence > n.Own {
+			s.Unconfirmed++
+		}
 		untagged = untagged || seen.Untagged
 		for _, n := range seen.Foreign {
 			s.LeftOut += n

@@ -82,7 +82,7 @@ func TestDataOfRocksDB6(t *testing.T) {
 	testenv.Slow(t)
 	for version := range 2 {
 		dir := made(t, "backup", fmt.Sprint(version), "30000", "100")
-		if summary := compareAllWays(t, dir, find(t, dir)); summary.LeftOut < 1000 {
+		if summary := compareAllWays(t, dir, find(t, dir)); summary.LeftOut < 1000 || summary.Unconfirmed != 0 {
 			t.Errorf("version %d: the splits left only %d copies", version, summary.LeftOut)
 		}
 
@@ -117,6 +117,11 @@ func TestFoldersInTheWrongPlace(t *testing.T) {
 			refused(fmt.Sprintf("%d swapped with %d", a, b))
 			swap(t, folder, fmt.Sprint(a), fmt.Sprint(b))
 		}
+	}
+	small := filepath.Join(made(t, "backup", "1", "400", "10"), "users_2")
+	swap(t, small, "1", "5")
+	if _, summary, err := convert(t, find(t, small), open(t, t.TempDir()), set.Options{}); err == nil && summary.Unconfirmed != 2 {
+		t.Errorf("a swap after few writes is neither refused nor reported: %+v", summary)
 	}
 	child := filepath.Join(folder, "5")
 	must(t, errors.Join(os.RemoveAll(child), os.CopyFS(child, os.DirFS(filepath.Join(folder, "1")))))

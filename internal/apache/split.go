@@ -19,8 +19,8 @@ func (misplacedError) Error() string {
 
 func (misplacedError) Unwrap() error { return ErrBackup }
 
-const misplacedRemedy = "check that the partition folders have their original numbers; then choose " +
-	"--on-misplaced keep to import such rows, or --on-misplaced skip to leave them out"
+const misplacedRemedy = "give the partition folders their original numbers, and repeat the command. If they have those already, choose " +
+	"--on-misplaced keep to import such rows, or --on-misplaced skip to leave them out; with wrong numbers, either imports wrong rows"
 
 // initialCount returns the number of partitions before the first split, or else the smallest that it
 // can have been. recorded is init_partition_count: 0 if absent, and -1 in an old table that was never split.

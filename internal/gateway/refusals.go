@@ -37,7 +37,7 @@ var outOfScope = map[string]string{
 
 // Unsupported returns the commands of Redis on data that the gateway refuses whatever its flags, in order.
 func Unsupported() []string {
-	names := slices.Collect(maps.Keys(refusals))
+	names := append(slices.Collect(maps.Keys(refusals)), "dump", "move", "randomkey", "restore", "sort", "swapdb", "wait")
 	for _, ofType := range outOfScope {
 		names = append(names, strings.Fields(ofType)...)
 	}

@@ -21,7 +21,7 @@ func rename(ctx context.Context, c *call) error {
 	if !same && !c.session.gateway.opts.AtomicPerKey {
 		return errRenameTwoSteps
 	}
-	source, err := c.takeUnless(ctx, from, nil)
+	source, err := c.readWhole(ctx, from)
 	if err != nil {
 		return err
 	}
@@ -34,11 +34,8 @@ func rename(ctx context.Context, c *call) error {
 			return err
 		}
 	}
-	for copied && source != nil { // until ctx ends
-		if source, err = c.takeUnless(ctx, from, source); err == nil && source != nil {
-			_, err = c.copyTo(ctx, to, source, false)
-		}
-		if err != nil {
+	if copied {
+		if err := c.removeCopied(ctx, from, source); err != nil {
 			return redisError(fmt.Sprintf("OUTCOMEUNKNOWN the new key was written, and the old one may still exist: %s", errorText(err)))
 		}
 	}
@@ -50,22 +47,27 @@ func rename(ctx context.Context, c *call) error {
 	return nil
 }
 
-// takeUnless returns all of a key, or nil if it does not exist. If the key is still as in copied, it deletes the key and returns nil.
-func (c *call) takeUnless(ctx context.Context, key []byte, copied *row) (found *row, _ error) {
-	err := updatedKey{c.table, string(key)}.alone(&update{ctx: ctx, needs: c.needs(), change: func(r *row) error {
-		found = nil
+// readWhole returns all of a key, or nil if it does not exist.
+func (c *call) readWhole(ctx context.Context, key []byte) (found *row, _ error) {
+	err := c.view(ctx, key, func(r *row) error {
 		names, err := r.hash.names()
-		switch {
-		case err != nil || r.expiries.broken != nil:
-			return errors.Join(err, r.expiries.broken)
-		case copied != nil && copied.Version == r.Version:
-			_, err = r.removeKey()
-		case r.Value != nil || len(names) > 0:
+		if r.Value != nil || len(names) > 0 {
 			found = r
 		}
+		return errors.Join(err, r.expiries.broken)
+	})
+	return found, err
+}
+
+// removeCopied deletes a key if it is still as in copied. Copying it again would erase what others have since written to the new key.
+func (c *call) removeCopied(ctx context.Context, key []byte, copied *row) error {
+	return updatedKey{c.table, string(key)}.alone(&update{ctx: ctx, needs: c.needs(), change: func(r *row) error {
+		if r.Version != copied.Version {
+			return errorf("another client has changed or deleted the old key meanwhile, or it has expired")
+		}
+		_, err := r.removeKey()
 		return err
 	}})
-	return found, err
 }
 
 // copyTo replaces a key by source. With onlyNew it reports false for a key that exists.

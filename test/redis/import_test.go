@@ -316,7 +316,7 @@ func (r release) testEveryKey(t *testing.T, site *harness.Cluster) {
 	if err != nil || len(lines) != 1+11 || !slices.ContainsFunc(lines, func(line []string) bool { return line[3] == `"queue\n1"` }) {
 		t.Errorf("the bad rows are %q, %v", lines, err)
 	}
-	dryRun(t, o.url, "--max-bad-rows", "11", "-o", "table").want(t, 0, "gateway flags for the data: --hashes", "the gateway refuses: PFADD, RPUSH, SADD, XADD", `1 bad row ("tags")`)
+	dryRun(t, o.url, "--max-bad-rows", "11", "-o", "table").want(t, 0, "gateway flags for the data: --hashes", "the gateway refuses: MOVE, PFADD, RPUSH, SADD, XADD", `1 bad row ("tags")`)
 	other := dryRun(t, o.url+"/3").want(t, 0, "--database 3=TABLE")
 	if want := []fromredis.Type{{Name: "string", Keys: 1, Bytes: 10, Served: true}}; !slices.Equal(other.Redis.Types, want) ||
 		len(other.Redis.GatewayFlags) > 0 {

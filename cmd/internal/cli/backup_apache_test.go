@@ -88,7 +88,7 @@ func TestToApacheAndBackOnACluster(t *testing.T) {
 	}
 	pegasus(export, app.ExitPrecondition, "choose another folder")
 
-	pegasus("bulkload start file://"+dir+"/onebox/t --table t --dry-run", app.ExitPrecondition, "--from-pegasus")
+	pegasus("bulkload start file://"+dir+"/onebox/t --table t --wait", app.ExitFailed, "--from-pegasus")
 	restore := "restore start --table back --from-pegasus file://" + dir + "/onebox --via file://" + dir + "/via --wait"
 	pegasus(restore, app.ExitUsage, "--data-version")
 	restore += " --data-version 1"

@@ -40,7 +40,7 @@ func TestStartIsChecked(t *testing.T) {
 		{false, "--table t --dry-run --database sessions", app.ExitUsage, "want NUMBER=TABLE"},
 		{false, "--table t --dry-run --database 0=u", app.ExitUsage, "with --table"},
 		{false, "--table t --dry-run --database 1=u --database 1=v", app.ExitUsage, "already has table u"},
-		{false, "--table t --dry-run --database 1=t", app.ExitUsage, "already uses table t"},
+		{false, "--table t --dry-run --geo-table g --database 1=g", app.ExitUsage, "is the geo index"},
 		{false, "--table t --dry-run --all-tables", app.ExitUsage, "needs --rows-listen"},
 		{false, "--table t --dry-run --all-tables --rows-listen :0", app.ExitUsage, "read and write every table"},
 		{false, "--table t --dry-run --geo-table t", app.ExitUsage, "must differ"},

@@ -16,7 +16,8 @@ import (
 
 // mayReadTexts has the reason for each folder, file or "file:function" that matches against messages.
 var mayReadTexts = map[string]string{
-	"internal/basics/errcode/older.go": "older releases send no codes",
+	"internal/basics/errcode/older.go":     "older releases send no codes",
+	"internal/storage/fromredis/server.go": "Redis sends the code of an error as its first word",
 
 	"test/":                "test support",
 	"internal/testenv/":    "test support",

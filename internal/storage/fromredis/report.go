@@ -238,7 +238,7 @@ func (r *Report) warnOfClients(servers []*server) {
 		r.warn("the gateway is a single server to its clients: turn their cluster mode off")
 	}
 	if first.DB != 0 {
-		r.warn("the clients select database %d: give the gateway --database %[1]d=TABLE, or change them to database 0", first.DB)
+		r.warn("the clients select database %d: give the gateway --table TABLE --database %[1]d=TABLE, or change them to database 0", first.DB)
 	}
 	if info := first.before.info; cmp.Or(info["maxmemory"], "0") != "0" && info["maxmemory_policy"] != "noeviction" {
 		r.warn("Redis evicts keys (%s), but Pegasus does not: give them an expiry, or the table a default_ttl", info["maxmemory_policy"])
@@ -247,6 +247,12 @@ func (r *Report) warnOfClients(servers []*server) {
 		return slices.ContainsFunc(servers, func(s *server) bool {
 			return slices.ContainsFunc(commands, func(command string) bool { return s.before.calls(command) > 0 })
 		})
+	}
+	if used("hset", "hmset", "hsetnx", "hincrby", "hsetex") && len(r.GatewayFlags) == 0 {
+		r.warn("clients have used hashes, although none was found: if the application does, add --hashes to the gateway's flags")
+	}
+	if used("geoadd") {
+		r.warn("clients have used GEOADD: if the application does, the gateway needs --geo-table")
 	}
 	if used("mset", "exec") {
 		r.warn("clients have used MSET or MULTI: if they do so on several keys, add --atomic-per-key to the gateway's flags")

@@ -103,6 +103,10 @@ func (a *App) Convert(ctx context.Context, t *apache.Table, to string, opts buil
 	if errors.Is(err, syscall.ENOSPC) && !errors.Is(err, blob.ErrFull) {
 		err = fmt.Errorf("%w: choose a directory with more space with --scratch", err)
 	}
+	if err == nil && c.Unconfirmed > 0 && !t.BulkLoad {
+		a.Warn(fmt.Sprintf("in %s, the newest write belongs to another partition. That is right if nothing was written there since a split. "+
+			"Otherwise the folders are swapped or copied, and the rows are wrong: check their numbers", units.Plural(c.Unconfirmed, "partition")))
+	}
 	if err == nil && c.Tagged {
 		a.Warn("every value starts with 8 bytes that look like a timetag. If they are not your data, convert again with --data-version 1")
 	}

@@ -30,7 +30,8 @@ a local directory or a URL.
             start_bulk_load. Create the table there first, and give its ID; see docs/guides/migrate.md`,
 		Example: `  pegasus backup export hdfs://namenode:8020/backups/east latest users --as parquet --to hdfs://namenode:8020/lake/users
   pegasus backup export hdfs://namenode:8020/backups/east latest users --as rocksdb --to /tmp/users
-  pegasus backup export hdfs://namenode:8020/backups/east latest users --as apache --apache-table-id 7 --to hdfs://namenode:8020/loads/onebox`,
+  pegasus backup export hdfs://namenode:8020/backups/east latest users --as apache --apache-table-id 7 \
+    --to hdfs://namenode:8020/loads/onebox`,
 		Args: cobra.MinimumNArgs(2),
 	}
 	as := cmd.Flags().String("as", "", "`FORMAT`: rocksdb, parquet or apache")
@@ -41,7 +42,7 @@ a local directory or a URL.
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		write := map[string]exporter{"rocksdb": export.RocksDB, "parquet": export.Parquet, "apache": forApache.write}[*as]
 		if write == nil || *to == "" {
-			return app.Usagef("specify --as rocksdb, --as parquet or --as apache, and the destination with --to")
+			return app.Usagef("specify --as rocksdb or --as parquet, or --as apache, and the destination with --to")
 		}
 		if err := forApache.check(*as); err != nil {
 			return err

@@ -3,11 +3,13 @@ package bulkload
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"strconv"
 	"strings"
 
@@ -137,6 +139,9 @@ func importRedis(a *app.App, cmd *cobra.Command, f *buildFlags) error {
 	opts, err := f.redis.options(a)
 	if err != nil {
 		return err
+	}
+	if err := app.CheckNewFile(filepath.Join(cmp.Or(f.build.Set.Scratch, os.TempDir()), "pegasus-"+rand.Text())); err != nil {
+		return fmt.Errorf("the scratch directory is unusable: %v: choose another with --scratch", err)
 	}
 	bad := &badRows{path: cmp.Or(f.badRows, cmp.Or(f.table, "redis")+".bad-rows.csv"), max: f.maxBadRows}
 	if f.dryRun {

@@ -22,8 +22,8 @@ func (p *plan) parseDatabases() error {
 			return app.Usagef("--database %s: name the table of database 0 with --table", value)
 		case p.Databases[int(number)] != "":
 			return app.Usagef("--database %s: database %d already has table %s", value, number, p.Databases[int(number)])
-		case table == p.GeoTable || slices.Contains(p.tables(), table):
-			return app.Usagef("--database %s: the gateway already uses table %s: give each database its own", value, table)
+		case table == p.GeoTable:
+			return app.Usagef("--database %s: table %s is the geo index: name another", value, table)
 		}
 		p.Databases[int(number)] = table
 	}
