@@ -26,17 +26,17 @@ const keyPageBytes = 4 << 20
 // that exists throughout exactly once. A cursor is safe in a URL. It contains a row's key, which is
 // not encrypted.
 //
-// The error matches [ErrInvalid] if the cursor is damaged, and [ErrUnsupported] if the nodes are of
-// release 0.2.0 or older.
+// The error matches [ErrInvalid] if the cursor is damaged or is from a table of another name, and
+// [ErrUnsupported] if the nodes are of release 0.2.0 or older.
 func (t *Table) ScanFrom(ctx context.Context, cursor string, opts ScanOptions) (rows []Row, next string, err error) {
 	const op = "scan_from"
 	ctx, end := t.begin(ctx, op)
 	defer end.with(&err)
 	ctx, cancel := context.WithDeadline(ctx, t.client.deadline(ctx))
 	defer cancel()
-	from, ok := parsePosition(cursor)
+	from, ok := parsePosition(cursor, t.name)
 	if !ok {
-		return nil, "", invalid(op, t.name, "%.40q is no cursor of ScanFrom, or only a part of one: start with the empty cursor", cursor)
+		return nil, "", invalid(op, t.name, "%.40q is no cursor of ScanFrom for this table, or only a part of one: start with the empty cursor", cursor)
 	}
 	for err = errRerouted; errors.Is(err, errRerouted); {
 		rows, next, err = t.scanFrom(ctx, op, from, opts)
@@ -51,17 +51,18 @@ type position struct {
 	key          []byte // the least encoded key of the page; empty at the start of a partition
 }
 
-// A position is written as its format, count and index, its key, and the CRC-32 of those.
+// A position is written as its format, count and index, its key, and the CRC-32 of the table's name and those.
 const positionFormat, positionHeadBytes = 1, 5
 
-func (p position) String() string {
+func (p position) cursor(table string) string {
 	raw := binary.BigEndian.AppendUint16([]byte{positionFormat}, uint16(p.count))
 	raw = binary.BigEndian.AppendUint16(raw, uint16(p.index))
 	raw = append(raw, p.key...)
-	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(raw, crc32.ChecksumIEEE(raw)))
+	sum := crc32.ChecksumIEEE(append([]byte(table), raw...))
+	return base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(raw, sum))
 }
 
-func parsePosition(cursor string) (p position, ok bool) {
+func parsePosition(cursor, table string) (p position, ok bool) {
 	raw, err := base64.RawURLEncoding.DecodeString(cursor)
 	if err != nil || len(raw) < positionHeadBytes+crc32.Size {
 		return p, cursor == ""
@@ -69,7 +70,7 @@ func parsePosition(cursor string) (p position, ok bool) {
 	p.count = int32(binary.BigEndian.Uint16(raw[1:]))
 	p.index = int32(binary.BigEndian.Uint16(raw[3:]))
 	p.key = raw[positionHeadBytes : len(raw)-crc32.Size]
-	return p, p.String() == cursor && pageable(p.count) && p.index < p.count
+	return p, p.cursor(table) == cursor && pageable(p.count) && p.index < p.count
 }
 
 // scanFrom merges the partitions that now have the rows of the position's partition.
@@ -112,7 +113,7 @@ func (t *Table) scanFrom(ctx context.Context, op string, from position, opts Sca
 	if next.index == next.count {
 		return page.rows, "", nil
 	}
-	return page.rows, next.String(), nil
+	return page.rows, next.cursor(t.name), nil
 }
 
 // pageByKey reads a batch, and returns the least key that it has not covered, which is empty at the end of the range.

@@ -110,6 +110,15 @@ func TestDamagedCursorsAreRefused(t *testing.T) {
 	_, table := filledTable(t, nil)
 	_, cursor, err := table.ScanFrom(t.Context(), "", client.ScanOptions{BatchRows: 1})
 	testenv.Must(t, err)
+
+	cluster, c := start(t, clienttest.Options{}, client.Options{Timeout: testenv.Patience})
+	testenv.Must(t, cluster.CreateTable("other", 4))
+	other, err := c.Table(t.Context(), "other")
+	testenv.Must(t, err)
+	if _, _, err := other.ScanFrom(t.Context(), cursor, client.ScanOptions{}); !errors.Is(err, client.ErrInvalid) {
+		t.Errorf("the cursor of another table: %v", err)
+	}
+
 	damaged := []string{"0", "8193", cursor + "A", cursor + "\n", strings.ToLower(cursor)}
 	for i := 1; i < len(cursor); i++ {
 		damaged = append(damaged, cursor[:i], cursor[i:])

@@ -19,7 +19,7 @@ func TestDatabasesAreTables(t *testing.T) {
 	f := startWithDatabases(t, Options{AllowFlush: true})
 	p := f.dial()
 	p.want("SET k zero\nSELECT 3\nSET k three\nSET other 1\nGET k\nDBSIZE", "+OK", "+OK", "+OK", "+OK", "three", ":2")
-	p.want("SELECT 1\nSELECT -1\nGET k", "-ERR DB index is out of range...", "-ERR DB index is out of range...", "three")
+	p.want("SELECT 1\nSELECT -1\nGET k", "-ERR DB index is out of range...", "-ERR DB index is out of range", "three")
 	f.dial().want("GET k\nSELECT 4\nGET k", "zero", "+OK", "-ERR table not found...")
 	if p.want("FLUSHALL\nDBSIZE\nFLUSHDB", "-ERR FLUSHALL is not supported...", ":2", "+OK"); f.Rows("t") != 1 || f.Rows("u") != 0 {
 		t.Errorf("t has %d rows, and u %d", f.Rows("t"), f.Rows("u"))

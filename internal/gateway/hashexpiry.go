@@ -46,13 +46,21 @@ func (r *row) separatesExpiries() bool {
 	return r.expiries.present || r.hash.clusterVersion >= expiryrow.ClusterVersion
 }
 
-// hashExpiry is the zero time if the hash never expires, or has no field.
+// hashExpiry is the zero time if the hash has no field, or has one that never expires.
 func (r *row) hashExpiry() (time.Time, error) {
-	h := r.hash
-	if h == nil {
+	if r.hash == nil {
 		return time.Time{}, nil
 	}
-	if !h.knowsExpiries && !h.hasPermanentField() {
+	if r.hash.hasPermanentField() {
+		return time.Time{}, r.expiries.broken
+	}
+	return r.sharedExpiry()
+}
+
+// sharedExpiry is the expiry that the hash has given its fields. Another client may since have added a row without one.
+func (r *row) sharedExpiry() (time.Time, error) {
+	h := r.hash
+	if !h.knowsExpiries {
 		return time.Time{}, keyLifetime(nil)
 	}
 	if !r.expiries.present {
@@ -96,7 +104,7 @@ type fieldTimes struct {
 func (r *row) fieldTimes() (t fieldTimes, err error) {
 	t.r = r
 	if r.separatesExpiries() {
-		t.key, err = r.hashExpiry()
+		t.key, err = r.sharedExpiry()
 	}
 	return t, err
 }

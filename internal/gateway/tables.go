@@ -46,6 +46,9 @@ func (c *call) selected() (*database, error) {
 		return nil, errNotInteger
 	}
 	d := c.session.gateway.databases[int(n)]
+	if n < 0 {
+		return nil, errorf("DB index is out of range")
+	}
 	if d == nil {
 		return nil, errorf("DB index is out of range: give the gateway a table for it with --database %d=TABLE", n)
 	}

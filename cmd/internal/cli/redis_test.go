@@ -37,6 +37,7 @@ func TestStartIsChecked(t *testing.T) {
 		{false, "--dry-run", app.ExitUsage, "--table is required"},
 		{false, "--table other --dry-run", app.ExitPrecondition, "pegasus table create other"},
 		{false, "--table t --dry-run --geo-table index", app.ExitPrecondition, "pegasus table create index"},
+		{false, "--table u --table t --dry-run", app.ExitOK, "only the last --table is served"},
 		{false, "--table t --dry-run --database sessions", app.ExitUsage, "want NUMBER=TABLE"},
 		{false, "--table t --dry-run --database 0=u", app.ExitUsage, "with --table"},
 		{false, "--table t --dry-run --database 1=u --database 1=v", app.ExitUsage, "already has table u"},

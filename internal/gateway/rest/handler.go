@@ -162,6 +162,9 @@ func (h *handler) run(w http.ResponseWriter, c *call, op operation) (err error) 
 	if h.Anonymous && rebound(c.request) {
 		return fail(codeDenied, "a gateway on loopback without a password answers only to localhost and IP addresses: start it with --password-file")
 	}
+	if header := c.request.Header; op.kind == writes && header["If-Unmodified-Since"] != nil && header["If-Match"] == nil {
+		return fail(codeInvalid, "a row has no date for If-Unmodified-Since: send its ETag in If-Match")
+	}
 	// A client that hangs up cancels nothing, which would make the outcome of its write unknown.
 	base := context.WithoutCancel(c.request.Context())
 	began := time.Now()

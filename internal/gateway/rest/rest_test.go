@@ -223,6 +223,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	f.want("PUT row?hash_key=a", "v", 400, "Content-Encoding", "Content-Encoding: gzip")
 	f.want("PUT row?hash_key=a", "v", 400, "Content-Range", "Content-Range: bytes 1-1/2")
 	f.want("PUT row?hash_key=a", "v", 400, "the parameter ttl", "Pegasus-Expires: 3000000000")
+	f.want("PUT row?hash_key=a", "v", 400, "If-Match", "If-Unmodified-Since: Fri, 01 Jan 2027 00:00:00 GMT")
 	f.want("PUT row/?hash_key=a", "v", 400, "no_route")
 	f.want("POST row?hash_key=a", "v", 405, "PUT")
 	if f.Rows("t") != 0 {

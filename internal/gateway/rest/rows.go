@@ -274,7 +274,7 @@ func scan(c *call, q *scanRequest) error {
 		return err
 	}
 	after := q.After.value
-	errCursor := fail(codeInvalid, "after %.40q is not the next of a scan: omit it for the first page", after)
+	errCursor := fail(codeInvalid, "after %.40q is not the next of a scan of this table: omit it for the first page", after)
 	switch {
 	case q.After.given && after == "":
 		return errCursor

@@ -9,8 +9,28 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 )
 
+// lastTable is the value of --table. As with any flag, the last one counts.
+type lastTable struct {
+	name     *string
+	replaced *[]string
+}
+
+func (t *lastTable) Type() string   { return "string" }
+func (t *lastTable) String() string { return *t.name }
+
+func (t *lastTable) Set(name string) error {
+	if *t.name != "" && *t.name != name {
+		*t.replaced = append(*t.replaced, *t.name)
+	}
+	*t.name = name
+	return nil
+}
+
 // parseDatabases reads the values of --database.
 func (p *plan) parseDatabases() error {
+	for _, table := range p.replacedTables {
+		p.Logger.Warn("only the last --table is served: add others with --database NUMBER=TABLE", "ignored", table)
+	}
 	p.Databases = map[int]string{}
 	for _, value := range p.databases {
 		text, table, _ := strings.Cut(value, "=")

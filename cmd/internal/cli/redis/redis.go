@@ -36,13 +36,14 @@ var errSameTable = app.Usagef("--geo-table must differ from --table: create a se
 // plan is what `pegasus redis` was asked to do.
 type plan struct {
 	gateway.Options
-	databases    []string
-	listen       string
-	rowsListen   string
-	httpListen   string
-	passwordFile string
-	certificate  pki.Files
-	insecure     bool
+	databases      []string
+	replacedTables []string
+	listen         string
+	rowsListen     string
+	httpListen     string
+	passwordFile   string
+	certificate    pki.Files
+	insecure       bool
 }
 
 // Command returns `pegasus redis`.
@@ -105,7 +106,7 @@ Here --timeout defaults to 4s, so that the gateway answers before clients send a
 		return app.Classify(p.serve(cmd.Context()))
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&p.Table, "table", "", "table to serve, as database 0 (required)")
+	flags.Var(&lastTable{name: &p.Table, replaced: &p.replacedTables}, "table", "table to serve, as database 0 (required)")
 	flags.StringArrayVar(&p.databases, "database", nil, "serve another table as a Redis database, `NUMBER=TABLE`; repeatable")
 	flags.BoolVar(&p.AllTables, "all-tables", false, "with --rows-listen: serve every table of the cluster by its name")
 	flags.StringVar(&p.GeoTable, "geo-table", "", "table for the index of the GEO commands, which need one")
