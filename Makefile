@@ -341,4 +341,4 @@ services-down: ## stop them
 
 .PHONY: docs
 docs: ## regenerate the reference pages
-	go test ./cmd/internal/cli ./internal/server/config ./internal/server/envs ./internal/server/metrics ./test/openapi -run Docs -update
+	go test ./cmd/internal/cli ./internal/services/config ./internal/server/envs ./internal/server/metrics ./test/openapi -run Docs -update

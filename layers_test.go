@@ -47,8 +47,7 @@ func TestLayers(t *testing.T) {
 func TestPlantedLayerViolations(t *testing.T) {
 	order := parseLayers(`
 low:  core/a core/b/inner
-mid:  core/b/... | core/c
-      core/d
+mid:  core/b | core/{c,d}
 high: cmd/* | cmd/both`)
 	for _, c := range []struct{ from, to, want string }{
 		{"core/b", "core/a", ""},
@@ -89,22 +88,33 @@ func parseLayers(text string) layers {
 		} else if word == "|" {
 			at.group++
 		} else {
-			all[word] = at
+			for _, name := range expand(word) {
+				all[name] = at
+			}
 		}
 	}
 	return all
 }
 
+// expand turns a/{b,c} into a/b and a/c.
+func expand(word string) (names []string) {
+	folder, list, ok := strings.Cut(word, "{")
+	if !ok {
+		return []string{word}
+	}
+	for name := range strings.SplitSeq(strings.TrimSuffix(list, "}"), ",") {
+		names = append(names, folder+name)
+	}
+	return names
+}
+
 func (l layers) find(name string) (place, bool) {
-	if at, ok := l[name]; ok {
-		return at, true
-	}
-	if at, ok := l[path.Dir(name)+"/*"]; ok {
-		at.ownFolder = name
-		return at, true
-	}
 	for ; name != "."; name = path.Dir(name) {
-		if at, ok := l[name+"/..."]; ok {
+		if at, ok := l[name]; ok {
+			return at, true
+		}
+		if at, ok := l[path.Dir(name)+"/*"]; ok {
+			at.ownFolder = name
 			return at, true
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/hlc"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 // droppedTable is one that a restore of its cluster to an earlier time needs.

@@ -26,7 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/storage/ingester"
+	"github.com/pegasuskv/pegasus/internal/disk/ingester"
 )
 
 // loadedAt is a bulk load that a partition has taken in, and where that stands in its log.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 // Survey describes a folder to the retention rule, and answers its questions with restore plans.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 // listUses has the first and the last valid cut that name a table list, by the list's hash.

@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/hlc"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 // arrivesWithin is how long a window includes times whose log is on its way, as it is after each backup.

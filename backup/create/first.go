@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/job"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 // Archives are the cluster's log archives, for jobs with Spec.Archive.

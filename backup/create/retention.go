@@ -8,7 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 // Retention applies other limits to the backups of each schedule, in a copy of their folder. Manual

@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

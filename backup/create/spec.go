@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/checkpoint"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 // Kind is that of the job.

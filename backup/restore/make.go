@@ -28,7 +28,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/pacer"
-	"github.com/pegasuskv/pegasus/internal/storage/divide"
+	"github.com/pegasuskv/pegasus/internal/disk/divide"
 )
 
 // tableBytes is about the size of the files that are made: what is repeated after a crash. Tests make smaller ones.

@@ -21,8 +21,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/salvage"
-	"github.com/pegasuskv/pegasus/internal/salvage/refill"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage/refill"
 )
 
 // Row is a row that is written back. TTL is what is left of its time to live, 0 when it has none.

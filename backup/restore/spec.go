@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/internal/batching"
+	"github.com/pegasuskv/pegasus/internal/rules/batching"
 )
 
 // Kind is that of the job, and of the files that its load is made of.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 // removedFolder has the records of B9. Each is deleted once it has served, so that it cannot name the

@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // Release 0.3.0 uploads tables unverified. An object is named after its content, so no intact table maps to it.

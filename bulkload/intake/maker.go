@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/internal/basics/pacer"
-	"github.com/pegasuskv/pegasus/internal/storage/divide"
+	"github.com/pegasuskv/pegasus/internal/disk/divide"
 )
 
 // Open opens a folder of remote files to read what is there. The caller closes it.

@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/internal/storage/divide"
+	"github.com/pegasuskv/pegasus/internal/disk/divide"
 )
 
 // source reads the rows that a partition and its siblings get of a set. A set for another number of partitions has them in several of its own, whose keys

@@ -1,6 +1,6 @@
 // Package blob is the interface to remote storage: the folder, on HDFS, S3 or a file system, that
 // holds backups, log archives and bulk-load datasets. Packages blob/hdfs, blob/local,
-// internal/storage/webhdfs and internal/storage/s3 implement Store, and all pass the conformance suite blob/blobtest.
+// internal/services/storage/webhdfs and internal/services/storage/s3 implement Store, and all pass the conformance suite blob/blobtest.
 //
 // This package is not meant for applications, which use package core/client.
 //

@@ -13,8 +13,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/dirsync"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
-	"github.com/pegasuskv/pegasus/internal/storage/skipindex"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/skipindex"
 )
 
 // Engine is the applied state of one replica. It is safe for concurrent use; commits are

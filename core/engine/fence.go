@@ -13,7 +13,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/pegasuskv/pegasus/core/engine/space"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // FS is an engine's file system. The alias saves callers from importing Pebble.

@@ -10,7 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/sstable"
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // Options of one engine. The zero value is usable.

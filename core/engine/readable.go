@@ -2,8 +2,8 @@ package engine
 
 import (
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/internal/salvage"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // ReadableApplied returns the newest position that can be read in a closed engine, which may be damaged.

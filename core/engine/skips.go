@@ -5,7 +5,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/internal/storage/skipindex"
+	"github.com/pegasuskv/pegasus/internal/disk/skipindex"
 )
 
 // SkipIndex returns the index that every commit and ingest keeps current.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 const tableSuffix = damage.TableSuffix

@@ -9,7 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/batching"
+	"github.com/pegasuskv/pegasus/internal/rules/batching"
 )
 
 type batch = batching.Batch

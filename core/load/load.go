@@ -59,7 +59,7 @@ type State struct {
 	// ByReference says that another cluster has taken the load in, and this one follows by a link: the timetag is that of the rows there, and of the
 	// past. Rows that are newer stay, whenever they came.
 	ByReference bool `json:"by_reference,omitempty"`
-	// Sync says that the load brings the rows of an initial sync to this partition alone (package internal/fill). The
+	// Sync says that the load brings the rows of an initial sync to this partition alone (package internal/rules/fill). The
 	// partition may delete it in any phase before the ingest. It needs cluster version 5.
 	Sync bool `json:"sync,omitempty"`
 	// MaxTouchedBytes is how much may be written to the partition from Started to Sealed.

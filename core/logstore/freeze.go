@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/pegasuskv/pegasus/core/engine/space"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // freezer is the file system under Pebble. The first failed write, sync, creation or rename freezes it:

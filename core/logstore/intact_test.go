@@ -7,7 +7,7 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // intactOf lists a log's readable entries as index/term.

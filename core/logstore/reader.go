@@ -9,7 +9,7 @@ import (
 
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // segmentReader reads entries from segments. It keeps each file open until close. A file may be

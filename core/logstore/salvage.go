@@ -16,8 +16,8 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/pegasuskv/pegasus/internal/basics/dirsync"
-	"github.com/pegasuskv/pegasus/internal/salvage"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // A store that does not open may still have the only copies of some entries. This file reads its

@@ -12,7 +12,7 @@ import (
 	"github.com/cockroachdb/pebble/vfs"
 	"go.etcd.io/raft/v3"
 
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // Scrub reads every file that Open needs, and calls wait before each read to throttle. It returns the

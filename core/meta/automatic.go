@@ -11,8 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
-	"github.com/pegasuskv/pegasus/internal/writelease"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/writelease"
 )
 
 // groupOf names the links that fail over together: those of one group, remote cluster and witness.

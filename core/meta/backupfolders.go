@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 // maxBackupFolders bounds the remembered folders. The least recently used one is forgotten first.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/health"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 func TestGoldenComparedPartition(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // testTenure has node 1, and a strictly fenced link "a" by which this cluster serves table 1.

@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 func (s *Service) serveFence(r *http.Request, q admin.Fence) (admin.Fenced, outcome) {

@@ -8,7 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // packed takes the id and the first index of each timeline.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // One slow disk sync outlasts the lease, and the write that caused it still commits.

@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // This file decides when a replica that has left its group is deleted (meta.M15).

@@ -9,8 +9,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
-	"github.com/pegasuskv/pegasus/internal/pairing"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/pairing"
 )
 
 // twoLinks returns a cluster whose writes end only at stepMetas.

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // handOvers lets the members transfer their leadership, and returns the list of the heirs.

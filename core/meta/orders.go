@@ -10,8 +10,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/salvage"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // reply records a heartbeat and builds its reply.

@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/pairing"
+	"github.com/pegasuskv/pegasus/internal/rules/pairing"
 )
 
 // Package pairing has the rules of a pair. This file shows it the cluster, and has it judge every command.

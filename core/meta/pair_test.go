@@ -10,7 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/pairing"
+	"github.com/pegasuskv/pegasus/internal/rules/pairing"
 )
 
 func TestGoldenPair(t *testing.T) {

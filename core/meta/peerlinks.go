@@ -11,8 +11,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
 // The leader lists a remote cluster's links while linkrole.R4 requires a resync there. It always lists those of

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/internal/groupcuts"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/groupcuts"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
 // The source cuts the tables of a group together (cuts.go). At the target, the group's core advances in

@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/refusallog"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/health"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // The event log has the start and the end of each period in which a table refuses writes. Tables share

@@ -22,8 +22,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
-	"github.com/pegasuskv/pegasus/internal/pairing"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/pairing"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // MetaMember is one member of the control plane, as configured.

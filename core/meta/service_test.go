@@ -21,7 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/meta/transcript"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -10,8 +10,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // losses is the part of a partition's row that says what it has lost, and where that may still be.

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 func TestReplicaStaysSetAsideWithoutItsDirectory(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // caughtUpLag is the lag up to which clients return to their own site of an active-active link.

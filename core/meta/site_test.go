@@ -8,7 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
 // Clients return to a site that has caught up. An applier that has reached nothing reports no lag.

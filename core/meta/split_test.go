@@ -12,8 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // splitModel adds splits to the groups of a fakeCluster with the table t of 4 partitions. Replicas

@@ -13,8 +13,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/placement"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // This file applies package spread to a cluster whose nodes are at several sites.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // newSitesCluster has a node for each letter, which is the node's site. A question mark is a node without one.

@@ -13,10 +13,10 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/comparison"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
-	"github.com/pegasuskv/pegasus/internal/pairing"
-	"github.com/pegasuskv/pegasus/internal/retention"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/pairing"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // Cluster is the identity of the cluster, created once by the first leader.

@@ -2,7 +2,7 @@ package meta
 
 import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // Stats are the control plane's metrics. All are zero on a member that does not lead.

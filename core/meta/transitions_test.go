@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // Release 0.3.0 has stored a writable descriptor for a standby that also feeds a third site.

@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
-	"github.com/pegasuskv/pegasus/internal/writelease"
+	"github.com/pegasuskv/pegasus/internal/rules/writelease"
 )
 
 // The leader reports every link that has a witness to it, and gets write leases in return. Package

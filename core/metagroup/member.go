@@ -20,8 +20,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // Caller makes control calls to other nodes; a *transport.Transport is one.

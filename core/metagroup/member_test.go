@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // world is a control plane whose members call each other in process. Raft is played: the configuration is one for all, and whoever is

@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/replica"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // PathCut is the call between nodes that asks leaders for their part in a cut: JSON, on the node-to-node listener.

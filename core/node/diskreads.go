@@ -8,7 +8,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/node/kv"
-	"github.com/pegasuskv/pegasus/internal/storage/diskread"
+	"github.com/pegasuskv/pegasus/internal/disk/diskread"
 )
 
 // diskReads takes point reads off their connection's goroutine while they wait for the disk. A cached

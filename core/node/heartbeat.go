@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // Caller makes control calls to other nodes; a *transport.Transport is one.

@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/basics/hedge"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // Receiver is a replica as the streams of other clusters need it. *replica.Group has all of it.

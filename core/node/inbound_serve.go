@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/basics/errtext"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // Paths of the calls between nodes that carry the streams of other clusters, on the node-to-node listener; see docs/formats/inbound.md.

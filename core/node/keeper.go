@@ -7,7 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/replica"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // keeper is a Host that keeps stopped replicas until the control plane can spare them. A ReplicaHost is one.

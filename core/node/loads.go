@@ -26,7 +26,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/basics/errtext"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // Loader is a replica as loads need it. *replica.Group has all of it.

@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/storage/diskread"
+	"github.com/pegasuskv/pegasus/internal/disk/diskread"
 )
 
 // inOneState has some rows read in order, as they stood at one moment, so that what one write changes is seen together.

@@ -13,8 +13,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // salvages are the partitions that this node is to rebuild from damaged replicas, one at a time.

@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/storage/skipindex"
+	"github.com/pegasuskv/pegasus/internal/disk/skipindex"
 )
 
 var selectCalls = newRead(metrics.MultiGet, true,

@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/storage/skipindex"
+	"github.com/pegasuskv/pegasus/internal/disk/skipindex"
 )
 
 func TestSwapOfAnExpiryMeetsALoad(t *testing.T) {

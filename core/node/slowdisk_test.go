@@ -16,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/storage/diskread"
+	"github.com/pegasuskv/pegasus/internal/disk/diskread"
 )
 
 const coldRowBytes = 8 << 10

@@ -5,7 +5,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // Kind is the reason for an operator.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // Plan proposes operators for partitions that have none and that need one. The order is that of urgency.

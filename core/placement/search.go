@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // search holds what one pass over the partitions would otherwise compute for each pair of a partition

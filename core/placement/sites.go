@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // Names of the replica's metadata keys. They are part of the on-disk format.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/transport"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // Files are verified on both sides of a copy. A damaged copy is discarded, and only casts suspicion on

@@ -14,7 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // A leader delegates a snapshot for another site to a follower at that site, the receiver's neighbour. The

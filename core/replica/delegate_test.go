@@ -12,8 +12,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/transport"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

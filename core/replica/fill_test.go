@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/fill"
+	"github.com/pegasuskv/pegasus/internal/rules/fill"
 )
 
 func TestGoldenSyncLoad(t *testing.T) {

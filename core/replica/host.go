@@ -26,8 +26,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
-	"github.com/pegasuskv/pegasus/internal/storage/diskread"
+	"github.com/pegasuskv/pegasus/internal/disk/diskread"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // Transport sends messages to other nodes. Send must not block and may drop; see package transport.

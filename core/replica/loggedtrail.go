@@ -11,8 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/salvage"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // A stopped replica does not apply its log, but a recovery does. So the history that it reports includes

@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // A follower moves to another data directory in two phases. First its SSTables are copied while it

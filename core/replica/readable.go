@@ -16,8 +16,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/salvage"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // Readable answers a query about what is left of a retired replica.

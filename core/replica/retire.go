@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // A replica that is held or set aside must not run after a restart either, whatever the control plane

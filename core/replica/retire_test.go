@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -16,8 +16,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/internal/salvage"
-	"github.com/pegasuskv/pegasus/internal/storage/ingester"
+	"github.com/pegasuskv/pegasus/internal/disk/ingester"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // Salvage creates a replica from the readable parts of retired ones. Like Recover, it makes that the

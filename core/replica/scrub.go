@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // scrub reads everything that the replica needs to start again. It rewrites damaged small files, and

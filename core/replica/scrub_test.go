@@ -16,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

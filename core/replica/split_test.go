@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/storage/diskread"
+	"github.com/pegasuskv/pegasus/internal/disk/diskread"
 )
 
 // Received rows are compared with the timetags that their keys have here. A record takes most of a

@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/storage/diskread"
+	"github.com/pegasuskv/pegasus/internal/disk/diskread"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

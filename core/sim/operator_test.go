@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/health"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // This file is the operator of TestDamage, who uses the admin API as the runbooks do.

@@ -25,8 +25,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
-	"github.com/pegasuskv/pegasus/internal/salvage"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // Process is one run of a node, from its start to its crash or stop: the production code, driven by events.

@@ -14,8 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
 // FailoverReport says which writes of the lost cluster survive a failover.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/groupcuts"
+	"github.com/pegasuskv/pegasus/internal/rules/groupcuts"
 )
 
 // A table of a consistent group advances only to cuts that the others have too. A cut in its own backlog

@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // SwitchoverReport describes a switchover, or the plan for one.

@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // A writer needs the write tokens of all links of its table. So with a third cluster, a switchover or

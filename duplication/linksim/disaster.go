@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/sim"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // A disaster makes the first cluster lose history. Its operator then applies the same links again.

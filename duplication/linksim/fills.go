@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/sim"
 	"github.com/pegasuskv/pegasus/duplication/internal/syncfiles"
 	"github.com/pegasuskv/pegasus/duplication/links"
-	"github.com/pegasuskv/pegasus/internal/fill"
+	"github.com/pegasuskv/pegasus/internal/rules/fill"
 )
 
 // In the profile fills, the source has rows before its target is synced, and all faults begin with that sync. The

@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 

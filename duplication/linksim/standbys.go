@@ -5,7 +5,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/duplication/handover"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/sim"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
-	"github.com/pegasuskv/pegasus/internal/writelease"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/writelease"
 )
 
 // The profile Witnessed runs package writelease and the automatic failover job. Each control plane

@@ -38,7 +38,7 @@
 // after an interruption come from a newer snapshot, and the position stays that of the first. Two
 // concurrent syncs only repeat each other's work.
 //
-// A first sync into a partition that has never had a row uses a load instead (fill.go, package internal/fill).
+// A first sync into a partition that has never had a row uses a load instead (fill.go, package internal/rules/fill).
 //
 // Resyncs into a table with fewer partitions share one comparison of each target partition (siblings.go).
 //

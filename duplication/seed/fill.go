@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/position"
 	"github.com/pegasuskv/pegasus/internal/basics/errtext"
-	"github.com/pegasuskv/pegasus/internal/fill"
+	"github.com/pegasuskv/pegasus/internal/rules/fill"
 )
 
 // mayFill reports whether to try a load. If a source partition had several holders, each of them would read all of it.

@@ -24,7 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
-	"github.com/pegasuskv/pegasus/internal/fill"
+	"github.com/pegasuskv/pegasus/internal/rules/fill"
 )
 
 // Scheduler runs the syncs that a node's appliers wait for: the initial sync of a link, and a resync

@@ -25,7 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/fill"
+	"github.com/pegasuskv/pegasus/internal/rules/fill"
 )
 
 // Reader reads partitions. A *export.Client is one.
@@ -73,7 +73,7 @@ type Options struct {
 	// link takes from it what the source still has, and does without it after an error. None.
 	Backup iter.Seq2[export.Row, error]
 
-	// Loads fills a holder that has never had a row, see package internal/fill. Link names the link for that. None: rows are sent one by one.
+	// Loads fills a holder that has never had a row, see package internal/rules/fill. Link names the link for that. None: rows are sent one by one.
 	Loads fill.Loads
 	Link  string
 	// LeastLoadBytes is the size of a holder's rows below which a load would take longer than it saves. None.

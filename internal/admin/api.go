@@ -7,7 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // The bodies of /api/v1, for both core/meta and the client. Their comments become the descriptions

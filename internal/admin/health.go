@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // Health is the state of a cluster in numbers, and what is wrong in words.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // The statuses of a TableProtection, from good to bad.

@@ -11,8 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/intake"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/pace"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/governor"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // The limits of background work at the governor's speed 1. Beside a fixed limits.background_percent,

@@ -19,9 +19,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
-	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // settingsTimeout is for each question about links and schedules.

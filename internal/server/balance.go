@@ -6,7 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/internal/basics/serving"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 func loadOptions(cfg *config.Server) meta.LoadOptions {

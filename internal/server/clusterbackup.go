@@ -12,8 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/internal/jobs/clusterbackup"
-	"github.com/pegasuskv/pegasus/internal/protection"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/clusterbackup"
+	"github.com/pegasuskv/pegasus/internal/services/protection"
 )
 
 // scheduledArchives is create.Worker.Archives.

@@ -15,8 +15,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
-	"github.com/pegasuskv/pegasus/internal/jobs/compactjob"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/compactjob"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 const compactCall endpoint.Endpoint[compactjob.Request, compactjob.Response] = compactjob.Path

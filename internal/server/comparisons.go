@@ -5,8 +5,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/pace"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
-	"github.com/pegasuskv/pegasus/internal/jobs/comparejob"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/comparejob"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 const compareCall endpoint.Endpoint[comparejob.Request, comparejob.Response] = comparejob.Path

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // A key that nothing reads would be a promise that is not kept. The commands beside the server, and the methods of
@@ -18,7 +18,7 @@ import (
 func TestEveryKeyIsRead(t *testing.T) {
 	var source strings.Builder
 	for _, pattern := range []string{
-		"*.go", "config/server.go", "descriptors/descriptors.go", "../storage/remote/remote.go", "../security/guard/*.go",
+		"*.go", "../services/config/server.go", "descriptors/descriptors.go", "../services/storage/remote/remote.go", "../services/guard/*.go",
 		"../../cmd/internal/cli/server/server.go", "../../cmd/internal/cli/server/doctor.go",
 	} {
 		files, err := filepath.Glob(pattern)

@@ -7,7 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/serving"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // withCopies adds the routes of admin.HTTP.Readable and VerifyCopies to the data listener.

@@ -16,12 +16,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/rpc"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
-	"github.com/pegasuskv/pegasus/internal/jobs/tooljobs"
-	"github.com/pegasuskv/pegasus/internal/salvage"
-	"github.com/pegasuskv/pegasus/internal/security/guard"
-	"github.com/pegasuskv/pegasus/internal/server/config"
-	"github.com/pegasuskv/pegasus/internal/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/guard"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/tooljobs"
+	"github.com/pegasuskv/pegasus/internal/services/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 func (s *Server) openData() (err error) {

@@ -9,8 +9,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/basics/serving"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/services/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // consoleRows is how many rows each list of the traffic route has.

@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
 // folderUses says which schedules, archives and mirrors use a backup folder.

@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/hedge"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // grants keeps one request open at the control plane's leader, which answers as soon as grants,

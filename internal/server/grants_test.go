@@ -7,8 +7,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
-	"github.com/pegasuskv/pegasus/internal/security/guard"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/guard"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

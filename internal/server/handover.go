@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/backlogjob"
 )
 
 // failovers runs the jobs that move the writer of links.

@@ -20,8 +20,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/serving"
-	"github.com/pegasuskv/pegasus/internal/linker"
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
+	"github.com/pegasuskv/pegasus/internal/services/linker"
 )
 
 // seedScratch is the folder of the data directory to which syncs fetch backups.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/ports"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // How long, and how often, a listener is tried whose port an outgoing connection of some process holds. Most connections are short, and

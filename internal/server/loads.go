@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
-	"github.com/pegasuskv/pegasus/internal/fill"
+	"github.com/pegasuskv/pegasus/internal/rules/fill"
 	"github.com/pegasuskv/pegasus/internal/server/scratch"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/node"
-	"github.com/pegasuskv/pegasus/internal/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/services/storage/saved"
 )
 
 // Folders of the data directory.

@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // applyMembers passes meta.members on, at the start and after a reload.

@@ -22,12 +22,12 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
-	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
-	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 	"github.com/pegasuskv/pegasus/internal/server/envs"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/backlogjob"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // openMeta makes the control plane's member on first start, and its service.

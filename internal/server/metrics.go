@@ -6,9 +6,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/protection/overview"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/services/protection/overview"
 )
 
 // registerMetrics shows what the parts below the data server count; that one registers its own.

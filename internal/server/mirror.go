@@ -6,7 +6,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/job"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
 // mirrorJobs is the runner of mirrors, on the control plane's leader.

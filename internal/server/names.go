@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // Under an orchestrator a host name resolves late, and at first perhaps to the address of the

@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/internal/basics/localpath"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // Files that mark a node's directories: see docs/formats/node.md and core/replica.

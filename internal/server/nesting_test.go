@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -9,12 +9,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
-	"github.com/pegasuskv/pegasus/internal/protection/overview"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/server/memory"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/services/protection/overview"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // readFacts gathers the facts of pegasus status for the web console and the metrics. Suggested commands address metas.

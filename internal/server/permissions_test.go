@@ -26,8 +26,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/audit"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
-	"github.com/pegasuskv/pegasus/internal/security/guard"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/guard"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/certs"
 )

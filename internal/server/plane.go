@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // controlPlane is this node's member of the control plane. Service is nil without the meta role, and until

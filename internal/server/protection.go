@@ -9,8 +9,8 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
-	"github.com/pegasuskv/pegasus/internal/protection"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/services/protection"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/core/replica"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // digestCall goes from a restore's job to the leaders of the new table's partitions.

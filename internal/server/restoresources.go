@@ -12,9 +12,9 @@ import (
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/job"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
-	"github.com/pegasuskv/pegasus/internal/retention"
-	"github.com/pegasuskv/pegasus/internal/storage/s3"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/services/storage/s3"
 )
 
 // maxNamedFolders keeps the files of one folder from displacing all that the cluster remembers.

@@ -25,12 +25,12 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/audit"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/endpoint"
-	"github.com/pegasuskv/pegasus/internal/linker"
-	"github.com/pegasuskv/pegasus/internal/security/guard"
-	"github.com/pegasuskv/pegasus/internal/security/kerberos"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/metrics"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/guard"
+	"github.com/pegasuskv/pegasus/internal/services/kerberos"
+	"github.com/pegasuskv/pegasus/internal/services/linker"
+	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
 )
 
 // auditFile is the default audit log, in the data directory.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/node"
-	"github.com/pegasuskv/pegasus/internal/security/guard"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/guard"
 )
 
 // Jobs reach the nodes of their own cluster by address, which a certificate need not have.

@@ -19,8 +19,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/quote"
-	"github.com/pegasuskv/pegasus/internal/jobs/foldercheck"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/foldercheck"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
 // settingChecks implements meta.SettingChecks: it says what each setting needs of its folders.

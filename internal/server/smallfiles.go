@@ -10,7 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/node"
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // smallFiles is a node.Files that remembers what it has read and written, for the scrub.

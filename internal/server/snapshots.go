@@ -11,8 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/pace"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/transport"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/governor"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // The rates of snapshot.bytes_per_second: auto. A partition lacks a replica until its snapshot has

@@ -8,8 +8,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/internal/jobs/splitjob"
-	"github.com/pegasuskv/pegasus/internal/linker"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/splitjob"
+	"github.com/pegasuskv/pegasus/internal/services/linker"
 )
 
 // splitJobs is the runner of partition splits, on the control plane's leader.

@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 )
 
 // remoteFiles is a node's only way to open remote storage. It applies the node's allow-list.

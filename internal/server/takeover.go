@@ -9,10 +9,10 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
-	"github.com/pegasuskv/pegasus/internal/server/config"
-	"github.com/pegasuskv/pegasus/internal/takeover"
+	"github.com/pegasuskv/pegasus/internal/rules/takeover"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // nodeSettings is admin.NodeStatus.Settings.

@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/node/command"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // settings shows the configuration in effect to tools on the meta listener, and dataSettings on the

@@ -5,8 +5,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/serving"
-	"github.com/pegasuskv/pegasus/internal/linker"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/linker"
 )
 
 // storedCA is pki.Node.StoredCA.

@@ -11,8 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/backlogjob"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
 // firstJobKinds are the kinds of job that the first release can run.

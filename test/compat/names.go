@@ -29,7 +29,7 @@ var rules = []rule{
 	{kind: "links-key", files: re(`^duplication/links/.*\.go$`), name: re(`yaml:"(\w+)`)},
 	{kind: "exit-code", files: re(`^cmd/(pegasus|internal/cli/app)/.*\.go$`), name: re(`(?m)^\s*[eE]xit([A-Z]\w+) += (\d+)`)},
 	{
-		kind: "route", files: re(`^((core|(cmd/)?internal/(server|clock|(jobs/)?tooljobs|admin/routes))/.*|internal/admin/routes)\.go$`),
+		kind: "route", files: re(`^((core|(cmd/)?internal/(server|clock|((services/)?jobs/)?tooljobs|admin/routes))/.*|internal/admin/routes)\.go$`),
 		name: re(`(?:Handle(?:Func)?\(|declare(?:\[.*\])?\(|Endpoint\[.*\] = |\{|[pP]ath\w*(?::| +=) +)"((?:[A-Z]+ )?/[^"?]*)["?]`),
 	},
 	{

@@ -19,11 +19,11 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/writelease"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
-	"github.com/pegasuskv/pegasus/internal/writelease"
 )
 
 func timelinesIn(headers []kafka.Header) (stream.Timelines, error) {

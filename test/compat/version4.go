@@ -19,10 +19,10 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
+	"github.com/pegasuskv/pegasus/internal/services/witness"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
-	"github.com/pegasuskv/pegasus/internal/witness"
 )
 
 // The fixtures of cluster version 4 add the data directories of two sites that have lost their writer: its

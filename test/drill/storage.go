@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 )
 
 // storage is where the drill keeps its dataset and backups.

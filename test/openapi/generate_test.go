@@ -237,13 +237,13 @@ func (g *generator) object(t reflect.Type) *openapi3.Schema {
 // comment returns the Go comment of a type or field. Only the packages admin and spread, and handover.Spec, have
 // comments that are written for API users.
 func (g *generator) comment(t reflect.Type, field string) string {
-	documented := t.PkgPath() == module+"internal/admin" || t.PkgPath() == module+"internal/spread" || t.String() == "handover.Spec"
+	documented := t.PkgPath() == module+"internal/admin" || t.PkgPath() == module+"internal/rules/spread" || t.String() == "handover.Spec"
 	if !documented || field == "" && strings.Contains(t.Name(), "[") {
 		return ""
 	}
 	if len(g.comments) == 0 {
 		files, _ := filepath.Glob(root + "/internal/admin/*.go")
-		for _, file := range append([]string{root + "/duplication/handover/job.go", root + "/internal/spread/spread.go", root + "/internal/spread/survival.go", root + "/internal/spread/quorum.go"}, files...) { // admin's names win
+		for _, file := range append([]string{root + "/duplication/handover/job.go", root + "/internal/rules/spread/spread.go", root + "/internal/rules/spread/survival.go", root + "/internal/rules/spread/quorum.go"}, files...) { // admin's names win
 			g.readComments(file)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"strconv"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/protection/overview"
+	"github.com/pegasuskv/pegasus/internal/services/protection/overview"
 )
 
 // status is the output of pegasus status.

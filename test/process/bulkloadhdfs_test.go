@@ -11,7 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

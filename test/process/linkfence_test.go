@@ -11,7 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"
 	"github.com/pegasuskv/pegasus/internal/testenv/tcpproxy"

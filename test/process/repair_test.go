@@ -21,7 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/health"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )

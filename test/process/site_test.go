@@ -19,7 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linker/readiness"
+	"github.com/pegasuskv/pegasus/internal/services/linker/readiness"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"

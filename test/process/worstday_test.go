@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

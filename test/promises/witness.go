@@ -14,7 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/linker/readiness"
+	"github.com/pegasuskv/pegasus/internal/services/linker/readiness"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/tcpproxy"
 	"github.com/pegasuskv/pegasus/internal/testenv/twosites"

@@ -13,7 +13,7 @@ import (
 	"github.com/tidwall/redcon"
 
 	"github.com/pegasuskv/pegasus/bulkload/rowfile"
-	"github.com/pegasuskv/pegasus/internal/storage/fromredis"
+	"github.com/pegasuskv/pegasus/internal/services/storage/fromredis"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -20,7 +20,7 @@ import (
 	goredis "github.com/redis/go-redis/v9"
 
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
-	"github.com/pegasuskv/pegasus/internal/storage/fromredis"
+	"github.com/pegasuskv/pegasus/internal/services/storage/fromredis"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"

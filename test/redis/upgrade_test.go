@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/internal/gateway/expiryrow"
+	"github.com/pegasuskv/pegasus/internal/services/gateway/expiryrow"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"

@@ -25,7 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/duplication/position"
-	"github.com/pegasuskv/pegasus/internal/linker"
+	"github.com/pegasuskv/pegasus/internal/services/linker"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/writelease"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
-	"github.com/pegasuskv/pegasus/internal/writelease"
 )
 
 const (

@@ -25,7 +25,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/internal/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/services/storage/saved"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

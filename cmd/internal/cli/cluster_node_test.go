@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/internal/server/clock"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

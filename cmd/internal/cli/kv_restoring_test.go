@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 type leaderless struct{ *clitest.Fake }

@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // A file is looked at, planned, applied at each cluster, and differs no more.

@@ -21,11 +21,11 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/link"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
-	"github.com/pegasuskv/pegasus/internal/linker/readiness"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
-	"github.com/pegasuskv/pegasus/internal/protection"
-	"github.com/pegasuskv/pegasus/internal/protection/overview"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
+	"github.com/pegasuskv/pegasus/internal/services/linker/readiness"
+	"github.com/pegasuskv/pegasus/internal/services/protection"
+	"github.com/pegasuskv/pegasus/internal/services/protection/overview"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client/geo"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
-	"github.com/pegasuskv/pegasus/internal/storage/putback"
+	"github.com/pegasuskv/pegasus/internal/services/storage/putback"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

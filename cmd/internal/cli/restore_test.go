@@ -17,8 +17,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
 )
 
 func TestRestoreVerbs(t *testing.T) {

@@ -32,7 +32,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/table"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/witness"
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // Groups of commands in the help.

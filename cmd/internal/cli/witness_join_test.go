@@ -13,12 +13,12 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
-	"github.com/pegasuskv/pegasus/internal/linker"
-	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
-	"github.com/pegasuskv/pegasus/internal/linker/trust"
+	"github.com/pegasuskv/pegasus/internal/services/linker"
+	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/services/linker/trust"
+	"github.com/pegasuskv/pegasus/internal/services/witness"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/certs"
-	"github.com/pegasuskv/pegasus/internal/witness"
 )
 
 // joinable is a witness that has set itself up.

@@ -17,8 +17,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/transport/tlstest"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linker"
-	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/services/linker"
+	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

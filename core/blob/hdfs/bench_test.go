@@ -8,7 +8,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/blobtest"
-	"github.com/pegasuskv/pegasus/internal/hadoop"
+	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
 )
 
 // One unit as backups have them: written and verified, and read back. The disk and the machine are shared with the DataNodes.

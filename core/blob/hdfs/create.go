@@ -19,7 +19,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/hadoop"
+	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
 )
 
 const (

@@ -25,7 +25,7 @@
 //	encrypted and erasure-coded files are read raw  refuse them, and name the WebHDFS URL
 //	signed or encrypted data transfer loses bytes   run SASL beneath the library (securedatanode.go)
 //	NameNode requests are never signed or sealed    the same (securenamenode.go)
-//	a damaged keytab is quoted in the error         replace that error (internal/hadoop)
+//	a damaged keytab is quoted in the error         replace that error (internal/shared/hadoop)
 //	a client makes one call at a time               stores share a few clients (session.go)
 //	leases are renewed every second                 renew them less often (rpc.go)
 //	shared state is initialised without a lock      initialise it before sharing the client

@@ -10,7 +10,7 @@ import (
 	"github.com/colinmarc/hdfs/v2"
 
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/hadoop"
+	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
 )
 
 // permanentError is one that another attempt would not change.

@@ -25,7 +25,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/blobtest"
-	"github.com/pegasuskv/pegasus/internal/hadoop"
+	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
 	"github.com/pegasuskv/pegasus/internal/testenv/tcpproxy"
 )
 

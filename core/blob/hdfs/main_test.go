@@ -17,7 +17,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
-	"github.com/pegasuskv/pegasus/internal/hadoop"
+	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/blob/hdfs/sasl"
-	"github.com/pegasuskv/pegasus/internal/hadoop"
+	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
 )
 
 // The properties that say how traffic is protected.

@@ -16,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob/blobtest"
 	"github.com/pegasuskv/pegasus/core/blob/hdfs/sasl"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
-	"github.com/pegasuskv/pegasus/internal/hadoop"
+	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

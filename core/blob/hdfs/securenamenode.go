@@ -10,7 +10,7 @@ import (
 	krb "github.com/jcmturner/gokrb5/v8/client"
 
 	"github.com/pegasuskv/pegasus/core/blob/hdfs/sasl"
-	"github.com/pegasuskv/pegasus/internal/hadoop"
+	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
 )
 
 // plainPreamble begins the library's first write to a NameNode when it knows nothing of Kerberos.

@@ -13,7 +13,7 @@ import (
 
 	"github.com/colinmarc/hdfs/v2"
 
-	"github.com/pegasuskv/pegasus/internal/hadoop"
+	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
 )
 
 // sharedClients bounds the NameNode connections of a shared session. The library makes one call at a time

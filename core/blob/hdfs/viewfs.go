@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/pegasuskv/pegasus/internal/hadoop"
+	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
 )
 
 const mountTablePrefix = "fs.viewfs.mounttable."

@@ -1,4 +1,4 @@
-// Package damage keeps the released names of internal/storage/damage, which detects corrupt files of Pebble.
+// Package damage keeps the released names of internal/disk/damage, which detects corrupt files of Pebble.
 //
 // This package is not meant for applications, which use package core/client.
 package damage
@@ -7,7 +7,7 @@ import (
 	"github.com/cockroachdb/pebble"
 	"github.com/cockroachdb/pebble/vfs"
 
-	"github.com/pegasuskv/pegasus/internal/storage/damage"
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // The errors that Watch and Verify wrap for corrupt data.

@@ -4,7 +4,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/memberlog"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // Paths of the calls between the members of the control plane, on the node-to-node listener.

@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/refusallog"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // Paths of the control calls on the node-to-node listener. Each is a POST with a JSON body.

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // Key describes one key that a table's environment may hold.

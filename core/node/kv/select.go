@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/storage/skipindex"
+	"github.com/pegasuskv/pegasus/internal/disk/skipindex"
 )
 
 // maxSkipped rows that a swap passes over make it lose, to bound its time under the latch. The selection that its

@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/internal/fill"
+	"github.com/pegasuskv/pegasus/internal/rules/fill"
 )
 
 func rowBytes(r *export.Row) int64 {

@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
-	"github.com/pegasuskv/pegasus/internal/fill"
+	"github.com/pegasuskv/pegasus/internal/rules/fill"
 )
 
 // Maker makes the files of one partition. All fields but the sizes are required.

@@ -16,8 +16,8 @@ import (
 
 // mayReadTexts has the reason for each folder, file or "file:function" that matches against messages.
 var mayReadTexts = map[string]string{
-	"internal/basics/errcode/older.go":     "older releases send no codes",
-	"internal/storage/fromredis/server.go": "Redis sends the code of an error as its first word",
+	"internal/basics/errcode/older.go":              "older releases send no codes",
+	"internal/services/storage/fromredis/server.go": "Redis sends the code of an error as its first word",
 
 	"test/":                "test support",
 	"internal/testenv/":    "test support",
@@ -25,16 +25,16 @@ var mayReadTexts = map[string]string{
 	"core/blob/blobtest/":  "test support",
 	"duplication/linksim/": "test support",
 
-	"core/blob/hdfs/":                           "errors of Hadoop, its client library and package net",
-	"internal/hadoop/exception.go:Exception":    "an error of Hadoop",
-	"internal/hadoop/nameservice.go:withPort":   "an error of package net",
-	"internal/admin/confirm.go:lacksField":      "an error of encoding/json",
-	"internal/admin/http.go:notConnected":       "an error of net/http",
-	"cmd/internal/kv/command.go:FlagError":      "an error of pflag",
-	"internal/storage/s3/errors.go:explainCode": "an error of S3",
-	"core/engine/compactions.go:created":        "an event of Pebble",
-	"core/engine/merge.go:created":              "an event of Pebble",
-	"core/logstore/smooth.go:created":           "an event of Pebble",
+	"core/blob/hdfs/": "errors of Hadoop, its client library and package net",
+	"internal/shared/hadoop/exception.go:Exception":      "an error of Hadoop",
+	"internal/shared/hadoop/nameservice.go:withPort":     "an error of package net",
+	"internal/admin/confirm.go:lacksField":               "an error of encoding/json",
+	"internal/admin/http.go:notConnected":                "an error of net/http",
+	"cmd/internal/kv/command.go:FlagError":               "an error of pflag",
+	"internal/services/storage/s3/errors.go:explainCode": "an error of S3",
+	"core/engine/compactions.go:created":                 "an event of Pebble",
+	"core/engine/merge.go:created":                       "an event of Pebble",
+	"core/logstore/smooth.go:created":                    "an event of Pebble",
 
 	"backup/restore/worker.go:suggest":  "looks for the name of a file",
 	"duplication/kafka/login.go:redact": "looks for a secret",

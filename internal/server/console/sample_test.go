@@ -16,9 +16,9 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/protection/overview"
 	"github.com/pegasuskv/pegasus/internal/server/console"
+	"github.com/pegasuskv/pegasus/internal/services/protection/overview"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // sample is a made-up cluster, as the admin API describes it.

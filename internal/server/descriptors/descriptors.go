@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 const (

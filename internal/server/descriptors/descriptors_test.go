@@ -3,7 +3,7 @@ package descriptors
 import (
 	"testing"
 
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 func TestNothingIsPromisedTwice(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/ports"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 func expect(t *testing.T, f Finding, verdict Verdict, found string) {

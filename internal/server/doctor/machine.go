@@ -10,9 +10,9 @@ import (
 	"syscall"
 
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/descriptors"
 	"github.com/pegasuskv/pegasus/internal/server/ports"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // Bounds of the verdicts about memory: how much of the machine's the node's budgets may be. The rest is for requests in flight,

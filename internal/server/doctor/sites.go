@@ -4,8 +4,8 @@ import (
 	"context"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // ControlPlaneSites checks that no site has a majority of the control plane, once the node self has the labels

@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/internal/basics/spelling"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
 // Rules are the settings that the control plane may be asked to store.

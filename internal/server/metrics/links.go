@@ -8,7 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
 // linkLabels name one partition of one side of a link: on the side "out" a stream and a partition here, on the side "in" a link and a partition

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/internal/server"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // Control is a plane's admin API. It implements handover.Control and handover.Fencer, without bulk loads.

@@ -37,13 +37,13 @@ feeds:
 
 // withLiterals are the packages that spell out links files, each with its reason.
 var withLiterals = map[string]string{
-	"internal/testenv/linksfile": "the expected output of the writer",
-	"cmd/internal/cli/demo":      "part of the product",
-	"duplication/links":          "tests of the parser",
-	"internal/linker/linkplan":   "parsed, and never applied",
-	"test/topologies":            "parsed, and applied to models",
-	"cmd/internal/cli/clitest":   "applied to fake clusters",
-	"cmd/internal/cli":           "bad input",
+	"internal/testenv/linksfile":        "the expected output of the writer",
+	"cmd/internal/cli/demo":             "part of the product",
+	"duplication/links":                 "tests of the parser",
+	"internal/services/linker/linkplan": "parsed, and never applied",
+	"test/topologies":                   "parsed, and applied to models",
+	"cmd/internal/cli/clitest":          "applied to fake clusters",
+	"cmd/internal/cli":                  "bad input",
 }
 
 // brokerList is in every links file, in flow or block style.

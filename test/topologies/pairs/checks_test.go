@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // facts describes a site's catalog without package pairing. The names of rights begin with "may".

@@ -11,8 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
-	"github.com/pegasuskv/pegasus/internal/pairing"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/pairing"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
 

@@ -21,7 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/basics/quote"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // App is what the commands of one command line share: the streams, the client's configuration, and the ways to a cluster, which

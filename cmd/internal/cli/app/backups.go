@@ -12,8 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
-	"github.com/pegasuskv/pegasus/internal/storage/s3"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/s3"
 )
 
 // backupPreconditions are what a folder of backups may not fulfil.

@@ -13,8 +13,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // Cluster is what the commands need of a running cluster. A command calls any route with the Cluster as

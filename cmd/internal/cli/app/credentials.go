@@ -10,8 +10,8 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // KeysFor returns the client's keys for a cluster that a link names. Another cluster gets the

@@ -8,7 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/backlogjob"
 )
 
 // JobCommands builds the commands that every kind of job has.

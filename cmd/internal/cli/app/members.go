@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/basics/roster"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/storage/s3"
+	"github.com/pegasuskv/pegasus/internal/services/storage/s3"
 )
 
 // folderWait is how long a command waits for the first reading of a slow folder.

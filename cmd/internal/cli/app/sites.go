@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // FollowsSites is the annotation of a group of commands that read and write rows. With a context of

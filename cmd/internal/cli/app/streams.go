@@ -7,7 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
 // StateText is the state of the worst partition, and how many of them are not running where only some are.

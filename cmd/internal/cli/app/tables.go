@@ -9,7 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/services/protection/diagnosis"
 )
 
 // TableNames lists the tables that are not dropped.

@@ -22,8 +22,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/quote"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/protection/recoverable"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/protection/recoverable"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 )
 
 // Command returns `pegasus archive`.

@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/protection/recoverable"
+	"github.com/pegasuskv/pegasus/internal/services/protection/recoverable"
 )
 
 // Whether an archive's folder has a base: a backup that its current log can be replayed on.

@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 // Command returns `pegasus backup`.

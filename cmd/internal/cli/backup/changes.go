@@ -10,8 +10,8 @@ import (
 	"github.com/pegasuskv/pegasus/backup/create"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
 // settings are those of a schedule or a mirror, which its command replaces as a whole.

@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/bytesize"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 )
 
 // backupFlags say what is backed up, and where to.

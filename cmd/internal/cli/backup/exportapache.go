@@ -19,8 +19,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/apache"
-	toapache "github.com/pegasuskv/pegasus/internal/apache/export"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
+	"github.com/pegasuskv/pegasus/internal/services/storage/toapache"
 )
 
 // apacheExport is `pegasus backup export --as apache`.

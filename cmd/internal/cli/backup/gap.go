@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
 
 func newBackupAcceptGapCmd(a *app.App) *cobra.Command {

@@ -21,7 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/basics/quote"
-	"github.com/pegasuskv/pegasus/internal/storage/s3"
+	"github.com/pegasuskv/pegasus/internal/services/storage/s3"
 )
 
 // The states of a key.

@@ -15,8 +15,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/core/bytesize"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 )
 
 const mirrorWithin, mirrorPoll = time.Minute, 100 * time.Millisecond

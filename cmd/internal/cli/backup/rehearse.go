@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 )
 
 func newBackupRehearseCmd(a *app.App) *cobra.Command {

@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
 func newBackupScheduleCmd(a *app.App) *cobra.Command {

@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/quote"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
 const (

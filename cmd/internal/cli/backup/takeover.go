@@ -15,8 +15,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/jobs/mirror"
-	"github.com/pegasuskv/pegasus/internal/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/retention"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
 // countWithin bounds the wait for a folder that only the nodes may be able to reach.

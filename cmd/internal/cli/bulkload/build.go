@@ -25,8 +25,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/basics/timetext"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/server/config"
-	"github.com/pegasuskv/pegasus/internal/storage/fromredis"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/storage/fromredis"
 )
 
 // buildFlags are those of `pegasus bulkload build`.

@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 )
 
 func newBulkloadCheckCmd(a *app.App) *cobra.Command {

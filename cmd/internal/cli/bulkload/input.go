@@ -16,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/rowfile"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 )
 
 // inputFiles finds and opens the files of a build: local ones, remote ones and standard input.

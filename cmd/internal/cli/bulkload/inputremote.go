@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/storage/s3"
+	"github.com/pegasuskv/pegasus/internal/services/storage/s3"
 )
 
 type remoteFile struct {

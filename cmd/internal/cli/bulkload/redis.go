@@ -20,8 +20,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/server/config"
-	"github.com/pegasuskv/pegasus/internal/storage/fromredis"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/storage/fromredis"
 )
 
 const redisHelp = `--from-redis reads the strings and hashes of a live Redis or Valkey, with their expiries, for pegasus

@@ -7,7 +7,7 @@ import (
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/client"
-	"github.com/pegasuskv/pegasus/internal/storage/putback"
+	"github.com/pegasuskv/pegasus/internal/services/storage/putback"
 )
 
 // watchedRows warns of the first row of a counter or a lock. A load replaces rows without reading them,

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/salvage"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // The calls of single nodes are no routes of the admin API, so the fake replaces the methods of the client.

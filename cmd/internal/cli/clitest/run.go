@@ -10,7 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // Result is what one command line came to.

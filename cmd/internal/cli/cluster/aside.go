@@ -17,8 +17,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/salvage"
-	"github.com/pegasuskv/pegasus/internal/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/services/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
 // withLosses returns the partitions of a table that have replicas set aside, or lost key ranges.

@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/pegasuskv/pegasus/internal/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/services/storage/saved"
 )
 
 func TestUnknownTableIsSavedOnlyWithAllItsPartitions(t *testing.T) {

@@ -18,8 +18,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errtext"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // Command returns `pegasus cluster`.

@@ -11,8 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // podServiceVariable is the DNS name of the Helm chart's Service.

@@ -14,8 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/protection/recoverable"
-	"github.com/pegasuskv/pegasus/internal/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/services/protection/recoverable"
 )
 
 // protectionView shows admin.Protection.

@@ -14,9 +14,9 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
-	"github.com/pegasuskv/pegasus/internal/protection/overview"
+	"github.com/pegasuskv/pegasus/internal/services/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/services/protection/overview"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // shownProblems is how many problems of each answer fit on one screen.

@@ -23,8 +23,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/redact"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/health"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/services/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 const (

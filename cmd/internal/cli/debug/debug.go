@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/storage/inspect"
+	"github.com/pegasuskv/pegasus/internal/services/storage/inspect"
 )
 
 // Command returns `pegasus debug`.

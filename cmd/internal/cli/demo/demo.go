@@ -23,7 +23,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/server"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // Command returns `pegasus demo`.

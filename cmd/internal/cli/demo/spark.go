@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/backup"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/bulkload"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 )
 
 func newDemoSparkCmd(a *app.App) *cobra.Command {

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/internal/jobs/backlogjob"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/backlogjob"
 )
 
 // activeBacklogs is for warnings, so its failure stops no command.

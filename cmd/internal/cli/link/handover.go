@@ -22,7 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/handover"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // accessFlags adds the credentials for requests that the CLI sends to data nodes.

@@ -20,7 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
 )
 
 // Command returns `pegasus link`.

@@ -14,8 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/basics/yamltext"
-	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
 )
 
 // pairCmd is a run of pegasus site pair.

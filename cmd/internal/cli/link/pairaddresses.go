@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // addressCheck bounds the test of an address that a cluster does not advertise.

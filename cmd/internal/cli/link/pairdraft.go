@@ -12,8 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
-	"github.com/pegasuskv/pegasus/internal/linker/trust"
+	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/services/linker/trust"
 )
 
 // This file makes the links file of pegasus site pair, from the clusters and the flags.

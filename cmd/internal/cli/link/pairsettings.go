@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/takeover"
+	"github.com/pegasuskv/pegasus/internal/rules/takeover"
 )
 
 // warnOfSettings says what the standby lacks that no pair copies. It refuses nothing: the rows should be on their way meanwhile.

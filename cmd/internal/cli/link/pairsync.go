@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
 // troublePolls times App.Poll is how long a problem may last before it ends the wait for an initial sync. Some

@@ -11,8 +11,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linkrole"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
 // The users of a pair have named no link, and a link keeps its name when its table is renamed. This file lets them use tables.

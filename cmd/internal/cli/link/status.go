@@ -18,8 +18,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/quote"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/services/protection/diagnosis"
 )
 
 // statusList is what `pegasus link status` prints.

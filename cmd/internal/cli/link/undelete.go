@@ -17,9 +17,9 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/server/config"
-	"github.com/pegasuskv/pegasus/internal/storage/putback"
-	"github.com/pegasuskv/pegasus/internal/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/storage/putback"
+	"github.com/pegasuskv/pegasus/internal/services/storage/saved"
 )
 
 // undeleteFlags are those of `pegasus link undelete`.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/storage/saved"
+	"github.com/pegasuskv/pegasus/internal/services/storage/saved"
 )
 
 func TestUndeleteNamesTheFlagThatHelps(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // verifyFlags are those of `pegasus link verify`.

@@ -15,7 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/verify"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/linker/feedverify"
+	"github.com/pegasuskv/pegasus/internal/services/linker/feedverify"
 )
 
 // fedTable is the table of a change feed, to be compared with its topic.

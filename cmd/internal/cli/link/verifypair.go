@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
 )
 
 // fileToVerify reads a links file, or without a path that of the cluster's pair.

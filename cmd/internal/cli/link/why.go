@@ -13,9 +13,9 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/linker/linkplan"
-	"github.com/pegasuskv/pegasus/internal/linkverdict"
-	"github.com/pegasuskv/pegasus/internal/protection/diagnosis"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
+	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
+	"github.com/pegasuskv/pegasus/internal/services/protection/diagnosis"
 )
 
 // wording shows times as the other commands do.

@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client/geo"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
-	"github.com/pegasuskv/pegasus/internal/gateway"
+	"github.com/pegasuskv/pegasus/internal/services/gateway"
 )
 
 // checkCertificate refuses a certificate that Redis clients would reject, and one that nodes would

@@ -23,9 +23,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/tcp"
 	"github.com/pegasuskv/pegasus/internal/basics/logqueue"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
-	"github.com/pegasuskv/pegasus/internal/gateway"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/descriptors"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/gateway"
 )
 
 // maxPipeline bounds --pipeline.

@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/kv"
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/client/geo"
-	"github.com/pegasuskv/pegasus/internal/gateway"
+	"github.com/pegasuskv/pegasus/internal/services/gateway"
 )
 
 // reindexCommand returns `pegasus redis reindex`.

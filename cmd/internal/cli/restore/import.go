@@ -28,7 +28,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/apache"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/server/envs"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
 )
 
 // importFlags are those of `pegasus restore start` for data of Apache Pegasus.

@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/salvage/refill"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage/refill"
 )
 
 // losses are the lost key ranges of a table.

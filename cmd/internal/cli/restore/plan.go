@@ -18,7 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/protection/recoverable"
+	"github.com/pegasuskv/pegasus/internal/services/protection/recoverable"
 )
 
 // RestorePlan is what `pegasus restore start --dry-run` prints.

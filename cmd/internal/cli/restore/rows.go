@@ -18,9 +18,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
-	"github.com/pegasuskv/pegasus/internal/salvage/refill"
-	"github.com/pegasuskv/pegasus/internal/storage/putback"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/putback"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/shared/salvage/refill"
 )
 
 // writtenBack is what `pegasus restore rows` prints.

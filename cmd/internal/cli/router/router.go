@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/tcp"
 	"github.com/pegasuskv/pegasus/internal/basics/logqueue"
-	"github.com/pegasuskv/pegasus/internal/router"
+	"github.com/pegasuskv/pegasus/internal/services/router"
 )
 
 // Command returns `pegasus router`.

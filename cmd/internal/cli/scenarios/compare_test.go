@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 )

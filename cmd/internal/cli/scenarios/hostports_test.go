@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 )

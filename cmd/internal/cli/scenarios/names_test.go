@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 )

@@ -19,7 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/wire"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 	"github.com/pegasuskv/pegasus/internal/testenv/rdsn"

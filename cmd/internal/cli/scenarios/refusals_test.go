@@ -12,8 +12,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/server"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"
 	"github.com/pegasuskv/pegasus/internal/testenv/linksfile"

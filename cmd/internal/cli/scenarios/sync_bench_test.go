@@ -10,7 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/internal/testenv/inprocess"

@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
-	"github.com/pegasuskv/pegasus/internal/health"
+	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
 // heldAccess is all that a name may do, from every source.

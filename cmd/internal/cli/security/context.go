@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/yamltext"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // ContextCommand returns `pegasus context`.

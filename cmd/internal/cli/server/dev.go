@@ -13,7 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka/embedded"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // devOrigin is the origin of the values that --dev supplies.

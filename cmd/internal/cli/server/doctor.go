@@ -17,12 +17,12 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
 	"github.com/pegasuskv/pegasus/internal/server/clock"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/descriptors"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
-	"github.com/pegasuskv/pegasus/internal/spread"
-	"github.com/pegasuskv/pegasus/internal/storage/inspect"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/storage/inspect"
 )
 
 // DoctorCommand returns `pegasus doctor`.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/server"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // securityChecks are doctor's checks of the listeners and certificates.

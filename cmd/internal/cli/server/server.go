@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/internal/basics/logqueue"
 	"github.com/pegasuskv/pegasus/internal/server"
-	"github.com/pegasuskv/pegasus/internal/server/config"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // Command returns `pegasus server`.

@@ -10,8 +10,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/pegasuskv/pegasus/internal/server"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
+	"github.com/pegasuskv/pegasus/internal/services/config"
 )
 
 // startChecks are doctor's checks of the files that a starting node may refuse.

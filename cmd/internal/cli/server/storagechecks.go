@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/blob"
-	"github.com/pegasuskv/pegasus/internal/security/guard"
-	"github.com/pegasuskv/pegasus/internal/server/config"
 	"github.com/pegasuskv/pegasus/internal/server/doctor"
-	"github.com/pegasuskv/pegasus/internal/storage/remote"
-	"github.com/pegasuskv/pegasus/internal/storage/s3"
+	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/services/guard"
+	"github.com/pegasuskv/pegasus/internal/services/storage/remote"
+	"github.com/pegasuskv/pegasus/internal/services/storage/s3"
 )
 
 // storageTimeout bounds the check of one folder.

@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/core/node/env"
 	"github.com/pegasuskv/pegasus/internal/admin"
-	"github.com/pegasuskv/pegasus/internal/jobs/compactjob"
+	"github.com/pegasuskv/pegasus/internal/services/jobs/compactjob"
 )
 
 func newTableCompactCmd(a *app.App) *cobra.Command {

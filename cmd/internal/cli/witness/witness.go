@@ -23,7 +23,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/internal/basics/logqueue"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
-	"github.com/pegasuskv/pegasus/internal/witness"
+	"github.com/pegasuskv/pegasus/internal/services/witness"
 )
 
 // Bounds of the listener.

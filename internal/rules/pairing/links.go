@@ -1,0 +1,165 @@
+package pairing
+
+import (
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+)
+
+// linkSteps links the tables that both clusters have, and lets them join (P4).
+func (s *Site) linkSteps() (steps []Step) {
+	far, config, active := farTables(s.agreed()), Hash(s.Config), s.Refusal() == ""
+	movedHere, leaving := s.movedHere(), s.leaving()
+	var joining []*Member
+	for i := range s.Members {
+		m := &s.Members[i]
+		t, there := s.Tables[m.ID], far[m.Key]
+		if t == nil || !m.listed() {
+			continue
+		}
+		if step := s.linkStep(m, t, there.Copy, config); step != nil {
+			steps = append(steps, *step)
+		}
+		leftOut := movedHere && there.Joining && there.Copy != nil && (there.Copy.Writes || !t.Links.Writer())
+		switch k := s.link(t); {
+		case k == nil:
+		case !m.Joining && !t.Links.Writer() && s.removedThere(k):
+			steps = append(steps, Step{Name: "set table " + t.Name + " apart", Run: func(_ Cluster, next *State) error {
+				next.keyed(m.Key).orphan()
+				return nil
+			}})
+		case !m.Joining && leftOut && !k.Fences(): // it has joined only here, so the switchover has left it out
+			steps = append(steps, Step{Name: "set table " + t.Name + " apart", Run: func(_ Cluster, next *State) error {
+				next.keyed(m.Key).Joining = true
+				return nil
+			}})
+		case !m.Joining:
+		case k.Fences():
+			if t.Links.Writer() {
+				joining = append(joining, m)
+			}
+		case !leftOut && !(leaving && t.Links.Writer()) && s.mayJoin(t, there):
+			joining = append(joining, m)
+		case active && (leftOut || !t.Links.Writer()) && there.Copy != nil && there.Copy.Route != nil:
+			steps = append(steps, s.switchStep(t, k))
+		}
+	}
+	if len(joining) > 0 {
+		steps = append(steps, s.joinStep(joining))
+	}
+	return steps
+}
+
+// movedHere reports whether the other cluster has given up the writes of all tables that have joined there.
+func (s *Site) movedHere() bool {
+	p := s.agreed()
+	if p == nil {
+		return false
+	}
+	joined := filter(p.Tables, func(t admin.CatalogTable) bool { return !t.Joining && t.Copy != nil })
+	return len(joined) > 0 && !slices.ContainsFunc(joined, func(t admin.CatalogTable) bool { return t.Copy.Writes })
+}
+
+// leaving reports whether the writes of joined tables have begun to leave this cluster. A table that is written
+// here would stay behind if it joined now.
+func (s *Site) leaving() bool {
+	tables, joined := s.deciding()
+	return s.Owns() && joined && slices.ContainsFunc(tables, writtenElsewhere) || s.switchedAway()
+}
+
+// removedThere reports whether the writer has said that it lacks a link with a witness, and has others. It may
+// have been lost before it could say why, and that link must not prevent the failover (P4).
+func (s *Site) removedThere(k *linkrole.Link) bool {
+	return k.Witness != nil && k.PeerTerms != nil && k.PeerTerms.LeaseMS == 0 && !k.Fences() && slices.ContainsFunc(s.Members, func(m Member) bool {
+		o := s.link(s.Tables[m.ID])
+		return o != nil && o.PeerTerms != nil && o.PeerTerms.LeaseMS > 0
+	})
+}
+
+// linkStep adds a table's link, or updates it after a rename, a rebuild or a change of the pair.
+func (s *Site) linkStep(m *Member, t *Table, there *admin.TableCopy, config string) *Step {
+	k := s.link(t)
+	if there == nil || !there.Available || !t.Available || k == nil && there.Route == nil && m.Home == s.Site {
+		return nil
+	}
+	expanded := Hash(config, t.Name, there.Name, there.ID, there.CreateUnix)
+	if k != nil && m.Expanded == expanded {
+		return nil
+	}
+	return &Step{Name: "link table " + t.Name, Chore: true, Run: func(c Cluster, next *State) error {
+		q := LinkOrder{Name: m.Link, Table: t.Name, Route: admin.LinkRouting{From: m.Home}, Far: *there}
+		if k != nil {
+			q.Name, q.Route = k.Name, *s.routeOf(k)
+		} else if there.Route != nil {
+			q.Route, q.Cede = *there.Route, there.Route.From == s.Site && (there.Writes || m.Copied) && !s.ActiveActive
+		}
+		q.Cede = q.Cede || k == nil && m.Copied && s.switchedAway()
+		next.keyed(m.Key).Expanded = expanded
+		return c.PutLink(q)
+	}}
+}
+
+// switchedAway reports whether the writes of an active-active pair have moved to the other cluster.
+func (s *Site) switchedAway() bool {
+	tables, joined := s.deciding()
+	return s.ActiveActive && joined && len(filter(tables, writtenElsewhere)) == len(tables)
+}
+
+// mayJoin reports whether the owner is a table's writer. The standby joins first, because it makes the failover.
+func (s *Site) mayJoin(t *Table, there admin.CatalogTable) bool {
+	switch {
+	case there.Copy == nil || there.Copy.Route == nil:
+		return false
+	case s.Owns():
+		return t.Links.Writer() && !there.Joining
+	}
+	return there.Copy.Writes && s.ownedThere(s.Peer)
+}
+
+func (s *Site) joinStep(members []*Member) Step {
+	return Step{Name: "protect tables", Chore: true, Run: func(_ Cluster, next *State) error {
+		err := ErrLater
+		for _, m := range members {
+			if k := s.link(s.Tables[m.ID]); k.Fences() || s.Current(k) {
+				own := next.keyed(m.Key)
+				own.Joining, own.Orphaned, err = false, false, nil
+			}
+		}
+		return err
+	}}
+}
+
+// switchStep fetches the writes of a table that was joining when the others moved.
+func (s *Site) switchStep(t *Table, k *linkrole.Link) Step {
+	return Step{Name: "become the writer of table " + t.Name, Chore: true, Run: func(c Cluster, _ *State) error {
+		if !s.Current(k) {
+			return ErrLater
+		}
+		return c.Switch(k.Name)
+	}}
+}
+
+// LeaseEnd returns the end of a table's write lease. s may be nil.
+//
+// A failover leaves a joining table its lease, and may open another table under a name that the joining one
+// has taken here. Until the other cluster knows of that name, the table also needs the lease of a joined one.
+func (s *State) LeaseEnd(table int32, rolesOf func(table int32) *linkrole.Table) (end time.Time) {
+	own := rolesOf(table).LeaseEnd()
+	if m := s.Member(table); m == nil || !m.Renamed || s.Alone && s.Owns() {
+		return own
+	}
+	for _, m := range s.Members {
+		if m.Apart() {
+			continue
+		}
+		if roles := rolesOf(m.ID); roles.Writer() && roles.LeaseEnd().After(end) {
+			end = roles.LeaseEnd()
+		}
+	}
+	if own.Before(end) {
+		return own
+	}
+	return end
+}

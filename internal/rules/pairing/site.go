@@ -1,0 +1,193 @@
+package pairing
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/access"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/spread"
+)
+
+// Site is what one cluster knows at one moment. Its methods change nothing in it.
+type Site struct {
+	*State
+	ClusterID, RemoteID uint8
+	Now                 time.Time
+
+	// Tables are the live ones by id, except those that a job is still filling.
+	Tables    map[int32]*Table
+	Policy    access.Policy
+	Schedules map[string]*job.Schedule
+	Feeds     map[string]admin.FeedPart
+
+	// Replicas is the count that a copy should get. Nodes counts those that the cluster has or had, and
+	// OpenNodes those that are neither removed nor draining.
+	Replicas, Nodes, OpenNodes int32
+
+	// Peer is the other cluster's last answer, nil if there was none. Asked is when that was requested,
+	// or else when this leader began.
+	Peer  *admin.Catalog
+	Asked time.Time
+	// PeerError says why the last request has failed, "" if it has not.
+	PeerError string
+	// Rejected is set if the other cluster has refused that request.
+	Rejected bool
+	// Failures says why steps have failed, by their names.
+	Failures map[string]string
+
+	// Current reports whether a link's copy here is complete and recent, so that it could take over.
+	Current func(*linkrole.Link) bool
+	// Drained reports whether no more rows are expected by a link whose source has dropped its table.
+	Drained func(*linkrole.Link) bool
+}
+
+// Table is a table of this cluster.
+type Table struct {
+	admin.TableCopy // without Route and Writes
+	Links           linkrole.Links
+	ReadOnly        string
+	Replicas        int32
+	// Lapsed is set if this cluster is its writer, and lacks a write lease.
+	Lapsed bool
+	// Recalled is set by the change that brings the table back, or that ends its restore.
+	Recalled bool
+}
+
+const (
+	// Patience bounds the request for a catalog, which has a few MiB at most, and is sent only if it has changed.
+	Patience = 5 * time.Second
+	// hearsay is for how long an answer describes the present. It is below the shortest write lease.
+	hearsay = 4 * time.Second
+	// silence is how long a new writer waits for the last catalog of an owner that it has not fenced off.
+	silence = 10 * time.Second
+)
+
+// heard returns the other cluster's answer, nil unless it is recent.
+func (s *Site) heard() *admin.Catalog {
+	if s.Now.Sub(s.Asked) > hearsay {
+		return nil
+	}
+	return s.Peer
+}
+
+// agreed is heard, if both clusters have the same entry for the pair.
+func (s *Site) agreed() *admin.Catalog {
+	if p := s.heard(); p != nil && p.Terms == s.Terms {
+		return p
+	}
+	return nil
+}
+
+// sortedTables lists the tables by id.
+func (s *Site) sortedTables() []*Table {
+	return slices.SortedFunc(maps.Values(s.Tables), func(a, b *Table) int { return int(a.ID - b.ID) })
+}
+
+func (s *Site) named(name string) *Table {
+	for _, t := range s.Tables {
+		if t.Name == name {
+			return t
+		}
+	}
+	return nil
+}
+
+// link returns a table's link of the pair, or nil. t may be nil.
+func (s *Site) link(t *Table) *linkrole.Link {
+	if t != nil {
+		for _, k := range t.Links {
+			if s.Maintains(&k.LinkPart) {
+				return k
+			}
+		}
+	}
+	return nil
+}
+
+// outsiders lists the tables that the pair covers, and that are no members.
+func (s *Site) outsiders(st *State) []*Table {
+	members := st.byID()
+	return filter(s.sortedTables(), func(t *Table) bool { return members[t.ID] == nil && st.Covers(t.Name) })
+}
+
+// StaysLocal reports whether an env belongs to one site: it starts something once, or is about placement.
+func StaysLocal(env string) bool {
+	return strings.HasPrefix(env, "manual_compact.once.") || strings.HasPrefix(env, "restore.") ||
+		env == spread.HomeSitesEnv || env == spread.AllowMajorityEnv
+}
+
+func sharedEnvs(envs map[string]string) map[string]string {
+	shared := cloneMap(envs)
+	maps.DeleteFunc(shared, func(env, _ string) bool { return StaysLocal(env) })
+	return shared
+}
+
+// routeOf reads a link's route from its entry in the links file.
+func (s *Site) routeOf(k *linkrole.Link) *admin.LinkRouting {
+	route := &admin.LinkRouting{From: s.Site}
+	if k.ReadOnly != "" {
+		route.From = s.Remote
+	}
+	_ = json.Unmarshal(k.Spec, route) // a link that was made by the API may have none
+	return route
+}
+
+// Catalog returns the answer to the other cluster.
+func (s *Site) Catalog() *admin.Catalog {
+	plan := s.Plan()
+	c := &admin.Catalog{
+		CatalogState: s.CatalogState, Terms: s.Terms, Fences: s.fences(), Tables: []admin.CatalogTable{},
+		Policy: SharedPolicy(&s.PairPart, s.Policy), Settled: s.settled(plan), Problems: s.problems(plan),
+		Recovers: s.Term == 0 && len(s.Adopt) > 0,
+	}
+	if s.heard() == nil && s.PeerError != "" {
+		c.Problems = append(c.Problems, s.unheard())
+	}
+	for _, m := range s.Members {
+		if m.listed() || s.offers(m) {
+			c.Tables = append(c.Tables, admin.CatalogTable{
+				TableIdentity: m.TableIdentity, Name: m.Name, Home: m.Home, Joining: m.Joining, Offered: m.Stray, Copy: s.copyOf(s.Tables[m.ID]),
+			})
+		}
+	}
+	return c
+}
+
+func (s *Site) copyOf(t *Table) *admin.TableCopy {
+	if t == nil {
+		return nil
+	}
+	c := t.TableCopy
+	c.Envs = sharedEnvs(t.Envs)
+	if k := s.link(t); k != nil {
+		c.Route, c.Writes = s.routeOf(k), t.Links.Writer()
+	}
+	for _, k := range t.Links {
+		if k != s.link(t) {
+			c.UsedBy = k.Name
+		}
+	}
+	for name, feed := range s.Feeds {
+		if feed.Table == t.Name && !s.applies(feedPrefix+name) {
+			c.UsedBy = max(c.UsedBy, name)
+		}
+	}
+	return &c
+}
+
+// farTables returns the tables of a catalog by key. c may be nil.
+func farTables(c *admin.Catalog) map[string]admin.CatalogTable {
+	tables := map[string]admin.CatalogTable{}
+	if c != nil {
+		for _, t := range c.Tables {
+			tables[t.Key] = t
+		}
+	}
+	return tables
+}
