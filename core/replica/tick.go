@@ -7,7 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/closing"
 )
 
 // While a table publishes or receives, each of its leaders proposes a tick entry about once a
@@ -35,7 +35,7 @@ const (
 	// has one in idleSlots: with the age of a report, its lag stays below the 3 s that a link's status notes.
 	tickSlots, idleSlots, busyEntries = 5, 9, 16
 	// standbySlots is the period of a standby, whose ticks close no client's write.
-	standbySlots = int(admin.StandbyCloseEvery * tickSlots / maintainEvery)
+	standbySlots = int(closing.StandbyEvery * tickSlots / maintainEvery)
 	// uncutNanos is how long a table that ticks with its cuts waits for one. It exceeds their default interval, and
 	// with a slot stays well below the 10 s after which a target calls its source silent.
 	uncutNanos = int64(5500 * time.Millisecond)

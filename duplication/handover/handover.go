@@ -12,7 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/duplication/position"
-	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/closing"
 )
 
 // Side is the table of the link at one of its two clusters.
@@ -116,7 +116,7 @@ func Check(ctx context.Context, opts Options) (there, back time.Duration, err er
 	}
 	most, mostBack := opts.MostBehind, opts.MostBehind
 	if !slices.ContainsFunc(target, func(h export.Header) bool { return h.ReadOnly == "" }) {
-		mostBack += admin.StandbyCloseEvery
+		mostBack += closing.StandbyEvery
 	}
 	if opts.cutEvery > 0 { // the reverse direction has no rows to apply
 		most, mostBack = most+pointSettled+min(opts.cutEvery, opts.Within), most+pointSettled+opts.cutEvery

@@ -109,9 +109,5 @@ func (h *Health) SurvivalLines(label string) (lines []SurvivalLine) {
 // DiskFull is the Node.Impaired of a node that refuses writes.
 const DiskFull = "its disk is full"
 
-// StandbyCloseEvery is the longest time between two closed timestamps of a standby's partition. That much lag is
-// normal in the direction from a standby, which has no writes.
-const StandbyCloseEvery = 5 * time.Second
-
 // StalledLag is the lag from which health and the event log point at a link.
 const StalledLag = 30 * time.Second

@@ -10,6 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
+	"github.com/pegasuskv/pegasus/internal/rules/closing"
 )
 
 // stepMS is how long a target that keeps up may take to reach a new consistent cut.
@@ -148,7 +149,7 @@ func (d *Direction) measureLag() {
 func (d *Direction) normalLagMS() int64 {
 	if d.Target.Point == nil {
 		if len(d.Writers) > 0 && !slices.Contains(d.Writers, d.Source.Cluster) {
-			return enoughLagMS + admin.StandbyCloseEvery.Milliseconds()
+			return enoughLagMS + closing.StandbyEvery.Milliseconds()
 		}
 		return enoughLagMS
 	}

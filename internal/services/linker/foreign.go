@@ -9,8 +9,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
-	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
+	"github.com/pegasuskv/pegasus/internal/rules/closing"
 )
 
 // Topics are named after clusters, so a cluster with the same name, such as a staging copy, may publish to a
@@ -21,7 +21,7 @@ const (
 	// stopWithin is how long a partition takes to stop publishing a stream that was removed or replaced.
 	stopWithin = 5 * time.Second
 	// quietAfter exceeds the time between the records of an idle source.
-	quietAfter = admin.StandbyCloseEvery + 2*time.Second
+	quietAfter = closing.StandbyEvery + 2*time.Second
 	// askSourceEvery is for how long a source's answer about its generation counts.
 	askSourceEvery = 2 * time.Second
 	// warnOfForeignEvery bounds the warnings of one reader.

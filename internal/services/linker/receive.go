@@ -15,11 +15,11 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/applier"
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/links"
-	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/closing"
 )
 
 // pollWait exceeds the time between the records of an idle source, so that each takes one fetch.
-const pollWait = admin.StandbyCloseEvery + time.Second
+const pollWait = closing.StandbyEvery + time.Second
 
 // receive connects an applier to its topic and its table.
 func (l *Linker) receive(job applier.Job) (opts applier.Options, end func(), err error) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/closing"
 	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
@@ -56,7 +57,7 @@ func behindMS(k admin.Link) int64 {
 		return 30000
 	}
 	if k.Writable() { // its source may be a standby
-		return 3000 + admin.StandbyCloseEvery.Milliseconds()
+		return 3000 + closing.StandbyEvery.Milliseconds()
 	}
 	return 5000
 }
