@@ -310,18 +310,18 @@ func TestFieldExpiryOfZeroDeletesAfterAnyDelay(t *testing.T) {
 	}
 }
 
-// TTL and HSET agree on a hash to which another client has added a row without an expiry.
-func TestPermanentRowMakesTheHashPermanent(t *testing.T) {
+// Another client has added a row without an expiry. No field may then expire before the time that TTL or HTTL reports.
+func TestPermanentRowHidesNoDeadline(t *testing.T) {
 	f := start(t, Options{Hashes: true})
 	p := f.dial()
 	p.want("HSET k a 1 b 1\nEXPIREAT k 3000000005\nHEXPIREAT k 3000000003 FIELDS 1 a", ":2", ":1", "*1", ":1")
 	must(t, f.table.Set(t.Context(), []byte("k"), []byte("c"), nil))
-	p.want("TTL k\nHSET k d 1\nHEXPIREAT k 3000000004 FIELDS 1 a", ":-1", ":1", "*1", ":1")
-	if got, want := f.storedRows(), "a4 b5 c0 d0 +5"; got != want {
+	p.want("HSET k d 1\nHPERSIST k FIELDS 1 a\nHSETEX k EXAT 3000000006 FIELDS 1 e 1\nEXPIRETIME k", ":1", "*1", ":1", ":1", ":3000000005")
+	if got, want := f.storedRows(), "a5 b5 c0 d0 e5 +5"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	p.want("EXPIREAT k 3000000007 NX\nEXPIRETIME k", ":1", ":3000000007")
-	if got, want := f.storedRows(), "a4 b7 c7 d7 +7"; got != want {
+	p.want("EXPIREAT k 3000000007", ":1")
+	if got, want := f.storedRows(), "a7 b7 c7 d7 e6 +7"; got != want {
 		t.Errorf("after EXPIREAT: got %s, want %s", got, want)
 	}
 }

@@ -46,21 +46,14 @@ func (r *row) separatesExpiries() bool {
 	return r.expiries.present || r.hash.clusterVersion >= expiryrow.ClusterVersion
 }
 
-// hashExpiry is the zero time if the hash has no field, or has one that never expires.
+// hashExpiry is the zero time if the hash never expires, or has no field. A field without an expiry spares the
+// lookup of the expiryrow.Row. If another client has added that field, a new one then lives longer, and never shorter.
 func (r *row) hashExpiry() (time.Time, error) {
-	if r.hash == nil {
+	h := r.hash
+	if h == nil {
 		return time.Time{}, nil
 	}
-	if r.hash.hasPermanentField() {
-		return time.Time{}, r.expiries.broken
-	}
-	return r.sharedExpiry()
-}
-
-// sharedExpiry is the expiry that the hash has given its fields. Another client may since have added a row without one.
-func (r *row) sharedExpiry() (time.Time, error) {
-	h := r.hash
-	if !h.knowsExpiries {
+	if !h.knowsExpiries && !h.hasPermanentField() {
 		return time.Time{}, keyLifetime(nil)
 	}
 	if !r.expiries.present {
@@ -104,7 +97,7 @@ type fieldTimes struct {
 func (r *row) fieldTimes() (t fieldTimes, err error) {
 	t.r = r
 	if r.separatesExpiries() {
-		t.key, err = r.sharedExpiry()
+		t.key, err = r.hashExpiry()
 	}
 	return t, err
 }

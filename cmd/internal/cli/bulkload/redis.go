@@ -200,7 +200,7 @@ type redisDryRun struct {
 }
 
 func (d redisDryRun) Table() render.Table {
-	table := render.Table{Columns: []string{"TYPE", "KEYS", "SIZE", "SERVED"}, Right: []int{1, 2}, Empty: "Redis has no keys"}
+	table := render.Table{Columns: []string{"TYPE", "KEYS", "SIZE", "SERVED"}, Right: []int{1, 2}, Empty: "this database has no keys"}
 	for _, t := range d.Redis.Types {
 		served := "no"
 		if t.Served {

@@ -238,7 +238,7 @@ func (r *Report) warnOfClients(servers []*server) {
 		r.warn("the gateway is a single server to its clients: turn their cluster mode off")
 	}
 	if first.DB != 0 {
-		r.warn("the clients select database %d: give the gateway --table TABLE --database %[1]d=TABLE, or change them to database 0", first.DB)
+		r.warn("the clients select database %d: add --database %[1]d=TABLE to the gateway's flags, or change them to database 0. Its --table may name the same table", first.DB)
 	}
 	if info := first.before.info; cmp.Or(info["maxmemory"], "0") != "0" && info["maxmemory_policy"] != "noeviction" {
 		r.warn("Redis evicts keys (%s), but Pegasus does not: give them an expiry, or the table a default_ttl", info["maxmemory_policy"])
