@@ -181,7 +181,7 @@ func (s *Service) LinkPerRemote() map[string]admin.Remote {
 	found, seen := map[string]admin.Remote{}, map[string]bool{}
 	s.view(func(l *leading) outcome {
 		for _, name := range sortedKeys(l.state.links) {
-			if k := l.state.links[name]; !seen[k.Remote] && !k.RemoteLost() && !l.state.apart(k) {
+			if k := l.state.links[name]; !seen[k.Remote] && !k.PeerIsLost() && !l.state.apart(k) {
 				found[name], seen[k.Remote] = *l.state.remotes[k.Remote], true
 			}
 		}

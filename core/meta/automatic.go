@@ -29,17 +29,17 @@ func (ws *witnesses) judge(k *link, in *admin.LinkSide) *admin.Automatic {
 	site, terms, now := ws.lead.leases.site(k.Name), ws.lead.leases.terms(k), ws.opts.Now()
 	a := &admin.Automatic{Unconfirmable: site.Unconfirmable(terms, now), WitnessFault: site.WitnessFault(terms, now)}
 	switch {
-	case k.RemoteLost() || k.AwaitsFailback():
+	case k.PeerIsLost() || k.NeedsFailback():
 		a.State, a.Why = admin.AutoFailedOver, "no further failover is automatic until pegasus site failback"
 		return a
-	case !k.StandsBy():
+	case !k.MayFailOverAutomatically():
 		if a.State, a.Why = admin.AutoLeased, site.Unleased(terms, now); a.Why != "" {
 			a.State = admin.AutoNotReady
 		}
 		return a
 	}
 	recovery, obstacle := ws.recoveryPoint(k, in)
-	if a.Why = cmp.Or(terms.Disagreement(), a.Unconfirmable, obstacle, ws.lead.rolesOf(k.TableID).Obstacle(k)); a.Why == "" {
+	if a.Why = cmp.Or(terms.Disagreement(), a.Unconfirmable, obstacle, ws.lead.rolesOf(k.TableID).FailoverObstacle(k)); a.Why == "" {
 		var loss time.Duration
 		loss, a.Why = site.Loss(terms, recovery, now)
 		a.LossMS = loss.Milliseconds()
@@ -109,7 +109,9 @@ func (g *failoverGroup) tables() (names []string) {
 }
 
 // standsBy reports whether a link would fail over with its group.
-func (ws *witnesses) standsBy(k *link) bool { return k.StandsBy() && !ws.state.apart(k) }
+func (ws *witnesses) standsBy(k *link) bool {
+	return k.MayFailOverAutomatically() && !ws.state.apart(k)
+}
 
 // reported returns the links of a group that its writer still had when the witness last heard it. The writer of
 // a pair may drop a table while the standby is cut off, and the silence of that link is no loss of the site.
@@ -203,7 +205,7 @@ type claimOfSite struct {
 // claim stops granting leases on the links of a lost group, and prepares the question to its witness.
 func (ws *witnesses) claim(links []admin.FencedLink) (*claimOfSite, outcome) {
 	groups := ws.groups(func(k *link) bool {
-		return k.StandsBy() && slices.ContainsFunc(links, func(f admin.FencedLink) bool { return f.Name == k.Name })
+		return k.MayFailOverAutomatically() && slices.ContainsFunc(links, func(f admin.FencedLink) bool { return f.Name == k.Name })
 	})
 	if len(groups) != 1 || len(groups[0].links) != len(links) {
 		return nil, failed(wire.ErrInvalidState, "an automatic failover needs standby links of one group and one witness")
@@ -271,7 +273,7 @@ func (ws *witnesses) reconcile(tx *tx) {
 // status is judge, with what the other links of the group add.
 func (ws *witnesses) status(k *link, in *admin.LinkSide) *admin.Automatic {
 	a := ws.judge(k, in)
-	if a != nil && k.StandsBy() {
+	if a != nil && k.MayFailOverAutomatically() {
 		group := ws.states[groupOf(k)]
 		if ws.state.apart(k) {
 			group.Why = "its table is not protected by the pair: see pegasus site status"

@@ -202,22 +202,22 @@ func (tx *tx) linkChanged(old, k *link) {
 	if old.Paused != k.Paused {
 		note(pauseChange(k.Paused))
 	}
-	if old.GivenUps != k.GivenUps || old.GivenUp != k.GivenUp {
-		if k.GivenUp != "" {
-			note("failover", fmt.Sprintf("failed over from cluster %s: %s", k.Remote, k.GivenUp))
+	if old.FailoverID != k.FailoverID || old.FenceReason != k.FenceReason {
+		if k.FenceReason != "" {
+			note("failover", fmt.Sprintf("failed over from cluster %s: %s", k.Remote, k.FenceReason))
 		} else {
 			note("unfenced", "accepts the writes of cluster "+k.Remote+" again")
 		}
 	}
 	if old.Turn != k.Turn {
-		note("switchover", fmt.Sprintf("is in switchover state %s: %s", cmp.Or(string(k.Turn), "none"), k.TurnWhy))
+		note("switchover", fmt.Sprintf("is in switchover state %s: %s", cmp.Or(string(k.Turn), "none"), k.TokenReason))
 	}
 	switch {
-	case old.Yield != k.Yield:
+	case old.FailbackID != k.FailbackID:
 		note("failback", "rolls back the writes that cluster "+k.Remote+" never received")
-	case k.Resolution != "" && (old.Resolution != k.Resolution || old.ResolutionSeed != k.ResolutionSeed):
+	case k.Resolution != "" && (old.Resolution != k.Resolution || old.ResolutionSyncID != k.ResolutionSyncID):
 		note("resolved", "was resolved: "+string(k.Resolution)+" the rows that its source has lost")
-	case old.Seed != k.Seed:
+	case old.SyncID != k.SyncID:
 		note("resync", "starts a resync")
 	}
 }

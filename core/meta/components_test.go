@@ -17,7 +17,7 @@ func testTenure(now *time.Time) *tenure {
 	st.tables[1] = &metaapi.Table{ID: 1, NeedsRole: true}
 	st.remotes["rome"] = &admin.Remote{Name: "rome", ID: 2}
 	k := &link{}
-	k.Name, k.Remote, k.Stream, k.RoleMS, k.LongestRoleMS, k.TableID = "a", "rome", &admin.LinkStream{}, 10_000, 10_000, 1
+	k.Name, k.Remote, k.Stream, k.RoleMS, k.LongestLeaseMS, k.TableID = "a", "rome", &admin.LinkStream{}, 10_000, 10_000, 1
 	st.links["a"] = k
 	opts := &Options{Now: func() time.Time { return *now }}
 	opts.setDefaults()
@@ -48,13 +48,13 @@ func TestLivenessDecaysWithSilence(t *testing.T) {
 func TestWriteLeasesOfANewLeader(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	w := newWriteLeases(testTenure(&now))
-	if got := w.rolesOf(1).Outstanding(w.state.links["a"]); got != 11*time.Second {
+	if got := w.rolesOf(1).PeerLeaseLeft(w.state.links["a"]); got != 11*time.Second {
 		t.Errorf("a failover waits for %s, want the whole lease and the drift", got)
 	}
 	if got := w.tellRoles(now); got != nil {
 		t.Errorf("writes are allowed without a lease: %v", got)
 	}
-	w.rolesOf(1).Heard("a", linkrole.Word{Lease: time.Minute}, now)
+	w.rolesOf(1).RecordPeerState("a", linkrole.PeerState{Lease: time.Minute}, now)
 	if got := w.tellRoles(now.Add(4 * time.Second))[1]; got != 6000 {
 		t.Errorf("%d ms left, want what remains of the link's own limit since the request", got)
 	}

@@ -57,7 +57,7 @@ func (s *Service) CutGroups() (list []checkpoint.Group) {
 		for _, k := range l.state.links {
 			t, group := l.state.tables[k.TableID], k.CutGroup(l.state.version.Acknowledged >= metaapi.Version4)
 			asked := l.leases.Session(k.Name).CutAsked
-			if t == nil || t.Status != metaapi.TableAvailable || !k.Cuts() || group == "" && asked.IsZero() {
+			if t == nil || t.Status != metaapi.TableAvailable || !k.PublishesCuts() || group == "" && asked.IsZero() {
 				continue
 			}
 			name, every := k.Remote+"/"+cmp.Or(group, "/"+k.Name), time.Duration(k.Stream.CutEveryMS)*time.Millisecond

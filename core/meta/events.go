@@ -147,7 +147,7 @@ func (l *leading) reconcileEvents(tx *tx) {
 		l.described = nil
 		for _, name := range sortedKeys(l.state.links) {
 			k := l.apiLink(l.state.links[name], false)
-			if l.described = append(l.described, k); k.Paused == "" && !k.RemoteLost() && len(tx.events) < maxEventsAtOnce/2 {
+			if l.described = append(l.described, k); k.Paused == "" && !k.PeerIsLost() && len(tx.events) < maxEventsAtOnce/2 {
 				tx.noteLag(k)
 			}
 		}

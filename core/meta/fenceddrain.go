@@ -33,7 +33,7 @@ func (s *Service) KeepApplying(link string, fence int64) (stop func()) {
 func (l *leading) withDrains(t *metaapi.Table) *metaapi.Table {
 	for i, in := range t.Inbound {
 		k := l.state.links[in.Link]
-		if k != nil && k.Fences() && slices.ContainsFunc(l.drains, func(d *fencedDrain) bool { return *d == fencedDrain{k.Name, k.GivenUps} }) {
+		if k != nil && k.HasFencedPeer() && slices.ContainsFunc(l.drains, func(d *fencedDrain) bool { return *d == fencedDrain{k.Name, k.FailoverID} }) {
 			t = new(*t)
 			t.Inbound = slices.Clone(t.Inbound)
 			t.Inbound[i].Paused = k.Paused

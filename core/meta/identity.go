@@ -122,7 +122,7 @@ func (s *Service) hearStanding(ctx context.Context, remote string, standing rost
 	replaced, news := standing == roster.Replaced, []string(nil)
 	s.view(func(l *leading) outcome {
 		for name, k := range l.state.links {
-			if k.Remote == remote && standing != "" && (k.Replaced != replaced || replaced && k.Serving()) {
+			if k.Remote == remote && standing != "" && (k.Replaced != replaced || replaced && k.IsActiveSource()) {
 				news = append(news, name)
 			}
 		}

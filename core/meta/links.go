@@ -217,9 +217,9 @@ func (e *linkEdit) putLink(k *link, edit linkrole.Edit) outcome {
 	if k = roles.Named(k.Name); old == nil {
 		e.resumeLost(t, k)
 		what := fmt.Sprintf("table %s, %s", k.Table, direction(k))
-		if !k.Holds() {
+		if !k.HoldsToken() {
 			what += "; read-only for clients here"
-		} else if k.Fences() {
+		} else if k.HasFencedPeer() {
 			what += "; its failover continues, and the writes stay here"
 		}
 		e.note("link", k.Name, "add", what)
@@ -241,7 +241,7 @@ func (e *linkEdit) putLink(k *link, edit linkrole.Edit) outcome {
 func (e *linkEdit) resumeLost(t *metaapi.Table, k *link) {
 	i := slices.IndexFunc(t.Inbound, func(in metaapi.Inbound) bool { return in.Link == k.Name && in.Cluster == e.RemoteID(k.Remote) })
 	if i >= 0 && k.Inbound != nil && e.tx.state().links[k.Name] == nil && t.Inbound[i].Paused == "" {
-		k.Seed, k.FirstSeed = t.Inbound[i].Seed, t.Inbound[i].FirstSeed
+		k.SyncID, k.FirstSyncID = t.Inbound[i].Seed, t.Inbound[i].FirstSeed
 	}
 }
 
@@ -319,7 +319,7 @@ func linkDifferences(k, n *link) string {
 		add(a.CutEveryMS != b.CutEveryMS, "interval of consistent cuts")
 	}
 	add(k.Turn != n.Turn, "from and to are swapped, but the writes stay: under a strict fence, move them with pegasus site switch")
-	add(k.Enrolment != n.Enrolment, "enrol the witness")
+	add(k.WitnessEnrolment != n.WitnessEnrolment, "enrol the witness")
 	if len(list) == 0 {
 		before, _ := json.Marshal([]any{k.Stream, k.Inbound, k.ReadOnly, k.RemoteTable, k.RoleMS, k.Spec, k.Group, k.Witness})
 		after, _ := json.Marshal([]any{n.Stream, n.Inbound, n.ReadOnly, n.RemoteTable, n.RoleMS, n.Spec, n.Group, n.Witness})
@@ -392,7 +392,7 @@ func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 	next, roles := *t, e.rolesOf(t.ID)
 	next.Streams, next.Linked = unlinked(t), t.Linked || len(roles.Links) > 0
 	if len(roles.Links)+len(e.tx.state().tableLinks(t.ID)) > 0 { // after a rebuild, a table keeps its role until its links are applied
-		roles.Derive(&next)
+		roles.UpdateDescriptor(&next)
 	}
 	users := map[string][]*link{}   // by stream
 	received := map[string]string{} // by remote: the link

@@ -411,7 +411,7 @@ func TestDecisionIsBoundOnce(t *testing.T) {
 		return fmt.Sprintf(`{"seed":%d,"history":{"incarnation":%q,"partitions":[{"index":%d,"timestamp":1}]}}`, seed, incarnation, index)
 	}
 	c.ok("POST", "/api/v1/links/b/resolve", `{"resolution":"discard","decided_for":{"incarnation":"shown"}}`)
-	seed := link().Seed
+	seed := link().SyncID
 	c.refused("POST", "/api/v1/links/b/bind", bind(seed-1, "shown", 1), 409, "is at resync number")
 	for _, body := range []string{bind(seed, "rebuilt", 2), bind(seed, "shown", 3), bind(seed, "shown", 4)} {
 		c.ok("POST", "/api/v1/links/b/bind", body)

@@ -63,7 +63,7 @@ func (s *Service) linkRoutes(a api) {
 		return nil
 	})
 	change(a, admin.TurnLinkRoute, apiTurn)
-	onLink(a, admin.GiveUpLinkRoute, (*linkrole.Table).GiveUp)
+	onLink(a, admin.GiveUpLinkRoute, (*linkrole.Table).SetFence)
 	serve(a, admin.FenceRoute, s.serveFence)
 	onLink(a, admin.YieldLinkRoute, (*linkrole.Table).RollBack)
 	onLink(a, admin.SeedLinkRoute, (*linkrole.Table).Resync)

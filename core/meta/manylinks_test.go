@@ -34,7 +34,7 @@ func TestCommandsOnLinksOfOtherTablesShareAWrite(t *testing.T) {
 		caller{Service: s, link: command.link}.decide(func(tx *tx) outcome {
 			txs = append(txs, tx)
 			return tx.transition(func(t *linkrole.Table, link string) error {
-				return t.GiveUp(link, &admin.GiveUp{GivenUp: command.fence})
+				return t.SetFence(link, &admin.GiveUp{GivenUp: command.fence})
 			}, command.link)
 		}, func(o outcome) { ends = append(ends, o.ok()) })
 	}
@@ -45,7 +45,7 @@ func TestCommandsOnLinksOfOtherTablesShareAWrite(t *testing.T) {
 		t.Fatalf("outcomes %v, writes %p", ends, txs)
 	}
 	st := s.lead.state
-	if u, v := st.links["u"], st.links["v"]; u.GivenUp+v.GivenUp != "" || u.Seed <= v.Seed || int64(st.settings.LastGeneration) != u.Seed {
+	if u, v := st.links["u"], st.links["v"]; u.FenceReason+v.FenceReason != "" || u.SyncID <= v.SyncID || int64(st.settings.LastGeneration) != u.SyncID {
 		t.Errorf("%+v, %+v, and the last number is %d", u, v, st.settings.LastGeneration)
 	}
 }

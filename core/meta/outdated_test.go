@@ -16,7 +16,7 @@ func TestTableIsOutdatedUntilItsLeadersHaveHeard(t *testing.T) {
 	c.command(cmd("create t 4 3"))
 	c.step(10 * time.Second)
 	l := c.leader().lead
-	outdated := l.rolesOf(l.state.tableByName("t").ID).Outdated
+	outdated := l.rolesOf(l.state.tableByName("t").ID).MayApplyRemovedLink
 	if outdated() {
 		t.Fatal("outdated at rest")
 	}
@@ -34,23 +34,23 @@ func TestLinkIsIdleOnlyWhenEveryPartitionRefusesIt(t *testing.T) {
 	c.command(cmd("create t 4 3"))
 	c.step(10 * time.Second)
 	l, k := c.leader().lead, new(link)
-	k.Follows = &linkrole.Failover{By: "rome", Number: 7}
+	k.ThirdFailover = &linkrole.ThirdFailover{By: "rome", ID: 7}
 	roles := l.rolesOf(l.state.tableByName("t").ID)
 	for _, number := range []int64{6, 7} {
 		for _, p := range l.state.sortedPartitions() {
-			if roles.Idle(k) {
+			if roles.RefusesRows(k) {
 				t.Fatalf("idle before partition %s follows failover %d", p.ID, number)
 			}
 			l.parts.leaderReport(p).Follows = map[uint8]int64{roles.RemoteID(k.Remote): number}
 		}
 	}
-	if !roles.Idle(k) {
+	if !roles.RefusesRows(k) {
 		t.Error("not idle")
 	}
 	l.opts.Split.Blocks = func(*job.Job, *metaapi.Table) bool { return true }
 	for phase, ended := range map[job.Phase]bool{job.Running: false, job.Failed: true} {
-		if l.state.jobs["j"] = (&job.Job{Kind: admin.FollowKind, Phase: phase}); roles.Idle(k) != ended || roles.Outdated() == ended {
-			t.Errorf("with a %s load: idle %v, outdated %v", phase, roles.Idle(k), roles.Outdated())
+		if l.state.jobs["j"] = (&job.Job{Kind: admin.FollowKind, Phase: phase}); roles.RefusesRows(k) != ended || roles.MayApplyRemovedLink() == ended {
+			t.Errorf("with a %s load: idle %v, outdated %v", phase, roles.RefusesRows(k), roles.MayApplyRemovedLink())
 		}
 	}
 	delete(l.state.jobs, "j")

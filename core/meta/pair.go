@@ -109,7 +109,7 @@ func (s *state) pairLink(table int32) *link {
 // lacksPairLease reports whether a table's writer cannot rule out a failover to the other cluster of the pair.
 func (l *leading) lacksPairLease(table int32, now time.Time) bool {
 	k := l.state.pairLink(table)
-	return k != nil && k.Serving() && (l.startup.unheard[k.Remote] && !k.Fences() && !k.NeedsLease() ||
+	return k != nil && k.IsActiveSource() && (l.startup.unheard[k.Remote] && !k.HasFencedPeer() && !k.NeedsLease() ||
 		k.NeedsLease() && l.leases.site(k.Name).HeldUntil().Before(now))
 }
 

@@ -101,7 +101,7 @@ func (c *pairCluster) PutLink(q pairing.LinkOrder) error {
 	}
 	if table := e.links[q.Name].TableID; q.Cede {
 		roles := e.rolesOf(table)
-		if err := roles.Turn(q.Name, &admin.TurnQuery{Turn: admin.TurnGone, If: metaapi.AnyTurn, By: c.tx.by, Why: "the rows are at " + part.Remote}); err != nil {
+		if err := roles.MoveToken(q.Name, &admin.TurnQuery{Turn: admin.TurnGone, If: metaapi.AnyTurn, By: c.tx.by, Why: "the rows are at " + part.Remote}); err != nil {
 			return err
 		}
 		e.adopt(table, roles)
@@ -171,7 +171,7 @@ func (l *leading) copyIsCurrent(k *link) bool {
 		return false
 	}
 	_, obstacle := l.witnesses.recoveryPoint(k, in)
-	return k.Serving() || obstacle == "" && l.rolesOf(k.TableID).Obstacle(k) == ""
+	return k.IsActiveSource() || obstacle == "" && l.rolesOf(k.TableID).FailoverObstacle(k) == ""
 }
 
 // A table whose source is dropped stays until nothing has arrived for quietFor. If its link does not run, or

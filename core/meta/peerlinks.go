@@ -31,8 +31,8 @@ type peerLinks struct {
 	resolved map[string]int64
 }
 
-func (p peerLinks) listing(cluster, link string) linkrole.Listing {
-	return linkrole.Listing{Links: p.Beside(cluster, link), Resolved: p.resolved}
+func (p peerLinks) listing(cluster, link string) linkrole.PeerLinks {
+	return linkrole.PeerLinks{Links: p.Beside(cluster, link), Resolved: p.resolved}
 }
 
 // readPeers lists the links of the clusters that need it, until ctx ends.
@@ -57,7 +57,7 @@ func (s *Service) readPeers(ctx context.Context) error {
 // linksToRead returns the links with a cluster that need its list.
 func (l *leading) linksToRead(p peer) (list []*link) {
 	for _, name := range p.links {
-		if k := l.state.links[name]; k != nil && k.Remote == p.name && l.leases.rolesOf(k.TableID).ReadsPeer(k) {
+		if k := l.state.links[name]; k != nil && k.Remote == p.name && l.leases.rolesOf(k.TableID).NeedsPeerLinks(k) {
 			list = append(list, k)
 		}
 	}
@@ -115,7 +115,10 @@ func (s *Service) readPeer(ctx context.Context, p peer) error {
 	var news []string
 	var resyncs map[string]string
 	s.view(func(l *leading) outcome { news, resyncs = l.readPeer(p, far); return done })
-	read := func(t *linkrole.Table, link string) error { t.ReadPeer(link, far.listing(p.name, link)); return nil }
+	read := func(t *linkrole.Table, link string) error {
+		t.ApplyPeerLinks(link, far.listing(p.name, link))
+		return nil
+	}
 	errs := []error{listErr, s.storeTransitions(ctx, read, news)}
 	for link, why := range resyncs {
 		if err := control.SeedLink(ctx, link, "cluster "+s.opts.ClusterName, why); err != nil {
@@ -135,7 +138,7 @@ func (l *leading) readPeer(p peer, far peerLinks) (news []string, resyncs map[st
 		}
 		t := l.rolesOf(k.TableID)
 		trial := t.Trial()
-		if why := trial.ReadPeer(name, far.listing(p.name, name)); why != "" {
+		if why := trial.ApplyPeerLinks(name, far.listing(p.name, name)); why != "" {
 			resyncs[name] = why
 		}
 		if !slices.Equal(trial.Links, t.Links) {
@@ -150,7 +153,7 @@ func (l *leading) readPeer(p peer, far peerLinks) (news []string, resyncs map[st
 func (l *leading) rivals(k *admin.Link) bool {
 	var last int64
 	for _, o := range l.state.tableLinks(k.TableID) {
-		last = max(last, o.ChangedUnix, o.TurnUnix)
+		last = max(last, o.ChangedUnix, o.TokenChangedUnix)
 	}
 	far, listed := l.peerLinks[k.Remote]
 	return listed && far.asked.After(time.Unix(last+1, 0)) && far.Rivals(k)

@@ -57,7 +57,7 @@ func (l *leading) peerWord(cluster uint8) admin.PeerWord {
 	}
 	for _, name := range sortedKeys(l.state.links) {
 		if k := l.state.links[name]; l.leases.RemoteID(k.Remote) == cluster {
-			l.rolesOf(k.TableID).Answer(name).AddTo(&word, name)
+			l.rolesOf(k.TableID).AnswerPeer(name).AddTo(&word, name)
 		}
 	}
 	l.addRemovedFences(&word, cluster)
@@ -73,7 +73,9 @@ func (w *PeerWord) api() *admin.PeerWord {
 }
 
 // writesFor reports whether this cluster accepts writes that the other cluster of a link could take over.
-func (s *state) writesFor(k *link) bool { return k.Serving() && s.tableLinks(k.TableID).Writer() }
+func (s *state) writesFor(k *link) bool {
+	return k.IsActiveSource() && s.tableLinks(k.TableID).Writer()
+}
 
 // startupFence keeps linked tables read-only after a cluster start, until each remote cluster that
 // could have taken them over has answered.
@@ -189,7 +191,7 @@ func (s *Service) askPeer(ctx context.Context, p peer) {
 	}
 	word := answer.api()
 	hear := func(t *linkrole.Table, link string) error {
-		t.Hear(link, linkrole.WordOn(word, link), asked)
+		t.ApplyPeerState(link, linkrole.PeerStateOf(word, link), asked)
 		return nil
 	}
 	news := s.heard(p, p.links, word, asked)
@@ -223,10 +225,10 @@ func (s *Service) heard(p peer, links []string, word *admin.PeerWord, asked time
 			if k == nil || k.Remote != p.name {
 				continue
 			}
-			if t, w := l.leases.rolesOf(k.TableID), linkrole.WordOn(word, name); t.IsNews(name, w, asked) {
+			if t, w := l.leases.rolesOf(k.TableID), linkrole.PeerStateOf(word, name); t.WouldChange(name, w, asked) {
 				news = append(news, name)
 			} else {
-				t.Heard(name, w, asked)
+				t.RecordPeerState(name, w, asked)
 			}
 		}
 		if len(news) == 0 {

@@ -56,13 +56,15 @@ func (lm *linkMonitor) planPoints() (all []pointGroup) {
 	return all
 }
 
-func (p *pointPlan) sourceCutsGroups() bool { return p.link.Peer != nil && p.link.Peer.Version4 }
+func (p *pointPlan) sourceCutsGroups() bool {
+	return p.link.PeerFacts != nil && p.link.PeerFacts.Version4
+}
 
 // markOptional finds the tables that a pair does not protect yet, and those that its writer has dropped.
 func (lm *linkMonitor) markOptional(g pointGroup) {
 	var witnessed failoverGroup
 	for _, p := range g {
-		if p.optional = lm.state.apart(p.link); !p.optional && p.link.StandsBy() {
+		if p.optional = lm.state.apart(p.link); !p.optional && p.link.MayFailOverAutomatically() {
 			witnessed.links = append(witnessed.links, p.link)
 		}
 	}
@@ -91,7 +93,7 @@ func (g pointGroup) plan() {
 		p.anchor = anchor
 	}
 	// A failover may fence its links in several writes, and opens no table before the last.
-	if i := slices.IndexFunc(g, func(p *pointPlan) bool { return p.link.Fences() && !p.link.Holds() }); i >= 0 {
+	if i := slices.IndexFunc(g, func(p *pointPlan) bool { return p.link.HasFencedPeer() && !p.link.HoldsToken() }); i >= 0 {
 		for _, p := range g {
 			p.next, p.waits = nil, "the failover of link "+g[i].link.Name+" is unfinished"
 		}
@@ -113,7 +115,7 @@ func (g pointGroup) core() pointGroup {
 	var passed uint64 // the previous point, because a long step must not leave its slower tables behind
 	for _, p := range g {
 		if p.trails = p.hindrance(); p.trails == "" {
-			passed = max(passed, min(p.at(), p.link.PointBefore))
+			passed = max(passed, min(p.at(), p.link.PreviousPointMicros))
 		}
 	}
 	for _, p := range g {
@@ -126,7 +128,7 @@ func (g pointGroup) core() pointGroup {
 
 func (p *pointPlan) hindrance() string {
 	switch k := p.link; {
-	case k.RemoteLost() || k.AwaitsFailback():
+	case k.PeerIsLost() || k.NeedsFailback():
 		return "its link has failed over"
 	case k.Paused != "":
 		return "its link is paused"
@@ -134,7 +136,7 @@ func (p *pointPlan) hindrance() string {
 		return "its link is in the state " + p.stopped
 	case p.optional:
 		return "it is joining or leaving the pair"
-	case k.Peer == nil || k.Peer.CutGroup != k.Group:
+	case k.PeerFacts == nil || k.PeerFacts.CutGroup != k.Group:
 		return "its link is paused, removed or in another group at " + k.Remote
 	}
 	return ""

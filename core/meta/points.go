@@ -37,7 +37,7 @@ func (s *pointState) consistentAt(k *link) uint64 {
 	case s.exact:
 		return k.Point.Micros
 	case !s.reached && !s.torn:
-		return k.PointBefore
+		return k.PreviousPointMicros
 	}
 	return 0
 }
@@ -79,7 +79,7 @@ func (lm *linkMonitor) pointOf(k *link) (s pointState) {
 			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("no node reports partition %d", i)
 		case point != nil && int(i) >= len(point.Places): // a resync has skipped its split
 			cuts[i], s.exact = r.Cuts, false
-		case k.Finishing() && r.State == metaapi.LinkUnseeded: // its resync needs the lost source
+		case k.InLastStep() && r.State == metaapi.LinkUnseeded: // its resync needs the lost source
 			s.exact = false
 		case point != nil && r.Point != point.ID:
 			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("partition %d has not reached the consistent point: %s", i, stateOf(r))
@@ -138,16 +138,16 @@ func (lm *linkMonitor) reconcilePoints(tx *tx) {
 		}
 		for _, p := range g {
 			switch next := *p.link; {
-			case p.reached && next.Finishing() && len(finished) < linksPerWrite:
+			case p.reached && next.InLastStep() && len(finished) < linksPerWrite:
 				finished = append(finished, next.Name)
-			case p.next != nil && !next.Fences():
-				next.Point, next.PointBefore = p.next, p.at()
+			case p.next != nil && !next.HasFencedPeer():
+				next.Point, next.PreviousPointMicros = p.next, p.at()
 				tx.putLink(&next)
 			}
 		}
 	}
 	if len(finished) > 0 {
-		tx.transition(func(t *linkrole.Table, link string) error { t.Finish(link, lm.plans[link].exact); return nil }, finished...)
+		tx.transition(func(t *linkrole.Table, link string) error { t.EndLastStep(link, lm.plans[link].exact); return nil }, finished...)
 	}
 }
 
@@ -186,15 +186,15 @@ func (lm *linkMonitor) apiPoint(k *link) *admin.Point {
 	if k.Point != nil {
 		out.Cut = k.Point.ID
 	}
-	if k.Fences() && k.Finished { // nodes no longer report on the link
-		out.At = moment(k.PointBefore)
+	if k.HasFencedPeer() && k.LastStepEnded { // nodes no longer report on the link
+		out.At = moment(k.PreviousPointMicros)
 		return out
 	}
 	s := lm.pointOf(k)
 	if plan.waitsFor != "" && s.next != nil && plan.next == nil {
 		s.next, s.waits = nil, plan.waits
 	}
-	out.At, out.More, out.Waits, out.Ending = moment(s.consistentAt(k)), s.next != nil, s.waits, k.Finishing()
+	out.At, out.More, out.Waits, out.Ending = moment(s.consistentAt(k)), s.next != nil, s.waits, k.InLastStep()
 	if k.Point != nil && !s.reached {
 		out.To = moment(k.Point.Micros)
 	}

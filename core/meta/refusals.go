@@ -124,7 +124,7 @@ func (r *refusal) brief(cause string, now time.Time) bool {
 func (l *leading) observeStoredRefusals(now time.Time) {
 	fenced := map[int32]bool{}
 	for _, k := range l.state.links {
-		fenced[k.TableID] = fenced[k.TableID] || k.AwaitsFailback()
+		fenced[k.TableID] = fenced[k.TableID] || k.NeedsFailback()
 	}
 	l.observeRefusals(admin.CodeFencedOff, now, func(t *metaapi.Table) bool { return t.ReadOnly != "" && fenced[t.ID] })
 	l.observeRefusals(admin.CodeSwitchover, now, func(t *metaapi.Table) bool { return t.Turn.Leaves() })

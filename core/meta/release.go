@@ -35,9 +35,9 @@ func (e *linkEdit) checkFences(edit linkrole.Edit) (r refusedFences, out outcome
 		t := e.rolesOf(id)
 		for _, err := range t.EndEdit(e.tx.state().tableLinks(id), edit) {
 			if !r.final {
-				out, r.final = refusedBy(err), !err.Unheard
+				out, r.final = refusedBy(err), !err.AwaitsPeer
 			}
-			if err.Unheard {
+			if err.AwaitsPeer {
 				r.unheard = append(r.unheard, err.Link)
 			}
 		}

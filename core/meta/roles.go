@@ -60,7 +60,7 @@ func (w *writeLeases) rolesOf(table int32) *linkrole.Table {
 func (w *writeLeases) site(link string) *writelease.Site { return &w.Session(link).Leases }
 
 // terms returns what of a link its leases depend on.
-func (w *writeLeases) terms(k *link) writelease.Link { return k.Terms(w.RemoteID(k.Remote)) }
+func (w *writeLeases) terms(k *link) writelease.Link { return k.LeaseLink(w.RemoteID(k.Remote)) }
 
 // roleHearsay is how long a new leader reports the previous leader's lease as valid. Nodes keep
 // using that lease, and the new leader has requested its own by then.

@@ -246,20 +246,20 @@ func TestOnlyAFailoverThatWasRevertedFencesNoMore(t *testing.T) {
 				p.step(i)
 			}
 			k := p.source.leader().lead.state.links["a"]
-			if k.Turn != want || k.Owed > k.Yield != (want == metaapi.TurnGone) {
+			if k.Turn != want || k.PeerFailoverID > k.FailbackID != (want == metaapi.TurnGone) {
 				t.Fatalf("%s: the source is %+v, want %q", name, k.State, want)
 			}
 			return k
 		}
 		for range 2 {
 			p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
-			owed := settle(metaapi.TurnGone).Owed
+			owed := settle(metaapi.TurnGone).PeerFailoverID
 			for range 2 {
-				p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, p.target.leader().lead.state.links["a"].GivenUps))
+				p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, p.target.leader().lead.state.links["a"].FailoverID))
 			}
 			p.source.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":["gone"]}`)
-			if k := settle(metaapi.TurnServing); k.Yield != owed { // the target is as before the failback
-				t.Errorf("%s: rolled back for %d, want once for %d", name, k.Yield, owed)
+			if k := settle(metaapi.TurnServing); k.FailbackID != owed { // the target is as before the failback
+				t.Errorf("%s: rolled back for %d, want once for %d", name, k.FailbackID, owed)
 			}
 			next(p)
 		}
@@ -274,19 +274,19 @@ func TestFailbackRemembersEveryNumber(t *testing.T) {
 	var numbers []int64
 	for range 3 {
 		p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
-		numbers = slices.Insert(numbers, 0, linkAt(p.target).GivenUps)
+		numbers = slices.Insert(numbers, 0, linkAt(p.target).FailoverID)
 	}
 	if got := p.target.link("a").Failovers; !slices.Equal(got.Repeats, numbers[1:]) {
 		t.Errorf("%+v after the failovers %v", got, numbers)
 	}
 	const beforeUpgrade = 7
-	linkAt(p.source).Yield = beforeUpgrade
+	linkAt(p.source).FailbackID = beforeUpgrade
 	p.source.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":["","gone"]}`)
 	for _, n := range numbers {
 		p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, n))
 	}
 	for _, n := range append(numbers, beforeUpgrade) {
-		if k := linkAt(p.source); !k.FailedBack(n) || k.Yield != numbers[0] {
+		if k := linkAt(p.source); !k.HasFailedBack(n) || k.FailbackID != numbers[0] {
 			t.Errorf("failover %d: %+v", n, k.State)
 		}
 	}
@@ -312,16 +312,16 @@ func TestOneOfTwoFailoversCounts(t *testing.T) {
 		p.source.ok("PUT", "/api/v1/links", overriding(set("", standby)))
 		linkAt := func(c linkCluster) *link { return c.leader().lead.state.links["a"] }
 		reverted := p.source.now.Add(time.Hour).Unix()
-		linkAt(p.source).Yield, p.source.leader().lead.state.remotes["rome"].ID = reverted, 127
+		linkAt(p.source).FailbackID, p.source.leader().lead.state.remotes["rome"].ID = reverted, 127
 		for _, c := range []linkCluster{p.source, p.target} {
 			c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
 		}
-		linkAt(p.target).GivenUps = linkAt(p.source).GivenUps + ahead
+		linkAt(p.target).FailoverID = linkAt(p.source).FailoverID + ahead
 		for i := range 10 {
 			p.step(i)
 		}
 		k := linkAt(p.source)
-		if k.Turn != want || k.GivenUps <= reverted || strings.Contains(k.TurnWhy, "overruled") != (want != "") {
+		if k.Turn != want || k.FailoverID <= reverted || strings.Contains(k.TokenReason, "overruled") != (want != "") {
 			t.Errorf("the target's is %d ahead: %+v", ahead, k.State)
 		}
 	}
@@ -355,7 +355,7 @@ func TestSilenceUnderOtherTermsDoesNotCount(t *testing.T) {
 		c.hear(PeerWord{Terms: map[string]admin.LeaseTerms{"a": terms}})
 		c.step(time.Second)
 		k := s.lead.state.links["a"]
-		return s.lead.leases.site("a").Unheard(s.lead.leases.terms(k), c.now), s.lead.leases.rolesOf(k.TableID).Outstanding(k)
+		return s.lead.leases.site("a").Unheard(s.lead.leases.terms(k), c.now), s.lead.leases.rolesOf(k.TableID).PeerLeaseLeft(k)
 	}
 	hear(admin.LeaseTerms{})
 	c.step(time.Minute)

@@ -54,14 +54,14 @@ func (s *Service) Paused(table string) (paused, known bool) {
 
 func (l *leading) peerOf(t *metaapi.Table, roles *linkrole.Table, k *link) wire.SitePeer {
 	remote := l.state.remotes[k.Remote]
-	peer := wire.SitePeer{Cluster: remote.Name, ClusterID: int32(remote.ID), Reverted: k.Yield}
-	if k.Fences() {
-		peer.Fence = k.GivenUps
+	peer := wire.SitePeer{Cluster: remote.Name, ClusterID: int32(remote.ID), Reverted: k.FailbackID}
+	if k.HasFencedPeer() {
+		peer.Fence = k.FailoverID
 	}
 	if t.Turn == metaapi.TurnGone && k == roles.Successor() {
 		peer.Metas, peer.Table = remote.Meta, farName(k)
 	}
-	if k.Inbound != nil && k.Serving() && roles.Writer() {
+	if k.Inbound != nil && k.IsActiveSource() && roles.Writer() {
 		in := l.links.linkSide(t, metaapi.SideIn, k.Name, 0, false)
 		peer.CaughtUp = in.State == metaapi.LinkRunning && !in.Reached.IsZero() && in.LagMS <= caughtUpLag.Milliseconds()
 		peer.Syncing = in.Partitions == 0 || in.States[metaapi.LinkUnseeded] > 0

@@ -27,16 +27,16 @@ func (l *leading) rolesOf(table int32) *linkrole.Table {
 		return row != nil && slices.ContainsFunc(l.state.partitionsOf(row), is)
 	}
 	t.Reached = func(link string) time.Time { return in(link).Reached }
-	t.Idle = func(k *link) bool {
+	t.RefusesRows = func(k *link) bool {
 		return !l.followsLoad(table) && !anyPartition(func(p *partition) bool {
 			leader := l.parts.leaderReport(p)
-			return leader == nil || leader.Follows[t.RemoteID(k.Remote)] != k.Follows.Number
+			return leader == nil || leader.Follows[t.RemoteID(k.Remote)] != k.ThirdFailover.ID
 		})
 	}
 	t.Syncing = func(k *link) bool {
 		return k.Inbound != nil && l.state.tables[table] != nil && !in(k.Name).All(metaapi.LinkRunning)
 	}
-	t.Outdated = func() bool {
+	t.MayApplyRemovedLink = func() bool {
 		return l.followsLoad(table) || anyPartition(func(p *partition) bool {
 			leader := l.nodes.last(l.parts.ledBy(p))
 			return leader == nil || !leader.heard || leader.hb.TablesVersion != l.tables
@@ -68,7 +68,7 @@ func (e *linkEdit) rolesOf(table int32) *linkrole.Table {
 	if changed, ok := e.roles[table]; ok {
 		t.Links = changed
 	}
-	t.Cluster, t.Now, t.Number = e, e.tx.now, e.number
+	t.Cluster, t.Now, t.NextSyncID = e, e.tx.now, e.number
 	return t
 }
 
@@ -135,7 +135,7 @@ func apiTurn(tx *tx, r *http.Request, q admin.TurnQuery) (none, outcome) {
 				return err
 			}
 		}
-		return t.Turn(link, &q)
+		return t.MoveToken(link, &q)
 	}, r.PathValue("link"))
 }
 
@@ -145,11 +145,11 @@ func (tx *tx) roleChanged(old, k *link) {
 		tx.event("link", k.Name, "two-writers", []string{k.Table}, "table %s had TWO WRITERS until now: an earlier release let this standby "+
 			"accept writes beside cluster %s. Compare the copies with pegasus link verify", k.Table, k.Remote)
 	}
-	if k.Follows != nil && k.Follows != old.Follows {
+	if k.ThirdFailover != nil && k.ThirdFailover != old.ThirdFailover {
 		tx.event("link", k.Name, "follows", []string{k.Table}, "link %s stops until the failback: cluster %s has taken over from %s",
-			k.Name, k.Follows.By, k.Remote)
+			k.Name, k.ThirdFailover.By, k.Remote)
 	}
-	if k.AwaitsFailback() && !old.AwaitsFailback() {
+	if k.NeedsFailback() && !old.NeedsFailback() {
 		tx.l.log.Warn("another cluster took a table over while this one was unreachable: run pegasus site failback --link LINK, which rolls back "+
 			"writes that were not replicated", "link", k.Name, "cluster", k.Remote)
 	}

@@ -76,7 +76,7 @@ func TestStoredTransitionWaitsForTheNodesToo(t *testing.T) {
 	c.ok("PUT", "/api/v1/links", set(rome, `{"name":"a","table":"u","remote":"rome","inbound":{"source":"u"},"read_only":"copy"}`))
 	c.leader().lead.state.links["a"].Unresolved = new(linkrole.Unresolved)
 	c.ok("POST", "/api/v1/links/a/resolve", `{"resolution":"keep"}`)
-	read := func(t *linkrole.Table, link string) error { t.ReadPeer(link, linkrole.Listing{}); return nil }
+	read := func(t *linkrole.Table, link string) error { t.ApplyPeerLinks(link, linkrole.PeerLinks{}); return nil }
 	c.leader().decide(func(tx *tx) outcome { return tx.transition(read, "a") }, func(outcome) {})
 	if c.step(time.Second); c.link("a").TableRole.Unresolved == nil {
 		t.Error("the finding has ended, and no node has reported the resync")
@@ -91,7 +91,7 @@ func TestGoldenLinkThatFollows(t *testing.T) {
 		`"peer_resync":{"why":"w","removed":[5],"fetched":true,"relay":{"5":2},"due":true,"after":2,"again":true},"relayed":{"5":1},` +
 		`"unresolved":{"why":"w","there":true,"link":"m","unlinked":true,"origin":5,"older_origin":true,"seed":2,"created_unix":3,"earlier":{"why":"v"}},"peer_yield":1,"two_writers_unix":9}}`
 	st := newState()
-	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.links["l"])) != row || !st.links["l"].RemoteLost() {
+	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.links["l"])) != row || !st.links["l"].PeerIsLost() {
 		t.Errorf("got %s, %v", encodeRow(st.links["l"]), err)
 	}
 }

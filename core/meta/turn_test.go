@@ -64,12 +64,12 @@ func TestGivenUpInTurn(t *testing.T) {
 	c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"rome burns"}`)
 	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":["gone"]}`)
 	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":["serving"],"owed":5}`)
-	if k := link(); k.Turn != metaapi.TurnServing || k.GivenUp == "" || k.Owed != 0 {
+	if k := link(); k.Turn != metaapi.TurnServing || k.FenceReason == "" || k.PeerFailoverID != 0 {
 		t.Errorf("it gives way to a cluster that it has given up since: %+v", k)
 	}
-	later, seed := link().GivenUps+1, link().Seed
+	later, seed := link().FailoverID+1, link().SyncID
 	c.ok("POST", "/api/v1/links/a/turn", fmt.Sprintf(`{"turn":"gone","if":["serving"],"owed":%d}`, later))
-	if k := link(); k.Turn != metaapi.TurnGone || k.GivenUp != "" || k.Owed != later || k.Seed <= seed {
+	if k := link(); k.Turn != metaapi.TurnGone || k.FenceReason != "" || k.PeerFailoverID != later || k.SyncID <= seed {
 		t.Errorf("it was given up later than it has given the other one up: %+v", k)
 	}
 }
@@ -122,7 +122,7 @@ func TestGivenUp(t *testing.T) {
 		t.Errorf("%+v", in)
 	}
 	c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"under water"}`)
-	first := c.leader().lead.state.links["a"].GivenUps
+	first := c.leader().lead.state.links["a"].FailoverID
 	if in := c.table("u").Inbound[0]; !strings.Contains(in.Paused, "under water") {
 		t.Errorf("%+v", in)
 	}
@@ -135,7 +135,7 @@ func TestGivenUp(t *testing.T) {
 		t.Errorf("heard again, by seed %d, was %d: %+v", in.Seed, seed, in)
 	}
 	c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
-	if k := c.leader().lead.state.links["a"]; k.GivenUps <= first {
-		t.Errorf("the second time has number %d, the first had %d", k.GivenUps, first)
+	if k := c.leader().lead.state.links["a"]; k.FailoverID <= first {
+		t.Errorf("the second time has number %d, the first had %d", k.FailoverID, first)
 	}
 }

@@ -22,7 +22,7 @@ func (f *failover) automatic() bool { return f.group != nil && f.group.Site.Auto
 // makes the recovery point no measure of the loss.
 func (f *failover) checkAutomatic(ctx context.Context) error {
 	k := &f.target.Link
-	if k.Paused != "" || k.RemoteLost() {
+	if k.Paused != "" || k.PeerIsLost() {
 		return refusef("the link is paused, or has failed over")
 	}
 	// While the source still gets leases, each second before the fence adds to the bound on the loss.

@@ -62,7 +62,7 @@ func (f *failback) reload(ctx context.Context) (err error) {
 	}
 	// Each may have failed over from the other. The later failover counts.
 	a, b := &f.returned.Link, &f.serving.Link
-	serves := a.Fences() && (!b.Fences() || admin.Overrules(a.GivenUps, f.returned.ID, b.GivenUps, f.serving.ID))
+	serves := a.HasFencedPeer() && (!b.HasFencedPeer() || admin.Overrules(a.GivenUps, f.returned.ID, b.GivenUps, f.serving.ID))
 	if f.State.Serving == f.returned.ID || f.State.Serving == 0 && serves {
 		f.returned, f.serving = f.serving, f.returned
 	}
@@ -72,7 +72,7 @@ func (f *failback) reload(ctx context.Context) (err error) {
 // superseded fails if there was another failover since the job began (handover.T4).
 func (f *failback) superseded() error {
 	fence, other := cmp.Or(f.State.Fence, f.Reverts), &f.returned.Link
-	overruled := other.Fences() && admin.Overrules(other.GivenUps, f.returned.ID, fence, f.serving.ID)
+	overruled := other.HasFencedPeer() && admin.Overrules(other.GivenUps, f.returned.ID, fence, f.serving.ID)
 	if fence != 0 && (f.serving.Link.GivenUps != fence || overruled) {
 		return stopf("link %s has failed over again since this failback began: repeat pegasus site failback --link %s", f.Link, f.Link)
 	}
@@ -84,10 +84,10 @@ func (f *failback) check(ctx context.Context) error {
 	if f.resumed && f.Reverts == 0 { // the latest failover may be another one by now
 		return stopf("the failback was interrupted before it changed anything: repeat it")
 	}
-	if by := cmp.Or(serving.Link.Roles().Follows, returned.Link.Roles().Follows); by != "" && !serving.Link.Fences() {
+	if by := cmp.Or(serving.Link.Roles().Follows, returned.Link.Roles().Follows); by != "" && !serving.Link.HasFencedPeer() {
 		return refusef("cluster %s has failed over, and link %s only follows it: run pegasus site failback there", by, f.Link)
 	}
-	if !serving.Link.Fences() {
+	if !serving.Link.HasFencedPeer() {
 		return refusef("link %s has not failed over at %s or %s: there is nothing to fail back", f.Link, returned.Name, serving.Name)
 	}
 	if returned.Link.Inbound == nil {
@@ -169,7 +169,7 @@ func (f *failback) reverted() bool {
 
 // rollBack makes the returned cluster read-only and resyncs it from the serving one.
 func (f *failback) rollBack(ctx context.Context) error {
-	if !f.serving.Link.Fences() { // another job has done this, and the writes may have moved since
+	if !f.serving.Link.HasFencedPeer() { // another job has done this, and the writes may have moved since
 		return nil
 	}
 	if f.forgotten() {

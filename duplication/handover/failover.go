@@ -172,7 +172,7 @@ func (f *failover) check(ctx context.Context) (err error) {
 		return err
 	}
 	effort := counting
-	if k := &f.target.Link; f.Now || k.RemoteLost() || k.Paused != "" {
+	if k := &f.target.Link; f.Now || k.PeerIsLost() || k.Paused != "" {
 		effort, err = hurried, f.settleAll(ctx)
 	} else if err = f.drain(ctx); err == nil {
 		err = f.settlePoint(ctx)
@@ -194,7 +194,7 @@ func (f *failover) check(ctx context.Context) (err error) {
 // checkRoles refuses a failover that is unnecessary, could leave two writers, or would not end with one.
 func (f *failover) checkRoles(ctx context.Context, answers bool) error {
 	if answers {
-		if f.target.Link.Fences() {
+		if f.target.Link.HasFencedPeer() {
 			return refusef("link %s has failed over here before, and cluster %s answers again: run pegasus site failback --link %s. "+
 				"--force repeats the failover, and overrules one that was made there since", f.Link, f.source.Name, f.Link)
 		}
@@ -238,7 +238,7 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 	if r.Partitions, err = f.lost.Held(heads); err != nil {
 		return nil, err
 	}
-	if r.Repeated = k.RemoteLost() || f.lost.holdings(heads).ended(); !k.RemoteLost() {
+	if r.Repeated = k.PeerIsLost() || f.lost.holdings(heads).ended(); !k.PeerIsLost() {
 		if err := f.reportBacklog(ctx, r, heads, e); err != nil {
 			return nil, err
 		}
@@ -338,7 +338,7 @@ func (f *failover) requestFence(ctx context.Context, why string) (err error) {
 
 // fenced reports whether an attempt of this job has made the fence.
 func (f *failover) fenced() bool {
-	return f.target.Link.Fences() && f.target.Link.GivenUps != f.State.FenceBefore
+	return f.target.Link.HasFencedPeer() && f.target.Link.GivenUps != f.State.FenceBefore
 }
 
 // beforeFence also claims the tokens of the other survivors, so that only one of them fences the source.
@@ -377,7 +377,7 @@ func (f *failover) sourceFailover(ctx context.Context) (number int64, warnings [
 	case err != nil:
 		return 0, []string{fmt.Sprintf("WARNING: it is unknown whether cluster %s has failed over too (%v). "+
 			"If it has, their clocks decide which failover counts, and pegasus site failback --link %s --dry-run shows that.", f.source.Name, err, f.Link)}
-	case peer.Fences():
+	case peer.HasFencedPeer():
 		return peer.GivenUps, nil
 	default:
 		return 0, f.warnOfDifference(&peer)
@@ -414,7 +414,7 @@ func (f *failover) await(ctx context.Context, every time.Duration, pending func(
 		if err := f.target.reload(ctx); err != nil {
 			return false, err
 		}
-		if k := &f.target.Link; !k.Fences() || k.GivenUps != f.State.Fence {
+		if k := &f.target.Link; !k.HasFencedPeer() || k.GivenUps != f.State.Fence {
 			return false, stopf("a failback or another failover of link %s has replaced this one: see pegasus link status %s", f.Link, f.Link)
 		}
 		why, err := pending(&f.target.Link)
@@ -428,7 +428,7 @@ func (f *failover) await(ctx context.Context, every time.Duration, pending func(
 // promote ends the source's streams in every partition, and opens the table for writes.
 func (f *failover) promote(ctx context.Context) error {
 	if f.resumed && f.Network.Answers(ctx, f.source) {
-		if peer, err := f.open(ctx, f.source); err == nil && peer.Link.Fences() &&
+		if peer, err := f.open(ctx, f.source); err == nil && peer.Link.HasFencedPeer() &&
 			admin.Overrules(peer.Link.GivenUps, peer.ID, f.State.Fence, f.target.ID) {
 			return stopf("cluster %s has failed over from this cluster since, and keeps the writes: run pegasus site failback --link %s", peer.Name, f.Link)
 		}

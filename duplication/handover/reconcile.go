@@ -72,7 +72,7 @@ func thirdSources(ctx context.Context, control Control, k *admin.Link) (list []a
 	all, err := control.Links(ctx)
 	for _, o := range all {
 		if o.TableID == k.TableID && o.Inbound != nil {
-			list = append(list, admin.ThirdSource{Link: o.Name, RemoteID: o.RemoteID, Holds: o.Holds(), Fences: o.Fences()})
+			list = append(list, admin.ThirdSource{Link: o.Name, RemoteID: o.RemoteID, Holds: o.HoldsToken(), Fences: o.HasFencedPeer()})
 		}
 	}
 	return list, err

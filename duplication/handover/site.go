@@ -173,7 +173,7 @@ func RemoteOf(ctx context.Context, c Control, id uint8) (admin.Remote, error) {
 func (s *Site) otherSources(ctx context.Context, except uint8) ([]admin.Link, error) {
 	list, err := s.control.Links(ctx)
 	return slices.DeleteFunc(list, func(k admin.Link) bool {
-		return k.TableID != s.Link.TableID || k.RemoteID == except || k.Inbound == nil || k.RemoteLost()
+		return k.TableID != s.Link.TableID || k.RemoteID == except || k.Inbound == nil || k.PeerIsLost()
 	}), err
 }
 

@@ -69,7 +69,7 @@ func (j *Job) PlanSwitchover(ctx context.Context) (*SwitchoverReport, error) {
 // failover from an unreachable peer has replaced the switchover.
 func (s *switchover) reload(ctx context.Context) (err error) {
 	unfenced := func(end *Site) error {
-		if end.Link.Fences() {
+		if end.Link.HasFencedPeer() {
 			return refusef("cluster %s has failed over, and the other cluster must be resynced first: run pegasus site failback --link %s", end.Name, s.Link)
 		}
 		return nil

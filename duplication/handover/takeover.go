@@ -53,7 +53,7 @@ func (j *Job) planTakeover(ctx context.Context, target *Site) ([]admin.Need, err
 		if IsRefused(err) {
 			refused = err
 		}
-		return linkrole.Peer{Missing: admin.Refused(err, http.StatusNotFound)}
+		return linkrole.Peer{LacksLink: admin.Refused(err, http.StatusNotFound)}
 	}}
 	needs := target.Link.Roles().Needs
 	if j.Kind == KindFailover {
@@ -125,7 +125,7 @@ func (j *Job) claim(ctx context.Context) error {
 func (j *Job) seize(ctx context.Context) error {
 	f := &failover{Job: j}
 	err := f.reload(ctx)
-	if err == nil && !f.target.Link.Fences() {
+	if err == nil && !f.target.Link.HasFencedPeer() {
 		if err = f.checkWitness(); err == nil {
 			err = f.requestFence(ctx, j.Why)
 		}
@@ -244,7 +244,7 @@ func (f *failover) missingEarlier(ctx context.Context, heads []export.Header) st
 		return f.target.Link.Writable() || f.group != nil && slices.Contains(f.group.Site.Links, s.Link)
 	})
 	for i, s := range sources {
-		if s.Follows && !f.target.Link.RemoteLost() && resyncing(&f.target.Link, heads) {
+		if s.Follows && !f.target.Link.PeerIsLost() && resyncing(&f.target.Link, heads) {
 			return fmt.Sprintf("the resync that brings the last writes of cluster %s from %s is unfinished", s.Remote, f.source.Name)
 		}
 		if slices.ContainsFunc(f.target.Link.Roles().Needs, func(n admin.Need) bool { return n.Link == s.Link && n.Kind == admin.NeedClaim }) {
@@ -254,7 +254,7 @@ func (f *failover) missingEarlier(ctx context.Context, heads []export.Header) st
 			}
 		}
 	}
-	return linkrole.Missing(sources, func(s admin.ThirdSource) time.Time {
+	return linkrole.MissingWrites(sources, func(s admin.ThirdSource) time.Time {
 		oldest := hlc.MaxTimestamp
 		for i := range heads {
 			oldest = min(oldest, heads[i].Vector()[s.RemoteID])
@@ -272,7 +272,7 @@ func (j *Job) CheckTakeover(ctx context.Context, link *admin.Link, all []admin.L
 		return err
 	}
 	for _, k := range all { // an earlier release would promote a second survivor
-		if k.TableID != link.TableID || k.RemoteID == link.RemoteID || link.Holds() {
+		if k.TableID != link.TableID || k.RemoteID == link.RemoteID || link.HoldsToken() {
 			continue
 		}
 		if _, there, err := j.other(here, k.Name).ends(ctx); err == nil {

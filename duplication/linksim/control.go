@@ -91,8 +91,8 @@ func (x *world) store(s *site, transitions func()) {
 			continue
 		}
 		k := w.link()
-		w.upset = w.upset || k.Seed != old.Seed || k.Yield != old.Yield || k.Fences() || k.AwaitsFailback()
-		if !k.Fences() {
+		w.upset = w.upset || k.SyncID != old.SyncID || k.FailbackID != old.FailbackID || k.HasFencedPeer() || k.NeedsFailback()
+		if !k.HasFencedPeer() {
 			maps.DeleteFunc(x.ended, func(p pair, _ int32) bool { return p.way == w })
 		}
 		if k.Turn == admin.TurnLeft && old.Turn != k.Turn { // handover.T1

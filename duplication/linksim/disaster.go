@@ -174,10 +174,10 @@ func (x *world) diverged(w *way) {
 	if !x.struck || w.to.plane.Writer() {
 		x.Fail(CheckStream, "link %s asks for a decision without a reason", w)
 	}
-	if w.noticed == w.link().Seed {
+	if w.noticed == w.link().SyncID {
 		return
 	}
-	w.noticed = w.link().Seed
+	w.noticed = w.link().SyncID
 	x.later(x.Between(time.Second, 4*time.Second), func() {
 		q := &admin.Resolve{Resolution: metaapi.ResolveKeep}
 		if x.direction == links.OneWay || x.Chance(0.5) { // one way, kept rows would differ for good
@@ -186,7 +186,7 @@ func (x *world) diverged(w *way) {
 		x.res.Upset += string(q.Resolution) + ", "
 		x.Trace.Printf("link %s is resolved: %s", w, q.Resolution)
 		x.change(w, func(t *linkrole.Table, link string) error { return t.Resolve(link, q) })
-		w.noticed = w.link().Seed
+		w.noticed = w.link().SyncID
 	})
 }
 

@@ -120,7 +120,7 @@ func (x *world) described() {
 // describe completes what a cluster's nodes are told of its table.
 func (x *world) describe(s *site, t *metaapi.Table) {
 	var derived metaapi.Table
-	s.plane.Table().Derive(&derived)
+	s.plane.Table().UpdateDescriptor(&derived)
 	if t.Linked, t.ReadOnly = true, derived.ReadOnly; s.opened {
 		t.ReadOnly = ""
 	}
@@ -151,7 +151,7 @@ func (x *world) unseeded(w *way) string {
 			source := w.from.source(p)
 			i := slices.IndexFunc(seeds, func(s stream.Seeding) bool { return s.Source == source })
 			at, _, _ := g.Position(source)
-			if i < 0 || !seeds[i].Done || seeds[i].MissedSplit || seeds[i].Number < w.link().Seed || seeds[i].Yield < w.link().Yield ||
+			if i < 0 || !seeds[i].Done || seeds[i].MissedSplit || seeds[i].Number < w.link().SyncID || seeds[i].Yield < w.link().FailbackID ||
 				at.Ended() || at.Generation != w.from.out.generation {
 				return fmt.Sprintf("partition %d of cluster %d waits for a seed of partition %s; %s", holder, w.to.id, source, x.states())
 			}
@@ -248,7 +248,7 @@ func (x *world) mended() (string, bool) {
 
 // held says whether somebody keeps a way from going on.
 func (w *way) held() bool {
-	return w.removed || w.to.plane.Stopped(w.link()) != "" || w.from.out.removed || w.from.out.paused != ""
+	return w.removed || w.to.plane.StopReason(w.link()) != "" || w.from.out.removed || w.from.out.paused != ""
 }
 
 // pause stops what a target receives, for a while.

@@ -191,7 +191,7 @@ func (x *world) collectable(s *site, p *sim.Process, id keys.PartitionID, origin
 		return 0
 	}
 	for _, in := range tables[t].Inbound { // as a collect.Collector
-		if k := s.plane.Named(linkName(s, x.sites[in.Cluster-1])); k != nil && in.Seed < k.Seed {
+		if k := s.plane.Named(linkName(s, x.sites[in.Cluster-1])); k != nil && in.Seed < k.SyncID {
 			return 0
 		}
 	}

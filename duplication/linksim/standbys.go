@@ -63,7 +63,7 @@ func (x *world) watchWriters() {
 func (s *site) refuses(k *linkrole.Link) bool {
 	for i := range s.table.Partitions {
 		g, _ := s.Leader(keys.PartitionID{Table: s.table.ID, Index: i})
-		if g == nil || g.Status().Follows[s.plane.RemoteID(k.Remote)] != k.Follows.Number {
+		if g == nil || g.Status().Follows[s.plane.RemoteID(k.Remote)] != k.ThirdFailover.ID {
 			return false
 		}
 	}

@@ -37,7 +37,7 @@ func (x *world) runWitnessed() {
 	if !x.await("the end of all faults and jobs", convergeLimit, x.idle) {
 		return
 	}
-	if b.link().Fences() && !(x.checkLoss(a, b) && x.failBack(a, b) && x.switchTo(a)) {
+	if b.link().HasFencedPeer() && !(x.checkLoss(a, b) && x.failBack(a, b) && x.switchTo(a)) {
 		return
 	}
 	if x.await("a writer with a lease from the witness", settleLimit, x.enrolled) {
@@ -85,7 +85,7 @@ func (x *world) idle() (string, bool) { return x.missing, x.pending == 0 }
 
 func (x *world) operateSite(at *guard, action string, spec handover.Spec) bool {
 	if spec.Site = (&handover.SiteSpec{Action: action, Links: []string{guarded}}); action == handover.KindFailback {
-		spec.Site.Reverts = map[string]int64{guarded: at.link().GivenUps}
+		spec.Site.Reverts = map[string]int64{guarded: at.link().FailoverID}
 	}
 	x.operate(at.site, handover.KindSite, spec, func() {})
 	return x.await("a "+action, convergeLimit, x.idle)
@@ -235,7 +235,7 @@ func (f *siteFaults) restoreWitness(at, age time.Duration) {
 // restartAtFence forces a failover, and keeps it from the witness until the leases that the standby knows
 // of have ended. Then it restarts the witness, which the writer does not reach again.
 func (f *siteFaults) restartAtFence(writer, standby *guard) {
-	if x := f.x; standby.link().Fences() {
+	if x := f.x; standby.link().HasFencedPeer() {
 		f.drop(0, leaseLength, standby.party, x.witness.party)
 		f.drop(leaseLength, leaseLength, writer.party, x.witness.party)
 		f.restartWitness(leaseLength, false)
@@ -247,7 +247,7 @@ func (f *siteFaults) restartAtFence(writer, standby *guard) {
 
 // force is an operator's failover, although the writer may be up.
 func (f *siteFaults) force(g *guard) {
-	if !f.x.quiet && !g.failing && !g.link().Fences() {
+	if !f.x.quiet && !g.failing && !g.link().HasFencedPeer() {
 		g.failOver(handover.Spec{Force: true, Now: true}, false)
 	}
 }

@@ -101,7 +101,7 @@ func (v *Scheduler) step(ctx context.Context) (seen []Status, err error) {
 			h.Compared = k.Changed
 		}
 		seen = append(seen, Status{Link: k.Name, Every: every, At: h.Compared, Different: h.Different})
-		if k.In != nil && k.In.State == admin.LinkRunning && !k.RemoteLost() && h.Due(time.Now(), every) {
+		if k.In != nil && k.In.State == admin.LinkRunning && !k.PeerIsLost() && h.Due(time.Now(), every) {
 			_, refused := own.CreateJob(ctx, "", Kind, Spec{Link: k.Name})
 			err = errors.Join(err, refused)
 		}
@@ -121,7 +121,7 @@ func verificationsOf(all []admin.Link, jobs []*job.Job) (theirs []*job.Job, obso
 		if i >= 0 {
 			theirs = append(theirs, j)
 		}
-		if j.Phase == job.Running && (i < 0 || all[i].RemoteLost()) {
+		if j.Phase == job.Running && (i < 0 || all[i].PeerIsLost()) {
 			obsolete = append(obsolete, j.ID)
 		}
 	}

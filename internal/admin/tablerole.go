@@ -179,11 +179,11 @@ func (k *Link) SiteRole() SiteRole {
 	switch {
 	case k.TableRole != nil:
 		return k.TableRole.Role
-	case k.Holds():
+	case k.HoldsToken():
 		return RoleWriter
 	case k.AwaitsFailback:
 		return RoleAwaitsFailback
-	case k.Fences():
+	case k.HasFencedPeer():
 		return RolePromoting
 	case k.Turn.Leaves():
 		return RoleDraining
@@ -204,17 +204,17 @@ func (k *Link) Roles() TableRole {
 // Writable reports whether this cluster is a writer of the link's table.
 func (k *Link) Writable() bool { return k.SiteRole() == RoleWriter }
 
-// Holds reports whether this cluster has the link's write token. A writer needs those of all its links.
-func (k *Link) Holds() bool { return k.HoldsIn(k.Turn) }
+// HoldsToken reports whether this cluster has the link's write token. A writer needs those of all its links.
+func (k *Link) HoldsToken() bool { return k.HoldsIn(k.Turn) }
 
 // HoldsIn reports whether the cluster has the link's write token in a switchover state.
 func (k *LinkPart) HoldsIn(turn Turn) bool {
 	return turn == TurnServing || turn == "" && k.ReadOnly == ""
 }
 
-// Fences reports whether this cluster has failed over from the remote one, and has not failed it back.
-func (k *Link) Fences() bool { return k.GivenUp != "" }
+// HasFencedPeer reports whether this cluster has failed over from the remote one, and has not failed it back.
+func (k *Link) HasFencedPeer() bool { return k.GivenUp != "" }
 
-// RemoteLost reports whether nothing of the remote cluster is applied here, because this cluster or a
+// PeerIsLost reports whether nothing of the remote cluster is applied here, because this cluster or a
 // third one has failed over from it.
-func (k *Link) RemoteLost() bool { return k.Fences() || k.Roles().Follows != "" }
+func (k *Link) PeerIsLost() bool { return k.HasFencedPeer() || k.Roles().Follows != "" }

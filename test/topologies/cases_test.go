@@ -24,7 +24,7 @@ func TestConcurrentClaims(t *testing.T) {
 	won := 0
 	var interleave func(w *world, done [2]int)
 	interleave = func(w *world, done [2]int) {
-		if w.plane(2).Named("l23").Holds() && w.plane(3).Named("l23").Holds() {
+		if w.plane(2).Named("l23").HoldsToken() && w.plane(3).Named("l23").HoldsToken() {
 			t.Fatalf("both hold the token in %s", w.history())
 		}
 		for i, claimant := range []uint8{2, 3} {
@@ -34,7 +34,7 @@ func TestConcurrentClaims(t *testing.T) {
 			at, turn := []uint8{claimant, 5 - claimant, claimant}[done[i]], []admin.Turn{admin.TurnGone, admin.TurnGone, admin.TurnServing}[done[i]]
 			n, after := w.next(note(fmt.Sprint(claimant, " makes ", at, " ", turn))), done
 			q := &admin.TurnQuery{Claim: true, Turn: turn, Run: fmt.Sprint(claimant)}
-			if after[i]++; n.plane(at).Run(func(t *linkrole.Table) error { return t.Turn("l23", q) }) != nil {
+			if after[i]++; n.plane(at).Run(func(t *linkrole.Table) error { return t.MoveToken("l23", q) }) != nil {
 				after[i] = 3
 			} else if after[i] == 3 {
 				won++
@@ -59,7 +59,7 @@ func TestUpgradeLeavesOneWriter(t *testing.T) {
 			var wrote []*linkplane.Plane
 			for _, p := range w.planes {
 				stored := metaapi.Table{ReadOnly: "standby"}
-				if slices.ContainsFunc(p.Links, (*linkrole.Link).Holds) && !slices.ContainsFunc(p.Links, func(k *linkrole.Link) bool { return k.Turn == admin.TurnGone }) {
+				if slices.ContainsFunc(p.Links, (*linkrole.Link).HoldsToken) && !slices.ContainsFunc(p.Links, func(k *linkrole.Link) bool { return k.Turn == admin.TurnGone }) {
 					stored.ReadOnly, wrote = "", append(wrote, p)
 				}
 				p.Elect()
@@ -89,15 +89,15 @@ func TestUpgradeLeavesOneWriter(t *testing.T) {
 func (w *world) asReleased(e entry, state int) {
 	for _, p := range []*linkplane.Plane{w.plane(e.from), w.plane(e.to)} {
 		k := *p.Named(e.name)
-		if k.Peer, k.Doubt = nil, ""; state == 2 || state == 1 && e.direction == links.Standby {
+		if k.PeerFacts, k.FenceDoubt = nil, ""; state == 2 || state == 1 && e.direction == links.Standby {
 			if k.Turn = admin.TurnGone; p.ID == e.to {
 				k.Turn = admin.TurnServing
 			}
 		}
 		if state == 2 && p.ID == e.to {
-			k.GivenUp, k.GivenUps = "lost", w.now.Unix()
+			k.FenceReason, k.FailoverID = "lost", w.now.Unix()
 		} else if state == 2 {
-			k.Owed = w.now.Unix()
+			k.PeerFailoverID = w.now.Unix()
 		}
 		p.Links = slices.Clone(p.Links)
 		p.Links[slices.Index(p.Links, p.Named(e.name))] = &k
@@ -107,16 +107,16 @@ func (w *world) asReleased(e entry, state int) {
 // Cluster 3 is cut off during a whole failover and failback, and may have rows that were rolled back (linkrole.R4).
 func TestStandbyThatMissedAFailoverResyncs(t *testing.T) {
 	w := newWorld(usual[1])
-	before := w.plane(3).Named("l13").Seed
+	before := w.plane(3).Named("l13").SyncID
 	w.lost = 3
 	for _, kind := range []string{handover.KindFailover, handover.KindFailback} {
 		w.must(t, cut{at: 2}, kind, "l12", handover.Spec{Force: true})
 	}
 	w.lost = 0
 	w.pass(cut{}, tick)
-	after := w.plane(3).Named("l13").Seed
-	if w.pass(cut{}, lease); after == before || w.plane(3).Named("l13").Seed != after {
-		t.Errorf("sync numbers %d, %d and %d: want one resync", before, after, w.plane(3).Named("l13").Seed)
+	after := w.plane(3).Named("l13").SyncID
+	if w.pass(cut{}, lease); after == before || w.plane(3).Named("l13").SyncID != after {
+		t.Errorf("sync numbers %d, %d and %d: want one resync", before, after, w.plane(3).Named("l13").SyncID)
 	}
 }
 
@@ -194,7 +194,7 @@ func TestSwitchoverWaitsForTheSurvivorsResyncs(t *testing.T) {
 		if (err != nil) != syncing || w.plane(3).Writer() == syncing {
 			t.Errorf("syncing %t: cluster 3 is %s: %v", syncing, w.plane(3).Role(), err)
 		}
-		if w.pass(cut{}, lease); w.plane(2).Named("l23").Reconciled == 0 {
+		if w.pass(cut{}, lease); w.plane(2).Named("l23").ReconciledFailoverID == 0 {
 			t.Errorf("syncing %t: cluster 2 never fetches the writes that only 3 has received", syncing)
 		}
 	}
@@ -208,17 +208,17 @@ func TestRemovedLinkIsNoFailback(t *testing.T) {
 		if err := (&attempt{command: command{at: 2, kind: handover.KindFailover, links: []string{"l12"}}, w: w}).run(); err != nil {
 			t.Fatal(err)
 		}
-		if w.plane(3).Named("l13").RemoteLost() {
+		if w.plane(3).Named("l13").PeerIsLost() {
 			t.Fatal("cluster 3 has heard of the failover before the removal")
 		}
 		if err := w.edit(cut{at: 2}, false, []string{"l12"}); err != nil {
 			t.Fatal(err)
 		}
 		w.lost = 0
-		if w.pass(cut{}, lease); !w.plane(3).Named("l13").RemoteLost() {
+		if w.pass(cut{}, lease); !w.plane(3).Named("l13").PeerIsLost() {
 			t.Errorf("%s: cluster 3 applies the abandoned writes", file)
 		}
-		if k := w.plane(2).Named("l23"); k.Inbound != nil && k.Reconciled == 0 {
+		if k := w.plane(2).Named("l23"); k.Inbound != nil && k.ReconciledFailoverID == 0 {
 			t.Errorf("%s: the survivors are not reconciled", file)
 		}
 		if err := w.edit(cut{at: 1}, false, []string{"l12"}); err == nil || w.err != nil {

@@ -74,9 +74,9 @@ func TestPausedSurvivorDelaysNoFetchAndTakesNoWrites(t *testing.T) {
 	w := mesh(current, current, current)
 	w.lost = 1
 	testenv.Must(t, w.plane(3).Run(func(t *linkrole.Table) error { t.Pause("l23", "a test"); return nil }))
-	before := w.plane(2).Named("l23").Seed
+	before := w.plane(2).Named("l23").SyncID
 	testenv.Must(t, w.edit(cut{at: 2}, true, []string{"l12"}))
-	if w.pass(cut{}, 3*lease); w.plane(2).Named("l23").Seed == before {
+	if w.pass(cut{}, 3*lease); w.plane(2).Named("l23").SyncID == before {
 		t.Error("cluster 2 does not fetch the writes that only 3 has")
 	}
 	if linkrole.CheckSwitchover(new(w.plane(2).Describe("l23")), new(w.plane(3).Describe("l23"))) == nil {
@@ -87,9 +87,9 @@ func TestPausedSurvivorDelaysNoFetchAndTakesNoWrites(t *testing.T) {
 func TestRemovalStartsNoResyncFromALostWriter(t *testing.T) {
 	w := mesh(current, current, current)
 	w.lost = 1
-	before := w.plane(3).Named("l13").Seed
+	before := w.plane(3).Named("l13").SyncID
 	testenv.Must(t, w.edit(cut{at: 3}, true, []string{"l23"}))
-	if w.pass(cut{}, 3*lease); w.plane(3).Named("l13").Seed != before {
+	if w.pass(cut{}, 3*lease); w.plane(3).Named("l13").SyncID != before {
 		t.Error("the link has stopped, and a failover cannot apply its backlog")
 	}
 }

@@ -155,7 +155,7 @@ func TestStandbyThatDropsTheFenceAloneSaysSo(t *testing.T) {
 func TestDrainingWriterDropsTheFenceLikeAWriter(t *testing.T) {
 	w := newWorld(topology{{"l12", 1, 2, links.Standby, strict}})
 	testenv.Must(t, w.plane(1).Run(func(t *linkrole.Table) error {
-		return t.Turn("l12", &admin.TurnQuery{Turn: admin.TurnLeaving, If: []admin.Turn{""}})
+		return t.MoveToken("l12", &admin.TurnQuery{Turn: admin.TurnLeaving, If: []admin.Turn{""}})
 	}))
 	testenv.Must(t, w.edit(cut{at: 1}, false, nil, entry{"l12", 1, 2, links.Standby, bestEffort}))
 	if w.plane(2).Table().MayFence("l12", false) == nil {

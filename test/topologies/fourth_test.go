@@ -37,14 +37,14 @@ func TestFourthClusterResyncsAfterTheThird(t *testing.T) {
 			}
 		}
 		for _, p := range planes[1:] {
-			seeds = append(seeds, p.Links[0].Seed) // of the link from 1
+			seeds = append(seeds, p.Links[0].SyncID) // of the link from 1
 		}
 		return seeds
 	}
 	planes[2].Syncing = func(*linkrole.Link) bool { return true }
 	for _, fenced := range []bool{true, false} {
 		settle()
-		testenv.Must(t, planes[1].Run(func(t *linkrole.Table) error { return t.GiveUp("l12", &admin.GiveUp{GivenUp: fenced}) }))
+		testenv.Must(t, planes[1].Run(func(t *linkrole.Table) error { return t.SetFence("l12", &admin.GiveUp{GivenUp: fenced}) }))
 	}
 	before := settle()
 	planes[2].Syncing = nil

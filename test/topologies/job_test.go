@@ -186,7 +186,7 @@ func (nodes) Backlog(context.Context, export.BacklogQuery) (*export.Backlog, err
 
 func (n nodes) Heads(context.Context, direct.Table, bool) ([]export.Header, error) {
 	var d metaapi.Table
-	n.plane.Table().Derive(&d)
+	n.plane.Table().UpdateDescriptor(&d)
 	now := hlc.Of(n.w.now)
 	h := export.Header{Cluster: n.plane.ID, Table: 1, Partitions: 1, ReadOnly: d.ReadOnly, HLC: now, Closed: now}
 	for _, in := range d.Inbound {

@@ -54,7 +54,7 @@ func (w *world) isUsual(c command) bool {
 	p := w.plane(c.at)
 	k := p.Named(c.links[0])
 	if c.kind == handover.KindFailback {
-		return k.Fences()
+		return k.HasFencedPeer()
 	}
 	return len(c.links) == 1 && w.plane(p.RemoteID(k.Remote)).Writer() && (c.kind == handover.KindFailover || c.spec.To == linkplane.Name(p.ID))
 }

@@ -81,7 +81,7 @@ func (s *search) from(w *world) bool {
 func (w *world) checkStatus() error {
 	for _, p := range w.planes {
 		for _, stored := range p.Links {
-			if p.ID == w.lost || p.Writer() || stored.Inbound == nil || len(p.Links) == 1 || p.Table().Obstacle(stored) != "" {
+			if p.ID == w.lost || p.Writer() || stored.Inbound == nil || len(p.Links) == 1 || p.Table().FailoverObstacle(stored) != "" {
 				continue
 			}
 			a, k := &attempt{command: command{at: p.ID}, w: w}, p.Describe(stored.Name)
@@ -265,7 +265,7 @@ func (w *world) makeTwoWay(link string) error {
 		old := slices.DeleteFunc(slices.Clone(w.file), func(e entry) bool { return !e.joins(pair[0], pair[1]) })
 		e := entry{name: fmt.Sprintf("l%d%d", pair[0], pair[1]), from: pair[0], to: pair[1], direction: links.Standby}
 		if len(old) == 2 {
-			if k := w.plane(old[1].to).Named(old[1].name); k != nil && k.Fences() && old[0].name != link {
+			if k := w.plane(old[1].to).Named(old[1].name); k != nil && k.HasFencedPeer() && old[0].name != link {
 				slices.Reverse(old)
 			}
 			if err := w.removeEverywhere(old[1]); err != nil {

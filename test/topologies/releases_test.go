@@ -30,7 +30,7 @@ func withReleases(w *world, of ...release) *world {
 	for i, p := range w.planes {
 		p.Silent, p.Unfinalized = of[i] == silent, of[i] != current
 		for _, k := range p.Links {
-			k.Peer = nil
+			k.PeerFacts = nil
 		}
 	}
 	w.pass(cut{}, lease)
@@ -71,10 +71,10 @@ func survive(t *testing.T, w *world, order []string) error {
 	w.lost = 1
 	var stale [4]int64 // the sync number of a survivor while the other still applied the writer
 	lostLink := func(id uint8) string { return fmt.Sprint("l1", id) }
-	seed := func(id uint8) int64 { return w.plane(id).Named("l23").Seed }
+	seed := func(id uint8) int64 { return w.plane(id).Named("l23").SyncID }
 	for _, step := range order {
 		for _, id := range []uint8{2, 3} {
-			if k := w.plane(5 - id).Named(lostLink(5 - id)); k != nil && !k.RemoteLost() {
+			if k := w.plane(5 - id).Named(lostLink(5 - id)); k != nil && !k.PeerIsLost() {
 				stale[id] = seed(id)
 			}
 		}
@@ -123,14 +123,14 @@ func TestThirdSiteOfAnyReleaseResyncsAfterAFailback(t *testing.T) {
 				testenv.Must(t, w.failOver(2, "l12"))
 				w.lost = 0
 				w.pass(cut{}, 3*lease)
-				before := w.plane(3).Named("l13").Seed
+				before := w.plane(3).Named("l13").SyncID
 				testenv.Must(t, (&attempt{command: command{at: 2, kind: handover.KindFailback, links: []string{"l12"}}, w: w}).run())
 				w.pass(cut{}, 3*lease)
 				if third == silent {
 					checkAwaitsDiscard(t, w)
 					continue
 				}
-				if w.plane(3).Named("l13").Seed == before || first != silent && w.plane(1).Named("l13").PeerResync != nil {
+				if w.plane(3).Named("l13").SyncID == before || first != silent && w.plane(1).Named("l13").PeerResync != nil {
 					t.Errorf("%s, %s and %s: cluster 3 keeps the writes that 1 has rolled back", first, second, third)
 				}
 			}

@@ -43,7 +43,7 @@ func TestFormerWriterReconcilesWithoutTheLostLink(t *testing.T) {
 		t.Error("the writes move before the survivors have resynced")
 	}
 	w.pass(cut{}, 3*lease)
-	if testenv.Must(t, (&attempt{command: c, w: w}).run()); w.plane(2).Named("l23").Reconciled == 0 {
+	if testenv.Must(t, (&attempt{command: c, w: w}).run()); w.plane(2).Named("l23").ReconciledFailoverID == 0 {
 		t.Error("cluster 2 never fetches the writes that only 3 has received")
 	}
 }
@@ -52,11 +52,11 @@ func TestSurvivorsReconcileIfOneHasRemovedTheLostLink(t *testing.T) {
 	w := newWorld(usual[0])
 	w.lost = 1
 	testenv.Must(t, w.edit(cut{at: 3}, true, []string{"l13"}))
-	before := []int64{2: w.plane(2).Named("l23").Seed, 3: w.plane(3).Named("l23").Seed}
+	before := []int64{2: w.plane(2).Named("l23").SyncID, 3: w.plane(3).Named("l23").SyncID}
 	testenv.Must(t, w.failOver(2, "l12"))
 	w.pass(cut{}, lease)
 	for _, id := range []uint8{2, 3} {
-		if w.plane(id).Named("l23").Seed == before[id] {
+		if w.plane(id).Named("l23").SyncID == before[id] {
 			t.Errorf("cluster %d never fetches the writes that only the other has received", id)
 		}
 	}
@@ -66,7 +66,7 @@ func TestSurvivorsReconcileWithoutAFailover(t *testing.T) {
 	for _, at := range []uint8{2, 3} {
 		w := newWorld(usual[0])
 		w.lost = 1
-		seeds := func() [2]int64 { return [2]int64{w.plane(2).Named("l23").Seed, w.plane(3).Named("l23").Seed} }
+		seeds := func() [2]int64 { return [2]int64{w.plane(2).Named("l23").SyncID, w.plane(3).Named("l23").SyncID} }
 		testenv.Must(t, w.edit(cut{at: at}, true, []string{"l1" + string('0'+at)}))
 		w.plane(at).Ask(w.plane(5 - at)) // it fetches a first time
 		before := seeds()
@@ -105,10 +105,10 @@ func TestCopyThatMayBeAheadNeedsADecision(t *testing.T) {
 func TestRemovingAStandbyCostsTheWriterNoResync(t *testing.T) {
 	w := newWorld(usual[0])
 	w.lost = 3
-	before := w.plane(1).Named("l12").Seed
+	before := w.plane(1).Named("l12").SyncID
 	testenv.Must(t, w.edit(cut{at: 1}, true, []string{"l13"}))
 	testenv.Must(t, w.edit(cut{at: 2}, true, []string{"l23"}))
-	if w.pass(cut{}, lease); w.plane(1).Named("l12").Seed != before {
+	if w.pass(cut{}, lease); w.plane(1).Named("l12").SyncID != before {
 		t.Error("the writer resyncs")
 	}
 }

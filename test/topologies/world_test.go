@@ -157,9 +157,9 @@ func (w *world) edit(c cut, override bool, remove []string, apply ...entry) erro
 	for _, part := range parts {
 		far := w.plane(p.RemoteID(part.Remote))
 		if f := p.Removed[far.ID]; f != nil && w.connects(c, p.ID, far.ID) { // as the planner does
-			r := linkrole.Relink{Part: &part, Asked: true}
+			r := linkrole.Relink{Part: &part, PeerAnswered: true}
 			if far.Named(part.Name) != nil {
-				r.Far = new(far.Describe(part.Name))
+				r.PeerLink = new(far.Describe(part.Name))
 			}
 			e.Resume[part.Name] = r.Resumes(f)
 		}
@@ -168,7 +168,7 @@ func (w *world) edit(c cut, override bool, remove []string, apply ...entry) erro
 	err := try()
 	for range p.Links {
 		risk, is := errors.AsType[*linkrole.RiskError](err)
-		if !is || !risk.Unheard {
+		if !is || !risk.AwaitsPeer {
 			break
 		}
 		peer, session := w.plane(p.RemoteID(p.Named(risk.Link).Remote)), p.Session(risk.Link)
@@ -206,7 +206,7 @@ func (w *world) checkWriters() {
 	for _, p := range w.planes {
 		writes[p.ID] = w.writes(p)
 		for _, k := range p.Links {
-			if k.Fences() && k.RoleMS == 0 {
+			if k.HasFencedPeer() && k.RoleMS == 0 {
 				w.unfenced |= 1 << (p.ID + p.RemoteID(k.Remote))
 			}
 		}
@@ -245,7 +245,7 @@ func (w *world) key(volatile bool) string {
 	var numbers []int64 // of failovers, which count only by their order
 	for _, p := range w.planes {
 		for _, k := range p.Links {
-			numbers = append(numbers, 0, k.GivenUps, k.Owed, k.Yield)
+			numbers = append(numbers, 0, k.FailoverID, k.PeerFailoverID, k.FailbackID)
 		}
 	}
 	slices.Sort(numbers)
@@ -256,12 +256,12 @@ func (w *world) key(volatile bool) string {
 		t := p.Table()
 		b = append(b, bits(p.Removed[1] != nil, p.Removed[2] != nil, p.Removed[3] != nil))
 		for _, k := range p.Links {
-			b = append(append(append(b, k.Name...), k.Turn...), k.Doubt...)
-			b = append(b, p.ID, rank(k.GivenUps), rank(k.Owed), rank(k.Yield), rank(k.Reconciled), byte(len(k.Reverted)),
+			b = append(append(append(b, k.Name...), k.Turn...), k.FenceDoubt...)
+			b = append(b, p.ID, rank(k.FailoverID), rank(k.PeerFailoverID), rank(k.FailbackID), rank(k.ReconciledFailoverID), byte(len(k.FailbackHistory)),
 				bits(k.ReadOnly != "", k.RoleMS > 0, k.Witness != nil, k.Stream != nil, k.Inbound != nil, p.Terms(k).Differs, k.AwaitsUnfencing),
-				bits(k.Fences(), k.Unheld, k.Ceded, k.Waived, k.Follows != nil, k.Peer != nil && len(k.Peer.Rivals) > 0, k.TwoWritersUnix != 0, len(k.Abandoned) > 0))
+				bits(k.HasFencedPeer(), k.Unheld, k.Ceded, k.ExemptFromToken, k.ThirdFailover != nil, k.PeerFacts != nil && len(k.PeerFacts.Rivals) > 0, k.TwoWritersUnix != 0, len(k.UnlinkedFailovers) > 0))
 			if leases := &p.Session(k.Name).Leases; volatile {
-				b = append(b, bits(leases.HeldUntil().After(w.now), t.Outstanding(k) > 0, w.nodesEnd[p.ID].After(w.now),
+				b = append(b, bits(leases.HeldUntil().After(w.now), t.PeerLeaseLeft(k) > 0, w.nodesEnd[p.ID].After(w.now),
 					k.Witness != nil && leases.Unconfirmable(p.Terms(k), w.now) == ""))
 			}
 		}

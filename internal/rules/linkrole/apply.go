@@ -39,16 +39,16 @@ func (t *Table) Apply(part admin.LinkPart, table int32, open *admin.OpenFailover
 		old.CreatedUnix = t.Now.Unix()
 	}
 	k := t.put(Link{LinkPart: part, State: old.State})
-	k.TableID, k.ChangedUnix, k.LongestRoleMS = table, t.Now.Unix(), max(k.LongestRoleMS, k.RoleMS)
+	k.TableID, k.ChangedUnix, k.LongestLeaseMS = table, t.Now.Unix(), max(k.LongestLeaseMS, k.RoleMS)
 	if k.Inbound != nil && old.Inbound == nil {
-		k.Seed = t.Number()
-		k.FirstSeed = k.Seed
+		k.SyncID = t.NextSyncID()
+		k.FirstSyncID = k.SyncID
 	}
 	if k.Witness != nil && old.LeaseTerms().Witness != k.Witness.ID {
-		k.Enrolment = t.Number()
+		k.WitnessEnrolment = t.NextSyncID()
 	}
 	if k.Inbound == nil || old.Inbound == nil || old.Remote != k.Remote || old.Inbound.Source != k.Inbound.Source && !e.SameSources {
-		k.Point, k.PointBefore, k.Resolution, k.Follows = nil, 0, "", nil
+		k.Point, k.PreviousPointMicros, k.Resolution, k.ThirdFailover = nil, 0, "", nil
 	}
 	if k.ReadOnly != old.ReadOnly { // clients may write rows that the decision did not cover
 		k.Resolution = ""
@@ -56,10 +56,10 @@ func (t *Table) Apply(part admin.LinkPart, table int32, open *admin.OpenFailover
 	if t.applyFence(old, k, e); old.LeaseTerms() != k.LeaseTerms() {
 		t.reorderTargets()
 	}
-	if old.Fences() && !old.Holds() && old.Inbound != nil && k.Inbound == nil {
+	if old.HasFencedPeer() && !old.HoldsToken() && old.Inbound != nil && k.Inbound == nil {
 		return fmt.Errorf("link %q: its failover is unfinished, and needs this cluster to be a target: first repeat pegasus site failover --link %[1]s", k.Name)
 	}
-	if promoted(k) && !k.Fences() && old.Stream != nil && k.Stream == nil && t.Writer() {
+	if promoted(k) && !k.HasFencedPeer() && old.Stream != nil && k.Stream == nil && t.Writer() {
 		return fmt.Errorf("link %q: this cluster accepts the table's writes, and would stop duplicating them: "+
 			"first run pegasus site switch --link %s --to %s", k.Name, k.Name, old.Remote)
 	}
@@ -71,19 +71,19 @@ func (t *Table) applyFence(old, k *Link, e Edit) {
 	switch {
 	case !k.strict():
 		if old.strict() {
-			k.Doubt = lingering
+			k.FenceDoubt = lingering
 		}
 	case !old.strict() || old.Remote != k.Remote || dropsWitness(old, k):
-		if k.Doubt = unfenced; !e.DryRun {
+		if k.FenceDoubt = unfenced; !e.DryRun {
 			t.Session(k.Name).changed = t.Now
 		}
 	}
 	if k.AwaitsUnfencing { // the new file decides again, below or in EndEdit
-		k.Turn, k.TurnWhy, k.Ceded, k.AwaitsUnfencing = "", "", false, false
+		k.Turn, k.TokenReason, k.Ceded, k.AwaitsUnfencing = "", "", false, false
 	}
-	if old.reliedOn() && k.strict() && old.Holds() != k.Holds() {
-		k.Turn, k.TurnUnix, k.TurnWhy = metaapi.TurnServing, t.Now.Unix(), "the links file: under a strict fence, only a switchover moves the writes"
-		if !old.Holds() {
+	if old.reliedOn() && k.strict() && old.HoldsToken() != k.HoldsToken() {
+		k.Turn, k.TokenChangedUnix, k.TokenReason = metaapi.TurnServing, t.Now.Unix(), "the links file: under a strict fence, only a switchover moves the writes"
+		if !old.HoldsToken() {
 			k.Turn, k.Ceded = metaapi.TurnGone, true
 		}
 	}
@@ -92,10 +92,10 @@ func (t *Table) applyFence(old, k *Link, e Edit) {
 // reorderTargets forgets which targets defer to others, because a new fence may change their order (R2).
 func (t *Table) reorderTargets() {
 	for _, k := range t.Links {
-		if k.Peer != nil && len(k.Peer.Defers) > 0 {
-			facts := *k.Peer
+		if k.PeerFacts != nil && len(k.PeerFacts.Defers) > 0 {
+			facts := *k.PeerFacts
 			facts.Defers = nil
-			t.put(*k).Peer = &facts
+			t.put(*k).PeerFacts = &facts
 		}
 	}
 }
@@ -104,7 +104,9 @@ func (t *Table) reorderTargets() {
 func (k *Link) reliedOn() bool { return k.strict() || k.AwaitsUnfencing || k.withholdsLease() }
 
 // withholdsLease reports whether this standby has dropped a strict fence that the other cluster may still have.
-func (k *Link) withholdsLease() bool { return !k.strict() && k.Doubt == lingering && !k.Holds() }
+func (k *Link) withholdsLease() bool {
+	return !k.strict() && k.FenceDoubt == lingering && !k.HoldsToken()
+}
 
 func dropsWitness(old, k *Link) bool { return old.Witness != nil && k.Witness == nil }
 
@@ -112,12 +114,12 @@ func dropsWitness(old, k *Link) bool { return old.Witness != nil && k.Witness ==
 func (t *Table) Remove(name string) {
 	removed := t.Named(name)
 	remote := removed.Remote
-	if t.Links = t.without(name); removed.Fences() && t.with(t.RemoteID(remote)) == nil {
-		t.abandon(remote, removed.GivenUps)
+	if t.Links = t.without(name); removed.HasFencedPeer() && t.with(t.RemoteID(remote)) == nil {
+		t.abandon(remote, removed.FailoverID)
 	}
 	t.drop(removed)
 	for _, k := range t.Links {
-		if k.Follows != nil && k.Follows.By == remote && t.with(t.RemoteID(remote)) == nil {
+		if k.ThirdFailover != nil && k.ThirdFailover.By == remote && t.with(t.RemoteID(remote)) == nil {
 			t.unfence(t.edit(k.Name, "follow", "no more: link "+name+" is removed"))
 		}
 	}
@@ -143,13 +145,13 @@ func (t *Table) EndEdit(before Links, e Edit) (refusals []*RiskError) {
 		}
 		// A writer whose peer has removed the link first gets no lease, and may have been replaced.
 		heard := t.Session(old.Name).heard
-		if risk == "" && k == nil && !old.Fences() && (!before.Writer() || heard.Link == nil && !heard.strict()) {
+		if risk == "" && k == nil && !old.HasFencedPeer() && (!before.Writer() || heard.Link == nil && !heard.strict()) {
 			risk = t.riskOfOpening(old)
 		}
 		if risk != "" && e.Override {
 			t.override(old, k, risk)
 		} else if risk != "" {
-			refusals = append(refusals, &RiskError{Link: old.Name, Risk: risk, Unheard: unheard})
+			refusals = append(refusals, &RiskError{Link: old.Name, Risk: risk, AwaitsPeer: unheard})
 		}
 	}
 	return refusals
@@ -159,34 +161,34 @@ func (t *Table) EndEdit(before Links, e Edit) (refusals []*RiskError) {
 func (t *Table) deferOpening(k *Link) *Link {
 	why := "read-only here until cluster " + k.Remote + " has dropped the strict fence too"
 	k = t.edit(k.Name, "wait", why)
-	k.Turn, k.TurnUnix, k.TurnWhy, k.Ceded, k.AwaitsUnfencing = metaapi.TurnGone, t.Now.Unix(), "the links file: "+why, true, true
+	k.Turn, k.TokenChangedUnix, k.TokenReason, k.Ceded, k.AwaitsUnfencing = metaapi.TurnGone, t.Now.Unix(), "the links file: "+why, true, true
 	return k
 }
 
 // endDeferral gives the link its state of the file, once the other cluster has the link without a strict fence.
-func (t *Table) endDeferral(k *Link, w Word) {
+func (t *Table) endDeferral(k *Link, w PeerState) {
 	if k.AwaitsUnfencing && !k.failedOver() && !w.strict() && w.Fence == nil && !k.removedThere(w) {
 		t.setTurn(k.Name, "", "", "cluster "+k.Remote+" has dropped the strict fence")
 	}
 }
 
 // removedThere reports whether the other cluster has had the link, and has removed it.
-func (k *Link) removedThere(w Word) bool {
-	return k.Peer != nil && w.Link == nil && w.Terms != nil && !w.strict()
+func (k *Link) removedThere(w PeerState) bool {
+	return k.PeerFacts != nil && w.Link == nil && w.Terms != nil && !w.strict()
 }
 
 // override lets a risky change from old to k pass. The operator vouches that the other cluster is stopped.
 func (t *Table) override(old, k *Link, risk string) {
 	t.Changes = append(t.Changes, admin.LinkChange{Kind: "link", Name: old.Name, Action: "override", What: "risks TWO WRITERS: " + risk})
-	if k != nil && (!k.strict() || dropsWitness(old, k) && !k.Holds()) {
-		t.put(*k).Doubt = ""
+	if k != nil && (!k.strict() || dropsWitness(old, k) && !k.HoldsToken()) {
+		t.put(*k).FenceDoubt = ""
 	}
 }
 
 // riskOfOpening judges the removal of a link that keeps this cluster from writing. The two tables are
 // independent only if no third cluster still connects them. One of an earlier release does not say.
 func (t *Table) riskOfOpening(removed *Link) string {
-	o := t.find(func(o *Link) bool { return o.Peer == nil || t.partners(o, removed) })
+	o := t.find(func(o *Link) bool { return o.PeerFacts == nil || t.partners(o, removed) })
 	if o == nil || !t.Writer() || t.with(t.RemoteID(removed.Remote)) != nil {
 		return ""
 	}
@@ -201,20 +203,20 @@ func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, unheard bool) {
 	// If neither end has the token or is about to, either may remove the link first.
 	unheld := w.Link != nil && !w.Link.Holds && !keepsToken(w.Link.Role, true) && w.Fence == nil && !leaves(old)
 	switch {
-	case k != nil && k.strict() && (!dropsWitness(old, k) || old.Holds()):
-	case old.Fences() && (old.Holds() || t.Outstanding(old) == 0): // the other cluster gets no lease any more
-	case old.Fences():
+	case k != nil && k.strict() && (!dropsWitness(old, k) || old.HoldsToken()):
+	case old.HasFencedPeer() && (old.HoldsToken() || t.PeerLeaseLeft(old) == 0): // the other cluster gets no lease any more
+	case old.HasFencedPeer():
 		return "the failover is unfinished, and " + remote + " may still have a write lease", false
-	case k != nil && t.blocks(k) && old.Witness == nil && t.risk(old) == "" && !old.Holds(): // a failover still waits for the last lease
+	case k != nil && t.blocks(k) && old.Witness == nil && t.risk(old) == "" && !old.HoldsToken(): // a failover still waits for the last lease
 	case s.asked.Before(e.Since):
 		return remote + " does not answer, and may accept writes or take over", true
-	case old.Holds() && (w.Serving && old.Stream != nil || w.Fence != nil):
+	case old.HoldsToken() && (w.ActiveSource && old.Stream != nil || w.Fence != nil):
 		return remote + " is set to accept writes too; see pegasus link status " + old.Name, false
-	case old.Holds() && k != nil && old.removedThere(w):
+	case old.HoldsToken() && k != nil && old.removedThere(w):
 		return remote + " has removed the link, and may have taken over; apply the file there first", false
-	case !old.Holds() && w.strict() && k == nil && !unheld:
+	case !old.HoldsToken() && w.strict() && k == nil && !unheld:
 		return remote + " still has the link; run pegasus link rm " + old.Name + " there first", false
-	case (old.Holds() || old.Draining() || old.Witness != nil || k == nil) && w.strict() && w.Link != nil && !w.Link.Released && !e.DryRun:
+	case (old.HoldsToken() || old.Draining() || old.Witness != nil || k == nil) && w.strict() && w.Link != nil && !w.Link.Released && !e.DryRun:
 		return remote + " has not confirmed the change, so its failover would still rely on the fence", true
 	}
 	return "", false
@@ -225,7 +227,7 @@ func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, unheard bool) {
 // the peer's answer.
 func (t *Table) BeginLeases(before Links, wasWritable bool) {
 	for _, k := range t.Links {
-		if old := before.Named(k.Name); k.strict() && (old == nil || !old.strict()) && (wasWritable || !k.Holds()) {
+		if old := before.Named(k.Name); k.strict() && (old == nil || !old.strict()) && (wasWritable || !k.HoldsToken()) {
 			t.Session(k.Name).Leases.Begin(t.terms(k), t.Now)
 		}
 	}
@@ -234,11 +236,11 @@ func (t *Table) BeginLeases(before Links, wasWritable bool) {
 // CheckOlderRemoval keeps R3 for a cluster of release 0.3.0 or earlier, which removes any link. ask returns
 // the other cluster's links.
 func CheckOlderRemoval(k *admin.Link, override bool, ask func() (far []admin.Link, answers bool)) error {
-	if override || k.TableRole != nil || k.RoleMS == 0 || k.Holds() || k.Fences() {
+	if override || k.TableRole != nil || k.RoleMS == 0 || k.HoldsToken() || k.HasFencedPeer() {
 		return nil
 	}
 	mayWrite := func(far admin.Link) bool {
-		return far.Name == k.Name && far.RoleMS > 0 && (far.Holds() || far.Turn.Leaves() || far.Fences())
+		return far.Name == k.Name && far.RoleMS > 0 && (far.HoldsToken() || far.Turn.Leaves() || far.HasFencedPeer())
 	}
 	if far, answers := ask(); answers && !slices.ContainsFunc(far, mayWrite) {
 		return nil

@@ -13,13 +13,13 @@ func (t *Table) Describe(name string) admin.Link {
 	out := admin.Link{
 		LinkPart: k.LinkPart, TableID: k.TableID, RemoteID: t.RemoteID(k.Remote), Paused: k.Paused, PausedAt: unix(k.PausedUnix),
 		Created: time.Unix(k.CreatedUnix, 0).UTC(), Changed: time.Unix(k.ChangedUnix, 0).UTC(),
-		Turn: k.Turn, TurnWhy: k.TurnWhy, TurnedAt: unix(k.TurnUnix), GivenUp: k.GivenUp, GivenUps: k.GivenUps, Yield: k.Yield,
-		AwaitsFailback: k.AwaitsFailback(), Seed: k.Seed, TableRole: t.describeRole(k),
+		Turn: k.Turn, TurnWhy: k.TokenReason, TurnedAt: unix(k.TokenChangedUnix), GivenUp: k.FenceReason, GivenUps: k.FailoverID, Yield: k.FailbackID,
+		AwaitsFailback: k.NeedsFailback(), Seed: k.SyncID, TableRole: t.describeRole(k),
 	}
-	if len(k.Repeats)+len(k.reverted()) > 0 {
-		out.Failovers = &admin.Failovers{Repeats: k.Repeats, Reverted: k.reverted()}
+	if len(k.EarlierFailoverIDs)+len(k.reverted()) > 0 {
+		out.Failovers = &admin.Failovers{Repeats: k.EarlierFailoverIDs, Reverted: k.reverted()}
 	}
-	if granted := t.Outstanding(k); k.strict() || granted > 0 {
+	if granted := t.PeerLeaseLeft(k); k.strict() || granted > 0 {
 		until := t.Session(name).Leases.HeldUntil()
 		out.Role = &admin.Role{
 			Serving: k.NeedsLease() && t.Writer(), Until: until.UTC(), Holds: until.After(t.Now),
@@ -33,7 +33,7 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 	r := &admin.TableRole{
 		Role: t.Role(), ThirdSite: t.any(func(o *Link) bool { return o.Remote != k.Remote }),
 		Shared:          t.shared(k) || t.peer(k).Shared,
-		TwoWritersUntil: unix(k.TwoWritersUnix), Risk: t.risk(k), Unconfirmed: k.Doubt != "" && !k.Holds(),
+		TwoWritersUntil: unix(k.TwoWritersUnix), Risk: t.risk(k), Unconfirmed: k.FenceDoubt != "" && !k.HoldsToken(),
 		Needs: t.needs(k), Sources: t.sources(k), Unreconciled: t.unreconciled(k), WroteUntil: timestamp(t.wrote(k)),
 		WithholdsLease: k.withholdsLease(), Replaced: k.Replaced, PeerDifference: t.peer(k).Difference,
 	}
@@ -50,13 +50,13 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 		r.Writer = writer.Remote
 	}
 	if k.Inbound != nil && !t.Writer() {
-		r.Obstacle = t.Obstacle(k)
+		r.Obstacle = t.FailoverObstacle(k)
 		if w := t.peer(k).Writer; w != nil && r.Writer == "" && t.with(w.ID) == nil {
 			r.UnlinkedWriter = w.Name
 		}
 	}
-	if k.Follows != nil {
-		r.Follows = k.Follows.By
+	if k.ThirdFailover != nil {
+		r.Follows = k.ThirdFailover.By
 	}
 	return r
 }
@@ -64,7 +64,7 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 // describeRows adds to r why the copies may differ, and returns r.
 func (k *Link) describeRows(r *admin.TableRole) *admin.TableRole {
 	if k.PeerResync.pending() {
-		r.PeerResync = k.PeerResync.Why
+		r.PeerResync = k.PeerResync.Reason
 	}
 	if k.Unresolved != nil {
 		r.Unresolved = &k.Unresolved.Unresolved
@@ -78,11 +78,11 @@ func (t *Table) sources(k *Link) (list []admin.ThirdSource) {
 			continue
 		}
 		s := admin.ThirdSource{
-			Link: o.Name, Remote: o.Remote, RemoteID: t.RemoteID(o.Remote), Strict: o.strict(), Holds: o.Holds(), Fences: o.Fences(),
-			Follows: o.Follows != nil, Unreconciled: o.Fences() && unreconciled(k, o.GivenUps),
+			Link: o.Name, Remote: o.Remote, RemoteID: t.RemoteID(o.Remote), Strict: o.strict(), Holds: o.HoldsToken(), Fences: o.HasFencedPeer(),
+			Follows: o.ThirdFailover != nil, Unreconciled: o.HasFencedPeer() && unreconciled(k, o.FailoverID),
 		}
-		if o.Peer != nil && !o.RemoteLost() {
-			s.WroteUntil = timestamp(o.Peer.WroteMicros)
+		if o.PeerFacts != nil && !o.PeerIsLost() {
+			s.WroteUntil = timestamp(o.PeerFacts.WroteMicros)
 		}
 		list = append(list, s)
 	}
@@ -91,7 +91,7 @@ func (t *Table) sources(k *Link) (list []admin.ThirdSource) {
 
 // shared reports whether this cluster is the target of a one-way link, and is meant to write all the same.
 func (t *Table) shared(k *Link) bool {
-	return k.ReadOnly != "" && (t.declaredWriter() || k.Waived && !t.lacksToken(k))
+	return k.ReadOnly != "" && (t.declaredWriter() || k.ExemptFromToken && !t.lacksToken(k))
 }
 
 func unix(seconds int64) time.Time { return timestamp(seconds * 1e6) }

@@ -22,7 +22,7 @@ const OverrideFlag = "--risk-two-writers"
 type RiskError struct {
 	Link, Risk string
 	// Unheard is set if a new answer of the other cluster may lift the refusal.
-	Unheard bool
+	AwaitsPeer bool
 }
 
 func (e *RiskError) Error() string {
@@ -33,20 +33,20 @@ func (e *RiskError) Error() string {
 // risk says why fencing off the other cluster of a link could leave two writers, "" if it cannot (R2).
 func (t *Table) risk(k *Link) string {
 	switch {
-	case !k.strict() || k.Fences() || k.Inbound == nil:
+	case !k.strict() || k.HasFencedPeer() || k.Inbound == nil:
 		return ""
-	case k.Serving():
+	case k.IsActiveSource():
 		return "cluster " + k.Remote + " may take over without this one, and cannot be asked whether it has"
-	case k.Doubt == unfenced:
+	case k.FenceDoubt == unfenced:
 		return "cluster " + k.Remote + " is not known to have the same fence, so it may write without a lease from here"
 	case k.Witness != nil && !k.termsDiffer(): // it confirms the fence of only one of the two
-	case k.AwaitsFailback():
+	case k.NeedsFailback():
 		return "cluster " + k.Remote + " has failed over from this one, and needs no write lease until the failback"
-	case k.Doubt != "" || leaves(k):
+	case k.FenceDoubt != "" || leaves(k):
 		return "cluster " + k.Remote + " has not confirmed the last switchover or failback, and may have been told to take over"
 	}
-	if k.Peer != nil {
-		for _, rival := range k.Peer.Rivals {
+	if k.PeerFacts != nil {
+		for _, rival := range k.PeerFacts.Rivals {
 			if t.with(rival.ID) == nil {
 				return "cluster " + rival.Name + " may take over from " + k.Remote + " too, and has no link with this one"
 			}
@@ -66,7 +66,7 @@ func (t *Table) MayFence(name string, override bool) error {
 	if k.Replaced {
 		return admin.ReplacedError(k.Remote)
 	}
-	if k.Inbound == nil && !k.Fences() {
+	if k.Inbound == nil && !k.HasFencedPeer() {
 		return notATarget(k)
 	}
 	if risk := t.risk(k); risk != "" && !override {
@@ -85,12 +85,12 @@ func (t *Table) Fence(name, why string, override bool) error {
 		why += " (" + OverrideFlag + ")"
 	}
 	number, k := t.nextFailover(), t.edit(name, "given up", why)
-	if k.Fences() {
-		k.Repeats = prepend(k.GivenUps, k.Repeats, maxRepeats)
+	if k.HasFencedPeer() {
+		k.EarlierFailoverIDs = prepend(k.FailoverID, k.EarlierFailoverIDs, maxRepeats)
 	} else { // cancels any failback owed here: the other cluster rolls back when it returns
-		k.GivenUp, k.Finished, k.Owed, k.Follows = why, false, 0, nil
+		k.FenceReason, k.LastStepEnded, k.PeerFailoverID, k.ThirdFailover = why, false, 0, nil
 	}
-	k.GivenUps, k.Withdrawn = number, k.Yield != 0 // an earlier release may have made the first failover
+	k.FailoverID, k.RollbackCancelled = number, k.FailbackID != 0 // an earlier release may have made the first failover
 	return nil
 }
 
@@ -99,71 +99,71 @@ func (t *Table) Fence(name, why string, override bool) error {
 func (t *Table) nextFailover() int64 {
 	number := t.Now.Unix()
 	for _, k := range t.Links {
-		number = max(number, k.GivenUps+1, k.Owed+1, k.Yield+1, k.Reconciled+1)
+		number = max(number, k.FailoverID+1, k.PeerFailoverID+1, k.FailbackID+1, k.ReconciledFailoverID+1)
 	}
 	return number
 }
 
-// GiveUp is Fence without an override, or lifts the fence: the last step of a failback.
-func (t *Table) GiveUp(name string, q *admin.GiveUp) error {
+// SetFence is Fence without an override, or lifts the fence: the last step of a failback.
+func (t *Table) SetFence(name string, q *admin.GiveUp) error {
 	if q.GivenUp {
 		return t.Fence(name, Attribution(q.By, q.Why), false)
 	}
-	if k := t.Named(name); k.Fences() && q.Number != 0 && q.Number != k.GivenUps {
+	if k := t.Named(name); k.HasFencedPeer() && q.Number != 0 && q.Number != k.FailoverID {
 		return fmt.Errorf("link %q has failed over again since this failback began: repeat pegasus site failback --link %[1]s", name)
-	} else if k.Fences() {
+	} else if k.HasFencedPeer() {
 		t.unfence(t.edit(name, "given up", "no more, "+Attribution(q.By, q.Why)))
 		t.failedBack(k)
 	}
 	return nil
 }
 
-// Finish ends the last step of a consistent link whose source is fenced off. exact says that the table is
+// EndLastStep ends the last step of a consistent link whose source is fenced off. exact says that the table is
 // at that step's point.
-func (t *Table) Finish(name string, exact bool) {
+func (t *Table) EndLastStep(name string, exact bool) {
 	k := t.edit(name, "finish", "the last step")
-	if k.Finished, k.PointBefore = true, 0; exact {
-		k.PointBefore = k.Point.Micros
+	if k.LastStepEnded, k.PreviousPointMicros = true, 0; exact {
+		k.PreviousPointMicros = k.Point.Micros
 	}
 }
 
 // unfence applies the other cluster again. It requires a new resync, which supersedes any requested before.
 func (t *Table) unfence(k *Link) {
-	if k.RemoteLost() {
-		k.GivenUp, k.Follows, k.Repeats, k.Finished, k.Seed = "", nil, nil, false, t.Number()
+	if k.PeerIsLost() {
+		k.FenceReason, k.ThirdFailover, k.EarlierFailoverIDs, k.LastStepEnded, k.SyncID = "", nil, nil, false, t.NextSyncID()
 	}
 }
 
 // giveWay redirects the table's clients to the cluster that has failed over. It rolls back no rows.
 func (t *Table) giveWay(k *Link, g *admin.GivenUp) {
-	overruled := k.Fences() && admin.Overrules(k.GivenUps, t.ID, g.Number, t.RemoteID(k.Remote))
-	if !k.Serving() && !leaves(k) && !k.Fences() || k.FailedBack(g.Number) || overruled {
+	overruled := k.HasFencedPeer() && admin.Overrules(k.FailoverID, t.ID, g.Number, t.RemoteID(k.Remote))
+	if !k.IsActiveSource() && !leaves(k) && !k.HasFencedPeer() || k.HasFailedBack(g.Number) || overruled {
 		return
 	}
 	why := "it took over while this cluster was unreachable (" + g.Why + ")"
-	if k.Fences() {
+	if k.HasFencedPeer() {
 		why += ", and overruled this cluster's own failover"
 	}
-	t.owe(t.setTurn(k.Name, metaapi.TurnGone, "", Attribution("cluster "+k.Remote, why)), max(g.Number, k.Yield+1))
+	t.owe(t.setTurn(k.Name, metaapi.TurnGone, "", Attribution("cluster "+k.Remote, why)), max(g.Number, k.FailbackID+1))
 }
 
 // SetReplaced keeps R6. If the other cluster accepts this one again, the token does not return by itself.
 func (t *Table) SetReplaced(name string, replaced bool) {
 	k := t.edit(name, "hear", fmt.Sprintf("cluster %s has replaced this one: %t", t.Named(name).Remote, replaced))
-	if k.Replaced = replaced; replaced && (k.Serving() || leaves(k) || k.Fences()) {
+	if k.Replaced = replaced; replaced && (k.IsActiveSource() || leaves(k) || k.HasFencedPeer()) {
 		why := Attribution("cluster "+k.Remote, "it is linked with another cluster in place of this one")
-		t.owe(t.setTurn(name, metaapi.TurnGone, "", why), k.Yield+1)
+		t.owe(t.setTurn(name, metaapi.TurnGone, "", why), k.FailbackID+1)
 	}
 }
 
 // owe records the other cluster's failover in a changed link. That also ends a switchover to a third cluster.
 func (t *Table) owe(k *Link, number int64) {
-	k.Owed = max(k.Owed, number)
+	k.PeerFailoverID = max(k.PeerFailoverID, number)
 	k.doubt()
 	t.unfence(k)
 	for _, o := range t.Links {
 		if o.Name != k.Name && leaves(o) {
-			t.cede(o, "", k.TurnWhy)
+			t.cede(o, "", k.TokenReason)
 		}
 	}
 }
@@ -176,13 +176,13 @@ func (t *Table) RollBack(name string, q *admin.Yield) error {
 		return fmt.Errorf("link %q: cannot roll back: the link must write to this cluster, and this cluster must redirect its "+
 			"clients to the other one", name)
 	}
-	if old.FailedBack(q.Number) {
+	if old.HasFailedBack(q.Number) {
 		return nil
 	}
 	k := t.edit(name, "yield", Attribution(q.By, q.Why))
-	k.Reverted = prepend(q.Number, old.reverted(), maxReverted)
-	if k.doubt(); k.Yield < max(q.Number, k.Owed) { // else the rollback for a higher number covers it
-		k.Yield, k.Withdrawn, k.Resolution, k.DecidedFor = max(q.Number, k.Yield+1, k.Owed), false, "", nil
+	k.FailbackHistory = prepend(q.Number, old.reverted(), maxReverted)
+	if k.doubt(); k.FailbackID < max(q.Number, k.PeerFailoverID) { // else the rollback for a higher number covers it
+		k.FailbackID, k.RollbackCancelled, k.Resolution, k.DecidedFor = max(q.Number, k.FailbackID+1, k.PeerFailoverID), false, "", nil
 		t.unfence(k)
 		t.rolledBack(k)
 	}

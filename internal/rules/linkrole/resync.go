@@ -25,7 +25,7 @@ func (t *Table) Resync(name string, q *admin.Because) error {
 		return notATarget(k)
 	}
 	k := t.edit(name, "seed", Attribution(q.By, q.Why))
-	k.Seed, k.TwoWritersUnix = t.Number(), 0
+	k.SyncID, k.TwoWritersUnix = t.NextSyncID(), 0
 	return nil
 }
 
@@ -36,19 +36,19 @@ func (t *Table) Resolve(name string, q *admin.Resolve) error {
 		return invalidf("resolution %q: want keep or discard", q.Resolution)
 	case old.Inbound == nil:
 		return notATarget(old)
-	case q.Resolution == metaapi.ResolveDiscard && old.Holds() && t.Writer():
+	case q.Resolution == metaapi.ResolveDiscard && old.HoldsToken() && t.Writer():
 		return fmt.Errorf("link %q: this cluster accepts writes, so its rows cannot be discarded", name)
 	}
 	k := t.edit(name, "resolve", string(q.Resolution)+", "+Attribution(q.By, q.Why))
-	k.Seed, k.TwoWritersUnix = t.Number(), 0
-	k.Resolution, k.ResolutionSeed, k.DecidedFor = q.Resolution, k.Seed, q.DecidedFor
+	k.SyncID, k.TwoWritersUnix = t.NextSyncID(), 0
+	k.Resolution, k.ResolutionSyncID, k.DecidedFor = q.Resolution, k.SyncID, q.DecidedFor
 	if q.Resolution == metaapi.ResolveKeep { // it also withdraws on_existing and a failback
 		k.DecidedFor = &admin.SourceHistory{Incarnation: admin.Unconfirmed}
 	}
 	if k.Stream == nil { // all that is left of it is a resync here, which would cancel the decision
 		k.PeerResync = nil
 	}
-	k.Owed = min(k.Owed, k.Yield) // a source that has forgotten its failover never asks for the failback
+	k.PeerFailoverID = min(k.PeerFailoverID, k.FailbackID) // a source that has forgotten its failover never asks for the failback
 	return nil
 }
 
@@ -65,8 +65,8 @@ func (t *Table) Bind(name string, q *admin.Bind) error {
 	switch k := t.Named(name); {
 	case q.History.Incarnation == "" || len(q.History.Partitions) == 0:
 		return invalidf("the history needs an incarnation and partitions")
-	case q.Seed != k.Seed:
-		return fmt.Errorf("link %q is at resync number %d, but the request is for number %d", name, k.Seed, q.Seed)
+	case q.Seed != k.SyncID:
+		return fmt.Errorf("link %q is at resync number %d, but the request is for number %d", name, k.SyncID, q.Seed)
 	case k.DecidedFor == nil || len(k.DecidedFor.Partitions) == 0 && k.DecidedFor.Incarnation == q.History.Incarnation:
 		t.put(*k).DecidedFor = &q.History
 	}

@@ -45,7 +45,7 @@ func (ls Links) declaredWriter() bool {
 
 // blocks reports whether the table cannot be written here for lack of a link's token.
 func (ls Links) blocks(k *Link) bool {
-	return !k.Holds() && (k.Turn != "" || !k.Waived && !ls.declaredWriter())
+	return !k.HoldsToken() && (k.Turn != "" || !k.ExemptFromToken && !ls.declaredWriter())
 }
 
 // Writer reports whether this cluster accepts the table's writes, given the leases that it needs.
@@ -63,9 +63,9 @@ func (ls Links) Role() admin.SiteRole {
 	switch {
 	case ls.Writer():
 		return admin.RoleWriter
-	case ls.any((*Link).AwaitsFailback):
+	case ls.any((*Link).NeedsFailback):
 		return admin.RoleAwaitsFailback
-	case ls.any(func(k *Link) bool { return k.Fences() && ls.blocks(k) }):
+	case ls.any(func(k *Link) bool { return k.HasFencedPeer() && ls.blocks(k) }):
 		return admin.RolePromoting
 	case ls.any(leaves):
 		return admin.RoleDraining
@@ -75,9 +75,9 @@ func (ls Links) Role() admin.SiteRole {
 	return admin.RoleStandby
 }
 
-// Derive sets the fields of a table's descriptor that follow from its role: whether nodes accept
+// UpdateDescriptor sets the fields of a table's descriptor that follow from its role: whether nodes accept
 // writes, and what they receive.
-func (t *Table) Derive(d *metaapi.Table) {
+func (t *Table) UpdateDescriptor(d *metaapi.Table) {
 	d.ReadOnly, d.Turn, d.NeedsRole, d.Inbound = "", "", t.any((*Link).NeedsLease), nil
 	if t.any(redirects) {
 		d.Turn = metaapi.TurnGone
@@ -86,7 +86,7 @@ func (t *Table) Derive(d *metaapi.Table) {
 	}
 	switch k := t.find(t.blocks); {
 	case k == nil:
-	case t.any(func(k *Link) bool { return k.Turn != "" || k.Follows != nil }): // the file may name a former writer
+	case t.any(func(k *Link) bool { return k.Turn != "" || k.ThirdFailover != nil }): // the file may name a former writer
 		d.ReadOnly = "writes are moving, or have moved, to another cluster: see pegasus link status"
 	default:
 		d.ReadOnly = k.ReadOnly
@@ -94,31 +94,31 @@ func (t *Table) Derive(d *metaapi.Table) {
 	for _, k := range t.Links {
 		if k.Inbound != nil {
 			d.Inbound = append(d.Inbound, metaapi.Inbound{
-				Link: k.Name, Cluster: t.RemoteID(k.Remote), Paused: t.Stopped(k), Config: k.Inbound.Config,
-				Yield: k.Yield, Withdrawn: k.Withdrawn, Seed: k.Seed, FirstSeed: k.FirstSeed, Resolution: k.resolution(),
-				Follows: cmp.Or(k.Follows, new(Failover)).Number,
+				Link: k.Name, Cluster: t.RemoteID(k.Remote), Paused: t.StopReason(k), Config: k.Inbound.Config,
+				Yield: k.FailbackID, Withdrawn: k.RollbackCancelled, Seed: k.SyncID, FirstSeed: k.FirstSyncID, Resolution: k.resolution(),
+				Follows: cmp.Or(k.ThirdFailover, new(ThirdFailover)).ID,
 			})
 		}
 	}
 }
 
-// Stopped says why nothing of a link is applied here, "" if it runs.
-func (ls Links) Stopped(k *Link) string {
+// StopReason says why nothing of a link is applied here, "" if it runs.
+func (ls Links) StopReason(k *Link) string {
 	// Rows of a third cluster would overwrite writes that the failback has yet to save.
-	owed := ls.find(func(o *Link) bool { return o.AwaitsFailback() && o.Inbound != nil && !redirects(k) })
-	if k.AwaitsFailback() {
+	owed := ls.find(func(o *Link) bool { return o.NeedsFailback() && o.Inbound != nil && !redirects(k) })
+	if k.NeedsFailback() {
 		owed = k
 	}
 	switch {
-	case k.Finishing(): // even if paused, or the table would stay inconsistent
+	case k.InLastStep(): // even if paused, or the table would stay inconsistent
 		return ""
-	case k.Fences():
-		return "cluster " + k.Remote + " was fenced off: " + k.GivenUp
+	case k.HasFencedPeer():
+		return "cluster " + k.Remote + " was fenced off: " + k.FenceReason
 	case owed != nil:
 		return "cluster " + owed.Remote + " took over while this cluster was unreachable; a failback rolls back the writes " +
 			"that it never received: pegasus site failback --link " + owed.Name
-	case k.Follows != nil:
-		return "cluster " + k.Follows.By + " has taken over from " + k.Remote + "; this link resumes after the failback there"
+	case k.ThirdFailover != nil:
+		return "cluster " + k.ThirdFailover.By + " has taken over from " + k.Remote + "; this link resumes after the failback there"
 	}
 	return k.Paused
 }
@@ -127,7 +127,7 @@ func (ls Links) Stopped(k *Link) string {
 func (t *Table) Successor() *Link {
 	var last *Link
 	for _, k := range t.Links {
-		if (redirects(k) || leaves(k)) && (last == nil || k.TurnUnix > last.TurnUnix) {
+		if (redirects(k) || leaves(k)) && (last == nil || k.TokenChangedUnix > last.TokenChangedUnix) {
 			last = k
 		}
 	}
@@ -136,7 +136,7 @@ func (t *Table) Successor() *Link {
 	}
 	// The writes have moved on. An older cluster neither says that it has them, nor claims the token.
 	unsaid := func(k *Link) bool {
-		return k.Inbound != nil && !k.RemoteLost() && t.older(k) && t.peer(last).Role == admin.RoleRedirecting
+		return k.Inbound != nil && !k.PeerIsLost() && t.older(k) && t.peer(last).Role == admin.RoleRedirecting
 	}
 	return cmp.Or(t.find(func(k *Link) bool { return t.blocks(k) && t.peerWrites(k) }), t.find(unsaid), last)
 }

@@ -28,7 +28,7 @@ type Session struct {
 	// CutAsked is when the link's running switchover asked for a consistent cut, zero if it has not.
 	CutAsked time.Time
 
-	heard   Word      // the peer's newest answer
+	heard   PeerState // the peer's newest answer
 	asked   time.Time // when that was requested
 	changed time.Time // when the link's token or terms last changed here
 	dropped time.Time // when the table's link to a third cluster that writes was removed
@@ -47,13 +47,13 @@ type Table struct {
 	Name string // of this cluster
 	Now  time.Time
 	// Number returns a new sync number, above all earlier ones. Only transitions call it.
-	Number func() int64
+	NextSyncID func() int64
 	// Version4 is set from that cluster version on.
 	Version4 bool
 	// Idle reports whether all partitions are known to refuse the rows of a link that follows a failover. Only Answer calls it.
-	Idle func(*Link) bool
+	RefusesRows func(*Link) bool
 	// Outdated, if set, reports whether a partition may still get rows of a removed link. Only ReadPeer calls it.
-	Outdated func() bool
+	MayApplyRemovedLink func() bool
 	// Syncing, if set, reports whether the latest resync of a link may be unfinished. Only ReadPeer calls it.
 	Syncing func(*Link) bool
 	// Reached returns the time of a link's source up to which all its writes are here. Only Obstacle calls it.
@@ -91,10 +91,10 @@ func (ls Links) without(name string) Links {
 	return slices.DeleteFunc(slices.Clone(ls), func(k *Link) bool { return k.Name == name })
 }
 
-func (t *Table) terms(k *Link) writelease.Link { return k.Terms(t.RemoteID(k.Remote)) }
+func (t *Table) terms(k *Link) writelease.Link { return k.LeaseLink(t.RemoteID(k.Remote)) }
 
-// Outstanding returns how long the other cluster of a link may still accept writes (writelease.W1).
-func (t *Table) Outstanding(k *Link) time.Duration {
+// PeerLeaseLeft returns how long the other cluster of a link may still accept writes (writelease.W1).
+func (t *Table) PeerLeaseLeft(k *Link) time.Duration {
 	left, _ := t.Session(k.Name).Leases.Outstanding(t.terms(k), t.Now)
 	return left
 }

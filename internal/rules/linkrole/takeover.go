@@ -28,15 +28,15 @@ func (t *Table) needs(k *Link) (list []admin.Need) {
 
 func (t *Table) need(o, k *Link) admin.NeedKind {
 	switch in := t.from(o.Remote); {
-	case o.Follows != nil || o.Fences() && t.blocks(o):
+	case o.ThirdFailover != nil || o.HasFencedPeer() && t.blocks(o):
 		return admin.NeedFence
 	case !t.blocks(o) && o.NeedsLease() && o.Inbound != nil:
 		return admin.NeedLease
 	case !t.blocks(o) || t.independent(o, k):
 		return ""
-	case o.AwaitsFailback():
+	case o.NeedsFailback():
 		return admin.NeedFailback
-	case in != nil && in.RemoteLost(): // see takeOverBy
+	case in != nil && in.PeerIsLost(): // see takeOverBy
 		return ""
 	case !t.publishesTo(o.Remote):
 		return admin.NeedUpstream
@@ -46,18 +46,18 @@ func (t *Table) need(o, k *Link) admin.NeedKind {
 
 // Peer is what another cluster says of one link. The zero value is that of a cluster that does not answer.
 type Peer struct {
-	Role  admin.SiteRole
-	Holds bool
+	Role       admin.SiteRole
+	HoldsToken bool
 	// FailedOver says that the link itself needs a failback, and Switching that its switchover is unfinished.
 	FailedOver, Switching bool
-	Missing               bool // it answers, and lacks the link
-	Outdated              bool // its release knows no claims
+	LacksLink             bool // it answers, and lacks the link
+	OlderRelease          bool // its release knows no claims
 }
 
 // PeerOf converts the other cluster's status of a link.
 func PeerOf(k *admin.Link) Peer {
 	return Peer{
-		Role: k.SiteRole(), Holds: k.Holds(), FailedOver: k.Fences() || k.AwaitsFailback, Switching: k.Turn.Leaves(), Outdated: k.TableRole == nil,
+		Role: k.SiteRole(), HoldsToken: k.HoldsToken(), FailedOver: k.HasFencedPeer() || k.AwaitsFailback, Switching: k.Turn.Leaves(), OlderRelease: k.TableRole == nil,
 	}
 }
 
@@ -89,7 +89,7 @@ func (x Takeover) Plan(needs []admin.Need) (steps []admin.Need, refusal error) {
 		if !lost && (n.Kind != admin.NeedFence || len(x.Lost) == 0) {
 			peer = x.Ask(n)
 		}
-		if peer.Role == admin.RoleWriter && peer.Holds && !peer.Outdated && !peer.FailedOver {
+		if peer.Role == admin.RoleWriter && peer.HoldsToken && !peer.OlderRelease && !peer.FailedOver {
 			return nil, &OtherWriterError{Writer: n.Remote, Link: n.Link, Here: x.Here}
 		}
 		if err := x.obstacle(n, peer); refusal == nil {
@@ -110,7 +110,7 @@ func (x Takeover) obstacle(n admin.Need, peer Peer) error {
 	case n.Kind == admin.NeedFence && n.Risk != "" && !x.Override:
 		return &RiskError{Link: n.Link, Risk: n.Risk}
 	case n.Kind == admin.NeedFence:
-	case peer.Missing:
+	case peer.LacksLink:
 		return fmt.Errorf("cluster %s lacks link %s: apply the links file there, or run pegasus link rm %[2]s at %s", n.Remote, n.Link, x.Here)
 	case peer.Role == "" && (lost || len(x.Lost) == 0 || n.Kind == admin.NeedTargetLease):
 		return fmt.Errorf("%s cannot accept writes without cluster %s, which does not answer. If that is lost, run pegasus link rm %s at %[1]s, "+
@@ -125,33 +125,33 @@ func (x Takeover) obstacle(n admin.Need, peer Peer) error {
 	case n.Kind == admin.NeedUpstream:
 		return fmt.Errorf("link %s is one-way, so cluster %s would get none of the writes: apply it with direction: standby first", n.Link, n.Remote)
 	case n.Kind != admin.NeedClaim:
-	case peer.Outdated:
+	case peer.OlderRelease:
 		return fmt.Errorf("cluster %s runs an earlier release, in which it may accept writes as well: upgrade it first, or move the writes there", n.Remote)
-	case peer.Switching || keepsToken(peer.Role, peer.Holds):
+	case peer.Switching || keepsToken(peer.Role, peer.HoldsToken):
 		return fmt.Errorf("cluster %s is %s: finish its switchover or failover first, as pegasus link status LINK says there", n.Remote, peer.Role)
 	}
 	return nil
 }
 
-// Obstacle says why a failover from the other cluster of a link would be refused, by what the other
+// FailoverObstacle says why a failover from the other cluster of a link would be refused, by what the other
 // clusters have said recently; "" if it would not.
-func (t *Table) Obstacle(k *Link) string {
+func (t *Table) FailoverObstacle(k *Link) string {
 	_, err := Takeover{Here: t.Name, Lost: []string{k.Remote}, Ask: func(n admin.Need) Peer {
 		s, w := t.Session(n.Link), t.peer(t.Named(n.Link))
 		if w.Role == "" && s.heard.Lease > 0 && t.Now.Sub(s.asked) <= hearsay {
-			return Peer{Role: admin.RoleStandby, Outdated: true}
+			return Peer{Role: admin.RoleStandby, OlderRelease: true}
 		}
-		return Peer{Role: w.Role, Holds: w.Holds, FailedOver: w.FailedOver, Switching: w.Switching}
+		return Peer{Role: w.Role, HoldsToken: w.Holds, FailedOver: w.FailedOver, Switching: w.Switching}
 	}}.Plan(t.needs(k))
 	if err != nil {
 		return err.Error()
 	}
-	return cmp.Or(t.risk(k), Missing(t.sources(k), func(s admin.ThirdSource) time.Time { return t.Reached(s.Link) }))
+	return cmp.Or(t.risk(k), MissingWrites(t.sources(k), func(s admin.ThirdSource) time.Time { return t.Reached(s.Link) }))
 }
 
-// Missing names a former writer whose last writes have not all arrived, or returns "". Its successor does not
+// MissingWrites names a former writer whose last writes have not all arrived, or returns "". Its successor does not
 // forward them. reached returns the time of a source up to which its writes are here.
-func Missing(sources []admin.ThirdSource, reached func(admin.ThirdSource) time.Time) string {
+func MissingWrites(sources []admin.ThirdSource, reached func(admin.ThirdSource) time.Time) string {
 	for _, s := range sources {
 		if !s.WroteUntil.IsZero() && reached(s).Before(s.WroteUntil) {
 			return fmt.Sprintf("cluster %s was the writer until %s, and its writes up to then may not all have arrived: see pegasus link status %s",

@@ -17,7 +17,7 @@ type Unresolved struct {
 	// OlderOrigin says that the origin's release kept no record of its own, so its word does not count.
 	OlderOrigin bool `json:"older_origin,omitempty"`
 	// Seed and CreatedUnix are those of the target's link Link. Only a resync with a higher number counts.
-	Seed        int64 `json:"seed,omitempty"`
+	SyncID      int64 `json:"seed,omitempty"`
 	CreatedUnix int64 `json:"created_unix,omitempty"`
 	// Earlier is about the rows of another origin.
 	Earlier *Unresolved `json:"earlier,omitempty"`
@@ -40,7 +40,7 @@ func (u *Unresolved) revise(update func(*Unresolved) bool) *Unresolved {
 }
 
 func (t *Table) unresolve(k *Link, what admin.Unresolved, origin uint8) {
-	u := &Unresolved{Unresolved: what, Origin: origin, Seed: k.Seed}
+	u := &Unresolved{Unresolved: what, Origin: origin, SyncID: k.SyncID}
 	u.OlderOrigin = t.with(origin) != nil && t.older(t.with(origin))
 	u.Earlier = k.Unresolved.revise(func(old *Unresolved) bool {
 		return old.There != u.There || old.Unlinked != u.Unlinked || old.Origin != origin
@@ -51,7 +51,7 @@ func (t *Table) unresolve(k *Link, what admin.Unresolved, origin uint8) {
 // AwaitsDecision reports whether Table.ReadPeer needs Listing.Resolved of one of the other cluster's links.
 func (k *Link) AwaitsDecision(far *admin.Link) bool {
 	for u := k.Unresolved; u != nil; u = u.Earlier {
-		if u.Link == far.Name && u.Seed != far.Seed && runs(far) {
+		if u.Link == far.Name && u.SyncID != far.Seed && runs(far) {
 			return true
 		}
 	}
@@ -59,12 +59,12 @@ func (k *Link) AwaitsDecision(far *admin.Link) bool {
 }
 
 // readDecisions ends the records whose target has carried out a decision.
-func (t *Table) readDecisions(k *Link, far Listing) {
+func (t *Table) readDecisions(k *Link, far PeerLinks) {
 	left := k.Unresolved.revise(func(u *Unresolved) bool {
 		if u.There {
 			return !t.decidedThere(k, u, far)
 		}
-		return k.Seed == u.Seed || k.resolution() == "" || t.syncing(k)
+		return k.SyncID == u.SyncID || k.resolution() == "" || t.syncing(k)
 	})
 	if left != k.Unresolved {
 		t.edit(k.Name, "unresolved", "the target's decisions were read").Unresolved = left
@@ -72,7 +72,7 @@ func (t *Table) readDecisions(k *Link, far Listing) {
 }
 
 // decidedThere also updates u with the link that needs the decision.
-func (t *Table) decidedThere(k *Link, u *Unresolved, far Listing) bool {
+func (t *Table) decidedThere(k *Link, u *Unresolved, far PeerLinks) bool {
 	there := far.named(k.Name)
 	if i := slices.IndexFunc(far.Links, func(f *admin.Link) bool { return f.RemoteID == u.Origin && f.Inbound != nil }); i >= 0 {
 		there = far.Links[i]
@@ -86,11 +86,11 @@ func (t *Table) decidedThere(k *Link, u *Unresolved, far Listing) bool {
 		}
 	} else if u.Link == there.Name && u.CreatedUnix == there.Created.Unix() {
 		kept := there.DecidedFor != nil && there.DecidedFor.Incarnation == admin.Unconfirmed // only a discard rolls writes back
-		if resolved, known := far.Resolved[there.Name]; !known || resolved > u.Seed && (u.Unlinked || !kept) {
+		if resolved, known := far.Resolved[there.Name]; !known || resolved > u.SyncID && (u.Unlinked || !kept) {
 			return known && (there.Name == k.Name || there.DecidedFor != nil || t.originAgrees(u))
 		}
 	}
-	u.Link, u.CreatedUnix, u.Seed = there.Name, there.Created.Unix(), there.Seed
+	u.Link, u.CreatedUnix, u.SyncID = there.Name, there.Created.Unix(), there.Seed
 	return false
 }
 
@@ -123,8 +123,8 @@ func (t *Table) rolledBack(successor *Link) {
 		case k.Remote == successor.Remote || k.Stream == nil:
 		case t.older(k):
 			t.unresolve(k, admin.Unresolved{There: true, Why: why}, 0)
-		case t.older(successor) || !names(k.Peer.Partners, t.RemoteID(successor.Remote)):
-			t.resyncPeer(k, PeerResync{Why: why})
+		case t.older(successor) || !names(k.PeerFacts.Partners, t.RemoteID(successor.Remote)):
+			t.resyncPeer(k, PeerResync{Reason: why})
 		}
 	}
 }

@@ -15,7 +15,7 @@ func (t *Table) Upgrade(stored *metaapi.Table) {
 	}
 	for _, k := range t.Links {
 		if t.blocks(k) && t.Promoted() {
-			t.edit(k.Name, "upgrade", "this cluster has taken over by another link").Waived = true
+			t.edit(k.Name, "upgrade", "this cluster has taken over by another link").ExemptFromToken = true
 		} else if t.blocks(k) {
 			t.demote(k)
 		}
@@ -24,21 +24,21 @@ func (t *Table) Upgrade(stored *metaapi.Table) {
 
 func (t *Table) demote(k *Link) {
 	k = t.edit(k.Name, "upgrade", "this standby has accepted writes beside cluster "+k.Remote)
-	k.Waived, k.TwoWritersUnix = false, t.Now.Unix()
+	k.ExemptFromToken, k.TwoWritersUnix = false, t.Now.Unix()
 }
 
 // lacksToken reports whether only Upgrade lets this cluster write without a link's token.
 func (t *Table) lacksToken(k *Link) bool {
-	return k.Waived && t.Writer() && !t.any(func(o *Link) bool { return promoted(o) && t.independent(k, o) })
+	return k.ExemptFromToken && t.Writer() && !t.any(func(o *Link) bool { return promoted(o) && t.independent(k, o) })
 }
 
 // settleWaiver moves such a token to the writer, or demotes that if the holder is a writer too.
 func (t *Table) settleWaiver(k *Link, w *admin.LinkWord) {
 	const why = "an upgrade: the writer holds the tokens of all its links"
 	switch {
-	case w.Claims && k.Holds() && !k.Fences() && !keepsToken(t.Role(), true):
+	case w.Claims && k.HoldsToken() && !k.HasFencedPeer() && !keepsToken(t.Role(), true):
 		t.cede(k, "", why)
-	case !t.lacksToken(k) || k.Fences():
+	case !t.lacksToken(k) || k.HasFencedPeer():
 	case w.Role == admin.RoleWriter:
 		t.demote(k)
 	case !w.Holds && w.Role != admin.RoleDraining:

@@ -35,7 +35,7 @@ func (d *Direction) Copy(created time.Time) Copy {
 		return Copy{Excuse: "duplicates only some hash key prefixes to " + d.Target.Cluster}
 	case outbound:
 		// A target that has fenced this cluster off rolls its later writes back.
-		if d.Target.RemoteLost() || rows == Intact && d.Target.In.Reached.Before(created) {
+		if d.Target.PeerIsLost() || rows == Intact && d.Target.In.Reached.Before(created) {
 			rows = Unclear
 		}
 		return Copy{Kind: admin.CopyLink, Rows: rows}

@@ -177,7 +177,7 @@ func (d *Direction) ToStandby() bool {
 	if d.Outbound() {
 		return d.Near.Writable() || d.Near.Inbound == nil
 	}
-	return !d.Near.Writable() || d.Near.Stream == nil && d.Near.Out == nil || d.Source.Known && d.Source.Writable() && !d.Near.Fences()
+	return !d.Near.Writable() || d.Near.Stream == nil && d.Near.Out == nil || d.Source.Known && d.Source.Writable() && !d.Near.HasFencedPeer()
 }
 
 // Writer names the cluster from which the target would take over: the source, unless a third one writes.
@@ -193,7 +193,7 @@ func (d *Direction) Reversed() bool {
 	if !d.Target.Known {
 		return !d.twoWay() && d.Source.AwaitsFailback
 	}
-	return !d.twoWay() && d.Target.RemoteLost() && d.Target.Writable()
+	return !d.twoWay() && d.Target.PeerIsLost() && d.Target.Writable()
 }
 
 func (d *Direction) judgeCredentials() {
@@ -236,7 +236,7 @@ func (d *Direction) judgeAnswers() {
 		case d.paired():
 			lost := ". If it is lost: " + other.command("failover "+d.whole(other)+" --dry-run")
 			f.Fix, f.Summary = f.Fix+lost, f.Summary+lost
-		case other.Inbound == nil && !other.Holds() && !d.failedOver(): // it can neither write nor fail over
+		case other.Inbound == nil && !other.HoldsToken() && !d.failedOver(): // it can neither write nor fail over
 			f.Fix += ". If it is lost: pegasus link rm {link} {here}"
 		case end == d.Source:
 			f.Fix += ". If it is lost: pegasus site failover --link {link} --dry-run {target}"

@@ -147,7 +147,7 @@ func (d *Direction) judgeWriters(t *table) {
 // tokenLost reports whether neither end holds the link's write token, and no third cluster holds another of theirs.
 func (d *Direction) tokenLost() bool {
 	for end := range d.ends {
-		if !end.Known || end.Holds() || slices.ContainsFunc(end.Roles().Needs, func(n admin.Need) bool {
+		if !end.Known || end.HoldsToken() || slices.ContainsFunc(end.Roles().Needs, func(n admin.Need) bool {
 			return n.Kind != admin.NeedLease && n.Kind != admin.NeedTargetLease
 		}) {
 			return false
@@ -208,10 +208,10 @@ func (e *End) owedFailback() admin.Need {
 
 // failedOver reports whether a failover has stopped the link, until a failback.
 func (d *Direction) failedOver() bool {
-	return d.Source.RemoteLost() || d.Target.RemoteLost() || d.Source.awaitsFailback() || d.Target.awaitsFailback()
+	return d.Source.PeerIsLost() || d.Target.PeerIsLost() || d.Source.awaitsFailback() || d.Target.awaitsFailback()
 }
 
-func (e *End) promoting() bool { return e.Fences() && e.SiteRole() == admin.RolePromoting }
+func (e *End) promoting() bool { return e.HasFencedPeer() && e.SiteRole() == admin.RolePromoting }
 
 // judgeFailingOver says what an unfinished failover waits for.
 func (d *Direction) judgeFailingOver() {
@@ -268,7 +268,7 @@ func (d *Direction) judgeFailedOver(t *table) {
 	f := Finding{Code: FailedOver, Severity: Warning, TakeOver: No, Stage: stageApply}
 	for end, other := range d.ends {
 		switch {
-		case end.AwaitsFailback && other.Known && !other.Fences():
+		case end.AwaitsFailback && other.Known && !other.HasFencedPeer():
 			f.Code, f.Severity, f.Fix = FailoverForgotten, Blocked, DivergedChoices(end.Link, end.flag())
 			f.What = other.Cluster + " took over, and has lost its state since, with the writes that it accepted meanwhile"
 			if f.Summary = f.What + seeWhy; end.Inbound == nil {
@@ -276,7 +276,7 @@ func (d *Direction) judgeFailedOver(t *table) {
 			}
 			d.add(f)
 			return
-		case end.Fences() || other.AwaitsFailback:
+		case end.HasFencedPeer() || other.AwaitsFailback:
 			f.What = fmt.Sprintf("the link has failed over: cluster %s has taken over, and %s must be resynced", end.Cluster, other.Cluster)
 			f.Fix, f.Since, f.Summary = d.failbackFix(), cmp.Or(end.TurnedAt, other.TurnedAt), f.What+": pegasus site failback"
 			if d.paired() {
@@ -285,13 +285,13 @@ func (d *Direction) judgeFailedOver(t *table) {
 			if !end.Known && other.Inbound == nil { // which cannot fail over
 				f.Fix += "\nIf " + end.Cluster + " is lost for good, with its writes: " + strings.TrimSpace("pegasus link rm {link} "+other.flag())
 			}
-		case f.What == "" && (end.RemoteLost() || other.awaitsFailback()):
+		case f.What == "" && (end.PeerIsLost() || other.awaitsFailback()):
 			owed := other.owedFailback()
 			by := cmp.Or(owed.Remote, end.Roles().Follows, other.Roles().Writer, "a third cluster")
 			f.What = fmt.Sprintf("the table has failed over: %s has taken over from %s", by, other.Cluster)
 			if f.Fix = "this link resumes after the failback between those two clusters"; owed.Link != "" {
 				f.Fix += ": " + strings.TrimSpace("pegasus site failback --link "+owed.Link+" "+other.flag())
-			} else if end.RemoteLost() {
+			} else if end.PeerIsLost() {
 				f.Fix += ". " + end.abandonFix()
 			}
 			if k := t.fromSilentSuccessor(end.Cluster, other.Cluster); k != nil {
@@ -314,7 +314,7 @@ func (e *End) abandonFix() string {
 func (d *Direction) failbackFix() string {
 	const failback = "once both clusters are up with the link applied: pegasus site failback --link {link} {here}"
 	for end, other := range d.ends {
-		if by := end.Roles().Follows; by != "" && !other.Fences() {
+		if by := end.Roles().Follows; by != "" && !other.HasFencedPeer() {
 			return fmt.Sprintf("stop the clients of %s, and fail back at %s. %s", other.Cluster, by, end.abandonFix())
 		}
 	}

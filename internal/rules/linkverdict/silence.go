@@ -54,7 +54,7 @@ func Standbys(here *Site, pair *admin.Pair) (list []Standby) {
 // says that it does not write is the last choice.
 func fromWriter(links []*admin.Link) (best *admin.Link) {
 	for _, k := range links {
-		if k.Inbound != nil && !k.RemoteLost() && (best == nil || best.Roles().Peer != "" && k.Roles().Peer == "") {
+		if k.Inbound != nil && !k.PeerIsLost() && (best == nil || best.Roles().Peer != "" && k.Roles().Peer == "") {
 			best = k
 		}
 	}

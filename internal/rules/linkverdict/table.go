@@ -77,7 +77,7 @@ func (w *world) table(cluster, name string) *table {
 				peer.describe(w.byTable[place{k.Remote, far.Table}])
 			} else if peer.role == "" {
 				peer.role, peer.beyond = heard.Peer, heard.PeerThirdSite
-				peer.silent = peer.silent || far.site != nil && k.Inbound != nil && !k.RemoteLost()
+				peer.silent = peer.silent || far.site != nil && k.Inbound != nil && !k.PeerIsLost()
 			}
 			if k.Stream != nil {
 				t.edges = append(t.edges, edge{m, peer, bothMayWrite(k, far)})
@@ -124,7 +124,7 @@ func (m *member) describe(links []*admin.Link) {
 // bothMayWrite reports whether the links file lets both ends of a link write, and no failover has ended that.
 func bothMayWrite(k *admin.Link, far *End) bool {
 	switch {
-	case k.Fences() || far.Fences():
+	case k.HasFencedPeer() || far.HasFencedPeer():
 		return false
 	case k.Roles().Shared || far.Roles().Shared || specOf(k).Direction == "both":
 		return true
@@ -164,7 +164,7 @@ func (t *table) fromSilentSuccessor(cluster, former string) *admin.Link {
 	links := t.at(cluster).links
 	for _, k := range links {
 		follows := func(o *admin.Link) bool { return o.Remote == former && o.Roles().Follows == k.Remote }
-		if m := t.at(k.Remote); m != nil && m.role == "" && k.Inbound != nil && !k.RemoteLost() && slices.ContainsFunc(links, follows) {
+		if m := t.at(k.Remote); m != nil && m.role == "" && k.Inbound != nil && !k.PeerIsLost() && slices.ContainsFunc(links, follows) {
 			return k
 		}
 	}

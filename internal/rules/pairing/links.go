@@ -30,13 +30,13 @@ func (s *Site) linkSteps() (steps []Step) {
 				next.keyed(m.Key).orphan()
 				return nil
 			}})
-		case !m.Joining && leftOut && !k.Fences(): // it has joined only here, so the switchover has left it out
+		case !m.Joining && leftOut && !k.HasFencedPeer(): // it has joined only here, so the switchover has left it out
 			steps = append(steps, Step{Name: "set table " + t.Name + " apart", Run: func(_ Cluster, next *State) error {
 				next.keyed(m.Key).Joining = true
 				return nil
 			}})
 		case !m.Joining:
-		case k.Fences():
+		case k.HasFencedPeer():
 			if t.Links.Writer() {
 				joining = append(joining, m)
 			}
@@ -72,9 +72,9 @@ func (s *Site) leaving() bool {
 // removedThere reports whether the writer has said that it lacks a link with a witness, and has others. It may
 // have been lost before it could say why, and that link must not prevent the failover (P4).
 func (s *Site) removedThere(k *linkrole.Link) bool {
-	return k.Witness != nil && k.PeerTerms != nil && k.PeerTerms.LeaseMS == 0 && !k.Fences() && slices.ContainsFunc(s.Members, func(m Member) bool {
+	return k.Witness != nil && k.PeerLeaseTerms != nil && k.PeerLeaseTerms.LeaseMS == 0 && !k.HasFencedPeer() && slices.ContainsFunc(s.Members, func(m Member) bool {
 		o := s.link(s.Tables[m.ID])
-		return o != nil && o.PeerTerms != nil && o.PeerTerms.LeaseMS > 0
+		return o != nil && o.PeerLeaseTerms != nil && o.PeerLeaseTerms.LeaseMS > 0
 	})
 }
 
@@ -122,7 +122,7 @@ func (s *Site) joinStep(members []*Member) Step {
 	return Step{Name: "protect tables", Chore: true, Run: func(_ Cluster, next *State) error {
 		err := ErrLater
 		for _, m := range members {
-			if k := s.link(s.Tables[m.ID]); k.Fences() || s.Current(k) {
+			if k := s.link(s.Tables[m.ID]); k.HasFencedPeer() || s.Current(k) {
 				own := next.keyed(m.Key)
 				own.Joining, own.Orphaned, err = false, false, nil
 			}

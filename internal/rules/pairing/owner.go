@@ -18,7 +18,7 @@ func (s *Site) deciding() (tables []*Table, joined bool) {
 	for _, t := range s.sortedTables() {
 		switch m := members[t.ID]; {
 		case s.link(t) == nil:
-		case m != nil && m.Orphaned && !m.Dropping && s.link(t).Fences():
+		case m != nil && m.Orphaned && !m.Dropping && s.link(t).HasFencedPeer():
 			tables = append(tables, t)
 		case m != nil && !m.listed():
 		case m == nil || !m.Joining:
@@ -38,7 +38,7 @@ func writtenElsewhere(t *Table) bool { return !t.Links.Writer() }
 // fences reports whether this cluster has failed over from the other one, and awaits the failback.
 func (s *Site) fences() bool {
 	for _, t := range s.Tables {
-		if k := s.link(t); k != nil && k.Fences() {
+		if k := s.link(t); k != nil && k.HasFencedPeer() {
 			return true
 		}
 	}
@@ -129,7 +129,7 @@ func (s *Site) mayBeReplaced() bool {
 func (s *Site) soleOwner() bool {
 	tables, joined := s.deciding()
 	return s.Strict && joined && s.Refusal() == "" &&
-		!slices.ContainsFunc(tables, func(t *Table) bool { return !s.link(t).NeedsLease() && !s.link(t).Fences() })
+		!slices.ContainsFunc(tables, func(t *Table) bool { return !s.link(t).NeedsLease() && !s.link(t).HasFencedPeer() })
 }
 
 func lostChanges(owner, other string) string {
@@ -140,7 +140,7 @@ func lostChanges(owner, other string) string {
 // resigns reports whether this owner has been replaced, or has handed all writes over.
 func (s *Site) resigns() bool {
 	tables, _ := s.deciding()
-	if len(tables) > 0 && !slices.ContainsFunc(tables, func(t *Table) bool { return t.Links.Writer() || s.link(t).Draining() || s.link(t).Fences() }) {
+	if len(tables) > 0 && !slices.ContainsFunc(tables, func(t *Table) bool { return t.Links.Writer() || s.link(t).Draining() || s.link(t).HasFencedPeer() }) {
 		return true
 	}
 	return s.outranked() && !s.failedOver()
@@ -156,7 +156,7 @@ func (s *Site) outranked() bool {
 // failed over, the links that both still have decide which failover counts. Without any, the later owner does.
 func (s *Site) failedOver() bool {
 	tables, _ := s.deciding()
-	fenced := filter(tables, func(t *Table) bool { return s.link(t).Fences() })
+	fenced := filter(tables, func(t *Table) bool { return s.link(t).HasFencedPeer() })
 	if s.outranked() && !slices.ContainsFunc(s.Peer.Tables, func(far admin.CatalogTable) bool {
 		return far.Copy != nil && far.Copy.Route != nil && slices.ContainsFunc(fenced, func(t *Table) bool { return s.link(t).Name == far.Link })
 	}) {

@@ -139,7 +139,7 @@ func (r *recorder) member(m *Member, t, after *Table) {
 	case after == nil:
 		if r.next.forget(m.Key); m.listed() {
 			r.next.Dropped = append(r.next.Dropped, m.TableIdentity)
-			if k := r.link(t); k != nil && k.Serving() && !k.Fences() {
+			if k := r.link(t); k != nil && k.IsActiveSource() && !k.HasFencedPeer() {
 				r.next.LastDrop = r.Revision + 1 // no later than the revision of this change
 			}
 			r.change("drop table %s", t.Name)

@@ -65,7 +65,7 @@ func (s *Site) dropSteps() (steps []Step) {
 			continue
 		}
 		steps = append(steps, Step{Name: "drop table " + t.Name, Run: func(c Cluster, next *State) error {
-			if k != nil && (s.ActiveActive || !k.Serving()) && !s.Drained(k) { // a former writer must stop at once
+			if k != nil && (s.ActiveActive || !k.IsActiveSource()) && !s.Drained(k) { // a former writer must stop at once
 				return ErrLater
 			}
 			if m.Stray && !m.Copied {

@@ -50,7 +50,7 @@ func checkLinkForSplit(ctx context.Context, node *pki.Node, k *admin.Link, remot
 	switch {
 	case k.SiteRole() == admin.RoleDraining:
 		return fmt.Errorf("a switchover of link %s is in progress: wait for it, or finish it with pegasus site switch --link %[1]s", k.Name)
-	case k.RemoteLost(): // it may never answer again, and an old release would stop at the split record
+	case k.PeerIsLost(): // it may never answer again, and an old release would stop at the split record
 		return nil
 	}
 	reach, err := direct.Reach(remote, direct.Access{Node: node})

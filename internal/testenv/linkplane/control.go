@@ -63,7 +63,7 @@ func (c Control) Remotes(ctx context.Context) (list []admin.Remote, err error) {
 }
 
 func (c Control) TurnLink(ctx context.Context, name string, q admin.TurnQuery) error {
-	return c.on(ctx, name, func(t *linkrole.Table) error { return t.Turn(name, &q) })
+	return c.on(ctx, name, func(t *linkrole.Table) error { return t.MoveToken(name, &q) })
 }
 
 func (c Control) SeedLink(ctx context.Context, name, by, why string) error {
@@ -71,11 +71,11 @@ func (c Control) SeedLink(ctx context.Context, name, by, why string) error {
 }
 
 func (c Control) GiveUp(ctx context.Context, name string, givenUp bool, _, _ string) error {
-	return c.on(ctx, name, func(t *linkrole.Table) error { return t.GiveUp(name, &admin.GiveUp{GivenUp: givenUp}) })
+	return c.on(ctx, name, func(t *linkrole.Table) error { return t.SetFence(name, &admin.GiveUp{GivenUp: givenUp}) })
 }
 
 func (c Control) LiftFence(ctx context.Context, name string, number int64, _ admin.Because) error {
-	return c.on(ctx, name, func(t *linkrole.Table) error { return t.GiveUp(name, &admin.GiveUp{Number: number}) })
+	return c.on(ctx, name, func(t *linkrole.Table) error { return t.SetFence(name, &admin.GiveUp{Number: number}) })
 }
 
 func (c Control) Yield(ctx context.Context, name string, number int64, _, _ string) error {

@@ -69,25 +69,25 @@ func (p *Plane) Session(link string) *linkrole.Session {
 func (p *Plane) Table() *linkrole.Table {
 	return &linkrole.Table{
 		Links: p.Links, Cluster: p, ID: p.ID, Name: Name(p.ID), Now: p.Now(), Version4: !p.Unfinalized,
-		Idle: p.Idle, Syncing: p.Syncing, Outdated: p.Outdated, Reached: p.reached,
+		RefusesRows: p.Idle, Syncing: p.Syncing, MayApplyRemovedLink: p.Outdated, Reached: p.reached,
 	}
 }
 
 // reached takes a link that runs to be current.
 func (p *Plane) reached(link string) (at time.Time) {
-	if p.Stopped(p.Named(link)) == "" {
+	if p.StopReason(p.Named(link)) == "" {
 		at = p.Now()
 	}
 	return at
 }
 
 // Terms returns what a link's leases depend on.
-func (p *Plane) Terms(k *linkrole.Link) writelease.Link { return k.Terms(p.RemoteID(k.Remote)) }
+func (p *Plane) Terms(k *linkrole.Link) writelease.Link { return k.LeaseLink(p.RemoteID(k.Remote)) }
 
 // Run stores the results of transitions, unless they fail.
 func (p *Plane) Run(transitions func(t *linkrole.Table) error) error {
 	t := p.Table()
-	t.Number = func() int64 { p.last++; return p.last }
+	t.NextSyncID = func() int64 { p.last++; return p.last }
 	err := transitions(t)
 	if err == nil {
 		p.Links = t.Links
@@ -117,7 +117,7 @@ func (p *Plane) Edit(e linkrole.Edit, remove []string, parts ...admin.LinkPart) 
 			}
 		}
 		for _, name := range remove {
-			if k := p.Named(name); k.Inbound != nil || k.Fences() {
+			if k := p.Named(name); k.Inbound != nil || k.HasFencedPeer() {
 				p.Removed[p.RemoteID(k.Remote)] = k.OpenFailover()
 			}
 		}
@@ -134,20 +134,20 @@ func (p *Plane) Elect() {
 }
 
 // Answer answers a peer about a link, which this cluster may lack.
-func (p *Plane) Answer(link string) linkrole.Word {
+func (p *Plane) Answer(link string) linkrole.PeerState {
 	if p.Named(link) == nil {
-		return linkrole.Word{Terms: new(admin.LeaseTerms)}
+		return linkrole.PeerState{Terms: new(admin.LeaseTerms)}
 	}
-	return p.Table().Answer(link)
+	return p.Table().AnswerPeer(link)
 }
 
 // Hear takes a peer's answer, and reports whether a link has changed.
-func (p *Plane) Hear(link string, w linkrole.Word, asked time.Time) (changed bool) {
+func (p *Plane) Hear(link string, w linkrole.PeerState, asked time.Time) (changed bool) {
 	before := p.Links
-	_ = p.Run(func(t *linkrole.Table) error { t.Hear(link, w, asked); return nil }) // it cannot fail
+	_ = p.Run(func(t *linkrole.Table) error { t.ApplyPeerState(link, w, asked); return nil }) // it cannot fail
 	changed = !slices.Equal(before, p.Links)
-	if t := p.Table(); !changed || !t.IsNews(link, w, asked) {
-		t.Heard(link, w, asked)
+	if t := p.Table(); !changed || !t.WouldChange(link, w, asked) {
+		t.RecordPeerState(link, w, asked)
 	}
 	return changed
 }
@@ -160,7 +160,7 @@ func (p *Plane) Ask(peer *Plane) (changed bool) {
 			if p.Silent || peer.Silent {
 				w.Link = nil
 			}
-			if changed = p.Hear(k.Name, w, p.Now()) || changed; !p.Silent && p.Table().ReadsPeer(p.Named(k.Name)) {
+			if changed = p.Hear(k.Name, w, p.Now()) || changed; !p.Silent && p.Table().NeedsPeerLinks(p.Named(k.Name)) {
 				p.read(peer, k.Name)
 			}
 		}
@@ -170,10 +170,10 @@ func (p *Plane) Ask(peer *Plane) (changed bool) {
 
 // read lists a peer's links, whose resyncs end unless it is Syncing.
 func (p *Plane) read(peer *Plane, link string) {
-	far := linkrole.Listing{Resolved: map[string]int64{}}
+	far := linkrole.PeerLinks{Resolved: map[string]int64{}}
 	for _, k := range peer.Links {
 		f := peer.Describe(k.Name)
-		if peer.Stopped(k) == "" && (peer.Syncing == nil || !peer.Syncing(k)) {
+		if peer.StopReason(k) == "" && (peer.Syncing == nil || !peer.Syncing(k)) {
 			f.In = &admin.LinkSide{States: map[string]int{metaapi.LinkRunning: 1}}
 		}
 		if k.Name == link { // as with security
@@ -183,13 +183,13 @@ func (p *Plane) read(peer *Plane, link string) {
 			f.TableRole = nil
 		}
 		if far.Links = append(far.Links, &f); p.Named(link).AwaitsDecision(&f) {
-			if far.Resolved[k.Name] = 0; k.ResolutionSeed == k.Seed {
-				far.Resolved[k.Name] = k.Seed
+			if far.Resolved[k.Name] = 0; k.ResolutionSyncID == k.SyncID {
+				far.Resolved[k.Name] = k.SyncID
 			}
 		}
 	}
 	_ = p.Run(func(t *linkrole.Table) error { // neither transition can fail
-		if why := t.ReadPeer(link, far); why != "" {
+		if why := t.ApplyPeerLinks(link, far); why != "" {
 			return peer.Run(func(t *linkrole.Table) error { return t.Resync(link, &admin.Because{Why: why}) })
 		}
 		return nil

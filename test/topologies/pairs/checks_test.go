@@ -132,8 +132,10 @@ func (w *world) decideForgotten() {
 	for _, s := range w.sites {
 		for _, t := range s.tables {
 			k := t.link()
-			if s.state.Owns() && k != nil && k.AwaitsFailback() {
-				_ = t.plane.Run(func(roles *linkrole.Table) error { return roles.RollBack(k.Name, &admin.Yield{Number: k.Owed}) }) // the checks follow
+			if s.state.Owns() && k != nil && k.NeedsFailback() {
+				_ = t.plane.Run(func(roles *linkrole.Table) error {
+					return roles.RollBack(k.Name, &admin.Yield{Number: k.PeerFailoverID})
+				}) // the checks follow
 				w.settle()
 			}
 		}

@@ -34,7 +34,7 @@ func (t *table) link() *linkrole.Link {
 
 func (t *table) lapsed() bool {
 	k := t.link()
-	return k != nil && k.Serving() && k.NeedsLease() && t.plane.Table().LeaseEnd().Before(t.plane.Now())
+	return k != nil && k.IsActiveSource() && k.NeedsLease() && t.plane.Table().LeaseEnd().Before(t.plane.Now())
 }
 
 func (s *site) writes(t *table) bool {
@@ -90,7 +90,7 @@ func (s *site) view() *pairing.Site {
 		Drained: func(*linkrole.Link) bool { return s.w.drained },
 		Current: func(k *linkrole.Link) bool {
 			t := s.linked(k.Name)
-			return t.rows != "" && s.other().linked(k.Name) != nil && t.plane.Stopped(k) == ""
+			return t.rows != "" && s.other().linked(k.Name) != nil && t.plane.StopReason(k) == ""
 		},
 	}
 	for _, t := range s.tables {
@@ -207,7 +207,7 @@ func (s *site) PutLink(q pairing.LinkOrder) error {
 	return t.plane.Run(func(roles *linkrole.Table) error {
 		err := roles.Apply(part, t.ID, nil, linkrole.Edit{Since: s.w.now})
 		if q.Cede {
-			err = cmp.Or(err, roles.Turn(q.Name, &admin.TurnQuery{Turn: admin.TurnGone, If: metaapi.AnyTurn}))
+			err = cmp.Or(err, roles.MoveToken(q.Name, &admin.TurnQuery{Turn: admin.TurnGone, If: metaapi.AnyTurn}))
 		}
 		roles.BeginLeases(t.plane.Links, t.readOnly == "")
 		t.readOnly = ""
@@ -224,14 +224,14 @@ func (s *site) Switch(link string) error {
 
 func (t *table) turn(to metaapi.Turn) error {
 	return t.plane.Run(func(roles *linkrole.Table) error {
-		return roles.Turn(t.link().Name, &admin.TurnQuery{Turn: to, If: metaapi.AnyTurn})
+		return roles.MoveToken(t.link().Name, &admin.TurnQuery{Turn: to, If: metaapi.AnyTurn})
 	})
 }
 
 // fetch is a switchover of one table to this site. Package topologies explores those that are interrupted.
 func (s *site) fetch(t *table) bool {
 	far := s.other().linked(t.link().Name)
-	if far == nil || t.plane.Writer() && !far.plane.Writer() || t.link().Fences() || far.link().Fences() || t.rows == "" {
+	if far == nil || t.plane.Writer() && !far.plane.Writer() || t.link().HasFencedPeer() || far.link().HasFencedPeer() || t.rows == "" {
 		return false
 	}
 	if s.other().state.MayHandOver(s.other().peer) != nil {

@@ -91,7 +91,7 @@ func (s *site) hear() (changed bool) {
 		changed = t.plane.Ask(far.plane) || changed
 		if t.rows != "" && far.rows != "" && t.rows != far.rows {
 			s.w.fail("writers: link %s connects the tables %s and %s", t.link().Name, t.rows, far.rows)
-		} else if t.rows != far.rows && t.rows == "" && t.plane.Stopped(t.link()) == "" {
+		} else if t.rows != far.rows && t.rows == "" && t.plane.StopReason(t.link()) == "" {
 			t.rows, changed = far.rows, true
 		} else if t.rows+far.rows == "" && far.link() != nil { // its only rows were in a table whose drop is undone
 			t.rows, changed = "empty "+t.link().Name, true
@@ -172,7 +172,7 @@ func (s *site) switchLinks(links []string, most int) bool {
 }
 
 func (s *site) failOver() bool {
-	list := slices.DeleteFunc(s.joined(), func(t *table) bool { return t.link().Fences() || t.plane.Writer() && !s.w.activeActive })
+	list := slices.DeleteFunc(s.joined(), func(t *table) bool { return t.link().HasFencedPeer() || t.plane.Writer() && !s.w.activeActive })
 	for _, t := range list {
 		if t.plane.Run(func(roles *linkrole.Table) error { return roles.Fence(t.link().Name, "lost", false) }) != nil {
 			return false
@@ -194,13 +194,13 @@ func (w *world) failBack() (any bool) {
 	for _, s := range w.sites {
 		for _, t := range s.tables {
 			k := t.link()
-			if k == nil || !k.Fences() || s.other().linked(k.Name) == nil {
+			if k == nil || !k.HasFencedPeer() || s.other().linked(k.Name) == nil {
 				continue
 			}
 			far := s.other().linked(k.Name)
 			any = cmp.Or(far.turn(admin.TurnGone),
-				far.plane.Run(func(roles *linkrole.Table) error { return roles.RollBack(k.Name, &admin.Yield{Number: k.GivenUps}) }),
-				t.plane.Run(func(roles *linkrole.Table) error { return roles.GiveUp(k.Name, new(admin.GiveUp)) })) == nil
+				far.plane.Run(func(roles *linkrole.Table) error { return roles.RollBack(k.Name, &admin.Yield{Number: k.FailoverID}) }),
+				t.plane.Run(func(roles *linkrole.Table) error { return roles.SetFence(k.Name, new(admin.GiveUp)) })) == nil
 		}
 	}
 	return any

@@ -85,8 +85,8 @@ func (e *pairEnd) pairLinks(is func(*admin.Link) bool) (names []string) {
 	return names
 }
 
-func (e *pairEnd) written() int     { return len(e.pairLinks((*admin.Link).Holds)) }
-func (e *pairEnd) fenced() []string { return e.pairLinks((*admin.Link).Fences) }
+func (e *pairEnd) written() int     { return len(e.pairLinks((*admin.Link).HoldsToken)) }
+func (e *pairEnd) fenced() []string { return e.pairLinks((*admin.Link).HasFencedPeer) }
 
 // authority is greater at the cluster whose settings of the pair count.
 func (e *pairEnd) authority() (n int) {

@@ -97,7 +97,7 @@ func checkResolvable(ctx context.Context, a *app.App, c app.Cluster, k admin.Lin
 	switch there, err := linkAt(ctx, a, far, k.Name); {
 	case err != nil:
 		return app.Preconditionf("cluster %s must be up and have link %s for this decision: %w", k.Remote, k.Name, err)
-	case k.AwaitsFailback && there.Fences():
+	case k.AwaitsFailback && there.HasFencedPeer():
 		selected := "--link " + k.Name
 		if k.Pair != "" {
 			selected = "--peer " + k.Remote

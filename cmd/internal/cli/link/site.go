@@ -312,7 +312,7 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 			fmt.Fprintf(s.a.Stderr, "table %s is written here, and its strict fence refuses writes without cluster %s: see pegasus site status\n", k.Table, s.peer.Name)
 		} else if linkverdict.WritesRefused(k) {
 			fmt.Fprintf(s.a.Stderr, "link %s writes here, and its strict fence refuses writes without cluster %s: see pegasus link status %[1]s\n", k.Name, s.peer.Name)
-		} else if k.Inbound == nil && !k.Holds() {
+		} else if k.Inbound == nil && !k.HoldsToken() {
 			s.a.Warn("table " + k.Table + " STAYS READ-ONLY here, because this cluster is not a target of its link: see pegasus link status " + k.Name)
 		}
 	}
@@ -326,7 +326,7 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 			elsewhere = other.Error()
 			return false
 		}
-		return k.Inbound != nil && (!k.Writable() || activeActive(k) && k.Turn == "" && !k.Fences())
+		return k.Inbound != nil && (!k.Writable() || activeActive(k) && k.Turn == "" && !k.HasFencedPeer())
 	}) {
 		return s.nothing("of %s, none has writes to take over from %s; %s", s.counted(), s.peer.Name, elsewhere)
 	}
@@ -374,7 +374,7 @@ func (s *siteCmd) failBack(ctx context.Context, yes bool) error {
 	if err != nil {
 		return err
 	}
-	if !s.choose(func(k *admin.Link) bool { return k.Fences() || new(far[k.Name]).Fences() }) {
+	if !s.choose(func(k *admin.Link) bool { return k.HasFencedPeer() || new(far[k.Name]).HasFencedPeer() }) {
 		return s.nothing("of %s, none has a failover to revert", s.counted())
 	}
 	plan, err := s.PlanSite(ctx, false)

@@ -183,7 +183,7 @@ func (s *siteCmd) awaitCatalog(ctx context.Context) {
 			return false
 		}
 		writers := slices.DeleteFunc(slices.Clone(s.ends), func(e *pairEnd) bool {
-			return e.written() == 0 || len(e.pairLinks(func(k *admin.Link) bool { return !k.Joining && !k.Holds() })) > 0
+			return e.written() == 0 || len(e.pairLinks(func(k *admin.Link) bool { return !k.Joining && !k.HoldsToken() })) > 0
 		})
 		if why = ""; len(writers) == 1 {
 			why = writers[0].pair.Refusal

@@ -274,7 +274,7 @@ func (r *run) resumed(h *export.Header, source stream.PartitionOf) *export.Inbou
 
 // inEffect reports whether a link still has the failover's fence, or a repeat of it.
 func (s *Spec) inEffect(k *admin.Link) bool {
-	return k.Fences() && k.Inbound != nil && (k.GivenUps == s.Fence || k.Failovers != nil && slices.Contains(k.Failovers.Repeats, s.Fence))
+	return k.HasFencedPeer() && k.Inbound != nil && (k.GivenUps == s.Fence || k.Failovers != nil && slices.Contains(k.Failovers.Repeats, s.Fence))
 }
 
 func (r *run) report(why string) {
@@ -323,7 +323,7 @@ func (r *run) saveStreams(ctx context.Context) error {
 	}
 	var heads []export.Header // once the link applies its source again
 	for err == nil && r.Done < len(r.streams()) {
-		if heads == nil && r.link.Inbound != nil && !r.link.RemoteLost() {
+		if heads == nil && r.link.Inbound != nil && !r.link.PeerIsLost() {
 			if heads, err = nodes.Heads(ctx, table, false); err != nil {
 				return err
 			}

@@ -271,7 +271,7 @@ func (p *Planner) part(ctx context.Context, out *Plan, s *site, part *links.Part
 		out.fail(name, "%s", problem)
 	}
 	add.Witness = p.witness(ctx, out, s, remote, part, known[name])
-	if old, applied := known[name]; applied && old.LeaseTerms() != add.LeaseTerms() && (add.RoleMS > 0 || !old.Holds()) {
+	if old, applied := known[name]; applied && old.LeaseTerms() != add.LeaseTerms() && (add.RoleMS > 0 || !old.HoldsToken()) {
 		out.note(name, "its fence or witness changes: until cluster %s has the same file, the writer may reject writes", remote.cluster.Name)
 	} else if !applied && add.RoleMS > 0 && add.ReadOnly == "" {
 		out.note(name, "its fence is strict: unless cluster %s gets the link within %s, writes here are REJECTED until it does", remote.cluster.Name, part.RoleTime)

@@ -51,7 +51,7 @@ func (p *pairPlan) checkRoles(owner, standby *site) error {
 		return err
 	}
 	first, second := owner.cluster.Name, standby.cluster.Name
-	elsewhere := slices.IndexFunc(own, func(k admin.Link) bool { return !k.Joining && !k.Holds() })
+	elsewhere := slices.IndexFunc(own, func(k admin.Link) bool { return !k.Joining && !k.HoldsToken() })
 	alone := slices.IndexFunc(others, func(k admin.Link) bool {
 		return !slices.ContainsFunc(own, func(o admin.Link) bool { return o.Name == k.Name })
 	})

@@ -75,13 +75,13 @@ func describeRelink(ctx context.Context, s, remote *site, part *links.Part, remo
 		return r, err
 	}
 	table := remote.tables[part.RemoteTable]
-	r = linkrole.Relink{Asked: true, FarCreated: table.Created, Decided: decides(part, before, table)}
+	r = linkrole.Relink{PeerAnswered: true, PeerTableCreated: table.Created, PeerRowsWin: decides(part, before, table)}
 	for i, k := range far { // the file may have renamed the link
-		if k.Table == part.RemoteTable && k.Remote == s.cluster.Name && cmp.Or(k.RemoteTable, k.Table) == part.Table && (r.Far == nil || k.Name == part.Link.Name) {
-			r.Far = &far[i]
+		if k.Table == part.RemoteTable && k.Remote == s.cluster.Name && cmp.Or(k.RemoteTable, k.Table) == part.Table && (r.PeerLink == nil || k.Name == part.Link.Name) {
+			r.PeerLink = &far[i]
 		}
 	}
-	r.Emptied, err = emptied(ctx, s, remote, part)
+	r.PeerIsEmpty, err = emptied(ctx, s, remote, part)
 	return r, err
 }
 

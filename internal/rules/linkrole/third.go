@@ -11,29 +11,29 @@ func (t *Table) wouldFollow(k *Link) bool {
 }
 
 // follow acts on the failovers and failbacks of the cluster of k.
-func (t *Table) follow(k *Link, w Word) {
-	if k.Fences() || k.Follows != nil && !t.writesAgain(k, w.Link) {
+func (t *Table) follow(k *Link, w PeerState) {
+	if k.HasFencedPeer() || k.ThirdFailover != nil && !t.writesAgain(k, w.Link) {
 		return // it is a former writer
 	}
-	if k.Follows != nil {
+	if k.ThirdFailover != nil {
 		t.unfence(t.edit(k.Name, "follow", "no more: cluster "+k.Remote+" has the writes again"))
 	}
 	for _, o := range t.Links {
 		id := t.RemoteID(o.Remote)
-		failover, lifted := Failover{By: k.Remote, Number: w.Link.Fences[id]}, w.Link.Lifted[id]
+		failover, lifted := ThirdFailover{By: k.Remote, ID: w.Link.Fences[id]}, w.Link.Lifted[id]
 		switch {
 		case o.Remote == k.Remote || o.Inbound == nil:
-		case failover.Number != 0:
-			forgotten := t.peerWrites(o) && t.peer(o).Reverted[t.RemoteID(k.Remote)] >= failover.Number // old disks name it again
-			if w.Link.Role == admin.RoleWriter && !forgotten && t.wouldFollow(o) && t.supersedes(failover, o.Follows) {
-				t.edit(o.Name, "follow", "cluster "+k.Remote+" has taken over from "+o.Remote).Follows = &failover
+		case failover.ID != 0:
+			forgotten := t.peerWrites(o) && t.peer(o).Reverted[t.RemoteID(k.Remote)] >= failover.ID // old disks name it again
+			if w.Link.Role == admin.RoleWriter && !forgotten && t.wouldFollow(o) && t.supersedes(failover, o.ThirdFailover) {
+				t.edit(o.Name, "follow", "cluster "+k.Remote+" has taken over from "+o.Remote).ThirdFailover = &failover
 				t.resyncFrom(k.Remote, "failover from cluster "+o.Remote)
 			}
-		case o.Follows != nil && o.Follows.By == k.Remote:
+		case o.ThirdFailover != nil && o.ThirdFailover.By == k.Remote:
 			if names(w.Link.Partners, id) { // else it has lost the link, and no failback will roll the lost cluster back
 				t.unfence(t.edit(o.Name, "follow", "no more: cluster "+k.Remote+" applies "+o.Remote+" again"))
 			}
-		case lifted != 0 && k.Peer != nil && lifted != k.Peer.Lifted[id]:
+		case lifted != 0 && k.PeerFacts != nil && lifted != k.PeerFacts.Lifted[id]:
 			t.resyncFrom(o.Remote, "failback at cluster "+k.Remote)
 			t.relayFailback(k, o, lifted)
 		}
@@ -45,8 +45,8 @@ func (t *Table) follow(k *Link, w Word) {
 func (t *Table) relayFailback(successor, returned *Link, number int64) {
 	id := t.RemoteID(returned.Remote)
 	for _, k := range t.Links {
-		if t.Writer() && !returned.Fences() && k.Stream != nil && k.Remote != successor.Remote && k.Remote != returned.Remote && k.Relayed[id] < number {
-			t.resyncPeer(k, PeerResync{Why: rollbackOf(returned), Relay: map[uint8]int64{id: number}})
+		if t.Writer() && !returned.HasFencedPeer() && k.Stream != nil && k.Remote != successor.Remote && k.Remote != returned.Remote && k.RelayedFailbacks[id] < number {
+			t.resyncPeer(k, PeerResync{Reason: rollbackOf(returned), Failbacks: map[uint8]int64{id: number}})
 		}
 	}
 }
@@ -58,17 +58,17 @@ func rollbackOf(returned *Link) string {
 // writesAgain reports whether the lost cluster of k has taken the writes back, by a failback and a switchover
 // or by a later failover. Its successor may not be there to say so.
 func (t *Table) writesAgain(k *Link, w *admin.LinkWord) bool {
-	by := t.RemoteID(k.Follows.By)
-	return w.Role == admin.RoleWriter && w.Reverted[by] >= k.Follows.Number || t.supersedes(Failover{By: k.Remote, Number: w.Fences[by]}, k.Follows)
+	by := t.RemoteID(k.ThirdFailover.By)
+	return w.Role == admin.RoleWriter && w.Reverted[by] >= k.ThirdFailover.ID || t.supersedes(ThirdFailover{By: k.Remote, ID: w.Fences[by]}, k.ThirdFailover)
 }
 
-func (t *Table) supersedes(f Failover, old *Failover) bool {
-	return old == nil || admin.Overrules(f.Number, t.RemoteID(f.By), old.Number, t.RemoteID(old.By))
+func (t *Table) supersedes(f ThirdFailover, old *ThirdFailover) bool {
+	return old == nil || admin.Overrules(f.ID, t.RemoteID(f.By), old.ID, t.RemoteID(old.By))
 }
 
 func (t *Table) resyncFrom(remote, why string) {
-	if k := t.from(remote); k != nil && !k.RemoteLost() {
-		t.edit(k.Name, "seed", why).Seed = t.Number()
+	if k := t.from(remote); k != nil && !k.PeerIsLost() {
+		t.edit(k.Name, "seed", why).SyncID = t.NextSyncID()
 	}
 }
 
@@ -76,14 +76,14 @@ func (t *Table) resyncFrom(remote, why string) {
 func (t *Table) abandon(remote string, number int64) {
 	id := t.RemoteID(remote)
 	for _, k := range t.Links {
-		if k.Abandoned[id] == number {
+		if k.UnlinkedFailovers[id] == number {
 			continue
 		}
-		all := union(k.Abandoned, map[uint8]int64{id: number})
+		all := union(k.UnlinkedFailovers, map[uint8]int64{id: number})
 		if number == 0 {
 			delete(all, id)
 		}
-		t.put(*k).Abandoned = all
+		t.put(*k).UnlinkedFailovers = all
 	}
 }
 
@@ -91,12 +91,12 @@ func (t *Table) abandon(remote string, number int64) {
 func (t *Table) reconcile(k *Link, w *admin.LinkWord) {
 	newest := t.unfollowed(k, w)
 	for id, number := range w.Follows {
-		if number == k.Abandoned[id] || t.any(func(lost *Link) bool { return lost.Fences() && lost.GivenUps == number }) {
+		if number == k.UnlinkedFailovers[id] || t.any(func(lost *Link) bool { return lost.HasFencedPeer() && lost.FailoverID == number }) {
 			newest = max(newest, number)
 		}
 	}
 	if unreconciled(k, newest) {
-		t.put(*k).Reconciled = newest
+		t.put(*k).ReconciledFailoverID = newest
 		t.resyncFrom(k.Remote, "it may have more writes of a lost cluster")
 	}
 }
@@ -110,21 +110,21 @@ func (t *Table) unfollowed(k *Link, w *admin.LinkWord) (newest int64) {
 		}
 	}
 	for _, lost := range t.Links {
-		if lost.Fences() && t.Writer() && w.Role != admin.RoleWriter && !names(w.Partners, t.RemoteID(lost.Remote)) {
-			newest = max(newest, lost.GivenUps)
+		if lost.HasFencedPeer() && t.Writer() && w.Role != admin.RoleWriter && !names(w.Partners, t.RemoteID(lost.Remote)) {
+			newest = max(newest, lost.FailoverID)
 		}
 	}
 	return newest
 }
 
 func unreconciled(k *Link, failover int64) bool {
-	return k.Inbound != nil && !k.RemoteLost() && k.Reconciled < failover
+	return k.Inbound != nil && !k.PeerIsLost() && k.ReconciledFailoverID < failover
 }
 
 // unreconciled names the standbys that answer, and may have rows of a lost cluster that were not requested yet.
 func (t *Table) unreconciled(lost *Link) (names []string) {
 	for _, k := range t.Links {
-		if _, follows := t.peer(k).Follows[t.RemoteID(lost.Remote)]; follows && lost.Fences() && unreconciled(k, lost.GivenUps) && t.Writer() {
+		if _, follows := t.peer(k).Follows[t.RemoteID(lost.Remote)]; follows && lost.HasFencedPeer() && unreconciled(k, lost.FailoverID) && t.Writer() {
 			names = append(names, k.Remote)
 		}
 	}
