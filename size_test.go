@@ -32,7 +32,7 @@ var largeTypes = map[string]int{
 	"core/replica.Host":             155,
 	"duplication/linksim.world":     97,
 	"duplication/seed.seeder":       89,
-	"internal/rules/linkrole.Table": 93,
+	"internal/rules/linkrole.Table": 96,
 	"internal/rules/pairing.Site":   86,
 	"test/promises.world":           84,
 }

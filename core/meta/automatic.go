@@ -29,7 +29,7 @@ func (ws *witnesses) judge(k *link, in *admin.LinkSide) *admin.Automatic {
 	site, terms, now := ws.lead.leases.site(k.Name), ws.lead.leases.terms(k), ws.opts.Now()
 	a := &admin.Automatic{Unconfirmable: site.Unconfirmable(terms, now), WitnessFault: site.WitnessFault(terms, now)}
 	switch {
-	case k.PeerIsLost() || k.NeedsFailback():
+	case k.StoppedByFailover():
 		a.State, a.Why = admin.AutoFailedOver, "no further failover is automatic until pegasus site failback"
 		return a
 	case !k.MayFailOverAutomatically():
@@ -73,7 +73,7 @@ func (ws *witnesses) recoveryPoint(k *link, in *admin.LinkSide) (_ time.Time, ob
 		return time.Time{}, "a partition of table " + k.Table + " has no leader here"
 	case k.Paused != "":
 		return time.Time{}, "the link is paused here"
-	case k.Draining():
+	case k.IsDraining():
 		return time.Time{}, "a switchover from this cluster is running"
 	}
 	for _, state := range sortedKeys(in.States) {

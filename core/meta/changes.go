@@ -203,14 +203,14 @@ func (tx *tx) linkChanged(old, k *link) {
 		note(pauseChange(k.Paused))
 	}
 	if old.FailoverID != k.FailoverID || old.FenceReason != k.FenceReason {
-		if k.FenceReason != "" {
+		if k.HasFencedPeer() {
 			note("failover", fmt.Sprintf("failed over from cluster %s: %s", k.Remote, k.FenceReason))
 		} else {
 			note("unfenced", "accepts the writes of cluster "+k.Remote+" again")
 		}
 	}
-	if old.Turn != k.Turn {
-		note("switchover", fmt.Sprintf("is in switchover state %s: %s", cmp.Or(string(k.Turn), "none"), k.TokenReason))
+	if state := k.Token.SwitchoverState(); state != old.Token.SwitchoverState() {
+		note("switchover", fmt.Sprintf("is in switchover state %s: %s", cmp.Or(string(state), "none"), k.TokenReason))
 	}
 	switch {
 	case old.FailbackID != k.FailbackID:

@@ -23,7 +23,7 @@ type link = linkrole.Link
 // linksBody is an admin.LinkSet whose links may also have the fields of linkrole.State, which are ignored.
 type linksBody struct {
 	admin.LinkSet
-	Links []link `json:"links"`
+	Links []linkrole.StoredLink `json:"links"`
 }
 
 // maxLinks bounds the links of a cluster, and its remotes.
@@ -111,7 +111,7 @@ func (e *linkEdit) putAll(q *linksBody, edit linkrole.Edit) outcome {
 		}
 	}
 	for i := range q.Links {
-		if out := e.putLink(&q.Links[i], edit); !out.ok() {
+		if out := e.putLink(&link{LinkPart: q.Links[i].LinkPart}, edit); !out.ok() {
 			return out
 		}
 	}
@@ -318,7 +318,7 @@ func linkDifferences(k, n *link) string {
 		add(a.RetainBytes != b.RetainBytes || a.RetainSeconds != b.RetainSeconds, "log retention")
 		add(a.CutEveryMS != b.CutEveryMS, "interval of consistent cuts")
 	}
-	add(k.Turn != n.Turn, "from and to are swapped, but the writes stay: under a strict fence, move them with pegasus site switch")
+	add(k.Token.SwitchoverState() != n.Token.SwitchoverState(), "from and to are swapped, but the writes stay: under a strict fence, move them with pegasus site switch")
 	add(k.WitnessEnrolment != n.WitnessEnrolment, "enrol the witness")
 	if len(list) == 0 {
 		before, _ := json.Marshal([]any{k.Stream, k.Inbound, k.ReadOnly, k.RemoteTable, k.RoleMS, k.Spec, k.Group, k.Witness})

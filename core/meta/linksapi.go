@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
 // linkRoutes adds the routes for links, feeds and remote clusters.
@@ -188,7 +189,7 @@ func addReport(s *admin.LinkSide, r *admin.LinkReport) {
 	if s.Worst == nil || reached.Before(s.Reached) {
 		s.Reached = reached
 	}
-	if s.Worst == nil || linkRank(r.State) > linkRank(s.Worst.State) || linkRank(r.State) == linkRank(s.Worst.State) && r.LagMS > s.Worst.LagMS {
+	if s.Worst == nil || linkverdict.IsWorse(r, s.Worst) {
 		s.Worst = r
 	}
 	// A discarded log comes before any later error.
@@ -196,21 +197,6 @@ func addReport(s *admin.LinkSide, r *admin.LinkReport) {
 		r.Discarded == last.Discarded && r.LastErrorUnixMS > last.LastErrorUnixMS) {
 		s.LastError = r
 	}
-}
-
-// linkRank orders states by severity.
-func linkRank(state string) int {
-	switch state {
-	case metaapi.LinkRunning:
-		return 0
-	case metaapi.LinkPaused:
-		return 1
-	case admin.LinkUnreported, metaapi.LinkWaiting, metaapi.FeedBackfilling: // waiting, not failing
-		return 2
-	case metaapi.LinkDiverged, metaapi.FeedStopped: // these need an operator
-		return 4
-	}
-	return 3
 }
 
 // linkReports returns one report per partition of a side: that of the partition's leader, or else

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 	"github.com/pegasuskv/pegasus/internal/rules/pairing"
 )
 
@@ -148,7 +149,7 @@ func (e *linkEdit) checkPair(q *linksBody) outcome {
 	}
 	for _, c := range e.changes {
 		for _, k := range []*link{st.links[c.Name], e.links[c.Name]} {
-			named := slices.Contains(q.Remove, c.Name) || slices.ContainsFunc(q.Links, func(o link) bool { return o.Name == c.Name })
+			named := slices.Contains(q.Remove, c.Name) || slices.ContainsFunc(q.Links, func(o linkrole.StoredLink) bool { return o.Name == c.Name })
 			if c.Kind == "link" && named && k != nil && st.pair.Maintains(&k.LinkPart) {
 				return failed(wire.ErrInvalidState, "link %q: pair %s maintains the link of table %s with %s: change the pair, or exclude the table, "+
 					"with pegasus site pair", c.Name, st.pair.Name, k.Table, k.Remote)

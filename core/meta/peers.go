@@ -72,11 +72,6 @@ func (w *PeerWord) api() *admin.PeerWord {
 	return out
 }
 
-// writesFor reports whether this cluster accepts writes that the other cluster of a link could take over.
-func (s *state) writesFor(k *link) bool {
-	return k.IsActiveSource() && s.tableLinks(k.TableID).Writer()
-}
-
 // startupFence keeps linked tables read-only after a cluster start, until each remote cluster that
 // could have taken them over has answered.
 type startupFence struct {
@@ -87,7 +82,7 @@ type startupFence struct {
 func newStartupFence(st *state, canAsk bool) *startupFence {
 	f := &startupFence{state: st, unheard: map[string]bool{}}
 	for _, k := range st.links {
-		if canAsk && st.writesFor(k) {
+		if canAsk && st.tableLinks(k.TableID).MayBeTakenOver(k) {
 			f.unheard[k.Remote] = true
 		}
 	}
@@ -113,18 +108,7 @@ func (l *leading) hear(name string) {
 // held returns the descriptor to send to nodes: read-only until it is known whether another cluster
 // has taken the table over.
 func (f *startupFence) held(t *metaapi.Table) metaapi.Table {
-	for _, k := range f.state.tableLinks(t.ID) {
-		if f.unheard[k.Remote] && f.state.writesFor(k) {
-			c := *t
-			c.Inbound = slices.Clone(t.Inbound)
-			for i := range c.Inbound { // incoming rows would mix with those that a failback must roll back
-				c.Inbound[i].Paused = cmp.Or(c.Inbound[i].Paused, "this cluster has just started")
-			}
-			c.Turn, c.ReadOnly = metaapi.TurnLeaving, "this cluster has just started and is asking cluster "+k.Remote+" whether it has taken the table over"
-			return c
-		}
-	}
-	return *t
+	return f.state.tableLinks(t.ID).WithStartupFence(t, f.unheard)
 }
 
 // peer is a remote cluster to poll.

@@ -128,7 +128,7 @@ func (g pointGroup) core() pointGroup {
 
 func (p *pointPlan) hindrance() string {
 	switch k := p.link; {
-	case k.PeerIsLost() || k.NeedsFailback():
+	case k.StoppedByFailover():
 		return "its link has failed over"
 	case k.Paused != "":
 		return "its link is paused"

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/refusallog"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
+	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
 	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
@@ -127,8 +128,10 @@ func (l *leading) observeStoredRefusals(now time.Time) {
 		fenced[k.TableID] = fenced[k.TableID] || k.NeedsFailback()
 	}
 	l.observeRefusals(admin.CodeFencedOff, now, func(t *metaapi.Table) bool { return t.ReadOnly != "" && fenced[t.ID] })
-	l.observeRefusals(admin.CodeSwitchover, now, func(t *metaapi.Table) bool { return t.Turn.Leaves() })
-	l.observeRefusals(admin.CodeStandby, now, func(t *metaapi.Table) bool { return t.ReadOnly != "" && !t.Turn.Leaves() && !fenced[t.ID] })
+	l.observeRefusals(admin.CodeSwitchover, now, func(t *metaapi.Table) bool { return tablemode.Of(t) == tablemode.Draining })
+	l.observeRefusals(admin.CodeStandby, now, func(t *metaapi.Table) bool {
+		return t.ReadOnly != "" && tablemode.Of(t) != tablemode.Draining && !fenced[t.ID]
+	})
 	l.observeRefusals(admin.CodeFilling, now, func(t *metaapi.Table) bool { return t.Filling != "" })
 	l.observeRefusals(admin.CodeDenied, now, func(t *metaapi.Table) bool {
 		for name, value := range t.Envs {

@@ -246,7 +246,7 @@ func TestOnlyAFailoverThatWasRevertedFencesNoMore(t *testing.T) {
 				p.step(i)
 			}
 			k := p.source.leader().lead.state.links["a"]
-			if k.Turn != want || k.PeerFailoverID > k.FailbackID != (want == metaapi.TurnGone) {
+			if k.Token.SwitchoverState() != want || k.PeerFailoverID > k.FailbackID != (want == metaapi.TurnGone) {
 				t.Fatalf("%s: the source is %+v, want %q", name, k.State, want)
 			}
 			return k
@@ -321,7 +321,7 @@ func TestOneOfTwoFailoversCounts(t *testing.T) {
 			p.step(i)
 		}
 		k := linkAt(p.source)
-		if k.Turn != want || k.FailoverID <= reverted || strings.Contains(k.TokenReason, "overruled") != (want != "") {
+		if k.Token.SwitchoverState() != want || k.FailoverID <= reverted || strings.Contains(k.TokenReason, "overruled") != (want != "") {
 			t.Errorf("the target's is %d ahead: %+v", ahead, k.State)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
+	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
 )
 
 // route is the routing of a partition that clients get (meta.M7).
@@ -100,7 +101,7 @@ func (l *leading) routing(t *metaapi.Table, q *wire.QueryCfgRequest) *wire.Query
 		return &wire.QueryCfgResponse{Err: wire.ErrBusyCreating, IsStateful: true}
 	case t.Status == metaapi.TableCreating:
 		return unopened(t)
-	case t.Turn == metaapi.TurnGone && !q.Here:
+	case tablemode.Of(t) == tablemode.Redirecting && !q.Here:
 		return l.s.elsewhere(t.ID, q.PartitionIndices)
 	case !l.parts.warmedUp(t):
 		return &wire.QueryCfgResponse{Err: wire.ErrServiceNotActive, IsStateful: true}

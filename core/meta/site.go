@@ -6,6 +6,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
 )
 
 // caughtUpLag is the lag up to which clients return to their own site of an active-active link.
@@ -29,14 +30,14 @@ func (l *leading) siteOf(t *metaapi.Table) *wire.TableSite {
 	if roles.Promoted() {
 		site.State = wire.SitePromoted
 	}
-	switch held := l.startup.held(t); {
+	switch mode := tablemode.Of(new(l.startup.held(t))); {
 	case !t.Linked && !paired:
 		site.State = wire.SiteUnlinked
-	case held.Turn == metaapi.TurnGone:
+	case mode == tablemode.Redirecting:
 		site.State = wire.SiteRedirects
-	case held.Turn == "" && held.ReadOnly != "":
+	case mode == tablemode.ReadOnly:
 		site.State = wire.SiteStandby
-	case held.Turn != "" || l.leases.lapsed(t.ID, roles.Now) != nil:
+	case mode == tablemode.Draining || l.leases.lapsed(t.ID, roles.Now) != nil:
 		site.State = wire.SitePaused
 	}
 	return site
@@ -58,7 +59,7 @@ func (l *leading) peerOf(t *metaapi.Table, roles *linkrole.Table, k *link) wire.
 	if k.HasFencedPeer() {
 		peer.Fence = k.FailoverID
 	}
-	if t.Turn == metaapi.TurnGone && k == roles.Successor() {
+	if tablemode.Of(t) == tablemode.Redirecting && k == roles.Successor() {
 		peer.Metas, peer.Table = remote.Meta, farName(k)
 	}
 	if k.Inbound != nil && k.IsActiveSource() && roles.Writer() {

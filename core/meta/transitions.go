@@ -130,7 +130,7 @@ func onLink[Q any](a api, route routes.Route[Q, none], step func(t *linkrole.Tab
 func apiTurn(tx *tx, r *http.Request, q admin.TurnQuery) (none, outcome) {
 	return nil, tx.transition(func(t *linkrole.Table, link string) error {
 		// A drain that has begun is exempt, because only the run that takes it over can undo it.
-		if k := t.Named(link); q.Turn == admin.TurnLeaving && !k.Draining() && k == tx.state().pairLink(k.TableID) {
+		if k := t.Named(link); q.Turn == admin.TurnLeaving && !k.IsDraining() && k == tx.state().pairLink(k.TableID) {
 			if err := tx.state().pair.MayHandOver(tx.l.pairWatch.peer.Catalog); err != nil {
 				return err
 			}

@@ -1,13 +1,17 @@
 package meta
 
 import (
+	"encoding/json"
+	"errors"
 	"net/http"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Release 0.3.0 has stored a writable descriptor for a standby that also feeds a third site.
@@ -84,14 +88,18 @@ func TestStoredTransitionWaitsForTheNodesToo(t *testing.T) {
 }
 
 func TestGoldenLinkThatFollows(t *testing.T) {
-	const row = `{"v":1,"row":{"name":"l","table":"t","remote":"paris","turn":"gone","unheld":true,"ceded":true,"deferred":true,"handovers":2,"wrote_micros":4,"waived":true,` +
+	const row = `{"v":1,"row":{"name":"l","table":"t","remote":"paris","turn":"gone","ceded":true,"deferred":true,"handovers":2,"wrote_micros":4,"waived":true,` +
 		`"doubt":"unconfirmed","peer":{"partners":[{"name":"rome","id":2}],"rivals":[{"name":"rome","id":2}],"lifted":{"2":5},` +
 		`"defers":[{"name":"rome","id":2}],"wrote_micros":6,"created_unix":1,"version4":true,"cut_group":"g"},` +
 		`"follows":{"by":"rome","number":7},"abandoned":{"4":8},"reconciled":3,` +
 		`"peer_resync":{"why":"w","removed":[5],"fetched":true,"relay":{"5":2},"due":true,"after":2,"again":true},"relayed":{"5":1},` +
 		`"unresolved":{"why":"w","there":true,"link":"m","unlinked":true,"origin":5,"older_origin":true,"seed":2,"created_unix":3,"earlier":{"why":"v"}},"peer_yield":1,"two_writers_unix":9}}`
 	st := newState()
-	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.links["l"])) != row || !st.links["l"].PeerIsLost() {
-		t.Errorf("got %s, %v", encodeRow(st.links["l"]), err)
+	testenv.Must(t, st.load(rowLinks+"l", []byte(row)))
+	var got, want any
+	stored := encodeRow(st.links["l"])
+	testenv.Must(t, errors.Join(json.Unmarshal(stored, &got), json.Unmarshal([]byte(row), &want)))
+	if !reflect.DeepEqual(got, want) || !st.links["l"].PeerIsLost() {
+		t.Errorf("got %s", stored)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 const standby = `{"name":"a","table":"u","remote":"rome","remote_table":"far","stream":{"name":"kafka/k/u"},"inbound":{"source":"far"}}`
@@ -64,12 +65,12 @@ func TestGivenUpInTurn(t *testing.T) {
 	c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"rome burns"}`)
 	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":["gone"]}`)
 	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":["serving"],"owed":5}`)
-	if k := link(); k.Turn != metaapi.TurnServing || k.FenceReason == "" || k.PeerFailoverID != 0 {
+	if k := link(); k.Token != linkrole.Promoted || k.FenceReason == "" || k.PeerFailoverID != 0 {
 		t.Errorf("it gives way to a cluster that it has given up since: %+v", k)
 	}
 	later, seed := link().FailoverID+1, link().SyncID
 	c.ok("POST", "/api/v1/links/a/turn", fmt.Sprintf(`{"turn":"gone","if":["serving"],"owed":%d}`, later))
-	if k := link(); k.Turn != metaapi.TurnGone || k.FenceReason != "" || k.PeerFailoverID != later || k.SyncID <= seed {
+	if k := link(); k.Token != linkrole.Redirecting || k.FenceReason != "" || k.PeerFailoverID != later || k.SyncID <= seed {
 		t.Errorf("it was given up later than it has given the other one up: %+v", k)
 	}
 }

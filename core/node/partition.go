@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
 )
 
 // Replica is a member of a partition's group as clients need it. *replica.Group has all of it.
@@ -82,7 +83,7 @@ func (p *policy) over(now time.Time) bool {
 // deposed reports whether this cluster was the table's writer, and another may have taken over. That
 // includes one that is read-only only because it has just started, or is in a switchover.
 func (p *policy) deposed(now time.Time) bool {
-	return p.over(now) && (p.table.ReadOnly == "" || p.table.Turn != "")
+	return p.over(now) && tablemode.Of(&p.table) != tablemode.ReadOnly
 }
 
 // newPolicy reads a table's settings. What cannot be read of them is logged and counts as absent.
@@ -259,8 +260,8 @@ func (ps *partitions) lapses() map[int32]int64 {
 
 // sameTable compares what a policy is made from: throttles go on counting when something else changes.
 func sameTable(a, b *metaapi.Table) bool {
-	if a.Name != b.Name || a.PartitionCount != b.PartitionCount || a.Status != b.Status || a.Filling != b.Filling || a.ReadOnly != b.ReadOnly || a.Turn != b.Turn ||
-		a.Dividing() != b.Dividing() || a.RefuseScansUnix != b.RefuseScansUnix ||
+	if a.Name != b.Name || a.PartitionCount != b.PartitionCount || a.Status != b.Status || a.Filling != b.Filling || a.ReadOnly != b.ReadOnly ||
+		tablemode.Of(a) != tablemode.Of(b) || a.Dividing() != b.Dividing() || a.RefuseScansUnix != b.RefuseScansUnix ||
 		a.NeedsRole != b.NeedsRole || len(a.Envs) != len(b.Envs) {
 		return false
 	}

@@ -6,12 +6,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/node/throttle"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
 )
 
 // messageOf is a pointer to T that is a message.
@@ -86,7 +86,7 @@ func (c *readCall[Q, A, QP, AP]) check() {
 		c.release()
 	case deny.Reads:
 		c.fail(wire.ErrInvalidState)
-	case c.policy.table.Turn == metaapi.TurnGone:
+	case tablemode.Of(&c.policy.table) == tablemode.Redirecting:
 		c.fail(elsewhere)
 	case c.wrongPartition():
 		c.fail(wire.ErrParentPartitionMisused)

@@ -10,13 +10,13 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/node/metrics"
 	"github.com/pegasuskv/pegasus/core/node/throttle"
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
 )
 
 // writeKind is one kind of write. Its calls are reused. Exactly one of resolve and evaluate is set.
@@ -91,7 +91,7 @@ func (c *writeCall[Q, A, QP, AP]) check() {
 
 // refused ends the call if its table or node takes no such write now.
 func (c *writeCall[Q, A, QP, AP]) refused() bool {
-	deny := &c.policy.env.Deny
+	deny, mode := &c.policy.env.Deny, tablemode.Of(&c.policy.table)
 	switch {
 	case c.unserved() != wire.ErrOK:
 		c.fail(c.unserved())
@@ -104,11 +104,11 @@ func (c *writeCall[Q, A, QP, AP]) refused() bool {
 		c.fail(wire.ErrInvalidData)
 	case c.wrongPartition():
 		c.fail(wire.ErrParentPartitionMisused)
-	case c.policy.table.Turn == metaapi.TurnLeaving:
+	case mode == tablemode.Draining:
 		c.h.delays.add(c.task, leavingPause, elsewhere)
-	case c.policy.table.Turn == metaapi.TurnGone:
+	case mode == tablemode.Redirecting:
 		c.fail(elsewhere)
-	case c.policy.table.ReadOnly != "", c.policy.over(c.began):
+	case mode == tablemode.ReadOnly, c.policy.over(c.began):
 		c.refuseFor(wire.ErrOperationDisabled)
 	case c.h.diskFull.Load():
 		c.refuseFor(wire.ErrDiskInsufficient)

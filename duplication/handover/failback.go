@@ -50,7 +50,7 @@ func (j *Job) PlanFailback(ctx context.Context) (FailbackPlan, error) {
 	}
 	err := f.check(ctx)
 	since := min(f.State.Fence, j.now().Unix()) // a failover is numbered by its time
-	if k := &f.returned.Link; k.Turn == admin.TurnGone && (k.AwaitsFailback || f.reverted()) {
+	if k := &f.returned.Link; k.HasHandedOver() && (k.NeedsFailback() || f.reverted()) {
 		since = min(since, k.TurnedAt.Unix()) // which is otherwise that of a switchover
 	}
 	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.returned.Meta, f.State.Fence, f.forgotten(), time.Unix(since, 0)}, err

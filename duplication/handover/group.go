@@ -301,7 +301,7 @@ func (g *group) prepareDrains(ctx context.Context) error {
 		if err := m.attempt(ctx, step{retried: true, do: func(context.Context) error { return nil }}, s.reload); err != nil {
 			continue // its own step reports that
 		}
-		if s.switched() || s.source.Link.Turn == admin.TurnLeft {
+		if s.switched() || s.source.Link.IsDrained() {
 			g.checks, g.stops, g.drains = nil, nil, nil
 			break
 		}

@@ -28,7 +28,7 @@ type Salvage struct {
 // cluster the two have different histories.
 func (f *failover) mayDrainSource(r *FailoverReport) bool {
 	k := &f.target.Link
-	if f.Salvage.KeepApplying == nil || f.Now || r.Repeated || k.Point != nil || k.AwaitsFailback || forked(k) || r.Kafka != nil && r.Kafka.Forked() {
+	if f.Salvage.KeepApplying == nil || f.Now || r.Repeated || k.Point != nil || k.NeedsFailback() || forked(k) || r.Kafka != nil && r.Kafka.Forked() {
 		return false
 	}
 	// A lease of which more than half is left was renewed just now. Asking a dead source would take longer.

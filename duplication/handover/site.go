@@ -178,12 +178,12 @@ func (s *Site) otherSources(ctx context.Context, except uint8) ([]admin.Link, er
 }
 
 // draining reports whether a switchover from this cluster has begun and not finished.
-func (s *Site) draining() bool { return metaapi.Turn(s.Link.Turn).Leaves() }
+func (s *Site) draining() bool { return s.Link.IsHandingOver() }
 
 // Now implements Side.
 func (s *Site) Now(ctx context.Context) (metaapi.Turn, error) {
 	err := s.reload(ctx)
-	return metaapi.Turn(s.Link.Turn), err
+	return s.Link.Turn, err
 }
 
 // Turn implements Side.

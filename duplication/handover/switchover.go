@@ -168,7 +168,7 @@ func (s *switchover) check(ctx context.Context) (err error) {
 }
 
 func (s *switchover) switched() bool {
-	return s.source.Link.Turn == admin.TurnGone && s.target.Link.Turn == admin.TurnServing
+	return s.source.Link.HasHandedOver() && s.target.Link.IsPromoted()
 }
 
 func (s *switchover) options() Options {

@@ -95,7 +95,7 @@ func (x *world) store(s *site, transitions func()) {
 		if !k.HasFencedPeer() {
 			maps.DeleteFunc(x.ended, func(p pair, _ int32) bool { return p.way == w })
 		}
-		if k.Turn == admin.TurnLeft && old.Turn != k.Turn { // handover.T1
+		if k.Token == linkrole.Drained && old.Token != k.Token { // handover.T1
 			if rows, err := w.from.Rows(w.from.table); err == nil && !w.from.dividing() && !(x.res.Lost && s == x.sites[0]) {
 				x.checkAcknowledged(CheckDrained, s, w.from, rows)
 			}

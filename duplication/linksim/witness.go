@@ -164,7 +164,7 @@ func (g *guard) tick() {
 	}
 	g.askPeer()
 	g.askWitness(g.report(), func(admin.WitnessAnswer) {})
-	if k := g.link(); g.x.quiet || g.failing || !k.MayFailOverAutomatically() || k.Draining() || g.terms().Differs {
+	if k := g.link(); g.x.quiet || g.failing || !k.MayFailOverAutomatically() || k.IsDraining() || g.terms().Differs {
 		return
 	}
 	if why := g.leases.PeerLost(g.terms(), g.now()); why != "" {

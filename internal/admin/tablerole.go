@@ -215,6 +215,38 @@ func (k *LinkPart) HoldsIn(turn Turn) bool {
 // HasFencedPeer reports whether this cluster has failed over from the remote one, and has not failed it back.
 func (k *Link) HasFencedPeer() bool { return k.GivenUp != "" }
 
+// NeedsFailback reports whether the remote cluster has failed over from this one, which has yet to roll back.
+func (k *Link) NeedsFailback() bool { return k.AwaitsFailback }
+
+// HasFailedOver reports whether this end knows of a failover by either end, whose failback is still to come.
+func (k *Link) HasFailedOver() bool { return k.HasFencedPeer() || k.NeedsFailback() }
+
+// TokenHasMoved reports whether a switchover, claim or failover decides about the write token, and not the links file.
+func (k *Link) TokenHasMoved() bool { return k.Turn != "" }
+
+// IsPromoted reports whether a switchover, claim or failover has given this cluster the write token.
+func (k *Link) IsPromoted() bool { return k.Turn == TurnServing }
+
+// IsHandingOver reports whether a switchover from this cluster has begun, and has not ended.
+func (k *Link) IsHandingOver() bool { return k.Turn.Leaves() }
+
+// IsDrained reports whether such a switchover can no longer be undone.
+func (k *Link) IsDrained() bool { return k.Turn == TurnLeft }
+
+// HasHandedOver reports whether this cluster has given the write token to the remote one.
+func (k *Link) HasHandedOver() bool { return k.Turn == TurnGone }
+
 // PeerIsLost reports whether nothing of the remote cluster is applied here, because this cluster or a
 // third one has failed over from it.
 func (k *Link) PeerIsLost() bool { return k.HasFencedPeer() || k.Roles().Follows != "" }
+
+// Released types have fields of type Link, so its earlier methods stay.
+
+// Deprecated: use HoldsToken.
+func (k *Link) Holds() bool { return k.HoldsToken() }
+
+// Deprecated: use HasFencedPeer.
+func (k *Link) Fences() bool { return k.HasFencedPeer() }
+
+// Deprecated: use PeerIsLost.
+func (k *Link) RemoteLost() bool { return k.PeerIsLost() }

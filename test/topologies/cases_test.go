@@ -59,7 +59,7 @@ func TestUpgradeLeavesOneWriter(t *testing.T) {
 			var wrote []*linkplane.Plane
 			for _, p := range w.planes {
 				stored := metaapi.Table{ReadOnly: "standby"}
-				if slices.ContainsFunc(p.Links, (*linkrole.Link).HoldsToken) && !slices.ContainsFunc(p.Links, func(k *linkrole.Link) bool { return k.Turn == admin.TurnGone }) {
+				if slices.ContainsFunc(p.Links, (*linkrole.Link).HoldsToken) && !slices.ContainsFunc(p.Links, func(k *linkrole.Link) bool { return k.Token.SwitchoverState() == admin.TurnGone }) {
 					stored.ReadOnly, wrote = "", append(wrote, p)
 				}
 				p.Elect()
@@ -90,8 +90,8 @@ func (w *world) asReleased(e entry, state int) {
 	for _, p := range []*linkplane.Plane{w.plane(e.from), w.plane(e.to)} {
 		k := *p.Named(e.name)
 		if k.PeerFacts, k.FenceDoubt = nil, ""; state == 2 || state == 1 && e.direction == links.Standby {
-			if k.Turn = admin.TurnGone; p.ID == e.to {
-				k.Turn = admin.TurnServing
+			if k.Token = linkrole.Redirecting; p.ID == e.to {
+				k.Token = linkrole.Promoted
 			}
 		}
 		if state == 2 && p.ID == e.to {

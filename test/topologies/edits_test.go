@@ -146,7 +146,7 @@ func TestStandbyThatDropsTheFenceAloneSaysSo(t *testing.T) {
 		t.Errorf("a switchover to the cluster without a lease: %v", err)
 	}
 	testenv.Must(t, w.edit(cut{at: 2}, false, nil, w.file...))
-	if w.pass(cut{}, lease); !w.writes(w.plane(1)) || w.plane(2).Named("l12").Turn != "" {
+	if w.pass(cut{}, lease); !w.writes(w.plane(1)) || w.plane(2).Named("l12").Token != linkrole.AsConfigured {
 		t.Errorf("the original file leaves %+v", w.plane(2).Named("l12").State)
 	}
 }

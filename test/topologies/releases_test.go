@@ -183,7 +183,7 @@ func TestClientsFollowTheWritesToAnOlderCluster(t *testing.T) {
 		testenv.Must(t, (&attempt{command: c, w: w}).run())
 		w.pass(cut{}, lease)
 	}
-	w.plane(1).Named("l13").Turn = "" // a switchover of that release claims no token
+	w.plane(1).Named("l13").Token = linkrole.AsConfigured // a switchover of that release claims no token
 	if to := w.plane(1).Table().Successor().Remote; to != "3" {
 		t.Errorf("cluster 1 redirects to %s", to)
 	}

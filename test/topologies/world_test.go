@@ -256,10 +256,10 @@ func (w *world) key(volatile bool) string {
 		t := p.Table()
 		b = append(b, bits(p.Removed[1] != nil, p.Removed[2] != nil, p.Removed[3] != nil))
 		for _, k := range p.Links {
-			b = append(append(append(b, k.Name...), k.Turn...), k.FenceDoubt...)
+			b = append(append(append(b, k.Name...), byte(k.Token)), k.FenceDoubt...)
 			b = append(b, p.ID, rank(k.FailoverID), rank(k.PeerFailoverID), rank(k.FailbackID), rank(k.ReconciledFailoverID), byte(len(k.FailbackHistory)),
-				bits(k.ReadOnly != "", k.RoleMS > 0, k.Witness != nil, k.Stream != nil, k.Inbound != nil, p.Terms(k).Differs, k.AwaitsUnfencing),
-				bits(k.HasFencedPeer(), k.Unheld, k.Ceded, k.ExemptFromToken, k.ThirdFailover != nil, k.PeerFacts != nil && len(k.PeerFacts.Rivals) > 0, k.TwoWritersUnix != 0, len(k.UnlinkedFailovers) > 0))
+				bits(k.ReadOnly != "", k.RoleMS > 0, k.Witness != nil, k.Stream != nil, k.Inbound != nil, p.Terms(k).Differs),
+				bits(k.HasFencedPeer(), k.ExemptFromToken, k.ThirdFailover != nil, k.PeerFacts != nil && len(k.PeerFacts.Rivals) > 0, k.TwoWritersUnix != 0, len(k.UnlinkedFailovers) > 0))
 			if leases := &p.Session(k.Name).Leases; volatile {
 				b = append(b, bits(leases.HeldUntil().After(w.now), t.PeerLeaseLeft(k) > 0, w.nodesEnd[p.ID].After(w.now),
 					k.Witness != nil && leases.Unconfirmable(p.Terms(k), w.now) == ""))

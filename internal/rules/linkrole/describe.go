@@ -11,15 +11,16 @@ import (
 func (t *Table) Describe(name string) admin.Link {
 	k := t.Named(name)
 	out := admin.Link{
-		LinkPart: k.LinkPart, TableID: k.TableID, RemoteID: t.RemoteID(k.Remote), Paused: k.Paused, PausedAt: unix(k.PausedUnix),
+		LinkPart: k.LinkPart, TableID: k.TableID, RemoteID: t.RemoteID(k.Remote), Paused: k.Paused, PausedAt: fromUnix(k.PausedUnix),
 		Created: time.Unix(k.CreatedUnix, 0).UTC(), Changed: time.Unix(k.ChangedUnix, 0).UTC(),
-		Turn: k.Turn, TurnWhy: k.TokenReason, TurnedAt: unix(k.TokenChangedUnix), GivenUp: k.FenceReason, GivenUps: k.FailoverID, Yield: k.FailbackID,
-		AwaitsFailback: k.NeedsFailback(), Seed: k.SyncID, TableRole: t.describeRole(k),
+		Turn: k.Token.SwitchoverState(), TurnWhy: k.TokenReason, TurnedAt: fromUnix(k.TokenChangedUnix),
+		GivenUp: k.FenceReason, GivenUps: k.FailoverID, Yield: k.FailbackID, AwaitsFailback: k.NeedsFailback(),
+		Seed: k.SyncID, TableRole: t.describeRole(k),
 	}
-	if len(k.EarlierFailoverIDs)+len(k.reverted()) > 0 {
-		out.Failovers = &admin.Failovers{Repeats: k.EarlierFailoverIDs, Reverted: k.reverted()}
+	if len(k.EarlierFailoverIDs)+len(k.failbacks()) > 0 {
+		out.Failovers = &admin.Failovers{Repeats: k.EarlierFailoverIDs, Reverted: k.failbacks()}
 	}
-	if granted := t.PeerLeaseLeft(k); k.strict() || granted > 0 {
+	if granted := t.PeerLeaseLeft(k); k.isStrict() || granted > 0 {
 		until := t.Session(name).Leases.HeldUntil()
 		out.Role = &admin.Role{
 			Serving: k.NeedsLease() && t.Writer(), Until: until.UTC(), Holds: until.After(t.Now),
@@ -29,29 +30,39 @@ func (t *Table) Describe(name string) admin.Link {
 	return out
 }
 
+// describeRole returns the table's role at this cluster, and what the status of link k shows about other clusters.
 func (t *Table) describeRole(k *Link) *admin.TableRole {
+	peer := t.recentReport(k)
 	r := &admin.TableRole{
-		Role: t.Role(), ThirdSite: t.any(func(o *Link) bool { return o.Remote != k.Remote }),
-		Shared:          t.shared(k) || t.peer(k).Shared,
-		TwoWritersUntil: unix(k.TwoWritersUnix), Risk: t.risk(k), Unconfirmed: k.FenceDoubt != "" && !k.HoldsToken(),
-		Needs: t.needs(k), Sources: t.sources(k), Unreconciled: t.unreconciled(k), WroteUntil: timestamp(t.wrote(k)),
-		WithholdsLease: k.withholdsLease(), Replaced: k.Replaced, PeerDifference: t.peer(k).Difference,
+		Role:            t.Role(),
+		ThirdSite:       t.any(func(other *Link) bool { return other.Remote != k.Remote }),
+		Shared:          t.writesBesideSource(k) || peer.Shared,
+		TwoWritersUntil: fromUnix(k.TwoWritersUnix),
+		Risk:            t.riskOfFencing(k),
+		Unconfirmed:     k.FenceDoubt != noDoubt && !k.HoldsToken(),
+		Needs:           t.needsOnOtherLinks(k),
+		Sources:         t.thirdSources(k),
+		Unreconciled:    t.unreconciledStandbys(k),
+		WroteUntil:      fromMicros(t.lastHandoverToThird(k)),
+		WithholdsLease:  k.withholdsLease(),
+		Replaced:        k.Replaced,
+		PeerDifference:  peer.Difference,
 	}
-	k.describeRows(r)
+	k.addDifferences(r)
 	if t.Version4 {
 		r.Epoch = k.epoch()
 	}
-	if s := t.Session(k.Name); !s.asked.Before(s.changed) { // an answer from before a switchover would show two writers
-		r.Peer, r.PeerThirdSite = t.peer(k).Role, len(t.peer(k).Partners) > 0
+	if t.Session(k.Name).answerIsFresh() { // an answer from before a switchover would show two writers
+		r.Peer, r.PeerThirdSite = peer.Role, len(peer.Partners) > 0
 	}
-	if t.peerWrites(k) {
+	if t.peerIsWriter(k) {
 		r.Writer = k.Remote
-	} else if writer := t.find(t.peerWrites); writer != nil {
+	} else if writer := t.find(t.peerIsWriter); writer != nil {
 		r.Writer = writer.Remote
 	}
-	if k.Inbound != nil && !t.Writer() {
+	if k.receives() && !t.Writer() {
 		r.Obstacle = t.FailoverObstacle(k)
-		if w := t.peer(k).Writer; w != nil && r.Writer == "" && t.with(w.ID) == nil {
+		if w := peer.Writer; w != nil && r.Writer == "" && t.linkWith(w.ID) == nil {
 			r.UnlinkedWriter = w.Name
 		}
 	}
@@ -61,9 +72,9 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 	return r
 }
 
-// describeRows adds to r why the copies may differ, and returns r.
-func (k *Link) describeRows(r *admin.TableRole) *admin.TableRole {
-	if k.PeerResync.pending() {
+// addDifferences adds to r why the two copies may differ although the streams keep up, and returns r.
+func (k *Link) addDifferences(r *admin.TableRole) *admin.TableRole {
+	if k.PeerResync.isPending() {
 		r.PeerResync = k.PeerResync.Reason
 	}
 	if k.Unresolved != nil {
@@ -72,31 +83,34 @@ func (k *Link) describeRows(r *admin.TableRole) *admin.TableRole {
 	return r
 }
 
-func (t *Table) sources(k *Link) (list []admin.ThirdSource) {
-	for _, o := range t.Links {
-		if o.Remote == k.Remote || o.Inbound == nil {
+// thirdSources describes the links by which the table receives rows of other clusters than the peer of k.
+func (t *Table) thirdSources(k *Link) (list []admin.ThirdSource) {
+	for _, third := range t.Links {
+		if third.Remote == k.Remote || !third.receives() {
 			continue
 		}
 		s := admin.ThirdSource{
-			Link: o.Name, Remote: o.Remote, RemoteID: t.RemoteID(o.Remote), Strict: o.strict(), Holds: o.HoldsToken(), Fences: o.HasFencedPeer(),
-			Follows: o.ThirdFailover != nil, Unreconciled: o.HasFencedPeer() && unreconciled(k, o.FailoverID),
+			Link: third.Name, Remote: third.Remote, RemoteID: t.RemoteID(third.Remote), Strict: third.isStrict(),
+			Holds: third.HoldsToken(), Fences: third.HasFencedPeer(), Follows: third.ThirdFailover != nil,
+			Unreconciled: third.HasFencedPeer() && k.needsReconciling(third.FailoverID),
 		}
-		if o.PeerFacts != nil && !o.PeerIsLost() {
-			s.WroteUntil = timestamp(o.PeerFacts.WroteMicros)
+		if third.PeerFacts != nil && !third.PeerIsLost() {
+			s.WroteUntil = fromMicros(third.PeerFacts.WroteMicros)
 		}
 		list = append(list, s)
 	}
 	return list
 }
 
-// shared reports whether this cluster is the target of a one-way link, and is meant to write all the same.
-func (t *Table) shared(k *Link) bool {
-	return k.ReadOnly != "" && (t.declaredWriter() || k.ExemptFromToken && !t.lacksToken(k))
+// writesBesideSource reports whether this cluster is the target of one-way link k, and is meant to accept writes all the same.
+func (t *Table) writesBesideSource(k *Link) bool {
+	return k.configuredReadOnly() && (t.configuredWriter() || k.ExemptFromToken && !t.writesWithoutToken(k))
 }
 
-func unix(seconds int64) time.Time { return timestamp(seconds * 1e6) }
+func fromUnix(seconds int64) time.Time { return fromMicros(seconds * 1e6) }
 
-func timestamp(micros int64) time.Time {
+// fromMicros returns the zero time for 0.
+func fromMicros(micros int64) time.Time {
 	if micros == 0 {
 		return time.Time{}
 	}

@@ -2,19 +2,37 @@
 // transition of their stored state. It does no I/O and reads no clock: the control plane stores its
 // results, and linksim and the exploration in test/topologies call the same functions.
 //
-// # Write tokens
+// To learn a switchover, a failover and a failback, read the transcripts in testdata first.
+//
+// # Terms
+//
+// Each of a link's two clusters stores its own end, a Link. The peer is the cluster at the other end, and
+// a third cluster is any other that the table is linked with. An end publishes its cluster's writes if it
+// has a Stream, and receives the peer's writes if it has an Inbound.
 //
 // A link has one write token, which the links file gives to its source. A cluster is the writer only
 // while it holds the tokens of all its links, so two linked clusters never both are, whatever a third
-// one does. An active-active link has a token for each end. A token is the link's switchover state, and
-// moves in three ways:
+// one does. An active-active link has a token for each end. A token moves in three ways:
 //
-//	switchover  the writer drains, and hands its token over (Table.Turn)
-//	claim       a cluster that is not the writer gives its token to the next one (Table.Turn with Claim)
+//	switchover  the writer drains, and hands its token over (Table.MoveToken)
+//	claim       a cluster that is not the writer gives its token to the next one (Table.MoveToken with Claim)
 //	failover    a cluster fences the holder off, waits for its write lease, and takes the token (Table.Fence)
 //
-// Package writelease has the rules of those leases. Each cluster asks its peers for their Word every
-// second, and Table.Hear has the transitions that follow from the answer.
+// A failback follows a failover: the lost cluster rolls back the writes that its peer never received.
+//
+// # State machines
+//
+// The State of a Link consists of these machines. Each file begins with the transitions of its machine.
+//
+//	WriteToken       token.go     which end may write
+//	Failover         failover.go  which end has fenced the other off, and whether the failback is done
+//	Lease            lease.go     whether a strict fence can be relied on; package writelease has the leases
+//	Resync           resync.go    which resync the link needs, and whether that may remove rows
+//	ConsistentPoint  point.go     the point that a consistent target has reached
+//	ThirdClusters    third.go     what this end does about the failovers of other links
+//
+// Operators' requests drive the machines, and so does the PeerState that each cluster requests from its
+// peers every second (peerstate.go).
 //
 // # Invariants
 //

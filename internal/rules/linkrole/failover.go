@@ -2,63 +2,77 @@ package linkrole
 
 import (
 	"fmt"
+	"slices"
 
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// Bounds of State.Reverted and State.Repeats. Disks that name an older failover fence a cluster off again.
-const maxReverted, maxRepeats = 64, 16
+// The transitions of a failover, at the cluster that takes over and at the lost one:
+//
+//	event                         at        from            to
+//	Fence                         survivor  any             HasFencedPeer, with a new FailoverID
+//	the peer reports its fence    lost      active source   NeedsFailback, and Redirecting
+//	RollBack                      lost      NeedsFailback   normal; a resync rolls its writes back
+//	SetFence lifts the fence      survivor  HasFencedPeer   normal; a resync from the peer begins
+//	both have fenced each other   either    HasFencedPeer   NeedsFailback at the end whose failover admin.Overrules rejects
 
-// prepend returns a new list of at most limit numbers.
+// Failover is the state of the failovers between the two ends of a link. The id of a failover is its time in
+// seconds since 1970, raised above all ids that its cluster knows.
+type Failover struct {
+	// FenceReason says who has fenced the peer off, and why; "" if it is not fenced off. Nothing from a
+	// fenced-off peer is applied, except to finish a step to a consistent point.
+	FenceReason string `json:"given_up,omitempty"`
+	// FailoverID identifies this cluster's latest failover from the peer. It stays after the failback.
+	FailoverID int64 `json:"given_ups,omitempty"`
+	// EarlierFailoverIDs are the ids that the open failover had before an operator repeated it, newest first.
+	EarlierFailoverIDs []int64 `json:"repeats,omitempty"`
+
+	// PeerFailoverID identifies the peer's latest known failover from this cluster. Until its failback, this
+	// cluster applies nothing from the peer, because that would mix the two histories.
+	PeerFailoverID int64 `json:"owed,omitempty"`
+	// FailbackID is the highest id of the peer's failovers for which this cluster has begun to roll back.
+	FailbackID int64 `json:"yield,omitempty"`
+	// FailbackHistory lists the latest of those ids, newest first. Comparing with FailbackID is not enough:
+	// the peer's ids fall if it loses its disks after its clock was ahead.
+	FailbackHistory []int64 `json:"reverted,omitempty"`
+	// RollbackCancelled says that this cluster has failed over since its failback. Rows that are not rolled back yet stay.
+	RollbackCancelled bool `json:"withdrawn,omitempty"`
+}
+
+// Bounds of FailbackHistory and EarlierFailoverIDs. Old disks that name a forgotten failover fence a cluster off again.
+const maxFailbackHistory, maxEarlierFailovers = 64, 16
+
+// prepend returns a new list of at most limit ids.
 func prepend(first int64, rest []int64, limit int) []int64 {
 	return append([]int64{first}, rest[:min(len(rest), limit-1)]...)
 }
 
-// OverrideFlag is the operator's override of R2 and R3.
-const OverrideFlag = "--risk-two-writers"
+// HasFencedPeer reports whether this cluster has failed over from the peer, and the failback has not ended.
+func (f *Failover) HasFencedPeer() bool { return f.FenceReason != "" }
 
-// RiskError refuses a change that could leave two writers under a strict fence.
-type RiskError struct {
-	Link, Risk string
-	// Unheard is set if a new answer of the other cluster may lift the refusal.
-	AwaitsPeer bool
-}
+// NeedsFailback reports whether the peer has failed over from this cluster, which has yet to roll back.
+func (f *Failover) NeedsFailback() bool { return f.PeerFailoverID > f.FailbackID }
 
-func (e *RiskError) Error() string {
-	return fmt.Sprintf("link %s has a strict fence, and this risks TWO WRITERS: %s. If you know that no other cluster accepts "+
-		"the table's writes, or will, add %s", e.Link, e.Risk, OverrideFlag)
-}
+// hasFailedOver reports whether either end has failed over from the other, and the failback is still to come.
+func (f *Failover) hasFailedOver() bool { return f.HasFencedPeer() || f.NeedsFailback() }
 
-// risk says why fencing off the other cluster of a link could leave two writers, "" if it cannot (R2).
-func (t *Table) risk(k *Link) string {
-	switch {
-	case !k.strict() || k.HasFencedPeer() || k.Inbound == nil:
-		return ""
-	case k.IsActiveSource():
-		return "cluster " + k.Remote + " may take over without this one, and cannot be asked whether it has"
-	case k.FenceDoubt == unfenced:
-		return "cluster " + k.Remote + " is not known to have the same fence, so it may write without a lease from here"
-	case k.Witness != nil && !k.termsDiffer(): // it confirms the fence of only one of the two
-	case k.NeedsFailback():
-		return "cluster " + k.Remote + " has failed over from this one, and needs no write lease until the failback"
-	case k.FenceDoubt != "" || leaves(k):
-		return "cluster " + k.Remote + " has not confirmed the last switchover or failback, and may have been told to take over"
+// PeerIsLost reports whether this cluster or a third one has failed over from the peer.
+func (k *Link) PeerIsLost() bool { return k.HasFencedPeer() || k.ThirdFailover != nil }
+
+// StoppedByFailover reports whether any cluster's failover keeps the link from running until a failback.
+func (k *Link) StoppedByFailover() bool { return k.PeerIsLost() || k.NeedsFailback() }
+
+// failbacks returns FailbackHistory. An earlier release has stored only the last id.
+func (f *Failover) failbacks() []int64 {
+	if len(f.FailbackHistory) == 0 && f.FailbackID != 0 {
+		return []int64{f.FailbackID}
 	}
-	if k.PeerFacts != nil {
-		for _, rival := range k.PeerFacts.Rivals {
-			if t.with(rival.ID) == nil {
-				return "cluster " + rival.Name + " may take over from " + k.Remote + " too, and has no link with this one"
-			}
-		}
-	}
-	return ""
+	return f.FailbackHistory
 }
 
-// with returns a link with the cluster that has an id, or nil.
-func (t *Table) with(id uint8) *Link {
-	return t.find(func(k *Link) bool { return t.RemoteID(k.Remote) == id })
-}
+// HasFailedBack reports whether this cluster has rolled back for one of the peer's failovers. A peer that still
+// reports that failover has returned to older disks, and must not get the clients again.
+func (f *Failover) HasFailedBack(id int64) bool { return slices.Contains(f.failbacks(), id) }
 
 // MayFence returns the error that Fence would.
 func (t *Table) MayFence(name string, override bool) error {
@@ -66,113 +80,121 @@ func (t *Table) MayFence(name string, override bool) error {
 	if k.Replaced {
 		return admin.ReplacedError(k.Remote)
 	}
-	if k.Inbound == nil && !k.HasFencedPeer() {
+	if !k.receives() && !k.HasFencedPeer() {
 		return notATarget(k)
 	}
-	if risk := t.risk(k); risk != "" && !override {
+	if risk := t.riskOfFencing(k); risk != "" && !override {
 		return &RiskError{Link: name, Risk: risk}
 	}
 	return nil
 }
 
-// Fence fences off the other cluster of a link. A repeated failover gets a new number: on old disks,
-// the other cluster has already failed the last one back.
-func (t *Table) Fence(name, why string, override bool) error {
+// Fence begins a failover: it stops applying the peer's writes, and stops granting its write leases. A repeated
+// failover gets a new id, because a peer on old disks may already have failed back the last one.
+func (t *Table) Fence(name, reason string, override bool) error {
 	if err := t.MayFence(name, override); err != nil {
 		return err
 	}
-	if t.risk(t.Named(name)) != "" {
-		why += " (" + OverrideFlag + ")"
+	if t.riskOfFencing(t.Named(name)) != "" {
+		reason += " (" + OverrideFlag + ")"
 	}
-	number, k := t.nextFailover(), t.edit(name, "given up", why)
+	id := t.nextFailoverID()
+	k := t.edit(name, "given up", reason)
 	if k.HasFencedPeer() {
-		k.EarlierFailoverIDs = prepend(k.FailoverID, k.EarlierFailoverIDs, maxRepeats)
-	} else { // cancels any failback owed here: the other cluster rolls back when it returns
-		k.FenceReason, k.LastStepEnded, k.PeerFailoverID, k.ThirdFailover = why, false, 0, nil
+		k.EarlierFailoverIDs = prepend(k.FailoverID, k.EarlierFailoverIDs, maxEarlierFailovers)
+	} else {
+		k.FenceReason = reason
+		k.PeerFailoverID = 0 // it is now the peer that must roll back
+		k.ThirdFailover = nil
+		k.LastStepEnded = false
 	}
-	k.FailoverID, k.RollbackCancelled = number, k.FailbackID != 0 // an earlier release may have made the first failover
+	k.FailoverID = id
+	k.RollbackCancelled = k.FailbackID != 0 // also for a repetition: an earlier release may have made the first failover
 	return nil
 }
 
-// nextFailover numbers a failover above all that this cluster knows of. The clock orders only
-// failovers that two clusters made without knowing of each other's.
-func (t *Table) nextFailover() int64 {
-	number := t.Now.Unix()
+// nextFailoverID returns an id above all that this cluster knows of. The clock orders only failovers that
+// two clusters have made without knowing of each other's.
+func (t *Table) nextFailoverID() int64 {
+	id := t.Now.Unix()
 	for _, k := range t.Links {
-		number = max(number, k.FailoverID+1, k.PeerFailoverID+1, k.FailbackID+1, k.ReconciledFailoverID+1)
+		id = max(id, k.FailoverID+1, k.PeerFailoverID+1, k.FailbackID+1, k.ReconciledFailoverID+1)
 	}
-	return number
+	return id
 }
 
-// SetFence is Fence without an override, or lifts the fence: the last step of a failback.
+// SetFence fences the peer off without an override, or lifts the fence, which is the last step of a failback.
 func (t *Table) SetFence(name string, q *admin.GiveUp) error {
-	if q.GivenUp {
+	k := t.Named(name)
+	switch {
+	case q.GivenUp:
 		return t.Fence(name, Attribution(q.By, q.Why), false)
-	}
-	if k := t.Named(name); k.HasFencedPeer() && q.Number != 0 && q.Number != k.FailoverID {
+	case !k.HasFencedPeer():
+		return nil
+	case q.Number != 0 && q.Number != k.FailoverID:
 		return fmt.Errorf("link %q has failed over again since this failback began: repeat pegasus site failback --link %[1]s", name)
-	} else if k.HasFencedPeer() {
-		t.unfence(t.edit(name, "given up", "no more, "+Attribution(q.By, q.Why)))
-		t.failedBack(k)
 	}
+	t.resumeFromPeer(t.edit(name, "given up", "no more, "+Attribution(q.By, q.Why)))
+	t.warnOlderTargetsOfFailback(k)
 	return nil
 }
 
-// EndLastStep ends the last step of a consistent link whose source is fenced off. exact says that the table is
-// at that step's point.
-func (t *Table) EndLastStep(name string, exact bool) {
-	k := t.edit(name, "finish", "the last step")
-	if k.LastStepEnded, k.PreviousPointMicros = true, 0; exact {
-		k.PreviousPointMicros = k.Point.Micros
-	}
-}
-
-// unfence applies the other cluster again. It requires a new resync, which supersedes any requested before.
-func (t *Table) unfence(k *Link) {
-	if k.PeerIsLost() {
-		k.FenceReason, k.ThirdFailover, k.EarlierFailoverIDs, k.LastStepEnded, k.SyncID = "", nil, nil, false, t.NextSyncID()
-	}
-}
-
-// giveWay redirects the table's clients to the cluster that has failed over. It rolls back no rows.
-func (t *Table) giveWay(k *Link, g *admin.GivenUp) {
-	overruled := k.HasFencedPeer() && admin.Overrules(k.FailoverID, t.ID, g.Number, t.RemoteID(k.Remote))
-	if !k.IsActiveSource() && !leaves(k) && !k.HasFencedPeer() || k.HasFailedBack(g.Number) || overruled {
+// resumeFromPeer makes an edited link apply a lost peer again. That begins with a new resync, which supersedes any earlier request.
+func (t *Table) resumeFromPeer(k *Link) {
+	if !k.PeerIsLost() {
 		return
 	}
-	why := "it took over while this cluster was unreachable (" + g.Why + ")"
-	if k.HasFencedPeer() {
-		why += ", and overruled this cluster's own failover"
-	}
-	t.owe(t.setTurn(k.Name, metaapi.TurnGone, "", Attribution("cluster "+k.Remote, why)), max(g.Number, k.FailbackID+1))
+	k.FenceReason = ""
+	k.EarlierFailoverIDs = nil
+	k.ThirdFailover = nil
+	k.LastStepEnded = false
+	k.SyncID = t.NextSyncID()
 }
 
-// SetReplaced keeps R6. If the other cluster accepts this one again, the token does not return by itself.
+// applyPeerFence acts on the peer's report that it has fenced this cluster off: the table's clients are redirected
+// there. No rows are rolled back before an operator's failback.
+func (t *Table) applyPeerFence(k *Link, fence *admin.GivenUp) {
+	mayHaveWritten := k.IsActiveSource() || k.isHandingOver() || k.HasFencedPeer()
+	ownFailoverWins := k.HasFencedPeer() && admin.Overrules(k.FailoverID, t.ID, fence.Number, t.RemoteID(k.Remote))
+	if !mayHaveWritten || k.HasFailedBack(fence.Number) || ownFailoverWins {
+		return
+	}
+	reason := "it took over while this cluster was unreachable (" + fence.Why + ")"
+	if k.HasFencedPeer() {
+		reason += ", and overruled this cluster's own failover"
+	}
+	redirected := t.setToken(k.Name, Redirecting, "", Attribution("cluster "+k.Remote, reason))
+	t.recordPeerFailover(redirected, max(fence.Number, k.FailbackID+1))
+}
+
+// SetReplaced records whether the peer is linked with another cluster in place of this one (R6). A replaced cluster
+// gives up its token as after a failover. If the peer accepts this cluster again, the token does not return by itself.
 func (t *Table) SetReplaced(name string, replaced bool) {
 	k := t.edit(name, "hear", fmt.Sprintf("cluster %s has replaced this one: %t", t.Named(name).Remote, replaced))
-	if k.Replaced = replaced; replaced && (k.IsActiveSource() || leaves(k) || k.HasFencedPeer()) {
-		why := Attribution("cluster "+k.Remote, "it is linked with another cluster in place of this one")
-		t.owe(t.setTurn(name, metaapi.TurnGone, "", why), k.FailbackID+1)
+	k.Replaced = replaced
+	if replaced && (k.IsActiveSource() || k.isHandingOver() || k.HasFencedPeer()) {
+		reason := Attribution("cluster "+k.Remote, "it is linked with another cluster in place of this one")
+		t.recordPeerFailover(t.setToken(name, Redirecting, "", reason), k.FailbackID+1)
 	}
 }
 
-// owe records the other cluster's failover in a changed link. That also ends a switchover to a third cluster.
-func (t *Table) owe(k *Link, number int64) {
-	k.PeerFailoverID = max(k.PeerFailoverID, number)
-	k.doubt()
-	t.unfence(k)
-	for _, o := range t.Links {
-		if o.Name != k.Name && leaves(o) {
-			t.cede(o, "", k.TokenReason)
+// recordPeerFailover notes in an edited link that the peer has failed over from this cluster. That ends this
+// cluster's own failover from the peer, and any switchover to a third cluster.
+func (t *Table) recordPeerFailover(k *Link, id int64) {
+	k.PeerFailoverID = max(k.PeerFailoverID, id)
+	k.requireConfirmation()
+	t.resumeFromPeer(k)
+	for _, other := range t.Links {
+		if other.Name != k.Name && other.isHandingOver() {
+			t.releaseToken(other, "", k.TokenReason)
 		}
 	}
 }
 
-// RollBack starts a failback: this cluster rolls back the writes that the other one, which had fenced it
-// off, never received.
+// RollBack begins a failback: this cluster rolls back the writes that the peer, which had fenced it off, never received.
 func (t *Table) RollBack(name string, q *admin.Yield) error {
 	old := t.Named(name)
-	if old.Inbound == nil || old.Turn != metaapi.TurnGone {
+	if !old.receives() || old.Token.SwitchoverState() != admin.TurnGone {
 		return fmt.Errorf("link %q: cannot roll back: the link must write to this cluster, and this cluster must redirect its "+
 			"clients to the other one", name)
 	}
@@ -180,11 +202,16 @@ func (t *Table) RollBack(name string, q *admin.Yield) error {
 		return nil
 	}
 	k := t.edit(name, "yield", Attribution(q.By, q.Why))
-	k.FailbackHistory = prepend(q.Number, old.reverted(), maxReverted)
-	if k.doubt(); k.FailbackID < max(q.Number, k.PeerFailoverID) { // else the rollback for a higher number covers it
-		k.FailbackID, k.RollbackCancelled, k.Resolution, k.DecidedFor = max(q.Number, k.FailbackID+1, k.PeerFailoverID), false, "", nil
-		t.unfence(k)
-		t.rolledBack(k)
+	k.FailbackHistory = prepend(q.Number, old.failbacks(), maxFailbackHistory)
+	k.requireConfirmation()
+	id := max(q.Number, k.PeerFailoverID)
+	if id <= k.FailbackID { // the rollback for a higher id covers this failover
+		return nil
 	}
+	k.FailbackID = id
+	k.RollbackCancelled = false
+	k.Resolution, k.DecidedFor = "", nil
+	t.resumeFromPeer(k)
+	t.warnTargetsOfRollback(k)
 	return nil
 }

@@ -8,167 +8,198 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// This file keeps R4 where the other cluster of a link hears nothing: of a removed link, or, if it is of release
-// 0.3.0 or earlier, of any third cluster. The control plane lists that cluster's links, and asks it to resync.
+// This file keeps R4 where the peer's PeerState cannot tell it to resync: after a link was removed here, or because the peer
+// is of release 0.3.0 or earlier. The control plane then lists the peer's links every few seconds (ApplyPeerLinks):
+//
+//	PeerResync  once                                            effect
+//	new         the peer answers                                with RemovedWriters: this end resyncs from the peer
+//	waiting     the rows here are final, and the peer is idle   it is Due
+//	Due         the peer's sync id is still PeerSyncID          the control plane asks the peer to resync
+//	Due         the peer's resync has ended                     it ends; with RemovedWriters, this end resyncs again
 
-// PeerResync is a resync that the other cluster of a link needs, and would not start by itself.
+// PeerResync is a resync that the peer of a link needs, and would not start by itself.
 type PeerResync struct {
 	Reason string `json:"why"`
-	// Removed has the ids of the writers whose links were removed here. This cluster then resyncs after the other.
+	// RemovedWriters has the ids of the writers whose links were removed here. The two ends may have different parts
+	// of their last writes, so this end resyncs too, before and after the peer.
 	RemovedWriters []int `json:"removed,omitempty"`
-	// Fetched is set once it has also begun a resync that does not wait for the other's. That needs an answer: a
+	// FirstResyncBegun is set once the first of those has begun. It needs an answer of the peer: a
 	// resync from a lost cluster would keep a failover from applying its backlog.
 	FirstResyncBegun bool `json:"fetched,omitempty"`
-	// Relay is added to State.Relayed at the end.
+	// Failbacks is added to RelayedFailbacks at the end.
 	Failbacks map[uint8]int64 `json:"relay,omitempty"`
-	// Due is set once the resync may begin. Its number differs from After.
-	Due        bool  `json:"due,omitempty"`
+	// Due is set once the peer's resync may begin.
+	Due bool `json:"due,omitempty"`
+	// PeerSyncID is the peer's SyncID at that time. Any other shows that the resync has begun.
 	PeerSyncID int64 `json:"after,omitempty"`
-	// Again says that the other cluster is older, and still applied such a writer when the resync became due.
+	// Repeat says that the peer is of an older release, and still applied a removed writer when the resync became due.
 	// The resyncs are repeated once it has stopped.
 	Repeat bool `json:"again,omitempty"`
 }
 
-// pending reports whether the copies may differ for now.
-func (p *PeerResync) pending() bool { return p != nil && (p.Due || !p.Repeat) }
+// isPending reports whether the two copies may differ for now. p may be nil. The wait for a repetition does not count.
+func (p *PeerResync) isPending() bool { return p != nil && (p.Due || !p.Repeat) }
 
-// resyncPeer adds a reason for such a resync, which begins again.
-func (t *Table) resyncPeer(k *Link, p PeerResync) {
+// requirePeerResync gives a link a PeerResync. One that is under way starts again, and keeps its removed writers and failbacks.
+func (t *Table) requirePeerResync(k *Link, p PeerResync) {
 	if old := k.PeerResync; old != nil {
-		p.RemovedWriters, p.Failbacks = slices.Concat(old.RemovedWriters, p.RemovedWriters), union(old.Failbacks, p.Failbacks)
+		p.RemovedWriters = slices.Concat(old.RemovedWriters, p.RemovedWriters)
+		p.Failbacks = merged(old.Failbacks, p.Failbacks)
 	}
 	t.edit(k.Name, "resync peer", p.Reason).PeerResync = &p
 }
 
-func union(old, newer map[uint8]int64) map[uint8]int64 {
+// merged returns a new map with the entries of both. Those of newer win.
+func merged(old, newer map[uint8]int64) map[uint8]int64 {
 	all := map[uint8]int64{}
 	maps.Copy(all, old)
 	maps.Copy(all, newer)
 	return all
 }
 
-// drop exchanges the last writes of the cluster of a removed link with the other clusters.
-func (t *Table) drop(removed *Link) {
-	if !t.appliesWriter(removed) && !removed.PeerIsLost() || t.from(removed.Remote) != nil {
+// exchangeLastWrites follows the removal of a link from a writer. This cluster and the peers of its other links may
+// have different parts of that writer's last writes, so they resync from each other. A one-way link cannot carry
+// its target's rows back, and so may need an operator's decision.
+func (t *Table) exchangeLastWrites(removed *Link) {
+	hadWrites := t.receivesFromWriter(removed) || removed.PeerIsLost()
+	if !hadWrites || t.receivingFrom(removed.Remote) != nil {
 		return
 	}
-	id, why := t.RemoteID(removed.Remote), "the link with cluster "+removed.Remote+" was removed"
+	writerID := t.RemoteID(removed.Remote)
+	reason := "the link with cluster " + removed.Remote + " was removed"
 	for _, k := range t.Links {
-		if k.Remote == removed.Remote || k.Stream == nil && !t.mayBeLinked(k, removed) {
+		if k.Remote == removed.Remote || !k.publishes() && !t.peersMayBeLinked(k, removed) {
 			continue
 		}
-		if k.Stream == nil && !t.Writer() || k.Inbound == nil && t.older(k) {
-			t.unresolve(k, admin.Unresolved{There: k.Inbound == nil, Unlinked: true, Why: why}, id)
+		if !k.publishes() && !t.Writer() || !k.receives() && t.peerMayBeOlder(k) {
+			t.addUnresolved(k, admin.Unresolved{There: !k.receives(), Unlinked: true, Why: reason}, writerID)
 		}
-		if t.older(k) || t.appliesWriter(removed) || removed.HasFencedPeer() && unreconciled(k, removed.FailoverID) {
-			t.Session(k.Name).dropped = t.Now
-			t.resyncPeer(k, PeerResync{Reason: why, RemovedWriters: []int{int(id)}})
+		if t.peerMayBeOlder(k) || t.receivesFromWriter(removed) || removed.HasFencedPeer() && k.needsReconciling(removed.FailoverID) {
+			t.Session(k.Name).linkRemovedAt = t.Now
+			t.requirePeerResync(k, PeerResync{Reason: reason, RemovedWriters: []int{int(writerID)}})
 		}
 	}
 }
 
-// mayBeLinked is false for two sources that are known to be independent.
-func (t *Table) mayBeLinked(a, b *Link) bool {
-	return a.PeerFacts == nil || b.PeerFacts == nil || b.PeerIsLost() || names(a.PeerFacts.Partners, t.RemoteID(b.Remote)) || names(b.PeerFacts.Partners, t.RemoteID(a.Remote))
+// peersMayBeLinked is false only if the peers of two links have both reported that they have no link with each other.
+func (t *Table) peersMayBeLinked(a, b *Link) bool {
+	unknown := a.PeerFacts == nil || b.PeerFacts == nil || b.PeerIsLost()
+	return unknown || t.peerIsLinkedWith(a, b.Remote) || t.peerIsLinkedWith(b, a.Remote)
 }
 
-// appliesWriter reports whether k brings the rows of a cluster that may accept writes, and no failover has stopped it.
-func (t *Table) appliesWriter(k *Link) bool {
-	heard := t.Session(k.Name).heard.Link // only its last answer tells an active-active peer from a standby
-	return k.Inbound != nil && !k.PeerIsLost() && (!k.HoldsToken() || heard == nil || heard.Role == admin.RoleWriter)
+// receivesFromWriter reports whether k brings the rows of a cluster that may accept writes, and no failover has stopped it.
+func (t *Table) receivesFromWriter(k *Link) bool {
+	report := t.Session(k.Name).answer.Link // if this end holds a token, only that tells an active-active peer from a standby
+	return k.receives() && !k.PeerIsLost() && (!k.HoldsToken() || report == nil || report.Role == admin.RoleWriter)
 }
 
-// dropping reports whether nodes may still apply a removed link, of which they report nothing.
-func (t *Table) dropping(s *Session) bool {
-	return t.Now.Before(s.dropped.Add(hearsay)) || t.MayApplyRemovedLink != nil && t.MayApplyRemovedLink()
-}
-
-// NeedsPeerLinks reports whether the control plane must list the other cluster's links for ReadPeer.
+// NeedsPeerLinks reports whether the control plane must list the peer's links for ApplyPeerLinks.
 func (t *Table) NeedsPeerLinks(k *Link) bool {
-	return t.older(k) || k.PeerResync != nil || k.Unresolved != nil
+	return t.peerMayBeOlder(k) || k.PeerResync != nil || k.Unresolved != nil
 }
 
-// older reports whether the other cluster of k may be of release 0.3.0 or earlier. One that was upgraded can be rolled
-// back until it has cluster version 4.
-func (t *Table) older(k *Link) bool {
-	s := t.Session(k.Name)
-	return k.PeerFacts == nil || !k.PeerFacts.Version4 && s.heard.Link == nil
-}
-
-// PeerLinks is what the control plane has read of another cluster's copy of the table.
+// PeerLinks is what the control plane has read of the links of the peer's copy of the table.
 type PeerLinks struct {
 	Links []*admin.Link
-	// Resolved has, by link, the number of the last resync in which all partitions carried out a decision.
+	// Resolved has, by link, the id of the last resync in which all partitions carried out a decision.
 	Resolved map[string]int64
 }
 
-func (l PeerLinks) named(name string) *admin.Link {
-	if i := slices.IndexFunc(l.Links, func(k *admin.Link) bool { return k.Name == name }); i >= 0 {
+func (l PeerLinks) find(is func(*admin.Link) bool) *admin.Link {
+	if i := slices.IndexFunc(l.Links, is); i >= 0 {
 		return l.Links[i]
 	}
 	return nil
 }
 
-// ApplyPeerLinks makes the transitions that follow from the other cluster's links of the table, which are read
-// every few seconds. It returns why that cluster must be asked to resync the link now, or "".
-func (t *Table) ApplyPeerLinks(name string, far PeerLinks) (resync string) {
-	t.readDecisions(t.Named(name), far)
-	t.readRollbacks(t.Named(name), far.Links)
-	k, there := t.Named(name), far.named(name)
-	if k.PeerResync == nil || there == nil {
+func (l PeerLinks) named(name string) *admin.Link {
+	return l.find(func(k *admin.Link) bool { return k.Name == name })
+}
+
+// ApplyPeerLinks makes the transitions that follow from the peer's links of the table. It returns why the peer
+// must be asked to resync the link now, or "".
+func (t *Table) ApplyPeerLinks(name string, peer PeerLinks) (resyncReason string) {
+	t.endResolved(t.Named(name), peer)
+	t.resyncAfterOlderFailback(t.Named(name), peer)
+	k, peerEnd := t.Named(name), peer.named(name)
+	if k.PeerResync == nil || peerEnd == nil {
 		return ""
 	}
 	p := *k.PeerResync
-	applies := there.TableRole == nil && slices.ContainsFunc(far.Links, func(f *admin.Link) bool {
-		return f.Inbound != nil && !f.PeerIsLost() && slices.Contains(p.RemovedWriters, int(f.RemoteID))
-	})
-	removing := func(o *Link) bool { return p.Failbacks[t.RemoteID(o.Remote)] != 0 && t.syncing(o) }
+	// An older peer reports no TableRole, and does not resync by itself once it has removed its own link with the writer.
+	appliesRemovedWriter := peerEnd.TableRole == nil && peer.find(func(other *admin.Link) bool {
+		return other.Inbound != nil && !other.PeerIsLost() && slices.Contains(p.RemovedWriters, int(other.RemoteID))
+	}) != nil
+	peerReceives := peerEnd.Inbound != nil
 	switch {
 	case len(p.RemovedWriters) > 0 && !p.FirstResyncBegun:
 		p.FirstResyncBegun = true
 		t.put(*k).PeerResync = &p
 		t.resyncFrom(k.Remote, p.Reason)
-	case !p.Due && (p.Repeat && applies || t.any(t.rollsBack) || t.any(removing) || t.dropping(t.Session(name))):
-	case !p.Due && there.Inbound != nil && !runs(there): // a request would cancel an operator's decision there
+	case !p.Due && (p.Repeat && appliesRemovedWriter || t.rowsMayStillChange(k)):
+	case !p.Due && peerReceives && !isRunning(peerEnd): // a request would cancel an operator's decision there
 	case !p.Due:
-		p.Due, p.PeerSyncID, p.Repeat = true, there.Seed, applies
+		p.Due = true
+		p.PeerSyncID = peerEnd.Seed
+		p.Repeat = appliesRemovedWriter
 		t.edit(name, "resync peer", "it is due").PeerResync = &p
-	case there.Inbound != nil && there.Seed == p.PeerSyncID:
+	case peerReceives && peerEnd.Seed == p.PeerSyncID:
 		return p.Reason
-	case there.Inbound == nil || runs(there): // so its leaders have heard of its removals too
-		k = t.edit(name, "resync peer", "it has ended")
-		k.RelayedFailbacks = union(k.RelayedFailbacks, p.Failbacks)
-		if k.PeerResync, p.Due = nil, false; p.Repeat {
-			k.PeerResync = &p
-		}
-		if len(p.RemovedWriters) > 0 {
-			t.resyncFrom(k.Remote, "it may have more writes of a removed cluster")
-		}
+	case !peerReceives || isRunning(peerEnd): // so the peer's leaders know of its removed links too
+		t.endPeerResync(name, p)
 	}
 	return ""
 }
 
-func (t *Table) syncing(k *Link) bool { return t.Syncing != nil && t.Syncing(k) }
-
-// rollsBack reports whether the other cluster of k may have yet to lift its fence, which ends a failback.
-func (t *Table) rollsBack(k *Link) bool {
-	s := t.Session(k.Name)
-	return k.FailbackID != 0 && !k.HoldsToken() && (s.asked.IsZero() || s.asked.Before(s.changed) || s.heard.Fence != nil)
+// rowsMayStillChange reports whether it is too early for the PeerResync of k: a failback may still roll rows back
+// here, or nodes may still apply a removed link, of which they report nothing.
+func (t *Table) rowsMayStillChange(k *Link) bool {
+	removesRolledBackRows := func(other *Link) bool {
+		return k.PeerResync.Failbacks[t.RemoteID(other.Remote)] != 0 && t.isSyncing(other)
+	}
+	if t.any(t.mayBeRollingBack) || t.any(removesRolledBackRows) {
+		return true
+	}
+	justRemoved := t.Now.Before(t.Session(k.Name).linkRemovedAt.Add(answerLifetime))
+	return justRemoved || t.MayApplyRemovedLink != nil && t.MayApplyRemovedLink()
 }
 
-// runs reports whether every partition of a link has ended its latest resync.
-func runs(k *admin.Link) bool { return k.In.All(metaapi.LinkRunning) }
+// endPeerResync follows the end of the peer's resync p.
+func (t *Table) endPeerResync(name string, p PeerResync) {
+	k := t.edit(name, "resync peer", "it has ended")
+	k.RelayedFailbacks = merged(k.RelayedFailbacks, p.Failbacks)
+	k.PeerResync = nil
+	if p.Repeat {
+		p.Due = false
+		k.PeerResync = &p
+	}
+	if len(p.RemovedWriters) > 0 {
+		t.resyncFrom(k.Remote, "it may have more writes of a removed cluster")
+	}
+}
 
-// readRollbacks resyncs from an older cluster after its failback with a third one.
-func (t *Table) readRollbacks(k *Link, far []*admin.Link) {
-	var newest int64
-	for _, f := range far {
-		if f.RemoteID != t.ID && f.TableRole == nil && runs(f) {
-			newest = max(newest, f.Yield)
+func (t *Table) isSyncing(k *Link) bool { return t.Syncing != nil && t.Syncing(k) }
+
+// mayBeRollingBack reports whether this cluster has begun a failback on link k, and has not seen that the peer has
+// lifted its fence, which ends the failback.
+func (t *Table) mayBeRollingBack(k *Link) bool {
+	s := t.Session(k.Name)
+	return k.FailbackID != 0 && !k.HoldsToken() && (s.askedAt.IsZero() || !s.answerIsFresh() || s.answer.Fence != nil)
+}
+
+// isRunning reports whether every partition of a link's target has ended its latest resync, and applies the stream.
+func isRunning(k *admin.Link) bool { return k.In.All(metaapi.LinkRunning) }
+
+// resyncAfterOlderFailback resyncs from a peer of an older release once it has rolled writes back in a failback with a third cluster.
+func (t *Table) resyncAfterOlderFailback(k *Link, peer PeerLinks) {
+	var failbackID int64
+	for _, other := range peer.Links {
+		if other.RemoteID != t.ID && other.TableRole == nil && isRunning(other) {
+			failbackID = max(failbackID, other.Yield)
 		}
 	}
-	if k.Inbound != nil && newest > k.OlderPeerFailbackID {
-		t.edit(k.Name, "hear", "cluster "+k.Remote+" has failed back").OlderPeerFailbackID = newest
+	if k.receives() && failbackID > k.OlderPeerFailbackID {
+		t.edit(k.Name, "hear", "cluster "+k.Remote+" has failed back").OlderPeerFailbackID = failbackID
 		t.resyncFrom(k.Remote, "its failback has rolled writes back")
 	}
 }

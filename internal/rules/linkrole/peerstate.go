@@ -9,185 +9,188 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// Every second, each end of a link requests the PeerState of the other:
+//
+//	the peer     AnswerPeer       describes its end, and grants a write lease
+//	this end     ApplyPeerState   makes the transitions that follow, if it WouldChange anything
+//	             RecordPeerState  takes the lease, once those transitions are durable
+
 // PeerState is the part of a peer's answer that is about one link.
 type PeerState struct {
-	Fence        *admin.GivenUp // it has fenced off the asking cluster
-	Lease        time.Duration  // granted, from the request
-	ActiveSource bool           // see Link.Serving; only with a lease
-	// Terms is nil if the peer does not know the asking cluster, or its release says nothing.
+	Fence        *admin.GivenUp // set if the peer has fenced off the asking cluster
+	Lease        time.Duration  // granted to the asking cluster, counted from its request
+	ActiveSource bool           // see Link.IsActiveSource; only with a lease
+	// Terms is nil if the peer does not know the asking cluster, or its release sends none.
 	Terms *admin.LeaseTerms
-	// Link is nil if the peer lacks the link, or its release says nothing.
+	// Link is nil if the peer lacks the link, or its release sends none.
 	Link *admin.LinkWord
 }
 
-// strict reports whether the peer has the link with a strict fence.
-func (w PeerState) strict() bool { return w.Lease > 0 || w.Terms != nil && w.Terms.LeaseMS > 0 }
+// isStrict reports whether the peer has the link with a strict fence.
+func (p PeerState) isStrict() bool { return p.Lease > 0 || p.Terms != nil && p.Terms.LeaseMS > 0 }
 
 // PeerStateOf returns one link's part of an answer.
-func PeerStateOf(all *admin.PeerWord, link string) PeerState {
-	w := PeerState{Lease: millis(all.Roles[link]), ActiveSource: slices.Contains(all.Serving, link)}
-	if g, is := all.GivenUp[link]; is {
-		w.Fence = &g
+func PeerStateOf(answer *admin.PeerWord, link string) PeerState {
+	p := PeerState{Lease: millis(answer.Roles[link]), ActiveSource: slices.Contains(answer.Serving, link)}
+	if fence, ok := answer.GivenUp[link]; ok {
+		p.Fence = &fence
 	}
-	if all.Terms != nil {
-		w.Terms = new(all.Terms[link])
+	if answer.Terms != nil {
+		p.Terms = new(answer.Terms[link])
 	}
-	if k, is := all.Tables[link]; is {
-		w.Link = &k
+	if report, ok := answer.Tables[link]; ok {
+		p.Link = &report
 	}
-	return w
+	return p
 }
 
-// AddTo is the reverse of WordOn. The maps of all must exist.
-func (w PeerState) AddTo(all *admin.PeerWord, link string) {
-	if all.Tables[link] = *w.Link; w.Fence != nil {
-		all.GivenUp[link] = *w.Fence
+// AddTo is the reverse of PeerStateOf. The maps of the answer must exist.
+func (p PeerState) AddTo(answer *admin.PeerWord, link string) {
+	answer.Tables[link] = *p.Link
+	if p.Fence != nil {
+		answer.GivenUp[link] = *p.Fence
 	}
-	if w.Lease > 0 {
-		all.Roles[link] = w.Lease.Milliseconds()
+	if p.Lease > 0 {
+		answer.Roles[link] = p.Lease.Milliseconds()
 	}
-	if w.ActiveSource {
-		all.Serving = append(all.Serving, link)
+	if p.ActiveSource {
+		answer.Serving = append(answer.Serving, link)
 	}
-	if w.Terms.LeaseMS > 0 {
-		all.Terms[link] = *w.Terms
+	if p.Terms.LeaseMS > 0 {
+		answer.Terms[link] = *p.Terms
 	}
 }
 
-// AnswerPeer answers the other cluster of a link, and grants its write lease.
+// AnswerPeer describes this end of a link to its peer. It also grants the peer a write lease, unless the peer is lost.
 func (t *Table) AnswerPeer(name string) PeerState {
-	k, s := t.Named(name), t.Session(name)
-	w := PeerState{Terms: new(k.LeaseTerms()), Link: &admin.LinkWord{
-		Role: t.Role(), Holds: k.HoldsToken(), Shared: t.shared(k), Claims: t.lacksToken(k),
-		Releasing: s.Releasing > 0, Released: k.FenceDoubt == unfenced, Fences: maps.Clone(k.UnlinkedFailovers),
-		FailedOver: k.failedOver(), Switching: leaves(k), AwaitsDiscard: t.any((*Link).awaitsDiscard),
-		Difference: k.describeRows(new(admin.TableRole)).Difference(),
-		PeerFacts:  admin.PeerFacts{WroteMicros: t.wrote(k), CreatedUnix: k.CreatedUnix, Version4: t.Version4, CutGroup: k.CutGroup(t.Version4)},
-	}}
+	k, session := t.Named(name), t.Session(name)
+	report := &admin.LinkWord{
+		Role: t.Role(), Holds: k.HoldsToken(), Shared: t.writesBesideSource(k), Claims: t.writesWithoutToken(k),
+		Releasing: session.Releasing > 0, Released: k.FenceDoubt == peerNotStrict,
+		FailedOver: k.hasFailedOver(), Switching: k.isHandingOver(), Fences: maps.Clone(k.UnlinkedFailovers),
+		AwaitsDiscard: t.any((*Link).awaitsDiscard), Difference: k.addDifferences(new(admin.TableRole)).Difference(),
+		PeerFacts: admin.PeerFacts{
+			WroteMicros: t.lastHandoverToThird(k), CreatedUnix: k.CreatedUnix, Version4: t.Version4, CutGroup: k.CutGroup(t.Version4),
+		},
+	}
 	if k.PeerFacts != nil {
-		w.Link.Defers = k.PeerFacts.Rivals
+		report.Defers = k.PeerFacts.Rivals
 	}
+	answer := PeerState{Terms: new(k.LeaseTerms()), Link: report}
 	if k.HasFencedPeer() {
-		w.Fence = &admin.GivenUp{Number: k.FailoverID, Why: k.FenceReason}
+		answer.Fence = &admin.GivenUp{Number: k.FailoverID, Why: k.FenceReason}
 	}
-	if k.ThirdFailover == nil && s.Leases.Grant(t.terms(k), t.Now) {
-		w.Lease, w.ActiveSource = millis(k.RoleMS), k.IsActiveSource()
+	if k.ThirdFailover == nil && session.Leases.Grant(t.leaseLink(k), t.Now) {
+		answer.Lease, answer.ActiveSource = millis(k.RoleMS), k.IsActiveSource()
 	}
-	for _, o := range t.Links {
-		if o.Remote != k.Remote {
-			t.describeThird(w.Link, k, o)
+	for _, third := range t.Links {
+		if third.Remote != k.Remote {
+			t.reportThirdCluster(report, k, third)
 		}
 	}
-	return w
+	return answer
 }
 
-// describeThird tells the cluster of k about that of o.
-func (t *Table) describeThird(w *admin.LinkWord, k, o *Link) {
-	third := admin.ClusterRef{Name: o.Remote, ID: t.RemoteID(o.Remote)}
-	set := func(m *map[uint8]int64, number int64) {
-		if *m == nil {
-			*m = map[uint8]int64{}
+// reportThirdCluster adds to the report for the peer of link k what that peer must know about this cluster's
+// link with a third one.
+func (t *Table) reportThirdCluster(report *admin.LinkWord, k, third *Link) {
+	cluster := admin.ClusterRef{Name: third.Remote, ID: t.RemoteID(third.Remote)}
+	set := func(byCluster *map[uint8]int64, failoverID int64) {
+		if *byCluster == nil {
+			*byCluster = map[uint8]int64{}
 		}
-		(*m)[third.ID] = number
+		(*byCluster)[cluster.ID] = failoverID
 	}
-	if o.Inbound != nil || o.strict() || k.strict() {
-		w.Partners = append(w.Partners, third)
+	if third.receives() || third.isStrict() || k.isStrict() {
+		report.Partners = append(report.Partners, cluster)
 	}
-	if o.strict() && (t.blocks(o) || o.Stream != nil && !t.defers(o, k)) {
-		w.Rivals = append(w.Rivals, third)
+	if third.isStrict() && (t.blocksWrites(third) || third.publishes() && !t.leavesFailoverTo(third, k)) {
+		report.Rivals = append(report.Rivals, cluster) // it may take over from this cluster too (R2)
 	}
-	if o.Inbound != nil && !o.PeerIsLost() && t.peerWrites(o) && w.Role != admin.RoleWriter {
-		w.Writer = &third
+	if third.receives() && !third.PeerIsLost() && t.peerIsWriter(third) && report.Role != admin.RoleWriter {
+		report.Writer = &cluster
 	}
-	if o.HasFencedPeer() {
-		set(&w.Fences, o.FailoverID)
-	} else if lifted := max(o.FailoverID, k.RelayedFailbacks[third.ID]); lifted != 0 {
-		set(&w.Lifted, lifted)
+	if third.HasFencedPeer() {
+		set(&report.Fences, third.FailoverID)
+	} else if ended := max(third.FailoverID, k.RelayedFailbacks[cluster.ID]); ended != 0 {
+		set(&report.Lifted, ended)
 	}
-	if o.FailbackID != 0 {
-		set(&w.Reverted, o.FailbackID)
+	if third.FailbackID != 0 {
+		set(&report.Reverted, third.FailbackID)
 	}
-	if o.ThirdFailover != nil && o.ThirdFailover.By == k.Remote && t.RefusesRows(o) { // else the writer's resync could miss late rows
-		set(&w.Follows, o.ThirdFailover.ID)
-	} else if t.wouldFollow(o) {
-		set(&w.Follows, 0)
+	// Until all partitions refuse the lost cluster's rows, the new writer's resync could miss late ones.
+	if f := third.ThirdFailover; f != nil && f.By == k.Remote && t.RefusesRows(third) {
+		set(&report.Follows, f.ID)
+	} else if t.stopsAtThirdFailover(third) {
+		set(&report.Follows, 0)
 	}
 }
 
-// wrote returns the timestamp at which this cluster last handed the writes to another cluster than that of k.
-func (ls Links) wrote(k *Link) (micros int64) {
-	for _, o := range ls {
-		if o.Remote != k.Remote {
-			micros = max(micros, o.LastWriteMicros)
+// lastHandoverToThird returns the time, in microseconds, at which this cluster last handed its writes to another
+// cluster than the peer of k; 0 if it never has.
+func (ls Links) lastHandoverToThird(k *Link) (micros int64) {
+	for _, other := range ls {
+		if other.Remote != k.Remote {
+			micros = max(micros, other.LastWriteMicros)
 		}
 	}
 	return micros
 }
 
-// defers reports whether the target of o leaves a failover to that of k, and has confirmed that. A target that
-// was never heard has no right to give up. One of release 0.3.0 knows no rivals, and keeps its right.
-func (t *Table) defers(o, k *Link) bool {
-	if o.PeerFacts == nil {
-		return precedes(k, o) && o.FenceDoubt == unfenced
+// leavesFailoverTo reports whether the target of link second has confirmed that it leaves a failover from this cluster to the
+// target of link first (R2). A target that has never answered has no right to fail over, and so need not confirm.
+// A target of release 0.3.0 knows no rivals, and keeps its right.
+func (t *Table) leavesFailoverTo(second, first *Link) bool {
+	if second.PeerFacts == nil {
+		return failsOverBefore(first, second) && second.FenceDoubt == peerNotStrict
 	}
-	return precedes(k, o) && names(o.PeerFacts.Defers, t.RemoteID(k.Remote))
+	return failsOverBefore(first, second) && hasCluster(second.PeerFacts.Defers, t.RemoteID(first.Remote))
 }
 
-// precedes orders the targets of a table for a failover: the one with the witness, and then by age.
-func precedes(a, b *Link) bool {
+// failsOverBefore orders the targets of a table for a failover: the one with the witness, and then the oldest.
+func failsOverBefore(a, b *Link) bool {
 	if (a.Witness == nil) != (b.Witness == nil) {
 		return a.Witness != nil
 	}
 	return cmp.Or(cmp.Compare(a.CreatedUnix, b.CreatedUnix), cmp.Compare(a.Name, b.Name)) < 0
 }
 
-// ApplyPeerState makes the transitions that follow from the answer to a request that was sent at asked. Once they
-// are durable, the caller calls Heard.
-func (t *Table) ApplyPeerState(name string, w PeerState, asked time.Time) {
-	if asked.Before(t.Session(name).asked) { // a later answer has overtaken it
+// ApplyPeerState makes the transitions that follow from the peer's answer to a request that was sent at askedAt.
+// Once they are durable, the caller calls RecordPeerState.
+func (t *Table) ApplyPeerState(name string, peer PeerState, askedAt time.Time) {
+	session := t.Session(name)
+	if askedAt.Before(session.askedAt) { // a later answer has overtaken this one
 		return
 	}
-	current := !asked.Before(t.Session(name).changed)
-	if w.Fence != nil && (w.Fence.CreatedUnix == 0 || w.Fence.CreatedUnix == t.Named(name).CreatedUnix) {
-		t.giveWay(t.Named(name), w.Fence)
+	fresh := !askedAt.Before(session.changedAt)
+	// Each step may replace the link, so each looks it up again.
+	if peer.Fence != nil && (peer.Fence.CreatedUnix == 0 || peer.Fence.CreatedUnix == t.Named(name).CreatedUnix) {
+		t.applyPeerFence(t.Named(name), peer.Fence)
 	}
-	t.hearTerms(t.Named(name), w, current)
-	if t.endDeferral(t.Named(name), w); w.Link == nil {
-		if k := t.Named(name); k.PeerFacts != nil && k.PeerFacts.CutGroup != "" { // its group must not wait for it
-			facts := *k.PeerFacts
-			facts.CutGroup = ""
-			t.edit(name, "hear", "cluster "+k.Remote+" lacks the link").PeerFacts = &facts
-		}
+	t.applyPeerTerms(t.Named(name), peer, fresh)
+	t.openAfterFenceRemoval(t.Named(name), peer)
+	if peer.Link == nil {
+		t.forgetCutGroup(t.Named(name))
 		return
 	}
-	t.follow(t.Named(name), w)
-	t.reconcile(t.Named(name), w.Link)
-	if k := t.Named(name); k.PeerFacts == nil || !sameFacts(k.PeerFacts, &w.Link.PeerFacts) {
-		t.edit(name, "hear", "the other links of cluster "+k.Remote).PeerFacts = &w.Link.PeerFacts
+	t.applyThirdFailovers(t.Named(name), peer.Link)
+	t.reconcile(t.Named(name), peer.Link)
+	if k := t.Named(name); k.PeerFacts == nil || !sameFacts(k.PeerFacts, &peer.Link.PeerFacts) {
+		t.edit(name, "hear", "the other links of cluster "+k.Remote).PeerFacts = &peer.Link.PeerFacts
 	}
-	if current {
-		t.settleWaiver(t.Named(name), w.Link)
+	if fresh {
+		t.endExemption(t.Named(name), peer.Link)
 	}
 }
 
-// WouldChange reports whether Hear would change a link. It changes nothing itself.
-func (t *Table) WouldChange(name string, w PeerState, asked time.Time) bool {
-	trial := t.Trial()
-	trial.ApplyPeerState(name, w, asked)
-	return !slices.Equal(trial.Links, t.Links)
+// forgetCutGroup is for a link that the peer lacks. The other tables of its group must not wait for its cuts.
+func (t *Table) forgetCutGroup(k *Link) {
+	if k.PeerFacts != nil && k.PeerFacts.CutGroup != "" {
+		facts := *k.PeerFacts
+		facts.CutGroup = ""
+		t.edit(k.Name, "hear", "cluster "+k.Remote+" lacks the link").PeerFacts = &facts
+	}
 }
-
-// Trial returns a copy whose transitions have no effect.
-func (t *Table) Trial() *Table {
-	trial := *t
-	trial.Cluster, trial.NextSyncID, trial.Changes = unchanged{t.Cluster}, func() int64 { return 0 }, nil
-	return &trial
-}
-
-// unchanged hands out copies of a cluster's sessions.
-type unchanged struct{ Cluster }
-
-func (c unchanged) Session(link string) *Session { return new(*c.Cluster.Session(link)) }
 
 func sameFacts(a, b *admin.PeerFacts) bool {
 	return slices.Equal(a.Partners, b.Partners) && slices.Equal(a.Rivals, b.Rivals) && slices.Equal(a.Defers, b.Defers) &&
@@ -195,51 +198,35 @@ func sameFacts(a, b *admin.PeerFacts) bool {
 		a.CutGroup == b.CutGroup
 }
 
-// RecordPeerState records an answer and its write lease.
-func (t *Table) RecordPeerState(name string, w PeerState, asked time.Time) {
-	k, s := t.Named(name), t.Session(name)
-	if asked.Before(s.asked) {
-		return
-	}
-	if s.heard, s.asked = w, asked; k.asksForLease() {
-		s.Leases.FromPeer(t.terms(k), asked, w.Lease, w.ActiveSource)
-	}
+// WouldChange reports whether ApplyPeerState would change a link. It changes nothing itself.
+func (t *Table) WouldChange(name string, peer PeerState, askedAt time.Time) bool {
+	trial := t.Trial()
+	trial.ApplyPeerState(name, peer, askedAt)
+	return !slices.Equal(trial.Links, t.Links)
 }
 
-// hearTerms keeps R2 and writelease.W5. current says that the answer is newer than the link's last change.
-func (t *Table) hearTerms(old *Link, w PeerState, current bool) {
-	doubt := old.doubtAfter(w, current)
-	differ := old.Witness != nil && w.Terms != nil && (old.PeerLeaseTerms == nil || *old.PeerLeaseTerms != *w.Terms)
-	if doubt == old.FenceDoubt && !differ {
-		return
-	}
-	k := t.edit(old.Name, "hear", "the fence of cluster "+old.Remote+" is "+cmp.Or(string(doubt), "confirmed"))
-	if k.FenceDoubt = doubt; differ {
-		k.PeerLeaseTerms = w.Terms
-	}
-	if differ || old.FenceDoubt == unfenced {
-		if w.Terms != nil { // the peer has given itself a first lease of its own length
-			k.LongestLeaseMS = max(k.LongestLeaseMS, min(w.Terms.LeaseMS, MaxLease.Milliseconds()))
-		}
-		t.Session(k.Name).Leases.PeerChanged(t.terms(k), t.Now)
-	}
+// Trial returns a copy of the table whose transitions have no effect on it, or on its sessions.
+func (t *Table) Trial() *Table {
+	trial := *t
+	trial.Cluster = copiedSessions{t.Cluster}
+	trial.NextSyncID = func() int64 { return 0 }
+	trial.Changes = nil
+	return &trial
 }
 
-func (k *Link) doubtAfter(w PeerState, current bool) FenceDoubt {
-	switch terms := w.Terms; {
-	case !k.strict() && w.strict():
-	case !k.strict():
-		return ""
-	case w.Link != nil && w.Link.Releasing,
-		terms != nil && (terms.LeaseMS == 0 || terms.Witness != "" && terms.Witness != k.LeaseTerms().Witness):
-		return unfenced
-	case w.Fence != nil:
-		return cmp.Or(k.FenceDoubt, unconfirmed)
-	case !current || w.Lease == 0:
-	case !k.HoldsToken() && (w.ActiveSource || terms == nil): // releases without terms do not say who serves
-		return ""
-	case k.FenceDoubt == unfenced:
-		return unconfirmed
+// copiedSessions is a Cluster that returns copies of its sessions.
+type copiedSessions struct{ Cluster }
+
+func (c copiedSessions) Session(link string) *Session { return new(*c.Cluster.Session(link)) }
+
+// RecordPeerState keeps the peer's answer to a request that was sent at askedAt, and takes the write lease in it.
+func (t *Table) RecordPeerState(name string, peer PeerState, askedAt time.Time) {
+	k, session := t.Named(name), t.Session(name)
+	if askedAt.Before(session.askedAt) { // a later answer has overtaken this one
+		return
 	}
-	return k.FenceDoubt
+	session.answer, session.askedAt = peer, askedAt
+	if k.requestsLease() {
+		session.Leases.FromPeer(t.leaseLink(k), askedAt, peer.Lease, peer.ActiveSource)
+	}
 }

@@ -3,13 +3,12 @@ package linkrole
 import (
 	"time"
 
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// This file keeps R5. A cluster that has failed over may remove the link, and the lost one may return all the same.
+// This file keeps R5. A cluster that has failed over may remove the link, and the lost peer may return all the same.
 
-// OpenFailover returns what to remember of a link that is being removed, nil if it awaits no failback.
+// OpenFailover returns what to remember of a link that is being removed; nil unless it has fenced its peer off.
 func (k *Link) OpenFailover() *admin.OpenFailover {
 	if !k.HasFencedPeer() {
 		return nil
@@ -21,52 +20,54 @@ func (k *Link) OpenFailover() *admin.OpenFailover {
 	return f
 }
 
-// Relink describes a link that is added again.
+// Relink describes a link that is added again, after it was removed during an open failover.
 type Relink struct {
 	Part        *admin.LinkPart
-	PeerRowsWin bool // on_existing says that the other cluster's rows count
-	// Asked is set if the fields below are known. Otherwise the other cluster counts as unchanged since its loss.
-	PeerAnswered bool
-	PeerLink     *admin.Link // the other cluster's part, nil if it has none
-	// FarCreated is when the other cluster created its table, and Emptied says that only this one has rows.
+	PeerRowsWin bool // on_existing gives up the rows here
+	// PeerAnswered is set if the fields below are known. Otherwise the peer counts as unchanged since its loss.
+	PeerAnswered     bool
+	PeerLink         *admin.Link // the peer's end, nil if it has none
 	PeerTableCreated time.Time
-	PeerIsEmpty      bool
+	PeerIsEmpty      bool // only this cluster has rows
 }
 
-// Resumes reports whether the link continues the failover f.
+// Resumes reports whether the link continues failover f, so that this cluster keeps the writes and the peer must fail back.
 func (r Relink) Resumes(f *admin.OpenFailover) bool {
-	switch holds := r.Part.HoldsIn(""); {
-	case r.PeerAnswered && (r.PeerLink == nil || f.PeerCreatedUnix != 0 && !r.keptThere(f)): // it has removed the link too, or was rebuilt
+	fileGivesToken := r.Part.HoldsIn("")
+	peerLostItsEnd := r.PeerAnswered && (r.PeerLink == nil || f.PeerCreatedUnix != 0 && !r.peerHasSameEnd(f))
+	switch {
+	case peerLostItsEnd: // it has removed the link too, or was rebuilt
 		rebuilt := r.PeerIsEmpty || f.PeerCreatedUnix != 0 && r.PeerTableCreated.Unix() > f.PeerCreatedUnix
-		return rebuilt && !holds && !r.PeerRowsWin
-	case holds: // the writes stay here, but a strict fence keeps a token there too
-		return r.Part.RoleMS > 0 && (!r.PeerAnswered || r.PeerLink.HoldsToken()) || r.PeerAnswered && r.PeerLink.AwaitsFailback && !r.PeerRowsWin
+		return rebuilt && !fileGivesToken && !r.PeerRowsWin
+	case fileGivesToken: // the writes stay here anyway
+		peerKeepsStrictToken := r.Part.RoleMS > 0 && (!r.PeerAnswered || r.PeerLink.HoldsToken())
+		return peerKeepsStrictToken || r.PeerAnswered && r.PeerLink.NeedsFailback() && !r.PeerRowsWin
 	}
 	return !r.PeerRowsWin
 }
 
-// MayHaveRestarted reports whether the other cluster may have rows from a time as an independent writer.
+// MayHaveRestarted reports whether the peer may have rows from a time as an independent writer, after failover f.
 func (r Relink) MayHaveRestarted(f *admin.OpenFailover) bool {
-	return r.PeerAnswered && !r.PeerIsEmpty && (r.PeerLink == nil || !r.keptThere(f) && !r.PeerLink.AwaitsFailback)
+	return r.PeerAnswered && !r.PeerIsEmpty && (r.PeerLink == nil || !r.peerHasSameEnd(f) && !r.PeerLink.NeedsFailback())
 }
 
-func (r Relink) keptThere(f *admin.OpenFailover) bool {
+// peerHasSameEnd reports whether the peer's end of the link is still the one that failover f has fenced off.
+func (r Relink) peerHasSameEnd(f *admin.OpenFailover) bool {
 	return f.PeerCreatedUnix == r.PeerLink.Created.Unix()
 }
 
-// resumes reports whether a new link continues the failover f. A caller that has asked the other cluster has said so.
+// resumes reports whether a new link continues failover f. A caller that has asked the peer has decided that already.
 func (e Edit) resumes(part *admin.LinkPart, f *admin.OpenFailover) bool {
-	if resumes, said := e.Resume[part.Name]; said {
+	if resumes, decided := e.Resume[part.Name]; decided {
 		return resumes
 	}
-	history, decided := e.DecidedFor[part.Name]
-	return Relink{Part: part, PeerRowsWin: decided && history.Incarnation != admin.Unconfirmed}.Resumes(f)
+	history, replaces := e.DecidedFor[part.Name]
+	return Relink{Part: part, PeerRowsWin: replaces && history.Incarnation != admin.Unconfirmed}.Resumes(f)
 }
 
-// resumed returns the state of a link after its failover f.
-func (t *Table) resumed(f *admin.OpenFailover) State {
-	return State{
-		FenceReason: Attribution(f.Why, ""), FailoverID: f.Number, Turn: metaapi.TurnServing, TokenChangedUnix: t.Now.Unix(),
-		TokenReason: "the links file: the link was removed after a failover, and has had no failback",
-	}
+// stateAfter returns the state of a new link that continues failover f: the peer is fenced off, and the token is here.
+func stateAfter(f *admin.OpenFailover, now time.Time) (s State) {
+	s.FenceReason, s.FailoverID = Attribution(f.Why, ""), f.Number
+	s.recordToken(Promoted, "the links file: the link was removed after a failover, and has had no failback", now)
+	return s
 }

@@ -7,26 +7,55 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// Pause pauses this cluster's part of a link, or resumes it if by is "".
-func (t *Table) Pause(name, by string) {
-	switch paused := t.Named(name).Paused != ""; {
-	case !paused && by != "":
-		k := t.edit(name, "pause", by)
-		k.Paused, k.PausedUnix = by, t.Now.Unix()
-	case paused && by == "":
-		k := t.edit(name, "resume", "")
-		k.Paused, k.PausedUnix = "", 0
-	}
+// The target's nodes run a sync whenever SyncID is above that of their last one. A sync removes rows that its
+// source has lost only by a decision, and only while the source continues the history in DecidedFor.
+//
+//	event                       SyncID  decision
+//	the link is added           new     that of on_existing, if Decide stores one
+//	Resync; a fence is lifted   new     a Resolution lapses
+//	Resolve                     new     the Resolution, for this sync only
+//	RollBack                    same    the failback, whose history the nodes have yet to Bind
+//	Bind                        same    DecidedFor gets the history that the nodes have found
+
+// Resync is the initial sync or resync that the target of a link needs. See metaapi.Inbound.
+type Resync struct {
+	// SyncID identifies the latest sync that was requested. It only grows.
+	SyncID int64 `json:"seed,omitempty"`
+	// FirstSyncID identifies the link's initial sync. Lower ids belong to earlier links of that name.
+	FirstSyncID int64 `json:"first_seed,omitempty"`
+	// Resolution is an operator's decision to keep or to discard the rows that the source has lost.
+	Resolution metaapi.Resolution `json:"resolution,omitempty"`
+	// ResolutionSyncID identifies the only resync for which Resolution is valid.
+	ResolutionSyncID int64 `json:"resolution_seed,omitempty"`
+	// DecidedFor is the source's history for which the newest decision to remove rows was made: a
+	// discard, a failback, or on_existing. It is nil until the nodes have bound it.
+	DecidedFor *admin.SourceHistory `json:"decided_for,omitempty"`
 }
 
-// Resync requests a resync of a link, in addition to its normal stream.
+// currentResolution returns the decision that the link's latest resync carries out, or "".
+func (r *Resync) currentResolution() metaapi.Resolution {
+	if r.ResolutionSyncID != r.SyncID {
+		return ""
+	}
+	return r.Resolution
+}
+
+// Resync requests an operator's resync of a link, in addition to its normal stream.
 func (t *Table) Resync(name string, q *admin.Because) error {
-	if k := t.Named(name); k.Inbound == nil {
+	if k := t.Named(name); !k.receives() {
 		return notATarget(k)
 	}
 	k := t.edit(name, "seed", Attribution(q.By, q.Why))
-	k.SyncID, k.TwoWritersUnix = t.NextSyncID(), 0
+	k.SyncID = t.NextSyncID()
+	k.TwoWritersUnix = 0
 	return nil
+}
+
+// resyncFrom requests a resync of the link that receives from a cluster, unless there is none or that cluster is lost.
+func (t *Table) resyncFrom(remote, reason string) {
+	if k := t.receivingFrom(remote); k != nil && !k.PeerIsLost() {
+		t.edit(k.Name, "seed", reason).SyncID = t.NextSyncID()
+	}
 }
 
 // Resolve requests one resync that carries out an operator's decision about rows that the source has lost.
@@ -34,33 +63,37 @@ func (t *Table) Resolve(name string, q *admin.Resolve) error {
 	switch old := t.Named(name); {
 	case q.Resolution != metaapi.ResolveKeep && q.Resolution != metaapi.ResolveDiscard:
 		return invalidf("resolution %q: want keep or discard", q.Resolution)
-	case old.Inbound == nil:
+	case !old.receives():
 		return notATarget(old)
 	case q.Resolution == metaapi.ResolveDiscard && old.HoldsToken() && t.Writer():
 		return fmt.Errorf("link %q: this cluster accepts writes, so its rows cannot be discarded", name)
 	}
 	k := t.edit(name, "resolve", string(q.Resolution)+", "+Attribution(q.By, q.Why))
-	k.SyncID, k.TwoWritersUnix = t.NextSyncID(), 0
-	k.Resolution, k.ResolutionSyncID, k.DecidedFor = q.Resolution, k.SyncID, q.DecidedFor
-	if q.Resolution == metaapi.ResolveKeep { // it also withdraws on_existing and a failback
+	k.SyncID = t.NextSyncID()
+	k.TwoWritersUnix = 0
+	k.Resolution, k.ResolutionSyncID = q.Resolution, k.SyncID
+	k.DecidedFor = q.DecidedFor
+	if q.Resolution == metaapi.ResolveKeep { // no history matches this one, which withdraws on_existing and a failback too
 		k.DecidedFor = &admin.SourceHistory{Incarnation: admin.Unconfirmed}
 	}
-	if k.Stream == nil { // all that is left of it is a resync here, which would cancel the decision
+	if !k.publishes() { // a PeerResync would only end in a resync here, which would cancel the decision
 		k.PeerResync = nil
 	}
 	k.PeerFailoverID = min(k.PeerFailoverID, k.FailbackID) // a source that has forgotten its failover never asks for the failback
 	return nil
 }
 
-// Decide stores the source history for which an added or changed link may replace rows.
+// Decide stores the source's history for which on_existing lets an added or changed link replace rows.
 func (t *Table) Decide(name string, history admin.SourceHistory) {
 	k := t.put(*t.Named(name))
-	if k.DecidedFor = &history; k.resolution() == metaapi.ResolveDiscard {
+	k.DecidedFor = &history
+	if k.currentResolution() == metaapi.ResolveDiscard {
 		k.Resolution = "" // it was made for another history
 	}
 }
 
-// Bind completes the source history of a decision. Nodes request that before they remove a row.
+// Bind stores the source's history for a decision that has none yet, or only an incarnation. Nodes request
+// that before they remove a row. A complete history is never replaced.
 func (t *Table) Bind(name string, q *admin.Bind) error {
 	switch k := t.Named(name); {
 	case q.History.Incarnation == "" || len(q.History.Partitions) == 0:

@@ -25,38 +25,40 @@ func (ls Links) Named(name string) *Link {
 	return ls.find(func(k *Link) bool { return k.Name == name })
 }
 
-// from returns the link by which a cluster's rows arrive, or nil.
-func (ls Links) from(remote string) *Link {
-	return ls.find(func(k *Link) bool { return k.Remote == remote && k.Inbound != nil })
+func (ls Links) without(name string) Links {
+	return slices.DeleteFunc(slices.Clone(ls), func(k *Link) bool { return k.Name == name })
+}
+
+// receivingFrom returns the link by which a cluster's rows arrive, or nil.
+func (ls Links) receivingFrom(remote string) *Link {
+	return ls.find(func(k *Link) bool { return k.Remote == remote && k.receives() })
 }
 
 func (ls Links) publishesTo(remote string) bool {
-	return ls.any(func(k *Link) bool { return k.Remote == remote && k.Stream != nil })
+	return ls.any(func(k *Link) bool { return k.Remote == remote && k.publishes() })
 }
 
-// declaredWriter reports whether the links file makes this cluster a writer: it is the source of a link,
-// and no standby. So the middle of a best-effort one-way chain writes, as do both ends of two opposite
-// one-way links.
-func (ls Links) declaredWriter() bool {
-	return ls.any(func(k *Link) bool { return k.ReadOnly == "" }) && !ls.any(func(k *Link) bool {
-		return k.ReadOnly != "" && (k.Stream != nil || k.strict() && !ls.publishesTo(k.Remote))
-	})
+// configuredWriter reports whether the links file makes this cluster a writer: it is the source of a link, and the
+// standby of none. So the middle of a best-effort one-way chain writes, as do both ends of two opposite one-way links.
+func (ls Links) configuredWriter() bool {
+	isSource := func(k *Link) bool { return !k.configuredReadOnly() }
+	isStandby := func(k *Link) bool {
+		return k.configuredReadOnly() && (k.publishes() || k.isStrict() && !ls.publishesTo(k.Remote))
+	}
+	return ls.any(isSource) && !ls.any(isStandby)
 }
 
-// blocks reports whether the table cannot be written here for lack of a link's token.
-func (ls Links) blocks(k *Link) bool {
-	return !k.HoldsToken() && (k.Turn != "" || !k.ExemptFromToken && !ls.declaredWriter())
+// blocksWrites reports whether the table refuses writes here because this cluster lacks the token of link k. A writer
+// needs no token that the file has given to the peer and that has never moved, if the file or an exemption lets both write.
+func (ls Links) blocksWrites(k *Link) bool {
+	return !k.HoldsToken() && (k.Token != AsConfigured || !k.ExemptFromToken && !ls.configuredWriter())
 }
 
 // Writer reports whether this cluster accepts the table's writes, given the leases that it needs.
-func (ls Links) Writer() bool { return !ls.any(ls.blocks) }
+func (ls Links) Writer() bool { return !ls.any(ls.blocksWrites) }
 
 // Promoted reports whether a switchover or failover has given this cluster a token.
-func (ls Links) Promoted() bool { return ls.any(promoted) }
-
-func promoted(k *Link) bool  { return k.Turn == metaapi.TurnServing }
-func leaves(k *Link) bool    { return k.Turn.Leaves() }
-func redirects(k *Link) bool { return k.Turn == metaapi.TurnGone && !k.Ceded }
+func (ls Links) Promoted() bool { return ls.any((*Link).isPromoted) }
 
 // Role returns the table's role at this cluster.
 func (ls Links) Role() admin.SiteRole {
@@ -65,58 +67,68 @@ func (ls Links) Role() admin.SiteRole {
 		return admin.RoleWriter
 	case ls.any((*Link).NeedsFailback):
 		return admin.RoleAwaitsFailback
-	case ls.any(func(k *Link) bool { return k.HasFencedPeer() && ls.blocks(k) }):
+	case ls.any(func(k *Link) bool { return k.HasFencedPeer() && ls.blocksWrites(k) }):
 		return admin.RolePromoting
-	case ls.any(leaves):
+	case ls.any((*Link).isHandingOver):
 		return admin.RoleDraining
-	case ls.any(redirects):
+	case ls.any((*Link).isRedirecting):
 		return admin.RoleRedirecting
 	}
 	return admin.RoleStandby
 }
 
-// UpdateDescriptor sets the fields of a table's descriptor that follow from its role: whether nodes accept
+// UpdateDescriptor sets the fields of a table's descriptor that follow from its links: whether nodes accept
 // writes, and what they receive.
 func (t *Table) UpdateDescriptor(d *metaapi.Table) {
-	d.ReadOnly, d.Turn, d.NeedsRole, d.Inbound = "", "", t.any((*Link).NeedsLease), nil
-	if t.any(redirects) {
+	switch {
+	case t.any((*Link).isRedirecting):
 		d.Turn = metaapi.TurnGone
-	} else if t.any(leaves) {
+	case t.any((*Link).isHandingOver):
 		d.Turn = metaapi.TurnLeaving
-	}
-	switch k := t.find(t.blocks); {
-	case k == nil:
-	case t.any(func(k *Link) bool { return k.Turn != "" || k.ThirdFailover != nil }): // the file may name a former writer
-		d.ReadOnly = "writes are moving, or have moved, to another cluster: see pegasus link status"
 	default:
-		d.ReadOnly = k.ReadOnly
+		d.Turn = ""
 	}
+	d.ReadOnly = t.readOnlyReason()
+	d.NeedsRole = t.any((*Link).NeedsLease)
+	d.Inbound = nil
 	for _, k := range t.Links {
-		if k.Inbound != nil {
+		if k.receives() {
 			d.Inbound = append(d.Inbound, metaapi.Inbound{
 				Link: k.Name, Cluster: t.RemoteID(k.Remote), Paused: t.StopReason(k), Config: k.Inbound.Config,
-				Yield: k.FailbackID, Withdrawn: k.RollbackCancelled, Seed: k.SyncID, FirstSeed: k.FirstSyncID, Resolution: k.resolution(),
-				Follows: cmp.Or(k.ThirdFailover, new(ThirdFailover)).ID,
+				Yield: k.FailbackID, Withdrawn: k.RollbackCancelled, Follows: cmp.Or(k.ThirdFailover, new(ThirdFailover)).ID,
+				Seed: k.SyncID, FirstSeed: k.FirstSyncID, Resolution: k.currentResolution(),
 			})
 		}
 	}
 }
 
-// StopReason says why nothing of a link is applied here, "" if it runs.
+// readOnlyReason tells clients why the table refuses their writes, or returns "".
+func (ls Links) readOnlyReason() string {
+	blocking := ls.find(ls.blocksWrites)
+	switch {
+	case blocking == nil:
+		return ""
+	case ls.any(func(k *Link) bool { return k.Token != AsConfigured || k.ThirdFailover != nil }): // the file may name a former writer
+		return "writes are moving, or have moved, to another cluster: see pegasus link status"
+	}
+	return blocking.ReadOnly
+}
+
+// StopReason says why this cluster applies nothing of a link, or returns "".
 func (ls Links) StopReason(k *Link) string {
-	// Rows of a third cluster would overwrite writes that the failback has yet to save.
-	owed := ls.find(func(o *Link) bool { return o.NeedsFailback() && o.Inbound != nil && !redirects(k) })
+	// Another link's failback stops k too: a third cluster's rows would overwrite writes that it has yet to save.
+	failback := ls.find(func(other *Link) bool { return other.NeedsFailback() && other.receives() && !k.isRedirecting() })
 	if k.NeedsFailback() {
-		owed = k
+		failback = k
 	}
 	switch {
 	case k.InLastStep(): // even if paused, or the table would stay inconsistent
 		return ""
 	case k.HasFencedPeer():
 		return "cluster " + k.Remote + " was fenced off: " + k.FenceReason
-	case owed != nil:
-		return "cluster " + owed.Remote + " took over while this cluster was unreachable; a failback rolls back the writes " +
-			"that it never received: pegasus site failback --link " + owed.Name
+	case failback != nil:
+		return "cluster " + failback.Remote + " took over while this cluster was unreachable; a failback rolls back the writes " +
+			"that it never received: pegasus site failback --link " + failback.Name
 	case k.ThirdFailover != nil:
 		return "cluster " + k.ThirdFailover.By + " has taken over from " + k.Remote + "; this link resumes after the failback there"
 	}
@@ -125,18 +137,20 @@ func (ls Links) StopReason(k *Link) string {
 
 // Successor returns the link to the cluster that gets this one's clients, or is about to; nil if they stay.
 func (t *Table) Successor() *Link {
-	var last *Link
+	var last *Link // by which this cluster has most recently handed over
 	for _, k := range t.Links {
-		if (redirects(k) || leaves(k)) && (last == nil || k.TokenChangedUnix > last.TokenChangedUnix) {
+		if (k.isRedirecting() || k.isHandingOver()) && (last == nil || k.TokenChangedUnix > last.TokenChangedUnix) {
 			last = k
 		}
 	}
-	if last == nil || leaves(last) || t.peerWrites(last) {
+	if last == nil || last.isHandingOver() || t.peerIsWriter(last) {
 		return last
 	}
-	// The writes have moved on. An older cluster neither says that it has them, nor claims the token.
-	unsaid := func(k *Link) bool {
-		return k.Inbound != nil && !k.PeerIsLost() && t.older(k) && t.peer(last).Role == admin.RoleRedirecting
+	// The writes may have moved on to a third cluster. One of an older release does not say so, and is the
+	// best guess if the last successor redirects its own clients.
+	knownWriter := func(k *Link) bool { return t.blocksWrites(k) && t.peerIsWriter(k) }
+	likelyWriter := func(k *Link) bool {
+		return k.receives() && !k.PeerIsLost() && t.peerMayBeOlder(k) && t.recentReport(last).Role == admin.RoleRedirecting
 	}
-	return cmp.Or(t.find(func(k *Link) bool { return t.blocks(k) && t.peerWrites(k) }), t.find(unsaid), last)
+	return cmp.Or(t.find(knownWriter), t.find(likelyWriter), last)
 }

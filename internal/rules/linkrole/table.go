@@ -20,7 +20,7 @@ type Cluster interface {
 	Session(link string) *Session
 }
 
-// Session is what one leader of a control plane knows of a link. The zero value is that of a new link.
+// Session is what one leader of a control plane knows of a link, and does not store. The zero value is that of a new link.
 type Session struct {
 	Leases writelease.Site
 	// Releasing counts the edits that wait for the peer to stop relying on the strict fence (R3).
@@ -28,14 +28,17 @@ type Session struct {
 	// CutAsked is when the link's running switchover asked for a consistent cut, zero if it has not.
 	CutAsked time.Time
 
-	heard   PeerState // the peer's newest answer
-	asked   time.Time // when that was requested
-	changed time.Time // when the link's token or terms last changed here
-	dropped time.Time // when the table's link to a third cluster that writes was removed
+	answer        PeerState // the peer's newest
+	askedAt       time.Time // when that answer was requested
+	changedAt     time.Time // when the link's token or fence last changed here
+	linkRemovedAt time.Time // when the table's link with a third cluster that writes was removed
 }
 
-// hearsay is for how long an answer describes the present.
-const hearsay = 4 * writelease.Every
+// answerLifetime is for how long an answer of the peer describes the present.
+const answerLifetime = 4 * writelease.Every
+
+// answerIsFresh reports whether the newest answer was requested after the link's last change here.
+func (s *Session) answerIsFresh() bool { return !s.askedAt.Before(s.changedAt) }
 
 // Table is the state machine of one table at one cluster, for one write of the control plane. Its
 // transitions replace Links, which the caller stores unless a transition has failed. They take the names
@@ -46,17 +49,18 @@ type Table struct {
 	ID   uint8  // of this cluster
 	Name string // of this cluster
 	Now  time.Time
-	// Number returns a new sync number, above all earlier ones. Only transitions call it.
+	// NextSyncID returns a number above all that it has returned before. Only transitions call it.
 	NextSyncID func() int64
 	// Version4 is set from that cluster version on.
 	Version4 bool
-	// Idle reports whether all partitions are known to refuse the rows of a link that follows a failover. Only Answer calls it.
+	// RefusesRows reports whether all partitions are known to refuse the rows of a link that has a ThirdFailover.
+	// Only AnswerPeer calls it.
 	RefusesRows func(*Link) bool
-	// Outdated, if set, reports whether a partition may still get rows of a removed link. Only ReadPeer calls it.
+	// MayApplyRemovedLink, if set, reports whether a partition may still get rows of a removed link. Only ApplyPeerLinks calls it.
 	MayApplyRemovedLink func() bool
-	// Syncing, if set, reports whether the latest resync of a link may be unfinished. Only ReadPeer calls it.
+	// Syncing, if set, reports whether the latest resync of a link may be unfinished. Only ApplyPeerLinks calls it.
 	Syncing func(*Link) bool
-	// Reached returns the time of a link's source up to which all its writes are here. Only Obstacle calls it.
+	// Reached returns the time of a link's source up to which all its writes are here. Only FailoverObstacle calls it.
 	Reached func(link string) time.Time
 	// Changes describes the transitions so far.
 	Changes []admin.LinkChange
@@ -75,51 +79,50 @@ func notATarget(k *Link) error {
 	return fmt.Errorf("link %q does not write to this cluster: run the command at its target", k.Name)
 }
 
-// edit replaces a link with a copy, which it returns to be changed.
+// edit is put for the link with a name, and adds the change to Changes.
 func (t *Table) edit(name, action, what string) *Link {
 	t.Changes = append(t.Changes, admin.LinkChange{Kind: "link", Name: name, Action: action, What: what})
 	return t.put(*t.Named(name))
 }
 
+// put adds a copy of a link, in place of any with its name. It returns the copy, for the caller to change.
 func (t *Table) put(k Link) *Link {
 	t.Links = append(t.without(k.Name), &k)
 	slices.SortFunc(t.Links, func(a, b *Link) int { return cmp.Compare(a.Name, b.Name) })
 	return &k
 }
 
-func (ls Links) without(name string) Links {
-	return slices.DeleteFunc(slices.Clone(ls), func(k *Link) bool { return k.Name == name })
+// linkWith returns a link with the cluster that has an id, or nil.
+func (t *Table) linkWith(id uint8) *Link {
+	return t.find(func(k *Link) bool { return t.RemoteID(k.Remote) == id })
 }
 
-func (t *Table) terms(k *Link) writelease.Link { return k.LeaseLink(t.RemoteID(k.Remote)) }
-
-// PeerLeaseLeft returns how long the other cluster of a link may still accept writes (writelease.W1).
-func (t *Table) PeerLeaseLeft(k *Link) time.Duration {
-	left, _ := t.Session(k.Name).Leases.Outstanding(t.terms(k), t.Now)
-	return left
-}
-
-// LeaseEnd returns the end of the table's write lease: the earliest over its links that need one. It is
-// zero if there is no such link, as after a rebuild of the control plane.
-func (t *Table) LeaseEnd() (end time.Time) {
-	first := true
-	for _, k := range t.Links {
-		if until := t.Session(k.Name).Leases.HeldUntil(); k.NeedsLease() && (first || until.Before(end)) {
-			end, first = until, false
-		}
-	}
-	return end
-}
-
-// peer returns what the other cluster of a link has said recently. It is zero if that is unknown.
-func (t *Table) peer(k *Link) admin.LinkWord {
-	if s := t.Session(k.Name); s.heard.Link != nil && t.Now.Sub(s.asked) <= hearsay {
-		return *s.heard.Link
+// recentReport returns what the peer of a link has said of itself within answerLifetime, or the zero value.
+func (t *Table) recentReport(k *Link) admin.LinkWord {
+	if s := t.Session(k.Name); s.answer.Link != nil && t.Now.Sub(s.askedAt) <= answerLifetime {
+		return *s.answer.Link
 	}
 	return admin.LinkWord{}
 }
 
-func (t *Table) peerWrites(k *Link) bool { return t.peer(k).Role == admin.RoleWriter }
+// peerIsWriter reports whether the peer of a link has recently said that it is the table's writer.
+func (t *Table) peerIsWriter(k *Link) bool { return t.recentReport(k).Role == admin.RoleWriter }
+
+// peerIsLinkedWith reports whether the peer of k has said that its table is linked with a third cluster.
+func (t *Table) peerIsLinkedWith(k *Link, third string) bool {
+	return k.PeerFacts != nil && hasCluster(k.PeerFacts.Partners, t.RemoteID(third))
+}
+
+func hasCluster(list []admin.ClusterRef, id uint8) bool {
+	return slices.ContainsFunc(list, func(c admin.ClusterRef) bool { return c.ID == id })
+}
+
+// peerMayBeOlder reports whether the peer of k may run release 0.3.0 or earlier, which reports nothing about third
+// clusters. A peer that was upgraded can be rolled back until it has cluster version 4.
+func (t *Table) peerMayBeOlder(k *Link) bool {
+	s := t.Session(k.Name)
+	return k.PeerFacts == nil || !k.PeerFacts.Version4 && s.answer.Link == nil
+}
 
 // Attribution formats who requested a change, and why.
 func Attribution(by, why string) string {

@@ -3,130 +3,183 @@ package linkrole
 import "github.com/pegasuskv/pegasus/internal/admin"
 
 // This file keeps R4. No cluster forwards another's rows, so the survivors of a lost writer hold different
-// parts of its last writes, and its failback rolls rows back without a record in any stream.
+// parts of its last writes, and its failback rolls rows back without a record in any stream. If the new
+// writer N has failed over from the lost cluster L, and S is a standby of both:
+//
+//	event                                 at  effect
+//	N reports its failover                S   the link with L gets a ThirdFailover, and stops; S resyncs from N
+//	S reports that it refuses L's rows    N   N resyncs from S, and sets ReconciledFailoverID
+//	N reports the failback of L           S   the ThirdFailover ends; S resyncs from L
+//	L reports that it is the writer again S   the same
 
-// wouldFollow reports whether a third cluster's failover would stop a link.
-func (t *Table) wouldFollow(k *Link) bool {
-	return t.Version4 && !t.Writer() && k.Inbound != nil && !k.failedOver()
+// ThirdClusters is what one end stores about the table's other links, at its own cluster and at the peer.
+type ThirdClusters struct {
+	// PeerFacts is what the peer last reported about its other links; nil if its release reports nothing.
+	PeerFacts *admin.PeerFacts `json:"peer,omitempty"`
+	// ThirdFailover is set while a third cluster has failed over from the peer. It needs cluster version 4.
+	ThirdFailover *ThirdFailover `json:"follows,omitempty"`
+	// ReconciledFailoverID identifies the newest failover from a third cluster after which this end has
+	// resynced from the peer, to get the lost cluster's writes that only the peer had.
+	ReconciledFailoverID int64 `json:"reconciled,omitempty"`
+	// UnlinkedFailovers has the ids of this cluster's failovers whose links were removed without a failback,
+	// by the id of the lost cluster. This end keeps reporting them, because the peer may not know of them yet.
+	UnlinkedFailovers map[uint8]int64 `json:"abandoned,omitempty"`
+	// RelayedFailbacks has the ids of other clusters' failovers that have ended in a failback, by the id of the cluster
+	// that has rolled back. This end reports them as its own, so that the peer resyncs from that cluster.
+	RelayedFailbacks map[uint8]int64 `json:"relayed,omitempty"`
+	// OlderPeerFailbackID is the newest FailbackID on the other links of a peer of release 0.3.0 or earlier.
+	// This end has resynced from the peer since that rollback.
+	OlderPeerFailbackID int64 `json:"peer_yield,omitempty"`
+	// PeerResync is set until the peer has made a resync that it needs, and would not start by itself.
+	PeerResync *PeerResync `json:"peer_resync,omitempty"`
+	// Unresolved is set while an operator must decide about rows that only the link's target may have.
+	Unresolved *Unresolved `json:"unresolved,omitempty"`
 }
 
-// follow acts on the failovers and failbacks of the cluster of k.
-func (t *Table) follow(k *Link, w PeerState) {
-	if k.HasFencedPeer() || k.ThirdFailover != nil && !t.writesAgain(k, w.Link) {
-		return // it is a former writer
+// ThirdFailover identifies a third cluster's failover from the peer of a link.
+type ThirdFailover struct {
+	By string `json:"by"` // the cluster that has taken over
+	ID int64  `json:"number"`
+}
+
+// stopsAtThirdFailover reports whether this cluster would stop applying link k if a third cluster failed over from its peer.
+func (t *Table) stopsAtThirdFailover(k *Link) bool {
+	return t.Version4 && !t.Writer() && k.receives() && !k.hasFailedOver()
+}
+
+// applyThirdFailovers acts on what the peer of k reports about its failovers from, and failbacks of, the
+// other clusters that this one receives from. The reports of a lost peer count only once it is the writer again.
+func (t *Table) applyThirdFailovers(k *Link, report *admin.LinkWord) {
+	if k.HasFencedPeer() || k.ThirdFailover != nil && !t.peerIsWriterAgain(k, report) {
+		return
 	}
 	if k.ThirdFailover != nil {
-		t.unfence(t.edit(k.Name, "follow", "no more: cluster "+k.Remote+" has the writes again"))
+		t.resumeFromPeer(t.edit(k.Name, "follow", "no more: cluster "+k.Remote+" has the writes again"))
 	}
-	for _, o := range t.Links {
-		id := t.RemoteID(o.Remote)
-		failover, lifted := ThirdFailover{By: k.Remote, ID: w.Link.Fences[id]}, w.Link.Lifted[id]
-		switch {
-		case o.Remote == k.Remote || o.Inbound == nil:
-		case failover.ID != 0:
-			forgotten := t.peerWrites(o) && t.peer(o).Reverted[t.RemoteID(k.Remote)] >= failover.ID // old disks name it again
-			if w.Link.Role == admin.RoleWriter && !forgotten && t.wouldFollow(o) && t.supersedes(failover, o.ThirdFailover) {
-				t.edit(o.Name, "follow", "cluster "+k.Remote+" has taken over from "+o.Remote).ThirdFailover = &failover
-				t.resyncFrom(k.Remote, "failover from cluster "+o.Remote)
-			}
-		case o.ThirdFailover != nil && o.ThirdFailover.By == k.Remote:
-			if names(w.Link.Partners, id) { // else it has lost the link, and no failback will roll the lost cluster back
-				t.unfence(t.edit(o.Name, "follow", "no more: cluster "+k.Remote+" applies "+o.Remote+" again"))
-			}
-		case lifted != 0 && k.PeerFacts != nil && lifted != k.PeerFacts.Lifted[id]:
-			t.resyncFrom(o.Remote, "failback at cluster "+k.Remote)
-			t.relayFailback(k, o, lifted)
+	for _, third := range t.Links {
+		if third.Remote != k.Remote && third.receives() {
+			t.applyThirdFailover(k, third, report)
 		}
 	}
 }
 
-// relayFailback is for a writer that has kept applying the cluster of returned. Until its own resync has ended,
-// a fourth cluster may copy rolled-back rows from it, and so must resync from that cluster again.
-func (t *Table) relayFailback(successor, returned *Link, number int64) {
-	id := t.RemoteID(returned.Remote)
+// applyThirdFailover stops link third when the peer of k reports a failover from that link's cluster, and resyncs
+// it after the failback.
+func (t *Table) applyThirdFailover(k, third *Link, report *admin.LinkWord) {
+	thirdID := t.RemoteID(third.Remote)
+	open := ThirdFailover{By: k.Remote, ID: report.Fences[thirdID]}
+	endedID := report.Lifted[thirdID]
+	switch {
+	case open.ID != 0:
+		// A peer that has returned to old disks reports a failover whose failback is long done.
+		outdated := t.peerIsWriter(third) && t.recentReport(third).Reverted[t.RemoteID(k.Remote)] >= open.ID
+		if report.Role == admin.RoleWriter && !outdated && t.stopsAtThirdFailover(third) && t.supersedes(open, third.ThirdFailover) {
+			t.edit(third.Name, "follow", "cluster "+k.Remote+" has taken over from "+third.Remote).ThirdFailover = &open
+			t.resyncFrom(k.Remote, "failover from cluster "+third.Remote)
+		}
+	case third.ThirdFailover != nil && third.ThirdFailover.By == k.Remote:
+		if hasCluster(report.Partners, thirdID) { // otherwise the peer has lost that link, and no failback will roll the lost cluster back
+			t.resumeFromPeer(t.edit(third.Name, "follow", "no more: cluster "+k.Remote+" applies "+third.Remote+" again"))
+		}
+	case endedID != 0 && k.PeerFacts != nil && endedID != k.PeerFacts.Lifted[thirdID]: // this cluster has not stopped for that failover
+		t.resyncFrom(third.Remote, "failback at cluster "+k.Remote)
+		t.relayFailback(k, third, endedID)
+	}
+}
+
+// relayFailback is for a writer that has kept applying a third cluster through its failover and failback. Until the
+// writer's own resync has removed the rolled-back rows, its other targets may copy them. So each of those must resync
+// from here afterwards, and then from the third cluster. reporter is the link with the cluster that had failed over.
+func (t *Table) relayFailback(reporter, rolledBack *Link, failoverID int64) {
+	id := t.RemoteID(rolledBack.Remote)
 	for _, k := range t.Links {
-		if t.Writer() && !returned.HasFencedPeer() && k.Stream != nil && k.Remote != successor.Remote && k.Remote != returned.Remote && k.RelayedFailbacks[id] < number {
-			t.resyncPeer(k, PeerResync{Reason: rollbackOf(returned), Failbacks: map[uint8]int64{id: number}})
+		isOtherTarget := k.publishes() && k.Remote != reporter.Remote && k.Remote != rolledBack.Remote
+		if t.Writer() && !rolledBack.HasFencedPeer() && isOtherTarget && k.RelayedFailbacks[id] < failoverID {
+			t.requirePeerResync(k, PeerResync{Reason: rollbackReason(rolledBack), Failbacks: map[uint8]int64{id: failoverID}})
 		}
 	}
 }
 
-func rollbackOf(returned *Link) string {
-	return "the failback of cluster " + returned.Remote + " has rolled writes back"
+// rollbackReason tells an operator that the peer of a link has rolled back.
+func rollbackReason(k *Link) string {
+	return "the failback of cluster " + k.Remote + " has rolled writes back"
 }
 
-// writesAgain reports whether the lost cluster of k has taken the writes back, by a failback and a switchover
-// or by a later failover. Its successor may not be there to say so.
-func (t *Table) writesAgain(k *Link, w *admin.LinkWord) bool {
-	by := t.RemoteID(k.ThirdFailover.By)
-	return w.Role == admin.RoleWriter && w.Reverted[by] >= k.ThirdFailover.ID || t.supersedes(ThirdFailover{By: k.Remote, ID: w.Fences[by]}, k.ThirdFailover)
+// peerIsWriterAgain reports whether the lost peer of k has taken the writes back since k.ThirdFailover: by a failback and
+// a switchover, or by a later failover. It goes by the peer's own report, because the third cluster may be down.
+func (t *Table) peerIsWriterAgain(k *Link, report *admin.LinkWord) bool {
+	thirdID := t.RemoteID(k.ThirdFailover.By)
+	switchedBack := report.Role == admin.RoleWriter && report.Reverted[thirdID] >= k.ThirdFailover.ID
+	return switchedBack || t.supersedes(ThirdFailover{By: k.Remote, ID: report.Fences[thirdID]}, k.ThirdFailover)
 }
 
+// supersedes reports whether failover f counts instead of old, which may be nil.
 func (t *Table) supersedes(f ThirdFailover, old *ThirdFailover) bool {
 	return old == nil || admin.Overrules(f.ID, t.RemoteID(f.By), old.ID, t.RemoteID(old.By))
 }
 
-func (t *Table) resyncFrom(remote, why string) {
-	if k := t.from(remote); k != nil && !k.PeerIsLost() {
-		t.edit(k.Name, "seed", why).SyncID = t.NextSyncID()
-	}
-}
-
-// abandon keeps the number of a failover from a cluster in the remaining links, or with 0 forgets it.
-func (t *Table) abandon(remote string, number int64) {
-	id := t.RemoteID(remote)
+// setUnlinkedFailover stores in all links the id of a failover from a cluster whose own link is removed. 0 deletes the record.
+func (t *Table) setUnlinkedFailover(lost string, failoverID int64) {
+	lostID := t.RemoteID(lost)
 	for _, k := range t.Links {
-		if k.UnlinkedFailovers[id] == number {
+		if k.UnlinkedFailovers[lostID] == failoverID {
 			continue
 		}
-		all := union(k.UnlinkedFailovers, map[uint8]int64{id: number})
-		if number == 0 {
-			delete(all, id)
+		all := merged(k.UnlinkedFailovers, map[uint8]int64{lostID: failoverID})
+		if failoverID == 0 {
+			delete(all, lostID)
 		}
 		t.put(*k).UnlinkedFailovers = all
 	}
 }
 
-// reconcile fetches the rows of a lost cluster from the standby of k, once that has stopped applying it.
-func (t *Table) reconcile(k *Link, w *admin.LinkWord) {
-	newest := t.unfollowed(k, w)
-	for id, number := range w.Follows {
-		if number == k.UnlinkedFailovers[id] || t.any(func(lost *Link) bool { return lost.HasFencedPeer() && lost.FailoverID == number }) {
-			newest = max(newest, number)
+// reconcile resyncs from the peer of k after a failover from a third cluster, because the peer may have more of the
+// lost cluster's writes. It waits until the peer applies nothing more from that cluster.
+func (t *Table) reconcile(k *Link, report *admin.LinkWord) {
+	newest := t.newestFailoverWithoutLink(k, report)
+	for lostID, failoverID := range report.Follows { // the peer has stopped for these
+		isOpenHere := func(lost *Link) bool { return lost.HasFencedPeer() && lost.FailoverID == failoverID }
+		if failoverID == k.UnlinkedFailovers[lostID] || t.any(isOpenHere) {
+			newest = max(newest, failoverID)
 		}
 	}
-	if unreconciled(k, newest) {
+	if k.needsReconciling(newest) {
 		t.put(*k).ReconciledFailoverID = newest
 		t.resyncFrom(k.Remote, "it may have more writes of a lost cluster")
 	}
 }
 
-// unfollowed returns the newest failover of this cluster or that of k, from a cluster whose link the other
-// of the two has removed. That one follows no failover, and still has rows of the lost cluster.
-func (t *Table) unfollowed(k *Link, w *admin.LinkWord) (newest int64) {
-	for id, number := range w.Fences {
-		if w.Role == admin.RoleWriter && !t.Writer() && t.with(id) == nil {
-			newest = max(newest, number)
+// newestFailoverWithoutLink returns the id of the newest failover, by this cluster or the peer of k, from a cluster
+// that the other of the two has no link with any more; 0 if there is none. Without a link, that one never
+// reports that it has stopped, although it may have rows of the lost cluster.
+func (t *Table) newestFailoverWithoutLink(k *Link, report *admin.LinkWord) (newest int64) {
+	peerWrites := report.Role == admin.RoleWriter
+	for lostID, failoverID := range report.Fences {
+		if peerWrites && !t.Writer() && t.linkWith(lostID) == nil {
+			newest = max(newest, failoverID)
 		}
 	}
 	for _, lost := range t.Links {
-		if lost.HasFencedPeer() && t.Writer() && w.Role != admin.RoleWriter && !names(w.Partners, t.RemoteID(lost.Remote)) {
+		if lost.HasFencedPeer() && t.Writer() && !peerWrites && !hasCluster(report.Partners, t.RemoteID(lost.Remote)) {
 			newest = max(newest, lost.FailoverID)
 		}
 	}
 	return newest
 }
 
-func unreconciled(k *Link, failover int64) bool {
-	return k.Inbound != nil && !k.PeerIsLost() && k.ReconciledFailoverID < failover
+// needsReconciling reports whether this end can resync from its peer, and has not done so since a failover from a third cluster.
+func (k *Link) needsReconciling(failoverID int64) bool {
+	return k.receives() && !k.PeerIsLost() && k.ReconciledFailoverID < failoverID
 }
 
-// unreconciled names the standbys that answer, and may have rows of a lost cluster that were not requested yet.
-func (t *Table) unreconciled(lost *Link) (names []string) {
+// unreconciledStandbys names the standbys that answer, and from which this writer has yet to request the rows of the
+// fenced-off peer of link lost.
+func (t *Table) unreconciledStandbys(lost *Link) (clusters []string) {
 	for _, k := range t.Links {
-		if _, follows := t.peer(k).Follows[t.RemoteID(lost.Remote)]; follows && lost.HasFencedPeer() && unreconciled(k, lost.FailoverID) && t.Writer() {
-			names = append(names, k.Remote)
+		_, receivedFromLost := t.recentReport(k).Follows[t.RemoteID(lost.Remote)]
+		if receivedFromLost && lost.HasFencedPeer() && k.needsReconciling(lost.FailoverID) && t.Writer() {
+			clusters = append(clusters, k.Remote)
 		}
 	}
-	return names
+	return clusters
 }

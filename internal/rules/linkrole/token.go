@@ -2,7 +2,6 @@ package linkrole
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -11,7 +10,112 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// MoveToken changes a link's switchover state: one step of a switchover, a claim or a failover.
+// The transitions of the write token:
+//
+//	event                               from                      to
+//	a switchover begins here            a state with the token    Draining
+//	                                    any other                 DrainingWithoutToken
+//	that switchover is undone           Draining                  Promoted or AsConfigured
+//	                                    DrainingWithoutToken      Redirecting or AsConfigured
+//	the peer has all writes             either draining state     Drained
+//	the peer takes the token            Drained                   Redirecting
+//	a switchover or failover ends here  any                       Promoted
+//	a claim marks this end              any but a writer's        Claimed; Redirecting stays
+//	this cluster's claim succeeds       Claimed or Redirecting    Promoted
+//	the peer has failed over            any                       Redirecting
+//	the file would move a strict token  AsConfigured              Promoted or Claimed, whichever keeps it
+//	the file drops a strict fence       a standby that it opens   AwaitsFenceRemoval
+//	the peer drops that fence too       AwaitsFenceRemoval        AsConfigured
+
+// TokenState says where the write token is, as one end of a link knows it.
+type TokenState uint8
+
+// The states of the write token. This end holds the token only in the first two.
+const (
+	AsConfigured TokenState = iota // the links file decides
+	Promoted                       // a switchover, claim or failover has given this end the token
+	Draining                       // a switchover from here refuses writes, and may still be undone
+	// DrainingWithoutToken is Draining at an end that did not hold the token. Undoing the switchover gives it none.
+	DrainingWithoutToken
+	Drained     // the peer may take the token at any time, so the switchover cannot be undone
+	Redirecting // the peer has the token, and this cluster sends its clients there
+	Claimed     // the token has gone to a claim; this cluster serves reads, and does not redirect
+	// AwaitsFenceRemoval is Claimed while the file makes this cluster a writer, and the peer still has the strict fence (R3).
+	AwaitsFenceRemoval
+)
+
+// WriteToken is the state of a link's write token at one end.
+type WriteToken struct {
+	Token            TokenState `json:"-"`                  // see storedToken
+	TokenReason      string     `json:"turn_why,omitempty"` // who changed Token last, and why
+	TokenChangedUnix int64      `json:"turn_unix,omitempty"`
+	TokenRunID       string     `json:"turn_run,omitempty"` // of the switchover or claim that changed it
+	// Handovers counts the times that this end has given the token up, so that a late request cannot take it back (R1).
+	Handovers int64 `json:"handovers,omitempty"`
+	// LastWriteMicros is at or after the timestamp of this cluster's last write before it handed the token over.
+	LastWriteMicros int64 `json:"wrote_micros,omitempty"`
+	// ExemptFromToken lets a cluster that has taken over by another link write without this link's token.
+	ExemptFromToken bool `json:"waived,omitempty"`
+	// Replaced is set while the peer is linked with another cluster in place of this one (R6).
+	Replaced bool `json:"replaced,omitempty"`
+	// TwoWritersUnix is when an upgrade stopped this standby from accepting writes beside its peer; 0 after a resync.
+	TwoWritersUnix int64 `json:"two_writers_unix,omitempty"`
+}
+
+// storedToken is a TokenState in the stored JSON.
+type storedToken struct {
+	Turn               metaapi.Turn `json:"turn,omitempty"`
+	WithoutToken       bool         `json:"unheld,omitempty"`
+	Claimed            bool         `json:"ceded,omitempty"`
+	AwaitsFenceRemoval bool         `json:"deferred,omitempty"`
+}
+
+var storedTokens = [...]storedToken{
+	AsConfigured:         {},
+	Promoted:             {Turn: metaapi.TurnServing},
+	Draining:             {Turn: metaapi.TurnLeaving},
+	DrainingWithoutToken: {Turn: metaapi.TurnLeaving, WithoutToken: true},
+	Drained:              {Turn: metaapi.TurnLeft},
+	Redirecting:          {Turn: metaapi.TurnGone},
+	Claimed:              {Turn: metaapi.TurnGone, Claimed: true},
+	AwaitsFenceRemoval:   {Turn: metaapi.TurnGone, Claimed: true, AwaitsFenceRemoval: true},
+}
+
+// state returns the TokenState that is stored as s. It ignores flags that have no meaning for s.Turn.
+func (s storedToken) state() (_ TokenState, known bool) {
+	gone := s.Turn == metaapi.TurnGone
+	s.WithoutToken = s.WithoutToken && s.Turn == metaapi.TurnLeaving
+	s.AwaitsFenceRemoval = s.AwaitsFenceRemoval && gone
+	s.Claimed = s.Claimed && gone || s.AwaitsFenceRemoval
+	i := slices.Index(storedTokens[:], s)
+	return TokenState(i), i >= 0
+}
+
+// SwitchoverState returns the coarser state that the admin API shows and accepts.
+func (s TokenState) SwitchoverState() metaapi.Turn { return storedTokens[s].Turn }
+
+// HoldsToken reports whether this end has the link's write token.
+func (k *Link) HoldsToken() bool {
+	return k.Token == Promoted || k.Token == AsConfigured && !k.configuredReadOnly()
+}
+
+// IsActiveSource reports whether this end holds the token and publishes, so that the peer could fail over from it.
+func (k *Link) IsActiveSource() bool { return k.publishes() && k.HoldsToken() }
+
+// IsDraining reports whether a switchover from this cluster has begun, and may still be undone.
+func (k *Link) IsDraining() bool { return k.Token == Draining || k.Token == DrainingWithoutToken }
+
+// isHandingOver reports whether a switchover from this cluster has begun, and has not ended.
+func (k *Link) isHandingOver() bool { return k.IsDraining() || k.Token == Drained }
+
+func (k *Link) isPromoted() bool    { return k.Token == Promoted }
+func (k *Link) isRedirecting() bool { return k.Token == Redirecting }
+
+// epoch changes whenever this end gives the token up, or is added again. A request names the epoch that
+// its job has seen (R1). The number is small enough to be exact in JSON.
+func (k *Link) epoch() int64 { return k.CreatedUnix<<20 + k.Handovers + 1 }
+
+// MoveToken carries out one step of a switchover, a claim or a failover: it takes the link to the switchover state q.Turn.
 func (t *Table) MoveToken(name string, q *admin.TurnQuery) error {
 	old := t.Named(name)
 	switch {
@@ -20,61 +124,80 @@ func (t *Table) MoveToken(name string, q *admin.TurnQuery) error {
 	case q.Claim:
 		return t.claim(old, q)
 	case q.Turn == metaapi.TurnLeaving && q.WroteMicros != 0:
-		return t.askForCut(old, q.Run)
-	case old.Turn == q.Turn && old.PeerFailoverID >= q.Owed && (q.Turn != metaapi.TurnLeaving || old.TokenRunID == q.Run):
-		if promoted(old) {
-			t.takeOverBy(old)
+		return t.requestFinalCut(old, q.Run)
+	case old.hasCarriedOut(q):
+		if old.isPromoted() {
+			t.takeOtherTokens(old)
 		}
 		return nil
-	case q.Owed > 0 && old.HasFencedPeer() && old.FailoverID > q.Owed: // this cluster's own failover is newer
+	case q.Owed > 0 && old.HasFencedPeer() && old.FailoverID > q.Owed: // this cluster's own failover is newer than the peer's
 		return nil
 	}
-	if err := t.checkTurn(old, q); err != nil {
+	if err := t.checkMove(old, q); err != nil {
 		return err
 	}
-	turn, undone := q.Turn, old.Draining() && !old.HasFencedPeer()
-	if turn == metaapi.TurnServing && undone && old.Unheld { // R1
-		turn = metaapi.TurnGone
+	undoesSwitchover := old.IsDraining() && !old.HasFencedPeer()
+	next := old.stateFor(q.Turn)
+	if next == Promoted && undoesSwitchover && old.Token == DrainingWithoutToken { // R1
+		next = Redirecting
 	}
-	k := t.setTurn(name, turn, q.Run, Attribution(q.By, q.Why))
-	if turn == metaapi.TurnLeft { // below cluster version 4, the job does not say
+	k := t.setToken(name, next, q.Run, Attribution(q.By, q.Why))
+	if next == Drained { // below cluster version 4, the job does not send the time
 		k.LastWriteMicros = cmp.Or(q.WroteMicros, t.Now.Add(time.Second).UnixMicro())
 	}
 	if q.Owed > 0 {
-		t.owe(k, q.Owed)
+		t.recordPeerFailover(k, q.Owed)
 	}
-	if promoted(k) && !undone {
+	if k.isPromoted() && !undoesSwitchover {
 		t.Session(name).Leases.TookOver()
-		t.takeOverBy(k)
+		t.takeOtherTokens(k)
 	}
 	return nil
 }
 
-// askForCut notes that a switchover has seen the last write of every partition, which reaches a consistent
-// target only with a later cut. It never takes over another run, which may have accepted writes since.
-func (t *Table) askForCut(k *Link, run string) error {
-	if !k.Draining() || k.TokenRunID != run {
+// hasCarriedOut reports whether q repeats an earlier request. A drain by another run is a new request.
+func (k *Link) hasCarriedOut(q *admin.TurnQuery) bool {
+	sameState := k.Token.SwitchoverState() == q.Turn
+	knowsFailover := k.PeerFailoverID >= q.Owed
+	return sameState && knowsFailover && (!k.IsDraining() || k.TokenRunID == q.Run)
+}
+
+// stateFor returns the TokenState in which a request for a valid switchover state leaves the link.
+func (k *Link) stateFor(requested metaapi.Turn) TokenState {
+	state, _ := storedToken{Turn: requested}.state()
+	if state == Draining && !k.HoldsToken() && k.Token != Draining {
+		return DrainingWithoutToken
+	}
+	return state
+}
+
+// requestFinalCut notes that a switchover has seen the last write of every partition, which reaches a consistent
+// target only with a later cut. It refuses any run but the draining one, because another may have accepted writes since.
+func (t *Table) requestFinalCut(k *Link, run string) error {
+	if !k.IsDraining() || k.TokenRunID != run {
 		return fmt.Errorf("another switchover or failover has changed link %q (%s)", k.Name, k.TokenReason)
 	}
 	t.Session(k.Name).CutAsked = t.Now
 	return nil
 }
 
-// ErrFinishing is wrapped if a failover must wait for the last step of a consistent link.
-var ErrFinishing = errors.New("the table has not reached its consistent point")
-
-func (t *Table) checkTurn(k *Link, q *admin.TurnQuery) error {
+// checkMove refuses a request that is invalid or outdated, or that could make a second writer.
+func (t *Table) checkMove(k *Link, q *admin.TurnQuery) error {
+	current := k.Token.SwitchoverState()
+	outdated := !slices.Contains(q.If, current) && current != q.Turn || q.Epoch != 0 && q.Epoch != k.epoch()
+	// The state of the file would give this end a token that it has neither now, nor had before its drain.
+	gainsToken := !k.configuredReadOnly() && !k.HoldsToken() && k.Token != Draining
 	switch {
 	case !slices.Contains(metaapi.AnyTurn, q.Turn):
 		return invalidf("turn %q: want leaving, left, gone or serving", q.Turn)
-	case k.Draining() && q.Turn != metaapi.TurnLeaving && q.Run != "" && q.Run != k.TokenRunID:
+	case k.IsDraining() && q.Turn != metaapi.TurnLeaving && q.Run != "" && q.Run != k.TokenRunID:
 		return fmt.Errorf("another switchover of link %q has started since (%s) and is in progress", k.Name, k.TokenReason)
-	case !slices.Contains(q.If, k.Turn) && k.Turn != q.Turn, q.Epoch != 0 && q.Epoch != k.epoch():
+	case outdated:
 		return fmt.Errorf("link %q is %s here since %s (%s): another switchover or failover has changed it", k.Name,
-			cmp.Or(string(k.Turn), "as it was applied"), time.Unix(k.TokenChangedUnix, 0).UTC().Format(time.DateTime), k.TokenReason)
-	case q.Turn == "" && k.reliedOn() && k.ReadOnly == "" && !k.HoldsToken() && (!k.Draining() || k.Unheld):
+			cmp.Or(string(current), "as it was applied"), time.Unix(k.TokenChangedUnix, 0).UTC().Format(time.DateTime), k.TokenReason)
+	case q.Turn == "" && k.fenceIsReliedOn() && gainsToken:
 		return fmt.Errorf("link %q has a strict fence, so only one of its clusters accepts writes: apply it with direction: both first", k.Name)
-	case q.Turn == metaapi.TurnLeaving && t.Writer(): // the job may be one of release 0.3.0
+	case q.Turn == metaapi.TurnLeaving && t.Writer(): // a job of release 0.3.0 does not check that itself
 		return checkSameRows(k.Name, *t.describeRole(k), admin.TableRole{})
 	case q.Turn == metaapi.TurnServing && k.InLastStep():
 		return fmt.Errorf("link %q: %w", k.Name, ErrFinishing)
@@ -85,97 +208,98 @@ func (t *Table) checkTurn(k *Link, q *admin.TurnQuery) error {
 	return nil
 }
 
-// setTurn is the only place that moves a token; applyFence only keeps one where it is. It returns the changed link.
-func (t *Table) setTurn(name string, turn metaapi.Turn, run, why string) *Link {
-	for _, o := range t.Links {
-		if o.ExemptFromToken && turn == metaapi.TurnGone { // a waiver lasts while this cluster is the writer
-			t.put(*o).ExemptFromToken = false
+// setToken is the only function that moves a token; applying a file only keeps one where it is. It returns the changed link.
+func (t *Table) setToken(name string, next TokenState, run, reason string) *Link {
+	state := next.SwitchoverState()
+	for _, other := range t.Links {
+		if other.ExemptFromToken && state == metaapi.TurnGone { // an exemption lasts while this cluster is the writer
+			t.put(*other).ExemptFromToken = false
 		}
 	}
-	k := t.edit(name, "turn", cmp.Or(string(turn), "as applied")+", "+why)
+	k := t.edit(name, "turn", cmp.Or(string(state), "as applied")+", "+reason)
 	if k.HoldsToken() {
-		k.doubt()
+		k.requireConfirmation()
 	}
-	if turn == metaapi.TurnLeft || turn == metaapi.TurnGone {
+	if state == metaapi.TurnLeft || state == metaapi.TurnGone {
 		k.Handovers++
 	}
-	k.Unheld = turn == metaapi.TurnLeaving && (k.Unheld || !k.HoldsToken() && !k.Draining())
-	k.Turn, k.TokenRunID, k.TokenChangedUnix, k.TokenReason, k.Ceded, k.ExemptFromToken, k.AwaitsUnfencing = turn, run, t.Now.Unix(), why, false, false, false
-	s := t.Session(name)
-	s.changed, s.CutAsked = t.Now, time.Time{}
+	k.recordToken(next, reason, t.Now)
+	k.TokenRunID = run
+	k.ExemptFromToken = false
+
+	session := t.Session(name)
+	session.changedAt = t.Now
+	session.CutAsked = time.Time{}
 	return k
 }
 
-// doubt withdraws this cluster's right to fail over, until the other one confirms that it holds the token (R2).
-func (k *Link) doubt() {
-	if k.strict() {
-		k.FenceDoubt = cmp.Or(k.FenceDoubt, unconfirmed)
-	}
+func (w *WriteToken) recordToken(state TokenState, reason string, now time.Time) {
+	w.Token = state
+	w.TokenReason = reason
+	w.TokenChangedUnix = now.Unix()
 }
 
-// claim is one of the three steps of a claim (R1): the claimant marks its own end as gone, then the
-// other end, and then takes the token if its own mark is still there.
+// claim is one of the three steps by which a cluster gets a token from another that is not the writer (R1). The
+// claimant marks its own end as Claimed, then the other end, and then takes the token if its own mark is still there.
 func (t *Table) claim(k *Link, q *admin.TurnQuery) error {
-	why := Attribution(q.By, q.Why)
+	reason := Attribution(q.By, q.Why)
+	takesToken := q.Turn == metaapi.TurnServing
 	switch {
-	case q.Run == "" || q.Turn != metaapi.TurnGone && q.Turn != metaapi.TurnServing:
+	case q.Run == "" || q.Turn != metaapi.TurnGone && !takesToken:
 		return invalidf("a claim needs a run, and the turn gone or serving")
-	case k.Turn == q.Turn && k.TokenRunID == q.Run:
-	case k.failedOver():
+	case k.Token.SwitchoverState() == q.Turn && k.TokenRunID == q.Run: // the step is repeated
+	case k.hasFailedOver():
 		return fmt.Errorf("link %q has failed over: run pegasus site failback --link %s first", k.Name, k.Name)
-	case q.Turn == metaapi.TurnServing && k.TokenRunID != q.Run:
+	case takesToken && k.TokenRunID != q.Run:
 		return fmt.Errorf("cluster %q is taking over too (%s): see pegasus link status %s", k.Remote, k.TokenReason, k.Name)
-	case q.Turn == metaapi.TurnServing:
-		t.setTurn(k.Name, q.Turn, q.Run, why)
+	case takesToken:
+		t.setToken(k.Name, Promoted, q.Run, reason)
 		t.Session(k.Name).Leases.TookOver()
-	case leaves(k) || keepsToken(t.Role(), k.HoldsToken()):
+	case k.isHandingOver() || k.HoldsToken() && mayWrite(t.Role()):
 		return fmt.Errorf("link %q: the role of this cluster is %s, so cluster %q cannot take over: see pegasus link status %s",
 			k.Name, t.Role(), k.Remote, k.Name)
 	default:
-		t.cede(k, q.Run, why)
+		t.releaseToken(k, q.Run, reason)
 	}
 	return nil
 }
 
-// keepsToken reports whether a cluster refuses a claim, because it accepts writes or may do so at any time.
-func keepsToken(role admin.SiteRole, holds bool) bool {
-	return holds && (role == admin.RoleWriter || role == admin.RolePromoting || role == admin.RoleDraining)
+// mayWrite reports whether a cluster in a role accepts writes, or may do so at any time. It then keeps its tokens.
+func mayWrite(role admin.SiteRole) bool {
+	return role == admin.RoleWriter || role == admin.RolePromoting || role == admin.RoleDraining
 }
 
-func (t *Table) cede(k *Link, run, why string) {
-	t.setTurn(k.Name, metaapi.TurnGone, run, why).Ceded = !redirects(k)
+// releaseToken gives the token of k to a claim. A cluster that redirects its clients keeps doing so.
+func (t *Table) releaseToken(k *Link, run, reason string) {
+	next := Claimed
+	if k.isRedirecting() {
+		next = Redirecting
+	}
+	t.setToken(k.Name, next, run, reason)
 }
 
-// takeOverBy settles the links whose tokens come with that of k.
-func (t *Table) takeOverBy(k *Link) {
-	for _, o := range t.Links {
+// takeOtherTokens follows a promotion on link k. After a failover, it takes the token of the opposite one-way link
+// with the lost cluster. It also exempts this cluster from the tokens of sources that write independently of the peer.
+func (t *Table) takeOtherTokens(k *Link) {
+	for _, other := range t.Links {
 		switch {
-		case !t.blocks(o):
-		case o.Remote == k.Remote && k.HasFencedPeer() && !o.NeedsFailback(): // the opposite one-way link
-			t.setTurn(o.Name, metaapi.TurnServing, "", k.TokenReason)
-		case t.independent(o, k):
-			t.put(*o).ExemptFromToken = true
+		case !t.blocksWrites(other):
+		case other.Remote == k.Remote && k.HasFencedPeer() && !other.NeedsFailback():
+			t.setToken(other.Name, Promoted, "", k.TokenReason)
+		case t.isIndependentSource(other, k):
+			t.put(*other).ExemptFromToken = true
 		}
 	}
 }
 
-// independent reports whether o comes from a source that writes beside the cluster of k, as in a fan-in.
-// A cluster that takes the place of the latter then writes beside that source too.
-func (t *Table) independent(o, k *Link) bool {
+// isIndependentSource reports whether the peer of link source writes beside the peer of k, as in a fan-in.
+// A cluster that takes over from the latter then writes beside that source too.
+func (t *Table) isIndependentSource(source, k *Link) bool {
 	switch {
-	case o.Turn != "" || o.Remote == k.Remote || t.publishesTo(o.Remote):
+	case source.Token != AsConfigured || source.Remote == k.Remote || t.publishesTo(source.Remote):
 		return false
-	case o.PeerFacts == nil:
-		return !o.strict()
+	case source.PeerFacts == nil: // its release does not report its other links
+		return !source.isStrict()
 	}
-	return !t.partners(o, k)
-}
-
-// partners reports whether the cluster of o has named that of k among its admin.PeerFacts.Partners.
-func (t *Table) partners(o, k *Link) bool {
-	return o.PeerFacts != nil && names(o.PeerFacts.Partners, t.RemoteID(k.Remote))
-}
-
-func names(list []admin.ClusterRef, id uint8) bool {
-	return slices.ContainsFunc(list, func(c admin.ClusterRef) bool { return c.ID == id })
+	return !t.peerIsLinkedWith(source, k.Remote)
 }

@@ -1,130 +1,140 @@
 package linkrole
 
-import (
-	"slices"
+import "github.com/pegasuskv/pegasus/internal/admin"
 
-	"github.com/pegasuskv/pegasus/internal/admin"
-)
-
-// Unresolved says that the target of a link may have rows that its source lacks, and that no resync removes.
+// Unresolved records that the target of a link may have rows that its source lacks, and that no resync removes.
 // A read-only copy cannot send the last writes of a lost cluster back, and release 0.3.0 keeps overwrites and
-// deletes that were rolled back. It lasts until every partition of that target has carried out a later decision.
+// deletes that were rolled back. The record lasts until every partition of that target has carried out a later
+// decision of an operator (link resolve). The target is the peer if There is set, and otherwise this cluster.
 type Unresolved struct {
 	admin.Unresolved
-	// Origin is the id of a third cluster that has written those rows. While the target has a link from
-	// that cluster, only a decision on that link affects them.
+	// Origin is the id of the third cluster that has written those rows; 0 if this cluster has. While the target has a
+	// link from the origin, only a decision on that link affects the rows.
 	Origin uint8 `json:"origin,omitempty"`
-	// OlderOrigin says that the origin's release kept no record of its own, so its word does not count.
+	// OlderOrigin says that the origin's release kept no such record of its own, so its report proves nothing.
 	OlderOrigin bool `json:"older_origin,omitempty"`
-	// Seed and CreatedUnix are those of the target's link Link. Only a resync with a higher number counts.
+	// SyncID and CreatedUnix are those of the target's link that needs the decision. Only a resync with a higher id counts.
 	SyncID      int64 `json:"seed,omitempty"`
 	CreatedUnix int64 `json:"created_unix,omitempty"`
-	// Earlier is about the rows of another origin.
+	// Earlier is the next record of the list, which is about the rows of another origin.
 	Earlier *Unresolved `json:"earlier,omitempty"`
 }
 
-// revise returns the records as update leaves them, without those for which it returns false. It
-// returns u if nothing has changed.
-func (u *Unresolved) revise(update func(*Unresolved) bool) *Unresolved {
+// filter returns the list that begins with u, without the records for which keep returns false. keep gets a copy of
+// each record, which it may change. filter returns u itself if nothing has changed.
+func (u *Unresolved) filter(keep func(*Unresolved) bool) *Unresolved {
 	if u == nil {
 		return nil
 	}
-	next := *u
-	switch next.Earlier = u.Earlier.revise(update); {
-	case !update(&next):
-		return next.Earlier
-	case next == *u:
+	changed := *u
+	changed.Earlier = u.Earlier.filter(keep)
+	switch {
+	case !keep(&changed):
+		return changed.Earlier
+	case changed == *u:
 		return u
 	}
-	return &next
+	return &changed
 }
 
-func (t *Table) unresolve(k *Link, what admin.Unresolved, origin uint8) {
+// addUnresolved adds a record to the list of a link, in place of any about the same rows.
+func (t *Table) addUnresolved(k *Link, what admin.Unresolved, origin uint8) {
 	u := &Unresolved{Unresolved: what, Origin: origin, SyncID: k.SyncID}
-	u.OlderOrigin = t.with(origin) != nil && t.older(t.with(origin))
-	u.Earlier = k.Unresolved.revise(func(old *Unresolved) bool {
+	u.OlderOrigin = t.linkWith(origin) != nil && t.peerMayBeOlder(t.linkWith(origin))
+	u.Earlier = k.Unresolved.filter(func(old *Unresolved) bool {
 		return old.There != u.There || old.Unlinked != u.Unlinked || old.Origin != origin
 	})
 	t.edit(k.Name, "unresolved", u.Why).Unresolved = u
 }
 
-// AwaitsDecision reports whether Table.ReadPeer needs Listing.Resolved of one of the other cluster's links.
-func (k *Link) AwaitsDecision(far *admin.Link) bool {
+// AwaitsDecision reports whether one of the peer's links has ended a resync that may have carried out a decision
+// which this end awaits. ApplyPeerLinks then needs PeerLinks.Resolved for that link.
+func (k *Link) AwaitsDecision(peerLink *admin.Link) bool {
 	for u := k.Unresolved; u != nil; u = u.Earlier {
-		if u.Link == far.Name && u.SyncID != far.Seed && runs(far) {
+		if u.Link == peerLink.Name && u.SyncID != peerLink.Seed && isRunning(peerLink) {
 			return true
 		}
 	}
 	return false
 }
 
-// readDecisions ends the records whose target has carried out a decision.
-func (t *Table) readDecisions(k *Link, far PeerLinks) {
-	left := k.Unresolved.revise(func(u *Unresolved) bool {
+// endResolved removes those Unresolved records of a link whose target has since carried out a decision.
+func (t *Table) endResolved(k *Link, peer PeerLinks) {
+	remaining := k.Unresolved.filter(func(u *Unresolved) bool {
 		if u.There {
-			return !t.decidedThere(k, u, far)
+			return !t.peerHasResolved(k, u, peer)
 		}
-		return k.SyncID == u.SyncID || k.resolution() == "" || t.syncing(k)
+		resolvedHere := k.SyncID != u.SyncID && k.currentResolution() != "" && !t.isSyncing(k)
+		return !resolvedHere
 	})
-	if left != k.Unresolved {
-		t.edit(k.Name, "unresolved", "the target's decisions were read").Unresolved = left
+	if remaining != k.Unresolved {
+		t.edit(k.Name, "unresolved", "the target's decisions were read").Unresolved = remaining
 	}
 }
 
-// decidedThere also updates u with the link that needs the decision.
-func (t *Table) decidedThere(k *Link, u *Unresolved, far PeerLinks) bool {
-	there := far.named(k.Name)
-	if i := slices.IndexFunc(far.Links, func(f *admin.Link) bool { return f.RemoteID == u.Origin && f.Inbound != nil }); i >= 0 {
-		there = far.Links[i]
+// peerHasResolved reports whether the peer of k has carried out a decision that ends record u. If not, it may update u
+// with the peer's link that needs the decision: its link from the rows' origin, or else its end of k.
+func (t *Table) peerHasResolved(k *Link, u *Unresolved, peer PeerLinks) bool {
+	deciding := peer.find(func(other *admin.Link) bool { return other.RemoteID == u.Origin && other.Inbound != nil })
+	if deciding == nil {
+		deciding = peer.named(k.Name)
 	}
-	if there == nil || u.Link == "" && t.any(t.rollsBack) { // a discard would copy the rows that are yet to be rolled back
+	if deciding == nil || u.Link == "" && t.any(t.mayBeRollingBack) { // a discard now would copy rows that are yet to be rolled back
 		return false
 	}
-	if u.Unlinked && there.Name != k.Name { // a decision there would not compare the target with this cluster
-		if !t.older(k) {
-			return true // it reports the removal of that link itself
+	switch {
+	case u.Unlinked && deciding.Name != k.Name: // a decision on that link would not compare the peer with this cluster
+		if !t.peerMayBeOlder(k) {
+			return true // the peer keeps a record of its own when it removes that link
 		}
-	} else if u.Link == there.Name && u.CreatedUnix == there.Created.Unix() {
-		kept := there.DecidedFor != nil && there.DecidedFor.Incarnation == admin.Unconfirmed // only a discard rolls writes back
-		if resolved, known := far.Resolved[there.Name]; !known || resolved > u.SyncID && (u.Unlinked || !kept) {
-			return known && (there.Name == k.Name || there.DecidedFor != nil || t.originAgrees(u))
+	case u.Link == deciding.Name && u.CreatedUnix == deciding.Created.Unix():
+		resolvedID, known := peer.Resolved[deciding.Name]
+		if !known {
+			return false
+		}
+		kept := deciding.DecidedFor != nil && deciding.DecidedFor.Incarnation == admin.Unconfirmed // only a discard rolls writes back
+		if resolvedID > u.SyncID && (u.Unlinked || !kept) {
+			return deciding.Name == k.Name || deciding.DecidedFor != nil || t.originAcceptsDecision(u)
 		}
 	}
-	u.Link, u.CreatedUnix, u.SyncID = there.Name, there.Created.Unix(), there.Seed
+	u.Link, u.CreatedUnix = deciding.Name, deciding.Created.Unix()
+	u.SyncID = deciding.Seed
 	return false
 }
 
-// originAgrees reports whether the origin has accepted a decision on its link. With security, no other
-// cluster may read which decision that was.
-func (t *Table) originAgrees(u *Unresolved) bool {
-	origin := t.with(u.Origin)
-	return origin != nil && !u.OlderOrigin && t.peer(origin).Role != "" && !t.peer(origin).AwaitsDiscard
+// originAcceptsDecision reports whether the origin of the rows says that it awaits no discard any more. In a secured
+// cluster, only the origin may read which decision its target has made.
+func (t *Table) originAcceptsDecision(u *Unresolved) bool {
+	origin := t.linkWith(u.Origin)
+	return origin != nil && !u.OlderOrigin && t.recentReport(origin).Role != "" && !t.recentReport(origin).AwaitsDiscard
 }
 
-// awaitsDiscard reports whether the target of k may have writes that this cluster has rolled back.
+// awaitsDiscard reports whether the target of k may have writes that this cluster has made and rolled back.
 func (k *Link) awaitsDiscard() bool {
-	return k.Unresolved.revise(func(u *Unresolved) bool { return u.Origin == 0 }) != nil
+	return k.Unresolved.filter(func(u *Unresolved) bool { return u.Origin == 0 }) != nil
 }
 
-// failedBack is for the older targets of a cluster that has ended the failback of the cluster of returned.
-func (t *Table) failedBack(returned *Link) {
+// warnOlderTargetsOfFailback follows the end of the failback of the peer of link rolledBack. This cluster's other targets
+// of release 0.3.0 or earlier may keep the writes that were rolled back, so each gets an Unresolved record.
+func (t *Table) warnOlderTargetsOfFailback(rolledBack *Link) {
 	for _, k := range t.Links {
-		if k.Remote != returned.Remote && k.Stream != nil && t.older(k) {
-			t.unresolve(k, admin.Unresolved{There: true, Why: rollbackOf(returned)}, t.RemoteID(returned.Remote))
+		if k.Remote != rolledBack.Remote && k.publishes() && t.peerMayBeOlder(k) {
+			t.addUnresolved(k, admin.Unresolved{There: true, Why: rollbackReason(rolledBack)}, t.RemoteID(rolledBack.Remote))
 		}
 	}
 }
 
-// rolledBack is for the targets that will not hear of this cluster's rollback from the cluster of successor.
-func (t *Table) rolledBack(successor *Link) {
-	why := "a failback with cluster " + successor.Remote + " has rolled writes back"
+// warnTargetsOfRollback follows this cluster's own rollback on link failback. Its other targets normally learn of that from the
+// new writer, and resync. One that would not gets a PeerResync, and one of an older release an Unresolved record.
+func (t *Table) warnTargetsOfRollback(failback *Link) {
+	reason := "a failback with cluster " + failback.Remote + " has rolled writes back"
 	for _, k := range t.Links {
 		switch {
-		case k.Remote == successor.Remote || k.Stream == nil:
-		case t.older(k):
-			t.unresolve(k, admin.Unresolved{There: true, Why: why}, 0)
-		case t.older(successor) || !names(k.PeerFacts.Partners, t.RemoteID(successor.Remote)):
-			t.resyncPeer(k, PeerResync{Reason: why})
+		case k.Remote == failback.Remote || !k.publishes():
+		case t.peerMayBeOlder(k):
+			t.addUnresolved(k, admin.Unresolved{There: true, Why: reason}, 0)
+		case t.peerMayBeOlder(failback) || !t.peerIsLinkedWith(k, failback.Remote):
+			t.requirePeerResync(k, PeerResync{Reason: reason})
 		}
 	}
 }

@@ -5,44 +5,47 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// Up to release 0.3.0, a table accepted writes if it held the token of any one link.
-
-// Upgrade corrects a table whose stored descriptor accepts writes without all tokens. A cluster that an
-// operator has promoted keeps the writes, and asks for the tokens. Any other was a second writer.
+// Upgrade corrects a table that release 0.3.0 or earlier has left writable without all its tokens: there, the token
+// of any one link was enough. A cluster that an operator has promoted keeps the writes, and asks its peers for the
+// tokens. Any other was a second writer, and becomes read-only.
 func (t *Table) Upgrade(stored *metaapi.Table) {
 	if stored.ReadOnly != "" {
 		return
 	}
 	for _, k := range t.Links {
-		if t.blocks(k) && t.Promoted() {
+		if t.blocksWrites(k) && t.Promoted() {
 			t.edit(k.Name, "upgrade", "this cluster has taken over by another link").ExemptFromToken = true
-		} else if t.blocks(k) {
-			t.demote(k)
+		} else if t.blocksWrites(k) {
+			t.stopSecondWriter(k)
 		}
 	}
 }
 
-func (t *Table) demote(k *Link) {
+// stopSecondWriter makes this cluster read-only, and records that it has written beside the peer of k.
+func (t *Table) stopSecondWriter(k *Link) {
 	k = t.edit(k.Name, "upgrade", "this standby has accepted writes beside cluster "+k.Remote)
 	k.ExemptFromToken, k.TwoWritersUnix = false, t.Now.Unix()
 }
 
-// lacksToken reports whether only Upgrade lets this cluster write without a link's token.
-func (t *Table) lacksToken(k *Link) bool {
-	return k.ExemptFromToken && t.Writer() && !t.any(func(o *Link) bool { return promoted(o) && t.independent(k, o) })
+// writesWithoutToken reports whether this cluster is the writer only because Upgrade has exempted it from the token
+// of k. An exemption for an independent source does not count.
+func (t *Table) writesWithoutToken(k *Link) bool {
+	isIndependent := func(other *Link) bool { return other.isPromoted() && t.isIndependentSource(k, other) }
+	return k.ExemptFromToken && t.Writer() && !t.any(isIndependent)
 }
 
-// settleWaiver moves such a token to the writer, or demotes that if the holder is a writer too.
-func (t *Table) settleWaiver(k *Link, w *admin.LinkWord) {
-	const why = "an upgrade: the writer holds the tokens of all its links"
+// endExemption moves a token to the writer that Upgrade has exempted from it: first the holder releases the token,
+// and then the writer takes it. If the holder is a writer too, the exempted one stops instead.
+func (t *Table) endExemption(k *Link, peer *admin.LinkWord) {
+	const reason = "an upgrade: the writer holds the tokens of all its links"
 	switch {
-	case w.Claims && k.HoldsToken() && !k.HasFencedPeer() && !keepsToken(t.Role(), true):
-		t.cede(k, "", why)
-	case !t.lacksToken(k) || k.HasFencedPeer():
-	case w.Role == admin.RoleWriter:
-		t.demote(k)
-	case !w.Holds && w.Role != admin.RoleDraining:
-		t.setTurn(k.Name, metaapi.TurnServing, "", why)
+	case peer.Claims && k.HoldsToken() && !k.HasFencedPeer() && !mayWrite(t.Role()):
+		t.releaseToken(k, "", reason)
+	case !t.writesWithoutToken(k) || k.HasFencedPeer():
+	case peer.Role == admin.RoleWriter:
+		t.stopSecondWriter(k)
+	case !peer.Holds && peer.Role != admin.RoleDraining:
+		t.setToken(k.Name, Promoted, "", reason)
 		t.Session(k.Name).Leases.TookOver()
 	}
 }

@@ -1,6 +1,7 @@
 package linkverdict
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
@@ -43,4 +44,16 @@ func RestartCommand(k admin.Link, flag string) string {
 		return resync + sole
 	}
 	return resync
+}
+
+// StandbyFeedTrouble says why a change feed at a standby would not continue after a failover, and returns the
+// arguments of the command to run there. trouble is "" if the feed runs.
+func StandbyFeedTrouble(f *admin.Feed, cluster string) (trouble string, command []string) {
+	switch {
+	case f.Paused != "":
+		return fmt.Sprintf("feed %s is paused at %s", f.Name, cluster), []string{"link", "resume", f.Name}
+	case !f.Out.All(admin.LinkRunning):
+		return fmt.Sprintf("feed %s at %s is %s", f.Name, cluster, f.Out.State), []string{"link", "status", f.Name}
+	}
+	return "", nil
 }

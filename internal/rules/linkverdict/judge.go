@@ -191,7 +191,7 @@ func (d *Direction) Writer() string {
 // Reversed reports whether the target of a one-way link has taken over, which makes its source the standby.
 func (d *Direction) Reversed() bool {
 	if !d.Target.Known {
-		return !d.twoWay() && d.Source.AwaitsFailback
+		return !d.twoWay() && d.Source.NeedsFailback()
 	}
 	return !d.twoWay() && d.Target.PeerIsLost() && d.Target.Writable()
 }

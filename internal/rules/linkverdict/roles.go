@@ -105,7 +105,7 @@ func (d *Direction) judgeWriters(t *table) {
 		for end, other := range d.ends {
 			if end.Cluster == draining.cluster && d.twoWay() {
 				f.Fix += ". If none runs, " + d.chooseWriter(other)
-			} else if end.Turn.Leaves() {
+			} else if end.IsHandingOver() {
 				f.Fix += ". If none runs, " + makeTwoWay
 			}
 		}
@@ -193,7 +193,7 @@ func (d *Direction) chooseAmongWriters(t *table) string {
 }
 
 func (e *End) awaitsFailback() bool {
-	return e.AwaitsFailback || e.SiteRole() == admin.RoleAwaitsFailback
+	return e.NeedsFailback() || e.SiteRole() == admin.RoleAwaitsFailback
 }
 
 // owedFailback returns another link of the table on which the end awaits a failback, or the zero value.
@@ -268,7 +268,7 @@ func (d *Direction) judgeFailedOver(t *table) {
 	f := Finding{Code: FailedOver, Severity: Warning, TakeOver: No, Stage: stageApply}
 	for end, other := range d.ends {
 		switch {
-		case end.AwaitsFailback && other.Known && !other.HasFencedPeer():
+		case end.NeedsFailback() && other.Known && !other.HasFencedPeer():
 			f.Code, f.Severity, f.Fix = FailoverForgotten, Blocked, DivergedChoices(end.Link, end.flag())
 			f.What = other.Cluster + " took over, and has lost its state since, with the writes that it accepted meanwhile"
 			if f.Summary = f.What + seeWhy; end.Inbound == nil {
@@ -276,7 +276,7 @@ func (d *Direction) judgeFailedOver(t *table) {
 			}
 			d.add(f)
 			return
-		case end.HasFencedPeer() || other.AwaitsFailback:
+		case end.HasFencedPeer() || other.NeedsFailback():
 			f.What = fmt.Sprintf("the link has failed over: cluster %s has taken over, and %s must be resynced", end.Cluster, other.Cluster)
 			f.Fix, f.Since, f.Summary = d.failbackFix(), cmp.Or(end.TurnedAt, other.TurnedAt), f.What+": pegasus site failback"
 			if d.paired() {

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 )
@@ -98,6 +99,26 @@ func (s State) AllowsFailover() bool { return s.TakeOver <= Partly }
 // Drains reports whether a target in a state can be expected to get through its backlog by itself.
 func Drains(state string) bool {
 	return StateOf(state).AllowsFailover() || state == "starting" || state == admin.LinkUnreported
+}
+
+// IsWorse reports whether partition a holds its link back more than b: by its state, and then by its lag.
+func IsWorse(a, b *admin.LinkReport) bool {
+	return cmp.Or(cmp.Compare(rank(a.State), rank(b.State)), cmp.Compare(a.LagMS, b.LagMS)) > 0
+}
+
+// rank orders states by severity.
+func rank(state string) int {
+	switch state {
+	case metaapi.LinkRunning:
+		return 0
+	case metaapi.LinkPaused:
+		return 1
+	case admin.LinkUnreported, metaapi.LinkWaiting, metaapi.FeedBackfilling: // waiting, not failing
+		return 2
+	case metaapi.LinkDiverged, metaapi.FeedStopped: // these need an operator
+		return 4
+	}
+	return 3
 }
 
 // statesOf lists the states of a side's partitions, that of the worst one first.

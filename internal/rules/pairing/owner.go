@@ -140,7 +140,7 @@ func lostChanges(owner, other string) string {
 // resigns reports whether this owner has been replaced, or has handed all writes over.
 func (s *Site) resigns() bool {
 	tables, _ := s.deciding()
-	if len(tables) > 0 && !slices.ContainsFunc(tables, func(t *Table) bool { return t.Links.Writer() || s.link(t).Draining() || s.link(t).HasFencedPeer() }) {
+	if len(tables) > 0 && !slices.ContainsFunc(tables, func(t *Table) bool { return t.Links.Writer() || s.link(t).IsDraining() || s.link(t).HasFencedPeer() }) {
 		return true
 	}
 	return s.outranked() && !s.failedOver()

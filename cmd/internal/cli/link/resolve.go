@@ -87,7 +87,7 @@ func checkResolvable(ctx context.Context, a *app.App, c app.Cluster, k admin.Lin
 		return app.Preconditionf("link %s is paused here: run pegasus link resume %s first", k.Name, k.Name)
 	case discard && table.ReadOnly == "":
 		return app.Preconditionf("table %s accepts writes here, so its rows cannot be discarded", k.Table)
-	case !discard && !k.AwaitsFailback:
+	case !discard && !k.NeedsFailback():
 		return nil
 	}
 	far, err := remoteOf(ctx, c, k.RemoteID)
@@ -97,7 +97,7 @@ func checkResolvable(ctx context.Context, a *app.App, c app.Cluster, k admin.Lin
 	switch there, err := linkAt(ctx, a, far, k.Name); {
 	case err != nil:
 		return app.Preconditionf("cluster %s must be up and have link %s for this decision: %w", k.Remote, k.Name, err)
-	case k.AwaitsFailback && there.HasFencedPeer():
+	case k.NeedsFailback() && there.HasFencedPeer():
 		selected := "--link " + k.Name
 		if k.Pair != "" {
 			selected = "--peer " + k.Remote

@@ -258,7 +258,7 @@ func (s *siteCmd) chooseUnmoved(far map[string]admin.Link) bool {
 		there := far[here.Name]
 		to, from := here, &there
 		if s.To == handover.Both {
-			return activeActive(here) && (here.Turn != "" || there.Turn != "")
+			return activeActive(here) && (here.TokenHasMoved() || there.TokenHasMoved())
 		} else if s.To == s.peer.Name {
 			to, from = from, to
 		}
@@ -326,7 +326,7 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 			elsewhere = other.Error()
 			return false
 		}
-		return k.Inbound != nil && (!k.Writable() || activeActive(k) && k.Turn == "" && !k.HasFencedPeer())
+		return k.Inbound != nil && (!k.Writable() || activeActive(k) && !k.TokenHasMoved() && !k.HasFencedPeer())
 	}) {
 		return s.nothing("of %s, none has writes to take over from %s; %s", s.counted(), s.peer.Name, elsewhere)
 	}

@@ -127,7 +127,7 @@ func (p *pairPlan) adoptable(k *admin.Link, next *admin.LinkPart) error {
 		remedy = "give the pair the same kafka and reverse_kafka in a links file"
 	case (before.Direction == links.Both) != p.part.ActiveActive:
 		why, remedy = "its direction is "+string(before.Direction), "give the link and the pair the same direction"
-	case k.GivenUp != "" || k.AwaitsFailback:
+	case k.HasFailedOver():
 		why, remedy = "it has failed over", "run pegasus site failback"
 	default:
 		return nil

@@ -83,10 +83,10 @@ func (p *pairPlan) checkDirection(owner *site) error {
 		var route admin.LinkRouting
 		_ = json.Unmarshal(k.Spec, &route) // a link that was made by the API may have none
 		switch {
-		case p.part.ActiveActive && k.Turn != "":
+		case p.part.ActiveActive && k.TokenHasMoved():
 			p.out.note("", "only the tables that no switchover has moved accept writes at both sites. For the others, afterwards run %s", owner.command("site", "switch", "--to", "both"))
 			return err
-		case !p.part.ActiveActive && k.Turn == "" && route.From == k.Remote:
+		case !p.part.ActiveActive && !k.TokenHasMoved() && route.From == k.Remote:
 			p.out.fail("", "only %s would accept writes to table %s. First choose the writer of all tables, as with %s",
 				k.Remote, k.Table, owner.command("site", "switch", "--to", owner.cluster.Name))
 			return err

@@ -125,12 +125,8 @@ func (c *comparison) pairedArchives(ctx context.Context) error {
 func (c *comparison) pairedFeeds(ctx context.Context) error {
 	list, err := c.standby.Control.Feeds(ctx)
 	for _, f := range list {
-		switch {
-		case !c.sharesTable(f.Table):
-		case f.Paused != "":
-			c.add(fmt.Sprintf("feed %s is paused at %s", f.Name, c.standby.Name), "link", "resume", f.Name)
-		case !f.Out.All(admin.LinkRunning):
-			c.add(fmt.Sprintf("feed %s at %s is %s", f.Name, c.standby.Name, f.Out.State), "link", "status", f.Name)
+		if trouble, command := linkverdict.StandbyFeedTrouble(&f, c.standby.Name); trouble != "" && c.sharesTable(f.Table) {
+			c.add(trouble, command...)
 		}
 	}
 	if err != nil || !c.pair.InStep {

@@ -1,0 +1,61 @@
+package linkrole
+
+import (
+	"errors"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+)
+
+// The target of a link in consistent mode advances in steps, from one consistent cut of its source to the next:
+//
+//	event                                   from            to
+//	the control plane chooses a cut         any             a step from PreviousPointMicros to Point
+//	Fence                                   a Point         InLastStep: the step continues, and no other begins
+//	EndLastStep                             InLastStep      LastStepEnded: the table may open for writes
+//	the fence is lifted                     LastStepEnded   steps continue, after a resync
+//	the file changes the link's source      any             no Point
+
+// ConsistentPoint is the progress of a target in consistent mode.
+type ConsistentPoint struct {
+	// Point is the cut that the table is advancing to, or has last reached; nil before the first.
+	Point *metaapi.LinkPoint `json:"point,omitempty"`
+	// PreviousPointMicros is the time of the cut at which that step began; 0 if the table was not consistent.
+	// Once LastStepEnded is set, it is the time of the table's final cut.
+	PreviousPointMicros uint64 `json:"point_before,omitempty"`
+	// LastStepEnded says that the source is fenced off, and that the table applies nothing more.
+	LastStepEnded bool `json:"finished,omitempty"`
+}
+
+// ErrFinishing is wrapped if a failover must wait for the last step of a consistent link.
+var ErrFinishing = errors.New("the table has not reached its consistent point")
+
+// Consistent reports whether this end is a target in consistent mode.
+func (k *Link) Consistent() bool { return k.receives() && k.Inbound.Points }
+
+// PublishesCuts reports whether this end is a source that publishes consistent cuts now.
+func (k *Link) PublishesCuts() bool {
+	return k.publishes() && k.Stream.CutEveryMS > 0 && k.Paused == ""
+}
+
+// CutGroup returns the group with whose tables this source cuts the link's table, or "". Groups need cluster version 4.
+func (k *Link) CutGroup(version4 bool) string {
+	if !version4 || !k.PublishesCuts() {
+		return ""
+	}
+	return k.Group
+}
+
+// InLastStep reports whether the source is fenced off, and the table is still advancing to its last consistent point.
+func (k *Link) InLastStep() bool {
+	return k.Consistent() && k.Point != nil && k.HasFencedPeer() && !k.LastStepEnded
+}
+
+// EndLastStep stops a consistent link whose source is fenced off. exact says that the table is at the step's point.
+func (t *Table) EndLastStep(name string, exact bool) {
+	k := t.edit(name, "finish", "the last step")
+	k.LastStepEnded = true
+	k.PreviousPointMicros = 0
+	if exact {
+		k.PreviousPointMicros = k.Point.Micros
+	}
+}
