@@ -16,10 +16,11 @@ const (
 	automaticStall = 30 * time.Second
 )
 
+// automatic reports whether the control plane has started this failover, and not an operator.
 func (f *failover) automatic() bool { return f.group != nil && f.group.Site.Automatic }
 
-// checkAutomatic is check for a source that the control plane takes for lost. It refuses whatever
-// makes the recovery point no measure of the loss.
+// checkAutomatic is the first step of an automatic failover: it applies the backlog and records the recovery point. It
+// refuses in each state in which that point would understate the loss.
 func (f *failover) checkAutomatic(ctx context.Context) error {
 	k := &f.target.Link
 	if k.Paused != "" || k.PeerIsLost() {
@@ -32,16 +33,16 @@ func (f *failover) checkAutomatic(ctx context.Context) error {
 			return err
 		}
 	}
-	r, err := f.report(ctx, effort{bytes: hurried.bytes, count: time.Second, within: automaticWithin})
+	r, err := f.report(ctx, measureLimits{bytes: hurried.bytes, count: time.Second, within: automaticWithin})
 	if err != nil {
 		return err
 	}
-	loads, err := f.loads(ctx)
+	loads, err := f.runningLoads(ctx)
 	switch {
 	case err != nil:
 		return err
-	case f.earlier != "":
-		return refusef("%s", f.earlier)
+	case f.missingEarlierWrites != "":
+		return refusef("%s", f.missingEarlierWrites)
 	case r.LacksLoad() || len(loads) > 0 || r.Kafka.Loads > 0:
 		return refusef("a bulk load of %s is not ingested yet", f.source.Name)
 	case slices.ContainsFunc(r.Partitions, func(o Origin) bool { return o.Seeding }) || r.Repeated:

@@ -47,6 +47,7 @@ func (k *KafkaBacklog) Empty() bool {
 	return k.Unknown == "" && !slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool { return !b.Empty() })
 }
 
+// add adds the backlog of one partition to the totals.
 func (k *KafkaBacklog) add(b *export.Backlog) {
 	k.Unknown = cmp.Or(k.Unknown, b.Unknown)
 	k.Entries, k.Rows, k.Loads, k.Uncounted = k.Entries+b.Entries, k.Rows+b.Rows, k.Loads+b.Loads, k.Uncounted+b.Uncounted
@@ -66,8 +67,8 @@ func (k *KafkaBacklog) newest() (ts hlc.Timestamp) {
 	return ts
 }
 
-// hasPoint reports whether Kafka may have a consistent point that the target has not reached. step
-// is the point that it is on its way to, if any: some partitions may be there already.
+// hasPoint reports whether Kafka may have a consistent point that the target has not reached. step is the time of the
+// point that the target is advancing to, if any: some partitions may be there already.
 func (k *KafkaBacklog) hasPoint(step time.Time) bool {
 	// A point that the lists do not show is the last listed cut of an incomplete one, or follows it.
 	return k.hasStep(step) || metaapi.NextPoint(0, k.cuts()) != nil || slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool {
@@ -75,12 +76,12 @@ func (k *KafkaBacklog) hasPoint(step time.Time) bool {
 	})
 }
 
-// hasStep reports whether a partition has yet to reach a cut up to a time of the source.
+// hasStep reports whether any partition's backlog has a cut at or before a time of the source.
 func (k *KafkaBacklog) hasStep(to time.Time) bool {
 	return slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool { return len(b.Cuts) > 0 && !b.Cuts[0].At.Time().After(to) })
 }
 
-// lists reports whether a partition has a cut.
+// lists reports whether any partition's backlog has the cut with an id.
 func (k *KafkaBacklog) lists(id string) bool {
 	return slices.ContainsFunc(slices.Concat(k.cuts()...), func(c metaapi.LinkCut) bool { return c.ID == id })
 }
@@ -98,7 +99,8 @@ func (k *KafkaBacklog) cuts() (cuts [][]metaapi.LinkCut) {
 	return cuts
 }
 
-// endsBefore reports whether a partition that cuts from c onwards need is known to have none of them.
+// endsBefore reports whether neither cut c nor a later one can be reached, because the complete list of a partition
+// that they need ends before c.
 func (k *KafkaBacklog) endsBefore(c metaapi.LinkCut) bool {
 	needed := int32(math.MaxInt32) // a cut before a split needs no child of that split
 	for _, b := range k.Partitions {
@@ -111,6 +113,8 @@ func (k *KafkaBacklog) endsBefore(c metaapi.LinkCut) bool {
 	})
 }
 
+// listsAllCuts reports whether the measurement of a partition has read its whole backlog, so that no cut is missing
+// from its list.
 func listsAllCuts(b *export.Backlog) bool { return b.Uncounted == 0 && len(b.Cuts) < enoughCuts }
 
 // lastCut returns the last cut that b lists, or zero.
@@ -125,8 +129,8 @@ func linkCut(c export.BacklogCut) metaapi.LinkCut {
 	return metaapi.LinkCut{ID: c.ID, Micros: uint64(c.At), Counts: c.Valid, Partitions: c.Partitions}
 }
 
-// effort bounds a measurement of all partitions.
-type effort struct {
+// measureLimits bounds a measurement of all partitions.
+type measureLimits struct {
 	bytes  int64         // to count rows in
 	count  time.Duration // after which no further partition is counted
 	within time.Duration // of one partition, which a Kafka quota may hold up
@@ -134,21 +138,21 @@ type effort struct {
 
 var (
 	// probing finds out which partitions have a backlog, and reads as little as that takes.
-	probing = effort{within: time.Minute}
+	probing = measureLimits{within: time.Minute}
 	// counting is for a report. A larger backlog is stated as a lower bound and a number of offsets.
-	counting = effort{bytes: 1 << 30, count: 10 * time.Second, within: 30 * time.Second}
+	counting = measureLimits{bytes: 1 << 30, count: 10 * time.Second, within: 30 * time.Second}
 	// hurried is counting for an operator who does not want to wait.
-	hurried = effort{bytes: 256 << 20, count: 2 * time.Second, within: 4 * time.Second}
+	hurried = measureLimits{bytes: 256 << 20, count: 2 * time.Second, within: 4 * time.Second}
 )
 
 // measuresAtOnce bounds the partitions that are measured at the same time.
 const measuresAtOnce = 16
 
-// holdings are the positions of a target: by source partition, and then by target partition.
-type holdings map[int32]map[int32]stream.Position
+// appliedPositions are the positions of a target: by source partition, and then by target partition.
+type appliedPositions map[int32]map[int32]stream.Position
 
-func (t *Table) holdings(target []export.Header) holdings {
-	all := holdings{}
+func (t *Table) appliedPositions(target []export.Header) appliedPositions {
+	all := appliedPositions{}
 	for q := range target {
 		for _, p := range t.covering(&target[q], int32(q), int32(len(target))) {
 			if all[p] == nil {
@@ -161,7 +165,7 @@ func (t *Table) holdings(target []export.Header) holdings {
 }
 
 // ended reports whether a failover has ended a stream, and no resync has followed.
-func (h holdings) ended() bool {
+func (h appliedPositions) ended() bool {
 	for _, positions := range h {
 		if slices.ContainsFunc(slices.Collect(maps.Values(positions)), stream.Position.Ended) {
 			return true
@@ -173,15 +177,15 @@ func (h holdings) ended() bool {
 // measure compares Kafka with the target's positions. It keeps the first end offset that it reads
 // of each partition, so that a source which still publishes cannot prolong a failover. It returns
 // errors.ErrUnsupported if the target's nodes cannot measure.
-func (f *failover) measure(ctx context.Context, heads []export.Header, e effort) (*KafkaBacklog, error) {
+func (f *failover) measure(ctx context.Context, heads []export.Header, e measureLimits) (*KafkaBacklog, error) {
 	nodes, ok := f.target.nodes.(Measurer)
 	if !ok {
 		return nil, errors.ErrUnsupported
 	}
-	if f.ends == nil {
-		f.ends = map[int32]int64{}
+	if f.endOffsets == nil {
+		f.endOffsets = map[int32]int64{}
 	}
-	all, held, began := &KafkaBacklog{}, f.lost.holdings(heads), f.now()
+	all, held, began := &KafkaBacklog{}, f.lostTable.appliedPositions(heads), f.now()
 	e.bytes /= int64(len(held))
 	for todo := slices.Sorted(maps.Keys(held)); len(todo) > 0 && all.Unknown == ""; {
 		n := min(len(todo), measuresAtOnce)
@@ -195,7 +199,7 @@ func (f *failover) measure(ctx context.Context, heads []export.Header, e effort)
 		todo = todo[n:]
 		for _, b := range found {
 			if all.add(b); b.Unknown == "" {
-				f.ends[b.Partition] = b.End
+				f.endOffsets[b.Partition] = b.End
 			}
 			for _, count := range b.Splits {
 				if child := b.Partition + count/2; held[child] == nil {
@@ -209,19 +213,21 @@ func (f *failover) measure(ctx context.Context, heads []export.Header, e effort)
 	return all, nil
 }
 
+// measureSome asks the target's nodes for the backlogs of some source partitions: concurrently, unless the clock is
+// simulated.
 func (f *failover) measureSome(
-	ctx context.Context, nodes Measurer, partitions []int32, heads []export.Header, held holdings, e effort,
+	ctx context.Context, nodes Measurer, partitions []int32, heads []export.Header, held appliedPositions, e measureLimits,
 ) ([]*export.Backlog, error) {
 	found, table := make([]*export.Backlog, len(partitions)), f.target.Table
 	var g errgroup.Group
 	var err error
 	for i, p := range partitions {
 		q := export.BacklogQuery{
-			Partition: export.Partition{Table: table.ID, Partition: p % table.Partitions}, Link: f.Link, Source: f.lost.partition(p),
+			Partition: export.Partition{Table: table.ID, Partition: p % table.Partitions}, Link: f.Link, Source: f.lostTable.partition(p),
 			Held: held[p], Targets: int32(len(heads)), CountBytes: e.bytes, Cuts: f.target.Link.Point != nil, WithinMS: e.within.Milliseconds(),
 		}
 		addHistory(&q, heads)
-		if end, ok := f.ends[p]; ok {
+		if end, ok := f.endOffsets[p]; ok {
 			q.End = &end
 		}
 		ask := func() (err error) {
@@ -241,7 +247,9 @@ func (f *failover) measureSome(
 	return found, err
 }
 
-// addHistory adds to a query what the partitions of q.Held know of the source's history.
+// addHistory adds to a query the source's timelines and closed timestamp that the target's partitions have applied, by
+// which the measurement detects a rollback of the source. The timestamp is left out while a bulk load or a sync holds
+// it back.
 func addHistory(q *export.BacklogQuery, heads []export.Header) {
 	heldBack := false
 	for _, holder := range slices.Sorted(maps.Keys(q.Held)) {

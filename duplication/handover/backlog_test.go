@@ -356,7 +356,7 @@ func TestFailoverDoesNotDropTheBacklogWithoutAPoint(t *testing.T) {
 // A measurement lists only the first cuts of each partition. The point may come after them.
 func TestPointBeyondTheListedCuts(t *testing.T) {
 	// has measures a partition with the valid cuts from one number to another.
-	has := func(partition int32, from, to int, e effort) export.Backlog {
+	has := func(partition int32, from, to int, e measureLimits) export.Backlog {
 		k := &topic{clock: hlc.Timestamp(from)}
 		for n := from; n <= to; n++ {
 			k.write("row")
@@ -371,7 +371,7 @@ func TestPointBeyondTheListedCuts(t *testing.T) {
 		}
 		return *b
 	}
-	for _, e := range []effort{probing, counting} {
+	for _, e := range []measureLimits{probing, counting} {
 		parent := has(0, 1, 30, e)
 		parent.Splits = []int32{4}
 		for name, c := range map[string]struct {

@@ -4,7 +4,8 @@
 //
 // This package is not meant for applications, which use package core/client.
 //
-// A switchover loses no acknowledged write. The names are those of the stored switchover state:
+// A switchover loses no acknowledged write. The names are those of the switchover state in the admin API; package
+// linkrole calls them Draining, Drained, Redirecting and Promoted, and has transcripts of all three jobs:
 //
 //	source   serving --- leaving ------------------------ left ---------- gone   (redirects clients)
 //	                      | each partition logs that it    ^              ^

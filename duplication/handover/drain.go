@@ -37,7 +37,7 @@ const (
 func (f *failover) drain(ctx context.Context) error {
 	w := progress{at: f.now()}
 	for {
-		heads, err := f.look(ctx)
+		heads, err := f.reloadHeads(ctx)
 		if err != nil {
 			return err
 		}
@@ -59,77 +59,77 @@ func (f *failover) drain(ctx context.Context) error {
 		if f.automatic() {
 			limit, shortcut = automaticStall, "run pegasus site failover --now"
 		}
-		if !f.pending(backlog) {
+		if !f.mayStillApply(backlog) {
 			if backlog.Uncounted == 0 {
-				f.left = backlog
+				f.finalBacklog = backlog
 			}
 			return nil
 		}
 		f.Journal.Progress(0, 0, "", why+". To fail over without them, "+shortcut)
-		if err := f.follow(ctx, backlog, &w, limit); errors.Is(err, errAwaitsClock) {
+		if err := f.awaitProgress(ctx, backlog, &w, limit); errors.Is(err, errAwaitsClock) {
 			return nil
 		} else if err != nil || f.since(w.at) >= limit {
 			if f.automatic() && backlog.Unknown != "" { // its report need not try again
-				f.left = backlog
+				f.finalBacklog = backlog
 			}
 			return err
 		}
 	}
 }
 
-// pending reports whether the target may still apply a part of a backlog. Records after the last
+// mayStillApply reports whether the target may still apply a part of a backlog. Records after the last
 // consistent point are never applied.
-func (f *failover) pending(b *KafkaBacklog) bool {
+func (f *failover) mayStillApply(b *KafkaBacklog) bool {
 	if p := f.target.Link.Point; p != nil && b.Unknown == "" {
-		return !b.Empty() && b.hasPoint(p.To) && !f.sibling.withholds(p, b)
+		return !b.Empty() && b.hasPoint(p.To) && !f.sibling.blocksAllCuts(p, b)
 	}
 	return !b.Empty()
 }
 
-// look reloads the link, and returns the headers of the target's partitions.
-func (f *failover) look(ctx context.Context) ([]export.Header, error) {
+// reloadHeads reloads the link, and returns the headers of the target's partitions.
+func (f *failover) reloadHeads(ctx context.Context) ([]export.Header, error) {
 	if err := f.target.reload(ctx); err != nil {
 		return nil, err
 	}
 	heads, err := f.target.Heads(ctx, false)
 	if err == nil {
-		_, err = f.lost.Held(heads)
+		_, err = f.lostTable.Held(heads)
 	}
 	return heads, err
 }
 
-// progress is when a drain last advanced.
+// progress is a counter that changes while the target applies records, and the time of its last change.
 type progress struct {
-	mark uint64
-	at   time.Time
+	counter uint64
+	at      time.Time
 }
 
-// follow polls the target until another measurement is worth its share of a Kafka quota: when the
-// target has reached the last records, or has paused.
-func (f *failover) follow(ctx context.Context, b *KafkaBacklog, w *progress, limit time.Duration) error {
+// awaitProgress polls the target while it applies a backlog, and updates w whenever it advances. It returns once
+// another measurement is worth its share of a Kafka quota: when the target has reached the last records, or has paused.
+func (f *failover) awaitProgress(ctx context.Context, b *KafkaBacklog, w *progress, limit time.Duration) error {
 	began := f.now()
-	return f.until(ctx, controlPoll, func() (bool, error) {
-		heads, err := f.look(ctx)
+	return f.poll(ctx, controlPoll, func() (bool, error) {
+		heads, err := f.reloadHeads(ctx)
 		if err == nil {
-			err = f.passClock(ctx, b)
+			err = f.acceptBacklogClock(ctx, b)
 		}
 		if err != nil {
 			return false, err
 		}
 		k := &f.target.Link
-		mark, reached := advance(b, f.lost.holdings(heads), k)
+		counter, reached := progressOn(b, f.lostTable.appliedPositions(heads), k)
 		others, delayed := f.sibling.progress(ctx)
-		if mark += others; mark != w.mark || (delayed || throttled(k)) && b.Unknown == "" && !reached {
-			w.mark, w.at = mark, f.now()
+		if counter += others; counter != w.counter || (delayed || throttled(k)) && b.Unknown == "" && !reached {
+			w.counter, w.at = counter, f.now()
 		}
 		quiet, followed := f.since(w.at), f.since(began)
-		return reached && followed >= controlPoll || min(quiet, followed) >= settled || quiet >= limit || followed >= measureEvery, nil
+		return reached && followed >= controlPoll || min(quiet, followed) >= quietPeriod || quiet >= limit || followed >= measureEvery, nil
 	})
 }
 
-// advance returns a number that changes while the target works on a backlog, and whether the last
-// record of each partition has arrived. Later records of a source that keeps sending do not count.
-func advance(b *KafkaBacklog, held holdings, k *admin.Link) (mark uint64, reached bool) {
+// progressOn returns a number that changes while the target works on a backlog, and whether the last record of each
+// partition has arrived. Later records of a source that keeps sending do not count.
+func progressOn(b *KafkaBacklog, held appliedPositions, k *admin.Link) (counter uint64, reached bool) {
 	reached = b.Unknown == ""
 	for _, p := range b.Partitions {
 		if p.Empty() {
@@ -141,17 +141,18 @@ func advance(b *KafkaBacklog, held holdings, k *admin.Link) (mark uint64, reache
 		at := slices.Collect(maps.Values(held[p.Partition]))
 		reached = reached && slices.ContainsFunc(at, func(at stream.Position) bool { return at.Compare(p.Last) >= 0 })
 		for _, at := range at {
-			mark += min(at.Index, p.Last.Index)
+			counter += min(at.Index, p.Last.Index)
 		}
 		for _, r := range reports(k) {
 			if r.Partition == p.Partition {
-				mark += min(r.ReadIndex, p.Last.Index) + min(r.ScannedIndex, p.Last.Index)
+				counter += min(r.ReadIndex, p.Last.Index) + min(r.ScannedIndex, p.Last.Index)
 			}
 		}
 	}
-	return mark, reached
+	return counter, reached
 }
 
+// reports returns the statuses of the partitions that a link's target receives.
 func reports(k *admin.Link) []admin.LinkReport {
 	if k.In == nil {
 		return nil
@@ -180,18 +181,18 @@ func (f *failover) drainByReports(ctx context.Context) error {
 		return err
 	}
 	w := progress{at: f.now()}
-	return f.until(ctx, controlPoll, func() (bool, error) {
+	return f.poll(ctx, controlPoll, func() (bool, error) {
 		if err := f.target.reload(ctx); err != nil {
 			return false, err
 		}
-		k, mark := &f.target.Link, uint64(0)
+		k, counter := &f.target.Link, uint64(0)
 		for _, r := range reports(k) {
 			if f.caughtUp[r.Partition] = f.caughtUp[r.Partition] || atEnd(k, r); !f.caughtUp[r.Partition] {
-				mark += r.Index + r.ReadIndex + r.ScannedIndex + r.Bytes
+				counter += r.Index + r.ReadIndex + r.ScannedIndex + r.Bytes
 			}
 		}
-		if mark != w.mark || throttled(k) {
-			w.mark, w.at = mark, f.now()
+		if counter != w.counter || throttled(k) {
+			w.counter, w.at = counter, f.now()
 		}
 		return !f.reportsBacklog() || f.since(w.at) >= stallLimit, nil
 	})
@@ -225,7 +226,7 @@ func (f *failover) settleAll(ctx context.Context) error {
 		if err != nil {
 			return nil, err
 		}
-		return f.lost.Held(heads)
+		return f.lostTable.Held(heads)
 	})
 	return err
 }
@@ -236,7 +237,7 @@ func (f *failover) settlePoint(ctx context.Context) error {
 	if last == nil {
 		return nil
 	}
-	return f.until(ctx, controlPoll, func() (bool, error) {
+	return f.poll(ctx, controlPoll, func() (bool, error) {
 		err := f.target.reload(ctx)
 		p := f.target.Link.Point
 		if err != nil || p == nil {
@@ -250,16 +251,17 @@ func (f *failover) settlePoint(ctx context.Context) error {
 	})
 }
 
-// newest returns the point that a table is at, or on its way to.
-func newest(p *admin.Point) time.Time {
+// newestPoint returns the point that a table is at, or on its way to.
+func newestPoint(p *admin.Point) time.Time {
 	if p.To.After(p.At) {
 		return p.To
 	}
 	return p.At
 }
 
-// toCome describes the writes that the target could still apply, and how; "" = there are none.
-func (f *failover) toCome(ctx context.Context, b *KafkaBacklog, pending bool) (string, error) {
+// describeUnapplied describes the source's writes that the target could still apply, and how; "" if there are none.
+// pending is the result of mayStillApply.
+func (f *failover) describeUnapplied(ctx context.Context, b *KafkaBacklog, pending bool) (string, error) {
 	switch k := &f.target.Link; {
 	case k.Paused != "" && k.Point != nil && b.Loads > 0:
 		return fmt.Sprintf("link %s is paused here, and Kafka has a bulk load of %s: pegasus link resume %s applies the writes before it, "+
@@ -275,19 +277,19 @@ func (f *failover) toCome(ctx context.Context, b *KafkaBacklog, pending bool) (s
 		return fmt.Sprintf("the table has not reached the last consistent point of %s: see pegasus link status %s", f.source.Name, k.Name), nil
 	case pending:
 		return fmt.Sprintf("Kafka has writes of %s that are not applied yet (%s): see pegasus link status %s", f.source.Name, b, k.Name), nil
-	case k.Point != nil && newest(k.Point).IsZero() && b.Unknown == "" && !b.Empty():
+	case k.Point != nil && newestPoint(k.Point).IsZero() && b.Unknown == "" && !b.Empty():
 		return fmt.Sprintf("the table is at no consistent point, and Kafka has writes of %s (%s) that lead to none: "+
 			"to keep them, apply link %s here with mode: fresh", f.source.Name, b, k.Name), nil
 	}
-	loads, err := f.loads(ctx)
+	loads, err := f.runningLoads(ctx)
 	if err != nil || len(loads) == 0 {
 		return "", err
 	}
 	return fmt.Sprintf("a bulk load of %s is not ingested yet: see pegasus job watch %s", f.source.Name, loads[0].ID), nil
 }
 
-// loads returns the jobs that are ingesting bulk loads of the source.
-func (f *failover) loads(ctx context.Context) ([]admin.Job, error) {
+// runningLoads returns the jobs that are ingesting bulk loads of the source.
+func (f *failover) runningLoads(ctx context.Context) ([]admin.Job, error) {
 	jobs, err := f.target.control.Jobs(ctx)
 	return slices.DeleteFunc(jobs, func(j admin.Job) bool { return j.Ended() || f.LoadLink(j.Kind, j.Spec) != f.Link }), err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// failback is a Job of KindFailback. returned is the cluster that was lost, and serving the one that took over.
 type failback struct {
 	*Job
 	returned, serving *Site
@@ -50,12 +51,13 @@ func (j *Job) PlanFailback(ctx context.Context) (FailbackPlan, error) {
 	}
 	err := f.check(ctx)
 	since := min(f.State.Fence, j.now().Unix()) // a failover is numbered by its time
-	if k := &f.returned.Link; k.HasHandedOver() && (k.NeedsFailback() || f.reverted()) {
+	if k := &f.returned.Link; k.HasHandedOver() && (k.NeedsFailback() || f.rollbackHasBegun()) {
 		since = min(since, k.TurnedAt.Unix()) // which is otherwise that of a switchover
 	}
-	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.returned.Meta, f.State.Fence, f.forgotten(), time.Unix(since, 0)}, err
+	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.returned.Meta, f.State.Fence, f.failbackWasForgotten(), time.Unix(since, 0)}, err
 }
 
+// reload reads both ends of the link, and finds out which of them has taken over.
 func (f *failback) reload(ctx context.Context) (err error) {
 	if f.returned, f.serving, err = f.Sites(ctx); err != nil {
 		return err
@@ -66,11 +68,11 @@ func (f *failback) reload(ctx context.Context) (err error) {
 	if f.State.Serving == f.returned.ID || f.State.Serving == 0 && serves {
 		f.returned, f.serving = f.serving, f.returned
 	}
-	return f.superseded()
+	return f.checkNotSuperseded()
 }
 
-// superseded fails if there was another failover since the job began (handover.T4).
-func (f *failback) superseded() error {
+// checkNotSuperseded fails if there was another failover since the job began (handover.T4).
+func (f *failback) checkNotSuperseded() error {
 	fence, other := cmp.Or(f.State.Fence, f.Reverts), &f.returned.Link
 	overruled := other.HasFencedPeer() && admin.Overrules(other.GivenUps, f.returned.ID, fence, f.serving.ID)
 	if fence != 0 && (f.serving.Link.GivenUps != fence || overruled) {
@@ -79,6 +81,7 @@ func (f *failback) superseded() error {
 	return nil
 }
 
+// check refuses a failback that has no failover to revert or cannot finish, and records the failover's id.
 func (f *failback) check(ctx context.Context) error {
 	returned, serving := f.returned, f.serving
 	if f.resumed && f.Reverts == 0 { // the latest failover may be another one by now
@@ -154,12 +157,14 @@ func resyncing(k *admin.Link, heads []export.Header) bool {
 	return false
 }
 
-// forgotten reports whether the failover was reverted before, and the writes have moved back since. The
+// failbackWasForgotten reports whether the failover was reverted before, and the writes have moved back since. The
 // other cluster was put back to disks from before that, so only its fence is left to lift.
-func (f *failback) forgotten() bool { return f.reverted() && f.returned.Link.Writable() }
+func (f *failback) failbackWasForgotten() bool {
+	return f.rollbackHasBegun() && f.returned.Link.Writable()
+}
 
-// reverted reports whether the returned cluster has begun its rollback for the failover.
-func (f *failback) reverted() bool {
+// rollbackHasBegun reports whether the returned cluster has begun its rollback for the failover.
+func (f *failback) rollbackHasBegun() bool {
 	k := &f.returned.Link
 	if k.Failovers == nil { // an earlier release knows only the order
 		return k.Yield >= f.State.Fence
@@ -172,14 +177,14 @@ func (f *failback) rollBack(ctx context.Context) error {
 	if !f.serving.Link.HasFencedPeer() { // another job has done this, and the writes may have moved since
 		return nil
 	}
-	if f.forgotten() {
+	if f.failbackWasForgotten() {
 		return nil
 	}
-	var owed int64
-	if !f.reverted() {
-		owed = max(f.State.Fence, f.returned.Link.Yield+1) // an earlier rollback may have had a higher number
+	var peerFailoverID int64
+	if !f.rollbackHasBegun() {
+		peerFailoverID = max(f.State.Fence, f.returned.Link.Yield+1) // an earlier rollback may have had a higher number
 	}
-	if err := f.returned.redirect(ctx, owed); err != nil {
+	if err := f.returned.redirect(ctx, peerFailoverID); err != nil {
 		return err
 	}
 	if err := f.serving.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil { // if its failover did not finish
@@ -219,14 +224,16 @@ func (f *failback) rejoin(ctx context.Context) error {
 	return err
 }
 
-func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64) error {
-	return f.until(ctx, controlPoll, func() (bool, error) {
+// awaitResync waits until every partition of site to has resynced from site from. Unless failbackID is 0, the resync
+// must be the rollback for that failover.
+func (f *failback) awaitResync(ctx context.Context, to, from *Site, failbackID int64) error {
+	return f.poll(ctx, controlPoll, func() (bool, error) {
 		for _, end := range []*Site{to, from} {
 			if err := end.reload(ctx); err != nil {
 				return false, err
 			}
 		}
-		if err := f.superseded(); err != nil {
+		if err := f.checkNotSuperseded(); err != nil {
 			return false, err
 		}
 		heads, err := to.Heads(ctx, true)
@@ -235,7 +242,7 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64)
 		}
 		done := 0
 		for i := range heads {
-			if resynced(&heads[i], to, from, yield) {
+			if resynced(&heads[i], to, from, failbackID) {
 				done++
 			}
 		}
@@ -243,7 +250,7 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, yield int64)
 		if in := to.Link.In; done < len(heads) && in != nil && in.State == metaapi.LinkDiverged {
 			return false, refusef("%s has rows that %s has lost: resolve that as pegasus link status %s says, and repeat the failback", to.Name, from.Name, f.Link)
 		}
-		if in := to.Link.In; done < len(heads) && yield == 0 && in != nil && in.State == admin.LinkPeerDiverged {
+		if in := to.Link.In; done < len(heads) && failbackID == 0 && in != nil && in.State == admin.LinkPeerDiverged {
 			return false, refusef("the fence is lifted, but %s has rows that %s has lost: resolve that as pegasus link status %s says",
 				from.Name, to.Name, f.Link)
 		}
@@ -262,8 +269,9 @@ func resyncText(to, from *Site) string {
 	return text
 }
 
-// resynced reports whether a partition has been synced from every partition that has rows for it.
-func resynced(h *export.Header, to, from *Site, yield int64) bool {
+// resynced reports whether the partition with header h has finished a sync from every source partition that has rows
+// for it, and with that sync has rolled back for failbackID.
+func resynced(h *export.Header, to, from *Site, failbackID int64) bool {
 	source := Table{Cluster: from.ID, ID: from.Table.ID, Partitions: from.Table.Partitions}
 	if to.Link.Inbound != nil { // the source may have split since the link was applied
 		if in, err := links.ParseInboundConfig(to.Link.Inbound.Config); err == nil && stream.SplitsTo(in.SourcePartitions, source.Partitions) {
@@ -272,7 +280,7 @@ func resynced(h *export.Header, to, from *Site, yield int64) bool {
 	}
 	for _, p := range source.covering(h, h.Partition, cmp.Or(h.Partitions, to.Table.Partitions)) {
 		in, seed := h.Received(source.partition(p)), h.SeedOf(source.partition(p))
-		if in.Source.Cluster == 0 || in.Position.Ended() || seed == nil || !seed.Done || seed.MissedSplit || seed.Yield < yield {
+		if in.Source.Cluster == 0 || in.Position.Ended() || seed == nil || !seed.Done || seed.MissedSplit || seed.Yield < failbackID {
 			return false
 		}
 	}

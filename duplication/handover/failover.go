@@ -77,18 +77,19 @@ func (r *FailoverReport) endAt(p *admin.Point) {
 	r.Torn = consistent && r.Point.IsZero()
 }
 
+// failover is a Job of KindFailover.
 type failover struct {
 	*Job
-	target   *Site
-	source   admin.Remote
-	lost     Table
-	filtered bool
+	target    *Site
+	source    admin.Remote
+	lostTable Table
+	filtered  bool
 
-	ends     map[int32]int64 // Kafka's end offsets when it began, by source partition
-	left     *KafkaBacklog   // what a complete drain has left there
-	earlier  string          // see missingEarlier
-	caughtUp map[int32]bool  // see drainByReports
-	sibling  *sibling        // as of the last measurement; nil if that needed none
+	endOffsets           map[int32]int64 // Kafka's end offsets when the failover began, by source partition
+	finalBacklog         *KafkaBacklog   // what a complete drain has left in Kafka
+	missingEarlierWrites string          // see findMissingEarlierWrites
+	caughtUp             map[int32]bool  // see drainByReports
+	sibling              *sibling        // as of the last measurement; nil if that needed none
 }
 
 const stepFencing = "fencing"
@@ -136,15 +137,16 @@ func (j *Job) PlanFailover(ctx context.Context, check bool) (*FailoverReport, er
 	return r, nil
 }
 
-// drainable reports whether the job would apply the backlog of a plan, which does not wait for that.
+// drainable reports whether the job would apply the backlog that a plan has found. A plan does not wait for that.
 func (f *failover) drainable(r *FailoverReport) bool {
 	k := &f.target.Link
-	return k.Paused == "" && f.earlier == "" && r.Kafka != nil && r.Kafka.Unknown == "" && f.pending(r.Kafka) && !r.LacksLoad() &&
+	return k.Paused == "" && f.missingEarlierWrites == "" && r.Kafka != nil && r.Kafka.Unknown == "" && f.mayStillApply(r.Kafka) && !r.LacksLoad() &&
 		!slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return !linkverdict.Drains(r.State) })
 }
 
+// reload reads the link at the target, and finds the lost source and its table there.
 func (f *failover) reload(ctx context.Context) (err error) {
-	if f.target, err = f.open(ctx, f.Here); err != nil {
+	if f.target, err = f.readSite(ctx, f.Here); err != nil {
 		return err
 	}
 	if f.target.Link.Inbound == nil {
@@ -154,7 +156,7 @@ func (f *failover) reload(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	f.lost = Table{Cluster: in.Source.ID, ID: in.SourceTableID, Partitions: in.SourcePartitions}
+	f.lostTable = Table{Cluster: in.Source.ID, ID: in.SourceTableID, Partitions: in.SourcePartitions}
 	f.filtered = len(in.HashKeyPrefixes) > 0
 	if f.source, err = RemoteOf(ctx, f.target.control, f.target.Link.RemoteID); err != nil {
 		return err
@@ -213,6 +215,7 @@ func (f *failover) checkRoles(ctx context.Context, answers bool) error {
 	return nil
 }
 
+// checkWitness refuses a failover that the link's witness could not confirm.
 func (f *failover) checkWitness() error {
 	if a := f.target.Link.Automatic; a != nil && a.Unconfirmable != "" {
 		return refusef("link %s has a witness, from which cluster %s may still get write leases, and %s. If you know that one of the two is "+
@@ -221,6 +224,7 @@ func (f *failover) checkWitness() error {
 	return nil
 }
 
+// checkBacklog refuses a failover that would leave writes unapplied, unless the operator has asked for that.
 func (f *failover) checkBacklog(r *FailoverReport) error {
 	if r.ToCome != "" && !f.Now && !(f.planning && skewed(&f.target.Link)) { // the job accepts the timestamps
 		return refusef("%s. --now fails over without these writes", r.ToCome)
@@ -229,16 +233,16 @@ func (f *failover) checkBacklog(r *FailoverReport) error {
 }
 
 // report describes the target as it is now. Its positions only advance, so a failover loses no more.
-func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error) {
-	heads, err := f.look(ctx)
+func (f *failover) report(ctx context.Context, e measureLimits) (*FailoverReport, error) {
+	heads, err := f.reloadHeads(ctx)
 	if err != nil {
 		return nil, err
 	}
 	k, r := &f.target.Link, &FailoverReport{Link: f.Link, Lost: f.source.Name, Now: f.Now, Filtered: f.filtered}
-	if r.Partitions, err = f.lost.Held(heads); err != nil {
+	if r.Partitions, err = f.lostTable.Held(heads); err != nil {
 		return nil, err
 	}
-	if r.Repeated = k.PeerIsLost() || f.lost.holdings(heads).ended(); !k.PeerIsLost() {
+	if r.Repeated = k.PeerIsLost() || f.lostTable.appliedPositions(heads).ended(); !k.PeerIsLost() {
 		if err := f.reportBacklog(ctx, r, heads, e); err != nil {
 			return nil, err
 		}
@@ -254,7 +258,7 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 		r.Oldest = oldest.Time().UTC()
 	}
 	if k.Point != nil {
-		r.Point = newest(k.Point)
+		r.Point = newestPoint(k.Point)
 		r.Torn, r.PointPending = r.Point.IsZero(), !r.Point.Equal(k.Point.At)
 	}
 	if k.Role != nil {
@@ -267,8 +271,8 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 		}
 	}
 	r.Others = append(r.Others, f.warnOfDifference(k)...)
-	if f.earlier = f.missingEarlier(ctx, heads); f.earlier != "" {
-		r.ToCome, r.Others = cmp.Or(r.ToCome, f.earlier), append(r.Others, "WARNING: "+f.earlier+".")
+	if f.missingEarlierWrites = f.findMissingEarlierWrites(ctx, heads); f.missingEarlierWrites != "" {
+		r.ToCome, r.Others = cmp.Or(r.ToCome, f.missingEarlierWrites), append(r.Others, "WARNING: "+f.missingEarlierWrites+".")
 	}
 	return r, nil
 }
@@ -276,9 +280,10 @@ func (f *failover) report(ctx context.Context, e effort) (*FailoverReport, error
 // noticeableSkew is how far a recovery point may be in the future and still be shown as a time.
 const noticeableSkew = 2 * time.Second
 
-func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads []export.Header, e effort) (err error) {
+// reportBacklog adds to r what Kafka has of the source beyond the target's positions.
+func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads []export.Header, e measureLimits) (err error) {
 	var pending bool
-	if r.Kafka = f.left; r.Kafka == nil {
+	if r.Kafka = f.finalBacklog; r.Kafka == nil {
 		r.Kafka, err = f.measureWithSibling(ctx, heads, e)
 	}
 	switch {
@@ -291,13 +296,13 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads [
 	case err != nil:
 		return err
 	default:
-		pending = f.pending(r.Kafka)
+		pending = f.mayStillApply(r.Kafka)
 	}
 	if r.Kafka.Forked() || forked(&f.target.Link) && r.Kafka.Empty() { // a failover there chooses the target's history
 		r.Kafka.Unknown = "the source seems to have lost history, and its writes since then may reuse applied positions; " +
 			"or another cluster publishes to its topic"
 	}
-	if r.ToCome, err = f.toCome(ctx, r.Kafka, pending); r.ToCome == "" && r.LacksLoad() {
+	if r.ToCome, err = f.describeUnapplied(ctx, r.Kafka, pending); r.ToCome == "" && r.LacksLoad() {
 		r.ToCome = fmt.Sprintf("a bulk load of %s was not ingested: see pegasus link status %s", f.source.Name, f.Link)
 	}
 	if r.Repeated { // no record is beyond the end of a stream, so none was counted
@@ -308,7 +313,7 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads [
 
 // fence stops the link from applying anything more of the source.
 func (f *failover) fence(ctx context.Context) error {
-	if !f.fenced() {
+	if !f.hasFenced() {
 		if err := f.beforeFence(ctx); err != nil {
 			return err
 		}
@@ -336,15 +341,15 @@ func (f *failover) requestFence(ctx context.Context, why string) (err error) {
 	return f.target.reload(ctx)
 }
 
-// fenced reports whether an attempt of this job has made the fence.
-func (f *failover) fenced() bool {
+// hasFenced reports whether an attempt of this job has made the fence.
+func (f *failover) hasFenced() bool {
 	return f.target.Link.HasFencedPeer() && f.target.Link.GivenUps != f.State.FenceBefore
 }
 
 // beforeFence also claims the tokens of the other survivors, so that only one of them fences the source.
 func (f *failover) beforeFence(ctx context.Context) (err error) {
 	if f.resumed {
-		f.ends, f.left = nil, nil
+		f.endOffsets, f.finalBacklog = nil, nil
 		err = f.check(ctx) // the source may be back, or have been
 	}
 	if err == nil {
@@ -384,7 +389,8 @@ func (f *failover) sourceFailover(ctx context.Context) (number int64, warnings [
 	}
 }
 
-// warnOfDifference is for either end of the link, because only one may know.
+// warnOfDifference returns a warning if an end of the link knows that the two copies differed before the failover. Only
+// one of the ends may know.
 func (f *failover) warnOfDifference(end *admin.Link) []string {
 	if why := end.Roles().Difference(); why != "" {
 		return []string{"WARNING: earlier writes may differ from those at " + f.source.Name + ", because " + why + "."}
@@ -408,9 +414,10 @@ const (
 	nodePoll    = 10 * time.Millisecond
 )
 
-// await polls the link until pending returns "", and shows what it returns meanwhile.
-func (f *failover) await(ctx context.Context, every time.Duration, pending func(k *admin.Link) (string, error)) error {
-	return f.until(ctx, every, func() (bool, error) {
+// awaitLink polls the link until pending returns "", and meanwhile shows its text as the job's progress. It fails if
+// the job's fence has been lifted or replaced.
+func (f *failover) awaitLink(ctx context.Context, every time.Duration, pending func(k *admin.Link) (string, error)) error {
+	return f.poll(ctx, every, func() (bool, error) {
 		if err := f.target.reload(ctx); err != nil {
 			return false, err
 		}
@@ -428,22 +435,22 @@ func (f *failover) await(ctx context.Context, every time.Duration, pending func(
 // promote ends the source's streams in every partition, and opens the table for writes.
 func (f *failover) promote(ctx context.Context) error {
 	if f.resumed && f.Network.Answers(ctx, f.source) {
-		if peer, err := f.open(ctx, f.source); err == nil && peer.Link.HasFencedPeer() &&
+		if peer, err := f.readSite(ctx, f.source); err == nil && peer.Link.HasFencedPeer() &&
 			admin.Overrules(peer.Link.GivenUps, peer.ID, f.State.Fence, f.target.ID) {
 			return stopf("cluster %s has failed over from this cluster since, and keeps the writes: run pegasus site failback --link %s", peer.Name, f.Link)
 		}
 	}
-	if err := f.await(ctx, controlPoll, pendingPoint); err != nil {
+	if err := f.awaitLink(ctx, controlPoll, pendingPoint); err != nil {
 		return err
 	}
 	f.State.Failover.endAt(f.target.Link.Point)
 	if warning := apartWarning(f.target.Link.Point); warning != "" {
 		f.note("%s", warning)
 	}
-	if err := f.salvage(ctx); err != nil {
+	if err := f.salvageWrites(ctx); err != nil {
 		return err
 	}
-	if err := f.outlast(ctx); err != nil {
+	if err := f.stopSource(ctx); err != nil {
 		return err
 	}
 	if err := f.completeTakeover(ctx); err != nil {
@@ -452,8 +459,8 @@ func (f *failover) promote(ctx context.Context) error {
 	if err := f.target.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil {
 		return err
 	}
-	f.lap(ctx, lapServing)
-	err := f.await(ctx, nodePoll, func(k *admin.Link) (string, error) {
+	f.syncPoint(ctx, afterPromotion)
+	err := f.awaitLink(ctx, nodePoll, func(k *admin.Link) (string, error) {
 		if k.Roles().ThirdSite && !k.Writable() { // another link of this job opens the table, or a third cluster has intervened
 			return "", f.completeTakeover(ctx)
 		}
@@ -469,18 +476,19 @@ func (f *failover) promote(ctx context.Context) error {
 	return err
 }
 
-// outlast ends the source's streams and bulk loads, and waits until its write lease has expired.
-func (f *failover) outlast(ctx context.Context) error {
-	f.lost.Seed = f.target.Link.Seed
-	if err := f.lost.end(ctx, f.target.nodes, f.target.Table.ID, f.target.Table.Partitions, f.Clock == nil); err != nil {
+// stopSource ends the source's streams and bulk loads, and waits until its write lease has expired.
+func (f *failover) stopSource(ctx context.Context) error {
+	f.lostTable.Seed = f.target.Link.Seed
+	if err := f.lostTable.end(ctx, f.target.nodes, f.target.Table.ID, f.target.Table.Partitions, f.Clock == nil); err != nil {
 		return err
 	}
-	if err := f.await(ctx, controlPoll, func(*admin.Link) (string, error) { return f.cancelLoads(ctx) }); err != nil {
+	if err := f.awaitLink(ctx, controlPoll, func(*admin.Link) (string, error) { return f.cancelLoads(ctx) }); err != nil {
 		return err
 	}
-	return f.await(ctx, controlPoll, pendingLease)
+	return f.awaitLink(ctx, controlPoll, pendingLease)
 }
 
+// pendingPoint describes the wait for the last step of a consistent link, or returns "" if that has ended.
 func pendingPoint(k *admin.Link) (string, error) {
 	if k.Point == nil || !k.Point.Ending {
 		return "", nil
@@ -489,6 +497,7 @@ func pendingPoint(k *admin.Link) (string, error) {
 		"the partitions are then not consistent with each other", k.Point.To.UTC().Format(time.RFC3339Nano), k.Point.Waits), nil
 }
 
+// pendingLease describes the wait for the end of the fenced source's write lease, or returns "" if that has ended.
 func pendingLease(k *admin.Link) (string, error) {
 	if k.Role == nil || k.Role.GrantedMS == 0 {
 		return "", nil
@@ -502,7 +511,7 @@ func pendingLease(k *admin.Link) (string, error) {
 // cancelLoads cancels the bulk loads of the source, which would change rows when it returns. It
 // names one that has not ended yet.
 func (f *failover) cancelLoads(ctx context.Context) (pending string, err error) {
-	loads, err := f.loads(ctx)
+	loads, err := f.runningLoads(ctx)
 	for _, j := range loads {
 		pending = "waiting for bulk load " + j.ID + " to end"
 		if j.Phase == "running" {

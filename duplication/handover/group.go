@@ -27,6 +27,7 @@ type SiteSpec struct {
 	Automatic bool `json:"automatic,omitempty"`
 }
 
+// checkSite validates the spec of a job of KindSite.
 func (s *Spec) checkSite() error {
 	site := s.Site
 	switch {
@@ -60,13 +61,13 @@ type Fencer interface {
 // group runs the jobs of several links step by step. Its own Job stores their states.
 type group struct {
 	*Job
-	members []*member
-	checks  *rendezvous // so that no table pauses while others are still checked
-	stops   *rendezvous // see askForCut
-	drains  *rendezvous
-	laps    [laps]*rendezvous
-	pollers chan struct{} // see pacer
-	mu      sync.Mutex    // guards the members' last texts, and State.Site.Failed
+	members    []*member
+	checks     *rendezvous // so that no table pauses while others are still checked
+	stops      *rendezvous // see askForCut
+	drains     *rendezvous
+	syncPoints [syncPointCount]*rendezvous
+	pollers    chan struct{} // see pacer
+	mu         sync.Mutex    // guards the members' last texts, and State.Site.Failed
 
 	cutsAsked sync.Map // by the group of links
 }
@@ -80,6 +81,7 @@ type member struct {
 	working  bool
 }
 
+// newGroup makes a member for each link of a job of KindSite, with the state that the job has stored for it.
 func newGroup(j *Job) *group {
 	g := &group{Job: j, pollers: make(chan struct{}, pollersAtOnce)}
 	if j.State.Site == nil {
@@ -87,7 +89,7 @@ func newGroup(j *Job) *group {
 	}
 	network := j.Network
 	if j.Clock == nil {
-		network = share(network)
+		network = withSharedRequests(network)
 	}
 	for _, name := range j.Site.Links {
 		m := &member{Job: Job{Kind: j.Site.Action, Spec: j.Spec, Here: j.Here, Network: network, LoadLink: j.LoadLink, Clock: j.Clock, group: g, planning: j.planning}}
@@ -109,7 +111,7 @@ func newGroup(j *Job) *group {
 func (*member) Enter(context.Context, string, time.Duration, string, any) error  { return nil }
 func (*member) Decide(context.Context, string, time.Duration, string, any) error { return nil }
 
-// Progress shows the text of the first link that is not through the step.
+// Progress shows the text of the first link that has not finished the step.
 func (m *member) Progress(_, _ int64, _, why string) {
 	g := m.group
 	g.mu.Lock()
@@ -126,7 +128,7 @@ func (m *member) Retrying(err error) {
 	}
 }
 
-// steps are those of a member, each for all of them.
+// steps returns the steps of the group: each of a member's steps, run for all members.
 func (g *group) steps() (steps []step) {
 	last := len(g.members[0].steps) - 1
 	for i, s := range g.members[0].steps {
@@ -150,14 +152,14 @@ func (g *group) advance(ctx context.Context, i int, last bool) error {
 	}
 	if g.Clock == nil { // else they run in turn
 		running := slices.DeleteFunc(slices.Clone(g.Site.Links), func(name string) bool { return g.State.Site.Failed[name] != "" })
-		for point := range g.laps {
-			g.laps[point] = newRendezvous(running)
+		for point := range g.syncPoints {
+			g.syncPoints[point] = newRendezvous(running)
 		}
 	}
 	errs := g.each(func(m *member) error {
 		err := m.attempt(ctx, m.steps[i], m.reload)
-		for _, lap := range g.laps {
-			lap.leave(m.Link, nil)
+		for _, point := range g.syncPoints {
+			point.leave(m.Link, nil)
 		}
 		g.checks.leave(m.Link, err)
 		g.stops.leave(m.Link, err)
@@ -258,7 +260,7 @@ func (g *group) fence(ctx context.Context) error {
 	if err := summarize(g.each(reload)); err != nil {
 		return err
 	}
-	begun := slices.ContainsFunc(g.members, func(m *member) bool { return m.failover.fenced() })
+	begun := slices.ContainsFunc(g.members, func(m *member) bool { return m.failover.hasFenced() })
 	if !begun {
 		if err := summarize(g.each(func(m *member) error { return m.failover.beforeFence(ctx) })); err != nil {
 			return err
@@ -266,7 +268,7 @@ func (g *group) fence(ctx context.Context) error {
 	}
 	q := admin.Fence{Automatic: g.Site.Automatic && !begun, RiskTwoWriters: g.RiskTwoWriters, Because: admin.Because{By: g.By, Why: g.fenceReason()}}
 	for _, m := range g.members {
-		if !m.failover.fenced() {
+		if !m.failover.hasFenced() {
 			q.Links = append(q.Links, admin.FencedLink{Name: m.Link, RecoveryPoint: m.failover.recoveryPoint(), Note: m.failover.fenceNote()})
 		}
 	}
@@ -301,7 +303,7 @@ func (g *group) prepareDrains(ctx context.Context) error {
 		if err := m.attempt(ctx, step{retried: true, do: func(context.Context) error { return nil }}, s.reload); err != nil {
 			continue // its own step reports that
 		}
-		if s.switched() || s.source.Link.IsDrained() {
+		if s.hasSwitched() || s.source.Link.IsDrained() {
 			g.checks, g.stops, g.drains = nil, nil, nil
 			break
 		}

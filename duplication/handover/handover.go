@@ -17,30 +17,30 @@ import (
 
 // Side is the table of the link at one of its two clusters.
 type Side interface {
-	// Now is whose turn it is as the control plane has it.
+	// Now returns the link's switchover state.
 	Now(ctx context.Context) (metaapi.Turn, error)
-	// Turn has the control plane store whose turn it is, if what it has is one of from. To repeat it does no harm. It fails where another run has had the
-	// cluster leaving since this one had.
+	// Turn changes the switchover state, if it is now one of from. It is idempotent, and fails if another run
+	// has taken over this run's drain.
 	Turn(ctx context.Context, turn metaapi.Turn, from ...metaapi.Turn) error
-	// Heads says where each partition stands, by its number. refresh has the nodes ask the control plane at once what is new.
+	// Heads returns the header of each partition, by index. With refresh, the nodes first fetch the table's descriptor.
 	Heads(ctx context.Context, refresh bool) ([]export.Header, error)
 }
 
-// Options of a handover. Zero values take the default named behind the field; what has none is required.
+// Options configures Check and Run. Source and Target are required, and the other fields have defaults.
 type Options struct {
 	Source, Target Side
-	// Within is how long clients' writes may be refused before the source takes them again: 10 s.
+	// Within is how long the source may refuse writes before the switchover is undone; 0 = 10 s.
 	Within time.Duration
-	// MostBehind is how far the target may be behind when it begins: 5 s.
+	// MostBehind is the target's largest lag at which a switchover begins; 0 = 5 s.
 	MostBehind time.Duration
-	// Tell hears of each step. None.
+	// Tell, if set, gets a description of each step.
 	Tell func(string)
 
 	// cutEvery is the interval of the cuts of a link with mode: consistent, else 0.
-	cutEvery time.Duration
-	clock    Clock
-	pacer    func() *pacer                        // that of a single link
-	lap      func(ctx context.Context, point int) // see Job.lap
+	cutEvery  time.Duration
+	clock     Clock
+	pacer     func() *pacer                        // that of a single link
+	syncPoint func(ctx context.Context, point int) // see Job.syncPoint
 	// checked is called before the source stops accepting writes. An error keeps it open.
 	checked func(context.Context) error
 	// stopped is called once the source's last writes are known. An error undoes the switchover.
@@ -51,7 +51,7 @@ type Options struct {
 	blocked func(context.Context) bool
 }
 
-// headsPoll is the pause between two looks at the partitions while clients wait.
+// headsPoll is the pause between two reads of the partitions' headers while clients wait.
 const headsPoll = 5 * time.Millisecond
 
 // pointPoll replaces it while a consistent target waits for a cut, which takes several heartbeats.
@@ -61,8 +61,8 @@ func (o *Options) setDefaults() {
 	if o.clock = orReal(o.clock); o.pacer == nil {
 		o.pacer = func() *pacer { return &pacer{clock: o.clock} }
 	}
-	if o.lap == nil {
-		o.lap = func(context.Context, int) {}
+	if o.syncPoint == nil {
+		o.syncPoint = func(context.Context, int) {}
 	}
 	o.Within = cmp.Or(o.Within, 10*time.Second)
 	o.MostBehind = cmp.Or(o.MostBehind, 5*time.Second)
@@ -71,32 +71,33 @@ func (o *Options) setDefaults() {
 	}
 }
 
-// Report is what a handover came to.
+// Report describes a finished switchover.
 type Report struct {
-	// Gap is how long no cluster took writes: at most, since partitions stop one after the other. 0 = another run had begun it.
+	// Gap is an upper bound on the time in which no cluster accepted writes; 0 if another run had begun the switchover.
 	Gap time.Duration `json:"write_gap_ns"`
-	// Drained is the part of it that the target needed to have everything.
+	// Drained is the part of Gap in which the target caught up.
 	Drained time.Duration `json:"drained_ns"`
-	// Partitions of the source, with where each ended.
+	// Partitions has the last write of each partition of the source.
 	Partitions []End `json:"partitions"`
 }
 
-// End is where a partition of the source took its last write.
+// End is the log position of a source partition's last write.
 type End struct {
 	Partition int32         `json:"partition"`
 	Index     uint64        `json:"index"` // of the log
 	Closed    hlc.Timestamp `json:"closed"`
 }
 
-// ErrBehind: the target does not have what it would need soon enough. Nothing was done, or it was undone.
+// ErrBehind is wrapped if the target lags too much for a switchover. Nothing was changed, or the change was undone.
 var ErrBehind = errors.New("the target is behind")
 
-// Check says how far each side is behind the other, without changing anything. An error wraps ErrBehind if a handover would not begin.
-func Check(ctx context.Context, opts Options) (there, back time.Duration, err error) {
+// Check returns the lag of the target behind the source, and that of the reverse direction. It changes nothing. The
+// error wraps ErrBehind if a switchover would not begin.
+func Check(ctx context.Context, opts Options) (lag, reverseLag time.Duration, err error) {
 	opts.setDefaults()
 	source, err := opts.Source.Heads(ctx, false)
 	if err == nil {
-		err = loading(source)
+		err = checkNoBulkLoad(source)
 	}
 	if err != nil {
 		return 0, 0, err
@@ -108,10 +109,10 @@ func Check(ctx context.Context, opts Options) (there, back time.Duration, err er
 	if i := slices.IndexFunc(target, func(h export.Header) bool { return h.DiskFull }); i >= 0 {
 		return 0, 0, fmt.Errorf("%w: the leader of partition %d at %s has a full disk: free space there", ErrBehind, i, target[i].ClusterName)
 	}
-	if there, err = behind(source, target); err != nil {
+	if lag, err = maxLag(source, target); err != nil {
 		return 0, 0, err
 	}
-	if back, err = behind(target, source); err != nil {
+	if reverseLag, err = maxLag(target, source); err != nil {
 		return 0, 0, fmt.Errorf("the reverse direction: %w", err)
 	}
 	most, mostBack := opts.MostBehind, opts.MostBehind
@@ -121,17 +122,19 @@ func Check(ctx context.Context, opts Options) (there, back time.Duration, err er
 	if opts.cutEvery > 0 { // the reverse direction has no rows to apply
 		most, mostBack = most+pointSettled+min(opts.cutEvery, opts.Within), most+pointSettled+opts.cutEvery
 	}
-	if there > most || back > mostBack {
+	if lag > most || reverseLag > mostBack {
 		err = fmt.Errorf("%w by %s, and the reverse direction by %s; a switchover needs at most %s to keep the write pause short: see pegasus link status",
-			ErrBehind, there.Round(time.Millisecond), back.Round(time.Millisecond), most)
+			ErrBehind, lag.Round(time.Millisecond), reverseLag.Round(time.Millisecond), most)
 	}
-	return there, back, err
+	return lag, reverseLag, err
 }
 
-// Run hands the table over. After an error the source takes writes again, unless the error says otherwise.
+// Run carries out a switchover: it drains the source, opens the target, and redirects the source's clients. It also
+// finishes one that an earlier run has begun. After an error the source accepts writes again, unless the error says
+// otherwise.
 func Run(ctx context.Context, opts Options) (Report, error) {
 	opts.setDefaults()
-	there, err := opts.Target.Now(ctx) // first, so that the source's state is not older than the target's epoch
+	targetState, err := opts.Target.Now(ctx) // first, so that the source's state is not older than the target's epoch
 	if err != nil {
 		return Report{}, err
 	}
@@ -139,31 +142,31 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
-	if there.Leaves() {
-		return Report{}, errLeaves
+	if targetState.Leaves() {
+		return Report{}, errOppositeSwitchover
 	}
 	var r Report
 	var began time.Time
-	if before != metaapi.TurnLeft { // else another run has come so far (handover.T2)
+	if before != metaapi.TurnLeft { // otherwise an earlier run has drained the source (handover.T2)
 		_, _, err := Check(ctx, opts)
 		if err == nil && opts.checked != nil {
 			err = opts.checked(ctx)
 		}
 		if err != nil {
 			if before == metaapi.TurnLeaving { // clients wait for a run that was interrupted
-				err = errors.Join(err, takeOver(ctx, &opts, before), reopen(ctx, &opts, before))
+				err = errors.Join(err, beginDrain(ctx, &opts, before), reopenSource(ctx, &opts, before))
 			}
 			return Report{}, err
 		}
 		began = opts.clock.Now()
 		opts.Tell("the source has stopped accepting writes")
-		if r, err = drain(ctx, &opts, before); err != nil {
-			return Report{}, errors.Join(err, reopen(ctx, &opts, before))
+		if r, err = drainSource(ctx, &opts, before); err != nil {
+			return Report{}, errors.Join(err, reopenSource(ctx, &opts, before))
 		}
 		r.Drained = opts.clock.Now().Sub(began)
 	}
 	opts.Tell("the target has caught up and is opening for writes")
-	if err := open(ctx, &opts); err != nil { // (handover.T2)
+	if err := openTarget(ctx, &opts); err != nil { // (handover.T2)
 		return Report{}, fmt.Errorf("the target has caught up but does not accept writes yet, and the source accepts none: %w", err)
 	}
 	if !before.Leaves() {
@@ -171,7 +174,7 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 	}
 	opts.Tell("redirecting the source's clients to the target")
 	err = opts.Source.Turn(ctx, metaapi.TurnGone, metaapi.TurnLeft)
-	if opts.lap(ctx, lapGone); err == nil {
+	if opts.syncPoint(ctx, afterRedirect); err == nil {
 		_, err = opts.Source.Heads(ctx, true)
 	}
 	if err != nil {
@@ -180,33 +183,34 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 	return r, nil
 }
 
-// errLeaves: somebody hands over in the opposite direction.
-var errLeaves = errors.New("a switchover in the opposite direction is unfinished: finish that first")
+// errOppositeSwitchover refuses a switchover to a cluster that is itself draining.
+var errOppositeSwitchover = errors.New("a switchover in the opposite direction is unfinished: finish that first")
 
-// takeOver has the source leaving for this run, if it is still as it was before.
-func takeOver(ctx context.Context, opts *Options, before metaapi.Turn) error {
+// beginDrain makes the source refuse writes on behalf of this run, provided that its switchover state is still before.
+func beginDrain(ctx context.Context, opts *Options, before metaapi.Turn) error {
 	return opts.Source.Turn(ctx, metaapi.TurnLeaving, before)
 }
 
-// drain closes the source, waits until the target has everything (handover.T1), and has the source left then (handover.T2).
-func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, err error) {
+// drainSource makes the source refuse writes, waits until the target has applied them all (handover.T1), and then marks
+// the source as drained (handover.T2).
+func drainSource(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, err error) {
 	ctx, cancel := opts.clock.WithTimeout(ctx, opts.Within, fmt.Errorf("%w: it did not catch up within %s", ErrBehind, opts.Within))
 	defer cancel()
-	if err := takeOver(ctx, opts, before); err != nil {
+	if err := beginDrain(ctx, opts, before); err != nil {
 		return r, err
 	}
-	if there, err := opts.Target.Now(ctx); err != nil || there.Leaves() { // of two opposite runs one sees the other here
-		return r, cmp.Or(err, errLeaves)
+	if targetState, err := opts.Target.Now(ctx); err != nil || targetState.Leaves() { // of two opposite switchovers, at least one sees the other here
+		return r, cmp.Or(err, errOppositeSwitchover)
 	}
-	opts.lap(ctx, lapLeaving)
-	source, err := await(ctx, opts, opts.Source, func(h *export.Header) error {
+	opts.syncPoint(ctx, afterDrainBegins)
+	source, err := awaitPartitions(ctx, opts, opts.Source, func(h *export.Header) error {
 		if h.ReadOnly == "" || h.Closed == 0 {
 			return fmt.Errorf("source partition %d still accepts writes", h.Partition)
 		}
 		return nil
 	})
 	if err == nil {
-		err = loading(source)
+		err = checkNoBulkLoad(source)
 	}
 	if err == nil && opts.stopped != nil {
 		err = opts.stopped(ctx)
@@ -220,7 +224,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 	opts.Tell("waiting for the target to catch up")
 	pace, poll := opts.pacer(), headsPoll
 	defer pace.done()
-	if opts.cutEvery > 0 { // a look by every link now would be in vain, and slow the cut down
+	if opts.cutEvery > 0 { // the cut is not made yet, and polls by every link would delay it
 		poll = pointPoll
 		if err := pace.pause(ctx, poll); err != nil {
 			return r, err
@@ -229,7 +233,7 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 	for {
 		target, err := opts.Target.Heads(ctx, opts.cutEvery > 0) // cuts and points travel in heartbeats
 		if err == nil {
-			err = missing(source, target)
+			err = checkCaughtUp(source, target)
 		}
 		if err == nil && opts.drained != nil {
 			pace.done()
@@ -246,8 +250,8 @@ func drain(ctx context.Context, opts *Options, before metaapi.Turn) (r Report, e
 	}
 }
 
-// await asks a side until ok has no complaint about any partition.
-func await(ctx context.Context, opts *Options, s Side, ok func(h *export.Header) error) ([]export.Header, error) {
+// awaitPartitions polls a side until ok returns nil for the header of every partition, and returns those headers.
+func awaitPartitions(ctx context.Context, opts *Options, s Side, ok func(h *export.Header) error) ([]export.Header, error) {
 	pace := opts.pacer()
 	defer pace.done()
 	for refresh := true; ; refresh = !refresh { // an answer may have been on its way when the control plane was told
@@ -272,15 +276,16 @@ func timedOut(reason, last error) error {
 	return fmt.Errorf("%w: %w", reason, last)
 }
 
-// undoWithin bounds what is done after the caller has given up.
-const undoWithin = 10 * time.Second
+// cleanupTimeout bounds the steps that continue after the caller's context has ended.
+const cleanupTimeout = 10 * time.Second
 
-// reopen undoes what drain has done. A run that was interrupted has left the source closed: then it serves from now on.
-func reopen(ctx context.Context, opts *Options, before metaapi.Turn) error {
+// reopenSource undoes drainSource: it returns the source to its switchover state before. If an interrupted run had
+// already begun the drain, the earlier state is unknown, and the source gets the token.
+func reopenSource(ctx context.Context, opts *Options, before metaapi.Turn) error {
 	if before == metaapi.TurnLeaving {
 		before = metaapi.TurnServing
 	}
-	ctx, cancel := opts.clock.WithTimeout(context.WithoutCancel(ctx), undoWithin, context.DeadlineExceeded)
+	ctx, cancel := opts.clock.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout, context.DeadlineExceeded)
 	defer cancel()
 	err := opts.Source.Turn(ctx, before, metaapi.TurnLeaving, before)
 	if err == nil {
@@ -292,17 +297,18 @@ func reopen(ctx context.Context, opts *Options, before metaapi.Turn) error {
 	return nil
 }
 
-// open has the target take writes. It goes on when the caller gives up: nobody takes any until it is done.
-func open(ctx context.Context, opts *Options) error {
-	ctx, cancel := opts.clock.WithTimeout(context.WithoutCancel(ctx), undoWithin, context.DeadlineExceeded)
+// openTarget gives the target the token, and waits until its partitions accept writes. It continues after ctx has
+// ended, because no cluster accepts writes until then.
+func openTarget(ctx context.Context, opts *Options) error {
+	ctx, cancel := opts.clock.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout, context.DeadlineExceeded)
 	defer cancel()
 	if err := opts.Target.Turn(ctx, metaapi.TurnServing, "", metaapi.TurnGone, metaapi.TurnServing); err != nil {
 		return err
 	}
-	if opts.lap(ctx, lapServing); opts.blocked != nil && opts.blocked(ctx) {
+	if opts.syncPoint(ctx, afterPromotion); opts.blocked != nil && opts.blocked(ctx) {
 		return nil
 	}
-	_, err := await(ctx, opts, opts.Target, func(h *export.Header) error {
+	_, err := awaitPartitions(ctx, opts, opts.Target, func(h *export.Header) error {
 		if h.ReadOnly != "" {
 			return fmt.Errorf("target partition %d does not accept writes yet", h.Partition)
 		}
@@ -311,8 +317,9 @@ func open(ctx context.Context, opts *Options) error {
 	return err
 }
 
-// pairs calls fn for each pair of a partition that publishes and one that its rows can go to, with the closed timestamp that the latter has of it: nil = nothing.
-func pairs(from, to []export.Header, fn func(p, q *export.Header, in *export.Inbound) error) error {
+// eachPartitionPair calls fn for each partition p of a publishing table, and each partition q of the receiving table
+// that can get its rows. in has the closed timestamp of p that q has applied, and is nil if there is none.
+func eachPartitionPair(from, to []export.Header, fn func(p, q *export.Header, in *export.Inbound) error) error {
 	shape := position.Shape{Sources: int32(len(from)), Targets: int32(len(to))}
 	for i := range from {
 		p := &from[i]
@@ -329,8 +336,9 @@ func pairs(from, to []export.Header, fn func(p, q *export.Header, in *export.Inb
 	return nil
 }
 
-// loading names a partition of the source whose closed time does not cover all that its clients have written (handover.T1).
-func loading(source []export.Header) error {
+// checkNoBulkLoad refuses a source with a running bulk load, whose rows the closed timestamps do not cover
+// (handover.T1).
+func checkNoBulkLoad(source []export.Header) error {
 	for i := range source {
 		if source[i].Loading {
 			return fmt.Errorf("%w: a bulk load into source partition %d is running: wait for it, or cancel it",
@@ -340,9 +348,10 @@ func loading(source []export.Header) error {
 	return nil
 }
 
-// missing names a partition that does not have everything that a closed source has.
-func missing(source, target []export.Header) error {
-	return pairs(source, target, func(p, q *export.Header, in *export.Inbound) error {
+// checkCaughtUp returns an error that names a target partition which has not reached the closed timestamp of a source
+// partition.
+func checkCaughtUp(source, target []export.Header) error {
+	return eachPartitionPair(source, target, func(p, q *export.Header, in *export.Inbound) error {
 		if in == nil || in.Closed < p.Closed {
 			return fmt.Errorf("target partition %d has not caught up with source partition %d", q.Partition, p.Partition)
 		}
@@ -350,9 +359,9 @@ func missing(source, target []export.Header) error {
 	})
 }
 
-// behind is the age of what is missing, by the clocks of the side that publishes.
-func behind(from, to []export.Header) (most time.Duration, err error) {
-	err = pairs(from, to, func(p, q *export.Header, in *export.Inbound) error {
+// maxLag returns the largest lag of any receiving partition behind a publishing one, by the publisher's clock.
+func maxLag(from, to []export.Header) (most time.Duration, err error) {
+	err = eachPartitionPair(from, to, func(p, q *export.Header, in *export.Inbound) error {
 		if in == nil || in.Closed == 0 {
 			return fmt.Errorf("%w: partition %d of cluster %s has applied nothing of partition %d of cluster %s yet: the link must be two-way (direction: standby), and its initial sync complete",
 				ErrBehind, q.Partition, q.ClusterName, p.Partition, p.ClusterName)

@@ -174,6 +174,7 @@ func (j *Job) subject() string {
 	return j.Kind + " of link " + j.Link
 }
 
+// run stores that a step begins, and then carries it out.
 func (j *Job) run(ctx context.Context, s step, reload func(context.Context) error) error {
 	enter := j.Journal.Enter
 	if s.decided {
@@ -223,8 +224,8 @@ func (j *Job) fail(ctx context.Context, err error) error {
 func (j *Job) now() time.Time                  { return orReal(j.Clock).Now() }
 func (j *Job) since(t time.Time) time.Duration { return j.now().Sub(t) }
 
-// until polls until done reports true or fails.
-func (j *Job) until(ctx context.Context, every time.Duration, done func() (bool, error)) error {
+// poll calls done at an interval, until it reports true or fails.
+func (j *Job) poll(ctx context.Context, every time.Duration, done func() (bool, error)) error {
 	pace := j.pacer()
 	defer pace.done()
 	for {

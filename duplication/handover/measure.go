@@ -55,6 +55,7 @@ func MeasureAndSave(
 	return &m.Backlog
 }
 
+// measurement reads one topic partition for a BacklogQuery, and counts the records that the target has not applied.
 type measurement struct {
 	export.Backlog
 	query *export.BacklogQuery
@@ -68,6 +69,8 @@ type measurement struct {
 	unsaved []export.Row // of one fetch
 }
 
+// read counts the records up to the topic's end, or to the end that an earlier query has found. It also checks the
+// topic's last record for a rollback of the source.
 func (m *measurement) read(ctx context.Context, t Topic) error {
 	short, cancel := context.WithTimeout(ctx, boundsWithin)
 	first, end, err := t.Bounds(short)
@@ -105,12 +108,12 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 		m.Gap = true
 	}
 	for i := range tail {
-		if m.leavesOut(&tail[i]) {
+		if m.isForeign(&tail[i]) {
 			continue
 		}
 		m.noteTime(&tail[i])
 		// A search by position passes the records of a rollback.
-		if m.noteHistory(&tail[i]) == history.Stray && !m.ranBeside(ctx, t, first, &tail[i]) {
+		if m.noteHistory(&tail[i]) == history.Stray && !m.ranBesideSource(ctx, t, first, &tail[i]) {
 			m.Forked = true
 		}
 		if m.Uncounted > 0 && tail[i].Compare(m.Last) > 0 {
@@ -142,6 +145,8 @@ func (m *measurement) scan(ctx context.Context, t Topic, offset int64) error {
 	return nil
 }
 
+// enough reports whether the query's limits let the measurement stop: it has found a backlog, and has read the
+// requested bytes and cuts.
 func (m *measurement) enough() bool {
 	return !m.Empty() && m.bytes >= m.query.CountBytes && (!m.query.Cuts || len(m.Cuts) >= enoughCuts)
 }
@@ -158,8 +163,9 @@ func (m *measurement) noteHistory(r *stream.Record) history.Verdict {
 	return verdict
 }
 
-// ranBeside reports whether the publisher of a stray record was running while the source was.
-func (m *measurement) ranBeside(ctx context.Context, t Topic, first int64, stray *stream.Record) bool {
+// ranBesideSource reports whether a record of another history came from a second cluster that was publishing while the
+// source was, so that it shows no rollback of the source. It searches the topic's last lookBack offsets.
+func (m *measurement) ranBesideSource(ctx context.Context, t Topic, first int64, stray *stream.Record) bool {
 	log := history.New([]stream.Trail{{Timelines: m.log.Timelines(), Index: m.seen.Index}}, 0)
 	for offset := max(first, m.End-lookBack); offset < m.End && stray.Generation < m.seen.Generation; {
 		records, next, err := t.Read(ctx, offset, m.End)
@@ -176,16 +182,17 @@ func (m *measurement) ranBeside(ctx context.Context, t Topic, first int64, stray
 	return log.Check(stray, new(mutation.Header), m.seen, false) == history.Same
 }
 
-// leavesOut reports whether an unapplied record is not known to continue the target's history. It may then be another
+// isForeign reports whether an unapplied record is not known to continue the target's history. It may then be another
 // cluster's, so it is neither counted nor saved. It may also be of a rebuilt source, so the loss is unknown.
-func (m *measurement) leavesOut(r *stream.Record) bool {
+func (m *measurement) isForeign(r *stream.Record) bool {
 	other := r.Compare(m.seen) > 0 && (!m.log.Admits(r) || r.Generation > m.seen.Generation && !m.log.Continues(r))
 	m.Forked = m.Forked || other
 	return other
 }
 
+// count adds a record to the backlog, unless the target has applied it or it is of another history.
 func (m *measurement) count(r *stream.Record) error {
-	if m.found = true; m.leavesOut(r) {
+	if m.found = true; m.isForeign(r) {
 		return nil
 	}
 	m.noteHistory(r)
@@ -208,8 +215,8 @@ func (m *measurement) count(r *stream.Record) error {
 	return nil
 }
 
-// countRows counts each row against the position of its own target partition. The others follow
-// only with the next closed timestamp, which a lost source never sends.
+// countRows counts the rows of an entry that are beyond the position of their own target partition. A partition that
+// got no rows of an entry advances only with the next closed timestamp, which a lost source never sends.
 func (m *measurement) countRows(r *stream.Record) error {
 	if err := r.Entry(&m.entry); err != nil {
 		return err
@@ -217,9 +224,9 @@ func (m *measurement) countRows(r *stream.Record) error {
 	before := m.Rows
 	for i := range m.entry.Batches {
 		for _, row := range m.entry.Batches[i].Mutations {
-			if r.Compare(m.query.Held[keys.PartitionOf(keys.RouteHash(row.Key), m.query.Targets)]) > 0 && !m.resumed(r, &row) {
+			if r.Compare(m.query.Held[keys.PartitionOf(keys.RouteHash(row.Key), m.query.Targets)]) > 0 && !m.followsFailback(r, &row) {
 				m.Rows++
-				m.keep(&row)
+				m.queueForSaving(&row)
 			}
 		}
 	}
@@ -232,20 +239,22 @@ func (m *measurement) countRows(r *stream.Record) error {
 	return nil
 }
 
-// resumed reports whether a row follows the resync of a failback. A source on old disks reuses positions,
+// followsFailback reports whether a row follows the resync of a failback. A source on old disks reuses positions,
 // and one whose clock was set back reuses timestamps, so both must agree.
-func (m *measurement) resumed(r *stream.Record, row *mutation.Mutation) bool {
+func (m *measurement) followsFailback(r *stream.Record, row *mutation.Mutation) bool {
 	at := m.query.Resumed
 	return at != nil && r.Compare(at.Position) > 0 && row.Timetag.Timestamp() > at.Closed
 }
 
-func (m *measurement) keep(row *mutation.Mutation) {
+func (m *measurement) queueForSaving(row *mutation.Mutation) {
 	if m.save != nil {
 		value := mutation.Value{ExpireTS: row.ExpireTS, Timetag: row.Timetag, Data: bytes.Clone(row.Value)}
 		m.unsaved = append(m.unsaved, export.Row{Key: bytes.Clone(row.Key), Value: value})
 	}
 }
 
+// noteCut lists a cut at its barrier record, up to enoughCuts. The record of its release then marks it as valid, or
+// removes it.
 func (m *measurement) noteCut(r *stream.Record) error {
 	c, err := r.Cut()
 	if err != nil || !m.query.Cuts {
@@ -262,6 +271,7 @@ func (m *measurement) noteCut(r *stream.Record) error {
 	return nil
 }
 
+// noteTime raises Newest to the timestamp of a record.
 func (m *measurement) noteTime(r *stream.Record) {
 	switch r.Kind {
 	case stream.KindEntry:

@@ -21,23 +21,23 @@ import (
 type Origin struct {
 	Partition int32           `json:"partition"`
 	Position  stream.Position `json:"-"`
-	Index     uint64          `json:"index,omitempty"` // of the source's log, up to which everything is here; 0 once nothing more of it is taken
-	// Seeding: it was being seeded anew. Some rows are newer than Closed says, and some that were deleted may be there.
+	Index     uint64          `json:"index,omitempty"` // of the source's log, up to which everything is applied; 0 once its stream is ended
+	// Seeding says that a resync was running. Some rows are newer than Closed, and some deleted ones may remain.
 	Seeding bool `json:"seeding,omitempty"`
-	// Loading: the rows of a bulk load are missing. Index is 0 then, because its position is not known.
+	// Loading says that the rows of a bulk load are missing. Index is 0 then, because its position is not known.
 	Loading bool `json:"loading,omitempty"`
-	// Closed is the source's clock up to which everything that its clients wrote is here, in every partition of the target.
+	// Closed is the source's timestamp up to which every partition of the target has its clients' writes.
 	Closed hlc.Timestamp `json:"closed"`
 }
 
-// ErrIncomplete: the target never got all rows that the source had when the link began.
+// ErrIncomplete is wrapped if the target never got all rows that the source had when the link began.
 var ErrIncomplete = errors.New("the target's initial sync never finished")
 
 // Table is a table of a lost cluster.
 type Table struct {
 	Cluster        uint8
 	ID, Partitions int32 // Partitions as the link has it: the table may have split since
-	// Seed is the number of the newest seed of it that the target's control plane has asked for, see metaapi.Inbound.
+	// Seed is the id of the newest sync that the target's control plane has requested; see metaapi.Inbound.
 	Seed int64
 }
 
@@ -45,7 +45,8 @@ func (t *Table) partition(p int32) stream.PartitionOf {
 	return stream.PartitionOf{Cluster: t.Cluster, Table: t.ID, Partition: p}
 }
 
-// Held is what the target holds of a lost table, by its partitions. An error wraps ErrIncomplete where a seed has not ended.
+// Held returns, for each partition of the lost table, the position up to which all partitions of the target have its
+// writes. The error wraps ErrIncomplete if an initial sync has not ended.
 func (t *Table) Held(target []export.Header) ([]Origin, error) {
 	origins := map[int32]Origin{}
 	for q := range target {
@@ -73,17 +74,18 @@ func (t *Table) Held(target []export.Header) ([]Origin, error) {
 	return slices.SortedFunc(maps.Values(origins), func(a, b Origin) int { return cmp.Compare(a.Partition, b.Partition) }), nil
 }
 
-// covering returns the partitions of t whose positions cover partition index of count, with header h.
+// covering returns the partitions of t whose streams bring the rows of one target partition: the one with an index
+// among count, and with header h.
 func (t *Table) covering(h *export.Header, index, count int32) []int32 {
 	return position.Shape{Sources: t.Partitions, Targets: count}.Covering(index, func(p int32) int32 {
 		return h.Received(t.partition(p)).Partitions
 	})
 }
 
-// settled is for how long nothing may have arrived for Settle to end, and settlePoll the pause between two looks.
+// quietPeriod is for how long nothing may have arrived for Settle to end, and settlePoll the pause between two polls.
 const (
-	settled    = 1500 * time.Millisecond
-	settlePoll = 100 * time.Millisecond
+	quietPeriod = 1500 * time.Millisecond
+	settlePoll  = 100 * time.Millisecond
 )
 
 // Settle waits until nothing more of a lost source arrives, for limit at most, and returns what the
@@ -92,19 +94,20 @@ func Settle(ctx context.Context, limit time.Duration, held func(context.Context)
 	return new(Job).settle(ctx, limit, held)
 }
 
+// settle is Settle with the job's clock.
 func (j *Job) settle(ctx context.Context, limit time.Duration, held func(context.Context) ([]Origin, error)) (last []Origin, err error) {
 	began, changed := j.now(), j.now()
-	err = j.until(ctx, settlePoll, func() (bool, error) {
+	err = j.poll(ctx, settlePoll, func() (bool, error) {
 		now, err := held(ctx)
 		if !slices.Equal(now, last) {
 			last, changed = now, j.now()
 		}
-		return j.since(changed) >= settled || j.since(began) >= limit, err
+		return j.since(changed) >= quietPeriod || j.since(began) >= limit, err
 	})
 	return last, err
 }
 
-// Ender has a partition take nothing more of a stream; a *export.Client is one.
+// Ender makes a partition apply nothing more of a stream; a *export.Client is one.
 type Ender interface {
 	End(ctx context.Context, q export.EndQuery) error
 }
@@ -118,6 +121,7 @@ func (t *Table) End(ctx context.Context, e Ender, target, partitions int32) erro
 	return t.end(ctx, e, target, partitions, true)
 }
 
+// end is End, for all partitions at once or for one after the other.
 func (t *Table) end(ctx context.Context, e Ender, target, partitions int32, parallel bool) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(endsAtOnce)

@@ -15,7 +15,7 @@ const (
 	pollPerLink = 20 * time.Millisecond
 )
 
-// pacer makes the pauses of one wait. The caller calls done when that is over.
+// pacer makes the pauses between the polls of one wait. The caller calls done when the wait is over.
 type pacer struct {
 	clock Clock
 	group *group // nil if the job waits alone
@@ -29,6 +29,8 @@ func (j *Job) pacer() *pacer {
 	return &pacer{clock: orReal(nil), group: j.group}
 }
 
+// pause waits before the next poll: for every if this link is one of the pollersAtOnce, and otherwise until it becomes
+// one, or for a time that grows with the number of links.
 func (p *pacer) pause(ctx context.Context, every time.Duration) error {
 	if p.group == nil || p.polls {
 		return p.clock.Sleep(ctx, every)
@@ -59,6 +61,7 @@ type gate struct {
 	open           func()
 }
 
+// newGate returns a gate that is open from the start unless limits is set.
 func newGate(limits bool) *gate {
 	g := &gate{inside: make(chan struct{}, checkersAtOnce), opened: make(chan struct{})}
 	if g.open = sync.OnceFunc(func() { close(g.opened) }); !limits {

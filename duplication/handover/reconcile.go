@@ -8,9 +8,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// reconcile resyncs the surviving clusters with each other, because none forwards the rows that it
-// got from the lost one. Each looks after it has ended that cluster's streams, so the last to look
-// sees that the others have too. That is for active-active survivors: a standby follows by itself (linkrole.R4).
+// reconcile resyncs active-active survivors of the lost cluster with each other, because none forwards the rows that it
+// got from there. Each checks the others after it has ended the lost cluster's streams, so the last to fail over starts
+// the resyncs. A standby needs none of this (linkrole.R4).
 func (f *failover) reconcile(ctx context.Context) error {
 	others, err := f.target.otherSources(ctx, f.source.ID)
 	for i := 0; i < len(others) && err == nil; i++ {
@@ -24,15 +24,17 @@ func (f *failover) reconcile(ctx context.Context) error {
 	return nil
 }
 
+// reconcileWith starts a resync in both directions of link k, if its peer has failed over from the lost cluster too.
+// Otherwise it adds to the report what is left to do there.
 func (f *failover) reconcileWith(ctx context.Context, k *admin.Link) error {
-	far, err := RemoteOf(ctx, f.target.control, k.RemoteID)
+	peer, err := RemoteOf(ctx, f.target.control, k.RemoteID)
 	if err != nil {
 		return err
 	}
-	r, control := f.State.Failover, f.Network.Control(far)
-	if !f.Network.Answers(ctx, far) {
+	r, control := f.State.Failover, f.Network.Control(peer)
+	if !f.Network.Answers(ctx, peer) {
 		r.Others = append(r.Others, fmt.Sprintf("Cluster %s does not answer, and may have more writes of %s: see pegasus link status there when it returns.",
-			far.Name, r.Lost))
+			peer.Name, r.Lost))
 		return nil
 	}
 	there, err := control.Link(ctx, k.Name)
@@ -47,11 +49,11 @@ func (f *failover) reconcileWith(ctx context.Context, k *admin.Link) error {
 	case list[i].Fences:
 	case there.Writable() && list[i].Holds:
 		r.Others = append(r.Others, fmt.Sprintf("Cluster %s accepts writes too, and still applies those of %s: run pegasus site failover --link %s there to reconcile the two.",
-			far.Name, r.Lost, list[i].Link))
+			peer.Name, r.Lost, list[i].Link))
 		return nil
 	default:
 		r.Others = append(r.Others, fmt.Sprintf("Cluster %s needs no failover: from cluster version 4 on, a standby follows this cluster by itself, "+
-			"and the two exchange the last writes of %s.", far.Name, r.Lost))
+			"and the two exchange the last writes of %s.", peer.Name, r.Lost))
 		return nil
 	}
 	why := "failover from cluster " + r.Lost
@@ -59,7 +61,7 @@ func (f *failover) reconcileWith(ctx context.Context, k *admin.Link) error {
 		err = control.SeedLink(ctx, k.Name, f.By, why)
 	}
 	if err == nil {
-		r.Others = append(r.Others, fmt.Sprintf("Cluster %s has failed over from %s too: the two are being reconciled.", far.Name, r.Lost))
+		r.Others = append(r.Others, fmt.Sprintf("Cluster %s has failed over from %s too: the two are being reconciled.", peer.Name, r.Lost))
 	}
 	return err
 }

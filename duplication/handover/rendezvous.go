@@ -61,24 +61,24 @@ func (r *rendezvous) await(ctx context.Context, link string) error {
 	return r.err
 }
 
-// The points of a step at which the links of a job wait for each other, only to save work. Nodes then hear of all
-// tables at once, and no link polls them while another still needs the control plane.
+// The points of a step at which the links of a job wait for each other, only to save work. Nodes then get the changes
+// of all tables at once, and no link polls them while another still needs the control plane.
 const (
-	lapLeaving = iota
-	lapServing
-	lapGone
-	lapSwitched
-	laps
+	afterDrainBegins = iota
+	afterPromotion
+	afterRedirect
+	afterSwitchover
+	syncPointCount
 )
 
-// lapWithin ends the wait for a link that is stuck.
-const lapWithin = 2 * time.Second
+// syncPointTimeout ends the wait for a link that is stuck.
+const syncPointTimeout = 2 * time.Second
 
-// lap waits for the other links of a job, if it has any.
-func (j *Job) lap(ctx context.Context, point int) {
+// syncPoint waits until the job's other links have reached the same point, or for syncPointTimeout.
+func (j *Job) syncPoint(ctx context.Context, point int) {
 	if j.group != nil {
-		ctx, cancel := context.WithTimeout(ctx, lapWithin)
+		ctx, cancel := context.WithTimeout(ctx, syncPointTimeout)
 		defer cancel()
-		_ = j.group.laps[point].await(ctx, j.Link) // the first to give up releases all
+		_ = j.group.syncPoints[point].await(ctx, j.Link) // the first to give up releases all
 	}
 }

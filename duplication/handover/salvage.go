@@ -35,11 +35,12 @@ func (f *failover) mayDrainSource(r *FailoverReport) bool {
 	return f.Force || k.Role != nil && 2*k.Role.GrantedMS > k.RoleMS
 }
 
-// salvage runs between the fence and the end of the streams.
-func (f *failover) salvage(ctx context.Context) error {
+// salvageWrites runs between the fence and the end of the streams. It applies the last writes of a source that is still
+// running, and starts the job that saves the rest from Kafka.
+func (f *failover) salvageWrites(ctx context.Context) error {
 	if f.State.Drains {
-		heads, err := f.look(ctx)
-		if err == nil && !f.lost.holdings(heads).ended() { // else an earlier attempt has come further
+		heads, err := f.reloadHeads(ctx)
+		if err == nil && !f.lostTable.appliedPositions(heads).ended() { // else an earlier attempt has come further
 			err = f.drainFenced(ctx)
 		}
 		if err != nil {
@@ -59,11 +60,11 @@ func (f *failover) saveBacklog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	held, err := f.lost.Held(heads)
-	if err != nil || f.lost.holdings(heads).ended() {
+	held, err := f.lostTable.Held(heads)
+	if err != nil || f.lostTable.appliedPositions(heads).ended() {
 		return nil // there are no positions to save from
 	}
-	job, err := f.Salvage.SaveBacklog(ctx, f.target, f.lost, held, heads)
+	job, err := f.Salvage.SaveBacklog(ctx, f.target, f.lostTable, held, heads)
 	switch r := f.State.Failover; {
 	case err != nil && !IsRefused(err):
 		return err
@@ -79,6 +80,7 @@ func (f *failover) saveBacklog(ctx context.Context) error {
 	return nil
 }
 
+// leavesBacklog reports whether Kafka may have writes of the source that this failover does not apply.
 func (f *failover) leavesBacklog() bool {
 	r := f.State.Failover
 	return !r.Repeated && r.Kafka != nil && !r.Kafka.Empty()
@@ -95,11 +97,11 @@ func (f *failover) note(format string, args ...any) {
 // leaves nothing to undo at the source, and the wait overlaps with that for its lease.
 func (f *failover) drainFenced(ctx context.Context) error {
 	defer f.Salvage.KeepApplying(f.Link, f.State.Fence)()
-	if err := f.await(ctx, controlPoll, pendingLease); err != nil {
+	if err := f.awaitLink(ctx, controlPoll, pendingLease); err != nil {
 		return err
 	}
 	stalled, err := f.awaitLastWrites(ctx)
-	if f.ends, f.left = nil, nil; err == nil && !stalled { // Kafka may have more of the other partitions
+	if f.endOffsets, f.finalBacklog = nil, nil; err == nil && !stalled { // Kafka may have more of the other partitions
 		if err = f.drain(ctx); IsRefused(err) { // it is too late to refuse
 			err = nil
 		}
@@ -107,12 +109,12 @@ func (f *failover) drainFenced(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	heads, err := f.look(ctx)
+	heads, err := f.reloadHeads(ctx)
 	if err != nil {
 		return err
 	}
 	r := f.State.Failover
-	if r.Partitions, err = f.lost.Held(heads); err != nil {
+	if r.Partitions, err = f.lostTable.Held(heads); err != nil {
 		return err
 	}
 	if r.ClockAhead == 0 {
@@ -129,9 +131,9 @@ func (f *failover) awaitLastWrites(ctx context.Context) (stalled bool, err error
 	if f.automatic() {
 		limit = automaticStall
 	}
-	err = f.await(ctx, controlPoll, func(*admin.Link) (string, error) {
+	err = f.awaitLink(ctx, controlPoll, func(*admin.Link) (string, error) {
 		for _, h := range f.sourceHeads(ctx) {
-			if h.Version != 0 && h.Table == f.lost.ID && seen[h.Partition].ReadOnly == "" { // the first read-only header is the goal
+			if h.Version != 0 && h.Table == f.lostTable.ID && seen[h.Partition].ReadOnly == "" { // the first read-only header is the goal
 				seen[h.Partition] = h
 			}
 		}
@@ -139,9 +141,9 @@ func (f *failover) awaitLastWrites(ctx context.Context) (stalled bool, err error
 		if err != nil {
 			return "", err
 		}
-		var mark uint64
-		if pending, mark = undrained(seen, target); mark != w.mark {
-			w = progress{mark, f.now()}
+		var counter uint64
+		if pending, counter = undrained(seen, target); counter != w.counter {
+			w = progress{counter, f.now()}
 		}
 		if pending == 0 || f.since(w.at) >= limit {
 			return "", nil
@@ -154,9 +156,9 @@ func (f *failover) awaitLastWrites(ctx context.Context) (stalled bool, err error
 	return pending > 0, err
 }
 
-// undrained counts the source partitions whose last write the target may lack. mark changes while the
-// target approaches that of one which has stopped.
-func undrained(source map[int32]export.Header, target []export.Header) (pending int, mark uint64) {
+// undrained counts the source partitions whose last write the target may lack. counter changes while the target
+// approaches the last write of a partition that has stopped.
+func undrained(source map[int32]export.Header, target []export.Header) (pending int, counter uint64) {
 	for _, p := range source {
 		if p.ReadOnly == "" || p.Closed == 0 || p.Loading {
 			pending++
@@ -166,11 +168,11 @@ func undrained(source map[int32]export.Header, target []export.Header) (pending 
 		for _, q := range (position.Shape{Sources: p.Partitions, Targets: int32(len(target))}).Holders(p.Partition) {
 			reached = min(reached, target[q].ClosedOf(&p))
 		}
-		if mark += uint64(reached); reached < p.Closed {
+		if counter += uint64(reached); reached < p.Closed {
 			pending++
 		}
 	}
-	return pending, mark
+	return pending, counter
 }
 
 // reachable is implemented by Nodes that can leave lost partitions out; a *direct.Cluster is one.
@@ -188,12 +190,13 @@ func (f *failover) sourceHeads(ctx context.Context) (heads []export.Header) {
 	defer cancel()
 	nodes, err := f.Network.Nodes(ctx, f.source)
 	if some, ok := nodes.(reachable); ok && err == nil {
-		heads, _ = some.ReachableHeads(ctx, direct.Table{Name: f.target.Link.Inbound.Source, ID: f.lost.ID}, true)
+		heads, _ = some.ReachableHeads(ctx, direct.Table{Name: f.target.Link.Inbound.Source, ID: f.lostTable.ID}, true)
 	}
 	return heads
 }
 
-// fenceNote is the backlog for the link's own event. It is empty below cluster version 4, where nothing is saved.
+// fenceNote describes the unapplied backlog for the link's own failover event. It is empty below cluster version 4,
+// where nothing is saved.
 func (f *failover) fenceNote() string {
 	if f.Salvage.SaveBacklog == nil {
 		return ""
@@ -201,7 +204,8 @@ func (f *failover) fenceNote() string {
 	return withBacklog("", f)
 }
 
-// fenceReason is shared by all links. It sums up their backlogs if they can have no notes.
+// fenceReason returns the reason for the fence, which all links share. Below cluster version 4, links have no notes of
+// their own, so it also sums up their backlogs.
 func (g *group) fenceReason() string {
 	if g.Salvage.SaveBacklog != nil {
 		return g.Why

@@ -21,7 +21,7 @@ type sharedNetwork struct {
 	controls map[uint8]*sharedControl
 }
 
-func share(n Network) Network {
+func withSharedRequests(n Network) Network {
 	return &sharedNetwork{Network: n, controls: map[uint8]*sharedControl{}}
 }
 

@@ -34,7 +34,7 @@ func TestCutIsPendingUnlessASiblingLacksIt(t *testing.T) {
 		"its topic is unreadable": {'a', &KafkaBacklog{Unknown: "no broker"}, true},
 	} {
 		f := &failover{target: siteAt('a'), sibling: &sibling{failover{target: siteAt(c.at)}, c.has}}
-		if got := f.pending(backlog("x")); got != c.pending {
+		if got := f.mayStillApply(backlog("x")); got != c.pending {
 			t.Errorf("%s: pending is %t", name, got)
 		}
 	}

@@ -94,22 +94,22 @@ type Site struct {
 	Link  admin.Link // as of the last reload
 	Table direct.Table
 
-	control Control
-	nodes   Nodes           // nil before reachNodes
-	turn    admin.TurnQuery // who changes the switchover state, why, and in which run
-	closed  hlc.Timestamp   // the newest that Heads has seen
+	control      Control
+	nodes        Nodes           // nil before reachNodes
+	request      admin.TurnQuery // who changes the switchover state, why, and in which run
+	newestClosed hlc.Timestamp   // the newest that Heads has seen
 }
 
-// open reads a cluster's part of the link.
-func (j *Job) open(ctx context.Context, cluster admin.Remote) (*Site, error) {
-	s := &Site{Remote: cluster, control: j.Network.Control(cluster), turn: admin.TurnQuery{By: j.By, Why: j.Why}}
+// readSite reads one cluster's end of the job's link.
+func (j *Job) readSite(ctx context.Context, cluster admin.Remote) (*Site, error) {
+	s := &Site{Remote: cluster, control: j.Network.Control(cluster), request: admin.TurnQuery{By: j.By, Why: j.Why}}
 	s.Link.Name = j.Link
 	return s, s.reload(ctx)
 }
 
 // Sites returns both ends of the link.
 func (j *Job) Sites(ctx context.Context) (here, there *Site, err error) {
-	if here, err = j.open(ctx, j.Here); err == nil {
+	if here, err = j.readSite(ctx, j.Here); err == nil {
 		there, err = j.openPeer(ctx, here)
 	}
 	return here, there, err
@@ -118,13 +118,13 @@ func (j *Job) Sites(ctx context.Context) (here, there *Site, err error) {
 // openPeer opens the other end of the link, and reaches the nodes of both clusters. Each cluster's
 // credentials are in the other's description of it.
 func (j *Job) openPeer(ctx context.Context, here *Site) (*Site, error) {
-	far, err := RemoteOf(ctx, here.control, here.Link.RemoteID)
+	peer, err := RemoteOf(ctx, here.control, here.Link.RemoteID)
 	if err != nil {
 		return nil, err
 	}
-	there, err := j.open(ctx, far)
+	there, err := j.readSite(ctx, peer)
 	if errors.Is(err, admin.ErrUnreachable) {
-		return nil, fmt.Errorf("cluster %s does not answer at %s, and both clusters must be up: start it, or check the network", far.Name, strings.Join(far.Meta, ", "))
+		return nil, fmt.Errorf("cluster %s does not answer at %s, and both clusters must be up: start it, or check the network", peer.Name, strings.Join(peer.Meta, ", "))
 	} else if err != nil {
 		return nil, err
 	}
@@ -148,6 +148,7 @@ func (s *Site) reload(ctx context.Context) error {
 	return nil
 }
 
+// reachNodes connects to the site's data nodes, and looks the link's table up there.
 func (s *Site) reachNodes(ctx context.Context, network Network) (err error) {
 	if s.nodes, err = network.Nodes(ctx, s.Remote); err == nil {
 		s.Table, err = s.nodes.Table(ctx, s.Link.Table)
@@ -177,9 +178,6 @@ func (s *Site) otherSources(ctx context.Context, except uint8) ([]admin.Link, er
 	}), err
 }
 
-// draining reports whether a switchover from this cluster has begun and not finished.
-func (s *Site) draining() bool { return s.Link.IsHandingOver() }
-
 // Now implements Side.
 func (s *Site) Now(ctx context.Context) (metaapi.Turn, error) {
 	err := s.reload(ctx)
@@ -188,38 +186,38 @@ func (s *Site) Now(ctx context.Context) (metaapi.Turn, error) {
 
 // Turn implements Side.
 func (s *Site) Turn(ctx context.Context, turn metaapi.Turn, from ...metaapi.Turn) error {
-	return s.turnOwing(ctx, 0, turn, from)
+	return s.moveToken(ctx, 0, turn, from)
 }
 
 // askForCut tells a draining source that Heads has seen its last write.
 func (s *Site) askForCut(ctx context.Context) error {
-	q := s.turn
-	q.Turn, q.If, q.WroteMicros = admin.TurnLeaving, []admin.Turn{admin.TurnLeaving}, int64(s.closed)
+	q := s.request
+	q.Turn, q.If, q.WroteMicros = admin.TurnLeaving, []admin.Turn{admin.TurnLeaving}, int64(s.newestClosed)
 	if err := s.control.TurnLink(ctx, s.Link.Name, q); err != nil {
 		return fmt.Errorf("cluster %s: %w", s.Name, err)
 	}
 	return nil
 }
 
-// redirect sends the site's clients away. Unless owed is 0, it also tells the site of that failover of its
-// peer, which it may not have heard of.
-func (s *Site) redirect(ctx context.Context, owed int64) error {
-	return s.turnOwing(ctx, owed, metaapi.TurnGone, metaapi.AnyTurn)
+// redirect makes the site give up its token, and send its clients to the peer. Unless peerFailoverID is 0, it also
+// tells the site of that failover of the peer, which the site may have missed.
+func (s *Site) redirect(ctx context.Context, peerFailoverID int64) error {
+	return s.moveToken(ctx, peerFailoverID, metaapi.TurnGone, metaapi.AnyTurn)
 }
 
-func (s *Site) turnOwing(ctx context.Context, owed int64, turn metaapi.Turn, from []metaapi.Turn) error {
-	q := s.turn
-	q.Turn, q.Owed = admin.Turn(turn), owed
+// moveToken asks the site's control plane to change the link's switchover state to next, if it is now one of from.
+// peerFailoverID is as for redirect.
+func (s *Site) moveToken(ctx context.Context, peerFailoverID int64, next metaapi.Turn, from []metaapi.Turn) error {
+	q := s.request
+	q.Turn, q.Owed = next, peerFailoverID
 	switch epoch := s.Link.Roles().Epoch; {
 	case epoch == 0 || q.Claim: // an earlier release refuses fields that it does not know
-	case turn == metaapi.TurnServing:
+	case next == metaapi.TurnServing:
 		q.Epoch = epoch
-	case turn == metaapi.TurnLeft:
-		q.WroteMicros = int64(s.closed)
+	case next == metaapi.TurnLeft:
+		q.WroteMicros = int64(s.newestClosed)
 	}
-	for _, f := range from {
-		q.If = append(q.If, admin.Turn(f))
-	}
+	q.If = from
 	if err := s.control.TurnLink(ctx, s.Link.Name, q); err != nil {
 		return fmt.Errorf("cluster %s: %w", s.Name, err)
 	}
@@ -230,7 +228,7 @@ func (s *Site) turnOwing(ctx context.Context, owed int64, turn metaapi.Turn, fro
 func (s *Site) Heads(ctx context.Context, refresh bool) ([]export.Header, error) {
 	heads, err := s.nodes.Heads(ctx, s.Table, refresh)
 	for i := range heads {
-		s.closed = max(s.closed, heads[i].Closed)
+		s.newestClosed = max(s.newestClosed, heads[i].Closed)
 	}
 	return heads, err
 }

@@ -20,13 +20,13 @@ type ClockAccepter interface {
 	AcceptClock(ctx context.Context, link string, q admin.AcceptClock) error
 }
 
-// acceptClock has a cluster accept the timestamps up to one that was seen, if they are ahead.
+// acceptClock makes a cluster accept timestamps up to seen, although they are ahead of its clock by up to most.
 func (s *Site) acceptClock(ctx context.Context, seen time.Time, most time.Duration) error {
 	control, ok := s.control.(ClockAccepter)
 	if !ok {
 		return refusef("cluster %s cannot accept timestamps that are ahead of its clock", s.Name)
 	}
-	q := admin.AcceptClock{Seen: seen, MaxAheadMS: most.Milliseconds(), Because: admin.Because{By: s.turn.By, Why: s.turn.Why}}
+	q := admin.AcceptClock{Seen: seen, MaxAheadMS: most.Milliseconds(), Because: admin.Because{By: s.request.By, Why: s.request.Why}}
 	if err := control.AcceptClock(ctx, s.Link.Name, q); err != nil {
 		return fmt.Errorf("cluster %s: %w", s.Name, err)
 	}
@@ -36,9 +36,9 @@ func (s *Site) acceptClock(ctx context.Context, seen time.Time, most time.Durati
 // errAwaitsClock ends the drain of a plan, which must change nothing.
 var errAwaitsClock = errors.New("the backlog waits until its timestamps are accepted")
 
-// passClock accepts the timestamps of a backlog that the target refuses. Its clients' writes will be
-// stamped after them, and so win over them at a failback.
-func (f *failover) passClock(ctx context.Context, b *KafkaBacklog) error {
+// acceptBacklogClock makes the target accept the timestamps of a backlog that it refuses as too far ahead. Its clients'
+// writes will be stamped after them, and so win over them at a failback.
+func (f *failover) acceptBacklogClock(ctx context.Context, b *KafkaBacklog) error {
 	k := &f.target.Link
 	if !skewed(k) || !b.newest().Time().After(k.ClockAccepted) {
 		return nil
@@ -53,6 +53,7 @@ func (f *failover) passClock(ctx context.Context, b *KafkaBacklog) error {
 	return err
 }
 
+// skewed reports whether a partition of the target refuses records because their timestamps are ahead of its clock.
 func skewed(k *admin.Link) bool {
 	return slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return applier.State(r.State) == applier.ClockSkew })
 }
@@ -95,6 +96,7 @@ func (j *Job) PlanClock(ctx context.Context) (*ClockPlan, error) {
 	return &ClockPlan{Seen: b.newest().Time(), Clusters: []string{f.target.Name}, sites: []*Site{f.target}}, nil
 }
 
+// planClockOf finds the newest timestamp of any partition at the sites.
 func planClockOf(ctx context.Context, sites ...*Site) (*ClockPlan, error) {
 	plan, seen := &ClockPlan{sites: sites}, hlc.Timestamp(0)
 	for _, s := range sites {

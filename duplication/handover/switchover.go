@@ -37,6 +37,7 @@ var ErrNoDirection = errors.New("both clusters accept writes")
 
 const stepChecking = "checking"
 
+// switchover is a Job of KindSwitchover.
 type switchover struct {
 	*Job
 	source, target *Site
@@ -74,7 +75,7 @@ func (s *switchover) reload(ctx context.Context) (err error) {
 		}
 		return nil
 	}
-	if s.source, err = s.open(ctx, s.Here); err != nil {
+	if s.source, err = s.readSite(ctx, s.Here); err != nil {
 		return err
 	}
 	if err := unfenced(s.source); err != nil {
@@ -89,18 +90,19 @@ func (s *switchover) reload(ctx context.Context) (err error) {
 	return cmp.Or(unfenced(s.source), unfenced(s.target))
 }
 
-// direction returns the cluster that hands over and the one that takes over.
+// direction returns which of two sites hands over, and which takes over. An unfinished switchover decides that;
+// otherwise to does, or else the writer hands over.
 func direction(a, b *Site, to string) (source, target *Site, err error) {
 	if to != "" && to != a.Name && to != b.Name {
 		return nil, nil, refusef("link %s connects %s and %s, not %s: correct --to", a.Link.Name, a.Name, b.Name, to)
 	}
-	if b.draining() {
+	if b.Link.IsHandingOver() {
 		a, b = b, a
 	}
 	switch {
-	case a.draining() && to == a.Name:
+	case a.Link.IsHandingOver() && to == a.Name:
 		return nil, nil, refusef("a switchover to %s is unfinished: finish it first, with --to %s", b.Name, b.Name)
-	case a.draining():
+	case a.Link.IsHandingOver():
 	case to == "" && a.Link.Writable() && b.Link.Writable():
 		return nil, nil, fmt.Errorf("%w: choose the one that continues to, with --to %s or --to %s", ErrNoDirection, a.Name, b.Name)
 	case to == a.Name || to == "" && b.Link.Writable():
@@ -120,16 +122,16 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	if s.source, s.target, err = direction(s.source, s.target, s.To); err != nil {
 		return err
 	}
-	if w := s.source.Link.Roles().Writer; s.To == "" && w != "" && w != s.target.Name && !s.source.Link.Writable() && !s.source.draining() {
+	if w := s.source.Link.Roles().Writer; s.To == "" && w != "" && w != s.target.Name && !s.source.Link.Writable() && !s.source.Link.IsHandingOver() {
 		return refusef("cluster %s accepts the table's writes, and link %s does not lead there: switch one of its links", w, s.Link)
 	}
 	if s.source.Link.Inbound == nil || s.target.Link.Inbound == nil || s.source.Link.Stream == nil || s.target.Link.Stream == nil {
 		return refusef("link %s is one-way, so writes at %s would not be duplicated back: apply it with direction: standby first", s.Link, s.target.Name)
 	}
-	if s.target.Link.RoleMS > 0 && s.source.Link.RoleMS == 0 && !s.source.draining() {
+	if s.target.Link.RoleMS > 0 && s.source.Link.RoleMS == 0 && !s.source.Link.IsHandingOver() {
 		return refusef("only %s has the strict fence, so it would get no write lease: first run pegasus link apply -f FILE --all", s.target.Name)
 	}
-	r := &SwitchoverReport{Link: s.Link, From: s.source.Name, To: s.target.Name, Unneeded: s.switched() && s.target.Link.Writable()}
+	r := &SwitchoverReport{Link: s.Link, From: s.source.Name, To: s.target.Name, Unneeded: s.hasSwitched() && s.target.Link.Writable()}
 	if s.State.Switchover = r; r.Unneeded {
 		return nil
 	}
@@ -140,12 +142,12 @@ func (s *switchover) check(ctx context.Context) (err error) {
 			"at %s. --force switches anyway, for example back after a failover", s.Link, s.target.Name, s.source.Name)
 	}
 	for _, end := range []*Site{s.source, s.target} { // its lag may still be small, and all other tables would wait for it
-		if end.Link.Paused != "" && s.group != nil && !s.source.draining() {
+		if end.Link.Paused != "" && s.group != nil && !s.source.Link.IsHandingOver() {
 			return refusef("the link is paused at %s: run pegasus link resume %s there", end.Name, s.Link)
 		}
 	}
 	r.Behind, r.BackBehind, err = Check(ctx, s.options())
-	if s.source.draining() { // clients are waiting: Run finishes or undoes the earlier switchover
+	if s.source.Link.IsHandingOver() { // clients are waiting: Run finishes or undoes the earlier switchover
 		return nil
 	}
 	if err := linkrole.CheckSwitchover(&s.source.Link, &s.target.Link); err != nil {
@@ -167,10 +169,12 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	return s.catchUpWithOthers(ctx, steps)
 }
 
-func (s *switchover) switched() bool {
+// hasSwitched reports whether the source has given up the token, and the target has taken it.
+func (s *switchover) hasSwitched() bool {
 	return s.source.Link.HasHandedOver() && s.target.Link.IsPromoted()
 }
 
+// options returns the Options for Check and Run. In a job of several links, they make the links wait for each other.
 func (s *switchover) options() Options {
 	var checked, drained func(context.Context) error
 	if s.group != nil {
@@ -179,12 +183,13 @@ func (s *switchover) options() Options {
 	}
 	return Options{
 		cutEvery: s.cutEvery(), checked: checked, stopped: s.askForCut,
-		drained: drained, pacer: s.pacer, lap: s.lap, blocked: func(ctx context.Context) bool { return errors.As(s.opened(ctx), new(*stopError)) },
+		drained: drained, pacer: s.pacer, syncPoint: s.syncPoint, blocked: func(ctx context.Context) bool { return errors.As(s.checkTargetWrites(ctx), new(*stopError)) },
 		Source: s.source, Target: s.target, clock: s.Clock, Within: time.Duration(s.WithinMS) * time.Millisecond,
 		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
 	}
 }
 
+// cutEvery returns the interval of the source's consistent cuts, or 0 if it makes none.
 func (s *switchover) cutEvery() time.Duration {
 	if out := s.source.Link.Stream; out != nil {
 		return time.Duration(out.CutEveryMS) * time.Millisecond
@@ -217,33 +222,33 @@ func (s *switchover) askForCut(ctx context.Context) error {
 // switchOver ends when one of the two clusters accepts the writes. It never starts to drain the
 // source on a later attempt (handover.T4).
 func (s *switchover) switchOver(ctx context.Context) error {
-	if !s.resumed && !s.source.draining() { // while the source still accepts writes
+	if !s.resumed && !s.source.Link.IsHandingOver() { // while the source still accepts writes
 		if err := s.takeOtherLinks(ctx, s.target, admin.NeedClaim, admin.NeedFence); err != nil {
 			return err
 		}
 	}
-	if s.switched() {
-		return s.opened(ctx)
+	if s.hasSwitched() {
+		return s.checkTargetWrites(ctx)
 	}
-	if s.resumed && !s.source.draining() {
+	if s.resumed && !s.source.Link.IsHandingOver() {
 		return stopf("the switchover was interrupted (%w), and %s has kept the writes: repeat pegasus site switch --link %s",
 			cmp.Or(s.lastErr, ErrRestarted), s.source.Name, s.Link)
 	}
-	s.source.turn.Run = rand.Text()
+	s.source.request.Run = rand.Text()
 	report, err := Run(ctx, s.options())
 	if err == nil {
 		s.State.Switchover.Report = report
-		s.lap(ctx, lapSwitched)
+		s.syncPoint(ctx, afterSwitchover)
 		s.awaitConfirmed(ctx, s.source)
-		return s.opened(ctx)
-	} else if s.source.reload(ctx) == nil && !s.source.draining() && !s.switched() || errors.Is(err, errLeaves) {
+		return s.checkTargetWrites(ctx)
+	} else if s.source.reload(ctx) == nil && !s.source.Link.IsHandingOver() && !s.hasSwitched() || errors.Is(err, errOppositeSwitchover) {
 		return stopf("the switchover was undone, and %s has kept the writes: %w", s.source.Name, err)
 	}
 	return err
 }
 
-// opened fails if the target holds this link's token, but has lost another one to a third cluster.
-func (s *switchover) opened(ctx context.Context) error {
+// checkTargetWrites fails if the target holds this link's token, but has lost another one to a third cluster.
+func (s *switchover) checkTargetWrites(ctx context.Context) error {
 	if !s.target.Link.Roles().ThirdSite {
 		return nil
 	}

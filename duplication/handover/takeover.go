@@ -20,25 +20,25 @@ import (
 // A writer needs the write tokens of all links of its table. So with a third cluster, a switchover or
 // failover also acts on the target's other links, as package linkrole plans it.
 
-// other returns a job like j for another link of the table at a cluster.
-func (j *Job) other(at *Site, link string) *Job {
+// forLink returns a job like j for another link of the table at a cluster.
+func (j *Job) forLink(at *Site, link string) *Job {
 	o := *j
 	o.Link, o.Here, o.State = link, at.Remote, State{Began: j.State.Began}
 	return &o
 }
 
-// ends reads both parts of the job's link, and does not wait long for the other cluster.
-func (j *Job) ends(ctx context.Context) (here, there *Site, err error) {
-	if here, err = j.open(ctx, j.Here); err != nil {
+// readBothEnds reads both ends of the job's link. It does not wait long for the other cluster.
+func (j *Job) readBothEnds(ctx context.Context) (here, there *Site, err error) {
+	if here, err = j.readSite(ctx, j.Here); err != nil {
 		return nil, nil, err
 	}
-	far, err := RemoteOf(ctx, here.control, here.Link.RemoteID)
+	peer, err := RemoteOf(ctx, here.control, here.Link.RemoteID)
 	if err != nil {
 		return nil, nil, err
 	}
-	ctx, cancel := orReal(j.Clock).WithTimeout(ctx, thirdWithin, context.DeadlineExceeded)
+	ctx, cancel := orReal(j.Clock).WithTimeout(ctx, thirdClusterTimeout, context.DeadlineExceeded)
 	defer cancel()
-	there, err = j.open(ctx, far)
+	there, err = j.readSite(ctx, peer)
 	return here, there, err
 }
 
@@ -46,7 +46,7 @@ func (j *Job) ends(ctx context.Context) (here, there *Site, err error) {
 func (j *Job) planTakeover(ctx context.Context, target *Site) ([]admin.Need, error) {
 	var refused error // by a cluster that does answer
 	x := linkrole.Takeover{Here: target.Name, Override: j.RiskTwoWriters, Ask: func(n admin.Need) linkrole.Peer {
-		_, there, err := j.other(target, n.Link).ends(ctx)
+		_, there, err := j.forLink(target, n.Link).readBothEnds(ctx)
 		if err == nil {
 			return linkrole.PeerOf(&there.Link)
 		}
@@ -71,7 +71,7 @@ func (j *Job) planTakeover(ctx context.Context, target *Site) ([]admin.Need, err
 	return steps, nil
 }
 
-// takeOtherLinks carries out the steps of some kinds.
+// takeOtherLinks gets the tokens of the table's other links for target, by claims or by fences, in the order of kinds.
 func (j *Job) takeOtherLinks(ctx context.Context, target *Site, kinds ...admin.NeedKind) error {
 	if !slices.ContainsFunc(target.Link.Roles().Needs, func(n admin.Need) bool { return slices.Contains(kinds, n.Kind) }) {
 		return nil
@@ -82,9 +82,9 @@ func (j *Job) takeOtherLinks(ctx context.Context, target *Site, kinds ...admin.N
 			switch {
 			case err != nil || n.Kind != kind:
 			case kind == admin.NeedClaim:
-				err = j.other(target, n.Link).claim(ctx)
+				err = j.forLink(target, n.Link).claim(ctx)
 			default:
-				err = j.other(target, n.Link).seize(ctx)
+				err = j.forLink(target, n.Link).takeFromLost(ctx)
 			}
 		}
 	}
@@ -103,12 +103,12 @@ func (f *failover) completeTakeover(ctx context.Context) error {
 
 // claim gets the token of the job's link from a cluster that is not the writer (linkrole.R1).
 func (j *Job) claim(ctx context.Context) error {
-	here, there, err := j.ends(ctx)
+	here, there, err := j.readBothEnds(ctx)
 	if err != nil {
 		return err
 	}
-	here.turn.Claim, here.turn.Run = true, rand.Text()
-	there.turn = here.turn
+	here.request.Claim, here.request.Run = true, rand.Text()
+	there.request = here.request
 	if err = here.Turn(ctx, admin.TurnGone); err == nil {
 		err = there.Turn(ctx, admin.TurnGone)
 	}
@@ -121,8 +121,9 @@ func (j *Job) claim(ctx context.Context) error {
 	return err
 }
 
-// seize gets the token of the job's link from a cluster that is known to be lost.
-func (j *Job) seize(ctx context.Context) error {
+// takeFromLost gets the token of the job's link from a cluster that is known to be lost. It is a failover without the
+// checks and the drain.
+func (j *Job) takeFromLost(ctx context.Context) error {
 	f := &failover{Job: j}
 	err := f.reload(ctx)
 	if err == nil && !f.target.Link.HasFencedPeer() {
@@ -134,11 +135,11 @@ func (j *Job) seize(ctx context.Context) error {
 		return err
 	}
 	f.State.Fence = f.target.Link.GivenUps
-	if err = f.await(ctx, controlPoll, pendingPoint); err == nil {
+	if err = f.awaitLink(ctx, controlPoll, pendingPoint); err == nil {
 		err = f.saveBacklog(ctx)
 	}
 	if err == nil {
-		err = f.outlast(ctx)
+		err = f.stopSource(ctx)
 	}
 	if err != nil {
 		return err
@@ -146,15 +147,14 @@ func (j *Job) seize(ctx context.Context) error {
 	return f.target.Turn(ctx, admin.TurnServing, metaapi.AnyTurn...)
 }
 
-// catchUpWithOthers waits until the target of a switchover has all writes of the standbys whose tokens it
-// will claim. Any of them may have been the writer before the source (handover.T1). That asks for more
-// than missingEarlier, which must work without Kafka.
+// catchUpWithOthers waits until the target of a switchover has all writes of the standbys whose tokens it will claim.
+// Any of them may have been the writer before the source (handover.T1).
 func (s *switchover) catchUpWithOthers(ctx context.Context, steps []admin.Need) error {
 	for _, n := range steps {
 		if n.Kind != admin.NeedClaim {
 			continue
 		}
-		_, former, err := s.other(s.target, n.Link).Sites(ctx)
+		_, former, err := s.forLink(s.target, n.Link).Sites(ctx)
 		if err != nil {
 			return err
 		}
@@ -163,9 +163,9 @@ func (s *switchover) catchUpWithOthers(ctx context.Context, steps []admin.Need) 
 			return err
 		}
 		began := s.now()
-		if err := s.until(ctx, controlPoll, func() (bool, error) {
+		if err := s.poll(ctx, controlPoll, func() (bool, error) {
 			heads, err := s.target.Heads(ctx, false)
-			if err != nil || missing(ends, heads) == nil {
+			if err != nil || checkCaughtUp(ends, heads) == nil {
 				return true, err
 			}
 			if s.since(began) >= catchUpWithin {
@@ -186,7 +186,7 @@ func (s *switchover) awaitReconciled(ctx context.Context) error {
 		return nil
 	}
 	began := s.now()
-	return s.until(ctx, controlPoll, func() (bool, error) {
+	return s.poll(ctx, controlPoll, func() (bool, error) {
 		// In this order: the target requests its resync before the source does.
 		if err := cmp.Or(s.source.reload(ctx), s.target.reload(ctx)); err != nil {
 			return false, err
@@ -220,7 +220,7 @@ func (s *switchover) pendingResync(target []export.Header) string {
 
 const (
 	// thirdWithin is how long a third cluster may take to answer: enough to elect a leader.
-	thirdWithin = 5 * time.Second
+	thirdClusterTimeout = 5 * time.Second
 	// catchUpWithin is the lag that a switchover accepts on the target's other links.
 	catchUpWithin = 5 * time.Second
 	// confirmWithin is enough for a cluster to ask its peer twice.
@@ -231,15 +231,15 @@ const (
 // (linkrole.R2). If it does not, its status says so.
 func (j *Job) awaitConfirmed(ctx context.Context, standby *Site) {
 	began := j.now()
-	_ = j.until(ctx, controlPoll, func() (bool, error) { // the job has succeeded either way
+	_ = j.poll(ctx, controlPoll, func() (bool, error) { // the job has succeeded either way
 		err := standby.reload(ctx)
 		return standby.Link.Roles().Risk == "" || !standby.Link.Roles().Unconfirmed || j.since(began) >= confirmWithin, err
 	})
 }
 
-// missingEarlier names a writer before the lost one whose writes the target may lack, unless the job fails
-// over from that cluster too, and reports on it by itself.
-func (f *failover) missingEarlier(ctx context.Context, heads []export.Header) string {
+// findMissingEarlierWrites says why the target may lack writes of a cluster that was the writer before the lost one, or
+// returns "". It skips a cluster that the same job fails over from, which has its own report.
+func (f *failover) findMissingEarlierWrites(ctx context.Context, heads []export.Header) string {
 	sources := slices.DeleteFunc(slices.Clone(f.target.Link.Roles().Sources), func(s admin.ThirdSource) bool {
 		return f.target.Link.Writable() || f.group != nil && slices.Contains(f.group.Site.Links, s.Link)
 	})
@@ -249,7 +249,7 @@ func (f *failover) missingEarlier(ctx context.Context, heads []export.Header) st
 		}
 		if slices.ContainsFunc(f.target.Link.Roles().Needs, func(n admin.Need) bool { return n.Link == s.Link && n.Kind == admin.NeedClaim }) {
 			// The target may not have heard of its switchover. If it does not answer, the claim is refused.
-			if _, there, err := f.other(f.target, s.Link).ends(ctx); err == nil {
+			if _, there, err := f.forLink(f.target, s.Link).readBothEnds(ctx); err == nil {
 				sources[i].WroteUntil = there.Link.Roles().WroteUntil
 			}
 		}
@@ -275,7 +275,7 @@ func (j *Job) CheckTakeover(ctx context.Context, link *admin.Link, all []admin.L
 		if k.TableID != link.TableID || k.RemoteID == link.RemoteID || link.HoldsToken() {
 			continue
 		}
-		if _, there, err := j.other(here, k.Name).ends(ctx); err == nil {
+		if _, there, err := j.forLink(here, k.Name).readBothEnds(ctx); err == nil {
 			sources, _ := thirdSources(ctx, there.control, &there.Link) // without them, the failover is as in that release
 			if slices.ContainsFunc(sources, func(s admin.ThirdSource) bool { return s.RemoteID == link.RemoteID && s.Fences }) {
 				return &linkrole.OtherWriterError{Writer: k.Remote, Link: k.Name, Here: j.Here.Name}

@@ -64,7 +64,8 @@ func without[T comparable](list, other []T) []T {
 	return filter(list, func(item T) bool { return !has[item] })
 }
 
-// revoke records that this cluster has ended a right. The clock keeps old disks from using a number again.
+// revoke adds a record that this cluster has ended a right. Records are numbered by the clock, so that old disks use no
+// number again. A sole owner also notes its term, which proves the order of revocations.
 func (s *Site) revoke(next *State, right string) {
 	number := max(1, s.Now.UnixMilli())
 	for _, earlier := range next.Revocations {
@@ -72,71 +73,74 @@ func (s *Site) revoke(next *State, right string) {
 	}
 	record := s.recordOf(right)
 	next.Revocations[record] = number
-	if delete(next.Fenced, record); s.soleOwner() {
+	if delete(next.Fenced, record); s.isSoleOwner() {
 		next.Fenced[record] = s.Term
 	}
 }
 
+// recordOf returns the key of this cluster's revocation of a right.
 func (s *Site) recordOf(right string) string { return fmt.Sprintf("%s/%d", right, s.ClusterID) }
 
+// rightOf is the reverse of recordOf, for either cluster.
 func rightOf(record string) string {
 	right, _, _ := strings.Cut(record, "/")
 	return right
 }
 
-// mergedRevocations returns the records that both clusters should have.
-func (s *Site) mergedRevocations(p *admin.Catalog) map[string]int64 {
-	if maps.Equal(s.Revocations, p.Revocations) {
+// mergedRevocations returns the revocations of both clusters. Beyond the newest keptRevocations, it drops those whose
+// rights have ended at both.
+func (s *Site) mergedRevocations(peer *admin.Catalog) map[string]int64 {
+	if maps.Equal(s.Revocations, peer.Revocations) {
 		return s.Revocations
 	}
 	all := cloneMap(s.Revocations)
-	for record, number := range p.Revocations {
+	for record, number := range peer.Revocations {
 		all[record] = max(all[record], number)
 	}
 	if len(all) <= keptRevocations {
 		return all
 	}
-	records, held := sortedKeys(all), s.heldRights(p)
+	records, granted := sortedKeys(all), s.grantedRights(peer)
 	slices.SortStableFunc(records, func(a, b string) int { return cmp.Compare(all[b], all[a]) })
 	for _, record := range records[keptRevocations:] {
-		if !held[rightOf(record)] {
+		if !granted[rightOf(record)] {
 			delete(all, record)
 		}
 	}
 	return all
 }
 
-// heldRights returns the rights that either cluster gives.
-func (s *Site) heldRights(p *admin.Catalog) map[string]bool {
-	held, own := map[string]bool{}, SharedPolicy(&s.PairPart, s.Policy)
-	for _, g := range slices.Concat(own.Grants, p.Policy.Grants) {
-		held[grantRight(g)], held[principalRight(g.Principal)] = true, true
+// grantedRights returns the hashes of all rights that this cluster, or the one whose catalog is peer, still gives.
+func (s *Site) grantedRights(peer *admin.Catalog) map[string]bool {
+	granted, own := map[string]bool{}, SharedPolicy(&s.PairPart, s.Policy)
+	for _, g := range slices.Concat(own.Grants, peer.Policy.Grants) {
+		granted[grantRight(g)], granted[principalRight(g.Principal)] = true, true
 	}
-	for _, t := range slices.Concat(own.Tokens, p.Policy.Tokens) {
-		held[tokenRight(t)], held[principalRight(t.Principal)] = true, true
+	for _, t := range slices.Concat(own.Tokens, peer.Policy.Tokens) {
+		granted[tokenRight(t)], granted[principalRight(t.Principal)] = true, true
 	}
 	list := func(key string, envs map[string]string) {
 		if len(allowedUsers(envs)) == 0 {
-			held[unlistedRight(key)] = true
+			granted[unlistedRight(key)] = true
 		}
 		for _, user := range allowedUsers(envs) {
-			held[listedRight(key, user)], held[listedRight("", user)] = true, true
+			granted[listedRight(key, user)], granted[listedRight("", user)] = true, true
 		}
 	}
 	for _, m := range s.Members {
-		if t := s.Tables[m.ID]; t != nil && m.listed() {
+		if t := s.Tables[m.ID]; t != nil && m.inCatalog() {
 			list(m.Key, t.Envs)
 		}
 	}
-	for _, t := range p.Tables {
+	for _, t := range peer.Tables {
 		if t.Copy != nil {
 			list(t.Key, t.Copy.Envs)
 		}
 	}
-	return held
+	return granted
 }
 
-// endedSince returns the rights whose records are in all, and not in known.
+// endedSince returns the rights that have a revocation in all which is missing from known, or newer than there.
 func endedSince(known, all map[string]int64) map[string]bool {
 	ended := map[string]bool{}
 	for record, number := range all {
@@ -147,12 +151,12 @@ func endedSince(known, all map[string]int64) map[string]bool {
 	return ended
 }
 
-// newlyEnded returns the rights that new records end here. A record does not if this cluster has surely revoked the
-// same right later, because what it has granted since is meant to replace that. Only a strict fence proves that order:
-// either clock may have been wrong, and corrected since.
+// newlyEnded returns the rights that the new records among all must end here. It skips a record if this cluster has
+// provably revoked the same right later, because what it has granted since is meant to stay. Only terms under a strict
+// fence prove that order: either clock may have been wrong.
 func (s *Site) newlyEnded(all map[string]int64) map[string]bool {
 	records := maps.Clone(all)
-	if s.soleOwner() {
+	if s.isSoleOwner() {
 		maps.DeleteFunc(records, func(record string, _ int64) bool {
 			term := s.Peer.Fenced[record]
 			return term != 0 && term < s.Term && s.Fenced[s.recordOf(rightOf(record))] == s.Term
@@ -161,7 +165,7 @@ func (s *Site) newlyEnded(all map[string]int64) map[string]bool {
 	return endedSince(s.Revocations, records)
 }
 
-// pendingRevocations counts those that the other cluster is not known to have.
+// pendingRevocations counts the revocations that the other cluster is not known to have.
 func (s *Site) pendingRevocations() int {
 	if s.Peer == nil {
 		return len(s.undelivered())
@@ -179,7 +183,7 @@ func (s *Site) undelivered() (numbers []int64) {
 	return numbers
 }
 
-// deliverySteps stores what the other cluster has confirmed, for a later leader that cannot ask it.
+// deliverySteps stores that the other cluster has all revocations, for a later leader that cannot ask it.
 func (s *Site) deliverySteps() []Step {
 	numbers := s.undelivered()
 	if len(numbers) == 0 || s.pendingRevocations() > 0 {
@@ -191,22 +195,22 @@ func (s *Site) deliverySteps() []Step {
 	}}}
 }
 
-// revocationStep applies the other cluster's revocations, whatever else the clusters disagree on. It is nil
-// if there are no new ones.
+// revocationStep returns the step that ends the grants, tokens, certificates and allowed users which the other cluster
+// has revoked, whatever else the two disagree on. It is nil if there are no new revocations.
 func (s *Site) revocationStep() *Step {
-	p := s.Peer
-	if p == nil {
+	peer := s.Peer
+	if peer == nil {
 		return nil
 	}
-	all := s.mergedRevocations(p)
-	certificates := filter(without(p.Policy.Revoked, s.Policy.Revoked), func(c access.Certificate) bool {
+	all := s.mergedRevocations(peer)
+	certificates := filter(without(peer.Policy.Revoked, s.Policy.Revoked), func(c access.Certificate) bool {
 		return !slices.ContainsFunc(s.Policy.Revoked, func(own access.Certificate) bool { return own.Serial == c.Serial })
 	})
 	if len(certificates) == 0 && maps.Equal(all, s.Revocations) {
 		return nil
 	}
 	return &Step{Name: "apply revocations", Run: func(c Cluster, next *State) error {
-		ended, policy, far := s.newlyEnded(all), s.Policy, farTables(p)
+		ended, policy, peerTables := s.newlyEnded(all), s.Policy, tablesByKey(peer)
 		peers := linkPeers(policy)
 		policy.Grants = filter(policy.Grants, func(g access.Grant) bool {
 			return !ended[grantRight(g)] && (g.Role == access.LinkPeer || !ended[principalRight(g.Principal)])
@@ -220,8 +224,8 @@ func (s *Site) revocationStep() *Step {
 			for _, key := range s.keysOf(id) {
 				if len(users) == 0 && ended[unlistedRight(key)] {
 					users = []string{access.Nobody} // the list is gone with the table there
-					if there := far[key].Copy; there != nil {
-						users = s.withoutOwnRevoked(allowedUsers(there.Envs), key, p)
+					if there := peerTables[key].Copy; there != nil {
+						users = s.withoutOwnRevoked(allowedUsers(there.Envs), key, peer)
 					}
 				}
 				users = keepUsers(users, key, ended)
@@ -232,12 +236,14 @@ func (s *Site) revocationStep() *Step {
 	}}
 }
 
-// withoutOwnRevoked removes from the other cluster's list of users those of whose revocation it does not know.
-func (s *Site) withoutOwnRevoked(users []string, key string, p *admin.Catalog) []string {
-	return keepUsers(users, key, endedSince(p.Revocations, s.Revocations))
+// withoutOwnRevoked removes from the other cluster's allowed users of a table those that this cluster has revoked
+// without its knowledge.
+func (s *Site) withoutOwnRevoked(users []string, key string, peer *admin.Catalog) []string {
+	return keepUsers(users, key, endedSince(peer.Revocations, s.Revocations))
 }
 
-// keepUsers returns a table's allowed users without those whose rights have ended.
+// keepUsers returns a table's allowed users without those whose rights have ended. If none is left, it returns
+// access.Nobody, because an empty list would allow everyone who has a grant.
 func keepUsers(users []string, key string, ended map[string]bool) []string {
 	left := filter(users, func(user string) bool { return !ended[listedRight(key, user)] && !ended[listedRight("", user)] })
 	if len(left) == 0 && len(users) > 0 {
@@ -246,19 +252,19 @@ func keepUsers(users []string, key string, ended map[string]bool) []string {
 	return left
 }
 
-// policyChange returns what makes this cluster's policy that of the owner.
-func (s *Site) policyChange(p *admin.Catalog) (c access.Change, differs bool) {
+// policyChange returns the change that gives this cluster the grants and tokens of the owner, whose catalog is peer.
+func (s *Site) policyChange(peer *admin.Catalog) (c access.Change, differs bool) {
 	own, peers := SharedPolicy(&s.PairPart, s.Policy), linkPeers(s.Policy)
-	c.Grant, c.Revoke = filter(without(p.Policy.Grants, own.Grants), s.SharesGrant), without(own.Grants, p.Policy.Grants)
-	c.AddTokens = filter(without(p.Policy.Tokens, own.Tokens), func(t access.Token) bool { return !peers[t.Principal] })
-	for _, t := range without(own.Tokens, p.Policy.Tokens) {
+	c.Grant, c.Revoke = filter(without(peer.Policy.Grants, own.Grants), s.SharesGrant), without(own.Grants, peer.Policy.Grants)
+	c.AddTokens = filter(without(peer.Policy.Tokens, own.Tokens), func(t access.Token) bool { return !peers[t.Principal] })
+	for _, t := range without(own.Tokens, peer.Policy.Tokens) {
 		c.RevokeTokens = append(c.RevokeTokens, t.ID())
 	}
 	return c, len(c.Grant)+len(c.Revoke)+len(c.AddTokens)+len(c.RevokeTokens) > 0
 }
 
-// replace applies a change whose tokens may replace others with the same ids.
-func replace(p access.Policy, c access.Change) (access.Policy, error) {
+// applyRevocationsFirst applies a change in two steps, so that a new token may have the id of a revoked one.
+func applyRevocationsFirst(p access.Policy, c access.Change) (access.Policy, error) {
 	p, err := p.Apply(access.Change{Revoke: c.Revoke, RevokeTokens: c.RevokeTokens})
 	if err != nil {
 		return p, err

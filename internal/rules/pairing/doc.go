@@ -7,6 +7,9 @@
 // writes to the other. Whole catalogs travel instead of a log, so an outage of any length needs no
 // retention, and each step can be repeated.
 //
+// A member is a table of the pair. It is joining until it takes part in the pair's failovers. The peer is the other
+// cluster. A term counts the changes of the owner, and a revision identifies a state of the owner's catalog.
+//
 // Rows and write tokens are left to ordinary links, one for each table. The cluster that gets the copy
 // adds its part first, so that the writer never waits for its first lease.
 //

@@ -8,12 +8,12 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// enrol makes members of the tables that the pair covers.
+// enrol makes members of the tables that the pair covers. A table without a link gets the name for one, and is joining.
 func (s *Site) enrol(next *State) {
-	for _, t := range s.candidates(next) {
+	for _, t := range s.tablesToEnrol(next) {
 		m := Member{Name: t.Name, Home: s.Site, ID: t.ID}
-		if m.Key = Hash(s.Site, next.Revision, t.ID, t.CreateUnix); s.link(t) != nil {
-			m.Link = s.link(t).Name
+		if m.Key = Hash(s.Site, next.Revision, t.ID, t.CreateUnix); s.pairLink(t) != nil {
+			m.Link = s.pairLink(t).Name
 		} else {
 			m.Link, m.Joining = s.freeLinkName(next, t.Name), true
 		}
@@ -21,26 +21,27 @@ func (s *Site) enrol(next *State) {
 	}
 }
 
-// candidates are the outsiders, except those that are in the way of a member.
-func (s *Site) candidates(st *State) []*Table {
-	return filter(s.outsiders(st), func(t *Table) bool { return !st.lists(t.Name) })
+// tablesToEnrol returns the tables that are not members yet, except those whose name the catalog has for another table.
+func (s *Site) tablesToEnrol(st *State) []*Table {
+	return filter(s.nonMembers(st), func(t *Table) bool { return !st.hasTableNamed(t.Name) })
 }
 
 // abandon removes a table that has never arrived here from the catalog, with its feeds.
 func (s *State) abandon(m Member) {
-	s.forget(m.Key)
+	s.removeMember(m.Key)
 	for name, v := range s.Settings {
 		if strings.HasPrefix(name, feedPrefix) && decode[admin.FeedPart](v.Value).Table == m.Name {
-			s.undefine(name)
+			s.deleteSetting(name)
 		}
 	}
 }
 
-// reclaim returns the stray tables of a new owner to the catalog.
-func (s *Site) reclaim(next *State) {
+// relistStrays is for a new owner, whose tables were missing from the last owner's catalog. Each returns to the catalog
+// if it has a link or may be offered, and is dropped otherwise.
+func (s *Site) relistStrays(next *State) {
 	for _, m := range filter(s.Members, func(m Member) bool { return m.Stray }) {
-		own := next.keyed(m.Key)
-		own.Stray, own.Dropping = false, s.link(s.Tables[m.ID]) == nil && !s.offers(m)
+		own := next.memberByKey(m.Key)
+		own.Stray, own.Dropping = false, s.pairLink(s.Tables[m.ID]) == nil && !s.offers(m)
 		if s.offers(m) {
 			own.Link = "" // another table may have got that name
 			own.Link = s.freeLinkName(next, m.Name)
@@ -96,15 +97,15 @@ func (s *Site) Configure(part admin.PairPart, adopt []int32) (*State, error) {
 	for i := range next.Members {
 		next.Members[i].Expanded = "" // the entry comes with links, which may have been planned before a rename or a rebuild
 	}
-	before, after := s.settings(&s.PairPart), s.settings(&part)
+	before, after := s.localSettings(&s.PairPart), s.localSettings(&part)
 	for name := range before {
 		if after[name] == nil {
-			next.undefine(name)
+			next.deleteSetting(name)
 		}
 	}
 	for name, value := range after {
 		if _, shared := s.Settings[name]; s.Owns() && !bytes.Equal(before[name], value) && (shared || before[name] == nil) {
-			next.define(name, value)
+			next.putSetting(name, value)
 		}
 	}
 	if s.Owns() && part.Terms != s.Terms {

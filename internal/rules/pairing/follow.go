@@ -12,34 +12,35 @@ import (
 // A cluster follows the owner in this order: revocations, the list of tables and settings, the tables
 // themselves, their envs, and last the new grants and tokens.
 
-// source returns the catalog to apply now, or nil (P2).
-func (s *Site) source() *admin.Catalog {
-	if p := s.followed(); p != nil && s.pendingRevocations() == 0 {
-		return p
+// catalogToApply returns the owner's catalog, but nil while the owner lacks some of this cluster's revocations (P2).
+func (s *Site) catalogToApply() *admin.Catalog {
+	if peer := s.ownersCatalog(); peer != nil && s.pendingRevocations() == 0 {
+		return peer
 	}
 	return nil
 }
 
-// copyStep stores the owner's tables and settings in one write, so that a takeover finds them as of one
-// moment. It is nil if they are stored.
+// copyStep returns the step that stores the owner's list of tables and its settings in one write, so that a takeover
+// finds them as of one moment. It is nil if they are stored. This cluster's own changes that the owner never got become
+// Unsent.
 func (s *Site) copyStep() *Step {
-	p := s.source()
-	if p == nil {
+	peer := s.catalogToApply()
+	if peer == nil {
 		return nil
 	}
-	members := s.membersAfter(p)
+	members := s.membersAfter(peer)
 	sameSetting := func(a, b admin.CatalogSetting) bool { return a.Key == b.Key && bytes.Equal(a.Value, b.Value) }
-	if s.Owner == p.Owner && s.Term == p.Term && s.Revision >= p.Received && slices.Equal(members, s.Members) &&
-		slices.Equal(s.Dropped, p.Dropped) && maps.EqualFunc(s.Settings, p.Settings, sameSetting) {
+	if s.Owner == peer.Owner && s.Term == peer.Term && s.Revision >= peer.Received && slices.Equal(members, s.Members) &&
+		slices.Equal(s.Dropped, peer.Dropped) && maps.EqualFunc(s.Settings, peer.Settings, sameSetting) {
 		return nil
 	}
 	return &Step{Name: "copy the catalog", Run: func(_ Cluster, next *State) error {
-		next.Unsent = shorten(append(next.Unsent, unconfirmed(&s.CatalogState, p.Received)...), s.Site)
-		next.Owner, next.Term, next.Revision = p.Owner, p.Term, max(s.Revision, p.Received)
+		next.Unsent = shorten(append(next.Unsent, unconfirmedChanges(&s.CatalogState, peer.Received)...), s.Site)
+		next.Owner, next.Term, next.Revision = peer.Owner, peer.Term, max(s.Revision, peer.Received)
 		next.Resigned, next.Alone, next.Pending, next.History, next.LastDrop = false, false, nil, nil, 0
-		next.Members, next.Dropped, next.Settings = members, p.Dropped, p.Settings
-		for name := range s.settings(&s.PairPart) {
-			if v, shared := p.Settings[name]; shared && s.Term == 0 { // the plan has listed it as overwritten
+		next.Members, next.Dropped, next.Settings = members, peer.Dropped, peer.Settings
+		for name := range s.localSettings(&s.PairPart) {
+			if v, shared := peer.Settings[name]; shared && s.Term == 0 { // the plan has listed it as overwritten
 				next.Applied[name] = appliedSetting{Key: v.Key}
 			}
 		}
@@ -48,26 +49,27 @@ func (s *Site) copyStep() *Step {
 	}}
 }
 
-// membersAfter returns the members by the owner's catalog, and those that are left here.
-func (s *Site) membersAfter(p *admin.Catalog) (members []Member) {
+// membersAfter returns this cluster's members once it has the owner's catalog. A table here that the catalog lacks
+// stays a member: Dropping if the owner has recorded its drop, and Stray otherwise (P3).
+func (s *Site) membersAfter(peer *admin.Catalog) (members []Member) {
 	own := map[string]Member{}
 	for _, m := range s.Members {
 		own[m.Key] = m
 	}
-	for _, t := range filter(p.Tables, func(t admin.CatalogTable) bool { return s.Covers(t.Name) && !t.Offered }) {
+	for _, t := range filter(peer.Tables, func(t admin.CatalogTable) bool { return s.Covers(t.Name) && !t.Offered }) {
 		m := own[t.Key]
 		if m.TableIdentity, m.Name, m.Home, m.Dropping, m.Stray = t.TableIdentity, t.Name, t.Home, false, false; m.ID == 0 {
-			m.ID, m.Joining = s.adopted(&t)
+			m.ID, m.Joining = s.adoptedTable(&t)
 		}
 		m.Renamed = m.Renamed && s.Tables[m.ID].Name != m.Name
 		members = append(members, m)
 	}
-	listed := (&State{Members: members}).byID()
+	listed := (&State{Members: members}).membersByID()
 	for _, m := range s.Members {
 		if m.ID != 0 && listed[m.ID] == nil {
-			m.Dropping = m.Dropping || dropped(p.Dropped, m.Key)
+			m.Dropping = m.Dropping || wasDropped(peer.Dropped, m.Key)
 			if m.Stray = !m.Dropping; m.Stray {
-				m.orphan()
+				m.markOrphaned()
 			}
 			members = append(members, m)
 		}
@@ -75,17 +77,17 @@ func (s *Site) membersAfter(p *admin.Catalog) (members []Member) {
 	return members
 }
 
-// adopted returns the table here that becomes the copy of the owner's, or 0. It has the same link, or the
-// operator's plan has checked its rows.
-func (s *Site) adopted(far *admin.CatalogTable) (id int32, joining bool) {
-	if far.Copy != nil && far.Copy.Route != nil {
+// adoptedTable returns the id of the table here that becomes the copy of one in the owner's catalog, or 0. It is the
+// table with the same link, or one of the same name that the operator has allowed the pair to adopt.
+func (s *Site) adoptedTable(there *admin.CatalogTable) (id int32, joining bool) {
+	if there.Copy != nil && there.Copy.Route != nil {
 		for _, t := range s.Tables {
-			if k := s.link(t); k != nil && k.Name == far.Link {
-				return t.ID, far.Joining
+			if k := s.pairLink(t); k != nil && k.Name == there.Link {
+				return t.ID, there.Joining
 			}
 		}
 	}
-	if t := s.named(far.Name); t != nil && s.Member(t.ID) == nil && slices.Contains(s.Adopt, t.ID) {
+	if t := s.tableNamed(there.Name); t != nil && s.Member(t.ID) == nil && slices.Contains(s.Adopt, t.ID) {
 		return t.ID, true
 	}
 	return 0, true
@@ -93,25 +95,25 @@ func (s *Site) adopted(far *admin.CatalogTable) (id int32, joining bool) {
 
 // followSteps applies the owner's envs, and then its grants and tokens.
 func (s *Site) followSteps() (steps []Step) {
-	p := s.source()
-	if p == nil {
+	peer := s.catalogToApply()
+	if peer == nil {
 		return nil
 	}
-	if steps = s.envSteps(p); len(steps) > 0 {
+	if steps = s.envSteps(peer); len(steps) > 0 {
 		return steps
 	}
-	change, differs := s.policyChange(p)
-	if !differs && s.Received == p.Revision {
+	change, differs := s.policyChange(peer)
+	if !differs && s.Received == peer.Revision {
 		return nil
 	}
 	return []Step{{Name: "apply grants and tokens", Run: func(c Cluster, next *State) error {
 		if slices.ContainsFunc(change.Grant, s.reachesFormerName) {
 			return ErrLater
 		}
-		if next.Received = p.Revision; !differs {
+		if next.Received = peer.Revision; !differs {
 			return nil
 		}
-		policy, err := replace(s.Policy, change)
+		policy, err := applyRevocationsFirst(s.Policy, change)
 		c.SetPolicy(policy)
 		return err
 	}}}
@@ -125,10 +127,11 @@ func (s *Site) reachesFormerName(g access.Grant) bool {
 	})
 }
 
-func (s *Site) envSteps(p *admin.Catalog) (steps []Step) {
-	far := farTables(p)
+// envSteps returns a step for each table whose shared envs differ from those in the owner's catalog.
+func (s *Site) envSteps(peer *admin.Catalog) (steps []Step) {
+	peerTables := tablesByKey(peer)
 	for _, m := range s.Members {
-		t, there := s.Tables[m.ID], far[m.Key].Copy
+		t, there := s.Tables[m.ID], peerTables[m.Key].Copy
 		if t == nil || there == nil || maps.Equal(sharedEnvs(t.Envs), sharedEnvs(there.Envs)) {
 			continue
 		}

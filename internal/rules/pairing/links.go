@@ -8,31 +8,32 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
-// linkSteps links the tables that both clusters have, and lets them join (P4).
+// linkSteps adds and updates the links of the tables that both clusters have, and keeps P4: a table joins once its copy
+// is current, is set apart again if a switchover has left it out, and is then switched over to the owner.
 func (s *Site) linkSteps() (steps []Step) {
-	far, config, active := farTables(s.agreed()), Hash(s.Config), s.Refusal() == ""
-	movedHere, leaving := s.movedHere(), s.leaving()
+	peerTables, config, active := tablesByKey(s.agreeingPeer()), Hash(s.Config), s.Refusal() == ""
+	movedHere, leaving := s.peerHasHandedOver(), s.isHandingOver()
 	var joining []*Member
 	for i := range s.Members {
 		m := &s.Members[i]
-		t, there := s.Tables[m.ID], far[m.Key]
-		if t == nil || !m.listed() {
+		t, there := s.Tables[m.ID], peerTables[m.Key]
+		if t == nil || !m.inCatalog() {
 			continue
 		}
 		if step := s.linkStep(m, t, there.Copy, config); step != nil {
 			steps = append(steps, *step)
 		}
 		leftOut := movedHere && there.Joining && there.Copy != nil && (there.Copy.Writes || !t.Links.Writer())
-		switch k := s.link(t); {
+		switch k := s.pairLink(t); {
 		case k == nil:
-		case !m.Joining && !t.Links.Writer() && s.removedThere(k):
+		case !m.Joining && !t.Links.Writer() && s.peerHasRemovedLink(k):
 			steps = append(steps, Step{Name: "set table " + t.Name + " apart", Run: func(_ Cluster, next *State) error {
-				next.keyed(m.Key).orphan()
+				next.memberByKey(m.Key).markOrphaned()
 				return nil
 			}})
 		case !m.Joining && leftOut && !k.HasFencedPeer(): // it has joined only here, so the switchover has left it out
 			steps = append(steps, Step{Name: "set table " + t.Name + " apart", Run: func(_ Cluster, next *State) error {
-				next.keyed(m.Key).Joining = true
+				next.memberByKey(m.Key).Joining = true
 				return nil
 			}})
 		case !m.Joining:
@@ -52,35 +53,37 @@ func (s *Site) linkSteps() (steps []Step) {
 	return steps
 }
 
-// movedHere reports whether the other cluster has given up the writes of all tables that have joined there.
-func (s *Site) movedHere() bool {
-	p := s.agreed()
-	if p == nil {
+// peerHasHandedOver reports whether the other cluster has given up the writes of all tables that have joined there.
+func (s *Site) peerHasHandedOver() bool {
+	peer := s.agreeingPeer()
+	if peer == nil {
 		return false
 	}
-	joined := filter(p.Tables, func(t admin.CatalogTable) bool { return !t.Joining && t.Copy != nil })
+	joined := filter(peer.Tables, func(t admin.CatalogTable) bool { return !t.Joining && t.Copy != nil })
 	return len(joined) > 0 && !slices.ContainsFunc(joined, func(t admin.CatalogTable) bool { return t.Copy.Writes })
 }
 
-// leaving reports whether the writes of joined tables have begun to leave this cluster. A table that is written
+// isHandingOver reports whether the writes of joined tables have begun to leave this cluster. A table that is written
 // here would stay behind if it joined now.
-func (s *Site) leaving() bool {
-	tables, joined := s.deciding()
+func (s *Site) isHandingOver() bool {
+	tables, joined := s.decidingTables()
 	return s.Owns() && joined && slices.ContainsFunc(tables, writtenElsewhere) || s.switchedAway()
 }
 
-// removedThere reports whether the writer has said that it lacks a link with a witness, and has others. It may
-// have been lost before it could say why, and that link must not prevent the failover (P4).
-func (s *Site) removedThere(k *linkrole.Link) bool {
+// peerHasRemovedLink reports whether the writer has reported that it lacks link k, which has a witness, while it has
+// other links of the pair. The writer may have been lost before it could say why, and k must not prevent the failover
+// (P4).
+func (s *Site) peerHasRemovedLink(k *linkrole.Link) bool {
 	return k.Witness != nil && k.PeerLeaseTerms != nil && k.PeerLeaseTerms.LeaseMS == 0 && !k.HasFencedPeer() && slices.ContainsFunc(s.Members, func(m Member) bool {
-		o := s.link(s.Tables[m.ID])
+		o := s.pairLink(s.Tables[m.ID])
 		return o != nil && o.PeerLeaseTerms != nil && o.PeerLeaseTerms.LeaseMS > 0
 	})
 }
 
-// linkStep adds a table's link, or updates it after a rename, a rebuild or a change of the pair.
+// linkStep returns the step that adds a table's link, or updates it after a rename, a rebuild or a change of the pair's
+// config; nil if none is due. there is the table at the other cluster. The table's home adds its end last.
 func (s *Site) linkStep(m *Member, t *Table, there *admin.TableCopy, config string) *Step {
-	k := s.link(t)
+	k := s.pairLink(t)
 	if there == nil || !there.Available || !t.Available || k == nil && there.Route == nil && m.Home == s.Site {
 		return nil
 	}
@@ -96,18 +99,19 @@ func (s *Site) linkStep(m *Member, t *Table, there *admin.TableCopy, config stri
 			q.Route, q.Cede = *there.Route, there.Route.From == s.Site && (there.Writes || m.Copied) && !s.ActiveActive
 		}
 		q.Cede = q.Cede || k == nil && m.Copied && s.switchedAway()
-		next.keyed(m.Key).Expanded = expanded
+		next.memberByKey(m.Key).Expanded = expanded
 		return c.PutLink(q)
 	}}
 }
 
 // switchedAway reports whether the writes of an active-active pair have moved to the other cluster.
 func (s *Site) switchedAway() bool {
-	tables, joined := s.deciding()
+	tables, joined := s.decidingTables()
 	return s.ActiveActive && joined && len(filter(tables, writtenElsewhere)) == len(tables)
 }
 
-// mayJoin reports whether the owner is a table's writer. The standby joins first, because it makes the failover.
+// mayJoin reports whether a linked table may join now: the owner must be its writer. The standby joins first, because
+// it makes the failover.
 func (s *Site) mayJoin(t *Table, there admin.CatalogTable) bool {
 	switch {
 	case there.Copy == nil || there.Copy.Route == nil:
@@ -115,15 +119,17 @@ func (s *Site) mayJoin(t *Table, there admin.CatalogTable) bool {
 	case s.Owns():
 		return t.Links.Writer() && !there.Joining
 	}
-	return there.Copy.Writes && s.ownedThere(s.Peer)
+	return there.Copy.Writes && s.peerOwns(s.Peer)
 }
 
+// joinStep ends Joining for those of the members whose copies are current, or that have failed over. It waits if there
+// is none.
 func (s *Site) joinStep(members []*Member) Step {
 	return Step{Name: "protect tables", Chore: true, Run: func(_ Cluster, next *State) error {
 		err := ErrLater
 		for _, m := range members {
-			if k := s.link(s.Tables[m.ID]); k.HasFencedPeer() || s.Current(k) {
-				own := next.keyed(m.Key)
+			if k := s.pairLink(s.Tables[m.ID]); k.HasFencedPeer() || s.Current(k) {
+				own := next.memberByKey(m.Key)
 				own.Joining, own.Orphaned, err = false, false, nil
 			}
 		}
@@ -131,7 +137,7 @@ func (s *Site) joinStep(members []*Member) Step {
 	}}
 }
 
-// switchStep fetches the writes of a table that was joining when the others moved.
+// switchStep starts a switchover to this cluster for a table that was still joining when the others moved here.
 func (s *Site) switchStep(t *Table, k *linkrole.Link) Step {
 	return Step{Name: "become the writer of table " + t.Name, Chore: true, Run: func(c Cluster, _ *State) error {
 		if !s.Current(k) {

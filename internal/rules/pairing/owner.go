@@ -10,17 +10,17 @@ import (
 
 // This file keeps P1 and P5.
 
-// deciding returns the linked tables whose writer owns the catalog. Joining ones count only if there are no
-// others, and joined is then false.
-func (s *Site) deciding() (tables []*Table, joined bool) {
+// decidingTables returns the linked tables whose writer owns the catalog. Tables that are still joining count only if
+// there are no others, and joined is then false.
+func (s *Site) decidingTables() (tables []*Table, joined bool) {
 	var joining []*Table
-	members := s.byID()
+	members := s.membersByID()
 	for _, t := range s.sortedTables() {
 		switch m := members[t.ID]; {
-		case s.link(t) == nil:
-		case m != nil && m.Orphaned && !m.Dropping && s.link(t).HasFencedPeer():
+		case s.pairLink(t) == nil:
+		case m != nil && m.Orphaned && !m.Dropping && s.pairLink(t).HasFencedPeer():
 			tables = append(tables, t)
-		case m != nil && !m.listed():
+		case m != nil && !m.inCatalog():
 		case m == nil || !m.Joining:
 			tables = append(tables, t)
 		case m.Home == s.Owner && !(m.Copied && m.Home == s.Site): // else it has never been written at the owner
@@ -35,57 +35,59 @@ func (s *Site) deciding() (tables []*Table, joined bool) {
 
 func writtenElsewhere(t *Table) bool { return !t.Links.Writer() }
 
-// fences reports whether this cluster has failed over from the other one, and awaits the failback.
-func (s *Site) fences() bool {
+// hasFencedPeer reports whether this cluster has failed over from the other one, and awaits the failback.
+func (s *Site) hasFencedPeer() bool {
 	for _, t := range s.Tables {
-		if k := s.link(t); k != nil && k.HasFencedPeer() {
+		if k := s.pairLink(t); k != nil && k.HasFencedPeer() {
 			return true
 		}
 	}
 	return false
 }
 
-// replaced reports whether the other cluster is linked with a successor of this one (linkrole.R6).
-func (s *Site) replaced() bool {
+// isReplaced reports whether the other cluster is linked with a successor of this one (linkrole.R6).
+func (s *Site) isReplaced() bool {
 	for _, t := range s.Tables {
-		if k := s.link(t); k != nil && k.Replaced {
+		if k := s.pairLink(t); k != nil && k.Replaced {
 			return true
 		}
 	}
 	return false
 }
 
-// ownedThere reports whether the other cluster takes itself for the owner. p may be nil.
-func (s *Site) ownedThere(p *admin.Catalog) bool {
-	return p != nil && p.Owner == s.Remote && !p.Resigned
+// peerOwns reports whether the other cluster, whose catalog is peer, takes itself for the owner. peer may be nil.
+func (s *Site) peerOwns(peer *admin.Catalog) bool {
+	return peer != nil && peer.Owner == s.Remote && !peer.Resigned
 }
 
 // Refusal says why the catalog cannot be changed here, "" if it can.
 func (s *Site) Refusal() string {
 	switch {
-	case s.replaced():
+	case s.isReplaced():
 		return admin.ReplacedError(s.Remote).Error()
 	case s.Term == 0:
 		return fmt.Sprintf("pair %s has not begun, which needs cluster %s: see pegasus site status", s.Name, s.Remote)
-	case s.divided() != "":
-		return s.divided()
+	case s.mixedWriters() != "":
+		return s.mixedWriters()
 	case s.Owns():
 		return s.ownersRefusal()
-	case s.awaitsCatalog():
+	case s.writesAllTables():
 		return fmt.Sprintf("the catalog of pair %s is still moving to this cluster: retry in a few seconds, or see pegasus site status", s.Name)
 	}
 	return fmt.Sprintf("cluster %s owns the catalog of pair %s: make the change there", s.Remote, s.Name)
 }
 
-// awaitsCatalog reports whether this cluster is the only writer of all tables.
-func (s *Site) awaitsCatalog() bool {
-	tables, _ := s.deciding()
+// writesAllTables reports whether this cluster is the only writer of all deciding tables, so that the catalog is or
+// will be here.
+func (s *Site) writesAllTables() bool {
+	tables, _ := s.decidingTables()
 	return len(tables) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && !s.ActiveActive
 }
 
-// divided describes tables that have different writers, or none. It is "" at a plain standby.
-func (s *Site) divided() string {
-	tables, _ := s.deciding()
+// mixedWriters tells an operator that the deciding tables have different writers, or none. It is "" if this cluster
+// writes them all, or is a plain standby.
+func (s *Site) mixedWriters() string {
+	tables, _ := s.decidingTables()
 	elsewhere := filter(tables, writtenElsewhere)
 	if len(elsewhere) == 0 || len(elsewhere) == len(tables) && !s.Owns() {
 		return ""
@@ -94,127 +96,139 @@ func (s *Site) divided() string {
 	if s.ActiveActive {
 		remedy = "switch --to both, or --to SITE"
 	}
-	if s.fences() && s.heard() == nil {
+	if s.hasFencedPeer() && s.recentPeer() == nil {
 		remedy = "failover at " + s.Site
 	}
 	return fmt.Sprintf("the tables of pair %s are moving, or have different writers: cluster %s is not that of table %s. "+
 		"If that lasts, run pegasus site %s", s.Name, s.Site, elsewhere[0].Name, remedy)
 }
 
+// ownersRefusal says why an owner must accept no change of the catalog now, or returns "".
 func (s *Site) ownersRefusal() string {
-	if s.mayBeReplaced() {
+	if s.peerMayHaveTakenOver() {
 		return fmt.Sprintf("cluster %s may have taken over pair %s, because this one lacks a write lease: see pegasus site status", s.Remote, s.Name)
 	}
-	if s.rolledBack() {
+	if s.hasLostRevisions() {
 		return lostChanges(s.Site, s.Remote)
 	}
 	return ""
 }
 
-// rolledBack reports whether the other cluster has a revision of this one that this one has lost.
-func (s *Site) rolledBack() bool { return s.Peer != nil && lacks(&s.CatalogState, s.Peer.Received) }
+// hasLostRevisions reports whether the other cluster has received a revision from this one that this one has lost.
+func (s *Site) hasLostRevisions() bool {
+	return s.Peer != nil && hasLostRevision(&s.CatalogState, s.Peer.Received)
+}
 
-// mayBeReplaced reports whether a strict fence allows the other cluster to have taken over by now.
-func (s *Site) mayBeReplaced() bool {
-	tables, joined := s.deciding()
-	if slices.ContainsFunc(tables, func(t *Table) bool { return t.Lapsed }) || s.outranked() && !s.failedOver() {
+// peerMayHaveTakenOver reports whether the other cluster may have become the owner by now: a write lease has lapsed
+// here, that cluster has a later term, or it could fail over by a table that was dropped here.
+func (s *Site) peerMayHaveTakenOver() bool {
+	tables, joined := s.decidingTables()
+	if slices.ContainsFunc(tables, func(t *Table) bool { return t.Lapsed }) || s.peerIsLaterOwner() && !s.hasFailedOver() {
 		return true
 	}
 	// The other cluster can fail over by the link of a table that is dropped here, whose lease is gone with it.
-	p, leased := s.heard(), joined && slices.ContainsFunc(tables, func(t *Table) bool { return s.link(t).NeedsLease() })
-	return s.Strict && !leased && s.LastDrop != 0 && (p == nil || p.Fences)
+	peer, leased := s.recentPeer(), joined && slices.ContainsFunc(tables, func(t *Table) bool { return s.pairLink(t).NeedsLease() })
+	return s.Strict && !leased && s.LastDrop != 0 && (peer == nil || peer.Fences)
 }
 
-// soleOwner reports whether this cluster owns the catalog, and a strict fence keeps the other one from owning it.
-func (s *Site) soleOwner() bool {
-	tables, joined := s.deciding()
+// isSoleOwner reports whether this cluster owns the catalog, and a strict fence keeps the other one from owning it.
+func (s *Site) isSoleOwner() bool {
+	tables, joined := s.decidingTables()
 	return s.Strict && joined && s.Refusal() == "" &&
-		!slices.ContainsFunc(tables, func(t *Table) bool { return !s.link(t).NeedsLease() && !s.link(t).HasFencedPeer() })
+		!slices.ContainsFunc(tables, func(t *Table) bool { return !s.pairLink(t).NeedsLease() && !s.pairLink(t).HasFencedPeer() })
 }
 
+// lostChanges tells an operator what to do about an owner that has lost changes which the other cluster has.
 func lostChanges(owner, other string) string {
 	return fmt.Sprintf("cluster %s has lost changes of the catalog that %s has, as after a start on old disks: to keep them, "+
 		"run pegasus site failover --force at %[2]s; otherwise run pegasus site unpair --keep-links and pair the sites again", owner, other)
 }
 
-// resigns reports whether this owner has been replaced, or has handed all writes over.
-func (s *Site) resigns() bool {
-	tables, _ := s.deciding()
-	if len(tables) > 0 && !slices.ContainsFunc(tables, func(t *Table) bool { return t.Links.Writer() || s.link(t).IsDraining() || s.link(t).HasFencedPeer() }) {
+// mustResign reports whether this owner must give up the catalog: it has handed the writes of all deciding tables over,
+// or the other cluster has become the owner after it.
+func (s *Site) mustResign() bool {
+	tables, _ := s.decidingTables()
+	if len(tables) > 0 && !slices.ContainsFunc(tables, func(t *Table) bool {
+		return t.Links.Writer() || s.pairLink(t).IsDraining() || s.pairLink(t).HasFencedPeer()
+	}) {
 		return true
 	}
-	return s.outranked() && !s.failedOver()
+	return s.peerIsLaterOwner() && !s.hasFailedOver()
 }
 
-// outranked reports whether the other cluster has become the owner after this one.
-func (s *Site) outranked() bool {
-	p := s.heard()
-	return s.Owner == s.Site && s.ownedThere(p) && admin.Overrules(p.Term, s.RemoteID, s.Term, s.ClusterID)
+// peerIsLaterOwner reports whether both clusters take themselves for the owner, and the other one's term counts.
+func (s *Site) peerIsLaterOwner() bool {
+	peer := s.recentPeer()
+	return s.Owner == s.Site && s.peerOwns(peer) && admin.Overrules(peer.Term, s.RemoteID, s.Term, s.ClusterID)
 }
 
-// failedOver reports whether a failover has made this cluster the writer of all tables. If both clusters have
+// hasFailedOver reports whether a failover has made this cluster the writer of all tables. If both clusters have
 // failed over, the links that both still have decide which failover counts. Without any, the later owner does.
-func (s *Site) failedOver() bool {
-	tables, _ := s.deciding()
-	fenced := filter(tables, func(t *Table) bool { return s.link(t).HasFencedPeer() })
-	if s.outranked() && !slices.ContainsFunc(s.Peer.Tables, func(far admin.CatalogTable) bool {
-		return far.Copy != nil && far.Copy.Route != nil && slices.ContainsFunc(fenced, func(t *Table) bool { return s.link(t).Name == far.Link })
+func (s *Site) hasFailedOver() bool {
+	tables, _ := s.decidingTables()
+	fenced := filter(tables, func(t *Table) bool { return s.pairLink(t).HasFencedPeer() })
+	if s.peerIsLaterOwner() && !slices.ContainsFunc(s.Peer.Tables, func(there admin.CatalogTable) bool {
+		return there.Copy != nil && there.Copy.Route != nil && slices.ContainsFunc(fenced, func(t *Table) bool { return s.pairLink(t).Name == there.Link })
 	}) {
 		return false
 	}
 	return len(fenced) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && (!s.ActiveActive || len(fenced) == len(tables))
 }
 
-// takesOver reports whether this cluster becomes the owner, and whether it has fenced off the other one.
+// takesOver reports whether this cluster, which is not the owner, becomes it now. That needs the writes of all deciding
+// tables, and then the start of the pair, a failover, a silent owner, or the last catalog of an owner that has
+// resigned. alone is set for a failover.
 func (s *Site) takesOver() (takes, alone bool) {
-	tables, joined := s.deciding()
-	p := s.agreed()
+	tables, joined := s.decidingTables()
+	peer := s.agreeingPeer()
 	switch {
 	case slices.ContainsFunc(tables, writtenElsewhere):
 		return false, false
 	case s.Term == 0:
-		return s.First == s.Site && p != nil && p.Term == 0, false
-	case s.failedOver():
+		return s.First == s.Site && peer != nil && peer.Term == 0, false
+	case s.hasFailedOver():
 		return true, true
-	case s.heard() == nil:
-		return joined && s.awaitsCatalog() && s.Now.Sub(s.Asked) > silence, false
-	case p == nil || s.ownedThere(p):
+	case s.recentPeer() == nil:
+		return joined && s.writesAllTables() && s.Now.Sub(s.Asked) > takeoverDelay, false
+	case peer == nil || s.peerOwns(peer):
 		return false, false
-	case p.Owner == s.Site && p.Term > s.Term: // that cluster is about to hand the catalog back
+	case peer.Owner == s.Site && peer.Term > s.Term: // that cluster is about to hand the catalog back
 		return false, false
-	case s.followed() != nil:
-		return s.Term == p.Term && s.Received == p.Revision && s.Owner == s.Remote, false
+	case s.ownersCatalog() != nil:
+		return s.Term == peer.Term && s.Received == peer.Revision && s.Owner == s.Remote, false
 	}
-	return len(tables) > 0 && (s.Resigned || p.Term != 0), false // the writes have come back, or disks were rolled back
+	return len(tables) > 0 && (s.Resigned || peer.Term != 0), false // the writes have come back, or disks were rolled back
 }
 
-// followed returns the catalog that this cluster must apply, or nil.
-func (s *Site) followed() *admin.Catalog {
-	p := s.agreed()
+// ownersCatalog returns the other cluster's catalog if this cluster follows it, and nil if that cluster is not the
+// owner, or has lost revisions.
+func (s *Site) ownersCatalog() *admin.Catalog {
+	peer := s.agreeingPeer()
 	switch {
-	case p == nil || s.Owns() || p.Owner != s.Remote || lacks(&p.CatalogState, s.Received):
+	case peer == nil || s.Owns() || peer.Owner != s.Remote || hasLostRevision(&peer.CatalogState, s.Received):
 		return nil
-	case p.Resigned && s.Resigned && admin.Overrules(s.Term, s.ClusterID, p.Term, s.RemoteID):
+	case peer.Resigned && s.Resigned && admin.Overrules(s.Term, s.ClusterID, peer.Term, s.RemoteID):
 		return nil
 	}
-	return p
+	return peer
 }
 
-// forgottenThere reports whether the owner is back on disks from a time when it did not own the catalog. It has
+// peerHasForgottenItsTerm reports whether the owner is back on disks from a time before it owned the catalog. It has
 // then made no changes of its own, so nothing needs an operator's choice.
-func (s *Site) forgottenThere(p *admin.Catalog) bool {
-	return p.Term != 0 && p.Term < s.Term && !s.ownedThere(p)
+func (s *Site) peerHasForgottenItsTerm(peer *admin.Catalog) bool {
+	return peer.Term != 0 && peer.Term < s.Term && !s.peerOwns(peer)
 }
 
-// ownershipStep returns the change of ownership that is due, or nil.
+// ownershipStep returns the step by which this cluster resigns, hands its copy of the catalog back to an owner that has
+// lost it, or becomes the owner. It is nil if none is due.
 func (s *Site) ownershipStep() *Step {
 	if s.Owns() {
-		if !s.resigns() {
+		if !s.mustResign() {
 			return nil
 		}
 		return &Step{Name: "give up the catalog", Run: func(_ Cluster, next *State) error { next.Resigned = true; return nil }}
 	}
-	if p := s.agreed(); p != nil && s.Owner == s.Remote && (p.Recovers || s.forgottenThere(p)) {
+	if peer := s.agreeingPeer(); peer != nil && s.Owner == s.Remote && (peer.Recovers || s.peerHasForgottenItsTerm(peer)) {
 		// The owner gets this copy of its catalog as in a switchover.
 		return &Step{Name: "hand the catalog back", Run: func(_ Cluster, next *State) error {
 			s.beginTerm(next)
@@ -228,8 +242,8 @@ func (s *Site) ownershipStep() *Step {
 	}
 	return &Step{Name: "take over the catalog", Run: func(_ Cluster, next *State) error {
 		if s.Term == 0 {
-			for name, value := range s.settings(&s.PairPart) {
-				next.define(name, value)
+			for name, value := range s.localSettings(&s.PairPart) {
+				next.putSetting(name, value)
 			}
 		}
 		if s.Peer != nil {
@@ -237,7 +251,7 @@ func (s *Site) ownershipStep() *Step {
 		}
 		s.beginTerm(next)
 		next.Resigned, next.Alone, next.Unsent, next.Adopt = false, alone, nil, nil
-		s.reclaim(next)
+		s.relistStrays(next)
 		s.enrol(next)
 		return nil
 	}}
@@ -249,12 +263,12 @@ func (s *State) MayHandOver(peer *admin.Catalog) error {
 	if !s.Owns() || peer == nil && len(s.Pending) == 0 {
 		return nil
 	}
-	if peer != nil && lacks(&s.CatalogState, peer.Received) { // it may not know of all tables
+	if peer != nil && hasLostRevision(&s.CatalogState, peer.Received) { // it may not know of all tables
 		return errors.New(lostChanges(s.Site, s.Remote))
 	}
-	far := farTables(peer)
+	peerTables := tablesByKey(peer)
 	for _, m := range s.Members {
-		if there := far[m.Key].Copy; m.listed() && (there == nil || there.Name != m.Name) {
+		if there := peerTables[m.Key].Copy; m.inCatalog() && (there == nil || there.Name != m.Name) {
 			return fmt.Errorf("cluster %s has no copy of table %s under that name yet: see pegasus site status", s.Remote, m.Name)
 		}
 	}

@@ -259,7 +259,7 @@ func TestRollbackIsNoticedAmongManyChanges(t *testing.T) {
 			revise(s, 1)
 			received := s.Revision
 			s.State, s.Now = disks, s.Now.Add(time.Minute)
-			if revise(s, after); !lacks(&s.CatalogState, received) {
+			if revise(s, after); !hasLostRevision(&s.CatalogState, received) {
 				t.Errorf("not noticed with %d changes before the copy, and %d after the rollback", before, after)
 			}
 		}
@@ -278,13 +278,13 @@ func TestLongOutageIsNoRollback(t *testing.T) {
 	}
 	for _, confirmed := range []int{5, maxHistory + 10, maxHistory + 25} {
 		revise(confirmed + 10 - len(revisions))
-		s.History = confirm(&s.CatalogState, revisions[confirmed])
+		s.History = historySince(&s.CatalogState, revisions[confirmed])
 		revise(3)
-		if i := slices.IndexFunc(revisions, func(r int64) bool { return lacks(&s.CatalogState, r) }); i >= 0 || len(s.History) > maxHistory {
+		if i := slices.IndexFunc(revisions, func(r int64) bool { return hasLostRevision(&s.CatalogState, r) }); i >= 0 || len(s.History) > maxHistory {
 			t.Fatalf("revision %d of %d is taken for lost; the history has %d", i, len(revisions), len(s.History))
 		}
 	}
-	if s.History = confirm(&s.CatalogState, revisions[len(revisions)-2]); len(s.History) > 2 || !lacks(&s.CatalogState, s.Revision-1) {
+	if s.History = historySince(&s.CatalogState, revisions[len(revisions)-2]); len(s.History) > 2 || !hasLostRevision(&s.CatalogState, s.Revision-1) {
 		t.Error("a foreign revision is not noticed after the outage")
 	}
 }
@@ -294,7 +294,7 @@ func TestRevisionsOfAClockThatWasAheadAreNotRepeated(t *testing.T) {
 	s.Revision, lost.Revision = 1<<50, 1<<50
 	lost.Now, s.Now = time.UnixMilli(1_800_000_000_100), time.UnixMilli(1_800_000_060_200)
 	lost.revise(lost.State)
-	if s.revise(s.State); !lacks(&s.CatalogState, lost.Revision) {
+	if s.revise(s.State); !hasLostRevision(&s.CatalogState, lost.Revision) {
 		t.Errorf("both have revision %d", s.Revision)
 	}
 }

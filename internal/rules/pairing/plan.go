@@ -51,7 +51,8 @@ type Cluster interface {
 	RemoveFeed(name string)
 }
 
-// Plan lists the steps that are due, the most urgent first. Any of them may run, and then the plan is outdated.
+// Plan lists the steps that are due, the most urgent first. Any of them may run, and then the plan is outdated. New
+// revocations, a change of the owner and a new catalog each come alone, because the other steps depend on them.
 func (s *Site) Plan() []Step {
 	for _, alone := range []func() *Step{s.revocationStep, s.ownershipStep, s.copyStep} {
 		if step := alone(); step != nil {
@@ -62,25 +63,26 @@ func (s *Site) Plan() []Step {
 		s.ownerSteps(), s.linkSteps(), s.settingSteps(), s.deliverySteps(), s.replicaSteps())
 }
 
-// ownerSteps keeps the owner's own state up to date.
+// ownerSteps returns the steps that only the owner takes: it enrols new and offered tables, forgets those that neither
+// cluster has, and discards the pending changes that the other cluster has confirmed.
 func (s *Site) ownerSteps() (steps []Step) {
 	if !s.Owns() {
 		return nil
 	}
-	if len(s.candidates(s.State)) > 0 && s.Refusal() == "" {
+	if len(s.tablesToEnrol(s.State)) > 0 && s.Refusal() == "" {
 		steps = append(steps, Step{Name: "add tables to the pair", Run: func(_ Cluster, next *State) error {
 			s.revise(next)
 			s.enrol(next)
 			return nil
 		}})
 	}
-	p := s.agreed()
-	if p == nil || p.Owner != s.Site || p.Term != s.Term || s.rolledBack() {
+	peer := s.agreeingPeer()
+	if peer == nil || peer.Owner != s.Site || peer.Term != s.Term || s.hasLostRevisions() {
 		return steps
 	}
-	steps = append(steps, s.acceptSteps(p)...)
-	far, pending, history := farTables(p), unconfirmed(&s.CatalogState, p.Received), confirm(&s.CatalogState, p.Received)
-	for _, m := range filter(s.Members, func(m Member) bool { return m.ID == 0 && far[m.Key].Copy == nil }) {
+	steps = append(steps, s.acceptSteps(peer)...)
+	peerTables, pending, history := tablesByKey(peer), unconfirmedChanges(&s.CatalogState, peer.Received), historySince(&s.CatalogState, peer.Received)
+	for _, m := range filter(s.Members, func(m Member) bool { return m.ID == 0 && peerTables[m.Key].Copy == nil }) {
 		steps = append(steps, Step{Name: "forget table " + m.Name, Run: func(_ Cluster, next *State) error { next.abandon(m); return nil }})
 	}
 	renamed := len(pending) == 0 && slices.ContainsFunc(s.Members, func(m Member) bool { return m.Renamed })
@@ -88,7 +90,7 @@ func (s *Site) ownerSteps() (steps []Step) {
 		return steps
 	}
 	return append(steps, Step{Name: "note what has arrived", Chore: true, Run: func(_ Cluster, next *State) error {
-		if next.Pending, next.History, next.Alone = pending, history, false; p.Received >= s.LastDrop {
+		if next.Pending, next.History, next.Alone = pending, history, false; peer.Received >= s.LastDrop {
 			next.LastDrop = 0
 		}
 		for i, m := range next.Members {

@@ -44,9 +44,9 @@ type recorder struct {
 // not affected.
 func (s *Site) Record(q Request) (*State, error) {
 	r := &recorder{Site: s, Request: q, next: s.Clone()}
-	r.tables()
-	r.policy()
-	r.schedulesAndFeeds()
+	r.recordTables()
+	r.recordPolicy()
+	r.recordSchedulesAndFeeds()
 	switch {
 	case r.err != nil:
 		return nil, r.err
@@ -58,11 +58,13 @@ func (s *Site) Record(q Request) (*State, error) {
 	return r.next, nil
 }
 
-func (r *recorder) change(format string, args ...any) {
+// noteChange lists a change that only the owner may make.
+func (r *recorder) noteChange(format string, args ...any) {
 	r.changes = append(r.changes, fmt.Sprintf("%.300s", fmt.Sprintf(format, args...)))
 }
 
-// finish numbers and lists the changes.
+// finish gives the catalog a new revision, and lists the changes as pending. It refuses them if this cluster may not
+// change the catalog, or the catalog would get too large.
 func (r *recorder) finish() error {
 	if why := r.Refusal(); why != "" {
 		return fmt.Errorf("cannot %s: %s", r.changes[0], why)
@@ -72,7 +74,7 @@ func (r *recorder) finish() error {
 	for _, what := range r.changes {
 		r.next.Pending = append(r.next.Pending, admin.CatalogChange{Revision: r.next.Revision, Time: r.Now.UTC(), By: r.By, What: what})
 	}
-	r.next.Pending, r.next.Dropped = shorten(r.next.Pending, r.State.Site), newest(r.next.Dropped, maxDropped)
+	r.next.Pending, r.next.Dropped = shorten(r.next.Pending, r.State.Site), lastN(r.next.Dropped, maxDropped)
 	shrinks := len(r.next.Members)+len(r.next.Settings) < len(r.Members)+len(r.Settings)
 	if !shrinks && len(encode(r.next)) > maxStateBytes {
 		return fmt.Errorf("cannot %s: the catalog of pair %s has reached its limit of %d KiB: remove feeds or schedules, or reconnect cluster %s",
@@ -81,38 +83,40 @@ func (r *recorder) finish() error {
 	return nil
 }
 
-// shorten bounds a list of changes, and says so in its first item.
+// shorten keeps the last maxListed changes of a list, and replaces the first of those by a note that earlier ones are
+// left out.
 func shorten(list []admin.CatalogChange, site string) []admin.CatalogChange {
 	if len(list) > maxListed {
-		list = newest(list, maxListed)
+		list = lastN(list, maxListed)
 		list[0].By, list[0].What = "", "earlier changes: see pegasus events at "+site
 	}
 	return list
 }
 
-func (r *recorder) tables() {
+// recordTables records the tables that the request creates, drops, renames or changes.
+func (r *recorder) recordTables() {
 	for _, t := range r.sortedTables() {
 		switch m, after := r.Member(t.ID), r.After.Tables[t.ID]; {
 		case m != nil:
-			r.member(m, t, after)
-		case r.link(t) != nil && (after == nil || after.Name != t.Name):
-			r.change("drop or rename table %s", t.Name)
+			r.recordMember(m, t, after)
+		case r.pairLink(t) != nil && (after == nil || after.Name != t.Name):
+			r.noteChange("drop or rename table %s", t.Name)
 		}
 	}
-	for _, t := range r.After.outsiders(r.State) {
+	for _, t := range r.After.nonMembers(r.State) {
 		// A standby may recall, restore and rename tables of its own. They join once it is the owner.
 		if before := r.Tables[t.ID]; before == nil && !t.Recalled || r.Refusal() == "" && (before == nil || before.Name != t.Name) {
-			r.change("create table %s", t.Name)
-			r.claim(t.Name)
+			r.noteChange("create table %s", t.Name)
+			r.freeName(t.Name)
 		}
 	}
 }
 
-// claim frees a name that the catalog has for a table which is yet to get it here. Only the table of a
-// lost cluster gives way.
-func (r *recorder) claim(name string) {
+// freeName refuses a table name that the catalog has for a table which has not got it here yet. After a failover, a
+// table that only the lost cluster has is removed from the catalog instead.
+func (r *recorder) freeName(name string) {
 	m := find(r.Members, func(m *Member) bool {
-		return m.listed() && m.Name == name && (m.ID == 0 || r.Tables[m.ID].Name != name)
+		return m.inCatalog() && m.Name == name && (m.ID == 0 || r.Tables[m.ID].Name != name)
 	})
 	switch {
 	case m == nil || !r.Owns():
@@ -125,67 +129,71 @@ func (r *recorder) claim(name string) {
 
 // checkUnused refuses a drop or rename that the other cluster could not follow.
 func (r *recorder) checkUnused(m *Member) {
-	if there := farTables(r.heard())[m.Key].Copy; there != nil && there.UsedBy != "" && r.Owns() {
+	if there := tablesByKey(r.recentPeer())[m.Key].Copy; there != nil && there.UsedBy != "" && r.Owns() {
 		r.err = fmt.Errorf("table %s has the feed or link %s at cluster %s: first run pegasus link rm %[2]s there", m.Name, there.UsedBy, r.Remote)
 	}
 }
 
-// member records the change of a member's table. after is nil if it is dropped.
-func (r *recorder) member(m *Member, t, after *Table) {
+// recordMember records the drop, rename or new envs of a member's table t, or refuses them. after is nil if the table
+// is dropped.
+func (r *recorder) recordMember(m *Member, t, after *Table) {
 	if after == nil || after.Name != t.Name {
 		r.checkUnused(m)
 	}
 	switch {
 	case after == nil:
-		if r.next.forget(m.Key); m.listed() {
+		if r.next.removeMember(m.Key); m.inCatalog() {
 			r.next.Dropped = append(r.next.Dropped, m.TableIdentity)
-			if k := r.link(t); k != nil && k.IsActiveSource() && !k.HasFencedPeer() {
+			if k := r.pairLink(t); k != nil && k.IsActiveSource() && !k.HasFencedPeer() {
 				r.next.LastDrop = r.Revision + 1 // no later than the revision of this change
 			}
-			r.change("drop table %s", t.Name)
+			r.noteChange("drop table %s", t.Name)
 		}
 		return
 	case after.Name == t.Name:
 	case !r.Covers(after.Name):
 		r.err = fmt.Errorf("cannot rename table %s: pair %s excludes the name %s: choose another, or first exclude the table and remove its link",
 			t.Name, r.Name, after.Name)
-	case r.Alone && r.Owns() && m.Joining && (r.link(t) == nil && m.Home != r.State.Site || writtenElsewhere(t)):
+	case r.Alone && r.Owns() && m.Joining && (r.pairLink(t) == nil && m.Home != r.State.Site || writtenElsewhere(t)):
 		// That cluster would go on writing under the old name, which a new table here could take.
 		r.err = fmt.Errorf("cannot rename table %s: the failover has left it out, so cluster %s may still be its writer: "+
 			"wait for that cluster, or first run pegasus site failover --link %s", t.Name, r.Remote, m.Link)
 	default:
-		r.claim(after.Name)
-		r.next.keyed(m.Key).Name, r.next.keyed(m.Key).Renamed = after.Name, m.Joining
-		r.change("rename table %s to %s", t.Name, after.Name)
+		r.freeName(after.Name)
+		r.next.memberByKey(m.Key).Name, r.next.memberByKey(m.Key).Renamed = after.Name, m.Joining
+		r.noteChange("rename table %s to %s", t.Name, after.Name)
 	}
 	if after.Replicas != t.Replicas { // the operator's count stays
-		r.next.keyed(m.Key).Short = false
+		r.next.memberByKey(m.Key).Short = false
 	}
 	if !maps.Equal(t.Envs, after.Envs) {
-		r.envs(m, sharedEnvs(t.Envs), sharedEnvs(after.Envs))
+		r.recordEnvs(m, sharedEnvs(t.Envs), sharedEnvs(after.Envs))
 	}
 }
 
-func (r *recorder) envs(m *Member, before, after map[string]string) {
+// recordEnvs records each shared env that changes. A change that only takes users off the allowed list is a revocation,
+// which either cluster may make.
+func (r *recorder) recordEnvs(m *Member, before, after map[string]string) {
 	if len(allowedUsers(after)) == 0 {
-		r.removedList(m, allowedUsers(before))
-	} else if r.allowedUsers(m, allowedUsers(before), allowedUsers(after)) {
+		r.recordRemovedUserList(m, allowedUsers(before))
+	} else if r.recordAllowedUsers(m, allowedUsers(before), allowedUsers(after)) {
 		before[access.AllowedUsersEnv] = after[access.AllowedUsersEnv]
 	}
 	for _, env := range sortedKeys(before) {
 		if _, kept := after[env]; !kept {
-			r.change("unset %s of table %s", env, m.Name)
+			r.noteChange("unset %s of table %s", env, m.Name)
 		}
 	}
 	for _, env := range sortedKeys(after) {
 		if old, had := before[env]; !had || old != after[env] {
-			r.change("set %s=%.100s on table %s", env, after[env], m.Name)
+			r.noteChange("set %s=%.100s on table %s", env, after[env], m.Name)
 		}
 	}
 }
 
-// allowedUsers records the revocations in a change of a table's list, and reports whether it has nothing else.
-func (r *recorder) allowedUsers(m *Member, before, after []string) (onlyRevokes bool) {
+// recordAllowedUsers records the revocations in a change of a table's allowed users, and reports whether the change
+// adds no user.
+func (r *recorder) recordAllowedUsers(m *Member, before, after []string) (onlyRevokes bool) {
 	if len(before) == 0 {
 		r.revoke(r.next, unlistedRight(m.Key))
 	}
@@ -196,9 +204,10 @@ func (r *recorder) allowedUsers(m *Member, before, after []string) (onlyRevokes 
 	return len(removed) > 0 && len(without(after, append(before, access.Nobody))) == 0
 }
 
-// removedList records the revocations of a table's former allowed users, whose grants decide again. If the
-// removal itself is never sent, the other cluster keeps a list without those users, so a failback names them.
-func (r *recorder) removedList(m *Member, before []string) {
+// recordRemovedUserList follows the removal of a table's list of allowed users. It revokes the former users whose
+// grants give them less than the list did, so that they lose that access at the other cluster even if the removal is
+// never sent.
+func (r *recorder) recordRemovedUserList(m *Member, before []string) {
 	users := filter(before, func(user string) bool {
 		return user != access.Nobody && !(r.granted(user, access.Read, m.Name) && r.granted(user, access.Write, m.Name))
 	})
@@ -206,23 +215,25 @@ func (r *recorder) removedList(m *Member, before []string) {
 		r.revoke(r.next, listedRight(m.Key, user))
 	}
 	if len(users) > 0 {
-		r.change("take %.100s off the allowed users of table %s", strings.Join(users, ", "), m.Name)
+		r.noteChange("take %.100s off the allowed users of table %s", strings.Join(users, ", "), m.Name)
 	}
 }
 
+// granted reports whether a user's grants include a role on a table.
 func (r *recorder) granted(user string, role access.Role, table string) bool {
 	return slices.ContainsFunc(r.Policy.Grants, func(g access.Grant) bool {
 		return g.Principal == user && (g.Role == access.Admin || g.Role == role && g.Covers(table))
 	})
 }
 
-func (r *recorder) policy() {
+// recordPolicy records new grants and tokens as changes, and everything that ends access as revocations.
+func (r *recorder) recordPolicy() {
 	before, after := SharedPolicy(&r.PairPart, r.Policy), SharedPolicy(&r.PairPart, r.After.Policy)
 	for _, g := range without(after.Grants, before.Grants) {
-		r.change("grant %s", g)
+		r.noteChange("grant %s", g)
 	}
 	for _, t := range without(after.Tokens, r.Policy.Tokens) {
-		r.change("add token %s of %s", t.ID(), t.Principal)
+		r.noteChange("add token %s of %s", t.ID(), t.Principal)
 	}
 	for _, g := range without(before.Grants, after.Grants) {
 		r.revoke(r.next, grantRight(g))
@@ -241,13 +252,14 @@ func (r *recorder) policy() {
 	}
 }
 
-// schedulesAndFeeds leaves a standby those of its own, whose names the catalog does not have.
-func (r *recorder) schedulesAndFeeds() {
-	before, after := r.settings(&r.PairPart), r.After.settings(&r.PairPart)
+// recordSchedulesAndFeeds records the changes of the catalog's schedules and feeds. A standby may also have some of its
+// own, under names that the catalog lacks.
+func (r *recorder) recordSchedulesAndFeeds() {
+	before, after := r.localSettings(&r.PairPart), r.After.localSettings(&r.PairPart)
 	for _, name := range sortedKeys(r.Settings) {
-		if after[name] == nil && (before[name] != nil && r.applies(name) || before[name] == nil && name == SchedulePrefix+r.Removed) {
-			r.next.undefine(name)
-			r.change("remove %s", name)
+		if after[name] == nil && (before[name] != nil && r.isShared(name) || before[name] == nil && name == SchedulePrefix+r.Removed) {
+			r.next.deleteSetting(name)
+			r.noteChange("remove %s", name)
 		}
 	}
 	for _, name := range sortedKeys(after) {
@@ -255,12 +267,12 @@ func (r *recorder) schedulesAndFeeds() {
 		case bytes.Equal(before[name], after[name]):
 		case bytes.Equal(v.Value, after[name]): // it has got a folder
 			r.next.Applied[name] = appliedOf(v)
-		case shared || before[name] == nil && !r.standsBy():
-			r.next.define(name, after[name])
-			r.change("set %s", name)
+		case shared || before[name] == nil && !r.isStandby():
+			r.next.putSetting(name, after[name])
+			r.noteChange("set %s", name)
 		}
 	}
 }
 
-// standsBy reports whether this cluster neither owns the catalog, nor is about to.
-func (s *Site) standsBy() bool { return s.Term != 0 && !s.Owns() && !s.awaitsCatalog() }
+// isStandby reports whether this cluster neither owns the catalog, nor is about to.
+func (s *Site) isStandby() bool { return s.Term != 0 && !s.Owns() && !s.writesAllTables() }

@@ -28,8 +28,8 @@ type appliedSetting struct {
 
 func appliedOf(v admin.CatalogSetting) appliedSetting { return appliedSetting{v.Key, Hash(v.Value)} }
 
-// define puts a schedule or feed of this cluster into the catalog.
-func (s *State) define(name string, value json.RawMessage) {
+// putSetting puts a schedule or feed of this cluster into the catalog.
+func (s *State) putSetting(name string, value json.RawMessage) {
 	v := admin.CatalogSetting{Value: value}
 	if strings.HasPrefix(name, feedPrefix) {
 		v.Key = cmp.Or(s.Settings[name].Key, fmt.Sprintf("%s-%d", s.Site, s.Revision))
@@ -37,16 +37,16 @@ func (s *State) define(name string, value json.RawMessage) {
 	s.Settings[name], s.Applied[name] = v, appliedOf(v)
 }
 
-// applies reports whether the schedule or feed with a name here is the catalog's, and not this cluster's own.
-func (s *State) applies(name string) bool { _, is := s.Applied[name]; return is }
+// isShared reports whether the schedule or feed with a name here is the catalog's, and not this cluster's own.
+func (s *State) isShared(name string) bool { _, is := s.Applied[name]; return is }
 
-func (s *State) undefine(name string) {
+func (s *State) deleteSetting(name string) {
 	delete(s.Settings, name)
 	delete(s.Applied, name)
 }
 
-// settings returns the values that this cluster's schedules and feeds would have in a pair's catalog.
-func (s *Site) settings(pair *admin.PairPart) map[string]json.RawMessage {
+// localSettings returns the values that this cluster's schedules and feeds would have in a pair's catalog.
+func (s *Site) localSettings(pair *admin.PairPart) map[string]json.RawMessage {
 	all := map[string]json.RawMessage{}
 	for name, c := range s.Schedules {
 		if shared := shareSchedule(pair, c); shared != nil {
@@ -84,7 +84,8 @@ func decode[T any](raw json.RawMessage) (v T) {
 	return v
 }
 
-// shareSchedule returns nil if a schedule is about no table of the pair.
+// shareSchedule returns the part of a schedule that the catalog has: without its folder, its limits and the tables
+// outside the pair. It returns nil if the schedule is about no table of the pair.
 func shareSchedule(pair *admin.PairPart, c *job.Schedule) *sharedSchedule {
 	shared := &sharedSchedule{Kind: c.Kind, Cron: c.Cron, Paused: c.Paused, Spec: decode[spec](c.Spec), Folder: folderKeys[c.Kind]}
 	named := decode[[]string](shared.Spec["tables"])
@@ -101,7 +102,8 @@ func shareSchedule(pair *admin.PairPart, c *job.Schedule) *sharedSchedule {
 	return shared
 }
 
-// localSchedule completes a schedule of the catalog with what belongs to this site.
+// localSchedule completes a schedule of the catalog with what belongs to this site: its folder, its limits, and its
+// tables outside the pair.
 func (s *Site) localSchedule(name string, shared sharedSchedule) (*job.Schedule, error) {
 	if folderKeys[shared.Kind] == "" {
 		return nil, fmt.Errorf("this release shares no schedules of kind %q: upgrade this cluster", shared.Kind)
@@ -149,7 +151,7 @@ func (s *Site) removalSteps() (steps []Step) {
 	return steps
 }
 
-// settingSteps adds and changes schedules and feeds.
+// settingSteps returns a step for each schedule or feed of the catalog that is missing or outdated here.
 func (s *Site) settingSteps() (steps []Step) {
 	for _, name := range sortedKeys(s.Settings) {
 		v := s.Settings[name]
@@ -158,7 +160,7 @@ func (s *Site) settingSteps() (steps []Step) {
 		}
 		schedule, isSchedule := strings.CutPrefix(name, SchedulePrefix)
 		steps = append(steps, Step{Name: "run " + name, Slow: isSchedule, Run: func(c Cluster, next *State) error {
-			if exists := s.Schedules[schedule] != nil || s.Feeds[strings.TrimPrefix(name, feedPrefix)].Name != ""; exists && !s.applies(name) {
+			if exists := s.Schedules[schedule] != nil || s.Feeds[strings.TrimPrefix(name, feedPrefix)].Name != ""; exists && !s.isShared(name) {
 				return fmt.Errorf("it has a %s of its own: remove that, or give it another name", name)
 			}
 			if next.Applied[name] = appliedOf(v); !isSchedule {
@@ -174,10 +176,10 @@ func (s *Site) settingSteps() (steps []Step) {
 	return steps
 }
 
-// putFeed waits for the table that the catalog means: another one may still have its name.
+// putFeed adds a feed of the catalog. It waits until the right table has the name here: another one may still have it.
 func (s *Site) putFeed(c Cluster, feed admin.FeedPart) error {
-	m := find(s.Members, func(m *Member) bool { return m.listed() && m.Name == feed.Table })
-	if t := s.named(feed.Table); m != nil && t != nil && t.ID == m.ID && t.Available {
+	m := find(s.Members, func(m *Member) bool { return m.inCatalog() && m.Name == feed.Table })
+	if t := s.tableNamed(feed.Table); m != nil && t != nil && t.ID == m.ID && t.Available {
 		return c.PutFeed(feed, t.ID)
 	}
 	return ErrLater

@@ -62,24 +62,24 @@ type Table struct {
 const (
 	// Patience bounds the request for a catalog, which has a few MiB at most, and is sent only if it has changed.
 	Patience = 5 * time.Second
-	// hearsay is for how long an answer describes the present. It is below the shortest write lease.
-	hearsay = 4 * time.Second
-	// silence is how long a new writer waits for the last catalog of an owner that it has not fenced off.
-	silence = 10 * time.Second
+	// answerLifetime is for how long an answer describes the present. It is below the shortest write lease.
+	answerLifetime = 4 * time.Second
+	// takeoverDelay is how long a new writer waits for the last catalog of an owner that it has not fenced off.
+	takeoverDelay = 10 * time.Second
 )
 
-// heard returns the other cluster's answer, nil unless it is recent.
-func (s *Site) heard() *admin.Catalog {
-	if s.Now.Sub(s.Asked) > hearsay {
+// recentPeer returns the other cluster's catalog, or nil if that was not read within answerLifetime.
+func (s *Site) recentPeer() *admin.Catalog {
+	if s.Now.Sub(s.Asked) > answerLifetime {
 		return nil
 	}
 	return s.Peer
 }
 
-// agreed is heard, if both clusters have the same entry for the pair.
-func (s *Site) agreed() *admin.Catalog {
-	if p := s.heard(); p != nil && p.Terms == s.Terms {
-		return p
+// agreeingPeer is recentPeer, but nil unless both clusters have the same settings for the pair.
+func (s *Site) agreeingPeer() *admin.Catalog {
+	if peer := s.recentPeer(); peer != nil && peer.Terms == s.Terms {
+		return peer
 	}
 	return nil
 }
@@ -89,7 +89,7 @@ func (s *Site) sortedTables() []*Table {
 	return slices.SortedFunc(maps.Values(s.Tables), func(a, b *Table) int { return int(a.ID - b.ID) })
 }
 
-func (s *Site) named(name string) *Table {
+func (s *Site) tableNamed(name string) *Table {
 	for _, t := range s.Tables {
 		if t.Name == name {
 			return t
@@ -98,8 +98,8 @@ func (s *Site) named(name string) *Table {
 	return nil
 }
 
-// link returns a table's link of the pair, or nil. t may be nil.
-func (s *Site) link(t *Table) *linkrole.Link {
+// pairLink returns a table's link of the pair, or nil. t may be nil.
+func (s *Site) pairLink(t *Table) *linkrole.Link {
 	if t != nil {
 		for _, k := range t.Links {
 			if s.Maintains(&k.LinkPart) {
@@ -110,9 +110,9 @@ func (s *Site) link(t *Table) *linkrole.Link {
 	return nil
 }
 
-// outsiders lists the tables that the pair covers, and that are no members.
-func (s *Site) outsiders(st *State) []*Table {
-	members := st.byID()
+// nonMembers lists the tables that the pair covers, and that are not members in st.
+func (s *Site) nonMembers(st *State) []*Table {
+	members := st.membersByID()
 	return filter(s.sortedTables(), func(t *Table) bool { return members[t.ID] == nil && st.Covers(t.Name) })
 }
 
@@ -122,6 +122,7 @@ func StaysLocal(env string) bool {
 		env == spread.HomeSitesEnv || env == spread.AllowMajorityEnv
 }
 
+// sharedEnvs returns a copy of a table's envs without those that stay at one site.
 func sharedEnvs(envs map[string]string) map[string]string {
 	shared := cloneMap(envs)
 	maps.DeleteFunc(shared, func(env, _ string) bool { return StaysLocal(env) })
@@ -138,19 +139,19 @@ func (s *Site) routeOf(k *linkrole.Link) *admin.LinkRouting {
 	return route
 }
 
-// Catalog returns the answer to the other cluster.
+// Catalog returns what this cluster answers when the other one reads its catalog.
 func (s *Site) Catalog() *admin.Catalog {
 	plan := s.Plan()
 	c := &admin.Catalog{
-		CatalogState: s.CatalogState, Terms: s.Terms, Fences: s.fences(), Tables: []admin.CatalogTable{},
-		Policy: SharedPolicy(&s.PairPart, s.Policy), Settled: s.settled(plan), Problems: s.problems(plan),
+		CatalogState: s.CatalogState, Terms: s.Terms, Fences: s.hasFencedPeer(), Tables: []admin.CatalogTable{},
+		Policy: SharedPolicy(&s.PairPart, s.Policy), Settled: s.isSettled(plan), Problems: s.problems(plan),
 		Recovers: s.Term == 0 && len(s.Adopt) > 0,
 	}
-	if s.heard() == nil && s.PeerError != "" {
-		c.Problems = append(c.Problems, s.unheard())
+	if s.recentPeer() == nil && s.PeerError != "" {
+		c.Problems = append(c.Problems, s.peerSilence())
 	}
 	for _, m := range s.Members {
-		if m.listed() || s.offers(m) {
+		if m.inCatalog() || s.offers(m) {
 			c.Tables = append(c.Tables, admin.CatalogTable{
 				TableIdentity: m.TableIdentity, Name: m.Name, Home: m.Home, Joining: m.Joining, Offered: m.Stray, Copy: s.copyOf(s.Tables[m.ID]),
 			})
@@ -159,30 +160,32 @@ func (s *Site) Catalog() *admin.Catalog {
 	return c
 }
 
+// copyOf describes a table here to the other cluster: its shared envs, its link, and any link or feed outside the pair
+// that uses it. It returns nil for a nil table.
 func (s *Site) copyOf(t *Table) *admin.TableCopy {
 	if t == nil {
 		return nil
 	}
 	c := t.TableCopy
 	c.Envs = sharedEnvs(t.Envs)
-	if k := s.link(t); k != nil {
+	if k := s.pairLink(t); k != nil {
 		c.Route, c.Writes = s.routeOf(k), t.Links.Writer()
 	}
 	for _, k := range t.Links {
-		if k != s.link(t) {
+		if k != s.pairLink(t) {
 			c.UsedBy = k.Name
 		}
 	}
 	for name, feed := range s.Feeds {
-		if feed.Table == t.Name && !s.applies(feedPrefix+name) {
+		if feed.Table == t.Name && !s.isShared(feedPrefix+name) {
 			c.UsedBy = max(c.UsedBy, name)
 		}
 	}
 	return &c
 }
 
-// farTables returns the tables of a catalog by key. c may be nil.
-func farTables(c *admin.Catalog) map[string]admin.CatalogTable {
+// tablesByKey returns the tables of a catalog by key. c may be nil.
+func tablesByKey(c *admin.Catalog) map[string]admin.CatalogTable {
 	tables := map[string]admin.CatalogTable{}
 	if c != nil {
 		for _, t := range c.Tables {

@@ -19,7 +19,7 @@ type State struct {
 	Former []formerMember `json:"former,omitempty"`
 	// Applied has the Settings that are in effect here.
 	Applied map[string]appliedSetting `json:"applied,omitempty"`
-	// Adopt is what is left of admin.LinkSet.Adopt.
+	// Adopt has the ids of the tables here that may still become copies; see admin.LinkSet.Adopt.
 	Adopt []int32 `json:"adopt,omitempty"`
 	// Alone is set from a takeover by a failover, until the other cluster follows.
 	Alone bool `json:"alone,omitempty"`
@@ -45,10 +45,10 @@ type Member struct {
 	Orphaned bool `json:"orphaned,omitempty"`
 	// Renamed is set if it got its name while joining, until the other cluster has that name. See LeaseEnd.
 	Renamed bool `json:"renamed,omitempty"`
-	// Dropping is set once the owner has dropped the table, and Stray while its catalog has no word of it (P3).
+	// Dropping is set once the owner has dropped the table, and Stray while the owner's catalog has neither the table nor a record of its drop (P3).
 	Dropping bool `json:"dropping,omitempty"`
 	Stray    bool `json:"stray,omitempty"`
-	// Expanded is a hash of what its link was made from.
+	// Expanded is a hash of the settings and names from which its link was made, to notice a change.
 	Expanded string `json:"expanded,omitempty"`
 }
 
@@ -60,15 +60,15 @@ type formerMember struct {
 // Apart reports whether a failover of the pair leaves the table out.
 func (m *Member) Apart() bool { return m.Joining || m.Dropping || m.Stray }
 
-// orphan sets a protected table apart.
-func (m *Member) orphan() {
+// markOrphaned takes a protected table out of the pair's failovers, because its writer has lost or dropped it.
+func (m *Member) markOrphaned() {
 	if !m.Joining {
 		m.Joining, m.Orphaned = true, true
 	}
 }
 
-// listed reports whether the catalog has the table.
-func (m *Member) listed() bool { return !m.Dropping && !m.Stray }
+// inCatalog reports whether the owner's catalog has the table.
+func (m *Member) inCatalog() bool { return !m.Dropping && !m.Stray }
 
 // Clone returns a copy that may be changed.
 func (s *State) Clone() *State {
@@ -98,8 +98,8 @@ func (s *State) Member(id int32) *Member {
 	return find(s.Members, func(m *Member) bool { return m.ID == id })
 }
 
-// byID returns the members that have a table here.
-func (s *State) byID() map[int32]*Member {
+// membersByID returns the members that have a table here.
+func (s *State) membersByID() map[int32]*Member {
 	members := make(map[int32]*Member, len(s.Members))
 	for i := range s.Members {
 		members[s.Members[i].ID] = &s.Members[i]
@@ -113,16 +113,18 @@ func (s *State) Maintains(k *admin.LinkPart) bool {
 	return s != nil && k.Remote == s.Remote && s.Covers(k.Table)
 }
 
-// lists reports whether the catalog has a table with a name.
-func (s *State) lists(name string) bool {
-	return slices.ContainsFunc(s.Members, func(m Member) bool { return m.listed() && m.Name == name })
+// hasTableNamed reports whether the catalog has a table with a name.
+func (s *State) hasTableNamed(name string) bool {
+	return slices.ContainsFunc(s.Members, func(m Member) bool { return m.inCatalog() && m.Name == name })
 }
 
-func (s *State) keyed(key string) *Member {
+// memberByKey returns the member with a key, which identifies a table at both clusters, or nil.
+func (s *State) memberByKey(key string) *Member {
 	return find(s.Members, func(m *Member) bool { return m.Key == key })
 }
 
-// keysOf returns the keys that the table with an id has or had, after "" for all tables.
+// keysOf returns the keys under which a revocation can name the table with an id: "" for all tables, and those that the
+// table has or had as a member.
 func (s *State) keysOf(id int32) []string {
 	keys := []string{""}
 	for _, m := range filter(s.Former, func(m formerMember) bool { return m.ID == id }) {
@@ -134,9 +136,10 @@ func (s *State) keysOf(id int32) []string {
 	return keys
 }
 
-func (s *State) forget(key string) {
-	if id := s.keyed(key).ID; id != 0 {
-		s.Former = newest(append(slices.Clip(s.Former), formerMember{key, id}), maxDropped)
+// removeMember removes a member, and keeps its key in Former if it has a table here.
+func (s *State) removeMember(key string) {
+	if id := s.memberByKey(key).ID; id != 0 {
+		s.Former = lastN(append(slices.Clip(s.Former), formerMember{key, id}), maxDropped)
 	}
 	s.Members = slices.DeleteFunc(s.Members, func(m Member) bool { return m.Key == key })
 }
@@ -160,8 +163,8 @@ func filter[T any](list []T, keep func(T) bool) (kept []T) {
 	return kept
 }
 
-// newest returns the last n items.
-func newest[T any](list []T, n int) []T { return list[max(0, len(list)-n):] }
+// lastN returns the last n items.
+func lastN[T any](list []T, n int) []T { return list[max(0, len(list)-n):] }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 

@@ -11,9 +11,9 @@ import (
 // Unlinked is why a member without a link refuses writes (P4).
 const Unlinked = "the table is new in a pair, and this cluster is not known to be its writer: see pegasus site status"
 
-// readOnlySteps keeps P4 for the tables that have no link to decide their role.
+// readOnlySteps keeps P4 for members without a link: only the owner that has created such a table accepts its writes.
 func (s *Site) readOnlySteps() (steps []Step) {
-	writer, members := s.Owns() && !s.mayBeReplaced(), s.byID()
+	writer, members := s.Owns() && !s.peerMayHaveTakenOver(), s.membersByID()
 	for _, t := range s.sortedTables() {
 		m, why := members[t.ID], ""
 		if m != nil && (m.Home != s.Site || m.Copied || !writer) {
@@ -29,17 +29,18 @@ func (s *Site) readOnlySteps() (steps []Step) {
 	return steps
 }
 
-// offers reports whether a table that this cluster never sent as the owner can still join, with its rows.
+// offers reports whether this cluster offers a member to the owner: it created the table as the owner, lost the catalog
+// before it could send it, and the name is still free.
 func (s *Site) offers(m Member) bool {
-	return m.Stray && !m.Copied && s.link(s.Tables[m.ID]) == nil && !s.lists(m.Name)
+	return m.Stray && !m.Copied && s.pairLink(s.Tables[m.ID]) == nil && !s.hasTableNamed(m.Name)
 }
 
 // acceptSteps adds the tables that the other cluster offers to the owner's catalog.
-func (s *Site) acceptSteps(p *admin.Catalog) (steps []Step) {
-	for _, t := range p.Tables {
-		if t.Offered && s.keyed(t.Key) == nil && !s.lists(t.Name) && s.Covers(t.Name) {
+func (s *Site) acceptSteps(peer *admin.Catalog) (steps []Step) {
+	for _, t := range peer.Tables {
+		if t.Offered && s.memberByKey(t.Key) == nil && !s.hasTableNamed(t.Name) && s.Covers(t.Name) {
 			steps = append(steps, Step{Name: "add table " + t.Name, Run: func(_ Cluster, next *State) error {
-				if dropped(s.Dropped, t.Key) {
+				if wasDropped(s.Dropped, t.Key) {
 					return ErrLater // the offer is outdated
 				}
 				id := admin.TableIdentity{Key: t.Key, Link: s.freeLinkName(next, t.Name)}
@@ -52,15 +53,16 @@ func (s *Site) acceptSteps(p *admin.Catalog) (steps []Step) {
 	return steps
 }
 
-func dropped(list []admin.TableIdentity, key string) bool {
+func wasDropped(list []admin.TableIdentity, key string) bool {
 	return slices.ContainsFunc(list, func(d admin.TableIdentity) bool { return d.Key == key })
 }
 
-// dropSteps keeps P3. A table that a lost owner never sent gives way to the new owner's table of that name.
+// dropSteps drops the tables that the owner has dropped, once their last rows have arrived (P3). It also drops a table
+// that this cluster never sent as the owner, if the new owner has another of that name.
 func (s *Site) dropSteps() (steps []Step) {
 	for _, m := range s.Members {
 		t := s.Tables[m.ID]
-		k := s.link(t)
+		k := s.pairLink(t)
 		if t == nil || !m.Dropping && (!m.Stray || k != nil || s.offers(m)) {
 			continue
 		}
@@ -72,25 +74,26 @@ func (s *Site) dropSteps() (steps []Step) {
 				what := fmt.Sprintf("table %s is DROPPED at %s, because %s has another of that name: pegasus table recall %d --as NAME", t.Name, s.Site, s.Remote, t.ID)
 				next.Unsent = shorten(append(next.Unsent, admin.CatalogChange{Time: s.Now.UTC(), What: what}), s.Site)
 			}
-			next.forget(m.Key)
+			next.removeMember(m.Key)
 			return c.Drop(t.ID)
 		}})
 	}
 	return steps
 }
 
-// renameSteps renames tables together, because two may have exchanged their names.
+// renameSteps gives tables the names that they have in the catalog. It renames them together, because two may have
+// exchanged their names. A name that another table keeps here gets a step that only reports the conflict.
 func (s *Site) renameSteps() (steps []Step) {
 	names := map[int32]string{}
 	for _, m := range s.Members {
-		if t := s.Tables[m.ID]; t != nil && m.listed() && t.Name != m.Name {
+		if t := s.Tables[m.ID]; t != nil && m.inCatalog() && t.Name != m.Name {
 			names[m.ID] = m.Name
 		}
 	}
 	free := maps.Clone(names)
 	for before := 0; len(free) != before; {
 		before = len(free)
-		maps.DeleteFunc(free, func(_ int32, name string) bool { return s.named(name) != nil && free[s.named(name).ID] == "" })
+		maps.DeleteFunc(free, func(_ int32, name string) bool { return s.tableNamed(name) != nil && free[s.tableNamed(name).ID] == "" })
 	}
 	if len(free) > 0 {
 		steps = append(steps, Step{Name: "rename tables", Run: func(c Cluster, _ *State) error { return c.Rename(free) }})
@@ -105,13 +108,13 @@ func (s *Site) renameSteps() (steps []Step) {
 	return steps
 }
 
-// checkFree fails if a table has a name.
+// checkFree fails if a table here has a name: with ErrLater if the pair is about to drop or rename that table.
 func (s *Site) checkFree(name string) error {
-	t := s.named(name)
+	t := s.tableNamed(name)
 	if t == nil {
 		return nil
 	}
-	if m := s.Member(t.ID); m != nil && (!m.listed() || m.Name != name) {
+	if m := s.Member(t.ID); m != nil && (!m.inCatalog() || m.Name != name) {
 		return ErrLater
 	}
 	return fmt.Errorf("it has another table named %s: rename or drop that table there", name)
@@ -119,16 +122,16 @@ func (s *Site) checkFree(name string) error {
 
 // createSteps creates the copies of the other cluster's tables, once it has all revocations of their users (P2).
 func (s *Site) createSteps() (steps []Step) {
-	far := farTables(s.agreed())
+	peerTables := tablesByKey(s.agreeingPeer())
 	for _, m := range s.Members {
-		if there := far[m.Key].Copy; m.ID == 0 && there != nil {
+		if there := peerTables[m.Key].Copy; m.ID == 0 && there != nil {
 			steps = append(steps, Step{Name: "create table " + m.Name, Run: func(c Cluster, next *State) (err error) {
 				if s.pendingRevocations() > 0 {
 					return ErrLater
 				}
 				if err = s.checkFree(m.Name); err == nil {
-					next.keyed(m.Key).Copied, next.keyed(m.Key).Short = true, s.OpenNodes < s.Replicas
-					next.keyed(m.Key).ID, err = c.Create(m.Name, there.Partitions, sharedEnvs(there.Envs), Unlinked)
+					next.memberByKey(m.Key).Copied, next.memberByKey(m.Key).Short = true, s.OpenNodes < s.Replicas
+					next.memberByKey(m.Key).ID, err = c.Create(m.Name, there.Partitions, sharedEnvs(there.Envs), Unlinked)
 				}
 				return err
 			}})
@@ -143,7 +146,7 @@ func (s *Site) replicaSteps() (steps []Step) {
 	for _, m := range s.Members {
 		if t := s.Tables[m.ID]; m.Short && t != nil && t.Available && t.Replicas < count {
 			steps = append(steps, Step{Name: "add replicas to table " + t.Name, Chore: true, Run: func(c Cluster, next *State) error {
-				next.keyed(m.Key).Short = count < s.Replicas
+				next.memberByKey(m.Key).Short = count < s.Replicas
 				return c.SetReplicas(t.ID, count)
 			}})
 		}

@@ -34,22 +34,24 @@ type End struct {
 	Lifted    int64 `json:"lifted,omitempty"`    // its newest failover that was failed back
 }
 
+// enrolled reports whether both clusters have confirmed the witness's enrolment (W2).
 func (r *Record) enrolled() bool { return r.Ends[0].Confirmed && r.Ends[1].Confirmed }
 
-// presence is what a witness knows of one cluster of a link since it started.
-type presence struct {
-	heard, granted time.Time // when it last reported, and last got a lease
-	serving        bool
-	down           string
-	unfencing      bool // it has said since the start that it does not fence off its peer (W6)
-	// Its clock showed at most newest at stamped, which is zero until that is known.
-	newest, stamped time.Time
+// clusterStatus is what a witness knows of one cluster of a link since it started.
+type clusterStatus struct {
+	reportedAt, grantedAt time.Time // when it last reported, and last got a lease
+	activeSource          bool
+	downReason            string
+	reportedNoFence       bool // it has said since the start that it does not fence off its peer (W6)
+	// Its clock showed at most clockBound at clockBoundAt, which is zero until that is known.
+	clockBound, clockBoundAt time.Time
 }
 
-// clockAt bounds the cluster's clock at a time of the witness, with twice the drift that NTP allows.
-func (p *presence) clockAt(t time.Time) time.Time {
-	since := max(0, t.Sub(p.stamped))
-	return p.newest.Add(since + since/1000)
+// clockAt returns an upper bound on the cluster's clock at a time of the witness. It allows twice the drift that NTP
+// does.
+func (p *clusterStatus) clockAt(t time.Time) time.Time {
+	since := max(0, t.Sub(p.clockBoundAt))
+	return p.clockBound.Add(since + since/1000)
 }
 
 // maxRecords bounds the links of a witness.
@@ -65,9 +67,9 @@ type Decision struct{ Kind, Link, What string }
 type Arbiter struct {
 	ledger   *Ledger
 	store    func(*Ledger) error
-	unstored bool
+	dirty    bool
 	start    time.Time
-	present  map[string]*[2]presence
+	statuses map[string]*[2]clusterStatus
 	// Decided is told of each decision, before it is stored.
 	Decided func(Decision)
 }
@@ -77,21 +79,21 @@ func NewArbiter(l *Ledger, store func(*Ledger) error, now time.Time) (*Arbiter, 
 	if l.Starts++; l.Links == nil {
 		l.Links = map[string]*Record{}
 	}
-	return &Arbiter{ledger: l, store: store, start: now, present: map[string]*[2]presence{}, Decided: func(Decision) {}}, store(l)
+	return &Arbiter{ledger: l, store: store, start: now, statuses: map[string]*[2]clusterStatus{}, Decided: func(Decision) {}}, store(l)
 }
 
-// run identifies this start. The count alone would repeat on an old copy of the ledger.
-func (a *Arbiter) run() int64 { return a.start.UnixNano() + a.ledger.Starts }
+// startID identifies this start of the witness. The count of starts alone would repeat on an old copy of the ledger.
+func (a *Arbiter) startID() int64 { return a.start.UnixNano() + a.ledger.Starts }
 
-// hearing is one report with the state that it is about.
-type hearing struct {
+// linkReport is one cluster's report on one link, with the witness's state of that link.
+type linkReport struct {
 	*admin.WitnessReport
 	*Arbiter
 	key       string
 	from      admin.WitnessCluster
 	record    *Record
 	end       *End
-	own, peer *presence
+	own, peer *clusterStatus
 	now       time.Time
 }
 
@@ -101,31 +103,31 @@ func (a *Arbiter) Hear(q *admin.WitnessQuery, now time.Time) (admin.WitnessAnswe
 	if q.Witness != a.ledger.ID {
 		return answer, fmt.Errorf("%w: its ID is %s, not %.64s, as after the loss of its disk: run pegasus link apply --all", ErrOtherWitness, a.ledger.ID, q.Witness)
 	}
-	var all, claims []*hearing
+	var all, claims []*linkReport
 	for i := range q.Links {
-		h, err := a.hearing(q.From, &q.Links[i], now)
+		l, err := a.openReport(q.From, &q.Links[i], now)
 		if err != nil {
 			return answer, err
 		}
-		before := *h.record
-		h.enrol()
-		h.followFence()
-		h.note()
-		if a.unstored, all = a.unstored || before != *h.record, append(all, h); h.Claim != nil {
-			claims = append(claims, h)
+		before := *l.record
+		l.enrol()
+		l.applyFence()
+		l.recordStatus()
+		if a.dirty, all = a.dirty || before != *l.record, append(all, l); l.Claim != nil {
+			claims = append(claims, l)
 		}
 	}
 	if len(claims) > 0 {
-		answer.LossMS, answer.Refused = a.judge(claims)
+		answer.LossMS, answer.Refused = a.judgeClaims(claims)
 	}
-	if a.unstored {
+	if a.dirty {
 		if err := a.store(a.ledger); err != nil {
 			return admin.WitnessAnswer{}, err
 		}
-		a.unstored = false
+		a.dirty = false
 	}
-	for _, h := range all {
-		answer.Links = append(answer.Links, h.verdict())
+	for _, l := range all {
+		answer.Links = append(answer.Links, l.verdict())
 	}
 	return answer, nil
 }
@@ -133,7 +135,8 @@ func (a *Arbiter) Hear(q *admin.WitnessQuery, now time.Time) (admin.WitnessAnswe
 // ErrBadReport is wrapped if a report cannot be one of a cluster.
 var ErrBadReport = errors.New("invalid report")
 
-func (a *Arbiter) hearing(from admin.WitnessCluster, r *admin.WitnessReport, now time.Time) (*hearing, error) {
+// openReport validates a report, and finds or creates the state of its link.
+func (a *Arbiter) openReport(from admin.WitnessCluster, r *admin.WitnessReport, now time.Time) (*linkReport, error) {
 	low, high, i := from, r.Peer, 0
 	if low.ID > high.ID {
 		low, high, i = high, low, 1
@@ -148,132 +151,138 @@ func (a *Arbiter) hearing(from admin.WitnessCluster, r *admin.WitnessReport, now
 		}
 		a.ledger.Links[key] = new(Record)
 	}
-	if a.present[key] == nil { // the process before this one may have just granted a lease (W1)
-		a.present[key] = &[2]presence{{heard: a.start, granted: a.start}, {heard: a.start, granted: a.start}}
+	if a.statuses[key] == nil { // the process before this one may have just granted a lease (W1)
+		a.statuses[key] = &[2]clusterStatus{{reportedAt: a.start, grantedAt: a.start}, {reportedAt: a.start, grantedAt: a.start}}
 	}
-	record, both := a.ledger.Links[key], a.present[key]
-	return &hearing{r, a, key, from, record, &record.Ends[i], &both[i], &both[1-i], now}, nil
+	record, both := a.ledger.Links[key], a.statuses[key]
+	return &linkReport{r, a, key, from, record, &record.Ends[i], &both[i], &both[1-i], now}, nil
 }
 
-func (h *hearing) decided(kind, format string, args ...any) {
-	h.Decided(Decision{Kind: kind, Link: h.key, What: fmt.Sprintf(format, args...)})
+// logDecision passes a decision about the report's link to Arbiter.Decided.
+func (l *linkReport) logDecision(kind, format string, args ...any) {
+	l.Decided(Decision{Kind: kind, Link: l.key, What: fmt.Sprintf(format, args...)})
 }
 
-// fresh reports whether the report was made after this start. Only then does its round mean anything,
-// because an old copy of the ledger uses rounds again.
-func (h *hearing) fresh() bool { return h.Stamp.Start == h.run() }
+// isFromThisStart reports whether the cluster has had a verdict since the witness last started. Only then does the
+// report's round prove anything, because an old copy of the ledger uses rounds again.
+func (l *linkReport) isFromThisStart() bool { return l.Stamp.Start == l.startID() }
 
-// enrol keeps W2.
-func (h *hearing) enrol() {
-	r := h.record
-	if h.end.Enrolment != h.Enrolment {
+// enrol starts a new round when a cluster reports a new enrolment, and marks the cluster as confirmed once it repeats
+// that round. The witness takes part in the link when both have (W2).
+func (l *linkReport) enrol() {
+	r := l.record
+	if l.end.Enrolment != l.Enrolment {
 		*r = Record{Round: r.Round + 1, LongestMS: r.LongestMS, Ends: [2]End{{Enrolment: r.Ends[0].Enrolment}, {Enrolment: r.Ends[1].Enrolment}}}
-		h.end.Enrolment = h.Enrolment
+		l.end.Enrolment = l.Enrolment
 	}
-	r.LongestMS = max(r.LongestMS, h.LongestMS)
-	if !h.end.Confirmed && h.fresh() && h.Round == r.Round {
-		if h.end.Confirmed = true; r.enrolled() {
-			h.own.granted, h.peer.granted = h.now, h.now // an earlier witness may have just granted one
-			h.decided("enrolled", "both clusters have enrolled")
+	r.LongestMS = max(r.LongestMS, l.LongestMS)
+	if !l.end.Confirmed && l.isFromThisStart() && l.Round == r.Round {
+		if l.end.Confirmed = true; r.enrolled() {
+			l.own.grantedAt, l.peer.grantedAt = l.now, l.now // an earlier witness may have just granted one
+			l.logDecision("enrolled", "both clusters have enrolled")
 		}
 	}
 }
 
-// followFence stores the fence of the reporting cluster, or lifts it (W3).
-func (h *hearing) followFence() {
-	switch r := h.record; {
-	case h.Fencing && h.Failover > max(h.end.Lifted, r.Failover) && r.Fenced != h.from.ID:
-		r.Fenced, r.Failover, r.Writer = h.Peer.ID, h.Failover, h.from.ID
-		h.decided("fenced", "cluster %s has fenced off %s in failover %d", h.from.Name, h.Peer.Name, h.Failover)
-	case r.Fenced == h.Peer.ID && !h.Fencing && !h.Claiming && h.fresh() && h.Round == r.Round && h.Failover >= r.Failover:
-		r.Fenced, r.Failover, h.end.Lifted = 0, 0, h.Failover
-		h.decided("lifted", "cluster %s no longer fences off %s", h.from.Name, h.Peer.Name)
+// applyFence stores the fence of a newer failover of the reporting cluster. It lifts that cluster's fence if a report
+// that is provably newer has none (W3).
+func (l *linkReport) applyFence() {
+	switch r := l.record; {
+	case l.Fencing && l.Failover > max(l.end.Lifted, r.Failover) && r.Fenced != l.from.ID:
+		r.Fenced, r.Failover, r.Writer = l.Peer.ID, l.Failover, l.from.ID
+		l.logDecision("fenced", "cluster %s has fenced off %s in failover %d", l.from.Name, l.Peer.Name, l.Failover)
+	case r.Fenced == l.Peer.ID && !l.Fencing && !l.Claiming && l.isFromThisStart() && l.Round == r.Round && l.Failover >= r.Failover:
+		r.Fenced, r.Failover, l.end.Lifted = 0, 0, l.Failover
+		l.logDecision("lifted", "cluster %s no longer fences off %s", l.from.Name, l.Peer.Name)
 	}
 }
 
-// note records the cluster's condition, and whether it is the writer.
-func (h *hearing) note() {
-	h.own.heard, h.own.serving, h.own.down = h.now, h.Serving, h.Down
-	h.own.unfencing = h.own.unfencing || h.fresh() && !h.Fencing && !h.Claiming
-	if stamped := h.start.Add(millis(h.Stamp.MS)); h.fresh() && !stamped.Before(h.own.stamped) {
-		h.own.newest, h.own.stamped = time.UnixMicro(h.NewestMicros), stamped
+// recordStatus records when the cluster has reported and what, and a bound on its clock. It also makes the cluster the
+// link's writer if it is the only active source, and is not fenced off.
+func (l *linkReport) recordStatus() {
+	l.own.reportedAt, l.own.activeSource, l.own.downReason = l.now, l.Serving, l.Down
+	l.own.reportedNoFence = l.own.reportedNoFence || l.isFromThisStart() && !l.Fencing && !l.Claiming
+	if stamped := l.start.Add(millis(l.Stamp.MS)); l.isFromThisStart() && !stamped.Before(l.own.clockBoundAt) {
+		l.own.clockBound, l.own.clockBoundAt = time.UnixMicro(l.NewestMicros), stamped
 	}
-	first := h.record.Writer == 0 && h.peer.heard.After(h.start) && !h.peer.serving
-	if h.Serving && (h.Alone || first) && h.record.Fenced != h.from.ID {
-		h.record.Writer = h.from.ID
+	first := l.record.Writer == 0 && l.peer.reportedAt.After(l.start) && !l.peer.activeSource
+	if l.Serving && (l.Alone || first) && l.record.Fenced != l.from.ID {
+		l.record.Writer = l.from.ID
 	}
 }
 
-// peerDown returns what the peer has recently reported as unavailable.
-func (h *hearing) peerDown() string {
-	if h.now.Sub(h.peer.heard) > hearsay {
+// peerDown returns why the peer has recently said that it cannot serve, or "".
+func (l *linkReport) peerDown() string {
+	if l.now.Sub(l.peer.reportedAt) > reportLifetime {
 		return ""
 	}
-	return h.peer.down
+	return l.peer.downReason
 }
 
-// judge promises the fences of all claims, or says why none.
-func (a *Arbiter) judge(claims []*hearing) (lossMS int64, refused string) {
+// judgeClaims decides on the automatic failovers of one query, all or none. It agrees if the peer is lost here too, and
+// each loss is within its limit. It then stops granting the peer leases, and returns the largest loss.
+func (a *Arbiter) judgeClaims(claims []*linkReport) (lossMS int64, refused string) {
 	first, lost := claims[0], false
-	for _, h := range claims {
-		loss, why := h.loss()
+	for _, l := range claims {
+		loss, why := l.loss()
 		if why != "" && refused == "" {
-			refused = fmt.Sprintf("link %s: %s", h.Link, why)
+			refused = fmt.Sprintf("link %s: %s", l.Link, why)
 		}
-		lossMS, lost = max(lossMS, loss.Milliseconds()+1), lost || h.peerDown() != "" || silentFor(h.now.Sub(h.peer.heard), millis(h.LeaseMS))
+		lossMS, lost = max(lossMS, loss.Milliseconds()+1), lost || l.peerDown() != "" || confirmsSilence(l.now.Sub(l.peer.reportedAt), millis(l.LeaseMS))
 	}
 	if !lost && refused == "" {
-		refused = fmt.Sprintf("the witness heard from cluster %s %s ago", first.Peer.Name, first.now.Sub(first.peer.heard).Round(time.Millisecond))
+		refused = fmt.Sprintf("the witness heard from cluster %s %s ago", first.Peer.Name, first.now.Sub(first.peer.reportedAt).Round(time.Millisecond))
 	}
 	if refused != "" {
-		first.decided("refused", "cluster %s may not take over: %s", first.from.Name, refused)
+		first.logDecision("refused", "cluster %s may not take over: %s", first.from.Name, refused)
 		return 0, refused
 	}
-	for _, h := range claims {
-		h.record.Fenced, h.record.Round, a.unstored = h.Peer.ID, h.record.Round+1, true
-		h.decided("agreed", "cluster %s may take over from %s, and loses at most %s", h.from.Name, h.Peer.Name, millis(lossMS))
+	for _, l := range claims {
+		l.record.Fenced, l.record.Round, a.dirty = l.Peer.ID, l.record.Round+1, true
+		l.logDecision("agreed", "cluster %s may take over from %s, and loses at most %s", l.from.Name, l.Peer.Name, millis(lossMS))
 	}
 	return lossMS, ""
 }
 
 // loss bounds the time between a claim's recovery point and the peer's last write (W4).
-func (h *hearing) loss() (_ time.Duration, refused string) {
+func (l *linkReport) loss() (_ time.Duration, refused string) {
 	switch {
-	case !h.record.enrolled():
+	case !l.record.enrolled():
 		return 0, "both clusters must have enrolled the witness"
-	case h.record.Fenced == h.from.ID:
-		return 0, fmt.Sprintf("cluster %s has taken over, and must be failed back first", h.Peer.Name)
-	case h.peer.stamped.IsZero():
-		return 0, unknownLoss(h.Peer.Name)
+	case l.record.Fenced == l.from.ID:
+		return 0, fmt.Sprintf("cluster %s has taken over, and must be failed back first", l.Peer.Name)
+	case l.peer.clockBoundAt.IsZero():
+		return 0, unknownLoss(l.Peer.Name)
 	}
-	lease := millis(h.LeaseMS)
-	granted := later(h.peer.granted, h.now.Add(-millis(h.Claim.GrantedAgoMS)))
-	loss := max(0, h.peer.clockAt(granted).Add(lease).Sub(time.UnixMicro(h.Claim.RecoveryMicros)))
-	return loss, excessiveLoss(loss, millis(h.Claim.MaxLossMS))
+	lease := millis(l.LeaseMS)
+	granted := later(l.peer.grantedAt, l.now.Add(-millis(l.Claim.GrantedAgoMS)))
+	loss := max(0, l.peer.clockAt(granted).Add(lease).Sub(time.UnixMicro(l.Claim.RecoveryMicros)))
+	return loss, excessiveLoss(loss, millis(l.Claim.MaxLossMS))
 }
 
-// verdict grants the lease, if any.
-func (h *hearing) verdict() admin.WitnessVerdict {
-	r := h.record
-	v := admin.WitnessVerdict{Round: r.Round, Stamp: admin.WitnessStamp{Start: h.run(), MS: h.now.Sub(h.start).Milliseconds()}}
+// verdict returns the answer to the report: a lease if the cluster is the writer, and what the witness knows of the
+// peer. Until the peer has reported without a fence, the lease is only a renewal (W6).
+func (l *linkReport) verdict() admin.WitnessVerdict {
+	r := l.record
+	v := admin.WitnessVerdict{Round: r.Round, Stamp: admin.WitnessStamp{Start: l.startID(), MS: l.now.Sub(l.start).Milliseconds()}}
 	if !r.enrolled() {
 		return v
 	}
 	v.Enrolled, v.Fenced, v.Failover = true, r.Fenced, r.Failover
-	if r.Writer == h.from.ID && r.Fenced != h.from.ID {
-		if h.own.granted = h.now; h.peer.unfencing {
-			v.LeaseMS = h.LeaseMS
+	if r.Writer == l.from.ID && r.Fenced != l.from.ID {
+		if l.own.grantedAt = l.now; l.peer.reportedNoFence {
+			v.LeaseMS = l.LeaseMS
 		} else {
-			v.RenewMS = h.LeaseMS
+			v.RenewMS = l.LeaseMS
 		}
 	}
 	longest := millis(r.LongestMS)
-	if left := h.peer.granted.Add(longest + longest/drift).Sub(h.now); left > 0 {
+	if left := l.peer.grantedAt.Add(longest + longest/driftDivisor).Sub(l.now); left > 0 {
 		v.PeerLeaseMS = left.Milliseconds() + 1
 	}
-	v.PeerSilentMS, v.PeerDown = h.now.Sub(h.peer.heard).Milliseconds(), h.peerDown()
-	if !h.peer.stamped.IsZero() {
-		v.PeerMicros = h.peer.clockAt(h.now).UnixMicro()
+	v.PeerSilentMS, v.PeerDown = l.now.Sub(l.peer.reportedAt).Milliseconds(), l.peerDown()
+	if !l.peer.clockBoundAt.IsZero() {
+		v.PeerMicros = l.peer.clockAt(l.now).UnixMicro()
 	}
 	return v
 }

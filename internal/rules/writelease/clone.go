@@ -3,12 +3,12 @@ package writelease
 // Clone returns an independent copy of the witness, for a search through its states.
 func (a *Arbiter) Clone() *Arbiter {
 	c, ledger := *a, *a.ledger
-	c.ledger, ledger.Links, c.present = &ledger, map[string]*Record{}, map[string]*[2]presence{}
+	c.ledger, ledger.Links, c.statuses = &ledger, map[string]*Record{}, map[string]*[2]clusterStatus{}
 	for key, r := range a.ledger.Links {
 		ledger.Links[key] = new(*r)
 	}
-	for key, p := range a.present {
-		c.present[key] = new(*p)
+	for key, p := range a.statuses {
+		c.statuses[key] = new(*p)
 	}
 	return &c
 }

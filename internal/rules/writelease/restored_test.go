@@ -14,7 +14,7 @@ type world struct {
 	now, start time.Time
 	sites      [2]cluster
 	disk, copy image
-	present    [2]presence
+	present    [2]clusterStatus
 }
 
 // image is a witness's directory.
@@ -28,7 +28,7 @@ const linkKey = "a/1/b/2/l"
 func firstWorld(t *testing.T) world {
 	x := newTrio(t)
 	disk := image{x.ledger.Starts, *x.ledger.Links[linkKey]}
-	return world{x.now, x.arbiter.start, [2]cluster{*x.writer, *x.standby}, disk, disk, *x.arbiter.present[linkKey]}
+	return world{x.now, x.arbiter.start, [2]cluster{*x.writer, *x.standby}, disk, disk, *x.arbiter.statuses[linkKey]}
 }
 
 // tamper plants a fault by changing a verdict, or the cluster that has just got it.
@@ -37,15 +37,15 @@ type tamper func(c *cluster, v *admin.WitnessVerdict, now time.Time)
 func (w *world) report(i int, fault tamper) {
 	a := &Arbiter{
 		ledger: &Ledger{Starts: w.disk.starts, Links: map[string]*Record{linkKey: &w.disk.record}}, store: func(*Ledger) error { return nil },
-		start: w.start, present: map[string]*[2]presence{}, Decided: func(Decision) {},
+		start: w.start, statuses: map[string]*[2]clusterStatus{}, Decided: func(Decision) {},
 	}
-	if w.present != [2]presence{} {
-		a.present[linkKey] = &w.present
+	if w.present != [2]clusterStatus{} {
+		a.statuses[linkKey] = &w.present
 	}
 	c := &w.sites[i]
 	r := c.Report(c.link, "", w.now)
 	answer, err := a.Hear(&admin.WitnessQuery{From: c.self, Links: []admin.WitnessReport{r}}, w.now)
-	if w.present = *a.present[linkKey]; err != nil {
+	if w.present = *a.statuses[linkKey]; err != nil {
 		panic(err)
 	}
 	if fault != nil {
@@ -56,7 +56,7 @@ func (w *world) report(i int, fault tamper) {
 
 // restore starts the witness on the copy, which may be current.
 func (w *world) restore() {
-	w.disk, w.present, w.start = w.copy, [2]presence{}, later(w.now, w.start.Add(time.Microsecond))
+	w.disk, w.present, w.start = w.copy, [2]clusterStatus{}, later(w.now, w.start.Add(time.Microsecond))
 	w.disk.starts++
 }
 
@@ -148,7 +148,7 @@ func TestRestoredWitnessMakesNoSecondWriter(t *testing.T) {
 // confirmEarly is what a standby of release 0.3.0 does.
 func confirmEarly(c *cluster, v *admin.WitnessVerdict, now time.Time) {
 	if v.Fenced == c.link.Peer.ID {
-		c.confirmed, c.granted = c.link.Failover, later(c.granted, now.Add(millis(v.PeerLeaseMS)-lease/drift))
+		c.confirmedFailover, c.peerLeaseEnd = c.link.Failover, later(c.peerLeaseEnd, now.Add(millis(v.PeerLeaseMS)-lease/driftDivisor))
 	}
 }
 

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// drift sets the margin for clocks that run at different rates: 1/drift of a lease.
-	drift = 10
+	// driftDivisor sets the margin for clocks that run at different rates: this fraction of a lease.
+	driftDivisor = 10
 	// Every is how often a cluster renews its leases.
 	Every = time.Second
-	// hearsay is for how long a report or a verdict describes the present.
-	hearsay = 4 * Every
+	// reportLifetime is for how long a report or a verdict describes the present.
+	reportLifetime = 4 * Every
 )
 
 // Link is a cluster's durable state of a link.
@@ -47,28 +47,28 @@ func (k Link) Disagreement() string {
 // Site is what the leader of a control plane knows of a link's leases. The zero value is that of a
 // new link.
 type Site struct {
-	held    time.Time // until when this cluster may accept writes; only grows
-	granted time.Time // until when the peer may, by a lease from here; only grows
-	heard   time.Time // when the peer last asked for one
-	// Both clusters claim to serve if one has lost a switchover with its disks. Only the one that has
-	// served alone renews its lease; the other is contested.
-	alone, contested bool
-	claims           int // in progress; nothing is granted meanwhile
+	ownLeaseEnd  time.Time // until when this cluster may accept writes; only grows
+	peerLeaseEnd time.Time // until when the peer may, by a lease from here; only grows
+	peerAskedAt  time.Time // when the peer last asked for one
+	// Both clusters claim to be the active source if one has lost a switchover with its disks. Only the
+	// soleWriter, which has been so while the other was not, renews its lease; the other is contested.
+	soleWriter, contested bool
+	openClaims            int // requests to the witness for a failover; nothing is granted meanwhile
 
-	verdict   admin.WitnessVerdict // the last one
-	verdictAt time.Time
-	enrolment int64 // that it is about
-	trouble   error // of the last query
+	verdict          admin.WitnessVerdict // the last one
+	verdictAt        time.Time
+	verdictEnrolment int64 // that the verdict is about
+	queryErr         error // of the last query
 
-	confirmed   int64     // the newest failover that the witness still knew after all leases had ended
-	witnessEnds time.Time // when the peer's last lease from the witness has ended
+	confirmedFailover   int64     // the newest failover that the witness still knew after all leases had ended
+	peerWitnessLeaseEnd time.Time // when the peer's last lease from the witness has ended
 }
 
 // Resume returns the Site of a new leader, whose predecessor may have just granted a lease (W1).
 func Resume(k Link, now time.Time) *Site {
-	s := &Site{heard: now}
+	s := &Site{peerAskedAt: now}
 	if k.Longest > 0 {
-		s.granted = now.Add(k.Longest)
+		s.peerLeaseEnd = now.Add(k.Longest)
 	}
 	return s
 }
@@ -83,115 +83,124 @@ func later(a, b time.Time) time.Time {
 func millis(ms int64) time.Duration { return time.Duration(ms) * time.Millisecond }
 
 // Begin gives a link that has needed no lease so far its first one.
-func (s *Site) Begin(k Link, now time.Time) { s.held, s.heard = later(s.held, now.Add(k.Length)), now }
+func (s *Site) Begin(k Link, now time.Time) {
+	s.ownLeaseEnd, s.peerAskedAt = later(s.ownLeaseEnd, now.Add(k.Length)), now
+}
 
-// PeerChanged records that the peer has new terms. It may have written without a lease until now, and
-// has then given itself a first one, so its earlier silence says nothing (W5).
+// PeerChanged records that the peer has new lease terms. It may have written without a lease until now, and has then
+// given itself a first one, so its earlier silence proves nothing (W5).
 func (s *Site) PeerChanged(k Link, now time.Time) {
-	s.granted, s.heard = later(s.granted, now.Add(k.Longest)), now
+	s.peerLeaseEnd, s.peerAskedAt = later(s.peerLeaseEnd, now.Add(k.Longest)), now
 }
 
 // HeldUntil returns the end of this cluster's lease, zero before the first.
-func (s *Site) HeldUntil() time.Time { return s.held }
+func (s *Site) HeldUntil() time.Time { return s.ownLeaseEnd }
 
-// Grant answers the peer's request for a lease of k.Length.
+// Grant reports whether the peer gets a lease of k.Length, and records its end. A cluster grants none while it fences
+// the peer off, or asks the witness for that.
 func (s *Site) Grant(k Link, now time.Time) bool {
-	if s.heard = now; k.Length == 0 || k.Fencing || s.claims > 0 {
+	if s.peerAskedAt = now; k.Length == 0 || k.Fencing || s.openClaims > 0 {
 		return false
 	}
-	s.granted = later(s.granted, now.Add(k.Length))
+	s.peerLeaseEnd = later(s.peerLeaseEnd, now.Add(k.Length))
 	return true
 }
 
-// FromPeer records the peer's answer to a request that was sent at asked.
+// FromPeer takes the lease in the peer's answer to a request that was sent at asked. If both clusters claim to be the
+// active source, only the one that has been so alone takes it.
 func (s *Site) FromPeer(k Link, asked time.Time, lease time.Duration, peerServes bool) {
 	if lease <= 0 {
 		return
 	}
-	s.alone = k.Serving && (s.alone || !peerServes)
-	if s.contested = k.Serving && !s.alone; !s.contested { // a standby needs its lease at once after a switchover
-		s.held = later(s.held, asked.Add(min(k.Length, lease)))
+	s.soleWriter = k.Serving && (s.soleWriter || !peerServes)
+	if s.contested = k.Serving && !s.soleWriter; !s.contested { // a standby needs its lease at once after a switchover
+		s.ownLeaseEnd = later(s.ownLeaseEnd, asked.Add(min(k.Length, lease)))
 	}
 }
 
 // TookOver records a switchover or failover to this cluster, which has made sure that the peer has stopped.
-func (s *Site) TookOver() { s.alone, s.contested = true, false }
+func (s *Site) TookOver() { s.soleWriter, s.contested = true, false }
 
 // Outstanding returns how long the peer may still accept writes. confirmed is false while that is
 // unknown, because the witness has not confirmed the fence since the leases ended (W1, W6).
 func (s *Site) Outstanding(k Link, now time.Time) (left time.Duration, confirmed bool) {
-	if !s.granted.IsZero() {
-		left = max(0, s.granted.Add(k.Longest/drift).Sub(now))
+	if !s.peerLeaseEnd.IsZero() {
+		left = max(0, s.peerLeaseEnd.Add(k.Longest/driftDivisor).Sub(now))
 	}
 	switch {
 	case k.Enrolment == 0:
 		return left, true
-	case k.Fencing && s.confirmed != k.Failover:
+	case k.Fencing && s.confirmedFailover != k.Failover:
 		return max(left, k.Longest), false
 	case k.Fencing:
 		return left, true
 	}
-	return max(left, s.witnessEnds.Sub(now)), true
+	return max(left, s.peerWitnessLeaseEnd.Sub(now)), true
 }
 
-// Report returns what to tell the witness. newest is at or after the timestamp of every write here.
+// Report returns this cluster's report for the witness. down says why the cluster cannot serve, if so. newest is at or
+// after the timestamp of every write here.
 func (s *Site) Report(k Link, down string, newest time.Time) admin.WitnessReport {
 	r := admin.WitnessReport{
 		Link: k.Name, Peer: k.Peer, Enrolment: k.Enrolment, Stamp: s.verdict.Stamp,
-		LeaseMS: k.Length.Milliseconds(), LongestMS: k.Longest.Milliseconds(), Serving: k.Serving, Alone: k.Serving && s.alone,
-		Down: down, NewestMicros: newest.UnixMicro(), Failover: k.Failover, Fencing: k.Fencing, Claiming: s.claims > 0,
+		LeaseMS: k.Length.Milliseconds(), LongestMS: k.Longest.Milliseconds(), Serving: k.Serving, Alone: k.Serving && s.soleWriter,
+		Down: down, NewestMicros: newest.UnixMicro(), Failover: k.Failover, Fencing: k.Fencing, Claiming: s.openClaims > 0,
 	}
-	if s.enrolment == k.Enrolment {
+	if s.verdictEnrolment == k.Enrolment {
 		r.Round = s.verdict.Round
 	}
 	return r
 }
 
-// FromWitness records the verdict on a report that was sent at asked.
+// FromWitness records the witness's verdict on a report that was sent at asked. It takes any lease in the verdict,
+// notes when the peer's lease from the witness ends, and counts this cluster's failover as confirmed once all the
+// peer's leases have ended (W6).
 func (s *Site) FromWitness(k Link, r *admin.WitnessReport, asked, now time.Time, v admin.WitnessVerdict) {
 	if r.Enrolment != k.Enrolment {
 		return
 	}
-	s.verdict, s.verdictAt, s.enrolment, s.trouble = v, now, r.Enrolment, nil
-	if !k.OldPeer && now.Before(s.held) && now.Round(0).Before(s.held) { // the monotonic clock stops during a suspend
+	s.verdict, s.verdictAt, s.verdictEnrolment, s.queryErr = v, now, r.Enrolment, nil
+	if !k.OldPeer && now.Before(s.ownLeaseEnd) && now.Round(0).Before(s.ownLeaseEnd) { // the monotonic clock stops during a suspend
 		s.verdict.LeaseMS = max(v.LeaseMS, v.RenewMS)
 	}
 	if s.verdict.LeaseMS > 0 && !s.contested && !k.Differs {
-		s.held = later(s.held, asked.Add(min(k.Length, millis(s.verdict.LeaseMS))))
+		s.ownLeaseEnd = later(s.ownLeaseEnd, asked.Add(min(k.Length, millis(s.verdict.LeaseMS))))
 	}
 	if v.PeerLeaseMS > 0 {
-		s.witnessEnds = later(s.witnessEnds, now.Add(millis(v.PeerLeaseMS)))
+		s.peerWitnessLeaseEnd = later(s.peerWitnessLeaseEnd, now.Add(millis(v.PeerLeaseMS)))
 	}
-	expired := v.PeerLeaseMS == 0 && !asked.Before(s.granted.Add(k.Longest/drift))
+	expired := v.PeerLeaseMS == 0 && !asked.Before(s.peerLeaseEnd.Add(k.Longest/driftDivisor))
 	if expired && r.Fencing && v.Fenced == k.Peer.ID && v.Failover >= r.Failover {
-		s.confirmed = max(s.confirmed, r.Failover)
+		s.confirmedFailover = max(s.confirmedFailover, r.Failover)
 	}
 }
 
-// ConfirmIn returns how soon a report could get the verdict that a failover waits for, 0 if none does
-// or that is not known.
+// ConfirmIn returns how soon the peer's last lease ends, so that a new report could confirm this cluster's failover. It
+// is 0 if no failover waits for that, or the witness has not stored the fence yet.
 func (s *Site) ConfirmIn(k Link, now time.Time) time.Duration {
-	if !k.Fencing || s.confirmed == k.Failover || s.verdict.Fenced != k.Peer.ID || s.verdict.Failover < k.Failover {
+	if !k.Fencing || s.confirmedFailover == k.Failover || s.verdict.Fenced != k.Peer.ID || s.verdict.Failover < k.Failover {
 		return 0
 	}
-	return max(time.Millisecond, later(s.granted.Add(k.Longest/drift), s.witnessEnds).Sub(now))
+	return max(time.Millisecond, later(s.peerLeaseEnd.Add(k.Longest/driftDivisor), s.peerWitnessLeaseEnd).Sub(now))
 }
 
 // WitnessFailed records why a query got no answer.
-func (s *Site) WitnessFailed(err error) { s.trouble = err }
+func (s *Site) WitnessFailed(err error) { s.queryErr = err }
 
-func (s *Site) stale(k Link, now time.Time) bool {
-	return now.Sub(s.verdictAt) > hearsay || s.enrolment != k.Enrolment
+// verdictIsStale reports whether the witness's last verdict is too old to rely on, or is about an earlier enrolment.
+func (s *Site) verdictIsStale(k Link, now time.Time) bool {
+	return now.Sub(s.verdictAt) > reportLifetime || s.verdictEnrolment != k.Enrolment
 }
 
-// WitnessFault returns the admin.Automatic.WitnessFault.
+// WitnessFault says whether the witness is unreachable or was replaced, as an admin.Automatic.WitnessFault. It is "" if
+// the witness answers, or fails in another way.
 func (s *Site) WitnessFault(k Link, now time.Time) string {
-	dial, _ := errors.AsType[*net.OpError](s.trouble)
+	dial, _ := errors.AsType[*net.OpError](s.queryErr)
 	switch {
-	case !s.stale(k, now):
-	case errors.Is(s.trouble, ErrOtherWitness) || admin.Refused(s.trouble, http.StatusConflict):
+	case !s.verdictIsStale(k, now):
+	case errors.Is(s.queryErr, ErrOtherWitness) || admin.Refused(s.queryErr, http.StatusConflict):
 		return admin.WitnessReplaced
-	case dial != nil && dial.Op == "dial" || errors.Is(s.trouble, context.DeadlineExceeded):
+	case dial != nil && dial.Op == "dial" || errors.Is(s.queryErr, context.DeadlineExceeded):
 		return admin.WitnessUnreachable
 	}
 	return ""
@@ -199,9 +208,9 @@ func (s *Site) WitnessFault(k Link, now time.Time) string {
 
 // Unconfirmable says why the witness cannot confirm a failover to this cluster, "" if it can.
 func (s *Site) Unconfirmable(k Link, now time.Time) string {
-	switch stale := s.stale(k, now); {
-	case stale && s.trouble != nil:
-		return fmt.Sprintf("the witness cannot be asked: %v", s.trouble)
+	switch stale := s.verdictIsStale(k, now); {
+	case stale && s.queryErr != nil:
+		return fmt.Sprintf("the witness cannot be asked: %v", s.queryErr)
 	case stale:
 		return "the witness has not answered yet"
 	case !s.verdict.Enrolled:
@@ -225,10 +234,11 @@ func (s *Site) Unleased(k Link, now time.Time) string {
 }
 
 // Unheard reports whether the peer has not asked for a lease for the length of one.
-func (s *Site) Unheard(k Link, now time.Time) bool { return now.Sub(s.heard) >= k.Length }
+func (s *Site) Unheard(k Link, now time.Time) bool { return now.Sub(s.peerAskedAt) >= k.Length }
 
-// Dropped returns those of a peer's links that were missing from its last report to the witness. A link without
-// a verdict says nothing of that report.
+// Dropped finds the links that the peer has left out of its last report to the witness: their peer has been silent
+// there for longer than that of the others. All sites are of links with one peer. A link without a verdict proves
+// nothing.
 func Dropped(sites []*Site) map[*Site]bool {
 	least, dropped := int64(math.MaxInt64), map[*Site]bool{}
 	for _, s := range sites {
@@ -247,25 +257,26 @@ func (s *Site) PeerLost(k Link, now time.Time) string {
 	switch {
 	case s.Unconfirmable(k, now) != "":
 		return ""
-	case s.Unheard(k, now) && silentFor(millis(s.verdict.PeerSilentMS), k.Length):
+	case s.Unheard(k, now) && confirmsSilence(millis(s.verdict.PeerSilentMS), k.Length):
 		return fmt.Sprintf("cluster %s has not been heard for %s here, and for %s at the witness", k.Peer.Name,
-			now.Sub(s.heard).Round(time.Second), (millis(s.verdict.PeerSilentMS) + now.Sub(s.verdictAt)).Round(time.Second))
+			now.Sub(s.peerAskedAt).Round(time.Second), (millis(s.verdict.PeerSilentMS) + now.Sub(s.verdictAt)).Round(time.Second))
 	case s.verdict.PeerDown != "":
 		return fmt.Sprintf("cluster %s reports that %s", k.Peer.Name, s.verdict.PeerDown)
 	}
 	return ""
 }
 
-// silentFor reports whether a witness's silence confirms the standby's. The two are asked at different
-// times, and the standby has a verdict that is up to a period old.
-func silentFor(silence, lease time.Duration) bool { return silence >= lease-2*Every }
+// confirmsSilence reports whether the witness has missed the peer for long enough to confirm that the standby has
+// missed it for a lease. The two are asked at different times, and a verdict is up to a period old.
+func confirmsSilence(silence, lease time.Duration) bool { return silence >= lease-2*Every }
 
-// Loss estimates what Arbiter computes for a claim, and says why that is unknown or too much.
+// Loss estimates for how long after the recovery point the peer may have accepted writes, as the Arbiter would for a
+// claim. why is set if that is unknown, or exceeds the link's limit.
 func (s *Site) Loss(k Link, recovery, now time.Time) (loss time.Duration, why string) {
 	if s.verdict.PeerMicros == 0 {
 		return 0, unknownLoss(k.Peer.Name)
 	}
-	ago := min(now.Sub(s.heard), now.Sub(s.verdictAt)+millis(s.verdict.PeerSilentMS))
+	ago := min(now.Sub(s.peerAskedAt), now.Sub(s.verdictAt)+millis(s.verdict.PeerSilentMS))
 	loss = max(0, time.UnixMicro(s.verdict.PeerMicros).Add(now.Sub(s.verdictAt)-ago+k.Length).Sub(recovery))
 	return loss, excessiveLoss(loss, k.MaxLoss)
 }
@@ -274,6 +285,7 @@ func unknownLoss(peer string) string {
 	return fmt.Sprintf("the loss is unknown: the witness has not heard from cluster %s since it started", peer)
 }
 
+// excessiveLoss says that a loss is above the link's limit, or returns "".
 func excessiveLoss(loss, most time.Duration) string {
 	if loss <= most {
 		return ""
@@ -281,12 +293,12 @@ func excessiveLoss(loss, most time.Duration) string {
 	return fmt.Sprintf("the writes of up to %s could be lost, and max_loss is %s", cmp.Or(loss.Round(100*time.Millisecond), loss), most)
 }
 
-// Claim stops granting, and returns the evidence for the witness. The caller calls EndClaim once its
-// fence is durable, or will never be written.
+// Claim begins an automatic failover: this cluster stops granting leases. It returns the evidence for the witness. The
+// caller calls EndClaim once its fence is durable, or will never be written.
 func (s *Site) Claim(k Link, recovery, now time.Time) *admin.WitnessClaim {
-	s.claims++
-	return &admin.WitnessClaim{RecoveryMicros: recovery.UnixMicro(), GrantedAgoMS: now.Sub(s.heard).Milliseconds(), MaxLossMS: k.MaxLoss.Milliseconds()}
+	s.openClaims++
+	return &admin.WitnessClaim{RecoveryMicros: recovery.UnixMicro(), GrantedAgoMS: now.Sub(s.peerAskedAt).Milliseconds(), MaxLossMS: k.MaxLoss.Milliseconds()}
 }
 
 // EndClaim ends a Claim.
-func (s *Site) EndClaim() { s.claims-- }
+func (s *Site) EndClaim() { s.openClaims-- }
