@@ -11,53 +11,54 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 )
 
-// frames are the source's rows of a span, as an *export.Rows yields them.
+// frames yields the source's rows of a span in key order, as an *export.Rows does.
 type frames interface {
 	Next() (*export.Frame, error)
 	Newest() *export.Header
 	Close()
 }
 
-// stretchBytes is about how much of a backup is held at a time, and bounds the keys that are asked for at once.
-const stretchBytes = 4 << 20
+// chunkBytes is about how much of a backup is in memory at a time. It also bounds the keys of one request.
+const chunkBytes = 4 << 20
 
-// backup is Options.Backup while it is read, from span to span.
+// backup reads Options.Backup once, in chunks, for all spans of a sync.
 type backup struct {
-	next func() (export.Row, error, bool)
-	held []export.Row // read, and maybe not passed yet
+	next     func() (export.Row, error, bool)
+	buffered []export.Row // read from the backup, and perhaps not compared yet
 }
 
-// stretch returns the next rows of a span, none at the end of either. Spans ascend from call to call.
-func (b *backup) stretch(r span) ([]export.Row, error) {
+// nextChunk returns the backup's next rows within a span, and none at the end of the span or of the backup. Spans must
+// ascend from call to call.
+func (b *backup) nextChunk(r span) ([]export.Row, error) {
 	if r.from != nil {
-		_, b.held = cutAt(b.held, r.from)
+		_, b.buffered = splitAt(b.buffered, r.from)
 	}
-	if len(b.held) == 0 {
+	if len(b.buffered) == 0 {
 		if err := b.read(r.from); err != nil {
 			return nil, err
 		}
 	}
-	within, _ := cutAt(b.held, r.to)
+	within, _ := splitAt(b.buffered, r.to)
 	return within, nil
 }
 
-// read holds some rows from a key on.
+// read buffers about chunkBytes of the backup's rows, from a key on.
 func (b *backup) read(from []byte) error {
-	for size := 0; size < stretchBytes; {
+	for size := 0; size < chunkBytes; {
 		row, err, ok := b.next()
 		if !ok || err != nil {
 			return err
 		}
 		if bytes.Compare(row.Key, from) >= 0 {
 			row.Key, row.Data = bytes.Clone(row.Key), bytes.Clone(row.Data)
-			b.held, size = append(b.held, row), size+rowBytes(&row)
+			b.buffered, size = append(b.buffered, row), size+rowBytes(&row)
 		}
 	}
 	return nil
 }
 
-// cutAt parts rows in key order in front of a key, nil = behind all.
-func cutAt(rows []export.Row, key []byte) (below, rest []export.Row) {
+// splitAt splits sorted rows into those below a key and the rest. A nil key is above all.
+func splitAt(rows []export.Row, key []byte) (below, rest []export.Row) {
 	if key == nil {
 		return rows, nil
 	}
@@ -65,24 +66,25 @@ func cutAt(rows []export.Row, key []byte) (below, rest []export.Row) {
 	return rows[:i], rows[i:]
 }
 
-// viaBackup yields what the source's nodes would, and takes from a backup what it has of that (S5). For each stretch of the backup the source is asked for
-// the numbers of its rows, and then for the rows that the backup does not have so. One request ends before the next begins: a node serves few at a time,
-// and seeds that hold one while they wait for another could take them all.
+// viaBackup yields the same rows as the source's nodes would, but takes those that are unchanged from a backup (S5).
+// For each chunk of the backup, it requests the hashes of the source's rows, and then the rows that the backup lacks.
+// One request ends before the next begins: a node serves few at a time, and syncs that chunk one while waiting for
+// another could block each other.
 type viaBackup struct {
-	ctx    context.Context
-	seeder *seeder
-	left   span // behind the stretch at hand; from is nil once that is the last
+	ctx       context.Context
+	seeder    *seeder
+	remaining span // after the current chunk; from is nil once that is the last
 
-	same   []export.Row // of the stretch, out of the backup
-	others *export.Rows // of the stretch, from the source; nil = none
-	open   bool         // not all of the stretch was yielded
-	newest *export.Header
+	fromBackup []export.Row // the current chunk's unchanged rows
+	fromSource *export.Rows // the other rows of its range; nil if there are none
+	open       bool         // some rows of the current chunk are yet to be yielded
+	newest     *export.Header
 }
 
 // Next implements frames.
 func (v *viaBackup) Next() (*export.Frame, error) {
 	if !v.open {
-		if v.left.from == nil {
+		if v.remaining.from == nil {
 			return nil, io.EOF
 		}
 		if err := v.begin(); err != nil {
@@ -90,91 +92,92 @@ func (v *viaBackup) Next() (*export.Frame, error) {
 		}
 	}
 	f := &export.Frame{}
-	if v.others != nil {
-		switch got, err := v.others.Next(); {
+	if v.fromSource != nil {
+		switch got, err := v.fromSource.Next(); {
 		case err == nil:
 			f = got
 		case !errors.Is(err, io.EOF):
 			return nil, err
 		}
-		v.newest = v.others.Newest()
+		v.newest = v.fromSource.Newest()
 	}
 	if f.Covered == nil {
-		f.Covered = v.left.from
+		f.Covered = v.remaining.from
 		v.Close()
 	}
 	var same []export.Row
-	same, v.same = cutAt(v.same, f.Covered)
+	same, v.fromBackup = splitAt(v.fromBackup, f.Covered)
 	v.seeder.progress.Spared += uint64(len(same))
 	f.Rows = append(f.Rows, same...)
 	slices.SortFunc(f.Rows, func(a, b export.Row) int { return bytes.Compare(a.Key, b.Key) })
 	return f, nil
 }
 
-// begin opens the next stretch.
+// begin reads the next chunk of the backup, and requests from the source the rows of its key range that the chunk
+// lacks. Without a chunk, it requests all remaining rows.
 func (v *viaBackup) begin() error {
 	s := v.seeder
-	held, err := s.backup.stretch(v.left)
+	chunk, err := s.backup.nextChunk(v.remaining)
 	if err != nil && v.ctx.Err() == nil {
 		s.opts.Logger.Warn("cannot read the source's backup for a sync; copying the rows from its nodes", "source", s.opts.Of.String(), "error", err)
 	}
 	v.open = true
-	if len(held) == 0 {
-		v.others, err = s.sourceRows(v.ctx, s.query(v.left))
-		v.left.from = nil
+	if len(chunk) == 0 {
+		v.fromSource, err = s.sourceRows(v.ctx, s.query(v.remaining))
+		v.remaining.from = nil
 		return err
 	}
-	lacking, end, err := v.compare(held)
-	if v.left.from = end; bytes.Equal(end, v.left.to) {
-		v.left.from = nil
+	lacking, end, err := v.compare(chunk)
+	if v.remaining.from = end; bytes.Equal(end, v.remaining.to) {
+		v.remaining.from = nil
 	}
 	if err == nil && len(lacking) > 0 {
-		v.others, err = s.sourceRows(v.ctx, export.RowsQuery{Partition: s.from(), Keys: lacking})
+		v.fromSource, err = s.sourceRows(v.ctx, export.RowsQuery{Partition: s.sourcePartition(), Keys: lacking})
 	}
 	return err
 }
 
-// compare keeps those of the backup's rows that the source has just so, and returns the keys of its other ones. It goes up to the last of held, or to where
-// these keys would be too many: end is the first key that it has not looked at.
-func (v *viaBackup) compare(held []export.Row) (lacking [][]byte, end []byte, err error) {
-	end = append(bytes.Clone(held[len(held)-1].Key), 0)
-	q := v.seeder.query(span{v.left.from, end})
+// compare keeps those rows of a chunk that the source has unchanged, and returns the keys of the source's other rows in
+// the chunk's range. It stops early if those would not fit one request: end is the first key that it has not compared.
+func (v *viaBackup) compare(chunk []export.Row) (lacking [][]byte, end []byte, err error) {
+	end = append(bytes.Clone(chunk[len(chunk)-1].Key), 0)
+	q := v.seeder.query(span{v.remaining.from, end})
 	q.Numbers = true
 	rows, err := v.seeder.sourceRows(v.ctx, q)
 	if err != nil {
 		return nil, nil, err
 	}
-	numbers, hasher := export.NewCursor(rows), digest.NewHasher(digest.Options{})
-	defer numbers.Close()
-	for size := 0; ; numbers.Skip() {
-		row, err := numbers.Peek()
+	hashes, hasher := export.NewCursor(rows), digest.NewHasher(digest.Options{})
+	defer hashes.Close()
+	for size := 0; ; hashes.Skip() {
+		row, err := hashes.Peek()
 		if v.newest = rows.Newest(); err != nil || row == nil {
 			return lacking, end, err
 		}
-		if len(lacking) == export.MaxKeys || size >= stretchBytes {
+		if len(lacking) == export.MaxKeys || size >= chunkBytes {
 			return lacking, bytes.Clone(row.Key), nil
 		}
-		if _, held = cutAt(held, row.Key); len(held) > 0 && hasNumber(hasher, &held[0], row.Data) {
-			v.same = append(v.same, held[0])
+		if _, chunk = splitAt(chunk, row.Key); len(chunk) > 0 && hasHash(hasher, &chunk[0], row.Data) {
+			v.fromBackup = append(v.fromBackup, chunk[0])
 		} else {
 			lacking, size = append(lacking, bytes.Clone(row.Key)), size+len(row.Key)
 		}
 	}
 }
 
-// hasNumber says whether a row is the one of that number, which covers key, expiry, timetag and data.
-func hasNumber(h *digest.Hasher, row *export.Row, number []byte) bool {
+// hasHash reports whether a row has a hash, which covers its key, expiry, timetag and data.
+func hasHash(h *digest.Hasher, row *export.Row, hash []byte) bool {
 	got, err := h.AddRow(row.Key, row.Value)
-	return err == nil && bytes.Equal(got[:], number)
+	return err == nil && bytes.Equal(got[:], hash)
 }
 
 // Newest implements frames.
 func (v *viaBackup) Newest() *export.Header { return v.newest }
 
-// Close implements frames. It ends the stretch at hand.
+// Close implements frames. It ends the current chunk.
 func (v *viaBackup) Close() {
-	if v.others != nil {
-		v.others.Close()
+	if v.fromSource != nil {
+		v.fromSource.Close()
 	}
-	v.others, v.open = nil, false
+	v.fromSource, v.open = nil, false
 }

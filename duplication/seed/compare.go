@@ -17,35 +17,36 @@ import (
 )
 
 // A sync finds what differs in up to three steps: by the digests of large ranges, by those of small
-// ones, and by the numbers of single rows. Each step takes one request to the source per large
+// ones, and by the hashes of single rows. Each step takes one request to the source per large
 // range, so scattered differences cost no round trips.
 
 const (
 	// rangeRows and smallRangeRows are the rows of a large and of a small range.
 	rangeRows      = 8192
 	smallRangeRows = 32
-	// growthRows is how many rows a sparse range may gain, and be moved without another comparison.
+	// growthRows is how many rows a sparse range may gain, and be copied without another comparison.
 	growthRows = 512
-	// smallRowBytes is the row size below which the numbers of a whole large range cost too much.
+	// smallRowBytes is the row size below which the hashes of a whole large range cost too much.
 	smallRowBytes = 2048
 )
 
-// difference is a range in which the two sides do not hold the same.
+// difference is a key range in which the source and the target have different rows.
 type difference struct {
 	span
 	rows, bytes uint64 // at the source
-	held        uint64 // rows at the target
+	targetRows  uint64 // rows at the target
 }
 
-// similar reports whether comparing single rows may save anything.
-func (d *difference) similar() bool { return d.held > d.rows/2 && !d.sparse() }
+// similar reports whether both sides have about as many rows, so that comparing single rows may save copying them.
+func (d *difference) similar() bool { return d.targetRows > d.rows/2 && !d.sparse() }
 
 // sparse reports whether the source had far fewer rows than the target.
-func (d *difference) sparse() bool { return d.held > 2*d.rows }
+func (d *difference) sparse() bool { return d.targetRows > 2*d.rows }
 
-// differing returns the large ranges that differ. An empty target is not compared.
-func (s *seeder) differing(ctx context.Context) ([]difference, error) {
-	all := span{from: s.seeding.Next}
+// differingRanges returns the large ranges that differ, from the sync's stored progress on. Neighbours that will be
+// copied whole are merged. An empty target is not compared.
+func (s *seeder) differingRanges(ctx context.Context) ([]difference, error) {
+	all := span{from: s.record.Next}
 	shared, err := s.sharedDigests(ctx)
 	if err != nil {
 		return nil, err
@@ -61,8 +62,8 @@ func (s *seeder) differing(ctx context.Context) ([]difference, error) {
 	var out []difference
 	for _, d := range found {
 		if last := len(out) - 1; last >= 0 && bytes.Equal(out[last].to, d.from) && !out[last].similar() && !d.similar() && out[last].sparse() == d.sparse() {
-			both := &out[last] // one request moves them
-			both.to, both.rows, both.bytes, both.held = d.to, both.rows+d.rows, both.bytes+d.bytes, both.held+d.held
+			both := &out[last] // one request copies them
+			both.to, both.rows, both.bytes, both.targetRows = d.to, both.rows+d.rows, both.bytes+d.bytes, both.targetRows+d.targetRows
 		} else {
 			out = append(out, d)
 		}
@@ -70,6 +71,8 @@ func (s *seeder) differing(ctx context.Context) ([]difference, error) {
 	return out, err
 }
 
+// holdsNothing reports whether the holders have no rows of a span. It goes by the siblings' shared digests, if there
+// are any.
 func (s *seeder) holdsNothing(ctx context.Context, r span, shared *export.Digests) (bool, error) {
 	if shared == nil {
 		return s.targetIsEmpty(ctx, r)
@@ -77,6 +80,7 @@ func (s *seeder) holdsNothing(ctx context.Context, r span, shared *export.Digest
 	return !slices.ContainsFunc(shared.Ranges, func(r export.Range) bool { return r.Of(s.opts.Of.Partition).Rows > 0 }), nil
 }
 
+// compareAll returns the large ranges of a span that differ, and the number of rows in the equal ones.
 func (s *seeder) compareAll(ctx context.Context, r span, shared *export.Digests) ([]difference, uint64, error) {
 	if shared != nil {
 		return s.compareShared(ctx, shared.Ranges)
@@ -88,6 +92,7 @@ func (s *seeder) compareAll(ctx context.Context, r span, shared *export.Digests)
 	return s.compare(ctx, r.from, source.Ranges)
 }
 
+// targetIsEmpty reports whether no holder has a row or a tombstone in a span.
 func (s *seeder) targetIsEmpty(ctx context.Context, r span) (bool, error) {
 	for _, q := range s.holders {
 		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.targetFilter(r), Numbers: true})
@@ -103,9 +108,11 @@ func (s *seeder) targetIsEmpty(ctx context.Context, r span) (bool, error) {
 	return true, nil
 }
 
+// sourceDigests returns the source's digests of a span, in ranges of so many rows, with a digest for each target
+// partition.
 func (s *seeder) sourceDigests(ctx context.Context, r span, rows int) (*export.Digests, error) {
 	d, err := s.opts.Source.Digests(ctx, export.DigestsQuery{
-		Partition: s.from(), Filter: s.query(r).Filter, Stored: true, RangeRows: rows, Classes: s.opts.Targets,
+		Partition: s.sourcePartition(), Filter: s.query(r).Filter, Stored: true, RangeRows: rows, Classes: s.opts.Targets,
 	})
 	if err == nil && len(d.Ranges) > 0 {
 		d.Ranges[len(d.Ranges)-1].To = r.to // the answer leaves it open, and a holder would be read to its end
@@ -113,8 +120,8 @@ func (s *seeder) sourceDigests(ctx context.Context, r span, rows int) (*export.D
 	return d, err
 }
 
-// compare asks the holders for the digests of the source's ranges, the first of which begins at from.
-// same counts the rows of the equal ones.
+// compare requests the holders' digests of the source's ranges, the first of which begins at from. It returns the
+// ranges that differ, and the number of rows in the equal ones.
 func (s *seeder) compare(ctx context.Context, from []byte, ranges []export.Range) (out []difference, same uint64, err error) {
 	for part := range slices.Chunk(ranges, export.MaxBounds) {
 		n := len(part)
@@ -127,7 +134,7 @@ func (s *seeder) compare(ctx context.Context, from []byte, ranges []export.Range
 			for i := range part {
 				there, here := part[i].Of(q.Partition), held[i].Of(0)
 				differs[i] = differs[i] || there != here
-				found[i].rows, found[i].bytes, found[i].held = found[i].rows+there.Rows, found[i].bytes+there.Bytes, found[i].held+here.Rows
+				found[i].rows, found[i].bytes, found[i].targetRows = found[i].rows+there.Rows, found[i].bytes+there.Bytes, found[i].targetRows+here.Rows
 			}
 		}
 		for i, d := range found {
@@ -157,10 +164,10 @@ func digestsAt(ctx context.Context, r Reader, p export.Partition, f export.Filte
 	return d.Ranges, nil
 }
 
-// regrown compares the rows that the source has gained in a sparse range, as one does that is being
-// refilled from the target. It returns their differences, and the rest of the range unless there is no
-// such gain. The rest is not compared: at the target it may be most of the table.
-func (s *seeder) regrown(ctx context.Context, d difference) (found []difference, rest *difference, err error) {
+// compareNewRows is for a sparse range in which the source has gained rows since the first comparison, as a source does
+// that is being refilled from the target. It compares those rows, and returns their differences and the rest of the
+// range; rest is nil if there is no such gain. The rest is not compared: at the target it may be most of the table.
+func (s *seeder) compareNewRows(ctx context.Context, d difference) (found []difference, rest *difference, err error) {
 	source, err := s.sourceDigests(ctx, d.span, growthRows)
 	if err != nil {
 		return nil, nil, err
@@ -171,10 +178,10 @@ func (s *seeder) regrown(ctx context.Context, d difference) (found []difference,
 	}
 	found, same, err := s.compare(ctx, d.from, source.Ranges[:n-1])
 	s.progress.Same += same
-	return found, &difference{span: span{source.Ranges[n-2].To, d.to}, held: d.held}, err
+	return found, &difference{span: span{source.Ranges[n-2].To, d.to}, targetRows: d.targetRows}, err
 }
 
-// narrow returns the keys of a range whose rows differ, or false if all its rows are to be moved.
+// narrow returns the keys of a range whose rows differ. narrowed is false if the whole range is to be copied instead.
 func (s *seeder) narrow(ctx context.Context, d difference) (differing [][]byte, narrowed bool, err error) {
 	if !d.similar() || s.backup != nil {
 		return nil, false, nil
@@ -204,7 +211,7 @@ func (s *seeder) smallRanges(ctx context.Context, r span) (bounds [][]byte, err 
 		return nil, err
 	}
 	sent, _ := json.Marshal(source.Ranges) // as they were received
-	if err := s.count(ctx, len(sent)); err != nil {
+	if err := s.throttle(ctx, len(sent)); err != nil {
 		return nil, err
 	}
 	found, _, err := s.compare(ctx, r.from, source.Ranges)
@@ -216,14 +223,14 @@ func (s *seeder) smallRanges(ctx context.Context, r span) (bounds [][]byte, err 
 	return bounds, err
 }
 
-// count adds bytes that were read from the source to the progress, and keeps to the budget.
-func (s *seeder) count(ctx context.Context, bytes int) error {
+// throttle adds bytes that were read from the source to the progress, and waits as Options.BytesPerSecond requires.
+func (s *seeder) throttle(ctx context.Context, bytes int) error {
 	s.progress.Bytes += uint64(bytes)
 	return pace.Wait(ctx, s.limit, bytes)
 }
 
-// differingKeys compares the numbers of the source's rows with the holders'. It gives up if one
-// request could not name the keys.
+// differingKeys compares the hashes of the source's rows with the holders', and returns the keys that differ. complete
+// is false if there are too many for one request.
 func (s *seeder) differingKeys(ctx context.Context, q export.RowsQuery) (_ [][]byte, complete bool, err error) {
 	rows, err := s.sourceRows(ctx, q)
 	if err != nil {
@@ -258,7 +265,7 @@ func (s *seeder) differingKeys(ctx context.Context, q export.RowsQuery) (_ [][]b
 			return nil, false, err
 		}
 	}
-	if err := s.count(ctx, read); err != nil || found.full() {
+	if err := s.throttle(ctx, read); err != nil || found.full() {
 		return nil, false, err
 	}
 	slices.SortFunc(found.keys, bytes.Compare)
@@ -275,11 +282,12 @@ func (l *keyList) add(key []byte) {
 	l.keys, l.bytes = append(l.keys, bytes.Clone(key)), l.bytes+len(key)
 }
 
-func (l *keyList) full() bool { return len(l.keys) >= export.MaxKeys || l.bytes >= stretchBytes }
+func (l *keyList) full() bool { return len(l.keys) >= export.MaxKeys || l.bytes >= chunkBytes }
 
-// match adds the key of a source row unless its holder has the same row.
+// match adds the key of a source row unless its holder has the same row. It first adds the holder's lower keys, which
+// the source lacks.
 func (l *keyList) match(q *export.RowsQuery, row *export.Row, holder *export.Cursor) error {
-	if holder == nil { // moving the row reports that
+	if holder == nil { // copying the row reports that
 		l.add(row.Key)
 		return nil
 	}
@@ -293,7 +301,7 @@ func (l *keyList) match(q *export.RowsQuery, row *export.Row, holder *export.Cur
 	return err
 }
 
-// addBefore adds a holder's keys below end, or all for nil, which the source has not listed for q.
+// addBefore adds a holder's keys below end, or all for nil, that query q covers. The source has not listed those.
 func (l *keyList) addBefore(q *export.RowsQuery, holder *export.Cursor, end []byte) error {
 	for ; !l.full(); holder.Skip() {
 		row, err := holder.Peek()

@@ -14,12 +14,12 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// Three decisions let a seed remove rows that nobody has deleted: a discard, a failback, and
+// Three decisions let a sync remove rows that nobody has deleted: a discard, a failback, and
 // on_existing: replace. Each holds only for the history of the source that it was made for.
 
 var (
-	errOutlived    = fmt.Errorf("%w, after the decision to remove rows here was made: decide again", ErrDiverged)
-	errUnconfirmed = fmt.Errorf("%w, or never had it, and no operator has confirmed that these rows are removed", ErrDiverged)
+	errDecisionOutdated = fmt.Errorf("%w, after the decision to remove rows here was made: decide again", ErrDiverged)
+	errUnconfirmed      = fmt.Errorf("%w, or never had it, and no operator has confirmed that these rows are removed", ErrDiverged)
 )
 
 // HistoryOf returns the history of a table, from the headers of all its partitions.
@@ -32,25 +32,26 @@ func HistoryOf(heads []export.Header) *admin.SourceHistory {
 	return history
 }
 
-// overrules reports whether a decision would have the seed remove rows. It runs before begin.
-func (s *seeder) overrules() bool {
+// removesByDecision reports whether a discard, a failback or on_existing: replace would make this sync remove rows. It
+// runs before begin.
+func (s *seeder) removesByDecision() bool {
 	l := s.lineage
-	replaces := s.opts.Existing == Replace && (s.first(l.heads) || l.intended) && !s.rejoins()
-	return s.discards() || s.yields != 0 || replaces && s.follower()
+	replaces := s.opts.Existing == Replace && (s.isFirstSync(l.heads) || l.restoreWins) && !s.rejoins()
+	return s.discards() || s.rollbackOrigin != 0 || replaces && s.targetOnlyFollows()
 }
 
-// checkDecision stops a seed whose decision was made for another history of the source.
+// checkDecision stops a sync that would remove rows by a decision which was made for another history of the source.
 func (s *seeder) checkDecision(ctx context.Context) error {
 	l := s.lineage
-	if !s.overrules() {
+	if !s.removesByDecision() {
 		return nil
 	}
 	// A cluster that has taken over holds rows of the one that it took over from.
-	if s.yields != 0 && !s.discards() && l.source.Receives(s.yields) == 0 {
-		return errOutlived
+	if s.rollbackOrigin != 0 && !s.discards() && l.source.Receives(s.rollbackOrigin) == 0 {
+		return errDecisionOutdated
 	}
 	if s.discards() && slices.ContainsFunc(l.heads, s.begunOnLostHistory) {
-		return errOutlived
+		return errDecisionOutdated
 	}
 	if s.opts.DecidedFor == nil {
 		return nil
@@ -64,11 +65,11 @@ func (s *seeder) checkDecision(ctx context.Context) error {
 	case history.Incarnation == admin.Unconfirmed:
 		return errUnconfirmed
 	case l.source.Incarnation != "" && !l.source.Is(history.Incarnation):
-		return errOutlived
+		return errDecisionOutdated
 	case len(history.Partitions) == 0:
 		return nil
 	}
-	// The source is asked again, because another partition's seed may have bound the decision after
+	// The source is asked again, because another partition's sync may have bound the decision after
 	// this one read its header. A partition that has split off since has the history of its ancestor.
 	p := s.opts.Of.Partition % int32(len(history.Partitions))
 	head, err := export.Head(ctx, s.opts.Source, export.Partition{Table: s.opts.Of.Table, Partition: p})
@@ -81,12 +82,12 @@ func (s *seeder) checkDecision(ctx context.Context) error {
 	was := history.Partitions[p]
 	earlier := &export.Header{Incarnation: history.Incarnation, HLC: was.Timestamp, Trail: stream.Trail{Timelines: was.Timeline, Index: was.Index}}
 	if head.Applied < was.Index || !head.Continues(earlier) {
-		return errOutlived
+		return errDecisionOutdated
 	}
 	return nil
 }
 
-// begunOnLostHistory reports whether a holder has begun this seed from a history that is gone.
+// begunOnLostHistory reports whether a holder has begun this sync from a history that the source has lost since.
 func (s *seeder) begunOnLostHistory(h *export.Header) bool {
 	source := s.lineage.source
 	last := h.LastSeed(source)
@@ -94,14 +95,14 @@ func (s *seeder) begunOnLostHistory(h *export.Header) bool {
 		(h.HoldsPredecessor(source) || source.Forgot(last.Closed) || last.Source.Partition == source.Partition && last.Trail.Forks(source.Trail))
 }
 
-// keeps reports whether rows that a failback would roll back stay, because the cluster that took
-// over has lost history and the target may hold their last copy.
-func (s *seeder) keeps() bool {
+// keepsOwnWrites reports whether the rows that a failback would roll back stay: the operator has said so, or the
+// cluster that took over has lost history, and the target may have their last copy.
+func (s *seeder) keepsOwnWrites() bool {
 	return s.lineage.resolution == metaapi.ResolveKeep || s.lineage.lost && !s.discards()
 }
 
-// decidedFor is Options.DecidedFor. A decision that names no complete history is bound to the
-// present one, for all partitions at once: some may wait for hours before their seeds begin.
+// decidedFor implements Options.DecidedFor. It binds a decision that names no complete history to the source's present
+// one, for all partitions at once: some may wait for hours before their syncs begin.
 func decidedFor(ctx context.Context, control *admin.HTTP, link string, number int64, source *direct.Cluster, table direct.Table) (*admin.SourceHistory, error) {
 	k, err := control.Link(ctx, link)
 	if err == nil && (k.DecidedFor == nil || len(k.DecidedFor.Partitions) == 0) {

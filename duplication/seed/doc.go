@@ -4,6 +4,10 @@
 //
 // This package is not meant for applications, which use package core/client.
 //
+// A holder is a target partition that can get rows of the source partition. Each holder stores the sync's
+// record, a stream.Seeding. The origin of a row is the cluster that wrote it. Released names say "seed" for a sync,
+// "yield" for the id of a failback, and "number" for the hash of a row.
+//
 //	Source (its leader's snapshot) -> frames of rows ---+
 //	                                                    +-> rules (S4), by key -> put | remove | replace
 //	Target (its leaders' rows of the same range) -------+

@@ -35,10 +35,12 @@ func (s *seeder) refuseExisting(ctx context.Context) error {
 	return nil
 }
 
+// ofAnotherLink reports whether a holder's record is of a sync by another link of the table.
 func (s *seeder) ofAnotherLink(k stream.Seeding) bool {
 	return slices.Contains(s.opts.Keep, k.Source.Cluster)
 }
 
+// liveRows counts a holder's rows of this sync that are neither deleted nor expired.
 func (s *seeder) liveRows(ctx context.Context, q export.Partition) (rows uint64, _ error) {
 	d, err := s.opts.Target.Digests(ctx, export.DigestsQuery{
 		Partition: q, Filter: s.filter(), AtSeconds: keys.ExpiryNow(s.opts.Clock()), RangeRows: math.MaxInt32,
@@ -52,13 +54,14 @@ func (s *seeder) liveRows(ctx context.Context, q export.Partition) (rows uint64,
 	return rows, nil
 }
 
-// exact reports whether the target is to have no rows but those of its links.
-func (s *seeder) exact() bool { return s.opts.OneWay && s.opts.Existing != Merge }
+// mustBeExactCopy reports whether the target is to have no rows but those of its links.
+func (s *seeder) mustBeExactCopy() bool { return s.opts.OneWay && s.opts.Existing != Merge }
 
-// checkReadOnly keeps a sync from dating the rows that exist while a holder's clients can still add some.
+// checkReadOnly refuses a sync into an exact copy while a holder still accepts writes: the sync would miss the rows
+// that clients add after its start.
 func (s *seeder) checkReadOnly() error {
 	for _, h := range s.lineage.heads {
-		if s.exact() && s.opts.ReadOnly && h.ReadOnly == "" {
+		if s.mustBeExactCopy() && s.opts.ReadOnly && h.ReadOnly == "" {
 			return fmt.Errorf("target partition %d has yet to stop accepting client writes: if this persists, check its health", h.Partition)
 		}
 	}
@@ -72,7 +75,7 @@ func (s *seeder) startsOver(ctx context.Context) (bool, error) {
 		k := h.SeedOf(s.opts.Of)
 		return k != nil && s.ofEarlierLink(k)
 	})
-	if !s.exact() || i < 0 {
+	if !s.mustBeExactCopy() || i < 0 {
 		return false, nil
 	}
 	target, begun := s.lineage.heads[i].Cluster, s.lineage.heads[i].SeedOf(s.opts.Of).Begun
@@ -91,9 +94,10 @@ func (s *seeder) startsOver(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
+// ofEarlierLink reports whether a holder's record is from before the link was last added.
 func (s *seeder) ofEarlierLink(k *stream.Seeding) bool { return k.Number < s.opts.FirstNumber }
 
-// superseded reports whether a record no longer says that the initial sync has begun or ended.
+// superseded reports whether a holder's record does not count, because the link was added again and starts over.
 func (s *seeder) superseded(k *stream.Seeding) bool { return s.relinked && s.ofEarlierLink(k) }
 
 // wasEmpty reports whether no holder had ever had a row before it was first synced from the source's table.

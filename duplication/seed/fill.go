@@ -14,8 +14,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/fill"
 )
 
-// mayFill reports whether to try a load. If a source partition had several holders, each of them would read all of it.
-// A partition that has never had a row has deleted none, so the rules of a sync would put every row of the source.
+// mayFill reports whether to copy the rows by a load. The holder must never have had a row, so that the rules would put
+// every row of the source. It must also be the only holder, or each would read the whole source partition.
 func (s *seeder) mayFill() bool {
 	size := s.lineage.source.Bytes // 0 if the source is too old to say
 	return s.opts.Loads != nil && s.opts.Backup == nil && s.opts.Sources%s.opts.Targets == 0 && s.lineage.heads[0].Fillable &&
@@ -25,13 +25,13 @@ func (s *seeder) mayFill() bool {
 // bringsNothing reports whether the source has never had a row, and the rules remove none of the target's. A writer
 // then need not read its table for the first sync from a new standby.
 func (s *seeder) bringsNothing() bool {
-	return s.lineage.source.Fillable && s.initial() && s.opts.Existing == Merge && s.yields == 0
+	return s.lineage.source.Fillable && s.onExistingApplies() && s.opts.Existing == Merge && s.rollbackOrigin == 0
 }
 
 // fill brings the rows of all source partitions of the holder by a load, unless the holder refuses that. The syncs of
 // the other partitions then only have to finish.
 func (s *seeder) fill(ctx context.Context) error {
-	all, err := s.siblings(ctx)
+	all, err := s.openAllSources(ctx)
 	if err != nil {
 		return err
 	}
@@ -42,7 +42,7 @@ func (s *seeder) fill(ctx context.Context) error {
 		if o.opts.Sources != s.opts.Sources {
 			return errSplitting
 		}
-		seeds, order.Sources = append(seeds, o.seeding), append(order.Sources, fill.SourceOf(o.lineage.source, s.opts.Stream))
+		seeds, order.Sources = append(seeds, o.record), append(order.Sources, fill.SourceOf(o.lineage.source, s.opts.Stream))
 		total += o.lineage.source.Bytes
 	}
 	holder, id := s.holders[0].ID(), fill.LoadID(s.opts.Targets, seeds)
@@ -66,19 +66,19 @@ func (s *seeder) fill(ctx context.Context) error {
 		return errors.Join(fmt.Errorf("load %s describes %d source partitions, want %d", id, len(read), len(all)), err)
 	}
 	for i, o := range all {
-		if err := o.describe(ctx, &read[i]); err != nil {
+		if err := o.coverSnapshot(ctx, &read[i]); err != nil {
 			return err
 		}
 	}
 	if err := s.opts.Loads.Ingest(ctx, holder, id); err != nil {
 		return err
 	}
-	s.seeding.Next = keys.OwnPrefix
+	s.record.Next = keys.OwnPrefix
 	return nil
 }
 
-// siblings begins or resumes the syncs of all source partitions of the holder, and returns them in order.
-func (s *seeder) siblings(ctx context.Context) (all []*seeder, _ error) {
+// openAllSources begins or resumes the syncs of all source partitions of the holder, and returns them in order.
+func (s *seeder) openAllSources(ctx context.Context) (all []*seeder, _ error) {
 	for _, p := range (position.Shape{Sources: s.opts.Sources, Targets: s.opts.Targets}).Held(s.holders[0].Partition) {
 		o := s
 		if opts := s.opts; p != opts.Of.Partition {
@@ -93,18 +93,19 @@ func (s *seeder) siblings(ctx context.Context) (all []*seeder, _ error) {
 	return all, nil
 }
 
-// describe has the sync's record cover a snapshot that rows were read from (fill.F2).
-func (s *seeder) describe(ctx context.Context, read *fill.Source) error {
-	now, err := export.Head(ctx, s.opts.Source, s.from())
+// coverSnapshot updates the sync's record for a snapshot that a load has read rows from, after checking that the source
+// still has that history (fill.F2).
+func (s *seeder) coverSnapshot(ctx context.Context, read *fill.Source) error {
+	now, err := export.Head(ctx, s.opts.Source, s.sourcePartition())
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(s.goesOn(now), read.Check(now, s.opts.Stream)); err != nil {
+	if err := errors.Join(s.checkSameStream(now), read.Check(now, s.opts.Stream)); err != nil {
 		return err
 	}
 	if err := s.coverPredecessors(ctx, now); err != nil {
 		return err
 	}
 	s.noteNewest(now)
-	return s.store(ctx)
+	return s.storeRecord(ctx)
 }

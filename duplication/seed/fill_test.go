@@ -11,13 +11,13 @@ func TestOnlyAFirstMergeFromAnEmptySourceSkipsItsComparison(t *testing.T) {
 	for name, change := range map[string]func(*seeder){
 		"":               func(*seeder) {},
 		"it has rows":    func(s *seeder) { s.lineage.source.Fillable = false },
-		"a resync":       func(s *seeder) { s.seeding.First = false },
+		"a resync":       func(s *seeder) { s.record.First = false },
 		"replace":        func(s *seeder) { s.opts.Existing = Replace },
-		"a failback":     func(s *seeder) { s.yields = 1 },
+		"a failback":     func(s *seeder) { s.rollbackOrigin = 1 },
 		"a lost history": func(s *seeder) { s.lineage.lost = true },
 	} {
 		s := &seeder{
-			opts: Options{Existing: Merge}, seeding: stream.Seeding{First: true},
+			opts: Options{Existing: Merge}, record: stream.Seeding{First: true},
 			lineage: &lineage{source: &export.Header{Cluster: 2, Fillable: true}, heads: []*export.Header{{Cluster: 1}}},
 		}
 		if change(s); s.bringsNothing() != (name == "") {

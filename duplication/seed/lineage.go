@@ -15,14 +15,14 @@ import (
 )
 
 // ErrDiverged means that the source has lost writes which the target holds, and that the target
-// accepts no writes of its own. The seed deletes nothing until Options.Resolution is set.
+// accepts no writes of its own. The sync deletes nothing until Options.Resolution is set.
 var ErrDiverged = errors.New("the source has lost history that the target has")
 
 // ErrPeerDiverged is ErrDiverged as the opposite direction of the link sees it: this cluster has
 // lost the writes, and is refilled only if the operator decides to keep them.
 var ErrPeerDiverged = errors.New("this cluster has lost history that its standby has")
 
-// errForkUnseen delays a seed that would replace the only record of a lost history. The source's next
+// errForkUnseen delays a sync that would replace the only record of a lost history. The source's next
 // entry begins a timeline, which shows the loss.
 var errForkUnseen = errors.New("the source was rolled back, and has logged nothing since: if this persists, check its health")
 
@@ -32,14 +32,15 @@ type lineage struct {
 	heads  []*export.Header // of the holders, read before source
 
 	lost     bool // the target holds writes that the source has lost
-	replaced bool // the source's table is not the one that the target was seeded from
-	// intended: the source was restored on purpose, and on_existing says that the restore wins.
-	intended bool
-	// resolution is the operator's decision, unless an earlier seed has carried it out.
+	replaced bool // the source's table is not the one that the target was synced from
+	// restoreWins says that the source was restored on purpose, and on_existing says that the restore wins.
+	restoreWins bool
+	// resolution is the operator's decision, unless an earlier sync has carried it out.
 	resolution metaapi.Resolution
 }
 
-// compareLineage compares the headers of both sides.
+// compareLineage finds out from the headers of both sides whether the source has lost history or has another table, and
+// which decision applies to that.
 func compareLineage(opts *Options, source *export.Header, heads []*export.Header) *lineage {
 	l := &lineage{source: source, heads: heads}
 	readded := false
@@ -55,22 +56,22 @@ func compareLineage(opts *Options, source *export.Header, heads []*export.Header
 	// "replace" may be left in the file from the day on which the link was made, so it counts only
 	// for a link that was added again.
 	wins := opts.Existing == Restored || opts.Existing == Replace && readded
-	l.intended = l.replaced && source.Restored != 0 && wins && l.resolution == ""
-	l.lost = l.lost && !l.intended
+	l.restoreWins = l.replaced && source.Restored != 0 && wins && l.resolution == ""
+	l.lost = l.lost && !l.restoreWins
 	return l
 }
 
-// follower reports whether the target only follows the source. Such a target cannot tell a disaster
-// from a source that was emptied on purpose, so the operator has to.
-func (s *seeder) follower() bool { return s.opts.OneWay || s.lineage.heads[0].ReadOnly != "" }
+// targetOnlyFollows reports whether the target accepts no writes of its own. Such a target cannot tell a disaster from
+// a source that was emptied on purpose, so the operator has to.
+func (s *seeder) targetOnlyFollows() bool { return s.opts.OneWay || s.lineage.heads[0].ReadOnly != "" }
 
 // discards reports whether the operator has confirmed that the target becomes a copy of the source.
 func (s *seeder) discards() bool {
-	return s.lineage.resolution == metaapi.ResolveDiscard && s.follower()
+	return s.lineage.resolution == metaapi.ResolveDiscard && s.targetOnlyFollows()
 }
 
-// rejoins reports whether the two clusters shared this table before one of them lost it. Its rows
-// are then not what on_existing is about.
+// rejoins reports whether the two clusters shared this table before one of them lost it. on_existing then does not
+// apply, because the target's rows are not from before the link.
 func (s *seeder) rejoins() bool {
 	l := s.lineage
 	if l.lost || l.resolution != "" {
@@ -81,7 +82,8 @@ func (s *seeder) rejoins() bool {
 		(l.source.HoldsPredecessor(l.heads[0]) || back != nil && back.LostAt != 0)
 }
 
-// checkLineage returns an error if the seed must not run, or not yet.
+// checkLineage returns an error if the source's history forbids the sync until an operator decides, or until the source
+// has restarted its stream or logged something new. at is the position of the source's stream.
 func (s *seeder) checkLineage(ctx context.Context, at stream.Position) error {
 	l := s.lineage
 	if err := s.renewForked(ctx, at); err != nil {
@@ -89,7 +91,7 @@ func (s *seeder) checkLineage(ctx context.Context, at stream.Position) error {
 	}
 	switch {
 	case l.resolution != "":
-	case l.lost && s.follower():
+	case l.lost && s.targetOnlyFollows():
 		return ErrDiverged
 	case s.peerUndecided():
 		return ErrPeerDiverged
@@ -108,11 +110,11 @@ func (s *seeder) checkLineage(ctx context.Context, at stream.Position) error {
 	return nil
 }
 
-// briefWait is how long a seed waits for the source's clock rather than have it advanced.
+// briefWait is how long a sync waits for the source's clock rather than have it advanced.
 const briefWait = 5 * time.Second
 
-// awaitClock returns why the seed must wait for the source to pass a timestamp. If that is in the
-// future, this cluster has accepted a clock jump that the source has lost, and passes it back.
+// awaitClock returns the error that makes a sync wait until the source has passed a timestamp. If that is in the
+// future, the source has lost a clock jump that this cluster has accepted, and is told to advance its clock.
 func (s *seeder) awaitClock(ctx context.Context, closed hlc.Timestamp) error {
 	if s.opts.Advance != nil && closed.Time().Sub(s.opts.Clock()) > briefWait {
 		if err := s.opts.Advance(ctx, closed); err != nil {
@@ -122,17 +124,19 @@ func (s *seeder) awaitClock(ctx context.Context, closed hlc.Timestamp) error {
 	return fmt.Errorf("the source has logged nothing after %s yet: if this persists, check its clock", closed)
 }
 
-// peerUndecided reports whether the source is a standby whose own seed stops with ErrDiverged.
+// peerUndecided reports whether the source is a standby that has rows which this cluster has lost. Its own sync then
+// waits for a decision, with ErrDiverged.
 func (s *seeder) peerUndecided() bool {
 	l := s.lineage
-	if l.source.ReadOnly == "" || s.follower() {
+	if l.source.ReadOnly == "" || s.targetOnlyFollows() {
 		return false
 	}
 	return slices.ContainsFunc(l.heads, l.source.Outlived)
 }
 
-// renewForked has the source start a new stream generation if it reuses positions of the history
-// that it has lost. Otherwise the topic would hold two different records for one position.
+// renewForked makes the source start a new stream generation if it reuses positions of the history that it has lost,
+// and returns an error so that the sync starts again. Otherwise the topic would have two different records for one
+// position.
 func (s *seeder) renewForked(ctx context.Context, at stream.Position) error {
 	l := s.lineage
 	if s.opts.Renew == nil || !l.lost && !s.opts.Forked {
@@ -156,16 +160,17 @@ func (s *seeder) renewForked(ctx context.Context, at stream.Position) error {
 	return nil
 }
 
-// seedTimelines is how many of the source's timelines a seed stores.
+// seedTimelines is how many of the source's timelines a sync stores.
 const seedTimelines = 32
 
-// trailOf identifies the history of a snapshot, for a seed's record.
+// trailOf identifies the history of a snapshot, for a sync's record.
 func trailOf(h *export.Header) stream.Trail {
 	return stream.Trail{Timelines: h.Trail.Timelines.Newest(seedTimelines), Index: h.Trail.Index}
 }
 
-// record is what the holders store about the source's history.
-func (s *seeder) record() stream.Lineage {
+// lineageRecord returns what the holders store about the source's history: its holes, when a loss or a new table was
+// last noticed, and where its timelines have branched.
+func (s *seeder) lineageRecord() stream.Lineage {
 	l := s.lineage
 	r := stream.Lineage{Incarnation: l.source.Incarnation, Histories: l.source.Histories(), Lost: l.lost, Former: s.former(), Abandoned: s.abandoned()}
 	r.Histories = slices.Concat(r.Histories, l.overlaps(), l.predecessors())
@@ -198,7 +203,7 @@ func (s *seeder) record() stream.Lineage {
 	return r
 }
 
-// overlaps are the times in which either side has reused the timestamps of a history that the other holds.
+// overlaps returns the periods in which either side has reused the timestamps of a history that the other still has.
 func (l *lineage) overlaps() (all stream.Histories) {
 	for _, h := range l.heads {
 		for _, sides := range [][2]*export.Header{{h, l.source}, {l.source, h}} {
@@ -210,9 +215,9 @@ func (l *lineage) overlaps() (all stream.Histories) {
 	return all
 }
 
-// predecessors are the times in which the source may hold rows of a table that another has replaced.
-// That table's timestamps can be ahead of its successor's, so only a cluster that has a row knows a
-// hole that covers it. The hole therefore goes wherever the row does.
+// predecessors returns, as holes, the periods from which the source may have rows of a table that another has replaced.
+// That table's timestamps can be ahead of its successor's, so only a cluster that has such a row knows a hole that
+// covers it. The hole is therefore copied with the row.
 func (l *lineage) predecessors() (all stream.Histories) {
 	for i := range l.source.Seeds {
 		s := &l.source.Seeds[i]
@@ -236,10 +241,11 @@ func (l *lineage) predecessors() (all stream.Histories) {
 	return all
 }
 
-// maxAbandoned bounds stream.Lineage.Abandoned, which grows with each disaster during a seed.
+// maxAbandoned bounds stream.Lineage.Abandoned, which grows with each disaster during a sync.
 const maxAbandoned = 64
 
-// abandoned is what the holders have left to seeds of a lost history, whose records this seed replaces.
+// abandoned returns the holes that this sync's record must keep from the records that it replaces: periods whose rows
+// the holders had left to an unfinished sync from a history that is now lost.
 func (s *seeder) abandoned() (all stream.Histories) {
 	source := s.lineage.source
 	at, published := source.Stream(s.opts.Stream)
@@ -267,17 +273,17 @@ func (s *seeder) abandoned() (all stream.Histories) {
 }
 
 // coverPredecessors extends the stored holes to a later snapshot of the source, before its rows are
-// applied. The source may have received more rows of a replaced table since the seed began. The
+// applied. The source may have received more rows of a replaced table since the sync began. The
 // holes then include writes of its successor, whose deletes rely on tombstones: see collect.Target.Has.
 func (s *seeder) coverPredecessors(ctx context.Context, snapshot *export.Header) error {
 	later := lineage{source: snapshot, heads: s.lineage.heads}
-	all := later.withPredecessors(slices.Clone(s.seeding.Abandoned))
-	if reflect.DeepEqual(all, s.seeding.Abandoned) {
+	all := later.withPredecessors(slices.Clone(s.record.Abandoned))
+	if reflect.DeepEqual(all, s.record.Abandoned) {
 		return nil
 	}
-	s.seeding.Abandoned, s.seeding.Histories = all, append(s.record().Histories, later.predecessors()...)
+	s.record.Abandoned, s.record.Histories = all, append(s.lineageRecord().Histories, later.predecessors()...)
 	s.setRules(s.lineage.heads)
-	return s.store(ctx)
+	return s.storeRecord(ctx)
 }
 
 // withPredecessors adds the holes of predecessors to all, or widens them in place.
@@ -298,7 +304,7 @@ func sameStart(a, b stream.History) bool {
 		a.Holes[0].After == b.Holes[0].After && a.Holes[0].Merged == b.Holes[0].Merged
 }
 
-// former is what all holders had received of the history that the source has lost.
+// former returns how much of the source's lost history all holders had received, or nil if one had none.
 func (s *seeder) former() *stream.Former {
 	all := &stream.Former{UpTo: hlc.MaxTimestamp}
 	for _, h := range s.lineage.heads {
@@ -316,11 +322,13 @@ func (s *seeder) former() *stream.Former {
 	return all
 }
 
+// formerAt returns how much of the source's lost history one holder had received, or nil if that proves nothing for
+// this sync.
 func (s *seeder) formerAt(h *export.Header) *stream.Former {
 	source := s.lineage.source
 	last, replaced := h.LastSeed(source), h.HoldsPredecessor(source)
 	switch {
-	case last == nil || s.lineage.intended || last.Partitions != source.Partitions || !last.Brings(s.opts.Prefixes):
+	case last == nil || s.lineage.restoreWins || last.Partitions != source.Partitions || !last.Brings(s.opts.Prefixes):
 		return nil
 	case !replaced && (!h.Outlived(source) || last.Lost && !last.Done):
 		return last.Former
@@ -335,7 +343,7 @@ func (s *seeder) formerAt(h *export.Header) *stream.Former {
 	if overlap, found := h.Overlap(source); found { // and so has the history after a rollback
 		f.Holes = slices.Concat(f.Holes, overlap.Holes)
 	}
-	for i := range h.Seeds { // rows of the stream may have been left to an unfinished seed
+	for i := range h.Seeds { // rows of the stream may have been left to an unfinished sync
 		if o := &h.Seeds[i]; !o.Done && o.Bound(source.Cluster) != 0 && o.Source.Cluster != source.Cluster {
 			f.UpTo = min(f.UpTo, o.HeldOf(source.Cluster))
 		}
@@ -343,8 +351,9 @@ func (s *seeder) formerAt(h *export.Header) *stream.Former {
 	return f
 }
 
-// checkRow looks at a row of a holder that is newer than what the source has. Headers show a loss
-// only if it includes a closed timestamp; the writes after the last one show here.
+// checkRow detects lost history from a row of a holder that the source lacks, or has in an older version. Headers show
+// a loss only if it includes a closed timestamp; a write of the source after the last one shows here. checkRow then
+// records the loss, and returns what checkLineage does.
 func (s *seeder) checkRow(ctx context.Context, holder int, dst *export.Row) error {
 	l, ts := s.lineage, dst.Timetag.Timestamp()
 	if l.lost || dst.Timetag.Cluster() != l.source.Cluster || !l.source.Holes.Exclude(ts) {
@@ -353,9 +362,9 @@ func (s *seeder) checkRow(ctx context.Context, holder int, dst *export.Row) erro
 	if closed := l.heads[holder].Received(s.opts.Of).Closed; closed == 0 || ts <= closed {
 		return nil
 	}
-	l.lost, s.seeding.Lost, s.seeding.LostAt = true, true, l.source.HLC
-	if err := s.store(ctx); err != nil {
+	l.lost, s.record.Lost, s.record.LostAt = true, true, l.source.HLC
+	if err := s.storeRecord(ctx); err != nil {
 		return err
 	}
-	return s.checkLineage(ctx, s.seeding.Position)
+	return s.checkLineage(ctx, s.record.Position)
 }

@@ -36,17 +36,17 @@ func TestHoleOfAReplacedTableGoesWithItsRows(t *testing.T) {
 		of := stream.PartitionOf{Cluster: 3}
 		s := newSeeder(Options{Of: of, Sources: 1, Targets: 1, Target: storingIn{header: c.target}})
 		s.lineage = &lineage{source: c.source, heads: []*export.Header{c.target}}
-		s.seeding = stream.Seeding{Source: of, Partitions: 1, Done: true, Lineage: s.record()}
-		c.target.Seeds = append(c.target.Seeds, stream.Seeding{Source: of, Partitions: 1, Done: true, Lineage: s.record()})
+		s.record = stream.Seeding{Source: of, Partitions: 1, Done: true, Lineage: s.lineageRecord()}
+		c.target.Seeds = append(c.target.Seeds, stream.Seeding{Source: of, Partitions: 1, Done: true, Lineage: s.lineageRecord()})
 		misses := func(at hlc.Timestamp) bool {
 			key, tag := keys.Encode([]byte("k"), nil), hlc.NewTimetag(at, 1, false)
 			kept := c.target.Histories().Miss(key, tag)
-			if brought := s.seeding.Histories.Miss(key, tag); brought != kept {
+			if brought := s.record.Histories.Miss(key, tag); brought != kept {
 				t.Errorf("%s: at %d the hole counts in this seed: %t, in later ones: %t", name, at, brought, kept)
 			}
 			return kept
 		}
-		if misses(100) != c.inHole || misses(121) || len(s.record().Abandoned) > 1 {
+		if misses(100) != c.inHole || misses(121) || len(s.lineageRecord().Abandoned) > 1 {
 			t.Errorf("%s: %+v", name, c.target.Histories())
 		}
 

@@ -21,7 +21,8 @@ import (
 // descriptorWithin is how long a sync waits for a replica to store what its node knows of the table.
 const descriptorWithin = 10 * time.Second
 
-// awaitDescriptor keeps a sync from sending single rows to a replica that is about to admit a load.
+// awaitDescriptor waits until the local replica of a partition has stored a descriptor that admits a load, if the node
+// has one. Otherwise the sync would send single rows to a replica that could take a load a moment later.
 func (s *Scheduler) awaitDescriptor(ctx context.Context, p keys.PartitionID) {
 	ctx, cancel := context.WithTimeout(ctx, descriptorWithin)
 	defer cancel()
@@ -36,19 +37,21 @@ func (s *Scheduler) awaitDescriptor(ctx context.Context, p keys.PartitionID) {
 // troubleShownAfter hides what is normal at the start of a load, such as a follower that has not heard of it yet.
 const troubleShownAfter = 2 * time.Second
 
-// ledHere implements fill.Loads, and load.Nodes, for one partition that this node leads.
-type ledHere struct {
+// localLoads implements fill.Loads, and load.Nodes, for one partition that this node leads.
+type localLoads struct {
 	load.Nodes
 	node      keys.NodeID
 	partition int32
 	stalled   func(error)
 }
 
-func (l ledHere) Leaders(int32) ([]keys.NodeID, error) {
+// Leaders implements load.Nodes. Only the entry of the one partition is set.
+func (l localLoads) Leaders(int32) ([]keys.NodeID, error) {
 	return append(make([]keys.NodeID, l.partition), l.node), nil
 }
 
-func (l ledHere) Stage(ctx context.Context, p keys.PartitionID, id string, o *fill.Order, progress func(int64)) (string, error) {
+// Stage implements fill.Loads. It shows trouble that lasts as a stall of the sync.
+func (l localLoads) Stage(ctx context.Context, p keys.PartitionID, id string, o *fill.Order, progress func(int64)) (string, error) {
 	spec, err := json.Marshal(o)
 	if err != nil {
 		return "", err
@@ -65,7 +68,7 @@ func (l ledHere) Stage(ctx context.Context, p keys.PartitionID, id string, o *fi
 	return s.Sum, err
 }
 
-func (l ledHere) Ingest(ctx context.Context, p keys.PartitionID, id string) error {
+func (l localLoads) Ingest(ctx context.Context, p keys.PartitionID, id string) error {
 	return (&load.Driver{Nodes: l, Load: id, Table: p.Table}).IngestSync(ctx, p.Index)
 }
 

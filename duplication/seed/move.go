@@ -14,45 +14,48 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// span is a range of keys, nil = open.
+// span is the range of keys [from, to); nil is no bound.
 type span struct{ from, to []byte }
 
-// move brings the rows, those of ranges that differ.
-func (s *seeder) move(ctx context.Context) error {
-	spans, err := s.differing(ctx)
+// copyDifferences finds the key ranges in which the two sides differ, and makes the target's rows there follow the
+// rules.
+func (s *seeder) copyDifferences(ctx context.Context) error {
+	spans, err := s.differingRanges(ctx)
 	if err != nil {
 		return err
 	}
-	if s.opts.Backup != nil && s.seeding.First { // later ones move a difference, which is not worth a whole backup
+	if s.opts.Backup != nil && s.record.First { // a resync copies only a difference, which is not worth a whole backup
 		next, stop := iter.Pull2(s.opts.Backup)
 		defer stop()
 		s.backup = &backup{next: next}
 	}
 	for _, d := range spans {
 		for d.sparse() {
-			found, rest, err := s.regrown(ctx, d)
+			found, rest, err := s.compareNewRows(ctx, d)
 			if err != nil {
 				return err
 			} else if rest == nil {
 				break
 			}
-			if err := s.moveDifferences(ctx, found...); err != nil {
+			if err := s.copyRanges(ctx, found...); err != nil {
 				return err
 			}
 			d = *rest
 		}
-		if err := s.moveDifferences(ctx, d); err != nil {
+		if err := s.copyRanges(ctx, d); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *seeder) moveDifferences(ctx context.Context, list ...difference) error {
+// copyRanges syncs the differing rows of some ranges: by their keys if those can be found, and otherwise all rows of a
+// range.
+func (s *seeder) copyRanges(ctx context.Context, list ...difference) error {
 	for _, d := range list {
 		keys, narrowed, err := s.narrow(ctx, d)
 		if err == nil && (!narrowed || len(keys) > 0) {
-			err = s.moveSpan(ctx, d.span, keys)
+			err = s.copySpan(ctx, d.span, keys)
 		}
 		if err != nil {
 			return err
@@ -67,22 +70,22 @@ func (s *seeder) targetFilter(r span) export.Filter {
 	return f
 }
 
-// moveSpan walks over the rows of the source and, in step, over those of the holders. Unless only is
-// nil, it looks at no other keys.
-func (s *seeder) moveSpan(ctx context.Context, r span, only [][]byte) error {
+// copySpan reads the source's rows of a span in step with the holders' hashes, and applies the rules to each key.
+// Unless only is nil, it reads only those keys.
+func (s *seeder) copySpan(ctx context.Context, r span, only [][]byte) error {
 	source, err := s.frames(ctx, r, only)
 	if err != nil {
 		return err
 	}
 	defer source.Close()
 	targets := make([]*export.Cursor, len(s.holders))
-	s.reading = make([]*export.Rows, len(s.holders))
+	s.holderRows = make([]*export.Rows, len(s.holders))
 	for i, q := range s.holders {
 		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.targetFilter(r), Numbers: true, Keys: only})
 		if err != nil {
 			return err
 		}
-		targets[i], s.reading[i] = export.NewCursor(rows), rows
+		targets[i], s.holderRows[i] = export.NewCursor(rows), rows
 		defer targets[i].Close()
 	}
 	return s.walk(ctx, r, source, targets)
@@ -95,39 +98,42 @@ func (s *seeder) frames(ctx context.Context, r span, only [][]byte) (frames, err
 		q.Keys = only
 		return s.sourceRows(ctx, q)
 	}
-	v := &viaBackup{ctx: ctx, seeder: s, left: r}
+	v := &viaBackup{ctx: ctx, seeder: s, remaining: r}
 	return v, v.begin()
 }
 
 func (s *seeder) query(r span) export.RowsQuery {
-	return export.RowsQuery{Partition: s.from(), Filter: export.Filter{From: r.from, To: r.to, Prefixes: s.opts.Prefixes}}
+	return export.RowsQuery{Partition: s.sourcePartition(), Filter: export.Filter{From: r.from, To: r.to, Prefixes: s.opts.Prefixes}}
 }
 
-// sourceRows asks the source's nodes for rows that the seed may take. The caller closes them.
+// sourceRows requests rows from the source, and checks that their snapshot continues this sync. The caller closes them.
 func (s *seeder) sourceRows(ctx context.Context, q export.RowsQuery) (*export.Rows, error) {
 	rows, err := s.opts.Source.Rows(ctx, q)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.goesOn(rows.Header()); err != nil {
+	if err := s.checkSameStream(rows.Header()); err != nil {
 		rows.Close()
 		return nil, err
 	}
 	return rows, nil
 }
 
-// goesOn says whether rows of a snapshot may be added to what the seed has: the stream must not have been made anew since.
-func (s *seeder) goesOn(h *export.Header) error {
+// checkSameStream returns an error unless a snapshot of the source may be added to what the sync has read so far: the
+// source must have the same history and stream generation, and must not be splitting.
+func (s *seeder) checkSameStream(h *export.Header) error {
 	if h.Splitting {
 		return errSplitting
 	}
 	at, ok := h.Stream(s.opts.Stream)
-	if !ok || !h.Continues(s.lineage.source) || at.Generation != s.seeding.Position.Generation || at.Epoch != s.seeding.Position.Epoch {
+	if !ok || !h.Continues(s.lineage.source) || at.Generation != s.record.Position.Generation || at.Epoch != s.record.Position.Epoch {
 		return fmt.Errorf("%w: stream %q", export.ErrChanged, s.opts.Stream)
 	}
 	return nil
 }
 
+// walk applies the rules to all keys of a span, a window of frames at a time. After each window it advances the sync's
+// progress, which it stores every Options.StoreEvery.
 func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*export.Cursor) error {
 	for ended := false; !ended; {
 		work := make([]changes, len(s.holders))
@@ -141,7 +147,7 @@ func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*exp
 			if err != nil {
 				return err
 			}
-			if err := s.pace(ctx, f); err != nil {
+			if err := s.countFrame(ctx, f); err != nil {
 				return err
 			}
 			if err := s.coverPredecessors(ctx, source.Newest()); err != nil {
@@ -156,14 +162,14 @@ func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*exp
 				break
 			}
 		}
-		if err := s.change(ctx, work); err != nil {
+		if err := s.applyAll(ctx, work); err != nil {
 			return err
 		}
-		s.seeding.Next = covered
+		s.record.Next = covered
 		s.noteNewest(source.Newest())
 		s.report()
-		if !ended && s.opts.Clock().Sub(s.stored) >= s.opts.StoreEvery {
-			if err := s.store(ctx); err != nil {
+		if !ended && s.opts.Clock().Sub(s.storedAt) >= s.opts.StoreEvery {
+			if err := s.storeRecord(ctx); err != nil {
 				return err
 			}
 		}
@@ -171,9 +177,10 @@ func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*exp
 	return nil
 }
 
+// noteNewest records the position and history of the newest snapshot that rows were read from.
 func (s *seeder) noteNewest(snapshot *export.Header) {
 	if at, ok := snapshot.Stream(s.opts.Stream); ok {
-		s.seeding.Newest, s.seeding.Trail = at.Position, trailOf(snapshot)
+		s.record.Newest, s.record.Trail = at.Position, trailOf(snapshot)
 	}
 }
 
@@ -184,73 +191,74 @@ func (s *seeder) report() {
 
 func rowBytes(r *export.Row) int { return len(r.Key) + len(r.Data) + mutation.ValueHeaderBytes }
 
-// pace counts a frame and keeps to the budget.
-func (s *seeder) pace(ctx context.Context, f *export.Frame) error {
+// countFrame adds the rows of a frame to the progress, and throttles the sync.
+func (s *seeder) countFrame(ctx context.Context, f *export.Frame) error {
 	n := 0
 	for i := range f.Rows {
 		n += rowBytes(&f.Rows[i])
 	}
 	s.progress.Rows += uint64(len(f.Rows))
-	return s.count(ctx, n)
+	return s.throttle(ctx, n)
 }
 
-// changes of one holder.
+// changes are the pending writes to one holder.
 type changes struct {
-	lost    [][]byte            // keys of rows that the source never had
-	puts    []mutation.Mutation // and removals
-	repairs []export.Repair
+	rolledBack [][]byte            // keys of rows that the source never had, and that a failback removes
+	puts       []mutation.Mutation // and removals
+	repairs    []export.Repair
 }
 
-// match pairs the rows of a frame with those of the holders up to where it covers.
+// match pairs the rows of a frame with the holders' rows up to the frame's end, and adds the resulting changes to work,
+// by holder.
 func (s *seeder) match(ctx context.Context, f *export.Frame, r span, targets []*export.Cursor, work []changes) error {
 	to := f.Covered
 	if to == nil {
 		to = r.to
 	}
-	shape := s.opts.Targets
-	at := map[int32]int{}
+	holderIndex := map[int32]int{}
 	for i, q := range s.holders {
-		at[q.Partition] = i
+		holderIndex[q.Partition] = i
 	}
 	for i := range f.Rows {
 		row := &f.Rows[i]
-		q := keys.PartitionOf(keys.RouteHash(row.Key), shape)
-		h, ok := at[q]
+		q := keys.PartitionOf(keys.RouteHash(row.Key), s.opts.Targets)
+		h, ok := holderIndex[q]
 		if !ok {
 			return fmt.Errorf("row %x belongs to target partition %d, which has no rows of source partition %d of %d", row.Key, q, s.opts.Of.Partition, s.opts.Sources)
 		}
-		if err := s.before(ctx, h, targets[h], row.Key, &work[h]); err != nil {
+		if err := s.addTargetOnlyRows(ctx, h, targets[h], row.Key, &work[h]); err != nil {
 			return err
 		}
 		dst, err := targets[h].Take(row.Key)
 		if err != nil {
 			return err
 		}
-		if err := s.add(ctx, h, &work[h], row, dst); err != nil {
+		if err := s.addChange(ctx, h, &work[h], row, dst); err != nil {
 			return err
 		}
 	}
 	for h := range targets {
-		if err := s.before(ctx, h, targets[h], to, &work[h]); err != nil {
+		if err := s.addTargetOnlyRows(ctx, h, targets[h], to, &work[h]); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// before takes the rows of a holder below a key, which the source does not have. There may be any number of them, so some are changed on the way.
-func (s *seeder) before(ctx context.Context, holder int, c *export.Cursor, key []byte, w *changes) error {
+// addTargetOnlyRows adds the changes for a holder's rows below a key, which the source lacks. There may be any number
+// of them, so it applies the changes whenever maxChanges are pending.
+func (s *seeder) addTargetOnlyRows(ctx context.Context, holder int, c *export.Cursor, key []byte, w *changes) error {
 	for {
 		row, err := c.Peek()
 		if err != nil || row == nil || key != nil && bytes.Compare(row.Key, key) >= 0 {
 			return err
 		}
 		c.Skip()
-		if err := s.add(ctx, holder, w, nil, row); err != nil {
+		if err := s.addChange(ctx, holder, w, nil, row); err != nil {
 			return err
 		}
 		if len(w.puts) >= maxChanges {
-			if err := s.changeOne(ctx, s.holders[holder], w); err != nil {
+			if err := s.applyChanges(ctx, s.holders[holder], w); err != nil {
 				return err
 			}
 			*w = changes{}
@@ -258,21 +266,22 @@ func (s *seeder) before(ctx context.Context, holder int, c *export.Cursor, key [
 	}
 }
 
-func (s *seeder) add(ctx context.Context, holder int, w *changes, src, dst *export.Row) error {
+// addChange applies the rules to one key, and adds the write that follows to w. One of src and dst may be nil.
+func (s *seeder) addChange(ctx context.Context, holder int, w *changes, src, dst *export.Row) error {
 	do, err := s.rules.decide(src, dst)
 	if do == remove && s.rules.histories != nil {
-		// Another seed may have brought the row since this one began, together with the hole that it is in.
+		// Another sync may have brought the row since this one began, together with the hole that it is in.
 		current := s.rules
-		current.histories = s.reading[holder].Newest().Histories()
+		current.histories = s.holderRows[holder].Newest().Histories()
 		do, err = current.decide(src, dst)
 	}
-	if do != leave && dst != nil && s.yields != 0 && dst.Timetag.Cluster() == s.yields && dst.Timetag.Timestamp() > s.shipped {
-		w.lost = append(w.lost, dst.Key)
+	if do != leave && dst != nil && s.rollbackOrigin != 0 && dst.Timetag.Cluster() == s.rollbackOrigin && dst.Timetag.Timestamp() > s.sourceHasUpTo {
+		w.rolledBack = append(w.rolledBack, dst.Key)
 	}
 	switch do {
 	case put:
 		w.puts = append(w.puts, putOf(src))
-		if s.rules.insists(src, dst, s.reading[holder].Newest().Seeds) {
+		if s.rules.needsRepair(src, dst, s.holderRows[holder].Newest().Seeds) {
 			w.repairs = append(w.repairs, repairOf(src, dst))
 		}
 		s.progress.Put++
@@ -290,17 +299,17 @@ func (s *seeder) add(ctx context.Context, holder int, w *changes, src, dst *expo
 	return err
 }
 
-// change makes the changes of all holders, and returns when all are applied.
-func (s *seeder) change(ctx context.Context, work []changes) error {
-	g, ctx := s.together(ctx)
+// applyAll applies the changes of all holders, and returns when all are stored.
+func (s *seeder) applyAll(ctx context.Context, work []changes) error {
+	g, ctx := s.newTaskGroup(ctx)
 	for h := range work {
-		g.Go(func() error { return s.changeOne(ctx, s.holders[h], &work[h]) })
+		g.Go(func() error { return s.applyChanges(ctx, s.holders[h], &work[h]) })
 	}
 	return g.Wait()
 }
 
-// tellLost hands rows over that are about to give way.
-func (s *seeder) tellLost(ctx context.Context, q export.Partition, lost [][]byte) error {
+// saveRolledBack reads a holder's rows that a failback is about to roll back, and passes them to Options.Lost.
+func (s *seeder) saveRolledBack(ctx context.Context, q export.Partition, lost [][]byte) error {
 	for len(lost) > 0 && s.opts.Lost != nil {
 		n := min(len(lost), export.MaxKeys)
 		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Keys: lost[:n]})
@@ -308,14 +317,15 @@ func (s *seeder) tellLost(ctx context.Context, q export.Partition, lost [][]byte
 			return err
 		}
 		lost = lost[n:]
-		if err := s.tellAll(rows); err != nil {
+		if err := s.saveRows(rows); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *seeder) tellAll(rows *export.Rows) error {
+// saveRows passes all rows of a response to Options.Lost, and closes it.
+func (s *seeder) saveRows(rows *export.Rows) error {
 	defer rows.Close()
 	for {
 		f, err := rows.Next()
@@ -331,11 +341,12 @@ func (s *seeder) tellAll(rows *export.Rows) error {
 	}
 }
 
-func (s *seeder) changeOne(ctx context.Context, q export.Partition, w *changes) error {
-	if err := s.tellLost(ctx, q, w.lost); err != nil {
+// applyChanges writes the changes of one holder, in batches. It first saves the rows that they roll back.
+func (s *seeder) applyChanges(ctx context.Context, q export.Partition, w *changes) error {
+	if err := s.saveRolledBack(ctx, q, w.rolledBack); err != nil {
 		return err
 	}
-	g, ctx := s.together(ctx)
+	g, ctx := s.newTaskGroup(ctx)
 	g.SetLimit(4) // requests to one partition
 	for len(w.puts) > 0 {
 		n, size := 0, 0
@@ -343,7 +354,7 @@ func (s *seeder) changeOne(ctx context.Context, q export.Partition, w *changes) 
 			size += len(w.puts[n].Key) + len(w.puts[n].Value) + mutation.ValueHeaderBytes
 			n++
 		}
-		batch := &mutation.Batch{TS: s.seeding.Begun, Mutations: w.puts[:n:n]}
+		batch := &mutation.Batch{TS: s.record.Begun, Mutations: w.puts[:n:n]}
 		w.puts = w.puts[n:]
 		g.Go(func() error {
 			_, err := s.opts.Target.Apply(ctx, q, s.opts.Of, batch)
@@ -359,7 +370,7 @@ func (s *seeder) changeOne(ctx context.Context, q export.Partition, w *changes) 
 		part := w.repairs[:n:n]
 		w.repairs = w.repairs[n:]
 		g.Go(func() error {
-			seed := stream.SeedID{Source: s.opts.Of, Begun: s.seeding.Begun}
+			seed := stream.SeedID{Source: s.opts.Of, Begun: s.record.Begun}
 			_, err := s.opts.Target.Repair(ctx, export.RepairQuery{Partition: q, Rows: part, Seed: seed})
 			return err
 		})

@@ -11,17 +11,16 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
-// rules decide key by key (S4).
+// rules decide for each key whether the source's row or the target's stays (S4).
 type rules struct {
 	source uint8 // the id of its cluster
-	// removable is, by origin, up to where the source has seen everything.
+	// removable returns the timestamp up to which the source has seen all writes of an origin.
 	removable func(origin uint8) hlc.Timestamp
-	// overruled is, by origin, up to where the source's row counts whatever the timetags say: what a table held before it was linked, and what a
-	// cluster wrote that was given up.
+	// overruled returns the timestamp up to which the target's rows of an origin lose whatever their timetags.
 	overruled func(origin uint8) hlc.Timestamp
 	// salvaged is the exception to overruled: the target's writes that the source had received, and may have lost to damage.
 	salvaged stream.Origin
-	// deleted is, by origin, up to where the target has seen everything.
+	// deleted returns the timestamp up to which the target has seen all writes of an origin.
 	deleted func(origin uint8) hlc.Timestamp
 	// histories are the exceptions to removable and deleted (S6).
 	histories stream.Histories
@@ -35,22 +34,23 @@ type rules struct {
 	pending []uint8
 }
 
-// covered reports whether a side that has seen everything up to bound has seen a row. A bound of 0
-// covers nothing, not even rows without an origin, whose timetag is 0.
-func (r *rules) covered(row *export.Row, bound hlc.Timestamp, seeds []stream.Seeding) bool {
+// hasSeen reports whether a side has had a row: its finished syncs show that, or it has all writes of the row's origin
+// up to bound, and the row is in no hole. A bound of 0 covers nothing, not even rows without an origin, whose timetag
+// is 0.
+func (r *rules) hasSeen(row *export.Row, bound hlc.Timestamp, seeds []stream.Seeding) bool {
 	if stream.Witnessed(seeds, row.Key, row.Timetag) {
 		return true
 	}
 	return bound != 0 && row.Timetag.Timestamp() <= bound && !r.histories.Miss(row.Key, row.Timetag)
 }
 
-// sourceRemoved reports whether the source lacks a row of the target on purpose.
+// sourceRemoved reports whether the source lacks a row of the target because it has deleted the row or rolled it back.
 func (r *rules) sourceRemoved(row *export.Row, seeds []stream.Seeding) bool {
-	return r.sourceStandby.mayHaveRemoved(row) && r.covered(row, r.removable(row.Timetag.Cluster()), seeds)
+	return r.sourceStandby.mayHaveRemoved(row) && r.hasSeen(row, r.removable(row.Timetag.Cluster()), seeds)
 }
 
-// givesWay reports whether a row of the target loses whatever its timetag.
-func (r *rules) givesWay(row *export.Row) bool {
+// isOverruled reports whether a row of the target loses whatever its timetag.
+func (r *rules) isOverruled(row *export.Row) bool {
 	origin, at := row.Timetag.Cluster(), row.Timetag.Timestamp()
 	if r.salvaged.Closed != 0 && origin == r.salvaged.Cluster && at <= r.salvaged.Closed {
 		return false
@@ -58,9 +58,10 @@ func (r *rules) givesWay(row *export.Row) bool {
 	return r.overruled(origin) != 0 && at <= r.overruled(origin)
 }
 
-// insists reports whether a put needs a repair too. A partition drops the rows that a finished seed from
-// a third cluster covers, although that cluster may have lacked them, or the partition has lost them since.
-func (r *rules) insists(src, dst *export.Row, targetSeeds []stream.Seeding) bool {
+// needsRepair reports whether the target partition would drop a plain put of src, so that the row must be stored by a
+// repair. A partition drops the rows that a finished sync from a third cluster covers, although that cluster may have
+// lacked them, or the partition may have lost them since.
+func (r *rules) needsRepair(src, dst *export.Row, targetSeeds []stream.Seeding) bool {
 	// A tombstone of an absent row is not worth it: the partition has collected it.
 	if r.refilled.mayHaveRemoved(src) || dst == nil && src.Timetag.Deleted() {
 		return false
@@ -69,7 +70,7 @@ func (r *rules) insists(src, dst *export.Row, targetSeeds []stream.Seeding) bool
 	for i := range targetSeeds {
 		if s := &targetSeeds[i]; s.Done && s.Source.Cluster != r.source && s.Covers(src.Key, src.Timetag) {
 			if origin := src.Timetag.Cluster(); s.Source.Cluster == origin && slices.Contains(r.pending, origin) {
-				return false // the target has the origin's own word already
+				return false // the target has already synced from the origin itself
 			}
 			dropped, restored = true, max(restored, s.Restored)
 		}
@@ -86,16 +87,17 @@ const (
 	replace        // the target's row by the source's, while it is the one that was seen
 )
 
-// decide says what is to happen to a key. Of src or dst one may be nil. dst holds the number of its row in place of the data.
+// decide returns what to do with a key, given the source's row and the target's. One of the two may be nil. dst has the
+// row's hash in place of its data.
 func (r *rules) decide(src, dst *export.Row) (action, error) {
 	switch {
 	case src == nil:
-		if dst.Timetag.Deleted() || !r.givesWay(dst) && !r.sourceRemoved(dst, r.sourceSeeds) {
+		if dst.Timetag.Deleted() || !r.isOverruled(dst) && !r.sourceRemoved(dst, r.sourceSeeds) {
 			return leave, nil
 		}
 		return remove, nil
 	case dst == nil:
-		if r.targetStandby.mayHaveRemoved(src) && r.covered(src, r.deleted(src.Timetag.Cluster()), r.targetSeeds) {
+		if r.targetStandby.mayHaveRemoved(src) && r.hasSeen(src, r.deleted(src.Timetag.Cluster()), r.targetSeeds) {
 			return leave, nil
 		}
 		return put, nil
@@ -103,12 +105,12 @@ func (r *rules) decide(src, dst *export.Row) (action, error) {
 		return put, nil
 	case src.Timetag == dst.Timetag:
 		// The same mutation: if they differ all the same, one of them is damaged. A standby's does not win.
-		number, err := digest.NewHasher(digest.Options{}).AddRow(src.Key, src.Value)
-		if err != nil || r.sourceStandby != nil || bytes.Equal(number[:], dst.Data) {
+		hash, err := digest.NewHasher(digest.Options{}).AddRow(src.Key, src.Value)
+		if err != nil || r.sourceStandby != nil || bytes.Equal(hash[:], dst.Data) {
 			return leave, err
 		}
 		return replace, nil
-	case r.givesWay(dst):
+	case r.isOverruled(dst):
 		return replace, nil
 	case dst.Timetag.Cluster() == r.source && r.sourceRemoved(dst, nil):
 		return replace, nil // the source made this write and has an older row, so its failback has rolled the write back

@@ -81,6 +81,7 @@ type meter struct {
 	bytes, perSecond uint64
 }
 
+// note takes the number of bytes so sourceTable. It updates the rate every five seconds, and the first time after one.
 func (m *meter) note(bytes uint64, now time.Time) {
 	switch took := now.Sub(m.since); {
 	case m.bytes == 0 || bytes < m.bytes: // the first count includes earlier attempts
@@ -117,6 +118,8 @@ func (s *Scheduler) Run(ctx context.Context) error {
 // syncFunc syncs one source partition.
 type syncFunc func(context.Context, *task, *applier.JobStatus) (Result, error)
 
+// schedule calls step every second, and whenever a sync is wanted or ends. It returns when ctx and all syncs have
+// ended.
 func (s *Scheduler) schedule(ctx context.Context, run syncFunc) {
 	var running sync.WaitGroup
 	freed := s.Appliers.SeedsDue() // also when a sync has ended, so that the next need not wait
@@ -199,7 +202,8 @@ func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run sync
 	}
 }
 
-// holderOf is equal for the syncs that one load or one comparison may serve. They take turns.
+// holderOf returns a key that is equal for the syncs which one load or one comparison may serve. Those run one at a
+// time.
 func holderOf(j *applier.JobStatus) taskKey {
 	k := taskKey{j.Table, j.Link, j.Job.Source.Partition}
 	if j.Shape.Targets > 0 && j.Shape.Sources%j.Shape.Targets == 0 {
@@ -208,8 +212,9 @@ func holderOf(j *applier.JobStatus) taskKey {
 	return k
 }
 
-// needsRepeat reports whether a finished sync is due again, for an applier that has wanted one since
-// stopped. A gap can follow a sync at once: see stream.OwnResync.
+// needsRepeat reports whether a finished sync must run again, because its applier still wants one. stopped is since
+// when it does: a new gap can follow a sync at once (stream.OwnResync), whereas an applier may take a while to notice
+// the sync.
 func (t *task) needsRepeat(stopped, now time.Time) bool {
 	if stopped.After(t.ended) {
 		return now.Sub(t.ended) >= t.pause
@@ -257,6 +262,8 @@ func (s *Scheduler) stalled(t *task, err error) {
 	}
 }
 
+// sync is the syncFunc of a node: it connects to both clusters, checks that the source still has the link's table, and
+// calls Run with the link's options.
 func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Result, error) {
 	c := &j.Config
 	self := s.Self()
@@ -264,15 +271,15 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 	if err != nil {
 		return Result{}, err
 	}
-	source, far, err := s.Source(ctx, c)
+	source, sourceTable, err := s.Source(ctx, c)
 	if err != nil {
 		return Result{}, err
 	}
-	if far.ID != c.SourceTableID {
+	if sourceTable.ID != c.SourceTableID {
 		return Result{}, errcode.Errorf(errcode.LinkOutdated, "table %s of cluster %s has id %d, but had %d when the link was applied: it was recreated; apply the link again",
-			c.SourceTable, c.Source.Name, far.ID, c.SourceTableID)
+			c.SourceTable, c.Source.Name, sourceTable.ID, c.SourceTableID)
 	}
-	if p := j.Job.Source.Partition; p >= far.Partitions { // waiting for its leader would hold up the other partitions of its holder
+	if p := j.Job.Source.Partition; p >= sourceTable.Partitions { // waiting for its leader would hold up the other partitions of its holder
 		return Result{}, fmt.Errorf("table %s of cluster %s has no partition %d, as after a rollback to before a split", c.SourceTable, c.Source.Name, p)
 	}
 	if _, err := own.Table(ctx, j.TableName); err != nil {
@@ -292,7 +299,7 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 	result, err := Run(ctx, Options{
 		Siblings: siblings, Shared: shared,
 		Source: source, Of: j.Job.Source, Sources: j.Shape.Sources, Stream: links.StreamName(c.Kafka.Name, c.Topic),
-		Target: own, Table: j.Table, Targets: j.Shape.Targets, Existing: existing(c), OneWay: !c.Both, Keep: s.others(j),
+		Target: own, Table: j.Table, Targets: j.Shape.Targets, Existing: onExisting(c), OneWay: !c.Both, Keep: s.otherSources(j),
 		Yield: j.Yield, Withdrawn: j.Withdrawn, Number: j.Seed, FirstNumber: j.FirstSeed, Resolution: j.Resolution,
 		Forked: j.Status.State == applier.Regression, ReadOnly: table != nil && table.ReadOnly != "",
 		Prefixes: c.Prefixes(), Backup: s.Backup(ctx, c, j.Job.Source.Partition), Logger: s.Logger,
@@ -305,7 +312,7 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 			return err
 		},
 		DecidedFor: func(ctx context.Context) (*admin.SourceHistory, error) {
-			return decidedFor(ctx, self.Control(renewTimeout), j.Link, j.Seed, source, far)
+			return decidedFor(ctx, self.Control(renewTimeout), j.Link, j.Seed, source, sourceTable)
 		},
 		Renew: func(ctx context.Context, above uint32) error {
 			return admin.RenewLinkRoute.At(j.Link).Do(ctx, direct.To(&c.Source).From(self.Node).Control(renewTimeout), admin.Renew{Generation: above})
@@ -327,7 +334,8 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 	return result, err
 }
 
-// siblingsOf returns Options.Siblings and Options.Shared.
+// siblingsOf returns Options.Siblings, the other waiting syncs of the same holder and request, and Options.Shared,
+// their digests.
 func (s *Scheduler) siblingsOf(j *applier.JobStatus) (iter.Seq2[int32, bool], *atomic.Pointer[export.Digests]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -352,7 +360,7 @@ func (s *Scheduler) siblingsOf(j *applier.JobStatus) (iter.Seq2[int32, bool], *a
 	}, cmp.Or(s.digests[holder], new(atomic.Pointer[export.Digests]))
 }
 
-// loadsFor returns Options.Loads.
+// loadsFor returns Options.Loads for the partition that the job's rows go to, or nil if syncs must not use loads.
 func (s *Scheduler) loadsFor(t *task, j *applier.JobStatus) fill.Loads {
 	if s.Loads == nil {
 		return nil
@@ -361,21 +369,21 @@ func (s *Scheduler) loadsFor(t *task, j *applier.JobStatus) fill.Loads {
 	if nodes == nil {
 		return nil
 	}
-	return ledHere{nodes, node, j.Shape.Runner(j.Job.Source.Partition), func(err error) { s.stalled(t, err) }}
+	return localLoads{nodes, node, j.Shape.Runner(j.Job.Source.Partition), func(err error) { s.stalled(t, err) }}
 }
 
-// existing returns the policy for rows that the target already has. A two-way link starts with rows
+// onExisting returns the policy for rows that the target already has. A two-way link starts with rows
 // on at most one side, which its plan has checked: the sync back finds the rows that the first one
 // copied.
-func existing(c *links.InboundConfig) Existing {
+func onExisting(c *links.InboundConfig) Existing {
 	if c.Both && c.OnExisting == links.Refuse {
 		return Merge
 	}
 	return Existing(c.OnExisting)
 }
 
-// others returns the clusters from which the table receives rows over other links.
-func (s *Scheduler) others(j *applier.JobStatus) (ids []uint8) {
+// otherSources returns the clusters from which the table receives rows over other links.
+func (s *Scheduler) otherSources(j *applier.JobStatus) (ids []uint8) {
 	if t := s.Table(j.Table); t != nil {
 		for _, in := range t.Inbound {
 			if in.Cluster != j.Job.Source.Cluster {

@@ -34,7 +34,7 @@ type Reader interface {
 	Digests(ctx context.Context, q export.DigestsQuery) (*export.Digests, error)
 }
 
-// Target is the cluster that is seeded. A *export.Client is one.
+// Target is the cluster that receives the rows. A *export.Client is one.
 type Target interface {
 	Reader
 	Apply(ctx context.Context, p export.Partition, src stream.PartitionOf, b *mutation.Batch) (*export.Applied, error)
@@ -42,99 +42,100 @@ type Target interface {
 	Repair(ctx context.Context, q export.RepairQuery) (*export.RepairAnswer, error)
 }
 
-// Existing is what becomes of what a table held before it was linked.
+// Existing says what an initial sync does with the rows that the target had before it was linked.
 type Existing string
 
-// What a first seed does about rows that are there.
+// The policies for existing rows.
 const (
-	Refuse  Existing = "refuse"  // it fails if there are any
-	Replace Existing = "replace" // they go, or give way to the source's
-	Merge   Existing = "merge"   // they stay; of two rows the larger timetag stays
-	// Restored: the source or the target was set back to an older state, and decides about everything that was written up to then. What is younger is
-	// merged. Each of the two may be seeded from the other, in any order.
+	Refuse  Existing = "refuse"  // the sync fails if there are any
+	Replace Existing = "replace" // they are removed, or replaced by the source's
+	Merge   Existing = "merge"   // they stay; of two rows, that with the larger timetag wins
+	// Restored is for a source or target that was restored to an older state, which then decides about all writes up to
+	// the restore. Later writes are merged. Each side may be synced from the other, in any order.
 	Restored Existing = "restored"
 )
 
-// Options of a seed. What has no default named behind it is required.
+// Options configures a sync. The fields up to Targets are required, and the others are optional.
 type Options struct {
 	Source Reader
 	Target Target
-	// Of is the source partition, of a table with Sources partitions or, after splits, a multiple of that. Stream is the stream by which it goes on.
+	// Of is the source partition. Its table has Sources partitions, or after splits a multiple of that.
 	Of      stream.PartitionOf
 	Sources int32
-	Stream  string
-	// Table is the target's, with Targets partitions.
+	Stream  string // that brings the source's writes after the sync
+	// Table is the id of the target's table, which has Targets partitions.
 	Table   int32
 	Targets int32
-	// Prefixes of hash keys that the link takes: all.
+
+	// Prefixes are those of the hash keys that the link duplicates; none = all.
 	Prefixes [][]byte
 
-	// Backup yields the rows of a backup of the source partition in key order, each valid until the next, and ends after an error. The first seed of a
-	// link takes from it what the source still has, and does without it after an error. None.
+	// Backup yields the rows of a backup of the source partition in key order, each valid until the next. An initial
+	// sync takes from it the rows that the source still has, and continues without it after an error.
 	Backup iter.Seq2[export.Row, error]
 
-	// Loads fills a holder that has never had a row, see package internal/rules/fill. Link names the link for that. None: rows are sent one by one.
+	// Loads fills a holder that has never had a row; see package internal/rules/fill. Without it, rows are sent one by one.
 	Loads fill.Loads
-	Link  string
-	// LeastLoadBytes is the size of a holder's rows below which a load would take longer than it saves. None.
+	Link  string // the link's name, for Loads
+	// LeastLoadBytes is the size of a holder's rows below which a load would take longer than it saves.
 	LeastLoadBytes uint64
 
-	// Siblings yields other source partitions of the same holder that wait for a seed with these options, each with its Forked.
-	// Shared, which Siblings requires, keeps the holder's digests for them, see siblings.go. None: each resync reads the whole holder.
+	// Siblings yields the holder's other source partitions that wait for a sync with these options, each with its Forked.
+	// It requires Shared, which keeps the holder's digests for them; see siblings.go. Without it, each resync reads the whole holder.
 	Siblings iter.Seq2[int32, bool]
 	Shared   *atomic.Pointer[export.Digests]
 
-	// Existing is about the first seed of a link: Refuse.
+	// Existing applies to the link's initial sync; "" = Refuse.
 	Existing Existing
-	// OneWay: the target's clients do not write. It has deleted nothing by itself then, so all of the source's rows are taken.
+	// OneWay says that the target's clients do not write. The target has then deleted nothing, so all of the source's rows are copied.
 	OneWay bool
 	// ReadOnly says that the target's control plane forbids writes. Replace and Refuse then wait until all holders do.
 	ReadOnly bool
-	// Keep are origins that the target gets by other links: Replace leaves their rows alone, and Refuse accepts what those links bring.
+	// Keep has the clusters that the target receives by other links. Replace leaves their rows, and Refuse accepts them.
 	Keep []uint8
-	// Yield, where it is higher than that of the last seed, says that the target was given up meanwhile: its own rows and tombstones give way
-	// whatever their timetags. Its clients must not write by then.
+	// Yield is the id of the target's latest failback. If it is above that of the last sync, this sync rolls back the
+	// target's own rows and tombstones, whatever their timetags. The target must be read-only by then.
 	Yield int64
-	// Withdrawn says that the target has failed over since then, so that its rows stay.
+	// Withdrawn says that the target has failed over since that failback, so that its rows stay.
 	Withdrawn bool
-	// Number of the seed that the target's control plane asks for, see stream.Seeding. One that was begun under another number is not gone on with.
+	// Number is the id of the sync that the target's control plane requests. An attempt with another id is not resumed.
 	Number int64
-	// FirstNumber is the Number with which the link was added. 0: all records are of this link.
+	// FirstNumber is the Number with which the link was added; 0 = all records are of this link.
 	FirstNumber int64
-	// Resolution is the operator's decision for the seed of that Number, see ErrDiverged. None.
+	// Resolution is the operator's decision for the sync with that Number; see ErrDiverged.
 	Resolution metaapi.Resolution
 	// DecidedFor returns the history of the source for which Resolution, Yield or Replace may remove
-	// rows, nil if it is not known. It is called only if one of them would. None.
+	// rows, nil if it is not known. It is called only if one of them would.
 	DecidedFor func(context.Context) (*admin.SourceHistory, error)
 	// Forked says that the stream has shown two histories under the same positions.
 	Forked bool
-	// Renew has the source restart its stream in a generation above the given one. None.
+	// Renew makes the source restart its stream in a generation above the given one.
 	Renew func(ctx context.Context, above uint32) error
-	// Advance has the source move its timestamps past one that it gave before a rollback. None.
+	// Advance makes the source move its timestamps past one that it gave before a rollback.
 	Advance func(ctx context.Context, past hlc.Timestamp) error
-	// Lost is told of rows of the target that give way and that the source never had, before they do; of some it may be told again. After an error
-	// they stay. None.
+	// Lost gets the target's rows that the source never had, before a failback rolls them back. It may get a row
+	// more than once. After an error the rows stay.
 	Lost func([]export.Row) error
 
-	// InTurn has requests made one after the other, on the goroutine that calls Run: for those who step what answers them.
+	// InTurn makes all requests one after the other, on the goroutine that calls Run, as a simulation needs.
 	InTurn bool
 
-	BytesPerSecond int           // of rows read from the source: unbounded
-	ResumeWithin   time.Duration // an interrupted seed that began longer ago begins anew: 72 h
-	StoreEvery     time.Duration // between two notes of how far it has come, which an interrupted seed goes on from: 5 s
+	BytesPerSecond int           // of rows read from the source; 0 = unbounded
+	ResumeWithin   time.Duration // an interrupted sync that began longer ago starts again; 0 = 72 h
+	StoreEvery     time.Duration // how often the progress is stored; 0 = 5 s
 	Clock          func() time.Time
-	Logger         *slog.Logger // discards
-	// Progress is told now and then, on one goroutine. None.
+	Logger         *slog.Logger
+	// Progress is called now and then, on one goroutine.
 	Progress func(Progress)
 }
 
-// Progress is how far a seed has come.
+// Progress counts the work of a sync so far.
 type Progress struct {
-	Rows     uint64 // of the source that were looked at
+	Rows     uint64 // of the source that were read
 	Bytes    uint64 // of these rows, and of the hashes that were read to find them
-	Same     uint64 // rows that were found equal, and not moved
-	Spared   uint64 // rows that came out of Options.Backup
-	Put      uint64 // were sent; those that the target had meanwhile are among them
+	Same     uint64 // rows that were found equal, and not copied
+	Spared   uint64 // rows that were taken from Options.Backup
+	Put      uint64 // rows that were sent, including those that the stream has brought meanwhile
 	Removed  uint64
 	Replaced uint64
 	Elapsed  time.Duration
@@ -143,7 +144,7 @@ type Progress struct {
 	Partitions int
 }
 
-// String is for people.
+// String describes the progress for a status or a log.
 func (p Progress) String() string {
 	switch {
 	case p.Bytes == 0 && p.Total > 0:
@@ -162,31 +163,32 @@ func (p Progress) String() string {
 	return text
 }
 
-// ErrExisting: the target has rows, and is to be empty for a first seed.
+// ErrExisting is wrapped if the target has rows, and an initial sync requires it to be empty.
 var ErrExisting = errcode.New(errcode.ExistingRows, "the target already has rows: set on_existing: replace or merge")
 
-// ErrNotRestored: one of the two tables is to have been restored, and neither was.
+// ErrNotRestored is returned if Options.Existing is Restored, and neither table was restored.
 var ErrNotRestored = errcode.New(errcode.ExistingRows, "neither table was restored: set on_existing: refuse or merge")
 
-// ErrNoStream: the source does not publish the stream, or its table is another one by now.
+// ErrNoStream is wrapped if the source does not publish the stream, or has replaced its table.
 var ErrNoStream = errcode.New(errcode.LinkOutdated, "the source does not publish the stream")
 
-// ErrOtherRows: the link has another filter at the source.
+// ErrOtherRows is wrapped if the link has another filter at the source.
 var ErrOtherRows = errcode.New(errcode.LinkOutdated, "the source publishes with a different row filter than this link expects")
 
-// ErrWritable: the target was given up, and its clients still write.
+// ErrWritable is wrapped if a failback would roll back a target that still accepts writes.
 var ErrWritable = errors.New("cannot resync for failback: the target still accepts client writes")
 
-// Result of a seed.
+// Result describes a finished sync.
 type Result struct {
 	Progress
-	Position stream.Position // that the target holds now
+	Position stream.Position // that the target has stored
 	Closed   hlc.Timestamp
-	Resumed  bool // it went on where another attempt had come to
+	Resumed  bool // it has continued an earlier attempt
 }
 
-// Run seeds a partition. When it returns without an error, every target partition that rows can go to holds the position. After an error it can
-// be run again. It says that it was overtaken, and is to be run again, by an error that wraps export.ErrChanged.
+// Run syncs one source partition. After a success, every target partition that can get its rows has stored the
+// position. After an error it can be run again. An error that wraps export.ErrChanged means that either side has
+// changed meanwhile, and asks for that.
 func Run(ctx context.Context, opts Options) (Result, error) {
 	s := newSeeder(opts)
 	err := s.run(ctx)
@@ -194,34 +196,35 @@ func Run(ctx context.Context, opts Options) (Result, error) {
 	if err != nil {
 		return Result{}, fmt.Errorf("sync partition %d of the source table: %w", opts.Of.Partition, err)
 	}
-	return Result{Progress: s.progress, Position: s.seeding.Position, Closed: s.seeding.Closed, Resumed: s.resumed}, nil
+	return Result{Progress: s.progress, Position: s.record.Position, Closed: s.record.Closed, Resumed: s.resumed}, nil
 }
 
+// seeder is one attempt of a sync.
 type seeder struct {
-	opts     Options
-	holders  []export.Partition // target partitions that rows can go to
-	limit    *rate.Limiter
-	seeding  stream.Seeding
-	yields   uint8         // the target's cluster, if its rows give way
-	yielded  int64         // see stream.Seeding
-	shipped  hlc.Timestamp // what the source has of them
-	lineage  *lineage
-	rules    rules
-	reading  []*export.Rows // by holder: the rows of the span at hand
-	backup   *backup        // nil: all rows come from the source's nodes
-	resumed  bool
-	relinked bool // see startsOver
-	began    time.Time
-	stored   time.Time // when the state was stored last
-	progress Progress
+	opts             Options
+	holders          []export.Partition // the target partitions that can get the source partition's rows
+	limit            *rate.Limiter
+	record           stream.Seeding
+	rollbackOrigin   uint8         // the target's cluster if a failback rolls its writes back, else 0
+	finishedFailback int64         // the highest failback id for which all holders have finished a sync
+	sourceHasUpTo    hlc.Timestamp // up to when the source has the writes of rollbackOrigin
+	lineage          *lineage
+	rules            rules
+	holderRows       []*export.Rows // by holder: its hashes of the current span
+	backup           *backup        // nil: all rows come from the source's nodes
+	resumed          bool
+	relinked         bool // see startsOver
+	began            time.Time
+	storedAt         time.Time // when the record was last stored
+	progress         Progress
 }
 
 const (
-	// frames are taken in windows of so many; the changes of one window are made beside each other.
+	// windowFrames are read before their changes are applied, to all holders at once.
 	windowFrames = 4
 	// applyBytes is about what one request stores.
 	applyBytes = 512 << 10
-	// maxChanges of a holder wait beside those for the rows of the source's frames.
+	// maxChanges bounds the pending removals of a holder.
 	maxChanges = 8192
 	// limitBurst is what may be read at once under BytesPerSecond.
 	limitBurst = 1 << 20
@@ -254,25 +257,27 @@ func (s *seeder) setSources(count int32) {
 	}
 }
 
+// run opens the sync, copies the rows by a load or one by one, and marks the record as done at all holders.
 func (s *seeder) run(ctx context.Context) error {
 	err := s.open(ctx)
 	if err == nil && s.mayFill() {
 		err = s.fill(ctx)
 	}
 	if err == nil && !s.bringsNothing() {
-		err = s.move(ctx)
+		err = s.copyDifferences(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	s.seeding.Done, s.seeding.First, s.seeding.Next = true, false, nil
+	s.record.Done, s.record.First, s.record.Next = true, false, nil
 	if s.lineage.resolution != "" {
-		s.seeding.Resolved = s.opts.Number
+		s.record.Resolved = s.opts.Number
 	}
-	return s.store(ctx)
+	return s.storeRecord(ctx)
 }
 
-// open begins or resumes the seed, and stores its record at the holders.
+// open reads the headers of both sides, checks that the sync may run, begins or resumes it, and stores its record at
+// the holders.
 func (s *seeder) open(ctx context.Context) error {
 	source, heads, err := s.headers(ctx)
 	if err != nil {
@@ -285,7 +290,7 @@ func (s *seeder) open(ctx context.Context) error {
 	if s.relinked, err = s.startsOver(ctx); err != nil {
 		return err
 	}
-	if err := s.yield(source, heads); err != nil {
+	if err := s.planRollback(source, heads); err != nil {
 		return err
 	}
 	if err := s.checkDecision(ctx); err != nil {
@@ -294,13 +299,14 @@ func (s *seeder) open(ctx context.Context) error {
 	if err := s.begin(ctx, source, heads); err != nil {
 		return err
 	}
-	s.seeding.Version = s.version(heads)
-	return s.store(ctx)
+	s.record.Version = s.newestVersion(heads)
+	return s.storeRecord(ctx)
 }
 
-// vector is up to when the source has everything of each cluster. What it had of another table of the target's, which this one has replaced or was replaced
-// by for a while, says nothing about this one.
-func (s *seeder) vector(source *export.Header, target uint8) map[uint8]hlc.Timestamp {
+// sourceVector returns, by cluster, the timestamp up to which the source has all of that cluster's writes. It leaves
+// out the target's cluster if the source has received another table from there: that says nothing about this table's
+// writes.
+func (s *seeder) sourceVector(source *export.Header, target uint8) map[uint8]hlc.Timestamp {
 	v := source.VectorFor(s.opts.Prefixes)
 	if source.Receives(target) != s.opts.Table || slices.ContainsFunc(s.lineage.heads, source.HoldsPredecessor) {
 		delete(v, target)
@@ -308,34 +314,36 @@ func (s *seeder) vector(source *export.Header, target uint8) map[uint8]hlc.Times
 	return v
 }
 
-// yield finds out whether the target's own rows give way.
-func (s *seeder) yield(source *export.Header, heads []*export.Header) error {
+// planRollback finds out whether this sync is a failback that rolls back the target's own writes: it is if a holder has
+// not finished a sync for Options.Yield yet. It refuses a rollback while rows could still be added behind it.
+func (s *seeder) planRollback(source *export.Header, heads []*export.Header) error {
 	for i, h := range heads {
-		yielded := s.yieldedAt(h)
-		if s.yielded = min(s.yielded, yielded); i == 0 {
-			s.yielded = yielded
+		yielded := s.finishedFailbackAt(h)
+		if s.finishedFailback = min(s.finishedFailback, yielded); i == 0 {
+			s.finishedFailback = yielded
 		}
-		if yielded < s.opts.Yield && !s.opts.Withdrawn && !s.keeps() {
-			s.yields, s.shipped = h.Cluster, s.vector(source, h.Cluster)[h.Cluster]
+		if yielded < s.opts.Yield && !s.opts.Withdrawn && !s.keepsOwnWrites() {
+			s.rollbackOrigin, s.sourceHasUpTo = h.Cluster, s.sourceVector(source, h.Cluster)[h.Cluster]
 		}
 	}
-	if s.yields != 0 && source.Follows { // rows that would have to give way here, and would come back there
-		return fmt.Errorf("source partition %s is still ingesting a bulk load that the target already has: wait for it, or cancel it", s.from().ID())
+	if s.rollbackOrigin != 0 && source.Follows { // its rows would be rolled back here, and then arrive there
+		return fmt.Errorf("source partition %s is still ingesting a bulk load that the target already has: wait for it, or cancel it", s.sourcePartition().ID())
 	}
 	for _, h := range heads {
 		switch {
-		case s.yields == 0:
+		case s.rollbackOrigin == 0:
 		case h.ReadOnly == "":
 			return fmt.Errorf("%w: partition %d", ErrWritable, h.Partition)
-		case h.Loading: // its rows would come after the seed, and stay
+		case h.Loading: // its rows would come after the sync, and stay
 			return fmt.Errorf("cannot resync for failback: a bulk load into target partition %d is running; wait for it, or cancel it", h.Partition)
 		}
 	}
 	return nil
 }
 
-// yieldedAt is the Yield of the newest seed that has ended at a holder, whatever was begun there since.
-func (s *seeder) yieldedAt(h *export.Header) int64 {
+// finishedFailbackAt returns the failback id of the newest sync that has finished at a holder, also if another has
+// begun since.
+func (s *seeder) finishedFailbackAt(h *export.Header) int64 {
 	last := h.LastSeed(s.lineage.source) // a new table at the source does not undo a failback
 	switch {
 	case last == nil && h.HoldsPredecessor(s.lineage.source):
@@ -348,11 +356,12 @@ func (s *seeder) yieldedAt(h *export.Header) int64 {
 	return last.Yielded
 }
 
-func (s *seeder) from() export.Partition {
+func (s *seeder) sourcePartition() export.Partition {
 	return export.Partition{Table: s.opts.Of.Table, Partition: s.opts.Of.Partition, Count: s.opts.Sources}
 }
 
-func (s *seeder) heads(ctx context.Context) ([]*export.Header, error) {
+// holderHeaders reads the header of each holder.
+func (s *seeder) holderHeaders(ctx context.Context) ([]*export.Header, error) {
 	var out []*export.Header
 	for _, q := range s.holders {
 		h, err := export.Head(ctx, s.opts.Target, q)
@@ -364,13 +373,14 @@ func (s *seeder) heads(ctx context.Context) ([]*export.Header, error) {
 	return out, nil
 }
 
-// begin goes on with an interrupted seed, or makes a new one of what the source's header says.
+// begin resumes an interrupted sync if it can, and otherwise makes a new record from the source's header. Either way it
+// sets the rules.
 func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*export.Header) error {
 	out, ok := source.Stream(s.opts.Stream)
 	if !ok {
 		return fmt.Errorf("%w %q: apply the link at cluster %s", ErrNoStream, s.opts.Stream, source.ClusterName)
 	}
-	// The clusters hear of another filter one after the other. Rows that only one of the two knows of would stay behind, or be taken for deleted.
+	// The clusters get a new filter one after the other. Rows that only one filter includes would be missed, or taken for deleted.
 	if out.Carries != string(bytes.Join(s.opts.Prefixes, []byte{0})) {
 		return fmt.Errorf("%w: apply the link at both clusters", ErrOtherRows)
 	}
@@ -378,34 +388,34 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 	if err := s.checkLineage(ctx, at); err != nil {
 		return err
 	}
-	first, restored := s.first(heads) || s.lineage.intended, hlc.Timestamp(0)
+	first, restored := s.isFirstSync(heads) || s.lineage.restoreWins, hlc.Timestamp(0)
 	if first && !s.rejoins() && s.opts.Existing == Restored {
 		if restored = source.Restored; restored == 0 && heads[0].Restored == 0 {
 			return ErrNotRestored
 		}
 	}
-	old := s.interrupted(heads)
+	old := s.interruptedRecord(heads)
 	if old != nil && old.Restored == restored && s.mayResume(old, at) {
-		s.seeding, s.resumed = *old, true
-		s.seeding.Newest, s.seeding.Trail, s.seeding.Lineage = at, trailOf(source), s.record()
+		s.record, s.resumed = *old, true
+		s.record.Newest, s.record.Trail, s.record.Lineage = at, trailOf(source), s.lineageRecord()
 		s.setRules(heads)
 		return nil
 	}
-	s.seeding = stream.Seeding{
+	s.record = stream.Seeding{
 		Source: s.opts.Of, Partitions: s.opts.Sources, Prefixes: s.opts.Prefixes,
-		Position: at, Newest: at, Trail: trailOf(source), Closed: source.Closed, Vector: stream.VectorOf(s.vector(source, heads[0].Cluster)), Restored: restored, First: first,
-		Yield: s.opts.Yield, Yielded: s.yielded, Number: s.opts.Number, Lineage: s.record(), WasEmpty: first && s.wasEmpty(),
+		Position: at, Newest: at, Trail: trailOf(source), Closed: source.Closed, Vector: stream.VectorOf(s.sourceVector(source, heads[0].Cluster)), Restored: restored, First: first,
+		Yield: s.opts.Yield, Yielded: s.finishedFailback, Number: s.opts.Number, Lineage: s.lineageRecord(), WasEmpty: first && s.wasEmpty(),
 	}
 	if begun := s.firstBegun(heads); begun != 0 && !s.rejoins() {
-		s.seeding.Begun = begun // what came since is of this link, and of attempts that did not end
+		s.record.Begun = begun // all rows since then are from this link's unfinished attempts
 		s.setRules(heads)
 		return nil
 	}
-	s.seeding.Begun = 1 // a target that has never stored anything has no clock yet
+	s.record.Begun = 1 // a target that has never stored anything has no clock yet
 	for _, h := range heads {
-		s.seeding.Begun = max(s.seeding.Begun, h.HLC)
+		s.record.Begun = max(s.record.Begun, h.HLC)
 	}
-	if s.initial() && s.opts.Existing == Refuse {
+	if s.onExistingApplies() && s.opts.Existing == Refuse {
 		if err := s.refuseExisting(ctx); err != nil {
 			return err
 		}
@@ -414,8 +424,8 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 	return nil
 }
 
-// firstBegun is when the first seed of the link was begun, if it has not ended everywhere; else 0. Of several attempts, some of which reached
-// some holders, it is the first.
+// firstBegun returns when the first attempt of the link's initial sync began, or 0 if that sync has finished at all
+// holders.
 func (s *seeder) firstBegun(heads []*export.Header) (begun hlc.Timestamp) {
 	for _, h := range heads {
 		for i := range h.Seeds {
@@ -427,8 +437,9 @@ func (s *seeder) firstBegun(heads []*export.Header) (begun hlc.Timestamp) {
 	return begun
 }
 
-// interrupted is the seed that was begun at all holders and not finished, as far as all have come; nil if there is none.
-func (s *seeder) interrupted(heads []*export.Header) *stream.Seeding {
+// interruptedRecord returns the record of a sync that has begun at all holders and is unfinished, with the progress of
+// the slowest. It is nil if there is none, or the holders have records of different attempts.
+func (s *seeder) interruptedRecord(heads []*export.Header) *stream.Seeding {
 	var out *stream.Seeding
 	for _, h := range heads {
 		i := slices.IndexFunc(h.Seeds, func(k stream.Seeding) bool { return k.Source == s.opts.Of })
@@ -450,6 +461,8 @@ func (s *seeder) interrupted(heads []*export.Header) *stream.Seeding {
 	return out
 }
 
+// mayResume reports whether an interrupted sync can continue with the source at a position: the source still has the
+// same history and stream, the request and the filter are the same, and the sync is not too old.
 func (s *seeder) mayResume(old *stream.Seeding, at stream.Position) bool {
 	samePrefixes := slices.EqualFunc(old.Prefixes, s.opts.Prefixes, bytes.Equal)
 	age := s.opts.Clock().Sub(max(old.Begun, old.Closed).Time())
@@ -460,65 +473,49 @@ func (s *seeder) mayResume(old *stream.Seeding, at stream.Position) bool {
 		old.Partitions == s.opts.Sources && old.Yield == s.opts.Yield && old.Number == s.opts.Number && samePrefixes && age < s.opts.ResumeWithin
 }
 
-// first says whether some holder was never seeded from this source, or starts over.
-func (s *seeder) first(heads []*export.Header) bool {
+// isFirstSync reports whether some holder has never finished a sync from this source partition, or starts over.
+func (s *seeder) isFirstSync(heads []*export.Header) bool {
 	return slices.ContainsFunc(heads, func(h *export.Header) bool {
 		i := slices.IndexFunc(h.Seeds, func(k stream.Seeding) bool { return k.Source == s.opts.Of })
 		return i < 0 || h.Seeds[i].First || s.superseded(&h.Seeds[i])
 	})
 }
 
-// initial reports whether the seed is the one that Options.Existing is about.
-func (s *seeder) initial() bool { return s.seeding.First && !s.rejoins() }
+// onExistingApplies reports whether this is the initial sync, to which Options.Existing applies.
+func (s *seeder) onExistingApplies() bool { return s.record.First && !s.rejoins() }
 
-// filter is the rows of a target partition that the seed is about.
+// filter selects the rows of a target partition that belong to the source partition and to the link.
 func (s *seeder) filter() export.Filter {
 	return export.Filter{Of: s.opts.Sources, Is: s.opts.Of.Partition, Prefixes: s.opts.Prefixes}
 }
 
+// setRules derives the rules for each key (S4) from the kind of sync, and from what each side has seen.
 func (s *seeder) setRules(heads []*export.Header) {
 	none := func(uint8) hlc.Timestamp { return 0 }
-	first, discards := s.initial(), s.discards()
-	histories := slices.Clone(s.seeding.Histories)
+	first, discards := s.onExistingApplies(), s.discards()
+	histories := slices.Clone(s.record.Histories)
 	for _, h := range heads {
 		histories = append(histories, h.Histories()...)
 	}
 	s.rules = rules{
 		source:    s.opts.Of.Cluster,
 		histories: histories,
-		removable: s.seeding.Bound,
-		overruled: func(origin uint8) hlc.Timestamp {
-			bound := hlc.Timestamp(0)
-			if origin == s.yields && origin != 0 {
-				bound = hlc.MaxTimestamp
-			}
-			switch { // where rows are refused, what is there are tombstones and expired rows
-			case discards && !slices.Contains(s.opts.Keep, origin):
-				bound = max(bound, s.seeding.Begun, s.seeding.Bound(origin))
-			case !first || s.opts.Existing == Merge || s.opts.Existing == Restored || slices.Contains(s.opts.Keep, origin):
-			case s.opts.Existing == Refuse && len(s.opts.Keep) > 0 && origin != s.opts.Of.Cluster && origin != heads[0].Cluster:
-				// another link may have brought the row, see refuseExisting
-			case origin != s.opts.Of.Cluster:
-				bound = max(bound, s.seeding.Begun)
-			default: // of a table that was linked before this one, which may have been restored to an older state
-				bound = max(bound, s.seeding.Bound(origin))
-			}
-			return bound
-		},
-		deleted: none,
+		removable: s.record.Bound,
+		overruled: func(origin uint8) hlc.Timestamp { return s.overruledUpTo(origin, heads[0].Cluster, first, discards) },
+		deleted:   none,
 	}
 	if !discards {
-		s.rules.salvaged = stream.Origin{Cluster: s.yields, Closed: min(s.shipped, s.lineage.source.Salvaged)}
+		s.rules.salvaged = stream.Origin{Cluster: s.rollbackOrigin, Closed: min(s.sourceHasUpTo, s.lineage.source.Salvaged)}
 	}
 	switch {
 	case !first:
 		s.rules.sourceSeeds = s.lineage.source.Witnesses(heads...)
-	case s.opts.Existing == Merge && s.seeding.WasEmpty && s.lineage.source.ReadOnly == "":
+	case s.opts.Existing == Merge && s.record.WasEmpty && s.lineage.source.ReadOnly == "":
 		// There is nothing to merge, and the source may have deleted rows since an earlier attempt has brought them.
 	case s.opts.Existing == Merge:
 		s.rules.removable = none
 	case s.opts.Existing == Restored: // what the table that one of them replaces had seen does not count
-		s.rules.removable = func(uint8) hlc.Timestamp { return s.seeding.Restored }
+		s.rules.removable = func(uint8) hlc.Timestamp { return s.record.Restored }
 		s.rules.deleted = func(uint8) hlc.Timestamp { return heads[0].Restored }
 		s.rules.histories = nil
 		return
@@ -528,13 +525,43 @@ func (s *seeder) setRules(heads []*export.Header) {
 	if s.lineage.source.ReadOnly == "" && !s.lineage.lost && (!first || !s.opts.OneWay) {
 		s.rules.refilled, s.rules.pending = standbyOf(heads, source), resyncingFrom(s.lineage.source)
 	}
-	if first || discards || s.opts.OneWay || s.yields != 0 {
+	if first || discards || s.opts.OneWay || s.rollbackOrigin != 0 {
 		return // the target has deleted nothing, or nothing that counts
 	}
 	s.rules.sourceStandby, s.rules.targetStandby = standbyOf(source, heads), s.rules.refilled
+	seen := commonVector(heads, s.opts.Prefixes)
+	s.rules.targetSeeds = []stream.Seeding{s.record}
+	s.record.Held = stream.VectorOf(seen)
+	s.rules.deleted = func(origin uint8) hlc.Timestamp { return seen[origin] }
+}
+
+// overruledUpTo returns the timestamp up to which the target's rows of an origin lose against the source, whatever their
+// timetags: all of the target's own in a failback, and those from before a discard or before an initial sync that replaces
+// them. With Refuse, the latter can only be tombstones and expired rows.
+func (s *seeder) overruledUpTo(origin, target uint8, initial, discards bool) hlc.Timestamp {
+	if origin == s.rollbackOrigin && origin != 0 {
+		return hlc.MaxTimestamp
+	}
+	switch {
+	case slices.Contains(s.opts.Keep, origin):
+		return 0
+	case discards:
+		return max(s.record.Begun, s.record.Bound(origin))
+	case !initial || s.opts.Existing == Merge || s.opts.Existing == Restored:
+		return 0
+	case s.opts.Existing == Refuse && len(s.opts.Keep) > 0 && origin != s.opts.Of.Cluster && origin != target:
+		return 0 // another link may have brought the row; see refuseExisting
+	case origin != s.opts.Of.Cluster:
+		return s.record.Begun
+	}
+	return s.record.Bound(origin) // the row is of a table that was linked before this one, which may be a restore of an older state
+}
+
+// commonVector returns, by cluster, the timestamp up to which all holders have that cluster's writes.
+func commonVector(heads []*export.Header, prefixes [][]byte) map[uint8]hlc.Timestamp {
 	seen := map[uint8]hlc.Timestamp{}
 	for i, h := range heads {
-		v := h.VectorFor(s.opts.Prefixes)
+		v := h.VectorFor(prefixes)
 		for origin, closed := range v {
 			if i == 0 || seen[origin] > closed {
 				seen[origin] = closed
@@ -547,25 +574,23 @@ func (s *seeder) setRules(heads []*export.Header) {
 		}
 	}
 	maps.DeleteFunc(seen, func(_ uint8, closed hlc.Timestamp) bool { return closed == 0 })
-	s.rules.targetSeeds = []stream.Seeding{s.seeding}
-	s.seeding.Held = stream.VectorOf(seen)
-	s.rules.deleted = func(origin uint8) hlc.Timestamp { return seen[origin] }
+	return seen
 }
 
-// crew does things beside each other, or in turn: an errgroup.Group with a choice.
-type crew struct {
+// taskGroup is an errgroup.Group that can also run its functions one after the other, for Options.InTurn.
+type taskGroup struct {
 	*errgroup.Group
 	inTurn bool
 	err    error // of the first that has failed in turn
 }
 
-func (s *seeder) together(ctx context.Context) (*crew, context.Context) {
+func (s *seeder) newTaskGroup(ctx context.Context) (*taskGroup, context.Context) {
 	g, ctx := errgroup.WithContext(ctx)
-	return &crew{Group: g, inTurn: s.opts.InTurn}, ctx
+	return &taskGroup{Group: g, inTurn: s.opts.InTurn}, ctx
 }
 
-// Go does something, now or meanwhile; not after a failure in turn.
-func (c *crew) Go(fn func() error) {
+// Go runs fn concurrently, or with inTurn at once, unless an earlier function has failed.
+func (c *taskGroup) Go(fn func() error) {
 	switch {
 	case !c.inTurn:
 		c.Group.Go(fn)
@@ -575,10 +600,10 @@ func (c *crew) Go(fn func() error) {
 }
 
 // Wait returns the first error.
-func (c *crew) Wait() error { return cmp.Or(c.err, c.Group.Wait()) }
+func (c *taskGroup) Wait() error { return cmp.Or(c.err, c.Group.Wait()) }
 
-// version is that of the newest state that a holder has.
-func (s *seeder) version(heads []*export.Header) (newest int64) {
+// newestVersion returns the highest version of this sync's record at any holder.
+func (s *seeder) newestVersion(heads []*export.Header) (newest int64) {
 	for _, h := range heads {
 		for i := range h.Seeds {
 			if k := &h.Seeds[i]; k.Source == s.opts.Of {
@@ -589,13 +614,13 @@ func (s *seeder) version(heads []*export.Header) (newest int64) {
 	return newest
 }
 
-// store writes the state of the seed to all holders.
-func (s *seeder) store(ctx context.Context) error {
-	s.seeding.Version++
-	g, ctx := s.together(ctx)
+// storeRecord writes the next version of the sync's record to all holders.
+func (s *seeder) storeRecord(ctx context.Context) error {
+	s.record.Version++
+	g, ctx := s.newTaskGroup(ctx)
 	for _, q := range s.holders {
-		g.Go(func() error { return s.opts.Target.Seed(ctx, q, &s.seeding) })
+		g.Go(func() error { return s.opts.Target.Seed(ctx, q, &s.record) })
 	}
-	s.stored = s.opts.Clock()
+	s.storedAt = s.opts.Clock()
 	return g.Wait()
 }

@@ -15,10 +15,11 @@ import (
 // leastSiblingRows is the fewest rows that a range has of each sibling on average. The digests take memory for each range and sibling.
 const leastSiblingRows = 1024
 
-// sharedDigests returns the holder's digests by source partition, or nil if the seed is to read its own.
+// sharedDigests returns the holder's digests by source partition: those that a sibling has read, or else new ones,
+// after opening the waiting siblings. It returns nil if this sync is to compare by itself.
 func (s *seeder) sharedDigests(ctx context.Context) (*export.Digests, error) {
 	o := &s.opts
-	if o.Siblings == nil || o.Sources <= o.Targets || o.Sources%o.Targets != 0 || s.seeding.First || s.seeding.Next != nil {
+	if o.Siblings == nil || o.Sources <= o.Targets || o.Sources%o.Targets != 0 || s.record.First || s.record.Next != nil {
 		return nil, nil
 	}
 	if d := o.Shared.Load(); d != nil && s.resumedFrom(&d.Header) {
@@ -42,7 +43,7 @@ func (s *seeder) sharedDigests(ctx context.Context) (*export.Digests, error) {
 func (s *seeder) resumedFrom(h *export.Header) bool {
 	holder := export.Partition{Table: h.Table, Partition: h.Partition, Count: h.Partitions}
 	return s.resumed && holder == s.holders[0] && slices.ContainsFunc(h.Seeds, func(k stream.Seeding) bool {
-		return k.Source == s.opts.Of && k.Begun == s.seeding.Begun && k.Version == s.seeding.Version-1
+		return k.Source == s.opts.Of && k.Begun == s.record.Begun && k.Version == s.record.Version-1
 	})
 }
 
@@ -65,7 +66,7 @@ func (s *seeder) openSiblings(ctx context.Context) (opened int) {
 func (s *seeder) compareShared(ctx context.Context, held []export.Range) (out []difference, same uint64, err error) {
 	var from []byte
 	for part := range slices.Chunk(held, export.MaxBounds) {
-		source, err := digestsAt(ctx, s.opts.Source, s.from(), s.query(span{from, part[len(part)-1].To}).Filter, part)
+		source, err := digestsAt(ctx, s.opts.Source, s.sourcePartition(), s.query(span{from, part[len(part)-1].To}).Filter, part)
 		if err != nil {
 			return nil, 0, err
 		}

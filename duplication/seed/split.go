@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 )
 
-// splitSkipper is what a Target needs to be seeded from a table that has split. A *export.Client is one.
+// splitSkipper is what a Target needs to be synced from a table that has split. A *export.Client is one.
 type splitSkipper interface {
 	SkipSplits(ctx context.Context, q export.SkipSplitsQuery) error
 }
@@ -18,7 +18,7 @@ type splitSkipper interface {
 var errSplitting = errcode.New(errcode.Splitting, "the source partition is about to split, and is synced afterwards")
 
 // headers reads the headers of the holders and then that of the source. If the source has split, the
-// seed covers only the keys that it has now, and the holders learn that the others need a seed too.
+// sync covers only the keys that it has now, and the holders learn that the others need a sync too.
 func (s *seeder) headers(ctx context.Context) (source *export.Header, heads []*export.Header, err error) {
 	if source, heads, err = s.readHeaders(ctx, 0); err != nil {
 		return nil, nil, err
@@ -49,7 +49,7 @@ func (s *seeder) headers(ctx context.Context) (source *export.Header, heads []*e
 	return s.readHeaders(ctx, count)
 }
 
-// holdsAncestor reports whether a holder has a seed record of the source partition from before a split.
+// holdsAncestor reports whether a holder has a sync record of the source partition from before a split.
 func holdsAncestor(heads []*export.Header, source *export.Header) bool {
 	return slices.ContainsFunc(heads, func(h *export.Header) bool {
 		return slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool {
@@ -59,18 +59,21 @@ func holdsAncestor(heads []*export.Header, source *export.Header) bool {
 	})
 }
 
+// readHeaders reads the holders' headers, and then the source's. Unless count is 0, the source must have that many
+// partitions.
 func (s *seeder) readHeaders(ctx context.Context, count int32) (*export.Header, []*export.Header, error) {
-	heads, err := s.heads(ctx)
+	heads, err := s.holderHeaders(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
-	from := s.from()
+	from := s.sourcePartition()
 	from.Count = count
 	source, err := export.Head(ctx, s.opts.Source, from)
 	return source, heads, err
 }
 
-// skipSplits goes to all holders under the lowest count: some may only get rows of a child by now.
+// skipSplits tells the holders that the source has split without their having applied the split records. It goes to all
+// holders under the count before the splits: some may now get only rows of a child.
 func (s *seeder) skipSplits(ctx context.Context, skip stream.SkippedSplits) error {
 	target, ok := s.opts.Target.(splitSkipper)
 	if !ok {

@@ -16,24 +16,24 @@ type standby struct {
 	rolledBack uint8
 }
 
-// mayHaveRemoved reports whether the absence of a row may be intended. It may at a side that is no
-// standby, whose s is nil.
+// mayHaveRemoved reports whether a side may lack a row on purpose. A side that is no standby, for which s is nil,
+// always may. A standby may only for its own writes after a failback.
 func (s *standby) mayHaveRemoved(row *export.Row) bool {
 	return s == nil || s.rolledBack != 0 && row.Timetag.Cluster() == s.rolledBack
 }
 
-// standbyOf returns nil if a side accepts writes, or if its peer has lost history: the peer may then
-// have lost deletes whose tombstones are collected.
+// standbyOf describes the side with the given headers as a standby of peers. It returns nil if the side accepts writes,
+// or if the peer has lost history: the peer may then have lost deletes whose tombstones are collected.
 func standbyOf(side, peers []*export.Header) *standby {
 	s := &standby{}
 	for _, h := range side {
 		for _, peer := range peers {
 			last := h.LastSeed(peer)
-			if h.ReadOnly == "" || h.Outlived(peer) || last != nil && unsettled(h, peer, last.LostAt) {
+			if h.ReadOnly == "" || h.Outlived(peer) || last != nil && mayNotHaveResynced(h, peer, last.LostAt) {
 				return nil
 			}
 			for i := range h.Seeds {
-				if k := &h.Seeds[i]; k.Yield != 0 && k.Source.Cluster != peer.Cluster && unsettled(h, peer, failedBack(k)) {
+				if k := &h.Seeds[i]; k.Yield != 0 && k.Source.Cluster != peer.Cluster && mayNotHaveResynced(h, peer, failbackTime(k)) {
 					s.rolledBack = h.Cluster
 				}
 			}
@@ -42,9 +42,9 @@ func standbyOf(side, peers []*export.Header) *standby {
 	return s
 }
 
-// failedBack dates the failback of a seed with a Yield. A later resync has overwritten that time, and
-// goes by the failover, whose number is a Unix time. Too early a date only keeps rows.
-func failedBack(k *stream.Seeding) hlc.Timestamp {
+// failbackTime returns when the failback in a sync's record began. If a later resync has overwritten that time, it
+// returns the time of the failover, which is its id. Too early a time only keeps rows.
+func failbackTime(k *stream.Seeding) hlc.Timestamp {
 	if k.Yielded < k.Yield {
 		return k.Begun
 	}
@@ -65,8 +65,8 @@ func resyncingFrom(h *export.Header) (clusters []uint8) {
 // settleWithin is how far a peer may follow a stream past a loss or a failback before it resyncs.
 const settleWithin = 7 * 24 * time.Hour
 
-// unsettled reports whether peer may not have resynced from h since an event there, 0 = none. It
-// does not go by the vector, which a seed from a third cluster sets back.
-func unsettled(h, peer *export.Header, event hlc.Timestamp) bool {
+// mayNotHaveResynced reports whether peer may not have resynced from partition h since an event there; 0 is no event.
+// It does not go by the vector, which a sync from a third cluster sets back.
+func mayNotHaveResynced(h, peer *export.Header, event hlc.Timestamp) bool {
 	return event != 0 && peer.ClosedOf(h).Time().Sub(event.Time()) < settleWithin
 }
