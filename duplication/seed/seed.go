@@ -299,7 +299,7 @@ func (s *seeder) open(ctx context.Context) error {
 	if err := s.begin(ctx, source, heads); err != nil {
 		return err
 	}
-	s.record.Version = s.newestVersion(heads)
+	s.record.Version = newestVersion(heads, s.opts.Of)
 	return s.storeRecord(ctx)
 }
 
@@ -602,11 +602,11 @@ func (c *taskGroup) Go(fn func() error) {
 // Wait returns the first error.
 func (c *taskGroup) Wait() error { return cmp.Or(c.err, c.Group.Wait()) }
 
-// newestVersion returns the highest version of this sync's record at any holder.
-func (s *seeder) newestVersion(heads []*export.Header) (newest int64) {
+// newestVersion returns the highest version of a source partition's record at any holder.
+func newestVersion(heads []*export.Header, source stream.PartitionOf) (newest int64) {
 	for _, h := range heads {
 		for i := range h.Seeds {
-			if k := &h.Seeds[i]; k.Source == s.opts.Of {
+			if k := &h.Seeds[i]; k.Source == source {
 				newest = max(newest, k.Version)
 			}
 		}
