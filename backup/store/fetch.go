@@ -178,3 +178,18 @@ func (s *Store) look(ctx context.Context, f *manifest.File) error {
 	}
 	return err
 }
+
+func (s *Store) verify(ctx context.Context, f *manifest.File, quick bool) error {
+	if quick {
+		return s.look(ctx, f)
+	}
+	from, err := s.object(ctx, f, strict)
+	if errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("%w: %w", ErrDamaged, err) // removed since it was looked at
+	}
+	if err != nil {
+		return err
+	}
+	_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, struct{ io.Reader }{from}, make([]byte, hashChunkBytes))
+	return errors.Join(err, from.Close())
+}

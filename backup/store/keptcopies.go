@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io/fs"
 	"path"
-	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
@@ -22,18 +21,6 @@ func (s *Store) copyKept(ctx context.Context, name string) error {
 		return nil
 	}
 	return err
-}
-
-// namesIn lists a subfolder, with names that are relative to it.
-func (s *Store) namesIn(ctx context.Context, folder string) (map[string]bool, error) {
-	names := map[string]bool{}
-	for info, err := range s.List(ctx, folder) {
-		if err != nil {
-			return nil, err
-		}
-		names[strings.TrimPrefix(info.Name, folder+"/")] = true
-	}
-	return names, nil
 }
 
 // copyAllKept adds the copies that the folder lacks.

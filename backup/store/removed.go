@@ -89,15 +89,6 @@ func (s *Store) discardList(ctx context.Context, name string, log *retention.Spa
 	return true, s.discard(ctx, r, copyOf(name), name, copyOf(name))
 }
 
-func (s *Store) removeFiles(ctx context.Context, names ...string) error {
-	for _, name := range names {
-		if err := s.files.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-	}
-	return nil
-}
-
 // removals reads the records of objects. A damaged one names none.
 func (s *Store) removals(ctx context.Context) (all []removal, _ error) {
 	for info, err := range s.List(ctx, removedFolder) {

@@ -59,9 +59,6 @@ func (s *Store) String() string { return s.files.String() }
 
 func backupName(id manifest.ID) string { return path.Join(backupsFolder, string(id)+jsonSuffix) }
 
-// address names a file in messages.
-func (s *Store) address(name string) string { return s.files.String() + "/" + name }
-
 // Backups returns the IDs of all backups, oldest first.
 func (s *Store) Backups(ctx context.Context) ([]manifest.ID, error) {
 	ids, _, err := s.listBackups(ctx)

@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"fmt"
-	"iter"
 	"path"
 	"slices"
 	"strings"
@@ -12,21 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
-	"github.com/pegasuskv/pegasus/core/blob"
 )
-
-// List is Files().List without the stray files, which it notes for Warnings (B7).
-func (s *Store) List(ctx context.Context, folder string) iter.Seq2[blob.Info, error] {
-	return func(yield func(blob.Info, error) bool) {
-		for info, err := range s.files.List(ctx, folder) {
-			if err == nil && layout.KindOf(info.Name) == layout.Stray {
-				s.strays.add(info.Name)
-			} else if !yield(info, err) {
-				return
-			}
-		}
-	}
-}
 
 // manifestID returns the backup whose manifest has a name in the folder.
 func manifestID(name string) (manifest.ID, bool) {

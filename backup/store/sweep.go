@@ -456,13 +456,3 @@ func (w *sweep) unneeded(ctx context.Context, records []removal) (found map[stri
 	}
 	return found, later, nil
 }
-
-// write writes one of the folder's own files.
-func (s *Store) write(ctx context.Context, name string, content manifest.Document) error {
-	data, err := manifest.Encode(content)
-	if err != nil {
-		return err
-	}
-	_, err = s.files.Create(ctx, name, blob.Bytes(data))
-	return err
-}

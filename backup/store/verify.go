@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"maps"
 	"slices"
 	"sync"
@@ -133,21 +131,6 @@ func (x *examination) take(f *manifest.File, err error) error {
 		x.opts.Progress(f.Bytes)
 	}
 	return nil
-}
-
-func (s *Store) verify(ctx context.Context, f *manifest.File, quick bool) error {
-	if quick {
-		return s.look(ctx, f)
-	}
-	from, err := s.object(ctx, f, strict)
-	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%w: %w", ErrDamaged, err) // removed since it was looked at
-	}
-	if err != nil {
-		return err
-	}
-	_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, struct{ io.Reader }{from}, make([]byte, hashChunkBytes))
-	return errors.Join(err, from.Close())
 }
 
 // problems names every file that needs a damaged object.
