@@ -19,7 +19,7 @@ const maxMethods = 80
 
 // largeTypes has the number of methods of each type above maxMethods. The numbers only fall.
 var largeTypes = map[string]int{
-	"backup/store.Store":            126,
+	"backup/store.Store":            85,
 	"core/client.Table":             82,
 	"core/engine.Engine":            91,
 	"core/logstore.Store":           93,

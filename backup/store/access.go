@@ -17,8 +17,8 @@ import (
 // judge files without reading them. It reads a byte of one file for each combination of owner, group and mode.
 func (s *Store) WithAccessCheck() *Store {
 	checked := *s
-	checked.files = &accessCheck{Store: s.files}
-	return &checked
+	checked.folder.files = &accessCheck{Store: s.folder.files}
+	return checked.assemble(s.objects.packs)
 }
 
 type accessCheck struct {

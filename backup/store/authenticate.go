@@ -42,15 +42,26 @@ func (k *Key) isStrict() bool { return k != nil && k.strict }
 // KeyID names the key that the store encrypts and signs with, "" if there is none.
 func (s *Store) KeyID() string { return s.key.ID() }
 
+// signer adds and checks the MACs of one cluster's files.
+type signer struct {
+	clusterUUID string
+	key         *Key // signs; nil if nothing is signed
+	ring        *Key // checks
+}
+
 // macField is the end of an object that begins with covered.
-func (s *Store) macField(k *Key, name string, covered []byte) []byte {
+func (s signer) macField(k *Key, name string, covered []byte) []byte {
 	mac := hmac.New(sha256.New, k.signs)
-	fmt.Fprintf(mac, "%s\n%s\n%x", s.root.ClusterUUID, name, sha256.Sum256(covered))
+	fmt.Fprintf(mac, "%s\n%s\n%x", s.clusterUUID, name, sha256.Sum256(covered))
 	return fmt.Appendf(nil, "%s%x%s", macStart, mac.Sum(nil), macEnd)
 }
 
 // Sign adds a MAC to the JSON object in a file, and may use its memory. The store must have a KeyID.
 func (s *Store) Sign(name string, object []byte) []byte {
+	return s.signer.sign(name, object)
+}
+
+func (s signer) sign(name string, object []byte) []byte {
 	covered := bytes.TrimSuffix(object, []byte("}"))
 	return append(covered, s.macField(s.key, name, covered)...)
 }
@@ -59,6 +70,10 @@ func (s *Store) Sign(name string, object []byte) []byte {
 // not. A store that lacks the key accepts it unchecked, unless it requires authentication: the error
 // is then ErrNoKey.
 func (s *Store) Authenticate(name, keyID string, object []byte) error {
+	return s.signer.authenticate(name, keyID, object)
+}
+
+func (s signer) authenticate(name, keyID string, object []byte) error {
 	k, at := s.ring.find(keyID), len(object)-macBytes
 	switch {
 	case k == nil && !s.ring.isStrict():
@@ -73,9 +88,9 @@ func (s *Store) Authenticate(name, keyID string, object []byte) error {
 	return nil
 }
 
-// encodeManifest returns the file of a manifest. It is signed if sign is set, the store has a key, and
+// encodeManifest returns the file of a manifest. It is signed if sign is set, there is a key, and
 // the manifest is of cluster version 3.
-func (s *Store) encodeManifest(m *manifest.Manifest, sign bool) ([]byte, error) {
+func (s signer) encodeManifest(m *manifest.Manifest, sign bool) ([]byte, error) {
 	name, stored := backupName(m.ID), unsigned(m)
 	stored.Encryption = s.key.encryption()
 	if sign = sign && s.key != nil && stored.Format >= manifest.TimelinesFormat; sign {
@@ -91,7 +106,7 @@ func (s *Store) encodeManifest(m *manifest.Manifest, sign bool) ([]byte, error) 
 	if data, err = seal.Remove(data); err != nil {
 		return nil, err
 	}
-	return seal.Add(s.Sign(name, data)), nil
+	return seal.Add(s.sign(name, data)), nil
 }
 
 // unsigned returns a copy of a manifest without its authentication.
@@ -104,7 +119,7 @@ func unsigned(m *manifest.Manifest) *manifest.Manifest {
 }
 
 // authenticateManifest checks the file that a manifest was decoded from.
-func (s *Store) authenticateManifest(m *manifest.Manifest, data []byte) (err error) {
+func (s signer) authenticateManifest(m *manifest.Manifest, data []byte) (err error) {
 	keyID := ""
 	if m.Authenticated() {
 		keyID = m.Encryption.KeyID
@@ -112,7 +127,7 @@ func (s *Store) authenticateManifest(m *manifest.Manifest, data []byte) (err err
 			return err
 		}
 	}
-	if err = s.Authenticate(backupName(m.ID), keyID, data); !errors.Is(err, ErrNoKey) {
+	if err = s.authenticate(backupName(m.ID), keyID, data); !errors.Is(err, ErrNoKey) {
 		return err
 	}
 	for f := range m.Files {

@@ -61,7 +61,7 @@ func (b *Borrowed) Explain(ctx context.Context, err error) error {
 	if err == nil || b.Unpinned == nil {
 		return err
 	}
-	if _, gone := b.store.files.Stat(ctx, backupName(b.Manifest.ID)); errors.Is(gone, fs.ErrNotExist) {
+	if _, gone := b.store.folder.files.Stat(ctx, backupName(b.Manifest.ID)); errors.Is(gone, fs.ErrNotExist) {
 		return fmt.Errorf("%w: %s in %s: it was removed while it was read", ErrNoBackup, b.Manifest.ID, b.store)
 	}
 	return err

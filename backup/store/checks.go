@@ -35,7 +35,7 @@ func (f Finding) name() string { return path.Join(findingsFolder, f.File+"@"+f.P
 // NoteFinding records damage. A finding that is already recorded is a success.
 func (s *Store) NoteFinding(ctx context.Context, f Finding, what string) error {
 	note := &manifest.Damaged{Format: manifest.Format, FoundUnixMs: time.Now().UnixMilli(), What: what}
-	err := unlessReadOnly(ctx, func(ctx context.Context) error { return s.write(ctx, f.name(), note) })
+	err := unlessReadOnly(ctx, func(ctx context.Context) error { return s.folder.write(ctx, f.name(), note) })
 	if errors.Is(err, fs.ErrExist) {
 		return nil
 	}
@@ -61,7 +61,7 @@ func (s *Store) RetractFinding(ctx context.Context, f Finding) error {
 }
 
 func (s *Store) removeCheck(ctx context.Context, name string) error {
-	err := unlessReadOnly(ctx, func(ctx context.Context) error { return s.files.Remove(ctx, name) })
+	err := unlessReadOnly(ctx, func(ctx context.Context) error { return s.folder.files.Remove(ctx, name) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -80,7 +80,7 @@ func RecheckFinding(id manifest.ID) Finding { return Finding{backupName(id), "re
 
 // StatManifest describes the file of a manifest. The error is ErrNoBackup if there is none.
 func (s *Store) StatManifest(ctx context.Context, id manifest.ID) (blob.Info, error) {
-	info, err := s.files.Stat(ctx, backupName(id))
+	info, err := s.folder.files.Stat(ctx, backupName(id))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%w: %s in %s", ErrNoBackup, id, s)
 	}
@@ -107,7 +107,7 @@ func (s *Store) NoteVerified(ctx context.Context, done ...Verification) error {
 	}
 	for _, v := range done {
 		err := unlessReadOnly(ctx, func(ctx context.Context) error {
-			_, err := s.files.Create(ctx, v.name(), blob.Bytes(nil))
+			_, err := s.folder.files.Create(ctx, v.name(), blob.Bytes(nil))
 			return err
 		})
 		if err != nil && !errors.Is(err, fs.ErrExist) {
@@ -169,9 +169,9 @@ func (s *Store) TidyChecks(ctx context.Context) error {
 		about[backupName(id)] = append(about[backupName(id)], path.Join(releasedFolder, string(id)))
 	}
 	for file, checks := range about {
-		_, err := s.files.Stat(ctx, file)
+		_, err := s.folder.files.Stat(ctx, file)
 		if id, is := manifestID(file); is && errors.Is(err, fs.ErrNotExist) {
-			_, err = s.files.Stat(ctx, copyName(id))
+			_, err = s.folder.files.Stat(ctx, copyName(id))
 		}
 		if err == nil {
 			continue

@@ -153,7 +153,7 @@ func (w *Writer) copyFiles(ctx context.Context, from *Store, files iter.Seq[*man
 // copyObject stores the object that f describes whole, and puts its new name into f.
 func (w *Writer) copyObject(ctx context.Context, from *Store, f *manifest.File) (Uploaded, error) {
 	source := *f
-	object, err := w.place(ctx, source, func() (io.ReadCloser, error) { return from.object(ctx, &source, strict) })
+	object, err := w.place(ctx, source, func() (io.ReadCloser, error) { return from.objects.open(ctx, &source, strict) })
 	if w.mirrors && errors.Is(err, ErrDamaged) { // so that the next backup stores it again
 		_ = from.NoteDamaged(ctx, from.Problem(&source, err.Error())) // the origin may be read-only
 	}

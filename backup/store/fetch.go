@@ -31,9 +31,20 @@ type FetchOptions struct {
 	Progress func(bytes int64)
 }
 
+// objectReader reads the files that a manifest names, decrypts them, and checks their content (B3).
+type objectReader struct {
+	folder folder
+	ring   *Key // nil if there is no key
+	packs  *packCache
+}
+
 // Fetch makes dir a copy of a partition's directory, which core/engine opens read-only and RocksDB's tools as well. dir is made if it is
 // missing. A file that is there already with the right content is kept, so that a Fetch can be repeated. Every content is checked (B3).
 func (s *Store) Fetch(ctx context.Context, files []manifest.File, dir string, opts FetchOptions) error {
+	return s.objects.fetchAll(ctx, files, dir, opts)
+}
+
+func (r objectReader) fetchAll(ctx context.Context, files []manifest.File, dir string, opts FetchOptions) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
@@ -41,7 +52,7 @@ func (s *Store) Fetch(ctx context.Context, files []manifest.File, dir string, op
 	g.SetLimit(atOnce(opts.AtOnce))
 	for i := range files {
 		g.Go(func() error {
-			if err := s.fetch(ctx, &files[i], filepath.Join(dir, files[i].Name), opts.Link); err != nil {
+			if err := r.fetch(ctx, &files[i], filepath.Join(dir, files[i].Name), opts.Link); err != nil {
 				return fmt.Errorf("fetch %s: %w", files[i].Name, err)
 			}
 			if opts.Progress != nil {
@@ -53,7 +64,7 @@ func (s *Store) Fetch(ctx context.Context, files []manifest.File, dir string, op
 	return g.Wait()
 }
 
-func (s *Store) fetch(ctx context.Context, f *manifest.File, to string, link bool) error {
+func (r objectReader) fetch(ctx context.Context, f *manifest.File, to string, link bool) error {
 	if f.Sealed {
 		return ErrNoKey
 	}
@@ -61,7 +72,7 @@ func (s *Store) fetch(ctx context.Context, f *manifest.File, to string, link boo
 		return os.WriteFile(to, f.Inline, 0o644)
 	}
 	if f.PackBytes != 0 {
-		return s.download(ctx, f, to)
+		return r.download(ctx, f, to)
 	}
 	if checkFile(f, to) == nil {
 		return nil
@@ -69,10 +80,10 @@ func (s *Store) fetch(ctx context.Context, f *manifest.File, to string, link boo
 	if err := os.Remove(to); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if link && !encrypted(f) && s.ring == nil && s.link(ctx, f, to) == nil {
-		return s.checkLinked(f, to)
+	if link && !encrypted(f) && r.ring == nil && r.link(ctx, f, to) == nil {
+		return r.checkLinked(f, to)
 	}
-	return s.download(ctx, f, to)
+	return r.download(ctx, f, to)
 }
 
 // linker is a store whose files are files of this machine.
@@ -80,17 +91,17 @@ type linker interface {
 	Link(ctx context.Context, name, to string) error
 }
 
-func (s *Store) link(ctx context.Context, f *manifest.File, to string) error {
-	l, ok := s.files.(linker)
+func (r objectReader) link(ctx context.Context, f *manifest.File, to string) error {
+	l, ok := r.folder.files.(linker)
 	if !ok {
 		return errors.ErrUnsupported
 	}
 	return l.Link(ctx, path.Join(objectsFolder, f.Object), to)
 }
 
-func (s *Store) checkLinked(f *manifest.File, to string) error {
+func (r objectReader) checkLinked(f *manifest.File, to string) error {
 	if err := checkFile(f, to); err != nil {
-		return errors.Join(fmt.Errorf("%s: %w", s.address(path.Join(objectsFolder, f.Object)), err), os.Remove(to))
+		return errors.Join(fmt.Errorf("%s: %w", r.folder.address(path.Join(objectsFolder, f.Object)), err), os.Remove(to))
 	}
 	return nil
 }
@@ -104,8 +115,8 @@ func checkFile(f *manifest.File, path string) error {
 	return CheckContent(f, in)
 }
 
-func (s *Store) download(ctx context.Context, f *manifest.File, to string) error {
-	from, err := s.Object(ctx, f)
+func (r objectReader) download(ctx context.Context, f *manifest.File, to string) error {
+	from, err := r.open(ctx, f, quick)
 	if err != nil {
 		return err
 	}
@@ -125,10 +136,10 @@ func (s *Store) download(ctx context.Context, f *manifest.File, to string) error
 // Object opens the content of a file, inline or not. The reader fails instead of reaching the end if the content is not what the manifest
 // says (ErrDamaged). The error is ErrNoKey if it is encrypted with a key that the store lacks. The caller closes it.
 func (s *Store) Object(ctx context.Context, f *manifest.File) (io.ReadCloser, error) {
-	return s.object(ctx, f, quick)
+	return s.objects.open(ctx, f, quick)
 }
 
-func (s *Store) object(ctx context.Context, f *manifest.File, by func(*manifest.File) proof) (io.ReadCloser, error) {
+func (r objectReader) open(ctx context.Context, f *manifest.File, by func(*manifest.File) proof) (io.ReadCloser, error) {
 	if f.Sealed {
 		return nil, ErrNoKey
 	}
@@ -136,54 +147,54 @@ func (s *Store) object(ctx context.Context, f *manifest.File, by func(*manifest.
 		return io.NopCloser(bytes.NewReader(f.Inline)), nil
 	}
 	if f.PackBytes != 0 {
-		pack, err := s.packs.get(ctx, s, f.Whole())
+		pack, err := r.packs.get(ctx, f.Whole(), r.readPack)
 		if err != nil {
 			return nil, err
 		}
 		return io.NopCloser(bytes.NewReader(pack[f.Offset:][:f.Bytes])), nil
 	}
-	if err := s.look(ctx, f); err != nil {
+	if err := r.look(ctx, f); err != nil {
 		return nil, err
 	}
 	name := path.Join(objectsFolder, f.Object)
-	key := s.ring.of(f)
+	key := r.ring.of(f)
 	if encrypted(f) && key == nil {
-		return nil, fmt.Errorf("%s: %w", s.address(name), ErrNoKey)
+		return nil, fmt.Errorf("%s: %w", r.folder.address(name), ErrNoKey)
 	}
-	if !encrypted(f) && s.ring != nil { // XXH64 can be forged, and nothing else vouches for plain content
+	if !encrypted(f) && r.ring != nil { // XXH64 can be forged, and nothing else vouches for plain content
 		by = strict
 	}
-	from, err := s.files.Open(ctx, name, 0, -1)
+	from, err := r.folder.files.Open(ctx, name, 0, -1)
 	if err == nil && encrypted(f) {
-		from, err = key.open(from, s.address(name), "")
+		from, err = key.open(from, r.folder.address(name), "")
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &checked{ReadCloser: from, proof: by(f), name: s.address(name)}, nil
+	return &checked{ReadCloser: from, proof: by(f), name: r.folder.address(name)}, nil
 }
 
 // encrypted says whether a file's object is a ciphertext: it is not named by the hash of the content then.
 func encrypted(f *manifest.File) bool { return !strings.Contains(f.Object, f.SHA256) }
 
 // look says whether a file's object is there and has its size. It needs no key.
-func (s *Store) look(ctx context.Context, f *manifest.File) error {
+func (r objectReader) look(ctx context.Context, f *manifest.File) error {
 	name, want := path.Join(objectsFolder, f.Object), objectBytes(f)
-	info, err := s.files.Stat(ctx, name)
+	info, err := r.folder.files.Stat(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s: %w: it is missing", s.address(name), ErrDamaged)
+		return fmt.Errorf("%s: %w: it is missing", r.folder.address(name), ErrDamaged)
 	}
 	if err == nil && info.Bytes != want {
-		err = fmt.Errorf("%s: %w: it has %d bytes, want %d", s.address(name), ErrDamaged, info.Bytes, want)
+		err = fmt.Errorf("%s: %w: it has %d bytes, want %d", r.folder.address(name), ErrDamaged, info.Bytes, want)
 	}
 	return err
 }
 
-func (s *Store) verify(ctx context.Context, f *manifest.File, quick bool) error {
+func (r objectReader) verify(ctx context.Context, f *manifest.File, quick bool) error {
 	if quick {
-		return s.look(ctx, f)
+		return r.look(ctx, f)
 	}
-	from, err := s.object(ctx, f, strict)
+	from, err := r.open(ctx, f, strict)
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: %w", ErrDamaged, err) // removed since it was looked at
 	}

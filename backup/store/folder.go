@@ -1,6 +1,7 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -13,49 +14,77 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 )
 
+// folder reads and writes the files of a store by their names, and notes the stray ones that it meets.
+type folder struct {
+	files  blob.Store
+	strays *strayNames
+}
+
+func newFolder(files blob.Store) folder { return folder{files: files, strays: new(strayNames)} }
+
+func (f folder) String() string { return f.files.String() }
+
 // read reads one of the folder's own files.
-func (s *Store) read(ctx context.Context, name string, limit int64, into manifest.Document) error {
-	_, err := s.readBytes(ctx, name, limit, into)
+func (f folder) read(ctx context.Context, name string, limit int64, into manifest.Document) error {
+	_, err := f.readBytes(ctx, name, limit, into)
 	return err
 }
 
 // readBytes is read, and also returns the file.
-func (s *Store) readBytes(ctx context.Context, name string, limit int64, into manifest.Document) ([]byte, error) {
-	data, err := blob.ReadAll(ctx, s.files, name, limit)
+func (f folder) readBytes(ctx context.Context, name string, limit int64, into manifest.Document) ([]byte, error) {
+	data, err := blob.ReadAll(ctx, f.files, name, limit)
 	if errors.Is(err, blob.ErrCorrupt) { // the remote files have found it before we could
-		return nil, fmt.Errorf("%s: %w: %w", s.address(name), manifest.ErrInvalid, err)
+		return nil, fmt.Errorf("%s: %w: %w", f.address(name), manifest.ErrInvalid, err)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return data, manifest.Decode(s.address(name), data, into)
+	return data, manifest.Decode(f.address(name), data, into)
 }
 
 // write writes one of the folder's own files.
-func (s *Store) write(ctx context.Context, name string, content manifest.Document) error {
+func (f folder) write(ctx context.Context, name string, content manifest.Document) error {
 	data, err := manifest.Encode(content)
 	if err != nil {
 		return err
 	}
-	_, err = s.files.Create(ctx, name, blob.Bytes(data))
+	_, err = f.files.Create(ctx, name, blob.Bytes(data))
 	return err
 }
 
-func (s *Store) removeFiles(ctx context.Context, names ...string) error {
+// ensure gives a file a content, and replaces one that differs or is corrupt.
+func (f folder) ensure(ctx context.Context, name string, data []byte) error {
+	there, err := blob.ReadAll(ctx, f.files, name, manifest.MaxBytes)
+	if err == nil && !bytes.Equal(there, data) || errors.Is(err, blob.ErrCorrupt) {
+		if err = f.files.Remove(ctx, name); err == nil {
+			err = fs.ErrNotExist
+		}
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		_, err = f.files.Create(ctx, name, blob.Bytes(data))
+	}
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	return err
+}
+
+// remove deletes files in order. One that is gone is a success.
+func (f folder) remove(ctx context.Context, names ...string) error {
 	for _, name := range names {
-		if err := s.files.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := f.files.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	return nil
 }
 
-// List is Files().List without the stray files, which it notes for Warnings (B7).
-func (s *Store) List(ctx context.Context, folder string) iter.Seq2[blob.Info, error] {
+// list yields the files below a subfolder, without the stray ones.
+func (f folder) list(ctx context.Context, below string) iter.Seq2[blob.Info, error] {
 	return func(yield func(blob.Info, error) bool) {
-		for info, err := range s.files.List(ctx, folder) {
+		for info, err := range f.files.List(ctx, below) {
 			if err == nil && layout.KindOf(info.Name) == layout.Stray {
-				s.strays.add(info.Name)
+				f.strays.add(info.Name)
 			} else if !yield(info, err) {
 				return
 			}
@@ -64,16 +93,16 @@ func (s *Store) List(ctx context.Context, folder string) iter.Seq2[blob.Info, er
 }
 
 // namesIn lists a subfolder, with names that are relative to it.
-func (s *Store) namesIn(ctx context.Context, folder string) (map[string]bool, error) {
+func (f folder) namesIn(ctx context.Context, below string) (map[string]bool, error) {
 	names := map[string]bool{}
-	for info, err := range s.List(ctx, folder) {
+	for info, err := range f.list(ctx, below) {
 		if err != nil {
 			return nil, err
 		}
-		names[strings.TrimPrefix(info.Name, folder+"/")] = true
+		names[strings.TrimPrefix(info.Name, below+"/")] = true
 	}
 	return names, nil
 }
 
 // address names a file in messages.
-func (s *Store) address(name string) string { return s.files.String() + "/" + name }
+func (f folder) address(name string) string { return f.files.String() + "/" + name }

@@ -81,13 +81,13 @@ type Recognizer struct {
 // repairs a lost root.
 func (r *Recognizer) Check(ctx context.Context, s *Store) error {
 	name := cmp.Or(r.root.Name, s.rootFrom)
-	info, err := s.files.Stat(ctx, name)
+	info, err := s.folder.files.Stat(ctx, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil || info.Bytes == r.root.Bytes && info.Modified.Equal(r.root.Modified):
 		return err
 	}
-	now, err := recognize(ctx, s.files, s.Identity())
+	now, err := recognize(ctx, s.folder.files, s.Identity())
 	if err != nil {
 		return err
 	}

@@ -52,7 +52,7 @@ func (s *Store) Keep(ctx context.Context, pin, name string, k *manifest.Kept) er
 	}
 	defer cancel()
 	k.Format = manifest.Format
-	if err := s.write(ctx, path.Join(KeptFolder, name), k); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := s.folder.write(ctx, path.Join(KeptFolder, name), k); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	_ = unlessReadOnly(ctx, func(ctx context.Context) error { return s.copyKept(ctx, name) }) // the next backup tries again
@@ -62,11 +62,11 @@ func (s *Store) Keep(ctx context.Context, pin, name string, k *manifest.Kept) er
 // Kept reads what Keep has written. The error is fs.ErrNotExist if there is nothing.
 func (s *Store) Kept(ctx context.Context, name string) (*manifest.Kept, error) {
 	k := new(manifest.Kept)
-	if err := s.read(ctx, path.Join(KeptFolder, name), manifest.MaxBytes, k); err != nil {
+	if err := s.folder.read(ctx, path.Join(KeptFolder, name), manifest.MaxBytes, k); err != nil {
 		return nil, err
 	}
 	if s.ring.isStrict() && slices.ContainsFunc(k.Files, func(f manifest.File) bool { return !encrypted(&f) }) {
-		return nil, fmt.Errorf("%s: %w: %w", s.address(path.Join(KeptFolder, name)), manifest.ErrInvalid, errUnsigned)
+		return nil, fmt.Errorf("%s: %w: %w", s.folder.address(path.Join(KeptFolder, name)), manifest.ErrInvalid, errUnsigned)
 	}
 	return k, nil
 }

@@ -13,9 +13,9 @@ import (
 
 // copyKept copies a file of KeptFolder, so that its objects stay if the file is lost (B8).
 func (s *Store) copyKept(ctx context.Context, name string) error {
-	data, err := s.readBytes(ctx, path.Join(KeptFolder, name), manifest.MaxBytes, new(manifest.Kept))
+	data, err := s.folder.readBytes(ctx, path.Join(KeptFolder, name), manifest.MaxBytes, new(manifest.Kept))
 	if err == nil {
-		_, err = s.files.Create(ctx, path.Join(layout.KeptCopies, name), blob.Bytes(data))
+		_, err = s.folder.files.Create(ctx, path.Join(layout.KeptCopies, name), blob.Bytes(data))
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist) || errors.Is(err, manifest.ErrInvalid) {
 		return nil
@@ -25,11 +25,11 @@ func (s *Store) copyKept(ctx context.Context, name string) error {
 
 // copyAllKept adds the copies that the folder lacks.
 func (s *Store) copyAllKept(ctx context.Context) error {
-	all, err := s.namesIn(ctx, KeptFolder)
+	all, err := s.folder.namesIn(ctx, KeptFolder)
 	if len(all) == 0 {
 		return err
 	}
-	copied, err := s.namesIn(ctx, layout.KeptCopies)
+	copied, err := s.folder.namesIn(ctx, layout.KeptCopies)
 	for name := range all {
 		if err == nil && !copied[name] {
 			err = s.copyKept(ctx, name)

@@ -106,8 +106,8 @@ func (k *Key) ID() string {
 // WithKey returns a store that encrypts what it writes with the key, and reads what was encrypted with it. Nil writes in the clear.
 func (s *Store) WithKey(k *Key) *Store {
 	keyed := *s
-	keyed.key, keyed.ring, keyed.packs = k.writer(), k, new(packCache)
-	return &keyed
+	keyed.key, keyed.ring = k.writer(), k
+	return keyed.assemble(new(packCache))
 }
 
 // encryption is what the manifest says of it.
@@ -273,7 +273,7 @@ func (s *Store) UnsealFor(sealed []byte, keyID, name, associated string) ([]byte
 	}
 	key := s.ring.find(keyID)
 	if key == nil {
-		return nil, fmt.Errorf("%s: %w: it needs key %s", s.address(name), ErrNoKey, keyID)
+		return nil, fmt.Errorf("%s: %w: it needs key %s", s.folder.address(name), ErrNoKey, keyID)
 	}
 	in, err := key.openBytes(sealed, name, associated)
 	if err != nil {

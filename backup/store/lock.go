@@ -67,9 +67,16 @@ func ManifestFile(id manifest.ID) string { return backupName(id) }
 // ObjectFile returns the name in the folder of an object.
 func ObjectFile(object string) string { return path.Join(objectsFolder, object) }
 
+// locks makes the files of a folder immutable, if its storage is a blob.Locker.
+type locks struct{ folder folder }
+
 // LockedUntil returns the storage's answer about a file, and zero if it has no locks.
 func (s *Store) LockedUntil(ctx context.Context, name string) (time.Time, error) {
-	locker := blob.LockerOf(s.files)
+	return s.locks.until(ctx, name)
+}
+
+func (l locks) until(ctx context.Context, name string) (time.Time, error) {
+	locker := blob.LockerOf(l.folder.files)
 	if locker == nil {
 		return time.Time{}, nil
 	}
@@ -89,23 +96,31 @@ func (s *Store) LockedUntil(ctx context.Context, name string) (time.Time, error)
 // CheckFirstUse refuses locks in a folder that has replaced another. Its root is the one file that
 // differs from its original, so a view would show the earlier folder's.
 func (s *Store) CheckFirstUse(ctx context.Context) error {
-	locker := blob.LockerOf(s.files)
+	return s.locks.checkFirstUse(ctx)
+}
+
+func (l locks) checkFirstUse(ctx context.Context) error {
+	locker := blob.LockerOf(l.folder.files)
 	if locker == nil {
 		return nil
 	}
 	again, err := locker.Recreated(ctx, rootName)
 	if again {
 		err = fmt.Errorf("%s: %w: it was emptied and used again, and the bucket keeps the earlier folder's versions: "+
-			"lock a folder with a new name", s, errors.ErrUnsupported)
+			"lock a folder with a new name", l.folder, errors.ErrUnsupported)
 	}
 	return err
 }
 
 // Lock keeps files from being destroyed until a time. A missing file is an error only if required.
 func (s *Store) Lock(ctx context.Context, until time.Time, names iter.Seq[string], required bool) error {
-	locker := blob.LockerOf(s.files)
+	return s.locks.lock(ctx, until, names, required)
+}
+
+func (l locks) lock(ctx context.Context, until time.Time, names iter.Seq[string], required bool) error {
+	locker := blob.LockerOf(l.folder.files)
 	if locker == nil {
-		return fmt.Errorf("%s: %w: this storage has no locks", s, errors.ErrUnsupported)
+		return fmt.Errorf("%s: %w: this storage has no locks", l.folder, errors.ErrUnsupported)
 	}
 	g, inner := errgroup.WithContext(ctx)
 	g.SetLimit(locksAtOnce)
@@ -133,19 +148,23 @@ func (s *Store) Lock(ctx context.Context, until time.Time, names iter.Seq[string
 
 // LockRoot locks the file that every restore needs, and makes sure that the storage shows the lock.
 func (s *Store) LockRoot(ctx context.Context, until time.Time) error {
-	if got, err := s.LockedUntil(ctx, rootName); err != nil || !got.Before(until) {
+	return s.locks.lockRoot(ctx, until)
+}
+
+func (l locks) lockRoot(ctx context.Context, until time.Time) error {
+	if got, err := l.until(ctx, rootName); err != nil || !got.Before(until) {
 		return err
 	}
-	if err := s.CheckFirstUse(ctx); err != nil {
+	if err := l.checkFirstUse(ctx); err != nil {
 		return err
 	}
-	if err := s.Lock(ctx, until, slices.Values([]string{rootName}), true); err != nil {
+	if err := l.lock(ctx, until, slices.Values([]string{rootName}), true); err != nil {
 		return err
 	}
-	got, err := s.LockedUntil(ctx, rootName)
+	got, err := l.until(ctx, rootName)
 	if err == nil && got.Before(until) {
 		err = fmt.Errorf("%s: %w: the server accepted a lock, and does not show it: allow s3:GetObjectRetention, "+
-			"and check that it supports Object Lock", s, errors.ErrUnsupported)
+			"and check that it supports Object Lock", l.folder, errors.ErrUnsupported)
 	}
 	return err
 }
@@ -153,17 +172,21 @@ func (s *Store) LockRoot(ctx context.Context, until time.Time) error {
 // LockBackup locks a backup with some or all of its objects. The manifest comes last, so that whoever
 // sees its lock extended can ask about the others.
 func (s *Store) LockBackup(ctx context.Context, until time.Time, id manifest.ID, objects iter.Seq[string]) error {
+	return s.locks.lockBackup(ctx, until, id, objects)
+}
+
+func (l locks) lockBackup(ctx context.Context, until time.Time, id manifest.ID, objects iter.Seq[string]) error {
 	var holders []string
-	for info, err := range s.List(ctx, namesFolder) {
+	for info, err := range l.folder.list(ctx, namesFolder) {
 		if err != nil {
 			return err
 		}
 		holders = append(holders, info.Name)
 	}
-	if err := s.LockRoot(ctx, until); err != nil {
+	if err := l.lockRoot(ctx, until); err != nil {
 		return err
 	}
-	err := s.Lock(ctx, until, func(yield func(string) bool) {
+	err := l.lock(ctx, until, func(yield func(string) bool) {
 		for object := range objects {
 			if !yield(ObjectFile(object)) {
 				return
@@ -173,8 +196,8 @@ func (s *Store) LockBackup(ctx context.Context, until time.Time, id manifest.ID,
 	if err != nil {
 		return err
 	}
-	if err := s.Lock(ctx, until, slices.Values(holders), false); err != nil {
+	if err := l.lock(ctx, until, slices.Values(holders), false); err != nil {
 		return err
 	}
-	return s.Lock(ctx, until, slices.Values([]string{backupName(id)}), true)
+	return l.lock(ctx, until, slices.Values([]string{backupName(id)}), true)
 }

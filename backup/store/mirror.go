@@ -115,7 +115,7 @@ func (m *Mirror) Kept(ctx context.Context, name string) (err error) {
 		return err
 	}
 	if m.To.key == nil && slices.ContainsFunc(k.Files, func(f manifest.File) bool { return encrypted(&f) }) {
-		return fmt.Errorf("%s: %w", m.From.address(path.Join(KeptFolder, name)), ErrNoKey)
+		return fmt.Errorf("%s: %w", m.From.folder.address(path.Join(KeptFolder, name)), ErrNoKey)
 	}
 	pin := m.newPin()
 	if err := m.To.Pin(ctx, pin, "copy from "+m.From.String()); err != nil {
@@ -149,7 +149,7 @@ func asBackup(k *manifest.Kept) *manifest.Manifest {
 func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]bool) error {
 	for info, err := range m.From.List(ctx, namesFolder) {
 		if err == nil && !done[info.Name] {
-			_, err = m.To.files.Create(ctx, info.Name, blob.Bytes(nil))
+			_, err = m.To.folder.files.Create(ctx, info.Name, blob.Bytes(nil))
 		}
 		if err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
@@ -160,13 +160,13 @@ func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]boo
 		return err
 	}
 	there := map[string]bool{}
-	for file, err := range m.To.storedLists(ctx) {
+	for file, err := range m.To.lists.stored(ctx) {
 		if there[file.name] = true; err != nil {
 			return err
 		}
 	}
 	var lists []storedList
-	for file, err := range m.From.storedLists(ctx) {
+	for file, err := range m.From.lists.stored(ctx) {
 		if lists = append(lists, file); err != nil {
 			return err
 		}
@@ -176,14 +176,14 @@ func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]boo
 		if i > 0 && done[file.name] && there[file.name] || file.day < firstListDay(since) {
 			continue
 		}
-		_, data, err := m.From.readList(ctx, file)
+		_, data, err := m.From.lists.read(ctx, file)
 		if errors.Is(err, ErrDamaged) { // its cluster stores it again while it is current
 			continue
 		} else if err != nil {
 			return err
 		}
 		day, _ := time.Parse(listDay, file.day) // a zero time locks nothing
-		if err := m.To.putList(ctx, file.name, data, m.Lock.Until(day.Add(24*time.Hour))); err != nil {
+		if err := m.To.lists.put(ctx, file.name, data, m.Lock.Until(day.Add(24*time.Hour))); err != nil {
 			return err
 		}
 		done[file.name] = true
@@ -193,7 +193,7 @@ func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]boo
 
 // readBack checks an object that was just stored.
 func (s *Store) readBack(ctx context.Context, f *manifest.File) error {
-	err := s.verify(ctx, f, false)
+	err := s.objects.verify(ctx, f, false)
 	if !errors.Is(err, ErrDamaged) && !errors.Is(err, blob.ErrCorrupt) {
 		return err
 	}

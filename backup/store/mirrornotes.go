@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"time"
 
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -18,7 +17,7 @@ func mirrorNote(url []byte) string { return fmt.Sprintf("%s/%x", mirrorsFolder, 
 
 // NoteMirror records that the folder at a URL gets copies of this one.
 func (s *Store) NoteMirror(ctx context.Context, url string) error {
-	return s.putList(ctx, mirrorNote([]byte(url)), []byte(url), time.Time{})
+	return s.folder.ensure(ctx, mirrorNote([]byte(url)), []byte(url))
 }
 
 // Mirrors returns the URLs of NoteMirror, without damaged ones. They are not authenticated.
@@ -29,7 +28,7 @@ func (s *Store) Mirrors(ctx context.Context) (urls []string, _ error) {
 		} else if info.Bytes > maxURLBytes {
 			continue
 		}
-		url, err := blob.ReadAll(ctx, s.files, info.Name, maxURLBytes)
+		url, err := blob.ReadAll(ctx, s.folder.files, info.Name, maxURLBytes)
 		if err != nil && !errors.Is(err, blob.ErrCorrupt) && !errors.Is(err, fs.ErrNotExist) {
 			return urls, err
 		} else if info.Name == mirrorNote(url) {

@@ -27,20 +27,20 @@ func (s *Store) Misnamed(ctx context.Context) (all []*manifest.Manifest, _ error
 			continue
 		}
 		m := new(manifest.Manifest)
-		err := s.read(ctx, stray.Name, manifest.MaxBytes, m)
+		err := s.folder.read(ctx, stray.Name, manifest.MaxBytes, m)
 		if slices.ContainsFunc([]error{manifest.ErrInvalid, fs.ErrInvalid, fs.ErrPermission, fs.ErrNotExist}, func(e error) bool { return errors.Is(err, e) }) {
 			id, named := manifestID(layout.Original(stray.Name))
 			if !named || slices.Contains(ids, id) {
 				continue
 			}
 			if m, err = s.ManifestCopy(ctx, id); m == nil && err == nil {
-				err = fmt.Errorf("%s may be a renamed manifest, and cannot be read, so nothing is removed: %s", s.address(stray.Name), misnamedRemedy)
+				err = fmt.Errorf("%s may be a renamed manifest, and cannot be read, so nothing is removed: %s", s.folder.address(stray.Name), misnamedRemedy)
 			}
 		}
 		if err != nil {
 			return nil, err
 		} else if !slices.Contains(ids, m.ID) {
-			s.strays.addTo(&s.strays.misnamed, stray.Name)
+			s.folder.strays.addTo(&s.folder.strays.misnamed, stray.Name)
 			all = append(all, m)
 		}
 	}
@@ -49,7 +49,7 @@ func (s *Store) Misnamed(ctx context.Context) (all []*manifest.Manifest, _ error
 
 // listBackups returns the manifests and the stray files beside them. Warnings judges those by their names.
 func (s *Store) listBackups(ctx context.Context) (ids []manifest.ID, strays []blob.Info, _ error) {
-	for info, err := range s.files.List(ctx, backupsFolder) {
+	for info, err := range s.folder.files.List(ctx, backupsFolder) {
 		if err != nil {
 			return nil, nil, err
 		} else if id, ok := manifestID(info.Name); ok {
@@ -59,9 +59,9 @@ func (s *Store) listBackups(ctx context.Context) (ids []manifest.ID, strays []bl
 		}
 	}
 	for _, stray := range strays {
-		s.strays.add(stray.Name)
+		s.folder.strays.add(stray.Name)
 		if id, named := manifestID(layout.Original(stray.Name)); named && stray.Bytes >= leastListBytes && !slices.Contains(ids, id) {
-			s.strays.addTo(&s.strays.misnamed, stray.Name)
+			s.folder.strays.addTo(&s.folder.strays.misnamed, stray.Name)
 		}
 	}
 	return ids, strays, nil

@@ -37,13 +37,13 @@ func without(ids, sorted []manifest.ID) []manifest.ID {
 func (s *Store) copyManifests(ctx context.Context) error {
 	copied, listed, err := s.copies(ctx)
 	for _, id := range slices.Backward(without(listed, copied)) {
-		data, err := s.readBytes(ctx, backupName(id), manifest.MaxBytes, new(manifest.Manifest))
+		data, err := s.folder.readBytes(ctx, backupName(id), manifest.MaxBytes, new(manifest.Manifest))
 		if err == nil {
-			_, err = s.files.Create(ctx, copyName(id), blob.Bytes(data))
+			_, err = s.folder.files.Create(ctx, copyName(id), blob.Bytes(data))
 		}
 		if err == nil {
 			if _, err = s.StatManifest(ctx, id); errors.Is(err, ErrNoBackup) { // it was removed meanwhile
-				err = s.files.Remove(ctx, copyName(id))
+				err = s.folder.files.Remove(ctx, copyName(id))
 			}
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrExist) && !errors.Is(err, manifest.ErrInvalid) {
@@ -61,7 +61,7 @@ func (s *Store) Missing(ctx context.Context) ([]manifest.ID, error) {
 	}
 	missing := without(copied, listed)
 	for _, id := range missing {
-		s.strays.addTo(&s.strays.missing, string(id))
+		s.folder.strays.addTo(&s.folder.strays.missing, string(id))
 	}
 	return missing, nil
 }
@@ -69,7 +69,7 @@ func (s *Store) Missing(ctx context.Context) ([]manifest.ID, error) {
 // ManifestCopy reads the copy of a manifest without authenticating it. It returns nil if there is none.
 func (s *Store) ManifestCopy(ctx context.Context, id manifest.ID) (*manifest.Manifest, error) {
 	m := new(manifest.Manifest)
-	if err := s.read(ctx, copyName(id), manifest.MaxBytes, m); errors.Is(err, fs.ErrNotExist) {
+	if err := s.folder.read(ctx, copyName(id), manifest.MaxBytes, m); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, err

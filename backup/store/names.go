@@ -59,7 +59,7 @@ func (s *Store) NoteHolder(ctx context.Context, name string, table int32) error 
 	if len(ids) > 0 {
 		file += "_" + string(ids[len(ids)-1])
 	}
-	if _, err := s.files.Create(ctx, file, blob.Bytes(nil)); !errors.Is(err, fs.ErrExist) {
+	if _, err := s.folder.files.Create(ctx, file, blob.Bytes(nil)); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return nil

@@ -29,10 +29,10 @@ func (s *Store) objectsOf(ctx context.Context, name string) (_ []string, err err
 			err = fs.ErrNotExist
 		}
 	} else if strings.HasPrefix(name, CopiesFolder) {
-		err = s.read(ctx, name, manifest.MaxBytes, m)
+		err = s.folder.read(ctx, name, manifest.MaxBytes, m)
 	} else {
 		k := new(manifest.Kept)
-		err = s.read(ctx, name, manifest.MaxBytes, k)
+		err = s.folder.read(ctx, name, manifest.MaxBytes, k)
 		m = asBackup(k)
 	}
 	if err != nil {

@@ -130,13 +130,13 @@ func (w *Writer) reuse(ctx context.Context, p *earlierPack) ([]Problem, error) {
 			return nil, err
 		}
 	}
-	content, err := w.store.readPack(ctx, p.whole)
+	content, err := w.store.objects.readPack(ctx, p.whole)
 	if err != nil { // Verify tells damage from an outage
 		problems, verifyErr := w.store.Verify(ctx, asBackup(&manifest.Kept{Files: []manifest.File{*p.whole}}), VerifyOptions{})
 		if len(problems) > 0 || verifyErr != nil {
 			return problems, verifyErr
 		}
-		if content, err = w.store.readPack(ctx, p.whole); err != nil {
+		if content, err = w.store.objects.readPack(ctx, p.whole); err != nil {
 			return nil, fmt.Errorf("%w: a pack is readable only at times: %v", blob.ErrUnavailable, err)
 		}
 	}

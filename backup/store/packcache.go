@@ -24,8 +24,10 @@ type cachedPack struct {
 	content        []byte
 }
 
+type loadPack func(ctx context.Context, whole *manifest.File) ([]byte, error)
+
 // get returns the content of a pack, which the caller must not change.
-func (c *packCache) get(ctx context.Context, s *Store, whole *manifest.File) ([]byte, error) {
+func (c *packCache) get(ctx context.Context, whole *manifest.File, load loadPack) ([]byte, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, p := range c.packs {
@@ -33,7 +35,7 @@ func (c *packCache) get(ctx context.Context, s *Store, whole *manifest.File) ([]
 			return p.content, nil
 		}
 	}
-	content, err := s.readPack(ctx, whole)
+	content, err := load(ctx, whole)
 	if err != nil {
 		return nil, err
 	}
@@ -45,15 +47,15 @@ func (c *packCache) get(ctx context.Context, s *Store, whole *manifest.File) ([]
 }
 
 // readPack loads a pack, and checks its hash and size.
-func (s *Store) readPack(ctx context.Context, whole *manifest.File) ([]byte, error) {
-	from, err := s.object(ctx, whole, strict)
+func (r objectReader) readPack(ctx context.Context, whole *manifest.File) ([]byte, error) {
+	from, err := r.open(ctx, whole, strict)
 	if err != nil {
 		return nil, err
 	}
 	defer from.Close()
 	content, err := io.ReadAll(io.LimitReader(from, whole.Bytes+1))
 	if err == nil && int64(len(content)) != whole.Bytes {
-		err = fmt.Errorf("%s: %w: its content does not have %d bytes", s.address(ObjectFile(whole.Object)), ErrDamaged, whole.Bytes)
+		err = fmt.Errorf("%s: %w: its content does not have %d bytes", r.folder.address(ObjectFile(whole.Object)), ErrDamaged, whole.Bytes)
 	}
 	return content, err
 }

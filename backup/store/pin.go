@@ -32,7 +32,7 @@ func (s *Store) Pin(ctx context.Context, name, why string, backups ...manifest.I
 	if err != nil {
 		return err
 	}
-	if _, err = s.files.Create(ctx, pinName(name), blob.Bytes(data)); errors.Is(err, fs.ErrExist) {
+	if _, err = s.folder.files.Create(ctx, pinName(name), blob.Bytes(data)); errors.Is(err, fs.ErrExist) {
 		return nil
 	}
 	return err
@@ -53,14 +53,14 @@ func (s *Store) Rely(ctx context.Context, name, why string, id manifest.ID) (*ma
 
 // Unpin ends a pin, and records the objects that its job has left behind. A pin that is gone is a success.
 func (s *Store) Unpin(ctx context.Context, name string) error {
-	info, err := s.files.Stat(ctx, pinName(name))
+	info, err := s.folder.files.Stat(ctx, pinName(name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
 	r, pin := &removal{Of: info.Name}, new(manifest.Pin)
-	if s.read(ctx, info.Name, smallBytes, pin) != nil || len(pin.Backups) == 0 { // a reader stores nothing
+	if s.folder.read(ctx, info.Name, smallBytes, pin) != nil || len(pin.Backups) == 0 { // a reader stores nothing
 		if r.Objects, err = s.leftSince(ctx, info.Modified); errors.Is(err, blob.ErrUnavailable) {
 			return err // after any other error, they become orphans
 		}
@@ -70,7 +70,7 @@ func (s *Store) Unpin(ctx context.Context, name string) error {
 
 // DropPin is Unpin for a job that has committed or kept all that it has stored. It lists no objects.
 func (s *Store) DropPin(ctx context.Context, name string) error {
-	return s.removeFiles(ctx, pinName(name))
+	return s.folder.remove(ctx, pinName(name))
 }
 
 // leftSince returns the objects that were stored during the life of a pin, and that nothing has named since.
@@ -120,7 +120,7 @@ func (s *Store) pinFiles(ctx context.Context) (all []pinFile, _ error) {
 		}
 		f := pinFile{Info: info}
 		if info.Bytes <= smallBytes {
-			err = s.read(ctx, info.Name, smallBytes, &f.pin)
+			err = s.folder.read(ctx, info.Name, smallBytes, &f.pin)
 		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
@@ -128,7 +128,7 @@ func (s *Store) pinFiles(ctx context.Context) (all []pinFile, _ error) {
 		case err != nil && !errors.Is(err, manifest.ErrInvalid):
 			return nil, err
 		case err != nil || pinName(f.pin.Name) != info.Name:
-			s.strays.add(info.Name)
+			s.folder.strays.add(info.Name)
 			f.invalid, f.pin = true, manifest.Pin{
 				Format: manifest.Format, Name: strings.TrimSuffix(path.Base(info.Name), jsonSuffix), Why: "a damaged pin, or a stray file",
 				Backups: f.pin.Backups, CreatedUnixMs: info.Modified.UnixMilli(), ExpiresUnixMs: info.Modified.Add(PinFor).UnixMilli(),
@@ -142,17 +142,17 @@ func (s *Store) pinFiles(ctx context.Context) (all []pinFile, _ error) {
 // under returns a context that ends with the pin. The error is ErrNoPin if it is gone.
 func (s *Store) under(ctx context.Context, name string) (context.Context, context.CancelFunc, error) {
 	var pin manifest.Pin
-	err := s.read(ctx, pinName(name), smallBytes, &pin)
+	err := s.folder.read(ctx, pinName(name), smallBytes, &pin)
 	if errors.Is(err, fs.ErrNotExist) {
 		err = fmt.Errorf("%s: %w: nothing may be written without it; check that all nodes have the same folder mounted",
-			s.address(pinName(name)), ErrNoPin)
+			s.folder.address(pinName(name)), ErrNoPin)
 	}
 	if err != nil {
 		return nil, nil, err
 	}
 	expires := time.UnixMilli(pin.ExpiresUnixMs)
 	if !time.Now().Before(expires) {
-		return nil, nil, fmt.Errorf("%s: %w: it expired at %s", s.address(pinName(name)), ErrNoPin, expires.UTC().Format(time.RFC3339))
+		return nil, nil, fmt.Errorf("%s: %w: it expired at %s", s.folder.address(pinName(name)), ErrNoPin, expires.UTC().Format(time.RFC3339))
 	}
 	ctx, cancel := context.WithDeadlineCause(ctx, expires, ErrNoPin)
 	return ctx, cancel, nil

@@ -15,7 +15,7 @@ const releasedFolder = "log-released"
 
 // ReleaseLog lets the log after a backup expire while the backup stays.
 func (s *Store) ReleaseLog(ctx context.Context, id manifest.ID) error {
-	if _, err := s.files.Create(ctx, path.Join(releasedFolder, string(id)), blob.Bytes(nil)); !errors.Is(err, fs.ErrExist) {
+	if _, err := s.folder.files.Create(ctx, path.Join(releasedFolder, string(id)), blob.Bytes(nil)); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return nil

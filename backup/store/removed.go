@@ -43,7 +43,7 @@ func spanName(s retention.Span) string {
 
 func (s *Store) record(ctx context.Context, r *removal) error {
 	if r.log != nil {
-		if _, err := s.files.Create(ctx, spanName(*r.log), blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
+		if _, err := s.folder.files.Create(ctx, spanName(*r.log), blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}
@@ -52,7 +52,7 @@ func (s *Store) record(ctx context.Context, r *removal) error {
 	}
 	slices.Sort(r.Objects)
 	r.Marks = manifest.Marks{Format: manifest.Format, CreatedUnixMs: time.Now().UnixMilli(), Objects: slices.Compact(r.Objects)}
-	return s.write(ctx, path.Join(removedFolder, uniqueName()+jsonSuffix), r)
+	return s.folder.write(ctx, path.Join(removedFolder, uniqueName()+jsonSuffix), r)
 }
 
 // discard writes a record, and then deletes files. If the folder stays too full for the record, discard
@@ -62,7 +62,7 @@ func (s *Store) discard(ctx context.Context, r *removal, files ...string) error 
 	if unrecorded != nil && !errors.Is(unrecorded, blob.ErrFull) {
 		return unrecorded
 	}
-	if err := s.removeFiles(ctx, files...); err != nil {
+	if err := s.folder.remove(ctx, files...); err != nil {
 		return err
 	}
 	if unrecorded != nil && s.record(ctx, r) != nil && s.checkMarker(ctx) == nil {
@@ -98,7 +98,7 @@ func (s *Store) removals(ctx context.Context) (all []removal, _ error) {
 			continue
 		}
 		var r removal
-		if err := s.read(ctx, info.Name, manifest.MaxBytes, &r); errors.Is(err, manifest.ErrInvalid) {
+		if err := s.folder.read(ctx, info.Name, manifest.MaxBytes, &r); errors.Is(err, manifest.ErrInvalid) {
 			r = removal{}
 		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
@@ -128,7 +128,7 @@ func (s *Store) RemovedLog(ctx context.Context) (all []retention.Span, _ error) 
 
 // ForgetLog deletes the record of a span of RemovedLog.
 func (s *Store) ForgetLog(ctx context.Context, span retention.Span) error {
-	return s.removeFiles(ctx, spanName(span))
+	return s.folder.remove(ctx, spanName(span))
 }
 
 // WithOrphans returns a store for which every object and all log count as named by a record.

@@ -27,28 +27,31 @@ const (
 // Open opens a folder that holds backups, else the error is ErrNoStore. It writes nothing. The caller
 // keeps files, and closes it afterwards. blob.Metered limits its rate.
 func Open(ctx context.Context, files blob.Store) (*Store, error) {
-	s := &Store{files: files, strays: new(strayNames), packs: new(packCache)}
+	f := newFolder(files)
 	absent := fmt.Errorf("%s: %w: it has no %s and no backup", files, ErrNoStore, rootName)
-	for _, s.rootFrom = range []string{rootName, rootCopyName} {
-		root, lost, err := s.readRoot(ctx, s.rootFrom)
+	for _, name := range []string{rootName, rootCopyName} {
+		root, lost, err := f.readRoot(ctx, name)
 		switch {
 		case err == nil:
-			s.root = root
-			return s, nil
+			return newStore(f, root, name), nil
 		case !lost:
 			return nil, err
 		case errors.Is(absent, ErrNoStore) && !errors.Is(err, fs.ErrNotExist):
 			absent = err
 		}
 	}
-	m, err := s.newestIntact(ctx)
+	m, err := f.newestIntact(ctx)
 	if err != nil {
 		return nil, err
 	} else if m == nil {
 		return nil, absent
 	}
-	s.root, s.rootFrom = rootOf(m.Cluster, 0), backupName(m.ID)
-	return s, nil
+	return newStore(f, rootOf(m.Cluster, 0), backupName(m.ID)), nil
+}
+
+func newStore(f folder, root manifest.Root, rootFrom string) *Store {
+	s := &Store{folder: f, root: root, rootFrom: rootFrom}
+	return s.assemble(new(packCache))
 }
 
 func rootOf(owner manifest.Cluster, createdUnixMs int64) manifest.Root {
@@ -59,8 +62,8 @@ func rootOf(owner manifest.Cluster, createdUnixMs int64) manifest.Root {
 
 // readRoot reads the root or its copy. lost says that the file is missing or damaged. One with a
 // correct checksum is neither: a later release may have written it.
-func (s *Store) readRoot(ctx context.Context, name string) (root manifest.Root, lost bool, err error) {
-	data, err := s.readBytes(ctx, name, smallBytes, &root)
+func (f folder) readRoot(ctx context.Context, name string) (root manifest.Root, lost bool, err error) {
+	data, err := f.readBytes(ctx, name, smallBytes, &root)
 	if errors.Is(err, manifest.ErrInvalid) {
 		_, damage := seal.Remove(data)
 		return root, damage != nil, err
@@ -69,10 +72,10 @@ func (s *Store) readRoot(ctx context.Context, name string) (root manifest.Root, 
 }
 
 // newestIntact returns a manifest without authenticating it, or nil if the folder has none at all.
-func (s *Store) newestIntact(ctx context.Context) (_ *manifest.Manifest, damage error) {
+func (f folder) newestIntact(ctx context.Context) (_ *manifest.Manifest, damage error) {
 	var ids []manifest.ID
 	skipped := 0
-	for info, err := range s.files.List(ctx, backupsFolder) {
+	for info, err := range f.files.List(ctx, backupsFolder) {
 		if err != nil {
 			return nil, err
 		}
@@ -84,12 +87,12 @@ func (s *Store) newestIntact(ctx context.Context) (_ *manifest.Manifest, damage 
 	}
 	for _, id := range slices.Backward(ids) {
 		m := new(manifest.Manifest)
-		switch err := s.read(ctx, backupName(id), manifest.MaxBytes, m); {
+		switch err := f.read(ctx, backupName(id), manifest.MaxBytes, m); {
 		case err == nil:
 			m.ID = id
 			return m, nil
 		case errors.Is(err, manifest.ErrInvalid):
-			damage = fmt.Errorf("%s is missing or damaged, and no manifest tells whose folder this is: %w", s.address(rootName), err)
+			damage = fmt.Errorf("%s is missing or damaged, and no manifest tells whose folder this is: %w", f.address(rootName), err)
 		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}
@@ -109,8 +112,7 @@ func Create(ctx context.Context, files blob.Store, owner manifest.Cluster) (*Sto
 		if !isNew { // concurrent callers cannot agree by replacing a damaged root
 			name = rootCopyName
 		}
-		fresh := &Store{files: files, root: rootOf(owner, time.Now().UnixMilli())}
-		if err = fresh.putRoot(ctx, name); err == nil {
+		if err = newFolder(files).putRoot(ctx, name, rootOf(owner, time.Now().UnixMilli())); err == nil {
 			s, err = Open(ctx, files)
 		}
 	}
@@ -125,17 +127,17 @@ func Create(ctx context.Context, files blob.Store, owner manifest.Cluster) (*Sto
 }
 
 // putRoot writes the root or its copy, unless that file is intact.
-func (s *Store) putRoot(ctx context.Context, name string) error {
-	_, lost, err := s.readRoot(ctx, name)
+func (f folder) putRoot(ctx context.Context, name string, root manifest.Root) error {
+	_, lost, err := f.readRoot(ctx, name)
 	if !lost {
 		return err
 	}
 	if !errors.Is(err, fs.ErrNotExist) {
-		if err := s.files.Remove(ctx, name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := f.remove(ctx, name); err != nil {
 			return err
 		}
 	}
-	if err := s.write(ctx, name, &s.root); !errors.Is(err, fs.ErrExist) {
+	if err := f.write(ctx, name, &root); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return nil
@@ -150,7 +152,7 @@ func (s *Store) asOwner(ctx context.Context) *Store {
 		case rootName:
 			err = s.renewCopy(ctx)
 		case rootCopyName:
-			if err = s.putRoot(ctx, rootName); err == nil {
+			if err = s.folder.putRoot(ctx, rootName, s.root); err == nil {
 				s.rootFrom = rootName
 			}
 		}
@@ -160,26 +162,26 @@ func (s *Store) asOwner(ctx context.Context) *Store {
 }
 
 func (s *Store) renewCopy(ctx context.Context) error {
-	there, lost, err := s.readRoot(ctx, rootCopyName)
+	there, lost, err := s.folder.readRoot(ctx, rootCopyName)
 	if err != nil && !lost {
 		return err
 	}
 	if !lost && there == s.root {
-		if info, err := s.files.Stat(ctx, rootCopyName); err != nil || time.Since(info.Modified) < renewCopyAfter {
+		if info, err := s.folder.files.Stat(ctx, rootCopyName); err != nil || time.Since(info.Modified) < renewCopyAfter {
 			return err
 		}
 	}
 	// The copy also looks lost or different if the folder was unmounted just now.
-	if root, _, err := s.readRoot(ctx, rootName); err != nil || root != s.root {
+	if root, _, err := s.folder.readRoot(ctx, rootName); err != nil || root != s.root {
 		return err
 	}
 	if errors.Is(err, fs.ErrNotExist) { // only earlier releases may have used the folder; the next opening continues
 		err = s.copyManifests(ctx)
 	} else {
-		err = s.files.Remove(ctx, rootCopyName)
+		err = s.folder.files.Remove(ctx, rootCopyName)
 	}
 	if err != nil {
 		return err
 	}
-	return s.putRoot(ctx, rootCopyName)
+	return s.folder.putRoot(ctx, rootCopyName, s.root)
 }

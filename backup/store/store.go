@@ -36,26 +36,41 @@ var (
 
 // Store is a folder of backups. It may be used by several goroutines.
 type Store struct {
-	files blob.Store
-	root  manifest.Root
-	key   *Key // nil: nothing is encrypted
-	ring  *Key // decrypts
+	folder folder
+	root   manifest.Root
+	key    *Key // nil: nothing is encrypted
+	ring   *Key // decrypts
 
 	rootFrom string // the file that root was read from
 	owned    bool   // its cluster has opened it to write
 	orphans  bool   // see WithOrphans
-	strays   *strayNames
-	packs    *packCache
+
+	// The parts, which assemble derives from the fields above.
+	signer  signer
+	objects objectReader
+	damage  damageNotes
+	locks   locks
+	lists   tableLists
+}
+
+// assemble builds the parts of a store that is not shared yet, after its folder or keys were set.
+func (s *Store) assemble(packs *packCache) *Store {
+	s.signer = signer{clusterUUID: s.root.ClusterUUID, key: s.key, ring: s.ring}
+	s.objects = objectReader{folder: s.folder, ring: s.ring, packs: packs}
+	s.damage = damageNotes{folder: s.folder}
+	s.locks = locks{folder: s.folder}
+	s.lists = tableLists{folder: s.folder, locks: s.locks}
+	return s
 }
 
 // Root is whose backups these are.
 func (s *Store) Root() manifest.Root { return s.root }
 
 // Files is the folder itself, for what is kept there beside backups. It is the caller's of Open or Create.
-func (s *Store) Files() blob.Store { return s.files }
+func (s *Store) Files() blob.Store { return s.folder.files }
 
 // String is the folder's address.
-func (s *Store) String() string { return s.files.String() }
+func (s *Store) String() string { return s.folder.String() }
 
 func backupName(id manifest.ID) string { return path.Join(backupsFolder, string(id)+jsonSuffix) }
 
@@ -74,7 +89,7 @@ func (s *Store) Manifest(ctx context.Context, id manifest.ID) (*manifest.Manifes
 		return nil, err
 	}
 	m := new(manifest.Manifest)
-	data, err := s.readBytes(ctx, backupName(id), manifest.MaxBytes, m)
+	data, err := s.folder.readBytes(ctx, backupName(id), manifest.MaxBytes, m)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%w: %s in %s", ErrNoBackup, id, s)
 	}
@@ -82,12 +97,12 @@ func (s *Store) Manifest(ctx context.Context, id manifest.ID) (*manifest.Manifes
 		return nil, err
 	}
 	if m.ID != id {
-		return nil, fmt.Errorf("%s: %w: it is the manifest of %s", s.address(backupName(id)), manifest.ErrInvalid, m.ID)
+		return nil, fmt.Errorf("%s: %w: it is the manifest of %s", s.folder.address(backupName(id)), manifest.ErrInvalid, m.ID)
 	}
-	if err := s.authenticateManifest(m, data); err != nil {
-		return nil, fmt.Errorf("%s: %w: %w", s.address(backupName(id)), manifest.ErrInvalid, err)
+	if err := s.signer.authenticateManifest(m, data); err != nil {
+		return nil, fmt.Errorf("%s: %w: %w", s.folder.address(backupName(id)), manifest.ErrInvalid, err)
 	}
-	return m, s.ring.openInline(m, s.address(backupName(id)))
+	return m, s.ring.openInline(m, s.folder.address(backupName(id)))
 }
 
 // Commit writes the manifest, and by that the backup exists (B1). Every file of it came from an Upload under that pin. A backup that is
@@ -100,7 +115,7 @@ func (s *Store) commit(ctx context.Context, pin string, m *manifest.Manifest, si
 	if m.Cluster.UUID != s.root.ClusterUUID {
 		return fmt.Errorf("%s: %w: %s", s, ErrForeign, s.root.ClusterName)
 	}
-	data, err := s.encodeManifest(m, sign)
+	data, err := s.signer.encodeManifest(m, sign)
 	if err != nil {
 		return fmt.Errorf("manifest of backup %s: %w", m.ID, err)
 	}
@@ -113,7 +128,7 @@ func (s *Store) commit(ctx context.Context, pin string, m *manifest.Manifest, si
 		return err
 	}
 	defer cancel()
-	_, err = s.files.Create(ctx, backupName(m.ID), blob.Bytes(data))
+	_, err = s.folder.files.Create(ctx, backupName(m.ID), blob.Bytes(data))
 	if errors.Is(err, fs.ErrExist) {
 		err = s.sameBackup(ctx, m)
 	}
@@ -139,7 +154,7 @@ func (s *Store) sameBackup(ctx context.Context, m *manifest.Manifest) error {
 		return err
 	}
 	if string(a) != string(b) {
-		return fmt.Errorf("%s: another backup has that ID: %w", s.address(backupName(m.ID)), fs.ErrExist)
+		return fmt.Errorf("%s: another backup has that ID: %w", s.folder.address(backupName(m.ID)), fs.ErrExist)
 	}
 	return nil
 }

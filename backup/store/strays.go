@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"fmt"
+	"iter"
 	"path"
 	"slices"
 	"strings"
@@ -11,7 +12,13 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
+	"github.com/pegasuskv/pegasus/core/blob"
 )
+
+// List is Files().List without the stray files, which it notes for Warnings (B7).
+func (s *Store) List(ctx context.Context, folder string) iter.Seq2[blob.Info, error] {
+	return s.folder.list(ctx, folder)
+}
 
 // manifestID returns the backup whose manifest has a name in the folder.
 func manifestID(name string) (manifest.ID, bool) {
@@ -54,20 +61,20 @@ func (s *Store) Warnings() (all []string) {
 	if s.rootFrom != rootName {
 		all = append(all, fmt.Sprintf("%s is missing or damaged, so %s was read in its place. Backups can still be restored, "+
 			"and the next backup of cluster %s writes it again. Check the other files with pegasus backup verify",
-			s.address(rootName), s.rootFrom, s.root.ClusterName))
+			s.folder.address(rootName), s.rootFrom, s.root.ClusterName))
 	}
-	if err := s.strays.unclaimed.Load(); err != nil {
+	if err := s.folder.strays.unclaimed.Load(); err != nil {
 		all = append(all, (*err).Error())
 	}
-	s.strays.mu.Lock()
-	defer s.strays.mu.Unlock()
-	if names := s.strays.ignored; len(names) > 0 {
+	s.folder.strays.mu.Lock()
+	defer s.folder.strays.mu.Unlock()
+	if names := s.folder.strays.ignored; len(names) > 0 {
 		all = append(all, fmt.Sprintf("%s has stray files, which are ignored and never deleted: %s", s, listNames(names)))
 	}
-	if names := s.strays.misnamed; len(names) > 0 {
+	if names := s.folder.strays.misnamed; len(names) > 0 {
 		all = append(all, fmt.Sprintf("%s keeps all that these renamed manifests need: %s: %s", s, listNames(names), misnamedRemedy))
 	}
-	if ids := s.strays.missing; len(ids) > 0 {
+	if ids := s.folder.strays.missing; len(ids) > 0 {
 		all = append(all, fmt.Sprintf("%s lacks the manifests of these backups, and keeps their data: %s: copy them from %s/ to %s/, "+
 			"or remove them with pegasus backup rm", s, listNames(ids), CopiesFolder, backupsFolder))
 	}

@@ -138,7 +138,7 @@ func (w *sweep) run(ctx context.Context) error {
 	for _, r := range records { // an object that is needed now is named again when that need ends
 		ongoing := w.read[r.Of] || w.read[copyOf(r.Of)]
 		if !ongoing && !slices.ContainsFunc(r.Objects, func(object string) bool { return later[object] && !w.needed[object] }) {
-			err = errors.Join(err, w.store.removeFiles(ctx, r.name))
+			err = errors.Join(err, w.store.folder.remove(ctx, r.name))
 		}
 	}
 	return err
@@ -151,7 +151,7 @@ func (w *sweep) mark(ctx context.Context, unneeded map[string]int64) (done bool,
 	}
 	name, objects := uniqueName(), slices.Sorted(maps.Keys(unneeded))
 	marks := &manifest.Marks{Format: manifest.Format, CreatedUnixMs: time.Now().UnixMilli(), Objects: objects[:min(len(objects), maxMarks)]}
-	err := w.store.write(ctx, path.Join(marksFolder, name, marksFile), marks)
+	err := w.store.folder.write(ctx, path.Join(marksFolder, name, marksFile), marks)
 	if errors.Is(err, blob.ErrFull) {
 		err = w.removeUnmarked(ctx, objects, unneeded)
 		return w.result.Waiting == 0, err
@@ -237,7 +237,7 @@ func (s *Store) marked(ctx context.Context) (map[string]bool, error) {
 			continue // the last of them: its objects are free
 		}
 		var marks manifest.Marks
-		err := s.read(ctx, set.file(marksFile), manifest.MaxBytes, &marks)
+		err := s.folder.read(ctx, set.file(marksFile), manifest.MaxBytes, &marks)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -274,7 +274,7 @@ func (w *sweep) proceed(ctx context.Context, set markSet) error {
 		return w.forget(ctx, set)
 	}
 	var marks manifest.Marks
-	err := w.store.read(ctx, set.file(marksFile), manifest.MaxBytes, &marks)
+	err := w.store.folder.read(ctx, set.file(marksFile), manifest.MaxBytes, &marks)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil // another sweep has finished it
 	}
@@ -309,7 +309,7 @@ func (w *sweep) waiting(ctx context.Context, set markSet) ([]string, error) {
 		now[i] = pin.Name
 	}
 	if !set.files[waitsFile] {
-		err := w.store.write(ctx, set.file(waitsFile), &manifest.Waits{Format: manifest.Format, Pins: now})
+		err := w.store.folder.write(ctx, set.file(waitsFile), &manifest.Waits{Format: manifest.Format, Pins: now})
 		if errors.Is(err, blob.ErrFull) {
 			return now, nil // without the record, each sweep waits for all pins that it finds
 		}
@@ -318,7 +318,7 @@ func (w *sweep) waiting(ctx context.Context, set markSet) ([]string, error) {
 		}
 	}
 	var waits manifest.Waits
-	err = w.store.read(ctx, set.file(waitsFile), smallBytes, &waits)
+	err = w.store.folder.read(ctx, set.file(waitsFile), smallBytes, &waits)
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, manifest.ErrInvalid) {
 		return now, nil // another sweep has finished it, or the record is lost
 	}
@@ -354,7 +354,7 @@ func (w *sweep) remove(ctx context.Context, set markSet, objects []string) error
 	w.result.Removed += swept.Removed
 	w.result.RemovedBytes += swept.FreeBytes
 	swept.AtUnixMs = time.Now().UnixMilli()
-	err := w.store.write(ctx, set.file(sweptFile), &swept)
+	err := w.store.folder.write(ctx, set.file(sweptFile), &swept)
 	if errors.Is(err, fs.ErrExist) || errors.Is(err, blob.ErrFull) { // a later sweep records it
 		return nil
 	}
@@ -363,9 +363,9 @@ func (w *sweep) remove(ctx context.Context, set markSet, objects []string) error
 
 func (s *Store) removeObject(ctx context.Context, object string) (bytes int64, err error) {
 	name := path.Join(objectsFolder, object)
-	info, err := s.files.Stat(ctx, name)
+	info, err := s.folder.files.Stat(ctx, name)
 	if err == nil {
-		err = s.files.Remove(ctx, name)
+		err = s.folder.files.Remove(ctx, name)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
@@ -392,10 +392,10 @@ func (w *sweep) heldByReader(ctx context.Context) (bool, error) {
 func (w *sweep) forget(ctx context.Context, set markSet) error {
 	if set.files[sweptFile] && set.files[marksFile] {
 		var swept manifest.Swept
-		err := w.store.read(ctx, set.file(sweptFile), smallBytes, &swept)
+		err := w.store.folder.read(ctx, set.file(sweptFile), smallBytes, &swept)
 		if errors.Is(err, manifest.ErrInvalid) {
 			var info blob.Info
-			info, err = w.store.files.Stat(ctx, set.file(sweptFile))
+			info, err = w.store.folder.files.Stat(ctx, set.file(sweptFile))
 			swept.AtUnixMs = info.Modified.UnixMilli()
 		}
 		if errors.Is(err, fs.ErrNotExist) || err == nil && time.Since(time.UnixMilli(swept.AtUnixMs)) < markSweptFor {
@@ -405,7 +405,7 @@ func (w *sweep) forget(ctx context.Context, set markSet) error {
 			return err
 		}
 	}
-	return w.store.removeFiles(ctx, set.file(marksFile), set.file(waitsFile), set.file(sweptFile)) // the one that counts first
+	return w.store.folder.remove(ctx, set.file(marksFile), set.file(waitsFile), set.file(sweptFile)) // the one that counts first
 }
 
 // unneeded returns the objects that are to be marked, and counts the orphans. later has those that cannot be
@@ -444,7 +444,7 @@ func (w *sweep) unneeded(ctx context.Context, records []removal) (found map[stri
 		if t, is := parseTrashed(object, info.Bytes); is {
 			w.trash, later[t.object] = append(w.trash, t), true
 		} else if _, err := manifest.CheckObject(object); err != nil {
-			w.store.strays.add(info.Name)
+			w.store.folder.strays.add(info.Name)
 		} else if marked[object] || !info.Modified.Before(pinned) {
 			later[object] = true
 		} else if fate == retention.Goes {

@@ -1,7 +1,6 @@
 package store
 
 import (
-	"bytes"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
-	"github.com/pegasuskv/pegasus/core/blob"
 )
 
 // A table list is named by its hash, which the cuts in the log repeat. So a list needs no time of its
@@ -28,6 +26,12 @@ const (
 
 var listPattern = regexp.MustCompile(`^` + listsFolder + `/(\d{8})/([0-9a-f]{32})\.json$`)
 
+// tableLists stores, finds and retires the table lists of a folder.
+type tableLists struct {
+	folder folder
+	locks  locks
+}
+
 // TableListSum returns the hash that names an encoded manifest.TableList.
 func TableListSum(data []byte) string {
 	sum := sha256.Sum256(data)
@@ -36,26 +40,18 @@ func TableListSum(data []byte) string {
 
 // PutTableList makes sure that the folder has an encoded list, intact and locked for a period.
 func (s *Store) PutTableList(ctx context.Context, data []byte, lock LockPeriod) error {
-	return s.putList(ctx, path.Join(listsFolder, time.Now().UTC().Format(listDay), TableListSum(data)+jsonSuffix), data, lock.Until(time.Now()))
+	name := path.Join(listsFolder, time.Now().UTC().Format(listDay), TableListSum(data)+jsonSuffix)
+	return s.lists.put(ctx, name, data, lock.Until(time.Now()))
 }
 
-func (s *Store) putList(ctx context.Context, name string, data []byte, until time.Time) error {
-	there, err := blob.ReadAll(ctx, s.files, name, manifest.MaxBytes)
-	if err == nil && !bytes.Equal(there, data) || errors.Is(err, blob.ErrCorrupt) {
-		if err = s.files.Remove(ctx, name); err == nil {
-			err = fs.ErrNotExist
-		}
-	}
-	if errors.Is(err, fs.ErrNotExist) {
-		_, err = s.files.Create(ctx, name, blob.Bytes(data))
-	}
-	if err != nil && !errors.Is(err, fs.ErrExist) {
+func (t tableLists) put(ctx context.Context, name string, data []byte, until time.Time) error {
+	if err := t.folder.ensure(ctx, name, data); err != nil {
 		return err
 	}
 	if !until.After(time.Now().Add(time.Minute)) {
 		return nil
 	}
-	return s.Lock(ctx, until, slices.Values([]string{name}), true)
+	return t.locks.lock(ctx, until, slices.Values([]string{name}), true)
 }
 
 // storedList is the file of a table list.
@@ -64,9 +60,9 @@ type storedList struct {
 	modified       time.Time
 }
 
-func (s *Store) storedLists(ctx context.Context) iter.Seq2[storedList, error] {
+func (t tableLists) stored(ctx context.Context) iter.Seq2[storedList, error] {
 	return func(yield func(storedList, error) bool) {
-		for info, err := range s.List(ctx, listsFolder) {
+		for info, err := range t.folder.list(ctx, listsFolder) {
 			if err != nil {
 				yield(storedList{}, err)
 				return
@@ -80,14 +76,18 @@ func (s *Store) storedLists(ctx context.Context) iter.Seq2[storedList, error] {
 
 // TableList reads the list with a hash. The error is ErrDamaged if the folder has no intact one.
 func (s *Store) TableList(ctx context.Context, sum string) (*manifest.TableList, error) {
-	damage := fmt.Errorf("%s: %w: the table list %s is missing", s.address(listsFolder), ErrDamaged, sum)
-	for file, err := range s.storedLists(ctx) {
+	return s.lists.find(ctx, sum)
+}
+
+func (t tableLists) find(ctx context.Context, sum string) (*manifest.TableList, error) {
+	damage := fmt.Errorf("%s: %w: the table list %s is missing", t.folder.address(listsFolder), ErrDamaged, sum)
+	for file, err := range t.stored(ctx) {
 		if err != nil {
 			return nil, err
 		} else if file.sum != sum {
 			continue
 		}
-		list, _, err := s.readList(ctx, file)
+		list, _, err := t.read(ctx, file)
 		if !errors.Is(err, ErrDamaged) {
 			return list, err
 		}
@@ -96,14 +96,14 @@ func (s *Store) TableList(ctx context.Context, sum string) (*manifest.TableList,
 	return nil, damage
 }
 
-func (s *Store) readList(ctx context.Context, file storedList) (*manifest.TableList, []byte, error) {
+func (t tableLists) read(ctx context.Context, file storedList) (*manifest.TableList, []byte, error) {
 	list := new(manifest.TableList)
-	data, err := s.readBytes(ctx, file.name, manifest.MaxBytes, list)
+	data, err := t.folder.readBytes(ctx, file.name, manifest.MaxBytes, list)
 	switch {
 	case errors.Is(err, manifest.ErrInvalid) || errors.Is(err, fs.ErrNotExist):
 		err = fmt.Errorf("a table list is %w: %w", ErrDamaged, err)
 	case err == nil && TableListSum(data) != file.sum:
-		err = fmt.Errorf("%s: %w: its content has another hash", s.address(file.name), ErrDamaged)
+		err = fmt.Errorf("%s: %w: its content has another hash", t.folder.address(file.name), ErrDamaged)
 	}
 	return list, data, err
 }
@@ -114,9 +114,13 @@ func firstListDay(since time.Time) string { return since.Add(-24 * time.Hour).UT
 
 // RetireTableLists removes the lists that no log after a time names.
 func (s *Store) RetireTableLists(ctx context.Context, since time.Time) error {
-	for file, err := range s.storedLists(ctx) {
+	return s.lists.retire(ctx, since)
+}
+
+func (t tableLists) retire(ctx context.Context, since time.Time) error {
+	for file, err := range t.stored(ctx) {
 		if err == nil && file.day < firstListDay(since) {
-			err = s.files.Remove(ctx, file.name)
+			err = t.folder.files.Remove(ctx, file.name)
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -105,7 +105,7 @@ func (w *sweep) settle(ctx context.Context, hidden []trashed) error {
 		var err error
 		if pinned || unknown != nil || w.needed[t.object] {
 			err = w.unhide(ctx, t)
-		} else if err = w.store.files.Remove(ctx, path.Join(objectsFolder, t.name)); err == nil {
+		} else if err = w.store.folder.files.Remove(ctx, path.Join(objectsFolder, t.name)); err == nil {
 			w.result.Removed++
 			w.result.RemovedBytes += t.bytes
 		}
@@ -122,13 +122,13 @@ func (w *sweep) unhide(ctx context.Context, t trashed) error {
 	}
 	err := w.store.renameObject(ctx, t.name, t.object)
 	if errors.Is(err, fs.ErrExist) { // a job has uploaded the same content again
-		return w.store.files.Remove(ctx, path.Join(objectsFolder, t.name))
+		return w.store.folder.files.Remove(ctx, path.Join(objectsFolder, t.name))
 	}
 	return err
 }
 
 func (s *Store) renameObject(ctx context.Context, from, to string) error {
-	files, ok := s.files.(blob.Renamer)
+	files, ok := s.folder.files.(blob.Renamer)
 	if !ok {
 		return fmt.Errorf("%w, and this storage cannot rename files: free space for one file and try again", blob.ErrFull)
 	}

@@ -31,7 +31,7 @@ func (s *Store) CheckClaimed(ctx context.Context) error {
 }
 
 func (s *Store) checkMarker(ctx context.Context) error {
-	if _, err := s.files.Stat(ctx, unclaimedName); errors.Is(err, fs.ErrNotExist) {
+	if _, err := s.folder.files.Stat(ctx, unclaimedName); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (s *Store) checkMarker(ctx context.Context) error {
 func (s *Store) unclaimed(remedy string) error {
 	err := fmt.Errorf("%s %w: put all manifests that you need back into %s/. Once pegasus backup ls shows them, %s",
 		s, errUnclaimed, backupsFolder, remedy)
-	s.strays.unclaimed.Store(&err)
+	s.folder.strays.unclaimed.Store(&err)
 	return err
 }
 
@@ -52,7 +52,7 @@ func (s *Store) removeUnneeded(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		_ = s.files.Remove(ctx, info.Name) // that release tries too
+		_ = s.folder.files.Remove(ctx, info.Name) // that release tries too
 	}
 	return nil
 }

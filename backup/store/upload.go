@@ -94,7 +94,7 @@ func (s *Store) Writer(ctx context.Context, pin string) (*Writer, error) {
 	if err != nil {
 		return nil, err
 	}
-	damaged, err := s.damaged(ctx)
+	damaged, err := s.damage.current(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -211,7 +211,7 @@ func (w *Writer) place(ctx context.Context, f manifest.File, content blob.Conten
 			return "", err
 		}
 		if !there {
-			_, err := w.store.files.Create(ctx, path.Join(objectsFolder, object), w.store.sealed(content))
+			_, err := w.store.folder.files.Create(ctx, path.Join(objectsFolder, object), w.store.sealed(content))
 			if !errors.Is(err, fs.ErrExist) {
 				w.mu.Lock()
 				w.made[object] = true
@@ -221,7 +221,7 @@ func (w *Writer) place(ctx context.Context, f manifest.File, content blob.Conten
 				}
 				return object, err
 			}
-			info, err := w.store.files.Stat(ctx, path.Join(objectsFolder, object)) // somebody else was faster
+			info, err := w.store.folder.files.Stat(ctx, path.Join(objectsFolder, object)) // somebody else was faster
 			if err != nil {
 				return "", err
 			}
@@ -284,7 +284,7 @@ func (w *Writer) look(ctx context.Context, object string) (bytes int64, there bo
 	listed := w.folders[prefix]
 	if listed == nil {
 		listed = map[string]int64{}
-		for info, err := range w.store.files.List(ctx, path.Join(objectsFolder, prefix)) {
+		for info, err := range w.store.folder.files.List(ctx, path.Join(objectsFolder, prefix)) {
 			if err != nil {
 				return 0, false, err
 			}

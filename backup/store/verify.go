@@ -59,7 +59,7 @@ const maxLost = 16
 // verified when it was read. An object that cannot be read, not even after others were, is damaged: its blocks may be lost, which a NameNode does not
 // tell. An error means that the folder could not be read, not that something is damaged; what was found up to then is returned with it.
 func (s *Store) Verify(ctx context.Context, m *manifest.Manifest, opts VerifyOptions) ([]Problem, error) {
-	x := examination{store: s, opts: &opts, damaged: map[string]string{}}
+	x := examination{objects: s.objects, opts: &opts, damaged: map[string]string{}}
 	var rest []*manifest.File
 	seen := map[string]bool{}
 	for f := range m.Files {
@@ -72,7 +72,7 @@ func (s *Store) Verify(ctx context.Context, m *manifest.Manifest, opts VerifyOpt
 	for range 2 { // what was out of reach together with all else is there the second time
 		err = x.run(ctx, rest)
 		if err == nil && len(x.lost) > 0 {
-			_, err = Open(ctx, s.files)
+			_, err = Open(ctx, s.folder.files)
 		}
 		if rest = x.lost; err != nil || len(rest) == 0 {
 			break
@@ -86,15 +86,15 @@ func (s *Store) Verify(ctx context.Context, m *manifest.Manifest, opts VerifyOpt
 	}
 	if !opts.Quick {
 		maps.DeleteFunc(seen, func(object string, _ bool) bool { return x.damaged[object] != "" })
-		s.forgive(ctx, seen)
+		s.damage.forgive(ctx, seen)
 	}
 	return s.problems(m, x.damaged), nil
 }
 
 // examination is what a Verify has found.
 type examination struct {
-	store *Store
-	opts  *VerifyOptions
+	objects objectReader
+	opts    *VerifyOptions
 
 	mu      sync.Mutex // guards what follows
 	damaged map[string]string
@@ -108,7 +108,7 @@ func (x *examination) run(ctx context.Context, files []*manifest.File) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(atOnce(x.opts.AtOnce))
 	for _, f := range files {
-		g.Go(func() error { return x.take(f, x.store.verify(ctx, f, x.opts.Quick)) })
+		g.Go(func() error { return x.take(f, x.objects.verify(ctx, f, x.opts.Quick)) })
 	}
 	return g.Wait()
 }
