@@ -307,7 +307,7 @@ func TestTableThatNeverServes(t *testing.T) {
 	if got.Code != app.ExitFailed || !strings.Contains(got.Stderr, "stopped waiting after 20ms: creation of table orders continues, with 0 of 8 partitions serving") {
 		t.Errorf("code %d: %s", got.Code, got.Stderr)
 	}
-	if got := clitest.Run(t, f, "", "table create orders --wait 0s"); got.Code != app.ExitOK {
+	if got := clitest.Run(t, f, "", "table create invoices --wait 0s"); got.Code != app.ExitOK {
 		t.Errorf("code %d: %s", got.Code, got.Stderr)
 	}
 }
@@ -317,6 +317,7 @@ func TestUnsafeRecover(t *testing.T) {
 	if r := clitest.Run(t, f, "", "unsafe recover --yes"); r.Code != app.ExitPrecondition || !strings.Contains(r.Stderr, "no partition has lost its quorum") {
 		t.Errorf("%+v", r)
 	}
+	f.TableList = append(f.TableList, admin.Table{Name: "nothing", Status: "available"})
 	f.RecoveryList = []admin.Recovery{
 		{Partition: "2.0", Table: "users", Why: "no node that is heard has a copy", Lost: []admin.Gone{{Node: 1, Why: "node silent for 5m0s"}}},
 		{Partition: "2.1", Table: "users", Index: 1, Node: 3, Member: 7, LastIndex: 99, MissingEntries: 4, Newest: time.UnixMilli(1_700_000_000_123), Lost: []admin.Gone{{Node: 1}}},

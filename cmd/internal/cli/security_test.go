@@ -62,7 +62,7 @@ func TestCommands(t *testing.T) {
 		{"security token create shop shop.token --valid 2d", app.ExitOK, "shop"},
 		{"security token create shop shop.token", app.ExitPrecondition, "--replace"},
 		{"security token add shop alice.key", app.ExitPrecondition, "one token"},
-		{"security token add other shop.token", app.ExitFailed, "already belongs to shop"},
+		{"security token add other shop.token", app.ExitPrecondition, "already belongs to shop"},
 		{"security token revoke 123", app.ExitPrecondition, "no token"},
 		{"security revoke shop --all", app.ExitOK, "4 grants and 1 token of"},
 		{"security grants", app.ExitOK, "no grants"},

@@ -32,15 +32,20 @@ func (f *Fake) answerCluster() {
 	})
 	Answer(f, admin.DrainRoute, func(r routes.Request, q admin.Drain) (none, error) {
 		for i := range f.NodeList {
-			if n := &f.NodeList[i]; fmt.Sprint(n.ID) == r.Name && q.Draining {
-				n.Draining, n.Replicas, n.Leaders = true, 0, 0
+			if n := &f.NodeList[i]; fmt.Sprint(n.ID) == r.Name {
+				n.Draining = q.Draining
+				if q.Draining {
+					n.Replicas, n.Leaders = 0, 0
+				}
 			}
 		}
 		return nil, nil
 	})
 	Answer(f, admin.AddMemberRoute, func(r routes.Request, _ none) (none, error) {
 		node, err := strconv.ParseUint(r.Name, 10, 32)
-		f.ClusterInfo.Metas = append(f.ClusterInfo.Metas, admin.Meta{Node: uint32(node), Role: "voter", Alive: true})
+		if !f.isMember(r.Name) {
+			f.ClusterInfo.Metas = append(f.ClusterInfo.Metas, admin.Meta{Node: uint32(node), Role: "voter", Alive: true})
+		}
 		return nil, err
 	})
 	Answer(f, admin.RemoveMemberRoute, func(r routes.Request, _ none) (none, error) {
@@ -92,24 +97,34 @@ func (f *Fake) answerTables() {
 		return list, nil
 	})
 	show(f, admin.LostRangesRoute, func() (empty admin.PartitionList[admin.LostRanges]) { return empty })
-	Answer(f, admin.CreateTableRoute, func(_ routes.Request, spec admin.Create) (*admin.Table, error) {
-		t := admin.Table{ID: 9, Name: spec.Name, Status: "available", Partitions: spec.Partitions, Replicas: 3, Envs: spec.Envs}
-		for i := range spec.Partitions {
-			f.PartitionList = append(f.PartitionList, admin.Partition{Table: t.Name, TableID: t.ID, Index: int32(i), Serving: !f.Leaderless})
-		}
-		return &t, nil
-	})
+	Answer(f, admin.CreateTableRoute, f.createTable)
 	Answer(f, admin.SplitPlanRoute, f.planSplit)
 }
 
-func (f *Fake) planSplit(r routes.Request, _ none) (admin.SplitPlan, error) {
-	partitions, _ := strconv.Atoi(r.Query["partitions"]) // 0 is refused below
-	for _, t := range filter(f.TableList, func(t admin.Table) bool { return t.Name == r.Name && t.Status != "dropped" }) {
-		if times := partitions / t.Partitions; times > 1 && times&(times-1) == 0 && partitions%t.Partitions == 0 {
-			return admin.SplitPlan{Table: t.Name, TableID: t.ID, From: t.Partitions, To: partitions}, nil
-		}
+func (f *Fake) createTable(_ routes.Request, spec admin.Create) (*admin.Table, error) {
+	if existing, err := f.table(spec.Name); err == nil {
+		return &existing, nil
 	}
-	return admin.SplitPlan{}, &admin.RefusedError{Status: http.StatusBadRequest, Message: fmt.Sprintf("table %q cannot get %d partitions", r.Name, partitions)}
+	t := admin.Table{ID: 9, Name: spec.Name, Status: "available", Partitions: spec.Partitions, Replicas: replicasOf(spec), Envs: spec.Envs}
+	f.TableList = append(f.TableList, t)
+	for i := range int32(spec.Partitions) {
+		f.PartitionList = append(f.PartitionList, admin.Partition{Table: t.Name, TableID: t.ID, Index: i, Wanted: t.Replicas, Serving: !f.Leaderless})
+	}
+	return &t, nil
+}
+
+func replicasOf(spec admin.Create) int { return cmp.Or(spec.Replicas, 3) }
+
+func (f *Fake) planSplit(r routes.Request, _ none) (admin.SplitPlan, error) {
+	t, err := f.table(r.Name)
+	if err != nil {
+		return admin.SplitPlan{}, err
+	}
+	partitions, _ := strconv.Atoi(r.Query["partitions"]) // 0 is refused below
+	if partitions%t.Partitions != 0 || !isPowerOfTwo(partitions/t.Partitions) {
+		return admin.SplitPlan{}, invalid("table %q cannot get %d partitions", r.Name, partitions)
+	}
+	return admin.SplitPlan{Table: t.Name, TableID: t.ID, From: t.Partitions, To: partitions}, nil
 }
 
 func (f *Fake) answerLinks() {
@@ -118,16 +133,21 @@ func (f *Fake) answerLinks() {
 	show(f, admin.FeedsRoute, func() admin.FeedList { return admin.FeedList{Feeds: f.FeedList} })
 	show(f, admin.StreamsRoute, func() admin.StreamList { return admin.StreamList{Streams: f.StreamList} })
 	Answer(f, admin.LinkRoute, func(r routes.Request, _ none) (admin.Link, error) {
-		return find(f.LinkList, "link "+r.Name, func(k admin.Link) bool { return k.Name == r.Name })
+		return find(f.LinkList, "link", r.Name, func(k admin.Link) bool { return k.Name == r.Name })
 	})
 	Answer(f, admin.FeedRoute, func(r routes.Request, _ none) (admin.Feed, error) {
-		return find(f.FeedList, "feed "+r.Name, func(feed admin.Feed) bool { return feed.Name == r.Name })
+		return find(f.FeedList, "feed", r.Name, func(feed admin.Feed) bool { return feed.Name == r.Name })
 	})
 	Answer(f, admin.PutLinksRoute, f.putLinks)
 	Answer(f, admin.PutStreamRoute, func(r routes.Request, s admin.LinkStream) (none, error) {
-		f.StreamList = []admin.Stream{{Table: r.Name, LinkStream: s, Out: admin.LinkSide{
+		stream := admin.Stream{Table: r.Name, LinkStream: s, Out: admin.LinkSide{
 			State: admin.LinkRunning, States: map[string]int{admin.LinkRunning: 4}, Partitions: 4, LagMS: 1500, Reached: time.Unix(1, 0),
-		}}}
+		}}
+		if i := slices.IndexFunc(f.StreamList, func(o admin.Stream) bool { return o.Table == r.Name && o.Name == s.Name }); i >= 0 {
+			f.StreamList[i] = stream
+		} else {
+			f.StreamList = append(f.StreamList, stream)
+		}
 		return nil, nil
 	})
 }
@@ -139,10 +159,17 @@ func (f *Fake) putLinks(_ routes.Request, set admin.LinkSet) (admin.ChangeList, 
 		f.DecidedFor = set.DecidedFor
 	}
 	for _, r := range set.Remotes {
-		if !slices.ContainsFunc(f.RemoteList, func(o admin.Remote) bool { return o.Name == r.Name }) {
+		i := slices.IndexFunc(f.RemoteList, func(o admin.Remote) bool { return o.Name == r.Name })
+		switch {
+		case i < 0:
 			changes = append(changes, admin.LinkChange{Kind: "remote", Name: r.Name, Action: "add"})
 			if !set.DryRun {
 				f.RemoteList = append(f.RemoteList, r)
+			}
+		case !reflect.DeepEqual(f.RemoteList[i], r):
+			changes = append(changes, admin.LinkChange{Kind: "remote", Name: r.Name, Action: "change", What: "connection settings"})
+			if !set.DryRun {
+				f.RemoteList[i] = r
 			}
 		}
 	}
@@ -175,7 +202,7 @@ func (f *Fake) answerJobs() {
 	})
 	show(f, admin.SchedulesView, func() admin.ScheduleList[admin.Schedule] {
 		return admin.ScheduleList[admin.Schedule]{Schedules: []admin.Schedule{
-			{Name: "nightly", Kind: "backup", Cron: "0 2 * * *", Spec: json.RawMessage(`{"to":"file:///b","all":true,"keep_last":7}`)},
+			{Name: "nightly", Kind: "backup", Cron: "0 2 * * *", Spec: json.RawMessage(`{"to":"file:///b","all":true,"schedule":"nightly","keep_last":7}`)},
 		}}
 	})
 }
@@ -199,7 +226,7 @@ func (f *Fake) nextJob(r routes.Request, _ none) (admin.Job, error) {
 			return j, nil
 		}
 	}
-	return admin.Job{}, &admin.RefusedError{Message: "job " + r.Name + ": no such job", Status: 404}
+	return admin.Job{}, notFound("job %s: no such job", r.Name)
 }
 
 func (f *Fake) answerSecurity() {
@@ -229,9 +256,9 @@ func filter[T any](list []T, keep func(T) bool) []T {
 	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return !keep(v) })
 }
 
-func find[T any](list []T, what string, matches func(T) bool) (zero T, _ error) {
+func find[T any](list []T, kind, name string, matches func(T) bool) (zero T, _ error) {
 	if i := slices.IndexFunc(list, matches); i >= 0 {
 		return list[i], nil
 	}
-	return zero, &admin.RefusedError{Message: "there is no " + what, Status: http.StatusNotFound}
+	return zero, notFound("there is no %s %q", kind, name)
 }

@@ -17,9 +17,11 @@ import (
 )
 
 // Fake is a cluster in memory. The real client calls its routes, and Answer says what a route returns.
+// TestFakeConforms compares its own answers with those of a real cluster.
 type Fake struct {
 	*admin.HTTP
 	answers map[*routes.Declaration]func(routes.Request) (any, error)
+	checks  map[*routes.Declaration]func(routes.Request) error
 
 	// Calls has the changes that were requested, such as: PUT tables/users/name {"name":"people"}
 	Calls []string
@@ -63,6 +65,7 @@ func NewFake() *Fake {
 	created := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
 	f := &Fake{
 		answers:     map[*routes.Declaration]func(routes.Request) (any, error){},
+		checks:      map[*routes.Declaration]func(routes.Request) error{},
 		Probes:      map[string]admin.NodeStatus{},
 		TableList:   []admin.Table{{ID: 2, Name: "users", Status: "available", Partitions: 4, Replicas: 3, Created: created, Envs: map[string]string{"default_ttl": "60"}}},
 		ClusterInfo: admin.Info{Name: "test", ID: 1, UUID: "u-1", Leader: "10.0.0.1:34601"},
@@ -93,6 +96,7 @@ func NewFake() *Fake {
 	show(f, admin.PairRoute, func() admin.PairAnswer { return admin.PairAnswer{Pair: f.Paired} })
 	f.answerJobs()
 	f.answerSecurity()
+	f.addRefusals()
 	return f
 }
 

@@ -1,6 +1,7 @@
 package clitest
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,8 +13,9 @@ import (
 )
 
 // Answer sets what the fake returns for a route. A read needs an answer. A change without one succeeds,
-// and is only noted in Calls.
+// and is only noted in Calls. An answer also replaces the fake's own refusals.
 func Answer[Q, R any](f *Fake, route routes.Route[Q, R], answer func(routes.Request, Q) (R, error)) {
+	delete(f.checks, route.Declaration)
 	f.answers[route.Declaration] = func(r routes.Request) (any, error) {
 		var body Q
 		if err := copyAsJSON(r.Body, &body); err != nil {
@@ -28,22 +30,37 @@ func show[R any](f *Fake, route routes.Route[none, R], value func() R) {
 	Answer(f, route, func(routes.Request, none) (R, error) { return value(), nil })
 }
 
+// refuse sets a check that precedes the answer to a route, and also decides its dry run.
+func refuse[Q, R any](f *Fake, route routes.Route[Q, R], check func(routes.Request, Q) error) {
+	f.checks[route.Declaration] = func(r routes.Request) error {
+		var body Q
+		if err := copyAsJSON(r.Body, &body); err != nil {
+			return err
+		}
+		return check(r, body)
+	}
+}
+
 type none = routes.None
 
-// leader is the control plane of a Fake. It accepts every dry run that is declared.
+// leader is the control plane of a Fake. It accepts a declared dry run unless a check refuses it.
 type leader struct{ fake *Fake }
 
 func (l leader) Send(_ context.Context, r routes.Request, response any) error {
 	answer := l.fake.answers[r.Route]
+	var refused error
+	if check := l.fake.checks[r.Route]; check != nil {
+		refused = check(r)
+	}
 	switch {
 	case r.DryRun && !r.Route.Is(routes.DryRun):
 		return fmt.Errorf("%s is not declared with routes.DryRun", r.Route.Pattern)
 	case r.DryRun, r.Query["dry_run"] == "true":
-		return nil
+		return refused
 	case answer == nil && !r.Route.Changes():
 		return fmt.Errorf("the fake cluster has no answer to %s: set one with clitest.Answer", r.Route.Pattern)
 	}
-	if err := l.note(r); err != nil || answer == nil {
+	if err := cmp.Or(l.note(r), refused); err != nil || answer == nil {
 		return err
 	}
 	value, err := answer(r)
