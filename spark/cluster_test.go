@@ -21,6 +21,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const (
@@ -73,9 +74,9 @@ func TestStandaloneCluster(t *testing.T) {
 	}
 	job.wait()
 
-	compareLines(t, readText(t, filepath.Join(out, "rows")), stored)
+	compareLines(t, testenv.ReadFile(t, filepath.Join(out, "rows")), stored)
 	checkSet(t, remote+"/sets/cluster", stored)
-	log := readText(t, job.log)
+	log := testenv.ReadFile(t, job.log)
 	if strings.Contains(log, "Failed to load session extension") {
 		t.Error("Spark could not load the connector's session extension")
 	}
@@ -118,7 +119,7 @@ func installSpark(t *testing.T) *standalone {
 		t.Fatalf("flock %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	must(t, os.Mkdir(filepath.Join(c.home, "jars"), 0o700))
-	for i, jar := range filepath.SplitList(strings.TrimSpace(readText(t, classpath))) {
+	for i, jar := range filepath.SplitList(strings.TrimSpace(testenv.ReadFile(t, classpath))) {
 		must(t, os.Symlink(jar, filepath.Join(c.home, "jars", fmt.Sprint(i, "-", filepath.Base(jar)))))
 	}
 	must(t, os.WriteFile(filepath.Join(c.home, "RELEASE"), nil, 0o600))
@@ -173,7 +174,7 @@ func (c *standalone) start(name, class string, args ...string) *jvm {
 	c.t.Cleanup(func() {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // fails if all have ended
 		<-j.ended
-		if text := readText(c.t, j.log); c.t.Failed() {
+		if text := testenv.ReadFile(c.t, j.log); c.t.Failed() {
 			c.t.Logf("end of the log of the %s:\n%s", name, text[max(0, len(text)-6000):])
 		}
 	})
@@ -211,13 +212,6 @@ func (j *jvm) wait() {
 	case <-time.After(clusterLimit):
 		j.t.Fatalf("the %s still runs after %v", j.name, clusterLimit)
 	}
-}
-
-func readText(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	must(t, err)
-	return string(text)
 }
 
 func absolute(t *testing.T, path string) string {

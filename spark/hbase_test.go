@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -153,7 +154,7 @@ func runInHBase(t *testing.T, commands string) (root, output string) {
 	hbase, err := services.StartHBase(ctx, services.HBaseOptions{Dir: t.TempDir(), HeapBytes: 1 << 30, Properties: map[string]string{"hbase.rootdir": root}})
 	must(t, err)
 	defer func() { must(t, hbase.Close()) }()
-	fill, err := hbase.Client(ctx, "Fill", readText(t, "hbase/testdata/Fill.java"), strings.Fields(jvmOptions)...)
+	fill, err := hbase.Client(ctx, "Fill", testenv.ReadFile(t, "hbase/testdata/Fill.java"), strings.Fields(jvmOptions)...)
 	must(t, err)
 	fill.Stdin = strings.NewReader(commands)
 	out, err := fill.CombinedOutput()
@@ -239,7 +240,7 @@ func TestFromHBase(t *testing.T) {
 				t.Errorf("the failed job left a dataset: %v", err)
 			}
 			for _, text := range prints {
-				if !strings.Contains(readText(t, job.log), text) {
+				if !strings.Contains(testenv.ReadFile(t, job.log), text) {
 					t.Errorf("the job did not print %q", text)
 				}
 			}

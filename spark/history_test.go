@@ -30,6 +30,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const (
@@ -369,9 +370,4 @@ func (w *writer) sweep(key string, at hlc.Timestamp) mutation.Mutation {
 	return mutation.Mutation{Op: mutation.OpSweep, Key: []byte(key), Timetag: tag}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must

@@ -2,13 +2,13 @@ package spark_test
 
 import (
 	"math"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/export"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // measureSpeed reports how fast the exporter and the connector get through one backup of so many rows.
@@ -18,17 +18,10 @@ func measureSpeed(t *testing.T, dir string, rows int) {
 	m := backuptest.Make(t, s, backuptest.Table{Name: "events", Partitions: 1, Rows: backuptest.Rows(1, rows, 89)}) // and 11 of keys
 	best := time.Duration(math.MaxInt64)
 	for range 4 { // as SpeedTest.java has it
-		to, before := open(t, "file://"+t.TempDir()), processorTime(t)
+		to, before := open(t, "file://"+t.TempDir()), testenv.CPUTime()
 		must(t, export.Parquet(t.Context(), s, m.Table("events"), to, export.Options{Work: dir}))
-		best = min(best, processorTime(t)-before)
+		best = min(best, testenv.CPUTime()-before)
 	}
 	t.Logf("report: the exporter: %.0f rows per second and core", float64(rows)/best.Seconds())
 	runMaven(t, dir, "-Dgroups=speed", "-Djit=-XX:+TieredCompilation")
-}
-
-// processorTime is what this process has used so far.
-func processorTime(t *testing.T) time.Duration {
-	var u syscall.Rusage
-	must(t, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -30,16 +30,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 // fixture is a folder with a backup of a table, and its archive.
 type fixture struct {
@@ -340,8 +336,7 @@ func TestForeignFolder(t *testing.T) {
 // Runs are encrypted with the key of backups, and can't be read without it.
 func TestEncryptedSegments(t *testing.T) {
 	f := newFixture(t)
-	path := filepath.Join(t.TempDir(), "key")
-	must(t, os.WriteFile(path, []byte(store.NewKeyText()), 0o600))
+	path := testenv.TempFile(t, "key", store.NewKeyText())
 	key, err := store.ReadKey(path)
 	must(t, err)
 	open := f.store

@@ -6,9 +6,6 @@ import (
 	"path/filepath"
 	"strconv"
 	"testing"
-	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/engine"
@@ -16,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // BenchmarkReplay replays rows of 1 KiB, written to random keys, out of segments of 16 MiB.
@@ -51,7 +49,7 @@ func BenchmarkReplay(b *testing.B) {
 	base := filepath.Join(b.TempDir(), "base")
 	must(b, f.store.Fetch(b.Context(), t.Partitions[0].Files, base, store.FetchOptions{}))
 	b.ResetTimer()
-	bytes, began := int64(0), processorTime(b)
+	bytes, began := int64(0), testenv.CPUTime()
 	for i := range b.N {
 		h, err := Find(b.Context(), f.store, t.ID, t.Sources(0, 1), Moment{At: f.stamp(index)})
 		must(b, err)
@@ -59,13 +57,7 @@ func BenchmarkReplay(b *testing.B) {
 		bytes += h.Bytes()
 		must(b, h.Replay(b.Context(), engine.OSFS, base, filepath.Join(b.TempDir(), strconv.Itoa(i)), 0, ReplayOptions{}))
 	}
-	b.ReportMetric(float64(bytes)/1e6/(processorTime(b)-began).Seconds(), "MB/cpu-s") // tells what a busy machine hides
-}
-
-func processorTime(b *testing.B) time.Duration {
-	var u unix.Rusage
-	must(b, unix.Getrusage(unix.RUSAGE_SELF, &u))
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	b.ReportMetric(float64(bytes)/1e6/(testenv.CPUTime()-began).Seconds(), "MB/cpu-s") // tells what a busy machine hides
 }
 
 // BenchmarkPlanOfAMonth plans over 30 days of merged log after one backup, with 10 segments an hour:

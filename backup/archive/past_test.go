@@ -14,13 +14,13 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // What another stream lacks is read out of an encrypted archive, in order, while its segments are merged; one that is missing is missed.
 func TestPast(t *testing.T) {
 	f := newFixture(t)
-	secret := filepath.Join(t.TempDir(), "key")
-	must(t, os.WriteFile(secret, []byte(store.NewKeyText()), 0o600))
+	secret := testenv.TempFile(t, "key", store.NewKeyText())
 	key, err := store.ReadKey(secret)
 	must(t, err)
 	f.store = f.store.WithKey(key)

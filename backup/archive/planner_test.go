@@ -16,6 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func (f *fixture) open(context.Context, string) (blob.Store, error) { return local.Open(f.dir) }
@@ -152,8 +153,7 @@ func TestTimeOfABackupNeedsNoLog(t *testing.T) {
 
 func TestPlanNamesKeys(t *testing.T) {
 	f := newFixture(t)
-	path := filepath.Join(t.TempDir(), "key")
-	must(t, os.WriteFile(path, []byte(store.NewKeyText()), 0o600))
+	path := testenv.TempFile(t, "key", store.NewKeyText())
 	key, err := store.ReadKey(path)
 	must(t, err)
 	keyless := f.store

@@ -17,12 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 //suite:norace
 func TestRetireKeepsWhatRestoresStartFrom(t *testing.T) {

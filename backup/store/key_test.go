@@ -10,14 +10,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func testKey(t *testing.T, text string) *Key {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "key")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	path := testenv.TempFile(t, "key", text)
 	k, err := ReadKey(path)
 	if err != nil {
 		t.Fatal(err)

@@ -21,16 +21,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 // newStore returns a store and the folder that it is in.
 func newStore(t *testing.T) (*store.Store, string) {
@@ -211,8 +207,7 @@ func TestFetchNamesDamage(t *testing.T) {
 // With a key neither rows nor their digests' preimages are in the folder, equal content is still stored once, and only who has the key reads.
 func TestEncrypted(t *testing.T) {
 	plain, root := newStore(t)
-	path := filepath.Join(t.TempDir(), "key")
-	must(t, os.WriteFile(path, []byte(store.NewKeyText()), 0o600))
+	path := testenv.TempFile(t, "key", store.NewKeyText())
 	key, err := store.ReadKey(path)
 	must(t, err)
 	s := plain.WithKey(key)

@@ -26,13 +26,6 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const formats = ancestortest.Formats
 
-func write(t *testing.T, path, content string) {
-	t.Helper()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func open(t *testing.T, dir string) blob.Store {
 	t.Helper()
 	s, err := local.Open(dir)
@@ -176,9 +169,9 @@ func TestFind(t *testing.T) {
 		t.Errorf("an empty folder: %v", err)
 	}
 	for _, folder := range []string{"1/users_2", "2/users_2", "2/user_names_3"} {
-		write(t, filepath.Join(dir, folder, "meta/app_metadata"), `{"partition_count":1}`)
-		write(t, filepath.Join(dir, folder, "0/current_checkpoint"), "chkpt_a_1")
-		write(t, filepath.Join(dir, folder, "0/chkpt_a_1/backup_metadata"), `{"files":[{"name":"CURRENT","size":16,"md5":"aa"}]}`)
+		testenv.WriteFile(t, filepath.Join(dir, folder, "meta/app_metadata"), `{"partition_count":1}`)
+		testenv.WriteFile(t, filepath.Join(dir, folder, "0/current_checkpoint"), "chkpt_a_1")
+		testenv.WriteFile(t, filepath.Join(dir, folder, "0/chkpt_a_1/backup_metadata"), `{"files":[{"name":"CURRENT","size":16,"md5":"aa"}]}`)
 	}
 	if _, err := Find(t.Context(), open(t, dir), "users"); err == nil || !strings.Contains(err.Error(), "several backups of users") {
 		t.Errorf("two backups: %v", err)
@@ -186,7 +179,7 @@ func TestFind(t *testing.T) {
 	if table, err := Find(t.Context(), open(t, dir), "user_names"); err != nil || table.Name != "user_names" || table.Bytes != 16 {
 		t.Errorf("%+v, %v", table, err)
 	}
-	write(t, filepath.Join(dir, "2/user_names_3/0/current_checkpoint"), "../../../../etc")
+	testenv.WriteFile(t, filepath.Join(dir, "2/user_names_3/0/current_checkpoint"), "../../../../etc")
 	if _, err := Find(t.Context(), open(t, dir), "user_names"); !errors.Is(err, ErrBackup) {
 		t.Errorf("a mark that leads outside: %v", err)
 	}

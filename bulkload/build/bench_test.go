@@ -8,12 +8,11 @@ import (
 	"path/filepath"
 	"testing"
 
-	"golang.org/x/sys/unix"
-
 	"github.com/pegasuskv/pegasus/bulkload/build"
 	"github.com/pegasuskv/pegasus/bulkload/rowfile"
 	"github.com/pegasuskv/pegasus/bulkload/set"
 	"github.com/pegasuskv/pegasus/core/blob/local"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // BenchmarkBuild makes a set of a CSV file with rows of 100 bytes.
@@ -27,8 +26,10 @@ func BenchmarkBuild(b *testing.B) {
 		b.Run(c.name, func(b *testing.B) {
 			path, size := csvFile(b, rows, c.row)
 			b.SetBytes(size)
-			began := cpuSeconds(b)
-			defer func() { b.ReportMetric(float64(size)*float64(b.N)/(1<<20)/(cpuSeconds(b)-began), "MiB/cpu-s") }()
+			began := testenv.CPUTime().Seconds()
+			defer func() {
+				b.ReportMetric(float64(size)*float64(b.N)/(1<<20)/(testenv.CPUTime().Seconds()-began), "MiB/cpu-s")
+			}()
 			for b.Loop() {
 				source, err := rowfile.Open([]string{path}, rowfile.Options{})
 				if err != nil {
@@ -47,16 +48,6 @@ func BenchmarkBuild(b *testing.B) {
 			}
 		})
 	}
-}
-
-// cpuSeconds is the processor time that the process has used: what one core does in a second is told by it even where others are at work.
-func cpuSeconds(b *testing.B) float64 {
-	b.Helper()
-	var use unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &use); err != nil {
-		b.Fatal(err)
-	}
-	return float64(use.Utime.Nano()+use.Stime.Nano()) / 1e9
 }
 
 func csvFile(b *testing.B, rows int, number func(i int) int) (path string, size int64) {

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/parquet-go/parquet-go"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestColumns(t *testing.T) {
@@ -62,7 +64,7 @@ func TestColumns(t *testing.T) {
 }
 
 func TestWarningsAreNotRepeated(t *testing.T) {
-	name := write(t, "a.csv", "hash_key,value,z\na,x,1\n")
+	name := testenv.TempFile(t, "a.csv", "hash_key,value,z\na,x,1\n")
 	rows("a||x", "a||x").warns(`"z"`).check(t, load(Options{}, name, name))
 }
 

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestDialects(t *testing.T) {
@@ -78,7 +80,7 @@ func TestDialects(t *testing.T) {
 		"days":                {"hash_key,value,ttl\na,x,7d\n", Options{}, rows("a||x|605800")},
 		"epoch as ttl":        {"hash_key,value,ttl\na,x,900000000\n", Options{}, rows("a||x|900001000").warns("20 years")},
 	} {
-		t.Run(name, func(t *testing.T) { c.want.check(t, load(c.opts, write(t, "a.csv", c.content))) })
+		t.Run(name, func(t *testing.T) { c.want.check(t, load(c.opts, testenv.TempFile(t, "a.csv", c.content))) })
 	}
 }
 
@@ -95,11 +97,11 @@ func berlin(t *testing.T) *time.Location {
 func TestLateEvidence(t *testing.T) {
 	long := strings.Repeat("y", 4*peekBytes)
 	start := "hash_key,value\n" + `a,"x\\y"` + "\nb," + long + "\n"
-	rows(`a||x\\y`, "b||"+long, `c||"`).check(t, load(Options{}, write(t, "a.csv", start+`c,""""`)))
-	fails("line 2, `a,\"x\\\\y\"`, was read before").check(t, load(Options{}, write(t, "a.csv", start+`c,"\""`)))
+	rows(`a||x\\y`, "b||"+long, `c||"`).check(t, load(Options{}, testenv.TempFile(t, "a.csv", start+`c,""""`)))
+	fails("line 2, `a,\"x\\\\y\"`, was read before").check(t, load(Options{}, testenv.TempFile(t, "a.csv", start+`c,"\""`)))
 
 	start = "hash_key,value\nb," + long + "\n" + `a,"x\\y"` + "\n"
-	rows("b||"+long, `a||x\y`, `c||"`).check(t, load(Options{}, write(t, "a.csv", start+`c,"\""`)))
+	rows("b||"+long, `a||x\y`, `c||"`).check(t, load(Options{}, testenv.TempFile(t, "a.csv", start+`c,"\""`)))
 }
 
 // endless is a file whose last part repeats forever.

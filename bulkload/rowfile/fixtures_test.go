@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // outcome is everything that reading gives. A row is "hash key|sort key|value", and "|expiry" if it has one.
@@ -133,11 +134,11 @@ func TestCompression(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := load(Options{}, write(t, "a.csv", string(content))); got.err != nil || len(got.rows) != 8 {
+		if got := load(Options{}, testenv.TempFile(t, "a.csv", string(content))); got.err != nil || len(got.rows) != 8 {
 			t.Errorf("%s without its extension: %+v", name, got)
 		}
 		for length := range content {
-			if got := load(Options{}, write(t, filepath.Base(name), string(content[:length]))); got.err == nil {
+			if got := load(Options{}, testenv.TempFile(t, filepath.Base(name), string(content[:length]))); got.err == nil {
 				t.Errorf("%s, truncated to %d bytes: %+v", name, length, got)
 			}
 		}

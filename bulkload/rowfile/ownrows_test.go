@@ -3,6 +3,8 @@ package rowfile
 import (
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The lines are as releases 0.1.0 and 0.2.0 wrote them, or as other programs do.
@@ -84,6 +86,6 @@ func TestOwnRows(t *testing.T) {
 }
 
 func TestEachFileHasItsOwnEncoding(t *testing.T) {
-	saved := write(t, "a.jsonl", `{"hash_key":"YQ==","sort_key":"","written":"2026-12-17T09:00:00Z"}`)
-	rows("a||", "user||name").check(t, load(Options{}, saved, write(t, "b.csv", "hash_key,value\nuser,name\n")))
+	saved := testenv.TempFile(t, "a.jsonl", `{"hash_key":"YQ==","sort_key":"","written":"2026-12-17T09:00:00Z"}`)
+	rows("a||", "user||name").check(t, load(Options{}, saved, testenv.TempFile(t, "b.csv", "hash_key,value\nuser,name\n")))
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,19 +16,11 @@ import (
 	"github.com/parquet-go/parquet-go/deprecated"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // at is a moment of tests: 1000 seconds after the epoch of expiry times.
 var at = time.Unix(keys.EpochUnixSeconds+1000, 0)
-
-func write(t *testing.T, name, content string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
 
 // readAll returns the rows as text, and the bad ones behind them.
 func readAll(t *testing.T, opts Options, names ...string) (string, error) {
@@ -117,7 +108,7 @@ func TestText(t *testing.T) {
 		"bad JSON": {"a.ndjson", "{\n" + `{"value":"a"}` + "\n" + `{"hash_key":null,"value":"a"}` + "\n" + `{"hash_key":"\ud800","value":"a"}` + "\n" + `{"hash_key":"a"}`, Options{},
 			"1! 2! 3! 4! 5!"},
 	} {
-		got, err := readAll(t, c.opts, write(t, c.file, c.content))
+		got, err := readAll(t, c.opts, testenv.TempFile(t, c.file, c.content))
 		if err != nil || got != c.want {
 			t.Errorf("%s: got %q, %v, want %q", name, got, err, c.want)
 		}
@@ -143,7 +134,7 @@ func TestRefused(t *testing.T) {
 		"JSON array":             {"a.jsonl", `[{"hash_key":"a"}]`, "jq"},
 		"not Parquet":            {"a.parquet", plain, "Parquet"},
 	} {
-		if got, err := readAll(t, Options{}, write(t, c.file, c.content)); err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), c.file) {
+		if got, err := readAll(t, Options{}, testenv.TempFile(t, c.file, c.content)); err == nil || !strings.Contains(err.Error(), c.want) || !strings.Contains(err.Error(), c.file) {
 			t.Errorf("%s: got %q, %v, want %q", name, got, err, c.want)
 		}
 	}
@@ -153,7 +144,7 @@ func TestRefused(t *testing.T) {
 }
 
 func TestEncodings(t *testing.T) {
-	path := write(t, "a.csv", "hash_key,sort_key,value\n0xff00,/+8=,\xff\nzz,AA==,b\n")
+	path := testenv.TempFile(t, "a.csv", "hash_key,sort_key,value\n0xff00,/+8=,\xff\nzz,AA==,b\n")
 	var opts Options
 	opts.Columns[HashKey].Encoding, opts.Columns[SortKey].Encoding, opts.Columns[Value].Encoding = Hex, Base64, Raw
 	if got, err := readAll(t, opts, path); err != nil || got != "2:\xff\x00/\xff\xef=\xff 3!" {
@@ -167,11 +158,11 @@ func TestEncodings(t *testing.T) {
 
 // The first bad row ends the reading if nobody collects them. Rows of several files come one after the other.
 func TestSeveralFiles(t *testing.T) {
-	a, b := write(t, "a.csv", "hash_key,value\na,1\n"), write(t, "b.jsonl", `{"hash_key":"b","value":"2"}`)
+	a, b := testenv.TempFile(t, "a.csv", "hash_key,value\na,1\n"), testenv.TempFile(t, "b.jsonl", `{"hash_key":"b","value":"2"}`)
 	if got, err := readAll(t, Options{}, a, b); err != nil || got != "2:a/=1 1:b/=2" {
 		t.Errorf("got %q, %v", got, err)
 	}
-	f, err := Open([]string{write(t, "c.csv", "hash_key,value\na\n")}, Options{})
+	f, err := Open([]string{testenv.TempFile(t, "c.csv", "hash_key,value\na\n")}, Options{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -232,7 +223,7 @@ func writeValue(t *testing.T, typed parquet.Node, v any) string {
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
-	return write(t, "a.parquet", b.String())
+	return testenv.TempFile(t, "a.parquet", b.String())
 }
 
 // A value is written as what its type says it is, not as it is stored.

@@ -3,12 +3,11 @@ package client_test
 import (
 	"fmt"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
 	"github.com/pegasuskv/pegasus/core/client/clienttest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // benchmark runs do from 2,048 goroutines against a cluster in this process, which takes a share of the processor too.
@@ -23,7 +22,7 @@ func benchmark(bench *testing.B, opts client.Options, do func(tab *client.Table,
 	bench.SetParallelism(1024) // times GOMAXPROCS
 	bench.ReportAllocs()
 	bench.ResetTimer()
-	before := cpuTime()
+	before := testenv.CPUTime()
 	bench.RunParallel(func(pb *testing.PB) {
 		for pb.Next() {
 			if err := do(tab, n.Add(1)); err != nil {
@@ -33,16 +32,7 @@ func benchmark(bench *testing.B, opts client.Options, do func(tab *client.Table,
 		}
 	})
 	bench.ReportMetric(float64(bench.N)/bench.Elapsed().Seconds(), "ops/s")
-	bench.ReportMetric(float64((cpuTime()-before).Nanoseconds())/float64(bench.N), "cpu-ns/op")
-}
-
-// cpuTime of this process: unlike the elapsed time it does not depend on what else the machine does.
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
+	bench.ReportMetric(float64((testenv.CPUTime()-before).Nanoseconds())/float64(bench.N), "cpu-ns/op")
 }
 
 var value = make([]byte, 100)

@@ -9,13 +9,13 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/vfs"
 
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const (
@@ -200,22 +200,15 @@ func heapBytes() uint64 {
 
 // cpuSeconds is what the process uses while nobody asks it for anything.
 func cpuSeconds(idle time.Duration) float64 {
-	before := rusage()
+	before := testenv.CPUTime().Seconds()
 	time.Sleep(idle)
-	return (rusage() - before) / idle.Seconds()
+	return (testenv.CPUTime().Seconds() - before) / idle.Seconds()
 }
 
 // perOp reports the processor time of an operation, background work included: on a busy host it says more than ns/op. Call it with
 // defer after the set-up.
 func perOp(b *testing.B) (report func()) {
 	b.ResetTimer()
-	before := rusage()
-	return func() { b.ReportMetric((rusage()-before)*1e6/float64(b.N), "cpu-us/op") }
-}
-
-// rusage is the processor time of the process in seconds.
-func rusage() float64 {
-	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // fails for no argument that is given here
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano()).Seconds()
+	before := testenv.CPUTime().Seconds()
+	return func() { b.ReportMetric((testenv.CPUTime().Seconds()-before)*1e6/float64(b.N), "cpu-us/op") }
 }

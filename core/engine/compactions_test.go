@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // joinAt queues the compaction of an engine whose level 0 is so deep.
@@ -79,13 +81,13 @@ func TestCompactionsQueueForASlot(t *testing.T) {
 		}
 		engines = append(engines, e)
 	}
-	until(t, "three compactions to queue", func() bool { return shared.Metrics().QueuedCompactions == 3 })
+	testenv.Await(t, "three compactions to queue", func() bool { return shared.Metrics().QueuedCompactions == 3 })
 	must(t, engines[0].Close())
 	if got := shared.Metrics().QueuedCompactions; got != 2 {
 		t.Errorf("%d compactions are queued after one of three engines was closed", got)
 	}
 	shared.compactions.leave(holder)
-	until(t, "level 0 to be compacted", func() bool { return engines[1].Metrics().L0Files+engines[2].Metrics().L0Files == 0 })
+	testenv.Await(t, "level 0 to be compacted", func() bool { return engines[1].Metrics().L0Files+engines[2].Metrics().L0Files == 0 })
 }
 
 func TestWaitingCompactionsAreBounded(t *testing.T) {
@@ -100,15 +102,15 @@ func TestWaitingCompactionsAreBounded(t *testing.T) {
 		return e
 	}
 	fill(mustOpen(t, "first", Options{Shared: shared}), flushesPerMerge)
-	until(t, "a compaction to queue", func() bool { return shared.Metrics().QueuedCompactions == 1 })
+	testenv.Await(t, "a compaction to queue", func() bool { return shared.Metrics().QueuedCompactions == 1 })
 	second := fill(mustOpen(t, "second", Options{Shared: shared}), flushesPerMerge)
 	if n := second.db.Metrics().Compact.NumInProgress; n != 0 {
 		t.Errorf("%d more compactions have begun", n)
 	}
 	fill(second, behindDepth-flushesPerMerge)
-	until(t, "an engine that is behind to compact", func() bool { m := second.db.Metrics().Compact; return m.Count+m.NumInProgress > 0 })
+	testenv.Await(t, "an engine that is behind to compact", func() bool { m := second.db.Metrics().Compact; return m.Count+m.NumInProgress > 0 })
 	shared.compactions.leave(holder)
-	until(t, "both to end", func() bool { return shared.compactions.begun.Load() == 0 })
+	testenv.Await(t, "both to end", func() bool { return shared.compactions.begun.Load() == 0 })
 }
 
 func TestMemTablesShareTheBudget(t *testing.T) {

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/cockroachdb/pebble/vfs"
 	"github.com/cockroachdb/pebble/vfs/errorfs"
@@ -56,7 +55,7 @@ func TestFullDisk(t *testing.T) {
 		}
 		done <- err
 	}()
-	until(t, "the disk to be full", e.Starved)
+	testenv.Await(t, "the disk to be full", e.Starved)
 	if v, found, err := e.Get(row("h", "first")); string(v.Data) != "v" || !found || err != nil {
 		t.Fatalf("a read on a full disk got %q %v %v", v.Data, found, err)
 	}
@@ -101,7 +100,7 @@ func TestCloseOnAFullDisk(t *testing.T) {
 	disk.SetRoom(0)
 	flushed := make(chan error, 1)
 	go func() { flushed <- e.Flush() }()
-	until(t, "the disk to be full", e.Starved)
+	testenv.Await(t, "the disk to be full", e.Starved)
 	if err := e.Close(); err != nil && !errors.Is(err, syscall.ENOSPC) {
 		t.Fatal(err)
 	}
@@ -111,16 +110,6 @@ func TestCloseOnAFullDisk(t *testing.T) {
 	e = mustOpen(t, testDir, Options{FS: mem})
 	if got := e.Applied().Index; got != 1 {
 		t.Fatalf("position %d is left", got)
-	}
-}
-
-// until polls: what it waits for happens on goroutines of Pebble.
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
 	}
 }
 

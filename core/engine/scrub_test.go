@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/vfs"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // TestScrubFindsEveryFlip: whichever block of a table is damaged, and nothing where none is.
@@ -63,7 +65,7 @@ func TestScrubEnds(t *testing.T) {
 	<-waiting
 	closed := make(chan error, 1)
 	go func() { closed <- e.Close() }()
-	until(t, "the engine to close", e.users.shutting)
+	testenv.Await(t, "the engine to close", e.users.shutting)
 	close(goOn)
 	if err := <-ended; !errors.Is(err, ErrClosed) {
 		t.Fatalf("the scrub got %v", err)
@@ -84,7 +86,7 @@ func TestScrubOfTablesThatGo(t *testing.T) {
 		if !compacted {
 			compacted = true
 			must(t, e.db.Compact(row("h", ""), row("i", ""), false))
-			until(t, "the tables to be removed", func() bool {
+			testenv.Await(t, "the tables to be removed", func() bool {
 				names, err := mem.List(testDir)
 				must(t, err)
 				left := 0

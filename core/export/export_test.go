@@ -21,14 +21,10 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 var testHeader = Header{
 	Version: 1, Cluster: 1, ClusterName: "paris", Table: 7, TableName: "users", Partition: 2, Partitions: 8, Linked: true, Applied: 300,

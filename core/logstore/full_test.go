@@ -15,16 +15,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-// until polls: what it waits for happens on other goroutines.
-func until(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(time.Minute); !ok(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", what)
-		}
-	}
-}
-
 // TestFullDisk: writes wait, what is there can be read, and when there is room everything is there.
 func TestFullDisk(t *testing.T) {
 	for _, room := range []int64{0, 1, 500, 40_000, 300_000} {
@@ -45,7 +35,7 @@ func TestFullDisk(t *testing.T) {
 		for i := uint64(2); i <= 300; i++ {
 			append(i)
 		}
-		until(t, "the disk to be full", s.Starved)
+		testenv.Await(t, "the disk to be full", s.Starved)
 		if e, err := l.Entries(1, 2, raft1TiB); err != nil || len(e) != 1 {
 			t.Fatalf("a read on a full disk got %v, %v", e, err)
 		}
@@ -84,7 +74,7 @@ func TestStopOnAFullDisk(t *testing.T) {
 		must(t, <-done)
 		disk.SetRoom(100)
 		write(2)
-		until(t, "the disk to be full", s.Starved)
+		testenv.Await(t, "the disk to be full", s.Starved)
 		if !byClose {
 			cancel()
 		}
@@ -192,7 +182,7 @@ func TestCommittingShowsADiskThatHangs(t *testing.T) {
 	hold.Store(&gate)
 	done := make(chan error, 1)
 	go func() { done <- write(s, Write{Log: s.Log(replica(0)), Entries: run(2, 1, 1, 10), Sync: true}) }()
-	until(t, "the commit to begin", func() bool { clock.Add(int64(time.Millisecond)); return s.Committing() > 0 })
+	testenv.Await(t, "the commit to begin", func() bool { clock.Add(int64(time.Millisecond)); return s.Committing() > 0 })
 	clock.Add(int64(5 * time.Second))
 	if got := s.Committing(); got < 5*time.Second {
 		t.Fatalf("a commit that hangs takes %v", got)

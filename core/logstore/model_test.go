@@ -460,9 +460,4 @@ func compareAnswers(t *testing.T, rng *rand.Rand, l *Log, oracle *raft.MemorySto
 	}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must

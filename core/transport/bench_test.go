@@ -6,11 +6,10 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // echoer answers on the goroutine that brought the messages: with the same messages, when it echoes.
@@ -52,14 +51,6 @@ func benchPair(b *testing.B, tls bool) (*Transport, *echoer) {
 	return nodes[0].Transport, ends[0]
 }
 
-func cpu() time.Duration {
-	var u syscall.Rusage
-	if syscall.Getrusage(syscall.RUSAGE_SELF, &u) != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
 // roundTrips runs b.N round trips of these messages with some of them in flight.
 func roundTrips(b *testing.B, tr *Transport, e *echoer, msgs []Envelope, inFlight int) {
 	run := func(n int) {
@@ -74,13 +65,13 @@ func roundTrips(b *testing.B, tr *Transport, e *echoer, msgs []Envelope, inFligh
 		}
 	}
 	run(10)
-	before, writes := cpu(), tr.Stats()[0].Writes
+	before, writes := testenv.CPUTime(), tr.Stats()[0].Writes
 	b.ReportAllocs()
 	b.ResetTimer()
 	run(b.N)
 	b.StopTimer()
 	b.ReportMetric(float64(b.N*len(msgs))/b.Elapsed().Seconds(), "msgs/s")
-	b.ReportMetric(float64(cpu()-before)/float64(b.N*len(msgs))/2, "cpu-ns/msg") // a round trip is two messages
+	b.ReportMetric(float64(testenv.CPUTime()-before)/float64(b.N*len(msgs))/2, "cpu-ns/msg") // a round trip is two messages
 	b.ReportMetric(float64(b.N*len(msgs))/float64(tr.Stats()[0].Writes-writes), "msgs/write")
 }
 

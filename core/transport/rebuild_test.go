@@ -8,9 +8,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
-	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -77,12 +75,6 @@ func checkpointOfRows(b *testing.B) (SnapshotHeader, string) {
 	return h, dir
 }
 
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
 // BenchmarkRebuild reports the CPU time that sender and receiver together spend on a snapshot.
 func BenchmarkRebuild(b *testing.B) {
 	h, dir := checkpointOfRows(b)
@@ -94,7 +86,7 @@ func BenchmarkRebuild(b *testing.B) {
 			if c.verified {
 				h.Open = func(path string) (io.ReadCloser, error) { return damage.OpenChecked(engine.OSFS, path) }
 			}
-			nodes, began := loopbackNodes(b, 2, nil), cpuTime()
+			nodes, began := loopbackNodes(b, 2, nil), testenv.CPUTime()
 			for b.Loop() {
 				nodes[1].dir = b.TempDir()
 				testenv.Must(b, sendOffering(b.Context(), nodes[0], c.offer, h, dir))
@@ -105,7 +97,7 @@ func BenchmarkRebuild(b *testing.B) {
 				}
 				testenv.Must(b, os.RemoveAll(nodes[1].dir))
 			}
-			b.ReportMetric((cpuTime()-began).Seconds()*(1<<30)/float64(h.TotalBytes)/float64(b.N), "cpu-s/GiB")
+			b.ReportMetric((testenv.CPUTime()-began).Seconds()*(1<<30)/float64(h.TotalBytes)/float64(b.N), "cpu-s/GiB")
 		})
 	}
 }

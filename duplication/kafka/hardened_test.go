@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -19,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // session is how long a login lasts at the hardened listener.
@@ -53,15 +53,7 @@ func (h hardened) user(t *testing.T, name string) links.Kafka {
 }
 
 func bearer(t *testing.T, token string) links.SASL {
-	return links.SASL{Mechanism: links.OAuthBearer, Token: links.Secret{File: tempFile(t, token+"\r\n")}}
-}
-
-func tempFile(t *testing.T, text string) string {
-	path := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
+	return links.SASL{Mechanism: links.OAuthBearer, Token: links.Secret{File: testenv.TempFile(t, "file", token+"\r\n")}}
 }
 
 // clientSecret needs escaping in HTTP Basic authentication.
@@ -84,8 +76,8 @@ func provider(t *testing.T, answer http.HandlerFunc) links.SASL {
 	t.Cleanup(server.Close)
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	return links.SASL{
-		Mechanism: links.OAuthBearer, TokenURL: server.URL + "/token", TokenCAFile: tempFile(t, string(ca)),
-		ClientID: "pegasus", ClientSecret: links.Secret{File: tempFile(t, clientSecret)}, Scope: "kafka links",
+		Mechanism: links.OAuthBearer, TokenURL: server.URL + "/token", TokenCAFile: testenv.TempFile(t, "file", string(ca)),
+		ClientID: "pegasus", ClientSecret: links.Secret{File: testenv.TempFile(t, "file", clientSecret)}, Scope: "kafka links",
 	}
 }
 
@@ -113,9 +105,9 @@ func mechanismsTest(t *testing.T, h hardened) {
 	}
 	kerberos := func(change func(*links.SASL)) links.SASL { return changed(h.kerberos(), change) }
 	password := func(m links.Mechanism, text string) links.SASL {
-		return links.SASL{Mechanism: m, User: services.ScramUser, Password: links.Secret{File: tempFile(t, text)}}
+		return links.SASL{Mechanism: m, User: services.ScramUser, Password: links.Secret{File: testenv.TempFile(t, "file", text)}}
 	}
-	cutKeytab := tempFile(t, string(keys[:20])+"hunter2")
+	cutKeytab := testenv.TempFile(t, "file", string(keys[:20])+"hunter2")
 	for name, c := range map[string]struct {
 		sasl links.SASL
 		want string // "" = success
@@ -161,7 +153,7 @@ func connectWithSystemRoots(broker string) {
 }
 
 func systemRootsTest(t *testing.T, h hardened) {
-	for roots, want := range map[string]string{h.CAFile: "<nil>", tempFile(t, ""): "unknown authority"} {
+	for roots, want := range map[string]string{h.CAFile: "<nil>", testenv.TempFile(t, "file", ""): "unknown authority"} {
 		child := exec.CommandContext(t.Context(), os.Args[0])
 		child.Env = append(os.Environ(), rootsBrokerEnv+"="+h.SecureAddresses[0], "SSL_CERT_FILE="+roots)
 		if out, err := child.CombinedOutput(); err != nil || !strings.Contains(string(out), want) {
@@ -182,14 +174,14 @@ func expiryTest(t *testing.T, h hardened) {
 	defer all.Wait()
 	for name, settings := range map[string]func(t *testing.T) (s links.SASL, eachRound func()){
 		"scram": func(t *testing.T) (links.SASL, func()) {
-			password := links.Secret{File: tempFile(t, services.ScramPassword)}
+			password := links.Secret{File: testenv.TempFile(t, "file", services.ScramPassword)}
 			return links.SASL{Mechanism: links.ScramSHA512, User: services.ScramUser, Password: password}, func() {}
 		},
 		"gssapi": func(*testing.T) (links.SASL, func()) { return h.kerberos(), func() {} },
 		"token-file": func(t *testing.T) (links.SASL, func()) {
 			s := bearer(t, fresh())
 			return s, func() {
-				if err := os.Rename(tempFile(t, fresh()), s.Token.File); err != nil {
+				if err := os.Rename(testenv.TempFile(t, "file", fresh()), s.Token.File); err != nil {
 					t.Fatal(err)
 				}
 			}

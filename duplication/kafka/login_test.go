@@ -16,6 +16,7 @@ import (
 	"github.com/segmentio/kafka-go"
 
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestTokenEndpoint(t *testing.T) {
@@ -35,7 +36,7 @@ func TestTokenEndpoint(t *testing.T) {
 		"quoted":       {reply(200, `{"access_token":"abc","expires_in":"120"}`), "2m0s"},
 		"no lifetime":  {reply(200, `{"access_token":"abc"}`), "1m0s"},
 		"only in JWT":  {reply(200, `{"access_token":"a.eyJleHAiOjk5OTk5OTk5OTk5fQ.c"}`), "24h0m0s"},
-		"wrong secret": {changed(good, func(s *links.SASL) { s.ClientSecret.File = tempFile(t, "hunter2") }), "401, invalid_client: check"},
+		"wrong secret": {changed(good, func(s *links.SASL) { s.ClientSecret.File = testenv.TempFile(t, "file", "hunter2") }), "401, invalid_client: check"},
 		"unknown CA":   {changed(good, func(s *links.SASL) { s.TokenCAFile = "" }), "set sasl.token_ca_file"},
 		"redirect":     {reply(307, ""), "redirects are not followed"},
 		"echo":         {reply(500, `{"error":"hunter2"}`), "HTTP status 500"},
@@ -60,7 +61,7 @@ func TestOpenRefusesToSendATokenUnencrypted(t *testing.T) {
 }
 
 func TestBrokerCannotEchoASecret(t *testing.T) {
-	secret := links.Secret{File: tempFile(t, "hunter2")}
+	secret := links.Secret{File: testenv.TempFile(t, "file", "hunter2")}
 	for _, s := range []links.SASL{{Mechanism: links.Plain, User: "u", Password: secret}, {Mechanism: links.OAuthBearer, Token: secret}} {
 		l, err := mechanism(links.Kafka{TLS: links.TLS{SystemRoots: true}, SASL: s})
 		if err != nil {

@@ -4,11 +4,12 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // Distributions ship files with includes and Kerberos 4 settings.
 func TestKrb5ConfOfADistribution(t *testing.T) {
-	conf := tempFile(t, `includedir /etc/krb5.conf.d/
+	conf := testenv.TempFile(t, "file", `includedir /etc/krb5.conf.d/
 [libdefaults]
 	default_realm = EXAMPLE.COM
 [realms]
@@ -19,7 +20,7 @@ func TestKrb5ConfOfADistribution(t *testing.T) {
 		}
 	}
 `)
-	c, err := kerberosClient(links.SASL{Principal: "pegasus", Krb5ConfFile: conf, KeytabFile: tempFile(t, "\x05\x02\x00\x00\x00\x00")})
+	c, err := kerberosClient(links.SASL{Principal: "pegasus", Krb5ConfFile: conf, KeytabFile: testenv.TempFile(t, "file", "\x05\x02\x00\x00\x00\x00")})
 	if err != nil || c.Credentials.Realm() != "EXAMPLE.COM" || len(c.Config.Realms) != 1 {
 		t.Fatalf("got %v, %v", c, err)
 	}

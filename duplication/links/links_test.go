@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const clusters = `clusters:
@@ -166,10 +167,7 @@ func TestTopologies(t *testing.T) {
 }
 
 func TestSecrets(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "secret")
-	if err := os.WriteFile(path, []byte("open sesame\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	path := testenv.TempFile(t, "secret", "open sesame\n")
 	t.Setenv("LINKS_TEST_SECRET", "from the environment")
 	t.Setenv("HOME", filepath.Dir(path))
 	for _, c := range []struct {

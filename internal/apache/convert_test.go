@@ -23,28 +23,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/blob/local"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-func write(t *testing.T, path, content string) {
-	t.Helper()
-	must(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(content), 0o644)))
-}
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	data, err := os.ReadFile(path)
-	must(t, err)
-	return string(data)
-}
+var must = testenv.Must
 
 func open(t *testing.T, dir string) blob.Store {
 	t.Helper()
@@ -176,7 +160,7 @@ func TestResumeTakesNoRowsOfOtherInput(t *testing.T) {
 
 	for _, folder := range []string{"data", "set-checkpoints"} {
 		dir, to := interrupted(false)
-		write(t, filepath.Join(dir, names(t, to, folder)[0]), "damaged")
+		testenv.WriteFile(t, filepath.Join(dir, names(t, to, folder)[0]), "damaged")
 		m, _, err := convert(t, first, to, set.Options{})
 		if err != nil || m.Rows != 60 {
 			t.Fatalf("a damaged file in %s: %+v, %v", folder, m, err)
@@ -207,13 +191,13 @@ func loadFolder(t *testing.T) string {
 func TestEveryDamagedFileIsNamed(t *testing.T) {
 	damages := map[string]func(path, content string){
 		"missing":   func(path, _ string) { must(t, os.Remove(path)) },
-		"truncated": func(path, content string) { write(t, path, content[:len(content)/2]) },
-		"changed":   func(path, content string) { write(t, path, "\x01"+content[1:len(content)-1]+"\x01") },
+		"truncated": func(path, content string) { testenv.WriteFile(t, path, content[:len(content)/2]) },
+		"changed":   func(path, content string) { testenv.WriteFile(t, path, "\x01"+content[1:len(content)-1]+"\x01") },
 	}
 	for _, folder := range []string{splits(t, "plain_1"), loadFolder(t)} {
 		for _, name := range names(t, open(t, folder), "") {
 			path := filepath.Join(folder, name)
-			content := read(t, path)
+			content := testenv.ReadFile(t, path)
 			for kind, damage := range damages {
 				damage(path, content)
 				to := open(t, t.TempDir())
@@ -234,7 +218,7 @@ func TestEveryDamagedFileIsNamed(t *testing.T) {
 				if _, err := set.Read(t.Context(), to); !errors.Is(err, fs.ErrNotExist) {
 					t.Errorf("%s is %s, and there is a dataset: %v", name, kind, err)
 				}
-				write(t, path, content)
+				testenv.WriteFile(t, path, content)
 			}
 		}
 	}
@@ -260,11 +244,11 @@ func appendEdit(t *testing.T, folder, edit string) {
 	header := binary.LittleEndian.AppendUint32(nil, bits.RotateLeft32(crc32.Checksum([]byte(record), crc32.MakeTable(crc32.Castagnoli)), 17)+0xa282ead8)
 	header = binary.LittleEndian.AppendUint16(header, uint16(len(edit)))
 	for _, path := range manifests {
-		content := read(t, path) + string(header) + record
-		write(t, path, content)
+		content := testenv.ReadFile(t, path) + string(header) + record
+		testenv.WriteFile(t, path, content)
 		listingPath := filepath.Join(filepath.Dir(path), "backup_metadata")
 		var listed listing
-		must(t, json.Unmarshal([]byte(read(t, listingPath)), &listed))
+		must(t, json.Unmarshal([]byte(testenv.ReadFile(t, listingPath)), &listed))
 		for i, f := range listed.Files {
 			if f.Name == filepath.Base(path) {
 				listed.Files[i] = file{f.Name, int64(len(content)), fmt.Sprintf("%x", md5.Sum([]byte(content)))}
@@ -272,7 +256,7 @@ func appendEdit(t *testing.T, folder, edit string) {
 		}
 		text, err := json.Marshal(listed)
 		must(t, err)
-		write(t, listingPath, string(text))
+		testenv.WriteFile(t, listingPath, string(text))
 	}
 }
 

@@ -42,7 +42,7 @@ func compareWithModel(t *testing.T, dir string, dataset blob.Store, m *set.Manif
 		}
 	}
 	slices.Sort(got)
-	want := slices.Sorted(strings.Lines(read(t, filepath.Join(dir, "model"))))
+	want := slices.Sorted(strings.Lines(testenv.ReadFile(t, filepath.Join(dir, "model"))))
 	if !slices.Equal(got, want) || len(want) < 1000 {
 		t.Errorf("the dataset has %d rows that differ from the model's %d", len(got), len(want))
 	}

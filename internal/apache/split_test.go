@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/bulkload/set"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // splits unpacks the backup that testdata/MakeSplits.java describes, and returns the folder of a table.
@@ -98,7 +99,7 @@ func TestRowsComeFromThePartitionThatOwnsThem(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			folder := splits(t, c.table)
 			if c.metadata != "" {
-				write(t, filepath.Join(folder, "meta/app_metadata"), `{"partition_count":`+c.metadata+"}")
+				testenv.WriteFile(t, filepath.Join(folder, "meta/app_metadata"), `{"partition_count":`+c.metadata+"}")
 			}
 			if c.swap != nil {
 				swap(t, folder, c.swap[0], c.swap[1])
@@ -127,7 +128,7 @@ func TestRowsComeFromThePartitionThatOwnsThem(t *testing.T) {
 func TestPartitionFoldersMustMatchTheCount(t *testing.T) {
 	for count, want := range map[int]string{24: "no split is running", 6: "has partition 11, but its partition_count is 6"} {
 		folder := splits(t, "users_3")
-		write(t, filepath.Join(folder, "meta/app_metadata"), fmt.Sprintf(`{"partition_count":%d,"init_partition_count":3}`, count))
+		testenv.WriteFile(t, filepath.Join(folder, "meta/app_metadata"), fmt.Sprintf(`{"partition_count":%d,"init_partition_count":3}`, count))
 		if _, err := Find(t.Context(), open(t, folder), ""); !errors.Is(err, ErrBackup) || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d partitions: got %v, want %q", count, err, want)
 		}

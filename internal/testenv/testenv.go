@@ -1,7 +1,7 @@
-// Package testenv has what tests of every layer share: tiers, waiting and free ports. The packages
-// below it start nodes, always through the server's own wiring: inprocess in the test's process, and
-// harness as processes, which rig ties to a test. Tests of running nodes share linksfile, history
-// and tcpproxy.
+// Package testenv has what tests of every layer share: tiers, waiting, files and free ports. The
+// packages below it start nodes, always through the server's own wiring: inprocess in the test's
+// process, and harness as processes, which rig ties to a test. Tests of running nodes share
+// linksfile, history and tcpproxy.
 package testenv
 
 import (

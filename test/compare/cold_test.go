@@ -13,14 +13,11 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 func TestMemoryCgroup(t *testing.T) {
 	mounts := []*procfs.MountInfo{

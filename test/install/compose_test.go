@@ -42,7 +42,7 @@ func TestComposeRefusesAPlantedMistake(t *testing.T) {
 	testenv.Slow(t)
 	need(t, "docker-compose")
 	planted := t.TempDir() + "/compose.yaml"
-	must(t, write(planted, strings.Replace(read(t, root+"/"+composeFile), "read_only:", "readonly:", 1), 0o644))
+	must(t, write(planted, strings.Replace(testenv.ReadFile(t, root+"/"+composeFile), "read_only:", "readonly:", 1), 0o644))
 	if _, err := try("docker-compose", "--file", planted, "config"); err == nil || !strings.Contains(err.Error(), "readonly") {
 		t.Errorf("an unknown key: %v", err)
 	}

@@ -38,7 +38,7 @@ func newNetwork(t *testing.T) *network {
 	t.Cleanup(func() {
 		logs, _ := filepath.Glob(n.dir + "/*/log")
 		for _, log := range logs {
-			if text := read(t, log); t.Failed() {
+			if text := testenv.ReadFile(t, log); t.Failed() {
 				t.Logf("%s ends with:\n%s", log, text[max(0, len(text)-3000):])
 			}
 		}

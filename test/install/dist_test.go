@@ -96,7 +96,7 @@ func TestArchivesRunANode(t *testing.T) {
 			if !isStatic(t, dir+"/pegasus") {
 				t.Error("the binary is not static")
 			}
-			wantIn(t, read(t, dir+"/NOTICES"), "github.com/cockroachdb/pebble v1.1.5", "Redistribution and use")
+			wantIn(t, testenv.ReadFile(t, dir+"/NOTICES"), "github.com/cockroachdb/pebble v1.1.5", "Redistribution and use")
 			wantIn(t, run(t, "go", "version", "-m", dir+"/pegasus"), "CGO_ENABLED=1")
 			pegasus := "./pegasus"
 			if arch != runtime.GOARCH {
@@ -163,9 +163,9 @@ func TestDebianPackage(t *testing.T) {
 			"--force-depends"}, args...)...)
 	}
 	wantIn(t, dpkg("--install", deb), "write /etc/pegasus/node.yaml")
-	wantIn(t, read(t, system+"/etc/passwd"), "pegasus:", ":/var/lib/pegasus:/usr/sbin/nologin")
+	wantIn(t, testenv.ReadFile(t, system+"/etc/passwd"), "pegasus:", ":/var/lib/pegasus:/usr/sbin/nologin")
 	wantIn(t, run(t, system+"/usr/bin/pegasus", "version"), version)
-	account := strings.Split(read(t, system+"/etc/passwd"), ":")
+	account := strings.Split(testenv.ReadFile(t, system+"/etc/passwd"), ":")
 	wantIn(t, run(t, "stat", "-c", "%a %u:%g", system+"/var/lib/pegasus"), "700 "+account[2]+":"+account[3]) // for pegasus doctor
 
 	// systemd looks for the programs of a unit on this machine, so the installed one is mounted there.
@@ -178,7 +178,7 @@ func TestDebianPackage(t *testing.T) {
 	if out, err := verify(); err != nil || strings.Contains(out, "pegasus") {
 		t.Errorf("systemd-analyze: %v: %s", err, out)
 	}
-	must(t, write(unit, strings.ReplaceAll(read(t, unit), "/usr/bin/", "/usr/bin/absent/"), 0o644))
+	must(t, write(unit, strings.ReplaceAll(testenv.ReadFile(t, unit), "/usr/bin/", "/usr/bin/absent/"), 0o644))
 	if _, err := verify(); err == nil {
 		t.Error("systemd-analyze passes a unit whose program is missing")
 	}
@@ -190,7 +190,7 @@ func TestDebianPackage(t *testing.T) {
 	wantIn(t, dpkg("--install", deb), "no node was started or restarted")
 	dpkg("--purge", "pegasus")
 	for _, file := range kept {
-		wantIn(t, read(t, file), "kept")
+		wantIn(t, testenv.ReadFile(t, file), "kept")
 	}
 	if _, err := os.Stat(system + "/usr/bin/pegasus"); err == nil {
 		t.Error("the purge left the binary")

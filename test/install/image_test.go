@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // image is what deploy/Dockerfile builds.
@@ -37,7 +39,7 @@ func buildImage(t *testing.T) image {
 			t.Error(".dockerignore lets more than source code into the build context")
 		}
 
-		command := regexp.MustCompile(`(?m)^RUN --mount.*\\\n(.*)`).FindStringSubmatch(read(t, root+"/deploy/Dockerfile"))
+		command := regexp.MustCompile(`(?m)^RUN --mount.*\\\n(.*)`).FindStringSubmatch(testenv.ReadFile(t, root+"/deploy/Dockerfile"))
 		if command == nil {
 			t.Fatal("the Dockerfile has no RUN with mounts")
 		}
@@ -50,7 +52,7 @@ func buildImage(t *testing.T) image {
 		must(t, write(dir+"/inspect.json", buildah("inspect", "--type", "image", "pegasus"), 0o644))
 	})
 	var inspected struct{ OCIv1 struct{ Config image } }
-	must(t, json.Unmarshal([]byte(read(t, dir+"/inspect.json")), &inspected))
+	must(t, json.Unmarshal([]byte(testenv.ReadFile(t, dir+"/inspect.json")), &inspected))
 	made := inspected.OCIv1.Config
 	made.files, made.archive = filepath.Join(dir, "files"), filepath.Join(dir, "image.tar")
 	return made

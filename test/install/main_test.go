@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 	"github.com/pegasuskv/pegasus/test/internal/script"
 )
@@ -77,13 +78,6 @@ func try(args ...string) (string, error) {
 	cmd.Dir = root
 	out, err := harness.Output(cmd)
 	return string(out), err
-}
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	text, err := os.ReadFile(path)
-	must(t, err)
-	return string(text)
 }
 
 func write(path, text string, mode os.FileMode) error {
@@ -149,7 +143,7 @@ func isolate(t *testing.T) bool {
 // section returns the steps below a heading of a page, up to the next heading of any level.
 func section(t *testing.T, page, heading string) []script.Step {
 	t.Helper()
-	_, text, _ := strings.Cut(read(t, filepath.Join(root, page)), "# "+heading+"\n")
+	_, text, _ := strings.Cut(testenv.ReadFile(t, filepath.Join(root, page)), "# "+heading+"\n")
 	text, _, _ = strings.Cut(text, "\n##")
 	steps, _, err := script.Parse(text)
 	if err != nil || len(steps) == 0 {

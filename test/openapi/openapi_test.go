@@ -15,18 +15,14 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/reference/openapi.yaml")
 
 const page = root + "/docs/reference/openapi.yaml"
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 func TestDocs(t *testing.T) {
 	raw, err := json.Marshal(generate(t))

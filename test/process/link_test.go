@@ -390,12 +390,7 @@ func evaluatedWritesArrive(t *testing.T, a, b *linkSite, rows int) {
 }
 
 // succeed ends the test at an error.
-func succeed(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var succeed = testenv.Must
 
 // keepWriting writes new rows, up to a hundred a second, until stop is called. That says how many there are: each was acknowledged.
 func (s *linkSite) keepWriting() (stop func() int) {

@@ -30,10 +30,7 @@ func TestLinkVerifyWithProcesses(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 4, 8)
 	a, b := sites[0], sites[1]
-	secret := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(secret, []byte("s3cret\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	secret := testenv.TempFile(t, "token", "s3cret\n")
 	own := tlstest.NewAuthority(t).Issue(t, t.TempDir(), 1, time.Now().Add(time.Hour))
 	for _, s := range sites { // both ask for the token from now on
 		s.nodes[0].Kill()

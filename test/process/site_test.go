@@ -403,9 +403,7 @@ func TestPlanAsksTheNodes(t *testing.T) {
 	t.Parallel()
 	sites, file := linkSites(t, 1, 2, 2)
 	token := func(name string) string {
-		path := filepath.Join(t.TempDir(), name)
-		testenv.Must(t, os.WriteFile(path, []byte(strings.Repeat(name, 10)), 0o600))
-		return path
+		return testenv.TempFile(t, name, strings.Repeat(name, 10))
 	}
 	right, source := token("right"), sites[0].nodes[0]
 	source.Kill()

@@ -84,8 +84,7 @@ func TestRowsOverHTTP(t *testing.T) {
 
 	rows.want(t, "POST", "/rows/put", `{"hash_key": "alice", "rows": [{"sort_key": "name", "value": "Alice"},
 		{"sort_key": "a", "value": "1"}, {"sort_key": "b", "value": "2"}]}`, http.StatusNoContent, "")
-	source := filepath.Join(t.TempDir(), "Rename.java")
-	testenv.Must(t, os.WriteFile(source, []byte(examples(t, "http.md", "java")[0]), 0o600))
+	source := testenv.TempFile(t, "Rename.java", examples(t, "http.md", "java")[0])
 	if got := run("java", source) + run(python(t), "-c", examples(t, "http.md", "python")[0]); got != "204\na 1\nb 2\nname Alice Smith\n" {
 		t.Errorf("the guide's examples print %q", got)
 	}

@@ -117,8 +117,7 @@ func TestALockedArchiveSurvivesStolenCredentials(t *testing.T) {
 	c.Pegasus("archive", "start", "users", "--to", vaultFolder, "--lock", "1h")
 	awaitImmutable(t, c, w.write(10, 100), time.Now().Add(time.Hour))
 
-	csv := filepath.Join(t.TempDir(), "rows.csv")
-	testenv.Must(t, os.WriteFile(csv, []byte("hash_key,sort_key,value\nloaded,s,yes\n"), 0o600))
+	csv := testenv.TempFile(t, "rows.csv", "hash_key,sort_key,value\nloaded,s,yes\n")
 	c.Pegasus("bulkload", "build", "--input", csv, "--table", "users", "--to", "file://"+csv+".set")
 	c.Pegasus("bulkload", "start", "file://"+csv+".set", "--table", "users", "--wait")
 	w.rows["loaded"] = "yes"

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -194,14 +193,6 @@ func (f *flow) published() (ends map[int32]uint64) {
 	return ends
 }
 
-func cpu() time.Duration {
-	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		panic(err)
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
-
 // A table goes through Kafka into one with twice the partitions, from a log on disk into a log on disk; then what is written and deleted while
 // the link runs. Both hold the same in the end. The log says what it cost.
 func TestATableGoesThroughKafka(t *testing.T) {
@@ -215,11 +206,11 @@ func TestATableGoesThroughKafka(t *testing.T) {
 		ends = f.published()
 	}, f.pubs.Run)
 
-	began, before := time.Now(), cpu()
+	began, before := time.Now(), testenv.CPUTime()
 	arrived := func() bool { return a.digest() == b.digest() }
 	during(t, func() {
 		f.applied(ends)
-		took, spent := time.Since(began), cpu()-before
+		took, spent := time.Since(began), testenv.CPUTime()-before
 		t.Logf("%d rows with values of %d bytes applied in %v: %.0f rows/s, %.1f CPU s per million", rows, *flowValue, took.Round(time.Millisecond),
 			float64(rows)/took.Seconds(), spent.Seconds()*1e6/float64(rows))
 		testenv.Await(t, "the first rows", arrived)

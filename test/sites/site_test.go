@@ -188,12 +188,7 @@ func (s *site) Leader(context.Context, export.Partition, string) (string, error)
 	return strings.TrimPrefix(s.web.URL, "http://"), nil
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 func (s *site) group(i int32) *replica.Group {
 	return s.host.Group(keys.PartitionID{Table: s.table, Index: i})

@@ -5,12 +5,12 @@ import (
 	"context"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // inFolder makes a folder with files the working directory.
@@ -19,12 +19,7 @@ func inFolder(t *testing.T, files map[string]string) string {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	for name, content := range files {
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, []byte(content), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		testenv.WriteFile(t, name, content)
 	}
 	return dir
 }

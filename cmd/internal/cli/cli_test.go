@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestExitCodesBeforeAVerb(t *testing.T) {
@@ -51,10 +51,7 @@ func TestHelpIsNoMistake(t *testing.T) {
 }
 
 func TestClientFile(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "client.yaml")
-	if err := os.WriteFile(path, []byte("client:\n  output: json\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	path := testenv.TempFile(t, "client.yaml", "client:\n  output: json\n")
 	t.Setenv("PEGASUS_CLIENT_CONFIG", path)
 	if got := clitest.Run(t, clitest.NewFake(), "", "table ls"); !strings.HasPrefix(got.Stdout, "[") {
 		t.Errorf("not JSON: %s%s", got.Stdout, got.Stderr)
@@ -75,10 +72,7 @@ func TestLintShippedFiles(t *testing.T) {
 }
 
 func TestLint(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "bad.yaml")
-	if err := os.WriteFile(path, []byte("cluster: {name: X}\nnode: {id: 1}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	path := testenv.TempFile(t, "bad.yaml", "cluster: {name: X}\nnode: {id: 1}\n")
 	got := clitest.Run(t, clitest.NewFake(), "", "config lint "+path)
 	if got.Code != app.ExitFailed || !strings.Contains(got.Stderr, "3 problems in 1 file") {
 		t.Errorf("code %d: %s", got.Code, got.Stderr)
@@ -92,10 +86,7 @@ func TestLint(t *testing.T) {
 
 // What is unknown does not hide what cannot be read.
 func TestLintSaysEverything(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "bad.yaml")
-	if err := os.WriteFile(path, []byte("cluster: {idd: 1}\nnode: {id: a}\nraft: {tick: 5}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	path := testenv.TempFile(t, "bad.yaml", "cluster: {idd: 1}\nnode: {id: a}\nraft: {tick: 5}\n")
 	got := clitest.Run(t, clitest.NewFake(), "", "config lint "+path)
 	for _, want := range []string{"did you mean cluster.id?", `node.id: "a" is not a number`, "raft.tick"} {
 		if !strings.Contains(got.Stdout, want) {
@@ -174,10 +165,7 @@ func TestInterruptedQuestion(t *testing.T) {
 }
 
 func TestNoCurrentContextIsNamed(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "contexts.yaml")
-	if err := os.WriteFile(path, []byte("current: ''\ncontexts: {rome: {meta: ['127.0.0.1:1']}}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	path := testenv.TempFile(t, "contexts.yaml", "current: ''\ncontexts: {rome: {meta: ['127.0.0.1:1']}}\n")
 	t.Setenv("PEGASUS_CLIENT_CONTEXTS_FILE", path)
 	for flags, warns := range map[string]bool{"": true, "--context rome": false, "--meta 127.0.0.1:2": false} {
 		if got := clitest.Run(t, clitest.NewFake(), "", "table ls "+flags); got.Code != app.ExitOK || strings.Contains(got.Stderr, "no context is current") != warns {

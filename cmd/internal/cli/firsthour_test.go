@@ -31,19 +31,6 @@ func newHome(t *testing.T) string {
 	return home
 }
 
-func putFile(t *testing.T, path, text string) {
-	t.Helper()
-	testenv.Must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-	testenv.Must(t, os.WriteFile(path, []byte(text), 0o600))
-}
-
-func fileText(t *testing.T, path string) string {
-	t.Helper()
-	data, err := os.ReadFile(path)
-	testenv.Must(t, err)
-	return string(data)
-}
-
 // mustSay runs a command line on the fake cluster, and checks its exit status and output.
 func mustSay(t *testing.T, line string, code int, want string) {
 	t.Helper()
@@ -83,7 +70,7 @@ func TestChangedOutputInAPipeIsReportedOnce(t *testing.T) {
 
 func TestInitSaysThatBackupsNeedStorage(t *testing.T) {
 	newHome(t)
-	putFile(t, "node.yaml", oneNode+"node: {id: 1, data_dir: data}\nsecurity: {storage_urls: ['file:///b']}\n")
+	testenv.WriteFile(t, "node.yaml", oneNode+"node: {id: 1, data_dir: data}\nsecurity: {storage_urls: ['file:///b']}\n")
 	for line, warns := range map[string]bool{
 		"a": true, "b -o json": true, "c --dry-run": true, "d --storage file:///b": false, "e --config node.yaml": false,
 	} {
@@ -96,7 +83,7 @@ func TestInitSaysThatBackupsNeedStorage(t *testing.T) {
 
 func TestGuideAndInitAgreeOnTheDataDirectory(t *testing.T) {
 	dataDir := func(file string) string {
-		return regexp.MustCompile(`data_dir: "?([\w/]+)`).FindStringSubmatch(fileText(t, file))[1]
+		return regexp.MustCompile(`data_dir: "?([\w/]+)`).FindStringSubmatch(testenv.ReadFile(t, file))[1]
 	}
 	out := filepath.Join(t.TempDir(), "secure")
 	mustSay(t, "security init "+out+" --install-dir /etc/pegasus", app.ExitOK, "")
@@ -108,7 +95,7 @@ func TestGuideAndInitAgreeOnTheDataDirectory(t *testing.T) {
 		"systemd/pegasus.service": "StateDirectory=" + strings.TrimPrefix(dir, "/var/lib/") + "\n",
 		"dist/debian/postinst":    `"$root` + dir + `"`,
 	} {
-		if !strings.Contains(fileText(t, "../../../deploy/"+file), want) {
+		if !strings.Contains(testenv.ReadFile(t, "../../../deploy/"+file), want) {
 			t.Errorf("%s lacks %q", file, want)
 		}
 	}
@@ -120,7 +107,7 @@ meta: {replicas: 1, members: [{id: 1, client: "127.0.0.1:34601", peer: "127.0.0.
 
 func TestTildeIsTheHomeDirectory(t *testing.T) {
 	home := newHome(t)
-	putFile(t, home+"/node.yaml", oneNode+"node: {id: 1, data_dir: ~/data}\nsecurity: {secret_files: [~/links]}\n")
+	testenv.WriteFile(t, home+"/node.yaml", oneNode+"node: {id: 1, data_dir: ~/data}\nsecurity: {secret_files: [~/links]}\n")
 	mustSay(t, "security init secure --install-dir ~/etc", app.ExitUsage, "want an absolute path") // of other machines
 	mustSay(t, "config lint ~/node.yaml", app.ExitOK, "no problems")
 	mustSay(t, "config print --config=~/node.yaml", app.ExitOK, home+"/data")
@@ -130,7 +117,7 @@ func TestTildeIsTheHomeDirectory(t *testing.T) {
 
 	// The node may run as another user.
 	mustSay(t, "security init ~/secure --config=~/node.yaml", app.ExitOK, home+"/secure")
-	if text := fileText(t, home+"/secure/node1/node.yaml"); !strings.Contains(text, `"~/data"`) {
+	if text := testenv.ReadFile(t, home+"/secure/node1/node.yaml"); !strings.Contains(text, `"~/data"`) {
 		t.Errorf("security init has moved the data:\n%s", text)
 	}
 	mustSay(t, "context set a --meta 127.0.0.1:1 --ca=~/secure/admin/ca.crt", app.ExitOK, "")
@@ -138,12 +125,12 @@ func TestTildeIsTheHomeDirectory(t *testing.T) {
 
 	t.Setenv("PEGASUS_CONFIG", "~/node.yaml")
 	mustSay(t, "server --dry-run", app.ExitOK, home+"/data")
-	putFile(t, home+"/client.yaml", "client: {output: json}\n")
+	testenv.WriteFile(t, home+"/client.yaml", "client: {output: json}\n")
 	t.Setenv("PEGASUS_CLIENT_CONFIG", "~/client.yaml")
 	mustSay(t, "version", app.ExitOK, "{")
 
 	// Earlier releases kept this node's data below the working directory.
-	putFile(t, "~/data/identity.json", "{}")
+	testenv.WriteFile(t, "~/data/identity.json", "{}")
 	mustSay(t, "config print", app.ExitOK, `"~/data"`)
 }
 
@@ -201,7 +188,7 @@ func TestMistypedEnvGetsASuggestion(t *testing.T) {
 func TestBrowserFindsTheConsoleOfASecuredNode(t *testing.T) {
 	cfg := inprocess.Configure(t, "secured", "127.0.0.1")[0]
 	dir := t.TempDir()
-	putFile(t, dir+"/node.yaml", string(config.Marshal(cfg, config.DefaultServer())))
+	testenv.WriteFile(t, dir+"/node.yaml", string(config.Marshal(cfg, config.DefaultServer())))
 	mustSay(t, "security init "+dir+"/s --config "+dir+"/node.yaml", app.ExitOK, "")
 	_, err := config.Load(&cfg, dir+"/s/node1/node.yaml", nil)
 	testenv.Must(t, err)
@@ -226,7 +213,7 @@ func TestBrowserFindsTheConsoleOfASecuredNode(t *testing.T) {
 
 func TestDevNodeInsideAnotherCreatesNothing(t *testing.T) {
 	newHome(t)
-	putFile(t, "identity.json", `{"version":1,"cluster":"dev","node":1,"incarnation":"x"}`)
+	testenv.WriteFile(t, "identity.json", `{"version":1,"cluster":"dev","node":1,"incarnation":"x"}`)
 	kafka := testenv.FreeAddr(t)
 	// With this port the command fails, instead of running on, if it does not refuse the directory.
 	line := "server --dev --listen.meta " + kafka + " --dev-kafka " + kafka[strings.LastIndex(kafka, ":")+1:]
@@ -239,12 +226,12 @@ func TestDevNodeInsideAnotherCreatesNothing(t *testing.T) {
 func TestDoctorWarnsOfAnExistingNodeAroundAnother(t *testing.T) {
 	newHome(t)
 	const identity = `{"version":1,"cluster":"dev","node":1,"incarnation":"x"}`
-	putFile(t, "pegasus-data/identity.json", identity)
+	testenv.WriteFile(t, "pegasus-data/identity.json", identity)
 	warns := func() bool { return strings.Contains(clitest.Run(t, nil, "", "doctor --dev").Stdout, "contains /") }
 	if warns() {
 		t.Error("doctor takes the node's own directory for that of another")
 	}
-	if putFile(t, "pegasus-data/node1/identity.json", identity); !warns() {
+	if testenv.WriteFile(t, "pegasus-data/node1/identity.json", identity); !warns() {
 		t.Error("doctor does not mention the other node")
 	}
 }

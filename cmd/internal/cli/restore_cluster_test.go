@@ -382,8 +382,7 @@ func TestMirrorRestoresWithoutItsOrigin(t *testing.T) {
 
 	a.pegasus("backup mirror start "+a.url+" "+a.url+"/sub", app.ExitUsage, "inside one another")
 
-	csv := filepath.Join(t.TempDir(), "rows.csv")
-	testenv.Must(t, os.WriteFile(csv, []byte("hash_key,sort_key,value\nloaded,s,yes\n"), 0o600))
+	csv := testenv.TempFile(t, "rows.csv", "hash_key,sort_key,value\nloaded,s,yes\n")
 	a.ok("bulkload build --table t --input "+csv+" --to file://"+csv+".set", "")
 	a.ok("bulkload start --table t --wait file://"+csv+".set", "")
 	a.ok("kv set t k s v", "")

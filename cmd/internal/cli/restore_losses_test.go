@@ -22,9 +22,7 @@ import (
 )
 
 func newKeyFile(t *testing.T) string {
-	file := filepath.Join(t.TempDir(), "key")
-	testenv.Must(t, os.WriteFile(file, []byte(store.NewKeyText()), 0o600))
-	return file
+	return testenv.TempFile(t, "key", store.NewKeyText())
 }
 
 // newEncrypted is newCluster with backup keys.

@@ -2,7 +2,6 @@ package hdfs
 
 import (
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/shared/hadoop"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // writeTree writes files into a new folder, whose path replaces DIR in their text.
@@ -20,12 +20,7 @@ func writeTree(t *testing.T, files map[string]string) string {
 	dir := t.TempDir()
 	for name, text := range files {
 		file := filepath.Join(dir, name)
-		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(file, []byte(strings.ReplaceAll(text, "DIR", dir)), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		testenv.WriteFile(t, file, strings.ReplaceAll(text, "DIR", dir))
 	}
 	return dir
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/blob"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // confDir writes a Hadoop configuration directory with one property per pair.
@@ -90,7 +91,7 @@ func TestBadOptions(t *testing.T) {
 		"both a keytab":                      {URL: "hdfs://h/x", Kerberos: Kerberos{Keytab: "k", CredentialCache: "c"}},
 		"use user@REALM":                     {URL: "hdfs://h/x", Kerberos: Kerberos{Keytab: "k", Principal: "me"}},
 		"no service principal":               {URL: "hdfs://h/x", Kerberos: Kerberos{CredentialCache: "c"}},
-		"read the credential cache /missing": {URL: "hdfs://127.0.0.1:1/x", Kerberos: Kerberos{CredentialCache: "/missing", ServicePrincipal: "nn/_HOST", Config: writeFile(t, "[libdefaults]\n")}},
+		"read the credential cache /missing": {URL: "hdfs://127.0.0.1:1/x", Kerberos: Kerberos{CredentialCache: "/missing", ServicePrincipal: "nn/_HOST", Config: testenv.TempFile(t, "file", "[libdefaults]\n")}},
 		"read /no/krb5.conf":                 {URL: "hdfs://127.0.0.1:1/x", Kerberos: Kerberos{CredentialCache: "/missing", ServicePrincipal: "nn/_HOST", Config: "/no/krb5.conf"}},
 	} {
 		if s, err := Open(t.Context(), opts); err == nil || !strings.Contains(err.Error(), want) {
@@ -99,15 +100,6 @@ func TestBadOptions(t *testing.T) {
 			t.Errorf("%s passes for a missing folder", want)
 		}
 	}
-}
-
-func writeFile(t *testing.T, text string) string {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	return file
 }
 
 func TestParseBytes(t *testing.T) {

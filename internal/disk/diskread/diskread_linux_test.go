@@ -17,14 +17,11 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 func TestSlowDiskGivesTheResultsOfAPlainRead(t *testing.T) {
 	const size = 64 << 10

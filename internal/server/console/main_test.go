@@ -5,6 +5,7 @@ import (
 	"flag"
 	"testing"
 
+	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/rig"
 )
 
@@ -16,9 +17,4 @@ var (
 // closeBrowser gets its value only when a test starts the browser.
 func TestMain(m *testing.M) { rig.Main(m, func() { closeBrowser() }) }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must

@@ -2,10 +2,11 @@ package ports
 
 import (
 	"net"
-	"os"
 	"path/filepath"
 	"runtime"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A listener, and the port of a connection that was made to it, are told apart on the machine that runs the test.
@@ -37,11 +38,7 @@ func TestHolderOf(t *testing.T) {
 
 func TestOutgoing(t *testing.T) {
 	file := func(text string) string {
-		path := filepath.Join(t.TempDir(), "file")
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
+		return testenv.TempFile(t, "file", text)
 	}
 	r, err := outgoing(file("32768\t60999\n"), file("34601-34603,34801\n"))
 	if err != nil {

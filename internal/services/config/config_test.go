@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/pegasuskv/pegasus/internal/basics/spelling"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated page docs/reference/config.md")
@@ -27,15 +28,6 @@ meta:
     - {id: 1, client: "127.0.0.1:34601", peer: "127.0.0.1:34701"}
 `
 
-func write(t *testing.T, content string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "pegasus.yaml")
-	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
-}
-
 func load(t *testing.T, content string, args ...string) (Server, Origins, error) {
 	t.Helper()
 	cfg := DefaultServer()
@@ -44,7 +36,7 @@ func load(t *testing.T, content string, args ...string) (Server, Origins, error)
 	if err := flags.Parse(args); err != nil {
 		t.Fatal(err)
 	}
-	path := write(t, content)
+	path := testenv.TempFile(t, "pegasus.yaml", content)
 	origins, err := Load(&cfg, path, flags)
 	if err != nil { // the directory of a test has a random name
 		err = errorText(strings.ReplaceAll(err.Error(), path, "pegasus.yaml"))

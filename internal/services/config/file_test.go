@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestTextKeepsItsSpelling(t *testing.T) {
@@ -15,7 +17,7 @@ func TestTextKeepsItsSpelling(t *testing.T) {
 		}
 	}
 	cfg := DefaultClient()
-	if _, err := Load(&cfg, write(t, "client: {hdfs: {user: 007}}"), nil); err != nil || cfg.Client.HDFS.User != "007" {
+	if _, err := Load(&cfg, testenv.TempFile(t, "pegasus.yaml", "client: {hdfs: {user: 007}}"), nil); err != nil || cfg.Client.HDFS.User != "007" {
 		t.Errorf("client.hdfs.user is %q, error %v", cfg.Client.HDFS.User, err)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestTildeInEveryPathKey(t *testing.T) {
@@ -30,7 +32,7 @@ func TestTildeInListsBucketsAndContexts(t *testing.T) {
 	t.Setenv("HOME", "/h")
 	t.Setenv("PEGASUS_CLIENT_BACKUP_KEY_FILE", "~/a,~b,c/~/d,~")
 	cfg := DefaultClient()
-	if _, err := Load(&cfg, write(t, "client: {s3: {buckets: [{name: vault, credentials_file: ~/s3, profile: ~/p}]}}"), nil); err != nil {
+	if _, err := Load(&cfg, testenv.TempFile(t, "pegasus.yaml", "client: {s3: {buckets: [{name: vault, credentials_file: ~/s3, profile: ~/p}]}}"), nil); err != nil {
 		t.Fatal(err)
 	}
 	k := cfg.Client.With(Context{CAFile: "~/ca", CertFile: "~/crt", KeyFile: "~/key", TokenFile: "~/token"})

@@ -1,10 +1,10 @@
 package config
 
 import (
-	"os"
-	"path/filepath"
 	"reflect"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestFlowStyleAndAnchorsInAFile(t *testing.T) {
@@ -19,10 +19,7 @@ func TestFlowStyleAndAnchorsInAFile(t *testing.T) {
 }
 
 func TestFlowStyleInContexts(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "contexts.yaml")
-	if err := os.WriteFile(path, []byte("{current: 007, contexts: {007: {meta: [a:34601], tls: true}}}"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	path := testenv.TempFile(t, "contexts.yaml", "{current: 007, contexts: {007: {meta: [a:34601], tls: true}}}")
 	want := Contexts{Current: "007", Contexts: map[string]Context{"007": {Meta: []string{"a:34601"}, TLS: true}}}
 	if got, err := ReadContexts(path); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v; want %+v", got, err, want)

@@ -17,16 +17,12 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/audit"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // The matrix of all requests and roles is tested in package server, which has the real routes.
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testenv.Must
 
 const secret = "pgt_test"
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
-	"syscall"
 	"testing"
 	"time"
 
@@ -41,7 +40,7 @@ func BenchmarkInitialSync(b *testing.B) {
 	defer cancel()
 
 	b.ResetTimer()
-	began := cpuTime(b)
+	began := testenv.CPUTime()
 	operate(b, east, "link apply --all -f "+links)
 	testenv.Must(b, harness.Poll(ctx, 500*time.Millisecond, func() error {
 		if code, out := pegasus(b, "link", "status", "--meta", west.Listen.Meta); code != app.ExitOK {
@@ -49,13 +48,7 @@ func BenchmarkInitialSync(b *testing.B) {
 		}
 		return nil
 	}))
-	b.ReportMetric((cpuTime(b)-began).Seconds()*(1<<30)/float64(b.N*valueBytes), "cpu-s/GiB")
+	b.ReportMetric((testenv.CPUTime()-began).Seconds()*(1<<30)/float64(b.N*valueBytes), "cpu-s/GiB")
 	b.StopTimer()
 	operate(b, west, "link verify users")
-}
-
-func cpuTime(b *testing.B) time.Duration {
-	var u syscall.Rusage
-	testenv.Must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -284,18 +283,12 @@ func BenchmarkCompare(b *testing.B) {
 				})
 			}
 			testenv.Must(b, g.voters[0].eng.Flush())
-			total, before := rows*(size+len(key(0))), cpuTime()
+			total, before := rows*(size+len(key(0))), testenv.CPUTime()
 			for b.Loop() {
 				_, err := g.compare("")
 				testenv.Must(b, err)
 			}
-			b.ReportMetric((cpuTime()-before).Seconds()/float64(b.N*total)*(1<<30), "cpu-s/GiB")
+			b.ReportMetric((testenv.CPUTime()-before).Seconds()/float64(b.N*total)*(1<<30), "cpu-s/GiB")
 		})
 	}
-}
-
-func cpuTime() time.Duration {
-	var u syscall.Rusage
-	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }

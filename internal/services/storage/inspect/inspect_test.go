@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var replica = keys.ReplicaID{Partition: keys.PartitionID{Table: 2}, Member: 1}
@@ -28,17 +29,10 @@ var replica = keys.ReplicaID{Partition: keys.PartitionID{Table: 2}, Member: 1}
 func dataDir(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	check(t, os.WriteFile(filepath.Join(dir, lockName), nil, 0o600))
+	testenv.Must(t, os.WriteFile(filepath.Join(dir, lockName), nil, 0o600))
 	writeLog(t, filepath.Join(dir, logName))
 	writeEngine(t, filepath.Join(dir, replicasName, "2.0.1"))
 	return dir
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 func entryData(value string) []byte {
@@ -53,7 +47,7 @@ func entryData(value string) []byte {
 func writeLog(t *testing.T, dir string) {
 	t.Helper()
 	store, err := logstore.Open(dir, logstore.Options{})
-	check(t, err)
+	testenv.Must(t, err)
 	entry := func(index uint64, data []byte) *raftpb.Entry {
 		return &raftpb.Entry{Index: proto.Uint64(index), Term: proto.Uint64(1), Data: data}
 	}
@@ -65,31 +59,31 @@ func writeLog(t *testing.T, dir string) {
 		Sync:      true, Done: func(err error) { done = err },
 	})
 	store.Step()
-	check(t, done)
-	check(t, store.Close())
+	testenv.Must(t, done)
+	testenv.Must(t, store.Close())
 }
 
 func writeEngine(t *testing.T, dir string) {
 	t.Helper()
-	check(t, os.MkdirAll(dir, 0o755))
+	testenv.Must(t, os.MkdirAll(dir, 0o755))
 	e, err := engine.Open(filepath.Join(dir, "db-1"), engine.Options{})
-	check(t, err)
+	testenv.Must(t, err)
 	b := e.NewBatch()
 	b.Put(keys.Encode([]byte("alice"), []byte("name")), mutation.Value{Data: []byte("Alice"), Timetag: hlc.NewTimetag(5, 1, false)})
 	b.Put(keys.Encode([]byte("bob"), []byte("name")), mutation.Value{Timetag: hlc.NewTimetag(6, 1, true)})
 	b.PutOwn("table", []byte("{}"))
 	b.SetApplied(engine.Applied{Index: 2, Term: 1, HLC: 6, MaxTimetag: hlc.NewTimetag(6, 1, true)})
-	check(t, e.Commit(b))
-	check(t, e.Flush())
-	check(t, e.Close())
-	check(t, os.WriteFile(filepath.Join(dir, currentName), []byte("db-1\n"), 0o600))
+	testenv.Must(t, e.Commit(b))
+	testenv.Must(t, e.Flush())
+	testenv.Must(t, e.Close())
+	testenv.Must(t, os.WriteFile(filepath.Join(dir, currentName), []byte("db-1\n"), 0o600))
 }
 
 func open(t *testing.T, path string) *DataDir {
 	t.Helper()
 	dir, err := Open(path)
-	check(t, err)
-	t.Cleanup(func() { check(t, dir.Close()) })
+	testenv.Must(t, err)
+	t.Cleanup(func() { testenv.Must(t, dir.Close()) })
 	return dir
 }
 
@@ -98,7 +92,7 @@ func TestLogs(t *testing.T) {
 	logs, err := open(t, dataDir(t)).Logs(func(r *LogReader) error {
 		return r.Entries(replica, 0, 0, func(e Entry) error { entries = append(entries, e); return nil })
 	})
-	check(t, err)
+	testenv.Must(t, err)
 	want := Log{Replica: "2.0/1", First: 1, Last: 3, Term: 1, Vote: 1, Commit: 2}
 	if len(logs) != 1 {
 		t.Fatalf("logs %+v", logs)
@@ -142,21 +136,21 @@ func TestNoSuchLog(t *testing.T) {
 
 func TestReplicas(t *testing.T) {
 	path := dataDir(t)
-	check(t, os.MkdirAll(filepath.Join(path, replicasName, "3.1.2"), 0o755)) // a damaged one hides no other (N3)
+	testenv.Must(t, os.MkdirAll(filepath.Join(path, replicasName, "3.1.2"), 0o755)) // a damaged one hides no other (N3)
 	dir := open(t, path)
 	replicas, err := dir.Replicas()
-	check(t, err)
+	testenv.Must(t, err)
 	if len(replicas) != 2 || replicas[0].Applied != 2 || string(replicas[0].Own["table"]) != "{}" || replicas[1].Damage == "" {
 		t.Errorf("replicas %+v", replicas)
 	}
 	var rows []Row
-	check(t, dir.Rows(replica, nil, func(r Row) error { rows = append(rows, r); return nil }))
+	testenv.Must(t, dir.Rows(replica, nil, func(r Row) error { rows = append(rows, r); return nil }))
 	if len(rows) != 2 || !rows[0].Deleted || string(rows[1].Value) != "Alice" { // shorter hash keys come first
 
 		t.Errorf("rows %+v", rows)
 	}
 	rows = nil
-	check(t, dir.Rows(replica, keys.Encode([]byte("alice"), nil), func(r Row) error { rows = append(rows, r); return nil }))
+	testenv.Must(t, dir.Rows(replica, keys.Encode([]byte("alice"), nil), func(r Row) error { rows = append(rows, r); return nil }))
 	if len(rows) != 1 || string(rows[0].Key.Hash) != "alice" {
 		t.Errorf("rows from alice on: %+v", rows)
 	}
@@ -167,10 +161,10 @@ func TestReplicasOnOtherDisks(t *testing.T) {
 	path, other := dataDir(t), t.TempDir()
 	writeEngine(t, filepath.Join(other, "2.1.7"))
 	list := fmt.Sprintf(`{"version":1,"dirs":{%q:"X",%q:"Y"}}`, other, filepath.Join(other, "gone"))
-	check(t, os.WriteFile(filepath.Join(path, dataDirsName), []byte(list), 0o600))
+	testenv.Must(t, os.WriteFile(filepath.Join(path, dataDirsName), []byte(list), 0o600))
 	dir := open(t, path)
 	replicas, err := dir.Replicas()
-	check(t, err)
+	testenv.Must(t, err)
 	if len(replicas) != 2 || replicas[1].Replica != "2.1/7" || replicas[1].Applied != 2 || replicas[1].Damage != "" {
 		t.Errorf("replicas %+v", replicas)
 	}
@@ -180,11 +174,11 @@ func TestReplicasOnOtherDisks(t *testing.T) {
 func TestDiskWithoutItsNode(t *testing.T) {
 	path, disk := t.TempDir(), t.TempDir()
 	writeEngine(t, filepath.Join(disk, "2.0.1"))
-	check(t, os.WriteFile(filepath.Join(disk, "DATA_DIR"), nil, 0o600))
-	check(t, os.WriteFile(filepath.Join(path, "LOCK"), nil, 0o600))
-	check(t, os.Symlink(disk, filepath.Join(path, "replicas")))
+	testenv.Must(t, os.WriteFile(filepath.Join(disk, "DATA_DIR"), nil, 0o600))
+	testenv.Must(t, os.WriteFile(filepath.Join(path, "LOCK"), nil, 0o600))
+	testenv.Must(t, os.Symlink(disk, filepath.Join(path, "replicas")))
 	dir, rows := open(t, path), 0
-	check(t, dir.Rows(replica, nil, func(Row) error { rows++; return nil }))
+	testenv.Must(t, dir.Rows(replica, nil, func(Row) error { rows++; return nil }))
 	if replicas, err := dir.Replicas(); err != nil || len(replicas) != 1 || rows == 0 {
 		t.Errorf("%d rows in %+v: %v", rows, replicas, err)
 	}
@@ -193,9 +187,9 @@ func TestDiskWithoutItsNode(t *testing.T) {
 func TestInUse(t *testing.T) {
 	path := dataDir(t)
 	lock, err := os.Open(filepath.Join(path, lockName))
-	check(t, err)
+	testenv.Must(t, err)
 	defer lock.Close()
-	check(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
+	testenv.Must(t, unix.Flock(int(lock.Fd()), unix.LOCK_EX))
 	if _, err := Open(path); !errors.Is(err, ErrInUse) {
 		t.Errorf("opened the directory of a running node: %v", err)
 	}
@@ -243,7 +237,7 @@ func TestLooksOnly(t *testing.T) {
 func contents(t *testing.T, root string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
-	check(t, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+	testenv.Must(t, filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
