@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -171,12 +172,7 @@ func byTopic[Q interface{ where() place }, P any](list []Q, part func(Q) P) (top
 }
 
 func severalTopics[Q interface{ where() place }](list []Q) bool {
-	for _, q := range list {
-		if q.where().topic != list[0].where().topic {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(list, func(q Q) bool { return q.where().topic != list[0].where().topic })
 }
 
 // sharedAddress returns the address of a broker for a shared request, or "" if the client shares none.

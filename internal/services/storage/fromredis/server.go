@@ -99,8 +99,7 @@ func (s *server) connect(ctx context.Context, use func(*redis.Conn) error) error
 
 // remedy explains an error of the server or the network.
 func remedy(err error) string {
-	var reply redis.Error
-	if errors.As(err, &reply) {
+	if reply, ok := errors.AsType[redis.Error](err); ok {
 		switch code, _, _ := strings.Cut(reply.Error(), " "); code {
 		case "NOAUTH", "WRONGPASS":
 			return "\ncheck the user name in the URL, and --redis-password-file"
