@@ -203,9 +203,7 @@ func makeData(t *testing.T, dir, remote string) expected {
 	first := firstRows()
 	second := secondRows(first)
 	keyFile := filepath.Join(dir, "backup.key")
-	if err := os.WriteFile(keyFile, []byte(store.NewKeyText()), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testenv.WriteFile(t, keyFile, store.NewKeyText())
 	want := expected{Hashes: map[string]string{}, Remote: remote, Backups: []backupOf{
 		makeBackup(t, "file://"+dir+"/east", "", 8, first),
 		makeBackup(t, "file://"+dir+"/east", "", 8, second),

@@ -117,9 +117,8 @@ func (f *fullFolder) changed(t *testing.T, change func(dir string) error) *fullF
 	c := *f
 	c.fixture = &fixture{t: t, dir: t.TempDir(), cut: f.cut}
 	for _, name := range f.names() {
-		content, err := os.ReadFile(filepath.Join(f.dir, name))
-		must(t, err)
-		c.put(name, string(content))
+		content := testenv.ReadFile(t, filepath.Join(f.dir, name))
+		c.put(name, content)
 	}
 	must(t, change(c.dir))
 	c.store = backuptest.Open(t, c.dir)

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -85,9 +84,7 @@ func TestBadKeyFiles(t *testing.T) {
 		t.Error("a missing file is a key")
 	}
 	for _, text := range []string{"", "ab", strings.Repeat("zz", 32), strings.Repeat("ab", 33)} {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testenv.WriteFile(t, path, text)
 		if _, err := ReadKey(path); err == nil || !strings.Contains(err.Error(), path) {
 			t.Errorf("%q: %v", text, err)
 		}
@@ -98,9 +95,7 @@ func TestKeyLists(t *testing.T) {
 	dir := t.TempDir()
 	id := map[string]string{}
 	for _, name := range []string{"a", "b", "with,comma"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(NewKeyText()), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testenv.WriteFile(t, filepath.Join(dir, name), NewKeyText())
 		k, _ := ReadKey(filepath.Join(dir, name))
 		id[name] = k.ID()
 	}

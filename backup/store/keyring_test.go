@@ -2,7 +2,6 @@ package store_test
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -10,6 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/backuptest"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func TestKeyRingWritesWithOneKeyAndReadsWithAny(t *testing.T) {
@@ -17,9 +17,7 @@ func TestKeyRingWritesWithOneKeyAndReadsWithAny(t *testing.T) {
 	folder, _ := newStore(t)
 	older, newer := filepath.Join(dir, "older"), filepath.Join(dir, "newer")
 	for _, path := range []string{older, newer} {
-		if err := os.WriteFile(path, []byte(store.NewKeyText()), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testenv.WriteFile(t, path, store.NewKeyText())
 	}
 	ring := func(encrypts string, decrypt ...string) *store.Key {
 		k, err := store.ReadKeyRing(encrypts, decrypt...)

@@ -103,11 +103,8 @@ func compare(t *testing.T, made string, table *Table) {
 		fmt.Fprintf(&got[row.Origin], "%04x%x%x %08x%s%x\n", len(row.HashKey), row.HashKey, row.SortKey, row.ExpireTS, tag, row.Value)
 	}
 	for i := range got {
-		want, err := os.ReadFile(filepath.Join(made, fmt.Sprint(i), "rows"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		_, rest, _ := strings.Cut(string(want), "\n") // the first one has an empty key, and is no row
+		want := testenv.ReadFile(t, filepath.Join(made, fmt.Sprint(i), "rows"))
+		_, rest, _ := strings.Cut(want, "\n") // the first one has an empty key, and is no row
 		if got[i].String() != rest || len(rest) < 100_000 {
 			t.Errorf("partition %d: read %d bytes of rows, want %d", i, got[i].Len(), len(rest))
 		}

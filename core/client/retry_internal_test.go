@@ -1,25 +1,22 @@
 package client
 
 import (
-	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // documented reads the retry table from its reference page: code -> columns.
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/reference/client-errors.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := testenv.ReadFile(t, "../../docs/reference/client-errors.md")
 	markup := strings.NewReplacer("|", " ", "`", "", `\`, "")
 	rows := map[string][]string{}
 	inTable := false
-	for line := range strings.Lines(string(page)) {
+	for line := range strings.Lines(page) {
 		if strings.HasPrefix(line, "| Code |") {
 			inTable = true
 			continue

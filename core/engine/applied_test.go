@@ -3,12 +3,12 @@ package engine
 import (
 	"encoding/hex"
 	"errors"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // goldenApplied is that of docs/formats/engine.md. It was encoded by another program.
@@ -25,9 +25,8 @@ func TestGoldenApplied(t *testing.T) {
 	if got, err := parseApplied(raw); err != nil || got != want {
 		t.Errorf("decoded %+v %v", got, err)
 	}
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "formats", "engine.md"))
-	must(t, err)
-	if !strings.Contains(string(page), goldenApplied) {
+	page := testenv.ReadFile(t, filepath.Join("..", "..", "docs", "formats", "engine.md"))
+	if !strings.Contains(page, goldenApplied) {
 		t.Error("docs/formats/engine.md lacks the golden bytes")
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -89,10 +88,9 @@ func TestRoundTrip(t *testing.T) {
 
 // The page shows the bytes of this export.
 func TestGoldenBytes(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "formats", "export.md"))
-	must(t, err)
+	page := testenv.ReadFile(t, filepath.Join("..", "..", "docs", "formats", "export.md"))
 	text := hex.EncodeToString(write(t, &Header{Version: 1, Cluster: 1, Table: 7, Partition: 2, Partitions: 8}, testRows[:1], nil))
-	if joined := strings.Join(strings.Fields(string(page)), ""); !strings.Contains(joined, text) {
+	if joined := strings.Join(strings.Fields(page), ""); !strings.Contains(joined, text) {
 		t.Errorf("docs/formats/export.md lacks %s", text)
 	}
 }

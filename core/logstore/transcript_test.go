@@ -12,6 +12,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the transcripts in testdata with what the tests get")
@@ -22,12 +24,11 @@ func TestTranscripts(t *testing.T) {
 	must(t, err)
 	for _, name := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(name), ".txt"), func(t *testing.T) {
-			text, err := os.ReadFile(name)
-			must(t, err)
-			got := playTranscript(t, string(text))
+			text := testenv.ReadFile(t, name)
+			got := playTranscript(t, text)
 			if *rewrite {
 				must(t, os.WriteFile(name, []byte(got), 0o644))
-			} else if got != string(text) {
+			} else if got != text {
 				t.Errorf("%s went another way; -rewrite shows it as a diff:\n%s", name, got)
 			}
 		})

@@ -2,7 +2,6 @@ package mutation
 
 import (
 	"encoding/hex"
-	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const goldenTS = hlc.Timestamp(1700000000000000)
@@ -114,9 +114,6 @@ func TestGoldenValues(t *testing.T) {
 // goldenPage is the drawn format without the line breaks inside its vectors.
 func goldenPage(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "formats", "mutation.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.ReplaceAll(string(page), "\n", "")
+	page := testenv.ReadFile(t, filepath.Join("..", "..", "docs", "formats", "mutation.md"))
+	return strings.ReplaceAll(page, "\n", "")
 }

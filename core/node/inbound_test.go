@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
@@ -305,11 +304,8 @@ func TestDeliveriesAreDrawn(t *testing.T) {
 	if got[1].Batches = nil; !reflect.DeepEqual(got[1], list[1]) || got[0].From != list[0].From || got[0].To != list[0].To || got[0].Source != inboundSource {
 		t.Errorf("%+v", got)
 	}
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "formats", "inbound.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if drawn := strings.ReplaceAll(string(page), "\n", ""); !strings.Contains(drawn, hex.EncodeToString(data)) {
+	page := testenv.ReadFile(t, filepath.Join("..", "..", "docs", "formats", "inbound.md"))
+	if drawn := strings.ReplaceAll(page, "\n", ""); !strings.Contains(drawn, hex.EncodeToString(data)) {
 		t.Errorf("docs/formats/inbound.md lacks %x", data)
 	}
 	for n := range data {

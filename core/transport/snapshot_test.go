@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // makeSnapshot writes files of these sizes and announces them.
@@ -183,9 +184,7 @@ func TestSnapshotRefusedByHandler(t *testing.T) {
 func TestSnapshotFileExists(t *testing.T) {
 	nodes := loopbackNodes(t, 2, nil)
 	h, dir := makeSnapshot(t, 10)
-	if err := os.WriteFile(filepath.Join(nodes[1].dir, h.Files[0].Name), []byte("precious"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testenv.WriteFile(t, filepath.Join(nodes[1].dir, h.Files[0].Name), "precious")
 	if err := nodes[0].SendSnapshot(t.Context(), 2, h, dir); err == nil {
 		t.Error("a file was overwritten")
 	}

@@ -277,9 +277,7 @@ func loginTest(t *testing.T, k *services.Kafka) {
 	passwords := t.TempDir()
 	file := func(name, text string) links.Secret {
 		path := filepath.Join(passwords, name)
-		if err := os.WriteFile(path, []byte(text+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testenv.WriteFile(t, path, text+"\n")
 		return links.Secret{File: path}
 	}
 	t.Setenv("KAFKA_TEST_PASSWORD", services.ScramPassword)

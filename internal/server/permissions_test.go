@@ -303,8 +303,7 @@ func TestPlantedRequestsWithoutARuleAreFound(t *testing.T) {
 
 // The certificate has an admin's name, which also has grants, and is among a table's allowed users.
 func TestNodesOfALinkedClusterAreOnlyLinkPeers(t *testing.T) {
-	matrix, err := os.ReadFile("testdata/permissions.txt")
-	testenv.Must(t, err)
+	matrix := testenv.ReadFile(t, "testdata/permissions.txt")
 	keys := certs.Node(t, "root")
 	p := newProberWith(t, keys)
 	for remote, column := range map[string]string{"west": "peer", "north": "peer:north"} {
@@ -314,7 +313,7 @@ func TestNodesOfALinkedClusterAreOnlyLinkPeers(t *testing.T) {
 		}
 		snapshot.Tables[1], snapshot.NodeCAs = access.Table{Name: "mine", AllowedUsers: names}, map[string]string{remote: keys.CAs().PEM()}
 		p.guard.SetSnapshot(snapshot)
-		for line := range strings.Lines(string(matrix)) {
+		for line := range strings.Lines(matrix) {
 			var got bool
 			words := strings.Fields(line)
 			switch {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func wantError(t *testing.T, name string, err error, want string) {
@@ -23,9 +23,7 @@ func TestPlantedSecretsAreFound(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		file := filepath.Join(dir, name)
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testenv.WriteFile(t, file, text)
 		return file
 	}
 	ca, err := pki.NewAuthority("drill", time.Hour)

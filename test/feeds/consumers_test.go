@@ -27,9 +27,8 @@ const guide = "../../docs/guides/feed-consumers.md"
 
 // recipe returns the guide's block in a language, with some texts replaced by those after them.
 func recipe(t *testing.T, language string, replacements ...string) string {
-	page, err := os.ReadFile(guide)
-	testenv.Must(t, err)
-	blocks := strings.Split(string(page), "```"+language+"\n")
+	page := testenv.ReadFile(t, guide)
+	blocks := strings.Split(page, "```"+language+"\n")
 	if len(blocks) != 2 {
 		t.Fatalf("%s has %d blocks of %s, want one", guide, len(blocks)-1, language)
 	}

@@ -131,12 +131,11 @@ func startSpark(t *testing.T, broker string) (finish func() map[string]string) {
 	_, err := harness.Output(exec.CommandContext(t.Context(), "mvn", "-q", "-B", "-ntp", "-f", project+"/pom.xml", "compile",
 		"org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath", "-Dmdep.outputFile="+dir+"/classpath"))
 	testenv.Must(t, err)
-	jars, err := os.ReadFile(dir + "/classpath")
-	testenv.Must(t, err)
+	jars := testenv.ReadFile(t, dir+"/classpath")
 	job := exec.CommandContext(t.Context(), "java", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
 		"--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "--add-opens=java.base/java.nio=ALL-UNNAMED", "-Djava.io.tmpdir="+dir,
 		"-Dspark.master=local[2]", "-Dspark.log.level=WARN", "-Dspark.ui.enabled=false", "-Dspark.sql.shuffle.partitions=1",
-		"-Dspark.sql.warehouse.dir="+dir, "-cp", project+"/target/classes:"+string(jars),
+		"-Dspark.sql.warehouse.dir="+dir, "-cp", project+"/target/classes:"+jars,
 		"io.github.pegasuskv.examples.RebuildTable", broker, topic, dir+"/table")
 	job.Env = append(os.Environ(), "SPARK_LOCAL_IP=127.0.0.1")
 	log, err := os.Create(dir + "/log")

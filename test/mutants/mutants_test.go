@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const root = "../.."
@@ -22,11 +24,8 @@ func TestMutantsApply(t *testing.T) {
 		texts := map[string]string{}
 		for _, e := range m.Edits {
 			if texts[e.file] == "" {
-				data, err := os.ReadFile(filepath.Join(root, e.file))
-				if err != nil {
-					t.Fatal(err)
-				}
-				texts[e.file] = string(data)
+				data := testenv.ReadFile(t, filepath.Join(root, e.file))
+				texts[e.file] = data
 			}
 			if texts[e.file], err = e.in(texts[e.file]); err != nil {
 				t.Errorf("%s: %s: %v", m.Name, e.file, err)
@@ -40,11 +39,8 @@ func TestTheTableIsPublished(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, err := os.ReadFile(filepath.Join(root, "docs/testing.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(string(page), tableOf(mutants)) {
+	page := testenv.ReadFile(t, filepath.Join(root, "docs/testing.md"))
+	if !strings.Contains(page, tableOf(mutants)) {
 		t.Errorf("docs/testing.md lacks this table (go run ./test/mutants -table):\n%s", tableOf(mutants))
 	}
 }
@@ -78,11 +74,7 @@ func TestApplyAndRestore(t *testing.T) {
 		t.Fatal(err)
 	}
 	content := func() string {
-		data, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(data)
+		return testenv.ReadFile(t, path)
 	}
 	m := mutant{Edits: []edit{{"f", "x\n", "y\n"}, {"f", "a\n", "b\n"}}}
 	restore, err := m.apply(dir)

@@ -63,9 +63,7 @@ func TestArchiveWithProcesses(t *testing.T) {
 	for n := 350; n < 450; n++ {
 		csv += fmt.Sprintf("user%04d,s,loaded%d\n", n, n)
 	}
-	if err := os.WriteFile(set+".csv", []byte(csv), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testenv.WriteFile(t, set+".csv", csv)
 	pegasus(exitOK, "bulkload build --table users --input "+set+".csv --to file://"+set)
 	pegasus(exitOK, "bulkload start file://"+set+" --table users --wait")
 	nodes[1].Kill() // while leaders write the load's files into the archive

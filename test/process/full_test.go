@@ -128,12 +128,9 @@ func TestFullDisks(t *testing.T) {
 	healthy(t, metas)
 	data.check()
 	for _, p := range nodes {
-		text, err := os.ReadFile(p.Log)
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := testenv.ReadFile(t, p.Log)
 		for _, bad := range []string{"quarantined", "panic:", "log store stopped"} {
-			if strings.Contains(string(text), bad) {
+			if strings.Contains(text, bad) {
 				t.Errorf("log of node %d: %q", p.ID, bad)
 			}
 		}

@@ -72,11 +72,8 @@ func TestLinkFailoverWithProcesses(t *testing.T) {
 	kept, err := filepath.Glob(filepath.Join(filepath.Dir(a.nodes[0].Config), "data1", "lost", "one.*"))
 	lines := 0
 	for _, path := range kept {
-		data, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines += strings.Count(string(data), "\n")
+		data := testenv.ReadFile(t, path)
+		lines += strings.Count(data, "\n")
 	}
 	if err != nil || lines != 25 { // 20 writes and 5 deletes
 		t.Errorf("%d rows are kept in %v, %v; want 25", lines, kept, err)

@@ -77,12 +77,11 @@ func obey(t *testing.T, message, word string, file *linksFile, more ...string) {
 
 func editFile(t *testing.T, file, from, to string) {
 	t.Helper()
-	text, err := os.ReadFile(file)
-	succeed(t, err)
-	if !strings.Contains(string(text), from) {
+	text := testenv.ReadFile(t, file)
+	if !strings.Contains(text, from) {
 		t.Fatalf("%s has no %q", file, from)
 	}
-	succeed(t, os.WriteFile(file, []byte(strings.Replace(string(text), from, to, 1)), 0o600))
+	succeed(t, os.WriteFile(file, []byte(strings.Replace(text, from, to, 1)), 0o600))
 }
 
 func TestActiveSiteIsRefilledWithProcesses(t *testing.T) {

@@ -59,9 +59,8 @@ func absolute(t *testing.T, path string) string {
 
 // examples returns the blocks of a guide in one language.
 func examples(t *testing.T, guide, language string) (blocks []string) {
-	page, err := os.ReadFile("../../docs/guides/" + guide)
-	testenv.Must(t, err)
-	for _, match := range regexp.MustCompile("(?s)(\n *)```"+language+"(\n.*?)```").FindAllStringSubmatch(string(page), -1) {
+	page := testenv.ReadFile(t, "../../docs/guides/"+guide)
+	for _, match := range regexp.MustCompile("(?s)(\n *)```"+language+"(\n.*?)```").FindAllStringSubmatch(page, -1) {
 		blocks = append(blocks, strings.ReplaceAll(match[2], match[1], "\n"))
 	}
 	if len(blocks) == 0 {

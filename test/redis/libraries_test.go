@@ -3,7 +3,6 @@ package redis
 import (
 	"context"
 	"errors"
-	"os"
 	"os/exec"
 	"strings"
 	"sync/atomic"
@@ -76,10 +75,9 @@ func testNode(t *testing.T, gateways []string) {
 			{"npm", "ci", "--prefix", dir, "--ignore-scripts", "--no-audit", "--no-fund", "--loglevel", "error"},
 		}
 	})
-	source, err := os.ReadFile("testdata/node/libraries.js")
-	testenv.Must(t, err)
+	source := testenv.ReadFile(t, "testdata/node/libraries.js")
 	cmd := exec.CommandContext(t.Context(), "node", append([]string{"--input-type=module", "-"}, gateways...)...)
-	cmd.Dir, cmd.Stdin = dir, strings.NewReader(string(source))
+	cmd.Dir, cmd.Stdin = dir, strings.NewReader(source)
 	wantOK(t, cmd)
 }
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -42,9 +41,8 @@ func chaos(expired string) s3proxy.Rule {
 
 // readKeys returns the access key, the secret key and the session token.
 func readKeys(t *testing.T, file string) (keys []string) {
-	text, err := os.ReadFile(file)
-	testenv.Must(t, err)
-	for _, m := range regexp.MustCompile(`= (.*)`).FindAllStringSubmatch(string(text), -1) {
+	text := testenv.ReadFile(t, file)
+	for _, m := range regexp.MustCompile(`= (.*)`).FindAllStringSubmatch(text, -1) {
 		keys = append(keys, m[1])
 	}
 	return keys
@@ -117,9 +115,8 @@ func TestEveryJobSurvivesAFaultyServer(t *testing.T) {
 
 	said := c.Pegasus("job", "ls", "-o", "json")
 	for _, n := range c.Nodes {
-		log, err := os.ReadFile(n.Log)
-		testenv.Must(t, err)
-		said += string(log)
+		log := testenv.ReadFile(t, n.Log)
+		said += log
 	}
 	for _, secret := range slices.Concat(oldKeys[1:], readKeys(t, s.keys)[1:]) {
 		if strings.Contains(said, secret) {

@@ -29,11 +29,10 @@ import (
 func (s *storage) behindTLS(t *testing.T, name string) string {
 	target, err := url.Parse(s.Endpoint)
 	testenv.Must(t, err)
-	keys, err := os.ReadFile(s.keys)
-	testenv.Must(t, err)
+	keys := testenv.ReadFile(t, s.keys)
 	server := httputil.NewSingleHostReverseProxy(target)
 	front := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if token := r.Header.Get("X-Amz-Security-Token"); token == "" || !strings.Contains(string(keys), token) {
+		if token := r.Header.Get("X-Amz-Security-Token"); token == "" || !strings.Contains(keys, token) {
 			t.Errorf("%s has the credentials of another server", r.URL)
 		}
 		server.ServeHTTP(w, r)

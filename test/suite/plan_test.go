@@ -45,11 +45,10 @@ func TestEveryTestRunsOnce(t *testing.T) {
 		if file = strings.TrimSpace(file); file == "" {
 			continue
 		}
-		code, err := os.ReadFile(file)
-		testenv.Must(t, err)
+		code := testenv.ReadFile(t, file)
 		dir, err := filepath.Rel(list.Dir, filepath.Dir(file))
 		testenv.Must(t, err)
-		for _, m := range function.FindAllStringSubmatch(string(code), -1) {
+		for _, m := range function.FindAllStringSubmatch(code, -1) {
 			if unicode.IsUpper(rune(m[1][0])) {
 				if tests++; len(planned[dir+" "+m[1]]) != 1 {
 					t.Errorf("%s %s does not run exactly once", dir, m[1])

@@ -26,10 +26,7 @@ func inFolder(t *testing.T, files map[string]string) string {
 
 func TestInputs(t *testing.T) {
 	const row = "hash_key,value\na,x\n"
-	parquet, err := os.ReadFile("../../../bulkload/rowfile/testdata/pandas/ttl-s.parquet")
-	if err != nil {
-		t.Fatal(err)
-	}
+	parquet := testenv.ReadFile(t, "../../../bulkload/rowfile/testdata/pandas/ttl-s.parquet")
 	dir := inFolder(t, map[string]string{
 		"my data/sort_key=New York/part-0.csv": row, "my data/sort_key=Zürich/_x=1/part-0.json": `{"hash_key":"a","value":"y"}`,
 		"my data/_SUCCESS": "", "my data/_x=1": "", "my data/.part-0.csv.crc": "crc", "my data/_temporary/part-1.csv": row,
@@ -64,8 +61,8 @@ func TestInputs(t *testing.T) {
 		{"-i a.csv b.csv", "", 2, "quote its pattern"},
 		{"-i -", row, 0, `"rows": 1`},
 		{"-i - -i -", row, 2, "only once"},
-		{"-i -", string(parquet), 1, "--format parquet"},
-		{"-i - --format parquet", string(parquet), 0, `"rows": 3`},
+		{"-i -", parquet, 1, "--format parquet"},
+		{"-i - --format parquet", parquet, 0, `"rows": 3`},
 		{"-i -", row + `b,"x\\y"`, 1, "--escape backslash"},
 		{`-i - --escape \`, row + `b,"x\\y"`, 0, `"rows": 2`},
 		{"-i - --escape x", row, 2, "none or backslash"},

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -19,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A file is looked at, planned, applied at each cluster, and differs no more.
@@ -230,9 +230,7 @@ kafka:
 links:
   - {name: users-to-rome, table: users, from: paris, to: rome, kafka: main}
 `
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testenv.WriteFile(t, file, text)
 	for _, row := range []struct {
 		args []string
 		code int

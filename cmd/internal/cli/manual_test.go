@@ -2,7 +2,6 @@ package cli_test
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/shell"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var (
@@ -29,14 +29,11 @@ func TestCommandsInTheManual(t *testing.T) {
 	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
 		pages, _ := filepath.Glob("../../../" + pattern) // the patterns are valid
 		for _, page := range pages {
-			text, err := os.ReadFile(page)
-			if err != nil {
-				t.Fatal(err)
-			}
+			text := testenv.ReadFile(t, page)
 			if filepath.Base(page) == "cli.md" { // generated from the command tree, with usage lines
 				continue
 			}
-			for _, m := range manualCommand.FindAllStringSubmatch(strings.ReplaceAll(string(text), "\\\n", ""), -1) {
+			for _, m := range manualCommand.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", ""), -1) {
 				seen++
 				if err := parseManualCommand(m[1] + m[2] + m[3]); err != nil {
 					t.Errorf("%s: %s: %v", page, m[0], err)

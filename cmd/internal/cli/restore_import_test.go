@@ -64,12 +64,9 @@ func TestRestoreFromPegasus(t *testing.T) {
 	c, back := openRestored(t, look.Members, "back")
 	defer c.Close()
 	pegasus("table env get back", app.ExitOK, "86400")
-	dump, err := os.ReadFile(filepath.Join(made, "1", "rows"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	dump := testenv.ReadFile(t, filepath.Join(made, "1", "rows"))
 	compared := 0
-	for _, line := range strings.Split(string(dump), "\n")[1:300] {
+	for _, line := range strings.Split(dump, "\n")[1:300] {
 		var key, value []byte
 		if _, err := fmt.Sscanf(line, "%x %x", &key, &value); err != nil {
 			t.Fatal(err)

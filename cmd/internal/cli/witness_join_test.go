@@ -91,9 +91,8 @@ func TestAClusterSpeaksOnlyAsItself(t *testing.T) {
 func TestWrongJoinsAreRefused(t *testing.T) {
 	w := &joinable{dir: t.TempDir(), addr: testenv.FreeAddr(t)}
 	w.start(t)
-	text, err := os.ReadFile(w.file())
-	testenv.Must(t, err)
-	join, err := witness.ParseJoin(string(text))
+	text := testenv.ReadFile(t, w.file())
+	join, err := witness.ParseJoin(text)
 	testenv.Must(t, err)
 	ca := certs.Node(t, "paris").CAs().PEM()
 	for _, c := range []struct{ join, nodeCA, want string }{

@@ -3,7 +3,6 @@ package digest
 import (
 	"errors"
 	"math/rand/v2"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func bytes256() []byte {
@@ -68,11 +68,7 @@ func TestVectors(t *testing.T) {
 
 func formatPage(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join("..", "..", "..", "docs", "formats", "digest.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(page)
+	return testenv.ReadFile(t, filepath.Join("..", "..", "..", "docs", "formats", "digest.md"))
 }
 
 // digestOf is of vectors[from:to].

@@ -332,9 +332,8 @@ func testSecured(t *testing.T) {
 		pegasus security grant ops --role monitor; pegasus security token create ops ops.token
 		pegasus security grant shop --role read --table orders; pegasus security token create shop shop.token`)
 	token := func(name string) string {
-		text, err := os.ReadFile(filepath.Join(c.Dir, name+".token"))
-		must(t, err)
-		return strings.TrimSpace(string(text))
+		text := testenv.ReadFile(t, filepath.Join(c.Dir, name+".token"))
+		return strings.TrimSpace(text)
 	}
 
 	p := open(t, consoleOf(c.follower()))

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/meta"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated page docs/reference/envs.md")
@@ -77,11 +78,8 @@ func TestDocsAreUpToDate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	page, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(page) != docs() {
+	page := testenv.ReadFile(t, path)
+	if page != docs() {
 		t.Errorf("%s differs from the rules: make docs", path)
 	}
 }

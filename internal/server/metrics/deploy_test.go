@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/goccy/go-yaml"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 var update = flag.Bool("update", false, "rewrite the generated page docs/reference/metrics.md")
@@ -172,11 +174,8 @@ func TestDocsAreUpToDate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	raw, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(raw) != page.String() {
+	raw := testenv.ReadFile(t, path)
+	if raw != page.String() {
 		t.Errorf("%s differs from the source: make docs", path)
 	}
 }

@@ -287,11 +287,8 @@ func TestDocsAreUpToDate(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	page, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if string(page) != Docs() {
+	page := testenv.ReadFile(t, path)
+	if page != Docs() {
 		t.Errorf("%s differs from the structs: go test ./internal/services/config -run Docs -update", path)
 	}
 }

@@ -2,18 +2,17 @@ package config
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func loadClient(t *testing.T, text string) (Client, error) {
 	cfg, path := DefaultClient(), filepath.Join(t.TempDir(), "client.yaml")
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testenv.WriteFile(t, path, text)
 	if _, err := Load(&cfg, path, nil); err != nil {
 		return cfg, err
 	}

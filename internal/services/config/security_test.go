@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func securedServer() Server {
@@ -104,9 +106,7 @@ func FuzzContexts(f *testing.F) {
 	f.Add("current: a\ncontexts:\n  a: {meta: [\"h:1\"], ca_file: ca.crt}\n")
 	file := filepath.Join(f.TempDir(), "contexts.yaml")
 	f.Fuzz(func(t *testing.T, text string) {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		testenv.WriteFile(t, file, text)
 		if c, err := ReadContexts(file); c.Contexts == nil || err != nil && !strings.Contains(err.Error(), file) {
 			t.Errorf("%v: %v", c, err)
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -28,9 +27,8 @@ func plantRow(t *testing.T, cfg config.Server, table int) {
 	if len(dirs) != 1 {
 		t.Fatalf("replicas %s: %v", name, dirs)
 	}
-	current, err := os.ReadFile(filepath.Join(dirs[0], "CURRENT"))
-	testenv.Must(t, err)
-	e, err := engine.Open(filepath.Join(dirs[0], strings.TrimSpace(string(current))), engine.Options{MustExist: true})
+	current := testenv.ReadFile(t, filepath.Join(dirs[0], "CURRENT"))
+	e, err := engine.Open(filepath.Join(dirs[0], strings.TrimSpace(current)), engine.Options{MustExist: true})
 	testenv.Must(t, err)
 	b := e.NewBatch()
 	b.Put(key, mutation.Value{Data: fmt.Append(nil, cfg.Node.ID)})

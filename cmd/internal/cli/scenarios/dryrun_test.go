@@ -28,9 +28,8 @@ const dryRunScript = "testdata/dryrun.txt"
 type scriptLine struct{ status, command string }
 
 func readDryRunScript(t *testing.T) (lines []scriptLine) {
-	text, err := os.ReadFile(dryRunScript)
-	testenv.Must(t, err)
-	for line := range strings.Lines(string(text)) {
+	text := testenv.ReadFile(t, dryRunScript)
+	for line := range strings.Lines(text) {
 		if status, command, ok := strings.Cut(strings.TrimSpace(line), " "); ok && status != "#" {
 			lines = append(lines, scriptLine{status, command})
 		}

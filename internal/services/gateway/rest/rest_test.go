@@ -296,8 +296,7 @@ func TestOnlyAnUnknownOutcomeHasChangedARow(t *testing.T) {
 func TestDocsHaveAllRoutesAndCodes(t *testing.T) {
 	text, err := os.ReadFile("../../../../docs/reference/rows-openapi.yaml")
 	testenv.Must(t, err)
-	guide, err := os.ReadFile("../../../../docs/guides/http.md")
-	testenv.Must(t, err)
+	guide := testenv.ReadFile(t, "../../../../docs/guides/http.md")
 	raw, err := yamltext.ToJSON(text)
 	testenv.Must(t, err)
 	var spec struct{ Paths map[string]object }
@@ -309,7 +308,7 @@ func TestDocsHaveAllRoutesAndCodes(t *testing.T) {
 			}
 		}
 	}
-	lines := strings.Split(string(guide), "\n")
+	lines := strings.Split(guide, "\n")
 	for c, status := range statuses {
 		inRow := func(line string) bool {
 			return strings.Contains(line, "`"+string(c)+"`") && strings.Contains(line, fmt.Sprint(status))

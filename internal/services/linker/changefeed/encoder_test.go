@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/duplication/links"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 const at = hlc.Timestamp(1_700_000_000_123_456)
@@ -57,10 +57,7 @@ func lines(t testing.TB, e *encoder, records ...*stream.Record) (text string) {
 
 // The examples of the format's page are its golden records.
 func TestRecordsAreAsDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/formats/feed.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := testenv.ReadFile(t, "../../../../docs/formats/feed.md")
 	key := keys.Encode([]byte("user1"), []byte("name"))
 	put := mutation.Mutation{Op: mutation.OpPut, Key: key, Value: []byte("Ada")}
 	binary := mutation.Mutation{Op: mutation.OpPut, Key: key, Value: []byte{0xff, 0}, ExpireTS: 300_000_000}
@@ -83,7 +80,7 @@ func TestRecordsAreAsDocumented(t *testing.T) {
 		lines(t, text(), record(stream.KindEntry, 0, mutation.Mutation{Op: mutation.OpSweep, Key: key})),
 		lines(t, text(), record(stream.KindEntry, at)),
 	} {
-		if got == "" || !strings.Contains(string(page), got) {
+		if got == "" || !strings.Contains(page, got) {
 			t.Errorf("docs/formats/feed.md lacks:\n%s", got)
 		}
 	}
