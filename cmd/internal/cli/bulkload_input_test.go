@@ -5,12 +5,12 @@ import (
 	"context"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli"
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/clitest"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // inFolder makes a folder with files the working directory.
@@ -19,22 +19,14 @@ func inFolder(t *testing.T, files map[string]string) string {
 	dir := t.TempDir()
 	t.Chdir(dir)
 	for name, content := range files {
-		if err := os.MkdirAll(filepath.Dir(name), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(name, []byte(content), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		testenv.WriteFile(t, name, content)
 	}
 	return dir
 }
 
 func TestInputs(t *testing.T) {
 	const row = "hash_key,value\na,x\n"
-	parquet, err := os.ReadFile("../../../bulkload/rowfile/testdata/pandas/ttl-s.parquet")
-	if err != nil {
-		t.Fatal(err)
-	}
+	parquet := testenv.ReadFile(t, "../../../bulkload/rowfile/testdata/pandas/ttl-s.parquet")
 	dir := inFolder(t, map[string]string{
 		"my data/sort_key=New York/part-0.csv": row, "my data/sort_key=Zürich/_x=1/part-0.json": `{"hash_key":"a","value":"y"}`,
 		"my data/_SUCCESS": "", "my data/_x=1": "", "my data/.part-0.csv.crc": "crc", "my data/_temporary/part-1.csv": row,
@@ -69,8 +61,8 @@ func TestInputs(t *testing.T) {
 		{"-i a.csv b.csv", "", 2, "quote its pattern"},
 		{"-i -", row, 0, `"rows": 1`},
 		{"-i - -i -", row, 2, "only once"},
-		{"-i -", string(parquet), 1, "--format parquet"},
-		{"-i - --format parquet", string(parquet), 0, `"rows": 3`},
+		{"-i -", parquet, 1, "--format parquet"},
+		{"-i - --format parquet", parquet, 0, `"rows": 3`},
 		{"-i -", row + `b,"x\\y"`, 1, "--escape backslash"},
 		{`-i - --escape \`, row + `b,"x\\y"`, 0, `"rows": 2`},
 		{"-i - --escape x", row, 2, "none or backslash"},

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -19,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/services/config"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 // A file is looked at, planned, applied at each cluster, and differs no more.
@@ -141,12 +141,12 @@ func TestLinkVerbs(t *testing.T) {
 		{"status u", 10, "partition 3   waiting, node 2", ""},
 		{"status b", 0, "ann@here (", ""},
 		{"status", 10, "b     users  to rome    pausing ", ""},
-		{"status x", 3, "there is no link x", ""},
+		{"status x", 3, `there is no link "x"`, ""},
 		{"status u -o json", 10, `"lag_ms": 7500`, ""},
 		{"status --every 0s --watch", 2, "--every", ""},
 		{"pause u --why new", 0, "done: pause link u", `POST links/u/pause {"by":"USER@HOST","why":"new"}`},
 		{"pause u --dry-run", 0, "would: pause link u", ""},
-		{"pause x", 3, "there is no link x", ""},
+		{"pause x", 3, `there is no link "x"`, ""},
 		{"resume u", 0, "done: resume link u", "POST links/u/resume"},
 		{"seed u --why lost", 0, "done: resync link u, which can delete rows", `POST links/u/seed {"by":"USER@HOST","why":"lost"}`},
 		{"rm u --yes", 0, "done: remove link u", "DELETE links/u"},
@@ -230,9 +230,7 @@ kafka:
 links:
   - {name: users-to-rome, table: users, from: paris, to: rome, kafka: main}
 `
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	testenv.WriteFile(t, file, text)
 	for _, row := range []struct {
 		args []string
 		code int
