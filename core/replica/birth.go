@@ -145,7 +145,7 @@ func (g *Group) tryBirth() {
 	if g.host.checkMarker(g.diskDir()) != nil { // maintain tries again
 		return
 	}
-	dir := g.newDir("db")
+	dir := g.host.disk.newDir(g.dir, "db")
 	forked, err := g.forkParent(parent, dir)
 	switch {
 	case err == nil:
@@ -155,10 +155,10 @@ func (g *Group) tryBirth() {
 		}
 		g.logger.Info("child of a split filled from its parent", "ms", (g.host.opts.Mono()-began)/1e6)
 	case errors.Is(err, errNoParent):
-		g.host.removeDir(dir)
+		g.host.disk.removeDir(dir)
 		g.logger.Info("child of a split waits for a snapshot", "reason", err)
 	default:
-		g.host.removeDir(dir)
+		g.host.disk.removeDir(dir)
 		g.logger.Warn("cannot fill the child of a split yet", "error", err)
 		parent.verifyAfter(err)
 		return
@@ -191,7 +191,7 @@ func (g *Group) forkParent(parent *Group, dir string) (*engine.Engine, error) {
 	// crash()
 	owner := keys.Owner{Index: g.id.Partition.Index, Count: b.Count, Original: parent.Owner().Original, Foreign: true}
 	applied := engine.Applied{Index: firstIndex, Term: firstIndex, HLC: b.HLC, MaxTimetag: b.MaxTimetag}
-	if err := g.host.syncDir(g.dir); err != nil {
+	if err := g.host.disk.syncDir(g.dir); err != nil {
 		return nil, err
 	}
 	return engine.Fork(dir, g.engineOptions(), owner, b.Records, applied)

@@ -8,7 +8,6 @@ import (
 	"io"
 	"path/filepath"
 
-	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
@@ -17,21 +16,21 @@ import (
 // the original: a replica is quarantined for what it finds in its own live files.
 
 // verifyCopy reads all of a checkpoint from the disk: its MANIFEST, tables and retained log.
-func (h *Host) verifyCopy(dir string, wait damage.Wait) error {
-	e, err := engine.Open(dir, engine.Options{FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger, ReadOnly: true})
+func (d *disk) verifyCopy(dir string, wait damage.Wait) error {
+	e, err := d.openReadOnly(dir)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	if err := errors.Join(damage.CheckManifest(h.fs, dir, false), e.Scrub(wait)); err != nil {
+	if err := errors.Join(damage.CheckManifest(d.fs, dir, false), e.Scrub(wait)); err != nil {
 		return err
 	}
-	return h.verifyHeld(dir, wait)
+	return d.verifyHeld(dir, wait)
 }
 
 // verifyHeld reads the HELD file in dir, if there is one.
-func (h *Host) verifyHeld(dir string, wait damage.Wait) error {
-	f, err := damage.OpenUncached(h.fs, filepath.Join(dir, heldName))
+func (d *disk) verifyHeld(dir string, wait damage.Wait) error {
+	f, err := damage.OpenUncached(d.fs, filepath.Join(dir, heldName))
 	if isNotExist(err) {
 		return nil
 	} else if err != nil {
@@ -64,12 +63,12 @@ func (g *Group) sendVerified(ctx context.Context, j job, h transport.SnapshotHea
 	wait := g.whileOpen(ctx)
 	var err error
 	if j.feeding.again {
-		err = g.host.verifyCopy(j.out.dir, wait)
+		err = g.host.disk.verifyCopy(j.out.dir, wait)
 	} else {
-		err = damage.CheckManifest(g.host.fs, j.out.dir, false)
+		err = damage.CheckManifest(g.host.disk.fs, j.out.dir, false)
 	}
 	if err == nil {
-		h.Open = func(path string) (io.ReadCloser, error) { return damage.OpenChecked(g.host.fs, path) }
+		h.Open = func(path string) (io.ReadCloser, error) { return damage.OpenChecked(g.host.disk.fs, path) }
 		if err = g.host.opts.Transport.SendSnapshot(ctx, j.node, h, j.out.dir); !errors.Is(err, damage.ErrTable) {
 			return err
 		}

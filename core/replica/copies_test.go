@@ -105,7 +105,7 @@ func TestDamageDoesNotTravelInASnapshot(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			g, learner, join := senderAndLearner(t, before)
-			spoil(t, g.host.fs, g.opened.Load().Dir(), ".sst")
+			spoil(t, g.host.disk.fs, g.opened.Load().Dir(), ".sst")
 			join()
 			testenv.Await(t, "an outcome", func() bool { return g.Failure() != nil || learner.applied.Load() > 0 })
 			if !errors.Is(g.Failure(), engine.ErrCorrupt) || learner.applied.Load() > 0 || learner.Failure() != nil {
@@ -130,7 +130,7 @@ func TestDamagedCopyQuarantinesNobody(t *testing.T) {
 				}
 				return err
 			})
-			fs = g.host.fs
+			fs = g.host.disk.fs
 			join()
 			testenv.Await(t, "a snapshot", func() bool { return learner.VerifiedWithin(time.Hour) || learner.Failure() != nil })
 			if err := errors.Join(g.Failure(), learner.Failure(), learner.Verify(damage.Unpaced)); err != nil || sent.Load() < 2 {

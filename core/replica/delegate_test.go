@@ -154,7 +154,7 @@ func TestLeaderReplacesAnUnfitNeighbour(t *testing.T) {
 				return ctx.Err()
 			}
 		},
-		"damaged":   func(s *twoSites) { s.sending = func(dir string) { spoil(s.t, s.neighbour.host.fs, dir, ".sst") } },
+		"damaged":   func(s *twoSites) { s.sending = func(dir string) { spoil(s.t, s.neighbour.host.disk.fs, dir, ".sst") } },
 		"disk full": func(s *twoSites) { s.neighbour.host.SetDiskFull(true) },
 	} {
 		t.Run(name, func(t *testing.T) {

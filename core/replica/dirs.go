@@ -50,7 +50,7 @@ func (h *Host) checkMarker(path string) error {
 		return nil
 	}
 	d := h.dirs[i]
-	got, err := h.readSmall(filepath.Join(d.path, markerName))
+	got, err := h.disk.readSmall(filepath.Join(d.path, markerName))
 	if exhausted(err) {
 		return err
 	}
@@ -101,7 +101,7 @@ func (h *Host) openDirs() error {
 		d := &dataDir{path: path}
 		err := h.openDir(path, reg)
 		if err == nil {
-			d.marker, err = h.readSmall(filepath.Join(path, markerName))
+			d.marker, err = h.disk.readSmall(filepath.Join(path, markerName))
 		}
 		if deniedBySystem(err) {
 			return fmt.Errorf("data directory %s is unusable for a reason outside the data (check ulimit -n, file owners and free space): %w", path, err)
@@ -132,8 +132,8 @@ func (h *Host) noteUnlisted(reg *registry) error {
 		if slices.Contains(h.opts.Dirs, path) {
 			continue
 		}
-		_, marker := h.fs.Stat(filepath.Join(path, markerName))
-		if _, err := h.fs.Stat(filepath.Join(path, replacedName)); err == nil && isNotExist(marker) {
+		_, marker := h.disk.fs.Stat(filepath.Join(path, markerName))
+		if _, err := h.disk.fs.Stat(filepath.Join(path, replacedName)); err == nil && isNotExist(marker) {
 			delete(reg.Dirs, path)
 		} else {
 			h.unlisted = append(h.unlisted, &dataDir{path: path})
@@ -149,7 +149,7 @@ func (h *Host) noteUnlisted(reg *registry) error {
 // of a disk that is still in its place stays unknown.
 func (h *Host) followDisks(reg *registry) error {
 	nameAt := func(path string) string {
-		text, _ := h.readSmall(filepath.Join(path, markerName)) // openDir reports the error
+		text, _ := h.disk.readSmall(filepath.Join(path, markerName)) // openDir reports the error
 		return strings.TrimSpace(text)
 	}
 	changed := false
@@ -178,7 +178,7 @@ const keepFiles = "keep its files, which may be the only copy of some rows; moun
 // durable before the registry names it.
 func (h *Host) openDir(path string, reg *registry) error {
 	want, known := reg.Dirs[path]
-	got, err := h.readSmall(filepath.Join(path, markerName))
+	got, err := h.disk.readSmall(filepath.Join(path, markerName))
 	switch {
 	case err == nil && known && strings.TrimSpace(got) == want:
 		return nil
@@ -193,7 +193,7 @@ func (h *Host) openDir(path string, reg *registry) error {
 	case !isNotExist(err):
 		return err
 	}
-	if _, err := h.fs.Stat(filepath.Join(path, replacedName)); known && err != nil {
+	if _, err := h.disk.fs.Stat(filepath.Join(path, replacedName)); known && err != nil {
 		return fmt.Errorf("the directory was in use and is now empty or missing: mount its disk or, if the disk is lost, create a file named %s in it", replacedName)
 	}
 	return h.adoptDir(path, reg)
@@ -202,13 +202,13 @@ func (h *Host) openDir(path string, reg *registry) error {
 // adoptDir starts using an empty directory. It does not create the parent: with the disk unmounted,
 // the node would fill the file system underneath.
 func (h *Host) adoptDir(path string, reg *registry) error {
-	if _, err := h.fs.Stat(filepath.Dir(path)); err != nil {
+	if _, err := h.disk.fs.Stat(filepath.Dir(path)); err != nil {
 		return err
 	}
-	if err := errors.Join(h.fs.MkdirAll(path, 0o700), h.syncDir(filepath.Dir(path))); err != nil {
+	if err := errors.Join(h.disk.fs.MkdirAll(path, 0o700), h.disk.syncDir(filepath.Dir(path))); err != nil {
 		return err
 	}
-	names, err := h.fs.List(path)
+	names, err := h.disk.fs.List(path)
 	if err != nil {
 		return err
 	}
@@ -218,10 +218,10 @@ func (h *Host) adoptDir(path string, reg *registry) error {
 		}
 	}
 	name := rand.Text()
-	if err := h.writeSmall(path, markerName, []byte(name+"\n")); err != nil {
+	if err := h.disk.writeSmall(path, markerName, []byte(name+"\n")); err != nil {
 		return err
 	}
-	if err := h.fs.Remove(filepath.Join(path, replacedName)); err != nil && !isNotExist(err) {
+	if err := h.disk.fs.Remove(filepath.Join(path, replacedName)); err != nil && !isNotExist(err) {
 		return err
 	}
 	reg.Dirs[path] = name
@@ -231,7 +231,7 @@ func (h *Host) adoptDir(path string, reg *registry) error {
 // retireRemoved retires the replicas that were removed while their directory was lost. The control
 // plane then keeps those that may have rows which their partition lacks.
 func (h *Host) retireRemoved(path string, reg *registry) error {
-	names, err := h.fs.List(path)
+	names, err := h.disk.fs.List(path)
 	if err != nil {
 		return err
 	}
@@ -243,15 +243,15 @@ func (h *Host) retireRemoved(path string, reg *registry) error {
 			continue
 		}
 		dir := filepath.Join(path, name)
-		m, err := h.readMark(dir)
+		m, err := h.disk.readMark(dir)
 		if err != nil {
 			return err
 		}
 		if m == nil || !m.Code.SetsAside() {
 			m = &stopMark{Code: errcode.Damaged, Reason: "it was removed while its data directory was lost"}
 		}
-		m.Retired, m.SizeBytes = true, h.dirBytes(dir)
-		if err := h.writeSmall(dir, stoppedName, mustJSON(m)); err != nil {
+		m.Retired, m.SizeBytes = true, h.disk.dirBytes(dir)
+		if err := h.disk.writeSmall(dir, stoppedName, mustJSON(m)); err != nil {
 			return err
 		}
 	}
@@ -263,10 +263,10 @@ func (h *Host) retireRemoved(path string, reg *registry) error {
 func (h *Host) succeeds(other, returning keys.ReplicaID, reg *registry) bool {
 	for _, path := range append([]string{h.opts.Dir}, h.opts.Dirs...) {
 		dir := h.replicaDirIn(&dataDir{path: path}, other)
-		if _, err := h.readCurrent(dir); err != nil {
+		if _, err := h.disk.readCurrent(dir); err != nil {
 			continue
 		}
-		if m, _ := h.readMark(dir); m != nil && m.Retired { // openExisting reports the error
+		if m, _ := h.disk.readMark(dir); m != nil && m.Retired { // openExisting reports the error
 			return false
 		}
 		if !strings.HasPrefix(reg.Dirs[path], retiredPrefix) {

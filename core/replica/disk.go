@@ -16,6 +16,7 @@ import (
 // disk is the file system of a host, with the helpers that the host and its groups share.
 type disk struct {
 	fs     engine.FS
+	shared *engine.Shared
 	logger *slog.Logger
 	dirSeq atomic.Uint64 // makes file and directory names unique
 }
@@ -41,6 +42,15 @@ func (d *disk) writeSmall(dir, name string, data []byte) error {
 }
 
 func (d *disk) syncDir(dir string) error { return dirsync.With(d.fs.OpenDir, dir) }
+
+func (d *disk) openReadOnly(dir string) (*engine.Engine, error) {
+	return engine.Open(dir, engine.Options{FS: d.fs, Shared: d.shared, Logger: d.logger, ReadOnly: true})
+}
+
+// newDir returns an unused path in a replica's directory.
+func (d *disk) newDir(parent, kind string) string {
+	return filepath.Join(parent, fmt.Sprintf("%s-%d", kind, d.dirSeq.Add(1)))
+}
 
 func (d *disk) raiseDirSeq(n uint64) {
 	for {
@@ -79,7 +89,7 @@ func (h *Host) readOwn(name string) (text string, err error) {
 	defer h.own.mu.Unlock()
 	text, known := h.own.texts[name]
 	if !known {
-		if text, err = h.readSmall(filepath.Join(h.nodeDir(), name)); err == nil {
+		if text, err = h.disk.readSmall(filepath.Join(h.nodeDir(), name)); err == nil {
 			h.own.texts[name] = text
 		}
 	}
@@ -91,7 +101,7 @@ func (h *Host) writeOwn(name string, record any) error {
 	h.own.mu.Lock()
 	defer h.own.mu.Unlock()
 	text := string(mustJSON(record)) + "\n"
-	err := h.writeSmall(h.nodeDir(), name, []byte(text))
+	err := h.disk.writeSmall(h.nodeDir(), name, []byte(text))
 	if delete(h.own.texts, name); err == nil { // else it may have either content
 		h.own.texts[name] = text
 	}

@@ -58,7 +58,7 @@ func TestDamagedPointerCostsNoData(t *testing.T) {
 			n, id := c.nodes[0], keys.ReplicaID{Partition: c.p, Member: 1}
 			n.stop()
 			dir := n.host.replicaDir(id)
-			engine, err := n.host.readCurrent(dir)
+			engine, err := n.host.disk.readCurrent(dir)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -123,7 +123,7 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 	g.logger = h.opts.Logger.With("table", id.Partition.Table, "partition", id.Partition.Index, "member", id.Member)
 	g.quiet.init()
 	g.prop = newProposer(g)
-	g.checkpoints = checkpoints{logger: g.logger, remove: h.removeDir, closed: g.closed.Load}
+	g.checkpoints = checkpoints{logger: g.logger, remove: h.disk.removeDir, closed: g.closed.Load}
 	g.staging = staging{disk: h.disk, dir: dir}
 	g.touched = touchedSet{staging: &g.staging}
 	g.streams = newStreamTracker(g.log, g.Entries)
@@ -280,7 +280,7 @@ func (g *Group) step(in *inMessage, now int64) {
 	}
 	if !g.acceptable(m, now) {
 		if in.dir != "" {
-			g.host.removeDir(in.dir)
+			g.host.disk.removeDir(in.dir)
 		}
 		return
 	}

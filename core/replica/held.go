@@ -13,7 +13,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/logstore"
 )
 
@@ -101,7 +100,7 @@ func (g *Group) writeHeld(dir string, held, applied uint64) error {
 		if !errors.Is(err, raft.ErrCompacted) { // else the log was truncated meanwhile: retry
 			return err
 		}
-		if err := g.host.fs.Remove(filepath.Join(dir, heldName)); err != nil && !isNotExist(err) {
+		if err := g.host.disk.fs.Remove(filepath.Join(dir, heldName)); err != nil && !isNotExist(err) {
 			return fmt.Errorf("write held log: %w", err)
 		}
 	}
@@ -117,7 +116,7 @@ func (g *Group) tryHeld(dir string, held, applied uint64) error {
 	if err != nil {
 		return fmt.Errorf("write held log: term of entry %d: %w", base, err)
 	}
-	f, err := g.host.fs.Create(filepath.Join(dir, heldName))
+	f, err := g.host.disk.fs.Create(filepath.Join(dir, heldName))
 	if err != nil {
 		return fmt.Errorf("write held log: %w", err)
 	}
@@ -149,8 +148,8 @@ func (g *Group) tryHeld(dir string, held, applied uint64) error {
 }
 
 // hasHeld reports whether the engine in dir still has a HELD file to copy into the log store.
-func (h *Host) hasHeld(dir string) (bool, error) {
-	_, err := h.fs.Stat(filepath.Join(dir, heldName))
+func (d *disk) hasHeld(dir string) (bool, error) {
+	_, err := d.fs.Stat(filepath.Join(dir, heldName))
 	if isNotExist(err) {
 		return false, nil
 	}
@@ -161,7 +160,7 @@ func (h *Host) hasHeld(dir string) (bool, error) {
 // replica's hard state. It is idempotent, so it can be repeated after a crash.
 func (g *Group) restoreHeld(dir string, hs *raftpb.HardState) error {
 	name := filepath.Join(dir, heldName)
-	f, err := g.host.fs.Open(name)
+	f, err := g.host.disk.fs.Open(name)
 	if err != nil {
 		return fmt.Errorf("restore held log: %w", err)
 	}
@@ -173,7 +172,7 @@ func (g *Group) restoreHeld(dir string, hs *raftpb.HardState) error {
 
 	// gofail: var crashBeforeHeldRemoved struct{}
 	// crash()
-	if err := errors.Join(g.host.fs.Remove(name), g.host.syncDir(dir)); err != nil {
+	if err := errors.Join(g.host.disk.fs.Remove(name), g.host.disk.syncDir(dir)); err != nil {
 		return fmt.Errorf("restore held log: %w", err)
 	}
 	return nil
@@ -285,13 +284,4 @@ func (g *Group) hardStateOf(number uint64) (*raftpb.HardState, bool) {
 		return w.HardState, true
 	}
 	return g.log.HardState(), true
-}
-
-// heldBy returns the index up to which the streams of checkpoint e need no log.
-func heldBy(e *engine.Engine) (uint64, error) {
-	p, err := readMetadata(e)
-	if err != nil {
-		return 0, err
-	}
-	return p.streams.held(), nil
 }

@@ -44,7 +44,7 @@ func TestSnapshotBringsTheHeldLog(t *testing.T) {
 		t.Fatalf("the new member has %d entries, want %d", len(got), len(want))
 	}
 	dir := filepath.Join(fed.dir, current(t, fed))
-	if held, err := fed.host.hasHeld(dir); held || err != nil {
+	if held, err := fed.host.disk.hasHeld(dir); held || err != nil {
 		t.Fatalf("the file is still there: %v", err)
 	}
 	order(t, func() error { return c.leader().TransferLeader(4) })
@@ -68,7 +68,7 @@ func TestSnapshotBringsTheHeldLog(t *testing.T) {
 
 func current(t *testing.T, g *Group) string {
 	t.Helper()
-	name, err := g.host.readCurrent(g.dir)
+	name, err := g.host.disk.readCurrent(g.dir)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -175,8 +175,8 @@ func (o *HostOptions) setDefaults() {
 // Host runs the groups of a node. Its methods are safe for concurrent use, except that each Step
 // function is for one goroutine at a time (per shard, if it takes one).
 type Host struct {
-	opts HostOptions
-	*disk
+	opts       HostOptions
+	disk       *disk
 	clock      *hlc.Clock
 	leaseNanos int64
 	lookups    *diskread.Lookups
@@ -255,7 +255,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 	h := &Host{
 		opts:     opts,
 		own:      ownFiles{texts: map[string]string{}},
-		disk:     &disk{fs: opts.FS, logger: opts.Logger},
+		disk:     &disk{fs: opts.FS, shared: opts.Shared, logger: opts.Logger},
 		clock:    hlc.NewClock(opts.Wall),
 		lookups:  diskread.NewLookups(),
 		groups:   map[keys.PartitionID]*Group{},
@@ -282,7 +282,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 	}
 	// Sync the parent too. If a crash lost this directory, the node would assume that it never had
 	// replicas, recreate them, and vote again.
-	if err := errors.Join(h.fs.MkdirAll(opts.Dir, 0o755), h.syncDir(filepath.Dir(opts.Dir))); err != nil {
+	if err := errors.Join(h.disk.fs.MkdirAll(opts.Dir, 0o755), h.disk.syncDir(filepath.Dir(opts.Dir))); err != nil {
 		return nil, fmt.Errorf("open replica host: %w", err)
 	}
 	if err := errors.Join(h.loadPromise(), h.openDirs()); err != nil {
@@ -634,7 +634,7 @@ func (h *Host) FinishSnapshot(from keys.NodeID, sh transport.SnapshotHeader, dir
 		g.endReceive(from, sh, dir, err)
 		return
 	}
-	h.removeDir(dir)
+	h.disk.removeDir(dir)
 }
 
 // Unreachable implements transport.Handler: raft switches the members on that node to probing.

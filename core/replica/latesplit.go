@@ -31,7 +31,7 @@ func (a *applier) setHalfAside(half keys.Owner) error {
 	dir := h.replicaDirIn(d, id)
 	mark, err := a.writeHalf(dir, half)
 	if err != nil {
-		h.removeDir(dir)
+		h.disk.removeDir(dir)
 		return fmt.Errorf("set aside the rows of partition %s, which already runs: %w", id.Partition, err)
 	}
 	h.placed(id, d)
@@ -48,7 +48,7 @@ func (a *applier) writeHalf(dir string, half keys.Owner) (*stopMark, error) {
 	const name = "db-0"
 	h, engineDir := a.g.host, filepath.Join(dir, name)
 	table, _, err := a.eng.Own(ownTable)
-	if err := errors.Join(err, h.fs.MkdirAll(dir, 0o755)); err != nil {
+	if err := errors.Join(err, h.disk.fs.MkdirAll(dir, 0o755)); err != nil {
 		return nil, err
 	}
 	a.g.checkpoints.finish() // an engine takes one at a time
@@ -64,10 +64,10 @@ func (a *applier) writeHalf(dir string, half keys.Owner) (*stopMark, error) {
 	}
 	mark := &stopMark{
 		Code: errcode.Ahead, Reason: "its parent has served these keys beside the running child", Retired: true,
-		Applied: applied.Index, Newest: applied.HLC, SizeBytes: h.dirBytes(dir),
+		Applied: applied.Index, Newest: applied.HLC, SizeBytes: h.disk.dirBytes(dir),
 	}
-	if err := errors.Join(e.Close(), h.writeSmall(dir, stoppedName, mustJSON(mark))); err != nil {
+	if err := errors.Join(e.Close(), h.disk.writeSmall(dir, stoppedName, mustJSON(mark))); err != nil {
 		return nil, err
 	}
-	return mark, errors.Join(h.writeCurrent(dir, name), h.syncDir(filepath.Dir(dir)))
+	return mark, errors.Join(h.disk.writeCurrent(dir, name), h.disk.syncDir(filepath.Dir(dir)))
 }

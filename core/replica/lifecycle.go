@@ -123,7 +123,7 @@ func (h *Host) make(spec Spec, fill func(*engine.Engine) error) (*Group, error) 
 	h.placed(spec.ID, d)
 	dir := h.replicaDir(spec.ID)
 	if err := h.initialise(dir, spec, fill); err != nil {
-		h.removeDir(dir)
+		h.disk.removeDir(dir)
 		h.forgetPlace(spec.ID)
 		if !errors.Is(err, errMerge) {
 			h.failedDir(d, err)
@@ -155,14 +155,14 @@ func (h *Host) reserve(id keys.ReplicaID) error {
 // initialise writes a replica's first state. CURRENT comes last: a crash before it leaves garbage,
 // and a crash after it a complete replica.
 func (h *Host) initialise(dir string, spec Spec, fill func(*engine.Engine) error) error {
-	if err := h.fs.RemoveAll(dir); err != nil {
+	if err := h.disk.fs.RemoveAll(dir); err != nil {
 		return err
 	}
 	if err := h.opts.Log.Remove(spec.ID); err != nil {
 		return err
 	}
-	name := fmt.Sprintf("db-%d", h.dirSeq.Add(1))
-	if err := h.fs.MkdirAll(filepath.Join(dir, name), 0o755); err != nil {
+	name := fmt.Sprintf("db-%d", h.disk.dirSeq.Add(1))
+	if err := h.disk.fs.MkdirAll(filepath.Join(dir, name), 0o755); err != nil {
 		return err
 	}
 	e, err := engine.Open(filepath.Join(dir, name), h.engineOptions(nil))
@@ -176,15 +176,15 @@ func (h *Host) initialise(dir string, spec Spec, fill func(*engine.Engine) error
 	if err = errors.Join(err, e.Close()); err != nil {
 		return err
 	}
-	if err := h.syncDir(dir); err != nil {
+	if err := h.disk.syncDir(dir); err != nil {
 		return err
 	}
 	// gofail: var crashInReplicaCreation struct{}
 	// crash()
-	if err := h.writeCurrent(dir, name); err != nil {
+	if err := h.disk.writeCurrent(dir, name); err != nil {
 		return err
 	}
-	return h.syncDir(filepath.Dir(dir))
+	return h.disk.syncDir(filepath.Dir(dir))
 }
 
 // fill writes the first state into an empty engine.
@@ -280,7 +280,7 @@ func (h *Host) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
 		if d.lost != "" {
 			continue
 		}
-		names, err := h.fs.List(d.path)
+		names, err := h.disk.fs.List(d.path)
 		if err != nil {
 			return nil, fmt.Errorf("list replicas: %w", err)
 		}
@@ -301,7 +301,7 @@ func (h *Host) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
 func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 	pick := dirs[0]
 	for _, d := range dirs[1:] {
-		if _, err := h.readCurrent(h.replicaDirIn(pick, id)); errors.Is(err, errNoCurrent) {
+		if _, err := h.disk.readCurrent(h.replicaDirIn(pick, id)); errors.Is(err, errNoCurrent) {
 			pick = d
 		}
 	}
@@ -309,8 +309,8 @@ func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 		if d == pick {
 			continue
 		}
-		if _, err := h.readCurrent(h.replicaDirIn(d, id)); errors.Is(err, errNoCurrent) {
-			h.removeDir(h.replicaDirIn(d, id))
+		if _, err := h.disk.readCurrent(h.replicaDirIn(d, id)); errors.Is(err, errNoCurrent) {
+			h.disk.removeDir(h.replicaDirIn(d, id))
 			continue
 		}
 		h.opts.Logger.Error("replica exists in two data directories; ignoring the second", "replica", id.String(), "dir", pick.path, "second", d.path)
@@ -338,13 +338,13 @@ func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
 // rather than the replica's.
 func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 	log := h.opts.Log.Log(id)
-	mark, err := h.readMark(dir)
+	mark, err := h.disk.readMark(dir)
 	unmarked := mark == nil && err == nil
-	if _, err := h.readCurrent(dir); errors.Is(err, errNoCurrent) && unmarked && log.HardState() == nil && log.Check() == nil {
+	if _, err := h.disk.readCurrent(dir); errors.Is(err, errNoCurrent) && unmarked && log.HardState() == nil && log.Check() == nil {
 		// Creation writes CURRENT before the log, so this one never finished. With a log, either
 		// CURRENT was lost or a removal was interrupted, which will be ordered again.
 		h.opts.Logger.Info("removing a replica whose creation was interrupted", "replica", id.String())
-		h.removeDir(dir)
+		h.disk.removeDir(dir)
 		h.forgetPlace(id)
 		return nil
 	}
@@ -356,7 +356,7 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 	}
 	var left unopened
 	if g == nil {
-		left = h.readUnopened(id, dir)
+		left = h.disk.remainsOf(dir, log).summary()
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -418,11 +418,11 @@ func (h *Host) quarantineOlder(a, b *Group) *Group {
 // open opens a replica that has a CURRENT file, and reconciles its log with its engine (replica.P4).
 func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	g := newGroup(h, id, dir)
-	current, err := h.readCurrent(dir)
+	current, err := h.disk.readCurrent(dir)
 	if err != nil {
 		return nil, err
 	}
-	if err := g.checkOpens(filepath.Join(dir, current)); err != nil {
+	if err := h.disk.checkOpens(filepath.Join(dir, current), g.log); err != nil {
 		return nil, err
 	}
 	if g.eng, err = g.openEngine(filepath.Join(dir, current)); err != nil {
@@ -455,7 +455,7 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 		return nil, err
 	}
 	// Sweep last: until now CURRENT could have been wrong, and another directory the only copy.
-	if err := h.sweepDir(dir, current); err != nil {
+	if err := h.disk.sweepDir(dir, current); err != nil {
 		return nil, err
 	}
 	return g, nil
@@ -463,7 +463,7 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 
 func (h *Host) engineOptions(onFatal func(error)) engine.Options {
 	return engine.Options{
-		FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger,
+		FS: h.disk.fs, Shared: h.opts.Shared, Logger: h.opts.Logger,
 		MemTableBytes:               cmp.Or(h.opts.MemTableBytes, h.opts.Shared.MemTableBytes(int(h.replicas.Load()))),
 		DisableAutomaticCompactions: h.opts.DisableAutomaticCompaction, OnFatal: onFatal,
 	}
@@ -525,10 +525,10 @@ func (g *Group) loadMetadata() error {
 // ahead, if a snapshot was installed and the log not yet reset. It is an error if the log lacks the
 // entries that follow the applied index.
 func (h *Host) reconcile(g *Group, dir string, applied engine.Applied) error {
-	if err := g.checkLog(applied.Index); err != nil {
+	if err := checkLog(g.log, applied.Index); err != nil {
 		return err
 	}
-	held, err := h.hasHeld(dir)
+	held, err := h.disk.hasHeld(dir)
 	if err != nil {
 		return err
 	}
@@ -584,8 +584,8 @@ func (h *Host) writeNow(w logstore.Write) error {
 
 var errNoCurrent = errors.New("no CURRENT file")
 
-func (h *Host) readCurrent(dir string) (string, error) {
-	f, err := h.fs.Open(filepath.Join(dir, currentName))
+func (d *disk) readCurrent(dir string) (string, error) {
+	f, err := d.fs.Open(filepath.Join(dir, currentName))
 	if err != nil {
 		if isNotExist(err) {
 			return "", errNoCurrent
@@ -605,24 +605,24 @@ func (h *Host) readCurrent(dir string) (string, error) {
 }
 
 // writeCurrent replaces the CURRENT file atomically.
-func (h *Host) writeCurrent(dir, name string) error {
-	return h.writeSmall(dir, currentName, []byte(name+"\n"))
+func (d *disk) writeCurrent(dir, name string) error {
+	return d.writeSmall(dir, currentName, []byte(name+"\n"))
 }
 
 // sweepDir removes the leftovers of a crash, and raises dirSeq so that new names do not collide.
-func (h *Host) sweepDir(dir, current string) error {
-	names, err := h.fs.List(dir)
+func (d *disk) sweepDir(dir, current string) error {
+	names, err := d.fs.List(dir)
 	if err != nil {
 		return err
 	}
 	for _, name := range names {
 		if i := strings.LastIndexByte(name, '-'); i >= 0 {
 			if n, err := strconv.ParseUint(name[i+1:], 10, 64); err == nil {
-				h.raiseDirSeq(n)
+				d.raiseDirSeq(n)
 			}
 		}
 		if name != current && name != currentName && name != loadsName && name != verifiedName && name != stoppedName {
-			h.removeDir(filepath.Join(dir, name))
+			d.removeDir(filepath.Join(dir, name))
 		}
 	}
 	return nil
@@ -662,12 +662,12 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	if err := h.checkMarker(filepath.Dir(dir)); err != nil { // the files may return, and then need their log
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}
-	if err := h.removeCurrent(dir); err != nil {
+	if err := h.disk.removeCurrent(dir); err != nil {
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}
 	// gofail: var crashInReplicaRemoval struct{}
 	// crash()
-	if err := h.fs.RemoveAll(dir); err != nil {
+	if err := h.disk.fs.RemoveAll(dir); err != nil {
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}
 	if err := h.opts.Log.Remove(id); err != nil {
@@ -679,12 +679,12 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 }
 
 // removeCurrent durably removes CURRENT, which turns a replica's directory into garbage.
-func (h *Host) removeCurrent(dir string) error {
-	err := h.fs.Remove(filepath.Join(dir, currentName))
+func (d *disk) removeCurrent(dir string) error {
+	err := d.fs.Remove(filepath.Join(dir, currentName))
 	if isNotExist(err) {
 		return nil
 	}
-	return errors.Join(err, h.syncDir(dir))
+	return errors.Join(err, d.syncDir(dir))
 }
 
 // close ends a group: nothing of it runs when close returns.

@@ -102,15 +102,15 @@ func (g *Group) stoppedTrail() stream.Trail {
 	return loggedTrail(h, at, g.log)
 }
 
-// unopenedTrail returns as much of a replica's history as its files prove. sure says that applied is current.
-func (h *Host) unopenedTrail(id keys.ReplicaID, dir string, applied engine.Applied, sure bool) stream.Trail {
+// trail returns as much of a replica's history as its files prove. sure says that applied is current.
+func (r remains) trail(applied engine.Applied, sure bool) stream.Trail {
 	var stored history
-	page, err := damage.ReadPage(h.fs, dir, ownRange(ownHistory))
-	if err != nil || h.showsParent(dir, id.Partition.Index, sure) || len(page.Rows) > 0 && json.Unmarshal(page.Rows[0].Value, &stored) != nil {
+	page, err := damage.ReadPage(r.fs, r.dir, ownRange(ownHistory))
+	if err != nil || r.showsParent(sure) || len(page.Rows) > 0 && json.Unmarshal(page.Rows[0].Value, &stored) != nil {
 		return stream.Trail{}
 	}
 	if !sure || page.Doubts(keys.Own(ownHistory)) {
 		return stored.trail(stored.Timelines.At(math.MaxUint64).From)
 	}
-	return loggedTrail(stored, applied, h.opts.Log.Log(id))
+	return loggedTrail(stored, applied, r.log)
 }

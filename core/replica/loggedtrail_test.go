@@ -23,7 +23,7 @@ func TestTrailIsReadWithoutApplyingTheLog(t *testing.T) {
 	want := c.write()
 	c.write() // stores the commit index
 	for _, from := range []string{"log", "engine"} {
-		if got := n.host.readUnopened(g.id, g.dir).trail; got.Timelines != want.Timelines || !got.Contains(want) {
+		if got := n.host.disk.remainsOf(g.dir, g.log).summary().trail; got.Timelines != want.Timelines || !got.Contains(want) {
 			t.Errorf("from the %s: %v, want %v", from, got, want)
 		}
 		flush(t, g)

@@ -105,7 +105,7 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 		return err
 	}
 	c := &dirCopy{h: h, g: g, wanted: wanted, intact: map[string]bool{}, target: h.targets[i], to: h.replicaDirIn(h.targets[i], g.id)}
-	if err := h.fs.RemoveAll(c.to); err != nil {
+	if err := h.disk.fs.RemoveAll(c.to); err != nil {
 		return err
 	}
 	h.mover.attempt.Store(c)
@@ -115,7 +115,7 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 		err = c.swap(ctx)
 	}
 	if h.DirOf(g.id) != order.dir {
-		h.removeDir(c.to)
+		h.disk.removeDir(c.to)
 	}
 	if now := h.Group(g.id.Partition); now != nil && (errors.Is(err, damage.ErrTable) || damage.IsLoss(err)) {
 		now.Suspect()
@@ -136,13 +136,13 @@ type dirCopy struct {
 }
 
 func (c *dirCopy) copyLive(ctx context.Context) (err error) {
-	if c.current, err = c.h.readCurrent(c.g.dir); err != nil {
+	if c.current, err = c.h.disk.readCurrent(c.g.dir); err != nil {
 		return err
 	}
 	if err := c.checkIdle(); err != nil {
 		return err
 	}
-	if err := c.h.fs.MkdirAll(filepath.Join(c.to, c.current), 0o755); err != nil {
+	if err := c.h.disk.fs.MkdirAll(filepath.Join(c.to, c.current), 0o755); err != nil {
 		return err
 	}
 	for range moveRounds {
@@ -155,7 +155,7 @@ func (c *dirCopy) copyLive(ctx context.Context) (err error) {
 
 // checkIdle fails unless the replica is a follower whose directory holds nothing but its engine.
 func (c *dirCopy) checkIdle() error {
-	g, fs := c.g, c.h.fs
+	g, fs := c.g, c.h.disk.fs
 	if g.soft.Load().role == raft.StateLeader || g.Unborn() || g.meta.Load().birth != nil {
 		return errMoveBusy
 	}
@@ -180,7 +180,7 @@ func (c *dirCopy) checkIdle() error {
 // it copied. The copy of an SSTable is final once it is verified. While the engine is live, other files
 // are skipped, and SSTables may be incomplete or vanish.
 func (c *dirCopy) mirror(ctx context.Context, live bool) (copied int64, err error) {
-	fs, from, to := c.h.fs, filepath.Join(c.g.dir, c.current), filepath.Join(c.to, c.current)
+	fs, from, to := c.h.disk.fs, filepath.Join(c.g.dir, c.current), filepath.Join(c.to, c.current)
 	names, err := fs.List(from)
 	if err != nil {
 		return 0, err
@@ -208,29 +208,29 @@ func (c *dirCopy) mirror(ctx context.Context, live bool) (copied int64, err erro
 			return copied, fmt.Errorf("copy %s: %w", src, err)
 		}
 		if table {
-			err := c.h.checkBlocks(dst)
+			err := c.h.disk.checkBlocks(dst)
 			if c.intact[name] = err == nil; err != nil && !live {
 				return copied, fmt.Errorf("copy %s: %w", src, err)
 			}
 		}
 	}
-	return copied, c.h.syncDir(to)
+	return copied, c.h.disk.syncDir(to)
 }
 
 func (c *dirCopy) sameSize(a, b string) bool {
-	x, errA := c.h.fs.Stat(a)
-	y, errB := c.h.fs.Stat(b)
+	x, errA := c.h.disk.fs.Stat(a)
+	y, errB := c.h.disk.fs.Stat(b)
 	return errA == nil && errB == nil && x.Size() == y.Size()
 }
 
 // copyFile copies a file durably. While the replica is live, it is throttled and can be cancelled.
 func (c *dirCopy) copyFile(ctx context.Context, src, dst string, live bool) (copied int64, err error) {
-	in, err := c.h.fs.Open(src)
+	in, err := c.h.disk.fs.Open(src)
 	if err != nil {
 		return 0, err
 	}
 	defer in.Close()
-	out, err := c.h.fs.Create(dst)
+	out, err := c.h.disk.fs.Create(dst)
 	if err != nil {
 		return 0, err
 	}
@@ -286,7 +286,7 @@ func (c *dirCopy) swap(ctx context.Context) error {
 	if err != nil {
 		// With two CURRENT files the copy wins after a restart, so the original runs only once the
 		// copy's is gone.
-		undone := h.removeCurrent(c.to)
+		undone := h.disk.removeCurrent(c.to)
 		if undone == nil {
 			next, undone = h.open(g.id, g.dir)
 		}
@@ -309,8 +309,8 @@ func (c *dirCopy) swap(ctx context.Context) error {
 	h.wakeRaft(next)
 	if err == nil {
 		h.opts.Logger.Info("replica moved to another disk", "replica", g.id.String(), "dir", c.target.path)
-		if err := h.removeCurrent(g.dir); err == nil {
-			h.removeDir(g.dir)
+		if err := h.disk.removeCurrent(g.dir); err == nil {
+			h.disk.removeDir(g.dir)
 		} else {
 			h.opts.Logger.Warn("the original of a moved replica stays until the next start", "dir", g.dir, "error", err)
 		}
@@ -338,13 +338,13 @@ func (c *dirCopy) openCopy(ctx context.Context) (*Group, error) {
 	if _, err := c.mirror(ctx, false); err != nil {
 		return nil, err
 	}
-	if err := damage.CheckManifest(h.fs, filepath.Join(c.to, c.current), false); err != nil {
+	if err := damage.CheckManifest(h.disk.fs, filepath.Join(c.to, c.current), false); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(h.syncDir(c.to), h.syncDir(c.target.path), h.writeSmall(c.g.dir, movedName, nil)); err != nil {
+	if err := errors.Join(h.disk.syncDir(c.to), h.disk.syncDir(c.target.path), h.disk.writeSmall(c.g.dir, movedName, nil)); err != nil {
 		return nil, err
 	}
-	if err := h.writeCurrent(c.to, c.current); err != nil {
+	if err := h.disk.writeCurrent(c.to, c.current); err != nil {
 		return nil, err
 	}
 	return h.open(c.g.id, c.to)
@@ -353,11 +353,11 @@ func (c *dirCopy) openCopy(ctx context.Context) (*Group, error) {
 // withoutMoved removes the original of a replica whose move was interrupted after its copy was complete.
 func (h *Host) withoutMoved(id keys.ReplicaID, dirs []*dataDir) []*dataDir {
 	moved := func(d *dataDir) bool {
-		_, err := h.fs.Stat(filepath.Join(h.replicaDirIn(d, id), movedName))
+		_, err := h.disk.fs.Stat(filepath.Join(h.replicaDirIn(d, id), movedName))
 		return err == nil
 	}
 	complete := func(d *dataDir) bool {
-		_, err := h.readCurrent(h.replicaDirIn(d, id))
+		_, err := h.disk.readCurrent(h.replicaDirIn(d, id))
 		return err == nil && !moved(d)
 	}
 	if len(dirs) < 2 || !slices.ContainsFunc(dirs, complete) {
@@ -367,8 +367,8 @@ func (h *Host) withoutMoved(id keys.ReplicaID, dirs []*dataDir) []*dataDir {
 		if !moved(d) {
 			return false
 		}
-		if err := h.removeCurrent(h.replicaDirIn(d, id)); err == nil {
-			h.removeDir(h.replicaDirIn(d, id))
+		if err := h.disk.removeCurrent(h.replicaDirIn(d, id)); err == nil {
+			h.disk.removeDir(h.replicaDirIn(d, id))
 		}
 		return true
 	})

@@ -25,17 +25,18 @@ func (h *Host) Readable(q *salvage.Query) (a *salvage.Answer, err error) {
 	if err := h.checkRetired(q); err != nil {
 		return nil, err
 	}
-	a, dir, log := new(salvage.Answer), h.engineDir(h.replicaDir(q.Replica)), h.opts.Log.Log(q.Replica)
+	a = new(salvage.Answer)
+	r := h.disk.remainsOf(h.replicaDir(q.Replica), h.opts.Log.Log(q.Replica))
 	switch {
 	case q.Rows != nil:
-		a.Page, err = damage.ReadPage(h.fs, dir, *q.Rows)
+		a.Page, err = damage.ReadPage(r.fs, r.dir, *q.Rows)
 	case q.Staged != nil:
 		a.Data, err = h.readableStaged(q)
 	case q.EntriesFrom != 0:
-		a.Entries, err = readableEntries(log, q.EntriesFrom)
+		a.Entries, err = readableEntries(r.log, q.EntriesFrom)
 	default:
 		if err = h.flushForeign(q.Replica); err == nil {
-			a.State, err = h.readableState(dir, log)
+			a.State, err = r.state()
 		}
 	}
 	if err != nil {
@@ -65,9 +66,9 @@ func (h *Host) checkRetired(q *salvage.Query) error {
 
 // engineDir returns the engine of a replica. Without a valid CURRENT that is the oldest one, because
 // a newer one may be an incomplete snapshot.
-func (h *Host) engineDir(dir string) string {
-	current, _ := h.readCurrent(dir)
-	names, _ := h.fs.List(dir)
+func (d *disk) engineDir(dir string) string {
+	current, _ := d.readCurrent(dir)
+	names, _ := d.fs.List(dir)
 	oldest := -1
 	for _, name := range names {
 		if name == current {
@@ -102,19 +103,30 @@ func readableEntries(log *logstore.Log, from uint64) (list []salvage.Entry, _ er
 	return list, err
 }
 
-func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, error) {
-	applied, sure, err := engine.ReadableApplied(h.fs, dir)
-	inherited := h.showsParent(dir, log.ID().Partition.Index, sure)
-	if index, term := log.Truncated(); !sure && (inherited || index > applied.Index) { // only flushed entries are truncated
+// remains reads what is left of a replica without opening its engine, which may be damaged.
+type remains struct {
+	fs  engine.FS
+	dir string // of the engine
+	log *logstore.Log
+}
+
+func (d *disk) remainsOf(replicaDir string, log *logstore.Log) remains {
+	return remains{fs: d.fs, dir: d.engineDir(replicaDir), log: log}
+}
+
+func (r remains) state() (salvage.State, error) {
+	applied, sure, err := engine.ReadableApplied(r.fs, r.dir)
+	inherited := r.showsParent(sure)
+	if index, term := r.log.Truncated(); !sure && (inherited || index > applied.Index) { // only flushed entries are truncated
 		applied.Index, applied.Term = index, term
 	}
-	s := salvage.State{Applied: salvage.Applied(applied), Term: log.HardState().GetTerm(), Commit: log.HardState().GetCommit()}
+	s := salvage.State{Applied: salvage.Applied(applied), Term: r.log.HardState().GetTerm(), Commit: r.log.HardState().GetCommit()}
 	s.Inherited = inherited
-	s.LastIndex, _ = log.LastIndex()
-	s.LastTerm, _ = log.Term(s.LastIndex)
-	for more := log.Check() != nil; more && err == nil; { // a damaged log ends at its damage
+	s.LastIndex, _ = r.log.LastIndex()
+	s.LastTerm, _ = r.log.Term(s.LastIndex)
+	for more := r.log.Check() != nil; more && err == nil; { // a damaged log ends at its damage
 		var entries []salvage.Entry
-		entries, err = readableEntries(log, s.LastIndex+1)
+		entries, err = readableEntries(r.log, s.LastIndex+1)
 		if more = len(entries) > 0; more {
 			s.LastIndex, s.LastTerm = entries[len(entries)-1].Index, entries[len(entries)-1].Term
 		}
@@ -122,9 +134,9 @@ func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, erro
 	if applied.Index > s.LastIndex || applied.Term > s.LastTerm { // a snapshot has replaced the log
 		s.LastIndex, s.LastTerm = applied.Index, applied.Term
 	}
-	history, _ := damage.ReadPage(h.fs, dir, ownRange(ownHistory))
+	history, _ := damage.ReadPage(r.fs, r.dir, ownRange(ownHistory))
 	s.TrailUnsure = !sure || inherited || history.Doubts(keys.Own(ownHistory)) ||
-		log.Check() != nil && h.unopenedTrail(log.ID(), dir, applied, sure).Index < min(s.Commit, s.LastIndex)
+		r.log.Check() != nil && r.trail(applied, sure).Index < min(s.Commit, s.LastIndex)
 	return s, err
 }
 
@@ -132,9 +144,9 @@ func ownRange(name string) salvage.Range {
 	return salvage.Range{From: keys.Own(name), To: keys.Own(name + "\x00")}
 }
 
-// readableOwn returns the newest readable value of a metadata key, or nil.
-func (h *Host) readableOwn(dir, name string) []byte {
-	page, _ := damage.ReadPage(h.fs, dir, ownRange(name))
+// own returns the newest readable value of a metadata key, or nil.
+func (r remains) own(name string) []byte {
+	page, _ := damage.ReadPage(r.fs, r.dir, ownRange(name))
 	if len(page.Rows) == 0 {
 		return nil
 	}
@@ -143,12 +155,13 @@ func (h *Host) readableOwn(dir, name string) []byte {
 
 // showsParent reports whether a split's child has lost its own metadata keys, and so shows the older ones
 // in the files that it has from its parent. sure says that its newest keys are readable.
-func (h *Host) showsParent(dir string, index int32, sure bool) bool {
+func (r remains) showsParent(sure bool) bool {
+	index := r.log.ID().Partition.Index
 	var owner keys.Owner
-	if json.Unmarshal(h.readableOwn(dir, "owner"), &owner) == nil {
+	if json.Unmarshal(r.own("owner"), &owner) == nil {
 		return owner.Index != index
 	}
-	table, err := parseTable(h.readableOwn(dir, ownTable))
+	table, err := parseTable(r.own(ownTable))
 	return !sure && err == nil && table.PartitionCount > 0 && index >= table.OriginalCount()
 }
 
@@ -162,14 +175,13 @@ type unopened struct {
 	split  int32 // see salvage.Condition.SplitCount
 }
 
-func (h *Host) readUnopened(id keys.ReplicaID, dir string) unopened {
-	dir = h.engineDir(dir)
+func (r remains) summary() unopened {
 	var c conf
-	_ = json.Unmarshal(h.readableOwn(dir, ownConf), &c) // else the epoch is unknown
-	applied, sure, _ := engine.ReadableApplied(h.fs, dir)
-	u := unopened{table: h.readableOwn(dir, ownTable), epoch: c.Epoch, newest: applied.HLC, trail: h.unopenedTrail(id, dir, applied, sure)}
+	_ = json.Unmarshal(r.own(ownConf), &c) // else the epoch is unknown
+	applied, sure, _ := engine.ReadableApplied(r.fs, r.dir)
+	u := unopened{table: r.own(ownTable), epoch: c.Epoch, newest: applied.HLC, trail: r.trail(applied, sure)}
 	for last, more := applied.Index, true; more; {
-		entries, _ := readableEntries(h.opts.Log.Log(id), last+1)
+		entries, _ := readableEntries(r.log, last+1)
 		for _, e := range entries {
 			u.add(e)
 			last = e.Index

@@ -44,7 +44,7 @@ func (h *Host) recover(id keys.ReplicaID, epoch uint64, lossless bool) error {
 		if err := h.rewriteConf(g, epoch, lossless); err != nil {
 			return err
 		}
-		return h.unmark(g.dir)
+		return h.disk.unmark(g.dir)
 	})
 	return errors.Join(err, h.reviveChildren(id.Partition))
 }
@@ -119,11 +119,11 @@ func (h *Host) takeOut(id keys.ReplicaID, epoch uint64) (*Group, error) {
 
 // rewriteConf durably stores the new configuration in the engine, at its applied index.
 func (h *Host) rewriteConf(g *Group, epoch uint64, lossless bool) error {
-	current, err := h.readCurrent(g.dir)
+	current, err := h.disk.readCurrent(g.dir)
 	if err != nil {
 		return err
 	}
-	if err := g.checkOpens(filepath.Join(g.dir, current)); err != nil {
+	if err := h.disk.checkOpens(filepath.Join(g.dir, current), g.log); err != nil {
 		return err
 	}
 	e, err := engine.Open(filepath.Join(g.dir, current), h.engineOptions(nil))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
@@ -38,8 +39,8 @@ type stopMark struct {
 }
 
 // readMark returns nil for a replica that may run.
-func (h *Host) readMark(dir string) (*stopMark, error) {
-	text, err := h.readSmall(filepath.Join(dir, stoppedName))
+func (d *disk) readMark(dir string) (*stopMark, error) {
+	text, err := d.readSmall(filepath.Join(dir, stoppedName))
 	if isNotExist(err) {
 		return nil, nil
 	} else if deniedBySystem(err) {
@@ -49,7 +50,7 @@ func (h *Host) readMark(dir string) (*stopMark, error) {
 	if err != nil || json.Unmarshal([]byte(text), m) != nil || m.Code == "" {
 		return &stopMark{
 			Code: errcode.Ahead, Reason: "its file " + stoppedName + " is unreadable", Retired: true,
-			Applied: firstIndex, SizeBytes: h.dirBytes(dir), // without a log it would count as empty
+			Applied: firstIndex, SizeBytes: d.dirBytes(dir), // without a log it would count as empty
 		}, nil
 	}
 	return m, nil
@@ -102,7 +103,7 @@ func (g *Group) markStopped() {
 	}
 	defer h.mover.swapping.Unlock()
 	if h.Group(g.id.Partition) == g {
-		g.marked.Store(h.writeSmall(g.dir, stoppedName, mustJSON(m)) == nil) // else the next round tries again
+		g.marked.Store(h.disk.writeSmall(g.dir, stoppedName, mustJSON(m)) == nil) // else the next round tries again
 	}
 }
 
@@ -119,7 +120,7 @@ func (h *Host) Retire(order salvage.Retire) error {
 	m := old
 	switch m.Retired = true; {
 	case m.Code.SetsAside() || order.Aside == "":
-	case order.Aside != errcode.Ahead, order.Kept == salvage.Position{}, m.Code != errcode.Superseded && h.wroteAfter(id, order.Kept):
+	case order.Aside != errcode.Ahead, order.Kept == salvage.Position{}, m.Code != errcode.Superseded && wroteAfter(h.opts.Log.Log(id), order.Kept):
 		m.Code = order.Aside
 	default:
 		m.Code = errcode.Superseded
@@ -127,8 +128,8 @@ func (h *Host) Retire(order salvage.Retire) error {
 	if m == old {
 		return nil
 	}
-	m.SizeBytes = h.dirBytes(dir)
-	err := h.writeSmall(dir, stoppedName, mustJSON(m)) // without the file, the order is given again after a restart
+	m.SizeBytes = h.disk.dirBytes(dir)
+	err := h.disk.writeSmall(dir, stoppedName, mustJSON(m)) // without the file, the order is given again after a restart
 	h.mu.Lock()
 	if g := h.groups[id.Partition]; g != nil && g.id == id {
 		h.drop(id.Partition)
@@ -166,8 +167,7 @@ func (h *Host) closeForGood(id keys.ReplicaID) (m stopMark, exists bool) {
 }
 
 // wroteAfter reports whether a replica's log may change rows with a later index or term than kept.
-func (h *Host) wroteAfter(id keys.ReplicaID, kept salvage.Position) bool {
-	log := h.opts.Log.Log(id)
+func wroteAfter(log *logstore.Log, kept salvage.Position) bool {
 	if log.Check() != nil || log.HardState() == nil { // damaged or gone
 		return true
 	}
@@ -189,11 +189,11 @@ func changesRows(data []byte) bool {
 }
 
 // dirBytes adds up the files of a replica's engines, as far as they can be listed.
-func (h *Host) dirBytes(dir string) (bytes uint64) {
-	engineDir := h.engineDir(dir)
-	names, _ := h.fs.List(engineDir)
+func (d *disk) dirBytes(dir string) (bytes uint64) {
+	engineDir := d.engineDir(dir)
+	names, _ := d.fs.List(engineDir)
 	for _, name := range names {
-		if info, err := h.fs.Stat(filepath.Join(engineDir, name)); err == nil {
+		if info, err := d.fs.Stat(filepath.Join(engineDir, name)); err == nil {
 			bytes += uint64(info.Size())
 		}
 	}
@@ -234,9 +234,9 @@ func (h *Host) Stopped() (list []Status) {
 }
 
 // unmark lets a replica run after the next start.
-func (h *Host) unmark(dir string) error {
-	if err := h.fs.Remove(filepath.Join(dir, stoppedName)); !isNotExist(err) {
-		return errors.Join(err, h.syncDir(dir))
+func (d *disk) unmark(dir string) error {
+	if err := d.fs.Remove(filepath.Join(dir, stoppedName)); !isNotExist(err) {
+		return errors.Join(err, d.syncDir(dir))
 	}
 	return nil
 }

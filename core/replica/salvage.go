@@ -24,7 +24,7 @@ import (
 // only voter of a new epoch. It takes as long as a copy of the partition, and can be repeated after a failure.
 func (h *Host) Salvage(ctx context.Context, order salvage.Rebuild, copies []salvage.Copy) error {
 	id := order.Replica
-	if _, err := h.readCurrent(h.replicaDir(id)); !errors.Is(err, errNoCurrent) {
+	if _, err := h.disk.readCurrent(h.replicaDir(id)); !errors.Is(err, errNoCurrent) {
 		return err // it is done
 	}
 	merge, err := openMerge(ctx, order, copies)
@@ -119,7 +119,7 @@ func (s *salvager) writeRows(ctx context.Context, e *engine.Engine, owner *keys.
 	if err != nil {
 		return nil, err
 	}
-	out := &ingester.Writer{FS: s.host.fs, Into: e, Path: filepath.Join(filepath.Dir(e.Dir()), "salvaged.sst"), TableBytes: salvagedTableBytes}
+	out := &ingester.Writer{FS: s.host.disk.fs, Into: e, Path: filepath.Join(filepath.Dir(e.Dir()), "salvaged.sst"), TableBytes: salvagedTableBytes}
 	holes, err := s.Rows(ctx, func(key []byte, v mutation.Value) error {
 		switch s.Applied.MaxTimetag = max(s.Applied.MaxTimetag, v.Timetag); {
 		case s.host.diskFull.Load():

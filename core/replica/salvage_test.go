@@ -68,7 +68,7 @@ func TestMergeDuringALoad(t *testing.T) {
 				stopBeforeIngest(t, g, "l1")
 			}
 			if x.damaged {
-				spoil(t, g.host.fs, g.staging.loadDir("l1"), stagedSuffix)
+				spoil(t, g.host.disk.fs, g.staging.loadDir("l1"), stagedSuffix)
 			}
 			g = merged(t, g)
 			_, err := ingest(g, "l1")
@@ -160,7 +160,7 @@ func TestCopySaysThatItsTimelinesAreUnreadable(t *testing.T) {
 	testenv.Must(t, g.host.Retire(salvage.Retire{Replica: g.id}))
 	for _, damaged := range []bool{false, true} {
 		if damaged {
-			testenv.Must(t, g.host.fs.RemoveAll(g.host.engineDir(g.dir)))
+			testenv.Must(t, g.host.disk.fs.RemoveAll(g.host.disk.engineDir(g.dir)))
 		}
 		if a, err := g.host.Readable(&salvage.Query{Replica: g.id}); err != nil || a.State.TrailUnsure != damaged {
 			t.Errorf("damaged %t: %+v, %v", damaged, a, err)

@@ -42,11 +42,11 @@ func (g *Group) repairCurrent() error {
 
 // repairSmall rewrites a file in a data directory unless it has the wanted content.
 func (h *Host) repairSmall(dataDir, path, want string) error {
-	found, err := damage.Compare(h.fs, path, []byte(want))
+	found, err := damage.Compare(h.disk.fs, path, []byte(want))
 	if found == nil {
 		return err
 	}
-	if err := h.writeSmall(filepath.Dir(path), filepath.Base(path), []byte(want)); err != nil {
+	if err := h.disk.writeSmall(filepath.Dir(path), filepath.Base(path), []byte(want)); err != nil {
 		return fmt.Errorf("%w; rewrite it: %w", found, err)
 	}
 	h.noteRepair(dataDir, found)
@@ -60,7 +60,7 @@ func (h *Host) ScrubDir(dir string) (err error) {
 		if d.path != dir {
 			continue
 		}
-		found, err := damage.Compare(h.fs, filepath.Join(dir, markerName), []byte(d.marker))
+		found, err := damage.Compare(h.disk.fs, filepath.Join(dir, markerName), []byte(d.marker))
 		if found != nil {
 			return fmt.Errorf("%w; if the right disk is mounted, write %q into it", found, d.marker)
 		}
@@ -137,17 +137,17 @@ func (h *Host) noteQuarantine(id keys.ReplicaID, dir string, cause error) {
 
 // checkOpens finds out without a write whether the engine in dir fits its log. Opening it for writing
 // deletes the tables that its MANIFEST does not name, which may be because that has lost its end.
-func (g *Group) checkOpens(dir string) error {
-	applied, _, _, err := g.host.inspect(dir)
-	return cmp.Or(err, g.checkLog(applied.Index))
+func (d *disk) checkOpens(dir string, log *logstore.Log) error {
+	applied, _, _, err := d.inspect(dir)
+	return cmp.Or(err, checkLog(log, applied.Index))
 }
 
 // checkLog fails if the log lacks the entries that follow the applied index.
-func (g *Group) checkLog(applied uint64) error {
-	switch truncated, _ := g.log.Truncated(); {
-	case g.log.Check() != nil:
-		return g.log.Check()
-	case g.log.HardState() == nil && applied > firstIndex: // the log is written before anything is applied
+func checkLog(log *logstore.Log, applied uint64) error {
+	switch truncated, _ := log.Truncated(); {
+	case log.Check() != nil:
+		return log.Check()
+	case log.HardState() == nil && applied > firstIndex: // the log is written before anything is applied
 		return fmt.Errorf("engine has applied up to %d, but there is no log: its entries are lost", applied)
 	case applied < truncated:
 		return fmt.Errorf("engine has applied up to %d, the log starts at %d: entries in between are missing", applied, truncated+1)

@@ -61,7 +61,7 @@ func TestShortManifestCostsNoTable(t *testing.T) {
 	before, _ := n.fs.List(dir)
 	for _, name := range before {
 		if path := filepath.Join(dir, name); strings.HasPrefix(name, "MANIFEST") {
-			text, _ := g.host.readSmall(path)
+			text, _ := g.host.disk.readSmall(path)
 			f, _ := n.fs.Create(path)
 			_, err := io.WriteString(f, text[:len(text)-1])
 			testenv.Must(t, errors.Join(err, f.Close()))

@@ -97,22 +97,22 @@ func (g *Group) makeSnapshot() {
 		return
 	}
 	if old := g.snaps.out; old != nil && old.refs == 0 {
-		g.host.removeDir(old.dir)
+		g.host.disk.removeDir(old.dir)
 	}
 	g.snaps.out = out
 }
 
 func (g *Group) checkpoint() (*outgoing, error) {
-	dir := g.newDir("snap")
+	dir := g.host.disk.newDir(g.dir, "snap")
 	if err := g.checkpointEngine(dir); err != nil {
 		return nil, err
 	}
-	applied, c, held, err := g.host.inspect(dir)
+	applied, c, held, err := g.host.disk.inspect(dir)
 	if err == nil {
 		err = g.writeHeld(dir, held, applied.Index)
 	}
 	if err != nil {
-		g.host.removeDir(dir)
+		g.host.disk.removeDir(dir)
 		return nil, err
 	}
 	return &outgoing{index: applied.Index, term: applied.Term, state: c.state(), dir: dir, madeAt: g.host.opts.Mono()}, nil
@@ -125,10 +125,6 @@ func (g *Group) checkpointEngine(dir string) error {
 		return ErrClosed
 	}
 	return g.eng.Checkpoint(dir)
-}
-
-func (g *Group) newDir(kind string) string {
-	return filepath.Join(g.dir, fmt.Sprintf("%s-%d", kind, g.host.dirSeq.Add(1)))
 }
 
 // send starts the transfer for a MsgSnap of raft.
@@ -252,12 +248,12 @@ func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
 		return 0, err
 	}
 	h := transport.SnapshotHeader{Group: g.id.Partition, FromMember: g.id.Member, ToMember: j.send.GetTo(), Msg: msg}
-	names, err := g.host.fs.List(j.out.dir)
+	names, err := g.host.disk.fs.List(j.out.dir)
 	if err != nil {
 		return 0, err
 	}
 	for _, name := range names {
-		info, err := g.host.fs.Stat(filepath.Join(j.out.dir, name))
+		info, err := g.host.disk.fs.Stat(filepath.Join(j.out.dir, name))
 		if err != nil {
 			return 0, err
 		}
@@ -296,8 +292,8 @@ func (g *Group) beginReceive(size uint64) (string, error) {
 		return "", err
 	}
 	g.intake.receiving = true
-	dir := g.newDir("db")
-	if err := g.host.fs.MkdirAll(dir, 0o755); err != nil {
+	dir := g.host.disk.newDir(g.dir, "db")
+	if err := g.host.disk.fs.MkdirAll(dir, 0o755); err != nil {
 		g.intake.receiving = false
 		return "", err
 	}
@@ -329,7 +325,7 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 	g.mu.Unlock()
 	if err != nil {
 		g.logger.Warn("cannot accept a received snapshot", "from", from, "error", err)
-		g.host.removeDir(dir)
+		g.host.disk.removeDir(dir)
 		return
 	}
 	if h.FromMember != m.GetFrom() {
@@ -343,14 +339,14 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 // verifyReceived reads every block. That counts as progress, or the control plane would give up on a large replica.
 func (g *Group) verifyReceived(dir string) error {
 	open := g.whileOpen(context.Background())
-	return g.host.verifyCopy(dir, func(bytes int) error {
+	return g.host.disk.verifyCopy(dir, func(bytes int) error {
 		g.intake.received.Add(1)
 		return open(bytes)
 	})
 }
 
 func (g *Group) checkReceived(m *raftpb.Message, dir string) error {
-	applied, c, _, err := g.host.inspect(dir)
+	applied, c, _, err := g.host.disk.inspect(dir)
 	if err != nil {
 		return err
 	}
@@ -392,7 +388,7 @@ func (g *Group) installSnapshot(t applyTask) error {
 		return err
 	}
 	g.watchLoads()
-	held, err := g.host.hasHeld(t.snapshotDir)
+	held, err := g.host.disk.hasHeld(t.snapshotDir)
 	if err != nil {
 		return err
 	}
@@ -426,7 +422,7 @@ func (g *Group) replaceEngine(dir string, open func() (*engine.Engine, error)) e
 	defer g.engMu.Unlock()
 	old := g.eng
 	g.eng = nil
-	oldDir, err := g.host.readCurrent(g.dir)
+	oldDir, err := g.host.disk.readCurrent(g.dir)
 	if err != nil {
 		return err
 	}
@@ -435,7 +431,7 @@ func (g *Group) replaceEngine(dir string, open func() (*engine.Engine, error)) e
 	}
 	// gofail: var crashBeforeSnapshotSwap struct{}
 	// crash()
-	if err := g.host.writeCurrent(g.dir, filepath.Base(dir)); err != nil {
+	if err := g.host.disk.writeCurrent(g.dir, filepath.Base(dir)); err != nil {
 		return err
 	}
 	// gofail: var crashAfterSnapshotSwap struct{}
@@ -443,7 +439,7 @@ func (g *Group) replaceEngine(dir string, open func() (*engine.Engine, error)) e
 	if g.eng, err = open(); err != nil {
 		return err
 	}
-	g.host.removeDir(filepath.Join(g.dir, oldDir))
+	g.host.disk.removeDir(filepath.Join(g.dir, oldDir))
 	return nil
 }
 
@@ -458,8 +454,8 @@ func (g *Group) expireSnapshot(now int64) {
 
 // inspect reads a checkpoint's applied state, its configuration, and the index up to which its
 // streams need no log.
-func (h *Host) inspect(dir string) (applied engine.Applied, c conf, held uint64, err error) {
-	e, err := engine.Open(dir, engine.Options{FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger, ReadOnly: true})
+func (d *disk) inspect(dir string) (applied engine.Applied, c conf, held uint64, err error) {
+	e, err := d.openReadOnly(dir)
 	if err != nil {
 		return engine.Applied{}, conf{}, 0, err
 	}
@@ -467,7 +463,10 @@ func (h *Host) inspect(dir string) (applied engine.Applied, c conf, held uint64,
 	if c, err = readConf(e); err != nil {
 		return engine.Applied{}, conf{}, 0, err
 	}
-	held, err = heldBy(e)
+	m, err := readMetadata(e)
+	if err == nil {
+		held = m.streams.held()
+	}
 	return e.Applied(), c, held, err
 }
 

@@ -15,7 +15,7 @@ func TestSwapWaitsForTheHeldLog(t *testing.T) {
 	c := newCluster(t, 1)
 	c.create(1)
 	g := c.leader()
-	dir := g.newDir("db")
+	dir := g.host.disk.newDir(g.dir, "db")
 	if err := g.checkpointEngine(dir); err != nil {
 		t.Fatal(err)
 	}
@@ -143,7 +143,7 @@ func TestSnapshotKnowsTheMemberThatItIsFor(t *testing.T) {
 	}
 	order(t, func() error { return g.AddLearner(Member{Number: 2, Node: 2}, g.Status().ConfIndex) })
 	testenv.Await(t, "the new member to be fed", func() bool { return c.nodes[1].host.Group(c.p).applied.Load() >= g.applied.Load() })
-	if _, err := g.host.fs.Stat(old.dir); !isNotExist(err) {
+	if _, err := g.host.disk.fs.Stat(old.dir); !isNotExist(err) {
 		t.Errorf("the old checkpoint: %v", err)
 	}
 }

@@ -175,9 +175,9 @@ func TestParentSetsAsideWhatARunningChildMayLack(t *testing.T) {
 		if i > 0 { // a restart, without one of its small files
 			dir := n.host.replicaDir(n.host.Stopped()[0].ID)
 			if i == 1 {
-				testenv.Must(t, n.host.removeCurrent(dir))
+				testenv.Must(t, n.host.disk.removeCurrent(dir))
 			} else {
-				testenv.Must(t, n.host.writeSmall(dir, stoppedName, []byte("damaged")))
+				testenv.Must(t, n.host.disk.writeSmall(dir, stoppedName, []byte("damaged")))
 			}
 			n.stop()
 			n.start()

@@ -43,7 +43,7 @@ func (g *Group) StageFile(id string, f load.File, r io.Reader) error {
 func (g *Group) MakeFile(id string, write func(w *engine.TableWriter) error) (load.File, error) {
 	f, err := g.stage(id, nil, func(path string) (load.File, error) {
 		sum := xxhash.New()
-		w, err := engine.NewTableWriter(g.host.fs, path, sum)
+		w, err := engine.NewTableWriter(g.host.disk.fs, path, sum)
 		if err != nil {
 			return load.File{}, err
 		}
@@ -95,7 +95,7 @@ func (g *Group) ReadStaged(id, xxh64 string, offset int64, p []byte) (n int, err
 // built again, and the error is then load.ErrMissing.
 func (g *Group) verifyStaged(id, xxh64 string, wait damage.Wait) error {
 	path, sum := g.staging.path(id, xxh64), xxhash.New()
-	f, err := g.host.fs.Open(path)
+	f, err := g.host.disk.fs.Open(path)
 	if err == nil {
 		defer f.Close()
 	}
@@ -110,7 +110,7 @@ func (g *Group) verifyStaged(id, xxh64 string, wait damage.Wait) error {
 	case err != io.EOF && !damage.IsLoss(err):
 		return err
 	}
-	if err := g.host.fs.Remove(path); err == nil {
+	if err := g.host.disk.fs.Remove(path); err == nil {
 		g.logger.Error("a damaged staged file was removed: check its disk", "file", path)
 		g.host.opts.Damage.Found(g.diskDir(), fmt.Errorf("the staged file %s is damaged; it was removed", path))
 	} else if !isNotExist(err) {
@@ -121,9 +121,9 @@ func (g *Group) verifyStaged(id, xxh64 string, wait damage.Wait) error {
 
 // scrubStaged verifies all staged files.
 func (g *Group) scrubStaged(wait damage.Wait) error {
-	ids, _ := g.host.fs.List(filepath.Join(g.dir, loadsName)) // these directories come and go
+	ids, _ := g.host.disk.fs.List(filepath.Join(g.dir, loadsName)) // these directories come and go
 	for _, id := range ids {
-		names, _ := g.host.fs.List(g.staging.loadDir(id))
+		names, _ := g.host.disk.fs.List(g.staging.loadDir(id))
 		for _, name := range names {
 			xxh64, ok := strings.CutSuffix(name, stagedSuffix)
 			if !ok || (load.File{XXH64: xxh64, Bytes: 1}).Check() != nil {
@@ -170,7 +170,7 @@ func (g *Group) Scratch(id string) (fs engine.FS, dir string, err error) {
 	}
 	g.staging.markUsed()
 	dir = filepath.Join(g.staging.loadDir(id), scratchName)
-	return g.host.fs, dir, g.host.fs.MkdirAll(dir, 0o755)
+	return g.host.disk.fs, dir, g.host.disk.fs.MkdirAll(dir, 0o755)
 }
 
 // SaveNotes durably replaces the notes that the builder of a load's files needs after a restart.
@@ -178,7 +178,7 @@ func (g *Group) SaveNotes(id string, notes []byte) error {
 	if _, _, err := g.Scratch(id); err != nil {
 		return err
 	}
-	return g.host.writeSmall(g.staging.loadDir(id), notesName, notes)
+	return g.host.disk.writeSmall(g.staging.loadDir(id), notesName, notes)
 }
 
 // sweepLoads removes staged files that no replay of the log can need any more.

@@ -148,7 +148,7 @@ func (g *Group) checkHistory(m *raftpb.Message, snapshotDir string) error {
 	if own.Timelines.IsZero() || m.GetSnapshot().GetMetadata().GetIndex() <= applied || m.GetTerm() < g.soft.Load().term {
 		return nil
 	}
-	e, err := engine.Open(snapshotDir, engine.Options{FS: g.host.fs, Shared: g.host.opts.Shared, ReadOnly: true})
+	e, err := engine.Open(snapshotDir, engine.Options{FS: g.host.disk.fs, Shared: g.host.opts.Shared, ReadOnly: true})
 	if err != nil {
 		return err
 	}

@@ -147,8 +147,8 @@ func TestSnapshotsThatRaftNeverSeesAreRemoved(t *testing.T) {
 	c.create(1)
 	g := c.leader()
 	received := func(to uint64) inMessage {
-		dir := g.newDir("db")
-		if err := g.host.fs.MkdirAll(dir, 0o755); err != nil {
+		dir := g.host.disk.newDir(g.dir, "db")
+		if err := g.host.disk.fs.MkdirAll(dir, 0o755); err != nil {
 			t.Fatal(err)
 		}
 		return inMessage{from: 2, dir: dir, msg: &raftpb.Message{Type: raftpb.MsgSnap.Enum(), From: new(uint64(2)), To: &to, Term: new(uint64(1))}}
@@ -171,7 +171,7 @@ func TestSnapshotsThatRaftNeverSeesAreRemoved(t *testing.T) {
 		g.host.wakeRaft(g)
 		t.Run(name, func(t *testing.T) {
 			testenv.Await(t, "the removal", func() bool {
-				return !slices.ContainsFunc(dirs, func(dir string) bool { _, err := g.host.fs.Stat(dir); return err == nil })
+				return !slices.ContainsFunc(dirs, func(dir string) bool { _, err := g.host.disk.fs.Stat(dir); return err == nil })
 			})
 		})
 	}

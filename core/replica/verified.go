@@ -40,7 +40,7 @@ func (g *Group) verifyAfter(failure error) {
 const verifyAgainAfter = 30 * time.Second
 
 func (g *Group) noteVerified() {
-	f, err := g.host.fs.Create(filepath.Join(g.dir, verifiedName))
+	f, err := g.host.disk.fs.Create(filepath.Join(g.dir, verifiedName))
 	if err == nil {
 		_, err = f.Write([]byte(strconv.FormatInt(g.host.opts.Wall().UnixMilli(), 10) + "\n"))
 		err = errors.Join(err, f.Close())
@@ -54,7 +54,7 @@ func (g *Group) noteVerified() {
 func (g *Group) VerifiedWithin(age time.Duration) bool {
 	millis := g.verifiedMillis.Load()
 	if millis == 0 {
-		text, _ := g.host.readSmall(filepath.Join(g.dir, verifiedName))
+		text, _ := g.host.disk.readSmall(filepath.Join(g.dir, verifiedName))
 		millis, _ = strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	}
 	ago := g.host.opts.Wall().Sub(time.UnixMilli(millis))
