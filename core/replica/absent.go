@@ -13,7 +13,7 @@ import (
 
 // noteAbsent reports such a replica as failed.
 func (h *Host) noteAbsent(id keys.ReplicaID) {
-	why := "its data directory is lost, or missing from node.data_dirs: " + strings.Join(h.lostPaths(), ", ")
+	why := "its data directory is lost, or missing from node.data_dirs: " + strings.Join(h.dirs.lostPaths(), ", ")
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.absent[id], h.failed[id] = why, why
@@ -24,11 +24,11 @@ func (h *Host) AbsentDirs() []string {
 	if len(h.absent) == 0 {
 		return nil
 	}
-	return h.lostPaths()
+	return h.dirs.lostPaths()
 }
 
-func (h *Host) lostPaths() (paths []string) {
-	for _, d := range h.lostDirs() {
+func (s *dataDirs) lostPaths() (paths []string) {
+	for _, d := range s.lost() {
 		paths = append(paths, d.path)
 	}
 	slices.Sort(paths)

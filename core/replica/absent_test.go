@@ -79,7 +79,7 @@ func TestAbsentReplicaYieldsToASuccessorWithALowerNumber(t *testing.T) {
 				t.Errorf("%s, and %s is back: %d are stopped, failed are %v", how, back, len(list), n.host.Failed())
 			}
 			n.restartIn("old")
-			testenv.Must(t, n.host.retireLost())
+			testenv.Must(t, n.host.dirs.retireLost())
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestDirectoryWithoutItsMarkerGetsNoReplicas(t *testing.T) {
 			if err := try(); err == nil || len(in(t, n.fs, "a")) != 1 || h.TakesReplicas("a") || h.opts.Damage.Report().Unrepaired == "" {
 				t.Fatalf("%s, wrong marker %t: %v, %+v", name, wrong, err, h.opts.Damage.Report())
 			}
-			testenv.Must(t, errors.Join(n.fs.Rename("kept", "a/"+markerName), h.checkMarker("a")))
+			testenv.Must(t, errors.Join(n.fs.Rename("kept", "a/"+markerName), h.dirs.checkMarker("a")))
 			if !h.TakesReplicas("a") || h.opts.Damage.Report().Unrepaired != "" {
 				t.Fatalf("%s: the directory stays unused with its marker", name)
 			}

@@ -137,7 +137,7 @@ func TestSharedLeaseCountsFromTheSending(t *testing.T) {
 	})
 	s.tick(2)
 	sent, host := s.clock.Load(), s.nodes[0].host
-	s.clock.Add(host.leaseNanos)
+	s.clock.Add(host.promises.leaseNanos)
 	for from, m := range late {
 		host.HandleRaft(from, []transport.Envelope{{Group: setsGroup, Msg: m, Stamp: sent}})
 	}

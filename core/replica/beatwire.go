@@ -97,13 +97,13 @@ func (b *beatSets) receive(from keys.NodeID, e *transport.Envelope) (reply *raft
 	case c.Uvarint() != setsVersion:
 	case kind == raftpb.MsgHeartbeatResp:
 		if a := readAnswer(c); c.Err == nil {
-			b.answered(from, &a, e.Stamp, b.host.promiseIn(e.Msg))
+			b.answered(from, &a, e.Stamp, b.host.promises.granted(e.Msg))
 		}
 	case kind == raftpb.MsgHeartbeat:
 		if beat := readBeat(c); c.Err == nil {
 			if a, ok := b.answer(from, &beat); ok {
 				reply = a.message()
-				b.host.statePromise(reply)
+				b.host.promises.state(reply)
 			}
 		}
 	}

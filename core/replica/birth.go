@@ -142,7 +142,7 @@ func (g *Group) tryBirth() {
 	if parent != nil && !parent.closed.Load() && parent.Owner().Count < g.child.count {
 		return
 	}
-	if g.host.checkMarker(g.diskDir()) != nil { // maintain tries again
+	if g.host.dirs.checkMarker(g.diskDir()) != nil { // maintain tries again
 		return
 	}
 	dir := g.host.disk.newDir(g.dir, "db")

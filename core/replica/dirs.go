@@ -10,9 +10,11 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 )
 
@@ -27,30 +29,51 @@ const (
 	registryName = "data_dirs.json" // beside the home directory
 )
 
+// dataDirs are the data directories of a host, and the places of its replicas in them.
+type dataDirs struct {
+	disk     *disk
+	own      *ownFiles
+	damage   *damageReporter
+	logs     *logstore.Store
+	home     string   // HostOptions.Dir
+	listed   []string // HostOptions.Dirs
+	reserved func(keys.PartitionID) bool
+	room     func(dir string) uint64
+
+	// Set only by open.
+	all, targets []*dataDir // all directories, home first; those for new replicas
+	unlisted     []*dataDir // in the registry, and not listed
+	noRegistry   bool       // it is unreadable, and none is listed
+
+	mu       sync.RWMutex                // guards where and dataDir.shunned; may be taken with Host.mu held
+	where    map[keys.ReplicaID]*dataDir // the directory that each replica is in
+	replicas atomic.Int32                // len(where)
+}
+
 // dataDir is a directory of replicas.
 type dataDir struct {
 	path   string
 	marker string // the content of that file
-	lost   string // why the directory is unusable, "" if it is usable; set only by openDirs
+	lost   string // why the directory is unusable, "" if it is usable; set only by dataDirs.open
 	// shunned is set when creating a replica here fails. New replicas then go elsewhere until the
-	// node restarts. Guarded by Host.mu.
+	// node restarts. Guarded by dataDirs.mu.
 	shunned bool
 	// unmarked is set while checkMarker finds the marker missing or wrong.
 	unmarked atomic.Bool
 }
 
-// takes reports whether the directory accepts new replicas. The caller holds Host.mu.
+// takes reports whether the directory accepts new replicas. The caller holds dataDirs.mu.
 func (d *dataDir) takes() bool { return d.lost == "" && !d.shunned && !d.unmarked.Load() }
 
 // checkMarker fails, and reports it to health, if a data directory has lost its disk since the start.
-// The disk may hang, so the caller holds neither Host.mu nor Group.mu.
-func (h *Host) checkMarker(path string) error {
-	i := slices.IndexFunc(h.dirs, func(d *dataDir) bool { return d.marker != "" && filepath.Clean(d.path) == filepath.Clean(path) })
+// The disk may hang, so the caller holds none of mu, Host.mu and Group.mu.
+func (s *dataDirs) checkMarker(path string) error {
+	i := slices.IndexFunc(s.all, func(d *dataDir) bool { return d.marker != "" && filepath.Clean(d.path) == filepath.Clean(path) })
 	if i < 0 {
 		return nil
 	}
-	d := h.dirs[i]
-	got, err := h.disk.readSmall(filepath.Join(d.path, markerName))
+	d := s.all[i]
+	got, err := s.disk.readSmall(filepath.Join(d.path, markerName))
 	if exhausted(err) {
 		return err
 	}
@@ -60,9 +83,9 @@ func (h *Host) checkMarker(path string) error {
 	if err != nil {
 		err = fmt.Errorf("the disk is unmounted, replaced or damaged, and gets no new replicas (%w): mount it and restart the node", err)
 	}
-	h.opts.Damage.SetUnrepaired(d.path, err)
+	s.damage.log.SetUnrepaired(d.path, err)
 	if was := d.unmarked.Swap(err != nil); !was && err != nil {
-		h.opts.Logger.Error("data directory has lost its marker", "dir", d.path, "error", err)
+		s.disk.logger.Error("data directory has lost its marker", "dir", d.path, "error", err)
 	}
 	return err
 }
@@ -73,91 +96,91 @@ type registry struct {
 	Dirs    map[string]string `json:"dirs"`    // path -> content of its marker
 }
 
-// openDirs checks the data directories, and marks unusable ones as lost.
-func (h *Host) openDirs() error {
-	home := &dataDir{path: h.opts.Dir}
-	h.dirs = []*dataDir{home}
-	if len(h.opts.Dirs) == 0 {
-		h.targets = h.dirs
+// open checks the data directories, and marks unusable ones as lost.
+func (s *dataDirs) open() error {
+	home := &dataDir{path: s.home}
+	s.all = []*dataDir{home}
+	if len(s.listed) == 0 {
+		s.targets = s.all
 	}
-	reg, err := h.readRegistry()
-	if err != nil && len(h.opts.Dirs) == 0 {
-		h.doWithoutRegistry(err)
+	reg, err := s.readRegistry()
+	if err != nil && len(s.listed) == 0 {
+		s.doWithoutRegistry(err)
 		return nil
 	} else if err != nil {
 		return err
 	}
-	if err := h.followDisks(reg); err != nil {
+	if err := s.followDisks(reg); err != nil {
 		return err
 	}
-	if err := h.noteUnlisted(reg); err != nil {
+	if err := s.noteUnlisted(reg); err != nil {
 		return err
 	}
-	for _, path := range h.opts.Dirs {
+	for _, path := range s.listed {
 		if path == home.path {
-			h.targets = append(h.targets, home)
+			s.targets = append(s.targets, home)
 			continue
 		}
 		d := &dataDir{path: path}
-		err := h.openDir(path, reg)
+		err := s.openDir(path, reg)
 		if err == nil {
-			d.marker, err = h.disk.readSmall(filepath.Join(path, markerName))
+			d.marker, err = s.disk.readSmall(filepath.Join(path, markerName))
 		}
 		if deniedBySystem(err) {
 			return fmt.Errorf("data directory %s is unusable for a reason outside the data (check ulimit -n, file owners and free space): %w", path, err)
 		}
 		if err != nil {
 			d.lost = err.Error()
-			h.opts.Damage.Found(path, fmt.Errorf("the data directory is not in use: %w", err))
-			h.opts.Logger.Error("data directory is not in use: its replicas will be rebuilt from their peers", "dir", path, "error", err)
+			s.damage.log.Found(path, fmt.Errorf("the data directory is not in use: %w", err))
+			s.disk.logger.Error("data directory is not in use: its replicas will be rebuilt from their peers", "dir", path, "error", err)
 		}
-		h.dirs, h.targets = append(h.dirs, d), append(h.targets, d)
+		s.all, s.targets = append(s.all, d), append(s.targets, d)
 	}
 	return nil
 }
 
 // doWithoutRegistry assumes that an unreadable registry names a directory, so that no log is removed.
-func (h *Host) doWithoutRegistry(why error) {
-	path := filepath.Join(h.nodeDir(), registryName)
-	h.noRegistry, h.unlisted = true, []*dataDir{{path: "those in the unreadable " + path}}
-	h.opts.Damage.Found(h.nodeDir(), why)
-	h.opts.Logger.Error("former data directories are unknown: stop the node, and restore the file or, to give them up, delete it", "file", path, "error", why)
+func (s *dataDirs) doWithoutRegistry(why error) {
+	path := filepath.Join(s.own.dir, registryName)
+	s.noRegistry, s.unlisted = true, []*dataDir{{path: "those in the unreadable " + path}}
+	s.damage.log.Found(s.own.dir, why)
+	s.disk.logger.Error("former data directories are unknown: stop the node, and restore the file or, to give them up, delete it", "file", path, "error", why)
 }
 
 // noteUnlisted finds the directories that the configuration no longer lists, and forgets those that
 // the operator has given up.
-func (h *Host) noteUnlisted(reg *registry) error {
+func (s *dataDirs) noteUnlisted(reg *registry) error {
 	before := len(reg.Dirs)
 	for _, path := range slices.Sorted(maps.Keys(reg.Dirs)) {
-		if slices.Contains(h.opts.Dirs, path) {
+		if slices.Contains(s.listed, path) {
 			continue
 		}
-		_, marker := h.disk.fs.Stat(filepath.Join(path, markerName))
-		if _, err := h.disk.fs.Stat(filepath.Join(path, replacedName)); err == nil && isNotExist(marker) {
+		_, marker := s.disk.fs.Stat(filepath.Join(path, markerName))
+		if _, err := s.disk.fs.Stat(filepath.Join(path, replacedName)); err == nil && isNotExist(marker) {
 			delete(reg.Dirs, path)
 		} else {
-			h.unlisted = append(h.unlisted, &dataDir{path: path})
+			s.unlisted = append(s.unlisted, &dataDir{path: path})
 		}
 	}
 	if len(reg.Dirs) == before {
 		return nil
 	}
-	return h.writeRegistry(reg)
+	return s.writeRegistry(reg)
 }
 
 // followDisks updates the registry for disks that are mounted in other places. A copy or a second mount
 // of a disk that is still in its place stays unknown.
-func (h *Host) followDisks(reg *registry) error {
+func (s *dataDirs) followDisks(reg *registry) error {
 	nameAt := func(path string) string {
-		text, _ := h.disk.readSmall(filepath.Join(path, markerName)) // openDir reports the error
+		text, _ := s.disk.readSmall(filepath.Join(path, markerName)) // openDir reports the error
 		return strings.TrimSpace(text)
 	}
 	changed := false
-	for _, path := range h.opts.Dirs {
+	for _, path := range s.listed {
 		name := nameAt(path)
 		for old, entry := range reg.Dirs {
 			if name != "" && strings.TrimPrefix(entry, retiredPrefix) == name && nameAt(old) != name {
-				h.opts.Logger.Info("data directory has moved", "dir", path, "from", old)
+				s.disk.logger.Info("data directory has moved", "dir", path, "from", old)
 				// The old path stays known, so that a bare mount point there is not adopted.
 				reg.Dirs[old], reg.Dirs[path], changed = cmp.Or(reg.Dirs[path], retiredPrefix+rand.Text()), entry, true
 				break
@@ -167,7 +190,7 @@ func (h *Host) followDisks(reg *registry) error {
 	if !changed {
 		return nil
 	}
-	return h.writeRegistry(reg)
+	return s.writeRegistry(reg)
 }
 
 // keepFiles is the remedy for a directory with replicas that the node cannot call its own.
@@ -176,39 +199,39 @@ const keepFiles = "keep its files, which may be the only copy of some rows; moun
 
 // openDir checks that a data directory may be used, and initializes it on first use. The marker is
 // durable before the registry names it.
-func (h *Host) openDir(path string, reg *registry) error {
+func (s *dataDirs) openDir(path string, reg *registry) error {
 	want, known := reg.Dirs[path]
-	got, err := h.disk.readSmall(filepath.Join(path, markerName))
+	got, err := s.disk.readSmall(filepath.Join(path, markerName))
 	switch {
 	case err == nil && known && strings.TrimSpace(got) == want:
 		return nil
 	case err == nil && retiredPrefix+strings.TrimSpace(got) == want:
-		if err := h.retireRemoved(path, reg); err != nil { // not wrapped: the node also starts if this disk is read-only
+		if err := s.retireRemoved(path, reg); err != nil { // not wrapped: the node also starts if this disk is read-only
 			return errors.New("the directory has returned, but is unusable: keep its files, repair its disk and restart the node: " + err.Error())
 		}
 		reg.Dirs[path] = strings.TrimSpace(got)
-		return h.writeRegistry(reg)
+		return s.writeRegistry(reg)
 	case err == nil:
 		return errors.New("the directory belongs to another node, was replaced or copied, or has a damaged " + markerName + " file: " + keepFiles)
 	case !isNotExist(err):
 		return err
 	}
-	if _, err := h.disk.fs.Stat(filepath.Join(path, replacedName)); known && err != nil {
+	if _, err := s.disk.fs.Stat(filepath.Join(path, replacedName)); known && err != nil {
 		return fmt.Errorf("the directory was in use and is now empty or missing: mount its disk or, if the disk is lost, create a file named %s in it", replacedName)
 	}
-	return h.adoptDir(path, reg)
+	return s.adoptDir(path, reg)
 }
 
 // adoptDir starts using an empty directory. It does not create the parent: with the disk unmounted,
 // the node would fill the file system underneath.
-func (h *Host) adoptDir(path string, reg *registry) error {
-	if _, err := h.disk.fs.Stat(filepath.Dir(path)); err != nil {
+func (s *dataDirs) adoptDir(path string, reg *registry) error {
+	if _, err := s.disk.fs.Stat(filepath.Dir(path)); err != nil {
 		return err
 	}
-	if err := errors.Join(h.disk.fs.MkdirAll(path, 0o700), h.disk.syncDir(filepath.Dir(path))); err != nil {
+	if err := errors.Join(s.disk.fs.MkdirAll(path, 0o700), s.disk.syncDir(filepath.Dir(path))); err != nil {
 		return err
 	}
-	names, err := h.disk.fs.List(path)
+	names, err := s.disk.fs.List(path)
 	if err != nil {
 		return err
 	}
@@ -218,40 +241,40 @@ func (h *Host) adoptDir(path string, reg *registry) error {
 		}
 	}
 	name := rand.Text()
-	if err := h.disk.writeSmall(path, markerName, []byte(name+"\n")); err != nil {
+	if err := s.disk.writeSmall(path, markerName, []byte(name+"\n")); err != nil {
 		return err
 	}
-	if err := h.disk.fs.Remove(filepath.Join(path, replacedName)); err != nil && !isNotExist(err) {
+	if err := s.disk.fs.Remove(filepath.Join(path, replacedName)); err != nil && !isNotExist(err) {
 		return err
 	}
 	reg.Dirs[path] = name
-	return h.writeRegistry(reg)
+	return s.writeRegistry(reg)
 }
 
 // retireRemoved retires the replicas that were removed while their directory was lost. The control
 // plane then keeps those that may have rows which their partition lacks.
-func (h *Host) retireRemoved(path string, reg *registry) error {
-	names, err := h.disk.fs.List(path)
+func (s *dataDirs) retireRemoved(path string, reg *registry) error {
+	names, err := s.disk.fs.List(path)
 	if err != nil {
 		return err
 	}
-	logs := h.opts.Log.Replicas()
+	logs := s.logs.Replicas()
 	for _, name := range names {
 		id, err := parseReplicaDir(name)
-		replaces := func(o keys.ReplicaID) bool { return o.Partition == id.Partition && o != id && h.succeeds(o, id, reg) }
-		if err != nil || h.opts.Log.Log(id).HardState() != nil && !slices.ContainsFunc(logs, replaces) {
+		replaces := func(o keys.ReplicaID) bool { return o.Partition == id.Partition && o != id && s.succeeds(o, id, reg) }
+		if err != nil || s.logs.Log(id).HardState() != nil && !slices.ContainsFunc(logs, replaces) {
 			continue
 		}
 		dir := filepath.Join(path, name)
-		m, err := h.disk.readMark(dir)
+		m, err := s.disk.readMark(dir)
 		if err != nil {
 			return err
 		}
 		if m == nil || !m.Code.SetsAside() {
 			m = &stopMark{Code: errcode.Damaged, Reason: "it was removed while its data directory was lost"}
 		}
-		m.Retired, m.SizeBytes = true, h.disk.dirBytes(dir)
-		if err := h.disk.writeSmall(dir, stoppedName, mustJSON(m)); err != nil {
+		m.Retired, m.SizeBytes = true, s.disk.dirBytes(dir)
+		if err := s.disk.writeSmall(dir, stoppedName, mustJSON(m)); err != nil {
 			return err
 		}
 	}
@@ -260,13 +283,13 @@ func (h *Host) retireRemoved(path string, reg *registry) error {
 
 // succeeds reports whether another member of its partition has taken the place of a returning replica. Numbers
 // fall when the control plane is rolled back, so they decide only if the directories of both were lost.
-func (h *Host) succeeds(other, returning keys.ReplicaID, reg *registry) bool {
-	for _, path := range append([]string{h.opts.Dir}, h.opts.Dirs...) {
-		dir := h.replicaDirIn(&dataDir{path: path}, other)
-		if _, err := h.disk.readCurrent(dir); err != nil {
+func (s *dataDirs) succeeds(other, returning keys.ReplicaID, reg *registry) bool {
+	for _, path := range append([]string{s.home}, s.listed...) {
+		dir := (&dataDir{path: path}).replicaDir(other)
+		if _, err := s.disk.readCurrent(dir); err != nil {
 			continue
 		}
-		if m, _ := h.disk.readMark(dir); m != nil && m.Retired { // openExisting reports the error
+		if m, _ := s.disk.readMark(dir); m != nil && m.Retired { // openExisting reports the error
 			return false
 		}
 		if !strings.HasPrefix(reg.Dirs[path], retiredPrefix) {
@@ -278,16 +301,16 @@ func (h *Host) succeeds(other, returning keys.ReplicaID, reg *registry) bool {
 
 // retireLost notes that the lost directories need retireRemoved. A replica that has a successor, or
 // whose log an earlier release has removed, must not run when its disk returns.
-func (h *Host) retireLost() error {
-	if h.noRegistry {
+func (s *dataDirs) retireLost() error {
+	if s.noRegistry {
 		return nil
 	}
-	reg, err := h.readRegistry()
+	reg, err := s.readRegistry()
 	if err != nil {
 		return err
 	}
 	changed := false
-	for _, d := range h.lostDirs() {
+	for _, d := range s.lost() {
 		if name, known := reg.Dirs[d.path]; known && !strings.HasPrefix(name, retiredPrefix) {
 			reg.Dirs[d.path], changed = retiredPrefix+name, true
 		}
@@ -295,16 +318,16 @@ func (h *Host) retireLost() error {
 	if !changed {
 		return nil
 	}
-	return h.writeRegistry(reg)
+	return s.writeRegistry(reg)
 }
 
 // retiredPrefix precedes a marker's name in the registry from retireLost until its directory returns.
 const retiredPrefix = "retired "
 
-// lostDirs includes those that the configuration no longer lists, perhaps by mistake.
-func (h *Host) lostDirs() []*dataDir {
-	lost := slices.Clone(h.unlisted)
-	for _, d := range h.dirs {
+// lost includes those that the configuration no longer lists, perhaps by mistake.
+func (s *dataDirs) lost() []*dataDir {
+	lost := slices.Clone(s.unlisted)
+	for _, d := range s.all {
 		if d.lost != "" {
 			lost = append(lost, d)
 		}
@@ -313,13 +336,15 @@ func (h *Host) lostDirs() []*dataDir {
 }
 
 // mayBeInLostDir is for a replica whose files were not found. Reserved ones are in the home directory.
-func (h *Host) mayBeInLostDir(id keys.ReplicaID) bool {
-	return len(h.lostDirs()) > 0 && !h.opts.Reserved(id.Partition)
+func (s *dataDirs) mayBeInLostDir(id keys.ReplicaID) bool {
+	return len(s.lost()) > 0 && !s.reserved(id.Partition)
 }
 
 // Dirs returns the usable data directories, the home directory first.
-func (h *Host) Dirs() (paths []string) {
-	for _, d := range h.dirs {
+func (h *Host) Dirs() (paths []string) { return h.dirs.usable() }
+
+func (s *dataDirs) usable() (paths []string) {
+	for _, d := range s.all {
 		if d.lost == "" {
 			paths = append(paths, d.path)
 		}
@@ -331,35 +356,32 @@ func (h *Host) Dirs() (paths []string) {
 func (h *Host) placeFor(spec Spec) (*dataDir, error) {
 	if spec.Parent != nil {
 		if parent := h.Group(*spec.Parent); parent != nil {
-			h.mu.RLock()
-			d := h.where[parent.id]
-			h.mu.RUnlock()
-			if d != nil {
+			if d := h.dirs.find(parent.id); d != nil {
 				return d, nil
 			}
 		}
 	}
-	return h.place(spec.ID, spec.SizeBytes)
+	return h.dirs.place(spec.ID, spec.SizeBytes)
 }
 
 // place chooses the directory with the fewest replicas, preferring those with enough free space.
 // Reserved groups go in the home directory, as close to the log as possible.
-func (h *Host) place(id keys.ReplicaID, sizeBytes uint64) (*dataDir, error) {
-	if h.opts.Reserved(id.Partition) {
-		return h.dirs[0], nil
+func (s *dataDirs) place(id keys.ReplicaID, sizeBytes uint64) (*dataDir, error) {
+	if s.reserved(id.Partition) {
+		return s.all[0], nil
 	}
 	fits := map[*dataDir]bool{}
-	for _, d := range h.targets {
-		fits[d] = d.lost == "" && sizeBytes <= h.opts.Room(d.path)
+	for _, d := range s.targets {
+		fits[d] = d.lost == "" && sizeBytes <= s.room(d.path)
 	}
-	h.mu.RLock()
-	defer h.mu.RUnlock()
+	s.mu.RLock()
+	defer s.mu.RUnlock()
 	count := map[*dataDir]int{}
-	for _, d := range h.where {
+	for _, d := range s.where {
 		count[d]++
 	}
 	var best *dataDir
-	for _, d := range h.targets {
+	for _, d := range s.targets {
 		if d.takes() && (best == nil || fits[d] && !fits[best] || fits[d] == fits[best] && count[d] < count[best]) {
 			best = d
 		}
@@ -371,49 +393,64 @@ func (h *Host) place(id keys.ReplicaID, sizeBytes uint64) (*dataDir, error) {
 }
 
 // HasPlace reports whether any directory accepts new replicas.
-func (h *Host) HasPlace() bool {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return slices.ContainsFunc(h.targets, (*dataDir).takes)
+func (h *Host) HasPlace() bool { return h.dirs.hasPlace() }
+
+func (s *dataDirs) hasPlace() bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.ContainsFunc(s.targets, (*dataDir).takes)
 }
 
 // TakesReplicas reports whether dir, one of Dirs, accepts new replicas of tables.
-func (h *Host) TakesReplicas(dir string) bool {
-	h.mu.RLock()
-	defer h.mu.RUnlock()
-	return slices.ContainsFunc(h.targets, func(d *dataDir) bool { return d.path == dir && d.takes() })
+func (h *Host) TakesReplicas(dir string) bool { return h.dirs.target(dir) != nil }
+
+// target returns the data directory at path if it accepts new replicas, or else nil.
+func (s *dataDirs) target(path string) *dataDir {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	if i := slices.IndexFunc(s.targets, func(d *dataDir) bool { return d.path == path && d.takes() }); i >= 0 {
+		return s.targets[i]
+	}
+	return nil
+}
+
+// find returns the data directory of a replica, or nil.
+func (s *dataDirs) find(id keys.ReplicaID) *dataDir {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return s.where[id]
 }
 
 // placed records the data directory of a replica.
-func (h *Host) placed(id keys.ReplicaID, d *dataDir) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	h.where[id] = d
-	h.replicas.Store(int32(len(h.where)))
+func (s *dataDirs) placed(id keys.ReplicaID, d *dataDir) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.where[id] = d
+	s.replicas.Store(int32(len(s.where)))
 }
 
-func (h *Host) forgetPlace(id keys.ReplicaID) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	delete(h.where, id)
-	h.replicas.Store(int32(len(h.where)))
+func (s *dataDirs) forgetPlace(id keys.ReplicaID) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.where, id)
+	s.replicas.Store(int32(len(s.where)))
 }
 
-// failedDir stops placing replicas in a directory where a creation failed. Those in it keep running.
-func (h *Host) failedDir(d *dataDir, err error) {
-	if d == h.dirs[0] || exhausted(err) {
+// avoid stops placing replicas in a directory where a creation failed. Those in it keep running.
+func (s *dataDirs) avoid(d *dataDir, err error) {
+	if d == s.all[0] || exhausted(err) {
 		return
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	d.shunned = true
-	h.opts.Logger.Error("data directory gets no new replicas until the node is restarted", "dir", d.path, "error", err)
+	s.disk.logger.Error("data directory gets no new replicas until the node is restarted", "dir", d.path, "error", err)
 }
 
-func (h *Host) readRegistry() (*registry, error) {
+func (s *dataDirs) readRegistry() (*registry, error) {
 	reg := &registry{Version: 1}
-	path := filepath.Join(filepath.Dir(h.opts.Dir), registryName)
-	text, err := h.readOwn(registryName)
+	path := filepath.Join(s.own.dir, registryName)
+	text, err := s.own.read(registryName)
 	switch {
 	case isNotExist(err):
 	case err != nil:
@@ -432,8 +469,8 @@ func (h *Host) readRegistry() (*registry, error) {
 	return reg, nil
 }
 
-func (h *Host) writeRegistry(reg *registry) error {
-	return h.writeOwn(registryName, reg)
+func (s *dataDirs) writeRegistry(reg *registry) error {
+	return s.own.write(registryName, reg)
 }
 
 // smallBytes bounds the bytes that readSmall reads.

@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -79,31 +81,44 @@ func (d *disk) readSmall(path string) (string, error) {
 
 // ownFiles has the content of the host's files beside the home directory, for the scrub.
 type ownFiles struct {
+	disk *disk
+	dir  string
+
 	mu    sync.Mutex // held while one is used
 	texts map[string]string
 }
 
-// readOwn reads such a file from the disk only once, so that later damage is never taken over.
-func (h *Host) readOwn(name string) (text string, err error) {
-	h.own.mu.Lock()
-	defer h.own.mu.Unlock()
-	text, known := h.own.texts[name]
+// read reads such a file from the disk only once, so that later damage is never taken over.
+func (o *ownFiles) read(name string) (text string, err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	text, known := o.texts[name]
 	if !known {
-		if text, err = h.disk.readSmall(filepath.Join(h.nodeDir(), name)); err == nil {
-			h.own.texts[name] = text
+		if text, err = o.disk.readSmall(filepath.Join(o.dir, name)); err == nil {
+			o.texts[name] = text
 		}
 	}
 	return text, err
 }
 
-// writeOwn replaces such a file with a record as JSON.
-func (h *Host) writeOwn(name string, record any) error {
-	h.own.mu.Lock()
-	defer h.own.mu.Unlock()
+// write replaces such a file with a record as JSON.
+func (o *ownFiles) write(name string, record any) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	text := string(mustJSON(record)) + "\n"
-	err := h.disk.writeSmall(h.nodeDir(), name, []byte(text))
-	if delete(h.own.texts, name); err == nil { // else it may have either content
-		h.own.texts[name] = text
+	err := o.disk.writeSmall(o.dir, name, []byte(text))
+	if delete(o.texts, name); err == nil { // else it may have either content
+		o.texts[name] = text
+	}
+	return err
+}
+
+// scrub rewrites the files that no longer have their content.
+func (o *ownFiles) scrub(r *damageReporter) (err error) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(o.texts)) {
+		err = errors.Join(err, r.repairSmall(o.dir, filepath.Join(o.dir, name), o.texts[name]))
 	}
 	return err
 }

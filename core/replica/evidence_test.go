@@ -57,7 +57,7 @@ func TestDamagedPointerCostsNoData(t *testing.T) {
 			}
 			n, id := c.nodes[0], keys.ReplicaID{Partition: c.p, Member: 1}
 			n.stop()
-			dir := n.host.replicaDir(id)
+			dir := n.host.dirs.replicaDir(id)
 			engine, err := n.host.disk.readCurrent(dir)
 			if err != nil {
 				t.Fatal(err)
@@ -103,8 +103,8 @@ func TestOneMemberOfAGroupRuns(t *testing.T) {
 		n, id := c.nodes[0], keys.ReplicaID{Partition: c.p, Member: 1}
 		n.stop()
 		for _, member := range []uint64{2, 3} { // no member of that number is in the configuration
-			other := n.host.replicaDir(keys.ReplicaID{Partition: c.p, Member: member})
-			if _, err := vfs.Clone(n.fs, n.fs, n.host.replicaDir(id), other); err != nil {
+			other := n.host.dirs.replicaDir(keys.ReplicaID{Partition: c.p, Member: member})
+			if _, err := vfs.Clone(n.fs, n.fs, n.host.dirs.replicaDir(id), other); err != nil {
 				t.Fatal(err)
 			}
 		}

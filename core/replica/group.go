@@ -299,7 +299,7 @@ func (g *Group) step(in *inMessage, now int64) {
 		g.intake.offer(g.host.disk, m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
 	}
 	if m.GetType() == raftpb.MsgHeartbeatResp {
-		if g.lease.redundant(m, in.stamp, g.host.promiseIn(m), g.host.opts.Lease) {
+		if g.lease.redundant(m, in.stamp, g.host.promises.granted(m), g.host.opts.Lease) {
 			return
 		}
 		g.beats = append(g.beats, m.GetFrom())
@@ -308,7 +308,7 @@ func (g *Group) step(in *inMessage, now int64) {
 		return // the sender is not in the configuration
 	}
 	if in.stamp != 0 {
-		g.lease.observe(m, g.rn.BasicStatus(), in.stamp, g.host.promiseIn(m))
+		g.lease.observe(m, g.rn.BasicStatus(), in.stamp, g.host.promises.granted(m))
 	}
 }
 
@@ -522,7 +522,7 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 		if m.GetType() == raftpb.MsgHeartbeat {
 			g.quiet.sinceBeat = 0
 		}
-		g.host.statePromise(m)
+		g.host.promises.state(m)
 		out.add(node, transport.Envelope{Group: g.id.Partition, Msg: m, Stamp: g.lease.stamp(m, g.host.opts.Lease)})
 	}
 }
@@ -639,7 +639,7 @@ func (g *Group) quarantine(err error) {
 		return
 	}
 	g.logger.Error("replica quarantined: it has stopped and will be rebuilt from its peers, if it has any", "error", err)
-	g.host.noteQuarantine(g.id, g.dir, err)
+	g.host.damage.noteQuarantine(g.id, g.dir, err)
 	g.shut(ErrClosed)
 	g.rouse() // its status changes
 	g.host.changed()

@@ -175,21 +175,16 @@ func (o *HostOptions) setDefaults() {
 // Host runs the groups of a node. Its methods are safe for concurrent use, except that each Step
 // function is for one goroutine at a time (per shard, if it takes one).
 type Host struct {
-	opts       HostOptions
-	disk       *disk
-	clock      *hlc.Clock
-	leaseNanos int64
-	lookups    *diskread.Lookups
+	opts     HostOptions
+	disk     *disk
+	clock    *hlc.Clock
+	lookups  *diskread.Lookups
+	promises promises
 
-	startupWait    time.Duration
-	oldPromiseEnds atomic.Int64 // monotonic ns, see forgetOldPromise; 0 = nothing to forget
-
-	dirs, targets []*dataDir                // all directories, home first; those for new replicas
-	unlisted      []*dataDir                // in the registry, and not in HostOptions.Dirs
-	noRegistry    bool                      // it is unreadable, and HostOptions.Dirs is empty
-	absent        map[keys.ReplicaID]string // why each has failed (absent.go); set only by openAll
-	mover         mover
-	own           ownFiles
+	dirs   *dataDirs
+	damage *damageReporter
+	absent map[keys.ReplicaID]string // why each has failed (absent.go); set only by openAll
+	mover  mover
 
 	mu       sync.RWMutex // guards the fields down to the next blank line
 	groups   map[keys.PartitionID]*Group
@@ -198,7 +193,6 @@ type Host struct {
 	marks    map[keys.ReplicaID]*stopMark // of those, and of the retired replicas
 	unopened map[keys.ReplicaID]unopened  // the replicas that the start has not opened
 	creating map[keys.PartitionID]bool
-	where    map[keys.ReplicaID]*dataDir // the directory that each replica is in
 
 	raft, apply     []*scheduler
 	cutting         *scheduler // groups with a checkpoint to finish
@@ -217,7 +211,6 @@ type Host struct {
 	sends           chan job     // transfers can take hours, so other jobs never queue behind them
 	births          chan job     // clients wait for these
 	sending, making atomic.Int32 // snapshots, queued or in progress
-	replicas        atomic.Int32 // len(where)
 	cluster         atomic.Uint32
 	diskFull        atomic.Bool
 	acceptedClock   atomic.Uint64 // see AcceptClock
@@ -254,7 +247,6 @@ func OpenHost(opts HostOptions) (*Host, error) {
 	}
 	h := &Host{
 		opts:     opts,
-		own:      ownFiles{texts: map[string]string{}},
 		disk:     &disk{fs: opts.FS, shared: opts.Shared, logger: opts.Logger},
 		clock:    hlc.NewClock(opts.Wall),
 		lookups:  diskread.NewLookups(),
@@ -263,19 +255,23 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		marks:    map[keys.ReplicaID]*stopMark{},
 		unopened: map[keys.ReplicaID]unopened{},
 		creating: map[keys.PartitionID]bool{},
-		where:    map[keys.ReplicaID]*dataDir{},
 		jobs:     make(chan job, maxJobs),
 		sends:    make(chan job, maxJobs),
 		births:   make(chan job, maxJobs),
 		out:      make([]outbox, opts.Workers),
 		cutting:  newScheduler(), loading: newScheduler(), ingests: newIngests(),
 	}
+	h.damage = &damageReporter{disk: h.disk, log: opts.Damage, home: opts.Dir}
+	own := &ownFiles{disk: h.disk, dir: h.damage.nodeDir(), texts: map[string]string{}}
+	h.dirs = &dataDirs{
+		disk: h.disk, own: own, damage: h.damage, logs: opts.Log, home: opts.Dir, listed: opts.Dirs,
+		reserved: opts.Reserved, room: opts.Room, where: map[keys.ReplicaID]*dataDir{},
+	}
+	h.promises.init(&opts, own)
 	h.fitness.notices = map[keys.NodeID]notice{}
 	h.distances.peers = map[keys.NodeID]distance{}
 	h.sets.host = h
 	h.sets.ticks.Store(1)
-	election := int64(opts.TickInterval) * int64(opts.ElectionTicks)
-	h.leaseNanos = election - int64(opts.TickInterval) - int64(float64(election)*opts.LeaseDrift)
 	for range opts.Workers {
 		h.raft = append(h.raft, newScheduler())
 		h.apply = append(h.apply, newScheduler())
@@ -285,7 +281,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 	if err := errors.Join(h.disk.fs.MkdirAll(opts.Dir, 0o755), h.disk.syncDir(filepath.Dir(opts.Dir))); err != nil {
 		return nil, fmt.Errorf("open replica host: %w", err)
 	}
-	if err := errors.Join(h.loadPromise(), h.openDirs()); err != nil {
+	if err := errors.Join(h.promises.load(), h.dirs.open()); err != nil {
 		return nil, fmt.Errorf("open replica host: %w", err)
 	}
 	if err := h.openAll(); err != nil {
@@ -296,15 +292,13 @@ func OpenHost(opts HostOptions) (*Host, error) {
 
 // noVoteUntil returns the monotonic time from which a replica opened now may vote and campaign
 // (replica.P3).
-func (h *Host) noVoteUntil() int64 {
-	return h.opts.Mono() + int64(h.StartupWait())
+func (p *promises) noVoteUntil() int64 {
+	return p.mono() + int64(p.startupWait)
 }
 
 // StartupWait returns how long replicas opened from disk neither vote nor campaign (replica.P3).
 // The node's readiness waits for it.
-func (h *Host) StartupWait() time.Duration {
-	return h.startupWait
-}
+func (h *Host) StartupWait() time.Duration { return h.promises.startupWait }
 
 func (h *Host) orphanLife() int64 {
 	return 4 * int64(h.opts.TickInterval) * int64(h.opts.ElectionTicks)
@@ -476,7 +470,7 @@ func (h *Host) do(ctx context.Context, j job) {
 
 // StepMaintain runs each group's periodic work, such as log truncation. It may be called at any time.
 func (h *Host) StepMaintain() {
-	h.forgetOldPromise()
+	h.promises.forgetOld()
 	for _, g := range h.all() {
 		g.maintain()
 	}
@@ -511,7 +505,7 @@ func (h *Host) Run(ctx context.Context) error {
 	g.Go(func() error { return h.runMoves(ctx) })
 	g.Go(func() error { return h.runPurge(ctx) })
 	for _, dir := range h.Dirs()[1:] { // separately, because a disk may hang
-		g.Go(func() error { return every(ctx, maintainEvery, func() { _ = h.checkMarker(dir) }) })
+		g.Go(func() error { return every(ctx, maintainEvery, func() { _ = h.dirs.checkMarker(dir) }) })
 	}
 	g.Go(func() error { return every(ctx, maintainEvery, func() { h.verifySuspects(ctx) }) })
 	g.Go(func() error { return every(ctx, h.opts.TickInterval, h.Tick) })

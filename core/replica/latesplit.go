@@ -23,18 +23,18 @@ func (a *applier) setHalfAside(half keys.Owner) error {
 		Member:    salvage.UnusedMember(a.applied.HLC.Time(), a.g.id.Member),
 	}
 	h.mu.RLock()
-	d, exists := h.where[a.g.id], h.marks[id] != nil
+	d, exists := h.dirs.find(a.g.id), h.marks[id] != nil
 	h.mu.RUnlock()
 	if exists {
 		return nil
 	}
-	dir := h.replicaDirIn(d, id)
+	dir := d.replicaDir(id)
 	mark, err := a.writeHalf(dir, half)
 	if err != nil {
 		h.disk.removeDir(dir)
 		return fmt.Errorf("set aside the rows of partition %s, which already runs: %w", id.Partition, err)
 	}
-	h.placed(id, d)
+	h.dirs.placed(id, d)
 	h.mu.Lock()
 	h.marks[id] = mark
 	h.mu.Unlock()

@@ -173,7 +173,7 @@ func (g *Group) renewLease(now int64) {
 
 // extendLease is renewLease for a leader that is known to be ready.
 func (g *Group) extendLease(now int64) {
-	if g.lease.renew(g.conf.Members, g.id.Member, now+g.host.leaseNanos) {
+	if g.lease.renew(g.conf.Members, g.id.Member, now+g.host.promises.leaseNanos) {
 		g.host.changed() // only now does this leader serve
 	}
 }

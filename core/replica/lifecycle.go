@@ -117,16 +117,16 @@ func (h *Host) make(spec Spec, fill func(*engine.Engine) error) (*Group, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err := h.checkMarker(d.path); err != nil {
+	if err := h.dirs.checkMarker(d.path); err != nil {
 		return nil, err
 	}
-	h.placed(spec.ID, d)
-	dir := h.replicaDir(spec.ID)
+	h.dirs.placed(spec.ID, d)
+	dir := h.dirs.replicaDir(spec.ID)
 	if err := h.initialise(dir, spec, fill); err != nil {
 		h.disk.removeDir(dir)
-		h.forgetPlace(spec.ID)
+		h.dirs.forgetPlace(spec.ID)
 		if !errors.Is(err, errMerge) {
-			h.failedDir(d, err)
+			h.dirs.avoid(d, err)
 		}
 		return nil, err
 	}
@@ -216,17 +216,11 @@ func (spec *Spec) fill(e *engine.Engine) error {
 }
 
 // replicaDir returns the directory of a replica; that of an unknown one is in the home directory.
-func (h *Host) replicaDir(id keys.ReplicaID) string {
-	h.mu.RLock()
-	d := h.where[id]
-	h.mu.RUnlock()
-	if d == nil {
-		d = h.dirs[0]
-	}
-	return h.replicaDirIn(d, id)
+func (s *dataDirs) replicaDir(id keys.ReplicaID) string {
+	return cmp.Or(s.find(id), s.all[0]).replicaDir(id)
 }
 
-func (h *Host) replicaDirIn(d *dataDir, id keys.ReplicaID) string {
+func (d *dataDir) replicaDir(id keys.ReplicaID) string {
 	return filepath.Join(d.path, fmt.Sprintf("%s.%d", id.Partition, id.Member))
 }
 
@@ -251,17 +245,17 @@ func (h *Host) openAll() error {
 	var opening errgroup.Group
 	opening.SetLimit(h.opts.Openers)
 	known := map[keys.ReplicaID]bool{}
-	found, err := h.findReplicas()
+	found, err := h.dirs.findReplicas()
 	if err != nil {
 		return err
 	}
 	ids := slices.SortedFunc(maps.Keys(found), compareIDs) // in order, for simulations
 	for _, id := range ids {
 		known[id] = true
-		h.placed(id, h.oneOf(id, h.withoutMoved(id, found[id])))
+		h.dirs.placed(id, h.dirs.oneOf(id, h.dirs.withoutMoved(id, found[id])))
 	}
 	for _, id := range ids { // memtable sizes depend on how many were placed
-		opening.Go(func() error { return h.openExisting(id, h.replicaDir(id)) })
+		opening.Go(func() error { return h.openExisting(id, h.dirs.replicaDir(id)) })
 	}
 	if err := opening.Wait(); err != nil {
 		return err
@@ -274,13 +268,13 @@ func compareIDs(a, b keys.ReplicaID) int {
 }
 
 // findReplicas returns the data directories in which each replica appears.
-func (h *Host) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
+func (s *dataDirs) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
 	found = map[keys.ReplicaID][]*dataDir{}
-	for _, d := range h.dirs {
+	for _, d := range s.all {
 		if d.lost != "" {
 			continue
 		}
-		names, err := h.disk.fs.List(d.path)
+		names, err := s.disk.fs.List(d.path)
 		if err != nil {
 			return nil, fmt.Errorf("list replicas: %w", err)
 		}
@@ -289,7 +283,7 @@ func (h *Host) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
 			if err == nil {
 				found[id] = append(found[id], d)
 			} else if name != markerName {
-				h.opts.Logger.Warn("ignoring an unknown entry in the replica directory", "dir", d.path, "name", name, "error", err)
+				s.disk.logger.Warn("ignoring an unknown entry in the replica directory", "dir", d.path, "name", name, "error", err)
 			}
 		}
 	}
@@ -298,10 +292,10 @@ func (h *Host) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
 
 // oneOf picks the data directory of a replica. If a failed creation left it in several, the one
 // with a CURRENT file wins.
-func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
+func (s *dataDirs) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 	pick := dirs[0]
 	for _, d := range dirs[1:] {
-		if _, err := h.disk.readCurrent(h.replicaDirIn(pick, id)); errors.Is(err, errNoCurrent) {
+		if _, err := s.disk.readCurrent(pick.replicaDir(id)); errors.Is(err, errNoCurrent) {
 			pick = d
 		}
 	}
@@ -309,11 +303,11 @@ func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 		if d == pick {
 			continue
 		}
-		if _, err := h.disk.readCurrent(h.replicaDirIn(d, id)); errors.Is(err, errNoCurrent) {
-			h.disk.removeDir(h.replicaDirIn(d, id))
+		if _, err := s.disk.readCurrent(d.replicaDir(id)); errors.Is(err, errNoCurrent) {
+			s.disk.removeDir(d.replicaDir(id))
 			continue
 		}
-		h.opts.Logger.Error("replica exists in two data directories; ignoring the second", "replica", id.String(), "dir", pick.path, "second", d.path)
+		s.disk.logger.Error("replica exists in two data directories; ignoring the second", "replica", id.String(), "dir", pick.path, "second", d.path)
 	}
 	return pick
 }
@@ -323,7 +317,7 @@ func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
 func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
 	h.absent = map[keys.ReplicaID]string{}
 	for _, id := range h.opts.Log.Replicas() {
-		if !known[id] && h.mayBeInLostDir(id) {
+		if !known[id] && h.dirs.mayBeInLostDir(id) {
 			h.noteAbsent(id)
 		} else if !known[id] {
 			if err := h.opts.Log.Remove(id); err != nil {
@@ -345,7 +339,7 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 		// CURRENT was lost or a removal was interrupted, which will be ordered again.
 		h.opts.Logger.Info("removing a replica whose creation was interrupted", "replica", id.String())
 		h.disk.removeDir(dir)
-		h.forgetPlace(id)
+		h.dirs.forgetPlace(id)
 		return nil
 	}
 	var g *Group
@@ -372,7 +366,7 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 		return fmt.Errorf("cannot open replica %s for a reason outside the data (check ulimit -n, file owners and free space): %w", id, err)
 	}
 	if err != nil {
-		h.noteQuarantine(id, dir, err)
+		h.damage.noteQuarantine(id, dir, err)
 		h.opts.Logger.Error("replica quarantined: it does not open and will be rebuilt from its peers, if it has any", "replica", id.String(), "error", err)
 		h.failed[id] = err.Error()
 		return nil
@@ -447,7 +441,7 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	g.applied.Store(applied.Index)
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
-	g.noVoteUntil = h.noVoteUntil()
+	g.noVoteUntil = h.promises.noVoteUntil()
 	g.committedAtOpen = g.log.HardState().GetCommit()
 	g.barrier.hide(h.opts.Mono()) // leaders may still be paused at a barrier that it has passed
 	g.gate.Store(gateOf(h.opts.Gated))
@@ -464,14 +458,14 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 func (h *Host) engineOptions(onFatal func(error)) engine.Options {
 	return engine.Options{
 		FS: h.disk.fs, Shared: h.opts.Shared, Logger: h.opts.Logger,
-		MemTableBytes:               cmp.Or(h.opts.MemTableBytes, h.opts.Shared.MemTableBytes(int(h.replicas.Load()))),
+		MemTableBytes:               cmp.Or(h.opts.MemTableBytes, h.opts.Shared.MemTableBytes(int(h.dirs.replicas.Load()))),
 		DisableAutomaticCompactions: h.opts.DisableAutomaticCompaction, OnFatal: onFatal,
 	}
 }
 
 func (g *Group) engineOptions() engine.Options {
 	opts := g.host.engineOptions(g.checkEngine)
-	opts.OnRepair = func(found error) { g.host.noteRepair(g.diskDir(), found) }
+	opts.OnRepair = func(found error) { g.host.damage.noteRepair(g.diskDir(), found) }
 	if g.host.opts.DisableAutomaticCompaction { // a simulation allows no goroutine, so maintain finds the failure
 		opts.OnFatal = nil
 	}
@@ -642,7 +636,7 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	}
 	delete(h.failed, id)
 	delete(h.marks, id)
-	absent := h.where[id] == nil && h.mayBeInLostDir(id)
+	absent := h.dirs.find(id) == nil && h.dirs.mayBeInLostDir(id)
 	h.mu.Unlock()
 	if g != nil {
 		if err := g.close(); err != nil {
@@ -651,15 +645,15 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	}
 	// Remove the directory first, and durably. The next start removes a log without a directory,
 	// but would open a directory without its log, as a replica that has forgotten its votes.
-	if err := h.retireLost(); err != nil {
+	if err := h.dirs.retireLost(); err != nil {
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}
 	if absent { // only its files can tell whether the log has writes that the partition lacks
 		h.changed()
 		return nil
 	}
-	dir := h.replicaDir(id)
-	if err := h.checkMarker(filepath.Dir(dir)); err != nil { // the files may return, and then need their log
+	dir := h.dirs.replicaDir(id)
+	if err := h.dirs.checkMarker(filepath.Dir(dir)); err != nil { // the files may return, and then need their log
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}
 	if err := h.disk.removeCurrent(dir); err != nil {
@@ -673,7 +667,7 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	if err := h.opts.Log.Remove(id); err != nil {
 		return fmt.Errorf("remove log of %s: %w", id, err)
 	}
-	h.forgetPlace(id)
+	h.dirs.forgetPlace(id)
 	h.changed()
 	return nil
 }

@@ -65,7 +65,7 @@ type moveOrder struct {
 }
 
 // DirOf is the entry of Dirs that a replica is in.
-func (h *Host) DirOf(id keys.ReplicaID) string { return filepath.Dir(h.replicaDir(id)) }
+func (h *Host) DirOf(id keys.ReplicaID) string { return filepath.Dir(h.dirs.replicaDir(id)) }
 
 // WantMove asks Run to move a follower to an entry of Dirs, and replaces any earlier request. An
 // empty dir only cancels.
@@ -97,14 +97,14 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 	if g == nil || g.id != order.id || h.DirOf(g.id) == order.dir {
 		return nil
 	}
-	i := slices.IndexFunc(h.targets, func(d *dataDir) bool { return d.path == order.dir })
-	if i < 0 || !h.TakesReplicas(order.dir) || g.Status().SizeBytes > h.opts.Room(order.dir) {
+	target := h.dirs.target(order.dir)
+	if target == nil || g.Status().SizeBytes > h.opts.Room(order.dir) {
 		return errors.New("the directory accepts no new replicas, or has too little free space")
 	}
-	if err := h.checkMarker(order.dir); err != nil {
+	if err := h.dirs.checkMarker(order.dir); err != nil {
 		return err
 	}
-	c := &dirCopy{h: h, g: g, wanted: wanted, intact: map[string]bool{}, target: h.targets[i], to: h.replicaDirIn(h.targets[i], g.id)}
+	c := &dirCopy{h: h, g: g, wanted: wanted, intact: map[string]bool{}, target: target, to: target.replicaDir(g.id)}
 	if err := h.disk.fs.RemoveAll(c.to); err != nil {
 		return err
 	}
@@ -272,7 +272,7 @@ func (c *dirCopy) swap(ctx context.Context) error {
 	if err := c.checkIdle(); err != nil {
 		return err
 	}
-	if err := h.checkMarker(c.target.path); err != nil {
+	if err := h.dirs.checkMarker(c.target.path); err != nil {
 		return err
 	}
 	if err := errors.Join(g.repairCurrent(), g.opened.Load().Repair()); err != nil { // only an open replica can
@@ -291,7 +291,7 @@ func (c *dirCopy) swap(ctx context.Context) error {
 			next, undone = h.open(g.id, g.dir)
 		}
 		if undone != nil {
-			h.noteQuarantine(g.id, g.dir, undone)
+			h.damage.noteQuarantine(g.id, g.dir, undone)
 			h.mu.Lock()
 			h.drop(g.id.Partition)
 			h.failed[g.id] = undone.Error()
@@ -300,7 +300,7 @@ func (c *dirCopy) swap(ctx context.Context) error {
 		}
 	}
 	if err == nil {
-		h.placed(g.id, c.target)
+		h.dirs.placed(g.id, c.target)
 	}
 	next.gate.Store(g.gate.Load())
 	h.mu.Lock()
@@ -351,13 +351,13 @@ func (c *dirCopy) openCopy(ctx context.Context) (*Group, error) {
 }
 
 // withoutMoved removes the original of a replica whose move was interrupted after its copy was complete.
-func (h *Host) withoutMoved(id keys.ReplicaID, dirs []*dataDir) []*dataDir {
+func (s *dataDirs) withoutMoved(id keys.ReplicaID, dirs []*dataDir) []*dataDir {
 	moved := func(d *dataDir) bool {
-		_, err := h.disk.fs.Stat(filepath.Join(h.replicaDirIn(d, id), movedName))
+		_, err := s.disk.fs.Stat(filepath.Join(d.replicaDir(id), movedName))
 		return err == nil
 	}
 	complete := func(d *dataDir) bool {
-		_, err := h.disk.readCurrent(h.replicaDirIn(d, id))
+		_, err := s.disk.readCurrent(d.replicaDir(id))
 		return err == nil && !moved(d)
 	}
 	if len(dirs) < 2 || !slices.ContainsFunc(dirs, complete) {
@@ -367,8 +367,8 @@ func (h *Host) withoutMoved(id keys.ReplicaID, dirs []*dataDir) []*dataDir {
 		if !moved(d) {
 			return false
 		}
-		if err := h.disk.removeCurrent(h.replicaDirIn(d, id)); err == nil {
-			h.disk.removeDir(h.replicaDirIn(d, id))
+		if err := s.disk.removeCurrent(d.replicaDir(id)); err == nil {
+			s.disk.removeDir(d.replicaDir(id))
 		}
 		return true
 	})

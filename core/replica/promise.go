@@ -1,9 +1,11 @@
 package replica
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -19,23 +21,38 @@ const (
 	defaultStartupWait = 550 * time.Millisecond
 )
 
-// statePromise puts the promise in nanoseconds into the commit field of a heartbeat response, which
+// promises are the durations for which a node's followers support a lease.
+type promises struct {
+	own         *ownFiles
+	mono        func() int64
+	leaseNanos  int64         // what this node promises, and the most that it relies on
+	assumed     int64         // ns, of a node that states no promise
+	ownWait     time.Duration // outlasts every promise made by this process
+	startupWait time.Duration // also outlasts those of earlier processes; set only by load
+	oldEnds     atomic.Int64  // monotonic ns, see forgetOld; 0 = nothing to forget
+}
+
+func (p *promises) init(o *HostOptions, own *ownFiles) {
+	election := int64(o.TickInterval) * int64(o.ElectionTicks)
+	p.own, p.mono = own, o.Mono
+	p.leaseNanos = election - int64(o.TickInterval) - int64(float64(election)*o.LeaseDrift)
+	p.assumed = int64(max(defaultPromise, 2*o.TickInterval*time.Duration(o.HeartbeatTicks)))
+	p.ownWait = max(defaultStartupWait, o.TickInterval*time.Duration(o.ElectionTicks+1))
+}
+
+// state puts the promise in nanoseconds into the commit field of a heartbeat response, which
 // raft does not use and every release transports.
-func (h *Host) statePromise(m *raftpb.Message) {
+func (p *promises) state(m *raftpb.Message) {
 	if m.GetType() == raftpb.MsgHeartbeatResp {
-		m.Commit = new(uint64(max(1, h.leaseNanos)))
+		m.Commit = new(uint64(max(1, p.leaseNanos)))
 	}
 }
 
-// promiseIn returns the nanoseconds of lease that a heartbeat response grants. An older release
+// granted returns the nanoseconds of lease that a heartbeat response grants. An older release
 // states none, and is assumed to use the default timing, unless the lease would then lapse between
 // two heartbeats: such a cluster only works if all its nodes have slow timing.
-func (h *Host) promiseIn(m *raftpb.Message) int64 {
-	promise := int64(m.GetCommit())
-	if promise == 0 {
-		promise = int64(max(defaultPromise, 2*h.opts.TickInterval*time.Duration(h.opts.HeartbeatTicks)))
-	}
-	return min(promise, h.leaseNanos)
+func (p *promises) granted(m *raftpb.Message) int64 {
+	return min(cmp.Or(int64(m.GetCommit()), p.assumed), p.leaseNanos)
 }
 
 // promiseName is the file beside the home directory that holds a promiseRecord. Without the file,
@@ -46,44 +63,34 @@ type promiseRecord struct {
 	StartupWait time.Duration `json:"startup_wait_ns"`
 }
 
-// ownStartupWait returns a startup wait that outlasts every promise made by this process.
-func (h *Host) ownStartupWait() time.Duration {
-	return max(defaultStartupWait, h.opts.TickInterval*time.Duration(h.opts.ElectionTicks+1))
-}
-
-// loadPromise sets the startup wait. A longer promise is durable before it is first made.
-func (h *Host) loadPromise() error {
-	path := filepath.Join(filepath.Dir(h.opts.Dir), promiseName)
+// load sets the startup wait. A longer promise is durable before it is first made.
+func (p *promises) load() error {
+	path := filepath.Join(p.own.dir, promiseName)
 	stored := promiseRecord{StartupWait: defaultStartupWait}
-	if text, err := h.readOwn(promiseName); err == nil {
+	if text, err := p.own.read(promiseName); err == nil {
 		if err := json.Unmarshal([]byte(text), &stored); err != nil {
 			return fmt.Errorf("%s is damaged (delete it once the node has been down for its election timeout): %w", path, err)
 		}
 	} else if !isNotExist(err) {
 		return err
 	}
-	own := h.ownStartupWait()
-	h.startupWait = max(own, stored.StartupWait)
+	p.startupWait = max(p.ownWait, stored.StartupWait)
 	switch {
-	case own > stored.StartupWait:
-		return h.storePromise()
-	case own < stored.StartupWait:
-		h.oldPromiseEnds.Store(h.noVoteUntil())
+	case p.ownWait > stored.StartupWait:
+		return p.own.write(promiseName, promiseRecord{p.ownWait})
+	case p.ownWait < stored.StartupWait:
+		p.oldEnds.Store(p.noVoteUntil())
 	}
 	return nil
 }
 
-func (h *Host) storePromise() error {
-	return h.writeOwn(promiseName, promiseRecord{h.ownStartupWait()})
-}
-
-// forgetOldPromise shortens the stored wait once the promises of earlier processes have expired.
-func (h *Host) forgetOldPromise() {
-	ends := h.oldPromiseEnds.Load()
-	if ends == 0 || h.opts.Mono() < ends || !h.oldPromiseEnds.CompareAndSwap(ends, 0) {
+// forgetOld shortens the stored wait once the promises of earlier processes have expired.
+func (p *promises) forgetOld() {
+	ends := p.oldEnds.Load()
+	if ends == 0 || p.mono() < ends || !p.oldEnds.CompareAndSwap(ends, 0) {
 		return
 	}
-	if err := h.storePromise(); err != nil {
-		h.opts.Logger.Warn("the next start will wait for the previous election timeout again", "error", err)
+	if err := p.own.write(promiseName, promiseRecord{p.ownWait}); err != nil {
+		p.own.disk.logger.Warn("the next start will wait for the previous election timeout again", "error", err)
 	}
 }

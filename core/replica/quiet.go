@@ -113,7 +113,7 @@ func (g *Group) checkSettled() bool {
 		return false
 	case len(q.peers) == 0 || q.peers[0].node == 0:
 		reply := message(raftpb.MsgHeartbeatResp, g.id.Member, q.leader, q.term)
-		g.host.statePromise(reply)
+		g.host.promises.state(reply)
 		q.peers = append(q.peers[:0], quietPeer{member: q.leader, node: (*g.nodes.Load())[q.leader], msg: reply})
 	}
 	return q.peers[0].node != 0
@@ -256,7 +256,7 @@ func (g *Group) receiveQuietly(from keys.NodeID, e *transport.Envelope, now int6
 		return nil, false
 	}
 	if q.miss(member); response {
-		g.lease.ack(member, e.Stamp, g.host.promiseIn(m))
+		g.lease.ack(member, e.Stamp, g.host.promises.granted(m))
 		g.extendLease(now)
 		return nil, true
 	}

@@ -26,7 +26,7 @@ func (h *Host) Readable(q *salvage.Query) (a *salvage.Answer, err error) {
 		return nil, err
 	}
 	a = new(salvage.Answer)
-	r := h.disk.remainsOf(h.replicaDir(q.Replica), h.opts.Log.Log(q.Replica))
+	r := h.disk.remainsOf(h.dirs.replicaDir(q.Replica), h.opts.Log.Log(q.Replica))
 	switch {
 	case q.Rows != nil:
 		a.Page, err = damage.ReadPage(r.fs, r.dir, *q.Rows)
@@ -83,7 +83,7 @@ func (d *disk) engineDir(dir string) string {
 
 // readableStaged lets a file end where it is unreadable.
 func (h *Host) readableStaged(q *salvage.Query) ([]byte, error) {
-	files, data := staging{disk: h.disk, dir: h.replicaDir(q.Replica)}, make([]byte, salvage.PageBytes)
+	files, data := staging{disk: h.disk, dir: h.dirs.replicaDir(q.Replica)}, make([]byte, salvage.PageBytes)
 	n, err := files.readAt(q.Staged.Load, q.Staged.XXH64, q.Staged.Offset, data)
 	if errors.Is(err, load.ErrMissing) || damage.IsLoss(err) {
 		return nil, nil

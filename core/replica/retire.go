@@ -112,7 +112,7 @@ func (g *Group) markStopped() {
 func (h *Host) Retire(order salvage.Retire) error {
 	h.mover.swapping.Lock()
 	defer h.mover.swapping.Unlock()
-	id, dir := order.Replica, h.replicaDir(order.Replica)
+	id, dir := order.Replica, h.dirs.replicaDir(order.Replica)
 	old, exists := h.closeForGood(id)
 	if !exists {
 		return nil
@@ -140,7 +140,7 @@ func (h *Host) Retire(order salvage.Retire) error {
 	h.opts.Logger.Info("replica retired", "replica", id.String(), "code", string(m.Code), "dir", dir)
 	h.changed()
 	if isNotExist(err) { // its data directory is lost
-		return h.retireLost()
+		return h.dirs.retireLost()
 	}
 	return err
 }
@@ -210,7 +210,7 @@ func (h *Host) Stopped() (list []Status) {
 		if marks[id] != nil && marks[id].Code.SetsAside() {
 			m.Code = marks[id].Code
 		}
-		if marks[id] = m; h.where[id] != nil {
+		if marks[id] = m; h.dirs.find(id) != nil {
 			m.SizeBytes = 1 // it has files, but their disk may hang
 		}
 	}

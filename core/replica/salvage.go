@@ -24,7 +24,7 @@ import (
 // only voter of a new epoch. It takes as long as a copy of the partition, and can be repeated after a failure.
 func (h *Host) Salvage(ctx context.Context, order salvage.Rebuild, copies []salvage.Copy) error {
 	id := order.Replica
-	if _, err := h.disk.readCurrent(h.replicaDir(id)); !errors.Is(err, errNoCurrent) {
+	if _, err := h.disk.readCurrent(h.dirs.replicaDir(id)); !errors.Is(err, errNoCurrent) {
 		return err // it is done
 	}
 	merge, err := openMerge(ctx, order, copies)

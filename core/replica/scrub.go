@@ -5,14 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
+	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/disk/damage"
@@ -35,43 +34,40 @@ func (g *Group) repairCurrent() error {
 	_, err := withEngine(g, func(e *engine.Engine) (struct{}, error) { // excludes a swap and a removal
 		g.repairing.Lock()
 		defer g.repairing.Unlock()
-		return struct{}{}, g.host.repairSmall(g.diskDir(), filepath.Join(g.dir, currentName), filepath.Base(e.Dir())+"\n")
+		return struct{}{}, g.host.damage.repairSmall(g.diskDir(), filepath.Join(g.dir, currentName), filepath.Base(e.Dir())+"\n")
 	})
 	return err
 }
 
 // repairSmall rewrites a file in a data directory unless it has the wanted content.
-func (h *Host) repairSmall(dataDir, path, want string) error {
-	found, err := damage.Compare(h.disk.fs, path, []byte(want))
+func (r *damageReporter) repairSmall(dataDir, path, want string) error {
+	found, err := damage.Compare(r.disk.fs, path, []byte(want))
 	if found == nil {
 		return err
 	}
-	if err := h.disk.writeSmall(filepath.Dir(path), filepath.Base(path), []byte(want)); err != nil {
+	if err := r.disk.writeSmall(filepath.Dir(path), filepath.Base(path), []byte(want)); err != nil {
 		return fmt.Errorf("%w; rewrite it: %w", found, err)
 	}
-	h.noteRepair(dataDir, found)
+	r.noteRepair(dataDir, found)
 	return nil
 }
 
 // ScrubDir verifies the host's own files in one of Dirs. It rewrites those beside the home directory,
 // but not a marker, which may differ because another disk is mounted there.
-func (h *Host) ScrubDir(dir string) (err error) {
-	for _, d := range h.dirs[1:] {
+func (h *Host) ScrubDir(dir string) error { return h.dirs.scrub(dir) }
+
+func (s *dataDirs) scrub(dir string) error {
+	for _, d := range s.all[1:] {
 		if d.path != dir {
 			continue
 		}
-		found, err := damage.Compare(h.disk.fs, filepath.Join(dir, markerName), []byte(d.marker))
+		found, err := damage.Compare(s.disk.fs, filepath.Join(dir, markerName), []byte(d.marker))
 		if found != nil {
 			return fmt.Errorf("%w; if the right disk is mounted, write %q into it", found, d.marker)
 		}
 		return err
 	}
-	h.own.mu.Lock()
-	defer h.own.mu.Unlock()
-	for _, name := range slices.Sorted(maps.Keys(h.own.texts)) {
-		err = errors.Join(err, h.repairSmall(h.nodeDir(), filepath.Join(h.nodeDir(), name), h.own.texts[name]))
-	}
-	return err
+	return s.own.scrub(s.damage)
 }
 
 // Suspect has Run verify the replica soon. It is for callers that have met damage in a copy of its files.
@@ -103,36 +99,43 @@ func resting(ctx context.Context) damage.Wait {
 	}
 }
 
-// nodeDir has the home directory, and is taken to have the log.
-func (h *Host) nodeDir() string { return filepath.Dir(h.opts.Dir) }
-
-// diskOf names the disk of a replica's directory as the operator has configured it.
-func (h *Host) diskOf(replicaDir string) string {
-	if dir := filepath.Dir(replicaDir); dir != filepath.Clean(h.opts.Dir) {
-		return dir
-	}
-	return h.nodeDir()
+// damageReporter attributes damage to the disk that has it.
+type damageReporter struct {
+	disk *disk
+	log  *damagelog.Log
+	home string // HostOptions.Dir
 }
 
-func (g *Group) diskDir() string { return g.host.diskOf(g.dir) }
+// nodeDir has the home directory, and is taken to have the log.
+func (r *damageReporter) nodeDir() string { return filepath.Dir(r.home) }
 
-func (h *Host) noteRepair(dataDir string, found error) {
-	h.opts.Logger.Error("a damaged file was rewritten: check its disk", "error", found)
-	h.opts.Damage.Found(dataDir, fmt.Errorf("%w; it was rewritten", found))
+// diskOf names the disk of a replica's directory as the operator has configured it.
+func (r *damageReporter) diskOf(replicaDir string) string {
+	if dir := filepath.Dir(replicaDir); dir != filepath.Clean(r.home) {
+		return dir
+	}
+	return r.nodeDir()
+}
+
+func (g *Group) diskDir() string { return g.host.damage.diskOf(g.dir) }
+
+func (r *damageReporter) noteRepair(dataDir string, found error) {
+	r.disk.logger.Error("a damaged file was rewritten: check its disk", "error", found)
+	r.log.Found(dataDir, fmt.Errorf("%w; it was rewritten", found))
 }
 
 // noteQuarantine records why the replica in dir has stopped, if the cause is damage.
-func (h *Host) noteQuarantine(id keys.ReplicaID, dir string, cause error) {
-	code, disk := errcode.Of(cause), h.diskOf(dir)
+func (r *damageReporter) noteQuarantine(id keys.ReplicaID, dir string, cause error) {
+	code, disk := errcode.Of(cause), r.diskOf(dir)
 	switch {
 	case code == errcode.Held, code == errcode.Superseded, code.SetsAside(), errors.Is(cause, ErrHeld):
 		return
 	case exhausted(cause), errors.Is(cause, logstore.ErrClosed), errors.Is(cause, ErrClosed):
 		return
 	case errors.Is(cause, logstore.ErrCorrupt):
-		disk = h.nodeDir()
+		disk = r.nodeDir()
 	}
-	h.opts.Damage.Found(disk, fmt.Errorf("replica %s was quarantined: %w", id, cause))
+	r.log.Found(disk, fmt.Errorf("replica %s was quarantined: %w", id, cause))
 }
 
 // checkOpens finds out without a write whether the engine in dir fits its log. Opening it for writing

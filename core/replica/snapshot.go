@@ -270,7 +270,7 @@ func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
 
 // beginReceive creates the directory for an incoming snapshot. A group receives one at a time.
 func (g *Group) beginReceive(size uint64) (string, error) {
-	if err := g.host.checkMarker(g.diskDir()); err != nil {
+	if err := g.host.dirs.checkMarker(g.diskDir()); err != nil {
 		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, err)
 	}
 	room, claimed := g.diskRoom()

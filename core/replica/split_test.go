@@ -173,7 +173,7 @@ func TestParentSetsAsideWhatARunningChildMayLack(t *testing.T) {
 	numbers := map[uint64]bool{}
 	for i, n := range s.parent.nodes {
 		if i > 0 { // a restart, without one of its small files
-			dir := n.host.replicaDir(n.host.Stopped()[0].ID)
+			dir := n.host.dirs.replicaDir(n.host.Stopped()[0].ID)
 			if i == 1 {
 				testenv.Must(t, n.host.disk.removeCurrent(dir))
 			} else {

@@ -147,7 +147,7 @@ func (g *Group) mayStage(id string) error {
 	if g.host.diskFull.Load() {
 		return ErrDiskFull
 	}
-	if err := g.host.checkMarker(g.diskDir()); err != nil {
+	if err := g.host.dirs.checkMarker(g.diskDir()); err != nil {
 		return err
 	}
 	g.engMu.RLock()
