@@ -271,16 +271,16 @@ func (g *Group) Status() Status {
 	} else {
 		st.History = g.Timelines()
 	}
-	owner, _ := g.opened.Load().Owner()
+	owner, _ := g.eng.opened.Load().Owner()
 	st.SplitCount, st.Foreign, st.HoldsChild, st.Unborn = owner.Count, owner.Foreign, g.meta.Load().birth != nil, g.Unborn()
 	st.LogBytes = g.log.Bytes()
 	st.FirstIndex, _ = g.log.FirstIndex()
 	st.LastIndex, _ = g.log.LastIndex()
 	st.LastTerm, _ = g.log.Term(st.LastIndex)
-	eng := g.opened.Load()
-	if g.engMu.TryRLock() { // an ingest or a snapshot holds it while it waits for the disk
-		eng = g.eng
-		g.engMu.RUnlock()
+	eng := g.eng.opened.Load()
+	if g.eng.mu.TryRLock() { // an ingest or a snapshot holds it while it waits for the disk
+		eng = g.eng.current
+		g.eng.mu.RUnlock()
 	}
 	if eng != nil {
 		st.SizeBytes, st.Newest = g.size.read(eng, g.host.aside.open.Load()), eng.Applied().HLC
@@ -337,7 +337,7 @@ func (g *Group) maintain() {
 	if err := g.log.Check(); err != nil {
 		g.quarantine(err)
 	}
-	g.checkEngine(g.opened.Load().Err())
+	g.checkEngine(g.eng.opened.Load().Err())
 	g.markStopped()
 	if (g.Failure() != nil || g.soft.Load().leader == 0) && g.readLogTime() {
 		g.rouse() // its status changes
@@ -351,7 +351,7 @@ func (g *Group) maintain() {
 	if applied := g.applied.Load(); g.closed.Load() || (applied < truncated+o.TruncateEntries && g.log.Bytes() < o.TruncateBytes) {
 		return
 	}
-	durable, err := g.durableApplied()
+	durable, err := g.eng.durableApplied()
 	if errors.Is(err, ErrClosed) {
 		return
 	}
@@ -377,8 +377,8 @@ func (g *Group) evictEntries() {
 }
 
 // durableApplied returns the applied state that would survive a crash.
-func (g *Group) durableApplied() (engine.Applied, error) {
-	return withEngine(g, (*engine.Engine).DurableApplied)
+func (e *guardedEngine) durableApplied() (engine.Applied, error) {
+	return e.with((*engine.Engine).DurableApplied)
 }
 
 // truncationIndex returns the index up to which the log may be truncated; no other code decides

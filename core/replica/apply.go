@@ -123,7 +123,7 @@ func (g *Group) applyTasks(on worker) {
 			err = g.installSnapshot(tasks[0])
 		} else if err == nil {
 			// Decided before the batch is built, because building it changes the group's state.
-			if n = batchOf(tasks); !g.hasRoom(tasks[:n]) {
+			if n = batchOf(tasks); !g.eng.hasRoom(tasks[:n]) {
 				g.tasks.putBack(tasks)
 				break
 			}
@@ -155,14 +155,14 @@ func (g *Group) applyTasks(on worker) {
 // hasRoom reports whether the engine takes the tasks without a write stall, which would hold up all
 // groups of this applier. The engine wakes the applier when the stall ends. Meanwhile raft hands out
 // no more than MaxCommittedSizePerReady.
-func (g *Group) hasRoom(tasks []applyTask) bool {
+func (e *guardedEngine) hasRoom(tasks []applyTask) bool {
 	bytes := 0
 	for i := range tasks {
 		bytes += tasks[i].bytes()
 	}
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	return g.eng.HasRoom(bytes)
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	return e.current.HasRoom(bytes)
 }
 
 // applyBatchBytes bounds the entries that are applied as one batch. A single entry may exceed it.
@@ -203,9 +203,9 @@ type appliedChange struct {
 
 // applyEntries applies tasks up to the first cut record. rest is the tasks after it.
 func (g *Group) applyEntries(tasks []applyTask, due []completion) (rest []applyTask, _ []completion, err error) {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	a := &applier{g: g, eng: g.eng, batch: g.eng.NewBatch(), applied: g.eng.Applied(), meta: g.meta.Load()}
+	g.eng.mu.RLock()
+	defer g.eng.mu.RUnlock()
+	a := &applier{g: g, eng: g.eng.current, batch: g.eng.current.NewBatch(), applied: g.eng.current.Applied(), meta: g.meta.Load()}
 	defer func() { a.batch.Close() }()
 	done := g.doneScratch[:0]
 	for i := 0; i < len(tasks); i++ {

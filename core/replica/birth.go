@@ -142,7 +142,7 @@ func (g *Group) tryBirth() {
 	if parent != nil && !parent.closed.Load() && parent.Owner().Count < g.child.count {
 		return
 	}
-	if g.host.dirs.checkMarker(g.diskDir()) != nil { // maintain tries again
+	if g.host.dirs.checkMarker(g.diskDir) != nil { // maintain tries again
 		return
 	}
 	dir := g.host.disk.newDir(g.dir, "db")
@@ -175,7 +175,7 @@ func (g *Group) forkParent(parent *Group, dir string) (*engine.Engine, error) {
 	}
 	// The two flushes would make both halves compact the same files, and slow every sync down.
 	g.host.opts.Shared.HoldCompactions()
-	b, err := withEngine(parent, func(e *engine.Engine) (*birth, error) {
+	b, err := parent.eng.with(func(e *engine.Engine) (*birth, error) {
 		if err := e.Checkpoint(dir); err != nil {
 			return nil, err
 		}
@@ -201,8 +201,8 @@ func (g *Group) forkParent(parent *Group, dir string) (*engine.Engine, error) {
 // group meanwhile, since it has been waiting since it was opened. A vote in its log survives.
 func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 	dir := forked.Dir()
-	err := g.replaceEngine(dir, func() (*engine.Engine, error) {
-		g.opened.Store(forked)
+	err := g.replaceEngine(dir, func(string) (*engine.Engine, error) {
+		g.eng.opened.Store(forked)
 		return forked, nil
 	})
 	if err != nil {
@@ -210,8 +210,8 @@ func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 	}
 	// gofail: var crashAfterBirth struct{}
 	// crash()
-	applied := g.eng.Applied()
-	c, err := readConf(g.eng)
+	applied := g.eng.current.Applied()
+	c, err := readConf(g.eng.current)
 	if err == nil {
 		err = errors.Join(g.loadMetadata(), g.host.reconcile(g, dir, applied))
 	}

@@ -83,7 +83,7 @@ func (g *Group) sendVerified(ctx context.Context, j job, h transport.SnapshotHea
 	g.mu.Unlock()
 	err = fmt.Errorf("a snapshot of replica %s is damaged: %w", g.id, err)
 	if g.Verify(wait) == nil {
-		g.host.opts.Damage.Found(g.diskDir(), err)
+		g.host.opts.Damage.Found(g.diskDir, err)
 	}
 	return err
 }

@@ -105,7 +105,7 @@ func TestDamageDoesNotTravelInASnapshot(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			g, learner, join := senderAndLearner(t, before)
-			spoil(t, g.host.disk.fs, g.opened.Load().Dir(), ".sst")
+			spoil(t, g.host.disk.fs, g.eng.opened.Load().Dir(), ".sst")
 			join()
 			testenv.Await(t, "an outcome", func() bool { return g.Failure() != nil || learner.applied.Load() > 0 })
 			if !errors.Is(g.Failure(), engine.ErrCorrupt) || learner.applied.Load() > 0 || learner.Failure() != nil {

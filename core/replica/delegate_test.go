@@ -75,7 +75,7 @@ func (s *twoSites) join(sender uint64) {
 	for !staying(row) { // a split must not have moved the row
 		row--
 	}
-	_, found, err := g.engineGet(key(row))
+	_, found, err := g.eng.get(key(row))
 	last := put(s.lead, key(row), "later")
 	testenv.Await(s.t, "the log", func() bool { return g.applied.Load() >= last.Index })
 	if err = errors.Join(err, last.Err, g.Verify(damage.Unpaced)); err != nil || !found || s.lastSender.Load() != sender {

@@ -102,8 +102,8 @@ func TestUnreadableLogQuarantinesItsReplica(t *testing.T) {
 	other := c.p
 	c.p.Index = 1
 	c.create(1)
-	g := c.leader()                                                                // of the second partition: it stays whole
-	if err := errors.Join(put(g, key(1), "kept").Err, g.eng.Flush()); err != nil { // flushed: nothing of its log has to be read again
+	g := c.leader()                                                                        // of the second partition: it stays whole
+	if err := errors.Join(put(g, key(1), "kept").Err, g.eng.current.Flush()); err != nil { // flushed: nothing of its log has to be read again
 		t.Fatal(err)
 	}
 	c.p = other
@@ -294,7 +294,7 @@ func TestEndOnAFullDisk(t *testing.T) {
 			for i := range 100 {
 				writes.Go(func() { put(g, key(i), strings.Repeat("v", 10_000)) })
 			}
-			testenv.Await(t, "writes to wait for room", func() bool { return g.eng.Starved() && g.log.Bytes() > 900_000 })
+			testenv.Await(t, "writes to wait for room", func() bool { return g.eng.current.Starved() && g.log.Bytes() > 900_000 })
 			ended := make(chan error, 1)
 			go func() { ended <- end(c.nodes[0], g) }()
 			select {
@@ -378,7 +378,7 @@ func TestFailedSyncOfAReplica(t *testing.T) {
 	g := n.host.Group(c.p)
 	testenv.Await(t, "the write on node 1", func() bool { return g.Status().Applied >= first.Status().Applied })
 	armed.Store(true)
-	if err := g.eng.Flush(); !errors.Is(err, errorfs.ErrInjected) {
+	if err := g.eng.current.Flush(); !errors.Is(err, errorfs.ErrInjected) {
 		t.Fatalf("the flush got %v", err)
 	}
 	testenv.Await(t, "the replica to be quarantined", func() bool { return errors.Is(g.Failure(), errorfs.ErrInjected) })

@@ -52,7 +52,7 @@ func TestDamagedPointerCostsNoData(t *testing.T) {
 			if r := put(g, key(1), "v"); r.Err != nil {
 				t.Fatal(r.Err)
 			}
-			if err := g.eng.Flush(); err != nil {
+			if err := g.eng.current.Flush(); err != nil {
 				t.Fatal(err)
 			}
 			n, id := c.nodes[0], keys.ReplicaID{Partition: c.p, Member: 1}
@@ -126,7 +126,7 @@ func TestReplicaWithoutItsLogDoesNotRun(t *testing.T) {
 	if r := put(g, key(1), "v"); r.Err != nil {
 		t.Fatal(r.Err)
 	}
-	if err := g.eng.Flush(); err != nil {
+	if err := g.eng.current.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	n, id := c.nodes[0], keys.ReplicaID{Partition: c.p, Member: 1}

@@ -33,7 +33,7 @@ type soft struct {
 // Group is one member of one partition's raft group. All methods are safe for concurrent use.
 //
 // It drives raft and the engine, and connects components that own the rest of the state; see the
-// package documentation. Lock order: applyMu, restoring, engMu, mu, then the components' own locks.
+// package documentation. Lock order: applyMu, restoring, eng.mu, mu, then the components' own locks.
 type Group struct {
 	// The fields that an idle group touches come first, in adjacent cache lines.
 	id         keys.ReplicaID
@@ -47,9 +47,10 @@ type Group struct {
 	quiet      quiet
 	lease      lease
 
-	dir    string
-	log    *logstore.Log
-	logger *slog.Logger
+	dir     string
+	diskDir string // names the disk of dir, see damageReporter.diskOf
+	log     *logstore.Log
+	logger  *slog.Logger
 
 	// Components that synchronize themselves.
 	prop        *proposer
@@ -89,9 +90,7 @@ type Group struct {
 
 	restoring sync.Mutex // held while the log of a snapshot is written, see held.go
 
-	engMu  sync.RWMutex // guards the engine being swapped
-	eng    *engine.Engine
-	opened atomic.Pointer[engine.Engine] // the newest one, for callers that must not wait for engMu
+	eng guardedEngine
 
 	soft        atomic.Pointer[soft]
 	nodes       atomic.Pointer[memberNodes]
@@ -119,7 +118,7 @@ type Group struct {
 
 // newGroup wires up the components of a group that has no engine yet.
 func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
-	g := &Group{id: id, host: h, dir: dir, log: h.opts.Log.Log(id)}
+	g := &Group{id: id, host: h, dir: dir, diskDir: h.damage.diskOf(dir), log: h.opts.Log.Log(id)}
 	g.logger = h.opts.Logger.With("table", id.Partition.Table, "partition", id.Partition.Index, "member", id.Member)
 	g.quiet.init()
 	g.prop = newProposer(g)
@@ -404,13 +403,13 @@ func (g *Group) becomeReady(due []completion) []completion {
 	if s.role != raft.StateLeader || s.ready || g.appliedTerm.Load() != s.term {
 		return due
 	}
-	// An ingest may hold engMu, and other groups need this worker. Another round follows once the
+	// An ingest may hold eng.mu, and other groups need this worker. Another round follows once the
 	// ingest is applied.
-	if !g.engMu.TryRLock() {
+	if !g.eng.mu.TryRLock() {
 		return due
 	}
-	applied := g.eng.Applied()
-	g.engMu.RUnlock()
+	applied := g.eng.current.Applied()
+	g.eng.mu.RUnlock()
 	g.host.clock.Push(applied.HLC)
 	g.host.clock.Push(applied.MaxTimetag.Timestamp())
 	g.prop.lead(s.term, max(applied.HLC, applied.MaxTimetag.Timestamp()))
@@ -691,21 +690,34 @@ func (g *Group) refusal() error {
 	return ErrNoLease
 }
 
-// withEngine runs fn while the engine can be neither swapped nor closed.
-func withEngine[T any](g *Group, fn func(*engine.Engine) (T, error)) (zero T, _ error) {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil {
-		return zero, ErrClosed
-	}
-	return fn(g.eng)
+// guardedEngine is a replica's engine, which a snapshot or a split may replace.
+type guardedEngine struct {
+	mu      sync.RWMutex                  // guards current
+	current *engine.Engine                // nil once it is closed
+	opened  atomic.Pointer[engine.Engine] // the newest one, for callers that must not wait for mu
 }
 
-func (g *Group) engineGet(key []byte) (mutation.Value, bool, error) {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil {
+// with runs fn while the engine can be neither replaced nor closed.
+func (e *guardedEngine) with[T any](fn func(*engine.Engine) (T, error)) (zero T, _ error) {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	if e.current == nil {
+		return zero, ErrClosed
+	}
+	return fn(e.current)
+}
+
+// use is like with, for a function without a result.
+func (e *guardedEngine) use(fn func(*engine.Engine) error) error {
+	_, err := e.with(func(eng *engine.Engine) (struct{}, error) { return struct{}{}, fn(eng) })
+	return err
+}
+
+func (e *guardedEngine) get(key []byte) (mutation.Value, bool, error) {
+	e.mu.RLock()
+	defer e.mu.RUnlock()
+	if e.current == nil {
 		return mutation.Value{}, false, ErrClosed
 	}
-	return g.eng.Get(key)
+	return e.current.Get(key)
 }

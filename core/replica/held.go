@@ -194,7 +194,7 @@ func (g *Group) copyHeld(r io.Reader, hs *raftpb.HardState) error {
 	if err != nil {
 		return err
 	}
-	applied := g.eng.Applied()
+	applied := g.eng.current.Applied()
 	if head.last > applied.Index {
 		return fmt.Errorf("%s: ends at entry %d, but the engine has applied %d", heldName, head.last, applied.Index)
 	}

@@ -275,7 +275,7 @@ func flushClosed(t *testing.T, g *Group) {
 	t.Helper()
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
-	if err := g.eng.Flush(); err != nil {
+	if err := g.eng.current.Flush(); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -169,7 +169,7 @@ func (g *Group) takeIn() {
 // would rewrite all of them.
 func (g *Group) settle() {
 	g.checkpoints.finish() // a flush would wait for them
-	_ = g.flush()          // the engine reports its own failures
+	_ = g.eng.flush()      // the engine reports its own failures
 }
 
 // ingest makes the rows of the staged files visible, and puts the writes made since the load
@@ -212,11 +212,11 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 
 	began := g.host.opts.Mono()
 	// Only the applier swaps the engine, and close waits for it: the engine survives the lock upgrade.
-	g.engMu.RUnlock()
-	g.engMu.Lock()
+	g.eng.mu.RUnlock()
+	g.eng.mu.Lock()
 	defer func() {
-		g.engMu.Unlock()
-		g.engMu.RLock()
+		g.eng.mu.Unlock()
+		g.eng.mu.RLock()
 	}()
 	if err := begun.Finish(); err != nil {
 		return err

@@ -207,15 +207,15 @@ func (g *Group) TryRead(fn func(View) error) error {
 
 // ReadApplied runs fn on this replica's applied state. It works on any member, and is not linearizable.
 func (g *Group) ReadApplied(fn func(View) error) error {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
+	g.eng.mu.RLock()
+	defer g.eng.mu.RUnlock()
 	switch {
-	case g.eng == nil || g.closed.Load():
+	case g.eng.current == nil || g.closed.Load():
 		return ErrClosed
 	case g.ingest.isPartial():
 		return ErrNotReady
 	}
-	return fn(view{g.eng})
+	return fn(view{g.eng.current})
 }
 
 // Read implements Doer.

@@ -419,21 +419,21 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	if err := h.disk.checkOpens(filepath.Join(dir, current), g.log); err != nil {
 		return nil, err
 	}
-	if g.eng, err = g.openEngine(filepath.Join(dir, current)); err != nil {
+	if g.eng.current, err = g.openEngine(filepath.Join(dir, current)); err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, g.eng.Close())
+			err = errors.Join(err, g.eng.current.Close())
 		}
 	}()
-	if g.conf, err = readConf(g.eng); err != nil {
+	if g.conf, err = readConf(g.eng.current); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(g.loadMetadata(), g.child.open(g.eng)); err != nil {
+	if err := errors.Join(g.loadMetadata(), g.child.open(g.eng.current)); err != nil {
 		return nil, err
 	}
-	applied := g.eng.Applied()
+	applied := g.eng.current.Applied()
 	if err := h.reconcile(g, filepath.Join(dir, current), applied); err != nil {
 		return nil, err
 	}
@@ -465,7 +465,7 @@ func (h *Host) engineOptions(onFatal func(error)) engine.Options {
 
 func (g *Group) engineOptions() engine.Options {
 	opts := g.host.engineOptions(g.checkEngine)
-	opts.OnRepair = func(found error) { g.host.damage.noteRepair(g.diskDir(), found) }
+	opts.OnRepair = func(found error) { g.host.damage.noteRepair(g.diskDir, found) }
 	if g.host.opts.DisableAutomaticCompaction { // a simulation allows no goroutine, so maintain finds the failure
 		opts.OnFatal = nil
 	}
@@ -486,27 +486,27 @@ func (g *Group) openEngine(dir string) (*engine.Engine, error) {
 	opts.OnRoom, opts.FinishCheckpoints = func() { g.host.wakeApply(g) }, g.checkpoints.finish
 	e, err := engine.Open(dir, opts)
 	if err == nil {
-		g.opened.Store(e)
+		g.eng.opened.Store(e)
 	}
 	return e, err
 }
 
 // loadMetadata initializes the components from a newly opened engine. Nothing is applied meanwhile.
 func (g *Group) loadMetadata() error {
-	raw, ok, err := g.eng.Own(ownTable)
+	raw, ok, err := g.eng.current.Own(ownTable)
 	if err != nil {
 		return err
 	}
 	if ok {
 		g.table.Store(&raw)
 	}
-	m, err := readMetadata(g.eng)
+	m, err := readMetadata(g.eng.current)
 	if err != nil {
 		return err
 	}
 	g.meta.Store(m)
-	g.streams.noteFloor(g.eng.Applied().Index, m.streams.held())
-	if err := g.touched.open(g.eng); err != nil {
+	g.streams.noteFloor(g.eng.current.Applied().Index, m.streams.held())
+	if err := g.touched.open(g.eng.current); err != nil {
 		return err
 	}
 	s, _ := m.loads.active()
@@ -685,7 +685,7 @@ func (d *disk) removeCurrent(dir string) error {
 func (g *Group) close() error {
 	g.shut(ErrClosed)
 	// The holders of the locks below may be waiting for disk space that only this removal can free.
-	g.opened.Load().Interrupt()
+	g.eng.opened.Load().Interrupt()
 	g.mu.Lock()
 	g.rn = nil
 	g.abortUselessTransfers()
@@ -695,12 +695,12 @@ func (g *Group) close() error {
 	g.checkpoints.abandon()
 	g.restoring.Lock()
 	defer g.restoring.Unlock()
-	g.engMu.Lock()
-	defer g.engMu.Unlock()
-	if g.eng == nil {
+	g.eng.mu.Lock()
+	defer g.eng.mu.Unlock()
+	if g.eng.current == nil {
 		return nil
 	}
-	err := g.eng.Close()
-	g.eng = nil
+	err := g.eng.current.Close()
+	g.eng.current = nil
 	return err
 }

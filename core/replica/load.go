@@ -73,12 +73,12 @@ func (g *Group) Newer(id string, sorted [][]byte) (newer []bool, err error) {
 	if !known {
 		return nil, load.ErrUnknown
 	}
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil {
+	g.eng.mu.RLock()
+	defer g.eng.mu.RUnlock()
+	if g.eng.current == nil {
 		return nil, ErrClosed
 	}
-	it, err := g.eng.NewIter(engine.IterOptions{})
+	it, err := g.eng.current.NewIter(engine.IterOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -325,7 +325,7 @@ func (g *Group) IngestLoad(id string, decided hlc.Timestamp, done func(load.Stat
 		if err == nil {
 			// The memtable must reach the disk before the files. Flushing now leaves less to flush
 			// while writes are blocked.
-			err = g.flush()
+			err = g.eng.flush()
 		}
 	}
 	if err == nil {
@@ -442,14 +442,7 @@ func (g *Group) stepAside() {
 }
 
 // flush makes the applied state durable.
-func (g *Group) flush() error {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil {
-		return ErrClosed
-	}
-	return g.eng.Flush()
-}
+func (e *guardedEngine) flush() error { return e.use((*engine.Engine).Flush) }
 
 // breakStreams declares a gap in each stream that cannot carry the load being ingested: its rows
 // are not in the log, so readers need a resync. The exceptions match stream.Cutter. A link's stream

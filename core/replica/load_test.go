@@ -392,7 +392,7 @@ func TestLoadIsStartedOnceMore(t *testing.T) {
 	if _, err := ingest(g, "l1"); err != nil {
 		t.Fatal(err)
 	}
-	if tag, found, err := g.eng.Timetag(key(1)); err != nil || !found || tag != second {
+	if tag, found, err := g.eng.current.Timetag(key(1)); err != nil || !found || tag != second {
 		t.Errorf("a row has timetag %s, found %v, %v, want %s", tag, found, err, second)
 	}
 }
@@ -551,7 +551,7 @@ func TestIngestIsDurableSoon(t *testing.T) {
 		t.Fatal(err)
 	}
 	testenv.Await(t, "it to be durable", func() bool {
-		durable, err := g.durableApplied()
+		durable, err := g.eng.durableApplied()
 		return err == nil && durable.Index >= s.Index
 	})
 }

@@ -95,7 +95,7 @@ func timelineOf(e salvage.Entry) (id stream.TimelineID) {
 
 // stoppedTrail needs a group that applies nothing meanwhile.
 func (g *Group) stoppedTrail() stream.Trail {
-	h, at := g.meta.Load().links.history, g.opened.Load().Applied()
+	h, at := g.meta.Load().links.history, g.eng.opened.Load().Applied()
 	if applied := g.applied.Load(); applied != at.Index { // it has failed between the two
 		return h.trail(applied)
 	}

@@ -49,7 +49,7 @@ func TestMarksShowOneStateAndChangeNothing(t *testing.T) {
 	mark("wanted")
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
-	if _, stored, _ := g.opened.Load().Own(ownMark); stored || len(snaps) > 0 || g.rowsAt == g.applied.Load() {
+	if _, stored, _ := g.eng.opened.Load().Own(ownMark); stored || len(snaps) > 0 || g.rowsAt == g.applied.Load() {
 		t.Errorf("a repeated mark: stored %v, %d snapshots, rows changed at %d", stored, len(snaps), g.rowsAt)
 	}
 }

@@ -29,7 +29,7 @@ func movable(t *testing.T, inject func(errorfs.Op, string) error) (*cluster, *no
 		c.putEventually(i)
 		if i == 10 {
 			c.awaitRows(n, i)
-			if err := n.host.Group(c.p).opened.Load().Flush(); err != nil {
+			if err := n.host.Group(c.p).eng.opened.Load().Flush(); err != nil {
 				t.Fatal(err)
 			}
 		}

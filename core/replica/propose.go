@@ -404,7 +404,7 @@ func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
 		return v.value, !v.deleted, nil
 	}
 	// An entry leaves the overlay only after the engine shows it, so the two lookups miss nothing.
-	return r.p.g.engineGet(key)
+	return r.p.g.eng.get(key)
 }
 
 // Settled calls read with the applied rows, unless a write to [lower, upper) is proposed and not applied. The
@@ -415,7 +415,7 @@ func (r *overlayReader) Settled(lower, upper []byte, read func(*engine.Engine) e
 		r.hit = true
 		return false, nil
 	}
-	return withEngine(r.p.g, func(e *engine.Engine) (bool, error) { return true, read(e) })
+	return r.p.g.eng.with(func(e *engine.Engine) (bool, error) { return true, read(e) })
 }
 
 // covers reports whether the overlay has a key in [lower, upper).
@@ -527,7 +527,7 @@ func (p *proposer) admits(e *pendingEntry, now int64) bool {
 	if !host.opts.Reserved(id) && !host.windows.admits(&p.turn, id.Table, bytes, p.roundTrip, now, p.wake) {
 		return false
 	}
-	return p.brake.admits(now, bytes, p.g.opened.Load().Pressure())
+	return p.brake.admits(now, bytes, p.g.eng.opened.Load().Pressure())
 }
 
 // refuse fails an entry that raft did not append, and all writes evaluated after it.

@@ -29,7 +29,7 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 	if !g.mayPurge() {
 		return 0, false, nil
 	}
-	eng := g.opened.Load()
+	eng := g.eng.opened.Load()
 	owner, _ := eng.Owner()
 	rows, err := eng.ScanForeign(owner, maxRows, purgeBytes) // without locks: foreign rows never change
 	if err != nil {
@@ -37,7 +37,7 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 	}
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
-	more, err = withEngine(g, func(e *engine.Engine) (bool, error) {
+	more, err = g.eng.with(func(e *engine.Engine) (bool, error) {
 		if now, _ := e.Owner(); e != eng || now.Count != owner.Count || !g.mayPurge() {
 			return false, nil
 		}

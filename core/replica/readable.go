@@ -51,8 +51,7 @@ func (h *Host) flushForeign(id keys.ReplicaID) error {
 	if g == nil || g.id != id || g.closed.Load() || !g.Owner().Foreign {
 		return nil
 	}
-	_, err := withEngine(g, func(e *engine.Engine) (struct{}, error) { return struct{}{}, e.Flush() })
-	return err
+	return g.eng.flush()
 }
 
 func (h *Host) checkRetired(q *salvage.Query) error {

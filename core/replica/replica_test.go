@@ -471,7 +471,7 @@ func TestMemberThatMissedTooMuchGetsASnapshot(t *testing.T) {
 		}
 	}
 	testenv.Await(t, "the leader's log to be truncated", func() bool {
-		if err := g.eng.Flush(); err != nil {
+		if err := g.eng.current.Flush(); err != nil {
 			t.Fatal(err)
 		}
 		g.maintain()
@@ -659,7 +659,7 @@ func TestMembersChangeWhileAGroupCloses(t *testing.T) {
 				g.mu.Unlock() // where it came from
 			}
 		}()
-		g.afterApply(&applier{g: g, applied: g.eng.Applied(), changes: []appliedChange{{next: g.conf}}})
+		g.afterApply(&applier{g: g, applied: g.eng.current.Applied(), changes: []appliedChange{{next: g.conf}}})
 	}()
 	g.mu.Lock()
 	g.rn = rn

@@ -108,7 +108,7 @@ func TestStoppedReplicaReportsTheTimeOfItsLastEntry(t *testing.T) {
 	stopBeforeIngest(t, g, "l1")
 	g.quarantine(errors.New("damaged"))
 	g.maintain()
-	if got, applied := g.Status().Newest, g.opened.Load().Applied().HLC; got <= applied {
+	if got, applied := g.Status().Newest, g.eng.opened.Load().Applied().HLC; got <= applied {
 		t.Errorf("it reports %s, and has applied %s", got, applied)
 	}
 }
@@ -119,7 +119,7 @@ func TestMergeIgnoresTheOwnerOfAParent(t *testing.T) {
 	c.create(1)
 	g := c.leader()
 	testenv.Must(t, put(g, key(1), "kept").Err)
-	e := g.opened.Load()
+	e := g.eng.opened.Load()
 	b := e.NewBatch()
 	defer b.Close()
 	b.SetOwner(keys.Owner{Index: g.id.Partition.Index + 1, Count: 64, Original: 1})
@@ -185,7 +185,7 @@ func TestChildIsRebuiltFromItsParentAlone(t *testing.T) {
 	testenv.Must(t, h.Salvage(t.Context(), order, []salvage.Copy{{Replica: parent.id, Parent: true, Ask: ask}}))
 	g := child.leader()
 	for i := range 8 {
-		if _, found, err := g.engineGet(key(i)); err != nil || found == staying(i) {
+		if _, found, err := g.eng.get(key(i)); err != nil || found == staying(i) {
 			t.Errorf("row %d: found %t, %v", i, found, err)
 		}
 	}

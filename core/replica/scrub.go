@@ -21,7 +21,7 @@ import (
 // removes damaged staged ones.
 func (g *Group) scrub(wait func(bytes int) error) error {
 	pointer := g.repairCurrent()
-	if err := g.opened.Load().Scrub(wait); err != nil {
+	if err := g.eng.opened.Load().Scrub(wait); err != nil {
 		if errors.Is(err, engine.ErrFailed) { // the engine's own report may come later
 			g.checkEngine(err)
 		}
@@ -31,12 +31,11 @@ func (g *Group) scrub(wait func(bytes int) error) error {
 }
 
 func (g *Group) repairCurrent() error {
-	_, err := withEngine(g, func(e *engine.Engine) (struct{}, error) { // excludes a swap and a removal
+	return g.eng.use(func(e *engine.Engine) error { // excludes a swap and a removal
 		g.repairing.Lock()
 		defer g.repairing.Unlock()
-		return struct{}{}, g.host.damage.repairSmall(g.diskDir(), filepath.Join(g.dir, currentName), filepath.Base(e.Dir())+"\n")
+		return g.host.damage.repairSmall(g.diskDir, filepath.Join(g.dir, currentName), filepath.Base(e.Dir())+"\n")
 	})
-	return err
 }
 
 // repairSmall rewrites a file in a data directory unless it has the wanted content.
@@ -81,7 +80,7 @@ func (h *Host) verifySuspects(ctx context.Context) {
 		}
 		if g.log.Check() != nil && g.closed.Load() && !g.rowsSaved.Swap(true) { // the log can no longer replay them
 			g.checkpoints.abandon()
-			_ = g.opened.Load().Flush() // the engine reports its own failures
+			_ = g.eng.opened.Load().Flush() // the engine reports its own failures
 		}
 	}
 }
@@ -116,8 +115,6 @@ func (r *damageReporter) diskOf(replicaDir string) string {
 	}
 	return r.nodeDir()
 }
-
-func (g *Group) diskDir() string { return g.host.damage.diskOf(g.dir) }
 
 func (r *damageReporter) noteRepair(dataDir string, found error) {
 	r.disk.logger.Error("a damaged file was rewritten: check its disk", "error", found)

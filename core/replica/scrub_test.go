@@ -56,7 +56,7 @@ func TestUnreadableTableIsDamage(t *testing.T) {
 func TestShortManifestCostsNoTable(t *testing.T) {
 	n, g, found := watched(t, nil)
 	n.log.Truncate(g.log, g.applied.Load())
-	dir := g.opened.Load().Dir()
+	dir := g.eng.opened.Load().Dir()
 	n.stop()
 	before, _ := n.fs.List(dir)
 	for _, name := range before {
@@ -101,7 +101,7 @@ func TestDamageDoesNotMoveToAnotherDisk(t *testing.T) {
 	testenv.Await(t, "the rows", func() bool { return g.applied.Load() >= c.leader().applied.Load() })
 	flush(t, g)
 	testenv.Must(t, g.Verify(damage.Unpaced))
-	spoil(t, n.fs, g.opened.Load().Dir(), ".sst")
+	spoil(t, n.fs, g.eng.opened.Load().Dir(), ".sst")
 	if err := c.moveNow(n, "disk2"); !errors.Is(err, damage.ErrTable) {
 		t.Fatal(err)
 	}

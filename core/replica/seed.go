@@ -281,7 +281,7 @@ func (p *proposer) stored(key []byte) (mutation.Value, bool, error) {
 	if ok {
 		return v.value, !v.removed(), nil
 	}
-	return p.g.engineGet(key)
+	return p.g.eng.get(key)
 }
 
 // appendRepair appends removals before puts, in entries of their own.

@@ -293,7 +293,7 @@ func TestClosedIsStored(t *testing.T) {
 		t.Fatal(err)
 	}
 	g.applyMu.Lock()
-	a := &applier{g: g, eng: g.eng, batch: g.eng.NewBatch(), applied: g.eng.Applied(), meta: g.meta.Load()}
+	a := &applier{g: g, eng: g.eng.current, batch: g.eng.current.NewBatch(), applied: g.eng.current.Applied(), meta: g.meta.Load()}
 	a.setClosed(&entry)
 	a.applied.Index++
 	err := a.commit()

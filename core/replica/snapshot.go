@@ -104,7 +104,13 @@ func (g *Group) makeSnapshot() {
 
 func (g *Group) checkpoint() (*outgoing, error) {
 	dir := g.host.disk.newDir(g.dir, "snap")
-	if err := g.checkpointEngine(dir); err != nil {
+	err := g.eng.use(func(e *engine.Engine) error {
+		if g.closed.Load() {
+			return ErrClosed
+		}
+		return e.Checkpoint(dir)
+	})
+	if err != nil {
 		return nil, err
 	}
 	applied, c, held, err := g.host.disk.inspect(dir)
@@ -116,15 +122,6 @@ func (g *Group) checkpoint() (*outgoing, error) {
 		return nil, err
 	}
 	return &outgoing{index: applied.Index, term: applied.Term, state: c.state(), dir: dir, madeAt: g.host.opts.Mono()}, nil
-}
-
-func (g *Group) checkpointEngine(dir string) error {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil || g.closed.Load() {
-		return ErrClosed
-	}
-	return g.eng.Checkpoint(dir)
 }
 
 // send starts the transfer for a MsgSnap of raft.
@@ -270,7 +267,7 @@ func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
 
 // beginReceive creates the directory for an incoming snapshot. A group receives one at a time.
 func (g *Group) beginReceive(size uint64) (string, error) {
-	if err := g.host.dirs.checkMarker(g.diskDir()); err != nil {
+	if err := g.host.dirs.checkMarker(g.diskDir); err != nil {
 		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, err)
 	}
 	room, claimed := g.diskRoom()
@@ -370,11 +367,11 @@ func (g *Group) installSnapshot(t applyTask) error {
 	g.mu.Lock()
 	g.appends.beginInstall(t.install)
 	g.mu.Unlock()
-	if err := g.swapEngine(t.snapshotDir); err != nil {
+	if err := g.replaceEngine(t.snapshotDir, g.openEngine); err != nil {
 		return fmt.Errorf("install snapshot %d: %w", t.snapshot.GetIndex(), err)
 	}
-	applied := g.eng.Applied()
-	c, err := readConf(g.eng)
+	applied := g.eng.current.Applied()
+	c, err := readConf(g.eng.current)
 	if err != nil {
 		return err
 	}
@@ -409,19 +406,15 @@ func (g *Group) installSnapshot(t applyTask) error {
 	return nil
 }
 
-func (g *Group) swapEngine(dir string) error {
-	return g.replaceEngine(dir, func() (*engine.Engine, error) { return g.openEngine(dir) })
-}
-
 // replaceEngine points CURRENT to dir, and then uses the engine that open returns for it.
-func (g *Group) replaceEngine(dir string, open func() (*engine.Engine, error)) error {
+func (g *Group) replaceEngine(dir string, open func(dir string) (*engine.Engine, error)) error {
 	g.checkpoints.abandon() // readers of the engine may be waiting for them
 	g.restoring.Lock()      // waits for a superseded snapshot's log restore, which uses the old engine
 	defer g.restoring.Unlock()
-	g.engMu.Lock()
-	defer g.engMu.Unlock()
-	old := g.eng
-	g.eng = nil
+	g.eng.mu.Lock()
+	defer g.eng.mu.Unlock()
+	old := g.eng.current
+	g.eng.current = nil
 	oldDir, err := g.host.disk.readCurrent(g.dir)
 	if err != nil {
 		return err
@@ -436,7 +429,7 @@ func (g *Group) replaceEngine(dir string, open func() (*engine.Engine, error)) e
 	}
 	// gofail: var crashAfterSnapshotSwap struct{}
 	// crash()
-	if g.eng, err = open(); err != nil {
+	if g.eng.current, err = open(dir); err != nil {
 		return err
 	}
 	g.host.disk.removeDir(filepath.Join(g.dir, oldDir))

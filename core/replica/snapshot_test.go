@@ -16,7 +16,7 @@ func TestSwapWaitsForTheHeldLog(t *testing.T) {
 	c.create(1)
 	g := c.leader()
 	dir := g.host.disk.newDir(g.dir, "db")
-	if err := g.checkpointEngine(dir); err != nil {
+	if err := g.eng.opened.Load().Checkpoint(dir); err != nil {
 		t.Fatal(err)
 	}
 	g.restoring.Lock()
@@ -24,16 +24,16 @@ func TestSwapWaitsForTheHeldLog(t *testing.T) {
 	go func() {
 		g.applyMu.Lock()
 		defer g.applyMu.Unlock()
-		swapped <- g.swapEngine(dir)
+		swapped <- g.replaceEngine(dir, g.openEngine)
 	}()
 	for range 20 {
 		time.Sleep(time.Millisecond)
-		if !g.engMu.TryRLock() {
+		if !g.eng.mu.TryRLock() {
 			t.Error("the engine is being swapped while the log is written")
 			break
 		}
-		there := g.eng != nil
-		g.engMu.RUnlock()
+		there := g.eng.current != nil
+		g.eng.mu.RUnlock()
 		if !there {
 			t.Error("there is no engine while the log is written")
 			break

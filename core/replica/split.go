@@ -30,7 +30,7 @@ type splitOrder struct {
 
 // Owner returns the keys that this replica serves, as applied. Count is 0 for an unborn child.
 func (g *Group) Owner() keys.Owner {
-	if o, ok := g.opened.Load().Owner(); ok {
+	if o, ok := g.eng.opened.Load().Owner(); ok {
 		return o
 	}
 	if g.Unborn() {
@@ -47,7 +47,7 @@ func (g *Group) SplitCount() (count int32) {
 	if proposed := g.prop.split.Load(); proposed != nil {
 		count = proposed.count
 	}
-	applied, _ := g.opened.Load().Owner()
+	applied, _ := g.eng.opened.Load().Owner()
 	return max(count, applied.Count)
 }
 

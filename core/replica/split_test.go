@@ -70,7 +70,7 @@ func checkRows(t *testing.T, n *node, p keys.PartitionID) {
 	g := n.host.Group(p)
 	testenv.Await(t, "the split", func() bool { return g.Status().SplitCount == 2 })
 	for i := range splitRows {
-		v, found, err := g.engineGet(key(i))
+		v, found, err := g.eng.get(key(i))
 		if err != nil || found != (staying(i) == (p.Index == 0)) || found && string(v.Data) != fmt.Sprint(i) {
 			t.Fatalf("row %d in %s: %q, found %t, %v", i, g.id, v.Data, found, err)
 		}
@@ -80,7 +80,7 @@ func checkRows(t *testing.T, n *node, p keys.PartitionID) {
 func storedForeign(t *testing.T, g *Group) int {
 	owner := g.Owner()
 	owner.PurgeFrom = nil
-	rows, err := withEngine(g, func(e *engine.Engine) (engine.ForeignRows, error) { return e.ScanForeign(owner, 1<<20, 1<<30) })
+	rows, err := g.eng.with(func(e *engine.Engine) (engine.ForeignRows, error) { return e.ScanForeign(owner, 1<<20, 1<<30) })
 	if err != nil {
 		t.Fatal(err)
 	}

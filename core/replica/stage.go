@@ -112,7 +112,7 @@ func (g *Group) verifyStaged(id, xxh64 string, wait damage.Wait) error {
 	}
 	if err := g.host.disk.fs.Remove(path); err == nil {
 		g.logger.Error("a damaged staged file was removed: check its disk", "file", path)
-		g.host.opts.Damage.Found(g.diskDir(), fmt.Errorf("the staged file %s is damaged; it was removed", path))
+		g.host.opts.Damage.Found(g.diskDir, fmt.Errorf("the staged file %s is damaged; it was removed", path))
 	} else if !isNotExist(err) {
 		return err
 	}
@@ -147,19 +147,19 @@ func (g *Group) mayStage(id string) error {
 	if g.host.diskFull.Load() {
 		return ErrDiskFull
 	}
-	if err := g.host.dirs.checkMarker(g.diskDir()); err != nil {
+	if err := g.host.dirs.checkMarker(g.diskDir); err != nil {
 		return err
 	}
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil || g.closed.Load() {
+	g.eng.mu.RLock()
+	defer g.eng.mu.RUnlock()
+	if g.eng.current == nil || g.closed.Load() {
 		return ErrClosed
 	}
-	durable, err := g.eng.DurableApplied()
+	durable, err := g.eng.current.DurableApplied()
 	if err != nil || durable.Index >= s.Index {
 		return err
 	}
-	return g.eng.Flush()
+	return g.eng.current.Flush()
 }
 
 // Scratch returns a directory, and its file system, for temporary files of the builder of a load's
@@ -186,7 +186,7 @@ func (g *Group) sweepLoads() error {
 	if !g.staging.inUse() || g.closed.Load() {
 		return nil
 	}
-	durable, err := g.durableApplied()
+	durable, err := g.eng.durableApplied()
 	if err != nil {
 		return err
 	}

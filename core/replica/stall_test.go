@@ -55,7 +55,7 @@ func mustWrite(t *testing.T, g *Group) {
 func TestCheckpointBehindAFlushHoldsUpNoOtherTable(t *testing.T) {
 	stuck, quiet, hung, open := hangingFlushes(t)
 	mustWrite(t, stuck)
-	go stuck.flush()
+	go stuck.eng.flush()
 	testenv.Await(t, "a hanging flush", hung.Load)
 	before := stuck.applied.Load()
 	stuck.Barrier(Barrier{Cut: "c", Hold: MaxHold, Checkpoint: true, Keep: time.Hour}, func(Place, error) {})
@@ -87,7 +87,7 @@ func TestStalledEngineHoldsUpNoOtherTable(t *testing.T) {
 		row := mutation.Mutation{Op: mutation.OpPut, Key: key(i), Value: make([]byte, 128<<10)}
 		flooded.Propose(&Write{RouteKey: []byte("h"), Mutations: []mutation.Mutation{row}, Done: func(r Result) { results <- r.Err }})
 	}
-	testenv.Await(t, "a write stall", func() bool { return !flooded.opened.Load().HasRoom(1) })
+	testenv.Await(t, "a write stall", func() bool { return !flooded.eng.opened.Load().HasRoom(1) })
 	mustWrite(t, quiet)
 	if len(results) == writes {
 		t.Error("the stalled engine has taken all writes")

@@ -98,7 +98,7 @@ func (p *proposer) fillTags(tags []storedTag, muts []mutation.Mutation) error {
 	for part := range slices.Chunk(unread, tagsPerRead) {
 		// An entry leaves the overlay only after the engine shows it, so the overlay comes first.
 		part = p.fillProposed(part)
-		if _, err := withEngine(p.g, func(e *engine.Engine) (any, error) { return nil, p.g.host.readTags(e, part) }); err != nil {
+		if err := p.g.eng.use(func(e *engine.Engine) error { return p.g.host.readTags(e, part) }); err != nil {
 			return err
 		}
 	}
@@ -124,7 +124,7 @@ func (p *proposer) largestTag() (hlc.Timetag, error) {
 	p.mu.Lock()
 	tagged := p.tagged
 	p.mu.Unlock()
-	return withEngine(p.g, func(e *engine.Engine) (hlc.Timetag, error) { return max(tagged, e.Applied().MaxTimetag), nil })
+	return p.g.eng.with(func(e *engine.Engine) (hlc.Timetag, error) { return max(tagged, e.Applied().MaxTimetag), nil })
 }
 
 // readTags reads tags in turn until a read waits for a slow disk, and the rest concurrently. Sorted keys,

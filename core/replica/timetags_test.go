@@ -79,7 +79,7 @@ func TestReceiveReadsColdRowsTogetherAndWithoutLatches(t *testing.T) {
 	const count = 2 * diskread.Width
 	check(t, receive(g, 0, 1, sortedRows(count, ts, strings.Repeat("a block ", 1000))...), stream.Apply, 1, 0)
 	testenv.Must(t, put(g, key(count), "newer than the record").Err)
-	testenv.Must(t, g.flush())
+	testenv.Must(t, g.eng.flush())
 	stored(t, g, key(count)) // opens the table
 
 	rows := sortedRows(count, ts+1, "theirs")

@@ -175,7 +175,7 @@ func (g *Group) gatherTouched(s *load.State) error {
 	if mine == nil {
 		return nil
 	}
-	read, err := withEngine(g, func(e *engine.Engine) (*touchedRows, error) { return g.touched.read(e, s) })
+	read, err := g.eng.with(func(e *engine.Engine) (*touchedRows, error) { return g.touched.read(e, s) })
 	if err != nil {
 		return err
 	}
