@@ -342,7 +342,7 @@ func (g *Group) maintain() {
 	if (g.Failure() != nil || g.soft.Load().leader == 0) && g.readLogTime() {
 		g.rouse() // its status changes
 	}
-	if err := g.sweepLoads(); err != nil {
+	if err := g.loads.sweep(); err != nil {
 		g.logger.Warn("cannot clean up staged files", "error", err)
 	}
 	g.evictEntries()

@@ -103,7 +103,7 @@ func (g *Group) applyTasks(on worker) {
 		var rest []applyTask
 		n, may := 1, true
 		if tasks[0].ingest {
-			if may, err = g.mayIngest(tasks[0].entries[0]); err == nil && (!may || g.ingest.backingOff(g.host.opts.Mono())) {
+			if may, err = g.mayIngest(tasks[0].entries[0]); err == nil && (!may || g.loads.ingest.backingOff(g.host.opts.Mono())) {
 				g.tasks.putBack(tasks)
 				break
 			}
@@ -130,7 +130,7 @@ func (g *Group) applyTasks(on worker) {
 			rest, due, err = g.applyEntries(tasks[:n], due)
 		}
 		if tasks[0].ingest && space.IsFull(err) {
-			if g.ingest.awaitRoom(g.host.opts.Mono()) {
+			if g.loads.ingest.awaitRoom(g.host.opts.Mono()) {
 				g.logger.Warn("no disk space to ingest a load: the replica stops applying until space is freed", "error", err)
 				g.stepAside()
 			}
@@ -142,7 +142,7 @@ func (g *Group) applyTasks(on worker) {
 			return
 		}
 		if tasks[0].ingest {
-			g.ingest.foundRoom()
+			g.loads.ingest.foundRoom()
 		}
 		tasks = tasks[n:]
 		if len(rest) > 0 {
@@ -528,7 +528,7 @@ func (a *applier) sweepRow(stored storedRows, m *mutation.Mutation, now uint32) 
 	// Only a resync or a repair removes a live row.
 	a.g.rowsAt = a.index
 	if _, loading := a.meta.loads.active(); loading {
-		a.g.touched.remove(a.batch, m.Key)
+		a.g.loads.touched.remove(a.batch, m.Key)
 	}
 	return nil
 }
@@ -544,7 +544,7 @@ func (a *applier) flushBatch() error {
 }
 
 func (a *applier) commit() error {
-	a.g.touched.save(a.batch)
+	a.g.loads.touched.save(a.batch)
 	a.batch.SetApplied(a.applied)
 	if !a.eng.Fits(a.batch) {
 		a.g.checkpoints.finish() // Commit would block until they are finished
@@ -554,7 +554,7 @@ func (a *applier) commit() error {
 	}
 	if a.edited {
 		a.g.meta.Store(a.meta)
-		a.g.watchLoads()
+		a.g.loads.watch()
 		a.g.streams.noteFloor(a.applied.Index, a.meta.streams.held())
 		a.edited = false
 	}

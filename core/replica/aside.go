@@ -32,10 +32,10 @@ func (h *Host) applyAside(g *Group) bool {
 	if !h.aside.open.Load() {
 		return false
 	}
-	g.ingest.setQueued(true)
+	g.loads.ingest.setQueued(true)
 	h.aside.running.Go(func() {
 		g.applyTasks(ownWorker)
-		g.ingest.setQueued(false)
+		g.loads.ingest.setQueued(false)
 		h.wakeApply(g)
 	})
 	return true

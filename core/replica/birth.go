@@ -160,7 +160,7 @@ func (g *Group) tryBirth() {
 	default:
 		g.host.disk.removeDir(dir)
 		g.logger.Warn("cannot fill the child of a split yet", "error", err)
-		parent.verifyAfter(err)
+		parent.verifier.verifyAfter(err)
 		return
 	}
 	g.child.waiting.Store(false)
@@ -221,7 +221,7 @@ func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
 	g.applied.Store(applied.Index)
-	g.watchLoads()
+	g.loads.watch()
 	_, leads := parent.Serving()
 
 	g.mu.Lock()

@@ -47,9 +47,9 @@ func (d *disk) verifyHeld(dir string, wait damage.Wait) error {
 }
 
 // whileOpen returns a Wait that does not throttle, and ends with ctx or the replica.
-func (g *Group) whileOpen(ctx context.Context) damage.Wait {
+func whileOpen(ctx context.Context, closed func() bool) damage.Wait {
 	return func(int) error {
-		if g.closed.Load() {
+		if closed() {
 			return ErrClosed
 		}
 		return ctx.Err()
@@ -60,7 +60,7 @@ func (g *Group) whileOpen(ctx context.Context) damage.Wait {
 // installs whatever arrives. A receiver that has discarded a snapshot simply needs another, so
 // everything is verified before a second one.
 func (g *Group) sendVerified(ctx context.Context, j job, h transport.SnapshotHeader) error {
-	wait := g.whileOpen(ctx)
+	wait := whileOpen(ctx, g.closed.Load)
 	var err error
 	if j.feeding.again {
 		err = g.host.disk.verifyCopy(j.out.dir, wait)

@@ -42,7 +42,6 @@ type Group struct {
 	closed     atomic.Bool
 	awake      atomic.Bool   // it is in Host.ticking
 	naps       atomic.Uint64 // times that it has gone to sleep
-	inLoading  atomic.Bool   // it is in Host.loading
 	mu         sync.Mutex    // guards quiet, lease and the fields from rn down to the next blank line
 	quiet      quiet
 	lease      lease
@@ -59,8 +58,8 @@ type Group struct {
 	reads       readIndexes
 	barrier     barrier
 	checkpoints checkpoints
-	ingest      ingestState
-	staging     staging
+	loads       loader
+	verifier    verifier
 	size        sizeReader
 	child       gestation
 	streams     *streamTracker
@@ -80,8 +79,7 @@ type Group struct {
 	handedOut      uint64   // newest entry given to the applier
 	eager          int      // ticks for which the first leader of a new group keeps campaigning
 
-	applyMu     sync.Mutex // held while tasks are applied; guards the fields down to the next blank line
-	touched     touchedSet
+	applyMu     sync.Mutex // held while tasks are applied; guards loads.touched and the fields down to the next blank line
 	scratch     mutation.Entry
 	doneScratch []appliedEntry
 	answers     []inMessage
@@ -109,11 +107,8 @@ type Group struct {
 	marked          atomic.Bool // its stopMark is written
 	logTime         atomic.Pointer[logTime]
 	committedAtOpen uint64
-	verifiedMillis  atomic.Int64 // see verifiedName; 0 = not since it was opened
-	suspected       atomic.Bool  // see Suspect
 	rowsSaved       atomic.Bool  // see verifySuspects
 	verifiedSplit   atomic.Int32 // the partition count at the last verifyHalves
-	repairing       sync.Mutex   // held by repairCurrent
 }
 
 // newGroup wires up the components of a group that has no engine yet.
@@ -123,8 +118,17 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 	g.quiet.init()
 	g.prop = newProposer(g)
 	g.checkpoints = checkpoints{logger: g.logger, remove: h.disk.removeDir, closed: g.closed.Load}
-	g.staging = staging{disk: h.disk, dir: dir}
-	g.touched = touchedSet{staging: &g.staging}
+	damaged := func(err error) { h.opts.Damage.Found(g.diskDir, err) }
+	g.loads = loader{
+		staging: staging{disk: h.disk, dir: dir}, touched: touchedSet{staging: &g.loads.staging},
+		eng: &g.eng, meta: &g.meta, logger: g.logger, closed: g.closed.Load, diskFull: h.diskFull.Load,
+		checkMarker: func() error { return h.dirs.checkMarker(g.diskDir) }, damaged: damaged,
+		list: func() { h.loading.push(g) }, wakeApply: func() { h.wakeApply(g) },
+	}
+	g.verifier = verifier{
+		dir: dir, disk: h.disk, eng: &g.eng, damage: h.damage, logger: g.logger, wall: h.opts.Wall,
+		applied: g.applied.Load, closed: g.closed.Load, scrubStaged: g.loads.scrubStaged, engineFailed: g.checkEngine,
+	}
 	g.streams = newStreamTracker(g.log, g.Entries)
 	g.streams.countAt = g.CountAt
 	g.appends = appendQueue{try: h.opts.Log.TryAppend}

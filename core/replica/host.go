@@ -343,7 +343,7 @@ func (h *Host) put(g *Group) {
 	h.groups[g.id.Partition] = g
 	h.sort()
 	g.rouse()
-	g.watchLoads()
+	g.loads.watch()
 }
 
 // drop removes a group; the caller holds mu.
@@ -433,7 +433,7 @@ func (h *Host) StepApply(shard int) bool {
 	groups := h.apply[shard].take()
 	for i, g := range groups {
 		g.applyQueued.Store(false)
-		if !g.ingest.isQueued() {
+		if !g.loads.ingest.isQueued() {
 			g.applyTasks(sharedApplier)
 		}
 		groups[i] = nil

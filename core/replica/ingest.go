@@ -68,13 +68,13 @@ func (g *Group) mayIngest(e *raftpb.Entry) (bool, error) {
 		return false, err
 	}
 	s, ok := g.Load(s.ID)
-	if !ok || !ingestible(s.Phase) || g.scratch.Term != e.GetTerm() || g.staging.complete(&s) == nil {
-		g.ingest.awaitFiles(nil)
+	if !ok || !ingestible(s.Phase) || g.scratch.Term != e.GetTerm() || g.loads.staging.complete(&s) == nil {
+		g.loads.ingest.awaitFiles(nil)
 		return true, nil
 	}
-	if g.ingest.awaitFiles(&s) {
+	if g.loads.ingest.awaitFiles(&s) {
 		g.logger.Warn("files of a load are missing: the replica stops applying until they are staged", "load", s.ID, "index", e.GetIndex())
-		g.watchLoads()
+		g.loads.watch()
 		g.stepAside()
 	}
 	return false, nil
@@ -119,7 +119,7 @@ func newIngests() *ingests {
 
 // put queues a group whose next task is an ingest.
 func (i *ingests) put(g *Group) {
-	g.ingest.setQueued(true)
+	g.loads.ingest.setQueued(true)
 	if g.soft.Load().role == raft.StateLeader {
 		i.leaders.push(g)
 	} else {
@@ -156,9 +156,9 @@ func (h *Host) StepIngests() {
 // takeIn applies the queued tasks, the first of which is an ingest.
 func (g *Group) takeIn() {
 	g.applyTasks(ingestWorker)
-	g.ingest.setQueued(false)
+	g.loads.ingest.setQueued(false)
 	g.host.wakeApply(g)
-	if g.ingest.backingOff(g.host.opts.Mono()) {
+	if g.loads.ingest.backingOff(g.host.opts.Mono()) {
 		return
 	}
 	g.host.ingests.taken.Add(1)
@@ -191,16 +191,16 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	g.checkpoints.finish() // a flush would wait for them
 	var files []string
 	for _, f := range s.Files {
-		files = append(files, g.staging.path(s.ID, f.XXH64))
+		files = append(files, g.loads.staging.path(s.ID, f.XXH64))
 	}
-	touched, err := g.touched.take(a.eng, &s)
+	touched, err := g.loads.touched.take(a.eng, &s)
 	if err != nil {
 		return err
 	}
 	defer func() {
 		touched.close()
 		if err != nil {
-			g.touched.removeTables(touched.tables) // the next attempt writes them again
+			g.loads.touched.removeTables(touched.tables) // the next attempt writes them again
 		}
 	}()
 	begun, err := a.eng.BeginIngest(files) // flushes now, rather than while reads are blocked
@@ -221,7 +221,7 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	if err := begun.Finish(); err != nil {
 		return err
 	}
-	g.ingest.setPartial(true) // stays set if reapplying the concurrent writes fails
+	g.loads.ingest.setPartial(true) // stays set if reapplying the concurrent writes fails
 	// gofail: var crashAmidIngest struct{}
 	// crash()
 	if err := a.putTouched(touched); err != nil {
@@ -229,7 +229,7 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	}
 	s.Phase, s.Decided, s.Index = load.Ingested, want.Decided, a.index
 	a.storeLoad(s)
-	a.g.touched.forget(a.batch)
+	a.g.loads.touched.forget(a.batch)
 	if a.breakStreams(&want); s.Sync {
 		a.finishFill()
 	}
@@ -238,7 +238,7 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	if err := a.flushBatch(); err != nil {
 		return err
 	}
-	g.ingest.setPartial(false)
+	g.loads.ingest.setPartial(false)
 	now := g.host.opts.Mono()
 	g.logger.Info("load ingested", "load", s.ID, "files", len(s.Files), "index", a.index, "reads_waited", time.Duration(now-began), "writes_waited", time.Duration(now-first))
 	return nil

@@ -212,7 +212,7 @@ func (g *Group) ReadApplied(fn func(View) error) error {
 	switch {
 	case g.eng.current == nil || g.closed.Load():
 		return ErrClosed
-	case g.ingest.isPartial():
+	case g.loads.ingest.isPartial():
 		return ErrNotReady
 	}
 	return fn(view{g.eng.current})

@@ -506,12 +506,12 @@ func (g *Group) loadMetadata() error {
 	}
 	g.meta.Store(m)
 	g.streams.noteFloor(g.eng.current.Applied().Index, m.streams.held())
-	if err := g.touched.open(g.eng.current); err != nil {
+	if err := g.loads.touched.open(g.eng.current); err != nil {
 		return err
 	}
 	s, _ := m.loads.active()
-	g.ingest.setPartial(s.Phase == load.Ingesting)
-	g.staging.markUsed() // until a sweep finds no staged files
+	g.loads.ingest.setPartial(s.Phase == load.Ingesting)
+	g.loads.staging.markUsed() // until a sweep finds no staged files
 	return nil
 }
 

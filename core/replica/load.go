@@ -3,7 +3,9 @@ package replica
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"slices"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
 
@@ -27,6 +29,23 @@ const (
 	ownTouchedBytes = "touched-bytes" // u64 BE: size of the keys and values written during the load
 )
 
+// loader is the volatile state of a replica's loads: their files, the writes concurrent with them,
+// and the progress of an ingest.
+type loader struct {
+	staging staging
+	touched touchedSet
+	ingest  ingestState
+	listed  atomic.Bool // the group is in Host.loading
+
+	eng              *guardedEngine
+	meta             *atomic.Pointer[metadata]
+	logger           *slog.Logger
+	closed, diskFull func() bool
+	checkMarker      func() error // of the replica's disk
+	damaged          func(error)  // reports damage on that disk
+	list, wakeApply  func()       // queue the group for EachLoading, and for its applier
+}
+
 // Load returns the applied state of a load, or false if this replica does not know it.
 func (g *Group) Load(id string) (load.State, bool) { return g.meta.Load().loads.get(id) }
 
@@ -37,48 +56,49 @@ func (g *Group) ActiveLoad() (load.State, bool) { return g.meta.Load().loads.act
 // still need, if any.
 func (g *Group) IngestedLoad() (load.State, bool) { return g.meta.Load().loads.firstIngested() }
 
-// hasLoad reports whether a load is active or ingested.
-func (g *Group) hasLoad() bool {
-	_, active := g.ActiveLoad()
-	_, ingested := g.IngestedLoad()
-	_, lacking := g.LackingLoad()
-	return active || ingested || lacking
-}
-
-// watchLoads lists the group for EachLoading, if it has a load.
-func (g *Group) watchLoads() {
-	if !g.closed.Load() && g.hasLoad() && g.inLoading.CompareAndSwap(false, true) {
-		g.host.loading.push(g)
+// watch lists the group for EachLoading, if a load is active or ingested, or lacks its files.
+func (l *loader) watch() {
+	loads := &l.meta.Load().loads
+	_, active := loads.active()
+	_, ingested := loads.firstIngested()
+	_, lacking := l.ingest.lackingLoad()
+	if !l.closed() && (active || ingested || lacking) && l.listed.CompareAndSwap(false, true) {
+		l.list()
 	}
 }
 
 // EachLoading calls fn for every group that has a load. It is for one goroutine.
 func (h *Host) EachLoading(fn func(*Group)) {
 	h.loading.each(func(g *Group) {
-		g.inLoading.Store(false)
-		if g.watchLoads(); g.inLoading.Load() {
+		g.loads.listed.Store(false)
+		g.loads.watch()
+		if g.loads.listed.Load() {
 			fn(g)
 		}
 	})
 }
 
 // TouchedBytes returns the applied bytes of concurrent writes since the active load started.
-func (g *Group) TouchedBytes() int64 { return g.touched.size() }
+func (g *Group) TouchedBytes() int64 { return g.loads.touched.size() }
 
 // Newer reports, for each of the ascending keys, whether the stored row is newer than the rows of a
 // load by reference. The replica must know the load, so writes that it applies later are tracked as
 // concurrent writes (see touch). No snapshot is installed during the call.
 func (g *Group) Newer(id string, sorted [][]byte) (newer []bool, err error) {
-	s, known := g.Load(id)
+	return g.loads.newer(id, sorted)
+}
+
+func (l *loader) newer(id string, sorted [][]byte) (newer []bool, err error) {
+	s, known := l.meta.Load().loads.get(id)
 	if !known {
 		return nil, load.ErrUnknown
 	}
-	g.eng.mu.RLock()
-	defer g.eng.mu.RUnlock()
-	if g.eng.current == nil {
+	l.eng.mu.RLock()
+	defer l.eng.mu.RUnlock()
+	if l.eng.current == nil {
 		return nil, ErrClosed
 	}
-	it, err := g.eng.current.NewIter(engine.IterOptions{})
+	it, err := l.eng.current.NewIter(engine.IterOptions{})
 	if err != nil {
 		return nil, err
 	}
@@ -273,7 +293,7 @@ func (a *applier) setLoad(name string, raw []byte) error {
 	}
 	s, effect, err := a.meta.loads.step(want, a.index)
 	if effect != ignore && want.Phase == cancelled {
-		a.g.touched.forget(a.batch)
+		a.g.loads.touched.forget(a.batch)
 	}
 	switch effect {
 	case store:
@@ -319,8 +339,8 @@ func (g *Group) IngestLoad(id string, decided hlc.Timestamp, done func(load.Stat
 		err = errtext.Reword(fmt.Sprintf("timetag %s: %v by more than %s: check the clocks of both clusters", s.MaxTimetag, ErrClockSkew, g.host.maxSkew()),
 			load.ErrRefused)
 	default:
-		if err = g.staging.complete(&s); err == nil {
-			err = g.gatherTouched(&s)
+		if err = g.loads.staging.complete(&s); err == nil {
+			err = g.loads.gatherTouched(&s, &g.applyMu)
 		}
 		if err == nil {
 			// The memtable must reach the disk before the files. Flushing now leaves less to flush
@@ -422,7 +442,7 @@ func (t applyTask) split() (tasks []applyTask) {
 }
 
 // LackingLoad returns the load whose ingest waits for its files on this replica, if there is one.
-func (g *Group) LackingLoad() (load.State, bool) { return g.ingest.lackingLoad() }
+func (g *Group) LackingLoad() (load.State, bool) { return g.loads.ingest.lackingLoad() }
 
 // GiveUpLoad quarantines this replica if it waits for a load's files. Call it when they no longer
 // exist anywhere, so that the replica is rebuilt from its peers.

@@ -175,7 +175,7 @@ func TestLoadTakesItsPlaceBetweenWrites(t *testing.T) {
 	for _, m := range c.groups() {
 		flush(t, m)
 		testenv.Await(t, "the staged files to go", func() bool {
-			return errors.Is(m.staging.complete(&load.State{ID: "l1", Files: []load.File{f}}), load.ErrMissing)
+			return errors.Is(m.loads.staging.complete(&load.State{ID: "l1", Files: []load.File{f}}), load.ErrMissing)
 		})
 	}
 	if s, err := step(func(done func(load.State, error)) { g.StartLoad(load.State{ID: "l1", Timetag: tag}, done) }); err != nil || s.Phase != load.Ended {
@@ -621,12 +621,12 @@ func TestTouchedRowsAreGatheredBeforehand(t *testing.T) {
 				}
 			}
 			write(0, 10, "early")
-			g.touched.bytes.Add(touched)
+			g.loads.touched.bytes.Add(touched)
 			s, _ := g.Load("l1")
-			if err := g.gatherTouched(&s); err != nil {
+			if err := g.loads.gatherTouched(&s, &g.applyMu); err != nil {
 				t.Fatal(err)
 			}
-			if got := len(g.touched.gathered.read.tables) > 0; got != (name == "many") {
+			if got := len(g.loads.touched.gathered.read.tables) > 0; got != (name == "many") {
 				t.Errorf("rows became tables: %v", got)
 			}
 			write(8, 12, "late")
@@ -715,7 +715,7 @@ func TestIngestWaitsForRoom(t *testing.T) {
 			if r := put(g, key(7), "during"); r.Err != nil {
 				t.Fatal(r.Err)
 			}
-			g.touched.bytes.Add(touchedBatchBytes) // they become a table
+			g.loads.touched.bytes.Add(touchedBatchBytes) // they become a table
 			full.Store(true)
 			ingested := make(chan error, 1)
 			go func() {

@@ -275,7 +275,7 @@ func (c *dirCopy) swap(ctx context.Context) error {
 	if err := h.dirs.checkMarker(c.target.path); err != nil {
 		return err
 	}
-	if err := errors.Join(g.repairCurrent(), g.eng.opened.Load().Repair()); err != nil { // only an open replica can
+	if err := errors.Join(g.verifier.repairCurrent(), g.eng.opened.Load().Repair()); err != nil { // only an open replica can
 		return err
 	}
 	err := errors.Join(g.close(), h.awaitLog(ctx, g))

@@ -67,7 +67,7 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 // mayPurge enforces replica.P7. The purge also waits while other partitions split, which need the disk.
 func (g *Group) mayPurge() bool {
 	meta := g.meta.Load()
-	return !g.closed.Load() && g.Owner().Foreign && meta.birth == nil && !meta.table.Dividing() && !g.ingest.isPartial()
+	return !g.closed.Load() && g.Owner().Foreign && meta.birth == nil && !meta.table.Dividing() && !g.loads.ingest.isPartial()
 }
 
 // StepPurge does one step of the first replica that has foreign rows to delete, and reports whether

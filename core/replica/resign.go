@@ -133,7 +133,7 @@ const deferTimeouts = 3
 func (g *Group) mayLead() bool {
 	own, s := g.host.fitness.self(), g.soft.Load()
 	switch {
-	case g.ingest.stuck():
+	case g.loads.ingest.stuck():
 		return false
 	case own == unimpaired || s.role == raft.StateCandidate: // the latter was decided before
 		return true

@@ -31,8 +31,8 @@ func mergedBy(t *testing.T, order salvage.Rebuild, old *Group, holes ...salvage.
 	}
 	testenv.Must(t, h.Salvage(t.Context(), order, []salvage.Copy{{Replica: old.id, Ask: ask}}))
 	g := h.Group(old.id.Partition)
-	testenv.Await(t, "an outcome", func() bool { return g.ingest.stuck() || g.Status().Serving })
-	if g.ingest.stuck() {
+	testenv.Await(t, "an outcome", func() bool { return g.loads.ingest.stuck() || g.Status().Serving })
+	if g.loads.ingest.stuck() {
 		t.Fatal("the merged replica waits for files that no member has")
 	}
 	return g
@@ -43,7 +43,7 @@ func stopBeforeIngest(t *testing.T, g *Group, id string) {
 	t.Helper()
 	s, _ := g.Load(id)
 	before := g.Status().LastIndex
-	g.ingest.awaitRoom(1 << 62)
+	g.loads.ingest.awaitRoom(1 << 62)
 	testenv.Must(t, g.prop.appendIngest(s, func(Result) {}))
 	g.host.wakeRaft(g)
 	testenv.Await(t, "the entry", func() bool { return g.Status().LastIndex > before })
@@ -68,7 +68,7 @@ func TestMergeDuringALoad(t *testing.T) {
 				stopBeforeIngest(t, g, "l1")
 			}
 			if x.damaged {
-				spoil(t, g.host.disk.fs, g.staging.loadDir("l1"), stagedSuffix)
+				spoil(t, g.host.disk.fs, g.loads.staging.loadDir("l1"), stagedSuffix)
 			}
 			g = merged(t, g)
 			_, err := ingest(g, "l1")

@@ -19,22 +19,22 @@ import (
 
 // scrub reads everything that the replica needs to start again. It rewrites damaged small files, and
 // removes damaged staged ones.
-func (g *Group) scrub(wait func(bytes int) error) error {
-	pointer := g.repairCurrent()
-	if err := g.eng.opened.Load().Scrub(wait); err != nil {
+func (v *verifier) scrub(wait func(bytes int) error) error {
+	pointer := v.repairCurrent()
+	if err := v.eng.opened.Load().Scrub(wait); err != nil {
 		if errors.Is(err, engine.ErrFailed) { // the engine's own report may come later
-			g.checkEngine(err)
+			v.engineFailed(err)
 		}
 		return err
 	}
-	return errors.Join(pointer, g.scrubStaged(wait))
+	return errors.Join(pointer, v.scrubStaged(wait))
 }
 
-func (g *Group) repairCurrent() error {
-	return g.eng.use(func(e *engine.Engine) error { // excludes a swap and a removal
-		g.repairing.Lock()
-		defer g.repairing.Unlock()
-		return g.host.damage.repairSmall(g.diskDir, filepath.Join(g.dir, currentName), filepath.Base(e.Dir())+"\n")
+func (v *verifier) repairCurrent() error {
+	return v.eng.use(func(e *engine.Engine) error { // excludes a swap and a removal
+		v.repairing.Lock()
+		defer v.repairing.Unlock()
+		return v.damage.repairSmall(v.damage.diskOf(v.dir), filepath.Join(v.dir, currentName), filepath.Base(e.Dir())+"\n")
 	})
 }
 
@@ -70,12 +70,12 @@ func (s *dataDirs) scrub(dir string) error {
 }
 
 // Suspect has Run verify the replica soon. It is for callers that have met damage in a copy of its files.
-func (g *Group) Suspect() { g.suspected.Store(true) }
+func (g *Group) Suspect() { g.verifier.suspected.Store(true) }
 
 // verifySuspects also saves the unflushed rows of replicas whose log is broken.
 func (h *Host) verifySuspects(ctx context.Context) {
 	for _, g := range h.all() {
-		if g.suspected.Swap(false) {
+		if g.verifier.suspected.Swap(false) {
 			_ = g.Verify(resting(ctx)) // damage quarantines it, and the scrub reports other errors
 		}
 		if g.log.Check() != nil && g.closed.Load() && !g.rowsSaved.Swap(true) { // the log can no longer replay them

@@ -86,7 +86,7 @@ func TestDamagedStagedFileIsNotServed(t *testing.T) {
 		},
 	} {
 		f := makeFile(t, g, "l1", tag, 100)
-		spoil(t, n.fs, g.staging.loadDir("l1"), stagedSuffix)
+		spoil(t, n.fs, g.loads.staging.loadDir("l1"), stagedSuffix)
 		ok := meet(f)
 		if missing, _ := g.Missing("l1", []load.File{f}); !ok || len(missing) != 1 || found.Count("disk") != uint64(i+1) || g.Failure() != nil {
 			t.Errorf("%d: %v, %v, %+v", i, ok, missing, found.Report())

@@ -88,7 +88,7 @@ func (s *snapshots) beginGenerating(g *Group) {
 // makeSnapshot writes a checkpoint, and reads the snapshot's metadata from it (replica.P4).
 func (g *Group) makeSnapshot() {
 	out, err := g.checkpoint()
-	g.verifyAfter(err)
+	g.verifier.verifyAfter(err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.snaps.generating = false
@@ -280,7 +280,7 @@ func (g *Group) beginReceive(size uint64) (string, error) {
 		return "", fmt.Errorf("receive snapshot of %s: the replica has not started, as its disk or its split is not confirmed yet", g.id)
 	case g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition):
 		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, ErrDiskFull)
-	case g.applied.Load() < g.committedAtOpen && !g.ingest.stuck(): // see checkHistory
+	case g.applied.Load() < g.committedAtOpen && !g.loads.ingest.stuck(): // see checkHistory
 		return "", fmt.Errorf("receive snapshot of %s: the replica is still replaying its log", g.id)
 	case g.intake.receiving:
 		return "", fmt.Errorf("receive snapshot of %s: another one is being received", g.id)
@@ -335,7 +335,7 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 
 // verifyReceived reads every block. That counts as progress, or the control plane would give up on a large replica.
 func (g *Group) verifyReceived(dir string) error {
-	open := g.whileOpen(context.Background())
+	open := whileOpen(context.Background(), g.closed.Load)
 	return g.host.disk.verifyCopy(dir, func(bytes int) error {
 		g.intake.received.Add(1)
 		return open(bytes)
@@ -384,12 +384,12 @@ func (g *Group) installSnapshot(t applyTask) error {
 	if err != nil {
 		return err
 	}
-	g.watchLoads()
+	g.loads.watch()
 	held, err := g.host.disk.hasHeld(t.snapshotDir)
 	if err != nil {
 		return err
 	}
-	g.noteVerified()
+	g.verifier.noteVerified()
 	g.logger.Info("snapshot installed", "index", applied.Index, "term", applied.Term, "held_log", held)
 
 	g.mu.Lock()

@@ -21,14 +21,18 @@ const copyBytes = 256 << 10
 // StageFile stages a file from r, which must match the size and hash in f. If the file is already
 // staged, r is not read.
 func (g *Group) StageFile(id string, f load.File, r io.Reader) error {
+	return g.loads.stageFile(id, f, r)
+}
+
+func (l *loader) stageFile(id string, f load.File, r io.Reader) error {
 	if err := f.Check(); err != nil {
 		return err
 	}
-	if missing, err := g.Missing(id, []load.File{f}); err != nil || len(missing) == 0 {
+	if missing, err := l.staging.missing(id, []load.File{f}); err != nil || len(missing) == 0 {
 		return err
 	}
-	_, err := g.stage(id, &f, func(path string) (load.File, error) {
-		return g.staging.write(path, func(w io.Writer) error {
+	_, err := l.stage(id, &f, func(path string) (load.File, error) {
+		return l.staging.write(path, func(w io.Writer) error {
 			_, err := io.CopyBuffer(w, r, make([]byte, copyBytes))
 			return err
 		})
@@ -41,9 +45,13 @@ func (g *Group) StageFile(id string, f load.File, r io.Reader) error {
 
 // MakeFile stages an SSTable of the rows that write adds, and returns its size and hash.
 func (g *Group) MakeFile(id string, write func(w *engine.TableWriter) error) (load.File, error) {
-	f, err := g.stage(id, nil, func(path string) (load.File, error) {
+	return g.loads.makeFile(id, write)
+}
+
+func (l *loader) makeFile(id string, write func(w *engine.TableWriter) error) (load.File, error) {
+	f, err := l.stage(id, nil, func(path string) (load.File, error) {
 		sum := xxhash.New()
-		w, err := engine.NewTableWriter(g.host.disk.fs, path, sum)
+		w, err := engine.NewTableWriter(l.staging.disk.fs, path, sum)
 		if err != nil {
 			return load.File{}, err
 		}
@@ -59,43 +67,47 @@ func (g *Group) MakeFile(id string, write func(w *engine.TableWriter) error) (lo
 }
 
 // stage adds a file to a load that may still be ingested, and wakes an applier that waits for it.
-func (g *Group) stage(id string, want *load.File, write func(path string) (load.File, error)) (load.File, error) {
+func (l *loader) stage(id string, want *load.File, write func(path string) (load.File, error)) (load.File, error) {
 	if err := load.CheckID(id); err != nil {
 		return load.File{}, err
 	}
-	if err := g.mayStage(id); err != nil {
+	if err := l.mayStage(id); err != nil {
 		return load.File{}, err
 	}
-	f, err := g.staging.put(id, want, write)
-	if _, waits := g.LackingLoad(); err == nil && waits {
-		g.host.wakeApply(g)
+	f, err := l.staging.put(id, want, write)
+	if _, waits := l.ingest.lackingLoad(); err == nil && waits {
+		l.wakeApply()
 	}
 	return f, err
 }
 
 // Missing returns those of a load's files that are not staged on this replica.
 func (g *Group) Missing(id string, files []load.File) (missing []load.File, err error) {
-	return g.staging.missing(id, files)
+	return g.loads.staging.missing(id, files)
 }
 
 // Notes returns the notes last stored by SaveNotes, or nil.
-func (g *Group) Notes(id string) ([]byte, error) { return g.staging.notes(id) }
+func (g *Group) Notes(id string) ([]byte, error) { return g.loads.staging.notes(id) }
 
 // ReadStaged reads part of a staged file. It returns less than len(p) only at the end of the file.
 // There it verifies the file, so that a reader does not fetch a damaged one again and again.
 func (g *Group) ReadStaged(id, xxh64 string, offset int64, p []byte) (n int, err error) {
-	n, err = g.staging.readAt(id, xxh64, offset, p)
+	return g.loads.readStaged(id, xxh64, offset, p)
+}
+
+func (l *loader) readStaged(id, xxh64 string, offset int64, p []byte) (n int, err error) {
+	n, err = l.staging.readAt(id, xxh64, offset, p)
 	if err == nil && n < len(p) || damage.IsLoss(err) {
-		err = errors.Join(err, g.verifyStaged(id, xxh64, damage.Unpaced))
+		err = errors.Join(err, l.verifyStaged(id, xxh64, damage.Unpaced))
 	}
 	return n, err
 }
 
 // verifyStaged compares a staged file with its hash. A damaged one is removed, so that it is fetched or
 // built again, and the error is then load.ErrMissing.
-func (g *Group) verifyStaged(id, xxh64 string, wait damage.Wait) error {
-	path, sum := g.staging.path(id, xxh64), xxhash.New()
-	f, err := g.host.disk.fs.Open(path)
+func (l *loader) verifyStaged(id, xxh64 string, wait damage.Wait) error {
+	path, sum := l.staging.path(id, xxh64), xxhash.New()
+	f, err := l.staging.disk.fs.Open(path)
 	if err == nil {
 		defer f.Close()
 	}
@@ -110,9 +122,9 @@ func (g *Group) verifyStaged(id, xxh64 string, wait damage.Wait) error {
 	case err != io.EOF && !damage.IsLoss(err):
 		return err
 	}
-	if err := g.host.disk.fs.Remove(path); err == nil {
-		g.logger.Error("a damaged staged file was removed: check its disk", "file", path)
-		g.host.opts.Damage.Found(g.diskDir, fmt.Errorf("the staged file %s is damaged; it was removed", path))
+	if err := l.staging.disk.fs.Remove(path); err == nil {
+		l.logger.Error("a damaged staged file was removed: check its disk", "file", path)
+		l.damaged(fmt.Errorf("the staged file %s is damaged; it was removed", path))
 	} else if !isNotExist(err) {
 		return err
 	}
@@ -120,16 +132,16 @@ func (g *Group) verifyStaged(id, xxh64 string, wait damage.Wait) error {
 }
 
 // scrubStaged verifies all staged files.
-func (g *Group) scrubStaged(wait damage.Wait) error {
-	ids, _ := g.host.disk.fs.List(filepath.Join(g.dir, loadsName)) // these directories come and go
+func (l *loader) scrubStaged(wait damage.Wait) error {
+	ids, _ := l.staging.disk.fs.List(filepath.Join(l.staging.dir, loadsName)) // these directories come and go
 	for _, id := range ids {
-		names, _ := g.host.disk.fs.List(g.staging.loadDir(id))
+		names, _ := l.staging.disk.fs.List(l.staging.loadDir(id))
 		for _, name := range names {
 			xxh64, ok := strings.CutSuffix(name, stagedSuffix)
 			if !ok || (load.File{XXH64: xxh64, Bytes: 1}).Check() != nil {
 				continue
 			}
-			if err := g.verifyStaged(id, xxh64, wait); err != nil && !errors.Is(err, load.ErrMissing) {
+			if err := l.verifyStaged(id, xxh64, wait); err != nil && !errors.Is(err, load.ErrMissing) {
 				return err
 			}
 		}
@@ -139,59 +151,65 @@ func (g *Group) scrubStaged(wait damage.Wait) error {
 
 // mayStage checks that files may be staged for a load. It also makes the load's state durable, so
 // that a restarted replica does not remove the files as garbage.
-func (g *Group) mayStage(id string) error {
-	s, known := g.Load(id)
+func (l *loader) mayStage(id string) error {
+	s, known := l.meta.Load().loads.get(id)
 	if !known || s.Phase == load.Ended || s.Phase == load.Forgone {
 		return load.ErrUnknown
 	}
-	if g.host.diskFull.Load() {
+	if l.diskFull() {
 		return ErrDiskFull
 	}
-	if err := g.host.dirs.checkMarker(g.diskDir); err != nil {
+	if err := l.checkMarker(); err != nil {
 		return err
 	}
-	g.eng.mu.RLock()
-	defer g.eng.mu.RUnlock()
-	if g.eng.current == nil || g.closed.Load() {
-		return ErrClosed
-	}
-	durable, err := g.eng.current.DurableApplied()
-	if err != nil || durable.Index >= s.Index {
-		return err
-	}
-	return g.eng.current.Flush()
+	return l.eng.use(func(e *engine.Engine) error {
+		if l.closed() {
+			return ErrClosed
+		}
+		durable, err := e.DurableApplied()
+		if err != nil || durable.Index >= s.Index {
+			return err
+		}
+		return e.Flush()
+	})
 }
 
 // Scratch returns a directory, and its file system, for temporary files of the builder of a load's
 // files. It is removed with the staged files.
 func (g *Group) Scratch(id string) (fs engine.FS, dir string, err error) {
-	if err := g.mayStage(id); err != nil {
+	return g.loads.scratch(id)
+}
+
+func (l *loader) scratch(id string) (fs engine.FS, dir string, err error) {
+	if err := l.mayStage(id); err != nil {
 		return nil, "", err
 	}
-	g.staging.markUsed()
-	dir = filepath.Join(g.staging.loadDir(id), scratchName)
-	return g.host.disk.fs, dir, g.host.disk.fs.MkdirAll(dir, 0o755)
+	l.staging.markUsed()
+	dir = filepath.Join(l.staging.loadDir(id), scratchName)
+	return l.staging.disk.fs, dir, l.staging.disk.fs.MkdirAll(dir, 0o755)
 }
 
 // SaveNotes durably replaces the notes that the builder of a load's files needs after a restart.
-func (g *Group) SaveNotes(id string, notes []byte) error {
-	if _, _, err := g.Scratch(id); err != nil {
+func (g *Group) SaveNotes(id string, notes []byte) error { return g.loads.saveNotes(id, notes) }
+
+func (l *loader) saveNotes(id string, notes []byte) error {
+	if _, _, err := l.scratch(id); err != nil {
 		return err
 	}
-	return g.host.disk.writeSmall(g.staging.loadDir(id), notesName, notes)
+	return l.staging.disk.writeSmall(l.staging.loadDir(id), notesName, notes)
 }
 
-// sweepLoads removes staged files that no replay of the log can need any more.
-func (g *Group) sweepLoads() error {
-	if !g.staging.inUse() || g.closed.Load() {
+// sweep removes staged files that no replay of the log can need any more.
+func (l *loader) sweep() error {
+	if !l.staging.inUse() || l.closed() {
 		return nil
 	}
-	durable, err := g.eng.durableApplied()
+	durable, err := l.eng.durableApplied()
 	if err != nil {
 		return err
 	}
-	return g.staging.sweep(func(id string) bool {
-		s, known := g.Load(id)
+	return l.staging.sweep(func(id string) bool {
+		s, known := l.meta.Load().loads.get(id)
 		return known && (s.Phase != load.Ended && s.Phase != load.Forgone || durable.Index < s.Index)
-	}, g.logger)
+	}, l.logger)
 }

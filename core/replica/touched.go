@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/core/engine"
@@ -115,14 +116,14 @@ func (a *applier) touch(key []byte, v mutation.Value) {
 	if !active || s.Timetag == 0 || s.Phase == load.Overrun {
 		return
 	}
-	if sum := a.g.touched.count(key, v); s.Phase == load.Started && sum > s.MaxTouchedBytes {
+	if sum := a.g.loads.touched.count(key, v); s.Phase == load.Started && sum > s.MaxTouchedBytes {
 		a.g.logger.Warn("concurrent writes exceed the limit of a load", "load", s.ID, "bytes", sum)
-		a.g.touched.forget(a.batch)
+		a.g.loads.touched.forget(a.batch)
 		s.Phase = load.Overrun
 		a.storeLoad(s)
 		return
 	}
-	a.g.touched.put(a.eng, a.batch, key, v)
+	a.g.loads.touched.put(a.eng, a.batch, key, v)
 }
 
 // touchedBatchBytes is the most touched rows that are reapplied through the memtable, which does
@@ -168,19 +169,19 @@ func (t *gathered) complete(s *load.State) bool {
 }
 
 // gatherTouched reads the touched rows ahead of the ingest, while writes continue.
-func (g *Group) gatherTouched(s *load.State) error {
-	g.applyMu.Lock()
-	mine := g.touched.beginGather(s)
-	g.applyMu.Unlock()
+func (l *loader) gatherTouched(s *load.State, applyMu *sync.Mutex) error {
+	applyMu.Lock()
+	mine := l.touched.beginGather(s)
+	applyMu.Unlock()
 	if mine == nil {
 		return nil
 	}
-	read, err := g.eng.with(func(e *engine.Engine) (*touchedRows, error) { return g.touched.read(e, s) })
+	read, err := l.eng.with(func(e *engine.Engine) (*touchedRows, error) { return l.touched.read(e, s) })
 	if err != nil {
 		return err
 	}
-	g.applyMu.Lock()
-	defer g.applyMu.Unlock()
+	applyMu.Lock()
+	defer applyMu.Unlock()
 	mine.read = read // unused if another attempt has replaced it
 	return nil
 }

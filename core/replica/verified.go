@@ -3,60 +3,87 @@ package replica
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
 // verifiedName is the file that says when all of a replica's files were last found intact, in unix
 // milliseconds. It is not synced: without it they are read again.
 const verifiedName = "VERIFIED"
 
+// verifier reads a replica's files to find damage.
+type verifier struct {
+	dir          string // of the replica
+	disk         *disk
+	eng          *guardedEngine
+	damage       *damageReporter
+	logger       *slog.Logger
+	wall         func() time.Time
+	applied      func() uint64
+	closed       func() bool
+	scrubStaged  func(damage.Wait) error
+	engineFailed func(error) // quarantines the replica
+
+	verifiedMillis atomic.Int64 // see verifiedName; 0 = not since the replica was opened
+	suspected      atomic.Bool  // see Group.Suspect
+	repairing      sync.Mutex   // held by repairCurrent
+}
+
 // Verify reads all files of the replica, and calls wait before each read. Damage quarantines the replica.
-func (g *Group) Verify(wait func(bytes int) error) error {
-	if g.closed.Load() {
+func (g *Group) Verify(wait func(bytes int) error) error { return g.verifier.verify(wait) }
+
+func (v *verifier) verify(wait func(bytes int) error) error {
+	if v.closed() {
 		return ErrClosed
 	}
-	filled := g.applied.Load() > 0
-	if err := g.scrub(wait); err != nil {
+	filled := v.applied() > 0
+	if err := v.scrub(wait); err != nil {
 		return err
 	}
 	if filled { // else its rows are yet to come
-		g.noteVerified()
+		v.noteVerified()
 	}
 	return nil
 }
 
 // verifyAfter verifies the replica after a checkpoint of it has failed to open. Its own reads may be served from
 // a cache, so nothing else would end the retries. Unlike Suspect it blocks, so no retry begins meanwhile.
-func (g *Group) verifyAfter(failure error) {
-	if failure != nil && !exhausted(failure) && !g.VerifiedWithin(verifyAgainAfter) {
-		_ = g.Verify(g.whileOpen(context.Background())) // it quarantines the replica itself
+func (v *verifier) verifyAfter(failure error) {
+	if failure != nil && !exhausted(failure) && !v.verifiedWithin(verifyAgainAfter) {
+		_ = v.verify(whileOpen(context.Background(), v.closed)) // it quarantines the replica itself
 	}
 }
 
 // verifyAgainAfter is the pause between two such verifications, if the cause is another.
 const verifyAgainAfter = 30 * time.Second
 
-func (g *Group) noteVerified() {
-	f, err := g.host.disk.fs.Create(filepath.Join(g.dir, verifiedName))
+func (v *verifier) noteVerified() {
+	f, err := v.disk.fs.Create(filepath.Join(v.dir, verifiedName))
 	if err == nil {
-		_, err = f.Write([]byte(strconv.FormatInt(g.host.opts.Wall().UnixMilli(), 10) + "\n"))
+		_, err = f.Write([]byte(strconv.FormatInt(v.wall().UnixMilli(), 10) + "\n"))
 		err = errors.Join(err, f.Close())
 	}
-	if g.verifiedMillis.Store(g.host.opts.Wall().UnixMilli()); err != nil {
-		g.logger.Debug("cannot record a verification", "error", err)
+	if v.verifiedMillis.Store(v.wall().UnixMilli()); err != nil {
+		v.logger.Debug("cannot record a verification", "error", err)
 	}
 }
 
 // VerifiedWithin reports whether the replica's files were found intact at most so long ago, by this node's clock.
-func (g *Group) VerifiedWithin(age time.Duration) bool {
-	millis := g.verifiedMillis.Load()
+func (g *Group) VerifiedWithin(age time.Duration) bool { return g.verifier.verifiedWithin(age) }
+
+func (v *verifier) verifiedWithin(age time.Duration) bool {
+	millis := v.verifiedMillis.Load()
 	if millis == 0 {
-		text, _ := g.host.disk.readSmall(filepath.Join(g.dir, verifiedName))
+		text, _ := v.disk.readSmall(filepath.Join(v.dir, verifiedName))
 		millis, _ = strconv.ParseInt(strings.TrimSpace(text), 10, 64)
 	}
-	ago := g.host.opts.Wall().Sub(time.UnixMilli(millis))
-	return ago >= 0 && ago <= age && !g.closed.Load()
+	ago := v.wall().Sub(time.UnixMilli(millis))
+	return ago >= 0 && ago <= age && !v.closed()
 }
