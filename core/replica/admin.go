@@ -395,10 +395,10 @@ func (g *Group) unneededByMembers(index uint64) uint64 {
 	if g.snaps.generating {
 		index = min(index, g.snaps.pin)
 	}
-	index = min(index, g.neededByFed())
 	if g.rn == nil || g.soft.Load().role != raft.StateLeader {
-		return index
+		return min(index, g.snaps.neededByFed(nil, g.lease.promisedBy))
 	}
+	index = min(index, g.snaps.neededByFed(g.rn, g.lease.promisedBy))
 	known := index
 	g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id != g.id.Member && pr.State != tracker.StateSnapshot && g.log.BytesAfter(pr.Match) <= g.host.opts.LogKeepBytes {

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"path/filepath"
 
@@ -56,36 +55,23 @@ func whileOpen(ctx context.Context, closed func() bool) damage.Wait {
 	}
 }
 
-// sendVerified sends a checkpoint. Its blocks are verified on the way out, since an older receiver
-// installs whatever arrives. A receiver that has discarded a snapshot simply needs another, so
-// everything is verified before a second one.
-func (g *Group) sendVerified(ctx context.Context, j job, h transport.SnapshotHeader) error {
-	wait := whileOpen(ctx, g.closed.Load)
-	var err error
+// send sends a checkpoint, and reports whether an error is the checkpoint's own. Its blocks are verified
+// on the way out, since an older receiver installs whatever arrives. A receiver that has discarded a
+// snapshot simply needs another, so everything is verified before a second one.
+func (f *snapshotFiles) send(ctx context.Context, j job, h transport.SnapshotHeader) (damaged bool, err error) {
+	wait := whileOpen(ctx, f.closed)
 	if j.feeding.again {
-		err = g.host.disk.verifyCopy(j.out.dir, wait)
+		err = f.disk.verifyCopy(j.out.dir, wait)
 	} else {
-		err = damage.CheckManifest(g.host.disk.fs, j.out.dir, false)
+		err = damage.CheckManifest(f.disk.fs, j.out.dir, false)
 	}
 	if err == nil {
-		h.Open = func(path string) (io.ReadCloser, error) { return damage.OpenChecked(g.host.disk.fs, path) }
-		if err = g.host.opts.Transport.SendSnapshot(ctx, j.node, h, j.out.dir); !errors.Is(err, damage.ErrTable) {
-			return err
+		h.Open = func(path string) (io.ReadCloser, error) { return damage.OpenChecked(f.disk.fs, path) }
+		if err = f.transport.SendSnapshot(ctx, j.node, h, j.out.dir); !errors.Is(err, damage.ErrTable) {
+			return false, err
 		}
 	}
-	if exhausted(err) || wait(0) != nil {
-		return err
-	}
-	g.mu.Lock()
-	if g.snaps.out == j.out {
-		g.snaps.dropOut(g.host.disk)
-	}
-	g.mu.Unlock()
-	err = fmt.Errorf("a snapshot of replica %s is damaged: %w", g.id, err)
-	if g.Verify(wait) == nil {
-		g.host.opts.Damage.Found(g.diskDir, err)
-	}
-	return err
+	return !exhausted(err) && wait(0) == nil, err
 }
 
 // checkBlocks verifies the checksums of a table on the disk.

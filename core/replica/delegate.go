@@ -200,7 +200,7 @@ func (d delegated) send(ctx context.Context) (bytes int64, err error) {
 	bytes, err = g.transfer(ctx, j)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.snaps.release(h.disk, j.out)
+	g.snaps.release(j.out)
 	return bytes, err
 }
 
@@ -248,7 +248,7 @@ func (d delegated) beginCheckpoint() bool {
 	if d.fit() != nil || d.suits(g.snaps.out) || g.snaps.generating || g.appends.installing() {
 		return false
 	}
-	g.snaps.beginGenerating(g)
+	g.snaps.beginGenerating()
 	return true
 }
 

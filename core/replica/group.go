@@ -60,6 +60,8 @@ type Group struct {
 	checkpoints checkpoints
 	loads       loader
 	verifier    verifier
+	held        heldLog
+	snapFiles   snapshotFiles
 	size        sizeReader
 	child       gestation
 	streams     *streamTracker
@@ -69,8 +71,8 @@ type Group struct {
 	rn             *raft.RawNode
 	conf           conf
 	handover       handover
-	snaps          snapshots
-	intake         intake
+	snaps          snapshotSender
+	intake         snapshotReceiver
 	appends        appendQueue
 	readErr        error    // log read error that raft met in this round
 	proposedConfAt uint64   // applied index when a configuration change was proposed, 0 = none in flight
@@ -131,6 +133,25 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 	}
 	g.streams = newStreamTracker(g.log, g.Entries)
 	g.streams.countAt = g.CountAt
+	g.held = heldLog{disk: h.disk, log: g.log, writeNow: h.writeNow, closed: g.closed.Load}
+	g.snapFiles = snapshotFiles{
+		id: id, dir: dir, disk: h.disk, eng: &g.eng, held: &g.held, transport: h.opts.Transport, mono: h.opts.Mono, closed: g.closed.Load,
+	}
+	g.snaps = snapshotSender{
+		disk: h.disk, log: g.log, logger: g.logger, mono: h.opts.Mono, closed: g.closed.Load, diskFull: h.diskFull.Load,
+		making: h.making.Load, keepBytes: h.opts.LogKeepBytes, lifeNanos: max(snapshotLifeNanos, h.orphanLife()),
+		released: func() uint64 { return min(g.meta.Load().streams.held(), g.applied.Load()) },
+		hasSlot: func(ahead int32) bool {
+			return h.opts.Reserved(id.Partition) || int(h.sending.Load()+ahead) < h.opts.SnapshotSends
+		},
+		queue: func(j job) bool {
+			j.group = g
+			return h.queueJob(j)
+		},
+	}
+	g.intake = snapshotReceiver{
+		id: id, dir: dir, disk: h.disk, mono: h.opts.Mono, closed: g.closed.Load, reserved: h.opts.Reserved, rouse: g.rouse,
+	}
 	g.appends = appendQueue{try: h.opts.Log.TryAppend}
 	return g
 }
@@ -247,7 +268,7 @@ func (g *Group) process(out *outbox) {
 	}
 	g.observeCommit()
 	g.beats = g.beats[:0]
-	g.intake.dropOffered(g.host.disk)
+	g.intake.dropOffered()
 	g.renewLease(g.host.opts.Lease())
 }
 
@@ -299,7 +320,7 @@ func (g *Group) step(in *inMessage, now int64) {
 		return
 	}
 	if in.dir != "" {
-		g.intake.offer(g.host.disk, m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
+		g.intake.offer(m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
 	}
 	if m.GetType() == raftpb.MsgHeartbeatResp {
 		if g.lease.redundant(m, in.stamp, g.host.promises.granted(m), g.host.opts.Lease) {
@@ -376,8 +397,8 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	if g.soft.Load().role == raft.StateLeader {
 		g.handover.tick(g.rn, g.id.Member, g.host.opts.ElectionTicks)
 	}
-	g.expireSnapshot(now)
-	g.abortUselessTransfers()
+	g.snaps.expire(now)
+	g.snaps.abortUseless(g.soft.Load(), &g.conf)
 	if g.barrier.expired(now) { // nothing is logged: a cut is invalid unless its release says otherwise
 		g.logger.Warn("cut was not released in time; resuming writes")
 		g.endBarrier("")
@@ -515,7 +536,9 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 		return
 	}
 	if m.GetType() == raftpb.MsgSnap {
-		g.snaps.send(g, m)
+		if !g.snaps.send(m, (*g.nodes.Load())[m.GetTo()]) {
+			g.reportSnapshot(m.GetTo(), false)
+		}
 		return
 	}
 	if g.idle(m) || !g.mayLead() && (m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote) {

@@ -13,6 +13,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/logstore"
 )
 
@@ -92,31 +93,39 @@ func readFrame(r io.Reader) ([]byte, error) {
 	return payload, nil
 }
 
-// writeHeld writes the entries (held, applied] to the HELD file of the checkpoint in dir. If this
+// heldLog copies entries between a replica's log and HELD files.
+type heldLog struct {
+	disk     *disk
+	log      *logstore.Log
+	writeNow func(logstore.Write) error
+	closed   func() bool
+}
+
+// write writes the entries (held, applied] to the HELD file of the checkpoint in dir. If this
 // member's log starts later, so does the file, and the receiver declares a gap when it leads.
-func (g *Group) writeHeld(dir string, held, applied uint64) error {
+func (l *heldLog) write(dir string, held, applied uint64) error {
 	for {
-		err := g.tryHeld(dir, held, applied)
+		err := l.tryWrite(dir, held, applied)
 		if !errors.Is(err, raft.ErrCompacted) { // else the log was truncated meanwhile: retry
 			return err
 		}
-		if err := g.host.disk.fs.Remove(filepath.Join(dir, heldName)); err != nil && !isNotExist(err) {
+		if err := l.disk.fs.Remove(filepath.Join(dir, heldName)); err != nil && !isNotExist(err) {
 			return fmt.Errorf("write held log: %w", err)
 		}
 	}
 }
 
-func (g *Group) tryHeld(dir string, held, applied uint64) error {
-	truncated, _ := g.log.Truncated()
+func (l *heldLog) tryWrite(dir string, held, applied uint64) error {
+	truncated, _ := l.log.Truncated()
 	base := max(held, truncated)
 	if base >= applied {
 		return nil
 	}
-	term, err := g.log.Term(base)
+	term, err := l.log.Term(base)
 	if err != nil {
 		return fmt.Errorf("write held log: term of entry %d: %w", base, err)
 	}
-	f, err := g.host.disk.fs.Create(filepath.Join(dir, heldName))
+	f, err := l.disk.fs.Create(filepath.Join(dir, heldName))
 	if err != nil {
 		return fmt.Errorf("write held log: %w", err)
 	}
@@ -124,7 +133,7 @@ func (g *Group) tryHeld(dir string, held, applied uint64) error {
 	err = writeFrame(w, appendHeldHead(nil, heldHead{base: logstore.Position{Index: base, Term: term}, last: applied}))
 	for from := base + 1; err == nil && from <= applied; {
 		var entries []*raftpb.Entry
-		if entries, err = g.log.Entries(from, applied+1, heldChunkBytes); err != nil {
+		if entries, err = l.log.Entries(from, applied+1, heldChunkBytes); err != nil {
 			break
 		}
 		for _, e := range entries {
@@ -137,7 +146,7 @@ func (g *Group) tryHeld(dir string, held, applied uint64) error {
 			}
 		}
 		from += uint64(len(entries))
-		if g.closed.Load() {
+		if l.closed() {
 			err = ErrClosed
 		}
 	}
@@ -156,15 +165,15 @@ func (d *disk) hasHeld(dir string) (bool, error) {
 	return err == nil, err
 }
 
-// restoreHeld durably replaces the log with the HELD file in dir, and removes the file. hs is the
-// replica's hard state. It is idempotent, so it can be repeated after a crash.
-func (g *Group) restoreHeld(dir string, hs *raftpb.HardState) error {
+// restore durably replaces the log with the HELD file in dir, and removes the file. hs is the
+// replica's hard state, and applied that of the engine in dir. It can be repeated after a crash.
+func (l *heldLog) restore(dir string, hs *raftpb.HardState, applied engine.Applied) error {
 	name := filepath.Join(dir, heldName)
-	f, err := g.host.disk.fs.Open(name)
+	f, err := l.disk.fs.Open(name)
 	if err != nil {
 		return fmt.Errorf("restore held log: %w", err)
 	}
-	err = g.copyHeld(bufio.NewReaderSize(f, 64<<10), hs)
+	err = l.copy(bufio.NewReaderSize(f, 64<<10), hs, applied)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return fmt.Errorf("restore held log: %w", err)
 	}
@@ -172,7 +181,7 @@ func (g *Group) restoreHeld(dir string, hs *raftpb.HardState) error {
 
 	// gofail: var crashBeforeHeldRemoved struct{}
 	// crash()
-	if err := errors.Join(g.host.disk.fs.Remove(name), g.host.disk.syncDir(dir)); err != nil {
+	if err := errors.Join(l.disk.fs.Remove(name), l.disk.syncDir(dir)); err != nil {
 		return fmt.Errorf("restore held log: %w", err)
 	}
 	return nil
@@ -189,20 +198,19 @@ func readHeldHead(r io.Reader) (head heldHead, err error) {
 	return head, nil
 }
 
-func (g *Group) copyHeld(r io.Reader, hs *raftpb.HardState) error {
+func (l *heldLog) copy(r io.Reader, hs *raftpb.HardState, applied engine.Applied) error {
 	head, err := readHeldHead(r)
 	if err != nil {
 		return err
 	}
-	applied := g.eng.current.Applied()
 	if head.last > applied.Index {
 		return fmt.Errorf("%s: ends at entry %d, but the engine has applied %d", heldName, head.last, applied.Index)
 	}
-	if term, err := g.log.Term(head.last); head.last < applied.Index || err == nil && term == applied.Term {
+	if term, err := l.log.Term(head.last); head.last < applied.Index || err == nil && term == applied.Term {
 		return nil // already copied; only the removal of the file was interrupted
 	}
 	// The commit index must lie within the log, so it starts at base and is raised afterwards.
-	err = g.writeLog(logstore.Write{Reset: &head.base, Sync: true, HardState: &raftpb.HardState{
+	err = l.writeLog(logstore.Write{Reset: &head.base, Sync: true, HardState: &raftpb.HardState{
 		Term: new(hs.GetTerm()), Vote: new(hs.GetVote()), Commit: new(head.base.Index),
 	}})
 	for next := head.base.Index + 1; err == nil && next <= head.last; {
@@ -211,7 +219,7 @@ func (g *Group) copyHeld(r io.Reader, hs *raftpb.HardState) error {
 			next += uint64(len(chunk))
 			// gofail: var crashInHeldLog struct{}
 			// crash()
-			err = g.writeLog(logstore.Write{Entries: chunk, Sync: next > head.last})
+			err = l.writeLog(logstore.Write{Entries: chunk, Sync: next > head.last})
 		}
 	}
 	return err
@@ -238,13 +246,13 @@ func readHeld(r io.Reader, next, last uint64) (chunk []*raftpb.Entry, err error)
 }
 
 // writeLog is writeNow on the group's log, but retries while the queue is full.
-func (g *Group) writeLog(w logstore.Write) error {
-	w.Log = g.log
+func (l *heldLog) writeLog(w logstore.Write) error {
+	w.Log = l.log
 	for {
-		if g.closed.Load() {
+		if l.closed() {
 			return ErrClosed
 		}
-		err := g.host.writeNow(w)
+		err := l.writeNow(w)
 		if !errors.Is(err, logstore.ErrBusy) {
 			return err
 		}
@@ -260,7 +268,7 @@ func (g *Group) installHeld(dir string, number uint64) {
 	if g.closed.Load() || !ok {
 		return
 	}
-	if err := g.restoreHeld(dir, hs); err != nil {
+	if err := g.held.restore(dir, hs, g.eng.current.Applied()); err != nil {
 		if !g.closed.Load() {
 			g.quarantine(err)
 		}

@@ -107,7 +107,7 @@ func TestCrashWhileTheHeldLogIsWritten(t *testing.T) {
 				t.Fatal(err)
 			}
 			g.closed.Store(false)
-			err = g.writeHeld("", 1, upTo)
+			err = g.held.write("", 1, upTo)
 			g.closed.Store(true)
 			if err != nil {
 				t.Fatal(err)
@@ -151,7 +151,7 @@ func TestHeldLogIsWrittenOnce(t *testing.T) {
 	}
 	upTo := g.applied.Load() // before the flush, since the stream's own entries may follow it
 	flush(t, g)
-	if err := g.writeHeld("", 1, upTo); err != nil {
+	if err := g.held.write("", 1, upTo); err != nil {
 		t.Fatal(err)
 	}
 	if r := put(g, key(2), "later"); r.Err != nil {
@@ -176,7 +176,7 @@ func TestDamagedHeldLogIsRefused(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	if err := g.writeHeld("", 1, g.applied.Load()); err != nil {
+	if err := g.held.write("", 1, g.applied.Load()); err != nil {
 		t.Fatal(err)
 	}
 	fs := c.nodes[0].fs

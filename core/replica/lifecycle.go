@@ -527,7 +527,7 @@ func (h *Host) reconcile(g *Group, dir string, applied engine.Applied) error {
 		return err
 	}
 	if hs := g.log.HardState(); held && hs != nil {
-		if err := g.restoreHeld(dir, hs); err != nil {
+		if err := g.held.restore(dir, hs, applied); err != nil {
 			return err
 		}
 	}
@@ -688,7 +688,7 @@ func (g *Group) close() error {
 	g.eng.opened.Load().Interrupt()
 	g.mu.Lock()
 	g.rn = nil
-	g.abortUselessTransfers()
+	g.snaps.abortUseless(g.soft.Load(), &g.conf)
 	g.mu.Unlock()
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()

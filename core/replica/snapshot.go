@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"path/filepath"
 	"slices"
@@ -16,20 +17,34 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/transport"
 )
 
-// snapshots are the snapshots that a leader sends, or a follower in its place. Group.mu guards them.
-type snapshots struct {
+// snapshotSender tracks the snapshots that a leader sends, or a follower in its place. Group.mu
+// guards it, because raft asks for a snapshot within a round.
+type snapshotSender struct {
+	disk             *disk
+	log              *logstore.Log
+	logger           *slog.Logger
+	mono             func() int64
+	closed, diskFull func() bool
+	released         func() uint64          // the applied index up to which no stream needs the log
+	hasSlot          func(ahead int32) bool // for a transfer on this node, if so many others start first
+	making           func() int32           // checkpoints that this node is making for snapshots
+	queue            func(job) bool
+	keepBytes        uint64 // HostOptions.LogKeepBytes
+	lifeNanos        int64  // of an unused checkpoint
+
 	out                       *outgoing
 	generating                bool
 	pin                       uint64 // while generating: the log may be truncated only up to this index
 	feeding                   []*feeding
-	retryAt, warnAt, informAt int64 // monotonic ns, see transferFailed
+	retryAt, warnAt, informAt int64 // monotonic ns, see failed
 	delegations               delegations
 }
 
-func (s *snapshots) idle() bool { return s.out == nil && !s.generating && len(s.feeding) == 0 }
+func (s *snapshotSender) idle() bool { return s.out == nil && !s.generating && len(s.feeding) == 0 }
 
 // feeding tracks a member from the start of its snapshot transfer until it has caught up.
 type feeding struct {
@@ -60,34 +75,32 @@ type outgoing struct {
 // snapshotLifeNanos is how long an unused checkpoint is kept for the next member that needs one.
 const snapshotLifeNanos = int64(10e9)
 
-// outgoingSnapshot returns the snapshot for raft to send. If none is ready, it returns nil and may
+// snapshot returns the snapshot for raft to send. If none is ready, it returns nil and may
 // start making one.
-func (g *Group) outgoingSnapshot() *raftpb.Snapshot {
-	if !g.maySend(0) {
+func (s *snapshotSender) snapshot() *raftpb.Snapshot {
+	if !s.maySend(0) {
 		return nil
 	}
-	first, err := g.log.FirstIndex()
-	if out := g.snaps.out; err == nil && out != nil && out.index+1 >= first {
+	first, err := s.log.FirstIndex()
+	if out := s.out; err == nil && out != nil && out.index+1 >= first {
 		return out.snapshot()
 	}
-	if !g.snaps.generating && g.maySend(g.host.making.Load()) {
-		g.snaps.beginGenerating(g)
-		if !g.host.queueJob(job{group: g, make: true}) {
-			g.snaps.generating = false
-		}
+	if !s.generating && s.maySend(s.making()) {
+		s.beginGenerating()
+		s.generating = s.queue(job{make: true})
 	}
 	return nil
 }
 
 // beginGenerating pins the log that the next checkpoint's streams will need. Streams only advance, and
 // a new one needs only later entries.
-func (s *snapshots) beginGenerating(g *Group) {
-	s.generating, s.pin = true, min(g.meta.Load().streams.held(), g.applied.Load())
+func (s *snapshotSender) beginGenerating() {
+	s.generating, s.pin = true, s.released()
 }
 
 // makeSnapshot writes a checkpoint, and reads the snapshot's metadata from it (replica.P4).
 func (g *Group) makeSnapshot() {
-	out, err := g.checkpoint()
+	out, err := g.snapFiles.make()
 	g.verifier.verifyAfter(err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -102,10 +115,22 @@ func (g *Group) makeSnapshot() {
 	g.snaps.out = out
 }
 
-func (g *Group) checkpoint() (*outgoing, error) {
-	dir := g.host.disk.newDir(g.dir, "snap")
-	err := g.eng.use(func(e *engine.Engine) error {
-		if g.closed.Load() {
+// snapshotFiles makes and sends the checkpoints of a snapshotSender. That is slow, and needs no Group.mu.
+type snapshotFiles struct {
+	id        keys.ReplicaID
+	dir       string // of the replica
+	disk      *disk
+	eng       *guardedEngine
+	held      *heldLog
+	transport Transport
+	mono      func() int64
+	closed    func() bool
+}
+
+func (f *snapshotFiles) make() (*outgoing, error) {
+	dir := f.disk.newDir(f.dir, "snap")
+	err := f.eng.use(func(e *engine.Engine) error {
+		if f.closed() {
 			return ErrClosed
 		}
 		return e.Checkpoint(dir)
@@ -113,38 +138,35 @@ func (g *Group) checkpoint() (*outgoing, error) {
 	if err != nil {
 		return nil, err
 	}
-	applied, c, held, err := g.host.disk.inspect(dir)
+	applied, c, held, err := f.disk.inspect(dir)
 	if err == nil {
-		err = g.writeHeld(dir, held, applied.Index)
+		err = f.held.write(dir, held, applied.Index)
 	}
 	if err != nil {
-		g.host.disk.removeDir(dir)
+		f.disk.removeDir(dir)
 		return nil, err
 	}
-	return &outgoing{index: applied.Index, term: applied.Term, state: c.state(), dir: dir, madeAt: g.host.opts.Mono()}, nil
+	return &outgoing{index: applied.Index, term: applied.Term, state: c.state(), dir: dir, madeAt: f.mono()}, nil
 }
 
-// send starts the transfer for a MsgSnap of raft.
-func (s *snapshots) send(g *Group, m *raftpb.Message) {
+// send starts the transfer for a MsgSnap of raft, and reports whether it could.
+func (s *snapshotSender) send(m *raftpb.Message, node keys.NodeID) bool {
 	to, index := m.GetTo(), m.GetSnapshot().GetMetadata().GetIndex()
-	node := (*g.nodes.Load())[to]
 	if s.out == nil || s.out.index != index || node == 0 {
-		g.reportSnapshot(to, false)
-		return
+		return false
 	}
 	if !s.out.has(to) { // the member was added after the checkpoint, and would reject it
-		s.dropOut(g.host.disk)
-		g.reportSnapshot(to, false)
-		return
+		s.dropOut()
+		return false
 	}
 	previous := func(old *feeding) bool { return old.member == to && old.moved != 0 }
 	f := &feeding{member: to, index: index, term: m.GetTerm(), again: slices.ContainsFunc(s.feeding, previous)}
-	if !g.host.queueJob(job{group: g, send: m, node: node, out: s.out, feeding: f}) {
-		g.reportSnapshot(to, false)
-		return
+	if !s.queue(job{send: m, node: node, out: s.out, feeding: f}) {
+		return false
 	}
 	s.out.refs++ // the job cannot decrement it first: that needs Group.mu
 	s.feeding = append(slices.DeleteFunc(s.feeding, previous), f)
+	return true
 }
 
 func (o *outgoing) snapshot() *raftpb.Snapshot {
@@ -158,23 +180,23 @@ func (o *outgoing) has(member uint64) bool {
 
 // dropOut retires the checkpoint, so that the next snapshot gets a new one. Running transfers
 // continue, and the last of them removes the files.
-func (s *snapshots) dropOut(d *disk) {
+func (s *snapshotSender) dropOut() {
 	if s.out.refs == 0 {
-		d.removeDir(s.out.dir)
+		s.disk.removeDir(s.out.dir)
 	}
 	s.out = nil
 }
 
 // release ends a transfer's use of a checkpoint.
-func (s *snapshots) release(d *disk, out *outgoing) {
+func (s *snapshotSender) release(out *outgoing) {
 	if out.refs--; out.refs == 0 && s.out != out {
-		d.removeDir(out.dir)
+		s.disk.removeDir(out.dir)
 	}
 }
 
 // fed records the end of a transfer. bytes is how much log to retain for the member from now on:
 // the log written during the transfer, plus the size of the snapshot.
-func (s *snapshots) fed(f *feeding, now, bytes int64, err error) {
+func (s *snapshotSender) fed(f *feeding, now, bytes int64, err error) {
 	f.moved, f.keep = now, bytes
 	if err != nil {
 		s.feeding = slices.DeleteFunc(s.feeding, func(other *feeding) bool { return other == f })
@@ -184,26 +206,25 @@ func (s *snapshots) fed(f *feeding, now, bytes int64, err error) {
 // neededByFed returns the index up to which no receiver of a snapshot needs the log. Truncating
 // further would force another snapshot, again and again under heavy writes. A receiver is tracked
 // until it has acknowledged its snapshot and lags by at most LogKeepBytes, like an ordinary member.
-// It is also dropped if it lags by more than feeding.keep, when another snapshot is cheaper. It
-// runs under Group.mu.
-func (g *Group) neededByFed() uint64 {
-	now, leads := g.host.opts.Mono(), g.rn != nil && g.soft.Load().role == raft.StateLeader
-	match := map[uint64]uint64{}
-	if leads && len(g.snaps.feeding) > 0 {
-		g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) { match[id] = pr.Match })
+// It is also dropped if it lags by more than feeding.keep, when another snapshot is cheaper.
+// leader is nil unless this member leads.
+func (s *snapshotSender) neededByFed(leader *raft.RawNode, promisedBy func(member uint64) int64) uint64 {
+	now, match := s.mono(), map[uint64]uint64{}
+	if leader != nil && len(s.feeding) > 0 {
+		leader.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) { match[id] = pr.Match })
 	}
 	needed := uint64(math.MaxUint64)
-	g.snaps.feeding = slices.DeleteFunc(g.snaps.feeding, func(f *feeding) bool {
+	s.feeding = slices.DeleteFunc(s.feeding, func(f *feeding) bool {
 		if f.moved != 0 {
 			at, member := match[f.member]
 			if at > f.index {
 				f.index, f.moved = at, now
 			}
-			if acked := g.lease.promisedBy(f.member); acked != f.acked {
+			if acked := promisedBy(f.member); acked != f.acked {
 				f.acked, f.moved = acked, now
 			}
-			behind, keep := int64(g.log.BytesAfter(f.index)), int64(g.host.opts.LogKeepBytes)
-			if !member || now-f.moved > feedingNanos || g.host.diskFull.Load() || behind > f.keep || at >= f.index && behind <= keep {
+			behind, keep := int64(s.log.BytesAfter(f.index)), int64(s.keepBytes)
+			if !member || now-f.moved > feedingNanos || s.diskFull() || behind > f.keep || at >= f.index && behind <= keep {
 				return true
 			}
 		}
@@ -222,7 +243,7 @@ func (g *Group) sendSnapshot(ctx context.Context, j job) {
 	defer abort(nil)
 	g.mu.Lock()
 	j.feeding.abort = abort
-	g.abortUselessTransfers()
+	g.snaps.abortUseless(g.soft.Load(), &g.conf)
 	g.mu.Unlock()
 	bytes, err := j.delegate(ctx)
 	if errors.Is(err, errNotDelegated) {
@@ -231,28 +252,53 @@ func (g *Group) sendSnapshot(ctx context.Context, j job) {
 	g.mu.Lock()
 	keep := int64(g.log.BytesAfter(j.feeding.index)) + max(bytes, int64(g.host.opts.LogKeepBytes))
 	g.snaps.fed(j.feeding, g.host.opts.Mono(), keep, err)
-	g.snaps.release(g.host.disk, j.out)
+	g.snaps.release(j.out)
 	if err != nil {
-		g.transferFailed(j, err)
+		g.snaps.failed(j, err)
 	}
 	g.mu.Unlock()
 	g.reportSnapshot(j.send.GetTo(), err == nil)
 }
 
+// transfer sends a checkpoint. A damaged one is discarded, and the replica verified.
 func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
+	h, err := g.snapFiles.header(j)
+	if err != nil {
+		return 0, err
+	}
+	// gofail: var crashBeforeSnapshotSend struct{}
+	// crash()
+	damaged, err := g.snapFiles.send(ctx, j, h)
+	if !damaged {
+		return h.TotalBytes, err
+	}
+	g.mu.Lock()
+	if g.snaps.out == j.out {
+		g.snaps.dropOut()
+	}
+	g.mu.Unlock()
+	err = fmt.Errorf("a snapshot of replica %s is damaged: %w", g.id, err)
+	if g.Verify(whileOpen(ctx, g.closed.Load)) == nil {
+		g.host.opts.Damage.Found(g.diskDir, err)
+	}
+	return h.TotalBytes, err
+}
+
+// header describes the files of a job's checkpoint.
+func (f *snapshotFiles) header(j job) (h transport.SnapshotHeader, err error) {
 	msg, err := proto.Marshal(j.send)
 	if err != nil {
-		return 0, err
+		return h, err
 	}
-	h := transport.SnapshotHeader{Group: g.id.Partition, FromMember: g.id.Member, ToMember: j.send.GetTo(), Msg: msg}
-	names, err := g.host.disk.fs.List(j.out.dir)
+	h = transport.SnapshotHeader{Group: f.id.Partition, FromMember: f.id.Member, ToMember: j.send.GetTo(), Msg: msg}
+	names, err := f.disk.fs.List(j.out.dir)
 	if err != nil {
-		return 0, err
+		return h, err
 	}
 	for _, name := range names {
-		info, err := g.host.disk.fs.Stat(filepath.Join(j.out.dir, name))
+		info, err := f.disk.fs.Stat(filepath.Join(j.out.dir, name))
 		if err != nil {
-			return 0, err
+			return h, err
 		}
 		if info.IsDir() || name == "LOCK" {
 			continue
@@ -260,17 +306,15 @@ func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
 		h.Files = append(h.Files, transport.FileInfo{Name: name, Bytes: info.Size()})
 		h.TotalBytes += info.Size()
 	}
-	// gofail: var crashBeforeSnapshotSend struct{}
-	// crash()
-	return h.TotalBytes, g.sendVerified(ctx, j, h)
+	return h, nil
 }
 
-// beginReceive creates the directory for an incoming snapshot. A group receives one at a time.
+// beginReceive returns the directory for an incoming snapshot, if the replica can accept one.
 func (g *Group) beginReceive(size uint64) (string, error) {
 	if err := g.host.dirs.checkMarker(g.diskDir); err != nil {
 		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, err)
 	}
-	room, claimed := g.diskRoom()
+	room, claimed := g.host.diskRoom(filepath.Dir(g.dir))
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	switch {
@@ -282,19 +326,24 @@ func (g *Group) beginReceive(size uint64) (string, error) {
 		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, ErrDiskFull)
 	case g.applied.Load() < g.committedAtOpen && !g.loads.ingest.stuck(): // see checkHistory
 		return "", fmt.Errorf("receive snapshot of %s: the replica is still replaying its log", g.id)
-	case g.intake.receiving:
-		return "", fmt.Errorf("receive snapshot of %s: another one is being received", g.id)
 	}
-	if err := g.checkRoom(size, room, claimed); err != nil {
+	return g.intake.begin(size, room, claimed)
+}
+
+// begin creates the directory for an incoming snapshot. The caller holds Group.mu.
+func (in *snapshotReceiver) begin(size, room, claimed uint64) (string, error) {
+	if in.receiving {
+		return "", fmt.Errorf("receive snapshot of %s: another one is being received", in.id)
+	}
+	if err := in.checkRoom(size, room, claimed); err != nil {
 		return "", err
 	}
-	g.intake.receiving = true
-	dir := g.host.disk.newDir(g.dir, "db")
-	if err := g.host.disk.fs.MkdirAll(dir, 0o755); err != nil {
-		g.intake.receiving = false
+	dir := in.disk.newDir(in.dir, "db")
+	if err := in.disk.fs.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	g.intake.pending.Store(int64(size))
+	in.receiving = true
+	in.pending.Store(int64(size))
 	return dir, nil
 }
 
@@ -309,10 +358,10 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 		err = fmt.Errorf("member %d may have another history", m.GetFrom())
 	}
 	if err == nil {
-		err = g.checkReceived(m, dir)
+		err = g.intake.check(m, dir)
 	}
 	if err == nil {
-		err = g.verifyReceived(dir)
+		err = g.intake.verify(dir)
 	}
 	if err == nil {
 		err = g.checkHistory(m, dir)
@@ -333,17 +382,17 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 	g.deliver(inMessage{msg: m, from: from, dir: dir})
 }
 
-// verifyReceived reads every block. That counts as progress, or the control plane would give up on a large replica.
-func (g *Group) verifyReceived(dir string) error {
-	open := whileOpen(context.Background(), g.closed.Load)
-	return g.host.disk.verifyCopy(dir, func(bytes int) error {
-		g.intake.received.Add(1)
+// verify reads every block. That counts as progress, or the control plane would give up on a large replica.
+func (in *snapshotReceiver) verify(dir string) error {
+	open := whileOpen(context.Background(), in.closed)
+	return in.disk.verifyCopy(dir, func(bytes int) error {
+		in.received.Add(1)
 		return open(bytes)
 	})
 }
 
-func (g *Group) checkReceived(m *raftpb.Message, dir string) error {
-	applied, c, _, err := g.host.disk.inspect(dir)
+func (in *snapshotReceiver) check(m *raftpb.Message, dir string) error {
+	applied, c, _, err := in.disk.inspect(dir)
 	if err != nil {
 		return err
 	}
@@ -351,8 +400,8 @@ func (g *Group) checkReceived(m *raftpb.Message, dir string) error {
 	if m.GetType() != raftpb.MsgSnap || applied.Index != meta.GetIndex() || applied.Term != meta.GetTerm() {
 		return fmt.Errorf("snapshot of index %d term %d contains the state of index %d term %d", meta.GetIndex(), meta.GetTerm(), applied.Index, applied.Term)
 	}
-	if _, member := c.find(g.id.Member); !member {
-		return fmt.Errorf("snapshot of index %d does not list member %d", applied.Index, g.id.Member)
+	if _, member := c.find(in.id.Member); !member {
+		return fmt.Errorf("snapshot of index %d does not list member %d", applied.Index, in.id.Member)
 	}
 	return nil
 }
@@ -436,13 +485,11 @@ func (g *Group) replaceEngine(dir string, open func(dir string) (*engine.Engine,
 	return nil
 }
 
-// expireSnapshot removes a checkpoint that is unused and has expired. It runs under Group.mu.
-func (g *Group) expireSnapshot(now int64) {
-	out := g.snaps.out
-	if out == nil || out.refs > 0 || now-out.madeAt < max(snapshotLifeNanos, g.host.orphanLife()) {
-		return
+// expire removes a checkpoint that is unused and has expired.
+func (s *snapshotSender) expire(now int64) {
+	if s.out != nil && s.out.refs == 0 && now-s.out.madeAt >= s.lifeNanos {
+		s.dropOut()
 	}
-	g.snaps.dropOut(g.host.disk)
 }
 
 // inspect reads a checkpoint's applied state, its configuration, and the index up to which its

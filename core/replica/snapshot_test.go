@@ -109,7 +109,7 @@ func TestLogIsNotKeptForEver(t *testing.T) {
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.snaps.feeding = []*feeding{{member: 1, index: 1 << 40, moved: moved}} // which no member has confirmed
-		return g.neededByFed()
+		return g.snaps.neededByFed(g.rn, g.lease.promisedBy)
 	}
 	now := g.host.opts.Mono()
 	if at := wait(now); at != 1<<40 {

@@ -9,6 +9,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/transport"
 )
 
@@ -26,61 +27,67 @@ const (
 )
 
 // maySend reports whether a transfer could start now, if ahead others start first. A transfer that
-// had to queue would pin its checkpoint and the log while it waits. It runs under Group.mu.
-func (g *Group) maySend(ahead int32) bool {
-	h := g.host
-	free := h.opts.Reserved(g.id.Partition) || int(h.sending.Load()+ahead) < h.opts.SnapshotSends
-	return free && h.opts.Mono() >= g.snaps.retryAt
+// had to queue would pin its checkpoint and the log while it waits.
+func (s *snapshotSender) maySend(ahead int32) bool {
+	return s.hasSlot(ahead) && s.mono() >= s.retryAt
 }
 
 func refusedByReceiver(err error) bool {
 	return errors.As(err, new(*transport.RefusedError)) || errors.As(err, new(*transport.RemoteError))
 }
 
-// transferFailed logs a failure and delays the next attempt. It runs under Group.mu.
-func (g *Group) transferFailed(j job, err error) {
-	now := g.host.opts.Mono()
+// failed logs a failure and delays the next attempt.
+func (s *snapshotSender) failed(j job, err error) {
+	now := s.mono()
 	refusal, refused := errors.AsType[*transport.RefusedError](err)
 	busy := refused && refusal.Reason == transport.ReasonBusy
 	if busy {
-		g.snaps.retryAt = now + busyPause
+		s.retryAt = now + busyPause
 	} else if refusedByReceiver(err) || errors.Is(err, errPostponed) {
-		g.snaps.retryAt = now + refusalPause
+		s.retryAt = now + refusalPause
 	}
-	log := g.logger.With("to_member", j.send.GetTo(), "node", j.node, "index", j.out.index)
+	log := s.logger.With("to_member", j.send.GetTo(), "node", j.node, "index", j.out.index)
 	switch waiting := busy || errors.Is(err, errPostponed); {
-	case waiting && now >= g.snaps.informAt:
-		g.snaps.informAt = now + failureLogEvery
+	case waiting && now >= s.informAt:
+		s.informAt = now + failureLogEvery
 		log.Info("a snapshot is waiting to be sent", "reason", err)
-	case !waiting && now >= g.snaps.warnAt:
-		g.snaps.warnAt = now + failureLogEvery
+	case !waiting && now >= s.warnAt:
+		s.warnAt = now + failureLogEvery
 		log.Warn("send snapshot", "error", err)
 	default:
 		log.Debug("send snapshot", "error", err)
 	}
 }
 
-// abortUselessTransfers aborts transfers that the receiver would discard, since they block the one
-// that it needs, and transfers whose pinned log has filled the disk. It runs under Group.mu.
-func (g *Group) abortUselessTransfers() {
-	for _, f := range g.snaps.feeding {
-		_, member := g.conf.find(f.member)
-		switch s := g.soft.Load(); {
+// abortUseless aborts transfers that the receiver would discard, since they block the one
+// that it needs, and transfers whose pinned log has filled the disk.
+func (s *snapshotSender) abortUseless(self *soft, c *conf) {
+	for _, f := range s.feeding {
+		_, member := c.find(f.member)
+		switch {
 		case f.abort == nil || f.moved != 0:
-		case g.closed.Load():
+		case s.closed():
 			f.abort(ErrClosed)
-		case s.role != raft.StateLeader || s.term != f.term:
+		case self.role != raft.StateLeader || self.term != f.term:
 			f.abort(errors.New("the sender lost its leadership"))
 		case !member:
 			f.abort(errors.New("the receiver was removed from the group"))
-		case g.host.diskFull.Load() && g.log.BytesAfter(f.index) > g.host.opts.LogKeepBytes:
+		case s.diskFull() && s.log.BytesAfter(f.index) > s.keepBytes:
 			f.abort(fmt.Errorf("%w: the log written during the transfer cannot be kept; raise snapshot.bytes_per_second", ErrDiskFull))
 		}
 	}
 }
 
-// intake is the state of the snapshots that a replica receives.
-type intake struct {
+// snapshotReceiver is the state of the snapshots that a replica receives.
+type snapshotReceiver struct {
+	id       keys.ReplicaID
+	dir      string // of the replica
+	disk     *disk
+	mono     func() int64
+	closed   func() bool
+	reserved func(keys.PartitionID) bool
+	rouse    func() // tells that the replica's status has changed
+
 	received atomic.Uint64 // bytes, over all transfers
 	pending  atomic.Int64  // bytes that the current transfer has yet to write
 
@@ -92,9 +99,9 @@ type intake struct {
 }
 
 // offer keeps the directory of a received snapshot while raft decides whether to install it.
-func (in *intake) offer(d *disk, index uint64, dir string) {
+func (in *snapshotReceiver) offer(index uint64, dir string) {
 	if earlier := in.take(index); earlier != "" {
-		d.removeDir(earlier)
+		in.disk.removeDir(earlier)
 	}
 	if in.offered == nil {
 		in.offered = map[uint64]string{}
@@ -102,21 +109,21 @@ func (in *intake) offer(d *disk, index uint64, dir string) {
 	in.offered[index] = dir
 }
 
-func (in *intake) take(index uint64) string {
+func (in *snapshotReceiver) take(index uint64) string {
 	dir := in.offered[index]
 	delete(in.offered, index)
 	return dir
 }
 
 // dropOffered removes the snapshots that raft did not accept.
-func (in *intake) dropOffered(d *disk) {
+func (in *snapshotReceiver) dropOffered() {
 	for index := range in.offered {
-		d.removeDir(in.take(index))
+		in.disk.removeDir(in.take(index))
 	}
 }
 
 // refusedBytes is Status.RefusedBytes.
-func (in *intake) refusedBytes(now int64) uint64 {
+func (in *snapshotReceiver) refusedBytes(now int64) uint64 {
 	if now >= in.refusedUntil {
 		return 0
 	}
@@ -131,27 +138,26 @@ func (h *Host) SnapshotProgress(sh transport.SnapshotHeader, bytes int) {
 	}
 }
 
-// diskRoom returns the free space on the replica's disk, and how much of it running transfers need.
-func (g *Group) diskRoom() (room, claimed uint64) {
-	dir := filepath.Dir(g.dir)
-	for _, other := range g.host.all() {
-		if filepath.Dir(other.dir) == dir {
-			claimed += uint64(max(0, other.intake.pending.Load()))
+// diskRoom returns the free space in a data directory, and how much of it running transfers need.
+func (h *Host) diskRoom(dir string) (room, claimed uint64) {
+	for _, g := range h.all() {
+		if filepath.Dir(g.dir) == dir {
+			claimed += uint64(max(0, g.intake.pending.Load()))
 		}
 	}
-	return g.host.opts.Room(dir), claimed
+	return h.opts.Room(dir), claimed
 }
 
 // checkRoom refuses a snapshot that would fill the disk, before a byte is copied. It runs under Group.mu.
-func (g *Group) checkRoom(size, room, claimed uint64) error {
-	g.intake.refused = 0
-	if g.host.opts.Reserved(g.id.Partition) || size+claimed <= room {
+func (in *snapshotReceiver) checkRoom(size, room, claimed uint64) error {
+	in.refused = 0
+	if in.reserved(in.id.Partition) || size+claimed <= room {
 		return nil
 	}
 	if size > room && room > 0 { // an already full disk is not a problem of this replica's size
-		g.intake.refused, g.intake.refusedUntil = size, g.host.opts.Mono()+refusalMemory
-		g.rouse() // its status changes
+		in.refused, in.refusedUntil = size, in.mono()+refusalMemory
+		in.rouse()
 	}
 	return fmt.Errorf("receive snapshot of %s: %w: it has %d bytes, %s has room for %d: free space or add a node",
-		g.id, ErrDiskFull, size, filepath.Dir(g.dir), room-min(room, claimed))
+		in.id, ErrDiskFull, size, filepath.Dir(in.dir), room-min(room, claimed))
 }

@@ -135,7 +135,7 @@ func TestLogIsKeptForADayWhileTheMemberAnswers(t *testing.T) {
 	for minute := range 24 * 60 {
 		f.moved -= int64(time.Minute)
 		g.lease.ack(f.member, g.lease.since, int64(time.Hour)+int64(minute))
-		if g.neededByFed() != f.index {
+		if g.snaps.neededByFed(g.rn, g.lease.promisedBy) != f.index {
 			t.Fatalf("the log is released after %d minutes", minute)
 		}
 	}
@@ -184,14 +184,12 @@ func TestPauseAfterAFailedTransferDependsOnTheCause(t *testing.T) {
 		errPostponed: time.Second,
 	} {
 		var now int64
-		g := &Group{host: new(Host), logger: slog.New(slog.DiscardHandler)}
-		g.host.opts.Mono = func() int64 { return now }
-		g.host.opts.Reserved = func(keys.PartitionID) bool { return true }
-		g.transferFailed(job{send: new(raftpb.Message), out: new(outgoing)}, fmt.Errorf("send: %w", cause))
-		if now = int64(pause) - 1; g.maySend(0) {
+		s := snapshotSender{logger: slog.New(slog.DiscardHandler), mono: func() int64 { return now }, hasSlot: func(int32) bool { return true }}
+		s.failed(job{send: new(raftpb.Message), out: new(outgoing)}, fmt.Errorf("send: %w", cause))
+		if now = int64(pause) - 1; s.maySend(0) {
 			t.Errorf("%v: a transfer may start before %s", cause, pause)
 		}
-		if now++; !g.maySend(0) {
+		if now++; !s.maySend(0) {
 			t.Errorf("%v: no transfer may start after %s", cause, pause)
 		}
 	}
@@ -199,11 +197,10 @@ func TestPauseAfterAFailedTransferDependsOnTheCause(t *testing.T) {
 
 func TestBusyReceiverIsNoWarningAndHidesNone(t *testing.T) {
 	var log strings.Builder
-	g := &Group{host: new(Host), logger: slog.New(slog.NewTextHandler(&log, nil)).With("member", 1)}
-	g.host.opts.Mono = func() int64 { return 0 }
+	s := snapshotSender{logger: slog.New(slog.NewTextHandler(&log, nil)).With("member", 1), mono: func() int64 { return 0 }}
 	busy := &transport.RefusedError{Reason: transport.ReasonBusy}
 	for _, cause := range []error{busy, busy, transport.ErrStalled, transport.ErrStalled} {
-		g.transferFailed(job{send: new(raftpb.Message), out: new(outgoing)}, cause)
+		s.failed(job{send: new(raftpb.Message), out: new(outgoing)}, cause)
 	}
 	for text, want := range map[string]int{"level=INFO": 1, "level=WARN": 1, transport.ErrStalled.Error(): 1, " member=": 2} {
 		if got := strings.Count(log.String(), text); got != want {
