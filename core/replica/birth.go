@@ -96,19 +96,21 @@ func (c *gestation) open(e *engine.Engine) error {
 }
 
 // Unborn reports whether the replica is the child of a split and has no state yet.
-func (g *Group) Unborn() bool { return g.child.count != 0 && g.applied.Load() == 0 }
+func (g *Group) Unborn() bool { return g.split.unborn() }
+
+func (s *splitState) unborn() bool { return s.child.count != 0 && s.applied.Load() == 0 }
 
 // Newborn returns the table's partition count after the split that creates this partition, until
 // the replica learns of a first leader or is ready to lead. Otherwise it returns 0.
 func (g *Group) Newborn() (count int32) {
-	if g.child.count == 0 || g.child.ledBefore.Load() {
+	if g.split.child.count == 0 || g.split.child.ledBefore.Load() {
 		return 0
 	}
 	if s := g.soft.Load(); !g.Unborn() && (s.ready || s.leader != 0 && s.leader != g.id.Member) {
-		g.child.ledBefore.Store(true)
+		g.split.child.ledBefore.Store(true)
 		return 0
 	}
-	return g.child.count
+	return g.split.child.count
 }
 
 // wakeChild lets the child of a split that was just applied fill itself.
@@ -121,8 +123,8 @@ func (g *Group) wakeChild(count int32) {
 }
 
 func (g *Group) queueBirth() {
-	if g.child.waiting.Load() && g.child.queued.CompareAndSwap(false, true) && !g.host.queueJob(job{group: g, birth: true}) {
-		g.child.queued.Store(false) // maintain tries again
+	if g.split.child.waiting.Load() && g.split.child.queued.CompareAndSwap(false, true) && !g.host.queueJob(job{group: g, birth: true}) {
+		g.split.child.queued.Store(false) // maintain tries again
 	}
 }
 
@@ -131,15 +133,15 @@ var errNoParent = errors.New("no replica of the parent on this node retains the 
 
 // tryBirth fills the child if its parent has split.
 func (g *Group) tryBirth() {
-	g.child.queued.Store(false)
+	g.split.child.queued.Store(false)
 	g.applyMu.Lock() // also keeps close from removing the directory
 	defer g.applyMu.Unlock()
-	if !g.child.waiting.Load() || g.closed.Load() {
+	if !g.split.child.waiting.Load() || g.closed.Load() {
 		return
 	}
 	began := g.host.opts.Mono()
-	parent := g.host.Group(keys.PartitionID{Table: g.id.Partition.Table, Index: keys.ParentOf(g.id.Partition.Index, g.child.count)})
-	if parent != nil && !parent.closed.Load() && parent.Owner().Count < g.child.count {
+	parent := g.host.Group(keys.PartitionID{Table: g.id.Partition.Table, Index: keys.ParentOf(g.id.Partition.Index, g.split.child.count)})
+	if parent != nil && !parent.closed.Load() && parent.Owner().Count < g.split.child.count {
 		return
 	}
 	if g.host.dirs.checkMarker(g.diskDir) != nil { // maintain tries again
@@ -163,7 +165,7 @@ func (g *Group) tryBirth() {
 		parent.verifier.verifyAfter(err)
 		return
 	}
-	g.child.waiting.Store(false)
+	g.split.child.waiting.Store(false)
 	g.host.wakeRaft(g)
 	g.host.changed()
 }
@@ -184,7 +186,7 @@ func (g *Group) forkParent(parent *Group, dir string) (*engine.Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	if b == nil || b.Count != g.child.count {
+	if b == nil || b.Count != g.split.child.count {
 		return nil, errNoParent
 	}
 	// gofail: var crashAfterSplitCheckpoint struct{}
@@ -233,7 +235,7 @@ func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 	if err := g.newRaft(applied.Index); err != nil {
 		return err
 	}
-	g.child.waiting.Store(false)
+	g.split.child.waiting.Store(false)
 	if leads { // clients already send the child's requests to this node
 		g.eager = eagerTicks
 		if !g.mute() && g.host.opts.Mono() >= g.noVoteUntil {

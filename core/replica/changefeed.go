@@ -57,9 +57,9 @@ func childStream(parent *stream.State, epoch uint32) stream.State {
 	return s
 }
 
-// appliedSnapshot returns a snapshot, which the caller must close, and its last entry.
-func (g *Group) appliedSnapshot() (snap *engine.Snapshot, applied engine.Applied, err error) {
-	if err := g.ReadApplied(func(v View) error { snap = v.Engine().NewSnapshot(); return nil }); err != nil {
+// snapshot returns a snapshot, which the caller must close, and its last entry.
+func (r *streamReader) snapshot() (snap *engine.Snapshot, applied engine.Applied, err error) {
+	if err := r.read(func(v View) error { snap = v.Engine().NewSnapshot(); return nil }); err != nil {
 		return nil, applied, err
 	}
 	if applied, err = snap.Applied(); err != nil {
@@ -70,7 +70,11 @@ func (g *Group) appliedSnapshot() (snap *engine.Snapshot, applied engine.Applied
 
 // Rows implements stream.RowLog.
 func (g *Group) Rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows, error) {
-	snap, applied, err := g.appliedSnapshot()
+	return g.reader.rows(b, from, maxBytes)
+}
+
+func (r *streamReader) rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows, error) {
+	snap, applied, err := r.snapshot()
 	if err != nil {
 		return stream.Rows{}, err
 	}
@@ -79,7 +83,7 @@ func (g *Group) Rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows,
 	if err != nil {
 		return stream.Rows{}, err
 	}
-	rows, now := stream.Rows{Index: applied.Index, HLC: applied.HLC}, keys.ExpiryNow(g.host.opts.Wall())
+	rows, now := stream.Rows{Index: applied.Index, HLC: applied.HLC}, keys.ExpiryNow(r.wall())
 	for it.First(); it.Valid(); it.Next() {
 		if rows.ReadBytes >= maxBytes {
 			rows.Next = bytes.Clone(it.Key())
@@ -99,8 +103,10 @@ func (g *Group) Rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows,
 }
 
 // Absent implements stream.KeyLog.
-func (g *Group) Absent(wanted [][]byte) (stream.Rows, error) {
-	snap, applied, err := g.appliedSnapshot()
+func (g *Group) Absent(wanted [][]byte) (stream.Rows, error) { return g.reader.absent(wanted) }
+
+func (r *streamReader) absent(wanted [][]byte) (stream.Rows, error) {
+	snap, applied, err := r.snapshot()
 	if err != nil {
 		return stream.Rows{}, err
 	}
@@ -111,7 +117,7 @@ func (g *Group) Absent(wanted [][]byte) (stream.Rows, error) {
 	}
 	// The snapshot hides the rows that a split has moved. Their keys are not missing, but the child's.
 	owner, split := snap.Owner()
-	rows, now := stream.Rows{Index: applied.Index, HLC: applied.HLC}, keys.ExpiryNow(g.host.opts.Wall())
+	rows, now := stream.Rows{Index: applied.Index, HLC: applied.HLC}, keys.ExpiryNow(r.wall())
 	it.First()
 	for _, key := range wanted {
 		if split && !owner.Keeps(key) {
@@ -139,9 +145,13 @@ func (g *Group) ConfirmFeed(term uint64, name string, generation uint32, p strea
 
 // FeedProgress implements stream.RowLog.
 func (g *Group) FeedProgress(term uint64, s stream.State) stream.Progress {
-	g.streams.mu.Lock()
-	defer g.streams.mu.Unlock()
-	if progress, ok := g.streams.pending(&s, term); ok {
+	return g.streams.progress(term, s)
+}
+
+func (t *streamTracker) progress(term uint64, s stream.State) stream.Progress {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if progress, ok := t.pending(&s, term); ok {
 		return progress
 	}
 	return s.Progress

@@ -79,4 +79,4 @@ func (g *Group) Hold(reason error) {
 }
 
 // mute reports whether the replica must neither send nor accept messages.
-func (g *Group) mute() bool { return g.gate.Load() != gateOpen || g.child.waiting.Load() }
+func (g *Group) mute() bool { return g.gate.Load() != gateOpen || g.split.child.waiting.Load() }

@@ -63,8 +63,10 @@ type Group struct {
 	held        heldLog
 	snapFiles   snapshotFiles
 	size        sizeReader
-	child       gestation
+	split       splitState
+	purger      purger
 	streams     *streamTracker
+	reader      streamReader
 	meta        atomic.Pointer[metadata] // streams, loads and link policy, as applied
 	mark        atomic.Pointer[expectedMark]
 
@@ -109,8 +111,7 @@ type Group struct {
 	marked          atomic.Bool // its stopMark is written
 	logTime         atomic.Pointer[logTime]
 	committedAtOpen uint64
-	rowsSaved       atomic.Bool  // see verifySuspects
-	verifiedSplit   atomic.Int32 // the partition count at the last verifyHalves
+	rowsSaved       atomic.Bool // see verifySuspects
 }
 
 // newGroup wires up the components of a group that has no engine yet.
@@ -131,8 +132,20 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 		dir: dir, disk: h.disk, eng: &g.eng, damage: h.damage, logger: g.logger, wall: h.opts.Wall,
 		applied: g.applied.Load, closed: g.closed.Load, scrubStaged: g.loads.scrubStaged, engineFailed: g.checkEngine,
 	}
-	g.streams = newStreamTracker(g.log, g.Entries)
-	g.streams.countAt = g.CountAt
+	g.split = splitState{index: id.Partition.Index, eng: &g.eng, meta: &g.meta, applied: &g.applied}
+	g.purger = purger{
+		eng: &g.eng, applyMu: &g.applyMu, meta: &g.meta, logger: g.logger,
+		owner: g.split.owner, closed: g.closed.Load, partial: g.loads.ingest.isPartial,
+		finished: func() {
+			g.rouse()
+			h.changed()
+		},
+	}
+	g.reader = streamReader{
+		partition: id.Partition, log: g.log, applied: g.applied.Load, closed: g.closed.Load, read: g.ReadApplied, wall: h.opts.Wall,
+	}
+	g.streams = newStreamTracker(g.log, g.reader.entries)
+	g.streams.countAt = g.split.countAt
 	g.held = heldLog{disk: h.disk, log: g.log, writeNow: h.writeNow, closed: g.closed.Load}
 	g.snapFiles = snapshotFiles{
 		id: id, dir: dir, disk: h.disk, eng: &g.eng, held: &g.held, transport: h.opts.Transport, mono: h.opts.Mono, closed: g.closed.Load,
@@ -254,7 +267,7 @@ func (g *Group) process(out *outbox) {
 	g.appends.flush()
 	g.seated() // sets the election timer, if a seat has ended
 	now := g.host.opts.Mono()
-	if !g.child.waiting.Load() { // else vote requests stay queued until the child is filled, soon
+	if !g.split.child.waiting.Load() { // else vote requests stay queued until the child is filled, soon
 		g.inbox.drain(func(in *inMessage) { g.step(in, now) })
 	}
 	due = g.tick(now, due)
@@ -559,7 +572,7 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 // which a member detects lost entries. Nor is the commit of a configuration change: without it the
 // members could need the vote of a leader that has died.
 func (g *Group) idle(m *raftpb.Message) bool {
-	if m.GetType() != raftpb.MsgApp || len(m.GetEntries()) > 0 || g.announcingSplit() || g.proposedConfAt != 0 {
+	if m.GetType() != raftpb.MsgApp || len(m.GetEntries()) > 0 || g.split.announcing() || g.proposedConfAt != 0 {
 		return false
 	}
 	idle := false

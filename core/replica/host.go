@@ -639,7 +639,7 @@ func (h *Host) Unreachable(node keys.NodeID) {
 			continue
 		}
 		for member, at := range *nodes {
-			if at == node && member != g.id.Member && !g.child.waiting.Load() {
+			if at == node && member != g.id.Member && !g.split.child.waiting.Load() {
 				g.deliver(inMessage{local: true, msg: &raftpb.Message{Type: raftpb.MsgUnreachable.Enum(), From: new(member)}})
 			}
 		}

@@ -430,7 +430,7 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	if g.conf, err = readConf(g.eng.current); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(g.loadMetadata(), g.child.open(g.eng.current)); err != nil {
+	if err := errors.Join(g.loadMetadata(), g.split.child.open(g.eng.current)); err != nil {
 		return nil, err
 	}
 	applied := g.eng.current.Applied()

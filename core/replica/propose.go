@@ -71,7 +71,6 @@ type overlayValue struct {
 type proposer struct {
 	g       *Group
 	latches [latchStripes]latch
-	split   atomic.Pointer[proposedSplit] // changed under mu, read without it
 
 	measureAt int64 // monotonic ns, see measure; Group.mu guards it
 
@@ -260,7 +259,7 @@ func (p *proposer) appendLocked(muts []mutation.Mutation, done func(Result), epo
 	case err != nil:
 	case epoch != nil && *epoch != p.epoch:
 		err = ErrAborted
-	case slices.ContainsFunc(muts, func(m mutation.Mutation) bool { return p.g.moved(m.Key) }):
+	case slices.ContainsFunc(muts, func(m mutation.Mutation) bool { return p.g.split.moved(m.Key) }):
 		err = ErrMoved
 	case p.readOnly && from == own && slices.ContainsFunc(muts, isRow):
 		err = ErrReadOnly
@@ -395,7 +394,7 @@ type overlayReader struct {
 }
 
 func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
-	defer func() { r.moved = r.moved || r.p.g.moved(key) }() // after the read (replica.P6)
+	defer func() { r.moved = r.moved || r.p.g.split.moved(key) }() // after the read (replica.P6)
 	r.p.mu.Lock()
 	v, ok := r.p.overlay[string(key)]
 	r.p.mu.Unlock()
@@ -410,7 +409,7 @@ func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
 // Settled calls read with the applied rows, unless a write to [lower, upper) is proposed and not applied. The
 // range must be within the evaluation's hash key, whose latch keeps new writes out. read must not call Get.
 func (r *overlayReader) Settled(lower, upper []byte, read func(*engine.Engine) error) (bool, error) {
-	defer func() { r.moved = r.moved || r.p.g.moved(lower) }()
+	defer func() { r.moved = r.moved || r.p.g.split.moved(lower) }()
 	if r.p.covers(lower, upper) {
 		r.hit = true
 		return false, nil
@@ -588,7 +587,7 @@ func (p *proposer) lead(term uint64, newest hlc.Timestamp) {
 		return
 	}
 	p.term, p.stamped, p.timeline = term, newest, nil
-	p.split.Store(nil) // an earlier split is applied or lost by now
+	p.g.split.proposed.Store(nil) // an earlier split is applied or lost by now
 	p.epoch++
 	p.resetOverlay()
 }

@@ -4,9 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
@@ -23,22 +27,40 @@ const (
 	purgeRest = 3
 )
 
+// purger deletes the foreign rows of a replica.
+type purger struct {
+	eng      *guardedEngine
+	applyMu  *sync.Mutex // the group's; keeps entries from being applied while a step commits
+	meta     *atomic.Pointer[metadata]
+	logger   *slog.Logger
+	owner    func() keys.Owner
+	closed   func() bool
+	partial  func() bool // see ingestState
+	finished func()
+
+	verified atomic.Int32 // the partition count at the last verifyHalves
+}
+
 // Purge deletes the foreign rows among the next maxRows stored ones. It returns the bytes that it
 // read, and whether it can continue now.
 func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
-	if !g.mayPurge() {
+	return g.purger.step(maxRows)
+}
+
+func (p *purger) step(maxRows int) (bytes int, more bool, err error) {
+	if !p.mayRun() {
 		return 0, false, nil
 	}
-	eng := g.eng.opened.Load()
+	eng := p.eng.opened.Load()
 	owner, _ := eng.Owner()
 	rows, err := eng.ScanForeign(owner, maxRows, purgeBytes) // without locks: foreign rows never change
 	if err != nil {
 		return 0, false, err
 	}
-	g.applyMu.Lock()
-	defer g.applyMu.Unlock()
-	more, err = g.eng.with(func(e *engine.Engine) (bool, error) {
-		if now, _ := e.Owner(); e != eng || now.Count != owner.Count || !g.mayPurge() {
+	p.applyMu.Lock()
+	defer p.applyMu.Unlock()
+	more, err = p.eng.with(func(e *engine.Engine) (bool, error) {
+		if now, _ := e.Owner(); e != eng || now.Count != owner.Count || !p.mayRun() {
 			return false, nil
 		}
 		b := e.NewBatch()
@@ -56,18 +78,17 @@ func (g *Group) Purge(maxRows int) (bytes int, more bool, err error) {
 		// crash()
 		return owner.Foreign, e.Commit(b)
 	})
-	if err == nil && !g.Owner().Foreign {
-		g.logger.Info("rows of other partitions purged")
-		g.rouse()
-		g.host.changed()
+	if err == nil && !p.owner().Foreign {
+		p.logger.Info("rows of other partitions purged")
+		p.finished()
 	}
 	return rows.Bytes, more, err
 }
 
-// mayPurge enforces replica.P7. The purge also waits while other partitions split, which need the disk.
-func (g *Group) mayPurge() bool {
-	meta := g.meta.Load()
-	return !g.closed.Load() && g.Owner().Foreign && meta.birth == nil && !meta.table.Dividing() && !g.loads.ingest.isPartial()
+// mayRun enforces replica.P7. The purge also waits while other partitions split, which need the disk.
+func (p *purger) mayRun() bool {
+	meta := p.meta.Load()
+	return !p.closed() && p.owner().Foreign && meta.birth == nil && !meta.table.Dividing() && !p.partial()
 }
 
 // StepPurge does one step of the first replica that has foreign rows to delete, and reports whether
@@ -76,10 +97,10 @@ func (h *Host) StepPurge() bool { return h.stepPurge(damage.Unpaced) }
 
 func (h *Host) stepPurge(wait damage.Wait) bool {
 	for _, g := range h.all() {
-		if !g.mayPurge() { // if that changes now, the next step verifies first
+		if !g.purger.mayRun() { // if that changes now, the next step verifies first
 			continue
 		}
-		if g.verifyHalves(wait) != nil {
+		if h.verifyHalves(g, wait) != nil {
 			return false
 		}
 		bytes, more, err := g.Purge(purgeRows)
@@ -94,13 +115,13 @@ func (h *Host) stepPurge(wait damage.Wait) bool {
 	return false
 }
 
-// verifyHalves verifies the replica and the other half of its split, once. They have shared their files
+// verifyHalves verifies a replica and the other half of its split, once. They have shared their files
 // unread, so that one bad block counts twice; clients could not wait for this at the birth. Its error is wait's.
-func (g *Group) verifyHalves(wait damage.Wait) error {
+func (h *Host) verifyHalves(g *Group, wait damage.Wait) error {
 	count, other := g.Owner().Count, g.id.Partition
 	other.Index = (other.Index + count/2) % count
-	for _, half := range []*Group{g.host.Group(other), g} {
-		if half != nil && !half.Unborn() && half.verifiedSplit.Swap(count) != count && half.Verify(wait) != nil && wait(0) != nil {
+	for _, half := range []*Group{h.Group(other), g} {
+		if half != nil && !half.Unborn() && half.purger.verified.Swap(count) != count && half.Verify(wait) != nil && wait(0) != nil {
 			return wait(0)
 		}
 	}

@@ -54,7 +54,7 @@ func (h *Host) recover(id keys.ReplicaID, epoch uint64, lossless bool) error {
 func (h *Host) reviveChildren(parent keys.PartitionID) (err error) {
 	for _, g := range h.all() {
 		id := g.id.Partition
-		if !g.Unborn() || g.mute() || g.closed.Load() || id.Table != parent.Table || keys.ParentOf(id.Index, g.child.count) != parent.Index {
+		if !g.Unborn() || g.mute() || g.closed.Load() || id.Table != parent.Table || keys.ParentOf(id.Index, g.split.child.count) != parent.Index {
 			continue
 		}
 		h.mu.Lock()

@@ -318,7 +318,7 @@ func (p *proposer) appendRemovals(rows []mutation.Mutation, done func(error), ep
 	return p.appendAlone(mutation.KindSweep, &epoch, func(r Result) { done(r.Err) }, func(e *pendingEntry) error {
 		e.covers = true
 		// Removing a key that a split has given away has no effect, but a change feed would publish it.
-		rows = slices.DeleteFunc(rows, func(m mutation.Mutation) bool { return p.g.moved(m.Key) })
+		rows = slices.DeleteFunc(rows, func(m mutation.Mutation) bool { return p.g.split.moved(m.Key) })
 		e.builder.AddStored(&mutation.Batch{TS: p.timestamp(), Mutations: rows}, func(m *mutation.Mutation, key, value []byte) { p.cover(e.seq, m, key, value) })
 		return nil
 	})

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -28,33 +29,48 @@ type splitOrder struct {
 	Members []Member `json:"members,omitempty"`
 }
 
+// splitState knows which keys a replica serves, as the parent or the child of splits.
+type splitState struct {
+	index   int32 // of the partition
+	eng     *guardedEngine
+	meta    *atomic.Pointer[metadata]
+	applied *atomic.Uint64
+
+	proposed atomic.Pointer[proposedSplit] // changed under proposer.mu, read without it
+	child    gestation
+}
+
 // Owner returns the keys that this replica serves, as applied. Count is 0 for an unborn child.
-func (g *Group) Owner() keys.Owner {
-	if o, ok := g.eng.opened.Load().Owner(); ok {
+func (g *Group) Owner() keys.Owner { return g.split.owner() }
+
+func (s *splitState) owner() keys.Owner {
+	if o, ok := s.eng.opened.Load().Owner(); ok {
 		return o
 	}
-	if g.Unborn() {
-		return keys.Owner{Index: g.id.Partition.Index}
+	if s.unborn() {
+		return keys.Owner{Index: s.index}
 	}
-	count := g.meta.Load().table.OriginalCount()
-	return keys.Owner{Index: g.id.Partition.Index, Count: count, Original: count}
+	count := s.meta.Load().table.OriginalCount()
+	return keys.Owner{Index: s.index, Count: count, Original: count}
 }
 
 // SplitCount returns the partition count that requests are checked against, or 0 if the partition
 // has never been part of a split. It includes a split that this member has proposed (replica.P6),
 // so a read must call it after reading.
-func (g *Group) SplitCount() (count int32) {
-	if proposed := g.prop.split.Load(); proposed != nil {
+func (g *Group) SplitCount() (count int32) { return g.split.count() }
+
+func (s *splitState) count() (count int32) {
+	if proposed := s.proposed.Load(); proposed != nil {
 		count = proposed.count
 	}
-	applied, _ := g.eng.opened.Load().Owner()
+	applied, _ := s.eng.opened.Load().Owner()
 	return max(count, applied.Count)
 }
 
 // moved reports whether a split has taken a row from the partition.
-func (g *Group) moved(key []byte) bool {
-	count := g.SplitCount()
-	return count != 0 && !keys.IsOwn(key) && keys.PartitionOf(keys.RouteHash(key), count) != g.id.Partition.Index
+func (s *splitState) moved(key []byte) bool {
+	count := s.count()
+	return count != 0 && !keys.IsOwn(key) && keys.PartitionOf(keys.RouteHash(key), count) != s.index
 }
 
 // proposedSplit is the newest split that this member has put into the log. It outlives the
@@ -73,8 +89,8 @@ func (p *proposer) owner() keys.Owner {
 
 // forgetRefusedSplit takes back a split that never reached the log. The caller holds mu.
 func (p *proposer) forgetRefusedSplit() {
-	if s := p.split.Load(); s != nil && s.entry.index == 0 && !slices.Contains(p.inflight, s.entry) {
-		p.split.Store(nil)
+	if s := p.g.split.proposed.Load(); s != nil && s.entry.index == 0 && !slices.Contains(p.inflight, s.entry) {
+		p.g.split.proposed.Store(nil)
 	}
 }
 
@@ -89,7 +105,7 @@ func (g *Group) ProposeSplit(count int32, members []Member, done func(error)) {
 		}
 		order := mutation.Mutation{Op: mutation.OpOwnPut, Key: mutation.SplitKey, Value: mustJSON(splitOrder{count, members})}
 		e.builder.Add(&mutation.Batch{TS: p.timestamp(), Mutations: []mutation.Mutation{order}})
-		p.split.Store(&proposedSplit{count: count, entry: e})
+		p.g.split.proposed.Store(&proposedSplit{count: count, entry: e})
 		return nil
 	})
 	g.afterSplitStep(err, done)
@@ -143,11 +159,11 @@ func (g *Group) ReleaseChild(count int32, done func(error)) {
 	g.afterSplitStep(err, done)
 }
 
-// announcingSplit reports whether this member has proposed a split and not yet applied it. Its
+// announcing reports whether this member has proposed a split and not yet applied it. Its
 // followers must then learn of the commit at once: the child cannot serve without them.
-func (g *Group) announcingSplit() bool {
-	s := g.prop.split.Load()
-	return s != nil && s.count > g.Owner().Count
+func (s *splitState) announcing() bool {
+	proposed := s.proposed.Load()
+	return proposed != nil && proposed.count > s.owner().Count
 }
 
 func isSplit(e *raftpb.Entry) bool {

@@ -8,11 +8,14 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"go.etcd.io/raft/v3"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
@@ -371,22 +374,36 @@ func (g *Group) Serving() (term uint64, ok bool) {
 // Streams returns the applied state of the partition's outgoing streams, sorted by name.
 func (g *Group) Streams() []stream.State { return slices.Clone(g.meta.Load().streams) }
 
+// streamReader reads what outgoing streams publish: applied entries, and for change feeds rows.
+type streamReader struct {
+	partition keys.PartitionID
+	log       *logstore.Log
+	applied   func() uint64
+	closed    func() bool
+	read      func(func(View) error) error // see Group.ReadApplied
+	wall      func() time.Time
+}
+
 // Entries returns applied entries starting at from: up to maxBytes, but at least one, or none if
 // from is not applied yet. It fails with stream.ErrTruncated if the log starts after from.
 func (g *Group) Entries(from uint64, maxBytes int) ([]stream.LogEntry, error) {
-	if g.closed.Load() {
+	return g.reader.entries(from, maxBytes)
+}
+
+func (r *streamReader) entries(from uint64, maxBytes int) ([]stream.LogEntry, error) {
+	if r.closed() {
 		return nil, ErrClosed
 	}
-	applied := g.applied.Load()
+	applied := r.applied()
 	if from > applied {
 		return nil, nil
 	}
-	entries, err := g.log.Entries(from, applied+1, uint64(max(maxBytes, 0)))
+	entries, err := r.log.Entries(from, applied+1, uint64(max(maxBytes, 0)))
 	if errors.Is(err, raft.ErrCompacted) {
-		return nil, fmt.Errorf("entries of %s from %d: %w", g.id.Partition, from, stream.ErrTruncated)
+		return nil, fmt.Errorf("entries of %s from %d: %w", r.partition, from, stream.ErrTruncated)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("entries of %s from %d: %w", g.id.Partition, from, err)
+		return nil, fmt.Errorf("entries of %s from %d: %w", r.partition, from, err)
 	}
 	out := make([]stream.LogEntry, 0, len(entries))
 	for _, e := range entries {
