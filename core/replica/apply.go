@@ -292,7 +292,10 @@ func (g *Group) afterApply(a *applier) {
 	if a.born && a.meta.birth != nil {
 		// gofail: var crashAfterSplit struct{}
 		// crash()
-		g.wakeChild(a.meta.birth.Count)
+		id := keys.PartitionID{Table: g.id.Partition.Table, Index: g.id.Partition.Index + a.meta.birth.Count/2}
+		if child := g.host.Group(id); child != nil {
+			child.queueBirth()
+		}
 		g.host.changed()
 	}
 	if len(a.changes) == 0 {
@@ -340,15 +343,20 @@ func (a *applier) entry(e *raftpb.Entry) (dropped bool, err error) {
 
 func isNormal(e *raftpb.Entry) bool { return e.GetType() == raftpb.EntryNormal }
 
+// conf returns the configuration at the entry that is being applied.
+func (a *applier) conf() conf {
+	if n := len(a.changes); n > 0 {
+		return a.changes[n-1].next
+	}
+	return a.g.conf
+}
+
 func (a *applier) confChange(e *raftpb.Entry) (dropped bool, err error) {
 	c, cc, err := parseConfChange(e.GetData())
 	if err != nil {
 		return false, err
 	}
-	current := a.g.conf
-	if n := len(a.changes); n > 0 {
-		current = a.changes[n-1].next
-	}
+	current := a.conf()
 	if c.Term != e.GetTerm() {
 		a.g.logger.Warn("ignoring a configuration change that was decided in another term", "index", e.GetIndex(), "decided", c.Term, "term", e.GetTerm())
 		return true, nil

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -32,18 +31,6 @@ type birth struct {
 	HLC        hlc.Timestamp     `json:"hlc"`
 	MaxTimetag hlc.Timetag       `json:"max_timetag"`
 	Records    map[string][]byte `json:"records"` // its metadata keys
-}
-
-func readBirth(e ownReader) (*birth, error) {
-	raw, found, err := e.Own(ownBirth)
-	if err != nil || !found {
-		return nil, err
-	}
-	b := new(birth)
-	if err := json.Unmarshal(raw, b); err != nil {
-		return nil, fmt.Errorf("record %q: %w", ownBirth, err)
-	}
-	return b, nil
 }
 
 // inherit returns the metadata keys that the child starts with: the parent's, except for those that
@@ -113,15 +100,6 @@ func (g *Group) Newborn() (count int32) {
 	return g.split.child.count
 }
 
-// wakeChild lets the child of a split that was just applied fill itself.
-func (g *Group) wakeChild(count int32) {
-	id := g.id.Partition
-	id.Index += count / 2
-	if child := g.host.Group(id); child != nil {
-		child.queueBirth()
-	}
-}
-
 func (g *Group) queueBirth() {
 	if g.split.child.waiting.Load() && g.split.child.queued.CompareAndSwap(false, true) && !g.host.queueJob(job{group: g, birth: true}) {
 		g.split.child.queued.Store(false) // maintain tries again
@@ -181,7 +159,7 @@ func (g *Group) forkParent(parent *Group, dir string) (*engine.Engine, error) {
 		if err := e.Checkpoint(dir); err != nil {
 			return nil, err
 		}
-		return readBirth(e) // after the checkpoint: if the record still exists, no row was purged
+		return readRecord[*birth](e, ownBirth) // after the checkpoint: if the record still exists, no row was purged
 	})
 	if err != nil {
 		return nil, err

@@ -57,15 +57,25 @@ func childStream(parent *stream.State, epoch uint32) stream.State {
 	return s
 }
 
-// snapshot returns a snapshot, which the caller must close, and its last entry.
-func (r *streamReader) snapshot() (snap *engine.Snapshot, applied engine.Applied, err error) {
+// scan calls fill with an iterator over a snapshot of the rows, from a key on. now is in seconds since
+// keys.EpochUnixSeconds.
+func (r *streamReader) scan(from []byte, fill func(rows *stream.Rows, snap *engine.Snapshot, it *engine.Iter, now uint32) error) (stream.Rows, error) {
+	var snap *engine.Snapshot
 	if err := r.read(func(v View) error { snap = v.Engine().NewSnapshot(); return nil }); err != nil {
-		return nil, applied, err
+		return stream.Rows{}, err
 	}
-	if applied, err = snap.Applied(); err != nil {
-		return nil, applied, errors.Join(err, snap.Close())
+	applied, err := snap.Applied()
+	if err != nil {
+		return stream.Rows{}, errors.Join(err, snap.Close())
 	}
-	return snap, applied, nil
+	defer snap.Close()
+	it, err := snap.NewIter(engine.IterOptions{Lower: from})
+	if err != nil {
+		return stream.Rows{}, err
+	}
+	rows := stream.Rows{Index: applied.Index, HLC: applied.HLC}
+	err = fill(&rows, snap, it, keys.ExpiryNow(r.wall()))
+	return rows, cmp.Or(err, it.Error(), it.Close())
 }
 
 // Rows implements stream.RowLog.
@@ -74,66 +84,49 @@ func (g *Group) Rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows,
 }
 
 func (r *streamReader) rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows, error) {
-	snap, applied, err := r.snapshot()
-	if err != nil {
-		return stream.Rows{}, err
-	}
-	defer snap.Close()
-	it, err := snap.NewIter(engine.IterOptions{Lower: from})
-	if err != nil {
-		return stream.Rows{}, err
-	}
-	rows, now := stream.Rows{Index: applied.Index, HLC: applied.HLC}, keys.ExpiryNow(r.wall())
-	for it.First(); it.Valid(); it.Next() {
-		if rows.ReadBytes >= maxBytes {
-			rows.Next = bytes.Clone(it.Key())
-			break
+	return r.scan(from, func(rows *stream.Rows, _ *engine.Snapshot, it *engine.Iter, now uint32) error {
+		for it.First(); it.Valid(); it.Next() {
+			if rows.ReadBytes >= maxBytes {
+				rows.Next = bytes.Clone(it.Key())
+				break
+			}
+			v, err := it.Value()
+			if err != nil {
+				return err
+			}
+			rows.ReadBytes += len(it.Key()) + mutation.ValueHeaderBytes + len(v.Data)
+			if b.Takes(v.Timetag, v.Live(now)) {
+				v.Data = bytes.Clone(v.Data)
+				rows.Mutations = append(rows.Mutations, repairPut(&Repair{Key: bytes.Clone(it.Key()), Put: &v}))
+			}
 		}
-		var v mutation.Value
-		if v, err = it.Value(); err != nil {
-			break
-		}
-		rows.ReadBytes += len(it.Key()) + mutation.ValueHeaderBytes + len(v.Data)
-		if b.Takes(v.Timetag, v.Live(now)) {
-			v.Data = bytes.Clone(v.Data)
-			rows.Mutations = append(rows.Mutations, repairPut(&Repair{Key: bytes.Clone(it.Key()), Put: &v}))
-		}
-	}
-	return rows, cmp.Or(err, it.Error(), it.Close())
+		return nil
+	})
 }
 
 // Absent implements stream.KeyLog.
 func (g *Group) Absent(wanted [][]byte) (stream.Rows, error) { return g.reader.absent(wanted) }
 
 func (r *streamReader) absent(wanted [][]byte) (stream.Rows, error) {
-	snap, applied, err := r.snapshot()
-	if err != nil {
-		return stream.Rows{}, err
-	}
-	defer snap.Close()
-	it, err := snap.NewIter(engine.IterOptions{})
-	if err != nil {
-		return stream.Rows{}, err
-	}
-	// The snapshot hides the rows that a split has moved. Their keys are not missing, but the child's.
-	owner, split := snap.Owner()
-	rows, now := stream.Rows{Index: applied.Index, HLC: applied.HLC}, keys.ExpiryNow(r.wall())
-	it.First()
-	for _, key := range wanted {
-		if split && !owner.Keeps(key) {
-			continue
-		}
-		if it.Find(key) {
-			var v mutation.Value
-			if v, err = it.Value(); err != nil {
-				break
-			} else if v.Live(now) {
+	return r.scan(nil, func(rows *stream.Rows, snap *engine.Snapshot, it *engine.Iter, now uint32) error {
+		// The snapshot hides the rows that a split has moved. Their keys are not missing, but the child's.
+		owner, split := snap.Owner()
+		it.First()
+		for _, key := range wanted {
+			if split && !owner.Keeps(key) {
 				continue
 			}
+			if it.Find(key) {
+				if v, err := it.Value(); err != nil {
+					return err
+				} else if v.Live(now) {
+					continue
+				}
+			}
+			rows.Mutations = append(rows.Mutations, mutation.Mutation{Op: mutation.OpDelete, Key: key})
 		}
-		rows.Mutations = append(rows.Mutations, mutation.Mutation{Op: mutation.OpDelete, Key: key})
-	}
-	return rows, cmp.Or(err, it.Error(), it.Close())
+		return nil
+	})
 }
 
 // ConfirmFeed implements stream.RowLog.

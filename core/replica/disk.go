@@ -69,13 +69,15 @@ func (d *disk) removeDir(dir string) {
 	}
 }
 
-func (d *disk) readSmall(path string) (string, error) {
+func (d *disk) readSmall(path string) (string, error) { return d.readAtMost(path, smallBytes) }
+
+func (d *disk) readAtMost(path string, bytes int64) (string, error) {
 	f, err := d.fs.Open(path)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, smallBytes))
+	data, err := io.ReadAll(io.LimitReader(f, bytes))
 	return string(data), err
 }
 

@@ -121,12 +121,13 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 	g.quiet.init()
 	g.prop = newProposer(g)
 	g.checkpoints = checkpoints{logger: g.logger, remove: h.disk.removeDir, closed: g.closed.Load}
-	damaged := func(err error) { h.opts.Damage.Found(g.diskDir, err) }
 	g.loads = loader{
 		staging: staging{disk: h.disk, dir: dir}, touched: touchedSet{staging: &g.loads.staging},
-		eng: &g.eng, meta: &g.meta, logger: g.logger, closed: g.closed.Load, diskFull: h.diskFull.Load,
-		checkMarker: func() error { return h.dirs.checkMarker(g.diskDir) }, damaged: damaged,
-		list: func() { h.loading.push(g) }, wakeApply: func() { h.wakeApply(g) },
+		partition: id.Partition, eng: &g.eng, meta: &g.meta, logger: g.logger, closed: g.closed.Load, diskFull: h.diskFull.Load,
+		checkMarker: func() error { return h.dirs.checkMarker(g.diskDir) },
+		damaged:     func(err error) { h.opts.Damage.Found(g.diskDir, err) },
+		list:        func() { h.loading.push(g) },
+		wakeApply:   func() { h.wakeApply(g) },
 	}
 	g.verifier = verifier{
 		dir: dir, disk: h.disk, eng: &g.eng, damage: h.damage, logger: g.logger, wall: h.opts.Wall,
@@ -271,7 +272,7 @@ func (g *Group) process(out *outbox) {
 		g.inbox.drain(func(in *inMessage) { g.step(in, now) })
 	}
 	due = g.tick(now, due)
-	due = g.becomeReady(due)
+	g.becomeReady()
 	g.startReads()
 	g.prop.measure(now)
 	due = g.propose(now, due)
@@ -436,15 +437,15 @@ func (g *Group) standEarly() {
 }
 
 // becomeReady lets a leader evaluate writes once it has applied an entry of its own term (replica.P2).
-func (g *Group) becomeReady(due []completion) []completion {
+func (g *Group) becomeReady() {
 	s := g.soft.Load()
 	if s.role != raft.StateLeader || s.ready || g.appliedTerm.Load() != s.term {
-		return due
+		return
 	}
 	// An ingest may hold eng.mu, and other groups need this worker. Another round follows once the
 	// ingest is applied.
 	if !g.eng.mu.TryRLock() {
-		return due
+		return
 	}
 	applied := g.eng.current.Applied()
 	g.eng.mu.RUnlock()
@@ -457,7 +458,6 @@ func (g *Group) becomeReady(due []completion) []completion {
 	g.rn.ReadIndex(readIndexContext(0))
 	g.renewLease(g.host.opts.Lease())
 	g.host.changed()
-	return due
 }
 
 func (g *Group) propose(now int64, due []completion) []completion {

@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"encoding/json"
-	"fmt"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -26,17 +24,6 @@ type history struct {
 	Branch uint64 `json:"branch,omitempty"`
 	// Salvaged is the time up to which a salvage may have lost rows, of any cluster.
 	Salvaged hlc.Timestamp `json:"salvaged,omitempty"`
-}
-
-func readHistory(e ownReader) (h history, err error) {
-	raw, found, err := e.Own(ownHistory)
-	if err != nil || !found {
-		return h, err
-	}
-	if err := json.Unmarshal(raw, &h); err != nil {
-		return h, fmt.Errorf("record %q: %w", ownHistory, err)
-	}
-	return h, nil
 }
 
 func (a *applier) setHistory(h history) {

@@ -363,11 +363,7 @@ func (h *Host) sort() {
 func (h *Host) Failed() map[keys.ReplicaID]string {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	out := make(map[keys.ReplicaID]string, len(h.failed))
-	for id, why := range h.failed {
-		out[id] = why
-	}
-	return out
+	return maps.Clone(h.failed)
 }
 
 func (h *Host) changed() { h.opts.OnChange() }

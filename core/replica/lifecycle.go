@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -579,21 +578,16 @@ func (h *Host) writeNow(w logstore.Write) error {
 var errNoCurrent = errors.New("no CURRENT file")
 
 func (d *disk) readCurrent(dir string) (string, error) {
-	f, err := d.fs.Open(filepath.Join(dir, currentName))
-	if err != nil {
-		if isNotExist(err) {
-			return "", errNoCurrent
-		}
-		return "", fmt.Errorf("read %s: %w", currentName, err)
+	text, err := d.readAtMost(filepath.Join(dir, currentName), 256)
+	if isNotExist(err) {
+		return "", errNoCurrent
 	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, 256))
 	if err != nil {
 		return "", fmt.Errorf("read %s: %w", currentName, err)
 	}
-	name, ok := strings.CutSuffix(string(data), "\n")
+	name, ok := strings.CutSuffix(text, "\n")
 	if !ok || !strings.HasPrefix(name, "db-") || strings.ContainsAny(name, "/\\") {
-		return "", fmt.Errorf("file %s of %s is damaged: %q", currentName, dir, data)
+		return "", fmt.Errorf("file %s of %s is damaged: %q", currentName, dir, text)
 	}
 	return name, nil
 }

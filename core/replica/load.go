@@ -37,6 +37,7 @@ type loader struct {
 	ingest  ingestState
 	listed  atomic.Bool // the group is in Host.loading
 
+	partition        keys.PartitionID
 	eng              *guardedEngine
 	meta             *atomic.Pointer[metadata]
 	logger           *slog.Logger
@@ -242,27 +243,26 @@ func (g *Group) proposeLoad(want load.State, done func(load.State, error), check
 		done(load.State{}, ErrClosed)
 		return
 	}
-	err := g.prop.appendLoad(mutation.KindData, want, check, func(r Result) {
-		if r.Err != nil {
-			done(load.State{}, r.Err)
-			return
-		}
-		done(g.loadOutcome(&want))
-	})
-	if err != nil {
+	if err := g.prop.appendLoad(mutation.KindData, want, check, g.loads.outcome(&want, done)); err != nil {
 		done(load.State{}, fmt.Errorf("load %s in partition %s: %w", want.ID, g.id.Partition, err))
 		return
 	}
 	g.host.wakeRaft(g)
 }
 
-// loadOutcome compares a proposed step of a load with the applied state.
-func (g *Group) loadOutcome(want *load.State) (load.State, error) {
-	s, err := g.meta.Load().loads.outcome(want)
-	if err != nil {
-		err = fmt.Errorf("load %s in partition %s: %w", want.ID, g.id.Partition, err)
+// outcome returns the callback of a proposed step, which compares it with the applied state.
+func (l *loader) outcome(want *load.State, done func(load.State, error)) func(Result) {
+	return func(r Result) {
+		if r.Err != nil {
+			done(load.State{}, r.Err)
+			return
+		}
+		s, err := l.meta.Load().loads.outcome(want)
+		if err != nil {
+			err = fmt.Errorf("load %s in partition %s: %w", want.ID, l.partition, err)
+		}
+		done(s, err)
 	}
-	return s, err
 }
 
 // appendLoad appends an entry for a step of a load. check, if not nil, runs atomically with the append.
@@ -351,13 +351,7 @@ func (g *Group) IngestLoad(id string, decided hlc.Timestamp, done func(load.Stat
 	if err == nil {
 		s.Decided = decided
 		g.underLatches(allStripes(), func() (finish func()) {
-			if err = g.prop.appendIngest(s, func(r Result) {
-				if r.Err != nil {
-					done(load.State{}, r.Err)
-					return
-				}
-				done(g.loadOutcome(&load.State{ID: s.ID, Phase: load.Ingested}))
-			}); err != nil {
+			if err = g.prop.appendIngest(s, g.loads.outcome(&load.State{ID: s.ID, Phase: load.Ingested}, done)); err != nil {
 				return func() {}
 			}
 			return nil

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"math"
@@ -9,7 +8,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
-	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/disk/damage"
 	"github.com/pegasuskv/pegasus/internal/shared/salvage"
@@ -64,31 +62,16 @@ func (g *Group) PendingTrail() stream.Trail {
 	if term, _ := g.log.Term(last); term == at.Term && h.Branch == 0 && !h.Timelines.IsZero() || !g.usesTimelines() {
 		return stream.Trail{}
 	}
-	return continueTrail(h, at, last, func(from uint64) (list []salvage.Entry) {
+	return continueTrail(h, at, last, func(from uint64) []salvage.Entry {
 		entries, _ := g.log.Entries(from, last+1, salvage.PageBytes) // a leader may have replaced them
-		for _, e := range entries {
-			next := salvage.Entry{Index: e.GetIndex(), Term: e.GetTerm()}
-			if isNormal(e) {
-				next.Data = e.GetData()
-			}
-			list = append(list, next)
-		}
-		return list
+		return salvageEntries(entries)
 	})
 }
 
 // timelineOf returns the timeline that an entry begins, or 0.
 func timelineOf(e salvage.Entry) (id stream.TimelineID) {
-	var entry mutation.Entry
-	if len(e.Data) == 0 || mutation.Decode(e.Data, &entry) != nil || entry.Term != e.Term { // replica.P2
-		return 0
-	}
-	for _, batch := range entry.Batches {
-		for _, m := range batch.Mutations {
-			if m.Op == mutation.OpOwnPut && bytes.Equal(m.Key, timelineKey) {
-				id, _ = stream.ParseTimelineID(string(m.Value))
-			}
-		}
+	if _, value, found := lastOwnPut(e, timelineKey); found {
+		id, _ = stream.ParseTimelineID(string(value))
 	}
 	return id
 }

@@ -45,6 +45,18 @@ type ownReader interface {
 	OwnRange(prefix string, fn func(name string, val []byte) error) error
 }
 
+// readRecord decodes the JSON under a metadata key. Without the key it returns the zero value.
+func readRecord[T any](e ownReader, name string) (record T, _ error) {
+	raw, found, err := e.Own(name)
+	if err != nil || !found {
+		return record, err
+	}
+	if err := json.Unmarshal(raw, &record); err != nil {
+		return *new(T), fmt.Errorf("record %q: %w", name, err)
+	}
+	return record, nil
+}
+
 func readMetadata(e ownReader) (*metadata, error) {
 	p := &metadata{links: newLinkPolicy(), loads: newLoadSet()}
 	return p, p.read(e)
@@ -58,10 +70,10 @@ func (p *metadata) read(e ownReader) error {
 	if p.table, err = parseTable(raw); err != nil {
 		return err
 	}
-	if p.birth, err = readBirth(e); err != nil {
+	if p.birth, err = readRecord[*birth](e, ownBirth); err != nil {
 		return err
 	}
-	if p.links.history, err = readHistory(e); err != nil {
+	if p.links.history, err = readRecord[history](e, ownHistory); err != nil {
 		return err
 	}
 	err = e.OwnRange(ownStream, func(name string, raw []byte) error {

@@ -440,7 +440,8 @@ func (g *Group) ProposeSweep(rows []mutation.Mutation, done func(error)) {
 		done(ErrClosed)
 		return
 	}
-	rows = g.keepUncollectable(rows)
+	collectable := g.collectable() // again: the table may have been linked since the rows were scanned
+	rows = slices.DeleteFunc(rows, func(m mutation.Mutation) bool { return m.Op == mutation.OpSweep && !collectable(m.Timetag) })
 	switch err := g.prop.appendSweep(rows, done); {
 	case errors.Is(err, errSweepUnchecked):
 		g.proposeCheckedSweep(rows, done)

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -90,8 +92,13 @@ func (h *Host) readableStaged(q *salvage.Query) ([]byte, error) {
 	return data[:n], err
 }
 
-func readableEntries(log *logstore.Log, from uint64) (list []salvage.Entry, _ error) {
+func readableEntries(log *logstore.Log, from uint64) ([]salvage.Entry, error) {
 	entries, err := log.Intact(from, salvage.PageBytes)
+	return salvageEntries(entries), err
+}
+
+// salvageEntries omits the data of configuration changes.
+func salvageEntries(entries []*raftpb.Entry) (list []salvage.Entry) {
 	for _, e := range entries {
 		entry := salvage.Entry{Index: e.GetIndex(), Term: e.GetTerm()}
 		if isNormal(e) {
@@ -99,7 +106,24 @@ func readableEntries(log *logstore.Log, from uint64) (list []salvage.Entry, _ er
 		}
 		list = append(list, entry)
 	}
-	return list, err
+	return list
+}
+
+// lastOwnPut returns the timestamp of an entry, and the last value that it puts under a metadata
+// key. Both are zero for an entry without an effect (replica.P2).
+func lastOwnPut(e salvage.Entry, key []byte) (at hlc.Timestamp, value []byte, found bool) {
+	var entry mutation.Entry
+	if len(e.Data) == 0 || mutation.Decode(e.Data, &entry) != nil || entry.Term != e.Term {
+		return 0, nil, false
+	}
+	for _, batch := range entry.Batches {
+		for _, m := range batch.Mutations {
+			if m.Op == mutation.OpOwnPut && bytes.Equal(m.Key, key) {
+				value, found = m.Value, true
+			}
+		}
+	}
+	return entry.HLC, value, found
 }
 
 // remains reads what is left of a replica without opening its engine, which may be damaged.
@@ -182,8 +206,11 @@ func (r remains) summary() unopened {
 	for last, more := applied.Index, true; more; {
 		entries, _ := readableEntries(r.log, last+1)
 		for _, e := range entries {
-			u.add(e)
-			last = e.Index
+			at, table, found := lastOwnPut(e, tableKey)
+			if found {
+				u.table = bytes.Clone(table)
+			}
+			u.newest, last = max(u.newest, at), e.Index
 		}
 		more = len(entries) > 0
 	}
@@ -191,19 +218,4 @@ func (r remains) summary() unopened {
 		u.split = t.PartitionCount
 	}
 	return u
-}
-
-func (u *unopened) add(e salvage.Entry) {
-	var entry mutation.Entry
-	if len(e.Data) == 0 || mutation.Decode(e.Data, &entry) != nil || entry.Term != e.Term { // replica.P2
-		return
-	}
-	u.newest = max(u.newest, entry.HLC)
-	for _, batch := range entry.Batches {
-		for _, m := range batch.Mutations {
-			if m.Op == mutation.OpOwnPut && bytes.Equal(m.Key, tableKey) {
-				u.table = bytes.Clone(m.Value)
-			}
-		}
-	}
 }

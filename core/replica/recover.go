@@ -26,8 +26,7 @@ func (h *Host) Repair(id keys.ReplicaID, epoch uint64) error { return h.restartA
 func (h *Host) restartAlone(id keys.ReplicaID, epoch uint64, lossless bool) error {
 	h.mover.swapping.Lock()
 	defer h.mover.swapping.Unlock()
-	err := h.recover(id, epoch, lossless)
-	if err != nil {
+	if err := h.recover(id, epoch, lossless); err != nil {
 		return fmt.Errorf("recover replica %s: %w", id, err)
 	}
 	h.changed()

@@ -184,7 +184,7 @@ func wroteAfter(log *logstore.Log, kept salvage.Position) bool {
 func changesRows(data []byte) bool {
 	var e mutation.Entry
 	return len(data) > 0 && (mutation.Decode(data, &e) != nil || e.Kind == mutation.KindIngest || slices.ContainsFunc(e.Batches, func(b mutation.Batch) bool {
-		return slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return m.Op == mutation.OpPut || m.Op == mutation.OpDelete })
+		return slices.ContainsFunc(b.Mutations, isRow)
 	}))
 }
 

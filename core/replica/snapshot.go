@@ -511,13 +511,7 @@ func (d *disk) inspect(dir string) (applied engine.Applied, c conf, held uint64,
 }
 
 // raftLogger forwards raft's log messages. Most are only useful for debugging, and are dropped.
-type raftLogger struct{ l debugLogger }
-
-type debugLogger interface {
-	Debug(msg string, args ...any)
-	Warn(msg string, args ...any)
-	Error(msg string, args ...any)
-}
+type raftLogger struct{ l *slog.Logger }
 
 var _ raft.Logger = raftLogger{}
 

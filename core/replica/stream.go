@@ -272,13 +272,7 @@ func afterGap(s *stream.State, reason string, epoch uint32, index uint64) stream
 func atGap(s *stream.State) bool { return s.Gap != nil && s.Gap.To == s.Progress.Sent }
 
 // epoch returns the partition's stream epoch at the entry that is being applied.
-func (a *applier) epoch() uint32 {
-	c := a.g.conf
-	if n := len(a.changes); n > 0 {
-		c = a.changes[n-1].next
-	}
-	return epochOf(c)
-}
+func (a *applier) epoch() uint32 { return epochOf(a.conf()) }
 
 // epochOf returns the epoch that a partition's stream records carry. It starts at 1.
 func epochOf(c conf) uint32 { return uint32(c.Epoch-c.Repairs) + 1 }

@@ -153,7 +153,7 @@ func (g *Group) checkHistory(m *raftpb.Message, snapshotDir string) error {
 		return err
 	}
 	defer e.Close()
-	theirs, err := readHistory(e)
+	theirs, err := readRecord[history](e, ownHistory)
 	if err == nil && own.Forks(stream.Trail{Timelines: theirs.live(), Index: e.Applied().Index}) {
 		g.quarantine(errDiverged)
 		return errDiverged

@@ -1,8 +1,6 @@
 package replica
 
 import (
-	"slices"
-
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
@@ -12,17 +10,16 @@ import (
 // it (S3), because they must win against older writes of other clusters. An unlinked table needs no
 // tombstones. The filter caches one bound per origin: use it for one pass, on one goroutine.
 func (g *Group) Sweepable(now uint32) func(v mutation.Value) bool {
-	gone := func(v mutation.Value) bool { return !v.Live(now) }
-	if !g.meta.Load().table.Linked {
-		return gone
-	}
 	collectable := g.collectable()
-	return func(v mutation.Value) bool { return gone(v) && collectable(v.Timetag) }
+	return func(v mutation.Value) bool { return !v.Live(now) && collectable(v.Timetag) }
 }
 
 // collectable returns a test of whether all linked clusters have the writes of a timetag's origin
 // up to it. Rows without an origin (timetag 0) win against nothing, so they always pass.
 func (g *Group) collectable() func(t hlc.Timetag) bool {
+	if !g.Linked() {
+		return func(hlc.Timetag) bool { return true }
+	}
 	bounds := map[uint8]hlc.Timestamp{0: hlc.MaxTimestamp}
 	return func(t hlc.Timetag) bool {
 		bound, ok := bounds[t.Cluster()]
@@ -32,16 +29,6 @@ func (g *Group) collectable() func(t hlc.Timetag) bool {
 		}
 		return t.Timestamp() <= bound
 	}
-}
-
-// keepUncollectable drops, in place, the removals that S3 forbids: the table may have been linked
-// since the rows were scanned.
-func (g *Group) keepUncollectable(rows []mutation.Mutation) []mutation.Mutation {
-	if !g.meta.Load().table.Linked {
-		return rows
-	}
-	collectable := g.collectable()
-	return slices.DeleteFunc(rows, func(m mutation.Mutation) bool { return m.Op == mutation.OpSweep && !collectable(m.Timetag) })
 }
 
 // Linked reports whether deletes leave tombstones, according to the applied descriptor.
