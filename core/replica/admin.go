@@ -291,7 +291,7 @@ func (g *Group) Status() Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st.Members = append(st.Members, g.conf.Members...)
-	st.ReceivedBytes, st.RefusedBytes = g.intake.received.Load(), g.intake.refusedBytes(g.host.opts.Mono())
+	st.ReceivedBytes, st.RefusedBytes = g.snapReceiver.received.Load(), g.snapReceiver.refusedBytes(g.host.opts.Mono())
 	st.MovedBytes = g.host.mover.copiedOf(g.id)
 	st.ConfIndex, st.Epoch, st.Condition = g.conf.Index, g.conf.Epoch, g.condition(&st, failure)
 	if m, ok := g.conf.find(g.id.Member); s.role != raft.StateLeader && (!ok || m.Learner) {
@@ -392,13 +392,13 @@ func (g *Group) truncationIndex(durable uint64) uint64 {
 func (g *Group) unneededByMembers(index uint64) uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.snaps.generating {
-		index = min(index, g.snaps.pin)
+	if g.snapSender.generating {
+		index = min(index, g.snapSender.pin)
 	}
 	if g.rn == nil || g.soft.Load().role != raft.StateLeader {
-		return min(index, g.snaps.neededByFed(nil, g.lease.promisedBy))
+		return min(index, g.snapSender.neededByReceivers(nil, g.lease.promisedBy))
 	}
-	index = min(index, g.snaps.neededByFed(g.rn, g.lease.promisedBy))
+	index = min(index, g.snapSender.neededByReceivers(g.rn, g.lease.promisedBy))
 	known := index
 	g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id != g.id.Member && pr.State != tracker.StateSnapshot && g.log.BytesAfter(pr.Match) <= g.host.opts.LogKeepBytes {

@@ -76,12 +76,12 @@ func (j job) delegate(ctx context.Context) (bytes int64, err error) {
 	case ctx.Err() != nil:
 		return 0, context.Cause(ctx)
 	case err != nil:
-		g.snaps.delegations.pausedUntil = now + delegationPause
+		g.snapSender.delegations.pausedUntil = now + delegationPause
 		g.logger.Info("cannot copy a replica within its site: the leader sends the snapshot", "from", sender.Node, "to", j.node, "reason", err)
 	case reply.Postponed == "":
-		g.snaps.delegations.lastPostponed = 0 // the next receiver waits for the full time
+		g.snapSender.delegations.lastPostponed = 0 // the next receiver waits for the full time
 		return reply.Bytes, nil
-	case g.snaps.delegations.postpone(now):
+	case g.snapSender.delegations.postpone(now):
 		return 0, fmt.Errorf("%w: %s", errPostponed, reply.Postponed)
 	}
 	return 0, errNotDelegated
@@ -100,7 +100,7 @@ func (j job) neighbour() (best Member, found bool) {
 	}
 	matches := map[Member]uint64{}
 	g.mu.Lock()
-	if g.rn != nil && o.Mono() >= g.snaps.delegations.pausedUntil {
+	if g.rn != nil && o.Mono() >= g.snapSender.delegations.pausedUntil {
 		g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 			if m, ok := g.conf.find(id); ok && m.Node != j.node && pr.State == tracker.StateReplicate && g.impairmentOf(id) < slowData {
 				matches[m] = pr.Match
@@ -200,7 +200,7 @@ func (d delegated) send(ctx context.Context) (bytes int64, err error) {
 	bytes, err = g.transfer(ctx, j)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.snaps.release(j.out)
+	g.snapSender.release(j.out)
 	return bytes, err
 }
 
@@ -245,10 +245,10 @@ func (d delegated) beginCheckpoint() bool {
 	g := d.g
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if d.fit() != nil || d.suits(g.snaps.out) || g.snaps.generating || g.appends.installing() {
+	if d.fit() != nil || d.suits(g.snapSender.out) || g.snapSender.generating || g.appends.installing() {
 		return false
 	}
-	g.snaps.beginGenerating()
+	g.snapSender.beginGenerating()
 	return true
 }
 
@@ -261,7 +261,7 @@ func (d delegated) claimCheckpoint() (job, error) {
 	if err := d.fit(); err != nil {
 		return job{}, err
 	}
-	out := g.snaps.out
+	out := g.snapSender.out
 	to, member := g.conf.find(d.Receiver)
 	if !member || !d.suits(out) {
 		return job{}, fmt.Errorf("the sender has no checkpoint for member %d", d.Receiver)

@@ -97,10 +97,10 @@ func TestNeighbourSendsANewerSnapshot(t *testing.T) {
 	testenv.Await(t, "the expiry of the checkpoint", func() bool {
 		s.neighbour.mu.Lock()
 		defer s.neighbour.mu.Unlock()
-		if out := s.neighbour.snaps.out; out != nil {
+		if out := s.neighbour.snapSender.out; out != nil {
 			out.madeAt -= int64(100 * time.Millisecond)
 		}
-		return s.neighbour.snaps.idle()
+		return s.neighbour.snapSender.idle()
 	})
 }
 
@@ -123,7 +123,7 @@ func TestBusyAndSlowNeighbourIsAwaited(t *testing.T) {
 	testenv.Await(t, "the leader to forget the wait", func() bool {
 		s.lead.mu.Lock()
 		defer s.lead.mu.Unlock()
-		return s.lead.snaps.delegations.lastPostponed == 0
+		return s.lead.snapSender.delegations.lastPostponed == 0
 	})
 }
 

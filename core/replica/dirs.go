@@ -45,7 +45,7 @@ type dataDirs struct {
 	unlisted     []*dataDir // in the registry, and not listed
 	noRegistry   bool       // it is unreadable, and none is listed
 
-	mu       sync.RWMutex                // guards where and dataDir.shunned; may be taken with Host.mu held
+	mu       sync.RWMutex                // guards where and dataDir.avoided; may be taken with Host.mu held
 	where    map[keys.ReplicaID]*dataDir // the directory that each replica is in
 	replicas atomic.Int32                // len(where)
 }
@@ -55,15 +55,15 @@ type dataDir struct {
 	path   string
 	marker string // the content of that file
 	lost   string // why the directory is unusable, "" if it is usable; set only by dataDirs.open
-	// shunned is set when creating a replica here fails. New replicas then go elsewhere until the
+	// avoided is set when creating a replica here fails. New replicas then go elsewhere until the
 	// node restarts. Guarded by dataDirs.mu.
-	shunned bool
+	avoided bool
 	// unmarked is set while checkMarker finds the marker missing or wrong.
 	unmarked atomic.Bool
 }
 
 // takes reports whether the directory accepts new replicas. The caller holds dataDirs.mu.
-func (d *dataDir) takes() bool { return d.lost == "" && !d.shunned && !d.unmarked.Load() }
+func (d *dataDir) takes() bool { return d.lost == "" && !d.avoided && !d.unmarked.Load() }
 
 // checkMarker fails, and reports it to health, if a data directory has lost its disk since the start.
 // The disk may hang, so the caller holds none of mu, Host.mu and Group.mu.
@@ -443,7 +443,7 @@ func (s *dataDirs) avoid(d *dataDir, err error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	d.shunned = true
+	d.avoided = true
 	s.disk.logger.Error("data directory gets no new replicas until the node is restarted", "dir", d.path, "error", err)
 }
 

@@ -210,7 +210,7 @@ func TestFailedCreationCostsNoReplica(t *testing.T) {
 	testenv.Slow(t)
 	for _, x := range []struct {
 		code    syscall.Errno
-		shunned bool
+		avoided bool
 	}{{syscall.EIO, true}, {syscall.EROFS, true}, {syscall.EMFILE, false}, {syscall.ENOSPC, false}} {
 		c, n := twoDisks(t)
 		n.stop()
@@ -231,8 +231,8 @@ func TestFailedCreationCostsNoReplica(t *testing.T) {
 		if err := n.host.Create(spec); err != nil {
 			t.Fatal(err)
 		}
-		if shunned := slices.Contains(in(t, n.fs, "disk2"), 6); shunned != x.shunned {
-			t.Errorf("%v: the next replica is made in another directory: %v", x.code, shunned)
+		if avoided := slices.Contains(in(t, n.fs, "disk2"), 6); avoided != x.avoided {
+			t.Errorf("%v: the next replica is made in another directory: %v", x.code, avoided)
 		}
 		if err := n.host.Remove(spec.ID); err != nil {
 			t.Fatal(err)

@@ -73,8 +73,8 @@ type Group struct {
 	rn             *raft.RawNode
 	conf           conf
 	handover       handover
-	snaps          snapshotSender
-	intake         snapshotReceiver
+	snapSender     snapshotSender
+	snapReceiver   snapshotReceiver
 	appends        appendQueue
 	readErr        error    // log read error that raft met in this round
 	proposedConfAt uint64   // applied index when a configuration change was proposed, 0 = none in flight
@@ -151,7 +151,7 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 	g.snapFiles = snapshotFiles{
 		id: id, dir: dir, disk: h.disk, eng: &g.eng, held: &g.held, transport: h.opts.Transport, mono: h.opts.Mono, closed: g.closed.Load,
 	}
-	g.snaps = snapshotSender{
+	g.snapSender = snapshotSender{
 		disk: h.disk, log: g.log, logger: g.logger, mono: h.opts.Mono, closed: g.closed.Load, diskFull: h.diskFull.Load,
 		making: h.making.Load, keepBytes: h.opts.LogKeepBytes, lifeNanos: max(snapshotLifeNanos, h.orphanLife()),
 		released: func() uint64 { return min(g.meta.Load().streams.held(), g.applied.Load()) },
@@ -163,7 +163,7 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 			return h.queueJob(j)
 		},
 	}
-	g.intake = snapshotReceiver{
+	g.snapReceiver = snapshotReceiver{
 		id: id, dir: dir, disk: h.disk, mono: h.opts.Mono, closed: g.closed.Load, reserved: h.opts.Reserved, rouse: g.rouse,
 	}
 	g.appends = appendQueue{try: h.opts.Log.TryAppend}
@@ -282,7 +282,7 @@ func (g *Group) process(out *outbox) {
 	}
 	g.observeCommit()
 	g.beats = g.beats[:0]
-	g.intake.dropOffered()
+	g.snapReceiver.dropOffered()
 	g.renewLease(g.host.opts.Lease())
 }
 
@@ -334,7 +334,7 @@ func (g *Group) step(in *inMessage, now int64) {
 		return
 	}
 	if in.dir != "" {
-		g.intake.offer(m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
+		g.snapReceiver.offer(m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
 	}
 	if m.GetType() == raftpb.MsgHeartbeatResp {
 		if g.lease.redundant(m, in.stamp, g.host.promises.granted(m), g.host.opts.Lease) {
@@ -411,8 +411,8 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	if g.soft.Load().role == raft.StateLeader {
 		g.handover.tick(g.rn, g.id.Member, g.host.opts.ElectionTicks)
 	}
-	g.snaps.expire(now)
-	g.snaps.abortUseless(g.soft.Load(), &g.conf)
+	g.snapSender.expire(now)
+	g.snapSender.abortUseless(g.soft.Load(), &g.conf)
 	if g.barrier.expired(now) { // nothing is logged: a cut is invalid unless its release says otherwise
 		g.logger.Warn("cut was not released in time; resuming writes")
 		g.endBarrier("")
@@ -549,7 +549,7 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 		return
 	}
 	if m.GetType() == raftpb.MsgSnap {
-		if !g.snaps.send(m, (*g.nodes.Load())[m.GetTo()]) {
+		if !g.snapSender.send(m, (*g.nodes.Load())[m.GetTo()]) {
 			g.reportSnapshot(m.GetTo(), false)
 		}
 		return
@@ -601,7 +601,7 @@ func (g *Group) storeAppend(m *raftpb.Message) {
 		w.Reset = &logstore.Position{Index: meta.GetIndex(), Term: meta.GetTerm()}
 		w.Sync = true
 		install := g.appends.pushInstall(w)
-		g.enqueueApply(applyTask{snapshotDir: g.intake.take(meta.GetIndex()), snapshot: meta, install: install})
+		g.enqueueApply(applyTask{snapshotDir: g.snapReceiver.take(meta.GetIndex()), snapshot: meta, install: install})
 		return
 	}
 	g.appends.push(w)

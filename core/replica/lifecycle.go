@@ -682,7 +682,7 @@ func (g *Group) close() error {
 	g.eng.opened.Load().Interrupt()
 	g.mu.Lock()
 	g.rn = nil
-	g.snaps.abortUseless(g.soft.Load(), &g.conf)
+	g.snapSender.abortUseless(g.soft.Load(), &g.conf)
 	g.mu.Unlock()
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()

@@ -94,7 +94,7 @@ func (g *Group) lockQuiet() bool {
 // checkSettled reports whether a tick would only advance timers and send heartbeats, and fills in
 // quiet. Code that ends this state outside a round must clear quiet.checked, and rouse the group.
 func (g *Group) checkSettled() bool {
-	if g.rn == nil || g.mute() || g.eager > 0 || g.handover.wanted || !g.appends.empty() || !g.snaps.idle() ||
+	if g.rn == nil || g.mute() || g.eager > 0 || g.handover.wanted || !g.appends.empty() || !g.snapSender.idle() ||
 		g.barrier.pending() || g.reads.len() > 0 || g.prop.needsRounds() || g.host.opts.Mono() < g.noVoteUntil {
 		return false
 	}

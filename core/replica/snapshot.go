@@ -104,15 +104,15 @@ func (g *Group) makeSnapshot() {
 	g.verifier.verifyAfter(err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.snaps.generating = false
+	g.snapSender.generating = false
 	if err != nil {
 		g.logger.Warn("cannot create a snapshot", "error", err)
 		return
 	}
-	if old := g.snaps.out; old != nil && old.refs == 0 {
+	if old := g.snapSender.out; old != nil && old.refs == 0 {
 		g.host.disk.removeDir(old.dir)
 	}
-	g.snaps.out = out
+	g.snapSender.out = out
 }
 
 // snapshotFiles makes and sends the checkpoints of a snapshotSender. That is slow, and needs no Group.mu.
@@ -203,12 +203,12 @@ func (s *snapshotSender) fed(f *feeding, now, bytes int64, err error) {
 	}
 }
 
-// neededByFed returns the index up to which no receiver of a snapshot needs the log. Truncating
+// neededByReceivers returns the index up to which no receiver of a snapshot needs the log. Truncating
 // further would force another snapshot, again and again under heavy writes. A receiver is tracked
 // until it has acknowledged its snapshot and lags by at most LogKeepBytes, like an ordinary member.
 // It is also dropped if it lags by more than feeding.keep, when another snapshot is cheaper.
 // leader is nil unless this member leads.
-func (s *snapshotSender) neededByFed(leader *raft.RawNode, promisedBy func(member uint64) int64) uint64 {
+func (s *snapshotSender) neededByReceivers(leader *raft.RawNode, promisedBy func(member uint64) int64) uint64 {
 	now, match := s.mono(), map[uint64]uint64{}
 	if leader != nil && len(s.feeding) > 0 {
 		leader.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) { match[id] = pr.Match })
@@ -243,7 +243,7 @@ func (g *Group) sendSnapshot(ctx context.Context, j job) {
 	defer abort(nil)
 	g.mu.Lock()
 	j.feeding.abort = abort
-	g.snaps.abortUseless(g.soft.Load(), &g.conf)
+	g.snapSender.abortUseless(g.soft.Load(), &g.conf)
 	g.mu.Unlock()
 	bytes, err := j.delegate(ctx)
 	if errors.Is(err, errNotDelegated) {
@@ -251,10 +251,10 @@ func (g *Group) sendSnapshot(ctx context.Context, j job) {
 	}
 	g.mu.Lock()
 	keep := int64(g.log.BytesAfter(j.feeding.index)) + max(bytes, int64(g.host.opts.LogKeepBytes))
-	g.snaps.fed(j.feeding, g.host.opts.Mono(), keep, err)
-	g.snaps.release(j.out)
+	g.snapSender.fed(j.feeding, g.host.opts.Mono(), keep, err)
+	g.snapSender.release(j.out)
 	if err != nil {
-		g.snaps.failed(j, err)
+		g.snapSender.failed(j, err)
 	}
 	g.mu.Unlock()
 	g.reportSnapshot(j.send.GetTo(), err == nil)
@@ -273,8 +273,8 @@ func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
 		return h.TotalBytes, err
 	}
 	g.mu.Lock()
-	if g.snaps.out == j.out {
-		g.snaps.dropOut()
+	if g.snapSender.out == j.out {
+		g.snapSender.dropOut()
 	}
 	g.mu.Unlock()
 	err = fmt.Errorf("a snapshot of replica %s is damaged: %w", g.id, err)
@@ -327,29 +327,29 @@ func (g *Group) beginReceive(size uint64) (string, error) {
 	case g.applied.Load() < g.committedAtOpen && !g.loads.ingest.stuck(): // see checkHistory
 		return "", fmt.Errorf("receive snapshot of %s: the replica is still replaying its log", g.id)
 	}
-	return g.intake.begin(size, room, claimed)
+	return g.snapReceiver.begin(size, room, claimed)
 }
 
 // begin creates the directory for an incoming snapshot. The caller holds Group.mu.
-func (in *snapshotReceiver) begin(size, room, claimed uint64) (string, error) {
-	if in.receiving {
-		return "", fmt.Errorf("receive snapshot of %s: another one is being received", in.id)
+func (r *snapshotReceiver) begin(size, room, claimed uint64) (string, error) {
+	if r.receiving {
+		return "", fmt.Errorf("receive snapshot of %s: another one is being received", r.id)
 	}
-	if err := in.checkRoom(size, room, claimed); err != nil {
+	if err := r.checkRoom(size, room, claimed); err != nil {
 		return "", err
 	}
-	dir := in.disk.newDir(in.dir, "db")
-	if err := in.disk.fs.MkdirAll(dir, 0o755); err != nil {
+	dir := r.disk.newDir(r.dir, "db")
+	if err := r.disk.fs.MkdirAll(dir, 0o755); err != nil {
 		return "", err
 	}
-	in.receiving = true
-	in.pending.Store(int64(size))
+	r.receiving = true
+	r.pending.Store(int64(size))
 	return dir, nil
 }
 
 // endReceive verifies a received snapshot against its MsgSnap, and offers it to raft.
 func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir string, err error) {
-	g.intake.pending.Store(0)
+	g.snapReceiver.pending.Store(0)
 	m := &raftpb.Message{}
 	if err == nil {
 		err = proto.Unmarshal(h.Msg, m)
@@ -358,16 +358,16 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 		err = fmt.Errorf("member %d may have another history", m.GetFrom())
 	}
 	if err == nil {
-		err = g.intake.check(m, dir)
+		err = g.snapReceiver.check(m, dir)
 	}
 	if err == nil {
-		err = g.intake.verify(dir)
+		err = g.snapReceiver.verify(dir)
 	}
 	if err == nil {
 		err = g.checkHistory(m, dir)
 	}
 	g.mu.Lock()
-	g.intake.receiving = false
+	g.snapReceiver.receiving = false
 	g.mu.Unlock()
 	if err != nil {
 		g.logger.Warn("cannot accept a received snapshot", "from", from, "error", err)
@@ -383,16 +383,16 @@ func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir str
 }
 
 // verify reads every block. That counts as progress, or the control plane would give up on a large replica.
-func (in *snapshotReceiver) verify(dir string) error {
-	open := whileOpen(context.Background(), in.closed)
-	return in.disk.verifyCopy(dir, func(bytes int) error {
-		in.received.Add(1)
+func (r *snapshotReceiver) verify(dir string) error {
+	open := whileOpen(context.Background(), r.closed)
+	return r.disk.verifyCopy(dir, func(bytes int) error {
+		r.received.Add(1)
 		return open(bytes)
 	})
 }
 
-func (in *snapshotReceiver) check(m *raftpb.Message, dir string) error {
-	applied, c, _, err := in.disk.inspect(dir)
+func (r *snapshotReceiver) check(m *raftpb.Message, dir string) error {
+	applied, c, _, err := r.disk.inspect(dir)
 	if err != nil {
 		return err
 	}
@@ -400,8 +400,8 @@ func (in *snapshotReceiver) check(m *raftpb.Message, dir string) error {
 	if m.GetType() != raftpb.MsgSnap || applied.Index != meta.GetIndex() || applied.Term != meta.GetTerm() {
 		return fmt.Errorf("snapshot of index %d term %d contains the state of index %d term %d", meta.GetIndex(), meta.GetTerm(), applied.Index, applied.Term)
 	}
-	if _, member := c.find(in.id.Member); !member {
-		return fmt.Errorf("snapshot of index %d does not list member %d", applied.Index, in.id.Member)
+	if _, member := c.find(r.id.Member); !member {
+		return fmt.Errorf("snapshot of index %d does not list member %d", applied.Index, r.id.Member)
 	}
 	return nil
 }

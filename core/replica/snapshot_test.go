@@ -68,7 +68,7 @@ func TestLogIsKeptBehindASnapshot(t *testing.T) {
 	testenv.Await(t, "the transfer to end", func() bool {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if f := g.snaps.feeding; len(f) == 1 && f[0].moved != 0 {
+		if f := g.snapSender.feeding; len(f) == 1 && f[0].moved != 0 {
 			f[0].keep = 1 << 30 // else another snapshot would soon be cheaper
 			return true
 		}
@@ -108,8 +108,8 @@ func TestLogIsNotKeptForEver(t *testing.T) {
 	wait := func(moved int64) uint64 {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.snaps.feeding = []*feeding{{member: 1, index: 1 << 40, moved: moved}} // which no member has confirmed
-		return g.snaps.neededByFed(g.rn, g.lease.promisedBy)
+		g.snapSender.feeding = []*feeding{{member: 1, index: 1 << 40, moved: moved}} // which no member has confirmed
+		return g.snapSender.neededByReceivers(g.rn, g.lease.promisedBy)
 	}
 	now := g.host.opts.Mono()
 	if at := wait(now); at != 1<<40 {
@@ -135,7 +135,7 @@ func TestSnapshotKnowsTheMemberThatItIsFor(t *testing.T) {
 	c.mustPut(g, 1)
 	g.makeSnapshot()
 	g.mu.Lock()
-	old := g.snaps.out
+	old := g.snapSender.out
 	old.madeAt += 1 << 60 // it does not expire
 	g.mu.Unlock()
 	if err := c.nodes[1].host.Create(Spec{ID: idOf(c, 2)}); err != nil {

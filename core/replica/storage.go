@@ -36,7 +36,7 @@ func (s *storage) InitialState() (*raftpb.HardState, *raftpb.ConfState, error) {
 // Snapshot returns the newest checkpoint, or starts making one. Raft retries at the next message
 // from the member that needs it.
 func (s *storage) Snapshot() (*raftpb.Snapshot, error) {
-	snap := s.g.snaps.snapshot()
+	snap := s.g.snapSender.snapshot()
 	if snap == nil {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}

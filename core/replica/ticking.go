@@ -42,7 +42,7 @@ func (g *Group) Idle() (revision uint64, idle bool) {
 	if g.awake.Load() || g.soft.Load().role == raft.StateLeader && g.leaseCheck() != nil {
 		return 0, false
 	}
-	return g.naps.Load() + g.eng.opened.Load().Reshapes() + g.intake.received.Load() + g.host.mover.copiedOf(g.id), true
+	return g.naps.Load() + g.eng.opened.Load().Reshapes() + g.snapReceiver.received.Load() + g.host.mover.copiedOf(g.id), true
 }
 
 // Tick advances every group by one raft tick, regardless of the time since the last call.

@@ -99,42 +99,42 @@ type snapshotReceiver struct {
 }
 
 // offer keeps the directory of a received snapshot while raft decides whether to install it.
-func (in *snapshotReceiver) offer(index uint64, dir string) {
-	if earlier := in.take(index); earlier != "" {
-		in.disk.removeDir(earlier)
+func (r *snapshotReceiver) offer(index uint64, dir string) {
+	if earlier := r.take(index); earlier != "" {
+		r.disk.removeDir(earlier)
 	}
-	if in.offered == nil {
-		in.offered = map[uint64]string{}
+	if r.offered == nil {
+		r.offered = map[uint64]string{}
 	}
-	in.offered[index] = dir
+	r.offered[index] = dir
 }
 
-func (in *snapshotReceiver) take(index uint64) string {
-	dir := in.offered[index]
-	delete(in.offered, index)
+func (r *snapshotReceiver) take(index uint64) string {
+	dir := r.offered[index]
+	delete(r.offered, index)
 	return dir
 }
 
 // dropOffered removes the snapshots that raft did not accept.
-func (in *snapshotReceiver) dropOffered() {
-	for index := range in.offered {
-		in.disk.removeDir(in.take(index))
+func (r *snapshotReceiver) dropOffered() {
+	for index := range r.offered {
+		r.disk.removeDir(r.take(index))
 	}
 }
 
 // refusedBytes is Status.RefusedBytes.
-func (in *snapshotReceiver) refusedBytes(now int64) uint64 {
-	if now >= in.refusedUntil {
+func (r *snapshotReceiver) refusedBytes(now int64) uint64 {
+	if now >= r.refusedUntil {
 		return 0
 	}
-	return in.refused
+	return r.refused
 }
 
 // SnapshotProgress is for transport.Options.OnSnapshotProgress.
 func (h *Host) SnapshotProgress(sh transport.SnapshotHeader, bytes int) {
 	if g := h.Group(sh.Group); g != nil && g.id.Member == sh.ToMember {
-		g.intake.received.Add(uint64(bytes))
-		g.intake.pending.Add(-int64(bytes))
+		g.snapReceiver.received.Add(uint64(bytes))
+		g.snapReceiver.pending.Add(-int64(bytes))
 	}
 }
 
@@ -142,22 +142,22 @@ func (h *Host) SnapshotProgress(sh transport.SnapshotHeader, bytes int) {
 func (h *Host) diskRoom(dir string) (room, claimed uint64) {
 	for _, g := range h.all() {
 		if filepath.Dir(g.dir) == dir {
-			claimed += uint64(max(0, g.intake.pending.Load()))
+			claimed += uint64(max(0, g.snapReceiver.pending.Load()))
 		}
 	}
 	return h.opts.Room(dir), claimed
 }
 
 // checkRoom refuses a snapshot that would fill the disk, before a byte is copied. It runs under Group.mu.
-func (in *snapshotReceiver) checkRoom(size, room, claimed uint64) error {
-	in.refused = 0
-	if in.reserved(in.id.Partition) || size+claimed <= room {
+func (r *snapshotReceiver) checkRoom(size, room, claimed uint64) error {
+	r.refused = 0
+	if r.reserved(r.id.Partition) || size+claimed <= room {
 		return nil
 	}
 	if size > room && room > 0 { // an already full disk is not a problem of this replica's size
-		in.refused, in.refusedUntil = size, in.mono()+refusalMemory
-		in.rouse()
+		r.refused, r.refusedUntil = size, r.mono()+refusalMemory
+		r.rouse()
 	}
 	return fmt.Errorf("receive snapshot of %s: %w: it has %d bytes, %s has room for %d: free space or add a node",
-		in.id, ErrDiskFull, size, filepath.Dir(in.dir), room-min(room, claimed))
+		r.id, ErrDiskFull, size, filepath.Dir(r.dir), room-min(room, claimed))
 }

@@ -119,7 +119,7 @@ func TestLongTransfersBlockOnlyOtherTables(t *testing.T) {
 	start(0, 4)
 	waiting.mu.Lock()
 	defer waiting.mu.Unlock()
-	if waiting.snaps.out != nil || len(waiting.snaps.feeding) > 0 {
+	if waiting.snapSender.out != nil || len(waiting.snapSender.feeding) > 0 {
 		t.Error("the waiting group pins a checkpoint or its log")
 	}
 }
@@ -131,11 +131,11 @@ func TestLogIsKeptForADayWhileTheMemberAnswers(t *testing.T) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	f := &feeding{member: 1, index: 1 << 40, moved: g.host.opts.Mono()}
-	g.snaps.feeding = []*feeding{f}
+	g.snapSender.feeding = []*feeding{f}
 	for minute := range 24 * 60 {
 		f.moved -= int64(time.Minute)
 		g.lease.ack(f.member, g.lease.since, int64(time.Hour)+int64(minute))
-		if g.snaps.neededByFed(g.rn, g.lease.promisedBy) != f.index {
+		if g.snapSender.neededByReceivers(g.rn, g.lease.promisedBy) != f.index {
 			t.Fatalf("the log is released after %d minutes", minute)
 		}
 	}
