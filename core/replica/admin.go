@@ -11,7 +11,6 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
-	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
@@ -374,11 +373,6 @@ func (g *Group) evictEntries() {
 			g.host.opts.Log.Evict(g.log, index)
 		}
 	}
-}
-
-// durableApplied returns the applied state that would survive a crash.
-func (e *guardedEngine) durableApplied() (engine.Applied, error) {
-	return e.with((*engine.Engine).DurableApplied)
 }
 
 // truncationIndex returns the index up to which the log may be truncated; no other code decides

@@ -152,19 +152,6 @@ func (g *Group) applyTasks(on worker) {
 	g.reads.applied(g.applied.Load())
 }
 
-// hasRoom reports whether the engine takes the tasks without a write stall, which would hold up all
-// groups of this applier. The engine wakes the applier when the stall ends. Meanwhile raft hands out
-// no more than MaxCommittedSizePerReady.
-func (e *guardedEngine) hasRoom(tasks []applyTask) bool {
-	bytes := 0
-	for i := range tasks {
-		bytes += tasks[i].bytes()
-	}
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	return e.current.HasRoom(bytes)
-}
-
 // applyBatchBytes bounds the entries that are applied as one batch. A single entry may exceed it.
 // Pebble reuses no larger buffer, and growing one allocates several times its size.
 const applyBatchBytes = 1 << 20

@@ -85,8 +85,6 @@ func (c *gestation) open(e *engine.Engine) error {
 // Unborn reports whether the replica is the child of a split and has no state yet.
 func (g *Group) Unborn() bool { return g.split.unborn() }
 
-func (s *splitState) unborn() bool { return s.child.count != 0 && s.applied.Load() == 0 }
-
 // Newborn returns the table's partition count after the split that creates this partition, until
 // the replica learns of a first leader or is ready to lead. Otherwise it returns 0.
 func (g *Group) Newborn() (count int32) {

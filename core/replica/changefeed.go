@@ -1,13 +1,10 @@
 package replica
 
 import (
-	"bytes"
-	"cmp"
 	"errors"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -57,78 +54,6 @@ func childStream(parent *stream.State, epoch uint32) stream.State {
 	return s
 }
 
-// scan calls fill with an iterator over a snapshot of the rows, from a key on. now is in seconds since
-// keys.EpochUnixSeconds.
-func (r *streamReader) scan(from []byte, fill func(rows *stream.Rows, snap *engine.Snapshot, it *engine.Iter, now uint32) error) (stream.Rows, error) {
-	var snap *engine.Snapshot
-	if err := r.read(func(v View) error { snap = v.Engine().NewSnapshot(); return nil }); err != nil {
-		return stream.Rows{}, err
-	}
-	applied, err := snap.Applied()
-	if err != nil {
-		return stream.Rows{}, errors.Join(err, snap.Close())
-	}
-	defer snap.Close()
-	it, err := snap.NewIter(engine.IterOptions{Lower: from})
-	if err != nil {
-		return stream.Rows{}, err
-	}
-	rows := stream.Rows{Index: applied.Index, HLC: applied.HLC}
-	err = fill(&rows, snap, it, keys.ExpiryNow(r.wall()))
-	return rows, cmp.Or(err, it.Error(), it.Close())
-}
-
-// Rows implements stream.RowLog.
-func (g *Group) Rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows, error) {
-	return g.reader.rows(b, from, maxBytes)
-}
-
-func (r *streamReader) rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows, error) {
-	return r.scan(from, func(rows *stream.Rows, _ *engine.Snapshot, it *engine.Iter, now uint32) error {
-		for it.First(); it.Valid(); it.Next() {
-			if rows.ReadBytes >= maxBytes {
-				rows.Next = bytes.Clone(it.Key())
-				break
-			}
-			v, err := it.Value()
-			if err != nil {
-				return err
-			}
-			rows.ReadBytes += len(it.Key()) + mutation.ValueHeaderBytes + len(v.Data)
-			if b.Takes(v.Timetag, v.Live(now)) {
-				v.Data = bytes.Clone(v.Data)
-				rows.Mutations = append(rows.Mutations, repairPut(&Repair{Key: bytes.Clone(it.Key()), Put: &v}))
-			}
-		}
-		return nil
-	})
-}
-
-// Absent implements stream.KeyLog.
-func (g *Group) Absent(wanted [][]byte) (stream.Rows, error) { return g.reader.absent(wanted) }
-
-func (r *streamReader) absent(wanted [][]byte) (stream.Rows, error) {
-	return r.scan(nil, func(rows *stream.Rows, snap *engine.Snapshot, it *engine.Iter, now uint32) error {
-		// The snapshot hides the rows that a split has moved. Their keys are not missing, but the child's.
-		owner, split := snap.Owner()
-		it.First()
-		for _, key := range wanted {
-			if split && !owner.Keeps(key) {
-				continue
-			}
-			if it.Find(key) {
-				if v, err := it.Value(); err != nil {
-					return err
-				} else if v.Live(now) {
-					continue
-				}
-			}
-			rows.Mutations = append(rows.Mutations, mutation.Mutation{Op: mutation.OpDelete, Key: key})
-		}
-		return nil
-	})
-}
-
 // ConfirmFeed implements stream.RowLog.
 func (g *Group) ConfirmFeed(term uint64, name string, generation uint32, p stream.Progress) {
 	if p.Sent.Generation == generation && p.Scanned <= g.applied.Load() {
@@ -139,15 +64,6 @@ func (g *Group) ConfirmFeed(term uint64, name string, generation uint32, p strea
 // FeedProgress implements stream.RowLog.
 func (g *Group) FeedProgress(term uint64, s stream.State) stream.Progress {
 	return g.streams.progress(term, s)
-}
-
-func (t *streamTracker) progress(term uint64, s stream.State) stream.Progress {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if progress, ok := t.pending(&s, term); ok {
-		return progress
-	}
-	return s.Progress
 }
 
 func hasFeed(t *metaapi.Table) bool {

@@ -352,101 +352,6 @@ func (s *dataDirs) usable() (paths []string) {
 	return paths
 }
 
-// placeFor puts the child of a split beside its parent, so that they can share files.
-func (h *Host) placeFor(spec Spec) (*dataDir, error) {
-	if spec.Parent != nil {
-		if parent := h.Group(*spec.Parent); parent != nil {
-			if d := h.dirs.find(parent.id); d != nil {
-				return d, nil
-			}
-		}
-	}
-	return h.dirs.place(spec.ID, spec.SizeBytes)
-}
-
-// place chooses the directory with the fewest replicas, preferring those with enough free space.
-// Reserved groups go in the home directory, as close to the log as possible.
-func (s *dataDirs) place(id keys.ReplicaID, sizeBytes uint64) (*dataDir, error) {
-	if s.reserved(id.Partition) {
-		return s.all[0], nil
-	}
-	fits := map[*dataDir]bool{}
-	for _, d := range s.targets {
-		fits[d] = d.lost == "" && sizeBytes <= s.room(d.path)
-	}
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	count := map[*dataDir]int{}
-	for _, d := range s.where {
-		count[d]++
-	}
-	var best *dataDir
-	for _, d := range s.targets {
-		if d.takes() && (best == nil || fits[d] && !fits[best] || fits[d] == fits[best] && count[d] < count[best]) {
-			best = d
-		}
-	}
-	if best == nil {
-		return nil, errors.New("no data directory can be used")
-	}
-	return best, nil
-}
-
-// HasPlace reports whether any directory accepts new replicas.
-func (h *Host) HasPlace() bool { return h.dirs.hasPlace() }
-
-func (s *dataDirs) hasPlace() bool {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return slices.ContainsFunc(s.targets, (*dataDir).takes)
-}
-
-// TakesReplicas reports whether dir, one of Dirs, accepts new replicas of tables.
-func (h *Host) TakesReplicas(dir string) bool { return h.dirs.target(dir) != nil }
-
-// target returns the data directory at path if it accepts new replicas, or else nil.
-func (s *dataDirs) target(path string) *dataDir {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	if i := slices.IndexFunc(s.targets, func(d *dataDir) bool { return d.path == path && d.takes() }); i >= 0 {
-		return s.targets[i]
-	}
-	return nil
-}
-
-// find returns the data directory of a replica, or nil.
-func (s *dataDirs) find(id keys.ReplicaID) *dataDir {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	return s.where[id]
-}
-
-// placed records the data directory of a replica.
-func (s *dataDirs) placed(id keys.ReplicaID, d *dataDir) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.where[id] = d
-	s.replicas.Store(int32(len(s.where)))
-}
-
-func (s *dataDirs) forgetPlace(id keys.ReplicaID) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.where, id)
-	s.replicas.Store(int32(len(s.where)))
-}
-
-// avoid stops placing replicas in a directory where a creation failed. Those in it keep running.
-func (s *dataDirs) avoid(d *dataDir, err error) {
-	if d == s.all[0] || exhausted(err) {
-		return
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	d.avoided = true
-	s.disk.logger.Error("data directory gets no new replicas until the node is restarted", "dir", d.path, "error", err)
-}
-
 func (s *dataDirs) readRegistry() (*registry, error) {
 	reg := &registry{Version: 1}
 	path := filepath.Join(s.own.dir, registryName)
@@ -472,6 +377,3 @@ func (s *dataDirs) readRegistry() (*registry, error) {
 func (s *dataDirs) writeRegistry(reg *registry) error {
 	return s.own.write(registryName, reg)
 }
-
-// smallBytes bounds the bytes that readSmall reads.
-const smallBytes = 1 << 20

@@ -49,25 +49,14 @@ func (d *disk) openReadOnly(dir string) (*engine.Engine, error) {
 	return engine.Open(dir, engine.Options{FS: d.fs, Shared: d.shared, Logger: d.logger, ReadOnly: true})
 }
 
-// newDir returns an unused path in a replica's directory.
-func (d *disk) newDir(parent, kind string) string {
-	return filepath.Join(parent, fmt.Sprintf("%s-%d", kind, d.dirSeq.Add(1)))
-}
-
-func (d *disk) raiseDirSeq(n uint64) {
-	for {
-		old := d.dirSeq.Load()
-		if old >= n || d.dirSeq.CompareAndSwap(old, n) {
-			return
-		}
-	}
-}
-
 func (d *disk) removeDir(dir string) {
 	if err := d.fs.RemoveAll(dir); err != nil {
 		d.logger.Warn("cannot remove a directory", "dir", dir, "error", err)
 	}
 }
+
+// smallBytes bounds the bytes that readSmall reads.
+const smallBytes = 1 << 20
 
 func (d *disk) readSmall(path string) (string, error) { return d.readAtMost(path, smallBytes) }
 

@@ -729,35 +729,3 @@ func (g *Group) refusal() error {
 	}
 	return ErrNoLease
 }
-
-// guardedEngine is a replica's engine, which a snapshot or a split may replace.
-type guardedEngine struct {
-	mu      sync.RWMutex                  // guards current
-	current *engine.Engine                // nil once it is closed
-	opened  atomic.Pointer[engine.Engine] // the newest one, for callers that must not wait for mu
-}
-
-// with runs fn while the engine can be neither replaced nor closed.
-func (e *guardedEngine) with[T any](fn func(*engine.Engine) (T, error)) (zero T, _ error) {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	if e.current == nil {
-		return zero, ErrClosed
-	}
-	return fn(e.current)
-}
-
-// use is like with, for a function without a result.
-func (e *guardedEngine) use(fn func(*engine.Engine) error) error {
-	_, err := e.with(func(eng *engine.Engine) (struct{}, error) { return struct{}{}, fn(eng) })
-	return err
-}
-
-func (e *guardedEngine) get(key []byte) (mutation.Value, bool, error) {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	if e.current == nil {
-		return mutation.Value{}, false, ErrClosed
-	}
-	return e.current.Get(key)
-}

@@ -290,16 +290,6 @@ func OpenHost(opts HostOptions) (*Host, error) {
 	return h, nil
 }
 
-// noVoteUntil returns the monotonic time from which a replica opened now may vote and campaign
-// (replica.P3).
-func (p *promises) noVoteUntil() int64 {
-	return p.mono() + int64(p.startupWait)
-}
-
-// StartupWait returns how long replicas opened from disk neither vote nor campaign (replica.P3).
-// The node's readiness waits for it.
-func (h *Host) StartupWait() time.Duration { return h.promises.startupWait }
-
 func (h *Host) orphanLife() int64 {
 	return 4 * int64(h.opts.TickInterval) * int64(h.opts.ElectionTicks)
 }

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -21,18 +20,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
-
-// Each replica has a directory TABLE.INDEX.MEMBER in one of the data directories (dirs.go):
-//
-//	CURRENT    names the engine's directory; any other engine is garbage left by a crash
-//	db-N       an engine, or a snapshot being received; a file HELD has its retained log (held.go)
-//	snap-N     a checkpoint that is sent to other members
-//	cut.ID     a checkpoint at the barrier of a cut (cut.go); removed at the next start
-//	loads/ID   staged files of a bulk load (stage.go)
-//	STOPPED    why the replica must not run again (retire.go)
-//	VERIFIED   when its files were last found intact (verified.go)
-
-const currentName = "CURRENT"
 
 // firstIndex is the index and the term of a new group's initial state. A member that is added later
 // starts at 0 instead, so that its leader sends a snapshot.
@@ -214,31 +201,6 @@ func (spec *Spec) fill(e *engine.Engine) error {
 	return e.Commit(b)
 }
 
-// replicaDir returns the directory of a replica; that of an unknown one is in the home directory.
-func (s *dataDirs) replicaDir(id keys.ReplicaID) string {
-	return cmp.Or(s.find(id), s.all[0]).replicaDir(id)
-}
-
-func (d *dataDir) replicaDir(id keys.ReplicaID) string {
-	return filepath.Join(d.path, fmt.Sprintf("%s.%d", id.Partition, id.Member))
-}
-
-func parseReplicaDir(name string) (keys.ReplicaID, error) {
-	i := strings.LastIndexByte(name, '.')
-	if i < 0 {
-		return keys.ReplicaID{}, fmt.Errorf("replica directory %q: want TABLE.INDEX.MEMBER", name)
-	}
-	p, err := keys.ParsePartitionID(name[:i])
-	if err != nil {
-		return keys.ReplicaID{}, fmt.Errorf("replica directory %q: %w", name, err)
-	}
-	member, err := strconv.ParseUint(name[i+1:], 10, 64)
-	if err != nil || member == 0 {
-		return keys.ReplicaID{}, fmt.Errorf("replica directory %q: member is not a positive number", name)
-	}
-	return keys.ReplicaID{Partition: p, Member: member}, nil
-}
-
 // openAll opens the replicas on disk, several at a time.
 func (h *Host) openAll() error {
 	var opening errgroup.Group
@@ -264,51 +226,6 @@ func (h *Host) openAll() error {
 
 func compareIDs(a, b keys.ReplicaID) int {
 	return cmp.Or(cmp.Compare(a.Partition.Table, b.Partition.Table), cmp.Compare(a.Partition.Index, b.Partition.Index), cmp.Compare(a.Member, b.Member))
-}
-
-// findReplicas returns the data directories in which each replica appears.
-func (s *dataDirs) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
-	found = map[keys.ReplicaID][]*dataDir{}
-	for _, d := range s.all {
-		if d.lost != "" {
-			continue
-		}
-		names, err := s.disk.fs.List(d.path)
-		if err != nil {
-			return nil, fmt.Errorf("list replicas: %w", err)
-		}
-		for _, name := range names {
-			id, err := parseReplicaDir(name)
-			if err == nil {
-				found[id] = append(found[id], d)
-			} else if name != markerName {
-				s.disk.logger.Warn("ignoring an unknown entry in the replica directory", "dir", d.path, "name", name, "error", err)
-			}
-		}
-	}
-	return found, nil
-}
-
-// oneOf picks the data directory of a replica. If a failed creation left it in several, the one
-// with a CURRENT file wins.
-func (s *dataDirs) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
-	pick := dirs[0]
-	for _, d := range dirs[1:] {
-		if _, err := s.disk.readCurrent(pick.replicaDir(id)); errors.Is(err, errNoCurrent) {
-			pick = d
-		}
-	}
-	for _, d := range dirs {
-		if d == pick {
-			continue
-		}
-		if _, err := s.disk.readCurrent(d.replicaDir(id)); errors.Is(err, errNoCurrent) {
-			s.disk.removeDir(d.replicaDir(id))
-			continue
-		}
-		s.disk.logger.Error("replica exists in two data directories; ignoring the second", "replica", id.String(), "dir", pick.path, "second", d.path)
-	}
-	return pick
 }
 
 // removeStrayLogs removes the logs of replicas without a directory, whose removal was interrupted.
@@ -566,6 +483,26 @@ func (h *Host) reconcile(g *Group, dir string, applied engine.Applied) error {
 	return h.writeNow(write)
 }
 
+// checkOpens finds out without a write whether the engine in dir fits its log. Opening it for writing
+// deletes the tables that its MANIFEST does not name, which may be because that has lost its end.
+func (d *disk) checkOpens(dir string, log *logstore.Log) error {
+	applied, _, _, err := d.inspect(dir)
+	return cmp.Or(err, checkLog(log, applied.Index))
+}
+
+// checkLog fails if the log lacks the entries that follow the applied index.
+func checkLog(log *logstore.Log, applied uint64) error {
+	switch truncated, _ := log.Truncated(); {
+	case log.Check() != nil:
+		return log.Check()
+	case log.HardState() == nil && applied > firstIndex: // the log is written before anything is applied
+		return fmt.Errorf("engine has applied up to %d, but there is no log: its entries are lost", applied)
+	case applied < truncated:
+		return fmt.Errorf("engine has applied up to %d, the log starts at %d: entries in between are missing", applied, truncated+1)
+	}
+	return nil
+}
+
 // writeNow writes to the log store and waits for the result, whether or not Store.Run is running.
 func (h *Host) writeNow(w logstore.Write) error {
 	done := make(chan error, 1)
@@ -573,47 +510,6 @@ func (h *Host) writeNow(w logstore.Write) error {
 	h.opts.Log.Append(w)
 	h.opts.Log.Step()
 	return <-done
-}
-
-var errNoCurrent = errors.New("no CURRENT file")
-
-func (d *disk) readCurrent(dir string) (string, error) {
-	text, err := d.readAtMost(filepath.Join(dir, currentName), 256)
-	if isNotExist(err) {
-		return "", errNoCurrent
-	}
-	if err != nil {
-		return "", fmt.Errorf("read %s: %w", currentName, err)
-	}
-	name, ok := strings.CutSuffix(text, "\n")
-	if !ok || !strings.HasPrefix(name, "db-") || strings.ContainsAny(name, "/\\") {
-		return "", fmt.Errorf("file %s of %s is damaged: %q", currentName, dir, text)
-	}
-	return name, nil
-}
-
-// writeCurrent replaces the CURRENT file atomically.
-func (d *disk) writeCurrent(dir, name string) error {
-	return d.writeSmall(dir, currentName, []byte(name+"\n"))
-}
-
-// sweepDir removes the leftovers of a crash, and raises dirSeq so that new names do not collide.
-func (d *disk) sweepDir(dir, current string) error {
-	names, err := d.fs.List(dir)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if i := strings.LastIndexByte(name, '-'); i >= 0 {
-			if n, err := strconv.ParseUint(name[i+1:], 10, 64); err == nil {
-				d.raiseDirSeq(n)
-			}
-		}
-		if name != current && name != currentName && name != loadsName && name != verifiedName && name != stoppedName {
-			d.removeDir(filepath.Join(dir, name))
-		}
-	}
-	return nil
 }
 
 // Remove deletes a replica and its data. Removing an unknown replica is not an error. The log of one in a lost
@@ -664,15 +560,6 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	h.dirs.forgetPlace(id)
 	h.changed()
 	return nil
-}
-
-// removeCurrent durably removes CURRENT, which turns a replica's directory into garbage.
-func (d *disk) removeCurrent(dir string) error {
-	err := d.fs.Remove(filepath.Join(dir, currentName))
-	if isNotExist(err) {
-		return nil
-	}
-	return errors.Join(err, d.syncDir(dir))
 }
 
 // close ends a group: nothing of it runs when close returns.

@@ -3,13 +3,10 @@ package replica
 import (
 	"cmp"
 	"fmt"
-	"log/slog"
 	"slices"
-	"sync/atomic"
 
 	"go.etcd.io/raft/v3"
 
-	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
@@ -29,24 +26,6 @@ const (
 	ownTouchedBytes = "touched-bytes" // u64 BE: size of the keys and values written during the load
 )
 
-// loader is the volatile state of a replica's loads: their files, the writes concurrent with them,
-// and the progress of an ingest.
-type loader struct {
-	staging staging
-	touched touchedSet
-	ingest  ingestState
-	listed  atomic.Bool // the group is in Host.loading
-
-	partition        keys.PartitionID
-	eng              *guardedEngine
-	meta             *atomic.Pointer[metadata]
-	logger           *slog.Logger
-	closed, diskFull func() bool
-	checkMarker      func() error // of the replica's disk
-	damaged          func(error)  // reports damage on that disk
-	list, wakeApply  func()       // queue the group for EachLoading, and for its applier
-}
-
 // Load returns the applied state of a load, or false if this replica does not know it.
 func (g *Group) Load(id string) (load.State, bool) { return g.meta.Load().loads.get(id) }
 
@@ -56,17 +35,6 @@ func (g *Group) ActiveLoad() (load.State, bool) { return g.meta.Load().loads.act
 // IngestedLoad returns a load that this replica has ingested and whose files other members may
 // still need, if any.
 func (g *Group) IngestedLoad() (load.State, bool) { return g.meta.Load().loads.firstIngested() }
-
-// watch lists the group for EachLoading, if a load is active or ingested, or lacks its files.
-func (l *loader) watch() {
-	loads := &l.meta.Load().loads
-	_, active := loads.active()
-	_, ingested := loads.firstIngested()
-	_, lacking := l.ingest.lackingLoad()
-	if !l.closed() && (active || ingested || lacking) && l.listed.CompareAndSwap(false, true) {
-		l.list()
-	}
-}
 
 // EachLoading calls fn for every group that has a load. It is for one goroutine.
 func (h *Host) EachLoading(fn func(*Group)) {
@@ -81,43 +49,6 @@ func (h *Host) EachLoading(fn func(*Group)) {
 
 // TouchedBytes returns the applied bytes of concurrent writes since the active load started.
 func (g *Group) TouchedBytes() int64 { return g.loads.touched.size() }
-
-// Newer reports, for each of the ascending keys, whether the stored row is newer than the rows of a
-// load by reference. The replica must know the load, so writes that it applies later are tracked as
-// concurrent writes (see touch). No snapshot is installed during the call.
-func (g *Group) Newer(id string, sorted [][]byte) (newer []bool, err error) {
-	return g.loads.newer(id, sorted)
-}
-
-func (l *loader) newer(id string, sorted [][]byte) (newer []bool, err error) {
-	s, known := l.meta.Load().loads.get(id)
-	if !known {
-		return nil, load.ErrUnknown
-	}
-	l.eng.mu.RLock()
-	defer l.eng.mu.RUnlock()
-	if l.eng.current == nil {
-		return nil, ErrClosed
-	}
-	it, err := l.eng.current.NewIter(engine.IterOptions{})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = cmp.Or(it.Close(), err) }()
-	newer = make([]bool, len(sorted))
-	it.First()
-	for i, key := range sorted {
-		if !it.Find(key) {
-			continue
-		}
-		v, err := it.Value()
-		if err != nil {
-			return nil, err
-		}
-		newer[i] = v.Timetag > s.Timetag
-	}
-	return newer, nil
-}
 
 // StartLoad proposes that the partition joins a load. Unless the load is by reference, it fails with
 // *load.LateError if the partition has used a timestamp at or above the load's timetag (load.L1). The
@@ -248,21 +179,6 @@ func (g *Group) proposeLoad(want load.State, done func(load.State, error), check
 		return
 	}
 	g.host.wakeRaft(g)
-}
-
-// outcome returns the callback of a proposed step, which compares it with the applied state.
-func (l *loader) outcome(want *load.State, done func(load.State, error)) func(Result) {
-	return func(r Result) {
-		if r.Err != nil {
-			done(load.State{}, r.Err)
-			return
-		}
-		s, err := l.meta.Load().loads.outcome(want)
-		if err != nil {
-			err = fmt.Errorf("load %s in partition %s: %w", want.ID, l.partition, err)
-		}
-		done(s, err)
-	}
 }
 
 // appendLoad appends an entry for a step of a load. check, if not nil, runs atomically with the append.
@@ -454,9 +370,6 @@ func (g *Group) stepAside() {
 		g.beginHandover(g.host.opts.ElectionTicks)
 	}
 }
-
-// flush makes the applied state durable.
-func (e *guardedEngine) flush() error { return e.use((*engine.Engine).Flush) }
 
 // breakStreams declares a gap in each stream that cannot carry the load being ingested: its rows
 // are not in the log, so readers need a resync. The exceptions match stream.Cutter. A link's stream

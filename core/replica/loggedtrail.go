@@ -2,14 +2,12 @@ package replica
 
 import (
 	"cmp"
-	"encoding/json"
 	"math"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/stream"
-	"github.com/pegasuskv/pegasus/internal/disk/damage"
 	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
@@ -83,17 +81,4 @@ func (g *Group) stoppedTrail() stream.Trail {
 		return h.trail(applied)
 	}
 	return loggedTrail(h, at, g.log)
-}
-
-// trail returns as much of a replica's history as its files prove. sure says that applied is current.
-func (r remains) trail(applied engine.Applied, sure bool) stream.Trail {
-	var stored history
-	page, err := damage.ReadPage(r.fs, r.dir, ownRange(ownHistory))
-	if err != nil || r.showsParent(sure) || len(page.Rows) > 0 && json.Unmarshal(page.Rows[0].Value, &stored) != nil {
-		return stream.Trail{}
-	}
-	if !sure || page.Doubts(keys.Own(ownHistory)) {
-		return stored.trail(stored.Timelines.At(math.MaxUint64).From)
-	}
-	return loggedTrail(stored, applied, r.log)
 }

@@ -64,9 +64,6 @@ type moveOrder struct {
 	dir string
 }
 
-// DirOf is the entry of Dirs that a replica is in.
-func (h *Host) DirOf(id keys.ReplicaID) string { return filepath.Dir(h.dirs.replicaDir(id)) }
-
 // WantMove asks Run to move a follower to an entry of Dirs, and replaces any earlier request. An
 // empty dir only cancels.
 func (h *Host) WantMove(id keys.ReplicaID, dir string) {
@@ -348,28 +345,4 @@ func (c *dirCopy) openCopy(ctx context.Context) (*Group, error) {
 		return nil, err
 	}
 	return h.open(c.g.id, c.to)
-}
-
-// withoutMoved removes the original of a replica whose move was interrupted after its copy was complete.
-func (s *dataDirs) withoutMoved(id keys.ReplicaID, dirs []*dataDir) []*dataDir {
-	moved := func(d *dataDir) bool {
-		_, err := s.disk.fs.Stat(filepath.Join(d.replicaDir(id), movedName))
-		return err == nil
-	}
-	complete := func(d *dataDir) bool {
-		_, err := s.disk.readCurrent(d.replicaDir(id))
-		return err == nil && !moved(d)
-	}
-	if len(dirs) < 2 || !slices.ContainsFunc(dirs, complete) {
-		return dirs
-	}
-	return slices.DeleteFunc(dirs, func(d *dataDir) bool {
-		if !moved(d) {
-			return false
-		}
-		if err := s.disk.removeCurrent(d.replicaDir(id)); err == nil {
-			s.disk.removeDir(d.replicaDir(id))
-		}
-		return true
-	})
 }

@@ -84,6 +84,16 @@ func (p *promises) load() error {
 	return nil
 }
 
+// noVoteUntil returns the monotonic time from which a replica opened now may vote and campaign
+// (replica.P3).
+func (p *promises) noVoteUntil() int64 {
+	return p.mono() + int64(p.startupWait)
+}
+
+// StartupWait returns how long replicas opened from disk neither vote nor campaign (replica.P3).
+// The node's readiness waits for it.
+func (h *Host) StartupWait() time.Duration { return h.promises.startupWait }
+
 // forgetOld shortens the stored wait once the promises of earlier processes have expired.
 func (p *promises) forgetOld() {
 	ends := p.oldEnds.Load()

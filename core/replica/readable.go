@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"strconv"
-	"strings"
+	"math"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -63,23 +61,6 @@ func (h *Host) checkRetired(q *salvage.Query) error {
 		return fmt.Errorf("node %d lacks replica %s, or has not closed it yet", h.opts.Node, q.Replica)
 	}
 	return nil
-}
-
-// engineDir returns the engine of a replica. Without a valid CURRENT that is the oldest one, because
-// a newer one may be an incomplete snapshot.
-func (d *disk) engineDir(dir string) string {
-	current, _ := d.readCurrent(dir)
-	names, _ := d.fs.List(dir)
-	oldest := -1
-	for _, name := range names {
-		if name == current {
-			return filepath.Join(dir, name)
-		}
-		if n, err := strconv.Atoi(strings.TrimPrefix(name, "db-")); err == nil && (oldest < 0 || n < oldest) {
-			oldest = n
-		}
-	}
-	return filepath.Join(dir, fmt.Sprint("db-", oldest))
 }
 
 // readableStaged lets a file end where it is unreadable.
@@ -186,6 +167,19 @@ func (r remains) showsParent(sure bool) bool {
 	}
 	table, err := parseTable(r.own(ownTable))
 	return !sure && err == nil && table.PartitionCount > 0 && index >= table.OriginalCount()
+}
+
+// trail returns as much of a replica's history as its files prove. sure says that applied is current.
+func (r remains) trail(applied engine.Applied, sure bool) stream.Trail {
+	var stored history
+	page, err := damage.ReadPage(r.fs, r.dir, ownRange(ownHistory))
+	if err != nil || r.showsParent(sure) || len(page.Rows) > 0 && json.Unmarshal(page.Rows[0].Value, &stored) != nil {
+		return stream.Trail{}
+	}
+	if !sure || page.Doubts(keys.Own(ownHistory)) {
+		return stored.trail(stored.Timelines.At(math.MaxUint64).From)
+	}
+	return loggedTrail(stored, applied, r.log)
 }
 
 // unopened is what a rebuilt control plane needs of a replica that is not open. No other copy may be left,

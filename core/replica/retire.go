@@ -188,18 +188,6 @@ func changesRows(data []byte) bool {
 	}))
 }
 
-// dirBytes adds up the files of a replica's engines, as far as they can be listed.
-func (d *disk) dirBytes(dir string) (bytes uint64) {
-	engineDir := d.engineDir(dir)
-	names, _ := d.fs.List(engineDir)
-	for _, name := range names {
-		if info, err := d.fs.Stat(filepath.Join(engineDir, name)); err == nil {
-			bytes += uint64(info.Size())
-		}
-	}
-	return bytes
-}
-
 // Stopped describes the replicas that are not open: those of Failed, and the retired ones.
 func (h *Host) Stopped() (list []Status) {
 	h.mu.RLock()

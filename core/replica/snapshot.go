@@ -6,19 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
-	"google.golang.org/protobuf/proto"
 
-	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/logstore"
-	"github.com/pegasuskv/pegasus/core/transport"
 )
 
 // snapshotSender tracks the snapshots that a leader sends, or a follower in its place. Group.mu
@@ -113,40 +108,6 @@ func (g *Group) makeSnapshot() {
 		g.host.disk.removeDir(old.dir)
 	}
 	g.snapSender.out = out
-}
-
-// snapshotFiles makes and sends the checkpoints of a snapshotSender. That is slow, and needs no Group.mu.
-type snapshotFiles struct {
-	id        keys.ReplicaID
-	dir       string // of the replica
-	disk      *disk
-	eng       *guardedEngine
-	held      *heldLog
-	transport Transport
-	mono      func() int64
-	closed    func() bool
-}
-
-func (f *snapshotFiles) make() (*outgoing, error) {
-	dir := f.disk.newDir(f.dir, "snap")
-	err := f.eng.use(func(e *engine.Engine) error {
-		if f.closed() {
-			return ErrClosed
-		}
-		return e.Checkpoint(dir)
-	})
-	if err != nil {
-		return nil, err
-	}
-	applied, c, held, err := f.disk.inspect(dir)
-	if err == nil {
-		err = f.held.write(dir, held, applied.Index)
-	}
-	if err != nil {
-		f.disk.removeDir(dir)
-		return nil, err
-	}
-	return &outgoing{index: applied.Index, term: applied.Term, state: c.state(), dir: dir, madeAt: f.mono()}, nil
 }
 
 // send starts the transfer for a MsgSnap of raft, and reports whether it could.
@@ -284,246 +245,9 @@ func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
 	return h.TotalBytes, err
 }
 
-// header describes the files of a job's checkpoint.
-func (f *snapshotFiles) header(j job) (h transport.SnapshotHeader, err error) {
-	msg, err := proto.Marshal(j.send)
-	if err != nil {
-		return h, err
-	}
-	h = transport.SnapshotHeader{Group: f.id.Partition, FromMember: f.id.Member, ToMember: j.send.GetTo(), Msg: msg}
-	names, err := f.disk.fs.List(j.out.dir)
-	if err != nil {
-		return h, err
-	}
-	for _, name := range names {
-		info, err := f.disk.fs.Stat(filepath.Join(j.out.dir, name))
-		if err != nil {
-			return h, err
-		}
-		if info.IsDir() || name == "LOCK" {
-			continue
-		}
-		h.Files = append(h.Files, transport.FileInfo{Name: name, Bytes: info.Size()})
-		h.TotalBytes += info.Size()
-	}
-	return h, nil
-}
-
-// beginReceive returns the directory for an incoming snapshot, if the replica can accept one.
-func (g *Group) beginReceive(size uint64) (string, error) {
-	if err := g.host.dirs.checkMarker(g.diskDir); err != nil {
-		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, err)
-	}
-	room, claimed := g.host.diskRoom(filepath.Dir(g.dir))
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	switch {
-	case g.closed.Load():
-		return "", ErrClosed
-	case g.mute():
-		return "", fmt.Errorf("receive snapshot of %s: the replica has not started, as its disk or its split is not confirmed yet", g.id)
-	case g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition):
-		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, ErrDiskFull)
-	case g.applied.Load() < g.committedAtOpen && !g.loads.ingest.stuck(): // see checkHistory
-		return "", fmt.Errorf("receive snapshot of %s: the replica is still replaying its log", g.id)
-	}
-	return g.snapReceiver.begin(size, room, claimed)
-}
-
-// begin creates the directory for an incoming snapshot. The caller holds Group.mu.
-func (r *snapshotReceiver) begin(size, room, claimed uint64) (string, error) {
-	if r.receiving {
-		return "", fmt.Errorf("receive snapshot of %s: another one is being received", r.id)
-	}
-	if err := r.checkRoom(size, room, claimed); err != nil {
-		return "", err
-	}
-	dir := r.disk.newDir(r.dir, "db")
-	if err := r.disk.fs.MkdirAll(dir, 0o755); err != nil {
-		return "", err
-	}
-	r.receiving = true
-	r.pending.Store(int64(size))
-	return dir, nil
-}
-
-// endReceive verifies a received snapshot against its MsgSnap, and offers it to raft.
-func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir string, err error) {
-	g.snapReceiver.pending.Store(0)
-	m := &raftpb.Message{}
-	if err == nil {
-		err = proto.Unmarshal(h.Msg, m)
-	}
-	if err == nil && g.ignores(m) {
-		err = fmt.Errorf("member %d may have another history", m.GetFrom())
-	}
-	if err == nil {
-		err = g.snapReceiver.check(m, dir)
-	}
-	if err == nil {
-		err = g.snapReceiver.verify(dir)
-	}
-	if err == nil {
-		err = g.checkHistory(m, dir)
-	}
-	g.mu.Lock()
-	g.snapReceiver.receiving = false
-	g.mu.Unlock()
-	if err != nil {
-		g.logger.Warn("cannot accept a received snapshot", "from", from, "error", err)
-		g.host.disk.removeDir(dir)
-		return
-	}
-	if h.FromMember != m.GetFrom() {
-		from = 0 // the snapshot was delegated, and does not tell the leader's node
-	}
-	// gofail: var crashAfterSnapshotReceived struct{}
-	// crash()
-	g.deliver(inMessage{msg: m, from: from, dir: dir})
-}
-
-// verify reads every block. That counts as progress, or the control plane would give up on a large replica.
-func (r *snapshotReceiver) verify(dir string) error {
-	open := whileOpen(context.Background(), r.closed)
-	return r.disk.verifyCopy(dir, func(bytes int) error {
-		r.received.Add(1)
-		return open(bytes)
-	})
-}
-
-func (r *snapshotReceiver) check(m *raftpb.Message, dir string) error {
-	applied, c, _, err := r.disk.inspect(dir)
-	if err != nil {
-		return err
-	}
-	meta := m.GetSnapshot().GetMetadata()
-	if m.GetType() != raftpb.MsgSnap || applied.Index != meta.GetIndex() || applied.Term != meta.GetTerm() {
-		return fmt.Errorf("snapshot of index %d term %d contains the state of index %d term %d", meta.GetIndex(), meta.GetTerm(), applied.Index, applied.Term)
-	}
-	if _, member := c.find(r.id.Member); !member {
-		return fmt.Errorf("snapshot of index %d does not list member %d", applied.Index, r.id.Member)
-	}
-	return nil
-}
-
-// installSnapshot swaps the engine. Replacing CURRENT is the commit point; the log is then reset to
-// match, now or at the next start (replica.P4). It runs on the applier, so no entry is applied
-// meanwhile. See held.go for the log that a snapshot may include.
-func (g *Group) installSnapshot(t applyTask) error {
-	if t.snapshotDir == "" {
-		return fmt.Errorf("install snapshot %d: its files are gone", t.snapshot.GetIndex())
-	}
-	g.mu.Lock()
-	g.appends.beginInstall(t.install)
-	g.mu.Unlock()
-	if err := g.replaceEngine(t.snapshotDir, g.openEngine); err != nil {
-		return fmt.Errorf("install snapshot %d: %w", t.snapshot.GetIndex(), err)
-	}
-	applied := g.eng.current.Applied()
-	c, err := readConf(g.eng.current)
-	if err != nil {
-		return err
-	}
-	// gofail: var crashBeforeLogReset struct{}
-	// crash()
-	g.rowsAt = applied.Index
-	g.appliedTerm.Store(applied.Term)
-	err = g.loadMetadata()
-	g.applied.Store(applied.Index) // after the metadata, see Trail
-	if err != nil {
-		return err
-	}
-	g.loads.watch()
-	held, err := g.host.disk.hasHeld(t.snapshotDir)
-	if err != nil {
-		return err
-	}
-	g.verifier.noteVerified()
-	g.logger.Info("snapshot installed", "index", applied.Index, "term", applied.Term, "held_log", held)
-
-	g.mu.Lock()
-	g.conf = c
-	g.learnNodes()
-	if !held {
-		g.appends.endInstall(t.install, false)
-	}
-	g.mu.Unlock()
-	if held && !g.host.queueJob(job{group: g, dir: t.snapshotDir, install: t.install}) {
-		g.installHeld(t.snapshotDir, t.install)
-	}
-	g.streams.notify()
-	return nil
-}
-
-// replaceEngine points CURRENT to dir, and then uses the engine that open returns for it.
-func (g *Group) replaceEngine(dir string, open func(dir string) (*engine.Engine, error)) error {
-	g.checkpoints.abandon() // readers of the engine may be waiting for them
-	g.restoring.Lock()      // waits for a superseded snapshot's log restore, which uses the old engine
-	defer g.restoring.Unlock()
-	g.eng.mu.Lock()
-	defer g.eng.mu.Unlock()
-	old := g.eng.current
-	g.eng.current = nil
-	oldDir, err := g.host.disk.readCurrent(g.dir)
-	if err != nil {
-		return err
-	}
-	if err := old.Close(); err != nil {
-		return fmt.Errorf("close the old engine: %w", err)
-	}
-	// gofail: var crashBeforeSnapshotSwap struct{}
-	// crash()
-	if err := g.host.disk.writeCurrent(g.dir, filepath.Base(dir)); err != nil {
-		return err
-	}
-	// gofail: var crashAfterSnapshotSwap struct{}
-	// crash()
-	if g.eng.current, err = open(dir); err != nil {
-		return err
-	}
-	g.host.disk.removeDir(filepath.Join(g.dir, oldDir))
-	return nil
-}
-
 // expire removes a checkpoint that is unused and has expired.
 func (s *snapshotSender) expire(now int64) {
 	if s.out != nil && s.out.refs == 0 && now-s.out.madeAt >= s.lifeNanos {
 		s.dropOut()
 	}
 }
-
-// inspect reads a checkpoint's applied state, its configuration, and the index up to which its
-// streams need no log.
-func (d *disk) inspect(dir string) (applied engine.Applied, c conf, held uint64, err error) {
-	e, err := d.openReadOnly(dir)
-	if err != nil {
-		return engine.Applied{}, conf{}, 0, err
-	}
-	defer e.Close()
-	if c, err = readConf(e); err != nil {
-		return engine.Applied{}, conf{}, 0, err
-	}
-	m, err := readMetadata(e)
-	if err == nil {
-		held = m.streams.held()
-	}
-	return e.Applied(), c, held, err
-}
-
-// raftLogger forwards raft's log messages. Most are only useful for debugging, and are dropped.
-type raftLogger struct{ l *slog.Logger }
-
-var _ raft.Logger = raftLogger{}
-
-func (r raftLogger) Debug(v ...any)                   { r.l.Debug(fmt.Sprint(v...)) }
-func (r raftLogger) Debugf(format string, v ...any)   {}
-func (r raftLogger) Info(v ...any)                    {}
-func (r raftLogger) Infof(format string, v ...any)    {}
-func (r raftLogger) Warning(v ...any)                 { r.l.Warn("raft: " + fmt.Sprint(v...)) }
-func (r raftLogger) Warningf(format string, v ...any) { r.l.Warn("raft: " + fmt.Sprintf(format, v...)) }
-func (r raftLogger) Error(v ...any)                   { r.l.Error("raft: " + fmt.Sprint(v...)) }
-func (r raftLogger) Errorf(format string, v ...any)   { r.l.Error("raft: " + fmt.Sprintf(format, v...)) }
-func (r raftLogger) Fatal(v ...any)                   { panic(strings.TrimSpace(fmt.Sprint(v...))) }
-func (r raftLogger) Fatalf(format string, v ...any)   { panic(fmt.Sprintf(format, v...)) }
-func (r raftLogger) Panic(v ...any)                   { panic(strings.TrimSpace(fmt.Sprint(v...))) }
-func (r raftLogger) Panicf(format string, v ...any)   { panic(fmt.Sprintf(format, v...)) }

@@ -23,8 +23,6 @@ var ErrSplitting = errcode.New(errcode.Splitting, "the partition has not split y
 // CountAt implements stream.SplitLog.
 func (g *Group) CountAt(index uint64) int32 { return g.split.countAt(index) }
 
-func (s *splitState) countAt(index uint64) int32 { return s.owner().CountAt(index) }
-
 // checkCount compares the partition count that a sender routed its rows by with the applied one.
 // Without it, a parent could advance a position past rows that were sent to its future child.
 func (p *proposer) checkCount(expected int32) error {

@@ -54,6 +54,10 @@ func (s *splitState) owner() keys.Owner {
 	return keys.Owner{Index: s.index, Count: count, Original: count}
 }
 
+func (s *splitState) unborn() bool { return s.child.count != 0 && s.applied.Load() == 0 }
+
+func (s *splitState) countAt(index uint64) int32 { return s.owner().CountAt(index) }
+
 // SplitCount returns the partition count that requests are checked against, or 0 if the partition
 // has never been part of a split. It includes a split that this member has proposed (replica.P6),
 // so a read must call it after reading.

@@ -8,14 +8,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"go.etcd.io/raft/v3"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
-	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
@@ -367,48 +364,6 @@ func (g *Group) Serving() (term uint64, ok bool) {
 
 // Streams returns the applied state of the partition's outgoing streams, sorted by name.
 func (g *Group) Streams() []stream.State { return slices.Clone(g.meta.Load().streams) }
-
-// streamReader reads what outgoing streams publish: applied entries, and for change feeds rows.
-type streamReader struct {
-	partition keys.PartitionID
-	log       *logstore.Log
-	applied   func() uint64
-	closed    func() bool
-	read      func(func(View) error) error // see Group.ReadApplied
-	wall      func() time.Time
-}
-
-// Entries returns applied entries starting at from: up to maxBytes, but at least one, or none if
-// from is not applied yet. It fails with stream.ErrTruncated if the log starts after from.
-func (g *Group) Entries(from uint64, maxBytes int) ([]stream.LogEntry, error) {
-	return g.reader.entries(from, maxBytes)
-}
-
-func (r *streamReader) entries(from uint64, maxBytes int) ([]stream.LogEntry, error) {
-	if r.closed() {
-		return nil, ErrClosed
-	}
-	applied := r.applied()
-	if from > applied {
-		return nil, nil
-	}
-	entries, err := r.log.Entries(from, applied+1, uint64(max(maxBytes, 0)))
-	if errors.Is(err, raft.ErrCompacted) {
-		return nil, fmt.Errorf("entries of %s from %d: %w", r.partition, from, stream.ErrTruncated)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("entries of %s from %d: %w", r.partition, from, err)
-	}
-	out := make([]stream.LogEntry, 0, len(entries))
-	for _, e := range entries {
-		le := stream.LogEntry{Index: e.GetIndex(), Term: e.GetTerm()}
-		if isNormal(e) {
-			le.Data = e.GetData()
-		}
-		out = append(out, le)
-	}
-	return out, nil
-}
 
 // LogBytesBehind estimates the bytes of log after index, which are those retained for a stream at
 // that index. The log may retain earlier entries for other reasons.

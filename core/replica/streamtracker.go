@@ -91,6 +91,15 @@ func (t *streamTracker) pending(s *stream.State, term uint64) (stream.Progress, 
 	return c.progress, ok && c.generation == s.Generation && (c.term == anyTerm || c.term == term) && follows(c.progress, s.Progress)
 }
 
+func (t *streamTracker) progress(term uint64, s stream.State) stream.Progress {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if progress, ok := t.pending(&s, term); ok {
+		return progress
+	}
+	return s.Progress
+}
+
 func (t *streamTracker) giveUp(name string, u givenUp) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

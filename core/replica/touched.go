@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"path/filepath"
-	"sync"
 	"sync/atomic"
 
 	"github.com/pegasuskv/pegasus/core/engine"
@@ -166,24 +165,6 @@ type gathered struct {
 // complete reports whether t has all touched rows that are newer than the load s.
 func (t *gathered) complete(s *load.State) bool {
 	return t != nil && t.read != nil && t.load == s.ID && t.than == s.Timetag
-}
-
-// gatherTouched reads the touched rows ahead of the ingest, while writes continue.
-func (l *loader) gatherTouched(s *load.State, applyMu *sync.Mutex) error {
-	applyMu.Lock()
-	mine := l.touched.beginGather(s)
-	applyMu.Unlock()
-	if mine == nil {
-		return nil
-	}
-	read, err := l.eng.with(func(e *engine.Engine) (*touchedRows, error) { return l.touched.read(e, s) })
-	if err != nil {
-		return err
-	}
-	applyMu.Lock()
-	defer applyMu.Unlock()
-	mine.read = read // unused if another attempt has replaced it
-	return nil
 }
 
 // putTouched makes touched rows visible.

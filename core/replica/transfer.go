@@ -3,13 +3,10 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3"
 
-	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/transport"
 )
 
@@ -76,88 +73,4 @@ func (s *snapshotSender) abortUseless(self *soft, c *conf) {
 			f.abort(fmt.Errorf("%w: the log written during the transfer cannot be kept; raise snapshot.bytes_per_second", ErrDiskFull))
 		}
 	}
-}
-
-// snapshotReceiver is the state of the snapshots that a replica receives.
-type snapshotReceiver struct {
-	id       keys.ReplicaID
-	dir      string // of the replica
-	disk     *disk
-	mono     func() int64
-	closed   func() bool
-	reserved func(keys.PartitionID) bool
-	rouse    func() // tells that the replica's status has changed
-
-	received atomic.Uint64 // bytes, over all transfers
-	pending  atomic.Int64  // bytes that the current transfer has yet to write
-
-	// Guarded by Group.mu.
-	receiving    bool              // there is at most one transfer
-	offered      map[uint64]string // index -> directory; empty between raft rounds
-	refused      uint64            // size of the last snapshot that did not fit
-	refusedUntil int64             // monotonic ns
-}
-
-// offer keeps the directory of a received snapshot while raft decides whether to install it.
-func (r *snapshotReceiver) offer(index uint64, dir string) {
-	if earlier := r.take(index); earlier != "" {
-		r.disk.removeDir(earlier)
-	}
-	if r.offered == nil {
-		r.offered = map[uint64]string{}
-	}
-	r.offered[index] = dir
-}
-
-func (r *snapshotReceiver) take(index uint64) string {
-	dir := r.offered[index]
-	delete(r.offered, index)
-	return dir
-}
-
-// dropOffered removes the snapshots that raft did not accept.
-func (r *snapshotReceiver) dropOffered() {
-	for index := range r.offered {
-		r.disk.removeDir(r.take(index))
-	}
-}
-
-// refusedBytes is Status.RefusedBytes.
-func (r *snapshotReceiver) refusedBytes(now int64) uint64 {
-	if now >= r.refusedUntil {
-		return 0
-	}
-	return r.refused
-}
-
-// SnapshotProgress is for transport.Options.OnSnapshotProgress.
-func (h *Host) SnapshotProgress(sh transport.SnapshotHeader, bytes int) {
-	if g := h.Group(sh.Group); g != nil && g.id.Member == sh.ToMember {
-		g.snapReceiver.received.Add(uint64(bytes))
-		g.snapReceiver.pending.Add(-int64(bytes))
-	}
-}
-
-// diskRoom returns the free space in a data directory, and how much of it running transfers need.
-func (h *Host) diskRoom(dir string) (room, claimed uint64) {
-	for _, g := range h.all() {
-		if filepath.Dir(g.dir) == dir {
-			claimed += uint64(max(0, g.snapReceiver.pending.Load()))
-		}
-	}
-	return h.opts.Room(dir), claimed
-}
-
-// checkRoom refuses a snapshot that would fill the disk, before a byte is copied. It runs under Group.mu.
-func (r *snapshotReceiver) checkRoom(size, room, claimed uint64) error {
-	r.refused = 0
-	if r.reserved(r.id.Partition) || size+claimed <= room {
-		return nil
-	}
-	if size > room && room > 0 { // an already full disk is not a problem of this replica's size
-		r.refused, r.refusedUntil = size, r.mono()+refusalMemory
-		r.rouse()
-	}
-	return fmt.Errorf("receive snapshot of %s: %w: it has %d bytes, %s has room for %d: free space or add a node",
-		r.id, ErrDiskFull, size, filepath.Dir(r.dir), room-min(room, claimed))
 }

@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
 
@@ -51,6 +52,27 @@ func (v *verifier) verify(wait func(bytes int) error) error {
 		v.noteVerified()
 	}
 	return nil
+}
+
+// scrub reads everything that the replica needs to start again. It rewrites damaged small files, and
+// removes damaged staged ones.
+func (v *verifier) scrub(wait func(bytes int) error) error {
+	pointer := v.repairCurrent()
+	if err := v.eng.opened.Load().Scrub(wait); err != nil {
+		if errors.Is(err, engine.ErrFailed) { // the engine's own report may come later
+			v.engineFailed(err)
+		}
+		return err
+	}
+	return errors.Join(pointer, v.scrubStaged(wait))
+}
+
+func (v *verifier) repairCurrent() error {
+	return v.eng.use(func(e *engine.Engine) error { // excludes a swap and a removal
+		v.repairing.Lock()
+		defer v.repairing.Unlock()
+		return v.damage.repairSmall(v.damage.diskOf(v.dir), filepath.Join(v.dir, currentName), filepath.Base(e.Dir())+"\n")
+	})
 }
 
 // verifyAfter verifies the replica after a checkpoint of it has failed to open. Its own reads may be served from

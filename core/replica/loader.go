@@ -1,19 +1,123 @@
 package replica
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path/filepath"
 	"strings"
+	"sync"
+	"sync/atomic"
 
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
 	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
+
+// loader is the volatile state of a replica's loads: their files, the writes concurrent with them,
+// and the progress of an ingest.
+type loader struct {
+	staging staging
+	touched touchedSet
+	ingest  ingestState
+	listed  atomic.Bool // the group is in Host.loading
+
+	partition        keys.PartitionID
+	eng              *guardedEngine
+	meta             *atomic.Pointer[metadata]
+	logger           *slog.Logger
+	closed, diskFull func() bool
+	checkMarker      func() error // of the replica's disk
+	damaged          func(error)  // reports damage on that disk
+	list, wakeApply  func()       // queue the group for EachLoading, and for its applier
+}
+
+// watch lists the group for EachLoading, if a load is active or ingested, or lacks its files.
+func (l *loader) watch() {
+	loads := &l.meta.Load().loads
+	_, active := loads.active()
+	_, ingested := loads.firstIngested()
+	_, lacking := l.ingest.lackingLoad()
+	if !l.closed() && (active || ingested || lacking) && l.listed.CompareAndSwap(false, true) {
+		l.list()
+	}
+}
+
+// outcome returns the callback of a proposed step, which compares it with the applied state.
+func (l *loader) outcome(want *load.State, done func(load.State, error)) func(Result) {
+	return func(r Result) {
+		if r.Err != nil {
+			done(load.State{}, r.Err)
+			return
+		}
+		s, err := l.meta.Load().loads.outcome(want)
+		if err != nil {
+			err = fmt.Errorf("load %s in partition %s: %w", want.ID, l.partition, err)
+		}
+		done(s, err)
+	}
+}
+
+// Newer reports, for each of the ascending keys, whether the stored row is newer than the rows of a
+// load by reference. The replica must know the load, so writes that it applies later are tracked as
+// concurrent writes (see touch). No snapshot is installed during the call.
+func (g *Group) Newer(id string, sorted [][]byte) (newer []bool, err error) {
+	return g.loads.newer(id, sorted)
+}
+
+func (l *loader) newer(id string, sorted [][]byte) (newer []bool, err error) {
+	s, known := l.meta.Load().loads.get(id)
+	if !known {
+		return nil, load.ErrUnknown
+	}
+	l.eng.mu.RLock()
+	defer l.eng.mu.RUnlock()
+	if l.eng.current == nil {
+		return nil, ErrClosed
+	}
+	it, err := l.eng.current.NewIter(engine.IterOptions{})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = cmp.Or(it.Close(), err) }()
+	newer = make([]bool, len(sorted))
+	it.First()
+	for i, key := range sorted {
+		if !it.Find(key) {
+			continue
+		}
+		v, err := it.Value()
+		if err != nil {
+			return nil, err
+		}
+		newer[i] = v.Timetag > s.Timetag
+	}
+	return newer, nil
+}
+
+// gatherTouched reads the touched rows ahead of the ingest, while writes continue.
+func (l *loader) gatherTouched(s *load.State, applyMu *sync.Mutex) error {
+	applyMu.Lock()
+	mine := l.touched.beginGather(s)
+	applyMu.Unlock()
+	if mine == nil {
+		return nil
+	}
+	read, err := l.eng.with(func(e *engine.Engine) (*touchedRows, error) { return l.touched.read(e, s) })
+	if err != nil {
+		return err
+	}
+	applyMu.Lock()
+	defer applyMu.Unlock()
+	mine.read = read // unused if another attempt has replaced it
+	return nil
+}
 
 // copyBytes is the buffer size for writing a staged file.
 const copyBytes = 256 << 10
