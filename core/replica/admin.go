@@ -198,7 +198,8 @@ func (h *handover) tick(rn *raft.RawNode, self uint64, electionTicks int) {
 	if !h.wanted || rn.BasicStatus().LeadTransferee != 0 {
 		return
 	}
-	if h.ticks++; h.ticks < electionTicks {
+	h.ticks++
+	if h.ticks < electionTicks {
 		return
 	}
 	var best, match uint64
@@ -271,7 +272,10 @@ func (g *Group) Status() Status {
 		st.History = g.Timelines()
 	}
 	owner, _ := g.eng.opened.Load().Owner()
-	st.SplitCount, st.Foreign, st.HoldsChild, st.Unborn = owner.Count, owner.Foreign, g.meta.Load().birth != nil, g.Unborn()
+	st.SplitCount = owner.Count
+	st.Foreign = owner.Foreign
+	st.HoldsChild = g.meta.Load().birth != nil
+	st.Unborn = g.Unborn()
 	st.LogBytes = g.log.Bytes()
 	st.FirstIndex, _ = g.log.FirstIndex()
 	st.LastIndex, _ = g.log.LastIndex()
@@ -292,7 +296,9 @@ func (g *Group) Status() Status {
 	st.Members = append(st.Members, g.conf.Members...)
 	st.ReceivedBytes, st.RefusedBytes = g.snapReceiver.received.Load(), g.snapReceiver.refusedBytes(g.host.opts.Mono())
 	st.MovedBytes = g.host.mover.copiedOf(g.id)
-	st.ConfIndex, st.Epoch, st.Condition = g.conf.Index, g.conf.Epoch, g.condition(&st, failure)
+	st.ConfIndex = g.conf.Index
+	st.Epoch = g.conf.Epoch
+	st.Condition = g.condition(&st, failure)
 	if m, ok := g.conf.find(g.id.Member); s.role != raft.StateLeader && (!ok || m.Learner) {
 		st.Role = "learner"
 	}

@@ -44,12 +44,15 @@ const lazyApplyBytes = 64 << 10
 // follower are due after an election timeout, or once a heartbeat has their index: the writes have
 // paused then, or are so many that they fill a batch. The caller holds mu.
 func (g *Group) tickApply() (waiting bool) {
-	q, s, applied := &g.quiet, g.soft.Load(), g.applied.Load()
+	q := &g.quiet
+	s := g.soft.Load()
+	applied := g.applied.Load()
 	if applied >= g.handedOut && g.tasks.empty() {
 		q.unapplied = 0
 		return false
 	}
-	if q.unapplied++; q.unapplied >= g.host.opts.ElectionTicks || s.role != raft.StateFollower {
+	q.unapplied++
+	if q.unapplied >= g.host.opts.ElectionTicks || s.role != raft.StateFollower {
 		q.unapplied, q.applyTo = 0, g.handedOut
 	}
 	if applied < q.applyTo || applied >= g.handedOut { // the latter is a snapshot
@@ -108,7 +111,8 @@ func (g *Group) applyTasks(on worker) {
 				break
 			}
 			if err == nil && on != ingestWorker {
-				if g.tasks.putBack(tasks); on == sharedApplier {
+				g.tasks.putBack(tasks)
+				if on == sharedApplier {
 					g.host.ingests.put(g)
 				}
 				break

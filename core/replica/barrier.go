@@ -35,7 +35,8 @@ func (b *barrier) begin(cut string, term uint64, until int64) error {
 	if b.cut != "" {
 		return fmt.Errorf("%w: %s", ErrCutting, b.cut)
 	}
-	b.cut, b.term, b.until, b.place, b.reason = cut, term, until, Place{}, ErrNotStanding
+	b.cut, b.term, b.until = cut, term, until
+	b.place, b.reason = Place{}, ErrNotStanding
 	return nil
 }
 

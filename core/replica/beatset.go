@@ -100,7 +100,8 @@ func (s *beatSet) leave(number uint64) {
 	if s.seats[number] == nil {
 		return
 	}
-	if s.end(number); s.leads {
+	s.end(number)
+	if s.leads {
 		s.changes = append(s.changes, seatChange{remove: number})
 	} else {
 		s.givenUp[number] = true
@@ -131,7 +132,8 @@ func (b *beatSets) offer(g *Group, follower Member, term uint64) *seat {
 	if s == nil {
 		s = b.add(b.host.opts.Rand(), follower.Node, true)
 	}
-	if s.unused = 0; s.mark.Load() == 0 {
+	s.unused = 0
+	if s.mark.Load() == 0 {
 		return nil
 	}
 	s.changes = append(s.changes, seatChange{partition: g.id.Partition, leader: g.id.Member, follower: follower.Number, term: term})
@@ -230,7 +232,8 @@ func (b *beatSets) answered(from keys.NodeID, a *setAnswer, sentAt, promise int6
 		s.leave(number)
 	}
 	for ; s.number < a.number; s.changes = s.changes[1:] {
-		if s.number++; s.seats[s.number] != nil {
+		s.number++
+		if s.seats[s.number] != nil {
 			s.seats[s.number].confirmed.Store(true)
 		}
 	}

@@ -52,7 +52,8 @@ func (beat *setBeat) envelope(now int64) transport.Envelope {
 	m := message(raftpb.MsgHeartbeat, 0, 0, 0)
 	m.Context = appendUvarints(nil, setsVersion, beat.set, beat.after)
 	for _, c := range beat.changes {
-		if m.Context = appendUvarints(m.Context, c.remove); c.remove == 0 {
+		m.Context = appendUvarints(m.Context, c.remove)
+		if c.remove == 0 {
 			m.Context = appendUvarints(m.Context, uint64(c.partition.Table), uint64(c.partition.Index), c.leader, c.follower, c.term)
 		}
 	}

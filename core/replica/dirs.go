@@ -182,7 +182,9 @@ func (s *dataDirs) followDisks(reg *registry) error {
 			if name != "" && strings.TrimPrefix(entry, retiredPrefix) == name && nameAt(old) != name {
 				s.disk.logger.Info("data directory has moved", "dir", path, "from", old)
 				// The old path stays known, so that a bare mount point there is not adopted.
-				reg.Dirs[old], reg.Dirs[path], changed = cmp.Or(reg.Dirs[path], retiredPrefix+rand.Text()), entry, true
+				reg.Dirs[old] = cmp.Or(reg.Dirs[path], retiredPrefix+rand.Text())
+				reg.Dirs[path] = entry
+				changed = true
 				break
 			}
 		}

@@ -98,7 +98,8 @@ func (o *ownFiles) write(name string, record any) error {
 	defer o.mu.Unlock()
 	text := string(mustJSON(record)) + "\n"
 	err := o.disk.writeSmall(o.dir, name, []byte(text))
-	if delete(o.texts, name); err == nil { // else it may have either content
+	delete(o.texts, name)
+	if err == nil { // else it may have either content
 		o.texts[name] = text
 	}
 	return err

@@ -54,8 +54,11 @@ func (d *distances) observe(node keys.NodeID, sentAt, now int64) {
 	if p.samples%periodSamples == 0 {
 		p.shortest, p.logged = sample, d.logged.Load()
 	}
-	p.estimate, p.shortest, p.heardAt = min(p.estimate, sample), min(p.shortest, sample), now
-	if p.samples++; p.samples%periodSamples == 0 && d.logged.Load()-p.logged < busyBytes {
+	p.estimate = min(p.estimate, sample)
+	p.shortest = min(p.shortest, sample)
+	p.heardAt = now
+	p.samples++
+	if p.samples%periodSamples == 0 && d.logged.Load()-p.logged < busyBytes {
 		p.estimate = p.shortest
 	}
 	d.peers[node] = p

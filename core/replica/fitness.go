@@ -134,7 +134,8 @@ func (h *Host) tickFitness(out *outbox) {
 		own = max(own, suspect)
 	}
 	changed := impairment(f.own.Swap(uint64(own))) != own
-	if f.ticks++; !changed && time.Duration(f.ticks)*h.opts.TickInterval < reviewEvery {
+	f.ticks++
+	if !changed && time.Duration(f.ticks)*h.opts.TickInterval < reviewEvery {
 		return
 	}
 	f.ticks = 0

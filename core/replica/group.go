@@ -429,7 +429,8 @@ func (g *Group) standEarly() {
 	if g.eager == 0 {
 		return
 	}
-	if g.eager--; g.soft.Load().leader != 0 || g.rn.BasicStatus().GetTerm() > firstIndex+1 {
+	g.eager--
+	if g.soft.Load().leader != 0 || g.rn.BasicStatus().GetTerm() > firstIndex+1 {
 		g.eager = 0
 	} else if g.eager%2 == 0 && g.soft.Load().role != raft.StateLeader {
 		_ = g.rn.Campaign() // raft refuses only a pointless campaign
@@ -650,7 +651,8 @@ func (g *Group) canWait(m *raftpb.Message) bool {
 // observeCommit notes whether committed entries wait for their append to be stored.
 func (g *Group) observeCommit() {
 	waiting := g.committed > g.handedOut
-	if g.unapplied.Swap(waiting); waiting && g.inbox.len() > 0 {
+	g.unapplied.Swap(waiting)
+	if waiting && g.inbox.len() > 0 {
 		g.host.wakeRaft(g)
 	}
 }

@@ -227,10 +227,13 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	if err := a.putTouched(touched); err != nil {
 		return err
 	}
-	s.Phase, s.Decided, s.Index = load.Ingested, want.Decided, a.index
+	s.Phase = load.Ingested
+	s.Decided = want.Decided
+	s.Index = a.index
 	a.storeLoad(s)
 	a.g.loads.touched.forget(a.batch)
-	if a.breakStreams(&want); s.Sync {
+	a.breakStreams(&want)
+	if s.Sync {
 		a.finishFill()
 	}
 	a.applied.Index, a.applied.Term, a.applied.HLC = a.index, a.term, at

@@ -274,7 +274,8 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 		h.unopened[id] = left
 	}
 	if g == nil && mark != nil {
-		if h.marks[id] = mark; mark.Retired {
+		h.marks[id] = mark
+		if mark.Retired {
 			return nil
 		}
 	}

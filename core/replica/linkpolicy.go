@@ -239,7 +239,8 @@ func checkReceived(r *Received, table *metaapi.Table, id keys.PartitionID, now t
 				return nil, fmt.Errorf("receive for %s from %s: timetag %s: %w by more than %s: check the clocks of both clusters",
 					id, r.Source, m.Timetag, ErrClockSkew, maxSkew)
 			}
-			if size += len(m.Key) + len(m.Value); size > maxReceivedBytes {
+			size += len(m.Key) + len(m.Value)
+			if size > maxReceivedBytes {
 				return nil, fmt.Errorf("receive for %s from %s: %w: more than %d bytes", id, r.Source, ErrTooLarge, maxReceivedBytes)
 			}
 			at, again := seen[string(m.Key)]

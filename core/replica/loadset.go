@@ -73,7 +73,9 @@ func (l *loadSet) step(want load.State, index uint64) (load.State, loadEffect, e
 			return s, ignore, nil
 		}
 		if known && !over { // restarted with a larger timetag: keep concurrent writes, rebuild the files
-			s.Timetag, s.Made, s.Files, s.Rows, s.Sum, s.MaxTimetag = want.Timetag, false, nil, 0, "", 0
+			s.Timetag = want.Timetag
+			s.Made, s.Files = false, nil
+			s.Rows, s.Sum, s.MaxTimetag = 0, "", 0
 		} else {
 			s = load.State{
 				ID: want.ID, Phase: load.Started, Timetag: want.Timetag, From: want.From, ByReference: want.ByReference, Sync: want.Sync,
@@ -84,7 +86,9 @@ func (l *loadSet) step(want load.State, index uint64) (load.State, loadEffect, e
 		if !known || s.Phase != load.Started || !s.SameStart(&want) {
 			return s, ignore, nil
 		}
-		s.Made, s.Files, s.Rows, s.Sum, s.MaxTimetag = true, want.Files, want.Rows, want.Sum, max(want.MaxTimetag, s.Timetag)
+		s.Made = true
+		s.Files, s.Rows, s.Sum = want.Files, want.Rows, want.Sum
+		s.MaxTimetag = max(want.MaxTimetag, s.Timetag)
 	case load.Sealed:
 		if !known || s.Phase != load.Started || !s.Made || s.Timetag != want.Timetag {
 			return s, ignore, nil
@@ -102,7 +106,10 @@ func (l *loadSet) step(want load.State, index uint64) (load.State, loadEffect, e
 		if !s.ByReference {
 			return s, forget, nil
 		}
-		s.Phase, s.Made, s.Files, s.Index = load.Forgone, false, nil, index
+		s.Phase = load.Forgone
+		s.Made = false
+		s.Files = nil
+		s.Index = index
 	default:
 		return s, ignore, fmt.Errorf("record of load %q: unknown phase %q", want.ID, want.Phase)
 	}

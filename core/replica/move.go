@@ -177,7 +177,9 @@ func (c *dirCopy) checkIdle() error {
 // it copied. The copy of an SSTable is final once it is verified. While the engine is live, other files
 // are skipped, and SSTables may be incomplete or vanish.
 func (c *dirCopy) mirror(ctx context.Context, live bool) (copied int64, err error) {
-	fs, from, to := c.h.disk.fs, filepath.Join(c.g.dir, c.current), filepath.Join(c.to, c.current)
+	fs := c.h.disk.fs
+	from := filepath.Join(c.g.dir, c.current)
+	to := filepath.Join(c.to, c.current)
 	names, err := fs.List(from)
 	if err != nil {
 		return 0, err
@@ -196,17 +198,21 @@ func (c *dirCopy) mirror(ctx context.Context, live bool) (copied int64, err erro
 		}
 	}
 	for _, name := range names {
-		src, dst, table := filepath.Join(from, name), filepath.Join(to, name), strings.HasSuffix(name, ".sst")
+		src := filepath.Join(from, name)
+		dst := filepath.Join(to, name)
+		table := strings.HasSuffix(name, ".sst")
 		if c.intact[name] || live && (!table || c.sameSize(src, dst)) {
 			continue
 		}
 		n, err := c.copyFile(ctx, src, dst, live)
-		if copied += n; err != nil && !(live && isNotExist(err)) {
+		copied += n
+		if err != nil && !(live && isNotExist(err)) {
 			return copied, fmt.Errorf("copy %s: %w", src, err)
 		}
 		if table {
 			err := c.h.disk.checkBlocks(dst)
-			if c.intact[name] = err == nil; err != nil && !live {
+			c.intact[name] = err == nil
+			if err != nil && !live {
 				return copied, fmt.Errorf("copy %s: %w", src, err)
 			}
 		}

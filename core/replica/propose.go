@@ -523,7 +523,9 @@ func (p *proposer) next(now int64) *pendingEntry {
 
 // admits asks the table's window and the engine's brake. The control plane has no window.
 func (p *proposer) admits(e *pendingEntry, now int64) bool {
-	host, id, bytes := p.g.host, p.g.id.Partition, e.builder.Bytes()
+	host := p.g.host
+	id := p.g.id.Partition
+	bytes := e.builder.Bytes()
 	if !host.opts.Reserved(id) && !host.windows.admits(&p.turn, id.Table, bytes, p.roundTrip, now, p.wake) {
 		return false
 	}
@@ -587,7 +589,9 @@ func (p *proposer) lead(term uint64, newest hlc.Timestamp) {
 	if p.g.closed.Load() {
 		return
 	}
-	p.term, p.stamped, p.timeline = term, newest, nil
+	p.term = term
+	p.stamped = newest
+	p.timeline = nil
 	p.g.split.proposed.Store(nil) // an earlier split is applied or lost by now
 	p.epoch++
 	p.resetOverlay()

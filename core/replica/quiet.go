@@ -102,7 +102,8 @@ func (g *Group) checkSettled() bool {
 	if q.leader != st.Lead || q.term != st.GetTerm() {
 		q.peers = q.peers[:0]
 	}
-	if q.leads = st.RaftState == raft.StateLeader; q.commit != st.GetCommit() {
+	q.leads = st.RaftState == raft.StateLeader
+	if q.commit != st.GetCommit() {
 		q.untold, q.toldAt = 0, 0
 	}
 	q.leader, q.term, q.commit = st.Lead, st.GetTerm(), st.GetCommit()
@@ -195,7 +196,8 @@ func (g *Group) announceCommit(out *outbox, now int64) (known bool) {
 	if !slices.ContainsFunc(q.peers, func(p quietPeer) bool { return q.toldAt == 0 || g.lease.promise(p.member).stamp < q.toldAt }) {
 		return true
 	}
-	if q.untold++; q.untold >= 2*every && q.untold%every == 0 {
+	q.untold++
+	if q.untold >= 2*every && q.untold%every == 0 {
 		now = g.host.opts.Lease() // a heartbeat with an older index may have been sent during this tick
 		q.toldAt = cmp.Or(q.toldAt, now)
 		g.sendBeats(out, now)
@@ -210,7 +212,8 @@ func (g *Group) skipsTick() bool {
 		return g.seated() || s.leader == 0 && g.awaitsSlowVotes(s.term)
 	}
 	q := &g.quiet
-	if q.busy++; g.seatFollowers() && q.busy <= g.host.opts.HeartbeatTicks {
+	q.busy++
+	if g.seatFollowers() && q.busy <= g.host.opts.HeartbeatTicks {
 		return true
 	}
 	q.toldAt = 0 // raft may now forget which members are active, so they answer once more
@@ -255,7 +258,8 @@ func (g *Group) receiveQuietly(from keys.NodeID, e *transport.Envelope, now int6
 	if i < 0 || m.GetTerm() != q.term || response != q.leads || !response && m.GetCommit() > q.commit {
 		return nil, false
 	}
-	if q.miss(member); response {
+	q.miss(member)
+	if response {
 		g.lease.ack(member, e.Stamp, g.host.promises.granted(m))
 		g.extendLease(now)
 		return nil, true
@@ -274,7 +278,8 @@ func (g *Group) beforeStep(m *raftpb.Message) {
 	case current && s.role == raft.StateLeader:
 	case current && (kind == raftpb.MsgApp || kind == raftpb.MsgHeartbeat):
 		g.heardLeader()
-		if q.missed = q.missed[:0]; kind == raftpb.MsgHeartbeat {
+		q.missed = q.missed[:0]
+		if kind == raftpb.MsgHeartbeat {
 			q.applyTo = max(q.applyTo, m.GetCommit())
 		}
 	default:

@@ -144,7 +144,8 @@ func (h *Host) rewriteConf(g *Group, epoch uint64, lossless bool) error {
 func storeRecovered(e *engine.Engine, c conf, lossless bool) error {
 	b := e.NewBatch()
 	defer b.Close()
-	if b.PutOwn(ownConf, mustJSON(c)); !lossless {
+	b.PutOwn(ownConf, mustJSON(c))
+	if !lossless {
 		if err := breakStreams(e, b, c); err != nil {
 			return err
 		}

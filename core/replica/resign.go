@@ -38,7 +38,8 @@ func heirOf(own impairment, others []voter, spread uint32) uint64 {
 		if !v.prompt || v.impairment >= slowLog {
 			continue
 		}
-		if votes++; v.impairment < least {
+		votes++
+		if v.impairment < least {
 			best, least = nil, v.impairment
 		}
 		if v.impairment == least {
@@ -148,7 +149,8 @@ func (g *Group) mayLead() bool {
 // therefore quadruples the timeout, up to 16 times. A later timeout breaks no promise (replica.P3).
 func (g *Group) awaitsSlowVotes(term uint64) bool {
 	v := &g.quiet.vacancy
-	if v.ticks++; v.ticks == 1 {
+	v.ticks++
+	if v.ticks == 1 {
 		v.term = term
 	}
 	if term <= v.term+1 || !g.anyVoter(func(i impairment) bool { return i == slowLog }) {

@@ -118,7 +118,8 @@ func (h *Host) Retire(order salvage.Retire) error {
 		return nil
 	}
 	m := old
-	switch m.Retired = true; {
+	m.Retired = true
+	switch {
 	case m.Code.SetsAside() || order.Aside == "":
 	case order.Aside != errcode.Ahead, order.Kept == salvage.Position{}, m.Code != errcode.Superseded && wroteAfter(h.opts.Log.Log(id), order.Kept):
 		m.Code = order.Aside
@@ -148,7 +149,9 @@ func (h *Host) Retire(order salvage.Retire) error {
 // closeForGood closes a replica if it is open, and describes it.
 func (h *Host) closeForGood(id keys.ReplicaID) (m stopMark, exists bool) {
 	h.mu.RLock()
-	g, marked, why := h.groups[id.Partition], h.marks[id], h.failed[id]
+	g := h.groups[id.Partition]
+	marked := h.marks[id]
+	why := h.failed[id]
 	h.mu.RUnlock()
 	switch {
 	case marked != nil:
@@ -198,7 +201,8 @@ func (h *Host) Stopped() (list []Status) {
 		if marks[id] != nil && marks[id].Code.SetsAside() {
 			m.Code = marks[id].Code
 		}
-		if marks[id] = m; h.dirs.find(id) != nil {
+		marks[id] = m
+		if h.dirs.find(id) != nil {
 			m.SizeBytes = 1 // it has files, but their disk may hang
 		}
 	}
@@ -215,7 +219,9 @@ func (h *Host) Stopped() (list []Status) {
 		if u.trail.Index > m.Trail.Index {
 			st.History, st.Condition.TrailIndex = u.trail.Timelines, u.trail.Index
 		}
-		st.Condition.Table, st.Epoch, st.Newest = u.table, max(st.Epoch, u.epoch), max(st.Newest, u.newest)
+		st.Condition.Table = u.table
+		st.Epoch = max(st.Epoch, u.epoch)
+		st.Newest = max(st.Newest, u.newest)
 		list = append(list, st)
 	}
 	return list

@@ -121,7 +121,8 @@ func (s *salvager) writeRows(ctx context.Context, e *engine.Engine, owner *keys.
 	}
 	out := &ingester.Writer{FS: s.host.disk.fs, Into: e, Path: filepath.Join(filepath.Dir(e.Dir()), "salvaged.sst"), TableBytes: salvagedTableBytes}
 	holes, err := s.Rows(ctx, func(key []byte, v mutation.Value) error {
-		switch s.Applied.MaxTimetag = max(s.Applied.MaxTimetag, v.Timetag); {
+		s.Applied.MaxTimetag = max(s.Applied.MaxTimetag, v.Timetag)
+		switch {
 		case s.host.diskFull.Load():
 			return ErrDiskFull
 		case v.Timetag.Deleted() && !stored.Linked && !linked, owner != nil && !owner.Foreign && !owner.Keeps(key):
@@ -165,7 +166,9 @@ func (s *salvager) writeLog() error {
 	for tail := s.Tail; ; w = (logstore.Write{Log: log}) {
 		for size := 0; len(tail) > 0 && size < salvage.PageBytes; tail = tail[1:] {
 			e := tail[0]
-			w.Entries, size, last = append(w.Entries, &raftpb.Entry{Index: &e.Index, Term: &e.Term, Data: e.Data}), size+len(e.Data), e.Index
+			w.Entries = append(w.Entries, &raftpb.Entry{Index: &e.Index, Term: &e.Term, Data: e.Data})
+			size = size + len(e.Data)
+			last = e.Index
 		}
 		w.Sync, w.HardState = true, &raftpb.HardState{Term: new(max(s.Term, s.Applied.Term)), Commit: new(last)}
 		if err := s.host.writeNow(w); err != nil || len(tail) == 0 {

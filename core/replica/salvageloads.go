@@ -95,7 +95,8 @@ func (r *loadRescue) follow(ctx context.Context, e *salvage.Entry) error {
 	s, effect, err := r.loads.step(want, e.Index)
 	switch effect {
 	case store:
-		if r.loads.put(s); want.Phase == made {
+		r.loads.put(s)
+		if want.Phase == made {
 			r.made = append(r.made, e)
 		}
 	case forget:

@@ -115,12 +115,16 @@ func (g *Group) seated() bool {
 // seatFollowers reports whether all followers of a leader have seats, and offers the missing ones. It
 // is called once per tick, under mu.
 func (g *Group) seatFollowers() bool {
-	old, q, s := g.lease.seating.Load(), &g.quiet, g.soft.Load()
-	if q.vacancy = (vacancy{}); old.covers() {
+	old := g.lease.seating.Load()
+	q := &g.quiet
+	s := g.soft.Load()
+	q.vacancy = (vacancy{})
+	if old.covers() {
 		return true
 	}
 	q.toldAt = 0 // a follower that has restarted has forgotten the commit index
-	if q.offerIn--; q.offerIn > 0 || !s.ready {
+	q.offerIn--
+	if q.offerIn > 0 || !s.ready {
 		return false
 	}
 	q.offerIn = g.host.opts.ElectionTicks
@@ -136,12 +140,14 @@ func (g *Group) seatFollowers() bool {
 		if st == nil || st.ended() {
 			st = g.host.sets.offer(g, m, s.term)
 		}
-		if next.whole = next.whole && st != nil; st != nil {
+		next.whole = next.whole && st != nil
+		if st != nil {
 			next.seats = append(next.seats, st)
 		}
 	}
 	next.quorum = voters / 2
-	if g.lease.setSeating(next); g.closed.Load() { // shut may have found the old seats
+	g.lease.setSeating(next)
+	if g.closed.Load() { // shut may have found the old seats
 		g.leaveSeats()
 	}
 	g.renewLease(g.host.opts.Lease())

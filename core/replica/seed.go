@@ -147,7 +147,10 @@ func ContentsOf(snap *engine.Snapshot) (c Contents, err error) {
 	if err != nil {
 		return c, err
 	}
-	c.Table, c.Streams, c.Inbound, c.Holes = p.table, p.streams, p.links.stored(&p.loads), p.links.history.Holes
+	c.Table = p.table
+	c.Streams = p.streams
+	c.Inbound = p.links.stored(&p.loads)
+	c.Holes = p.links.history.Holes
 	c.Trail, c.Salvaged = p.links.history.trail(c.Applied.Index), p.links.history.Salvaged
 	var split bool
 	if c.Owner, split = snap.Owner(); !split {

@@ -150,7 +150,8 @@ func (s *snapshotSender) dropOut() {
 
 // release ends a transfer's use of a checkpoint.
 func (s *snapshotSender) release(out *outgoing) {
-	if out.refs--; out.refs == 0 && s.out != out {
+	out.refs--
+	if out.refs == 0 && s.out != out {
 		s.disk.removeDir(out.dir)
 	}
 }

@@ -133,7 +133,8 @@ func (p *proposer) skipSplits(skip stream.SkippedSplits) (muts []mutation.Mutati
 			return nil, err
 		}
 		other := child
-		if r = parent; child.seed.Source.Partition == skip.Source.Partition%child.seed.Partitions {
+		r = parent
+		if child.seed.Source.Partition == skip.Source.Partition%child.seed.Partitions {
 			r, other = child, parent
 		}
 		muts = append(muts, SeedMutation(&other.seed), positionMutation(other.seed.Source, other.at))

@@ -201,7 +201,9 @@ func (a *applier) split(entry *mutation.Entry) error {
 		}
 	}
 	owner.Splits = append(slices.Clone(owner.Splits), keys.LogSplit{Index: a.index, From: from})
-	owner.Count, owner.Foreign, owner.PurgeFrom = order.Count, true, nil
+	owner.Count = order.Count
+	owner.Foreign = true
+	owner.PurgeFrom = nil
 	a.batch.SetOwner(owner)
 	a.g.logger.Info("partition split", "partitions", order.Count, "index", a.index)
 	if len(order.Members) == 0 {

@@ -87,7 +87,9 @@ func (p place) at(generation uint32) stream.Position {
 
 func encodeStream(s stream.State) []byte {
 	out := storedStream{Generation: s.Generation, Sent: placeOf(s.Progress.Sent), Scanned: s.Progress.Scanned}
-	out.Feed, out.Backfill, out.Next = s.ChangeFeed, s.Progress.Backfill.Number, []byte(s.Progress.Backfill.Next)
+	out.Feed = s.ChangeFeed
+	out.Backfill = s.Progress.Backfill.Number
+	out.Next = []byte(s.Progress.Backfill.Next)
 	out.Receipt = s.Progress.Receipt
 	if s.Gap != nil {
 		out.Gap = &storedGap{Reason: s.Gap.Reason, Since: s.Gap.Since, At: s.Gap.At}

@@ -183,7 +183,10 @@ func (t *streamTracker) beginTick(state *metadata, at tickTime) ([]mutation.Muta
 	if at.diskFull && !freed { // on a full disk, only an entry that releases log is worth writing
 		return nil, false
 	}
-	t.ticking, t.tickedAt, t.tickedTo, t.idleSince = true, now, at.applied, now
+	t.ticking = true
+	t.tickedAt = now
+	t.tickedTo = at.applied
+	t.idleSince = now
 	return muts, true
 }
 

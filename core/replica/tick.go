@@ -47,7 +47,8 @@ func (h *Host) spreadTicks(ctx context.Context) error {
 	slot := 0
 	return every(ctx, maintainEvery/tickSlots, func() {
 		groups := h.all()
-		if h.spreadsTicks.Store(len(groups) >= manyReplicas); len(groups) < manyReplicas {
+		h.spreadsTicks.Store(len(groups) >= manyReplicas)
+		if len(groups) < manyReplicas {
 			return
 		}
 		slot++

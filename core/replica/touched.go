@@ -54,7 +54,8 @@ func (t *touchedSet) put(eng *engine.Engine, b *engine.Batch, key []byte, v muta
 	if g == nil {
 		return
 	}
-	if g.bytes += len(key) + len(v.Data); g.bytes > touchedBatchBytes || v.Timetag <= g.than {
+	g.bytes += len(key) + len(v.Data)
+	if g.bytes > touchedBatchBytes || v.Timetag <= g.than {
 		t.gathered = nil
 		return
 	}
@@ -223,7 +224,9 @@ func (t *touchedSet) writeTables(eng *engine.Engine, s *load.State) (paths []str
 		return w.Close()
 	}
 	// attempt keeps the file names apart from those of an attempt that is still running.
-	fs, dir, attempt := t.staging.disk.fs, t.staging.loadDir(s.ID), t.staging.disk.dirSeq.Add(1)
+	fs := t.staging.disk.fs
+	dir := t.staging.loadDir(s.ID)
+	attempt := t.staging.disk.dirSeq.Add(1)
 	if err := fs.MkdirAll(dir, 0o755); err != nil { // a load without files has no directory yet
 		return nil, err
 	}

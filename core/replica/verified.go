@@ -92,7 +92,8 @@ func (v *verifier) noteVerified() {
 		_, err = f.Write([]byte(strconv.FormatInt(v.wall().UnixMilli(), 10) + "\n"))
 		err = errors.Join(err, f.Close())
 	}
-	if v.verifiedMillis.Store(v.wall().UnixMilli()); err != nil {
+	v.verifiedMillis.Store(v.wall().UnixMilli())
+	if err != nil {
 		v.logger.Debug("cannot record a verification", "error", err)
 	}
 }

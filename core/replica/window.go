@@ -82,15 +82,18 @@ func (w *windows) leave(t *turn, now int64) {
 // advance drops the turns that have ended, and begins those that fit. The caller holds mu.
 func (w *windows) advance(table int32, now int64) {
 	turns := slices.DeleteFunc(w.turns[table], func(t *turn) bool { return t.ends != 0 && t.ends <= now })
-	if w.turns[table] = turns; len(turns) == 0 {
+	w.turns[table] = turns
+	if len(turns) == 0 {
 		delete(w.turns, table)
 	}
 	for i, used := 0, 0; i < len(turns) && used < windowBytes; i++ {
 		t := turns[i]
-		if used += t.bytes; t.ends != 0 {
+		used += t.bytes
+		if t.ends != 0 {
 			continue
 		}
-		if t.ends = now + int64(t.lasts); t.wake != nil {
+		t.ends = now + int64(t.lasts)
+		if t.wake != nil {
 			t.wake()
 		}
 	}
