@@ -24,17 +24,31 @@
 //
 //	barrier, checkpoints     the pause at a consistent cut, and the checkpoints taken there
 //	loadSet                  the phases of bulk loads (applied state)
-//	staging, touchedSet      a load's files, and the writes concurrent with it
-//	ingestState              why the replica is stopped at an ingest
+//	loader                   a load's files (staging), the writes concurrent with it (touchedSet),
+//	                         and why the replica is stopped at an ingest (ingestState)
 //	streamSet                positions and gaps of outgoing streams (applied state)
 //	streamTracker            acknowledgements from sinks, and log retention
+//	streamReader             the entries and rows that streams publish
 //	linkPolicy               which rows from other clusters may be applied (applied state)
-//	birth, gestation         the child of a split: its first state in the parent, and its wait for it
+//	birth                    the first state of a split's child, in the parent (applied state)
+//	splitState, purger       the keys that the replica serves, and the removal of the other rows
+//	snapshotSender           when snapshots are sent, and the log that their receivers need
+//	snapshotFiles, heldLog   making and sending a snapshot, and the log that goes with it
+//	snapshotReceiver         admission and verification of incoming snapshots
+//	verifier                 the search for damage in the replica's files
+//	guardedEngine            the engine, and the lock under which it is replaced
 //	lease, readIndexes       linearizable reads
 //	quiet                    heartbeats of an idle group, without raft
 //	seating                  its place in the heartbeats that nodes share
 //	handover                 retries of a leadership transfer
 //	inbox, applyQueue, appendQueue
+//
+// Host schedules the groups, and opens and closes them. These components have no pointer to the host:
+//
+//	disk, remains            the files of one replica, and what is readable if it does not open
+//	dataDirs                 the data directories, and which of them has each replica
+//	damageReporter           which disk is blamed for damage
+//	promises                 how long followers support a lease, also across a restart
 //
 // To add a feature, give it a type of its own:
 //

@@ -51,7 +51,7 @@ type Group struct {
 	log     *logstore.Log
 	logger  *slog.Logger
 
-	// Components that synchronize themselves.
+	// Components that synchronize themselves, or name the lock that they share.
 	prop        *proposer
 	inbox       inbox
 	tasks       applyQueue
@@ -120,7 +120,9 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 	g.logger = h.opts.Logger.With("table", id.Partition.Table, "partition", id.Partition.Index, "member", id.Member)
 	g.quiet.init()
 	g.prop = newProposer(g)
+	g.appends = appendQueue{try: h.opts.Log.TryAppend}
 	g.checkpoints = checkpoints{logger: g.logger, remove: h.disk.removeDir, closed: g.closed.Load}
+
 	g.loads = loader{
 		staging: staging{disk: h.disk, dir: dir}, touched: touchedSet{staging: &g.loads.staging},
 		partition: id.Partition, eng: &g.eng, meta: &g.meta, logger: g.logger, closed: g.closed.Load, diskFull: h.diskFull.Load,
@@ -133,6 +135,7 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 		dir: dir, disk: h.disk, eng: &g.eng, damage: h.damage, logger: g.logger, wall: h.opts.Wall,
 		applied: g.applied.Load, closed: g.closed.Load, scrubStaged: g.loads.scrubStaged, engineFailed: g.checkEngine,
 	}
+
 	g.split = splitState{index: id.Partition.Index, eng: &g.eng, meta: &g.meta, applied: &g.applied}
 	g.purger = purger{
 		eng: &g.eng, applyMu: &g.applyMu, meta: &g.meta, logger: g.logger,
@@ -142,11 +145,13 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 			h.changed()
 		},
 	}
+
 	g.reader = streamReader{
 		partition: id.Partition, log: g.log, applied: g.applied.Load, closed: g.closed.Load, read: g.ReadApplied, wall: h.opts.Wall,
 	}
 	g.streams = newStreamTracker(g.log, g.reader.entries)
 	g.streams.countAt = g.split.countAt
+
 	g.held = heldLog{disk: h.disk, log: g.log, writeNow: h.writeNow, closed: g.closed.Load}
 	g.snapFiles = snapshotFiles{
 		id: id, dir: dir, disk: h.disk, eng: &g.eng, held: &g.held, transport: h.opts.Transport, mono: h.opts.Mono, closed: g.closed.Load,
@@ -166,7 +171,6 @@ func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
 	g.snapReceiver = snapshotReceiver{
 		id: id, dir: dir, disk: h.disk, mono: h.opts.Mono, closed: g.closed.Load, reserved: h.opts.Reserved, rouse: g.rouse,
 	}
-	g.appends = appendQueue{try: h.opts.Log.TryAppend}
 	return g
 }
 

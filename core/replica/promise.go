@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"path/filepath"
 	"sync/atomic"
 	"time"
@@ -24,6 +25,7 @@ const (
 // promises are the durations for which a node's followers support a lease.
 type promises struct {
 	own         *ownFiles
+	logger      *slog.Logger
 	mono        func() int64
 	leaseNanos  int64         // what this node promises, and the most that it relies on
 	assumed     int64         // ns, of a node that states no promise
@@ -34,7 +36,8 @@ type promises struct {
 
 func (p *promises) init(o *HostOptions, own *ownFiles) {
 	election := int64(o.TickInterval) * int64(o.ElectionTicks)
-	p.own, p.mono = own, o.Mono
+	p.own = own
+	p.logger, p.mono = o.Logger, o.Mono
 	p.leaseNanos = election - int64(o.TickInterval) - int64(float64(election)*o.LeaseDrift)
 	p.assumed = int64(max(defaultPromise, 2*o.TickInterval*time.Duration(o.HeartbeatTicks)))
 	p.ownWait = max(defaultStartupWait, o.TickInterval*time.Duration(o.ElectionTicks+1))
@@ -101,6 +104,6 @@ func (p *promises) forgetOld() {
 		return
 	}
 	if err := p.own.write(promiseName, promiseRecord{p.ownWait}); err != nil {
-		p.own.disk.logger.Warn("the next start will wait for the previous election timeout again", "error", err)
+		p.logger.Warn("the next start will wait for the previous election timeout again", "error", err)
 	}
 }

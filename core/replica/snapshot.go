@@ -156,9 +156,9 @@ func (s *snapshotSender) release(out *outgoing) {
 	}
 }
 
-// fed records the end of a transfer. bytes is how much log to retain for the member from now on:
+// ended records the end of a transfer. bytes is how much log to retain for the member from now on:
 // the log written during the transfer, plus the size of the snapshot.
-func (s *snapshotSender) fed(f *feeding, now, bytes int64, err error) {
+func (s *snapshotSender) ended(f *feeding, now, bytes int64, err error) {
 	f.moved, f.keep = now, bytes
 	if err != nil {
 		s.feeding = slices.DeleteFunc(s.feeding, func(other *feeding) bool { return other == f })
@@ -213,7 +213,7 @@ func (g *Group) sendSnapshot(ctx context.Context, j job) {
 	}
 	g.mu.Lock()
 	keep := int64(g.log.BytesAfter(j.feeding.index)) + max(bytes, int64(g.host.opts.LogKeepBytes))
-	g.snapSender.fed(j.feeding, g.host.opts.Mono(), keep, err)
+	g.snapSender.ended(j.feeding, g.host.opts.Mono(), keep, err)
 	g.snapSender.release(j.out)
 	if err != nil {
 		g.snapSender.failed(j, err)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"sync/atomic"
+	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -81,6 +82,9 @@ func (h *Host) diskRoom(dir string) (room, claimed uint64) {
 	}
 	return h.opts.Room(dir), claimed
 }
+
+// refusalMemory is how long a receiver reports that a snapshot did not fit.
+const refusalMemory = int64(30 * time.Second)
 
 // checkRoom refuses a snapshot that would fill the disk, before a byte is copied. It runs under Group.mu.
 func (r *snapshotReceiver) checkRoom(size, room, claimed uint64) error {

@@ -17,8 +17,6 @@ const (
 	refusalPause = int64(time.Second)
 	// busyPause replaces refusalPause if the receiver only lacks a free slot, which stays unused meanwhile.
 	busyPause = int64(100 * time.Millisecond)
-	// refusalMemory is how long a receiver reports that a snapshot did not fit.
-	refusalMemory = int64(30 * time.Second)
 	// failureLogEvery bounds how often a group logs failed transfers, and likewise waiting ones.
 	failureLogEvery = int64(time.Minute)
 )
