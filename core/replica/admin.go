@@ -11,7 +11,6 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
-	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 )
 
@@ -199,7 +198,8 @@ func (h *handover) tick(rn *raft.RawNode, self uint64, electionTicks int) {
 	if !h.wanted || rn.BasicStatus().LeadTransferee != 0 {
 		return
 	}
-	if h.ticks++; h.ticks < electionTicks {
+	h.ticks++
+	if h.ticks < electionTicks {
 		return
 	}
 	var best, match uint64
@@ -271,16 +271,19 @@ func (g *Group) Status() Status {
 	} else {
 		st.History = g.Timelines()
 	}
-	owner, _ := g.opened.Load().Owner()
-	st.SplitCount, st.Foreign, st.HoldsChild, st.Unborn = owner.Count, owner.Foreign, g.meta.Load().birth != nil, g.Unborn()
+	owner, _ := g.eng.opened.Load().Owner()
+	st.SplitCount = owner.Count
+	st.Foreign = owner.Foreign
+	st.HoldsChild = g.meta.Load().birth != nil
+	st.Unborn = g.Unborn()
 	st.LogBytes = g.log.Bytes()
 	st.FirstIndex, _ = g.log.FirstIndex()
 	st.LastIndex, _ = g.log.LastIndex()
 	st.LastTerm, _ = g.log.Term(st.LastIndex)
-	eng := g.opened.Load()
-	if g.engMu.TryRLock() { // an ingest or a snapshot holds it while it waits for the disk
-		eng = g.eng
-		g.engMu.RUnlock()
+	eng := g.eng.opened.Load()
+	if g.eng.mu.TryRLock() { // an ingest or a snapshot holds it while it waits for the disk
+		eng = g.eng.current
+		g.eng.mu.RUnlock()
 	}
 	if eng != nil {
 		st.SizeBytes, st.Newest = g.size.read(eng, g.host.aside.open.Load()), eng.Applied().HLC
@@ -291,9 +294,11 @@ func (g *Group) Status() Status {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	st.Members = append(st.Members, g.conf.Members...)
-	st.ReceivedBytes, st.RefusedBytes = g.intake.received.Load(), g.intake.refusedBytes(g.host.opts.Mono())
+	st.ReceivedBytes, st.RefusedBytes = g.snapReceiver.received.Load(), g.snapReceiver.refusedBytes(g.host.opts.Mono())
 	st.MovedBytes = g.host.mover.copiedOf(g.id)
-	st.ConfIndex, st.Epoch, st.Condition = g.conf.Index, g.conf.Epoch, g.condition(&st, failure)
+	st.ConfIndex = g.conf.Index
+	st.Epoch = g.conf.Epoch
+	st.Condition = g.condition(&st, failure)
 	if m, ok := g.conf.find(g.id.Member); s.role != raft.StateLeader && (!ok || m.Learner) {
 		st.Role = "learner"
 	}
@@ -337,12 +342,12 @@ func (g *Group) maintain() {
 	if err := g.log.Check(); err != nil {
 		g.quarantine(err)
 	}
-	g.checkEngine(g.opened.Load().Err())
+	g.checkEngine(g.eng.opened.Load().Err())
 	g.markStopped()
 	if (g.Failure() != nil || g.soft.Load().leader == 0) && g.readLogTime() {
 		g.rouse() // its status changes
 	}
-	if err := g.sweepLoads(); err != nil {
+	if err := g.loads.sweep(); err != nil {
 		g.logger.Warn("cannot clean up staged files", "error", err)
 	}
 	g.evictEntries()
@@ -351,7 +356,7 @@ func (g *Group) maintain() {
 	if applied := g.applied.Load(); g.closed.Load() || (applied < truncated+o.TruncateEntries && g.log.Bytes() < o.TruncateBytes) {
 		return
 	}
-	durable, err := g.durableApplied()
+	durable, err := g.eng.durableApplied()
 	if errors.Is(err, ErrClosed) {
 		return
 	}
@@ -376,11 +381,6 @@ func (g *Group) evictEntries() {
 	}
 }
 
-// durableApplied returns the applied state that would survive a crash.
-func (g *Group) durableApplied() (engine.Applied, error) {
-	return withEngine(g, (*engine.Engine).DurableApplied)
-}
-
 // truncationIndex returns the index up to which the log may be truncated; no other code decides
 // this. The entries must be durable in the engine, and not needed by a stream, a snapshot in
 // progress, a snapshot's receiver, or a member that lags by at most LogKeepBytes.
@@ -392,13 +392,13 @@ func (g *Group) truncationIndex(durable uint64) uint64 {
 func (g *Group) unneededByMembers(index uint64) uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.snaps.generating {
-		index = min(index, g.snaps.pin)
+	if g.snapSender.generating {
+		index = min(index, g.snapSender.pin)
 	}
-	index = min(index, g.neededByFed())
 	if g.rn == nil || g.soft.Load().role != raft.StateLeader {
-		return index
+		return min(index, g.snapSender.neededByReceivers(nil, g.lease.promisedBy))
 	}
+	index = min(index, g.snapSender.neededByReceivers(g.rn, g.lease.promisedBy))
 	known := index
 	g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id != g.id.Member && pr.State != tracker.StateSnapshot && g.log.BytesAfter(pr.Match) <= g.host.opts.LogKeepBytes {

@@ -44,12 +44,15 @@ const lazyApplyBytes = 64 << 10
 // follower are due after an election timeout, or once a heartbeat has their index: the writes have
 // paused then, or are so many that they fill a batch. The caller holds mu.
 func (g *Group) tickApply() (waiting bool) {
-	q, s, applied := &g.quiet, g.soft.Load(), g.applied.Load()
+	q := &g.quiet
+	s := g.soft.Load()
+	applied := g.applied.Load()
 	if applied >= g.handedOut && g.tasks.empty() {
 		q.unapplied = 0
 		return false
 	}
-	if q.unapplied++; q.unapplied >= g.host.opts.ElectionTicks || s.role != raft.StateFollower {
+	q.unapplied++
+	if q.unapplied >= g.host.opts.ElectionTicks || s.role != raft.StateFollower {
 		q.unapplied, q.applyTo = 0, g.handedOut
 	}
 	if applied < q.applyTo || applied >= g.handedOut { // the latter is a snapshot
@@ -103,12 +106,13 @@ func (g *Group) applyTasks(on worker) {
 		var rest []applyTask
 		n, may := 1, true
 		if tasks[0].ingest {
-			if may, err = g.mayIngest(tasks[0].entries[0]); err == nil && (!may || g.ingest.backingOff(g.host.opts.Mono())) {
+			if may, err = g.mayIngest(tasks[0].entries[0]); err == nil && (!may || g.loads.ingest.backingOff(g.host.opts.Mono())) {
 				g.tasks.putBack(tasks)
 				break
 			}
 			if err == nil && on != ingestWorker {
-				if g.tasks.putBack(tasks); on == sharedApplier {
+				g.tasks.putBack(tasks)
+				if on == sharedApplier {
 					g.host.ingests.put(g)
 				}
 				break
@@ -123,14 +127,14 @@ func (g *Group) applyTasks(on worker) {
 			err = g.installSnapshot(tasks[0])
 		} else if err == nil {
 			// Decided before the batch is built, because building it changes the group's state.
-			if n = batchOf(tasks); !g.hasRoom(tasks[:n]) {
+			if n = batchOf(tasks); !g.eng.hasRoom(tasks[:n]) {
 				g.tasks.putBack(tasks)
 				break
 			}
 			rest, due, err = g.applyEntries(tasks[:n], due)
 		}
 		if tasks[0].ingest && space.IsFull(err) {
-			if g.ingest.awaitRoom(g.host.opts.Mono()) {
+			if g.loads.ingest.awaitRoom(g.host.opts.Mono()) {
 				g.logger.Warn("no disk space to ingest a load: the replica stops applying until space is freed", "error", err)
 				g.stepAside()
 			}
@@ -142,7 +146,7 @@ func (g *Group) applyTasks(on worker) {
 			return
 		}
 		if tasks[0].ingest {
-			g.ingest.foundRoom()
+			g.loads.ingest.foundRoom()
 		}
 		tasks = tasks[n:]
 		if len(rest) > 0 {
@@ -150,19 +154,6 @@ func (g *Group) applyTasks(on worker) {
 		}
 	}
 	g.reads.applied(g.applied.Load())
-}
-
-// hasRoom reports whether the engine takes the tasks without a write stall, which would hold up all
-// groups of this applier. The engine wakes the applier when the stall ends. Meanwhile raft hands out
-// no more than MaxCommittedSizePerReady.
-func (g *Group) hasRoom(tasks []applyTask) bool {
-	bytes := 0
-	for i := range tasks {
-		bytes += tasks[i].bytes()
-	}
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	return g.eng.HasRoom(bytes)
 }
 
 // applyBatchBytes bounds the entries that are applied as one batch. A single entry may exceed it.
@@ -203,9 +194,9 @@ type appliedChange struct {
 
 // applyEntries applies tasks up to the first cut record. rest is the tasks after it.
 func (g *Group) applyEntries(tasks []applyTask, due []completion) (rest []applyTask, _ []completion, err error) {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	a := &applier{g: g, eng: g.eng, batch: g.eng.NewBatch(), applied: g.eng.Applied(), meta: g.meta.Load()}
+	g.eng.mu.RLock()
+	defer g.eng.mu.RUnlock()
+	a := &applier{g: g, eng: g.eng.current, batch: g.eng.current.NewBatch(), applied: g.eng.current.Applied(), meta: g.meta.Load()}
 	defer func() { a.batch.Close() }()
 	done := g.doneScratch[:0]
 	for i := 0; i < len(tasks); i++ {
@@ -292,7 +283,10 @@ func (g *Group) afterApply(a *applier) {
 	if a.born && a.meta.birth != nil {
 		// gofail: var crashAfterSplit struct{}
 		// crash()
-		g.wakeChild(a.meta.birth.Count)
+		id := keys.PartitionID{Table: g.id.Partition.Table, Index: g.id.Partition.Index + a.meta.birth.Count/2}
+		if child := g.host.Group(id); child != nil {
+			child.queueBirth()
+		}
 		g.host.changed()
 	}
 	if len(a.changes) == 0 {
@@ -340,15 +334,20 @@ func (a *applier) entry(e *raftpb.Entry) (dropped bool, err error) {
 
 func isNormal(e *raftpb.Entry) bool { return e.GetType() == raftpb.EntryNormal }
 
+// conf returns the configuration at the entry that is being applied.
+func (a *applier) conf() conf {
+	if n := len(a.changes); n > 0 {
+		return a.changes[n-1].next
+	}
+	return a.g.conf
+}
+
 func (a *applier) confChange(e *raftpb.Entry) (dropped bool, err error) {
 	c, cc, err := parseConfChange(e.GetData())
 	if err != nil {
 		return false, err
 	}
-	current := a.g.conf
-	if n := len(a.changes); n > 0 {
-		current = a.changes[n-1].next
-	}
+	current := a.conf()
 	if c.Term != e.GetTerm() {
 		a.g.logger.Warn("ignoring a configuration change that was decided in another term", "index", e.GetIndex(), "decided", c.Term, "term", e.GetTerm())
 		return true, nil
@@ -528,7 +527,7 @@ func (a *applier) sweepRow(stored storedRows, m *mutation.Mutation, now uint32) 
 	// Only a resync or a repair removes a live row.
 	a.g.rowsAt = a.index
 	if _, loading := a.meta.loads.active(); loading {
-		a.g.touched.remove(a.batch, m.Key)
+		a.g.loads.touched.remove(a.batch, m.Key)
 	}
 	return nil
 }
@@ -544,7 +543,7 @@ func (a *applier) flushBatch() error {
 }
 
 func (a *applier) commit() error {
-	a.g.touched.save(a.batch)
+	a.g.loads.touched.save(a.batch)
 	a.batch.SetApplied(a.applied)
 	if !a.eng.Fits(a.batch) {
 		a.g.checkpoints.finish() // Commit would block until they are finished
@@ -554,7 +553,7 @@ func (a *applier) commit() error {
 	}
 	if a.edited {
 		a.g.meta.Store(a.meta)
-		a.g.watchLoads()
+		a.g.loads.watch()
 		a.g.streams.noteFloor(a.applied.Index, a.meta.streams.held())
 		a.edited = false
 	}

@@ -52,7 +52,8 @@ func (beat *setBeat) envelope(now int64) transport.Envelope {
 	m := message(raftpb.MsgHeartbeat, 0, 0, 0)
 	m.Context = appendUvarints(nil, setsVersion, beat.set, beat.after)
 	for _, c := range beat.changes {
-		if m.Context = appendUvarints(m.Context, c.remove); c.remove == 0 {
+		m.Context = appendUvarints(m.Context, c.remove)
+		if c.remove == 0 {
 			m.Context = appendUvarints(m.Context, uint64(c.partition.Table), uint64(c.partition.Index), c.leader, c.follower, c.term)
 		}
 	}
@@ -97,13 +98,13 @@ func (b *beatSets) receive(from keys.NodeID, e *transport.Envelope) (reply *raft
 	case c.Uvarint() != setsVersion:
 	case kind == raftpb.MsgHeartbeatResp:
 		if a := readAnswer(c); c.Err == nil {
-			b.answered(from, &a, e.Stamp, b.host.promiseIn(e.Msg))
+			b.answered(from, &a, e.Stamp, b.host.promises.granted(e.Msg))
 		}
 	case kind == raftpb.MsgHeartbeat:
 		if beat := readBeat(c); c.Err == nil {
 			if a, ok := b.answer(from, &beat); ok {
 				reply = a.message()
-				b.host.statePromise(reply)
+				b.host.promises.state(reply)
 			}
 		}
 	}

@@ -2,7 +2,6 @@ package replica
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -32,18 +31,6 @@ type birth struct {
 	HLC        hlc.Timestamp     `json:"hlc"`
 	MaxTimetag hlc.Timetag       `json:"max_timetag"`
 	Records    map[string][]byte `json:"records"` // its metadata keys
-}
-
-func readBirth(e ownReader) (*birth, error) {
-	raw, found, err := e.Own(ownBirth)
-	if err != nil || !found {
-		return nil, err
-	}
-	b := new(birth)
-	if err := json.Unmarshal(raw, b); err != nil {
-		return nil, fmt.Errorf("record %q: %w", ownBirth, err)
-	}
-	return b, nil
 }
 
 // inherit returns the metadata keys that the child starts with: the parent's, except for those that
@@ -96,33 +83,24 @@ func (c *gestation) open(e *engine.Engine) error {
 }
 
 // Unborn reports whether the replica is the child of a split and has no state yet.
-func (g *Group) Unborn() bool { return g.child.count != 0 && g.applied.Load() == 0 }
+func (g *Group) Unborn() bool { return g.split.unborn() }
 
 // Newborn returns the table's partition count after the split that creates this partition, until
 // the replica learns of a first leader or is ready to lead. Otherwise it returns 0.
 func (g *Group) Newborn() (count int32) {
-	if g.child.count == 0 || g.child.ledBefore.Load() {
+	if g.split.child.count == 0 || g.split.child.ledBefore.Load() {
 		return 0
 	}
 	if s := g.soft.Load(); !g.Unborn() && (s.ready || s.leader != 0 && s.leader != g.id.Member) {
-		g.child.ledBefore.Store(true)
+		g.split.child.ledBefore.Store(true)
 		return 0
 	}
-	return g.child.count
-}
-
-// wakeChild lets the child of a split that was just applied fill itself.
-func (g *Group) wakeChild(count int32) {
-	id := g.id.Partition
-	id.Index += count / 2
-	if child := g.host.Group(id); child != nil {
-		child.queueBirth()
-	}
+	return g.split.child.count
 }
 
 func (g *Group) queueBirth() {
-	if g.child.waiting.Load() && g.child.queued.CompareAndSwap(false, true) && !g.host.queueJob(job{group: g, birth: true}) {
-		g.child.queued.Store(false) // maintain tries again
+	if g.split.child.waiting.Load() && g.split.child.queued.CompareAndSwap(false, true) && !g.host.queueJob(job{group: g, birth: true}) {
+		g.split.child.queued.Store(false) // maintain tries again
 	}
 }
 
@@ -131,21 +109,21 @@ var errNoParent = errors.New("no replica of the parent on this node retains the 
 
 // tryBirth fills the child if its parent has split.
 func (g *Group) tryBirth() {
-	g.child.queued.Store(false)
+	g.split.child.queued.Store(false)
 	g.applyMu.Lock() // also keeps close from removing the directory
 	defer g.applyMu.Unlock()
-	if !g.child.waiting.Load() || g.closed.Load() {
+	if !g.split.child.waiting.Load() || g.closed.Load() {
 		return
 	}
 	began := g.host.opts.Mono()
-	parent := g.host.Group(keys.PartitionID{Table: g.id.Partition.Table, Index: keys.ParentOf(g.id.Partition.Index, g.child.count)})
-	if parent != nil && !parent.closed.Load() && parent.Owner().Count < g.child.count {
+	parent := g.host.Group(keys.PartitionID{Table: g.id.Partition.Table, Index: keys.ParentOf(g.id.Partition.Index, g.split.child.count)})
+	if parent != nil && !parent.closed.Load() && parent.Owner().Count < g.split.child.count {
 		return
 	}
-	if g.host.checkMarker(g.diskDir()) != nil { // maintain tries again
+	if g.host.dirs.checkMarker(g.diskDir) != nil { // maintain tries again
 		return
 	}
-	dir := g.newDir("db")
+	dir := g.host.disk.newDir(g.dir, "db")
 	forked, err := g.forkParent(parent, dir)
 	switch {
 	case err == nil:
@@ -155,15 +133,15 @@ func (g *Group) tryBirth() {
 		}
 		g.logger.Info("child of a split filled from its parent", "ms", (g.host.opts.Mono()-began)/1e6)
 	case errors.Is(err, errNoParent):
-		g.host.removeDir(dir)
+		g.host.disk.removeDir(dir)
 		g.logger.Info("child of a split waits for a snapshot", "reason", err)
 	default:
-		g.host.removeDir(dir)
+		g.host.disk.removeDir(dir)
 		g.logger.Warn("cannot fill the child of a split yet", "error", err)
-		parent.verifyAfter(err)
+		parent.verifier.verifyAfter(err)
 		return
 	}
-	g.child.waiting.Store(false)
+	g.split.child.waiting.Store(false)
 	g.host.wakeRaft(g)
 	g.host.changed()
 }
@@ -175,23 +153,23 @@ func (g *Group) forkParent(parent *Group, dir string) (*engine.Engine, error) {
 	}
 	// The two flushes would make both halves compact the same files, and slow every sync down.
 	g.host.opts.Shared.HoldCompactions()
-	b, err := withEngine(parent, func(e *engine.Engine) (*birth, error) {
+	b, err := parent.eng.with(func(e *engine.Engine) (*birth, error) {
 		if err := e.Checkpoint(dir); err != nil {
 			return nil, err
 		}
-		return readBirth(e) // after the checkpoint: if the record still exists, no row was purged
+		return readRecord[*birth](e, ownBirth) // after the checkpoint: if the record still exists, no row was purged
 	})
 	if err != nil {
 		return nil, err
 	}
-	if b == nil || b.Count != g.child.count {
+	if b == nil || b.Count != g.split.child.count {
 		return nil, errNoParent
 	}
 	// gofail: var crashAfterSplitCheckpoint struct{}
 	// crash()
 	owner := keys.Owner{Index: g.id.Partition.Index, Count: b.Count, Original: parent.Owner().Original, Foreign: true}
 	applied := engine.Applied{Index: firstIndex, Term: firstIndex, HLC: b.HLC, MaxTimetag: b.MaxTimetag}
-	if err := g.host.syncDir(g.dir); err != nil {
+	if err := g.host.disk.syncDir(g.dir); err != nil {
 		return nil, err
 	}
 	return engine.Fork(dir, g.engineOptions(), owner, b.Records, applied)
@@ -201,8 +179,8 @@ func (g *Group) forkParent(parent *Group, dir string) (*engine.Engine, error) {
 // group meanwhile, since it has been waiting since it was opened. A vote in its log survives.
 func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 	dir := forked.Dir()
-	err := g.replaceEngine(dir, func() (*engine.Engine, error) {
-		g.opened.Store(forked)
+	err := g.replaceEngine(dir, func(string) (*engine.Engine, error) {
+		g.eng.opened.Store(forked)
 		return forked, nil
 	})
 	if err != nil {
@@ -210,8 +188,8 @@ func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 	}
 	// gofail: var crashAfterBirth struct{}
 	// crash()
-	applied := g.eng.Applied()
-	c, err := readConf(g.eng)
+	applied := g.eng.current.Applied()
+	c, err := readConf(g.eng.current)
 	if err == nil {
 		err = errors.Join(g.loadMetadata(), g.host.reconcile(g, dir, applied))
 	}
@@ -221,7 +199,7 @@ func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
 	g.applied.Store(applied.Index)
-	g.watchLoads()
+	g.loads.watch()
 	_, leads := parent.Serving()
 
 	g.mu.Lock()
@@ -233,7 +211,7 @@ func (g *Group) beBorn(forked *engine.Engine, parent *Group) error {
 	if err := g.newRaft(applied.Index); err != nil {
 		return err
 	}
-	g.child.waiting.Store(false)
+	g.split.child.waiting.Store(false)
 	if leads { // clients already send the child's requests to this node
 		g.eager = eagerTicks
 		if !g.mute() && g.host.opts.Mono() >= g.noVoteUntil {

@@ -1,13 +1,10 @@
 package replica
 
 import (
-	"bytes"
-	"cmp"
 	"errors"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/engine"
-	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -57,79 +54,6 @@ func childStream(parent *stream.State, epoch uint32) stream.State {
 	return s
 }
 
-// appliedSnapshot returns a snapshot, which the caller must close, and its last entry.
-func (g *Group) appliedSnapshot() (snap *engine.Snapshot, applied engine.Applied, err error) {
-	if err := g.ReadApplied(func(v View) error { snap = v.Engine().NewSnapshot(); return nil }); err != nil {
-		return nil, applied, err
-	}
-	if applied, err = snap.Applied(); err != nil {
-		return nil, applied, errors.Join(err, snap.Close())
-	}
-	return snap, applied, nil
-}
-
-// Rows implements stream.RowLog.
-func (g *Group) Rows(b stream.Backfill, from []byte, maxBytes int) (stream.Rows, error) {
-	snap, applied, err := g.appliedSnapshot()
-	if err != nil {
-		return stream.Rows{}, err
-	}
-	defer snap.Close()
-	it, err := snap.NewIter(engine.IterOptions{Lower: from})
-	if err != nil {
-		return stream.Rows{}, err
-	}
-	rows, now := stream.Rows{Index: applied.Index, HLC: applied.HLC}, keys.ExpiryNow(g.host.opts.Wall())
-	for it.First(); it.Valid(); it.Next() {
-		if rows.ReadBytes >= maxBytes {
-			rows.Next = bytes.Clone(it.Key())
-			break
-		}
-		var v mutation.Value
-		if v, err = it.Value(); err != nil {
-			break
-		}
-		rows.ReadBytes += len(it.Key()) + mutation.ValueHeaderBytes + len(v.Data)
-		if b.Takes(v.Timetag, v.Live(now)) {
-			v.Data = bytes.Clone(v.Data)
-			rows.Mutations = append(rows.Mutations, repairPut(&Repair{Key: bytes.Clone(it.Key()), Put: &v}))
-		}
-	}
-	return rows, cmp.Or(err, it.Error(), it.Close())
-}
-
-// Absent implements stream.KeyLog.
-func (g *Group) Absent(wanted [][]byte) (stream.Rows, error) {
-	snap, applied, err := g.appliedSnapshot()
-	if err != nil {
-		return stream.Rows{}, err
-	}
-	defer snap.Close()
-	it, err := snap.NewIter(engine.IterOptions{})
-	if err != nil {
-		return stream.Rows{}, err
-	}
-	// The snapshot hides the rows that a split has moved. Their keys are not missing, but the child's.
-	owner, split := snap.Owner()
-	rows, now := stream.Rows{Index: applied.Index, HLC: applied.HLC}, keys.ExpiryNow(g.host.opts.Wall())
-	it.First()
-	for _, key := range wanted {
-		if split && !owner.Keeps(key) {
-			continue
-		}
-		if it.Find(key) {
-			var v mutation.Value
-			if v, err = it.Value(); err != nil {
-				break
-			} else if v.Live(now) {
-				continue
-			}
-		}
-		rows.Mutations = append(rows.Mutations, mutation.Mutation{Op: mutation.OpDelete, Key: key})
-	}
-	return rows, cmp.Or(err, it.Error(), it.Close())
-}
-
 // ConfirmFeed implements stream.RowLog.
 func (g *Group) ConfirmFeed(term uint64, name string, generation uint32, p stream.Progress) {
 	if p.Sent.Generation == generation && p.Scanned <= g.applied.Load() {
@@ -139,12 +63,7 @@ func (g *Group) ConfirmFeed(term uint64, name string, generation uint32, p strea
 
 // FeedProgress implements stream.RowLog.
 func (g *Group) FeedProgress(term uint64, s stream.State) stream.Progress {
-	g.streams.mu.Lock()
-	defer g.streams.mu.Unlock()
-	if progress, ok := g.streams.pending(&s, term); ok {
-		return progress
-	}
-	return s.Progress
+	return g.streams.progress(term, s)
 }
 
 func hasFeed(t *metaapi.Table) bool {

@@ -4,11 +4,13 @@ import (
 	"bufio"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"path/filepath"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/pegasuskv/pegasus/core/engine"
+	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/transport"
 	"github.com/pegasuskv/pegasus/internal/disk/damage"
 )
@@ -16,22 +18,40 @@ import (
 // Files are verified on both sides of a copy. A damaged copy is discarded, and only casts suspicion on
 // the original: a replica is quarantined for what it finds in its own live files.
 
+// inspect reads a checkpoint's applied state, its configuration, and the index up to which its
+// streams need no log.
+func (d *disk) inspect(dir string) (applied engine.Applied, c conf, held uint64, err error) {
+	e, err := d.openReadOnly(dir)
+	if err != nil {
+		return engine.Applied{}, conf{}, 0, err
+	}
+	defer e.Close()
+	if c, err = readConf(e); err != nil {
+		return engine.Applied{}, conf{}, 0, err
+	}
+	m, err := readMetadata(e)
+	if err == nil {
+		held = m.streams.held()
+	}
+	return e.Applied(), c, held, err
+}
+
 // verifyCopy reads all of a checkpoint from the disk: its MANIFEST, tables and retained log.
-func (h *Host) verifyCopy(dir string, wait damage.Wait) error {
-	e, err := engine.Open(dir, engine.Options{FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger, ReadOnly: true})
+func (d *disk) verifyCopy(dir string, wait damage.Wait) error {
+	e, err := d.openReadOnly(dir)
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	if err := errors.Join(damage.CheckManifest(h.fs, dir, false), e.Scrub(wait)); err != nil {
+	if err := errors.Join(damage.CheckManifest(d.fs, dir, false), e.Scrub(wait)); err != nil {
 		return err
 	}
-	return h.verifyHeld(dir, wait)
+	return d.verifyHeld(dir, wait)
 }
 
 // verifyHeld reads the HELD file in dir, if there is one.
-func (h *Host) verifyHeld(dir string, wait damage.Wait) error {
-	f, err := damage.OpenUncached(h.fs, filepath.Join(dir, heldName))
+func (d *disk) verifyHeld(dir string, wait damage.Wait) error {
+	f, err := damage.OpenUncached(d.fs, filepath.Join(dir, heldName))
 	if isNotExist(err) {
 		return nil
 	} else if err != nil {
@@ -48,45 +68,13 @@ func (h *Host) verifyHeld(dir string, wait damage.Wait) error {
 }
 
 // whileOpen returns a Wait that does not throttle, and ends with ctx or the replica.
-func (g *Group) whileOpen(ctx context.Context) damage.Wait {
+func whileOpen(ctx context.Context, closed func() bool) damage.Wait {
 	return func(int) error {
-		if g.closed.Load() {
+		if closed() {
 			return ErrClosed
 		}
 		return ctx.Err()
 	}
-}
-
-// sendVerified sends a checkpoint. Its blocks are verified on the way out, since an older receiver
-// installs whatever arrives. A receiver that has discarded a snapshot simply needs another, so
-// everything is verified before a second one.
-func (g *Group) sendVerified(ctx context.Context, j job, h transport.SnapshotHeader) error {
-	wait := g.whileOpen(ctx)
-	var err error
-	if j.feeding.again {
-		err = g.host.verifyCopy(j.out.dir, wait)
-	} else {
-		err = damage.CheckManifest(g.host.fs, j.out.dir, false)
-	}
-	if err == nil {
-		h.Open = func(path string) (io.ReadCloser, error) { return damage.OpenChecked(g.host.fs, path) }
-		if err = g.host.opts.Transport.SendSnapshot(ctx, j.node, h, j.out.dir); !errors.Is(err, damage.ErrTable) {
-			return err
-		}
-	}
-	if exhausted(err) || wait(0) != nil {
-		return err
-	}
-	g.mu.Lock()
-	if g.snaps.out == j.out {
-		g.snaps.dropOut(g.host.disk)
-	}
-	g.mu.Unlock()
-	err = fmt.Errorf("a snapshot of replica %s is damaged: %w", g.id, err)
-	if g.Verify(wait) == nil {
-		g.host.opts.Damage.Found(g.diskDir(), err)
-	}
-	return err
 }
 
 // checkBlocks verifies the checksums of a table on the disk.
@@ -100,4 +88,82 @@ func (d *disk) checkBlocks(path string) error {
 	}
 	_, err = io.CopyBuffer(struct{ io.Writer }{io.Discard}, f, make([]byte, copyBytes))
 	return errors.Join(err, f.Close())
+}
+
+// snapshotFiles makes and sends the checkpoints of a snapshotSender. That is slow, and needs no Group.mu.
+type snapshotFiles struct {
+	id        keys.ReplicaID
+	dir       string // of the replica
+	disk      *disk
+	eng       *guardedEngine
+	held      *heldLog
+	transport Transport
+	mono      func() int64
+	closed    func() bool
+}
+
+func (f *snapshotFiles) make() (*outgoing, error) {
+	dir := f.disk.newDir(f.dir, "snap")
+	err := f.eng.use(func(e *engine.Engine) error {
+		if f.closed() {
+			return ErrClosed
+		}
+		return e.Checkpoint(dir)
+	})
+	if err != nil {
+		return nil, err
+	}
+	applied, c, held, err := f.disk.inspect(dir)
+	if err == nil {
+		err = f.held.write(dir, held, applied.Index)
+	}
+	if err != nil {
+		f.disk.removeDir(dir)
+		return nil, err
+	}
+	return &outgoing{index: applied.Index, term: applied.Term, state: c.state(), dir: dir, madeAt: f.mono()}, nil
+}
+
+// header describes the files of a job's checkpoint.
+func (f *snapshotFiles) header(j job) (h transport.SnapshotHeader, err error) {
+	msg, err := proto.Marshal(j.send)
+	if err != nil {
+		return h, err
+	}
+	h = transport.SnapshotHeader{Group: f.id.Partition, FromMember: f.id.Member, ToMember: j.send.GetTo(), Msg: msg}
+	names, err := f.disk.fs.List(j.out.dir)
+	if err != nil {
+		return h, err
+	}
+	for _, name := range names {
+		info, err := f.disk.fs.Stat(filepath.Join(j.out.dir, name))
+		if err != nil {
+			return h, err
+		}
+		if info.IsDir() || name == "LOCK" {
+			continue
+		}
+		h.Files = append(h.Files, transport.FileInfo{Name: name, Bytes: info.Size()})
+		h.TotalBytes += info.Size()
+	}
+	return h, nil
+}
+
+// send sends a checkpoint, and reports whether an error is the checkpoint's own. Its blocks are verified
+// on the way out, since an older receiver installs whatever arrives. A receiver that has discarded a
+// snapshot simply needs another, so everything is verified before a second one.
+func (f *snapshotFiles) send(ctx context.Context, j job, h transport.SnapshotHeader) (damaged bool, err error) {
+	wait := whileOpen(ctx, f.closed)
+	if j.feeding.again {
+		err = f.disk.verifyCopy(j.out.dir, wait)
+	} else {
+		err = damage.CheckManifest(f.disk.fs, j.out.dir, false)
+	}
+	if err == nil {
+		h.Open = func(path string) (io.ReadCloser, error) { return damage.OpenChecked(f.disk.fs, path) }
+		if err = f.transport.SendSnapshot(ctx, j.node, h, j.out.dir); !errors.Is(err, damage.ErrTable) {
+			return false, err
+		}
+	}
+	return !exhausted(err) && wait(0) == nil, err
 }

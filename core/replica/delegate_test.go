@@ -75,7 +75,7 @@ func (s *twoSites) join(sender uint64) {
 	for !staying(row) { // a split must not have moved the row
 		row--
 	}
-	_, found, err := g.engineGet(key(row))
+	_, found, err := g.eng.get(key(row))
 	last := put(s.lead, key(row), "later")
 	testenv.Await(s.t, "the log", func() bool { return g.applied.Load() >= last.Index })
 	if err = errors.Join(err, last.Err, g.Verify(damage.Unpaced)); err != nil || !found || s.lastSender.Load() != sender {
@@ -97,10 +97,10 @@ func TestNeighbourSendsANewerSnapshot(t *testing.T) {
 	testenv.Await(t, "the expiry of the checkpoint", func() bool {
 		s.neighbour.mu.Lock()
 		defer s.neighbour.mu.Unlock()
-		if out := s.neighbour.snaps.out; out != nil {
+		if out := s.neighbour.snapSender.out; out != nil {
 			out.madeAt -= int64(100 * time.Millisecond)
 		}
-		return s.neighbour.snaps.idle()
+		return s.neighbour.snapSender.idle()
 	})
 }
 
@@ -123,7 +123,7 @@ func TestBusyAndSlowNeighbourIsAwaited(t *testing.T) {
 	testenv.Await(t, "the leader to forget the wait", func() bool {
 		s.lead.mu.Lock()
 		defer s.lead.mu.Unlock()
-		return s.lead.snaps.delegations.lastPostponed == 0
+		return s.lead.snapSender.delegations.lastPostponed == 0
 	})
 }
 
@@ -154,7 +154,7 @@ func TestLeaderReplacesAnUnfitNeighbour(t *testing.T) {
 				return ctx.Err()
 			}
 		},
-		"damaged":   func(s *twoSites) { s.sending = func(dir string) { spoil(s.t, s.neighbour.host.fs, dir, ".sst") } },
+		"damaged":   func(s *twoSites) { s.sending = func(dir string) { spoil(s.t, s.neighbour.host.disk.fs, dir, ".sst") } },
 		"disk full": func(s *twoSites) { s.neighbour.host.SetDiskFull(true) },
 	} {
 		t.Run(name, func(t *testing.T) {

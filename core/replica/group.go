@@ -33,7 +33,7 @@ type soft struct {
 // Group is one member of one partition's raft group. All methods are safe for concurrent use.
 //
 // It drives raft and the engine, and connects components that own the rest of the state; see the
-// package documentation. Lock order: applyMu, restoring, engMu, mu, then the components' own locks.
+// package documentation. Lock order: applyMu, restoring, eng.mu, mu, then the components' own locks.
 type Group struct {
 	// The fields that an idle group touches come first, in adjacent cache lines.
 	id         keys.ReplicaID
@@ -42,35 +42,39 @@ type Group struct {
 	closed     atomic.Bool
 	awake      atomic.Bool   // it is in Host.ticking
 	naps       atomic.Uint64 // times that it has gone to sleep
-	inLoading  atomic.Bool   // it is in Host.loading
 	mu         sync.Mutex    // guards quiet, lease and the fields from rn down to the next blank line
 	quiet      quiet
 	lease      lease
 
-	dir    string
-	log    *logstore.Log
-	logger *slog.Logger
+	dir     string
+	diskDir string // names the disk of dir, see damageReporter.diskOf
+	log     *logstore.Log
+	logger  *slog.Logger
 
-	// Components that synchronize themselves.
+	// Components that synchronize themselves, or name the lock that they share.
 	prop        *proposer
 	inbox       inbox
 	tasks       applyQueue
 	reads       readIndexes
 	barrier     barrier
 	checkpoints checkpoints
-	ingest      ingestState
-	staging     staging
+	loads       loader
+	verifier    verifier
+	held        heldLog
+	snapFiles   snapshotFiles
 	size        sizeReader
-	child       gestation
+	split       splitState
+	purger      purger
 	streams     *streamTracker
+	reader      streamReader
 	meta        atomic.Pointer[metadata] // streams, loads and link policy, as applied
 	mark        atomic.Pointer[expectedMark]
 
 	rn             *raft.RawNode
 	conf           conf
 	handover       handover
-	snaps          snapshots
-	intake         intake
+	snapSender     snapshotSender
+	snapReceiver   snapshotReceiver
 	appends        appendQueue
 	readErr        error    // log read error that raft met in this round
 	proposedConfAt uint64   // applied index when a configuration change was proposed, 0 = none in flight
@@ -79,8 +83,7 @@ type Group struct {
 	handedOut      uint64   // newest entry given to the applier
 	eager          int      // ticks for which the first leader of a new group keeps campaigning
 
-	applyMu     sync.Mutex // held while tasks are applied; guards the fields down to the next blank line
-	touched     touchedSet
+	applyMu     sync.Mutex // held while tasks are applied; guards loads.touched and the fields down to the next blank line
 	scratch     mutation.Entry
 	doneScratch []appliedEntry
 	answers     []inMessage
@@ -89,9 +92,7 @@ type Group struct {
 
 	restoring sync.Mutex // held while the log of a snapshot is written, see held.go
 
-	engMu  sync.RWMutex // guards the engine being swapped
-	eng    *engine.Engine
-	opened atomic.Pointer[engine.Engine] // the newest one, for callers that must not wait for engMu
+	eng guardedEngine
 
 	soft        atomic.Pointer[soft]
 	nodes       atomic.Pointer[memberNodes]
@@ -110,25 +111,66 @@ type Group struct {
 	marked          atomic.Bool // its stopMark is written
 	logTime         atomic.Pointer[logTime]
 	committedAtOpen uint64
-	verifiedMillis  atomic.Int64 // see verifiedName; 0 = not since it was opened
-	suspected       atomic.Bool  // see Suspect
-	rowsSaved       atomic.Bool  // see verifySuspects
-	verifiedSplit   atomic.Int32 // the partition count at the last verifyHalves
-	repairing       sync.Mutex   // held by repairCurrent
+	rowsSaved       atomic.Bool // see verifySuspects
 }
 
 // newGroup wires up the components of a group that has no engine yet.
 func newGroup(h *Host, id keys.ReplicaID, dir string) *Group {
-	g := &Group{id: id, host: h, dir: dir, log: h.opts.Log.Log(id)}
+	g := &Group{id: id, host: h, dir: dir, diskDir: h.damage.diskOf(dir), log: h.opts.Log.Log(id)}
 	g.logger = h.opts.Logger.With("table", id.Partition.Table, "partition", id.Partition.Index, "member", id.Member)
 	g.quiet.init()
 	g.prop = newProposer(g)
-	g.checkpoints = checkpoints{logger: g.logger, remove: h.removeDir, closed: g.closed.Load}
-	g.staging = staging{disk: h.disk, dir: dir}
-	g.touched = touchedSet{staging: &g.staging}
-	g.streams = newStreamTracker(g.log, g.Entries)
-	g.streams.countAt = g.CountAt
 	g.appends = appendQueue{try: h.opts.Log.TryAppend}
+	g.checkpoints = checkpoints{logger: g.logger, remove: h.disk.removeDir, closed: g.closed.Load}
+
+	g.loads = loader{
+		staging: staging{disk: h.disk, dir: dir}, touched: touchedSet{staging: &g.loads.staging},
+		partition: id.Partition, eng: &g.eng, meta: &g.meta, logger: g.logger, closed: g.closed.Load, diskFull: h.diskFull.Load,
+		checkMarker: func() error { return h.dirs.checkMarker(g.diskDir) },
+		damaged:     func(err error) { h.opts.Damage.Found(g.diskDir, err) },
+		list:        func() { h.loading.push(g) },
+		wakeApply:   func() { h.wakeApply(g) },
+	}
+	g.verifier = verifier{
+		dir: dir, disk: h.disk, eng: &g.eng, damage: h.damage, logger: g.logger, wall: h.opts.Wall,
+		applied: g.applied.Load, closed: g.closed.Load, scrubStaged: g.loads.scrubStaged, engineFailed: g.checkEngine,
+	}
+
+	g.split = splitState{index: id.Partition.Index, eng: &g.eng, meta: &g.meta, applied: &g.applied}
+	g.purger = purger{
+		eng: &g.eng, applyMu: &g.applyMu, meta: &g.meta, logger: g.logger,
+		owner: g.split.owner, closed: g.closed.Load, partial: g.loads.ingest.isPartial,
+		finished: func() {
+			g.rouse()
+			h.changed()
+		},
+	}
+
+	g.reader = streamReader{
+		partition: id.Partition, log: g.log, applied: g.applied.Load, closed: g.closed.Load, read: g.ReadApplied, wall: h.opts.Wall,
+	}
+	g.streams = newStreamTracker(g.log, g.reader.entries)
+	g.streams.countAt = g.split.countAt
+
+	g.held = heldLog{disk: h.disk, log: g.log, writeNow: h.writeNow, closed: g.closed.Load}
+	g.snapFiles = snapshotFiles{
+		id: id, dir: dir, disk: h.disk, eng: &g.eng, held: &g.held, transport: h.opts.Transport, mono: h.opts.Mono, closed: g.closed.Load,
+	}
+	g.snapSender = snapshotSender{
+		disk: h.disk, log: g.log, logger: g.logger, mono: h.opts.Mono, closed: g.closed.Load, diskFull: h.diskFull.Load,
+		making: h.making.Load, keepBytes: h.opts.LogKeepBytes, lifeNanos: max(snapshotLifeNanos, h.orphanLife()),
+		released: func() uint64 { return min(g.meta.Load().streams.held(), g.applied.Load()) },
+		hasSlot: func(ahead int32) bool {
+			return h.opts.Reserved(id.Partition) || int(h.sending.Load()+ahead) < h.opts.SnapshotSends
+		},
+		queue: func(j job) bool {
+			j.group = g
+			return h.queueJob(j)
+		},
+	}
+	g.snapReceiver = snapshotReceiver{
+		id: id, dir: dir, disk: h.disk, mono: h.opts.Mono, closed: g.closed.Load, reserved: h.opts.Reserved, rouse: g.rouse,
+	}
 	return g
 }
 
@@ -230,11 +272,11 @@ func (g *Group) process(out *outbox) {
 	g.appends.flush()
 	g.seated() // sets the election timer, if a seat has ended
 	now := g.host.opts.Mono()
-	if !g.child.waiting.Load() { // else vote requests stay queued until the child is filled, soon
+	if !g.split.child.waiting.Load() { // else vote requests stay queued until the child is filled, soon
 		g.inbox.drain(func(in *inMessage) { g.step(in, now) })
 	}
 	due = g.tick(now, due)
-	due = g.becomeReady(due)
+	g.becomeReady()
 	g.startReads()
 	g.prop.measure(now)
 	due = g.propose(now, due)
@@ -244,7 +286,7 @@ func (g *Group) process(out *outbox) {
 	}
 	g.observeCommit()
 	g.beats = g.beats[:0]
-	g.intake.dropOffered(g.host.disk)
+	g.snapReceiver.dropOffered()
 	g.renewLease(g.host.opts.Lease())
 }
 
@@ -280,7 +322,7 @@ func (g *Group) step(in *inMessage, now int64) {
 	}
 	if !g.acceptable(m, now) {
 		if in.dir != "" {
-			g.host.removeDir(in.dir)
+			g.host.disk.removeDir(in.dir)
 		}
 		return
 	}
@@ -296,10 +338,10 @@ func (g *Group) step(in *inMessage, now int64) {
 		return
 	}
 	if in.dir != "" {
-		g.intake.offer(g.host.disk, m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
+		g.snapReceiver.offer(m.GetSnapshot().GetMetadata().GetIndex(), in.dir)
 	}
 	if m.GetType() == raftpb.MsgHeartbeatResp {
-		if g.lease.redundant(m, in.stamp, g.host.promiseIn(m), g.host.opts.Lease) {
+		if g.lease.redundant(m, in.stamp, g.host.promises.granted(m), g.host.opts.Lease) {
 			return
 		}
 		g.beats = append(g.beats, m.GetFrom())
@@ -308,7 +350,7 @@ func (g *Group) step(in *inMessage, now int64) {
 		return // the sender is not in the configuration
 	}
 	if in.stamp != 0 {
-		g.lease.observe(m, g.rn.BasicStatus(), in.stamp, g.host.promiseIn(m))
+		g.lease.observe(m, g.rn.BasicStatus(), in.stamp, g.host.promises.granted(m))
 	}
 }
 
@@ -373,8 +415,8 @@ func (g *Group) tick(now int64, due []completion) []completion {
 	if g.soft.Load().role == raft.StateLeader {
 		g.handover.tick(g.rn, g.id.Member, g.host.opts.ElectionTicks)
 	}
-	g.expireSnapshot(now)
-	g.abortUselessTransfers()
+	g.snapSender.expire(now)
+	g.snapSender.abortUseless(g.soft.Load(), &g.conf)
 	if g.barrier.expired(now) { // nothing is logged: a cut is invalid unless its release says otherwise
 		g.logger.Warn("cut was not released in time; resuming writes")
 		g.endBarrier("")
@@ -391,7 +433,8 @@ func (g *Group) standEarly() {
 	if g.eager == 0 {
 		return
 	}
-	if g.eager--; g.soft.Load().leader != 0 || g.rn.BasicStatus().GetTerm() > firstIndex+1 {
+	g.eager--
+	if g.soft.Load().leader != 0 || g.rn.BasicStatus().GetTerm() > firstIndex+1 {
 		g.eager = 0
 	} else if g.eager%2 == 0 && g.soft.Load().role != raft.StateLeader {
 		_ = g.rn.Campaign() // raft refuses only a pointless campaign
@@ -399,18 +442,18 @@ func (g *Group) standEarly() {
 }
 
 // becomeReady lets a leader evaluate writes once it has applied an entry of its own term (replica.P2).
-func (g *Group) becomeReady(due []completion) []completion {
+func (g *Group) becomeReady() {
 	s := g.soft.Load()
 	if s.role != raft.StateLeader || s.ready || g.appliedTerm.Load() != s.term {
-		return due
+		return
 	}
-	// An ingest may hold engMu, and other groups need this worker. Another round follows once the
+	// An ingest may hold eng.mu, and other groups need this worker. Another round follows once the
 	// ingest is applied.
-	if !g.engMu.TryRLock() {
-		return due
+	if !g.eng.mu.TryRLock() {
+		return
 	}
-	applied := g.eng.Applied()
-	g.engMu.RUnlock()
+	applied := g.eng.current.Applied()
+	g.eng.mu.RUnlock()
 	g.host.clock.Push(applied.HLC)
 	g.host.clock.Push(applied.MaxTimetag.Timestamp())
 	g.prop.lead(s.term, max(applied.HLC, applied.MaxTimetag.Timestamp()))
@@ -420,7 +463,6 @@ func (g *Group) becomeReady(due []completion) []completion {
 	g.rn.ReadIndex(readIndexContext(0))
 	g.renewLease(g.host.opts.Lease())
 	g.host.changed()
-	return due
 }
 
 func (g *Group) propose(now int64, due []completion) []completion {
@@ -512,7 +554,9 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 		return
 	}
 	if m.GetType() == raftpb.MsgSnap {
-		g.snaps.send(g, m)
+		if !g.snapSender.send(m, (*g.nodes.Load())[m.GetTo()]) {
+			g.reportSnapshot(m.GetTo(), false)
+		}
 		return
 	}
 	if g.idle(m) || !g.mayLead() && (m.GetType() == raftpb.MsgPreVote || m.GetType() == raftpb.MsgVote) {
@@ -522,7 +566,7 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 		if m.GetType() == raftpb.MsgHeartbeat {
 			g.quiet.sinceBeat = 0
 		}
-		g.host.statePromise(m)
+		g.host.promises.state(m)
 		out.add(node, transport.Envelope{Group: g.id.Partition, Msg: m, Stamp: g.lease.stamp(m, g.host.opts.Lease)})
 	}
 }
@@ -533,7 +577,7 @@ func (g *Group) send(m *raftpb.Message, out *outbox) {
 // which a member detects lost entries. Nor is the commit of a configuration change: without it the
 // members could need the vote of a leader that has died.
 func (g *Group) idle(m *raftpb.Message) bool {
-	if m.GetType() != raftpb.MsgApp || len(m.GetEntries()) > 0 || g.announcingSplit() || g.proposedConfAt != 0 {
+	if m.GetType() != raftpb.MsgApp || len(m.GetEntries()) > 0 || g.split.announcing() || g.proposedConfAt != 0 {
 		return false
 	}
 	idle := false
@@ -562,7 +606,7 @@ func (g *Group) storeAppend(m *raftpb.Message) {
 		w.Reset = &logstore.Position{Index: meta.GetIndex(), Term: meta.GetTerm()}
 		w.Sync = true
 		install := g.appends.pushInstall(w)
-		g.enqueueApply(applyTask{snapshotDir: g.intake.take(meta.GetIndex()), snapshot: meta, install: install})
+		g.enqueueApply(applyTask{snapshotDir: g.snapReceiver.take(meta.GetIndex()), snapshot: meta, install: install})
 		return
 	}
 	g.appends.push(w)
@@ -611,7 +655,8 @@ func (g *Group) canWait(m *raftpb.Message) bool {
 // observeCommit notes whether committed entries wait for their append to be stored.
 func (g *Group) observeCommit() {
 	waiting := g.committed > g.handedOut
-	if g.unapplied.Swap(waiting); waiting && g.inbox.len() > 0 {
+	g.unapplied.Swap(waiting)
+	if waiting && g.inbox.len() > 0 {
 		g.host.wakeRaft(g)
 	}
 }
@@ -639,7 +684,7 @@ func (g *Group) quarantine(err error) {
 		return
 	}
 	g.logger.Error("replica quarantined: it has stopped and will be rebuilt from its peers, if it has any", "error", err)
-	g.host.noteQuarantine(g.id, g.dir, err)
+	g.host.damage.noteQuarantine(g.id, g.dir, err)
 	g.shut(ErrClosed)
 	g.rouse() // its status changes
 	g.host.changed()
@@ -689,23 +734,4 @@ func (g *Group) refusal() error {
 		return ErrNotReady
 	}
 	return ErrNoLease
-}
-
-// withEngine runs fn while the engine can be neither swapped nor closed.
-func withEngine[T any](g *Group, fn func(*engine.Engine) (T, error)) (zero T, _ error) {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil {
-		return zero, ErrClosed
-	}
-	return fn(g.eng)
-}
-
-func (g *Group) engineGet(key []byte) (mutation.Value, bool, error) {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil {
-		return mutation.Value{}, false, ErrClosed
-	}
-	return g.eng.Get(key)
 }

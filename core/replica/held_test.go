@@ -44,7 +44,7 @@ func TestSnapshotBringsTheHeldLog(t *testing.T) {
 		t.Fatalf("the new member has %d entries, want %d", len(got), len(want))
 	}
 	dir := filepath.Join(fed.dir, current(t, fed))
-	if held, err := fed.host.hasHeld(dir); held || err != nil {
+	if held, err := fed.host.disk.hasHeld(dir); held || err != nil {
 		t.Fatalf("the file is still there: %v", err)
 	}
 	order(t, func() error { return c.leader().TransferLeader(4) })
@@ -68,7 +68,7 @@ func TestSnapshotBringsTheHeldLog(t *testing.T) {
 
 func current(t *testing.T, g *Group) string {
 	t.Helper()
-	name, err := g.host.readCurrent(g.dir)
+	name, err := g.host.disk.readCurrent(g.dir)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +107,7 @@ func TestCrashWhileTheHeldLogIsWritten(t *testing.T) {
 				t.Fatal(err)
 			}
 			g.closed.Store(false)
-			err = g.writeHeld("", 1, upTo)
+			err = g.held.write("", 1, upTo)
 			g.closed.Store(true)
 			if err != nil {
 				t.Fatal(err)
@@ -151,7 +151,7 @@ func TestHeldLogIsWrittenOnce(t *testing.T) {
 	}
 	upTo := g.applied.Load() // before the flush, since the stream's own entries may follow it
 	flush(t, g)
-	if err := g.writeHeld("", 1, upTo); err != nil {
+	if err := g.held.write("", 1, upTo); err != nil {
 		t.Fatal(err)
 	}
 	if r := put(g, key(2), "later"); r.Err != nil {
@@ -176,7 +176,7 @@ func TestDamagedHeldLogIsRefused(t *testing.T) {
 			t.Fatal(r.Err)
 		}
 	}
-	if err := g.writeHeld("", 1, g.applied.Load()); err != nil {
+	if err := g.held.write("", 1, g.applied.Load()); err != nil {
 		t.Fatal(err)
 	}
 	fs := c.nodes[0].fs
@@ -275,7 +275,7 @@ func flushClosed(t *testing.T, g *Group) {
 	t.Helper()
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
-	if err := g.eng.Flush(); err != nil {
+	if err := g.eng.current.Flush(); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -175,21 +175,16 @@ func (o *HostOptions) setDefaults() {
 // Host runs the groups of a node. Its methods are safe for concurrent use, except that each Step
 // function is for one goroutine at a time (per shard, if it takes one).
 type Host struct {
-	opts HostOptions
-	*disk
-	clock      *hlc.Clock
-	leaseNanos int64
-	lookups    *diskread.Lookups
+	opts     HostOptions
+	disk     *disk
+	clock    *hlc.Clock
+	lookups  *diskread.Lookups
+	promises promises
 
-	startupWait    time.Duration
-	oldPromiseEnds atomic.Int64 // monotonic ns, see forgetOldPromise; 0 = nothing to forget
-
-	dirs, targets []*dataDir                // all directories, home first; those for new replicas
-	unlisted      []*dataDir                // in the registry, and not in HostOptions.Dirs
-	noRegistry    bool                      // it is unreadable, and HostOptions.Dirs is empty
-	absent        map[keys.ReplicaID]string // why each has failed (absent.go); set only by openAll
-	mover         mover
-	own           ownFiles
+	dirs   *dataDirs
+	damage *damageReporter
+	absent map[keys.ReplicaID]string // why each has failed (absent.go); set only by openAll
+	mover  mover
 
 	mu       sync.RWMutex // guards the fields down to the next blank line
 	groups   map[keys.PartitionID]*Group
@@ -198,7 +193,6 @@ type Host struct {
 	marks    map[keys.ReplicaID]*stopMark // of those, and of the retired replicas
 	unopened map[keys.ReplicaID]unopened  // the replicas that the start has not opened
 	creating map[keys.PartitionID]bool
-	where    map[keys.ReplicaID]*dataDir // the directory that each replica is in
 
 	raft, apply     []*scheduler
 	cutting         *scheduler // groups with a checkpoint to finish
@@ -217,7 +211,6 @@ type Host struct {
 	sends           chan job     // transfers can take hours, so other jobs never queue behind them
 	births          chan job     // clients wait for these
 	sending, making atomic.Int32 // snapshots, queued or in progress
-	replicas        atomic.Int32 // len(where)
 	cluster         atomic.Uint32
 	diskFull        atomic.Bool
 	acceptedClock   atomic.Uint64 // see AcceptClock
@@ -254,8 +247,7 @@ func OpenHost(opts HostOptions) (*Host, error) {
 	}
 	h := &Host{
 		opts:     opts,
-		own:      ownFiles{texts: map[string]string{}},
-		disk:     &disk{fs: opts.FS, logger: opts.Logger},
+		disk:     &disk{fs: opts.FS, shared: opts.Shared, logger: opts.Logger},
 		clock:    hlc.NewClock(opts.Wall),
 		lookups:  diskread.NewLookups(),
 		groups:   map[keys.PartitionID]*Group{},
@@ -263,47 +255,39 @@ func OpenHost(opts HostOptions) (*Host, error) {
 		marks:    map[keys.ReplicaID]*stopMark{},
 		unopened: map[keys.ReplicaID]unopened{},
 		creating: map[keys.PartitionID]bool{},
-		where:    map[keys.ReplicaID]*dataDir{},
 		jobs:     make(chan job, maxJobs),
 		sends:    make(chan job, maxJobs),
 		births:   make(chan job, maxJobs),
 		out:      make([]outbox, opts.Workers),
 		cutting:  newScheduler(), loading: newScheduler(), ingests: newIngests(),
 	}
+	h.damage = &damageReporter{disk: h.disk, log: opts.Damage, home: opts.Dir}
+	own := &ownFiles{disk: h.disk, dir: h.damage.nodeDir(), texts: map[string]string{}}
+	h.dirs = &dataDirs{
+		disk: h.disk, own: own, damage: h.damage, logs: opts.Log, home: opts.Dir, listed: opts.Dirs,
+		reserved: opts.Reserved, room: opts.Room, where: map[keys.ReplicaID]*dataDir{},
+	}
+	h.promises.init(&opts, own)
 	h.fitness.notices = map[keys.NodeID]notice{}
 	h.distances.peers = map[keys.NodeID]distance{}
 	h.sets.host = h
 	h.sets.ticks.Store(1)
-	election := int64(opts.TickInterval) * int64(opts.ElectionTicks)
-	h.leaseNanos = election - int64(opts.TickInterval) - int64(float64(election)*opts.LeaseDrift)
 	for range opts.Workers {
 		h.raft = append(h.raft, newScheduler())
 		h.apply = append(h.apply, newScheduler())
 	}
 	// Sync the parent too. If a crash lost this directory, the node would assume that it never had
 	// replicas, recreate them, and vote again.
-	if err := errors.Join(h.fs.MkdirAll(opts.Dir, 0o755), h.syncDir(filepath.Dir(opts.Dir))); err != nil {
+	if err := errors.Join(h.disk.fs.MkdirAll(opts.Dir, 0o755), h.disk.syncDir(filepath.Dir(opts.Dir))); err != nil {
 		return nil, fmt.Errorf("open replica host: %w", err)
 	}
-	if err := errors.Join(h.loadPromise(), h.openDirs()); err != nil {
+	if err := errors.Join(h.promises.load(), h.dirs.open()); err != nil {
 		return nil, fmt.Errorf("open replica host: %w", err)
 	}
 	if err := h.openAll(); err != nil {
 		return nil, errors.Join(err, h.Close())
 	}
 	return h, nil
-}
-
-// noVoteUntil returns the monotonic time from which a replica opened now may vote and campaign
-// (replica.P3).
-func (h *Host) noVoteUntil() int64 {
-	return h.opts.Mono() + int64(h.StartupWait())
-}
-
-// StartupWait returns how long replicas opened from disk neither vote nor campaign (replica.P3).
-// The node's readiness waits for it.
-func (h *Host) StartupWait() time.Duration {
-	return h.startupWait
 }
 
 func (h *Host) orphanLife() int64 {
@@ -349,7 +333,7 @@ func (h *Host) put(g *Group) {
 	h.groups[g.id.Partition] = g
 	h.sort()
 	g.rouse()
-	g.watchLoads()
+	g.loads.watch()
 }
 
 // drop removes a group; the caller holds mu.
@@ -369,11 +353,7 @@ func (h *Host) sort() {
 func (h *Host) Failed() map[keys.ReplicaID]string {
 	h.mu.RLock()
 	defer h.mu.RUnlock()
-	out := make(map[keys.ReplicaID]string, len(h.failed))
-	for id, why := range h.failed {
-		out[id] = why
-	}
-	return out
+	return maps.Clone(h.failed)
 }
 
 func (h *Host) changed() { h.opts.OnChange() }
@@ -439,7 +419,7 @@ func (h *Host) StepApply(shard int) bool {
 	groups := h.apply[shard].take()
 	for i, g := range groups {
 		g.applyQueued.Store(false)
-		if !g.ingest.isQueued() {
+		if !g.loads.ingest.isQueued() {
 			g.applyTasks(sharedApplier)
 		}
 		groups[i] = nil
@@ -476,7 +456,7 @@ func (h *Host) do(ctx context.Context, j job) {
 
 // StepMaintain runs each group's periodic work, such as log truncation. It may be called at any time.
 func (h *Host) StepMaintain() {
-	h.forgetOldPromise()
+	h.promises.forgetOld()
 	for _, g := range h.all() {
 		g.maintain()
 	}
@@ -511,7 +491,7 @@ func (h *Host) Run(ctx context.Context) error {
 	g.Go(func() error { return h.runMoves(ctx) })
 	g.Go(func() error { return h.runPurge(ctx) })
 	for _, dir := range h.Dirs()[1:] { // separately, because a disk may hang
-		g.Go(func() error { return every(ctx, maintainEvery, func() { _ = h.checkMarker(dir) }) })
+		g.Go(func() error { return every(ctx, maintainEvery, func() { _ = h.dirs.checkMarker(dir) }) })
 	}
 	g.Go(func() error { return every(ctx, maintainEvery, func() { h.verifySuspects(ctx) }) })
 	g.Go(func() error { return every(ctx, h.opts.TickInterval, h.Tick) })
@@ -634,7 +614,7 @@ func (h *Host) FinishSnapshot(from keys.NodeID, sh transport.SnapshotHeader, dir
 		g.endReceive(from, sh, dir, err)
 		return
 	}
-	h.removeDir(dir)
+	h.disk.removeDir(dir)
 }
 
 // Unreachable implements transport.Handler: raft switches the members on that node to probing.
@@ -645,7 +625,7 @@ func (h *Host) Unreachable(node keys.NodeID) {
 			continue
 		}
 		for member, at := range *nodes {
-			if at == node && member != g.id.Member && !g.child.waiting.Load() {
+			if at == node && member != g.id.Member && !g.split.child.waiting.Load() {
 				g.deliver(inMessage{local: true, msg: &raftpb.Message{Type: raftpb.MsgUnreachable.Enum(), From: new(member)}})
 			}
 		}

@@ -173,7 +173,7 @@ func (g *Group) renewLease(now int64) {
 
 // extendLease is renewLease for a leader that is known to be ready.
 func (g *Group) extendLease(now int64) {
-	if g.lease.renew(g.conf.Members, g.id.Member, now+g.host.leaseNanos) {
+	if g.lease.renew(g.conf.Members, g.id.Member, now+g.host.promises.leaseNanos) {
 		g.host.changed() // only now does this leader serve
 	}
 }
@@ -207,15 +207,15 @@ func (g *Group) TryRead(fn func(View) error) error {
 
 // ReadApplied runs fn on this replica's applied state. It works on any member, and is not linearizable.
 func (g *Group) ReadApplied(fn func(View) error) error {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
+	g.eng.mu.RLock()
+	defer g.eng.mu.RUnlock()
 	switch {
-	case g.eng == nil || g.closed.Load():
+	case g.eng.current == nil || g.closed.Load():
 		return ErrClosed
-	case g.ingest.isPartial():
+	case g.loads.ingest.isPartial():
 		return ErrNotReady
 	}
-	return fn(view{g.eng})
+	return fn(view{g.eng.current})
 }
 
 // Read implements Doer.

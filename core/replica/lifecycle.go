@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -22,18 +20,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 )
-
-// Each replica has a directory TABLE.INDEX.MEMBER in one of the data directories (dirs.go):
-//
-//	CURRENT    names the engine's directory; any other engine is garbage left by a crash
-//	db-N       an engine, or a snapshot being received; a file HELD has its retained log (held.go)
-//	snap-N     a checkpoint that is sent to other members
-//	cut.ID     a checkpoint at the barrier of a cut (cut.go); removed at the next start
-//	loads/ID   staged files of a bulk load (stage.go)
-//	STOPPED    why the replica must not run again (retire.go)
-//	VERIFIED   when its files were last found intact (verified.go)
-
-const currentName = "CURRENT"
 
 // firstIndex is the index and the term of a new group's initial state. A member that is added later
 // starts at 0 instead, so that its leader sends a snapshot.
@@ -117,16 +103,16 @@ func (h *Host) make(spec Spec, fill func(*engine.Engine) error) (*Group, error) 
 	if err != nil {
 		return nil, err
 	}
-	if err := h.checkMarker(d.path); err != nil {
+	if err := h.dirs.checkMarker(d.path); err != nil {
 		return nil, err
 	}
-	h.placed(spec.ID, d)
-	dir := h.replicaDir(spec.ID)
+	h.dirs.placed(spec.ID, d)
+	dir := h.dirs.replicaDir(spec.ID)
 	if err := h.initialise(dir, spec, fill); err != nil {
-		h.removeDir(dir)
-		h.forgetPlace(spec.ID)
+		h.disk.removeDir(dir)
+		h.dirs.forgetPlace(spec.ID)
 		if !errors.Is(err, errMerge) {
-			h.failedDir(d, err)
+			h.dirs.avoid(d, err)
 		}
 		return nil, err
 	}
@@ -155,14 +141,14 @@ func (h *Host) reserve(id keys.ReplicaID) error {
 // initialise writes a replica's first state. CURRENT comes last: a crash before it leaves garbage,
 // and a crash after it a complete replica.
 func (h *Host) initialise(dir string, spec Spec, fill func(*engine.Engine) error) error {
-	if err := h.fs.RemoveAll(dir); err != nil {
+	if err := h.disk.fs.RemoveAll(dir); err != nil {
 		return err
 	}
 	if err := h.opts.Log.Remove(spec.ID); err != nil {
 		return err
 	}
-	name := fmt.Sprintf("db-%d", h.dirSeq.Add(1))
-	if err := h.fs.MkdirAll(filepath.Join(dir, name), 0o755); err != nil {
+	name := fmt.Sprintf("db-%d", h.disk.dirSeq.Add(1))
+	if err := h.disk.fs.MkdirAll(filepath.Join(dir, name), 0o755); err != nil {
 		return err
 	}
 	e, err := engine.Open(filepath.Join(dir, name), h.engineOptions(nil))
@@ -176,15 +162,15 @@ func (h *Host) initialise(dir string, spec Spec, fill func(*engine.Engine) error
 	if err = errors.Join(err, e.Close()); err != nil {
 		return err
 	}
-	if err := h.syncDir(dir); err != nil {
+	if err := h.disk.syncDir(dir); err != nil {
 		return err
 	}
 	// gofail: var crashInReplicaCreation struct{}
 	// crash()
-	if err := h.writeCurrent(dir, name); err != nil {
+	if err := h.disk.writeCurrent(dir, name); err != nil {
 		return err
 	}
-	return h.syncDir(filepath.Dir(dir))
+	return h.disk.syncDir(filepath.Dir(dir))
 }
 
 // fill writes the first state into an empty engine.
@@ -215,53 +201,22 @@ func (spec *Spec) fill(e *engine.Engine) error {
 	return e.Commit(b)
 }
 
-// replicaDir returns the directory of a replica; that of an unknown one is in the home directory.
-func (h *Host) replicaDir(id keys.ReplicaID) string {
-	h.mu.RLock()
-	d := h.where[id]
-	h.mu.RUnlock()
-	if d == nil {
-		d = h.dirs[0]
-	}
-	return h.replicaDirIn(d, id)
-}
-
-func (h *Host) replicaDirIn(d *dataDir, id keys.ReplicaID) string {
-	return filepath.Join(d.path, fmt.Sprintf("%s.%d", id.Partition, id.Member))
-}
-
-func parseReplicaDir(name string) (keys.ReplicaID, error) {
-	i := strings.LastIndexByte(name, '.')
-	if i < 0 {
-		return keys.ReplicaID{}, fmt.Errorf("replica directory %q: want TABLE.INDEX.MEMBER", name)
-	}
-	p, err := keys.ParsePartitionID(name[:i])
-	if err != nil {
-		return keys.ReplicaID{}, fmt.Errorf("replica directory %q: %w", name, err)
-	}
-	member, err := strconv.ParseUint(name[i+1:], 10, 64)
-	if err != nil || member == 0 {
-		return keys.ReplicaID{}, fmt.Errorf("replica directory %q: member is not a positive number", name)
-	}
-	return keys.ReplicaID{Partition: p, Member: member}, nil
-}
-
 // openAll opens the replicas on disk, several at a time.
 func (h *Host) openAll() error {
 	var opening errgroup.Group
 	opening.SetLimit(h.opts.Openers)
 	known := map[keys.ReplicaID]bool{}
-	found, err := h.findReplicas()
+	found, err := h.dirs.findReplicas()
 	if err != nil {
 		return err
 	}
 	ids := slices.SortedFunc(maps.Keys(found), compareIDs) // in order, for simulations
 	for _, id := range ids {
 		known[id] = true
-		h.placed(id, h.oneOf(id, h.withoutMoved(id, found[id])))
+		h.dirs.placed(id, h.dirs.oneOf(id, h.dirs.withoutMoved(id, found[id])))
 	}
 	for _, id := range ids { // memtable sizes depend on how many were placed
-		opening.Go(func() error { return h.openExisting(id, h.replicaDir(id)) })
+		opening.Go(func() error { return h.openExisting(id, h.dirs.replicaDir(id)) })
 	}
 	if err := opening.Wait(); err != nil {
 		return err
@@ -273,57 +228,12 @@ func compareIDs(a, b keys.ReplicaID) int {
 	return cmp.Or(cmp.Compare(a.Partition.Table, b.Partition.Table), cmp.Compare(a.Partition.Index, b.Partition.Index), cmp.Compare(a.Member, b.Member))
 }
 
-// findReplicas returns the data directories in which each replica appears.
-func (h *Host) findReplicas() (found map[keys.ReplicaID][]*dataDir, err error) {
-	found = map[keys.ReplicaID][]*dataDir{}
-	for _, d := range h.dirs {
-		if d.lost != "" {
-			continue
-		}
-		names, err := h.fs.List(d.path)
-		if err != nil {
-			return nil, fmt.Errorf("list replicas: %w", err)
-		}
-		for _, name := range names {
-			id, err := parseReplicaDir(name)
-			if err == nil {
-				found[id] = append(found[id], d)
-			} else if name != markerName {
-				h.opts.Logger.Warn("ignoring an unknown entry in the replica directory", "dir", d.path, "name", name, "error", err)
-			}
-		}
-	}
-	return found, nil
-}
-
-// oneOf picks the data directory of a replica. If a failed creation left it in several, the one
-// with a CURRENT file wins.
-func (h *Host) oneOf(id keys.ReplicaID, dirs []*dataDir) *dataDir {
-	pick := dirs[0]
-	for _, d := range dirs[1:] {
-		if _, err := h.readCurrent(h.replicaDirIn(pick, id)); errors.Is(err, errNoCurrent) {
-			pick = d
-		}
-	}
-	for _, d := range dirs {
-		if d == pick {
-			continue
-		}
-		if _, err := h.readCurrent(h.replicaDirIn(d, id)); errors.Is(err, errNoCurrent) {
-			h.removeDir(h.replicaDirIn(d, id))
-			continue
-		}
-		h.opts.Logger.Error("replica exists in two data directories; ignoring the second", "replica", id.String(), "dir", pick.path, "second", d.path)
-	}
-	return pick
-}
-
 // removeStrayLogs removes the logs of replicas without a directory, whose removal was interrupted.
 // If a data directory is lost, they may have been in it, and are marked as failed instead.
 func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
 	h.absent = map[keys.ReplicaID]string{}
 	for _, id := range h.opts.Log.Replicas() {
-		if !known[id] && h.mayBeInLostDir(id) {
+		if !known[id] && h.dirs.mayBeInLostDir(id) {
 			h.noteAbsent(id)
 		} else if !known[id] {
 			if err := h.opts.Log.Remove(id); err != nil {
@@ -338,14 +248,14 @@ func (h *Host) removeStrayLogs(known map[keys.ReplicaID]bool) error {
 // rather than the replica's.
 func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 	log := h.opts.Log.Log(id)
-	mark, err := h.readMark(dir)
+	mark, err := h.disk.readMark(dir)
 	unmarked := mark == nil && err == nil
-	if _, err := h.readCurrent(dir); errors.Is(err, errNoCurrent) && unmarked && log.HardState() == nil && log.Check() == nil {
+	if _, err := h.disk.readCurrent(dir); errors.Is(err, errNoCurrent) && unmarked && log.HardState() == nil && log.Check() == nil {
 		// Creation writes CURRENT before the log, so this one never finished. With a log, either
 		// CURRENT was lost or a removal was interrupted, which will be ordered again.
 		h.opts.Logger.Info("removing a replica whose creation was interrupted", "replica", id.String())
-		h.removeDir(dir)
-		h.forgetPlace(id)
+		h.disk.removeDir(dir)
+		h.dirs.forgetPlace(id)
 		return nil
 	}
 	var g *Group
@@ -356,7 +266,7 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 	}
 	var left unopened
 	if g == nil {
-		left = h.readUnopened(id, dir)
+		left = h.disk.remainsOf(dir, log).summary()
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -364,7 +274,8 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 		h.unopened[id] = left
 	}
 	if g == nil && mark != nil {
-		if h.marks[id] = mark; mark.Retired {
+		h.marks[id] = mark
+		if mark.Retired {
 			return nil
 		}
 	}
@@ -372,7 +283,7 @@ func (h *Host) openExisting(id keys.ReplicaID, dir string) error {
 		return fmt.Errorf("cannot open replica %s for a reason outside the data (check ulimit -n, file owners and free space): %w", id, err)
 	}
 	if err != nil {
-		h.noteQuarantine(id, dir, err)
+		h.damage.noteQuarantine(id, dir, err)
 		h.opts.Logger.Error("replica quarantined: it does not open and will be rebuilt from its peers, if it has any", "replica", id.String(), "error", err)
 		h.failed[id] = err.Error()
 		return nil
@@ -418,28 +329,28 @@ func (h *Host) quarantineOlder(a, b *Group) *Group {
 // open opens a replica that has a CURRENT file, and reconciles its log with its engine (replica.P4).
 func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	g := newGroup(h, id, dir)
-	current, err := h.readCurrent(dir)
+	current, err := h.disk.readCurrent(dir)
 	if err != nil {
 		return nil, err
 	}
-	if err := g.checkOpens(filepath.Join(dir, current)); err != nil {
+	if err := h.disk.checkOpens(filepath.Join(dir, current), g.log); err != nil {
 		return nil, err
 	}
-	if g.eng, err = g.openEngine(filepath.Join(dir, current)); err != nil {
+	if g.eng.current, err = g.openEngine(filepath.Join(dir, current)); err != nil {
 		return nil, err
 	}
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, g.eng.Close())
+			err = errors.Join(err, g.eng.current.Close())
 		}
 	}()
-	if g.conf, err = readConf(g.eng); err != nil {
+	if g.conf, err = readConf(g.eng.current); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(g.loadMetadata(), g.child.open(g.eng)); err != nil {
+	if err := errors.Join(g.loadMetadata(), g.split.child.open(g.eng.current)); err != nil {
 		return nil, err
 	}
-	applied := g.eng.Applied()
+	applied := g.eng.current.Applied()
 	if err := h.reconcile(g, filepath.Join(dir, current), applied); err != nil {
 		return nil, err
 	}
@@ -447,7 +358,7 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 	g.applied.Store(applied.Index)
 	g.rowsAt = applied.Index
 	g.appliedTerm.Store(applied.Term)
-	g.noVoteUntil = h.noVoteUntil()
+	g.noVoteUntil = h.promises.noVoteUntil()
 	g.committedAtOpen = g.log.HardState().GetCommit()
 	g.barrier.hide(h.opts.Mono()) // leaders may still be paused at a barrier that it has passed
 	g.gate.Store(gateOf(h.opts.Gated))
@@ -455,7 +366,7 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 		return nil, err
 	}
 	// Sweep last: until now CURRENT could have been wrong, and another directory the only copy.
-	if err := h.sweepDir(dir, current); err != nil {
+	if err := h.disk.sweepDir(dir, current); err != nil {
 		return nil, err
 	}
 	return g, nil
@@ -463,15 +374,15 @@ func (h *Host) open(id keys.ReplicaID, dir string) (_ *Group, err error) {
 
 func (h *Host) engineOptions(onFatal func(error)) engine.Options {
 	return engine.Options{
-		FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger,
-		MemTableBytes:               cmp.Or(h.opts.MemTableBytes, h.opts.Shared.MemTableBytes(int(h.replicas.Load()))),
+		FS: h.disk.fs, Shared: h.opts.Shared, Logger: h.opts.Logger,
+		MemTableBytes:               cmp.Or(h.opts.MemTableBytes, h.opts.Shared.MemTableBytes(int(h.dirs.replicas.Load()))),
 		DisableAutomaticCompactions: h.opts.DisableAutomaticCompaction, OnFatal: onFatal,
 	}
 }
 
 func (g *Group) engineOptions() engine.Options {
 	opts := g.host.engineOptions(g.checkEngine)
-	opts.OnRepair = func(found error) { g.host.noteRepair(g.diskDir(), found) }
+	opts.OnRepair = func(found error) { g.host.damage.noteRepair(g.diskDir, found) }
 	if g.host.opts.DisableAutomaticCompaction { // a simulation allows no goroutine, so maintain finds the failure
 		opts.OnFatal = nil
 	}
@@ -492,32 +403,32 @@ func (g *Group) openEngine(dir string) (*engine.Engine, error) {
 	opts.OnRoom, opts.FinishCheckpoints = func() { g.host.wakeApply(g) }, g.checkpoints.finish
 	e, err := engine.Open(dir, opts)
 	if err == nil {
-		g.opened.Store(e)
+		g.eng.opened.Store(e)
 	}
 	return e, err
 }
 
 // loadMetadata initializes the components from a newly opened engine. Nothing is applied meanwhile.
 func (g *Group) loadMetadata() error {
-	raw, ok, err := g.eng.Own(ownTable)
+	raw, ok, err := g.eng.current.Own(ownTable)
 	if err != nil {
 		return err
 	}
 	if ok {
 		g.table.Store(&raw)
 	}
-	m, err := readMetadata(g.eng)
+	m, err := readMetadata(g.eng.current)
 	if err != nil {
 		return err
 	}
 	g.meta.Store(m)
-	g.streams.noteFloor(g.eng.Applied().Index, m.streams.held())
-	if err := g.touched.open(g.eng); err != nil {
+	g.streams.noteFloor(g.eng.current.Applied().Index, m.streams.held())
+	if err := g.loads.touched.open(g.eng.current); err != nil {
 		return err
 	}
 	s, _ := m.loads.active()
-	g.ingest.setPartial(s.Phase == load.Ingesting)
-	g.staging.markUsed() // until a sweep finds no staged files
+	g.loads.ingest.setPartial(s.Phase == load.Ingesting)
+	g.loads.staging.markUsed() // until a sweep finds no staged files
 	return nil
 }
 
@@ -525,15 +436,15 @@ func (g *Group) loadMetadata() error {
 // ahead, if a snapshot was installed and the log not yet reset. It is an error if the log lacks the
 // entries that follow the applied index.
 func (h *Host) reconcile(g *Group, dir string, applied engine.Applied) error {
-	if err := g.checkLog(applied.Index); err != nil {
+	if err := checkLog(g.log, applied.Index); err != nil {
 		return err
 	}
-	held, err := h.hasHeld(dir)
+	held, err := h.disk.hasHeld(dir)
 	if err != nil {
 		return err
 	}
 	if hs := g.log.HardState(); held && hs != nil {
-		if err := g.restoreHeld(dir, hs); err != nil {
+		if err := g.held.restore(dir, hs, applied); err != nil {
 			return err
 		}
 	}
@@ -573,6 +484,26 @@ func (h *Host) reconcile(g *Group, dir string, applied engine.Applied) error {
 	return h.writeNow(write)
 }
 
+// checkOpens finds out without a write whether the engine in dir fits its log. Opening it for writing
+// deletes the tables that its MANIFEST does not name, which may be because that has lost its end.
+func (d *disk) checkOpens(dir string, log *logstore.Log) error {
+	applied, _, _, err := d.inspect(dir)
+	return cmp.Or(err, checkLog(log, applied.Index))
+}
+
+// checkLog fails if the log lacks the entries that follow the applied index.
+func checkLog(log *logstore.Log, applied uint64) error {
+	switch truncated, _ := log.Truncated(); {
+	case log.Check() != nil:
+		return log.Check()
+	case log.HardState() == nil && applied > firstIndex: // the log is written before anything is applied
+		return fmt.Errorf("engine has applied up to %d, but there is no log: its entries are lost", applied)
+	case applied < truncated:
+		return fmt.Errorf("engine has applied up to %d, the log starts at %d: entries in between are missing", applied, truncated+1)
+	}
+	return nil
+}
+
 // writeNow writes to the log store and waits for the result, whether or not Store.Run is running.
 func (h *Host) writeNow(w logstore.Write) error {
 	done := make(chan error, 1)
@@ -580,52 +511,6 @@ func (h *Host) writeNow(w logstore.Write) error {
 	h.opts.Log.Append(w)
 	h.opts.Log.Step()
 	return <-done
-}
-
-var errNoCurrent = errors.New("no CURRENT file")
-
-func (h *Host) readCurrent(dir string) (string, error) {
-	f, err := h.fs.Open(filepath.Join(dir, currentName))
-	if err != nil {
-		if isNotExist(err) {
-			return "", errNoCurrent
-		}
-		return "", fmt.Errorf("read %s: %w", currentName, err)
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, 256))
-	if err != nil {
-		return "", fmt.Errorf("read %s: %w", currentName, err)
-	}
-	name, ok := strings.CutSuffix(string(data), "\n")
-	if !ok || !strings.HasPrefix(name, "db-") || strings.ContainsAny(name, "/\\") {
-		return "", fmt.Errorf("file %s of %s is damaged: %q", currentName, dir, data)
-	}
-	return name, nil
-}
-
-// writeCurrent replaces the CURRENT file atomically.
-func (h *Host) writeCurrent(dir, name string) error {
-	return h.writeSmall(dir, currentName, []byte(name+"\n"))
-}
-
-// sweepDir removes the leftovers of a crash, and raises dirSeq so that new names do not collide.
-func (h *Host) sweepDir(dir, current string) error {
-	names, err := h.fs.List(dir)
-	if err != nil {
-		return err
-	}
-	for _, name := range names {
-		if i := strings.LastIndexByte(name, '-'); i >= 0 {
-			if n, err := strconv.ParseUint(name[i+1:], 10, 64); err == nil {
-				h.raiseDirSeq(n)
-			}
-		}
-		if name != current && name != currentName && name != loadsName && name != verifiedName && name != stoppedName {
-			h.removeDir(filepath.Join(dir, name))
-		}
-	}
-	return nil
 }
 
 // Remove deletes a replica and its data. Removing an unknown replica is not an error. The log of one in a lost
@@ -642,7 +527,7 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	}
 	delete(h.failed, id)
 	delete(h.marks, id)
-	absent := h.where[id] == nil && h.mayBeInLostDir(id)
+	absent := h.dirs.find(id) == nil && h.dirs.mayBeInLostDir(id)
 	h.mu.Unlock()
 	if g != nil {
 		if err := g.close(); err != nil {
@@ -651,62 +536,53 @@ func (h *Host) Remove(id keys.ReplicaID) error {
 	}
 	// Remove the directory first, and durably. The next start removes a log without a directory,
 	// but would open a directory without its log, as a replica that has forgotten its votes.
-	if err := h.retireLost(); err != nil {
+	if err := h.dirs.retireLost(); err != nil {
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}
 	if absent { // only its files can tell whether the log has writes that the partition lacks
 		h.changed()
 		return nil
 	}
-	dir := h.replicaDir(id)
-	if err := h.checkMarker(filepath.Dir(dir)); err != nil { // the files may return, and then need their log
+	dir := h.dirs.replicaDir(id)
+	if err := h.dirs.checkMarker(filepath.Dir(dir)); err != nil { // the files may return, and then need their log
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}
-	if err := h.removeCurrent(dir); err != nil {
+	if err := h.disk.removeCurrent(dir); err != nil {
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}
 	// gofail: var crashInReplicaRemoval struct{}
 	// crash()
-	if err := h.fs.RemoveAll(dir); err != nil {
+	if err := h.disk.fs.RemoveAll(dir); err != nil {
 		return fmt.Errorf("remove replica %s: %w", id, err)
 	}
 	if err := h.opts.Log.Remove(id); err != nil {
 		return fmt.Errorf("remove log of %s: %w", id, err)
 	}
-	h.forgetPlace(id)
+	h.dirs.forgetPlace(id)
 	h.changed()
 	return nil
-}
-
-// removeCurrent durably removes CURRENT, which turns a replica's directory into garbage.
-func (h *Host) removeCurrent(dir string) error {
-	err := h.fs.Remove(filepath.Join(dir, currentName))
-	if isNotExist(err) {
-		return nil
-	}
-	return errors.Join(err, h.syncDir(dir))
 }
 
 // close ends a group: nothing of it runs when close returns.
 func (g *Group) close() error {
 	g.shut(ErrClosed)
 	// The holders of the locks below may be waiting for disk space that only this removal can free.
-	g.opened.Load().Interrupt()
+	g.eng.opened.Load().Interrupt()
 	g.mu.Lock()
 	g.rn = nil
-	g.abortUselessTransfers()
+	g.snapSender.abortUseless(g.soft.Load(), &g.conf)
 	g.mu.Unlock()
 	g.applyMu.Lock()
 	defer g.applyMu.Unlock()
 	g.checkpoints.abandon()
 	g.restoring.Lock()
 	defer g.restoring.Unlock()
-	g.engMu.Lock()
-	defer g.engMu.Unlock()
-	if g.eng == nil {
+	g.eng.mu.Lock()
+	defer g.eng.mu.Unlock()
+	if g.eng.current == nil {
 		return nil
 	}
-	err := g.eng.Close()
-	g.eng = nil
+	err := g.eng.current.Close()
+	g.eng.current = nil
 	return err
 }

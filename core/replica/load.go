@@ -7,7 +7,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 
-	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/load"
@@ -37,66 +36,19 @@ func (g *Group) ActiveLoad() (load.State, bool) { return g.meta.Load().loads.act
 // still need, if any.
 func (g *Group) IngestedLoad() (load.State, bool) { return g.meta.Load().loads.firstIngested() }
 
-// hasLoad reports whether a load is active or ingested.
-func (g *Group) hasLoad() bool {
-	_, active := g.ActiveLoad()
-	_, ingested := g.IngestedLoad()
-	_, lacking := g.LackingLoad()
-	return active || ingested || lacking
-}
-
-// watchLoads lists the group for EachLoading, if it has a load.
-func (g *Group) watchLoads() {
-	if !g.closed.Load() && g.hasLoad() && g.inLoading.CompareAndSwap(false, true) {
-		g.host.loading.push(g)
-	}
-}
-
 // EachLoading calls fn for every group that has a load. It is for one goroutine.
 func (h *Host) EachLoading(fn func(*Group)) {
 	h.loading.each(func(g *Group) {
-		g.inLoading.Store(false)
-		if g.watchLoads(); g.inLoading.Load() {
+		g.loads.listed.Store(false)
+		g.loads.watch()
+		if g.loads.listed.Load() {
 			fn(g)
 		}
 	})
 }
 
 // TouchedBytes returns the applied bytes of concurrent writes since the active load started.
-func (g *Group) TouchedBytes() int64 { return g.touched.size() }
-
-// Newer reports, for each of the ascending keys, whether the stored row is newer than the rows of a
-// load by reference. The replica must know the load, so writes that it applies later are tracked as
-// concurrent writes (see touch). No snapshot is installed during the call.
-func (g *Group) Newer(id string, sorted [][]byte) (newer []bool, err error) {
-	s, known := g.Load(id)
-	if !known {
-		return nil, load.ErrUnknown
-	}
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil {
-		return nil, ErrClosed
-	}
-	it, err := g.eng.NewIter(engine.IterOptions{})
-	if err != nil {
-		return nil, err
-	}
-	defer func() { err = cmp.Or(it.Close(), err) }()
-	newer = make([]bool, len(sorted))
-	it.First()
-	for i, key := range sorted {
-		if !it.Find(key) {
-			continue
-		}
-		v, err := it.Value()
-		if err != nil {
-			return nil, err
-		}
-		newer[i] = v.Timetag > s.Timetag
-	}
-	return newer, nil
-}
+func (g *Group) TouchedBytes() int64 { return g.loads.touched.size() }
 
 // StartLoad proposes that the partition joins a load. Unless the load is by reference, it fails with
 // *load.LateError if the partition has used a timestamp at or above the load's timetag (load.L1). The
@@ -222,27 +174,11 @@ func (g *Group) proposeLoad(want load.State, done func(load.State, error), check
 		done(load.State{}, ErrClosed)
 		return
 	}
-	err := g.prop.appendLoad(mutation.KindData, want, check, func(r Result) {
-		if r.Err != nil {
-			done(load.State{}, r.Err)
-			return
-		}
-		done(g.loadOutcome(&want))
-	})
-	if err != nil {
+	if err := g.prop.appendLoad(mutation.KindData, want, check, g.loads.outcome(&want, done)); err != nil {
 		done(load.State{}, fmt.Errorf("load %s in partition %s: %w", want.ID, g.id.Partition, err))
 		return
 	}
 	g.host.wakeRaft(g)
-}
-
-// loadOutcome compares a proposed step of a load with the applied state.
-func (g *Group) loadOutcome(want *load.State) (load.State, error) {
-	s, err := g.meta.Load().loads.outcome(want)
-	if err != nil {
-		err = fmt.Errorf("load %s in partition %s: %w", want.ID, g.id.Partition, err)
-	}
-	return s, err
 }
 
 // appendLoad appends an entry for a step of a load. check, if not nil, runs atomically with the append.
@@ -273,7 +209,7 @@ func (a *applier) setLoad(name string, raw []byte) error {
 	}
 	s, effect, err := a.meta.loads.step(want, a.index)
 	if effect != ignore && want.Phase == cancelled {
-		a.g.touched.forget(a.batch)
+		a.g.loads.touched.forget(a.batch)
 	}
 	switch effect {
 	case store:
@@ -319,25 +255,19 @@ func (g *Group) IngestLoad(id string, decided hlc.Timestamp, done func(load.Stat
 		err = errtext.Reword(fmt.Sprintf("timetag %s: %v by more than %s: check the clocks of both clusters", s.MaxTimetag, ErrClockSkew, g.host.maxSkew()),
 			load.ErrRefused)
 	default:
-		if err = g.staging.complete(&s); err == nil {
-			err = g.gatherTouched(&s)
+		if err = g.loads.staging.complete(&s); err == nil {
+			err = g.loads.gatherTouched(&s, &g.applyMu)
 		}
 		if err == nil {
 			// The memtable must reach the disk before the files. Flushing now leaves less to flush
 			// while writes are blocked.
-			err = g.flush()
+			err = g.eng.flush()
 		}
 	}
 	if err == nil {
 		s.Decided = decided
 		g.underLatches(allStripes(), func() (finish func()) {
-			if err = g.prop.appendIngest(s, func(r Result) {
-				if r.Err != nil {
-					done(load.State{}, r.Err)
-					return
-				}
-				done(g.loadOutcome(&load.State{ID: s.ID, Phase: load.Ingested}))
-			}); err != nil {
+			if err = g.prop.appendIngest(s, g.loads.outcome(&load.State{ID: s.ID, Phase: load.Ingested}, done)); err != nil {
 				return func() {}
 			}
 			return nil
@@ -422,7 +352,7 @@ func (t applyTask) split() (tasks []applyTask) {
 }
 
 // LackingLoad returns the load whose ingest waits for its files on this replica, if there is one.
-func (g *Group) LackingLoad() (load.State, bool) { return g.ingest.lackingLoad() }
+func (g *Group) LackingLoad() (load.State, bool) { return g.loads.ingest.lackingLoad() }
 
 // GiveUpLoad quarantines this replica if it waits for a load's files. Call it when they no longer
 // exist anywhere, so that the replica is rebuilt from its peers.
@@ -439,16 +369,6 @@ func (g *Group) stepAside() {
 	if g.soft.Load().role == raft.StateLeader && len(g.conf.state().GetVoters()) > 1 {
 		g.beginHandover(g.host.opts.ElectionTicks)
 	}
-}
-
-// flush makes the applied state durable.
-func (g *Group) flush() error {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil {
-		return ErrClosed
-	}
-	return g.eng.Flush()
 }
 
 // breakStreams declares a gap in each stream that cannot carry the load being ingested: its rows

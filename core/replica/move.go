@@ -64,9 +64,6 @@ type moveOrder struct {
 	dir string
 }
 
-// DirOf is the entry of Dirs that a replica is in.
-func (h *Host) DirOf(id keys.ReplicaID) string { return filepath.Dir(h.replicaDir(id)) }
-
 // WantMove asks Run to move a follower to an entry of Dirs, and replaces any earlier request. An
 // empty dir only cancels.
 func (h *Host) WantMove(id keys.ReplicaID, dir string) {
@@ -97,15 +94,15 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 	if g == nil || g.id != order.id || h.DirOf(g.id) == order.dir {
 		return nil
 	}
-	i := slices.IndexFunc(h.targets, func(d *dataDir) bool { return d.path == order.dir })
-	if i < 0 || !h.TakesReplicas(order.dir) || g.Status().SizeBytes > h.opts.Room(order.dir) {
+	target := h.dirs.target(order.dir)
+	if target == nil || g.Status().SizeBytes > h.opts.Room(order.dir) {
 		return errors.New("the directory accepts no new replicas, or has too little free space")
 	}
-	if err := h.checkMarker(order.dir); err != nil {
+	if err := h.dirs.checkMarker(order.dir); err != nil {
 		return err
 	}
-	c := &dirCopy{h: h, g: g, wanted: wanted, intact: map[string]bool{}, target: h.targets[i], to: h.replicaDirIn(h.targets[i], g.id)}
-	if err := h.fs.RemoveAll(c.to); err != nil {
+	c := &dirCopy{h: h, g: g, wanted: wanted, intact: map[string]bool{}, target: target, to: target.replicaDir(g.id)}
+	if err := h.disk.fs.RemoveAll(c.to); err != nil {
 		return err
 	}
 	h.mover.attempt.Store(c)
@@ -115,7 +112,7 @@ func (h *Host) move(ctx context.Context, order moveOrder, wanted func() bool) er
 		err = c.swap(ctx)
 	}
 	if h.DirOf(g.id) != order.dir {
-		h.removeDir(c.to)
+		h.disk.removeDir(c.to)
 	}
 	if now := h.Group(g.id.Partition); now != nil && (errors.Is(err, damage.ErrTable) || damage.IsLoss(err)) {
 		now.Suspect()
@@ -136,13 +133,13 @@ type dirCopy struct {
 }
 
 func (c *dirCopy) copyLive(ctx context.Context) (err error) {
-	if c.current, err = c.h.readCurrent(c.g.dir); err != nil {
+	if c.current, err = c.h.disk.readCurrent(c.g.dir); err != nil {
 		return err
 	}
 	if err := c.checkIdle(); err != nil {
 		return err
 	}
-	if err := c.h.fs.MkdirAll(filepath.Join(c.to, c.current), 0o755); err != nil {
+	if err := c.h.disk.fs.MkdirAll(filepath.Join(c.to, c.current), 0o755); err != nil {
 		return err
 	}
 	for range moveRounds {
@@ -155,7 +152,7 @@ func (c *dirCopy) copyLive(ctx context.Context) (err error) {
 
 // checkIdle fails unless the replica is a follower whose directory holds nothing but its engine.
 func (c *dirCopy) checkIdle() error {
-	g, fs := c.g, c.h.fs
+	g, fs := c.g, c.h.disk.fs
 	if g.soft.Load().role == raft.StateLeader || g.Unborn() || g.meta.Load().birth != nil {
 		return errMoveBusy
 	}
@@ -180,7 +177,9 @@ func (c *dirCopy) checkIdle() error {
 // it copied. The copy of an SSTable is final once it is verified. While the engine is live, other files
 // are skipped, and SSTables may be incomplete or vanish.
 func (c *dirCopy) mirror(ctx context.Context, live bool) (copied int64, err error) {
-	fs, from, to := c.h.fs, filepath.Join(c.g.dir, c.current), filepath.Join(c.to, c.current)
+	fs := c.h.disk.fs
+	from := filepath.Join(c.g.dir, c.current)
+	to := filepath.Join(c.to, c.current)
 	names, err := fs.List(from)
 	if err != nil {
 		return 0, err
@@ -199,38 +198,42 @@ func (c *dirCopy) mirror(ctx context.Context, live bool) (copied int64, err erro
 		}
 	}
 	for _, name := range names {
-		src, dst, table := filepath.Join(from, name), filepath.Join(to, name), strings.HasSuffix(name, ".sst")
+		src := filepath.Join(from, name)
+		dst := filepath.Join(to, name)
+		table := strings.HasSuffix(name, ".sst")
 		if c.intact[name] || live && (!table || c.sameSize(src, dst)) {
 			continue
 		}
 		n, err := c.copyFile(ctx, src, dst, live)
-		if copied += n; err != nil && !(live && isNotExist(err)) {
+		copied += n
+		if err != nil && !(live && isNotExist(err)) {
 			return copied, fmt.Errorf("copy %s: %w", src, err)
 		}
 		if table {
-			err := c.h.checkBlocks(dst)
-			if c.intact[name] = err == nil; err != nil && !live {
+			err := c.h.disk.checkBlocks(dst)
+			c.intact[name] = err == nil
+			if err != nil && !live {
 				return copied, fmt.Errorf("copy %s: %w", src, err)
 			}
 		}
 	}
-	return copied, c.h.syncDir(to)
+	return copied, c.h.disk.syncDir(to)
 }
 
 func (c *dirCopy) sameSize(a, b string) bool {
-	x, errA := c.h.fs.Stat(a)
-	y, errB := c.h.fs.Stat(b)
+	x, errA := c.h.disk.fs.Stat(a)
+	y, errB := c.h.disk.fs.Stat(b)
 	return errA == nil && errB == nil && x.Size() == y.Size()
 }
 
 // copyFile copies a file durably. While the replica is live, it is throttled and can be cancelled.
 func (c *dirCopy) copyFile(ctx context.Context, src, dst string, live bool) (copied int64, err error) {
-	in, err := c.h.fs.Open(src)
+	in, err := c.h.disk.fs.Open(src)
 	if err != nil {
 		return 0, err
 	}
 	defer in.Close()
-	out, err := c.h.fs.Create(dst)
+	out, err := c.h.disk.fs.Create(dst)
 	if err != nil {
 		return 0, err
 	}
@@ -272,10 +275,10 @@ func (c *dirCopy) swap(ctx context.Context) error {
 	if err := c.checkIdle(); err != nil {
 		return err
 	}
-	if err := h.checkMarker(c.target.path); err != nil {
+	if err := h.dirs.checkMarker(c.target.path); err != nil {
 		return err
 	}
-	if err := errors.Join(g.repairCurrent(), g.opened.Load().Repair()); err != nil { // only an open replica can
+	if err := errors.Join(g.verifier.repairCurrent(), g.eng.opened.Load().Repair()); err != nil { // only an open replica can
 		return err
 	}
 	err := errors.Join(g.close(), h.awaitLog(ctx, g))
@@ -286,12 +289,12 @@ func (c *dirCopy) swap(ctx context.Context) error {
 	if err != nil {
 		// With two CURRENT files the copy wins after a restart, so the original runs only once the
 		// copy's is gone.
-		undone := h.removeCurrent(c.to)
+		undone := h.disk.removeCurrent(c.to)
 		if undone == nil {
 			next, undone = h.open(g.id, g.dir)
 		}
 		if undone != nil {
-			h.noteQuarantine(g.id, g.dir, undone)
+			h.damage.noteQuarantine(g.id, g.dir, undone)
 			h.mu.Lock()
 			h.drop(g.id.Partition)
 			h.failed[g.id] = undone.Error()
@@ -300,7 +303,7 @@ func (c *dirCopy) swap(ctx context.Context) error {
 		}
 	}
 	if err == nil {
-		h.placed(g.id, c.target)
+		h.dirs.placed(g.id, c.target)
 	}
 	next.gate.Store(g.gate.Load())
 	h.mu.Lock()
@@ -309,8 +312,8 @@ func (c *dirCopy) swap(ctx context.Context) error {
 	h.wakeRaft(next)
 	if err == nil {
 		h.opts.Logger.Info("replica moved to another disk", "replica", g.id.String(), "dir", c.target.path)
-		if err := h.removeCurrent(g.dir); err == nil {
-			h.removeDir(g.dir)
+		if err := h.disk.removeCurrent(g.dir); err == nil {
+			h.disk.removeDir(g.dir)
 		} else {
 			h.opts.Logger.Warn("the original of a moved replica stays until the next start", "dir", g.dir, "error", err)
 		}
@@ -338,38 +341,14 @@ func (c *dirCopy) openCopy(ctx context.Context) (*Group, error) {
 	if _, err := c.mirror(ctx, false); err != nil {
 		return nil, err
 	}
-	if err := damage.CheckManifest(h.fs, filepath.Join(c.to, c.current), false); err != nil {
+	if err := damage.CheckManifest(h.disk.fs, filepath.Join(c.to, c.current), false); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(h.syncDir(c.to), h.syncDir(c.target.path), h.writeSmall(c.g.dir, movedName, nil)); err != nil {
+	if err := errors.Join(h.disk.syncDir(c.to), h.disk.syncDir(c.target.path), h.disk.writeSmall(c.g.dir, movedName, nil)); err != nil {
 		return nil, err
 	}
-	if err := h.writeCurrent(c.to, c.current); err != nil {
+	if err := h.disk.writeCurrent(c.to, c.current); err != nil {
 		return nil, err
 	}
 	return h.open(c.g.id, c.to)
-}
-
-// withoutMoved removes the original of a replica whose move was interrupted after its copy was complete.
-func (h *Host) withoutMoved(id keys.ReplicaID, dirs []*dataDir) []*dataDir {
-	moved := func(d *dataDir) bool {
-		_, err := h.fs.Stat(filepath.Join(h.replicaDirIn(d, id), movedName))
-		return err == nil
-	}
-	complete := func(d *dataDir) bool {
-		_, err := h.readCurrent(h.replicaDirIn(d, id))
-		return err == nil && !moved(d)
-	}
-	if len(dirs) < 2 || !slices.ContainsFunc(dirs, complete) {
-		return dirs
-	}
-	return slices.DeleteFunc(dirs, func(d *dataDir) bool {
-		if !moved(d) {
-			return false
-		}
-		if err := h.removeCurrent(h.replicaDirIn(d, id)); err == nil {
-			h.removeDir(h.replicaDirIn(d, id))
-		}
-		return true
-	})
 }

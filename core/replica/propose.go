@@ -71,7 +71,6 @@ type overlayValue struct {
 type proposer struct {
 	g       *Group
 	latches [latchStripes]latch
-	split   atomic.Pointer[proposedSplit] // changed under mu, read without it
 
 	measureAt int64 // monotonic ns, see measure; Group.mu guards it
 
@@ -260,7 +259,7 @@ func (p *proposer) appendLocked(muts []mutation.Mutation, done func(Result), epo
 	case err != nil:
 	case epoch != nil && *epoch != p.epoch:
 		err = ErrAborted
-	case slices.ContainsFunc(muts, func(m mutation.Mutation) bool { return p.g.moved(m.Key) }):
+	case slices.ContainsFunc(muts, func(m mutation.Mutation) bool { return p.g.split.moved(m.Key) }):
 		err = ErrMoved
 	case p.readOnly && from == own && slices.ContainsFunc(muts, isRow):
 		err = ErrReadOnly
@@ -395,7 +394,7 @@ type overlayReader struct {
 }
 
 func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
-	defer func() { r.moved = r.moved || r.p.g.moved(key) }() // after the read (replica.P6)
+	defer func() { r.moved = r.moved || r.p.g.split.moved(key) }() // after the read (replica.P6)
 	r.p.mu.Lock()
 	v, ok := r.p.overlay[string(key)]
 	r.p.mu.Unlock()
@@ -404,18 +403,18 @@ func (r *overlayReader) Get(key []byte) (mutation.Value, bool, error) {
 		return v.value, !v.deleted, nil
 	}
 	// An entry leaves the overlay only after the engine shows it, so the two lookups miss nothing.
-	return r.p.g.engineGet(key)
+	return r.p.g.eng.get(key)
 }
 
 // Settled calls read with the applied rows, unless a write to [lower, upper) is proposed and not applied. The
 // range must be within the evaluation's hash key, whose latch keeps new writes out. read must not call Get.
 func (r *overlayReader) Settled(lower, upper []byte, read func(*engine.Engine) error) (bool, error) {
-	defer func() { r.moved = r.moved || r.p.g.moved(lower) }()
+	defer func() { r.moved = r.moved || r.p.g.split.moved(lower) }()
 	if r.p.covers(lower, upper) {
 		r.hit = true
 		return false, nil
 	}
-	return withEngine(r.p.g, func(e *engine.Engine) (bool, error) { return true, read(e) })
+	return r.p.g.eng.with(func(e *engine.Engine) (bool, error) { return true, read(e) })
 }
 
 // covers reports whether the overlay has a key in [lower, upper).
@@ -441,7 +440,8 @@ func (g *Group) ProposeSweep(rows []mutation.Mutation, done func(error)) {
 		done(ErrClosed)
 		return
 	}
-	rows = g.keepUncollectable(rows)
+	collectable := g.collectable() // again: the table may have been linked since the rows were scanned
+	rows = slices.DeleteFunc(rows, func(m mutation.Mutation) bool { return m.Op == mutation.OpSweep && !collectable(m.Timetag) })
 	switch err := g.prop.appendSweep(rows, done); {
 	case errors.Is(err, errSweepUnchecked):
 		g.proposeCheckedSweep(rows, done)
@@ -523,11 +523,13 @@ func (p *proposer) next(now int64) *pendingEntry {
 
 // admits asks the table's window and the engine's brake. The control plane has no window.
 func (p *proposer) admits(e *pendingEntry, now int64) bool {
-	host, id, bytes := p.g.host, p.g.id.Partition, e.builder.Bytes()
+	host := p.g.host
+	id := p.g.id.Partition
+	bytes := e.builder.Bytes()
 	if !host.opts.Reserved(id) && !host.windows.admits(&p.turn, id.Table, bytes, p.roundTrip, now, p.wake) {
 		return false
 	}
-	return p.brake.admits(now, bytes, p.g.opened.Load().Pressure())
+	return p.brake.admits(now, bytes, p.g.eng.opened.Load().Pressure())
 }
 
 // refuse fails an entry that raft did not append, and all writes evaluated after it.
@@ -587,8 +589,10 @@ func (p *proposer) lead(term uint64, newest hlc.Timestamp) {
 	if p.g.closed.Load() {
 		return
 	}
-	p.term, p.stamped, p.timeline = term, newest, nil
-	p.split.Store(nil) // an earlier split is applied or lost by now
+	p.term = term
+	p.stamped = newest
+	p.timeline = nil
+	p.g.split.proposed.Store(nil) // an earlier split is applied or lost by now
 	p.epoch++
 	p.resetOverlay()
 }

@@ -5,9 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"path/filepath"
-	"strconv"
-	"strings"
+	"math"
+
+	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/hlc"
@@ -25,17 +25,18 @@ func (h *Host) Readable(q *salvage.Query) (a *salvage.Answer, err error) {
 	if err := h.checkRetired(q); err != nil {
 		return nil, err
 	}
-	a, dir, log := new(salvage.Answer), h.engineDir(h.replicaDir(q.Replica)), h.opts.Log.Log(q.Replica)
+	a = new(salvage.Answer)
+	r := h.disk.remainsOf(h.dirs.replicaDir(q.Replica), h.opts.Log.Log(q.Replica))
 	switch {
 	case q.Rows != nil:
-		a.Page, err = damage.ReadPage(h.fs, dir, *q.Rows)
+		a.Page, err = damage.ReadPage(r.fs, r.dir, *q.Rows)
 	case q.Staged != nil:
 		a.Data, err = h.readableStaged(q)
 	case q.EntriesFrom != 0:
-		a.Entries, err = readableEntries(log, q.EntriesFrom)
+		a.Entries, err = readableEntries(r.log, q.EntriesFrom)
 	default:
 		if err = h.flushForeign(q.Replica); err == nil {
-			a.State, err = h.readableState(dir, log)
+			a.State, err = r.state()
 		}
 	}
 	if err != nil {
@@ -50,8 +51,7 @@ func (h *Host) flushForeign(id keys.ReplicaID) error {
 	if g == nil || g.id != id || g.closed.Load() || !g.Owner().Foreign {
 		return nil
 	}
-	_, err := withEngine(g, func(e *engine.Engine) (struct{}, error) { return struct{}{}, e.Flush() })
-	return err
+	return g.eng.flush()
 }
 
 func (h *Host) checkRetired(q *salvage.Query) error {
@@ -63,26 +63,9 @@ func (h *Host) checkRetired(q *salvage.Query) error {
 	return nil
 }
 
-// engineDir returns the engine of a replica. Without a valid CURRENT that is the oldest one, because
-// a newer one may be an incomplete snapshot.
-func (h *Host) engineDir(dir string) string {
-	current, _ := h.readCurrent(dir)
-	names, _ := h.fs.List(dir)
-	oldest := -1
-	for _, name := range names {
-		if name == current {
-			return filepath.Join(dir, name)
-		}
-		if n, err := strconv.Atoi(strings.TrimPrefix(name, "db-")); err == nil && (oldest < 0 || n < oldest) {
-			oldest = n
-		}
-	}
-	return filepath.Join(dir, fmt.Sprint("db-", oldest))
-}
-
 // readableStaged lets a file end where it is unreadable.
 func (h *Host) readableStaged(q *salvage.Query) ([]byte, error) {
-	files, data := staging{disk: h.disk, dir: h.replicaDir(q.Replica)}, make([]byte, salvage.PageBytes)
+	files, data := staging{disk: h.disk, dir: h.dirs.replicaDir(q.Replica)}, make([]byte, salvage.PageBytes)
 	n, err := files.readAt(q.Staged.Load, q.Staged.XXH64, q.Staged.Offset, data)
 	if errors.Is(err, load.ErrMissing) || damage.IsLoss(err) {
 		return nil, nil
@@ -90,8 +73,13 @@ func (h *Host) readableStaged(q *salvage.Query) ([]byte, error) {
 	return data[:n], err
 }
 
-func readableEntries(log *logstore.Log, from uint64) (list []salvage.Entry, _ error) {
+func readableEntries(log *logstore.Log, from uint64) ([]salvage.Entry, error) {
 	entries, err := log.Intact(from, salvage.PageBytes)
+	return salvageEntries(entries), err
+}
+
+// salvageEntries omits the data of configuration changes.
+func salvageEntries(entries []*raftpb.Entry) (list []salvage.Entry) {
 	for _, e := range entries {
 		entry := salvage.Entry{Index: e.GetIndex(), Term: e.GetTerm()}
 		if isNormal(e) {
@@ -99,22 +87,50 @@ func readableEntries(log *logstore.Log, from uint64) (list []salvage.Entry, _ er
 		}
 		list = append(list, entry)
 	}
-	return list, err
+	return list
 }
 
-func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, error) {
-	applied, sure, err := engine.ReadableApplied(h.fs, dir)
-	inherited := h.showsParent(dir, log.ID().Partition.Index, sure)
-	if index, term := log.Truncated(); !sure && (inherited || index > applied.Index) { // only flushed entries are truncated
+// lastOwnPut returns the timestamp of an entry, and the last value that it puts under a metadata
+// key. Both are zero for an entry without an effect (replica.P2).
+func lastOwnPut(e salvage.Entry, key []byte) (at hlc.Timestamp, value []byte, found bool) {
+	var entry mutation.Entry
+	if len(e.Data) == 0 || mutation.Decode(e.Data, &entry) != nil || entry.Term != e.Term {
+		return 0, nil, false
+	}
+	for _, batch := range entry.Batches {
+		for _, m := range batch.Mutations {
+			if m.Op == mutation.OpOwnPut && bytes.Equal(m.Key, key) {
+				value, found = m.Value, true
+			}
+		}
+	}
+	return entry.HLC, value, found
+}
+
+// remains reads what is left of a replica without opening its engine, which may be damaged.
+type remains struct {
+	fs  engine.FS
+	dir string // of the engine
+	log *logstore.Log
+}
+
+func (d *disk) remainsOf(replicaDir string, log *logstore.Log) remains {
+	return remains{fs: d.fs, dir: d.engineDir(replicaDir), log: log}
+}
+
+func (r remains) state() (salvage.State, error) {
+	applied, sure, err := engine.ReadableApplied(r.fs, r.dir)
+	inherited := r.showsParent(sure)
+	if index, term := r.log.Truncated(); !sure && (inherited || index > applied.Index) { // only flushed entries are truncated
 		applied.Index, applied.Term = index, term
 	}
-	s := salvage.State{Applied: salvage.Applied(applied), Term: log.HardState().GetTerm(), Commit: log.HardState().GetCommit()}
+	s := salvage.State{Applied: salvage.Applied(applied), Term: r.log.HardState().GetTerm(), Commit: r.log.HardState().GetCommit()}
 	s.Inherited = inherited
-	s.LastIndex, _ = log.LastIndex()
-	s.LastTerm, _ = log.Term(s.LastIndex)
-	for more := log.Check() != nil; more && err == nil; { // a damaged log ends at its damage
+	s.LastIndex, _ = r.log.LastIndex()
+	s.LastTerm, _ = r.log.Term(s.LastIndex)
+	for more := r.log.Check() != nil; more && err == nil; { // a damaged log ends at its damage
 		var entries []salvage.Entry
-		entries, err = readableEntries(log, s.LastIndex+1)
+		entries, err = readableEntries(r.log, s.LastIndex+1)
 		if more = len(entries) > 0; more {
 			s.LastIndex, s.LastTerm = entries[len(entries)-1].Index, entries[len(entries)-1].Term
 		}
@@ -122,9 +138,9 @@ func (h *Host) readableState(dir string, log *logstore.Log) (salvage.State, erro
 	if applied.Index > s.LastIndex || applied.Term > s.LastTerm { // a snapshot has replaced the log
 		s.LastIndex, s.LastTerm = applied.Index, applied.Term
 	}
-	history, _ := damage.ReadPage(h.fs, dir, ownRange(ownHistory))
+	history, _ := damage.ReadPage(r.fs, r.dir, ownRange(ownHistory))
 	s.TrailUnsure = !sure || inherited || history.Doubts(keys.Own(ownHistory)) ||
-		log.Check() != nil && h.unopenedTrail(log.ID(), dir, applied, sure).Index < min(s.Commit, s.LastIndex)
+		r.log.Check() != nil && r.trail(applied, sure).Index < min(s.Commit, s.LastIndex)
 	return s, err
 }
 
@@ -132,9 +148,9 @@ func ownRange(name string) salvage.Range {
 	return salvage.Range{From: keys.Own(name), To: keys.Own(name + "\x00")}
 }
 
-// readableOwn returns the newest readable value of a metadata key, or nil.
-func (h *Host) readableOwn(dir, name string) []byte {
-	page, _ := damage.ReadPage(h.fs, dir, ownRange(name))
+// own returns the newest readable value of a metadata key, or nil.
+func (r remains) own(name string) []byte {
+	page, _ := damage.ReadPage(r.fs, r.dir, ownRange(name))
 	if len(page.Rows) == 0 {
 		return nil
 	}
@@ -143,13 +159,27 @@ func (h *Host) readableOwn(dir, name string) []byte {
 
 // showsParent reports whether a split's child has lost its own metadata keys, and so shows the older ones
 // in the files that it has from its parent. sure says that its newest keys are readable.
-func (h *Host) showsParent(dir string, index int32, sure bool) bool {
+func (r remains) showsParent(sure bool) bool {
+	index := r.log.ID().Partition.Index
 	var owner keys.Owner
-	if json.Unmarshal(h.readableOwn(dir, "owner"), &owner) == nil {
+	if json.Unmarshal(r.own("owner"), &owner) == nil {
 		return owner.Index != index
 	}
-	table, err := parseTable(h.readableOwn(dir, ownTable))
+	table, err := parseTable(r.own(ownTable))
 	return !sure && err == nil && table.PartitionCount > 0 && index >= table.OriginalCount()
+}
+
+// trail returns as much of a replica's history as its files prove. sure says that applied is current.
+func (r remains) trail(applied engine.Applied, sure bool) stream.Trail {
+	var stored history
+	page, err := damage.ReadPage(r.fs, r.dir, ownRange(ownHistory))
+	if err != nil || r.showsParent(sure) || len(page.Rows) > 0 && json.Unmarshal(page.Rows[0].Value, &stored) != nil {
+		return stream.Trail{}
+	}
+	if !sure || page.Doubts(keys.Own(ownHistory)) {
+		return stored.trail(stored.Timelines.At(math.MaxUint64).From)
+	}
+	return loggedTrail(stored, applied, r.log)
 }
 
 // unopened is what a rebuilt control plane needs of a replica that is not open. No other copy may be left,
@@ -162,17 +192,19 @@ type unopened struct {
 	split  int32 // see salvage.Condition.SplitCount
 }
 
-func (h *Host) readUnopened(id keys.ReplicaID, dir string) unopened {
-	dir = h.engineDir(dir)
+func (r remains) summary() unopened {
 	var c conf
-	_ = json.Unmarshal(h.readableOwn(dir, ownConf), &c) // else the epoch is unknown
-	applied, sure, _ := engine.ReadableApplied(h.fs, dir)
-	u := unopened{table: h.readableOwn(dir, ownTable), epoch: c.Epoch, newest: applied.HLC, trail: h.unopenedTrail(id, dir, applied, sure)}
+	_ = json.Unmarshal(r.own(ownConf), &c) // else the epoch is unknown
+	applied, sure, _ := engine.ReadableApplied(r.fs, r.dir)
+	u := unopened{table: r.own(ownTable), epoch: c.Epoch, newest: applied.HLC, trail: r.trail(applied, sure)}
 	for last, more := applied.Index, true; more; {
-		entries, _ := readableEntries(h.opts.Log.Log(id), last+1)
+		entries, _ := readableEntries(r.log, last+1)
 		for _, e := range entries {
-			u.add(e)
-			last = e.Index
+			at, table, found := lastOwnPut(e, tableKey)
+			if found {
+				u.table = bytes.Clone(table)
+			}
+			u.newest, last = max(u.newest, at), e.Index
 		}
 		more = len(entries) > 0
 	}
@@ -180,19 +212,4 @@ func (h *Host) readUnopened(id keys.ReplicaID, dir string) unopened {
 		u.split = t.PartitionCount
 	}
 	return u
-}
-
-func (u *unopened) add(e salvage.Entry) {
-	var entry mutation.Entry
-	if len(e.Data) == 0 || mutation.Decode(e.Data, &entry) != nil || entry.Term != e.Term { // replica.P2
-		return
-	}
-	u.newest = max(u.newest, entry.HLC)
-	for _, batch := range entry.Batches {
-		for _, m := range batch.Mutations {
-			if m.Op == mutation.OpOwnPut && bytes.Equal(m.Key, tableKey) {
-				u.table = bytes.Clone(m.Value)
-			}
-		}
-	}
 }

@@ -26,8 +26,7 @@ func (h *Host) Repair(id keys.ReplicaID, epoch uint64) error { return h.restartA
 func (h *Host) restartAlone(id keys.ReplicaID, epoch uint64, lossless bool) error {
 	h.mover.swapping.Lock()
 	defer h.mover.swapping.Unlock()
-	err := h.recover(id, epoch, lossless)
-	if err != nil {
+	if err := h.recover(id, epoch, lossless); err != nil {
 		return fmt.Errorf("recover replica %s: %w", id, err)
 	}
 	h.changed()
@@ -44,7 +43,7 @@ func (h *Host) recover(id keys.ReplicaID, epoch uint64, lossless bool) error {
 		if err := h.rewriteConf(g, epoch, lossless); err != nil {
 			return err
 		}
-		return h.unmark(g.dir)
+		return h.disk.unmark(g.dir)
 	})
 	return errors.Join(err, h.reviveChildren(id.Partition))
 }
@@ -54,7 +53,7 @@ func (h *Host) recover(id keys.ReplicaID, epoch uint64, lossless bool) error {
 func (h *Host) reviveChildren(parent keys.PartitionID) (err error) {
 	for _, g := range h.all() {
 		id := g.id.Partition
-		if !g.Unborn() || g.mute() || g.closed.Load() || id.Table != parent.Table || keys.ParentOf(id.Index, g.child.count) != parent.Index {
+		if !g.Unborn() || g.mute() || g.closed.Load() || id.Table != parent.Table || keys.ParentOf(id.Index, g.split.child.count) != parent.Index {
 			continue
 		}
 		h.mu.Lock()
@@ -119,11 +118,11 @@ func (h *Host) takeOut(id keys.ReplicaID, epoch uint64) (*Group, error) {
 
 // rewriteConf durably stores the new configuration in the engine, at its applied index.
 func (h *Host) rewriteConf(g *Group, epoch uint64, lossless bool) error {
-	current, err := h.readCurrent(g.dir)
+	current, err := h.disk.readCurrent(g.dir)
 	if err != nil {
 		return err
 	}
-	if err := g.checkOpens(filepath.Join(g.dir, current)); err != nil {
+	if err := h.disk.checkOpens(filepath.Join(g.dir, current), g.log); err != nil {
 		return err
 	}
 	e, err := engine.Open(filepath.Join(g.dir, current), h.engineOptions(nil))
@@ -145,7 +144,8 @@ func (h *Host) rewriteConf(g *Group, epoch uint64, lossless bool) error {
 func storeRecovered(e *engine.Engine, c conf, lossless bool) error {
 	b := e.NewBatch()
 	defer b.Close()
-	if b.PutOwn(ownConf, mustJSON(c)); !lossless {
+	b.PutOwn(ownConf, mustJSON(c))
+	if !lossless {
 		if err := breakStreams(e, b, c); err != nil {
 			return err
 		}

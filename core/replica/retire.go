@@ -11,6 +11,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/hlc"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/logstore"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
@@ -38,8 +39,8 @@ type stopMark struct {
 }
 
 // readMark returns nil for a replica that may run.
-func (h *Host) readMark(dir string) (*stopMark, error) {
-	text, err := h.readSmall(filepath.Join(dir, stoppedName))
+func (d *disk) readMark(dir string) (*stopMark, error) {
+	text, err := d.readSmall(filepath.Join(dir, stoppedName))
 	if isNotExist(err) {
 		return nil, nil
 	} else if deniedBySystem(err) {
@@ -49,7 +50,7 @@ func (h *Host) readMark(dir string) (*stopMark, error) {
 	if err != nil || json.Unmarshal([]byte(text), m) != nil || m.Code == "" {
 		return &stopMark{
 			Code: errcode.Ahead, Reason: "its file " + stoppedName + " is unreadable", Retired: true,
-			Applied: firstIndex, SizeBytes: h.dirBytes(dir), // without a log it would count as empty
+			Applied: firstIndex, SizeBytes: d.dirBytes(dir), // without a log it would count as empty
 		}, nil
 	}
 	return m, nil
@@ -102,7 +103,7 @@ func (g *Group) markStopped() {
 	}
 	defer h.mover.swapping.Unlock()
 	if h.Group(g.id.Partition) == g {
-		g.marked.Store(h.writeSmall(g.dir, stoppedName, mustJSON(m)) == nil) // else the next round tries again
+		g.marked.Store(h.disk.writeSmall(g.dir, stoppedName, mustJSON(m)) == nil) // else the next round tries again
 	}
 }
 
@@ -111,15 +112,16 @@ func (g *Group) markStopped() {
 func (h *Host) Retire(order salvage.Retire) error {
 	h.mover.swapping.Lock()
 	defer h.mover.swapping.Unlock()
-	id, dir := order.Replica, h.replicaDir(order.Replica)
+	id, dir := order.Replica, h.dirs.replicaDir(order.Replica)
 	old, exists := h.closeForGood(id)
 	if !exists {
 		return nil
 	}
 	m := old
-	switch m.Retired = true; {
+	m.Retired = true
+	switch {
 	case m.Code.SetsAside() || order.Aside == "":
-	case order.Aside != errcode.Ahead, order.Kept == salvage.Position{}, m.Code != errcode.Superseded && h.wroteAfter(id, order.Kept):
+	case order.Aside != errcode.Ahead, order.Kept == salvage.Position{}, m.Code != errcode.Superseded && wroteAfter(h.opts.Log.Log(id), order.Kept):
 		m.Code = order.Aside
 	default:
 		m.Code = errcode.Superseded
@@ -127,8 +129,8 @@ func (h *Host) Retire(order salvage.Retire) error {
 	if m == old {
 		return nil
 	}
-	m.SizeBytes = h.dirBytes(dir)
-	err := h.writeSmall(dir, stoppedName, mustJSON(m)) // without the file, the order is given again after a restart
+	m.SizeBytes = h.disk.dirBytes(dir)
+	err := h.disk.writeSmall(dir, stoppedName, mustJSON(m)) // without the file, the order is given again after a restart
 	h.mu.Lock()
 	if g := h.groups[id.Partition]; g != nil && g.id == id {
 		h.drop(id.Partition)
@@ -139,7 +141,7 @@ func (h *Host) Retire(order salvage.Retire) error {
 	h.opts.Logger.Info("replica retired", "replica", id.String(), "code", string(m.Code), "dir", dir)
 	h.changed()
 	if isNotExist(err) { // its data directory is lost
-		return h.retireLost()
+		return h.dirs.retireLost()
 	}
 	return err
 }
@@ -147,7 +149,9 @@ func (h *Host) Retire(order salvage.Retire) error {
 // closeForGood closes a replica if it is open, and describes it.
 func (h *Host) closeForGood(id keys.ReplicaID) (m stopMark, exists bool) {
 	h.mu.RLock()
-	g, marked, why := h.groups[id.Partition], h.marks[id], h.failed[id]
+	g := h.groups[id.Partition]
+	marked := h.marks[id]
+	why := h.failed[id]
 	h.mu.RUnlock()
 	switch {
 	case marked != nil:
@@ -166,8 +170,7 @@ func (h *Host) closeForGood(id keys.ReplicaID) (m stopMark, exists bool) {
 }
 
 // wroteAfter reports whether a replica's log may change rows with a later index or term than kept.
-func (h *Host) wroteAfter(id keys.ReplicaID, kept salvage.Position) bool {
-	log := h.opts.Log.Log(id)
+func wroteAfter(log *logstore.Log, kept salvage.Position) bool {
 	if log.Check() != nil || log.HardState() == nil { // damaged or gone
 		return true
 	}
@@ -184,20 +187,8 @@ func (h *Host) wroteAfter(id keys.ReplicaID, kept salvage.Position) bool {
 func changesRows(data []byte) bool {
 	var e mutation.Entry
 	return len(data) > 0 && (mutation.Decode(data, &e) != nil || e.Kind == mutation.KindIngest || slices.ContainsFunc(e.Batches, func(b mutation.Batch) bool {
-		return slices.ContainsFunc(b.Mutations, func(m mutation.Mutation) bool { return m.Op == mutation.OpPut || m.Op == mutation.OpDelete })
+		return slices.ContainsFunc(b.Mutations, isRow)
 	}))
-}
-
-// dirBytes adds up the files of a replica's engines, as far as they can be listed.
-func (h *Host) dirBytes(dir string) (bytes uint64) {
-	engineDir := h.engineDir(dir)
-	names, _ := h.fs.List(engineDir)
-	for _, name := range names {
-		if info, err := h.fs.Stat(filepath.Join(engineDir, name)); err == nil {
-			bytes += uint64(info.Size())
-		}
-	}
-	return bytes
 }
 
 // Stopped describes the replicas that are not open: those of Failed, and the retired ones.
@@ -210,7 +201,8 @@ func (h *Host) Stopped() (list []Status) {
 		if marks[id] != nil && marks[id].Code.SetsAside() {
 			m.Code = marks[id].Code
 		}
-		if marks[id] = m; h.where[id] != nil {
+		marks[id] = m
+		if h.dirs.find(id) != nil {
 			m.SizeBytes = 1 // it has files, but their disk may hang
 		}
 	}
@@ -227,16 +219,18 @@ func (h *Host) Stopped() (list []Status) {
 		if u.trail.Index > m.Trail.Index {
 			st.History, st.Condition.TrailIndex = u.trail.Timelines, u.trail.Index
 		}
-		st.Condition.Table, st.Epoch, st.Newest = u.table, max(st.Epoch, u.epoch), max(st.Newest, u.newest)
+		st.Condition.Table = u.table
+		st.Epoch = max(st.Epoch, u.epoch)
+		st.Newest = max(st.Newest, u.newest)
 		list = append(list, st)
 	}
 	return list
 }
 
 // unmark lets a replica run after the next start.
-func (h *Host) unmark(dir string) error {
-	if err := h.fs.Remove(filepath.Join(dir, stoppedName)); !isNotExist(err) {
-		return errors.Join(err, h.syncDir(dir))
+func (d *disk) unmark(dir string) error {
+	if err := d.fs.Remove(filepath.Join(dir, stoppedName)); !isNotExist(err) {
+		return errors.Join(err, d.syncDir(dir))
 	}
 	return nil
 }

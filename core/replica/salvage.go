@@ -24,7 +24,7 @@ import (
 // only voter of a new epoch. It takes as long as a copy of the partition, and can be repeated after a failure.
 func (h *Host) Salvage(ctx context.Context, order salvage.Rebuild, copies []salvage.Copy) error {
 	id := order.Replica
-	if _, err := h.readCurrent(h.replicaDir(id)); !errors.Is(err, errNoCurrent) {
+	if _, err := h.disk.readCurrent(h.dirs.replicaDir(id)); !errors.Is(err, errNoCurrent) {
 		return err // it is done
 	}
 	merge, err := openMerge(ctx, order, copies)
@@ -119,9 +119,10 @@ func (s *salvager) writeRows(ctx context.Context, e *engine.Engine, owner *keys.
 	if err != nil {
 		return nil, err
 	}
-	out := &ingester.Writer{FS: s.host.fs, Into: e, Path: filepath.Join(filepath.Dir(e.Dir()), "salvaged.sst"), TableBytes: salvagedTableBytes}
+	out := &ingester.Writer{FS: s.host.disk.fs, Into: e, Path: filepath.Join(filepath.Dir(e.Dir()), "salvaged.sst"), TableBytes: salvagedTableBytes}
 	holes, err := s.Rows(ctx, func(key []byte, v mutation.Value) error {
-		switch s.Applied.MaxTimetag = max(s.Applied.MaxTimetag, v.Timetag); {
+		s.Applied.MaxTimetag = max(s.Applied.MaxTimetag, v.Timetag)
+		switch {
 		case s.host.diskFull.Load():
 			return ErrDiskFull
 		case v.Timetag.Deleted() && !stored.Linked && !linked, owner != nil && !owner.Foreign && !owner.Keeps(key):
@@ -165,7 +166,9 @@ func (s *salvager) writeLog() error {
 	for tail := s.Tail; ; w = (logstore.Write{Log: log}) {
 		for size := 0; len(tail) > 0 && size < salvage.PageBytes; tail = tail[1:] {
 			e := tail[0]
-			w.Entries, size, last = append(w.Entries, &raftpb.Entry{Index: &e.Index, Term: &e.Term, Data: e.Data}), size+len(e.Data), e.Index
+			w.Entries = append(w.Entries, &raftpb.Entry{Index: &e.Index, Term: &e.Term, Data: e.Data})
+			size = size + len(e.Data)
+			last = e.Index
 		}
 		w.Sync, w.HardState = true, &raftpb.HardState{Term: new(max(s.Term, s.Applied.Term)), Commit: new(last)}
 		if err := s.host.writeNow(w); err != nil || len(tail) == 0 {

@@ -31,8 +31,8 @@ func mergedBy(t *testing.T, order salvage.Rebuild, old *Group, holes ...salvage.
 	}
 	testenv.Must(t, h.Salvage(t.Context(), order, []salvage.Copy{{Replica: old.id, Ask: ask}}))
 	g := h.Group(old.id.Partition)
-	testenv.Await(t, "an outcome", func() bool { return g.ingest.stuck() || g.Status().Serving })
-	if g.ingest.stuck() {
+	testenv.Await(t, "an outcome", func() bool { return g.loads.ingest.stuck() || g.Status().Serving })
+	if g.loads.ingest.stuck() {
 		t.Fatal("the merged replica waits for files that no member has")
 	}
 	return g
@@ -43,7 +43,7 @@ func stopBeforeIngest(t *testing.T, g *Group, id string) {
 	t.Helper()
 	s, _ := g.Load(id)
 	before := g.Status().LastIndex
-	g.ingest.awaitRoom(1 << 62)
+	g.loads.ingest.awaitRoom(1 << 62)
 	testenv.Must(t, g.prop.appendIngest(s, func(Result) {}))
 	g.host.wakeRaft(g)
 	testenv.Await(t, "the entry", func() bool { return g.Status().LastIndex > before })
@@ -68,7 +68,7 @@ func TestMergeDuringALoad(t *testing.T) {
 				stopBeforeIngest(t, g, "l1")
 			}
 			if x.damaged {
-				spoil(t, g.host.fs, g.staging.loadDir("l1"), stagedSuffix)
+				spoil(t, g.host.disk.fs, g.loads.staging.loadDir("l1"), stagedSuffix)
 			}
 			g = merged(t, g)
 			_, err := ingest(g, "l1")
@@ -108,7 +108,7 @@ func TestStoppedReplicaReportsTheTimeOfItsLastEntry(t *testing.T) {
 	stopBeforeIngest(t, g, "l1")
 	g.quarantine(errors.New("damaged"))
 	g.maintain()
-	if got, applied := g.Status().Newest, g.opened.Load().Applied().HLC; got <= applied {
+	if got, applied := g.Status().Newest, g.eng.opened.Load().Applied().HLC; got <= applied {
 		t.Errorf("it reports %s, and has applied %s", got, applied)
 	}
 }
@@ -119,7 +119,7 @@ func TestMergeIgnoresTheOwnerOfAParent(t *testing.T) {
 	c.create(1)
 	g := c.leader()
 	testenv.Must(t, put(g, key(1), "kept").Err)
-	e := g.opened.Load()
+	e := g.eng.opened.Load()
 	b := e.NewBatch()
 	defer b.Close()
 	b.SetOwner(keys.Owner{Index: g.id.Partition.Index + 1, Count: 64, Original: 1})
@@ -160,7 +160,7 @@ func TestCopySaysThatItsTimelinesAreUnreadable(t *testing.T) {
 	testenv.Must(t, g.host.Retire(salvage.Retire{Replica: g.id}))
 	for _, damaged := range []bool{false, true} {
 		if damaged {
-			testenv.Must(t, g.host.fs.RemoveAll(g.host.engineDir(g.dir)))
+			testenv.Must(t, g.host.disk.fs.RemoveAll(g.host.disk.engineDir(g.dir)))
 		}
 		if a, err := g.host.Readable(&salvage.Query{Replica: g.id}); err != nil || a.State.TrailUnsure != damaged {
 			t.Errorf("damaged %t: %+v, %v", damaged, a, err)
@@ -185,7 +185,7 @@ func TestChildIsRebuiltFromItsParentAlone(t *testing.T) {
 	testenv.Must(t, h.Salvage(t.Context(), order, []salvage.Copy{{Replica: parent.id, Parent: true, Ask: ask}}))
 	g := child.leader()
 	for i := range 8 {
-		if _, found, err := g.engineGet(key(i)); err != nil || found == staying(i) {
+		if _, found, err := g.eng.get(key(i)); err != nil || found == staying(i) {
 			t.Errorf("row %d: found %t, %v", i, found, err)
 		}
 	}

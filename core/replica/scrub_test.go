@@ -56,12 +56,12 @@ func TestUnreadableTableIsDamage(t *testing.T) {
 func TestShortManifestCostsNoTable(t *testing.T) {
 	n, g, found := watched(t, nil)
 	n.log.Truncate(g.log, g.applied.Load())
-	dir := g.opened.Load().Dir()
+	dir := g.eng.opened.Load().Dir()
 	n.stop()
 	before, _ := n.fs.List(dir)
 	for _, name := range before {
 		if path := filepath.Join(dir, name); strings.HasPrefix(name, "MANIFEST") {
-			text, _ := g.host.readSmall(path)
+			text, _ := g.host.disk.readSmall(path)
 			f, _ := n.fs.Create(path)
 			_, err := io.WriteString(f, text[:len(text)-1])
 			testenv.Must(t, errors.Join(err, f.Close()))
@@ -86,7 +86,7 @@ func TestDamagedStagedFileIsNotServed(t *testing.T) {
 		},
 	} {
 		f := makeFile(t, g, "l1", tag, 100)
-		spoil(t, n.fs, g.staging.loadDir("l1"), stagedSuffix)
+		spoil(t, n.fs, g.loads.staging.loadDir("l1"), stagedSuffix)
 		ok := meet(f)
 		if missing, _ := g.Missing("l1", []load.File{f}); !ok || len(missing) != 1 || found.Count("disk") != uint64(i+1) || g.Failure() != nil {
 			t.Errorf("%d: %v, %v, %+v", i, ok, missing, found.Report())
@@ -101,7 +101,7 @@ func TestDamageDoesNotMoveToAnotherDisk(t *testing.T) {
 	testenv.Await(t, "the rows", func() bool { return g.applied.Load() >= c.leader().applied.Load() })
 	flush(t, g)
 	testenv.Must(t, g.Verify(damage.Unpaced))
-	spoil(t, n.fs, g.opened.Load().Dir(), ".sst")
+	spoil(t, n.fs, g.eng.opened.Load().Dir(), ".sst")
 	if err := c.moveNow(n, "disk2"); !errors.Is(err, damage.ErrTable) {
 		t.Fatal(err)
 	}

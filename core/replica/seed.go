@@ -147,7 +147,10 @@ func ContentsOf(snap *engine.Snapshot) (c Contents, err error) {
 	if err != nil {
 		return c, err
 	}
-	c.Table, c.Streams, c.Inbound, c.Holes = p.table, p.streams, p.links.stored(&p.loads), p.links.history.Holes
+	c.Table = p.table
+	c.Streams = p.streams
+	c.Inbound = p.links.stored(&p.loads)
+	c.Holes = p.links.history.Holes
 	c.Trail, c.Salvaged = p.links.history.trail(c.Applied.Index), p.links.history.Salvaged
 	var split bool
 	if c.Owner, split = snap.Owner(); !split {
@@ -281,7 +284,7 @@ func (p *proposer) stored(key []byte) (mutation.Value, bool, error) {
 	if ok {
 		return v.value, !v.removed(), nil
 	}
-	return p.g.engineGet(key)
+	return p.g.eng.get(key)
 }
 
 // appendRepair appends removals before puts, in entries of their own.
@@ -318,7 +321,7 @@ func (p *proposer) appendRemovals(rows []mutation.Mutation, done func(error), ep
 	return p.appendAlone(mutation.KindSweep, &epoch, func(r Result) { done(r.Err) }, func(e *pendingEntry) error {
 		e.covers = true
 		// Removing a key that a split has given away has no effect, but a change feed would publish it.
-		rows = slices.DeleteFunc(rows, func(m mutation.Mutation) bool { return p.g.moved(m.Key) })
+		rows = slices.DeleteFunc(rows, func(m mutation.Mutation) bool { return p.g.split.moved(m.Key) })
 		e.builder.AddStored(&mutation.Batch{TS: p.timestamp(), Mutations: rows}, func(m *mutation.Mutation, key, value []byte) { p.cover(e.seq, m, key, value) })
 		return nil
 	})

@@ -4,32 +4,42 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
-	"google.golang.org/protobuf/proto"
 
-	"github.com/pegasuskv/pegasus/core/engine"
 	"github.com/pegasuskv/pegasus/core/keys"
-	"github.com/pegasuskv/pegasus/core/transport"
+	"github.com/pegasuskv/pegasus/core/logstore"
 )
 
-// snapshots are the snapshots that a leader sends, or a follower in its place. Group.mu guards them.
-type snapshots struct {
+// snapshotSender tracks the snapshots that a leader sends, or a follower in its place. Group.mu
+// guards it, because raft asks for a snapshot within a round.
+type snapshotSender struct {
+	disk             *disk
+	log              *logstore.Log
+	logger           *slog.Logger
+	mono             func() int64
+	closed, diskFull func() bool
+	released         func() uint64          // the applied index up to which no stream needs the log
+	hasSlot          func(ahead int32) bool // for a transfer on this node, if so many others start first
+	making           func() int32           // checkpoints that this node is making for snapshots
+	queue            func(job) bool
+	keepBytes        uint64 // HostOptions.LogKeepBytes
+	lifeNanos        int64  // of an unused checkpoint
+
 	out                       *outgoing
 	generating                bool
 	pin                       uint64 // while generating: the log may be truncated only up to this index
 	feeding                   []*feeding
-	retryAt, warnAt, informAt int64 // monotonic ns, see transferFailed
+	retryAt, warnAt, informAt int64 // monotonic ns, see failed
 	delegations               delegations
 }
 
-func (s *snapshots) idle() bool { return s.out == nil && !s.generating && len(s.feeding) == 0 }
+func (s *snapshotSender) idle() bool { return s.out == nil && !s.generating && len(s.feeding) == 0 }
 
 // feeding tracks a member from the start of its snapshot transfer until it has caught up.
 type feeding struct {
@@ -60,98 +70,64 @@ type outgoing struct {
 // snapshotLifeNanos is how long an unused checkpoint is kept for the next member that needs one.
 const snapshotLifeNanos = int64(10e9)
 
-// outgoingSnapshot returns the snapshot for raft to send. If none is ready, it returns nil and may
+// snapshot returns the snapshot for raft to send. If none is ready, it returns nil and may
 // start making one.
-func (g *Group) outgoingSnapshot() *raftpb.Snapshot {
-	if !g.maySend(0) {
+func (s *snapshotSender) snapshot() *raftpb.Snapshot {
+	if !s.maySend(0) {
 		return nil
 	}
-	first, err := g.log.FirstIndex()
-	if out := g.snaps.out; err == nil && out != nil && out.index+1 >= first {
+	first, err := s.log.FirstIndex()
+	if out := s.out; err == nil && out != nil && out.index+1 >= first {
 		return out.snapshot()
 	}
-	if !g.snaps.generating && g.maySend(g.host.making.Load()) {
-		g.snaps.beginGenerating(g)
-		if !g.host.queueJob(job{group: g, make: true}) {
-			g.snaps.generating = false
-		}
+	if !s.generating && s.maySend(s.making()) {
+		s.beginGenerating()
+		s.generating = s.queue(job{make: true})
 	}
 	return nil
 }
 
 // beginGenerating pins the log that the next checkpoint's streams will need. Streams only advance, and
 // a new one needs only later entries.
-func (s *snapshots) beginGenerating(g *Group) {
-	s.generating, s.pin = true, min(g.meta.Load().streams.held(), g.applied.Load())
+func (s *snapshotSender) beginGenerating() {
+	s.generating, s.pin = true, s.released()
 }
 
 // makeSnapshot writes a checkpoint, and reads the snapshot's metadata from it (replica.P4).
 func (g *Group) makeSnapshot() {
-	out, err := g.checkpoint()
-	g.verifyAfter(err)
+	out, err := g.snapFiles.make()
+	g.verifier.verifyAfter(err)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.snaps.generating = false
+	g.snapSender.generating = false
 	if err != nil {
 		g.logger.Warn("cannot create a snapshot", "error", err)
 		return
 	}
-	if old := g.snaps.out; old != nil && old.refs == 0 {
-		g.host.removeDir(old.dir)
+	if old := g.snapSender.out; old != nil && old.refs == 0 {
+		g.host.disk.removeDir(old.dir)
 	}
-	g.snaps.out = out
+	g.snapSender.out = out
 }
 
-func (g *Group) checkpoint() (*outgoing, error) {
-	dir := g.newDir("snap")
-	if err := g.checkpointEngine(dir); err != nil {
-		return nil, err
-	}
-	applied, c, held, err := g.host.inspect(dir)
-	if err == nil {
-		err = g.writeHeld(dir, held, applied.Index)
-	}
-	if err != nil {
-		g.host.removeDir(dir)
-		return nil, err
-	}
-	return &outgoing{index: applied.Index, term: applied.Term, state: c.state(), dir: dir, madeAt: g.host.opts.Mono()}, nil
-}
-
-func (g *Group) checkpointEngine(dir string) error {
-	g.engMu.RLock()
-	defer g.engMu.RUnlock()
-	if g.eng == nil || g.closed.Load() {
-		return ErrClosed
-	}
-	return g.eng.Checkpoint(dir)
-}
-
-func (g *Group) newDir(kind string) string {
-	return filepath.Join(g.dir, fmt.Sprintf("%s-%d", kind, g.host.dirSeq.Add(1)))
-}
-
-// send starts the transfer for a MsgSnap of raft.
-func (s *snapshots) send(g *Group, m *raftpb.Message) {
+// send starts the transfer for a MsgSnap of raft, and reports whether it could.
+func (s *snapshotSender) send(m *raftpb.Message, node keys.NodeID) bool {
 	to, index := m.GetTo(), m.GetSnapshot().GetMetadata().GetIndex()
-	node := (*g.nodes.Load())[to]
 	if s.out == nil || s.out.index != index || node == 0 {
-		g.reportSnapshot(to, false)
-		return
+		return false
 	}
 	if !s.out.has(to) { // the member was added after the checkpoint, and would reject it
-		s.dropOut(g.host.disk)
-		g.reportSnapshot(to, false)
-		return
+		s.dropOut()
+		return false
 	}
 	previous := func(old *feeding) bool { return old.member == to && old.moved != 0 }
 	f := &feeding{member: to, index: index, term: m.GetTerm(), again: slices.ContainsFunc(s.feeding, previous)}
-	if !g.host.queueJob(job{group: g, send: m, node: node, out: s.out, feeding: f}) {
-		g.reportSnapshot(to, false)
-		return
+	if !s.queue(job{send: m, node: node, out: s.out, feeding: f}) {
+		return false
 	}
 	s.out.refs++ // the job cannot decrement it first: that needs Group.mu
 	s.feeding = append(slices.DeleteFunc(s.feeding, previous), f)
+	return true
 }
 
 func (o *outgoing) snapshot() *raftpb.Snapshot {
@@ -165,52 +141,52 @@ func (o *outgoing) has(member uint64) bool {
 
 // dropOut retires the checkpoint, so that the next snapshot gets a new one. Running transfers
 // continue, and the last of them removes the files.
-func (s *snapshots) dropOut(d *disk) {
+func (s *snapshotSender) dropOut() {
 	if s.out.refs == 0 {
-		d.removeDir(s.out.dir)
+		s.disk.removeDir(s.out.dir)
 	}
 	s.out = nil
 }
 
 // release ends a transfer's use of a checkpoint.
-func (s *snapshots) release(d *disk, out *outgoing) {
-	if out.refs--; out.refs == 0 && s.out != out {
-		d.removeDir(out.dir)
+func (s *snapshotSender) release(out *outgoing) {
+	out.refs--
+	if out.refs == 0 && s.out != out {
+		s.disk.removeDir(out.dir)
 	}
 }
 
-// fed records the end of a transfer. bytes is how much log to retain for the member from now on:
+// ended records the end of a transfer. bytes is how much log to retain for the member from now on:
 // the log written during the transfer, plus the size of the snapshot.
-func (s *snapshots) fed(f *feeding, now, bytes int64, err error) {
+func (s *snapshotSender) ended(f *feeding, now, bytes int64, err error) {
 	f.moved, f.keep = now, bytes
 	if err != nil {
 		s.feeding = slices.DeleteFunc(s.feeding, func(other *feeding) bool { return other == f })
 	}
 }
 
-// neededByFed returns the index up to which no receiver of a snapshot needs the log. Truncating
+// neededByReceivers returns the index up to which no receiver of a snapshot needs the log. Truncating
 // further would force another snapshot, again and again under heavy writes. A receiver is tracked
 // until it has acknowledged its snapshot and lags by at most LogKeepBytes, like an ordinary member.
-// It is also dropped if it lags by more than feeding.keep, when another snapshot is cheaper. It
-// runs under Group.mu.
-func (g *Group) neededByFed() uint64 {
-	now, leads := g.host.opts.Mono(), g.rn != nil && g.soft.Load().role == raft.StateLeader
-	match := map[uint64]uint64{}
-	if leads && len(g.snaps.feeding) > 0 {
-		g.rn.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) { match[id] = pr.Match })
+// It is also dropped if it lags by more than feeding.keep, when another snapshot is cheaper.
+// leader is nil unless this member leads.
+func (s *snapshotSender) neededByReceivers(leader *raft.RawNode, promisedBy func(member uint64) int64) uint64 {
+	now, match := s.mono(), map[uint64]uint64{}
+	if leader != nil && len(s.feeding) > 0 {
+		leader.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) { match[id] = pr.Match })
 	}
 	needed := uint64(math.MaxUint64)
-	g.snaps.feeding = slices.DeleteFunc(g.snaps.feeding, func(f *feeding) bool {
+	s.feeding = slices.DeleteFunc(s.feeding, func(f *feeding) bool {
 		if f.moved != 0 {
 			at, member := match[f.member]
 			if at > f.index {
 				f.index, f.moved = at, now
 			}
-			if acked := g.lease.promisedBy(f.member); acked != f.acked {
+			if acked := promisedBy(f.member); acked != f.acked {
 				f.acked, f.moved = acked, now
 			}
-			behind, keep := int64(g.log.BytesAfter(f.index)), int64(g.host.opts.LogKeepBytes)
-			if !member || now-f.moved > feedingNanos || g.host.diskFull.Load() || behind > f.keep || at >= f.index && behind <= keep {
+			behind, keep := int64(s.log.BytesAfter(f.index)), int64(s.keepBytes)
+			if !member || now-f.moved > feedingNanos || s.diskFull() || behind > f.keep || at >= f.index && behind <= keep {
 				return true
 			}
 		}
@@ -229,7 +205,7 @@ func (g *Group) sendSnapshot(ctx context.Context, j job) {
 	defer abort(nil)
 	g.mu.Lock()
 	j.feeding.abort = abort
-	g.abortUselessTransfers()
+	g.snapSender.abortUseless(g.soft.Load(), &g.conf)
 	g.mu.Unlock()
 	bytes, err := j.delegate(ctx)
 	if errors.Is(err, errNotDelegated) {
@@ -237,260 +213,42 @@ func (g *Group) sendSnapshot(ctx context.Context, j job) {
 	}
 	g.mu.Lock()
 	keep := int64(g.log.BytesAfter(j.feeding.index)) + max(bytes, int64(g.host.opts.LogKeepBytes))
-	g.snaps.fed(j.feeding, g.host.opts.Mono(), keep, err)
-	g.snaps.release(g.host.disk, j.out)
+	g.snapSender.ended(j.feeding, g.host.opts.Mono(), keep, err)
+	g.snapSender.release(j.out)
 	if err != nil {
-		g.transferFailed(j, err)
+		g.snapSender.failed(j, err)
 	}
 	g.mu.Unlock()
 	g.reportSnapshot(j.send.GetTo(), err == nil)
 }
 
+// transfer sends a checkpoint. A damaged one is discarded, and the replica verified.
 func (g *Group) transfer(ctx context.Context, j job) (bytes int64, err error) {
-	msg, err := proto.Marshal(j.send)
+	h, err := g.snapFiles.header(j)
 	if err != nil {
 		return 0, err
-	}
-	h := transport.SnapshotHeader{Group: g.id.Partition, FromMember: g.id.Member, ToMember: j.send.GetTo(), Msg: msg}
-	names, err := g.host.fs.List(j.out.dir)
-	if err != nil {
-		return 0, err
-	}
-	for _, name := range names {
-		info, err := g.host.fs.Stat(filepath.Join(j.out.dir, name))
-		if err != nil {
-			return 0, err
-		}
-		if info.IsDir() || name == "LOCK" {
-			continue
-		}
-		h.Files = append(h.Files, transport.FileInfo{Name: name, Bytes: info.Size()})
-		h.TotalBytes += info.Size()
 	}
 	// gofail: var crashBeforeSnapshotSend struct{}
 	// crash()
-	return h.TotalBytes, g.sendVerified(ctx, j, h)
-}
-
-// beginReceive creates the directory for an incoming snapshot. A group receives one at a time.
-func (g *Group) beginReceive(size uint64) (string, error) {
-	if err := g.host.checkMarker(g.diskDir()); err != nil {
-		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, err)
-	}
-	room, claimed := g.diskRoom()
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	switch {
-	case g.closed.Load():
-		return "", ErrClosed
-	case g.mute():
-		return "", fmt.Errorf("receive snapshot of %s: the replica has not started, as its disk or its split is not confirmed yet", g.id)
-	case g.host.diskFull.Load() && !g.host.opts.Reserved(g.id.Partition):
-		return "", fmt.Errorf("receive snapshot of %s: %w", g.id, ErrDiskFull)
-	case g.applied.Load() < g.committedAtOpen && !g.ingest.stuck(): // see checkHistory
-		return "", fmt.Errorf("receive snapshot of %s: the replica is still replaying its log", g.id)
-	case g.intake.receiving:
-		return "", fmt.Errorf("receive snapshot of %s: another one is being received", g.id)
-	}
-	if err := g.checkRoom(size, room, claimed); err != nil {
-		return "", err
-	}
-	g.intake.receiving = true
-	dir := g.newDir("db")
-	if err := g.host.fs.MkdirAll(dir, 0o755); err != nil {
-		g.intake.receiving = false
-		return "", err
-	}
-	g.intake.pending.Store(int64(size))
-	return dir, nil
-}
-
-// endReceive verifies a received snapshot against its MsgSnap, and offers it to raft.
-func (g *Group) endReceive(from keys.NodeID, h transport.SnapshotHeader, dir string, err error) {
-	g.intake.pending.Store(0)
-	m := &raftpb.Message{}
-	if err == nil {
-		err = proto.Unmarshal(h.Msg, m)
-	}
-	if err == nil && g.ignores(m) {
-		err = fmt.Errorf("member %d may have another history", m.GetFrom())
-	}
-	if err == nil {
-		err = g.checkReceived(m, dir)
-	}
-	if err == nil {
-		err = g.verifyReceived(dir)
-	}
-	if err == nil {
-		err = g.checkHistory(m, dir)
+	damaged, err := g.snapFiles.send(ctx, j, h)
+	if !damaged {
+		return h.TotalBytes, err
 	}
 	g.mu.Lock()
-	g.intake.receiving = false
-	g.mu.Unlock()
-	if err != nil {
-		g.logger.Warn("cannot accept a received snapshot", "from", from, "error", err)
-		g.host.removeDir(dir)
-		return
-	}
-	if h.FromMember != m.GetFrom() {
-		from = 0 // the snapshot was delegated, and does not tell the leader's node
-	}
-	// gofail: var crashAfterSnapshotReceived struct{}
-	// crash()
-	g.deliver(inMessage{msg: m, from: from, dir: dir})
-}
-
-// verifyReceived reads every block. That counts as progress, or the control plane would give up on a large replica.
-func (g *Group) verifyReceived(dir string) error {
-	open := g.whileOpen(context.Background())
-	return g.host.verifyCopy(dir, func(bytes int) error {
-		g.intake.received.Add(1)
-		return open(bytes)
-	})
-}
-
-func (g *Group) checkReceived(m *raftpb.Message, dir string) error {
-	applied, c, _, err := g.host.inspect(dir)
-	if err != nil {
-		return err
-	}
-	meta := m.GetSnapshot().GetMetadata()
-	if m.GetType() != raftpb.MsgSnap || applied.Index != meta.GetIndex() || applied.Term != meta.GetTerm() {
-		return fmt.Errorf("snapshot of index %d term %d contains the state of index %d term %d", meta.GetIndex(), meta.GetTerm(), applied.Index, applied.Term)
-	}
-	if _, member := c.find(g.id.Member); !member {
-		return fmt.Errorf("snapshot of index %d does not list member %d", applied.Index, g.id.Member)
-	}
-	return nil
-}
-
-// installSnapshot swaps the engine. Replacing CURRENT is the commit point; the log is then reset to
-// match, now or at the next start (replica.P4). It runs on the applier, so no entry is applied
-// meanwhile. See held.go for the log that a snapshot may include.
-func (g *Group) installSnapshot(t applyTask) error {
-	if t.snapshotDir == "" {
-		return fmt.Errorf("install snapshot %d: its files are gone", t.snapshot.GetIndex())
-	}
-	g.mu.Lock()
-	g.appends.beginInstall(t.install)
-	g.mu.Unlock()
-	if err := g.swapEngine(t.snapshotDir); err != nil {
-		return fmt.Errorf("install snapshot %d: %w", t.snapshot.GetIndex(), err)
-	}
-	applied := g.eng.Applied()
-	c, err := readConf(g.eng)
-	if err != nil {
-		return err
-	}
-	// gofail: var crashBeforeLogReset struct{}
-	// crash()
-	g.rowsAt = applied.Index
-	g.appliedTerm.Store(applied.Term)
-	err = g.loadMetadata()
-	g.applied.Store(applied.Index) // after the metadata, see Trail
-	if err != nil {
-		return err
-	}
-	g.watchLoads()
-	held, err := g.host.hasHeld(t.snapshotDir)
-	if err != nil {
-		return err
-	}
-	g.noteVerified()
-	g.logger.Info("snapshot installed", "index", applied.Index, "term", applied.Term, "held_log", held)
-
-	g.mu.Lock()
-	g.conf = c
-	g.learnNodes()
-	if !held {
-		g.appends.endInstall(t.install, false)
+	if g.snapSender.out == j.out {
+		g.snapSender.dropOut()
 	}
 	g.mu.Unlock()
-	if held && !g.host.queueJob(job{group: g, dir: t.snapshotDir, install: t.install}) {
-		g.installHeld(t.snapshotDir, t.install)
+	err = fmt.Errorf("a snapshot of replica %s is damaged: %w", g.id, err)
+	if g.Verify(whileOpen(ctx, g.closed.Load)) == nil {
+		g.host.opts.Damage.Found(g.diskDir, err)
 	}
-	g.streams.notify()
-	return nil
+	return h.TotalBytes, err
 }
 
-func (g *Group) swapEngine(dir string) error {
-	return g.replaceEngine(dir, func() (*engine.Engine, error) { return g.openEngine(dir) })
+// expire removes a checkpoint that is unused and has expired.
+func (s *snapshotSender) expire(now int64) {
+	if s.out != nil && s.out.refs == 0 && now-s.out.madeAt >= s.lifeNanos {
+		s.dropOut()
+	}
 }
-
-// replaceEngine points CURRENT to dir, and then uses the engine that open returns for it.
-func (g *Group) replaceEngine(dir string, open func() (*engine.Engine, error)) error {
-	g.checkpoints.abandon() // readers of the engine may be waiting for them
-	g.restoring.Lock()      // waits for a superseded snapshot's log restore, which uses the old engine
-	defer g.restoring.Unlock()
-	g.engMu.Lock()
-	defer g.engMu.Unlock()
-	old := g.eng
-	g.eng = nil
-	oldDir, err := g.host.readCurrent(g.dir)
-	if err != nil {
-		return err
-	}
-	if err := old.Close(); err != nil {
-		return fmt.Errorf("close the old engine: %w", err)
-	}
-	// gofail: var crashBeforeSnapshotSwap struct{}
-	// crash()
-	if err := g.host.writeCurrent(g.dir, filepath.Base(dir)); err != nil {
-		return err
-	}
-	// gofail: var crashAfterSnapshotSwap struct{}
-	// crash()
-	if g.eng, err = open(); err != nil {
-		return err
-	}
-	g.host.removeDir(filepath.Join(g.dir, oldDir))
-	return nil
-}
-
-// expireSnapshot removes a checkpoint that is unused and has expired. It runs under Group.mu.
-func (g *Group) expireSnapshot(now int64) {
-	out := g.snaps.out
-	if out == nil || out.refs > 0 || now-out.madeAt < max(snapshotLifeNanos, g.host.orphanLife()) {
-		return
-	}
-	g.snaps.dropOut(g.host.disk)
-}
-
-// inspect reads a checkpoint's applied state, its configuration, and the index up to which its
-// streams need no log.
-func (h *Host) inspect(dir string) (applied engine.Applied, c conf, held uint64, err error) {
-	e, err := engine.Open(dir, engine.Options{FS: h.fs, Shared: h.opts.Shared, Logger: h.opts.Logger, ReadOnly: true})
-	if err != nil {
-		return engine.Applied{}, conf{}, 0, err
-	}
-	defer e.Close()
-	if c, err = readConf(e); err != nil {
-		return engine.Applied{}, conf{}, 0, err
-	}
-	held, err = heldBy(e)
-	return e.Applied(), c, held, err
-}
-
-// raftLogger forwards raft's log messages. Most are only useful for debugging, and are dropped.
-type raftLogger struct{ l debugLogger }
-
-type debugLogger interface {
-	Debug(msg string, args ...any)
-	Warn(msg string, args ...any)
-	Error(msg string, args ...any)
-}
-
-var _ raft.Logger = raftLogger{}
-
-func (r raftLogger) Debug(v ...any)                   { r.l.Debug(fmt.Sprint(v...)) }
-func (r raftLogger) Debugf(format string, v ...any)   {}
-func (r raftLogger) Info(v ...any)                    {}
-func (r raftLogger) Infof(format string, v ...any)    {}
-func (r raftLogger) Warning(v ...any)                 { r.l.Warn("raft: " + fmt.Sprint(v...)) }
-func (r raftLogger) Warningf(format string, v ...any) { r.l.Warn("raft: " + fmt.Sprintf(format, v...)) }
-func (r raftLogger) Error(v ...any)                   { r.l.Error("raft: " + fmt.Sprint(v...)) }
-func (r raftLogger) Errorf(format string, v ...any)   { r.l.Error("raft: " + fmt.Sprintf(format, v...)) }
-func (r raftLogger) Fatal(v ...any)                   { panic(strings.TrimSpace(fmt.Sprint(v...))) }
-func (r raftLogger) Fatalf(format string, v ...any)   { panic(fmt.Sprintf(format, v...)) }
-func (r raftLogger) Panic(v ...any)                   { panic(strings.TrimSpace(fmt.Sprint(v...))) }
-func (r raftLogger) Panicf(format string, v ...any)   { panic(fmt.Sprintf(format, v...)) }

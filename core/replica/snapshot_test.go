@@ -15,8 +15,8 @@ func TestSwapWaitsForTheHeldLog(t *testing.T) {
 	c := newCluster(t, 1)
 	c.create(1)
 	g := c.leader()
-	dir := g.newDir("db")
-	if err := g.checkpointEngine(dir); err != nil {
+	dir := g.host.disk.newDir(g.dir, "db")
+	if err := g.eng.opened.Load().Checkpoint(dir); err != nil {
 		t.Fatal(err)
 	}
 	g.restoring.Lock()
@@ -24,16 +24,16 @@ func TestSwapWaitsForTheHeldLog(t *testing.T) {
 	go func() {
 		g.applyMu.Lock()
 		defer g.applyMu.Unlock()
-		swapped <- g.swapEngine(dir)
+		swapped <- g.replaceEngine(dir, g.openEngine)
 	}()
 	for range 20 {
 		time.Sleep(time.Millisecond)
-		if !g.engMu.TryRLock() {
+		if !g.eng.mu.TryRLock() {
 			t.Error("the engine is being swapped while the log is written")
 			break
 		}
-		there := g.eng != nil
-		g.engMu.RUnlock()
+		there := g.eng.current != nil
+		g.eng.mu.RUnlock()
 		if !there {
 			t.Error("there is no engine while the log is written")
 			break
@@ -68,7 +68,7 @@ func TestLogIsKeptBehindASnapshot(t *testing.T) {
 	testenv.Await(t, "the transfer to end", func() bool {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		if f := g.snaps.feeding; len(f) == 1 && f[0].moved != 0 {
+		if f := g.snapSender.feeding; len(f) == 1 && f[0].moved != 0 {
 			f[0].keep = 1 << 30 // else another snapshot would soon be cheaper
 			return true
 		}
@@ -108,8 +108,8 @@ func TestLogIsNotKeptForEver(t *testing.T) {
 	wait := func(moved int64) uint64 {
 		g.mu.Lock()
 		defer g.mu.Unlock()
-		g.snaps.feeding = []*feeding{{member: 1, index: 1 << 40, moved: moved}} // which no member has confirmed
-		return g.neededByFed()
+		g.snapSender.feeding = []*feeding{{member: 1, index: 1 << 40, moved: moved}} // which no member has confirmed
+		return g.snapSender.neededByReceivers(g.rn, g.lease.promisedBy)
 	}
 	now := g.host.opts.Mono()
 	if at := wait(now); at != 1<<40 {
@@ -135,7 +135,7 @@ func TestSnapshotKnowsTheMemberThatItIsFor(t *testing.T) {
 	c.mustPut(g, 1)
 	g.makeSnapshot()
 	g.mu.Lock()
-	old := g.snaps.out
+	old := g.snapSender.out
 	old.madeAt += 1 << 60 // it does not expire
 	g.mu.Unlock()
 	if err := c.nodes[1].host.Create(Spec{ID: idOf(c, 2)}); err != nil {
@@ -143,7 +143,7 @@ func TestSnapshotKnowsTheMemberThatItIsFor(t *testing.T) {
 	}
 	order(t, func() error { return g.AddLearner(Member{Number: 2, Node: 2}, g.Status().ConfIndex) })
 	testenv.Await(t, "the new member to be fed", func() bool { return c.nodes[1].host.Group(c.p).applied.Load() >= g.applied.Load() })
-	if _, err := g.host.fs.Stat(old.dir); !isNotExist(err) {
+	if _, err := g.host.disk.fs.Stat(old.dir); !isNotExist(err) {
 		t.Errorf("the old checkpoint: %v", err)
 	}
 }

@@ -21,7 +21,7 @@ import (
 var ErrSplitting = errcode.New(errcode.Splitting, "the partition has not split yet")
 
 // CountAt implements stream.SplitLog.
-func (g *Group) CountAt(index uint64) int32 { return g.Owner().CountAt(index) }
+func (g *Group) CountAt(index uint64) int32 { return g.split.countAt(index) }
 
 // checkCount compares the partition count that a sender routed its rows by with the applied one.
 // Without it, a parent could advance a position past rows that were sent to its future child.
@@ -133,7 +133,8 @@ func (p *proposer) skipSplits(skip stream.SkippedSplits) (muts []mutation.Mutati
 			return nil, err
 		}
 		other := child
-		if r = parent; child.seed.Source.Partition == skip.Source.Partition%child.seed.Partitions {
+		r = parent
+		if child.seed.Source.Partition == skip.Source.Partition%child.seed.Partitions {
 			r, other = child, parent
 		}
 		muts = append(muts, SeedMutation(&other.seed), positionMutation(other.seed.Source, other.at))

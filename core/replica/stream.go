@@ -87,7 +87,9 @@ func (p place) at(generation uint32) stream.Position {
 
 func encodeStream(s stream.State) []byte {
 	out := storedStream{Generation: s.Generation, Sent: placeOf(s.Progress.Sent), Scanned: s.Progress.Scanned}
-	out.Feed, out.Backfill, out.Next = s.ChangeFeed, s.Progress.Backfill.Number, []byte(s.Progress.Backfill.Next)
+	out.Feed = s.ChangeFeed
+	out.Backfill = s.Progress.Backfill.Number
+	out.Next = []byte(s.Progress.Backfill.Next)
 	out.Receipt = s.Progress.Receipt
 	if s.Gap != nil {
 		out.Gap = &storedGap{Reason: s.Gap.Reason, Since: s.Gap.Since, At: s.Gap.At}
@@ -269,13 +271,7 @@ func afterGap(s *stream.State, reason string, epoch uint32, index uint64) stream
 func atGap(s *stream.State) bool { return s.Gap != nil && s.Gap.To == s.Progress.Sent }
 
 // epoch returns the partition's stream epoch at the entry that is being applied.
-func (a *applier) epoch() uint32 {
-	c := a.g.conf
-	if n := len(a.changes); n > 0 {
-		c = a.changes[n-1].next
-	}
-	return epochOf(c)
-}
+func (a *applier) epoch() uint32 { return epochOf(a.conf()) }
 
 // epochOf returns the epoch that a partition's stream records carry. It starts at 1.
 func epochOf(c conf) uint32 { return uint32(c.Epoch-c.Repairs) + 1 }
@@ -370,34 +366,6 @@ func (g *Group) Serving() (term uint64, ok bool) {
 
 // Streams returns the applied state of the partition's outgoing streams, sorted by name.
 func (g *Group) Streams() []stream.State { return slices.Clone(g.meta.Load().streams) }
-
-// Entries returns applied entries starting at from: up to maxBytes, but at least one, or none if
-// from is not applied yet. It fails with stream.ErrTruncated if the log starts after from.
-func (g *Group) Entries(from uint64, maxBytes int) ([]stream.LogEntry, error) {
-	if g.closed.Load() {
-		return nil, ErrClosed
-	}
-	applied := g.applied.Load()
-	if from > applied {
-		return nil, nil
-	}
-	entries, err := g.log.Entries(from, applied+1, uint64(max(maxBytes, 0)))
-	if errors.Is(err, raft.ErrCompacted) {
-		return nil, fmt.Errorf("entries of %s from %d: %w", g.id.Partition, from, stream.ErrTruncated)
-	}
-	if err != nil {
-		return nil, fmt.Errorf("entries of %s from %d: %w", g.id.Partition, from, err)
-	}
-	out := make([]stream.LogEntry, 0, len(entries))
-	for _, e := range entries {
-		le := stream.LogEntry{Index: e.GetIndex(), Term: e.GetTerm()}
-		if isNormal(e) {
-			le.Data = e.GetData()
-		}
-		out = append(out, le)
-	}
-	return out, nil
-}
 
 // LogBytesBehind estimates the bytes of log after index, which are those retained for a stream at
 // that index. The log may retain earlier entries for other reasons.

@@ -148,12 +148,12 @@ func (g *Group) checkHistory(m *raftpb.Message, snapshotDir string) error {
 	if own.Timelines.IsZero() || m.GetSnapshot().GetMetadata().GetIndex() <= applied || m.GetTerm() < g.soft.Load().term {
 		return nil
 	}
-	e, err := engine.Open(snapshotDir, engine.Options{FS: g.host.fs, Shared: g.host.opts.Shared, ReadOnly: true})
+	e, err := engine.Open(snapshotDir, engine.Options{FS: g.host.disk.fs, Shared: g.host.opts.Shared, ReadOnly: true})
 	if err != nil {
 		return err
 	}
 	defer e.Close()
-	theirs, err := readHistory(e)
+	theirs, err := readRecord[history](e, ownHistory)
 	if err == nil && own.Forks(stream.Trail{Timelines: theirs.live(), Index: e.Applied().Index}) {
 		g.quarantine(errDiverged)
 		return errDiverged

@@ -54,7 +54,8 @@ func (t *touchedSet) put(eng *engine.Engine, b *engine.Batch, key []byte, v muta
 	if g == nil {
 		return
 	}
-	if g.bytes += len(key) + len(v.Data); g.bytes > touchedBatchBytes || v.Timetag <= g.than {
+	g.bytes += len(key) + len(v.Data)
+	if g.bytes > touchedBatchBytes || v.Timetag <= g.than {
 		t.gathered = nil
 		return
 	}
@@ -115,14 +116,14 @@ func (a *applier) touch(key []byte, v mutation.Value) {
 	if !active || s.Timetag == 0 || s.Phase == load.Overrun {
 		return
 	}
-	if sum := a.g.touched.count(key, v); s.Phase == load.Started && sum > s.MaxTouchedBytes {
+	if sum := a.g.loads.touched.count(key, v); s.Phase == load.Started && sum > s.MaxTouchedBytes {
 		a.g.logger.Warn("concurrent writes exceed the limit of a load", "load", s.ID, "bytes", sum)
-		a.g.touched.forget(a.batch)
+		a.g.loads.touched.forget(a.batch)
 		s.Phase = load.Overrun
 		a.storeLoad(s)
 		return
 	}
-	a.g.touched.put(a.eng, a.batch, key, v)
+	a.g.loads.touched.put(a.eng, a.batch, key, v)
 }
 
 // touchedBatchBytes is the most touched rows that are reapplied through the memtable, which does
@@ -165,24 +166,6 @@ type gathered struct {
 // complete reports whether t has all touched rows that are newer than the load s.
 func (t *gathered) complete(s *load.State) bool {
 	return t != nil && t.read != nil && t.load == s.ID && t.than == s.Timetag
-}
-
-// gatherTouched reads the touched rows ahead of the ingest, while writes continue.
-func (g *Group) gatherTouched(s *load.State) error {
-	g.applyMu.Lock()
-	mine := g.touched.beginGather(s)
-	g.applyMu.Unlock()
-	if mine == nil {
-		return nil
-	}
-	read, err := withEngine(g, func(e *engine.Engine) (*touchedRows, error) { return g.touched.read(e, s) })
-	if err != nil {
-		return err
-	}
-	g.applyMu.Lock()
-	defer g.applyMu.Unlock()
-	mine.read = read // unused if another attempt has replaced it
-	return nil
 }
 
 // putTouched makes touched rows visible.
@@ -241,7 +224,9 @@ func (t *touchedSet) writeTables(eng *engine.Engine, s *load.State) (paths []str
 		return w.Close()
 	}
 	// attempt keeps the file names apart from those of an attempt that is still running.
-	fs, dir, attempt := t.staging.disk.fs, t.staging.loadDir(s.ID), t.staging.disk.dirSeq.Add(1)
+	fs := t.staging.disk.fs
+	dir := t.staging.loadDir(s.ID)
+	attempt := t.staging.disk.dirSeq.Add(1)
 	if err := fs.MkdirAll(dir, 0o755); err != nil { // a load without files has no directory yet
 		return nil, err
 	}
