@@ -45,7 +45,7 @@ func (c *checkpoint) name() string {
 //
 // fill adds a partition's rows that are above the key after, or all if that is nil. state is zero, or what it was when the row
 // of that key was added; it is stored as JSON. check sees the final states of all partitions, and its error prevents the set.
-func Resume[S any](ctx context.Context, store blob.Store, opts Options, input string,
+func (opts Options) Resume[S any](ctx context.Context, store blob.Store, input string,
 	fill func(ctx context.Context, index int32, after []byte, state *S, to *PartitionWriter) error, check func([]S) error) (*Manifest, error) {
 	input = fmt.Sprintf("%s/%d/%d", input, Format, opts.Table.PartitionCount)
 	var writer *Writer

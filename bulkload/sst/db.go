@@ -98,13 +98,11 @@ func newRows(dir string) *Rows {
 	return &Rows{Open: func(name string) (*os.File, error) { return os.Open(filepath.Join(dir, name)) }}
 }
 
-// Ingested returns the rows that an empty database has after it ingests the named tables of a directory, in that order.
-func Ingested(dir string, names []string) *Rows {
-	r := newRows(dir)
+// Ingest makes the zero Rows those of an empty database that has ingested the named tables, in that order. The caller sets Open.
+func (r *Rows) Ingest(names []string) {
 	for i, name := range names {
 		r.heads = append(r.heads, &run{rows: r, tables: []runTable{{name: name, sequence: uint64(i), external: true}}})
 	}
-	return r
 }
 
 // Rows opens a column family. fs.ErrNotExist if there is none with this name.

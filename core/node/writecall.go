@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/replica"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
+	"github.com/pegasuskv/pegasus/internal/shared/writeversion"
 )
 
 // writeKind is one kind of write. Its calls are reused. Exactly one of resolve and evaluate is set.
@@ -311,7 +312,7 @@ func (c *writeCall[Q, A, QP, AP]) finish(r replica.Result) {
 		c.letGo()
 		return
 	}
-	kv.ReportVersion(QP(&c.args), AP(&c.answer), &c.one[0]) // the replica has stamped it in place
+	writeversion.Report(QP(&c.args), AP(&c.answer), &c.one[0]) // the replica has stamped it in place
 	status := c.kind.seal(&c.call, int64(r.Index), &c.answer)
 	if sampled() {
 		c.p.writeKeys.add(c.write.RouteKey)

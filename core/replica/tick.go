@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/rules/closing"
+	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
 )
 
 // While a table publishes or receives, each of its leaders proposes a tick entry about once a
@@ -68,7 +69,7 @@ func ticksIn(t *metaapi.Table, slot int, since sinceTick) bool {
 		if since.nanos < uncutNanos {
 			return false
 		}
-	case t.Turn.Leaves():
+	case tablemode.Of(t) == tablemode.Draining:
 	case t.ReadOnly != "" && len(t.Inbound) > 0:
 		period = standbySlots
 	case since.entries < busyEntries:

@@ -67,7 +67,7 @@ func (t *Table) Convert(ctx context.Context, to blob.Store, opts set.Options, re
 		read(unread)
 		return nil
 	}
-	m, err := set.Resume(ctx, to, opts, t.fingerprint(), fill, func(tallies []tally) error {
+	m, err := opts.Resume(ctx, to, t.fingerprint(), fill, func(tallies []tally) error {
 		summary = t.summarize(tallies)
 		return t.checkNumbering(tallies)
 	})

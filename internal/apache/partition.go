@@ -56,7 +56,8 @@ func (p *partition) open(ctx context.Context, after []byte) (err error) {
 		for _, f := range p.table.parts[p.index].files {
 			names = append(names, f.Name)
 		}
-		p.rows = sst.Ingested("", names)
+		p.rows = new(sst.Rows)
+		p.rows.Ingest(names)
 		p.version = p.table.DataVersion
 	} else if err := p.openCheckpoint(ctx); err != nil {
 		return p.wrap(err)

@@ -14,15 +14,15 @@ import (
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/jars"
 )
 
 // made runs testdata/Apache.java, and returns its folder.
 func made(t *testing.T, command string, args ...string) string {
 	t.Helper()
 	dir := t.TempDir()
-	_, err := services.ApacheRocksDB(t.Context(), "testdata/Apache.java", append([]string{command, dir}, args...)...)
+	_, err := jars.ApacheRocksDB.Run(t.Context(), "testdata/Apache.java", append([]string{command, dir}, args...)...)
 	must(t, err)
 	return dir
 }

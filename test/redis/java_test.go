@@ -20,15 +20,15 @@ import (
 
 	goredis "github.com/redis/go-redis/v9"
 
-	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
+	"github.com/pegasuskv/pegasus/internal/testenv/jars"
 )
 
 //suite:norace
 func TestRedisson(t *testing.T) {
 	t.Parallel()
-	program, err := services.RedissonProgram(t.Context(), t.TempDir(), "testdata/java/RedissonChecks.java")
+	program, err := jars.Redisson.Compile(t.Context(), t.TempDir(), "testdata/java/RedissonChecks.java")
 	testenv.Must(t, err)
 	s := startSite(t, false)
 	args := append(program[1:], startGateway(t, s, "maps", "--hashes"), startGateway(t, s, "maps", "--hashes"))
@@ -83,7 +83,7 @@ func TestSpringSession(t *testing.T) {
 // startSpring returns the URL of an application that keeps its sessions at a gateway.
 func startSpring(t *testing.T, gateway string) *url.URL {
 	dir := t.TempDir()
-	program, err := services.SpringProgram(t.Context(), dir, "testdata/java/SessionApplication.java")
+	program, err := jars.Spring.Compile(t.Context(), dir, "testdata/java/SessionApplication.java")
 	testenv.Must(t, err)
 	site := &url.URL{Scheme: "http", Host: testenv.FreeAddr(t)}
 	cmd := exec.Command(program[0], append(program[1:], "--server.address="+site.Hostname(), "--server.port="+site.Port(),

@@ -33,7 +33,8 @@ func TestNewExpiriesDoNotHideLoadedValues(t *testing.T) {
 		{"f", "EXPIREAT @key @time", true},
 		{"f", "HEXPIREAT @key @time FIELDS 1 f", true},
 		{"f", "MULTI; HSET @key other 1; EXPIREAT @key @time; EXEC", true},
-		{"f", "MULTI; EXPIREAT @key @time; HPERSIST @key FIELDS 1 f; EXEC", false},
+		{"f", "MULTI; EXPIREAT @key @time; HPERSIST @key FIELDS 1 f; EXEC", true},
+		{"f", "MULTI; HEXPIREAT @key @time FIELDS 1 f; HPERSIST @key FIELDS 1 f; EXEC", false},
 	}
 	input := []byte("hash_key,sort_key,value\n")
 	for i := range 100_000 {

@@ -12,8 +12,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/engine/digest"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
-	"github.com/pegasuskv/pegasus/deploy/dev/services"
 	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/jars"
 )
 
 // wantContent runs a command, which must print the number and the digest of the rows.
@@ -62,7 +62,7 @@ func TestRocksDB6IngestsTheExport(t *testing.T) {
 		for i := range 20 * seed { // long keys change the block size
 			rows[string(keys.Encode([]byte("long"), fmt.Appendf(nil, "%060000d", i)))] = mutation.Value{Timetag: written(false)}
 		}
-		_, err := services.ApacheRocksDB(t.Context(), "../../../internal/apache/testdata/Apache.java", "ingest", exportForApache(t, rows, partitions), ingested)
+		_, err := jars.ApacheRocksDB.Run(t.Context(), "../../../internal/apache/testdata/Apache.java", "ingest", exportForApache(t, rows, partitions), ingested)
 		testenv.Must(t, err)
 		wantContent(t, fmt.Sprintf("bulkload build --from-pegasus file://%s --table t --to file://%s", ingested, t.TempDir()), rows)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/node/kv"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/shared/writeversion"
 )
 
 // maxWriteBytes is a real node's default limit for a write. The fake applies it to all data requests.
@@ -116,7 +117,7 @@ func updates[Q, A any, QP message[Q], AP message[A]](f func(kv.Writing, mutation
 		c.apply(muts, tag)
 		if len(muts) == 1 {
 			muts[0].Timetag = tag
-			kv.ReportVersion(args, answer, &muts[0])
+			writeversion.Report(args, answer, &muts[0])
 		}
 		return err
 	})

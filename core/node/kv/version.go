@@ -1,15 +1,13 @@
 package kv
 
 import (
-	"github.com/cespare/xxhash/v2"
-
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/shared/writeversion"
 )
 
-// readVersion describes the row that a client sees. The timetag alone would not do as its version:
-// the rows of two bulk loads can have the same.
+// readVersion describes the row that a client sees.
 func readVersion(r Reader, key []byte, now uint32, hidden *Hidden) (wire.VersionResponse, error) {
 	v, ok, err := live(r, key, now, hidden)
 	if err != nil {
@@ -18,36 +16,7 @@ func readVersion(r Reader, key []byte, now uint32, hidden *Hidden) (wire.Version
 	if !ok {
 		return wire.VersionResponse{}, nil
 	}
-	return wire.VersionResponse{Version: versionOf(v), Value: v.Data, ExpireTSSeconds: int32(v.ExpireTS)}, nil
-}
-
-func versionOf(v mutation.Value) int64 {
-	const odd = 0x9e3779b97f4a7c15 // spreads the expiry over all bits
-	var sum xxhash.Digest
-	sum.ResetWithSeed(uint64(v.Timetag) + uint64(v.ExpireTS)*odd)
-	_, _ = sum.Write(v.Data) // never fails
-	return int64(sum.Sum64() | 1)
-}
-
-// ReportVersion completes the answer to a write of one row with that row's new version, if the request
-// wants it. m has no timetag unless it was written.
-func ReportVersion(args, answer wire.Message, m *mutation.Mutation) {
-	if m.Op != mutation.OpPut || m.Timetag == 0 {
-		return
-	}
-	written := mutation.Value{ExpireTS: m.ExpireTS, Timetag: m.Timetag, Data: m.Value}
-	switch args := args.(type) {
-	case *wire.UpdateRequest:
-		if args.WithVersion {
-			answer.(*wire.UpdateResponse).Version = versionOf(written)
-		}
-	case *wire.IncrRequest:
-		if args.WithVersion {
-			answer.(*wire.IncrResponse).Version = versionOf(written)
-		}
-	case *wire.SwapRequest:
-		answer.(*wire.VersionResponse).Version = versionOf(written)
-	}
+	return wire.VersionResponse{Version: writeversion.Of(v), Value: v.Data, ExpireTSSeconds: int32(v.ExpireTS)}, nil
 }
 
 // GetVersion answers GET_VERSION, but for the time.

@@ -3,32 +3,27 @@ package services
 import (
 	"context"
 	"fmt"
-)
 
-// These jars serve only make feed-consumers, so Fetch leaves them out.
-const (
-	flinkJars    jarSet = "flink"
-	connectJars  jarSet = "connect"
-	jdbcSinkJars jarSet = "jdbcsink"
+	"github.com/pegasuskv/pegasus/internal/testenv/jars"
 )
 
 // FlinkJVM returns the command of a JVM with Flink SQL and its Kafka connector, up to its main class.
-func FlinkJVM(ctx context.Context) ([]string, error) { return consumerJVM(ctx, flinkJars) }
+func FlinkJVM(ctx context.Context) ([]string, error) { return consumerJVM(ctx, jars.Flink) }
 
 // ConnectJVM returns the command of a JVM with Kafka Connect, up to its main class, and a plugin.path
 // with Debezium's JDBC sink for PostgreSQL.
 func ConnectJVM(ctx context.Context) (jvm []string, pluginPath string, err error) {
-	plugin, err := jdbcSinkJars.fetch(ctx)
+	plugin, err := jars.JDBCSink.Fetch(ctx)
 	if err != nil {
 		return nil, "", fmt.Errorf("the plugin of Kafka Connect: %w", err)
 	}
-	jvm, err = consumerJVM(ctx, connectJars)
-	return jvm, plugin.dir, err
+	jvm, err = consumerJVM(ctx, jars.Connect)
+	return jvm, plugin.Dir, err
 }
 
-func consumerJVM(ctx context.Context, set jarSet) ([]string, error) {
-	java, jars, err := set.withJava(ctx)
+func consumerJVM(ctx context.Context, set jars.Set) ([]string, error) {
+	java, cached, err := set.WithJava(ctx)
 	return []string{
-		java, "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", jars.classPath(),
+		java, "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", cached.ClassPath(),
 	}, err
 }

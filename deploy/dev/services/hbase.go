@@ -12,11 +12,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/pegasuskv/pegasus/internal/testenv/jars"
+
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
-
-// hbaseJars serve only the benchmarks and make soak, so Fetch leaves them out.
-const hbaseJars jarSet = "hbase"
 
 // HBaseOptions say which HBase to start.
 type HBaseOptions struct {
@@ -49,7 +48,7 @@ func StartHBase(ctx context.Context, opts HBaseOptions) (*HBase, error) {
 	if err != nil {
 		return nil, err
 	}
-	jars, err := hbaseJars.fetch(ctx)
+	cached, err := jars.HBase.Fetch(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +56,7 @@ func StartHBase(ctx context.Context, opts HBaseOptions) (*HBase, error) {
 	if err := writeHBaseConf(conf, opts); err != nil {
 		return nil, err
 	}
-	h := &HBase{java: java, classPath: jars.classPath(conf), dir: opts.Dir}
+	h := &HBase{java: java, classPath: cached.ClassPath(conf), dir: opts.Dir}
 	heap := strconv.FormatInt(opts.HeapBytes, 10)
 	h.Server = &Daemon{Name: "HBase", Log: filepath.Join(opts.Dir, "hbase.log"), command: slices.Concat(
 		[]string{java, "-Xms" + heap, "-Xmx" + heap, "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=50"}, hbaseJVM,

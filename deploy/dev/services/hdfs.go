@@ -13,6 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/testenv/jars"
+
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
@@ -65,7 +67,7 @@ func StartHDFS(ctx context.Context, opts HDFSOptions) (*HDFS, error) {
 	if opts.Measured {
 		size = []string{"-Xmx1g"}
 	}
-	jvm, jars, err := hadoopJVM(ctx, size)
+	jvm, cached, err := hadoopJVM(ctx, size)
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +99,7 @@ func StartHDFS(ctx context.Context, opts HDFSOptions) (*HDFS, error) {
 			return nil, err
 		}
 	}
-	if err := h.format(ctx, opts.Dir, jars); err != nil {
+	if err := h.format(ctx, opts.Dir, cached); err != nil {
 		return nil, err
 	}
 	if err := launch(ctx, h.Ready, h.daemons()...); err != nil {
@@ -121,14 +123,14 @@ func HadoopJVM(ctx context.Context) ([]string, error) {
 }
 
 // hadoopJVM is the command line of a JVM of some size with Hadoop's class path.
-func hadoopJVM(ctx context.Context, size []string) ([]string, fetched, error) {
-	java, jars, err := hadoopJars.withJava(ctx)
+func hadoopJVM(ctx context.Context, size []string) ([]string, jars.Fetched, error) {
+	java, cached, err := jars.Hadoop.WithJava(ctx)
 	if err != nil {
-		return nil, fetched{}, err
+		return nil, jars.Fetched{}, err
 	}
 	// The jars lack the pages of the web server, without which a NameNode does not start: empty folders do.
-	web := filepath.Join(jars.dir, "web")
-	err = once(ctx, web, func(temporary string) error {
+	web := filepath.Join(cached.Dir, "web")
+	err = jars.Once(ctx, web, func(temporary string) error {
 		for _, dir := range []string{"hdfs", "datanode", "static"} {
 			if err := os.MkdirAll(filepath.Join(temporary, "webapps", dir, "WEB-INF"), 0o755); err != nil {
 				return err
@@ -137,10 +139,10 @@ func hadoopJVM(ctx context.Context, size []string) ([]string, fetched, error) {
 		return os.WriteFile(filepath.Join(temporary, "log4j.properties"), []byte(log4j), 0o644)
 	})
 	if err != nil {
-		return nil, fetched{}, err
+		return nil, jars.Fetched{}, err
 	}
 	const opens = "--add-opens=java.base/java.lang=ALL-UNNAMED" // or WebHDFS fails every request
-	return slices.Concat([]string{java}, size, []string{opens, "-Dhadoop.home.dir=" + jars.dir, "-cp", jars.classPath(web)}), jars, nil
+	return slices.Concat([]string{java}, size, []string{opens, "-Dhadoop.home.dir=" + cached.Dir, "-cp", cached.ClassPath(web)}), cached, nil
 }
 
 const log4j = `log4j.rootLogger=INFO,console
@@ -275,9 +277,9 @@ func (h *HDFS) writeConfDir(settings map[string]string) error {
 
 // format gives the NameNode an empty name space. Formatting takes a JVM some seconds, so the result is kept beside the jars and
 // copied: every HDFS of this machine has the same ids, which disturbs nobody as none knows of the other.
-func (h *HDFS) format(ctx context.Context, dir string, jars fetched) error {
-	empty := filepath.Join(jars.dir, "formatted")
-	err := once(ctx, empty, func(temporary string) error {
+func (h *HDFS) format(ctx context.Context, dir string, cached jars.Fetched) error {
+	empty := filepath.Join(cached.Dir, "formatted")
+	err := jars.Once(ctx, empty, func(temporary string) error {
 		file := temporary + ".xml"
 		defer os.Remove(file)
 		err := writeConfiguration(file, map[string]string{"fs.defaultFS": "hdfs://" + h.Address, "dfs.namenode.name.dir": "file://" + temporary})
@@ -358,7 +360,7 @@ func nameNodeState(ctx context.Context, web string) (state string, live int, err
 func (h *HDFS) Java(ctx context.Context, class string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, h.jvm[0], slices.Concat(h.jvm[1:], []string{class}, args)...)
 	cmd.Env = append(os.Environ(), h.env...)
-	return output(cmd)
+	return jars.Output(cmd)
 }
 
 // HadoopLogin returns the environment variables that make Hadoop's Java client log in as a principal

@@ -16,6 +16,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/testenv/jars"
+
 	"github.com/segmentio/kafka-go"
 
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
@@ -400,7 +402,7 @@ func (k *Kafka) Close() error { return killAll(k.Brokers...) }
 // KafkaJVM is the command line of a JVM with Kafka's class path, with an archive of its classes: a start takes 2 to 4 s with it
 // instead of 6 to 10.
 func KafkaJVM(ctx context.Context) ([]string, error) {
-	java, jars, err := kafkaJars.withJava(ctx)
+	java, cached, err := jars.Kafka.WithJava(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -410,12 +412,12 @@ func KafkaJVM(ctx context.Context) ([]string, error) {
 	}
 	// An archive fits one JVM and one class path; the class path is in the folder's name.
 	sum := sha256.Sum256(version)
-	archive := filepath.Join(jars.dir, "classes-"+hex.EncodeToString(sum[:6])+".jsa")
+	archive := filepath.Join(cached.Dir, "classes-"+hex.EncodeToString(sum[:6])+".jsa")
 	jvm := func(flag string) []string {
-		return []string{java, "-Xms256m", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", flag, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", jars.classPath()}
+		return []string{java, "-Xms256m", "-Xmx1g", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", flag, "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", cached.ClassPath()}
 	}
-	err = once(ctx, archive, func(temporary string) error {
-		return dumpClasses(ctx, jvm("-XX:ArchiveClassesAtExit="+temporary), jars.dir)
+	err = jars.Once(ctx, archive, func(temporary string) error {
+		return dumpClasses(ctx, jvm("-XX:ArchiveClassesAtExit="+temporary), cached.Dir)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("make the class archive %s: %w", archive, err)

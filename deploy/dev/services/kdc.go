@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv/jars"
 )
 
 // Realm is that of a KDC.
@@ -34,7 +36,7 @@ type KDC struct {
 // StartKDC starts a KDC that knows the principals of a secured HDFS and these ones (without realm), and waits until it answers. dir is
 // a folder of its own. The caller calls Close.
 func StartKDC(ctx context.Context, dir string, principals ...string) (*KDC, error) {
-	java, jars, err := minikdcJars.withJava(ctx)
+	java, cached, err := jars.MiniKDC.WithJava(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +55,7 @@ func StartKDC(ctx context.Context, dir string, principals ...string) (*KDC, erro
 	k := &KDC{Config: filepath.Join(dir, "krb5.conf"), Keytab: filepath.Join(dir, "keytab"), address: loopback(ports[0])}
 	k.Daemon = &Daemon{
 		Name: "KDC", Log: filepath.Join(dir, "kdc.log"),
-		command: slices.Concat([]string{java, "-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", jars.classPath(), "org.apache.hadoop.minikdc.MiniKdc",
+		command: slices.Concat([]string{java, "-Xmx64m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", cached.ClassPath(), "org.apache.hadoop.minikdc.MiniKdc",
 			dir, settings, k.Keytab, NameNodePrincipal, dataNodePrincipal, webPrincipal}, principals),
 	}
 	if err := launch(ctx, k.ready, k.Daemon); err != nil {

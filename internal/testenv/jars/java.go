@@ -1,4 +1,4 @@
-package services
+package jars
 
 import (
 	"context"
@@ -12,21 +12,21 @@ import (
 	"strings"
 )
 
-// installLine is what a person types when a tool is missing.
-const installLine = "sudo apt-get install openjdk-25-jdk-headless maven"
+// InstallLine is what a person types when a tool is missing.
+const InstallLine = "sudo apt-get install openjdk-25-jdk-headless maven"
 
 // minJava is the version of Java that the servers are tested with.
 const minJava = 25
 
-// findJava returns the path of a JVM that the servers run on: of JAVA_HOME if that is set, else from PATH.
-func findJava(ctx context.Context) (string, error) {
+// FindJava returns the path of a JVM that the servers run on: of JAVA_HOME if that is set, else from PATH.
+func FindJava(ctx context.Context) (string, error) {
 	path := "java"
 	if home := os.Getenv("JAVA_HOME"); home != "" {
 		path = filepath.Join(home, "bin", "java")
 	}
 	path, err := exec.LookPath(path)
 	if err != nil {
-		return "", fmt.Errorf("no Java: %w; install it: %s", err, installLine)
+		return "", fmt.Errorf("no Java: %w; install it: %s", err, InstallLine)
 	}
 	out, err := exec.CommandContext(ctx, path, "-version").CombinedOutput()
 	if err != nil {
@@ -37,7 +37,7 @@ func findJava(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("%s: %w", path, err)
 	}
 	if major < minJava {
-		return "", fmt.Errorf("%s is Java %d, needed is %d or later; install it: %s, or point JAVA_HOME to one", path, major, minJava, installLine)
+		return "", fmt.Errorf("%s is Java %d, needed is %d or later; install it: %s, or point JAVA_HOME to one", path, major, minJava, InstallLine)
 	}
 	return path, nil
 }
@@ -53,8 +53,8 @@ func javaMajor(printed string) (int, error) {
 	return strconv.Atoi(found[1])
 }
 
-// output runs a JVM and returns all that it printed. An error leaves out the class path, which takes pages.
-func output(cmd *exec.Cmd) (string, error) {
+// Output runs a JVM and returns all that it printed. An error leaves out the class path, which takes pages.
+func Output(cmd *exec.Cmd) (string, error) {
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return "", fmt.Errorf("%v: %w: %s", cmd.Args[slices.Index(cmd.Args, "-cp")+2:], err, out)
@@ -65,7 +65,7 @@ func output(cmd *exec.Cmd) (string, error) {
 func findMaven() (string, error) {
 	path, err := exec.LookPath("mvn")
 	if err != nil {
-		return "", fmt.Errorf("no Maven: %w; install it: %s", err, installLine)
+		return "", fmt.Errorf("no Maven: %w; install it: %s", err, InstallLine)
 	}
 	return path, nil
 }
