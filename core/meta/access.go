@@ -102,10 +102,10 @@ func (f *accessFeed) current(st *state) accessFeed {
 			s.Tables[id] = access.Table{Name: t.Name, AllowedUsers: allowedUsers(t)}
 		}
 	}
-	for name, k := range st.links {
+	for name, k := range st.Links {
 		s.Links[name] = access.Link{Table: k.TableID, Remote: k.Remote}
 	}
-	for name, r := range st.remotes {
+	for name, r := range st.Remotes {
 		s.Remotes[r.ID] = name
 	}
 	s.Tag = fmt.Sprintf("%.16x", sha256.Sum256(encodeRow(s)))
@@ -160,32 +160,4 @@ func (s *Service) AwaitAccess(ctx context.Context, tag string) (*access.Snapshot
 // Forward redirects an API request as a follower would, without acting on it.
 func (s *Service) Forward(w http.ResponseWriter, r *http.Request) {
 	s.respond(w, r, nil, failed(wire.ErrForwardToOthers, "this member does not lead the control plane"))
-}
-
-// RemoteAt returns the remote cluster whose control plane has these addresses. Only the leader knows.
-func (s *Service) RemoteAt(metas []string) (found admin.Remote, ok bool) {
-	s.view(func(l *leading) outcome {
-		for _, r := range l.state.remotes {
-			if slices.Equal(r.Meta, metas) {
-				found, ok = *r, true
-			}
-		}
-		return done
-	})
-	return found, ok
-}
-
-// LinkPerRemote returns one link of each remote cluster that is not fenced off, by the link's name.
-// Only the leader knows any. It leaves out those that a pair is adding or dropping, which the remote cluster may lack.
-func (s *Service) LinkPerRemote() map[string]admin.Remote {
-	found, seen := map[string]admin.Remote{}, map[string]bool{}
-	s.view(func(l *leading) outcome {
-		for _, name := range sortedKeys(l.state.links) {
-			if k := l.state.links[name]; !seen[k.Remote] && !k.PeerIsLost() && !l.state.apart(k) {
-				found[name], seen[k.Remote] = *l.state.remotes[k.Remote], true
-			}
-		}
-		return done
-	})
-	return found
 }

@@ -15,12 +15,12 @@ func TestApplyKeepsLearnedAddresses(t *testing.T) {
 	apply := func(remote string, changes bool, want ...string) {
 		t.Helper()
 		said := c.ok("PUT", "/api/v1/links", set(remote, outbound("a", "rome", "")))
-		if got := c.leader().lead.state.remotes["rome"].Meta; !slices.Equal(got, want) || (said != `{"changes":[]}`) != changes {
+		if got := c.leader().lead.state.Remotes["rome"].Meta; !slices.Equal(got, want) || (said != `{"changes":[]}`) != changes {
 			t.Fatalf("addresses %v, want %v, after %s", got, want, said)
 		}
 	}
 	apply(rome, true, applied)
-	followed := *c.leader().lead.state.remotes["rome"]
+	followed := *c.leader().lead.state.Remotes["rome"]
 	followed.Meta = []string{learned}
 	followed.Followed = &admin.Followed{Applied: []string{applied}, Members: followed.Meta, Cluster: "c"}
 	c.leader().command(func(tx *tx) { tx.putRemote(&followed) }, func(outcome) {})
@@ -31,7 +31,7 @@ func TestApplyKeepsLearnedAddresses(t *testing.T) {
 	apply(rome, false, learned)
 	apply(strings.Replace(rome, "/t", "/other", 1), true, learned)
 	// The cluster is down, or was rebuilt where the file says.
-	c.leader().lostRemotes.Store("rome", true)
+	c.leader().links.LostRemotes.Store("rome", true)
 	apply(rome, true, learned, applied)
 	apply(rome, false, learned, applied)
 	apply(strings.Replace(rome, applied, edited, 1), true, edited)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/placement"
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -28,7 +29,7 @@ func newAPITable(t *metaapi.Table) admin.Table {
 		out.Split = string(t.Split.Phase)
 	}
 	if t.ClockAcceptedMicros != 0 {
-		out.ClockAccepted = moment(t.ClockAcceptedMicros)
+		out.ClockAccepted = links.TimeOf(t.ClockAcceptedMicros)
 	}
 	if t.RestoredMicros != 0 {
 		restored := time.UnixMicro(int64(t.RestoredMicros)).UTC()

@@ -39,11 +39,11 @@ func (tx *tx) noteChanges() {
 		for id, n := range next.nodes {
 			tx.nodeChanged(old.nodes[id], n)
 		}
-		for name, k := range next.links {
-			tx.linkChanged(old.links[name], k)
+		for name, k := range next.Links {
+			tx.linkChanged(old.Links[name], k)
 		}
-		for name, r := range next.remotes {
-			if !sameSettings(old.remotes[name], r) {
+		for name, r := range next.Remotes {
+			if !sameSettings(old.Remotes[name], r) {
 				tx.event("link", name, "set", nil, "remote cluster %s was set to %s", name, strings.Join(r.Meta, ","))
 			}
 		}
@@ -78,7 +78,7 @@ func (tx *tx) noteRemoval(kind, name string) {
 			}
 		}
 	case rowLinks:
-		if k := old.links[name]; k != nil {
+		if k := old.Links[name]; k != nil {
 			tx.event("link", name, "removed", []string{k.Table}, "link %s was removed", name)
 		}
 	case rowRemotes:
@@ -253,7 +253,7 @@ func (tx *tx) jobChanged(old, j *job.Job) {
 		Tables      []string
 	}
 	_ = json.Unmarshal(j.Spec, &spec) // most kinds name their tables so
-	if k := tx.state().links[spec.Link]; k != nil {
+	if k := tx.state().Links[spec.Link]; k != nil {
 		spec.Table = k.Table
 	}
 	if spec.Table != "" {

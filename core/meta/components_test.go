@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
@@ -15,10 +16,10 @@ func testTenure(now *time.Time) *tenure {
 	st := newState()
 	st.nodes[1] = &node{ID: 1}
 	st.tables[1] = &metaapi.Table{ID: 1, NeedsRole: true}
-	st.remotes["rome"] = &admin.Remote{Name: "rome", ID: 2}
+	st.Remotes["rome"] = &admin.Remote{Name: "rome", ID: 2}
 	k := &link{}
 	k.Name, k.Remote, k.Stream, k.RoleMS, k.LongestLeaseMS, k.TableID = "a", "rome", &admin.LinkStream{}, 10_000, 10_000, 1
-	st.links["a"] = k
+	st.Links["a"] = k
 	opts := &Options{Now: func() time.Time { return *now }}
 	opts.setDefaults()
 	return &tenure{state: st, opts: opts, log: opts.Logger, since: *now, warnings: map[string]time.Time{}}
@@ -47,27 +48,29 @@ func TestLivenessDecaysWithSilence(t *testing.T) {
 
 func TestWriteLeasesOfANewLeader(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	w := newWriteLeases(testTenure(&now))
-	if got := w.rolesOf(1).PeerLeaseLeft(w.state.links["a"]); got != 11*time.Second {
+	w := (&leading{tenure: testTenure(&now)}).newTestLinks().Leases
+	if got := w.RolesOf(1).PeerLeaseLeft(w.Links["a"]); got != 11*time.Second {
 		t.Errorf("a failover waits for %s, want the whole lease and the drift", got)
 	}
-	if got := w.tellRoles(now); got != nil {
+	if got := w.Remaining(now); got != nil {
 		t.Errorf("writes are allowed without a lease: %v", got)
 	}
-	w.rolesOf(1).RecordPeerState("a", linkrole.PeerState{Lease: time.Minute}, now)
-	if got := w.tellRoles(now.Add(4 * time.Second))[1]; got != 6000 {
+	w.RolesOf(1).RecordPeerState("a", linkrole.PeerState{Lease: time.Minute}, now)
+	if got := w.Remaining(now.Add(4 * time.Second))[1]; got != 6000 {
 		t.Errorf("%d ms left, want what remains of the link's own limit since the request", got)
 	}
 }
 
 func TestStartupFenceWaitsForEachRemote(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	st := testTenure(&now).state
-	f := newStartupFence(st, true)
-	if f.lift("oslo") || f.held(st.tables[1]).ReadOnly == "" {
+	l := &leading{tenure: testTenure(&now)}
+	st, f := l.state, l.newTestLinks().Startup
+	if f.Lift("oslo") || f.Apply(st.tables[1]).ReadOnly == "" {
 		t.Error("writable before rome has answered")
 	}
-	if !f.lift("rome") || f.lift("") || f.held(st.tables[1]).ReadOnly != "" {
+	if !f.Lift("rome") || f.Lift("") || f.Apply(st.tables[1]).ReadOnly != "" {
 		t.Error("not writable after rome has answered")
 	}
 }
+
+func (l *leading) newTestLinks() *links.Leader { return links.NewLeader(l.linkEnv(), true) }

@@ -20,10 +20,7 @@
 //	partitionTracker  leaders, configurations, routing and health of partitions
 //	balancer          operators and their steps, planned by package placement
 //	splitter          the phases of partition splits, and their orders
-//	linkMonitor       lag, retention and consistent points of links and streams
-//	writeLeases       the strict fences of links
-//	witnesses         reports to witnesses, and automatic failovers
-//	startupFence      linked tables that stay read-only after a cluster start
+//	links.Leader      lag, leases, witnesses and the startup fence of links (internal/links)
 //
 // To add one, create it in Service.begin, and call it from leading.reconcile if it writes rows. The
 // routes and bodies of /api/v1 are declared in internal/admin.

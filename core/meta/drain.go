@@ -4,21 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-)
-
-// A dropped table serves no clients, but its leaders keep publishing its standing streams until the
-// sinks have the whole log. The log ends with a cut, so that the final state can be restored as one
-// point in time. It must end soon after the drop: later, the name may be another table's.
-//
-// The times count from Table.DropUnix.
-const (
-	// finalCutFrom allows for the rounding of DropUnix and for the heartbeat that stops the writes.
-	finalCutFrom  = 2 * time.Second
-	finalCutUntil = 4 * time.Second
-	// lateCutUntil is how long a final cut is retried if it has not succeeded, as during an election.
-	lateCutUntil  = time.Minute
-	finalCutEvery = 500 * time.Millisecond
 )
 
 // startDrain marks the standing streams of a table that is being dropped.
@@ -37,7 +24,7 @@ func (l *leading) reconcileDropped(tx *tx, t *metaapi.Table) {
 	}
 	age := tx.now.Sub(time.Unix(t.DropUnix, 0))
 	tx.endDrains(t, func(s *metaapi.Stream) bool {
-		if idle, cut := l.links.drainProgress(t, s); idle && (cut && age > finalCutUntil || age > lateCutUntil) {
+		if idle, cut := l.links.Monitor.DrainProgress(t, s); idle && (cut && age > links.FinalCutUntil || age > links.LateCutUntil) {
 			l.log.Info("the log of a dropped table is drained", "table", t.Name, "id", t.ID, "stream", s.Name)
 			return true
 		}
@@ -62,23 +49,4 @@ func (tx *tx) endDrains(t *metaapi.Table, which func(*metaapi.Stream) bool) (end
 		tx.putTable(&next)
 	}
 	return ended
-}
-
-// drainProgress reports whether the sink has the whole log, and whether it has the final cut.
-func (lm *linkMonitor) drainProgress(t *metaapi.Table, s *metaapi.Stream) (idle, cut bool) {
-	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
-	idle = out.States[metaapi.LinkRunning] == out.Partitions && out.BehindEntries == 0
-	return idle, !out.Reached.Before(time.Unix(t.DropUnix, 0).Add(finalCutFrom))
-}
-
-// wantsFinalCut reports whether a dropped table is to be cut now.
-func (lm *linkMonitor) wantsFinalCut(t *metaapi.Table) bool {
-	age := lm.opts.Now().Sub(time.Unix(t.DropUnix, 0))
-	if t.Status != metaapi.TableDropped || age < finalCutFrom || age > lateCutUntil {
-		return false
-	}
-	return slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool {
-		idle, cut := lm.drainProgress(t, &s)
-		return s.Draining && (age < finalCutUntil || idle && !cut)
-	})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -34,7 +35,7 @@ func TestDroppedTableIsKeptUntilItIsDrained(t *testing.T) {
 		kept := func() bool { return c.leader().lead.state.tables[u.ID] != nil }
 		c.reportArchive(&u, metaapi.LinkReport{State: "failing", BehindEntries: 3})
 		c.ok("DELETE", "/api/v1/tables/u?hold_seconds=1", "")
-		if c.step(finalCutFrom); len(c.leader().CutTables()) != 1 {
+		if c.step(links.FinalCutFrom); len(c.leader().CutTables()) != 1 {
 			t.Error("there is no final cut")
 		}
 		if c.step(10 * time.Second); len(c.leader().CutTables()) != 0 {
@@ -77,7 +78,7 @@ func TestLaggingArchiveIsNotRunning(t *testing.T) {
 	c, u := newArchivedCluster(t)
 	for lagMS, want := range map[int64]string{2000: metaapi.LinkRunning, 76000: streamLagging} {
 		c.reportArchive(&u, metaapi.LinkReport{State: metaapi.LinkRunning, LagMS: lagMS})
-		if got := c.leader().lead.links.apiStreams(false)[0].Out.State; got != want {
+		if got := c.leader().lead.streams().apiStreams(false)[0].Out.State; got != want {
 			t.Errorf("%d ms behind: %s, want %s", lagMS, got, want)
 		}
 	}

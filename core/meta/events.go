@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -51,11 +52,11 @@ const (
 var aspects = map[[2]string]string{
 	{admin.EventNode, nodeJoined}: nodeDown, {admin.EventNode, nodeDown}: nodeDown, {admin.EventNode, nodeUp}: nodeDown,
 	{admin.EventNode, admin.EventImpaired}: admin.EventImpaired, {admin.EventNode, nodeRecovered}: admin.EventImpaired,
-	{admin.EventNode, nodeReloaded}: nodeReloaded,
-	{admin.EventNode, nodeDamaged}:  nodeDamaged,
-	{"member", elected}:             elected,
-	{witnessEvent, admin.AutoReady}: witnessEvent, {witnessEvent, admin.AutoNotReady}: witnessEvent,
-	{witnessEvent, admin.AutoRefused}: witnessEvent, {witnessEvent, admin.AutoFailedOver}: witnessEvent,
+	{admin.EventNode, nodeReloaded}:       nodeReloaded,
+	{admin.EventNode, nodeDamaged}:        nodeDamaged,
+	{"member", elected}:                   elected,
+	{links.WitnessEvent, admin.AutoReady}: links.WitnessEvent, {links.WitnessEvent, admin.AutoNotReady}: links.WitnessEvent,
+	{links.WitnessEvent, admin.AutoRefused}: links.WitnessEvent, {links.WitnessEvent, admin.AutoFailedOver}: links.WitnessEvent,
 	{"link", "created"}: linkLags, {"link", linkLags}: linkLags, {"link", linkCaughtUp}: linkLags,
 }
 
@@ -145,8 +146,8 @@ func (l *leading) reconcileEvents(tx *tx) {
 	if tx.now.Sub(l.linksJudged) >= judgeLinksEvery {
 		l.linksJudged = tx.now
 		l.described = nil
-		for _, name := range sortedKeys(l.state.links) {
-			k := l.apiLink(l.state.links[name], false)
+		for _, name := range sortedKeys(l.state.Links) {
+			k := l.links.Status(l.state.Links[name], false)
 			if l.described = append(l.described, k); k.Paused == "" && !k.PeerIsLost() && len(tx.events) < maxEventsAtOnce/2 {
 				tx.noteLag(k)
 			}

@@ -128,8 +128,8 @@ func TestGoldenLinkWithAWitness(t *testing.T) {
 		`"witness":{"name":"oslo","cluster":"paris","id":"X","max_loss_ms":30000,"config":{"address":"w:1"}},"enrolment":7,` +
 		`"peer_terms":{"lease_ms":10000,"witness":"X"}}}`
 	st := newState()
-	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.links["l"])) != row {
-		t.Errorf("got %s, %v", encodeRow(st.links["l"]), err)
+	if err := st.load(rowLinks+"l", []byte(row)); err != nil || string(encodeRow(st.Links["l"])) != row {
+		t.Errorf("got %s, %v", encodeRow(st.Links["l"]), err)
 	}
 }
 

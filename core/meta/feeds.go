@@ -25,7 +25,7 @@ func (s *Service) feedRoutes(a api) {
 		list := []admin.Feed{}
 		for _, t := range l.state.tables {
 			for _, stream := range feedsOf(t) {
-				list = append(list, l.links.apiFeed(t, &stream, false))
+				list = append(list, l.streams().apiFeed(t, &stream, false))
 			}
 		}
 		slices.SortFunc(list, func(a, b admin.Feed) int { return strings.Compare(a.Name, b.Name) })
@@ -36,7 +36,7 @@ func (s *Service) feedRoutes(a api) {
 		if !out.ok() {
 			return admin.Feed{}, out
 		}
-		return l.links.apiFeed(t, &stream, true), done
+		return l.streams().apiFeed(t, &stream, true), done
 	})
 	change(a, admin.RemoveFeedRoute, func(tx *tx, r *http.Request, _ none) (none, outcome) {
 		return nil, tx.removeFeed(r.PathValue("feed"))
@@ -85,13 +85,13 @@ func withoutFeeds(t *metaapi.Table) outcome {
 	return done
 }
 
-func (lm *linkMonitor) apiFeed(t *metaapi.Table, s *metaapi.Stream, detail bool) admin.Feed {
-	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
-	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, lm.retention(t, s, out)
+func (ss streamStatus) apiFeed(t *metaapi.Table, s *metaapi.Stream, detail bool) admin.Feed {
+	out := ss.monitor.Side(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
+	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, ss.monitor.Retention(t, s, out)
 	f := admin.Feed{
 		FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out, UnnamedGeneration: s.UnnamedGeneration(),
 	}
-	f.ResyncLoss, f.ResyncLossCode = lm.resyncLoss(s, out)
+	f.ResyncLoss, f.ResyncLossCode = ss.resyncLoss(s, out)
 	if s.Feed.PausedUnix != 0 {
 		f.PausedAt = time.Unix(s.Feed.PausedUnix, 0).UTC()
 	}
@@ -188,8 +188,8 @@ func (tx *tx) pauseFeed(name, by string) outcome {
 }
 
 // resyncLoss says which deletes a resync of a feed would not publish, or is "".
-func (lm *linkMonitor) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) (string, errcode.Code) {
-	stopped, continues := max(out.States[metaapi.FeedStopped], len(s.Feed.Recovered)), lm.state.continuesFeeds()
+func (ss streamStatus) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) (string, errcode.Code) {
+	stopped, continues := max(out.States[metaapi.FeedStopped], len(s.Feed.Recovered)), ss.state.continuesFeeds()
 	switch {
 	case stopped > 0 && continues:
 		loss := fmt.Sprintf("%d of %d partitions have stopped: consumers miss their lost changes, and get deletes only for rows that the topic still has",
@@ -213,7 +213,7 @@ func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 	if !out.ok() {
 		return out
 	}
-	feed, loss := *s.Feed, tx.l.links.apiFeed(t, &s, false).ResyncLoss
+	feed, loss := *s.Feed, tx.l.streams().apiFeed(t, &s, false).ResyncLoss
 	feed.Snapshot, feed.PausedUnix, feed.Recovered, feed.Resync = true, 0, nil, ""
 	feed.SolePublisher = q.SolePublisher
 	switch {

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/roster"
 )
@@ -12,19 +13,16 @@ import (
 func TestClusterIsNotReplacedByItsOwnAnswer(t *testing.T) {
 	for _, stored := range []string{"", "predecessor"} {
 		now, r := time.Unix(1, 0), &admin.Remote{Name: "east", ID: 1, Identity: admin.RemoteIdentity{Cluster: stored}}
-		l := &leading{
-			tenure:    &tenure{state: &state{remotes: map[string]*admin.Remote{r.Name: r}}, opts: &Options{Now: func() time.Time { return now }}},
-			sightings: map[string]*sightings{},
-		}
-		l.admitPeer("1", "new")
-		l.admitPeer("1", "other")
-		next := l.identify(r, "new", now.Add(time.Second))
-		if got := l.standing("1", "new"); got == roster.Replaced || !l.admitPeer("1", "new").ok() {
+		l := links.NewLeader(&links.Env{Rows: &links.Rows{Remotes: map[string]*admin.Remote{r.Name: r}}, Now: func() time.Time { return now }}, false)
+		l.AdmitPeer("1", "new")
+		l.AdmitPeer("1", "other")
+		next := l.Identify(r, "new", now.Add(time.Second))
+		if got := l.Standing("1", "new"); got == roster.Replaced || l.AdmitPeer("1", "new") != nil {
 			t.Errorf("after %q, the cluster that has answered is refused, or %q", stored, got)
 		}
 		r.Identity = next
-		if l.standing("1", "new") != roster.Linked || l.standing("1", "other") != roster.Replaced {
-			t.Errorf("after %q and the stored identity: %q and %q", stored, l.standing("1", "new"), l.standing("1", "other"))
+		if l.Standing("1", "new") != roster.Linked || l.Standing("1", "other") != roster.Replaced {
+			t.Errorf("after %q and the stored identity: %q and %q", stored, l.Standing("1", "new"), l.Standing("1", "other"))
 		}
 	}
 }

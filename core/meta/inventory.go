@@ -55,7 +55,7 @@ func (s *Service) HasTable(id int32) (has bool, err error) {
 func (s *Service) TurnOf(id int32) (turn metaapi.Turn, err error) {
 	out := s.view(func(l *leading) outcome {
 		if t := l.state.tables[id]; t != nil {
-			if turn = t.Turn; l.startup.held(t).Turn != turn {
+			if turn = t.Turn; l.links.Startup.Apply(t).Turn != turn {
 				err = errors.New("it is not known yet whether another cluster has taken the table over")
 			}
 		}

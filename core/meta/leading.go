@@ -13,6 +13,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/placement"
@@ -55,14 +56,8 @@ type leading struct {
 	parts     *partitionTracker
 	balancer  *balancer
 	splits    *splitter
-	links     *linkMonitor
-	leases    *writeLeases
-	witnesses *witnesses
-	startup   *startupFence
-	peerLinks map[string]peerLinks  // by remote cluster
-	sightings map[string]*sightings // by remote cluster
+	links     *links.Leader
 	pairWatch *pairWatch
-	drains    []*fencedDrain
 	access    accessFeed
 	refusals  *openRefusals
 
@@ -222,14 +217,12 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 	s.lead = &leading{
 		tenure: t, s: s, term: term, fence: fence, dirty: true, tables: firstTablesVersion(f, now), waiters: map[int32][]func(error){},
 		told: map[keys.NodeID]toldTables{}, firstTable: st.settings.NextTable,
-		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts), links: newLinkMonitor(t, nodes, parts),
-		splits: &splitter{t, nodes, parts}, pairWatch: newPairWatch(now), sightings: map[string]*sightings{},
-		leases: newWriteLeases(t), startup: newStartupFence(st, s.opts.AskPeer != nil), peerLinks: map[string]peerLinks{},
+		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts),
+		splits: &splitter{t, nodes, parts}, pairWatch: newPairWatch(now),
 	}
-	s.lead.witnesses = newWitnesses(s.lead)
-	s.lead.links.reported = s.lead.witnesses.reported
+	s.lead.links = links.NewLeader(s.lead.linkEnv(), s.links.AskPeer != nil)
 	s.lead.refusals = resumeRefusals(st.events.list)
-	s.wakeWitnesses()
+	s.links.WakeWitnesses()
 	s.board.Load(slices.Collect(maps.Values(st.jobs)))
 	s.log.Info("lead the control plane", "term", term, "tables", len(st.tables), "nodes", len(st.nodes))
 }
@@ -335,7 +328,7 @@ func (s *Service) pump(now time.Time) {
 func (l *leading) joinLinkCommands(tx *tx, first *command) {
 	tables := map[int32]bool{}
 	joins := func(c *command) bool {
-		k := l.state.links[c.link]
+		k := l.state.Links[c.link]
 		if k == nil || c.by != first.by || tables[k.TableID] || len(tables) == linksPerWrite {
 			return false
 		}
@@ -485,11 +478,11 @@ func (tx *tx) putJob(j *job.Job) {
 }
 
 func (tx *tx) putRemote(r *admin.Remote) {
-	tx.stage(remoteRow(r.Name), put(remoteRow(r.Name), encodeRow(r)), func(st *state) { st.remotes[r.Name] = r })
+	tx.stage(remoteRow(r.Name), put(remoteRow(r.Name), encodeRow(r)), func(st *state) { st.Remotes[r.Name] = r })
 }
 
 func (tx *tx) putLink(k *link) {
-	tx.stage(linkRow(k.Name), put(linkRow(k.Name), encodeRow(k)), func(st *state) { st.links[k.Name], st.linksByTable = k, nil })
+	tx.stage(linkRow(k.Name), put(linkRow(k.Name), encodeRow(k)), func(st *state) { st.SetLink(k.Name, k) })
 }
 
 func (tx *tx) delete(name string, apply func(*state)) {

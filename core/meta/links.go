@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -29,21 +30,9 @@ type linksBody struct {
 // maxLinks bounds the links of a cluster, and its remotes.
 const maxLinks = 1000
 
-// tableLinks returns the links of a table.
-func (s *state) tableLinks(table int32) linkrole.Links {
-	if s.linksByTable == nil {
-		s.linksByTable = map[int32]linkrole.Links{}
-		for _, name := range sortedKeys(s.links) {
-			k := s.links[name]
-			s.linksByTable[k.TableID] = append(s.linksByTable[k.TableID], k)
-		}
-	}
-	return s.linksByTable[table]
-}
-
 // linksOf lists the links of a table by name.
 func (s *state) linksOf(table int32) (names []string) {
-	for _, k := range s.tableLinks(table) {
+	for _, k := range s.TableLinks(table) {
 		names = append(names, k.Name)
 	}
 	return names
@@ -65,7 +54,7 @@ type linkEdit struct {
 func (tx *tx) editLinks() *linkEdit {
 	st := tx.state()
 	return &linkEdit{
-		tx: tx, remotes: maps.Clone(st.remotes), links: maps.Clone(st.links), touched: map[int32]bool{}, changes: []admin.LinkChange{},
+		tx: tx, remotes: maps.Clone(st.Remotes), links: maps.Clone(st.Links), touched: map[int32]bool{}, changes: []admin.LinkChange{},
 		fed: map[int32]*metaapi.Table{}, roles: map[int32]linkrole.Links{}, last: max(st.settings.LastGeneration, tx.lastGeneration),
 	}
 }
@@ -92,7 +81,7 @@ func (tx *tx) applyLinks(q *linksBody, since time.Time) ([]admin.LinkChange, ref
 	}
 	out := e.finish(q.DryRun)
 	if out.ok() && !q.DryRun {
-		if tx.pair.part, tx.pair.adopt = q.Pair, q.Adopt; q.Unpair && tx.state().pair != nil {
+		if tx.pair.part, tx.pair.adopt = q.Pair, q.Adopt; q.Unpair && tx.state().Pair != nil {
 			tx.unpair()
 		}
 	}
@@ -136,7 +125,7 @@ func (e *linkEdit) putRemote(r *admin.Remote) outcome {
 		return out
 	}
 	old := e.remotes[r.Name]
-	e.tx.l.s.keepFollowed(r, old)
+	e.tx.l.s.links.KeepFollowed(r, old)
 	switch {
 	case old == nil:
 		e.note("remote", r.Name, "add", fmt.Sprintf("id %d at %s", r.ID, strings.Join(r.Meta, ", ")))
@@ -240,7 +229,7 @@ func (e *linkEdit) putLink(k *link, edit linkrole.Edit) outcome {
 // removed because its data was bad.
 func (e *linkEdit) resumeLost(t *metaapi.Table, k *link) {
 	i := slices.IndexFunc(t.Inbound, func(in metaapi.Inbound) bool { return in.Link == k.Name && in.Cluster == e.RemoteID(k.Remote) })
-	if i >= 0 && k.Inbound != nil && e.tx.state().links[k.Name] == nil && t.Inbound[i].Paused == "" {
+	if i >= 0 && k.Inbound != nil && e.tx.state().Links[k.Name] == nil && t.Inbound[i].Paused == "" {
 		k.SyncID, k.FirstSyncID = t.Inbound[i].Seed, t.Inbound[i].FirstSeed
 	}
 }
@@ -352,23 +341,23 @@ func (e *linkEdit) stage(tables []*metaapi.Table) {
 	tx, st := e.tx, e.tx.state()
 	e.openIdentities()
 	for _, name := range sortedKeys(e.remotes) {
-		if r := e.remotes[name]; st.remotes[name] != r {
+		if r := e.remotes[name]; st.Remotes[name] != r {
 			tx.putRemote(r)
 		}
 	}
 	for _, name := range sortedKeys(e.links) {
-		if k := e.links[name]; st.links[name] != k {
+		if k := e.links[name]; st.Links[name] != k {
 			tx.putLink(k)
 		}
 	}
-	for _, name := range sortedKeys(st.links) {
+	for _, name := range sortedKeys(st.Links) {
 		if e.links[name] == nil {
-			tx.delete(linkRow(name), func(st *state) { delete(st.links, name); st.linksByTable = nil })
+			tx.delete(linkRow(name), func(st *state) { st.SetLink(name, nil) })
 		}
 	}
 	for _, t := range tables {
 		old := st.tables[t.ID]
-		e.rolesOf(t.ID).BeginLeases(st.tableLinks(t.ID), old.ReadOnly == "")
+		e.rolesOf(t.ID).BeginLeases(st.TableLinks(t.ID), old.ReadOnly == "")
 		if !same(old, t) || tx.staged(tableRow(t.ID)) {
 			tx.putTable(t)
 		}
@@ -391,7 +380,7 @@ func (e *linkEdit) stage(tables []*metaapi.Table) {
 func (e *linkEdit) derive(t *metaapi.Table) (*metaapi.Table, outcome) {
 	next, roles := *t, e.rolesOf(t.ID)
 	next.Streams, next.Linked = unlinked(t), t.Linked || len(roles.Links) > 0
-	if len(roles.Links)+len(e.tx.state().tableLinks(t.ID)) > 0 { // after a rebuild, a table keeps its role until its links are applied
+	if len(roles.Links)+len(e.tx.state().TableLinks(t.ID)) > 0 { // after a rebuild, a table keeps its role until its links are applied
 		roles.UpdateDescriptor(&next)
 	}
 	users := map[string][]*link{}   // by stream
@@ -438,7 +427,7 @@ func (e *linkEdit) stream(t *metaapi.Table, name string, users []*link) (metaapi
 		}
 		s.RetainBytes = longest(s.RetainBytes, k.Stream.RetainBytes)
 		s.RetainSeconds = longest(s.RetainSeconds, k.Stream.RetainSeconds)
-		s.CutEveryMS = oftenest(s.CutEveryMS, k.Stream.CutEveryMS)
+		s.CutEveryMS = links.ShortestInterval(s.CutEveryMS, k.Stream.CutEveryMS)
 	}
 	s.OnlyCuts = e.tx.state().version.Acknowledged >= metaapi.Version4 && !slices.ContainsFunc(users, func(k *link) bool { return k.Stream.CutEveryMS == 0 })
 	s.Generation = e.generation(t, &s)
@@ -471,7 +460,7 @@ func (e *linkEdit) generation(t *metaapi.Table, s *metaapi.Stream) uint32 {
 
 // linkNamed finds a link.
 func (s *state) linkNamed(name string) (*link, outcome) {
-	if k := s.links[name]; k != nil {
+	if k := s.Links[name]; k != nil {
 		return k, done
 	}
 	if _, _, feed := s.feedNamed(name); feed.ok() {
@@ -497,18 +486,18 @@ func (e *linkEdit) removeLink(name string) outcome {
 
 // forgetRemote removes an unused remote cluster, which frees its id.
 func (tx *tx) forgetRemote(name string) outcome {
-	if tx.state().remotes[name] == nil {
+	if tx.state().Remotes[name] == nil {
 		return failed(wire.ErrObjectNotFound, "there is no remote cluster %q", name)
 	}
-	if p := tx.state().pair; p != nil && p.Remote == name {
+	if p := tx.state().Pair; p != nil && p.Remote == name {
 		return failed(wire.ErrInvalidState, "remote cluster %q is paired with this one: run pegasus site unpair first", name)
 	}
-	for _, link := range sortedKeys(tx.state().links) {
-		if tx.state().links[link].Remote == name {
+	for _, link := range sortedKeys(tx.state().Links) {
+		if tx.state().Links[link].Remote == name {
 			return failed(wire.ErrInvalidState, "remote cluster %q is used by link %q: run pegasus link rm %s first", name, link, link)
 		}
 	}
-	tx.delete(remoteRow(name), func(st *state) { delete(st.remotes, name) })
+	tx.delete(remoteRow(name), func(st *state) { delete(st.Remotes, name) })
 	tx.l.log.Info("forget a remote cluster", "name", name)
 	return done
 }
@@ -529,5 +518,32 @@ func (tx *tx) unlinkTable(name string) outcome {
 	t.Linked, t.ReadOnly, t.Turn, t.NeedsRole, t.Streams, t.Inbound = false, "", "", false, unlinked(old), nil
 	tx.putTable(&t)
 	tx.l.log.Info("table unlinked", "table", name)
+	return done
+}
+
+// checkWitness validates the settings of a link that decide how it fails over: mode, witness and group.
+func (e *linkEdit) checkWitness(k *link) outcome {
+	if k.Consistent() && k.Stream != nil { // an earlier release could not switch it over
+		if err := e.tx.l.requireVersion(metaapi.Version4, "a standby link with mode: consistent"); err != nil {
+			return failed(wire.ErrInvalidVersion, "link %q: %v", k.Name, err)
+		}
+	}
+	if k.Witness == nil && k.Group == "" {
+		return done
+	}
+	if err := e.tx.l.requireVersion(metaapi.Version3, "a link with a witness or a group"); err != nil {
+		return failed(wire.ErrInvalidVersion, "link %q: %v", k.Name, err)
+	}
+	if k.Witness == nil {
+		return done
+	}
+	if k.RoleMS == 0 || k.Witness.ID == "" || k.Witness.MaxLossMS <= 0 {
+		return failed(wire.ErrInvalidParameters, "link %q: a witness needs a strict fence, its ID and a bound on the loss", k.Name)
+	}
+	for _, name := range sortedKeys(e.links) {
+		if o := e.links[name]; name != k.Name && o.Table == k.Table && o.Witness != nil {
+			return failed(wire.ErrInvalidState, "link %q: table %q already has a witness on link %q, and two standbys could both take over", k.Name, k.Table, name)
+		}
+	}
 	return done
 }

@@ -67,7 +67,7 @@ func TestLinksApply(t *testing.T) {
 			t.Errorf("dry run: no %s in %s", want, dry)
 		}
 	}
-	if c.table("u").Linked || len(c.leader().lead.state.links) != 0 {
+	if c.table("u").Linked || len(c.leader().lead.state.Links) != 0 {
 		t.Fatal("a dry run changed something")
 	}
 	inbound := `{"name":"b","table":"v","remote":"rome","read_only":"it is filled by link b","inbound":{"source":"v","config":{"topic":"v"}}}`
@@ -161,8 +161,8 @@ func TestLinksRefused(t *testing.T) {
 	c.refused("DELETE", "/api/v1/tables/u/linked", "", 409, "duplicated by link a")
 	c.refused("DELETE", "/api/v1/links/b", "", 404, "no link")
 	c.refused("POST", "/api/v1/links/b/pause", "", 404, "no link")
-	if len(c.leader().lead.state.links) != 1 || len(c.leader().lead.state.remotes) != 1 {
-		t.Errorf("refused, and something is there: %+v", c.leader().lead.state.links)
+	if len(c.leader().lead.state.Links) != 1 || len(c.leader().lead.state.Remotes) != 1 {
+		t.Errorf("refused, and something is there: %+v", c.leader().lead.state.Links)
 	}
 
 	// Once the link is gone all that can be done; a table that is recalled is a table like any other.
@@ -307,7 +307,7 @@ func TestReportsFromBeforeAResyncDoNotCount(t *testing.T) {
 	want := func(state string) {
 		t.Helper()
 		c.step(2 * time.Second)
-		if l := c.leader().lead; l.apiLink(l.state.links["b"], false).In.State != state {
+		if l := c.leader().lead; l.links.Status(l.state.Links["b"], false).In.State != state {
 			t.Errorf("the link is not %s: %s", state, c.ok("GET", "/api/v1/links/b", ""))
 		}
 	}
@@ -339,7 +339,9 @@ func TestSeedNumbers(t *testing.T) {
 		t.Errorf("numbers %d, %d, %d", first, second, third)
 	}
 	l := c.leader().lead
-	l.state.links, l.state.linksByTable = map[string]*link{}, nil
+	for name := range l.state.Links {
+		l.state.SetLink(name, nil)
+	}
 	if rebuilt := add("w"); rebuilt != third {
 		t.Errorf("number %d after a rebuild, was %d", rebuilt, third)
 	}
@@ -364,8 +366,8 @@ func TestLinksAfterRebuild(t *testing.T) {
 		t.Errorf("%+v %+v", got.out.Problems, got.state.settings)
 	}
 	l := c.leader().lead
-	l.state.linksByTable = nil
-	l.state.links, l.state.remotes, l.state.settings = map[string]*link{}, map[string]*admin.Remote{}, got.state.settings
+	l.state.SetLink("a", nil)
+	l.state.Links, l.state.Remotes, l.state.settings = map[string]*link{}, map[string]*admin.Remote{}, got.state.settings
 	c.ok("PUT", "/api/v1/links", set(rome, outbound("a", "rome", "")))
 	if now := c.table("u").Streams[0].Generation; now != generation {
 		t.Errorf("the same stream: generation %d, was %d", now, generation)
@@ -406,7 +408,7 @@ func TestDecisionIsBoundOnce(t *testing.T) {
 	c := newLinkCluster(t)
 	target := `{"name":"b","table":"v","remote":"rome","read_only":"a target","inbound":{"source":"v","config":{"on_existing":"replace"}}}`
 	c.ok("PUT", "/api/v1/links", set(rome, target))
-	link := func() *link { return c.leader().lead.state.links["b"] }
+	link := func() *link { return c.leader().lead.state.Links["b"] }
 	bind := func(seed int64, incarnation string, index int) string {
 		return fmt.Sprintf(`{"seed":%d,"history":{"incarnation":%q,"partitions":[{"index":%d,"timestamp":1}]}}`, seed, incarnation, index)
 	}

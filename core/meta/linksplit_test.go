@@ -29,7 +29,7 @@ func TestPointsAcrossASplit(t *testing.T) {
 		if p := f.status(); !p.At.IsZero() && p.To.IsZero() {
 			at = p.At.UnixMicro()
 		}
-		return f.leader().lead.links.goals()[0].ID, at
+		return f.leader().lead.links.Monitor.Goals()[0].ID, at
 	}
 	if goal, _ := after(report(0, 2, "", c1, c2), report(1, 2, "", c1, c2)); goal != "c1" {
 		t.Errorf("goal %s before any child is read, want c1", goal)
@@ -37,7 +37,7 @@ func TestPointsAcrossASplit(t *testing.T) {
 	if goal, at := after(report(0, 2, "c1", c2), report(1, 2, "c1", c2), report(2, 4, "", c2)); goal != "c1" || at != 10 {
 		t.Errorf("goal %s at %d while one child lacks the cut, want c1 at 10", goal, at)
 	}
-	if in := f.leader().lead.apiLink(f.leader().lead.state.links["a"], false).In; in.State != metaapi.LinkRunning {
+	if in := f.leader().lead.links.Status(f.leader().lead.state.Links["a"], false).In; in.State != metaapi.LinkRunning {
 		t.Errorf("state %s: a child whose parent has not split yet is not missing", in.State)
 	}
 	if goal, _ := after(report(0, 2, "c1", c2), report(1, 2, "c1", c2), report(2, 4, "", c2), report(3, 4, "", c2)); goal != "c2" {

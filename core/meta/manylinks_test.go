@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
@@ -45,7 +46,7 @@ func TestCommandsOnLinksOfOtherTablesShareAWrite(t *testing.T) {
 		t.Fatalf("outcomes %v, writes %p", ends, txs)
 	}
 	st := s.lead.state
-	if u, v := st.links["u"], st.links["v"]; u.FenceReason+v.FenceReason != "" || u.SyncID <= v.SyncID || int64(st.settings.LastGeneration) != u.SyncID {
+	if u, v := st.Links["u"], st.Links["v"]; u.FenceReason+v.FenceReason != "" || u.SyncID <= v.SyncID || int64(st.settings.LastGeneration) != u.SyncID {
 		t.Errorf("%+v, %+v, and the last number is %d", u, v, st.settings.LastGeneration)
 	}
 }
@@ -53,15 +54,15 @@ func TestCommandsOnLinksOfOtherTablesShareAWrite(t *testing.T) {
 func TestStartupFenceStaysUntilAFailoverIsStored(t *testing.T) {
 	c := twoLinks(t)
 	s := c.leader()
-	s.lead.startup.unheard["rome"] = true
+	s.lead.links.Startup.Pending["rome"] = true
 	ctx, timeOut := context.WithCancel(t.Context())
-	s.opts.AskPeer = func(context.Context, []string) (PeerWord, error) {
+	s.links.AskPeer = convertAskPeer(func(context.Context, []string) (PeerWord, error) {
 		timeOut()
 		return PeerWord{GivenUp: map[string]GivenUp{"u": {Number: 7}, "v": {Number: 7}}}, nil
-	}
-	s.askPeer(ctx, peer{name: "rome", links: []string{"u", "v"}})
+	})
+	s.links.PollPeer(ctx, links.Peer{Name: "rome", Links: []string{"u", "v"}})
 	for _, name := range []string{"u", "v"} {
-		if held := s.lead.startup.held(new(c.table(name))); held.ReadOnly == "" && held.Turn != metaapi.TurnGone {
+		if held := s.lead.links.Startup.Apply(new(c.table(name))); held.ReadOnly == "" && held.Turn != metaapi.TurnGone {
 			t.Errorf("table %s accepts writes", name)
 		}
 	}
@@ -96,7 +97,7 @@ func TestNewTableDoesNotKeepADrainFromEnding(t *testing.T) {
 	for _, name := range []string{"u", "v"} { // the standby has a copy of neither
 		pair.Members = append(pair.Members, pairing.Member{TableIdentity: admin.TableIdentity{Key: name, Link: name}, Name: name, ID: c.table(name).ID})
 	}
-	l.state.pair, l.pairWatch.peer.Catalog = pair, new(admin.Catalog)
+	l.state.Pair, l.pairWatch.peer.Catalog = pair, new(admin.Catalog)
 	c.refused("POST", "/api/v1/links/v/turn", `{"turn":"leaving","if":[""],"run":"b"}`, 409, "has no copy")
 	c.ok("POST", "/api/v1/links/u/turn", `{"turn":"leaving","if":["leaving"],"run":"b"}`)
 	c.ok("POST", "/api/v1/links/u/turn", `{"turn":"serving","if":["leaving"],"run":"b"}`)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/rules/spread"
@@ -16,8 +17,8 @@ import (
 
 // reply records a heartbeat and builds its reply.
 func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaapi.HeartbeatReply {
-	if now.Sub(time.UnixMilli(hb.StartUnixMS)) > youngProcess { // this is no restart of the whole cluster
-		l.hear("")
+	if now.Sub(time.UnixMilli(hb.StartUnixMS)) > links.YoungProcess { // this is no restart of the whole cluster
+		l.links.LiftStartupFence("")
 	}
 	reply := &metaapi.HeartbeatReply{ClusterUUID: l.state.cluster.UUID, ClusterID: l.state.cluster.ID, TablesVersion: l.tables}
 	if v.refused != "" {
@@ -36,7 +37,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 	if hb.TablesVersion != l.tables { // not "<": the versions of different leaders have no order
 		l.tellTables(hb, reply)
 	}
-	reply.Roles, reply.Goals = l.leases.tellRoles(now), l.links.goals()
+	reply.Roles, reply.Goals = l.links.Leases.Remaining(now), l.links.Monitor.Goals()
 	reply.Shares = l.nodes.shares(hb)
 	l.era = cmp.Or(max(l.era, hb.Era), uint64(now.UnixMicro()))
 	reply.Era = l.era

@@ -16,7 +16,7 @@ func TestTableIsOutdatedUntilItsLeadersHaveHeard(t *testing.T) {
 	c.command(cmd("create t 4 3"))
 	c.step(10 * time.Second)
 	l := c.leader().lead
-	outdated := l.rolesOf(l.state.tableByName("t").ID).MayApplyRemovedLink
+	outdated := l.links.Monitor.RolesOf(l.state.tableByName("t").ID).MayApplyRemovedLink
 	if outdated() {
 		t.Fatal("outdated at rest")
 	}
@@ -35,7 +35,7 @@ func TestLinkIsIdleOnlyWhenEveryPartitionRefusesIt(t *testing.T) {
 	c.step(10 * time.Second)
 	l, k := c.leader().lead, new(link)
 	k.ThirdFailover = &linkrole.ThirdFailover{By: "rome", ID: 7}
-	roles := l.rolesOf(l.state.tableByName("t").ID)
+	roles := l.links.Monitor.RolesOf(l.state.tableByName("t").ID)
 	for _, number := range []int64{6, 7} {
 		for _, p := range l.state.sortedPartitions() {
 			if roles.RefusesRows(k) {

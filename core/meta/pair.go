@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -37,14 +38,14 @@ func (s *Service) pairRoutes(a api) {
 		return admin.PairAnswer{Pair: l.pairStatus()}, done
 	})
 	get(a, admin.CatalogRoute, func(l *leading, r *http.Request) (admin.CatalogAnswer, outcome) {
-		if p := l.state.pair; p == nil || fmt.Sprint(l.leases.RemoteID(p.Remote)) != r.PathValue("id") {
+		if p := l.state.Pair; p == nil || fmt.Sprint(l.links.Leases.RemoteID(p.Remote)) != r.PathValue("id") {
 			return admin.CatalogAnswer{}, failed(wire.ErrObjectNotFound, "cluster %s is not paired with the caller: run pegasus site pair, or site unpair",
 				l.state.cluster.Name)
 		}
-		if out := l.admitPeer(r.PathValue("id"), r.FormValue("cluster")); !out.ok() {
-			return admin.CatalogAnswer{}, out
+		if err := l.links.AdmitPeer(r.PathValue("id"), r.FormValue("cluster")); err != nil {
+			return admin.CatalogAnswer{}, refusedBy(err)
 		}
-		answer := admin.CatalogAnswer{Catalog: l.pairSite(l.state).Catalog(), Cluster: l.identity()}
+		answer := admin.CatalogAnswer{Catalog: l.pairSite(l.state).Catalog(), Cluster: l.links.Identity}
 		if answer.Tag = pairing.Hash(answer.Catalog); answer.Tag == r.FormValue("known") {
 			answer.Catalog = nil
 		}
@@ -59,7 +60,7 @@ func (s *Service) Pair() (status *admin.Pair) {
 }
 
 func (l *leading) pairStatus() *admin.Pair {
-	if l.state.pair == nil {
+	if l.state.Pair == nil {
 		return nil
 	}
 	return l.pairSite(l.state).Status()
@@ -69,13 +70,13 @@ func (l *leading) pairStatus() *admin.Pair {
 func (l *leading) pairSite(st *state) *pairing.Site {
 	w := l.pairWatch
 	site := &pairing.Site{
-		State: st.pair, ClusterID: st.cluster.ID, Now: l.opts.Now(), Tables: map[int32]*pairing.Table{}, Policy: st.policy,
-		Schedules: st.schedules, Feeds: map[string]admin.FeedPart{}, Current: l.copyIsCurrent, Drained: l.linkIsDrained,
+		State: st.Pair, ClusterID: st.cluster.ID, Now: l.opts.Now(), Tables: map[int32]*pairing.Table{}, Policy: st.policy,
+		Schedules: st.schedules, Feeds: map[string]admin.FeedPart{}, Current: l.links.CopyIsCurrent, Drained: l.linkIsDrained,
 		Peer: w.peer.Catalog, Asked: w.asked, PeerError: w.trouble, Rejected: w.rejected, Failures: w.failures,
 		Replicas: int32(l.opts.Replicas), Nodes: int32(len(st.nodes)), OpenNodes: st.openNodes(),
 	}
-	if st.pair != nil {
-		site.RemoteID = l.leases.RemoteID(st.pair.Remote)
+	if st.Pair != nil {
+		site.RemoteID = l.links.Leases.RemoteID(st.Pair.Remote)
 	}
 	for id, t := range st.tables {
 		if t.Status == metaapi.TableDropped || t.Filling != "" {
@@ -87,7 +88,7 @@ func (l *leading) pairSite(st *state) *pairing.Site {
 				ID: id, Name: t.Name, CreateUnix: t.CreateUnix, Partitions: t.PartitionCount, OriginalPartitions: t.OriginalPartitionCount,
 				Envs: t.Envs, Available: t.Status == metaapi.TableAvailable,
 			},
-			Links: l.state.tableLinks(id), ReadOnly: t.ReadOnly, Replicas: t.ReplicaCount, Lapsed: l.lacksPairLease(id, site.Now),
+			Links: l.state.TableLinks(id), ReadOnly: t.ReadOnly, Replicas: t.ReplicaCount, Lapsed: l.links.LacksPairLease(id, site.Now),
 			Recalled: old != nil && (old.Status == metaapi.TableDropped || old.Filling != ""),
 		}
 		for _, feed := range feedsOf(t) {
@@ -95,37 +96,6 @@ func (l *leading) pairSite(st *state) *pairing.Site {
 		}
 	}
 	return site
-}
-
-// pairLink returns a table's link of the pair, or nil.
-func (s *state) pairLink(table int32) *link {
-	for _, k := range s.tableLinks(table) {
-		if s.pair.Maintains(&k.LinkPart) {
-			return k
-		}
-	}
-	return nil
-}
-
-// lacksPairLease reports whether a table's writer cannot rule out a failover to the other cluster of the pair.
-func (l *leading) lacksPairLease(table int32, now time.Time) bool {
-	k := l.state.pairLink(table)
-	return k != nil && k.IsActiveSource() && (l.startup.unheard[k.Remote] && !k.HasFencedPeer() && !k.NeedsLease() ||
-		k.NeedsLease() && l.leases.site(k.Name).HeldUntil().Before(now))
-}
-
-// apart reports whether a failover of the pair leaves a link out (pairing.P4).
-func (s *state) apart(k *link) bool {
-	m := s.pair.Member(k.TableID)
-	return m != nil && m.Apart() && s.pair.Maintains(&k.LinkPart)
-}
-
-// describePair completes the status of a link.
-func (s *state) describePair(k *link, out *admin.Link) {
-	if s.pair.Maintains(&k.LinkPart) {
-		out.Pair, out.Joining = s.pair.Name, s.apart(k)
-		out.Dropping = out.Joining && s.pair.Member(k.TableID).Dropping
-	}
 }
 
 // pairRequest is what a command asks of the pair, besides the rows that it stages.
@@ -143,16 +113,16 @@ func (e *linkEdit) checkPair(q *linksBody) outcome {
 		return failed(wire.ErrInvalidParameters, "pair and unpair exclude each other")
 	case q.Pair != nil:
 		return e.checkPairPart(q.Pair)
-	case q.Unpair && st.pair != nil:
-		e.note("pair", st.pair.Name, "remove", "")
+	case q.Unpair && st.Pair != nil:
+		e.note("pair", st.Pair.Name, "remove", "")
 		return done
 	}
 	for _, c := range e.changes {
-		for _, k := range []*link{st.links[c.Name], e.links[c.Name]} {
+		for _, k := range []*link{st.Links[c.Name], e.links[c.Name]} {
 			named := slices.Contains(q.Remove, c.Name) || slices.ContainsFunc(q.Links, func(o linkrole.StoredLink) bool { return o.Name == c.Name })
-			if c.Kind == "link" && named && k != nil && st.pair.Maintains(&k.LinkPart) {
+			if c.Kind == "link" && named && k != nil && st.Pair.Maintains(&k.LinkPart) {
 				return failed(wire.ErrInvalidState, "link %q: pair %s maintains the link of table %s with %s: change the pair, or exclude the table, "+
-					"with pegasus site pair", c.Name, st.pair.Name, k.Table, k.Remote)
+					"with pegasus site pair", c.Name, st.Pair.Name, k.Table, k.Remote)
 			}
 		}
 	}
@@ -177,7 +147,7 @@ func (e *linkEdit) checkPairPart(p *admin.PairPart) outcome {
 	if _, err := l.pairSite(l.state).Configure(*p, nil); err != nil {
 		return refusedBy(err)
 	}
-	if old := l.state.pair; old == nil {
+	if old := l.state.Pair; old == nil {
 		e.note("pair", p.Name, "add", "with "+p.Remote)
 	} else if !same(&old.PairPart, p) {
 		e.note("pair", p.Name, "change", "settings")
@@ -189,11 +159,11 @@ func (e *linkEdit) checkPairPart(p *admin.PairPart) outcome {
 // which have never had a row.
 func (tx *tx) unpair() {
 	st := tx.state()
-	tx.delete(rowPair, func(st *state) { st.pair, tx.l.pairWatch = nil, newPairWatch(tx.now) })
-	tx.event("link", st.pair.Name, "unpaired", nil, "pair %s with cluster %s was ended", st.pair.Name, st.pair.Remote)
+	tx.delete(rowPair, func(st *state) { st.Pair, tx.l.pairWatch = nil, newPairWatch(tx.now) })
+	tx.event("link", st.Pair.Name, "unpaired", nil, "pair %s with cluster %s was ended", st.Pair.Name, st.Pair.Remote)
 	for _, id := range st.tableIDs() {
 		if t := *st.tables[id]; t.ReadOnly == pairing.Unlinked && !tx.staged(tableRow(id)) {
-			if m := st.pair.Member(id); m != nil && m.Copied && !t.Linked {
+			if m := st.Pair.Member(id); m != nil && m.Copied && !t.Linked {
 				t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableDropped, tx.now.Unix(), tx.now.Unix()
 			}
 			t.ReadOnly = ""
@@ -205,7 +175,7 @@ func (tx *tx) unpair() {
 // recordInPair adds the pair's row to what a command has staged, or discards that and refuses the command.
 // It compares rows, so that no way of changing the catalog can bypass it.
 func (tx *tx) recordInPair() outcome {
-	q, next := &tx.pair, tx.state().pair
+	q, next := &tx.pair, tx.state().Pair
 	if next == nil && q.part == nil || tx.staged(rowPair) || len(tx.muts) == 0 && q.part == nil {
 		return done
 	}
@@ -222,7 +192,7 @@ func (tx *tx) recordInPair() outcome {
 		tx.l.log.Info("the change is not made, because the pair refuses it", "reason", err)
 		return refusedBy(err)
 	}
-	if next != tx.state().pair {
+	if next != tx.state().Pair {
 		tx.putPair(next)
 	}
 	return done
@@ -249,9 +219,9 @@ func (tx *tx) discard() {
 }
 
 func (tx *tx) putPair(next *pairing.State) {
-	tx.stage(rowPair, put(rowPair, encodeRow(next)), func(st *state) { st.pair = next })
+	tx.stage(rowPair, put(rowPair, encodeRow(next)), func(st *state) { st.Pair = next })
 	note := func(action, format string, args ...any) { tx.event("link", next.Name, action, nil, format, args...) }
-	old := tx.state().pair
+	old := tx.state().Pair
 	switch {
 	case old == nil:
 		note("paired", "pair %s with cluster %s was created", next.Name, next.Remote)
@@ -268,30 +238,29 @@ func (tx *tx) putPair(next *pairing.State) {
 
 // ownLinks lists the links of a table that no pair maintains. Those know the table by its name.
 func (s *state) ownLinks(table int32) []string {
-	k := s.pairLink(table)
+	k := s.PairLink(table)
 	return slices.DeleteFunc(s.linksOf(table), func(name string) bool { return k != nil && name == k.Name })
 }
 
 // dropPairLink removes the pair's link from a table that is being dropped. No lease matters to such a table.
 func (tx *tx) dropPairLink(t *metaapi.Table) {
-	k := tx.state().pairLink(t.ID)
+	k := tx.state().PairLink(t.ID)
 	if k == nil {
 		return
 	}
 	t.Streams, t.Inbound, t.Turn = unlinked(t), nil, ""
 	tx.delete(linkRow(k.Name), func(st *state) {
-		delete(st.links, k.Name)
-		delete(tx.l.leases.sessions, k.Name)
+		st.SetLink(k.Name, nil)
+		tx.l.links.Leases.Forget(k.Name)
 		delete(tx.l.pairWatch.arrivals, k.Name)
-		st.linksByTable = nil
 	})
 }
 
 // renamePairLink gives the pair's link the new name of its table. The link keeps its token and its topics.
 func (tx *tx) renamePairLink(t *metaapi.Table) {
-	if old := tx.state().pairLink(t.ID); old != nil {
+	if old := tx.state().PairLink(t.ID); old != nil {
 		k := *old
-		k.Table, k.RemoteTable = t.Name, farName(old)
+		k.Table, k.RemoteTable = t.Name, links.RemoteTable(old)
 		tx.putLink(&k)
 	}
 }

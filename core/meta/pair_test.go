@@ -22,8 +22,8 @@ func TestGoldenPair(t *testing.T) {
 		`"joining":true,"orphaned":true,"renamed":true,"dropping":true,"stray":true,"expanded":"ef"}],"former":[{"key":"k0","id":3}],"applied":{"feed f":{"key":"paris-1","hash":"01"}},` +
 		`"adopt":[7],"alone":true,"last_drop":3,"delivered":5}}`
 	st := newState()
-	if err := st.load(rowPair, []byte(row)); err != nil || string(encodeRow(st.pair)) != row {
-		t.Errorf("got %s, %v", encodeRow(st.pair), err)
+	if err := st.load(rowPair, []byte(row)); err != nil || string(encodeRow(st.Pair)) != row {
+		t.Errorf("got %s, %v", encodeRow(st.Pair), err)
 	}
 }
 
@@ -138,10 +138,10 @@ func TestPairCorrectsALinkFromAnOutdatedPlan(t *testing.T) {
 			TableIdentity: admin.TableIdentity{Key: "k1", Link: "k1"}, Name: "a", Home: "rome",
 			Copy: &admin.TableCopy{ID: id, Name: "a", Partitions: 2, Available: true},
 		})
-		return string(c.leader().lead.state.links["k1"].Inbound.Config)
+		return string(c.leader().lead.state.Links["k1"].Inbound.Config)
 	}
 	farID(7)
-	before, _ := json.Marshal([]admin.LinkPart{c.leader().lead.state.links["k1"].LinkPart})
+	before, _ := json.Marshal([]admin.LinkPart{c.leader().lead.state.Links["k1"].LinkPart})
 	planned := strings.Replace(pairWithRome, `"links":[]`, `"links":`+string(before), 1)
 	farID(8) // rome was rebuilt
 	c.wantAnswer(http.MethodPut, "/links", planned, http.StatusOK, "")

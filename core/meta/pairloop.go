@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
 	"github.com/pegasuskv/pegasus/internal/rules/pairing"
 )
 
 const (
-	// readSoon replaces askPeersEvery for a second after a new answer: a new table takes several exchanges.
+	// readSoon replaces links.PollEvery for a second after a new answer: a new table takes several exchanges.
 	readSoon = 250 * time.Millisecond
 	// stepEvery is how often steps that wait are tried again, and retryFolder those that test a storage folder.
 	stepEvery   = 500 * time.Millisecond
@@ -29,15 +30,15 @@ func (s *Service) followPair(ctx context.Context) error {
 	defer loops.Wait()
 	news, tested := make(chan struct{}, 1), map[string]time.Time{}
 	loops.Go(func() { wake.Every(ctx, stepEvery, news, func() { s.runPairSteps(ctx) }) })
-	loops.Go(func() { wake.Every(ctx, askPeersEvery, nil, func() { s.runSlowPairSteps(ctx, tested) }) })
+	loops.Go(func() { wake.Every(ctx, links.PollEvery, nil, func() { s.runSlowPairSteps(ctx, tested) }) })
 	var changed time.Time
 	for {
-		pause := askPeersEvery
+		pause := links.PollEvery
 		if s.readCatalog(ctx) {
 			changed = s.opts.Now()
 			wake.Signal(news)
 		}
-		if s.opts.Now().Sub(changed) < askPeersEvery {
+		if s.opts.Now().Sub(changed) < links.PollEvery {
 			pause = readSoon
 		}
 		if wake.Pause(ctx, pause) != nil {
@@ -52,8 +53,8 @@ func (s *Service) readCatalog(ctx context.Context) (changed bool) {
 	var remote *admin.Remote
 	var known, self string
 	s.view(func(l *leading) outcome {
-		if p := l.state.pair; p != nil {
-			w, remote, known, self = l.pairWatch, l.state.remotes[p.Remote], l.pairWatch.peer.Tag, l.identity()
+		if p := l.state.Pair; p != nil {
+			w, remote, known, self = l.pairWatch, l.state.Remotes[p.Remote], l.pairWatch.peer.Tag, l.links.Identity
 		}
 		return done
 	})
@@ -87,7 +88,7 @@ func (w *pairWatch) hear(answer admin.CatalogAnswer, asked time.Time, err error)
 
 // runPairSteps runs the steps that are due, each in a write of its own.
 func (s *Service) runPairSteps(ctx context.Context) {
-	for failed, began := map[string]bool{}, s.opts.Now(); s.opts.Now().Sub(began) < askPeersEvery; {
+	for failed, began := map[string]bool{}, s.opts.Now(); s.opts.Now().Sub(began) < links.PollEvery; {
 		ran := false
 		err := s.ask(ctx, "follow the pair", func(tx *tx) outcome { ran = tx.nextPairStep(failed); return done })
 		if err != nil || !ran {
@@ -114,7 +115,7 @@ func (tx *tx) nextPairStep(failed map[string]bool) bool {
 }
 
 func (l *leading) pairPlan() []pairing.Step {
-	if l.state.pair == nil {
+	if l.state.Pair == nil {
 		return nil
 	}
 	return l.pairSite(l.state).Plan()
@@ -122,7 +123,7 @@ func (l *leading) pairPlan() []pairing.Step {
 
 // runPairStep stages all of a step or nothing, and records its failure.
 func (tx *tx) runPairStep(step pairing.Step, c *pairCluster) error {
-	next, failures := tx.state().pair.Clone(), tx.l.pairWatch.failures
+	next, failures := tx.state().Pair.Clone(), tx.l.pairWatch.failures
 	tx.by = "pair " + next.Name
 	err := step.Run(c, next)
 	switch {

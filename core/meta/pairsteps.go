@@ -82,12 +82,12 @@ func (c *pairCluster) EditAllowedUsers(edit func(int32, []string) []string) {
 func (c *pairCluster) PutLink(q pairing.LinkOrder) error {
 	st := c.tx.state()
 	var old *admin.LinkPart
-	if k := st.links[q.Name]; k != nil && k != st.pairLink(st.tableByName(q.Table).ID) {
+	if k := st.Links[q.Name]; k != nil && k != st.PairLink(st.tableByName(q.Table).ID) {
 		return fmt.Errorf("its link of table %s with %s has the name %s too: give that link another name", k.Table, k.Remote, q.Name)
 	} else if k != nil {
 		old = &k.LinkPart
 	}
-	part, err := c.tx.l.opts.Pairs.Link(&st.pair.PairPart, q, old)
+	part, err := c.tx.l.opts.Pairs.Link(&st.Pair.PairPart, q, old)
 	if err != nil {
 		return err
 	}
@@ -126,7 +126,7 @@ func (c *pairCluster) Switch(link string) error {
 			return pairing.ErrLater
 		}
 	}
-	spec, _ := json.Marshal(map[string]string{"link": link, "to": c.tx.state().pair.Site, "by": c.tx.by, "why": "the other tables are written here"})
+	spec, _ := json.Marshal(map[string]string{"link": link, "to": c.tx.state().Pair.Site, "by": c.tx.by, "why": "the other tables are written here"})
 	s.after = append(s.after, func() {
 		s.board.Create(now, fmt.Sprint(prefix, now.Unix()), "switchover", spec, func(_ *job.Job, err error) {
 			if err != nil {
@@ -156,22 +156,12 @@ func (c *pairCluster) PutFeed(feed admin.FeedPart, table int32) error {
 	if t, stream, out := c.tx.state().feedNamed(feed.Name); out.ok() {
 		old = new(feedPart(t, &stream))
 	}
-	own, err := c.tx.l.opts.Pairs.Feed(&c.tx.state().pair.PairPart, feed, c.table(table).PartitionCount, old)
+	own, err := c.tx.l.opts.Pairs.Feed(&c.tx.state().Pair.PairPart, feed, c.table(table).PartitionCount, old)
 	if err != nil {
 		return err
 	}
 	e := c.tx.editLinks()
 	return cmp.Or(errorOf(e.putFeed(&own)), errorOf(e.finish(false)))
-}
-
-// copyIsCurrent is pairing.Site.Current. At a standby, it asks what a failover would.
-func (l *leading) copyIsCurrent(k *link) bool {
-	in := l.links.linkSide(l.state.tables[k.TableID], metaapi.SideIn, k.Name, 0, false)
-	if a := l.witnesses.judge(k, in); !in.All(metaapi.LinkRunning) || a != nil && a.Why != "" {
-		return false
-	}
-	_, obstacle := l.witnesses.recoveryPoint(k, in)
-	return k.IsActiveSource() || obstacle == "" && l.rolesOf(k.TableID).FailoverObstacle(k) == ""
 }
 
 // A table whose source is dropped stays until nothing has arrived for quietFor. If its link does not run, or
@@ -186,7 +176,7 @@ type arrivals struct {
 
 // linkIsDrained is pairing.Site.Drained.
 func (l *leading) linkIsDrained(k *link) bool {
-	in := l.links.linkSide(l.state.tables[k.TableID], metaapi.SideIn, k.Name, 0, true)
+	in := l.links.Monitor.Side(l.state.tables[k.TableID], metaapi.SideIn, k.Name, 0, true)
 	now, patience := &arrivals{since: l.opts.Now()}, quietFor
 	if len(in.Reports) == 0 {
 		patience = stalledFor

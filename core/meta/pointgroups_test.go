@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -35,17 +36,17 @@ func newGroupTarget(t *testing.T) *groupTarget {
 }
 
 // hear lets the source answer that it has some links.
-func (g *groupTarget) hear(facts admin.PeerFacts, links ...string) {
+func (g *groupTarget) hear(facts admin.PeerFacts, names ...string) {
 	s, word := g.leader(), PeerWord{Tables: map[string]admin.LinkWord{}}
-	for _, name := range links {
+	for _, name := range names {
 		word.Tables[name] = admin.LinkWord{Role: admin.RoleWriter, Holds: true, PeerFacts: facts}
 	}
-	s.opts.AskPeer = func(context.Context, []string) (PeerWord, error) { return word, nil }
-	s.askPeer(g.t.Context(), peer{name: "rome", links: []string{"u", "v"}})
+	s.links.AskPeer = convertAskPeer(func(context.Context, []string) (PeerWord, error) { return word, nil })
+	s.links.PollPeer(g.t.Context(), links.Peer{Name: "rome", Links: []string{"u", "v"}})
 }
 
-func (g *groupTarget) arrive(links string, cuts ...int) {
-	for _, name := range links {
+func (g *groupTarget) arrive(names string, cuts ...int) {
+	for _, name := range names {
 		g.cuts[string(name)] = append(g.cuts[string(name)], cuts...)
 	}
 }
@@ -76,15 +77,15 @@ func (g *groupTarget) expect(u, v int, apart string) *admin.Point {
 	g.t.Helper()
 	l := g.leader().lead
 	for range 10 {
-		goals := l.links.goals()
+		goals := l.links.Monitor.Goals()
 		g.nodes[1].links = []metaapi.LinkReport{g.report(goals[0]), g.report(goals[1])}
 		g.step(time.Second)
 	}
-	a, b := l.links.apiPoint(l.state.links["u"]), l.links.apiPoint(l.state.links["v"])
+	a, b := l.links.Monitor.Point(l.state.Links["u"]), l.links.Monitor.Point(l.state.Links["v"])
 	if a.Cut != fmt.Sprint(u) || b.Cut != fmt.Sprint(v) || a.Apart != "" || (b.Apart == "") != (apart == "") || !strings.Contains(b.Apart, apart) {
 		g.t.Fatalf("want cuts %d and %d, and %q:\n%+v\n%+v", u, v, apart, a, b)
 	}
-	if _, obstacle := l.witnesses.recoveryPoint(l.state.links["v"], l.apiLink(l.state.links["v"], false).In); apart != "" && obstacle == "" {
+	if _, obstacle := l.links.Witnesses.RecoveryPoint(l.state.Links["v"], l.links.Status(l.state.Links["v"], false).In); apart != "" && obstacle == "" {
 		g.t.Error("a failover would be automatic")
 	}
 	return a
@@ -170,14 +171,14 @@ func TestFailoverWarnsOfTheOlderOfTwoTables(t *testing.T) {
 	g.arrive("v", 3)
 	l := g.leader().lead
 	for i := range 6 {
-		goals := l.links.goals()
+		goals := l.links.Monitor.Goals()
 		g.nodes[1].links = []metaapi.LinkReport{g.report(goals[0]), g.report(goals[1])}
 		if g.step(time.Second); i == 3 {
 			g.ok("POST", "/api/v1/links/u/given-up", `{"given_up":true}`)
 			g.ok("POST", "/api/v1/links/v/given-up", `{"given_up":true}`)
 		}
 	}
-	if u, v := l.links.apiPoint(l.state.links["u"]), l.links.apiPoint(l.state.links["v"]); u.Cut != "2" || u.Apart == "" || v.Cut != "3" || v.Apart != "" {
+	if u, v := l.links.Monitor.Point(l.state.Links["u"]), l.links.Monitor.Point(l.state.Links["v"]); u.Cut != "2" || u.Apart == "" || v.Cut != "3" || v.Apart != "" {
 		t.Errorf("%+v\n%+v", u, v)
 	}
 }

@@ -30,7 +30,7 @@ const byPoints = `{"name":"a","table":"u","remote":"rome","inbound":{"source":"u
 // beats has nodes report, and hear, a few times.
 func (f *follower) beats() {
 	for range 4 {
-		goal := f.leader().lead.links.goals()[0]
+		goal := f.leader().lead.links.Monitor.Goals()[0]
 		reports := []metaapi.LinkReport{}
 		for p := range f.cuts {
 			r := metaapi.LinkReport{
@@ -56,7 +56,7 @@ func (f *follower) beats() {
 
 func (f *follower) status() *admin.Point {
 	l := f.leader().lead
-	return l.links.apiPoint(l.state.links["a"])
+	return l.links.Monitor.Point(l.state.Links["a"])
 }
 
 func cutAt(id string, micros uint64, counts bool) metaapi.LinkCut {
@@ -174,7 +174,7 @@ func TestNodesAreToldWhichCutsToSkip(t *testing.T) {
 	f.ok("PUT", "/api/v1/links", set(rome, byPoints))
 	f.cuts = [2][]metaapi.LinkCut{{cutAt("c9", 90, true)}, {cutAt("c1", 10, true), cutAt("c2", 20, true)}}
 	f.beats()
-	if g := f.leader().lead.links.goals()[0]; g.ID != "" || g.Earliest.ID != "c9" {
+	if g := f.leader().lead.links.Monitor.Goals()[0]; g.ID != "" || g.Earliest.ID != "c9" {
 		t.Errorf("without a common cut: %+v", g)
 	}
 	f.scanned = 7000
@@ -184,7 +184,7 @@ func TestNodesAreToldWhichCutsToSkip(t *testing.T) {
 	}
 	f.cuts[1] = f.cuts[0]
 	f.beats()
-	if g := f.leader().lead.links.goals()[0]; g.ID != "c9" || g.Earliest != (metaapi.LinkCut{}) {
+	if g := f.leader().lead.links.Monitor.Goals()[0]; g.ID != "c9" || g.Earliest != (metaapi.LinkCut{}) {
 		t.Errorf("with one: %+v", g)
 	}
 }

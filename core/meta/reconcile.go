@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/placement"
 )
@@ -43,11 +44,13 @@ func (l *leading) reconcile(now time.Time) {
 	l.reconcilePartitions(tx)
 	tx.noteOrphans()
 	l.reconcileTables(tx)
-	l.links.reconcilePoints(tx)
+	if finished := l.links.Monitor.AdvancePoints(tx.putLink, tx.full, linksPerWrite); len(finished) > 0 {
+		tx.transition(l.links.Monitor.EndLastStep, finished...)
+	}
 	l.reconcileVersion(tx)
 	l.storeSequences(tx)
 	l.balancer.plan(tx)
-	l.witnesses.reconcile(tx)
+	l.links.Witnesses.Reconcile(now, func(group string) string { return l.state.events.last[aspect{group, links.WitnessEvent}].Action }, tx.event)
 	l.reconcileEvents(tx)
 	l.s.write(tx)
 	l.tellWaiters()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/refusallog"
@@ -124,7 +125,7 @@ func (r *refusal) brief(cause string, now time.Time) bool {
 // can be over within a second.
 func (l *leading) observeStoredRefusals(now time.Time) {
 	fenced := map[int32]bool{}
-	for _, k := range l.state.links {
+	for _, k := range l.state.Links {
 		fenced[k.TableID] = fenced[k.TableID] || k.NeedsFailback()
 	}
 	l.observeRefusals(admin.CodeFencedOff, now, func(t *metaapi.Table) bool { return t.ReadOnly != "" && fenced[t.ID] })
@@ -146,10 +147,10 @@ func (l *leading) observeStoredRefusals(now time.Time) {
 // observeLiveRefusals covers the other causes. A new leader leaves those as they are until it can know them.
 func (l *leading) observeLiveRefusals(now time.Time) {
 	l.observeRefusals(admin.CodeStartupFence, now, func(t *metaapi.Table) bool { // tellTables begins these
-		return l.refusals.byCause[admin.CodeStartupFence][t.Name] != nil && l.startup.held(t).ReadOnly != t.ReadOnly
+		return l.refusals.byCause[admin.CodeStartupFence][t.Name] != nil && l.links.Startup.Apply(t).ReadOnly != t.ReadOnly
 	})
-	if now.Sub(l.since) > roleHearsay {
-		leased := l.leases.tellRoles(now)
+	if now.Sub(l.since) > links.InheritedLease {
+		leased := l.links.Leases.Remaining(now)
 		l.observeRefusals(admin.CodeLeaseLapsed, now, func(t *metaapi.Table) bool { return t.NeedsRole && t.ReadOnly == "" && leased[t.ID] == 0 })
 	}
 	if now.Sub(l.since) < l.opts.NodeTimeout {

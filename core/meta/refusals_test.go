@@ -67,7 +67,7 @@ func TestRefusedWritesLeaveEvents(t *testing.T) {
 		},
 		admin.CodeStartupFence: func(c linkCluster, on bool) {
 			if l := c.leader().lead; on {
-				l.startup.unheard["rome"] = true
+				l.links.Startup.Pending["rome"] = true
 				l.tellTables(&metaapi.Heartbeat{Node: 1}, new(metaapi.HeartbeatReply))
 			}
 		},

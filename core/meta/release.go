@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
@@ -18,14 +19,14 @@ import (
 
 const (
 	// releaseWithin is how long such an edit waits. The peer must ask this cluster once, and store the answer.
-	releaseWithin = 3 * askPeersEvery
+	releaseWithin = 3 * links.PollEvery
 	releasePoll   = 200 * time.Millisecond
 )
 
 // refusedFences describes the refusals of an edit.
 type refusedFences struct {
-	unheard []string // links whose peers' next answers may lift theirs
-	final   bool     // some other refusal will stay
+	awaiting []string // links whose peers' next answers may lift theirs
+	final    bool     // some other refusal will stay
 }
 
 // checkFences refuses an edit that could leave two writers.
@@ -33,12 +34,12 @@ func (e *linkEdit) checkFences(edit linkrole.Edit) (r refusedFences, out outcome
 	out = done
 	for _, id := range slices.Sorted(maps.Keys(e.roles)) {
 		t := e.rolesOf(id)
-		for _, err := range t.EndEdit(e.tx.state().tableLinks(id), edit) {
+		for _, err := range t.EndEdit(e.tx.state().TableLinks(id), edit) {
 			if !r.final {
 				out, r.final = refusedBy(err), !err.AwaitsPeer
 			}
 			if err.AwaitsPeer {
-				r.unheard = append(r.unheard, err.Link)
+				r.awaiting = append(r.awaiting, err.Link)
 			}
 		}
 		e.adopt(id, t)
@@ -78,8 +79,8 @@ func (s caller) editLinks(ctx context.Context, q *linksBody) ([]admin.LinkChange
 		ended := make(chan outcome, 1)
 		s.decide(func(tx *tx) (out outcome) {
 			changes, refused, out = tx.applyLinks(q, since)
-			for _, name := range refused.unheard {
-				if session := tx.l.leases.Session(name); !q.DryRun && !releasing[session] {
+			for _, name := range refused.awaiting {
+				if session := tx.l.links.Leases.Session(name); !q.DryRun && !releasing[session] {
 					session.Releasing++
 					releasing[session] = true
 				}
@@ -90,18 +91,18 @@ func (s caller) editLinks(ctx context.Context, q *linksBody) ([]admin.LinkChange
 		if err != nil {
 			return nil, failed(wire.ErrTimeout, "%v", err)
 		}
-		hopeless := len(refused.unheard) == 0 || refused.final && !override || override && q.DryRun && pause > 0
-		if hopeless || s.opts.AskPeer == nil || wake.Pause(asking, pause) != nil {
-			if !refused.final && len(refused.unheard) == 0 || q.RiskTwoWriters == override {
+		hopeless := len(refused.awaiting) == 0 || refused.final && !override || override && q.DryRun && pause > 0
+		if hopeless || s.links.AskPeer == nil || wake.Pause(asking, pause) != nil {
+			if !refused.final && len(refused.awaiting) == 0 || q.RiskTwoWriters == override {
 				return changes, out
 			}
 			q.RiskTwoWriters = true
 			continue
 		}
 		var requests sync.WaitGroup
-		for _, p := range s.peers() { // all at first, because the links of third clusters count too
-			if pause == 0 || slices.ContainsFunc(p.links, func(name string) bool { return slices.Contains(refused.unheard, name) }) {
-				requests.Go(func() { s.askPeer(asking, p) })
+		for _, p := range s.links.Peers() { // all at first, because the links of third clusters count too
+			if pause == 0 || slices.ContainsFunc(p.Links, func(name string) bool { return slices.Contains(refused.awaiting, name) }) {
+				requests.Go(func() { s.links.PollPeer(asking, p) })
 			}
 		}
 		requests.Wait()

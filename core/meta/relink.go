@@ -22,7 +22,7 @@ func (e *linkEdit) removedLinks() []admin.RemovedLink {
 // remember records a link that is being removed. The oldest records without an open failover make room.
 func (e *linkEdit) remember(k *link) {
 	r := admin.RemovedLink{Table: k.Table, TableID: k.TableID, Remote: k.Remote, Config: json.RawMessage("{}"), Failover: k.OpenFailover()}
-	if r.Failover != nil && e.tx.state().pair.Maintains(&k.LinkPart) {
+	if r.Failover != nil && e.tx.state().Pair.Maintains(&k.LinkPart) {
 		r.Failover.Link = k.Name
 	}
 	if k.Inbound != nil {
@@ -59,16 +59,19 @@ func (e *linkEdit) forgetFailovers() {
 	}
 }
 
-// addRemovedFences tells a cluster of the failovers that a pair has ended with. If that cluster returns, it then
-// redirects its clients, also without a strict fence.
-func (l *leading) addRemovedFences(word *admin.PeerWord, cluster uint8) {
-	for _, r := range l.state.settings.RemovedLinks {
-		f, remote, t := r.Failover, l.state.remotes[r.Remote], l.state.tables[r.TableID]
-		if f == nil || f.Link == "" || f.PeerCreatedUnix == 0 || remote == nil || remote.ID != cluster {
+// openIdentities lets the remotes that have no link yet be any cluster again.
+func (e *linkEdit) openIdentities() {
+	st := e.tx.state()
+	linked := st.LinkedRemotes()
+	for name, r := range e.remotes {
+		if linked[name] != nil {
 			continue
 		}
-		if _, linked := word.Tables[f.Link]; !linked && t != nil && t.Status != metaapi.TableDropped {
-			word.GivenUp[f.Link] = admin.GivenUp{Number: f.Number, Why: f.Why, CreatedUnix: f.PeerCreatedUnix}
+		e.tx.l.links.ForgetSightings(name)
+		if len(r.Identity.Former) > 0 && !r.Identity.Open {
+			opened := *r
+			opened.Identity.Open = true
+			e.remotes[name] = &opened
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestControlPlaneKeepsTheFailoverOfARemovedLink(t *testing.T) {
 			c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
 			c.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":[""]}`)
 			tc.relink(c)
-			if k := c.leader().lead.state.tableLinks(c.table("u").ID)[0]; k.HasFencedPeer() != tc.resumes || k.HoldsToken() != tc.resumes {
+			if k := c.leader().lead.state.TableLinks(c.table("u").ID)[0]; k.HasFencedPeer() != tc.resumes || k.HoldsToken() != tc.resumes {
 				t.Errorf("the new link has %+v", k.State)
 			}
 		})

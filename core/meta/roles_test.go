@@ -43,7 +43,7 @@ type fencedPair struct {
 func newFencedPair(t *testing.T, seed uint64) *fencedPair {
 	p := &fencedPair{source: newLinkCluster(t), target: newLinkCluster(t), rand: rand.New(rand.NewPCG(seed, 7))}
 	for _, s := range p.source.metas {
-		s.opts.AskPeer = p.ask
+		s.links.AskPeer = convertAskPeer(p.ask)
 	}
 	p.source.ok("PUT", "/api/v1/links", set(rome, strictSource))
 	p.target.ok("PUT", "/api/v1/links", set(rome, `{"name":"a","table":"u","remote":"rome","inbound":{"source":"u"},"read_only":"target","role_ms":10000}`))
@@ -65,7 +65,7 @@ func (p *fencedPair) ask(context.Context, []string) (word PeerWord, err error) {
 }
 
 func wordOf(l *leading) (word PeerWord) {
-	data, _ := json.Marshal(l.peerWord(2))
+	data, _ := json.Marshal(l.links.AnswerPoll(2))
 	_ = json.Unmarshal(data, &word)
 	return word
 }
@@ -73,9 +73,9 @@ func wordOf(l *leading) (word PeerWord) {
 // poll has a cluster's leader ask its peers once.
 func (c linkCluster) poll() {
 	s := c.leader()
-	for _, peer := range s.peers() {
+	for _, peer := range s.links.Peers() {
 		asked := make(chan struct{})
-		go func() { defer close(asked); s.askPeer(context.Background(), peer) }()
+		go func() { defer close(asked); s.links.PollPeer(context.Background(), peer) }()
 		for waits := true; waits; {
 			select {
 			case <-asked:
@@ -88,14 +88,14 @@ func (c linkCluster) poll() {
 }
 
 func (c linkCluster) hear(word PeerWord) {
-	c.leader().opts.AskPeer = func(context.Context, []string) (PeerWord, error) { return word, nil }
+	c.leader().links.AskPeer = convertAskPeer(func(context.Context, []string) (PeerWord, error) { return word, nil })
 	c.poll()
-	c.leader().opts.AskPeer = nil
+	c.leader().links.AskPeer = convertAskPeer(nil)
 }
 
 func (c linkCluster) link(name string) admin.Link {
 	l := c.leader().lead
-	return l.apiLink(l.state.links[name], false)
+	return l.links.Status(l.state.Links[name], false)
 }
 
 func overriding(body string) string { return `{"risk_two_writers":true,` + body[1:] }
@@ -121,7 +121,7 @@ func (p *fencedPair) takeOver() bool {
 		return false
 	}
 	if l := p.target.leader().lead; l != nil && p.forgetful {
-		clear(l.leases.sessions)
+		l.links.Leases.Forget("a")
 	}
 	status, _ := p.target.request(leader, "POST", "/api/v1/links/a/turn", `{"turn":"serving","if":[""]}`)
 	return status == http.StatusOK
@@ -245,7 +245,7 @@ func TestOnlyAFailoverThatWasRevertedFencesNoMore(t *testing.T) {
 			for i := range 10 {
 				p.step(i)
 			}
-			k := p.source.leader().lead.state.links["a"]
+			k := p.source.leader().lead.state.Links["a"]
 			if k.Token.SwitchoverState() != want || k.PeerFailoverID > k.FailbackID != (want == metaapi.TurnGone) {
 				t.Fatalf("%s: the source is %+v, want %q", name, k.State, want)
 			}
@@ -255,7 +255,7 @@ func TestOnlyAFailoverThatWasRevertedFencesNoMore(t *testing.T) {
 			p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
 			owed := settle(metaapi.TurnGone).PeerFailoverID
 			for range 2 {
-				p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, p.target.leader().lead.state.links["a"].FailoverID))
+				p.source.ok("POST", "/api/v1/links/a/yield", fmt.Sprintf(`{"number":%d}`, p.target.leader().lead.state.Links["a"].FailoverID))
 			}
 			p.source.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":["gone"]}`)
 			if k := settle(metaapi.TurnServing); k.FailbackID != owed { // the target is as before the failback
@@ -270,7 +270,7 @@ func TestOnlyAFailoverThatWasRevertedFencesNoMore(t *testing.T) {
 func TestFailbackRemembersEveryNumber(t *testing.T) {
 	p := newFencedPair(t, 1)
 	p.source.ok("PUT", "/api/v1/links", overriding(set("", standby)))
-	linkAt := func(c linkCluster) *link { return c.leader().lead.state.links["a"] }
+	linkAt := func(c linkCluster) *link { return c.leader().lead.state.Links["a"] }
 	var numbers []int64
 	for range 3 {
 		p.target.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
@@ -310,9 +310,9 @@ func TestOneOfTwoFailoversCounts(t *testing.T) {
 		p := newFencedPair(t, 1)
 		p.calm = true
 		p.source.ok("PUT", "/api/v1/links", overriding(set("", standby)))
-		linkAt := func(c linkCluster) *link { return c.leader().lead.state.links["a"] }
+		linkAt := func(c linkCluster) *link { return c.leader().lead.state.Links["a"] }
 		reverted := p.source.now.Add(time.Hour).Unix()
-		linkAt(p.source).FailbackID, p.source.leader().lead.state.remotes["rome"].ID = reverted, 127
+		linkAt(p.source).FailbackID, p.source.leader().lead.state.Remotes["rome"].ID = reverted, 127
 		for _, c := range []linkCluster{p.source, p.target} {
 			c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
 		}
@@ -354,8 +354,8 @@ func TestSilenceUnderOtherTermsDoesNotCount(t *testing.T) {
 	hear := func(terms admin.LeaseTerms) (unheard bool, lease time.Duration) {
 		c.hear(PeerWord{Terms: map[string]admin.LeaseTerms{"a": terms}})
 		c.step(time.Second)
-		k := s.lead.state.links["a"]
-		return s.lead.leases.site("a").Unheard(s.lead.leases.terms(k), c.now), s.lead.leases.rolesOf(k.TableID).PeerLeaseLeft(k)
+		k := s.lead.state.Links["a"]
+		return s.lead.links.Leases.Site("a").Unheard(s.lead.links.Leases.Terms(k), c.now), s.lead.links.Leases.RolesOf(k.TableID).PeerLeaseLeft(k)
 	}
 	hear(admin.LeaseTerms{})
 	c.step(time.Minute)

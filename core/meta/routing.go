@@ -102,7 +102,7 @@ func (l *leading) routing(t *metaapi.Table, q *wire.QueryCfgRequest) *wire.Query
 	case t.Status == metaapi.TableCreating:
 		return unopened(t)
 	case tablemode.Of(t) == tablemode.Redirecting && !q.Here:
-		return l.s.elsewhere(t.ID, q.PartitionIndices)
+		return l.s.redirects.Lookup(t.ID, q.PartitionIndices)
 	case !l.parts.warmedUp(t):
 		return &wire.QueryCfgResponse{Err: wire.ErrServiceNotActive, IsStateful: true}
 	}

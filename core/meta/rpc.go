@@ -266,7 +266,7 @@ func queryCfg(s caller, body []byte, reply func(wire.Message, outcome)) error {
 	out := s.view(func(l *leading) outcome {
 		if resp = l.queryCfg(q, s.aliases); resp == nil {
 			waits = true
-			s.awaitElsewhere(func() { reply(s.lateCfg(q), done) })
+			s.redirects.Await(func() { reply(s.lateCfg(q), done) })
 		}
 		return done
 	})

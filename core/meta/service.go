@@ -16,6 +16,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/rpc"
 	"github.com/pegasuskv/pegasus/core/wire"
@@ -182,14 +183,14 @@ func (o *Options) validate() error {
 
 // Service is one member of the control plane. Its methods are safe for concurrent use.
 type Service struct {
-	opts    Options
-	log     *slog.Logger
-	start   time.Time
-	board   *job.Board
-	wake    chan struct{} // capacity 1: Step has work
-	farWake chan struct{} // capacity 1: a client waits for a remote table's routing
-	// witnessWake has capacity 1: the witnesses must hear of a change.
-	witnessWake chan struct{}
+	opts  Options
+	log   *slog.Logger
+	start time.Time
+	board *job.Board
+	wake  chan struct{} // capacity 1: Step has work
+
+	links     *links.Service
+	redirects *links.Redirects
 
 	// changingMembers makes the check of a membership change and its record one step. It is taken before mu.
 	changingMembers sync.Mutex
@@ -198,20 +199,16 @@ type Service struct {
 	trouble atomic.Value
 
 	askers sync.Map // who starts or cancels a job right now, by its id
-	// lostRemotes says by name whether a remote cluster has failed the last request for its members.
-	lostRemotes sync.Map
 
-	mu         sync.Mutex                       // guards all below
-	noted      map[keys.NodeID]noted            // log sequences received in this or an earlier leadership
-	gathered   map[keys.NodeID]gathered         // heartbeats received while not leading, for a rebuild
-	lead       *leading                         // nil while this member does not lead, or has not loaded the state yet
-	claim      *claim                           // the take-over in progress, or nil
-	served     time.Time                        // when this member was last seen to have its lease
-	parked     *tx                              // the write that was in flight when the lease lapsed, or nil
-	far        map[int32]*wire.QueryCfgResponse // routing of tables that other clusters took over, by local id
-	farWaiters []func()                         // clients waiting for an entry in far
-	scheduled  time.Time                        // when schedules were last checked
-	after      []func()                         // callbacks to run after mu is released
+	mu        sync.Mutex               // guards all below
+	noted     map[keys.NodeID]noted    // log sequences received in this or an earlier leadership
+	gathered  map[keys.NodeID]gathered // heartbeats received while not leading, for a rebuild
+	lead      *leading                 // nil while this member does not lead, or has not loaded the state yet
+	claim     *claim                   // the take-over in progress, or nil
+	served    time.Time                // when this member was last seen to have its lease
+	parked    *tx                      // the write that was in flight when the lease lapsed, or nil
+	scheduled time.Time                // when schedules were last checked
+	after     []func()                 // callbacks to run after mu is released
 
 	earlyVersion metaapi.ClusterVersion // see noteEarlyNode; guarded by mu
 
@@ -225,8 +222,10 @@ func New(opts Options) (*Service, error) {
 		return nil, err
 	}
 	opts.setDefaults()
-	s := &Service{opts: opts, log: opts.Logger, start: opts.Now(), noted: map[keys.NodeID]noted{}, wake: make(chan struct{}, 1), farWake: make(chan struct{}, 1)}
-	s.earlyVersion, s.witnessWake = metaapi.NewestVersion, make(chan struct{}, 1)
+	s := &Service{opts: opts, log: opts.Logger, start: opts.Now(), noted: map[keys.NodeID]noted{}, wake: make(chan struct{}, 1)}
+	s.earlyVersion = metaapi.NewestVersion
+	s.links = newLinkService(&s.opts, linkHost{s})
+	s.redirects = links.NewRedirects(opts.Elsewhere, s.links.Host.Locked, func(f ...func()) { s.after = append(s.after, f...) }, s.log)
 	s.board = job.NewBoard(job.Options{Store: jobStore{s}, Runners: opts.Jobs, Wake: s.poke})
 	return s, nil
 }
@@ -239,18 +238,18 @@ func (s *Service) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return s.runSteps(ctx) })
 	if s.opts.Elsewhere != nil {
-		g.Go(func() error { return s.lookElsewhere(ctx) })
+		g.Go(func() error { return s.redirects.Run(ctx) })
 	}
 	if s.opts.AskPeer != nil {
-		g.Go(func() error { return s.watchPeers(ctx) })
+		g.Go(func() error { return s.links.PollPeers(ctx) })
 	}
 	if s.opts.PeerControl != nil {
-		g.Go(func() error { return s.readPeers(ctx) })
+		g.Go(func() error { return s.links.ListPeerLinks(ctx) })
 		g.Go(func() error { return s.followPair(ctx) })
-		g.Go(func() error { return s.followRemotes(ctx) })
+		g.Go(func() error { return s.links.FollowRemotes(ctx) })
 	}
 	if s.opts.AskWitness != nil {
-		g.Go(func() error { return s.watchWitnesses(ctx) })
+		g.Go(func() error { return s.links.ReportToWitnesses(ctx) })
 	}
 	return g.Wait()
 }

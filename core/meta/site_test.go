@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
@@ -22,7 +23,7 @@ func TestUnknownLagIsNotCaughtUp(t *testing.T) {
 		}}
 		c.step(2 * time.Second)
 		lead := c.leader().lead
-		if peer := lead.peerOf(lead.state.tables[c.table("u").ID], lead.leases.rolesOf(lead.state.tables[c.table("u").ID].ID), lead.state.links["a"]); peer.CaughtUp != (reached != 0) {
+		if peer := lead.links.SitePeer(lead.state.tables[c.table("u").ID], lead.links.Leases.RolesOf(lead.state.tables[c.table("u").ID].ID), lead.state.Links["a"]); peer.CaughtUp != (reached != 0) {
 			t.Errorf("at %d: %+v", reached, peer)
 		}
 	}
@@ -37,8 +38,8 @@ func TestOlderSecondWriterIsAFinding(t *testing.T) {
 		{LinkPart: admin.LinkPart{Name: "to-oslo", Table: "u", Stream: new(admin.LinkStream)}},
 	}
 	for asked, want := range map[time.Time]bool{c.now: false, c.now.Add(2 * time.Second): true} {
-		l.peerLinks["rome"] = peerLinks{linkverdict.NewListed(&linkverdict.Site{Name: "rome", Links: there}), asked, nil}
-		found := linkverdict.Judge(&linkverdict.Site{Links: []admin.Link{l.apiLink(l.state.links["a"], false)}}, nil, nil)[0].Findings
+		l.links.PeerLinks["rome"] = links.PeerLinks{Listed: linkverdict.NewListed(&linkverdict.Site{Name: "rome", Links: there}), Asked: asked}
+		found := linkverdict.Judge(&linkverdict.Site{Links: []admin.Link{l.links.Status(l.state.Links["a"], false)}}, nil, nil)[0].Findings
 		if slices.ContainsFunc(found, func(f linkverdict.Finding) bool {
 			return f.Code == linkverdict.TwoWriters && f.Fix == "pegasus link status a"
 		}) != want {

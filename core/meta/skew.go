@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -13,9 +14,6 @@ import (
 )
 
 // This file handles future timestamps left by a fast clock. See metaapi.Table.ClockAcceptedMicros.
-
-// toleratedSkew is how far ahead of their clocks nodes always accept timestamps.
-const toleratedSkew = 2 * time.Second
 
 // acceptClock accepts the timestamps of a link.
 func (tx *tx) acceptClock(name string, q *admin.AcceptClock) outcome {
@@ -46,9 +44,9 @@ func apiAcceptClock(tx *tx, _ *http.Request, q admin.AcceptClock) (none, outcome
 // command that requests this, for messages.
 func (tx *tx) raiseAcceptedClock(tables []*metaapi.Table, q *admin.AcceptClock, command string) outcome {
 	ahead := q.Seen.Sub(tx.now)
-	unaccepted := func(t *metaapi.Table) bool { return q.Seen.After(moment(t.ClockAcceptedMicros)) }
+	unaccepted := func(t *metaapi.Table) bool { return q.Seen.After(links.TimeOf(t.ClockAcceptedMicros)) }
 	tables = slices.DeleteFunc(tables, func(t *metaapi.Table) bool {
-		return !unaccepted(t) && (!q.Advance || !q.Seen.After(moment(t.ClockFloorMicros)))
+		return !unaccepted(t) && (!q.Advance || !q.Seen.After(links.TimeOf(t.ClockFloorMicros)))
 	})
 	switch most := cmp.Or(time.Duration(q.MaxAheadMS)*time.Millisecond, admin.DefaultMaxAhead); {
 	case q.Seen.IsZero() || q.MaxAheadMS < 0:
@@ -74,28 +72,4 @@ func (tx *tx) raiseAcceptedClock(tables []*metaapi.Table, q *admin.AcceptClock, 
 	tx.l.log.Warn("accepting timestamps that are ahead of this cluster's clock", "command", command,
 		"until", limit, "by", linkrole.Attribution(q.By, q.Why))
 	return done
-}
-
-// describeClock adds to out how far a link's timestamps are ahead of this cluster's clock.
-func (lm *linkMonitor) describeClock(k *link, t *metaapi.Table, out *admin.Link) {
-	now, newest := lm.opts.Now(), uint64(0)
-	note := func(side metaapi.LinkSide, name string) {
-		for _, r := range lm.linkReports(t, side, name) {
-			newest = max(newest, r.ReachedMicros)
-		}
-	}
-	if k.Stream != nil {
-		note(metaapi.SideOut, k.Stream.Name)
-	}
-	if k.Inbound != nil {
-		note(metaapi.SideIn, k.Name)
-	}
-	for _, t := range lm.state.tables { // a node has one clock for all tables
-		if accepted := moment(t.ClockAcceptedMicros); accepted.After(now) && accepted.After(out.ClockAccepted) {
-			out.ClockAccepted = accepted
-		}
-	}
-	if ahead := moment(newest).Sub(now); ahead > toleratedSkew {
-		out.ClockAheadMS, out.ClockRefused = ahead.Milliseconds(), moment(newest).After(out.ClockAccepted)
-	}
 }

@@ -8,12 +8,12 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/placement"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/comparison"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
-	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 	"github.com/pegasuskv/pegasus/internal/rules/pairing"
 	"github.com/pegasuskv/pegasus/internal/rules/retention"
 	"github.com/pegasuskv/pegasus/internal/shared/salvage"
@@ -168,28 +168,24 @@ type node struct {
 
 // state is all rows in memory. After loading, only Service.written changes it.
 type state struct {
+	links.Rows
 	cluster    Cluster
 	version    versionRow
 	settings   settings
 	policy     access.Policy
-	pair       *pairing.State // nil = there is none
 	tables     map[int32]*metaapi.Table
 	partitions map[keys.PartitionID]*partition
 	nodes      map[keys.NodeID]*node
 	sequences  map[keys.NodeID]uint64 // stored log sequences
 	jobs       map[string]*job.Job
-	remotes    map[string]*admin.Remote
-	links      map[string]*link
 	schedules  map[string]*job.Schedule
-	// linksByTable caches tableLinks; nil after a change of links.
-	linksByTable map[int32]linkrole.Links
-	events       eventLog // below cluster version 3 also those that have no row
+	events     eventLog // below cluster version 3 also those that have no row
 }
 
 func newState() *state {
 	return &state{
 		tables: map[int32]*metaapi.Table{}, partitions: map[keys.PartitionID]*partition{}, nodes: map[keys.NodeID]*node{},
-		sequences: map[keys.NodeID]uint64{}, jobs: map[string]*job.Job{}, remotes: map[string]*admin.Remote{}, links: map[string]*link{},
+		sequences: map[keys.NodeID]uint64{}, jobs: map[string]*job.Job{}, Rows: links.NewRows(),
 		schedules: map[string]*job.Schedule{}, events: eventLog{last: map[aspect]admin.Event{}},
 	}
 }
@@ -207,7 +203,7 @@ func (s *state) load(name string, value []byte) (err error) {
 	case rowAccess:
 		s.policy, err = decodeRow[access.Policy](value)
 	case rowPair:
-		s.pair, err = decodeRow[*pairing.State](value)
+		s.Pair, err = decodeRow[*pairing.State](value)
 	case rowSequences:
 		s.sequences, err = decodeRow[map[keys.NodeID]uint64](value)
 	case rowTables:
@@ -219,9 +215,9 @@ func (s *state) load(name string, value []byte) (err error) {
 	case rowJobs:
 		err = loadInto(value, func(j *job.Job) { s.jobs[j.ID] = j })
 	case rowRemotes:
-		err = loadInto(value, func(r *admin.Remote) { s.remotes[r.Name] = r })
+		err = loadInto(value, func(r *admin.Remote) { s.Remotes[r.Name] = r })
 	case rowLinks:
-		err = loadInto(value, func(k *link) { s.links[k.Name] = k })
+		err = loadInto(value, func(k *link) { s.Links[k.Name] = k })
 	case rowSchedules:
 		err = loadInto(value, func(c *job.Schedule) { s.schedules[c.Name] = c })
 	case rowEvents:

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -18,7 +19,7 @@ import (
 // streamRoutes adds the routes for standing streams, which belong to no link.
 func (s *Service) streamRoutes(a api) {
 	get(a, admin.StreamsRoute, func(l *leading, r *http.Request) (admin.StreamList, outcome) {
-		return admin.StreamList{Streams: l.links.apiStreams(r.URL.Query().Get("all") == "true")}, done
+		return admin.StreamList{Streams: l.streams().apiStreams(r.URL.Query().Get("all") == "true")}, done
 	})
 	serve(a, admin.PutStreamRoute, s.apiPutStream)
 	change(a, admin.RemoveStreamRoute, func(tx *tx, r *http.Request, _ none) (none, outcome) {
@@ -40,22 +41,22 @@ const streamLagging = "lagging"
 const maxStreamLag = 30 * time.Second
 
 // apiStreams lists the standing streams of live tables. all adds those that drain or wait for a table.
-func (lm *linkMonitor) apiStreams(all bool) []admin.Stream {
+func (ss streamStatus) apiStreams(all bool) []admin.Stream {
 	list := []admin.Stream{}
-	for _, id := range lm.state.tableIDs() {
-		t := lm.state.tables[id]
+	for _, id := range ss.state.tableIDs() {
+		t := ss.state.tables[id]
 		for _, s := range standing(t) {
 			if t.Status != metaapi.TableDropped || all && s.Draining {
-				list = append(list, lm.apiStream(t, &s))
+				list = append(list, ss.apiStream(t, &s))
 			}
 		}
 	}
-	for _, name := range sortedKeys(lm.state.settings.Vacated) {
-		if !all || lm.state.tableByName(name) != nil {
+	for _, name := range sortedKeys(ss.state.settings.Vacated) {
+		if !all || ss.state.tableByName(name) != nil {
 			continue
 		}
-		for _, s := range lm.state.settings.Vacated[name] {
-			waiting := lm.apiStream(&metaapi.Table{Name: name}, &s)
+		for _, s := range ss.state.settings.Vacated[name] {
+			waiting := ss.apiStream(&metaapi.Table{Name: name}, &s)
 			waiting.Out.State, waiting.Out.Retention = admin.StreamNoTable, nil
 			list = append(list, waiting)
 		}
@@ -63,9 +64,9 @@ func (lm *linkMonitor) apiStreams(all bool) []admin.Stream {
 	return list
 }
 
-func (lm *linkMonitor) apiStream(t *metaapi.Table, s *metaapi.Stream) admin.Stream {
-	out := lm.linkSide(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
-	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, lm.retention(t, s, out)
+func (ss streamStatus) apiStream(t *metaapi.Table, s *metaapi.Stream) admin.Stream {
+	out := ss.monitor.Side(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
+	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, ss.monitor.Retention(t, s, out)
 	if out.State == metaapi.LinkRunning && out.LagMS > maxStreamLag.Milliseconds() {
 		out.State = streamLagging
 	}
@@ -181,3 +182,11 @@ func (tx *tx) removeStream(table, name string) outcome {
 	}
 	return out
 }
+
+// streamStatus describes feeds and standing streams for the API.
+type streamStatus struct {
+	state   *state
+	monitor *links.Monitor
+}
+
+func (l *leading) streams() streamStatus { return streamStatus{l.state, l.links.Monitor} }

@@ -25,7 +25,7 @@ func firstTablesVersion(f fenceRow, now time.Time) uint64 {
 func (l *leading) tableList() []metaapi.Table {
 	list := make([]metaapi.Table, 0, len(l.state.tables))
 	for _, id := range l.state.tableIDs() {
-		list = append(list, l.startup.held(l.withDrains(l.state.tables[id])))
+		list = append(list, l.links.Startup.Apply(l.links.WithDrains(l.state.tables[id])))
 	}
 	return list
 }
@@ -40,7 +40,7 @@ func (l *leading) tellTables(hb *metaapi.Heartbeat, reply *metaapi.HeartbeatRepl
 		if _, ok := before.rows[t.ID]; ok {
 			kept++
 		}
-		if now.rows[t.ID] = l.withDrains(l.state.tables[t.ID]); t.ReadOnly != now.rows[t.ID].ReadOnly {
+		if now.rows[t.ID] = l.links.WithDrains(l.state.tables[t.ID]); t.ReadOnly != now.rows[t.ID].ReadOnly {
 			now.rows[t.ID] = nil
 			l.refusals.begin(admin.CodeStartupFence, t.Name, l.opts.Now())
 		}

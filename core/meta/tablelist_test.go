@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
 func TestNodesGetOnlyChangedTables(t *testing.T) {
 	l := &leading{tenure: &tenure{state: newState()}, told: map[keys.NodeID]toldTables{}}
-	l.startup = &startupFence{state: l.state}
+	l.links = links.NewLeader(&links.Env{Rows: &l.state.Rows}, false)
 	put := func(ids ...int32) func() {
 		return func() {
 			for _, id := range ids {

@@ -5,9 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"time"
 
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
@@ -16,55 +15,15 @@ import (
 
 // Package linkrole decides the roles of linked tables. This file runs its transitions, and stores their results.
 
-// rolesOf is writeLeases.rolesOf with the nodes' reports.
-func (l *leading) rolesOf(table int32) *linkrole.Table {
-	t := l.leases.rolesOf(table)
-	in := func(link string) *admin.LinkSide {
-		return l.links.linkSide(l.state.tables[table], metaapi.SideIn, link, 0, false)
-	}
-	anyPartition := func(is func(*partition) bool) bool {
-		row := l.state.tables[table]
-		return row != nil && slices.ContainsFunc(l.state.partitionsOf(row), is)
-	}
-	t.Reached = func(link string) time.Time { return in(link).Reached }
-	t.RefusesRows = func(k *link) bool {
-		return !l.followsLoad(table) && !anyPartition(func(p *partition) bool {
-			leader := l.parts.leaderReport(p)
-			return leader == nil || leader.Follows[t.RemoteID(k.Remote)] != k.ThirdFailover.ID
-		})
-	}
-	t.Syncing = func(k *link) bool {
-		return k.Inbound != nil && l.state.tables[table] != nil && !in(k.Name).All(metaapi.LinkRunning)
-	}
-	t.MayApplyRemovedLink = func() bool {
-		return l.followsLoad(table) || anyPartition(func(p *partition) bool {
-			leader := l.nodes.last(l.parts.ledBy(p))
-			return leader == nil || !leader.heard || leader.hb.TablesVersion != l.tables
-		})
-	}
-	return t
-}
-
-// followsLoad reports whether a table is ingesting another cluster's bulk load, which can outlast its link.
-func (l *leading) followsLoad(table int32) bool {
-	row, loadsInto := l.state.tables[table], l.opts.Split.Blocks
-	for _, j := range l.state.jobs {
-		if j.Kind == admin.FollowKind && !j.Ended() && row != nil && loadsInto != nil && loadsInto(j, row) {
-			return true
-		}
-	}
-	return false
-}
-
 // RemoteID implements linkrole.Cluster.
-func (e *linkEdit) RemoteID(name string) uint8 { return remoteID(e.remotes, name) }
+func (e *linkEdit) RemoteID(name string) uint8 { return links.RemoteID(e.remotes, name) }
 
 // Session implements linkrole.Cluster.
-func (e *linkEdit) Session(link string) *linkrole.Session { return e.tx.l.leases.Session(link) }
+func (e *linkEdit) Session(link string) *linkrole.Session { return e.tx.l.links.Leases.Session(link) }
 
 // rolesOf returns the state machine of a table, with the changes so far.
 func (e *linkEdit) rolesOf(table int32) *linkrole.Table {
-	t := e.tx.l.rolesOf(table)
+	t := e.tx.l.links.Monitor.RolesOf(table)
 	if changed, ok := e.roles[table]; ok {
 		t.Links = changed
 	}
@@ -83,17 +42,14 @@ func (e *linkEdit) adopt(table int32, t *linkrole.Table) {
 	e.roles[table], e.touched[table], e.changes = t.Links, true, append(e.changes, t.Changes...)
 }
 
-// A transition changes the link with a name, and perhaps other links of its table.
-type transition func(t *linkrole.Table, link string) error
-
-func (e *linkEdit) run(name string, step transition) outcome {
+func (e *linkEdit) run(name string, step links.Transition) outcome {
 	k, out := e.tx.state().linkNamed(name)
 	if !out.ok() {
 		return out
 	}
 	t := e.rolesOf(k.TableID)
 	if err := step(t, name); errors.Is(err, linkrole.ErrFinishing) {
-		return refusedBy(fmt.Errorf("%w: %s. If it cannot, apply the link with mode: fresh", err, e.tx.l.links.pointOf(k).waits))
+		return refusedBy(fmt.Errorf("%w: %s. If it cannot, apply the link with mode: fresh", err, e.tx.l.links.Monitor.Waits(k)))
 	} else if err != nil {
 		return refusedBy(err)
 	}
@@ -102,9 +58,9 @@ func (e *linkEdit) run(name string, step transition) outcome {
 }
 
 // transition stages the results of one transition on each of some links, or nothing.
-func (tx *tx) transition(step transition, links ...string) outcome {
+func (tx *tx) transition(step links.Transition, names ...string) outcome {
 	e := tx.editLinks()
-	for _, name := range links {
+	for _, name := range names {
 		if out := e.run(name, step); !out.ok() {
 			return out
 		}
@@ -130,8 +86,8 @@ func onLink[Q any](a api, route routes.Route[Q, none], step func(t *linkrole.Tab
 func apiTurn(tx *tx, r *http.Request, q admin.TurnQuery) (none, outcome) {
 	return nil, tx.transition(func(t *linkrole.Table, link string) error {
 		// A drain that has begun is exempt, because only the run that takes it over can undo it.
-		if k := t.Named(link); q.Turn == admin.TurnLeaving && !k.IsDraining() && k == tx.state().pairLink(k.TableID) {
-			if err := tx.state().pair.MayHandOver(tx.l.pairWatch.peer.Catalog); err != nil {
+		if k := t.Named(link); q.Turn == admin.TurnLeaving && !k.IsDraining() && k == tx.state().PairLink(k.TableID) {
+			if err := tx.state().Pair.MayHandOver(tx.l.pairWatch.peer.Catalog); err != nil {
 				return err
 			}
 		}

@@ -68,7 +68,9 @@ func TestRebuiltControlPlaneGivesItselfNoLease(t *testing.T) {
 	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":[""]}`)
 	c.step(time.Minute)
 	st := c.leader().lead.state
-	st.links, st.linksByTable = map[string]*link{}, nil
+	for name := range st.Links {
+		st.SetLink(name, nil)
+	}
 	c.ok("PUT", "/api/v1/links", set(rome, strictSource))
 	if c.step(2 * time.Second); c.nodes[1].takesWrites(c.now) {
 		t.Error("it accepts writes before its peer has answered")
@@ -78,7 +80,7 @@ func TestRebuiltControlPlaneGivesItselfNoLease(t *testing.T) {
 func TestStoredTransitionWaitsForTheNodesToo(t *testing.T) {
 	c := newLinkCluster(t)
 	c.ok("PUT", "/api/v1/links", set(rome, `{"name":"a","table":"u","remote":"rome","inbound":{"source":"u"},"read_only":"copy"}`))
-	c.leader().lead.state.links["a"].Unresolved = new(linkrole.Unresolved)
+	c.leader().lead.state.Links["a"].Unresolved = new(linkrole.Unresolved)
 	c.ok("POST", "/api/v1/links/a/resolve", `{"resolution":"keep"}`)
 	read := func(t *linkrole.Table, link string) error { t.ApplyPeerLinks(link, linkrole.PeerLinks{}); return nil }
 	c.leader().decide(func(tx *tx) outcome { return tx.transition(read, "a") }, func(outcome) {})
@@ -97,9 +99,9 @@ func TestGoldenLinkThatFollows(t *testing.T) {
 	st := newState()
 	testenv.Must(t, st.load(rowLinks+"l", []byte(row)))
 	var got, want any
-	stored := encodeRow(st.links["l"])
+	stored := encodeRow(st.Links["l"])
 	testenv.Must(t, errors.Join(json.Unmarshal(stored, &got), json.Unmarshal([]byte(row), &want)))
-	if !reflect.DeepEqual(got, want) || !st.links["l"].PeerIsLost() {
+	if !reflect.DeepEqual(got, want) || !st.Links["l"].PeerIsLost() {
 		t.Errorf("got %s", stored)
 	}
 }

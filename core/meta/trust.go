@@ -25,8 +25,8 @@ func (tx *tx) checkNodeCA(r *admin.Remote) outcome {
 // links; its role does not.
 func (s *state) nodeCAs() (trusted, former map[string]string) {
 	trusted, former = map[string]string{}, map[string]string{}
-	linked := s.linkedRemotes()
-	for name, r := range s.remotes {
+	linked := s.LinkedRemotes()
+	for name, r := range s.Remotes {
 		switch {
 		case r.NodeCA == "":
 		case linked[name] != nil:

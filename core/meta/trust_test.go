@@ -8,8 +8,8 @@ func TestGoldenRemoteWithNodeCA(t *testing.T) {
 	const row = `{"v":1,"row":{"name":"rome","id":2,"meta":["r:1"],"config":{"secured":true},"node_ca":"PEM"}}`
 	for name, user := range map[string]string{rowLinks + "l": `{"name":"l","remote":"rome"}`, rowPair: `{"name":"p","remote":"rome"}`} {
 		st := newState()
-		if err := st.load(rowRemotes+"rome", []byte(row)); err != nil || string(encodeRow(st.remotes["rome"])) != row {
-			t.Fatalf("got %s, %v", encodeRow(st.remotes["rome"]), err)
+		if err := st.load(rowRemotes+"rome", []byte(row)); err != nil || string(encodeRow(st.Remotes["rome"])) != row {
+			t.Fatalf("got %s, %v", encodeRow(st.Remotes["rome"]), err)
 		}
 		if cas, former := st.nodeCAs(); len(cas) > 0 || former["rome"] != "PEM" {
 			t.Errorf("nothing names the cluster, and it is trusted: %v", cas)
@@ -32,13 +32,13 @@ func TestNodeCAIsChecked(t *testing.T) {
 func TestCredentialsAreNotTriedOnALinkThatComesOrGoes(t *testing.T) {
 	c := standbyOfRome(t)
 	st := c.leader().lead.state
-	for i := range st.pair.Members {
-		m, k := &st.pair.Members[i], new(link)
+	for i := range st.Pair.Members {
+		m, k := &st.Pair.Members[i], new(link)
 		k.Name, k.Table, k.TableID, k.Remote = m.Link, m.Name, m.ID, "rome"
-		st.links[k.Name], m.Joining = k, false
+		st.Links[k.Name], m.Joining = k, false
 	}
 	for _, first := range [][2]bool{{true, false}, {false, true}} {
-		m := st.pair.Member(st.links["k1"].TableID)
+		m := st.Pair.Member(st.Links["k1"].TableID)
 		m.Joining, m.Dropping = first[0], first[1]
 		if got := c.leader().LinkPerRemote(); len(got) != 1 || got["k2"].Name != "rome" {
 			t.Errorf("with %+v: got %v, want link k2", m, got)

@@ -42,10 +42,10 @@ func TestTurns(t *testing.T) {
 	for i := range int32(8) {
 		far.Partitions = append(far.Partitions, wire.PartitionConfiguration{PID: keys.PartitionID{Table: 77, Index: i}})
 	}
-	if list := c.leader().farTables(); len(list) != 1 || list[0].name != "far" || list[0].metas[0] != "10.2.0.1:34601" {
+	if list := c.leader().redirects.Refresh(c.leader().lead.links); len(list) != 1 || list[0].Name != "far" || list[0].Metas[0] != "10.2.0.1:34601" {
 		t.Errorf("%+v", list)
 	}
-	c.leader().far[c.table("u").ID] = far
+	c.leader().redirects.Routing[c.table("u").ID] = far
 	c.callAt(c.leader(), wire.RPCQueryCfg, &wire.QueryCfgRequest{AppName: "u", PartitionIndices: []int32{3}}, &resp)
 	if resp.AppID != 77 || resp.PartitionCount != 8 || len(resp.Partitions) != 1 || resp.Partitions[0].PID.Index != 3 {
 		t.Errorf("%+v", resp)
@@ -60,7 +60,7 @@ func TestTurns(t *testing.T) {
 func TestGivenUpInTurn(t *testing.T) {
 	c := newLinkCluster(t)
 	c.ok("PUT", "/api/v1/links", set(rome, standby))
-	link := func() *link { return c.leader().lead.state.links["a"] }
+	link := func() *link { return c.leader().lead.state.Links["a"] }
 	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":[""],"owed":5}`)
 	c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"rome burns"}`)
 	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"serving","if":["gone"]}`)
@@ -100,16 +100,16 @@ func TestGivenUp(t *testing.T) {
 	c := newLinkCluster(t)
 	c.ok("PUT", "/api/v1/links", set(rome, standby))
 	l := c.leader().lead
-	l.startup.unheard = map[string]bool{"rome": true}
-	if u := l.startup.held(l.state.tableByName("u")); u.ReadOnly == "" || u.Inbound[0].Paused == "" {
+	l.links.Startup.Pending = map[string]bool{"rome": true}
+	if u := l.links.Startup.Apply(l.state.tableByName("u")); u.ReadOnly == "" || u.Inbound[0].Paused == "" {
 		t.Errorf("before rome was heard: %+v", u)
 	}
-	if v := l.startup.held(l.state.tableByName("v")); v.ReadOnly != "" {
+	if v := l.links.Startup.Apply(l.state.tableByName("v")); v.ReadOnly != "" {
 		t.Errorf("a table without a link waits: %+v", v)
 	}
 	before := l.tables
-	l.hear("rome")
-	if u := l.startup.held(l.state.tableByName("u")); u.ReadOnly != "" || l.tables == before {
+	l.links.LiftStartupFence("rome")
+	if u := l.links.Startup.Apply(l.state.tableByName("u")); u.ReadOnly != "" || l.tables == before {
 		t.Errorf("after it was: %+v", u)
 	}
 
@@ -123,7 +123,7 @@ func TestGivenUp(t *testing.T) {
 		t.Errorf("%+v", in)
 	}
 	c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"under water"}`)
-	first := c.leader().lead.state.links["a"].FailoverID
+	first := c.leader().lead.state.Links["a"].FailoverID
 	if in := c.table("u").Inbound[0]; !strings.Contains(in.Paused, "under water") {
 		t.Errorf("%+v", in)
 	}
@@ -136,7 +136,7 @@ func TestGivenUp(t *testing.T) {
 		t.Errorf("heard again, by seed %d, was %d: %+v", in.Seed, seed, in)
 	}
 	c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true}`)
-	if k := c.leader().lead.state.links["a"]; k.FailoverID <= first {
+	if k := c.leader().lead.state.Links["a"]; k.FailoverID <= first {
 		t.Errorf("the second time has number %d, the first had %d", k.FailoverID, first)
 	}
 }

@@ -1,4 +1,4 @@
-package meta
+package links
 
 import (
 	"cmp"
@@ -21,7 +21,7 @@ const rejoinWithin = 30 * time.Second
 // pointPlan is what a consistent link does next.
 type pointPlan struct {
 	pointState
-	link *link
+	link *Link
 
 	// The rest is set only in a group.
 	trails   string // why the group does not wait for it
@@ -34,11 +34,11 @@ type pointPlan struct {
 type pointGroup []*pointPlan
 
 // planPoints decides the next step of every consistent link. The steps of a group must be stored together.
-func (lm *linkMonitor) planPoints() (all []pointGroup) {
+func (lm *Monitor) planPoints() (all []pointGroup) {
 	clear(lm.plans)
 	named := map[string]pointGroup{}
-	for _, name := range sortedKeys(lm.state.links) {
-		if k := lm.state.links[name]; k.Consistent() {
+	for _, name := range sortedKeys(lm.Links) {
+		if k := lm.Links[name]; k.Consistent() {
 			lm.plans[name] = &pointPlan{pointState: lm.pointOf(k), link: k}
 			named[k.Remote+"/"+k.Group] = append(named[k.Remote+"/"+k.Group], lm.plans[name])
 		}
@@ -61,17 +61,17 @@ func (p *pointPlan) sourceCutsGroups() bool {
 }
 
 // markOptional finds the tables that a pair does not protect yet, and those that its writer has dropped.
-func (lm *linkMonitor) markOptional(g pointGroup) {
+func (lm *Monitor) markOptional(g pointGroup) {
 	var witnessed failoverGroup
 	for _, p := range g {
-		if p.optional = lm.state.apart(p.link); !p.optional && p.link.MayFailOverAutomatically() {
+		if p.optional = lm.Unprotected(p.link); !p.optional && p.link.MayFailOverAutomatically() {
 			witnessed.links = append(witnessed.links, p.link)
 		}
 	}
 	if len(witnessed.links) == 0 {
 		return
 	}
-	reported := lm.reported(&witnessed)
+	reported := lm.leases.reported(&witnessed)
 	for _, k := range witnessed.links {
 		lm.plans[k.Name].optional = !slices.Contains(reported, k)
 	}
@@ -198,7 +198,7 @@ func (g pointGroup) advance() (newest metaapi.LinkPoint) {
 }
 
 // planOf returns the plan of a consistent link, usually as of the last reconcile.
-func (lm *linkMonitor) planOf(k *link) *pointPlan {
+func (lm *Monitor) planOf(k *Link) *pointPlan {
 	if p := lm.plans[k.Name]; p == nil || p.link != k {
 		lm.planPoints()
 	}
@@ -206,8 +206,8 @@ func (lm *linkMonitor) planOf(k *link) *pointPlan {
 }
 
 // apartFromGroup says why a failover would open a table at another cut than its group, or returns "".
-func (lm *linkMonitor) apartFromGroup(p *pointPlan) string {
-	anchor := lm.state.links[p.anchor]
+func (lm *Monitor) apartFromGroup(p *pointPlan) string {
+	anchor := lm.Links[p.anchor]
 	if anchor == nil || anchor.Point == nil || p.link.Point != nil && p.link.Point.ID == anchor.Point.ID {
 		return ""
 	}

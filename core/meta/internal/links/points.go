@@ -1,4 +1,4 @@
-package meta
+package links
 
 import (
 	"fmt"
@@ -31,7 +31,7 @@ type pointState struct {
 }
 
 // consistentAt returns the time of the last point that a table has reached, 0 if it is not consistent.
-func (s *pointState) consistentAt(k *link) uint64 {
+func (s *pointState) consistentAt(k *Link) uint64 {
 	switch {
 	case k.Point == nil:
 	case s.exact:
@@ -43,8 +43,8 @@ func (s *pointState) consistentAt(k *link) uint64 {
 }
 
 // pointOf compares the nodes' reports with the link's current point.
-func (lm *linkMonitor) pointOf(k *link) (s pointState) {
-	t := lm.state.tables[k.TableID]
+func (lm *Monitor) pointOf(k *Link) (s pointState) {
+	t := lm.Tables[k.TableID]
 	if t == nil {
 		return s
 	}
@@ -128,33 +128,41 @@ func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 	return fmt.Sprintf("partition %d has no cut after %s in its stream yet: %s", slowest, time.UnixMicro(int64(oldest)).UTC().Format("15:04:05.000"), stateOf(reports[slowest]))
 }
 
-// reconcilePoints picks the next point of each link that has reached its current one. After a
-// failover it instead marks the link as finished, which stops it from applying.
-func (lm *linkMonitor) reconcilePoints(tx *tx) {
-	var finished []string
+// AdvancePoints stages the next point of each link that has reached its current one, until the write is full. It returns
+// the fenced links that have finished their last step, at most limit, to which the caller applies EndLastStep.
+func (lm *Monitor) AdvancePoints(put func(*Link), full func() bool, limit int) (finished []string) {
 	for _, g := range lm.planPoints() {
-		if tx.full() { // a group may exceed maxRows, because a failover must find it at one point
+		if full() { // a group may exceed the size of a write, because a failover must find it at one point
 			break
 		}
 		for _, p := range g {
 			switch next := *p.link; {
-			case p.reached && next.InLastStep() && len(finished) < linksPerWrite:
+			case p.reached && next.InLastStep() && len(finished) < limit:
 				finished = append(finished, next.Name)
 			case p.next != nil && !next.HasFencedPeer():
 				next.Point, next.PreviousPointMicros = p.next, p.at()
-				tx.putLink(&next)
+				put(&next)
 			}
 		}
 	}
-	if len(finished) > 0 {
-		tx.transition(func(t *linkrole.Table, link string) error { t.EndLastStep(link, lm.plans[link].exact); return nil }, finished...)
-	}
+	return finished
 }
 
-// goals returns the points that nodes must advance to.
-func (lm *linkMonitor) goals() (list []metaapi.LinkGoal) {
-	for _, name := range sortedKeys(lm.state.links) {
-		k := lm.state.links[name]
+// EndLastStep is the Transition that stops a link which AdvancePoints has found finished.
+func (lm *Monitor) EndLastStep(t *linkrole.Table, link string) error {
+	t.EndLastStep(link, lm.plans[link].exact)
+	return nil
+}
+
+// Waits says which partition keeps a link from its next point, and why.
+func (lm *Monitor) Waits(k *Link) string {
+	return lm.pointOf(k).waits
+}
+
+// Goals returns the points that nodes must advance to.
+func (lm *Monitor) Goals() (list []metaapi.LinkGoal) {
+	for _, name := range sortedKeys(lm.Links) {
+		k := lm.Links[name]
 		if !k.Consistent() {
 			continue
 		}
@@ -170,14 +178,14 @@ func (lm *linkMonitor) goals() (list []metaapi.LinkGoal) {
 	return list
 }
 
-func moment(micros uint64) time.Time {
+func TimeOf(micros uint64) time.Time {
 	if micros == 0 {
 		return time.Time{}
 	}
 	return time.UnixMicro(int64(micros)).UTC()
 }
 
-func (lm *linkMonitor) apiPoint(k *link) *admin.Point {
+func (lm *Monitor) Point(k *Link) *admin.Point {
 	if !k.Consistent() {
 		return nil
 	}
@@ -187,16 +195,16 @@ func (lm *linkMonitor) apiPoint(k *link) *admin.Point {
 		out.Cut = k.Point.ID
 	}
 	if k.HasFencedPeer() && k.LastStepEnded { // nodes no longer report on the link
-		out.At = moment(k.PreviousPointMicros)
+		out.At = TimeOf(k.PreviousPointMicros)
 		return out
 	}
 	s := lm.pointOf(k)
 	if plan.waitsFor != "" && s.next != nil && plan.next == nil {
 		s.next, s.waits = nil, plan.waits
 	}
-	out.At, out.More, out.Waits, out.Ending = moment(s.consistentAt(k)), s.next != nil, s.waits, k.InLastStep()
+	out.At, out.More, out.Waits, out.Ending = TimeOf(s.consistentAt(k)), s.next != nil, s.waits, k.InLastStep()
 	if k.Point != nil && !s.reached {
-		out.To = moment(k.Point.Micros)
+		out.To = TimeOf(k.Point.Micros)
 	}
 	return out
 }

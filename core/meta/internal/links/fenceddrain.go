@@ -1,4 +1,4 @@
-package meta
+package links
 
 import (
 	"slices"
@@ -17,22 +17,23 @@ type fencedDrain struct {
 // called. The table must not open for writes before that.
 func (s *Service) KeepApplying(link string, fence int64) (stop func()) {
 	d, stop := &fencedDrain{link, fence}, func() {}
-	s.view(func(l *leading) outcome {
-		l.drains, l.tables = append(l.drains, d), l.tables+1
+	s.Host.View(func(l *Leader) {
+		l.drains = append(l.drains, d)
+		l.ResendTables()
 		stop = func() {
-			s.locked(func() {
-				l.drains, l.tables = slices.DeleteFunc(l.drains, func(o *fencedDrain) bool { return o == d }), l.tables+1
+			s.Host.Locked(func(*Leader) {
+				l.drains = slices.DeleteFunc(l.drains, func(o *fencedDrain) bool { return o == d })
+				l.ResendTables()
 			})
 		}
-		return done
 	})
 	return stop
 }
 
-// withDrains returns a table's descriptor for the nodes: t itself, unless one of its links is drained.
-func (l *leading) withDrains(t *metaapi.Table) *metaapi.Table {
+// WithDrains returns a table's descriptor for the nodes: t itself, unless one of its links is drained.
+func (l *Leader) WithDrains(t *metaapi.Table) *metaapi.Table {
 	for i, in := range t.Inbound {
-		k := l.state.links[in.Link]
+		k := l.Links[in.Link]
 		if k != nil && k.HasFencedPeer() && slices.ContainsFunc(l.drains, func(d *fencedDrain) bool { return *d == fencedDrain{k.Name, k.FailoverID} }) {
 			t = new(*t)
 			t.Inbound = slices.Clone(t.Inbound)

@@ -1,12 +1,11 @@
-package meta
+package links
 
 import (
 	"context"
+	"fmt"
 	"slices"
-	"strconv"
 	"time"
 
-	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/roster"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
@@ -34,30 +33,17 @@ func (s *sightings) confirmed(r *admin.Remote) time.Time {
 	return s.asked
 }
 
-func (l *leading) identity() string { return admin.IdentityOf(l.state.cluster.UUID) }
-
-func (l *leading) sightingsOf(r *admin.Remote) *sightings {
+func (l *Leader) sightingsOf(r *admin.Remote) *sightings {
 	if l.sightings[r.Name] == nil {
 		l.sightings[r.Name] = &sightings{called: map[string]time.Time{}}
 	}
 	return l.sightings[r.Name]
 }
 
-// remoteWithID returns the remote cluster that a request names, or nil.
-func (s *state) remoteWithID(id string) *admin.Remote {
-	number, _ := strconv.ParseUint(id, 10, 8) // no cluster has id 0
-	for _, r := range s.remotes {
-		if uint64(r.ID) == number {
-			return r
-		}
-	}
-	return nil
-}
-
-// standing says what a cluster is to this one. One that was never seen may be the remote's successor, unless the
+// Standing says what a cluster is to this one. One that was never seen may be the remote's successor, unless the
 // current one has answered since its first poll.
-func (l *leading) standing(id, cluster string) roster.Standing {
-	r := l.state.remoteWithID(id)
+func (l *Leader) Standing(id, cluster string) roster.Standing {
+	r := l.remoteWithID(id)
 	if r == nil || cluster == "" {
 		return ""
 	}
@@ -71,27 +57,30 @@ func (l *leading) standing(id, cluster string) roster.Standing {
 	return ""
 }
 
-// admitPeer notes a poll, and refuses it if the caller is not the cluster that this one is linked with.
-func (l *leading) admitPeer(id, cluster string) outcome {
-	r := l.state.remoteWithID(id)
+// AdmitPeer notes a poll, and refuses it if the caller is not the cluster that this one is linked with.
+func (l *Leader) AdmitPeer(id, cluster string) error {
+	r := l.remoteWithID(id)
 	if r == nil || cluster == "" {
-		return done
+		return nil
 	}
 	seen := l.sightingsOf(r)
 	if _, called := seen.called[cluster]; !called {
 		if len(seen.called) >= maxCallers {
 			clear(seen.called)
 		}
-		seen.called[cluster] = l.opts.Now()
+		seen.called[cluster] = l.Now()
 	}
 	if r.Identity.Replaced(cluster) || cluster != r.Identity.Cluster && !seen.confirmed(r).IsZero() {
-		return failed(wire.ErrInvalidState, "cluster %s is linked with another cluster named %s", l.state.cluster.Name, r.Name)
+		return fmt.Errorf("cluster %s is linked with another cluster named %s", l.ClusterName, r.Name)
 	}
-	return done
+	return nil
 }
 
-// identify returns a remote's identity after a request for its members. answered is "" if that has failed.
-func (l *leading) identify(r *admin.Remote, answered string, asked time.Time) admin.RemoteIdentity {
+// ForgetSightings drops what was seen of a remote that no link names any more.
+func (l *Leader) ForgetSightings(remote string) { delete(l.sightings, remote) }
+
+// Identify returns a remote's identity after a request for its members. answered is "" if that has failed.
+func (l *Leader) Identify(r *admin.Remote, answered string, asked time.Time) admin.RemoteIdentity {
 	seen := l.sightingsOf(r)
 	if seen.answered, seen.asked = answered, asked; answered == "" {
 		return r.Identity
@@ -100,40 +89,22 @@ func (l *leading) identify(r *admin.Remote, answered string, asked time.Time) ad
 	return r.Identity.Answered(answered, called)
 }
 
-// openIdentities lets the remotes that have no link yet be any cluster again.
-func (e *linkEdit) openIdentities() {
-	st := e.tx.state()
-	linked := st.linkedRemotes()
-	for name, r := range e.remotes {
-		if linked[name] != nil {
-			continue
-		}
-		delete(e.tx.l.sightings, name)
-		if len(r.Identity.Former) > 0 && !r.Identity.Open {
-			opened := *r
-			opened.Identity.Open = true
-			e.remotes[name] = &opened
-		}
-	}
-}
-
-// hearStanding stores in the links with a remote cluster whether that one has replaced this one.
-func (s *Service) hearStanding(ctx context.Context, remote string, standing roster.Standing) {
-	replaced, news := standing == roster.Replaced, []string(nil)
-	s.view(func(l *leading) outcome {
-		for name, k := range l.state.links {
+// storeStanding stores in the links with a remote cluster whether that one has replaced this one.
+func (s *Service) storeStanding(ctx context.Context, remote string, standing roster.Standing) {
+	replaced, changed := standing == roster.Replaced, []string(nil)
+	s.Host.View(func(l *Leader) {
+		for name, k := range l.Links {
 			if k.Remote == remote && standing != "" && (k.Replaced != replaced || replaced && k.IsActiveSource()) {
-				news = append(news, name)
+				changed = append(changed, name)
 			}
 		}
-		return done
 	})
-	slices.Sort(news)
-	err := s.storeTransitions(ctx, func(t *linkrole.Table, link string) error {
+	slices.Sort(changed)
+	err := s.Host.Store(ctx, func(t *linkrole.Table, link string) error {
 		t.SetReplaced(link, replaced)
 		return nil
-	}, news)
+	}, changed)
 	if err != nil && ctx.Err() == nil {
-		s.log.Warn("cannot store whether a remote cluster has replaced this one, and will try again", "cluster", remote, "error", err)
+		s.Log.Warn("cannot store whether a remote cluster has replaced this one, and will try again", "cluster", remote, "error", err)
 	}
 }

@@ -1,7 +1,8 @@
-package meta
+package links
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -9,24 +10,23 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/rules/writelease"
 )
 
 // groupOf names the links that fail over together: those of one group, remote cluster and witness.
-func groupOf(k *link) string {
+func groupOf(k *Link) string {
 	return strings.TrimSuffix(k.Remote+"/"+k.Witness.Name+"/"+k.Group, "/")
 }
 
 // judge returns the state of a link's automatic failover by itself, nil if it has no witness. in is
 // its inbound side.
-func (ws *witnesses) judge(k *link, in *admin.LinkSide) *admin.Automatic {
+func (ws *Witnesses) judge(k *Link, in *admin.LinkSide) *admin.Automatic {
 	if k.Witness == nil {
 		return nil
 	}
-	site, terms, now := ws.lead.leases.site(k.Name), ws.lead.leases.terms(k), ws.opts.Now()
+	site, terms, now := ws.leases.Site(k.Name), ws.leases.Terms(k), ws.Now()
 	a := &admin.Automatic{Unconfirmable: site.Unconfirmable(terms, now), WitnessFault: site.WitnessFault(terms, now)}
 	switch {
 	case k.StoppedByFailover():
@@ -38,8 +38,8 @@ func (ws *witnesses) judge(k *link, in *admin.LinkSide) *admin.Automatic {
 		}
 		return a
 	}
-	recovery, obstacle := ws.recoveryPoint(k, in)
-	if a.Why = cmp.Or(terms.Disagreement(), a.Unconfirmable, obstacle, ws.lead.rolesOf(k.TableID).FailoverObstacle(k)); a.Why == "" {
+	recovery, obstacle := ws.RecoveryPoint(k, in)
+	if a.Why = cmp.Or(terms.Disagreement(), a.Unconfirmable, obstacle, ws.monitor.RolesOf(k.TableID).FailoverObstacle(k)); a.Why == "" {
 		var loss time.Duration
 		loss, a.Why = site.Loss(terms, recovery, now)
 		a.LossMS = loss.Milliseconds()
@@ -52,7 +52,7 @@ func (ws *witnesses) judge(k *link, in *admin.LinkSide) *admin.Automatic {
 }
 
 // conclude derives the state of a standby from Lost and Why.
-func (ws *witnesses) conclude(a *admin.Automatic, group string) {
+func (ws *Witnesses) conclude(a *admin.Automatic, group string) {
 	switch why := cmp.Or(a.Why, ws.failures[group]); {
 	case a.Lost != "" && why != "":
 		a.State, a.Why = admin.AutoRefused, why
@@ -65,11 +65,11 @@ func (ws *witnesses) conclude(a *admin.Automatic, group string) {
 	}
 }
 
-// recoveryPoint returns up to which time a standby has the writer's rows, or why it cannot take over.
-func (ws *witnesses) recoveryPoint(k *link, in *admin.LinkSide) (_ time.Time, obstacle string) {
-	t := ws.state.tables[k.TableID]
+// RecoveryPoint returns up to which time a standby has the writer's rows, or why it cannot take over.
+func (ws *Witnesses) RecoveryPoint(k *Link, in *admin.LinkSide) (_ time.Time, obstacle string) {
+	t := ws.Tables[k.TableID]
 	switch {
-	case t == nil || !ws.lead.parts.serves(t):
+	case t == nil || !ws.Nodes.Serves(t):
 		return time.Time{}, "a partition of table " + k.Table + " has no leader here"
 	case k.Paused != "":
 		return time.Time{}, "the link is paused here"
@@ -82,9 +82,9 @@ func (ws *witnesses) recoveryPoint(k *link, in *admin.LinkSide) (_ time.Time, ob
 		}
 	}
 	at := in.Reached
-	if p := ws.lead.links.apiPoint(k); p != nil {
+	if p := ws.monitor.Point(k); p != nil {
 		// Only the witness may know that the writer has dropped the table.
-		if dropped := ws.lead.links.planOf(k).optional && !ws.state.apart(k); p.Apart != "" && !dropped {
+		if dropped := ws.monitor.planOf(k).optional && !ws.Unprotected(k); p.Apart != "" && !dropped {
 			return time.Time{}, "the table is not at the cut of its group, because " + p.Apart
 		}
 		at = p.At
@@ -98,7 +98,7 @@ func (ws *witnesses) recoveryPoint(k *link, in *admin.LinkSide) (_ time.Time, ob
 // failoverGroup is the links that fail over together.
 type failoverGroup struct {
 	name  string
-	links []*link
+	links []*Link
 }
 
 func (g *failoverGroup) tables() (names []string) {
@@ -109,28 +109,15 @@ func (g *failoverGroup) tables() (names []string) {
 }
 
 // standsBy reports whether a link would fail over with its group.
-func (ws *witnesses) standsBy(k *link) bool {
-	return k.MayFailOverAutomatically() && !ws.state.apart(k)
-}
-
-// reported returns the links of a group that its writer still had when the witness last heard it. The writer of
-// a pair may drop a table while the standby is cut off, and the silence of that link is no loss of the site.
-func (ws *witnesses) reported(g *failoverGroup) []*link {
-	sites := make([]*writelease.Site, len(g.links))
-	for i, k := range g.links {
-		sites[i] = ws.lead.leases.site(k.Name)
-	}
-	dropped := writelease.Dropped(sites)
-	return slices.DeleteFunc(slices.Clone(g.links), func(k *link) bool {
-		return ws.state.pair.Maintains(&k.LinkPart) && dropped[ws.lead.leases.site(k.Name)]
-	})
+func (ws *Witnesses) standsBy(k *Link) bool {
+	return k.MayFailOverAutomatically() && !ws.Unprotected(k)
 }
 
 // groups lists the groups of the links for which wanted holds.
-func (ws *witnesses) groups(wanted func(*link) bool) (list []*failoverGroup) {
+func (ws *Witnesses) groups(wanted func(*Link) bool) (list []*failoverGroup) {
 	byName := map[string]*failoverGroup{}
-	for _, name := range sortedKeys(ws.state.links) {
-		if k := ws.state.links[name]; k.Witness != nil && wanted(k) {
+	for _, name := range sortedKeys(ws.Links) {
+		if k := ws.Links[name]; k.Witness != nil && wanted(k) {
 			g := cmp.Or(byName[groupOf(k)], &failoverGroup{name: groupOf(k)})
 			byName[g.name], g.links = g, append(g.links, k)
 		}
@@ -140,12 +127,12 @@ func (ws *witnesses) groups(wanted func(*link) bool) (list []*failoverGroup) {
 
 // judgeGroup returns the state of a group's standby links: one lost table moves all, and one obstacle
 // stops all. obstacle is "" if only an earlier job has failed.
-func (ws *witnesses) judgeGroup(g *failoverGroup) (all admin.Automatic, obstacle string) {
-	reported := ws.reported(g)
+func (ws *Witnesses) judgeGroup(g *failoverGroup) (all admin.Automatic, obstacle string) {
+	reported := ws.leases.reported(g)
 	for _, k := range g.links {
 		var in *admin.LinkSide
-		if t := ws.state.tables[k.TableID]; t != nil {
-			in = ws.lead.links.linkSide(t, metaapi.SideIn, k.Name, 0, false)
+		if t := ws.Tables[k.TableID]; t != nil {
+			in = ws.monitor.Side(t, metaapi.SideIn, k.Name, 0, false)
 		}
 		a := ws.judge(k, in)
 		if a.Lost != "" && !slices.Contains(reported, k) {
@@ -160,26 +147,20 @@ func (ws *witnesses) judgeGroup(g *failoverGroup) (all admin.Automatic, obstacle
 	return all, obstacle
 }
 
-// LostSite is a group of links whose writer is lost, and that nothing is known to keep from failing over.
-type LostSite struct {
-	Group string // identifies it
+// LostGroup is a group of links that should fail over now.
+type LostGroup struct {
+	Group string
 	Links []string
 	Why   string
 }
 
-// LostSites returns the groups that should fail over now. It is empty on members that do not lead.
-func (s *Service) LostSites() (list []LostSite) {
-	s.mu.Lock()
-	defer s.unlock()
-	l := s.lead
-	if l == nil {
-		return nil
-	}
-	for _, g := range l.witnesses.groups(l.witnesses.standsBy) {
-		if !slices.ContainsFunc(l.witnesses.reported(g), func(k *link) bool { return l.leases.site(k.Name).PeerLost(l.leases.terms(k), s.opts.Now()) != "" }) {
-			delete(l.witnesses.failures, g.name)
-		} else if a, obstacle := l.witnesses.judgeGroup(g); obstacle == "" {
-			lost := LostSite{Group: g.name, Why: a.Lost}
+// Lost returns the groups whose writer is lost, and that nothing is known to keep from failing over.
+func (ws *Witnesses) Lost() (list []LostGroup) {
+	for _, g := range ws.groups(ws.standsBy) {
+		if !slices.ContainsFunc(ws.leases.reported(g), func(k *Link) bool { return ws.leases.Site(k.Name).PeerLost(ws.leases.Terms(k), ws.Now()) != "" }) {
+			delete(ws.failures, g.name)
+		} else if a, obstacle := ws.judgeGroup(g); obstacle == "" {
+			lost := LostGroup{Group: g.name, Why: a.Lost}
 			for _, k := range g.links {
 				lost.Links = append(lost.Links, k.Name)
 			}
@@ -191,49 +172,50 @@ func (s *Service) LostSites() (list []LostSite) {
 
 // NoteFailedFailover shows why the job for a LostSite has failed, until the site is no longer lost.
 func (s *Service) NoteFailedFailover(group, why string) {
-	s.view(func(l *leading) outcome { l.witnesses.failures[group] = why; return done })
+	s.Host.View(func(l *Leader) { l.Witnesses.failures[group] = why })
 }
 
-// claimOfSite is an automatic failover between its claim and its fence.
-type claimOfSite struct {
-	call  *witnessCall
-	group *failoverGroup
-	lost  string
-	sites []*writelease.Site
+// Claim is an automatic failover between its claim and its fence.
+type Claim struct {
+	Call   *WitnessCall
+	Group  string
+	Tables []string
+	Lost   string // why the writer counts as lost
+	sites  []*writelease.Site
 }
 
-// claim stops granting leases on the links of a lost group, and prepares the question to its witness.
-func (ws *witnesses) claim(links []admin.FencedLink) (*claimOfSite, outcome) {
-	groups := ws.groups(func(k *link) bool {
+// Claim stops granting leases on the links of a lost group, and prepares the question to its witness.
+func (ws *Witnesses) Claim(links []admin.FencedLink) (*Claim, error) {
+	groups := ws.groups(func(k *Link) bool {
 		return k.MayFailOverAutomatically() && slices.ContainsFunc(links, func(f admin.FencedLink) bool { return f.Name == k.Name })
 	})
 	if len(groups) != 1 || len(groups[0].links) != len(links) {
-		return nil, failed(wire.ErrInvalidState, "an automatic failover needs standby links of one group and one witness")
+		return nil, errors.New("an automatic failover needs standby links of one group and one witness")
 	}
 	a, obstacle := ws.judgeGroup(groups[0])
 	if a.Lost == "" || obstacle != "" {
-		return nil, failed(wire.ErrInvalidState, "no automatic failover: %s", cmp.Or(obstacle, "the writer is heard again"))
+		return nil, fmt.Errorf("no automatic failover: %s", cmp.Or(obstacle, "the writer is heard again"))
 	}
-	c := &claimOfSite{call: ws.newCall(groups[0].links[0].Witness), group: groups[0], lost: a.Lost}
+	c := &Claim{Call: ws.newCall(groups[0].links[0].Witness), Group: groups[0].name, Tables: groups[0].tables(), Lost: a.Lost}
 	for _, f := range links {
-		k, site := ws.state.links[f.Name], ws.lead.leases.site(f.Name)
-		claim := site.Claim(ws.lead.leases.terms(k), f.RecoveryPoint, ws.opts.Now())
+		k, site := ws.Links[f.Name], ws.leases.Site(f.Name)
+		claim := site.Claim(ws.leases.Terms(k), f.RecoveryPoint, ws.Now())
 		report := ws.report(k)
 		report.Claim = claim
-		c.sites, c.call.query.Links = append(c.sites, site), append(c.call.query.Links, report)
+		c.sites, c.Call.query.Links = append(c.sites, site), append(c.Call.query.Links, report)
 	}
-	return c, done
+	return c, nil
 }
 
-// end resumes granting. The caller holds mu.
-func (c *claimOfSite) end() {
+// End resumes granting. The caller holds mu.
+func (c *Claim) End() {
 	for _, site := range c.sites {
 		site.EndClaim()
 	}
 }
 
-// witnessEvent is the kind of the events of automatic failover. Their subject is the group.
-const witnessEvent = "witness"
+// WitnessEvent is the kind of the events of automatic failover. Their subject is the group.
+const WitnessEvent = "witness"
 
 // groupState is a group's state, and since when it has had it.
 type groupState struct {
@@ -245,37 +227,38 @@ type groupState struct {
 const steadyFor = 10 * time.Second
 
 // reconcile judges the groups once a second, and records changes as events.
-func (ws *witnesses) reconcile(tx *tx) {
-	if tx.now.Sub(ws.judged) < writelease.Every {
+// last returns the action of a group's newest event.
+func (ws *Witnesses) Reconcile(now time.Time, last func(group string) string, event func(kind, subject, action string, tables []string, format string, args ...any)) {
+	if now.Sub(ws.judged) < writelease.Every {
 		return
 	}
 	states := map[string]groupState{}
 	for _, g := range ws.groups(ws.standsBy) {
 		a, _ := ws.judgeGroup(g)
-		state := groupState{a, tx.now}
+		state := groupState{a, now}
 		if old := ws.states[g.name]; old.State == a.State {
 			state.since = old.since
 		}
 		states[g.name] = state
-		switch steady := tx.now.Sub(state.since) >= steadyFor; {
-		case ws.state.events.last[aspect{g.name, witnessEvent}].Action == a.State:
+		switch steady := now.Sub(state.since) >= steadyFor; {
+		case last(g.name) == a.State:
 		case a.State == admin.AutoRefused:
-			tx.event(witnessEvent, g.name, a.State, g.tables(), "no automatic failover, although %s: %s", a.Lost, a.Why)
+			event(WitnessEvent, g.name, a.State, g.tables(), "no automatic failover, although %s: %s", a.Lost, a.Why)
 		case a.State == admin.AutoNotReady && steady:
-			tx.event(witnessEvent, g.name, a.State, g.tables(), "a failover from cluster %s would not be automatic: %s", g.links[0].Remote, a.Why)
+			event(WitnessEvent, g.name, a.State, g.tables(), "a failover from cluster %s would not be automatic: %s", g.links[0].Remote, a.Why)
 		case a.State == admin.AutoReady && steady:
-			tx.event(witnessEvent, g.name, a.State, g.tables(), "a failover from cluster %s would be automatic", g.links[0].Remote)
+			event(WitnessEvent, g.name, a.State, g.tables(), "a failover from cluster %s would be automatic", g.links[0].Remote)
 		}
 	}
-	ws.states, ws.judged = states, tx.now
+	ws.states, ws.judged = states, now
 }
 
 // status is judge, with what the other links of the group add.
-func (ws *witnesses) status(k *link, in *admin.LinkSide) *admin.Automatic {
+func (ws *Witnesses) status(k *Link, in *admin.LinkSide) *admin.Automatic {
 	a := ws.judge(k, in)
 	if a != nil && k.MayFailOverAutomatically() {
 		group := ws.states[groupOf(k)]
-		if ws.state.apart(k) {
+		if ws.Unprotected(k) {
 			group.Why = "its table is not protected by the pair: see pegasus site status"
 		}
 		a.Lost, a.Why = cmp.Or(a.Lost, group.Lost), cmp.Or(a.Why, group.Why)
@@ -286,17 +269,18 @@ func (ws *witnesses) status(k *link, in *admin.LinkSide) *admin.Automatic {
 
 // AutomaticStates returns the state of automatic failover by link. It is empty on members that do not lead.
 func (s *Service) AutomaticStates() map[string]string {
-	s.mu.Lock()
-	defer s.unlock()
 	states := map[string]string{}
-	if l := s.lead; l != nil {
-		for name, k := range l.state.links {
+	s.Host.Locked(func(l *Leader) {
+		if l == nil {
+			return
+		}
+		for name, k := range l.Links {
 			if k.Witness != nil {
-				if a := l.apiLink(k, false).Automatic; a != nil {
+				if a := l.Status(k, false).Automatic; a != nil {
 					states[name] = a.State
 				}
 			}
 		}
-	}
+	})
 	return states
 }

@@ -1,0 +1,104 @@
+package links
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/checkpoint"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+)
+
+// A dropped table serves no clients, but its leaders keep publishing its standing streams until the
+// sinks have the whole log. The log ends with a cut, so that the final state can be restored as one
+// point in time. It must end soon after the drop: later, the name may be another table's.
+//
+// The times count from Table.DropUnix.
+const (
+	// FinalCutFrom allows for the rounding of DropUnix and for the heartbeat that stops the writes.
+	FinalCutFrom  = 2 * time.Second
+	FinalCutUntil = 4 * time.Second
+	// LateCutUntil is how long a final cut is retried if it has not succeeded, as during an election.
+	LateCutUntil  = time.Minute
+	finalCutEvery = 500 * time.Millisecond
+)
+
+// DrainProgress reports whether the sink has the whole log, and whether it has the final cut.
+func (lm *Monitor) DrainProgress(t *metaapi.Table, s *metaapi.Stream) (idle, cut bool) {
+	out := lm.Side(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
+	idle = out.States[metaapi.LinkRunning] == out.Partitions && out.BehindEntries == 0
+	return idle, !out.Reached.Before(time.Unix(t.DropUnix, 0).Add(FinalCutFrom))
+}
+
+// wantsFinalCut reports whether a dropped table is to be cut now.
+func (lm *Monitor) wantsFinalCut(t *metaapi.Table) bool {
+	age := lm.Now().Sub(time.Unix(t.DropUnix, 0))
+	if t.Status != metaapi.TableDropped || age < FinalCutFrom || age > LateCutUntil {
+		return false
+	}
+	return slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool {
+		idle, cut := lm.DrainProgress(t, &s)
+		return s.Draining && (age < FinalCutUntil || idle && !cut)
+	})
+}
+
+// ShortestInterval returns the shorter of two intervals, where 0 means never.
+func ShortestInterval(a, b int64) int64 {
+	if a == 0 || b == 0 {
+		return max(a, b)
+	}
+	return min(a, b)
+}
+
+// CutTables lists the tables whose streams need periodic consistent cuts. It is empty on members
+// that do not lead.
+func (s *Service) CutTables() (list []checkpoint.Table) {
+	s.Host.View(func(l *Leader) {
+		for _, id := range slices.Sorted(maps.Keys(l.Tables)) {
+			t := l.Tables[id]
+			if t.Dividing() { // no cut is valid until all partitions have the new count
+				continue
+			}
+			every := int64(0)
+			for i := range t.Streams {
+				every = ShortestInterval(every, t.Streams[i].CutEveryMS)
+			}
+			if l.Monitor.wantsFinalCut(t) {
+				list = append(list, checkpoint.Table{ID: id, Partitions: t.PartitionCount, Every: finalCutEvery})
+			}
+			if every > 0 && t.Status == metaapi.TableAvailable {
+				list = append(list, checkpoint.Table{ID: id, Partitions: t.PartitionCount, Every: time.Duration(every) * time.Millisecond})
+			}
+		}
+	})
+	return list
+}
+
+// CutGroups lists the tables that are cut together for the links of a group. A link without a group is
+// listed once its switchover has asked for a cut. It is empty on members that do not lead.
+func (s *Service) CutGroups() (list []checkpoint.Group) {
+	groups := map[string]checkpoint.Group{}
+	s.Host.View(func(l *Leader) {
+		for _, k := range l.Links {
+			t, group := l.Tables[k.TableID], k.CutGroup(l.Version4())
+			asked := l.Leases.Session(k.Name).CutAsked
+			if t == nil || t.Status != metaapi.TableAvailable || !k.PublishesCuts() || group == "" && asked.IsZero() {
+				continue
+			}
+			name, every := k.Remote+"/"+cmp.Or(group, "/"+k.Name), time.Duration(k.Stream.CutEveryMS)*time.Millisecond
+			g := groups[name]
+			if g.Asked.After(asked) {
+				asked = g.Asked
+			}
+			groups[name] = checkpoint.Group{Name: name, Tables: append(g.Tables, t.ID), Every: min(cmp.Or(g.Every, every), every), Asked: asked}
+		}
+	})
+	for _, name := range sortedKeys(groups) {
+		g := groups[name]
+		slices.Sort(g.Tables)
+		g.Tables = slices.Compact(g.Tables)
+		list = append(list, g)
+	}
+	return list
+}

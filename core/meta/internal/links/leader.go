@@ -1,0 +1,95 @@
+package links
+
+import (
+	"iter"
+	"time"
+
+	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/roster"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+)
+
+// Env is what the control plane shows this package during one leadership.
+type Env struct {
+	*Rows
+	Tables map[int32]*metaapi.Table // the durable rows by id, which this package only reads
+	Nodes  Nodes
+
+	ClusterID   uint8
+	ClusterName string
+	Identity    string    // see admin.IdentityOf
+	Since       time.Time // when the leadership began
+
+	Now          func() time.Time
+	Version4     func() bool                                       // whether all nodes have acknowledged cluster version 4
+	RemovedLinks func() []admin.RemovedLink                        // the most recently removed links
+	Membership   func() roster.Membership                          // the members of this control plane
+	PeerRefusal  func(remote string) string                        // why a remote cluster rejects this one's credentials; may be nil
+	ResendTables func()                                            // makes all nodes get the table list again
+	Warn         func(now time.Time, key, msg string, args ...any) // logs, unless key was logged recently
+}
+
+// Nodes is what heartbeats say about the partitions of linked tables.
+type Nodes interface {
+	// Reports yields the reports of live nodes on the streams of a table, in the order of the nodes' ids.
+	Reports(t *metaapi.Table) iter.Seq[Report]
+	// LastLeader returns the node that has last been seen to lead a partition, or 0.
+	LastLeader(keys.PartitionID) keys.NodeID
+	// HasLeader yields each partition of a table, and whether a leader serves it.
+	HasLeader(t *metaapi.Table) iter.Seq2[keys.PartitionID, bool]
+	// Serves reports whether all partitions of a table serve clients.
+	Serves(t *metaapi.Table) bool
+	// RefusesRows reports whether all partitions of a table refuse the rows of a cluster since a failover.
+	RefusesRows(table int32, cluster uint8, failover int64) bool
+	// MayApplyRemovedLink reports whether a partition of a table may still get rows of a removed link.
+	MayApplyRemovedLink(table int32) bool
+}
+
+// Report is a node's report on one partition's side of a link.
+type Report struct {
+	*metaapi.LinkReport
+	Node keys.NodeID
+	Age  time.Duration // of the heartbeat that had it
+}
+
+// Leader is what one leader of the control plane knows of links beyond their rows. The control plane's lock guards it.
+type Leader struct {
+	*Env
+	Monitor   *Monitor
+	Leases    *Leases
+	Witnesses *Witnesses
+	Startup   *StartupFence
+
+	PeerLinks map[string]PeerLinks  // by remote cluster
+	sightings map[string]*sightings // by remote cluster
+	drains    []*fencedDrain
+}
+
+// NewLeader begins a leadership. pollsPeers is false if nothing would lift a startup fence.
+func NewLeader(env *Env, pollsPeers bool) *Leader {
+	l := &Leader{
+		Env: env, Leases: newLeases(env), Startup: newStartupFence(env.Rows, pollsPeers),
+		PeerLinks: map[string]PeerLinks{}, sightings: map[string]*sightings{},
+	}
+	l.Monitor = &Monitor{Env: env, leases: l.Leases, plans: map[string]*pointPlan{}}
+	l.Witnesses = &Witnesses{
+		Env: env, monitor: l.Monitor, leases: l.Leases, down: map[keys.PartitionID]time.Time{}, asking: map[string]bool{},
+		failures: map[string]string{}, states: map[string]groupState{},
+	}
+	return l
+}
+
+// RolesOf is Leases.RolesOf with the nodes' reports, which failovers and resyncs depend on.
+func (lm *Monitor) RolesOf(table int32) *linkrole.Table {
+	t := lm.leases.RolesOf(table)
+	in := func(link string) *admin.LinkSide { return lm.Side(lm.Tables[table], metaapi.SideIn, link, 0, false) }
+	t.Reached = func(link string) time.Time { return in(link).Reached }
+	t.RefusesRows = func(k *Link) bool { return lm.Nodes.RefusesRows(table, t.RemoteID(k.Remote), k.ThirdFailover.ID) }
+	t.Syncing = func(k *Link) bool {
+		return k.Inbound != nil && lm.Tables[table] != nil && !in(k.Name).All(metaapi.LinkRunning)
+	}
+	t.MayApplyRemovedLink = func() bool { return lm.Nodes.MayApplyRemovedLink(table) }
+	return t
+}

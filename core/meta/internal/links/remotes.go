@@ -1,0 +1,116 @@
+package links
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"sync"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/roster"
+	"github.com/pegasuskv/pegasus/internal/basics/wake"
+)
+
+// FollowRemotes keeps the addresses of linked clusters current, until ctx ends. One that is silent delays no other.
+func (s *Service) FollowRemotes(ctx context.Context) error {
+	var asking sync.Map // by cluster
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	for wake.Pause(ctx, roster.Interval) == nil {
+		var linked map[string]*admin.Remote
+		var self roster.Membership
+		s.Host.View(func(l *Leader) { linked, self = l.LinkedRemotes(), l.Membership() })
+		for name, r := range linked {
+			if _, busy := asking.LoadOrStore(name, true); !busy {
+				requests.Go(func() { s.followRemote(ctx, r, self); asking.Delete(name) })
+			}
+		}
+	}
+	return nil
+}
+
+func (s *Service) followRemote(ctx context.Context, r *admin.Remote, self roster.Membership) {
+	control, err := s.PeerControl(r.Meta, roster.Timeout)
+	if err != nil {
+		return // the polls of its links report that
+	}
+	asked := s.Now()
+	m, err := control.MembersFor(ctx, r.Meta, self)
+	if err != nil || m.ID != r.ID {
+		m.Cluster = ""
+	}
+	followed := *r
+	s.Host.View(func(l *Leader) {
+		if l.Remotes[r.Name] == r {
+			followed.Identity = l.Identify(r, m.Cluster, asked)
+		}
+	})
+	next, answered := r.Roster(), false
+	if m.Cluster != "" && followed.CheckAnswer(m.Cluster) == nil {
+		if known := followed.Identity.Cluster; known == "" || known == m.Cluster { // a stranger must not stop the writes here
+			s.storeStanding(ctx, r.Name, m.Caller)
+		}
+		next, answered = control.FollowAnswer(ctx, r.Roster(), m)
+	}
+	s.LostRemotes.Store(r.Name, !answered)
+	if !next.Equal(r.Roster()) {
+		followed.Meta, followed.Followed = next.Addrs, &admin.Followed{Applied: r.Applied(), Members: next.Members, Cluster: next.Cluster}
+	}
+	if sameRow(&followed, r) {
+		return
+	}
+	err = s.Host.ReplaceRemote(ctx, r, &followed)
+	if err != nil && ctx.Err() == nil {
+		s.Log.Warn("cannot store the addresses of a remote cluster, and will try again", "cluster", r.Name, "error", err)
+	}
+}
+
+// KeepFollowed gives an entry that an operator applies again the identity and addresses that were learned since. If the
+// cluster does not answer at those, it may have been rebuilt at the applied ones. old may be nil.
+func (s *Service) KeepFollowed(r, old *admin.Remote) {
+	if r.Followed, r.Identity = nil, (admin.RemoteIdentity{}); old != nil {
+		r.Identity = old.Identity
+	}
+	if old == nil || old.Followed == nil || !slices.Equal(r.Meta, old.Applied()) {
+		return
+	}
+	applied := r.Meta
+	r.Meta, r.Followed = old.Meta, old.Followed
+	retired := slices.DeleteFunc(slices.Clone(applied), func(addr string) bool { return slices.Contains(old.Meta, addr) })
+	if lost, _ := s.LostRemotes.Load(r.Name); lost == true && len(retired) > 0 {
+		r.Meta, r.Followed = slices.Concat(old.Meta, retired), &admin.Followed{Applied: applied, Members: slices.Concat(old.Followed.Members, retired)}
+	}
+}
+
+// RemoteAt returns the remote cluster whose control plane has these addresses. Only the leader knows.
+func (s *Service) RemoteAt(metas []string) (found admin.Remote, ok bool) {
+	s.Host.View(func(l *Leader) {
+		for _, r := range l.Remotes {
+			if slices.Equal(r.Meta, metas) {
+				found, ok = *r, true
+			}
+		}
+	})
+	return found, ok
+}
+
+// LinkPerRemote returns one link of each remote cluster that is not fenced off, by the link's name.
+// Only the leader knows any. It leaves out those that a pair is adding or dropping, which the remote cluster may lack.
+func (s *Service) LinkPerRemote() map[string]admin.Remote {
+	found, seen := map[string]admin.Remote{}, map[string]bool{}
+	s.Host.View(func(l *Leader) {
+		for _, name := range sortedKeys(l.Links) {
+			if k := l.Links[name]; !seen[k.Remote] && !k.PeerIsLost() && !l.Unprotected(k) {
+				found[name], seen[k.Remote] = *l.Remotes[k.Remote], true
+			}
+		}
+	})
+	return found
+}
+
+// sameRow reports whether two remotes are stored alike.
+func sameRow(a, b *admin.Remote) bool {
+	x, _ := json.Marshal(a) // cannot fail: plain fields and valid JSON
+	y, _ := json.Marshal(b)
+	return string(x) == string(y)
+}

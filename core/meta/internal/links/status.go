@@ -1,0 +1,86 @@
+package links
+
+import (
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
+
+	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+)
+
+func (l *Leader) Status(k *Link, detail bool) admin.Link {
+	out := l.Monitor.RolesOf(k.TableID).Describe(k.Name)
+	l.describePair(k, &out)
+	if out.Point = l.Monitor.Point(k); out.Role != nil {
+		out.Role.Holds = l.Leases.EstimatedEnd(k.Name).After(l.Now())
+	}
+	if detail {
+		out.DecidedFor = k.DecidedFor
+	}
+	if out.TableRole.Peer == "" && l.rivals(&out) {
+		out.TableRole.Peer, out.TableRole.PeerOlder = admin.RoleWriter, true
+	}
+	if l.PeerRefusal != nil {
+		out.CredentialsRefused = l.PeerRefusal(k.Remote)
+	}
+	t := l.Tables[k.TableID]
+	if t == nil {
+		return out
+	}
+	l.Monitor.describeClock(k, t, &out)
+	if k.Stream != nil {
+		out.Out = l.Monitor.Side(t, metaapi.SideOut, k.Stream.Name, t.PartitionCount, detail)
+		for _, s := range t.Streams {
+			if s.Name == k.Stream.Name {
+				out.Out.Generation, out.Out.Paused = s.Generation, s.Paused
+				out.Out.Retention = l.Monitor.Retention(t, &s, out.Out)
+			}
+		}
+	}
+	if k.Inbound != nil {
+		out.In = l.Monitor.Side(t, metaapi.SideIn, k.Name, 0, detail)
+		out.In.Paused = k.Paused
+	}
+	out.Automatic = l.Witnesses.status(k, out.In)
+	return out
+}
+
+// caughtUpLag is the lag up to which clients return to their own site of an active-active link.
+const caughtUpLag = 5 * time.Second
+
+func (l *Leader) SitePeer(t *metaapi.Table, roles *linkrole.Table, k *Link) wire.SitePeer {
+	remote := l.Remotes[k.Remote]
+	peer := wire.SitePeer{Cluster: remote.Name, ClusterID: int32(remote.ID), Reverted: k.FailbackID}
+	if k.HasFencedPeer() {
+		peer.Fence = k.FailoverID
+	}
+	if tablemode.Of(t) == tablemode.Redirecting && k == roles.Successor() {
+		peer.Metas, peer.Table = remote.Meta, RemoteTable(k)
+	}
+	if k.Inbound != nil && k.IsActiveSource() && roles.Writer() {
+		in := l.Monitor.Side(t, metaapi.SideIn, k.Name, 0, false)
+		peer.CaughtUp = in.State == metaapi.LinkRunning && !in.Reached.IsZero() && in.LagMS <= caughtUpLag.Milliseconds()
+		peer.Syncing = in.Partitions == 0 || in.States[metaapi.LinkUnseeded] > 0
+	}
+	return peer
+}
+
+// LacksPairLease reports whether a table's writer cannot rule out a failover to the other cluster of the pair.
+func (l *Leader) LacksPairLease(table int32, now time.Time) bool {
+	k := l.PairLink(table)
+	return k != nil && k.IsActiveSource() && (l.Startup.Pending[k.Remote] && !k.HasFencedPeer() && !k.NeedsLease() ||
+		k.NeedsLease() && l.Leases.Site(k.Name).HeldUntil().Before(now))
+}
+
+// CopyIsCurrent is pairing.Site.Current. At a standby, it asks what a failover would.
+func (l *Leader) CopyIsCurrent(k *Link) bool {
+	in := l.Monitor.Side(l.Tables[k.TableID], metaapi.SideIn, k.Name, 0, false)
+	if a := l.Witnesses.judge(k, in); !in.All(metaapi.LinkRunning) || a != nil && a.Why != "" {
+		return false
+	}
+	_, obstacle := l.Witnesses.RecoveryPoint(k, in)
+	return k.IsActiveSource() || obstacle == "" && l.Monitor.RolesOf(k.TableID).FailoverObstacle(k) == ""
+}
