@@ -13,7 +13,7 @@ import (
 
 func (l *leading) membership() roster.Membership {
 	m := roster.Membership{Cluster: l.links.Identity, ID: l.state.cluster.ID}
-	for _, member := range l.s.memberAddrs() {
+	for _, member := range l.opts.memberAddrs() {
 		m.Members = append(m.Members, member.ClientAddr)
 	}
 	return m

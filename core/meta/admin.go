@@ -52,7 +52,7 @@ func (l *leading) apiCluster() admin.InfoDetail {
 	c := l.state.cluster
 	out := admin.InfoDetail{
 		Info: admin.Info{
-			Name: c.Name, ID: c.ID, UUID: c.UUID, Created: time.Unix(c.CreateUnix, 0).UTC(), Leader: l.s.selfAddr(),
+			Name: c.Name, ID: c.ID, UUID: c.UUID, Created: time.Unix(c.CreateUnix, 0).UTC(), Leader: l.opts.selfAddr(),
 			Level: l.state.settings.Level.String(), Acting: l.nodes.level().String(), ClusterVersion: l.state.version.Finalized.OrFirst(),
 			Damage: l.unrepairedDamage(), UnknownTables: l.unknownTables(),
 		},

@@ -1,12 +1,7 @@
 package meta
 
 import (
-	"bytes"
-	"cmp"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"math"
 	"net/http"
 	"strconv"
@@ -16,7 +11,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
-	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 )
 
 // Routes adds the control plane's HTTP routes to mux: /meta/..., /envs/list and /api/v1/...
@@ -65,8 +59,8 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	s.scheduleRoutes(a)
 	s.accessRoutes(a)
 
-	serve(a, admin.RebuildPlanRoute, func(*http.Request, none) (admin.Rebuild, outcome) { return s.planRebuild().out, done })
-	serve(a, admin.RebuildRoute, s.rebuildAPI)
+	serve(a, admin.RebuildPlanRoute, func(*http.Request, none) (admin.Rebuild, outcome) { return s.rebuild.planRebuild().out, done })
+	serve(a, admin.RebuildRoute, s.rebuild.rebuildAPI)
 	get(a, admin.RecoveriesRoute, apiRecoveries)
 	get(a, admin.LostRangesRoute, apiLostRanges)
 	serve(a, admin.DiscardAsideRoute, s.apiDiscardAside)
@@ -75,9 +69,9 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	get(a, admin.JobsRoute, func(l *leading, _ *http.Request) (admin.JobList[*job.Job], outcome) {
 		return admin.JobList[*job.Job]{Jobs: l.s.board.List()}, done
 	})
-	serve(a, admin.CreateJobRoute, s.createJobAPI)
+	serve(a, admin.CreateJobRoute, s.jobs.createJobAPI)
 	get(a, admin.JobRoute, apiJob)
-	serve(a, admin.CancelJobRoute, s.cancelJobAPI)
+	serve(a, admin.CancelJobRoute, s.jobs.cancelJobAPI)
 }
 
 // HTTP returns a handler that serves only Routes.
@@ -221,79 +215,6 @@ func apiJob(l *leading, r *http.Request) (*job.Job, outcome) {
 		return nil, failed(wire.ErrObjectNotFound, "%v", err)
 	}
 	return j, done
-}
-
-// createJobAPI starts a job. If the caller chooses the id, a retry returns the same job.
-func (s *Service) createJobAPI(r *http.Request, q admin.NewJob) (*job.Job, outcome) {
-	var spec bytes.Buffer // compacted, as it is stored
-	_ = json.Compact(&spec, q.Spec)
-	q.Spec = spec.Bytes()
-	out := s.view(func(l *leading) outcome { return l.allowJob(q.Kind) })
-	if !out.ok() {
-		return nil, out
-	}
-	if j, err := s.board.Get(q.ID); err == nil && j.Kind == q.Kind && bytes.Equal(j.Spec, q.Spec) {
-		return j, done
-	}
-	if checks := s.opts.SettingChecks; checks != nil {
-		if err := checks.Job(r.Context(), q.Kind, q.Spec); err != nil && s.mayCreateJob(&q).ok() {
-			return nil, refusedSetting(err)
-		}
-	}
-	if routes.IsDryRun(r) {
-		return nil, s.mayCreateJob(&q)
-	}
-	if q.ID == "" {
-		q.ID = s.newJobID(q.Kind)
-	}
-	type answer struct {
-		j   *job.Job
-		err error
-	}
-	answers := make(chan answer, 1)
-	forget := s.Attribute(q.ID, s.callerOf(r).by)
-	s.board.Create(s.opts.Now(), q.ID, q.Kind, q.Spec, func(j *job.Job, err error) { forget(); answers <- answer{j, err} })
-	a, waited := wait(r.Context(), answers)
-	out = jobOutcome(a.err, waited)
-	if errors.Is(a.err, job.ErrRefused) {
-		out = failed(wire.ErrInvalidParameters, "%v", a.err)
-		out.cause = errcode.Of(a.err)
-	}
-	return a.j, out
-}
-
-// newJobID returns an id that sorts by time within its kind.
-func (s *Service) newJobID(kind string) string {
-	var suffix [2]byte
-	_, _ = io.ReadFull(s.opts.Rand, suffix[:]) // on an error, the time alone is almost always unique
-	return fmt.Sprintf("%s-%s-%x", kind, s.opts.Now().UTC().Format("20060102T150405"), suffix)
-}
-
-func (s *Service) cancelJobAPI(r *http.Request, q admin.Reason) (none, outcome) {
-	out := s.view(func(*leading) outcome { return done })
-	if out.ok() && routes.IsDryRun(r) {
-		out = s.mayCancelJob(r.PathValue("job"))
-	} else if out.ok() {
-		answers := make(chan error, 1)
-		forget := s.Attribute(r.PathValue("job"), s.callerOf(r).by)
-		s.board.Cancel(r.PathValue("job"), cmp.Or(q.Reason, "by an operator"), func(err error) { forget(); answers <- err })
-		out = jobOutcome(wait(r.Context(), answers))
-	}
-	return nil, out
-}
-
-func jobOutcome(err, waited error) outcome {
-	switch {
-	case waited != nil:
-		return failed(wire.ErrTimeout, "%v", waited)
-	case err == nil:
-		return done
-	case errors.Is(err, job.ErrNotFound):
-		return failed(wire.ErrObjectNotFound, "%v", err)
-	case errors.Is(err, job.ErrEnded):
-		return failed(wire.ErrInvalidState, "%v", err)
-	}
-	return failed(wire.ErrServiceNotActive, "%v", err)
 }
 
 // Jobs returns the board on which features create and query jobs. It is empty while this member

@@ -260,7 +260,7 @@ func (tx *tx) jobChanged(old, j *job.Job) {
 		spec.Tables = append(spec.Tables, spec.Table)
 	}
 	spec.Tables = spec.Tables[:min(len(spec.Tables), maxEventsAtOnce)]
-	if by, ok := tx.l.s.askers.Load(j.ID); ok && (old == nil || j.CancelReason != old.CancelReason) {
+	if by, ok := tx.l.s.jobs.askers.Load(j.ID); ok && (old == nil || j.CancelReason != old.CancelReason) {
 		defer func(before string) { tx.by = before }(tx.by) // other jobs may share the write
 		tx.by = by.(string)
 	}

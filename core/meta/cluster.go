@@ -95,13 +95,13 @@ type pair struct{ key, value string }
 
 func (l *leading) describe() []pair {
 	var members []string
-	for _, m := range l.s.memberAddrs() {
+	for _, m := range l.opts.memberAddrs() {
 		members = append(members, m.ClientAddr)
 	}
 	leaders, replicas := l.parts.spread()
 	return []pair{
 		{"meta_servers", strings.Join(members, ",")},
-		{"primary_meta_server", l.s.selfAddr()},
+		{"primary_meta_server", l.opts.selfAddr()},
 		{"zookeeper_hosts", "none (raft)"},
 		{"zookeeper_root", "none (raft)"},
 		{"meta_function_level", l.state.settings.Level.String()},
@@ -111,9 +111,9 @@ func (l *leading) describe() []pair {
 	}
 }
 
-func (s *Service) selfAddr() string {
-	for _, m := range s.opts.Members {
-		if m.Node == s.opts.Self {
+func (o *Options) selfAddr() string {
+	for _, m := range o.Members {
+		if m.Node == o.Self {
 			return m.ClientAddr
 		}
 	}

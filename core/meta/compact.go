@@ -75,9 +75,9 @@ func (s *Service) CanCompact() error {
 
 // restorableEnvs drops daily compaction times that an older release stored unchecked, and an objective
 // that needs a higher cluster version: they must not make backups unusable.
-func (s *Service) restorableEnvs(envs map[string]string) map[string]string {
+func (l *leading) restorableEnvs(envs map[string]string) map[string]string {
 	for _, name := range []string{"manual_compact.periodic.trigger_time", "recovery_point_objective"} {
-		if value, set := envs[name]; set && s.checkEnv(name, value) != nil {
+		if value, set := envs[name]; set && l.checkEnv(name, value) != nil {
 			envs = maps.Clone(envs)
 			delete(envs, name)
 		}

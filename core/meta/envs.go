@@ -123,12 +123,12 @@ func (s *state) checkEnvBytes(old, next map[string]string) outcome {
 }
 
 // checkEnv validates one table setting.
-func (s *Service) checkEnv(key, value string) error {
+func (l *leading) checkEnv(key, value string) error {
 	if !utf8.ValidString(value) {
 		return fmt.Errorf("app_env '%s' is not valid UTF-8", key)
 	}
 	var names []string
-	for _, r := range s.opts.Envs {
+	for _, r := range l.opts.Envs {
 		if r.Name != key {
 			names = append(names, r.Name)
 			continue
@@ -136,8 +136,8 @@ func (s *Service) checkEnv(key, value string) error {
 		if e := newEnv(r); e.Effect == Refused {
 			return fmt.Errorf("app_env '%s' is refused: %s", key, e.Note)
 		}
-		if r.Version > metaapi.Version1 && s.lead != nil {
-			if err := s.lead.requireVersion(r.Version, "app_env '"+key+"'"); err != nil {
+		if r.Version > metaapi.Version1 {
+			if err := l.requireVersion(r.Version, "app_env '"+key+"'"); err != nil {
 				return err
 			}
 		}

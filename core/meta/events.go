@@ -254,9 +254,3 @@ func apiEvents(l *leading, r *http.Request) (admin.EventList, outcome) {
 	slices.Reverse(out.Events)
 	return out, done
 }
-
-// Attribute names who starts or cancels a job in its events, until forget is called.
-func (s *Service) Attribute(job, by string) (forget func()) {
-	s.askers.Store(job, by)
-	return func() { s.askers.CompareAndDelete(job, by) }
-}

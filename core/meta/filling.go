@@ -26,7 +26,7 @@ func (s *Service) Fill(ctx context.Context, job string, t NewTable) (id int32, e
 			id = old.ID
 			return done
 		}
-		o := wire.CreateAppOptions{PartitionCount: t.Partitions, ReplicaCount: t.Replicas, Envs: s.restorableEnvs(t.Envs)}
+		o := wire.CreateAppOptions{PartitionCount: t.Partitions, ReplicaCount: t.Replicas, Envs: tx.l.restorableEnvs(t.Envs)}
 		made, out := tx.createTable(t.Name, o, filling{job: job, restoredMicros: t.RestoredMicros})
 		id = made
 		return out

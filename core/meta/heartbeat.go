@@ -23,7 +23,7 @@ func (s *Service) Heartbeat(hb *metaapi.Heartbeat, done func(*metaapi.HeartbeatR
 	s.follow(now)
 	l := s.lead
 	if l == nil {
-		s.gather(now, hb)
+		s.rebuild.gather(now, hb)
 		s.noteEarlyNode(hb)
 		err := s.notLeader()
 		s.after = append(s.after, func() { done(nil, err) })
@@ -64,7 +64,7 @@ func (s *Service) HeartbeatWait(ctx context.Context, hb *metaapi.Heartbeat) (*me
 }
 
 func (s *Service) notLeader() *metaapi.NotLeaderError {
-	if m := s.leader(); m != nil && m.Node != s.opts.Self {
+	if m := s.Leader(); m != nil && m.Node != s.opts.Self {
 		return &metaapi.NotLeaderError{Leader: m.PeerAddr}
 	}
 	return &metaapi.NotLeaderError{}

@@ -32,4 +32,9 @@ func (s *Service) Leaders(q *metaapi.LeadersQuery) (*metaapi.LeadersReply, error
 func (s *Service) Leading() bool { return s.view(func(*leading) outcome { return done }).ok() }
 
 // Leader returns the member that this one takes for the leader, which may be itself, or nil.
-func (s *Service) Leader() *MetaMember { return s.leader() }
+func (s *Service) Leader() *MetaMember {
+	if m, ok := s.opts.Membership.Leader(s.opts.Store.Status().Leader); ok {
+		return &m
+	}
+	return nil
+}

@@ -210,7 +210,7 @@ func (s *Service) claimed(c *claim, fence []byte, err error) {
 func (s *Service) begin(term uint64, fence []byte, st *state) {
 	f, _ := decodeRow[fenceRow](fence)
 	now := s.opts.Now()
-	s.gathered = nil
+	s.rebuild.gathered = nil
 	t := &tenure{state: st, opts: &s.opts, log: s.log, since: now, warnings: map[string]time.Time{}}
 	nodes := newLiveness(t, s.noted)
 	parts := newPartitionTracker(t, nodes, f.Number<<32)

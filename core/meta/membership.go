@@ -67,8 +67,8 @@ func (f fixedMembers) Leader(byRaft keys.NodeID) (MetaMember, bool) {
 }
 
 // memberAddrs lists the members whose addresses are known.
-func (s *Service) memberAddrs() (addrs []metaapi.NodeAddr) {
-	members, _ := s.opts.Membership.Members()
+func (o *Options) memberAddrs() (addrs []metaapi.NodeAddr) {
+	members, _ := o.Membership.Members()
 	for _, m := range members {
 		if m.ClientAddr != "" {
 			addrs = append(addrs, metaapi.NodeAddr{Node: m.Node, PeerAddr: m.PeerAddr, ClientAddr: m.ClientAddr})

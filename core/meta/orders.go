@@ -33,7 +33,7 @@ func (l *leading) reply(now time.Time, hb *metaapi.Heartbeat, v verdict) *metaap
 		l.notePastRefusals(now, hb.Refusals)
 	}
 	reply.ClusterVersion, reply.DiskMove = l.state.version.Finalized, l.balancer.pacer.diskMoveOf(hb.Node)
-	reply.Nodes, reply.Metas = l.state.addressBook(), l.s.memberAddrs()
+	reply.Nodes, reply.Metas = l.state.addressBook(), l.opts.memberAddrs()
 	if hb.TablesVersion != l.tables { // not "<": the versions of different leaders have no order
 		l.tellTables(hb, reply)
 	}

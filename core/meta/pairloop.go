@@ -24,21 +24,29 @@ const (
 	retryFolder = 15 * time.Second
 )
 
+// pairFollower reads the catalog of the pair's other cluster, and runs the steps that follow from it.
+type pairFollower struct {
+	opts   *Options
+	view   func(func(*leading) outcome) outcome
+	locked func(func())
+	ask    func(ctx context.Context, what string, run func(*tx) outcome) error
+}
+
 // followPair runs the pair until ctx ends. Neither a silent cluster nor a slow folder delays the other steps.
-func (s *Service) followPair(ctx context.Context) error {
+func (pf *pairFollower) followPair(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	news, tested := make(chan struct{}, 1), map[string]time.Time{}
-	loops.Go(func() { wake.Every(ctx, stepEvery, news, func() { s.runPairSteps(ctx) }) })
-	loops.Go(func() { wake.Every(ctx, links.PollEvery, nil, func() { s.runSlowPairSteps(ctx, tested) }) })
+	loops.Go(func() { wake.Every(ctx, stepEvery, news, func() { pf.runPairSteps(ctx) }) })
+	loops.Go(func() { wake.Every(ctx, links.PollEvery, nil, func() { pf.runSlowPairSteps(ctx, tested) }) })
 	var changed time.Time
 	for {
 		pause := links.PollEvery
-		if s.readCatalog(ctx) {
-			changed = s.opts.Now()
+		if pf.readCatalog(ctx) {
+			changed = pf.opts.Now()
 			wake.Signal(news)
 		}
-		if s.opts.Now().Sub(changed) < links.PollEvery {
+		if pf.opts.Now().Sub(changed) < links.PollEvery {
 			pause = readSoon
 		}
 		if wake.Pause(ctx, pause) != nil {
@@ -48,11 +56,11 @@ func (s *Service) followPair(ctx context.Context) error {
 }
 
 // readCatalog asks the other cluster, and reports whether its answer is new.
-func (s *Service) readCatalog(ctx context.Context) (changed bool) {
+func (pf *pairFollower) readCatalog(ctx context.Context) (changed bool) {
 	var w *pairWatch
 	var remote *admin.Remote
 	var known, self string
-	s.view(func(l *leading) outcome {
+	pf.view(func(l *leading) outcome {
 		if p := l.state.Pair; p != nil {
 			w, remote, known, self = l.pairWatch, l.state.Remotes[p.Remote], l.pairWatch.peer.Tag, l.links.Identity
 		}
@@ -63,15 +71,15 @@ func (s *Service) readCatalog(ctx context.Context) (changed bool) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, pairing.Patience)
 	defer cancel()
-	asked, answer := s.opts.Now(), admin.CatalogAnswer{}
-	control, err := s.opts.PeerControl(remote.Meta, pairing.Patience)
+	asked, answer := pf.opts.Now(), admin.CatalogAnswer{}
+	control, err := pf.opts.PeerControl(remote.Meta, pairing.Patience)
 	if err == nil {
-		answer, err = admin.CatalogRoute.At(s.opts.ClusterID).With("known", known).With("cluster", self).Call(ctx, control, nil)
+		answer, err = admin.CatalogRoute.At(pf.opts.ClusterID).With("known", known).With("cluster", self).Call(ctx, control, nil)
 	}
 	if err == nil {
 		err = remote.CheckAnswer(answer.Cluster)
 	}
-	s.locked(func() { w.hear(answer, asked, err) })
+	pf.locked(func() { w.hear(answer, asked, err) })
 	return err == nil && answer.Catalog != nil
 }
 
@@ -87,10 +95,10 @@ func (w *pairWatch) hear(answer admin.CatalogAnswer, asked time.Time, err error)
 }
 
 // runPairSteps runs the steps that are due, each in a write of its own.
-func (s *Service) runPairSteps(ctx context.Context) {
-	for failed, began := map[string]bool{}, s.opts.Now(); s.opts.Now().Sub(began) < links.PollEvery; {
+func (pf *pairFollower) runPairSteps(ctx context.Context) {
+	for failed, began := map[string]bool{}, pf.opts.Now(); pf.opts.Now().Sub(began) < links.PollEvery; {
 		ran := false
-		err := s.ask(ctx, "follow the pair", func(tx *tx) outcome { ran = tx.nextPairStep(failed); return done })
+		err := pf.ask(ctx, "follow the pair", func(tx *tx) outcome { ran = tx.nextPairStep(failed); return done })
 		if err != nil || !ran {
 			return
 		}
@@ -146,26 +154,26 @@ func (tx *tx) runPairStep(step pairing.Step, c *pairCluster) error {
 var errUntested = errors.New("the folder is not tested yet")
 
 // runSlowPairSteps runs the steps that set a schedule. tested says when each schedule was last tried, by its hash.
-func (s *Service) runSlowPairSteps(ctx context.Context, tested map[string]time.Time) {
+func (pf *pairFollower) runSlowPairSteps(ctx context.Context, tested map[string]time.Time) {
 	var plan []pairing.Step
-	s.view(func(l *leading) outcome { plan = l.pairPlan(); return done })
-	maps.DeleteFunc(tested, func(_ string, at time.Time) bool { return s.opts.Now().Sub(at) > retryFolder })
+	pf.view(func(l *leading) outcome { plan = l.pairPlan(); return done })
+	maps.DeleteFunc(tested, func(_ string, at time.Time) bool { return pf.opts.Now().Sub(at) > retryFolder })
 	for _, step := range plan {
 		var wanted *job.Schedule
-		if !step.Slow || !s.trySchedule(ctx, step.Name, func(c *job.Schedule) error { wanted = c; return errUntested }) {
+		if !step.Slow || !pf.trySchedule(ctx, step.Name, func(c *job.Schedule) error { wanted = c; return errUntested }) {
 			continue
 		}
 		if wanted == nil || !tested[pairing.Hash(wanted)].IsZero() {
 			continue
 		}
 		var verdict error
-		if s.opts.SettingChecks != nil && wanted.Paused == "" {
-			verdict = s.opts.SettingChecks.Schedule(ctx, wanted)
+		if pf.opts.SettingChecks != nil && wanted.Paused == "" {
+			verdict = pf.opts.SettingChecks.Schedule(ctx, wanted)
 		}
 		if verdict != nil {
-			tested[pairing.Hash(wanted)] = s.opts.Now()
+			tested[pairing.Hash(wanted)] = pf.opts.Now()
 		}
-		s.trySchedule(ctx, step.Name, func(c *job.Schedule) error {
+		pf.trySchedule(ctx, step.Name, func(c *job.Schedule) error {
 			if !same(c, wanted) {
 				return errUntested
 			}
@@ -175,8 +183,8 @@ func (s *Service) runSlowPairSteps(ctx context.Context, tested map[string]time.T
 }
 
 // trySchedule runs a slow step if it is still due, and reports whether the attempt has ended.
-func (s *Service) trySchedule(ctx context.Context, name string, check func(*job.Schedule) error) bool {
-	return s.ask(ctx, name, func(tx *tx) outcome {
+func (pf *pairFollower) trySchedule(ctx context.Context, name string, check func(*job.Schedule) error) bool {
+	return pf.ask(ctx, name, func(tx *tx) outcome {
 		for _, step := range tx.l.pairPlan() {
 			if step.Name == name {
 				_ = tx.runPairStep(step, &pairCluster{tx: tx, checkSchedule: check}) // it records the error

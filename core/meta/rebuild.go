@@ -31,17 +31,25 @@ type gathered struct {
 // maxGathered bounds the nodes whose heartbeats are kept while this member does not lead.
 const maxGathered = 10000
 
+// rebuildSource collects the heartbeats from which a member that does not lead can rebuild the control plane.
+type rebuildSource struct {
+	opts     *Options
+	leader   func() *MetaMember
+	locked   func(func())
+	gathered map[keys.NodeID]gathered // guarded by the lock
+}
+
 // gather keeps a heartbeat that arrives while this member does not lead, in case the control plane
 // must be rebuilt. Only heartbeats with Detail are useful for that.
-func (s *Service) gather(now time.Time, hb *metaapi.Heartbeat) {
-	if !hb.Detail || hb.ClusterName != s.opts.ClusterName || hb.Node == 0 {
+func (rs *rebuildSource) gather(now time.Time, hb *metaapi.Heartbeat) {
+	if !hb.Detail || hb.ClusterName != rs.opts.ClusterName || hb.Node == 0 {
 		return
 	}
-	if s.gathered == nil {
-		s.gathered = map[keys.NodeID]gathered{}
+	if rs.gathered == nil {
+		rs.gathered = map[keys.NodeID]gathered{}
 	}
-	if _, known := s.gathered[hb.Node]; known || len(s.gathered) < maxGathered {
-		s.gathered[hb.Node] = gathered{now, hb}
+	if _, known := rs.gathered[hb.Node]; known || len(rs.gathered) < maxGathered {
+		rs.gathered[hb.Node] = gathered{now, hb}
 	}
 }
 
@@ -338,30 +346,29 @@ func (r *rebuilder) rows() []Row {
 }
 
 // planRebuild plans a rebuild from the heartbeats that this member has gathered.
-func (s *Service) planRebuild() *rebuilder {
-	s.mu.Lock()
-	r := rebuildFrom(s.opts.Now(), &s.opts, s.gathered)
-	s.unlock()
-	if m := s.leader(); m != nil {
+func (rs *rebuildSource) planRebuild() *rebuilder {
+	var r *rebuilder
+	rs.locked(func() { r = rebuildFrom(rs.opts.Now(), rs.opts, rs.gathered) })
+	if m := rs.leader(); m != nil {
 		r.out.Leader = uint32(m.Node)
 		r.out.Refused = fmt.Sprintf("node %d leads the control plane: there is nothing to rebuild", m.Node)
-	} else if s.opts.Rebuild == nil {
+	} else if rs.opts.Rebuild == nil {
 		r.out.Refused = "this member does not support rebuilding the control plane"
 	}
 	return r
 }
 
 // rebuildAPI runs a rebuild on this member. It never redirects to a leader.
-func (s *Service) rebuildAPI(_ *http.Request, q admin.ConfirmRebuild) (admin.Rebuild, outcome) {
-	r := s.planRebuild()
+func (rs *rebuildSource) rebuildAPI(_ *http.Request, q admin.ConfirmRebuild) (admin.Rebuild, outcome) {
+	r := rs.planRebuild()
 	if r.out.Refused != "" {
 		return admin.Rebuild{}, failed(wire.ErrInvalidState, "%s", r.out.Refused)
 	}
 	if ids := r.state.tableIDs(); !slices.Equal(ids, q.Tables) {
 		return admin.Rebuild{}, failed(wire.ErrInvalidState, "the nodes now report tables %v, not %v: nothing was done; review the plan again", ids, q.Tables)
 	}
-	s.log.Warn("rebuilding the control plane from the data nodes", "nodes", len(r.hbs), "tables", len(r.state.tables), "problems", strings.Join(r.out.Problems, "; "))
-	if err := s.opts.Rebuild(r.rows()); err != nil {
+	rs.opts.Logger.Warn("rebuilding the control plane from the data nodes", "nodes", len(r.hbs), "tables", len(r.state.tables), "problems", strings.Join(r.out.Problems, "; "))
+	if err := rs.opts.Rebuild(r.rows()); err != nil {
 		return admin.Rebuild{}, failed(wire.ErrInvalidState, "%v", errors.Join(errors.New("the control plane was not rebuilt"), err))
 	}
 	return r.out, done

@@ -177,7 +177,7 @@ func (s *state) nodeAt(a wire.Address) (found *node) {
 // forward returns the response of a member that does not lead, which names the leader if known.
 func (s *Service) forward() *wire.QueryCfgResponse {
 	resp := &wire.QueryCfgResponse{Err: wire.ErrForwardToOthers, IsStateful: true}
-	if m := s.leader(); m != nil && m.Node != s.opts.Self {
+	if m := s.Leader(); m != nil && m.Node != s.opts.Self {
 		if a, err := wire.ParseAddress(m.ClientAddr); err == nil {
 			resp.Partitions = []wire.PartitionConfiguration{{Primary: a}}
 		}
@@ -188,7 +188,7 @@ func (s *Service) forward() *wire.QueryCfgResponse {
 // chooseForward lets Options.Redirect choose the address in a response from forward.
 func (s *Service) chooseForward(c *rpc.Conn, resp *wire.QueryCfgResponse) {
 	resp.Partitions = nil
-	if m := s.leader(); m != nil && m.Node != s.opts.Self {
+	if m := s.Leader(); m != nil && m.Node != s.opts.Self {
 		if a := s.opts.Redirect(c, m.ClientAddr); a != 0 {
 			resp.Partitions = []wire.PartitionConfiguration{{Primary: a}}
 		}

@@ -143,7 +143,7 @@ func (s *Service) notActive() outcome {
 		trouble, _ := s.trouble.Load().(string)
 		return failed(wire.ErrServiceNotActive, "the meta leader is still starting: %s", trouble)
 	}
-	if m := s.leader(); m != nil && m.Node != s.opts.Self {
+	if m := s.Leader(); m != nil && m.Node != s.opts.Self {
 		return failed(wire.ErrForwardToOthers, "ask the meta leader at %s", m.ClientAddr)
 	}
 	return failed(wire.ErrForwardToOthers, "no meta leader is known; an election may be in progress")

@@ -3,6 +3,7 @@ package meta
 import (
 	"cmp"
 	"errors"
+	"log/slog"
 	"net/http"
 	"time"
 
@@ -121,26 +122,37 @@ func (tx *tx) stageSchedule(c *job.Schedule) {
 // scheduleEvery is how often schedules are checked.
 const scheduleEvery = time.Second
 
+// scheduler starts the jobs of schedules.
+type scheduler struct {
+	board     *job.Board
+	log       *slog.Logger
+	attribute func(job, by string) (forget func())
+	read      func(func(map[string]*job.Schedule)) // calls its argument under the lock, if this member leads
+	submit    func(now time.Time, run func(*tx))   // queues a command
+	scheduled time.Time                            // when schedules were last checked; guarded by the lock
+}
+
 // runSchedules starts the jobs that are due, and records those that have ended. The caller does not
 // hold mu. A job is created before the schedule records it, so a new leader finds it by its id.
-func (s *Service) runSchedules(now time.Time) {
-	s.mu.Lock()
+func (sc *scheduler) runSchedules(now time.Time) {
 	var list []*job.Schedule
-	if s.lead != nil && now.Sub(s.scheduled) >= scheduleEvery {
-		s.scheduled = now
-		for _, name := range sortedKeys(s.lead.state.schedules) {
-			list = append(list, s.lead.state.schedules[name])
+	sc.read(func(all map[string]*job.Schedule) {
+		if now.Sub(sc.scheduled) < scheduleEvery {
+			return
 		}
-	}
-	s.unlock()
+		sc.scheduled = now
+		for _, name := range sortedKeys(all) {
+			list = append(list, all[name])
+		}
+	})
 	for _, c := range list {
-		s.runSchedule(c, now)
+		sc.runSchedule(c, now)
 	}
 }
 
-func (s *Service) runSchedule(c *job.Schedule, now time.Time) {
+func (sc *scheduler) runSchedule(c *job.Schedule, now time.Time) {
 	next := *c
-	if last, err := s.board.Get(c.LastJob); err == nil {
+	if last, err := sc.board.Get(c.LastJob); err == nil {
 		if !last.Ended() {
 			return // a schedule's jobs do not overlap
 		}
@@ -150,11 +162,11 @@ func (s *Service) runSchedule(c *job.Schedule, now time.Time) {
 	}
 	if at, due := c.Due(now); due {
 		id := c.JobID(at)
-		if _, err := s.board.Get(id); errors.Is(err, job.ErrNotFound) {
-			forget := s.Attribute(id, "schedule "+c.Name)
-			s.board.Create(now, id, c.Kind, c.Spec, func(_ *job.Job, err error) {
+		if _, err := sc.board.Get(id); errors.Is(err, job.ErrNotFound) {
+			forget := sc.attribute(id, "schedule "+c.Name)
+			sc.board.Create(now, id, c.Kind, c.Spec, func(_ *job.Job, err error) {
 				if forget(); err != nil {
-					s.log.Warn("a schedule cannot start its job", "schedule", c.Name, "job", id, "error", err)
+					sc.log.Warn("a schedule cannot start its job", "schedule", c.Name, "job", id, "error", err)
 				}
 			})
 			return // a later pass records the job once it exists
@@ -164,13 +176,11 @@ func (s *Service) runSchedule(c *job.Schedule, now time.Time) {
 	if next.LastJob == c.LastJob && next.GoodJob == c.GoodJob {
 		return
 	}
-	s.mu.Lock()
-	s.do(now, func(tx *tx) {
+	sc.submit(now, func(tx *tx) {
 		if tx.state().schedules[c.Name] == c { // else it was changed meanwhile
 			tx.stageSchedule(&next)
 		}
-	}, nil)
-	s.unlock()
+	})
 }
 
 // Schedules are those that are stored, empty on members that do not lead.

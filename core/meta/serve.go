@@ -130,7 +130,7 @@ func (s *Service) respond(w http.ResponseWriter, r *http.Request, body any, out 
 
 // redirect sends the caller to the leader, and reports false if no other member is known to lead.
 func (s *Service) redirect(w http.ResponseWriter, r *http.Request) bool {
-	m := s.leader()
+	m := s.Leader()
 	if m == nil || m.Node == s.opts.Self {
 		return false
 	}

@@ -191,6 +191,10 @@ type Service struct {
 
 	links     *links.Service
 	redirects *links.Redirects
+	backups   *backupRecords
+	jobs      *jobAPI
+	scheduler *scheduler
+	rebuild   *rebuildSource
 
 	// changingMembers makes the check of a membership change and its record one step. It is taken before mu.
 	changingMembers sync.Mutex
@@ -198,17 +202,13 @@ type Service struct {
 	// trouble is a string that says why the take-over failed. Answers read it without mu.
 	trouble atomic.Value
 
-	askers sync.Map // who starts or cancels a job right now, by its id
-
-	mu        sync.Mutex               // guards all below
-	noted     map[keys.NodeID]noted    // log sequences received in this or an earlier leadership
-	gathered  map[keys.NodeID]gathered // heartbeats received while not leading, for a rebuild
-	lead      *leading                 // nil while this member does not lead, or has not loaded the state yet
-	claim     *claim                   // the take-over in progress, or nil
-	served    time.Time                // when this member was last seen to have its lease
-	parked    *tx                      // the write that was in flight when the lease lapsed, or nil
-	scheduled time.Time                // when schedules were last checked
-	after     []func()                 // callbacks to run after mu is released
+	mu     sync.Mutex            // guards all below
+	noted  map[keys.NodeID]noted // log sequences received in this or an earlier leadership
+	lead   *leading              // nil while this member does not lead, or has not loaded the state yet
+	claim  *claim                // the take-over in progress, or nil
+	served time.Time             // when this member was last seen to have its lease
+	parked *tx                   // the write that was in flight when the lease lapsed, or nil
+	after  []func()              // callbacks to run after mu is released
 
 	earlyVersion metaapi.ClusterVersion // see noteEarlyNode; guarded by mu
 
@@ -227,6 +227,26 @@ func New(opts Options) (*Service, error) {
 	s.links = newLinkService(&s.opts, linkHost{s})
 	s.redirects = links.NewRedirects(opts.Elsewhere, s.links.Host.Locked, func(f ...func()) { s.after = append(s.after, f...) }, s.log)
 	s.board = job.NewBoard(job.Options{Store: jobStore{s}, Runners: opts.Jobs, Wake: s.poke})
+	s.backups = &backupRecords{update: s.updateSettings, read: func(f func(*settings)) {
+		s.view(func(l *leading) outcome { f(&l.state.settings); return done })
+	}}
+	s.jobs = &jobAPI{
+		board: s.board, opts: &s.opts,
+		allow: func(kind string) outcome { return s.view(func(l *leading) outcome { return l.allowJob(kind) }) },
+		leads: func() outcome { return s.view(func(*leading) outcome { return done }) },
+	}
+	s.scheduler = &scheduler{
+		board: s.board, log: s.log, attribute: s.jobs.Attribute,
+		read: func(f func(map[string]*job.Schedule)) {
+			s.locked(func() {
+				if s.lead != nil {
+					f(s.lead.state.schedules)
+				}
+			})
+		},
+		submit: func(now time.Time, run func(*tx)) { s.locked(func() { s.do(now, run, nil) }) },
+	}
+	s.rebuild = &rebuildSource{opts: &s.opts, leader: s.Leader, locked: s.locked}
 	return s, nil
 }
 
@@ -245,7 +265,8 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 	if s.opts.PeerControl != nil {
 		g.Go(func() error { return s.links.ListPeerLinks(ctx) })
-		g.Go(func() error { return s.followPair(ctx) })
+		pair := &pairFollower{opts: &s.opts, view: s.view, locked: s.locked, ask: s.ask}
+		g.Go(func() error { return pair.followPair(ctx) })
 		g.Go(func() error { return s.links.FollowRemotes(ctx) })
 	}
 	if s.opts.AskWitness != nil {
@@ -287,7 +308,7 @@ func (s *Service) Step(now time.Time) {
 	leads := s.lead != nil
 	s.unlock()
 	if leads {
-		s.runSchedules(now)
+		s.scheduler.runSchedules(now)
 		s.board.Step(now)
 		s.computeRound()
 	}
@@ -328,12 +349,4 @@ func (s *Service) settle() {
 			f()
 		}
 	}
-}
-
-// leader returns the meta member that leads, nil when it is not known.
-func (s *Service) leader() *MetaMember {
-	if m, ok := s.opts.Membership.Leader(s.opts.Store.Status().Leader); ok {
-		return &m
-	}
-	return nil
 }

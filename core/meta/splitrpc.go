@@ -33,7 +33,7 @@ func startSplitRPC(s caller, body []byte, reply func(wire.Message, outcome)) err
 	if err != nil {
 		return err
 	}
-	id := s.newJobID(admin.SplitKind)
+	id := s.jobs.newJobID(admin.SplitKind)
 	forget := s.Attribute(id, s.by)
 	s.board.Create(s.opts.Now(), id, admin.SplitKind, spec, func(_ *job.Job, err error) {
 		forget()

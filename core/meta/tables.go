@@ -120,7 +120,7 @@ func (tx *tx) checkNewTable(name string, o wire.CreateAppOptions) outcome {
 		return failed(wire.ErrInvalidParameters, "table type %q: only %q exists", o.AppType, appType)
 	}
 	for _, key := range sortedKeys(o.Envs) {
-		if err := s.checkEnv(key, o.Envs[key]); err != nil {
+		if err := tx.l.checkEnv(key, o.Envs[key]); err != nil {
 			return failed(wire.ErrInvalidParameters, "%v", err)
 		}
 	}
@@ -380,7 +380,7 @@ func (tx *tx) updateEnvs(q *wire.UpdateAppEnvRequest) outcome {
 	return tx.changeEnvs(q.AppName, func(envs map[string]string) outcome {
 		switch q.Op {
 		case wire.EnvSet:
-			return tx.l.s.setEnvs(envs, q.Keys, q.Values)
+			return tx.l.setEnvs(envs, q.Keys, q.Values)
 		case wire.EnvDel:
 			return delEnvs(envs, q.Keys)
 		case wire.EnvClear:
@@ -404,7 +404,7 @@ func (tx *tx) editEnvs(table string, set map[string]string, unset []string) outc
 		for _, name := range names {
 			values = append(values, set[name])
 		}
-		return tx.l.s.setEnvs(envs, names, values)
+		return tx.l.setEnvs(envs, names, values)
 	})
 }
 
@@ -432,12 +432,12 @@ func (tx *tx) changeEnvs(table string, edit func(envs map[string]string) outcome
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-func (s *Service) setEnvs(envs map[string]string, names, values []string) outcome {
+func (l *leading) setEnvs(envs map[string]string, names, values []string) outcome {
 	if len(names) == 0 || len(names) != len(values) {
 		return failed(wire.ErrInvalidParameters, "%d keys and %d values: want the same number of each, at least one", len(names), len(values))
 	}
 	for i, name := range names {
-		if err := s.checkEnv(name, values[i]); err != nil {
+		if err := l.checkEnv(name, values[i]); err != nil {
 			return failed(wire.ErrInvalidParameters, "%v", err)
 		}
 		envs[name] = values[i]

@@ -83,11 +83,11 @@ func (l *leading) allowJob(kind string) outcome {
 }
 
 // memberVersions returns what a member of the control plane last reported.
-func (s *Service) memberVersions(id keys.NodeID) (v metaapi.Versions, known bool) {
-	if s.opts.MemberVersions == nil {
+func (o *Options) memberVersions(id keys.NodeID) (v metaapi.Versions, known bool) {
+	if o.MemberVersions == nil {
 		return metaapi.Versions{Supported: metaapi.NewestVersion, Stored: metaapi.NewestVersion}, true
 	}
-	return s.opts.MemberVersions(id)
+	return o.MemberVersions(id)
 }
 
 // noteEarlyNode remembers the oldest build that has sent a heartbeat while this member did not lead.
@@ -103,7 +103,7 @@ func (s *Service) foundingVersion() metaapi.ClusterVersion {
 	version := s.earlyVersion
 	members, _ := s.opts.Membership.Members()
 	for _, m := range members {
-		v, _ := s.memberVersions(m.Node)
+		v, _ := s.opts.memberVersions(m.Node)
 		version = min(version, v.Supported.OrFirst())
 	}
 	return version
@@ -132,7 +132,7 @@ func (l *leading) nodeVersions() []admin.NodeVersion {
 			continue
 		}
 		row := admin.NodeVersion{ID: uint32(m.Node), Roles: []string{"meta"}}
-		if v, known := l.s.memberVersions(m.Node); known {
+		if v, known := l.opts.memberVersions(m.Node); known {
 			row.Alive = m.Node == l.opts.Self || l.nodes.memberAlive(m.Node)
 			row.Supported, row.Stored = v.Supported.OrFirst(), v.Stored.OrFirst()
 		}
