@@ -170,7 +170,7 @@ func (ws *Witnesses) Lost() (list []LostGroup) {
 	return list
 }
 
-// NoteFailedFailover shows why the job for a LostSite has failed, until the site is no longer lost.
+// NoteFailedFailover shows why the job for a LostGroup has failed, until the site is no longer lost.
 func (s *Service) NoteFailedFailover(group, why string) {
 	s.Host.View(func(l *Leader) { l.Witnesses.failures[group] = why })
 }

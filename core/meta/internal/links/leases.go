@@ -32,6 +32,7 @@ func newLeases(env *Env) *Leases {
 	return w
 }
 
+// Session returns the volatile state of a link, and creates it if necessary.
 func (w *Leases) Session(link string) *linkrole.Session {
 	if w.sessions[link] == nil {
 		w.sessions[link] = new(linkrole.Session)
@@ -41,7 +42,7 @@ func (w *Leases) Session(link string) *linkrole.Session {
 
 func (w *Leases) RemoteID(name string) uint8 { return RemoteID(w.Remotes, name) }
 
-// RolesOf returns the state machine of a table, to be asked. A linkEdit runs its transitions.
+// RolesOf returns the state machine of a table, to be asked. Package meta runs its transitions.
 func (w *Leases) RolesOf(table int32) *linkrole.Table {
 	return &linkrole.Table{
 		Links: w.TableLinks(table), Cluster: w, ID: w.ClusterID, Name: w.ClusterName, Now: w.Now(),
@@ -49,6 +50,7 @@ func (w *Leases) RolesOf(table int32) *linkrole.Table {
 	}
 }
 
+// Site returns the lease state of a link.
 func (w *Leases) Site(link string) *writelease.Site { return &w.Session(link).Leases }
 
 // Terms returns what of a link its leases depend on.

@@ -57,6 +57,7 @@ func ancestorOf(reports map[int32]*admin.LinkReport, partition, count int32) (ol
 	return oldest
 }
 
+// addReport adds the report of one partition to the summary of its side, which keeps the worst state and the oldest time.
 func addReport(s *admin.LinkSide, r *admin.LinkReport) {
 	s.States[r.State]++
 	if r.Throttled {

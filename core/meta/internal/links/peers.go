@@ -93,6 +93,7 @@ type Peer struct {
 	Links []string
 }
 
+// Peers lists the remote clusters to poll, with their links. It also ends the startup fence once that has timed out.
 func (s *Service) Peers() (list []Peer) {
 	s.Host.Locked(func(l *Leader) {
 		if l == nil {

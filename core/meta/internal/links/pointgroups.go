@@ -11,7 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 )
 
-// The source cuts the tables of a group together (cuts.go). At the target, the group's core advances in
+// The source cuts the tables of a group together (Service.CutGroups). At the target, the group's core advances in
 // one write to a cut that all of its tables have. A link that could hold the core back for long trails it
 // instead: it advances alone, never past the core, and so arrives at the core's cut when it can.
 
@@ -126,6 +126,7 @@ func (g pointGroup) core() pointGroup {
 	return g.where(func(p *pointPlan) bool { return p.trails == "" })
 }
 
+// hindrance says why the group of a link must not wait for that link, or returns "".
 func (p *pointPlan) hindrance() string {
 	switch k := p.link; {
 	case k.StoppedByFailover():

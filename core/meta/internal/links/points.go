@@ -97,6 +97,7 @@ func (lm *Monitor) pointOf(k *Link) (s pointState) {
 	return s
 }
 
+// stateOf describes a partition's state, with its reason or its lag.
 func stateOf(r *admin.LinkReport) string {
 	if r.Why != "" {
 		return r.State + ", " + r.Why
@@ -178,6 +179,7 @@ func (lm *Monitor) Goals() (list []metaapi.LinkGoal) {
 	return list
 }
 
+// TimeOf converts microseconds since 1970, where 0 means unknown.
 func TimeOf(micros uint64) time.Time {
 	if micros == 0 {
 		return time.Time{}
@@ -185,6 +187,7 @@ func TimeOf(micros uint64) time.Time {
 	return time.UnixMicro(int64(micros)).UTC()
 }
 
+// Point describes the consistent point of a link for the API. It returns nil if the link has no consistent points.
 func (lm *Monitor) Point(k *Link) *admin.Point {
 	if !k.Consistent() {
 		return nil

@@ -29,6 +29,7 @@ func (s *Service) FollowRemotes(ctx context.Context) error {
 	return nil
 }
 
+// followRemote requests the members of a remote cluster, and stores its identity and addresses if they have changed.
 func (s *Service) followRemote(ctx context.Context, r *admin.Remote, self roster.Membership) {
 	control, err := s.PeerControl(r.Meta, roster.Timeout)
 	if err != nil {

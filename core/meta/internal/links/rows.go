@@ -102,6 +102,7 @@ func RemoteID(remotes map[string]*admin.Remote, name string) uint8 {
 	return 0
 }
 
+// RemoteTable returns the name that the table of a link has in the remote cluster.
 func RemoteTable(k *Link) string {
 	if k.Inbound != nil {
 		return k.Inbound.Source

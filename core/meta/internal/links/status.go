@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
+// Status describes a link for the API: its role, its lease, and both of its sides. detail adds the report of each partition.
 func (l *Leader) Status(k *Link, detail bool) admin.Link {
 	out := l.Monitor.RolesOf(k.TableID).Describe(k.Name)
 	l.describePair(k, &out)
@@ -51,6 +52,7 @@ func (l *Leader) Status(k *Link, detail bool) admin.Link {
 // caughtUpLag is the lag up to which clients return to their own site of an active-active link.
 const caughtUpLag = 5 * time.Second
 
+// SitePeer tells clients about the other cluster of a link: whether it is fenced off, serves the table, or has been caught up with.
 func (l *Leader) SitePeer(t *metaapi.Table, roles *linkrole.Table, k *Link) wire.SitePeer {
 	remote := l.Remotes[k.Remote]
 	peer := wire.SitePeer{Cluster: remote.Name, ClusterID: int32(remote.ID), Reverted: k.FailbackID}

@@ -43,6 +43,7 @@ type WitnessCall struct {
 	asked   time.Time
 }
 
+// newCall returns a query to a witness that has no reports yet.
 func (ws *Witnesses) newCall(w *admin.LinkWitness) *WitnessCall {
 	from := admin.WitnessCluster{Name: w.Cluster, ID: ws.ClusterID}
 	return &WitnessCall{owner: ws, Witness: w, asked: ws.Now(), query: admin.WitnessQuery{Witness: w.ID, From: from}}
@@ -69,6 +70,7 @@ func (ws *Witnesses) calls() (list []*WitnessCall) {
 	return list
 }
 
+// report returns what a witness is told about a link: its lease, whether its table is down, and the time of its newest write.
 func (ws *Witnesses) report(k *Link) admin.WitnessReport {
 	down, newest := "", ws.Now()
 	if t := ws.Tables[k.TableID]; t != nil {
