@@ -143,7 +143,7 @@ func (s *Service) notActive() outcome {
 		trouble, _ := s.trouble.Load().(string)
 		return failed(wire.ErrServiceNotActive, "the meta leader is still starting: %s", trouble)
 	}
-	if m := s.leader(); m != nil && m.Node != s.opts.Self {
+	if m := s.Leader(); m != nil && m.Node != s.opts.Self {
 		return failed(wire.ErrForwardToOthers, "ask the meta leader at %s", m.ClientAddr)
 	}
 	return failed(wire.ErrForwardToOthers, "no meta leader is known; an election may be in progress")
@@ -266,7 +266,7 @@ func queryCfg(s caller, body []byte, reply func(wire.Message, outcome)) error {
 	out := s.view(func(l *leading) outcome {
 		if resp = l.queryCfg(q, s.aliases); resp == nil {
 			waits = true
-			s.awaitElsewhere(func() { reply(s.lateCfg(q), done) })
+			s.redirects.Await(func() { reply(s.lateCfg(q), done) })
 		}
 		return done
 	})
