@@ -7,9 +7,8 @@ import (
 	"iter"
 	"slices"
 
-	"github.com/pegasuskv/pegasus/core/meta/internal/links"
-
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )

@@ -126,7 +126,7 @@ type farIDs struct{ pairing.Expander }
 func (farIDs) Link(pair *admin.PairPart, q pairing.LinkOrder, _ *admin.LinkPart) (admin.LinkPart, error) {
 	return admin.LinkPart{
 		Name: q.Name, Table: q.Table, Remote: pair.Remote, ReadOnly: "a copy",
-		Inbound: &admin.LinkInbound{Source: q.Far.Name, Config: fmt.Append(nil, q.Far.ID)},
+		Inbound: &admin.LinkInbound{Source: q.PeerTable.Name, Config: fmt.Append(nil, q.PeerTable.ID)},
 	}, nil
 }
 

@@ -69,10 +69,10 @@ func (pf *pairFollower) readCatalog(ctx context.Context) (changed bool) {
 	if w == nil {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(ctx, pairing.Patience)
+	ctx, cancel := context.WithTimeout(ctx, pairing.RequestTimeout)
 	defer cancel()
 	asked, answer := pf.opts.Now(), admin.CatalogAnswer{}
-	control, err := pf.opts.PeerControl(remote.Meta, pairing.Patience)
+	control, err := pf.opts.PeerControl(remote.Meta, pairing.RequestTimeout)
 	if err == nil {
 		answer, err = admin.CatalogRoute.At(pf.opts.ClusterID).With("known", known).With("cluster", self).Call(ctx, control, nil)
 	}

@@ -99,7 +99,7 @@ func (c *pairCluster) PutLink(q pairing.LinkOrder) error {
 	if e.forgetFailovers(); len(e.links) > maxLinks {
 		return fmt.Errorf("a cluster has at most %d links: exclude tables from the pair", maxLinks)
 	}
-	if table := e.links[q.Name].TableID; q.Cede {
+	if table := e.links[q.Name].TableID; q.WritesAtPeer {
 		roles := e.rolesOf(table)
 		if err := roles.MoveToken(q.Name, &admin.TurnQuery{Turn: admin.TurnGone, If: metaapi.AnyTurn, By: c.tx.by, Why: "the rows are at " + part.Remote}); err != nil {
 			return err

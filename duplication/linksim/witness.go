@@ -164,10 +164,10 @@ func (g *guard) tick() {
 	}
 	g.askPeer()
 	g.askWitness(g.report(), func(admin.WitnessAnswer) {})
-	if k := g.link(); g.x.quiet || g.failing || !k.MayFailOverAutomatically() || k.IsDraining() || g.terms().Differs {
+	if k := g.link(); g.x.quiet || g.failing || !k.MayFailOverAutomatically() || k.IsDraining() || g.terms().TermsDiffer {
 		return
 	}
-	if why := g.leases.PeerLost(g.terms(), g.now()); why != "" {
+	if why := g.leases.WhyPeerIsLost(g.terms(), g.now()); why != "" {
 		g.failOver(handover.Spec{Why: why}, true)
 	}
 }
@@ -187,7 +187,7 @@ func (g *guard) answered() func(from *party, take func(asked time.Time)) {
 		from.send(g.party, func() {
 			if g.leases == leases && g.now().Sub(asked) <= askTimeout {
 				take(asked)
-				if held := leases.HeldUntil(); !held.IsZero() {
+				if held := leases.LeaseEnd(); !held.IsZero() {
 					g.nodesEnd = max(g.nodesEnd, g.worldTime(held))
 				}
 			}
@@ -217,7 +217,7 @@ func (g *guard) askWitness(r admin.WitnessReport, then func(admin.WitnessAnswer)
 	answer, w := g.answered(), g.x.witness
 	q := &admin.WitnessQuery{Witness: g.link().Witness.ID, From: admin.WitnessCluster{Name: g.name, ID: g.site.id}, Links: []admin.WitnessReport{r}}
 	g.send(w.party, func() {
-		if a, err := w.arbiter.Hear(q, w.now()); err == nil {
+		if a, err := w.arbiter.Answer(q, w.now()); err == nil {
 			answer(w.party, func(asked time.Time) {
 				g.leases.FromWitness(g.terms(), &r, asked, g.now(), a.Links[0])
 				then(a)
@@ -237,7 +237,7 @@ func (c cluster) Fence(ctx context.Context, q admin.Fence) (admin.Fenced, error)
 	}
 	var answer *admin.WitnessAnswer
 	if q.Automatic {
-		if leases.PeerLost(g.terms(), g.now()) == "" {
+		if leases.WhyPeerIsLost(g.terms(), g.now()) == "" {
 			return refused("the writer is heard again")
 		}
 		claim := leases.Claim(g.terms(), q.Links[0].RecoveryPoint, g.now())

@@ -68,9 +68,9 @@ func (x *world) guardSites() (a, b *guard) {
 func (x *world) enrolled() (string, bool) {
 	for _, s := range x.sites {
 		g := s.guard
-		why := g.leases.Unconfirmable(g.terms(), g.now())
+		why := g.leases.WhyUnconfirmable(g.terms(), g.now())
 		if s.plane.Writer() {
-			why = g.leases.Unleased(g.terms(), g.now())
+			why = g.leases.WhyNoLease(g.terms(), g.now())
 		} else if loss, unknown := g.leases.Loss(g.terms(), time.Time{}, g.now()); loss == 0 {
 			why = unknown
 		}

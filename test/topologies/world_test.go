@@ -140,7 +140,7 @@ func (w *world) report(p *linkplane.Plane) {
 		}
 		site, from := &p.Session(k.Name).Leases, admin.WitnessCluster{Name: linkplane.Name(p.ID), ID: p.ID}
 		r := site.Report(p.Terms(k), "", w.now)
-		answer, err := w.witness.Hear(&admin.WitnessQuery{Witness: "w", From: from, Links: []admin.WitnessReport{r}}, w.now)
+		answer, err := w.witness.Answer(&admin.WitnessQuery{Witness: "w", From: from, Links: []admin.WitnessReport{r}}, w.now)
 		if err != nil {
 			panic(err)
 		}
@@ -258,11 +258,11 @@ func (w *world) key(volatile bool) string {
 		for _, k := range p.Links {
 			b = append(append(append(b, k.Name...), byte(k.Token)), k.FenceDoubt...)
 			b = append(b, p.ID, rank(k.FailoverID), rank(k.PeerFailoverID), rank(k.FailbackID), rank(k.ReconciledFailoverID), byte(len(k.FailbackHistory)),
-				bits(k.ReadOnly != "", k.RoleMS > 0, k.Witness != nil, k.Stream != nil, k.Inbound != nil, p.Terms(k).Differs),
+				bits(k.ReadOnly != "", k.RoleMS > 0, k.Witness != nil, k.Stream != nil, k.Inbound != nil, p.Terms(k).TermsDiffer),
 				bits(k.HasFencedPeer(), k.ExemptFromToken, k.ThirdFailover != nil, k.PeerFacts != nil && len(k.PeerFacts.Rivals) > 0, k.TwoWritersUnix != 0, len(k.UnlinkedFailovers) > 0))
 			if leases := &p.Session(k.Name).Leases; volatile {
-				b = append(b, bits(leases.HeldUntil().After(w.now), t.PeerLeaseLeft(k) > 0, w.nodesEnd[p.ID].After(w.now),
-					k.Witness != nil && leases.Unconfirmable(p.Terms(k), w.now) == ""))
+				b = append(b, bits(leases.LeaseEnd().After(w.now), t.PeerLeaseLeft(k) > 0, w.nodesEnd[p.ID].After(w.now),
+					k.Witness != nil && leases.WhyUnconfirmable(p.Terms(k), w.now) == ""))
 			}
 		}
 	}

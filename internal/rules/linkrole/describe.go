@@ -21,7 +21,7 @@ func (t *Table) Describe(name string) admin.Link {
 		out.Failovers = &admin.Failovers{Repeats: k.EarlierFailoverIDs, Reverted: k.failbacks()}
 	}
 	if granted := t.PeerLeaseLeft(k); k.isStrict() || granted > 0 {
-		until := t.Session(name).Leases.HeldUntil()
+		until := t.Session(name).Leases.LeaseEnd()
 		out.Role = &admin.Role{
 			Serving: k.NeedsLease() && t.Writer(), Until: until.UTC(), Holds: until.After(t.Now),
 			GrantedMS: (granted + time.Millisecond - 1).Milliseconds(),

@@ -87,12 +87,12 @@ func (k *Link) requireConfirmation() {
 func (k *Link) LeaseLink(peerID uint8) writelease.Link {
 	link := writelease.Link{
 		Name: k.Name, Peer: admin.WitnessCluster{Name: k.Remote, ID: peerID}, Length: millis(k.RoleMS), Longest: millis(k.LongestLeaseMS),
-		Serving: k.IsActiveSource(), Fencing: k.HasFencedPeer(), Failover: k.FailoverID,
+		ActiveSource: k.IsActiveSource(), Fencing: k.HasFencedPeer(), Failover: k.FailoverID,
 	}
 	if k.Witness != nil {
 		link.Enrolment = k.WitnessEnrolment
 		link.MaxLoss = millis(k.Witness.MaxLossMS)
-		link.Differs = k.peerTermsDiffer()
+		link.TermsDiffer = k.peerTermsDiffer()
 		link.OldPeer = k.PeerFacts == nil || !k.PeerFacts.Version4
 	}
 	return link
@@ -104,7 +104,7 @@ func (t *Table) leaseLink(k *Link) writelease.Link { return k.LeaseLink(t.Remote
 
 // PeerLeaseLeft returns how long the peer of a link may still accept writes (writelease.W1).
 func (t *Table) PeerLeaseLeft(k *Link) time.Duration {
-	left, _ := t.Session(k.Name).Leases.Outstanding(t.leaseLink(k), t.Now)
+	left, _ := t.Session(k.Name).Leases.PeerLeaseLeft(t.leaseLink(k), t.Now)
 	return left
 }
 
@@ -113,7 +113,7 @@ func (t *Table) PeerLeaseLeft(k *Link) time.Duration {
 func (t *Table) LeaseEnd() (end time.Time) {
 	first := true
 	for _, k := range t.Links {
-		until := t.Session(k.Name).Leases.HeldUntil()
+		until := t.Session(k.Name).Leases.LeaseEnd()
 		if k.NeedsLease() && (first || until.Before(end)) {
 			end, first = until, false
 		}

@@ -16,8 +16,8 @@ type Expander interface {
 type LinkOrder struct {
 	Name, Table string
 	// Route has no topics if neither cluster has the link yet.
-	Route admin.LinkRouting
-	Far   admin.TableCopy // the table at the remote cluster
-	// Cede is set if the link would let this cluster write, and the writes are at the remote one, as after a rebuild.
-	Cede bool
+	Route     admin.LinkRouting
+	PeerTable admin.TableCopy // the table at the remote cluster
+	// WritesAtPeer is set if the link would let this cluster write, and the writes are at the remote one, as after a rebuild.
+	WritesAtPeer bool
 }

@@ -92,13 +92,13 @@ func (s *Site) linkStep(m *Member, t *Table, there *admin.TableCopy, config stri
 		return nil
 	}
 	return &Step{Name: "link table " + t.Name, Chore: true, Run: func(c Cluster, next *State) error {
-		q := LinkOrder{Name: m.Link, Table: t.Name, Route: admin.LinkRouting{From: m.Home}, Far: *there}
+		q := LinkOrder{Name: m.Link, Table: t.Name, Route: admin.LinkRouting{From: m.Home}, PeerTable: *there}
 		if k != nil {
 			q.Name, q.Route = k.Name, *s.routeOf(k)
 		} else if there.Route != nil {
-			q.Route, q.Cede = *there.Route, there.Route.From == s.Site && (there.Writes || m.Copied) && !s.ActiveActive
+			q.Route, q.WritesAtPeer = *there.Route, there.Route.From == s.Site && (there.Writes || m.Copied) && !s.ActiveActive
 		}
-		q.Cede = q.Cede || k == nil && m.Copied && s.switchedAway()
+		q.WritesAtPeer = q.WritesAtPeer || k == nil && m.Copied && s.switchedAway()
 		next.memberByKey(m.Key).Expanded = expanded
 		return c.PutLink(q)
 	}}

@@ -60,8 +60,8 @@ type Table struct {
 }
 
 const (
-	// Patience bounds the request for a catalog, which has a few MiB at most, and is sent only if it has changed.
-	Patience = 5 * time.Second
+	// RequestTimeout bounds the request for a catalog, which has a few MiB at most, and is sent only if it has changed.
+	RequestTimeout = 5 * time.Second
 	// answerLifetime is for how long an answer describes the present. It is below the shortest write lease.
 	answerLifetime = 4 * time.Second
 	// takeoverDelay is how long a new writer waits for the last catalog of an owner that it has not fenced off.

@@ -97,8 +97,8 @@ type linkReport struct {
 	now       time.Time
 }
 
-// Hear answers a query. Nothing is answered before the state behind it is durable.
-func (a *Arbiter) Hear(q *admin.WitnessQuery, now time.Time) (admin.WitnessAnswer, error) {
+// Answer answers a query. Nothing is answered before the state behind it is durable.
+func (a *Arbiter) Answer(q *admin.WitnessQuery, now time.Time) (admin.WitnessAnswer, error) {
 	answer := admin.WitnessAnswer{ID: a.ledger.ID}
 	if q.Witness != a.ledger.ID {
 		return answer, fmt.Errorf("%w: its ID is %s, not %.64s, as after the loss of its disk: run pegasus link apply --all", ErrOtherWitness, a.ledger.ID, q.Witness)

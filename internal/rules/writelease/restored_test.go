@@ -44,7 +44,7 @@ func (w *world) report(i int, fault tamper) {
 	}
 	c := &w.sites[i]
 	r := c.Report(c.link, "", w.now)
-	answer, err := a.Hear(&admin.WitnessQuery{From: c.self, Links: []admin.WitnessReport{r}}, w.now)
+	answer, err := a.Answer(&admin.WitnessQuery{From: c.self, Links: []admin.WitnessReport{r}}, w.now)
 	if w.present = *a.statuses[linkKey]; err != nil {
 		panic(err)
 	}
@@ -63,7 +63,7 @@ func (w *world) restore() {
 func (w *world) exchangeLeases() {
 	for i := range w.sites {
 		if c, peer := &w.sites[i], &w.sites[1-i]; peer.Grant(peer.link, w.now) {
-			c.FromPeer(c.link, w.now, lease, peer.link.Serving)
+			c.FromPeer(c.link, w.now, lease, peer.link.ActiveSource)
 		}
 	}
 }
@@ -71,10 +71,10 @@ func (w *world) exchangeLeases() {
 // operate is the operator's next command: a failover at the standby, or else the failback.
 func (w *world) operate() {
 	for i := range w.sites {
-		if k, peer := &w.sites[i].link, &w.sites[1-i].link; k.Fencing && k.Serving {
-			k.Fencing, peer.Serving = false, false
+		if k, peer := &w.sites[i].link, &w.sites[1-i].link; k.Fencing && k.ActiveSource {
+			k.Fencing, peer.ActiveSource = false, false
 			return
-		} else if !k.Serving && !k.Fencing {
+		} else if !k.ActiveSource && !k.Fencing {
 			k.Fencing, k.Failover = true, max(k.Failover, peer.Failover)+1
 			return
 		}
@@ -85,11 +85,11 @@ func (w *world) operate() {
 func (w *world) writers() (n int) {
 	for i := range w.sites {
 		c := &w.sites[i]
-		if left, _ := c.Outstanding(c.link, w.now); c.link.Fencing && left == 0 && !c.link.Serving {
-			c.link.Serving = true
+		if left, _ := c.PeerLeaseLeft(c.link, w.now); c.link.Fencing && left == 0 && !c.link.ActiveSource {
+			c.link.ActiveSource = true
 			c.TookOver()
 		}
-		if c.link.Serving && (c.link.Fencing || w.now.Before(c.HeldUntil())) {
+		if c.link.ActiveSource && (c.link.Fencing || w.now.Before(c.LeaseEnd())) {
 			n++
 		}
 	}
@@ -187,7 +187,7 @@ func TestRestartedWitnessOnlyRenewsUntilItHearsTheStandby(t *testing.T) {
 	_, err := x.send(x.standby, late)
 	testenv.Must(t, err)
 	x.wantWriter(false)
-	if why := x.writer.Unleased(x.writer.link, x.now); !strings.Contains(why, "not heard from cluster b") {
+	if why := x.writer.WhyNoLease(x.writer.link, x.now); !strings.Contains(why, "not heard from cluster b") {
 		t.Errorf("the reason is %q", why)
 	}
 	x.run(2, x.standby)

@@ -27,18 +27,18 @@ type Link struct {
 	Name            string
 	Peer            admin.WitnessCluster
 	Length, Longest time.Duration // of a lease: now, and the longest so far
-	Serving         bool          // it publishes, and its switchover state allows writes
+	ActiveSource    bool          // it publishes, and its switchover state allows writes
 	Fencing         bool          // it has fenced off the peer
 	Failover        int64         // the number of its latest failover
 	Enrolment       int64         // see admin.WitnessReport; 0 = there is no witness
 	MaxLoss         time.Duration
-	Differs         bool // the peer has removed the link, or has another fence, lease or witness (W5)
+	TermsDiffer     bool // the peer has removed the link, or has another fence, lease or witness (W5)
 	OldPeer         bool // it may run release 0.3.0, which opens on a verdict from before the end of the leases (W6)
 }
 
 // Disagreement says why the witness can neither keep the writer going nor replace it, "" if it can.
 func (k Link) Disagreement() string {
-	if !k.Differs {
+	if !k.TermsDiffer {
 		return ""
 	}
 	return fmt.Sprintf("cluster %s lacks the link, or has another fence, fence_timeout or witness: run pegasus link apply --all", k.Peer.Name)
@@ -93,8 +93,8 @@ func (s *Site) PeerChanged(k Link, now time.Time) {
 	s.peerLeaseEnd, s.peerAskedAt = later(s.peerLeaseEnd, now.Add(k.Longest)), now
 }
 
-// HeldUntil returns the end of this cluster's lease, zero before the first.
-func (s *Site) HeldUntil() time.Time { return s.ownLeaseEnd }
+// LeaseEnd returns the end of this cluster's lease, zero before the first.
+func (s *Site) LeaseEnd() time.Time { return s.ownLeaseEnd }
 
 // Grant reports whether the peer gets a lease of k.Length, and records its end. A cluster grants none while it fences
 // the peer off, or asks the witness for that.
@@ -112,8 +112,8 @@ func (s *Site) FromPeer(k Link, asked time.Time, lease time.Duration, peerServes
 	if lease <= 0 {
 		return
 	}
-	s.soleWriter = k.Serving && (s.soleWriter || !peerServes)
-	if s.contested = k.Serving && !s.soleWriter; !s.contested { // a standby needs its lease at once after a switchover
+	s.soleWriter = k.ActiveSource && (s.soleWriter || !peerServes)
+	if s.contested = k.ActiveSource && !s.soleWriter; !s.contested { // a standby needs its lease at once after a switchover
 		s.ownLeaseEnd = later(s.ownLeaseEnd, asked.Add(min(k.Length, lease)))
 	}
 }
@@ -121,9 +121,9 @@ func (s *Site) FromPeer(k Link, asked time.Time, lease time.Duration, peerServes
 // TookOver records a switchover or failover to this cluster, which has made sure that the peer has stopped.
 func (s *Site) TookOver() { s.soleWriter, s.contested = true, false }
 
-// Outstanding returns how long the peer may still accept writes. confirmed is false while that is
+// PeerLeaseLeft returns how long the peer may still accept writes. confirmed is false while that is
 // unknown, because the witness has not confirmed the fence since the leases ended (W1, W6).
-func (s *Site) Outstanding(k Link, now time.Time) (left time.Duration, confirmed bool) {
+func (s *Site) PeerLeaseLeft(k Link, now time.Time) (left time.Duration, confirmed bool) {
 	if !s.peerLeaseEnd.IsZero() {
 		left = max(0, s.peerLeaseEnd.Add(k.Longest/driftDivisor).Sub(now))
 	}
@@ -143,7 +143,7 @@ func (s *Site) Outstanding(k Link, now time.Time) (left time.Duration, confirmed
 func (s *Site) Report(k Link, down string, newest time.Time) admin.WitnessReport {
 	r := admin.WitnessReport{
 		Link: k.Name, Peer: k.Peer, Enrolment: k.Enrolment, Stamp: s.verdict.Stamp,
-		LeaseMS: k.Length.Milliseconds(), LongestMS: k.Longest.Milliseconds(), Serving: k.Serving, Alone: k.Serving && s.soleWriter,
+		LeaseMS: k.Length.Milliseconds(), LongestMS: k.Longest.Milliseconds(), Serving: k.ActiveSource, Alone: k.ActiveSource && s.soleWriter,
 		Down: down, NewestMicros: newest.UnixMicro(), Failover: k.Failover, Fencing: k.Fencing, Claiming: s.openClaims > 0,
 	}
 	if s.verdictEnrolment == k.Enrolment {
@@ -163,7 +163,7 @@ func (s *Site) FromWitness(k Link, r *admin.WitnessReport, asked, now time.Time,
 	if !k.OldPeer && now.Before(s.ownLeaseEnd) && now.Round(0).Before(s.ownLeaseEnd) { // the monotonic clock stops during a suspend
 		s.verdict.LeaseMS = max(v.LeaseMS, v.RenewMS)
 	}
-	if s.verdict.LeaseMS > 0 && !s.contested && !k.Differs {
+	if s.verdict.LeaseMS > 0 && !s.contested && !k.TermsDiffer {
 		s.ownLeaseEnd = later(s.ownLeaseEnd, asked.Add(min(k.Length, millis(s.verdict.LeaseMS))))
 	}
 	if v.PeerLeaseMS > 0 {
@@ -206,8 +206,8 @@ func (s *Site) WitnessFault(k Link, now time.Time) string {
 	return ""
 }
 
-// Unconfirmable says why the witness cannot confirm a failover to this cluster, "" if it can.
-func (s *Site) Unconfirmable(k Link, now time.Time) string {
+// WhyUnconfirmable says why the witness cannot confirm a failover to this cluster, "" if it can.
+func (s *Site) WhyUnconfirmable(k Link, now time.Time) string {
 	switch stale := s.verdictIsStale(k, now); {
 	case stale && s.queryErr != nil:
 		return fmt.Sprintf("the witness cannot be asked: %v", s.queryErr)
@@ -221,9 +221,9 @@ func (s *Site) Unconfirmable(k Link, now time.Time) string {
 	return ""
 }
 
-// Unleased says why the writer has no lease from the witness, "" if it has.
-func (s *Site) Unleased(k Link, now time.Time) string {
-	why := cmp.Or(k.Disagreement(), s.Unconfirmable(k, now))
+// WhyNoLease says why the writer has no lease from the witness, "" if it has.
+func (s *Site) WhyNoLease(k Link, now time.Time) string {
+	why := cmp.Or(k.Disagreement(), s.WhyUnconfirmable(k, now))
 	if why == "" && s.verdict.LeaseMS == 0 && s.verdict.RenewMS > 0 {
 		why = fmt.Sprintf("the witness has not heard from cluster %s since it started, and cannot rule out a failover there", k.Peer.Name)
 	}
@@ -233,13 +233,13 @@ func (s *Site) Unleased(k Link, now time.Time) string {
 	return why
 }
 
-// Unheard reports whether the peer has not asked for a lease for the length of one.
-func (s *Site) Unheard(k Link, now time.Time) bool { return now.Sub(s.peerAskedAt) >= k.Length }
+// PeerIsSilent reports whether the peer has not asked for a lease for the length of one.
+func (s *Site) PeerIsSilent(k Link, now time.Time) bool { return now.Sub(s.peerAskedAt) >= k.Length }
 
-// Dropped finds the links that the peer has left out of its last report to the witness: their peer has been silent
+// DroppedByPeer finds the links that the peer has left out of its last report to the witness: their peer has been silent
 // there for longer than that of the others. All sites are of links with one peer. A link without a verdict proves
 // nothing.
-func Dropped(sites []*Site) map[*Site]bool {
+func DroppedByPeer(sites []*Site) map[*Site]bool {
 	least, dropped := int64(math.MaxInt64), map[*Site]bool{}
 	for _, s := range sites {
 		if !s.verdictAt.IsZero() {
@@ -252,12 +252,12 @@ func Dropped(sites []*Site) map[*Site]bool {
 	return dropped
 }
 
-// PeerLost says why this cluster and the witness take the peer for lost, "" if they do not.
-func (s *Site) PeerLost(k Link, now time.Time) string {
+// WhyPeerIsLost says why this cluster and the witness take the peer for lost, "" if they do not.
+func (s *Site) WhyPeerIsLost(k Link, now time.Time) string {
 	switch {
-	case s.Unconfirmable(k, now) != "":
+	case s.WhyUnconfirmable(k, now) != "":
 		return ""
-	case s.Unheard(k, now) && confirmsSilence(millis(s.verdict.PeerSilentMS), k.Length):
+	case s.PeerIsSilent(k, now) && confirmsSilence(millis(s.verdict.PeerSilentMS), k.Length):
 		return fmt.Sprintf("cluster %s has not been heard for %s here, and for %s at the witness", k.Peer.Name,
 			now.Sub(s.peerAskedAt).Round(time.Second), (millis(s.verdict.PeerSilentMS) + now.Sub(s.verdictAt)).Round(time.Second))
 	case s.verdict.PeerDown != "":

@@ -31,7 +31,7 @@ type cluster struct {
 func newTrio(t *testing.T) *trio {
 	a, b := admin.WitnessCluster{Name: "a", ID: 1}, admin.WitnessCluster{Name: "b", ID: 2}
 	link := func(peer admin.WitnessCluster) Link {
-		return Link{Name: "l", Peer: peer, Length: lease, Longest: lease, Enrolment: 1, MaxLoss: 3 * lease, Serving: peer == b}
+		return Link{Name: "l", Peer: peer, Length: lease, Longest: lease, Enrolment: 1, MaxLoss: 3 * lease, ActiveSource: peer == b}
 	}
 	x := &trio{t: t, now: time.Unix(1e9, 0), ledger: &Ledger{ID: "first"}, writer: &cluster{self: a, link: link(b)}, standby: &cluster{self: b, link: link(a)}}
 	x.restart()
@@ -46,7 +46,7 @@ func (x *trio) restart() {
 }
 
 func (x *trio) send(c *cluster, r admin.WitnessReport) (admin.WitnessAnswer, error) {
-	a, err := x.arbiter.Hear(&admin.WitnessQuery{Witness: x.ledger.ID, From: c.self, Links: []admin.WitnessReport{r}}, x.now)
+	a, err := x.arbiter.Answer(&admin.WitnessQuery{Witness: x.ledger.ID, From: c.self, Links: []admin.WitnessReport{r}}, x.now)
 	if err == nil {
 		c.FromWitness(c.link, &r, x.now, x.now, a.Links[0])
 	}
@@ -74,7 +74,7 @@ func (x *trio) claim(recovery time.Time) (admin.WitnessAnswer, error) {
 
 func (x *trio) wantWriter(want bool) {
 	x.t.Helper()
-	if x.run(int(lease/Every)+1, x.writer); x.writer.HeldUntil().After(x.now) != want {
+	if x.run(int(lease/Every)+1, x.writer); x.writer.LeaseEnd().After(x.now) != want {
 		x.t.Fatalf("the writer holds a lease: %t", !want)
 	}
 }
@@ -119,11 +119,11 @@ func TestFenceOutlivesLateReportsAndTheWitnessesDisk(t *testing.T) {
 	b := x.standby
 	late := b.Report(b.link, "", x.now)
 	b.link.Fencing, b.link.Failover = true, 7
-	if _, confirmed := b.Outstanding(b.link, x.now.Add(time.Hour)); confirmed {
+	if _, confirmed := b.PeerLeaseLeft(b.link, x.now.Add(time.Hour)); confirmed {
 		t.Fatal("the standby opens without the witness") // W1
 	}
 	x.run(1, b)
-	if left := b.ConfirmIn(b.link, x.now); x.now.Add(left).Before(x.writer.HeldUntil()) {
+	if left := b.ConfirmIn(b.link, x.now); x.now.Add(left).Before(x.writer.LeaseEnd()) {
 		t.Fatalf("the standby opens in %s", left)
 	}
 	_, err := x.send(b, late)
@@ -149,7 +149,7 @@ func TestLinkWithoutAVerdictDropsNoOther(t *testing.T) {
 		return s
 	}
 	unasked, kept, gone := new(Site), silent(9000), silent(60_000)
-	if dropped := Dropped([]*Site{unasked, kept, gone}); dropped[unasked] || dropped[kept] || !dropped[gone] {
+	if dropped := DroppedByPeer([]*Site{unasked, kept, gone}); dropped[unasked] || dropped[kept] || !dropped[gone] {
 		t.Errorf("without a verdict: %t, kept: %t, gone: %t", dropped[unasked], dropped[kept], dropped[gone])
 	}
 }

@@ -173,7 +173,7 @@ func (w *Witness) query(r *http.Request) (answer admin.WitnessAnswer, err error)
 	if err := w.admit(&q, r.TLS); err != nil {
 		return answer, err
 	}
-	if answer, err = w.arbiter.Hear(&q, time.Now()); err == nil && len(q.Links) > 0 {
+	if answer, err = w.arbiter.Answer(&q, time.Now()); err == nil && len(q.Links) > 0 {
 		w.heard.WithLabelValues(q.From.Name).SetToCurrentTime()
 	}
 	return answer, err

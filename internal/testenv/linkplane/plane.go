@@ -200,7 +200,7 @@ func (p *Plane) read(peer *Plane, link string) {
 func (p *Plane) Describe(link string) admin.Link {
 	out := p.Table().Describe(link)
 	if k := p.Named(link); k.Witness != nil {
-		out.Automatic = &admin.Automatic{Unconfirmable: p.Session(link).Leases.Unconfirmable(p.Terms(k), p.Now())}
+		out.Automatic = &admin.Automatic{Unconfirmable: p.Session(link).Leases.WhyUnconfirmable(p.Terms(k), p.Now())}
 	}
 	return out
 }

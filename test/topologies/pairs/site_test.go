@@ -197,7 +197,7 @@ func (s *site) PutLink(q pairing.LinkOrder) error {
 	if o := s.linked(q.Name); o != nil && o != t {
 		return fmt.Errorf("link %s exists", q.Name)
 	}
-	part := admin.LinkPart{Name: q.Name, Table: q.Table, Remote: s.state.Remote, Stream: new(admin.LinkStream), Inbound: &admin.LinkInbound{Source: q.Far.Name}}
+	part := admin.LinkPart{Name: q.Name, Table: q.Table, Remote: s.state.Remote, Stream: new(admin.LinkStream), Inbound: &admin.LinkInbound{Source: q.PeerTable.Name}}
 	if part.Spec, _ = json.Marshal(q.Route); s.state.Strict {
 		part.RoleMS = lease.Milliseconds()
 	}
@@ -206,7 +206,7 @@ func (s *site) PutLink(q pairing.LinkOrder) error {
 	}
 	return t.plane.Run(func(roles *linkrole.Table) error {
 		err := roles.Apply(part, t.ID, nil, linkrole.Edit{Since: s.w.now})
-		if q.Cede {
+		if q.WritesAtPeer {
 			err = cmp.Or(err, roles.MoveToken(q.Name, &admin.TurnQuery{Turn: admin.TurnGone, If: metaapi.AnyTurn}))
 		}
 		roles.BeginLeases(t.plane.Links, t.readOnly == "")

@@ -27,13 +27,13 @@ func (ws *Witnesses) judge(k *Link, in *admin.LinkSide) *admin.Automatic {
 		return nil
 	}
 	site, terms, now := ws.leases.Site(k.Name), ws.leases.Terms(k), ws.Now()
-	a := &admin.Automatic{Unconfirmable: site.Unconfirmable(terms, now), WitnessFault: site.WitnessFault(terms, now)}
+	a := &admin.Automatic{Unconfirmable: site.WhyUnconfirmable(terms, now), WitnessFault: site.WitnessFault(terms, now)}
 	switch {
 	case k.StoppedByFailover():
 		a.State, a.Why = admin.AutoFailedOver, "no further failover is automatic until pegasus site failback"
 		return a
 	case !k.MayFailOverAutomatically():
-		if a.State, a.Why = admin.AutoLeased, site.Unleased(terms, now); a.Why != "" {
+		if a.State, a.Why = admin.AutoLeased, site.WhyNoLease(terms, now); a.Why != "" {
 			a.State = admin.AutoNotReady
 		}
 		return a
@@ -44,7 +44,7 @@ func (ws *Witnesses) judge(k *Link, in *admin.LinkSide) *admin.Automatic {
 		loss, a.Why = site.Loss(terms, recovery, now)
 		a.LossMS = loss.Milliseconds()
 	}
-	if a.Lost = site.PeerLost(terms, now); a.Unconfirmable != "" && site.Unheard(terms, now) {
+	if a.Lost = site.WhyPeerIsLost(terms, now); a.Unconfirmable != "" && site.PeerIsSilent(terms, now) {
 		a.Lost = fmt.Sprintf("cluster %s has not been heard here for more than %s", k.Remote, terms.Length)
 	}
 	ws.conclude(a, groupOf(k))
@@ -108,8 +108,8 @@ func (g *failoverGroup) tables() (names []string) {
 	return names
 }
 
-// standsBy reports whether a link would fail over with its group.
-func (ws *Witnesses) standsBy(k *Link) bool {
+// wouldFailOver reports whether a link would fail over with its group.
+func (ws *Witnesses) wouldFailOver(k *Link) bool {
 	return k.MayFailOverAutomatically() && !ws.Unprotected(k)
 }
 
@@ -156,8 +156,8 @@ type LostGroup struct {
 
 // Lost returns the groups whose writer is lost, and that nothing is known to keep from failing over.
 func (ws *Witnesses) Lost() (list []LostGroup) {
-	for _, g := range ws.groups(ws.standsBy) {
-		if !slices.ContainsFunc(ws.leases.reported(g), func(k *Link) bool { return ws.leases.Site(k.Name).PeerLost(ws.leases.Terms(k), ws.Now()) != "" }) {
+	for _, g := range ws.groups(ws.wouldFailOver) {
+		if !slices.ContainsFunc(ws.leases.reported(g), func(k *Link) bool { return ws.leases.Site(k.Name).WhyPeerIsLost(ws.leases.Terms(k), ws.Now()) != "" }) {
 			delete(ws.failures, g.name)
 		} else if a, obstacle := ws.judgeGroup(g); obstacle == "" {
 			lost := LostGroup{Group: g.name, Why: a.Lost}
@@ -207,7 +207,7 @@ func (ws *Witnesses) Claim(links []admin.FencedLink) (*Claim, error) {
 	return c, nil
 }
 
-// End resumes granting. The caller holds mu.
+// End resumes granting. The caller holds the control plane's lock.
 func (c *Claim) End() {
 	for _, site := range c.sites {
 		site.EndClaim()
@@ -226,14 +226,14 @@ type groupState struct {
 // steadyFor is how long readiness must last to be an event, so that elections do not fill the log.
 const steadyFor = 10 * time.Second
 
-// reconcile judges the groups once a second, and records changes as events.
+// Reconcile judges the groups once a second, and records changes as events.
 // last returns the action of a group's newest event.
 func (ws *Witnesses) Reconcile(now time.Time, last func(group string) string, event func(kind, subject, action string, tables []string, format string, args ...any)) {
 	if now.Sub(ws.judged) < writelease.Every {
 		return
 	}
 	states := map[string]groupState{}
-	for _, g := range ws.groups(ws.standsBy) {
+	for _, g := range ws.groups(ws.wouldFailOver) {
 		a, _ := ws.judgeGroup(g)
 		state := groupState{a, now}
 		if old := ws.states[g.name]; old.State == a.State {

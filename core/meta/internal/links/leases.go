@@ -62,7 +62,7 @@ const InheritedLease = 3 * time.Second
 
 // EstimatedEnd estimates the end of a link's lease for status and warnings. It is not sent to nodes.
 func (w *Leases) EstimatedEnd(name string) time.Time {
-	if until := w.Site(name).HeldUntil(); !until.IsZero() {
+	if until := w.Site(name).LeaseEnd(); !until.IsZero() {
 		return until
 	}
 	return w.Since.Add(InheritedLease)
@@ -110,7 +110,7 @@ func (w *Leases) reported(g *failoverGroup) []*Link {
 	for i, k := range g.links {
 		sites[i] = w.Site(k.Name)
 	}
-	dropped := writelease.Dropped(sites)
+	dropped := writelease.DroppedByPeer(sites)
 	return slices.DeleteFunc(slices.Clone(g.links), func(k *Link) bool {
 		return w.Pair.Maintains(&k.LinkPart) && dropped[w.Site(k.Name)]
 	})

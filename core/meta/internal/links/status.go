@@ -74,7 +74,7 @@ func (l *Leader) SitePeer(t *metaapi.Table, roles *linkrole.Table, k *Link) wire
 func (l *Leader) LacksPairLease(table int32, now time.Time) bool {
 	k := l.PairLink(table)
 	return k != nil && k.IsActiveSource() && (l.Startup.Pending[k.Remote] && !k.HasFencedPeer() && !k.NeedsLease() ||
-		k.NeedsLease() && l.Leases.Site(k.Name).HeldUntil().Before(now))
+		k.NeedsLease() && l.Leases.Site(k.Name).LeaseEnd().Before(now))
 }
 
 // CopyIsCurrent is pairing.Site.Current. At a standby, it asks what a failover would.

@@ -28,7 +28,7 @@ func (Expander) Link(pair *admin.PairPart, q pairing.LinkOrder, old *admin.LinkP
 
 func (c *PairConfig) link(q pairing.LinkOrder, old *admin.LinkPart) (admin.LinkPart, error) {
 	own := links.Link{
-		Name: q.Name, Table: q.Table, RemoteTable: q.Far.Name, From: q.Route.From, Topic: q.Route.Topic, ReverseTopic: q.Route.ReverseTopic,
+		Name: q.Name, Table: q.Table, RemoteTable: q.PeerTable.Name, From: q.Route.From, Topic: q.Route.Topic, ReverseTopic: q.Route.ReverseTopic,
 	}
 	if own.From != c.site {
 		own.Table, own.RemoteTable = own.RemoteTable, own.Table
@@ -39,8 +39,8 @@ func (c *PairConfig) link(q pairing.LinkOrder, old *admin.LinkPart) (admin.LinkP
 	}
 	part := &f.Parts(c.site)[0]
 	add, err := linkPart(part)
-	part.Receive.SourceTableID, part.Receive.SourcePartitions = q.Far.ID, q.Far.Partitions
-	far := admin.Table{ID: q.Far.ID, Partitions: int(q.Far.Partitions), OriginalPartitions: int(q.Far.OriginalPartitions)}
+	part.Receive.SourceTableID, part.Receive.SourcePartitions = q.PeerTable.ID, q.PeerTable.Partitions
+	far := admin.Table{ID: q.PeerTable.ID, Partitions: int(q.PeerTable.Partitions), OriginalPartitions: int(q.PeerTable.OriginalPartitions)}
 	if before := received(old); before != nil && splitSince(before, far) {
 		part.Receive.SourcePartitions = before.SourcePartitions
 	}

@@ -44,13 +44,13 @@ func TestExpanderMakesTheLinksOfThePlan(t *testing.T) {
 		t.Fatalf("stored as %s", part.Config)
 	}
 	for _, from := range []string{"paris", "rome"} {
-		q := pairing.LinkOrder{Name: "t-2", Table: "t", Route: admin.LinkRouting{From: from}, Far: admin.TableCopy{ID: 7, Name: "u", Partitions: 4}}
+		q := pairing.LinkOrder{Name: "t-2", Table: "t", Route: admin.LinkRouting{From: from}, PeerTable: admin.TableCopy{ID: 7, Name: "u", Partitions: 4}}
 		k := must(Expander{}.Link(part, q, nil))
 		if in := received(&k); k.Table != "t" || k.Stream.Name != "kafka/north/pegasus.rome.t-2" || in.Kafka.Name != "south" ||
 			in.SourceTable != "u" || (k.ReadOnly == "") != (from == "rome") || k.RoleMS == 0 || k.Witness.ID != "id" || k.Group != "eu" {
 			t.Errorf("from %s: %s", from, must(json.Marshal(k)))
 		}
-		q.Far.Partitions, q.Far.OriginalPartitions = 8, 4
+		q.PeerTable.Partitions, q.PeerTable.OriginalPartitions = 8, 4
 		if again := must(c.link(q, &k)); !reflect.DeepEqual(again, k) {
 			t.Errorf("a plan after a split changes %v", Differences(k, again))
 		}

@@ -87,9 +87,9 @@ func (p *pairPlan) relink(k *admin.Link) {
 	}
 	_ = json.Unmarshal(k.Spec, &q.Route) // a link that was made by the API may have none
 	if in := received(&k.LinkPart); in != nil {
-		q.Far = admin.TableCopy{ID: in.SourceTableID, Name: in.SourceTable, Partitions: in.SourcePartitions}
+		q.PeerTable = admin.TableCopy{ID: in.SourceTableID, Name: in.SourceTable, Partitions: in.SourcePartitions}
 	} else if far, there := p.far.tables[cmp.Or(k.RemoteTable, k.Table)]; there {
-		q.Far = admin.TableCopy{ID: far.ID, Name: far.Name, Partitions: int32(far.Partitions)}
+		q.PeerTable = admin.TableCopy{ID: far.ID, Name: far.Name, Partitions: int32(far.Partitions)}
 	} else {
 		p.out.fail(k.Name, "its table was not found at %s: run pegasus link rm %s, and the pair copies the table again", p.part.Remote, k.Name)
 		return

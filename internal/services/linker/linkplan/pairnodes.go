@@ -49,7 +49,7 @@ func (p *pairPlan) tryLinks(ctx context.Context, nodes NodeChecker, tables ...st
 	check := admin.LinkCheck{LinkSet: admin.LinkSet{Remotes: p.out.Set.Remotes}, Partitions: map[string]int{}, ReaderVersion: p.far.info.ClusterVersion}
 	for _, table := range tables {
 		k, err := p.config.link(pairing.LinkOrder{
-			Name: pairing.LinkName(table), Table: table, Route: admin.LinkRouting{From: p.part.First}, Far: admin.TableCopy{Name: table},
+			Name: pairing.LinkName(table), Table: table, Route: admin.LinkRouting{From: p.part.First}, PeerTable: admin.TableCopy{Name: table},
 		}, nil)
 		if err != nil {
 			return nil, err
