@@ -54,7 +54,8 @@ func (p *Planner) damage(ctx context.Context, o *objects) (damage, err error) {
 // unlisted returns the files that must be looked for one by one. A listing proves only presence: it
 // can miss an object that is stored or renamed meanwhile.
 func (p *Planner) unlisted(ctx context.Context, files []manifest.File) ([]manifest.File, error) {
-	if p.looked += len(files); !p.Incremental || p.looked <= statsPerReading {
+	p.looked += len(files)
+	if !p.Incremental || p.looked <= statsPerReading {
 		return files, nil
 	}
 	if err := p.takeInventory(ctx); err != nil {

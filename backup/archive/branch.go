@@ -65,7 +65,9 @@ func (p piece) within(history stream.Timelines) (piece, bool) {
 		}
 	}
 	if end < p.Last.Index { // the index has no timestamp for that entry
-		p.Last, p.To, p.LoadBytes = place{p.Last.Epoch, end, math.MaxUint32}, 0, 0
+		p.Last = place{p.Last.Epoch, end, math.MaxUint32}
+		p.To = 0
+		p.LoadBytes = 0
 		p.Splits = only(p.Splits, func(m splitMark) bool { return m.Place.Index <= end })
 	}
 	return p, true
@@ -92,7 +94,8 @@ func branchesOf(all []piece, from start) []*branch {
 			continue
 		}
 		b := newBranch(from)
-		if b.follow(all, history); !slices.ContainsFunc(found, b.beginningOf) {
+		b.follow(all, history)
+		if !slices.ContainsFunc(found, b.beginningOf) {
 			found = append(slices.DeleteFunc(found, func(old *branch) bool { return old.beginningOf(b) }), b)
 		}
 	}
@@ -146,7 +149,11 @@ func (s start) bypassedBy(p *piece) bool {
 
 func newBranch(from start) *branch { return &branch{start: from, last: from.after, to: from.at} }
 
-func (b *branch) add(p piece) { b.chain, b.last, b.to = append(b.chain, p), p.Last, max(b.to, p.To) }
+func (b *branch) add(p piece) {
+	b.chain = append(b.chain, p)
+	b.last = p.Last
+	b.to = max(b.to, p.To)
+}
 
 // follow appends the pieces of one history, up to a gap (A2) or a contradiction.
 func (b *branch) follow(all []piece, history stream.Timelines) {

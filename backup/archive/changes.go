@@ -37,7 +37,9 @@ func (c *changes) sweep(m *mutation.Mutation, at uint32) {
 
 func (c *changes) reset() {
 	clear(c.list) // lets go of what they alias
-	c.list, c.keys, c.bytes = c.list[:0], c.keys[:0], 0
+	c.list = c.list[:0]
+	c.keys = c.keys[:0]
+	c.bytes = 0
 }
 
 // write writes the row that each key has come to, in the order of keys, as engine.Ingest wants them. What was removed is a tombstone, as linked tables

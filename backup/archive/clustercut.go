@@ -171,7 +171,8 @@ func noteClusterCuts(ctx context.Context, s *store.Store, segments []named, at h
 }
 
 func (c *ClusterCut) note(table int32, m cutMark) {
-	if c.counted = c.counted || m.Counted; !m.Counted {
+	c.counted = c.counted || m.Counted
+	if !m.Counted {
 		c.At, c.Tables[table] = max(c.At, m.At), max(c.Tables[table], m.At)
 	}
 }

@@ -88,7 +88,8 @@ func (c *Coverage) loadOnce(ctx context.Context, s *store.Store, wanted span) er
 	known := c.hours
 	c.hours = map[time.Time]*hourRuns{}
 	for hour, segments := range listed {
-		if c.hours[hour] = known[hour]; !known[hour].within(segments) {
+		c.hours[hour] = known[hour]
+		if !known[hour].within(segments) {
 			c.hours[hour] = &hourRuns{segments: map[string]segmentState{}}
 		}
 	}
@@ -106,7 +107,8 @@ func (c *Coverage) listByHour(ctx context.Context, s *store.Store, wanted span) 
 		opened = Newest
 	}
 	found, err := c.finder.find(ctx, s, c.Table, wanted.since, opened)
-	if c.exists, c.unread = found.exists, 0; err != nil {
+	c.exists, c.unread = found.exists, 0
+	if err != nil {
 		return nil, err
 	}
 	segments := found.segments
@@ -179,7 +181,8 @@ func (c *Coverage) readIndexes(ctx context.Context, s *store.Store, segments []s
 			if slices.Contains(segment.damaged, segment.part(wholeFile)) {
 				damage[i] = fmt.Errorf("%s/%s: %w: %s", s, segment.name, ErrDamaged, foundEarlier)
 			} else if segment.index, err = c.indexes.of(ctx, s, segment.named); errors.Is(err, ErrDamaged) {
-				if damage[i], err = err, nil; c.detailed { // a reader may not write
+				damage[i], err = err, nil
+				if c.detailed { // a reader may not write
 					_ = s.NoteFinding(ctx, store.Finding{File: segment.name, Part: segment.part(indexPart)}, damage[i].Error())
 				}
 			}
@@ -255,9 +258,13 @@ func (p *piece) extend(next *piece) {
 	if next.Last.compare(p.Last) <= 0 {
 		return
 	}
-	p.Last, p.From, p.To = next.Last, cmp.Or(p.From, next.From), max(p.To, next.To)
+	p.Last = next.Last
+	p.From = cmp.Or(p.From, next.From)
+	p.To = max(p.To, next.To)
 	p.Splits, p.Timelines = slices.Concat(p.Splits, next.Splits), p.Timelines.Join(next.Timelines)
-	p.Bytes, p.Loads, p.LoadBytes = p.Bytes+next.Bytes, p.Loads+next.Loads, p.LoadBytes+next.LoadBytes
+	p.Bytes += next.Bytes
+	p.Loads += next.Loads
+	p.LoadBytes += next.LoadBytes
 	p.loaded = slices.Concat(p.loaded, next.loaded)
 }
 

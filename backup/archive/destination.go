@@ -36,7 +36,8 @@ func (a *Archive) identityOf(t *table) string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if recorded != t.folder.recorded {
-		if t.folder = (destination{recorded, recorded}); strings.HasPrefix(recorded, AnyFolder) {
+		t.folder = (destination{recorded, recorded})
+		if strings.HasPrefix(recorded, AnyFolder) {
 			t.folder.identity = ""
 		}
 	}

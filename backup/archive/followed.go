@@ -71,7 +71,8 @@ func (t *followed) follow(ctx context.Context, listed []named, recheck bool) (er
 	pending, done := listed[:0], make(map[string]bool, len(listed))
 	for _, segment := range listed {
 		if t.done[segment.name] {
-			if done[segment.name] = true; segment.shared {
+			done[segment.name] = true
+			if segment.shared {
 				t.reached = max(t.reached, segment.to)
 			}
 		} else {
@@ -82,7 +83,8 @@ func (t *followed) follow(ctx context.Context, listed []named, recheck bool) (er
 	mayHave := func(n named) bool {
 		return !n.recent(time.Now()) || recheck || n.from.Time().Add(MostBehind).Before(t.reached.Time())
 	}
-	if t.done = done; slices.ContainsFunc(pending, mayHave) {
+	t.done = done
+	if slices.ContainsFunc(pending, mayHave) {
 		if err := t.f.inTurn(ctx, func() (err error) { pending, err = t.uncovered(ctx, pending); return err }); err != nil {
 			return err
 		}
@@ -115,7 +117,9 @@ func (t *followed) compare(ctx context.Context, listed []named) error {
 	for _, segment := range there {
 		sizes[segment.name] = segment.bytes
 	}
-	t.done, t.suspects, t.skipped = map[string]bool{}, map[string]bool{}, nil
+	t.done = map[string]bool{}
+	t.suspects = map[string]bool{}
+	t.skipped = nil
 	for _, f := range findings {
 		if !strings.HasPrefix(f.Part, forkedRun) { // the original has the same records
 			t.suspects[f.File] = true
@@ -226,7 +230,8 @@ func (t *followed) settle(ctx context.Context, batch []named, errs []error) erro
 		case ofOrigin && errors.Is(unread, fs.ErrNotExist): // the next listing has the merged one, if any
 			failed = cmp.Or(failed, errs[i])
 		case ofOrigin && ctx.Err() == nil:
-			if t.misses[segment.name]++; !isDamage(unread) && t.misses[segment.name] < maxUnreadable {
+			t.misses[segment.name]++
+			if !isDamage(unread) && t.misses[segment.name] < maxUnreadable {
 				failed = cmp.Or(failed, errs[i])
 				break
 			}

@@ -99,7 +99,10 @@ func (f *Follower) Pass(ctx context.Context, h *Horizon) error {
 		}
 		if !t.busy {
 			recheck := t.recheck
-			t.busy, t.recheck, t.since, t.meetings = true, false, h.of(id), f.meetings
+			t.busy = true
+			t.recheck = false
+			t.since = h.of(id)
+			t.meetings = f.meetings
 			f.running.Go(func() { f.ended(t, t.follow(ctx, segments, recheck)) })
 		}
 	}
@@ -109,7 +112,9 @@ func (f *Follower) Pass(ctx context.Context, h *Horizon) error {
 			err := f.separate(ctx, files)
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			f.separating, f.separatedAt, f.separateErr = false, time.Now(), err
+			f.separating = false
+			f.separatedAt = time.Now()
+			f.separateErr = err
 		})
 	}
 	return nil

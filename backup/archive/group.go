@@ -53,7 +53,9 @@ func (a *Archive) writeTogether(ctx context.Context, g *group, tables []*table) 
 		a.mu.Unlock()
 		alone.Go(func() { a.write(ctx, t, s) })
 	}
-	identity, bytes, together := "", 0, map[*table]*segment{}
+	identity := ""
+	bytes := 0
+	together := map[*table]*segment{}
 	for _, t := range tables {
 		own, s := a.identityOf(t), a.take(t)
 		if !s.small || len(s.runs) == 0 || own == "" || own == UsedFolder || identity != "" && own != identity || bytes >= a.opts.SegmentBytes {

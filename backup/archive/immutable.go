@@ -104,14 +104,17 @@ func (p *Planner) immutableFrom(ctx context.Context, q Query, b Backup, plan *Pl
 	if err != nil || logLock.IsZero() {
 		return found, err
 	}
-	if q.Backup = b.ID; b.ID != plan.Base.ID {
+	q.Backup = b.ID
+	if b.ID != plan.Base.ID {
 		reached := plan.Until // later segments were not asked about
 		if plan, err = p.Plan(ctx, q); err != nil || plan.Base == nil {
 			return found, err
 		}
 		plan.Until = min(plan.Until, reached)
 	}
-	found.Reaches, found.WithLog, found.Until = plan.Until, true, earliest(found.Until, logLock)
+	found.Reaches = plan.Until
+	found.WithLog = true
+	found.Until = earliest(found.Until, logLock)
 	return found, nil
 }
 
@@ -179,9 +182,12 @@ func (a *lockAnswer) ask(ctx context.Context, s *store.Store, name string, manif
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if a.pause = min(max(2*a.pause, firstRecheck), lastRecheck); !until.Equal(a.until) {
+	a.pause = min(max(2*a.pause, firstRecheck), lastRecheck)
+	if !until.Equal(a.until) {
 		a.pause = firstRecheck
 	}
-	a.until, a.asked, a.manifest = until, time.Now(), manifestLock
+	a.until = until
+	a.asked = time.Now()
+	a.manifest = manifestLock
 	return nil
 }

@@ -157,7 +157,9 @@ func (l *linker) gapAfter(b *branch, all []piece, obstacles []obstacle) *GapErro
 		if !later || l.want.ignores(b, p) || gap.Next != 0 && p.From >= gap.Next {
 			continue
 		}
-		gap.Next, gap.Cause, gap.newEpoch = max(p.From, b.to), nil, p.Last.Epoch > b.last.Epoch
+		gap.Next = max(p.From, b.to)
+		gap.Cause = nil
+		gap.newEpoch = p.Last.Epoch > b.last.Epoch
 		theirs := p.timelineAt(b.last.Index) // a run that begins later may still name it
 		bypasses := theirs != 0 && b.tip() != 0 && theirs != b.tip()
 		if p.Prev.Epoch == b.last.Epoch && (p.Prev.Index <= b.last.Index || bypasses) {

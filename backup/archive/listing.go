@@ -261,7 +261,8 @@ func (c *directories) retain(listed []named) {
 			kept[file.name], c.bytes = known, c.bytes+len(known.directory.indexes)
 		}
 	}
-	if c.known = kept; c.bytes <= cachedIndexBytes*3/4 {
+	c.known = kept
+	if c.bytes <= cachedIndexBytes*3/4 {
 		return
 	}
 	for _, old := range slices.SortedFunc(maps.Values(kept), func(a, b opening) int { return cmp.Compare(a.file.to, b.file.to) }) {
@@ -269,7 +270,9 @@ func (c *directories) retain(listed []named) {
 			break
 		}
 		without := *old.directory // callers may be reading it
-		c.bytes, without.indexes, old.directory = c.bytes-len(without.indexes), nil, &without
+		c.bytes -= len(without.indexes)
+		without.indexes = nil
+		old.directory = &without
 		kept[old.file.name] = old
 	}
 }

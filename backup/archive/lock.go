@@ -66,7 +66,10 @@ func (l *locker) step(ctx context.Context, s *store.Store, now time.Time) error 
 	}
 	locked, err := l.pass(ctx, s, until)
 	if err == nil {
-		l.at, l.until, l.newest, l.locked = now, until, newest, locked
+		l.at = now
+		l.until = until
+		l.newest = newest
+		l.locked = locked
 	}
 	return err
 }

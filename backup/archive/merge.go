@@ -154,7 +154,8 @@ func together(small []named) (list [][]named) {
 	slices.SortFunc(small, func(a, b named) int { return cmp.Or(cmp.Compare(a.to, b.to), cmp.Compare(a.name, b.name)) })
 	bytes, from := int64(0), 0
 	for i := range small {
-		if bytes += small[i].bytes; bytes >= mergedBytes || i == len(small)-1 {
+		bytes += small[i].bytes
+		if bytes >= mergedBytes || i == len(small)-1 {
 			if i > from {
 				list = append(list, small[from:i+1])
 			}
@@ -191,7 +192,9 @@ func merge(ctx context.Context, s *store.Store, table int32, some []named) (name
 
 // joinSegments encodes one segment with the records of several. data is nil if they have none.
 func joinSegments(s *store.Store, table int32, node uint32, sources []wholeSegment) (data encoded, _ named, _ error) {
-	partitions, parts, content := int32(0), map[int32][]piece{}, map[string]*wholeSegment{}
+	partitions := int32(0)
+	parts := map[int32][]piece{}
+	content := map[string]*wholeSegment{}
 	for i, source := range sources {
 		partitions, content[source.name] = max(partitions, source.Partitions), &sources[i]
 		for _, r := range source.Runs {

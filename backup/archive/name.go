@@ -98,7 +98,10 @@ func parseName(name string, bytes int64) (named, error) {
 	if cmp.Or(errTo, errFrom, errTable, errNode) != nil || to.Before(from) {
 		return named{}, fmt.Errorf("%s is not a segment of a log archive", name)
 	}
-	n.from, n.to, n.table, n.node = hlc.Of(from), hlc.Of(to), int32(tableID), uint32(nodeID)
+	n.from = hlc.Of(from)
+	n.to = hlc.Of(to)
+	n.table = int32(tableID)
+	n.node = uint32(nodeID)
 	return n, nil
 }
 

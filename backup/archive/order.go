@@ -30,7 +30,8 @@ func (o *order) check(r *stream.Record, seen int) error {
 		o.overlaps = o.known
 		return nil
 	case seen == 0:
-		if o.overlaps = false; o.known && o.sum != crc32.Checksum(r.Body, castagnoli) {
+		o.overlaps = false
+		if o.known && o.sum != crc32.Checksum(r.Body, castagnoli) {
 			return errors.New("differs from the one at its position in another segment")
 		}
 		return nil

@@ -63,7 +63,8 @@ type folder struct {
 func (a *Archive) share(t *table) (f *folder, end func() error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if t.readers++; t.reading == nil {
+	t.readers++
+	if t.reading == nil {
 		t.reading = new(folder)
 	}
 	f = t.reading

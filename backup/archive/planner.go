@@ -80,8 +80,12 @@ func (p *Planner) Refresh(ctx context.Context, s *store.Store) (err error) {
 	if p.verifications, err = s.Verifications(ctx); err != nil {
 		return err
 	}
-	p.store, p.looked, p.inventory, p.rootLock = s, 0, nil, nil
-	if p.listings = nil; p.Incremental {
+	p.store = s
+	p.looked = 0
+	p.inventory = nil
+	p.rootLock = nil
+	p.listings = nil
+	if p.Incremental {
 		p.listings = new(listings)
 	}
 	slices.Sort(p.noted)
@@ -94,7 +98,12 @@ func (p *Planner) Refresh(ctx context.Context, s *store.Store) (err error) {
 func (p *Planner) Follow(o *Planner) {
 	own := *p
 	*p = *o
-	p.bases, p.loads, p.loadRuns, p.logs, p.locks, p.lists = own.bases, own.loads, own.loadRuns, own.logs, own.locks, own.lists
+	p.bases = own.bases
+	p.loads = own.loads
+	p.loadRuns = own.loadRuns
+	p.logs = own.logs
+	p.locks = own.locks
+	p.lists = own.lists
 	p.age()
 }
 
@@ -103,7 +112,9 @@ func (p *Planner) finder() finder { return finder{dirs: &p.Catalog.dirs, seen: p
 // logOf returns what the planner remembers of a table's log.
 func (p *Planner) logOf(table int32) *tableLog {
 	log, _ := p.logs.of(table)
-	log.Table, log.detailed, log.finder = table, !p.Incremental, p.finder()
+	log.Table = table
+	log.detailed = !p.Incremental
+	log.finder = p.finder()
 	return log
 }
 
@@ -295,7 +306,8 @@ var (
 // planLog completes a plan with the log after its base.
 func (p *Planner) planLog(ctx context.Context, q *Query, plan *Plan, base *base, log *tableLog) error {
 	p.noteVerified(plan)
-	if plan.Keys = slices.Clone(plan.Base.KeyIDs); q.NoLog || q.At == plan.Base.At() {
+	plan.Keys = slices.Clone(plan.Base.KeyIDs)
+	if q.NoLog || q.At == plan.Base.At() {
 		return nil
 	}
 	wanted := span{since: hlc.Of(Since(base.partitions)), until: min(q.At+lookAhead, Newest)}
@@ -311,7 +323,9 @@ func (p *Planner) planLog(ctx context.Context, q *Query, plan *Plan, base *base,
 		err = p.planMoment(ctx, q, plan, l, k)
 	}
 	if _, ambiguous := errors.AsType[*AmbiguousError](err); ambiguous {
-		plan.Until, plan.Refusal, err = plan.Base.At(), fmt.Errorf("%w: %w", ErrOutside, err), nil
+		plan.Until = plan.Base.At()
+		plan.Refusal = fmt.Errorf("%w: %w", ErrOutside, err)
+		err = nil
 	}
 	plan.Others, plan.contested = l.others, l.strangers && len(q.Live) == 0 && len(q.Histories) == 0 && q.Backup == ""
 	return err
@@ -374,11 +388,14 @@ func (p *Planner) planMoment(ctx context.Context, q *Query, plan *Plan, l *linke
 	if k, err = l.link(m); err != nil {
 		return err
 	}
-	m.Trails, plan.Moment, plan.LogBytes = l.trails(k), m, k.bytes()
+	m.Trails = l.trails(k)
+	plan.Moment = m
+	plan.LogBytes = k.bytes()
 	segments := map[string]bool{}
 	for _, chain := range k.parts {
 		for i := range chain {
-			if plan.addKey(chain[i].keyID); chain[i].segment != "" {
+			plan.addKey(chain[i].keyID)
+			if chain[i].segment != "" {
 				segments[chain[i].segment] = true
 			}
 		}
@@ -402,7 +419,8 @@ func (p *Planner) noteVerified(plan *Plan) {
 			other = v
 		}
 	}
-	if plan.VerifiedUntil, plan.LastVerified = own.Until, own.At; own.At.IsZero() {
+	plan.VerifiedUntil, plan.LastVerified = own.Until, own.At
+	if own.At.IsZero() {
 		plan.LastVerified = other.At
 	}
 }

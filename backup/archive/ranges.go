@@ -96,7 +96,8 @@ func (r *ranges) cover(from, to hlc.Timestamp) {
 // miss notes a time that cannot be restored. certain says that it is a gap whatever surrounds it.
 func (r *ranges) miss(from, to hlc.Timestamp, why error, certain bool) {
 	if to > from && (certain || len(r.all) > 0) {
-		if r.pending = append(r.pending, Range{from, to, why}); certain {
+		r.pending = append(r.pending, Range{from, to, why})
+		if certain {
 			r.confirm()
 		}
 	}
@@ -111,7 +112,8 @@ func (r *ranges) confirm() {
 			continue
 		}
 		last := &r.all[n-1]
-		if last.To = next.To; last.Unexplained() {
+		last.To = next.To
+		if last.Unexplained() {
 			last.Why = next.Why
 		}
 	}

@@ -103,7 +103,9 @@ func (h *History) replay(ctx context.Context, fs engine.FS, dir string, partitio
 
 // replayLog applies the log of one partition.
 func (h *History) replayLog(ctx context.Context, r *replayer, s start, o *ReplayOptions) error {
-	r.partition, r.last, r.order = s.partition, s.after, order{}
+	r.partition = s.partition
+	r.last = s.after
+	r.order = order{}
 	if s.partition == s.root {
 		r.order = order{epoch: s.after.Epoch, term: h.baseOf(s.root).RaftTerm}
 	}
@@ -122,7 +124,9 @@ func (h *History) replayLog(ctx context.Context, r *replayer, s start, o *Replay
 // damaged, the rest is looked for again, and damage is recorded in the folder. read returns the place
 // that it has come to.
 func (h *History) walk(ctx context.Context, s start, read func([]piece) (place, error)) error {
-	q, pieces, before := h.search, h.parts[s.partition], s.after
+	q := h.search
+	pieces := h.parts[s.partition]
+	before := s.after
 	q.base = []*manifest.Partition{h.baseOf(s.root)}
 	for misses := 1; ; misses++ {
 		last, err := read(pieces)
@@ -255,7 +259,9 @@ func (r *replayer) run(ctx context.Context, h *History, p *piece, records []stre
 		if r.entry.HLC > r.to.At { // the cut is of another log with the same indexes
 			return fmt.Errorf("%s: %w: record %s is later than cut %s", p.segment, ErrForked, record.Position, r.to.Cut)
 		}
-		r.applied.Index, r.applied.Term, r.applied.HLC = record.Index, r.entry.Term, r.entry.HLC
+		r.applied.Index = record.Index
+		r.applied.Term = r.entry.Term
+		r.applied.HLC = r.entry.HLC
 		if err := r.apply(); err != nil {
 			return fmt.Errorf("%s: record %s: %w", p.segment, record.Position, err)
 		}

@@ -174,12 +174,16 @@ func (g *growing) add(r *stream.Record) (follows bool, err error) {
 		}
 	}
 	for _, l := range loads {
-		g.loads, g.Loads, g.LoadBytes = append(g.loads, l), g.Loads+1, g.LoadBytes+l.bytes()
+		g.loads = append(g.loads, l)
+		g.Loads++
+		g.LoadBytes += l.bytes()
 	}
 	g.data = binary.BigEndian.AppendUint32(g.data, uint32(stream.HeaderBytes+len(r.Body)))
 	g.data = stream.Append(g.data, r)
 	g.Timelines = g.Timelines.Join(r.Timelines)
-	g.Last, g.To, g.partitions = placeOf(r.Position), at, max(g.partitions, r.Partitions)
+	g.Last = placeOf(r.Position)
+	g.To = at
+	g.partitions = max(g.partitions, r.Partitions)
 	if !r.Last {
 		g.To--
 	}
@@ -442,7 +446,8 @@ func (ix *index) authenticate(s *store.Store, name string, raw []byte) error {
 	err := s.Authenticate(name, keyID, raw)
 	unchecked := errors.Is(err, store.ErrNoKey)
 	for i := range ix.Runs {
-		if ix.Runs[i].signed = signed; unchecked { // readers then report the missing key
+		ix.Runs[i].signed = signed
+		if unchecked { // readers then report the missing key
 			ix.Runs[i].Cuts = nil
 		}
 	}

@@ -71,7 +71,8 @@ func batchesOf(files []named) (batches [][]named) {
 	slices.SortFunc(files, func(a, b named) int { return cmp.Compare(a.name, b.name) })
 	bytes, from := int64(0), 0
 	for i, file := range files {
-		if bytes += file.bytes; bytes >= mergedBytes || i+1 == len(files) || path.Dir(files[i+1].name) != path.Dir(file.name) {
+		bytes += file.bytes
+		if bytes >= mergedBytes || i+1 == len(files) || path.Dir(files[i+1].name) != path.Dir(file.name) {
 			batches = append(batches, files[from:i+1])
 			bytes, from = 0, i+1
 		}
@@ -196,7 +197,8 @@ func (p *separator) readBack(ctx context.Context, names []string, recorded time.
 // current returns a segment with its size. If a merge has replaced the segment, it returns the merged one.
 func (p *separator) current(ctx context.Context, segment named, recorded time.Time) (named, error) {
 	info, err := p.store.Files().Stat(ctx, segment.name)
-	if segment.bytes = info.Bytes; !errors.Is(err, fs.ErrNotExist) {
+	segment.bytes = info.Bytes
+	if !errors.Is(err, fs.ErrNotExist) {
 		return segment, err
 	}
 	others, err := listFolder(ctx, p.store, path.Dir(segment.name))

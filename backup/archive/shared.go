@@ -132,7 +132,9 @@ func (d *directory) locate(end int64) bool {
 		if m.Table <= last || m.RunBytes <= 0 || m.RunBytes > end-at {
 			return false
 		}
-		m.runsAt, at, last = at, at+m.RunBytes, m.Table
+		m.runsAt = at
+		at += m.RunBytes
+		last = m.Table
 	}
 	d.indexesAt = at
 	for i := range d.Tables {

@@ -251,7 +251,8 @@ func (a *Archive) merge(ctx context.Context, t *table, pass func(*store.Store) (
 	if ctx.Err() != nil {
 		return
 	}
-	if a.countMerge(done, err); err != nil {
+	a.countMerge(done, err)
+	if err != nil {
 		a.mu.Lock()
 		t.lastErr, t.lastErrAt = fmt.Errorf("merge segments: %w", err), time.Now()
 		a.mu.Unlock()
@@ -427,7 +428,8 @@ func (a *Archive) step(now time.Time, share bool, start func(write func(context.
 		if t.busy {
 			continue // it notifies when it has ended
 		}
-		switch a.closeIfIdle(t, now); {
+		a.closeIfIdle(t, now)
+		switch {
 		case len(t.waiting) == 0:
 		case share && t.mayShare():
 			small[t.group] = append(small[t.group], t)
@@ -440,7 +442,8 @@ func (a *Archive) step(now time.Time, share bool, start func(write func(context.
 		if g.busy {
 			continue
 		}
-		if a.closeIfIdle(&g.table, now); slices.ContainsFunc(small[g], func(t *table) bool { return isDue(t, g.wrote) }) {
+		a.closeIfIdle(&g.table, now)
+		if slices.ContainsFunc(small[g], func(t *table) bool { return isDue(t, g.wrote) }) {
 			for _, t := range small[g] {
 				t.busy = true
 			}
@@ -473,7 +476,10 @@ func (a *Archive) take(t *table) *segment {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	t.writing = &segment{runs: t.runs, waiting: t.waiting, small: t.mayShare(), reset: map[int32]bool{}}
-	t.runs, t.waiting, t.bytes, t.now = nil, nil, 0, false
+	t.runs = nil
+	t.waiting = nil
+	t.bytes = 0
+	t.now = false
 	return t.writing
 }
 
@@ -552,7 +558,8 @@ func (a *Archive) leaveOut(ctx context.Context, t *table, s *segment) {
 
 // try writes a segment. Its name was never used before: one that is there was written by an attempt whose answer was lost.
 func (a *Archive) try(ctx context.Context, t *table, s *segment) error {
-	if a.leaveOut(ctx, t, s); len(s.runs) == 0 {
+	a.leaveOut(ctx, t, s)
+	if len(s.runs) == 0 {
 		return nil
 	}
 	if err := a.ready(ctx, t); err != nil {
@@ -585,7 +592,8 @@ func (a *Archive) trouble(t *table, err error) {
 	if err == nil && t.err != nil {
 		a.opts.Logger.Info("writing to a log archive again", "table", t.id, "folder", t.config.To)
 	}
-	if t.err = err; err != nil {
+	t.err = err
+	if err != nil {
 		t.lastErr, t.lastErrAt = err, time.Now()
 	}
 }

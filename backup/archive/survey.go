@@ -191,7 +191,8 @@ func (p *Planner) Keys(ctx context.Context) (map[string]time.Time, error) {
 			return nil, err
 		}
 		for i := range batch {
-			if v.damaged = append(v.damaged, damage[i]); damage[i] == nil {
+			v.damaged = append(v.damaged, damage[i])
+			if damage[i] == nil {
 				v.Log[from+i].Key = batch[i].index.KeyID
 			}
 		}

@@ -81,7 +81,8 @@ func (p *Planner) VerifyLog(ctx context.Context, b Backup, opts store.VerifyOpti
 		v.Damage = append(v.Damage, loads.Cause)
 		k.miss(loads)
 	}
-	if v.Until, v.Gap = min(newest, until), k.broken; k.end != nil {
+	v.Until, v.Gap = min(newest, until), k.broken
+	if k.end != nil {
 		v.Until = min(v.Until, k.end.Last)
 	}
 	v.Until, v.Abandoned = max(v.Until, b.At()), v.Gap != nil && v.Gap.Cause == ErrForked // a contradiction only wraps it
@@ -234,7 +235,9 @@ func (v *logVerifier) checkRuns(ctx context.Context, segment named, ix *index) (
 func (v *logVerifier) record(ctx context.Context, segment named, ix *index, damage []*runError) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	v.read[segment.name], v.Segments, v.Bytes = true, v.Segments+1, v.Bytes+segment.ownBytes()
+	v.read[segment.name] = true
+	v.Segments++
+	v.Bytes += segment.ownBytes()
 	if v.opts.Progress != nil {
 		v.opts.Progress(segment.ownBytes())
 	}

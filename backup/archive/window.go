@@ -45,8 +45,11 @@ func (p *Planner) Windows(
 			if windows[q.Table], err = p.window(ctx, &q, backups, hlc.Of(start), released); err != nil {
 				return nil, err
 			}
-		} else if gone, q.Table = append(gone, backups), retention.AllTables; start.IsZero() {
-			continue
+		} else {
+			gone, q.Table = append(gone, backups), retention.AllTables
+			if start.IsZero() {
+				continue
+			}
 		}
 		starts[q.Table], oldest = max(hlc.Of(start), all[0].At()-1), min(oldest, hlc.Of(start))
 	}
@@ -150,7 +153,8 @@ func (p *Planner) window(
 		if err != nil {
 			return w, err
 		}
-		if end = max(end, until); why == nil && b.Archived {
+		end = max(end, until)
+		if why == nil && b.Archived {
 			end = max(end, b.At())
 		}
 		if reach = max(reach, until, b.At()); reach >= next.At() {

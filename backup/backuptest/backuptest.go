@@ -117,7 +117,8 @@ func Make(t testing.TB, s *store.Store, tables ...Table) *manifest.Manifest {
 		m.Tables[i].CreatedUnix = table.CreatedUnix
 		for p := range m.Tables[i].Partitions {
 			part := &m.Tables[i].Partitions[p]
-			if part.Timeline = table.Timeline; table.Incremental && p > 0 {
+			part.Timeline = table.Timeline
+			if table.Incremental && p > 0 {
 				part.Digest = manifest.Digest{AtSeconds: part.Digest.AtSeconds, Unknown: true}
 			}
 		}

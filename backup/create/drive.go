@@ -52,7 +52,9 @@ type part struct {
 }
 
 func (p *part) assign(node keys.NodeID) {
-	p.at, p.done, p.bytes = node, 0, 0
+	p.at = node
+	p.done = 0
+	p.bytes = 0
 	for _, f := range p.there[node] {
 		p.bytes += f.Bytes
 	}
@@ -119,7 +121,9 @@ func (d *drive) run(ctx context.Context, voters map[keys.PartitionID][]keys.Node
 		}
 	}
 	now := time.Now()
-	d.moved, d.worked, d.finished = now, now, now
+	d.moved = now
+	d.worked = now
+	d.finished = now
 	for d.left() > 0 {
 		left := d.left()
 		if err := d.step(ctx); err != nil {
@@ -181,7 +185,9 @@ func (b *backedUp) still(c *Part, atSeconds uint32) (*Stored, bool) {
 	}
 	same := &Stored{Partition: b.Partition}
 	same.Partition.Digest.AtSeconds = atSeconds
-	same.Partition.RaftIndex, same.Partition.RaftTerm, same.Partition.HLCMicros = c.Index, c.Term, c.HLC
+	same.Partition.RaftIndex = c.Index
+	same.Partition.RaftTerm = c.Term
+	same.Partition.HLCMicros = c.HLC
 	same.Partition.Timeline = timelineAt(c.Timelines, c.Index)
 	for _, f := range b.Files {
 		same.Uploaded.Bytes += f.Bytes
@@ -462,11 +468,15 @@ func (d *drive) take(p *part, node keys.NodeID, a *Part) error {
 		delete(p.there, node)
 		p.at = 0
 	case a.Stored != nil:
-		p.stored, p.done, d.moved = a.Stored, p.bytes, time.Now()
+		p.stored = a.Stored
+		p.done = p.bytes
+		d.moved = time.Now()
 		d.finished, d.futile = d.moved, 0
 	default:
 		if p.done = a.Bytes; p.done > p.most[node] {
-			p.most[node], d.moved, d.futile = p.done, time.Now(), 0
+			p.most[node] = p.done
+			d.moved = time.Now()
+			d.futile = 0
 		}
 		if a.Error != "" {
 			p.failed[node]++

@@ -60,7 +60,8 @@ func Supplemented(ctx context.Context, s *store.Store, id manifest.ID) ([]manife
 		}
 		name, first := strings.CutSuffix(m.Schedule, firstSuffix)
 		if older == id || name == schedule {
-			if all, schedule = append(all, older), name; !first {
+			all, schedule = append(all, older), name
+			if !first {
 				break
 			}
 		}

@@ -121,7 +121,8 @@ func (s *saved) storedPart(parts []*part, why error) (*saved, []*part) {
 		}
 	}
 	some := *s
-	if some.LeftOut = maps.Clone(s.LeftOut); !some.keepOnly(func(i int) error { return lacking[s.Tables[i].ID] }) {
+	some.LeftOut = maps.Clone(s.LeftOut)
+	if !some.keepOnly(func(i int) error { return lacking[s.Tables[i].ID] }) {
 		return nil, nil
 	}
 	return &some, slices.DeleteFunc(slices.Clone(parts), func(p *part) bool { return lacking[p.id.Table] != nil })

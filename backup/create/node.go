@@ -346,7 +346,8 @@ func (n *Node) look(p keys.PartitionID, cut string) Part {
 	entries, err := os.ReadDir(c.Dir)
 	for _, e := range entries {
 		info, infoErr := e.Info()
-		if err = errors.Join(err, infoErr); infoErr == nil {
+		err = errors.Join(err, infoErr)
+		if infoErr == nil {
 			part.Files = append(part.Files, File{Name: e.Name(), Bytes: info.Size()})
 		}
 	}
@@ -418,7 +419,8 @@ func (r reporter) worked(bytes int64) {
 func (r reporter) retrying(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.part.Retrying = ""; err != nil {
+	r.part.Retrying = ""
+	if err != nil {
 		r.part.Retrying = err.Error()
 	}
 }

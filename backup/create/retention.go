@@ -32,7 +32,8 @@ func (r *Retention) decide(ctx context.Context, v *archive.Survey, now time.Time
 	promise.Enforced = true
 	promises := map[string]retention.Promise{}
 	for i, c := range v.Copies {
-		if v.Copies[i].Awaited = !c.Vanished; c.Schedule != "" {
+		v.Copies[i].Awaited = !c.Vanished
+		if c.Schedule != "" {
 			promises[c.Schedule] = promise
 		}
 	}

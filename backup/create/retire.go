@@ -39,7 +39,8 @@ func (w *Worker) tidy(ctx context.Context, s *store.Store, spec *Spec, state *sa
 	if err != nil { // the next run does it
 		said = "; older backups were not removed: " + err.Error()
 	}
-	if state.Failure = ""; err != nil && !errors.Is(err, store.ErrPinned) { // a restore has only delayed it
+	state.Failure = ""
+	if err != nil && !errors.Is(err, store.ErrPinned) { // a restore has only delayed it
 		state.Failure = err.Error()
 	}
 	for _, text := range warnings {
@@ -100,7 +101,8 @@ func (w *Worker) schedules() iter.Seq2[Spec, retention.Promise] {
 		running, paused := w.Schedules()
 		for i, spec := range slices.Concat(paused, running) {
 			p := spec.Promise()
-			if p.Paused = i < len(paused); !yield(spec, p) {
+			p.Paused = i < len(paused)
+			if !yield(spec, p) {
 				return
 			}
 		}
@@ -126,7 +128,8 @@ func (w *Worker) promises(own *Spec, identity string) (_ map[string]retention.Pr
 
 // describeTables adds what the cluster knows to a survey.
 func (w *Worker) describeTables(v *archive.Survey) error {
-	if v.Live = w.live; w.Incarnations == nil {
+	v.Live = w.live
+	if w.Incarnations == nil {
 		return nil
 	}
 	known, err := w.Incarnations()

@@ -210,7 +210,9 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 		return fmt.Errorf("node %d encrypts backups, but the control plane's leader has no key: set backup.key_file on every node", parts[i].at)
 	}
 	m := compose(stored, parts, w.Key.ID())
-	m.Schedule, m.Links, m.Schedules = spec.madeBy(), settings.Links, settings.Schedules
+	m.Schedule = spec.madeBy()
+	m.Links = settings.Links
+	m.Schedules = settings.Schedules
 	m.Grants, m.RevokedCertificates = settings.Grants, settings.RevokedCertificates
 	sum, err := w.pack(ctx, h, s, m, parts, earlier)
 	if err != nil {

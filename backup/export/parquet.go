@@ -45,7 +45,8 @@ func writeParquet(ctx context.Context, from *rows.Partition, atSeconds uint32, p
 		if _, err := w.Write([]Row{row}); err != nil {
 			return err
 		}
-		if held += len(stored.Key) + len(stored.Value.Data); held >= groupBytes {
+		held += len(stored.Key) + len(stored.Value.Data)
+		if held >= groupBytes {
 			if err := w.Flush(); err != nil {
 				return err
 			}

@@ -138,7 +138,8 @@ func (c *clusterPlanning) choose(ctx context.Context, cuts []archive.ClusterCut)
 		if err := c.addUnlisted(ctx, plan, list, later); err != nil {
 			return nil, err
 		}
-		if newest = cmp.Or(newest, plan); best == nil || plan.refused() < best.refused() {
+		newest = cmp.Or(newest, plan)
+		if best == nil || plan.refused() < best.refused() {
 			best = plan
 		}
 		if !slices.ContainsFunc(plan.Tables, c.mayHaveEarlierCut) {

@@ -135,7 +135,8 @@ func lastTables(
 		case !slices.Contains(list.Others, name):
 			continue
 		}
-		if seen[b.Table] = true; tables[name] == nil {
+		seen[b.Table] = true
+		if tables[name] == nil {
 			tables[name] = &b
 		} else {
 			warnings = append(warnings, fmt.Sprintf("an earlier table named %s is left out: pegasus restore start --source %s "+
@@ -223,7 +224,8 @@ func (c *clusterPlanning) planLatest(
 	if err != nil {
 		return spec, err
 	}
-	if spec.AtMicros = uint64(plan.Base.At()); plan.Moment != nil {
+	spec.AtMicros = uint64(plan.Base.At())
+	if plan.Moment != nil {
 		spec.AtMicros = uint64(plan.Moment.At)
 	}
 	if listed := list.Table(b.Table); listed != nil && plan.Base.At() < cut.At {
@@ -231,7 +233,8 @@ func (c *clusterPlanning) planLatest(
 		if err != nil {
 			return spec, err
 		}
-		if spec.Replicas = listed.ReplicaCount; !maps.Equal(listed.Envs, m.Table(plan.Base.Name).Envs) {
+		spec.Replicas = listed.ReplicaCount
+		if !maps.Equal(listed.Envs, m.Table(plan.Base.Name).Envs) {
 			spec.EnvsOf = cut.ID
 		}
 	}

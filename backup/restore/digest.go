@@ -56,10 +56,13 @@ func PacedReply(ctx context.Context, r Rows, q *Question, share *pace.Share) (*A
 		return nil, err
 	}
 	defer it.Close()
-	h, began, a := digest.NewHasher(digest.Options{AtSeconds: q.AtSeconds, Content: q.Content}), time.Now(), new(Answer)
+	h := digest.NewHasher(digest.Options{AtSeconds: q.AtSeconds, Content: q.Content})
+	began := time.Now()
+	a := new(Answer)
 	n, pass := 0, newPacer(share)
 	for ok := it.First(); ok; ok = it.Next() {
-		if n++; n%lookEvery == 0 && (ctx.Err() != nil || time.Since(began) > answerFor) {
+		n++
+		if n%lookEvery == 0 && (ctx.Err() != nil || time.Since(began) > answerFor) {
 			a.Next = append([]byte(nil), it.Key()...)
 			break
 		}
@@ -78,7 +81,9 @@ func PacedReply(ctx context.Context, r Rows, q *Question, share *pace.Share) (*A
 		return nil, err
 	}
 	d := h.Digest()
-	a.Sum, a.Rows, a.Bytes = d.Sum.String(), d.Rows, d.Bytes
+	a.Sum = d.Sum.String()
+	a.Rows = d.Rows
+	a.Bytes = d.Bytes
 	return a, nil
 }
 

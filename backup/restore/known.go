@@ -31,7 +31,9 @@ func (k *Known) freezeLive() {
 	if k.Live == nil {
 		return
 	}
-	ask, lives, silent := k.Live, map[int32]archive.Live{}, map[int32][]int32{}
+	ask := k.Live
+	lives := map[int32]archive.Live{}
+	silent := map[int32][]int32{}
 	k.Live = func(table int32) (archive.Live, []int32) {
 		if _, asked := lives[table]; !asked {
 			lives[table], silent[table] = ask(table)
@@ -49,7 +51,8 @@ type Doubt struct {
 // Query adds the live history and the nodes' keys to a query.
 func (k *Known) Query(q archive.Query) (archive.Query, Doubt) {
 	d := Doubt{known: k}
-	if q.HasKey = k.HasKey; k.Live != nil && q.Incarnation.Is(k.Incarnations[q.Table]) {
+	q.HasKey = k.HasKey
+	if k.Live != nil && q.Incarnation.Is(k.Incarnations[q.Table]) {
 		q.Live, d.silent = k.Live(q.Table)
 	}
 	if q.NoLog || len(q.Histories) > 0 { // the live history does not decide those

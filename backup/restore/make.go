@@ -195,7 +195,9 @@ func (m *maker) source(ctx context.Context, from *store.Store, p *manifest.Parti
 	if err := one.Close(); err != nil {
 		return nil, err
 	}
-	then, bytes, began := dir+".then", int64(0), time.Now()
+	then := dir + ".then"
+	bytes := int64(0)
+	began := time.Now()
 	if err := m.log.Replay(ctx, m.fs, dir, then, p.Index, archive.ReplayOptions{Keep: m.needed, Progress: func(n int64) {
 		bytes += n
 		m.progress(n)
@@ -239,7 +241,8 @@ func (m *maker) fetch(ctx context.Context, from *store.Store, p *manifest.Partit
 		return "", err
 	}
 	g, ctx := errgroup.WithContext(ctx)
-	if g.SetLimit(fetchesAtOnce); m.share.Bounded() {
+	g.SetLimit(fetchesAtOnce)
+	if m.share.Bounded() {
 		g.SetLimit(1)
 	}
 	for i := range p.Files {
@@ -399,7 +402,9 @@ func (m *maker) files(ctx context.Context, c *rows.Cursor, part int) (int, error
 					return err
 				}
 			}
-			n.Made.Rows, n.Made.MaxTimetag, n.Last = n.Made.Rows+1, max(n.Made.MaxTimetag, row.Value.Timetag), append(n.Last[:0], row.Key...)
+			n.Made.Rows++
+			n.Made.MaxTimetag = max(n.Made.MaxTimetag, row.Value.Timetag)
+			n.Last = append(n.Last[:0], row.Key...)
 			held += len(row.Key) + len(row.Value.Data)
 			if err := pass.Did(ctx, rowBytes+len(row.Key)+len(row.Value.Data)); err != nil {
 				return err
@@ -417,7 +422,8 @@ func (m *maker) files(ctx context.Context, c *rows.Cursor, part int) (int, error
 		if err != nil {
 			return 0, err
 		}
-		if made.Files = append(made.Files, f); m.derived {
+		made.Files = append(made.Files, f)
+		if m.derived {
 			made.Sum = before.Add(hashers[i].Digest().Sum).String()
 		}
 		if err := m.save(i); err != nil {

@@ -67,7 +67,8 @@ func (c *metadataCache) acquire(o *load.Order) (_ *metadata, release func()) {
 		time.AfterFunc(metadataLinger, func() {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			if m.users--; m.users == 0 {
+			m.users--
+			if m.users == 0 {
 				delete(c.of, key)
 			}
 		})

@@ -61,7 +61,9 @@ func (p *planning) plan(ctx context.Context) (_ *Plan, err error) {
 		}
 	}
 	if p.known.ClusterUUID != p.from.Root().ClusterUUID {
-		p.known.Tables, p.known.Incarnations, p.known.Live = nil, nil, nil
+		p.known.Tables = nil
+		p.known.Incarnations = nil
+		p.known.Live = nil
 	}
 	source, err := p.source(ctx)
 	if errors.Is(err, manifest.ErrInvalid) && source.ID != "" {

@@ -51,7 +51,8 @@ func (s *RehearsalSpec) tablesIn(ctx context.Context, from *store.Store) (names 
 		}
 		taken[b.Name] = append(taken[b.Name], b.Table)
 	}
-	switch slices.Sort(names); {
+	slices.Sort(names)
+	switch {
 	case len(names) > 0:
 		return names, damaged, nil
 	case len(damaged) > 0:

@@ -338,7 +338,9 @@ func (r *run) choose(ctx context.Context, s *store.Store) (err error) {
 	if err != nil {
 		return err
 	}
-	r.saved.Backup, r.saved.Source, r.saved.Moment = plan.Base.ID, plan.Base.Name, plan.Moment
+	r.saved.Backup = plan.Base.ID
+	r.saved.Source = plan.Base.Name
+	r.saved.Moment = plan.Moment
 	r.saved.Begun, r.saved.Warnings = hlc.Of(time.Now()), plan.Warnings
 	return r.h.Enter(ctx, "looking", lookWithin, "pinning backup "+string(plan.Base.ID), &r.saved)
 }
@@ -358,7 +360,8 @@ func (r *run) look(ctx context.Context, s *store.Store) error {
 	if b.Unpinned != nil {
 		r.w.Logger.Warn("restoring without a pin: do not remove the backup meanwhile", "job", r.h.ID(), "backup", m.ID, "error", b.Unpinned)
 	}
-	if r.backup, r.source = b, m.Table(r.saved.Source); r.saved.Source == "" { // an earlier release has begun the job
+	r.backup, r.source = b, m.Table(r.saved.Source)
+	if r.saved.Source == "" { // an earlier release has begun the job
 		r.source = r.spec.SourceIn(m)
 	}
 	if r.source == nil {

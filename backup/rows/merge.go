@@ -42,7 +42,8 @@ func Merge(ctx context.Context, parts []*Partition, r Range) *Cursor {
 // settle moves an iterator on to a row that is wanted, and leaves it out at its end.
 func (c *Cursor) settle(it *source, valid bool) {
 	for ; valid; valid = it.Next() {
-		if c.seen++; c.seen%checkEvery == 0 && c.ctx.Err() != nil {
+		c.seen++
+		if c.seen%checkEvery == 0 && c.ctx.Err() != nil {
 			c.err = errors.Join(c.err, context.Cause(c.ctx))
 			return
 		}

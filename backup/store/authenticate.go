@@ -112,7 +112,8 @@ func (s signer) encodeManifest(m *manifest.Manifest, sign bool) ([]byte, error) 
 // unsigned returns a copy of a manifest without its authentication.
 func unsigned(m *manifest.Manifest) *manifest.Manifest {
 	c := m.Clone()
-	if c.MAC = ""; c.Format == manifest.AuthenticatedFormat {
+	c.MAC = ""
+	if c.Format == manifest.AuthenticatedFormat {
 		c.Format = manifest.TimelinesFormat
 	}
 	return c

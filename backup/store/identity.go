@@ -94,7 +94,8 @@ func (r *Recognizer) Check(ctx context.Context, s *Store) error {
 	if s.owned && now.rootFrom != rootName {
 		now.asOwner(ctx)
 	}
-	if r.root = (blob.Info{Name: now.rootFrom}); now.rootFrom == name {
+	r.root = (blob.Info{Name: now.rootFrom})
+	if now.rootFrom == name {
 		r.root.Bytes, r.root.Modified = info.Bytes, info.Modified
 	}
 	return nil

@@ -161,13 +161,15 @@ func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]boo
 	}
 	there := map[string]bool{}
 	for file, err := range m.To.lists.stored(ctx) {
-		if there[file.name] = true; err != nil {
+		there[file.name] = true
+		if err != nil {
 			return err
 		}
 	}
 	var lists []storedList
 	for file, err := range m.From.lists.stored(ctx) {
-		if lists = append(lists, file); err != nil {
+		lists = append(lists, file)
+		if err != nil {
 			return err
 		}
 	}

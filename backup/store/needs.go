@@ -68,7 +68,8 @@ func (w *sweep) readNeeds(ctx context.Context, since time.Time) error {
 			} else if err != nil {
 				return fmt.Errorf("%w: the files it needs are unknown, so nothing is removed", err)
 			}
-			if w.read[info.Name] = true; folder == KeptFolder || folder == backupsFolder {
+			w.read[info.Name] = true
+			if folder == KeptFolder || folder == backupsFolder {
 				w.read[copyOf(info.Name)] = true
 			}
 			for _, object := range objects {

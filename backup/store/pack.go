@@ -149,7 +149,8 @@ func (w *Writer) reuse(ctx context.Context, p *earlierPack) ([]Problem, error) {
 		}
 	}
 	for _, f := range same {
-		if *f.now = f.was; !p.worthKeeping(used) {
+		*f.now = f.was
+		if !p.worthKeeping(used) {
 			*f.now = manifest.File{Name: f.was.Name, Bytes: f.was.Bytes, Inline: bytes.Clone(of(f))}
 		}
 	}
@@ -183,7 +184,10 @@ func (w *Writer) packInline(ctx context.Context, m *manifest.Manifest) (sum Uplo
 		}
 		sum = sum.Add(w.count(&pack))
 		for _, f := range files[:n] {
-			f.Object, f.SHA256, f.XXH64, f.PackBytes = pack.Object, pack.SHA256, pack.XXH64, pack.Bytes
+			f.Object = pack.Object
+			f.SHA256 = pack.SHA256
+			f.XXH64 = pack.XXH64
+			f.PackBytes = pack.Bytes
 			f.Offset, f.Inline = offsets[string(f.Inline)], nil
 		}
 		files = files[n:]

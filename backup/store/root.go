@@ -81,8 +81,11 @@ func (f folder) newestIntact(ctx context.Context) (_ *manifest.Manifest, damage 
 		}
 		if id, ok := manifestID(info.Name); ok {
 			ids = append(ids, id)
-		} else if skipped++; skipped > maxSkipped {
-			break
+		} else {
+			skipped++
+			if skipped > maxSkipped {
+				break
+			}
 		}
 	}
 	for _, id := range slices.Backward(ids) {

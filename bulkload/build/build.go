@@ -164,7 +164,8 @@ func (b *builder) partition(ctx context.Context, rows *sorted, index int32, to *
 	var before record
 	written := int64(0)
 	put := func(r record) error {
-		if written++; written%1024 == 0 && b.opts.Written != nil {
+		written++
+		if written%1024 == 0 && b.opts.Written != nil {
 			b.opts.Written(1024)
 		}
 		return to.Add(r.key, r.expireTS, r.value)

@@ -98,7 +98,8 @@ func (m *MakerOptions) fromSet(ctx context.Context, spec *Spec, s load.Stage, o 
 		if known.Content != "" && known.Content != contentOf(manifest) {
 			return load.Files{}, fmt.Errorf("%w: %s was replaced by other rows with the same load id: start the load again", set.ErrInvalid, files)
 		}
-		if known.Content = contentOf(manifest); o.ByReference { // its rows are compared with those of one partition
+		known.Content = contentOf(manifest)
+		if o.ByReference { // its rows are compared with those of one partition
 			break
 		}
 	}
@@ -106,9 +107,12 @@ func (m *MakerOptions) fromSet(ctx context.Context, spec *Spec, s load.Stage, o 
 	if src.fs, src.dir, err = s.Scratch(o.Load); err != nil {
 		return load.Files{}, err
 	}
-	completed, total, end := int64(0), int64(0), set.Key(nil)
+	completed := int64(0)
+	total := int64(0)
+	end := set.Key(nil)
 	for _, f := range src.wanted() {
-		if total += f.Bytes; bytes.Compare(f.LastKey, end) > 0 {
+		total += f.Bytes
+		if bytes.Compare(f.LastKey, end) > 0 {
 			end = f.LastKey
 		}
 	}

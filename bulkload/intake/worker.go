@@ -276,7 +276,10 @@ func (w *Worker) checkSet(ctx context.Context, spec *Spec, s *saved) error {
 	if err != nil {
 		return err
 	}
-	s.Load, s.Rows, s.Content, s.Partitions = partitionLoad(m.LoadID), m.Rows, contentOf(m), m.Table.PartitionCount
+	s.Load = partitionLoad(m.LoadID)
+	s.Rows = m.Rows
+	s.Content = contentOf(m)
+	s.Partitions = m.Table.PartitionCount
 	return m.CheckCluster(uuid)
 }
 

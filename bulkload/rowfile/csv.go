@@ -153,7 +153,8 @@ func (r *csvReader) take(c *candidate, got *fields) error {
 			continue
 		}
 		cell := c.rec.cells[i]
-		if got.text[field] = cell.text; opts.Spaces == Trim {
+		got.text[field] = cell.text
+		if opts.Spaces == Trim {
 			got.text[field] = bytes.TrimSpace(cell.text)
 		}
 		switch text := got.text[field]; {
@@ -184,7 +185,8 @@ func (r *csvReader) lookForEscapes(text []byte) {
 			r.watchEscapes, r.escapeLine = false, 0
 			return
 		}
-		if text = text[1:]; r.escapeLine == 0 {
+		text = text[1:]
+		if r.escapeLine == 0 {
 			r.escapeLine = r.at
 		}
 	}

@@ -203,7 +203,9 @@ func (d *detector) hasNewDoubt() bool {
 func (d *detector) recordDoubts(line int64, text []byte) error {
 	for _, c := range d.candidates[1:] {
 		if doubt := d.disagreement(c); doubt > c.doubt {
-			c.doubt, c.doubtLine, c.doubtText = doubt, line, excerpt(text, 60)
+			c.doubt = doubt
+			c.doubtLine = line
+			c.doubtText = excerpt(text, 60)
 		}
 		if c.quote != 0 && c.rec.size != len(text) {
 			return c.ambiguity()

@@ -81,7 +81,8 @@ func hasLoneCarriageReturn(line []byte) bool {
 func (r *csvReader) separators() []rune {
 	all := []rune{',', ';', '\t', '|', '\x01'}
 	if r.in.Format == "tsv" {
-		if all = []rune{'\t', ',', ';', '|'}; r.in.opts.NoHeader {
+		all = []rune{'\t', ',', ';', '|'}
+		if r.in.opts.NoHeader {
 			all = all[:1]
 		}
 	}
@@ -157,7 +158,8 @@ func (r *csvReader) headerWith(data []byte, separator rune) (*header, error) {
 		}
 		return h, fmt.Errorf("%w: %w", errNotCSV, syntax)
 	}
-	if h.guessed = len(all) > 1; opts.NoHeader {
+	h.guessed = len(all) > 1
+	if opts.NoHeader {
 		h.size, h.dialects = 0, all
 		for i := range h.names {
 			h.names[i] = strconv.Itoa(i + 1)
@@ -222,7 +224,8 @@ func (h *header) repeatedIn(rec *record) (repeated, inOrder bool) {
 		if i < len(h.names) && same(h.names[i]) {
 			continue
 		}
-		if inOrder = false; !slices.ContainsFunc(h.names, same) {
+		inOrder = false
+		if !slices.ContainsFunc(h.names, same) {
 			return false, false
 		}
 	}

@@ -85,9 +85,13 @@ func lineEnd(data []byte, from int, eof bool) (end, next int, err error) {
 
 // scan reads the record at the start of data. eof says that no text follows data.
 func (d dialect) scan(data []byte, eof bool, rec *record) error {
-	rec.cells, rec.buf, rec.escaped, rec.loose = rec.cells[:0], rec.buf[:0], false, false
+	rec.cells = rec.cells[:0]
+	rec.buf = rec.buf[:0]
+	rec.escaped = false
+	rec.loose = false
 	end, next, err := lineEnd(data, 0, eof)
-	if rec.size = next; err != nil {
+	rec.size = next
+	if err != nil {
 		return err
 	}
 	if d.quote == 0 && d.backslash && bytes.IndexByte(data[:end], '\\') >= 0 {
@@ -111,7 +115,8 @@ func (d dialect) scan(data []byte, eof bool, rec *record) error {
 		if quotes && bytes.IndexByte(text, d.quote) >= 0 {
 			return errBareQuote
 		}
-		if rec.add(text, false); !more {
+		rec.add(text, false)
+		if !more {
 			return nil
 		}
 		pos += len(text)
@@ -120,7 +125,9 @@ func (d dialect) scan(data []byte, eof bool, rec *record) error {
 
 // scanQuoted adds the cell that starts at data[pos], and returns the position after its closing quote.
 func (d dialect) scanQuoted(data []byte, pos int, eof bool, rec *record) (int, error) {
-	start, copied, quote := len(rec.buf), pos, -1
+	start := len(rec.buf)
+	copied := pos
+	quote := -1
 	for {
 		if quote < pos {
 			if quote = pos + bytes.IndexByte(data[pos:], d.quote); quote < pos && eof {
@@ -149,7 +156,9 @@ func (d dialect) scanQuoted(data []byte, pos int, eof bool, rec *record) (int, e
 			return quote + 1, nil
 		case data[escape+1] == d.quote || data[escape+1] == '\\':
 			rec.buf = append(append(rec.buf, data[copied:escape]...), data[escape+1])
-			pos, copied, rec.escaped = escape+2, escape+2, true
+			pos = escape + 2
+			copied = escape + 2
+			rec.escaped = true
 		default: // Spark's reader keeps such a backslash too
 			pos, rec.loose = escape+1, true
 		}

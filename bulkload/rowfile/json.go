@@ -111,7 +111,9 @@ func (r *jsonReader) object(line []byte, got *fields) error {
 		}
 	}
 	for field, name := range r.row.names {
-		got.given[field], got.present[field], got.encoding[field] = name != nil, false, ""
+		got.given[field] = name != nil
+		got.present[field] = false
+		got.encoding[field] = ""
 		if name == nil {
 			// Spark omits nulls. Files.Next checks that some row had an expiry column that was asked for.
 			if r.in.needs(field) && Field(field) < TTL {
@@ -124,7 +126,9 @@ func (r *jsonReader) object(line []byte, got *fields) error {
 		if err != nil {
 			return fmt.Errorf("%q: %w", name.text, err)
 		}
-		r.in.Columns[field], got.text[field], got.present[field] = name.text, text, text != nil
+		r.in.Columns[field] = name.text
+		got.text[field] = text
+		got.present[field] = text != nil
 		if Field(field) < TTL {
 			r.chooseEncoding(Field(field), got)
 		}

@@ -235,7 +235,11 @@ func (c *parquetColumn) close() error {
 		parquet.Release(c.page)
 	}
 	pages := c.pages
-	c.page, c.values, c.pages, c.from, c.to = nil, nil, nil, 0, 0
+	c.page = nil
+	c.values = nil
+	c.pages = nil
+	c.from = 0
+	c.to = 0
 	if pages == nil {
 		return nil
 	}

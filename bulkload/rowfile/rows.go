@@ -466,7 +466,9 @@ func (f *Files) parse(got *fields) (row build.Row, err error) {
 			return row, fmt.Errorf("%s: %w", Fields[field], err)
 		}
 	}
-	row.HashKey, row.SortKey, row.Value = got.text[HashKey], got.text[SortKey], got.text[Value]
+	row.HashKey = got.text[HashKey]
+	row.SortKey = got.text[SortKey]
+	row.Value = got.text[Value]
 	if err := keys.CheckHashKey(row.HashKey); err != nil {
 		return row, err
 	}

@@ -57,7 +57,8 @@ func openText(in *input, f io.Reader, w *window) (reader, error) {
 		return nil, err
 	}
 	if in.Format == "" {
-		if in.Format = "csv"; bytes.HasPrefix(bytes.TrimLeft(w.data, "[ \t\r\n"), []byte("{")) {
+		in.Format = "csv"
+		if bytes.HasPrefix(bytes.TrimLeft(w.data, "[ \t\r\n"), []byte("{")) {
 			in.Format = "jsonl"
 		}
 	}

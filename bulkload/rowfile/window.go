@@ -28,7 +28,10 @@ type window struct {
 
 // reset starts another text and keeps the buffer.
 func (w *window) reset(from io.Reader) error {
-	w.from, w.limit, w.data, w.eof = from, maxRecordBytes, nil, false
+	w.from = from
+	w.limit = maxRecordBytes
+	w.data = nil
+	w.eof = false
 	return w.fill()
 }
 
@@ -50,7 +53,8 @@ func (w *window) fill() error {
 		more, err = w.from.Read(w.buf[n:])
 		n += more
 	}
-	if w.data, w.eof = w.buf[:n], err == io.EOF; w.eof {
+	w.data, w.eof = w.buf[:n], err == io.EOF
+	if w.eof {
 		return nil
 	}
 	return err

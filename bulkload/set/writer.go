@@ -192,7 +192,9 @@ func (w *Writer) commit(ctx context.Context) (*Manifest, error) {
 		all = all.Merge(p.digest)
 		m.Partitions[i] = Partition{Index: int32(i), Files: append([]File{}, p.files...)}
 	}
-	m.Rows, m.Bytes, m.ContentDigest = all.Rows, all.Bytes, all.Sum.String()
+	m.Rows = all.Rows
+	m.Bytes = all.Bytes
+	m.ContentDigest = all.Sum.String()
 	data, err := json.MarshalIndent(m, "", " ")
 	if err != nil {
 		return nil, err

@@ -197,7 +197,8 @@ func newEntries(block []byte) (*entries, error) {
 	end := len(block) - 4
 	packed := u32(block[end:])
 	if packed>>31 != 0 { // there is a hash index behind the restarts
-		if end -= 2; end < 0 {
+		end -= 2
+		if end < 0 {
 			return nil, corrupt("a block is too short: length %d", len(block))
 		}
 		end -= int(binary.LittleEndian.Uint16(block[end:]))

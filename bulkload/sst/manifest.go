@@ -79,10 +79,12 @@ func eachRecord(data []byte, fn func(record []byte) error) error {
 		if maskedCRC(data[at+6:][:n+1]) != u32(data[at:]) || kind > 4 {
 			return corrupt("the manifest is damaged at %d", at)
 		}
-		if at += header + n; kind == 1 || kind == 2 { // whole, or first
+		at += header + n
+		if kind == 1 || kind == 2 { // whole, or first
 			whole = whole[:0]
 		}
-		if whole = append(whole, part...); kind == 1 || kind == 4 { // whole, or last
+		whole = append(whole, part...)
+		if kind == 1 || kind == 4 { // whole, or last
 			if err := fn(whole); err != nil {
 				return err
 			}

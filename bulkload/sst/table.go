@@ -282,7 +282,10 @@ func (it *Iter) entry() error {
 		return corrupt("a key is too short: length %d", len(it.data.key))
 	}
 	tail := u64(it.data.key[n:])
-	it.Key, it.Value, it.Sequence, it.Kind = it.data.key[:n], it.data.value, tail>>8, Kind(tail)
+	it.Key = it.data.key[:n]
+	it.Value = it.data.value
+	it.Sequence = tail >> 8
+	it.Kind = Kind(tail)
 	if it.table.hasGlobal {
 		it.Sequence = it.table.globalSequence
 	}

@@ -122,7 +122,9 @@ func Fill(ctx context.Context, d Driver, opts Options) (*Result, error) {
 		return nil, err
 	}
 	values := makeValues(&opts)
-	opts.WarmUp, opts.Duration, opts.Rate = 0, 0, 0
+	opts.WarmUp = 0
+	opts.Duration = 0
+	opts.Rate = 0
 	var taken atomic.Int64
 	return run(ctx, d, &opts, func(client int) func() *Op {
 		f := newFiller(&opts, client, values)

@@ -57,7 +57,8 @@ func scan(ctx context.Context, t *client.Table, op *Op) (n int, _ error) {
 		if err != nil {
 			return n, err
 		}
-		if n++; n == op.Rows {
+		n++
+		if n == op.Rows {
 			break
 		}
 	}

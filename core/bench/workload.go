@@ -106,7 +106,9 @@ func (g *generator) build(kind Kind, key int64) *Op {
 	op.HashKey = g.hashKey(kind, key)
 	switch kind {
 	case Scan:
-		op.SortKeys, op.Values, op.Rows = nil, nil, g.opts.ScanRows
+		op.SortKeys = nil
+		op.Values = nil
+		op.Rows = g.opts.ScanRows
 	case MultiPut:
 		op.SortKeys, op.Values = op.SortKeys[:g.opts.KeysPerOp], g.fill(op.Values)
 	case Write:

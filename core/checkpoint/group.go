@@ -67,7 +67,8 @@ func (r *Regular) groupTurns(groups []Group, tables map[int32]turn, now time.Tim
 			t.regular = &regular{due: now, hold: firstHold}
 		}
 		t.follow(g.Every, now)
-		if r.groups[g.key()] = t.regular; t.busy || now.Before(t.due) && !g.Asked.After(t.tried) {
+		r.groups[g.key()] = t.regular
+		if t.busy || now.Before(t.due) && !g.Asked.After(t.tried) {
 			continue
 		}
 		for _, id := range g.Tables {
@@ -111,16 +112,20 @@ func (r *Regular) cutGroup(ctx context.Context, t groupTurn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range t.members {
-		if m.busy = false; err == nil {
+		m.busy = false
+		if err == nil {
 			m.counted(cut, began, max(m.Every, rest))
 		}
 	}
-	if t.busy, t.tried = false, began; err != nil {
+	t.busy, t.tried = false, began
+	if err != nil {
 		pause := min(t.Every, firstRetry)
-		if t.hold = opts.Hold; t.Asked.After(t.status.Last) {
+		t.hold = opts.Hold
+		if t.Asked.After(t.status.Last) {
 			pause = askedRetry
 		}
-		if t.failed(pause); t.Label == "" { // cuts of single tables are no substitute
+		t.failed(pause)
+		if t.Label == "" { // cuts of single tables are no substitute
 			t.due = time.Now().Add(max(pause, time.Duration(min(t.missed, maxRest))*took))
 		}
 		return

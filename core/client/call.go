@@ -298,7 +298,9 @@ func (t *Table) failed(q *request, f *failure, v verdict, why error) error {
 	case contextOver(why):
 		e.Cause = because(f.cause, why)
 	default: // table not found, client closed or access denied: more useful than the last failure
-		e.Outcome, e.Hint, e.Cause = why, "", nil
+		e.Outcome = why
+		e.Hint = ""
+		e.Cause = nil
 	}
 	if errors.Is(e.Cause, context.Canceled) {
 		e.Outcome, e.Hint = nil, "" // the caller cancelled, so no outcome applies

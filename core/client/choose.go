@@ -131,7 +131,8 @@ func prefer(sites []*siteState, better func(*siteState) bool) []*siteState {
 
 // hear records the result of a request that began at asked.
 func (s *siteState) hear(asked time.Time, table *wire.TableSite, err error, final bool) {
-	if s.err, s.final = err, final; err == nil || final {
+	s.err, s.final = err, final
+	if err == nil || final {
 		s.table = table
 	}
 	if err == nil && table.Serving {

@@ -107,7 +107,9 @@ func (l link) Call(ctx context.Context, x exchange) error {
 
 func (l link) call(ctx context.Context, x exchange) error {
 	w := l.waiters.Get().(*waiter)
-	w.call.Request, w.call.Args, w.call.Result = x.request, x.args, x.result
+	w.call.Request = x.request
+	w.call.Args = x.args
+	w.call.Result = x.result
 	l.Go(&w.call)
 	l.wait(ctx, w, &x)
 	err := w.call.Err

@@ -245,7 +245,8 @@ func (f *follower) routeAt(ctx context.Context, v *siteView, changed <-chan stru
 		}
 		return nil, ask.Err() != nil && ctx.Err() == nil, err
 	}
-	if r.from = v; redirection(r.answer.Site) == nil {
+	r.from = v
+	if redirection(r.answer.Site) == nil {
 		r.site.name = cmp.Or(v.label, r.site.name)
 	}
 	return r, f.hear(v, asked, r.answer, nil) != v, nil
@@ -260,7 +261,9 @@ func (f *follower) withoutSite() (*route, error) {
 	if slices.ContainsFunc(f.views, func(v *siteView) bool { return v.table != nil }) {
 		r := route{leaders: make([]*node, 1), noWriter: f.explain(), denied: f.denial()}
 		if old := f.table.router.current.Load(); old != nil {
-			r.table, r.site, r.leaders = old.table, old.site, make([]*node, old.count())
+			r.table = old.table
+			r.site = old.site
+			r.leaders = make([]*node, old.count())
 		}
 		return &r, nil
 	}

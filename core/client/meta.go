@@ -166,7 +166,8 @@ func (m *metas) one(ctx context.Context, addr string, q *question) *reply {
 	x.request.TimeoutMS = timeoutMS(time.Until(x.end))
 	a := Attempt{Partition: -1, Addr: addr, Began: time.Now()}
 	r.err = m.pool.node(addr).Call(ctx, x)
-	if a.Err = r.err; r.err != nil {
+	a.Err = r.err
+	if r.err != nil {
 		a.Code = codeOf(r.err)
 	} else if r.code, r.leader = q.judge(r.result); notLeading(r.code) {
 		a.Code = Code(r.code)

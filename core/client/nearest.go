@@ -67,7 +67,9 @@ func (n *nearest) readFrom(ctx context.Context, f *probed, deadline time.Time, q
 	q.node, q.atFollower = f.node, true
 	patience := min(f.roundTrip+q.table.client.opts.AttemptTimeout/4, time.Until(deadline)/2)
 	x := q.table.exchange(q.route, time.Now().Add(patience), q)
-	x.request.Version, x.request.Backup, x.worry = 1, true, nil
+	x.request.Version = 1
+	x.request.Backup = true
+	x.worry = nil
 	err := f.node.Call(ctx, x)
 	if err == nil && f.node.dials() != f.connection {
 		err = errReconnected

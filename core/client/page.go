@@ -49,7 +49,9 @@ func (t *Table) scanPage(ctx context.Context, op string, cursor uint64, opts Sca
 	count := r.count()
 	c, all := t.newCursor(op, opts), wholeTable(opts)
 	c.at = fixed{site: r.site, table: r.table, index: int32(cursor&indexMask) & (count - 1), count: count}
-	c.args.StartKey, c.args.StopKey, c.args.FullScan = all.start, all.stop, true
+	c.args.StartKey = all.start
+	c.args.StopKey = all.stop
+	c.args.FullScan = true
 	rows, resp, err := c.page(ctx, &wire.PageRequest{Scan: c.args, Bookmark: int64(cursor >> indexBits)})
 	switch {
 	case err != nil:

@@ -304,7 +304,9 @@ func (t *Table) cursors(ctx context.Context, opts tableScan, first, step int) []
 	for p := first; p < len(r.leaders); p += step {
 		c := t.newCursor("scan_all", opts.ScanOptions)
 		c.at = fixed{site: r.site, table: r.table, index: int32(p), count: r.count()}
-		c.args.StartKey, c.args.StopKey, c.args.FullScan = opts.start, opts.stop, true
+		c.args.StartKey = opts.start
+		c.args.StopKey = opts.stop
+		c.args.FullScan = true
 		all = append(all, c)
 	}
 	return all
@@ -364,7 +366,9 @@ func (c *cursor) eachChild(ctx context.Context, split *splitError, take func([]R
 	for p := c.at.index; p < split.count; p += c.at.count {
 		child := *c
 		child.at = fixed{site: c.at.site, table: split.table, index: p, count: split.count}
-		child.context, child.counted, child.restarts = noContext, 0, 0
+		child.context = noContext
+		child.counted = 0
+		child.restarts = 0
 		if err := child.each(ctx, take); err != nil {
 			return err
 		}
@@ -502,7 +506,8 @@ func (c *cursor) rows(resp *wire.ScanResponse) ([]Row, error) {
 			return nil, c.garbled(err)
 		}
 		rows = append(rows, Row{HashKey: hashKey, SortKey: sortKey, Value: mem.copy(kv.Value), Expires: expiresAt(kv.ExpireTSSeconds)})
-		if c.args.StartKey, c.args.StartInclusive = key, c.args.FirstRows; c.args.FirstRows {
+		c.args.StartKey, c.args.StartInclusive = key, c.args.FirstRows
+		if c.args.FirstRows {
 			_, c.args.StartKey = keys.HashKeyBounds(hashKey)
 		}
 	}

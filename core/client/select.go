@@ -127,7 +127,10 @@ func (t *Table) prepareSwapRows(ctx context.Context, deadline time.Time, op stri
 	}
 	found := selected(args.Select.HashKey, &resp)
 	changes, err := change(found)
-	args.Version, args.Changes, args.Renewals, bytes = resp.Version, nil, nil, q.bytes
+	args.Version = resp.Version
+	args.Changes = nil
+	args.Renewals = nil
+	bytes = q.bytes
 	set := t.newChangeSet(op, &args.Select, &resp, changes)
 	for i := 0; i < len(changes) && err == nil; i++ {
 		var m wire.Mutate

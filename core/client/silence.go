@@ -47,7 +47,9 @@ func (q *request) patience() time.Duration {
 // a write waits while the node responds to anything: a former leader that runs will report the outcome.
 func (q *request) worry() (replaced bool, giveUp error) {
 	t := q.table
-	timeout, silence, r := t.client.opts.AttemptTimeout, q.node.suspect(), t.router.current.Load()
+	timeout := t.client.opts.AttemptTimeout
+	silence := q.node.suspect()
+	r := t.router.current.Load()
 	overdue := time.Since(q.sent) >= timeout
 	if overdue {
 		t.hurry()

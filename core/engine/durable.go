@@ -45,7 +45,9 @@ func (e *Engine) durableApplied() (Applied, error) {
 	if d.applied.after(now) {
 		return Applied{}, e.readError(fmt.Errorf("%w: durable position ran backwards from %+v to %+v", ErrCorrupt, d.applied, now))
 	}
-	d.known, d.flushes, d.applied = true, flushes, now
+	d.known = true
+	d.flushes = flushes
+	d.applied = now
 	return now, nil
 }
 

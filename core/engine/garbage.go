@@ -97,7 +97,9 @@ func (e *Engine) takeCensus(previous census) (c census, err error) {
 			return census{}, err
 		}
 		c.counts[t.FileNum], err = counts, nil
-		c.netRows, c.indexBytes, c.rowBytes = c.netRows+counts.netRows, c.indexBytes+counts.indexBytes, c.rowBytes+counts.rowBytes
+		c.netRows += counts.netRows
+		c.indexBytes += counts.indexBytes
+		c.rowBytes += counts.rowBytes
 	}
 	c.misfits = c.findMisfits()
 	return c, nil

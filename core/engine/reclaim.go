@@ -83,7 +83,9 @@ func (e *Engine) dueGarbage() (g garbage, due bool, err error) {
 	r, now := &e.reclaimer, e.shared.opts.Now()
 	deletes := e.deletes.Load()
 	if deletes != r.deletes {
-		r.deletes, r.changed, r.clean = deletes, now, false
+		r.deletes = deletes
+		r.changed = now
+		r.clean = false
 	}
 	c, err := e.currentCensus()
 	if err != nil {

@@ -36,7 +36,8 @@ func (e *Engine) HasRoom(bytes int) bool {
 	if (!room || e.events.Load() != e.settled.Load()) && e.relieving.CompareAndSwap(false, true) {
 		go func() {
 			err := e.relieve(g)
-			if e.relieving.Store(false); err == nil { // else the caller's next attempt finds the failure
+			e.relieving.Store(false)
+			if err == nil { // else the caller's next attempt finds the failure
 				e.opts.OnRoom()
 			}
 		}()

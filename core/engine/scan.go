@@ -33,7 +33,8 @@ func (e *Engine) Digest(ctx context.Context, opts DigestOptions) (Digest, error)
 	h := digest.NewHasher(digest.Options{AtSeconds: opts.AtSeconds, Content: opts.Content})
 	n := 0
 	for it.First(); it.Valid(); it.Next() {
-		if n++; n%checkEvery == 0 && ctx.Err() != nil {
+		n++
+		if n%checkEvery == 0 && ctx.Err() != nil {
 			return Digest{}, fmt.Errorf("digest after %d rows: %w", n, context.Cause(ctx))
 		}
 		if err := addRow(h, it); err != nil {

@@ -435,7 +435,9 @@ func (r *Rows) open() error {
 		resp.Body.Close()
 		return err
 	}
-	r.body, r.reader, r.newest = resp.Body, reader, reader.Header()
+	r.body = resp.Body
+	r.reader = reader
+	r.newest = reader.Header()
 	return nil
 }
 

@@ -37,7 +37,8 @@ func (c *compressor) frame(head, rows []byte) (kind byte, parts [][]byte, err er
 		if c.out, err = compress.Zstd(c.out[:0], c.plain); err != nil {
 			return 0, nil, fmt.Errorf("compress rows: %w", err)
 		}
-		if c.gate.Note(size, len(c.out)); len(c.out) < size {
+		c.gate.Note(size, len(c.out))
+		if len(c.out) < size {
 			return frameZstdRows, [][]byte{c.out}, nil
 		}
 	}

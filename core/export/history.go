@@ -19,7 +19,8 @@ func (h *Header) Histories() stream.Histories {
 			}
 		}
 		s := &h.Seeds[i]
-		if all = append(all, s.Abandoned...); !s.Done && h.replaced(s) {
+		all = append(all, s.Abandoned...)
+		if !s.Done && h.replaced(s) {
 			all = append(all, s.Deferred(h.Cluster)...)
 		}
 	}

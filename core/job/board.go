@@ -120,7 +120,9 @@ func (b *Board) Drop() (tell func()) {
 func (b *Board) drop() map[string]*cancel {
 	cancels := b.cancels
 	b.epoch++
-	b.jobs, b.writing, b.cancels = map[string]*Job{}, map[string]bool{}, map[string]*cancel{}
+	b.jobs = map[string]*Job{}
+	b.writing = map[string]bool{}
+	b.cancels = map[string]*cancel{}
 	return cancels
 }
 

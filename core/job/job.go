@@ -72,7 +72,10 @@ func (j *Job) Enter(state string, within time.Duration, why string) {
 
 // Progress sets how much is done, and says what is being done.
 func (j *Job) Progress(completed, total int64, unit, why string) {
-	j.Completed, j.Total, j.Unit, j.Why = completed, total, unit, why
+	j.Completed = completed
+	j.Total = total
+	j.Unit = unit
+	j.Why = why
 }
 
 // Finish ends the job well.
@@ -88,7 +91,10 @@ func (j *Job) Fail(err error) {
 func (j *Job) Cancelled() { j.end(Cancelled, "cancelled: "+j.CancelReason) }
 
 func (j *Job) end(phase Phase, why string) {
-	j.Phase, j.Why, j.Retry, j.EndUnix = phase, why, "", j.now.Unix()
+	j.Phase = phase
+	j.Why = why
+	j.Retry = ""
+	j.EndUnix = j.now.Unix()
 }
 
 // overdue is why a job has to fail whose state has outlived its deadline (J2), nil while it has not.

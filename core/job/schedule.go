@@ -65,7 +65,8 @@ func (s *Schedule) seek(at time.Time, back bool) time.Time {
 	at = at.UTC().Truncate(time.Minute)
 	for n := 0; n < mostSeeks && (!back || at.Unix() > s.DoneUnix); n++ {
 		skip := time.Minute
-		switch g.C.SetRef(at); {
+		g.C.SetRef(at)
+		switch {
 		case !fits(day):
 			skip = 24 * time.Hour
 		case !fits(hour):
@@ -73,7 +74,8 @@ func (s *Schedule) seek(at time.Time, back bool) time.Time {
 		case fits(minute):
 			return at
 		}
-		if at = at.Truncate(skip); back {
+		at = at.Truncate(skip)
+		if back {
 			skip = -time.Minute
 		}
 		at = at.Add(skip)

@@ -311,7 +311,10 @@ func (d *Driver) make(ctx context.Context, b *batch, kind string, spec json.RawM
 			continue
 		}
 		b.Node = node
-		start.Files, start.MaxTimetag, start.Rows, start.Sum = files.Files, files.MaxTimetag, files.Rows, files.Sum
+		start.Files = files.Files
+		start.MaxTimetag = files.MaxTimetag
+		start.Rows = files.Rows
+		start.Sum = files.Sum
 		reply, _, err = d.atLeader(ctx, p, Query{Step: Made, Load: start})
 		if errors.Is(err, ErrRestarted) {
 			continue
@@ -348,7 +351,9 @@ func (d *Driver) patienceAfter(work time.Duration) time.Duration {
 func (d *Driver) makeAt(ctx context.Context, node keys.NodeID, q *Query, sum *sums) (Files, error) {
 	var trouble error // since the node has got further last
 	var since time.Time
-	began, patience, completed := time.Now(), d.patience(), int64(0)
+	began := time.Now()
+	patience := d.patience()
+	completed := int64(0)
 	for begun, least := false, int64(math.MaxInt64); ; {
 		reply, err := d.ask(ctx, node, q)
 		switch {
@@ -356,12 +361,14 @@ func (d *Driver) makeAt(ctx context.Context, node keys.NodeID, q *Query, sum *su
 			// What is left counts: an attempt that goes on from an earlier one begins to count anew.
 			m := reply.Making
 			advanced := m.Total > 0 && m.Total-m.Completed < least || m.Total == 0 && m.Completed > completed
-			if completed = max(completed, m.Completed); advanced {
+			completed = max(completed, m.Completed)
+			if advanced {
 				patience = d.patienceAfter(time.Since(began))
 			}
 			if m.Done || !begun || advanced {
 				trouble = nil
-				if begun = true; m.Total > 0 {
+				begun = true
+				if m.Total > 0 {
 					least = m.Total - m.Completed
 				}
 			}

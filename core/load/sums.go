@@ -40,7 +40,8 @@ func (s *sums) note(p int32, m *Making, err error) {
 	if m != nil {
 		s.of[p] = *m
 	}
-	if delete(s.troubles, p); err != nil {
+	delete(s.troubles, p)
+	if err != nil {
 		s.troubles[p] = err
 	}
 	trouble := ""

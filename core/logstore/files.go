@@ -137,7 +137,8 @@ func (f *segmentFiles) open(segment uint64) error {
 	if err == nil && segment > f.made {
 		f.made, err = segment, f.syncDir()
 	}
-	if f.current = segment; err != nil || f.openDirect == nil {
+	f.current = segment
+	if err != nil || f.openDirect == nil {
 		return err
 	}
 	direct, err := f.openDirect(f.path(segment))

@@ -120,7 +120,10 @@ func (f *frame) each(visit func(c *change)) error {
 		c.replica = keys.ReplicaID{Partition: keys.PartitionID{Table: int32(v[0]), Index: int32(v[1])}, Member: v[2]}
 		c.numbers = [4]uint64(v[3:])
 		if ok && c.kind == kindEntries {
-			first, entries, bytes, sum := v[3], v[4], v[5], v[6]
+			first := v[3]
+			entries := v[4]
+			bytes := v[5]
+			sum := v[6]
 			c.extent = extent{first, f.segment, f.offset + headerBytes + uint32(used), uint32(bytes), uint32(sum)}
 			c.last = first + entries - 1
 			ok = first > 0 && entries > 0 && bytes <= uint64(f.data)-used

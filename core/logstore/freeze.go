@@ -179,7 +179,8 @@ func (f *freezer) compaction(info *pebble.CompactionInfo, by int) {
 	for _, level := range info.Input {
 		for _, t := range level.Tables {
 			name := t.FileNum.String() + damage.TableSuffix
-			if f.compacting[name] += by; f.compacting[name] == 0 {
+			f.compacting[name] += by
+			if f.compacting[name] == 0 {
 				delete(f.compacting, name)
 			}
 		}

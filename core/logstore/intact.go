@@ -81,7 +81,9 @@ func (l *Log) skipDamage(want span) uint64 {
 			want.from = at + 1
 			at += min(1+(at-base)/64, want.to-at)
 		} else {
-			want.to, at, base = at, want.from, want.from
+			want.to = at
+			at = want.from
+			base = want.from
 		}
 	}
 	return want.to
@@ -126,7 +128,8 @@ func (r *segmentReader) eachIntact(l *Log, x extents, want span, visit func(key,
 			if value == nil {
 				break
 			}
-			if data, run.from = rest, index+1; index >= want.from {
+			data, run.from = rest, index+1
+			if index >= want.from {
 				if err := visit(r.key[:], value); err != nil {
 					return err
 				}
@@ -146,7 +149,8 @@ func (r *segmentReader) nextIntact(l *Log, data []byte, run span) (index uint64,
 			continue
 		}
 		for index := run.from + uint64(min(at, 1)); index < min(run.to, run.from+1+uint64(at/leastBytes)); index++ {
-			if l.putEntryKey(r.key[:], index); binary.BigEndian.Uint32(value) == checksum(r.key[:], value[checksumBytes:]) {
+			l.putEntryKey(r.key[:], index)
+			if binary.BigEndian.Uint32(value) == checksum(r.key[:], value[checksumBytes:]) {
 				return index, value, rest
 			}
 		}

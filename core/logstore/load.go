@@ -35,7 +35,9 @@ func (s *Store) load(segments []uint64) error {
 	for _, l := range s.logs {
 		n := &l.next
 		n.extents = n.extents.dropTo(n.start.Index, n.last)
-		ends[l], n.last, n.sizes = n.last+1, n.start.Index, startAt(n.start.Index)
+		ends[l] = n.last + 1
+		n.last = n.start.Index
+		n.sizes = startAt(n.start.Index)
 	}
 	if err := s.loadEntries(it, r); err != nil {
 		return err
@@ -65,7 +67,8 @@ func (l *Log) finishLoading(r *recovery, reader *segmentReader, end uint64) erro
 	}
 	if err = cmp.Or(err, n.check()); errors.Is(err, ErrCorrupt) {
 		_ = l.markBroken(err)
-		if n.reach, err = end, nil; len(n.extents) == 0 {
+		n.reach, err = end, nil
+		if len(n.extents) == 0 {
 			n.reach = r.limit(l)
 		}
 	}

@@ -98,7 +98,9 @@ func (n *logState) takeEntries(l *Log, o *op) error {
 }
 
 func (n *logState) push(l *Log, e *raftpb.Entry) error {
-	index, term, before := e.GetIndex(), e.GetTerm(), n.terms.last(n.start.Term)
+	index := e.GetIndex()
+	term := e.GetTerm()
+	before := n.terms.last(n.start.Term)
 	if index != n.last+1 || term < before {
 		return fmt.Errorf("%w: entry %d of term %d for the log of %s, after entry %d of term %d", ErrRefused, index, term, l.id, n.last, before)
 	}

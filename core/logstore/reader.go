@@ -101,7 +101,8 @@ func (r *segmentReader) each(l *Log, x extents, want span, visit func(key, value
 		data, err := r.read(x[i])
 		for index := x[i].first; index < end && err == nil; index++ {
 			value, rest, ok := cutString(data)
-			if data = rest; !ok {
+			data = rest
+			if !ok {
 				return fmt.Errorf("%w: entry %d is missing", ErrCorrupt, index)
 			}
 			if index >= want.from {

@@ -124,13 +124,19 @@ func (r *recovery) change(c *change) {
 	n, limit := &l.next, r.limit(l)
 	switch c.kind {
 	case kindRemove, kindReset:
-		n.extents, n.removed, limit = nil, c.kind == kindRemove, 0
+		n.extents = nil
+		n.removed = c.kind == kindRemove
+		limit = 0
 	case kindEntries:
-		n.extents, n.last, limit = n.extents.push(c.extent), c.last, min(limit, c.extent.first)
+		n.extents = n.extents.push(c.extent)
+		n.last = c.last
+		limit = min(limit, c.extent.first)
 	case nameHardState:
 		n.hard, n.hasHard = hardState{term: c.numbers[0], vote: c.numbers[1], commit: c.numbers[2]}, true
 	case namePosition:
-		n.start, n.stored, n.removed = Position{Index: c.numbers[0], Term: c.numbers[1]}, true, false
+		n.start = Position{Index: c.numbers[0], Term: c.numbers[1]}
+		n.stored = true
+		n.removed = false
 		n.extents = n.extents.dropTo(n.start.Index, n.last)
 	}
 	r.limits[l] = limit

@@ -56,7 +56,9 @@ func (r *remains) state(id keys.ReplicaID, kind byte, v [4]uint64) {
 	l := r.of(id)
 	switch n := &l.next; kind {
 	case nameHardState:
-		n.hard, n.hasHard, l.settled = hardState{term: max(n.hard.term, v[0]), commit: max(n.hard.commit, v[2])}, true, v[2]
+		n.hard = hardState{term: max(n.hard.term, v[0]), commit: max(n.hard.commit, v[2])}
+		n.hasHard = true
+		l.settled = v[2]
 	case namePosition:
 		if v[0] >= n.start.Index {
 			n.start = Position{Index: v[0], Term: v[1]}
@@ -83,7 +85,8 @@ func (r *remains) discard(id keys.ReplicaID, gone span) {
 	if gone.from > l.next.last {
 		return
 	}
-	if r.note(r.to.deleteEntries(l.Log, gone.from, gone.to)); gone.to <= l.next.last {
+	r.note(r.to.deleteEntries(l.Log, gone.from, gone.to))
+	if gone.to <= l.next.last {
 		return
 	}
 	l.next.last = max(gone.from, 1) - 1
@@ -109,7 +112,8 @@ func (r *remains) entry(key, value []byte, unsure bool) {
 		l.doubts = append(l.doubts, span{e.index, e.index + 1})
 	}
 	l.next.last, l.lastTerm = e.index, e.term
-	if r.note(r.to.batch.Set(key, value, nil)); r.to.batch.Len() >= takeBytes {
+	r.note(r.to.batch.Set(key, value, nil))
+	if r.to.batch.Len() >= takeBytes {
 		r.nextBatch(false)
 	}
 }
@@ -142,7 +146,8 @@ func (r *remains) finish() error {
 		}
 		r.note(errors.Join(r.to.encodeState(l.Log, &l.next, true, l.next.hasHard), r.to.saveBroken(l.Log)))
 	}
-	if r.note(it.Close()); r.err != nil {
+	r.note(it.Close())
+	if r.err != nil {
 		return r.err
 	}
 	return r.to.commit(true)
@@ -151,7 +156,8 @@ func (r *remains) finish() error {
 // termsIn returns a function that gives the terms of the first and the last entry in a span, 0 if it has none.
 func (l *remnant) termsIn(it *pebble.Iterator, fail func(error)) func(span) (first, last uint64) {
 	term := func(found bool) uint64 {
-		if fail(it.Error()); !found {
+		fail(it.Error())
+		if !found {
 			return 0
 		}
 		e, err := parseEntry(it.Key(), it.Value())
@@ -176,7 +182,8 @@ func (l *remnant) unproven(terms func(span) (first, last uint64)) (gone []span) 
 		}
 		first, last := terms(d)
 		current := proven || last >= l.next.hard.term
-		if end = d.from; last != 0 && (next == 0 || next == last) && (current || l.next.hard.commit < d.from) {
+		end = d.from
+		if last != 0 && (next == 0 || next == last) && (current || l.next.hard.commit < d.from) {
 			next, proven = first, current
 		} else {
 			gone = append(gone, d)

@@ -32,7 +32,9 @@ const (
 
 // salvageInto builds a missing store from the damaged one beside it, if there is one. It changes no file of that.
 func salvageInto(dir string, opts Options) error {
-	files, from, partial := opts.FS, dir+damagedSuffix, dir+partialSuffix
+	files := opts.FS
+	from := dir + damagedSuffix
+	partial := dir + partialSuffix
 	if !exists(files, from) {
 		return nil
 	}
@@ -198,7 +200,8 @@ func (r *salvager) applyBatch(batch []byte) {
 	}
 	for rest := batch[batchHeaderBytes:]; len(rest) > 0; {
 		kind, key, value, after, ok := cutOperation(rest)
-		switch rest = after; {
+		rest = after
+		switch {
 		case !ok:
 			r.logs.gap()
 		case kind == pebble.InternalKeyKindSet:
@@ -253,7 +256,8 @@ func (r *salvager) applyFrame(f *frame) {
 		l := r.logs.overwrite(c.replica, c.extent.first)
 		for data, run := f.entriesOf(c), (span{c.extent.first, c.last + 1}); run.from < run.to; {
 			index, value, rest := search.nextIntact(l, data, run)
-			if data, run.from = rest, index+1; value == nil {
+			data, run.from = rest, index+1
+			if value == nil {
 				break
 			}
 			r.logs.entry(search.key[:], value, false)

@@ -146,7 +146,9 @@ func (s *Store) touch(l *Log) {
 // clearDirty notes that all state records are in a batch.
 func (s *Store) clearDirty() {
 	for _, l := range s.dirty {
-		l.startDirty, l.hardDirty, l.listed = false, false, false
+		l.startDirty = false
+		l.hardDirty = false
+		l.listed = false
 	}
 	clear(s.dirty)
 	s.dirty = s.dirty[:0]

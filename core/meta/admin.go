@@ -157,7 +157,8 @@ func (l *leading) apiPartition(t *metaapi.Table, p *partition) admin.PartitionDe
 	if seen != nil {
 		out.Term = seen.term
 	}
-	if out.Disputed = p.Compared.Disputed && p.voters() > 1; p.Compared.EqualUnix != 0 {
+	out.Disputed = p.Compared.Disputed && p.voters() > 1
+	if p.Compared.EqualUnix != 0 {
 		out.Compared = time.Unix(p.Compared.EqualUnix, 0).UTC()
 	}
 	if !h.writable {
@@ -238,7 +239,9 @@ func (l *leading) immovable(partitions []*partition) string {
 		movable[op.Partition] = true
 	}
 	for _, p := range partitions {
-		t, table, until := l.state.tables[p.ID.Table], "table", ""
+		t := l.state.tables[p.ID.Table]
+		table := "table"
+		until := ""
 		if t.Status == metaapi.TableDropped {
 			table, until = "dropped table", ", or wait until its data is deleted at "+time.Unix(t.DropExpireUnix, 0).UTC().Format(time.RFC3339)
 		}

@@ -18,7 +18,9 @@ import (
 func (b *balancer) eagerRules(t *placement.Topology) placement.Rules {
 	rules := b.rules()
 	now, relieve := placement.Pressures(t, rules), &rules.Load.Relieve
-	rules.Balance, relieve.Load, relieve.Disk = true, relieve.Load || now.Load, relieve.Disk || now.Disk
+	rules.Balance = true
+	relieve.Load = relieve.Load || now.Load
+	relieve.Disk = relieve.Disk || now.Disk
 	return rules
 }
 
@@ -76,7 +78,9 @@ func (b *balancer) describeOperator(op *placement.Operator, running bool) admin.
 		out.Goal = "count"
 	}
 	if op.Transfer != 0 {
-		out.What, out.From, out.To = admin.MoveLeader, uint32(b.parts.ledBy(p)), nodeOf(op.Transfer)
+		out.What = admin.MoveLeader
+		out.From = uint32(b.parts.ledBy(p))
+		out.To = nodeOf(op.Transfer)
 	} else if op.Add != nil {
 		out.To, out.SizeBytes = uint32(op.Add.Node), b.parts.sizeOf(p)
 	}

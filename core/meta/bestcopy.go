@@ -153,7 +153,8 @@ func hasEveryCommit(p *partition, best replicaCopy, copies []replicaCopy) bool {
 			if m.Learner != (m.Number == changed) {
 				continue
 			}
-			if voters++; !vouching[m.Number] {
+			voters++
+			if !vouching[m.Number] {
 				others++
 			}
 		}

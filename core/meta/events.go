@@ -98,7 +98,8 @@ func (tx *tx) stageEvents() {
 	}
 	for i := range tx.events {
 		e := &tx.events[i]
-		if e.ID = id + int64(i); !tx.state().storesEvents() {
+		e.ID = id + int64(i)
+		if !tx.state().storesEvents() {
 			continue
 		}
 		tx.stage(eventRow(e.ID), put(eventRow(e.ID), encodeRow(e)), func(*state) {})
@@ -148,7 +149,8 @@ func (l *leading) reconcileEvents(tx *tx) {
 		l.described = nil
 		for _, name := range sortedKeys(l.state.Links) {
 			k := l.links.Status(l.state.Links[name], false)
-			if l.described = append(l.described, k); k.Paused == "" && !k.PeerIsLost() && len(tx.events) < maxEventsAtOnce/2 {
+			l.described = append(l.described, k)
+			if k.Paused == "" && !k.PeerIsLost() && len(tx.events) < maxEventsAtOnce/2 {
 				tx.noteLag(k)
 			}
 		}
@@ -178,7 +180,8 @@ func (tx *tx) noteLag(k admin.Link) {
 		if side == nil {
 			continue
 		}
-		if running = running && side.State == admin.LinkRunning; side.LagMS >= worst.LagMS {
+		running = running && side.State == admin.LinkRunning
+		if side.LagMS >= worst.LagMS {
 			worst = *side
 		}
 	}
@@ -209,7 +212,8 @@ func (tx *tx) noteCondition(id keys.NodeID, hb *metaapi.Heartbeat) {
 	node, last := fmt.Sprint(id), tx.state().events.last
 	news := func(action, what string) {
 		before := len(tx.events)
-		if tx.event(admin.EventNode, node, action, nil, "node %d %s", id, what); tx.events[before].What == last[aspect{node, action}].What {
+		tx.event(admin.EventNode, node, action, nil, "node %d %s", id, what)
+		if tx.events[before].What == last[aspect{node, action}].What {
 			tx.events = tx.events[:before]
 		} else if action == admin.EventImpaired && diskFull(hb) {
 			tx.events[before].Code = admin.CodeDiskFull

@@ -87,7 +87,9 @@ func withoutFeeds(t *metaapi.Table) outcome {
 
 func (ss streamStatus) apiFeed(t *metaapi.Table, s *metaapi.Stream, detail bool) admin.Feed {
 	out := ss.monitor.Side(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
-	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, ss.monitor.Retention(t, s, out)
+	out.Generation = s.Generation
+	out.Paused = s.Paused
+	out.Retention = ss.monitor.Retention(t, s, out)
 	f := admin.Feed{
 		FeedPart: feedPart(t, s), TableID: t.ID, Paused: s.Paused, Out: *out, UnnamedGeneration: s.UnnamedGeneration(),
 	}
@@ -134,7 +136,9 @@ func (e *linkEdit) putFeed(q *admin.FeedPart) outcome {
 	default:
 		kept := *old.Feed
 		kept.Spec = q.Spec
-		s.Generation, s.Paused, s.Feed = old.Generation, old.Paused, &kept
+		s.Generation = old.Generation
+		s.Paused = old.Paused
+		s.Feed = &kept
 		before, _ := json.Marshal(old) // cannot fail: plain fields and valid JSON
 		after, _ := json.Marshal(s)
 		if bytes.Equal(before, after) {
@@ -178,7 +182,8 @@ func (tx *tx) pauseFeed(name, by string) outcome {
 		return out
 	}
 	feed, action := *s.Feed, "resume"
-	if feed.PausedUnix = 0; by != "" {
+	feed.PausedUnix = 0
+	if by != "" {
 		feed.PausedUnix, action = tx.now.Unix(), "pause"
 	}
 	s.Paused, s.Feed = by, &feed
@@ -214,7 +219,10 @@ func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 		return out
 	}
 	feed, loss := *s.Feed, tx.l.streams().apiFeed(t, &s, false).ResyncLoss
-	feed.Snapshot, feed.PausedUnix, feed.Recovered, feed.Resync = true, 0, nil, ""
+	feed.Snapshot = true
+	feed.PausedUnix = 0
+	feed.Recovered = nil
+	feed.Resync = ""
 	feed.SolePublisher = q.SolePublisher
 	switch {
 	case q.SolePublisher && !tx.state().continuesFeeds():
@@ -234,7 +242,9 @@ func (tx *tx) resyncFeed(name string, q *admin.FeedResync) outcome {
 	if feed.Resync != "" {
 		feed.Named, feed.Former = true, s.UnnamedGeneration()
 	}
-	s.Generation, s.Paused, s.Feed = tx.nextGeneration(), "", &feed
+	s.Generation = tx.nextGeneration()
+	s.Paused = ""
+	s.Feed = &feed
 	tx.putTable(withStream(t, s))
 	tx.l.log.Info("feeds: resync feed", "name", name, "generation", s.Generation, "by", linkrole.Attribution(q.By, q.Why), "loss", loss,
 		"sole_publisher", q.SolePublisher)

@@ -38,7 +38,8 @@ func (s caller) fence(ctx context.Context, q *admin.Fence) (answer admin.Fenced,
 			if err := l.links.Leases.RolesOf(k.TableID).MayFence(f.Name, q.RiskTwoWriters); err != nil {
 				return refusedBy(err)
 			}
-			if names = append(names, f.Name); f.Note != "" {
+			names = append(names, f.Name)
+			if f.Note != "" {
 				notes[f.Name] = "; " + f.Note
 			}
 		}
@@ -82,7 +83,8 @@ func (s caller) fence(ctx context.Context, q *admin.Fence) (answer admin.Fenced,
 			}
 			return out
 		}, func(o outcome) { ended <- o })
-		if out, first = <-ended, false; !out.ok() {
+		out, first = <-ended, false
+		if !out.ok() {
 			break
 		}
 	}

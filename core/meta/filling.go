@@ -71,7 +71,9 @@ func (s *Service) Unfill(ctx context.Context, job, name string) error {
 			return done
 		}
 		t := *old
-		t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableDropped, tx.now.Unix(), tx.now.Unix()
+		t.Status = metaapi.TableDropped
+		t.DropUnix = tx.now.Unix()
+		t.DropExpireUnix = tx.now.Unix()
 		tx.putTable(&t)
 		tx.l.log.Info("removing a table that its job did not finish filling", "table", t.Name, "id", t.ID, "job", job)
 		return done

@@ -40,7 +40,9 @@ func (l *leading) findings() map[keys.NodeID]damagelog.Report {
 func (tx *tx) noteFindings() {
 	all := tx.l.findings()
 	for _, id := range slices.Sorted(maps.Keys(all)) {
-		r, node, before := all[id], fmt.Sprint(id), len(tx.events)
+		r := all[id]
+		node := fmt.Sprint(id)
+		before := len(tx.events)
 		last := tx.state().events.last[aspect{node, nodeDamaged}]
 		if before >= maxEventsAtOnce/2 || r.Count > promptFindings && tx.now.Sub(last.Time).Abs() < findingsPause {
 			continue

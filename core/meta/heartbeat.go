@@ -222,7 +222,9 @@ func (lv *liveness) admit(tx *tx, hb *metaapi.Heartbeat, old *node) {
 		lv.log.Info("new node", "node", n.ID, "addr", hb.ClientAddr, "labels", hb.Labels)
 		tx.doubtExpired(hb)
 	}
-	n.Incarnation, n.StartUnixMS, n.Version = hb.Incarnation, hb.StartUnixMS, hb.Version
+	n.Incarnation = hb.Incarnation
+	n.StartUnixMS = hb.StartUnixMS
+	n.Version = hb.Version
 	n.ClientAddr, n.PeerAddr = hb.ClientAddr, hb.PeerAddr
 	n.Labels, n.SiteKept = n.labelsAfter(hb)
 	tx.putNode(&n)

@@ -314,7 +314,8 @@ func (s *Service) pump(now time.Time) {
 		c := l.queue[0]
 		l.queue = l.queue[1:]
 		tx := &tx{l: l, now: now, done: c.done, index: map[string]int{}}
-		if c.run(tx); c.link != "" {
+		c.run(tx)
+		if c.link != "" {
 			l.joinLinkCommands(tx, c)
 		} else if c.job != nil {
 			l.joinJobCommands(tx)
@@ -366,7 +367,8 @@ const linksPerWrite = 100
 
 // write proposes the rows that tx has staged.
 func (s *Service) write(tx *tx) {
-	if tx.stageEvents(); len(tx.muts) == 0 {
+	tx.stageEvents()
+	if len(tx.muts) == 0 {
 		tx.l.recordEvents(tx)
 		s.answer(tx.done, nil)
 		return
@@ -492,7 +494,9 @@ func (tx *tx) delete(name string, apply func(*state)) {
 // setOperator replaces the operator in a staged copy of a partition, and drops the old operator's
 // joining member.
 func (p *partition) setOperator(op *placement.Operator, now time.Time) {
-	p.Operator, p.Joining, p.Since = op, nil, 0
+	p.Operator = op
+	p.Joining = nil
+	p.Since = 0
 	if op != nil {
 		p.Since = now.Unix()
 	}

@@ -57,14 +57,16 @@ func (pt *partitionTracker) orderLeftover(node keys.NodeID, r *metaapi.ReplicaRe
 	retire, wanted := pt.judgeLeftover(p, r, left)
 	switch {
 	case !wanted && pt.canSpare(p, r, left) && pt.childCanSpare(p, r, left):
-		if reply.Remove = append(reply.Remove, metaapi.RemoveReplica{Partition: id.Partition, Member: id.Member}); p.discarded(id.Member) {
+		reply.Remove = append(reply.Remove, metaapi.RemoveReplica{Partition: id.Partition, Member: id.Member})
+		if p.discarded(id.Member) {
 			reply.Copies.Discard = append(reply.Copies.Discard, id)
 		}
 	case !pt.nodes.keepsCopies(node):
 		reply.Hold = append(reply.Hold, id)
 	case wanted && r.Condition.Retired && r.Condition.Code.SetsAside(): // nothing is left to order
 	default:
-		if reply.Copies.Retire = append(reply.Copies.Retire, retire); p.gaveUp(r) && r.Quarantined == "" {
+		reply.Copies.Retire = append(reply.Copies.Retire, retire)
+		if p.gaveUp(r) && r.Quarantined == "" {
 			reply.Hold = append(reply.Hold, id) // at once, because it may still find a majority
 		}
 	}
@@ -107,7 +109,8 @@ func (pt *partitionTracker) judgeLeftover(p *partition, r *metaapi.ReplicaReport
 		order.Aside = errcode.Ahead
 		return order, true
 	case p.Holes != nil && r.Member < p.Holes.Member && !isEmpty(r):
-		if order.Aside = errcode.Ahead; p.merged(r.Member) {
+		order.Aside = errcode.Ahead
+		if p.merged(r.Member) {
 			order.Aside = errcode.Salvaged
 		}
 		return order, true
@@ -115,7 +118,8 @@ func (pt *partitionTracker) judgeLeftover(p *partition, r *metaapi.ReplicaReport
 		if leader == nil || !r.Condition.Retired && pt.nodes.keepsCopies(left.node) { // the node decides once, so both histories must be known
 			return order, true
 		}
-		if order.Aside, order.Kept = errcode.Ahead, kept; ahead && trailOf(r).Forks(trailOf(leader)) {
+		order.Aside, order.Kept = errcode.Ahead, kept
+		if ahead && trailOf(r).Forks(trailOf(leader)) {
 			order.Kept.Index = min(kept.Index, shared)
 		}
 		return order, true

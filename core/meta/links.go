@@ -81,7 +81,8 @@ func (tx *tx) applyLinks(q *linksBody, since time.Time) ([]admin.LinkChange, ref
 	}
 	out := e.finish(q.DryRun)
 	if out.ok() && !q.DryRun {
-		if tx.pair.part, tx.pair.adopt = q.Pair, q.Adopt; q.Unpair && tx.state().Pair != nil {
+		tx.pair.part, tx.pair.adopt = q.Pair, q.Adopt
+		if q.Unpair && tx.state().Pair != nil {
 			tx.unpair()
 		}
 	}
@@ -203,7 +204,8 @@ func (e *linkEdit) putLink(k *link, edit linkrole.Edit) outcome {
 	if err := roles.Apply(k.LinkPart, t.ID, e.openFailover(t, k.Remote), edit); err != nil {
 		return refusedBy(err)
 	}
-	if k = roles.Named(k.Name); old == nil {
+	k = roles.Named(k.Name)
+	if old == nil {
 		e.resumeLost(t, k)
 		what := fmt.Sprintf("table %s, %s", k.Table, direction(k))
 		if !k.HoldsToken() {
@@ -364,7 +366,8 @@ func (e *linkEdit) stage(tables []*metaapi.Table) {
 	}
 	if e.last != st.settings.LastGeneration || e.removed != nil {
 		set := st.settings
-		if set.LastGeneration = e.last; e.removed != nil {
+		set.LastGeneration = e.last
+		if e.removed != nil {
 			set.RemovedLinks = e.removed
 		}
 		tx.putSettings(set)
@@ -515,7 +518,12 @@ func (tx *tx) unlinkTable(name string) outcome {
 		return done
 	}
 	t := *old
-	t.Linked, t.ReadOnly, t.Turn, t.NeedsRole, t.Streams, t.Inbound = false, "", "", false, unlinked(old), nil
+	t.Linked = false
+	t.ReadOnly = ""
+	t.Turn = ""
+	t.NeedsRole = false
+	t.Streams = unlinked(old)
+	t.Inbound = nil
 	tx.putTable(&t)
 	tx.l.log.Info("table unlinked", "table", name)
 	return done

@@ -66,7 +66,9 @@ func (lv *liveness) absorb(now time.Time, hb *metaapi.Heartbeat) *nodeSeen {
 	if !seen.at.IsZero() && now.Sub(seen.at) > lv.opts.NodeTimeout/2 || seen.heard && seen.hb.StartUnixMS != hb.StartUnixMS {
 		seen.returned = now
 	}
-	seen.at, seen.heard, seen.hb = now, true, *hb
+	seen.at = now
+	seen.heard = true
+	seen.hb = *hb
 	lv.noteCuts(now, hb.Node, hb.Cut)
 	seen.links = make(map[int32][]*metaapi.LinkReport, len(seen.links))
 	for i := range hb.Links {

@@ -101,7 +101,8 @@ func (s *Service) memberAPI(action string, change func(context.Context, keys.Nod
 		defer s.changingMembers.Unlock()
 		dryRun, bound := r.FormValue("dry_run") == "true", false
 		out := s.view(func(l *leading) outcome {
-			if bound = len(l.state.boundTables()) > 0; action == memberRemoved {
+			bound = len(l.state.boundTables()) > 0
+			if action == memberRemoved {
 				return l.checkOthersCommit(node)
 			}
 			return done

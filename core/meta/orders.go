@@ -109,7 +109,8 @@ func (l *leading) order(id keys.NodeID, overtaken bool, reply *metaapi.Heartbeat
 			reply.Hold = append(reply.Hold, rid)
 		}
 	}
-	if seen.judged = 0; len(reply.Remove)+len(reply.Hold)+len(reply.Copies.Retire) == 0 && !overtaken && decided {
+	seen.judged = 0
+	if len(reply.Remove)+len(reply.Hold)+len(reply.Copies.Retire) == 0 && !overtaken && decided {
 		seen.judged = l.parts.rows
 	}
 	slices.SortFunc(reply.Remove, func(a, b metaapi.RemoveReplica) int { return compareReplicas(keys.ReplicaID(a), keys.ReplicaID(b)) })

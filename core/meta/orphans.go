@@ -101,7 +101,8 @@ func (pt *partitionTracker) orderOrphan(node keys.NodeID, r *metaapi.ReplicaRepo
 	case aside:
 		return !discarded
 	default:
-		if reply.Hold = append(reply.Hold, id); canRetire {
+		reply.Hold = append(reply.Hold, id)
+		if canRetire {
 			reply.Copies.Retire = append(reply.Copies.Retire, salvage.Retire{Replica: id, Aside: errcode.Ahead})
 		}
 	}

@@ -134,7 +134,8 @@ func (e *linkEdit) checkPairPart(p *admin.PairPart) outcome {
 	if err := l.requireVersion(metaapi.Version4, "a pair"); err != nil {
 		return failed(wire.ErrInvalidVersion, "%v", err)
 	}
-	switch compact(&p.Config); {
+	compact(&p.Config)
+	switch {
 	case l.opts.Pairs == nil:
 		return failed(wire.ErrInvalidState, "pair %q: this control plane was built without duplication", p.Name)
 	case checkLinkName(p.Name) != nil:
@@ -164,7 +165,9 @@ func (tx *tx) unpair() {
 	for _, id := range st.tableIDs() {
 		if t := *st.tables[id]; t.ReadOnly == pairing.Unlinked && !tx.staged(tableRow(id)) {
 			if m := st.Pair.Member(id); m != nil && m.Copied && !t.Linked {
-				t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableDropped, tx.now.Unix(), tx.now.Unix()
+				t.Status = metaapi.TableDropped
+				t.DropUnix = tx.now.Unix()
+				t.DropExpireUnix = tx.now.Unix()
 			}
 			t.ReadOnly = ""
 			tx.putTable(&t)
@@ -180,7 +183,8 @@ func (tx *tx) recordInPair() outcome {
 		return done
 	}
 	var err error
-	if q.After, q.By = tx.l.pairSite(tx.overlay()), tx.by; next != nil {
+	q.After, q.By = tx.l.pairSite(tx.overlay()), tx.by
+	if next != nil {
 		next, err = tx.l.pairSite(tx.state()).Record(q.Request)
 	}
 	if err == nil && q.part != nil {
@@ -215,7 +219,11 @@ func (tx *tx) overlay() *state {
 
 // discard forgets what tx has staged.
 func (tx *tx) discard() {
-	tx.muts, tx.apply, tx.events, tx.index, tx.lastGeneration = nil, nil, nil, map[string]int{}, 0
+	tx.muts = nil
+	tx.apply = nil
+	tx.events = nil
+	tx.index = map[string]int{}
+	tx.lastGeneration = 0
 }
 
 func (tx *tx) putPair(next *pairing.State) {
@@ -248,7 +256,9 @@ func (tx *tx) dropPairLink(t *metaapi.Table) {
 	if k == nil {
 		return
 	}
-	t.Streams, t.Inbound, t.Turn = unlinked(t), nil, ""
+	t.Streams = unlinked(t)
+	t.Inbound = nil
+	t.Turn = ""
 	tx.delete(linkRow(k.Name), func(st *state) {
 		st.SetLink(k.Name, nil)
 		tx.l.links.Leases.Forget(k.Name)

@@ -62,7 +62,10 @@ func (pf *pairFollower) readCatalog(ctx context.Context) (changed bool) {
 	var known, self string
 	pf.view(func(l *leading) outcome {
 		if p := l.state.Pair; p != nil {
-			w, remote, known, self = l.pairWatch, l.state.Remotes[p.Remote], l.pairWatch.peer.Tag, l.links.Identity
+			w = l.pairWatch
+			remote = l.state.Remotes[p.Remote]
+			known = l.pairWatch.peer.Tag
+			self = l.links.Identity
 		}
 		return done
 	})
@@ -85,11 +88,13 @@ func (pf *pairFollower) readCatalog(ctx context.Context) (changed bool) {
 
 func (w *pairWatch) hear(answer admin.CatalogAnswer, asked time.Time, err error) {
 	refused, _ := errors.AsType[*admin.RefusedError](err)
-	if w.rejected = refused != nil && refused.Status < http.StatusInternalServerError; err != nil {
+	w.rejected = refused != nil && refused.Status < http.StatusInternalServerError
+	if err != nil {
 		w.trouble = err.Error()
 		return
 	}
-	if w.asked, w.trouble = asked, ""; answer.Catalog != nil {
+	w.asked, w.trouble = asked, ""
+	if answer.Catalog != nil {
 		w.peer = answer
 	}
 }

@@ -96,7 +96,8 @@ func (c *pairCluster) PutLink(q pairing.LinkOrder) error {
 	if out := e.putLink(&link{LinkPart: part}, edit); !out.ok() {
 		return errorOf(out)
 	}
-	if e.forgetFailovers(); len(e.links) > maxLinks {
+	e.forgetFailovers()
+	if len(e.links) > maxLinks {
 		return fmt.Errorf("a cluster has at most %d links: exclude tables from the pair", maxLinks)
 	}
 	if table := e.links[q.Name].TableID; q.WritesAtPeer {
@@ -116,7 +117,9 @@ func (c *pairCluster) PutLink(q pairing.LinkOrder) error {
 const switchEvery = 30 * time.Second
 
 func (c *pairCluster) Switch(link string) error {
-	s, now, prefix := c.tx.l.s, c.tx.now, fmt.Sprintf("pair-%.8s-", pairing.Hash(link))
+	s := c.tx.l.s
+	now := c.tx.now
+	prefix := fmt.Sprintf("pair-%.8s-", pairing.Hash(link))
 	for id, j := range c.tx.state().jobs {
 		switch {
 		case !strings.HasPrefix(id, prefix) || j.Ended() && now.Sub(time.Unix(j.CreateUnix, 0)).Abs() > switchEvery:
@@ -182,7 +185,8 @@ func (l *leading) linkIsDrained(k *link) bool {
 		patience = stalledFor
 	}
 	for _, r := range in.Reports {
-		if now.indexes += r.Index; r.Unread || r.State == admin.LinkUnreported || r.QueuedBytes > 0 && !k.Consistent() {
+		now.indexes += r.Index
+		if r.Unread || r.State == admin.LinkUnreported || r.QueuedBytes > 0 && !k.Consistent() {
 			patience = stalledFor
 		}
 	}

@@ -41,7 +41,8 @@ func (r *rebuilder) holdStaleNodes() {
 func staleMajority(p *partition, copies []replicaCopy) []replicaCopy {
 	var applied uint64
 	for _, c := range copies {
-		if applied = max(applied, c.Applied); c.Serving {
+		applied = max(applied, c.Applied)
+		if c.Serving {
 			return nil
 		}
 	}
@@ -57,7 +58,9 @@ func staleMajority(p *partition, copies []replicaCopy) []replicaCopy {
 // hold starts a new generation of a node, after its members were recorded in the first.
 func (r *rebuilder) hold(id keys.NodeID, why string) {
 	if n := r.state.nodes[id]; n.Wiped == "" {
-		n.Generation, n.Wiped, n.WipedUnix = 2, why, r.now.Unix()
+		n.Generation = 2
+		n.Wiped = why
+		n.WipedUnix = r.now.Unix()
 		r.problem("the replicas of node %d stay on hold, because %s: afterwards, run pegasus unsafe recover for partitions without a quorum", id, why)
 	}
 }

@@ -60,7 +60,9 @@ func (pt *partitionTracker) hasNoQuorum(p *partition) bool {
 	if p.Recover != 0 {
 		return pt.recoveryStuck(p)
 	}
-	voters, well, candidate := 0, 0, false
+	voters := 0
+	well := 0
+	candidate := false
 	for i := range p.Members {
 		if m := &p.Members[i]; !m.Learner {
 			voters++
@@ -150,7 +152,9 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 	plan := pt.planRecovery(p)
 	switch best, awaited := plan.best, pt.awaited(p); {
 	case awaited != 0:
-		out.Why, out.Pending, plan = fmt.Sprintf("node %d has yet to report on its replicas: repeat in some seconds", awaited), true, recoveryPlan{}
+		out.Why = fmt.Sprintf("node %d has yet to report on its replicas: repeat in some seconds", awaited)
+		out.Pending = true
+		plan = recoveryPlan{}
 	case best.ReplicaReport == nil && !pt.state.repairsDamage() && len(pt.copiesOf(p)) > 0:
 		out.Why = "no reachable node has a usable replica, and merging damaged ones needs cluster version 4: see pegasus cluster upgrade status"
 	case best.ReplicaReport == nil && slices.ContainsFunc(pt.parentCopies(p), p.mayBeIn):
@@ -158,8 +162,12 @@ func (pt *partitionTracker) recovery(t *metaapi.Table, p *partition) admin.Recov
 	case best.ReplicaReport == nil:
 		out.Why = "no reachable node has a usable replica"
 	default:
-		out.Node, out.Member, out.OnHold, out.Lossless = uint32(best.node), best.Member, best.lost, plan.lossless
-		if out.LastIndex = best.LastIndex; best.NewestMicros != 0 {
+		out.Node = uint32(best.node)
+		out.Member = best.Member
+		out.OnHold = best.lost
+		out.Lossless = plan.lossless
+		out.LastIndex = best.LastIndex
+		if best.NewestMicros != 0 {
 			out.Newest = time.UnixMicro(int64(best.NewestMicros)).UTC()
 		}
 		if seen := pt.seen[p.ID]; seen != nil && seen.applied > best.LastIndex {
@@ -221,7 +229,8 @@ func (s *Service) apiRecover(r *http.Request, q admin.Recover) (none, outcome) {
 		var lossy []keys.PartitionID
 		for _, id := range ids {
 			p := tx.state().partitions[id].clone()
-			if tx.recover(p, tx.l.parts.planRecovery(p)); !p.Lossless {
+			tx.recover(p, tx.l.parts.planRecovery(p))
+			if !p.Lossless {
 				lossy = append(lossy, id)
 			}
 			tx.putPartition(p)
@@ -291,7 +300,10 @@ func (tx *tx) recover(p *partition, plan recoveryPlan) {
 	m.Generation = tx.state().generation(m.Node)
 	l.parts.noteLeaving(p, []member{m})
 	p.setOperator(nil, tx.now)
-	p.Members, p.ConfIndex, p.Initial, p.Recover = []member{m}, 0, nil, m.Number
+	p.Members = []member{m}
+	p.ConfIndex = 0
+	p.Initial = nil
+	p.Recover = m.Number
 	p.Epoch = max(p.Epoch, l.nodes.epochOf(p.ID)) + 1
 	l.parts.forget(p.ID)
 	l.log.Warn("recovering a partition", "partition", p.ID.String(), "member", m.Number, "node", m.Node, "epoch", p.Epoch, "may_lose_writes", !plan.lossless)
@@ -408,13 +420,16 @@ func (tx *tx) recovered(p *partition) bool {
 		}
 	}
 	tx.l.log.Warn("a partition was recovered", "partition", p.ID.String(), "epoch", p.Epoch)
-	p.Recover, p.Lossless, p.Sources = 0, false, nil
+	p.Recover = 0
+	p.Lossless = false
+	p.Sources = nil
 	return true
 }
 
 func (tx *tx) noteSalvaged(p *partition, r *metaapi.ReplicaReport) {
 	found := holes{r.Member, cmp.Or(r.Split.Count, tx.state().tables[p.ID.Table].OriginalCount()), r.Condition.Holes, [][]salvage.Source{p.Sources}}
-	if p.noteMerged(r.Member, p.Sources); len(found.Ranges) == 0 {
+	p.noteMerged(r.Member, p.Sources)
+	if len(found.Ranges) == 0 {
 		tx.partitionEvent(p.ID, "salvaged", "was rebuilt with every key, up to the last write that the merged replicas still had")
 		return
 	}

@@ -202,7 +202,9 @@ func (l *leading) notePastRefusals(now time.Time, periods []refusallog.Period) {
 // noteEndingRefusals logs the start of a period at the latest in the write that may end it. After that
 // write, no row would show it to the next leader.
 func (tx *tx) noteEndingRefusals() {
-	rs, by, others := tx.l.refusals, tx.by, tx.events
+	rs := tx.l.refusals
+	by := tx.by
+	others := tx.events
 	if len(others) == 0 { // each change of a table has an event
 		return
 	}
@@ -284,7 +286,8 @@ func (rs *openRefusals) note(tx *tx, cause, action string, tables []string) {
 	all := *rs.byCause[cause][tables[0]]
 	for _, table := range tables {
 		r := rs.byCause[cause][table]
-		if all.periods = max(all.periods, r.periods); r.ended.After(all.ended) {
+		all.periods = max(all.periods, r.periods)
+		if r.ended.After(all.ended) {
 			all.ended = r.ended
 		}
 	}

@@ -40,7 +40,8 @@ func (r *round) compute() {
 	r.tooLarge, r.pressure = placement.TooLarge(r.topology, r.rules), placement.Pressures(r.topology, r.rules)
 	r.operators = placement.Plan(r.topology, r.rules)
 	planner := placement.NewPlanner(r.topology, r.rules)
-	if r.awaitingSites = planner.AwaitingSites(); len(r.topology.Partitions) > largePartitions {
+	r.awaitingSites = planner.AwaitingSites()
+	if len(r.topology.Partitions) > largePartitions {
 		r.planner = planner
 	}
 }
@@ -79,7 +80,8 @@ func (b *balancer) plan(tx *tx) {
 			batch = append(batch, r.operators[0])
 		}
 	}
-	if b.start(tx, batch, tx.now.Sub(b.moved) < b.opts.TransferPause); len(r.operators) > 0 {
+	b.start(tx, batch, tx.now.Sub(b.moved) < b.opts.TransferPause)
+	if len(r.operators) > 0 {
 		return // the next write takes more, as when all leaders return to their home site
 	}
 	b.round = nil
@@ -114,7 +116,9 @@ func (b *balancer) stillFits(r *round, rules placement.Rules, op *placement.Oper
 		return false
 	}
 	then, now := r.topology.Partitions[i], b.topologyPartition(row)
-	now.SizeBytes, now.Load, now.Resting = then.SizeBytes, then.Load, then.Resting
+	now.SizeBytes = then.SizeBytes
+	now.Load = then.Load
+	now.Resting = then.Resting
 	if !reflect.DeepEqual(then, now) {
 		return false
 	}

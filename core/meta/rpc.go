@@ -48,7 +48,8 @@ func (s caller) command(run func(*tx), answered func(outcome)) {
 	paired := done
 	judged := func(tx *tx) {
 		tx.by = s.by
-		if run(tx); s.link == "" { // the others share a write, and change only a link's role
+		run(tx)
+		if s.link == "" { // the others share a write, and change only a link's role
 			paired = tx.recordInPair()
 		}
 	}

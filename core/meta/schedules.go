@@ -88,7 +88,11 @@ func (tx *tx) putSchedule(c *job.Schedule) (*job.Schedule, outcome) {
 	c.DoneUnix = tx.l.opts.Now().Unix()
 	c.MadeUnix = c.DoneUnix
 	if old != nil {
-		c.MadeUnix, c.Paused, c.LastJob, c.GoodJob, c.GoodUnix = old.MadeUnix, cmp.Or(c.Paused, old.Paused), old.LastJob, old.GoodJob, old.GoodUnix
+		c.MadeUnix = old.MadeUnix
+		c.Paused = cmp.Or(c.Paused, old.Paused)
+		c.LastJob = old.LastJob
+		c.GoodJob = old.GoodJob
+		c.GoodUnix = old.GoodUnix
 	}
 	tx.stageSchedule(c)
 	return c, done
@@ -165,7 +169,8 @@ func (sc *scheduler) runSchedule(c *job.Schedule, now time.Time) {
 		if _, err := sc.board.Get(id); errors.Is(err, job.ErrNotFound) {
 			forget := sc.attribute(id, "schedule "+c.Name)
 			sc.board.Create(now, id, c.Kind, c.Spec, func(_ *job.Job, err error) {
-				if forget(); err != nil {
+				forget()
+				if err != nil {
 					sc.log.Warn("a schedule cannot start its job", "schedule", c.Name, "job", id, "error", err)
 				}
 			})

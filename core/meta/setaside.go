@@ -219,7 +219,8 @@ func (pt *partitionTracker) describeLosses(t *metaapi.Table, p *partition, out *
 	if p.Holes != nil {
 		out.LostRanges = len(p.Holes.Ranges)
 	}
-	if out.Recovering = p.Recover != 0; pt.hasNoQuorum(p) {
+	out.Recovering = p.Recover != 0
+	if pt.hasNoQuorum(p) {
 		out.Recovery = new(pt.recovery(t, p))
 	}
 	for _, c := range pt.copiesOf(p) {
@@ -307,7 +308,8 @@ func (tx *tx) discardAside(id keys.PartitionID, confirmed []uint64) outcome {
 		if a.Discarded {
 			continue
 		}
-		if named[a.Member]--; named[a.Member] < 0 {
+		named[a.Member]--
+		if named[a.Member] < 0 {
 			return failed(wire.ErrInvalidState, "node %d has set a replica of partition %s aside since: save its rows too, and repeat the command", a.Node, id)
 		}
 		p.Aside[i].Discarded = true

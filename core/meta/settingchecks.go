@@ -26,7 +26,8 @@ func (s *Service) checkSetting(command func(*tx) outcome, check func(SettingChec
 		return done
 	}
 	valid := false
-	if s.discarding(func(tx *tx) { valid = command(tx).ok() }); !valid {
+	s.discarding(func(tx *tx) { valid = command(tx).ok() })
+	if !valid {
 		return done // the command will say why not
 	}
 	return refusedSetting(check(s.opts.SettingChecks))

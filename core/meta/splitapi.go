@@ -207,7 +207,9 @@ func (tx *tx) beginSplit(table int32, split metaapi.TableSplit) outcome {
 		return out
 	}
 	next := *t
-	split.Phase, split.Lineage, next.Split = metaapi.SplitPreparing, tx.newLineage(t), &split
+	split.Phase = metaapi.SplitPreparing
+	split.Lineage = tx.newLineage(t)
+	next.Split = &split
 	tx.putTable(&next)
 	tx.l.log.Info("partition split begins", "table", t.Name, "from", split.From, "job", split.Job)
 	return done
@@ -234,7 +236,8 @@ func (s *Service) SplitProgress(table int32) (p SplitProgress, err error) {
 			err = fmt.Errorf("table %d: %w", table, ErrNoTable)
 			return done
 		}
-		if p.Table = *t; t.Split == nil {
+		p.Table = *t
+		if t.Split == nil {
 			return done
 		}
 		var pending []*partition

@@ -102,9 +102,13 @@ func (sp *splitter) reconcile(tx *tx, t *metaapi.Table) {
 	next.Split = &split
 	switch split.Phase {
 	case metaapi.SplitPreparing:
-		next.OriginalPartitionCount, next.PartitionCount, split.Phase = t.OriginalCount(), 2*split.From, metaapi.SplitDividing
+		next.OriginalPartitionCount = t.OriginalCount()
+		next.PartitionCount = 2 * split.From
+		split.Phase = metaapi.SplitDividing
 	case metaapi.SplitDividing:
-		next.RefuseScansUnix, split.Phase, split.Paused = tx.now.Unix()+split.ScanRefusalSeconds, metaapi.SplitPurging, false
+		next.RefuseScansUnix = tx.now.Unix() + split.ScanRefusalSeconds
+		split.Phase = metaapi.SplitPurging
+		split.Paused = false
 	case metaapi.SplitPurging:
 		next.Split = nil
 	}
@@ -191,7 +195,10 @@ func (sp *splitter) recoverChildren(tx *tx, t *metaapi.Table) {
 			c.NextMember++
 		}
 		c.setOperator(nil, tx.now)
-		c.Members, c.ConfIndex, c.Unborn, c.Recover = []member{*heir}, 0, true, heir.Number
+		c.Members = []member{*heir}
+		c.ConfIndex = 0
+		c.Unborn = true
+		c.Recover = heir.Number
 		c.Epoch = max(child.Epoch, sp.nodes.epochOf(c.ID)) + 1
 		tx.putPartition(c)
 		sp.parts.forget(c.ID)

@@ -50,7 +50,8 @@ func (lv *liveness) siteUnconfirmed(n *node) bool {
 // restoredEnvs drops a backup's consent, which was given for another situation, unless the table needs it.
 func (s *state) restoredEnvs(envs map[string]string, replicas int32) map[string]string {
 	without := maps.Clone(envs)
-	if delete(without, spread.AllowMajorityEnv); s.checkSitesFit(&metaapi.Table{ReplicaCount: replicas, Envs: without}).ok() {
+	delete(without, spread.AllowMajorityEnv)
+	if s.checkSitesFit(&metaapi.Table{ReplicaCount: replicas, Envs: without}).ok() {
 		return without
 	}
 	return envs
@@ -170,10 +171,12 @@ func (l *leading) checkOthersCommit(id keys.NodeID) outcome {
 			continue
 		}
 		voter := spread.Voter{Node: m.Node, Current: m.Alive}
-		if now = append(now, voter); m.Node == uint32(id) {
+		now = append(now, voter)
+		if m.Node == uint32(id) {
 			continue
 		}
-		if after = append(after, voter); faults.Impaired(m.Node) != "" {
+		after = append(after, voter)
+		if faults.Impaired(m.Node) != "" {
 			why = fmt.Sprintf("node %d: %s", m.Node, faults.Impaired(m.Node))
 		}
 	}

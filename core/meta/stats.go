@@ -34,7 +34,9 @@ func (s *Service) Stats() (out Stats) {
 	s.view(func(l *leading) outcome {
 		out = Stats{Leads: true, Term: l.term, Operators: l.state.operators(), NodesAlive: l.nodes.aliveNodes()}
 		out.NodesDead = len(l.nodes.sortedNodes()) - out.NodesAlive
-		lead, tables, judge = l, l.state.availableTables(), l.spreadJudge()
+		lead = l
+		tables = l.state.availableTables()
+		judge = l.spreadJudge()
 		return done
 	})
 	for _, t := range tables {
@@ -42,7 +44,8 @@ func (s *Service) Stats() (out Stats) {
 		var voters []spread.Group
 		s.locked(func() {
 			if out.Leads = s.lead == lead; out.Leads && lead.state.tables[t.ID] != nil {
-				if stats = lead.parts.tableStats(t); judge.Control() != (spread.Survival{}) {
+				stats = lead.parts.tableStats(t)
+				if judge.Control() != (spread.Survival{}) {
 					voters = lead.parts.votersOf(t)
 				}
 			}

@@ -66,7 +66,9 @@ func (ss streamStatus) apiStreams(all bool) []admin.Stream {
 
 func (ss streamStatus) apiStream(t *metaapi.Table, s *metaapi.Stream) admin.Stream {
 	out := ss.monitor.Side(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
-	out.Generation, out.Paused, out.Retention = s.Generation, s.Paused, ss.monitor.Retention(t, s, out)
+	out.Generation = s.Generation
+	out.Paused = s.Paused
+	out.Retention = ss.monitor.Retention(t, s, out)
 	if out.State == metaapi.LinkRunning && out.LagMS > maxStreamLag.Milliseconds() {
 		out.State = streamLagging
 	}

@@ -224,7 +224,9 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 		return failed(wire.ErrInvalidParameters, "table %q: cannot retain its data for %d seconds: the limit is %d", name, hold, maxHoldSeconds)
 	}
 	t := *old
-	t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableDropped, tx.now.Unix(), tx.now.Unix()+hold
+	t.Status = metaapi.TableDropped
+	t.DropUnix = tx.now.Unix()
+	t.DropExpireUnix = tx.now.Unix() + hold
 	tx.dropPairLink(&t)
 	startDrain(&t)
 	set := tx.state().settings
@@ -255,8 +257,15 @@ func (tx *tx) recallTable(id int32, newName string) (*metaapi.Table, outcome) {
 	if out := tx.freeName(t.Name); !out.ok() {
 		return nil, out
 	}
-	t.Status, t.DropUnix, t.DropExpireUnix = metaapi.TableCreating, 0, 0             // until every partition is seen to serve
-	t.Linked, t.ReadOnly, t.Turn, t.NeedsRole, t.Inbound = false, "", "", false, nil // it has missed its peers' writes meanwhile
+	t.Status = metaapi.TableCreating // until every partition is seen to serve
+	t.DropUnix = 0
+	t.DropExpireUnix = 0
+	// The table is unlinked, because it has missed its peers' writes meanwhile.
+	t.Linked = false
+	t.ReadOnly = ""
+	t.Turn = ""
+	t.NeedsRole = false
+	t.Inbound = nil
 	// Streams restart in a new generation: an archive must not span the time in which the table was
 	// dropped, when another table may have had its name.
 	t.Streams = nil

@@ -137,7 +137,9 @@ func (pt *partitionTracker) absorbReport(from keys.NodeID, r *metaapi.ReplicaRep
 		if r.Epoch > seen.epoch { // terms of different epochs have no order
 			pt.depose(seen)
 		}
-		seen.members, seen.confIndex, seen.epoch = r.Members, r.ConfIndex, r.Epoch
+		seen.members = r.Members
+		seen.confIndex = r.ConfIndex
+		seen.epoch = r.Epoch
 		pt.agenda.add(p.ID)
 	}
 	if r.Role == metaapi.RoleLeader && r.Epoch >= seen.epoch && r.Term >= seen.term {
@@ -150,7 +152,11 @@ func (pt *partitionTracker) depose(seen *partitionSeen) {
 	if seen.serving {
 		seen.stopped = pt.opts.Now()
 	}
-	seen.leader, seen.term, seen.serving, seen.lagging, seen.verified = 0, 0, false, nil, verification{}
+	seen.leader = 0
+	seen.term = 0
+	seen.serving = false
+	seen.lagging = nil
+	seen.verified = verification{}
 	pt.version++
 }
 
@@ -165,7 +171,11 @@ func (pt *partitionTracker) newLeader(id keys.PartitionID, seen *partitionSeen, 
 	if seen.serving && !r.Serving {
 		seen.stopped = pt.opts.Now()
 	}
-	seen.leader, seen.node, seen.term, seen.serving, seen.lagging = r.Member, from, r.Term, r.Serving, r.Lagging
+	seen.leader = r.Member
+	seen.node = from
+	seen.term = r.Term
+	seen.serving = r.Serving
+	seen.lagging = r.Lagging
 	if r.Load != nil {
 		seen.load = *r.Load
 	}
@@ -282,7 +292,9 @@ func (pt *partitionTracker) adopt(p *partition) bool {
 	}
 	pt.noteLeaving(p, members)
 	p.noteVacated(members, int(pt.state.tables[p.ID.Table].ReplicaCount))
-	p.Members, p.ConfIndex, p.Epoch = members, seen.confIndex, seen.epoch
+	p.Members = members
+	p.ConfIndex = seen.confIndex
+	p.Epoch = seen.epoch
 	p.dropInitial()
 	return true
 }

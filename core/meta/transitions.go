@@ -27,7 +27,9 @@ func (e *linkEdit) rolesOf(table int32) *linkrole.Table {
 	if changed, ok := e.roles[table]; ok {
 		t.Links = changed
 	}
-	t.Cluster, t.Now, t.NextSyncID = e, e.tx.now, e.number
+	t.Cluster = e
+	t.Now = e.tx.now
+	t.NextSyncID = e.number
 	return t
 }
 
@@ -39,7 +41,9 @@ func (e *linkEdit) adopt(table int32, t *linkrole.Table) {
 	for _, k := range t.Links {
 		e.links[k.Name] = k
 	}
-	e.roles[table], e.touched[table], e.changes = t.Links, true, append(e.changes, t.Changes...)
+	e.roles[table] = t.Links
+	e.touched[table] = true
+	e.changes = append(e.changes, t.Changes...)
 }
 
 func (e *linkEdit) run(name string, step links.Transition) outcome {

@@ -38,7 +38,8 @@ func recoveredCount(t *metaapi.Table, after uint64, copies []replicaCopy) (count
 }
 
 func undivided(t metaapi.Table, count int32) *metaapi.Table {
-	if t.PartitionCount, t.Split = count, nil; count == t.OriginalPartitionCount {
+	t.PartitionCount, t.Split = count, nil
+	if count == t.OriginalPartitionCount {
 		t.OriginalPartitionCount = 0
 	}
 	return &t

@@ -70,7 +70,9 @@ func abandoned(self *metaapi.RollCall, st replica.Status, answers map[keys.NodeI
 	const cause = "a majority was started from old disks, and went on without changes that this member had applied"
 	own := trailOf(self.Log)
 	voters := slices.DeleteFunc(slices.Clone(st.Members), func(m replica.Member) bool { return m.Learner })
-	lacking, led, why := 0, st.Serving, ""
+	lacking := 0
+	led := st.Serving
+	why := ""
 	for _, node := range slices.Sorted(maps.Keys(answers)) {
 		a := answers[node]
 		if a.Log == nil || a.Epoch != self.Epoch || !a.Confirmed {
@@ -134,7 +136,10 @@ func (m *Member) withdraw() {
 	for number, known := range m.roll.Members {
 		next.Members[number] = metaapi.KnownMember{Incarnation: known.Incarnation}
 	}
-	m.roll, m.stale, m.confirmed, m.waits = &next, true, false, m.abandoned
+	m.roll = &next
+	m.stale = true
+	m.confirmed = false
+	m.waits = m.abandoned
 }
 
 func (m *Member) noteLog(member uint64, formed bool, s *memberlog.Summary) {

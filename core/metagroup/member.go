@@ -288,16 +288,22 @@ func (m *Member) absorb(self *metaapi.RollCall, confIndex uint64, v view) (retir
 	for _, node := range slices.Sorted(maps.Keys(m.answers)) {
 		a := m.answers[node]
 		m.learn(a.Addrs)
-		m.versions[node], m.damage[node], m.places[node] = a.Versions, a.Damage, a.Place
+		m.versions[node] = a.Versions
+		m.damage[node] = a.Damage
+		m.places[node] = a.Place
 		if a.Serving {
 			m.serving = node
 		}
 		if m.confirmed && (a.Epoch == self.Epoch || confIndex == 0) && removed(self, confIndex, a) {
-			m.confirmed, m.sequence, m.waits = false, self.LogSequence, "it was removed from the group"
+			m.confirmed = false
+			m.sequence = self.LogSequence
+			m.waits = "it was removed from the group"
 		}
 		// Configuration indexes of different epochs are not comparable, so only the leader's list counts.
 		if m.confirmed && a.Epoch > self.Epoch && removed(self, 0, a) {
-			m.confirmed, m.sequence, m.waits = false, self.LogSequence, "the control plane was rebuilt"
+			m.confirmed = false
+			m.sequence = self.LogSequence
+			m.waits = "the control plane was rebuilt"
 		}
 	}
 	retired = !m.confirmed && v.removes(self.Node) && !slices.Contains(v.nodes(), self.Node)
@@ -320,12 +326,16 @@ func (m *Member) describe() (self *metaapi.RollCall, st replica.Status, broken s
 	if g == nil {
 		id, why, ok := m.opts.Host.Failed()
 		if ok {
-			self.Member, self.Formed, broken = id.Member, true, "its replica does not open: "+why
+			self.Member = id.Member
+			self.Formed = true
+			broken = "its replica does not open: " + why
 		}
 		return self, st, broken
 	}
 	st = g.Status()
-	self.Member, self.Formed, self.Epoch = g.ID().Member, true, st.Epoch
+	self.Member = g.ID().Member
+	self.Formed = true
+	self.Epoch = st.Epoch
 	self.Log = summarize(g, st, self.Confirmed)
 	if st.Quarantined != "" {
 		m.mu.Lock()
@@ -399,7 +409,11 @@ func (m *Member) RollCall(_ context.Context, q *metaapi.RollCall) (*metaapi.Roll
 		active := m.Ready() == nil
 		st := g.Status()
 		reply.Log = summarize(g, st, active)
-		reply.Member, reply.Formed, reply.ConfIndex, reply.Serving, reply.Epoch = g.ID().Member, true, st.ConfIndex, st.Serving, st.Epoch
+		reply.Member = g.ID().Member
+		reply.Formed = true
+		reply.ConfIndex = st.ConfIndex
+		reply.Serving = st.Serving
+		reply.Epoch = st.Epoch
 		for _, member := range st.Members {
 			reply.Members = append(reply.Members, metaapi.Member(member))
 			if member.Number == st.Leader {

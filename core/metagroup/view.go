@@ -51,7 +51,9 @@ func (m *Member) newestView(answers map[keys.NodeID]*metaapi.RollCallReply) view
 			v.roster = a.Roster
 		}
 		if a.Epoch > v.epoch || a.ConfIndex > v.confIndex {
-			v.members, v.epoch, v.confIndex = a.Members, a.Epoch, a.ConfIndex
+			v.members = a.Members
+			v.epoch = a.Epoch
+			v.confIndex = a.ConfIndex
 		}
 	}
 	return v

@@ -177,7 +177,10 @@ func (b *Builder) Seal(kind Kind, term uint64, ts, closed hlc.Timestamp) []byte 
 		b.buf = append(b.buf, make([]byte, headerBytes)...)
 	}
 	h := b.buf[:headerBytes]
-	h[0], h[1], h[2], h[3] = magic, kind.version(), byte(kind), 0
+	h[0] = magic
+	h[1] = kind.version()
+	h[2] = byte(kind)
+	h[3] = 0
 	binary.BigEndian.PutUint64(h[4:], term)
 	binary.BigEndian.PutUint64(h[12:], uint64(ts))
 	binary.BigEndian.PutUint64(h[20:], uint64(closed))

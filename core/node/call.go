@@ -107,7 +107,8 @@ func (c *call) answered(status int32, took time.Duration, bytes int) {
 		c.h.opts.OnAnswer(c.op.Write(), took)
 	}
 	broken := status == wire.StatusIOError || status == wire.StatusCorruption
-	if c.record(broken, took, bytes); broken {
+	c.record(broken, took, bytes)
+	if broken {
 		c.p.stats.Failed(c.op)
 	}
 }

@@ -225,7 +225,9 @@ func (c *Cuts) serve(ctx context.Context, q *cutQuery) *cutReply {
 	for range q.Partitions {
 		select {
 		case a := <-answers:
-			reply.Clock, reply.Places[a.at], reply.Stood = max(reply.Clock, a.clock), a.place, max(reply.Stood, a.stood)
+			reply.Clock = max(reply.Clock, a.clock)
+			reply.Places[a.at] = a.place
+			reply.Stood = max(reply.Stood, a.stood)
 			if a.err != nil && reply.Code == "" {
 				reply.Refusal = refusalOf(a.err)
 			}

@@ -91,7 +91,9 @@ func (w *diskWatch) newest() diskReading {
 // look returns how full the disks are, and whether that has become too full, or is no longer.
 func (w *diskWatch) look() (disks []metaapi.Disk, changed bool, err error) {
 	r := w.newest()
-	disks, full, err := r.disks, r.starved, r.err
+	disks = r.disks
+	full := r.starved
+	err = r.err
 	for _, d := range disks {
 		full = full || d.AvailableBytes < w.needed(d.CapacityBytes)
 	}

@@ -320,7 +320,9 @@ func (s *source) describe(n *Node) error {
 	}
 	s.header.Incarnation = export.IncarnationOf(n.opts.Identity.ClusterUUID(), s.id.Table, table.CreateUnix)
 	s.header.Salvaged, s.header.Fillable = c.Salvaged, c.Fillable
-	s.header.Holes, s.header.Trail, s.header.DiskFull = c.Holes, c.Trail, n.handler.diskFull.Load()
+	s.header.Holes = c.Holes
+	s.header.Trail = c.Trail
+	s.header.DiskFull = n.handler.diskFull.Load()
 	if c.Owner.Original < max(c.Owner.Count, table.PartitionCount) {
 		s.header.OriginalPartitions, s.header.Splitting = c.Owner.Original, c.Owner.Count < table.PartitionCount
 	}

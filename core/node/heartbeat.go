@@ -48,7 +48,9 @@ func (n *Node) Beat(ctx context.Context) error {
 			continue
 		}
 		if err == nil {
-			n.leader, n.silent, n.alone = addr, false, 0
+			n.leader = addr
+			n.silent = false
+			n.alone = 0
 			n.differ.Answered(hb, reply)
 			n.handler.SetRoles(sent, reply.Roles)
 			n.refusals.accepted(sent, n.handler.partitions.lapses())
@@ -79,7 +81,8 @@ const (
 
 func (n *Node) warnAlone(err error) {
 	now := n.opts.Clock()
-	if n.alone++; n.alone == 1 {
+	n.alone++
+	if n.alone == 1 {
 		n.warnAt = now.Add(warnAfter)
 	}
 	if now.Before(n.warnAt) {
@@ -366,7 +369,8 @@ func (n *Node) pushDescriptors() {
 				n.log.Debug("table descriptor not written, trying again with the next heartbeat", "partition", id.String(), "error", err)
 			}
 		})
-		if pushed++; pushed == maxPushes {
+		pushed++
+		if pushed == maxPushes {
 			n.Notify() // a switchover of many tables waits for the rest
 			return
 		}

@@ -79,7 +79,8 @@ func (s *keySummary) add(key []byte) {
 func (s *keySummary) fade(factor float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.total *= factor; s.total < 0.5 {
+	s.total *= factor
+	if s.total < 0.5 {
 		s.slots, s.total = nil, 0
 	}
 	for i := range s.slots {

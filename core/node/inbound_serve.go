@@ -316,7 +316,9 @@ func (d *Delivery) parse(data []byte) (rest []byte, err error) {
 		if len(data) < countsBytes {
 			return nil, errors.New("the data is truncated")
 		}
-		d.Split, d.Partitions, data = int32(be.Uint32(data)), int32(be.Uint32(data[4:])), data[countsBytes:]
+		d.Split = int32(be.Uint32(data))
+		d.Partitions = int32(be.Uint32(data[4:]))
+		data = data[countsBytes:]
 	}
 	if flags&flagTimelines == 0 {
 		return data, nil

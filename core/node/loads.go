@@ -315,7 +315,8 @@ func (l *Loads) make(here Loader, q *load.Query) (*load.Making, error) {
 		l.queue = append(l.queue, m)
 		wake.Signal(l.wake)
 	}
-	if m.asked = time.Now(); m.ended && m.err != nil {
+	m.asked = time.Now()
+	if m.ended && m.err != nil {
 		delete(l.makings, key)
 		return nil, m.err
 	}
@@ -551,7 +552,8 @@ func (l *Loads) end(ctx context.Context, g *errgroup.Group, here Loader, id stri
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if e.busy = false; copying {
+		e.busy = false
+		if copying {
 			e.since = now
 		}
 		return nil

@@ -41,7 +41,10 @@ func (m *meter) update(now time.Time, leads bool, stats *metrics.Replica) (fade 
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !leads {
-		m.since, m.sums, m.weight, m.reported = time.Time{}, [4]float64{}, 0, nil
+		m.since = time.Time{}
+		m.sums = [4]float64{}
+		m.weight = 0
+		m.reported = nil
 		return 0, nil
 	}
 	if m.since.IsZero() {

@@ -33,7 +33,8 @@ func (n *neighbours) note(table int32, now time.Time) {
 	if last == table || time.Duration(now.UnixNano()-n.changed.Load()).Abs() < 100*time.Millisecond {
 		return
 	}
-	if n.table.Store(table); last != 0 {
+	n.table.Store(table)
+	if last != 0 {
 		n.changed.Store(now.UnixNano())
 	}
 }

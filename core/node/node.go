@@ -239,7 +239,10 @@ func New(opts Options) (*Node, error) {
 
 func (n *Node) handlerOptions(t Tools) HandlerOptions {
 	h := n.opts.Handler
-	h.Server, h.Clock, h.Rand, h.Logger = n.opts.ClientAddr, n.opts.Clock, n.opts.Rand, n.opts.Logger
+	h.Server = n.opts.ClientAddr
+	h.Clock = n.opts.Clock
+	h.Rand = n.opts.Rand
+	h.Logger = n.opts.Logger
 	h.Tools = t
 	h.Find = func(p keys.PartitionID) Replica {
 		if g := n.opts.Host.Find(p); g != nil {
@@ -300,7 +303,9 @@ func (n *Node) Joined() bool {
 // Ready says why the node does not take part yet, nil when it does.
 func (n *Node) Ready() error {
 	n.mu.Lock()
-	joined, waits, refused := n.joined, n.waits, n.refused
+	joined := n.joined
+	waits := n.waits
+	refused := n.refused
 	n.mu.Unlock()
 	switch {
 	case refused != nil:
@@ -328,7 +333,8 @@ func (n *Node) HoldSweep(p keys.PartitionID) (release func()) {
 	return sync.OnceFunc(func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		if n.sweepHolds[p]--; n.sweepHolds[p] == 0 {
+		n.sweepHolds[p]--
+		if n.sweepHolds[p] == 0 {
 			delete(n.sweepHolds, p)
 		}
 	})

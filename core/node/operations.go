@@ -115,7 +115,9 @@ var getCalls = newRead(metrics.Get, false, ownsKey,
 		return kv.Get(v, c.reading(), args.Key, answer)
 	},
 	func(c *call, args *wire.KeyRequest, answer *wire.ReadResponse) (int32, int) {
-		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
+		answer.AppID = c.p.id.Table
+		answer.PartitionIndex = c.p.id.Index
+		answer.Server = *c.h.server.Load()
 		return answer.Error, len(args.Key) + len(answer.Value)
 	})
 
@@ -124,7 +126,9 @@ var ttlCalls = newRead(metrics.TTL, false, ownsKey,
 		return kv.TTL(v, c.reading(), args.Key, answer)
 	},
 	func(c *call, args *wire.KeyRequest, answer *wire.TTLResponse) (int32, int) {
-		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
+		answer.AppID = c.p.id.Table
+		answer.PartitionIndex = c.p.id.Index
+		answer.Server = *c.h.server.Load()
 		return answer.Error, len(args.Key)
 	})
 
@@ -166,7 +170,9 @@ var multiGetCalls = newRead(metrics.MultiGet, true, ownsMultiGet,
 		})
 	},
 	func(c *call, args *wire.MultiGetRequest, answer *wire.MultiGetResponse) (int32, int) {
-		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
+		answer.AppID = c.p.id.Table
+		answer.PartitionIndex = c.p.id.Index
+		answer.Server = *c.h.server.Load()
 		return answer.Error, len(args.HashKey) + kvBytes(answer.KVs)
 	})
 
@@ -176,7 +182,9 @@ var batchGetCalls = newRead(metrics.BatchGet, true, ownsBatch,
 		return c.inOneState(v, len(args.Keys), key, func(r kv.Reader) error { return kv.BatchGet(r, c.reading(), args, answer) })
 	},
 	func(c *call, _ *wire.BatchGetRequest, answer *wire.BatchGetResponse) (int32, int) {
-		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
+		answer.AppID = c.p.id.Table
+		answer.PartitionIndex = c.p.id.Index
+		answer.Server = *c.h.server.Load()
 		bytes := 0
 		for i := range answer.Data {
 			bytes += len(answer.Data[i].HashKey) + len(answer.Data[i].SortKey) + len(answer.Data[i].Value)
@@ -189,7 +197,9 @@ var sortKeyCountCalls = newRead(metrics.SortKeyCount, true, ownsCounted,
 		return kv.SortKeyCount(engineRows{v.Engine()}, c.reading(), args.Key, answer)
 	},
 	func(c *call, args *wire.KeyRequest, answer *wire.CountResponse) (int32, int) {
-		answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
+		answer.AppID = c.p.id.Table
+		answer.PartitionIndex = c.p.id.Index
+		answer.Server = *c.h.server.Load()
 		return answer.Error, len(args.Key)
 	})
 
@@ -204,7 +214,9 @@ var pageCalls = newRead(metrics.Scan, true,
 	})
 
 func sealScan[Q any](c *call, _ *Q, answer *wire.ScanResponse) (int32, int) {
-	answer.AppID, answer.PartitionIndex, answer.Server = c.p.id.Table, c.p.id.Index, *c.h.server.Load()
+	answer.AppID = c.p.id.Table
+	answer.PartitionIndex = c.p.id.Index
+	answer.Server = *c.h.server.Load()
 	return answer.Error, kvBytes(answer.KVs)
 }
 
@@ -229,7 +241,10 @@ func (clearScannerCalls) serve(h *Handler, p *partition, conn replier, req *wire
 }
 
 func sealUpdate(c *call, decree int64, answer *wire.UpdateResponse) int32 {
-	answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
+	answer.AppID = c.p.id.Table
+	answer.PartitionIndex = c.p.id.Index
+	answer.Server = *c.h.server.Load()
+	answer.Decree = decree
 	return answer.Error
 }
 
@@ -269,7 +284,10 @@ var multiRemoveCalls = newWrite(&writeKind[wire.MultiRemoveRequest, wire.MultiRe
 		return w.MultiRemove(dst, args, answer)
 	},
 	seal: func(c *call, decree int64, answer *wire.MultiRemoveResponse) int32 {
-		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
+		answer.AppID = c.p.id.Table
+		answer.PartitionIndex = c.p.id.Index
+		answer.Server = *c.h.server.Load()
+		answer.Decree = decree
 		return answer.Error
 	},
 })
@@ -294,7 +312,10 @@ var incrShareCalls = newWrite(&writeKind[wire.IncrRequest, wire.IncrResponse, *w
 })
 
 func sealIncr(c *call, decree int64, answer *wire.IncrResponse) int32 {
-	answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
+	answer.AppID = c.p.id.Table
+	answer.PartitionIndex = c.p.id.Index
+	answer.Server = *c.h.server.Load()
+	answer.Decree = decree
 	return answer.Error
 }
 
@@ -305,7 +326,10 @@ var checkAndSetCalls = newWrite(&writeKind[wire.CheckAndSetRequest, wire.CheckAn
 		return w.CheckAndSet(dst, r, args, answer)
 	},
 	seal: func(c *call, decree int64, answer *wire.CheckAndSetResponse) int32 {
-		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
+		answer.AppID = c.p.id.Table
+		answer.PartitionIndex = c.p.id.Index
+		answer.Server = *c.h.server.Load()
+		answer.Decree = decree
 		return answer.Error
 	},
 })
@@ -318,7 +342,10 @@ var checkAndMutateCalls = newWrite(&writeKind[wire.CheckAndMutateRequest, wire.C
 		return w.CheckAndMutate(dst, r, args, answer)
 	},
 	seal: func(c *call, decree int64, answer *wire.CheckAndMutateResponse) int32 {
-		answer.AppID, answer.PartitionIndex, answer.Server, answer.Decree = c.p.id.Table, c.p.id.Index, *c.h.server.Load(), decree
+		answer.AppID = c.p.id.Table
+		answer.PartitionIndex = c.p.id.Index
+		answer.Server = *c.h.server.Load()
+		answer.Decree = decree
 		return answer.Error
 	},
 })

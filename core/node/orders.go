@@ -94,7 +94,9 @@ func (n *Node) create(c metaapi.CreateReplica) {
 	if len(c.Initial) > 0 {
 		// The members of a new group start from the same state, whenever each of them is made. What is new of a table by then comes with
 		// the descriptor that the leader writes to the log, at the latest when the table becomes available.
-		c.Table.Status, c.Table.DropUnix, c.Table.DropExpireUnix = metaapi.TableCreating, 0, 0
+		c.Table.Status = metaapi.TableCreating
+		c.Table.DropUnix = 0
+		c.Table.DropExpireUnix = 0
 	}
 	table, err := json.Marshal(c.Table)
 	if err == nil && n.opts.ReserveReplica != nil {

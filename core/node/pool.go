@@ -66,7 +66,8 @@ func (p *pool) put(t task) wire.ErrorCode {
 	}
 	l := p.lanes[i]
 	l.queue = append(l.queue, t)
-	if p.queued++; p.mayStart(l) {
+	p.queued++
+	if p.mayStart(l) {
 		p.startable.Signal()
 	}
 	return wire.ErrOK
@@ -140,7 +141,8 @@ func (p *pool) do(ctx context.Context, t task, l *lane) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.running--
-	if p.running--; l.running == 0 && len(l.queue) == 0 {
+	p.running--
+	if l.running == 0 && len(l.queue) == 0 {
 		p.lanes = slices.DeleteFunc(p.lanes, func(other *lane) bool { return other == l })
 	}
 }

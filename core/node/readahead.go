@@ -37,7 +37,8 @@ type readAhead struct {
 }
 
 func (a *readAhead) Get(key []byte) (mutation.Value, bool, error) {
-	if a.read++; a.read <= a.end {
+	a.read++
+	if a.read <= a.end {
 		return a.Reader.Get(key)
 	}
 	h, cold := a.call.h, &a.call.p.cold

@@ -180,7 +180,9 @@ func (c *readCall[Q, A, QP, AP]) run(ctx context.Context) {
 	}
 	if c.kind.long && !c.waiting {
 		running := &c.h.diskReads.long
-		c.waiting, c.paced, c.extra = true, c.began, int(running.Add(1)) > c.h.opts.ReadWorkers
+		c.waiting = true
+		c.paced = c.began
+		c.extra = int(running.Add(1)) > c.h.opts.ReadWorkers
 		defer running.Add(-1)
 		c.try()
 		return
@@ -284,6 +286,9 @@ func (c *readCall[Q, A, QP, AP]) release() {
 	c.dropPending()
 	var noArgs Q
 	var noAnswer A
-	c.args, c.answer, c.broken, c.readState = noArgs, noAnswer, nil, readState{}
+	c.args = noArgs
+	c.answer = noAnswer
+	c.broken = nil
+	c.readState = readState{}
 	c.kind.calls.Put(c)
 }

@@ -28,7 +28,8 @@ func (rs *refusalWatch) observe(now time.Time, hb *metaapi.Heartbeat, deny bool)
 	var current []refusallog.Key
 	for i := range hb.Replicas {
 		r := &hb.Replicas[i]
-		if rs.observeLeader(now, r); r.Role != metaapi.RoleLeader {
+		rs.observeLeader(now, r)
+		if r.Role != metaapi.RoleLeader {
 			continue
 		}
 		if deny {
@@ -67,7 +68,8 @@ func (rs *refusalWatch) accepted(sent time.Time, lapsedMS map[int32]int64) {
 
 // denyClients sets replica.deny-client.
 func (n *Node) denyClients(deny bool) {
-	if n.handler.deny.Store(deny); deny {
+	n.handler.deny.Store(deny)
+	if deny {
 		n.refusals.denied.Store(true)
 	}
 }

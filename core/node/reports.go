@@ -42,7 +42,8 @@ func (n *Node) reportReplicas() []metaapi.ReplicaReport {
 	for i, g := range groups {
 		last := &n.reports[i]
 		// The second reading includes what was still under way at the first.
-		if last.note(g); last.same <= 2 || last.report.Role == metaapi.RoleLearner || (n.number+uint64(i))%rereadEvery == 0 {
+		last.note(g)
+		if last.same <= 2 || last.report.Role == metaapi.RoleLearner || (n.number+uint64(i))%rereadEvery == 0 {
 			st := g.Status()
 			n.forgetReplaced(g)
 			last.report = reportOf(&st)
@@ -92,7 +93,9 @@ func reportOf(st *replica.Status) metaapi.ReplicaReport {
 		r.Members = reportedMembers(st)
 	}
 	if r.Role != metaapi.RoleLeader && st.Leader == 0 || st.Quarantined != "" {
-		r.LastIndex, r.LastTerm, r.NewestMicros = st.LastIndex, st.LastTerm, uint64(st.Newest)
+		r.LastIndex = st.LastIndex
+		r.LastTerm = st.LastTerm
+		r.NewestMicros = uint64(st.Newest)
 	}
 	return r
 }

@@ -125,7 +125,9 @@ func (p *pass) settled() bool {
 	case err := <-p.done:
 		p.done = nil
 		if err != nil { // what was not removed is found again, if this node still leads
-			p.next, p.after, p.wanted = p.from, time.Time{}, true
+			p.next = p.from
+			p.after = time.Time{}
+			p.wanted = true
 		}
 	default:
 	}
@@ -150,7 +152,9 @@ func (s *sweeper) chunk(g Group, p *pass) bool {
 		if p.next == nil {
 			ever, _ := forecast.Due(math.MaxUint32)
 			forecast.Restart()
-			p.began, p.read, p.expiring = s.clock(), leftBytes{}, ever > 0 || p.last.kept > 0
+			p.began = s.clock()
+			p.read = leftBytes{}
+			p.expiring = ever > 0 || p.last.kept > 0
 		}
 		most, touched := p.chunkSize()
 		var removed, all int64
@@ -175,7 +179,8 @@ func (s *sweeper) chunk(g Group, p *pass) bool {
 			return err
 		}
 		p.yield = float64(removed) / float64(max(all, 1))
-		if p.from, p.next = p.next, next; next == nil {
+		p.from, p.next = p.next, next
+		if next == nil {
 			s.finish(p)
 		}
 		found = rows
@@ -189,7 +194,10 @@ func (s *sweeper) chunk(g Group, p *pass) bool {
 
 // finish ends a pass.
 func (s *sweeper) finish(p *pass) {
-	p.last, p.wanted, p.urgent, p.yield = p.read, false, false, 0
+	p.last = p.read
+	p.wanted = false
+	p.urgent = false
+	p.yield = 0
 	pause := s.pause
 	if worthHurrying(p.last.kept, p.last.live) { // they may become collectable at any time
 		pause = min(pause, sweepKeptPause)

@@ -66,7 +66,8 @@ func (s *sweeper) run(ctx context.Context, perSecond int) error {
 		if worked {
 			wake.Signal(s.settled) // a chunk that proposed nothing has no outcome to wait for
 		}
-		if rest += owed; rest >= sweepMinRest {
+		rest += owed
+		if rest >= sweepMinRest {
 			_ = retry.Sleep(ctx, min(rest, sweepMaxRest)) // the select sees the end of ctx
 			rest = 0
 		}
@@ -110,14 +111,18 @@ func (s *sweeper) assess() {
 
 // forecast updates what a led partition needs.
 func (s *sweeper) forecast(id keys.PartitionID, v replica.View) {
-	p, eng, now := s.passes[id], v.Engine(), s.clock()
+	p := s.passes[id]
+	eng := v.Engine()
+	now := s.clock()
 	due, complete := eng.Forecast().Due(sweepBefore(now))
 	p.expiring = p.expiring || due > 0
 	if !complete && p.surveys() && id != s.surveyed { // a load may have brought the first TTLs
 		p.next = nil
 	}
 	if p.engine != eng || !complete {
-		p.engine, p.wanted, p.after = eng, true, time.Time{}
+		p.engine = eng
+		p.wanted = true
+		p.after = time.Time{}
 		return
 	}
 	p.wanted = p.wanted || due > 0 || p.last.kept > 0

@@ -96,7 +96,8 @@ func (d *delays) step() (next time.Duration, ok bool) {
 	var due []delayed
 	for len(d.waiting) > 0 && !d.waiting[0].at.After(now) {
 		x := heap.Pop(&d.waiting).(delayed)
-		if d.byTable[x.task.table()]--; d.byTable[x.task.table()] == 0 {
+		d.byTable[x.task.table()]--
+		if d.byTable[x.task.table()] == 0 {
 			delete(d.byTable, x.task.table())
 		}
 		due = append(due, x)

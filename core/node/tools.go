@@ -405,6 +405,9 @@ func (d *digestOf) fill(snap *engine.Snapshot) (err error) {
 		}
 	}
 	sum := rows.Digest()
-	d.Applied, d.Digest, d.Rows, d.Bytes = applied.Index, sum.Sum.String(), sum.Rows, sum.Bytes
+	d.Applied = applied.Index
+	d.Digest = sum.Sum.String()
+	d.Rows = sum.Rows
+	d.Bytes = sum.Bytes
 	return it.Error()
 }

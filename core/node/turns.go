@@ -106,7 +106,8 @@ func (t *turns) give(hashKey []byte, ticket int64) {
 	if u.holder != 0 {
 		return
 	}
-	if u.holder = ticket; u.timer == nil {
+	u.holder = ticket
+	if u.timer == nil {
 		u.timer = time.AfterFunc(maxTurn, u.pass)
 	} else {
 		u.timer.Reset(maxTurn)
@@ -135,7 +136,8 @@ func (u *turn) drain() {
 		propose()
 		t.mu.Lock()
 	}
-	if u.draining = false; u.holder == 0 && len(u.waiting) == 0 && t.byKey[u.key] == u {
+	u.draining = false
+	if u.holder == 0 && len(u.waiting) == 0 && t.byKey[u.key] == u {
 		delete(t.byKey, u.key)
 		t.count.Add(-1)
 	}

@@ -81,7 +81,8 @@ func (n *Node) StepVerify(ctx context.Context) {
 			err = g.Verify(func(bytes int) error { return n.opts.PaceVerify(ctx, bytes) })
 		}
 		tried[o] = true
-		if n.verifier.end(o, err == nil); err != nil {
+		n.verifier.end(o, err == nil)
+		if err != nil {
 			n.log.Info("cannot verify a replica", "replica", o.Replica.String(), "error", err)
 		} else if o.Token != 0 {
 			n.Notify()

@@ -68,7 +68,11 @@ type writeCall[Q, A any, QP messageOf[Q], AP messageOf[A]] struct {
 func newWrite[Q, A any, QP messageOf[Q], AP messageOf[A]](k *writeKind[Q, A, QP, AP]) *writeKind[Q, A, QP, AP] {
 	k.calls.New = func() any {
 		c := &writeCall[Q, A, QP, AP]{kind: k}
-		c.done, c.eval, c.nothing, c.waiter.propose, c.task = c.finish, c.evaluate, resolveNothing, c.afterTurn, c
+		c.done = c.finish
+		c.eval = c.evaluate
+		c.nothing = resolveNothing
+		c.waiter.propose = c.afterTurn
+		c.task = c
 		return c
 	}
 	return k
@@ -162,7 +166,8 @@ func (c *writeCall[Q, A, QP, AP]) unpackAndGo() {
 		c.release()
 		return
 	}
-	if c.write.RouteKey = c.kind.route(&c.args); c.kind.ticket != nil {
+	c.write.RouteKey = c.kind.route(&c.args)
+	if c.kind.ticket != nil {
 		c.waiter.ticket = c.kind.ticket(&c.args)
 	}
 	if c.kind.rows != nil && c.kind.rows(&c.args) > maxRepeatedKeyBytes/max(len(c.write.RouteKey), 1) {
@@ -174,7 +179,8 @@ func (c *writeCall[Q, A, QP, AP]) unpackAndGo() {
 		if c.p.turns.handOver(c.write.RouteKey, &c.waiter, c.h.diskReads, c) {
 			return
 		}
-		if c.prefetch(); c.refusedAfterWait() {
+		c.prefetch()
+		if c.refusedAfterWait() {
 			return
 		}
 	}
@@ -271,14 +277,16 @@ func (c *writeCall[Q, A, QP, AP]) evaluate(r replica.Reader, now replica.Now) ([
 	}
 	if loads, can := c.p.replica.(interface{ ActiveLoad() (load.State, bool) }); can && c.kind.seesLoads {
 		running, active := loads.ActiveLoad()
-		if c.write.YieldToLoads = !active; active { // a start that is not applied yet makes the client try again
+		c.write.YieldToLoads = !active
+		if active { // a start that is not applied yet makes the client try again
 			w.Loading = running.Timetag
 		}
 	}
 	latched := c.h.opts.Clock().Sub(c.began)
 	muts, err := c.kind.evaluate(w, c.one[:0], r, &c.args, &c.answer)
 	c.broken = err
-	if c.evaluated = c.h.opts.Clock().Sub(c.began); !c.prefetched && !c.kind.cached {
+	c.evaluated = c.h.opts.Clock().Sub(c.began)
+	if !c.prefetched && !c.kind.cached {
 		c.h.diskReads.note(c.evaluated - latched)
 	}
 	if c.misplaced(muts) || c.everSplit() && !c.ownsHashKey(c.write.RouteKey) {
@@ -340,8 +348,15 @@ func (c *writeCall[Q, A, QP, AP]) letGo() {
 func (c *writeCall[Q, A, QP, AP]) release() {
 	var noArgs Q
 	var noAnswer A
-	c.args, c.answer, c.broken, c.evaluated = noArgs, noAnswer, nil, 0
-	c.waiter.ticket, c.waiter.hadTurn, c.prefetched = 0, false, false
-	c.call, c.write, c.one = call{}, replica.Write{}, [1]mutation.Mutation{}
+	c.args = noArgs
+	c.answer = noAnswer
+	c.broken = nil
+	c.evaluated = 0
+	c.waiter.ticket = 0
+	c.waiter.hadTurn = false
+	c.prefetched = false
+	c.call = call{}
+	c.write = replica.Write{}
+	c.one = [1]mutation.Mutation{}
 	c.kind.calls.Put(c)
 }

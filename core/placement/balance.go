@@ -107,7 +107,9 @@ func (v *view) fill(t *Topology, n int, best func(*Partition) candidate) []Opera
 				continue
 			}
 			if c := best(p); c.op != nil && (top.op == nil || c.gain.better(top.gain)) {
-				top, of, v.round.toBeat = c, p, c.gain
+				top = c
+				of = p
+				v.round.toBeat = c.gain
 			}
 		}
 		if top.op == nil {
@@ -231,7 +233,9 @@ func (v *view) transferGain(table int32, from, to keys.NodeID) gain {
 func Outstanding(t *Topology, rules Rules) (moves, transfers int) {
 	moves, transfers = running(t)
 	rules.Repair, rules.Balance = false, true
-	rules.MaxIncoming, rules.MaxMoves, rules.MaxTransfers = len(t.Partitions)+1, moves+1, transfers+1
+	rules.MaxIncoming = len(t.Partitions) + 1
+	rules.MaxMoves = moves + 1
+	rules.MaxTransfers = transfers + 1
 	for _, op := range Plan(t, rules) {
 		if op.Kind == KindMove {
 			moves++

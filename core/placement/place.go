@@ -103,7 +103,8 @@ func (v *view) taking(free func(keys.NodeID) bool) (takes func(keys.NodeID) bool
 func (v *view) best(table int32, c crowd, takes func(keys.NodeID) bool) (best keys.NodeID) {
 	for _, id := range v.order {
 		if takes(id) && (best == 0 || v.better(table, c, id, best)) {
-			if best = id; v.anyTarget {
+			best = id
+			if v.anyTarget {
 				break
 			}
 		}

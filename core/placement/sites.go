@@ -140,7 +140,10 @@ func (v *view) mayBalanceTo(p *Partition, leader, m *Member) bool {
 // AwaitingSites lists the partitions whose members would be changed, but for O8.
 func (pl *Planner) AwaitingSites() (list []*Partition) {
 	bound, free := *pl.v, *pl.v
-	bound.unlimited, free.unlimited, free.siteCount, free.anyTarget = true, true, 0, true
+	bound.unlimited = true
+	free.unlimited = true
+	free.siteCount = 0
+	free.anyTarget = true
 	for i := range pl.t.Partitions {
 		p := &pl.t.Partitions[i]
 		if bound.bound(p.ID.Table, p.Want) && p.Operator == nil && p.Leader != 0 && free.need(p) != nil && bound.need(p) == nil {
@@ -154,7 +157,8 @@ func (pl *Planner) AwaitingSites() (list []*Partition) {
 func (pl *Planner) CheckSites(p *Partition, op *Operator) error {
 	if op.Transfer != 0 {
 		after := *p
-		if after.Leader = op.Transfer; pl.v.goHome(&after) != nil {
+		after.Leader = op.Transfer
+		if pl.v.goHome(&after) != nil {
 			return errors.New("the leader would return to its home site: change the table's env " + spread.HomeSitesEnv)
 		}
 	} else if !pl.v.allows(p, op) {

@@ -214,7 +214,9 @@ func (h *handover) tick(rn *raft.RawNode, self uint64, electionTicks int) {
 	if best = cmp.Or(h.heir, best); best == 0 {
 		return // raft may just have reset RecentActive
 	}
-	h.ticks, h.last, h.heir = 0, best, 0
+	h.ticks = 0
+	h.last = best
+	h.heir = 0
 	rn.TransferLeader(best)
 }
 
@@ -259,7 +261,9 @@ func (g *Group) Status() Status {
 		st.Trail = g.wholeTrail()
 	}
 	s := g.soft.Load()
-	st.Term, st.Leader, st.Role = s.term, s.leader, roleName(s.role)
+	st.Term = s.term
+	st.Leader = s.leader
+	st.Role = roleName(s.role)
 	failure := g.Failure() // set before the lease is revoked; the replica no longer serves
 	if failure != nil {
 		st.Quarantined = failure.Error()
@@ -425,7 +429,10 @@ func (g *Group) Queues() Queues {
 	q := Queues{Inbox: g.inbox.len(), Reads: g.reads.len()}
 	p := g.prop
 	p.mu.Lock()
-	q.Writes, q.WriteBytes, q.Inflight, q.Orphans = p.writes, p.bytes, len(p.inflight), len(p.orphans)
+	q.Writes = p.writes
+	q.WriteBytes = p.bytes
+	q.Inflight = len(p.inflight)
+	q.Orphans = len(p.orphans)
 	p.mu.Unlock()
 	return q
 }

@@ -35,7 +35,9 @@ func (b *barrier) begin(cut string, term uint64, until int64) error {
 	if b.cut != "" {
 		return fmt.Errorf("%w: %s", ErrCutting, b.cut)
 	}
-	b.cut, b.term, b.until = cut, term, until
+	b.cut = cut
+	b.term = term
+	b.until = until
 	b.place, b.reason = Place{}, ErrNotStanding
 	return nil
 }

@@ -75,7 +75,9 @@ func readBeat(c *cursor.Cursor) (beat setBeat) {
 		change := seatChange{remove: c.Uvarint()}
 		if change.remove == 0 {
 			change.partition = keys.PartitionID{Table: int32(c.Uvarint()), Index: int32(c.Uvarint())}
-			change.leader, change.follower, change.term = c.Uvarint(), c.Uvarint(), c.Uvarint()
+			change.leader = c.Uvarint()
+			change.follower = c.Uvarint()
+			change.term = c.Uvarint()
 		}
 		beat.changes = append(beat.changes, change)
 	}
@@ -83,7 +85,9 @@ func readBeat(c *cursor.Cursor) (beat setBeat) {
 }
 
 func readAnswer(c *cursor.Cursor) (a setAnswer) {
-	a.set, a.number, a.unknown = c.Uvarint(), c.Uvarint(), c.Uvarint() != 0
+	a.set = c.Uvarint()
+	a.number = c.Uvarint()
+	a.unknown = c.Uvarint() != 0
 	for len(c.Rest) > 0 && c.Err == nil {
 		a.givenUp = append(a.givenUp, c.Uvarint())
 	}

@@ -236,7 +236,9 @@ func (a *applier) ingest(want load.State, at hlc.Timestamp) (err error) {
 	if s.Sync {
 		a.finishFill()
 	}
-	a.applied.Index, a.applied.Term, a.applied.HLC = a.index, a.term, at
+	a.applied.Index = a.index
+	a.applied.Term = a.term
+	a.applied.HLC = at
 	a.applied.MaxTimetag = max(a.applied.MaxTimetag, s.MaxTimetag)
 	if err := a.flushBatch(); err != nil {
 		return err

@@ -55,7 +55,9 @@ func (p *linkPolicy) putSeed(s stream.Seeding) bool {
 // judge decides whether r follows the position that is stored or proposed for its source (S2). next
 // is the position record to write if r is applied; its to is zero if r moves no position.
 func (p *linkPolicy) judge(r *Received, stored advance, loads *loadSet) (result ReceivedResult, next advance, err error) {
-	from, to, set := r.From, r.To, r.Set
+	from := r.From
+	to := r.To
+	set := r.Set
 	if r.End {
 		from, to, set = stored.to, stored.to.End(), !stored.to.Ended() || r.Seed > stored.refused // else it changes nothing
 		if stored.to.Ended() {
@@ -205,7 +207,9 @@ func (p *linkPolicy) stored(loads *loadSet) []stream.Stored {
 		seed, ok := p.seeds[src]
 		s := stream.Stored{Source: src, Position: a.to, Closed: a.closed, Partitions: seed.Partitions, MissedSplit: seed.MissedSplit, Trail: a.trail}
 		if seed.Done {
-			s.Yield, s.Seed, s.Newest = seed.Yield, seed.Number, seed.Newest
+			s.Yield = seed.Yield
+			s.Seed = seed.Number
+			s.Newest = seed.Newest
 		} else {
 			s.Seeding = ok
 		}

@@ -75,7 +75,9 @@ func (l *loadSet) step(want load.State, index uint64) (load.State, loadEffect, e
 		if known && !over { // restarted with a larger timetag: keep concurrent writes, rebuild the files
 			s.Timetag = want.Timetag
 			s.Made, s.Files = false, nil
-			s.Rows, s.Sum, s.MaxTimetag = 0, "", 0
+			s.Rows = 0
+			s.Sum = ""
+			s.MaxTimetag = 0
 		} else {
 			s = load.State{
 				ID: want.ID, Phase: load.Started, Timetag: want.Timetag, From: want.From, ByReference: want.ByReference, Sync: want.Sync,
@@ -87,7 +89,9 @@ func (l *loadSet) step(want load.State, index uint64) (load.State, loadEffect, e
 			return s, ignore, nil
 		}
 		s.Made = true
-		s.Files, s.Rows, s.Sum = want.Files, want.Rows, want.Sum
+		s.Files = want.Files
+		s.Rows = want.Rows
+		s.Sum = want.Sum
 		s.MaxTimetag = max(want.MaxTimetag, s.Timetag)
 	case load.Sealed:
 		if !known || s.Phase != load.Started || !s.Made || s.Timetag != want.Timetag {

@@ -561,7 +561,10 @@ func (p *proposer) failQueued(out []completion, err error) []completion {
 		out = q.complete(out, Result{Err: err})
 	}
 	p.g.host.windows.leave(p.turn, p.g.host.opts.Mono())
-	p.queue, p.bytes, p.writes, p.turn = nil, 0, 0, nil
+	p.queue = nil
+	p.bytes = 0
+	p.writes = 0
+	p.turn = nil
 	return out
 }
 
@@ -657,7 +660,9 @@ func (p *proposer) appended(data []byte, index, term uint64) {
 	for _, e := range p.inflight {
 		if e.index == 0 {
 			if len(data) == len(e.data) && bytes.Equal(data[:mutation.HeaderBytes], e.data[:mutation.HeaderBytes]) {
-				e.index, e.term, e.data = index, term, data
+				e.index = index
+				e.term = term
+				e.data = data
 			}
 			return
 		}

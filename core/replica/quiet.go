@@ -71,7 +71,9 @@ func (q *quiet) miss(member uint64) {
 // heardLeader restarts a follower's count of ticks.
 func (g *Group) heardLeader() {
 	q := &g.quiet
-	q.unheard, q.skipped, q.heardAt = 0, 0, g.host.sets.ticks.Load()
+	q.unheard = 0
+	q.skipped = 0
+	q.heardAt = g.host.sets.ticks.Load()
 	q.vacancy = vacancy{}
 }
 
@@ -106,7 +108,9 @@ func (g *Group) checkSettled() bool {
 	if q.commit != st.GetCommit() {
 		q.untold, q.toldAt = 0, 0
 	}
-	q.leader, q.term, q.commit = st.Lead, st.GetTerm(), st.GetCommit()
+	q.leader = st.Lead
+	q.term = st.GetTerm()
+	q.commit = st.GetCommit()
 	switch {
 	case q.leads:
 		return st.LeadTransferee == 0 && g.soft.Load().ready && g.prepareBeats()
@@ -144,7 +148,11 @@ func message(kind raftpb.MessageType, from, to, term uint64) *raftpb.Message {
 		from, to, term, commit uint64
 	}{kind: kind, from: from, to: to, term: term}
 	m := &box.msg
-	m.Type, m.From, m.To, m.Term, m.Commit = &box.kind, &box.from, &box.to, &box.term, &box.commit
+	m.Type = &box.kind
+	m.From = &box.from
+	m.To = &box.to
+	m.Term = &box.term
+	m.Commit = &box.commit
 	return m
 }
 

@@ -116,7 +116,9 @@ func (r *readIndexes) fail(err error) {
 	for _, seq := range slices.Sorted(maps.Keys(r.asked)) {
 		all = append(all, r.asked[seq]...)
 	}
-	r.waiting, r.known, r.asked = nil, nil, nil
+	r.waiting = nil
+	r.known = nil
+	r.asked = nil
 	r.mu.Unlock()
 	for _, w := range all {
 		w.done(err)

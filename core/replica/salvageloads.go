@@ -48,7 +48,11 @@ func (r *loadRescue) run(ctx context.Context) error {
 	}
 	files, err := r.fetch(ctx, &s)
 	if err == nil && len(files) < len(s.Files) {
-		r.editStored(s.ID, func(s *load.State) { s.Phase, s.Made, s.Files = load.Started, false, nil })
+		r.editStored(s.ID, func(s *load.State) {
+			s.Phase = load.Started
+			s.Made = false
+			s.Files = nil
+		})
 		for _, e := range r.made {
 			e.Data = nil
 		}

@@ -112,7 +112,9 @@ func (p *proposer) fillProposed(tags []*storedTag) []*storedTag {
 	return slices.DeleteFunc(tags, func(t *storedTag) bool {
 		v, ok := p.overlay[string(t.key)]
 		if ok {
-			t.tag, t.found, t.proposed = v.value.Timetag, !v.removed(), true
+			t.tag = v.value.Timetag
+			t.found = !v.removed()
+			t.proposed = true
 		}
 		return ok
 	})

@@ -164,7 +164,9 @@ func (c *Client) Call(ctx context.Context, req *wire.Request, args, result wire.
 		return &ConnLostError{Addr: c.addr, Cause: err}
 	}
 	w := c.waiters.Get().(*waiter)
-	w.call.Request, w.call.Args, w.call.Result = *req, args, result
+	w.call.Request = *req
+	w.call.Args = args
+	w.call.Result = result
 	c.Go(&w.call)
 	select {
 	case <-w.done:

@@ -225,7 +225,8 @@ func (c *Conn) explain(err error) {
 // read hands requests to the handler until the connection ends.
 func (c *Conn) read() error {
 	for {
-		if c.in.maxBytes = c.server.opts.MaxFrameBytes; !c.standing.trusted() {
+		c.in.maxBytes = c.server.opts.MaxFrameBytes
+		if !c.standing.trusted() {
 			c.in.maxBytes = min(c.in.maxBytes, probationFrameBytes)
 		}
 		frame, err := c.in.cut()

@@ -258,7 +258,9 @@ func (n *Node) Start() {
 		n.c.W.Fail(CheckInvariants, "node %d does not start: %v", n.ID, err)
 		return
 	}
-	n.Process, n.paused, n.refused = p, false, nil
+	n.Process = p
+	n.paused = false
+	n.refused = nil
 	p.start()
 	for _, fn := range n.c.starts {
 		fn(p)
@@ -341,7 +343,9 @@ func (n *Node) SetBack() (ok bool) {
 		return false
 	}
 	n.c.W.Trace.Printf("node %d gets its disk of %v", n.ID, n.oldAt)
-	n.Disk, n.old, n.replaced = n.old, nil, true
+	n.Disk = n.old
+	n.old = nil
+	n.replaced = true
 	return true
 }
 

@@ -304,7 +304,9 @@ func damagedLog(c *Cluster) (func(), bool) { return c.loseDisk((*Node).damageLog
 // cutLink cuts one link, in one direction or both.
 func cutLink(c *Cluster) (func(), bool) {
 	pair := c.W.Rand.Perm(len(c.ids))[:2]
-	a, b, both := c.ids[pair[0]], c.ids[pair[1]], c.W.Chance(0.5)
+	a := c.ids[pair[0]]
+	b := c.ids[pair[1]]
+	both := c.W.Chance(0.5)
 	set := func(cut bool) {
 		c.W.Trace.Printf("link %d>%d cut %v, the other way round too %v", a, b, cut, both)
 		c.cut(a, b, cut)

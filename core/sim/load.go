@@ -122,7 +122,9 @@ func (l *Load) record(cl *Client, in input, began time.Duration, out output, ok 
 		return
 	}
 	op := operation(in, out)
-	op.Client, op.Call, op.Return = cl.id, began, w.Now()
+	op.Client = cl.id
+	op.Call = began
+	op.Return = w.Now()
 	l.ops = append(l.ops, op)
 	w.Trace.Printf("client %d: %s", cl.id, op)
 	if out.unknown {
@@ -179,7 +181,8 @@ func (l *Load) Audit(done func()) {
 			}
 			l.record(cl, in, began, out, ok)
 			found[in.key] = out.value
-			if left--; left == 0 {
+			left--
+			if left == 0 {
 				l.verify(found)
 				done()
 				return

@@ -65,7 +65,9 @@ func (n *Network) carry(from, to keys.NodeID, arrive func()) bool {
 }
 
 func (n *Network) deliver(from, to keys.NodeID, arrive func()) {
-	link, all, pair := n.Link(from, to), n.All, [2]keys.NodeID{from, to}
+	link := n.Link(from, to)
+	all := n.All
+	pair := [2]keys.NodeID{from, to}
 	d := n.distance[pair] + n.w.Between(latencyMin, latencyMax)
 	if delay := link.Delay + all.Delay; delay > 0 {
 		d += n.w.Between(delay, 2*delay)

@@ -433,7 +433,8 @@ func (c caller) Call(_ context.Context, addr string, path string, req, resp any)
 			return
 		}
 		answered = true
-		if err = failure; failure == nil {
+		err = failure
+		if failure == nil {
 			err = json.Unmarshal(raw, resp)
 		}
 		t.Wake()

@@ -92,7 +92,10 @@ func run(p Plan, w *World) (res *Result) {
 	r.run()
 	res = &Result{Seed: p.Seed, Err: w.Err(), Hash: w.Trace.Hash(), Lines: w.Trace.Len(), Trace: w.Trace, Options: options, Stats: c.Stats, Recovered: r.recovered}
 	if l := r.load; l != nil {
-		res.Done, res.Unknown, res.Failed, res.Faults = l.Done, l.unknown, l.Failed, r.faults.Counts
+		res.Done = l.Done
+		res.Unknown = l.unknown
+		res.Failed = l.Failed
+		res.Faults = r.faults.Counts
 	}
 	return res
 }

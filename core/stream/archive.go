@@ -209,7 +209,8 @@ func (j *joiner) add(records []Record) error {
 		if !j.history.Admits(r.Prev.Index, r.Trail()) {
 			return fmt.Errorf("%w: its record %s is from another history of the partition", ErrMissing, r.Position)
 		}
-		if j.parts = append(j.parts, *r); !r.Last {
+		j.parts = append(j.parts, *r)
+		if !r.Last {
 			continue
 		}
 		e, err := join(j.parts)
@@ -252,7 +253,8 @@ func (j *joiner) flush() error {
 // end checks that the records reached the archive's progress, and flushes the remaining entries.
 func (j *joiner) end(upTo Progress) error {
 	at := upTo.Sent
-	if at.Generation = 0; j.reader.Last().Compare(at) < 0 {
+	at.Generation = 0
+	if j.reader.Last().Compare(at) < 0 {
 		return fmt.Errorf("%w: it ends at %s, want %s", ErrMissing, j.reader.Last(), at)
 	}
 	next := upTo.Scanned + 1

@@ -108,11 +108,15 @@ func (f *ChangeFeed) pending(at Cursor) []Backfill {
 // alongside the rest of its log (F8). A stopped feed remains stopped.
 func (s *State) Resynced(generation uint32) State {
 	next := *s
-	next.Generation, next.Progress.Sent.Generation, next.Progress.Backfill = generation, generation, Cursor{}
+	next.Generation = generation
+	next.Progress.Sent.Generation = generation
+	next.Progress.Backfill = Cursor{}
 	next.Progress.Receipt.Resynced = s.Progress.Receipt != Receipt{}
 	if s.Gap != nil {
 		gap := *s.Gap
-		gap.From.Generation, gap.To.Generation, next.Gap = generation, generation, &gap
+		gap.From.Generation = generation
+		gap.To.Generation = generation
+		next.Gap = &gap
 	}
 	// A snapshot omits the rows that a load has replaced with expired ones.
 	next.ChangeFeed = ResyncedChangeFeed()

@@ -180,7 +180,10 @@ func (c *Cutter) parts() []mutation.Builder {
 	}
 	for i := range c.entry.Batches {
 		b := &c.entry.Batches[i]
-		batch.TS, batch.ClientID, batch.ClientSeq, batch.KeyID = b.TS, b.ClientID, b.ClientSeq, b.KeyID
+		batch.TS = b.TS
+		batch.ClientID = b.ClientID
+		batch.ClientSeq = b.ClientSeq
+		batch.KeyID = b.KeyID
 		for j := range b.Mutations {
 			m := &b.Mutations[j]
 			if !c.takes(b, m) {
@@ -228,6 +231,8 @@ func (c *Cutter) HandOver(epoch uint32, index uint64) (Record, error) {
 	}
 	at := Position{Generation: c.sent.Generation, Epoch: epoch, Index: index}
 	r := Record{Header: Header{Version: Version, Kind: KindHandOver, Last: true, Source: c.source, Position: at, Prev: c.prev}}
-	c.sent, c.prev, c.next = at, at, index+1
+	c.sent = at
+	c.prev = at
+	c.next = index + 1
 	return r, nil
 }

@@ -80,7 +80,8 @@ func (h Holes) TermStart(index uint64) (start hlc.Timestamp) {
 		if o.Index > index {
 			break
 		}
-		if start = o.After; !o.Merged {
+		start = o.After
+		if !o.Merged {
 			start = max(start, o.Before, 1) - 1
 		}
 	}

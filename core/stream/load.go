@@ -89,7 +89,9 @@ func (c *Cutter) ingest(at Position) ([]Record, error) {
 	}
 	stands := Load{ID: l.ID, Timetag: l.Timetag, From: l.From}
 	if c.opts.Origin == 0 {
-		stands.At, stands.Files, stands.ByReference = c.entry.HLC, l.Files, l.ByReference
+		stands.At = c.entry.HLC
+		stands.Files = l.Files
+		stands.ByReference = l.ByReference
 	} else {
 		stands.Sum = l.Sum
 	}

@@ -110,7 +110,8 @@ func (f *feeding) fail(err error) {
 		if s.Name != f.wanted.Name || s.Generation != f.wanted.Generation || s.Stopped() {
 			continue
 		}
-		if f.state = s; s.Archived != nil {
+		f.state = s
+		if s.Archived != nil {
 			f.oldest = s.Archived.Since
 		} else {
 			f.oldest = TimeAfter(f.log.Entries, s.Progress.Scanned)

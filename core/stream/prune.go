@@ -53,7 +53,9 @@ func (p *Publisher) readPrune(now time.Time, from []byte) {
 		return
 	}
 	rows.Next = read.page.Next
-	b.held, b.failed, b.notBefore = &rows, nil, reserve(p.opts.Feed.ReadLimit, now, read.page.ReadBytes)
+	b.held = &rows
+	b.failed = nil
+	b.notBefore = reserve(p.opts.Feed.ReadLimit, now, read.page.ReadBytes)
 }
 
 func (p *Publisher) startKeyRead(from []byte) *keyRead {

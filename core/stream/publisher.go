@@ -336,7 +336,8 @@ func (p *Publisher) step(now time.Time) (state, why string, wait time.Duration) 
 	pause, maxBytes := p.pause, p.maxBytes
 	p.mu.Unlock()
 	if state, why := p.feedBlocked(pause != ""); state != "" {
-		if p.end(); state != StateStopped { // which retains no log
+		p.end()
+		if state != StateStopped { // which retains no log
 			p.dateBacklog()
 		}
 		return state, why, idleWait
@@ -474,7 +475,11 @@ func (p *Publisher) confirm(now time.Time) {
 		p.confirmed, p.reached = s.progress, max(p.reached, s.hlc)
 		p.records += s.records
 		p.bytes += uint64(s.bytes)
-		p.failed, p.backoff, p.oldest, p.skipped, p.unchecked = nil, retry.Backoff{}, 0, 0, false
+		p.failed = nil
+		p.backoff = retry.Backoff{}
+		p.oldest = 0
+		p.skipped = 0
+		p.unchecked = false
 	}
 	if p.confirmed != before {
 		p.confirmLog()
@@ -501,7 +506,12 @@ func (p *Publisher) end() {
 	if len(p.window) > 0 {
 		p.oldest = p.window[0].first
 	}
-	p.active, p.cutter, p.window, p.caughtUp, p.broken, p.logFailed = false, nil, nil, false, nil, nil
+	p.active = false
+	p.cutter = nil
+	p.window = nil
+	p.caughtUp = false
+	p.broken = nil
+	p.logFailed = nil
 	p.session++
 }
 
@@ -518,7 +528,9 @@ func (p *Publisher) follow() (why string) {
 		p.end()
 		return "the partition has not started this stream yet"
 	}
-	p.gap, p.archived, p.settled = st.Gap, st.Archived, p.settledCount(&st)
+	p.gap = st.Gap
+	p.archived = st.Archived
+	p.settled = p.settledCount(&st)
 	if p.opts.Feed != nil {
 		p.feed = st.ChangeFeed
 	}
@@ -528,10 +540,16 @@ func (p *Publisher) follow() (why string) {
 		return ""
 	}
 	p.end()
-	if p.skipped = cmp.Or(p.skipped, p.oldest, p.reached, p.inherited); term != p.term {
+	p.skipped = cmp.Or(p.skipped, p.oldest, p.reached, p.inherited)
+	if term != p.term {
 		p.skipped = 0
 	}
-	p.term, p.confirmed, p.reached, p.oldest, p.notBefore, p.failed = term, st.Progress, 0, 0, time.Time{}, nil
+	p.term = term
+	p.confirmed = st.Progress
+	p.reached = 0
+	p.oldest = 0
+	p.notBefore = time.Time{}
+	p.failed = nil
 	p.inherited = 0
 	if p.opts.Feed != nil {
 		p.confirmed = p.opts.Log.(RowLog).FeedProgress(term, st)

@@ -143,7 +143,9 @@ func (r *frameReader) makeRoom() {
 // shrink lets go of a buffer that grew for one big frame.
 func (r *frameReader) shrink() {
 	if r.lo == r.hi && len(r.buf) > keepBufferBytes {
-		r.buf, r.lo, r.hi = make([]byte, readBufferBytes), 0, 0
+		r.buf = make([]byte, readBufferBytes)
+		r.lo = 0
+		r.hi = 0
 	}
 }
 

@@ -67,7 +67,9 @@ func (o *outbox) begin(kind byte) {
 		return
 	}
 	o.close()
-	o.open, o.kind, o.last = len(o.buf), kind, tuple{}
+	o.open = len(o.buf)
+	o.kind = kind
+	o.last = tuple{}
 	o.buf = append(o.buf, make([]byte, frameHeaderBytes)...)
 	o.buf[o.open+4] = kind
 	o.frames++
@@ -90,7 +92,9 @@ type batch struct {
 func (o *outbox) take(space []byte) batch {
 	o.close()
 	b := batch{buf: o.buf, messages: o.messages, frames: o.frames}
-	o.buf, o.messages, o.frames = space[:0], 0, 0
+	o.buf = space[:0]
+	o.messages = 0
+	o.frames = 0
 	return b
 }
 

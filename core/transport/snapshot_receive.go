@@ -123,7 +123,8 @@ func (rc *snapshotReceiver) readHeader() error {
 	if err := json.Unmarshal(payload, &offer); err != nil {
 		return fmt.Errorf("%w: decode snapshot header: %w", ErrCorrupt, err)
 	}
-	if rc.header = offer.SnapshotHeader; offer.Hash == hashXXH64 {
+	rc.header = offer.SnapshotHeader
+	if offer.Hash == hashXXH64 {
 		rc.hash = hashXXH64
 	}
 	return rc.header.check(rc.t.opts.MaxSnapshotBytes)
@@ -171,7 +172,9 @@ func (rc *snapshotReceiver) receiveFile(index int, f FileInfo, path string) erro
 
 // fill writes the chunks of a file until its end frame, and compares length and hash.
 func (rc *snapshotReceiver) fill(file File, index int, f FileInfo) error {
-	sum, offset, synced := newFileHash(rc.hash), int64(0), int64(0)
+	sum := newFileHash(rc.hash)
+	offset := int64(0)
+	synced := int64(0)
 	for offset < f.Bytes {
 		data, err := rc.readChunk(index, offset, f.Bytes-offset)
 		if err != nil {

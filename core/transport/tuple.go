@@ -101,9 +101,15 @@ type beat struct {
 
 // envelope builds the message in b.
 func (t tuple) envelope(b *beat) Envelope {
-	b.from, b.to, b.term, b.commit = t.from, t.to, t.term, t.commit
+	b.from = t.from
+	b.to = t.to
+	b.term = t.term
+	b.commit = t.commit
 	m := &b.msg
-	m.Type, m.From, m.To, m.Term = &b.kind, &b.from, &b.to, &b.term
+	m.Type = &b.kind
+	m.From = &b.from
+	m.To = &b.to
+	m.Term = &b.term
 	b.kind = raftpb.MsgHeartbeat
 	if t.response {
 		b.kind = raftpb.MsgHeartbeatResp
@@ -128,7 +134,9 @@ func appendHeartbeats(dst []Envelope, payload []byte) ([]Envelope, error) {
 			slab = make([]beat, min(tupleSlab, len(payload)/tupleMinBytes+1))
 		}
 		dst = append(dst, t.envelope(&slab[0]))
-		slab, payload, prev = slab[1:], rest, t
+		slab = slab[1:]
+		payload = rest
+		prev = t
 	}
 	return dst, nil
 }

@@ -84,7 +84,10 @@ func ParseRDSNRequest(frame []byte, req *Request) error {
 	req.PartitionIndex = int32(binary.LittleEndian.Uint32(header[rdsnPartition:]))
 	req.TimeoutMS = int32(binary.LittleEndian.Uint32(header[rdsnTimeout:]))
 	req.PartitionHash = binary.LittleEndian.Uint64(header[rdsnPartitionHash:])
-	req.Backup, req.Name, req.Body, req.rdsn = flags&rdsnIsBackup != 0, internName(name), body, header
+	req.Backup = flags&rdsnIsBackup != 0
+	req.Name = internName(name)
+	req.Body = body
+	req.rdsn = header
 	return nil
 }
 

@@ -340,11 +340,14 @@ func (a *Applier) StepRead(ctx context.Context) time.Duration {
 	a.mu.Lock()
 	a.status.Unread = hasMore(a.source, records)
 	a.history.atEnd, a.awaited = !a.status.Unread, ""
-	if a.stop = t; len(records) > 0 {
+	a.stop = t
+	if len(records) > 0 {
 		a.heard = a.opts.Clock()
 	}
 	if !a.ran { // a link begins before its topic does: what it met until now is no error
-		a.ran, a.status.LastError, a.status.LastErrorAt = true, "", time.Time{}
+		a.ran = true
+		a.status.LastError = ""
+		a.status.LastErrorAt = time.Time{}
 	}
 	a.refresh()
 	a.mu.Unlock()
@@ -391,7 +394,10 @@ func (a *Applier) place(ctx context.Context) time.Duration {
 	if a.source, err = a.opts.Open(splitter.Resume()); err != nil {
 		return a.tryAgain(trouble{SourceUnreachable, err.Error()})
 	}
-	a.splitter, a.reader, a.commit, a.sparse = splitter, stream.NewReader(splitter.Resume()), nil, 0
+	a.splitter = splitter
+	a.reader = stream.NewReader(splitter.Resume())
+	a.commit = nil
+	a.sparse = 0
 	a.start(held, moved)
 	return 0
 }
@@ -440,12 +446,20 @@ func (a *Applier) start(held map[int32]stream.Stored, moved bool) {
 	a.placed, a.bytes = true, 0
 	a.quota, _ = a.source.(stream.Throttler)
 	a.read, a.heard = mark{at: a.reader.Last()}, a.opts.Clock()
-	a.cuts, a.noted, a.splits, a.obstacle = nil, stream.Position{}, nil, blockage{}
+	a.cuts = nil
+	a.noted = stream.Position{}
+	a.splits = nil
+	a.obstacle = blockage{}
 	a.status.Unread, a.status.Scanned = true, stream.Position{}
 	var holding []stream.Stored
 	for _, l := range a.lanes {
 		stored := held[l.target]
-		l.stored, l.newest, l.items, l.until, l.trouble, l.paid = stored.Position, stored.Newest, nil, time.Time{}, trouble{}, false
+		l.stored = stored.Position
+		l.newest = stored.Newest
+		l.items = nil
+		l.until = time.Time{}
+		l.trouble = trouble{}
+		l.paid = false
 		l.count = a.countOf(&stored)
 		if l.retired = !a.holds(l.target, l.count); l.retired {
 			continue
@@ -579,7 +593,8 @@ func (a *Applier) takeOne(ctx context.Context, r *stream.Record) trouble {
 		closed = 0 // it holds once all parts are there
 	}
 	var along []position.Advance
-	if a.sparse++; closed != 0 || a.sparse >= a.opts.CatchUpRecords {
+	a.sparse++
+	if closed != 0 || a.sparse >= a.opts.CatchUpRecords {
 		along, a.sparse = a.splitter.CatchUp(r.Position), 0
 	}
 	a.enqueue(r, advances, closed, along)

@@ -38,7 +38,9 @@ func newHistory(held []stream.Stored) sourceHistory {
 	var loading bool
 	for i := range held {
 		s := &held[i]
-		trails, closed, loading = append(trails, s.Trail), max(closed, s.Closed), loading || len(s.Loads) > 0
+		trails = append(trails, s.Trail)
+		closed = max(closed, s.Closed)
+		loading = loading || len(s.Loads) > 0
 	}
 	bound := closed
 	if loading {

@@ -99,13 +99,17 @@ func jobsOf(t *metaapi.Table, in *metaapi.Inbound, led func(keys.PartitionID) ([
 // jobOf returns what the jobs of a link have in common.
 func jobOf(t *metaapi.Table, in *metaapi.Inbound) *Job {
 	job := &Job{Link: in.Link, Table: t.ID, TableName: t.Name, Paused: in.Paused, Yield: in.Yield, Seed: in.Seed, config: string(in.Config)}
-	job.Source, job.Resolution, job.Withdrawn = stream.PartitionOf{Cluster: in.Cluster}, in.Resolution, in.Withdrawn
+	job.Source = stream.PartitionOf{Cluster: in.Cluster}
+	job.Resolution = in.Resolution
+	job.Withdrawn = in.Withdrawn
 	job.FirstSeed = in.FirstSeed
 	job.Shape = position.Shape{Sources: 1, Targets: max(1, t.PartitionCount)}
 	if c, err := configs.parse(job.config); err != nil {
 		job.Err = err
 	} else {
-		job.Config, job.Source.Table, job.Shape.Sources = *c, c.SourceTableID, c.SourcePartitions
+		job.Config = *c
+		job.Source.Table = c.SourceTableID
+		job.Shape.Sources = c.SourcePartitions
 	}
 	return job
 }

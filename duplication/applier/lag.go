@@ -26,7 +26,8 @@ func (a *Applier) lag(s *Status, now time.Time) time.Duration {
 		r.complete, r.seen = s.Began, s.Began
 	}
 	if stored() {
-		if r.complete = r.seen; !s.Unread && !a.full() {
+		r.complete = r.seen
+		if !s.Unread && !a.full() {
 			r.end, r.seen = a.read.at, a.heard
 		}
 	}

@@ -93,7 +93,9 @@ func (a *Applier) parcels(l *lane) []parcel {
 			last++
 		}
 		p := &out[last]
-		p.To, p.Closed, p.Split = it.to, max(p.Closed, it.closed), it.split
+		p.To = it.to
+		p.Closed = max(p.Closed, it.closed)
+		p.Split = it.split
 		p.Timelines = it.timelines.Between(p.From.Index, p.To.Index)
 		p.Batches = append(p.Batches, it.batches...)
 		p.bytes += it.data()
@@ -188,7 +190,9 @@ func (a *Applier) answered(l *lane, parcels []parcel, results []Result) {
 		}
 		a.count(l, p, r)
 		a.settle(l, r.Stored)
-		l.trouble, l.backoff, l.window = trouble{}, retry.Backoff{}, min(l.window+1, a.opts.Window)
+		l.trouble = trouble{}
+		l.backoff = retry.Backoff{}
+		l.window = min(l.window+1, a.opts.Window)
 	}
 }
 

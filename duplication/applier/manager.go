@@ -187,8 +187,13 @@ func (m *Manager) start(ctx context.Context, g *errgroup.Group, r *run, now time
 		return
 	}
 	r.backoff.Reset()
-	opts.Source, opts.Shape, opts.Budget, opts.Clock = r.job.Source, r.job.Shape, m.budget, m.opts.Clock
-	opts.Yield, opts.Seed, opts.Child = r.job.Yield, r.job.Seed, r.job.IsChild()
+	opts.Source = r.job.Source
+	opts.Shape = r.job.Shape
+	opts.Budget = m.budget
+	opts.Clock = m.opts.Clock
+	opts.Yield = r.job.Yield
+	opts.Seed = r.job.Seed
+	opts.Child = r.job.IsChild()
 	opts.Points = r.job.Config.Mode == links.Consistent
 	if len(m.runs) > manyAppliers {
 		opts.CommitEvery = cmp.Or(opts.CommitEvery, rareCommits)

@@ -63,7 +63,8 @@ func (a *Applier) Reach(id string, at stream.Position) {
 func (a *Applier) SkipCuts(earliest metaapi.LinkCut) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.earliest = earliest; a.skipCuts() {
+	a.earliest = earliest
+	if a.skipCuts() {
 		wake.Signal(a.ahead)
 	}
 }
@@ -124,7 +125,8 @@ func (a *Applier) note(r *stream.Record, c *stream.Cut) {
 	i := slices.IndexFunc(a.cuts, func(o Cut) bool { return o.ID == c.ID })
 	switch {
 	case !c.Released && at.Compare(a.noted) > 0:
-		if a.noted = at; at.Compare(a.goal.at) > 0 {
+		a.noted = at
+		if at.Compare(a.goal.at) > 0 {
 			a.cuts = append(a.cuts, Cut{ID: c.ID, Place: at, At: c.At, Partitions: r.Partitions})
 			a.skipCuts()
 		}

@@ -134,7 +134,10 @@ func (a *Applier) lookAhead(generation uint32) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if start := stream.ChildStart(generation); a.round == 0 && a.read.at != start {
-		a.read.at, a.cuts, a.noted, a.status.Unread = start, nil, stream.Position{}, true
+		a.read.at = start
+		a.cuts = nil
+		a.noted = stream.Position{}
+		a.status.Unread = true
 		a.obstacle = blockage{}
 		wake.Signal(a.ahead)
 	}
@@ -143,7 +146,9 @@ func (a *Applier) lookAhead(generation uint32) {
 // child returns the job of the partition that j's split off at a count.
 func (j *Job) child(from int32) Job {
 	c := *j
-	c.Source.Partition, c.Shape.Sources, c.partitions = j.Source.Partition+from, 2*from, 0
+	c.Source.Partition = j.Source.Partition + from
+	c.Shape.Sources = 2 * from
+	c.partitions = 0
 	return c
 }
 

@@ -54,7 +54,8 @@ type peer struct {
 // After a failback, the peer's vector jumps over the deletes that were rolled back. The resync that restores
 // their rows here needs the tombstones, and is requested when the control plane hears the peer (linkrole.R4).
 func (p peer) next(k *admin.Link, heads Target, heard bool) peer {
-	if p.target, p.seed = k.Stream != nil, k.Seed; heard {
+	p.target, p.seed = k.Stream != nil, k.Seed
+	if heard {
 		p.heads = p.newest
 	}
 	if heads != nil {

@@ -37,7 +37,8 @@ func (o Options) nodeTLS() (*tls.Config, error) {
 			return nil, fmt.Errorf("this node has no certificate to present to %s: secure this cluster as docs/security.md describes", o.Name)
 		}
 		own, _ := n.Keys.Current()
-		if pki.Present(config, own); n.StoredCA != nil {
+		pki.Present(config, own)
+		if n.StoredCA != nil {
 			text = cmp.Or(n.StoredCA(o.id), text)
 		}
 	}

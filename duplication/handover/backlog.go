@@ -50,7 +50,10 @@ func (k *KafkaBacklog) Empty() bool {
 // add adds the backlog of one partition to the totals.
 func (k *KafkaBacklog) add(b *export.Backlog) {
 	k.Unknown = cmp.Or(k.Unknown, b.Unknown)
-	k.Entries, k.Rows, k.Loads, k.Uncounted = k.Entries+b.Entries, k.Rows+b.Rows, k.Loads+b.Loads, k.Uncounted+b.Uncounted
+	k.Entries += b.Entries
+	k.Rows += b.Rows
+	k.Loads += b.Loads
+	k.Uncounted += b.Uncounted
 	k.Partitions = append(k.Partitions, *b)
 }
 
@@ -185,7 +188,9 @@ func (f *failover) measure(ctx context.Context, heads []export.Header, e measure
 	if f.endOffsets == nil {
 		f.endOffsets = map[int32]int64{}
 	}
-	all, held, began := &KafkaBacklog{}, f.lostTable.appliedPositions(heads), f.now()
+	all := &KafkaBacklog{}
+	held := f.lostTable.appliedPositions(heads)
+	began := f.now()
 	e.bytes /= int64(len(held))
 	for todo := slices.Sorted(maps.Keys(held)); len(todo) > 0 && all.Unknown == ""; {
 		n := min(len(todo), measuresAtOnce)
@@ -198,7 +203,8 @@ func (f *failover) measure(ctx context.Context, heads []export.Header, e measure
 		}
 		todo = todo[n:]
 		for _, b := range found {
-			if all.add(b); b.Unknown == "" {
+			all.add(b)
+			if b.Unknown == "" {
 				f.endOffsets[b.Partition] = b.End
 			}
 			for _, count := range b.Splits {

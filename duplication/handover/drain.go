@@ -119,7 +119,8 @@ func (f *failover) awaitProgress(ctx context.Context, b *KafkaBacklog, w *progre
 		k := &f.target.Link
 		counter, reached := progressOn(b, f.lostTable.appliedPositions(heads), k)
 		others, delayed := f.sibling.progress(ctx)
-		if counter += others; counter != w.counter || (delayed || throttled(k)) && b.Unknown == "" && !reached {
+		counter += others
+		if counter != w.counter || (delayed || throttled(k)) && b.Unknown == "" && !reached {
 			w.counter, w.at = counter, f.now()
 		}
 		quiet, followed := f.since(w.at), f.since(began)
@@ -233,7 +234,9 @@ func (f *failover) settleAll(ctx context.Context) error {
 
 // settlePoint waits until a table with mode: consistent has stayed at one point for a while.
 func (f *failover) settlePoint(ctx context.Context) error {
-	began, changed, last := f.now(), f.now(), f.target.Link.Point
+	began := f.now()
+	changed := f.now()
+	last := f.target.Link.Point
 	if last == nil {
 		return nil
 	}

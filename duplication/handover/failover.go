@@ -71,7 +71,8 @@ func (r *FailoverReport) LacksLoad() bool {
 // link does not have mode: consistent, or has it no longer.
 func (r *FailoverReport) endAt(p *admin.Point) {
 	consistent := r.Torn || !r.Point.IsZero()
-	if r.Point, r.PointPending = (time.Time{}), false; p != nil {
+	r.Point, r.PointPending = (time.Time{}), false
+	if p != nil {
 		r.Point = p.At
 	}
 	r.Torn = consistent && r.Point.IsZero()
@@ -189,7 +190,9 @@ func (f *failover) check(ctx context.Context) (err error) {
 	if err := f.checkBacklog(r); err != nil {
 		return err
 	}
-	f.State.Failover, f.State.FenceBefore, f.State.Drains = r, f.target.Link.GivenUps, f.mayDrainSource(r)
+	f.State.Failover = r
+	f.State.FenceBefore = f.target.Link.GivenUps
+	f.State.Drains = f.mayDrainSource(r)
 	return nil
 }
 
@@ -242,7 +245,8 @@ func (f *failover) report(ctx context.Context, e measureLimits) (*FailoverReport
 	if r.Partitions, err = f.lostTable.Held(heads); err != nil {
 		return nil, err
 	}
-	if r.Repeated = k.PeerIsLost() || f.lostTable.appliedPositions(heads).ended(); !k.PeerIsLost() {
+	r.Repeated = k.PeerIsLost() || f.lostTable.appliedPositions(heads).ended()
+	if !k.PeerIsLost() {
 		if err := f.reportBacklog(ctx, r, heads, e); err != nil {
 			return nil, err
 		}
@@ -288,7 +292,8 @@ func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads [
 	}
 	switch {
 	case errors.Is(err, errors.ErrUnsupported):
-		if r.Kafka, pending = new(KafkaBacklog), f.reportsBacklog(); pending {
+		r.Kafka, pending = new(KafkaBacklog), f.reportsBacklog()
+		if pending {
 			r.Kafka.Unknown = "a partition has not reached the end of the topic, and the nodes' release is too old to count the backlog"
 		} else if f.target.Link.Point != nil {
 			r.Kafka.Unknown = "the nodes' release is too old to count the backlog"

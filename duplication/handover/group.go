@@ -93,7 +93,11 @@ func newGroup(j *Job) *group {
 	}
 	for _, name := range j.Site.Links {
 		m := &member{Job: Job{Kind: j.Site.Action, Spec: j.Spec, Here: j.Here, Network: network, LoadLink: j.LoadLink, Clock: j.Clock, group: g, planning: j.planning}}
-		m.Link, m.Reverts, m.Site, m.Journal, m.Salvage = name, j.Site.Reverts[name], nil, m, j.Salvage
+		m.Link = name
+		m.Reverts = j.Site.Reverts[name]
+		m.Site = nil
+		m.Journal = m
+		m.Salvage = j.Salvage
 		if stored := j.State.Site.Links[name]; stored != nil {
 			m.State = *stored
 		}
@@ -198,19 +202,23 @@ func (g *group) each(do func(*member) error) map[string]error {
 	errs, running := map[string]error{}, new(sync.WaitGroup)
 	members := slices.DeleteFunc(slices.Clone(g.members), func(m *member) bool { return g.State.Site.Failed[m.Link] != "" })
 	for _, m := range members {
-		m.resumed, m.State.Began, m.working = m.resumed || g.resumed, g.State.Began, true
+		m.resumed = m.resumed || g.resumed
+		m.State.Began = g.State.Began
+		m.working = true
 	}
 	checks := newGate(g.Site.Action == KindSwitchover && (!g.resumed || g.State.Step == stepChecking)) // else clients may be waiting
 	for _, m := range members {
 		run := func() {
 			m.checked = checks.enter()
 			err := do(m)
-			if m.checked(); err != nil { // the others would wait for the same timeout in turn
+			m.checked()
+			if err != nil { // the others would wait for the same timeout in turn
 				checks.open()
 			}
 			g.mu.Lock()
 			defer g.mu.Unlock()
-			if m.working = false; err != nil {
+			m.working = false
+			if err != nil {
 				errs[m.Link] = err
 			}
 		}
@@ -294,7 +302,9 @@ func (g *group) prepareDrains(ctx context.Context) error {
 	if g.Clock != nil { // they run in turn
 		return nil
 	}
-	g.checks, g.stops, g.drains = newRendezvous(g.Site.Links), newRendezvous(g.Site.Links), newRendezvous(g.Site.Links)
+	g.checks = newRendezvous(g.Site.Links)
+	g.stops = newRendezvous(g.Site.Links)
+	g.drains = newRendezvous(g.Site.Links)
 	for _, m := range g.members {
 		if r := m.State.Switchover; !g.resumed || r == nil || r.Unneeded {
 			continue
@@ -304,7 +314,9 @@ func (g *group) prepareDrains(ctx context.Context) error {
 			continue // its own step reports that
 		}
 		if s.hasSwitched() || s.source.Link.IsDrained() {
-			g.checks, g.stops, g.drains = nil, nil, nil
+			g.checks = nil
+			g.stops = nil
+			g.drains = nil
 			break
 		}
 	}

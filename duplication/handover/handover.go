@@ -58,7 +58,8 @@ const headsPoll = 5 * time.Millisecond
 const pointPoll = 25 * time.Millisecond
 
 func (o *Options) setDefaults() {
-	if o.clock = orReal(o.clock); o.pacer == nil {
+	o.clock = orReal(o.clock)
+	if o.pacer == nil {
 		o.pacer = func() *pacer { return &pacer{clock: o.clock} }
 	}
 	if o.syncPoint == nil {
@@ -174,7 +175,8 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 	}
 	opts.Tell("redirecting the source's clients to the target")
 	err = opts.Source.Turn(ctx, metaapi.TurnGone, metaapi.TurnLeft)
-	if opts.syncPoint(ctx, afterRedirect); err == nil {
+	opts.syncPoint(ctx, afterRedirect)
+	if err == nil {
 		_, err = opts.Source.Heads(ctx, true)
 	}
 	if err != nil {
@@ -305,7 +307,8 @@ func openTarget(ctx context.Context, opts *Options) error {
 	if err := opts.Target.Turn(ctx, metaapi.TurnServing, "", metaapi.TurnGone, metaapi.TurnServing); err != nil {
 		return err
 	}
-	if opts.syncPoint(ctx, afterPromotion); opts.blocked != nil && opts.blocked(ctx) {
+	opts.syncPoint(ctx, afterPromotion)
+	if opts.blocked != nil && opts.blocked(ctx) {
 		return nil
 	}
 	_, err := awaitPartitions(ctx, opts, opts.Target, func(h *export.Header) error {

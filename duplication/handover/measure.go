@@ -78,7 +78,8 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 	if err != nil {
 		return err
 	}
-	if m.End = end; m.query.End != nil {
+	m.End = end
+	if m.query.End != nil {
 		if m.End = *m.query.End; end < m.End {
 			return fmt.Errorf("the topic ended at offset %d, and now ends at %d: Kafka has lost records", m.End, end)
 		}
@@ -192,7 +193,8 @@ func (m *measurement) isForeign(r *stream.Record) bool {
 
 // count adds a record to the backlog, unless the target has applied it or it is of another history.
 func (m *measurement) count(r *stream.Record) error {
-	if m.found = true; m.isForeign(r) {
+	m.found = true
+	if m.isForeign(r) {
 		return nil
 	}
 	m.noteHistory(r)

@@ -65,7 +65,8 @@ func (t *Table) Held(target []export.Header) ([]Origin, error) {
 				o.Position = in.Position
 			}
 			o.Seeding, o.Closed = o.Seeding || seed != nil && !seed.Done, min(o.Closed, in.Closed)
-			if o.Index, o.Loading = 0, o.Loading || in.Loading; !o.Position.Ended() && !o.Loading {
+			o.Index, o.Loading = 0, o.Loading || in.Loading
+			if !o.Position.Ended() && !o.Loading {
 				o.Index = o.Position.Index
 			}
 			origins[p] = o

@@ -64,7 +64,8 @@ type gate struct {
 // newGate returns a gate that is open from the start unless limits is set.
 func newGate(limits bool) *gate {
 	g := &gate{inside: make(chan struct{}, checkersAtOnce), opened: make(chan struct{})}
-	if g.open = sync.OnceFunc(func() { close(g.opened) }); !limits {
+	g.open = sync.OnceFunc(func() { close(g.opened) })
+	if !limits {
 		g.open()
 	}
 	return g

@@ -39,7 +39,8 @@ func (r *rendezvous) leave(link string, err error) {
 	if len(r.missing) == 0 {
 		return
 	}
-	if delete(r.missing, link); err != nil {
+	delete(r.missing, link)
+	if err != nil {
 		r.missing, r.err = nil, fmt.Errorf("%w: %s", errOtherLink, link)
 	}
 	if len(r.missing) == 0 {

@@ -72,7 +72,8 @@ func (f *failover) saveBacklog(ctx context.Context) error {
 	case err != nil:
 		f.note("WARNING: writes that are left in Kafka, or arrive later, are not saved: %v.", err)
 	case r.Kafka != nil:
-		if r.Kafka.SavedBy = job; f.leavesBacklog() {
+		r.Kafka.SavedBy = job
+		if f.leavesBacklog() {
 			f.note("Job %s saves the writes that are left in Kafka, once it can read them. Then pegasus link undelete %s restores them.",
 				job, f.target.Table.Name)
 		}
@@ -101,7 +102,8 @@ func (f *failover) drainFenced(ctx context.Context) error {
 		return err
 	}
 	stalled, err := f.awaitLastWrites(ctx)
-	if f.endOffsets, f.finalBacklog = nil, nil; err == nil && !stalled { // Kafka may have more of the other partitions
+	f.endOffsets, f.finalBacklog = nil, nil
+	if err == nil && !stalled { // Kafka may have more of the other partitions
 		if err = f.drain(ctx); IsRefused(err) { // it is too late to refuse
 			err = nil
 		}
@@ -168,7 +170,8 @@ func undrained(source map[int32]export.Header, target []export.Header) (pending 
 		for _, q := range (position.Shape{Sources: p.Partitions, Targets: int32(len(target))}).Holders(p.Partition) {
 			reached = min(reached, target[q].ClosedOf(&p))
 		}
-		if counter += uint64(reached); reached < p.Closed {
+		counter += uint64(reached)
+		if reached < p.Closed {
 			pending++
 		}
 	}

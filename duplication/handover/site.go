@@ -192,7 +192,9 @@ func (s *Site) Turn(ctx context.Context, turn metaapi.Turn, from ...metaapi.Turn
 // askForCut tells a draining source that Heads has seen its last write.
 func (s *Site) askForCut(ctx context.Context) error {
 	q := s.request
-	q.Turn, q.If, q.WroteMicros = admin.TurnLeaving, []admin.Turn{admin.TurnLeaving}, int64(s.newestClosed)
+	q.Turn = admin.TurnLeaving
+	q.If = []admin.Turn{admin.TurnLeaving}
+	q.WroteMicros = int64(s.newestClosed)
 	if err := s.control.TurnLink(ctx, s.Link.Name, q); err != nil {
 		return fmt.Errorf("cluster %s: %w", s.Name, err)
 	}

@@ -132,7 +132,8 @@ func (s *switchover) check(ctx context.Context) (err error) {
 		return refusef("only %s has the strict fence, so it would get no write lease: first run pegasus link apply -f FILE --all", s.target.Name)
 	}
 	r := &SwitchoverReport{Link: s.Link, From: s.source.Name, To: s.target.Name, Unneeded: s.hasSwitched() && s.target.Link.Writable()}
-	if s.State.Switchover = r; r.Unneeded {
+	s.State.Switchover = r
+	if r.Unneeded {
 		return nil
 	}
 	if in, err := links.ParseInboundConfig(s.target.Link.Inbound.Config); err != nil {
@@ -159,7 +160,8 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	if err != nil || len(s.target.Link.Roles().Needs) == 0 {
 		return err
 	}
-	if r.AtTarget = true; s.Here.ID != s.target.ID && !s.planning {
+	r.AtTarget = true
+	if s.Here.ID != s.target.ID && !s.planning {
 		return refusef("the table has links with a third cluster, so the switchover must run at %s: repeat the command there", s.target.Name)
 	}
 	steps, err := s.planTakeover(ctx, s.target)

@@ -23,7 +23,9 @@ import (
 // forLink returns a job like j for another link of the table at a cluster.
 func (j *Job) forLink(at *Site, link string) *Job {
 	o := *j
-	o.Link, o.Here, o.State = link, at.Remote, State{Began: j.State.Began}
+	o.Link = link
+	o.Here = at.Remote
+	o.State = State{Began: j.State.Began}
 	return &o
 }
 
@@ -267,7 +269,8 @@ func (f *failover) findMissingEarlierWrites(ctx context.Context, heads []export.
 // writer. all are the cluster's links.
 func (j *Job) CheckTakeover(ctx context.Context, link *admin.Link, all []admin.Link) error {
 	plan, here := *j, &Site{Remote: j.Here, Link: *link}
-	if plan.Kind = KindFailover; link.TableRole != nil {
+	plan.Kind = KindFailover
+	if link.TableRole != nil {
 		_, err := plan.planTakeover(ctx, here)
 		return err
 	}

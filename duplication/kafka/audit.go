@@ -210,10 +210,15 @@ func (a *audit) readBack(ctx context.Context, session *tenure, v vantage) error 
 	if adopted {
 		r.End = end
 	}
-	r.Cluster, r.Topic, r.Resynced = l.response.ClusterID, l.topicID, false
+	r.Cluster = l.response.ClusterID
+	r.Topic = l.topicID
+	r.Resynced = false
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.receipt, a.denied, a.session, a.vantage = r, err != nil, session, v
+	a.receipt = r
+	a.denied = err != nil
+	a.session = session
+	a.vantage = v
 	return nil
 }
 

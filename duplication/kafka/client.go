@@ -80,7 +80,9 @@ func Open(k links.Kafka, topic string) (*Client, error) {
 	}
 	c.fetches.ask, c.commits.commit = c.fetch, c.commit
 	c.edges.ask = c.listOffsets
-	c.polls.ask, c.polls.most, c.polls.rest = c.fetch, pollMost, pollRest
+	c.polls.ask = c.fetch
+	c.polls.most = pollMost
+	c.polls.rest = pollRest
 	return c, nil
 }
 

@@ -76,7 +76,8 @@ func (c *credential[T]) replace() {
 	value, lifetime, err := c.issue(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.err = err; err != nil {
+	c.err = err
+	if err != nil {
 		c.renewAt = time.Now().Add(c.backoff.Next(minReissue, maxReissue))
 	} else {
 		c.value, c.suspect = value, false

@@ -116,7 +116,8 @@ func (f *Feeds) acquire(config string, c *links.StreamConfig, spec TopicSpec) (*
 func (f *Feeds) release(t *sharedTopic) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if t.users--; t.users == 0 {
+	t.users--
+	if t.users == 0 {
 		delete(f.topics, t.key)
 		_ = t.client.Close()
 	}

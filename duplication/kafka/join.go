@@ -168,7 +168,8 @@ func (j *joiner[Q, A]) schedule(q *queue[Q, A], now time.Time) {
 func (j *joiner[Q, A]) giveUp(q *queue[Q, A], r *joint[Q, A], c *call[Q, A]) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if r.left--; r.cancel == nil {
+	r.left--
+	if r.cancel == nil {
 		r.calls = slices.DeleteFunc(r.calls, func(other *call[Q, A]) bool { return other == c })
 		delete(q.regulars, c.place)
 	} else if r.left == 0 {
@@ -207,7 +208,8 @@ func (j *joiner[Q, A]) send(q *queue[Q, A], r *joint[Q, A]) {
 		answers, err := j.ask(ctx, questions)
 		j.answered(q, r)
 		for i, c := range calls {
-			if c.err = err; err == nil {
+			c.err = err
+			if err == nil {
 				c.answer = answers[i]
 			}
 			close(c.done)

@@ -191,7 +191,8 @@ func (p *pool) take(addr string, grow bool) (_ *conn, begun bool) {
 	if !grow && p.busy[addr] >= p.growth.free {
 		return nil, false
 	}
-	if p.busy[addr]++; p.busy[addr] == 1 && len(p.idle[addr]) == 0 {
+	p.busy[addr]++
+	if p.busy[addr] == 1 && len(p.idle[addr]) == 0 {
 		p.breaks[addr]++
 	}
 	return nil, true
@@ -200,7 +201,8 @@ func (p *pool) take(addr string, grow bool) (_ *conn, begun bool) {
 func (p *pool) end(addr string, failed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.busy[addr]--; failed {
+	p.busy[addr]--
+	if failed {
 		p.breaks[addr]++
 	}
 	if l := p.lines[addr]; l != nil {

@@ -123,7 +123,8 @@ func (l *fetchLimit) discarded(size int) {
 func (l *fetchLimit) passed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.bytes += l.bytes / 16; l.bytes >= joinBytes {
+	l.bytes += l.bytes / 16
+	if l.bytes >= joinBytes {
 		l.bytes = 0
 	}
 }

@@ -111,7 +111,8 @@ func decodeBatch(b []byte, yield func(fetchedRecord) bool) (more bool, err error
 		if !ok {
 			return false, errMalformed
 		}
-		if r.offset, r.control = base+r.offset, attributes.Control(); !yield(r) {
+		r.offset, r.control = base+r.offset, attributes.Control()
+		if !yield(r) {
 			return false, nil
 		}
 	}

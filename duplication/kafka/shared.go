@@ -37,11 +37,14 @@ func (s *hubs) open(k links.Kafka, topic string) (*Client, error) {
 		s.byKafka[key] = h
 	}
 	h.users++
-	c.hub, c.transport.dialer, c.transport.shared = h, h.mixed.dialer, &h.pools
+	c.hub = h
+	c.transport.dialer = h.mixed.dialer
+	c.transport.shared = &h.pools
 	c.leave = sync.OnceFunc(func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		if h.users--; h.users == 0 {
+		h.users--
+		if h.users == 0 {
 			delete(s.byKafka, key)
 			h.each((*pool).close)
 		}
@@ -86,13 +89,19 @@ type hub struct {
 
 func newHub(t *transport) *hub {
 	h := &hub{pools: pools{newPool(t.dialer), newPool(t.dialer), newPool(t.dialer)}}
-	h.mixed.growth, h.records.growth, h.control.growth = growth{free: 24}, growth{free: 8}, growth{free: 4, patience: time.Second}
+	h.mixed.growth = growth{free: 24}
+	h.records.growth = growth{free: 8}
+	h.control.growth = growth{free: 4, patience: time.Second}
 	h.produces.hold = produceHold
 	h.produces.ask = func(ctx context.Context, batches []batchFor) ([]offsetOr, error) {
 		return produceAll(ctx, h.requester(batches[0].addr, severalTopics(batches)), t.brokerTimeoutMS(), batches)
 	}
 	for _, p := range []*poller{&h.idle, &h.active} {
-		p.hub, p.waiting, p.ask, p.most, p.rest = h, map[string]int{}, p.fetch, pollMost, pollRest
+		p.hub = h
+		p.waiting = map[string]int{}
+		p.ask = p.fetch
+		p.most = pollMost
+		p.rest = pollRest
 	}
 	return h
 }

@@ -245,7 +245,9 @@ func (s *Sink) batchBytes() int {
 // sendAll sends messages in as few requests as their size allows.
 func (s *Sink) sendAll(ctx context.Context, records []message) error {
 	for len(records) > 0 {
-		n, size, most := 0, 0, s.batchBytes()
+		n := 0
+		size := 0
+		most := s.batchBytes()
 		for n < len(records) && (n == 0 || size+records[n].bytes() <= most) {
 			size += records[n].bytes()
 			n++

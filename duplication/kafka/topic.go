@@ -186,7 +186,10 @@ func (c *Client) CheckNew(ctx context.Context, want TopicSpec) ([]Finding, error
 		found = append(found, Finding{true, fmt.Sprintf("it would be created with a replication factor of %d, but the number of brokers is %d", want.ReplicationFactor, brokers),
 			fmt.Sprintf("add brokers, or set the %s's replication_factor to %d", want.owner(), brokers)})
 	}
-	want.Partitions, want.ReplicationFactor, want.MinInSync = max(want.Partitions, 1), max(want.ReplicationFactor, 1), max(want.MinInSync, 1) // 0 = unknown
+	// 0 = unknown
+	want.Partitions = max(want.Partitions, 1)
+	want.ReplicationFactor = max(want.ReplicationFactor, 1)
+	want.MinInSync = max(want.MinInSync, 1)
 	_, err = c.askToCreate(ctx, want, true)
 	code, answered := errors.AsType[kafka.Error](err)
 	switch {

@@ -68,7 +68,8 @@ func readTopicID(from io.Reader) (*topicIDResponse, error) {
 	response := &topicIDResponse{code: r.int16()}
 	r.bytes(r.uvarint() - 1) // name
 	id := r.bytes(16)
-	if r.bytes(r.left); r.err != nil {
+	r.bytes(r.left)
+	if r.err != nil {
 		return nil, fmt.Errorf("read a metadata response: %w", r.err)
 	}
 	if [16]byte(id) != [16]byte{} {
@@ -80,7 +81,8 @@ func readTopicID(from io.Reader) (*topicIDResponse, error) {
 func (r *fieldReader) uvarint() (n int64) {
 	for shift := 0; shift < 35; shift += 7 {
 		b := r.fill(r.scratch[:1])[0]
-		if n |= int64(b&0x7f) << shift; b < 0x80 {
+		n |= int64(b&0x7f) << shift
+		if b < 0x80 {
 			break
 		}
 	}

@@ -36,7 +36,8 @@ func (t *traffic) watchPoll(result *error, held time.Duration) (end func()) {
 	return func() {
 		t.mu.Lock()
 		defer t.mu.Unlock()
-		if delete(t.pending, result); *result == nil {
+		delete(t.pending, result)
+		if *result == nil {
 			t.succeeded = time.Now()
 		} else {
 			t.failed = time.Now()

@@ -137,7 +137,9 @@ func (c *checker) feed(at string, x *Feed, names, clusters, kafkas map[string]st
 	c.known(at+".kafka", x.Kafka, "kafka", kafkas)
 	x.Topic = cmp.Or(x.Topic, "pegasus.feed."+x.Name)
 	c.feedFormat(at, x)
-	x.Snapshot, x.Encoding, x.Cleanup = cmp.Or(x.Snapshot, SnapshotInitial), cmp.Or(x.Encoding, EncodingBase64), cmp.Or(x.Cleanup, CleanupDelete)
+	x.Snapshot = cmp.Or(x.Snapshot, SnapshotInitial)
+	x.Encoding = cmp.Or(x.Encoding, EncodingBase64)
+	x.Cleanup = cmp.Or(x.Cleanup, CleanupDelete)
 	c.oneOf(at+".snapshot", string(x.Snapshot), string(SnapshotInitial), string(SnapshotNever))
 	c.oneOf(at+".encoding", string(x.Encoding), string(EncodingBase64), string(EncodingText))
 	c.oneOf(at+".cleanup", string(x.Cleanup), string(CleanupDelete), string(CleanupCompact))
@@ -145,8 +147,13 @@ func (c *checker) feed(at string, x *Feed, names, clusters, kafkas map[string]st
 	c.feedResolved(at, x)
 	l := x.asLink()
 	c.publishing(at, l)
-	x.ReplicationFactor, x.MinInSync, x.BatchBytes, x.Linger = l.ReplicationFactor, l.MinInSync, l.BatchBytes, l.Linger
-	x.Compression, x.RetainBytes, x.RetainTime = l.Compression, l.RetainBytes, l.RetainTime
+	x.ReplicationFactor = l.ReplicationFactor
+	x.MinInSync = l.MinInSync
+	x.BatchBytes = l.BatchBytes
+	x.Linger = l.Linger
+	x.Compression = l.Compression
+	x.RetainBytes = l.RetainBytes
+	x.RetainTime = l.RetainTime
 }
 
 // feedFormat checks the format of a feed. The consumers of rows keep the last one of each key, so
@@ -197,7 +204,8 @@ func (c *checker) feedTopics() {
 			}
 			owners[t] = field + " of feed " + x.Name
 		}
-		if claim("topic", x.Topic); x.ResolvedTopic != "" {
+		claim("topic", x.Topic)
+		if x.ResolvedTopic != "" {
 			claim("resolved_topic", x.ResolvedTopic)
 		}
 	}

@@ -34,7 +34,8 @@ func (c *checker) nodeCA(at string, x *Cluster) {
 }
 
 func (c *checker) witnessCA(at string, w *Witness) {
-	if c.inlineCAs(at+".ca", &w.CA); w.TLS.On() || w.Token.Set() {
+	c.inlineCAs(at+".ca", &w.CA)
+	if w.TLS.On() || w.Token.Set() {
 		c.add(at+".ca", "makes nodes present their own certificates: remove tls and token")
 	}
 }

@@ -62,7 +62,10 @@ func (x *Pair) link(own Link) Link {
 		Compression: x.Compression, RetainBytes: x.RetainBytes, RetainTime: x.RetainTime, RateBytes: x.RateBytes, VerifyEvery: x.VerifyEvery,
 	}
 	if own.From != x.From {
-		k.From, k.To, k.Kafka, k.ReverseKafka = x.To, x.From, cmp.Or(x.ReverseKafka, x.Kafka), x.Kafka
+		k.From = x.To
+		k.To = x.From
+		k.Kafka = cmp.Or(x.ReverseKafka, x.Kafka)
+		k.ReverseKafka = x.Kafka
 	}
 	if x.Witness != "" {
 		k.Fence = cmp.Or(k.Fence, Strict)
@@ -86,7 +89,8 @@ func (f *File) PairLink(x *Pair, own Link) (*File, error) {
 		return nil, fmt.Errorf("link %s begins at cluster %q, which is not in pair %s", own.Name, own.From, x.Name)
 	}
 	c := checker{file: &File{Clusters: f.Clusters, Kafka: f.Kafka, Witnesses: f.Witnesses, Links: []Link{x.link(own)}}}
-	if c.pairLink("", &c.file.Links[0]); len(c.found) > 0 {
+	c.pairLink("", &c.file.Links[0])
+	if len(c.found) > 0 {
 		return nil, fmt.Errorf("link %s: %s: %s", own.Name, strings.TrimPrefix(c.found[0].Field, "."), c.found[0].Problem)
 	}
 	return c.file, nil

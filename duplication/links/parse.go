@@ -122,7 +122,10 @@ func (c *checker) find(field string) *token.Token {
 }
 
 func (c *checker) check() {
-	clusters, ids, kafkas, names := map[string]string{}, map[string]string{}, map[string]string{}, map[string]string{}
+	clusters := map[string]string{}
+	ids := map[string]string{}
+	kafkas := map[string]string{}
+	names := map[string]string{}
 	for i := range c.file.Clusters {
 		c.cluster(fmt.Sprintf("clusters[%d]", i), &c.file.Clusters[i], clusters, ids)
 	}

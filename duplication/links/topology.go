@@ -85,7 +85,8 @@ func (c *checker) writers() {
 		for _, p := range c.file.Parts(cluster.Name) {
 			at := place{cluster.Name, p.Table}
 			k := &linkrole.Link{LinkPart: admin.LinkPart{Remote: p.Remote.Name, ReadOnly: p.ReadOnly, RoleMS: p.RoleTime.Milliseconds()}}
-			if parts[at] = append(parts[at], k); p.Publish != nil {
+			parts[at] = append(parts[at], k)
+			if p.Publish != nil {
 				k.Stream = new(admin.LinkStream)
 			}
 			if p.Receive != nil {

@@ -73,7 +73,8 @@ func (n network) call(ctx context.Context, s *site, request func() error) error 
 		return errNoAnswer
 	}
 	var refused error
-	if n.x.store(s, func() { refused = request() }); n.x.fault().Lost {
+	n.x.store(s, func() { refused = request() })
+	if n.x.fault().Lost {
 		return errNoAnswer
 	}
 	return cmp.Or(n.job.roundTrip(ctx), refused)
@@ -82,7 +83,8 @@ func (n network) call(ctx context.Context, s *site, request func() error) error 
 // store runs transitions at a control plane, and tells its nodes and the checkers what has changed.
 func (x *world) store(s *site, transitions func()) {
 	before := s.plane.Links
-	if transitions(); slices.Equal(before, s.plane.Links) {
+	transitions()
+	if slices.Equal(before, s.plane.Links) {
 		return
 	}
 	for _, w := range x.ways {

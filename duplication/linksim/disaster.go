@@ -135,7 +135,9 @@ func (x *world) replaceTable(s *site, t *sim.Table, backup map[string]sim.Row) {
 	s.unlinked = true
 	s.Described()
 	x.when(func() string { return s.restore(t, backup) }, func() {
-		s.table, s.unlinked, s.linkedAt = t, false, t.Partitions
+		s.table = t
+		s.unlinked = false
+		s.linkedAt = t.Partitions
 		s.out.generation++
 		clear(s.has)
 		for _, w := range x.ways {

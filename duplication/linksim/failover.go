@@ -46,7 +46,8 @@ func (x *world) lose() {
 		spec := handover.Spec{Link: linkName(s, l), Now: x.Chance(0.5)}
 		x.later(x.Between(0, time.Second), func() {
 			x.operate(s, handover.KindFailover, spec, func() {
-				if left--; left == 0 && x.Chance(0.7) {
+				left--
+				if left == 0 && x.Chance(0.7) {
 					x.later(x.Between(0, 5*time.Second), x.comeBack)
 				}
 			})
@@ -76,7 +77,9 @@ func (x *world) comeBack() {
 	x.onEachLink(handover.KindFailback, "", x.sites[1:], func() {
 		x.onEachLink(handover.KindSwitchover, to, x.sites[1:], func() {
 			x.Trace.Printf("cluster %d accepts writes again", l.id)
-			x.lost, x.res.Back, l.mayLose = nil, true, false
+			x.lost = nil
+			x.res.Back = true
+			l.mayLose = false
 		})
 	})
 }
@@ -146,7 +149,8 @@ func (r *runner) start() {
 		r.task = t
 		err = j.Run(context.Background())
 	}, func() {
-		if ended = true; err != nil && r.failed != nil {
+		ended = true
+		if err != nil && r.failed != nil {
 			x.Trace.Printf("cluster %d: %s: %v", r.at.id, r.kind, err)
 			x.pending--
 			r.failed()

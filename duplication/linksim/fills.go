@@ -23,7 +23,9 @@ import (
 
 // disturbFill schedules one thing that meets the first sync.
 func (x *world) disturbFill() {
-	source, target, w := x.sites[0], x.sites[1], x.ways[0]
+	source := x.sites[0]
+	target := x.sites[1]
+	w := x.ways[0]
 	x.later(x.Between(0, 3*time.Second), func() {
 		switch n := x.Rand.IntN(5); {
 		case x.lost != nil || x.struck || x.quiet || w.held():
@@ -77,7 +79,11 @@ func (l simLoads) propose(ctx context.Context, name string, p keys.PartitionID, 
 		return s, errNoAnswer
 	}
 	l.step(name, l.proc.Node())
-	do(g, func(got load.State, failed error) { s, err, answered = got, failed, true })
+	do(g, func(got load.State, failed error) {
+		s = got
+		err = failed
+		answered = true
+	})
 	l.proc.Kick()
 	if killed := l.await(ctx, func() bool { return answered }); killed != nil {
 		return load.State{}, killed
@@ -131,7 +137,9 @@ type making struct {
 func (l simLoads) make(ctx context.Context, p keys.PartitionID, s load.State, o *fill.Order) (files load.Files, err error) {
 	x, nodes := l.x, l.way.to.All()
 	n := nodes[x.Rand.IntN(len(nodes))]
-	proc, g, ended := n.Process, n.Group(p), false
+	proc := n.Process
+	g := n.Group(p)
+	ended := false
 	if g == nil || x.making[making{proc, p}] {
 		return files, errNoAnswer
 	} else if known, _ := g.Load(s.ID); !known.SameStart(&s) {
@@ -165,7 +173,8 @@ type slowStage struct {
 }
 
 func (s slowStage) SaveNotes(id string, notes []byte) error {
-	if s.loads.step("file", s.node); !s.task.Sleep(s.loads.x.Between(0, 400*time.Millisecond)) {
+	s.loads.step("file", s.node)
+	if !s.task.Sleep(s.loads.x.Between(0, 400*time.Millisecond)) {
 		return errKilled
 	}
 	return s.Group.SaveNotes(id, notes)

@@ -121,7 +121,8 @@ func (x *world) described() {
 func (x *world) describe(s *site, t *metaapi.Table) {
 	var derived metaapi.Table
 	s.plane.Table().UpdateDescriptor(&derived)
-	if t.Linked, t.ReadOnly = true, derived.ReadOnly; s.opened {
+	t.Linked, t.ReadOnly = true, derived.ReadOnly
+	if s.opened {
 		t.ReadOnly = ""
 	}
 	if s.unlinked || t.Name != s.table.Name {

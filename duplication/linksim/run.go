@@ -139,21 +139,28 @@ func Run(p Plan) *Result {
 	sim.InWorld(p.Seed, p.Verbose, func(w *sim.World) {
 		x := &world{World: w, res: res, seen: map[pair]stream.Position{}, ended: map[pair]int32{}, model: newModel(), profile: p.Profile}
 		x.making = map[making]bool{}
-		res.Trace, x.disaster, x.failover = w.Trace, p.Seed%4 != 3, p.Seed%8 == 7
+		res.Trace = w.Trace
+		x.disaster = p.Seed%4 != 3
+		x.failover = p.Seed%8 == 7
 		x.switchover = p.Seed%16 == 11
 		x.disaster = x.disaster && p.Profile != LightSplits
 		if p.Profile == switchovers {
 			x.disaster, x.failover = false, false
 		}
 		if p.Profile == standbys {
-			x.disaster, x.failover, x.switchover, x.copies = false, true, false, p.Seed%2 == 0
+			x.disaster = false
+			x.failover = true
+			x.switchover = false
+			x.copies = p.Seed%2 == 0
 		}
 		if p.Profile == fills {
 			x.disaster, x.switchover = p.Seed%4 == 0, false
 		}
 		defer x.end()
 		if p.Profile == Witnessed {
-			x.disaster, x.failover, x.switchover = false, false, false
+			x.disaster = false
+			x.failover = false
+			x.switchover = false
 			x.runWitnessed()
 		} else {
 			x.run()
@@ -254,7 +261,8 @@ func (x *world) open() {
 	if x.profile == LightSplits || x.profile == Witnessed || x.profile == switchovers || x.profile == fills {
 		clusters = 2
 	}
-	if x.direction = links.Both; x.profile == standbys {
+	x.direction = links.Both
+	if x.profile == standbys {
 		clusters, x.direction = 3, links.Standby
 	}
 	x.res.Clusters = clusters
@@ -274,16 +282,23 @@ func (x *world) open() {
 	}
 	if x.profile == fills {
 		x.direction = []links.Direction{links.Standby, links.Standby, links.OneWay}[x.Rand.IntN(3)]
-		if counts[1] = min(counts[0], 2); x.failover {
+		counts[1] = min(counts[0], 2)
+		if x.failover {
 			x.direction = links.Standby
 		}
 	}
 	for i := range clusters {
 		o := sim.RandomOptions(x.World)
-		o.Name, o.ID, o.Nodes = fmt.Sprintf("site %d", i+1), uint8(i+1), 3
-		if o.ClockOffset = x.Between(-maxOffset, maxOffset); x.profile == Witnessed || x.profile == standbys {
+		o.Name = fmt.Sprintf("site %d", i+1)
+		o.ID = uint8(i + 1)
+		o.Nodes = 3
+		o.ClockOffset = x.Between(-maxOffset, maxOffset)
+		if x.profile == Witnessed || x.profile == standbys {
 			// The faults are between the sites. Targets wait for a source whose clock is ahead.
-			o.Nodes, o.Metas, o.ClockOffset, o.ClockDrift = 1, 1, o.ClockOffset/20, 0.0002
+			o.Nodes = 1
+			o.Metas = 1
+			o.ClockOffset = o.ClockOffset / 20
+			o.ClockDrift = 0.0002
 			o.Tick = 100 * time.Millisecond
 		}
 		s := &site{id: o.ID, table: &sim.Table{Name: "t", Partitions: counts[i]}, out: outgoing{generation: 1}, has: map[uint8]collect.Target{}}
@@ -517,7 +532,8 @@ func (x *world) settle() {
 	// A seed that ends may call for others, and a write that waits for a slow disk is not in the log yet. So a
 	// round counts only if neither has ended during it.
 	for seeds, writes := -1, -1; seeds != x.res.Seeds || writes != x.res.Writes; {
-		if seeds, writes = x.res.Seeds, x.res.Writes; !x.catchUp() {
+		seeds, writes = x.res.Seeds, x.res.Writes
+		if !x.catchUp() {
 			return
 		}
 	}

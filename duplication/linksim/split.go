@@ -141,7 +141,8 @@ func (w *way) covering(holder int32, seeds []stream.Seeding) []int32 {
 func (x *world) hasEnded(p pair) bool {
 	p.source.Partition %= p.from.linkedAt
 	for count := p.to.table.Partitions; count > 0; count /= 2 {
-		if p.holder %= count; x.ended[p] == count {
+		p.holder %= count
+		if x.ended[p] == count {
 			return true
 		}
 	}

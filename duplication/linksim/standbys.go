@@ -12,7 +12,9 @@ import (
 // promoteOne fails over at one survivor, and then tries that at the other too, which must change nothing.
 // After the failback, the writes move on to each cluster that can take them.
 func (x *world) promoteOne() {
-	lost, writer, follower := x.lost, x.sites[1], x.sites[2]
+	lost := x.lost
+	writer := x.sites[1]
+	follower := x.sites[2]
 	if !x.copies && x.Chance(0.5) {
 		writer, follower = follower, writer
 	}
@@ -22,7 +24,10 @@ func (x *world) promoteOne() {
 				x.restart()
 				follower.mayLose = x.copies // the writer cannot fetch the rows that only a copy has
 				x.onEachLink(handover.KindFailback, "", []*site{writer}, func() {
-					if x.lost, x.res.Back, lost.mayLose = nil, true, false; x.copies {
+					x.lost = nil
+					x.res.Back = true
+					lost.mayLose = false
+					if x.copies {
 						x.passWrites(writer, lost)
 					} else {
 						x.passWrites(writer, follower, lost)

@@ -57,7 +57,10 @@ func (s *sink) Reset() {
 	for _, r := range s.queue {
 		r.done(errSink)
 	}
-	s.queue, s.flying, s.failed, s.round = nil, false, false, s.round+1
+	s.queue = nil
+	s.flying = false
+	s.failed = false
+	s.round++
 }
 
 // Err implements stream.Sink.
@@ -70,7 +73,9 @@ func (s *sink) send() {
 		return
 	}
 	s.flying = true
-	r, round, x := s.queue[0], s.round, s.x
+	r := s.queue[0]
+	round := s.round
+	x := s.x
 	lands := x.Between(time.Millisecond, 20*time.Millisecond)
 	if !x.quiet && x.Chance(0.03) {
 		lands += x.Between(0, 3*time.Second)
@@ -93,7 +98,9 @@ func (s *sink) answer(round int, err error) {
 		return
 	}
 	r := s.queue[0]
-	s.flying, s.failed, s.queue = false, err != nil, s.queue[1:]
+	s.flying = false
+	s.failed = err != nil
+	s.queue = s.queue[1:]
 	r.done(err)
 	for s.failed && len(s.queue) > 0 {
 		r := s.queue[0]
@@ -457,7 +464,8 @@ func (t *target) Apply(ctx context.Context, source stream.PartitionOf, partition
 			received.Done = func(r sim.ReceivedResult) {
 				these[i] = applier.Result(r)
 				these[i].Err = translate(r.Err)
-				if left--; left == 0 {
+				left--
+				if left == 0 {
 					results = these
 					answer()
 				}

@@ -261,7 +261,8 @@ func (c cluster) Fence(ctx context.Context, q admin.Fence) (admin.Fenced, error)
 		if err := c.Plane.Run(func(t *linkrole.Table) error { return t.Fence(guarded, "the writer is lost", false) }); err != nil {
 			return err
 		}
-		if c.x.lost, c.x.res.Lost = g.peer.site, true; answer != nil {
+		c.x.lost, c.x.res.Lost = g.peer.site, true
+		if answer != nil {
 			g.claim, g.lossMS = &q, answer.LossMS
 		}
 		return nil

@@ -84,7 +84,8 @@ func (x *world) enrolled() (string, bool) {
 func (x *world) idle() (string, bool) { return x.missing, x.pending == 0 }
 
 func (x *world) operateSite(at *guard, action string, spec handover.Spec) bool {
-	if spec.Site = (&handover.SiteSpec{Action: action, Links: []string{guarded}}); action == handover.KindFailback {
+	spec.Site = (&handover.SiteSpec{Action: action, Links: []string{guarded}})
+	if action == handover.KindFailback {
 		spec.Site.Reverts = map[string]int64{guarded: at.link().FailoverID}
 	}
 	x.operate(at.site, handover.KindSite, spec, func() {})
@@ -99,7 +100,9 @@ func (x *world) switchTo(g *guard) bool {
 func (x *world) failBack(a, b *guard) bool {
 	a.site.mayLose = true
 	ok := x.operateSite(b, handover.KindFailback, handover.Spec{})
-	x.lost, x.res.Back, a.site.mayLose = nil, true, false
+	x.lost = nil
+	x.res.Back = true
+	a.site.mayLose = false
 	return ok
 }
 
@@ -209,7 +212,8 @@ func (f *siteFaults) delay(at, length time.Duration, from, to *party) {
 func (f *siteFaults) restartWitness(at time.Duration, wipe bool) {
 	x, w := f.x, f.x.witness
 	f.during(fmt.Sprint("restart the witness, empty: ", wipe), at, x.Between(0, time.Second), func() { w.down++ }, func() {
-		if w.down--; wipe {
+		w.down--
+		if wipe {
 			w.disk = nil
 		}
 		w.start()

@@ -128,7 +128,8 @@ func (v *viaBackup) begin() error {
 		return err
 	}
 	lacking, end, err := v.compare(chunk)
-	if v.remaining.from = end; bytes.Equal(end, v.remaining.to) {
+	v.remaining.from = end
+	if bytes.Equal(end, v.remaining.to) {
 		v.remaining.from = nil
 	}
 	if err == nil && len(lacking) > 0 {
@@ -151,7 +152,8 @@ func (v *viaBackup) compare(chunk []export.Row) (lacking [][]byte, end []byte, e
 	defer hashes.Close()
 	for size := 0; ; hashes.Skip() {
 		row, err := hashes.Peek()
-		if v.newest = rows.Newest(); err != nil || row == nil {
+		v.newest = rows.Newest()
+		if err != nil || row == nil {
 			return lacking, end, err
 		}
 		if len(lacking) == export.MaxKeys || size >= chunkBytes {

@@ -63,7 +63,10 @@ func (s *seeder) differingRanges(ctx context.Context) ([]difference, error) {
 	for _, d := range found {
 		if last := len(out) - 1; last >= 0 && bytes.Equal(out[last].to, d.from) && !out[last].similar() && !d.similar() && out[last].sparse() == d.sparse() {
 			both := &out[last] // one request copies them
-			both.to, both.rows, both.bytes, both.targetRows = d.to, both.rows+d.rows, both.bytes+d.bytes, both.targetRows+d.targetRows
+			both.to = d.to
+			both.rows += d.rows
+			both.bytes += d.bytes
+			both.targetRows += d.targetRows
 		} else {
 			out = append(out, d)
 		}
@@ -134,11 +137,14 @@ func (s *seeder) compare(ctx context.Context, from []byte, ranges []export.Range
 			for i := range part {
 				there, here := part[i].Of(q.Partition), held[i].Of(0)
 				differs[i] = differs[i] || there != here
-				found[i].rows, found[i].bytes, found[i].targetRows = found[i].rows+there.Rows, found[i].bytes+there.Bytes, found[i].targetRows+here.Rows
+				found[i].rows += there.Rows
+				found[i].bytes += there.Bytes
+				found[i].targetRows += here.Rows
 			}
 		}
 		for i, d := range found {
-			if d.span, from = (span{from, part[i].To}), part[i].To; differs[i] {
+			d.span, from = (span{from, part[i].To}), part[i].To
+			if differs[i] {
 				out = append(out, d)
 			} else {
 				same += d.rows
@@ -216,7 +222,8 @@ func (s *seeder) smallRanges(ctx context.Context, r span) (bounds [][]byte, err 
 	}
 	found, _, err := s.compare(ctx, r.from, source.Ranges)
 	for _, d := range found {
-		if bounds = append(bounds, append([]byte{}, d.from...)); d.to != nil {
+		bounds = append(bounds, append([]byte{}, d.from...))
+		if d.to != nil {
 			bounds = append(bounds, d.to)
 		}
 	}

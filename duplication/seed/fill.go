@@ -47,7 +47,9 @@ func (s *seeder) fill(ctx context.Context) error {
 	}
 	holder, id := s.holders[0].ID(), fill.LoadID(s.opts.Targets, seeds)
 	sum, err := s.opts.Loads.Stage(ctx, holder, id, order, func(bytes int64) {
-		s.progress.Bytes, s.progress.Total, s.progress.Partitions = uint64(bytes), total, len(all)
+		s.progress.Bytes = uint64(bytes)
+		s.progress.Total = total
+		s.progress.Partitions = len(all)
 		s.report()
 	})
 	if errors.Is(err, load.ErrOther) {

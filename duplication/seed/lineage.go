@@ -362,7 +362,9 @@ func (s *seeder) checkRow(ctx context.Context, holder int, dst *export.Row) erro
 	if closed := l.heads[holder].Received(s.opts.Of).Closed; closed == 0 || ts <= closed {
 		return nil
 	}
-	l.lost, s.record.Lost, s.record.LostAt = true, true, l.source.HLC
+	l.lost = true
+	s.record.Lost = true
+	s.record.LostAt = l.source.HLC
 	if err := s.storeRecord(ctx); err != nil {
 		return err
 	}

@@ -152,7 +152,10 @@ func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run sync
 		j, is := wanted[k]
 		switch {
 		case is && t.number != j.Seed: // a newer sync was requested
-			t.done, t.err, t.pause, t.backoff = false, nil, 0, retry.Backoff{}
+			t.done = false
+			t.err = nil
+			t.pause = 0
+			t.backoff = retry.Backoff{}
 			if t.cancel != nil {
 				t.cancel()
 				busy++
@@ -177,7 +180,8 @@ func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run sync
 			t = &task{number: j.Seed}
 			s.tasks[k] = t
 		}
-		if t.job = j; t.done && t.needsRepeat(j.Status.Since, now) {
+		t.job = j
+		if t.done && t.needsRepeat(j.Status.Since, now) {
 			t.done = false
 		}
 		if kept[holderOf(&j)] != nil && t.began.IsZero() {
@@ -193,7 +197,11 @@ func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run sync
 			busy++
 			taken[holder] = true
 			ctx, cancel := context.WithCancel(ctx)
-			t.cancel, t.number, t.began, t.progress, t.meter = cancel, j.Seed, now, Progress{}, meter{}
+			t.cancel = cancel
+			t.number = j.Seed
+			t.began = now
+			t.progress = Progress{}
+			t.meter = meter{}
 			running.Go(func() { s.attempt(ctx, run, t, &j, freed); wake.Signal(freed) })
 		}
 		if t.cancel != nil {
@@ -233,7 +241,10 @@ func (s *Scheduler) attempt(ctx context.Context, run syncFunc, t *task, j *appli
 	log := s.Logger.With("link", j.Link, "table", j.TableName, "source", j.Job.Source.String())
 	switch {
 	case err == nil:
-		t.done, t.err, t.pause, t.backoff = true, nil, t.repeats.Next(minRetry, resumeWithin), retry.Backoff{}
+		t.done = true
+		t.err = nil
+		t.pause = t.repeats.Next(minRetry, resumeWithin)
+		t.backoff = retry.Backoff{}
 		s.Appliers.Recheck(j.Table, j.Link, j.Job.Source.Partition)
 		log.Info("synced a partition", "what", result.Progress.String(), "position", result.Position.String(), "resumed", result.Resumed)
 	case divergedState(err) != "":
@@ -476,7 +487,9 @@ func (s *Scheduler) Report(r *metaapi.LinkReport) {
 	case t == nil || r.State == metaapi.LinkRunning || r.State == metaapi.LinkPaused:
 		return
 	case divergedState(t.err) != "":
-		r.State, r.Why, r.LastError = divergedState(t.err), errors.Unwrap(t.err).Error(), ""
+		r.State = divergedState(t.err)
+		r.Why = errors.Unwrap(t.err).Error()
+		r.LastError = ""
 		return
 	}
 	r.Ahead = true // some rows are newer than others
@@ -486,7 +499,10 @@ func (s *Scheduler) Report(r *metaapi.LinkReport) {
 		r.State, r.Why = stateSeeding, r.Why+"; "+t.progress.String()
 		if p := t.progress; p.Total > 0 {
 			t.meter.note(p.Bytes, time.Now())
-			r.SyncedBytes, r.SyncTotalBytes, r.SyncBytesPerSecond, r.SyncPartitions = p.Bytes, p.Total, t.meter.perSecond, p.Partitions
+			r.SyncedBytes = p.Bytes
+			r.SyncTotalBytes = p.Total
+			r.SyncBytesPerSecond = t.meter.perSecond
+			r.SyncPartitions = p.Partitions
 		}
 	case t.done:
 		r.State, r.Why = stateSeeding, "synced; duplication is about to resume"

@@ -269,7 +269,9 @@ func (s *seeder) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.record.Done, s.record.First, s.record.Next = true, false, nil
+	s.record.Done = true
+	s.record.First = false
+	s.record.Next = nil
 	if s.lineage.resolution != "" {
 		s.record.Resolved = s.opts.Number
 	}
@@ -319,7 +321,8 @@ func (s *seeder) sourceVector(source *export.Header, target uint8) map[uint8]hlc
 func (s *seeder) planRollback(source *export.Header, heads []*export.Header) error {
 	for i, h := range heads {
 		yielded := s.finishedFailbackAt(h)
-		if s.finishedFailback = min(s.finishedFailback, yielded); i == 0 {
+		s.finishedFailback = min(s.finishedFailback, yielded)
+		if i == 0 {
 			s.finishedFailback = yielded
 		}
 		if yielded < s.opts.Yield && !s.opts.Withdrawn && !s.keepsOwnWrites() {
@@ -397,7 +400,9 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 	old := s.interruptedRecord(heads)
 	if old != nil && old.Restored == restored && s.mayResume(old, at) {
 		s.record, s.resumed = *old, true
-		s.record.Newest, s.record.Trail, s.record.Lineage = at, trailOf(source), s.lineageRecord()
+		s.record.Newest = at
+		s.record.Trail = trailOf(source)
+		s.record.Lineage = s.lineageRecord()
 		s.setRules(heads)
 		return nil
 	}

@@ -178,7 +178,9 @@ func (l *looked) judge() (verdict, string) {
 	}
 	// source[1] lies between target[0] and target[1], target[0] between source[0] and source[1].
 	s, t := l.source[1], l.target[0]
-	newer, lacking, side := s, l.targetHas, "target"
+	newer := s
+	lacking := l.targetHas
+	side := "target"
 	stood := identical(l.source[0], l.source[1])
 	switch {
 	case s != nil && t != nil && s.Timetag == t.Timetag:
@@ -187,7 +189,9 @@ func (l *looked) judge() (verdict, string) {
 		}
 		return differ, "both have the same write with different contents: one of them is corrupt"
 	case s == nil || t != nil && t.Timetag > s.Timetag:
-		newer, lacking, side = t, l.sourceHas, "source"
+		newer = t
+		lacking = l.sourceHas
+		side = "source"
 		stood = identical(l.target[0], l.target[1])
 	}
 	if !stood {
@@ -211,7 +215,9 @@ func (l *looked) judge() (verdict, string) {
 // abandoned reports whether the target's row is newer, and the source has failed over from its origin
 // without it. No link brings it there from a one-way target.
 func (l *looked) abandoned() bool {
-	s, t, h := l.source[1], l.target[0], l.sourceHas
+	s := l.source[1]
+	t := l.target[0]
+	h := l.sourceHas
 	if !l.oneWay || t == nil || s != nil && s.Timetag >= t.Timetag {
 		return false
 	}

@@ -280,7 +280,9 @@ func (v *verifier) readFrontier(ctx context.Context, goals map[pair]goal) (reach
 	v.forget(source, target[0].Cluster)
 	v.others = otherSources(source, target)
 	v.limits = map[[2]int32]hlc.Timestamp{}
-	v.report.AsOf, v.report.Stalled, reached = hlc.MaxTimestamp, false, true
+	v.report.AsOf = hlc.MaxTimestamp
+	v.report.Stalled = false
+	reached = true
 	for _, p := range v.pairs() {
 		a, b := source[v.source(p).Partition], target[v.target(p).Partition]
 		limit := frontierOf(a, b)
@@ -380,7 +382,9 @@ func (v *verifier) firstLook(ctx context.Context) (suspects []suspect, err error
 	go func() {
 		defer close(collected)
 		for r := range v.results {
-			v.progress.Rows, v.progress.Bytes, v.progress.Pairs = v.progress.Rows+r.rows, v.progress.Bytes+r.bytes, v.progress.Pairs+r.pairs
+			v.progress.Rows += r.rows
+			v.progress.Bytes += r.bytes
+			v.progress.Pairs += r.pairs
 			suspects = append(suspects, r.suspects...)
 			v.progress.Suspects = len(suspects)
 			if len(suspects) > v.opts.MaxSuspects {

@@ -42,7 +42,10 @@ func (r *Rates) Requests() float64 { return r.Reads + r.Writes }
 
 // add adds the rates of other requests in the same period.
 func (r *Rates) add(m *Measured) {
-	r.Reads, r.Writes, r.Bytes, r.Errors = r.Reads+m.Reads, r.Writes+m.Writes, r.Bytes+m.Bytes, r.Errors+m.Errors
+	r.Reads += m.Reads
+	r.Writes += m.Writes
+	r.Bytes += m.Bytes
+	r.Errors += m.Errors
 	if r.latency == nil {
 		r.latency = map[int]float64{}
 	}
@@ -58,7 +61,8 @@ func (r *Rates) setP99() {
 	}
 	for _, bucket := range slices.Sorted(maps.Keys(r.latency)) {
 		r.P99Micros = int64(5+bucket%4) << (bucket / 4)
-		if seen += r.latency[bucket]; seen >= 0.99*total {
+		seen += r.latency[bucket]
+		if seen >= 0.99*total {
 			break
 		}
 	}
@@ -145,7 +149,8 @@ func GatherTraffic(ctx context.Context, c Observed, q TrafficQuery) (Traffic, er
 	calls.SetLimit(nodesAtOnce)
 	for i, n := range nodes {
 		calls.Go(func() error {
-			if errs[i] = fmt.Errorf("it is %s", n.State); n.State == "alive" {
+			errs[i] = fmt.Errorf("it is %s", n.State)
+			if n.State == "alive" {
 				answers[i], errs[i] = c.NodeTraffic(ctx, n.Addr, q.History)
 			}
 			return nil
@@ -188,7 +193,8 @@ func newMerger(tables []Table, q TrafficQuery) *merger {
 		tables: map[rowKey]*TrafficRow{}, partitions: map[rowKey]*TrafficRow{}, nodes: map[rowKey]*TrafficRow{}, clients: map[rowKey]*TrafficRow{},
 	}
 	for _, t := range tables {
-		if m.names[t.ID] = t.Name; t.Dropped != nil {
+		m.names[t.ID] = t.Name
+		if t.Dropped != nil {
 			m.names[t.ID] += " (dropped)"
 		}
 	}
@@ -209,7 +215,8 @@ func (m *merger) add(node uint32, t *NodeTraffic) {
 		if r := &t.Partitions[i]; wanted(r) {
 			key := rowKey{table: r.Table, partition: r.Partition}
 			row := m.row(m.partitions, key)
-			if row.Partition = &r.Partition; r.Reads+r.Writes > m.busiest[key] {
+			row.Partition = &r.Partition
+			if r.Reads+r.Writes > m.busiest[key] {
 				row.Node, m.busiest[key] = node, r.Reads+r.Writes
 			}
 			row.add(r)
@@ -249,7 +256,10 @@ func (m *merger) finish() Traffic {
 		}
 		return out
 	}
-	m.out.Tables, m.out.Partitions, m.out.Nodes, m.out.Clients = list(m.tables), list(m.partitions), list(m.nodes), list(m.clients)
+	m.out.Tables = list(m.tables)
+	m.out.Partitions = list(m.partitions)
+	m.out.Nodes = list(m.nodes)
+	m.out.Clients = list(m.clients)
 	for step, rates := range slices.Backward(m.history) {
 		rates.setP99()
 		m.out.History = append(m.out.History, TrafficPoint{m.out.At.Add(-time.Duration(step) * HistoryStep), rates})

@@ -58,7 +58,8 @@ func (f *failovers) failOver(ctx context.Context, lost *meta.LostSite, a *failov
 	}
 	spec := handover.Spec{By: "automatic failover", Why: lost.Why, Site: &handover.SiteSpec{Action: handover.KindFailover, Links: lost.Links, Automatic: true}}
 	j, err := f.control(settingsTimeout).CreateJob(ctx, "", handover.KindSite, spec)
-	if a.job = j.ID; err != nil {
+	a.job = j.ID
+	if err != nil {
 		failed("cannot start the job: " + err.Error())
 	}
 }

@@ -61,7 +61,9 @@ func (s *Server) exportOptions() node.ExportOptions {
 	o := node.ExportOptions{CertificateNames: s.cfg.Export.CertificateNames, BytesPerSecond: int(s.cfg.Export.BytesPerSecond), Parallel: s.cfg.Export.Parallel}
 	o.Saver, o.Authorized = saved.NewStore(s.path(removedDir), s.roomToSave, s.log), guard.Authorized
 	unapplied := saved.NewStore(s.path(unappliedDir), s.roomToSave, s.log)
-	o.Unapplied, o.Backlog, o.SaveBacklog = unapplied, s.links.Backlog, s.links.SaveBacklog(unapplied)
+	o.Unapplied = unapplied
+	o.Backlog = s.links.Backlog
+	o.SaveBacklog = s.links.SaveBacklog(unapplied)
 	if path := s.cfg.Export.TokenFile; path != "" {
 		o.Token = func() (string, error) {
 			data, err := os.ReadFile(path)
@@ -176,7 +178,8 @@ func (s *Server) newRPC(name string, h rpc.Handler, web http.Handler) *rpc.Serve
 	if rows, ok := h.(*node.Handler); ok {
 		guarded = rows.Unalias(guarded)
 	}
-	if web = g.HTTP(name, web); name != "data" {
+	web = g.HTTP(name, web)
+	if name != "data" {
 		web = browsersToConsole(web)
 	}
 	srv := rpc.NewServer(rpc.ServerOptions{

@@ -56,7 +56,8 @@ func shared[R any](read func(context.Context) (R, error)) func(*http.Request, ro
 		mu.Lock()
 		defer mu.Unlock()
 		if time.Since(at) > sharedFor {
-			if body, err = read(r.Context()); r.Context().Err() == nil { // else its caller has spoilt it
+			body, err = read(r.Context())
+			if r.Context().Err() == nil { // else its caller has spoilt it
 				at = time.Now()
 			}
 		}

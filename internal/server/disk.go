@@ -123,7 +123,8 @@ func (d *disks) runCompact(ctx context.Context) error {
 				}
 			}
 			busy := st.WALBytes-toDisk > idleLogWrittenBytes // with the padding, which is garbage too
-			if toDisk = st.WALBytes; !d.logIsWasteful(st.TableBytes, busy) {
+			toDisk = st.WALBytes
+			if !d.logIsWasteful(st.TableBytes, busy) {
 				continue
 			}
 			trimmed = 0 // Reclaim leaves another spare file

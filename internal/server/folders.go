@@ -42,7 +42,8 @@ func (b *backups) identifyArchives(ctx context.Context) error {
 				failed[url] = failedBefore[url]
 			default:
 				err := b.identifyArchive(ctx, url, &stream)
-				if done[key] = err == nil && stream.Identified(); err != nil && !errors.Is(err, store.ErrNoStore) {
+				done[key] = err == nil && stream.Identified()
+				if err != nil && !errors.Is(err, store.ErrNoStore) {
 					failed[url] = time.Now() // the archive's own state reports it
 				}
 			}

@@ -86,7 +86,9 @@ func (s *Server) openMeta() (err error) {
 	})
 	if err == nil {
 		s.plane.Service, s.comparer.Control = s.meta, s.meta
-		s.remotes.ClusterID, s.remotes.At, s.remotes.Identity = uint8(s.cfg.Cluster.ID), s.meta.RemoteAt, s.plane.identity
+		s.remotes.ClusterID = uint8(s.cfg.Cluster.ID)
+		s.remotes.At = s.meta.RemoteAt
+		s.remotes.Identity = s.plane.identity
 		s.tableLists = s.backups.newTableLists()
 		s.openProtection()
 		s.regular = checkpoint.NewRegular(checkpoint.RegularOptions{

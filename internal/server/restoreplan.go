@@ -64,7 +64,9 @@ func (h histories) known(ctx context.Context) (restore.Known, error) {
 		return restore.Known{}, err
 	}
 	known := h.reported(rings)
-	known.ClusterUUID, known.Tables, known.Incarnations = inv.Cluster.UUID, map[string]int32{}, map[int32]archive.Incarnation{}
+	known.ClusterUUID = inv.Cluster.UUID
+	known.Tables = map[string]int32{}
+	known.Incarnations = map[int32]archive.Incarnation{}
 	for i := range inv.Tables {
 		t := &inv.Tables[i]
 		known.Tables[t.Name], known.Incarnations[t.ID] = t.ID, archive.LiveIncarnation(inv.Cluster.CreateUnix, t.CreateUnix)

@@ -35,7 +35,8 @@ func (f *smallFiles) Replace(name string, data []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	err := f.dir.Replace(name, data)
-	if delete(f.known, name); err == nil { // else it may have either content
+	delete(f.known, name)
+	if err == nil { // else it may have either content
 		f.known[name] = bytes.Clone(data)
 	}
 	return err

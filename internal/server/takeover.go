@@ -43,7 +43,9 @@ func (sec *security) siteSettings(ctx context.Context, own *admin.HTTP) (site ad
 	var names []string
 	site.Replicas, site.Partitions = map[string]int{}, map[string]int{}
 	for _, t := range tables {
-		names, site.Replicas[t.Name], site.Partitions[t.Name] = append(names, t.Name), t.Replicas, t.Partitions
+		names = append(names, t.Name)
+		site.Replicas[t.Name] = t.Replicas
+		site.Partitions[t.Name] = t.Partitions
 	}
 	site.Stoppages = slices.DeleteFunc(survey.Stoppages(), func(f admin.Finding) bool { return f.Table() != "" && site.Replicas[f.Table()] == 0 })
 	if policy := sec.guard.Snapshot(); policy != nil {

@@ -68,7 +68,8 @@ func Slow(tb testing.TB) {
 
 // SlowMain skips all tests of a package whose TestMain starts a service. TestMain calls it first.
 func SlowMain() {
-	if flag.Parse(); !full() {
+	flag.Parse()
+	if !full() {
 		fmt.Println("every test of this package is " + leftOut)
 		os.Exit(0)
 	}

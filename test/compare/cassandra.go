@@ -56,7 +56,10 @@ func (r *runner) openCassandra(at ycsbSetUp) (_ ycsbStore, err error) {
 		return nil, err
 	}
 	cluster := gocql.NewCluster("127.0.0.1")
-	cluster.Port, cluster.ProtoVersion, cluster.NumConns, cluster.Consistency = r.port+portCassandra, 4, 1, gocql.One
+	cluster.Port = r.port + portCassandra
+	cluster.ProtoVersion = 4
+	cluster.NumConns = 1
+	cluster.Consistency = gocql.One
 	cluster.Timeout, cluster.Logger = stallTimeout, log.New(io.Discard, "", 0)
 	cluster.WriteCoalesceWaitTime = 0 // the default delays every request
 	c.node = &process{

@@ -211,7 +211,8 @@ func medianLatency(ctx context.Context, do operation) (_ float64, failure error)
 			err := do(context.WithoutCancel(ctx))
 			mu.Lock()
 			defer mu.Unlock()
-			if took = append(took, millis(time.Since(began).Microseconds())); err != nil {
+			took = append(took, millis(time.Since(began).Microseconds()))
+			if err != nil {
 				failure = err
 			}
 		})

@@ -69,7 +69,9 @@ func combined(r Repeats, all []*Special) *Special {
 		figures = append(figures, run.Figures)
 	}
 	s := *counted[len(counted)-1]
-	s.Figures, s.Runs, s.Repeats = figures.medians(), all, r
+	s.Figures = figures.medians()
+	s.Runs = all
+	s.Repeats = r
 	return &s
 }
 

@@ -242,7 +242,9 @@ func (w *fillWatch) step(at float64) (GrowthStep, error) {
 		UserBytes: int64(now.rows) * int64(datasetRowBytes), RowsPerSecond: math.Round(quotient(now.rows-w.lastStep.rows, at-w.lastStep.at)),
 		P99: middle(w.p99s), WrittenBytes: written - w.base, DiskBytes: disk, PeakRSS: peak,
 	}
-	w.growth.Steps, w.lastStep, w.p99s = append(w.growth.Steps, s), now, nil
+	w.growth.Steps = append(w.growth.Steps, s)
+	w.lastStep = now
+	w.p99s = nil
 	fmt.Fprintf(w.stderr, "  %4.0f s  %5.2f GiB  %6.0f rows/s  p99 %5.1f ms  written %4.1fx  peak RSS %d MiB\n",
 		at, float64(s.UserBytes)/gibibyte, s.RowsPerSecond, s.P99, quotient(float64(s.WrittenBytes), float64(s.UserBytes)), peak>>20)
 	return s, errors.Join(err1, err2, err3)

@@ -129,7 +129,9 @@ func (l *lake) background() ([]Figure, error) {
 	if err != nil {
 		return nil, err
 	}
-	between, loading, after := seen[0], seen[1], seen[2]
+	between := seen[0]
+	loading := seen[1]
+	after := seen[2]
 	figures := []Figure{
 		{What: fmt.Sprintf("p99 of %d writes/s before a bulk load", liveRate), Value: between.P99, Unit: "ms"},
 		{What: "p99 during the load, relative to before", Value: quotient(loading.P99, between.P99), Unit: "x"},

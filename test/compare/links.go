@@ -63,7 +63,10 @@ const (
 
 func atRate(rate float64, d time.Duration) bench.Options {
 	o := writes(linkClients, valueBytes)
-	o.Rate, o.Duration, o.WarmUp, o.Seed = rate, d, linkWarmUp, 1
+	o.Rate = rate
+	o.Duration = d
+	o.WarmUp = linkWarmUp
+	o.Seed = 1
 	return o
 }
 
@@ -95,7 +98,9 @@ func (p *pair) flatOut(table string, d time.Duration, into *peak) error {
 		}
 		drain = time.Since(began)
 	}
-	into.rows, into.seconds, into.drain = into.rows+float64(m.Ops), into.seconds+m.Seconds+drain.Seconds(), max(into.drain, drain)
+	into.rows += float64(m.Ops)
+	into.seconds = into.seconds + m.Seconds + drain.Seconds()
+	into.drain = max(into.drain, drain)
 	return nil
 }
 

@@ -206,8 +206,13 @@ func measure(ctx context.Context, d bench.Driver, o *loadOrder) (*Measure, error
 }
 
 func (m *Measure) take(res *bench.Result) {
-	m.Seconds, m.Ops, m.Rows, m.Errors = res.Seconds, res.Total.Ops, res.Total.Rows, failures(res)
-	m.P50, m.P99, m.Max = millis(res.Total.Latency.P50), millis(res.Total.Latency.P99), millis(res.Total.Latency.Max)
+	m.Seconds = res.Seconds
+	m.Ops = res.Total.Ops
+	m.Rows = res.Total.Rows
+	m.Errors = failures(res)
+	m.P50 = millis(res.Total.Latency.P50)
+	m.P99 = millis(res.Total.Latency.P99)
+	m.Max = millis(res.Total.Latency.Max)
 	m.P999 = millis(res.Total.Latency.P999)
 }
 

@@ -66,7 +66,8 @@ func measureNeighbours(r *runner, w *row) (*Special, error) {
 	}
 	var alone, failed float64
 	for _, flood := range append([]row{{}}, floods...) {
-		if flood.yields = true; flood.bench.Workload != "" {
+		flood.yields = true
+		if flood.bench.Workload != "" {
 			if _, err := load(&flood, time.Second, true); err != nil {
 				return nil, err
 			}
@@ -86,7 +87,9 @@ func measureNeighbours(r *runner, w *row) (*Special, error) {
 				return nil, err
 			}
 			fmt.Fprintf(r.stderr, "  flood %q: p50 %.1f ms, p99 %.1f ms\n", flood.name, quiet.P50, quiet.P99)
-			p99s, rates, failed = append(p99s, quiet.P99), append(rates, noise.perSecond(true)), failed+float64(quiet.Errors)
+			p99s = append(p99s, quiet.P99)
+			rates = append(rates, noise.perSecond(true))
+			failed += float64(quiet.Errors)
 			got.OthersPercent = max(got.OthersPercent, quiet.StolenPercent)
 		}
 		p99 := quantile(p99s, 0.5)

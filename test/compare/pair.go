@@ -267,7 +267,8 @@ func (p *pair) watch(every time.Duration) (stop func() ([]arrival, error)) {
 				a, err := p.arrive(p.ctx, n%len(p.hashKeys))
 				mu.Lock()
 				defer mu.Unlock()
-				if all = append(all, a); err != nil {
+				all = append(all, a)
+				if err != nil {
 					errs = append(errs, err)
 				}
 			})

@@ -57,8 +57,13 @@ func writePlots(f *Figures, dir string) (map[string]bool, error) {
 
 func newPlot(title, yLabel string) *plot.Plot {
 	p := plot.New()
-	p.Title.Text, p.Title.Padding, p.Y.Label.Text = title, 8, yLabel
-	p.Legend.Top, p.Legend.Left, p.Legend.XOffs, p.Legend.Padding = true, true, 6, 3
+	p.Title.Text = title
+	p.Title.Padding = 8
+	p.Y.Label.Text = yLabel
+	p.Legend.Top = true
+	p.Legend.Left = true
+	p.Legend.XOffs = 6
+	p.Legend.Padding = 3
 	p.Y.Min = 0
 	styles := []*text.Style{
 		&p.Title.TextStyle, &p.Legend.TextStyle, &p.X.Label.TextStyle, &p.Y.Label.TextStyle, &p.X.Tick.Label, &p.Y.Tick.Label,
@@ -97,7 +102,10 @@ func barPlot(title, yLabel string, categories []string, all ...series) (*plot.Pl
 		top = max(top, slices.Max(s.values))
 	}
 	p.NominalX(categories...)
-	p.X.Min, p.X.Max, p.Y.Max = -0.5, float64(len(categories))-0.5, 1.4*top // room for the legend
+	// room for the legend
+	p.X.Min = -0.5
+	p.X.Max = float64(len(categories)) - 0.5
+	p.Y.Max = 1.4 * top
 	return p, nil
 }
 

@@ -117,7 +117,9 @@ func (r *row) table() (name string, partitions int) {
 // options of a run of the row.
 func (r *row) options(seconds, warmUp time.Duration) bench.Options {
 	o := r.bench
-	o.Duration, o.WarmUp, o.Seed = seconds, warmUp, 1
+	o.Duration = seconds
+	o.WarmUp = warmUp
+	o.Seed = 1
 	return o
 }
 

@@ -522,7 +522,9 @@ func mountOf(mounts, dir string) (kind, device string) {
 		}
 		at := strings.TrimSuffix(f[1], "/")
 		if (dir == at || strings.HasPrefix(dir, at+"/")) && len(at) >= longest {
-			longest, device, kind = len(at), f[0], f[2]
+			longest = len(at)
+			device = f[0]
+			kind = f[2]
 		}
 	}
 	return kind, device

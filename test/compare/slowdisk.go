@@ -93,7 +93,9 @@ func (d *slowDisk) serve(image *os.File, loop int) (file int, err error) {
 		return 0, err
 	}
 	d.onClose(cmd.Wait)
-	d.pid, d.delays, d.echoes = cmd.Process.Pid, delays, bufio.NewReader(echoes)
+	d.pid = cmd.Process.Pid
+	d.delays = delays
+	d.echoes = bufio.NewReader(echoes)
 	device.Close() // if the server fails, requests now fail instead of waiting
 	return unix.Open(image.Name(), unix.O_RDWR|unix.O_DIRECT|unix.O_CLOEXEC, 0)
 }

@@ -62,7 +62,8 @@ func jsonValue(r *rand.Rand) []byte {
 func (c syncCase) row(name, what string) row {
 	return row{name: name, what: what, group: movingGroup, special: func(r *runner, w *row) (_ *Special, err error) {
 		shape := pairShape{nodes: [2]int{1, pairReplicas}, parts: [2]int{parts, parts}, sent: tcpproxy.NewPath(0), asked: tcpproxy.NewPath(0)}
-		if shape.sent.ChunksAhead = 1024; c.fewer > 0 { // a window of 4 MiB, as Linux has by default
+		shape.sent.ChunksAhead = 1024
+		if c.fewer > 0 { // a window of 4 MiB, as Linux has by default
 			shape.nodes[1], shape.parts = 1, [2]int{2 * c.fewer, 2}
 			shape.settings = "storage: {memory_bytes: 256MiB}" // or the block cache would hide the reads
 		}

@@ -192,7 +192,9 @@ func (r *runner) runMix(system, name string, store ycsbStore, o bench.Options) (
 	if err != nil {
 		return nil, err
 	}
-	m.At, m.ServerCPU, m.Syncs = time.Now().UTC().Truncate(time.Second), after-before, -1
+	m.At = time.Now().UTC().Truncate(time.Second)
+	m.ServerCPU = after - before
+	m.Syncs = -1
 	if counted {
 		m.Syncs = calls
 		if updates := m.Ops * int64(100-o.ReadPercent) / 100; calls < updates/int64(2*o.Clients) {
@@ -266,7 +268,9 @@ func (n *ycsbNode) server() int { return n.node.Pid() }
 
 // runZipfian counts a missing row as an error.
 func runZipfian(ctx context.Context, d *scattered, o bench.Options) (*Measure, error) {
-	o.KeySpace, o.ValueBytes, o.Timeout = zipfDraws, datasetValueBytes, stallTimeout
+	o.KeySpace = zipfDraws
+	o.ValueBytes = datasetValueBytes
+	o.Timeout = stallTimeout
 	res, err := bench.Run(ctx, d, o)
 	if err != nil {
 		return nil, err

@@ -54,7 +54,8 @@ func (r *recorder) playVersion2() {
 	r.writeEvents()
 	v.Foreign = r.scanTable(splitTable)
 	for caught := false; !caught && r.err == nil; {
-		if v.Partitions *= 2; v.Partitions > 8 { // each partition adds 20 kB to several manifests
+		v.Partitions *= 2
+		if v.Partitions > 8 { // each partition adds 20 kB to several manifests
 			r.err = errors.New("every purge after a split ended before the backup: record again")
 		}
 		r.do(func() (err error) { caught, err = r.backUpDuringSplit(v.Partitions); return err })

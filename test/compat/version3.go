@@ -211,7 +211,8 @@ func checkRowFeed(records []keyed, format string, want rows) error {
 		if err := json.Unmarshal(record.Key, into); err != nil {
 			return err
 		}
-		if delete(got, rowKey(row.HashKey, row.SortKey)); len(record.Value) == 0 {
+		delete(got, rowKey(row.HashKey, row.SortKey))
+		if len(record.Value) == 0 {
 			continue
 		}
 		if err := json.Unmarshal(record.Value, into); err != nil {

@@ -26,7 +26,8 @@ func (d *drill) startServices(ctx context.Context) error {
 		})
 	})
 	daemons, storageErr := d.files.start(ctx)
-	if starting.Wait(); kafkaErr == nil {
+	starting.Wait()
+	if kafkaErr == nil {
 		d.onClose(func() { _ = d.kafka.Close() })
 	}
 	if err := errors.Join(kafkaErr, storageErr); err != nil {

@@ -25,7 +25,9 @@ type status struct {
 // value counts as progress, so work that goes round in circles fails too.
 func (d *drill) await(ctx context.Context, observe func() (status, error)) error {
 	began := time.Now()
-	advanced, printed, seen := began, began, map[string]bool{}
+	advanced := began
+	printed := began
+	seen := map[string]bool{}
 	for {
 		s, err := observe()
 		if err != nil || s.done {
@@ -113,7 +115,9 @@ func (d *drill) awaitArchive(ctx context.Context, s *harness.Cluster, t time.Tim
 // or its children read or write.
 func (d *drill) runTool(ctx context.Context, name string, stepBytes int64, cmd *exec.Cmd) (string, error) {
 	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = &out, &out, &syscall.SysProcAttr{Setpgid: true}
+	cmd.Stdout = &out
+	cmd.Stderr = &out
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {
 		return "", err
 	}

@@ -87,7 +87,8 @@ func (w *world) awaitClusterCut(south *harness.Cluster, from string, restore []s
 func (w *world) checkCluster(south *harness.Cluster, plan clusterPlan, want map[string]*tableHistory, objective string) {
 	var names []string
 	for _, t := range plan.Tables {
-		if names = append(names, t.Table); t.Refusal != "" || want[t.Table] == nil {
+		names = append(names, t.Table)
+		if t.Refusal != "" || want[t.Table] == nil {
 			continue
 		}
 		c := w.claim(t.Plan.At, time.Now())

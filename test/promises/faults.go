@@ -91,7 +91,9 @@ func (w *world) rollBack() {
 
 // reuseID loses a table that was backed up to a rollback, and gives its id to another.
 func (w *world) reuseID() {
-	image, lost, next := w.path(w.unique("image")), w.unique("lost"), w.unique("next")
+	image := w.path(w.unique("image"))
+	lost := w.unique("lost")
+	next := w.unique("next")
 	known := w.image(image)
 	fill := func(name string) *tableHistory {
 		h := w.createTable(w.east, name)

@@ -143,12 +143,14 @@ func check(ctx context.Context, o options, out io.Writer) (total counts, err err
 			taken, counted, err := runSeed(running, o, seed, binary, dir)
 			mu.Lock()
 			defer mu.Unlock()
-			if total.add(counted); err == nil || running.Err() != nil {
+			total.add(counted)
+			if err == nil || running.Err() != nil {
 				fmt.Fprintf(out, "seed %d: %s\n", seed, taken)
 				return os.RemoveAll(dir)
 			}
 			fmt.Fprintf(out, "PROBLEM: seed %d, after %s: %v\n  see %s\n", seed, taken, err, filepath.Join(dir, "trace.txt"))
-			if failed++; o.firstFailure {
+			failed++
+			if o.firstFailure {
 				stop()
 			}
 			return nil

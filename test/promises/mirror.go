@@ -18,7 +18,9 @@ type mirrored struct {
 // watchMirror holds the status of a table in the mirror to its promise: the time that it shows is
 // restored from the mirror, and it catches up with the live history.
 func (w *world) watchMirror(name string) *watch {
-	h, since, tried := w.live[name], time.Now(), time.Time{}
+	h := w.live[name]
+	since := time.Now()
+	tried := time.Time{}
 	look := func(p *admin.Protection) verdict {
 		if err := readSince(p, since); err != nil {
 			return verdict{lagging: err}

@@ -60,7 +60,8 @@ func (w *world) loseSegment() {
 	w.writeBoth()
 	w.pause(5 * time.Second)
 	segments, err := filepath.Glob(w.path(fmt.Sprintf("backups/archive/%d/*/*.log", w.live[w.anyTable()].table)))
-	if must(err); len(segments) > 1 {
+	must(err)
+	if len(segments) > 1 {
 		w.say("%s is deleted", segments[len(segments)-2])
 		must(os.Remove(segments[len(segments)-2]))
 	}

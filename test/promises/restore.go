@@ -15,7 +15,9 @@ import (
 // watchArchive holds the status of a table's backups to its promise: the time that it shows as
 // restorable is restored, and equals the live history.
 func (w *world) watchArchive(name string) *watch {
-	h, since, tried := w.live[name], time.Now(), time.Time{}
+	h := w.live[name]
+	since := time.Now()
+	tried := time.Time{}
 	look := func(p *admin.Protection) verdict {
 		if err := readSince(p, since); err != nil {
 			return verdict{lagging: err}

@@ -67,7 +67,8 @@ func (w *world) await(watches ...*watch) {
 				open = append(open, x)
 			}
 		}
-		if watches = open; len(open) > 0 {
+		watches = open
+		if len(open) > 0 {
 			must(retry.Sleep(w.ctx, pollPause))
 		}
 	}

@@ -26,7 +26,8 @@ func (w *world) thirdSite() {
 		x.probing(east, func(p *twosites.Probes) {
 			x.awaitWrite(p, east, time.Now(), "nothing")
 			frozen := x.chance(0.5)
-			if x.say("east is lost; frozen: %t", frozen); frozen {
+			x.say("east is lost; frozen: %t", frozen)
+			if frozen {
 				x.node(east).Pause()
 			} else {
 				x.node(east).Kill()

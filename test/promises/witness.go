@@ -116,7 +116,8 @@ func (x *witnessed) upset() {
 		case 0, 1:
 			empty := kind == 1 && !s.Paired // its key would be gone too
 			x.say("the witness restarts; empty: %t", empty)
-			if s.Witness.Kill(); empty {
+			s.Witness.Kill()
+			if empty {
 				must(os.RemoveAll(s.WitnessDir()))
 			}
 			must(s.StartWitness(x.ctx))
@@ -158,7 +159,9 @@ func (x *witnessed) cure() (writer int) {
 
 // loseOne takes one of the three away for good, and returns the writer after that.
 func (x *witnessed) loseOne(p *twosites.Probes, writer int) int {
-	s, next, lost := x.sites, writer, "the witness"
+	s := x.sites
+	next := writer
+	lost := "the witness"
 	x.awaitWrite(p, writer, time.Now(), "nothing")
 	earlier, err := s.Failovers(x.ctx, 1-writer)
 	must(err)

@@ -183,7 +183,8 @@ func (a *applications) check(ctx context.Context, failover *handover.SiteState) 
 		w.mu.Lock()
 		l, err := w.judge(rows, read, recovery, bound)
 		w.mu.Unlock()
-		if all = (loss{all.lost + l.lost, all.written + l.written, max(all.span, l.span)}); err != nil {
+		all = (loss{all.lost + l.lost, all.written + l.written, max(all.span, l.span)})
+		if err != nil {
 			return loss{}, err
 		}
 	}
@@ -221,7 +222,8 @@ func (w *writer) judge(rows map[string]bool, read, recovery time.Time, bound tim
 
 func (a *applications) close() (err error) {
 	a.stop()
-	if a.gateway.Kill(); a.redis != nil {
+	a.gateway.Kill()
+	if a.redis != nil {
 		err = a.redis.Close()
 	}
 	a.running.Wait()

@@ -94,7 +94,8 @@ func runDrill(ctx context.Context, opts twosites.Options, ways []fault, rounds i
 	}
 	d.apps, err = startApplications(ctx, d.Sites)
 	defer func() { err = errors.Join(err, d.apps.close()) }()
-	if d.operator = (&operator{Sites: d.Sites, sdk: d.apps.sdk}); err == nil {
+	d.operator = (&operator{Sites: d.Sites, sdk: d.apps.sdk})
+	if err == nil {
 		err = d.operator.begin(ctx)
 	}
 	if err == nil {
@@ -164,7 +165,8 @@ func (d *drill) round(ctx context.Context, f fault) (r result, err error) {
 		return r, err
 	}
 	resumed, err := d.apps.resume(ctx, leaseEnds)
-	if r.pause = resumed.Sub(struck); err != nil {
+	r.pause = resumed.Sub(struck)
+	if err != nil {
 		return r, errors.Join(err, d.Run(ctx, survivor, nil, "site", "status"))
 	}
 	state, err := d.awaitFailover(ctx, survivor, len(earlier))

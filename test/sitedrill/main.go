@@ -61,8 +61,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		err = threesites.Run(ctx, threesites.Options{Binary: *binary, Dir: dir, Rounds: *rounds, Untimed: *untimed}, stdout)
 	} else if err == nil {
 		err = withKafka(ctx, *binary, dir, func(opts twosites.Options) error {
-			if opts.LinkKeys = "mode: " + *mode; *scale > 0 {
-				opts.Tables, opts.Paired, opts.Settings = *scale, true, "storage: {memory_bytes: 1GiB}"
+			opts.LinkKeys = "mode: " + *mode
+			if *scale > 0 {
+				opts.Tables = *scale
+				opts.Paired = true
+				opts.Settings = "storage: {memory_bytes: 1GiB}"
 				return runScale(ctx, opts, *rounds, stdout)
 			}
 			o, err := runDrill(ctx, opts, faults, *rounds, stdout)
@@ -127,7 +130,9 @@ func report(results map[string][]result, out io.Writer) (err error) {
 		var pauses, spans []time.Duration
 		var rows []int
 		for _, r := range results[f.name] {
-			pauses, spans, rows = append(pauses, r.pause), append(spans, r.span), append(rows, r.lost)
+			pauses = append(pauses, r.pause)
+			spans = append(spans, r.span)
+			rows = append(rows, r.lost)
 		}
 		if len(pauses) == 0 {
 			continue

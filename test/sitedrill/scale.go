@@ -62,14 +62,18 @@ func (d *scaleDrill) measureIdle(ctx context.Context) error {
 			return err
 		}
 	}
-	topics, partitions, lagMS := 0, 0, int64(0)
+	topics := 0
+	partitions := 0
+	lagMS := int64(0)
 	for site := range d.Clusters {
 		links, err := d.Control(site).Links(ctx)
 		if err != nil {
 			return err
 		}
 		for _, k := range links {
-			topics, partitions, lagMS = topics+1, partitions+k.Out.Partitions, max(lagMS, k.In.LagMS)
+			topics++
+			partitions += k.Out.Partitions
+			lagMS = max(lagMS, k.In.LagMS)
 		}
 	}
 	fmt.Fprintf(d.out, "idle: %d topics, %d partitions, %.0f Kafka requests/s; all nodes use %.2f cores; the lag is up to %.1f s\n", topics, partitions,

@@ -160,7 +160,8 @@ func (c *cluster) outlive(ctx context.Context, table *client.Table, name string,
 		}
 		return j, err
 	})
-	if writing.Wait(); err != nil {
+	writing.Wait()
+	if err != nil {
 		return deaths, err
 	}
 	return deaths, c.mend(ctx)

@@ -163,7 +163,8 @@ func checkCounter(incrs []increment, doubtful int, final int64) (problems []stri
 	for i := len(incrs) - 1; i >= 0; i-- {
 		n := incrs[i]
 		if i > 0 && incrs[i-1].count == n.count {
-			if twice++; twice == 1 {
+			twice++
+			if twice == 1 {
 				problems = append(problems, fmt.Sprintf("hot counter: %d was answered twice, not linearizable", n.count))
 			}
 		}

@@ -41,7 +41,8 @@ func (n *node) set(ctx context.Context, point, terms string) error {
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.armed[point] = n.Pid(); terms == "" {
+	n.armed[point] = n.Pid()
+	if terms == "" {
 		delete(n.armed, point)
 	}
 	return nil

@@ -118,7 +118,9 @@ func torture(ctx context.Context, o Options) (_ *Report, err error) {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, r.hot.close()) }()
-	r.load, r.probes, r.tableID = newLoad(table), newProbes(table, o.mostPartitions()), info.ID
+	r.load = newLoad(table)
+	r.probes = newProbes(table, o.mostPartitions())
+	r.tableID = info.ID
 	r.report.Started = r.load.start
 	r.suffer(ctx)
 	return r.conclude(ctx)
@@ -262,7 +264,9 @@ func (r *run) conclude(ctx context.Context) (*Report, error) {
 	r.complain(problems...)
 	r.report.Leaders = len(leads)
 	r.report.Elections = summarize(elections(leads, r.deaths))
-	r.report.Operations, r.report.Network, r.report.Checked = r.load.counts.read(), r.cluster.network.counts(), r.load.checked
+	r.report.Operations = r.load.counts.read()
+	r.report.Network = r.cluster.network.counts()
+	r.report.Checked = r.load.checked
 	r.report.Hot = r.hot.counts.read()
 	r.report.Worst = r.probes.worst(20)
 	var seconds []float64

@@ -114,7 +114,8 @@ func (c *cluster) breakSplit(ctx context.Context, name, point string, pause time
 	}
 	problems := load.finish(ctx)
 	compared, unequal, err := c.compareReplicas(ctx, plan.TableID, 3)
-	if problems = append(problems, unequal...); compared != 3*4 {
+	problems = append(problems, unequal...)
+	if compared != 3*4 {
 		problems = append(problems, fmt.Sprintf("%d replicas were compared, want 12", compared))
 	}
 	if len(problems) > 0 {

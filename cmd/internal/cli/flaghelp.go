@@ -30,12 +30,15 @@ func groupFlags(root *cobra.Command) {
 }
 
 func groupedFlags(cmd *cobra.Command) string {
-	common, others, count := new(pflag.FlagSet), new(pflag.FlagSet), 0
+	common := new(pflag.FlagSet)
+	others := new(pflag.FlagSet)
+	count := 0
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
 		if f.Hidden {
 			return
 		}
-		if count++; isCommon(cmd, f) {
+		count++
+		if isCommon(cmd, f) {
 			common.AddFlag(f)
 		} else {
 			others.AddFlag(f)

@@ -40,7 +40,8 @@ var hiddenCommands = []hiddenCommand{
 func hideCommands(root *cobra.Command) {
 	for _, h := range hiddenCommands {
 		cmd, _, _ := root.Find(strings.Fields(h.Path)) // a test checks the paths
-		if cmd.Hidden = true; h.Instead != "" {
+		cmd.Hidden = true
+		if h.Instead != "" {
 			cmd.Long = cmp.Or(cmd.Long, cmd.Short+".") + "\n\nThis command keeps working, but the manual teaches pegasus " + h.Instead + "."
 		}
 		cmd.Parent().Hidden = !cmd.Parent().HasAvailableSubCommands()

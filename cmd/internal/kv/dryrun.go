@@ -86,7 +86,8 @@ func checkCondition(ctx context.Context, t *client.Table, hash []byte, c client.
 	}
 	var answer wire.CheckAndSetResponse
 	q := &wire.CheckAndSetRequest{HashKey: hash, CheckType: wire.CheckType(c.Type), CheckOperand: c.Operand}
-	switch _, err = (nodekv.Writing{}).CheckAndSet(nil, row, q, &answer); answer.Error {
+	_, err = (nodekv.Writing{}).CheckAndSet(nil, row, q, &answer)
+	switch answer.Error {
 	case wire.StatusOK:
 		return err
 	case wire.StatusTryAgain:

@@ -237,7 +237,8 @@ func scan(ctx context.Context, env *Env, in *input) error {
 		if err := env.Out.RowLine(out, out.line()); err != nil {
 			return err
 		}
-		if seen++; seen == limit {
+		seen++
+		if seen == limit {
 			break
 		}
 	}

@@ -84,7 +84,10 @@ func run(t *testing.T, checks []Check, open func(t *testing.T) blob.Store) {
 // Pattern is n bytes that differ from those of every other seed, and at every offset.
 func Pattern(seed uint64, n int) []byte {
 	var key [32]byte
-	key[0], key[1], key[2], key[3] = byte(seed), byte(seed>>8), byte(seed>>16), byte(seed>>24)
+	key[0] = byte(seed)
+	key[1] = byte(seed >> 8)
+	key[2] = byte(seed >> 16)
+	key[3] = byte(seed >> 24)
 	data := make([]byte, n)
 	_, _ = rand.NewChaCha8(key).Read(data)
 	return data
@@ -290,7 +293,8 @@ func checkCancelledCreate(ctx context.Context, s blob.Store) error {
 	endless := func() (io.ReadCloser, error) {
 		chunks := 0
 		return io.NopCloser(readerFunc(func(p []byte) (int, error) {
-			if chunks++; chunks == 50 {
+			chunks++
+			if chunks == 50 {
 				cancel(cause)
 			}
 			return copy(p, data), nil
@@ -500,7 +504,8 @@ func checkList(ctx context.Context, s blob.Store) error {
 	}
 	seen := 0
 	for range s.List(ctx, "") {
-		if seen++; seen == 2 {
+		seen++
+		if seen == 2 {
 			break // a caller may stop
 		}
 	}

@@ -111,7 +111,8 @@ func (s *session) startProbe(address string, n *dataNode) {
 		err := probe(s.life, address, min(probeTimeout, s.opts.CallTimeout))
 		dataNodes.mu.Lock()
 		defer dataNodes.mu.Unlock()
-		if n.probing = nil; s.life.Err() == nil {
+		n.probing = nil
+		if s.life.Err() == nil {
 			s.noteDataNode(address, err)
 		}
 	}()

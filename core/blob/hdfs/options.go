@@ -113,7 +113,8 @@ func (o Options) resolve() (resolved, error) {
 	r.shown = cmp.Or(r.shown, hdfsScheme+cmp.Or(authority, strings.Join(addresses, ","))+root)
 	r.User = hadoop.User(who, o.User)
 	r.client.User = r.User
-	if r.webURL = conf.WebURL(authority, root); who != "" {
+	r.webURL = conf.WebURL(authority, root)
+	if who != "" {
 		r.webURL = strings.Replace(r.webURL, "://", "://"+who+"@", 1)
 	}
 	if r.Kerberos.ServicePrincipal != "" {

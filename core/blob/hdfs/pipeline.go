@@ -58,7 +58,9 @@ func (s *session) amended(p []byte) []byte {
 		if n < 0 {
 			return p
 		}
-		parts[i], last, at = part, at, at+n
+		parts[i] = part
+		last = at
+		at += n
 	}
 	request := slices.Clone(parts[2])
 	if method := firstText(parts[1]); method == "addBlock" {
@@ -162,7 +164,8 @@ func (c *watchedConn) Write(p []byte) (int, error) {
 }
 
 func (c *watchedConn) begin() {
-	if c.waiting.Add(1); c.watching.CompareAndSwap(false, true) {
+	c.waiting.Add(1)
+	if c.watching.CompareAndSwap(false, true) {
 		c.watch()
 	}
 }
@@ -186,7 +189,8 @@ func (c *watchedConn) watch() {
 				_ = c.Conn.Close()
 			}
 		}
-		if c.watching.Store(false); c.waiting.Load() > 0 && c.watching.CompareAndSwap(false, true) {
+		c.watching.Store(false)
+		if c.waiting.Load() > 0 && c.watching.CompareAndSwap(false, true) {
 			c.watch()
 		}
 	})

@@ -62,7 +62,8 @@ func joinSession(r *resolved) *session {
 		s = &session{opts: r, key: key, slots: make(chan struct{}, clients)}
 		s.life, s.end = context.WithCancel(context.Background())
 	}
-	if s.stores++; r.Shared {
+	s.stores++
+	if r.Shared {
 		sessions[key] = s
 	}
 	return s

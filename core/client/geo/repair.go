@@ -149,7 +149,8 @@ func eachRow(ctx context.Context, t *client.Table, opts client.ScanOptions, limi
 			}
 			return do(row)
 		})
-		if rows++; rows == limit {
+		rows++
+		if rows == limit {
 			break
 		}
 	}

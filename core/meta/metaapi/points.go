@@ -53,7 +53,9 @@ func NextPoint(after uint64, partitions [][]LinkCut) (next *LinkPoint) {
 			if at < 0 || cuts[at].Partitions != 0 && int(cuts[at].Partitions) != count {
 				break
 			}
-			p.Places, p.Micros, counts = append(p.Places, cuts[at].Place), max(p.Micros, cuts[at].Micros), counts || cuts[at].Counts
+			p.Places = append(p.Places, cuts[at].Place)
+			p.Micros = max(p.Micros, cuts[at].Micros)
+			counts = counts || cuts[at].Counts
 		}
 		if len(p.Places) == count && counts && p.Micros > after && (next == nil || p.Micros > next.Micros) {
 			next = &p

@@ -78,7 +78,8 @@ func (b *budget) spent() bool {
 // took counts a returned row.
 func (b *budget) took(bytes int) {
 	b.rows++
-	if b.bytes += bytes; b.bytes >= largeBytes && b.onLarge != nil {
+	b.bytes += bytes
+	if b.bytes >= largeBytes && b.onLarge != nil {
 		if !b.onLarge() {
 			b.maxBytes = b.bytes
 		}

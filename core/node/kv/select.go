@@ -115,7 +115,8 @@ func (w Writing) renew(into *lastPerKey, r Reader, hashKey []byte, renewals []wi
 		key := keys.Encode(hashKey, renewals[i].SortKey)
 		v, found, err := live(r, key, w.Now, nil)
 		m := w.put(key, v.Data, uint32(renewals[i].SetExpireTSSeconds))
-		switch size += len(renewals[i].SortKey) + len(v.Data); {
+		size += len(renewals[i].SortKey) + len(v.Data)
+		switch {
 		case err != nil:
 			return wire.StatusIOError, err
 		case size > w.MaxRenewedBytes:
@@ -282,7 +283,8 @@ func (s *selection) take(sortKey []byte, v mutation.Value, withValue bool) error
 			SortKey: bytes.Clone(sortKey), Value: bytes.Clone(v.Data), ExpireTSSeconds: int32(v.ExpireTS), HasValue: withValue,
 		})
 	}
-	if s.bytes += len(sortKey) + len(v.Data); s.bytes >= largeBytes && s.onLarge != nil {
+	s.bytes += len(sortKey) + len(v.Data)
+	if s.bytes >= largeBytes && s.onLarge != nil {
 		if !s.onLarge() {
 			return errOverLimit
 		}

@@ -228,7 +228,9 @@ func (w Writing) CheckAndSet(dst []mutation.Mutation, r Reader, req *wire.CheckA
 	c, err := w.check(r, key, req.CheckType, req.CheckOperand)
 	resp.Error = c.status
 	if req.ReturnCheckValue && err == nil {
-		resp.CheckValueReturned, resp.CheckValueExist, resp.CheckValue = true, c.exist, c.value
+		resp.CheckValueReturned = true
+		resp.CheckValueExist = c.exist
+		resp.CheckValue = c.value
 	}
 	if c.status != wire.StatusOK {
 		return dst, err
@@ -248,7 +250,9 @@ func (w Writing) CheckAndMutate(dst []mutation.Mutation, r Reader, req *wire.Che
 	c, err := w.check(r, keys.Encode(req.HashKey, req.CheckSortKey), req.CheckType, req.CheckOperand)
 	resp.Error = c.status
 	if req.ReturnCheckValue && err == nil {
-		resp.CheckValueReturned, resp.CheckValueExist, resp.CheckValue = true, c.exist, c.value
+		resp.CheckValueReturned = true
+		resp.CheckValueExist = c.exist
+		resp.CheckValue = c.value
 	}
 	if c.status != wire.StatusOK {
 		return dst, err

@@ -85,7 +85,8 @@ func (c *counted) quantile(q float64) uint64 {
 	}
 	rank, seen := uint64(q*float64(total-1))+1, uint64(0)
 	for i, n := range c.counts {
-		if seen += n; seen >= rank {
+		seen += n
+		if seen >= rank {
 			return upperNano(i)
 		}
 	}

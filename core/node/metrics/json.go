@@ -89,12 +89,18 @@ func (q *query) wantsAttributes(e *Entity) bool {
 func (q *query) show(m *Metric) map[string]any {
 	out := map[string]any{"name": m.Name}
 	if p := m.Percentiles; p != nil {
-		out["p50"], out["p90"], out["p95"], out["p99"], out["p999"] = p.P50, p.P90, p.P95, p.P99, p.P999
+		out["p50"] = p.P50
+		out["p90"] = p.P90
+		out["p95"] = p.P95
+		out["p99"] = p.P99
+		out["p999"] = p.P999
 	} else {
 		out["value"] = m.Value
 	}
 	if q.detail {
-		out["type"], out["unit"], out["desc"] = m.Type, m.Unit, m.Desc
+		out["type"] = m.Type
+		out["unit"] = m.Unit
+		out["desc"] = m.Desc
 		return out
 	}
 	if slices.Contains(q.fields, "type") {

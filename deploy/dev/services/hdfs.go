@@ -171,7 +171,9 @@ func newHDFS(opts HDFSOptions, jvm []string) (*HDFS, error) {
 	h := &HDFS{Address: next(), webs: []string{next()}, secureWebs: []string{next()}, ConfDir: filepath.Join(opts.Dir, "conf"), jvm: slices.Clone(jvm)}
 	h.jvm[len(jvm)-1] += ":" + h.ConfDir // the class path, where Hadoop's own tools look for their settings
 	if opts.HA {
-		h.SecondAddress, h.webs, h.secureWebs = next(), append(h.webs, next()), append(h.secureWebs, next())
+		h.SecondAddress = next()
+		h.webs = append(h.webs, next())
+		h.secureWebs = append(h.secureWebs, next())
 	}
 	common := h.settings(opts)
 	for i, daemon := range []**Daemon{&h.NameNode, &h.SecondNameNode}[:len(h.webs)] {

@@ -40,7 +40,8 @@ func run[S interface{ daemons() []*Daemon }](tb testing.TB, start func(context.C
 	testenv.Must(tb, err)
 	tb.Cleanup(func() {
 		for _, d := range service.daemons() {
-			if d.process.Kill(); tb.Failed() {
+			d.process.Kill()
+			if tb.Failed() {
 				for _, exit := range d.process.Surprises() {
 					tb.Log(exit)
 				}

@@ -93,7 +93,8 @@ func (l *Log) checkEarlier(r *stream.Record, last stream.Position) Verdict {
 		return Same
 	}
 	if id := r.Timelines.At(r.Index).ID; id != 0 && r.Generation < last.Generation && l.running {
-		if l.between = id; id == l.foreign {
+		l.between = id
+		if id == l.foreign {
 			return Same
 		}
 	}

@@ -75,7 +75,9 @@ func (r *remote) receive() error {
 		}
 		r.header, *r.source = h, fill.SourceOf(h, m.Order.Stream)
 	}
-	r.frame, r.bytes, r.since = f.Rows, 0, time.Now()
+	r.frame = f.Rows
+	r.bytes = 0
+	r.since = time.Now()
 	for i := range f.Rows {
 		r.bytes += rowBytes(&f.Rows[i])
 	}
@@ -130,7 +132,8 @@ func rowsIn(fs engine.FS, path string) iter.Seq2[*export.Row, error] {
 	return func(yield func(*export.Row, error) bool) {
 		var row export.Row
 		err := engine.ReadTable(fs, path, func(key []byte, v mutation.Value) error {
-			if row.Key, row.Value = key, v; !yield(&row, nil) {
+			row.Key, row.Value = key, v
+			if !yield(&row, nil) {
 				return errStopped
 			}
 			return nil

@@ -52,7 +52,8 @@ func (m *Maker) Make(ctx context.Context) (load.Files, error) {
 	}
 	for from := m.notes.Next; ; {
 		to, err := m.round(ctx, from)
-		if from = to; err != nil || to == nil {
+		from = to
+		if err != nil || to == nil {
 			m.notes.Made.Sum = fill.Encode(m.notes.Sources)
 			return m.notes.Made, err
 		}
@@ -117,7 +118,9 @@ func (m *Maker) writeFile(rows *merged) error {
 			if q := keys.PartitionOf(keys.RouteHash(r.Key), m.Load.Partitions); q != m.Load.Partition.Index {
 				return fmt.Errorf("row %x belongs to target partition %d, and not to %d", r.Key, q, m.Load.Partition.Index)
 			}
-			n.Made.Rows, n.Made.MaxTimetag, n.Bytes = n.Made.Rows+1, max(n.Made.MaxTimetag, r.Timetag), n.Bytes+rowBytes(r)
+			n.Made.Rows++
+			n.Made.MaxTimetag = max(n.Made.MaxTimetag, r.Timetag)
+			n.Bytes += rowBytes(r)
 			n.Next = append(append(n.Next[:0], r.Key...), 0)
 			if err := w.Add(r.Key, r.Value); err != nil {
 				return err

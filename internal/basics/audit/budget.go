@@ -32,7 +32,9 @@ type request struct{ source, who, action, table, body, result string }
 
 func (b *budget) admit(e *Entry, room bool) bool {
 	if b.sources == nil {
-		b.requests, b.sources, b.suppressed = map[request]int{}, map[string]int{}, map[string]int{}
+		b.requests = map[request]int{}
+		b.sources = map[string]int{}
+		b.suppressed = map[string]int{}
 	}
 	source, _, _ := net.SplitHostPort(e.From)
 	key := request{source, e.Who, e.Action, e.Table, e.Request, e.Result}

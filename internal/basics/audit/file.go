@@ -41,7 +41,8 @@ func (f *file) append(lines string) error {
 		lines = "\n" + lines
 	}
 	n, err := out.WriteString(lines)
-	if f.torn = err != nil && (n > 0 || f.torn); err != nil {
+	f.torn = err != nil && (n > 0 || f.torn)
+	if err != nil {
 		return err
 	}
 	info, err := out.Stat()

@@ -56,10 +56,12 @@ func (l *Log) SetUnrepaired(subject string, damage error) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if delete(l.unrepaired, subject); damage != nil {
+	delete(l.unrepaired, subject)
+	if damage != nil {
 		l.unrepaired[subject] = subject + ": " + brief(damage)
 	}
-	if l.report.Unrepaired = ""; len(l.unrepaired) > 0 {
+	l.report.Unrepaired = ""
+	if len(l.unrepaired) > 0 {
 		l.report.Unrepaired = slices.Min(slices.Collect(maps.Values(l.unrepaired)))
 	}
 	if more := len(l.unrepaired) - 1; more > 0 {

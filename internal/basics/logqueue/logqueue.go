@@ -62,7 +62,8 @@ func (q *Queue) Write(lines []byte) (int, error) {
 		go q.run()
 	}
 	q.mu.Unlock()
-	if wake.Signal(q.work); closed {
+	wake.Signal(q.work)
+	if closed {
 		q.flush()
 	}
 	return len(lines), nil
@@ -132,7 +133,8 @@ func (q *Queue) write(lines []byte) {
 	if lost := q.Dropped() - q.reported; lost > 0 {
 		const text = "log lines were dropped: standard error was not read in time, or could not be written"
 		r := slog.NewRecord(time.Now(), slog.LevelWarn, text, 0)
-		if r.Add("lines", lost); q.direct.Handle(context.Background(), r) == nil {
+		r.Add("lines", lost)
+		if q.direct.Handle(context.Background(), r) == nil {
 			q.reported += lost
 		}
 	}

@@ -23,7 +23,8 @@ func New(pieceBytes int, rest func(ctx context.Context, bytes int, took time.Dur
 
 // Did counts bytes, and rests if they complete a piece.
 func (p *Pacer) Did(ctx context.Context, bytes int) error {
-	if p.bytes += bytes; p.bytes < p.pieceBytes {
+	p.bytes += bytes
+	if p.bytes < p.pieceBytes {
 		return nil
 	}
 	err := p.rest(ctx, p.bytes, time.Since(p.began))

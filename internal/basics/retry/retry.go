@@ -32,7 +32,9 @@ type Backoff struct{ exp backoff.ExponentialBackOff }
 // Next records a failure and returns the delay before the next attempt: first, and then twice the
 // previous delay, up to limit.
 func (b *Backoff) Next(first, limit time.Duration) time.Duration {
-	b.exp.InitialInterval, b.exp.MaxInterval, b.exp.Multiplier = first, limit, 2
+	b.exp.InitialInterval = first
+	b.exp.MaxInterval = limit
+	b.exp.Multiplier = 2
 	return min(b.exp.NextBackOff(), limit)
 }
 

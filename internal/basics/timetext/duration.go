@@ -133,7 +133,8 @@ func addDesignated(total time.Duration, s, letters string, units ...time.Duratio
 		if rest == "" || rest[0] != letters[i] {
 			continue
 		}
-		if s = rest[1:]; unit == 0 && number != "0" {
+		s = rest[1:]
+		if unit == 0 && number != "0" {
 			return 0, errCalendar
 		}
 		if total, err = add(total, number, max(unit, 1)); err != nil {

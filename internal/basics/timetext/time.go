@@ -117,7 +117,8 @@ func epoch(s string, unit time.Duration) (time.Time, error) {
 // nanoseconds converts the digits after the decimal point of a second.
 func nanoseconds(fraction string) (n int) {
 	for i := range 9 {
-		if n *= 10; i < len(fraction) {
+		n *= 10
+		if i < len(fraction) {
 			n += int(fraction[i] - '0')
 		}
 	}
@@ -156,7 +157,8 @@ func (s *scanner) number(minDigits, maxDigits int) (n int) {
 func (s *scanner) clock() (hour, minute, second, nanos int) {
 	if !s.skip('T') && !s.skip('t') {
 		s.bad = s.bad || s.rest != "" && s.rest[0] != ' ' && s.rest != "Z"
-		if s.rest = strings.TrimLeft(s.rest, " "); !s.atDigit() {
+		s.rest = strings.TrimLeft(s.rest, " ")
+		if !s.atDigit() {
 			return 0, 0, 0, 0
 		}
 	}
@@ -164,7 +166,8 @@ func (s *scanner) clock() (hour, minute, second, nanos int) {
 	s.expect(':')
 	minute = s.number(2, 2)
 	if s.skip(':') {
-		if second = s.number(2, 2); s.skip('.') || s.skip(',') {
+		second = s.number(2, 2)
+		if s.skip('.') || s.skip(',') {
 			var fraction string
 			fraction, s.rest = cutDigits(s.rest)
 			nanos, s.bad = nanoseconds(fraction), s.bad || fraction == ""

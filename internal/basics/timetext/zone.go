@@ -46,9 +46,12 @@ func cutOffset(text string) (offset time.Duration, rest string, ok bool) {
 		return 0, text, false
 	}
 	s := scanner{rest: rest}
-	hours, minutes, seconds := s.number(2, 2), 0, 0
+	hours := s.number(2, 2)
+	minutes := 0
+	seconds := 0
 	if s.skip(':') || s.atDigit() {
-		if minutes = s.number(2, 2); s.skip(':') {
+		minutes = s.number(2, 2)
+		if s.skip(':') {
 			seconds = s.number(2, 2)
 		}
 	}
@@ -66,7 +69,9 @@ func (o Options) inZone(wall time.Time, suffix string) (time.Time, error) {
 	}
 	offset, rest, ok := cutOffset(suffix)
 	if !ok && suffix[0] == 'Z' {
-		offset, rest, ok = 0, suffix[1:], true
+		offset = 0
+		rest = suffix[1:]
+		ok = true
 	}
 	if ok && isZoneLabel(rest) {
 		return wall.Add(-offset), nil

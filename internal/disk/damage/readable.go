@@ -56,7 +56,8 @@ func readTables(files vfs.FS, tables []liveTable, listed bool, r salvage.Range) 
 	for _, c := range m.open {
 		page.Holes, err = append(page.Holes, c.holes...), cmp.Or(err, c.err)
 	}
-	if page.Holes = salvage.Union(page.Holes...).Within(page.Range); !listed {
+	page.Holes = salvage.Union(page.Holes...).Within(page.Range)
+	if !listed {
 		page.Doubt()
 	}
 	return page, err

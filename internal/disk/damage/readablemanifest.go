@@ -89,7 +89,9 @@ func replayEdit(f *cursor.Cursor, tables map[string]liveTable) error {
 			f.Uvarint()
 			delete(tables, name())
 		case editNewTable, editNewTableWithFields:
-			level, name, _ := f.Uvarint(), name(), f.Uvarint()
+			level := f.Uvarint()
+			name := name()
+			_ = f.Uvarint()
 			first, last := readUserKey(f), readUserKey(f)
 			tables[name] = liveTable{level: level, keys: salvage.Range{From: first, To: successor(last)}, firstSequence: f.Uvarint(), lastSequence: f.Uvarint()}
 			for tag == editNewTableWithFields && f.Uvarint() != editEndOfFields && f.Err == nil {

@@ -82,13 +82,15 @@ func (c *tableCursor) open(files vfs.FS) error {
 	if n, err := f.ReadAt(footer[:], info.Size()-newFooterBytes); n < len(footer) {
 		return err
 	}
-	if c.size, c.sum = uint64(info.Size()), checksumOf(footer); c.sum == nil {
+	c.size, c.sum = uint64(info.Size()), checksumOf(footer)
+	if c.sum == nil {
 		c.sum = maskedCRC32C // the damage may have spared the handles
 	}
 	handles := cursor.Cursor{Rest: footer[1:]}
 	_, _ = handles.Uvarint(), handles.Uvarint() // that of the metaindex comes first
 	twoLevels, err := c.readMetaindex(footer[1:])
-	if c.ofLog = binary.LittleEndian.Uint64(footer[newFooterBytes-8:]) == pebbleMagic; err != nil {
+	c.ofLog = binary.LittleEndian.Uint64(footer[newFooterBytes-8:]) == pebbleMagic
+	if err != nil {
 		deletable := c.keys
 		if !c.ofLog { // an engine deletes only metadata keys by ranges
 			deletable.From = keys.OwnPrefix
@@ -96,7 +98,8 @@ func (c *tableCursor) open(files vfs.FS) error {
 		c.skip(deletable, err)
 		twoLevels = c.indexesIndexes(handles.Rest)
 	}
-	if c.blocks = []blockRef{{handles.Rest, c.keys, 1}}; twoLevels {
+	c.blocks = []blockRef{{handles.Rest, c.keys, 1}}
+	if twoLevels {
 		c.blocks[0].depth++
 	}
 	return nil
@@ -154,7 +157,8 @@ func (c *tableCursor) next() {
 func (c *tableCursor) fill() {
 	for !c.valid() && len(c.blocks) > 0 {
 		b := c.blocks[0]
-		if c.blocks = c.blocks[1:]; len(salvage.Ranges{b.keys}.Within(c.wanted)) == 0 {
+		c.blocks = c.blocks[1:]
+		if len(salvage.Ranges{b.keys}.Within(c.wanted)) == 0 {
 			continue
 		}
 		switch entries, err := c.readBlock(b.handle, trailerBytes); {
@@ -222,7 +226,9 @@ func decodeBlock(block []byte, minKeyBytes int) (entries []blockEntry, _ error) 
 	}
 	var key []byte
 	for f := (cursor.Cursor{Rest: block[:end]}); len(f.Rest) > 0; {
-		shared, unshared, valueBytes := f.Uvarint(), f.Uvarint(), f.Uvarint()
+		shared := f.Uvarint()
+		unshared := f.Uvarint()
+		valueBytes := f.Uvarint()
 		suffix, value := f.Bytes(unshared), f.Bytes(valueBytes)
 		if f.Err != nil || shared > uint64(len(key)) || int(shared)+len(suffix) < minKeyBytes {
 			return nil, errMalformed

@@ -16,7 +16,8 @@ type uncachedFile struct {
 
 func (f *uncachedFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
-	if f.sinceEviction += n; f.sinceEviction >= evictEveryBytes {
+	f.sinceEviction += n
+	if f.sinceEviction >= evictEveryBytes {
 		f.sinceEviction = 0
 		forget(f.File)
 	}

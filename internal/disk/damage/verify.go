@@ -124,7 +124,8 @@ func (s *slowFile) ReadAt(p []byte, off int64) (int, error) {
 	}
 	if len(p) < cap(s.ahead) {
 		n, _ := s.File.ReadAt(s.ahead[:cap(s.ahead)], off) // the read below repeats an error that matters
-		if s.ahead, s.aheadAt = s.ahead[:n], off; n >= len(p) {
+		s.ahead, s.aheadAt = s.ahead[:n], off
+		if n >= len(p) {
 			return copy(p, s.ahead), nil
 		}
 	}

@@ -32,7 +32,8 @@ func (a *ahead) ReadAt(p []byte, off int64) (int, error) {
 			a.buffer = make([]byte, aheadBytes)
 		}
 		n, err := a.file.ReadAt(a.buffer[:min(aheadBytes, a.size-off)], off)
-		if a.buffer, a.offset = a.buffer[:n], off; n < len(p) {
+		a.buffer, a.offset = a.buffer[:n], off
+		if n < len(p) {
 			return copy(p, a.buffer), err
 		}
 	}

@@ -112,10 +112,12 @@ func (r *reader) readSlow(p []byte, off int64) (filled bool) {
 		r.disk.waiting <- struct{}{}
 		n, took := readReleased(fd, p[cached:], off+int64(cached))
 		<-r.disk.waiting
-		if took += tried - began; took >= slowRead {
+		took += tried - began
+		if took >= slowRead {
 			lastWait.Store(int64(tried + took))
 		}
-		if filled = cached+n == len(p); !queued {
+		filled = cached+n == len(p)
+		if !queued {
 			r.disk.note(took, true)
 		}
 	})

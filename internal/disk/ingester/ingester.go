@@ -43,7 +43,8 @@ func (w *Writer) end(keep bool) error {
 		return nil
 	}
 	err := w.file.Close()
-	if w.file = nil; err == nil && keep {
+	w.file = nil
+	if err == nil && keep {
 		err = w.Into.Ingest([]string{w.Path})
 	}
 	return errors.Join(err, w.FS.Remove(w.Path)) // the engine has a link to the file, so the next one must not overwrite it

@@ -34,7 +34,8 @@ func Next(tables []Table) []*metaapi.LinkPoint {
 	byCut, ahead := map[string][]*metaapi.LinkPoint{}, []*metaapi.LinkPoint{}
 	for i, t := range tables {
 		points := pointsIn(t.Partitions)
-		if ahead = append(ahead, points...); t.Point != nil {
+		ahead = append(ahead, points...)
+		if t.Point != nil {
 			points = append(points, t.Point)
 		}
 		for _, p := range points {
@@ -84,7 +85,8 @@ func Earliest(tables []Table) metaapi.LinkCut {
 // partitions, which must not be skipped before those have reported.
 func untilSplit(cuts []metaapi.LinkCut, count int32) (list []metaapi.LinkCut) {
 	for _, c := range cuts {
-		if list = append(list, metaapi.LinkCut{ID: c.ID, Micros: c.Micros}); c.Partitions > count {
+		list = append(list, metaapi.LinkCut{ID: c.ID, Micros: c.Micros})
+		if c.Partitions > count {
 			break
 		}
 	}

@@ -155,7 +155,9 @@ func (d *Direction) add(f Finding) {
 		f.Summary = strings.ReplaceAll(f.Summary, AnyLink, d.argument())
 	}
 	if d.paired() {
-		f.What, f.Fix, f.Summary = d.forPair(f.What), d.forPair(f.Fix), d.forPair(f.Summary)
+		f.What = d.forPair(f.What)
+		f.Fix = d.forPair(f.Fix)
+		f.Summary = d.forPair(f.Summary)
 	}
 	d.Findings = append(d.Findings, f)
 }
@@ -224,9 +226,12 @@ func (d *Direction) judgeAnswers() {
 		f.Fix, f.Summary = "start cluster "+end.Cluster+", or run this where its control plane can be reached", f.What
 		switch err := end.site.Err; {
 		case err == nil:
-			f.Code, f.TakeOver, f.Fix = LinkMissing, No, applyAll
+			f.Code = LinkMissing
+			f.TakeOver = No
+			f.Fix = applyAll
 			f.What = fmt.Sprintf("the link is missing at one end: cluster %s has no link %s with %s", end.Cluster, other.Name, other.Cluster)
-			if f.Summary = "cluster " + end.Cluster + " lacks the link: " + applyAll; d.paired() {
+			f.Summary = "cluster " + end.Cluster + " lacks the link: " + applyAll
+			if d.paired() {
 				f.What = "cluster " + end.Cluster + " lacks the link, as after the loss of its data"
 			}
 		case admin.Refused(err, http.StatusUnauthorized) || admin.Refused(err, http.StatusForbidden):

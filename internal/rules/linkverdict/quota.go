@@ -21,9 +21,13 @@ func Throttled(s *admin.LinkSide) string {
 
 // ofQuota diagnoses a direction that lags because of a Kafka quota. Either side may be nil.
 func ofQuota(out, in *admin.LinkSide) (d admin.Diagnosis, ok bool) {
-	side, stage, quota := out, stageProduce, "producer_byte_rate"
+	side := out
+	stage := stageProduce
+	quota := "producer_byte_rate"
 	if !OnlyThrottled(out) || out.LagMS < enoughLagMS {
-		side, stage, quota = in, stageFetch, "consumer_byte_rate"
+		side = in
+		stage = stageFetch
+		quota = "consumer_byte_rate"
 	}
 	if !OnlyThrottled(side) || side.LagMS < enoughLagMS {
 		return d, false

@@ -95,7 +95,8 @@ func (d *Direction) judgeWriters(t *table) {
 			f.What = fmt.Sprintf("TWO WRITERS: %s are each set to be the writer, but the strict fence rejects writes at %s",
 				strings.Join(d.Writers, " and "), strings.Join(fenced, " and "))
 		}
-		if f.Fix = d.chooseAmongWriters(t); d.failedOver() {
+		f.Fix = d.chooseAmongWriters(t)
+		if d.failedOver() {
 			f.Fix = d.failbackFix()
 		}
 		d.add(f)
@@ -123,7 +124,8 @@ func (d *Direction) judgeWriters(t *table) {
 		}
 	case none:
 		f := Finding{Code: NoWriter, Severity: Critical, TakeOver: No, Stage: StageWrite, What: "NO WRITER: no cluster accepts the table's writes"}
-		if f.Fix = d.chooseWriter(d.firstEnd()); d.failedOver() {
+		f.Fix = d.chooseWriter(d.firstEnd())
+		if d.failedOver() {
 			f.Fix = "follow docs/runbooks/site-lost.md"
 		} else if d.Source.Joining || d.Target.Joining { // only the pair knows which cluster has the rows
 			f.Fix = "see what pegasus site status says of the unprotected table"
@@ -220,7 +222,8 @@ func (d *Direction) judgeFailingOver() {
 			continue
 		}
 		f := Finding{Code: FailingOver, Severity: Warning, TakeOver: Unknown, Stage: stageApply, What: "a failover to " + end.Cluster}
-		if f.Fix = "wait for its job. If none runs: pegasus site failover " + d.moving(end) + " "; other.Known {
+		f.Fix = "wait for its job. If none runs: pegasus site failover " + d.moving(end) + " "
+		if other.Known {
 			f.Fix += "--force "
 		}
 		f.Fix = strings.TrimSpace(f.Fix + end.flag())
@@ -269,16 +272,21 @@ func (d *Direction) judgeFailedOver(t *table) {
 	for end, other := range d.ends {
 		switch {
 		case end.NeedsFailback() && other.Known && !other.HasFencedPeer():
-			f.Code, f.Severity, f.Fix = FailoverForgotten, Blocked, DivergedChoices(end.Link, end.flag())
+			f.Code = FailoverForgotten
+			f.Severity = Blocked
+			f.Fix = DivergedChoices(end.Link, end.flag())
 			f.What = other.Cluster + " took over, and has lost its state since, with the writes that it accepted meanwhile"
-			if f.Summary = f.What + seeWhy; end.Inbound == nil {
+			f.Summary = f.What + seeWhy
+			if end.Inbound == nil {
 				f.Fix = makeTwoWay
 			}
 			d.add(f)
 			return
 		case end.HasFencedPeer() || other.NeedsFailback():
 			f.What = fmt.Sprintf("the link has failed over: cluster %s has taken over, and %s must be resynced", end.Cluster, other.Cluster)
-			f.Fix, f.Since, f.Summary = d.failbackFix(), cmp.Or(end.TurnedAt, other.TurnedAt), f.What+": pegasus site failback"
+			f.Fix = d.failbackFix()
+			f.Since = cmp.Or(end.TurnedAt, other.TurnedAt)
+			f.Summary = f.What + ": pegasus site failback"
 			if d.paired() {
 				f.Summary = f.What + ": " + d.Near.command("failback "+d.whole(d.Near))
 			}
@@ -289,7 +297,8 @@ func (d *Direction) judgeFailedOver(t *table) {
 			owed := other.owedFailback()
 			by := cmp.Or(owed.Remote, end.Roles().Follows, other.Roles().Writer, "a third cluster")
 			f.What = fmt.Sprintf("the table has failed over: %s has taken over from %s", by, other.Cluster)
-			if f.Fix = "this link resumes after the failback between those two clusters"; owed.Link != "" {
+			f.Fix = "this link resumes after the failback between those two clusters"
+			if owed.Link != "" {
 				f.Fix += ": " + strings.TrimSpace("pegasus site failback --link "+owed.Link+" "+other.flag())
 			} else if end.PeerIsLost() {
 				f.Fix += ". " + end.abandonFix()

@@ -89,7 +89,8 @@ func (s Standby) Finding(here *Site, pair *admin.Pair, all bool) admin.Finding {
 	failover := strings.TrimSpace("pegasus site failover " + selected + " --dry-run " + here.Flag)
 	f.Fix = reach(s.Writer, here.Name) + ". If it is lost: " + failover
 	if pair != nil && pair.Remote == s.Writer && pair.Unheard != "" {
-		if f.Why += " (" + whyUnheard(pair) + ")"; pair.Rejected {
+		f.Why += " (" + whyUnheard(pair) + ")"
+		if pair.Rejected {
 			f.Why = "it is unknown whether " + s.Writer + " accepts any: " + whyUnheard(pair)
 			f.Fix = "if " + s.Writer + " has lost its data, first fail over: " + strings.Replace(failover, " --dry-run", " --force --dry-run", 1) +
 				"\nThen, or otherwise: " + PairCommand(&Site{Name: s.Writer}, here)

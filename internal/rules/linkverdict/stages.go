@@ -73,12 +73,16 @@ func slowest(out, in *admin.LinkSide) (d admin.Diagnosis) {
 	most := uint64(0)
 	for _, s := range Pipeline {
 		if d.Behind[s] > most {
-			most, d.Stage, d.Fix = d.Behind[s], s, fixes[s]
+			most = d.Behind[s]
+			d.Stage = s
+			d.Fix = fixes[s]
 		}
 	}
 	d.What = fmt.Sprintf("partition %d has a backlog of %d entries at this stage", in.Worst.Partition, most)
 	if most == 0 {
-		d.Stage, d.What, d.Fix = "", "no stage has a backlog: the clocks of the two clusters differ, or the reports are stale", "compare the clocks of the two clusters"
+		d.Stage = ""
+		d.What = "no stage has a backlog: the clocks of the two clusters differ, or the reports are stale"
+		d.Fix = "compare the clocks of the two clusters"
 	}
 	return d
 }

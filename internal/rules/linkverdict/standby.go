@@ -24,7 +24,8 @@ func (d *Direction) judgeTerms() {
 		if d.paired() {
 			f.Fix = d.pairAgain()
 		}
-		if f.Summary = f.What + seeWhy; end.Inbound == nil { // which cannot fail over
+		f.Summary = f.What + seeWhy
+		if end.Inbound == nil { // which cannot fail over
 			f.TakeOver = No
 		}
 		d.add(f)
@@ -88,7 +89,8 @@ func (d *Direction) judgeWitness() {
 		if a == nil || a.State == admin.AutoLeased || a.State == admin.AutoReady && a.Unconfirmable == "" {
 			continue
 		}
-		if f.Fix = d.witnessFix(end); a.WitnessFault == admin.WitnessReplaced { // the witness's own text has a remedy for single links
+		f.Fix = d.witnessFix(end)
+		if a.WitnessFault == admin.WitnessReplaced { // the witness's own text has a remedy for single links
 			a = new(*a)
 			a.Unconfirmable = "the witness is not the one that was enrolled, as after the loss of its disk"
 			a.Why = a.Unconfirmable
@@ -102,7 +104,8 @@ func (d *Direction) judgeWitness() {
 			f.Code, f.What = FailingOver, "failing over, because "+a.Lost
 		case a.State == admin.AutoRefused:
 			f.What = fmt.Sprintf("no automatic failover, although %s: %s", a.Lost, a.Why)
-			if f.Fix = end.command("failover --dry-run"); d.paired() {
+			f.Fix = end.command("failover --dry-run")
+			if d.paired() {
 				f.Fix = end.command("failover " + d.whole(end) + " --dry-run")
 			}
 		default:
@@ -123,7 +126,8 @@ func judgeTogether(all []*Direction) {
 	for _, list := range byRemote {
 		writers, witnessed := map[string]bool{}, map[string]bool{} // by cluster, and by group
 		for _, d := range list {
-			if writers[d.Source.Cluster] = true; d.Near.Witness != nil {
+			writers[d.Source.Cluster] = true
+			if d.Near.Witness != nil {
 				witnessed[d.Near.Group] = true
 			}
 		}

@@ -74,7 +74,8 @@ func (d *Direction) ofState(end *End, s *admin.LinkSide, state string) Finding {
 	if end == d.Source { // the target keeps what it has
 		f.TakeOver = Partly
 	}
-	if f.Summary = f.What; f.TakeOver == Partly && !end.Feed && d.ToStandby() && !d.failedOver() {
+	f.Summary = f.What
+	if f.TakeOver == Partly && !end.Feed && d.ToStandby() && !d.failedOver() {
 		f.Summary += ", so a failover may lose the writes since"
 	}
 	if w := s.Worst; w != nil && s.State == state {
@@ -91,7 +92,8 @@ func (d *Direction) ofState(end *End, s *admin.LinkSide, state string) Finding {
 		}
 	}
 	if by := cmp.Or(end.Paused, s.Paused); state == admin.LinkPaused && by != "" {
-		if f.What, f.Since = "the "+noun+" is paused: "+by, end.PausedAt; end == d.Source {
+		f.What, f.Since = "the "+noun+" is paused: "+by, end.PausedAt
+		if end == d.Source {
 			f.Stage, f.Fix = stageLog, "pegasus link resume {link} {source}"
 		}
 		f.Summary += ": " + f.Fix
@@ -179,7 +181,9 @@ func (d *Direction) judgeLag() {
 	slow := d.slowStage()
 	f := Finding{Code: Lagging, Severity: Notice, Stage: slow.Stage, What: slow.What + d.pointWaits(), Fix: slow.Fix, OfStream: true}
 	if millis(d.LagMS) > admin.StalledLag {
-		f.Severity, f.TakeOver, f.Stage = Warning, Partly, cmp.Or(f.Stage, stageApply)
+		f.Severity = Warning
+		f.TakeOver = Partly
+		f.Stage = cmp.Or(f.Stage, stageApply)
 		f.Summary = fmt.Sprintf("%s lags by more than %s", d.Target.Cluster, admin.StalledLag) + seeWhy
 	}
 	d.Behind, d.Calm = slow.Behind, "no stage is known to be slow"

@@ -73,7 +73,8 @@ func (s *Site) revoke(next *State, right string) {
 	}
 	record := s.recordOf(right)
 	next.Revocations[record] = number
-	if delete(next.Fenced, record); s.isSoleOwner() {
+	delete(next.Fenced, record)
+	if s.isSoleOwner() {
 		next.Fenced[record] = s.Term
 	}
 }
@@ -210,7 +211,9 @@ func (s *Site) revocationStep() *Step {
 		return nil
 	}
 	return &Step{Name: "apply revocations", Run: func(c Cluster, next *State) error {
-		ended, policy, peerTables := s.newlyEnded(all), s.Policy, tablesByKey(peer)
+		ended := s.newlyEnded(all)
+		policy := s.Policy
+		peerTables := tablesByKey(peer)
 		peers := linkPeers(policy)
 		policy.Grants = filter(policy.Grants, func(g access.Grant) bool {
 			return !ended[grantRight(g)] && (g.Role == access.LinkPeer || !ended[principalRight(g.Principal)])

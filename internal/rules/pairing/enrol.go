@@ -12,7 +12,8 @@ import (
 func (s *Site) enrol(next *State) {
 	for _, t := range s.tablesToEnrol(next) {
 		m := Member{Name: t.Name, Home: s.Site, ID: t.ID}
-		if m.Key = Hash(s.Site, next.Revision, t.ID, t.CreateUnix); s.pairLink(t) != nil {
+		m.Key = Hash(s.Site, next.Revision, t.ID, t.CreateUnix)
+		if s.pairLink(t) != nil {
 			m.Link = s.pairLink(t).Name
 		} else {
 			m.Link, m.Joining = s.freeLinkName(next, t.Name), true
@@ -69,7 +70,8 @@ func (s *Site) freeLinkName(next *State, table string) string {
 	}
 	for _, t := range s.Tables {
 		for _, k := range t.Links {
-			if taken[asTopic(k.Name)] = true; k.Stream != nil {
+			taken[asTopic(k.Name)] = true
+			if k.Stream != nil {
 				taken[asTopic(k.Table)] = true // its default topic
 			}
 		}

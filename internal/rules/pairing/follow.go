@@ -36,9 +36,17 @@ func (s *Site) copyStep() *Step {
 	}
 	return &Step{Name: "copy the catalog", Run: func(_ Cluster, next *State) error {
 		next.Unsent = shorten(append(next.Unsent, unconfirmedChanges(&s.CatalogState, peer.Received)...), s.Site)
-		next.Owner, next.Term, next.Revision = peer.Owner, peer.Term, max(s.Revision, peer.Received)
-		next.Resigned, next.Alone, next.Pending, next.History, next.LastDrop = false, false, nil, nil, 0
-		next.Members, next.Dropped, next.Settings = members, peer.Dropped, peer.Settings
+		next.Owner = peer.Owner
+		next.Term = peer.Term
+		next.Revision = max(s.Revision, peer.Received)
+		next.Resigned = false
+		next.Alone = false
+		next.Pending = nil
+		next.History = nil
+		next.LastDrop = 0
+		next.Members = members
+		next.Dropped = peer.Dropped
+		next.Settings = peer.Settings
 		for name := range s.localSettings(&s.PairPart) {
 			if v, shared := peer.Settings[name]; shared && s.Term == 0 { // the plan has listed it as overwritten
 				next.Applied[name] = appliedSetting{Key: v.Key}
@@ -58,7 +66,12 @@ func (s *Site) membersAfter(peer *admin.Catalog) (members []Member) {
 	}
 	for _, t := range filter(peer.Tables, func(t admin.CatalogTable) bool { return s.Covers(t.Name) && !t.Offered }) {
 		m := own[t.Key]
-		if m.TableIdentity, m.Name, m.Home, m.Dropping, m.Stray = t.TableIdentity, t.Name, t.Home, false, false; m.ID == 0 {
+		m.TableIdentity = t.TableIdentity
+		m.Name = t.Name
+		m.Home = t.Home
+		m.Dropping = false
+		m.Stray = false
+		if m.ID == 0 {
 			m.ID, m.Joining = s.adoptedTable(&t)
 		}
 		m.Renamed = m.Renamed && s.Tables[m.ID].Name != m.Name
@@ -110,7 +123,8 @@ func (s *Site) followSteps() (steps []Step) {
 		if slices.ContainsFunc(change.Grant, s.reachesFormerName) {
 			return ErrLater
 		}
-		if next.Received = peer.Revision; !differs {
+		next.Received = peer.Revision
+		if !differs {
 			return nil
 		}
 		policy, err := applyRevocationsFirst(s.Policy, change)

@@ -11,7 +11,9 @@ import (
 // linkSteps adds and updates the links of the tables that both clusters have, and keeps P4: a table joins once its copy
 // is current, is set apart again if a switchover has left it out, and is then switched over to the owner.
 func (s *Site) linkSteps() (steps []Step) {
-	peerTables, config, active := tablesByKey(s.agreeingPeer()), Hash(s.Config), s.Refusal() == ""
+	peerTables := tablesByKey(s.agreeingPeer())
+	config := Hash(s.Config)
+	active := s.Refusal() == ""
 	movedHere, leaving := s.peerHasHandedOver(), s.isHandingOver()
 	var joining []*Member
 	for i := range s.Members {
@@ -130,7 +132,9 @@ func (s *Site) joinStep(members []*Member) Step {
 		for _, m := range members {
 			if k := s.pairLink(s.Tables[m.ID]); k.HasFencedPeer() || s.Current(k) {
 				own := next.memberByKey(m.Key)
-				own.Joining, own.Orphaned, err = false, false, nil
+				own.Joining = false
+				own.Orphaned = false
+				err = nil
 			}
 		}
 		return err

@@ -250,7 +250,10 @@ func (s *Site) ownershipStep() *Step {
 			next.Term, next.Revision = max(next.Term, s.Peer.Term), max(next.Revision, s.Peer.Received)
 		}
 		s.beginTerm(next)
-		next.Resigned, next.Alone, next.Unsent, next.Adopt = false, alone, nil, nil
+		next.Resigned = false
+		next.Alone = alone
+		next.Unsent = nil
+		next.Adopt = nil
 		s.relistStrays(next)
 		s.enrol(next)
 		return nil

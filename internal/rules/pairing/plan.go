@@ -81,7 +81,9 @@ func (s *Site) ownerSteps() (steps []Step) {
 		return steps
 	}
 	steps = append(steps, s.acceptSteps(peer)...)
-	peerTables, pending, history := tablesByKey(peer), unconfirmedChanges(&s.CatalogState, peer.Received), historySince(&s.CatalogState, peer.Received)
+	peerTables := tablesByKey(peer)
+	pending := unconfirmedChanges(&s.CatalogState, peer.Received)
+	history := historySince(&s.CatalogState, peer.Received)
 	for _, m := range filter(s.Members, func(m Member) bool { return m.ID == 0 && peerTables[m.Key].Copy == nil }) {
 		steps = append(steps, Step{Name: "forget table " + m.Name, Run: func(_ Cluster, next *State) error { next.abandon(m); return nil }})
 	}
@@ -90,7 +92,10 @@ func (s *Site) ownerSteps() (steps []Step) {
 		return steps
 	}
 	return append(steps, Step{Name: "note what has arrived", Chore: true, Run: func(_ Cluster, next *State) error {
-		if next.Pending, next.History, next.Alone = pending, history, false; peer.Received >= s.LastDrop {
+		next.Pending = pending
+		next.History = history
+		next.Alone = false
+		if peer.Received >= s.LastDrop {
 			next.LastDrop = 0
 		}
 		for i, m := range next.Members {

@@ -142,7 +142,8 @@ func (r *recorder) recordMember(m *Member, t, after *Table) {
 	}
 	switch {
 	case after == nil:
-		if r.next.removeMember(m.Key); m.inCatalog() {
+		r.next.removeMember(m.Key)
+		if m.inCatalog() {
 			r.next.Dropped = append(r.next.Dropped, m.TableIdentity)
 			if k := r.pairLink(t); k != nil && k.IsActiveSource() && !k.HasFencedPeer() {
 				r.next.LastDrop = r.Revision + 1 // no later than the revision of this change

@@ -48,7 +48,9 @@ func closeShortestGap(history []admin.RevisionRange) []admin.RevisionRange {
 // beginTerm makes this cluster the owner. Its catalog replaces whatever the other cluster has from earlier terms.
 func (s *Site) beginTerm(next *State) {
 	s.revise(next)
-	next.Owner, next.Term, next.History = s.Site, next.Term+1, []admin.RevisionRange{singleRevision(next.Revision)}
+	next.Owner = s.Site
+	next.Term++
+	next.History = []admin.RevisionRange{singleRevision(next.Revision)}
 }
 
 // hasLostRevision reports whether an owner has lost the revision that the other cluster has received from it, as after

@@ -54,7 +54,8 @@ func (s *Site) localSettings(pair *admin.PairPart) map[string]json.RawMessage {
 		}
 	}
 	for name, feed := range s.Feeds {
-		if feed.Snapshot = false; pair.Covers(feed.Table) { // a resync sets it, and Spec has the operator's choice
+		feed.Snapshot = false
+		if pair.Covers(feed.Table) { // a resync sets it, and Spec has the operator's choice
 			all[feedPrefix+name] = encode(feed)
 		}
 	}
@@ -93,7 +94,8 @@ func shareSchedule(pair *admin.PairPart, c *job.Schedule) *sharedSchedule {
 	if shared.Folder == "" || len(named) > 0 && len(covered) == 0 {
 		return nil
 	}
-	if slices.Sort(covered); len(covered) > 0 {
+	slices.Sort(covered)
+	if len(covered) > 0 {
 		shared.Spec["tables"] = encode(covered)
 	}
 	for _, key := range localKeys {
@@ -113,7 +115,8 @@ func (s *Site) localSchedule(name string, shared sharedSchedule) (*job.Schedule,
 		own = decode[spec](old.Spec)
 	}
 	for _, key := range localKeys {
-		if delete(next, key); own[key] != nil {
+		delete(next, key)
+		if own[key] != nil {
 			next[key] = own[key]
 		}
 	}
@@ -163,7 +166,8 @@ func (s *Site) settingSteps() (steps []Step) {
 			if exists := s.Schedules[schedule] != nil || s.Feeds[strings.TrimPrefix(name, feedPrefix)].Name != ""; exists && !s.isShared(name) {
 				return fmt.Errorf("it has a %s of its own: remove that, or give it another name", name)
 			}
-			if next.Applied[name] = appliedOf(v); !isSchedule {
+			next.Applied[name] = appliedOf(v)
+			if !isSchedule {
 				return s.putFeed(c, decode[admin.FeedPart](v.Value))
 			}
 			local, err := s.localSchedule(schedule, decode[sharedSchedule](v.Value))

@@ -73,9 +73,13 @@ func (m *Member) inCatalog() bool { return !m.Dropping && !m.Stray }
 // Clone returns a copy that may be changed.
 func (s *State) Clone() *State {
 	c := *s
-	c.Members, c.Adopt, c.Dropped = slices.Clone(s.Members), slices.Clone(s.Adopt), slices.Clone(s.Dropped)
+	c.Members = slices.Clone(s.Members)
+	c.Adopt = slices.Clone(s.Adopt)
+	c.Dropped = slices.Clone(s.Dropped)
 	c.Pending, c.Unsent = slices.Clone(s.Pending), slices.Clone(s.Unsent)
-	c.Applied, c.Settings, c.Revocations = cloneMap(s.Applied), cloneMap(s.Settings), cloneMap(s.Revocations)
+	c.Applied = cloneMap(s.Applied)
+	c.Settings = cloneMap(s.Settings)
+	c.Revocations = cloneMap(s.Revocations)
 	c.Fenced = cloneMap(s.Fenced)
 	return &c
 }

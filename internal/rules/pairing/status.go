@@ -25,12 +25,15 @@ func (s *Site) Status() *admin.Pair {
 		out.Owner = s.Owner
 	}
 	if peer == nil {
-		out.Unheard, out.UnheardMS, out.Rejected = s.peerSilence(), max(1, s.Now.Sub(s.Asked).Milliseconds()), s.Rejected
+		out.Unheard = s.peerSilence()
+		out.UnheardMS = max(1, s.Now.Sub(s.Asked).Milliseconds())
+		out.Rejected = s.Rejected
 		return out
 	}
 	out.Problems = append(out.Problems, peer.Problems...)
 	confirmed := s.Received == peer.Revision
-	if out.Pending = unconfirmedChanges(&peer.CatalogState, s.Received); s.Owns() {
+	out.Pending = unconfirmedChanges(&peer.CatalogState, s.Received)
+	if s.Owns() {
 		out.Unsent = slices.Concat(peer.Unsent, out.Pending)
 		out.Pending, confirmed = unconfirmedChanges(&s.CatalogState, peer.Received), peer.Received == s.Revision
 	}

@@ -17,7 +17,9 @@ func Pauses(cron string, now time.Time) (mean, longest time.Duration) {
 			break
 		}
 		runs++
-		mean, longest, at = next.Sub(first)/runs, max(longest, next.Sub(at)), next
+		mean = next.Sub(first) / runs
+		longest = max(longest, next.Sub(at))
+		at = next
 	}
 	return mean, longest
 }

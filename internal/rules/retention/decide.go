@@ -43,7 +43,8 @@ func Decide(f Folder, promises map[string]Promise, now time.Time) *Plan {
 		d.starts[schedule] = d.start(schedule, p)
 	}
 	for schedule, p := range promises {
-		if d.keep(schedule, p); p.Enforced {
+		d.keep(schedule, p)
+		if p.Enforced {
 			d.keepLost(schedule)
 		}
 	}
@@ -188,7 +189,8 @@ func (d *decision) logless(schedule string, p Promise) bool {
 func (d *decision) keepBase(copies []int, at time.Time, keep func(i int)) {
 	for _, i := range slices.Backward(copies) {
 		if c := &d.Copies[i]; !c.Cut.After(at) {
-			if keep(i); d.State(i) == Intact {
+			keep(i)
+			if d.State(i) == Intact {
 				return
 			}
 		}

@@ -116,7 +116,8 @@ func (n *Notes) ShownOf(url, identity string) (own Shown, seen []Copies) {
 func (n *Notes) SetShown(url string, shown Shown) {
 	all := map[string]Shown{}
 	maps.Copy(all, n.Shown)
-	if all[url] = shown; len(shown.Tables)+len(shown.Dropped)+len(shown.LogEnds)+len(shown.Copied) == 0 {
+	all[url] = shown
+	if len(shown.Tables)+len(shown.Dropped)+len(shown.LogEnds)+len(shown.Copied) == 0 {
 		delete(all, url)
 	}
 	n.Shown = all

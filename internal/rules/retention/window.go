@@ -161,7 +161,9 @@ type Gap struct {
 
 // OfDropped turns a gap of a dropped table into one of the whole cluster.
 func (g Gap) OfDropped(table int32, name string) Gap {
-	g.Backup, g.Table, g.Why = "", table, fmt.Errorf("the cluster would lack the dropped table %s: %w", name, g.Why)
+	g.Backup = ""
+	g.Table = table
+	g.Why = fmt.Errorf("the cluster would lack the dropped table %s: %w", name, g.Why)
 	return g
 }
 

@@ -160,13 +160,15 @@ func (l *level) judge(what string, g Group) Verdict {
 	anywhere := 0           // voters without a label
 	for _, voter := range g {
 		node, keepsUp := voter.Node, voter.Current
-		if all = append(all, l.of[node]); keepsUp {
+		all = append(all, l.of[node])
+		if keepsUp {
 			current = append(current, l.of[node])
 		}
 		if l.of[node] != "" {
 			continue
 		}
-		if anywhere++; keepsUp {
+		anywhere++
+		if keepsUp {
 			unlabelled = append(unlabelled, node)
 		}
 	}

@@ -76,7 +76,8 @@ type Arbiter struct {
 
 // NewArbiter starts a witness on its ledger. store makes that durable.
 func NewArbiter(l *Ledger, store func(*Ledger) error, now time.Time) (*Arbiter, error) {
-	if l.Starts++; l.Links == nil {
+	l.Starts++
+	if l.Links == nil {
 		l.Links = map[string]*Record{}
 	}
 	return &Arbiter{ledger: l, store: store, start: now, statuses: map[string]*[2]clusterStatus{}, Decided: func(Decision) {}}, store(l)
@@ -113,7 +114,8 @@ func (a *Arbiter) Answer(q *admin.WitnessQuery, now time.Time) (admin.WitnessAns
 		l.enrol()
 		l.applyFence()
 		l.recordStatus()
-		if a.dirty, all = a.dirty || before != *l.record, append(all, l); l.Claim != nil {
+		a.dirty, all = a.dirty || before != *l.record, append(all, l)
+		if l.Claim != nil {
 			claims = append(claims, l)
 		}
 	}
@@ -137,7 +139,9 @@ var ErrBadReport = errors.New("invalid report")
 
 // openReport validates a report, and finds or creates the state of its link.
 func (a *Arbiter) openReport(from admin.WitnessCluster, r *admin.WitnessReport, now time.Time) (*linkReport, error) {
-	low, high, i := from, r.Peer, 0
+	low := from
+	high := r.Peer
+	i := 0
 	if low.ID > high.ID {
 		low, high, i = high, low, 1
 	}
@@ -177,7 +181,8 @@ func (l *linkReport) enrol() {
 	}
 	r.LongestMS = max(r.LongestMS, l.LongestMS)
 	if !l.end.Confirmed && l.isFromThisStart() && l.Round == r.Round {
-		if l.end.Confirmed = true; r.enrolled() {
+		l.end.Confirmed = true
+		if r.enrolled() {
 			l.own.grantedAt, l.peer.grantedAt = l.now, l.now // an earlier witness may have just granted one
 			l.logDecision("enrolled", "both clusters have enrolled")
 		}
@@ -189,10 +194,14 @@ func (l *linkReport) enrol() {
 func (l *linkReport) applyFence() {
 	switch r := l.record; {
 	case l.Fencing && l.Failover > max(l.end.Lifted, r.Failover) && r.Fenced != l.from.ID:
-		r.Fenced, r.Failover, r.Writer = l.Peer.ID, l.Failover, l.from.ID
+		r.Fenced = l.Peer.ID
+		r.Failover = l.Failover
+		r.Writer = l.from.ID
 		l.logDecision("fenced", "cluster %s has fenced off %s in failover %d", l.from.Name, l.Peer.Name, l.Failover)
 	case r.Fenced == l.Peer.ID && !l.Fencing && !l.Claiming && l.isFromThisStart() && l.Round == r.Round && l.Failover >= r.Failover:
-		r.Fenced, r.Failover, l.end.Lifted = 0, 0, l.Failover
+		r.Fenced = 0
+		r.Failover = 0
+		l.end.Lifted = l.Failover
 		l.logDecision("lifted", "cluster %s no longer fences off %s", l.from.Name, l.Peer.Name)
 	}
 }
@@ -200,7 +209,9 @@ func (l *linkReport) applyFence() {
 // recordStatus records when the cluster has reported and what, and a bound on its clock. It also makes the cluster the
 // link's writer if it is the only active source, and is not fenced off.
 func (l *linkReport) recordStatus() {
-	l.own.reportedAt, l.own.activeSource, l.own.downReason = l.now, l.Serving, l.Down
+	l.own.reportedAt = l.now
+	l.own.activeSource = l.Serving
+	l.own.downReason = l.Down
 	l.own.reportedNoFence = l.own.reportedNoFence || l.isFromThisStart() && !l.Fencing && !l.Claiming
 	if stamped := l.start.Add(millis(l.Stamp.MS)); l.isFromThisStart() && !stamped.Before(l.own.clockBoundAt) {
 		l.own.clockBound, l.own.clockBoundAt = time.UnixMicro(l.NewestMicros), stamped
@@ -238,7 +249,9 @@ func (a *Arbiter) judgeClaims(claims []*linkReport) (lossMS int64, refused strin
 		return 0, refused
 	}
 	for _, l := range claims {
-		l.record.Fenced, l.record.Round, a.dirty = l.Peer.ID, l.record.Round+1, true
+		l.record.Fenced = l.Peer.ID
+		l.record.Round++
+		a.dirty = true
 		l.logDecision("agreed", "cluster %s may take over from %s, and loses at most %s", l.from.Name, l.Peer.Name, millis(lossMS))
 	}
 	return lossMS, ""
@@ -268,9 +281,12 @@ func (l *linkReport) verdict() admin.WitnessVerdict {
 	if !r.enrolled() {
 		return v
 	}
-	v.Enrolled, v.Fenced, v.Failover = true, r.Fenced, r.Failover
+	v.Enrolled = true
+	v.Fenced = r.Fenced
+	v.Failover = r.Failover
 	if r.Writer == l.from.ID && r.Fenced != l.from.ID {
-		if l.own.grantedAt = l.now; l.peer.reportedNoFence {
+		l.own.grantedAt = l.now
+		if l.peer.reportedNoFence {
 			v.LeaseMS = l.LeaseMS
 		} else {
 			v.RenewMS = l.LeaseMS

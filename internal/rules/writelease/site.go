@@ -99,7 +99,8 @@ func (s *Site) LeaseEnd() time.Time { return s.ownLeaseEnd }
 // Grant reports whether the peer gets a lease of k.Length, and records its end. A cluster grants none while it fences
 // the peer off, or asks the witness for that.
 func (s *Site) Grant(k Link, now time.Time) bool {
-	if s.peerAskedAt = now; k.Length == 0 || k.Fencing || s.openClaims > 0 {
+	s.peerAskedAt = now
+	if k.Length == 0 || k.Fencing || s.openClaims > 0 {
 		return false
 	}
 	s.peerLeaseEnd = later(s.peerLeaseEnd, now.Add(k.Length))
@@ -159,7 +160,10 @@ func (s *Site) FromWitness(k Link, r *admin.WitnessReport, asked, now time.Time,
 	if r.Enrolment != k.Enrolment {
 		return
 	}
-	s.verdict, s.verdictAt, s.verdictEnrolment, s.queryErr = v, now, r.Enrolment, nil
+	s.verdict = v
+	s.verdictAt = now
+	s.verdictEnrolment = r.Enrolment
+	s.queryErr = nil
 	if !k.OldPeer && now.Before(s.ownLeaseEnd) && now.Round(0).Before(s.ownLeaseEnd) { // the monotonic clock stops during a suspend
 		s.verdict.LeaseMS = max(v.LeaseMS, v.RenewMS)
 	}

@@ -63,7 +63,9 @@ func Plan(cfg config.Server, limit int) Budget {
 		Limit: limit, Reserved: min(limit/4, maxReserved),
 		listeners: max(1, len(cfg.Listeners())-1), connections: cfg.Limits.Connections, hasData: cfg.HasRole(config.RoleData),
 	}
-	b.LogFiles, b.PeerConns, b.AdminConns = b.Reserved/4, b.Reserved/4, b.Reserved/4/b.listeners
+	b.LogFiles = b.Reserved / 4
+	b.PeerConns = b.Reserved / 4
+	b.AdminConns = b.Reserved / 4 / b.listeners
 	b.DataFiles = min(b.wantedDataFiles(cfg.Storage), limit/4)
 	b.Shared = limit - b.DataFiles - b.Reserved
 	return b
@@ -89,7 +91,8 @@ func (b Budget) Connections(data bool, replicas int) int {
 	if b.hasData && b.listeners > 1 { // what a full data listener leaves, but a quarter at least
 		control = max(left/4, left-b.connections) / (b.listeners - 1)
 	}
-	if control = min(control, b.connections); data {
+	control = min(control, b.connections)
+	if data {
 		left -= (b.listeners - 1) * control
 	} else {
 		left = control

@@ -70,10 +70,12 @@ func newController() *controller {
 
 // step returns the speed for the next window.
 func (c *controller) step(r *reading) float64 {
-	if c.unused += r.elapsed; r.limited {
+	c.unused += r.elapsed
+	if r.limited {
 		c.unused = 0
 	}
-	if c.atFloor += r.elapsed; c.speed > Floor {
+	c.atFloor += r.elapsed
+	if c.speed > Floor {
 		c.atFloor = 0
 	}
 	if c.speed == Floor && c.unused <= unusedFor {
@@ -88,7 +90,9 @@ func (c *controller) step(r *reading) float64 {
 	case strictest == idle:
 		c.speed = math.Inf(1)
 	case c.unused > unusedFor, math.IsInf(c.speed, 1):
-		c.speed, c.harmless, c.noise.steps = Floor, Floor, 0
+		c.speed = Floor
+		c.harmless = Floor
+		c.noise.steps = 0
 	case strictest == relearn:
 		c.speed = Floor
 	case strictest == slower:

@@ -107,7 +107,8 @@ func (g *Governor) limited() bool {
 func (g *Governor) follow(c *controller) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.starved = c.starved; c.speed == g.speed {
+	g.starved = c.starved
+	if c.speed == g.speed {
 		return
 	}
 	g.speed = c.speed

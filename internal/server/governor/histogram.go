@@ -41,7 +41,8 @@ func (h *histogram) slowerThan(d time.Duration) float64 { return h.from(bucketOf
 func (h *histogram) quantile(q float64) time.Duration {
 	left := q * h.total()
 	for bucket, count := range h {
-		if left -= count; left <= 0 {
+		left -= count
+		if left <= 0 {
 			return middleOf(bucket)
 		}
 	}
@@ -56,7 +57,8 @@ func (r *recorder) add(d time.Duration, n int) { r[bucketOf(d)].Add(int64(n)) }
 // drain moves the counts into h.
 func (r *recorder) drain(h *histogram) {
 	for i := range r {
-		if h[i] = 0; r[i].Load() != 0 {
+		h[i] = 0
+		if r[i].Load() != 0 {
 			h[i] = float64(r[i].Swap(0))
 		}
 	}

@@ -38,7 +38,8 @@ func (n *noise) least() float64 { return Floor * math.Pow(leastStep, max(n.steps
 
 // observe takes in a window that ran at a speed.
 func (n *noise) observe(r *reading, v verdict, speed float64) {
-	if n.calm += r.elapsed; speed > calmSpeed {
+	n.calm += r.elapsed
+	if speed > calmSpeed {
 		n.calm = 0
 	}
 	keep := decay(r.elapsed, noiseMemory)

@@ -66,7 +66,8 @@ func (s *source) trackActivity(n float64, elapsed time.Duration) {
 	keep, rate := decay(elapsed, rateMemory), n/elapsed.Seconds()
 	s.rate = keep*s.rate + (1-keep)*rate
 	s.sustained = keep*s.sustained + (1-keep)*min(rate, 3*s.minRate)
-	if s.activeFor = max(s.activeFor-elapsed, 0); s.sustained >= s.minRate {
+	s.activeFor = max(s.activeFor-elapsed, 0)
+	if s.sustained >= s.minRate {
 		s.activeFor = idleAfter
 	}
 }
@@ -75,7 +76,8 @@ func (s *source) trackBaseline(window *histogram, elapsed time.Duration, learn b
 	keep := decay(elapsed, baselineMemory)
 	s.covered *= keep
 	for i := range s.baseline {
-		if s.baseline[i] *= keep; s.baseline[i] < 1e-6 { // denormal numbers are slow
+		s.baseline[i] *= keep
+		if s.baseline[i] < 1e-6 { // denormal numbers are slow
 			s.baseline[i] = 0
 		}
 		if learn {

@@ -87,7 +87,8 @@ func (c *Controller) Run(ctx context.Context) {
 	c.step()
 	checks := 0
 	wake.Every(ctx, time.Second/checksPerStep, nil, func() {
-		if checks++; checks%checksPerStep == 0 {
+		checks++
+		if checks%checksPerStep == 0 {
 			c.step()
 		} else if c.opts.BudgetBytes > 0 && c.quiet == 0 {
 			c.keepBudget(c.process.usage())
@@ -97,7 +98,8 @@ func (c *Controller) Run(ctx context.Context) {
 
 func (c *Controller) step() {
 	u := c.process.usage()
-	if c.quiet++; u.allocated-c.allocated > max(2<<20, u.live/32) {
+	c.quiet++
+	if u.allocated-c.allocated > max(2<<20, u.live/32) {
 		c.quiet = 0
 	}
 	c.allocated = u.allocated
@@ -115,7 +117,8 @@ func (c *Controller) step() {
 		return
 	}
 	c.keepBudget(u)
-	if c.over++; u.outside+u.need() <= c.opts.BudgetBytes {
+	c.over++
+	if u.outside+u.need() <= c.opts.BudgetBytes {
 		c.over = 0
 	} else if c.over%warnSteps == 0 {
 		c.opts.Logger.Warn("this node needs more memory than its budget: raise storage.memory_bytes, or give it fewer replicas",
@@ -145,7 +148,8 @@ func (c *Controller) keepBudget(u usage) {
 	}
 	if withheld := min(max(c.withheld+excess, 0), c.opts.SpareCacheBytes); withheld != c.withheld {
 		c.opts.WithholdCache(withheld)
-		if c.withheld = withheld; excess > 0 {
+		c.withheld = withheld
+		if excess > 0 {
 			c.opts.ReleaseC()
 		}
 	}

@@ -93,7 +93,9 @@ func (c Contexts) Named(name string) (Context, error) {
 func (c Contexts) site(several Context, i int) Context {
 	site := c.Contexts[several.Sites[i]]
 	if several.TokenFile != "" {
-		site.CertFile, site.KeyFile, site.TokenFile = "", "", several.TokenFile
+		site.CertFile = ""
+		site.KeyFile = ""
+		site.TokenFile = several.TokenFile
 	}
 	return site
 }
@@ -142,8 +144,13 @@ func Overlap(a, b []string) bool {
 
 // With returns k with the address and all credentials of a context.
 func (k ClientKeys) With(c Context) ClientKeys {
-	k.Meta, k.TLS, k.CAFile, k.ServerName = c.Meta, c.TLS, localpath.Expand(c.CAFile), c.ServerName
-	k.CertFile, k.KeyFile, k.TokenFile = localpath.Expand(c.CertFile), localpath.Expand(c.KeyFile), localpath.Expand(c.TokenFile)
+	k.Meta = c.Meta
+	k.TLS = c.TLS
+	k.CAFile = localpath.Expand(c.CAFile)
+	k.ServerName = c.ServerName
+	k.CertFile = localpath.Expand(c.CertFile)
+	k.KeyFile = localpath.Expand(c.KeyFile)
+	k.TokenFile = localpath.Expand(c.TokenFile)
 	return k
 }
 
@@ -194,7 +201,9 @@ func (k ClientKeys) Resolve(all Contexts, origins Origins) (ClientKeys, error) {
 		out.ServerName = k.ServerName
 	}
 	if given("cert_file") || given("key_file") || given("token_file") { // one identity, never a mix
-		out.CertFile, out.KeyFile, out.TokenFile = "", "", ""
+		out.CertFile = ""
+		out.KeyFile = ""
+		out.TokenFile = ""
 		if given("token_file") {
 			out.TokenFile = k.TokenFile
 		} else {

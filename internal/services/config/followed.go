@@ -61,7 +61,8 @@ func StoreFollowed(contextsPath string, changed map[string]Followed) error {
 	all := readFollowed(contextsPath)
 	before := len(all)
 	for name, f := range changed {
-		if all[name] = f; len(f.Addrs) == 0 {
+		all[name] = f
+		if len(f.Addrs) == 0 {
 			delete(all, name)
 		}
 	}

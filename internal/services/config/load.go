@@ -86,7 +86,9 @@ func LoadAsWritten(cfg any, path string, flags *pflag.FlagSet) (Origins, error) 
 
 // CheckClientFlags validates the client's flags alone, without its file and variables.
 func CheckClientFlags(flags *pflag.FlagSet) error {
-	cfg, v, origins := DefaultClient(), viper.New(), Origins{}
+	cfg := DefaultClient()
+	v := viper.New()
+	origins := Origins{}
 	for _, field := range Fields(cfg) {
 		if flag := lookup(flags, field.Flag); flag != nil && flag.Changed {
 			v.Set(field.Key, flag.Value.String())

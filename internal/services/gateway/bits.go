@@ -56,7 +56,8 @@ func setBit(ctx context.Context, c *call) error {
 			return err
 		}
 		c.integer(bitAt(value, offset))
-		if putBit(value, offset, bit); bytes.Equal(value, r.Value) {
+		putBit(value, offset, bit)
+		if bytes.Equal(value, r.Value) {
 			return nil
 		}
 		return r.set(value, r.Expires)

@@ -146,7 +146,9 @@ func init() {
 		commands[c.name] = c
 	}
 	for _, c := range hashCommands() {
-		c.scope, c.ofHashes, commands[c.name] = oneKey, true, c
+		c.scope = oneKey
+		c.ofHashes = true
+		commands[c.name] = c
 	}
 }
 

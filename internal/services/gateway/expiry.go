@@ -158,7 +158,8 @@ func getExpiring(ctx context.Context, c *call) error {
 		return errSyntax
 	}
 	return c.rewrite(ctx, func(r *row) (err error) {
-		if c.value(r.Value); r.Value == nil || !timed && r.Expires.IsZero() {
+		c.value(r.Value)
+		if r.Value == nil || !timed && r.Expires.IsZero() {
 			return nil
 		}
 		var at time.Time

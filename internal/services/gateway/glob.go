@@ -30,7 +30,9 @@ func (g glob) matches(key []byte) bool {
 	for len(key) > 0 {
 		if len(g) > 0 && g[0] == '*' {
 			g = g[1:]
-			starred, afterStar, unstarred = true, g, key
+			starred = true
+			afterStar = g
+			unstarred = key
 		} else if rest, ok := g.take(key[0]); ok {
 			g, key = rest, key[1:]
 		} else if starred {

@@ -25,7 +25,9 @@ func hello(ctx context.Context, c *call) error {
 	if s.cluster == nil {
 		return redisError("NOAUTH HELLO must be called with the client already authenticated, or with the AUTH option")
 	}
-	s.resp3, s.name, c.resp3 = h.resp3, h.name, h.resp3
+	s.resp3 = h.resp3
+	s.name = h.name
+	c.resp3 = h.resp3
 
 	version := int64(2)
 	if s.resp3 {

@@ -200,7 +200,8 @@ func (r *row) setField(name, value []byte, f field) error {
 	if !isField(name) {
 		return errReservedField
 	}
-	if f.value = value; value == nil {
+	f.value = value
+	if value == nil {
 		f.value = []byte{}
 	}
 	f.exists, f.set = true, true

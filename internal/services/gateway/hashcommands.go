@@ -145,7 +145,8 @@ func hset(ctx context.Context, c *call) error {
 func hsetNX(ctx context.Context, c *call) error {
 	return c.onHash(ctx, func(r *row) error {
 		exists := r.field(c.args[1]).exists
-		if c.flag(!exists); exists {
+		c.flag(!exists)
+		if exists {
 			return nil
 		}
 		return r.replaceValue(c.args[1], c.args[2])
@@ -209,7 +210,9 @@ func randomFields(args [][]byte) need {
 }
 
 func hrandfield(ctx context.Context, c *call) error {
-	count, ok, withValues := int64(1), true, len(c.args) > 2
+	count := int64(1)
+	ok := true
+	withValues := len(c.args) > 2
 	if len(c.args) > 1 {
 		count, ok = parseInteger(c.args[1])
 	}
@@ -257,7 +260,8 @@ func (c *call) sample(h *hash, names []string, count int64, withValues bool) err
 		if withValues && c.resp3 {
 			c.array(2)
 		}
-		if c.text(names[i]); withValues {
+		c.text(names[i])
+		if withValues {
 			c.bulk(h.fields[names[i]].value)
 		}
 		if len(c.buf) > maxReplyBytes {
@@ -287,13 +291,15 @@ func hscan(ctx context.Context, c *call) error {
 	}
 	rows = slices.DeleteFunc(rows, func(r client.Row) bool { return !isField(r.SortKey) || !s.pattern.matches(r.SortKey) })
 	c.array(2)
-	if c.text(strconv.FormatUint(next, 10)); s.noValues {
+	c.text(strconv.FormatUint(next, 10))
+	if s.noValues {
 		c.array(len(rows))
 	} else {
 		c.array(2 * len(rows))
 	}
 	for _, r := range rows {
-		if c.bulk(r.SortKey); !s.noValues {
+		c.bulk(r.SortKey)
+		if !s.noValues {
 			c.bulk(r.Value)
 		}
 	}

@@ -85,7 +85,8 @@ func parseScan(args [][]byte, ofHash bool) (s scanning, err error) {
 			s.kind = new(keyword(value))
 		case option == "count":
 			n, ok := parseInteger(value)
-			if s.count = int(min(n, maxListedKeys)); !ok {
+			s.count = int(min(n, maxListedKeys))
+			if !ok {
 				err = errNotInteger
 			} else if n < 1 {
 				err = errSyntax
@@ -103,7 +104,9 @@ func scan(ctx context.Context, c *call) error {
 		return err
 	}
 	var found reply
-	opts, cursor, n := c.keysLike(s.pattern), s.cursor, 0
+	opts := c.keysLike(s.pattern)
+	cursor := s.cursor
+	n := 0
 	for page, read := 0, 0; page == 0 || cursor != 0 && page < maxPages && read < s.count && len(found.buf) < maxStageBytes; page++ {
 		var rows []client.Row
 		opts.BatchRows = s.count - read
@@ -169,7 +172,8 @@ func listKeys(ctx context.Context, c *call) error {
 			continue
 		}
 		found.bulk(r.HashKey)
-		if n++; n > maxListedKeys || len(found.buf) > maxReplyBytes {
+		n++
+		if n > maxListedKeys || len(found.buf) > maxReplyBytes {
 			return errorf("more than %d keys or %d MiB match: use SCAN", maxListedKeys, maxReplyBytes>>20)
 		}
 	}
@@ -181,7 +185,8 @@ func listKeys(ctx context.Context, c *call) error {
 func countKeys(ctx context.Context, c *call) error {
 	var n int64
 	for _, err := range c.allKeys(ctx, c.keysLike(nil), "use SCAN, or pegasus kv count for the number of rows") {
-		if n++; err != nil {
+		n++
+		if err != nil {
 			return err
 		}
 	}
@@ -211,19 +216,24 @@ func flush(ctx context.Context, c *call) error {
 	begun, size := false, 0
 	remove := func() {
 		if failed == nil && len(batch) > 0 {
-			begun, failed, batch, size = true, c.table.BatchDelete(ctx, batch), nil, 0
+			begun = true
+			failed = c.table.BatchDelete(ctx, batch)
+			batch = nil
+			size = 0
 		}
 	}
 	for r, err := range c.allKeys(ctx, client.ScanOptions{NoValues: true}, "repeat it") {
 		batch, failed = append(batch, client.Key{HashKey: r.HashKey, SortKey: r.SortKey}), err
-		if size += len(r.HashKey) + len(r.SortKey); len(batch) == flushBatch || size >= flushBatchBytes {
+		size += len(r.HashKey) + len(r.SortKey)
+		if len(batch) == flushBatch || size >= flushBatchBytes {
 			remove()
 		}
 		if failed != nil {
 			break
 		}
 	}
-	if remove(); failed != nil && begun && !errors.Is(failed, client.ErrDenied) { // R3
+	remove()
+	if failed != nil && begun && !errors.Is(failed, client.ErrDenied) { // R3
 		return redisError(fmt.Sprintf("OUTCOMEUNKNOWN only some keys were deleted, so repeat the command: %v", failed))
 	}
 	c.ok()

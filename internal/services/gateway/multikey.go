@@ -26,7 +26,8 @@ func mget(ctx context.Context, c *call) error {
 			return err
 		}
 		for _, value := range values {
-			if c.value(value); len(c.buf) > maxReplyBytes {
+			c.value(value)
+			if len(c.buf) > maxReplyBytes {
 				return errReplyTooLarge
 			}
 		}

@@ -59,7 +59,9 @@ func (p *parser) next(maxBytes int) (r request, ok bool, err error) {
 		switch {
 		case p.skip > 0:
 			n := min(p.skip, len(p.buf))
-			p.buf, p.skip, progress = p.buf[n:], p.skip-n, true
+			p.buf = p.buf[n:]
+			p.skip -= n
+			progress = true
 		case p.missing > 0:
 			progress, err = p.element(maxBytes)
 		case p.buf[0] == '*':

@@ -61,7 +61,8 @@ func (c *call) runGroup(ctx context.Context, key []byte, group []*call, replyByt
 		size = 0
 		for _, part := range group {
 			reply, err := part.within(ctx, r)
-			if part.buf, size = reply, size+len(reply); err != nil {
+			part.buf, size = reply, size+len(reply)
+			if err != nil {
 				return err
 			}
 			if replyBytes.Load()+int64(size) > maxReplyBytes {

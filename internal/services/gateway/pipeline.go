@@ -154,7 +154,8 @@ func getTogether(ctx context.Context, table *client.Table, gets []call) {
 	failed, _ := errors.AsType[*client.BatchError](err) // its only kind of error
 	for i := range gets {
 		row := rowOf[string(gets[i].key())]
-		if gets[i].value(values[row]); failed != nil {
+		gets[i].value(values[row])
+		if failed != nil {
 			gets[i].finish(failed.Items[row])
 		}
 	}
@@ -181,7 +182,8 @@ func hgetTogether(ctx context.Context, table *client.Table, gets []call) {
 	var missed []*call
 	rows = rows[:0]
 	for i := range gets {
-		if gets[i].value(values[i]); failed != nil {
+		gets[i].value(values[i])
+		if failed != nil {
 			gets[i].finish(failed.Items[i])
 		}
 		if values[i] == nil && gets[i].err == nil {

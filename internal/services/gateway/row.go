@@ -70,7 +70,9 @@ func (r *row) store(value []byte, expires time.Time) error {
 			return nil
 		}
 	}
-	r.Value, r.Expires, r.changed = value, roundUp(expires), true
+	r.Value = value
+	r.Expires = roundUp(expires)
+	r.changed = true
 	return nil
 }
 
@@ -181,7 +183,8 @@ func (c *call) assign(ctx context.Context, key []byte, a assignment) (previous [
 
 func (c *call) assignRow(ctx context.Context, a assignment) (previous []byte, done bool, err error) {
 	err = c.rewrite(ctx, func(r *row) error {
-		if previous, done = r.Value, r.holds(a.check); !done {
+		previous, done = r.Value, r.holds(a.check)
+		if !done {
 			return nil
 		}
 		if a.keepTTL {
@@ -214,7 +217,8 @@ func (c *call) remove(ctx context.Context, key []byte, check client.Check) (valu
 	if c.row == nil {
 		return conditional(c.table.CheckAndMutate(ctx, key, check, []client.Mutation{client.DeleteRow(nil)}))
 	}
-	if value, removed = c.row.Value, c.row.holds(check); removed {
+	value, removed = c.row.Value, c.row.holds(check)
+	if removed {
 		c.row.remove()
 	}
 	return value, removed, nil
@@ -285,7 +289,8 @@ func (c *call) atomically(ctx context.Context, key []byte, needs need, change fu
 	case key == nil:
 		err := change(newRow(nil, client.Current{}))
 		needed, ok := errors.AsType[keyNeeded](err)
-		if c.local = !ok; !ok {
+		c.local = !ok
+		if !ok {
 			return err
 		}
 		key = needed

@@ -141,7 +141,8 @@ func eval(ctx context.Context, c *call) (err error) {
 	if err != nil {
 		return err
 	}
-	if s.Source = c.script.text; takesRedissonLock(s) {
+	s.Source = c.script.text
+	if takesRedissonLock(s) {
 		return errRedissonLock
 	}
 	return c.atomically(ctx, c.onlyKey(), c.needs(), func(r *row) (err error) {

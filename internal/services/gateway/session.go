@@ -131,7 +131,8 @@ func (s *session) read(ctx context.Context) {
 	chunk := s.inbox.take(false)
 	if chunk == nil {
 		s.runStage(ctx)
-		if s.flush(); !s.ended {
+		s.flush()
+		if !s.ended {
 			chunk = s.inbox.take(true)
 		}
 	}

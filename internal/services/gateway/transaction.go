@@ -144,7 +144,9 @@ func watch(ctx context.Context, c *call) error {
 			return errHashTooLarge
 		}
 		if !t.watched {
-			t.watched, t.key, t.version = true, bytes.Clone(c.key()), r.Version
+			t.watched = true
+			t.key = bytes.Clone(c.key())
+			t.version = r.Version
 			t.database = c.session.database
 		}
 		return nil

@@ -159,7 +159,8 @@ func (k updatedKey) widen(ctx context.Context, needs need, change func(*row) err
 		if !ok {
 			return err
 		}
-		if needs = needs.and(more); starts >= guessAfter {
+		needs = needs.and(more)
+		if starts >= guessAfter {
 			needs = needs.and(need{first: min(256<<(2*(starts-guessAfter)), client.MaxSelectedRows), values: true})
 		}
 	}

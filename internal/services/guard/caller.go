@@ -42,7 +42,8 @@ func credentialsOf(remote string, state *tls.ConnectionState) credentials {
 }
 
 func (c *credentials) setToken(secret string) {
-	if c.token, c.tokenID = "", ""; secret != "" {
+	c.token, c.tokenID = "", ""
+	if secret != "" {
 		c.token = access.Hash(secret)
 	}
 	if access.IsSecret(secret) { // the hash of any other text might be guessed
@@ -97,7 +98,8 @@ func (s *state) identify(presented credentials, now time.Time) *caller {
 // checkCertificate identifies a client, or else a node of a linked cluster. In that order, no stored
 // CA can lock out an admin.
 func (s *state) checkCertificate(c *caller, chain []*x509.Certificate, now time.Time) {
-	if c.via, c.problem = viaCertificate, s.verify(c, chain, s.clientCAs, now); c.problem != nil {
+	c.via, c.problem = viaCertificate, s.verify(c, chain, s.clientCAs, now)
+	if c.problem != nil {
 		s.checkLinkedNode(c, chain, now)
 	}
 	if c.serial = access.Serial(chain[0].SerialNumber); c.problem == nil && s.revoked[c.serial] {
@@ -113,7 +115,9 @@ func (s *state) checkCertificate(c *caller, chain []*x509.Certificate, now time.
 func (s *state) checkLinkedNode(c *caller, chain []*x509.Certificate, now time.Time) {
 	for _, remote := range slices.Sorted(maps.Keys(s.remoteCAs)) {
 		if s.verify(c, chain, s.remoteCAs[remote], now) == nil {
-			c.via, c.problem, c.principal = viaCluster, nil, "cluster "+remote
+			c.via = viaCluster
+			c.problem = nil
+			c.principal = "cluster " + remote
 			c.grants = append(c.grants, access.Grant{Principal: c.principal, Role: access.LinkPeer, Cluster: remote})
 		}
 	}
@@ -153,7 +157,8 @@ func (s *state) checkToken(c *caller, now time.Time) error {
 		return fmt.Errorf("%w: the token is revoked, or not one of cluster %s: see pegasus security token create, and token add",
 			errUnauthenticated, s.cfg.Cluster.Name)
 	}
-	if c.principal = t.Principal; t.ExpiresUnix == 0 {
+	c.principal = t.Principal
+	if t.ExpiresUnix == 0 {
 		return nil
 	}
 	if c.expires = time.Unix(t.ExpiresUnix, 0); now.After(c.expires) {

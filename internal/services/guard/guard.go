@@ -125,7 +125,9 @@ func (g *Guard) SetAuthorities(nodes, clients *x509.CertPool) {
 func (g *Guard) SetSnapshot(snapshot *access.Snapshot) {
 	g.update(func(s *state) {
 		s.snapshot, s.networks = snapshot, nil
-		s.grants, s.tokens, s.tableIDs = map[string][]access.Grant{}, map[string]access.Token{}, map[string]int32{}
+		s.grants = map[string][]access.Grant{}
+		s.tokens = map[string]access.Token{}
+		s.tableIDs = map[string]int32{}
 		for _, grant := range snapshot.Policy.Grants {
 			if network, err := netip.ParsePrefix(grant.Principal); err == nil {
 				s.networks = append(s.networks, networkGrant{network, grant})

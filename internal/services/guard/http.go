@@ -112,7 +112,8 @@ func (rt *route) serve(w http.ResponseWriter, q *request, authorized bool) {
 	if answer.status == http.StatusTemporaryRedirect { // the leader gets it next
 		return
 	}
-	switch e.Detail = fmt.Sprint(answer.status); {
+	e.Detail = fmt.Sprint(answer.status)
+	switch {
 	case answer.status == http.StatusGatewayTimeout: // also when the caller has hung up
 		e.Result = audit.Unknown
 	case answer.status >= http.StatusMultipleChoices:

@@ -187,7 +187,8 @@ func parseFolder(folder string) (*url.URL, error) {
 	if err != nil {
 		return nil, fmt.Errorf("a storage URL that cannot be parsed is %w: %w", ErrNotAllowed, errors.Unwrap(err))
 	}
-	if u.Path = path.Clean("/" + u.Path); u.Scheme == "file" {
+	u.Path = path.Clean("/" + u.Path)
+	if u.Scheme == "file" {
 		u.Path = localpath.Resolve(u.Path)
 	}
 	return u, nil

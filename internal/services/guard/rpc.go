@@ -49,7 +49,9 @@ func (g *rpcGuard) sessionOf(c *rpc.Conn, st *state) *session {
 }
 
 func (s *session) identify(c *rpc.Conn, st *state) {
-	s.state, s.caller, s.allowed = st, st.identify(s.presented, time.Now()), map[int32]rowAccess{}
+	s.state = st
+	s.caller = st.identify(s.presented, time.Now())
+	s.allowed = map[int32]rowAccess{}
 	c.Identify(s.caller.principal)
 }
 
@@ -72,7 +74,8 @@ func (g *rpcGuard) judge(c *rpc.Conn, req *wire.Request, s *session, r rpcRule) 
 	v := decide(q, r.rule)
 	entry := func() audit.Entry {
 		e := s.caller.entry(g.listener, req.Name[:min(len(req.Name), audit.MaxFieldBytes)])
-		if e.Table = q.table; r.rows != 0 && s.state.snapshot != nil {
+		e.Table = q.table
+		if r.rows != 0 && s.state.snapshot != nil {
 			e.Table = s.state.snapshot.Tables[req.AppID].Name
 		}
 		if r.describe != nil {

@@ -63,11 +63,14 @@ func (c *replayCache) expire(now time.Time) {
 	for ; len(c.queue) > 0 && c.queue[0].expiresUnix < now.Unix(); c.queue = c.queue[1:] {
 		e := c.queue[0]
 		delete(c.seen, e.authenticator)
-		if c.counts[e.principal]--; c.counts[e.principal] == 0 {
+		c.counts[e.principal]--
+		if c.counts[e.principal] == 0 {
 			delete(c.counts, e.principal)
 		}
 	}
 	if len(c.queue) == 0 { // also releases the memory of a burst
-		c.queue, c.seen, c.counts = nil, map[digest]struct{}{}, map[digest]int{}
+		c.queue = nil
+		c.seen = map[digest]struct{}{}
+		c.counts = map[digest]int{}
 	}
 }

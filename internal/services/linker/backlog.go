@@ -44,7 +44,9 @@ func (l *Linker) readBacklog(ctx context.Context, q *export.BacklogQuery, save f
 	if save != nil {
 		// The link and its group's offsets may be a rebuilt source's by now. A generation is the time at
 		// which its stream began. Brokers and secrets never come from a request.
-		topic, opts.Group, opts.LastGeneration = cmp.Or(q.Topic, topic), "", uint32(max(0, q.FailedOver.Unix()))
+		topic = cmp.Or(q.Topic, topic)
+		opts.Group = ""
+		opts.LastGeneration = uint32(max(0, q.FailedOver.Unix()))
 		held, err := Target{In: l.opts.Inbound, Table: q.Table}.Positions(ctx, q.Source, []int32{q.Partition.Partition})
 		if err != nil {
 			return unknown(err)

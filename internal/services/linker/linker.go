@@ -244,7 +244,8 @@ func (l *Linker) partitions() (list []stream.Partition) {
 			counts[t.ID] = t.PartitionCount
 		}
 	}
-	if l.streamed = counts; len(counts) == 0 {
+	l.streamed = counts
+	if len(counts) == 0 {
 		return nil
 	}
 	l.opts.Host.Each(func(g *replica.Group) {

@@ -77,7 +77,8 @@ func (p *Refusals) check(ctx context.Context, remotes map[string]admin.Remote) (
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			if answers[remote.Name] = answer; problem != nil {
+			answers[remote.Name] = answer
+			if problem != nil {
 				found[remote.Name] = problem.Error()
 			}
 		})

@@ -85,7 +85,9 @@ func (p *preflight) once(key string, about admin.LinkProblem, check func() (warn
 	p.checks.Go(func() error {
 		warnings, err := check()
 		if errcode.Of(err) == errcode.NotJoined { // the command may be about to do that
-			about.Code, warnings, err = errcode.NotJoined, []string{err.Error()}, nil
+			about.Code = errcode.NotJoined
+			warnings = []string{err.Error()}
+			err = nil
 		}
 		p.mu.Lock()
 		defer p.mu.Unlock()

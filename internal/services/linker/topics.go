@@ -51,7 +51,8 @@ func (ts *topics) use(k links.Kafka, name string) (*topic, error) {
 func (t *topic) close() {
 	t.in.mu.Lock()
 	defer t.in.mu.Unlock()
-	if t.users--; t.users > 0 {
+	t.users--
+	if t.users > 0 {
 		return
 	}
 	delete(t.in.open, t.key)

@@ -41,7 +41,8 @@ func (v *verdict) judgeBackups(plans []plan) {
 		if scheduled && !archived && d.unused() {
 			continue // judgeSchedules has reported the missing backup
 		}
-		if v.judgeAbsent(d, scheduled || archived); archived {
+		v.judgeAbsent(d, scheduled || archived)
+		if archived {
 			v.Recoverable = append(v.Recoverable, v.facts.recoverableIn(d, v.TableID))
 		}
 	}

@@ -59,7 +59,8 @@ func (f *facts) brokenLogs() *map[string]brokenLogs {
 			}
 			if state := f.recoverableIn(d, t.ID).State; state == admin.RecoverableNeedsBackup || state == admin.RecoverableDamaged {
 				b := all[d.URL]
-				if b.tables, b.at = append(b.tables, t.ID), d.Checked; len(d.byID[t.ID]) > 0 || d.backups == 0 && d.written.After(t.Created) {
+				b.tables, b.at = append(b.tables, t.ID), d.Checked
+				if len(d.byID[t.ID]) > 0 || d.backups == 0 && d.written.After(t.Created) {
 					b.interrupted = append(b.interrupted, t.ID)
 				}
 				all[d.URL] = b
@@ -119,7 +120,8 @@ func (w *logWatch) due(streams []admin.Stream, now time.Time) bool {
 		if _, is := archiveFolder(s); !is || s.Out.State == admin.StreamNoTable {
 			continue
 		}
-		if archives++; s.Out.State == admin.LinkRunning {
+		archives++
+		if s.Out.State == admin.LinkRunning {
 			running = append(running, fmt.Sprint(s.TableID, s.Name, s.Out.Generation))
 		}
 	}
@@ -131,7 +133,9 @@ func (w *logWatch) due(streams []admin.Stream, now time.Time) bool {
 		if now.Sub(w.changed) >= quietEvery {
 			w.unsteady = now
 		}
-		w.running, w.changed, w.read = running, now, cmp.Or(w.read, now)
+		w.running = running
+		w.changed = now
+		w.read = cmp.Or(w.read, now)
 	}
 	every := quietEvery
 	if now.Sub(w.changed) < alertFor {

@@ -93,7 +93,8 @@ func (e *expiry) sample(ctx context.Context, files *s3.Store) (err error) {
 		if info.Modified.Before(e.sharedSince) {
 			e.sharedSince = info.Modified
 		}
-		if seen++; seen == sampleAmong {
+		seen++
+		if seen == sampleAmong {
 			break
 		}
 	}

@@ -146,8 +146,11 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 		endpoint, _ := m.opts.S3Endpoint(ctx, d.URL) // reading the folder reports the error
 		d.Local = isLocal(endpoint)
 	}
-	state, url, mirror := m.folders.of(d.URL), d.URL, d.mirror
-	if state.expire(ctx, f.fresh); m.opts.Scheduled != nil {
+	state := m.folders.of(d.URL)
+	url := d.URL
+	mirror := d.mirror
+	state.expire(ctx, f.fresh)
+	if m.opts.Scheduled != nil {
 		d.expected = m.opts.Scheduled(url)
 	}
 	if m.opts.Remembered != nil {
@@ -173,7 +176,9 @@ func (m *Monitor) readFolder(ctx context.Context, f *facts, d *folder) {
 	if err != nil {
 		found = new(contents)
 	}
-	d.contents, d.Checked, d.Backups = found, at.UTC(), found.backups
+	d.contents = found
+	d.Checked = at.UTC()
+	d.Backups = found.backups
 	d.Tables = append([]string{}, slices.Sorted(maps.Keys(found.byName))...)
 	d.lastRead = state.lastRead.Load()
 	d.setState(err)

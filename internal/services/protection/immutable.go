@@ -35,14 +35,16 @@ func (v *verdict) judgeLocks(d *folder, plans []plan) {
 	logPeriod, wanted := v.facts.archiveLock(d, v.TableID), false
 	for i := range plans {
 		if p := &plans[i]; p.spec.To == d.URL && p.covers(v.Table) && p.spec.Lock != 0 {
-			if wanted = true; locks.unknown == nil && locks.report(v.facts.now) != nil {
+			wanted = true
+			if locks.unknown == nil && locks.report(v.facts.now) != nil {
 				v.judgeScheduledLock(d, p, locks.report(v.facts.now))
 			}
 		}
 	}
 	archiveStatus := v.facts.command("backup", "status", v.Table)
 	if m := d.mirror; m != nil && m.spec.Lock != 0 {
-		if wanted, archiveStatus = true, v.facts.command("job", "show", m.ID); v.facts.archiveIn(v.facts.folderAt(v.facts.originOf(d.URL)), v.TableID) != nil {
+		wanted, archiveStatus = true, v.facts.command("job", "show", m.ID)
+		if v.facts.archiveIn(v.facts.folderAt(v.facts.originOf(d.URL)), v.TableID) != nil {
 			logPeriod = m.spec.Lock.Duration()
 		} else if shown := locks.report(v.facts.now); shown != nil && locks.unknown == nil && !m.copying() &&
 			!locksFor(shown, plan.Base, m.spec.Lock.Duration()) {

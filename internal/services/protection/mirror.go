@@ -114,7 +114,8 @@ func (v *verdict) judgeMirror(d *folder) {
 	r := v.facts.recoverableIn(d, v.TableID)
 	r.Mirror = &admin.Mirror{Origin: d.mirror.spec.From, Job: d.mirror.ID}
 	fix := v.compareMirror(d, origin, &r)
-	if v.Recoverable = append(v.Recoverable, r); r.Mirror.Problem != "" {
+	v.Recoverable = append(v.Recoverable, r)
+	if r.Mirror.Problem != "" {
 		v.add(mirrorBehind, admin.Problem{
 			What: "its mirror in " + d.URL + " " + r.Mirror.Problem, Fix: fix, Code: admin.ProblemMirror, Folder: d.URL,
 		})
@@ -130,7 +131,9 @@ func (v *verdict) judgeMirror(d *folder) {
 
 // compareMirror sets the lag and the problem in r, and returns what to do about that.
 func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix string) {
-	own, theirs, job := d.planOf(v.TableID), origin.planOf(v.TableID), d.mirror
+	own := d.planOf(v.TableID)
+	theirs := origin.planOf(v.TableID)
+	job := d.mirror
 	log := v.facts.archiveIn(origin, v.TableID)
 	var lag time.Duration
 	if own.Base != nil && theirs.Base != nil {
@@ -158,7 +161,8 @@ func (v *verdict) compareMirror(d, origin *folder, r *admin.Recoverable) (fix st
 		problem, fix = "cannot restore the latest writes: "+r.Why, repair
 	case own.Base == nil:
 		overdue := theirs.Base != nil && d.Checked.Sub(theirs.Base.Completed) > limit // a new backup has the job compare the folders
-		if r.State, problem = admin.RecoverableNeedsBackup, "has no backup of it yet: "+job.Why; !job.copying() && (job.Retrying() || overdue) {
+		r.State, problem = admin.RecoverableNeedsBackup, "has no backup of it yet: "+job.Why
+		if !job.copying() && (job.Retrying() || overdue) {
 			fix = v.backUpTo(origin)
 		}
 		r.Why = "the mirror has no backup of the table yet"

@@ -172,10 +172,12 @@ func (m *Monitor) protection(ctx context.Context, fresh time.Time) (admin.Protec
 	var folders sync.WaitGroup
 	folders.Go(func() { f.folders = m.readFolders(ctx, f) })
 	f.flows, err = m.readFlows(ctx, c, f.info)
-	if folders.Wait(); err != nil {
+	folders.Wait()
+	if err != nil {
 		return admin.Protection{}, err
 	}
-	if f.now = time.Now().UTC(); m.opts.Survival != nil {
+	f.now = time.Now().UTC()
+	if m.opts.Survival != nil {
 		f.survival = m.opts.Survival()
 	}
 	m.broken.Store(f.brokenLogs())

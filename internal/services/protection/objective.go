@@ -45,7 +45,8 @@ type measured struct {
 // Watch measures the tables for Objectives while wanted returns true, until ctx ends.
 func (m *Monitor) Watch(ctx context.Context, wanted func() bool) {
 	for pause := time.Second; retry.Sleep(ctx, pause) == nil; {
-		if pause = time.Second; !wanted() {
+		pause = time.Second
+		if !wanted() {
 			m.measured.Store(nil)
 		} else if p, err := m.Protection(ctx); err == nil {
 			m.measured.Store(&measured{p.Tables, time.Now()})

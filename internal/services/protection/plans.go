@@ -112,7 +112,8 @@ func (f *facts) backupPlans() (plans []plan) {
 		own := source{cmp.Or(spec.Schedule, s.Name), spec.To}
 		p := plan{Schedule: s, spec: spec, running: running[own], firsts: firsts[own]}
 		if j := lastEnded[own]; j != nil {
-			if _ = json.Unmarshal(j.Data, &p.retention); j.Phase != "done" { // a job without data has applied no retention
+			_ = json.Unmarshal(j.Data, &p.retention)
+			if j.Phase != "done" { // a job without data has applied no retention
 				p.failed = j
 			}
 		}

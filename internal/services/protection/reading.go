@@ -86,7 +86,9 @@ func (r *reading[T]) refresh(
 	}
 	select {
 	case tasks <- func(ctx context.Context) { r.run(ctx, read) }:
-		r.running, r.began, r.version = make(chan struct{}), time.Now(), version
+		r.running = make(chan struct{})
+		r.began = time.Now()
+		r.version = version
 	case <-ctx.Done():
 	}
 	return r.running, r.began
@@ -98,7 +100,9 @@ func (r *reading[T]) run(ctx context.Context, read func(context.Context) (T, err
 	result, err := read(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.result, r.err, r.resultAt = result, err, r.began
+	r.result = result
+	r.err = err
+	r.resultAt = r.began
 	r.due = time.Now().Add(min(max(restFactor*time.Since(r.began), minPause), maxPause))
 	close(r.running)
 	r.running = nil

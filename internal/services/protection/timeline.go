@@ -55,7 +55,8 @@ func (m *Monitor) Timeline(ctx context.Context, table string) (admin.Timeline, e
 	all.Wait()
 	t := admin.Timeline{Table: table, At: time.Now().UTC(), Lanes: []admin.Lane{}, Folders: []admin.BackupFolder{}}
 	for i := range folders {
-		if t.Lanes = append(t.Lanes, lanes[i]...); folders[i].State != admin.FolderOK {
+		t.Lanes = append(t.Lanes, lanes[i]...)
+		if folders[i].State != admin.FolderOK {
 			t.Folders = append(t.Folders, folders[i].BackupFolder)
 		}
 	}

@@ -25,11 +25,15 @@ type verdict struct {
 
 func (f *facts) judge(t admin.Table, plans []plan) admin.TableProtection {
 	v := &verdict{facts: f, table: t, plans: plans}
-	v.Table, v.TableID, v.Problems, v.Survival = t.Name, t.ID, []admin.Problem{}, f.survival[t.ID]
+	v.Table = t.Name
+	v.TableID = t.ID
+	v.Problems = []admin.Problem{}
+	v.Survival = f.survival[t.ID]
 	v.judgeLinks()
 	v.judgeBackups(plans)
 	judged := len(v.Problems)
-	if v.judgeObjective(); v.Duplicate == nil { // only backups can meet the objective
+	v.judgeObjective()
+	if v.Duplicate == nil { // only backups can meet the objective
 		judged = len(v.Problems)
 	}
 	v.conclude()
@@ -52,7 +56,8 @@ func (v *verdict) count(slot **admin.Copy, c admin.Copy) {
 			*old = &c
 		}
 	}
-	if keepNewer(slot); !c.Local {
+	keepNewer(slot)
+	if !c.Local {
 		keepNewer(&v.Survivor)
 	}
 }

@@ -293,7 +293,8 @@ func (ws windows) ofMirror(began time.Time) retention.MirrorReading {
 	}
 	for table, w := range ws.byID {
 		if p := ws.promises[table]; p.inherits {
-			if r.Owed[table] = began.Add(-p.atOrigin); table != retention.AllTables {
+			r.Owed[table] = began.Add(-p.atOrigin)
+			if table != retention.AllTables {
 				r.First[table] = manifest.ID(w.First).Time()
 			}
 		}

@@ -223,11 +223,14 @@ func (p *Prober) ping(ctx context.Context, id keys.NodeID, before peer, q *ping)
 	if n == nil || ctx.Err() != nil {
 		return
 	}
-	if n.busy = false; err != nil {
+	n.busy = false
+	if err != nil {
 		n.miss(before, err)
 		wake.Signal(p.wake) // after a timeout, the next ping is due already
 	} else {
-		n.reached, n.misses, n.cut = before.pinged, 0, false
+		n.reached = before.pinged
+		n.misses = 0
+		n.cut = false
 		p.hear(id, before.pinged, answer)
 	}
 	if n.cut && !before.cut {
@@ -239,7 +242,8 @@ func (p *Prober) ping(ctx context.Context, id keys.NodeID, before peer, q *ping)
 // miss finds a cut if a third node has reached the peer well after one missed ping, and before this one.
 // Neither holds for a peer that has just stopped or just started.
 func (n *peer) miss(before peer, err error) {
-	if n.misses++; n.misses == 1 {
+	n.misses++
+	if n.misses == 1 {
 		n.missed = before.pinged
 	}
 	_, n.refused = errors.AsType[*transport.RefusedError](err)

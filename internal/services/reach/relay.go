@@ -50,11 +50,13 @@ func (p *Prober) Call(ctx context.Context, addr, path string, req, resp any) err
 	to, via := p.route(attempt{addr, cancel})
 	if via == "" {
 		err = p.opts.Caller.Call(direct, addr, path, &q.Heartbeat, reply)
-		if to, via = p.route(attempt{addr: addr}); err == nil {
+		to, via = p.route(attempt{addr: addr})
+		if err == nil {
 			via = ""
 		}
 	}
-	if q.To = to; via != "" {
+	q.To = to
+	if via != "" {
 		err = p.opts.Caller.Call(ctx, via, string(relayCall), q, reply)
 	}
 	if err == nil {

@@ -170,7 +170,9 @@ func (s *Survey) Stoppages() (list []admin.Finding) {
 	for _, c := range admin.Causes(s.Health().Findings) {
 		for _, f := range append([]admin.Finding{c.Finding}, c.Consequences...) {
 			if f.IsOutage() || f.Code == codeNoControlPlane {
-				f.Fix, f.CausedBy, f.Details = cmp.Or(c.Fix, f.Fix), "", nil
+				f.Fix = cmp.Or(c.Fix, f.Fix)
+				f.CausedBy = ""
+				f.Details = nil
 				list = append(list, f)
 			}
 		}

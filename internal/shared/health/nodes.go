@@ -72,7 +72,9 @@ func (h *report) judgeMembers(metas []admin.Meta, failed map[uint32]failedProbe,
 			f.Code, f.What = codeMemberJoining, fmt.Sprintf("%s does not vote yet (%s)", name, m.Role)
 			f.Fix = fmt.Sprintf("see its /readyz, or run pegasus cluster member remove %d", m.Node)
 		case m.Alive && m.Impaired != "":
-			f.Code, f.What, f.Fix = codeNodeImpaired, name+": "+m.Impaired, "check its disk"
+			f.Code = codeNodeImpaired
+			f.What = name + ": " + m.Impaired
+			f.Fix = "check its disk"
 			if m.Impaired == admin.DiskFull {
 				f.Code, f.Fix = admin.CodeDiskFull, freeSpace
 			}

@@ -119,7 +119,9 @@ const freeSpace = "free space on that disk, or enlarge it; writes resume by them
 func explainUnavailable(group []admin.Partition, nodes map[uint32]admin.Node) admin.Finding {
 	table := group[0].Table
 	o := admin.Finding{Code: admin.CodeNoLeader, Severity: admin.SeverityCritical, Subject: admin.TableSubject(table), Command: "pegasus partition ls --down"}
-	causes, dead, survivors := map[uint32]string{}, map[uint32]bool{}, false
+	causes := map[uint32]string{}
+	dead := map[uint32]bool{}
+	survivors := false
 	damaged := false // all replicas of some partition are
 	for _, p := range group {
 		damaged = damaged || len(p.Replicas) > 0 && !slices.ContainsFunc(p.Replicas, undamaged)

@@ -237,7 +237,9 @@ func (s *Survey) correct() {
 		}
 		r := admin.Replica{Node: m.Node, Role: "follower", Alive: m.Alive}
 		if probe := s.down[m.Node]; probe.state == stateClosed {
-			r.Alive, r.Broken, r.BrokenCode = true, metaClosed, errcode.NotFollowing
+			r.Alive = true
+			r.Broken = metaClosed
+			r.BrokenCode = errcode.NotFollowing
 		}
 		if m.Leader {
 			r.Role = "leader"

@@ -12,12 +12,15 @@ import (
 
 // SpreadJudge returns the judge for a cluster's tables.
 func SpreadJudge(metas []admin.Meta, nodes []admin.Node) *spread.Judge {
-	places, control, members := map[uint32]spread.Node{}, spread.Group{}, map[uint32]spread.Member{}
+	places := map[uint32]spread.Node{}
+	control := spread.Group{}
+	members := map[uint32]spread.Member{}
 	for _, n := range nodes {
 		places[n.ID] = spread.Node{Place: spread.PlaceOf(n.Labels), Unconfirmed: n.SiteUnconfirmed, Condition: spread.Condition{Cut: n.Cut, Impaired: n.Impaired}}
 	}
 	for _, m := range metas {
-		if members[m.Node] = m.Member; m.Votes() {
+		members[m.Node] = m.Member
+		if m.Votes() {
 			control = append(control, spread.Voter{Node: m.Node, Current: m.Alive})
 		}
 	}

@@ -130,7 +130,8 @@ func (c *StopCheck) checkReported(s *Survey, found *notes) {
 		if !slices.Contains(c.Nodes, n.ID) {
 			continue
 		}
-		if reportAbsent(n, found.warn(codeDirsAbsent)); n.State != "alive" || unheard(n) || s.behindCut(n.ID) {
+		reportAbsent(n, found.warn(codeDirsAbsent))
+		if n.State != "alive" || unheard(n) || s.behindCut(n.ID) {
 			found.warn(codeUnreported)(notReported, n.ID)
 		}
 	}

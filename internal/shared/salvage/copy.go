@@ -114,7 +114,9 @@ func (c *Copy) metadata(ctx context.Context) (Page, error) {
 		if err != nil {
 			return all, err
 		}
-		all.Rows, all.Holes, rest.From = append(all.Rows, a.Page.Rows...), append(all.Holes, a.Page.Holes...), a.Page.To
+		all.Rows = append(all.Rows, a.Page.Rows...)
+		all.Holes = append(all.Holes, a.Page.Holes...)
+		rest.From = a.Page.To
 	}
 	return all, nil
 }

@@ -24,7 +24,8 @@ func (m *Merge) readLog(ctx context.Context, after, upTo uint64, maxBytes int) (
 			}
 			next = upTo + 1
 			for _, e := range a.Entries {
-				if next = e.Index + 1; e.Index <= upTo && found[e.Index].Index == 0 && m.belongs(c, e) {
+				next = e.Index + 1
+				if e.Index <= upTo && found[e.Index].Index == 0 && m.belongs(c, e) {
 					found[e.Index], maxBytes = e, maxBytes-len(e.Data)
 				}
 			}

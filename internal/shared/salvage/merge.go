@@ -56,7 +56,9 @@ func Open(ctx context.Context, o Options) (*Merge, error) {
 		m.copies = append(m.copies, &c)
 	}
 	if len(m.copies) == 0 {
-		m.Metadata, m.StaleMetadata, m.unknown = map[string][]byte{}, true, true
+		m.Metadata = map[string][]byte{}
+		m.StaleMetadata = true
+		m.unknown = true
 		return m, nil
 	}
 	newestFirst := slices.SortedStableFunc(slices.Values(m.copies), func(a, b *Copy) int { return cmp.Compare(b.state.Applied.Index, a.state.Applied.Index) })

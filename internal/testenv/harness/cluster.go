@@ -41,7 +41,9 @@ func OneNode(binary, dir, name string, id int) (*Cluster, error) {
 	c := &Cluster{Binary: binary, Dir: dir, Name: name, ID: id, MetaSettings: []string{"replicas: 1"}}
 	n, err := c.Add()
 	n.DataDir = filepath.Join(dir, name)
-	n.Config, n.Log, c.Members = n.DataDir+".node.yaml", n.DataDir+".log", c.Nodes
+	n.Config = n.DataDir + ".node.yaml"
+	n.Log = n.DataDir + ".log"
+	c.Members = c.Nodes
 	return c, err
 }
 

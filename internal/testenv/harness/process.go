@@ -42,7 +42,9 @@ func (p *Process) Exec(name, log string, cmd *exec.Cmd) error {
 		return err
 	}
 	defer out.Close()
-	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = out, out, cmp.Or(cmd.SysProcAttr, &syscall.SysProcAttr{})
+	cmd.Stdout = out
+	cmd.Stderr = out
+	cmd.SysProcAttr = cmp.Or(cmd.SysProcAttr, &syscall.SysProcAttr{})
 	if !cmd.SysProcAttr.Setsid {
 		cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
 	}
@@ -51,7 +53,8 @@ func (p *Process) Exec(name, log string, cmd *exec.Cmd) error {
 		runtime.LockOSThread() // Pdeathsig fires when the starting thread ends
 		defer runtime.UnlockOSThread()
 		err := cmd.Start()
-		if started <- err; err == nil {
+		started <- err
+		if err == nil {
 			_ = cmd.Wait() // its state says the same
 			p.noteExit(cmd.ProcessState, exited)
 		}
@@ -59,14 +62,20 @@ func (p *Process) Exec(name, log string, cmd *exec.Cmd) error {
 	if err := <-started; err != nil {
 		return fmt.Errorf("start %s: %w", name, err)
 	}
-	p.name, p.log, p.process, p.exited, p.doomed, p.paused = name, log, cmd.Process, exited, false, false
+	p.name = name
+	p.log = log
+	p.process = cmd.Process
+	p.exited = exited
+	p.doomed = false
+	p.paused = false
 	return nil
 }
 
 func (p *Process) noteExit(state *os.ProcessState, exited chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.state = state; !p.doomed {
+	p.state = state
+	if !p.doomed {
 		p.surprises = append(p.surprises, fmt.Sprintf("%s ended by itself at %s: %v", p.name, time.Now().UTC().Format(time.TimeOnly), state))
 	}
 	close(exited)

@@ -65,6 +65,8 @@ func ExtractRelease(ctx context.Context, commit, dir string) error {
 
 func runIn(ctx context.Context, dir string, input []byte, args ...string) ([]byte, error) {
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-	cmd.Dir, cmd.Env, cmd.Stdin = dir, environment, bytes.NewReader(input)
+	cmd.Dir = dir
+	cmd.Env = environment
+	cmd.Stdin = bytes.NewReader(input)
 	return Output(cmd)
 }

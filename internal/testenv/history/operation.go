@@ -67,7 +67,8 @@ func (op Op) apply(value string) (fits bool, next string) {
 		return true, ""
 	case CheckAndSet:
 		match := value == op.Old
-		if next = value; match {
+		next = value
+		if match {
 			next = op.New
 		}
 		return op.Unknown || op.Passed == match && op.Value == value, next

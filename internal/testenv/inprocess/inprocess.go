@@ -32,7 +32,9 @@ func Configure(t testing.TB, name string, hosts ...string) []config.Server {
 			return net.JoinHostPort(host, strconv.Itoa(port))
 		}
 		cfg := config.DefaultServer()
-		cfg.Cluster.Name, cfg.Node.ID, cfg.Node.DataDir = name, uint32(i+1), filepath.Join(t.TempDir(), "data")
+		cfg.Cluster.Name = name
+		cfg.Node.ID = uint32(i + 1)
+		cfg.Node.DataDir = filepath.Join(t.TempDir(), "data")
 		cfg.Listen = config.Listen{Meta: free(), Data: free(), Peer: free()}
 		cfg.Meta.Members, cfg.Meta.Replicas = members, len(hosts)
 		members[i], cfgs[i] = config.Member{ID: cfg.Node.ID, Client: cfg.Listen.Meta, Peer: cfg.Listen.Peer}, cfg

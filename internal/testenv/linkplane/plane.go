@@ -41,7 +41,9 @@ func New(id uint8, now func() time.Time) *Plane {
 // Clone returns an independent copy, with another clock.
 func (p *Plane) Clone(now func() time.Time) *Plane {
 	c := New(p.ID, now)
-	c.Links, c.Removed, c.last = p.Links, p.Removed, p.last
+	c.Links = p.Links
+	c.Removed = p.Removed
+	c.last = p.last
 	for name, s := range p.sessions {
 		c.sessions[name] = new(*s)
 	}
@@ -160,7 +162,8 @@ func (p *Plane) Ask(peer *Plane) (changed bool) {
 			if p.Silent || peer.Silent {
 				w.Link = nil
 			}
-			if changed = p.Hear(k.Name, w, p.Now()) || changed; !p.Silent && p.Table().NeedsPeerLinks(p.Named(k.Name)) {
+			changed = p.Hear(k.Name, w, p.Now()) || changed
+			if !p.Silent && p.Table().NeedsPeerLinks(p.Named(k.Name)) {
 				p.read(peer, k.Name)
 			}
 		}
@@ -182,8 +185,10 @@ func (p *Plane) read(peer *Plane, link string) {
 		if peer.Silent {
 			f.TableRole = nil
 		}
-		if far.Links = append(far.Links, &f); p.Named(link).AwaitsDecision(&f) {
-			if far.Resolved[k.Name] = 0; k.ResolutionSyncID == k.SyncID {
+		far.Links = append(far.Links, &f)
+		if p.Named(link).AwaitsDecision(&f) {
+			far.Resolved[k.Name] = 0
+			if k.ResolutionSyncID == k.SyncID {
 				far.Resolved[k.Name] = k.SyncID
 			}
 		}

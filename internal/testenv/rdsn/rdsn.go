@@ -88,7 +88,12 @@ func (f Frame) Answers(request Frame) error {
 	want := request.Header
 	want.Name, want.Flags = NameOf(fmt.Sprintf("%.47s", request.Name.String()+"_ACK")), want.Flags&^1
 	want.BodyBytes, want.Error = uint32(len(f.Body)), f.Error
-	want.HeaderCRC, want.BodyCRC, want.RPCNumber, want.RPCHash, want.ErrorNumber, want.ErrorHash = 0, 0, 0, 0, 0, 0
+	want.HeaderCRC = 0
+	want.BodyCRC = 0
+	want.RPCNumber = 0
+	want.RPCHash = 0
+	want.ErrorNumber = 0
+	want.ErrorHash = 0
 	if f.Header != want {
 		return fmt.Errorf("the response has the header %+v, want %+v", f.Header, want)
 	}

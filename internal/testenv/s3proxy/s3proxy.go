@@ -112,7 +112,8 @@ func Start(tb testing.TB, endpoint string) *Proxy {
 func (p *Proxy) decide(r Request) Fault {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.counts[r.Operation]++; p.rule == nil {
+	p.counts[r.Operation]++
+	if p.rule == nil {
 		return nil
 	}
 	return p.rule(r)

@@ -71,7 +71,9 @@ func (p *Path) Set(f Faults) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	close(p.changed)
-	p.faults, p.limiter, p.changed = f, nil, make(chan struct{})
+	p.faults = f
+	p.limiter = nil
+	p.changed = make(chan struct{})
 	if f.BytesPerSecond > 0 {
 		p.limiter = rate.NewLimiter(rate.Limit(f.BytesPerSecond), chunkBytes)
 	}
@@ -189,7 +191,8 @@ func (p *Path) damage(c *chunk, held bool) (stalls, breaks bool) {
 	if held && p.rng.IntN(2) == 0 {
 		return false, true
 	}
-	if stalls = hits(p.faults.Stall, &p.counts.Stalls); hits(p.faults.Reset, &p.counts.Resets) {
+	stalls = hits(p.faults.Stall, &p.counts.Stalls)
+	if hits(p.faults.Reset, &p.counts.Resets) {
 		return stalls, true
 	}
 	if hits(p.faults.Corrupt, &p.counts.Corrupted) {

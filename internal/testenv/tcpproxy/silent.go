@@ -60,7 +60,8 @@ func FillBacklog(addr string) error {
 	for timeouts, i := 0, 0; i <= largestBacklog; i++ {
 		conn, err := net.DialTimeout("tcp", addr, 100*time.Millisecond)
 		if timeout, ok := errors.AsType[net.Error](err); ok && timeout.Timeout() {
-			if timeouts++; timeouts == 2 { // one may be due to a busy machine
+			timeouts++
+			if timeouts == 2 { // one may be due to a busy machine
 				return nil
 			}
 			continue

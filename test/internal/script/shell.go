@@ -58,7 +58,9 @@ func (s *Shell) Run(step Step) error {
 	defer cancel()
 	for {
 		cmd := exec.CommandContext(ctx, "bash", "-c", prologue+step.Command)
-		cmd.Dir, cmd.Env, cmd.WaitDelay = s.dir, s.env, time.Second
+		cmd.Dir = s.dir
+		cmd.Env = s.env
+		cmd.WaitDelay = time.Second
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pgid: s.group}
 		output, err := cmd.CombinedOutput()
 		if cmd.ProcessState != nil {

@@ -47,7 +47,8 @@ func (all calls) check(rows map[string]bool) error {
 		if c.err != nil && !c.Unknown {
 			continue
 		}
-		if ops = append(ops, c.Op); c.Kind == history.Put && !c.redis {
+		ops = append(ops, c.Op)
+		if c.Kind == history.Put && !c.redis {
 			if ack := oracle.Add(rowName(c.Key, c.New), history.Write[bool]{Value: true}); c.err == nil {
 				ack(now)
 			}

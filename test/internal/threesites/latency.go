@@ -49,7 +49,8 @@ func (c *cluster) latencies(ctx context.Context, out io.Writer) (rows []row, err
 		if err := c.awaitHome(ctx); err != nil {
 			return nil, fmt.Errorf("after %s: %w", m.name, err)
 		}
-		if failed += len(errs); len(errs) > 0 {
+		failed += len(errs)
+		if len(errs) > 0 {
 			fmt.Fprintf(out, "%s: %v\n", m.name, errs[0])
 		}
 		rows = append(rows, timeRow(m.name, times, median, m.target))
@@ -69,7 +70,8 @@ func sample(clients int, request func(key []byte) error) (times []time.Duration,
 				began := time.Now()
 				err = request(fmt.Appendf(nil, "%d.%d", id, n%64))
 				mu.Lock()
-				if times = append(times, time.Since(began)); err != nil {
+				times = append(times, time.Since(began))
+				if err != nil {
 					errs = append(errs, err)
 				}
 				mu.Unlock()

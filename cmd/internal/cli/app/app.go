@@ -135,7 +135,8 @@ func (a *App) begin(cmd *cobra.Command, withContext bool) error {
 	if err := cfg.Validate(); err != nil {
 		return origins.Locate(err)
 	}
-	if a.Client = cfg.Client; withContext {
+	a.Client = cfg.Client
+	if withContext {
 		a.Sites = a.Client.Sites(a.Contexts, origins)
 		a.unchosen = len(a.Contexts.Contexts) > 0 && a.Contexts.Current == "" && a.Client.Context == "" && origins["client.meta"] == "default"
 	}

@@ -38,7 +38,9 @@ func (a *App) KeysFor(name string, metas []string) config.ClientKeys {
 func (a *App) AsOperator(c *links.Cluster) {
 	if keys := a.KeysFor(c.Name, c.Meta); keys.Secured() {
 		own := clusterOf(keys)
-		c.TLS, c.Token, c.Secured = own.TLS, own.Token, true
+		c.TLS = own.TLS
+		c.Token = own.Token
+		c.Secured = true
 	}
 }
 

@@ -114,7 +114,11 @@ func (a *App) FollowJob(ctx context.Context, c Cluster, id string) (j admin.Job,
 		bar, seen = a.Progress(id, total), 0
 	}
 	pending := fmt.Sprintf("job %s continues; follow it with: pegasus job watch %[1]s", id)
-	still, why, answered, reached, told := 0, "", time.Now(), false, false
+	still := 0
+	why := ""
+	answered := time.Now()
+	reached := false
+	told := false
 	err = a.Await(ctx, a.Poll, 0, func() (string, error) {
 		j, err = c.Job(ctx, id)
 		// Before the first answer, an unreachable control plane is more likely a wrong --meta.
@@ -134,12 +138,15 @@ func (a *App) FollowJob(ctx context.Context, c Cluster, id string) (j admin.Job,
 		if err != nil || j.Ended() {
 			return "", err
 		}
-		answered, reached, told = time.Now(), true, false
+		answered = time.Now()
+		reached = true
+		told = false
 		if j.Total != total {
 			total = j.Total
 			note("")
 		}
-		if still++; j.Completed != seen || j.Why != why {
+		still++
+		if j.Completed != seen || j.Why != why {
 			still, why = 0, j.Why
 		}
 		if still == StillFor {

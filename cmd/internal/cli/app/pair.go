@@ -42,7 +42,8 @@ func (a *App) addressOwner(cmd *cobra.Command) int {
 		return 0
 	}
 	i := chooseSite(a.askSites(cmd.Context()), top.Annotations[FollowsOwner] == OrSurvivor)
-	if a.Client = a.Sites[i].ClientKeys; i > 0 {
+	a.Client = a.Sites[i].ClientKeys
+	if i > 0 {
 		fmt.Fprintf(a.Stderr, "pegasus: addressing site %s of the pair\n", a.Sites[i].Name)
 	}
 	return i

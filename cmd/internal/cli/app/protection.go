@@ -39,7 +39,8 @@ func (a *App) WarnOfBuckets(ctx context.Context, c Cluster, urls ...string) {
 			if !slices.Contains(urls, r.Folder) {
 				continue
 			}
-			if said = append(said, r.Warnings...); r.State == admin.RecoverableExpiring {
+			said = append(said, r.Warnings...)
+			if r.State == admin.RecoverableExpiring {
 				said = append(said, r.Why)
 			}
 		}

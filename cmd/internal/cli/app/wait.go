@@ -23,7 +23,9 @@ func (a *App) Await(ctx context.Context, every, limit time.Duration, check func(
 	began, code := time.Now(), ExitFailed // the released status of --wait DURATION
 	if a.WaitTimeout > 0 {
 		a.firstWait = cmp.Or(a.firstWait, began)
-		began, limit, code = a.firstWait, a.WaitTimeout, ExitUnhealthy
+		began = a.firstWait
+		limit = a.WaitTimeout
+		code = ExitUnhealthy
 	}
 	for {
 		pending, err := check()

@@ -305,7 +305,8 @@ table lacks the archive that a schedule with --archive, even a paused one, is to
 				if err != nil {
 					return err
 				}
-				if a.Warn(lacking...); len(lacking) > 0 || slices.ContainsFunc(checked, archiveStatus.unhealthy) {
+				a.Warn(lacking...)
+				if len(lacking) > 0 || slices.ContainsFunc(checked, archiveStatus.unhealthy) {
 					return app.ErrUnhealthy
 				}
 				return nil

@@ -47,7 +47,8 @@ func (s archiveStatus) unhealthy() bool {
 }
 
 func (s *archiveStatus) set(r admin.Recoverable) {
-	switch s.Recoverable = &r; r.State {
+	s.Recoverable = &r
+	switch r.State {
 	case admin.RecoverableOK, admin.RecoverableClockAhead, admin.RecoverableExpiring, admin.RecoverableIncomplete:
 		s.Base = basePresent
 	case admin.RecoverableNeedsBackup:
@@ -75,7 +76,8 @@ func checkBases(ctx context.Context, a *app.App, c app.Cluster, streams []admin.
 	var g errgroup.Group
 	g.SetLimit(basesAtOnce)
 	for i, s := range streams {
-		if list[i].Stream = s; !running(s) {
+		list[i].Stream = s
+		if !running(s) {
 			continue
 		}
 		if r := p.RecoverableOf(s.TableID, app.ArchiveFolder(&s)); r != nil {

@@ -26,7 +26,8 @@ func settingsOf(ctx context.Context, c app.Cluster, table, to string) (*admin.Li
 // reportChanges prints how next differs from old, and warns where that protects less.
 func reportChanges(a *app.App, old, next *admin.LinkStream) {
 	report := func(flag string, was, will any, shrinks bool, how string) {
-		if a.ReportSetting(flag, was, will); shrinks {
+		a.ReportSetting(flag, was, will)
+		if shrinks {
 			a.WarnOfShrinking(fmt.Sprintf("with %s %v, %s", flag, will, how))
 		}
 	}

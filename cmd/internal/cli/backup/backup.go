@@ -149,7 +149,9 @@ func backupLs(ctx context.Context, a *app.App, s *store.Store, url string) error
 	bar := a.Progress("reading manifests", int64(len(ids)))
 	defer bar.Done()
 	var read archive.Catalog
-	list, seen, damaged := backupList{}, map[string]bool{}, false
+	list := backupList{}
+	seen := map[string]bool{}
+	damaged := false
 	for _, id := range ids {
 		m, err := s.Manifest(ctx, id)
 		switch {

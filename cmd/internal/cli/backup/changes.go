@@ -37,7 +37,8 @@ func orNone[T comparable](v T) string {
 
 func (s *settings) fields() [][2]string {
 	spec, rate := s.Spec, ""
-	if spec.Tables = slices.Sorted(slices.Values(s.Tables)); s.BytesPerSecond > 0 {
+	spec.Tables = slices.Sorted(slices.Values(s.Tables))
+	if s.BytesPerSecond > 0 {
 		rate = units.Bytes(uint64(s.BytesPerSecond))
 	}
 	return [][2]string{

@@ -29,7 +29,8 @@ func copyWithLog(ctx context.Context, a *app.App, from *store.Store, id manifest
 		if err := f.Pass(ctx, horizon); err != nil {
 			return err
 		}
-		if f.Wait(); ctx.Err() != nil {
+		f.Wait()
+		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		return f.Err()

@@ -190,7 +190,8 @@ func (r *keyReport) readKeys(ctx context.Context, url string, s *store.Store, lo
 			if !slices.Contains(k.Folders, url) {
 				k.Folders = append(k.Folders, url)
 			}
-			if k.visible = k.visible || lockedUntil.IsZero(); lockedUntil.After(k.LockedUntil) {
+			k.visible = k.visible || lockedUntil.IsZero()
+			if lockedUntil.After(k.LockedUntil) {
 				k.LockedUntil = lockedUntil.UTC()
 			}
 			if newest.After(k.Newest) {
@@ -199,11 +200,13 @@ func (r *keyReport) readKeys(ctx context.Context, url string, s *store.Store, lo
 		}
 	}
 	keys, err := p.Keys(ctx)
-	if need(keys); err != nil {
+	need(keys)
+	if err != nil {
 		return err
 	}
 	keys, unknown, err := p.LoadKeys(ctx)
-	if need(keys); unknown > 0 {
+	need(keys)
+	if unknown > 0 {
 		r.skip("%s has bulk-load files that do not name their key (%d): pass all keys with --key-file", url, unknown)
 	}
 	return err

@@ -69,7 +69,9 @@ stays until --lock 0.`,
 		if err != nil {
 			return app.Usagef("--rate: %v", err)
 		}
-		spec.From, spec.To, spec.BytesPerSecond = args[0], args[1], int64(size)
+		spec.From = args[0]
+		spec.To = args[1]
+		spec.BytesPerSecond = int64(size)
 		spec.KeepSeconds, spec.EveryMS = int64((keepFor+time.Second-1)/time.Second), max(1, every.Milliseconds())
 		if err := errors.Join(remote.Check(spec.From), remote.CheckWritable(spec.To), spec.Check()); err != nil {
 			return app.Usagef("%v", err)
@@ -114,7 +116,8 @@ stays until --lock 0.`,
 // the cluster knows it, so that a trailing slash does not make it another folder.
 func completeMirror(ctx context.Context, c app.Cluster, spec *mirror.Spec, old []runningMirror, lock *app.LockFlag, newFolder bool) (err error) {
 	for _, m := range old {
-		if spec.To, spec.Lock = m.spec.To, m.spec.Lock; !newFolder {
+		spec.To, spec.Lock = m.spec.To, m.spec.Lock
+		if !newFolder {
 			spec.Folder = mirror.FolderOf(m.Data)
 		}
 	}

@@ -222,7 +222,10 @@ func diffTable(ctx context.Context, a *app.App, s *store.Store, name string, fir
 	if err != nil {
 		return d, unlessRemoved(ctx, s, err, first.ID, second.ID)
 	}
-	d.Added, d.Removed, d.Changed, d.Same = r.Added, r.Removed, r.Changed, r.Same
+	d.Added = r.Added
+	d.Removed = r.Removed
+	d.Changed = r.Changed
+	d.Same = r.Same
 	for _, k := range r.Keys {
 		hash, sort, err := keys.Split(k.Encoded)
 		if err != nil {

@@ -71,12 +71,16 @@ pegasus backup rehearse.`,
 			}
 		}
 		b.spec.Schedule, b.spec.KeepSeconds = args[0], int64(keepFor/time.Second)
-		kind, spec, how := create.Kind, any(&b.spec), "back up %s to %s"
+		kind := create.Kind
+		spec := any(&b.spec)
+		how := "back up %s to %s"
 		if rehearse {
 			if b.spec.KeepLast != 0 || keepFor != 0 || b.spec.BytesPerSecond != 0 || b.spec.Lock != 0 || b.spec.Archive || b.spec.NoLog {
 				return app.Usagef("--archive, --keep, --keep-for, --lock, --no-log and --rate do not apply to --rehearse, which creates no backups")
 			}
-			kind, spec, how = restore.RehearsalKind, &restore.RehearsalSpec{From: b.spec.To, Tables: b.spec.Tables}, "rehearse the restore of %s from %s"
+			kind = restore.RehearsalKind
+			spec = &restore.RehearsalSpec{From: b.spec.To, Tables: b.spec.Tables}
+			how = "rehearse the restore of %s from %s"
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {
 			what, err := b.what(ctx, c)
@@ -174,9 +178,12 @@ func (p schedulePair) settings() *settings {
 	if s.rehearse {
 		var spec restore.RehearsalSpec
 		_ = json.Unmarshal(p.first.Spec, &spec) // as it was checked
-		s.To, s.Tables, s.All = spec.From, spec.Tables, len(spec.Tables) == 0
+		s.To = spec.From
+		s.Tables = spec.Tables
+		s.All = len(spec.Tables) == 0
 	}
-	if s.folders = []string{s.To}; p.second != nil {
+	s.folders = []string{s.To}
+	if p.second != nil {
 		s.folders = append(s.folders, specOf(p.second).To)
 	}
 	return s

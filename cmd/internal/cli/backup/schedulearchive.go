@@ -89,7 +89,8 @@ func (b *backupFlags) settleArchives(ctx context.Context, a *app.App, c app.Clus
 		}
 		return pending, err
 	})
-	if done(); err != nil || !wait {
+	done()
+	if err != nil || !wait {
 		return err
 	}
 	return b.replaceLostBases(ctx, a, c)

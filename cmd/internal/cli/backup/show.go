@@ -97,7 +97,9 @@ func backupViewOf(m *manifest.Manifest) BackupView {
 	for _, t := range m.Tables {
 		one := BackupTable{Name: t.Name, ID: t.ID, Partitions: t.PartitionCount, Replicas: t.ReplicaCount, Linked: t.Linked, Envs: t.Envs}
 		if full, content := t.Digest(); t.HasDigest() {
-			one.Rows, one.Full, one.Content = &full.Rows, new(full.Sum.String()), new(content.Sum.String())
+			one.Rows = &full.Rows
+			one.Full = new(full.Sum.String())
+			one.Content = new(content.Sum.String())
 		}
 		for _, p := range t.Partitions {
 			for _, f := range p.Files {

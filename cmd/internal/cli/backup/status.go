@@ -67,7 +67,8 @@ func (s *backupStatus) Table() render.Table {
 			}
 		}
 		for _, p := range b.Problems {
-			if fmt.Fprintf(&notes, "%s: %s\n", b.Table, p.What); p.Fix != "" {
+			fmt.Fprintf(&notes, "%s: %s\n", b.Table, p.What)
+			if p.Fix != "" {
 				fmt.Fprintf(&notes, "  next: %s\n", p.Fix)
 			}
 		}
@@ -80,7 +81,8 @@ func (s *backupStatus) Table() render.Table {
 			fmt.Fprintf(&notes, "folder %s is %s: %s\n", d.URL, d.State, d.Error)
 		}
 		for _, found := range d.Findings {
-			if fmt.Fprintln(&notes, found.What); found.Fix != "" {
+			fmt.Fprintln(&notes, found.What)
+			if found.Fix != "" {
 				fmt.Fprintf(&notes, "  next: %s\n", found.Fix)
 			}
 		}

@@ -68,7 +68,9 @@ func withNextRun(all []archive.Backup, schedule string, now time.Time) (own, nex
 	id := manifest.NewID(now.UnixMicro())
 	for _, copies := range archive.ByTable(own) {
 		b := copies[len(copies)-1]
-		b.ID, b.Schedule, b.Completed = id, schedule, now
+		b.ID = id
+		b.Schedule = schedule
+		b.Completed = now
 		next = append(next, b)
 	}
 	return own, next

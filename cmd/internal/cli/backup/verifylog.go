@@ -34,13 +34,15 @@ func verifyLogs(ctx context.Context, a *app.App, s *store.Store, m *manifest.Man
 	for _, t := range m.Tables {
 		b, bar := archive.BackupOf(m, &t), a.Progress("verifying the log of "+t.Name, 0)
 		check, err := p.VerifyLog(ctx, b, store.VerifyOptions{Quick: quick, Progress: bar.Add})
-		if bar.Done(); err != nil {
+		bar.Done()
+		if err != nil {
 			return err
 		}
 		if !slices.ContainsFunc(v.Problems, func(p store.Problem) bool { return p.Table == t.Name }) {
 			intact = append(intact, store.Verification{Table: t.ID, Backup: m.ID, Until: check.Until.Time(), At: time.Now()})
 		}
-		if v.addLog(b, check); check.Unrecorded != nil {
+		v.addLog(b, check)
+		if check.Unrecorded != nil {
 			fmt.Fprintf(a.Stderr, "pegasus: could not record the damage in the folder, so statuses will not show it: %v\n", check.Unrecorded)
 		}
 	}

@@ -158,7 +158,9 @@ func checkCluster(ctx context.Context, c app.Cluster, m *set.Manifest, t *admin.
 }
 
 func checkNodes(nodes []admin.Node, m *set.Manifest, t *admin.Table, add func(check string, verdict doctor.Verdict, what, advice string)) {
-	versions, dead, alive := map[string]bool{}, []string(nil), 0
+	versions := map[string]bool{}
+	dead := []string(nil)
+	alive := 0
 	for i := range nodes {
 		n := &nodes[i]
 		if n.State != "alive" {

@@ -36,7 +36,9 @@ type inputFiles struct {
 
 // find adds the files that paths, URLs and patterns stand for. The caller closes f in any case.
 func (f *inputFiles) find(ctx context.Context, inputs []string) error {
-	f.stores, f.remote, f.warned = map[string]blob.Store{}, map[string]remoteFile{}, map[string]bool{}
+	f.stores = map[string]blob.Store{}
+	f.remote = map[string]remoteFile{}
+	f.warned = map[string]bool{}
 	for _, input := range inputs {
 		var err error
 		switch {

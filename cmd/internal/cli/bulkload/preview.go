@@ -104,7 +104,9 @@ func previewRowOf(where string, row build.Row) previewRow {
 }
 
 func (p *preview) describe(layout rowfile.Layout, opts rowfile.Options) {
-	p.File, p.Format, p.Dialect = layout.File, layout.Format, layout.Dialect
+	p.File = layout.File
+	p.Format = layout.Format
+	p.Dialect = layout.Dialect
 	p.Columns, p.Unused = nil, append(p.Unused[:0], layout.Unused...)
 	for i, field := range rowfile.Fields {
 		p.Columns = append(p.Columns,

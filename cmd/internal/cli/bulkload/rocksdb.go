@@ -144,6 +144,8 @@ func (r *rocksDBRows) Close() (err error) {
 	if r.copied != "" {
 		err = errors.Join(err, os.RemoveAll(r.copied))
 	}
-	r.copied, r.partition, r.cursor = "", nil, nil
+	r.copied = ""
+	r.partition = nil
+	r.cursor = nil
 	return err
 }

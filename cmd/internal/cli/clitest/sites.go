@@ -19,7 +19,9 @@ func NewSites(names ...string) Sites {
 	sites := Sites{}
 	for i, name := range names {
 		f := NewFake()
-		f.ClusterInfo.Name, f.ClusterInfo.ID, f.JobList = name, uint8(i+1), nil
+		f.ClusterInfo.Name = name
+		f.ClusterInfo.ID = uint8(i + 1)
+		f.JobList = nil
 		for j, other := range names {
 			if j != i {
 				f.RemoteList = append(f.RemoteList, admin.Remote{Name: other, ID: uint8(j + 1), Meta: []string{other + ":1"}})

@@ -371,7 +371,8 @@ func awaitMerges(ctx context.Context, a *app.App, c app.Cluster, plans []admin.R
 		}
 		return "", err
 	})
-	if done(); err != nil {
+	done()
+	if err != nil {
 		return err
 	}
 	all, err := admin.LostRangesRoute.Call(ctx, c, nil)

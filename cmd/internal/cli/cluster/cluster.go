@@ -158,7 +158,8 @@ func outageRows(outages []admin.Outage) (rows [][]string) {
 		if o.Intended {
 			kind = "denied"
 		}
-		if rows = append(rows, []string{kind, o.What}); i >= maxOutages {
+		rows = append(rows, []string{kind, o.What})
+		if i >= maxOutages {
 			continue
 		}
 		if !o.Since.IsZero() {

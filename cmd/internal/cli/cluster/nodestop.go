@@ -157,7 +157,8 @@ func safeToStop(ctx context.Context, a *app.App, c app.Cluster, nodes []uint32, 
 		}
 		return "it is not safe to stop", nil
 	})
-	if done(); err != nil {
+	done()
+	if err != nil {
 		return err
 	}
 	if i := slices.IndexFunc(nodes, func(node uint32) bool { return !survey.Has(node) }); i >= 0 && !q.ignoreMissing {

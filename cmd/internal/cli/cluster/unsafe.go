@@ -36,7 +36,9 @@ func (l recoveryList) Table() render.Table {
 		Right:   []int{4}, Empty: "no partition has lost its quorum",
 	}
 	for _, r := range l {
-		keeps, upTo, known := "nothing: "+r.Why, "-", "-"
+		keeps := "nothing: " + r.Why
+		upTo := "-"
+		known := "-"
 		if r.Member != 0 {
 			keeps = fmt.Sprintf("node %d", r.Node)
 			switch {
@@ -50,14 +52,17 @@ func (l recoveryList) Table() render.Table {
 			case r.Lossless:
 				keeps += " (every write)"
 			}
-			if upTo = fmt.Sprintf("entry %d", r.LastIndex); !r.Newest.IsZero() {
+			upTo = fmt.Sprintf("entry %d", r.LastIndex)
+			if !r.Newest.IsZero() {
 				upTo = fmt.Sprintf("%s (%s)", app.StampMillis(r.Newest), upTo)
 			}
-			if known = fmt.Sprintf("%d entries", r.MissingEntries); r.MissingEntries == 1 {
+			known = fmt.Sprintf("%d entries", r.MissingEntries)
+			if r.MissingEntries == 1 {
 				known = "1 entry"
 			}
 			if r.LogsDamaged { // such a log reports only the entries before its damage
-				if upTo, known = "unknown", "unknown"; !r.Newest.IsZero() {
+				upTo, known = "unknown", "unknown"
+				if !r.Newest.IsZero() {
 					upTo = app.StampMillis(r.Newest)
 				}
 			}

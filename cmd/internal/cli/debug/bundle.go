@@ -264,7 +264,8 @@ func scrub(value any) any {
 		}
 	case map[string]any:
 		for name, field := range v {
-			if v[name] = scrub(field); slices.Contains(withheld, name) {
+			v[name] = scrub(field)
+			if slices.Contains(withheld, name) {
 				v[name] = redact.Mark
 			}
 		}

@@ -171,7 +171,8 @@ func printRows(a *app.App, dir *inspect.DataDir, replica, from string, limit int
 	}
 	var seen int64
 	err = dir.Rows(id, start, func(row inspect.Row) error {
-		if seen++; limit > 0 && seen > limit {
+		seen++
+		if limit > 0 && seen > limit {
 			return errEnough
 		}
 		return a.Out.RowLine(row, rowText(row))

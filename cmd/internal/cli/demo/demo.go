@@ -208,7 +208,9 @@ func (n *demoNode) start(ctx context.Context) error {
 		return err
 	}
 	running, stop := context.WithCancel(context.WithoutCancel(ctx)) // cleanUp ends it
-	n.srv, n.stop, n.done = srv, stop, make(chan error, 1)
+	n.srv = srv
+	n.stop = stop
+	n.done = make(chan error, 1)
 	go func() { n.done <- srv.Run(running) }()
 	return nil
 }

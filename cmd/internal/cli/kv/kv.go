@@ -97,7 +97,9 @@ func runShell(ctx context.Context, a *app.App, c app.Cluster, table []string) (e
 	}
 	terminal := shell.OpenTerminal("kv_history", session.Complete)
 	defer func() { err = errors.Join(err, terminal.Close()) }()
-	loop.Editor, loop.Interactive, loop.Run = terminal, true, interruptible(func(ctx context.Context, words []string) error {
+	loop.Editor = terminal
+	loop.Interactive = true
+	loop.Run = interruptible(func(ctx context.Context, words []string) error {
 		return app.ExplainUnopened(ctx, c, session.Run(ctx, words))
 	})
 	fmt.Fprintln(a.Stderr, "Type help for the commands, or Ctrl-D to exit.")

@@ -34,7 +34,8 @@ writes to one key either may win.`,
 	most := cmd.Flags().Duration("max-ahead", admin.DefaultMaxAhead, "refuse timestamps that are further ahead than this")
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown in the log")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if j.Link = args[0]; *most <= 0 {
+		j.Link = args[0]
+		if *most <= 0 {
 			return app.Usagef("--max-ahead %s: want a positive duration", *most)
 		}
 		return withHandover(a, cmd, j, access, func(ctx context.Context, h handoverCmd) error {

@@ -103,7 +103,8 @@ func (v FailoverView) backlogOf(partition int32, held string) (entry, rows strin
 		return held, "0"
 	}
 	b := &v.Kafka.Partitions[i]
-	if rows = fmt.Sprint(b.Rows); b.Uncounted > 0 || b.Loads > 0 || len(b.Splits) > 0 {
+	rows = fmt.Sprint(b.Rows)
+	if b.Uncounted > 0 || b.Loads > 0 || len(b.Splits) > 0 {
 		rows += " or more"
 	}
 	if b.Last.Index == 0 {
@@ -226,7 +227,9 @@ func newLinkFailoverCmd(a *app.App) *cobra.Command {
 		Example:     "  pegasus link failover users-to-rome --meta 10.2.0.1:34601 --dry-run\n  pegasus link failover users-to-rome --meta 10.2.0.1:34601 --reason \"paris is flooded\"",
 		Args:        cobra.ExactArgs(1),
 	}
-	dryRun, yes, access := app.DryRunFlag(cmd), app.YesFlag(cmd), accessFlags(cmd, "this cluster's nodes, if they require one")
+	dryRun := app.DryRunFlag(cmd)
+	yes := app.YesFlag(cmd)
+	access := accessFlags(cmd, "this cluster's nodes, if they require one")
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown by link status")
 	cmd.Flags().BoolVar(&j.Force, "force", false, "fail over although the source answers")
 	riskFlag(cmd, &j.RiskTwoWriters)
@@ -254,7 +257,8 @@ func (h handoverCmd) failOverLink(ctx context.Context, dryRun, yes bool) error {
 		if err != nil {
 			return err
 		}
-		if plan.DryRun = dryRun; dryRun {
+		plan.DryRun = dryRun
+		if dryRun {
 			return cmp.Or(h.a.Out.Print(FailoverView(*plan)), refusalOf(FailoverView(*plan)))
 		}
 		if err := h.a.Confirm(ctx, false, FailoverView(*plan).question(), h.Link); err != nil {
@@ -277,7 +281,9 @@ func newLinkFailbackCmd(a *app.App) *cobra.Command {
 		Example:     "  pegasus link failback users-to-rome\n  pegasus link switch users-to-rome",
 		Args:        cobra.ExactArgs(1),
 	}
-	dryRun, yes, access := app.DryRunFlag(cmd), app.YesFlag(cmd), accessFlags(cmd, bothClusters)
+	dryRun := app.DryRunFlag(cmd)
+	yes := app.YesFlag(cmd)
+	access := accessFlags(cmd, bothClusters)
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown in the log")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		j.Link = args[0]

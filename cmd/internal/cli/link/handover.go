@@ -70,7 +70,9 @@ func withHandover(a *app.App, cmd *cobra.Command, j *handover.Job, access *direc
 			Reach:   func(r admin.Remote) (direct.Options, error) { return a.Reach(r, *access) },
 		}
 		j.Here, j.Network = admin.Remote{Name: info.Name, ID: info.ID, Meta: a.Client.Meta}, network
-		j.By, j.Journal, j.LoadLink = operator(), &console{out: a.Stderr}, intake.FollowedLink
+		j.By = operator()
+		j.Journal = &console{out: a.Stderr}
+		j.LoadLink = intake.FollowedLink
 		return errors.Join(handoverError(body(ctx, handoverCmd{j, a, c, network})), network.Close())
 	})
 }

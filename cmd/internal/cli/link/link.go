@@ -179,7 +179,9 @@ func withPlans(a *app.App, cmd *cobra.Command, path string, all, checkTopics, ov
 		}
 		opts := linkplan.Options{File: f, Connect: p.connect(own), WitnessID: linkplan.WitnessID, RiskTwoWriters: override}
 		if checkTopics {
-			opts.CheckTopic, opts.CheckFeedTopic, opts.CheckReader = linkplan.CheckTopic, linkplan.CheckFeedTopic, linkplan.CheckReader
+			opts.CheckTopic = linkplan.CheckTopic
+			opts.CheckFeedTopic = linkplan.CheckFeedTopic
+			opts.CheckReader = linkplan.CheckReader
 			opts.LastRecords = linkplan.LastRecords
 			opts.AskNodes = true
 		}
@@ -376,7 +378,10 @@ asks for confirmation, and with replace, the link stops as diverged.`,
 		Example: "  pegasus link apply -f links.yaml --dry-run\n  pegasus link apply -f links.yaml --all",
 		Args:    cobra.NoArgs,
 	}
-	path, all, dryRun, yes := linkFile(cmd), allFlag(cmd), app.DryRunFlag(cmd), app.YesFlag(cmd)
+	path := linkFile(cmd)
+	all := allFlag(cmd)
+	dryRun := app.DryRunFlag(cmd)
+	yes := app.YesFlag(cmd)
 	riskFlag(cmd, &override)
 	cmd.Flags().BoolVar(&force, "no-kafka-check", false, "skip the checks of Kafka and of the nodes' credentials, as for brokers that only the nodes can reach")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -580,7 +585,8 @@ Removing a change feed leaves its topic as it is.`,
 			if err := remove(ctx); err != nil {
 				return err
 			}
-			if set.DryRun = false; override {
+			set.DryRun = false
+			if override {
 				what += ", which risks TWO WRITERS"
 			}
 		} else if err := checkOlderRemoval(ctx, a, c, &k, override); err != nil {

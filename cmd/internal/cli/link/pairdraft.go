@@ -120,7 +120,8 @@ func clusterEntries(ctx context.Context, a *app.App, ends []*pairEnd) (entries [
 			}
 			inUse := slices.ContainsFunc(other.links, func(k admin.Link) bool { return k.RemoteID == e.info.ID }) || other.pair != nil
 			inUse = inUse && e.remote(other) != nil
-			if entry = updated(known, entry, inUse); inUse {
+			entry = updated(known, entry, inUse)
+			if inUse {
 				entry.Meta = e.addressesFor(ctx, a, other, entry.Meta)
 			}
 		}
@@ -135,11 +136,14 @@ func clusterEntries(ctx context.Context, a *app.App, ends []*pairEnd) (entries [
 // updated returns a cluster's current entry, with what an operator has chosen for it in a links file: its name, and
 // unless it was rebuilt its credential files.
 func updated(known, current links.Cluster, inUse bool) links.Cluster {
-	if current.Name = known.Name; !inUse {
+	current.Name = known.Name
+	if !inUse {
 		return current
 	}
 	if known.NodeCA == "" && known.Secured == current.Secured {
-		current.TLS, current.Token, current.NodeCA = known.TLS, known.Token, ""
+		current.TLS = known.TLS
+		current.Token = known.Token
+		current.NodeCA = ""
 	}
 	return current
 }

@@ -24,7 +24,9 @@ const troublePolls = 20
 // followSync waits until a pair protects all its tables.
 func followSync(ctx context.Context, a *app.App, ends []*pairEnd) error {
 	var bar *progress.Bar
-	shown, fine, sizes := 0, time.Now(), map[string]uint64{}
+	shown := 0
+	fine := time.Now()
+	sizes := map[string]uint64{}
 	err := a.Await(ctx, a.Poll/2, 0, func() (string, error) {
 		s := syncState{pending: "the state of the pair is unknown"}
 		if err := refreshPair(ctx, ends); err != nil {
@@ -46,7 +48,8 @@ func followSync(ctx context.Context, a *app.App, ends []*pairEnd) error {
 		}
 		return strings.Join(append([]string{s.pending + ": the pair continues, see pegasus site status"}, s.troubles...), "\n"), nil
 	})
-	if bar.Done(); err != nil {
+	bar.Done()
+	if err != nil {
 		return err
 	}
 	if p := ends[0].pair; len(ends[0].fenced()) > 0 {
@@ -113,7 +116,8 @@ func syncOf(owner, standby *pairEnd) (s syncState) {
 		} else if t.Unprotected == "" && needsAttention(out) {
 			stuck.Add(t.Link, "the link is "+out.State+": see pegasus link status at "+owner.pair.Site)
 		}
-		if s.total++; k.In == nil || k.In.Sync.TotalBytes == 0 && k.In.State != admin.LinkRunning {
+		s.total++
+		if k.In == nil || k.In.Sync.TotalBytes == 0 && k.In.State != admin.LinkRunning {
 			s.waiting++
 		} else {
 			s.sizes[t.Link] = k.In.Sync.TotalBytes
@@ -133,7 +137,8 @@ func syncOf(owner, standby *pairEnd) (s syncState) {
 			left++
 		}
 	}
-	if s.troubles = append(s.troubles, stuck.Lines()...); left > 0 {
+	s.troubles = append(s.troubles, stuck.Lines()...)
+	if left > 0 {
 		s.pending = "waiting for the copies of " + units.Plural(left, "table")
 	} else if !owner.pair.InStep || !standby.pair.InStep {
 		s.pending = "the catalogs are not equal yet"

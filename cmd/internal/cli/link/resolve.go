@@ -32,7 +32,9 @@ history again, even during that resync, the link stops again.`,
 		Example: "  pegasus link resolve users-to-rome --keep --meta 10.2.0.1:34601",
 		Args:    cobra.ExactArgs(1),
 	}
-	dryRun, yes, access := app.DryRunFlag(cmd), app.YesFlag(cmd), accessFlags(cmd, "the source's nodes, if the file that the link names is not on this machine")
+	dryRun := app.DryRunFlag(cmd)
+	yes := app.YesFlag(cmd)
+	access := accessFlags(cmd, "the source's nodes, if the file that the link names is not on this machine")
 	keep := cmd.Flags().Bool("keep", false, "keep the rows that the source has lost")
 	discard := cmd.Flags().Bool("discard", false, "delete the rows that the source does not have")
 	why := cmd.Flags().String("why", "", "reason, shown in the log")

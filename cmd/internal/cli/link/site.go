@@ -119,7 +119,9 @@ type siteCmd struct {
 func siteCommand(a *app.App, cmd *cobra.Command, action, whose string, body func(context.Context, *siteCmd) error) *handover.Job {
 	j := &handover.Job{Kind: handover.KindSite}
 	cmd.Args, cmd.Annotations = cobra.NoArgs, map[string]string{app.Waits: "job"}
-	selected, dryRun, access := selectionFlags(cmd), app.DryRunFlag(cmd), accessFlags(cmd, whose)
+	selected := selectionFlags(cmd)
+	dryRun := app.DryRunFlag(cmd)
+	access := accessFlags(cmd, whose)
 	cmd.Flags().StringVar(&j.Why, "why", "", "the reason, shown by link status and in the event log")
 	cmd.Flags().StringVar(&j.Link, "link", "", "only this `LINK`, with a more detailed result")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
@@ -147,7 +149,9 @@ func siteCommand(a *app.App, cmd *cobra.Command, action, whose string, body func
 				if err != nil {
 					return err
 				}
-				peers[i], s.peer, s.links = peer.Name, peer, append(s.links, links...)
+				peers[i] = peer.Name
+				s.peer = peer
+				s.links = append(s.links, links...)
 			}
 			s.peer.Name = strings.Join(peers, ",") // a failover uses only the name
 			return s.inPair(ctx, action, selected, body)
@@ -384,7 +388,8 @@ func (s *siteCmd) failBack(ctx context.Context, yes bool) error {
 	s.Site.Reverts = map[string]int64{}
 	returned := map[string]int{}
 	for name, state := range plan.Links {
-		if s.Site.Reverts[name] = state.Fence; state.Serving == s.Here.ID {
+		s.Site.Reverts[name] = state.Fence
+		if state.Serving == s.Here.ID {
 			returned[s.peer.Name]++
 		} else {
 			returned[s.Here.Name]++

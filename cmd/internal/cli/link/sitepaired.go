@@ -185,7 +185,8 @@ func (s *siteCmd) awaitCatalog(ctx context.Context) {
 		writers := slices.DeleteFunc(slices.Clone(s.ends), func(e *pairEnd) bool {
 			return e.written() == 0 || len(e.pairLinks(func(k *admin.Link) bool { return !k.Joining && !k.HoldsToken() })) > 0
 		})
-		if why = ""; len(writers) == 1 {
+		why = ""
+		if len(writers) == 1 {
 			why = writers[0].pair.Refusal
 		} else if len(writers) == 0 && s.Link == "" { // a table has joined while the others moved
 			why = s.ends[0].pair.Refusal
@@ -205,7 +206,8 @@ func (s *siteCmd) awaitReturn(ctx context.Context) error {
 		}
 		for i, e := range s.ends {
 			if survivor := s.ends[1-i]; len(survivor.fenced()) > 0 && len(e.fenced()) == 0 { // of two failovers, the failback chooses one
-				if s.unsent = e.pair.Unsent; e.lagsBehind(survivor) != "" {
+				s.unsent = e.pair.Unsent
+				if e.lagsBehind(survivor) != "" {
 					return strings.Join(append([]string{e.lagsBehind(survivor)}, e.pair.Troubles()...), "\n"), nil
 				}
 			}

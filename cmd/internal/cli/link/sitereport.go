@@ -42,11 +42,13 @@ func (v switchesView) Table() render.Table {
 	round := func(d time.Duration) string { return d.Round(time.Millisecond).String() }
 	loss, links := "No write is lost.", units.Plural(len(v.Links), v.noun)
 	for _, r := range v.Links {
-		if t.Rows = append(t.Rows, []string{v.tables.name(r.Link), r.From, r.To, round(r.Behind), round(r.BackBehind)}); r.Filtered {
+		t.Rows = append(t.Rows, []string{v.tables.name(r.Link), r.From, r.To, round(r.Behind), round(r.BackBehind)})
+		if r.Filtered {
 			loss = "Rows outside hash_key_prefixes stay at " + r.From + ", and are MISSING at " + r.To + "."
 		}
 	}
-	if t.Note = fmt.Sprintf("%s accepts the writes of %s now; they paused for at most %s. %s", v.To, links, round(v.Gap), loss); v.DryRun {
+	t.Note = fmt.Sprintf("%s accepts the writes of %s now; they paused for at most %s. %s", v.To, links, round(v.Gap), loss)
+	if v.DryRun {
 		t.Note = fmt.Sprintf("dry run, would: switch the writes of %s to %s. %s", links, v.To, loss)
 	}
 	return t

@@ -82,7 +82,8 @@ type undeleteView struct {
 func (v undeleteView) skipped() string {
 	text := fmt.Sprintf("%d expired", v.Expired)
 	if present := v.Present - v.Superseded; present > 0 {
-		if text += fmt.Sprintf(", %d whose key has a value", present); !v.overwrite {
+		text += fmt.Sprintf(", %d whose key has a value", present)
+		if !v.overwrite {
 			text += " (see --overwrite)"
 		}
 	}
@@ -137,7 +138,9 @@ func undelete(ctx context.Context, a *app.App, c app.Cluster, name string, r *sa
 	if err != nil {
 		return err
 	}
-	r.Client, r.Table, r.Partitions = nodes.Client, table.ID, found.Partitions
+	r.Client = nodes.Client
+	r.Table = table.ID
+	r.Partitions = found.Partitions
 	down, err := addLiveNodes(ctx, c, r)
 	if err != nil {
 		return err

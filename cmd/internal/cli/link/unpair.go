@@ -34,7 +34,9 @@ needs the same flag there, because both would then accept writes. Repeat the com
 		Example: "  pegasus site unpair --dry-run\n  pegasus site unpair --keep-links",
 		Args:    cobra.NoArgs,
 	}
-	u, dryRun, yes := &unpairing{a: a}, app.DryRunFlag(cmd), app.YesFlag(cmd)
+	u := &unpairing{a: a}
+	dryRun := app.DryRunFlag(cmd)
+	yes := app.YesFlag(cmd)
 	cmd.Flags().BoolVar(&u.keepLinks, "keep-links", false, "keep the links of the existing tables")
 	riskFlag(cmd, &u.risk)
 	cmd.RunE = a.OnCluster(func(ctx context.Context, _ app.Cluster, _ []string) error {

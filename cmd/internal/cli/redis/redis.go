@@ -187,7 +187,10 @@ func (p *plan) complete(a *app.App, timeout time.Duration) (err error) {
 		}
 	}
 	p.Cluster = a.Rows(timeout, func(k *config.ClientKeys) { // its files may be removed while the gateway runs
-		k.TLS, k.CertFile, k.KeyFile, k.TokenFile = secured, "", "", ""
+		k.TLS = secured
+		k.CertFile = ""
+		k.KeyFile = ""
+		k.TokenFile = ""
 	})
 	return a.CheckSites()
 }

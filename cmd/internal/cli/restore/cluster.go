@@ -274,7 +274,8 @@ func followAll(ctx context.Context, a *app.App, c app.Cluster, jobs []admin.Job,
 		if err != nil {
 			return err
 		}
-		if jobs[i] = j; j.Phase != "done" {
+		jobs[i] = j
+		if j.Phase != "done" {
 			failed++
 		}
 	}

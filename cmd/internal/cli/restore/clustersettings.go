@@ -40,7 +40,8 @@ func (f *clusterFlags) settingsOf(ctx context.Context, a *app.App, c app.Cluster
 	if err != nil {
 		return nil, err
 	}
-	if set.said = restOf(m, f.linksFile, f.schedules) + set.said + plan.said; f.schedules {
+	set.said = restOf(m, f.linksFile, f.schedules) + set.said + plan.said
+	if f.schedules {
 		set.protection = plan
 	}
 	return set, set.protection.check(ctx, c)

@@ -124,7 +124,9 @@ func (f *clusterFlags) specsOf(a *app.App, p *clusterPlan) (specs []*restore.Spe
 			lost = append(lost, fmt.Sprintf("table %s cannot be restored: %s", t.Name, t.Refusal))
 		case t.Plan != nil:
 			specs = append(specs, &t.spec)
-			room.Disk, room.Free, room.freeUnknown = room.Disk+t.Plan.Disk, t.Plan.Free, t.Plan.freeUnknown
+			room.Disk += t.Plan.Disk
+			room.Free = t.Plan.Free
+			room.freeUnknown = t.Plan.freeUnknown
 			room.logDisk += t.Plan.logDisk
 		}
 	}
@@ -161,7 +163,8 @@ func (f *clusterFlags) planTime(ctx context.Context, a *app.App, c app.Cluster, 
 			plan = spec.PlanEach
 		}
 		found, err := plan(ctx, s)
-		switch done(); {
+		done()
+		switch {
 		case errors.Is(err, archive.ErrOutside):
 			return app.Preconditionf("%v%s%s", err, app.ViewHint(f.from), f.choices(ctx, a, s, &spec, 0))
 		case errors.Is(err, store.ErrDamaged):

@@ -105,11 +105,16 @@ func (l *losses) passes(ctx context.Context, s *store.Store, spec restore.Spec) 
 			continue
 		}
 		p := pass{spec, rangesOf(later)}
-		p.spec.Backup, p.spec.Source, p.spec.SourceID, p.spec.Latest, p.spec.Exact = b.ID, b.Name, b.Table, false, plan.Until > b.At()
+		p.spec.Backup = b.ID
+		p.spec.Source = b.Name
+		p.spec.SourceID = b.Table
+		p.spec.Latest = false
+		p.spec.Exact = plan.Until > b.At()
 		if p.spec.Exact {
 			p.spec.AtMicros = uint64(plan.Until)
 		}
-		if list, left = append(list, p), earlier; len(left) == 0 {
+		list, left = append(list, p), earlier
+		if len(left) == 0 {
 			break
 		}
 	}

@@ -97,7 +97,8 @@ counter is then replaced as a whole, but an existing lock is kept. See docs/runb
 			}
 			r := &rowsCmd{a: a, c: c, into: into, overwrite: overwrite, dryRun: *dryRun, yes: *yes}
 			return a.WithBackups(ctx, spec.From, func(s *store.Store) (err error) {
-				if r.s = s; lost {
+				r.s = s
+				if lost {
 					r.losses, err = readLosses(ctx, c, spec.Table)
 				}
 				if err != nil {
@@ -189,9 +190,14 @@ func (r *rowsCmd) write(ctx context.Context, p pass, chosen bool, out *writtenBa
 	if err != nil {
 		return err
 	}
-	out.DryRun, out.Backup, out.Source, out.Into = r.dryRun, max(out.Backup, m.ID), want.Table.Name, spec.Table
+	out.DryRun = r.dryRun
+	out.Backup = max(out.Backup, m.ID)
+	out.Source = want.Table.Name
+	out.Into = spec.Table
 	out.Moment = strings.TrimPrefix(out.Moment+" and "+restore.Describe(m.ID, want.Moment), " and ")
-	out.Rows, out.Kept, out.Expired = out.Rows+written.Rows, out.Kept+written.Kept, out.Expired+written.Expired
+	out.Rows += written.Rows
+	out.Kept += written.Kept
+	out.Expired += written.Expired
 	if want.Lost != nil {
 		out.NotLost += want.Lost.Skipped
 	}

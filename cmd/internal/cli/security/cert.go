@@ -63,9 +63,13 @@ address of the node's listeners. Nodes and clients load replaced files without a
 		} else if *dir == "" {
 			return app.Usagef("--dir is missing: give the directory that pegasus security init wrote")
 		}
-		authority, kind, request := clientCA, "client", clientRequest(name, *valid)
+		authority := clientCA
+		kind := "client"
+		request := clientRequest(name, *valid)
 		if len(*hosts) > 0 {
-			authority, kind, request = nodeCA, "node", nodeRequest(a, name, *hosts, *valid)
+			authority = nodeCA
+			kind = "node"
+			request = nodeRequest(a, name, *hosts, *valid)
 		}
 		from := filepath.Join(*dir, authoritiesDir, authority)
 		ca, err := pki.LoadAuthority(from+".crt", from+".key")

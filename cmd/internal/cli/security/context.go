@@ -109,7 +109,8 @@ is presented to every site, in place of the identities in their contexts.`,
 		if err = cmp.Or(err, app.CheckCredentials(a.Client.With(c))); err != nil {
 			return err
 		}
-		if a.Contexts.Contexts[args[0]] = c; *use {
+		a.Contexts.Contexts[args[0]] = c
+		if *use {
 			a.Contexts.Current = args[0]
 		}
 		if _, err := a.Contexts.Named(args[0]); err != nil {

@@ -120,7 +120,8 @@ func (s *setup) run(dryRun bool) error {
 		defer s.a.Warn("without --storage, nodes that enforce roles refuse all backups, restores and bulk loads: " +
 			"to allow them, list their folders as security.storage_urls in each node.yaml, and reload the nodes")
 	}
-	if result.DryRun = dryRun; dryRun {
+	result.DryRun = dryRun
+	if dryRun {
 		return s.a.Out.Print(result)
 	}
 	if err := write(s.files...); err != nil {
@@ -185,8 +186,11 @@ func (s *setup) newNodes() (nodes []config.Server) {
 			*addr = net.JoinHostPort(host, strconv.Itoa(first+before[host]))
 		}
 		before[host]++
-		cfg.Cluster, cfg.Node.ID, cfg.Meta.Replicas = config.Cluster{Name: s.cluster, ID: s.clusterID}, uint32(i+1), metas
-		if cfg.Node.DataDir = "/var/lib/pegasus"; s.installDir == "" {
+		cfg.Cluster = config.Cluster{Name: s.cluster, ID: s.clusterID}
+		cfg.Node.ID = uint32(i + 1)
+		cfg.Meta.Replicas = metas
+		cfg.Node.DataDir = "/var/lib/pegasus"
+		if s.installDir == "" {
 			cfg.Node.DataDir = filepath.Join(s.nodeDir(cfg), "data")
 		}
 		if i < metas {
@@ -274,7 +278,9 @@ func (s *setup) addNode(cfg config.Server, ca, clients *pki.Authority) (string, 
 		}
 		s.files = append(s.files, pairAt(filepath.Join(dir, "node"), pair)...)
 		s.files = append(s.files, output{filepath.Join(dir, nodeCA+".crt"), ca.PEM().Cert, shared})
-		cfg.TLS.CertFile, cfg.TLS.KeyFile, cfg.TLS.CAFile = installed("node.crt"), installed("node.key"), installed(nodeCA+".crt")
+		cfg.TLS.CertFile = installed("node.crt")
+		cfg.TLS.KeyFile = installed("node.key")
+		cfg.TLS.CAFile = installed(nodeCA + ".crt")
 		cfg.TLS.AllowPlaintextPeers = s.running
 	}
 	cfg.TLS.ClientCAFile, cfg.Security.Admins = installed(clientCA+".crt"), []string{adminName}

@@ -51,7 +51,8 @@ func revokeAndCompare(ctx context.Context, a *app.App, c app.Cluster, principal 
 		var kept []string
 		err := a.AtRemote(ctx, at.Remote, askWithin, func(ctx context.Context, c app.Cluster) error {
 			further, err := neighbours(ctx, c, at.copies)
-			if queue = append(queue, further...); err == nil && !(paired && dryRun) { // a real run revokes there too
+			queue = append(queue, further...)
+			if err == nil && !(paired && dryRun) { // a real run revokes there too
 				kept, err = left(ctx, c, at)
 			}
 			return err

@@ -31,7 +31,9 @@ func devServer() config.Server {
 	cfg.Node.ID, cfg.Node.DataDir = 1, "pegasus-data"
 	cfg.Meta.Replicas = 1
 	// The node shares a workstation, whose limit of open files can be as low as 4,096.
-	cfg.Storage.MemoryBytes, cfg.Storage.TableCacheFiles, cfg.Limits.Connections = 1<<30, 1024, 1024
+	cfg.Storage.MemoryBytes = 1 << 30
+	cfg.Storage.TableCacheFiles = 1024
+	cfg.Limits.Connections = 1024
 	cfg.Log.Level = "warn" // the greeting must not scroll away
 	return cfg
 }

@@ -125,7 +125,8 @@ func configuration(cfg config.Server, complete bool) doctor.Check {
 		f := doctor.Finding{Check: "configuration", Verdict: doctor.OK, Found: "no problems"}
 		if complaints := flatten(cfg.Validate()); len(complaints) > 0 {
 			wrong := slices.IndexFunc(complaints, func(err error) bool { return complete || !errors.Is(err, config.ErrNotSet) })
-			if f.Verdict = doctor.Warn; wrong >= 0 {
+			f.Verdict = doctor.Warn
+			if wrong >= 0 {
 				f.Verdict = doctor.Fail
 			}
 			f.Found = fmt.Sprintf("%s, such as %v", units.Plural(len(complaints), "problem"), complaints[max(wrong, 0)])
@@ -134,7 +135,9 @@ func configuration(cfg config.Server, complete bool) doctor.Check {
 		}
 		machine, _ := config.MachineMemory() // the memory check reports the error
 		if warnings := cfg.Warnings(machine); len(warnings) > 0 {
-			f.Verdict, f.Found, f.Advice = doctor.Warn, units.Plural(len(warnings), "probable mistake"), strings.Join(warnings, "; ")
+			f.Verdict = doctor.Warn
+			f.Found = units.Plural(len(warnings), "probable mistake")
+			f.Advice = strings.Join(warnings, "; ")
 		}
 		return f
 	}

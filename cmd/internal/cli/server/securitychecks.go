@@ -18,7 +18,9 @@ func securityChecks(cfg config.Server) []doctor.Check {
 	checks := []doctor.Check{func(context.Context) doctor.Finding {
 		f := doctor.Finding{Check: "authentication", Verdict: doctor.OK, Found: "no unauthenticated listener beyond loopback"}
 		if open := cfg.Exposures(); len(open) > 0 {
-			f.Verdict, f.Found, f.Advice = doctor.Warn, strings.Join(open, "; "), "pegasus security init writes a secured configuration"
+			f.Verdict = doctor.Warn
+			f.Found = strings.Join(open, "; ")
+			f.Advice = "pegasus security init writes a secured configuration"
 		}
 		return f
 	}}
@@ -65,7 +67,8 @@ func checkCertificates(ctx context.Context, cfg config.Server) doctor.Finding {
 	if ca.Before(expiry) {
 		expiry = ca
 	}
-	if f.Found = "valid until " + expiry.UTC().Format(time.DateOnly); time.Until(expiry) > pki.RenewWithin {
+	f.Found = "valid until " + expiry.UTC().Format(time.DateOnly)
+	if time.Until(expiry) > pki.RenewWithin {
 		f.Verdict, f.Advice = doctor.OK, ""
 	}
 	return f

@@ -94,9 +94,13 @@ func checkDataName(ctx context.Context, key, address string) doctor.Finding {
 	f := doctor.Finding{Check: "name " + key}
 	switch addrs, err := server.ResolveIPv4(ctx, address); {
 	case errors.Is(err, server.ErrNoIPv4):
-		f.Verdict, f.Found, f.Advice = doctor.Fail, err.Error(), "give advertise.data an IPv4 address, or a name that has one"
+		f.Verdict = doctor.Fail
+		f.Found = err.Error()
+		f.Advice = "give advertise.data an IPv4 address, or a name that has one"
 	case err != nil:
-		f.Verdict, f.Found, f.Advice = doctor.Warn, err.Error(), doctor.WaitsForName
+		f.Verdict = doctor.Warn
+		f.Found = err.Error()
+		f.Advice = doctor.WaitsForName
 	default:
 		f.Verdict, f.Found = doctor.OK, fmt.Sprintf("clients are sent to %s", addrs[0])
 	}
@@ -108,7 +112,9 @@ func checkName(ctx context.Context, key, host string) doctor.Finding {
 	defer cancel()
 	f := doctor.Finding{Check: "name " + key}
 	if ips, err := net.DefaultResolver.LookupHost(ctx, host); err != nil {
-		f.Verdict, f.Found, f.Advice = doctor.Warn, err.Error(), "clients and other nodes cannot connect to this name until it resolves"
+		f.Verdict = doctor.Warn
+		f.Found = err.Error()
+		f.Advice = "clients and other nodes cannot connect to this name until it resolves"
 	} else {
 		f.Verdict, f.Found = doctor.OK, fmt.Sprintf("%s is %s", host, ips[0])
 	}

@@ -78,7 +78,9 @@ func storageCheck(url, passed string, try func(context.Context) error) doctor.Ch
 			err = fmt.Errorf("no success within %v: %w", storageTimeout, *last)
 		}
 		if err != nil {
-			f.Verdict, f.Found, f.Advice = doctor.Fail, err.Error(), storageAdvice
+			f.Verdict = doctor.Fail
+			f.Found = err.Error()
+			f.Advice = storageAdvice
 		}
 		return f
 	}

@@ -37,7 +37,8 @@ default_ttl, counted from now. Those rows will be deleted, in linked clusters to
 	cmd.Flags().BoolVar(&spec.AllowInbound, "allow-inbound", false,
 		"apply the TTL although the table receives a link; concurrent writes at the other cluster may be lost")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if spec.Table = args[0]; spec.AllowInbound && !applyTTL {
+		spec.Table = args[0]
+		if spec.AllowInbound && !applyTTL {
 			return app.Usagef("--allow-inbound needs --apply-default-ttl")
 		}
 		return a.WithCluster(cmd, func(ctx context.Context, c app.Cluster) error {

@@ -112,7 +112,9 @@ func findHotspots(ctx context.Context, c app.Cluster, name string) (hotspots, er
 	if err != nil {
 		return h, err
 	}
-	leaders, led, measured := map[uint32]string{}, map[uint32]int{}, 0
+	leaders := map[uint32]string{}
+	led := map[uint32]int{}
+	measured := 0
 	for _, p := range partitions {
 		if i := slices.IndexFunc(p.Replicas, func(r admin.Replica) bool { return r.Role == "leader" }); i >= 0 {
 			leaders[p.Replicas[i].Node] = p.Replicas[i].Addr

@@ -177,7 +177,8 @@ func (p *plan) serve(ctx context.Context, opts witness.Options, config *tls.Conf
 		fmt.Fprintln(stdout, w.Join.Text())
 	}
 	opts.Logger.Info("serving as a witness", "listen", l.Addr(), "id", w.ID, "tls", config != nil)
-	if l = netutil.LimitListener(l, maxConnections); config != nil {
+	l = netutil.LimitListener(l, maxConnections)
+	if config != nil {
 		l = tls.NewListener(l, config)
 	}
 	web := &http.Server{

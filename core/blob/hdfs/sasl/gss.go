@@ -119,7 +119,8 @@ func (g *gssLayer) unwrap(token []byte) (content []byte, err error) {
 	}
 	extra, rotation := int(binary.BigEndian.Uint16(token[4:])), int(binary.BigEndian.Uint16(token[6:]))
 	sequence, body := binary.BigEndian.Uint64(token[8:]), token[gssapi.HdrLen:]
-	if rotation %= len(body); rotation > 0 {
+	rotation %= len(body)
+	if rotation > 0 {
 		body = slices.Concat(body[rotation:], body[:rotation])
 	}
 	if g.sealed {

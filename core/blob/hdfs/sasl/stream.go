@@ -64,7 +64,8 @@ func (s *stream) next() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.in = frame; cap(frame) > 4*defaultFrameBytes { // a rare long frame must not pin its memory
+	s.in = frame
+	if cap(frame) > 4*defaultFrameBytes { // a rare long frame must not pin its memory
 		s.in = nil
 	}
 	content, err := s.layer.unwrap(frame)

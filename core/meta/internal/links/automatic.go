@@ -26,14 +26,17 @@ func (ws *Witnesses) judge(k *Link, in *admin.LinkSide) *admin.Automatic {
 	if k.Witness == nil {
 		return nil
 	}
-	site, terms, now := ws.leases.Site(k.Name), ws.leases.Terms(k), ws.Now()
+	site := ws.leases.Site(k.Name)
+	terms := ws.leases.Terms(k)
+	now := ws.Now()
 	a := &admin.Automatic{Unconfirmable: site.WhyUnconfirmable(terms, now), WitnessFault: site.WitnessFault(terms, now)}
 	switch {
 	case k.StoppedByFailover():
 		a.State, a.Why = admin.AutoFailedOver, "no further failover is automatic until pegasus site failback"
 		return a
 	case !k.MayFailOverAutomatically():
-		if a.State, a.Why = admin.AutoLeased, site.WhyNoLease(terms, now); a.Why != "" {
+		a.State, a.Why = admin.AutoLeased, site.WhyNoLease(terms, now)
+		if a.Why != "" {
 			a.State = admin.AutoNotReady
 		}
 		return a
@@ -44,7 +47,8 @@ func (ws *Witnesses) judge(k *Link, in *admin.LinkSide) *admin.Automatic {
 		loss, a.Why = site.Loss(terms, recovery, now)
 		a.LossMS = loss.Milliseconds()
 	}
-	if a.Lost = site.WhyPeerIsLost(terms, now); a.Unconfirmable != "" && site.PeerIsSilent(terms, now) {
+	a.Lost = site.WhyPeerIsLost(terms, now)
+	if a.Unconfirmable != "" && site.PeerIsSilent(terms, now) {
 		a.Lost = fmt.Sprintf("cluster %s has not been heard here for more than %s", k.Remote, terms.Length)
 	}
 	ws.conclude(a, groupOf(k))
@@ -138,7 +142,8 @@ func (ws *Witnesses) judgeGroup(g *failoverGroup) (all admin.Automatic, obstacle
 		if a.Lost != "" && !slices.Contains(reported, k) {
 			a.Lost = ""
 		}
-		if all.Lost = cmp.Or(all.Lost, a.Lost); all.Why == "" && a.Why != "" && a.Why != ws.failures[g.name] {
+		all.Lost = cmp.Or(all.Lost, a.Lost)
+		if all.Why == "" && a.Why != "" && a.Why != ws.failures[g.name] {
 			all.Why = "link " + k.Name + ": " + a.Why
 		}
 	}

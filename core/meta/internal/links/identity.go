@@ -82,7 +82,8 @@ func (l *Leader) ForgetSightings(remote string) { delete(l.sightings, remote) }
 // Identify returns a remote's identity after a request for its members. answered is "" if that has failed.
 func (l *Leader) Identify(r *admin.Remote, answered string, asked time.Time) admin.RemoteIdentity {
 	seen := l.sightingsOf(r)
-	if seen.answered, seen.asked = answered, asked; answered == "" {
+	seen.answered, seen.asked = answered, asked
+	if answered == "" {
 		return r.Identity
 	}
 	_, called := seen.called[answered]

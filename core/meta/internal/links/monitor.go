@@ -35,11 +35,13 @@ func (lm *Monitor) Side(t *metaapi.Table, side metaapi.LinkSide, name string, pa
 			r = &admin.LinkReport{Partition: i, Side: string(side), Name: name, State: admin.LinkUnreported, Why: "no node has reported it recently"}
 		}
 		addReport(out, r)
-		if out.Sync, syncing = out.Sync.Plus(r.Sync), syncing+r.SyncPartitions; detail {
+		out.Sync, syncing = out.Sync.Plus(r.Sync), syncing+r.SyncPartitions
+		if detail {
 			out.Reports = append(out.Reports, *r)
 		}
 	}
-	if out.Sync = out.Sync.Among(syncing, out.States[admin.LinkRunning], out.Partitions); out.Worst != nil {
+	out.Sync = out.Sync.Among(syncing, out.States[admin.LinkRunning], out.Partitions)
+	if out.Worst != nil {
 		out.State = out.Worst.State
 	}
 	return out
@@ -64,7 +66,10 @@ func addReport(s *admin.LinkSide, r *admin.LinkReport) {
 		s.Throttled++
 	}
 	s.LagMS = max(s.LagMS, r.LagMS)
-	s.Bytes, s.Records, s.Mutations, s.Conflicts = s.Bytes+r.Bytes, s.Records+r.Records, s.Mutations+r.Mutations, s.Conflicts+r.Conflicts
+	s.Bytes += r.Bytes
+	s.Records += r.Records
+	s.Mutations += r.Mutations
+	s.Conflicts += r.Conflicts
 	s.BehindEntries, s.HeldBytes = s.BehindEntries+r.BehindEntries, s.HeldBytes+r.HeldBytes
 	reached := time.Time{}
 	if r.ReachedMicros != 0 {
@@ -131,7 +136,9 @@ func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
 // Retention returns what is left of a stream's retention limits.
 func (lm *Monitor) Retention(t *metaapi.Table, s *metaapi.Stream, side *admin.LinkSide) *admin.Retention {
 	out := &admin.Retention{Unknown: side.States[admin.LinkUnreported] > 0}
-	retained, most, spent := map[uint32]uint64{}, uint64(0), false
+	retained := map[uint32]uint64{}
+	most := uint64(0)
+	spent := false
 	for _, r := range lm.linkReports(t, metaapi.SideOut, s.Name) {
 		retained[r.Node] += r.HeldBytes
 		most, spent = max(most, retained[r.Node]), spent || r.Discarded || r.State == metaapi.FeedStopped

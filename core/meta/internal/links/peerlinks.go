@@ -84,7 +84,8 @@ func (s *Service) listPeer(ctx context.Context, p Peer, control *admin.HTTP, own
 				continue
 			}
 			number, err := s.readDecision(ctx, p, control, there)
-			if failure = cmp.Or(failure, err); err == nil {
+			failure = cmp.Or(failure, err)
+			if err == nil {
 				list.resolved[there.Name] = number
 			}
 		}
@@ -104,7 +105,8 @@ func (s *Service) readDecision(ctx context.Context, p Peer, control *admin.HTTP,
 
 func (s *Service) readPeer(ctx context.Context, p Peer) error {
 	var own []*Link
-	if s.Host.View(func(l *Leader) { own = l.linksToRead(p) }); len(own) == 0 {
+	s.Host.View(func(l *Leader) { own = l.linksToRead(p) })
+	if len(own) == 0 {
 		return nil
 	}
 	control, err := s.PeerControl(p.Metas, readPeerTimeout)

@@ -188,7 +188,9 @@ func (s *Service) recordAnswer(p Peer, links []string, answer *admin.PeerWord, a
 // redirects its clients, also without a strict fence.
 func (l *Leader) addRemovedFences(answer *admin.PeerWord, cluster uint8) {
 	for _, r := range l.RemovedLinks() {
-		f, remote, t := r.Failover, l.Remotes[r.Remote], l.Tables[r.TableID]
+		f := r.Failover
+		remote := l.Remotes[r.Remote]
+		t := l.Tables[r.TableID]
 		if f == nil || f.Link == "" || f.PeerCreatedUnix == 0 || remote == nil || remote.ID != cluster {
 			continue
 		}

@@ -188,7 +188,10 @@ func (g pointGroup) advance() (newest metaapi.LinkPoint) {
 		waits = fmt.Sprintf("the group waits for link %s: %s", slowest.link.Name, slowest.waits)
 	}
 	for i, p := range g {
-		if p.next, p.earliest, p.waits = nil, earliest, waits; common != nil && common[i] != p.point {
+		p.next = nil
+		p.earliest = earliest
+		p.waits = waits
+		if common != nil && common[i] != p.point {
 			p.next = common[i]
 		}
 		if point := cmp.Or(p.next, p.point); point != nil && point.Micros > newest.Micros {

@@ -51,7 +51,8 @@ func (lm *Monitor) pointOf(k *Link) (s pointState) {
 	reports := lm.linkReports(t, metaapi.SideIn, k.Name)
 	partitions, point := int32(0), k.Point
 	for _, r := range reports {
-		if partitions = max(partitions, r.Partitions); stopsCuts(r.State) {
+		partitions = max(partitions, r.Partitions)
+		if stopsCuts(r.State) {
 			s.stopped = max(s.stopped, r.State)
 		}
 	}
@@ -65,7 +66,9 @@ func (lm *Monitor) pointOf(k *Link) (s pointState) {
 	default: // the source table was recreated
 		point = nil
 	}
-	s.reached, s.exact, s.point = true, point != nil, point
+	s.reached = true
+	s.exact = point != nil
+	s.point = point
 	cuts := make([][]metaapi.LinkCut, partitions)
 	for i := range partitions {
 		r, ancestor := reports[i], ancestorOf(reports, i, partitions)
@@ -76,13 +79,17 @@ func (lm *Monitor) pointOf(k *Link) (s pointState) {
 				cuts[i] = r.Cuts
 			}
 		case r == nil:
-			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("no node reports partition %d", i)
+			s.reached = false
+			s.exact = false
+			s.waits = fmt.Sprintf("no node reports partition %d", i)
 		case point != nil && int(i) >= len(point.Places): // a resync has skipped its split
 			cuts[i], s.exact = r.Cuts, false
 		case k.InLastStep() && r.State == metaapi.LinkUnseeded: // its resync needs the lost source
 			s.exact = false
 		case point != nil && r.Point != point.ID:
-			s.reached, s.exact, s.waits = false, false, fmt.Sprintf("partition %d has not reached the consistent point: %s", i, stateOf(r))
+			s.reached = false
+			s.exact = false
+			s.waits = fmt.Sprintf("partition %d has not reached the consistent point: %s", i, stateOf(r))
 		default:
 			cuts[i], s.exact = r.Cuts, s.exact && !r.Ahead
 		}
@@ -91,7 +98,8 @@ func (lm *Monitor) pointOf(k *Link) (s pointState) {
 		return s
 	}
 	// Reported cuts follow the point in their streams, even if a rebuilt source stamps them earlier.
-	if s.cuts, s.next = cuts, metaapi.NextPoint(0, cuts); s.next == nil {
+	s.cuts, s.next = cuts, metaapi.NextPoint(0, cuts)
+	if s.next == nil {
 		s.earliest, s.waits = metaapi.EarliestCut(cuts), lastCut(reports, partitions)
 	}
 	return s
@@ -205,7 +213,10 @@ func (lm *Monitor) Point(k *Link) *admin.Point {
 	if plan.waitsFor != "" && s.next != nil && plan.next == nil {
 		s.next, s.waits = nil, plan.waits
 	}
-	out.At, out.More, out.Waits, out.Ending = TimeOf(s.consistentAt(k)), s.next != nil, s.waits, k.InLastStep()
+	out.At = TimeOf(s.consistentAt(k))
+	out.More = s.next != nil
+	out.Waits = s.waits
+	out.Ending = k.InLastStep()
 	if k.Point != nil && !s.reached {
 		out.To = TimeOf(k.Point.Micros)
 	}

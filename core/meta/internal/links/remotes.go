@@ -69,7 +69,8 @@ func (s *Service) followRemote(ctx context.Context, r *admin.Remote, self roster
 // KeepFollowed gives an entry that an operator applies again the identity and addresses that were learned since. If the
 // cluster does not answer at those, it may have been rebuilt at the applied ones. old may be nil.
 func (s *Service) KeepFollowed(r, old *admin.Remote) {
-	if r.Followed, r.Identity = nil, (admin.RemoteIdentity{}); old != nil {
+	r.Followed, r.Identity = nil, (admin.RemoteIdentity{})
+	if old != nil {
 		r.Identity = old.Identity
 	}
 	if old == nil || old.Followed == nil || !slices.Equal(r.Meta, old.Applied()) {

@@ -15,7 +15,8 @@ import (
 func (l *Leader) Status(k *Link, detail bool) admin.Link {
 	out := l.Monitor.RolesOf(k.TableID).Describe(k.Name)
 	l.describePair(k, &out)
-	if out.Point = l.Monitor.Point(k); out.Role != nil {
+	out.Point = l.Monitor.Point(k)
+	if out.Role != nil {
 		out.Role.Holds = l.Leases.EstimatedEnd(k.Name).After(l.Now())
 	}
 	if detail {

@@ -128,7 +128,8 @@ func (s *Service) WakeWitnesses() { wake.Signal(s.WitnessWake) }
 func (s *Service) CallWitness(ctx context.Context, c *WitnessCall) (answer admin.WitnessAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	if err = errors.ErrUnsupported; s.AskWitness != nil {
+	err = errors.ErrUnsupported
+	if s.AskWitness != nil {
 		answer, err = s.AskWitness(ctx, c.Witness.Config, &c.query)
 	}
 	if err == nil && (answer.ID != c.Witness.ID || len(answer.Links) != len(c.query.Links)) {

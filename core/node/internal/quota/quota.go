@@ -134,7 +134,9 @@ func (l *Limit) Demand(now time.Time, leads int) metaapi.Demand {
 		if l.refused {
 			l.demand = max(l.demand*refusedHeadroom, fair)
 		}
-		l.since, l.asked, l.refused = now, 0, false
+		l.since = now
+		l.asked = 0
+		l.refused = false
 	}
 	return metaapi.Demand{Fair: fair, Wanted: min(l.demand, 1)}
 }

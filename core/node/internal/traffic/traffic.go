@@ -107,7 +107,9 @@ func (r *Recorder) Report(now time.Time, history bool) admin.NodeTraffic {
 	}
 	for key, c := range r.clients.all() {
 		m := measure(c)
-		m.Table, m.Host, m.Identity = key.table, key.who.Value().Host, key.who.Value().Name
+		m.Table = key.table
+		m.Host = key.who.Value().Host
+		m.Identity = key.who.Value().Name
 		out.Clients = append(out.Clients, m)
 	}
 	if history {
@@ -208,7 +210,8 @@ func (s *cells[K]) roll(visit func(*counts)) {
 	next := map[K]*cell{}
 	for key, c := range s.all() {
 		c.last = c.read(func(n *atomic.Int64) int64 { return n.Swap(0) })
-		if visit(&c.last); c.last[reads]+c.last[writes] > 0 {
+		visit(&c.last)
+		if c.last[reads]+c.last[writes] > 0 {
 			next[key] = c
 		}
 	}

@@ -58,7 +58,8 @@ func (b *blob) UnmarshalJSON(raw []byte) error {
 
 func hasLoneSurrogate(raw []byte) bool {
 	for at := escapes.FindSubmatchIndex(raw); at != nil; at = escapes.FindSubmatchIndex(raw) {
-		if raw = raw[at[1]:]; at[2] >= 0 {
+		raw = raw[at[1]:]
+		if at[2] >= 0 {
 			return true
 		}
 	}

@@ -15,7 +15,8 @@ type optional[T any] struct {
 
 // UnmarshalJSON implements json.Unmarshaler.
 func (o *optional[T]) UnmarshalJSON(raw []byte) error {
-	if o.given = true; string(raw) == "null" {
+	o.given = true
+	if string(raw) == "null" {
 		return errors.New("a field is null: omit it instead")
 	}
 	if raw[0] == '[' { // its objects may have unknown fields

@@ -47,11 +47,14 @@ func (c *call) rowQuery() (q rowQuery, err error) {
 	if err := parseQuery(c.request.URL.RawQuery, names, values[:]); err != nil {
 		return q, err
 	}
-	hashKey, sortKey, lifetime := values[0], values[1], values[2]
+	hashKey := values[0]
+	sortKey := values[1]
+	lifetime := values[2]
 	if !hashKey.given {
 		return q, errNoHashKey
 	}
-	if q.hashKey, q.sortKey = []byte(hashKey.value), []byte(sortKey.value); !lifetime.given {
+	q.hashKey, q.sortKey = []byte(hashKey.value), []byte(sortKey.value)
+	if !lifetime.given {
 		return q, nil
 	}
 	seconds, err := strconv.ParseInt(lifetime.value, 10, 64)
@@ -202,7 +205,8 @@ func getRow(c *call) error {
 	if !row.Expires.IsZero() {
 		c.header.Set(expiresHeader, strconv.FormatInt(row.Expires.Unix(), 10))
 	}
-	if c.status = http.StatusNotModified; !k.excludes(&row) {
+	c.status = http.StatusNotModified
+	if !k.excludes(&row) {
 		c.header["Content-Type"], c.header["Content-Disposition"] = octetStream, attachment // (H3)
 		c.status, c.answer = http.StatusOK, row.Value
 	}

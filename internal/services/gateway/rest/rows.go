@@ -187,7 +187,8 @@ type rangeRequest struct {
 
 // remaining returns the part of the range that follows After, and false if that is empty.
 func (q *rangeRequest) remaining() (r client.SortKeyRange, _ bool) {
-	switch r.Start, r.Stop = q.Start, q.Stop; {
+	r.Start, r.Stop = q.Start, q.Stop
+	switch {
 	case q.After == nil:
 	case !q.Reverse.value && slices.Compare(q.After, q.Start) >= 0:
 		r.Start, r.StartExclusive = q.After, true

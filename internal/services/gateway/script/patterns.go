@@ -129,7 +129,8 @@ func (m *matcher) balanced(i int, opening, closing byte) int {
 		return -1
 	}
 	for depth := 1; i+1 < len(m.text); {
-		if i++; m.text[i] == closing {
+		i++
+		if m.text[i] == closing {
 			depth--
 		} else if m.text[i] == opening {
 			depth++
@@ -152,7 +153,8 @@ func (m *matcher) cutItem(pattern string) (item, rest string) {
 			n++
 		}
 		for first := true; n < len(pattern) && (first || pattern[n] != ']'); n++ {
-			if first = false; pattern[n] == '%' {
+			first = false
+			if pattern[n] == '%' {
 				n++
 			}
 		}

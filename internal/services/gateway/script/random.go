@@ -27,7 +27,9 @@ func openRandom(L *lua.LState) {
 			return 0
 		},
 		"random": returning(func(L *lua.LState) lua.LValue {
-			x, n, low := r.next(), L.GetTop(), 1.0
+			x := r.next()
+			n := L.GetTop()
+			low := 1.0
 			switch n {
 			case 0:
 				return lua.LNumber(x)

@@ -114,7 +114,8 @@ func replacement(node any) any {
 		return withThreeValues(n)
 	case *ast.NumberForStmt:
 		n.Stmts = loopBody(n, n.Stmts)
-		if n.Init, n.Limit = helperCall(asNumber, n.Init), helperCall(asNumber, n.Limit); n.Step != nil {
+		n.Init, n.Limit = helperCall(asNumber, n.Init), helperCall(asNumber, n.Limit)
+		if n.Step != nil {
 			n.Step = helperCall(asNumber, n.Step)
 		}
 	case *ast.StringConcatOpExpr:
@@ -186,7 +187,8 @@ func assignInSteps(s *ast.AssignStmt) ast.Stmt {
 		}
 		steps = append(steps, at(s, &ast.AssignStmt{Lhs: []ast.Expr{target}, Rhs: []ast.Expr{local(values)}}))
 	}
-	if steps = append(steps, values); len(places.Names) > 0 {
+	steps = append(steps, values)
+	if len(places.Names) > 0 {
 		steps = append(steps, places)
 	}
 	slices.Reverse(steps)

@@ -106,7 +106,9 @@ func find(L *lua.LState, positions bool) int {
 }
 
 func eachMatch(L *lua.LState) lua.LValue {
-	text, pattern, from := textAt(L, 1), textAt(L, 2), 0
+	text := textAt(L, 1)
+	pattern := textAt(L, 2)
+	from := 0
 	return L.NewFunction(func(L *lua.LState) int {
 		m := &matcher{LState: L, text: text}
 		start, end := m.search(from, pattern, false)
@@ -184,7 +186,10 @@ func format(L *lua.LState) lua.LValue {
 		}
 		at++
 		parts := verb.FindStringSubmatch(spec)
-		flags, width, precision, letter := parts[1], parts[2], parts[3], parts[4]
+		flags := parts[1]
+		width := parts[2]
+		precision := parts[3]
+		letter := parts[4]
 		switch letter {
 		case "d", "i", "u":
 			return fmt.Sprintf("%"+flags+width+precision+"d", int64(numberAt(L, at)))

@@ -62,7 +62,8 @@ func work() {
 		stop := watch()
 		var end message
 		proto, failed := known.compile(s.Source)
-		if end.Failed = failed; failed == nil && !s.CheckOnly {
+		end.Failed = failed
+		if failed == nil && !s.CheckOnly {
 			end.Reply, end.Failed = run(proto, &s, call)
 		}
 		stop()
@@ -82,7 +83,8 @@ func watch() (stop func()) {
 		mu.Lock()
 		defer mu.Unlock()
 		heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
-		switch metrics.Read(heap); {
+		metrics.Read(heap)
+		switch {
 		case timer == nil:
 		case heap[0].Value.Uint64() > MaxMemoryBytes:
 			os.Exit(exitMemory)

@@ -214,7 +214,8 @@ func (r *run) streams() []Stream { return slices.Concat(r.spec.Streams, r.Childr
 
 // finish retries for as long as the link exists: Kafka and disk space can come back.
 func (r *run) finish(ctx context.Context) error {
-	if r.Began = cmp.Or(r.Began, time.Now()); r.Reached == nil {
+	r.Began = cmp.Or(r.Began, time.Now())
+	if r.Reached == nil {
 		r.Reached = map[int]int64{}
 	}
 	if err := r.store(ctx); err != nil {
@@ -235,7 +236,8 @@ func (r *run) finish(ctx context.Context) error {
 				err, units.Plural(r.Rows, "row write"), r.spec.Table)
 		}
 		longest := maxRetry
-		if r.journal.Retrying(err); r.Watching {
+		r.journal.Retrying(err)
+		if r.Watching {
 			longest = maxWatch
 		}
 		pause := backoff.Next(minRetry, longest) // on average: the jobs of a site all begin together
@@ -253,7 +255,8 @@ func (r *run) readLink(ctx context.Context) error {
 	if err != nil && !admin.Refused(err, http.StatusNotFound) {
 		return err
 	}
-	if r.link = k; k.Inbound != nil {
+	r.link = k
+	if k.Inbound != nil {
 		r.graceFrom = time.Now()
 	}
 	if k.TableID == r.spec.TableID { // a pair renames tables that have links
@@ -304,7 +307,8 @@ func (r *run) saveAll(ctx context.Context) error {
 	} else if err != nil {
 		return err
 	}
-	if r.Done = 0; r.Watching || r.last {
+	r.Done = 0
+	if r.Watching || r.last {
 		return nil
 	}
 	r.Watching = true
@@ -375,7 +379,8 @@ func (r *run) advance(s Stream, b *export.Backlog) {
 			r.Children = append(r.Children, child)
 		}
 	}
-	switch r.From, r.End = nil, nil; {
+	r.From, r.End = nil, nil
+	switch {
 	case b.Uncounted > 0:
 		r.From, r.End = new(b.End-b.Uncounted), &b.End
 	case b.Uncounted < 0: // Kafka has lost records, and reuses their offsets: read the stream again

@@ -97,7 +97,9 @@ func (a *Archives) put(ctx context.Context, table string, old *metaapi.Stream, s
 	}
 	lock := spec.Lock
 	if old != nil {
-		s.RetainBytes, s.RetainSeconds, lock = old.RetainBytes, old.RetainSeconds, max(lock, archive.LockOf(old.Config))
+		s.RetainBytes = old.RetainBytes
+		s.RetainSeconds = old.RetainSeconds
+		lock = max(lock, archive.LockOf(old.Config))
 		if archive.CutsWithCluster(old.CutEveryMS) {
 			s.CutEveryMS = old.CutEveryMS
 		}

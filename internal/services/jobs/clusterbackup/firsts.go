@@ -117,7 +117,9 @@ type series struct {
 }
 
 func (s *series) add(j *job.Job) {
-	s.count, s.ended, s.took = s.count+1, max(s.ended, j.EndUnix), s.took+j.EndUnix-j.CreateUnix
+	s.count++
+	s.ended = max(s.ended, j.EndUnix)
+	s.took = s.took + j.EndUnix - j.CreateUnix
 }
 
 // rested reports whether the pause after the series is over. So many of its jobs cause none.
@@ -164,7 +166,8 @@ func (f *Firsts) attempts(
 		}
 		for _, name := range of.Tables {
 			a := byName[name]
-			switch a.unseen = a.unseen || unseen; {
+			a.unseen = a.unseen || unseen
+			switch {
 			case of.First && done:
 				a.done.add(j)
 			case own && !j.Ended():

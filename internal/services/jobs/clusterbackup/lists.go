@@ -77,11 +77,14 @@ func (l *Lists) Groups() []checkpoint.Group {
 		}
 	}
 	known := l.folders
-	l.tables, l.groups, l.folders = tables, nil, map[string]*folder{}
+	l.tables = tables
+	l.groups = nil
+	l.folders = map[string]*folder{}
 	for _, urls := range sharingFolders(tables) {
 		g, list := l.groupOf(urls)
 		data, err := manifest.Encode(list)
-		if g.Label = store.TableListSum(data); err == nil {
+		g.Label = store.TableListSum(data)
+		if err == nil {
 			g.Done = func(err error) { l.noteCut(g.Label, err) }
 			l.groups = append(l.groups, g)
 		}
@@ -90,7 +93,8 @@ func (l *Lists) Groups() []checkpoint.Group {
 			if f == nil {
 				f = &folder{cutAt: time.Now()}
 			}
-			if l.folders[url] = f; err != nil {
+			l.folders[url] = f
+			if err != nil {
 				f.cutErr = err
 			} else {
 				f.update(url, tables, data)
@@ -106,7 +110,8 @@ func cutsOf(t *metaapi.Table) (urls []string, every time.Duration) {
 	for i := range t.Streams {
 		s := &t.Streams[i]
 		if url, is := strings.CutPrefix(s.Name, archive.StreamPrefix); is {
-			if urls = append(urls, url); archive.CutsWithCluster(s.CutEveryMS) {
+			urls = append(urls, url)
+			if archive.CutsWithCluster(s.CutEveryMS) {
 				every = max(every, time.Duration(s.CutEveryMS)*time.Millisecond)
 			}
 		}
@@ -158,17 +163,23 @@ func (l *Lists) groupOf(urls []string) (g checkpoint.Group, _ *manifest.TableLis
 
 // update gives the folder at a URL its current list.
 func (f *folder) update(url string, tables []*metaapi.Table, list []byte) {
-	label, identity, lock := store.TableListSum(list), "", store.LockPeriod(0)
+	label := store.TableListSum(list)
+	identity := ""
+	lock := store.LockPeriod(0)
 	for _, t := range tables {
 		if s := archiveOf(t, url); s != nil {
-			if lock = max(lock, archive.LockOf(s.Config)); s.Identified() {
+			lock = max(lock, archive.LockOf(s.Config))
+			if s.Identified() {
 				identity = s.Destination
 			}
 		}
 	}
 	if label != f.label || identity != f.identity || lock != f.lock {
 		f.lists = append(f.lists[max(0, len(f.lists)-maxUnstored):], list)
-		f.label, f.identity, f.lock, f.putDue = label, identity, lock, time.Time{}
+		f.label = label
+		f.identity = identity
+		f.lock = lock
+		f.putDue = time.Time{}
 	}
 }
 
@@ -177,7 +188,8 @@ func (l *Lists) noteCut(label string, err error) {
 	defer l.mu.Unlock()
 	for _, f := range l.folders {
 		if f.label == label {
-			if f.cutErr = err; err == nil {
+			f.cutErr = err
+			if err == nil {
 				f.cutAt = time.Now()
 			}
 		}
@@ -241,7 +253,8 @@ func (l *Lists) stored(f, was *folder, err error) {
 	if err != nil && f.putErr == nil {
 		f.putSince = time.Now()
 	}
-	switch f.busy, f.putErr = false, err; {
+	f.busy, f.putErr = false, err
+	switch {
 	case err != nil:
 		f.putDue = time.Now().Add(putAgain)
 	case !f.putDue.IsZero(): // nothing has changed meanwhile

@@ -110,7 +110,9 @@ func (w Worker) Run(ctx context.Context, h *job.Handle) error {
 		if err := r.stage(ctx, r.saved.Stage); err != nil {
 			return err
 		}
-		r.saved.Stage, r.saved.Count, r.saved.Finished = r.saved.Stage.next(), 0, nil
+		r.saved.Stage = r.saved.Stage.next()
+		r.saved.Count = 0
+		r.saved.Finished = nil
 	}
 	return h.Enter(ctx, string(stageDone), time.Minute, r.summary(), r.saved)
 }

@@ -74,7 +74,9 @@ func Serve(ctx context.Context, n *node.Node, share *pace.Share, q *Request) (*R
 		if err != nil {
 			return nil, err
 		}
-		resp.Rows, resp.Next, resp.Done = resp.Rows+chunk.Rows, chunk.Next, chunk.Next == nil
+		resp.Rows += chunk.Rows
+		resp.Next = chunk.Next
+		resp.Done = chunk.Next == nil
 		if err := share.Rest(ctx, time.Since(began)); err != nil {
 			return nil, err
 		}

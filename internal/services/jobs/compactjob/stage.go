@@ -142,7 +142,8 @@ func (r *run) noteFinished(k task) {
 func (r *run) show() {
 	unit, why := "partitions", r.saved.Stage.doing()
 	if r.saved.Stage == StageCompact {
-		if unit = "replicas"; r.completed == r.total {
+		unit = "replicas"
+		if r.completed == r.total {
 			why = r.summary() // the job's last progress is its result
 		}
 	}
@@ -188,7 +189,8 @@ func (r *run) finish(ctx context.Context, stage Stage, k task) error {
 			continue
 		}
 		r.count(stage, resp)
-		if q.From = resp.Next; resp.Done {
+		q.From = resp.Next
+		if resp.Done {
 			return nil
 		}
 	}

@@ -19,7 +19,9 @@ func (p *pass) verifyFiles(ctx context.Context) (found string, _ error) {
 	if p.Waits != "" {
 		return "", errors.New(p.Waits)
 	}
-	mark, read, errs := rand.Text(), make([]Response, len(p.Voters)), make([]error, len(p.Voters))
+	mark := rand.Text()
+	read := make([]Response, len(p.Voters))
+	errs := make([]error, len(p.Voters))
 	var all sync.WaitGroup
 	for i := range read {
 		all.Go(func() {
@@ -73,7 +75,8 @@ func (n *Node) verify(ctx context.Context, id verificationID) (*Response, error)
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
-	if v.end(); errors.Is(v.err, engine.ErrCorrupt) {
+	v.end()
+	if errors.Is(v.err, engine.ErrCorrupt) {
 		return &Response{Done: true, Damaged: true}, nil
 	}
 	return &Response{Done: true}, v.err

@@ -171,7 +171,8 @@ func outcome(results []result) error {
 	if count == 0 {
 		return err
 	}
-	if list = list[:min(count, maxListed)]; err != nil {
+	list = list[:min(count, maxListed)]
+	if err != nil {
 		list = append(list, err.Error())
 	}
 	return errcode.Errorf(errcode.Differs, "replicas differ in %s; %s; see pegasus cluster health",

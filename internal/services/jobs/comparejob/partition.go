@@ -211,7 +211,9 @@ func (p *pass) call(ctx context.Context, voter int, q Request) (Response, error)
 // still leads, and that the majority is still there.
 func (p *pass) conclude(ctx context.Context, s sides) error {
 	r, minority := &p.Record, s.outvoted()
-	r.Cursor, r.Differed, r.Disputed = comparison.Cursor{}, !s.equal(), !s.equal() && len(minority) == 0
+	r.Cursor = comparison.Cursor{}
+	r.Differed = !s.equal()
+	r.Disputed = !s.equal() && len(minority) == 0
 	if p.job != "" && r.Job != p.job {
 		r.Job, r.Found = p.job, ""
 	}

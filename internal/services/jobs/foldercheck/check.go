@@ -103,7 +103,8 @@ func (c *Checker) Check(ctx context.Context, u Use) (identity string, _ error) {
 }
 
 func (c *Checker) try(ctx context.Context, u Use) (identity string, err error) {
-	if err = remote.Check(u.URL); u.Writes {
+	err = remote.Check(u.URL)
+	if u.Writes {
 		err = cmp.Or(remote.CheckWritable(u.URL), u.Lock.Check(u.URL))
 	}
 	if err == nil {

@@ -66,7 +66,9 @@ func (r *run) followBackups(ctx context.Context, m, metered store.Mirror) error 
 			if err != nil {
 				return err
 			}
-			seen, kept, due = ids, b.held(), time.Now().Add(again)
+			seen = ids
+			kept = b.held()
+			due = time.Now().Add(again)
 		}
 		if err := retry.Sleep(ctx, r.spec.Every()); err != nil {
 			return err
@@ -103,7 +105,8 @@ func (b *backups) catchUp(ctx context.Context) (again time.Duration, _ error) {
 				return b.rest(ctx, err), nil
 			}
 		}
-		if b.skipped[next[0].ID] = b.copy(ctx, next); ctx.Err() != nil {
+		b.skipped[next[0].ID] = b.copy(ctx, next)
+		if ctx.Err() != nil {
 			return 0, context.Cause(ctx)
 		}
 	}
@@ -214,7 +217,8 @@ func (b *backups) copy(ctx context.Context, tables []archive.Backup) error {
 		return err
 	}
 	for _, t := range tables {
-		if total += t.Bytes; slices.Contains(findings, store.ManifestFinding(id, t.Table)) {
+		total += t.Bytes
+		if slices.Contains(findings, store.ManifestFinding(id, t.Table)) {
 			return fmt.Errorf("backup %s is not copied: the rows of table %s were found %w", id, t.Name, store.ErrDamaged)
 		}
 	}
@@ -275,7 +279,8 @@ func (b *backups) saveOutcome(ctx context.Context, failure error) error {
 		return err
 	}
 	before := data.Failure
-	if data.Failure = ""; failure != nil && !errors.Is(failure, store.ErrPinned) { // a restore has only delayed it
+	data.Failure = ""
+	if failure != nil && !errors.Is(failure, store.ErrPinned) { // a restore has only delayed it
 		data.Failure = failure.Error()
 	}
 	if data.Failure == before || ctx.Err() != nil {

@@ -118,7 +118,8 @@ func (w *Worker) prepare(ctx context.Context, h *job.Handle, spec admin.SplitSpe
 		}
 		s.From = now.Table.PartitionCount
 		err = w.GrowTopics(ctx, now.Table, int32(spec.Partitions))
-		if h.Retrying(err); err == nil {
+		h.Retrying(err)
+		if err == nil {
 			h.Stoppable(true)
 			return s, h.Decide(ctx, string(metaapi.SplitPreparing), phaseWithin, "creating the new partitions", s)
 		}

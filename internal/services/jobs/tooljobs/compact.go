@@ -33,7 +33,9 @@ func (h *Handler) startCompaction(ctx context.Context, q *wire.StartManualCompac
 	set := func(key, value string) {
 		update.Keys, update.Values = append(update.Keys, key), append(update.Values, value)
 	}
-	trigger, level, bottommost := time.Now().Unix(), int32(-1), "skip"
+	trigger := time.Now().Unix()
+	level := int32(-1)
+	bottommost := "skip"
 	if q.TriggerTime != nil {
 		trigger = *q.TriggerTime
 	}

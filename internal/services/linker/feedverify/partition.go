@@ -207,7 +207,8 @@ func (p *partition) readTable(ctx context.Context, index int) error {
 	if err == nil {
 		err = upTo(nil, nil)
 	}
-	if p.compared[index] = rows.Newest().HLC; p.asOf == 0 {
+	p.compared[index] = rows.Newest().HLC
+	if p.asOf == 0 {
 		p.asOf = rows.Header().HLC
 	}
 	return err
@@ -231,7 +232,8 @@ func (p *partition) dropChanged(ctx context.Context) (open string, err error) {
 			}
 			return true
 		})
-		switch p.next = page.Next; {
+		p.next = page.Next
+		switch {
 		case err != nil || page.Next >= page.End:
 			return open, err
 		case page.Next < end:

@@ -52,7 +52,8 @@ func (s *scratch) commitAbove(bytes int) {
 
 // each calls fn for all entries in order, until it fails. Its arguments are valid during the call.
 func (s *scratch) each(fn func(key []byte, v *mutation.Value) error) error {
-	if s.commitAbove(0); s.err != nil {
+	s.commitAbove(0)
+	if s.err != nil {
 		return s.err
 	}
 	it, err := s.engine.NewIter(engine.IterOptions{})

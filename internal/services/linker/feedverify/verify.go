@@ -94,7 +94,9 @@ func Run(ctx context.Context, opts Options) (_ *Report, err error) {
 		return nil, fmt.Errorf("compare topic %s with table %s: %w", c.config.Topic, c.config.Table, cmp.Or(err, canceled))
 	}
 	r := &c.report
-	r.Rows, r.Bytes, r.Elapsed = c.rows.Load(), c.bytes.Load(), time.Since(began)
+	r.Rows = c.rows.Load()
+	r.Bytes = c.bytes.Load()
+	r.Elapsed = time.Since(began)
 	for _, list := range [][]verify.Difference{r.Differences, r.Open} {
 		slices.SortFunc(list, func(a, b verify.Difference) int { return bytes.Compare(a.Key, b.Key) })
 	}
@@ -120,10 +122,13 @@ func (c *comparison) awaitFeed(ctx context.Context, states map[int]hlc.Timestamp
 	for began := time.Now(); ; {
 		if f, err := c.Status(ctx); err != nil {
 			open = "the feed's status is unknown: " + err.Error()
-		} else if open = pending(&f.Out, states); f.Out.Partitions > int(c.Table.Partitions) {
-			return "the table was split meanwhile", nil // and a child may have the changes to publish
-		} else if f.Out.Generation != c.Feed.Out.Generation {
-			return "the feed was resynced meanwhile", nil
+		} else {
+			open = pending(&f.Out, states)
+			if f.Out.Partitions > int(c.Table.Partitions) {
+				return "the table was split meanwhile", nil // and a child may have the changes to publish
+			} else if f.Out.Generation != c.Feed.Out.Generation {
+				return "the feed was resynced meanwhile", nil
+			}
 		}
 		if open == "" {
 			return "", nil
@@ -167,15 +172,20 @@ func (p *partition) tell(open string) error {
 	}
 	return p.suspects.each(func(key []byte, v *mutation.Value) error {
 		f := finding(v.Data[0])
-		count, list, why := &r.Different, &r.Differences, f.String()
+		count := &r.Different
+		list := &r.Differences
+		why := f.String()
 		if doubt := cmp.Or(open, p.excuse(f)); doubt != "" {
-			count, list, why = &r.Undecided, &r.Open, why+", but "+doubt
+			count = &r.Undecided
+			list = &r.Open
+			why = why + ", but " + doubt
 		} else if f >= misplaced {
 			r.Lasting++
 		} else if f == unattributed {
 			r.Unattributed++
 		}
-		if *count++; len(*list) < p.MaxNamed {
+		*count++
+		if len(*list) < p.MaxNamed {
 			*list = append(*list, verify.Difference{Key: bytes.Clone(key), Why: why})
 		}
 		return nil

@@ -51,7 +51,9 @@ func NewDraft(from, to string, adopted []admin.Link) (*Draft, error) {
 			return !isPairKey(key) || key == "on_existing" || value == "" || value == string(links.OneWay)
 		})
 	}
-	entry["name"], entry["from"], entry["to"] = from+"-"+to, from, to
+	entry["name"] = from + "-" + to
+	entry["from"] = from
+	entry["to"] = to
 	d.Clusters, d.Pairs[0] = nil, entry
 	return d, nil
 }
@@ -85,7 +87,8 @@ func (d *Draft) Set(value any, path ...string) {
 		}
 		entry = entry[path[0]].(map[string]any)
 	}
-	if entry[path[0]] = value; value == nil {
+	entry[path[0]] = value
+	if value == nil {
 		delete(entry, path[0])
 	}
 }
@@ -114,7 +117,8 @@ func (d *Draft) SetText(text string) error {
 	case !isPairKey(path[0]) || key == "from" || key == "to":
 		return fmt.Errorf("%q is no setting of a pair: see docs/reference/links-file.md#pairs", path[0])
 	case text == "":
-		if value = nil; key == "witness" {
+		value = nil
+		if key == "witness" {
 			d.Set(nil, "max_loss")
 		}
 	case text == "true" || text == "false" || text == strconv.Itoa(number):

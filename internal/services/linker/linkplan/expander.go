@@ -74,8 +74,12 @@ func (e Expander) Feed(pair *admin.PairPart, feed admin.FeedPart, partitions int
 	if err != nil {
 		return copied, err
 	}
-	spec["name"], spec["table"], spec["from"] = feed.Name, feed.Table, pair.Site
-	spec["kafka"], spec["topic"], spec["resolved_topic"] = to.Kafka.Name, to.Topic, to.ResolvedTopic
+	spec["name"] = feed.Name
+	spec["table"] = feed.Table
+	spec["from"] = pair.Site
+	spec["kafka"] = to.Kafka.Name
+	spec["topic"] = to.Topic
+	spec["resolved_topic"] = to.ResolvedTopic
 	if spec["partitions"] != nil {
 		spec["partitions"] = to.Partitions
 	}
@@ -121,7 +125,9 @@ func feedDestination(site string, named bool, feed *admin.FeedPart, partitions i
 	} else if to.ResolvedTopic != "" {
 		to.ResolvedTopic = cmp.Or(kept.ResolvedTopic, to.ResolvedTopic+suffix)
 	}
-	to.Kafka, to.Topic, to.Partitions = kept.Kafka, kept.Topic, kept.Partitions
+	to.Kafka = kept.Kafka
+	to.Topic = kept.Topic
+	to.Partitions = kept.Partitions
 	return to, nil
 }
 

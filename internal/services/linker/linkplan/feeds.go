@@ -20,7 +20,8 @@ func (p *Planner) feeds(ctx context.Context, out *Plan, s *site) (err error) {
 		if owner := p.moved[x.Name]; owner != s && (owner != nil || x.From != s.cluster.Name) {
 			continue
 		}
-		if wanted = append(wanted, x.Name); s.pair != nil && s.pair.Covers(x.Table) {
+		wanted = append(wanted, x.Name)
+		if s.pair != nil && s.pair.Covers(x.Table) {
 			p.pairFeed(ctx, out, s, x)
 		} else {
 			p.feed(ctx, out, s, x)
@@ -88,7 +89,8 @@ func checkTopicIsFree(out *Plan, s *site, c *links.FeedConfig, topic string) {
 
 // checkFeedTopic checks that the topics of a feed are usable, and its own.
 func (p *Planner) checkFeedTopic(ctx context.Context, out *Plan, s *site, c *links.FeedConfig, added bool) {
-	if checkTopicIsFree(out, s, c, c.Topic); c.ResolvedTopic != "" {
+	checkTopicIsFree(out, s, c, c.Topic)
+	if c.ResolvedTopic != "" {
 		checkTopicIsFree(out, s, c, c.ResolvedTopic)
 	}
 	if p.opts.CheckFeedTopic == nil {

@@ -158,14 +158,16 @@ func (p *Planner) site(ctx context.Context, c *links.Cluster) *site {
 		}
 	}
 	list, err := s.control.Tables(ctx, false)
-	if s.err = err; err != nil {
+	s.err = err
+	if err != nil {
 		return s
 	}
 	for _, t := range list {
 		s.tables[t.Name] = t
 	}
 	if s.info.ClusterVersion >= metaapi.Version4 {
-		if s.pair, err = s.control.Pair(ctx); p.opts.File.PairOf(c.Name) != nil { // single links need no role that may read it
+		s.pair, err = s.control.Pair(ctx)
+		if p.opts.File.PairOf(c.Name) != nil { // single links need no role that may read it
 			s.err = err
 		}
 	}
@@ -219,7 +221,8 @@ func (p *Planner) finish(ctx context.Context, out *Plan, s *site, known map[stri
 		return err
 	}
 	if nodes, ok := s.control.(NodeChecker); ok && p.opts.AskNodes && len(out.Errors) == 0 {
-		if askNodes(ctx, out, s, nodes, out.singleLinks(s)); out.pair != nil {
+		askNodes(ctx, out, s, nodes, out.singleLinks(s))
+		if out.pair != nil {
 			return out.pair.askNodes(ctx, nodes)
 		}
 	}
@@ -485,7 +488,9 @@ func (p *Planner) compare(ctx context.Context, out *Plan, s *site, known map[str
 			i := slices.IndexFunc(out.Set.Remotes, func(r admin.Remote) bool { return r.Name == c.Name })
 			j := slices.IndexFunc(remotes, func(r admin.Remote) bool { return r.Name == c.Name })
 			if j >= 0 {
-				remotes[j].Meta, remotes[j].Followed, remotes[j].Identity = remotes[j].Applied(), nil, admin.RemoteIdentity{}
+				remotes[j].Meta = remotes[j].Applied()
+				remotes[j].Followed = nil
+				remotes[j].Identity = admin.RemoteIdentity{}
 				change.Settings = Differences(remotes[j], out.Set.Remotes[i])
 			}
 		}

@@ -99,7 +99,8 @@ func (out *Plan) addProblems(ids []uint32, found [][]admin.LinkProblem) {
 	}
 	for _, p := range order {
 		f := Finding{Link: p.Link, Feed: p.Feed, Code: p.Code, What: fmt.Sprintf("on nodes %v: %s", nodes[p], p.What)}
-		if out.Brokers = max(out.Brokers, p.Brokers); p.Code == errcode.TopicInUse { // applying the link would disturb the other cluster
+		out.Brokers = max(out.Brokers, p.Brokers)
+		if p.Code == errcode.TopicInUse { // applying the link would disturb the other cluster
 			out.Errors = append(out.Errors, f)
 		} else if p.Blocks {
 			out.Blockers = append(out.Blockers, f)

@@ -13,7 +13,8 @@ import (
 
 // check finds what would keep the pair from working, or would be lost by it.
 func (p *pairPlan) check(ctx context.Context) error {
-	if p.checkFolder(ctx); p.far.err != nil {
+	p.checkFolder(ctx)
+	if p.far.err != nil {
 		return nil
 	}
 	owner, standby := p.owner(), p.here

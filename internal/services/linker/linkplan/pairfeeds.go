@@ -114,7 +114,8 @@ func (p *Planner) pairFeed(ctx context.Context, out *Plan, s *site, x *links.Fee
 		}
 	}
 	planned := len(out.Set.Feeds)
-	if p.feed(ctx, out, s, &local); !copied || len(out.Set.Feeds) == planned {
+	p.feed(ctx, out, s, &local)
+	if !copied || len(out.Set.Feeds) == planned {
 		return
 	}
 	if applied == nil || s.fromOf(x.Name) == s.pair.Remote { // that cluster then takes the topics without a suffix

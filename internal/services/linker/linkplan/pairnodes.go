@@ -28,7 +28,8 @@ func (p *pairPlan) askNodes(ctx context.Context, nodes NodeChecker) error {
 	for _, f := range found.Blockers {
 		p.out.Blockers = append(p.out.Blockers, Finding{What: f.What})
 	}
-	if p.out.Brokers = found.Brokers; len(found.Blockers) > 0 || p.far.err != nil || p.owner().pair.Begun() {
+	p.out.Brokers = found.Brokers
+	if len(found.Blockers) > 0 || p.far.err != nil || p.owner().pair.Begun() {
 		return nil
 	}
 	tables, err := p.unlinked(p.owner())
@@ -37,7 +38,8 @@ func (p *pairPlan) askNodes(ctx context.Context, nodes NodeChecker) error {
 			break
 		}
 		p.out.Blockers = append(p.out.Blockers, found.Blockers...) // the notes would repeat those above
-		if p.out.Errors = append(p.out.Errors, found.Errors...); len(found.Errors) > 0 {
+		p.out.Errors = append(p.out.Errors, found.Errors...)
+		if len(found.Errors) > 0 {
 			break
 		}
 	}

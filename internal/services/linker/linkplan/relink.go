@@ -26,7 +26,8 @@ func resumeFailover(ctx context.Context, out *Plan, s, remote *site, part *links
 	if err != nil {
 		return err
 	}
-	if r.Part = add; out.Set.Resume == nil {
+	r.Part = add
+	if out.Set.Resume == nil {
 		out.Set.Resume = map[string]bool{}
 	}
 	if out.Set.Resume[add.Name] = r.Resumes(removed.Failover); !out.Set.Resume[add.Name] {
@@ -50,9 +51,13 @@ func keepBoth(survivor *site) string {
 
 // mergeAdvice says how a new two-way link keeps the rows of both its ends.
 func mergeAdvice(s, remote *site, part *links.Part) string {
-	target, table, source := s, part.Table, remote
+	target := s
+	table := part.Table
+	source := remote
 	if part.Link.To != s.cluster.Name {
-		target, table, source = remote, part.RemoteTable, s
+		target = remote
+		table = part.RemoteTable
+		source = s
 	}
 	if t := target.tables[table]; t.Linked && part.Link.Direction == links.Standby {
 		all, _ := target.removedLinks() // the target's own plan reports an error, and asks before any rollback

@@ -18,7 +18,9 @@ const witnessTimeout = 3 * time.Second
 // credentials only the CA is needed.
 func WitnessID(ctx context.Context, w *links.Witness) (string, error) {
 	c := w.AsCluster()
-	c.Token, c.TLS.CertFile, c.TLS.KeyFile = links.Secret{}, "", ""
+	c.Token = links.Secret{}
+	c.TLS.CertFile = ""
+	c.TLS.KeyFile = ""
 	answer, err := direct.To(c).Control(witnessTimeout).Witness(ctx, nil)
 	if err == nil && answer.ID == "" {
 		err = errors.New("it is no witness")
@@ -47,7 +49,8 @@ func (p *Planner) witness(ctx context.Context, out *Plan, s, remote *site, part 
 	}
 	asked, known := p.witnesses[w.Name]
 	if !known {
-		if asked.err = errors.ErrUnsupported; p.opts.WitnessID != nil {
+		asked.err = errors.ErrUnsupported
+		if p.opts.WitnessID != nil {
 			asked.id, asked.err = p.opts.WitnessID(ctx, w)
 		}
 		p.witnesses[w.Name] = asked

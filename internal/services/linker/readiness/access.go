@@ -35,7 +35,8 @@ func (h *holder) readRevocations(ctx context.Context, other *holder) error {
 		return err
 	}
 	h.RememberRevoked(slices.Concat(h.RevokedTokens, admin.RevokedTokens(log.Events)))
-	if h.recordedSince = time.Now(); len(log.Events) > 0 {
+	h.recordedSince = time.Now()
+	if len(log.Events) > 0 {
 		h.recordedSince = log.Events[0].Time
 	}
 	return nil

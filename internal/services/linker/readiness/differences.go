@@ -99,7 +99,10 @@ func (r *Report) judgeStandby(c *comparison) {
 	for i := range r.Links {
 		if k := &r.Links[i]; k.Standby == c.standby.Name {
 			text := f.What + "; " + f.Fix
-			k.TakeOver, k.Codes, k.Problems, k.Summaries = No, append(k.Codes, f.Code), append(k.Problems, text), append(k.Summaries, text)
+			k.TakeOver = No
+			k.Codes = append(k.Codes, f.Code)
+			k.Problems = append(k.Problems, text)
+			k.Summaries = append(k.Summaries, text)
 		}
 	}
 }

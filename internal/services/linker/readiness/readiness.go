@@ -112,7 +112,9 @@ func (s *site) read(ctx context.Context) {
 	if err == nil {
 		s.pair, err = admin.PairOf(ctx, s.Control)
 	}
-	s.err, s.links, s.down = err, map[string]admin.Link{}, map[string]bool{}
+	s.err = err
+	s.links = map[string]admin.Link{}
+	s.down = map[string]bool{}
 	for _, k := range list {
 		s.links[k.Name] = k
 	}
@@ -149,14 +151,18 @@ func Check(ctx context.Context, q Query) Report {
 	}
 	near := here.reported()
 	if near.Err != nil { // it has answered a moment ago
-		near.Links, near.Err, worst = q.Links, nil, max(worst, linkverdict.Unknown)
+		near.Links = q.Links
+		near.Err = nil
+		worst = max(worst, linkverdict.Unknown)
 	}
 	others := append([]*linkverdict.Site{there.reported()}, q.Third...)
 	for _, d := range linkverdict.Judge(near, others, func(k *admin.Link) bool { return selected[k.Name] }) {
 		if !d.ToStandby() {
 			continue
 		}
-		way, table, copied := out, d.Near.Table, cmp.Or(d.Near.RemoteTable, d.Near.Table)
+		way := out
+		table := d.Near.Table
+		copied := cmp.Or(d.Near.RemoteTable, d.Near.Table)
 		if d.Outbound() == d.Reversed() {
 			way, table, copied = in, copied, table
 		}

@@ -140,7 +140,9 @@ func linkFindings(directions []*linkverdict.Direction) (list []admin.Finding) {
 
 func outageOf(d *linkverdict.Direction, f linkverdict.Finding) admin.Finding {
 	o := f.API()
-	o.Subject, o.Why, o.Command = admin.TableSubject(d.Near.Table), f.What, "pegasus site status --peer "+d.Near.Remote
+	o.Subject = admin.TableSubject(d.Near.Table)
+	o.Why = f.What
+	o.Command = "pegasus site status --peer " + d.Near.Remote
 	o.What = "table " + d.Near.Table + " refuses writes"
 	if f.Code == linkverdict.TwoWriters {
 		o.What = "table " + d.Near.Table + " can lose updates"

@@ -51,7 +51,9 @@ func blameKafka(answers []Answer) (subject string) {
 // attribute sets CausedBy where one answer has the cause of another's finding. A wrong guess hides nothing for long:
 // once the cause is remedied, the finding stands by itself.
 func attribute(answers []Answer) (causes []string) {
-	kafka, peer, worst := blameKafka(answers), "", ""
+	kafka := blameKafka(answers)
+	peer := ""
+	worst := ""
 	var all []admin.Finding
 	for _, a := range answers {
 		all = append(all, a.Findings...)

@@ -190,11 +190,13 @@ func (f *Facts) placeLoss(label string) Answer {
 	a := f.answer(label+" loss", None, "any one "+label+" can be lost without losing a write or a majority", "cluster health")
 	var stop, lose []string
 	for _, l := range f.Health.SurvivalLines(label) {
-		if a.worsen(map[string]string{spread.Yes: OK, spread.Unknown: Unknown, spread.No: Problem}[l.Survives]); l.Survives == spread.Yes {
+		a.worsen(map[string]string{spread.Yes: OK, spread.Unknown: Unknown, spread.No: Problem}[l.Survives])
+		if l.Survives == spread.Yes {
 			continue
 		}
 		a.add(admin.Finding{Code: label + "-loss", Severity: admin.SeverityAtRisk, Subject: admin.TableSubject(l.Tables[0]), What: l.Subject() + ": " + l.Why})
-		if stop = append(stop, l.Tables...); !l.KeepsWrites {
+		stop = append(stop, l.Tables...)
+		if !l.KeepsWrites {
 			lose = append(lose, l.Tables...)
 		}
 	}
@@ -245,7 +247,8 @@ func (f *Facts) siteLoss() Answer {
 		case t.Survivor == nil:
 			lost = append(lost, t.Table)
 		default:
-			if age = max(age, time.Duration(t.Survivor.AgeMS)*time.Millisecond); t.Status == admin.Protected {
+			age = max(age, time.Duration(t.Survivor.AgeMS)*time.Millisecond)
+			if t.Status == admin.Protected {
 				verdict = OK
 			}
 		}
@@ -305,7 +308,8 @@ func (f *Facts) standby(s Standby) Answer {
 		}
 	}
 	if p := s.Pair; p != nil && len(sites) == 0 {
-		if sites = []string{p.Site}; p.Owns() {
+		sites = []string{p.Site}
+		if p.Owns() {
 			sites[0] = p.Remote
 		}
 	}
@@ -316,7 +320,8 @@ func (f *Facts) standby(s Standby) Answer {
 		a.addProblem(text, "")
 	}
 	a.Findings = s.Findings
-	switch slices.Sort(sites); s.TakeOver {
+	slices.Sort(sites)
+	switch s.TakeOver {
 	case readiness.Yes:
 		a.Verdict = OK
 		if len(s.Warnings) > 0 {

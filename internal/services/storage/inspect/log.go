@@ -86,7 +86,9 @@ func summary(log *logstore.Log) Log {
 	s.First, s.Last = first, last
 	_, s.TruncatedTerm = log.Truncated()
 	if hard := log.HardState(); hard != nil {
-		s.Term, s.Vote, s.Commit = hard.GetTerm(), hard.GetVote(), hard.GetCommit()
+		s.Term = hard.GetTerm()
+		s.Vote = hard.GetVote()
+		s.Commit = hard.GetCommit()
 	}
 	return s
 }

@@ -112,7 +112,9 @@ func validCopies(reset counterRow, saved, current counterRows) map[string]int64 
 
 // putCounter writes the rows of one counter back, and returns how many it wrote.
 func (w *Writer) putCounter(ctx context.Context, rows []counterRow) (int, error) {
-	id, saved, written := rows[0].ID, counterRows{}, counterRows{}
+	id := rows[0].ID
+	saved := counterRows{}
+	written := counterRows{}
 	for _, row := range rows {
 		if w.Overwrite || !saved.has(row.Name) {
 			saved[row.Name] = row

@@ -81,7 +81,8 @@ func (w *Writer) update(ctx context.Context, row client.Row, expires time.Time, 
 	}
 	return w.Table.Update(ctx, row.HashKey, row.SortKey, func(current *client.Current) (bool, error) {
 		write := allowed(current.Value)
-		if current.Value, current.Expires = row.Value, expires; !expires.IsZero() && !expires.After(current.Now) {
+		current.Value, current.Expires = row.Value, expires
+		if !expires.IsZero() && !expires.After(current.Now) {
 			current.Value = nil
 		}
 		return write, nil

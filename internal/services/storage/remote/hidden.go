@@ -110,7 +110,8 @@ func (h *hiddenGroups) add(ctx context.Context, o s3.Original) (bool, error) {
 		h.byHour[hour] = &hiddenFiles{Store: h.files}
 	}
 	g := h.byHour[hour]
-	if g.listed = append(g.listed, o.Info); lock.Until.After(g.until) {
+	g.listed = append(g.listed, o.Info)
+	if lock.Until.After(g.until) {
 		g.until = lock.Until
 	}
 	return true, nil

@@ -73,7 +73,8 @@ func (all histories) add(page *sdk.ListObjectVersionsOutput, asOf time.Time) {
 	}
 	for _, marker := range page.DeleteMarkers {
 		if h, at := all.of(marker.Key), aws.ToTime(marker.LastModified); !at.After(asOf) {
-			if h.absent = h.absent || aws.ToBool(marker.IsLatest); at.After(h.deleted) {
+			h.absent = h.absent || aws.ToBool(marker.IsLatest)
+			if at.After(h.deleted) {
 				h.deleted = at
 			}
 		}
@@ -98,13 +99,16 @@ func (s *Store) versions(ctx context.Context, c call, prefix string, asOf time.T
 				return
 			}
 			pending.add(page, asOf)
-			in.KeyMarker, in.VersionIdMarker, more = page.NextKeyMarker, page.NextVersionIdMarker, *page.IsTruncated
+			in.KeyMarker = page.NextKeyMarker
+			in.VersionIdMarker = page.NextVersionIdMarker
+			more = *page.IsTruncated
 			for _, key := range slices.Sorted(maps.Keys(pending)) {
 				if more && continues(page, key) {
 					continue
 				}
 				h := pending[key]
-				if delete(pending, key); len(h.versions) > 0 && !yield(h, nil) {
+				delete(pending, key)
+				if len(h.versions) > 0 && !yield(h, nil) {
 					return
 				}
 			}

@@ -149,7 +149,8 @@ func (c *Client) load(ctx context.Context) (*session, error) {
 		if o.Bucket == "" {
 			s.endpoint = cmp.Or(o.Endpoint, aws.ToString(so.BaseEndpoint))
 		}
-		if so.BaseEndpoint = nil; s.endpoint != "" {
+		so.BaseEndpoint = nil
+		if s.endpoint != "" {
 			so.BaseEndpoint, so.UsePathStyle = &s.endpoint, true
 		}
 		if o.PathStyle != nil {

@@ -242,7 +242,8 @@ func (w *write) sendParts(ctx context.Context, id *string, rest io.Reader) (sent
 		if err != nil {
 			return nil, err
 		}
-		if w.info.Bytes += int64(len(w.part.data)); w.part.last {
+		w.info.Bytes += int64(len(w.part.data))
+		if w.part.last {
 			break
 		}
 		if err := w.part.fill(ctx, rest, w.partBytes(number+1)); err != nil {

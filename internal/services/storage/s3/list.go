@@ -97,7 +97,8 @@ func (s *Store) objects(ctx context.Context, c call, prefix string, perPage int3
 					return
 				}
 			}
-			if in.ContinuationToken = page.NextContinuationToken; !*page.IsTruncated {
+			in.ContinuationToken = page.NextContinuationToken
+			if !*page.IsTruncated {
 				return
 			}
 		}

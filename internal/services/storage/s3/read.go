@@ -46,7 +46,8 @@ func (r *reader) start(bytes int64) (err error) {
 	}
 	err = errRange // HTTP cannot express the other ranges
 	if r.at >= 0 && bytes != 0 && bytes < math.MaxInt64-r.at {
-		if r.end = r.at + bytes; bytes < 0 {
+		r.end = r.at + bytes
+		if bytes < 0 {
 			r.end = -1
 		}
 		err = r.store.repeat(r.ctx, call{op: "open", name: r.name}, r.request)
@@ -90,7 +91,9 @@ func (r *reader) request() error {
 var errReplaced = refuse(fs.ErrNotExist, "it was replaced while it was read")
 
 func (r *reader) accept(out *sdk.GetObjectOutput) error {
-	first, last, size := int64(0), int64(0), aws.ToInt64(out.ContentLength)
+	first := int64(0)
+	last := int64(0)
+	size := aws.ToInt64(out.ContentLength)
 	if out.ContentRange != nil {
 		if _, err := fmt.Sscanf(*out.ContentRange, "bytes %d-%d/%d", &first, &last, &size); err != nil {
 			first = -1
@@ -102,7 +105,9 @@ func (r *reader) accept(out *sdk.GetObjectOutput) error {
 	case r.etag != nil && aws.ToString(out.ETag) != *r.etag:
 		return errReplaced
 	}
-	r.body, r.etag, r.size = out.Body, out.ETag, size
+	r.body = out.Body
+	r.etag = out.ETag
+	r.size = size
 	return nil
 }
 

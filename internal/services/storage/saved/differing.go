@@ -44,17 +44,23 @@ func Differing(ctx context.Context, copies []salvage.Copy, saving []int32, live 
 	if err := errors.Join(err, merge.Decode("table", &table)); err != nil {
 		return d, err
 	}
-	if d.Partitions = table.Count; owner != nil {
+	d.Partitions = table.Count
+	if owner != nil {
 		d.Partitions = max(table.Count, owner.Count)
 		if owner.Foreign && !slices.Contains(saving, owner.Index+owner.Count/2) { // the child may have no state of its own
 			owner.Count /= 2
 		}
 	}
-	batch, size, now := []export.Row(nil), 0, keys.ExpiryNow(time.Now())
+	batch := []export.Row(nil)
+	size := 0
+	now := keys.ExpiryNow(time.Now())
 	flush := func(last bool) error {
 		rows, err := unlike(ctx, live, batch)
 		progress(int64(len(batch)))
-		d.Rows, d.Saved, batch, size = d.Rows+int64(len(batch)), d.Saved+int64(len(rows)), nil, 0
+		d.Rows += int64(len(batch))
+		d.Saved += int64(len(rows))
+		batch = nil
+		size = 0
 		if err != nil || len(rows) == 0 && !last {
 			return err
 		}
@@ -69,7 +75,8 @@ func Differing(ctx context.Context, copies []salvage.Copy, saving []int32, live 
 		}
 		return flush(false)
 	})
-	if d.UnreadableRanges = len(holes); err == nil {
+	d.UnreadableRanges = len(holes)
+	if err == nil {
 		err = flush(true)
 	}
 	return d, err

@@ -132,7 +132,8 @@ func (r *Restore) restoreFile(ctx context.Context, f file, to Table, report *Rep
 			report.Earlier = true
 			continue
 		}
-		if report.count(row.Removed); r.Progress != nil {
+		report.count(row.Removed)
+		if r.Progress != nil {
 			r.Progress()
 		}
 		if !row.Expires.IsZero() && time.Until(row.Expires) <= 0 {

@@ -117,7 +117,8 @@ func (r *Restore) eachUnapplied(ctx context.Context, files []file, visit func(*R
 		}
 		defer body.Close()
 		for row, err := range Read(body) {
-			if at.number, at.micros = at.number+1, row.Written.UnixMicro(); err == nil {
+			at.number, at.micros = at.number+1, row.Written.UnixMicro()
+			if err == nil {
 				err = visit(&row, at)
 			}
 			if err != nil {
@@ -146,7 +147,8 @@ func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report 
 		if old.Timetag.Timestamp().Time().Equal(row.Written) { // it was applied after all
 			continue
 		}
-		if report.count(row.Removed); r.Progress != nil {
+		report.count(row.Removed)
+		if r.Progress != nil {
 			r.Progress()
 		}
 		switch {
@@ -154,7 +156,8 @@ func (r *Restore) replay(ctx context.Context, batch []*Row, to Replacer, report 
 			report.Expired++
 		case row.supersededBy(old.Timetag, old.cluster):
 			report.Superseded++
-			if atomic.AddInt64(&report.Present, 1); to != nil {
+			atomic.AddInt64(&report.Present, 1)
+			if to != nil {
 				to.Skip(row)
 			}
 		default:
@@ -253,7 +256,8 @@ func (r *Restore) lookUp(ctx context.Context, batch []*Row) (map[string]keyState
 			stored[string(row.Key)] = state
 			cursor.Skip()
 		}
-		if cursor.Close(); err != nil {
+		cursor.Close()
+		if err != nil {
 			return nil, err
 		}
 	}

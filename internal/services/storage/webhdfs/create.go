@@ -93,7 +93,8 @@ type source struct {
 func (s *source) Read(p []byte) (int, error) {
 	n, err := s.from.Read(p)
 	_, _ = s.sum.Write(p[:n]) // it never fails
-	if s.bytes += int64(n); err != io.EOF {
+	s.bytes += int64(n)
+	if err != io.EOF {
 		s.err = err
 	}
 	return n, err

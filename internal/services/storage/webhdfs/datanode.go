@@ -78,7 +78,10 @@ func (c *cluster) transfer(ctx context.Context, to *url.URL, content io.Reader) 
 	}()
 	request, want := &http.Request{Method: http.MethodGet, URL: to, Header: http.Header{}, Close: true}, http.StatusOK
 	if content != nil {
-		request.Method, request.Body, request.ContentLength, want = http.MethodPut, io.NopCloser(content), -1, http.StatusCreated
+		request.Method = http.MethodPut
+		request.Body = io.NopCloser(content)
+		request.ContentLength = -1
+		want = http.StatusCreated
 		request.Header.Set("Content-Type", "application/octet-stream")
 	}
 	var stream io.ReadWriter = conn

@@ -60,7 +60,8 @@ func (o Options) resolve() (a access, root, shown string, err error) {
 	if strings.HasPrefix(o.URL, hadoop.HTTPS.Scheme) {
 		protocol, a.scheme = hadoop.HTTPS, "https"
 	}
-	if shown = protocol.Scheme + authority + root; authority == "" {
+	shown = protocol.Scheme + authority + root
+	if authority == "" {
 		return a, "", "", fmt.Errorf("storage URL %q names no NameNode: use %sHOST:PORT/PATH, or a nameservice", shown, protocol.Scheme)
 	}
 	conf, err := hadoop.LoadConf(o.ConfDir)

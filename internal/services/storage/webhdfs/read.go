@@ -83,7 +83,8 @@ func (r *reader) Read(p []byte) (n int, err error) {
 			_ = r.body.Close()
 			r.body = nil
 		}
-		if r.next += int64(n); n > 0 {
+		r.next += int64(n)
+		if n > 0 {
 			return nil // an error comes again
 		}
 		return r.diagnose(err)

@@ -81,7 +81,8 @@ func (s *Store) Close() error {
 	first := s.life.Err() == nil
 	s.end()
 	s.mu.Unlock()
-	if s.active.Wait(); first {
+	s.active.Wait()
+	if first {
 		s.cluster.leave()
 	}
 	return nil

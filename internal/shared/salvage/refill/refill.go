@@ -95,7 +95,8 @@ func (f *Filter) Lost(ctx context.Context, row salvage.Saved) (bool, error) {
 		if !p.Contain(row.Key) {
 			continue
 		}
-		if listed = true; len(p.merges) == 0 {
+		listed = true
+		if len(p.merges) == 0 {
 			return true, nil
 		}
 		end := p.Ranges[slices.IndexFunc(p.Ranges, func(r salvage.Range) bool { return r.Contains(row.Key) })].To
