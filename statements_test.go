@@ -108,7 +108,7 @@ func mentions(list []ast.Expr, wanted ast.Expr) bool {
 // Go types, or turn it into predicates.
 var servesLinkJSON = []string{
 	"internal/admin/", "internal/rules/linkrole/", "internal/rules/tablemode/",
-	"core/meta/linkstatus.go", "core/meta/internal/links/peers.go", "core/meta/transitions.go", "core/meta/inventory.go",
+	"core/meta/linkstatus.go", "core/meta/internal/links/peers.go", "core/meta/internal/links/transitions.go", "core/meta/inventory.go",
 	"duplication/handover/site.go", "internal/services/linker/remotes.go",
 }
 

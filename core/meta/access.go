@@ -42,7 +42,8 @@ func apiChangePolicy(tx *tx, _ *http.Request, c access.Change) (admin.PolicyRevi
 		return admin.PolicyRevision{}, failed(wire.ErrInvalidParameters, "%v", err)
 	}
 	tx.unlist(c.Unlist)
-	tx.pair.Unlisted, tx.pair.Principals = c.Unlist, c.RevokePrincipals
+	pair := &tx.links().PairRequest
+	pair.Unlisted, pair.Principals = c.Unlist, c.RevokePrincipals
 	return admin.PolicyRevision{Revision: tx.putPolicy(next)}, done
 }
 
@@ -95,7 +96,7 @@ func (f *accessFeed) current(st *state) accessFeed {
 	s := &access.Snapshot{
 		Policy: st.policy, Tables: map[int32]access.Table{}, Links: map[string]access.Link{}, Remotes: map[uint8]string{},
 	}
-	s.NodeCAs, s.FormerCAs = st.nodeCAs()
+	s.NodeCAs, s.FormerCAs = st.NodeCAs()
 	s.RemoteMetas = st.remoteMetas()
 	for id, t := range st.tables {
 		if t.Status != metaapi.TableDropped {

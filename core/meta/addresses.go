@@ -35,7 +35,7 @@ func (l *leading) clusterView(withCatalog bool) *wire.ClusterView {
 	m := l.membership()
 	view := &wire.ClusterView{Identity: m.Cluster, ID: int32(m.ID), Metas: m.Members}
 	if withCatalog && l.state.Pair != nil {
-		site := l.pairSite(l.state)
+		site := l.links.PairSite()
 		view.PairedWith, view.CatalogTerm = int32(site.RemoteID), int64(site.Term)
 		view.OwnsCatalog, view.AcceptsChanges = site.Owns(), site.Refusal() == ""
 	}

@@ -23,7 +23,7 @@ func TestApplyKeepsLearnedAddresses(t *testing.T) {
 	followed := *c.leader().lead.state.Remotes["rome"]
 	followed.Meta = []string{learned}
 	followed.Followed = &admin.Followed{Applied: []string{applied}, Members: followed.Meta, Cluster: "c"}
-	c.leader().command(func(tx *tx) { tx.putRemote(&followed) }, func(outcome) {})
+	c.leader().command(func(tx *tx) { linkWrite{tx}.PutRemote(&followed) }, func(outcome) {})
 	c.step(time.Second)
 	c.store.elect(2)
 	c.step(2 * time.Second)

@@ -55,6 +55,8 @@ func (s *Service) Routes(mux *http.ServeMux) {
 	serve(a, admin.RemoveNodeRoute, s.apiRemoveNode)
 
 	s.linkRoutes(a)
+	feedRoutes(a)
+	pairRoutes(a)
 	s.streamRoutes(a)
 	s.scheduleRoutes(a)
 	s.accessRoutes(a)

@@ -2,7 +2,6 @@ package meta
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -10,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/mutation"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -40,7 +40,7 @@ func (tx *tx) noteChanges() {
 			tx.nodeChanged(old.nodes[id], n)
 		}
 		for name, k := range next.Links {
-			tx.linkChanged(old.Links[name], k)
+			tx.links().NoteChange(old.Links[name], k)
 		}
 		for name, r := range next.Remotes {
 			if !sameSettings(old.Remotes[name], r) {
@@ -170,55 +170,13 @@ func (tx *tx) streamsChanged(old, t *metaapi.Table) {
 		case before == nil:
 			note(&s, "created", "was started")
 		case before.Paused != s.Paused:
-			action, what := pauseChange(s.Paused)
+			action, what := links.PauseChange(s.Paused)
 			note(&s, action, what)
 		case before.Generation != s.Generation:
 			note(&s, "restarted", "was restarted")
 		case !same(before.Config, s.Config) || before.RetainBytes != s.RetainBytes || before.RetainSeconds != s.RetainSeconds:
 			note(&s, "changed", "was changed")
 		}
-	}
-}
-
-func pauseChange(why string) (action, what string) {
-	if why == "" {
-		return "resumed", "was resumed"
-	}
-	return "paused", "was paused: " + why
-}
-
-func (tx *tx) linkChanged(old, k *link) {
-	note := func(action, what string) {
-		tx.event("link", k.Name, action, []string{k.Table}, "link %s %s", k.Name, what)
-	}
-	if old == nil {
-		note("created", fmt.Sprintf("was created, for table %s and cluster %s", k.Table, k.Remote))
-		return
-	}
-	tx.roleChanged(old, k)
-	if !same(old.LinkPart, k.LinkPart) {
-		note("changed", "was changed")
-	}
-	if old.Paused != k.Paused {
-		note(pauseChange(k.Paused))
-	}
-	if old.FailoverID != k.FailoverID || old.FenceReason != k.FenceReason {
-		if k.HasFencedPeer() {
-			note("failover", fmt.Sprintf("failed over from cluster %s: %s", k.Remote, k.FenceReason))
-		} else {
-			note("unfenced", "accepts the writes of cluster "+k.Remote+" again")
-		}
-	}
-	if state := k.Token.SwitchoverState(); state != old.Token.SwitchoverState() {
-		note("switchover", fmt.Sprintf("is in switchover state %s: %s", cmp.Or(string(state), "none"), k.TokenReason))
-	}
-	switch {
-	case old.FailbackID != k.FailbackID:
-		note("failback", "rolls back the writes that cluster "+k.Remote+" never received")
-	case k.Resolution != "" && (old.Resolution != k.Resolution || old.ResolutionSyncID != k.ResolutionSyncID):
-		note("resolved", "was resolved: "+string(k.Resolution)+" the rows that its source has lost")
-	case old.SyncID != k.SyncID:
-		note("resync", "starts a resync")
 	}
 }
 
@@ -283,7 +241,7 @@ func (tx *tx) scheduleChanged(old, c *job.Schedule) {
 	case old == nil || old.Cron != c.Cron || !same(old.Spec, c.Spec):
 		tx.event("schedule", c.Name, "set", nil, "schedule %s was set to start a %s job at %s", c.Name, c.Kind, c.Cron)
 	case old.Paused != c.Paused:
-		action, what := pauseChange(c.Paused)
+		action, what := links.PauseChange(c.Paused)
 		tx.event("schedule", c.Name, action, nil, "schedule %s %s", c.Name, what)
 	}
 }

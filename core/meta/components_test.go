@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"context"
 	"testing"
 	"time"
 
@@ -73,4 +74,7 @@ func TestStartupFenceWaitsForEachRemote(t *testing.T) {
 	}
 }
 
-func (l *leading) newTestLinks() *links.Leader { return links.NewLeader(l.linkEnv(), true) }
+func (l *leading) newTestLinks() *links.Leader {
+	unused := func(context.Context, []string) (*admin.PeerWord, error) { return nil, nil }
+	return (&links.Service{AskPeer: unused}).NewLeader(l.linkEnv())
+}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
@@ -20,7 +21,7 @@ type StandingStream struct {
 func (s *Service) StandingStreams() (list []StandingStream) {
 	s.view(func(l *leading) outcome {
 		for _, t := range l.state.availableTables() {
-			for _, stream := range standing(t) {
+			for _, stream := range links.StandingStreams(t) {
 				list = append(list, StandingStream{t.ID, t.Name, stream})
 			}
 		}
@@ -41,7 +42,7 @@ func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, ident
 		if i >= 0 && t.Streams[i].Destination == of.Destination {
 			stream := t.Streams[i]
 			stream.Destination = identity
-			tx.putTable(withStream(t, stream))
+			tx.putTable(links.WithStream(t, stream))
 		}
 		return done
 	})
@@ -51,10 +52,10 @@ func (s *Service) NoteDestination(ctx context.Context, of *StandingStream, ident
 func (s *Service) NoteBased(ctx context.Context, stream string, bases map[int32]string) error {
 	return s.ask(ctx, "record the base of stream "+stream, func(tx *tx) outcome {
 		for _, t := range tx.state().availableTables() {
-			for _, own := range standing(t) {
+			for _, own := range links.StandingStreams(t) {
 				if base := bases[t.ID]; own.Name == stream && own.Based != base && own.Base(t.Name) == base {
 					own.Based = base
-					tx.putTable(withStream(t, own))
+					tx.putTable(links.WithStream(t, own))
 				}
 			}
 		}

@@ -20,7 +20,7 @@
 //	partitionTracker  leaders, configurations, routing and health of partitions
 //	balancer          operators and their steps, planned by package placement
 //	splitter          the phases of partition splits, and their orders
-//	links.Leader      lag, leases, witnesses and the startup fence of links (internal/links)
+//	links.Leader      links, change feeds and the pair (internal/links)
 //
 // To add one, create it in Service.begin, and call it from leading.reconcile if it writes rows. The
 // routes and bodies of /api/v1 are declared in internal/admin.

@@ -13,7 +13,7 @@ import (
 func TestClusterIsNotReplacedByItsOwnAnswer(t *testing.T) {
 	for _, stored := range []string{"", "predecessor"} {
 		now, r := time.Unix(1, 0), &admin.Remote{Name: "east", ID: 1, Identity: admin.RemoteIdentity{Cluster: stored}}
-		l := links.NewLeader(&links.Env{Rows: &links.Rows{Remotes: map[string]*admin.Remote{r.Name: r}}, Now: func() time.Time { return now }}, false)
+		l := new(links.Service).NewLeader(&links.Env{Rows: &links.Rows{Remotes: map[string]*admin.Remote{r.Name: r}}, Now: func() time.Time { return now }})
 		l.AdmitPeer("1", "new")
 		l.AdmitPeer("1", "other")
 		next := l.Identify(r, "new", now.Add(time.Second))

@@ -43,23 +43,21 @@ type tenure struct {
 // writes, runs reconcile and assembles replies. State learned from heartbeats and from other
 // clusters belongs to its components, each of which knows only those listed before it.
 type leading struct {
-	rolesUpgraded bool   // see upgradeRoles
-	firstTable    int32  // settings.NextTable at the election
-	era           uint64 // see metaapi.HeartbeatReply.Era; 0 before the first heartbeat
+	firstTable int32  // settings.NextTable at the election
+	era        uint64 // see metaapi.HeartbeatReply.Era; 0 before the first heartbeat
 
 	*tenure
 	s     *Service
 	term  uint64
 	fence []byte // value of the fence row
 
-	nodes     *liveness
-	parts     *partitionTracker
-	balancer  *balancer
-	splits    *splitter
-	links     *links.Leader
-	pairWatch *pairWatch
-	access    accessFeed
-	refusals  *openRefusals
+	nodes    *liveness
+	parts    *partitionTracker
+	balancer *balancer
+	splits   *splitter
+	links    *links.Leader
+	access   accessFeed
+	refusals *openRefusals
 
 	nextReview time.Time // of reviewLeadership
 
@@ -218,9 +216,9 @@ func (s *Service) begin(term uint64, fence []byte, st *state) {
 		tenure: t, s: s, term: term, fence: fence, dirty: true, tables: firstTablesVersion(f, now), waiters: map[int32][]func(error){},
 		told: map[keys.NodeID]toldTables{}, firstTable: st.settings.NextTable,
 		nodes: nodes, parts: parts, balancer: newBalancer(t, nodes, parts),
-		splits: &splitter{t, nodes, parts}, pairWatch: newPairWatch(now),
+		splits: &splitter{t, nodes, parts},
 	}
-	s.lead.links = links.NewLeader(s.lead.linkEnv(), s.links.AskPeer != nil)
+	s.lead.links = s.links.NewLeader(s.lead.linkEnv())
 	s.lead.refusals = resumeRefusals(st.events.list)
 	s.links.WakeWitnesses()
 	s.board.Load(slices.Collect(maps.Values(st.jobs)))
@@ -330,7 +328,7 @@ func (l *leading) joinLinkCommands(tx *tx, first *command) {
 	tables := map[int32]bool{}
 	joins := func(c *command) bool {
 		k := l.state.Links[c.link]
-		if k == nil || c.by != first.by || tables[k.TableID] || len(tables) == linksPerWrite {
+		if k == nil || c.by != first.by || tables[k.TableID] || len(tables) == links.PerWrite {
 			return false
 		}
 		tables[k.TableID] = true
@@ -361,9 +359,6 @@ func (l *leading) joinNext(tx *tx) {
 	tx.joined++
 	c.run(tx)
 }
-
-// linksPerWrite bounds the links that one write changes, other than by applying them.
-const linksPerWrite = 100
 
 // write proposes the rows that tx has staged.
 func (s *Service) write(tx *tx) {
@@ -422,10 +417,9 @@ type tx struct {
 
 	by     string // who has asked for it, "" = the cluster itself
 	events []admin.Event
-	pair   pairRequest
+	linkTx *links.Tx // see links
 
-	joined         int    // further commands that share the write
-	lastGeneration uint32 // the highest that an edit of links has staged
+	joined int // further commands that share the write
 }
 
 // state returns the durable state, without the rows that tx has staged.
@@ -477,14 +471,6 @@ func (tx *tx) putSequences(m map[keys.NodeID]uint64) {
 
 func (tx *tx) putJob(j *job.Job) {
 	tx.stage(jobRow(j.ID), put(jobRow(j.ID), encodeRow(j)), func(st *state) { st.jobs[j.ID] = j })
-}
-
-func (tx *tx) putRemote(r *admin.Remote) {
-	tx.stage(remoteRow(r.Name), put(remoteRow(r.Name), encodeRow(r)), func(st *state) { st.Remotes[r.Name] = r })
-}
-
-func (tx *tx) putLink(k *link) {
-	tx.stage(linkRow(k.Name), put(linkRow(k.Name), encodeRow(k)), func(st *state) { st.SetLink(k.Name, k) })
 }
 
 func (tx *tx) delete(name string, apply func(*state)) {

@@ -16,7 +16,7 @@ func TestWriteThatOutlastsTheLeaseIsAnsweredWithItsOutcome(t *testing.T) {
 		var answers []outcome
 		c.store.now = false
 		s.command(func(tx *tx) {
-			tx.transition(func(t *linkrole.Table, link string) error { return t.Resync(link, new(admin.Because)) }, "a")
+			_ = tx.links().Transition(func(t *linkrole.Table, link string) error { return t.Resync(link, new(admin.Because)) }, "a")
 		}, func(o outcome) { answers = append(answers, o) })
 		c.store.lapsed = true
 		if s.Step(c.now); s.lead != nil || len(answers) > 0 {

@@ -1,7 +1,6 @@
 package meta
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -10,7 +9,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
+	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // This file connects package links to the control plane.
@@ -21,6 +22,9 @@ func newLinkService(o *Options, host links.Host) *links.Service {
 		AskWitness: o.AskWitness, PeerControl: o.PeerControl, PeerResolved: o.PeerResolved, WitnessWake: make(chan struct{}, 1),
 	}
 	s.AskPeer = convertAskPeer(o.AskPeer)
+	if o.SettingChecks != nil {
+		s.CheckSchedule = o.SettingChecks.Schedule
+	}
 	return s
 }
 
@@ -38,8 +42,8 @@ func convertAskPeer(ask func(context.Context, []string) (PeerWord, error)) func(
 // linkHost implements links.Host.
 type linkHost struct{ s *Service }
 
-func (h linkHost) View(f func(*links.Leader)) {
-	h.s.view(func(l *leading) outcome { f(l.links); return done })
+func (h linkHost) View(f func(*links.Leader)) error {
+	return errorOf(h.s.view(func(l *leading) outcome { f(l.links); return done }))
 }
 
 func (h linkHost) Locked(f func(*links.Leader)) {
@@ -52,24 +56,47 @@ func (h linkHost) Locked(f func(*links.Leader)) {
 	f(h.s.lead.links)
 }
 
-func (h linkHost) Store(ctx context.Context, step links.Transition, names []string) error {
-	for some := range slices.Chunk(names, linksPerWrite) {
-		ended := make(chan outcome, 1)
-		h.s.decide(func(tx *tx) outcome { return tx.transition(step, some...) }, func(o outcome) { ended <- o })
-		if out, err := wait(ctx, ended); err != nil || !out.ok() {
-			return cmp.Or(err, errors.New(out.hint))
-		}
-	}
-	return nil
+func (h linkHost) Decide(run func(*links.Tx) error) <-chan error { return linkCaller(h.s.decide)(run) }
+
+func (h linkHost) Ask(ctx context.Context, what string, run func(*links.Tx)) error {
+	return h.s.ask(ctx, what, func(tx *tx) outcome { run(tx.links()); return done })
 }
 
-func (h linkHost) ReplaceRemote(ctx context.Context, old, next *admin.Remote) error {
-	return h.s.ask(ctx, "follow the members of cluster "+old.Name, func(tx *tx) outcome {
-		if tx.state().Remotes[old.Name] == old && !tx.staged(remoteRow(old.Name)) {
-			tx.putRemote(next)
-		}
+// linkCaller converts the function decide of a Service or a caller.
+func linkCaller(decide func(func(*tx) outcome, func(outcome))) links.Caller {
+	return func(run func(*links.Tx) error) <-chan error {
+		ended := make(chan error, 1)
+		decide(func(tx *tx) outcome { return outcomeOf(run(tx.links())) }, func(out outcome) { ended <- errorOf(out) })
+		return ended
+	}
+}
+
+func errorOf(out outcome) error {
+	if out.ok() {
+		return nil
+	}
+	return &links.Refusal{Code: out.code, Text: out.hint}
+}
+
+// outcomeOf converts an error of package links, or nil.
+func outcomeOf(err error) outcome {
+	switch refusal, hasCode := errors.AsType[*links.Refusal](err); {
+	case err == nil:
 		return done
-	})
+	case hasCode:
+		return failed(refusal.Code, "%v", err)
+	case errors.Is(err, linkrole.ErrInvalid):
+		return badRequest(err)
+	}
+	return failed(wire.ErrInvalidState, "%v", err)
+}
+
+// links returns the part of tx that changes links, feeds and the pair.
+func (tx *tx) links() *links.Tx {
+	if tx.linkTx == nil {
+		tx.linkTx = tx.l.links.Begin(linkWrite{tx}, tx.now, tx.l.log)
+	}
+	return tx.linkTx
 }
 
 // linkEnv returns what package links sees of a leadership.
@@ -79,9 +106,29 @@ func (l *leading) linkEnv() *links.Env {
 		Rows: &st.Rows, Tables: st.tables, Nodes: linkNodes{l.parts, func() uint64 { return l.tables }},
 		ClusterID: st.cluster.ID, ClusterName: st.cluster.Name, Identity: admin.IdentityOf(st.cluster.UUID), Since: l.since,
 		Now: l.opts.Now, Membership: l.membership, PeerRefusal: l.opts.PeerRefusal, Warn: l.warn,
-		Version4:     func() bool { return st.version.Acknowledged >= metaapi.Version4 },
-		RemovedLinks: func() []admin.RemovedLink { return st.settings.RemovedLinks },
-		ResendTables: func() { l.tables++ },
+		Pairs: l.opts.Pairs,
+		ReadyTable: func(name string) (*metaapi.Table, error) {
+			t, out := st.readyTable(name)
+			return t, errorOf(out)
+		},
+		RequireVersion: func(v metaapi.ClusterVersion, what string) error {
+			if err := l.requireVersion(v, what); err != nil {
+				return &links.Refusal{Code: wire.ErrInvalidVersion, Text: err.Error()}
+			}
+			return nil
+		},
+		Catalog:        func() links.Catalog { return l.catalogOf(st) },
+		LastGeneration: func() uint32 { return st.settings.LastGeneration },
+		Acknowledged:   func() metaapi.ClusterVersion { return st.version.Acknowledged },
+		RemovedLinks:   func() []admin.RemovedLink { return st.settings.RemovedLinks },
+		ResendTables:   func() { l.tables++ },
+	}
+}
+
+func (l *leading) catalogOf(st *state) links.Catalog {
+	return links.Catalog{
+		Tables: st.tables, Policy: st.policy, Schedules: st.schedules,
+		Replicas: int32(l.opts.Replicas), Nodes: int32(len(st.nodes)), OpenNodes: st.openNodes(),
 	}
 }
 

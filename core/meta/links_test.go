@@ -11,9 +11,12 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // linkCluster is a cluster with two tables, u and v, of four partitions each.
+type link = linkrole.Link
+
 type linkCluster struct{ *fakeCluster }
 
 func newLinkCluster(t *testing.T) linkCluster {

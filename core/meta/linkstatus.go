@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/checkpoint"
+	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
@@ -72,6 +73,22 @@ func (s *Service) LostSites() (list []LostSite) {
 		}
 	}
 	return list
+}
+
+// Pair returns the status of the cluster's pair. It is nil without one, and on members that do not lead.
+func (s *Service) Pair() (status *admin.Pair) {
+	s.view(func(l *leading) outcome { status = l.links.PairStatus(); return done })
+	return status
+}
+
+// Paused reports whether a table lacks its write lease here, or is being handed over. Only the leader knows.
+func (s *Service) Paused(table string) (paused, known bool) {
+	out := s.view(func(l *leading) outcome {
+		t := l.state.tableByName(table)
+		paused = t != nil && t.Linked && l.links.SiteOf(t).State == wire.SitePaused
+		return done
+	})
+	return paused, out.ok()
 }
 
 // RemoteAt returns the remote cluster whose control plane has these addresses. Only the leader knows.

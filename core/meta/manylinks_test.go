@@ -34,9 +34,9 @@ func TestCommandsOnLinksOfOtherTablesShareAWrite(t *testing.T) {
 	}{{"u", true}, {"v", true}, {"v", false}, {"u", false}, {"absent", true}} {
 		caller{Service: s, link: command.link}.decide(func(tx *tx) outcome {
 			txs = append(txs, tx)
-			return tx.transition(func(t *linkrole.Table, link string) error {
+			return outcomeOf(tx.links().Transition(func(t *linkrole.Table, link string) error {
 				return t.SetFence(link, &admin.GiveUp{GivenUp: command.fence})
-			}, command.link)
+			}, command.link))
 		}, func(o outcome) { ends = append(ends, o.ok()) })
 	}
 	for range 5 {
@@ -97,7 +97,7 @@ func TestNewTableDoesNotKeepADrainFromEnding(t *testing.T) {
 	for _, name := range []string{"u", "v"} { // the standby has a copy of neither
 		pair.Members = append(pair.Members, pairing.Member{TableIdentity: admin.TableIdentity{Key: name, Link: name}, Name: name, ID: c.table(name).ID})
 	}
-	l.state.Pair, l.pairWatch.peer.Catalog = pair, new(admin.Catalog)
+	l.state.Pair, l.links.PairWatch.Peer.Catalog = pair, new(admin.Catalog)
 	c.refused("POST", "/api/v1/links/v/turn", `{"turn":"leaving","if":[""],"run":"b"}`, 409, "has no copy")
 	c.ok("POST", "/api/v1/links/u/turn", `{"turn":"leaving","if":["leaving"],"run":"b"}`)
 	c.ok("POST", "/api/v1/links/u/turn", `{"turn":"serving","if":["leaving"],"run":"b"}`)

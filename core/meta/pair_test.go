@@ -57,8 +57,8 @@ func (c *fakeCluster) follow(revision int64, tables ...string) {
 func (c *fakeCluster) hearRome(revision int64, tables ...admin.CatalogTable) {
 	catalog := &admin.Catalog{Terms: "same", CatalogState: admin.CatalogState{Owner: "rome", Term: 1, Revision: revision}, Tables: tables}
 	for ran := true; ran; {
-		c.leader().lead.pairWatch.hear(admin.CatalogAnswer{Catalog: catalog}, c.now, nil)
-		c.text(func(tx *tx) outcome { ran = tx.nextPairStep(map[string]bool{}); return done })
+		c.leader().lead.links.PairWatch.RecordAnswer(admin.CatalogAnswer{Catalog: catalog}, c.now, nil)
+		c.text(func(tx *tx) outcome { ran = tx.links().NextPairStep(map[string]bool{}); return done })
 	}
 	c.step(3 * time.Second)
 }
@@ -66,7 +66,7 @@ func (c *fakeCluster) hearRome(revision int64, tables ...admin.CatalogTable) {
 func standbyOfRome(t *testing.T) *fakeCluster {
 	c := newFakeCluster(t, 1, 3)
 	c.step(3 * time.Second)
-	c.leader().opts.Pairs = struct{ pairing.Expander }{}
+	c.leader().lead.links.Pairs = struct{ pairing.Expander }{}
 	c.wantAnswer(http.MethodPut, "/links", pairWithRome, http.StatusOK, `"pair"`)
 	c.follow(5, "k1:a", "k2:b")
 	return c
@@ -115,7 +115,7 @@ func TestCopyGetsItsReplicasAfterADrain(t *testing.T) {
 	c.wantAnswer(http.MethodPut, "/tables/chosen/replicas", `{"replicas":1}`, http.StatusOK, "")
 	c.wantAnswer(http.MethodPut, "/nodes/3/draining", `{"draining":false}`, http.StatusOK, "")
 	c.follow(6, tables...)
-	if problems := c.leader().lead.pairStatus().Problems; replicas("short") != 3 || replicas("chosen") != 1 || len(problems) > 0 {
+	if problems := c.leader().lead.links.PairStatus().Problems; replicas("short") != 3 || replicas("chosen") != 1 || len(problems) > 0 {
 		t.Errorf("%d and %d replicas, and the problems %q", replicas("short"), replicas("chosen"), problems)
 	}
 }
@@ -132,7 +132,7 @@ func (farIDs) Link(pair *admin.PairPart, q pairing.LinkOrder, _ *admin.LinkPart)
 
 func TestPairCorrectsALinkFromAnOutdatedPlan(t *testing.T) {
 	c := standbyOfRome(t)
-	c.leader().opts.Pairs = farIDs{}
+	c.leader().lead.links.Pairs = farIDs{}
 	farID := func(id int32) string {
 		c.hearRome(5, admin.CatalogTable{
 			TableIdentity: admin.TableIdentity{Key: "k1", Link: "k1"}, Name: "a", Home: "rome",

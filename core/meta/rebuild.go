@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -208,7 +209,7 @@ func (r *rebuilder) links(t *metaapi.Table) {
 	for i := range t.Inbound {
 		r.state.settings.LastGeneration = max(r.state.settings.LastGeneration, uint32(t.Inbound[i].Seed))
 	}
-	if len(t.Streams)+len(t.Inbound) > len(unlinked(t)) {
+	if len(t.Streams)+len(t.Inbound) > len(links.StreamsWithoutLink(t)) {
 		r.problem("table %q is duplicated, and its link definitions are lost: duplication continues; run pegasus link apply to restore them", t.Name)
 	}
 }

@@ -37,15 +37,15 @@ func (l *leading) reconcile(now time.Time) {
 			l.log.Debug("reconcile was not written", "err", err)
 		}
 	}
-	if l.upgradeRoles(tx) || l.splits.undoSplit(tx) { // alone, because the rest may change the same tables
+	if tx.links().UpgradeRoles() || l.splits.undoSplit(tx) { // alone, because the rest may change the same tables
 		l.s.write(tx)
 		return
 	}
 	l.reconcilePartitions(tx)
 	tx.noteOrphans()
 	l.reconcileTables(tx)
-	if finished := l.links.Monitor.AdvancePoints(tx.putLink, tx.full, linksPerWrite); len(finished) > 0 {
-		tx.transition(l.links.Monitor.EndLastStep, finished...)
+	if finished := l.links.Monitor.AdvancePoints(linkWrite{tx}.PutLink, tx.full, links.PerWrite); len(finished) > 0 {
+		_ = tx.links().Transition(l.links.Monitor.EndLastStep, finished...)
 	}
 	l.reconcileVersion(tx)
 	l.storeSequences(tx)

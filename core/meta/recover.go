@@ -235,7 +235,7 @@ func (s *Service) apiRecover(r *http.Request, q admin.Recover) (none, outcome) {
 			}
 			tx.putPartition(p)
 		}
-		tx.stopFeeds(lossy)
+		tx.links().StopFeeds(lossy)
 		return nil, done
 	})
 }

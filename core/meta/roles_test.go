@@ -65,7 +65,8 @@ func (p *fencedPair) ask(context.Context, []string) (word PeerWord, err error) {
 }
 
 func wordOf(l *leading) (word PeerWord) {
-	data, _ := json.Marshal(l.links.AnswerPoll(2))
+	answer, _ := l.links.AnswerPoll("2", "")
+	data, _ := json.Marshal(answer)
 	_ = json.Unmarshal(data, &word)
 	return word
 }

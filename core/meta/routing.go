@@ -84,7 +84,7 @@ func (l *leading) queryCfg(q *wire.QueryCfgRequest, aliases bool) *wire.QueryCfg
 		alias = wire.TableAlias(t.Name)
 	}
 	if q.WithSite {
-		resp.Site = l.siteOf(t)
+		resp.Site = l.links.SiteOf(t)
 		resp.Site.Alias = alias
 	}
 	if aliases {

@@ -50,7 +50,7 @@ func (s caller) command(run func(*tx), answered func(outcome)) {
 		tx.by = s.by
 		run(tx)
 		if s.link == "" { // the others share a write, and change only a link's role
-			paired = tx.recordInPair()
+			paired = outcomeOf(tx.links().RecordInPair(tx.by))
 		}
 	}
 	answer := func(end outcome) {

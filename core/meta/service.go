@@ -265,8 +265,7 @@ func (s *Service) Run(ctx context.Context) error {
 	}
 	if s.opts.PeerControl != nil {
 		g.Go(func() error { return s.links.ListPeerLinks(ctx) })
-		pair := &pairFollower{opts: &s.opts, view: s.view, locked: s.locked, ask: s.ask}
-		g.Go(func() error { return pair.followPair(ctx) })
+		g.Go(func() error { return s.links.FollowPair(ctx) })
 		g.Go(func() error { return s.links.FollowRemotes(ctx) })
 	}
 	if s.opts.AskWitness != nil {
@@ -312,6 +311,13 @@ func (s *Service) Step(now time.Time) {
 		s.board.Step(now)
 		s.computeRound()
 	}
+}
+
+// locked runs f under mu.
+func (s *Service) locked(f func()) {
+	s.mu.Lock()
+	defer s.unlock()
+	f()
 }
 
 // unlock releases mu and runs the queued callbacks, which may call the service.

@@ -17,9 +17,9 @@ import (
 
 // acceptClock accepts the timestamps of a link.
 func (tx *tx) acceptClock(name string, q *admin.AcceptClock) outcome {
-	k, out := tx.l.state.linkNamed(name)
-	if !out.ok() {
-		return out
+	k, err := tx.l.links.LinkNamed(name)
+	if err != nil {
+		return outcomeOf(err)
 	}
 	t := tx.state().tables[k.TableID]
 	if t == nil {

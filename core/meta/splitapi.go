@@ -32,7 +32,7 @@ type SplitChecks struct {
 // planSplit checks whether a table can be split into count partitions now. by is the job that asks,
 // "" for none.
 func (l *leading) planSplit(t *metaapi.Table, count int32, by string) (admin.SplitPlan, outcome) {
-	plan := admin.SplitPlan{Table: t.Name, TableID: t.ID, From: int(t.PartitionCount), To: int(count), Links: l.state.linksOf(t.ID)}
+	plan := admin.SplitPlan{Table: t.Name, TableID: t.ID, From: int(t.PartitionCount), To: int(count), Links: l.state.LinkNames(t.ID)}
 	if other := l.state.splitJob(t); other != nil && other.ID != by {
 		return plan, failed(wire.ErrBusy, "table %q is already being split: run pegasus job watch %s", t.Name, other.ID)
 	}

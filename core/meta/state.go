@@ -217,7 +217,7 @@ func (s *state) load(name string, value []byte) (err error) {
 	case rowRemotes:
 		err = loadInto(value, func(r *admin.Remote) { s.Remotes[r.Name] = r })
 	case rowLinks:
-		err = loadInto(value, func(k *link) { s.Links[k.Name] = k })
+		err = loadInto(value, func(k *links.Link) { s.Links[k.Name] = k })
 	case rowSchedules:
 		err = loadInto(value, func(c *job.Schedule) { s.schedules[c.Name] = c })
 	case rowEvents:

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/meta/internal/links"
@@ -45,7 +44,7 @@ func (ss streamStatus) apiStreams(all bool) []admin.Stream {
 	list := []admin.Stream{}
 	for _, id := range ss.state.tableIDs() {
 		t := ss.state.tables[id]
-		for _, s := range standing(t) {
+		for _, s := range links.StandingStreams(t) {
 			if t.Status != metaapi.TableDropped || all && s.Draining {
 				list = append(list, ss.apiStream(t, &s))
 			}
@@ -78,40 +77,18 @@ func (ss streamStatus) apiStream(t *metaapi.Table, s *metaapi.Stream) admin.Stre
 	}
 }
 
-// standing returns the standing streams of a table (see metaapi.Stream.Standing).
-func standing(t *metaapi.Table) (list []metaapi.Stream) {
-	for _, s := range t.Streams {
-		if s.Standing {
-			list = append(list, s)
-		}
-	}
-	return list
-}
-
-func sortStreams(list []metaapi.Stream) {
-	slices.SortFunc(list, func(a, b metaapi.Stream) int { return strings.Compare(a.Name, b.Name) })
-}
-
-// withStream returns a copy of a table in which s is added, or replaces the stream of its name.
-func withStream(t *metaapi.Table, s metaapi.Stream) *metaapi.Table {
-	next := *t
-	next.Streams = append(slices.DeleteFunc(slices.Clone(t.Streams), func(o metaapi.Stream) bool { return o.Name == s.Name }), s)
-	sortStreams(next.Streams)
-	return &next
-}
-
 // putStream adds a standing stream to a table, or changes its settings. Only a Config for another
 // sink starts a new generation, which does not continue where the last one stopped.
 func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
-	compact(&q.Config)
-	old, out := tx.named(table)
+	links.CompactJSON(&q.Config)
+	old, out := tx.state().readyTable(table)
 	switch {
 	case !out.ok():
 		return out
 	case q.Name == "" || q.RetainSeconds < 0:
 		return failed(wire.ErrInvalidParameters, "a stream needs a name and a retention of 0 seconds or more")
-	case !cutsWell(q.CutEveryMS):
-		return failed(wire.ErrInvalidParameters, cutsBadly)
+	case links.CheckCutInterval(q.CutEveryMS) != nil:
+		return badRequest(links.CheckCutInterval(q.CutEveryMS))
 	}
 	s := metaapi.Stream{Name: q.Name, Standing: true, RetainBytes: q.RetainBytes, RetainSeconds: q.RetainSeconds, CutEveryMS: q.CutEveryMS, Config: q.Config}
 	s.Destination = metaapi.NewDestination + strconv.FormatInt(tx.now.UnixNano(), 10)
@@ -125,11 +102,11 @@ func (tx *tx) putStream(table string, q *admin.LinkStream) outcome {
 		if !q.NewDestination {
 			s.Destination, s.Based = was.Destination, was.Based
 		}
-		tx.putTable(withStream(old, s))
+		tx.putTable(links.WithStream(old, s))
 		return done
 	}
 	s.Generation = tx.nextGeneration()
-	tx.putTable(withStream(old, s))
+	tx.putTable(links.WithStream(old, s))
 	tx.l.log.Info("stream added to a table", "table", table, "stream", q.Name, "generation", s.Generation)
 	return done
 }
@@ -154,14 +131,14 @@ func (tx *tx) nextGeneration() uint32 {
 }
 
 func (set *settings) nextGeneration(now time.Time) uint32 {
-	set.LastGeneration = max(set.LastGeneration+1, uint32(max(0, now.Unix())))
+	set.LastGeneration = links.NextGeneration(set.LastGeneration, now)
 	return set.LastGeneration
 }
 
 // removeStream removes a standing stream from a table name: from the table that has the name, from
 // dropped ones that still drain, and from future ones. It succeeds if the table has no such stream.
 func (tx *tx) removeStream(table, name string) outcome {
-	old, out := tx.named(table)
+	old, out := tx.state().readyTable(table)
 	if out.code == wire.ErrBusyCreating {
 		return out
 	}
@@ -185,7 +162,7 @@ func (tx *tx) removeStream(table, name string) outcome {
 	return out
 }
 
-// streamStatus describes feeds and standing streams for the API.
+// streamStatus describes standing streams for the API.
 type streamStatus struct {
 	state   *state
 	monitor *links.Monitor

@@ -11,7 +11,7 @@ import (
 
 func TestNodesGetOnlyChangedTables(t *testing.T) {
 	l := &leading{tenure: &tenure{state: newState()}, told: map[keys.NodeID]toldTables{}}
-	l.links = links.NewLeader(&links.Env{Rows: &l.state.Rows}, false)
+	l.links = new(links.Service).NewLeader(&links.Env{Rows: &l.state.Rows})
 	put := func(ids ...int32) func() {
 		return func() {
 			for _, id := range ids {

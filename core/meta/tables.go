@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -187,9 +188,9 @@ func (s *Service) awaitPlaced(id int32, f func(error)) {
 	}
 }
 
-// named returns a table that exists and is not being created.
-func (tx *tx) named(name string) (*metaapi.Table, outcome) {
-	t := tx.state().tableByName(name)
+// readyTable returns a table that exists and is not being created.
+func (s *state) readyTable(name string) (*metaapi.Table, outcome) {
+	t := s.tableByName(name)
 	switch {
 	case t == nil:
 		return nil, failed(wire.ErrAppNotExist, "there is no table %q", name)
@@ -209,11 +210,11 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	case tx.beingFilled(old):
 		return failed(wire.ErrBusyCreating, "table %q is being filled by job %s: run pegasus job cancel %[2]s first", name, old.Filling)
 	}
-	if names := tx.state().ownLinks(old.ID); len(names) > 0 {
+	if names := tx.state().OwnLinks(old.ID); len(names) > 0 {
 		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first",
 			name, strings.Join(names, ", "))
 	}
-	if out := withoutFeeds(old); !out.ok() {
+	if out := outcomeOf(links.CheckNoFeeds(old)); !out.ok() {
 		return out
 	}
 	hold := int64(tx.l.opts.DropHold / time.Second)
@@ -227,7 +228,7 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	t.Status = metaapi.TableDropped
 	t.DropUnix = tx.now.Unix()
 	t.DropExpireUnix = tx.now.Unix() + hold
-	tx.dropPairLink(&t)
+	tx.links().DropPairLink(&t)
 	startDrain(&t)
 	set := tx.state().settings
 	set.vacate(old)
@@ -270,7 +271,7 @@ func (tx *tx) recallTable(id int32, newName string) (*metaapi.Table, outcome) {
 	// dropped, when another table may have had its name.
 	t.Streams = nil
 	set := tx.state().settings
-	set.inherit(&t, append(standing(old), set.Vacated[t.Name]...), tx.now)
+	set.inherit(&t, append(links.StandingStreams(old), set.Vacated[t.Name]...), tx.now)
 	tx.putSettings(set)
 	tx.putTable(&t)
 	tx.l.log.Info("recall table", "table", t.Name, "id", t.ID)
@@ -288,7 +289,7 @@ func (tx *tx) freeName(name string) outcome {
 }
 
 func (tx *tx) renameTable(oldName, newName string) outcome {
-	old, out := tx.named(oldName)
+	old, out := tx.state().readyTable(oldName)
 	if out.code == wire.ErrAppNotExist && tx.dropped(oldName) {
 		return failed(wire.ErrAppDropped, "table %q is dropped: recall it first", oldName)
 	}
@@ -306,11 +307,11 @@ func (tx *tx) renameTable(oldName, newName string) outcome {
 }
 
 func (s *state) mayRename(t *metaapi.Table) outcome {
-	if names := s.ownLinks(t.ID); len(names) > 0 {
+	if names := s.OwnLinks(t.ID); len(names) > 0 {
 		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s, and other clusters know it by this name: run pegasus link rm first, then apply the link with the new name",
 			t.Name, strings.Join(names, ", "))
 	}
-	return withoutFeeds(t)
+	return outcomeOf(links.CheckNoFeeds(t))
 }
 
 // rename gives tables new names, which are free or those of each other.
@@ -323,13 +324,13 @@ func (tx *tx) rename(names map[int32]string) {
 	for _, id := range ids {
 		t, streams := *tx.state().tables[id], vacated[names[id]]
 		if holder := tx.state().tableByName(names[id]); holder != nil {
-			streams = standing(holder)
+			streams = links.StandingStreams(holder)
 		}
 		tx.l.log.Info("rename table", "table", t.Name, "to", names[id], "id", id)
 		t.Name = names[id]
 		set.inherit(&t, streams, tx.now)
 		tx.putTable(&t)
-		tx.renamePairLink(&t)
+		tx.links().RenamePairLink(&t)
 	}
 	tx.putSettings(set)
 }
@@ -338,11 +339,11 @@ func (tx *tx) rename(names map[int32]string) {
 // dropped under the name by, and can be recalled. Clients that still use its id must look up the
 // name again, so none keeps writing to the old rows.
 func (tx *tx) swapTables(name, by string) outcome {
-	old, out := tx.named(name)
+	old, out := tx.state().readyTable(name)
 	if !out.ok() {
 		return out
 	}
-	next, out := tx.named(by)
+	next, out := tx.state().readyTable(by)
 	if !out.ok() {
 		return out
 	}
@@ -350,21 +351,21 @@ func (tx *tx) swapTables(name, by string) outcome {
 		return failed(wire.ErrInvalidParameters, "table %q cannot replace itself", name)
 	}
 	for _, t := range []*metaapi.Table{old, next} {
-		if names := tx.state().ownLinks(t.ID); len(names) > 0 {
+		if names := tx.state().OwnLinks(t.ID); len(names) > 0 {
 			return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first", t.Name, strings.Join(names, ", "))
 		}
-		if out := withoutFeeds(t); !out.ok() {
+		if out := outcomeOf(links.CheckNoFeeds(t)); !out.ok() {
 			return out
 		}
 	}
 	gone, here := *old, *next
 	gone.Name, here.Name = by, name
 	set := tx.state().settings
-	set.inherit(&here, standing(old), tx.now)
-	set.remember(by, standing(next))
+	set.inherit(&here, links.StandingStreams(old), tx.now)
+	set.remember(by, links.StandingStreams(next))
 	tx.putSettings(set)
-	tx.dropPairLink(&gone)
-	tx.renamePairLink(&here)
+	tx.links().DropPairLink(&gone)
+	tx.links().RenamePairLink(&here)
 	startDrain(&gone)
 	gone.Status, gone.DropUnix = metaapi.TableDropped, tx.now.Unix()
 	gone.DropExpireUnix = gone.DropUnix + int64(tx.l.opts.DropHold/time.Second)
@@ -511,7 +512,7 @@ func (tx *tx) setReplicas(name string, n int32) (old int32, _ outcome) {
 }
 
 func (tx *tx) setAtomicIdempotent(name string, on bool) (old bool, _ outcome) {
-	t, out := tx.named(name)
+	t, out := tx.state().readyTable(name)
 	if !out.ok() {
 		return false, out
 	}

@@ -83,7 +83,7 @@ func TestStoredTransitionWaitsForTheNodesToo(t *testing.T) {
 	c.leader().lead.state.Links["a"].Unresolved = new(linkrole.Unresolved)
 	c.ok("POST", "/api/v1/links/a/resolve", `{"resolution":"keep"}`)
 	read := func(t *linkrole.Table, link string) error { t.ApplyPeerLinks(link, linkrole.PeerLinks{}); return nil }
-	c.leader().decide(func(tx *tx) outcome { return tx.transition(read, "a") }, func(outcome) {})
+	c.leader().decide(func(tx *tx) outcome { return outcomeOf(tx.links().Transition(read, "a")) }, func(outcome) {})
 	if c.step(time.Second); c.link("a").TableRole.Unresolved == nil {
 		t.Error("the finding has ended, and no node has reported the resync")
 	}

@@ -11,11 +11,11 @@ func TestGoldenRemoteWithNodeCA(t *testing.T) {
 		if err := st.load(rowRemotes+"rome", []byte(row)); err != nil || string(encodeRow(st.Remotes["rome"])) != row {
 			t.Fatalf("got %s, %v", encodeRow(st.Remotes["rome"]), err)
 		}
-		if cas, former := st.nodeCAs(); len(cas) > 0 || former["rome"] != "PEM" {
+		if cas, former := st.NodeCAs(); len(cas) > 0 || former["rome"] != "PEM" {
 			t.Errorf("nothing names the cluster, and it is trusted: %v", cas)
 		}
 		err := st.load(name, []byte(`{"v":1,"row":`+user+`}`))
-		if cas, _ := st.nodeCAs(); err != nil || cas["rome"] != "PEM" {
+		if cas, _ := st.NodeCAs(); err != nil || cas["rome"] != "PEM" {
 			t.Errorf("with row %s: %v, %v", name, cas, err)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
@@ -21,7 +22,7 @@ func (set *settings) vacate(t *metaapi.Table) {
 	set.Proven, set.ProvenOthers = maps.Clone(set.Proven), maps.Clone(set.ProvenOthers)
 	delete(set.Proven, t.Name)
 	delete(set.ProvenOthers, t.Name)
-	set.remember(t.Name, standing(t))
+	set.remember(t.Name, links.StandingStreams(t))
 }
 
 func (set *settings) remember(name string, streams []metaapi.Stream) {
@@ -50,5 +51,5 @@ func (set *settings) inherit(t *metaapi.Table, streams []metaapi.Stream, now tim
 			t.Streams = append(t.Streams, s)
 		}
 	}
-	sortStreams(t.Streams)
+	links.SortStreams(t.Streams)
 }

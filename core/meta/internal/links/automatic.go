@@ -180,17 +180,17 @@ func (s *Service) NoteFailedFailover(group, why string) {
 	s.Host.View(func(l *Leader) { l.Witnesses.failures[group] = why })
 }
 
-// Claim is an automatic failover between its claim and its fence.
-type Claim struct {
-	Call   *WitnessCall
-	Group  string
-	Tables []string
-	Lost   string // why the writer counts as lost
+// claim is an automatic failover between its claim and its fence.
+type claim struct {
+	call   *WitnessCall
+	group  string
+	tables []string
+	lost   string // why the writer counts as lost
 	sites  []*writelease.Site
 }
 
-// Claim stops granting leases on the links of a lost group, and prepares the question to its witness.
-func (ws *Witnesses) Claim(links []admin.FencedLink) (*Claim, error) {
+// claim stops granting leases on the links of a lost group, and prepares the question to its witness.
+func (ws *Witnesses) claim(links []admin.FencedLink) (*claim, error) {
 	groups := ws.groups(func(k *Link) bool {
 		return k.MayFailOverAutomatically() && slices.ContainsFunc(links, func(f admin.FencedLink) bool { return f.Name == k.Name })
 	})
@@ -201,19 +201,19 @@ func (ws *Witnesses) Claim(links []admin.FencedLink) (*Claim, error) {
 	if a.Lost == "" || obstacle != "" {
 		return nil, fmt.Errorf("no automatic failover: %s", cmp.Or(obstacle, "the writer is heard again"))
 	}
-	c := &Claim{Call: ws.newCall(groups[0].links[0].Witness), Group: groups[0].name, Tables: groups[0].tables(), Lost: a.Lost}
+	c := &claim{call: ws.newCall(groups[0].links[0].Witness), group: groups[0].name, tables: groups[0].tables(), lost: a.Lost}
 	for _, f := range links {
 		k, site := ws.Links[f.Name], ws.leases.Site(f.Name)
-		claim := site.Claim(ws.leases.Terms(k), f.RecoveryPoint, ws.Now())
+		claimed := site.Claim(ws.leases.Terms(k), f.RecoveryPoint, ws.Now())
 		report := ws.report(k)
-		report.Claim = claim
-		c.sites, c.Call.query.Links = append(c.sites, site), append(c.Call.query.Links, report)
+		report.Claim = claimed
+		c.sites, c.call.query.Links = append(c.sites, site), append(c.call.query.Links, report)
 	}
 	return c, nil
 }
 
-// End resumes granting. The caller holds the control plane's lock.
-func (c *Claim) End() {
+// end resumes granting. The caller holds the control plane's lock.
+func (c *claim) end() {
 	for _, site := range c.sites {
 		site.EndClaim()
 	}

@@ -102,3 +102,14 @@ func (s *Service) CutGroups() (list []checkpoint.Group) {
 	}
 	return list
 }
+
+// minCutEvery is the shortest allowed interval between consistent cuts of a table.
+const minCutEvery = 100 * time.Millisecond
+
+// CheckCutInterval validates the interval between the consistent cuts of a stream.
+func CheckCutInterval(everyMS int64) error {
+	if everyMS != 0 && everyMS < minCutEvery.Milliseconds() {
+		return invalid("cut_every_ms must be at least 100, or 0 for no consistent cuts")
+	}
+	return nil
+}

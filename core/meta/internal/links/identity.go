@@ -76,9 +76,6 @@ func (l *Leader) AdmitPeer(id, cluster string) error {
 	return nil
 }
 
-// ForgetSightings drops what was seen of a remote that no link names any more.
-func (l *Leader) ForgetSightings(remote string) { delete(l.sightings, remote) }
-
 // Identify returns a remote's identity after a request for its members. answered is "" if that has failed.
 func (l *Leader) Identify(r *admin.Remote, answered string, asked time.Time) admin.RemoteIdentity {
 	seen := l.sightingsOf(r)
@@ -101,7 +98,7 @@ func (s *Service) storeStanding(ctx context.Context, remote string, standing ros
 		}
 	})
 	slices.Sort(changed)
-	err := s.Host.Store(ctx, func(t *linkrole.Table, link string) error {
+	err := s.store(ctx, func(t *linkrole.Table, link string) error {
 		t.SetReplaced(link, replaced)
 		return nil
 	}, changed)

@@ -2,6 +2,8 @@ package links
 
 import (
 	"iter"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/keys"
@@ -9,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/roster"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/pairing"
 )
 
 // Env is what the control plane shows this package during one leadership.
@@ -22,14 +25,28 @@ type Env struct {
 	Identity    string    // see admin.IdentityOf
 	Since       time.Time // when the leadership began
 
-	Now          func() time.Time
-	Version4     func() bool                                       // whether all nodes have acknowledged cluster version 4
-	RemovedLinks func() []admin.RemovedLink                        // the most recently removed links
-	Membership   func() roster.Membership                          // the members of this control plane
-	PeerRefusal  func(remote string) string                        // why a remote cluster rejects this one's credentials; may be nil
-	ResendTables func()                                            // makes all nodes get the table list again
-	Warn         func(now time.Time, key, msg string, args ...any) // logs, unless key was logged recently
+	Pairs pairing.Expander // nil = this control plane was built without duplication
+
+	// ReadyTable returns the table with a name, or a Refusal if that table is absent or still being created.
+	ReadyTable func(name string) (*metaapi.Table, error)
+	// RequireVersion returns a Refusal unless all nodes have acknowledged a cluster version, which what needs.
+	RequireVersion func(v metaapi.ClusterVersion, what string) error
+
+	Catalog        func() Catalog
+	LastGeneration func() uint32                 // the highest stream generation or sync number so far
+	Acknowledged   func() metaapi.ClusterVersion // the cluster version that all nodes have acknowledged
+	Now            func() time.Time
+	RemovedLinks   func() []admin.RemovedLink                        // the most recently removed links
+	Membership     func() roster.Membership                          // the members of this control plane
+	PeerRefusal    func(remote string) string                        // why a remote cluster rejects this one's credentials; may be nil
+	ResendTables   func()                                            // makes all nodes get the table list again
+	Warn           func(now time.Time, key, msg string, args ...any) // logs, unless key was logged recently
 }
+
+// Version4 reports whether all nodes have acknowledged cluster version 4.
+func (s *Env) Version4() bool { return s.Acknowledged() >= metaapi.Version4 }
+
+func (s *Env) tableIDs() []int32 { return slices.Sorted(maps.Keys(s.Tables)) }
 
 // Nodes is what heartbeats say about the partitions of linked tables.
 type Nodes interface {
@@ -61,17 +78,23 @@ type Leader struct {
 	Leases    *Leases
 	Witnesses *Witnesses
 	Startup   *StartupFence
+	PairWatch *PairWatch
 
 	PeerLinks map[string]PeerLinks  // by remote cluster
 	sightings map[string]*sightings // by remote cluster
 	drains    []*fencedDrain
+
+	rolesUpgraded bool // see UpgradeRoles
+	keepFollowed  func(r, old *admin.Remote)
 }
 
-// NewLeader begins a leadership. pollsPeers is false if nothing would lift a startup fence.
-func NewLeader(env *Env, pollsPeers bool) *Leader {
+// NewLeader begins a leadership.
+func (s *Service) NewLeader(env *Env) *Leader {
+	pollsPeers := s.AskPeer != nil // otherwise nothing would lift a startup fence
 	l := &Leader{
 		Env: env, Leases: newLeases(env), Startup: newStartupFence(env.Rows, pollsPeers),
 		PeerLinks: map[string]PeerLinks{}, sightings: map[string]*sightings{},
+		PairWatch: newPairWatch(env.Since), keepFollowed: s.keepFollowed,
 	}
 	l.Monitor = &Monitor{Env: env, leases: l.Leases, plans: map[string]*pointPlan{}}
 	l.Witnesses = &Witnesses{

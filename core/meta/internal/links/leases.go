@@ -42,7 +42,7 @@ func (w *Leases) Session(link string) *linkrole.Session {
 
 func (w *Leases) RemoteID(name string) uint8 { return RemoteID(w.Remotes, name) }
 
-// RolesOf returns the state machine of a table, to be asked. Package meta runs its transitions.
+// RolesOf returns the state machine of a table, for reading. Tx.Transition runs its transitions.
 func (w *Leases) RolesOf(table int32) *linkrole.Table {
 	return &linkrole.Table{
 		Links: w.TableLinks(table), Cluster: w, ID: w.ClusterID, Name: w.ClusterName, Now: w.Now(),

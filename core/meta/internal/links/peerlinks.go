@@ -121,7 +121,7 @@ func (s *Service) readPeer(ctx context.Context, p Peer) error {
 		t.ApplyPeerLinks(link, list.listing(p.Name, link))
 		return nil
 	}
-	errs := []error{listErr, s.Host.Store(ctx, read, changed)}
+	errs := []error{listErr, s.store(ctx, read, changed)}
 	for link, why := range resyncs {
 		if err := control.SeedLink(ctx, link, "cluster "+s.ClusterName, why); err != nil {
 			return errors.Join(append(errs, err)...)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -30,8 +31,17 @@ const (
 	YoungProcess = time.Minute
 )
 
-// AnswerPoll answers a remote cluster.
-func (l *Leader) AnswerPoll(cluster uint8) admin.PeerWord {
+// AnswerPoll tells the remote cluster with an id and an identity the state of their common links, which grants
+// that cluster its write leases.
+func (l *Leader) AnswerPoll(id, identity string) (admin.PeerWord, error) {
+	number, err := strconv.ParseUint(id, 10, 8)
+	if err != nil {
+		return admin.PeerWord{}, invalid("cluster id: %v", err)
+	}
+	if err := l.AdmitPeer(id, identity); err != nil {
+		return admin.PeerWord{}, err
+	}
+	cluster := uint8(number)
 	answer := admin.PeerWord{GivenUp: map[string]admin.GivenUp{}, Roles: map[string]int64{}, Tables: map[string]admin.LinkWord{}, Cluster: l.Identity}
 	for _, remote := range l.Remotes {
 		if remote.ID == cluster {
@@ -44,7 +54,7 @@ func (l *Leader) AnswerPoll(cluster uint8) admin.PeerWord {
 		}
 	}
 	l.addRemovedFences(&answer, cluster)
-	return answer
+	return answer, nil
 }
 
 // StartupFence keeps linked tables read-only after a cluster start, until each remote cluster that
@@ -153,7 +163,7 @@ func (s *Service) PollPeer(ctx context.Context, p Peer) {
 		return nil
 	}
 	changed := s.recordAnswer(p, p.Links, answer, asked)
-	if err := s.Host.Store(ctx, apply, changed); err != nil {
+	if err := s.store(ctx, apply, changed); err != nil {
 		s.Log.Warn("cannot store what a remote cluster reports; if it has taken tables over, this cluster may still accept their writes",
 			"cluster", p.Name, "reason", err)
 		return

@@ -2,7 +2,6 @@ package links
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"sync"
 
@@ -57,18 +56,22 @@ func (s *Service) followRemote(ctx context.Context, r *admin.Remote, self roster
 	if !next.Equal(r.Roster()) {
 		followed.Meta, followed.Followed = next.Addrs, &admin.Followed{Applied: r.Applied(), Members: next.Members, Cluster: next.Cluster}
 	}
-	if sameRow(&followed, r) {
+	if same(&followed, r) {
 		return
 	}
-	err = s.Host.ReplaceRemote(ctx, r, &followed)
+	err = s.Host.Ask(ctx, "follow the members of cluster "+r.Name, func(tx *Tx) {
+		if tx.Remotes[r.Name] == r { // otherwise an operator has changed the row meanwhile
+			tx.write.PutRemote(&followed)
+		}
+	})
 	if err != nil && ctx.Err() == nil {
 		s.Log.Warn("cannot store the addresses of a remote cluster, and will try again", "cluster", r.Name, "error", err)
 	}
 }
 
-// KeepFollowed gives an entry that an operator applies again the identity and addresses that were learned since. If the
+// keepFollowed gives an entry that an operator applies again the identity and addresses that were learned since. If the
 // cluster does not answer at those, it may have been rebuilt at the applied ones. old may be nil.
-func (s *Service) KeepFollowed(r, old *admin.Remote) {
+func (s *Service) keepFollowed(r, old *admin.Remote) {
 	r.Followed, r.Identity = nil, (admin.RemoteIdentity{})
 	if old != nil {
 		r.Identity = old.Identity
@@ -108,11 +111,4 @@ func (s *Service) LinkPerRemote() map[string]admin.Remote {
 		}
 	})
 	return found
-}
-
-// sameRow reports whether two remotes are stored alike.
-func sameRow(a, b *admin.Remote) bool {
-	x, _ := json.Marshal(a) // cannot fail: plain fields and valid JSON
-	y, _ := json.Marshal(b)
-	return string(x) == string(y)
 }

@@ -1,7 +1,9 @@
 package links
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"maps"
 	"slices"
 	"strconv"
@@ -111,3 +113,10 @@ func RemoteTable(k *Link) string {
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
+
+// same reports whether two values are stored alike.
+func same[T any](a, b T) bool {
+	x, _ := json.Marshal(a) // cannot fail: plain fields and valid JSON
+	y, _ := json.Marshal(b)
+	return bytes.Equal(x, y)
+}

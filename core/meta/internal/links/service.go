@@ -4,23 +4,25 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
+	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
 // Host is the control plane's lock and its queue of commands.
 type Host interface {
-	// View calls f under the lock, if this member leads and has its lease.
-	View(f func(*Leader))
+	// View calls f under the lock, if this member leads and has its lease. Otherwise View returns a Refusal.
+	View(f func(*Leader)) error
 	// Locked calls f under the lock, without checking the lease. f gets nil if this member does not lead.
 	Locked(f func(*Leader))
-	// Store runs a transition on each of some links, and waits until the results are durable.
-	Store(ctx context.Context, step Transition, links []string) error
-	// ReplaceRemote stores next, unless an operator has changed the row old meanwhile.
-	ReplaceRemote(ctx context.Context, old, next *admin.Remote) error
+	// Decide is the Caller of the cluster itself.
+	Decide(run func(*Tx) error) <-chan error
+	// Ask runs a command that cannot be refused, and waits until its rows are durable. what prefixes the error.
+	Ask(ctx context.Context, what string, run func(*Tx)) error
 }
 
 // A Transition changes the link with a name, and perhaps other links of its table.
@@ -39,9 +41,26 @@ type Service struct {
 	AskWitness   func(ctx context.Context, config json.RawMessage, q *admin.WitnessQuery) (admin.WitnessAnswer, error)
 	PeerControl  func(metas []string, timeout time.Duration) (*admin.HTTP, error)
 	PeerResolved func(ctx context.Context, metas []string, k *admin.Link) (int64, error)
+	// CheckSchedule tests the storage folder of a schedule. It may be nil.
+	CheckSchedule func(context.Context, *job.Schedule) error
 
 	// WitnessWake must have capacity 1. A signal sends the next reports to the witnesses at once.
 	WitnessWake chan struct{}
 	// LostRemotes says by name whether a remote cluster has failed the last request for its members.
 	LostRemotes sync.Map
+}
+
+// store runs a transition on each of some links, and waits until the results are durable.
+func (s *Service) store(ctx context.Context, step Transition, names []string) error {
+	for some := range slices.Chunk(names, PerWrite) {
+		select {
+		case err := <-s.Host.Decide(func(tx *Tx) error { return tx.Transition(step, some...) }):
+			if err != nil {
+				return err
+			}
+		case <-ctx.Done():
+			return timedOut(ctx)
+		}
+	}
+	return nil
 }

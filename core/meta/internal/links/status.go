@@ -78,7 +78,7 @@ func (l *Leader) LacksPairLease(table int32, now time.Time) bool {
 		k.NeedsLease() && l.Leases.Site(k.Name).LeaseEnd().Before(now))
 }
 
-// CopyIsCurrent is pairing.Site.Current. At a standby, it asks what a failover would.
+// CopyIsCurrent reports whether all partitions of a link are receiving. At a standby, nothing may prevent a failover either.
 func (l *Leader) CopyIsCurrent(k *Link) bool {
 	in := l.Monitor.Side(l.Tables[k.TableID], metaapi.SideIn, k.Name, 0, false)
 	if a := l.Witnesses.judge(k, in); !in.All(metaapi.LinkRunning) || a != nil && a.Why != "" {

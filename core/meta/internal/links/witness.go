@@ -112,7 +112,7 @@ func (s *Service) ReportToWitnesses(ctx context.Context) error {
 		for _, c := range calls {
 			queries.Go(func() {
 				defer s.Host.Locked(func(*Leader) { delete(c.owner.asking, c.Witness.ID) })
-				if _, err := s.CallWitness(ctx, c); err != nil {
+				if _, err := s.callWitness(ctx, c); err != nil {
 					s.Log.Debug("cannot report to a witness", "witness", c.Witness.Name, "error", err)
 				}
 			})
@@ -124,8 +124,8 @@ func (s *Service) ReportToWitnesses(ctx context.Context) error {
 // WakeWitnesses sends the next reports at once.
 func (s *Service) WakeWitnesses() { wake.Signal(s.WitnessWake) }
 
-// CallWitness makes a call, and records its verdicts.
-func (s *Service) CallWitness(ctx context.Context, c *WitnessCall) (answer admin.WitnessAnswer, err error) {
+// callWitness makes a call, and records its verdicts.
+func (s *Service) callWitness(ctx context.Context, c *WitnessCall) (answer admin.WitnessAnswer, err error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	err = errors.ErrUnsupported

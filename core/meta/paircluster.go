@@ -1,9 +1,7 @@
 package meta
 
 import (
-	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,7 +13,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
-	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 	"github.com/pegasuskv/pegasus/internal/rules/pairing"
 )
 
@@ -23,13 +20,6 @@ import (
 type pairCluster struct {
 	tx            *tx
 	checkSchedule func(*job.Schedule) error // only for slow steps
-}
-
-func errorOf(out outcome) error {
-	if out.ok() {
-		return nil
-	}
-	return errors.New(out.hint)
 }
 
 func (c *pairCluster) table(id int32) *metaapi.Table { return c.tx.state().tables[id] }
@@ -80,37 +70,15 @@ func (c *pairCluster) EditAllowedUsers(edit func(int32, []string) []string) {
 }
 
 func (c *pairCluster) PutLink(q pairing.LinkOrder) error {
-	st := c.tx.state()
-	var old *admin.LinkPart
-	if k := st.Links[q.Name]; k != nil && k != st.PairLink(st.tableByName(q.Table).ID) {
-		return fmt.Errorf("its link of table %s with %s has the name %s too: give that link another name", k.Table, k.Remote, q.Name)
-	} else if k != nil {
-		old = &k.LinkPart
+	var table int32 // no table has id 0
+	if t := c.tx.state().tableByName(q.Table); t != nil {
+		table = t.ID
 	}
-	part, err := c.tx.l.opts.Pairs.Link(&st.Pair.PairPart, q, old)
-	if err != nil {
-		return err
-	}
-	// An earlier failover of the table ended with its link: the plan of the pair has compared the rows.
-	e, edit := c.tx.editLinks(), linkrole.Edit{Since: c.tx.now, Applied: []string{q.Name}, SameSources: true, Resume: map[string]bool{q.Name: false}}
-	if out := e.putLink(&link{LinkPart: part}, edit); !out.ok() {
-		return errorOf(out)
-	}
-	e.forgetFailovers()
-	if len(e.links) > maxLinks {
-		return fmt.Errorf("a cluster has at most %d links: exclude tables from the pair", maxLinks)
-	}
-	if table := e.links[q.Name].TableID; q.WritesAtPeer {
-		roles := e.rolesOf(table)
-		if err := roles.MoveToken(q.Name, &admin.TurnQuery{Turn: admin.TurnGone, If: metaapi.AnyTurn, By: c.tx.by, Why: "the rows are at " + part.Remote}); err != nil {
-			return err
-		}
-		e.adopt(table, roles)
-	}
-	if _, out := e.checkFences(edit); !out.ok() {
-		return errorOf(out)
-	}
-	return errorOf(e.finish(false))
+	return c.tx.links().PutPairLink(q, table, c.tx.by)
+}
+
+func (c *pairCluster) PutFeed(feed admin.FeedPart, table int32) error {
+	return c.tx.links().PutPairFeed(feed, table)
 }
 
 // switchEvery is the pause between two switchovers that the pair starts for one link.
@@ -152,47 +120,4 @@ func (c *pairCluster) PutSchedule(wanted *job.Schedule) error {
 
 // RemoveSchedule and RemoveFeed can fail only if there is nothing to remove.
 func (c *pairCluster) RemoveSchedule(name string) { c.tx.removeSchedule(name) }
-func (c *pairCluster) RemoveFeed(name string)     { c.tx.removeFeed(name) }
-
-func (c *pairCluster) PutFeed(feed admin.FeedPart, table int32) error {
-	var old *admin.FeedPart
-	if t, stream, out := c.tx.state().feedNamed(feed.Name); out.ok() {
-		old = new(feedPart(t, &stream))
-	}
-	own, err := c.tx.l.opts.Pairs.Feed(&c.tx.state().Pair.PairPart, feed, c.table(table).PartitionCount, old)
-	if err != nil {
-		return err
-	}
-	e := c.tx.editLinks()
-	return cmp.Or(errorOf(e.putFeed(&own)), errorOf(e.finish(false)))
-}
-
-// A table whose source is dropped stays until nothing has arrived for quietFor. If its link does not run, or
-// Kafka has more, that is stalledFor: enough for a restart, or for Kafka to replace a broker.
-const quietFor, stalledFor = 3 * time.Second, time.Minute
-
-// arrivals is a link's progress, and since when that is unchanged.
-type arrivals struct {
-	indexes uint64
-	since   time.Time
-}
-
-// linkIsDrained is pairing.Site.Drained.
-func (l *leading) linkIsDrained(k *link) bool {
-	in := l.links.Monitor.Side(l.state.tables[k.TableID], metaapi.SideIn, k.Name, 0, true)
-	now, patience := &arrivals{since: l.opts.Now()}, quietFor
-	if len(in.Reports) == 0 {
-		patience = stalledFor
-	}
-	for _, r := range in.Reports {
-		now.indexes += r.Index
-		if r.Unread || r.State == admin.LinkUnreported || r.QueuedBytes > 0 && !k.Consistent() {
-			patience = stalledFor
-		}
-	}
-	if last := l.pairWatch.arrivals[k.Name]; last != nil && last.indexes == now.indexes {
-		return now.since.Sub(last.since) >= patience
-	}
-	l.pairWatch.arrivals[k.Name] = now
-	return false
-}
+func (c *pairCluster) RemoveFeed(name string)     { _ = c.tx.links().RemoveFeed(name) }

@@ -1,33 +1,33 @@
-package meta
+package links
 
 import (
+	"fmt"
 	"math"
 	"slices"
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
 // This file handles a link whose source has lost history, at both of its control planes.
 
-// renewStreams moves all streams of a link's table to a later generation, log archives included:
+// RenewStreams moves all streams of a link's table to a later generation, log archives included:
 // they have forked as well. Repeating the request changes nothing.
-func (tx *tx) renewStreams(name string, q *admin.Renew) outcome {
-	k, out := tx.l.state.linkNamed(name)
-	if !out.ok() {
-		return out
+func (tx *Tx) RenewStreams(name string, q *admin.Renew) error {
+	k, err := tx.LinkNamed(name)
+	if err != nil {
+		return err
 	}
-	old := tx.state().tables[k.TableID]
+	old := tx.Tables[k.TableID]
 	switch {
 	case old == nil || k.Stream == nil:
-		return failed(wire.ErrInvalidState, "link %q publishes nothing at this cluster: run the command at its source", name)
+		return fmt.Errorf("link %q publishes nothing at this cluster: run the command at its source", name)
 	case int64(q.Generation) > min(tx.now.Unix()+maxGenerationLead, math.MaxUint32-2):
-		return failed(wire.ErrInvalidParameters, "generation %d is more than a day ahead of this cluster's clock", q.Generation)
+		return invalid("generation %d is more than a day ahead of this cluster's clock", q.Generation)
 	case !slices.ContainsFunc(old.Streams, func(s metaapi.Stream) bool {
 		return s.Name == k.Stream.Name && s.Generation <= q.Generation
 	}):
-		return done
+		return nil
 	}
 	e := tx.editLinks()
 	e.last = max(e.last, q.Generation)
@@ -39,9 +39,9 @@ func (tx *tx) renewStreams(name string, q *admin.Renew) outcome {
 		}
 	}
 	e.stage([]*metaapi.Table{&t})
-	tx.l.log.Warn("table was rolled back and restarts its streams; if it has a log archive, take a new backup",
+	tx.log.Warn("table was rolled back and restarts its streams; if it has a log archive, take a new backup",
 		"table", t.Name, "reported_by", k.Remote)
-	return done
+	return nil
 }
 
 // maxGenerationLead is how far, in seconds, a reported generation may be ahead of the clock that

@@ -1,4 +1,4 @@
-package meta
+package links
 
 import (
 	"encoding/json"
@@ -11,18 +11,18 @@ import (
 // This file remembers removed links. Applying one again is no new decision to remove rows, and
 // continues its failover (linkrole.R5).
 
-// removedLinks returns settings.RemovedLinks with the changes so far. The caller must not change it.
-func (e *linkEdit) removedLinks() []admin.RemovedLink {
+// removedLinks returns Env.RemovedLinks with the changes so far. The caller must not change it.
+func (e *edit) removedLinks() []admin.RemovedLink {
 	if e.removed != nil {
 		return e.removed
 	}
-	return e.tx.state().settings.RemovedLinks
+	return e.tx.RemovedLinks()
 }
 
 // remember records a link that is being removed. The oldest records without an open failover make room.
-func (e *linkEdit) remember(k *link) {
+func (e *edit) remember(k *Link) {
 	r := admin.RemovedLink{Table: k.Table, TableID: k.TableID, Remote: k.Remote, Config: json.RawMessage("{}"), Failover: k.OpenFailover()}
-	if r.Failover != nil && e.tx.state().Pair.Maintains(&k.LinkPart) {
+	if r.Failover != nil && e.tx.Pair.Maintains(&k.LinkPart) {
 		r.Failover.Link = k.Name
 	}
 	if k.Inbound != nil {
@@ -42,7 +42,7 @@ func (e *linkEdit) remember(k *link) {
 }
 
 // openFailover returns the failover with which a table's last link to a cluster was removed, or nil.
-func (e *linkEdit) openFailover(t *metaapi.Table, remote string) *admin.OpenFailover {
+func (e *edit) openFailover(t *metaapi.Table, remote string) *admin.OpenFailover {
 	if r := admin.FailedOverLink(e.removedLinks(), t.ID, remote); r != nil && t.Linked {
 		return r.Failover
 	}
@@ -50,7 +50,7 @@ func (e *linkEdit) openFailover(t *metaapi.Table, remote string) *admin.OpenFail
 }
 
 // forgetFailovers drops the open failovers that new links have continued or ended.
-func (e *linkEdit) forgetFailovers() {
+func (e *edit) forgetFailovers() {
 	for _, c := range e.changes {
 		if k := e.links[c.Name]; c.Kind == "link" && c.Action == "add" && admin.FailedOverLink(e.removedLinks(), k.TableID, k.Remote) != nil {
 			e.removed = slices.Clone(e.removedLinks())
@@ -60,14 +60,13 @@ func (e *linkEdit) forgetFailovers() {
 }
 
 // openIdentities lets the remotes that have no link yet be any cluster again.
-func (e *linkEdit) openIdentities() {
-	st := e.tx.state()
-	linked := st.LinkedRemotes()
+func (e *edit) openIdentities() {
+	linked := e.tx.LinkedRemotes()
 	for name, r := range e.remotes {
 		if linked[name] != nil {
 			continue
 		}
-		e.tx.l.links.ForgetSightings(name)
+		delete(e.tx.sightings, name)
 		if len(r.Identity.Former) > 0 && !r.Identity.Open {
 			opened := *r
 			opened.Identity.Open = true
