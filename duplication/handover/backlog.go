@@ -70,22 +70,22 @@ func (k *KafkaBacklog) newest() (ts hlc.Timestamp) {
 	return ts
 }
 
-// hasPoint reports whether Kafka may have a consistent point that the target has not reached. step is the time of the
-// point that the target is advancing to, if any: some partitions may be there already.
-func (k *KafkaBacklog) hasPoint(step time.Time) bool {
-	// A point that the lists do not show is the last listed cut of an incomplete one, or follows it.
-	return k.hasStep(step) || metaapi.NextPoint(0, k.cuts()) != nil || slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool {
-		return !listsAllCuts(&b) && !k.endsBefore(lastCut(&b))
-	})
+// mayHaveUnreachedPoint reports whether Kafka may have a consistent point, a valid cut of all source partitions, that
+// the target has not reached. advancingTo is the time of the point that the target is applying, or zero. That point
+// needs its own test, because partitions that have reached it no longer list its cut.
+func (k *KafkaBacklog) mayHaveUnreachedPoint(advancingTo time.Time) bool {
+	// If a partition's list of cuts is incomplete, its last listed cut or a later one may still be a point.
+	mayHidePoint := func(b export.Backlog) bool { return !listsAllCuts(&b) && !k.endsBefore(lastCut(&b)) }
+	return k.hasCutUpTo(advancingTo) || metaapi.NextPoint(0, k.cuts()) != nil || slices.ContainsFunc(k.Partitions, mayHidePoint)
 }
 
-// hasStep reports whether any partition's backlog has a cut at or before a time of the source.
-func (k *KafkaBacklog) hasStep(to time.Time) bool {
+// hasCutUpTo reports whether any partition's backlog has a cut at or before a time of the source.
+func (k *KafkaBacklog) hasCutUpTo(to time.Time) bool {
 	return slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool { return len(b.Cuts) > 0 && !b.Cuts[0].At.Time().After(to) })
 }
 
-// lists reports whether any partition's backlog has the cut with an id.
-func (k *KafkaBacklog) lists(id string) bool {
+// listsCut reports whether any partition's backlog has the cut with an id.
+func (k *KafkaBacklog) listsCut(id string) bool {
 	return slices.ContainsFunc(slices.Concat(k.cuts()...), func(c metaapi.LinkCut) bool { return c.ID == id })
 }
 
@@ -102,13 +102,15 @@ func (k *KafkaBacklog) cuts() (cuts [][]metaapi.LinkCut) {
 	return cuts
 }
 
-// endsBefore reports whether neither cut c nor a later one can be reached, because the complete list of a partition
-// that they need ends before c.
+// endsBefore reports whether neither cut c nor a later one can be reached: a partition that those cuts need has listed
+// all its cuts, and all are earlier than c.
 func (k *KafkaBacklog) endsBefore(c metaapi.LinkCut) bool {
-	needed := int32(math.MaxInt32) // a cut before a split needs no child of that split
+	// The cuts need the partitions below this index. A cut that precedes a split needs no child of that split.
+	needed := int32(math.MaxInt32)
 	for _, b := range k.Partitions {
 		if len(b.Splits) > 0 {
-			needed = min(needed, max(b.Splits[0]/2, c.Partitions))
+			countBeforeSplit := b.Splits[0] / 2
+			needed = min(needed, max(countBeforeSplit, c.Partitions))
 		}
 	}
 	return slices.ContainsFunc(k.Partitions, func(b export.Backlog) bool {
@@ -116,8 +118,8 @@ func (k *KafkaBacklog) endsBefore(c metaapi.LinkCut) bool {
 	})
 }
 
-// listsAllCuts reports whether the measurement of a partition has read its whole backlog, so that no cut is missing
-// from its list.
+// listsAllCuts reports whether no cut is missing from a partition's list: the measurement has read the whole backlog,
+// and has not reached its limit of enoughCuts.
 func listsAllCuts(b *export.Backlog) bool { return b.Uncounted == 0 && len(b.Cuts) < enoughCuts }
 
 // lastCut returns the last cut that b lists, or zero.
@@ -134,18 +136,18 @@ func linkCut(c export.BacklogCut) metaapi.LinkCut {
 
 // measureLimits bounds a measurement of all partitions.
 type measureLimits struct {
-	bytes  int64         // to count rows in
-	count  time.Duration // after which no further partition is counted
-	within time.Duration // of one partition, which a Kafka quota may hold up
+	countBytes int64         // of records whose rows are counted, in all partitions together
+	countFor   time.Duration // after this time, the remaining partitions are only probed for a backlog
+	timeout    time.Duration // of one partition, which a Kafka quota may hold up
 }
 
 var (
-	// probing finds out which partitions have a backlog, and reads as little as that takes.
-	probing = measureLimits{within: time.Minute}
-	// counting is for a report. A larger backlog is stated as a lower bound and a number of offsets.
-	counting = measureLimits{bytes: 1 << 30, count: 10 * time.Second, within: 30 * time.Second}
-	// hurried is counting for an operator who does not want to wait.
-	hurried = measureLimits{bytes: 256 << 20, count: 2 * time.Second, within: 4 * time.Second}
+	// probeLimits finds out which partitions have a backlog, and reads as little as that takes.
+	probeLimits = measureLimits{timeout: time.Minute}
+	// reportLimits is for a report. A larger backlog is stated as a lower bound and a number of offsets.
+	reportLimits = measureLimits{countBytes: 1 << 30, countFor: 10 * time.Second, timeout: 30 * time.Second}
+	// hurriedLimits is reportLimits for an operator who does not want to wait.
+	hurriedLimits = measureLimits{countBytes: 256 << 20, countFor: 2 * time.Second, timeout: 4 * time.Second}
 )
 
 // measuresAtOnce bounds the partitions that are measured at the same time.
@@ -154,22 +156,23 @@ const measuresAtOnce = 16
 // appliedPositions are the positions of a target: by source partition, and then by target partition.
 type appliedPositions map[int32]map[int32]stream.Position
 
+// appliedPositions returns how far each partition of the target has applied the streams of source table t.
 func (t *Table) appliedPositions(target []export.Header) appliedPositions {
 	all := appliedPositions{}
-	for q := range target {
-		for _, p := range t.covering(&target[q], int32(q), int32(len(target))) {
-			if all[p] == nil {
-				all[p] = map[int32]stream.Position{}
+	for holder := range target {
+		for _, source := range t.partitionsFeeding(&target[holder], int32(holder), int32(len(target))) {
+			if all[source] == nil {
+				all[source] = map[int32]stream.Position{}
 			}
-			all[p][int32(q)] = target[q].Received(t.partition(p)).Position
+			all[source][int32(holder)] = target[holder].Received(t.partition(source)).Position
 		}
 	}
 	return all
 }
 
-// ended reports whether a failover has ended a stream, and no resync has followed.
-func (h appliedPositions) ended() bool {
-	for _, positions := range h {
+// anyEndedByFailover reports whether a failover has ended a stream, and no resync has followed.
+func (all appliedPositions) anyEndedByFailover() bool {
+	for _, positions := range all {
 		if slices.ContainsFunc(slices.Collect(maps.Values(positions)), stream.Position.Ended) {
 			return true
 		}
@@ -180,7 +183,7 @@ func (h appliedPositions) ended() bool {
 // measure compares Kafka with the target's positions. It keeps the first end offset that it reads
 // of each partition, so that a source which still publishes cannot prolong a failover. It returns
 // errors.ErrUnsupported if the target's nodes cannot measure.
-func (f *failover) measure(ctx context.Context, heads []export.Header, e measureLimits) (*KafkaBacklog, error) {
+func (f *failover) measure(ctx context.Context, heads []export.Header, limits measureLimits) (*KafkaBacklog, error) {
 	nodes, ok := f.target.nodes.(Measurer)
 	if !ok {
 		return nil, errors.ErrUnsupported
@@ -189,15 +192,15 @@ func (f *failover) measure(ctx context.Context, heads []export.Header, e measure
 		f.endOffsets = map[int32]int64{}
 	}
 	all := &KafkaBacklog{}
-	held := f.lostTable.appliedPositions(heads)
+	applied := f.lostTable.appliedPositions(heads)
 	began := f.now()
-	e.bytes /= int64(len(held))
-	for todo := slices.Sorted(maps.Keys(held)); len(todo) > 0 && all.Unknown == ""; {
+	limits.countBytes /= int64(len(applied))
+	for todo := slices.Sorted(maps.Keys(applied)); len(todo) > 0 && all.Unknown == ""; {
 		n := min(len(todo), measuresAtOnce)
-		if f.since(began) >= e.count {
-			e.bytes = 0
+		if f.since(began) >= limits.countFor {
+			limits.countBytes = 0
 		}
-		found, err := f.measureSome(ctx, nodes, todo[:n], heads, held, e)
+		found, err := f.measureSome(ctx, nodes, todo[:n], heads, applied, limits)
 		if err != nil {
 			return nil, err
 		}
@@ -207,9 +210,11 @@ func (f *failover) measure(ctx context.Context, heads []export.Header, e measure
 			if b.Unknown == "" {
 				f.endOffsets[b.Partition] = b.End
 			}
-			for _, count := range b.Splits {
-				if child := b.Partition + count/2; held[child] == nil {
-					held[child] = map[int32]stream.Position{child % int32(len(heads)): stream.ChildStart(b.Last.Generation)}
+			// The backlog of a split's child counts too. The target has no position for the child yet, so it counts
+			// from its start.
+			for _, countAfterSplit := range b.Splits {
+				if child := b.Partition + countAfterSplit/2; applied[child] == nil {
+					applied[child] = map[int32]stream.Position{child % int32(len(heads)): stream.ChildStart(b.Last.Generation)}
 					todo = append(todo, child)
 				}
 			}
@@ -222,25 +227,25 @@ func (f *failover) measure(ctx context.Context, heads []export.Header, e measure
 // measureSome asks the target's nodes for the backlogs of some source partitions: concurrently, unless the clock is
 // simulated.
 func (f *failover) measureSome(
-	ctx context.Context, nodes Measurer, partitions []int32, heads []export.Header, held appliedPositions, e measureLimits,
+	ctx context.Context, nodes Measurer, partitions []int32, heads []export.Header, applied appliedPositions, limits measureLimits,
 ) ([]*export.Backlog, error) {
 	found, table := make([]*export.Backlog, len(partitions)), f.target.Table
 	var g errgroup.Group
 	var err error
 	for i, p := range partitions {
-		q := export.BacklogQuery{
+		query := export.BacklogQuery{
 			Partition: export.Partition{Table: table.ID, Partition: p % table.Partitions}, Link: f.Link, Source: f.lostTable.partition(p),
-			Held: held[p], Targets: int32(len(heads)), CountBytes: e.bytes, Cuts: f.target.Link.Point != nil, WithinMS: e.within.Milliseconds(),
+			Held: applied[p], Targets: int32(len(heads)), CountBytes: limits.countBytes, Cuts: f.target.isConsistent(), WithinMS: limits.timeout.Milliseconds(),
 		}
-		addHistory(&q, heads)
+		addHistory(&query, heads)
 		if end, ok := f.endOffsets[p]; ok {
-			q.End = &end
+			query.End = &end
 		}
 		ask := func() (err error) {
-			found[i], err = nodes.Backlog(ctx, q)
+			found[i], err = nodes.Backlog(ctx, query)
 			return err
 		}
-		if f.Clock == nil {
+		if !f.isSimulated() {
 			g.Go(ask)
 		} else if err == nil {
 			err = ask()
@@ -256,17 +261,19 @@ func (f *failover) measureSome(
 // addHistory adds to a query the source's timelines and closed timestamp that the target's partitions have applied, by
 // which the measurement detects a rollback of the source. The timestamp is left out while a bulk load or a sync holds
 // it back.
-func addHistory(q *export.BacklogQuery, heads []export.Header) {
+func addHistory(query *export.BacklogQuery, heads []export.Header) {
 	heldBack := false
-	for _, holder := range slices.Sorted(maps.Keys(q.Held)) {
-		in, seed := heads[holder].Received(q.Source), heads[holder].SeedOf(q.Source)
-		if in.Position.Index != 0 && !slices.Contains(q.Trails, in.Trail) {
-			q.Trails = append(q.Trails, in.Trail)
+	for _, holder := range slices.Sorted(maps.Keys(query.Held)) {
+		received, syncRecord := heads[holder].Received(query.Source), heads[holder].SeedOf(query.Source)
+		// A trail has the timelines of the applied entries.
+		if received.Position.Index != 0 && !slices.Contains(query.Trails, received.Trail) {
+			query.Trails = append(query.Trails, received.Trail)
 		}
-		q.Closed, heldBack = max(q.Closed, in.Closed), heldBack || in.Loading || seed != nil && !seed.Done
+		query.Closed = max(query.Closed, received.Closed)
+		heldBack = heldBack || received.Loading || syncRecord != nil && !syncRecord.Done
 	}
 	if heldBack {
-		q.Closed = 0
+		query.Closed = 0
 	}
 }
 

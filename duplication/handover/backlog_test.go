@@ -363,7 +363,7 @@ func TestPointBeyondTheListedCuts(t *testing.T) {
 			k.cut(fmt.Sprint(n), true)
 		}
 		b := k.measure(t.Context(), export.BacklogQuery{
-			Held: map[int32]stream.Position{0: at(0)}, Targets: 1, Cuts: true, CountBytes: e.bytes, WithinMS: 60_000,
+			Held: map[int32]stream.Position{0: at(0)}, Targets: 1, Cuts: true, CountBytes: e.countBytes, WithinMS: 60_000,
 		})
 		b.Partition = partition
 		for i := range b.Cuts {
@@ -371,7 +371,7 @@ func TestPointBeyondTheListedCuts(t *testing.T) {
 		}
 		return *b
 	}
-	for _, e := range []measureLimits{probing, counting} {
+	for _, e := range []measureLimits{probeLimits, reportLimits} {
 		parent := has(0, 1, 30, e)
 		parent.Splits = []int32{4}
 		for name, c := range map[string]struct {
@@ -385,8 +385,8 @@ func TestPointBeyondTheListedCuts(t *testing.T) {
 			"one ends before the other begins": {[]export.Backlog{has(0, 5, 30, e), has(1, 1, 2, e)}, false},
 			"all cuts are listed":              {[]export.Backlog{has(0, 1, 3, e), has(1, 5, 6, e)}, false},
 		} {
-			if got := (&KafkaBacklog{Partitions: c.partitions}).hasPoint(time.Time{}); got != c.want {
-				t.Errorf("%s, counting %d bytes: %t", name, e.bytes, got)
+			if got := (&KafkaBacklog{Partitions: c.partitions}).mayHaveUnreachedPoint(time.Time{}); got != c.want {
+				t.Errorf("%s, counting %d bytes: %t", name, e.countBytes, got)
 			}
 		}
 	}
@@ -553,7 +553,7 @@ func TestFailoverCountsAfterASplitOfTheTarget(t *testing.T) {
 	parent, _ := l.Heads(t.Context(), f.target.Table, false)
 	l.applied = func() int { return 0 }
 	child, _ := l.Heads(t.Context(), f.target.Table, false)
-	if b, err := f.measure(t.Context(), append(parent, child...), counting); err != nil || b.Rows == 0 || b.Rows == 20 {
+	if b, err := f.measure(t.Context(), append(parent, child...), reportLimits); err != nil || b.Rows == 0 || b.Rows == 20 {
 		t.Errorf("the child lacks its share of 20 rows, and the backlog is %s: %v", b, err)
 	}
 }

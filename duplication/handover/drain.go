@@ -35,41 +35,41 @@ const (
 // drain waits until the target has applied what Kafka had at the first measurement, or has stopped
 // making progress. A backlog of any length is waited for, also at the pace of a quota.
 func (f *failover) drain(ctx context.Context) error {
-	w := progress{at: f.now()}
+	lastProgress := progress{at: f.now()}
 	for {
 		heads, err := f.reloadHeads(ctx)
 		if err != nil {
 			return err
 		}
-		effort := probing
+		limits := probeLimits
 		if f.automatic() {
-			effort.within = automaticWithin
+			limits.timeout = automaticReadTimeout
 		}
-		backlog, err := f.measureWithSibling(ctx, heads, effort)
-		if errors.Is(err, errors.ErrUnsupported) {
+		backlog, err := f.measureWithSlowestLink(ctx, heads, limits)
+		if errors.Is(err, errors.ErrUnsupported) { // the target's nodes are of an older release
 			return f.drainByReports(ctx)
 		} else if err != nil {
 			return err
 		}
-		limit, why := stallLimit, "Kafka has more writes of cluster "+f.source.Name+", which are applied first"
+		stallTimeout, status := stallLimit, "Kafka has more writes of cluster "+f.source.Name+", which are applied first"
 		if backlog.Unknown != "" {
-			limit, why = unknownLimit, "cannot count the writes of cluster "+f.source.Name+" in Kafka: "+backlog.Unknown
+			stallTimeout, status = unknownLimit, "cannot count the writes of cluster "+f.source.Name+" in Kafka: "+backlog.Unknown
 		}
 		shortcut := "interrupt and add --now"
 		if f.automatic() {
-			limit, shortcut = automaticStall, "run pegasus site failover --now"
+			stallTimeout, shortcut = automaticStallLimit, "run pegasus site failover --now"
 		}
 		if !f.mayStillApply(backlog) {
-			if backlog.Uncounted == 0 {
+			if backlog.Uncounted == 0 { // the count is exact, so the report can reuse it
 				f.finalBacklog = backlog
 			}
 			return nil
 		}
-		f.Journal.Progress(0, 0, "", why+". To fail over without them, "+shortcut)
-		if err := f.awaitProgress(ctx, backlog, &w, limit); errors.Is(err, errAwaitsClock) {
-			return nil
-		} else if err != nil || f.since(w.at) >= limit {
-			if f.automatic() && backlog.Unknown != "" { // its report need not try again
+		f.Journal.Progress(0, 0, "", status+". To fail over without them, "+shortcut)
+		if err := f.awaitProgress(ctx, backlog, &lastProgress, stallTimeout); errors.Is(err, errAwaitsClock) {
+			return nil // a dry run may not accept the backlog's timestamps, so it cannot drain further
+		} else if err != nil || f.since(lastProgress.at) >= stallTimeout {
+			if f.automatic() && backlog.Unknown != "" { // the report need not wait for Kafka again
 				f.finalBacklog = backlog
 			}
 			return err
@@ -77,23 +77,25 @@ func (f *failover) drain(ctx context.Context) error {
 	}
 }
 
-// mayStillApply reports whether the target may still apply a part of a backlog. Records after the last
-// consistent point are never applied.
+// mayStillApply reports whether the target may still apply a part of a backlog. A target with mode: consistent applies
+// records only up to a consistent point, and only if the other links of its group can reach the same cut. An unknown
+// backlog is not Empty, so it counts as applicable.
 func (f *failover) mayStillApply(b *KafkaBacklog) bool {
-	if p := f.target.Link.Point; p != nil && b.Unknown == "" {
-		return !b.Empty() && b.hasPoint(p.To) && !f.sibling.blocksAllCuts(p, b)
+	if point := f.target.Link.Point; point != nil && b.Unknown == "" { // only a consistent link has a Point
+		return !b.Empty() && b.mayHaveUnreachedPoint(point.To) && !f.slowestLink.blocksAllCuts(point, b)
 	}
 	return !b.Empty()
 }
 
-// reloadHeads reloads the link, and returns the headers of the target's partitions.
+// reloadHeads reloads the link, and returns the headers of the target's partitions. It fails if the target's initial
+// sync has not finished.
 func (f *failover) reloadHeads(ctx context.Context) ([]export.Header, error) {
 	if err := f.target.reload(ctx); err != nil {
 		return nil, err
 	}
 	heads, err := f.target.Heads(ctx, false)
 	if err == nil {
-		_, err = f.lostTable.Held(heads)
+		_, err = f.lostTable.Held(heads) // only for that check
 	}
 	return heads, err
 }
@@ -104,9 +106,10 @@ type progress struct {
 	at      time.Time
 }
 
-// awaitProgress polls the target while it applies a backlog, and updates w whenever it advances. It returns once
-// another measurement is worth its share of a Kafka quota: when the target has reached the last records, or has paused.
-func (f *failover) awaitProgress(ctx context.Context, b *KafkaBacklog, w *progress, limit time.Duration) error {
+// awaitProgress polls the target while it applies backlog b, and updates last whenever it advances. Measurements use up
+// Kafka quota, so it returns only once the next one is useful: the target has reached the last records of b, has paused
+// or stalled, or has been polled for measureEvery.
+func (f *failover) awaitProgress(ctx context.Context, b *KafkaBacklog, last *progress, stallTimeout time.Duration) error {
 	began := f.now()
 	return f.poll(ctx, controlPoll, func() (bool, error) {
 		heads, err := f.reloadHeads(ctx)
@@ -116,110 +119,117 @@ func (f *failover) awaitProgress(ctx context.Context, b *KafkaBacklog, w *progre
 		if err != nil {
 			return false, err
 		}
-		k := &f.target.Link
-		counter, reached := progressOn(b, f.lostTable.appliedPositions(heads), k)
-		others, delayed := f.sibling.progress(ctx)
-		counter += others
-		if counter != w.counter || (delayed || throttled(k)) && b.Unknown == "" && !reached {
-			w.counter, w.at = counter, f.now()
+		link := &f.target.Link
+		counter, reachedEnd := progressOnBacklog(b, f.lostTable.appliedPositions(heads), link)
+		slowestCounter, slowestThrottled := f.slowestLink.progress(ctx)
+		counter += slowestCounter
+		waitsForQuota := (slowestThrottled || delayedByQuota(link)) && b.Unknown == "" && !reachedEnd // which is no stall
+		if counter != last.counter || waitsForQuota {
+			last.counter, last.at = counter, f.now()
 		}
-		quiet, followed := f.since(w.at), f.since(began)
-		return reached && followed >= controlPoll || min(quiet, followed) >= quietPeriod || quiet >= limit || followed >= measureEvery, nil
+		idle, polled := f.since(last.at), f.since(began)
+		finished := reachedEnd && polled >= controlPoll // not at the first poll, or the caller would measure without pause
+		paused := min(idle, polled) >= quietPeriod
+		return finished || paused || idle >= stallTimeout || polled >= measureEvery, nil
 	})
 }
 
-// progressOn returns a number that changes while the target works on a backlog, and whether the last record of each
-// partition has arrived. Later records of a source that keeps sending do not count.
-func progressOn(b *KafkaBacklog, held appliedPositions, k *admin.Link) (counter uint64, reached bool) {
-	reached = b.Unknown == ""
+// progressOnBacklog returns a number that changes while the target works on a backlog, and whether the last record of
+// each partition has arrived. Later records of a source that keeps sending do not count.
+func progressOnBacklog(b *KafkaBacklog, applied appliedPositions, link *admin.Link) (counter uint64, reachedEnd bool) {
+	reachedEnd = b.Unknown == ""
 	for _, p := range b.Partitions {
 		if p.Empty() {
 			continue
 		}
-		if p.Last == (stream.Position{}) {
+		if p.Last == (stream.Position{}) { // the last record is unknown, so it is never reached, and all progress counts
 			p.Last = stream.Position{Generation: math.MaxUint32, Index: math.MaxUint64}
 		}
-		at := slices.Collect(maps.Values(held[p.Partition]))
-		reached = reached && slices.ContainsFunc(at, func(at stream.Position) bool { return at.Compare(p.Last) >= 0 })
-		for _, at := range at {
+		positions := slices.Collect(maps.Values(applied[p.Partition]))
+		// One target partition is enough: those that get no row of the last record do not advance to it.
+		reachedEnd = reachedEnd && slices.ContainsFunc(positions, func(at stream.Position) bool { return at.Compare(p.Last) >= 0 })
+		for _, at := range positions {
 			counter += min(at.Index, p.Last.Index)
 		}
-		for _, r := range reports(k) {
-			if r.Partition == p.Partition {
+		for _, r := range applierReports(link) {
+			if r.Partition == p.Partition { // reading ahead and scanning for cuts are progress too
 				counter += min(r.ReadIndex, p.Last.Index) + min(r.ScannedIndex, p.Last.Index)
 			}
 		}
 	}
-	return counter, reached
+	return counter, reachedEnd
 }
 
-// reports returns the statuses of the partitions that a link's target receives.
-func reports(k *admin.Link) []admin.LinkReport {
+// applierReports returns the status of the applier of each source partition, at a link's target.
+func applierReports(k *admin.Link) []admin.LinkReport {
 	if k.In == nil {
 		return nil
 	}
 	return k.In.Reports
 }
 
-// forked reports whether the topic has another history of the source than the target.
-func forked(k *admin.Link) bool {
-	return slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool {
+// sourceLostHistory reports whether a sync (LinkDiverged) or an applier (Regression) has found that the source no
+// longer has the history that the target has applied.
+func sourceLostHistory(k *admin.Link) bool {
+	return slices.ContainsFunc(applierReports(k), func(r admin.LinkReport) bool {
 		return r.State == metaapi.LinkDiverged || applier.State(r.State) == applier.Regression
 	})
 }
 
-// throttled reports whether a Kafka quota holds up a partition that has more to read. One throttle
+// delayedByQuota reports whether a Kafka quota holds up a partition that has more to read. One throttle
 // time can be longer than stallLimit.
-func throttled(k *admin.Link) bool {
-	return slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return r.Throttled && r.Unread })
+func delayedByQuota(k *admin.Link) bool {
+	return slices.ContainsFunc(applierReports(k), func(r admin.LinkReport) bool { return r.Throttled && r.Unread })
 }
 
 // drainByReports is drain for nodes that cannot measure. It waits until the applier of each partition
 // has once been at the end of the topic with nothing queued.
 func (f *failover) drainByReports(ctx context.Context) error {
 	f.caughtUp = map[int32]bool{}
-	if err := f.settleAll(ctx); err != nil { // reports are up to a second old
+	if err := f.awaitRecordsInFlight(ctx); err != nil { // reports are up to a second old
 		return err
 	}
-	w := progress{at: f.now()}
+	lastProgress := progress{at: f.now()}
 	return f.poll(ctx, controlPoll, func() (bool, error) {
 		if err := f.target.reload(ctx); err != nil {
 			return false, err
 		}
-		k, counter := &f.target.Link, uint64(0)
-		for _, r := range reports(k) {
-			if f.caughtUp[r.Partition] = f.caughtUp[r.Partition] || atEnd(k, r); !f.caughtUp[r.Partition] {
+		link, counter := &f.target.Link, uint64(0)
+		for _, r := range applierReports(link) {
+			f.caughtUp[r.Partition] = f.caughtUp[r.Partition] || applierIsAtEnd(link, r)
+			if !f.caughtUp[r.Partition] {
 				counter += r.Index + r.ReadIndex + r.ScannedIndex + r.Bytes
 			}
 		}
-		if counter != w.counter || throttled(k) {
-			w.counter, w.at = counter, f.now()
+		if counter != lastProgress.counter || delayedByQuota(link) {
+			lastProgress.counter, lastProgress.at = counter, f.now()
 		}
-		return !f.reportsBacklog() || f.since(w.at) >= stallLimit, nil
+		return !f.anyApplierBehind() || f.since(lastProgress.at) >= stallLimit, nil
 	})
 }
 
-// atEnd reports whether an applier has seen the end of its topic, and has applied all that it will.
-func atEnd(k *admin.Link, r admin.LinkReport) bool {
+// applierIsAtEnd reports whether an applier is healthy, has read to the end of its topic, and has applied all that it
+// will. Silent is healthy: it only means that no record has arrived for a while.
+func applierIsAtEnd(k *admin.Link, r admin.LinkReport) bool {
 	if state := applier.State(r.State); state != applier.Running && state != applier.Silent || r.Unread {
 		return false
 	}
-	if p := k.Point; p != nil {
-		return p.To.IsZero() && !p.More
+	if p := k.Point; p != nil { // mode: consistent, in which the records after the last cut stay queued
+		return p.To.IsZero() && !p.More // no cut is being applied, and no later one is available
 	}
 	return r.QueuedBytes == 0
 }
 
-// reportsBacklog reports whether an applier has not been at the end of its topic in this failover.
-func (f *failover) reportsBacklog() bool {
+// anyApplierBehind reports whether an applier has not been at the end of its topic in this failover.
+func (f *failover) anyApplierBehind() bool {
 	k := &f.target.Link
-	return k.In != nil && len(k.In.Reports) == 0 ||
-		slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return !f.caughtUp[r.Partition] && !atEnd(k, r) })
+	noReportsYet := k.In != nil && len(k.In.Reports) == 0
+	return noReportsYet || slices.ContainsFunc(applierReports(k), func(r admin.LinkReport) bool { return !f.caughtUp[r.Partition] && !applierIsAtEnd(k, r) })
 }
 
-// settleAll gives records that are on their way a few seconds to arrive.
-func (f *failover) settleAll(ctx context.Context) error {
-	if err := f.settlePoint(ctx); err != nil {
+// awaitRecordsInFlight gives records that are on their way a few seconds to arrive.
+func (f *failover) awaitRecordsInFlight(ctx context.Context) error {
+	if err := f.awaitStablePoint(ctx); err != nil {
 		return err
 	}
 	_, err := f.settle(ctx, settleLimit, func(ctx context.Context) ([]Origin, error) {
@@ -232,25 +242,27 @@ func (f *failover) settleAll(ctx context.Context) error {
 	return err
 }
 
-// settlePoint waits until a table with mode: consistent has stayed at one point for a while.
-func (f *failover) settlePoint(ctx context.Context) error {
+// awaitStablePoint waits until a table with mode: consistent has stayed at one point for pointSettled, but at most for
+// pointLimit. A point's At is the last cut reached, To the cut being applied, and More says that a later cut is
+// available.
+func (f *failover) awaitStablePoint(ctx context.Context) error {
 	began := f.now()
 	changed := f.now()
 	last := f.target.Link.Point
-	if last == nil {
+	if last == nil { // the link is not consistent
 		return nil
 	}
 	return f.poll(ctx, controlPoll, func() (bool, error) {
 		err := f.target.reload(ctx)
-		p := f.target.Link.Point
-		if err != nil || p == nil {
+		point := f.target.Link.Point
+		if err != nil || point == nil {
 			return true, err
 		}
-		if p.At != last.At || p.To != last.To || p.More {
-			last, changed = p, f.now()
+		if point.At != last.At || point.To != last.To || point.More {
+			last, changed = point, f.now()
 		}
-		resting := last.To.IsZero() || f.target.Link.Paused != "" // that step continues after the fence
-		return f.since(began) >= pointLimit || resting && f.since(changed) >= pointSettled, nil
+		idle := last.To.IsZero() || f.target.Link.Paused != "" // a paused link applies the rest of its cut after the fence
+		return f.since(began) >= pointLimit || idle && f.since(changed) >= pointSettled, nil
 	})
 }
 
@@ -262,9 +274,9 @@ func newestPoint(p *admin.Point) time.Time {
 	return p.At
 }
 
-// describeUnapplied describes the source's writes that the target could still apply, and how; "" if there are none.
-// pending is the result of mayStillApply.
-func (f *failover) describeUnapplied(ctx context.Context, b *KafkaBacklog, pending bool) (string, error) {
+// describeUnapplied tells the operator which writes of the source the target could still apply, and how; "" if there
+// are none. applicable is the result of mayStillApply. The link's Point is nil unless it has mode: consistent.
+func (f *failover) describeUnapplied(ctx context.Context, b *KafkaBacklog, applicable bool) (string, error) {
 	switch k := &f.target.Link; {
 	case k.Paused != "" && k.Point != nil && b.Loads > 0:
 		return fmt.Sprintf("link %s is paused here, and Kafka has a bulk load of %s: pegasus link resume %s applies the writes before it, "+
@@ -274,11 +286,11 @@ func (f *failover) describeUnapplied(ctx context.Context, b *KafkaBacklog, pendi
 			"from before that", k.Name, f.source.Name, k.Name), nil
 	case k.Paused != "":
 		return fmt.Sprintf("link %s is paused here, and Kafka may have more writes of %s: pegasus link resume %s applies them", k.Name, f.source.Name, k.Name), nil
-	case pending && b.Unknown != "":
+	case applicable && b.Unknown != "":
 		return fmt.Sprintf("it is unknown how many writes of %s are in Kafka and not applied (%s): see pegasus link status %s", f.source.Name, b.Unknown, k.Name), nil
-	case pending && k.Point != nil:
+	case applicable && k.Point != nil:
 		return fmt.Sprintf("the table has not reached the last consistent point of %s: see pegasus link status %s", f.source.Name, k.Name), nil
-	case pending:
+	case applicable:
 		return fmt.Sprintf("Kafka has writes of %s that are not applied yet (%s): see pegasus link status %s", f.source.Name, b, k.Name), nil
 	case k.Point != nil && newestPoint(k.Point).IsZero() && b.Unknown == "" && !b.Empty():
 		return fmt.Sprintf("the table is at no consistent point, and Kafka has writes of %s (%s) that lead to none: "+

@@ -15,7 +15,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// failback is a Job of KindFailback. returned is the cluster that was lost, and serving the one that took over.
+// failback is a Job of KindFailback. returned is the cluster that was lost, and serving the one that took over. Reverts
+// is the id of the failover that the operator has named, or 0. The first step stores the id of the failover to revert
+// in State.Fence, and the id of the serving cluster in State.Serving.
 type failback struct {
 	*Job
 	returned, serving *Site
@@ -50,9 +52,11 @@ func (j *Job) PlanFailback(ctx context.Context) (FailbackPlan, error) {
 		return FailbackPlan{}, err
 	}
 	err := f.check(ctx)
-	since := min(f.State.Fence, j.now().Unix()) // a failover is numbered by its time
+	since := min(f.State.Fence, j.now().Unix()) // a failover's id is its time
+	// TurnedAt is when the returned cluster gave up its token. It counts only if the failover caused that, not a
+	// switchover.
 	if k := &f.returned.Link; k.HasHandedOver() && (k.NeedsFailback() || f.rollbackHasBegun()) {
-		since = min(since, k.TurnedAt.Unix()) // which is otherwise that of a switchover
+		since = min(since, k.TurnedAt.Unix())
 	}
 	return FailbackPlan{f.returned.Name, f.returned.Link.Table, f.serving.Name, f.returned.Meta, f.State.Fence, f.failbackWasForgotten(), time.Unix(since, 0)}, err
 }
@@ -62,20 +66,23 @@ func (f *failback) reload(ctx context.Context) (err error) {
 	if f.returned, f.serving, err = f.Sites(ctx); err != nil {
 		return err
 	}
-	// Each may have failed over from the other. The later failover counts.
-	a, b := &f.returned.Link, &f.serving.Link
-	serves := a.HasFencedPeer() && (!b.HasFencedPeer() || admin.Overrules(a.GivenUps, f.returned.ID, b.GivenUps, f.serving.ID))
-	if f.State.Serving == f.returned.ID || f.State.Serving == 0 && serves {
-		f.returned, f.serving = f.serving, f.returned
+	// Each may have failed over from the other. The later failover counts, unless the job has already stored who
+	// serves.
+	here, there := f.returned, f.serving
+	tookOverHere := here.Link.HasFencedPeer() &&
+		(!there.Link.HasFencedPeer() || admin.Overrules(here.failoverID(), here.ID, there.failoverID(), there.ID))
+	if f.State.Serving == here.ID || f.State.Serving == 0 && tookOverHere {
+		f.returned, f.serving = there, here
 	}
 	return f.checkNotSuperseded()
 }
 
-// checkNotSuperseded fails if there was another failover since the job began (handover.T4).
+// checkNotSuperseded fails if either cluster has made another failover since the one that the job reverts
+// (handover.T4).
 func (f *failback) checkNotSuperseded() error {
-	fence, other := cmp.Or(f.State.Fence, f.Reverts), &f.returned.Link
-	overruled := other.HasFencedPeer() && admin.Overrules(other.GivenUps, f.returned.ID, fence, f.serving.ID)
-	if fence != 0 && (f.serving.Link.GivenUps != fence || overruled) {
+	id := cmp.Or(f.State.Fence, f.Reverts) // 0 = the job has not chosen a failover yet
+	returnedFailedOverLater := f.returned.Link.HasFencedPeer() && admin.Overrules(f.returned.failoverID(), f.returned.ID, id, f.serving.ID)
+	if id != 0 && (f.serving.failoverID() != id || returnedFailedOverLater) {
 		return stopf("link %s has failed over again since this failback began: repeat pegasus site failback --link %s", f.Link, f.Link)
 	}
 	return nil
@@ -87,8 +94,8 @@ func (f *failback) check(ctx context.Context) error {
 	if f.resumed && f.Reverts == 0 { // the latest failover may be another one by now
 		return stopf("the failback was interrupted before it changed anything: repeat it")
 	}
-	if by := cmp.Or(serving.Link.Roles().Follows, returned.Link.Roles().Follows); by != "" && !serving.Link.HasFencedPeer() {
-		return refusef("cluster %s has failed over, and link %s only follows it: run pegasus site failback there", by, f.Link)
+	if thirdCluster := cmp.Or(serving.Link.Roles().Follows, returned.Link.Roles().Follows); thirdCluster != "" && !serving.Link.HasFencedPeer() {
+		return refusef("cluster %s has failed over, and link %s only follows it: run pegasus site failback there", thirdCluster, f.Link)
 	}
 	if !serving.Link.HasFencedPeer() {
 		return refusef("link %s has not failed over at %s or %s: there is nothing to fail back", f.Link, returned.Name, serving.Name)
@@ -102,14 +109,15 @@ func (f *failback) check(ctx context.Context) error {
 			return refusef("link %s is paused at cluster %s: run pegasus link resume %s there", f.Link, end.Name, f.Link)
 		}
 	}
-	f.State.Serving, f.State.Fence = serving.ID, serving.Link.GivenUps
+	f.State.Serving, f.State.Fence = serving.ID, serving.failoverID()
 	return f.checkReconciled(ctx)
 }
 
-// checkReconciled refuses to roll back writes that another surviving cluster may have received.
+// checkReconciled refuses to roll back writes that another surviving cluster may have received. The serving cluster
+// must first have requested those writes from every survivor, and finished the resyncs.
 func (f *failback) checkReconciled(ctx context.Context) error {
 	roles := f.serving.Link.Roles()
-	for _, n := range roles.Needs {
+	for _, n := range roles.Needs { // what the serving cluster lacks on its other links
 		if n.Kind == admin.NeedFailback {
 			return refusef("cluster %s has failed over from %s since, and may have more of the writes: first run pegasus site failback --link %s", n.Remote, f.serving.Name, n.Link)
 		}
@@ -124,7 +132,7 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 	}
 	heads, err := f.serving.Heads(ctx, false)
 	for _, k := range others {
-		if resyncing(&k, heads) {
+		if syncIsPending(&k, heads) {
 			return refusef("cluster %s is still resyncing the writes of %s that %s received: wait until link %s is running there, or remove it if %s is lost too",
 				f.serving.Name, f.returned.Name, k.Remote, k.Name, k.Remote)
 		}
@@ -132,33 +140,37 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 	return err
 }
 
-// resyncing reports whether the latest resync of a link has yet to finish, or to begin, for some of the keys.
-// It asks for the records that the link's source table must have, so those of a replaced table play no part.
-func resyncing(k *admin.Link, heads []export.Header) bool {
-	if k.Inbound == nil {
+// syncIsPending reports whether the latest requested sync of a link has yet to finish, or to begin, at any of the
+// target's partitions. It looks only for the sync records that the link's present source table must have, and so
+// ignores those of a replaced table.
+func syncIsPending(link *admin.Link, heads []export.Header) bool {
+	if link.Inbound == nil {
 		return false
 	}
-	in, err := links.ParseInboundConfig(k.Inbound.Config)
+	in, err := links.ParseInboundConfig(link.Inbound.Config)
 	if err != nil {
 		return true // this release cannot tell
 	}
-	source, incarnation := Table{Cluster: k.RemoteID, ID: in.SourceTableID, Partitions: in.SourcePartitions}, ""
+	source, incarnation := Table{Cluster: link.RemoteID, ID: in.SourceTableID, Partitions: in.SourcePartitions}, ""
 	for q := range heads {
-		for _, p := range source.covering(&heads[q], int32(q), int32(len(heads))) {
-			s := heads[q].SeedOf(source.partition(p))
-			if s == nil || !s.Done || s.MissedSplit || s.Number < k.Seed {
+		for _, p := range source.partitionsFeeding(&heads[q], int32(q), int32(len(heads))) {
+			record := heads[q].SeedOf(source.partition(p))
+			// After a missed split the position is unusable. Number and Seed are the ids of the stored and of the
+			// requested sync.
+			if record == nil || !record.Done || record.MissedSplit || record.Number < link.Seed {
 				return true
 			}
-			if incarnation = cmp.Or(incarnation, s.Incarnation); s.Incarnation != "" && s.Incarnation != incarnation {
-				return true // a successor with the same id has overwritten only some records
+			if incarnation = cmp.Or(incarnation, record.Incarnation); record.Incarnation != "" && record.Incarnation != incarnation {
+				return true // a new source table with the same id has replaced only some of the records
 			}
 		}
 	}
 	return false
 }
 
-// failbackWasForgotten reports whether the failover was reverted before, and the writes have moved back since. The
-// other cluster was put back to disks from before that, so only its fence is left to lift.
+// failbackWasForgotten reports whether this failover was reverted before, and the writes have moved back to the
+// returned cluster since. The serving cluster has then been restored from disks that predate that failback. Nothing
+// must be rolled back, and only its fence is left to lift.
 func (f *failback) failbackWasForgotten() bool {
 	return f.rollbackHasBegun() && f.returned.Link.Writable()
 }
@@ -166,8 +178,8 @@ func (f *failback) failbackWasForgotten() bool {
 // rollbackHasBegun reports whether the returned cluster has begun its rollback for the failover.
 func (f *failback) rollbackHasBegun() bool {
 	k := &f.returned.Link
-	if k.Failovers == nil { // an earlier release knows only the order
-		return k.Yield >= f.State.Fence
+	if k.Failovers == nil { // an earlier release stores only the highest id
+		return f.returned.failbackID() >= f.State.Fence
 	}
 	return slices.Contains(k.Failovers.Reverted, f.State.Fence)
 }
@@ -182,34 +194,37 @@ func (f *failback) rollBack(ctx context.Context) error {
 	}
 	var peerFailoverID int64
 	if !f.rollbackHasBegun() {
-		peerFailoverID = max(f.State.Fence, f.returned.Link.Yield+1) // an earlier rollback may have had a higher number
+		peerFailoverID = max(f.State.Fence, f.returned.failbackID()+1) // an earlier rollback may have had a higher id
 	}
 	if err := f.returned.redirect(ctx, peerFailoverID); err != nil {
 		return err
 	}
-	if err := f.serving.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil { // if its failover did not finish
+	// The serving cluster takes the token, in case its failover did not finish.
+	if err := f.serving.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil {
 		return err
 	}
 	if limit := f.serving.Link.ClockAccepted; limit.After(f.returned.Link.ClockAccepted) {
-		// The serving cluster stamps its writes after those that it accepted. An older release cannot be
-		// told, and then waits for its clock.
+		// The serving cluster has accepted timestamps ahead of its clock, and stamps its own writes after them. The
+		// returned cluster must accept those too. An older release refuses the request, and waits for its clock.
 		if err := f.returned.acceptClock(ctx, limit, math.MaxInt64); err != nil && !IsRefused(err) {
 			return err
 		}
 	}
-	numbers := []int64{f.State.Fence} // the first starts the rollback, and the others are only remembered
+	// Yield requests the rollback for a failover. The first id starts it. The others are earlier ids of a repeated
+	// failover, and are only recorded as reverted.
+	failoverIDs := []int64{f.State.Fence}
 	if past := f.serving.Link.Failovers; past != nil {
-		numbers = append(numbers, past.Repeats...)
+		failoverIDs = append(failoverIDs, past.Repeats...)
 	}
-	for _, number := range numbers {
-		if err := f.returned.control.Yield(ctx, f.Link, number, f.By, f.Why); err != nil {
+	for _, id := range failoverIDs {
+		if err := f.returned.control.Yield(ctx, f.Link, id, f.By, f.Why); err != nil {
 			return err
 		}
 	}
 	if err := f.returned.reload(ctx); err != nil {
 		return err
 	}
-	return f.awaitResync(ctx, f.returned, f.serving, max(f.State.Fence, f.returned.Link.Yield))
+	return f.awaitResync(ctx, f.returned, f.serving, max(f.State.Fence, f.returned.failbackID()))
 }
 
 // rejoin lifts the fence, and waits until the serving cluster applies the other one's stream again.
@@ -219,7 +234,7 @@ func (f *failback) rejoin(ctx context.Context) error {
 	}
 	err := f.awaitResync(ctx, f.serving, f.returned, 0)
 	if err == nil {
-		f.awaitConfirmed(ctx, f.returned)
+		f.awaitWriterHeard(ctx, f.returned)
 	}
 	return err
 }
@@ -242,11 +257,13 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, failbackID i
 		}
 		done := 0
 		for i := range heads {
-			if resynced(&heads[i], to, from, failbackID) {
+			if hasResynced(&heads[i], to, from, failbackID) {
 				done++
 			}
 		}
 		f.Journal.Progress(int64(done), int64(len(heads)), "partitions", resyncText(to, from))
+		// Either state means that the resync waits for an operator. Without a failbackID, rejoin has already lifted the
+		// fence.
 		if in := to.Link.In; done < len(heads) && in != nil && in.State == metaapi.LinkDiverged {
 			return false, refusef("%s has rows that %s has lost: resolve that as pegasus link status %s says, and repeat the failback", to.Name, from.Name, f.Link)
 		}
@@ -261,7 +278,7 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, failbackID i
 // resyncText describes a resync, and the error that holds it up.
 func resyncText(to, from *Site) string {
 	text := fmt.Sprintf("resyncing %s from %s", to.Name, from.Name)
-	for _, r := range reports(&to.Link) {
+	for _, r := range applierReports(&to.Link) {
 		if r.SyncFailure() != "" {
 			return fmt.Sprintf("%s, retrying after an error: %s. If this lasts, run pegasus link status %s", text, r.LastError, to.Link.Name)
 		}
@@ -269,18 +286,20 @@ func resyncText(to, from *Site) string {
 	return text
 }
 
-// resynced reports whether the partition with header h has finished a sync from every source partition that has rows
-// for it, and with that sync has rolled back for failbackID.
-func resynced(h *export.Header, to, from *Site, failbackID int64) bool {
+// hasResynced reports whether the partition with header h has finished a sync from every source partition that has rows
+// for it, and applies their streams again. The syncs must have rolled back for failbackID, or a later failback.
+func hasResynced(h *export.Header, to, from *Site, failbackID int64) bool {
 	source := Table{Cluster: from.ID, ID: from.Table.ID, Partitions: from.Table.Partitions}
-	if to.Link.Inbound != nil { // the source may have split since the link was applied
+	if to.Link.Inbound != nil { // start from the count before any splits since the link was applied
 		if in, err := links.ParseInboundConfig(to.Link.Inbound.Config); err == nil && stream.SplitsTo(in.SourcePartitions, source.Partitions) {
 			source.Partitions = in.SourcePartitions
 		}
 	}
-	for _, p := range source.covering(h, h.Partition, cmp.Or(h.Partitions, to.Table.Partitions)) {
-		in, seed := h.Received(source.partition(p)), h.SeedOf(source.partition(p))
-		if in.Source.Cluster == 0 || in.Position.Ended() || seed == nil || !seed.Done || seed.MissedSplit || seed.Yield < failbackID {
+	for _, p := range source.partitionsFeeding(h, h.Partition, cmp.Or(h.Partitions, to.Table.Partitions)) {
+		in, record := h.Received(source.partition(p)), h.SeedOf(source.partition(p))
+		applies := in.Source.Cluster != 0 && !in.Position.Ended()     // it has a position, which no failover has ended
+		synced := record != nil && record.Done && !record.MissedSplit // a missed split needs another sync
+		if !applies || !synced || record.Yield < failbackID {
 			return false
 		}
 	}

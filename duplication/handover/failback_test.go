@@ -19,18 +19,18 @@ func TestResynced(t *testing.T) {
 		head.Seeds = append(head.Seeds, seeding)
 	}
 	add(1, stream.Seeding{Done: true, Yield: 5})
-	if resynced(&head, to, from, 5) {
+	if hasResynced(&head, to, from, 5) {
 		t.Error("partition 3 has rows for it as well")
 	}
 	add(3, stream.Seeding{Done: true, Yield: 4})
-	if resynced(&head, to, from, 5) {
+	if hasResynced(&head, to, from, 5) {
 		t.Error("partition 3 has brought its rows before the cluster had to give way")
 	}
-	if !resynced(&head, to, from, 4) {
+	if !hasResynced(&head, to, from, 4) {
 		t.Error("all rows are there")
 	}
 	head.Seeds[1].Done = false
-	if resynced(&head, to, from, 0) {
+	if hasResynced(&head, to, from, 0) {
 		t.Error("a seed goes on")
 	}
 }
@@ -67,7 +67,7 @@ func TestResyncNeedsEveryPartitionOfTheLinkedTable(t *testing.T) {
 			s.Source, s.Incarnation = stream.PartitionOf{Cluster: 3, Table: r.table, Partition: r.partition}, r.incarnation
 			h.Seeds, h.Inbound = append(h.Seeds, s), append(h.Inbound, export.Inbound{Source: s.Source, Partitions: r.count})
 		}
-		if got := resyncing(k, []export.Header{h}); got != c.want {
+		if got := syncIsPending(k, []export.Header{h}); got != c.want {
 			t.Errorf("%s: resyncing is %t", name, got)
 		}
 	}

@@ -67,30 +67,32 @@ func (r *FailoverReport) LacksLoad() bool {
 	return slices.ContainsFunc(r.Partitions, func(o Origin) bool { return o.Loading })
 }
 
-// endAt replaces the planned consistent point with the one that the table has reached. p is nil if the
-// link does not have mode: consistent, or has it no longer.
+// endAt replaces the report's planned consistent point with the one that the table has reached. p is nil if the link
+// does not have mode: consistent, or has it no longer. If the plan was for a consistent link, a table without a point
+// is torn.
 func (r *FailoverReport) endAt(p *admin.Point) {
-	consistent := r.Torn || !r.Point.IsZero()
+	plannedConsistent := r.Torn || !r.Point.IsZero()
 	r.Point, r.PointPending = (time.Time{}), false
 	if p != nil {
 		r.Point = p.At
 	}
-	r.Torn = consistent && r.Point.IsZero()
+	r.Torn = plannedConsistent && r.Point.IsZero()
 }
 
-// failover is a Job of KindFailover.
+// failover is a Job of KindFailover. State.Fence is the id of the failover that the job makes, and State.FenceBefore
+// that of the link's previous failover. Now and Force are the operator's flags --now and --force.
 type failover struct {
 	*Job
 	target    *Site
 	source    admin.Remote
 	lostTable Table
-	filtered  bool
+	filtered  bool // the link has hash_key_prefixes
 
 	endOffsets           map[int32]int64 // Kafka's end offsets when the failover began, by source partition
 	finalBacklog         *KafkaBacklog   // what a complete drain has left in Kafka
-	missingEarlierWrites string          // see findMissingEarlierWrites
-	caughtUp             map[int32]bool  // see drainByReports
-	sibling              *sibling        // as of the last measurement; nil if that needed none
+	missingEarlierWrites string          // why the target may lack writes of an earlier writer; "" = it has them
+	caughtUp             map[int32]bool  // by source partition: its applier has been at the end of the topic
+	slowestLink          *slowestLink    // of a consistent group, as of the last measurement; nil if that needed none
 }
 
 const stepFencing = "fencing"
@@ -102,9 +104,9 @@ func (f *failover) steps() ([]step, func(context.Context) error) {
 	}
 	return []step{
 		{name: "draining", what: draining, do: f.check},
-		{name: stepFencing, what: "fencing off the source", do: f.fence, decided: true, retried: true},
-		{name: "promoting", what: "opening the table for writes", do: f.promote, decided: true, retried: true},
-		{name: "reconciling", what: "reconciling the surviving clusters", do: f.reconcile, decided: true},
+		{name: stepFencing, what: "fencing off the source", do: f.fence, irrevocable: true, retried: true},
+		{name: "promoting", what: "opening the table for writes", do: f.promote, irrevocable: true, retried: true},
+		{name: "reconciling", what: "reconciling the surviving clusters", do: f.reconcile, irrevocable: true},
 	}, f.reload
 }
 
@@ -112,7 +114,7 @@ func (f *failover) steps() ([]step, func(context.Context) error) {
 // waits for the backlog and refuses what the job would refuse.
 func (j *Job) PlanFailover(ctx context.Context, check bool) (*FailoverReport, error) {
 	plan := *j
-	plan.Kind, plan.planning = KindFailover, true
+	plan.Kind, plan.dryRun = KindFailover, true
 	f := &failover{Job: &plan}
 	if err := f.reload(ctx); err != nil {
 		return nil, err
@@ -121,15 +123,15 @@ func (j *Job) PlanFailover(ctx context.Context, check bool) (*FailoverReport, er
 		err := f.check(ctx)
 		return f.State.Failover, err
 	}
-	if err := f.settleAll(ctx); err != nil {
+	if err := f.awaitRecordsInFlight(ctx); err != nil {
 		return nil, err
 	}
-	r, err := f.report(ctx, counting)
+	r, err := f.report(ctx, reportLimits)
 	if err != nil {
 		return nil, err
 	}
 	r.SourceAnswers = !j.Force && j.Network.Answers(ctx, f.source)
-	if err = f.checkRoles(ctx, r.SourceAnswers); err == nil && !f.drainable(r) {
+	if err = f.checkRoles(ctx, r.SourceAnswers); err == nil && !f.wouldDrainBacklog(r) {
 		err = f.checkBacklog(r)
 	}
 	if err != nil {
@@ -138,11 +140,15 @@ func (j *Job) PlanFailover(ctx context.Context, check bool) (*FailoverReport, er
 	return r, nil
 }
 
-// drainable reports whether the job would apply the backlog that a plan has found. A plan does not wait for that.
-func (f *failover) drainable(r *FailoverReport) bool {
+// wouldDrainBacklog reports whether the job would apply the backlog that a dry run has found, so that the backlog is no
+// reason for a refusal. Waiting brings neither an earlier writer's rows nor a missing bulk load, and needs appliers
+// that advance by themselves.
+func (f *failover) wouldDrainBacklog(r *FailoverReport) bool {
 	k := &f.target.Link
-	return k.Paused == "" && f.missingEarlierWrites == "" && r.Kafka != nil && r.Kafka.Unknown == "" && f.mayStillApply(r.Kafka) && !r.LacksLoad() &&
-		!slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return !linkverdict.Drains(r.State) })
+	backlogIsKnown := r.Kafka != nil && r.Kafka.Unknown == ""
+	isStuck := func(r admin.LinkReport) bool { return !linkverdict.Drains(r.State) }
+	return k.Paused == "" && f.missingEarlierWrites == "" && backlogIsKnown && f.mayStillApply(r.Kafka) && !r.LacksLoad() &&
+		!slices.ContainsFunc(applierReports(k), isStuck)
 }
 
 // reload reads the link at the target, and finds the lost source and its table there.
@@ -165,25 +171,26 @@ func (f *failover) reload(ctx context.Context) (err error) {
 	return f.target.reachNodes(ctx, f.Network)
 }
 
-// check applies the backlog and records the recovery point. Force holds for the first attempt only
-// (handover.T4).
+// check applies the backlog, records the recovery point, and refuses a failover that would lose more than the operator
+// has accepted. Force holds for the first attempt only: by a later one, the source may have recovered (handover.T4).
 func (f *failover) check(ctx context.Context) (err error) {
 	if f.automatic() {
 		return f.checkAutomatic(ctx)
 	}
-	if err := f.checkRoles(ctx, (!f.Force || f.resumed) && f.Network.Answers(ctx, f.source)); err != nil {
+	forced := f.Force && !f.resumed
+	if err := f.checkRoles(ctx, !forced && f.Network.Answers(ctx, f.source)); err != nil {
 		return err
 	}
-	effort := counting
-	if k := &f.target.Link; f.Now || k.PeerIsLost() || k.Paused != "" {
-		effort, err = hurried, f.settleAll(ctx)
+	limits := reportLimits
+	if link := &f.target.Link; f.Now || link.PeerIsLost() || link.Paused != "" { // no drain is wanted, or the appliers are stopped
+		limits, err = hurriedLimits, f.awaitRecordsInFlight(ctx)
 	} else if err = f.drain(ctx); err == nil {
-		err = f.settlePoint(ctx)
+		err = f.awaitStablePoint(ctx)
 	}
 	if err != nil {
 		return err
 	}
-	r, err := f.report(ctx, effort)
+	r, err := f.report(ctx, limits)
 	if err != nil {
 		return err
 	}
@@ -191,14 +198,14 @@ func (f *failover) check(ctx context.Context) (err error) {
 		return err
 	}
 	f.State.Failover = r
-	f.State.FenceBefore = f.target.Link.GivenUps
-	f.State.Drains = f.mayDrainSource(r)
+	f.State.FenceBefore = f.target.failoverID()
+	f.State.Drains = f.drainsAfterFence(r)
 	return nil
 }
 
 // checkRoles refuses a failover that is unnecessary, could leave two writers, or would not end with one.
-func (f *failover) checkRoles(ctx context.Context, answers bool) error {
-	if answers {
+func (f *failover) checkRoles(ctx context.Context, sourceAnswers bool) error {
+	if sourceAnswers {
 		if f.target.Link.HasFencedPeer() {
 			return refusef("link %s has failed over here before, and cluster %s answers again: run pegasus site failback --link %s. "+
 				"--force repeats the failover, and overrules one that was made there since", f.Link, f.source.Name, f.Link)
@@ -206,14 +213,14 @@ func (f *failover) checkRoles(ctx context.Context, answers bool) error {
 		return refusef("cluster %s answers: use pegasus site switch --link %s, which loses no writes. Add --force if its clients cannot reach it, or it has lost a partition or its rows",
 			f.source.Name, f.Link)
 	}
-	if _, err := f.planTakeover(ctx, f.target); err != nil {
+	if _, err := f.planTakeover(ctx, f.target); err != nil { // can the target get the tokens of the table's other links?
 		return err
 	}
 	if err := f.checkWitness(); err != nil {
 		return err
 	}
 	if risk := f.target.Link.Roles().Risk; risk != "" && !f.RiskTwoWriters {
-		return &stopError{&linkrole.RiskError{Link: f.Link, Risk: risk}, true}
+		return asRefusal(&linkrole.RiskError{Link: f.Link, Risk: risk})
 	}
 	return nil
 }
@@ -229,54 +236,57 @@ func (f *failover) checkWitness() error {
 
 // checkBacklog refuses a failover that would leave writes unapplied, unless the operator has asked for that.
 func (f *failover) checkBacklog(r *FailoverReport) error {
-	if r.ToCome != "" && !f.Now && !(f.planning && skewed(&f.target.Link)) { // the job accepts the timestamps
+	// A dry run cannot apply records whose timestamps are too far ahead, but the job would accept them.
+	onlyDryRunIsBlocked := f.dryRun && refusesTimestamps(&f.target.Link)
+	if r.ToCome != "" && !f.Now && !onlyDryRunIsBlocked {
 		return refusef("%s. --now fails over without these writes", r.ToCome)
 	}
 	return nil
 }
 
 // report describes the target as it is now. Its positions only advance, so a failover loses no more.
-func (f *failover) report(ctx context.Context, e measureLimits) (*FailoverReport, error) {
+func (f *failover) report(ctx context.Context, limits measureLimits) (*FailoverReport, error) {
 	heads, err := f.reloadHeads(ctx)
 	if err != nil {
 		return nil, err
 	}
-	k, r := &f.target.Link, &FailoverReport{Link: f.Link, Lost: f.source.Name, Now: f.Now, Filtered: f.filtered}
+	link, r := &f.target.Link, &FailoverReport{Link: f.Link, Lost: f.source.Name, Now: f.Now, Filtered: f.filtered}
 	if r.Partitions, err = f.lostTable.Held(heads); err != nil {
 		return nil, err
 	}
-	r.Repeated = k.PeerIsLost() || f.lostTable.appliedPositions(heads).ended()
-	if !k.PeerIsLost() {
-		if err := f.reportBacklog(ctx, r, heads, e); err != nil {
+	r.Repeated = link.PeerIsLost() || f.lostTable.appliedPositions(heads).anyEndedByFailover()
+	if !link.PeerIsLost() {
+		if err := f.addBacklogToReport(ctx, r, heads, limits); err != nil {
 			return nil, err
 		}
 	}
-	r.KafkaUnreachable = k.In != nil && k.In.States[string(applier.SourceUnreachable)] > 0
+	r.KafkaUnreachable = link.In != nil && link.In.States[string(applier.SourceUnreachable)] > 0
 	oldest, latest := hlc.MaxTimestamp, hlc.Timestamp(0)
-	for _, o := range r.Partitions {
-		oldest, latest = min(oldest, o.Closed), max(latest, o.Closed)
+	for _, partition := range r.Partitions {
+		oldest, latest = min(oldest, partition.Closed), max(latest, partition.Closed)
 	}
 	if ahead := latest.Time().Sub(f.now()); ahead > noticeableSkew {
 		r.ClockAhead = ahead
 	} else {
 		r.Oldest = oldest.Time().UTC()
 	}
-	if k.Point != nil {
-		r.Point = newestPoint(k.Point)
-		r.Torn, r.PointPending = r.Point.IsZero(), !r.Point.Equal(k.Point.At)
+	if link.Point != nil { // the link has mode: consistent
+		r.Point = newestPoint(link.Point)
+		r.Torn, r.PointPending = r.Point.IsZero(), !r.Point.Equal(link.Point.At)
 	}
-	if k.Role != nil {
-		r.Fence = time.Duration(k.Role.GrantedMS) * time.Millisecond
+	if link.Role != nil { // the link has a strict fence; GrantedMS is the time left on the source's write lease
+		r.Fence = time.Duration(link.Role.GrantedMS) * time.Millisecond
 	}
-	if f.planning { // the job looks just before its fence
+	if f.dryRun { // a real job adds these warnings in its later steps
 		_, r.Others = f.sourceFailover(ctx)
-		if warning := apartWarning(k.Point); warning != "" {
+		if warning := groupCutWarning(link.Point); warning != "" {
 			r.Others = append(r.Others, warning)
 		}
 	}
-	r.Others = append(r.Others, f.warnOfDifference(k)...)
+	r.Others = append(r.Others, f.warnOfDifference(link)...)
 	if f.missingEarlierWrites = f.findMissingEarlierWrites(ctx, heads); f.missingEarlierWrites != "" {
-		r.ToCome, r.Others = cmp.Or(r.ToCome, f.missingEarlierWrites), append(r.Others, "WARNING: "+f.missingEarlierWrites+".")
+		r.ToCome = cmp.Or(r.ToCome, f.missingEarlierWrites)
+		r.Others = append(r.Others, "WARNING: "+f.missingEarlierWrites+".")
 	}
 	return r, nil
 }
@@ -284,30 +294,32 @@ func (f *failover) report(ctx context.Context, e measureLimits) (*FailoverReport
 // noticeableSkew is how far a recovery point may be in the future and still be shown as a time.
 const noticeableSkew = 2 * time.Second
 
-// reportBacklog adds to r what Kafka has of the source beyond the target's positions.
-func (f *failover) reportBacklog(ctx context.Context, r *FailoverReport, heads []export.Header, e measureLimits) (err error) {
-	var pending bool
+// addBacklogToReport adds to r what Kafka has of the source beyond the target's positions.
+func (f *failover) addBacklogToReport(ctx context.Context, r *FailoverReport, heads []export.Header, limits measureLimits) (err error) {
+	var applicable bool
 	if r.Kafka = f.finalBacklog; r.Kafka == nil {
-		r.Kafka, err = f.measureWithSibling(ctx, heads, e)
+		r.Kafka, err = f.measureWithSlowestLink(ctx, heads, limits)
 	}
 	switch {
-	case errors.Is(err, errors.ErrUnsupported):
-		r.Kafka, pending = new(KafkaBacklog), f.reportsBacklog()
-		if pending {
+	case errors.Is(err, errors.ErrUnsupported): // only the appliers' reports are available
+		r.Kafka, applicable = new(KafkaBacklog), f.anyApplierBehind()
+		if applicable {
 			r.Kafka.Unknown = "a partition has not reached the end of the topic, and the nodes' release is too old to count the backlog"
-		} else if f.target.Link.Point != nil {
+		} else if f.target.isConsistent() { // records after the last cut may be left
 			r.Kafka.Unknown = "the nodes' release is too old to count the backlog"
 		}
 	case err != nil:
 		return err
 	default:
-		pending = f.mayStillApply(r.Kafka)
+		applicable = f.mayStillApply(r.Kafka)
 	}
-	if r.Kafka.Forked() || forked(&f.target.Link) && r.Kafka.Empty() { // a failover there chooses the target's history
+	// A source that has lost history reuses positions, so its new writes may look applied. An empty count then proves
+	// nothing.
+	if r.Kafka.Forked() || sourceLostHistory(&f.target.Link) && r.Kafka.Empty() {
 		r.Kafka.Unknown = "the source seems to have lost history, and its writes since then may reuse applied positions; " +
 			"or another cluster publishes to its topic"
 	}
-	if r.ToCome, err = f.describeUnapplied(ctx, r.Kafka, pending); r.ToCome == "" && r.LacksLoad() {
+	if r.ToCome, err = f.describeUnapplied(ctx, r.Kafka, applicable); r.ToCome == "" && r.LacksLoad() {
 		r.ToCome = fmt.Sprintf("a bulk load of %s was not ingested: see pegasus link status %s", f.source.Name, f.Link)
 	}
 	if r.Repeated { // no record is beyond the end of a stream, so none was counted
@@ -326,20 +338,21 @@ func (f *failover) fence(ctx context.Context) error {
 			return err
 		}
 	}
-	f.State.Fence = f.target.Link.GivenUps
+	f.State.Fence = f.target.failoverID()
 	return nil
 }
 
-// requestFence fences off the source of one link.
+// requestFence fences off the source of one link. Only the newer request, Fence, can carry RiskTwoWriters. GiveUp is
+// the request that all releases know.
 func (f *failover) requestFence(ctx context.Context, why string) (err error) {
-	control := f.target.unshared()
+	control := f.target.unsharedControl()
 	if fencer, can := control.(Fencer); can && f.RiskTwoWriters {
 		_, err = fencer.Fence(ctx, admin.Fence{Links: []admin.FencedLink{{Name: f.Link}}, RiskTwoWriters: true, Because: admin.Because{By: f.By, Why: why}})
 	} else {
 		err = control.GiveUp(ctx, f.Link, true, f.By, why)
 	}
 	if IsRefused(err) {
-		return &stopError{err, true}
+		return asRefusal(err)
 	} else if err != nil {
 		return err
 	}
@@ -348,17 +361,19 @@ func (f *failover) requestFence(ctx context.Context, why string) (err error) {
 
 // hasFenced reports whether an attempt of this job has made the fence.
 func (f *failover) hasFenced() bool {
-	return f.target.Link.HasFencedPeer() && f.target.Link.GivenUps != f.State.FenceBefore
+	return f.target.Link.HasFencedPeer() && f.target.failoverID() != f.State.FenceBefore
 }
 
-// beforeFence also claims the tokens of the other survivors, so that only one of them fences the source.
+// beforeFence prepares the fence. A resumed job repeats its checks with a new measurement. The job claims the tokens of
+// the other surviving clusters, so that only one survivor fences the source. Only a first attempt may overrule a
+// failover of the source (handover.T4).
 func (f *failover) beforeFence(ctx context.Context) (err error) {
 	if f.resumed {
 		f.endOffsets, f.finalBacklog = nil, nil
 		err = f.check(ctx) // the source may be back, or have been
 	}
 	if err == nil {
-		err = f.takeOtherLinks(ctx, f.target, admin.NeedClaim)
+		err = f.takeOtherTokens(ctx, f.target, admin.NeedClaim)
 	}
 	if err == nil && !f.resumed {
 		err = f.overruleSource(ctx)
@@ -367,19 +382,20 @@ func (f *failover) beforeFence(ctx context.Context) (err error) {
 }
 
 // overruleSource tells the target of a failover that the source has made, so that a forced failover
-// gets a higher number whatever their clocks say.
+// gets a higher id whatever their clocks say.
 func (f *failover) overruleSource(ctx context.Context) error {
-	number, warnings := f.sourceFailover(ctx)
+	sourceFailoverID, warnings := f.sourceFailover(ctx)
 	f.State.Failover.Others = append(f.State.Failover.Others, warnings...)
-	if k := &f.target.Link; number <= max(k.GivenUps, k.Yield) {
+	if sourceFailoverID <= max(f.target.failoverID(), f.target.failbackID()) { // the target's next id is higher anyway
 		return nil
 	}
-	return f.target.redirect(ctx, number)
+	return f.target.redirect(ctx, sourceFailoverID) // which also records the source's failover
 }
 
-// sourceFailover returns the number of the source's own failover that Force is to overrule, 0 if none
-// is known. A failover must not depend on its source, so an error is only a warning.
-func (f *failover) sourceFailover(ctx context.Context) (number int64, warnings []string) {
+// sourceFailover returns the id of the source's own failover, which Force is to overrule, or 0 if none is known. Only
+// the source of a two-way link can have made one. A failover must not depend on its source, so an error is only a
+// warning.
+func (f *failover) sourceFailover(ctx context.Context) (id int64, warnings []string) {
 	if twoWay := f.target.Link.Stream != nil; !f.Force || !twoWay {
 		return 0, nil
 	}
@@ -388,7 +404,7 @@ func (f *failover) sourceFailover(ctx context.Context) (number int64, warnings [
 		return 0, []string{fmt.Sprintf("WARNING: it is unknown whether cluster %s has failed over too (%v). "+
 			"If it has, their clocks decide which failover counts, and pegasus site failback --link %s --dry-run shows that.", f.source.Name, err, f.Link)}
 	case peer.HasFencedPeer():
-		return peer.GivenUps, nil
+		return peer.GivenUps, nil // GivenUps is the id of an end's latest failover
 	default:
 		return 0, f.warnOfDifference(&peer)
 	}
@@ -426,7 +442,7 @@ func (f *failover) awaitLink(ctx context.Context, every time.Duration, pending f
 		if err := f.target.reload(ctx); err != nil {
 			return false, err
 		}
-		if k := &f.target.Link; !k.HasFencedPeer() || k.GivenUps != f.State.Fence {
+		if !f.target.Link.HasFencedPeer() || f.target.failoverID() != f.State.Fence {
 			return false, stopf("a failback or another failover of link %s has replaced this one: see pegasus link status %s", f.Link, f.Link)
 		}
 		why, err := pending(&f.target.Link)
@@ -439,9 +455,10 @@ func (f *failover) awaitLink(ctx context.Context, every time.Duration, pending f
 
 // promote ends the source's streams in every partition, and opens the table for writes.
 func (f *failover) promote(ctx context.Context) error {
+	// During an interruption, the source may have returned and failed over too. The later failover wins (handover.T4).
 	if f.resumed && f.Network.Answers(ctx, f.source) {
 		if peer, err := f.readSite(ctx, f.source); err == nil && peer.Link.HasFencedPeer() &&
-			admin.Overrules(peer.Link.GivenUps, peer.ID, f.State.Fence, f.target.ID) {
+			admin.Overrules(peer.failoverID(), peer.ID, f.State.Fence, f.target.ID) {
 			return stopf("cluster %s has failed over from this cluster since, and keeps the writes: run pegasus site failback --link %s", peer.Name, f.Link)
 		}
 	}
@@ -449,7 +466,7 @@ func (f *failover) promote(ctx context.Context) error {
 		return err
 	}
 	f.State.Failover.endAt(f.target.Link.Point)
-	if warning := apartWarning(f.target.Link.Point); warning != "" {
+	if warning := groupCutWarning(f.target.Link.Point); warning != "" {
 		f.note("%s", warning)
 	}
 	if err := f.salvageWrites(ctx); err != nil {
@@ -458,16 +475,18 @@ func (f *failover) promote(ctx context.Context) error {
 	if err := f.stopSource(ctx); err != nil {
 		return err
 	}
-	if err := f.completeTakeover(ctx); err != nil {
+	if err := f.takeTokensAfterFence(ctx); err != nil {
 		return err
 	}
-	if err := f.target.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil {
+	if err := f.target.Turn(ctx, metaapi.TurnServing, metaapi.AnyTurn...); err != nil { // takes the write token, from any state
 		return err
 	}
 	f.syncPoint(ctx, afterPromotion)
 	err := f.awaitLink(ctx, nodePoll, func(k *admin.Link) (string, error) {
-		if k.Roles().ThirdSite && !k.Writable() { // another link of this job opens the table, or a third cluster has intervened
-			return "", f.completeTakeover(ctx)
+		// The target lacks the token of a link with a third cluster. Either this job's failover of that link opens the
+		// table, or the third cluster has intervened, and its token must be taken again.
+		if k.Roles().ThirdSite && !k.Writable() {
+			return "", f.takeTokensAfterFence(ctx)
 		}
 		heads, err := f.target.Heads(ctx, true)
 		if i := slices.IndexFunc(heads, func(h export.Header) bool { return h.ReadOnly != "" }); i >= 0 {
@@ -483,8 +502,8 @@ func (f *failover) promote(ctx context.Context) error {
 
 // stopSource ends the source's streams and bulk loads, and waits until its write lease has expired.
 func (f *failover) stopSource(ctx context.Context) error {
-	f.lostTable.Seed = f.target.Link.Seed
-	if err := f.lostTable.end(ctx, f.target.nodes, f.target.Table.ID, f.target.Table.Partitions, f.Clock == nil); err != nil {
+	f.lostTable.Seed = f.target.Link.Seed // the id of the newest requested sync, whose late rows must be refused too
+	if err := f.lostTable.end(ctx, f.target.nodes, f.target.Table.ID, f.target.Table.Partitions, !f.isSimulated()); err != nil {
 		return err
 	}
 	if err := f.awaitLink(ctx, controlPoll, func(*admin.Link) (string, error) { return f.cancelLoads(ctx) }); err != nil {
@@ -493,7 +512,8 @@ func (f *failover) stopSource(ctx context.Context) error {
 	return f.awaitLink(ctx, controlPoll, pendingLease)
 }
 
-// pendingPoint describes the wait for the last step of a consistent link, or returns "" if that has ended.
+// pendingPoint describes the wait of a fenced consistent link for the last cut that was chosen. It returns "" once the
+// table has reached that cut (Ending is false), and for other links (Point is nil).
 func pendingPoint(k *admin.Link) (string, error) {
 	if k.Point == nil || !k.Point.Ending {
 		return "", nil
@@ -504,7 +524,7 @@ func pendingPoint(k *admin.Link) (string, error) {
 
 // pendingLease describes the wait for the end of the fenced source's write lease, or returns "" if that has ended.
 func pendingLease(k *admin.Link) (string, error) {
-	if k.Role == nil || k.Role.GrantedMS == 0 {
+	if k.Role == nil || k.Role.GrantedMS == 0 { // no strict fence, or no time left on the lease
 		return "", nil
 	}
 	if k.Automatic != nil && k.Automatic.Unconfirmable != "" {
@@ -513,15 +533,15 @@ func pendingLease(k *admin.Link) (string, error) {
 	return "waiting for the write lease of cluster " + k.Remote + " to expire (fence: strict)", nil
 }
 
-// cancelLoads cancels the bulk loads of the source, which would change rows when it returns. It
-// names one that has not ended yet.
+// cancelLoads cancels the jobs that ingest bulk loads of the source, which would change rows when the source returns.
+// pending names a job that has not ended yet. A refused cancellation is no error: the caller waits for that job.
 func (f *failover) cancelLoads(ctx context.Context) (pending string, err error) {
 	loads, err := f.runningLoads(ctx)
-	for _, j := range loads {
-		pending = "waiting for bulk load " + j.ID + " to end"
-		if j.Phase == "running" {
-			if refused := f.target.control.CancelJob(ctx, j.ID, "failover from cluster "+f.source.Name); !IsRefused(refused) {
-				err = errors.Join(err, refused)
+	for _, load := range loads {
+		pending = "waiting for bulk load " + load.ID + " to end"
+		if load.Phase == "running" {
+			if cancelErr := f.target.control.CancelJob(ctx, load.ID, "failover from cluster "+f.source.Name); !IsRefused(cancelErr) {
+				err = errors.Join(err, cancelErr)
 			}
 		}
 	}

@@ -61,15 +61,16 @@ type Fencer interface {
 // group runs the jobs of several links step by step. Its own Job stores their states.
 type group struct {
 	*Job
-	members    []*member
-	checks     *rendezvous // so that no table pauses while others are still checked
-	stops      *rendezvous // see askForCut
-	drains     *rendezvous
-	syncPoints [syncPointCount]*rendezvous
-	pollers    chan struct{} // see pacer
-	mu         sync.Mutex    // guards the members' last texts, and State.Site.Failed
+	members []*member
+	// The links of a switchover wait for each other at these three points.
+	allChecked  *rendezvous // so that no table refuses writes while others are still checked
+	allReadOnly *rendezvous // so that one consistent cut follows the last writes of all
+	allCaughtUp *rendezvous // so that all are marked as drained, or none
+	syncPoints  [syncPointCount]*rendezvous
+	pollers     chan struct{} // has an element for each link that polls at the full rate
+	mu          sync.Mutex    // guards the members' working, and the errors that each collects
 
-	cutsAsked sync.Map // by the group of links
+	cutsAsked sync.Map // has the names of the consistent groups whose cut was requested
 }
 
 // member is the job of one link. It implements its Journal, and stores nothing.
@@ -78,7 +79,7 @@ type member struct {
 	steps    []step
 	reload   func(context.Context) error
 	failover *failover // nil for other actions
-	working  bool
+	working  bool      // it has not finished the current step
 }
 
 // newGroup makes a member for each link of a job of KindSite, with the state that the job has stored for it.
@@ -88,11 +89,11 @@ func newGroup(j *Job) *group {
 		j.State.Site = &SiteState{Links: map[string]*State{}}
 	}
 	network := j.Network
-	if j.Clock == nil {
+	if !j.isSimulated() {
 		network = withSharedRequests(network)
 	}
 	for _, name := range j.Site.Links {
-		m := &member{Job: Job{Kind: j.Site.Action, Spec: j.Spec, Here: j.Here, Network: network, LoadLink: j.LoadLink, Clock: j.Clock, group: g, planning: j.planning}}
+		m := &member{Job: Job{Kind: j.Site.Action, Spec: j.Spec, Here: j.Here, Network: network, LoadLink: j.LoadLink, Clock: j.Clock, group: g, dryRun: j.dryRun}}
 		m.Link = name
 		m.Reverts = j.Site.Reverts[name]
 		m.Site = nil
@@ -136,9 +137,9 @@ func (m *member) Retrying(err error) {
 func (g *group) steps() (steps []step) {
 	last := len(g.members[0].steps) - 1
 	for i, s := range g.members[0].steps {
-		all := step{name: s.name, what: s.what, decided: s.decided}
+		all := step{name: s.name, what: s.what, irrevocable: s.irrevocable}
 		all.do = func(ctx context.Context) error { return g.advance(ctx, i, i == last) }
-		if s.name == stepFencing {
+		if s.name == stepFencing { // one request fences all links, and no member retries it
 			all.do, all.retried = g.fence, true
 		}
 		steps = append(steps, all)
@@ -148,13 +149,13 @@ func (g *group) steps() (steps []step) {
 
 // advance takes every link through its step i. The first step only checks, and one failure ends the
 // job. After that a link's failure does not stop the others.
-func (g *group) advance(ctx context.Context, i int, last bool) error {
-	if i > 0 && g.Site.Action == KindSwitchover && g.To != Both {
-		if err := g.prepareDrains(ctx); err != nil {
+func (g *group) advance(ctx context.Context, i int, isLastStep bool) error {
+	if drains := i > 0 && g.Site.Action == KindSwitchover && g.To != Both; drains { // with Both, no cluster stops its writes
+		if err := g.prepareRendezvous(ctx); err != nil {
 			return err
 		}
 	}
-	if g.Clock == nil { // else they run in turn
+	if !g.isSimulated() { // a simulation runs the links one after the other, so none can wait
 		running := slices.DeleteFunc(slices.Clone(g.Site.Links), func(name string) bool { return g.State.Site.Failed[name] != "" })
 		for point := range g.syncPoints {
 			g.syncPoints[point] = newRendezvous(running)
@@ -162,12 +163,12 @@ func (g *group) advance(ctx context.Context, i int, last bool) error {
 	}
 	errs := g.each(func(m *member) error {
 		err := m.attempt(ctx, m.steps[i], m.reload)
-		for _, point := range g.syncPoints {
+		for _, point := range g.syncPoints { // the other links must not wait for one that has ended the step
 			point.leave(m.Link, nil)
 		}
-		g.checks.leave(m.Link, err)
-		g.stops.leave(m.Link, err)
-		g.drains.leave(m.Link, err)
+		g.allChecked.leave(m.Link, err)
+		g.allReadOnly.leave(m.Link, err)
+		g.allCaughtUp.leave(m.Link, err)
 		return err
 	})
 	if i == 0 || ctx.Err() != nil {
@@ -180,21 +181,23 @@ func (g *group) advance(ctx context.Context, i int, last bool) error {
 		}
 		site.Failed[name] = err.Error()
 	}
-	if !last || len(site.Failed) == 0 {
+	if !isLastStep || len(site.Failed) == 0 {
 		return nil
 	}
 	return stopf("%d of %s failed; repeat the command for them. %w", len(site.Failed), units.Plural(len(g.members), "link"), g.failures(errs))
 }
 
-// failures describes the links that have failed, except those that were only undone with them.
-func (g *group) failures(last map[string]error) error {
+// failures describes the links that have failed in any step. It leaves out those that were only undone because of
+// another link, unless there are no others. The errors of the last step are preferred to their stored texts, because
+// they keep their types.
+func (g *group) failures(lastStep map[string]error) error {
 	all := map[string]error{}
 	for name, text := range g.State.Site.Failed {
-		if all[name] = cmp.Or(last[name], errors.New(text)); errors.Is(all[name], errOtherLink) {
+		if all[name] = cmp.Or(lastStep[name], errors.New(text)); errors.Is(all[name], errOtherLink) {
 			delete(all, name)
 		}
 	}
-	return cmp.Or(summarize(all), summarize(last))
+	return cmp.Or(summarize(all), summarize(lastStep))
 }
 
 // each runs do for the links that have not failed, all at once, and then collects their states.
@@ -206,14 +209,17 @@ func (g *group) each(do func(*member) error) map[string]error {
 		m.State.Began = g.State.Began
 		m.working = true
 	}
-	checks := newGate(g.Site.Action == KindSwitchover && (!g.resumed || g.State.Step == stepChecking)) // else clients may be waiting
+	// Only a few links of a switchover run their checks at a time, unless an earlier attempt may have paused the
+	// writes.
+	writesMayBePaused := g.resumed && g.State.Step != stepChecking
+	checkGate := newGate(g.Site.Action == KindSwitchover && !writesMayBePaused)
 	for _, m := range members {
 		run := func() {
-			m.checked = checks.enter()
+			m.leaveCheckGate = checkGate.enter()
 			err := do(m)
-			m.checked()
-			if err != nil { // the others would wait for the same timeout in turn
-				checks.open()
+			m.leaveCheckGate()
+			if err != nil { // the others may run into the same timeout, and should do so together
+				checkGate.open()
 			}
 			g.mu.Lock()
 			defer g.mu.Unlock()
@@ -222,7 +228,7 @@ func (g *group) each(do func(*member) error) map[string]error {
 				errs[m.Link] = err
 			}
 		}
-		if g.Clock == nil {
+		if !g.isSimulated() {
 			running.Go(run)
 		} else {
 			run()
@@ -238,7 +244,8 @@ func (g *group) each(do func(*member) error) map[string]error {
 // namedErrors is how many links an error describes.
 const namedErrors = 3
 
-// summarize joins the errors of links. The result is a refusal if all of them are.
+// summarize joins the errors of links. The result is a refusal if all of them are, and otherwise stops the job if any
+// does.
 func summarize(errs map[string]error) error {
 	if len(errs) == 0 {
 		return nil
@@ -254,9 +261,9 @@ func summarize(errs map[string]error) error {
 	err := errors.New(strings.Join(parts, "\n"))
 	switch all := slices.Collect(maps.Values(errs)); {
 	case !slices.ContainsFunc(all, func(err error) bool { return !IsRefused(err) }):
-		return &stopError{err, true}
-	case slices.ContainsFunc(all, func(err error) bool { return errors.As(err, new(*stopError)) }):
-		return &stopError{err, false}
+		return asRefusal(err)
+	case slices.ContainsFunc(all, stopsJob):
+		return &stopError{error: err}
 	}
 	return err
 }
@@ -268,13 +275,14 @@ func (g *group) fence(ctx context.Context) error {
 	if err := summarize(g.each(reload)); err != nil {
 		return err
 	}
-	begun := slices.ContainsFunc(g.members, func(m *member) bool { return m.failover.hasFenced() })
-	if !begun {
+	someFenced := slices.ContainsFunc(g.members, func(m *member) bool { return m.failover.hasFenced() })
+	if !someFenced {
 		if err := summarize(g.each(func(m *member) error { return m.failover.beforeFence(ctx) })); err != nil {
 			return err
 		}
 	}
-	q := admin.Fence{Automatic: g.Site.Automatic && !begun, RiskTwoWriters: g.RiskTwoWriters, Because: admin.Because{By: g.By, Why: g.fenceReason()}}
+	// An automatic fence needs the witness's agreement, which an earlier attempt has if it has begun.
+	q := admin.Fence{Automatic: g.Site.Automatic && !someFenced, RiskTwoWriters: g.RiskTwoWriters, Because: admin.Because{By: g.By, Why: g.fenceReason()}}
 	for _, m := range g.members {
 		if !m.failover.hasFenced() {
 			q.Links = append(q.Links, admin.FencedLink{Name: m.Link, RecoveryPoint: m.failover.recoveryPoint(), Note: m.failover.fenceNote()})
@@ -283,7 +291,7 @@ func (g *group) fence(ctx context.Context) error {
 	if len(q.Links) > 0 {
 		answer, err := g.Network.Control(g.Here).(Fencer).Fence(ctx, q)
 		if IsRefused(err) {
-			return &stopError{err, true}
+			return asRefusal(err)
 		} else if err != nil {
 			return err
 		}
@@ -291,40 +299,41 @@ func (g *group) fence(ctx context.Context) error {
 	}
 	return summarize(g.each(func(m *member) error {
 		err := m.failover.target.reload(ctx)
-		m.State.Fence = m.failover.target.Link.GivenUps
+		m.State.Fence = m.failover.target.failoverID()
 		return err
 	}))
 }
 
-// prepareDrains makes the links wait for each other before any is marked as drained, so that all
-// switch or none. If an earlier attempt has passed that point, the rest must follow.
-func (g *group) prepareDrains(ctx context.Context) error {
-	if g.Clock != nil { // they run in turn
+// prepareRendezvous makes the links of a switchover wait for each other before any is marked as drained, so that all
+// switch or none. If an earlier attempt has marked one, the rest must follow, and so wait for nothing.
+func (g *group) prepareRendezvous(ctx context.Context) error {
+	if g.isSimulated() { // the links run one after the other
 		return nil
 	}
-	g.checks = newRendezvous(g.Site.Links)
-	g.stops = newRendezvous(g.Site.Links)
-	g.drains = newRendezvous(g.Site.Links)
+	g.allChecked = newRendezvous(g.Site.Links)
+	g.allReadOnly = newRendezvous(g.Site.Links)
+	g.allCaughtUp = newRendezvous(g.Site.Links)
 	for _, m := range g.members {
-		if r := m.State.Switchover; !g.resumed || r == nil || r.Unneeded {
+		if r := m.State.Switchover; !g.resumed || r == nil || r.Unneeded { // no earlier attempt can have drained this link
 			continue
 		}
 		s := &switchover{Job: &m.Job}
-		if err := m.attempt(ctx, step{retried: true, do: func(context.Context) error { return nil }}, s.reload); err != nil {
-			continue // its own step reports that
+		onlyReload := step{retried: true, do: func(context.Context) error { return nil }}
+		if err := m.attempt(ctx, onlyReload, s.reload); err != nil {
+			continue // the link's own step reports the error
 		}
 		if s.hasSwitched() || s.source.Link.IsDrained() {
-			g.checks = nil
-			g.stops = nil
-			g.drains = nil
+			g.allChecked = nil
+			g.allReadOnly = nil
+			g.allCaughtUp = nil
 			break
 		}
 	}
 	return ctx.Err()
 }
 
-// brief returns the state without the partitions that add nothing to a summary, so that the states of
-// a thousand links fit into one row.
+// brief returns a copy of the state that keeps only one example of each kind of partition that a summary mentions, such
+// as one that is being resynced (Seeding). The states of a thousand links then fit into one row.
 func (s State) brief() *State {
 	if s.Switchover != nil {
 		r := *s.Switchover
@@ -334,10 +343,10 @@ func (s State) brief() *State {
 		return &s
 	}
 	r := *s.Failover
-	r.Partitions = examples(r.Partitions, func(o Origin) bool { return o.Seeding }, func(o Origin) bool { return o.Loading })
+	r.Partitions = firstOfEachKind(r.Partitions, func(o Origin) bool { return o.Seeding }, func(o Origin) bool { return o.Loading })
 	if r.Kafka != nil {
 		k := *r.Kafka
-		k.Partitions = examples(k.Partitions, func(b export.Backlog) bool { return !b.Empty() },
+		k.Partitions = firstOfEachKind(k.Partitions, func(b export.Backlog) bool { return !b.Empty() },
 			func(b export.Backlog) bool { return b.Gap }, func(b export.Backlog) bool { return b.Forked })
 		r.Kafka = &k
 	}
@@ -345,8 +354,8 @@ func (s State) brief() *State {
 	return &s
 }
 
-// examples returns the first item of each kind.
-func examples[T any](list []T, kinds ...func(T) bool) (found []T) {
+// firstOfEachKind returns the first item of each kind.
+func firstOfEachKind[T any](list []T, kinds ...func(T) bool) (found []T) {
 	for _, is := range kinds {
 		if i := slices.IndexFunc(list, is); i >= 0 {
 			found = append(found, list[i])
@@ -355,17 +364,17 @@ func examples[T any](list []T, kinds ...func(T) bool) (found []T) {
 	return found
 }
 
-// PlanSite checks every link of a job of KindSite, and changes nothing. For a failover, check is as in
-// PlanFailover. Only a failback's states have Serving and Fence.
+// PlanSite checks every link of a job of KindSite, and changes nothing. For a failover, check is as in PlanFailover.
+// Only a failback's states have Serving and Fence.
 func (j *Job) PlanSite(ctx context.Context, check bool) (*SiteState, error) {
 	plan := *j
-	plan.planning = true
+	plan.dryRun = true
 	g := newGroup(&plan)
 	err := summarize(g.each(func(m *member) (err error) {
 		if m.failover != nil {
 			m.State.Failover, err = m.PlanFailover(ctx, check)
 		} else if err = m.reload(ctx); err == nil {
-			err = m.steps[0].do(ctx)
+			err = m.steps[0].do(ctx) // the first step only checks
 		}
 		return err
 	}))

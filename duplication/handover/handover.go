@@ -15,7 +15,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/closing"
 )
 
-// Side is the table of the link at one of its two clusters.
+// Side is the table of the link at one of its two clusters. Its switchover state is TurnServing (it has the write
+// token), TurnLeaving (draining), TurnLeft (drained), TurnGone (redirecting), or "" (as the link was applied).
+// Turn.Leaves is true while it is draining or drained.
 type Side interface {
 	// Now returns the link's switchover state.
 	Now(ctx context.Context) (metaapi.Turn, error)
@@ -39,16 +41,16 @@ type Options struct {
 	// cutEvery is the interval of the cuts of a link with mode: consistent, else 0.
 	cutEvery  time.Duration
 	clock     Clock
-	pacer     func() *pacer                        // that of a single link
-	syncPoint func(ctx context.Context, point int) // see Job.syncPoint
-	// checked is called before the source stops accepting writes. An error keeps it open.
-	checked func(context.Context) error
-	// stopped is called once the source's last writes are known. An error undoes the switchover.
-	stopped func(context.Context) error
-	// drained is called before the source is marked as drained. An error undoes the switchover.
-	drained func(context.Context) error
-	// blocked reports whether another link keeps the target read-only.
-	blocked func(context.Context) bool
+	pacer     func() *pacer                        // makes the pauses between polls; nil = as for a single link
+	syncPoint func(ctx context.Context, point int) // waits briefly for the other links of the job
+	// beforeDrain is called before the source stops accepting writes. An error keeps it open.
+	beforeDrain func(context.Context) error
+	// afterLastWrites is called once the source's last writes are known. An error undoes the switchover.
+	afterLastWrites func(context.Context) error
+	// beforeMarkDrained is called before the source is marked as drained. An error undoes the switchover.
+	beforeMarkDrained func(context.Context) error
+	// otherLinkBlocksTarget reports whether another link keeps the target read-only.
+	otherLinkBlocksTarget func(context.Context) bool
 }
 
 // headsPoll is the pause between two reads of the partitions' headers while clients wait.
@@ -116,16 +118,18 @@ func Check(ctx context.Context, opts Options) (lag, reverseLag time.Duration, er
 	if reverseLag, err = maxLag(target, source); err != nil {
 		return 0, 0, fmt.Errorf("the reverse direction: %w", err)
 	}
-	most, mostBack := opts.MostBehind, opts.MostBehind
-	if !slices.ContainsFunc(target, func(h export.Header) bool { return h.ReadOnly == "" }) {
-		mostBack += closing.StandbyEvery
+	allowedLag, allowedReverseLag := opts.MostBehind, opts.MostBehind
+	if isStandby := !slices.ContainsFunc(target, func(h export.Header) bool { return h.ReadOnly == "" }); isStandby {
+		allowedReverseLag += closing.StandbyEvery // a standby advances its closed timestamps only that often
 	}
-	if opts.cutEvery > 0 { // the reverse direction has no rows to apply
-		most, mostBack = most+pointSettled+min(opts.cutEvery, opts.Within), most+pointSettled+opts.cutEvery
+	// A consistent link also lags by the interval of its cuts, and by the time to choose a point. The write pause
+	// bounds that allowance only in the forward direction, because the reverse one has no rows to apply.
+	if opts.cutEvery > 0 {
+		allowedLag, allowedReverseLag = allowedLag+pointSettled+min(opts.cutEvery, opts.Within), allowedLag+pointSettled+opts.cutEvery
 	}
-	if lag > most || reverseLag > mostBack {
+	if lag > allowedLag || reverseLag > allowedReverseLag {
 		err = fmt.Errorf("%w by %s, and the reverse direction by %s; a switchover needs at most %s to keep the write pause short: see pegasus link status",
-			ErrBehind, lag.Round(time.Millisecond), reverseLag.Round(time.Millisecond), most)
+			ErrBehind, lag.Round(time.Millisecond), reverseLag.Round(time.Millisecond), allowedLag)
 	}
 	return lag, reverseLag, err
 }
@@ -135,7 +139,9 @@ func Check(ctx context.Context, opts Options) (lag, reverseLag time.Duration, er
 // otherwise.
 func Run(ctx context.Context, opts Options) (Report, error) {
 	opts.setDefaults()
-	targetState, err := opts.Target.Now(ctx) // first, so that the source's state is not older than the target's epoch
+	// The target refuses to open if it has given up the token since this read (linkrole.R1). The source is read
+	// afterwards, so that its state is not older.
+	targetState, err := opts.Target.Now(ctx)
 	if err != nil {
 		return Report{}, err
 	}
@@ -150,11 +156,11 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 	var began time.Time
 	if before != metaapi.TurnLeft { // otherwise an earlier run has drained the source (handover.T2)
 		_, _, err := Check(ctx, opts)
-		if err == nil && opts.checked != nil {
-			err = opts.checked(ctx)
+		if err == nil && opts.beforeDrain != nil {
+			err = opts.beforeDrain(ctx)
 		}
 		if err != nil {
-			if before == metaapi.TurnLeaving { // clients wait for a run that was interrupted
+			if before == metaapi.TurnLeaving { // clients wait for an interrupted run: take its drain over, and undo it
 				err = errors.Join(err, beginDrain(ctx, &opts, before), reopenSource(ctx, &opts, before))
 			}
 			return Report{}, err
@@ -170,7 +176,7 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 	if err := openTarget(ctx, &opts); err != nil { // (handover.T2)
 		return Report{}, fmt.Errorf("the target has caught up but does not accept writes yet, and the source accepts none: %w", err)
 	}
-	if !before.Leaves() {
+	if !before.Leaves() { // otherwise an earlier run began the write pause, at an unknown time
 		r.Gap = opts.clock.Now().Sub(began)
 	}
 	opts.Tell("redirecting the source's clients to the target")
@@ -206,7 +212,7 @@ func drainSource(ctx context.Context, opts *Options, before metaapi.Turn) (r Rep
 	}
 	opts.syncPoint(ctx, afterDrainBegins)
 	source, err := awaitPartitions(ctx, opts, opts.Source, func(h *export.Header) error {
-		if h.ReadOnly == "" || h.Closed == 0 {
+		if h.ReadOnly == "" || h.Closed == 0 { // only a read-only partition's closed timestamp covers its last write
 			return fmt.Errorf("source partition %d still accepts writes", h.Partition)
 		}
 		return nil
@@ -214,8 +220,8 @@ func drainSource(ctx context.Context, opts *Options, before metaapi.Turn) (r Rep
 	if err == nil {
 		err = checkNoBulkLoad(source)
 	}
-	if err == nil && opts.stopped != nil {
-		err = opts.stopped(ctx)
+	if err == nil && opts.afterLastWrites != nil {
+		err = opts.afterLastWrites(ctx)
 	}
 	if err != nil {
 		return r, err
@@ -233,13 +239,13 @@ func drainSource(ctx context.Context, opts *Options, before metaapi.Turn) (r Rep
 		}
 	}
 	for {
-		target, err := opts.Target.Heads(ctx, opts.cutEvery > 0) // cuts and points travel in heartbeats
+		target, err := opts.Target.Heads(ctx, opts.cutEvery > 0) // a refresh tells the nodes of a chosen point sooner
 		if err == nil {
 			err = checkCaughtUp(source, target)
 		}
-		if err == nil && opts.drained != nil {
-			pace.done()
-			if err := opts.drained(ctx); err != nil {
+		if err == nil && opts.beforeMarkDrained != nil {
+			pace.done() // lets another link poll while this one waits for it
+			if err := opts.beforeMarkDrained(ctx); err != nil {
 				return r, err
 			}
 		}
@@ -256,7 +262,8 @@ func drainSource(ctx context.Context, opts *Options, before metaapi.Turn) (r Rep
 func awaitPartitions(ctx context.Context, opts *Options, s Side, ok func(h *export.Header) error) ([]export.Header, error) {
 	pace := opts.pacer()
 	defer pace.done()
-	for refresh := true; ; refresh = !refresh { // an answer may have been on its way when the control plane was told
+	// The refresh is repeated, because a node may have got a descriptor that was sent before the change.
+	for refresh := true; ; refresh = !refresh {
 		heads, err := s.Heads(ctx, refresh)
 		for i := range heads {
 			err = cmp.Or(err, ok(&heads[i]))
@@ -270,7 +277,8 @@ func awaitPartitions(ctx context.Context, opts *Options, s Side, ok func(h *expo
 	}
 }
 
-// timedOut adds the last error of a wait to the reason why the wait ended, unless it only repeats it.
+// timedOut returns the reason why a wait has ended, followed by the last error of the wait, unless that error only
+// repeats the reason.
 func timedOut(reason, last error) error {
 	if errors.Is(last, reason) {
 		return reason
@@ -304,11 +312,12 @@ func reopenSource(ctx context.Context, opts *Options, before metaapi.Turn) error
 func openTarget(ctx context.Context, opts *Options) error {
 	ctx, cancel := opts.clock.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout, context.DeadlineExceeded)
 	defer cancel()
+	// The target takes the token, from any state but draining or drained.
 	if err := opts.Target.Turn(ctx, metaapi.TurnServing, "", metaapi.TurnGone, metaapi.TurnServing); err != nil {
 		return err
 	}
 	opts.syncPoint(ctx, afterPromotion)
-	if opts.blocked != nil && opts.blocked(ctx) {
+	if opts.otherLinkBlocksTarget != nil && opts.otherLinkBlocksTarget(ctx) {
 		return nil
 	}
 	_, err := awaitPartitions(ctx, opts, opts.Target, func(h *export.Header) error {
@@ -320,18 +329,14 @@ func openTarget(ctx context.Context, opts *Options) error {
 	return err
 }
 
-// eachPartitionPair calls fn for each partition p of a publishing table, and each partition q of the receiving table
-// that can get its rows. in has the closed timestamp of p that q has applied, and is nil if there is none.
-func eachPartitionPair(from, to []export.Header, fn func(p, q *export.Header, in *export.Inbound) error) error {
+// eachPartitionPair calls fn for each partition of a publishing table, with each partition of the receiving table that
+// can get its rows. applied is the publisher's closed timestamp that the receiver has applied, or 0 if there is none.
+func eachPartitionPair(from, to []export.Header, fn func(publisher, receiver *export.Header, applied hlc.Timestamp) error) error {
 	shape := position.Shape{Sources: int32(len(from)), Targets: int32(len(to))}
 	for i := range from {
-		p := &from[i]
-		for _, q := range shape.Holders(p.Partition) {
-			var in *export.Inbound
-			if closed := to[q].ClosedOf(p); closed != 0 {
-				in = &export.Inbound{Closed: closed}
-			}
-			if err := fn(p, &to[q], in); err != nil {
+		publisher := &from[i]
+		for _, q := range shape.Holders(publisher.Partition) {
+			if err := fn(publisher, &to[q], to[q].ClosedOf(publisher)); err != nil {
 				return err
 			}
 		}
@@ -354,9 +359,9 @@ func checkNoBulkLoad(source []export.Header) error {
 // checkCaughtUp returns an error that names a target partition which has not reached the closed timestamp of a source
 // partition.
 func checkCaughtUp(source, target []export.Header) error {
-	return eachPartitionPair(source, target, func(p, q *export.Header, in *export.Inbound) error {
-		if in == nil || in.Closed < p.Closed {
-			return fmt.Errorf("target partition %d has not caught up with source partition %d", q.Partition, p.Partition)
+	return eachPartitionPair(source, target, func(publisher, receiver *export.Header, applied hlc.Timestamp) error {
+		if applied == 0 || applied < publisher.Closed {
+			return fmt.Errorf("target partition %d has not caught up with source partition %d", receiver.Partition, publisher.Partition)
 		}
 		return nil
 	})
@@ -364,17 +369,17 @@ func checkCaughtUp(source, target []export.Header) error {
 
 // maxLag returns the largest lag of any receiving partition behind a publishing one, by the publisher's clock.
 func maxLag(from, to []export.Header) (most time.Duration, err error) {
-	err = eachPartitionPair(from, to, func(p, q *export.Header, in *export.Inbound) error {
-		if in == nil || in.Closed == 0 {
+	err = eachPartitionPair(from, to, func(publisher, receiver *export.Header, applied hlc.Timestamp) error {
+		if applied == 0 {
 			return fmt.Errorf("%w: partition %d of cluster %s has applied nothing of partition %d of cluster %s yet: the link must be two-way (direction: standby), and its initial sync complete",
-				ErrBehind, q.Partition, q.ClusterName, p.Partition, p.ClusterName)
+				ErrBehind, receiver.Partition, receiver.ClusterName, publisher.Partition, publisher.ClusterName)
 		}
 		switch {
-		case q.DiskFull: // it applies nothing until it has space, which must not keep the writes there
-		case p.DiskFull: // its clock may have advanced without a write
-			most = max(most, p.Closed.Time().Sub(in.Closed.Time()))
+		case receiver.DiskFull: // its lag is ignored: a full disk must not prevent a switchover away from that cluster
+		case publisher.DiskFull: // its closed timestamp stands still, while its clock (HLC) may advance
+			most = max(most, publisher.Closed.Time().Sub(applied.Time()))
 		default:
-			most = max(most, p.HLC.Time().Sub(in.Closed.Time()))
+			most = max(most, publisher.HLC.Time().Sub(applied.Time()))
 		}
 		return nil
 	})

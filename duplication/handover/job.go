@@ -100,14 +100,14 @@ type Job struct {
 	// resumed is set unless this is the first attempt of a new job. Then an unknown time has passed,
 	// in which operators may have moved the writes themselves (handover.T4).
 	resumed bool
-	// planning is set if nothing may be changed.
-	planning bool
+	// dryRun is set if nothing may be changed.
+	dryRun bool
 	// lastErr ended the previous attempt, if this process has made one.
 	lastErr error
 	// group is the job of KindSite that this one is a part of, or nil.
 	group *group
-	// checked lets another link of the group begin its checks.
-	checked func()
+	// leaveCheckGate lets another link of the group begin its checks.
+	leaveCheckGate func()
 }
 
 // ErrRestarted is wrapped by the error of a switchover that was restarted before it changed anything.
@@ -116,9 +116,9 @@ var ErrRestarted = errcode.New(errcode.JobRestarted, "its job was restarted, as 
 // step is a part of a job. It can be repeated after an interruption at any point (handover.T3).
 type step struct {
 	name, what string
-	// decided: the job cannot be cancelled from here on, as no cluster might accept writes then.
-	decided bool
-	// retried: errors other than a *stopError repeat the step.
+	// irrevocable says that the job cannot be cancelled from here on, because that might leave no writer.
+	irrevocable bool
+	// retried says that errors other than a *stopError repeat the step.
 	retried bool
 	do      func(ctx context.Context) error
 }
@@ -133,7 +133,8 @@ const (
 // Run carries out the job, from j.State.Step on.
 func (j *Job) Run(ctx context.Context) error {
 	steps, reload := j.steps()
-	if j.resumed = j.State.Step != ""; !j.resumed {
+	j.resumed = j.State.Step != ""
+	if !j.resumed {
 		j.State.Began = j.now()
 	} else if i := slices.IndexFunc(steps, func(s step) bool { return s.name == j.State.Step }); i >= 0 {
 		steps = steps[i:]
@@ -177,8 +178,8 @@ func (j *Job) subject() string {
 // run stores that a step begins, and then carries it out.
 func (j *Job) run(ctx context.Context, s step, reload func(context.Context) error) error {
 	enter := j.Journal.Enter
-	if s.decided {
-		enter = j.Journal.Decide
+	if s.irrevocable {
+		enter = j.Journal.Decide // like Enter, and forbids cancelling the job
 	}
 	j.State.Step = s.name
 	j.Journal.Progress(0, 0, "", s.what)
@@ -188,17 +189,18 @@ func (j *Job) run(ctx context.Context, s step, reload func(context.Context) erro
 	return j.attempt(ctx, s, reload)
 }
 
-// attempt carries out a step, and repeats it if it is to be retried.
+// attempt reloads the state and carries out a step. It repeats a step that is to be retried, with backoff, and counts
+// each repetition as a resumption.
 func (j *Job) attempt(ctx context.Context, s step, reload func(context.Context) error) error {
-	defer j.Journal.Retrying(nil)
+	defer j.Journal.Retrying(nil) // clears the error that the job shows
 	for backoff := (retry.Backoff{}); ; j.resumed = true {
 		err := reload(ctx)
 		if err == nil {
 			err = s.do(ctx)
 		}
-		var stop *stopError
 		var refused *admin.RefusedError
-		if err == nil || !s.retried || errors.As(err, &stop) || errors.As(err, &refused) && refused.Status == http.StatusNotFound {
+		notFound := errors.As(err, &refused) && refused.Status == http.StatusNotFound // as after the link's removal
+		if err == nil || !s.retried || stopsJob(err) || notFound {
 			return err
 		}
 		j.lastErr = err
@@ -220,6 +222,9 @@ func (j *Job) fail(ctx context.Context, err error) error {
 	}
 	return &stopError{err, j.State.Refused}
 }
+
+// isSimulated reports whether the job runs on a simulated clock, and so must start no goroutines.
+func (j *Job) isSimulated() bool { return j.Clock != nil }
 
 func (j *Job) now() time.Time                  { return orReal(j.Clock).Now() }
 func (j *Job) since(t time.Time) time.Duration { return j.now().Sub(t) }
@@ -244,13 +249,18 @@ type stopError struct {
 	refused bool // a precondition does not hold
 }
 
-func (e *stopError) Unwrap() error        { return e.error }
+func (e *stopError) Unwrap() error { return e.error }
+
+// Is tells the control plane not to run the job again, even if the job can no longer be cancelled.
 func (e *stopError) Is(target error) bool { return target == job.ErrHopeless }
 
-func stopf(format string, args ...any) error   { return &stopError{fmt.Errorf(format, args...), false} }
-func refusef(format string, args ...any) error { return &stopError{fmt.Errorf(format, args...), true} }
+func stopf(format string, args ...any) error   { return &stopError{error: fmt.Errorf(format, args...)} }
+func refusef(format string, args ...any) error { return asRefusal(fmt.Errorf(format, args...)) }
+func asRefusal(err error) error                { return &stopError{error: err, refused: true} }
+func stopsJob(err error) bool                  { return errors.As(err, new(*stopError)) }
 
-// IsRefused reports whether err says that a precondition of a job does not hold.
+// IsRefused reports whether err says that a precondition of a job does not hold: the job has found that, the target
+// lags too much, or a control plane has rejected a request with a status below 500.
 func IsRefused(err error) bool {
 	var stop *stopError
 	var refused *admin.RefusedError

@@ -40,7 +40,8 @@ func Measure(ctx context.Context, q *export.BacklogQuery, open func(after stream
 	return MeasureAndSave(ctx, q, nil, open)
 }
 
-// MeasureAndSave is Measure, and passes the counted writes and deletes to save, unless that is nil.
+// MeasureAndSave is Measure, and passes the counted writes and deletes to save, unless that is nil. It counts from the
+// lowest position of any target partition (q.Held). An error is returned as the backlog's Unknown.
 func MeasureAndSave(
 	ctx context.Context, q *export.BacklogQuery, save func([]export.Row) error, open func(after stream.Position) Topic,
 ) *export.Backlog {
@@ -58,19 +59,19 @@ func MeasureAndSave(
 // measurement reads one topic partition for a BacklogQuery, and counts the records that the target has not applied.
 type measurement struct {
 	export.Backlog
-	query *export.BacklogQuery
-	seen  stream.Position // records up to here are applied or counted
-	log   *history.Log    // that those are of
-	bytes int64           // of the records counted
-	found bool            // a record of the source was read
-	entry mutation.Entry
+	query     *export.BacklogQuery
+	seen      stream.Position // records up to here are applied or counted
+	log       *history.Log    // the source's timelines, as the target and those records know them
+	bytes     int64           // of the records counted
+	sawSource bool            // a record of the source was read
+	entry     mutation.Entry  // a buffer for decoding
 
 	save    func([]export.Row) error
 	unsaved []export.Row // of one fetch
 }
 
-// read counts the records up to the topic's end, or to the end that an earlier query has found. It also checks the
-// topic's last record for a rollback of the source.
+// read counts the records up to the topic's end, or to the end that an earlier query has found. It sets Gap if Kafka
+// has discarded records that the target may lack, and Forked if the topic's last record shows a rollback of the source.
 func (m *measurement) read(ctx context.Context, t Topic) error {
 	short, cancel := context.WithTimeout(ctx, boundsWithin)
 	first, end, err := t.Bounds(short)
@@ -84,12 +85,12 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 			return fmt.Errorf("the topic ended at offset %d, and now ends at %d: Kafka has lost records", m.End, end)
 		}
 	}
-	if from := m.query.From; from != nil {
+	if from := m.query.From; from != nil { // continue at the offset where an earlier query has stopped
 		err := m.scan(ctx, t, max(first, *from))
-		m.Gap = first > *from // the positions are those of the first query
+		m.Gap = first > *from // only offsets can tell: the query still has the first query's positions
 		return err
 	}
-	if m.Gap = first >= m.End; m.Gap {
+	if m.Gap = first >= m.End; m.Gap { // Kafka has no record left before the end
 		return nil
 	}
 	tail, _, err := t.Read(ctx, m.End-1, m.End)
@@ -97,7 +98,7 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 	if err == nil {
 		offset, err = t.Locate(ctx, first, m.End)
 	}
-	if ctx.Err() != nil { // as under a quota: any record may be unapplied
+	if ctx.Err() != nil { // out of time, as under a Kafka quota: any record may be unapplied
 		offset = first
 	} else if err != nil {
 		return err
@@ -105,7 +106,8 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 	if err := m.scan(ctx, t, offset); err != nil {
 		return err
 	}
-	if m.save != nil && !m.found && m.End-m.Uncounted > offset { // only a successor's records are left
+	readSomeOffsets := m.End-m.Uncounted > offset
+	if m.save != nil && !m.sawSource && readSomeOffsets { // only records of the source's successor are left to save
 		m.Gap = true
 	}
 	for i := range tail {
@@ -113,11 +115,12 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 			continue
 		}
 		m.noteTime(&tail[i])
-		// A search by position passes the records of a rollback.
-		if m.noteHistory(&tail[i]) == history.Stray && !m.ranBesideSource(ctx, t, first, &tail[i]) {
+		// Locate searches by position, and so skips the records of a source that has gone back to earlier positions. A
+		// stray last record, one from before all that the target knows, shows such a rollback.
+		if m.checkHistory(&tail[i]) == history.Stray && !m.ranBesideSource(ctx, t, first, &tail[i]) {
 			m.Forked = true
 		}
-		if m.Uncounted > 0 && tail[i].Compare(m.Last) > 0 {
+		if m.Uncounted > 0 && tail[i].Compare(m.Last) > 0 { // the scan has stopped early, so the backlog ends only here
 			m.Last = tail[i].Position
 		}
 	}
@@ -152,8 +155,9 @@ func (m *measurement) enough() bool {
 	return !m.Empty() && m.bytes >= m.query.CountBytes && (!m.query.Cuts || len(m.Cuts) >= enoughCuts)
 }
 
-// noteHistory looks for a rollback of the source, which no applier may have seen yet.
-func (m *measurement) noteHistory(r *stream.Record) history.Verdict {
+// checkHistory compares a record with the known timelines, to find a rollback of the source that no applier may have
+// seen yet. A fresh record that fits extends the known timelines.
+func (m *measurement) checkHistory(r *stream.Record) history.Verdict {
 	entry, fresh := history.EntryOf(r), r.Compare(m.seen) > 0
 	verdict := m.log.Check(r, &entry, m.seen, fresh)
 	if verdict == history.Forked {
@@ -164,8 +168,10 @@ func (m *measurement) noteHistory(r *stream.Record) history.Verdict {
 	return verdict
 }
 
-// ranBesideSource reports whether a record of another history came from a second cluster that was publishing while the
-// source was, so that it shows no rollback of the source. It searches the topic's last lookBack offsets.
+// ranBesideSource reports whether a stray record came from a second cluster that was publishing while the source was,
+// so that it shows no rollback. A source publishes one generation at a time. So if a timeline of an earlier generation
+// appears between two applied records, it is another cluster's. A history.Log notes that while it checks the applied
+// records of the topic's last lookBack offsets, and then judges the stray record as Same.
 func (m *measurement) ranBesideSource(ctx context.Context, t Topic, first int64, stray *stream.Record) bool {
 	log := history.New([]stream.Trail{{Timelines: m.log.Timelines(), Index: m.seen.Index}}, 0)
 	for offset := max(first, m.End-lookBack); offset < m.End && stray.Generation < m.seen.Generation; {
@@ -186,22 +192,23 @@ func (m *measurement) ranBesideSource(ctx context.Context, t Topic, first int64,
 // isForeign reports whether an unapplied record is not known to continue the target's history. It may then be another
 // cluster's, so it is neither counted nor saved. It may also be of a rebuilt source, so the loss is unknown.
 func (m *measurement) isForeign(r *stream.Record) bool {
-	other := r.Compare(m.seen) > 0 && (!m.log.Admits(r) || r.Generation > m.seen.Generation && !m.log.Continues(r))
-	m.Forked = m.Forked || other
-	return other
+	// Admits: its timelines contradict none of the target's. Continues: it shares one, as a new generation must.
+	foreign := r.Compare(m.seen) > 0 && (!m.log.Admits(r) || r.Generation > m.seen.Generation && !m.log.Continues(r))
+	m.Forked = m.Forked || foreign
+	return foreign
 }
 
 // count adds a record to the backlog, unless the target has applied it or it is of another history.
 func (m *measurement) count(r *stream.Record) error {
-	m.found = true
+	m.sawSource = true
 	if m.isForeign(r) {
 		return nil
 	}
-	m.noteHistory(r)
+	m.checkHistory(r)
 	if r.Compare(m.seen) <= 0 {
 		return nil
 	}
-	m.Gap = m.Gap || r.Prev.Compare(m.seen) > 0
+	m.Gap = m.Gap || r.Prev.Compare(m.seen) > 0 // its predecessor is missing (S1)
 	m.seen, m.bytes = r.Position, m.bytes+int64(len(r.Body))
 	m.noteTime(r)
 	switch r.Kind {
@@ -226,7 +233,8 @@ func (m *measurement) countRows(r *stream.Record) error {
 	before := m.Rows
 	for i := range m.entry.Batches {
 		for _, row := range m.entry.Batches[i].Mutations {
-			if r.Compare(m.query.Held[keys.PartitionOf(keys.RouteHash(row.Key), m.query.Targets)]) > 0 && !m.followsFailback(r, &row) {
+			applied := m.query.Held[keys.PartitionOf(keys.RouteHash(row.Key), m.query.Targets)]
+			if r.Compare(applied) > 0 && !m.followsFailback(r, &row) {
 				m.Rows++
 				m.queueForSaving(&row)
 			}
@@ -241,11 +249,12 @@ func (m *measurement) countRows(r *stream.Record) error {
 	return nil
 }
 
-// followsFailback reports whether a row follows the resync of a failback. A source on old disks reuses positions,
-// and one whose clock was set back reuses timestamps, so both must agree.
+// followsFailback reports whether a row was written after a failback's resync resumed the stream. The table applies
+// such a row, so it is not lost. A source on old disks reuses positions, and one whose clock was set back reuses
+// timestamps, so both must be later.
 func (m *measurement) followsFailback(r *stream.Record, row *mutation.Mutation) bool {
-	at := m.query.Resumed
-	return at != nil && r.Compare(at.Position) > 0 && row.Timetag.Timestamp() > at.Closed
+	resumed := m.query.Resumed
+	return resumed != nil && r.Compare(resumed.Position) > 0 && row.Timetag.Timestamp() > resumed.Closed
 }
 
 func (m *measurement) queueForSaving(row *mutation.Mutation) {
@@ -263,9 +272,9 @@ func (m *measurement) noteCut(r *stream.Record) error {
 		return err
 	}
 	switch i := slices.IndexFunc(m.Cuts, func(o export.BacklogCut) bool { return o.ID == c.ID }); {
-	case !c.Released && len(m.Cuts) < enoughCuts:
+	case !c.Released && len(m.Cuts) < enoughCuts: // a barrier
 		m.Cuts = append(m.Cuts, export.BacklogCut{ID: c.ID, At: c.At, Partitions: r.Partitions})
-	case c.Released && i >= 0 && c.Counted:
+	case c.Released && i >= 0 && c.Counted: // Counted means valid
 		m.Cuts[i].Valid = true
 	case c.Released && i >= 0:
 		m.Cuts = slices.Delete(m.Cuts, i, i+1)

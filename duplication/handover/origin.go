@@ -17,7 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/position"
 )
 
-// Origin is what a target holds of one partition of a lost source.
+// Origin is what a target holds of one partition of a lost source. The name is unrelated to the origin of a row.
 type Origin struct {
 	Partition int32           `json:"partition"`
 	Position  stream.Position `json:"-"`
@@ -48,36 +48,40 @@ func (t *Table) partition(p int32) stream.PartitionOf {
 // Held returns, for each partition of the lost table, the position up to which all partitions of the target have its
 // writes. The error wraps ErrIncomplete if an initial sync has not ended.
 func (t *Table) Held(target []export.Header) ([]Origin, error) {
-	origins := map[int32]Origin{}
+	byPartition := map[int32]Origin{}
 	for q := range target {
 		h := &target[q]
-		for _, p := range t.covering(h, int32(q), int32(len(target))) {
-			in, seed := h.Received(t.partition(p)), h.SeedOf(t.partition(p))
-			if in.Source.Cluster == 0 || seed != nil && !seed.Done && seed.First {
+		for _, p := range t.partitionsFeeding(h, int32(q), int32(len(target))) {
+			received, syncRecord := h.Received(t.partition(p)), h.SeedOf(t.partition(p))
+			hasPosition := received.Source.Cluster != 0 // Received returns the zero value otherwise
+			syncing := syncRecord != nil && !syncRecord.Done
+			if !hasPosition || syncing && syncRecord.First {
 				return nil, fmt.Errorf("%w: partition %d lacks rows of partition %d of cluster %d. Wait for that cluster to return. "+
 					"To use the rows that have arrived, back the table up, and restore it under another name", ErrIncomplete, q, p, t.Cluster)
 			}
-			o, known := origins[p]
+			held, known := byPartition[p]
 			if !known {
-				o = Origin{Partition: p, Position: in.Position, Closed: in.Closed}
+				held = Origin{Partition: p, Position: received.Position, Closed: received.Closed}
 			}
-			if in.Position.Compare(o.Position) < 0 {
-				o.Position = in.Position
+			if received.Position.Compare(held.Position) < 0 {
+				held.Position = received.Position
 			}
-			o.Seeding, o.Closed = o.Seeding || seed != nil && !seed.Done, min(o.Closed, in.Closed)
-			o.Index, o.Loading = 0, o.Loading || in.Loading
-			if !o.Position.Ended() && !o.Loading {
-				o.Index = o.Position.Index
+			held.Closed = min(held.Closed, received.Closed)
+			held.Seeding = held.Seeding || syncing
+			held.Loading = held.Loading || received.Loading
+			held.Index = 0
+			if !held.Position.Ended() && !held.Loading {
+				held.Index = held.Position.Index
 			}
-			origins[p] = o
+			byPartition[p] = held
 		}
 	}
-	return slices.SortedFunc(maps.Values(origins), func(a, b Origin) int { return cmp.Compare(a.Partition, b.Partition) }), nil
+	return slices.SortedFunc(maps.Values(byPartition), func(a, b Origin) int { return cmp.Compare(a.Partition, b.Partition) }), nil
 }
 
-// covering returns the partitions of t whose streams bring the rows of one target partition: the one with an index
-// among count, and with header h.
-func (t *Table) covering(h *export.Header, index, count int32) []int32 {
+// partitionsFeeding returns the partitions of source table t whose streams bring rows to target partition index of
+// count, which has header h. The result follows those splits of t that the target partition has applied.
+func (t *Table) partitionsFeeding(h *export.Header, index, count int32) []int32 {
 	return position.Shape{Sources: t.Partitions, Targets: count}.Covering(index, func(p int32) int32 {
 		return h.Received(t.partition(p)).Partitions
 	})
@@ -96,12 +100,12 @@ func Settle(ctx context.Context, limit time.Duration, held func(context.Context)
 }
 
 // settle is Settle with the job's clock.
-func (j *Job) settle(ctx context.Context, limit time.Duration, held func(context.Context) ([]Origin, error)) (last []Origin, err error) {
+func (j *Job) settle(ctx context.Context, limit time.Duration, readHeld func(context.Context) ([]Origin, error)) (last []Origin, err error) {
 	began, changed := j.now(), j.now()
 	err = j.poll(ctx, settlePoll, func() (bool, error) {
-		now, err := held(ctx)
-		if !slices.Equal(now, last) {
-			last, changed = now, j.now()
+		current, err := readHeld(ctx)
+		if !slices.Equal(current, last) {
+			last, changed = current, j.now()
 		}
 		return j.since(changed) >= quietPeriod || j.since(began) >= limit, err
 	})
@@ -122,14 +126,14 @@ func (t *Table) End(ctx context.Context, e Ender, target, partitions int32) erro
 	return t.end(ctx, e, target, partitions, true)
 }
 
-// end is End, for all partitions at once or for one after the other.
-func (t *Table) end(ctx context.Context, e Ender, target, partitions int32, parallel bool) error {
+// end is End. Without parallel it tells one partition after the other, as a simulation needs.
+func (t *Table) end(ctx context.Context, e Ender, targetTable, targetPartitions int32, parallel bool) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(endsAtOnce)
 	for p := range t.Partitions {
-		for _, q := range (position.Shape{Sources: t.Partitions, Targets: partitions}).Holders(p) {
+		for _, holder := range (position.Shape{Sources: t.Partitions, Targets: targetPartitions}).Holders(p) {
 			query := export.EndQuery{
-				Partition: export.Partition{Table: target, Partition: q, Count: partitions}, Source: t.partition(p), Seed: t.Seed, Sources: t.Partitions,
+				Partition: export.Partition{Table: targetTable, Partition: holder, Count: targetPartitions}, Source: t.partition(p), Seed: t.Seed, Sources: t.Partitions,
 			}
 			if parallel {
 				g.Go(func() error { return e.End(ctx, query) })

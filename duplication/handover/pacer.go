@@ -17,13 +17,13 @@ const (
 
 // pacer makes the pauses between the polls of one wait. The caller calls done when the wait is over.
 type pacer struct {
-	clock Clock
-	group *group // nil if the job waits alone
-	polls bool   // it is one of the pollersAtOnce
+	clock   Clock
+	group   *group // nil if the job waits alone
+	hasSlot bool   // it is one of the pollersAtOnce
 }
 
 func (j *Job) pacer() *pacer {
-	if j.Clock != nil { // the links of a group run in turn
+	if j.isSimulated() { // the links of a group run one after the other
 		return &pacer{clock: j.Clock}
 	}
 	return &pacer{clock: orReal(nil), group: j.group}
@@ -32,22 +32,23 @@ func (j *Job) pacer() *pacer {
 // pause waits before the next poll: for every if this link is one of the pollersAtOnce, and otherwise until it becomes
 // one, or for a time that grows with the number of links.
 func (p *pacer) pause(ctx context.Context, every time.Duration) error {
-	if p.group == nil || p.polls {
+	if p.group == nil || p.hasSlot {
 		return p.clock.Sleep(ctx, every)
 	}
 	select {
 	case p.group.pollers <- struct{}{}:
-		p.polls = true
+		p.hasSlot = true
 	case <-time.After(max(every, time.Duration(len(p.group.members))*pollPerLink)):
 	case <-ctx.Done():
 	}
 	return context.Cause(ctx)
 }
 
+// done ends the wait, and frees the pacer's slot for another link.
 func (p *pacer) done() {
-	if p.polls {
+	if p.hasSlot {
 		<-p.group.pollers
-		p.polls = false
+		p.hasSlot = false
 	}
 }
 
@@ -61,17 +62,17 @@ type gate struct {
 	open           func()
 }
 
-// newGate returns a gate that is open from the start unless limits is set.
-func newGate(limits bool) *gate {
+// newGate returns a gate. Unless limited is set, it is open from the start.
+func newGate(limited bool) *gate {
 	g := &gate{inside: make(chan struct{}, checkersAtOnce), opened: make(chan struct{})}
 	g.open = sync.OnceFunc(func() { close(g.opened) })
-	if !limits {
+	if !limited {
 		g.open()
 	}
 	return g
 }
 
-// enter waits for a link's turn. leave may be called more than once.
+// enter waits until the gate has room for another link, or is open. leave may be called more than once.
 func (g *gate) enter() (leave func()) {
 	select {
 	case g.inside <- struct{}{}:

@@ -8,9 +8,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// reconcile resyncs active-active survivors of the lost cluster with each other, because none forwards the rows that it
-// got from there. Each checks the others after it has ended the lost cluster's streams, so the last to fail over starts
-// the resyncs. A standby needs none of this (linkrole.R4).
+// reconcile resyncs the active-active survivors of the lost cluster with each other, because none forwards the rows
+// that it got from the lost cluster. Each survivor checks the others after it has ended the lost cluster's streams, so
+// the last one to fail over starts the resyncs. A standby reconciles by itself (linkrole.R4).
 func (f *failover) reconcile(ctx context.Context) error {
 	others, err := f.target.otherSources(ctx, f.source.ID)
 	for i := 0; i < len(others) && err == nil; i++ {
@@ -31,42 +31,44 @@ func (f *failover) reconcileWith(ctx context.Context, k *admin.Link) error {
 	if err != nil {
 		return err
 	}
-	r, control := f.State.Failover, f.Network.Control(peer)
+	report, peerControl := f.State.Failover, f.Network.Control(peer)
 	if !f.Network.Answers(ctx, peer) {
-		r.Others = append(r.Others, fmt.Sprintf("Cluster %s does not answer, and may have more writes of %s: see pegasus link status there when it returns.",
-			peer.Name, r.Lost))
+		report.Others = append(report.Others, fmt.Sprintf("Cluster %s does not answer, and may have more writes of %s: see pegasus link status there when it returns.",
+			peer.Name, report.Lost))
 		return nil
 	}
-	there, err := control.Link(ctx, k.Name)
+	peerEnd, err := peerControl.Link(ctx, k.Name)
 	if err != nil {
 		return err
 	}
-	list, err := thirdSources(ctx, control, &there)
-	i := slices.IndexFunc(list, func(s admin.ThirdSource) bool { return s.RemoteID == f.source.ID })
+	peerSources, err := thirdSources(ctx, peerControl, &peerEnd)
+	i := slices.IndexFunc(peerSources, func(s admin.ThirdSource) bool { return s.RemoteID == f.source.ID })
 	switch {
-	case i < 0:
+	case i < 0: // the peer has no link from the lost cluster
 		return err
-	case list[i].Fences:
-	case there.Writable() && list[i].Holds:
-		r.Others = append(r.Others, fmt.Sprintf("Cluster %s accepts writes too, and still applies those of %s: run pegasus site failover --link %s there to reconcile the two.",
-			peer.Name, r.Lost, list[i].Link))
+	case peerSources[i].Fences: // the peer has failed over too
+	case peerEnd.Writable() && peerSources[i].Holds: // active-active: it holds a token of its link with the lost cluster
+		report.Others = append(report.Others, fmt.Sprintf("Cluster %s accepts writes too, and still applies those of %s: run pegasus site failover --link %s there to reconcile the two.",
+			peer.Name, report.Lost, peerSources[i].Link))
 		return nil
 	default:
-		r.Others = append(r.Others, fmt.Sprintf("Cluster %s needs no failover: from cluster version 4 on, a standby follows this cluster by itself, "+
-			"and the two exchange the last writes of %s.", peer.Name, r.Lost))
+		report.Others = append(report.Others, fmt.Sprintf("Cluster %s needs no failover: from cluster version 4 on, a standby follows this cluster by itself, "+
+			"and the two exchange the last writes of %s.", peer.Name, report.Lost))
 		return nil
 	}
-	why := "failover from cluster " + r.Lost
-	if err = f.target.control.SeedLink(ctx, k.Name, f.By, why); err == nil && there.Inbound != nil {
-		err = control.SeedLink(ctx, k.Name, f.By, why)
+	why := "failover from cluster " + report.Lost
+	// SeedLink requests a resync into a cluster.
+	if err = f.target.control.SeedLink(ctx, k.Name, f.By, why); err == nil && peerEnd.Inbound != nil {
+		err = peerControl.SeedLink(ctx, k.Name, f.By, why)
 	}
 	if err == nil {
-		r.Others = append(r.Others, fmt.Sprintf("Cluster %s has failed over from %s too: the two are being reconciled.", peer.Name, r.Lost))
+		report.Others = append(report.Others, fmt.Sprintf("Cluster %s has failed over from %s too: the two are being reconciled.", peer.Name, report.Lost))
 	}
 	return err
 }
 
-// thirdSources returns the other links by which the table of k receives rows.
+// thirdSources returns the links by which the table of link k receives rows from third clusters. An earlier release has
+// no TableRole that lists them, so they are derived from all its links, and then include k.
 func thirdSources(ctx context.Context, control Control, k *admin.Link) (list []admin.ThirdSource, err error) {
 	if k.TableRole != nil {
 		return k.TableRole.Sources, nil

@@ -29,14 +29,14 @@ func newRendezvous(links []string) *rendezvous {
 	return r
 }
 
-// leave says that a link need not be waited for, or with an error that none may switch.
+// leave stops the wait for one link. With an error it ends the wait of all links, and none may switch.
 func (r *rendezvous) leave(link string, err error) {
 	if r == nil {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if len(r.missing) == 0 {
+	if len(r.missing) == 0 { // the rendezvous is over
 		return
 	}
 	delete(r.missing, link)
@@ -48,7 +48,8 @@ func (r *rendezvous) leave(link string, err error) {
 	}
 }
 
-// await returns nil once all links have called it. All links get the same answer.
+// await returns nil once all links have arrived or left, and an error if one has failed or its context has ended. All
+// links get the same answer.
 func (r *rendezvous) await(ctx context.Context, link string) error {
 	if r == nil {
 		return nil

@@ -23,24 +23,26 @@ type Salvage struct {
 	SaveBacklog func(ctx context.Context, target *Site, lost Table, held []Origin, heads []export.Header) (job string, err error)
 }
 
-// mayDrainSource reports whether the source may be accepting writes that the target could still apply.
-// A consistent link has no point without all partitions, and after an earlier failover at either
-// cluster the two have different histories.
-func (f *failover) mayDrainSource(r *FailoverReport) bool {
-	k := &f.target.Link
-	if f.Salvage.KeepApplying == nil || f.Now || r.Repeated || k.Point != nil || k.NeedsFailback() || forked(k) || r.Kafka != nil && r.Kafka.Forked() {
+// drainsAfterFence reports whether the failover is to apply more writes after its fence, because the source may still
+// be accepting writes (handover.T7). A consistent link cannot: it has no point unless all source partitions run.
+func (f *failover) drainsAfterFence(r *FailoverReport) bool {
+	link := &f.target.Link
+	// Either cluster has failed over before, or the source has lost history.
+	historiesDiffer := r.Repeated || link.NeedsFailback() || sourceLostHistory(link) || r.Kafka != nil && r.Kafka.Forked()
+	if f.Salvage.KeepApplying == nil || f.Now || f.target.isConsistent() || historiesDiffer {
 		return false
 	}
-	// A lease of which more than half is left was renewed just now. Asking a dead source would take longer.
-	return f.Force || k.Role != nil && 2*k.Role.GrantedMS > k.RoleMS
+	// More than half of the source's write lease is left. That shows it to be running, sooner than a request could.
+	leaseJustRenewed := link.Role != nil && 2*link.Role.GrantedMS > link.RoleMS
+	return f.Force || leaseJustRenewed // --force is for a source that answers
 }
 
 // salvageWrites runs between the fence and the end of the streams. It applies the last writes of a source that is still
 // running, and starts the job that saves the rest from Kafka.
 func (f *failover) salvageWrites(ctx context.Context) error {
-	if f.State.Drains {
+	if f.State.Drains { // the result of drainsAfterFence
 		heads, err := f.reloadHeads(ctx)
-		if err == nil && !f.lostTable.appliedPositions(heads).ended() { // else an earlier attempt has come further
+		if err == nil && !f.lostTable.appliedPositions(heads).anyEndedByFailover() { // else an earlier attempt has come further
 			err = f.drainFenced(ctx)
 		}
 		if err != nil {
@@ -61,14 +63,14 @@ func (f *failover) saveBacklog(ctx context.Context) error {
 		return err
 	}
 	held, err := f.lostTable.Held(heads)
-	if err != nil || f.lostTable.appliedPositions(heads).ended() {
+	if err != nil || f.lostTable.appliedPositions(heads).anyEndedByFailover() {
 		return nil // there are no positions to save from
 	}
 	job, err := f.Salvage.SaveBacklog(ctx, f.target, f.lostTable, held, heads)
 	switch r := f.State.Failover; {
 	case err != nil && !IsRefused(err):
 		return err
-	case r == nil: // the job is about another link
+	case r == nil: // no report: this link is only fenced to complete another link's takeover
 	case err != nil:
 		f.note("WARNING: writes that are left in Kafka, or arrive later, are not saved: %v.", err)
 	case r.Kafka != nil:
@@ -81,7 +83,8 @@ func (f *failover) saveBacklog(ctx context.Context) error {
 	return nil
 }
 
-// leavesBacklog reports whether Kafka may have writes of the source that this failover does not apply.
+// leavesBacklog reports whether Kafka may have writes of the source that this failover does not apply. A repeated
+// failover does not count: the earlier one has left them.
 func (f *failover) leavesBacklog() bool {
 	r := f.State.Failover
 	return !r.Repeated && r.Kafka != nil && !r.Kafka.Empty()
@@ -94,16 +97,16 @@ func (f *failover) note(format string, args ...any) {
 	}
 }
 
-// drainFenced applies the source's writes until it has stopped, and updates the report. Fencing first
-// leaves nothing to undo at the source, and the wait overlaps with that for its lease.
+// drainFenced applies the fenced source's writes until the source has stopped, and updates the report. Fencing first
+// leaves nothing to undo at the source, and the drain overlaps with the wait for the source's write lease.
 func (f *failover) drainFenced(ctx context.Context) error {
 	defer f.Salvage.KeepApplying(f.Link, f.State.Fence)()
 	if err := f.awaitLink(ctx, controlPoll, pendingLease); err != nil {
 		return err
 	}
 	stalled, err := f.awaitLastWrites(ctx)
-	f.endOffsets, f.finalBacklog = nil, nil
-	if err == nil && !stalled { // Kafka may have more of the other partitions
+	f.endOffsets, f.finalBacklog = nil, nil // measure again, up to Kafka's present end
+	if err == nil && !stalled {             // Kafka may have more of the partitions that the source does not lead
 		if err = f.drain(ctx); IsRefused(err) { // it is too late to refuse
 			err = nil
 		}
@@ -119,24 +122,26 @@ func (f *failover) drainFenced(ctx context.Context) error {
 	if r.Partitions, err = f.lostTable.Held(heads); err != nil {
 		return err
 	}
-	if r.ClockAhead == 0 {
+	if r.ClockAhead == 0 { // otherwise the source's timestamps are in the future, and the report shows no recovery point
 		r.Oldest = f.recoveryPoint().UTC()
 	}
-	return f.reportBacklog(ctx, r, heads, hurried)
+	return f.addBacklogToReport(ctx, r, heads, hurriedLimits)
 }
 
-// awaitLastWrites waits until the target has the last write of each partition that the source leads.
-// A partition that keeps accepting writes makes no progress towards that.
+// awaitLastWrites waits until the target has the last write of each partition that the source still leads, or has made
+// no progress for a while (stalled). A partition that keeps accepting writes does not count as progress.
 func (f *failover) awaitLastWrites(ctx context.Context) (stalled bool, err error) {
-	seen, pending := map[int32]export.Header{}, 0
-	w, limit := progress{at: f.now()}, stallLimit
+	led, pending := map[int32]export.Header{}, 0
+	lastProgress, stallTimeout := progress{at: f.now()}, stallLimit
 	if f.automatic() {
-		limit = automaticStall
+		stallTimeout = automaticStallLimit
 	}
 	err = f.awaitLink(ctx, controlPoll, func(*admin.Link) (string, error) {
 		for _, h := range f.sourceHeads(ctx) {
-			if h.Version != 0 && h.Table == f.lostTable.ID && seen[h.Partition].ReadOnly == "" { // the first read-only header is the goal
-				seen[h.Partition] = h
+			// A partition without a leader has a zero header. The first read-only header covers the last write, and is
+			// kept.
+			if answered := h.Version != 0; answered && h.Table == f.lostTable.ID && led[h.Partition].ReadOnly == "" {
+				led[h.Partition] = h
 			}
 		}
 		target, err := f.target.Heads(ctx, false)
@@ -144,16 +149,16 @@ func (f *failover) awaitLastWrites(ctx context.Context) (stalled bool, err error
 			return "", err
 		}
 		var counter uint64
-		if pending, counter = undrained(seen, target); counter != w.counter {
-			w = progress{counter, f.now()}
+		if pending, counter = undrained(led, target); counter != lastProgress.counter {
+			lastProgress = progress{counter, f.now()}
 		}
-		if pending == 0 || f.since(w.at) >= limit {
+		if pending == 0 || f.since(lastProgress.at) >= stallTimeout {
 			return "", nil
 		}
 		return fmt.Sprintf("applying the last writes of %s that cluster %s still leads", units.Plural(pending, "partition"), f.source.Name), nil
 	})
-	if err == nil && len(seen) > 0 {
-		f.note("Drained without loss: %d of the %s that cluster %s still led.", len(seen)-pending, units.Plural(len(seen), "partition"), f.source.Name)
+	if err == nil && len(led) > 0 {
+		f.note("Drained without loss: %d of the %s that cluster %s still led.", len(led)-pending, units.Plural(len(led), "partition"), f.source.Name)
 	}
 	return pending > 0, err
 }
@@ -162,24 +167,25 @@ func (f *failover) awaitLastWrites(ctx context.Context) (stalled bool, err error
 // approaches the last write of a partition that has stopped.
 func undrained(source map[int32]export.Header, target []export.Header) (pending int, counter uint64) {
 	for _, p := range source {
-		if p.ReadOnly == "" || p.Closed == 0 || p.Loading {
+		// A running bulk load holds the closed timestamp back.
+		if closedCoversAllWrites := p.ReadOnly != "" && p.Closed != 0 && !p.Loading; !closedCoversAllWrites {
 			pending++
 			continue
 		}
-		reached := p.Closed
-		for _, q := range (position.Shape{Sources: p.Partitions, Targets: int32(len(target))}).Holders(p.Partition) {
-			reached = min(reached, target[q].ClosedOf(&p))
+		applied := p.Closed
+		for _, holder := range (position.Shape{Sources: p.Partitions, Targets: int32(len(target))}).Holders(p.Partition) {
+			applied = min(applied, target[holder].ClosedOf(&p))
 		}
-		counter += uint64(reached)
-		if reached < p.Closed {
+		counter += uint64(applied)
+		if applied < p.Closed {
 			pending++
 		}
 	}
 	return pending, counter
 }
 
-// reachable is implemented by Nodes that can leave lost partitions out; a *direct.Cluster is one.
-type reachable interface {
+// partialHeadsReader is implemented by Nodes that can leave lost partitions out; a *direct.Cluster is one.
+type partialHeadsReader interface {
 	ReachableHeads(ctx context.Context, t direct.Table, refresh bool) ([]export.Header, error)
 }
 
@@ -192,14 +198,14 @@ func (f *failover) sourceHeads(ctx context.Context) (heads []export.Header) {
 	ctx, cancel := orReal(f.Clock).WithTimeout(ctx, 2*answerTimeout, context.DeadlineExceeded)
 	defer cancel()
 	nodes, err := f.Network.Nodes(ctx, f.source)
-	if some, ok := nodes.(reachable); ok && err == nil {
-		heads, _ = some.ReachableHeads(ctx, direct.Table{Name: f.target.Link.Inbound.Source, ID: f.lostTable.ID}, true)
+	if reader, ok := nodes.(partialHeadsReader); ok && err == nil {
+		heads, _ = reader.ReachableHeads(ctx, direct.Table{Name: f.target.Link.Inbound.Source, ID: f.lostTable.ID}, true)
 	}
 	return heads
 }
 
 // fenceNote describes the unapplied backlog for the link's own failover event. It is empty below cluster version 4,
-// where nothing is saved.
+// where SaveBacklog is nil and links have no notes.
 func (f *failover) fenceNote() string {
 	if f.Salvage.SaveBacklog == nil {
 		return ""
@@ -207,8 +213,8 @@ func (f *failover) fenceNote() string {
 	return withBacklog("", f)
 }
 
-// fenceReason returns the reason for the fence, which all links share. Below cluster version 4, links have no notes of
-// their own, so it also sums up their backlogs.
+// fenceReason returns the reason for the fence, which all links share. Below cluster version 4, where SaveBacklog is
+// nil, links have no notes of their own, so the reason also sums up their backlogs.
 func (g *group) fenceReason() string {
 	if g.Salvage.SaveBacklog != nil {
 		return g.Why
@@ -220,18 +226,19 @@ func (g *group) fenceReason() string {
 	return withBacklog(g.Why, all...)
 }
 
-// withBacklog adds to the reason for a fence, which its event shows, what the failovers leave in Kafka.
+// withBacklog appends to the reason for a fence what the failovers leave in Kafka, so that the fence's event shows it.
+// It omits a known backlog that is to be drained after the fence (State.Drains).
 func withBacklog(why string, all ...*failover) string {
-	left := slices.DeleteFunc(all, func(f *failover) bool {
+	withLoss := slices.DeleteFunc(all, func(f *failover) bool {
 		return !f.leavesBacklog() || f.State.Drains && f.State.Failover.Kafka.Unknown == ""
 	})
-	if len(left) == 0 {
+	if len(withLoss) == 0 {
 		return why
 	}
-	f := left[0]
+	f := withLoss[0]
 	text := fmt.Sprintf("Kafka has %s of link %s that were not applied", f.State.Failover.Kafka, f.Link)
-	if len(left) > 1 {
-		text += ", and more of " + units.Plural(len(left)-1, "other link")
+	if len(withLoss) > 1 {
+		text += ", and more of " + units.Plural(len(withLoss)-1, "other link")
 	}
 	if f.Salvage.SaveBacklog != nil {
 		text += " (a save-backlog job keeps them for pegasus link undelete)"

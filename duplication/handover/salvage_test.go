@@ -64,7 +64,7 @@ func TestAutomaticFailoverWaitsForKafka(t *testing.T) {
 				return 3 + 7*back()
 			}
 			r := s.failOver(t, Spec{}, true)
-			if r.Kafka.Empty() == goesAhead || strings.Contains(s.reason, "link undelete") != goesAhead || r.Writable > automaticStall+time.Second {
+			if r.Kafka.Empty() == goesAhead || strings.Contains(s.reason, "link undelete") != goesAhead || r.Writable > automaticStallLimit+time.Second {
 				t.Errorf("silent for %s: %+v, fenced with %q", silent, r, s.reason)
 			}
 			if len(s.saved) != 1 || (s.saved[0].Position == at(3)) != goesAhead || r.Kafka.SavedBy != "j" { // more may arrive

@@ -25,6 +25,7 @@ func withSharedRequests(n Network) Network {
 	return &sharedNetwork{Network: n, controls: map[uint8]*sharedControl{}}
 }
 
+// Answers lets concurrent callers share one probe of a cluster.
 func (n *sharedNetwork) Answers(ctx context.Context, cluster admin.Remote) bool {
 	answers, _, _ := n.answers.Do(cluster.Name, func() (any, error) { return n.Network.Answers(ctx, cluster), nil })
 	return answers.(bool)
@@ -39,6 +40,7 @@ func (n *sharedNetwork) Control(cluster admin.Remote) Control {
 	return n.controls[cluster.ID]
 }
 
+// sharedControl is a Control whose concurrent list requests are batched.
 type sharedControl struct {
 	Control
 	links   batch[admin.Link]
@@ -58,6 +60,7 @@ func (c *sharedControl) Jobs(ctx context.Context) ([]admin.Job, error) {
 	return c.jobs.get(ctx, c.Control.Jobs)
 }
 
+// AcceptClock implements ClockAccepter, which the embedded interface would hide.
 func (c *sharedControl) AcceptClock(ctx context.Context, link string, q admin.AcceptClock) error {
 	if control, ok := c.Control.(ClockAccepter); ok {
 		return control.AcceptClock(ctx, link, q)
@@ -65,8 +68,8 @@ func (c *sharedControl) AcceptClock(ctx context.Context, link string, q admin.Ac
 	return refusef("the cluster cannot accept timestamps that are ahead of its clock")
 }
 
-// batch answers concurrent callers with one request. That begins after each of their calls, so no
-// answer is older than one of their own would be.
+// batch answers concurrent callers with one request. The request begins after each of their calls, so no caller gets an
+// older answer than its own request would have.
 type batch[T any] struct {
 	begun atomic.Int64 // requests so far
 
@@ -79,7 +82,7 @@ func (b *batch[T]) get(ctx context.Context, request func(context.Context) ([]T, 
 	before := b.begun.Load()
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.begun.Load() == before {
+	if b.begun.Load() == before { // else a request has begun since this call, and its result serves
 		b.begun.Add(1)
 		b.list, b.err = request(ctx)
 	}

@@ -75,7 +75,7 @@ func (l *Live) Cluster(ctx context.Context, cluster admin.Remote) (*direct.Clust
 	if err != nil {
 		return nil, err
 	}
-	return l.Get(ctx, fmt.Sprintf("%v %s", cluster.Meta, cluster.Config), opts)
+	return l.Get(ctx, fmt.Sprintf("%v %s", cluster.Meta, cluster.Config), opts) // the pool has one connection per key
 }
 
 // answerTimeout is how long a cluster may take to show that it is up.
@@ -128,11 +128,11 @@ func (j *Job) openPeer(ctx context.Context, here *Site) (*Site, error) {
 	} else if err != nil {
 		return nil, err
 	}
-	back, err := RemoteOf(ctx, there.control, here.ID)
+	hereAsPeerSeesIt, err := RemoteOf(ctx, there.control, here.ID)
 	if err != nil {
 		return nil, err
 	}
-	here.Config = back.Config
+	here.Config = hereAsPeerSeesIt.Config
 	if err := here.reachNodes(ctx, j.Network); err != nil {
 		return nil, err
 	}
@@ -147,6 +147,15 @@ func (s *Site) reload(ctx context.Context) error {
 	s.Link = k
 	return nil
 }
+
+// failoverID returns the id of the site's latest failover from its peer, or 0.
+func (s *Site) failoverID() int64 { return s.Link.GivenUps }
+
+// failbackID returns the id of the peer's latest failover for which the site has begun to roll back, or 0.
+func (s *Site) failbackID() int64 { return s.Link.Yield }
+
+// isConsistent reports whether the site applies the link with mode: consistent.
+func (s *Site) isConsistent() bool { return s.Link.Point != nil }
 
 // reachNodes connects to the site's data nodes, and looks the link's table up there.
 func (s *Site) reachNodes(ctx context.Context, network Network) (err error) {
@@ -178,18 +187,19 @@ func (s *Site) otherSources(ctx context.Context, except uint8) ([]admin.Link, er
 	}), err
 }
 
-// Now implements Side.
+// Now implements Side: it reloads the link, and returns its switchover state.
 func (s *Site) Now(ctx context.Context) (metaapi.Turn, error) {
 	err := s.reload(ctx)
 	return s.Link.Turn, err
 }
 
-// Turn implements Side.
+// Turn implements Side: it changes the switchover state, if that is now one of from.
 func (s *Site) Turn(ctx context.Context, turn metaapi.Turn, from ...metaapi.Turn) error {
 	return s.moveToken(ctx, 0, turn, from)
 }
 
-// askForCut tells a draining source that Heads has seen its last write.
+// askForCut asks a draining source for a consistent cut after its last write, which Heads has seen. The request leaves
+// the switchover state at draining (TurnLeaving).
 func (s *Site) askForCut(ctx context.Context) error {
 	q := s.request
 	q.Turn = admin.TurnLeaving
@@ -213,11 +223,11 @@ func (s *Site) moveToken(ctx context.Context, peerFailoverID int64, next metaapi
 	q := s.request
 	q.Turn, q.Owed = next, peerFailoverID
 	switch epoch := s.Link.Roles().Epoch; {
-	case epoch == 0 || q.Claim: // an earlier release refuses fields that it does not know
-	case next == metaapi.TurnServing:
-		q.Epoch = epoch
-	case next == metaapi.TurnLeft:
-		q.WroteMicros = int64(s.newestClosed)
+	case epoch == 0 || q.Claim: // an earlier release has no epoch, and refuses unknown fields; a claim needs neither field
+	case next == metaapi.TurnServing: // taking the token
+		q.Epoch = epoch // the request is refused if the site has given up the token since it was read (linkrole.R1)
+	case next == metaapi.TurnLeft: // drained
+		q.WroteMicros = int64(s.newestClosed) // bounds the site's last write, for third clusters
 	}
 	q.If = from
 	if err := s.control.TurnLink(ctx, s.Link.Name, q); err != nil {
@@ -226,7 +236,7 @@ func (s *Site) moveToken(ctx context.Context, peerFailoverID int64, next metaapi
 	return nil
 }
 
-// Heads implements Side.
+// Heads implements Side. It also notes the newest closed timestamp, which bounds the last write of a draining source.
 func (s *Site) Heads(ctx context.Context, refresh bool) ([]export.Header, error) {
 	heads, err := s.nodes.Heads(ctx, s.Table, refresh)
 	for i := range heads {
@@ -235,8 +245,9 @@ func (s *Site) Heads(ctx context.Context, refresh bool) ([]export.Header, error)
 	return heads, err
 }
 
-// unshared returns the control plane's own client, which may have more methods than Control.
-func (s *Site) unshared() Control {
+// unsharedControl returns the control plane's client without the wrapper that batches requests. The wrapper hides
+// optional methods.
+func (s *Site) unsharedControl() Control {
 	if shared, is := s.control.(*sharedControl); is {
 		return shared.Control
 	}
@@ -245,13 +256,14 @@ func (s *Site) unshared() Control {
 
 // lifter is a Control that can end one failover, however late its request arrives.
 type lifter interface {
-	LiftFence(ctx context.Context, link string, number int64, because admin.Because) error
+	LiftFence(ctx context.Context, link string, failoverID int64, because admin.Because) error
 }
 
-// liftFence ends the site's failover with a number.
-func (s *Site) liftFence(ctx context.Context, number int64, because admin.Because) error {
-	if control, can := s.unshared().(lifter); can && s.Link.Roles().Epoch != 0 {
-		return control.LiftFence(ctx, s.Link.Name, number, because)
+// liftFence ends the site's failover with an id. Below cluster version 4, where the epoch is 0, the request cannot name
+// the failover, and ends the current one.
+func (s *Site) liftFence(ctx context.Context, failoverID int64, because admin.Because) error {
+	if control, can := s.unsharedControl().(lifter); can && s.Link.Roles().Epoch != 0 {
+		return control.LiftFence(ctx, s.Link.Name, failoverID, because)
 	}
 	return s.control.GiveUp(ctx, s.Link.Name, false, because.By, because.Why)
 }

@@ -20,13 +20,14 @@ type ClockAccepter interface {
 	AcceptClock(ctx context.Context, link string, q admin.AcceptClock) error
 }
 
-// acceptClock makes a cluster accept timestamps up to seen, although they are ahead of its clock by up to most.
-func (s *Site) acceptClock(ctx context.Context, seen time.Time, most time.Duration) error {
+// acceptClock makes a cluster accept timestamps up to seen, although they are ahead of its clock by up to maxAhead; 0 =
+// admin.DefaultMaxAhead.
+func (s *Site) acceptClock(ctx context.Context, seen time.Time, maxAhead time.Duration) error {
 	control, ok := s.control.(ClockAccepter)
 	if !ok {
 		return refusef("cluster %s cannot accept timestamps that are ahead of its clock", s.Name)
 	}
-	q := admin.AcceptClock{Seen: seen, MaxAheadMS: most.Milliseconds(), Because: admin.Because{By: s.request.By, Why: s.request.Why}}
+	q := admin.AcceptClock{Seen: seen, MaxAheadMS: maxAhead.Milliseconds(), Because: admin.Because{By: s.request.By, Why: s.request.Why}}
 	if err := control.AcceptClock(ctx, s.Link.Name, q); err != nil {
 		return fmt.Errorf("cluster %s: %w", s.Name, err)
 	}
@@ -36,14 +37,15 @@ func (s *Site) acceptClock(ctx context.Context, seen time.Time, most time.Durati
 // errAwaitsClock ends the drain of a plan, which must change nothing.
 var errAwaitsClock = errors.New("the backlog waits until its timestamps are accepted")
 
-// acceptBacklogClock makes the target accept the timestamps of a backlog that it refuses as too far ahead. Its clients'
-// writes will be stamped after them, and so win over them at a failback.
+// acceptBacklogClock makes the target accept the timestamps of a backlog that it refuses as too far ahead. The target
+// then stamps its clients' writes after those timestamps, so that its writes win at a failback.
 func (f *failover) acceptBacklogClock(ctx context.Context, b *KafkaBacklog) error {
 	k := &f.target.Link
-	if !skewed(k) || !b.newest().Time().After(k.ClockAccepted) {
+	// Nothing is refused, or these timestamps are accepted already.
+	if !refusesTimestamps(k) || !b.newest().Time().After(k.ClockAccepted) {
 		return nil
 	}
-	if f.planning {
+	if f.dryRun {
 		return errAwaitsClock
 	}
 	err := f.target.acceptClock(ctx, b.newest().Time(), 0)
@@ -53,9 +55,10 @@ func (f *failover) acceptBacklogClock(ctx context.Context, b *KafkaBacklog) erro
 	return err
 }
 
-// skewed reports whether a partition of the target refuses records because their timestamps are ahead of its clock.
-func skewed(k *admin.Link) bool {
-	return slices.ContainsFunc(reports(k), func(r admin.LinkReport) bool { return applier.State(r.State) == applier.ClockSkew })
+// refusesTimestamps reports whether a partition of the target refuses records because their timestamps are ahead of its
+// clock.
+func refusesTimestamps(k *admin.Link) bool {
+	return slices.ContainsFunc(applierReports(k), func(r admin.LinkReport) bool { return applier.State(r.State) == applier.ClockSkew })
 }
 
 // ClockPlan is what AcceptClock would do.
@@ -75,7 +78,7 @@ func (j *Job) PlanClock(ctx context.Context) (*ClockPlan, error) {
 	if err == nil {
 		return planClockOf(ctx, here, there)
 	}
-	if here == nil || here.Link.Inbound == nil {
+	if here == nil || here.Link.Inbound == nil { // only a target can read the topic instead
 		return nil, err
 	}
 	f := &failover{Job: j} // the source may be lost, and its timestamps are in Kafka
@@ -86,7 +89,7 @@ func (j *Job) PlanClock(ctx context.Context) (*ClockPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	b, err := f.measure(ctx, heads, probing)
+	b, err := f.measure(ctx, heads, probeLimits)
 	if err == nil && b.Unknown != "" {
 		err = errors.New(b.Unknown)
 	}

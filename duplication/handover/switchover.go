@@ -50,14 +50,14 @@ func (s *switchover) steps() ([]step, func(context.Context) error) {
 	}
 	return []step{
 		{name: stepChecking, what: "checking the lag of both directions", do: s.check},
-		{name: "switching", what: "moving the writes", do: do, decided: true, retried: true},
+		{name: "switching", what: "moving the writes", do: do, irrevocable: true, retried: true},
 	}, s.reload
 }
 
 // PlanSwitchover checks the preconditions of a switchover and changes nothing.
 func (j *Job) PlanSwitchover(ctx context.Context) (*SwitchoverReport, error) {
 	plan := *j
-	plan.Kind, plan.planning = KindSwitchover, true
+	plan.Kind, plan.dryRun = KindSwitchover, true
 	s := &switchover{Job: &plan}
 	if err := s.reload(ctx); err != nil {
 		return nil, err
@@ -69,7 +69,7 @@ func (j *Job) PlanSwitchover(ctx context.Context) (*SwitchoverReport, error) {
 // reload reads both ends of the link. It reads this cluster first, which is enough to see that a
 // failover from an unreachable peer has replaced the switchover.
 func (s *switchover) reload(ctx context.Context) (err error) {
-	unfenced := func(end *Site) error {
+	checkNoFailover := func(end *Site) error {
 		if end.Link.HasFencedPeer() {
 			return refusef("cluster %s has failed over, and the other cluster must be resynced first: run pegasus site failback --link %s", end.Name, s.Link)
 		}
@@ -78,20 +78,20 @@ func (s *switchover) reload(ctx context.Context) (err error) {
 	if s.source, err = s.readSite(ctx, s.Here); err != nil {
 		return err
 	}
-	if err := unfenced(s.source); err != nil {
+	if err := checkNoFailover(s.source); err != nil {
 		return err
 	}
 	if s.target, err = s.openPeer(ctx, s.source); err != nil {
 		return err
 	}
-	if r := s.State.Switchover; r != nil && r.To == s.source.Name {
+	if r := s.State.Switchover; r != nil && r.To == s.source.Name { // an earlier step has chosen this cluster as the target
 		s.source, s.target = s.target, s.source
 	}
-	return cmp.Or(unfenced(s.source), unfenced(s.target))
+	return cmp.Or(checkNoFailover(s.source), checkNoFailover(s.target))
 }
 
-// direction returns which of two sites hands over, and which takes over. An unfinished switchover decides that;
-// otherwise to does, or else the writer hands over.
+// direction returns which of two sites hands over, and which takes over. An unfinished switchover decides that.
+// Otherwise the site named by to takes over, and if to is empty, the writer hands over.
 func direction(a, b *Site, to string) (source, target *Site, err error) {
 	if to != "" && to != a.Name && to != b.Name {
 		return nil, nil, refusef("link %s connects %s and %s, not %s: correct --to", a.Link.Name, a.Name, b.Name, to)
@@ -113,7 +113,7 @@ func direction(a, b *Site, to string) (source, target *Site, err error) {
 
 // check fixes the direction, and refuses a switchover that cannot succeed.
 func (s *switchover) check(ctx context.Context) (err error) {
-	if s.To == Both {
+	if s.To == Both { // Link.ReadOnly is from the links file, so it is empty at both ends of an active-active link
 		if why := cmp.Or(s.source.Link.ReadOnly, s.target.Link.ReadOnly); why != "" {
 			return refusef("only one cluster of link %s accepts writes (%s): apply the link with direction: both first", s.Link, why)
 		}
@@ -122,12 +122,15 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	if s.source, s.target, err = direction(s.source, s.target, s.To); err != nil {
 		return err
 	}
-	if w := s.source.Link.Roles().Writer; s.To == "" && w != "" && w != s.target.Name && !s.source.Link.Writable() && !s.source.Link.IsHandingOver() {
-		return refusef("cluster %s accepts the table's writes, and link %s does not lead there: switch one of its links", w, s.Link)
+	writer := s.source.Link.Roles().Writer // another cluster that has recently said that it accepts writes, or ""
+	thirdClusterWrites := writer != "" && writer != s.target.Name && !s.source.Link.Writable() && !s.source.Link.IsHandingOver()
+	if s.To == "" && thirdClusterWrites { // nothing says in which direction to switch
+		return refusef("cluster %s accepts the table's writes, and link %s does not lead there: switch one of its links", writer, s.Link)
 	}
 	if s.source.Link.Inbound == nil || s.target.Link.Inbound == nil || s.source.Link.Stream == nil || s.target.Link.Stream == nil {
 		return refusef("link %s is one-way, so writes at %s would not be duplicated back: apply it with direction: standby first", s.Link, s.target.Name)
 	}
+	// RoleMS is the length of the write lease.
 	if s.target.Link.RoleMS > 0 && s.source.Link.RoleMS == 0 && !s.source.Link.IsHandingOver() {
 		return refusef("only %s has the strict fence, so it would get no write lease: first run pegasus link apply -f FILE --all", s.target.Name)
 	}
@@ -142,7 +145,9 @@ func (s *switchover) check(ctx context.Context) (err error) {
 		return refusef("link %s duplicates only some rows (hash_key_prefixes): clients at %s would miss the others that were written "+
 			"at %s. --force switches anyway, for example back after a failover", s.Link, s.target.Name, s.source.Name)
 	}
-	for _, end := range []*Site{s.source, s.target} { // its lag may still be small, and all other tables would wait for it
+	// In a job of several links, a paused link may pass the check of its lag, and then keep all other tables from
+	// accepting writes.
+	for _, end := range []*Site{s.source, s.target} {
 		if end.Link.Paused != "" && s.group != nil && !s.source.Link.IsHandingOver() {
 			return refusef("the link is paused at %s: run pegasus link resume %s there", end.Name, s.Link)
 		}
@@ -151,17 +156,18 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	if s.source.Link.IsHandingOver() { // clients are waiting: Run finishes or undoes the earlier switchover
 		return nil
 	}
+	// Could the two differ in rows, or a third cluster write too?
 	if err := linkrole.CheckSwitchover(&s.source.Link, &s.target.Link); err != nil {
-		return &stopError{err, true}
+		return asRefusal(err)
 	}
 	if err == nil {
 		err = s.awaitReconciled(ctx)
 	}
-	if err != nil || len(s.target.Link.Roles().Needs) == 0 {
+	if err != nil || len(s.target.Link.Roles().Needs) == 0 { // Needs is what the target lacks on its other links
 		return err
 	}
 	r.AtTarget = true
-	if s.Here.ID != s.target.ID && !s.planning {
+	if s.Here.ID != s.target.ID && !s.dryRun {
 		return refusef("the table has links with a third cluster, so the switchover must run at %s: repeat the command there", s.target.Name)
 	}
 	steps, err := s.planTakeover(ctx, s.target)
@@ -178,17 +184,21 @@ func (s *switchover) hasSwitched() bool {
 
 // options returns the Options for Check and Run. In a job of several links, they make the links wait for each other.
 func (s *switchover) options() Options {
-	var checked, drained func(context.Context) error
+	opts := Options{
+		Source: s.source, Target: s.target, Within: time.Duration(s.WithinMS) * time.Millisecond,
+		Tell:     func(what string) { s.Journal.Progress(0, 0, "", what) },
+		cutEvery: s.cutEvery(), clock: s.Clock, pacer: s.pacer, syncPoint: s.syncPoint,
+		afterLastWrites:       s.askForCut,
+		otherLinkBlocksTarget: func(ctx context.Context) bool { return stopsJob(s.checkTargetWrites(ctx)) },
+	}
 	if s.group != nil {
-		checked = func(ctx context.Context) error { s.checked(); return s.group.checks.await(ctx, s.Link) }
-		drained = func(ctx context.Context) error { return s.group.drains.await(ctx, s.Link) }
+		opts.beforeDrain = func(ctx context.Context) error {
+			s.leaveCheckGate()
+			return s.group.allChecked.await(ctx, s.Link)
+		}
+		opts.beforeMarkDrained = func(ctx context.Context) error { return s.group.allCaughtUp.await(ctx, s.Link) }
 	}
-	return Options{
-		cutEvery: s.cutEvery(), checked: checked, stopped: s.askForCut,
-		drained: drained, pacer: s.pacer, syncPoint: s.syncPoint, blocked: func(ctx context.Context) bool { return errors.As(s.checkTargetWrites(ctx), new(*stopError)) },
-		Source: s.source, Target: s.target, clock: s.Clock, Within: time.Duration(s.WithinMS) * time.Millisecond,
-		Tell: func(what string) { s.Journal.Progress(0, 0, "", what) },
-	}
+	return opts
 }
 
 // cutEvery returns the interval of the source's consistent cuts, or 0 if it makes none.
@@ -199,22 +209,23 @@ func (s *switchover) cutEvery() time.Duration {
 	return 0
 }
 
-// askForCut has the source make the cut with which a consistent target gets the last writes. That cut must
-// follow the closed timestamp that each link has read, so the links of a group wait, and then one asks.
+// askForCut has the source make the cut with which a consistent target gets the last writes. The cut must follow the
+// last writes of all links in a consistent group. So the links of a job wait for each other, and then the first of each
+// consistent group requests the cut.
 func (s *switchover) askForCut(ctx context.Context) error {
-	var stops *rendezvous
+	var allReadOnly *rendezvous // nil waits for nothing
 	if s.group != nil {
-		stops = s.group.stops
+		allReadOnly = s.group.allReadOnly
 	}
-	if s.cutEvery() == 0 {
-		stops.leave(s.Link, nil)
+	if s.cutEvery() == 0 { // the link needs no cut, so the others need not wait for it
+		allReadOnly.leave(s.Link, nil)
 		return nil
 	}
-	if err := stops.await(ctx, s.Link); err != nil {
+	if err := allReadOnly.await(ctx, s.Link); err != nil {
 		return err
 	}
-	if group := s.source.Link.Group; stops != nil && group != "" {
-		if _, asked := s.group.cutsAsked.LoadOrStore(group, true); asked {
+	if consistentGroup := s.source.Link.Group; allReadOnly != nil && consistentGroup != "" {
+		if _, asked := s.group.cutsAsked.LoadOrStore(consistentGroup, true); asked {
 			return nil
 		}
 	}
@@ -225,7 +236,7 @@ func (s *switchover) askForCut(ctx context.Context) error {
 // source on a later attempt (handover.T4).
 func (s *switchover) switchOver(ctx context.Context) error {
 	if !s.resumed && !s.source.Link.IsHandingOver() { // while the source still accepts writes
-		if err := s.takeOtherLinks(ctx, s.target, admin.NeedClaim, admin.NeedFence); err != nil {
+		if err := s.takeOtherTokens(ctx, s.target, admin.NeedClaim, admin.NeedFence); err != nil {
 			return err
 		}
 	}
@@ -236,22 +247,24 @@ func (s *switchover) switchOver(ctx context.Context) error {
 		return stopf("the switchover was interrupted (%w), and %s has kept the writes: repeat pegasus site switch --link %s",
 			cmp.Or(s.lastErr, ErrRestarted), s.source.Name, s.Link)
 	}
-	s.source.request.Run = rand.Text()
+	s.source.request.Run = rand.Text() // identifies this run as the owner of the drain
 	report, err := Run(ctx, s.options())
 	if err == nil {
 		s.State.Switchover.Report = report
 		s.syncPoint(ctx, afterSwitchover)
-		s.awaitConfirmed(ctx, s.source)
+		s.awaitWriterHeard(ctx, s.source)
 		return s.checkTargetWrites(ctx)
-	} else if s.source.reload(ctx) == nil && !s.source.Link.IsHandingOver() && !s.hasSwitched() || errors.Is(err, errOppositeSwitchover) {
+	}
+	sourceReopened := s.source.reload(ctx) == nil && !s.source.Link.IsHandingOver() && !s.hasSwitched()
+	if sourceReopened || errors.Is(err, errOppositeSwitchover) {
 		return stopf("the switchover was undone, and %s has kept the writes: %w", s.source.Name, err)
 	}
-	return err
+	return err // the step is retried, because the table may have no writer now
 }
 
 // checkTargetWrites fails if the target holds this link's token, but has lost another one to a third cluster.
 func (s *switchover) checkTargetWrites(ctx context.Context) error {
-	if !s.target.Link.Roles().ThirdSite {
+	if !s.target.Link.Roles().ThirdSite { // the table has no link with a third cluster
 		return nil
 	}
 	if err := s.target.reload(ctx); err != nil || s.target.Link.Writable() {
@@ -261,7 +274,8 @@ func (s *switchover) checkTargetWrites(ctx context.Context) error {
 		"repeat pegasus site switch --link %s --to %[2]s", s.source.Name, s.target.Name, s.Link)
 }
 
-// openBoth returns an active-active link to the state in which it was applied.
+// openBoth returns both ends of an active-active link to the switchover state "", in which the link was applied, so
+// that both accept writes.
 func (s *switchover) openBoth(ctx context.Context) error {
 	if s.resumed && s.since(s.State.Began) > resumeWithin {
 		return stopf("the job was interrupted for too long: repeat pegasus site switch --link %s --to both", s.Link)

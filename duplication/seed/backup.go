@@ -11,7 +11,9 @@ import (
 	"github.com/pegasuskv/pegasus/core/export"
 )
 
-// frames yields the source's rows of a span in key order, as an *export.Rows does.
+// frames yields the source's rows of a span in key order, as an *export.Rows does. A frame's Covered is the key below
+// which all rows have been yielded, and nil in the last frame. Newest returns the header of the newest snapshot that
+// was read.
 type frames interface {
 	Next() (*export.Frame, error)
 	Newest() *export.Header
@@ -30,7 +32,7 @@ type backup struct {
 // nextChunk returns the backup's next rows within a span, and none at the end of the span or of the backup. Spans must
 // ascend from call to call.
 func (b *backup) nextChunk(r span) ([]export.Row, error) {
-	if r.from != nil {
+	if r.from != nil { // drop the rows that are already compared
 		_, b.buffered = splitAt(b.buffered, r.from)
 	}
 	if len(b.buffered) == 0 {
@@ -68,26 +70,27 @@ func splitAt(rows []export.Row, key []byte) (below, rest []export.Row) {
 
 // viaBackup yields the same rows as the source's nodes would, but takes those that are unchanged from a backup (S5).
 // For each chunk of the backup, it requests the hashes of the source's rows, and then the rows that the backup lacks.
-// One request ends before the next begins: a node serves few at a time, and syncs that chunk one while waiting for
+// One request ends before the next begins: a node serves few at a time, and syncs that hold one while waiting for
 // another could block each other.
 type viaBackup struct {
 	ctx       context.Context
 	seeder    *seeder
-	remaining span // after the current chunk; from is nil once that is the last
+	remaining span // the keys after the current chunk; from is nil if that chunk is the last
 
 	fromBackup []export.Row // the current chunk's unchanged rows
 	fromSource *export.Rows // the other rows of its range; nil if there are none
-	open       bool         // some rows of the current chunk are yet to be yielded
+	inChunk    bool         // some rows of the current chunk are yet to be yielded
 	newest     *export.Header
 }
 
-// Next implements frames.
+// Next implements frames. It merges the next frame from the source with the backup's unchanged rows of the same key
+// range.
 func (v *viaBackup) Next() (*export.Frame, error) {
-	if !v.open {
+	if !v.inChunk {
 		if v.remaining.from == nil {
 			return nil, io.EOF
 		}
-		if err := v.begin(); err != nil {
+		if err := v.openChunk(); err != nil {
 			return nil, err
 		}
 	}
@@ -101,27 +104,27 @@ func (v *viaBackup) Next() (*export.Frame, error) {
 		}
 		v.newest = v.fromSource.Newest()
 	}
-	if f.Covered == nil {
+	if f.Covered == nil { // the source has no more rows for this chunk, so the frame extends to the chunk's end
 		f.Covered = v.remaining.from
 		v.Close()
 	}
-	var same []export.Row
-	same, v.fromBackup = splitAt(v.fromBackup, f.Covered)
-	v.seeder.progress.Spared += uint64(len(same))
-	f.Rows = append(f.Rows, same...)
+	var unchanged []export.Row
+	unchanged, v.fromBackup = splitAt(v.fromBackup, f.Covered)
+	v.seeder.progress.Spared += uint64(len(unchanged))
+	f.Rows = append(f.Rows, unchanged...)
 	slices.SortFunc(f.Rows, func(a, b export.Row) int { return bytes.Compare(a.Key, b.Key) })
 	return f, nil
 }
 
-// begin reads the next chunk of the backup, and requests from the source the rows of its key range that the chunk
+// openChunk reads the next chunk of the backup, and requests from the source the rows of its key range that the chunk
 // lacks. Without a chunk, it requests all remaining rows.
-func (v *viaBackup) begin() error {
+func (v *viaBackup) openChunk() error {
 	s := v.seeder
 	chunk, err := s.backup.nextChunk(v.remaining)
 	if err != nil && v.ctx.Err() == nil {
 		s.opts.Logger.Warn("cannot read the source's backup for a sync; copying the rows from its nodes", "source", s.opts.Of.String(), "error", err)
 	}
-	v.open = true
+	v.inChunk = true
 	if len(chunk) == 0 {
 		v.fromSource, err = s.sourceRows(v.ctx, s.query(v.remaining))
 		v.remaining.from = nil
@@ -129,7 +132,7 @@ func (v *viaBackup) begin() error {
 	}
 	lacking, end, err := v.compare(chunk)
 	v.remaining.from = end
-	if bytes.Equal(end, v.remaining.to) {
+	if bytes.Equal(end, v.remaining.to) { // this chunk is the last
 		v.remaining.from = nil
 	}
 	if err == nil && len(lacking) > 0 {
@@ -141,9 +144,9 @@ func (v *viaBackup) begin() error {
 // compare keeps those rows of a chunk that the source has unchanged, and returns the keys of the source's other rows in
 // the chunk's range. It stops early if those would not fit one request: end is the first key that it has not compared.
 func (v *viaBackup) compare(chunk []export.Row) (lacking [][]byte, end []byte, err error) {
-	end = append(bytes.Clone(chunk[len(chunk)-1].Key), 0)
+	end = append(bytes.Clone(chunk[len(chunk)-1].Key), 0) // the first key after the chunk
 	q := v.seeder.query(span{v.remaining.from, end})
-	q.Numbers = true
+	q.Numbers = true // each row's Data is then its hash
 	rows, err := v.seeder.sourceRows(v.ctx, q)
 	if err != nil {
 		return nil, nil, err
@@ -181,5 +184,5 @@ func (v *viaBackup) Close() {
 	if v.fromSource != nil {
 		v.fromSource.Close()
 	}
-	v.fromSource, v.open = nil, false
+	v.fromSource, v.inChunk = nil, false
 }

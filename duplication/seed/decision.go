@@ -16,6 +16,9 @@ import (
 
 // Three decisions let a sync remove rows that nobody has deleted: a discard, a failback, and
 // on_existing: replace. Each holds only for the history of the source that it was made for.
+//
+// In the methods of export.Header, LastSeed is a holder's newest sync record from the source, a Trail has a log's
+// timelines, and Continues reports whether a partition still has all the history of an earlier header.
 
 var (
 	errDecisionOutdated = fmt.Errorf("%w, after the decision to remove rows here was made: decide again", ErrDiverged)
@@ -32,12 +35,13 @@ func HistoryOf(heads []export.Header) *admin.SourceHistory {
 	return history
 }
 
-// removesByDecision reports whether a discard, a failback or on_existing: replace would make this sync remove rows. It
-// runs before begin.
+// removesByDecision reports whether a discard, a failback or on_existing: replace would make this sync remove rows.
+// Replace applies to an initial sync, or one from a restored table, unless the clusters shared the table before. It
+// counts as such a decision only at a read-only target. The sync has no record yet, so the holders' headers decide.
 func (s *seeder) removesByDecision() bool {
 	l := s.lineage
-	replaces := s.opts.Existing == Replace && (s.isFirstSync(l.heads) || l.restoreWins) && !s.rejoins()
-	return s.discards() || s.rollbackOrigin != 0 || replaces && s.targetOnlyFollows()
+	replaces := s.opts.Existing == Replace && (s.isFirstSync(l.holderHeads) || l.restoreWins) && !s.rejoinsAfterLoss()
+	return s.discards() || s.rollbackOrigin != 0 || replaces && s.targetIsReadOnly()
 }
 
 // checkDecision stops a sync that would remove rows by a decision which was made for another history of the source.
@@ -46,11 +50,12 @@ func (s *seeder) checkDecision(ctx context.Context) error {
 	if !s.removesByDecision() {
 		return nil
 	}
-	// A cluster that has taken over holds rows of the one that it took over from.
+	// A source that has taken over has received a table from this cluster. If it has none (0), it has lost that
+	// history.
 	if s.rollbackOrigin != 0 && !s.discards() && l.source.Receives(s.rollbackOrigin) == 0 {
 		return errDecisionOutdated
 	}
-	if s.discards() && slices.ContainsFunc(l.heads, s.begunOnLostHistory) {
+	if s.discards() && slices.ContainsFunc(l.holderHeads, s.begunOnLostHistory) {
 		return errDecisionOutdated
 	}
 	if s.opts.DecidedFor == nil {
@@ -60,69 +65,74 @@ func (s *seeder) checkDecision(ctx context.Context) error {
 	switch {
 	case err != nil:
 		return fmt.Errorf("read the decision that allows this resync to remove rows: %w", err)
-	case history == nil:
+	case history == nil: // unknown, as with an older release
 		return nil
 	case history.Incarnation == admin.Unconfirmed:
 		return errUnconfirmed
-	case l.source.Incarnation != "" && !l.source.Is(history.Incarnation):
+	case l.source.Incarnation != "" && !l.source.Is(history.Incarnation): // the source has replaced its table
 		return errDecisionOutdated
-	case len(history.Partitions) == 0:
+	case len(history.Partitions) == 0: // the decision names only the table
 		return nil
 	}
 	// The source is asked again, because another partition's sync may have bound the decision after
 	// this one read its header. A partition that has split off since has the history of its ancestor.
 	p := s.opts.Of.Partition % int32(len(history.Partitions))
-	head, err := export.Head(ctx, s.opts.Source, export.Partition{Table: s.opts.Of.Table, Partition: p})
+	currentHead, err := export.Head(ctx, s.opts.Source, export.Partition{Table: s.opts.Of.Table, Partition: p})
 	if err != nil {
 		return err
 	}
-	if p == l.source.Partition && !head.Continues(l.source) {
+	if p == l.source.Partition && !currentHead.Continues(l.source) {
 		return fmt.Errorf("the source was rolled back: %w", export.ErrChanged)
 	}
-	was := history.Partitions[p]
-	earlier := &export.Header{Incarnation: history.Incarnation, HLC: was.Timestamp, Trail: stream.Trail{Timelines: was.Timeline, Index: was.Index}}
-	if head.Applied < was.Index || !head.Continues(earlier) {
+	decided := history.Partitions[p]
+	decidedHead := &export.Header{Incarnation: history.Incarnation, HLC: decided.Timestamp, Trail: stream.Trail{Timelines: decided.Timeline, Index: decided.Index}}
+	if currentHead.Applied < decided.Index || !currentHead.Continues(decidedHead) {
 		return errDecisionOutdated
 	}
 	return nil
 }
 
-// begunOnLostHistory reports whether a holder has begun this sync from a history that the source has lost since.
+// begunOnLostHistory reports whether a holder has begun the requested sync (the same Number) from a history that the
+// source has lost since.
 func (s *seeder) begunOnLostHistory(h *export.Header) bool {
 	source := s.lineage.source
 	last := h.LastSeed(source)
-	return last != nil && last.Number == s.opts.Number &&
-		(h.HoldsPredecessor(source) || source.Forgot(last.Closed) || last.Source.Partition == source.Partition && last.Trail.Forks(source.Trail))
+	if last == nil || last.Number != s.opts.Number {
+		return false
+	}
+	tableReplaced, snapshotLost := h.HoldsPredecessor(source), source.Forgot(last.Closed)
+	return tableReplaced || snapshotLost || last.Source.Partition == source.Partition && last.Trail.Forks(source.Trail)
 }
 
 // keepsOwnWrites reports whether the rows that a failback would roll back stay: the operator has said so, or the
 // cluster that took over has lost history, and the target may have their last copy.
 func (s *seeder) keepsOwnWrites() bool {
-	return s.lineage.resolution == metaapi.ResolveKeep || s.lineage.lost && !s.discards()
+	return s.lineage.resolution == metaapi.ResolveKeep || s.lineage.sourceLostHistory && !s.discards()
 }
 
-// decidedFor implements Options.DecidedFor. It binds a decision that names no complete history to the source's present
-// one, for all partitions at once: some may wait for hours before their syncs begin.
-func decidedFor(ctx context.Context, control *admin.HTTP, link string, number int64, source *direct.Cluster, table direct.Table) (*admin.SourceHistory, error) {
-	k, err := control.Link(ctx, link)
-	if err == nil && (k.DecidedFor == nil || len(k.DecidedFor.Partitions) == 0) {
+// decidedFor implements Options.DecidedFor: it returns the source's history for which the decision to remove rows was
+// made. If the decision names no partitions yet, it has the control plane bind the decision to the source's present
+// history. That covers all partitions at once, because some may wait for hours before their syncs begin.
+func decidedFor(ctx context.Context, control *admin.HTTP, link string, syncID int64, source *direct.Cluster, table direct.Table) (*admin.SourceHistory, error) {
+	status, err := control.Link(ctx, link)
+	if err == nil && (status.DecidedFor == nil || len(status.DecidedFor.Partitions) == 0) {
 		var heads []export.Header
 		if heads, err = source.Heads(ctx, table, false); err != nil {
 			return nil, err
 		}
-		if heads[0].Incarnation == "" || k.DecidedFor != nil && k.DecidedFor.Incarnation != heads[0].Incarnation {
-			return k.DecidedFor, nil // the source is too old to name a history, or has another one
+		if heads[0].Incarnation == "" || status.DecidedFor != nil && status.DecidedFor.Incarnation != heads[0].Incarnation {
+			return status.DecidedFor, nil // the source is too old to name a history, or has another one
 		}
-		err = admin.BindLinkRoute.At(link).Do(ctx, control, admin.Bind{Seed: number, History: *HistoryOf(heads)})
+		err = admin.BindLinkRoute.At(link).Do(ctx, control, admin.Bind{Seed: syncID, History: *HistoryOf(heads)})
 		if refused, ok := errors.AsType[*admin.RefusedError](err); ok && slices.Contains([]int{http.StatusNotFound, http.StatusMethodNotAllowed}, refused.Status) {
 			return nil, nil // the control plane is of an older release
 		}
 		if err == nil {
-			k, err = control.Link(ctx, link)
+			status, err = control.Link(ctx, link)
 		}
 	}
-	if err == nil && k.Seed != number {
+	if err == nil && status.Seed != syncID { // Seed is the id of the latest requested sync
 		err = fmt.Errorf("a newer sync was requested: %w", export.ErrChanged)
 	}
-	return k.DecidedFor, err
+	return status.DecidedFor, err
 }

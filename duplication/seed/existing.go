@@ -11,6 +11,8 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 )
 
+// Options.Keep lists the source clusters of the table's other links. A header's Seeds are a holder's sync records.
+
 // refuseExisting returns ErrExisting if a holder has rows that no link has brought. Once another link of the table
 // has begun its sync, rows of any origin may be from there, except those that the target's clients have written.
 func (s *seeder) refuseExisting(ctx context.Context) error {
@@ -54,31 +56,33 @@ func (s *seeder) liveRows(ctx context.Context, q export.Partition) (rows uint64,
 	return rows, nil
 }
 
-// mustBeExactCopy reports whether the target is to have no rows but those of its links.
+// mustBeExactCopy reports whether the target is to have no rows but those of its links: its clients do not write, and
+// on_existing does not keep its earlier rows.
 func (s *seeder) mustBeExactCopy() bool { return s.opts.OneWay && s.opts.Existing != Merge }
 
 // checkReadOnly refuses a sync into an exact copy while a holder still accepts writes: the sync would miss the rows
 // that clients add after its start.
 func (s *seeder) checkReadOnly() error {
-	for _, h := range s.lineage.heads {
-		if s.mustBeExactCopy() && s.opts.ReadOnly && h.ReadOnly == "" {
+	for _, h := range s.lineage.holderHeads {
+		if s.mustBeExactCopy() && s.opts.ReadOnly && h.ReadOnly == "" { // the control plane forbids writes, but h has not heard yet
 			return fmt.Errorf("target partition %d has yet to stop accepting client writes: if this persists, check its health", h.Partition)
 		}
 	}
 	return nil
 }
 
-// startsOver reports whether a link that was added again needs another initial sync, because a resync would keep rows or
-// tombstones that Options.Existing forbids. Refuse allows no removal, so only the target's writes since the last sync count.
+// startsOver reports whether a link that was removed and added again needs another initial sync, because a resync would
+// keep rows or tombstones that on_existing forbids. With Refuse, those are the target's own writes since the earlier
+// link's last sync began. Otherwise they are all rows whose origin is not the source of one of the table's links.
 func (s *seeder) startsOver(ctx context.Context) (bool, error) {
-	i := slices.IndexFunc(s.lineage.heads, func(h *export.Header) bool {
+	i := slices.IndexFunc(s.lineage.holderHeads, func(h *export.Header) bool {
 		k := h.SeedOf(s.opts.Of)
 		return k != nil && s.ofEarlierLink(k)
 	})
 	if !s.mustBeExactCopy() || i < 0 {
 		return false, nil
 	}
-	target, begun := s.lineage.heads[i].Cluster, s.lineage.heads[i].SeedOf(s.opts.Of).Begun
+	target, begun := s.lineage.holderHeads[i].Cluster, s.lineage.holderHeads[i].SeedOf(s.opts.Of).Begun
 	forbidden := func(row *export.Row) bool {
 		origin := row.Timetag.Cluster()
 		if s.opts.Existing == Refuse {
@@ -94,20 +98,23 @@ func (s *seeder) startsOver(ctx context.Context) (bool, error) {
 	return false, nil
 }
 
-// ofEarlierLink reports whether a holder's record is from before the link was last added.
+// ofEarlierLink reports whether a holder's record is from before the link was last added: its sync id is below that of
+// the link's first sync.
 func (s *seeder) ofEarlierLink(k *stream.Seeding) bool { return k.Number < s.opts.FirstNumber }
 
 // superseded reports whether a holder's record does not count, because the link was added again and starts over.
 func (s *seeder) superseded(k *stream.Seeding) bool { return s.relinked && s.ofEarlierLink(k) }
 
-// wasEmpty reports whether no holder had ever had a row before it was first synced from the source's table.
+// wasEmpty reports whether no holder had ever had a row before it was first synced from the source's table. A holder
+// shows that by never having had a row (Fillable), or by the record of an earlier attempt. The answer is false if the
+// source has replaced its table since, and below cluster version 5, where records cannot store it.
 func (s *seeder) wasEmpty() bool {
-	began := func(k stream.Seeding) bool {
-		return k.WasEmpty && k.Source.Cluster == s.opts.Of.Cluster && k.Source.Table == s.opts.Of.Table
+	recordsEmptyStart := func(record stream.Seeding) bool {
+		return record.WasEmpty && record.Source.Cluster == s.opts.Of.Cluster && record.Source.Table == s.opts.Of.Table
 	}
-	hadRows := func(h *export.Header) bool { return !h.Fillable && !slices.ContainsFunc(h.Seeds, began) }
+	hadRows := func(h *export.Header) bool { return !h.Fillable && !slices.ContainsFunc(h.Seeds, recordsEmptyStart) }
 	atVersion5 := s.opts.Loads != nil
-	return atVersion5 && !s.lineage.replaced && !slices.ContainsFunc(s.lineage.heads, hadRows)
+	return atVersion5 && !s.lineage.sourceReplaced && !slices.ContainsFunc(s.lineage.holderHeads, hadRows)
 }
 
 // writtenHere counts the live rows whose origin is the target's cluster.
@@ -116,15 +123,15 @@ func (s *seeder) writtenHere(ctx context.Context, q export.Partition, cluster ui
 	return s.countRows(ctx, q, math.MaxUint64, func(row *export.Row) bool { return row.Timetag.Cluster() == cluster && row.Live(now) })
 }
 
-// countRows counts a holder's rows and tombstones that match, up to most.
-func (s *seeder) countRows(ctx context.Context, q export.Partition, most uint64, match func(*export.Row) bool) (count uint64, _ error) {
-	rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.filter(), Numbers: true})
+// countRows counts a holder's rows and tombstones that match, up to limit.
+func (s *seeder) countRows(ctx context.Context, q export.Partition, limit uint64, match func(*export.Row) bool) (count uint64, _ error) {
+	rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Filter: s.filter(), Numbers: true}) // hashes in place of data
 	if err != nil {
 		return 0, err
 	}
 	cursor := export.NewCursor(rows)
 	defer cursor.Close()
-	for ; count < most; cursor.Skip() {
+	for ; count < limit; cursor.Skip() {
 		row, err := cursor.Peek()
 		if row == nil || err != nil {
 			return count, err

@@ -14,11 +14,11 @@ func TestOnlyAFirstMergeFromAnEmptySourceSkipsItsComparison(t *testing.T) {
 		"a resync":       func(s *seeder) { s.record.First = false },
 		"replace":        func(s *seeder) { s.opts.Existing = Replace },
 		"a failback":     func(s *seeder) { s.rollbackOrigin = 1 },
-		"a lost history": func(s *seeder) { s.lineage.lost = true },
+		"a lost history": func(s *seeder) { s.lineage.sourceLostHistory = true },
 	} {
 		s := &seeder{
 			opts: Options{Existing: Merge}, record: stream.Seeding{First: true},
-			lineage: &lineage{source: &export.Header{Cluster: 2, Fillable: true}, heads: []*export.Header{{Cluster: 1}}},
+			lineage: &lineage{source: &export.Header{Cluster: 2, Fillable: true}, holderHeads: []*export.Header{{Cluster: 1}}},
 		}
 		if change(s); s.bringsNothing() != (name == "") {
 			t.Errorf("%q: skips: %t", name, s.bringsNothing())

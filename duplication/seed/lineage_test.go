@@ -35,7 +35,7 @@ func TestHoleOfAReplacedTableGoesWithItsRows(t *testing.T) {
 	} {
 		of := stream.PartitionOf{Cluster: 3}
 		s := newSeeder(Options{Of: of, Sources: 1, Targets: 1, Target: storingIn{header: c.target}})
-		s.lineage = &lineage{source: c.source, heads: []*export.Header{c.target}}
+		s.lineage = &lineage{source: c.source, holderHeads: []*export.Header{c.target}}
 		s.record = stream.Seeding{Source: of, Partitions: 1, Done: true, Lineage: s.lineageRecord()}
 		c.target.Seeds = append(c.target.Seeds, stream.Seeding{Source: of, Partitions: 1, Done: true, Lineage: s.lineageRecord()})
 		misses := func(at hlc.Timestamp) bool {
@@ -93,8 +93,8 @@ func TestSeedFromASourceThatIsBehindAnEarlierOne(t *testing.T) {
 		if err := s.checkLineage(t.Context(), at); errors.Is(err, errForkUnseen) != behind {
 			t.Errorf("at %d: %v", index, err)
 		}
-		if s.abandoned().Miss(keys.Encode([]byte("k"), nil), hlc.NewTimetag(94, 3, false)) != behind {
-			t.Errorf("at %d: abandoned %+v", index, s.abandoned())
+		if s.unloggedHoles().Miss(keys.Encode([]byte("k"), nil), hlc.NewTimetag(94, 3, false)) != behind {
+			t.Errorf("at %d: abandoned %+v", index, s.unloggedHoles())
 		}
 	}
 }

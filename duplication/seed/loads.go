@@ -21,13 +21,14 @@ import (
 // descriptorWithin is how long a sync waits for a replica to store what its node knows of the table.
 const descriptorWithin = 10 * time.Second
 
-// awaitDescriptor waits until the local replica of a partition has stored a descriptor that admits a load, if the node
-// has one. Otherwise the sync would send single rows to a replica that could take a load a moment later.
+// awaitDescriptor waits while the node's descriptor of the table admits a load for an initial sync, and the descriptor
+// that the local replica has applied does not yet. Otherwise the sync would send single rows to a replica that could
+// take a load a moment later.
 func (s *Scheduler) awaitDescriptor(ctx context.Context, p keys.PartitionID) {
 	ctx, cancel := context.WithTimeout(ctx, descriptorWithin)
 	defer cancel()
-	open := func(t *metaapi.Table) bool { return t != nil && fill.Partition{Table: t}.Open() }
-	for open(s.Table(p.Table)) && !open(s.Applied(p)) {
+	admitsLoad := func(t *metaapi.Table) bool { return t != nil && fill.Partition{Table: t}.Open() }
+	for admitsLoad(s.Table(p.Table)) && !admitsLoad(s.Applied(p)) {
 		if retry.Sleep(ctx, 20*time.Millisecond) != nil {
 			return
 		}
@@ -42,38 +43,41 @@ type localLoads struct {
 	load.Nodes
 	node      keys.NodeID
 	partition int32
-	stalled   func(error)
+	stalled   func(error) // shows an error in the sync's status
 }
 
-// Leaders implements load.Nodes. Only the entry of the one partition is set.
+// Leaders implements load.Nodes. It returns the leaders by partition index, and names only this node for its partition.
 func (l localLoads) Leaders(int32) ([]keys.NodeID, error) {
 	return append(make([]keys.NodeID, l.partition), l.node), nil
 }
 
-// Stage implements fill.Loads. It shows trouble that lasts as a stall of the sync.
+// Stage implements fill.Loads: it has the load's files made and copied to the partition's replicas, and returns the
+// load's summary of the snapshots that were read. It shows trouble that lasts as a stall of the sync.
 func (l localLoads) Stage(ctx context.Context, p keys.PartitionID, id string, o *fill.Order, progress func(int64)) (string, error) {
 	spec, err := json.Marshal(o)
 	if err != nil {
 		return "", err
 	}
-	d, fine := load.Driver{Nodes: l, Load: id, Table: p.Table}, time.Now()
-	s, err := d.StageSync(ctx, p.Index, fill.Kind, spec, func(completed, _ int64, trouble string) {
+	driver, lastHealthy := load.Driver{Nodes: l, Load: id, Table: p.Table}, time.Now()
+	staged, err := driver.StageSync(ctx, p.Index, fill.Kind, spec, func(completed, _ int64, trouble string) {
 		if trouble == "" {
-			fine = time.Now()
+			lastHealthy = time.Now()
 			progress(completed)
-		} else if time.Since(fine) > troubleShownAfter {
+		} else if time.Since(lastHealthy) > troubleShownAfter {
 			l.stalled(errors.New(trouble))
 		}
 	})
-	return s.Sum, err
+	return staged.Sum, err
 }
 
+// Ingest implements fill.Loads: it makes the staged rows visible.
 func (l localLoads) Ingest(ctx context.Context, p keys.PartitionID, id string) error {
 	return (&load.Driver{Nodes: l, Load: id, Table: p.Table}).IngestSync(ctx, p.Index)
 }
 
-// MakeFiles is the load.Maker of an initial sync. An error of the source ends the sync's attempt: another replica
-// would meet it too, and would have to start from the first row.
+// MakeFiles is the load.Maker of an initial sync: it reads the rows from the link's source, and writes them as the
+// load's files. An error of the source becomes load.ErrRefused, which ends the sync's attempt: another replica would
+// meet that error too, and would have to start from the first row.
 func (s *Scheduler) MakeFiles(ctx context.Context, stage load.Stage, o load.Order, progress func(completed, total int64)) (load.Files, error) {
 	order := new(fill.Order)
 	if err := json.Unmarshal(o.Spec, order); err != nil {

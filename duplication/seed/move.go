@@ -17,6 +17,9 @@ import (
 // span is the range of keys [from, to); nil is no bound.
 type span struct{ from, to []byte }
 
+// The source's rows arrive in frames. A frame's Covered is the key below which all rows have arrived, and nil in the
+// last frame. Of the holders' rows only the hashes are read (RowsQuery.Numbers).
+
 // copyDifferences finds the key ranges in which the two sides differ, and makes the target's rows there follow the
 // rules.
 func (s *seeder) copyDifferences(ctx context.Context) error {
@@ -30,7 +33,7 @@ func (s *seeder) copyDifferences(ctx context.Context) error {
 		s.backup = &backup{next: next}
 	}
 	for _, d := range spans {
-		for d.sparse() {
+		for d.sparse() { // the source had far fewer rows here, and may be getting the target's: do not copy those back
 			found, rest, err := s.compareNewRows(ctx, d)
 			if err != nil {
 				return err
@@ -54,7 +57,7 @@ func (s *seeder) copyDifferences(ctx context.Context) error {
 func (s *seeder) copyRanges(ctx context.Context, list ...difference) error {
 	for _, d := range list {
 		keys, narrowed, err := s.narrow(ctx, d)
-		if err == nil && (!narrowed || len(keys) > 0) {
+		if err == nil && (!narrowed || len(keys) > 0) { // nil keys copy the whole range
 			err = s.copySpan(ctx, d.span, keys)
 		}
 		if err != nil {
@@ -91,7 +94,8 @@ func (s *seeder) copySpan(ctx context.Context, r span, only [][]byte) error {
 	return s.walk(ctx, r, source, targets)
 }
 
-// frames opens the source's rows of a span. The caller closes them.
+// frames opens the source's rows of a span, or only those with the given keys. A whole span is read through the backup,
+// if there is one. The caller closes the frames.
 func (s *seeder) frames(ctx context.Context, r span, only [][]byte) (frames, error) {
 	if s.backup == nil || only != nil {
 		q := s.query(r)
@@ -99,7 +103,7 @@ func (s *seeder) frames(ctx context.Context, r span, only [][]byte) (frames, err
 		return s.sourceRows(ctx, q)
 	}
 	v := &viaBackup{ctx: ctx, seeder: s, remaining: r}
-	return v, v.begin()
+	return v, v.openChunk()
 }
 
 func (s *seeder) query(r span) export.RowsQuery {
@@ -136,7 +140,7 @@ func (s *seeder) checkSameStream(h *export.Header) error {
 // progress, which it stores every Options.StoreEvery.
 func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*export.Cursor) error {
 	for ended := false; !ended; {
-		work := make([]changes, len(s.holders))
+		pending := make([]changes, len(s.holders))
 		covered := r.to
 		for range windowFrames {
 			f, err := source.Next()
@@ -150,11 +154,11 @@ func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*exp
 			if err := s.countFrame(ctx, f); err != nil {
 				return err
 			}
-			if err := s.coverPredecessors(ctx, source.Newest()); err != nil {
+			if err := s.widenReplacedTableHoles(ctx, source.Newest()); err != nil { // holes must be stored before their rows
 				return err
 			}
 			covered = f.Covered
-			if err := s.match(ctx, f, r, targets, work); err != nil {
+			if err := s.match(ctx, f, r, targets, pending); err != nil {
 				return err
 			}
 			if f.Covered == nil {
@@ -162,10 +166,10 @@ func (s *seeder) walk(ctx context.Context, r span, source frames, targets []*exp
 				break
 			}
 		}
-		if err := s.applyAll(ctx, work); err != nil {
+		if err := s.applyAll(ctx, pending); err != nil {
 			return err
 		}
-		s.record.Next = covered
+		s.record.Next = covered // an interrupted sync resumes here
 		s.noteNewest(source.Newest())
 		s.report()
 		if !ended && s.opts.Clock().Sub(s.storedAt) >= s.opts.StoreEvery {
@@ -204,8 +208,8 @@ func (s *seeder) countFrame(ctx context.Context, f *export.Frame) error {
 // changes are the pending writes to one holder.
 type changes struct {
 	rolledBack [][]byte            // keys of rows that the source never had, and that a failback removes
-	puts       []mutation.Mutation // and removals
-	repairs    []export.Repair
+	puts       []mutation.Mutation // and removals; the holder decides by their timetags
+	repairs    []export.Repair     // stored whatever their timetags, if the holder's row is unchanged
 }
 
 // match pairs the rows of a frame with the holders' rows up to the frame's end, and adds the resulting changes to work,
@@ -266,19 +270,23 @@ func (s *seeder) addTargetOnlyRows(ctx context.Context, holder int, c *export.Cu
 	}
 }
 
-// addChange applies the rules to one key, and adds the write that follows to w. One of src and dst may be nil.
+// addChange applies the rules to one key, and adds the resulting write to w. src is the source's row and dst the
+// holder's; one of them may be nil.
 func (s *seeder) addChange(ctx context.Context, holder int, w *changes, src, dst *export.Row) error {
-	do, err := s.rules.decide(src, dst)
-	if do == remove && s.rules.histories != nil {
+	verdict, err := s.rules.decide(src, dst)
+	if verdict == remove && s.rules.holes != nil {
 		// Another sync may have brought the row since this one began, together with the hole that it is in.
 		current := s.rules
-		current.histories = s.holderRows[holder].Newest().Histories()
-		do, err = current.decide(src, dst)
+		current.holes = s.holderRows[holder].Newest().Histories()
+		verdict, err = current.decide(src, dst)
 	}
-	if do != leave && dst != nil && s.rollbackOrigin != 0 && dst.Timetag.Cluster() == s.rollbackOrigin && dst.Timetag.Timestamp() > s.sourceHasUpTo {
+	// rollbackOrigin is the target's cluster in a failback, else 0. The source has that cluster's writes up to
+	// sourceHasUpTo.
+	unreplicated := dst != nil && s.rollbackOrigin != 0 && dst.Timetag.Cluster() == s.rollbackOrigin && dst.Timetag.Timestamp() > s.sourceHasUpTo
+	if verdict != leave && unreplicated {
 		w.rolledBack = append(w.rolledBack, dst.Key)
 	}
-	switch do {
+	switch verdict {
 	case put:
 		w.puts = append(w.puts, putOf(src))
 		if s.rules.needsRepair(src, dst, s.holderRows[holder].Newest().Seeds) {
@@ -286,14 +294,14 @@ func (s *seeder) addChange(ctx context.Context, holder int, w *changes, src, dst
 		}
 		s.progress.Put++
 	case remove:
-		w.puts = append(w.puts, mutation.Mutation{Op: mutation.OpSweep, Key: dst.Key, Timetag: dst.Timetag})
+		w.puts = append(w.puts, mutation.Mutation{Op: mutation.OpSweep, Key: dst.Key, Timetag: dst.Timetag}) // leaves no tombstone
 		s.progress.Removed++
 	case replace:
 		w.repairs = append(w.repairs, repairOf(src, dst))
 		s.progress.Replaced++
 	case leave:
-		if dst != nil && (src == nil || src.Timetag < dst.Timetag) {
-			return s.checkRow(ctx, holder, dst)
+		if dst != nil && (src == nil || src.Timetag < dst.Timetag) { // the holder is ahead, perhaps because the source has lost history
+			return s.checkRowForLoss(ctx, holder, dst)
 		}
 	}
 	return err
@@ -308,15 +316,16 @@ func (s *seeder) applyAll(ctx context.Context, work []changes) error {
 	return g.Wait()
 }
 
-// saveRolledBack reads a holder's rows that a failback is about to roll back, and passes them to Options.Lost.
-func (s *seeder) saveRolledBack(ctx context.Context, q export.Partition, lost [][]byte) error {
-	for len(lost) > 0 && s.opts.Lost != nil {
-		n := min(len(lost), export.MaxKeys)
-		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: q, Keys: lost[:n]})
+// saveRolledBack reads a holder's rows that a failback is about to roll back, and has them saved. Options.Lost is the
+// function that saves them, or nil.
+func (s *seeder) saveRolledBack(ctx context.Context, holder export.Partition, rolledBack [][]byte) error {
+	for len(rolledBack) > 0 && s.opts.Lost != nil {
+		n := min(len(rolledBack), export.MaxKeys)
+		rows, err := s.opts.Target.Rows(ctx, export.RowsQuery{Partition: holder, Keys: rolledBack[:n]})
 		if err != nil {
 			return err
 		}
-		lost = lost[n:]
+		rolledBack = rolledBack[n:]
 		if err := s.saveRows(rows); err != nil {
 			return err
 		}
@@ -324,7 +333,7 @@ func (s *seeder) saveRolledBack(ctx context.Context, q export.Partition, lost []
 	return nil
 }
 
-// saveRows passes all rows of a response to Options.Lost, and closes it.
+// saveRows passes all rows of a response to Options.Lost, which saves them, and closes the response.
 func (s *seeder) saveRows(rows *export.Rows) error {
 	defer rows.Close()
 	for {
@@ -341,9 +350,11 @@ func (s *seeder) saveRows(rows *export.Rows) error {
 	}
 }
 
+const repairsPerRequest = 256
+
 // applyChanges writes the changes of one holder, in batches. It first saves the rows that they roll back.
-func (s *seeder) applyChanges(ctx context.Context, q export.Partition, w *changes) error {
-	if err := s.saveRolledBack(ctx, q, w.rolledBack); err != nil {
+func (s *seeder) applyChanges(ctx context.Context, holder export.Partition, w *changes) error {
+	if err := s.saveRolledBack(ctx, holder, w.rolledBack); err != nil {
 		return err
 	}
 	g, ctx := s.newTaskGroup(ctx)
@@ -357,21 +368,22 @@ func (s *seeder) applyChanges(ctx context.Context, q export.Partition, w *change
 		batch := &mutation.Batch{TS: s.record.Begun, Mutations: w.puts[:n:n]}
 		w.puts = w.puts[n:]
 		g.Go(func() error {
-			_, err := s.opts.Target.Apply(ctx, q, s.opts.Of, batch)
+			_, err := s.opts.Target.Apply(ctx, holder, s.opts.Of, batch)
 			return err
 		})
 	}
 	for len(w.repairs) > 0 {
 		n, size := 0, 0
-		for n < min(len(w.repairs), 256) && size < applyBytes {
+		for n < min(len(w.repairs), repairsPerRequest) && size < applyBytes {
 			size += len(w.repairs[n].Put.Data)
 			n++
 		}
 		part := w.repairs[:n:n]
 		w.repairs = w.repairs[n:]
 		g.Go(func() error {
-			seed := stream.SeedID{Source: s.opts.Of, Begun: s.record.Begun}
-			_, err := s.opts.Target.Repair(ctx, export.RepairQuery{Partition: q, Rows: part, Seed: seed})
+			// The holder refuses a repair that arrives after this sync has ended.
+			syncID := stream.SeedID{Source: s.opts.Of, Begun: s.record.Begun}
+			_, err := s.opts.Target.Repair(ctx, export.RepairQuery{Partition: holder, Rows: part, Seed: syncID})
 			return err
 		})
 	}

@@ -82,9 +82,9 @@ func TestWhatFollowsASync(t *testing.T) {
 		state             string
 	}{
 		{"a gap is resynced promptly", quick, 5 * time.Second, 2, 3, 3, metaapi.LinkRunning},
-		{"endless gaps back off", quick, 10 * resumeWithin, 1000, 10, 20, stateSeeding},
-		{"a slow topic repeats no initial sync", slow, slow - time.Second, 0, 1, 1, stateSeeding},
-		{"a slow topic repeats no resync", slow, 2*slow - time.Second, 1, 2, 2, stateSeeding},
+		{"endless gaps back off", quick, 10 * resumeWithin, 1000, 10, 20, stateSyncing},
+		{"a slow topic repeats no initial sync", slow, slow - time.Second, 0, 1, 1, stateSyncing},
+		{"a slow topic repeats no resync", slow, 2*slow - time.Second, 1, 2, 2, stateSyncing},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

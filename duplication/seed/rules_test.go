@@ -17,10 +17,10 @@ func TestDecide(t *testing.T) {
 		return func(o uint8) hlc.Timestamp { return m[o] }
 	}
 	r := rules{
-		source:    1,
-		removable: bounds(map[uint8]hlc.Timestamp{1: 100, 2: 50}), // what the source has seen of 1 and 2
-		overruled: bounds(map[uint8]hlc.Timestamp{4: 80}),
-		deleted:   bounds(map[uint8]hlc.Timestamp{1: 60, 2: 90}), // what the target has seen
+		sourceCluster:  1,
+		sourceSeenUpTo: bounds(map[uint8]hlc.Timestamp{1: 100, 2: 50}), // what the source has seen of 1 and 2
+		overruledUpTo:  bounds(map[uint8]hlc.Timestamp{4: 80}),
+		targetSeenUpTo: bounds(map[uint8]hlc.Timestamp{1: 60, 2: 90}), // what the target has seen
 	}
 	row := func(ts hlc.Timestamp, cluster uint8, deleted bool) *export.Row {
 		v := mutation.Value{Timetag: hlc.NewTimetag(ts, cluster, deleted)}
@@ -86,10 +86,10 @@ func TestWhenAbsenceRemovesARow(t *testing.T) {
 		is := func(bit int) bool { return facts>>bit&1 != 0 }
 		seen, inHole, fromStandby, rolledBack, failback, merged := is(0), is(1), is(2), is(3), is(4), is(5)
 		r := rules{
-			source: 1, salvaged: stream.Origin{Cluster: 2, Closed: upTo[seen && merged]},
-			removable: func(uint8) hlc.Timestamp { return upTo[seen] },
-			overruled: func(uint8) hlc.Timestamp { return upTo[failback] },
-			histories: stream.Histories{{Cluster: 2, Holes: stream.Holes{{Before: upTo[inHole || merged] + 1}}}},
+			sourceCluster: 1, salvaged: stream.Origin{Cluster: 2, Closed: upTo[seen && merged]},
+			sourceSeenUpTo: func(uint8) hlc.Timestamp { return upTo[seen] },
+			overruledUpTo:  func(uint8) hlc.Timestamp { return upTo[failback] },
+			holes:          stream.Histories{{Cluster: 2, Holes: stream.Holes{{Before: upTo[inHole || merged] + 1}}}},
 		}
 		if fromStandby {
 			r.sourceStandby = &standby{rolledBack: map[bool]uint8{true: 2}[rolledBack]}

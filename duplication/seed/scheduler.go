@@ -63,8 +63,8 @@ type taskKey struct {
 // task is the sync of one source partition: running, finished, or waiting for a retry.
 type task struct {
 	cancel       context.CancelFunc // nil = not running
-	job          applier.JobStatus  // as of the last step
-	number       int64              // see metaapi.Inbound
+	job          applier.JobStatus  // of the applier that waits for the sync, as of the last step
+	number       int64              // id of the requested sync (JobStatus.Seed) that the last attempt was for
 	began, ended time.Time          // of the last attempt; ended also dates a stall
 	progress     Progress
 	meter        meter
@@ -81,10 +81,11 @@ type meter struct {
 	bytes, perSecond uint64
 }
 
-// note takes the number of bytes so sourceTable. It updates the rate every five seconds, and the first time after one.
+// note records the number of bytes copied so far. It updates the rate every five seconds, and the first time after one
+// second.
 func (m *meter) note(bytes uint64, now time.Time) {
 	switch took := now.Sub(m.since); {
-	case m.bytes == 0 || bytes < m.bytes: // the first count includes earlier attempts
+	case m.bytes == 0 || bytes < m.bytes: // start again: an attempt's first count includes earlier attempts
 		*m = meter{now, bytes, 0}
 	case took >= 5*time.Second || m.perSecond == 0 && took >= time.Second:
 		*m = meter{now, bytes, uint64(float64(bytes-m.bytes) / took.Seconds())}
@@ -122,14 +123,14 @@ type syncFunc func(context.Context, *task, *applier.JobStatus) (Result, error)
 // ended.
 func (s *Scheduler) schedule(ctx context.Context, run syncFunc) {
 	var running sync.WaitGroup
-	freed := s.Appliers.SeedsDue() // also when a sync has ended, so that the next need not wait
-	wake.Signal(freed)
-	wake.Every(ctx, scheduleEvery, freed, func() { s.step(ctx, s.Appliers.Status(), run, &running, freed) })
+	wakeUp := s.Appliers.SeedsDue() // signalled when an applier wants a sync, and by step when one ends
+	wake.Signal(wakeUp)
+	wake.Every(ctx, scheduleEvery, wakeUp, func() { s.step(ctx, s.Appliers.Status(), run, &running, wakeUp) })
 	running.Wait()
 }
 
 // step stops the syncs that no applier needs any more, and starts the ones that are due.
-func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run syncFunc, running *sync.WaitGroup, freed chan<- struct{}) {
+func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run syncFunc, running *sync.WaitGroup, wakeUp chan<- struct{}) {
 	now := time.Now()
 	wanted, starting := map[taskKey]applier.JobStatus{}, map[taskKey]bool{}
 	for _, j := range jobs {
@@ -145,35 +146,36 @@ func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run sync
 	if s.tasks == nil {
 		s.tasks = map[taskKey]*task{}
 	}
-	kept := s.digests
+	oldDigests := s.digests
 	s.digests = map[taskKey]*atomic.Pointer[export.Digests]{}
-	busy, taken := 0, map[taskKey]bool{} // by holderOf
+	active, holderBusy := 0, map[taskKey]bool{} // by holderOf
 	for k, t := range s.tasks {
-		j, is := wanted[k]
+		j, isWanted := wanted[k]
 		switch {
-		case is && t.number != j.Seed: // a newer sync was requested
+		case isWanted && t.number != j.Seed: // a newer sync was requested
 			t.done = false
 			t.err = nil
 			t.pause = 0
 			t.backoff = retry.Backoff{}
 			if t.cancel != nil {
 				t.cancel()
-				busy++
+				active++
 			}
-		case is && t.cancel != nil:
-			busy++
-			if j.Status.State == applier.Unseeded || t.err == nil { // a stalled resync gives up its turn
-				taken[holderOf(&j)] = true
+		case isWanted && t.cancel != nil:
+			active++
+			if j.Status.State == applier.Unseeded || t.err == nil { // a stalled resync, unlike an initial sync, lets its siblings start
+				holderBusy[holderOf(&j)] = true
 			}
-		case is, t.done && starting[k]:
-		case t.cancel != nil:
+		case isWanted, t.done && starting[k]: // keep the task: it is due later, or its applier is just resuming after it
+		case t.cancel != nil: // running, and no longer wanted
 			t.cancel()
 		default:
 			delete(s.tasks, k)
 		}
 	}
-	// A holder is finished before the next one begins, so that few holders' digests take memory.
-	var first, others []*task // in random order, so that no table waits for all of another
+	// A holder is finished before the next one begins, so that few holders' digests take memory: new tasks of a holder
+	// that has digests go first. Otherwise the order is random, so that no table waits for all of another.
+	var first, others []*task
 	for k, j := range wanted {
 		t := s.tasks[k]
 		if t == nil {
@@ -184,7 +186,7 @@ func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run sync
 		if t.done && t.needsRepeat(j.Status.Since, now) {
 			t.done = false
 		}
-		if kept[holderOf(&j)] != nil && t.began.IsZero() {
+		if oldDigests[holderOf(&j)] != nil && t.began.IsZero() {
 			first = append(first, t)
 		} else {
 			others = append(others, t)
@@ -193,25 +195,27 @@ func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run sync
 	for _, t := range append(first, others...) {
 		j := t.job
 		holder := holderOf(&j)
-		if busy < syncsAtOnce && t.cancel == nil && !t.done && now.Sub(t.ended) >= t.pause && !taken[holder] {
-			busy++
-			taken[holder] = true
+		due := t.cancel == nil && !t.done && now.Sub(t.ended) >= t.pause
+		if due && active < syncsAtOnce && !holderBusy[holder] {
+			active++
+			holderBusy[holder] = true
 			ctx, cancel := context.WithCancel(ctx)
 			t.cancel = cancel
 			t.number = j.Seed
 			t.began = now
 			t.progress = Progress{}
 			t.meter = meter{}
-			running.Go(func() { s.attempt(ctx, run, t, &j, freed); wake.Signal(freed) })
+			running.Go(func() { s.attempt(ctx, run, t, &j, wakeUp); wake.Signal(wakeUp) })
 		}
-		if t.cancel != nil {
-			s.digests[holder] = cmp.Or(kept[holder], s.digests[holder], new(atomic.Pointer[export.Digests]))
+		if t.cancel != nil { // only the holders with a running sync keep their digests
+			s.digests[holder] = cmp.Or(oldDigests[holder], s.digests[holder], new(atomic.Pointer[export.Digests]))
 		}
 	}
 }
 
-// holderOf returns a key that is equal for the syncs which one load or one comparison may serve. Those run one at a
-// time.
+// holderOf returns a key that is equal for the syncs which one load or one comparison may serve, and which run one at a
+// time. If the source's partition count is a multiple of the target's, each source partition has a single holder
+// (Runner), and the key names that. Otherwise every sync has its own key.
 func holderOf(j *applier.JobStatus) taskKey {
 	k := taskKey{j.Table, j.Link, j.Job.Source.Partition}
 	if j.Shape.Targets > 0 && j.Shape.Sources%j.Shape.Targets == 0 {
@@ -220,11 +224,11 @@ func holderOf(j *applier.JobStatus) taskKey {
 	return k
 }
 
-// needsRepeat reports whether a finished sync must run again, because its applier still wants one. stopped is since
-// when it does: a new gap can follow a sync at once (stream.OwnResync), whereas an applier may take a while to notice
-// the sync.
-func (t *task) needsRepeat(stopped, now time.Time) bool {
-	if stopped.After(t.ended) {
+// needsRepeat reports whether a finished sync must run again, given that its applier has wanted a sync since
+// wantedSince. If that is after the sync, the stream has a new gap, and only the backoff is awaited. Otherwise the
+// applier may not have noticed the sync yet, and gets more time.
+func (t *task) needsRepeat(wantedSince, now time.Time) bool {
+	if wantedSince.After(t.ended) {
 		return now.Sub(t.ended) >= t.pause
 	}
 	return now.Sub(t.ended) >= resumeWithin
@@ -235,7 +239,7 @@ func (s *Scheduler) attempt(ctx context.Context, run syncFunc, t *task, j *appli
 	result, err := run(export.OnStall(ctx, func(err error) { s.stalled(t, err) }), t, j)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	stopped := ctx.Err() != nil
+	cancelled := ctx.Err() != nil
 	t.cancel()
 	t.cancel, t.ended = nil, time.Now()
 	log := s.Logger.With("link", j.Link, "table", j.TableName, "source", j.Job.Source.String())
@@ -248,11 +252,11 @@ func (s *Scheduler) attempt(ctx context.Context, run syncFunc, t *task, j *appli
 		s.Appliers.Recheck(j.Table, j.Link, j.Job.Source.Partition)
 		log.Info("synced a partition", "what", result.Progress.String(), "position", result.Position.String(), "resumed", result.Resumed)
 	case divergedState(err) != "":
-		if divergedState(t.err) == "" {
+		if divergedState(t.err) == "" { // log it only once
 			log.Error("link stopped until an operator decides: pegasus link status "+j.Link, "error", err)
 		}
 		t.err, t.pause = err, divergedRecheck
-	case !stopped:
+	case !cancelled:
 		t.failed(err, due)
 		log.Warn("cannot sync a partition; retrying", "error", err, "pause", t.pause)
 	}
@@ -264,7 +268,8 @@ func (t *task) failed(err error, due chan<- struct{}) {
 	time.AfterFunc(t.pause, func() { wake.Signal(due) })
 }
 
-// stalled shows why a running sync makes no progress, until it does.
+// stalled records why a running sync makes no progress, for its status. It keeps an error that asks for an operator's
+// decision.
 func (s *Scheduler) stalled(t *task, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -278,7 +283,7 @@ func (s *Scheduler) stalled(t *task, err error) {
 func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Result, error) {
 	c := &j.Config
 	self := s.Self()
-	own, err := s.clusters.Get(ctx, fmt.Sprint("self ", self.Secured), self)
+	target, err := s.clusters.Get(ctx, fmt.Sprint("self ", self.Secured), self)
 	if err != nil {
 		return Result{}, err
 	}
@@ -293,13 +298,14 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 	if p := j.Job.Source.Partition; p >= sourceTable.Partitions { // waiting for its leader would hold up the other partitions of its holder
 		return Result{}, fmt.Errorf("table %s of cluster %s has no partition %d, as after a rollback to before a split", c.SourceTable, c.Source.Name, p)
 	}
-	if _, err := own.Table(ctx, j.TableName); err != nil {
+	if _, err := target.Table(ctx, j.TableName); err != nil {
 		return Result{}, err
 	}
-	if j.Status.State == applier.Unseeded && s.Applied != nil {
+	if j.Status.State == applier.Unseeded && s.Applied != nil { // an initial sync, which may use a load
 		s.awaitDescriptor(ctx, keys.PartitionID{Table: j.Table, Index: j.Shape.Runner(j.Job.Source.Partition)})
 	}
-	name := fmt.Sprintf("%s.%s.%d.jsonl", j.Link, time.Unix(j.Yield, 0).UTC().Format("20060102T150405Z"), j.Job.Source.Partition)
+	// Yield, the failback's id, is a time.
+	rolledBackFile := fmt.Sprintf("%s.%s.%d.jsonl", j.Link, time.Unix(j.Yield, 0).UTC().Format("20060102T150405Z"), j.Job.Source.Partition)
 	var rolledBack struct {
 		sync.Mutex // orders appends
 		rows       int
@@ -310,7 +316,7 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 	result, err := Run(ctx, Options{
 		Siblings: siblings, Shared: shared,
 		Source: source, Of: j.Job.Source, Sources: j.Shape.Sources, Stream: links.StreamName(c.Kafka.Name, c.Topic),
-		Target: own, Table: j.Table, Targets: j.Shape.Targets, Existing: onExisting(c), OneWay: !c.Both, Keep: s.otherSources(j),
+		Target: target, Table: j.Table, Targets: j.Shape.Targets, Existing: onExisting(c), OneWay: !c.Both, Keep: s.otherSources(j),
 		Yield: j.Yield, Withdrawn: j.Withdrawn, Number: j.Seed, FirstNumber: j.FirstSeed, Resolution: j.Resolution,
 		Forked: j.Status.State == applier.Regression, ReadOnly: table != nil && table.ReadOnly != "",
 		Prefixes: c.Prefixes(), Backup: s.Backup(ctx, c, j.Job.Source.Partition), Logger: s.Logger,
@@ -319,7 +325,7 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 			rolledBack.Lock()
 			defer rolledBack.Unlock()
 			rolledBack.rows += len(rows)
-			rolledBack.path, err = s.SaveRolledBack(name, rows)
+			rolledBack.path, err = s.SaveRolledBack(rolledBackFile, rows)
 			return err
 		},
 		DecidedFor: func(ctx context.Context) (*admin.SourceHistory, error) {
@@ -345,26 +351,28 @@ func (s *Scheduler) sync(ctx context.Context, t *task, j *applier.JobStatus) (Re
 	return result, err
 }
 
-// siblingsOf returns Options.Siblings, the other waiting syncs of the same holder and request, and Options.Shared,
-// their digests.
+// siblingsOf returns Options.Siblings and Options.Shared. Siblings are the other waiting syncs of the same holder, if
+// their options are equal: the source table, the partition counts, the sync id (Seed), the failback (Yield, Withdrawn)
+// and the operator's decision. Each is yielded with whether its applier has seen a fork. Shared keeps the holder's
+// digests for them.
 func (s *Scheduler) siblingsOf(j *applier.JobStatus) (iter.Seq2[int32, bool], *atomic.Pointer[export.Digests]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	holder := holderOf(j)
-	waits := func(partition int32) (forked, is bool) {
+	inspect := func(partition int32) (forked, isSibling bool) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		t := s.tasks[taskKey{j.Table, j.Link, partition}]
 		if t == nil || t.cancel != nil || t.done {
 			return false, false
 		}
-		o := &t.job
-		return o.Status.State == applier.Regression, o.Job.Source.Table == j.Job.Source.Table && o.Shape == j.Shape &&
-			o.Seed == j.Seed && o.Yield == j.Yield && o.Withdrawn == j.Withdrawn && o.Resolution == j.Resolution
+		other := &t.job
+		return other.Status.State == applier.Regression, other.Job.Source.Table == j.Job.Source.Table && other.Shape == j.Shape &&
+			other.Seed == j.Seed && other.Yield == j.Yield && other.Withdrawn == j.Withdrawn && other.Resolution == j.Resolution
 	}
 	return func(yield func(int32, bool) bool) {
 		for _, partition := range j.Shape.Held(holder.partition) {
-			if forked, is := waits(partition); is && !yield(partition, forked) {
+			if forked, isSibling := inspect(partition); isSibling && !yield(partition, forked) {
 				return
 			}
 		}
@@ -383,9 +391,9 @@ func (s *Scheduler) loadsFor(t *task, j *applier.JobStatus) fill.Loads {
 	return localLoads{nodes, node, j.Shape.Runner(j.Job.Source.Partition), func(err error) { s.stalled(t, err) }}
 }
 
-// onExisting returns the policy for rows that the target already has. A two-way link starts with rows
-// on at most one side, which its plan has checked: the sync back finds the rows that the first one
-// copied.
+// onExisting returns the policy for rows that the target already has. A two-way link (Both) cannot refuse them: its
+// sync in the opposite direction finds the rows that the first sync has copied. Applying the link has already checked
+// that at most one side had rows.
 func onExisting(c *links.InboundConfig) Existing {
 	if c.Both && c.OnExisting == links.Refuse {
 		return Merge
@@ -417,7 +425,8 @@ func (s *Scheduler) Source(ctx context.Context, c *links.InboundConfig) (*direct
 	return source, table, err
 }
 
-// SourceHead returns applier.Options.Head for a job.
+// SourceHead returns applier.Options.Head for a job: a function that reads the header of the job's source partition, by
+// which the applier checks the source's history.
 func (s *Scheduler) SourceHead(job applier.Job) func(context.Context) (*export.Header, error) {
 	return func(ctx context.Context) (*export.Header, error) {
 		ctx, cancel := context.WithTimeout(ctx, headTimeout)
@@ -457,7 +466,8 @@ func divergedState(err error) string {
 	return ""
 }
 
-// failureCode returns the code of a sync's error. The source's refusals have only an HTTP status.
+// failureCode returns the code of a sync's error. A refusal by the source's nodes or control plane has only an HTTP
+// status, which is translated.
 func failureCode(err error) errcode.Code {
 	refused := func(status int) bool {
 		byNode, ok := errors.AsType[*export.RefusedError](err)
@@ -475,8 +485,8 @@ func failureCode(err error) errcode.Code {
 // errorOutdated is how long a sync shows its last error while its retry waits for other syncs, which may take hours.
 const errorOutdated = 5 * time.Second
 
-// stateSeeding is the state of a partition that is being synced.
-const stateSeeding = "seeding"
+// stateSyncing is the state of a partition that is being synced.
+const stateSyncing = "seeding"
 
 // Report adds the state of a partition's sync to its applier's report.
 func (s *Scheduler) Report(r *metaapi.LinkReport) {
@@ -488,15 +498,15 @@ func (s *Scheduler) Report(r *metaapi.LinkReport) {
 		return
 	case divergedState(t.err) != "":
 		r.State = divergedState(t.err)
-		r.Why = errors.Unwrap(t.err).Error()
+		r.Why = errors.Unwrap(t.err).Error() // without the prefix that Run adds
 		r.LastError = ""
 		return
 	}
-	r.Ahead = true // some rows are newer than others
+	r.Ahead = true // some rows are newer than others, so the table is at no consistent point
 	switch {
-	case t.cancel != nil && t.err == nil: // a retry counts once it makes progress
+	case t.cancel != nil && t.err == nil: // running; a retry shows the last error until it makes progress
 		t.progress.Elapsed = time.Since(t.began)
-		r.State, r.Why = stateSeeding, r.Why+"; "+t.progress.String()
+		r.State, r.Why = stateSyncing, r.Why+"; "+t.progress.String()
 		if p := t.progress; p.Total > 0 {
 			t.meter.note(p.Bytes, time.Now())
 			r.SyncedBytes = p.Bytes
@@ -505,12 +515,12 @@ func (s *Scheduler) Report(r *metaapi.LinkReport) {
 			r.SyncPartitions = p.Partitions
 		}
 	case t.done:
-		r.State, r.Why = stateSeeding, "synced; duplication is about to resume"
-	case t.err != nil && (t.cancel != nil || time.Since(t.ended) < t.pause+errorOutdated):
+		r.State, r.Why = stateSyncing, "synced; duplication is about to resume"
+	case t.err != nil && (t.cancel != nil || time.Since(t.ended) < t.pause+errorOutdated): // stalled, or recently failed
 		r.Why, r.Code = r.Why+admin.SeedFails+t.err.Error(), failureCode(t.err)
 		r.LastError, r.LastErrorUnixMS = t.err.Error(), t.ended.UnixMilli()
 	default:
-		r.State = stateSeeding
+		r.State = stateSyncing
 		r.Why += "; its sync is queued behind others"
 	}
 }

@@ -151,7 +151,7 @@ func (p Progress) String() string {
 		return fmt.Sprintf("about %s to copy", units.Bytes(p.Total))
 	case p.Rows+p.Bytes+p.Same+p.Removed == 0:
 		return fmt.Sprintf("nothing copied in %s", p.Elapsed.Round(time.Millisecond))
-	case p.Rows == 0 && p.Bytes > 0:
+	case p.Rows == 0 && p.Bytes > 0: // a load counts only bytes
 		return fmt.Sprintf("%s in %s", units.Bytes(p.Bytes), p.Elapsed.Round(time.Millisecond))
 	}
 	perSecond := float64(p.Rows) / max(p.Elapsed.Seconds(), 1e-3)
@@ -201,9 +201,12 @@ func Run(ctx context.Context, opts Options) (Result, error) {
 
 // seeder is one attempt of a sync.
 type seeder struct {
-	opts             Options
-	holders          []export.Partition // the target partitions that can get the source partition's rows
-	limit            *rate.Limiter
+	opts    Options
+	holders []export.Partition // the target partitions that can get the source partition's rows
+	limit   *rate.Limiter
+	// record is what the holders store of this sync, and have in their headers' Seeds. Begun is the target's time at
+	// its start, Next the key to resume at, and First says that it is an initial sync. Vector and Bound give, by
+	// origin, the timestamp up to which the source's snapshot has all writes. Number and Yield are as in Options.
 	record           stream.Seeding
 	rollbackOrigin   uint8         // the target's cluster if a failback rolls its writes back, else 0
 	finishedFailback int64         // the highest failback id for which all holders have finished a sync
@@ -212,8 +215,8 @@ type seeder struct {
 	rules            rules
 	holderRows       []*export.Rows // by holder: its hashes of the current span
 	backup           *backup        // nil: all rows come from the source's nodes
-	resumed          bool
-	relinked         bool // see startsOver
+	resumed          bool           // this attempt continues the record of an earlier one
+	relinked         bool           // the link was added again, and needs another initial sync
 	began            time.Time
 	storedAt         time.Time // when the record was last stored
 	progress         Progress
@@ -260,7 +263,7 @@ func (s *seeder) setSources(count int32) {
 // run opens the sync, copies the rows by a load or one by one, and marks the record as done at all holders.
 func (s *seeder) run(ctx context.Context) error {
 	err := s.open(ctx)
-	if err == nil && s.mayFill() {
+	if err == nil && s.mayUseLoad() {
 		err = s.fill(ctx)
 	}
 	if err == nil && !s.bringsNothing() {
@@ -272,7 +275,7 @@ func (s *seeder) run(ctx context.Context) error {
 	s.record.Done = true
 	s.record.First = false
 	s.record.Next = nil
-	if s.lineage.resolution != "" {
+	if s.lineage.resolution != "" { // the operator's decision is now carried out
 		s.record.Resolved = s.opts.Number
 	}
 	return s.storeRecord(ctx)
@@ -305,36 +308,37 @@ func (s *seeder) open(ctx context.Context) error {
 	return s.storeRecord(ctx)
 }
 
-// sourceVector returns, by cluster, the timestamp up to which the source has all of that cluster's writes. It leaves
-// out the target's cluster if the source has received another table from there: that says nothing about this table's
-// writes.
+// sourceVector returns, by origin, the timestamp up to which the source has all of that origin's writes. It leaves out
+// the target's cluster if the source receives another table from there, or has received a table that this one has
+// replaced (HoldsPredecessor). Such a timestamp says nothing about this table's writes.
 func (s *seeder) sourceVector(source *export.Header, target uint8) map[uint8]hlc.Timestamp {
 	v := source.VectorFor(s.opts.Prefixes)
-	if source.Receives(target) != s.opts.Table || slices.ContainsFunc(s.lineage.heads, source.HoldsPredecessor) {
+	if source.Receives(target) != s.opts.Table || slices.ContainsFunc(s.lineage.holderHeads, source.HoldsPredecessor) {
 		delete(v, target)
 	}
 	return v
 }
 
 // planRollback finds out whether this sync is a failback that rolls back the target's own writes: it is if a holder has
-// not finished a sync for Options.Yield yet. It refuses a rollback while rows could still be added behind it.
+// not finished a sync for Options.Yield yet, unless the rows are to stay. It refuses a rollback while a client or a
+// bulk load could still add rows after it.
 func (s *seeder) planRollback(source *export.Header, heads []*export.Header) error {
 	for i, h := range heads {
-		yielded := s.finishedFailbackAt(h)
-		s.finishedFailback = min(s.finishedFailback, yielded)
+		finished := s.finishedFailbackAt(h)
+		s.finishedFailback = min(s.finishedFailback, finished)
 		if i == 0 {
-			s.finishedFailback = yielded
+			s.finishedFailback = finished
 		}
-		if yielded < s.opts.Yield && !s.opts.Withdrawn && !s.keepsOwnWrites() {
+		if finished < s.opts.Yield && !s.opts.Withdrawn && !s.keepsOwnWrites() {
 			s.rollbackOrigin, s.sourceHasUpTo = h.Cluster, s.sourceVector(source, h.Cluster)[h.Cluster]
 		}
 	}
-	if s.rollbackOrigin != 0 && source.Follows { // its rows would be rolled back here, and then arrive there
+	if s.rollbackOrigin != 0 && source.Follows { // the load's rows would be rolled back here, and then arrive at the source
 		return fmt.Errorf("source partition %s is still ingesting a bulk load that the target already has: wait for it, or cancel it", s.sourcePartition().ID())
 	}
 	for _, h := range heads {
 		switch {
-		case s.rollbackOrigin == 0:
+		case s.rollbackOrigin == 0: // no rollback
 		case h.ReadOnly == "":
 			return fmt.Errorf("%w: partition %d", ErrWritable, h.Partition)
 		case h.Loading: // its rows would come after the sync, and stay
@@ -347,16 +351,16 @@ func (s *seeder) planRollback(source *export.Header, heads []*export.Header) err
 // finishedFailbackAt returns the failback id of the newest sync that has finished at a holder, also if another has
 // begun since.
 func (s *seeder) finishedFailbackAt(h *export.Header) int64 {
-	last := h.LastSeed(s.lineage.source) // a new table at the source does not undo a failback
+	last := h.LastSeed(s.lineage.source) // the newest record, also of an earlier source table: a new one does not undo a failback
 	switch {
 	case last == nil && h.HoldsPredecessor(s.lineage.source):
-		return s.opts.Yield
+		return s.opts.Yield // the sync of a new source table has overwritten the record, so assume that the failback is done
 	case last == nil:
 		return 0
 	case last.Done:
 		return last.Yield
 	}
-	return last.Yielded
+	return last.Yielded // what had finished when this unfinished sync began
 }
 
 func (s *seeder) sourcePartition() export.Partition {
@@ -379,28 +383,29 @@ func (s *seeder) holderHeaders(ctx context.Context) ([]*export.Header, error) {
 // begin resumes an interrupted sync if it can, and otherwise makes a new record from the source's header. Either way it
 // sets the rules.
 func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*export.Header) error {
-	out, ok := source.Stream(s.opts.Stream)
+	published, ok := source.Stream(s.opts.Stream)
 	if !ok {
 		return fmt.Errorf("%w %q: apply the link at cluster %s", ErrNoStream, s.opts.Stream, source.ClusterName)
 	}
 	// The clusters get a new filter one after the other. Rows that only one filter includes would be missed, or taken for deleted.
-	if out.Carries != string(bytes.Join(s.opts.Prefixes, []byte{0})) {
+	if published.Carries != string(bytes.Join(s.opts.Prefixes, []byte{0})) { // Carries is the stream's prefixes, joined by zero bytes
 		return fmt.Errorf("%w: apply the link at both clusters", ErrOtherRows)
 	}
-	at := out.Position
+	at := published.Position
 	if err := s.checkLineage(ctx, at); err != nil {
 		return err
 	}
-	first, restored := s.isFirstSync(heads) || s.lineage.restoreWins, hlc.Timestamp(0)
-	if first && !s.rejoins() && s.opts.Existing == Restored {
+	first := s.isFirstSync(heads) || s.lineage.restoreWins
+	var restored hlc.Timestamp // when the source's table was restored, if that decides this sync
+	if first && !s.rejoinsAfterLoss() && s.opts.Existing == Restored {
 		if restored = source.Restored; restored == 0 && heads[0].Restored == 0 {
 			return ErrNotRestored
 		}
 	}
-	old := s.interruptedRecord(heads)
-	if old != nil && old.Restored == restored && s.mayResume(old, at) {
-		s.record, s.resumed = *old, true
-		s.record.Newest = at
+	interrupted := s.interruptedRecord(heads)
+	if interrupted != nil && interrupted.Restored == restored && s.mayResume(interrupted, at) {
+		s.record, s.resumed = *interrupted, true
+		s.record.Newest = at // Position stays that of the first snapshot
 		s.record.Trail = trailOf(source)
 		s.record.Lineage = s.lineageRecord()
 		s.setRules(heads)
@@ -411,7 +416,7 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 		Position: at, Newest: at, Trail: trailOf(source), Closed: source.Closed, Vector: stream.VectorOf(s.sourceVector(source, heads[0].Cluster)), Restored: restored, First: first,
 		Yield: s.opts.Yield, Yielded: s.finishedFailback, Number: s.opts.Number, Lineage: s.lineageRecord(), WasEmpty: first && s.wasEmpty(),
 	}
-	if begun := s.firstBegun(heads); begun != 0 && !s.rejoins() {
+	if begun := s.initialSyncStart(heads); begun != 0 && !s.rejoinsAfterLoss() {
 		s.record.Begun = begun // all rows since then are from this link's unfinished attempts
 		s.setRules(heads)
 		return nil
@@ -429,13 +434,15 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 	return nil
 }
 
-// firstBegun returns when the first attempt of the link's initial sync began, or 0 if that sync has finished at all
-// holders.
-func (s *seeder) firstBegun(heads []*export.Header) (begun hlc.Timestamp) {
+// initialSyncStart returns when the first attempt of the link's initial sync began, or 0 if that sync has finished at
+// all holders.
+func (s *seeder) initialSyncStart(heads []*export.Header) (begun hlc.Timestamp) {
 	for _, h := range heads {
 		for i := range h.Seeds {
-			if k := &h.Seeds[i]; k.Source == s.opts.Of && k.First && !s.superseded(k) && k.Begun != 0 && (begun == 0 || k.Begun < begun) {
-				begun = k.Begun
+			record := &h.Seeds[i]
+			ofInitialSync := record.Source == s.opts.Of && record.First && !s.superseded(record) // finishing clears First
+			if ofInitialSync && record.Begun != 0 && (begun == 0 || record.Begun < begun) {
+				begun = record.Begun
 			}
 		}
 	}
@@ -445,25 +452,25 @@ func (s *seeder) firstBegun(heads []*export.Header) (begun hlc.Timestamp) {
 // interruptedRecord returns the record of a sync that has begun at all holders and is unfinished, with the progress of
 // the slowest. It is nil if there is none, or the holders have records of different attempts.
 func (s *seeder) interruptedRecord(heads []*export.Header) *stream.Seeding {
-	var out *stream.Seeding
+	var slowest *stream.Seeding
 	for _, h := range heads {
-		i := slices.IndexFunc(h.Seeds, func(k stream.Seeding) bool { return k.Source == s.opts.Of })
+		i := slices.IndexFunc(h.Seeds, func(record stream.Seeding) bool { return record.Source == s.opts.Of })
 		if i < 0 {
 			return nil
 		}
-		k := h.Seeds[i]
+		record := h.Seeds[i]
 		switch {
-		case k.Done: // finished here: the others decide
+		case record.Done: // finished here: the others decide
 			continue
-		case out == nil:
-			out = &k
-		case k.Begun != out.Begun || !slices.Equal(k.Vector, out.Vector) || k.Position != out.Position:
+		case slowest == nil:
+			slowest = &record
+		case record.Begun != slowest.Begun || !slices.Equal(record.Vector, slowest.Vector) || record.Position != slowest.Position:
 			return nil // of two attempts
-		case bytes.Compare(k.Next, out.Next) < 0:
-			out = &k
+		case bytes.Compare(record.Next, slowest.Next) < 0:
+			slowest = &record
 		}
 	}
-	return out
+	return slowest
 }
 
 // mayResume reports whether an interrupted sync can continue with the source at a position: the source still has the
@@ -471,11 +478,13 @@ func (s *seeder) interruptedRecord(heads []*export.Header) *stream.Seeding {
 func (s *seeder) mayResume(old *stream.Seeding, at stream.Position) bool {
 	samePrefixes := slices.EqualFunc(old.Prefixes, s.opts.Prefixes, bytes.Equal)
 	age := s.opts.Clock().Sub(max(old.Begun, old.Closed).Time())
-	if old.MissedSplit || s.lineage.replaced || s.lineage.source.Forgot(old.Closed) || old.Trail.Forks(s.lineage.source.Trail) {
+	snapshotLost := s.lineage.sourceReplaced || s.lineage.source.Forgot(old.Closed) || old.Trail.Forks(s.lineage.source.Trail)
+	if old.MissedSplit || snapshotLost { // after a missed split, the record's position is unusable
 		return false
 	}
-	return old.Position.Generation == at.Generation && old.Position.Epoch == at.Epoch && old.Position.Compare(at) <= 0 &&
-		old.Partitions == s.opts.Sources && old.Yield == s.opts.Yield && old.Number == s.opts.Number && samePrefixes && age < s.opts.ResumeWithin
+	sameStream := old.Position.Generation == at.Generation && old.Position.Epoch == at.Epoch && old.Position.Compare(at) <= 0
+	sameRequest := old.Partitions == s.opts.Sources && old.Yield == s.opts.Yield && old.Number == s.opts.Number
+	return sameStream && sameRequest && samePrefixes && age < s.opts.ResumeWithin
 }
 
 // isFirstSync reports whether some holder has never finished a sync from this source partition, or starts over.
@@ -486,8 +495,9 @@ func (s *seeder) isFirstSync(heads []*export.Header) bool {
 	})
 }
 
-// onExistingApplies reports whether this is the initial sync, to which Options.Existing applies.
-func (s *seeder) onExistingApplies() bool { return s.record.First && !s.rejoins() }
+// onExistingApplies reports whether this is the initial sync, to which Options.Existing applies. A first sync after
+// either cluster has lost a table that they shared is not.
+func (s *seeder) onExistingApplies() bool { return s.record.First && !s.rejoinsAfterLoss() }
 
 // filter selects the rows of a target partition that belong to the source partition and to the link.
 func (s *seeder) filter() export.Filter {
@@ -496,48 +506,49 @@ func (s *seeder) filter() export.Filter {
 
 // setRules derives the rules for each key (S4) from the kind of sync, and from what each side has seen.
 func (s *seeder) setRules(heads []*export.Header) {
-	none := func(uint8) hlc.Timestamp { return 0 }
-	first, discards := s.onExistingApplies(), s.discards()
-	histories := slices.Clone(s.record.Histories)
+	seenNothing := func(uint8) hlc.Timestamp { return 0 }
+	initial, discards := s.onExistingApplies(), s.discards()
+	histories := slices.Clone(s.record.Histories) // the holes that either side knows (S6)
 	for _, h := range heads {
 		histories = append(histories, h.Histories()...)
 	}
 	s.rules = rules{
-		source:    s.opts.Of.Cluster,
-		histories: histories,
-		removable: s.record.Bound,
-		overruled: func(origin uint8) hlc.Timestamp { return s.overruledUpTo(origin, heads[0].Cluster, first, discards) },
-		deleted:   none,
+		sourceCluster:  s.opts.Of.Cluster,
+		holes:          histories,
+		sourceSeenUpTo: s.record.Bound,
+		overruledUpTo:  func(origin uint8) hlc.Timestamp { return s.overruledUpTo(origin, heads[0].Cluster, initial, discards) },
+		targetSeenUpTo: seenNothing,
 	}
-	if !discards {
+	if !discards { // a failback keeps the writes that the source had received, and may have lost in a merge of damaged replicas
 		s.rules.salvaged = stream.Origin{Cluster: s.rollbackOrigin, Closed: min(s.sourceHasUpTo, s.lineage.source.Salvaged)}
 	}
 	switch {
-	case !first:
-		s.rules.sourceSeeds = s.lineage.source.Witnesses(heads...)
+	case !initial:
+		s.rules.sourceRecords = s.lineage.source.Witnesses(heads...) // the records that may prove that the source has had a row
 	case s.opts.Existing == Merge && s.record.WasEmpty && s.lineage.source.ReadOnly == "":
 		// There is nothing to merge, and the source may have deleted rows since an earlier attempt has brought them.
-	case s.opts.Existing == Merge:
-		s.rules.removable = none
-	case s.opts.Existing == Restored: // what the table that one of them replaces had seen does not count
-		s.rules.removable = func(uint8) hlc.Timestamp { return s.record.Restored }
-		s.rules.deleted = func(uint8) hlc.Timestamp { return heads[0].Restored }
-		s.rules.histories = nil
+	case s.opts.Existing == Merge: // the source's lack of a row removes nothing
+		s.rules.sourceSeenUpTo = seenNothing
+	case s.opts.Existing == Restored: // a restored side decides about all writes up to its restore, whatever its predecessor had seen
+		s.rules.sourceSeenUpTo = func(uint8) hlc.Timestamp { return s.record.Restored }
+		s.rules.targetSeenUpTo = func(uint8) hlc.Timestamp { return heads[0].Restored }
+		s.rules.holes = nil
 		return
 	}
 	source := []*export.Header{s.lineage.source}
-	// A copy has kept no tombstones for a source that is new to it.
-	if s.lineage.source.ReadOnly == "" && !s.lineage.lost && (!first || !s.opts.OneWay) {
-		s.rules.refilled, s.rules.pending = standbyOf(heads, source), resyncingFrom(s.lineage.source)
+	// A writer with an intact history restores the rows that its standby lacks (S4). That excludes the initial sync of
+	// a one-way target, which has kept no tombstones for a source that is new to it.
+	if s.lineage.source.ReadOnly == "" && !s.lineage.sourceLostHistory && (!initial || !s.opts.OneWay) {
+		s.rules.standbyToRefill, s.rules.sourceResyncsFrom = standbyOf(heads, source), resyncingFrom(s.lineage.source)
 	}
-	if first || discards || s.opts.OneWay || s.rollbackOrigin != 0 {
+	if initial || discards || s.opts.OneWay || s.rollbackOrigin != 0 {
 		return // the target has deleted nothing, or nothing that counts
 	}
-	s.rules.sourceStandby, s.rules.targetStandby = standbyOf(source, heads), s.rules.refilled
-	seen := commonVector(heads, s.opts.Prefixes)
-	s.rules.targetSeeds = []stream.Seeding{s.record}
-	s.record.Held = stream.VectorOf(seen)
-	s.rules.deleted = func(origin uint8) hlc.Timestamp { return seen[origin] }
+	s.rules.sourceStandby, s.rules.targetStandby = standbyOf(source, heads), s.rules.standbyToRefill
+	targetSeen := commonVector(heads, s.opts.Prefixes)
+	s.rules.targetRecords = []stream.Seeding{s.record}
+	s.record.Held = stream.VectorOf(targetSeen) // what the holders have seen at the start, which stays valid during the sync
+	s.rules.targetSeenUpTo = func(origin uint8) hlc.Timestamp { return targetSeen[origin] }
 }
 
 // overruledUpTo returns the timestamp up to which the target's rows of an origin lose against the source, whatever their
@@ -548,21 +559,23 @@ func (s *seeder) overruledUpTo(origin, target uint8, initial, discards bool) hlc
 		return hlc.MaxTimestamp
 	}
 	switch {
-	case slices.Contains(s.opts.Keep, origin):
+	case slices.Contains(s.opts.Keep, origin): // the source of another link
 		return 0
 	case discards:
 		return max(s.record.Begun, s.record.Bound(origin))
-	case !initial || s.opts.Existing == Merge || s.opts.Existing == Restored:
+	case !initial || s.opts.Existing == Merge || s.opts.Existing == Restored: // timetags decide
 		return 0
 	case s.opts.Existing == Refuse && len(s.opts.Keep) > 0 && origin != s.opts.Of.Cluster && origin != target:
 		return 0 // another link may have brought the row; see refuseExisting
 	case origin != s.opts.Of.Cluster:
-		return s.record.Begun
+		return s.record.Begun // the rows from before this sync
 	}
-	return s.record.Bound(origin) // the row is of a table that was linked before this one, which may be a restore of an older state
+	// The row came from an earlier table of the source's cluster. The present table may be a restore of an older state.
+	return s.record.Bound(origin)
 }
 
-// commonVector returns, by cluster, the timestamp up to which all holders have that cluster's writes.
+// commonVector returns, by origin, the timestamp up to which all holders have that origin's writes. It leaves out an
+// origin of which any holder has none.
 func commonVector(heads []*export.Header, prefixes [][]byte) map[uint8]hlc.Timestamp {
 	seen := map[uint8]hlc.Timestamp{}
 	for i, h := range heads {
@@ -585,19 +598,19 @@ func commonVector(heads []*export.Header, prefixes [][]byte) map[uint8]hlc.Times
 // taskGroup is an errgroup.Group that can also run its functions one after the other, for Options.InTurn.
 type taskGroup struct {
 	*errgroup.Group
-	inTurn bool
-	err    error // of the first that has failed in turn
+	sequential bool
+	err        error // of the first function that has failed, if sequential
 }
 
 func (s *seeder) newTaskGroup(ctx context.Context) (*taskGroup, context.Context) {
 	g, ctx := errgroup.WithContext(ctx)
-	return &taskGroup{Group: g, inTurn: s.opts.InTurn}, ctx
+	return &taskGroup{Group: g, sequential: s.opts.InTurn}, ctx
 }
 
-// Go runs fn concurrently, or with inTurn at once, unless an earlier function has failed.
+// Go runs fn concurrently, or if the group is sequential, at once and only if no earlier function has failed.
 func (c *taskGroup) Go(fn func() error) {
 	switch {
-	case !c.inTurn:
+	case !c.sequential:
 		c.Group.Go(fn)
 	case c.err == nil:
 		c.err = fn()
@@ -619,7 +632,8 @@ func newestVersion(heads []*export.Header, source stream.PartitionOf) (newest in
 	return newest
 }
 
-// storeRecord writes the next version of the sync's record to all holders.
+// storeRecord writes the next version of the sync's record to all holders. The version keeps a delayed write from
+// replacing a newer one.
 func (s *seeder) storeRecord(ctx context.Context) error {
 	s.record.Version++
 	g, ctx := s.newTaskGroup(ctx)

@@ -19,6 +19,8 @@ const leastSiblingRows = 1024
 // after opening the waiting siblings. It returns nil if this sync is to compare by itself.
 func (s *seeder) sharedDigests(ctx context.Context) (*export.Digests, error) {
 	o := &s.opts
+	// Siblings exist only if the source's partition count is a larger multiple of the target's. An initial sync (First)
+	// or one that has made progress (Next) compares by itself.
 	if o.Siblings == nil || o.Sources <= o.Targets || o.Sources%o.Targets != 0 || s.record.First || s.record.Next != nil {
 		return nil, nil
 	}
@@ -30,6 +32,7 @@ func (s *seeder) sharedDigests(ctx context.Context) (*export.Digests, error) {
 	}
 	d, err := o.Target.Digests(ctx, export.DigestsQuery{
 		Partition: s.holders[0], Filter: export.Filter{Prefixes: o.Prefixes}, Stored: true,
+		// Classes: one digest per source partition.
 		RangeRows: max(rangeRows, leastSiblingRows*int(o.Sources/o.Targets)), Classes: o.Sources,
 	})
 	if err == nil {
@@ -39,11 +42,11 @@ func (s *seeder) sharedDigests(ctx context.Context) (*export.Digests, error) {
 }
 
 // resumedFrom reports whether a snapshot of the holder has the record that this attempt has resumed, so that no other
-// attempt has changed rows since.
+// attempt has changed rows since. This attempt has stored the record once more, and so raised its Version by one.
 func (s *seeder) resumedFrom(h *export.Header) bool {
 	holder := export.Partition{Table: h.Table, Partition: h.Partition, Count: h.Partitions}
-	return s.resumed && holder == s.holders[0] && slices.ContainsFunc(h.Seeds, func(k stream.Seeding) bool {
-		return k.Source == s.opts.Of && k.Begun == s.record.Begun && k.Version == s.record.Version-1
+	return s.resumed && holder == s.holders[0] && slices.ContainsFunc(h.Seeds, func(record stream.Seeding) bool {
+		return record.Source == s.opts.Of && record.Begun == s.record.Begun && record.Version == s.record.Version-1
 	})
 }
 
@@ -62,20 +65,22 @@ func (s *seeder) openSiblings(ctx context.Context) (opened int) {
 	return opened
 }
 
-// compareShared is compare for the ranges of the holder's shared digests.
-func (s *seeder) compareShared(ctx context.Context, held []export.Range) (out []difference, same uint64, err error) {
+// compareShared requests the source's digests of the ranges that the holder's shared digests have. It returns the
+// ranges that differ, and the number of rows in the equal ones.
+func (s *seeder) compareShared(ctx context.Context, holderRanges []export.Range) (out []difference, same uint64, err error) {
 	var from []byte
-	for part := range slices.Chunk(held, export.MaxBounds) {
+	for part := range slices.Chunk(holderRanges, export.MaxBounds) {
 		source, err := digestsAt(ctx, s.opts.Source, s.sourcePartition(), s.query(span{from, part[len(part)-1].To}).Filter, part)
 		if err != nil {
 			return nil, 0, err
 		}
 		for i := range part {
-			there, here := source[i].Of(0), part[i].Of(s.opts.Of.Partition)
-			if there == here {
-				same += there.Rows
+			// The source's whole digest, and the holder's for this source partition.
+			atSource, atHolder := source[i].Of(0), part[i].Of(s.opts.Of.Partition)
+			if atSource == atHolder {
+				same += atSource.Rows
 			} else {
-				out = append(out, difference{span{from, part[i].To}, there.Rows, there.Bytes, here.Rows})
+				out = append(out, difference{span{from, part[i].To}, atSource.Rows, atSource.Bytes, atHolder.Rows})
 			}
 			from = part[i].To
 		}

@@ -24,21 +24,24 @@ func (s *seeder) headers(ctx context.Context) (source *export.Header, heads []*e
 		return nil, nil, err
 	}
 	original, count := source.OriginalPartitions, source.Partitions
-	split := stream.SplitsTo(original, s.opts.Sources)
+	// The table has split, and the link's count is its original one or a later one.
+	hasSplit := stream.SplitsTo(original, s.opts.Sources)
 	switch {
-	case source.Cluster != s.opts.Of.Cluster || !split && count != s.opts.Sources:
+	case source.Cluster != s.opts.Of.Cluster || !hasSplit && count != s.opts.Sources:
 		return nil, nil, errcode.Errorf(errcode.LinkOutdated, "the source has cluster id %d and partition count %d, but the link says %d and %d: apply the link again",
 			source.Cluster, count, s.opts.Of.Cluster, s.opts.Sources)
 	case source.Splitting:
 		return nil, nil, errSplitting
 	case count < s.opts.Sources:
 		return nil, nil, errcode.Errorf(errcode.LinkOutdated, "the source's partition count is %d, but the link says %d: apply the link again", count, s.opts.Sources)
-	case !split || count == s.opts.Sources && !holdsAncestor(heads, source):
-		return source, heads, nil
+	case !hasSplit || count == s.opts.Sources && !holdsAncestor(heads, source):
+		return source, heads, nil // the holders have missed no split
 	}
-	if at, ok := source.Stream(s.opts.Stream); ok && s.opts.Forked { // the applier forgets that once the holders change
+	// If the applier has seen a fork, restart the source's stream now: the applier forgets the fork once its holders
+	// change.
+	if at, ok := source.Stream(s.opts.Stream); ok && s.opts.Forked {
 		s.lineage = compareLineage(&s.opts, source, heads)
-		if err := s.renewForked(ctx, at.Position); err != nil {
+		if err := s.restartForkedStream(ctx, at.Position); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -49,7 +52,8 @@ func (s *seeder) headers(ctx context.Context) (source *export.Header, heads []*e
 	return s.readHeaders(ctx, count)
 }
 
-// holdsAncestor reports whether a holder has a sync record of the source partition from before a split.
+// holdsAncestor reports whether a holder has a sync record from before a split of the source: one with a lower
+// partition count, whose keys (Class) include those of the source partition.
 func holdsAncestor(heads []*export.Header, source *export.Header) bool {
 	return slices.ContainsFunc(heads, func(h *export.Header) bool {
 		return slices.ContainsFunc(h.Seeds, func(s stream.Seeding) bool {

@@ -22,18 +22,21 @@ func (s *standby) mayHaveRemoved(row *export.Row) bool {
 	return s == nil || s.rolledBack != 0 && row.Timetag.Cluster() == s.rolledBack
 }
 
-// standbyOf describes the side with the given headers as a standby of peers. It returns nil if the side accepts writes,
-// or if the peer has lost history: the peer may then have lost deletes whose tombstones are collected.
+// standbyOf describes the side with the given headers as a standby of peers. It returns nil if the side accepts writes.
+// It also does if a peer has lost history that the side has (Outlived), or lost some recently (LostAt): the peer may
+// then have lost deletes whose tombstones are collected.
 func standbyOf(side, peers []*export.Header) *standby {
 	s := &standby{}
 	for _, h := range side {
 		for _, peer := range peers {
-			last := h.LastSeed(peer)
-			if h.ReadOnly == "" || h.Outlived(peer) || last != nil && mayNotHaveResynced(h, peer, last.LostAt) {
+			lastSync := h.LastSeed(peer)
+			if h.ReadOnly == "" || h.Outlived(peer) || lastSync != nil && mayNotHaveResynced(h, peer, lastSync.LostAt) {
 				return nil
 			}
 			for i := range h.Seeds {
-				if k := &h.Seeds[i]; k.Yield != 0 && k.Source.Cluster != peer.Cluster && mayNotHaveResynced(h, peer, failbackTime(k)) {
+				record := &h.Seeds[i]
+				failedBackToThird := record.Yield != 0 && record.Source.Cluster != peer.Cluster // Yield is the id of a failback
+				if failedBackToThird && mayNotHaveResynced(h, peer, failbackTime(record)) {
 					s.rolledBack = h.Cluster
 				}
 			}
@@ -43,20 +46,21 @@ func standbyOf(side, peers []*export.Header) *standby {
 }
 
 // failbackTime returns when the failback in a sync's record began. If a later resync has overwritten that time, it
-// returns the time of the failover, which is its id. Too early a time only keeps rows.
-func failbackTime(k *stream.Seeding) hlc.Timestamp {
-	if k.Yielded < k.Yield {
-		return k.Begun
+// returns the time of the failover, which is the failback's id (Yield). A time that is too early only keeps rows.
+func failbackTime(record *stream.Seeding) hlc.Timestamp {
+	if record.Yielded < record.Yield { // that failback had not finished before this sync, so this sync is the failback
+		return record.Begun
 	}
-	return min(k.Begun, hlc.Of(time.Unix(k.Yield, 0)))
+	return min(record.Begun, hlc.Of(time.Unix(record.Yield, 0)))
 }
 
-// resyncingFrom returns the clusters from which a partition is resyncing. An attempt that is older
-// than settleWithin counts as abandoned.
+// resyncingFrom returns the clusters from which a partition has an unfinished resync. It ignores initial syncs (First),
+// records of keys that a split has moved away (Concerns), and attempts older than settleWithin, which count as
+// abandoned.
 func resyncingFrom(h *export.Header) (clusters []uint8) {
 	for i := range h.Seeds {
-		if k := &h.Seeds[i]; !k.Done && !k.First && h.Concerns(k) && h.HLC.Time().Sub(k.Begun.Time()) < settleWithin {
-			clusters = append(clusters, k.Source.Cluster)
+		if record := &h.Seeds[i]; !record.Done && !record.First && h.Concerns(record) && h.HLC.Time().Sub(record.Begun.Time()) < settleWithin {
+			clusters = append(clusters, record.Source.Cluster)
 		}
 	}
 	return clusters
@@ -65,8 +69,9 @@ func resyncingFrom(h *export.Header) (clusters []uint8) {
 // settleWithin is how far a peer may follow a stream past a loss or a failback before it resyncs.
 const settleWithin = 7 * 24 * time.Hour
 
-// mayNotHaveResynced reports whether peer may not have resynced from partition h since an event there; 0 is no event.
-// It does not go by the vector, which a sync from a third cluster sets back.
+// mayNotHaveResynced reports whether peer may not have resynced from partition h since a loss or failback there; 0 is
+// no event. That is assumed until peer has applied h's stream for settleWithin past the event. It uses the stream's
+// closed timestamp, and not the peer's vector of origins, which a sync from a third cluster sets back.
 func mayNotHaveResynced(h, peer *export.Header, event hlc.Timestamp) bool {
 	return event != 0 && peer.ClosedOf(h).Time().Sub(event.Time()) < settleWithin
 }

@@ -33,7 +33,7 @@ func TestCutIsPendingUnlessASiblingLacksIt(t *testing.T) {
 		"it is at the cut":        {'x', backlog(""), true},
 		"its topic is unreadable": {'a', &KafkaBacklog{Unknown: "no broker"}, true},
 	} {
-		f := &failover{target: siteAt('a'), sibling: &sibling{failover{target: siteAt(c.at)}, c.has}}
+		f := &failover{target: siteAt('a'), slowestLink: &slowestLink{failover{target: siteAt(c.at)}, c.has}}
 		if got := f.mayStillApply(backlog("x")); got != c.pending {
 			t.Errorf("%s: pending is %t", name, got)
 		}
