@@ -133,6 +133,9 @@ const (
 // Run carries out the job, from j.State.Step on.
 func (j *Job) Run(ctx context.Context) error {
 	steps, reload := j.steps()
+	if len(steps) == 0 {
+		return stopf("there is no job of the kind %q", j.Kind)
+	}
 	j.resumed = j.State.Step != ""
 	if !j.resumed {
 		j.State.Began = j.now()

@@ -412,3 +412,9 @@ func TestFailbackIsDatedBeforeItsFirstRemoval(t *testing.T) {
 		}
 	})
 }
+
+func TestJobOfAnUnknownKindIsNotComplete(t *testing.T) {
+	if err := (&Job{Kind: "other"}).Run(t.Context()); err == nil || !strings.Contains(err.Error(), `kind "other"`) {
+		t.Errorf("got %v", err)
+	}
+}
