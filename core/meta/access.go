@@ -43,7 +43,7 @@ func apiChangePolicy(tx *tx, _ *http.Request, c access.Change) (admin.PolicyRevi
 	}
 	tx.unlist(c.Unlist)
 	pair := &tx.links().PairRequest
-	pair.Unlisted, pair.Principals = c.Unlist, c.RevokePrincipals
+	pair.UnlistedUsers, pair.RevokedPrincipals = c.Unlist, c.RevokePrincipals
 	return admin.PolicyRevision{Revision: tx.putPolicy(next)}, done
 }
 

@@ -56,9 +56,9 @@ func (h linkHost) Locked(f func(*links.Leader)) {
 	f(h.s.lead.links)
 }
 
-func (h linkHost) Decide(run func(*links.Tx) error) <-chan error { return linkCaller(h.s.decide)(run) }
+func (h linkHost) Queue(run func(*links.Tx) error) <-chan error { return linkCaller(h.s.decide)(run) }
 
-func (h linkHost) Ask(ctx context.Context, what string, run func(*links.Tx)) error {
+func (h linkHost) Commit(ctx context.Context, what string, run func(*links.Tx)) error {
 	return h.s.ask(ctx, what, func(tx *tx) outcome { run(tx.links()); return done })
 }
 

@@ -68,7 +68,7 @@ func (s *Service) LostSites() (list []LostSite) {
 	s.mu.Lock()
 	defer s.unlock()
 	if s.lead != nil {
-		for _, g := range s.lead.links.Witnesses.Lost() {
+		for _, g := range s.lead.links.Witnesses.LostGroups() {
 			list = append(list, LostSite(g))
 		}
 	}

@@ -50,7 +50,7 @@ func (l *leading) reconcile(now time.Time) {
 	l.reconcileVersion(tx)
 	l.storeSequences(tx)
 	l.balancer.plan(tx)
-	l.links.Witnesses.Reconcile(now, func(group string) string { return l.state.events.last[aspect{group, links.WitnessEvent}].Action }, tx.event)
+	l.links.Witnesses.LogStateChanges(now, func(group string) string { return l.state.events.last[aspect{group, links.WitnessEvent}].Action }, tx.event)
 	l.reconcileEvents(tx)
 	l.s.write(tx)
 	l.tellWaiters()

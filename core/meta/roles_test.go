@@ -356,7 +356,7 @@ func TestSilenceUnderOtherTermsDoesNotCount(t *testing.T) {
 		c.hear(PeerWord{Terms: map[string]admin.LeaseTerms{"a": terms}})
 		c.step(time.Second)
 		k := s.lead.state.Links["a"]
-		return s.lead.links.Leases.Site("a").PeerIsSilent(s.lead.links.Leases.Terms(k), c.now), s.lead.links.Leases.RolesOf(k.TableID).PeerLeaseLeft(k)
+		return s.lead.links.Leases.LeaseState("a").PeerIsSilent(s.lead.links.Leases.LeaseLink(k), c.now), s.lead.links.Leases.RolesOf(k.TableID).PeerLeaseLeft(k)
 	}
 	hear(admin.LeaseTerms{})
 	c.step(time.Minute)

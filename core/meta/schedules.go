@@ -111,7 +111,7 @@ func (tx *tx) pauseSchedule(name, reason string) outcome {
 
 func (tx *tx) removeSchedule(name string) outcome {
 	if p := tx.state().Pair; p != nil && p.Settings[pairing.SchedulePrefix+name].Value != nil {
-		tx.links().PairRequest.Removed = name
+		tx.links().PairRequest.RemovedSchedule = name
 	} else if tx.state().schedules[name] == nil {
 		return failed(wire.ErrObjectNotFound, "there is no schedule %s", name)
 	}

@@ -64,7 +64,7 @@ func (ss streamStatus) apiStreams(all bool) []admin.Stream {
 }
 
 func (ss streamStatus) apiStream(t *metaapi.Table, s *metaapi.Stream) admin.Stream {
-	out := ss.monitor.Side(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
+	out := ss.monitor.SideStatus(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
 	out.Generation = s.Generation
 	out.Paused = s.Paused
 	out.Retention = ss.monitor.Retention(t, s, out)

@@ -210,7 +210,7 @@ func (tx *tx) dropTable(name string, o wire.DropAppOptions) outcome {
 	case tx.beingFilled(old):
 		return failed(wire.ErrBusyCreating, "table %q is being filled by job %s: run pegasus job cancel %[2]s first", name, old.Filling)
 	}
-	if names := tx.state().OwnLinks(old.ID); len(names) > 0 {
+	if names := tx.state().LinksOutsidePair(old.ID); len(names) > 0 {
 		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first",
 			name, strings.Join(names, ", "))
 	}
@@ -307,7 +307,7 @@ func (tx *tx) renameTable(oldName, newName string) outcome {
 }
 
 func (s *state) mayRename(t *metaapi.Table) outcome {
-	if names := s.OwnLinks(t.ID); len(names) > 0 {
+	if names := s.LinksOutsidePair(t.ID); len(names) > 0 {
 		return failed(wire.ErrInvalidState, "table %q is duplicated by link %s, and other clusters know it by this name: run pegasus link rm first, then apply the link with the new name",
 			t.Name, strings.Join(names, ", "))
 	}
@@ -351,7 +351,7 @@ func (tx *tx) swapTables(name, by string) outcome {
 		return failed(wire.ErrInvalidParameters, "table %q cannot replace itself", name)
 	}
 	for _, t := range []*metaapi.Table{old, next} {
-		if names := tx.state().OwnLinks(t.ID); len(names) > 0 {
+		if names := tx.state().LinksOutsidePair(t.ID); len(names) > 0 {
 			return failed(wire.ErrInvalidState, "table %q is duplicated by link %s: run pegasus link rm first", t.Name, strings.Join(names, ", "))
 		}
 		if out := outcomeOf(links.CheckNoFeeds(t)); !out.ok() {

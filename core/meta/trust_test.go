@@ -39,7 +39,7 @@ func TestCredentialsAreNotTriedOnALinkThatComesOrGoes(t *testing.T) {
 	}
 	for _, first := range [][2]bool{{true, false}, {false, true}} {
 		m := st.Pair.Member(st.Links["k1"].TableID)
-		m.Joining, m.Dropping = first[0], first[1]
+		m.Joining, m.DroppedByOwner = first[0], first[1]
 		if got := c.leader().LinkPerRemote(); len(got) != 1 || got["k2"].Name != "rome" {
 			t.Errorf("with %+v: got %v, want link k2", m, got)
 		}

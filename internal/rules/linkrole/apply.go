@@ -46,7 +46,7 @@ func (t *Table) Apply(part admin.LinkPart, table int32, open *admin.OpenFailover
 	}
 	sameSource := k.receives() && old.receives() && old.Remote == k.Remote && (old.Inbound.Source == k.Inbound.Source || e.SameSources)
 	if !sameSource {
-		k.Point, k.PreviousPointMicros = nil, 0
+		k.Point, k.ReachedPointMicros = nil, 0
 		k.ThirdFailover = nil
 	}
 	if !sameSource || k.ReadOnly != old.ReadOnly { // there may be rows that the decision did not cover
@@ -131,12 +131,12 @@ func (t *Table) EndEdit(before Links, e Edit) (refusals []*RiskError) {
 		if k != nil && k.Remote != old.Remote {
 			k = nil
 		}
-		opens := func() bool { return k != nil && before.blocksWrites(old) && !t.blocksWrites(k) }
-		if opens() && !k.isStrict() {
+		becomesWritable := func() bool { return k != nil && before.blocksWrites(old) && !t.blocksWrites(k) }
+		if becomesWritable() && !k.isStrict() {
 			k = t.awaitFenceRemoval(k)
 		}
 		risk, awaitsPeer := t.riskOfEdit(old, k, e)
-		if opens() && k.isStrict() && !slices.Contains(e.Applied, k.Name) {
+		if becomesWritable() && k.isStrict() && !slices.Contains(e.Applied, k.Name) {
 			risk, awaitsPeer = "with a one-way link in each direction, this cluster would write beside "+k.Remote, false
 		}
 		// A writer whose peer has removed the link first gets no lease, and may have been replaced.
@@ -169,7 +169,8 @@ func (t *Table) openAfterFenceRemoval(k *Link, peer PeerState) {
 	}
 }
 
-// peerHasRemoved reports whether the peer once had the link, and now answers without it.
+// peerHasRemoved reports whether the peer once had the link, and now answers without it. Terms shows that the peer still
+// knows this cluster, unlike a rebuilt one.
 func (k *Link) peerHasRemoved(peer PeerState) bool {
 	return k.PeerFacts != nil && peer.Link == nil && peer.Terms != nil && !peer.isStrict()
 }
@@ -201,6 +202,7 @@ func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, awaitsPeer bool) 
 	peer, removed := session.answer, k == nil
 	// If neither end has the token or is about to, either may remove the link first.
 	nobodyHolds := peer.Link != nil && !peer.Link.Holds && !mayWrite(peer.Link.Role) && peer.Fence == nil && !old.isHandingOver()
+	// The peer confirms by Released that its failover no longer relies on this end's strict fence.
 	peerMustRelease := old.HoldsToken() || old.IsDraining() || old.Witness != nil || removed
 	switch {
 	case !removed && k.isStrict() && (!dropsWitness(old, k) || old.HoldsToken()): // the fence stays
@@ -226,7 +228,7 @@ func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, awaitsPeer bool) 
 // CheckOlderRemoval keeps R3 for a cluster of release 0.3.0 or earlier, which removes any link. It refuses to remove
 // the standby's end k of a strict link while the peer may still write under its own.
 func CheckOlderRemoval(k *admin.Link, override bool, listPeer func() (links []admin.Link, answers bool)) error {
-	if override || k.TableRole != nil || k.RoleMS == 0 || k.HoldsToken() || k.HasFencedPeer() {
+	if override || k.TableRole != nil || k.RoleMS == 0 || k.HoldsToken() || k.HasFencedPeer() { // newer releases have a TableRole
 		return nil
 	}
 	isWritingEnd := func(end admin.Link) bool {

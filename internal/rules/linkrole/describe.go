@@ -22,7 +22,7 @@ func (t *Table) Describe(name string) admin.Link {
 	}
 	if granted := t.PeerLeaseLeft(k); k.isStrict() || granted > 0 {
 		until := t.Session(name).Leases.LeaseEnd()
-		out.Role = &admin.Role{
+		out.Role = &admin.Role{ // the API's word for the write lease
 			Serving: k.NeedsLease() && t.Writer(), Until: until.UTC(), Holds: until.After(t.Now),
 			GrantedMS: (granted + time.Millisecond - 1).Milliseconds(),
 		}

@@ -24,16 +24,18 @@ type Failover struct {
 	FenceReason string `json:"given_up,omitempty"`
 	// FailoverID identifies this cluster's latest failover from the peer. It stays after the failback.
 	FailoverID int64 `json:"given_ups,omitempty"`
-	// EarlierFailoverIDs are the ids that the open failover had before an operator repeated it, newest first.
+	// EarlierFailoverIDs are the ids that the open failover had before an operator repeated it, newest first. The failback
+	// adds them to the peer's FailbackHistory, so that old disks of this cluster cannot fence the peer off again.
 	EarlierFailoverIDs []int64 `json:"repeats,omitempty"`
 
 	// PeerFailoverID identifies the peer's latest known failover from this cluster. Until its failback, this
 	// cluster applies nothing from the peer, because that would mix the two histories.
 	PeerFailoverID int64 `json:"owed,omitempty"`
-	// FailbackID is the highest id of the peer's failovers for which this cluster has begun to roll back.
+	// FailbackID identifies this cluster's latest failback, and only grows: nodes roll back once for each new value. It is
+	// at least the id of the peer's failover, and higher if an earlier failback has used that id or a higher one.
 	FailbackID int64 `json:"yield,omitempty"`
-	// FailbackHistory lists the latest of those ids, newest first. Comparing with FailbackID is not enough:
-	// the peer's ids fall if it loses its disks after its clock was ahead.
+	// FailbackHistory lists the peer's latest failovers for which this cluster has begun to roll back, newest first.
+	// Comparing with FailbackID is not enough: the peer's ids fall if it loses its disks after its clock was ahead.
 	FailbackHistory []int64 `json:"reverted,omitempty"`
 	// RollbackCancelled says that this cluster has failed over since its failback. Rows that are not rolled back yet stay.
 	RollbackCancelled bool `json:"withdrawn,omitempty"`
@@ -127,7 +129,7 @@ func (t *Table) nextFailoverID() int64 {
 func (t *Table) SetFence(name string, q *admin.GiveUp) error {
 	k := t.Named(name)
 	switch {
-	case q.GivenUp:
+	case q.GivenUp: // the API's word for fenced off
 		return t.Fence(name, Attribution(q.By, q.Why), false)
 	case !k.HasFencedPeer():
 		return nil
@@ -164,7 +166,7 @@ func (t *Table) applyPeerFence(k *Link, fence *admin.GivenUp) {
 		reason += ", and overruled this cluster's own failover"
 	}
 	redirected := t.setToken(k.Name, Redirecting, "", Attribution("cluster "+k.Remote, reason))
-	t.recordPeerFailover(redirected, max(fence.Number, k.FailbackID+1))
+	t.recordPeerFailover(redirected, max(fence.Number, k.FailbackID+1)) // NeedsFailback must hold, whatever the peer's id
 }
 
 // SetReplaced records whether the peer is linked with another cluster in place of this one (R6). A replaced cluster
@@ -194,7 +196,7 @@ func (t *Table) recordPeerFailover(k *Link, id int64) {
 // RollBack begins a failback: this cluster rolls back the writes that the peer, which had fenced it off, never received.
 func (t *Table) RollBack(name string, q *admin.Yield) error {
 	old := t.Named(name)
-	if !old.receives() || old.Token.SwitchoverState() != admin.TurnGone {
+	if !old.receives() || old.Token.SwitchoverState() != admin.TurnGone { // gone: the peer has the token
 		return fmt.Errorf("link %q: cannot roll back: the link must write to this cluster, and this cluster must redirect its "+
 			"clients to the other one", name)
 	}

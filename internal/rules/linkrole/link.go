@@ -16,18 +16,18 @@ type Link struct {
 
 // State is the part of a Link that applying a configuration does not set.
 type State struct {
-	TableID     int32  `json:"table_id,omitempty"`
-	Paused      string `json:"paused,omitempty"` // who paused the link and why; "" if it runs
-	PausedUnix  int64  `json:"paused_unix,omitempty"`
-	CreatedUnix int64  `json:"created_unix,omitempty"` // when this end was added
-	ChangedUnix int64  `json:"changed_unix,omitempty"` // when it was last applied
+	TableID     int32  `json:"table_id,omitempty"`     // of the table at this cluster
+	Paused      string `json:"paused,omitempty"`       // who paused the link and why; "" if it runs
+	PausedUnix  int64  `json:"paused_unix,omitempty"`  // since when, for the status
+	CreatedUnix int64  `json:"created_unix,omitempty"` // when this end was added, which tells it from an earlier one of its name
+	ChangedUnix int64  `json:"changed_unix,omitempty"` // when its configuration was last applied
 
-	WriteToken
-	Failover
-	Lease
-	Resync
-	ConsistentPoint
-	ThirdClusters
+	WriteToken      // which end may write
+	Failover        // which end has fenced the other off, and whether the failback is done
+	Lease           // whether a strict fence can be relied on
+	Resync          // which sync the target needs, and whether that may remove rows
+	ConsistentPoint // the cut that a consistent target has reached
+	ThirdClusters   // what this end does about the failovers of other links
 }
 
 // StoredLink is the JSON form of a Link, in which the TokenState is spread over several keys. The admin API

@@ -71,6 +71,7 @@ func (t *Table) exchangeLastWrites(removed *Link) {
 		if k.Remote == removed.Remote || !k.publishes() && !t.peersMayBeLinked(k, removed) {
 			continue
 		}
+		// A read-only target may keep rows that it cannot send back: this cluster, or an older peer that would not notice.
 		if !k.publishes() && !t.Writer() || !k.receives() && t.peerMayBeOlder(k) {
 			t.addUnresolved(k, admin.Unresolved{There: !k.receives(), Unlinked: true, Why: reason}, writerID)
 		}
@@ -117,7 +118,7 @@ func (l PeerLinks) named(name string) *admin.Link {
 }
 
 // ApplyPeerLinks makes the transitions that follow from the peer's links of the table. It returns why the peer
-// must be asked to resync the link now, or "".
+// must be asked to resync the link now, or "". The cases follow the table above; the API calls a sync id Seed.
 func (t *Table) ApplyPeerLinks(name string, peer PeerLinks) (resyncReason string) {
 	t.endResolved(t.Named(name), peer)
 	t.resyncAfterOlderFailback(t.Named(name), peer)
@@ -194,12 +195,12 @@ func isRunning(k *admin.Link) bool { return k.In.All(metaapi.LinkRunning) }
 func (t *Table) resyncAfterOlderFailback(k *Link, peer PeerLinks) {
 	var failbackID int64
 	for _, other := range peer.Links {
-		if other.RemoteID != t.ID && other.TableRole == nil && isRunning(other) {
-			failbackID = max(failbackID, other.Yield)
+		if other.RemoteID != t.ID && other.TableRole == nil && isRunning(other) { // an older release has no TableRole
+			failbackID = max(failbackID, other.Yield) // the API's word for FailbackID
 		}
 	}
-	if k.receives() && failbackID > k.OlderPeerFailbackID {
-		t.edit(k.Name, "hear", "cluster "+k.Remote+" has failed back").OlderPeerFailbackID = failbackID
+	if k.receives() && failbackID > k.HandledPeerFailbackID {
+		t.edit(k.Name, "hear", "cluster "+k.Remote+" has failed back").HandledPeerFailbackID = failbackID
 		t.resyncFrom(k.Remote, "its failback has rolled writes back")
 	}
 }

@@ -74,7 +74,7 @@ func (t *Table) AnswerPeer(name string) PeerState {
 		},
 	}
 	if k.PeerFacts != nil {
-		report.Defers = k.PeerFacts.Rivals
+		report.Defers = k.PeerFacts.Rivals // confirms that this cluster leaves a failover to those (R2)
 	}
 	answer := PeerState{Terms: new(k.LeaseTerms()), Link: report}
 	if k.HasFencedPeer() {
@@ -91,8 +91,8 @@ func (t *Table) AnswerPeer(name string) PeerState {
 	return answer
 }
 
-// reportThirdCluster adds to the report for the peer of link k what that peer must know about this cluster's
-// link with a third one.
+// reportThirdCluster adds to the report for the peer of link k what that peer must know about this cluster's link with a
+// third one: whether the third may write or take over, and the ids of the failovers and failbacks between the two.
 func (t *Table) reportThirdCluster(report *admin.LinkWord, k, third *Link) {
 	cluster := admin.ClusterRef{Name: third.Remote, ID: t.RemoteID(third.Remote)}
 	set := func(byCluster *map[uint8]int64, failoverID int64) {
@@ -101,7 +101,7 @@ func (t *Table) reportThirdCluster(report *admin.LinkWord, k, third *Link) {
 		}
 		(*byCluster)[cluster.ID] = failoverID
 	}
-	if third.receives() || third.isStrict() || k.isStrict() {
+	if third.receives() || third.isStrict() || k.isStrict() { // a mere target matters only under a strict fence
 		report.Partners = append(report.Partners, cluster)
 	}
 	if third.isStrict() && (t.blocksWrites(third) || third.publishes() && !t.leavesFailoverTo(third, k)) {
@@ -113,16 +113,16 @@ func (t *Table) reportThirdCluster(report *admin.LinkWord, k, third *Link) {
 	if third.HasFencedPeer() {
 		set(&report.Fences, third.FailoverID)
 	} else if ended := max(third.FailoverID, k.RelayedFailbacks[cluster.ID]); ended != 0 {
-		set(&report.Lifted, ended)
+		set(&report.Lifted, ended) // its failback is done
 	}
 	if third.FailbackID != 0 {
-		set(&report.Reverted, third.FailbackID)
+		set(&report.Reverted, third.FailbackID) // this cluster has rolled back for the third one's failover
 	}
 	// Until all partitions refuse the lost cluster's rows, the new writer's resync could miss late ones.
 	if f := third.ThirdFailover; f != nil && f.By == k.Remote && t.RefusesRows(third) {
 		set(&report.Follows, f.ID)
 	} else if t.stopsAtThirdFailover(third) {
-		set(&report.Follows, 0)
+		set(&report.Follows, 0) // it would stop if the peer failed over from the third
 	}
 }
 
@@ -163,7 +163,8 @@ func (t *Table) ApplyPeerState(name string, peer PeerState, askedAt time.Time) {
 		return
 	}
 	fresh := !askedAt.Before(session.changedAt)
-	// Each step may replace the link, so each looks it up again.
+	// Each step may replace the link, so each looks it up again. The fence of a link that the peer has removed names
+	// the end that it is for, by its time of creation.
 	if peer.Fence != nil && (peer.Fence.CreatedUnix == 0 || peer.Fence.CreatedUnix == t.Named(name).CreatedUnix) {
 		t.applyPeerFence(t.Named(name), peer.Fence)
 	}

@@ -9,7 +9,7 @@ import (
 // The target of a link in consistent mode advances in steps, from one consistent cut of its source to the next:
 //
 //	event                                   from            to
-//	the control plane chooses a cut         any             a step from PreviousPointMicros to Point
+//	the control plane chooses a cut         any             a step from ReachedPointMicros to Point
 //	Fence                                   a Point         InLastStep: the step continues, and no other begins
 //	EndLastStep                             InLastStep      LastStepEnded: the table may open for writes
 //	the fence is lifted                     LastStepEnded   steps continue, after a resync
@@ -19,9 +19,9 @@ import (
 type ConsistentPoint struct {
 	// Point is the cut that the table is advancing to, or has last reached; nil before the first.
 	Point *metaapi.LinkPoint `json:"point,omitempty"`
-	// PreviousPointMicros is the time of the cut at which that step began; 0 if the table was not consistent.
-	// Once LastStepEnded is set, it is the time of the table's final cut.
-	PreviousPointMicros uint64 `json:"point_before,omitempty"`
+	// ReachedPointMicros is the time of the cut that the table was at when the latest step began, or when EndLastStep
+	// ended it; 0 if the table was not consistent then. It is the recovery point while no report shows a later one.
+	ReachedPointMicros uint64 `json:"point_before,omitempty"`
 	// LastStepEnded says that the source is fenced off, and that the table applies nothing more.
 	LastStepEnded bool `json:"finished,omitempty"`
 }
@@ -54,8 +54,8 @@ func (k *Link) InLastStep() bool {
 func (t *Table) EndLastStep(name string, exact bool) {
 	k := t.edit(name, "finish", "the last step")
 	k.LastStepEnded = true
-	k.PreviousPointMicros = 0
+	k.ReachedPointMicros = 0
 	if exact {
-		k.PreviousPointMicros = k.Point.Micros
+		k.ReachedPointMicros = k.Point.Micros
 	}
 }

@@ -28,7 +28,8 @@ type Resync struct {
 	// ResolutionSyncID identifies the only resync for which Resolution is valid.
 	ResolutionSyncID int64 `json:"resolution_seed,omitempty"`
 	// DecidedFor is the source's history for which the newest decision to remove rows was made: a
-	// discard, a failback, or on_existing. It is nil until the nodes have bound it.
+	// discard, a failback, or on_existing. While it is nil, or has no partitions, the nodes have yet to Bind it. With
+	// the incarnation admin.Unconfirmed, which no source has, it forbids all removals.
 	DecidedFor *admin.SourceHistory `json:"decided_for,omitempty"`
 }
 
@@ -98,7 +99,7 @@ func (t *Table) Bind(name string, q *admin.Bind) error {
 	switch k := t.Named(name); {
 	case q.History.Incarnation == "" || len(q.History.Partitions) == 0:
 		return invalidf("the history needs an incarnation and partitions")
-	case q.Seed != k.SyncID:
+	case q.Seed != k.SyncID: // Seed is the API's word for the sync id
 		return fmt.Errorf("link %q is at resync number %d, but the request is for number %d", name, k.SyncID, q.Seed)
 	case k.DecidedFor == nil || len(k.DecidedFor.Partitions) == 0 && k.DecidedFor.Incarnation == q.History.Incarnation:
 		t.put(*k).DecidedFor = &q.History

@@ -21,7 +21,7 @@ func (t *Table) needsOnOtherLinks(k *Link) (list []admin.Need) {
 		if kind := t.needOn(other, k); kind != "" {
 			list = append(list, admin.Need{Kind: kind, Link: other.Name, Remote: other.Remote, Risk: t.riskOfFencing(other)})
 		}
-		if other.NeedsLease() && !other.receives() {
+		if other.NeedsLease() && !other.receives() { // a mere target grants leases, and cannot be fenced off
 			list = append(list, admin.Need{Kind: admin.NeedTargetLease, Link: other.Name, Remote: other.Remote})
 		}
 	}
@@ -32,7 +32,7 @@ func (t *Table) needsOnOtherLinks(k *Link) (list []admin.Need) {
 func (t *Table) needOn(other, k *Link) admin.NeedKind {
 	blocks, inbound := t.blocksWrites(other), t.receivingFrom(other.Remote)
 	switch {
-	case other.ThirdFailover != nil || other.HasFencedPeer() && blocks:
+	case other.ThirdFailover != nil || other.HasFencedPeer() && blocks: // its peer is lost, and must be fenced off here too
 		return admin.NeedFence
 	case !blocks && other.NeedsLease() && other.receives():
 		return admin.NeedLease
@@ -42,7 +42,7 @@ func (t *Table) needOn(other, k *Link) admin.NeedKind {
 		return admin.NeedFailback
 	case inbound != nil && inbound.PeerIsLost(): // takeOtherTokens takes this token with that of the inbound link
 		return ""
-	case !t.publishesTo(other.Remote):
+	case !t.publishesTo(other.Remote): // its peer would get none of the writes, so it must be lost
 		return admin.NeedUpstream
 	}
 	return admin.NeedClaim
@@ -151,7 +151,8 @@ func (t *Table) FailoverObstacle(k *Link) string {
 	return cmp.Or(t.riskOfFencing(k), MissingWrites(t.thirdSources(k), reached))
 }
 
-// recentPeer returns what the peer of a need's link has recently answered. An older release answers only with a lease.
+// recentPeer returns what the peer of a need's link has recently answered. An older release answers only with a lease. Its
+// role is unknown, and RoleStandby is a placeholder, because an empty role would mean that it does not answer.
 func (t *Table) recentPeer(need admin.Need) Peer {
 	session, report := t.Session(need.Link), t.recentReport(t.Named(need.Link))
 	if report.Role == "" && session.answer.Lease > 0 && t.Now.Sub(session.askedAt) <= answerLifetime {
@@ -177,6 +178,7 @@ func MissingWrites(sources []admin.ThirdSource, reached func(admin.ThirdSource) 
 func CheckSwitchover(source, target *admin.Link) error {
 	for _, third := range source.Roles().Sources {
 		targetIsLinked := slices.ContainsFunc(target.Roles().Sources, func(s admin.ThirdSource) bool { return s.RemoteID == third.RemoteID })
+		// Fences says that the source has fenced the third cluster off, and Holds that the source has their link's token.
 		thirdMayWrite := !third.Fences && (third.Strict || !third.Holds && !source.Writable())
 		if thirdMayWrite && !targetIsLinked && target.TableRole != nil {
 			return fmt.Errorf("cluster %s has no link from %s, so both could accept writes. Add one with pegasus link apply -f FILE --all, "+

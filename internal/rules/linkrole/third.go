@@ -11,25 +11,32 @@ import "github.com/pegasuskv/pegasus/internal/admin"
 //	S reports that it refuses L's rows    N   N resyncs from S, and sets ReconciledFailoverID
 //	N reports the failback of L           S   the ThirdFailover ends; S resyncs from L
 //	L reports that it is the writer again S   the same
+//
+// A peer's report has four maps of failover ids, by the id of a third cluster. Fences has the peer's open failovers from
+// that cluster, and Lifted those that have had their failback. Reverted has that cluster's failovers for which the peer has
+// rolled back. Follows has this cluster's failovers for which the peer has stopped, or 0 if it would stop.
+// The report's Partners are the third clusters that the peer is linked with.
 
 // ThirdClusters is what one end stores about the table's other links, at its own cluster and at the peer.
 type ThirdClusters struct {
-	// PeerFacts is what the peer last reported about its other links; nil if its release reports nothing.
+	// PeerFacts is what the peer last reported about its other links, which a failover needs when the peer is lost. It is
+	// nil before the first answer, and if the peer's release reports nothing.
 	PeerFacts *admin.PeerFacts `json:"peer,omitempty"`
 	// ThirdFailover is set while a third cluster has failed over from the peer. It needs cluster version 4.
 	ThirdFailover *ThirdFailover `json:"follows,omitempty"`
-	// ReconciledFailoverID identifies the newest failover from a third cluster after which this end has
-	// resynced from the peer, to get the lost cluster's writes that only the peer had.
+	// ReconciledFailoverID identifies the newest failover from a third cluster for which this end has requested a
+	// resync from the peer, to get the lost cluster's writes that only the peer had. That resync may still be running.
 	ReconciledFailoverID int64 `json:"reconciled,omitempty"`
 	// UnlinkedFailovers has the ids of this cluster's failovers whose links were removed without a failback,
 	// by the id of the lost cluster. This end keeps reporting them, because the peer may not know of them yet.
 	UnlinkedFailovers map[uint8]int64 `json:"abandoned,omitempty"`
 	// RelayedFailbacks has the ids of other clusters' failovers that have ended in a failback, by the id of the cluster
-	// that has rolled back. This end reports them as its own, so that the peer resyncs from that cluster.
+	// that has rolled back. The peer may have copied the rolled-back rows from here. An entry is added once the peer has
+	// resynced from here, and is then reported as Lifted, so that the peer resyncs from that cluster too (relayFailback).
 	RelayedFailbacks map[uint8]int64 `json:"relayed,omitempty"`
-	// OlderPeerFailbackID is the newest FailbackID on the other links of a peer of release 0.3.0 or earlier.
-	// This end has resynced from the peer since that rollback.
-	OlderPeerFailbackID int64 `json:"peer_yield,omitempty"`
+	// HandledPeerFailbackID is the peer's newest failback with a third cluster for which this end has requested a resync.
+	// It is kept only for a peer of release 0.3.0 or earlier, whose failbacks show only in its list of links.
+	HandledPeerFailbackID int64 `json:"peer_yield,omitempty"`
 	// PeerResync is set until the peer has made a resync that it needs, and would not start by itself.
 	PeerResync *PeerResync `json:"peer_resync,omitempty"`
 	// Unresolved is set while an operator must decide about rows that only the link's target may have.

@@ -46,19 +46,22 @@ const (
 
 // WriteToken is the state of a link's write token at one end.
 type WriteToken struct {
-	Token            TokenState `json:"-"`                  // see storedToken
-	TokenReason      string     `json:"turn_why,omitempty"` // who changed Token last, and why
-	TokenChangedUnix int64      `json:"turn_unix,omitempty"`
-	TokenRunID       string     `json:"turn_run,omitempty"` // of the switchover or claim that changed it
-	// Handovers counts the times that this end has given the token up, so that a late request cannot take it back (R1).
+	Token            TokenState `json:"-"`                   // see storedToken
+	TokenReason      string     `json:"turn_why,omitempty"`  // who changed Token last, and why
+	TokenChangedUnix int64      `json:"turn_unix,omitempty"` // when; clients follow the latest handover
+	TokenRunID       string     `json:"turn_run,omitempty"`  // the job that changed it, so that a job notices a competing one
+	// Handovers rises with each transition to Drained, Redirecting or Claimed, so twice in a switchover. It changes the
+	// epoch, so that a late request cannot take the token back (R1).
 	Handovers int64 `json:"handovers,omitempty"`
-	// LastWriteMicros is at or after the timestamp of this cluster's last write before it handed the token over.
+	// LastWriteMicros is at or after the timestamp of this cluster's last write before it handed the token over. A third
+	// cluster may take over only once it has the writes up to then.
 	LastWriteMicros int64 `json:"wrote_micros,omitempty"`
 	// ExemptFromToken lets a cluster that has taken over by another link write without this link's token.
 	ExemptFromToken bool `json:"waived,omitempty"`
 	// Replaced is set while the peer is linked with another cluster in place of this one (R6).
 	Replaced bool `json:"replaced,omitempty"`
-	// TwoWritersUnix is when an upgrade stopped this standby from accepting writes beside its peer; 0 after a resync.
+	// TwoWritersUnix is when an upgrade stopped this standby from accepting writes beside its peer. The status warns of
+	// that until an operator's resync clears it.
 	TwoWritersUnix int64 `json:"two_writers_unix,omitempty"`
 }
 
@@ -115,7 +118,9 @@ func (k *Link) isRedirecting() bool { return k.Token == Redirecting }
 // its job has seen (R1). The number is small enough to be exact in JSON.
 func (k *Link) epoch() int64 { return k.CreatedUnix<<20 + k.Handovers + 1 }
 
-// MoveToken carries out one step of a switchover, a claim or a failover: it takes the link to the switchover state q.Turn.
+// MoveToken carries out one step of a switchover, a claim or a failover: it takes the link to the switchover state q.Turn
+// (see storedTokens). q.Run identifies the job. q.Owed, unless 0, is the id of a failover by the peer that this end has
+// missed.
 func (t *Table) MoveToken(name string, q *admin.TurnQuery) error {
 	old := t.Named(name)
 	switch {
@@ -123,7 +128,7 @@ func (t *Table) MoveToken(name string, q *admin.TurnQuery) error {
 		return admin.ReplacedError(old.Remote)
 	case q.Claim:
 		return t.claim(old, q)
-	case q.Turn == metaapi.TurnLeaving && q.WroteMicros != 0:
+	case q.Turn == metaapi.TurnLeaving && q.WroteMicros != 0: // the drain has found the last write
 		return t.requestFinalCut(old, q.Run)
 	case old.hasCarriedOut(q):
 		if old.isPromoted() {
@@ -138,7 +143,7 @@ func (t *Table) MoveToken(name string, q *admin.TurnQuery) error {
 	}
 	undoesSwitchover := old.IsDraining() && !old.HasFencedPeer()
 	next := old.stateFor(q.Turn)
-	if next == Promoted && undoesSwitchover && old.Token == DrainingWithoutToken { // R1
+	if next == Promoted && undoesSwitchover && old.Token == DrainingWithoutToken { // the undo must not create a token (R1)
 		next = Redirecting
 	}
 	k := t.setToken(name, next, q.Run, Attribution(q.By, q.Why))
@@ -181,7 +186,8 @@ func (t *Table) requestFinalCut(k *Link, run string) error {
 	return nil
 }
 
-// checkMove refuses a request that is invalid or outdated, or that could make a second writer.
+// checkMove refuses a request that is invalid or outdated, or that could make a second writer. q.If lists the states that
+// the job expects, and q.Turn == "" asks for AsConfigured.
 func (t *Table) checkMove(k *Link, q *admin.TurnQuery) error {
 	current := k.Token.SwitchoverState()
 	outdated := !slices.Contains(q.If, current) && current != q.Turn || q.Epoch != 0 && q.Epoch != k.epoch()

@@ -5,7 +5,9 @@ import "github.com/pegasuskv/pegasus/internal/admin"
 // Unresolved records that the target of a link may have rows that its source lacks, and that no resync removes.
 // A read-only copy cannot send the last writes of a lost cluster back, and release 0.3.0 keeps overwrites and
 // deletes that were rolled back. The record lasts until every partition of that target has carried out a later
-// decision of an operator (link resolve). The target is the peer if There is set, and otherwise this cluster.
+// decision of an operator (link resolve). The target is the peer if There is set, and otherwise this cluster. Link names
+// the target's link that needs the decision, once that is known. Unlinked says that the rows are those of a cluster whose
+// link was removed here; otherwise a failback has rolled them back.
 type Unresolved struct {
 	admin.Unresolved
 	// Origin is the id of the third cluster that has written those rows; 0 if this cluster has. While the target has a
@@ -20,14 +22,14 @@ type Unresolved struct {
 	Earlier *Unresolved `json:"earlier,omitempty"`
 }
 
-// filter returns the list that begins with u, without the records for which keep returns false. keep gets a copy of
-// each record, which it may change. filter returns u itself if nothing has changed.
-func (u *Unresolved) filter(keep func(*Unresolved) bool) *Unresolved {
+// editAndFilter returns the list that begins with u, without the records for which keep returns false. keep gets a copy of
+// each record, which it may change. The result is u itself if nothing has changed.
+func (u *Unresolved) editAndFilter(keep func(*Unresolved) bool) *Unresolved {
 	if u == nil {
 		return nil
 	}
 	changed := *u
-	changed.Earlier = u.Earlier.filter(keep)
+	changed.Earlier = u.Earlier.editAndFilter(keep)
 	switch {
 	case !keep(&changed):
 		return changed.Earlier
@@ -41,7 +43,7 @@ func (u *Unresolved) filter(keep func(*Unresolved) bool) *Unresolved {
 func (t *Table) addUnresolved(k *Link, what admin.Unresolved, origin uint8) {
 	u := &Unresolved{Unresolved: what, Origin: origin, SyncID: k.SyncID}
 	u.OlderOrigin = t.linkWith(origin) != nil && t.peerMayBeOlder(t.linkWith(origin))
-	u.Earlier = k.Unresolved.filter(func(old *Unresolved) bool {
+	u.Earlier = k.Unresolved.editAndFilter(func(old *Unresolved) bool {
 		return old.There != u.There || old.Unlinked != u.Unlinked || old.Origin != origin
 	})
 	t.edit(k.Name, "unresolved", u.Why).Unresolved = u
@@ -51,7 +53,7 @@ func (t *Table) addUnresolved(k *Link, what admin.Unresolved, origin uint8) {
 // which this end awaits. ApplyPeerLinks then needs PeerLinks.Resolved for that link.
 func (k *Link) AwaitsDecision(peerLink *admin.Link) bool {
 	for u := k.Unresolved; u != nil; u = u.Earlier {
-		if u.Link == peerLink.Name && u.SyncID != peerLink.Seed && isRunning(peerLink) {
+		if u.Link == peerLink.Name && u.SyncID != peerLink.Seed && isRunning(peerLink) { // Seed is its sync id
 			return true
 		}
 	}
@@ -60,7 +62,7 @@ func (k *Link) AwaitsDecision(peerLink *admin.Link) bool {
 
 // endResolved removes those Unresolved records of a link whose target has since carried out a decision.
 func (t *Table) endResolved(k *Link, peer PeerLinks) {
-	remaining := k.Unresolved.filter(func(u *Unresolved) bool {
+	remaining := k.Unresolved.editAndFilter(func(u *Unresolved) bool {
 		if u.There {
 			return !t.peerHasResolved(k, u, peer)
 		}
@@ -94,6 +96,7 @@ func (t *Table) peerHasResolved(k *Link, u *Unresolved, peer PeerLinks) bool {
 		}
 		kept := deciding.DecidedFor != nil && deciding.DecidedFor.Incarnation == admin.Unconfirmed // only a discard rolls writes back
 		if resolvedID > u.SyncID && (u.Unlinked || !kept) {
+			// The decision on a link with a third cluster may be unreadable here, and its source must then vouch for it.
 			return deciding.Name == k.Name || deciding.DecidedFor != nil || t.originAcceptsDecision(u)
 		}
 	}
@@ -111,7 +114,7 @@ func (t *Table) originAcceptsDecision(u *Unresolved) bool {
 
 // awaitsDiscard reports whether the target of k may have writes that this cluster has made and rolled back.
 func (k *Link) awaitsDiscard() bool {
-	return k.Unresolved.filter(func(u *Unresolved) bool { return u.Origin == 0 }) != nil
+	return k.Unresolved.editAndFilter(func(u *Unresolved) bool { return u.Origin == 0 }) != nil
 }
 
 // warnOlderTargetsOfFailback follows the end of the failback of the peer of link rolledBack. This cluster's other targets

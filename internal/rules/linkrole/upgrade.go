@@ -39,7 +39,7 @@ func (t *Table) writesWithoutToken(k *Link) bool {
 func (t *Table) endExemption(k *Link, peer *admin.LinkWord) {
 	const reason = "an upgrade: the writer holds the tokens of all its links"
 	switch {
-	case peer.Claims && k.HoldsToken() && !k.HasFencedPeer() && !mayWrite(t.Role()):
+	case peer.Claims && k.HoldsToken() && !k.HasFencedPeer() && !mayWrite(t.Role()): // Claims: the peer is exempt, and asks for the token
 		t.releaseToken(k, "", reason)
 	case !t.writesWithoutToken(k) || k.HasFencedPeer():
 	case peer.Role == admin.RoleWriter:

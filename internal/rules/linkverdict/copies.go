@@ -15,83 +15,89 @@ type Copy struct {
 	Excuse string // why a direction that looks like a copy is none
 }
 
-// Copy counts only what a target has applied: what is only in Kafka may be lost with the site.
-// created is when the table was, by the clock of its cluster.
-func (d *Direction) Copy(created time.Time) Copy {
+// Copy judges whether the other end has a copy of the table that would survive the loss of this site. Only what a
+// target has applied counts: what is only in Kafka may be lost with the site. tableCreated is by this cluster's clock.
+func (d *Direction) Copy(tableCreated time.Time) Copy {
 	role := d.Near.SiteRole()
-	mirrors := role == admin.RoleStandby || role == admin.RoleRedirecting || role == admin.RolePromoting // others wrote all its rows
+	othersWroteAllRows := role == admin.RoleStandby || role == admin.RoleRedirecting || role == admin.RolePromoting
 	rows := Intact
 	for _, state := range statesOf(d.Target.In) {
-		rows = max(rows, StateOf(state).Rows)
+		rows = max(rows, StateOf(state).Rows) // the worst partition counts
 	}
 	for end := range d.ends {
-		if roles := end.Roles(); rows == Intact && (roles.Difference() != "" || !roles.TwoWritersUntil.IsZero()) {
+		wasSecondWriter := !end.Roles().TwoWritersUntil.IsZero()
+		if rows == Intact && (end.Roles().Difference() != "" || wasSecondWriter) {
 			rows = Unclear
 		}
 	}
 	switch outbound := d.Outbound(); {
-	case outbound && mirrors: // no cluster forwards the rows of another
+	case outbound && othersWroteAllRows: // no cluster forwards the rows of another
 	case outbound && d.filtered():
 		return Copy{Excuse: "duplicates only some hash key prefixes to " + d.Target.Cluster}
 	case outbound:
-		// A target that has fenced this cluster off rolls its later writes back.
-		if d.Target.PeerIsLost() || rows == Intact && d.Target.In.Reached.Before(created) {
+		// If the target takes this cluster for lost, a failback will roll back the later writes here. And progress
+		// from before the table existed proves nothing.
+		if d.Target.PeerIsLost() || rows == Intact && d.Target.In.Reached.Before(tableCreated) {
 			rows = Unclear
 		}
 		return Copy{Kind: admin.CopyLink, Rows: rows}
-	case mirrors:
-		// A link that is newer than all rows here may be that of a rebuilt source.
+	case othersWroteAllRows:
+		// The source is the copy, if it has reported. A link that is newer than all rows here may be that of a rebuilt
+		// source.
 		if rows != Intact || d.Source.Out == nil || !d.Target.In.Reached.After(d.Source.Created) {
 			rows = Unclear
 		}
 		return Copy{Kind: admin.CopySource, Rows: rows}
-	case d.Near.Stream == nil:
+	case d.Near.Stream == nil: // the target of a one-way link, which accepts writes too
 		return Copy{Excuse: "only receives rows from " + d.Source.Cluster + ", and does not duplicate what clients write here"}
 	}
 	return Copy{}
 }
 
-// judgeRows reports copies that may differ although every stream keeps up.
-func (d *Direction) judgeRows() {
+// judgeDifferences reports copies that may differ although every stream keeps up.
+func (d *Direction) judgeDifferences() {
 	for end, other := range d.ends {
 		f, roles := Finding{Code: Unreconciled, Severity: Warning, TakeOver: Unknown}, end.Roles()
-		if roles.PeerResync != "" {
+		if roles.PeerResync != "" { // the reason for a resync that this end requests at the other
 			f.What = "the rows at " + end.Cluster + " and " + other.Cluster + " may differ, because " + roles.PeerResync
 			f.Fix = strings.TrimSpace("wait for their resyncs, which start by themselves while the link runs at both. If the log of " + end.Cluster +
-				" shows that its request fails: pegasus link resync " + AnyLink + " " + other.flag())
+				" shows that its request fails: pegasus link resync " + LinkPlaceholder + " " + other.clusterFlag())
 			d.add(f)
 		}
+		// Without the other end's status, its last answer to this end counts.
 		if !other.Known && roles.Difference() == "" && roles.PeerDifference != "" {
 			f.What = other.Cluster + " reports that its rows may differ from those at " + end.Cluster + ", because " + roles.PeerDifference
-			f.Fix = "pegasus link status " + AnyLink
+			f.Fix = "pegasus link status " + LinkPlaceholder
 			d.add(f)
 		}
-		if u := roles.Unresolved; u != nil {
-			if u.There {
+		if u := roles.Unresolved; u != nil { // only an operator's decision removes the difference
+			if u.There { // the other end has the extra rows
 				end, other = other, end
 			}
 			f.What = end.Cluster + " may have writes that " + other.Cluster + " lacks, because " + u.Why
-			f.Fix = d.howToDecide(u, end, other)
+			f.Fix = d.unresolvedFix(u, end, other)
 			d.add(f)
 		}
 	}
 }
 
-// howToDecide returns the next step at a target that may have writes which its source lacks.
-func (d *Direction) howToDecide(u *admin.Unresolved, target, source *End) string {
+// unresolvedFix returns the next step at a target that may have writes which its source lacks. u.There says that the
+// source has noticed that. u.Link is the target's link that needs the decision, "" until that is known. u.Unlinked says
+// that the writes are those of a cluster whose link was removed; otherwise a failback has rolled them back.
+func (d *Direction) unresolvedFix(u *admin.Unresolved, target, source *End) string {
 	decide := "unless that runs already, save and remove them: "
 	if u.Unlinked {
 		decide = "accept that the copies differ with --keep or, " + decide
 	}
-	decide = strings.TrimSpace(decide + "pegasus link resolve " + cmp.Or(u.Link, AnyLink) + " --discard " + target.flag())
+	decide = strings.TrimSpace(decide + "pegasus link resolve " + cmp.Or(u.Link, LinkPlaceholder) + " --discard " + target.clusterFlag())
 	switch {
 	case u.There && u.Link == "":
 		return "repeat this command once " + target.Cluster + " has answered " + source.Cluster + ", and no failback runs"
 	case target.Known && target.Writable() && d.paired():
-		return "only a standby can decide about them, so first run " + d.Near.command("switch "+d.moving(d.Near)+" --to "+d.nameInFile(source))
+		return "only a standby can decide about them, so first run " + d.Near.siteCommand("switch "+d.scopeFlagForMove(d.Near)+" --to "+d.nameInFile(source))
 	case target.Known && target.Writable() && target.Stream != nil:
-		return "only a standby can decide about them, so first run pegasus site switch --link " + AnyLink + " --to " + source.Cluster
-	case !u.There || u.Link == source.Name:
+		return "only a standby can decide about them, so first run pegasus site switch --link " + LinkPlaceholder + " --to " + source.Cluster
+	case !u.There || u.Link == source.Name: // the decision is needed on this link, and not on one from a third cluster
 	case u.Unlinked:
 		return "remove link " + u.Link + " at " + target.Cluster + ", or upgrade that cluster if it is to keep the link, and repeat this command"
 	default:

@@ -11,7 +11,7 @@ import (
 
 // judgeFeed judges a change feed, whose consumers report nothing.
 func judgeFeed(source *End) *Direction {
-	d := &Direction{Source: source, Near: source, Target: &End{Cluster: "the change feed"}, Calm: "every partition keeps up"}
+	d := &Direction{Source: source, Near: source, Target: &End{Cluster: "the change feed"}, HealthyText: "every partition keeps up"}
 	d.judgeStates()
 	d.judgeLag()
 	return d
@@ -21,7 +21,7 @@ func judgeFeed(source *End) *Direction {
 func adviseFeed(f *Finding, feed *End) {
 	switch f.Code {
 	case metaapi.FeedStopped:
-		f.Fix = RestartCommand(feed.Link, feed.flag())
+		f.Fix = RestartCommand(feed.Link, feed.clusterFlag())
 	case "failing":
 		f.Stage, f.Fix = stageProduce, "correct the error; the feed retries by itself while its log is retained"
 		if w := feed.Out.Worst; w != nil && w.Cause() == errcode.TopicReplaced {
@@ -30,17 +30,17 @@ func adviseFeed(f *Finding, feed *End) {
 	}
 }
 
-// RestartCommand restarts a feed that has stopped. A resync below cluster version 3 puts the missing
-// deletes out of reach.
-func RestartCommand(k admin.Link, flag string) string {
-	resync := strings.TrimSpace("pegasus link resync " + k.Name + " --yes " + flag)
+// RestartCommand returns the advice for restarting a feed that has stopped. A resync below cluster version 3 puts the
+// missing deletes out of reach.
+func RestartCommand(k admin.Link, clusterFlag string) string {
+	resync := strings.TrimSpace("pegasus link resync " + k.Name + " --yes " + clusterFlag)
 	const sole = ". Rows from below cluster version 3 get a delete only with --sole-publisher. " +
 		"Never add it if another cluster has used the topic: consumers could lose that cluster's rows"
 	switch f := k.FeedStatus; {
-	case f == nil:
+	case f == nil: // the feed's status is unknown
 	case f.ResyncLoss == "" || errcode.OfCondition(f.ResyncLossCode, f.ResyncLoss) == errcode.NotFinalized: // release 0.2.0 names no loss
 		return "first run pegasus cluster upgrade finalize, because an earlier resync loses deletes for good; then " + resync + sole
-	case f.UnnamedGeneration != 0:
+	case f.UnnamedGeneration != 0: // records from below cluster version 3 do not say which cluster has published them
 		return resync + sole
 	}
 	return resync

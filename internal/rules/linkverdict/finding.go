@@ -78,11 +78,11 @@ type Finding struct {
 	Stage    string // at which rows are held up; "" = they flow
 	What     string
 	Fix      string // a command in it runs to the end of its line
-	// Summary is What and Fix in one line that many links can share. AnyLink in it stands for a link's name.
+	// Summary is What and Fix in one line that many links can share, because it keeps the LinkPlaceholder.
 	Summary string
 	Since   time.Time // zero = unknown
-	// OfStream is set if the finding repeats a state or a lag in the partitions' reports.
-	OfStream bool
+	// FromReports is set if the finding repeats a state or a lag in the partitions' reports.
+	FromReports bool
 }
 
 // API returns the finding as the admin API has it.
@@ -90,8 +90,8 @@ func (f Finding) API() admin.Finding {
 	return admin.Finding{Code: f.Code, Severity: f.Severity.String(), What: f.What, Fix: f.Fix, Since: f.Since}
 }
 
-// AnyLink is the placeholder in a Summary.
-const AnyLink = "{link}"
+// LinkPlaceholder stands for a link's name in a Fix or Summary.
+const LinkPlaceholder = "{link}"
 
 // Findings are in the order in which they should be dealt with.
 type Findings []Finding
@@ -112,7 +112,7 @@ func (fs Findings) TakeOver() (worst Answer) {
 	return worst
 }
 
-// HoldUp returns the first finding that has a Stage, or the zero one.
+// HoldUp returns the first finding that holds rows up, or the zero one.
 func (fs Findings) HoldUp() Finding {
 	if i := slices.IndexFunc(fs, func(f Finding) bool { return f.Stage != "" }); i >= 0 {
 		return fs[i]
@@ -122,25 +122,25 @@ func (fs Findings) HoldUp() Finding {
 
 // Digest lists each summary once, with the links that share it. Its zero value is empty.
 type Digest struct {
-	order []string
-	links map[string][]string // what the user knows the links by
-	first map[string]string   // the name of the first link
+	order     []string
+	labels    map[string][]string // by summary: what the user knows its links by
+	firstLink map[string]string   // by summary
 }
 
 // Add notes a link's summary.
 func (g *Digest) Add(link, summary string) { g.AddAs(link, link, summary) }
 
 // AddAs is Add for a link that is listed by another name, such as its table's.
-func (g *Digest) AddAs(name, link, summary string) {
-	if g.links == nil {
-		g.links, g.first = map[string][]string{}, map[string]string{}
+func (g *Digest) AddAs(label, link, summary string) {
+	if g.labels == nil {
+		g.labels, g.firstLink = map[string][]string{}, map[string]string{}
 	}
-	if g.links[summary] == nil {
+	if g.labels[summary] == nil {
 		g.order = append(g.order, summary)
-		g.first[summary] = link
+		g.firstLink[summary] = link
 	}
-	if !slices.Contains(g.links[summary], name) {
-		g.links[summary] = append(g.links[summary], name)
+	if !slices.Contains(g.labels[summary], label) {
+		g.labels[summary] = append(g.labels[summary], label)
 	}
 }
 
@@ -148,12 +148,12 @@ func (g *Digest) AddAs(name, link, summary string) {
 func (g *Digest) Lines() (lines []string) {
 	const most = 5
 	for _, summary := range g.order {
-		all := g.links[summary]
+		all := g.labels[summary]
 		names := strings.Join(all[:min(len(all), most)], ", ")
 		if len(all) > most {
 			names += fmt.Sprintf(" and %d more", len(all)-most)
 		}
-		lines = append(lines, names+": "+strings.ReplaceAll(summary, AnyLink, g.first[summary]))
+		lines = append(lines, names+": "+strings.ReplaceAll(summary, LinkPlaceholder, g.firstLink[summary]))
 	}
 	return lines
 }

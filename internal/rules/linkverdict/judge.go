@@ -27,24 +27,25 @@ func MetaFlag(metas []string) string {
 	return "--meta " + strings.Join(metas, ",")
 }
 
-// End is one cluster's part of a link. Its Link is empty unless it is Known.
+// End is one cluster's part of a link. Its Link has a Stream if it publishes, and an Inbound if it receives.
 type End struct {
 	admin.Link
 	Cluster string
-	Known   bool
+	Known   bool  // the cluster has answered, and has the link; otherwise Link is empty
 	site    *Site // nil if it was not asked
 }
 
-func (e *End) flag() string {
+// clusterFlag returns the command-line flag that selects the end's cluster.
+func (e *End) clusterFlag() string {
 	if e.site == nil {
 		return "--context " + e.Cluster
 	}
 	return e.site.Flag
 }
 
-// command returns a subcommand of pegasus site that runs at the end's cluster.
-func (e *End) command(args string) string {
-	return strings.TrimSpace("pegasus site " + args + " " + e.flag())
+// siteCommand returns a subcommand of pegasus site that runs at the end's cluster.
+func (e *End) siteCommand(args string) string {
+	return strings.TrimSpace("pegasus site " + args + " " + e.clusterFlag())
 }
 
 // Direction is the verdict on one direction of a link, or on a change feed.
@@ -54,12 +55,12 @@ type Direction struct {
 	Writers        []string // the clusters that are known to be writers of the table
 	Findings
 
-	Calm       string            // describes the stream if nothing holds it up
-	Behind     map[string]uint64 // admin.Diagnosis.Behind
-	LagMS      int64
-	LagUnknown bool
+	HealthyText string            // describes the stream if nothing holds it up
+	Behind      map[string]uint64 // the backlog in log entries, by stage
+	LagMS       int64
+	LagUnknown  bool
 
-	successor string // has taken over from the only one of Writers, and is silent
+	unheardSuccessor string // has taken over from the only one of Writers, and has not reported its role
 }
 
 // Judge returns the directions of the links and feeds of here for which wanted holds, or of all if
@@ -77,17 +78,17 @@ func Judge(here *Site, others []*Site, wanted func(*admin.Link) bool) (list []*D
 			continue
 		}
 		far, t := w.farEnd(here.Name, k), w.table(here.Name, k.Table)
-		if k.Stream != nil || k.Out != nil {
+		if k.Stream != nil || k.Out != nil { // it is configured to publish, or reports doing so
 			list = append(list, judge(t, near, near, far))
 		}
-		if k.Inbound != nil || k.In != nil {
+		if k.Inbound != nil || k.In != nil { // the same for receiving
 			list = append(list, judge(t, near, far, near))
 		}
 	}
 	for _, d := range list {
 		w.judgeWriterLink(d)
 	}
-	judgeTogether(list)
+	judgeCommonFailover(list)
 	return list
 }
 
@@ -95,8 +96,8 @@ func Judge(here *Site, others []*Site, wanted func(*admin.Link) bool) (list []*D
 func judge(t *table, near, source, target *End) *Direction {
 	d := &Direction{Source: source, Target: target, Near: near, Writers: t.writers()}
 	if len(d.Writers) == 1 {
-		if k := t.fromSilentSuccessor(target.Cluster, d.Writers[0]); k != nil {
-			d.successor = k.Remote
+		if k := t.linkFromUnheardSuccessor(target.Cluster, d.Writers[0]); k != nil {
+			d.unheardSuccessor = k.Remote
 		}
 	}
 	if d.judgeReplaced() { // the two ends are not those of one link, so other findings would mislead
@@ -110,10 +111,10 @@ func judge(t *table, near, source, target *End) *Direction {
 	d.judgeStates()
 	d.judgeClock()
 	d.judgeWriters(t)
-	d.judgeAnswers()
-	d.judgeRows()
+	d.judgeMissingEnd()
+	d.judgeDifferences()
 	d.judgeLag()
-	d.judgeTerms()
+	d.judgeFenceMismatch()
 	if !d.failedOver() {
 		d.judgeStandby(t)
 		d.judgeWitness()
@@ -121,7 +122,8 @@ func judge(t *table, near, source, target *End) *Direction {
 	return d
 }
 
-// judgeWriterLink limits a failover between two standbys by the link that brings the writer's rows.
+// judgeWriterLink is for a direction between two standbys. A failover to its target can be no better than that
+// target's link from the writer allows.
 func (w *world) judgeWriterLink(d *Direction) {
 	if d.Writer() == d.Source.Cluster || !d.ToStandby() {
 		return
@@ -131,39 +133,42 @@ func (w *world) judgeWriterLink(d *Direction) {
 			continue
 		}
 		target := &End{Link: *k, Cluster: d.Target.Cluster, Known: true, site: d.Target.site}
-		if fed := judge(w.table(d.Near.Cluster, d.Near.Table), target, w.farEnd(target.Cluster, k), target); fed.TakeOver() > d.TakeOver() {
+		if fromWriter := judge(w.table(d.Near.Cluster, d.Near.Table), target, w.farEnd(target.Cluster, k), target); fromWriter.TakeOver() > d.TakeOver() {
 			d.add(Finding{
-				Code: WriterLink, Severity: Notice, TakeOver: fed.TakeOver(), Fix: "pegasus site status --peer " + k.Remote + " {target}",
+				Code: WriterLink, Severity: Notice, TakeOver: fromWriter.TakeOver(), Fix: "pegasus site status --peer " + k.Remote + " {target}",
 				What: "the link from the writer " + k.Remote + " to " + target.Cluster + " limits a failover",
 			})
 		}
 	}
 }
 
-// add completes a finding, and fills in the placeholders of State.Fix.
+// add gives a finding its Summary, and fills in the placeholders: {link} becomes the argument of a link command, and
+// {source}, {target} and {here} the flags that select those clusters.
 func (d *Direction) add(f Finding) {
-	if short, is := strings.CutSuffix(f.Summary, seeWhy); is && d.paired() && f.Fix != "" && !strings.Contains(f.Fix, "\n") {
+	// In a pair, a remedy of one line replaces the reference to link status.
+	if short, is := strings.CutSuffix(f.Summary, seeLinkStatus); is && d.paired() && f.Fix != "" && !strings.Contains(f.Fix, "\n") {
 		f.Summary = short + ": " + f.Fix
 	}
 	if f.Summary == "" {
 		f.Summary = strings.TrimSuffix(f.What+": "+f.Fix, ": ")
 	}
-	spaced := func(e *End) string { return strings.TrimRight(" "+e.flag(), " ") }
+	spaced := func(e *End) string { return strings.TrimRight(" "+e.clusterFlag(), " ") }
 	flags := strings.NewReplacer(" {source}", spaced(d.Source), " {target}", spaced(d.Target), " {here}", spaced(d.Near))
-	f.Fix, f.Summary = strings.ReplaceAll(flags.Replace(f.Fix), AnyLink, d.argument()), flags.Replace(f.Summary)
-	if d.argument() != d.Near.Name { // readers put the link's name in
-		f.Summary = strings.ReplaceAll(f.Summary, AnyLink, d.argument())
+	f.Fix, f.Summary = strings.ReplaceAll(flags.Replace(f.Fix), LinkPlaceholder, d.linkArgument()), flags.Replace(f.Summary)
+	// A Summary keeps {link}, so that a Digest can merge those of many links. The Digest inserts only names of links.
+	if namesTable := d.linkArgument() != d.Near.Name; namesTable {
+		f.Summary = strings.ReplaceAll(f.Summary, LinkPlaceholder, d.linkArgument())
 	}
 	if d.paired() {
-		f.What = d.forPair(f.What)
-		f.Fix = d.forPair(f.Fix)
-		f.Summary = d.forPair(f.Summary)
+		f.What = d.rewordForPair(f.What)
+		f.Fix = d.rewordForPair(f.Fix)
+		f.Summary = d.rewordForPair(f.Summary)
 	}
 	d.Findings = append(d.Findings, f)
 }
 
-// seeWhy ends a Summary whose remedy is long.
-const seeWhy = ": see pegasus link status {link} {here}"
+// seeLinkStatus ends a Summary whose remedy is long.
+const seeLinkStatus = ": see pegasus link status {link} {here}"
 
 // ends yields each end with the opposite one, the target first.
 func (d *Direction) ends(yield func(end, other *End) bool) {
@@ -177,33 +182,37 @@ func (d *Direction) Outbound() bool { return d.Source == d.Near }
 // link, or for both if both ends write.
 func (d *Direction) ToStandby() bool {
 	if d.Outbound() {
-		return d.Near.Writable() || d.Near.Inbound == nil
+		oneWay := d.Near.Inbound == nil
+		return d.Near.Writable() || oneWay
 	}
-	return !d.Near.Writable() || d.Near.Stream == nil && d.Near.Out == nil || d.Source.Known && d.Source.Writable() && !d.Near.HasFencedPeer()
+	oneWay := d.Near.Stream == nil && d.Near.Out == nil
+	sourceWritesToo := d.Source.Known && d.Source.Writable() && !d.Near.HasFencedPeer()
+	return !d.Near.Writable() || oneWay || sourceWritesToo
 }
 
 // Writer names the cluster from which the target would take over: the source, unless a third one writes.
 func (d *Direction) Writer() string {
 	if len(d.Writers) == 1 && d.Writers[0] != d.Target.Cluster {
-		return cmp.Or(d.successor, d.Writers[0])
+		return cmp.Or(d.unheardSuccessor, d.Writers[0])
 	}
 	return d.Source.Cluster
 }
 
 // Reversed reports whether the target of a one-way link has taken over, which makes its source the standby.
 func (d *Direction) Reversed() bool {
-	if !d.Target.Known {
+	if !d.Target.Known { // the source may have heard of the failover
 		return !d.twoWay() && d.Source.NeedsFailback()
 	}
 	return !d.twoWay() && d.Target.PeerIsLost() && d.Target.Writable()
 }
 
+// judgeCredentials reports an end whose credentials the other end refuses.
 func (d *Direction) judgeCredentials() {
 	for end, other := range d.ends {
 		if end.CredentialsRefused != "" {
 			fix := "at the cluster that refuses, create a token with the role link-peer, and put it at the path that the links file names: see docs/security.md"
-			if end.Pair != "" {
-				fix = d.pairAgain()
+			if end.Pair != "" { // pairing the sites sets the credentials up
+				fix = d.repeatPairCommand()
 			}
 			d.add(Finding{
 				Code: CredentialsRefused, Severity: Blocked, TakeOver: Partly, Stage: stageSeed,
@@ -215,8 +224,9 @@ func (d *Direction) judgeCredentials() {
 	}
 }
 
-// judgeAnswers reports an end that was asked in vain.
-func (d *Direction) judgeAnswers() {
+// judgeMissingEnd reports an end whose cluster was asked, and has not answered or lacks the link. The remedy depends on
+// whether the other end could take over.
+func (d *Direction) judgeMissingEnd() {
 	for end, other := range d.ends {
 		if end.Known || end.site == nil {
 			continue
@@ -224,6 +234,7 @@ func (d *Direction) judgeAnswers() {
 		f := Finding{Code: Unreachable, Severity: Blocked, TakeOver: Unknown, Stage: stageApply}
 		f.What = fmt.Sprintf("cluster %s cannot be read: %v", end.Cluster, end.site.Err)
 		f.Fix, f.Summary = "start cluster "+end.Cluster+", or run this where its control plane can be reached", f.What
+		otherIsSoleWriter := other.Writable() && !bothMayWrite(&other.Link, end)
 		switch err := end.site.Err; {
 		case err == nil:
 			f.Code = LinkMissing
@@ -236,12 +247,12 @@ func (d *Direction) judgeAnswers() {
 			}
 		case admin.Refused(err, http.StatusUnauthorized) || admin.Refused(err, http.StatusForbidden):
 			f.Fix = "use credentials that cluster " + end.Cluster + " accepts: see docs/security.md"
-		case d.paired() && (other.Writable() && !bothMayWrite(&other.Link, end) || d.failedOver()): // there is nothing to fail over
-			f.Fix += ". " + ifRebuilt + d.pairAgain()
+		case d.paired() && (otherIsSoleWriter || d.failedOver()): // there is nothing to fail over
+			f.Fix += ". " + ifRebuilt + d.repeatPairCommand()
 		case d.paired():
-			lost := ". If it is lost: " + other.command("failover "+d.whole(other)+" --dry-run")
+			lost := ". If it is lost: " + other.siteCommand("failover "+d.scopeFlag(other)+" --dry-run")
 			f.Fix, f.Summary = f.Fix+lost, f.Summary+lost
-		case other.Inbound == nil && !other.HoldsToken() && !d.failedOver(): // it can neither write nor fail over
+		case other.Inbound == nil && !other.HoldsToken() && !d.failedOver(): // other can neither write nor fail over
 			f.Fix += ". If it is lost: pegasus link rm {link} {here}"
 		case end == d.Source:
 			f.Fix += ". If it is lost: pegasus site failover --link {link} --dry-run {target}"
@@ -253,7 +264,8 @@ func (d *Direction) judgeAnswers() {
 			f.TakeOver = Partly
 		}
 		d.add(f)
-		if last := len(d.Findings) - 1; f.Code == Unreachable && d.HoldUp().Code == "seeding" { // a sync does
+		// A running sync ("seeding") does need the source, so the new finding is its cause, and moves to the front.
+		if last := len(d.Findings) - 1; f.Code == Unreachable && d.HoldUp().Code == "seeding" {
 			d.Findings = append(Findings{d.Findings[last]}, d.Findings[:last]...)
 		}
 	}

@@ -8,20 +8,21 @@ type Listed struct{ *world }
 // NewListed indexes the links of a cluster.
 func NewListed(s *Site) Listed { return Listed{newWorld(s, nil)} }
 
-// Rivals reports whether a cluster of release 0.3.0 or earlier, which does not send its roles, accepts writes
-// that only the cluster of k may accept.
-func (l Listed) Rivals(k *admin.Link) bool {
+// HasOlderSecondWriter reports whether the peer of writer k accepts writes that only the cluster of k may accept. It is
+// for a peer of release 0.3.0 or earlier, which has no TableRole, so that its role must be derived from all links of its
+// table.
+func (l Listed) HasOlderSecondWriter(k *admin.Link) bool {
 	far := l.byName[place{k.Remote, k.Name}]
 	if far == nil || far.TableRole != nil || !k.Writable() {
 		return false
 	}
 	var peer member
-	peer.describe(l.byTable[place{k.Remote, far.Table}])
+	peer.setLinks(l.byTable[place{k.Remote, far.Table}])
 	return peer.writes() && !bothMayWrite(k, &End{Link: *far, Known: true})
 }
 
-// Beside returns the cluster's links of the table that has a link, that one included.
-func (l Listed) Beside(cluster, link string) []*admin.Link {
+// LinksOfSameTable returns the cluster's links of the table that has a link, that one included.
+func (l Listed) LinksOfSameTable(cluster, link string) []*admin.Link {
 	if far := l.byName[place{cluster, link}]; far != nil {
 		return l.byTable[place{cluster, far.Table}]
 	}

@@ -16,7 +16,7 @@ func TestOlderSecondWriter(t *testing.T) {
 		link("pair", "p", "a standby"), link("both", "b", ""), link("users", "u", "a standby"), link("users-to-oslo", "u", ""),
 	}})
 	for name, want := range map[string]bool{"pair": false, "both": false, "missing": false, "users": true} {
-		if k := link(name, "t", ""); rome.Rivals(&k) != want {
+		if k := link(name, "t", ""); rome.HasOlderSecondWriter(&k) != want {
 			t.Errorf("link %s: want %t", name, want)
 		}
 	}

@@ -31,18 +31,20 @@ var fileWords = strings.NewReplacer(
 	"the file", "the pair's settings",
 )
 
-// forPair rewords the text of a finding about a link that a pair has made.
-func (d *Direction) forPair(text string) string {
-	text = applyCommand.ReplaceAllString(fileWords.Replace(text), strings.ReplaceAll(d.pairAgain(), "$", "$$")+"$1")
+// rewordForPair rewords the text of a finding about a link that a pair has made. It replaces the links file by the pair's
+// settings, link apply by site pair, the link's name by its table's, and "the source" and "the target" by their names.
+func (d *Direction) rewordForPair(text string) string {
+	// $1 keeps the override.
+	text = applyCommand.ReplaceAllString(fileWords.Replace(text), strings.ReplaceAll(d.repeatPairCommand(), "$", "$$")+"$1")
 	text = linkCommand.ReplaceAllStringFunc(text, func(command string) string {
 		if verb, is := strings.CutSuffix(command, " "+d.Near.Name); is {
-			return verb + " " + d.argument()
+			return verb + " " + d.linkArgument()
 		}
 		return command
 	})
 	return endWords.ReplaceAllStringFunc(text, func(words string) string {
 		switch match := endWords.FindStringSubmatch(words); {
-		case match[2] != "":
+		case match[2] != "": // such as "the source table"
 			return words
 		case match[1] == "source":
 			return d.Source.Cluster
@@ -51,6 +53,7 @@ func (d *Direction) forPair(text string) string {
 	})
 }
 
+// paired reports whether a pair maintains the direction's link.
 func (d *Direction) paired() bool { return d.Near.Pair != "" && !d.Near.Feed }
 
 // Subject returns what the user knows the direction by: "table" and its name in a pair, and otherwise "link" and its name.
@@ -61,8 +64,9 @@ func (d *Direction) Subject() (kind, name string) {
 	return "link", d.Near.Name
 }
 
-// argument returns the name for a pegasus link command. That takes a pair's table, unless a link has the same name.
-func (d *Direction) argument() string {
+// linkArgument returns the name by which a pegasus link command selects this link. In a pair that is the table's name,
+// unless another link has that name, and would be selected instead.
+func (d *Direction) linkArgument() string {
 	if !d.paired() || d.Near.Name == d.Near.Table {
 		return d.Near.Name
 	}
@@ -81,20 +85,22 @@ func (d *Direction) opposite(end *End) *End {
 	return d.Source
 }
 
-// whole selects what a site command at an end is to act on: all of a pair, or else the link.
-func (d *Direction) whole(at *End) string {
+// scopeFlag returns the flag that selects what a site command at an end is to act on: all tables of a pair, or else the
+// link.
+func (d *Direction) scopeFlag(at *End) string {
 	if d.paired() {
 		return "--peer " + d.nameInFile(d.opposite(at))
 	}
-	return "--link " + AnyLink
+	return "--link " + LinkPlaceholder
 }
 
-// moving is whole for a command that must move this table. The pair's commands leave an unprotected one out.
-func (d *Direction) moving(at *End) string {
+// scopeFlagForMove is scopeFlag for a command that must move this table. A command for the whole pair leaves out a table
+// that is still joining the pair.
+func (d *Direction) scopeFlagForMove(at *End) string {
 	if d.paired() && (d.Source.Joining || d.Target.Joining) {
 		return "--link " + d.Near.Name
 	}
-	return d.whole(at)
+	return d.scopeFlag(at)
 }
 
 // PairCommand returns pegasus site pair for two clusters, with the names of their contexts as far as their flags have them.
@@ -108,9 +114,9 @@ func PairCommand(writer, standby *Site) string {
 	return "pegasus site pair " + context(writer) + " " + context(standby)
 }
 
-// pairAgain returns the command that repeats the set-up of the pair.
-func (d *Direction) pairAgain() string {
-	site := func(e *End) *Site { return &Site{Name: e.Cluster, Flag: e.flag()} }
+// repeatPairCommand returns the command that repeats the set-up of the pair, with the writer first.
+func (d *Direction) repeatPairCommand() string {
+	site := func(e *End) *Site { return &Site{Name: e.Cluster, Flag: e.clusterFlag()} }
 	near, far := site(d.Near), site(d.opposite(d.Near))
 	if d.Near.Writable() {
 		return PairCommand(near, far)
@@ -121,7 +127,7 @@ func (d *Direction) pairAgain() string {
 // WithoutWitness has the flags of pegasus site pair that let a standby fail over although its witness is lost.
 const WithoutWitness = " --set witness= --set fence=strict --risk-two-writers"
 
-// witnessName leaves out the name that pegasus site pair has given to a witness.
+// witnessName names a witness in a message. "witness" is the name that pegasus site pair gives it.
 func witnessName(w *admin.LinkWitness) string {
 	if w.Name == "witness" {
 		return "the witness"
@@ -142,16 +148,16 @@ func (d *Direction) witnessFix(end *End) string {
 	switch fault := end.Automatic.WitnessFault; {
 	case fault == admin.WitnessUnreachable:
 		fix := strings.TrimSuffix("start the witness at "+w.Address, " at ") + ", or make it reachable from " + end.Cluster
-		if d.paired() && end.Automatic.Lost != "" {
-			fix += ". If it is lost, and " + d.opposite(end).Cluster + " is stopped, run this before a failover: " + d.pairAgain() + WithoutWitness
+		if d.paired() && end.Automatic.Lost != "" { // the other cluster counts as lost too
+			fix += ". If it is lost, and " + d.opposite(end).Cluster + " is stopped, run this before a failover: " + d.repeatPairCommand() + WithoutWitness
 		}
 		return fix
 	case fault != admin.WitnessReplaced:
 		return ""
 	case !d.paired() || w.TLS != nil || w.Token != nil: // --witness takes no credential files
 		return applyAll
-	case w.CA != "":
-		return "with the witness's new join string: " + d.pairAgain() + " --witness JOIN"
+	case w.CA != "": // it was enrolled with a join string
+		return "with the witness's new join string: " + d.repeatPairCommand() + " --witness JOIN"
 	}
-	return d.pairAgain() + " --witness " + cmp.Or(w.Address, "HOST:PORT")
+	return d.repeatPairCommand() + " --witness " + cmp.Or(w.Address, "HOST:PORT")
 }

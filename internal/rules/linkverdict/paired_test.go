@@ -17,7 +17,7 @@ func TestPairsAreSentToNoFile(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	texts, forPair := 0, pairOf(t, func(_, _ *admin.Link) {}).at("rome")[0].forPair
+	texts, forPair := 0, pairOf(t, func(_, _ *admin.Link) {}).at("rome")[0].rewordForPair
 	for _, file := range files {
 		source, err := os.ReadFile(file)
 		if err != nil {

@@ -21,7 +21,7 @@ func TestQuotaIsNamedOnlyWhereItCausesTheLag(t *testing.T) {
 		{side(2, 10), side(0, 9000), ""},
 		{side(0, 9000), nil, ""},
 	} {
-		if d, ok := ofQuota(c.out, c.in); ok != (c.want != "") || !strings.Contains(d.Fix, c.want) {
+		if d, ok := diagnoseQuota(c.out, c.in); ok != (c.want != "") || !strings.Contains(d.Fix, c.want) {
 			t.Errorf("%+v to %+v: %+v, want %q", c.out, c.in, d, c.want)
 		}
 	}

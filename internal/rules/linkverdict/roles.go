@@ -10,30 +10,34 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// WritesRefused reports whether a writer lacks the write lease of a link.
+// This file judges who may write. Direction.add fills in the placeholders in braces. Of an end, Role is its write lease,
+// Stream what it publishes, and Inbound what it receives. Known says that its cluster has answered, and has the link.
+
+// WritesRefused reports whether a writer needs the write lease of a link (Serving), and has no valid one (Holds).
 func WritesRefused(k admin.Link) bool { return k.Role != nil && k.Role.Serving && !k.Role.Holds }
 
-// chooseWriter is the remedy for two writers, or none.
-func (d *Direction) chooseWriter(end *End) string {
-	return "choose a writer, for example: " + d.Near.command("switch "+d.moving(d.Near)+" --to "+d.nameInFile(end))
+// switchoverFix is the remedy for two writers, or none: a switchover to an end.
+func (d *Direction) switchoverFix(end *End) string {
+	return "choose a writer, for example: " + d.Near.siteCommand("switch "+d.scopeFlagForMove(d.Near)+" --to "+d.nameInFile(end))
 }
 
-// makeTwoWay is the first remedy where the writes cannot move.
-const makeTwoWay = "give each pair of the table's clusters a link with direction: standby, mode: fresh and on_existing: merge, " +
+// makeTwoWayFix is the first remedy where the writes cannot move.
+const makeTwoWayFix = "give each pair of the table's clusters a link with direction: standby, mode: fresh and on_existing: merge, " +
 	"apply the file, and repeat this command"
 
 // nameInFile returns what the links file calls an end. A cluster may have another name for itself.
 func (d *Direction) nameInFile(end *End) string {
 	switch spec := specOf(&d.Near.Link); {
-	case end != d.Near:
+	case end != d.Near: // the near end's link has that name from the file
 		return end.Cluster
-	case spec.From == end.Remote:
+	case spec.From == end.Remote: // the file's "from" is the peer, so its "to" is this cluster
 		return cmp.Or(spec.To, end.Cluster)
 	default:
 		return cmp.Or(spec.From, end.Cluster)
 	}
 }
 
+// judgeLease reports a writer that rejects writes because it lacks a write lease.
 func (d *Direction) judgeLease(t *table) {
 	for end, other := range d.ends {
 		if !WritesRefused(end.Link) {
@@ -48,12 +52,12 @@ func (d *Direction) judgeLease(t *table) {
 		f.Summary = f.What + ": see docs/runbooks/site-lost.md"
 		f.Fix = fmt.Sprintf("make the control plane of %s reachable from that of %s, and apply the same links file at both. "+
 			"If %[1]s is lost and has not taken over, give link {link} fence: best-effort and no witness, then: %[3]s",
-			other.Cluster, end.Cluster, strings.TrimSpace("pegasus link apply -f FILE --risk-two-writers "+end.flag()))
+			other.Cluster, end.Cluster, strings.TrimSpace("pegasus link apply -f FILE --risk-two-writers "+end.clusterFlag()))
 		if d.paired() {
 			f.Fix, f.Summary = d.leaseFixOfPair(end, other), ""
 		}
 		if t.at(other.Cluster).writes() && !d.failedOver() {
-			f.What, f.Fix = f.What+"; both clusters are set to accept writes", d.chooseWriter(d.preferredWriter())
+			f.What, f.Fix = f.What+"; both clusters are set to accept writes", d.switchoverFix(d.preferredWriter())
 		}
 		d.add(f)
 	}
@@ -66,7 +70,7 @@ func (d *Direction) leaseFixOfPair(writer, standby *End) string {
 		unfence = " --set witness=" + unfence
 	}
 	return fmt.Sprintf("%s. If it answers: %s\nIf %s is lost and has not taken over: %[2]s%[4]s",
-		reach(standby.Cluster, writer.Cluster), d.pairAgain(), standby.Cluster, unfence)
+		reachabilityFix(standby.Cluster, writer.Cluster), d.repeatPairCommand(), standby.Cluster, unfence)
 }
 
 // judgeOtherLeases reports a writer that lacks the lease of another link of the table.
@@ -76,7 +80,7 @@ func (d *Direction) judgeOtherLeases(t *table, end *End) {
 			d.add(Finding{
 				Code: LeaseLapsed, Severity: Critical, TakeOver: Partly, Stage: StageWrite, Since: k.Role.Until,
 				What: fmt.Sprintf("CLIENT WRITES ARE REJECTED at %s: link %s has a strict fence, and no write lease from cluster %s", end.Cluster, k.Name, k.Remote),
-				Fix:  strings.TrimSpace("pegasus link status " + k.Name + " " + end.flag()),
+				Fix:  strings.TrimSpace("pegasus link status " + k.Name + " " + end.clusterFlag()),
 			})
 		}
 	}
@@ -85,17 +89,21 @@ func (d *Direction) judgeOtherLeases(t *table, end *End) {
 // judgeWriters counts the writers of the whole table (J2).
 func (d *Direction) judgeWriters(t *table) {
 	inRole := func(role admin.SiteRole) *member { return t.find(func(m *member) bool { return m.role == role }) }
-	none := len(d.Writers) == 0
-	unknown := t.find(func(m *member) bool { return none && (m.role == "" || m.beyond) || m.role == "" && m.silent })
+	noKnownWriter := len(d.Writers) == 0
+	// Without a known writer, any cluster that has not reported may be one. Beside a known one, only a missing answer
+	// counts.
+	possibleWriter := t.find(func(m *member) bool {
+		return noKnownWriter && (m.role == "" || m.mayHaveUnknownLinks) || m.role == "" && m.askedInVain
+	})
 	switch draining := inRole(admin.RoleDraining); {
-	case t.contested():
+	case t.hasConflictingWriters():
 		f := Finding{Code: TwoWriters, Severity: Critical, TakeOver: No, Stage: StageWrite}
 		f.What = fmt.Sprintf("TWO WRITERS: %s is set to accept writes, and %s accepts writes too", d.Writers[0], strings.Join(d.Writers[1:], " and "))
-		if fenced := t.fenced(); len(fenced) > 0 {
+		if withoutLease := t.writersWithoutLease(); len(withoutLease) > 0 {
 			f.What = fmt.Sprintf("TWO WRITERS: %s are each set to be the writer, but the strict fence rejects writes at %s",
-				strings.Join(d.Writers, " and "), strings.Join(fenced, " and "))
+				strings.Join(d.Writers, " and "), strings.Join(withoutLease, " and "))
 		}
-		f.Fix = d.chooseAmongWriters(t)
+		f.Fix = d.twoWritersFix(t)
 		if d.failedOver() {
 			f.Fix = d.failbackFix()
 		}
@@ -105,9 +113,9 @@ func (d *Direction) judgeWriters(t *table) {
 		f.What = "a switchover from " + draining.cluster + " is unfinished, and writes there wait"
 		for end, other := range d.ends {
 			if end.Cluster == draining.cluster && d.twoWay() {
-				f.Fix += ". If none runs, " + d.chooseWriter(other)
+				f.Fix += ". If none runs, " + d.switchoverFix(other)
 			} else if end.IsHandingOver() {
-				f.Fix += ". If none runs, " + makeTwoWay
+				f.Fix += ". If none runs, " + makeTwoWayFix
 			}
 		}
 		d.add(f)
@@ -115,22 +123,22 @@ func (d *Direction) judgeWriters(t *table) {
 		if !d.failedOver() { // else judgeFailingOver says more
 			d.add(Finding{Code: FailingOver, Severity: Warning, TakeOver: Unknown, What: "a failover to " + inRole(admin.RolePromoting).cluster + " is unfinished"})
 		}
-	case unknown != nil && !(none && d.tokenLost()):
-		if d.Source.Known && d.Target.Known { // else judgeAnswers says so, if the other end was asked
+	case possibleWriter != nil && !(noKnownWriter && d.tokenIsLost()): // no other cluster's role could make up for a lost token
+		if d.Source.Known && d.Target.Known { // else judgeMissingEnd says so, if the other end was asked
 			d.add(Finding{
 				Code: WriterUnknown, Severity: Notice, TakeOver: Unknown,
-				What: "it is unknown whether cluster " + unknown.cluster + ", or one that is linked with it, accepts writes",
+				What: "it is unknown whether cluster " + possibleWriter.cluster + ", or one that is linked with it, accepts writes",
 			})
 		}
-	case none:
+	case noKnownWriter:
 		f := Finding{Code: NoWriter, Severity: Critical, TakeOver: No, Stage: StageWrite, What: "NO WRITER: no cluster accepts the table's writes"}
-		f.Fix = d.chooseWriter(d.firstEnd())
+		f.Fix = d.switchoverFix(d.configuredWriter())
 		if d.failedOver() {
 			f.Fix = "follow docs/runbooks/site-lost.md"
 		} else if d.Source.Joining || d.Target.Joining { // only the pair knows which cluster has the rows
 			f.Fix = "see what pegasus site status says of the unprotected table"
 		} else if !d.twoWay() {
-			f.Fix = makeTwoWay
+			f.Fix = makeTwoWayFix
 		}
 		d.add(f)
 	}
@@ -140,18 +148,19 @@ func (d *Direction) judgeWriters(t *table) {
 				Code: HadTwoWriters, Severity: Warning, TakeOver: Partly,
 				What: fmt.Sprintf("until its upgrade at %s, standby %s accepted writes beside %s, so increments, locks and conditional writes may have conflicted",
 					until.UTC().Format(time.RFC3339), end.Cluster, other.Cluster),
-				Fix: "compare the copies with pegasus link verify {link} {here}\nThen clear this warning: " + strings.TrimSpace("pegasus link resync {link} "+end.flag()),
+				Fix: "compare the copies with pegasus link verify {link} {here}\nThen clear this warning: " + strings.TrimSpace("pegasus link resync {link} "+end.clusterFlag()),
 			})
 		}
 	}
 }
 
-// tokenLost reports whether neither end holds the link's write token, and no third cluster holds another of theirs.
-func (d *Direction) tokenLost() bool {
+// tokenIsLost reports whether both ends have answered, neither holds the link's write token, and no third cluster holds
+// the token of another of their links.
+func (d *Direction) tokenIsLost() bool {
+	// Needs lists what an end lacks on its other links to become the writer: tokens, or only leases.
+	lacksToken := func(n admin.Need) bool { return n.Kind != admin.NeedLease && n.Kind != admin.NeedTargetLease }
 	for end := range d.ends {
-		if !end.Known || end.HoldsToken() || slices.ContainsFunc(end.Roles().Needs, func(n admin.Need) bool {
-			return n.Kind != admin.NeedLease && n.Kind != admin.NeedTargetLease
-		}) {
+		if !end.Known || end.HoldsToken() || slices.ContainsFunc(end.Roles().Needs, lacksToken) {
 			return false
 		}
 	}
@@ -160,12 +169,12 @@ func (d *Direction) tokenLost() bool {
 
 func (d *Direction) twoWay() bool { return d.Near.Stream != nil && d.Near.Inbound != nil }
 
-// firstEnd returns the end that the links file lets write, so that both directions give the same advice.
-func (d *Direction) firstEnd() *End {
-	if d.Outbound() == (d.Near.ReadOnly == "") {
-		return d.Source
+// configuredWriter returns the end that the links file lets write, so that both directions give the same advice.
+func (d *Direction) configuredWriter() *End {
+	if d.Near.ReadOnly == "" {
+		return d.Near
 	}
-	return d.Target
+	return d.opposite(d.Near)
 }
 
 // preferredWriter chooses between two ends that are both set to write, for all findings: the one whose
@@ -176,30 +185,35 @@ func (d *Direction) preferredWriter() *End {
 			return other
 		}
 	}
-	return d.firstEnd()
+	return d.configuredWriter()
 }
 
-func (d *Direction) chooseAmongWriters(t *table) string {
+// twoWritersFix returns the remedy for two writers. Releases up to 0.3.0, which report no TableRole, let a cluster
+// write with the token of any one of its links.
+func (d *Direction) twoWritersFix(t *table) string {
 	if older := t.find(func(m *member) bool { return m.writes() && len(m.links) > 1 && m.links[0].TableRole == nil }); older != nil {
 		return "upgrade cluster " + older.cluster + ", whose release lets a standby with several links accept writes"
 	}
 	for _, k := range t.at(d.Near.Cluster).links {
-		if k.Roles().PeerOlder && t.at(k.Remote).links == nil { // its other links decide whether a switchover helps
+		// The second writer runs such a release, and has not listed its links, which decide whether a switchover helps.
+		if k.Roles().PeerOlder && t.at(k.Remote).links == nil {
 			return "pegasus link status " + k.Name + " {here}"
 		}
 	}
 	if d.twoWay() && t.at(d.Source.Cluster).writes() && t.at(d.Target.Cluster).writes() {
-		return d.chooseWriter(d.preferredWriter())
+		return d.switchoverFix(d.preferredWriter())
 	}
-	return "stop the clients of all but one. If no other link names a switchover, " + makeTwoWay
+	return "stop the clients of all but one. If no other link names a switchover, " + makeTwoWayFix
 }
 
-func (e *End) awaitsFailback() bool {
+// awaitsAnyFailback reports whether any cluster has failed over from this end: by this link, or by another of its table.
+func (e *End) awaitsAnyFailback() bool {
 	return e.NeedsFailback() || e.SiteRole() == admin.RoleAwaitsFailback
 }
 
-// owedFailback returns another link of the table on which the end awaits a failback, or the zero value.
-func (e *End) owedFailback() admin.Need {
+// failbackOnOtherLink returns another link of the table by which a third cluster has failed over from this end, or the
+// zero value.
+func (e *End) failbackOnOtherLink() admin.Need {
 	for _, n := range e.Roles().Needs {
 		if n.Kind == admin.NeedFailback {
 			return n
@@ -210,35 +224,36 @@ func (e *End) owedFailback() admin.Need {
 
 // failedOver reports whether a failover has stopped the link, until a failback.
 func (d *Direction) failedOver() bool {
-	return d.Source.PeerIsLost() || d.Target.PeerIsLost() || d.Source.awaitsFailback() || d.Target.awaitsFailback()
+	return d.Source.PeerIsLost() || d.Target.PeerIsLost() || d.Source.awaitsAnyFailback() || d.Target.awaitsAnyFailback()
 }
 
-func (e *End) promoting() bool { return e.HasFencedPeer() && e.SiteRole() == admin.RolePromoting }
+// isFailingOver reports whether this end has fenced its peer off, and does not accept writes yet.
+func (e *End) isFailingOver() bool { return e.HasFencedPeer() && e.SiteRole() == admin.RolePromoting }
 
 // judgeFailingOver says what an unfinished failover waits for.
 func (d *Direction) judgeFailingOver() {
 	for end, other := range d.ends {
-		if !end.promoting() {
+		if !end.isFailingOver() {
 			continue
 		}
 		f := Finding{Code: FailingOver, Severity: Warning, TakeOver: Unknown, Stage: stageApply, What: "a failover to " + end.Cluster}
-		f.Fix = "wait for its job. If none runs: pegasus site failover " + d.moving(end) + " "
-		if other.Known {
+		f.Fix = "wait for its job. If none runs: pegasus site failover " + d.scopeFlagForMove(end) + " "
+		if other.Known { // a failover from a cluster that answers needs it
 			f.Fix += "--force "
 		}
-		f.Fix = strings.TrimSpace(f.Fix + end.flag())
+		f.Fix = strings.TrimSpace(f.Fix + end.clusterFlag())
 		switch {
-		case end.Point != nil && end.Point.Ending:
+		case end.Point != nil && end.Point.Ending: // a consistent link is in its last step
 			f.What += " waits for the table to reach its consistent point: " + end.Point.Waits
 			f.Fix = "nothing while that partition advances. To give up the consistent point, set mode: fresh in the file, then: " +
-				strings.TrimSpace("pegasus link apply -f FILE "+end.flag())
+				strings.TrimSpace("pegasus link apply -f FILE "+end.clusterFlag())
 			if d.paired() {
-				f.Fix = "nothing while that partition advances. To give up the consistent point: " + d.pairAgain() + " --set mode=fresh --risk-two-writers"
+				f.Fix = "nothing while that partition advances. To give up the consistent point: " + d.repeatPairCommand() + " --set mode=fresh --risk-two-writers"
 			}
 		case end.Automatic != nil && end.Automatic.Unconfirmable != "":
 			f.TakeOver, f.What = No, f.What+" waits for the witness, and "+end.Automatic.Unconfirmable
 			f.Fix = cmp.Or(d.witnessFix(end), f.Fix)
-		case end.Role != nil && end.Role.GrantedMS > 0:
+		case end.Role != nil && end.Role.GrantedMS > 0: // the time left on the peer's lease
 			f.TakeOver = Partly
 			f.What += fmt.Sprintf(" waits for the write lease of %s, which ends within %s", other.Cluster, millis(end.Role.GrantedMS+999).Truncate(time.Second))
 		default:
@@ -251,6 +266,7 @@ func (d *Direction) judgeFailingOver() {
 	}
 }
 
+// judgeReplaced reports an end whose peer is linked with a new cluster of the same name, and returns whether there is one.
 func (d *Direction) judgeReplaced() bool {
 	for end, other := range d.ends {
 		if end.Roles().Replaced {
@@ -264,71 +280,93 @@ func (d *Direction) judgeReplaced() bool {
 	return false
 }
 
+// judgeFailedOver reports a link that a finished failover has stopped until the failback. A failover between the link's
+// own ends takes precedence over a third cluster's.
 func (d *Direction) judgeFailedOver(t *table) {
-	if !d.failedOver() || d.Source.promoting() || d.Target.promoting() {
+	if !d.failedOver() || d.Source.isFailingOver() || d.Target.isFailingOver() {
 		return
 	}
 	f := Finding{Code: FailedOver, Severity: Warning, TakeOver: No, Stage: stageApply}
 	for end, other := range d.ends {
 		switch {
-		case end.NeedsFailback() && other.Known && !other.HasFencedPeer():
-			f.Code = FailoverForgotten
-			f.Severity = Blocked
-			f.Fix = DivergedChoices(end.Link, end.flag())
-			f.What = other.Cluster + " took over, and has lost its state since, with the writes that it accepted meanwhile"
-			f.Summary = f.What + seeWhy
-			if end.Inbound == nil {
-				f.Fix = makeTwoWay
-			}
+		case end.NeedsFailback() && other.Known && !other.HasFencedPeer(): // only the lost cluster remembers the failover
+			describeForgottenFailover(&f, end, other)
 			d.add(f)
 			return
-		case end.HasFencedPeer() || other.NeedsFailback():
-			f.What = fmt.Sprintf("the link has failed over: cluster %s has taken over, and %s must be resynced", end.Cluster, other.Cluster)
-			f.Fix = d.failbackFix()
-			f.Since = cmp.Or(end.TurnedAt, other.TurnedAt)
-			f.Summary = f.What + ": pegasus site failback"
-			if d.paired() {
-				f.Summary = f.What + ": " + d.Near.command("failback "+d.whole(d.Near))
-			}
-			if !end.Known && other.Inbound == nil { // which cannot fail over
-				f.Fix += "\nIf " + end.Cluster + " is lost for good, with its writes: " + strings.TrimSpace("pegasus link rm {link} "+other.flag())
-			}
-		case f.What == "" && (end.PeerIsLost() || other.awaitsFailback()):
-			owed := other.owedFailback()
-			by := cmp.Or(owed.Remote, end.Roles().Follows, other.Roles().Writer, "a third cluster")
-			f.What = fmt.Sprintf("the table has failed over: %s has taken over from %s", by, other.Cluster)
-			f.Fix = "this link resumes after the failback between those two clusters"
-			if owed.Link != "" {
-				f.Fix += ": " + strings.TrimSpace("pegasus site failback --link "+owed.Link+" "+other.flag())
-			} else if end.PeerIsLost() {
-				f.Fix += ". " + end.abandonFix()
-			}
-			if k := t.fromSilentSuccessor(end.Cluster, other.Cluster); k != nil {
-				f.Fix += "\nIf " + k.Remote + " is lost too: " + strings.TrimSpace("pegasus site failover --peer "+k.Remote+" --dry-run "+end.flag())
-			}
+		case end.HasFencedPeer() || other.NeedsFailback(): // end has taken over from other
+			d.describeFailover(&f, end, other)
+		case f.What == "" && (end.PeerIsLost() || other.awaitsAnyFailback()): // a third cluster has taken over from other
+			describeThirdFailover(&f, t, end, other)
 		}
 	}
 	d.add(f)
 }
 
-// abandonFix is for a third cluster that follows a failover which will have no failback.
-func (e *End) abandonFix() string {
-	fix := "If their link was removed, remove this one too: " + strings.TrimSpace("pegasus link rm {link} "+e.flag())
-	if e.Stream == nil {
-		fix += "\nThen verify the link from " + e.Roles().Follows + ", because this copy may keep rows that the writer never got"
+// describeForgottenFailover is for a successor that no longer knows of its failover, and so will start no failback.
+func describeForgottenFailover(f *Finding, lost, successor *End) {
+	f.Code = FailoverForgotten
+	f.Severity = Blocked
+	f.Fix = DivergedChoices(lost.Link, lost.clusterFlag())
+	f.What = successor.Cluster + " took over, and has lost its state since, with the writes that it accepted meanwhile"
+	f.Summary = f.What + seeLinkStatus
+	if lost.Inbound == nil { // only a target can keep or discard rows
+		f.Fix = makeTwoWayFix
+	}
+}
+
+// describeFailover is for a failover between the link's own ends.
+func (d *Direction) describeFailover(f *Finding, successor, lost *End) {
+	f.What = fmt.Sprintf("the link has failed over: cluster %s has taken over, and %s must be resynced", successor.Cluster, lost.Cluster)
+	f.Fix = d.failbackFix()
+	f.Since = cmp.Or(successor.TurnedAt, lost.TurnedAt) // when the write token moved
+	f.Summary = f.What + ": pegasus site failback"
+	if d.paired() {
+		f.Summary = f.What + ": " + d.Near.siteCommand("failback "+d.scopeFlag(d.Near))
+	}
+	if !successor.Known && lost.Inbound == nil { // the source of a one-way link cannot take the writes back by a failover
+		f.Fix += "\nIf " + successor.Cluster + " is lost for good, with its writes: " + strings.TrimSpace("pegasus link rm {link} "+lost.clusterFlag())
+	}
+}
+
+// describeThirdFailover is for a link between a standby and a lost cluster, from which a third one has taken over.
+func describeThirdFailover(f *Finding, t *table, standby, lost *End) {
+	failback := lost.failbackOnOtherLink()
+	successor := cmp.Or(failback.Remote, standby.thirdSuccessor(), lost.Roles().Writer, "a third cluster")
+	f.What = fmt.Sprintf("the table has failed over: %s has taken over from %s", successor, lost.Cluster)
+	f.Fix = "this link resumes after the failback between those two clusters"
+	if failback.Link != "" {
+		f.Fix += ": " + strings.TrimSpace("pegasus site failback --link "+failback.Link+" "+lost.clusterFlag())
+	} else if standby.PeerIsLost() { // the standby waits for a failback that the lost cluster does not report
+		f.Fix += ". " + standby.noFailbackFix()
+	}
+	if k := t.linkFromUnheardSuccessor(standby.Cluster, lost.Cluster); k != nil {
+		f.Fix += "\nIf " + k.Remote + " is lost too: " + strings.TrimSpace("pegasus site failover --peer "+k.Remote+" --dry-run "+standby.clusterFlag())
+	}
+}
+
+// thirdSuccessor names the third cluster that this end knows to have taken over from its peer, or is "".
+func (e *End) thirdSuccessor() string { return e.Roles().Follows }
+
+// noFailbackFix is for a standby that has stopped its link for a third cluster's failover, which may never have a failback.
+func (e *End) noFailbackFix() string {
+	fix := "If their link was removed, remove this one too: " + strings.TrimSpace("pegasus link rm {link} "+e.clusterFlag())
+	if e.Stream == nil { // it cannot send the lost cluster's last writes on
+		fix += "\nThen verify the link from " + e.thirdSuccessor() + ", because this copy may keep rows that the writer never got"
 	}
 	return fix
 }
 
+// failbackFix says how to fail back: at the third cluster if one has taken over, and otherwise on this link, which must
+// be two-way for that.
 func (d *Direction) failbackFix() string {
 	const failback = "once both clusters are up with the link applied: pegasus site failback --link {link} {here}"
 	for end, other := range d.ends {
-		if by := end.Roles().Follows; by != "" && !other.HasFencedPeer() {
-			return fmt.Sprintf("stop the clients of %s, and fail back at %s. %s", other.Cluster, by, end.abandonFix())
+		if successor := end.thirdSuccessor(); successor != "" && !other.HasFencedPeer() {
+			return fmt.Sprintf("stop the clients of %s, and fail back at %s. %s", other.Cluster, successor, end.noFailbackFix())
 		}
 	}
 	if d.paired() {
-		return "once both clusters are up: " + d.Near.command("failback "+d.whole(d.Near))
+		return "once both clusters are up: " + d.Near.siteCommand("failback "+d.scopeFlag(d.Near))
 	}
 	if !d.twoWay() {
 		return "swap from and to in the file, with direction: standby, mode: fresh and on_existing: merge. Then, " + failback

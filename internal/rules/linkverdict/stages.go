@@ -21,13 +21,13 @@ const (
 // Pipeline lists the stages that have a backlog, in order.
 var Pipeline = []string{stageLog, stageProduce, stageFetch, stageApply}
 
-// enoughLagMS is the lag up to which a link keeps up: an idle one has about a second, and reports are a second old.
-const enoughLagMS = 3000
+// toleratedLagMS is the lag up to which a link keeps up: an idle one has about a second, and reports are a second old.
+const toleratedLagMS = 3000
 
 // slowStage names the stage that makes a running direction lag, if the reports show it.
 func (d *Direction) slowStage() admin.Diagnosis {
 	out, in := d.Source.Out, d.Target.In
-	switch quota, throttled := ofQuota(out, in); {
+	switch quota, throttled := diagnoseQuota(out, in); {
 	case throttled:
 		return quota
 	case d.Source.Feed && out.Worst != nil:
@@ -38,34 +38,35 @@ func (d *Direction) slowStage() admin.Diagnosis {
 	case out == nil || in == nil || in.Worst == nil:
 		return admin.Diagnosis{What: "the link lags, and the slow stage is unknown without the reports of both clusters"}
 	}
-	return slowest(out, in)
+	return slowestStage(out, in)
 }
 
 // NeedsReports says whether the diagnosis of a receiving side uses the source's report of each partition.
 func NeedsReports(in *admin.LinkSide) bool {
-	return in != nil && in.State == admin.LinkRunning && in.LagMS >= enoughLagMS
+	return in != nil && in.State == admin.LinkRunning && in.LagMS >= toleratedLagMS
 }
 
-// slowest compares how far each stage of the partition has come that is furthest behind.
-func slowest(out, in *admin.LinkSide) (d admin.Diagnosis) {
-	var from *admin.LinkReport
+// slowestStage finds the stage with the largest backlog, in the partition that is furthest behind at the target. A report's
+// Index is the last log entry that its side has published or applied, and its ReadIndex the last that the side has read.
+func slowestStage(out, in *admin.LinkSide) (d admin.Diagnosis) {
+	var source *admin.LinkReport
 	for i := range out.Reports {
 		if out.Reports[i].Partition == in.Worst.Partition {
-			from = &out.Reports[i]
+			source = &out.Reports[i]
 		}
 	}
-	if from == nil {
+	if source == nil {
 		d.What = fmt.Sprintf("the source has no report for partition %d", in.Worst.Partition)
 		return d
 	}
-	less := func(a, b uint64) uint64 { return max(a, b) - b }
-	written := from.Index + from.BehindEntries
+	aheadOf := func(a, b uint64) uint64 { return max(a, b) - b }
+	written := source.Index + source.BehindEntries
 	d.Behind = map[string]uint64{
-		stageLog: less(written, max(from.ReadIndex, from.Index)), stageProduce: less(from.ReadIndex, from.Index),
-		stageFetch: less(from.Index, max(in.Worst.ReadIndex, in.Worst.Index)), stageApply: less(in.Worst.ReadIndex, in.Worst.Index),
+		stageLog: aheadOf(written, max(source.ReadIndex, source.Index)), stageProduce: aheadOf(source.ReadIndex, source.Index),
+		stageFetch: aheadOf(source.Index, max(in.Worst.ReadIndex, in.Worst.Index)), stageApply: aheadOf(in.Worst.ReadIndex, in.Worst.Index),
 	}
 	fixes := map[string]string{
-		stageLog:     fmt.Sprintf("node %d of the source reads its log more slowly than clients write: check its CPU and disk, and the link's rate_bytes", from.Node),
+		stageLog:     fmt.Sprintf("node %d of the source reads its log more slowly than clients write: check its CPU and disk, and the link's rate_bytes", source.Node),
 		stageProduce: "Kafka accepts records too slowly: check the load of the brokers, the network, and the link's batch_bytes and compression",
 		stageFetch:   fmt.Sprintf("node %d of the target reads the topic more slowly than it grows: check the network and the load of the brokers", in.Worst.Node),
 		stageApply:   "the target applies rows more slowly than they arrive: check its disks, its CPU and limits.link_bytes_per_second",

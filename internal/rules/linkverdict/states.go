@@ -152,16 +152,16 @@ var syncFixes = map[errcode.Code]string{
 
 // DivergedChoices names the commands that restart a link. k is its part at the target, and at
 // is the flag that selects the target.
-func DivergedChoices(k admin.Link, at string) string {
+func DivergedChoices(k admin.Link, targetFlag string) string {
 	command := func(flag string) string {
-		return fmt.Sprintf("pegasus link resolve %s %s %s", k.Name, flag, at)
+		return fmt.Sprintf("pegasus link resolve %s %s %s", k.Name, flag, targetFlag)
 	}
 	keep := "to keep the rows and copy them back to " + k.Remote
-	if k.Stream == nil {
+	if k.Stream == nil { // a one-way link
 		keep = fmt.Sprintf("to keep the rows (to copy them back to %s, first apply the link with direction: standby, "+
 			"mode: fresh and on_existing: merge)", k.Remote)
 	}
-	if k.Point != nil {
+	if k.Point != nil { // a consistent link
 		keep += "; lost writes after the last consistent point are not among them"
 	}
 	return fmt.Sprintf("%s has lost rows, so the link has stopped and its target keeps them. Choose:\n"+

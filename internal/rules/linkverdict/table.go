@@ -34,7 +34,9 @@ func newWorld(here *Site, others []*Site) *world {
 // farEnd returns the other end of a cluster's link.
 func (w *world) farEnd(cluster string, k *admin.Link) *End {
 	end := &End{Cluster: k.Remote, site: w.sites[k.Remote]}
-	if far, near := w.byName[place{k.Remote, k.Name}], w.sites[cluster]; far != nil && (far.Remote == cluster || near.ID != 0 && far.RemoteID == near.ID) {
+	// The peer's link of that name must lead back here: by this cluster's name, or by its id if the file has another name.
+	far, near := w.byName[place{k.Remote, k.Name}], w.sites[cluster]
+	if far != nil && (far.Remote == cluster || near.ID != 0 && far.RemoteID == near.ID) {
 		end.Link, end.Known = *far, true
 	}
 	return end
@@ -42,11 +44,11 @@ func (w *world) farEnd(cluster string, k *admin.Link) *End {
 
 // member is a table at one cluster.
 type member struct {
-	cluster string
-	links   []*admin.Link  // nil if the cluster has not described them
-	role    admin.SiteRole // "" = unknown
-	beyond  bool           // it may have links to clusters that are no members
-	silent  bool           // it is not known to be lost, could be a writer, and was asked in vain
+	cluster             string
+	links               []*admin.Link  // nil if the cluster has not described them
+	role                admin.SiteRole // "" = unknown
+	mayHaveUnknownLinks bool           // it may have links to clusters that are no members
+	askedInVain         bool           // it was asked without an answer, is a link's source, and is not known to be lost
 }
 
 // table is all copies that links connect.
@@ -57,32 +59,32 @@ type table struct {
 
 // edge is one direction of a link.
 type edge struct {
-	from, to *member
-	shared   bool // both may write
+	from, to     *member
+	bothMayWrite bool
 }
 
 // table follows the links of a cluster's table as far as their clusters have answered.
 func (w *world) table(cluster, name string) *table {
 	t, followed := new(table), map[string]bool{}
-	t.join(cluster).describe(w.byTable[place{cluster, name}])
-	for i := 0; i < len(t.members); i++ {
+	t.findOrAdd(cluster).setLinks(w.byTable[place{cluster, name}])
+	for i := 0; i < len(t.members); i++ { // the loop adds members
 		m := t.members[i]
 		for _, k := range m.links {
 			if followed[k.Name] {
 				continue
 			}
 			followed[k.Name] = true
-			far, peer := w.farEnd(m.cluster, k), t.join(k.Remote)
-			if heard := k.Roles(); far.Known {
-				peer.describe(w.byTable[place{k.Remote, far.Table}])
-			} else if peer.role == "" {
-				peer.role, peer.beyond = heard.Peer, heard.PeerThirdSite
-				peer.silent = peer.silent || far.site != nil && k.Inbound != nil && !k.PeerIsLost()
+			far, peer := w.farEnd(m.cluster, k), t.findOrAdd(k.Remote)
+			if reported := k.Roles(); far.Known {
+				peer.setLinks(w.byTable[place{k.Remote, far.Table}])
+			} else if peer.role == "" { // what the peer has recently told this end stands in for its answer
+				peer.role, peer.mayHaveUnknownLinks = reported.Peer, reported.PeerThirdSite
+				peer.askedInVain = peer.askedInVain || far.site != nil && k.Inbound != nil && !k.PeerIsLost()
 			}
-			if k.Stream != nil {
+			if k.Stream != nil { // m publishes
 				t.edges = append(t.edges, edge{m, peer, bothMayWrite(k, far)})
 			}
-			if k.Inbound != nil {
+			if k.Inbound != nil { // m receives
 				t.edges = append(t.edges, edge{peer, m, bothMayWrite(k, far)})
 			}
 		}
@@ -90,7 +92,7 @@ func (w *world) table(cluster, name string) *table {
 	return t
 }
 
-func (t *table) join(cluster string) *member {
+func (t *table) findOrAdd(cluster string) *member {
 	if t.at(cluster) == nil {
 		t.members = append(t.members, &member{cluster: cluster})
 	}
@@ -114,8 +116,9 @@ var olderPrecedence = []admin.SiteRole{
 	admin.RoleStandby, admin.RolePromoting, admin.RoleWriter, admin.RoleDraining, admin.RoleRedirecting, admin.RoleAwaitsFailback,
 }
 
-func (m *member) describe(links []*admin.Link) {
-	m.links, m.beyond = links, false
+// setLinks stores the links that a member's cluster has listed, and the role that follows from them.
+func (m *member) setLinks(links []*admin.Link) {
+	m.links, m.mayHaveUnknownLinks = links, false
 	m.role = slices.MaxFunc(links, func(a, b *admin.Link) int {
 		return slices.Index(olderPrecedence, a.SiteRole()) - slices.Index(olderPrecedence, b.SiteRole())
 	}).SiteRole()
@@ -126,13 +129,14 @@ func bothMayWrite(k *admin.Link, far *End) bool {
 	switch {
 	case k.HasFencedPeer() || far.HasFencedPeer():
 		return false
-	case k.Roles().Shared || far.Roles().Shared || specOf(k).Direction == "both":
+	case k.Roles().Shared || far.Roles().Shared || specOf(k).Direction == "both": // Shared: a one-way target that writes too
 		return true
 	case !far.Known:
 		return false
 	}
-	olderTarget := func(k *admin.Link) bool { return k.TableRole == nil && k.Stream == nil && !k.Writable() } // which does not say
-	return k.ReadOnly+far.ReadOnly == "" || olderTarget(k) || olderTarget(&far.Link)
+	// A one-way target of release 0.3.0 or earlier does not report Shared, and so may be meant to write.
+	olderTarget := func(k *admin.Link) bool { return k.TableRole == nil && k.Stream == nil && !k.Writable() }
+	return k.ReadOnly == "" && far.ReadOnly == "" || olderTarget(k) || olderTarget(&far.Link)
 }
 
 // spec is what the rules need of a link's entry in the links file.
@@ -158,43 +162,43 @@ func (t *table) writers() (names []string) {
 	return names
 }
 
-// fromSilentSuccessor returns a cluster's link from the one that it knows to have taken over from a
-// former writer. It returns nil if there is none, or if that one's role is known.
-func (t *table) fromSilentSuccessor(cluster, former string) *admin.Link {
+// linkFromUnheardSuccessor returns the link by which a cluster receives from the successor of a former writer, if the
+// successor's role is unknown, and it is not known to be lost too. Otherwise it returns nil.
+func (t *table) linkFromUnheardSuccessor(cluster, former string) *admin.Link {
 	links := t.at(cluster).links
 	for _, k := range links {
-		follows := func(o *admin.Link) bool { return o.Remote == former && o.Roles().Follows == k.Remote }
-		if m := t.at(k.Remote); m != nil && m.role == "" && k.Inbound != nil && !k.PeerIsLost() && slices.ContainsFunc(links, follows) {
+		// Follows names the third cluster that has taken over from a link's peer.
+		namesSuccessor := func(o *admin.Link) bool { return o.Remote == former && o.Roles().Follows == k.Remote }
+		if m := t.at(k.Remote); m != nil && m.role == "" && k.Inbound != nil && !k.PeerIsLost() && slices.ContainsFunc(links, namesSuccessor) {
 			return k
 		}
 	}
 	return nil
 }
 
-// fenced names the writers that are known to lack a write lease.
-func (t *table) fenced() []string {
+func (t *table) writersWithoutLease() []string {
 	return slices.DeleteFunc(t.writers(), func(name string) bool {
 		return !slices.ContainsFunc(t.at(name).links, func(k *admin.Link) bool { return WritesRefused(*k) })
 	})
 }
 
-// contested reports whether two clusters are writers that must not both be: the ends of a link, or two
+// hasConflictingWriters reports whether two clusters are writers that must not both be: the ends of a link, or two
 // targets that have both taken the place of their source. The sources of a fan-in are independent.
-func (t *table) contested() bool {
+func (t *table) hasConflictingWriters() bool {
 	for _, e := range t.edges {
-		rival := func(o edge) bool {
-			return o.from == e.from && !o.shared && o.to != e.to && o.to.writes() && !t.shared(e.to, o.to)
+		toRivalWriter := func(o edge) bool {
+			return o.from == e.from && !o.bothMayWrite && o.to != e.to && o.to.writes() && !t.mayBothWrite(e.to, o.to)
 		}
-		if !e.shared && e.to.writes() && (e.from.writes() || slices.ContainsFunc(t.edges, rival)) {
+		if !e.bothMayWrite && e.to.writes() && (e.from.writes() || slices.ContainsFunc(t.edges, toRivalWriter)) {
 			return true
 		}
 	}
 	return false
 }
 
-// shared reports whether a link lets two clusters write, or may do so unknown to the judge.
-func (t *table) shared(a, b *member) bool {
-	return a.beyond && b.beyond || slices.ContainsFunc(t.edges, func(e edge) bool {
-		return e.shared && (e.from == a && e.to == b || e.from == b && e.to == a)
+// mayBothWrite reports whether a link lets two clusters write. Two that both have unknown links may have such a one.
+func (t *table) mayBothWrite(a, b *member) bool {
+	return a.mayHaveUnknownLinks && b.mayHaveUnknownLinks || slices.ContainsFunc(t.edges, func(e edge) bool {
+		return e.bothMayWrite && (e.from == a && e.to == b || e.from == b && e.to == a)
 	})
 }

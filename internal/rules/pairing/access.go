@@ -11,7 +11,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 )
 
-// This file keeps P2. A record of a revocation names a right by its hash.
+// Either cluster may revoke a right, and the records of both are merged (P2). A record names a right by its hash, and the
+// revoking cluster. Revocations maps each record to its number. Fenced has the term of those records that a cluster made
+// while a strict fence made it the only possible owner. peer is always the other cluster's catalog.
 
 // keptRevocations is how many records stay after their rights have ended at both clusters. They end those
 // rights again at a cluster that starts on old disks.
@@ -24,11 +26,11 @@ func certificateRight(c access.Certificate) string { return Hash("certificate", 
 // principalRight stands for all grants and tokens of a principal, also those that only the other cluster knows.
 func principalRight(name string) string { return Hash("principal", name) }
 
-// listedRight is that of a table's allowed user. The key "" stands for all tables.
-func listedRight(key, user string) string { return Hash("listed", key, user) }
+// allowedUserRight is that of an allowed user of the table with a key. The key "" stands for all tables.
+func allowedUserRight(key, user string) string { return Hash("listed", key, user) }
 
-// unlistedRight is that of all who have a grant on a table without allowed users.
-func unlistedRight(key string) string { return Hash("unlisted", key) }
+// accessByGrantRight is that of all who have a grant on a table without allowed users.
+func accessByGrantRight(key string) string { return Hash("unlisted", key) }
 
 func allowedUsers(envs map[string]string) []string {
 	return access.AllowedUsers(envs[access.AllowedUsersEnv])
@@ -36,23 +38,23 @@ func allowedUsers(envs map[string]string) []string {
 
 // SharedPolicy returns the part of a cluster's policy that the other cluster has too.
 func SharedPolicy(pair *admin.PairPart, p access.Policy) access.Policy {
-	peers := linkPeers(p)
+	isCluster := clusterPrincipals(p)
 	return access.Policy{
 		Grants:  append([]access.Grant{}, filter(p.Grants, pair.SharesGrant)...),
-		Tokens:  append([]access.Token{}, filter(p.Tokens, func(t access.Token) bool { return !peers[t.Principal] })...),
+		Tokens:  append([]access.Token{}, filter(p.Tokens, func(t access.Token) bool { return !isCluster[t.Principal] })...),
 		Revoked: p.Revoked,
 	}
 }
 
-// linkPeers returns the principals that stand for other clusters. Their tokens belong to one site.
-func linkPeers(p access.Policy) map[string]bool {
-	peers := map[string]bool{}
+// clusterPrincipals returns the principals by which other clusters call this one. Their tokens belong to one site.
+func clusterPrincipals(p access.Policy) map[string]bool {
+	principals := map[string]bool{}
 	for _, g := range p.Grants {
 		if g.Role == access.LinkPeer {
-			peers[g.Principal] = true
+			principals[g.Principal] = true
 		}
 	}
-	return peers
+	return principals
 }
 
 // without returns the items of a list that another one lacks.
@@ -71,7 +73,7 @@ func (s *Site) revoke(next *State, right string) {
 	for _, earlier := range next.Revocations {
 		number = max(number, earlier+1)
 	}
-	record := s.recordOf(right)
+	record := s.ownRecordOf(right)
 	next.Revocations[record] = number
 	delete(next.Fenced, record)
 	if s.isSoleOwner() {
@@ -79,10 +81,10 @@ func (s *Site) revoke(next *State, right string) {
 	}
 }
 
-// recordOf returns the key of this cluster's revocation of a right.
-func (s *Site) recordOf(right string) string { return fmt.Sprintf("%s/%d", right, s.ClusterID) }
+// ownRecordOf returns the key of this cluster's revocation of a right.
+func (s *Site) ownRecordOf(right string) string { return fmt.Sprintf("%s/%d", right, s.ClusterID) }
 
-// rightOf is the reverse of recordOf, for either cluster.
+// rightOf is the reverse of ownRecordOf, for either cluster.
 func rightOf(record string) string {
 	right, _, _ := strings.Cut(record, "/")
 	return right
@@ -103,7 +105,7 @@ func (s *Site) mergedRevocations(peer *admin.Catalog) map[string]int64 {
 	}
 	records, granted := sortedKeys(all), s.grantedRights(peer)
 	slices.SortStableFunc(records, func(a, b string) int { return cmp.Compare(all[b], all[a]) })
-	for _, record := range records[keptRevocations:] {
+	for _, record := range records[keptRevocations:] { // all but the newest
 		if !granted[rightOf(record)] {
 			delete(all, record)
 		}
@@ -120,22 +122,22 @@ func (s *Site) grantedRights(peer *admin.Catalog) map[string]bool {
 	for _, t := range slices.Concat(own.Tokens, peer.Policy.Tokens) {
 		granted[tokenRight(t)], granted[principalRight(t.Principal)] = true, true
 	}
-	list := func(key string, envs map[string]string) {
+	addTable := func(key string, envs map[string]string) {
 		if len(allowedUsers(envs)) == 0 {
-			granted[unlistedRight(key)] = true
+			granted[accessByGrantRight(key)] = true
 		}
 		for _, user := range allowedUsers(envs) {
-			granted[listedRight(key, user)], granted[listedRight("", user)] = true, true
+			granted[allowedUserRight(key, user)], granted[allowedUserRight("", user)] = true, true
 		}
 	}
 	for _, m := range s.Members {
 		if t := s.Tables[m.ID]; t != nil && m.inCatalog() {
-			list(m.Key, t.Envs)
+			addTable(m.Key, t.Envs)
 		}
 	}
 	for _, t := range peer.Tables {
 		if t.Copy != nil {
-			list(t.Key, t.Copy.Envs)
+			addTable(t.Key, t.Copy.Envs)
 		}
 	}
 	return granted
@@ -159,8 +161,8 @@ func (s *Site) newlyEnded(all map[string]int64) map[string]bool {
 	records := maps.Clone(all)
 	if s.isSoleOwner() {
 		maps.DeleteFunc(records, func(record string, _ int64) bool {
-			term := s.Peer.Fenced[record]
-			return term != 0 && term < s.Term && s.Fenced[s.recordOf(rightOf(record))] == s.Term
+			peerTerm, ownTerm := s.LastPeerCatalog.Fenced[record], s.Fenced[s.ownRecordOf(rightOf(record))] // 0 = not proven
+			return peerTerm != 0 && peerTerm < s.Term && ownTerm == s.Term
 		})
 	}
 	return endedSince(s.Revocations, records)
@@ -168,16 +170,17 @@ func (s *Site) newlyEnded(all map[string]int64) map[string]bool {
 
 // pendingRevocations counts the revocations that the other cluster is not known to have.
 func (s *Site) pendingRevocations() int {
-	if s.Peer == nil {
-		return len(s.undelivered())
+	if s.LastPeerCatalog == nil { // this leader has had no answer yet
+		return len(s.unconfirmedRevocations())
 	}
-	return len(endedSince(s.Peer.Revocations, s.mergedRevocations(s.Peer)))
+	return len(endedSince(s.LastPeerCatalog.Revocations, s.mergedRevocations(s.LastPeerCatalog)))
 }
 
-// undelivered lists the numbers of this cluster's revocations after State.Delivered.
-func (s *Site) undelivered() (numbers []int64) {
+// unconfirmedRevocations lists the numbers of this cluster's own revocations after the last one that the peer has
+// confirmed.
+func (s *Site) unconfirmedRevocations() (numbers []int64) {
 	for record, number := range s.Revocations {
-		if number > s.Delivered && record == s.recordOf(rightOf(record)) {
+		if number > s.ConfirmedRevocation && record == s.ownRecordOf(rightOf(record)) {
 			numbers = append(numbers, number)
 		}
 	}
@@ -186,12 +189,12 @@ func (s *Site) undelivered() (numbers []int64) {
 
 // deliverySteps stores that the other cluster has all revocations, for a later leader that cannot ask it.
 func (s *Site) deliverySteps() []Step {
-	numbers := s.undelivered()
+	numbers := s.unconfirmedRevocations()
 	if len(numbers) == 0 || s.pendingRevocations() > 0 {
 		return nil
 	}
 	return []Step{{Name: "note delivered revocations", Chore: true, Run: func(_ Cluster, next *State) error {
-		next.Delivered, next.Fenced = slices.Max(numbers), nil
+		next.ConfirmedRevocation, next.Fenced = slices.Max(numbers), nil
 		return nil
 	}}}
 }
@@ -199,7 +202,7 @@ func (s *Site) deliverySteps() []Step {
 // revocationStep returns the step that ends the grants, tokens, certificates and allowed users which the other cluster
 // has revoked, whatever else the two disagree on. It is nil if there are no new revocations.
 func (s *Site) revocationStep() *Step {
-	peer := s.Peer
+	peer := s.LastPeerCatalog
 	if peer == nil {
 		return nil
 	}
@@ -214,24 +217,26 @@ func (s *Site) revocationStep() *Step {
 		ended := s.newlyEnded(all)
 		policy := s.Policy
 		peerTables := tablesByKey(peer)
-		peers := linkPeers(policy)
+		isCluster := clusterPrincipals(policy)
+		// Revoking a principal spares the grants and tokens by which other clusters call this one.
 		policy.Grants = filter(policy.Grants, func(g access.Grant) bool {
 			return !ended[grantRight(g)] && (g.Role == access.LinkPeer || !ended[principalRight(g.Principal)])
 		})
 		policy.Tokens = filter(policy.Tokens, func(t access.Token) bool {
-			return !ended[tokenRight(t)] && (peers[t.Principal] || !ended[principalRight(t.Principal)])
+			return !ended[tokenRight(t)] && (isCluster[t.Principal] || !ended[principalRight(t.Principal)])
 		})
 		policy.Revoked, next.Revocations = slices.Concat(policy.Revoked, certificates), all
 		c.SetPolicy(policy)
 		c.EditAllowedUsers(func(id int32, users []string) []string {
 			for _, key := range s.keysOf(id) {
-				if len(users) == 0 && ended[unlistedRight(key)] {
-					users = []string{access.Nobody} // the list is gone with the table there
-					if there := peerTables[key].Copy; there != nil {
-						users = s.withoutOwnRevoked(allowedUsers(there.Envs), key, peer)
+				if len(users) == 0 && ended[accessByGrantRight(key)] {
+					// The peer has given the table its first allowed users. If the table is gone there, nobody is allowed.
+					users = []string{access.Nobody}
+					if peerCopy := peerTables[key].Copy; peerCopy != nil {
+						users = s.withoutOwnRevoked(allowedUsers(peerCopy.Envs), key, peer)
 					}
 				}
-				users = keepUsers(users, key, ended)
+				users = withoutEndedUsers(users, key, ended)
 			}
 			return users
 		})
@@ -239,16 +244,17 @@ func (s *Site) revocationStep() *Step {
 	}}
 }
 
-// withoutOwnRevoked removes from the other cluster's allowed users of a table those that this cluster has revoked
-// without its knowledge.
+// withoutOwnRevoked removes from the peer's allowed users of a table those whose revocation here the peer lacks.
 func (s *Site) withoutOwnRevoked(users []string, key string, peer *admin.Catalog) []string {
-	return keepUsers(users, key, endedSince(peer.Revocations, s.Revocations))
+	return withoutEndedUsers(users, key, endedSince(peer.Revocations, s.Revocations))
 }
 
-// keepUsers returns a table's allowed users without those whose rights have ended. If none is left, it returns
+// withoutEndedUsers returns a table's allowed users without those whose rights have ended. If none is left, it returns
 // access.Nobody, because an empty list would allow everyone who has a grant.
-func keepUsers(users []string, key string, ended map[string]bool) []string {
-	left := filter(users, func(user string) bool { return !ended[listedRight(key, user)] && !ended[listedRight("", user)] })
+func withoutEndedUsers(users []string, key string, ended map[string]bool) []string {
+	left := filter(users, func(user string) bool {
+		return !ended[allowedUserRight(key, user)] && !ended[allowedUserRight("", user)]
+	})
 	if len(left) == 0 && len(users) > 0 {
 		return []string{access.Nobody}
 	}
@@ -257,9 +263,9 @@ func keepUsers(users []string, key string, ended map[string]bool) []string {
 
 // policyChange returns the change that gives this cluster the grants and tokens of the owner, whose catalog is peer.
 func (s *Site) policyChange(peer *admin.Catalog) (c access.Change, differs bool) {
-	own, peers := SharedPolicy(&s.PairPart, s.Policy), linkPeers(s.Policy)
+	own, isCluster := SharedPolicy(&s.PairPart, s.Policy), clusterPrincipals(s.Policy)
 	c.Grant, c.Revoke = filter(without(peer.Policy.Grants, own.Grants), s.SharesGrant), without(own.Grants, peer.Policy.Grants)
-	c.AddTokens = filter(without(peer.Policy.Tokens, own.Tokens), func(t access.Token) bool { return !peers[t.Principal] })
+	c.AddTokens = filter(without(peer.Policy.Tokens, own.Tokens), func(t access.Token) bool { return !isCluster[t.Principal] })
 	for _, t := range without(own.Tokens, peer.Policy.Tokens) {
 		c.RevokeTokens = append(c.RevokeTokens, t.ID())
 	}

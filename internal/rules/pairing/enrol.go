@@ -8,10 +8,11 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// enrol makes members of the tables that the pair covers. A table without a link gets the name for one, and is joining.
+// enrol makes members of the tables that the pair covers. A table without a link gets the name for one, and is joining: it
+// takes no part in the pair's failovers yet.
 func (s *Site) enrol(next *State) {
 	for _, t := range s.tablesToEnrol(next) {
-		m := Member{Name: t.Name, Home: s.Site, ID: t.ID}
+		m := Member{Name: t.Name, AddedBy: s.Site, ID: t.ID}
 		m.Key = Hash(s.Site, next.Revision, t.ID, t.CreateUnix)
 		if s.pairLink(t) != nil {
 			m.Link = s.pairLink(t).Name
@@ -27,7 +28,7 @@ func (s *Site) tablesToEnrol(st *State) []*Table {
 	return filter(s.nonMembers(st), func(t *Table) bool { return !st.hasTableNamed(t.Name) })
 }
 
-// abandon removes a table that has never arrived here from the catalog, with its feeds.
+// abandon removes a member whose table has never arrived here from the catalog, with the feeds of that table.
 func (s *State) abandon(m Member) {
 	s.removeMember(m.Key)
 	for name, v := range s.Settings {
@@ -37,14 +38,14 @@ func (s *State) abandon(m Member) {
 	}
 }
 
-// relistStrays is for a new owner, whose tables were missing from the last owner's catalog. Each returns to the catalog
-// if it has a link or may be offered, and is dropped otherwise.
-func (s *Site) relistStrays(next *State) {
-	for _, m := range filter(s.Members, func(m Member) bool { return m.Stray }) {
+// relistUnknownTables is for a new owner, whose tables were missing from the last owner's catalog. Each returns to the
+// catalog if it has a link, or was created here and its name is still free (offers). Any other is dropped.
+func (s *Site) relistUnknownTables(next *State) {
+	for _, m := range filter(s.Members, func(m Member) bool { return m.UnknownToOwner }) {
 		own := next.memberByKey(m.Key)
-		own.Stray, own.Dropping = false, s.pairLink(s.Tables[m.ID]) == nil && !s.offers(m)
+		own.UnknownToOwner, own.DroppedByOwner = false, s.pairLink(s.Tables[m.ID]) == nil && !s.offers(m)
 		if s.offers(m) {
-			own.Link = "" // another table may have got that name
+			own.Link = "" // frees the old name, which another table may have got meanwhile
 			own.Link = s.freeLinkName(next, m.Name)
 		}
 	}
@@ -52,7 +53,7 @@ func (s *Site) relistStrays(next *State) {
 
 // LinkName returns the name of a table's first link. It leaves room for a prefix in the names of topics.
 func LinkName(table string) string {
-	if strings.Trim(table, ".") == "" {
+	if strings.Trim(table, ".") == "" { // a link's name has no colon, and more than dots
 		return "table"
 	}
 	return fmt.Sprintf("%.128s", strings.ReplaceAll(table, ":", "-"))
@@ -87,30 +88,32 @@ func (s *Site) freeLinkName(next *State, table string) string {
 // the entry excludes keep their links, as ordinary ones.
 func (s *Site) Configure(part admin.PairPart, adopt []int32) (*State, error) {
 	if s.State == nil {
-		return &State{PairPart: part, Adopt: adopt}, nil
+		return &State{PairPart: part, AdoptableTables: adopt}, nil
 	}
 	if part.Name != s.Name || part.Site != s.Site || part.Remote != s.Remote {
 		return nil, fmt.Errorf("this cluster is %s in pair %s with %s, and can be in only one pair: keep those names, or first run pegasus site unpair",
 			s.Site, s.Name, s.Remote)
 	}
 	next := s.Clone()
-	next.PairPart, next.Adopt = part, append(next.Adopt, without(adopt, next.Adopt)...)
+	next.PairPart, next.AdoptableTables = part, append(next.AdoptableTables, without(adopt, next.AdoptableTables)...)
 	next.Members = filter(next.Members, func(m Member) bool { return part.Covers(m.Name) })
 	for i := range next.Members {
-		next.Members[i].Expanded = "" // the entry comes with links, which may have been planned before a rename or a rebuild
+		next.Members[i].LinkInputHash = "" // the entry comes with links, which may have been planned before a rename or a rebuild
 	}
 	before, after := s.localSettings(&s.PairPart), s.localSettings(&part)
-	for name := range before {
+	for name := range before { // schedules and feeds leave the catalog with their excluded tables
 		if after[name] == nil {
 			next.deleteSetting(name)
 		}
 	}
 	for name, value := range after {
-		if _, shared := s.Settings[name]; s.Owns() && !bytes.Equal(before[name], value) && (shared || before[name] == nil) {
+		_, inCatalog := s.Settings[name]
+		newlyCovered := before[name] == nil
+		if s.Owns() && !bytes.Equal(before[name], value) && (inCatalog || newlyCovered) {
 			next.putSetting(name, value)
 		}
 	}
-	if s.Owns() && part.Terms != s.Terms {
+	if s.Owns() && part.Terms != s.Terms { // the settings on which both clusters must agree
 		s.revise(next)
 	}
 	return next, nil

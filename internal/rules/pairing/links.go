@@ -8,29 +8,34 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
-// linkSteps adds and updates the links of the tables that both clusters have, and keeps P4: a table joins once its copy
-// is current, is set apart again if a switchover has left it out, and is then switched over to the owner.
+// A member is a table of the pair, and is Joining until it takes part in the pair's failovers (P4). In the peer's catalog,
+// a table's Copy describes it there: Route is set once it has its link, and Writes while the peer is its writer.
+
+// linkSteps adds and updates the links of the tables that both clusters have. A table joins once its copy is current. If a
+// switchover has left it out, it is joining again, until the new owner has switched it over too.
 func (s *Site) linkSteps() (steps []Step) {
-	peerTables := tablesByKey(s.agreeingPeer())
-	config := Hash(s.Config)
-	active := s.Refusal() == ""
-	movedHere, leaving := s.peerHasHandedOver(), s.isHandingOver()
-	var joining []*Member
+	peerTables := tablesByKey(s.compatiblePeerCatalog())
+	configHash := Hash(s.Config)
+	mayChangeCatalog := s.Refusal() == ""
+	writesMovedHere, writesAreLeaving := s.peerHasHandedOver(), s.isHandingOver()
+	var readyToJoin []*Member
 	for i := range s.Members {
 		m := &s.Members[i]
-		t, there := s.Tables[m.ID], peerTables[m.Key]
+		t, peerEntry := s.Tables[m.ID], peerTables[m.Key]
 		if t == nil || !m.inCatalog() {
 			continue
 		}
-		if step := s.linkStep(m, t, there.Copy, config); step != nil {
+		if step := s.linkStep(m, t, peerEntry.Copy, configHash); step != nil {
 			steps = append(steps, *step)
 		}
-		leftOut := movedHere && there.Joining && there.Copy != nil && (there.Copy.Writes || !t.Links.Writer())
+		// The other tables have moved here. This one was joining at the peer, and its writes have stayed there.
+		leftOut := writesMovedHere && peerEntry.Joining && peerEntry.Copy != nil && (peerEntry.Copy.Writes || !t.Links.Writer())
+		wouldStayBehind := writesAreLeaving && t.Links.Writer()
 		switch k := s.pairLink(t); {
 		case k == nil:
 		case !m.Joining && !t.Links.Writer() && s.peerHasRemovedLink(k):
 			steps = append(steps, Step{Name: "set table " + t.Name + " apart", Run: func(_ Cluster, next *State) error {
-				next.memberByKey(m.Key).markOrphaned()
+				next.memberByKey(m.Key).markLostByWriter()
 				return nil
 			}})
 		case !m.Joining && leftOut && !k.HasFencedPeer(): // it has joined only here, so the switchover has left it out
@@ -39,25 +44,25 @@ func (s *Site) linkSteps() (steps []Step) {
 				return nil
 			}})
 		case !m.Joining:
-		case k.HasFencedPeer():
+		case k.HasFencedPeer(): // a failover of its own link lets it join, once that has finished
 			if t.Links.Writer() {
-				joining = append(joining, m)
+				readyToJoin = append(readyToJoin, m)
 			}
-		case !leftOut && !(leaving && t.Links.Writer()) && s.mayJoin(t, there):
-			joining = append(joining, m)
-		case active && (leftOut || !t.Links.Writer()) && there.Copy != nil && there.Copy.Route != nil:
+		case !leftOut && !wouldStayBehind && s.mayJoin(t, peerEntry):
+			readyToJoin = append(readyToJoin, m)
+		case mayChangeCatalog && (leftOut || !t.Links.Writer()) && isLinked(peerEntry):
 			steps = append(steps, s.switchStep(t, k))
 		}
 	}
-	if len(joining) > 0 {
-		steps = append(steps, s.joinStep(joining))
+	if len(readyToJoin) > 0 {
+		steps = append(steps, s.joinStep(readyToJoin))
 	}
 	return steps
 }
 
 // peerHasHandedOver reports whether the other cluster has given up the writes of all tables that have joined there.
 func (s *Site) peerHasHandedOver() bool {
-	peer := s.agreeingPeer()
+	peer := s.compatiblePeerCatalog()
 	if peer == nil {
 		return false
 	}
@@ -68,7 +73,7 @@ func (s *Site) peerHasHandedOver() bool {
 // isHandingOver reports whether the writes of joined tables have begun to leave this cluster. A table that is written
 // here would stay behind if it joined now.
 func (s *Site) isHandingOver() bool {
-	tables, joined := s.decidingTables()
+	tables, joined := s.tablesDecidingOwner()
 	return s.Owns() && joined && slices.ContainsFunc(tables, writtenElsewhere) || s.switchedAway()
 }
 
@@ -76,52 +81,57 @@ func (s *Site) isHandingOver() bool {
 // other links of the pair. The writer may have been lost before it could say why, and k must not prevent the failover
 // (P4).
 func (s *Site) peerHasRemovedLink(k *linkrole.Link) bool {
-	return k.Witness != nil && k.PeerLeaseTerms != nil && k.PeerLeaseTerms.LeaseMS == 0 && !k.HasFencedPeer() && slices.ContainsFunc(s.Members, func(m Member) bool {
-		o := s.pairLink(s.Tables[m.ID])
-		return o != nil && o.PeerLeaseTerms != nil && o.PeerLeaseTerms.LeaseMS > 0
-	})
+	peerLacksLink := k.PeerLeaseTerms != nil && k.PeerLeaseTerms.LeaseMS == 0 // it reports no lease for it
+	peerHasLink := func(m Member) bool {
+		other := s.pairLink(s.Tables[m.ID])
+		return other != nil && other.PeerLeaseTerms != nil && other.PeerLeaseTerms.LeaseMS > 0
+	}
+	return k.Witness != nil && peerLacksLink && !k.HasFencedPeer() && slices.ContainsFunc(s.Members, peerHasLink)
 }
 
 // linkStep returns the step that adds a table's link, or updates it after a rename, a rebuild or a change of the pair's
-// config; nil if none is due. there is the table at the other cluster. The table's home adds its end last.
-func (s *Site) linkStep(m *Member, t *Table, there *admin.TableCopy, config string) *Step {
+// config; nil if none is due. The cluster that has added the table adds its end last, so that its writes never wait
+// for a first lease.
+func (s *Site) linkStep(m *Member, t *Table, peerCopy *admin.TableCopy, configHash string) *Step {
 	k := s.pairLink(t)
-	if there == nil || !there.Available || !t.Available || k == nil && there.Route == nil && m.Home == s.Site {
+	if peerCopy == nil || !peerCopy.Available || !t.Available || k == nil && peerCopy.Route == nil && m.AddedBy == s.Site {
 		return nil
 	}
-	expanded := Hash(config, t.Name, there.Name, there.ID, there.CreateUnix)
-	if k != nil && m.Expanded == expanded {
+	inputHash := Hash(configHash, t.Name, peerCopy.Name, peerCopy.ID, peerCopy.CreateUnix)
+	if k != nil && m.LinkInputHash == inputHash {
 		return nil
 	}
 	return &Step{Name: "link table " + t.Name, Chore: true, Run: func(c Cluster, next *State) error {
-		q := LinkOrder{Name: m.Link, Table: t.Name, Route: admin.LinkRouting{From: m.Home}, PeerTable: *there}
+		q := LinkOrder{Name: m.Link, Table: t.Name, Route: admin.LinkRouting{From: m.AddedBy}, PeerTable: *peerCopy}
 		if k != nil {
 			q.Name, q.Route = k.Name, *s.routeOf(k)
-		} else if there.Route != nil {
-			q.Route, q.WritesAtPeer = *there.Route, there.Route.From == s.Site && (there.Writes || m.Copied) && !s.ActiveActive
+		} else if peerCopy.Route != nil {
+			q.Route = *peerCopy.Route
+			// The peer's link may name this cluster as its source although the rows are there, as after a rebuild here.
+			q.WritesAtPeer = peerCopy.Route.From == s.Site && (peerCopy.Writes || m.CreatedAsCopy) && !s.ActiveActive
 		}
-		q.WritesAtPeer = q.WritesAtPeer || k == nil && m.Copied && s.switchedAway()
-		next.memberByKey(m.Key).Expanded = expanded
+		q.WritesAtPeer = q.WritesAtPeer || k == nil && m.CreatedAsCopy && s.switchedAway()
+		next.memberByKey(m.Key).LinkInputHash = inputHash
 		return c.PutLink(q)
 	}}
 }
 
 // switchedAway reports whether the writes of an active-active pair have moved to the other cluster.
 func (s *Site) switchedAway() bool {
-	tables, joined := s.decidingTables()
+	tables, joined := s.tablesDecidingOwner()
 	return s.ActiveActive && joined && len(filter(tables, writtenElsewhere)) == len(tables)
 }
 
 // mayJoin reports whether a linked table may join now: the owner must be its writer. The standby joins first, because
 // it makes the failover.
-func (s *Site) mayJoin(t *Table, there admin.CatalogTable) bool {
+func (s *Site) mayJoin(t *Table, peerEntry admin.CatalogTable) bool {
 	switch {
-	case there.Copy == nil || there.Copy.Route == nil:
+	case !isLinked(peerEntry):
 		return false
 	case s.Owns():
-		return t.Links.Writer() && !there.Joining
+		return t.Links.Writer() && !peerEntry.Joining
 	}
-	return there.Copy.Writes && s.peerOwns(s.Peer)
+	return peerEntry.Copy.Writes && s.peerOwns(s.LastPeerCatalog)
 }
 
 // joinStep ends Joining for those of the members whose copies are current, or that have failed over. It waits if there
@@ -130,10 +140,10 @@ func (s *Site) joinStep(members []*Member) Step {
 	return Step{Name: "protect tables", Chore: true, Run: func(_ Cluster, next *State) error {
 		err := ErrLater
 		for _, m := range members {
-			if k := s.pairLink(s.Tables[m.ID]); k.HasFencedPeer() || s.Current(k) {
+			if k := s.pairLink(s.Tables[m.ID]); k.HasFencedPeer() || s.CopyIsCurrent(k) {
 				own := next.memberByKey(m.Key)
 				own.Joining = false
-				own.Orphaned = false
+				own.LostByWriter = false
 				err = nil
 			}
 		}
@@ -144,7 +154,7 @@ func (s *Site) joinStep(members []*Member) Step {
 // switchStep starts a switchover to this cluster for a table that was still joining when the others moved here.
 func (s *Site) switchStep(t *Table, k *linkrole.Link) Step {
 	return Step{Name: "become the writer of table " + t.Name, Chore: true, Run: func(c Cluster, _ *State) error {
-		if !s.Current(k) {
+		if !s.CopyIsCurrent(k) {
 			return ErrLater
 		}
 		return c.Switch(k.Name)
@@ -154,14 +164,15 @@ func (s *Site) switchStep(t *Table, k *linkrole.Link) Step {
 // LeaseEnd returns the end of a table's write lease. s may be nil.
 //
 // A failover leaves a joining table its lease, and may open another table under a name that the joining one
-// has taken here. Until the other cluster knows of that name, the table also needs the lease of a joined one.
+// has taken here. Until the other cluster knows of that name, the table also needs the lease of any joined one. That
+// does not apply to an owner that has itself taken over by a failover.
 func (s *State) LeaseEnd(table int32, rolesOf func(table int32) *linkrole.Table) (end time.Time) {
 	own := rolesOf(table).LeaseEnd()
-	if m := s.Member(table); m == nil || !m.Renamed || s.Alone && s.Owns() {
+	if m := s.Member(table); m == nil || !m.RenameUnconfirmed || s.TookOverByFailover && s.Owns() {
 		return own
 	}
 	for _, m := range s.Members {
-		if m.Apart() {
+		if m.LeftOutOfFailover() {
 			continue
 		}
 		if roles := rolesOf(m.ID); roles.Writer() && roles.LeaseEnd().After(end) {

@@ -8,22 +8,25 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// This file keeps P1 and P5.
+// This file decides which cluster owns the catalog (P1, P5). s.Site names this cluster, and s.Remote the peer. Each stores
+// the last Owner that it knows of, a Term that rises with each new owner, and in Received the other's revision that it has
+// applied. A member is a table of the pair, and is Joining until it takes part in the pair's failovers.
 
-// decidingTables returns the linked tables whose writer owns the catalog. Tables that are still joining count only if
+// tablesDecidingOwner returns the linked tables whose writer owns the catalog. Tables that are still joining count only if
 // there are no others, and joined is then false.
-func (s *Site) decidingTables() (tables []*Table, joined bool) {
+func (s *Site) tablesDecidingOwner() (tables []*Table, joined bool) {
 	var joining []*Table
 	members := s.membersByID()
 	for _, t := range s.sortedTables() {
 		switch m := members[t.ID]; {
 		case s.pairLink(t) == nil:
-		case m != nil && m.Orphaned && !m.Dropping && s.pairLink(t).HasFencedPeer():
+		case m != nil && m.LostByWriter && !m.DroppedByOwner && s.pairLink(t).HasFencedPeer():
+			// An operator has failed over to keep the table.
 			tables = append(tables, t)
 		case m != nil && !m.inCatalog():
-		case m == nil || !m.Joining:
+		case m == nil || !m.Joining: // a table that is linked before it becomes a member is never joining
 			tables = append(tables, t)
-		case m.Home == s.Owner && !(m.Copied && m.Home == s.Site): // else it has never been written at the owner
+		case m.AddedBy == s.Owner && !(m.CreatedAsCopy && m.AddedBy == s.Site): // any other table has never been written at the owner
 			joining = append(joining, t)
 		}
 	}
@@ -65,10 +68,10 @@ func (s *Site) Refusal() string {
 	switch {
 	case s.isReplaced():
 		return admin.ReplacedError(s.Remote).Error()
-	case s.Term == 0:
+	case !s.hasBegun():
 		return fmt.Sprintf("pair %s has not begun, which needs cluster %s: see pegasus site status", s.Name, s.Remote)
-	case s.mixedWriters() != "":
-		return s.mixedWriters()
+	case s.mixedWritersText() != "":
+		return s.mixedWritersText()
 	case s.Owns():
 		return s.ownersRefusal()
 	case s.writesAllTables():
@@ -80,14 +83,14 @@ func (s *Site) Refusal() string {
 // writesAllTables reports whether this cluster is the only writer of all deciding tables, so that the catalog is or
 // will be here.
 func (s *Site) writesAllTables() bool {
-	tables, _ := s.decidingTables()
+	tables, _ := s.tablesDecidingOwner()
 	return len(tables) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && !s.ActiveActive
 }
 
-// mixedWriters tells an operator that the deciding tables have different writers, or none. It is "" if this cluster
+// mixedWritersText tells an operator that the deciding tables have different writers, or none. It is "" if this cluster
 // writes them all, or is a plain standby.
-func (s *Site) mixedWriters() string {
-	tables, _ := s.decidingTables()
+func (s *Site) mixedWritersText() string {
+	tables, _ := s.tablesDecidingOwner()
 	elsewhere := filter(tables, writtenElsewhere)
 	if len(elsewhere) == 0 || len(elsewhere) == len(tables) && !s.Owns() {
 		return ""
@@ -96,7 +99,7 @@ func (s *Site) mixedWriters() string {
 	if s.ActiveActive {
 		remedy = "switch --to both, or --to SITE"
 	}
-	if s.hasFencedPeer() && s.recentPeer() == nil {
+	if s.hasFencedPeer() && s.recentPeerCatalog() == nil { // a failover has moved only some tables
 		remedy = "failover at " + s.Site
 	}
 	return fmt.Sprintf("the tables of pair %s are moving, or have different writers: cluster %s is not that of table %s. "+
@@ -109,37 +112,39 @@ func (s *Site) ownersRefusal() string {
 		return fmt.Sprintf("cluster %s may have taken over pair %s, because this one lacks a write lease: see pegasus site status", s.Remote, s.Name)
 	}
 	if s.hasLostRevisions() {
-		return lostChanges(s.Site, s.Remote)
+		return lostChangesText(s.Site, s.Remote)
 	}
 	return ""
 }
 
 // hasLostRevisions reports whether the other cluster has received a revision from this one that this one has lost.
 func (s *Site) hasLostRevisions() bool {
-	return s.Peer != nil && hasLostRevision(&s.CatalogState, s.Peer.Received)
+	return s.LastPeerCatalog != nil && hasLostRevision(&s.CatalogState, s.LastPeerCatalog.Received)
 }
 
 // peerMayHaveTakenOver reports whether the other cluster may have become the owner by now: a write lease has lapsed
 // here, that cluster has a later term, or it could fail over by a table that was dropped here.
 func (s *Site) peerMayHaveTakenOver() bool {
-	tables, joined := s.decidingTables()
-	if slices.ContainsFunc(tables, func(t *Table) bool { return t.Lapsed }) || s.peerIsLaterOwner() && !s.hasFailedOver() {
+	tables, joined := s.tablesDecidingOwner()
+	if slices.ContainsFunc(tables, func(t *Table) bool { return t.LeaseLapsed }) || s.peerIsLaterOwner() && !s.isWriterByFailover() {
 		return true
 	}
-	// The other cluster can fail over by the link of a table that is dropped here, whose lease is gone with it.
-	peer, leased := s.recentPeer(), joined && slices.ContainsFunc(tables, func(t *Table) bool { return s.pairLink(t).NeedsLease() })
-	return s.Strict && !leased && s.LastDrop != 0 && (peer == nil || peer.Fences)
+	// The other cluster can fail over by the link of a table that is dropped here, whose lease is gone with it. The valid
+	// lease of a remaining table rules that out, and so does a recent answer without a fence.
+	hasLease := joined && slices.ContainsFunc(tables, func(t *Table) bool { return s.pairLink(t).NeedsLease() })
+	peer := s.recentPeerCatalog()
+	return s.Strict && !hasLease && s.UnconfirmedDrop != 0 && (peer == nil || peer.Fences)
 }
 
 // isSoleOwner reports whether this cluster owns the catalog, and a strict fence keeps the other one from owning it.
 func (s *Site) isSoleOwner() bool {
-	tables, joined := s.decidingTables()
-	return s.Strict && joined && s.Refusal() == "" &&
-		!slices.ContainsFunc(tables, func(t *Table) bool { return !s.pairLink(t).NeedsLease() && !s.pairLink(t).HasFencedPeer() })
+	tables, joined := s.tablesDecidingOwner()
+	peerCouldWrite := func(t *Table) bool { return !s.pairLink(t).NeedsLease() && !s.pairLink(t).HasFencedPeer() }
+	return s.Strict && joined && s.Refusal() == "" && !slices.ContainsFunc(tables, peerCouldWrite)
 }
 
-// lostChanges tells an operator what to do about an owner that has lost changes which the other cluster has.
-func lostChanges(owner, other string) string {
+// lostChangesText tells an operator what to do about an owner that has lost changes which the other cluster has.
+func lostChangesText(owner, other string) string {
 	return fmt.Sprintf("cluster %s has lost changes of the catalog that %s has, as after a start on old disks: to keep them, "+
 		"run pegasus site failover --force at %[2]s; otherwise run pegasus site unpair --keep-links and pair the sites again", owner, other)
 }
@@ -147,67 +152,72 @@ func lostChanges(owner, other string) string {
 // mustResign reports whether this owner must give up the catalog: it has handed the writes of all deciding tables over,
 // or the other cluster has become the owner after it.
 func (s *Site) mustResign() bool {
-	tables, _ := s.decidingTables()
-	if len(tables) > 0 && !slices.ContainsFunc(tables, func(t *Table) bool {
+	tables, _ := s.tablesDecidingOwner()
+	mayStayHere := func(t *Table) bool { // a drain can be undone, and a failover ends here
 		return t.Links.Writer() || s.pairLink(t).IsDraining() || s.pairLink(t).HasFencedPeer()
-	}) {
+	}
+	if len(tables) > 0 && !slices.ContainsFunc(tables, mayStayHere) {
 		return true
 	}
-	return s.peerIsLaterOwner() && !s.hasFailedOver()
+	return s.peerIsLaterOwner() && !s.isWriterByFailover()
 }
 
-// peerIsLaterOwner reports whether both clusters take themselves for the owner, and the other one's term counts.
+// peerIsLaterOwner reports whether both clusters take themselves for the owner, and the other one has the higher term,
+// or the same term and the lower id.
 func (s *Site) peerIsLaterOwner() bool {
-	peer := s.recentPeer()
+	peer := s.recentPeerCatalog()
 	return s.Owner == s.Site && s.peerOwns(peer) && admin.Overrules(peer.Term, s.RemoteID, s.Term, s.ClusterID)
 }
 
-// hasFailedOver reports whether a failover has made this cluster the writer of all tables. If both clusters have
+// isWriterByFailover reports whether a failover has made this cluster the writer of all tables. If both clusters have
 // failed over, the links that both still have decide which failover counts. Without any, the later owner does.
-func (s *Site) hasFailedOver() bool {
-	tables, _ := s.decidingTables()
+func (s *Site) isWriterByFailover() bool {
+	tables, _ := s.tablesDecidingOwner()
 	fenced := filter(tables, func(t *Table) bool { return s.pairLink(t).HasFencedPeer() })
-	if s.peerIsLaterOwner() && !slices.ContainsFunc(s.Peer.Tables, func(there admin.CatalogTable) bool {
-		return there.Copy != nil && there.Copy.Route != nil && slices.ContainsFunc(fenced, func(t *Table) bool { return s.pairLink(t).Name == there.Link })
-	}) {
+	hasFencedLink := func(peerEntry admin.CatalogTable) bool {
+		return isLinked(peerEntry) && slices.ContainsFunc(fenced, func(t *Table) bool { return s.pairLink(t).Name == peerEntry.Link })
+	}
+	if s.peerIsLaterOwner() && !slices.ContainsFunc(s.LastPeerCatalog.Tables, hasFencedLink) {
 		return false
 	}
-	return len(fenced) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && (!s.ActiveActive || len(fenced) == len(tables))
+	peerWritesNone := !s.ActiveActive || len(fenced) == len(tables) // in an active-active pair, only a fence stops it
+	return len(fenced) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && peerWritesNone
 }
 
 // takesOver reports whether this cluster, which is not the owner, becomes it now. That needs the writes of all deciding
 // tables, and then the start of the pair, a failover, a silent owner, or the last catalog of an owner that has
-// resigned. alone is set for a failover.
-func (s *Site) takesOver() (takes, alone bool) {
-	tables, joined := s.decidingTables()
-	peer := s.agreeingPeer()
+// resigned.
+func (s *Site) takesOver() (takes, byFailover bool) {
+	tables, joined := s.tablesDecidingOwner()
+	peer := s.compatiblePeerCatalog()
 	switch {
 	case slices.ContainsFunc(tables, writtenElsewhere):
 		return false, false
-	case s.Term == 0:
+	case !s.hasBegun(): // the cluster that is named First begins, unless the peer knows of an owner (P5)
 		return s.First == s.Site && peer != nil && peer.Term == 0, false
-	case s.hasFailedOver():
+	case s.isWriterByFailover():
 		return true, true
-	case s.recentPeer() == nil:
-		return joined && s.writesAllTables() && s.Now.Sub(s.Asked) > takeoverDelay, false
-	case peer == nil || s.peerOwns(peer):
+	case s.recentPeerCatalog() == nil: // the writes have moved here, and the owner is silent
+		return joined && s.writesAllTables() && s.Now.Sub(s.PeerAskedAt) > takeoverDelay, false
+	case peer == nil || s.peerOwns(peer): // the settings differ, or the owner has yet to resign
 		return false, false
 	case peer.Owner == s.Site && peer.Term > s.Term: // that cluster is about to hand the catalog back
 		return false, false
-	case s.ownersCatalog() != nil:
+	case s.ownersCatalog() != nil: // the owner has resigned, and its last catalog must be applied here first
 		return s.Term == peer.Term && s.Received == peer.Revision && s.Owner == s.Remote, false
 	}
-	return len(tables) > 0 && (s.Resigned || peer.Term != 0), false // the writes have come back, or disks were rolled back
+	// There is no catalog to wait for: the writes have come back after this cluster resigned, or disks were rolled back.
+	return len(tables) > 0 && (s.Resigned || peer.Term != 0), false
 }
 
 // ownersCatalog returns the other cluster's catalog if this cluster follows it, and nil if that cluster is not the
 // owner, or has lost revisions.
 func (s *Site) ownersCatalog() *admin.Catalog {
-	peer := s.agreeingPeer()
+	peer := s.compatiblePeerCatalog()
 	switch {
 	case peer == nil || s.Owns() || peer.Owner != s.Remote || hasLostRevision(&peer.CatalogState, s.Received):
 		return nil
-	case peer.Resigned && s.Resigned && admin.Overrules(s.Term, s.ClusterID, peer.Term, s.RemoteID):
+	case peer.Resigned && s.Resigned && admin.Overrules(s.Term, s.ClusterID, peer.Term, s.RemoteID): // this cluster was the later owner
 		return nil
 	}
 	return peer
@@ -228,33 +238,34 @@ func (s *Site) ownershipStep() *Step {
 		}
 		return &Step{Name: "give up the catalog", Run: func(_ Cluster, next *State) error { next.Resigned = true; return nil }}
 	}
-	if peer := s.agreeingPeer(); peer != nil && s.Owner == s.Remote && (peer.Recovers || s.peerHasForgottenItsTerm(peer)) {
-		// The owner gets this copy of its catalog as in a switchover.
+	if peer := s.compatiblePeerCatalog(); peer != nil && s.Owner == s.Remote && (peer.Recovers || s.peerHasForgottenItsTerm(peer)) {
+		// The owner has lost the pair (Recovers) or its term. This cluster begins a term and resigns at once, so that the
+		// owner gets this copy of its catalog as in a switchover.
 		return &Step{Name: "hand the catalog back", Run: func(_ Cluster, next *State) error {
 			s.beginTerm(next)
 			next.Resigned = true
 			return nil
 		}}
 	}
-	takes, alone := s.takesOver()
+	takes, byFailover := s.takesOver()
 	if !takes {
 		return nil
 	}
 	return &Step{Name: "take over the catalog", Run: func(_ Cluster, next *State) error {
-		if s.Term == 0 {
+		if !s.hasBegun() { // the first owner's schedules and feeds begin the catalog
 			for name, value := range s.localSettings(&s.PairPart) {
 				next.putSetting(name, value)
 			}
 		}
-		if s.Peer != nil {
-			next.Term, next.Revision = max(next.Term, s.Peer.Term), max(next.Revision, s.Peer.Received)
+		if s.LastPeerCatalog != nil { // the new term and revision must exceed what the peer has seen
+			next.Term, next.Revision = max(next.Term, s.LastPeerCatalog.Term), max(next.Revision, s.LastPeerCatalog.Received)
 		}
 		s.beginTerm(next)
 		next.Resigned = false
-		next.Alone = alone
+		next.TookOverByFailover = byFailover
 		next.Unsent = nil
-		next.Adopt = nil
-		s.relistStrays(next)
+		next.AdoptableTables = nil
+		s.relistUnknownTables(next)
 		s.enrol(next)
 		return nil
 	}}
@@ -263,19 +274,19 @@ func (s *Site) ownershipStep() *Step {
 // MayHandOver refuses a switchover while the other cluster lacks a table, a drop or a rename. Clients would find
 // no writer there, or the wrong table. peer is the last answer.
 func (s *State) MayHandOver(peer *admin.Catalog) error {
-	if !s.Owns() || peer == nil && len(s.Pending) == 0 {
+	if !s.Owns() || peer == nil && len(s.Pending) == 0 { // Pending has the changes that the peer has not confirmed
 		return nil
 	}
 	if peer != nil && hasLostRevision(&s.CatalogState, peer.Received) { // it may not know of all tables
-		return errors.New(lostChanges(s.Site, s.Remote))
+		return errors.New(lostChangesText(s.Site, s.Remote))
 	}
 	peerTables := tablesByKey(peer)
 	for _, m := range s.Members {
-		if there := peerTables[m.Key].Copy; m.inCatalog() && (there == nil || there.Name != m.Name) {
+		if peerCopy := peerTables[m.Key].Copy; m.inCatalog() && (peerCopy == nil || peerCopy.Name != m.Name) {
 			return fmt.Errorf("cluster %s has no copy of table %s under that name yet: see pegasus site status", s.Remote, m.Name)
 		}
 	}
-	if peer == nil || peer.Received < s.LastDrop {
+	if peer == nil || peer.Received < s.UnconfirmedDrop {
 		return fmt.Errorf("cluster %s has yet to confirm the drop of a table: see pegasus site status", s.Remote)
 	}
 	return nil

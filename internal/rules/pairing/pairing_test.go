@@ -29,7 +29,7 @@ func owner(tables ...string) *Site {
 // Both clusters and all releases must agree on these.
 func TestGoldenRights(t *testing.T) {
 	got := fmt.Sprintln(grantRight(access.Grant{Principal: "a", Role: access.Read, Table: "t"}), tokenRight(access.Token{SHA256: "00"}),
-		certificateRight(access.Certificate{Serial: "1"}), listedRight("k", "a"), unlistedRight("k"), principalRight("a"))
+		certificateRight(access.Certificate{Serial: "1"}), allowedUserRight("k", "a"), accessByGrantRight("k"), principalRight("a"))
 	if want := "8737c3e3948ff4844e41a7d3 16ec4d5a33eca21e48e65aa5 89434381ad95d7d777d448eb e1dff1a348c1a3f846cfa933 97f8a29f52e86c72a29967b9 " +
 		"a2c7d147c6a8c38700a6836c\n"; got != want {
 		t.Errorf("got %s", got)
@@ -69,12 +69,12 @@ func TestOldRevocationOutlastsManyNewOnes(t *testing.T) {
 	far.Tables[1].Envs = map[string]string{access.AllowedUsersEnv: "alice,mallory"}
 	far.Policy.Revoked = []access.Certificate{{Serial: "1", Principal: "eve"}}
 	far.revoke(far.State, tokenRight(token))
-	far.revoke(far.State, unlistedRight(s.Members[0].Key))
-	s.revoke(s.State, listedRight("", "mallory"))
+	far.revoke(far.State, accessByGrantRight(s.Members[0].Key))
+	s.revoke(s.State, allowedUserRight("", "mallory"))
 	for i := range keptRevocations + 10 {
 		s.revoke(s.State, Hash(i))
 	}
-	s.Peer = far.Catalog()
+	s.LastPeerCatalog = far.Catalog()
 	a, next := &applied{users: map[int32][]string{1: nil}}, s.Clone()
 	if err := s.Plan()[0].Run(a, next); err != nil || len(a.policy.Tokens) > 0 || len(a.policy.Revoked) != 1 {
 		t.Errorf("policy %+v, %v", a.policy, err)
@@ -136,9 +136,9 @@ func TestFullCatalogStillTakesRevocationsAndDrops(t *testing.T) {
 
 func TestRevocationReachesADroppedTable(t *testing.T) {
 	s, far := owner("t"), owner("t")
-	far.revoke(far.State, listedRight(s.Members[0].Key, "mallory"))
+	far.revoke(far.State, allowedUserRight(s.Members[0].Key, "mallory"))
 	s.State, _ = s.Record(Request{After: owner()})
-	s.Tables, s.Peer = nil, far.Catalog()
+	s.Tables, s.LastPeerCatalog = nil, far.Catalog()
 	a := &applied{users: map[int32][]string{1: {"alice", "mallory"}}}
 	if err := s.Plan()[0].Run(a, s.Clone()); err != nil || !slices.Equal(a.users[1], []string{"alice"}) {
 		t.Errorf("allowed users %v, %v", a.users, err)
@@ -164,7 +164,7 @@ func TestOwnTableNeverDisplacesTheWriters(t *testing.T) {
 func TestOwnFeedsAndSchedulesAreRespected(t *testing.T) {
 	writer, standby := owner("t"), owner("t")
 	standby.Owner, standby.Feeds = "rome", map[string]admin.FeedPart{"own": {Name: "own", Table: "t"}}
-	writer.Peer = standby.Catalog()
+	writer.LastPeerCatalog = standby.Catalog()
 	_, err := writer.Record(Request{After: owner()})
 	wantError(t, err, "pegasus link rm own")
 
@@ -172,7 +172,7 @@ func TestOwnFeedsAndSchedulesAreRespected(t *testing.T) {
 	standby.Schedules = map[string]*job.Schedule{"d": {Kind: "backup", Spec: json.RawMessage(`{"to":"here","keep_last":90}`)}}
 	standby.Settings["schedule d"] = admin.CatalogSetting{Value: json.RawMessage(`{"kind":"backup","folder":"to","spec":{"keep_last":2}}`)}
 	wantError(t, standby.settingSteps()[0].Run(nil, standby.Clone()), "schedule d of its own")
-	if next, err := standby.Record(Request{After: &without, Removed: "d"}); err != nil || next != standby.State {
+	if next, err := standby.Record(Request{After: &without, RemovedSchedule: "d"}); err != nil || next != standby.State {
 		t.Errorf("removing its own schedule: %v", err)
 	}
 }
@@ -185,11 +185,11 @@ func TestRevokedPrincipalLosesWhatOnlyTheOtherSiteKnew(t *testing.T) {
 		Tokens: []access.Token{{SHA256: "01", Principal: "eve"}, {SHA256: "02", Principal: "mallory"}},
 	}
 	far.ClusterID = 2
-	far.State, _ = far.Record(Request{After: far, Principals: []string{"eve", "mallory"}})
+	far.State, _ = far.Record(Request{After: far, RevokedPrincipals: []string{"eve", "mallory"}})
 	for i := range keptRevocations {
 		far.revoke(far.State, Hash(i))
 	}
-	s.Peer = far.Catalog()
+	s.LastPeerCatalog = far.Catalog()
 	a := new(applied)
 	if err := s.Plan()[0].Run(a, s.Clone()); err != nil || !slices.Equal(a.policy.Grants, kept) || !slices.Equal(a.policy.Tokens, s.Policy.Tokens[1:]) {
 		t.Errorf("policy %+v, %v", a.policy, err)
@@ -201,14 +201,14 @@ func TestNewLeaderKnowsWhichRevocationsArePending(t *testing.T) {
 	s.revoke(s.State, "old")
 	far.ClusterID, far.Revocations = 2, cloneMap(s.Revocations)
 	far.revoke(far.State, "theirs")
-	for s.Peer = far.Catalog(); len(s.Plan()) > 0; {
+	for s.LastPeerCatalog = far.Catalog(); len(s.Plan()) > 0; {
 		next := s.Clone()
 		if err := s.Plan()[0].Run(new(applied), next); err != nil {
 			t.Fatal(err)
 		}
 		s.State = next
 	}
-	s.Peer = nil
+	s.LastPeerCatalog = nil
 	before := s.Status().PendingRevocations
 	if s.revoke(s.State, "new"); before != 0 || s.Status().PendingRevocations != 1 {
 		t.Errorf("%d are pending, and %d after one more", before, s.Status().PendingRevocations)
@@ -234,7 +234,7 @@ func TestClocksCannotHideALaterRevocation(t *testing.T) {
 		s.Now, far.Now, far.ClusterID = start.Add(ahead), start.Add(time.Minute), 2
 		s.revoke(s.State, grantRight(g))
 		far.revoke(far.State, grantRight(g))
-		s.Policy.Grants, s.Peer, s.Now = []access.Grant{g}, far.Catalog(), start.Add(2*time.Hour)
+		s.Policy.Grants, s.LastPeerCatalog, s.Now = []access.Grant{g}, far.Catalog(), start.Add(2*time.Hour)
 		a := new(applied)
 		if err := s.Plan()[0].Run(a, s.Clone()); err != nil || len(a.policy.Grants) != 0 {
 			t.Errorf("a clock that was %s ahead: %v, %v", ahead, a.policy.Grants, err)

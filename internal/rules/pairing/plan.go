@@ -13,8 +13,8 @@ import (
 type Step struct {
 	// Name identifies the step among those of a plan, and completes "cluster X cannot ...".
 	Name string
-	// Slow is set if the caller tests a storage folder first.
-	Slow bool
+	// NeedsFolderTest is set if the step stores a schedule, whose storage folder the caller must test first.
+	NeedsFolderTest bool
 	// Chore is set if the catalogs are equal without the step.
 	Chore bool
 	// Run changes the cluster and next, a clone of its State. The caller stores both, or after an error neither.
@@ -54,8 +54,8 @@ type Cluster interface {
 // Plan lists the steps that are due, the most urgent first. Any of them may run, and then the plan is outdated. New
 // revocations, a change of the owner and a new catalog each come alone, because the other steps depend on them.
 func (s *Site) Plan() []Step {
-	for _, alone := range []func() *Step{s.revocationStep, s.ownershipStep, s.copyStep} {
-		if step := alone(); step != nil {
+	for _, soleStep := range []func() *Step{s.revocationStep, s.ownershipStep, s.copyStep} {
+		if step := soleStep(); step != nil {
 			return []Step{*step}
 		}
 	}
@@ -69,37 +69,39 @@ func (s *Site) ownerSteps() (steps []Step) {
 	if !s.Owns() {
 		return nil
 	}
-	if len(s.tablesToEnrol(s.State)) > 0 && s.Refusal() == "" {
+	if len(s.tablesToEnrol(s.State)) > 0 && s.Refusal() == "" { // Refusal says why the catalog cannot be changed here
 		steps = append(steps, Step{Name: "add tables to the pair", Run: func(_ Cluster, next *State) error {
 			s.revise(next)
 			s.enrol(next)
 			return nil
 		}})
 	}
-	peer := s.agreeingPeer()
-	if peer == nil || peer.Owner != s.Site || peer.Term != s.Term || s.hasLostRevisions() {
+	peer := s.compatiblePeerCatalog()
+	peerFollows := peer != nil && peer.Owner == s.Site && peer.Term == s.Term
+	if !peerFollows || s.hasLostRevisions() {
 		return steps
 	}
 	steps = append(steps, s.acceptSteps(peer)...)
 	peerTables := tablesByKey(peer)
-	pending := unconfirmedChanges(&s.CatalogState, peer.Received)
+	pending := unconfirmedChanges(&s.CatalogState, peer.Received) // Received is the revision that the peer has applied
 	history := historySince(&s.CatalogState, peer.Received)
-	for _, m := range filter(s.Members, func(m Member) bool { return m.ID == 0 && peerTables[m.Key].Copy == nil }) {
+	for _, m := range filter(s.Members, func(m Member) bool { return !m.hasTable() && peerTables[m.Key].Copy == nil }) {
 		steps = append(steps, Step{Name: "forget table " + m.Name, Run: func(_ Cluster, next *State) error { next.abandon(m); return nil }})
 	}
-	renamed := len(pending) == 0 && slices.ContainsFunc(s.Members, func(m Member) bool { return m.Renamed })
-	if !s.Alone && len(pending) == len(s.Pending) && slices.Equal(history, s.History) && !renamed {
+	renamesConfirmed := len(pending) == 0 && slices.ContainsFunc(s.Members, func(m Member) bool { return m.RenameUnconfirmed })
+	confirmedMore := len(pending) != len(s.Pending) || !slices.Equal(history, s.History)
+	if !s.TookOverByFailover && !confirmedMore && !renamesConfirmed {
 		return steps
 	}
 	return append(steps, Step{Name: "note what has arrived", Chore: true, Run: func(_ Cluster, next *State) error {
 		next.Pending = pending
 		next.History = history
-		next.Alone = false
-		if peer.Received >= s.LastDrop {
-			next.LastDrop = 0
+		next.TookOverByFailover = false
+		if peer.Received >= s.UnconfirmedDrop {
+			next.UnconfirmedDrop = 0
 		}
 		for i, m := range next.Members {
-			next.Members[i].Renamed = m.Renamed && !renamed
+			next.Members[i].RenameUnconfirmed = m.RenameUnconfirmed && !renamesConfirmed
 		}
 		return nil
 	}})

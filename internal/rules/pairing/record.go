@@ -11,6 +11,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 )
 
+// Only the owner may change the catalog, but either cluster may end access (P2). A member is a table of the pair. A table's
+// allowed users are an env: if it lists any, they replace the table's grants.
+
 const (
 	// maxListed bounds State.Pending and State.Unsent. The events of the cluster have the earlier changes.
 	maxListed = 200
@@ -25,10 +28,10 @@ type Request struct {
 	// After is the cluster as the change would leave it, with the same State.
 	After *Site
 	By    string
-	// Unlisted is access.Change.Unlist, and Principals is RevokePrincipals.
-	Unlisted, Principals []string
-	// Removed names a schedule of the catalog that is removed although it does not run here.
-	Removed string
+	// UnlistedUsers are taken off the allowed users of all tables, and RevokedPrincipals lose all their grants and tokens.
+	UnlistedUsers, RevokedPrincipals []string
+	// RemovedSchedule names a schedule of the catalog that is removed although it does not run here.
+	RemovedSchedule string
 }
 
 // recorder compares a cluster before and after a Request.
@@ -52,7 +55,7 @@ func (s *Site) Record(q Request) (*State, error) {
 		return nil, r.err
 	case len(r.changes) > 0:
 		return r.next, r.finish()
-	case maps.Equal(r.next.Revocations, s.Revocations) && maps.Equal(r.next.Applied, s.Applied) && slices.Equal(r.next.Members, s.Members):
+	case maps.Equal(r.next.Revocations, s.Revocations) && maps.Equal(r.next.AppliedSettings, s.AppliedSettings) && slices.Equal(r.next.Members, s.Members):
 		return s.State, nil
 	}
 	return r.next, nil
@@ -74,7 +77,7 @@ func (r *recorder) finish() error {
 	for _, what := range r.changes {
 		r.next.Pending = append(r.next.Pending, admin.CatalogChange{Revision: r.next.Revision, Time: r.Now.UTC(), By: r.By, What: what})
 	}
-	r.next.Pending, r.next.Dropped = shorten(r.next.Pending, r.State.Site), lastN(r.next.Dropped, maxDropped)
+	r.next.Pending, r.next.Dropped = truncateChanges(r.next.Pending, r.State.Site), lastN(r.next.Dropped, maxDropped)
 	shrinks := len(r.next.Members)+len(r.next.Settings) < len(r.Members)+len(r.Settings)
 	if !shrinks && len(encode(r.next)) > maxStateBytes {
 		return fmt.Errorf("cannot %s: the catalog of pair %s has reached its limit of %d KiB: remove feeds or schedules, or reconnect cluster %s",
@@ -83,9 +86,9 @@ func (r *recorder) finish() error {
 	return nil
 }
 
-// shorten keeps the last maxListed changes of a list, and replaces the first of those by a note that earlier ones are
-// left out.
-func shorten(list []admin.CatalogChange, site string) []admin.CatalogChange {
+// truncateChanges keeps the last maxListed changes of a list, and replaces the first of those by a note that earlier ones
+// are left out.
+func truncateChanges(list []admin.CatalogChange, site string) []admin.CatalogChange {
 	if len(list) > maxListed {
 		list = lastN(list, maxListed)
 		list[0].By, list[0].What = "", "earlier changes: see pegasus events at "+site
@@ -99,38 +102,41 @@ func (r *recorder) recordTables() {
 		switch m, after := r.Member(t.ID), r.After.Tables[t.ID]; {
 		case m != nil:
 			r.recordMember(m, t, after)
-		case r.pairLink(t) != nil && (after == nil || after.Name != t.Name):
+		case r.pairLink(t) != nil && (after == nil || after.Name != t.Name): // it is linked, and has yet to become a member
 			r.noteChange("drop or rename table %s", t.Name)
 		}
 	}
 	for _, t := range r.After.nonMembers(r.State) {
 		// A standby may recall, restore and rename tables of its own. They join once it is the owner.
-		if before := r.Tables[t.ID]; before == nil && !t.Recalled || r.Refusal() == "" && (before == nil || before.Name != t.Name) {
+		before := r.Tables[t.ID]
+		created, newName := before == nil && !t.Recalled, before == nil || before.Name != t.Name
+		if created || r.Refusal() == "" && newName {
 			r.noteChange("create table %s", t.Name)
-			r.freeName(t.Name)
+			r.requireFreeName(t.Name)
 		}
 	}
 }
 
-// freeName refuses a table name that the catalog has for a table which has not got it here yet. After a failover, a
+// requireFreeName refuses a table name that the catalog has for a table which has not got it here yet. After a failover, a
 // table that only the lost cluster has is removed from the catalog instead.
-func (r *recorder) freeName(name string) {
+func (r *recorder) requireFreeName(name string) {
 	m := find(r.Members, func(m *Member) bool {
-		return m.inCatalog() && m.Name == name && (m.ID == 0 || r.Tables[m.ID].Name != name)
+		return m.inCatalog() && m.Name == name && (!m.hasTable() || r.Tables[m.ID].Name != name)
 	})
 	switch {
 	case m == nil || !r.Owns():
-	case m.ID == 0 && r.Alone:
+	case !m.hasTable() && r.TookOverByFailover:
 		r.next.abandon(*m)
 	default:
 		r.err = fmt.Errorf("pair %s has a table named %s, which is still arriving from cluster %s: see pegasus site status", r.Name, name, r.Remote)
 	}
 }
 
-// checkUnused refuses a drop or rename that the other cluster could not follow.
+// checkUnused refuses a drop or rename that the other cluster could not follow, because a feed or link of its own names
+// the table.
 func (r *recorder) checkUnused(m *Member) {
-	if there := tablesByKey(r.recentPeer())[m.Key].Copy; there != nil && there.UsedBy != "" && r.Owns() {
-		r.err = fmt.Errorf("table %s has the feed or link %s at cluster %s: first run pegasus link rm %[2]s there", m.Name, there.UsedBy, r.Remote)
+	if peerCopy := tablesByKey(r.recentPeerCatalog())[m.Key].Copy; peerCopy != nil && peerCopy.UsedBy != "" && r.Owns() {
+		r.err = fmt.Errorf("table %s has the feed or link %s at cluster %s: first run pegasus link rm %[2]s there", m.Name, peerCopy.UsedBy, r.Remote)
 	}
 }
 
@@ -145,8 +151,8 @@ func (r *recorder) recordMember(m *Member, t, after *Table) {
 		r.next.removeMember(m.Key)
 		if m.inCatalog() {
 			r.next.Dropped = append(r.next.Dropped, m.TableIdentity)
-			if k := r.pairLink(t); k != nil && k.IsActiveSource() && !k.HasFencedPeer() {
-				r.next.LastDrop = r.Revision + 1 // no later than the revision of this change
+			if k := r.pairLink(t); k != nil && k.IsActiveSource() && !k.HasFencedPeer() { // the peer could fail over by this link
+				r.next.UnconfirmedDrop = r.Revision + 1 // no later than the revision of this change
 			}
 			r.noteChange("drop table %s", t.Name)
 		}
@@ -155,17 +161,18 @@ func (r *recorder) recordMember(m *Member, t, after *Table) {
 	case !r.Covers(after.Name):
 		r.err = fmt.Errorf("cannot rename table %s: pair %s excludes the name %s: choose another, or first exclude the table and remove its link",
 			t.Name, r.Name, after.Name)
-	case r.Alone && r.Owns() && m.Joining && (r.pairLink(t) == nil && m.Home != r.State.Site || writtenElsewhere(t)):
-		// That cluster would go on writing under the old name, which a new table here could take.
+	case r.TookOverByFailover && r.Owns() && m.Joining && (r.pairLink(t) == nil && m.AddedBy != r.State.Site || writtenElsewhere(t)):
+		// The table is the lost cluster's and has no link yet, or its writes are still there. That cluster would go on
+		// writing under the old name, which a new table here could take.
 		r.err = fmt.Errorf("cannot rename table %s: the failover has left it out, so cluster %s may still be its writer: "+
 			"wait for that cluster, or first run pegasus site failover --link %s", t.Name, r.Remote, m.Link)
 	default:
-		r.freeName(after.Name)
-		r.next.memberByKey(m.Key).Name, r.next.memberByKey(m.Key).Renamed = after.Name, m.Joining
+		r.requireFreeName(after.Name)
+		r.next.memberByKey(m.Key).Name, r.next.memberByKey(m.Key).RenameUnconfirmed = after.Name, m.Joining
 		r.noteChange("rename table %s to %s", t.Name, after.Name)
 	}
 	if after.Replicas != t.Replicas { // the operator's count stays
-		r.next.memberByKey(m.Key).Short = false
+		r.next.memberByKey(m.Key).LacksReplicas = false
 	}
 	if !maps.Equal(t.Envs, after.Envs) {
 		r.recordEnvs(m, sharedEnvs(t.Envs), sharedEnvs(after.Envs))
@@ -178,7 +185,7 @@ func (r *recorder) recordEnvs(m *Member, before, after map[string]string) {
 	if len(allowedUsers(after)) == 0 {
 		r.recordRemovedUserList(m, allowedUsers(before))
 	} else if r.recordAllowedUsers(m, allowedUsers(before), allowedUsers(after)) {
-		before[access.AllowedUsersEnv] = after[access.AllowedUsersEnv]
+		before[access.AllowedUsersEnv] = after[access.AllowedUsersEnv] // so the loops below find no change in it
 	}
 	for _, env := range sortedKeys(before) {
 		if _, kept := after[env]; !kept {
@@ -193,14 +200,14 @@ func (r *recorder) recordEnvs(m *Member, before, after map[string]string) {
 }
 
 // recordAllowedUsers records the revocations in a change of a table's allowed users, and reports whether the change
-// adds no user.
+// removes some users and adds none. access.Nobody only stands in for an empty list.
 func (r *recorder) recordAllowedUsers(m *Member, before, after []string) (onlyRevokes bool) {
-	if len(before) == 0 {
-		r.revoke(r.next, unlistedRight(m.Key))
+	if len(before) == 0 { // a first list ends the access of those who only have a grant
+		r.revoke(r.next, accessByGrantRight(m.Key))
 	}
 	removed := without(before, after)
 	for _, user := range removed {
-		r.revoke(r.next, listedRight(m.Key, user))
+		r.revoke(r.next, allowedUserRight(m.Key, user))
 	}
 	return len(removed) > 0 && len(without(after, append(before, access.Nobody))) == 0
 }
@@ -213,7 +220,7 @@ func (r *recorder) recordRemovedUserList(m *Member, before []string) {
 		return user != access.Nobody && !(r.granted(user, access.Read, m.Name) && r.granted(user, access.Write, m.Name))
 	})
 	for _, user := range users {
-		r.revoke(r.next, listedRight(m.Key, user))
+		r.revoke(r.next, allowedUserRight(m.Key, user))
 	}
 	if len(users) > 0 {
 		r.noteChange("take %.100s off the allowed users of table %s", strings.Join(users, ", "), m.Name)
@@ -242,13 +249,13 @@ func (r *recorder) recordPolicy() {
 	for _, t := range without(r.Policy.Tokens, r.After.Policy.Tokens) {
 		r.revoke(r.next, tokenRight(t))
 	}
-	for _, c := range without(after.Revoked, before.Revoked) {
+	for _, c := range without(after.Revoked, before.Revoked) { // certificates
 		r.revoke(r.next, certificateRight(c))
 	}
-	for _, user := range r.Unlisted {
-		r.revoke(r.next, listedRight("", user))
+	for _, user := range r.UnlistedUsers {
+		r.revoke(r.next, allowedUserRight("", user))
 	}
-	for _, name := range r.Principals {
+	for _, name := range r.RevokedPrincipals {
 		r.revoke(r.next, principalRight(name))
 	}
 }
@@ -258,17 +265,18 @@ func (r *recorder) recordPolicy() {
 func (r *recorder) recordSchedulesAndFeeds() {
 	before, after := r.localSettings(&r.PairPart), r.After.localSettings(&r.PairPart)
 	for _, name := range sortedKeys(r.Settings) {
-		if after[name] == nil && (before[name] != nil && r.isShared(name) || before[name] == nil && name == SchedulePrefix+r.Removed) {
+		ranHere := before[name] != nil
+		if after[name] == nil && (ranHere && r.followsCatalog(name) || !ranHere && name == SchedulePrefix+r.RemovedSchedule) {
 			r.next.deleteSetting(name)
 			r.noteChange("remove %s", name)
 		}
 	}
 	for _, name := range sortedKeys(after) {
-		switch v, shared := r.Settings[name]; {
+		switch setting, inCatalog := r.Settings[name]; {
 		case bytes.Equal(before[name], after[name]):
-		case bytes.Equal(v.Value, after[name]): // it has got a folder
-			r.next.Applied[name] = appliedOf(v)
-		case shared || before[name] == nil && !r.isStandby():
+		case bytes.Equal(setting.Value, after[name]): // it now matches the catalog, as when an operator has given a schedule its folder
+			r.next.AppliedSettings[name] = appliedOf(setting)
+		case inCatalog || before[name] == nil && !r.isStandby(): // the catalog's has changed, or a new one is not a standby's own
 			r.next.putSetting(name, after[name])
 			r.noteChange("set %s", name)
 		}
@@ -276,4 +284,4 @@ func (r *recorder) recordSchedulesAndFeeds() {
 }
 
 // isStandby reports whether this cluster neither owns the catalog, nor is about to.
-func (s *Site) isStandby() bool { return s.Term != 0 && !s.Owns() && !s.writesAllTables() }
+func (s *Site) isStandby() bool { return s.hasBegun() && !s.Owns() && !s.writesAllTables() }

@@ -18,7 +18,8 @@ const maxHistory = 500
 // the history.
 func (s *Site) revise(next *State) {
 	last, history := next.Revision, slices.Clone(next.History)
-	if next.Revision = s.Now.UnixMilli(); next.Revision <= last { // a clock was ahead: a step of one would repeat lost revisions
+	if next.Revision = s.Now.UnixMilli(); next.Revision <= last {
+		// A clock was ahead. The time's low bits vary the step, because a step of one would repeat lost revisions.
 		next.Revision = last + 1 + next.Revision&1023
 	}
 	if len(history) == 0 {
@@ -57,7 +58,9 @@ func (s *Site) beginTerm(next *State) {
 // a start on old disks: that revision is above the owner's, or in a gap of its history.
 func hasLostRevision(owner *admin.CatalogState, received int64) bool {
 	rest := historySince(owner, received)
-	return received > owner.Revision || len(rest) > 0 && len(rest) < len(owner.History) && received < rest[0].First
+	hasRangeBefore := len(rest) < len(owner.History)
+	hasRangeAfter := len(rest) > 0 && received < rest[0].First
+	return received > owner.Revision || hasRangeBefore && hasRangeAfter
 }
 
 // historySince returns an owner's history without the ranges before a revision that the other cluster has received.

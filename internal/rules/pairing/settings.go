@@ -20,7 +20,8 @@ const (
 	feedPrefix     = "feed "
 )
 
-// appliedSetting identifies the admin.CatalogSetting that a schedule or feed was made from.
+// appliedSetting identifies the admin.CatalogSetting that a schedule or feed here was made from. Key tells a feed from an
+// earlier one with its name, which must be removed first.
 type appliedSetting struct {
 	Key  string `json:"key,omitempty"`
 	Hash string `json:"hash"`
@@ -34,15 +35,15 @@ func (s *State) putSetting(name string, value json.RawMessage) {
 	if strings.HasPrefix(name, feedPrefix) {
 		v.Key = cmp.Or(s.Settings[name].Key, fmt.Sprintf("%s-%d", s.Site, s.Revision))
 	}
-	s.Settings[name], s.Applied[name] = v, appliedOf(v)
+	s.Settings[name], s.AppliedSettings[name] = v, appliedOf(v)
 }
 
-// isShared reports whether the schedule or feed with a name here is the catalog's, and not this cluster's own.
-func (s *State) isShared(name string) bool { _, is := s.Applied[name]; return is }
+// followsCatalog reports whether the schedule or feed with a name here is the catalog's, and not this cluster's own.
+func (s *State) followsCatalog(name string) bool { _, is := s.AppliedSettings[name]; return is }
 
 func (s *State) deleteSetting(name string) {
 	delete(s.Settings, name)
-	delete(s.Applied, name)
+	delete(s.AppliedSettings, name)
 }
 
 // localSettings returns the values that this cluster's schedules and feeds would have in a pair's catalog.
@@ -54,8 +55,8 @@ func (s *Site) localSettings(pair *admin.PairPart) map[string]json.RawMessage {
 		}
 	}
 	for name, feed := range s.Feeds {
-		feed.Snapshot = false
-		if pair.Covers(feed.Table) { // a resync sets it, and Spec has the operator's choice
+		feed.Snapshot = false // a resync sets it at one cluster, and Spec has the operator's choice
+		if pair.Covers(feed.Table) {
 			all[feedPrefix+name] = encode(feed)
 		}
 	}
@@ -77,6 +78,7 @@ type spec map[string]json.RawMessage
 // folderKeys has the key of the storage URL, by the kinds of job whose schedules are shared.
 var folderKeys = map[string]string{"backup": "to", "rehearsal": "from"}
 
+// localKeys are the keys of a spec that belong to one site.
 var localKeys = []string{"to", "from", "bytes_per_second", "replicas"}
 
 // decode returns the zero value for anything but a T. Jobs check their specs.
@@ -86,7 +88,7 @@ func decode[T any](raw json.RawMessage) (v T) {
 }
 
 // shareSchedule returns the part of a schedule that the catalog has: without its folder, its limits and the tables
-// outside the pair. It returns nil if the schedule is about no table of the pair.
+// outside the pair. It returns nil if the schedule's kind is not shared, or it names only tables outside the pair.
 func shareSchedule(pair *admin.PairPart, c *job.Schedule) *sharedSchedule {
 	shared := &sharedSchedule{Kind: c.Kind, Cron: c.Cron, Paused: c.Paused, Spec: decode[spec](c.Spec), Folder: folderKeys[c.Kind]}
 	named := decode[[]string](shared.Spec["tables"])
@@ -120,11 +122,12 @@ func (s *Site) localSchedule(name string, shared sharedSchedule) (*job.Schedule,
 			next[key] = own[key]
 		}
 	}
-	if tables := decode[[]string](next["tables"]); len(tables) > 0 {
+	if tables := decode[[]string](next["tables"]); len(tables) > 0 { // an empty list means all tables
 		excluded := filter(decode[[]string](own["tables"]), func(table string) bool { return !s.Covers(table) })
 		next["tables"] = encode(append(tables, excluded...))
 	}
 	folder := decode[string](next[shared.Folder])
+	// A restore test defaults to the folder of the backup schedule that it tests.
 	if tested := s.Schedules[decode[string](next["schedule"])]; folder == "" && tested != nil {
 		folder = decode[string](decode[spec](tested.Spec)["to"])
 	}
@@ -137,12 +140,12 @@ func (s *Site) localSchedule(name string, shared sharedSchedule) (*job.Schedule,
 
 // removalSteps removes the schedules and feeds that the catalog no longer has.
 func (s *Site) removalSteps() (steps []Step) {
-	for _, name := range sortedKeys(s.Applied) {
-		if v, wanted := s.Settings[name]; wanted && v.Key == s.Applied[name].Key {
+	for _, name := range sortedKeys(s.AppliedSettings) {
+		if v, wanted := s.Settings[name]; wanted && v.Key == s.AppliedSettings[name].Key {
 			continue
 		}
 		steps = append(steps, Step{Name: "remove " + name, Run: func(c Cluster, next *State) error {
-			delete(next.Applied, name)
+			delete(next.AppliedSettings, name)
 			if feed, is := strings.CutPrefix(name, feedPrefix); is {
 				c.RemoveFeed(feed)
 			} else {
@@ -158,15 +161,17 @@ func (s *Site) removalSteps() (steps []Step) {
 func (s *Site) settingSteps() (steps []Step) {
 	for _, name := range sortedKeys(s.Settings) {
 		v := s.Settings[name]
-		if old, had := s.Applied[name]; old == appliedOf(v) || had && old.Key != v.Key {
+		old, had := s.AppliedSettings[name]
+		awaitsRemoval := had && old.Key != v.Key // see removalSteps
+		if old == appliedOf(v) || awaitsRemoval {
 			continue
 		}
 		schedule, isSchedule := strings.CutPrefix(name, SchedulePrefix)
-		steps = append(steps, Step{Name: "run " + name, Slow: isSchedule, Run: func(c Cluster, next *State) error {
-			if exists := s.Schedules[schedule] != nil || s.Feeds[strings.TrimPrefix(name, feedPrefix)].Name != ""; exists && !s.isShared(name) {
+		steps = append(steps, Step{Name: "run " + name, NeedsFolderTest: isSchedule, Run: func(c Cluster, next *State) error {
+			if exists := s.Schedules[schedule] != nil || s.Feeds[strings.TrimPrefix(name, feedPrefix)].Name != ""; exists && !s.followsCatalog(name) {
 				return fmt.Errorf("it has a %s of its own: remove that, or give it another name", name)
 			}
-			next.Applied[name] = appliedOf(v)
+			next.AppliedSettings[name] = appliedOf(v)
 			if !isSchedule {
 				return s.putFeed(c, decode[admin.FeedPart](v.Value))
 			}

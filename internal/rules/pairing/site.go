@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
-// Site is what one cluster knows at one moment. Its methods change nothing in it.
+// Site is what one cluster knows at one moment. Its methods change nothing in it. A member is a table of the pair.
 type Site struct {
 	*State
 	ClusterID, RemoteID uint8
@@ -26,14 +26,14 @@ type Site struct {
 	Schedules map[string]*job.Schedule
 	Feeds     map[string]admin.FeedPart
 
-	// Replicas is the count that a copy should get. Nodes counts those that the cluster has or had, and
+	// Replicas is the count that a copy should get. Nodes counts the nodes that the cluster has or had, and
 	// OpenNodes those that are neither removed nor draining.
 	Replicas, Nodes, OpenNodes int32
 
-	// Peer is the other cluster's last answer, nil if there was none. Asked is when that was requested,
+	// LastPeerCatalog is the other cluster's last answer, nil if there was none. PeerAskedAt is when that was requested,
 	// or else when this leader began.
-	Peer  *admin.Catalog
-	Asked time.Time
+	LastPeerCatalog *admin.Catalog
+	PeerAskedAt     time.Time
 	// PeerError says why the last request has failed, "" if it has not.
 	PeerError string
 	// Rejected is set if the other cluster has refused that request.
@@ -41,10 +41,10 @@ type Site struct {
 	// Failures says why steps have failed, by their names.
 	Failures map[string]string
 
-	// Current reports whether a link's copy here is complete and recent, so that it could take over.
-	Current func(*linkrole.Link) bool
-	// Drained reports whether no more rows are expected by a link whose source has dropped its table.
-	Drained func(*linkrole.Link) bool
+	// CopyIsCurrent reports whether a link's copy here is complete and recent, so that it could take over.
+	CopyIsCurrent func(*linkrole.Link) bool
+	// LinkIsDrained reports whether no more rows are expected by a link whose source has dropped its table.
+	LinkIsDrained func(*linkrole.Link) bool
 }
 
 // Table is a table of this cluster.
@@ -53,8 +53,8 @@ type Table struct {
 	Links           linkrole.Links
 	ReadOnly        string
 	Replicas        int32
-	// Lapsed is set if this cluster is its writer, and lacks a write lease.
-	Lapsed bool
+	// LeaseLapsed is set if this cluster is its writer, and lacks a write lease.
+	LeaseLapsed bool
 	// Recalled is set by the change that brings the table back, or that ends its restore.
 	Recalled bool
 }
@@ -68,17 +68,18 @@ const (
 	takeoverDelay = 10 * time.Second
 )
 
-// recentPeer returns the other cluster's catalog, or nil if that was not read within answerLifetime.
-func (s *Site) recentPeer() *admin.Catalog {
-	if s.Now.Sub(s.Asked) > answerLifetime {
+// recentPeerCatalog returns the other cluster's catalog, or nil if that was not read within answerLifetime.
+func (s *Site) recentPeerCatalog() *admin.Catalog {
+	if s.Now.Sub(s.PeerAskedAt) > answerLifetime {
 		return nil
 	}
-	return s.Peer
+	return s.LastPeerCatalog
 }
 
-// agreeingPeer is recentPeer, but nil unless both clusters have the same settings for the pair.
-func (s *Site) agreeingPeer() *admin.Catalog {
-	if peer := s.recentPeer(); peer != nil && peer.Terms == s.Terms {
+// compatiblePeerCatalog is recentPeerCatalog, but nil unless both clusters have the same settings for the pair, whose
+// hash is Terms.
+func (s *Site) compatiblePeerCatalog() *admin.Catalog {
+	if peer := s.recentPeerCatalog(); peer != nil && peer.Terms == s.Terms {
 		return peer
 	}
 	return nil
@@ -129,7 +130,8 @@ func sharedEnvs(envs map[string]string) map[string]string {
 	return shared
 }
 
-// routeOf reads a link's route from its entry in the links file.
+// routeOf reads a link's source and topics from its entry in the links file. By default, the source is the end that the
+// file lets write.
 func (s *Site) routeOf(k *linkrole.Link) *admin.LinkRouting {
 	route := &admin.LinkRouting{From: s.Site}
 	if k.ReadOnly != "" {
@@ -145,24 +147,24 @@ func (s *Site) Catalog() *admin.Catalog {
 	c := &admin.Catalog{
 		CatalogState: s.CatalogState, Terms: s.Terms, Fences: s.hasFencedPeer(), Tables: []admin.CatalogTable{},
 		Policy: SharedPolicy(&s.PairPart, s.Policy), Settled: s.isSettled(plan), Problems: s.problems(plan),
-		Recovers: s.Term == 0 && len(s.Adopt) > 0,
+		Recovers: !s.hasBegun() && len(s.AdoptableTables) > 0, // it has lost the pair, and an operator has confirmed its tables
 	}
-	if s.recentPeer() == nil && s.PeerError != "" {
-		c.Problems = append(c.Problems, s.peerSilence())
+	if s.recentPeerCatalog() == nil && s.PeerError != "" {
+		c.Problems = append(c.Problems, s.peerSilenceText())
 	}
 	for _, m := range s.Members {
 		if m.inCatalog() || s.offers(m) {
 			c.Tables = append(c.Tables, admin.CatalogTable{
-				TableIdentity: m.TableIdentity, Name: m.Name, Home: m.Home, Joining: m.Joining, Offered: m.Stray, Copy: s.copyOf(s.Tables[m.ID]),
+				TableIdentity: m.TableIdentity, Name: m.Name, Home: m.AddedBy, Joining: m.Joining, Offered: m.UnknownToOwner, Copy: s.describeTable(s.Tables[m.ID]),
 			})
 		}
 	}
 	return c
 }
 
-// copyOf describes a table here to the other cluster: its shared envs, its link, and any link or feed outside the pair
-// that uses it. It returns nil for a nil table.
-func (s *Site) copyOf(t *Table) *admin.TableCopy {
+// describeTable describes a table here to the other cluster: its shared envs, its link, and any link or feed outside the
+// pair that uses it. It returns nil for a nil table.
+func (s *Site) describeTable(t *Table) *admin.TableCopy {
 	if t == nil {
 		return nil
 	}
@@ -177,12 +179,15 @@ func (s *Site) copyOf(t *Table) *admin.TableCopy {
 		}
 	}
 	for name, feed := range s.Feeds {
-		if feed.Table == t.Name && !s.isShared(feedPrefix+name) {
-			c.UsedBy = max(c.UsedBy, name)
+		if feed.Table == t.Name && !s.followsCatalog(feedPrefix+name) {
+			c.UsedBy = max(c.UsedBy, name) // one name is enough, and the order of the map must not choose it
 		}
 	}
 	return &c
 }
+
+// isLinked reports whether the cluster whose catalog has an entry has created the table, and its end of the table's link.
+func isLinked(entry admin.CatalogTable) bool { return entry.Copy != nil && entry.Copy.Route != nil }
 
 // tablesByKey returns the tables of a catalog by key. c may be nil.
 func tablesByKey(c *admin.Catalog) map[string]admin.CatalogTable {

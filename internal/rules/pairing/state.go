@@ -15,41 +15,44 @@ type State struct {
 	admin.PairPart
 	admin.CatalogState
 	Members []Member `json:"members,omitempty"`
-	// Former has the latest members that were dropped here. A revocation must reach them, as they can be recalled.
-	Former []formerMember `json:"former,omitempty"`
-	// Applied has the Settings that are in effect here.
-	Applied map[string]appliedSetting `json:"applied,omitempty"`
-	// Adopt has the ids of the tables here that may still become copies; see admin.LinkSet.Adopt.
-	Adopt []int32 `json:"adopt,omitempty"`
-	// Alone is set from a takeover by a failover, until the other cluster follows.
-	Alone bool `json:"alone,omitempty"`
-	// LastDrop is the revision of the latest drop of a table that the other cluster could fail over, until it has that.
-	LastDrop int64 `json:"last_drop,omitempty"`
-	// Delivered is the number of this cluster's latest revocation that the other one has confirmed.
-	Delivered int64 `json:"delivered,omitempty"`
+	// FormerMembers has the latest members that were dropped here. A revocation must reach them, as they can be recalled.
+	FormerMembers []formerMember `json:"former,omitempty"`
+	// AppliedSettings has the Settings that are in effect here.
+	AppliedSettings map[string]appliedSetting `json:"applied,omitempty"`
+	// AdoptableTables has the ids of the tables here that may still become copies; see admin.LinkSet.Adopt.
+	AdoptableTables []int32 `json:"adopt,omitempty"`
+	// TookOverByFailover is set from a takeover by a failover, until the other cluster follows this owner.
+	TookOverByFailover bool `json:"alone,omitempty"`
+	// UnconfirmedDrop is the revision of the latest drop of a table that the other cluster could fail over. It is 0 once
+	// that cluster has applied the revision.
+	UnconfirmedDrop int64 `json:"last_drop,omitempty"`
+	// ConfirmedRevocation is the number of this cluster's latest revocation that the other one has confirmed.
+	ConfirmedRevocation int64 `json:"delivered,omitempty"`
 }
 
-// Member is a table of the pair.
+// Member is a table of the pair. Its Key identifies it at both clusters.
 type Member struct {
 	admin.TableIdentity
-	Name string `json:"name"` // in the catalog; the table here may have yet to be renamed
-	Home string `json:"home"` // the cluster that had it first
-	ID   int32  `json:"id"`   // of the table here, 0 = there is none yet
-	// Copied is set if the pair has created the table here, so that it never had rows of its own.
-	Copied bool `json:"copied,omitempty"`
-	// Short is set if the copy was created with too few replicas, until it has them or an operator sets its count.
-	Short bool `json:"short,omitempty"`
+	Name    string `json:"name"` // in the catalog; the table here may have yet to be renamed
+	AddedBy string `json:"home"` // the cluster that had it first
+	ID      int32  `json:"id"`   // of the table here, 0 = there is none yet
+	// CreatedAsCopy is set if the pair has created the table here, so that it never had rows of its own.
+	CreatedAsCopy bool `json:"copied,omitempty"`
+	// LacksReplicas is set if the copy was created with too few replicas, until it has them or an operator sets its count.
+	LacksReplicas bool `json:"short,omitempty"`
 	// Joining is set until the table takes part in failovers (P4).
 	Joining bool `json:"joining,omitempty"`
-	// Orphaned is set while it is joining only because its writer has lost or dropped it. Only a failover of its link opens it.
-	Orphaned bool `json:"orphaned,omitempty"`
-	// Renamed is set if it got its name while joining, until the other cluster has that name. See LeaseEnd.
-	Renamed bool `json:"renamed,omitempty"`
-	// Dropping is set once the owner has dropped the table, and Stray while the owner's catalog has neither the table nor a record of its drop (P3).
-	Dropping bool `json:"dropping,omitempty"`
-	Stray    bool `json:"stray,omitempty"`
-	// Expanded is a hash of the settings and names from which its link was made, to notice a change.
-	Expanded string `json:"expanded,omitempty"`
+	// LostByWriter is set while it is joining only because its writer has lost or dropped it. Only a failover of its link
+	// opens it.
+	LostByWriter bool `json:"orphaned,omitempty"`
+	// RenameUnconfirmed is set if it got its name while joining, until the other cluster has that name. See LeaseEnd.
+	RenameUnconfirmed bool `json:"renamed,omitempty"`
+	// DroppedByOwner is set from the owner's drop of the table until its drop here.
+	DroppedByOwner bool `json:"dropping,omitempty"`
+	// UnknownToOwner is set while the owner's catalog has neither the table nor a record of its drop (P3).
+	UnknownToOwner bool `json:"stray,omitempty"`
+	// LinkInputHash is a hash of the settings and names from which its link was made, to notice a change.
+	LinkInputHash string `json:"expanded,omitempty"`
 }
 
 type formerMember struct {
@@ -57,27 +60,30 @@ type formerMember struct {
 	ID  int32  `json:"id"`
 }
 
-// Apart reports whether a failover of the pair leaves the table out.
-func (m *Member) Apart() bool { return m.Joining || m.Dropping || m.Stray }
+// LeftOutOfFailover reports whether a failover of the pair leaves the table out.
+func (m *Member) LeftOutOfFailover() bool { return m.Joining || m.DroppedByOwner || m.UnknownToOwner }
 
-// markOrphaned takes a protected table out of the pair's failovers, because its writer has lost or dropped it.
-func (m *Member) markOrphaned() {
+// markLostByWriter takes a protected table out of the pair's failovers, because its writer has lost or dropped it.
+func (m *Member) markLostByWriter() {
 	if !m.Joining {
-		m.Joining, m.Orphaned = true, true
+		m.Joining, m.LostByWriter = true, true
 	}
 }
 
+// hasTable reports whether this cluster has created its table of the member.
+func (m *Member) hasTable() bool { return m.ID != 0 }
+
 // inCatalog reports whether the owner's catalog has the table.
-func (m *Member) inCatalog() bool { return !m.Dropping && !m.Stray }
+func (m *Member) inCatalog() bool { return !m.DroppedByOwner && !m.UnknownToOwner }
 
 // Clone returns a copy that may be changed.
 func (s *State) Clone() *State {
 	c := *s
 	c.Members = slices.Clone(s.Members)
-	c.Adopt = slices.Clone(s.Adopt)
+	c.AdoptableTables = slices.Clone(s.AdoptableTables)
 	c.Dropped = slices.Clone(s.Dropped)
 	c.Pending, c.Unsent = slices.Clone(s.Pending), slices.Clone(s.Unsent)
-	c.Applied = cloneMap(s.Applied)
+	c.AppliedSettings = cloneMap(s.AppliedSettings)
 	c.Settings = cloneMap(s.Settings)
 	c.Revocations = cloneMap(s.Revocations)
 	c.Fenced = cloneMap(s.Fenced)
@@ -90,6 +96,9 @@ func cloneMap[V any](m map[string]V) map[string]V {
 	maps.Copy(c, m)
 	return c
 }
+
+// hasBegun reports whether this cluster knows of any owner, past or present.
+func (s *State) hasBegun() bool { return s.Term != 0 }
 
 // Owns reports whether this cluster takes itself for the catalog's owner.
 func (s *State) Owns() bool { return s.Owner == s.Site && !s.Resigned }
@@ -112,7 +121,8 @@ func (s *State) membersByID() map[int32]*Member {
 	return members
 }
 
-// Maintains reports whether a link is one of the pair. s may be nil.
+// Maintains reports whether a link is one of the pair: it leads to the other cluster, and its table is not excluded. s
+// may be nil.
 func (s *State) Maintains(k *admin.LinkPart) bool {
 	return s != nil && k.Remote == s.Remote && s.Covers(k.Table)
 }
@@ -131,7 +141,7 @@ func (s *State) memberByKey(key string) *Member {
 // table has or had as a member.
 func (s *State) keysOf(id int32) []string {
 	keys := []string{""}
-	for _, m := range filter(s.Former, func(m formerMember) bool { return m.ID == id }) {
+	for _, m := range filter(s.FormerMembers, func(m formerMember) bool { return m.ID == id }) {
 		keys = append(keys, m.Key)
 	}
 	if m := s.Member(id); m != nil {
@@ -140,10 +150,10 @@ func (s *State) keysOf(id int32) []string {
 	return keys
 }
 
-// removeMember removes a member, and keeps its key in Former if it has a table here.
+// removeMember removes a member, and keeps its key in FormerMembers if it has a table here.
 func (s *State) removeMember(key string) {
 	if id := s.memberByKey(key).ID; id != 0 {
-		s.Former = lastN(append(slices.Clip(s.Former), formerMember{key, id}), maxDropped)
+		s.FormerMembers = lastN(append(slices.Clip(s.FormerMembers), formerMember{key, id}), maxDropped)
 	}
 	s.Members = slices.DeleteFunc(s.Members, func(m Member) bool { return m.Key == key })
 }

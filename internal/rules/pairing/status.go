@@ -8,25 +8,29 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// s.Site names this cluster, and s.Remote the peer. Received is the other cluster's revision that a cluster has applied,
+// and Term is 0 until it knows of an owner. A member is a table of the pair, and is Joining until it takes part in
+// failovers.
+
 // maxProblems bounds those of one cluster.
 const maxProblems = 20
 
 // Status describes the pair for operators. It is InStep only if both clusters report the same owner and revision, and
 // neither has a step or a problem left.
 func (s *Site) Status() *admin.Pair {
-	plan, peer := s.Plan(), s.recentPeer()
+	plan, peer := s.Plan(), s.recentPeerCatalog()
 	out := &admin.Pair{
 		PairPart: s.PairPart, Refusal: s.Refusal(), PendingRevocations: s.pendingRevocations(), Pending: s.Pending, Unsent: s.Unsent,
 		Tables: s.tableStatuses(), Problems: append(s.problems(plan), s.disagreements()...),
 	}
-	if s.isReplaced() {
+	if s.isReplaced() { // the peer is linked with another cluster in place of this one
 		out.Owner = s.Remote
-	} else if s.Owns() || s.Owner == s.Remote && (peer == nil || s.peerOwns(peer)) {
+	} else if s.Owns() || s.Owner == s.Remote && (peer == nil || s.peerOwns(peer)) { // otherwise the catalog is moving
 		out.Owner = s.Owner
 	}
 	if peer == nil {
-		out.Unheard = s.peerSilence()
-		out.UnheardMS = max(1, s.Now.Sub(s.Asked).Milliseconds())
+		out.Unheard = s.peerSilenceText()
+		out.UnheardMS = max(1, s.Now.Sub(s.PeerAskedAt).Milliseconds())
 		out.Rejected = s.Rejected
 		return out
 	}
@@ -34,16 +38,17 @@ func (s *Site) Status() *admin.Pair {
 	confirmed := s.Received == peer.Revision
 	out.Pending = unconfirmedChanges(&peer.CatalogState, s.Received)
 	if s.Owns() {
-		out.Unsent = slices.Concat(peer.Unsent, out.Pending)
+		out.Unsent = slices.Concat(peer.Unsent, out.Pending) // what the peer changed as the owner, and this cluster never got
 		out.Pending, confirmed = unconfirmedChanges(&s.CatalogState, peer.Received), peer.Received == s.Revision
 	}
 	out.InStep = confirmed && out.Owner != "" && peer.Owner == s.Owner && peer.Term == s.Term && peer.Settled && s.isSettled(plan) && len(out.Problems) == 0
 	return out
 }
 
-// isSettled reports whether this cluster has nothing left to apply or to send.
+// isSettled reports whether this cluster has nothing left to apply or to send: no revocation, no table to offer for the
+// catalog, and no step but chores, without which the catalogs are equal too.
 func (s *Site) isSettled(plan []Step) bool {
-	return s.agreeingPeer() != nil && s.pendingRevocations() == 0 && !slices.ContainsFunc(s.Members, s.offers) &&
+	return s.compatiblePeerCatalog() != nil && s.pendingRevocations() == 0 && !slices.ContainsFunc(s.Members, s.offers) &&
 		!slices.ContainsFunc(plan, func(step Step) bool { return !step.Chore })
 }
 
@@ -58,12 +63,12 @@ func (s *Site) problems(plan []Step) (list []string) {
 		list = append(list, lack)
 	}
 	for _, m := range s.Members {
-		if t := s.Tables[m.ID]; m.Stray && s.pairLink(t) != nil {
+		if t := s.Tables[m.ID]; m.UnknownToOwner && s.pairLink(t) != nil {
 			list = append(list, fmt.Sprintf("cluster %s has lost table %s without dropping it: to keep the table, fail over to %s, also with --link %s; "+
 				"otherwise drop it there", s.Remote, t.Name, s.Site, m.Link))
 		}
 	}
-	if s.isStandby() && s.Received != 0 {
+	if s.isStandby() && s.Received != 0 { // before the owner's first catalog, any table may still become a member
 		for _, t := range s.tablesToEnrol(s.State) {
 			list = append(list, fmt.Sprintf("table %s is only at %s, and is unprotected until that cluster owns the catalog: "+
 				"switch over to it, or drop or exclude the table", t.Name, s.Site))
@@ -72,24 +77,25 @@ func (s *Site) problems(plan []Step) (list []string) {
 	return list[:min(len(list), maxProblems)]
 }
 
-// peerSilence tells an operator why this cluster has no recent catalog of the other.
-func (s *Site) peerSilence() string {
+// peerSilenceText tells an operator why this cluster has no recent catalog of the other.
+func (s *Site) peerSilenceText() string {
 	return fmt.Sprintf("cluster %s cannot read the catalog of %s: %s", s.Site, s.Remote, cmp.Or(s.PeerError, "it has not answered yet"))
 }
 
 // disagreements lists the problems that both clusters see.
 func (s *Site) disagreements() []string {
-	switch peer := s.recentPeer(); {
+	switch peer := s.recentPeerCatalog(); {
 	case peer == nil:
 	case peer.Terms != s.Terms:
 		return []string{"the clusters have different settings for the pair, so only revocations travel: repeat pegasus site pair"}
 	case s.Owns() && s.hasLostRevisions():
-		return []string{lostChanges(s.Site, s.Remote)}
+		return []string{lostChangesText(s.Site, s.Remote)}
 	case s.peerOwns(peer) && hasLostRevision(&peer.CatalogState, s.Received), peer.Term == 0 && s.Owner == s.Remote:
-		return []string{lostChanges(s.Remote, s.Site)}
-	case s.Term == 0 && peer.Owner == s.Site:
-		return []string{lostChanges(s.Site, s.Remote)}
-	case s.Owns() && s.Refusal() != "", s.mixedWriters() != "":
+		// The owner has lost some changes, or all.
+		return []string{lostChangesText(s.Remote, s.Site)}
+	case !s.hasBegun() && peer.Owner == s.Site: // this cluster was the owner, and has lost the whole catalog
+		return []string{lostChangesText(s.Site, s.Remote)}
+	case s.Owns() && s.Refusal() != "", s.mixedWritersText() != "":
 		return []string{s.Refusal()}
 	}
 	return nil
@@ -97,11 +103,11 @@ func (s *Site) disagreements() []string {
 
 // tableStatuses lists the pair's tables by name, each with the reason why a failover would not cover it, if any.
 func (s *Site) tableStatuses() []admin.PairTable {
-	list, peerTables := []admin.PairTable{}, tablesByKey(s.Peer)
+	list, peerTables := []admin.PairTable{}, tablesByKey(s.LastPeerCatalog)
 	for _, m := range s.Members {
 		if m.inCatalog() {
-			list = append(list, admin.PairTable{Name: m.Name, Link: m.Link, Unprotected: s.unprotected(&m, peerTables[m.Key])})
-		} else if m.Stray {
+			list = append(list, admin.PairTable{Name: m.Name, Link: m.Link, Unprotected: s.whyUnprotected(&m, peerTables[m.Key])})
+		} else if m.UnknownToOwner {
 			list = append(list, admin.PairTable{Name: m.Name, Unprotected: "cluster " + s.Remote + " does not have it"})
 		}
 	}
@@ -112,21 +118,22 @@ func (s *Site) tableStatuses() []admin.PairTable {
 	return list
 }
 
-// unprotected says why a failover would leave a member out, or returns "". there is its entry in the other cluster's
-// catalog.
-func (s *Site) unprotected(m *Member, there admin.CatalogTable) string {
+// whyUnprotected says why a failover would leave a member out, or returns "". peerEntry is its entry in the peer's catalog,
+// zero if that lacks it or was never read.
+func (s *Site) whyUnprotected(m *Member, peerEntry admin.CatalogTable) string {
+	peerHasAnswered := s.LastPeerCatalog != nil
 	switch t := s.Tables[m.ID]; {
 	case t == nil:
 		return "cluster " + s.Site + " has no copy yet"
-	case there.Copy == nil && (m.Joining || s.Peer != nil):
+	case peerEntry.Copy == nil && (m.Joining || peerHasAnswered): // without an answer, a table that has joined is taken to have one
 		return "cluster " + s.Remote + " has no copy yet"
-	case m.Orphaned && s.Owns() && !t.Links.Writer():
+	case m.LostByWriter && s.Owns() && !t.Links.Writer():
 		return "cluster " + s.Remote + " had lost or dropped it: to keep its rows, run pegasus site failover --force --link " + m.Link + " at " + s.Site
-	case s.pairLink(t) == nil || there.Copy != nil && there.Copy.Route == nil:
+	case s.pairLink(t) == nil || peerEntry.Copy != nil && !isLinked(peerEntry):
 		return "it is being linked"
 	case m.Joining && s.Owns() && !t.Links.Writer():
 		return "cluster " + s.Remote + " is still its writer"
-	case m.Joining || there.Joining:
+	case m.Joining || peerEntry.Joining:
 		return "its copy is not current yet: see pegasus link status"
 	}
 	return ""

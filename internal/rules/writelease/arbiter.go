@@ -8,6 +8,10 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// A cluster's report says whether it is the active source (Serving), has seen that its peer is not (Alone), has fenced
+// the peer off (Fencing), or has asked the witness for that (Claiming). A claim is a standby's request for an automatic
+// failover, and a promise the witness's stored agreement, before the standby has a failover id.
+
 // Ledger is the durable state of a witness; see docs/formats/witness.md.
 type Ledger struct {
 	ID     string             `json:"id"`
@@ -114,7 +118,8 @@ func (a *Arbiter) Answer(q *admin.WitnessQuery, now time.Time) (admin.WitnessAns
 		l.enrol()
 		l.applyFence()
 		l.recordStatus()
-		a.dirty, all = a.dirty || before != *l.record, append(all, l)
+		a.dirty = a.dirty || before != *l.record
+		all = append(all, l)
 		if l.Claim != nil {
 			claims = append(claims, l)
 		}
@@ -213,11 +218,12 @@ func (l *linkReport) recordStatus() {
 	l.own.activeSource = l.Serving
 	l.own.downReason = l.Down
 	l.own.reportedNoFence = l.own.reportedNoFence || l.isFromThisStart() && !l.Fencing && !l.Claiming
+	// The report repeats the stamp of a verdict, so its cluster has read its clock after that time of the witness.
 	if stamped := l.start.Add(millis(l.Stamp.MS)); l.isFromThisStart() && !stamped.Before(l.own.clockBoundAt) {
 		l.own.clockBound, l.own.clockBoundAt = time.UnixMicro(l.NewestMicros), stamped
 	}
-	first := l.record.Writer == 0 && l.peer.reportedAt.After(l.start) && !l.peer.activeSource
-	if l.Serving && (l.Alone || first) && l.record.Fenced != l.from.ID {
+	firstWriter := l.record.Writer == 0 && l.peer.reportedAt.After(l.start) && !l.peer.activeSource
+	if l.Serving && (l.Alone || firstWriter) && l.record.Fenced != l.from.ID {
 		l.record.Writer = l.from.ID
 	}
 }
@@ -233,15 +239,16 @@ func (l *linkReport) peerDown() string {
 // judgeClaims decides on the automatic failovers of one query, all or none. It agrees if the peer is lost here too, and
 // each loss is within its limit. It then stops granting the peer leases, and returns the largest loss.
 func (a *Arbiter) judgeClaims(claims []*linkReport) (lossMS int64, refused string) {
-	first, lost := claims[0], false
+	first, peerIsLost := claims[0], false
 	for _, l := range claims {
 		loss, why := l.loss()
 		if why != "" && refused == "" {
 			refused = fmt.Sprintf("link %s: %s", l.Link, why)
 		}
-		lossMS, lost = max(lossMS, loss.Milliseconds()+1), lost || l.peerDown() != "" || confirmsSilence(l.now.Sub(l.peer.reportedAt), millis(l.LeaseMS))
+		lossMS = max(lossMS, loss.Milliseconds()+1)
+		peerIsLost = peerIsLost || l.peerDown() != "" || confirmsSilence(l.now.Sub(l.peer.reportedAt), millis(l.LeaseMS))
 	}
-	if !lost && refused == "" {
+	if !peerIsLost && refused == "" {
 		refused = fmt.Sprintf("the witness heard from cluster %s %s ago", first.Peer.Name, first.now.Sub(first.peer.reportedAt).Round(time.Millisecond))
 	}
 	if refused != "" {

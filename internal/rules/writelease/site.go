@@ -164,7 +164,8 @@ func (s *Site) FromWitness(k Link, r *admin.WitnessReport, asked, now time.Time,
 	s.verdictAt = now
 	s.verdictEnrolment = r.Enrolment
 	s.queryErr = nil
-	if !k.OldPeer && now.Before(s.ownLeaseEnd) && now.Round(0).Before(s.ownLeaseEnd) { // the monotonic clock stops during a suspend
+	// A renewal extends only a lease that is valid by both clocks: the monotonic one stops during a suspend.
+	if !k.OldPeer && now.Before(s.ownLeaseEnd) && now.Round(0).Before(s.ownLeaseEnd) {
 		s.verdict.LeaseMS = max(v.LeaseMS, v.RenewMS)
 	}
 	if s.verdict.LeaseMS > 0 && !s.contested && !k.TermsDiffer {
@@ -280,8 +281,9 @@ func (s *Site) Loss(k Link, recovery, now time.Time) (loss time.Duration, why st
 	if s.verdict.PeerMicros == 0 {
 		return 0, unknownLoss(k.Peer.Name)
 	}
-	ago := min(now.Sub(s.peerAskedAt), now.Sub(s.verdictAt)+millis(s.verdict.PeerSilentMS))
-	loss = max(0, time.UnixMicro(s.verdict.PeerMicros).Add(now.Sub(s.verdictAt)-ago+k.Length).Sub(recovery))
+	// The peer's last write is at most one lease after it last asked either grantor. PeerMicros is its clock at verdictAt.
+	sinceLastGrant := min(now.Sub(s.peerAskedAt), now.Sub(s.verdictAt)+millis(s.verdict.PeerSilentMS))
+	loss = max(0, time.UnixMicro(s.verdict.PeerMicros).Add(now.Sub(s.verdictAt)-sinceLastGrant+k.Length).Sub(recovery))
 	return loss, excessiveLoss(loss, k.MaxLoss)
 }
 

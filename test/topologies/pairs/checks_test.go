@@ -95,7 +95,7 @@ func (w *world) check() {
 				w.revoked[right] = [2]bool{true, true}
 			}
 		}
-		if v.Peer, v.Asked = s.other().view().Catalog(), w.now; v.Status().InStep && !maps.Equal(s.facts(), s.other().facts()) {
+		if v.LastPeerCatalog, v.PeerAskedAt = s.other().view().Catalog(), w.now; v.Status().InStep && !maps.Equal(s.facts(), s.other().facts()) {
 			w.fail("status: site %d calls %v and %v equal", s.id, s.facts(), s.other().facts())
 		}
 	}

@@ -213,10 +213,10 @@ func TestCheckersFindPlantedFaults(t *testing.T) {
 		history string
 		plant   func(*pairing.Site)
 	}{
-		"owners":   {"fail over at 2", onTables(func(t *pairing.Table) { t.Lapsed = false })},
+		"owners":   {"fail over at 2", onTables(func(t *pairing.Table) { t.LeaseLapsed = false })},
 		"writers":  {"create at 1; fail over at 2; create at 2", onTables(func(t *pairing.Table) { t.ReadOnly = "by hand" })},
 		"revoked":  {"fail over at 2; grant or revoke at 1", edit(func(s *pairing.State) { clear(s.Revocations) })},
-		"status":   {"add or remove a schedule and a feed at 1", edit(func(s *pairing.State) { clear(s.Settings); clear(s.Applied) })},
+		"status":   {"add or remove a schedule and a feed at 1", edit(func(s *pairing.State) { clear(s.Settings); clear(s.AppliedSettings) })},
 		"recovery": {"drop at 1", edit(func(s *pairing.State) { s.Dropped = nil })},
 		"lost":     {"set an env at 1; fail over at 2", edit(func(s *pairing.State) { s.Pending = nil })},
 	} {

@@ -86,15 +86,15 @@ func (s *site) linked(link string) *table {
 func (s *site) view() *pairing.Site {
 	v := &pairing.Site{
 		State: s.state, ClusterID: s.id, RemoteID: 3 - s.id, Now: s.w.now, Tables: map[int32]*pairing.Table{}, Policy: s.policy,
-		Schedules: s.schedules, Feeds: s.feeds, Peer: s.peer, Asked: s.asked,
-		Drained: func(*linkrole.Link) bool { return s.w.drained },
-		Current: func(k *linkrole.Link) bool {
+		Schedules: s.schedules, Feeds: s.feeds, LastPeerCatalog: s.peer, PeerAskedAt: s.asked,
+		LinkIsDrained: func(*linkrole.Link) bool { return s.w.drained },
+		CopyIsCurrent: func(k *linkrole.Link) bool {
 			t := s.linked(k.Name)
 			return t.rows != "" && s.other().linked(k.Name) != nil && t.plane.StopReason(k) == ""
 		},
 	}
 	for _, t := range s.tables {
-		v.Tables[t.ID] = &pairing.Table{TableCopy: t.TableCopy, Links: t.plane.Links, ReadOnly: t.readOnly, Lapsed: t.lapsed()}
+		v.Tables[t.ID] = &pairing.Table{TableCopy: t.TableCopy, Links: t.plane.Links, ReadOnly: t.readOnly, LeaseLapsed: t.lapsed()}
 	}
 	if s.w.plant != nil {
 		s.w.plant(v)

@@ -142,7 +142,7 @@ func (w *world) pass() {
 // joined lists the tables that the site commands act on.
 func (s *site) joined() (list []*table) {
 	for _, t := range s.tables {
-		if m := s.state.Member(t.ID); t.link() != nil && !m.Apart() {
+		if m := s.state.Member(t.ID); t.link() != nil && !m.LeftOutOfFailover() {
 			list = append(list, t)
 		}
 	}

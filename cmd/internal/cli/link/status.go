@@ -66,7 +66,7 @@ func (l statusList) Table() render.Table {
 
 // linkRemarks say what holds a side back, who paused it, and what went wrong last. They may be long, and have lines of their own.
 func linkRemarks(k admin.Link, s *admin.LinkSide) (list []string) {
-	if text := linkverdict.Throttled(s); text != "" {
+	if text := linkverdict.ThrottledText(s); text != "" {
 		list = append(list, text)
 	}
 	if s.Sync.TotalBytes > 0 {
@@ -203,7 +203,7 @@ func printStatus(ctx context.Context, a *app.App, c app.Cluster, name string) (h
 			if !slices.ContainsFunc(found[d.Near.Name], same) {
 				found[d.Near.Name] = append(found[d.Near.Name], f.API())
 			}
-			if f.Severity >= linkverdict.Warning && !f.OfStream { // the table shows those
+			if f.Severity >= linkverdict.Warning && !f.FromReports { // the table shows those
 				notes.Add(d.Near.Name, f.Summary)
 			}
 		}

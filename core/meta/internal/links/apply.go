@@ -26,31 +26,32 @@ type refusedFences struct {
 	final    bool     // some refusal stays, whatever the peers answer
 }
 
-// checkFences refuses an edit that could leave two writers.
-func (e *edit) checkFences(request linkrole.Edit) (r refusedFences, first error) {
+// checkFences ends the edit of each changed table, and refuses one that could leave two writers. Of several refusals, it
+// returns the first that no answer can lift, or else the last.
+func (e *edit) checkFences(request linkrole.Edit) (r refusedFences, refusal error) {
 	for _, id := range slices.Sorted(maps.Keys(e.roles)) {
 		t := e.rolesOf(id)
 		for _, err := range t.EndEdit(e.tx.TableLinks(id), request) {
 			if !r.final {
-				first, r.final = err, !err.AwaitsPeer
+				refusal, r.final = err, !err.AwaitsPeer
 			}
 			if err.AwaitsPeer {
 				r.awaiting = append(r.awaiting, err.Link)
 			}
 		}
-		e.adopt(id, t)
+		e.addTransitions(id, t)
 	}
-	return r, first
+	return r, refusal
 }
 
 // Apply adds, changes and removes links in one write. A strict fence may be removed only after its peer has
 // agreed, so while the edit lacks only such answers, Apply polls the peers and tries again. The operator's override,
 // q.RiskTwoWriters, counts only in the last attempt, so that every peer that answers releases its fence.
-func (s *Service) Apply(ctx context.Context, decide Caller, q *ApplyRequest) ([]admin.LinkChange, error) {
+func (s *Service) Apply(ctx context.Context, queue Caller, q *ApplyRequest) ([]admin.LinkChange, error) {
 	since, releasing := s.Now(), map[*linkrole.Session]bool{}
 	// The peers are asked to release a fence until Apply returns. This command runs after the edit's write,
 	// even if ctx has ended first.
-	defer decide(func(*Tx) error {
+	defer queue(func(*Tx) error {
 		for session := range releasing {
 			session.Releasing--
 		}
@@ -60,10 +61,10 @@ func (s *Service) Apply(ctx context.Context, decide Caller, q *ApplyRequest) ([]
 	defer cancel()
 	override := q.RiskTwoWriters
 	q.RiskTwoWriters = false
-	for pause := time.Duration(0); ; pause = releasePoll {
+	for pause := time.Duration(0); ; pause = releasePoll { // 0 only in the first attempt
 		var changes []admin.LinkChange
 		var refused refusedFences
-		ended := decide(func(tx *Tx) (err error) {
+		ended := queue(func(tx *Tx) (err error) {
 			changes, refused, err = tx.applyLinks(q, since)
 			for _, name := range refused.awaiting {
 				if session := tx.Leases.Session(name); !q.DryRun && !releasing[session] {
@@ -79,9 +80,12 @@ func (s *Service) Apply(ctx context.Context, decide Caller, q *ApplyRequest) ([]
 		case <-ctx.Done(): // the command may still write to changes and refused
 			return nil, timedOut(ctx)
 		}
-		answersCannotHelp := len(refused.awaiting) == 0 || refused.final && !override || override && q.DryRun && pause > 0
+		dryRunHasPolled := override && q.DryRun && pause > 0 // it releases no fence, so one round of polls is enough
+		answersCannotHelp := len(refused.awaiting) == 0 || refused.final && !override || dryRunHasPolled
 		if answersCannotHelp || s.AskPeer == nil || wake.Pause(asking, pause) != nil {
-			if !refused.final && len(refused.awaiting) == 0 || q.RiskTwoWriters == override {
+			fenceRefused := refused.final || len(refused.awaiting) > 0
+			overrideIsUnused := override && !q.RiskTwoWriters
+			if !fenceRefused || !overrideIsUnused {
 				return changes, err
 			}
 			q.RiskTwoWriters = true

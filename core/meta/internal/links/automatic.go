@@ -9,55 +9,58 @@ import (
 	"strings"
 	"time"
 
-	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/rules/writelease"
 )
+
+// This file decides on automatic failovers. In an admin.Automatic, Lost says why the writer counts as lost, Why what
+// prevents an automatic failover, and Unconfirmable why the witness could confirm none. Each is "" if there is no such
+// reason.
 
 // groupOf names the links that fail over together: those of one group, remote cluster and witness.
 func groupOf(k *Link) string {
 	return strings.TrimSuffix(k.Remote+"/"+k.Witness.Name+"/"+k.Group, "/")
 }
 
-// judge returns the state of a link's automatic failover by itself, nil if it has no witness. in is
+// judgeLink returns the state of a link's automatic failover by itself, nil if it has no witness. in is
 // its inbound side.
-func (ws *Witnesses) judge(k *Link, in *admin.LinkSide) *admin.Automatic {
+func (ws *Witnesses) judgeLink(k *Link, in *admin.LinkSide) *admin.Automatic {
 	if k.Witness == nil {
 		return nil
 	}
-	site := ws.leases.Site(k.Name)
-	terms := ws.leases.Terms(k)
+	lease := ws.leases.LeaseState(k.Name)
+	terms := ws.leases.LeaseLink(k)
 	now := ws.Now()
-	a := &admin.Automatic{Unconfirmable: site.WhyUnconfirmable(terms, now), WitnessFault: site.WitnessFault(terms, now)}
+	auto := &admin.Automatic{Unconfirmable: lease.WhyUnconfirmable(terms, now), WitnessFault: lease.WitnessFault(terms, now)}
 	switch {
 	case k.StoppedByFailover():
-		a.State, a.Why = admin.AutoFailedOver, "no further failover is automatic until pegasus site failback"
-		return a
-	case !k.MayFailOverAutomatically():
-		a.State, a.Why = admin.AutoLeased, site.WhyNoLease(terms, now)
-		if a.Why != "" {
-			a.State = admin.AutoNotReady
+		auto.State, auto.Why = admin.AutoFailedOver, "no further failover is automatic until pegasus site failback"
+		return auto
+	case !k.MayFailOverAutomatically(): // this is no standby, so only its lease from the witness matters
+		auto.State, auto.Why = admin.AutoLeased, lease.WhyNoLease(terms, now)
+		if auto.Why != "" {
+			auto.State = admin.AutoNotReady
 		}
-		return a
+		return auto
 	}
 	recovery, obstacle := ws.RecoveryPoint(k, in)
-	if a.Why = cmp.Or(terms.Disagreement(), a.Unconfirmable, obstacle, ws.monitor.RolesOf(k.TableID).FailoverObstacle(k)); a.Why == "" {
+	if auto.Why = cmp.Or(terms.Disagreement(), auto.Unconfirmable, obstacle, ws.monitor.RolesOf(k.TableID).FailoverObstacle(k)); auto.Why == "" {
 		var loss time.Duration
-		loss, a.Why = site.Loss(terms, recovery, now)
-		a.LossMS = loss.Milliseconds()
+		loss, auto.Why = lease.Loss(terms, recovery, now)
+		auto.LossMS = loss.Milliseconds()
 	}
-	a.Lost = site.WhyPeerIsLost(terms, now)
-	if a.Unconfirmable != "" && site.PeerIsSilent(terms, now) {
-		a.Lost = fmt.Sprintf("cluster %s has not been heard here for more than %s", k.Remote, terms.Length)
+	auto.Lost = lease.WhyPeerIsLost(terms, now)
+	if auto.Unconfirmable != "" && lease.PeerIsSilent(terms, now) { // without the witness, only the silence here is known
+		auto.Lost = fmt.Sprintf("cluster %s has not been heard here for more than %s", k.Remote, terms.Length)
 	}
-	ws.conclude(a, groupOf(k))
-	return a
+	ws.setState(auto, groupOf(k))
+	return auto
 }
 
-// conclude derives the state of a standby from Lost and Why.
-func (ws *Witnesses) conclude(a *admin.Automatic, group string) {
-	switch why := cmp.Or(a.Why, ws.failures[group]); {
+// setState derives the State of a standby from Lost and Why. Once the writer is lost, a failed job is an obstacle too.
+func (ws *Witnesses) setState(a *admin.Automatic, group string) {
+	switch why := cmp.Or(a.Why, ws.jobFailures[group]); {
 	case a.Lost != "" && why != "":
 		a.State, a.Why = admin.AutoRefused, why
 	case a.Lost != "":
@@ -87,8 +90,9 @@ func (ws *Witnesses) RecoveryPoint(k *Link, in *admin.LinkSide) (_ time.Time, ob
 	}
 	at := in.Reached
 	if p := ws.monitor.Point(k); p != nil {
-		// Only the witness may know that the writer has dropped the table.
-		if dropped := ws.monitor.planOf(k).optional && !ws.Unprotected(k); p.Apart != "" && !dropped {
+		// A consistent table must be at its group's cut; p.Apart says why it is not. A table that the writer has dropped
+		// need not be. It is optional although the pair still protects it, because only the witness knows of the drop.
+		if dropped := ws.monitor.planOf(k).optional && !ws.LeftOutByPair(k); p.Apart != "" && !dropped {
 			return time.Time{}, "the table is not at the cut of its group, because " + p.Apart
 		}
 		at = p.At
@@ -114,7 +118,7 @@ func (g *failoverGroup) tables() (names []string) {
 
 // wouldFailOver reports whether a link would fail over with its group.
 func (ws *Witnesses) wouldFailOver(k *Link) bool {
-	return k.MayFailOverAutomatically() && !ws.Unprotected(k)
+	return k.MayFailOverAutomatically() && !ws.LeftOutByPair(k)
 }
 
 // groups lists the groups of the links for which wanted holds.
@@ -132,23 +136,23 @@ func (ws *Witnesses) groups(wanted func(*Link) bool) (list []*failoverGroup) {
 // judgeGroup returns the state of a group's standby links: one lost table moves all, and one obstacle
 // stops all. obstacle is "" if only an earlier job has failed.
 func (ws *Witnesses) judgeGroup(g *failoverGroup) (all admin.Automatic, obstacle string) {
-	reported := ws.leases.reported(g)
+	stillAtWriter := ws.leases.withoutDroppedTables(g)
 	for _, k := range g.links {
 		var in *admin.LinkSide
 		if t := ws.Tables[k.TableID]; t != nil {
-			in = ws.monitor.Side(t, metaapi.SideIn, k.Name, 0, false)
+			in = ws.monitor.inboundStatus(t, k.Name)
 		}
-		a := ws.judge(k, in)
-		if a.Lost != "" && !slices.Contains(reported, k) {
+		a := ws.judgeLink(k, in)
+		if a.Lost != "" && !slices.Contains(stillAtWriter, k) { // the silence of a dropped table is no loss of the site
 			a.Lost = ""
 		}
 		all.Lost = cmp.Or(all.Lost, a.Lost)
-		if all.Why == "" && a.Why != "" && a.Why != ws.failures[g.name] {
+		if all.Why == "" && a.Why != "" && a.Why != ws.jobFailures[g.name] {
 			all.Why = "link " + k.Name + ": " + a.Why
 		}
 	}
 	obstacle = all.Why
-	ws.conclude(&all, g.name)
+	ws.setState(&all, g.name)
 	return all, obstacle
 }
 
@@ -159,11 +163,14 @@ type LostGroup struct {
 	Why   string
 }
 
-// Lost returns the groups whose writer is lost, and that nothing is known to keep from failing over.
-func (ws *Witnesses) Lost() (list []LostGroup) {
+// LostGroups returns the groups whose writer is lost, and that nothing is known to keep from failing over.
+func (ws *Witnesses) LostGroups() (list []LostGroup) {
+	writerIsLost := func(k *Link) bool {
+		return ws.leases.LeaseState(k.Name).WhyPeerIsLost(ws.leases.LeaseLink(k), ws.Now()) != ""
+	}
 	for _, g := range ws.groups(ws.wouldFailOver) {
-		if !slices.ContainsFunc(ws.leases.reported(g), func(k *Link) bool { return ws.leases.Site(k.Name).WhyPeerIsLost(ws.leases.Terms(k), ws.Now()) != "" }) {
-			delete(ws.failures, g.name)
+		if !slices.ContainsFunc(ws.leases.withoutDroppedTables(g), writerIsLost) {
+			delete(ws.jobFailures, g.name)
 		} else if a, obstacle := ws.judgeGroup(g); obstacle == "" {
 			lost := LostGroup{Group: g.name, Why: a.Lost}
 			for _, k := range g.links {
@@ -177,11 +184,11 @@ func (ws *Witnesses) Lost() (list []LostGroup) {
 
 // NoteFailedFailover shows why the job for a LostGroup has failed, until the site is no longer lost.
 func (s *Service) NoteFailedFailover(group, why string) {
-	s.Host.View(func(l *Leader) { l.Witnesses.failures[group] = why })
+	s.Host.View(func(l *Leader) { l.Witnesses.jobFailures[group] = why })
 }
 
-// claim is an automatic failover between its claim and its fence.
-type claim struct {
+// witnessClaim is a standby's request that the witness agree to an automatic failover. It lasts until the fence is stored.
+type witnessClaim struct {
 	call   *WitnessCall
 	group  string
 	tables []string
@@ -189,8 +196,8 @@ type claim struct {
 	sites  []*writelease.Site
 }
 
-// claim stops granting leases on the links of a lost group, and prepares the question to its witness.
-func (ws *Witnesses) claim(links []admin.FencedLink) (*claim, error) {
+// beginClaim stops granting leases on the links of a lost group, and prepares the request to its witness.
+func (ws *Witnesses) beginClaim(links []admin.FencedLink) (*witnessClaim, error) {
 	groups := ws.groups(func(k *Link) bool {
 		return k.MayFailOverAutomatically() && slices.ContainsFunc(links, func(f admin.FencedLink) bool { return f.Name == k.Name })
 	})
@@ -201,10 +208,10 @@ func (ws *Witnesses) claim(links []admin.FencedLink) (*claim, error) {
 	if a.Lost == "" || obstacle != "" {
 		return nil, fmt.Errorf("no automatic failover: %s", cmp.Or(obstacle, "the writer is heard again"))
 	}
-	c := &claim{call: ws.newCall(groups[0].links[0].Witness), group: groups[0].name, tables: groups[0].tables(), lost: a.Lost}
+	c := &witnessClaim{call: ws.newCall(groups[0].links[0].Witness), group: groups[0].name, tables: groups[0].tables(), lost: a.Lost}
 	for _, f := range links {
-		k, site := ws.Links[f.Name], ws.leases.Site(f.Name)
-		claimed := site.Claim(ws.leases.Terms(k), f.RecoveryPoint, ws.Now())
+		k, site := ws.Links[f.Name], ws.leases.LeaseState(f.Name)
+		claimed := site.Claim(ws.leases.LeaseLink(k), f.RecoveryPoint, ws.Now())
 		report := ws.report(k)
 		report.Claim = claimed
 		c.sites, c.call.query.Links = append(c.sites, site), append(c.call.query.Links, report)
@@ -212,8 +219,8 @@ func (ws *Witnesses) claim(links []admin.FencedLink) (*claim, error) {
 	return c, nil
 }
 
-// end resumes granting. The caller holds the control plane's lock.
-func (c *claim) end() {
+// end resumes granting leases. The caller holds the control plane's lock.
+func (c *witnessClaim) end() {
 	for _, site := range c.sites {
 		site.EndClaim()
 	}
@@ -231,10 +238,10 @@ type groupState struct {
 // steadyFor is how long readiness must last to be an event, so that elections do not fill the log.
 const steadyFor = 10 * time.Second
 
-// Reconcile judges the groups once a second, and records changes as events.
-// last returns the action of a group's newest event.
-func (ws *Witnesses) Reconcile(now time.Time, last func(group string) string, event func(kind, subject, action string, tables []string, format string, args ...any)) {
-	if now.Sub(ws.judged) < writelease.Every {
+// LogStateChanges judges the groups once a second, and records changes of their state as events.
+// loggedState returns the state in a group's newest event.
+func (ws *Witnesses) LogStateChanges(now time.Time, loggedState func(group string) string, event func(kind, subject, action string, tables []string, format string, args ...any)) {
+	if now.Sub(ws.judgedAt) < writelease.Every {
 		return
 	}
 	states := map[string]groupState{}
@@ -246,7 +253,7 @@ func (ws *Witnesses) Reconcile(now time.Time, last func(group string) string, ev
 		}
 		states[g.name] = state
 		switch steady := now.Sub(state.since) >= steadyFor; {
-		case last(g.name) == a.State:
+		case loggedState(g.name) == a.State:
 		case a.State == admin.AutoRefused:
 			event(WitnessEvent, g.name, a.State, g.tables(), "no automatic failover, although %s: %s", a.Lost, a.Why)
 		case a.State == admin.AutoNotReady && steady:
@@ -255,19 +262,19 @@ func (ws *Witnesses) Reconcile(now time.Time, last func(group string) string, ev
 			event(WitnessEvent, g.name, a.State, g.tables(), "a failover from cluster %s would be automatic", g.links[0].Remote)
 		}
 	}
-	ws.states, ws.judged = states, now
+	ws.states, ws.judgedAt = states, now
 }
 
-// status is judge, with what the other links of the group add.
+// status is judgeLink for the API. At a standby, it adds the loss and the obstacles of the link's group.
 func (ws *Witnesses) status(k *Link, in *admin.LinkSide) *admin.Automatic {
-	a := ws.judge(k, in)
+	a := ws.judgeLink(k, in)
 	if a != nil && k.MayFailOverAutomatically() {
 		group := ws.states[groupOf(k)]
-		if ws.Unprotected(k) {
+		if ws.LeftOutByPair(k) {
 			group.Why = "its table is not protected by the pair: see pegasus site status"
 		}
 		a.Lost, a.Why = cmp.Or(a.Lost, group.Lost), cmp.Or(a.Why, group.Why)
-		ws.conclude(a, groupOf(k))
+		ws.setState(a, groupOf(k))
 	}
 	return a
 }

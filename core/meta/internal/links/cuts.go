@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// A dropped table serves no clients, but its leaders keep publishing its standing streams until the
+// A dropped table serves no clients, but its leaders keep publishing its log archives until the
 // sinks have the whole log. The log ends with a cut, so that the final state can be restored as one
 // point in time. It must end soon after the drop: later, the name may be another table's.
 //
@@ -24,22 +24,23 @@ const (
 	finalCutEvery = 500 * time.Millisecond
 )
 
-// DrainProgress reports whether the sink has the whole log, and whether it has the final cut.
-func (lm *Monitor) DrainProgress(t *metaapi.Table, s *metaapi.Stream) (idle, cut bool) {
-	out := lm.Side(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
-	idle = out.States[metaapi.LinkRunning] == out.Partitions && out.BehindEntries == 0
-	return idle, !out.Reached.Before(time.Unix(t.DropUnix, 0).Add(FinalCutFrom))
+// DrainProgress reports how much of a dropped table's log has reached the sink of a stream.
+func (lm *Monitor) DrainProgress(t *metaapi.Table, s *metaapi.Stream) (hasWholeLog, hasFinalCut bool) {
+	out := lm.SideStatus(t, metaapi.SideOut, s.Name, t.PartitionCount, false)
+	hasWholeLog = out.States[metaapi.LinkRunning] == out.Partitions && out.BehindEntries == 0
+	return hasWholeLog, !out.Reached.Before(time.Unix(t.DropUnix, 0).Add(FinalCutFrom))
 }
 
-// wantsFinalCut reports whether a dropped table is to be cut now.
+// wantsFinalCut reports whether a dropped table is to be cut now, for a stream that still publishes its log: always until
+// FinalCutUntil, and then only if the sink has the whole log without a final cut.
 func (lm *Monitor) wantsFinalCut(t *metaapi.Table) bool {
 	age := lm.Now().Sub(time.Unix(t.DropUnix, 0))
 	if t.Status != metaapi.TableDropped || age < FinalCutFrom || age > LateCutUntil {
 		return false
 	}
 	return slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool {
-		idle, cut := lm.DrainProgress(t, &s)
-		return s.Draining && (age < FinalCutUntil || idle && !cut)
+		hasWholeLog, hasFinalCut := lm.DrainProgress(t, &s)
+		return s.Draining && (age < FinalCutUntil || hasWholeLog && !hasFinalCut)
 	})
 }
 
@@ -75,8 +76,9 @@ func (s *Service) CutTables() (list []checkpoint.Table) {
 	return list
 }
 
-// CutGroups lists the tables that are cut together for the links of a group. A link without a group is
-// listed once its switchover has asked for a cut. It is empty on members that do not lead.
+// CutGroups lists the tables that this source cuts together for the links of a group, at their shortest interval and with
+// their latest request for a cut. A link without a group forms its own, once its switchover has asked for a cut.
+// The list is empty on members that do not lead.
 func (s *Service) CutGroups() (list []checkpoint.Group) {
 	groups := map[string]checkpoint.Group{}
 	s.Host.View(func(l *Leader) {

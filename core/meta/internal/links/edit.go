@@ -36,25 +36,25 @@ func (s *Rows) LinkNames(table int32) (names []string) {
 
 // edit is a pending change of links: the resulting rows, and a description of the changes.
 type edit struct {
-	tx      *Tx
-	remotes map[string]*admin.Remote
-	links   map[string]*Link
-	touched map[int32]bool           // tables whose links change
-	fed     map[int32]*metaapi.Table // tables whose feeds change, with the changes applied
-	roles   map[int32]linkrole.Links // of the tables whose links have changed
-	changes []admin.LinkChange
-	last    uint32              // the highest number assigned; see number
-	removed []admin.RemovedLink // the new Env.RemovedLinks, nil if unchanged
+	tx            *Tx
+	remotes       map[string]*admin.Remote
+	links         map[string]*Link
+	changedTables map[int32]bool           // tables whose links change
+	withNewFeeds  map[int32]*metaapi.Table // tables whose feeds change, with the changes applied
+	roles         map[int32]linkrole.Links // of the tables whose links have changed
+	changes       []admin.LinkChange
+	lastNumber    uint32              // the highest stream generation or sync id assigned so far
+	removed       []admin.RemovedLink // the new Env.RemovedLinks, nil if unchanged
 }
 
 func (tx *Tx) editLinks() *edit {
 	return &edit{
-		tx: tx, remotes: maps.Clone(tx.Remotes), links: maps.Clone(tx.Links), touched: map[int32]bool{}, changes: []admin.LinkChange{},
-		fed: map[int32]*metaapi.Table{}, roles: map[int32]linkrole.Links{}, last: max(tx.LastGeneration(), tx.lastGeneration),
+		tx: tx, remotes: maps.Clone(tx.Remotes), links: maps.Clone(tx.Links), changedTables: map[int32]bool{}, changes: []admin.LinkChange{},
+		withNewFeeds: map[int32]*metaapi.Table{}, roles: map[int32]linkrole.Links{}, lastNumber: max(tx.LastGeneration(), tx.lastGeneration),
 	}
 }
 
-func (e *edit) note(kind, name, action, what string) {
+func (e *edit) listChange(kind, name, action, what string) {
 	e.changes = append(e.changes, admin.LinkChange{Kind: kind, Name: name, Action: action, What: what})
 }
 
@@ -139,7 +139,7 @@ func (e *edit) putLink(k *Link, request linkrole.Edit) error {
 	if old != nil && old.TableID != t.ID { // the link moves to another table, with its state
 		former := e.rolesOf(old.TableID)
 		former.Remove(k.Name)
-		e.adopt(old.TableID, former)
+		e.addTransitions(old.TableID, former)
 		roles.Links = append(slices.Clone(roles.Links), old)
 	}
 	if err := roles.Apply(k.LinkPart, t.ID, e.openFailover(t, k.Remote), request); err != nil {
@@ -147,39 +147,40 @@ func (e *edit) putLink(k *Link, request linkrole.Edit) error {
 	}
 	k = roles.Named(k.Name)
 	if old == nil {
-		e.resumeLost(t, k)
+		e.keepSyncAfterRebuild(t, k)
 		what := fmt.Sprintf("table %s, %s", k.Table, direction(k))
 		if !k.HoldsToken() {
 			what += "; read-only for clients here"
 		} else if k.HasFencedPeer() {
 			what += "; its failover continues, and the writes stay here"
 		}
-		e.note("link", k.Name, "add", what)
+		e.listChange("link", k.Name, "add", what)
 	} else if what := linkDifferences(old, k); what != "" {
-		e.note("link", k.Name, "change", what)
+		e.listChange("link", k.Name, "change", what)
 	} else {
-		return nil // an unchanged link ignores request.DecidedFor
+		return nil // an unchanged link makes no new decision to replace rows
 	}
-	if history, ok := request.DecidedFor[k.Name]; ok {
+	if history, ok := request.DecidedFor[k.Name]; ok { // on_existing lets the link replace rows, for that history of its source
 		roles.Decide(k.Name, history)
 	}
-	e.adopt(t.ID, roles)
+	e.addTransitions(t.ID, roles)
 	return nil
 }
 
-// resumeLost spares a link its initial sync if the table still receives that link, although the link has no row.
-// That happens only after a rebuild of the control plane. A paused link syncs anyway, because its source may be fenced off.
-func (e *edit) resumeLost(t *metaapi.Table, k *Link) {
+// keepSyncAfterRebuild spares a new link its initial sync if the table's descriptor still receives that link: the link
+// continues with the descriptor's sync ids (Seed). That happens only after a rebuild of the control plane, which loses
+// the rows of links. A paused link syncs anyway, because its source may be fenced off.
+func (e *edit) keepSyncAfterRebuild(t *metaapi.Table, k *Link) {
 	i := slices.IndexFunc(t.Inbound, func(in metaapi.Inbound) bool { return in.Link == k.Name && in.Cluster == e.RemoteID(k.Remote) })
 	if i >= 0 && k.Inbound != nil && e.tx.Links[k.Name] == nil && t.Inbound[i].Paused == "" {
 		k.SyncID, k.FirstSyncID = t.Inbound[i].Seed, t.Inbound[i].FirstSeed
 	}
 }
 
-// number returns a new sync number or stream generation, above all earlier ones.
-func (e *edit) number() int64 {
-	e.last = NextGeneration(e.last, e.tx.now)
-	return int64(e.last)
+// nextNumber returns a new sync id or stream generation, above all earlier ones.
+func (e *edit) nextNumber() int64 {
+	e.lastNumber = NextGeneration(e.lastNumber, e.tx.now)
+	return int64(e.lastNumber)
 }
 
 func (e *edit) checkLink(k *Link) error {
@@ -201,7 +202,7 @@ func (e *edit) checkLink(k *Link) error {
 	case k.RoleMS < 0 || k.RoleMS > linkrole.MaxLease.Milliseconds():
 		return invalid("link %q: write lease of %d ms, want 0 to %d", k.Name, k.RoleMS, linkrole.MaxLease.Milliseconds())
 	}
-	return e.checkWitness(k)
+	return e.checkFailoverSettings(k)
 }
 
 // CompactJSON normalizes JSON to the form that it has after being stored, so that it can be compared.
@@ -233,28 +234,28 @@ func direction(k *Link) string {
 }
 
 // linkDifferences describes the changes from k to n, or returns "".
-func linkDifferences(k, n *Link) string {
+func linkDifferences(old, next *Link) string {
 	var list []string
 	add := func(differs bool, what string) {
 		if differs {
 			list = append(list, what)
 		}
 	}
-	add(k.Table != n.Table || k.TableID != n.TableID, fmt.Sprintf("table %s, was %s", n.Table, k.Table))
-	add(direction(k) != direction(n), direction(n)+", was "+direction(k))
-	if a, b := k.Stream, n.Stream; a != nil && b != nil {
+	add(old.Table != next.Table || old.TableID != next.TableID, fmt.Sprintf("table %s, was %s", next.Table, old.Table))
+	add(direction(old) != direction(next), direction(next)+", was "+direction(old))
+	if a, b := old.Stream, next.Stream; a != nil && b != nil {
 		add(a.Name != b.Name, fmt.Sprintf("stream %s, was %s", b.Name, a.Name))
 		add(a.Name == b.Name && a.Carries != b.Carries, "the filter changes: the target will resync")
 		add(a.RetainBytes != b.RetainBytes || a.RetainSeconds != b.RetainSeconds, "log retention")
 		add(a.CutEveryMS != b.CutEveryMS, "interval of consistent cuts")
 	}
-	add(k.Token.SwitchoverState() != n.Token.SwitchoverState(), "from and to are swapped, but the writes stay: under a strict fence, move them with pegasus site switch")
-	add(k.WitnessEnrolment != n.WitnessEnrolment, "enrol the witness")
+	add(old.Token.SwitchoverState() != next.Token.SwitchoverState(), "from and to are swapped, but the writes stay: under a strict fence, move them with pegasus site switch")
+	add(old.WitnessEnrolment != next.WitnessEnrolment, "enrol the witness")
 	if len(list) == 0 {
 		settings := func(k *Link) []any {
 			return []any{k.Stream, k.Inbound, k.ReadOnly, k.RemoteTable, k.RoleMS, k.Spec, k.Group, k.Witness}
 		}
-		add(!same(settings(k), settings(n)), "settings")
+		add(!sameJSON(settings(old), settings(next)), "settings")
 	}
 	return strings.Join(list, "; ")
 }
@@ -262,12 +263,12 @@ func linkDifferences(k, n *Link) string {
 // finish derives the descriptors of the affected tables and, unless dryRun, stages all changes.
 func (e *edit) finish(dryRun bool) error {
 	var tables []*metaapi.Table
-	for _, id := range slices.Sorted(maps.Keys(e.touched)) {
+	for _, id := range slices.Sorted(maps.Keys(e.changedTables)) {
 		t := e.table(id)
 		if t == nil {
 			continue
 		}
-		next, err := e.derive(t)
+		next, err := e.deriveDescriptor(t)
 		if err != nil {
 			return err
 		}
@@ -301,13 +302,13 @@ func (e *edit) stage(tables []*metaapi.Table) {
 	for _, t := range tables {
 		old := tx.Tables[t.ID]
 		e.rolesOf(t.ID).BeginLeases(tx.TableLinks(t.ID), old.ReadOnly == "")
-		if !same(old, t) || tx.write.HasTable(t.ID) {
+		if !sameJSON(old, t) || tx.write.HasTable(t.ID) { // an earlier command of this write may have staged another descriptor
 			tx.write.PutTable(t)
 		}
 	}
-	if e.last != tx.LastGeneration() || e.removed != nil {
-		tx.write.PutRecords(e.last, e.removedLinks())
-		tx.lastGeneration = e.last
+	if e.lastNumber != tx.LastGeneration() || e.removed != nil {
+		tx.write.PutRecords(e.lastNumber, e.removedLinks())
+		tx.lastGeneration = e.lastNumber
 	}
 	for _, c := range e.changes {
 		tx.log.Info("links: "+c.Action+" "+c.Kind, "name", c.Name, "what", c.What)
@@ -328,19 +329,20 @@ func (s *Env) LinkNamed(name string) (*Link, error) {
 // removeLink removes this cluster's part of a link.
 func (e *edit) removeLink(name string) error {
 	k, err := e.tx.LinkNamed(name)
-	if err != nil || e.links[name] == nil {
+	if err != nil || e.links[name] == nil { // the request may name the link twice
 		return err
 	}
 	roles := e.rolesOf(k.TableID)
 	roles.Remove(name)
 	delete(e.links, name)
-	e.note("link", name, "remove", "")
-	e.adopt(k.TableID, roles)
-	e.remember(k)
+	e.listChange("link", name, "remove", "")
+	e.addTransitions(k.TableID, roles)
+	e.rememberRemoved(k)
 	return nil
 }
 
-// UnlinkTable clears Linked on a table without links, so that deletes no longer leave tombstones.
+// UnlinkTable clears Linked on a table without links, so that deletes no longer leave tombstones. It also clears what is
+// left of the table's role: the switchover state (Turn), and the need for a write lease (NeedsRole).
 func (tx *Tx) UnlinkTable(name string) error {
 	old, err := tx.ReadyTable(name)
 	if err != nil {
@@ -364,8 +366,8 @@ func (tx *Tx) UnlinkTable(name string) error {
 	return nil
 }
 
-// checkWitness validates the settings of a link that decide how it fails over: mode, witness and group.
-func (e *edit) checkWitness(k *Link) error {
+// checkFailoverSettings validates the settings of a link that decide how it fails over: mode, witness and group.
+func (e *edit) checkFailoverSettings(k *Link) error {
 	if k.Consistent() && k.Stream != nil { // an earlier release could not switch it over
 		if err := e.tx.RequireVersion(metaapi.Version4, "a standby link with mode: consistent"); err != nil {
 			return fmt.Errorf("link %q: %w", k.Name, err)
@@ -380,7 +382,7 @@ func (e *edit) checkWitness(k *Link) error {
 	if k.Witness == nil {
 		return nil
 	}
-	if k.RoleMS == 0 || k.Witness.ID == "" || k.Witness.MaxLossMS <= 0 {
+	if k.RoleMS == 0 || k.Witness.ID == "" || k.Witness.MaxLossMS <= 0 { // RoleMS is the length of the write lease
 		return invalid("link %q: a witness needs a strict fence, its ID and a bound on the loss", k.Name)
 	}
 	for _, name := range sortedKeys(e.links) {

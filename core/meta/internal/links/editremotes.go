@@ -26,8 +26,8 @@ func (tx *Tx) checkNodeCA(r *admin.Remote) error {
 	return nil
 }
 
-// NodeCAs returns the NodeCAs and FormerCAs of an access.Snapshot. A remote cluster's row outlives its
-// links; its role does not.
+// NodeCAs returns the CAs of the remote clusters' nodes by cluster, for the guard. Only those of linked clusters are
+// trusted. The rest are former ones, because a remote cluster's row outlives its links.
 func (s *Rows) NodeCAs() (trusted, former map[string]string) {
 	trusted, former = map[string]string{}, map[string]string{}
 	linked := s.LinkedRemotes()
@@ -43,7 +43,8 @@ func (s *Rows) NodeCAs() (trusted, former map[string]string) {
 	return trusted, former
 }
 
-// putRemote validates a remote cluster, and adds it to the edit if it is new or has changed.
+// putRemote validates a remote cluster, and adds it to the edit if it is new or has changed. Applied returns the addresses
+// that an operator has given, and Meta has those in use, which follow the cluster's members.
 func (e *edit) putRemote(r *admin.Remote) error {
 	CompactJSON(&r.Config)
 	if err := e.checkRemote(r); err != nil {
@@ -53,15 +54,15 @@ func (e *edit) putRemote(r *admin.Remote) error {
 	e.tx.keepFollowed(r, old)
 	switch {
 	case old == nil:
-		e.note("remote", r.Name, "add", fmt.Sprintf("id %d at %s", r.ID, strings.Join(r.Meta, ", ")))
+		e.listChange("remote", r.Name, "add", fmt.Sprintf("id %d at %s", r.ID, strings.Join(r.Meta, ", ")))
 	case !slices.Equal(old.Applied(), r.Applied()):
-		e.note("remote", r.Name, "change", fmt.Sprintf("addresses %s, were %s", strings.Join(r.Meta, ", "), strings.Join(old.Applied(), ", ")))
+		e.listChange("remote", r.Name, "change", fmt.Sprintf("addresses %s, were %s", strings.Join(r.Meta, ", "), strings.Join(old.Applied(), ", ")))
 	case !slices.Equal(old.Meta, r.Meta):
-		e.note("remote", r.Name, "change", fmt.Sprintf("addresses %s, were %s", strings.Join(r.Meta, ", "), strings.Join(old.Meta, ", ")))
+		e.listChange("remote", r.Name, "change", fmt.Sprintf("addresses %s, were %s", strings.Join(r.Meta, ", "), strings.Join(old.Meta, ", ")))
 	case old.NodeCA != r.NodeCA:
-		e.note("remote", r.Name, "change", "the CAs of its nodes")
+		e.listChange("remote", r.Name, "change", "the CAs of its nodes")
 	case !bytes.Equal(old.Config, r.Config):
-		e.note("remote", r.Name, "change", "connection settings")
+		e.listChange("remote", r.Name, "change", "connection settings")
 	default:
 		return nil
 	}

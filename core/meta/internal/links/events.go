@@ -14,8 +14,8 @@ func (tx *Tx) NoteChange(old, k *Link) {
 		note("created", fmt.Sprintf("was created, for table %s and cluster %s", k.Table, k.Remote))
 		return
 	}
-	tx.roleChanged(old, k)
-	if !same(old.LinkPart, k.LinkPart) {
+	tx.noteAutomaticChanges(old, k)
+	if !sameJSON(old.LinkPart, k.LinkPart) {
 		note("changed", "was changed")
 	}
 	if old.Paused != k.Paused {
@@ -31,7 +31,7 @@ func (tx *Tx) NoteChange(old, k *Link) {
 	if state := k.Token.SwitchoverState(); state != old.Token.SwitchoverState() {
 		note("switchover", fmt.Sprintf("is in switchover state %s: %s", cmp.Or(string(state), "none"), k.TokenReason))
 	}
-	switch {
+	switch { // a failback and a resolution include a resync, which gets no event of its own
 	case old.FailbackID != k.FailbackID:
 		note("failback", "rolls back the writes that cluster "+k.Remote+" never received")
 	case k.Resolution != "" && (old.Resolution != k.Resolution || old.ResolutionSyncID != k.ResolutionSyncID):
@@ -41,8 +41,8 @@ func (tx *Tx) NoteChange(old, k *Link) {
 	}
 }
 
-// roleChanged records the transitions that no operator has asked for as events.
-func (tx *Tx) roleChanged(old, k *Link) {
+// noteAutomaticChanges records the transitions that no operator has asked for as events.
+func (tx *Tx) noteAutomaticChanges(old, k *Link) {
 	if k.TwoWritersUnix > old.TwoWritersUnix {
 		tx.write.Event("link", k.Name, "two-writers", []string{k.Table}, "table %s had TWO WRITERS until now: an earlier release let this standby "+
 			"accept writes beside cluster %s. Compare the copies with pegasus link verify", k.Table, k.Remote)

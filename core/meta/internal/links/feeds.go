@@ -65,7 +65,7 @@ func CheckNoFeeds(t *metaapi.Table) error {
 }
 
 func (l *Leader) feedStatus(t *metaapi.Table, s *metaapi.Stream, detail bool) admin.Feed {
-	out := l.Monitor.Side(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
+	out := l.Monitor.SideStatus(t, metaapi.SideOut, s.Name, t.PartitionCount, detail)
 	out.Generation = s.Generation
 	out.Paused = s.Paused
 	out.Retention = l.Monitor.Retention(t, s, out)
@@ -101,29 +101,29 @@ func (e *edit) putFeed(q *admin.FeedPart) error {
 		Name: q.Stream.Name, Carries: q.Stream.Carries, RetainBytes: q.Stream.RetainBytes, RetainSeconds: q.Stream.RetainSeconds,
 		Config: q.Stream.Config, Feed: &metaapi.Feed{Name: q.Name, Snapshot: q.Snapshot, Spec: q.Spec},
 	}
-	switch owner, old, unknown := e.tx.feedNamed(q.Name); {
-	case unknown != nil:
+	switch oldTable, old, notFoundErr := e.tx.feedNamed(q.Name); {
+	case notFoundErr != nil:
 		what := "table " + t.Name + ", without its existing rows"
 		if q.Snapshot {
 			what = "table " + t.Name + ", with a snapshot of its existing rows"
 		}
-		s.Generation, s.Feed.Named = uint32(e.number()), e.tx.continuesFeeds()
-		e.note("feed", q.Name, "add", what)
-	case owner.ID != t.ID || old.Name != s.Name || old.Carries != s.Carries:
+		s.Generation, s.Feed.Named = uint32(e.nextNumber()), e.tx.hasVersion3() // Named: records name their cluster
+		e.listChange("feed", q.Name, "add", what)
+	case oldTable.ID != t.ID || old.Name != s.Name || old.Carries != s.Carries: // Carries is the filter
 		return fmt.Errorf("feed %q: (table: %s, %s) cannot change to (table: %s, %s) while consumers read it: "+
-			"add a feed with another name and topic, or run pegasus link rm %[1]s first", q.Name, owner.Name, old.Carries, t.Name, s.Carries)
+			"add a feed with another name and topic, or run pegasus link rm %[1]s first", q.Name, oldTable.Name, old.Carries, t.Name, s.Carries)
 	default:
 		kept := *old.Feed
 		kept.Spec = q.Spec
 		s.Generation = old.Generation
 		s.Paused = old.Paused
 		s.Feed = &kept
-		if same(old, s) {
+		if sameJSON(old, s) {
 			return nil
 		}
-		e.note("feed", q.Name, "change", "settings")
+		e.listChange("feed", q.Name, "change", "settings")
 	}
-	e.fed[t.ID], e.touched[t.ID] = WithStream(e.table(t.ID), s), true
+	e.withNewFeeds[t.ID], e.changedTables[t.ID] = WithStream(e.table(t.ID), s), true
 	return nil
 }
 
@@ -146,7 +146,7 @@ func (e *edit) checkFeed(q *admin.FeedPart) (*metaapi.Table, error) {
 
 // table returns a table with the feeds that the edit has given it, nil if there is none.
 func (e *edit) table(id int32) *metaapi.Table {
-	if t := e.fed[id]; t != nil {
+	if t := e.withNewFeeds[id]; t != nil {
 		return t
 	}
 	return e.tx.Tables[id]
@@ -155,12 +155,13 @@ func (e *edit) table(id int32) *metaapi.Table {
 // PauseFeed pauses a feed, or resumes it if by is "".
 func (tx *Tx) PauseFeed(name, by string) error {
 	t, s, err := tx.feedNamed(name)
-	if err != nil || (s.Paused == "") == (by == "") {
+	isPaused, wantsPause := s.Paused != "", by != ""
+	if err != nil || isPaused == wantsPause {
 		return err
 	}
 	feed, action := *s.Feed, "resume"
 	feed.PausedUnix = 0
-	if by != "" {
+	if wantsPause {
 		feed.PausedUnix, action = tx.now.Unix(), "pause"
 	}
 	s.Paused, s.Feed = by, &feed
@@ -169,27 +170,30 @@ func (tx *Tx) PauseFeed(name, by string) error {
 	return nil
 }
 
-// resyncLoss says which deletes a resync of a feed would not publish, or is "".
+// resyncLoss says which deletes a resync of a feed would not publish, or is "". A partition stops when it has lost log, and
+// when it is recovered by force, which it may not have reported yet.
 func (l *Leader) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) (string, errcode.Code) {
-	stopped, continues := max(out.States[metaapi.FeedStopped], len(s.Feed.Recovered)), l.continuesFeeds()
+	stopped, continuesLog := max(out.States[metaapi.FeedStopped], len(s.Feed.Recovered)), l.hasVersion3()
 	switch {
-	case stopped > 0 && continues:
+	case stopped > 0 && continuesLog:
 		loss := fmt.Sprintf("%d of %d partitions have stopped: consumers miss their lost changes, and get deletes only for rows that the topic still has",
 			stopped, out.Partitions)
-		if s.UnnamedGeneration() != 0 {
+		if s.UnnamedGeneration() != 0 { // some records do not say which cluster has published them
 			loss += "; rows last published below cluster version 3 get theirs only with --sole-publisher"
 		}
 		return loss, errcode.Other
-	case !continues:
+	case !continuesLog:
 		return admin.ResyncDropsDeletes, errcode.NotFinalized
 	}
 	return "", ""
 }
 
-// continuesFeeds reports whether all nodes know metaapi.Feed.Resync and the fields after it.
-func (s *Env) continuesFeeds() bool { return s.Acknowledged() >= metaapi.Version3 }
+// hasVersion3 reports whether all nodes have acknowledged cluster version 3. From then on, a feed's resync continues to
+// publish the log, and each record names its cluster.
+func (s *Env) hasVersion3() bool { return s.Acknowledged() >= metaapi.Version3 }
 
-// ResyncFeed restarts a feed in a new generation, with a snapshot. That also ends a pause.
+// ResyncFeed restarts a feed in a new generation, with a snapshot. That also ends a pause. If deletes would be lost, the
+// operator must accept that by naming the current generation in q.AcceptLoss.
 func (tx *Tx) ResyncFeed(name string, q *admin.FeedResync) error {
 	t, s, err := tx.feedNamed(name)
 	if err != nil {
@@ -202,7 +206,7 @@ func (tx *Tx) ResyncFeed(name string, q *admin.FeedResync) error {
 	feed.Resync = ""
 	feed.SolePublisher = q.SolePublisher
 	switch {
-	case q.SolePublisher && !tx.continuesFeeds():
+	case q.SolePublisher && !tx.hasVersion3():
 		return refuse(wire.ErrInvalidVersion, "feed %q: %s", name, admin.SolePublisherNeedsVersion3)
 	case q.AcceptLoss != 0 && q.AcceptLoss != s.Generation:
 		return fmt.Errorf("feed %q is in generation %d, but the loss was accepted for generation %d: see pegasus link status %[1]s",
@@ -210,13 +214,13 @@ func (tx *Tx) ResyncFeed(name string, q *admin.FeedResync) error {
 	case q.AcceptLoss == 0 && loss != "":
 		return fmt.Errorf("feed %q: %s: run pegasus link resync %[1]s --yes, or send accept_loss: %[3]d",
 			name, loss, s.Generation)
-	case !tx.continuesFeeds():
+	case !tx.hasVersion3(): // the new generation begins at the end of the log
 	case loss != "":
 		feed.Resync, feed.Accepted = metaapi.ResyncSkip, s.Generation
 	default:
 		feed.Resync = metaapi.ResyncContinue
 	}
-	if feed.Resync != "" {
+	if feed.Resync != "" { // Former keeps the last generation whose records do not name their cluster
 		feed.Named, feed.Former = true, s.UnnamedGeneration()
 	}
 	s.Generation = NextGeneration(tx.LastGeneration(), tx.now)
@@ -229,7 +233,7 @@ func (tx *Tx) ResyncFeed(name string, q *admin.FeedResync) error {
 	return nil
 }
 
-// StopFeeds marks partitions that are recovered by force in the feeds of their tables.
+// StopFeeds stops the feeds in the partitions that are recovered by force, and so may have lost log.
 func (tx *Tx) StopFeeds(recovered []keys.PartitionID) {
 	for _, id := range tx.tableIDs() {
 		t := tx.Tables[id]

@@ -16,65 +16,65 @@ import (
 // Fence fences the remote clusters of some links off, which is the first step of a failover. It checks all links
 // before it fences any. An automatic failover first needs its witness's agreement. From then on Fence does not stop
 // with ctx, because a claim may end only when the outcome of its write is known.
-func (s *Service) Fence(ctx context.Context, decide Caller, q *admin.Fence) (answer admin.Fenced, err error) {
+func (s *Service) Fence(ctx context.Context, queue Caller, q *admin.Fence) (answer admin.Fenced, err error) {
 	if len(q.Links) == 0 {
 		return answer, invalid("name at least one link")
 	}
-	var c *claim
+	var claim *witnessClaim // nil for an operator's failover
 	var leader *Leader
 	if notLeading := s.Host.View(func(l *Leader) {
 		leader = l
-		c, err = l.checkFence(q)
+		claim, err = l.checkFence(q)
 	}); notLeading != nil || err != nil {
 		return answer, cmp.Or(notLeading, err)
 	}
 	why := linkrole.Attribution(q.By, q.Why)
-	if c != nil {
-		defer s.Host.Locked(func(*Leader) { c.end() })
-		verdict, err := s.callWitness(ctx, c.call)
+	if claim != nil {
+		defer s.Host.Locked(func(*Leader) { claim.end() })
+		verdict, err := s.callWitness(ctx, claim.call)
 		if err != nil || verdict.Refused != "" {
-			return answer, fmt.Errorf("witness %s does not agree to the failover: %s", c.call.Witness.Name, cmp.Or(verdict.Refused, fmt.Sprint(err)))
+			return answer, fmt.Errorf("witness %s does not agree to the failover: %s", claim.call.Witness.Name, cmp.Or(verdict.Refused, fmt.Sprint(err)))
 		}
 		answer.LossMS = verdict.LossMS
-		why = fmt.Sprintf("%s; witness %s agrees, and the writes of at most %s are lost", linkrole.Attribution(q.By, cmp.Or(q.Why, c.lost)), c.call.Witness.Name,
+		why = fmt.Sprintf("%s; witness %s agrees, and the writes of at most %s are lost", linkrole.Attribution(q.By, cmp.Or(q.Why, claim.lost)), claim.call.Witness.Name,
 			(time.Duration(answer.LossMS) * time.Millisecond).String())
 	}
 	defer s.WakeWitnesses()
 	var names []string
-	notes := map[string]string{}
+	notes := map[string]string{} // by link: what the failover leaves in Kafka
 	for _, f := range q.Links {
 		names = append(names, f.Name)
 		if f.Note != "" {
 			notes[f.Name] = "; " + f.Note
 		}
 	}
-	first := true
+	firstWrite := true
 	for some := range slices.Chunk(names, PerWrite) { // a job that finds only some of them fenced fences the rest
-		err = <-decide(func(tx *Tx) error {
-			if c != nil && tx.Leader != leader { // the witness may have been told that the claim has ended
+		err = <-queue(func(tx *Tx) error {
+			if claim != nil && tx.Leader != leader { // the witness may have been told that the claim has ended
 				return refuse(wire.ErrServiceNotActive, "the control plane's leader has changed")
 			}
 			err := tx.Transition(func(t *linkrole.Table, link string) error { return t.Fence(link, why+notes[link], q.RiskTwoWriters) }, some...)
-			if err == nil && c != nil && first {
+			if err == nil && claim != nil && firstWrite {
 				why := why
 				if len(notes) > 0 {
 					why += "; writes are left in Kafka: see the events of " + units.Plural(len(notes), "link")
 				}
-				tx.write.Event(WitnessEvent, c.group, admin.AutoFailedOver, c.tables, "failing over %s: %s", units.Plural(len(q.Links), "link"), why)
+				tx.write.Event(WitnessEvent, claim.group, admin.AutoFailedOver, claim.tables, "failing over %s: %s", units.Plural(len(q.Links), "link"), why)
 			}
 			return err
 		})
 		if err != nil {
 			break
 		}
-		first = false
+		firstWrite = false
 	}
 	return answer, err
 }
 
 // checkFence refuses a request unless all its links may be fenced. It begins the claim of an automatic failover,
 // and returns no claim for an operator's.
-func (l *Leader) checkFence(q *admin.Fence) (*claim, error) {
+func (l *Leader) checkFence(q *admin.Fence) (*witnessClaim, error) {
 	for _, f := range q.Links {
 		k, err := l.LinkNamed(f.Name)
 		if err != nil {
@@ -87,5 +87,5 @@ func (l *Leader) checkFence(q *admin.Fence) (*claim, error) {
 	if !q.Automatic {
 		return nil, nil
 	}
-	return l.Witnesses.claim(q.Links)
+	return l.Witnesses.beginClaim(q.Links)
 }

@@ -9,14 +9,14 @@ import (
 // fencedDrain is a failover that still applies the last writes of the source that it has fenced off.
 // It is not stored: the job runs on the leader, and asks the next leader again.
 type fencedDrain struct {
-	link  string
-	fence int64
+	link       string
+	failoverID int64
 }
 
-// KeepApplying lets the appliers of a link run despite the fence with that number, until stop is
-// called. The table must not open for writes before that.
-func (s *Service) KeepApplying(link string, fence int64) (stop func()) {
-	d, stop := &fencedDrain{link, fence}, func() {}
+// KeepApplying lets the appliers of a link run despite the fence of one failover, until stop is called. The table must not
+// open for writes before that.
+func (s *Service) KeepApplying(link string, failoverID int64) (stop func()) {
+	d, stop := &fencedDrain{link, failoverID}, func() {}
 	s.Host.View(func(l *Leader) {
 		l.drains = append(l.drains, d)
 		l.ResendTables()
@@ -30,7 +30,8 @@ func (s *Service) KeepApplying(link string, fence int64) (stop func()) {
 	return stop
 }
 
-// WithDrains returns a table's descriptor for the nodes: t itself, unless one of its links is drained.
+// WithDrains returns a table's descriptor for the nodes. A fence pauses a link in the stored descriptor, but while
+// KeepApplying lasts, only an operator's pause remains. Without such a link, it returns t itself.
 func (l *Leader) WithDrains(t *metaapi.Table) *metaapi.Table {
 	for i, in := range t.Inbound {
 		k := l.Links[in.Link]

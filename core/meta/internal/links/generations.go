@@ -11,8 +11,8 @@ import (
 
 // This file handles a link whose source has lost history, at both of its control planes.
 
-// RenewStreams moves all streams of a link's table to a later generation, log archives included:
-// they have forked as well. Repeating the request changes nothing.
+// RenewStreams moves all streams of a link's table past q.Generation, in which the link's target has found a rollback. Log
+// archives are included, because they have forked as well. Repeating the request changes nothing.
 func (tx *Tx) RenewStreams(name string, q *admin.Renew) error {
 	k, err := tx.LinkNamed(name)
 	if err != nil {
@@ -30,12 +30,12 @@ func (tx *Tx) RenewStreams(name string, q *admin.Renew) error {
 		return nil
 	}
 	e := tx.editLinks()
-	e.last = max(e.last, q.Generation)
+	e.lastNumber = max(e.lastNumber, q.Generation)
 	t := *old
 	t.Streams = slices.Clone(old.Streams)
 	for i := range t.Streams {
 		if t.Streams[i].Feed == nil { // only an operator may make a feed skip
-			t.Streams[i].Generation = uint32(e.number())
+			t.Streams[i].Generation = uint32(e.nextNumber())
 		}
 	}
 	e.stage([]*metaapi.Table{&t})

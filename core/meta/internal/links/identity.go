@@ -15,76 +15,80 @@ import (
 // their cluster, and only the remote's current one gets leases and the catalog. The others learn why with the
 // members, which need no credentials: their certificates may no longer count here.
 
-// maxCallers bounds sightings.called.
+// maxCallers bounds sightings.firstPollAt.
 const maxCallers = 16
 
 // sightings is what one leader has seen of the clusters with a remote's id.
 type sightings struct {
-	called   map[string]time.Time // the first poll of each that the guard has admitted
-	answered string               // the cluster that has answered the last request for the members, "" = none
-	asked    time.Time            // when that request was sent
+	firstPollAt map[string]time.Time // by identity, of the polls that the guard has admitted
+	answeredBy  string               // the identity that has answered the last request for the members, "" = none
+	askedAt     time.Time            // when that request was sent
 }
 
-// confirmed returns when the cluster in a remote's stored identity was last asked and has answered, or zero.
-func (s *sightings) confirmed(r *admin.Remote) time.Time {
-	if s.answered == "" || s.answered != r.Identity.Cluster {
+// confirmedAt returns when the last request for a remote's members was sent, if the cluster with the stored identity has
+// answered it. Otherwise it returns zero.
+func (s *sightings) confirmedAt(r *admin.Remote) time.Time {
+	if s.answeredBy == "" || s.answeredBy != r.Identity.Cluster {
 		return time.Time{}
 	}
-	return s.asked
+	return s.askedAt
 }
 
 func (l *Leader) sightingsOf(r *admin.Remote) *sightings {
 	if l.sightings[r.Name] == nil {
-		l.sightings[r.Name] = &sightings{called: map[string]time.Time{}}
+		l.sightings[r.Name] = &sightings{firstPollAt: map[string]time.Time{}}
 	}
 	return l.sightings[r.Name]
 }
 
-// Standing says what a cluster is to this one. One that was never seen may be the remote's successor, unless the
-// current one has answered since its first poll.
-func (l *Leader) Standing(id, cluster string) roster.Standing {
+// Standing tells a cluster with an id and an identity whether it is the one that this cluster is linked with, or was
+// replaced; "" = unknown. A new identity may be the remote's successor, unless the stored one has answered since its
+// first poll.
+func (l *Leader) Standing(id, identity string) roster.Standing {
 	r := l.remoteWithID(id)
-	if r == nil || cluster == "" {
+	if r == nil || identity == "" {
 		return ""
 	}
 	seen := l.sightingsOf(r)
-	switch first, called := seen.called[cluster]; {
-	case cluster == r.Identity.Cluster:
+	switch firstPoll, hasPolled := seen.firstPollAt[identity]; {
+	case identity == r.Identity.Cluster:
 		return roster.Linked
-	case r.Identity.Replaced(cluster), called && seen.confirmed(r).After(first):
+	case r.Identity.Replaced(identity), hasPolled && seen.confirmedAt(r).After(firstPoll):
 		return roster.Replaced
 	}
 	return ""
 }
 
-// AdmitPeer notes a poll, and refuses it if the caller is not the cluster that this one is linked with.
-func (l *Leader) AdmitPeer(id, cluster string) error {
+// AdmitPeer notes a poll, and refuses it if the caller was replaced, or the cluster with the stored identity is another one
+// and still answers. A caller that is unknown here, or whose release sends no identity, is admitted.
+func (l *Leader) AdmitPeer(id, identity string) error {
 	r := l.remoteWithID(id)
-	if r == nil || cluster == "" {
+	if r == nil || identity == "" {
 		return nil
 	}
 	seen := l.sightingsOf(r)
-	if _, called := seen.called[cluster]; !called {
-		if len(seen.called) >= maxCallers {
-			clear(seen.called)
+	if _, hasPolled := seen.firstPollAt[identity]; !hasPolled {
+		if len(seen.firstPollAt) >= maxCallers {
+			clear(seen.firstPollAt)
 		}
-		seen.called[cluster] = l.Now()
+		seen.firstPollAt[identity] = l.Now()
 	}
-	if r.Identity.Replaced(cluster) || cluster != r.Identity.Cluster && !seen.confirmed(r).IsZero() {
+	if r.Identity.Replaced(identity) || identity != r.Identity.Cluster && !seen.confirmedAt(r).IsZero() {
 		return fmt.Errorf("cluster %s is linked with another cluster named %s", l.ClusterName, r.Name)
 	}
 	return nil
 }
 
-// Identify returns a remote's identity after a request for its members. answered is "" if that has failed.
-func (l *Leader) Identify(r *admin.Remote, answered string, asked time.Time) admin.RemoteIdentity {
+// Identify returns a remote's identity after a request for its members. answeredBy is "" if that has failed. A new identity
+// counts only if it has also polled this cluster, unlike a stranger that has inherited an address.
+func (l *Leader) Identify(r *admin.Remote, answeredBy string, asked time.Time) admin.RemoteIdentity {
 	seen := l.sightingsOf(r)
-	seen.answered, seen.asked = answered, asked
-	if answered == "" {
+	seen.answeredBy, seen.askedAt = answeredBy, asked
+	if answeredBy == "" {
 		return r.Identity
 	}
-	_, called := seen.called[answered]
-	return r.Identity.Answered(answered, called)
+	_, hasPolled := seen.firstPollAt[answeredBy]
+	return r.Identity.Answered(answeredBy, hasPolled)
 }
 
 // storeStanding stores in the links with a remote cluster whether that one has replaced this one.
@@ -92,13 +96,14 @@ func (s *Service) storeStanding(ctx context.Context, remote string, standing ros
 	replaced, changed := standing == roster.Replaced, []string(nil)
 	s.Host.View(func(l *Leader) {
 		for name, k := range l.Links {
+			// A replaced cluster also gives up a write token that it has got since.
 			if k.Remote == remote && standing != "" && (k.Replaced != replaced || replaced && k.IsActiveSource()) {
 				changed = append(changed, name)
 			}
 		}
 	})
 	slices.Sort(changed)
-	err := s.store(ctx, func(t *linkrole.Table, link string) error {
+	err := s.storeTransition(ctx, func(t *linkrole.Table, link string) error {
 		t.SetReplaced(link, replaced)
 		return nil
 	}, changed)

@@ -82,7 +82,7 @@ type Leader struct {
 
 	PeerLinks map[string]PeerLinks  // by remote cluster
 	sightings map[string]*sightings // by remote cluster
-	drains    []*fencedDrain
+	drains    []*fencedDrain        // see KeepApplying
 
 	rolesUpgraded bool // see UpgradeRoles
 	keepFollowed  func(r, old *admin.Remote)
@@ -98,16 +98,17 @@ func (s *Service) NewLeader(env *Env) *Leader {
 	}
 	l.Monitor = &Monitor{Env: env, leases: l.Leases, plans: map[string]*pointPlan{}}
 	l.Witnesses = &Witnesses{
-		Env: env, monitor: l.Monitor, leases: l.Leases, down: map[keys.PartitionID]time.Time{}, asking: map[string]bool{},
-		failures: map[string]string{}, states: map[string]groupState{},
+		Env: env, monitor: l.Monitor, leases: l.Leases, leaderlessSince: map[keys.PartitionID]time.Time{}, asking: map[string]bool{},
+		jobFailures: map[string]string{}, states: map[string]groupState{},
 	}
 	return l
 }
 
-// RolesOf is Leases.RolesOf with the nodes' reports, which failovers and resyncs depend on.
+// RolesOf returns the state machine of a table, like Leases.RolesOf. It adds the callbacks that read the nodes' reports,
+// which failovers and resyncs depend on.
 func (lm *Monitor) RolesOf(table int32) *linkrole.Table {
 	t := lm.leases.RolesOf(table)
-	in := func(link string) *admin.LinkSide { return lm.Side(lm.Tables[table], metaapi.SideIn, link, 0, false) }
+	in := func(link string) *admin.LinkSide { return lm.inboundStatus(lm.Tables[table], link) }
 	t.Reached = func(link string) time.Time { return in(link).Reached }
 	t.RefusesRows = func(k *Link) bool { return lm.Nodes.RefusesRows(table, t.RemoteID(k.Remote), k.ThirdFailover.ID) }
 	t.Syncing = func(k *Link) bool {

@@ -8,9 +8,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/writelease"
 )
 
-// With a strict fence, a cluster accepts a table's writes only while it holds a write lease ("role")
-// from the remote cluster, valid for link.RoleMS from the request. Each heartbeat reply tells a node
-// the time left, so the node stops accepting writes even if it is partitioned. See meta.M9, and package
+// With a strict fence, a cluster accepts a table's writes only while it holds a write lease ("Role" in
+// released names) from the remote cluster, valid for RoleMS from the request. Each heartbeat reply tells a
+// node the time left, so the node stops accepting writes even if it is partitioned. See meta.M9, and package
 // writelease for the rules.
 //
 //	source  requests a lease, valid until request + RoleMS; nodes count from their heartbeat
@@ -27,7 +27,7 @@ type Leases struct {
 func newLeases(env *Env) *Leases {
 	w := &Leases{Env: env, sessions: map[string]*linkrole.Session{}}
 	for name, k := range env.Links {
-		w.Session(name).Leases = *writelease.Resume(w.Terms(k), env.Since)
+		w.Session(name).Leases = *writelease.Resume(w.LeaseLink(k), env.Since)
 	}
 	return w
 }
@@ -50,11 +50,11 @@ func (w *Leases) RolesOf(table int32) *linkrole.Table {
 	}
 }
 
-// Site returns the lease state of a link.
-func (w *Leases) Site(link string) *writelease.Site { return &w.Session(link).Leases }
+// LeaseState returns the lease state of a link.
+func (w *Leases) LeaseState(link string) *writelease.Site { return &w.Session(link).Leases }
 
-// Terms returns what of a link its leases depend on.
-func (w *Leases) Terms(k *Link) writelease.Link { return k.LeaseLink(w.RemoteID(k.Remote)) }
+// LeaseLink returns what of a link its leases depend on.
+func (w *Leases) LeaseLink(k *Link) writelease.Link { return k.LeaseLink(w.RemoteID(k.Remote)) }
 
 // InheritedLease is how long a new leader reports the previous leader's lease as valid. Nodes keep
 // using that lease, and the new leader has requested its own by then.
@@ -62,7 +62,7 @@ const InheritedLease = 3 * time.Second
 
 // EstimatedEnd estimates the end of a link's lease for status and warnings. It is not sent to nodes.
 func (w *Leases) EstimatedEnd(name string) time.Time {
-	if until := w.Site(name).LeaseEnd(); !until.IsZero() {
+	if until := w.LeaseState(name).LeaseEnd(); !until.IsZero() {
 		return until
 	}
 	return w.Since.Add(InheritedLease)
@@ -76,12 +76,12 @@ func (w *Leases) Remaining(now time.Time) map[int32]int64 {
 		if !t.NeedsRole {
 			continue
 		}
-		if k := w.Lapsed(id, now); k != nil {
+		if k := w.LapsedLink(id, now); k != nil {
 			w.Warn(now, "role "+k.Name, "client writes are rejected: the remote cluster has not renewed the write lease",
 				"link", k.Name, "table", t.Name, "cluster", k.Remote)
 		}
-		// As on the nodes, either clock can end a lease: the monotonic one stops during a suspend.
-		until := w.Pair.LeaseEnd(id, w.RolesOf)
+		until := w.Pair.LeaseEnd(id, w.RolesOf) // w.Pair may be nil
+		// As on the nodes, either clock can end a lease: the monotonic one, which Round(0) strips, stops during a suspend.
 		if left := min(until.Sub(now), until.Round(0).Sub(now)); left > 0 {
 			if out == nil {
 				out = map[int32]int64{}
@@ -92,8 +92,8 @@ func (w *Leases) Remaining(now time.Time) map[int32]int64 {
 	return out
 }
 
-// Lapsed returns a link whose lease a writer lacks, or nil.
-func (w *Leases) Lapsed(table int32, now time.Time) *Link {
+// LapsedLink returns a link whose lease a writer lacks, or nil.
+func (w *Leases) LapsedLink(table int32, now time.Time) *Link {
 	links := w.TableLinks(table)
 	for _, k := range links {
 		if k.NeedsLease() && w.EstimatedEnd(k.Name).Before(now) && links.Writer() {
@@ -103,16 +103,16 @@ func (w *Leases) Lapsed(table int32, now time.Time) *Link {
 	return nil
 }
 
-// reported returns the links of a group that its writer still had when the witness last heard it. The writer of
+// withoutDroppedTables returns the links of a group that its writer still had when the witness last heard it. The writer of
 // a pair may drop a table while the standby is cut off, and the silence of that link is no loss of the site.
-func (w *Leases) reported(g *failoverGroup) []*Link {
+func (w *Leases) withoutDroppedTables(g *failoverGroup) []*Link {
 	sites := make([]*writelease.Site, len(g.links))
 	for i, k := range g.links {
-		sites[i] = w.Site(k.Name)
+		sites[i] = w.LeaseState(k.Name)
 	}
 	dropped := writelease.DroppedByPeer(sites)
 	return slices.DeleteFunc(slices.Clone(g.links), func(k *Link) bool {
-		return w.Pair.Maintains(&k.LinkPart) && dropped[w.Site(k.Name)]
+		return w.Pair.Maintains(&k.LinkPart) && dropped[w.LeaseState(k.Name)]
 	})
 }
 

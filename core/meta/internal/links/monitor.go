@@ -17,15 +17,15 @@ type Monitor struct {
 	leases *Leases
 }
 
-// Side summarizes the reports of one side of a link. partitions is the expected count, 0 = as
-// reported.
-func (lm *Monitor) Side(t *metaapi.Table, side metaapi.LinkSide, name string, partitions int32, detail bool) *admin.LinkSide {
+// SideStatus summarizes the reports of one side of a link: SideOut publishes, and SideIn receives. partitions is the
+// expected count of source partitions, 0 = as reported. detail adds the report of each.
+func (lm *Monitor) SideStatus(t *metaapi.Table, side metaapi.LinkSide, name string, partitions int32, detail bool) *admin.LinkSide {
 	reports := lm.linkReports(t, side, name)
 	for _, r := range reports {
 		partitions = max(partitions, r.Partitions, r.Partition+1)
 	}
 	out := &admin.LinkSide{Name: name, Partitions: int(partitions), States: map[string]int{}, State: admin.LinkUnreported}
-	syncing := 0
+	syncing := 0 // source partitions whose sync is running
 	for i := range partitions {
 		r := reports[i]
 		if r == nil && side == metaapi.SideIn && ancestorOf(reports, i, partitions) != nil {
@@ -40,6 +40,7 @@ func (lm *Monitor) Side(t *metaapi.Table, side metaapi.LinkSide, name string, pa
 			out.Reports = append(out.Reports, *r)
 		}
 	}
+	// Among extends the progress of the running syncs to the finished and waiting ones.
 	out.Sync = out.Sync.Among(syncing, out.States[admin.LinkRunning], out.Partitions)
 	if out.Worst != nil {
 		out.State = out.Worst.State
@@ -47,11 +48,17 @@ func (lm *Monitor) Side(t *metaapi.Table, side metaapi.LinkSide, name string, pa
 	return out
 }
 
+// inboundStatus summarizes the reports on what a table receives by a link.
+func (lm *Monitor) inboundStatus(t *metaapi.Table, link string) *admin.LinkSide {
+	return lm.SideStatus(t, metaapi.SideIn, link, 0, false)
+}
+
 // ancestorOf returns the report of the source partition whose stream still carries the keys of
 // partition, one of count, because a split is not applied yet. It returns nil if there is none.
 func ancestorOf(reports map[int32]*admin.LinkReport, partition, count int32) (oldest *admin.LinkReport) {
 	for count > 1 && count%2 == 0 {
 		count /= 2
+		// The parent must still report the earlier count. A partition below that count would be its own parent.
 		if r := reports[partition%count]; r != nil && r.Partitions == count && count <= partition {
 			oldest = r
 		}
@@ -81,7 +88,7 @@ func addReport(s *admin.LinkSide, r *admin.LinkReport) {
 	if s.Worst == nil || linkverdict.IsWorse(r, s.Worst) {
 		s.Worst = r
 	}
-	// A discarded log comes before any later error.
+	// The newest error is shown, but one for which log was discarded outranks all others.
 	if last := s.LastError; r.LastError != "" && (last == nil || r.Discarded && !last.Discarded ||
 		r.Discarded == last.Discarded && r.LastErrorUnixMS > last.LastErrorUnixMS) {
 		s.LastError = r
@@ -101,7 +108,9 @@ func (lm *Monitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name str
 		if r.LagMS != 0 || r.ReachedMicros != 0 { // otherwise the lag is unknown, and must not look small
 			got.LagMS += r.Age.Milliseconds()
 		}
-		leads := lm.Nodes.LastLeader(keys.PartitionID{Table: t.ID, Index: r.Partition.Index % max(1, t.PartitionCount)}) == r.Node
+		// A report has the index at the source. A target reads partition p at its own partition p modulo its count.
+		local := keys.PartitionID{Table: t.ID, Index: r.Partition.Index % max(1, t.PartitionCount)}
+		leads := lm.Nodes.LastLeader(local) == r.Node
 		old, oldLeads := out[got.Partition], byLeader[got.Partition]
 		if old == nil || leads && !oldLeads || leads == oldLeads && got.ReachedMicros > old.ReachedMicros {
 			out[got.Partition], byLeader[got.Partition] = got, leads
@@ -110,8 +119,8 @@ func (lm *Monitor) linkReports(t *metaapi.Table, side metaapi.LinkSide, name str
 	return out
 }
 
-// staleReport reports whether r is from another generation of its stream, or from before its link's
-// latest resync request. Older releases report a generation only for feeds.
+// staleReport reports whether r is from another generation of its stream, or from before its link's latest resync
+// request: a target reports its sync id (Seed) as the generation. Older releases report 0, except for feeds.
 func staleReport(t *metaapi.Table, r *metaapi.LinkReport) bool {
 	if r.Side == metaapi.SideIn {
 		return r.Generation != 0 && slices.ContainsFunc(t.Inbound, func(in metaapi.Inbound) bool { return in.Link == r.Name && uint32(in.Seed) != r.Generation })
@@ -133,24 +142,25 @@ func newLinkReport(r *metaapi.LinkReport, node keys.NodeID) *admin.LinkReport {
 	}
 }
 
-// Retention returns what is left of a stream's retention limits.
+// Retention returns what is left of a stream's retention limits. The limit in bytes applies to each node. Nothing is left
+// once a partition has discarded log, or its feed has stopped.
 func (lm *Monitor) Retention(t *metaapi.Table, s *metaapi.Stream, side *admin.LinkSide) *admin.Retention {
 	out := &admin.Retention{Unknown: side.States[admin.LinkUnreported] > 0}
 	retained := map[uint32]uint64{}
-	most := uint64(0)
-	spent := false
+	mostOnOneNode := uint64(0)
+	exhausted := false
 	for _, r := range lm.linkReports(t, metaapi.SideOut, s.Name) {
 		retained[r.Node] += r.HeldBytes
-		most, spent = max(most, retained[r.Node]), spent || r.Discarded || r.State == metaapi.FeedStopped
+		mostOnOneNode, exhausted = max(mostOnOneNode, retained[r.Node]), exhausted || r.Discarded || r.State == metaapi.FeedStopped
 	}
 	left := func(n int64) *int64 {
-		if spent {
+		if exhausted {
 			n = 0
 		}
 		return new(max(0, n))
 	}
 	if s.RetainBytes > 0 {
-		out.BytesLeft = left(int64(s.RetainBytes) - int64(most))
+		out.BytesLeft = left(int64(s.RetainBytes) - int64(mostOnOneNode))
 	}
 	if s.RetainSeconds > 0 && side.State != metaapi.LinkCatchingUp { // while catching up the log is released, so the lag is no measure
 		out.SecondsLeft = left(s.RetainSeconds - side.LagMS/1000)
@@ -161,7 +171,8 @@ func (lm *Monitor) Retention(t *metaapi.Table, s *metaapi.Stream, side *admin.Li
 // toleratedSkew is how far ahead of their clocks nodes always accept timestamps.
 const toleratedSkew = 2 * time.Second
 
-// describeClock adds to out how far a link's timestamps are ahead of this cluster's clock.
+// describeClock adds to out how far a link's timestamps are ahead of this cluster's clock. Nodes refuse them, unless an
+// operator or a failover has accepted timestamps up to a later time.
 func (lm *Monitor) describeClock(k *Link, t *metaapi.Table, out *admin.Link) {
 	now, newest := lm.Now(), uint64(0)
 	note := func(side metaapi.LinkSide, name string) {

@@ -18,16 +18,16 @@ import (
 
 // PairWatch is what one leader knows of the other cluster of its pair.
 type PairWatch struct {
-	Peer     admin.CatalogAnswer
-	asked    time.Time // see pairing.Site
-	trouble  string
-	rejected bool
-	failures map[string]string    // by step
-	arrivals map[string]*arrivals // by the links of tables that are being dropped
+	Peer      admin.CatalogAnswer
+	askedAt   time.Time            // when Peer was last requested with success, or else when this leader began
+	lastError string               // of the last request, "" = none
+	rejected  bool                 // the other cluster has refused that request
+	failures  map[string]string    // by step
+	arrivals  map[string]*arrivals // by the links of tables that are being dropped
 }
 
 func newPairWatch(now time.Time) *PairWatch {
-	return &PairWatch{asked: now, failures: map[string]string{}, arrivals: map[string]*arrivals{}}
+	return &PairWatch{askedAt: now, failures: map[string]string{}, arrivals: map[string]*arrivals{}}
 }
 
 // Catalog is what a pair compares between its clusters, and what bounds the replicas of a new table.
@@ -68,13 +68,14 @@ func (l *Leader) PairStatus() *admin.Pair {
 // PairSite describes the durable rows for the rules of a pair.
 func (l *Leader) PairSite() *pairing.Site { return l.pairSiteWith(l.Catalog()) }
 
-// pairSiteWith is PairSite with another catalog: the one that a write would leave.
+// pairSiteWith is PairSite with another catalog: the one that a write would leave. It omits the tables that are dropped, or
+// that a job is still filling with rows. One that c brings back from either state is Recalled.
 func (l *Leader) pairSiteWith(c Catalog) *pairing.Site {
 	w := l.PairWatch
 	site := &pairing.Site{
 		State: l.Pair, ClusterID: l.ClusterID, Now: l.Now(), Tables: map[int32]*pairing.Table{}, Policy: c.Policy,
-		Schedules: c.Schedules, Feeds: map[string]admin.FeedPart{}, Current: l.CopyIsCurrent, Drained: l.linkIsDrained,
-		Peer: w.Peer.Catalog, Asked: w.asked, PeerError: w.trouble, Rejected: w.rejected, Failures: w.failures,
+		Schedules: c.Schedules, Feeds: map[string]admin.FeedPart{}, CopyIsCurrent: l.CopyIsCurrent, LinkIsDrained: l.linkIsDrained,
+		LastPeerCatalog: w.Peer.Catalog, PeerAskedAt: w.askedAt, PeerError: w.lastError, Rejected: w.rejected, Failures: w.failures,
 		Replicas: c.Replicas, Nodes: c.Nodes, OpenNodes: c.OpenNodes,
 	}
 	if l.Pair != nil {
@@ -90,7 +91,7 @@ func (l *Leader) pairSiteWith(c Catalog) *pairing.Site {
 				ID: id, Name: t.Name, CreateUnix: t.CreateUnix, Partitions: t.PartitionCount, OriginalPartitions: t.OriginalPartitionCount,
 				Envs: t.Envs, Available: t.Status == metaapi.TableAvailable,
 			},
-			Links: l.TableLinks(id), ReadOnly: t.ReadOnly, Replicas: t.ReplicaCount, Lapsed: l.LacksPairLease(id, site.Now),
+			Links: l.TableLinks(id), ReadOnly: t.ReadOnly, Replicas: t.ReplicaCount, LeaseLapsed: l.LacksPairLease(id, site.Now),
 			Recalled: old != nil && (old.Status == metaapi.TableDropped || old.Filling != ""),
 		}
 		for _, feed := range feedsOf(t) {
@@ -103,34 +104,36 @@ func (l *Leader) pairSiteWith(c Catalog) *pairing.Site {
 // PairRequest is what a command asks of the pair, besides the rows that it stages.
 type PairRequest struct {
 	pairing.Request
-	part  *admin.PairPart
-	adopt []int32
+	part  *admin.PairPart // the pair's new settings, nil if they stay
+	adopt []int32         // tables that may become copies; see admin.LinkSet.Adopt
 }
 
 // checkPair refuses a change of the pair's links, unless it comes with the pair's entry or ends the pair.
 func (e *edit) checkPair(q *ApplyRequest) error {
-	st := e.tx.Rows
+	stored := e.tx.Rows
 	switch {
 	case q.Pair != nil && q.Unpair:
 		return invalid("pair and unpair exclude each other")
 	case q.Pair != nil:
 		return e.checkPairPart(q.Pair)
-	case q.Unpair && st.Pair != nil:
-		e.note("pair", st.Pair.Name, "remove", "")
+	case q.Unpair && stored.Pair != nil:
+		e.listChange("pair", stored.Pair.Name, "remove", "")
 		return nil
 	}
-	for _, c := range e.changes {
-		for _, k := range []*Link{st.Links[c.Name], e.links[c.Name]} {
-			named := slices.Contains(q.Remove, c.Name) || slices.ContainsFunc(q.Links, func(o linkrole.StoredLink) bool { return o.Name == c.Name })
-			if c.Kind == "link" && named && k != nil && st.Pair.Maintains(&k.LinkPart) {
+	for _, c := range e.changes { // a link may also change as a side effect of another, which is allowed
+		for _, k := range []*Link{stored.Links[c.Name], e.links[c.Name]} { // before and after
+			requested := slices.Contains(q.Remove, c.Name) || slices.ContainsFunc(q.Links, func(o linkrole.StoredLink) bool { return o.Name == c.Name })
+			if c.Kind == "link" && requested && k != nil && stored.Pair.Maintains(&k.LinkPart) {
 				return fmt.Errorf("link %q: pair %s maintains the link of table %s with %s: change the pair, or exclude the table, "+
-					"with pegasus site pair", c.Name, st.Pair.Name, k.Table, k.Remote)
+					"with pegasus site pair", c.Name, stored.Pair.Name, k.Table, k.Remote)
 			}
 		}
 	}
 	return nil
 }
 
+// checkPairPart validates the settings of a pair, and lists them as a change if they are new. Site names this cluster, and
+// First the cluster that owns the catalog when the pair begins.
 func (e *edit) checkPairPart(p *admin.PairPart) error {
 	l := e.tx.Leader
 	if err := l.RequireVersion(metaapi.Version4, "a pair"); err != nil {
@@ -151,9 +154,9 @@ func (e *edit) checkPairPart(p *admin.PairPart) error {
 		return err
 	}
 	if old := l.Pair; old == nil {
-		e.note("pair", p.Name, "add", "with "+p.Remote)
-	} else if !same(&old.PairPart, p) {
-		e.note("pair", p.Name, "change", "settings")
+		e.listChange("pair", p.Name, "add", "with "+p.Remote)
+	} else if !sameJSON(&old.PairPart, p) {
+		e.listChange("pair", p.Name, "change", "settings")
 	}
 	return nil
 }
@@ -166,8 +169,8 @@ func (tx *Tx) unpair() {
 	tx.write.DeletePair(func() { tx.PairWatch = newPairWatch(tx.now) })
 	tx.write.Event("link", st.Pair.Name, "unpaired", nil, "pair %s with cluster %s was ended", st.Pair.Name, st.Pair.Remote)
 	for _, id := range st.tableIDs() {
-		if t := *st.Tables[id]; t.ReadOnly == pairing.Unlinked && !tx.write.HasTable(id) {
-			if m := st.Pair.Member(id); m != nil && m.Copied && !t.Linked {
+		if t := *st.Tables[id]; t.ReadOnly == pairing.UnlinkedReason && !tx.write.HasTable(id) {
+			if m := st.Pair.Member(id); m != nil && m.CreatedAsCopy && !t.Linked {
 				t.Status = metaapi.TableDropped
 				t.DropUnix = tx.now.Unix()
 				t.DropExpireUnix = tx.now.Unix()
@@ -182,7 +185,8 @@ func (tx *Tx) unpair() {
 // It compares rows, so that no way of changing the catalog can bypass it.
 func (tx *Tx) RecordInPair(by string) error {
 	q, next := &tx.PairRequest, tx.Pair
-	if next == nil && q.part == nil || tx.pairStaged || tx.write.Empty() && q.part == nil {
+	configuresPair := q.part != nil
+	if next == nil && !configuresPair || tx.pairStaged || tx.write.Empty() && !configuresPair {
 		return nil
 	}
 	var err error
@@ -190,7 +194,7 @@ func (tx *Tx) RecordInPair(by string) error {
 	if next != nil {
 		next, err = tx.PairSite().Record(q.Request)
 	}
-	if err == nil && q.part != nil {
+	if err == nil && configuresPair {
 		q.After.State = next
 		next, err = q.After.Configure(*q.part, q.adopt)
 	}
@@ -217,12 +221,12 @@ func (tx *Tx) putPair(next *pairing.State) {
 	case old == nil:
 		note("paired", "pair %s with cluster %s was created", next.Name, next.Remote)
 		return
-	case !same(&old.PairPart, &next.PairPart):
+	case !sameJSON(&old.PairPart, &next.PairPart):
 		note("changed", "pair %s was changed", next.Name)
 	case old.Owner != next.Owner:
 		note("owner", "cluster %s owns the catalog of pair %s", next.Owner, next.Name)
 	}
-	for _, c := range next.Unsent {
+	for _, c := range next.Unsent { // changes that this cluster made as the owner, and that the new owner never got
 		if !slices.Contains(old.Unsent, c) {
 			note("unsent", "cluster %s took over without this change: %s", next.Remote, c.What)
 		}

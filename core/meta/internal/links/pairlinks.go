@@ -24,7 +24,8 @@ func (tx *Tx) PutPairLink(q pairing.LinkOrder, table int32, by string) error {
 	if err != nil {
 		return err
 	}
-	// An earlier failover of the table ended with its link: the plan of the pair has compared the rows.
+	// SameSources: a source with another name was only renamed. Resume: the link continues no failover of a removed link,
+	// because the plan of the pair has compared the rows.
 	e, request := tx.editLinks(), linkrole.Edit{Since: tx.now, Applied: []string{q.Name}, SameSources: true, Resume: map[string]bool{q.Name: false}}
 	if err := e.putLink(&Link{LinkPart: part}, request); err != nil {
 		return err
@@ -33,12 +34,12 @@ func (tx *Tx) PutPairLink(q pairing.LinkOrder, table int32, by string) error {
 	if len(e.links) > maxLinks {
 		return fmt.Errorf("a cluster has at most %d links: exclude tables from the pair", maxLinks)
 	}
-	if q.WritesAtPeer {
+	if q.WritesAtPeer { // this end gives up the write token, whatever its state, and redirects its clients
 		roles := e.rolesOf(table)
 		if err := roles.MoveToken(q.Name, &admin.TurnQuery{Turn: admin.TurnGone, If: metaapi.AnyTurn, By: by, Why: "the rows are at " + part.Remote}); err != nil {
 			return err
 		}
-		e.adopt(table, roles)
+		e.addTransitions(table, roles)
 	}
 	if _, err := e.checkFences(request); err != nil {
 		return err
@@ -60,8 +61,9 @@ func (tx *Tx) PutPairFeed(feed admin.FeedPart, table int32) error {
 	return cmp.Or(e.putFeed(&own), e.finish(false))
 }
 
-// OwnLinks lists the links of a table that no pair maintains. Those links name the table, so they prevent a drop or rename.
-func (s *Rows) OwnLinks(table int32) []string {
+// LinksOutsidePair lists the links of a table that no pair maintains. Those links name the table, so they prevent a drop
+// or rename.
+func (s *Rows) LinksOutsidePair(table int32) []string {
 	k := s.PairLink(table)
 	return slices.DeleteFunc(s.LinkNames(table), func(name string) bool { return k != nil && name == k.Name })
 }
@@ -96,26 +98,27 @@ const quietFor, stalledFor = 3 * time.Second, time.Minute
 
 // arrivals is a link's progress, and since when that is unchanged.
 type arrivals struct {
-	indexes uint64
+	indexes uint64 // the sum of the partitions' applied log indexes
 	since   time.Time
 }
 
 // linkIsDrained reports whether a link has received nothing for long enough that its table may be dropped.
 func (l *Leader) linkIsDrained(k *Link) bool {
-	in := l.Monitor.Side(l.Tables[k.TableID], metaapi.SideIn, k.Name, 0, true)
-	now, required := &arrivals{since: l.Now()}, quietFor
+	in := l.Monitor.SideStatus(l.Tables[k.TableID], metaapi.SideIn, k.Name, 0, true)
+	progress, requiredQuiet := &arrivals{since: l.Now()}, quietFor
 	if len(in.Reports) == 0 {
-		required = stalledFor
+		requiredQuiet = stalledFor
 	}
 	for _, r := range in.Reports {
-		now.indexes += r.Index
+		progress.indexes += r.Index
+		// Kafka may have more, or rows wait at the node. A consistent link keeps rows after its last cut queued for good.
 		if r.Unread || r.State == admin.LinkUnreported || r.QueuedBytes > 0 && !k.Consistent() {
-			required = stalledFor
+			requiredQuiet = stalledFor
 		}
 	}
-	if last := l.PairWatch.arrivals[k.Name]; last != nil && last.indexes == now.indexes {
-		return now.since.Sub(last.since) >= required
+	if last := l.PairWatch.arrivals[k.Name]; last != nil && last.indexes == progress.indexes {
+		return progress.since.Sub(last.since) >= requiredQuiet
 	}
-	l.PairWatch.arrivals[k.Name] = now
+	l.PairWatch.arrivals[k.Name] = progress
 	return false
 }

@@ -23,21 +23,22 @@ const (
 	retryFolder = 15 * time.Second
 )
 
-// FollowPair runs the pair until ctx ends. Neither a silent cluster nor a slow folder delays the other steps.
+// FollowPair reads the other cluster's catalog, and runs the steps that follow from it, until ctx ends. Steps that test a
+// storage folder have a loop of their own, so that neither a silent cluster nor a slow folder delays the others.
 func (s *Service) FollowPair(ctx context.Context) error {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	news, tested := make(chan struct{}, 1), map[string]time.Time{}
+	news, failedAt := make(chan struct{}, 1), map[string]time.Time{}
 	loops.Go(func() { wake.Every(ctx, stepEvery, news, func() { s.runPairSteps(ctx) }) })
-	loops.Go(func() { wake.Every(ctx, PollEvery, nil, func() { s.runSlowPairSteps(ctx, tested) }) })
-	var changed time.Time
+	loops.Go(func() { wake.Every(ctx, PollEvery, nil, func() { s.runScheduleSteps(ctx, failedAt) }) })
+	var changedAt time.Time
 	for {
 		pause := PollEvery
 		if s.readCatalog(ctx) {
-			changed = s.Now()
+			changedAt = s.Now()
 			wake.Signal(news)
 		}
-		if s.Now().Sub(changed) < PollEvery {
+		if s.Now().Sub(changedAt) < PollEvery {
 			pause = readSoon
 		}
 		if wake.Pause(ctx, pause) != nil {
@@ -46,17 +47,18 @@ func (s *Service) FollowPair(ctx context.Context) error {
 	}
 }
 
-// readCatalog asks the other cluster, and reports whether its answer is new.
+// readCatalog requests the other cluster's catalog, and reports whether it is new. An answer omits a catalog whose tag is
+// known.
 func (s *Service) readCatalog(ctx context.Context) (changed bool) {
 	var w *PairWatch
 	var remote *admin.Remote
-	var known, self string
+	var knownTag, ownIdentity string
 	s.Host.View(func(l *Leader) {
 		if p := l.Pair; p != nil {
 			w = l.PairWatch
 			remote = l.Remotes[p.Remote]
-			known = l.PairWatch.Peer.Tag
-			self = l.Identity
+			knownTag = l.PairWatch.Peer.Tag
+			ownIdentity = l.Identity
 		}
 	})
 	if w == nil {
@@ -67,7 +69,7 @@ func (s *Service) readCatalog(ctx context.Context) (changed bool) {
 	asked, answer := s.Now(), admin.CatalogAnswer{}
 	control, err := s.PeerControl(remote.Meta, pairing.RequestTimeout)
 	if err == nil {
-		answer, err = admin.CatalogRoute.At(s.ClusterID).With("known", known).With("cluster", self).Call(ctx, control, nil)
+		answer, err = admin.CatalogRoute.At(s.ClusterID).With("known", knownTag).With("cluster", ownIdentity).Call(ctx, control, nil)
 	}
 	if err == nil {
 		err = remote.CheckAnswer(answer.Cluster)
@@ -81,32 +83,32 @@ func (w *PairWatch) RecordAnswer(answer admin.CatalogAnswer, asked time.Time, er
 	refused, _ := errors.AsType[*admin.RefusedError](err)
 	w.rejected = refused != nil && refused.Status < http.StatusInternalServerError
 	if err != nil {
-		w.trouble = err.Error()
+		w.lastError = err.Error()
 		return
 	}
-	w.asked, w.trouble = asked, ""
+	w.askedAt, w.lastError = asked, ""
 	if answer.Catalog != nil {
 		w.Peer = answer
 	}
 }
 
-// runPairSteps runs the steps that are due, each in a write of its own.
+// runPairSteps runs the steps that are due, each in a write of its own, for up to PollEvery.
 func (s *Service) runPairSteps(ctx context.Context) {
 	for failed, began := map[string]bool{}, s.Now(); s.Now().Sub(began) < PollEvery; {
 		ran := false
-		err := s.Host.Ask(ctx, "follow the pair", func(tx *Tx) { ran = tx.NextPairStep(failed) })
+		err := s.Host.Commit(ctx, "follow the pair", func(tx *Tx) { ran = tx.NextPairStep(failed) })
 		if err != nil || !ran {
 			return
 		}
 	}
 }
 
-// NextPairStep stages the first step that succeeds, and reports whether there was one. It skips those in
-// failed, and adds to them.
+// NextPairStep stages the first step that succeeds, and reports whether there was one. It skips those in failed, and adds
+// to them. At the end of the plan, it forgets the errors of steps that are no longer due.
 func (tx *Tx) NextPairStep(failed map[string]bool) bool {
 	plan := tx.pairPlan()
 	for _, step := range plan {
-		if !step.Slow && !failed[step.Name] {
+		if !step.NeedsFolderTest && !failed[step.Name] {
 			failed[step.Name] = tx.runPairStep(step, nil) != nil
 			if !failed[step.Name] {
 				return true
@@ -126,7 +128,8 @@ func (l *Leader) pairPlan() []pairing.Step {
 	return l.PairSite().Plan()
 }
 
-// runPairStep stages all of a step or nothing, and records its failure. Only slow steps need checkSchedule.
+// runPairStep stages all of a step or nothing, and records a failure that needs an operator. Only a step that stores a
+// schedule needs checkSchedule.
 func (tx *Tx) runPairStep(step pairing.Step, checkSchedule func(*job.Schedule) error) error {
 	next, failures := tx.Pair.Clone(), tx.PairWatch.failures
 	err := step.Run(tx.write.PairCluster("pair "+next.Name, checkSchedule), next)
@@ -149,38 +152,42 @@ func (tx *Tx) runPairStep(step pairing.Step, checkSchedule func(*job.Schedule) e
 // errUntested is the error of a step whose schedule has yet to pass Service.CheckSchedule.
 var errUntested = errors.New("the folder is not tested yet")
 
-// runSlowPairSteps runs the steps that set a schedule. tested says when each schedule was last tried, by its hash.
-func (s *Service) runSlowPairSteps(ctx context.Context, tested map[string]time.Time) {
+// runScheduleSteps runs the steps that store a schedule. Its folder must be tested without the lock, so each step runs
+// twice: first to learn the schedule, and is discarded; then with the result of the test, which counts only for the same
+// schedule. failedAt has the time of each failed test, by the schedule's hash, and delays the next by retryFolder.
+func (s *Service) runScheduleSteps(ctx context.Context, failedAt map[string]time.Time) {
 	var plan []pairing.Step
 	s.Host.View(func(l *Leader) { plan = l.pairPlan() })
-	maps.DeleteFunc(tested, func(_ string, at time.Time) bool { return s.Now().Sub(at) > retryFolder })
+	maps.DeleteFunc(failedAt, func(_ string, at time.Time) bool { return s.Now().Sub(at) > retryFolder })
 	for _, step := range plan {
 		var wanted *job.Schedule
-		if !step.Slow || !s.trySchedule(ctx, step.Name, func(c *job.Schedule) error { wanted = c; return errUntested }) {
+		if !step.NeedsFolderTest || !s.tryScheduleStep(ctx, step.Name, func(c *job.Schedule) error { wanted = c; return errUntested }) {
 			continue
 		}
-		if wanted == nil || !tested[pairing.Hash(wanted)].IsZero() {
+		if wanted == nil || !failedAt[pairing.Hash(wanted)].IsZero() {
 			continue
 		}
-		var verdict error
+		var testErr error
 		if s.CheckSchedule != nil && wanted.Paused == "" {
-			verdict = s.CheckSchedule(ctx, wanted)
+			testErr = s.CheckSchedule(ctx, wanted)
 		}
-		if verdict != nil {
-			tested[pairing.Hash(wanted)] = s.Now()
+		if testErr != nil {
+			failedAt[pairing.Hash(wanted)] = s.Now()
 		}
-		s.trySchedule(ctx, step.Name, func(c *job.Schedule) error {
-			if !same(c, wanted) {
+		s.tryScheduleStep(ctx, step.Name, func(c *job.Schedule) error {
+			if !sameJSON(c, wanted) {
 				return errUntested
 			}
-			return verdict
+			return testErr
 		})
 	}
 }
 
-// trySchedule runs a slow step if it is still due, and reports whether the attempt has ended.
-func (s *Service) trySchedule(ctx context.Context, name string, check func(*job.Schedule) error) bool {
-	return s.Host.Ask(ctx, name, func(tx *Tx) {
+// tryScheduleStep runs the step with a name if it is still due; check decides whether its schedule may be stored. It
+// returns false only if the command could not be run or stored, as after a loss of the leadership, and true even if the
+// step fails.
+func (s *Service) tryScheduleStep(ctx context.Context, name string, check func(*job.Schedule) error) bool {
+	return s.Host.Commit(ctx, name, func(tx *Tx) {
 		for _, step := range tx.pairPlan() {
 			if step.Name == name {
 				_ = tx.runPairStep(step, check) // it records the error

@@ -16,7 +16,8 @@ import (
 )
 
 // The leader lists a remote cluster's links while linkrole.R4 requires a resync there. It always lists those of
-// release 0.3.0 or earlier, which sends no roles, to find a second writer.
+// release 0.3.0 or earlier, which sends no roles, to find a second writer. A link's PeerResync is a resync that this
+// cluster must request there, and its Unresolved a difference that awaits an operator's decision (link resolve).
 
 const (
 	readPeersEvery  = 3 * time.Second
@@ -28,11 +29,12 @@ const (
 type PeerLinks struct {
 	linkverdict.Listed
 	Asked    time.Time
-	resolved map[string]int64
+	resolved map[string]int64 // by link: the last resync in which all partitions carried out a decision
 }
 
-func (p PeerLinks) listing(cluster, link string) linkrole.PeerLinks {
-	return linkrole.PeerLinks{Links: p.Beside(cluster, link), Resolved: p.resolved}
+// ofTable returns the part of the list that is about the table of one link.
+func (p PeerLinks) ofTable(cluster, link string) linkrole.PeerLinks {
+	return linkrole.PeerLinks{Links: p.LinksOfSameTable(cluster, link), Resolved: p.resolved}
 }
 
 // ListPeerLinks lists the links of the clusters that need it, until ctx ends.
@@ -54,7 +56,7 @@ func (s *Service) ListPeerLinks(ctx context.Context) error {
 	return nil
 }
 
-// linksToRead returns the links with a cluster that need its list.
+// linksToRead returns the links with a cluster that need its list. If there are none, it forgets the last list.
 func (l *Leader) linksToRead(p Peer) (list []*Link) {
 	for _, name := range p.Links {
 		if k := l.Links[name]; k != nil && k.Remote == p.Name && l.Leases.RolesOf(k.TableID).NeedsPeerLinks(k) {
@@ -67,7 +69,9 @@ func (l *Leader) linksToRead(p Peer) (list []*Link) {
 	return list
 }
 
-// listPeer returns as much as it can read. Without the links, the cluster's roles are unknown, as in an outage.
+// listPeer lists a remote cluster's links, with the decisions that the links in own await. It returns as much as it can
+// read. An empty list leaves the cluster's roles unknown, as in an outage. Its error matters only if a link waits for the
+// list.
 func (s *Service) listPeer(ctx context.Context, p Peer, control *admin.HTTP, own []*Link) (PeerLinks, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*readPeerTimeout)
 	defer cancel()
@@ -79,21 +83,22 @@ func (s *Service) listPeer(ctx context.Context, p Peer, control *admin.HTTP, own
 		return list, nil
 	}
 	for _, k := range own {
-		for _, there := range list.Beside(p.Name, k.Name) {
-			if !k.AwaitsDecision(there) {
+		for _, peerLink := range list.LinksOfSameTable(p.Name, k.Name) {
+			if !k.AwaitsDecision(peerLink) {
 				continue
 			}
-			number, err := s.readDecision(ctx, p, control, there)
+			syncID, err := s.readDecision(ctx, p, control, peerLink)
 			failure = cmp.Or(failure, err)
 			if err == nil {
-				list.resolved[there.Name] = number
+				list.resolved[peerLink.Name] = syncID
 			}
 		}
 	}
 	return list, failure
 }
 
-// readDecision also adds the decision to the link, unless that is a third cluster's and may not be read.
+// readDecision returns the id of the last resync in which the peer's link k has carried out an operator's decision. It also
+// adds the decision to k. A secured peer may refuse to show that for its link with a third cluster, which is no error.
 func (s *Service) readDecision(ctx context.Context, p Peer, control *admin.HTTP, k *admin.Link) (int64, error) {
 	detail, err := control.Link(ctx, k.Name)
 	if err != nil && (k.RemoteID == s.ClusterID || !admin.Refused(err, http.StatusForbidden)) {
@@ -103,6 +108,8 @@ func (s *Service) readDecision(ctx context.Context, p Peer, control *admin.HTTP,
 	return s.PeerResolved(ctx, p.Metas, k)
 }
 
+// readPeer lists a remote cluster's links if some link needs that, stores the transitions that follow, and requests the
+// resyncs that are due there.
 func (s *Service) readPeer(ctx context.Context, p Peer) error {
 	var own []*Link
 	s.Host.View(func(l *Leader) { own = l.linksToRead(p) })
@@ -116,12 +123,12 @@ func (s *Service) readPeer(ctx context.Context, p Peer) error {
 	list, listErr := s.listPeer(ctx, p, control, own)
 	var changed []string
 	var resyncs map[string]string
-	s.Host.View(func(l *Leader) { changed, resyncs = l.readPeer(p, list) })
+	s.Host.View(func(l *Leader) { changed, resyncs = l.recordPeerLinks(p, list) })
 	read := func(t *linkrole.Table, link string) error {
-		t.ApplyPeerLinks(link, list.listing(p.Name, link))
+		t.ApplyPeerLinks(link, list.ofTable(p.Name, link))
 		return nil
 	}
-	errs := []error{listErr, s.store(ctx, read, changed)}
+	errs := []error{listErr, s.storeTransition(ctx, read, changed)}
 	for link, why := range resyncs {
 		if err := control.SeedLink(ctx, link, "cluster "+s.ClusterName, why); err != nil {
 			return errors.Join(append(errs, err)...)
@@ -130,8 +137,9 @@ func (s *Service) readPeer(ctx context.Context, p Peer) error {
 	return errors.Join(errs...)
 }
 
-// readPeer records a list. It returns the links that must change, and why others must be resynced there.
-func (l *Leader) readPeer(p Peer, list PeerLinks) (changed []string, resyncs map[string]string) {
+// recordPeerLinks records a list, and tries its transitions on a copy. It returns the links that they would change, and
+// by link why the peer must resync.
+func (l *Leader) recordPeerLinks(p Peer, list PeerLinks) (changed []string, resyncs map[string]string) {
 	l.PeerLinks[p.Name], resyncs = list, map[string]string{}
 	for _, name := range p.Links {
 		k := l.Links[name]
@@ -140,7 +148,7 @@ func (l *Leader) readPeer(p Peer, list PeerLinks) (changed []string, resyncs map
 		}
 		t := l.Monitor.RolesOf(k.TableID)
 		trial := t.Trial()
-		if why := trial.ApplyPeerLinks(name, list.listing(p.Name, name)); why != "" {
+		if why := trial.ApplyPeerLinks(name, list.ofTable(p.Name, name)); why != "" {
 			resyncs[name] = why
 		}
 		if !slices.Equal(trial.Links, t.Links) {
@@ -150,13 +158,14 @@ func (l *Leader) readPeer(p Peer, list PeerLinks) (changed []string, resyncs map
 	return changed, resyncs
 }
 
-// rivals reports whether the older cluster of a link was found to be a second writer. A list from before the
-// last change of the table's links would show one after every switchover.
-func (l *Leader) rivals(k *admin.Link) bool {
-	var last int64
+// peerIsOlderSecondWriter reports whether the peer of a link runs an older release, and its list shows a second writer. A
+// list from before the last change of the table's links, whose time is rounded down to seconds, would show one after
+// every switchover.
+func (l *Leader) peerIsOlderSecondWriter(k *admin.Link) bool {
+	var lastChangeUnix int64
 	for _, o := range l.TableLinks(k.TableID) {
-		last = max(last, o.ChangedUnix, o.TokenChangedUnix)
+		lastChangeUnix = max(lastChangeUnix, o.ChangedUnix, o.TokenChangedUnix)
 	}
 	list, listed := l.PeerLinks[k.Remote]
-	return listed && list.Asked.After(time.Unix(last+1, 0)) && list.Rivals(k)
+	return listed && list.Asked.After(time.Unix(lastChangeUnix+1, 0)) && list.HasOlderSecondWriter(k)
 }

@@ -44,7 +44,7 @@ func (l *Leader) AnswerPoll(id, identity string) (admin.PeerWord, error) {
 	cluster := uint8(number)
 	answer := admin.PeerWord{GivenUp: map[string]admin.GivenUp{}, Roles: map[string]int64{}, Tables: map[string]admin.LinkWord{}, Cluster: l.Identity}
 	for _, remote := range l.Remotes {
-		if remote.ID == cluster {
+		if remote.ID == cluster { // even an empty map tells the caller that it is known here
 			answer.Terms = map[string]admin.LeaseTerms{}
 		}
 	}
@@ -64,10 +64,12 @@ type StartupFence struct {
 	Pending map[string]bool // by remote cluster; only shrinks
 }
 
-func newStartupFence(st *Rows, canAsk bool) *StartupFence {
+// newStartupFence waits for each cluster that could have taken over a table which this one writes. Without polls, it
+// waits for none.
+func newStartupFence(st *Rows, pollsPeers bool) *StartupFence {
 	f := &StartupFence{rows: st, Pending: map[string]bool{}}
 	for _, k := range st.Links {
-		if canAsk && st.TableLinks(k.TableID).MayBeTakenOver(k) {
+		if pollsPeers && st.TableLinks(k.TableID).MayBeTakenOver(k) {
 			f.Pending[k.Remote] = true
 		}
 	}
@@ -163,7 +165,7 @@ func (s *Service) PollPeer(ctx context.Context, p Peer) {
 		return nil
 	}
 	changed := s.recordAnswer(p, p.Links, answer, asked)
-	if err := s.store(ctx, apply, changed); err != nil {
+	if err := s.storeTransition(ctx, apply, changed); err != nil {
 		s.Log.Warn("cannot store what a remote cluster reports; if it has taken tables over, this cluster may still accept their writes",
 			"cluster", p.Name, "reason", err)
 		return
@@ -173,7 +175,8 @@ func (s *Service) PollPeer(ctx context.Context, p Peer) {
 	}
 }
 
-// recordAnswer records an answer for some links, and returns those that must change first.
+// recordAnswer records an answer for some links, with its leases. It returns those links that a transition must change
+// first. Once there are none, the cluster's answer has taken effect, which lifts its startup fence.
 func (s *Service) recordAnswer(p Peer, links []string, answer *admin.PeerWord, asked time.Time) (changed []string) {
 	s.Host.View(func(l *Leader) {
 		for _, name := range links {
@@ -181,10 +184,10 @@ func (s *Service) recordAnswer(p Peer, links []string, answer *admin.PeerWord, a
 			if k == nil || k.Remote != p.Name {
 				continue
 			}
-			if t, w := l.Leases.RolesOf(k.TableID), linkrole.PeerStateOf(answer, name); t.WouldChange(name, w, asked) {
+			if t, peerState := l.Leases.RolesOf(k.TableID), linkrole.PeerStateOf(answer, name); t.WouldChange(name, peerState, asked) {
 				changed = append(changed, name)
 			} else {
-				t.RecordPeerState(name, w, asked)
+				t.RecordPeerState(name, peerState, asked)
 			}
 		}
 		if len(changed) == 0 {
@@ -194,8 +197,9 @@ func (s *Service) recordAnswer(p Peer, links []string, answer *admin.PeerWord, a
 	return changed
 }
 
-// addRemovedFences tells a cluster of the failovers that a pair has ended with. If that cluster returns, it then
-// redirects its clients, also without a strict fence.
+// addRemovedFences tells a cluster of this one's failovers from it, whose links a pair has removed. If that cluster
+// returns, it then redirects its clients, also without a strict fence. Only a pair's failover keeps the name of its Link,
+// and only PeerCreatedUnix tells the end that was fenced off from a later one of that name.
 func (l *Leader) addRemovedFences(answer *admin.PeerWord, cluster uint8) {
 	for _, r := range l.RemovedLinks() {
 		f := r.Failover

@@ -15,29 +15,33 @@ import (
 // valid one that all partitions have, and tells the nodes to apply up to it. Once every partition
 // has reached it, the next one is chosen. See meta.M10. If the reports have no cut in common, as when
 // partitions were resynced hours apart, the nodes are told which cuts to skip.
+//
+// A link's Point is the cut that it is advancing to, or has reached, with one of its Places for each source partition.
+// A report has the last Point that its partition has reached, and the Cuts that follow. It is Ahead if the partition has
+// rows from after that point. LinkUnseeded means that the partition's sync has not ended.
 
 // pointState is a target's progress towards its consistent point.
 type pointState struct {
-	reached  bool // every partition is at or past the point
-	exact    bool // every partition is exactly at the point, so the table is consistent
-	torn     bool // a resync has changed a partition since the last point
-	next     *metaapi.LinkPoint
-	earliest metaapi.LinkCut // the oldest cut that can become the next point, if next is nil
-	waits    string          // which partition the link waits for, and why
+	stepEnded       bool // every partition is at or past the point
+	isConsistent    bool // every partition is exactly at the point, so the table is consistent
+	changedByResync bool // a resync has changed a partition since the last point
+	next            *metaapi.LinkPoint
+	earliestCut     metaapi.LinkCut // the oldest cut that can become the next point, if next is nil
+	waitReason      string          // which partition the link waits for, and why
 
-	point   *metaapi.LinkPoint  // the link's, unless it is of another source table
-	cuts    [][]metaapi.LinkCut // after the point by partition, once it is reached
-	stopped string              // the state of a partition for which stopsCuts holds
+	point         *metaapi.LinkPoint  // the link's, unless it is of another source table
+	cutsAhead     [][]metaapi.LinkCut // after the point by partition, once it is reached
+	blockingState string              // the state of a partition that needs a resync or an operator before its next cut
 }
 
 // consistentAt returns the time of the last point that a table has reached, 0 if it is not consistent.
 func (s *pointState) consistentAt(k *Link) uint64 {
 	switch {
 	case k.Point == nil:
-	case s.exact:
+	case s.isConsistent:
 		return k.Point.Micros
-	case !s.reached && !s.torn:
-		return k.PreviousPointMicros
+	case !s.stepEnded && !s.changedByResync: // a step is running
+		return k.ReachedPointMicros
 	}
 	return 0
 }
@@ -53,68 +57,68 @@ func (lm *Monitor) pointOf(k *Link) (s pointState) {
 	for _, r := range reports {
 		partitions = max(partitions, r.Partitions)
 		if stopsCuts(r.State) {
-			s.stopped = max(s.stopped, r.State)
+			s.blockingState = max(s.blockingState, r.State)
 		}
 	}
 	switch {
 	case partitions == 0:
-		s.waits = "no node has reported yet"
+		s.waitReason = "no node has reported yet"
 		return s
-	case point == nil || stream.SplitsTo(int32(len(point.Places)), partitions):
+	case point == nil || stream.SplitsTo(int32(len(point.Places)), partitions): // the source has the same count, or has split since
 	case stream.SplitsTo(partitions, int32(len(point.Places))): // no applier has found the split yet
 		partitions = int32(len(point.Places))
 	default: // the source table was recreated
 		point = nil
 	}
-	s.reached = true
-	s.exact = point != nil
+	s.stepEnded = true
+	s.isConsistent = point != nil
 	s.point = point
 	cuts := make([][]metaapi.LinkCut, partitions)
 	for i := range partitions {
 		r, ancestor := reports[i], ancestorOf(reports, i, partitions)
-		s.torn = s.torn || r != nil && (r.Ahead || r.State == metaapi.LinkUnseeded)
+		s.changedByResync = s.changedByResync || r != nil && (r.Ahead || r.State == metaapi.LinkUnseeded)
 		switch {
-		case ancestor != nil && (point == nil || ancestor.Point == point.ID): // its split is after the point
+		case ancestor != nil && (point == nil || ancestor.Point == point.ID): // its parent is at the point, and has yet to split
 			if r != nil {
 				cuts[i] = r.Cuts
 			}
 		case r == nil:
-			s.reached = false
-			s.exact = false
-			s.waits = fmt.Sprintf("no node reports partition %d", i)
+			s.stepEnded = false
+			s.isConsistent = false
+			s.waitReason = fmt.Sprintf("no node reports partition %d", i)
 		case point != nil && int(i) >= len(point.Places): // a resync has skipped its split
-			cuts[i], s.exact = r.Cuts, false
+			cuts[i], s.isConsistent = r.Cuts, false
 		case k.InLastStep() && r.State == metaapi.LinkUnseeded: // its resync needs the lost source
-			s.exact = false
+			s.isConsistent = false
 		case point != nil && r.Point != point.ID:
-			s.reached = false
-			s.exact = false
-			s.waits = fmt.Sprintf("partition %d has not reached the consistent point: %s", i, stateOf(r))
+			s.stepEnded = false
+			s.isConsistent = false
+			s.waitReason = fmt.Sprintf("partition %d has not reached the consistent point: %s", i, describeState(r))
 		default:
-			cuts[i], s.exact = r.Cuts, s.exact && !r.Ahead
+			cuts[i], s.isConsistent = r.Cuts, s.isConsistent && !r.Ahead
 		}
 	}
-	if !s.reached {
+	if !s.stepEnded {
 		return s
 	}
 	// Reported cuts follow the point in their streams, even if a rebuilt source stamps them earlier.
-	s.cuts, s.next = cuts, metaapi.NextPoint(0, cuts)
+	s.cutsAhead, s.next = cuts, metaapi.NextPoint(0, cuts)
 	if s.next == nil {
-		s.earliest, s.waits = metaapi.EarliestCut(cuts), lastCut(reports, partitions)
+		s.earliestCut, s.waitReason = metaapi.EarliestCut(cuts), describeSlowestPartition(reports, partitions)
 	}
 	return s
 }
 
-// stateOf describes a partition's state, with its reason or its lag.
-func stateOf(r *admin.LinkReport) string {
+// describeState describes a partition's state, with its reason or its lag.
+func describeState(r *admin.LinkReport) string {
 	if r.Why != "" {
 		return r.State + ", " + r.Why
 	}
 	return fmt.Sprintf("%s, %d ms behind", r.State, r.LagMS)
 }
 
-// lastCut describes the partition that delays the next point: the one whose newest cut is oldest.
-func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
+// describeSlowestPartition describes the partition that delays the next point: the one whose newest cut is oldest.
+func describeSlowestPartition(reports map[int32]*admin.LinkReport, partitions int32) string {
 	slowest, oldest := int32(-1), uint64(0)
 	for i := range partitions {
 		if reports[i] == nil { // its parent reports for it
@@ -129,12 +133,12 @@ func lastCut(reports map[int32]*admin.LinkReport, partitions int32) string {
 		}
 	}
 	switch r := reports[slowest]; {
-	case r.Unread && r.ScannedIndex > r.ReadIndex && r.Why == "":
-		return fmt.Sprintf("partition %d is searching its backlog for a cut that all partitions have, and is at entry %d: %s", slowest, r.ScannedIndex, stateOf(r))
+	case r.Unread && r.ScannedIndex > r.ReadIndex && r.Why == "": // its memory is full, so it only scans Kafka for cuts
+		return fmt.Sprintf("partition %d is searching its backlog for a cut that all partitions have, and is at entry %d: %s", slowest, r.ScannedIndex, describeState(r))
 	case oldest == 0:
-		return fmt.Sprintf("partition %d has no further cut in its stream yet: %s", slowest, stateOf(r))
+		return fmt.Sprintf("partition %d has no further cut in its stream yet: %s", slowest, describeState(r))
 	}
-	return fmt.Sprintf("partition %d has no cut after %s in its stream yet: %s", slowest, time.UnixMicro(int64(oldest)).UTC().Format("15:04:05.000"), stateOf(reports[slowest]))
+	return fmt.Sprintf("partition %d has no cut after %s in its stream yet: %s", slowest, time.UnixMicro(int64(oldest)).UTC().Format("15:04:05.000"), describeState(reports[slowest]))
 }
 
 // AdvancePoints stages the next point of each link that has reached its current one, until the write is full. It returns
@@ -146,10 +150,10 @@ func (lm *Monitor) AdvancePoints(put func(*Link), full func() bool, limit int) (
 		}
 		for _, p := range g {
 			switch next := *p.link; {
-			case p.reached && next.InLastStep() && len(finished) < limit:
+			case p.stepEnded && next.InLastStep() && len(finished) < limit:
 				finished = append(finished, next.Name)
 			case p.next != nil && !next.HasFencedPeer():
-				next.Point, next.PreviousPointMicros = p.next, p.at()
+				next.Point, next.ReachedPointMicros = p.next, p.consistentMicros()
 				put(&next)
 			}
 		}
@@ -159,16 +163,16 @@ func (lm *Monitor) AdvancePoints(put func(*Link), full func() bool, limit int) (
 
 // EndLastStep is the Transition that stops a link which AdvancePoints has found finished.
 func (lm *Monitor) EndLastStep(t *linkrole.Table, link string) error {
-	t.EndLastStep(link, lm.plans[link].exact)
+	t.EndLastStep(link, lm.plans[link].isConsistent)
 	return nil
 }
 
 // Waits says which partition keeps a link from its next point, and why.
 func (lm *Monitor) Waits(k *Link) string {
-	return lm.pointOf(k).waits
+	return lm.pointOf(k).waitReason
 }
 
-// Goals returns the points that nodes must advance to.
+// Goals returns the points that nodes must advance to, each with the earliest cut that is still of use.
 func (lm *Monitor) Goals() (list []metaapi.LinkGoal) {
 	for _, name := range sortedKeys(lm.Links) {
 		k := lm.Links[name]
@@ -177,7 +181,7 @@ func (lm *Monitor) Goals() (list []metaapi.LinkGoal) {
 		}
 		g := metaapi.LinkGoal{Table: k.TableID, Link: name}
 		if p := lm.plans[name]; p != nil {
-			g.Earliest = p.earliest
+			g.Earliest = p.earliestCut
 		}
 		if k.Point != nil {
 			g.LinkPoint = *k.Point
@@ -206,18 +210,18 @@ func (lm *Monitor) Point(k *Link) *admin.Point {
 		out.Cut = k.Point.ID
 	}
 	if k.HasFencedPeer() && k.LastStepEnded { // nodes no longer report on the link
-		out.At = TimeOf(k.PreviousPointMicros)
+		out.At = TimeOf(k.ReachedPointMicros)
 		return out
 	}
 	s := lm.pointOf(k)
-	if plan.waitsFor != "" && s.next != nil && plan.next == nil {
-		s.next, s.waits = nil, plan.waits
+	if plan.waitsFor != "" && s.next != nil && plan.next == nil { // the link could advance, but its group cannot
+		s.next, s.waitReason = nil, plan.waitReason
 	}
 	out.At = TimeOf(s.consistentAt(k))
 	out.More = s.next != nil
-	out.Waits = s.waits
+	out.Waits = s.waitReason
 	out.Ending = k.InLastStep()
-	if k.Point != nil && !s.reached {
+	if k.Point != nil && !s.stepEnded {
 		out.To = TimeOf(k.Point.Micros)
 	}
 	return out

@@ -38,7 +38,8 @@ func NewRedirects(fetch func(context.Context, []string, string) (*wire.QueryCfgR
 	return &Redirects{fetch: fetch, locked: locked, later: later, log: log, wake: make(chan struct{}, 1)}
 }
 
-// Lookup returns the cached routing of a table that another cluster serves, or nil.
+// Lookup returns the cached routing of a table that another cluster serves, or nil. It has the partitions with the given
+// indices, or all if there is none of those.
 func (r *Redirects) Lookup(table int32, indices []int32) *wire.QueryCfgResponse {
 	known := r.Routing[table]
 	if known == nil {
@@ -54,8 +55,8 @@ func (r *Redirects) Lookup(table int32, indices []int32) *wire.QueryCfgResponse 
 // maxWaiters bounds the clients that wait for the first fetch. Others are told to retry.
 const maxWaiters = 10000
 
-// Await delays reply until the next fetch has ended, because some clients would retry only
-// after a second. The caller holds mu.
+// Await delays reply until the next fetch has ended, because some clients would retry only after a second. The caller
+// holds the control plane's lock.
 func (r *Redirects) Await(reply func()) {
 	if len(r.waiters) >= maxWaiters || r.fetch == nil {
 		r.later(reply)
@@ -81,7 +82,7 @@ func (r *Redirects) Refresh(l *Leader) (list []RedirectedTable) {
 	st, known := l.Rows, map[int32]*wire.QueryCfgResponse{}
 	for _, name := range sortedKeys(st.Links) {
 		k := st.Links[name]
-		if k != l.Leases.RolesOf(k.TableID).Successor() {
+		if k != l.Leases.RolesOf(k.TableID).Successor() { // the link to the cluster that gets the table's clients
 			continue
 		}
 		list = append(list, RedirectedTable{id: k.TableID, Metas: st.Remotes[k.Remote].Meta, Name: RemoteTable(k)})
@@ -109,7 +110,7 @@ func (r *Redirects) Run(ctx context.Context) error {
 				continue
 			}
 			r.locked(func(*Leader) {
-				if r.Routing != nil {
+				if r.Routing != nil { // nil unless this member leads
 					r.Routing[t.id] = resp
 				}
 			})

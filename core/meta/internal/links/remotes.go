@@ -10,6 +10,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
 )
 
+// A remote cluster's Meta has the addresses in use, which follow its members, and so has its Roster. Applied
+// returns the addresses that an operator has given. Its Identity tells it from another cluster with the same name and id.
+
 // FollowRemotes keeps the addresses of linked clusters current, until ctx ends. One that is silent delays no other.
 func (s *Service) FollowRemotes(ctx context.Context) error {
 	var asking sync.Map // by cluster
@@ -35,31 +38,31 @@ func (s *Service) followRemote(ctx context.Context, r *admin.Remote, self roster
 		return // the polls of its links report that
 	}
 	asked := s.Now()
-	m, err := control.MembersFor(ctx, r.Meta, self)
-	if err != nil || m.ID != r.ID {
-		m.Cluster = ""
+	members, err := control.MembersFor(ctx, r.Meta, self)
+	if err != nil || members.ID != r.ID {
+		members.Cluster = "" // the identity that has answered
 	}
 	followed := *r
 	s.Host.View(func(l *Leader) {
 		if l.Remotes[r.Name] == r {
-			followed.Identity = l.Identify(r, m.Cluster, asked)
+			followed.Identity = l.Identify(r, members.Cluster, asked)
 		}
 	})
 	next, answered := r.Roster(), false
-	if m.Cluster != "" && followed.CheckAnswer(m.Cluster) == nil {
-		if known := followed.Identity.Cluster; known == "" || known == m.Cluster { // a stranger must not stop the writes here
-			s.storeStanding(ctx, r.Name, m.Caller)
+	if members.Cluster != "" && followed.CheckAnswer(members.Cluster) == nil { // the answer is not that of a replaced cluster
+		if known := followed.Identity.Cluster; known == "" || known == members.Cluster { // a stranger must not stop the writes here
+			s.storeStanding(ctx, r.Name, members.Caller) // whether the remote cluster has replaced this one
 		}
-		next, answered = control.FollowAnswer(ctx, r.Roster(), m)
+		next, answered = control.FollowAnswer(ctx, r.Roster(), members)
 	}
 	s.LostRemotes.Store(r.Name, !answered)
 	if !next.Equal(r.Roster()) {
 		followed.Meta, followed.Followed = next.Addrs, &admin.Followed{Applied: r.Applied(), Members: next.Members, Cluster: next.Cluster}
 	}
-	if same(&followed, r) {
+	if sameJSON(&followed, r) {
 		return
 	}
-	err = s.Host.Ask(ctx, "follow the members of cluster "+r.Name, func(tx *Tx) {
+	err = s.Host.Commit(ctx, "follow the members of cluster "+r.Name, func(tx *Tx) {
 		if tx.Remotes[r.Name] == r { // otherwise an operator has changed the row meanwhile
 			tx.write.PutRemote(&followed)
 		}
@@ -81,9 +84,9 @@ func (s *Service) keepFollowed(r, old *admin.Remote) {
 	}
 	applied := r.Meta
 	r.Meta, r.Followed = old.Meta, old.Followed
-	retired := slices.DeleteFunc(slices.Clone(applied), func(addr string) bool { return slices.Contains(old.Meta, addr) })
-	if lost, _ := s.LostRemotes.Load(r.Name); lost == true && len(retired) > 0 {
-		r.Meta, r.Followed = slices.Concat(old.Meta, retired), &admin.Followed{Applied: applied, Members: slices.Concat(old.Followed.Members, retired)}
+	unused := slices.DeleteFunc(slices.Clone(applied), func(addr string) bool { return slices.Contains(old.Meta, addr) })
+	if lost, _ := s.LostRemotes.Load(r.Name); lost == true && len(unused) > 0 {
+		r.Meta, r.Followed = slices.Concat(old.Meta, unused), &admin.Followed{Applied: applied, Members: slices.Concat(old.Followed.Members, unused)}
 	}
 }
 
@@ -99,13 +102,14 @@ func (s *Service) RemoteAt(metas []string) (found admin.Remote, ok bool) {
 	return found, ok
 }
 
-// LinkPerRemote returns one link of each remote cluster that is not fenced off, by the link's name.
-// Only the leader knows any. It leaves out those that a pair is adding or dropping, which the remote cluster may lack.
+// LinkPerRemote returns each remote cluster under the name of one of its links. The server tests this cluster's credentials
+// by requesting that link there. So it skips links whose peer is lost, and those that a pair is adding or dropping, which
+// the remote cluster may lack. Only the leader knows any.
 func (s *Service) LinkPerRemote() map[string]admin.Remote {
 	found, seen := map[string]admin.Remote{}, map[string]bool{}
 	s.Host.View(func(l *Leader) {
 		for _, name := range sortedKeys(l.Links) {
-			if k := l.Links[name]; !seen[k.Remote] && !k.PeerIsLost() && !l.Unprotected(k) {
+			if k := l.Links[name]; !seen[k.Remote] && !k.PeerIsLost() && !l.LeftOutByPair(k) {
 				found[name], seen[k.Remote] = *l.Remotes[k.Remote], true
 			}
 		}

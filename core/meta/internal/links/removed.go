@@ -19,10 +19,11 @@ func (e *edit) removedLinks() []admin.RemovedLink {
 	return e.tx.RemovedLinks()
 }
 
-// remember records a link that is being removed. The oldest records without an open failover make room.
-func (e *edit) remember(k *Link) {
+// rememberRemoved records a link that is being removed, if it has received rows or has an open failover, which is one
+// without a failback. The oldest records make room, except those with an open failover of a table that still exists.
+func (e *edit) rememberRemoved(k *Link) {
 	r := admin.RemovedLink{Table: k.Table, TableID: k.TableID, Remote: k.Remote, Config: json.RawMessage("{}"), Failover: k.OpenFailover()}
-	if r.Failover != nil && e.tx.Pair.Maintains(&k.LinkPart) {
+	if r.Failover != nil && e.tx.Pair.Maintains(&k.LinkPart) { // a pair's lost cluster is still told of the failover
 		r.Failover.Link = k.Name
 	}
 	if k.Inbound != nil {
@@ -41,7 +42,8 @@ func (e *edit) remember(k *Link) {
 	}), r)
 }
 
-// openFailover returns the failover with which a table's last link to a cluster was removed, or nil.
+// openFailover returns the failover with which a table's last link to a cluster was removed, or nil. An operator's
+// unlinking of the table ends that failover.
 func (e *edit) openFailover(t *metaapi.Table, remote string) *admin.OpenFailover {
 	if r := admin.FailedOverLink(e.removedLinks(), t.ID, remote); r != nil && t.Linked {
 		return r.Failover
@@ -59,7 +61,7 @@ func (e *edit) forgetFailovers() {
 	}
 }
 
-// openIdentities lets the remotes that have no link yet be any cluster again.
+// openIdentities lets the remotes that have no link yet be any cluster again, even a Former one that was replaced.
 func (e *edit) openIdentities() {
 	linked := e.tx.LinkedRemotes()
 	for name, r := range e.remotes {

@@ -60,17 +60,18 @@ func (s *Rows) PairLink(table int32) *Link {
 	return nil
 }
 
-// Unprotected reports whether a failover of the pair leaves a link out (pairing.P4).
-func (s *Rows) Unprotected(k *Link) bool {
+// LeftOutByPair reports whether a failover of the pair leaves a link out: its table is still joining the pair, is being
+// dropped, or is unknown to the catalog's owner (pairing.P4).
+func (s *Rows) LeftOutByPair(k *Link) bool {
 	m := s.Pair.Member(k.TableID)
-	return m != nil && m.Apart() && s.Pair.Maintains(&k.LinkPart)
+	return m != nil && m.LeftOutOfFailover() && s.Pair.Maintains(&k.LinkPart)
 }
 
-// describePair completes the status of a link.
+// describePair adds the pair to the status of a link. The API's Joining covers every link that a failover leaves out.
 func (s *Rows) describePair(k *Link, out *admin.Link) {
 	if s.Pair.Maintains(&k.LinkPart) {
-		out.Pair, out.Joining = s.Pair.Name, s.Unprotected(k)
-		out.Dropping = out.Joining && s.Pair.Member(k.TableID).Dropping
+		out.Pair, out.Joining = s.Pair.Name, s.LeftOutByPair(k)
+		out.Dropping = out.Joining && s.Pair.Member(k.TableID).DroppedByOwner
 	}
 }
 
@@ -97,6 +98,7 @@ func (s *Rows) LinkedRemotes() map[string]*admin.Remote {
 	return linked
 }
 
+// RemoteID returns the id of a remote cluster, or 0 if it is unknown.
 func RemoteID(remotes map[string]*admin.Remote, name string) uint8 {
 	if r := remotes[name]; r != nil {
 		return r.ID
@@ -114,8 +116,8 @@ func RemoteTable(k *Link) string {
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }
 
-// same reports whether two values are stored alike.
-func same[T any](a, b T) bool {
+// sameJSON reports whether two values are stored alike.
+func sameJSON[T any](a, b T) bool {
 	x, _ := json.Marshal(a) // cannot fail: plain fields and valid JSON
 	y, _ := json.Marshal(b)
 	return bytes.Equal(x, y)

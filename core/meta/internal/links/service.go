@@ -19,10 +19,10 @@ type Host interface {
 	View(f func(*Leader)) error
 	// Locked calls f under the lock, without checking the lease. f gets nil if this member does not lead.
 	Locked(f func(*Leader))
-	// Decide is the Caller of the cluster itself.
-	Decide(run func(*Tx) error) <-chan error
-	// Ask runs a command that cannot be refused, and waits until its rows are durable. what prefixes the error.
-	Ask(ctx context.Context, what string, run func(*Tx)) error
+	// Queue is the Caller for commands of the cluster itself.
+	Queue(run func(*Tx) error) <-chan error
+	// Commit runs a command that cannot be refused, and waits until its rows are durable. what prefixes the error.
+	Commit(ctx context.Context, what string, run func(*Tx)) error
 }
 
 // A Transition changes the link with a name, and perhaps other links of its table.
@@ -50,11 +50,12 @@ type Service struct {
 	LostRemotes sync.Map
 }
 
-// store runs a transition on each of some links, and waits until the results are durable.
-func (s *Service) store(ctx context.Context, step Transition, names []string) error {
+// storeTransition runs a transition on each of the named links, in as many writes as that takes, and waits until they are
+// durable.
+func (s *Service) storeTransition(ctx context.Context, step Transition, names []string) error {
 	for some := range slices.Chunk(names, PerWrite) {
 		select {
-		case err := <-s.Host.Decide(func(tx *Tx) error { return tx.Transition(step, some...) }):
+		case err := <-s.Host.Queue(func(tx *Tx) error { return tx.Transition(step, some...) }):
 			if err != nil {
 				return err
 			}

@@ -3,12 +3,11 @@ package links
 import (
 	"time"
 
-	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
-
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/tablemode"
 )
 
 // Status describes a link for the API: its role, its lease, and both of its sides. detail adds the report of each partition.
@@ -16,13 +15,13 @@ func (l *Leader) Status(k *Link, detail bool) admin.Link {
 	out := l.Monitor.RolesOf(k.TableID).Describe(k.Name)
 	l.describePair(k, &out)
 	out.Point = l.Monitor.Point(k)
-	if out.Role != nil {
-		out.Role.Holds = l.Leases.EstimatedEnd(k.Name).After(l.Now())
+	if lease := out.Role; lease != nil { // a new leader shows its predecessor's lease as valid
+		lease.Holds = l.Leases.EstimatedEnd(k.Name).After(l.Now())
 	}
 	if detail {
 		out.DecidedFor = k.DecidedFor
 	}
-	if out.TableRole.Peer == "" && l.rivals(&out) {
+	if out.TableRole.Peer == "" && l.peerIsOlderSecondWriter(&out) { // an older release reports no role of its own
 		out.TableRole.Peer, out.TableRole.PeerOlder = admin.RoleWriter, true
 	}
 	if l.PeerRefusal != nil {
@@ -34,7 +33,7 @@ func (l *Leader) Status(k *Link, detail bool) admin.Link {
 	}
 	l.Monitor.describeClock(k, t, &out)
 	if k.Stream != nil {
-		out.Out = l.Monitor.Side(t, metaapi.SideOut, k.Stream.Name, t.PartitionCount, detail)
+		out.Out = l.Monitor.SideStatus(t, metaapi.SideOut, k.Stream.Name, t.PartitionCount, detail)
 		for _, s := range t.Streams {
 			if s.Name == k.Stream.Name {
 				out.Out.Generation, out.Out.Paused = s.Generation, s.Paused
@@ -43,7 +42,7 @@ func (l *Leader) Status(k *Link, detail bool) admin.Link {
 		}
 	}
 	if k.Inbound != nil {
-		out.In = l.Monitor.Side(t, metaapi.SideIn, k.Name, 0, detail)
+		out.In = l.Monitor.SideStatus(t, metaapi.SideIn, k.Name, 0, detail)
 		out.In.Paused = k.Paused
 	}
 	out.Automatic = l.Witnesses.status(k, out.In)
@@ -63,8 +62,8 @@ func (l *Leader) SitePeer(t *metaapi.Table, roles *linkrole.Table, k *Link) wire
 	if tablemode.Of(t) == tablemode.Redirecting && k == roles.Successor() {
 		peer.Metas, peer.Table = remote.Meta, RemoteTable(k)
 	}
-	if k.Inbound != nil && k.IsActiveSource() && roles.Writer() {
-		in := l.Monitor.Side(t, metaapi.SideIn, k.Name, 0, false)
+	if k.Inbound != nil && k.IsActiveSource() && roles.Writer() { // only a writer has clients that could return here
+		in := l.Monitor.inboundStatus(t, k.Name)
 		peer.CaughtUp = in.State == metaapi.LinkRunning && !in.Reached.IsZero() && in.LagMS <= caughtUpLag.Milliseconds()
 		peer.Syncing = in.Partitions == 0 || in.States[metaapi.LinkUnseeded] > 0
 	}
@@ -74,14 +73,20 @@ func (l *Leader) SitePeer(t *metaapi.Table, roles *linkrole.Table, k *Link) wire
 // LacksPairLease reports whether a table's writer cannot rule out a failover to the other cluster of the pair.
 func (l *Leader) LacksPairLease(table int32, now time.Time) bool {
 	k := l.PairLink(table)
-	return k != nil && k.IsActiveSource() && (l.Startup.Pending[k.Remote] && !k.HasFencedPeer() && !k.NeedsLease() ||
-		k.NeedsLease() && l.Leases.Site(k.Name).LeaseEnd().Before(now))
+	switch {
+	case k == nil || !k.IsActiveSource():
+		return false
+	case k.NeedsLease():
+		return l.Leases.LeaseState(k.Name).LeaseEnd().Before(now)
+	}
+	return l.Startup.Pending[k.Remote] && !k.HasFencedPeer() // it has not answered since this cluster started
 }
 
 // CopyIsCurrent reports whether all partitions of a link are receiving. At a standby, nothing may prevent a failover either.
 func (l *Leader) CopyIsCurrent(k *Link) bool {
-	in := l.Monitor.Side(l.Tables[k.TableID], metaapi.SideIn, k.Name, 0, false)
-	if a := l.Witnesses.judge(k, in); !in.All(metaapi.LinkRunning) || a != nil && a.Why != "" {
+	in := l.Monitor.inboundStatus(l.Tables[k.TableID], k.Name)
+	// With a witness, a.Why says why automatic failover is not ready.
+	if a := l.Witnesses.judgeLink(k, in); !in.All(metaapi.LinkRunning) || a != nil && a.Why != "" {
 		return false
 	}
 	_, obstacle := l.Witnesses.RecoveryPoint(k, in)

@@ -10,7 +10,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 )
 
-// StandingStreams returns the standing streams of a table (see metaapi.Stream.Standing).
+// StandingStreams returns the standalone streams of a table, such as log archives, which belong to no link or feed.
 func StandingStreams(t *metaapi.Table) (list []metaapi.Stream) {
 	for _, s := range t.Streams {
 		if s.Standing {
@@ -45,19 +45,19 @@ func StreamsWithoutLink(t *metaapi.Table) []metaapi.Stream {
 	return list
 }
 
-// derive returns a copy of t with the fields that follow from its links. Linked stays set when the
+// deriveDescriptor returns a copy of t with the fields that follow from its links. Linked stays set when the
 // last link is removed: without tombstones, a returning peer would resurrect deleted rows.
-func (e *edit) derive(t *metaapi.Table) (*metaapi.Table, error) {
+func (e *edit) deriveDescriptor(t *metaapi.Table) (*metaapi.Table, error) {
 	next, roles := *t, e.rolesOf(t.ID)
 	next.Streams, next.Linked = StreamsWithoutLink(t), t.Linked || len(roles.Links) > 0
 	if len(roles.Links)+len(e.tx.TableLinks(t.ID)) > 0 { // after a rebuild, a table keeps its role until its links are applied
 		roles.UpdateDescriptor(&next)
 	}
-	users := map[string][]*Link{}   // by stream
+	linksByStream := map[string][]*Link{}
 	received := map[string]string{} // by remote: the link
 	for _, k := range roles.Links {
 		if k.Stream != nil {
-			users[k.Stream.Name] = append(users[k.Stream.Name], k)
+			linksByStream[k.Stream.Name] = append(linksByStream[k.Stream.Name], k)
 		}
 		if k.Inbound == nil {
 			continue
@@ -68,8 +68,8 @@ func (e *edit) derive(t *metaapi.Table) (*metaapi.Table, error) {
 		}
 		received[k.Remote] = k.Name
 	}
-	for _, name := range sortedKeys(users) {
-		s, err := e.stream(t, name, users[name])
+	for _, name := range sortedKeys(linksByStream) {
+		s, err := e.sharedStream(t, name, linksByStream[name])
 		if err != nil {
 			return nil, err
 		}
@@ -79,16 +79,16 @@ func (e *edit) derive(t *metaapi.Table) (*metaapi.Table, error) {
 	return &next, nil
 }
 
-// stream merges the settings of the links that share a stream. It has their longest retention and
+// sharedStream merges the settings of the links that share a stream. It has their longest retention and
 // shortest cut interval, and is paused only if all of them are.
-func (e *edit) stream(t *metaapi.Table, name string, users []*Link) (metaapi.Stream, error) {
+func (e *edit) sharedStream(t *metaapi.Table, name string, users []*Link) (metaapi.Stream, error) {
 	first := users[0]
 	s := metaapi.Stream{
 		Name: name, Carries: first.Stream.Carries, Paused: first.Paused, RetainBytes: first.Stream.RetainBytes, RetainSeconds: first.Stream.RetainSeconds,
 		CutEveryMS: first.Stream.CutEveryMS, Config: first.Stream.Config,
 	}
 	for _, k := range users[1:] {
-		if k.Stream.Carries != first.Stream.Carries || !bytes.Equal(k.Stream.Config, first.Stream.Config) {
+		if k.Stream.Carries != first.Stream.Carries || !bytes.Equal(k.Stream.Config, first.Stream.Config) { // Carries is the filter
 			return s, invalid("links %q and %q publish table %q to %s with different settings: they share that stream, so give both the same settings",
 				first.Name, k.Name, t.Name, name)
 		}
@@ -99,8 +99,9 @@ func (e *edit) stream(t *metaapi.Table, name string, users []*Link) (metaapi.Str
 		s.RetainSeconds = longest(s.RetainSeconds, k.Stream.RetainSeconds)
 		s.CutEveryMS = ShortestInterval(s.CutEveryMS, k.Stream.CutEveryMS)
 	}
+	// If all readers advance from cut to cut, they need no closed timestamps in between.
 	s.OnlyCuts = e.tx.Version4() && !slices.ContainsFunc(users, func(k *Link) bool { return k.Stream.CutEveryMS == 0 })
-	s.Generation = e.generation(t, &s)
+	s.Generation = e.streamGeneration(t, &s)
 	return s, nil
 }
 
@@ -112,18 +113,18 @@ func longest[T cmp.Ordered](a, b T) (none T) {
 	return max(a, b)
 }
 
-// generation returns the stream's current generation, or a new one if the stream is new or its
+// streamGeneration returns the stream's current generation, or a new one if the stream is new or its
 // filter has changed.
-func (e *edit) generation(t *metaapi.Table, s *metaapi.Stream) uint32 {
+func (e *edit) streamGeneration(t *metaapi.Table, s *metaapi.Stream) uint32 {
 	i := slices.IndexFunc(t.Streams, func(o metaapi.Stream) bool { return o.Name == s.Name })
 	if i >= 0 && t.Streams[i].Carries == s.Carries {
 		return t.Streams[i].Generation
 	}
-	generation := uint32(e.number())
+	generation := uint32(e.nextNumber())
 	action, what := "add", "publish "+s.Name
 	if i >= 0 {
 		action, what = "change", "publish "+s.Name+" from the beginning, in a new generation"
 	}
-	e.note("table", t.Name, action, what)
+	e.listChange("table", t.Name, action, what)
 	return generation
 }

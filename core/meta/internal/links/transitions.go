@@ -25,12 +25,12 @@ func (e *edit) rolesOf(table int32) *linkrole.Table {
 	}
 	t.Cluster = e
 	t.Now = e.tx.now
-	t.NextSyncID = e.number
+	t.NextSyncID = e.nextNumber
 	return t
 }
 
-// adopt adds the results of a table's transitions to the edit.
-func (e *edit) adopt(table int32, t *linkrole.Table) {
+// addTransitions adds the results of a table's transitions to the edit.
+func (e *edit) addTransitions(table int32, t *linkrole.Table) {
 	if len(t.Changes) == 0 && slices.Equal(t.Links, e.rolesOf(table).Links) {
 		return
 	}
@@ -38,7 +38,7 @@ func (e *edit) adopt(table int32, t *linkrole.Table) {
 		e.links[k.Name] = k
 	}
 	e.roles[table] = t.Links
-	e.touched[table] = true
+	e.changedTables[table] = true
 	e.changes = append(e.changes, t.Changes...)
 }
 
@@ -54,7 +54,7 @@ func (e *edit) run(name string, step Transition) error {
 	} else if err != nil {
 		return err
 	}
-	e.adopt(k.TableID, t)
+	e.addTransitions(k.TableID, t)
 	return nil
 }
 
@@ -72,7 +72,7 @@ func (tx *Tx) Transition(step Transition, names ...string) error {
 // MoveToken runs one step of a switchover. A link of the pair is drained only if the pair allows a handover.
 func (tx *Tx) MoveToken(name string, q *admin.TurnQuery) error {
 	return tx.Transition(func(t *linkrole.Table, link string) error {
-		// A drain that has begun is exempt, because only the run that takes it over can undo it.
+		// TurnLeaving begins the drain. One that has begun is exempt, because only a job that takes it over can undo it.
 		if k := t.Named(link); q.Turn == admin.TurnLeaving && !k.IsDraining() && k == tx.PairLink(k.TableID) {
 			if err := tx.Pair.MayHandOver(tx.PairWatch.Peer.Catalog); err != nil {
 				return err
@@ -82,8 +82,8 @@ func (tx *Tx) MoveToken(name string, q *admin.TurnQuery) error {
 	}, name)
 }
 
-// UpgradeRoles corrects the tables that an earlier release has left with two writers. It reports whether
-// it has staged anything.
+// UpgradeRoles corrects the tables that an earlier release has left with two writers, as many as fit into a write. It
+// reports whether it has staged anything. Once nothing is left, or the edit is refused, this leader does not look again.
 func (tx *Tx) UpgradeRoles() bool {
 	if tx.rolesUpgraded {
 		return false
@@ -92,7 +92,7 @@ func (tx *Tx) UpgradeRoles() bool {
 	for _, id := range tx.tableIDs() {
 		if t := e.rolesOf(id); len(e.changes) < PerWrite {
 			t.Upgrade(tx.Tables[id])
-			e.adopt(id, t)
+			e.addTransitions(id, t)
 		}
 	}
 	tx.rolesUpgraded = len(e.changes) == 0 || e.finish(false) != nil

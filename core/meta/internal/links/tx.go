@@ -51,7 +51,7 @@ type Tx struct {
 	write          Write
 	now            time.Time
 	log            *slog.Logger
-	pairStaged     bool
+	pairStaged     bool   // the write already has the pair's row, or deletes it
 	lastGeneration uint32 // the highest that an edit has staged; several commands may share the write
 }
 

@@ -25,14 +25,14 @@ const downAfter = 5 * time.Second
 // Witnesses is the leader's state of the links that have a witness.
 type Witnesses struct {
 	*Env
-	monitor *Monitor
-	leases  *Leases
-	down    map[keys.PartitionID]time.Time // since when partitions of their tables have had no leader
-	asking  map[string]bool                // by witness ID: a query is under way
-	// By group: why its last job has failed, and the state that an event may have to record.
-	failures map[string]string
-	states   map[string]groupState
-	judged   time.Time
+	monitor         *Monitor
+	leases          *Leases
+	leaderlessSince map[keys.PartitionID]time.Time // since when partitions of their tables have had no leader
+	asking          map[string]bool                // by witness ID: a query is under way
+	// By group: why its last job has failed, and its state as of judgedAt.
+	jobFailures map[string]string
+	states      map[string]groupState
+	judgedAt    time.Time
 }
 
 // WitnessCall is one query to a witness.
@@ -74,7 +74,7 @@ func (ws *Witnesses) calls() (list []*WitnessCall) {
 func (ws *Witnesses) report(k *Link) admin.WitnessReport {
 	down, newest := "", ws.Now()
 	if t := ws.Tables[k.TableID]; t != nil {
-		down = ws.downOf(t)
+		down = ws.whyDown(t)
 		if k.Stream != nil { // the nodes' timestamps may be ahead of this clock
 			for _, r := range ws.monitor.linkReports(t, metaapi.SideOut, k.Stream.Name) {
 				if at := time.UnixMicro(int64(r.ReachedMicros)).Add(time.Duration(r.LagMS) * time.Millisecond); at.After(newest) {
@@ -83,19 +83,19 @@ func (ws *Witnesses) report(k *Link) admin.WitnessReport {
 			}
 		}
 	}
-	return ws.leases.Site(k.Name).Report(ws.leases.Terms(k), down, newest)
+	return ws.leases.LeaseState(k.Name).Report(ws.leases.LeaseLink(k), down, newest)
 }
 
-// downOf names a partition that has had no leader for downAfter, or returns "".
-func (ws *Witnesses) downOf(t *metaapi.Table) (down string) {
+// whyDown names a partition that has had no leader for downAfter, or returns "".
+func (ws *Witnesses) whyDown(t *metaapi.Table) (down string) {
 	now := ws.Now()
 	for id, hasLeader := range ws.Nodes.HasLeader(t) {
 		if hasLeader {
-			delete(ws.down, id)
+			delete(ws.leaderlessSince, id)
 			continue
 		}
-		ws.down[id] = cmp.Or(ws.down[id], now)
-		if since := now.Sub(ws.down[id]); since >= downAfter && down == "" {
+		ws.leaderlessSince[id] = cmp.Or(ws.leaderlessSince[id], now)
+		if since := now.Sub(ws.leaderlessSince[id]); since >= downAfter && down == "" {
 			down = fmt.Sprintf("partition %d of table %s has had no leader for %s", id.Index, t.Name, since.Round(time.Second))
 		}
 	}
@@ -137,21 +137,22 @@ func (s *Service) callWitness(ctx context.Context, c *WitnessCall) (answer admin
 	}
 	var next time.Duration
 	s.Host.Locked(func(*Leader) { next = c.owner.record(c, answer, err) })
-	if next > 0 && next < writelease.Every { // applications wait for that report
+	if next > 0 && next < writelease.Every { // the table opens only after that report, so it is sent early
 		time.AfterFunc(next, s.WakeWitnesses)
 	}
 	return answer, err
 }
 
-// record gives a witness's answer, or the failure of the call, to the leases. It returns when a lease needs the next report.
+// record gives a witness's answer, or the failure of the call, to the leases. It returns how soon another report could
+// confirm a failover of this cluster, 0 if none waits for that.
 func (ws *Witnesses) record(c *WitnessCall, answer admin.WitnessAnswer, err error) (next time.Duration) {
 	for i := range c.query.Links {
 		r := &c.query.Links[i]
 		if k := ws.Links[r.Link]; k != nil && err != nil {
-			ws.leases.Site(r.Link).WitnessFailed(err)
+			ws.leases.LeaseState(r.Link).WitnessFailed(err)
 		} else if k != nil {
-			ws.leases.Site(r.Link).FromWitness(ws.leases.Terms(k), r, c.asked, ws.Now(), answer.Links[i])
-			next = max(next, ws.leases.Site(r.Link).ConfirmIn(ws.leases.Terms(k), ws.Now()))
+			ws.leases.LeaseState(r.Link).FromWitness(ws.leases.LeaseLink(k), r, c.asked, ws.Now(), answer.Links[i])
+			next = max(next, ws.leases.LeaseState(r.Link).ConfirmIn(ws.leases.LeaseLink(k), ws.Now()))
 		}
 	}
 	return next

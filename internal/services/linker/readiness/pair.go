@@ -111,7 +111,7 @@ func (c *comparison) pairedSchedules(ctx context.Context) error {
 func (c *comparison) pairedArchives(ctx context.Context) error {
 	list, err := c.standby.Control.Streams(ctx)
 	for _, s := range list {
-		if trouble := linkverdict.Trouble(&s.Out); trouble != "" && s.Live() && strings.HasPrefix(s.Name, "archive/") && c.sharesTable(s.Table) {
+		if trouble := linkverdict.StreamTrouble(&s.Out); trouble != "" && s.Live() && strings.HasPrefix(s.Name, "archive/") && c.sharesTable(s.Table) {
 			c.add(fmt.Sprintf("the log archive of table %s at %s is %s", s.Table, c.standby.Name, trouble), "backup", "status")
 		}
 	}

@@ -209,7 +209,7 @@ func linkOf(d *linkverdict.Direction, table string) Link {
 	for _, f := range d.Findings {
 		if f.TakeOver != linkverdict.Yes {
 			out.Codes, out.Summaries = append(out.Codes, f.Code), append(out.Summaries, f.Summary)
-			out.Problems = append(out.Problems, strings.ReplaceAll(f.Summary, linkverdict.AnyLink, out.Link))
+			out.Problems = append(out.Problems, strings.ReplaceAll(f.Summary, linkverdict.LinkPlaceholder, out.Link))
 		}
 	}
 	return out

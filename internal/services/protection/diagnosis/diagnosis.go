@@ -21,7 +21,7 @@ func (w Wording) Diagnose(d *linkverdict.Direction) admin.Diagnosis {
 		out.To = Destination(d.Near.Link)
 	}
 	if first.Stage == "" {
-		out.What = strings.TrimSuffix(d.Calm+"; "+w.pointText(d.Target.Link), "; ")
+		out.What = strings.TrimSuffix(d.HealthyText+"; "+w.pointText(d.Target.Link), "; ")
 	}
 	for _, f := range d.Findings {
 		if f != first {

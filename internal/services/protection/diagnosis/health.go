@@ -47,7 +47,7 @@ func HealthFor(ctx context.Context, survey *health.Survey, c admin.Observed, fla
 	streams, err := c.Streams(ctx)
 	unknown("log archives", err)
 	for _, s := range streams {
-		if trouble := linkverdict.Trouble(&s.Out); trouble != "" && s.Live() && strings.HasPrefix(s.Name, "archive/") {
+		if trouble := linkverdict.StreamTrouble(&s.Out); trouble != "" && s.Live() && strings.HasPrefix(s.Name, "archive/") {
 			found = append(found, admin.Finding{
 				Code: admin.CodeArchiveStopped, Severity: admin.SeverityBlocked, Subject: admin.TableSubject(s.Table),
 				What: fmt.Sprintf("the log archive of table %s is %s", s.Table, trouble), Fix: "see pegasus backup status",

@@ -18,7 +18,7 @@ func withStandbys(h admin.Health, here *linkverdict.Site, standbys []linkverdict
 		if all := len(s.Links) >= h.Tables; s.Silent {
 			silent = append(silent, s.Finding(here, pair, all))
 		} else {
-			lines = append(lines, s.Serves(all)+", as a standby of "+s.Writer)
+			lines = append(lines, s.ReadOnlyText(all)+", as a standby of "+s.Writer)
 		}
 	}
 	if len(silent) > 0 {
