@@ -102,7 +102,7 @@ type Options struct {
 	PeerRefusal func(remote string) string
 	// PeerControl returns a client of the remote control plane at metas. nil = no peer's links are listed.
 	PeerControl func(metas []string, timeout time.Duration) (*admin.HTTP, error)
-	// PeerResolved returns linkrole.Listing.Resolved for one of that cluster's links. PeerControl needs it.
+	// PeerResolved returns linkrole.PeerLinks.Resolved for one of that cluster's links. PeerControl needs it.
 	PeerResolved func(ctx context.Context, metas []string, k *admin.Link) (int64, error)
 	// Pairs expands a pair into links and feeds. A pair needs it, and PeerControl.
 	Pairs pairing.Expander
