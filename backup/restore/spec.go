@@ -99,10 +99,7 @@ func (s *Spec) SourceIn(m *manifest.Manifest) *manifest.Table {
 
 // SourceName is what the table is looked for by.
 func (s *Spec) SourceName() string {
-	if s.Source != "" {
-		return s.Source
-	}
-	return s.Table
+	return cmp.Or(s.Source, s.Table)
 }
 
 // order is what makers get: the same for all partitions.

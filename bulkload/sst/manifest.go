@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
 )
 
@@ -157,11 +158,7 @@ func (v *version) apply(edit []byte) error {
 		case fieldFamilyAdd:
 			v.families[string(f.text())] = family
 		case fieldFamilyDrop:
-			for name, number := range v.families {
-				if number == family {
-					delete(v.families, name)
-				}
-			}
+			maps.DeleteFunc(v.families, func(_ string, number uint32) bool { return number == family })
 		default:
 			if field < ignorable {
 				return fmt.Errorf("%w: the manifest has the unknown field %d", ErrUnsupported, field)

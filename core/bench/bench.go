@@ -199,17 +199,7 @@ func (c *looper) loop(ctx context.Context) {
 // sleepUntil says whether ctx lasted until then.
 func sleepUntil(ctx context.Context, then time.Time) bool {
 	wait := time.Until(then)
-	if wait <= 0 {
-		return true
-	}
-	t := time.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return wait <= 0 || sleepOrEnd(wait, ctx.Done())
 }
 
 // one carries an operation out. Its latency counts from start.

@@ -307,10 +307,7 @@ func (b *BackgroundRunner) Overdue(j *Job, why error) {
 }
 
 func (j *Job) reason() string {
-	if j.Failure != "" {
-		return j.Failure
-	}
-	return "cancelled: " + j.CancelReason
+	return cmp.Or(j.Failure, "cancelled: "+j.CancelReason)
 }
 
 func (j *Job) cleaning() string { return "cleaning up, because " + j.reason() }

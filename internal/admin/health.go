@@ -1,11 +1,10 @@
 package admin
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/rules/spread"
 )
 
@@ -81,13 +80,10 @@ type SurvivalLine struct {
 // Subject names the first few of the tables.
 func (l SurvivalLine) Subject() string {
 	const named = 10
-	switch n := len(l.Tables); {
-	case n == 1:
+	if len(l.Tables) == 1 {
 		return "table " + l.Tables[0]
-	case n > named:
-		return fmt.Sprintf("tables %s and %d more", strings.Join(l.Tables[:named], ", "), n-named)
 	}
-	return "tables " + strings.Join(l.Tables, ", ")
+	return "tables " + units.Some(l.Tables, named)
 }
 
 // SurvivalLines sums Survival up for spread.SiteLabel or spread.RackLabel.

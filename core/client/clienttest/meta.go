@@ -217,11 +217,7 @@ func (c *Cluster) updateEnv(args *wire.UpdateAppEnvRequest) wire.Message {
 }
 
 func clearEnvs(envs map[string]string, prefix string) {
-	for key := range envs {
-		if prefix == "" || strings.HasPrefix(key, prefix+".") {
-			delete(envs, key)
-		}
-	}
+	maps.DeleteFunc(envs, func(key, _ string) bool { return prefix == "" || strings.HasPrefix(key, prefix+".") })
 }
 
 func (c *Cluster) listNodes(*wire.ListNodesRequest) wire.Message {

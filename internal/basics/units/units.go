@@ -81,6 +81,14 @@ func digits(value float64) string {
 	return fmt.Sprintf("%.2f", value)
 }
 
+// Some lists the first most names, and counts the others: "a, b and 3 more".
+func Some(names []string, most int) string {
+	if len(names) > most {
+		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+	}
+	return strings.Join(names, ", ")
+}
+
 // Numbered names some things by their numbers: "node 2", or "nodes 2, 5".
 func Numbered(noun string, ids []uint32) string {
 	if len(ids) != 1 {

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -183,8 +184,5 @@ func plainMap(node ast.MapNode) (any, error) {
 func lineOf(node ast.Node) int { return node.GetToken().Position.Line }
 
 func orTop(prefix string) string {
-	if prefix == "" {
-		return "top level"
-	}
-	return prefix
+	return cmp.Or(prefix, "top level")
 }

@@ -3,6 +3,8 @@ package app
 import (
 	"context"
 	"fmt"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/client"
@@ -119,4 +121,17 @@ func (a *App) ChangePolicy(ctx context.Context, c Cluster, change access.Change)
 		break
 	}
 	return nil
+}
+
+// ReadPassword returns the only line of a file.
+func ReadPassword(file string) (string, error) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return "", err
+	}
+	password := strings.TrimSpace(string(text))
+	if password == "" || strings.ContainsAny(password, "\r\n") {
+		return "", fmt.Errorf("%s must contain a password on one line", file)
+	}
+	return password, nil
 }

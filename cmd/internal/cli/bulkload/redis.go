@@ -102,15 +102,7 @@ func (f *redisFlags) password() (string, error) {
 	if f.passwordFile == "" {
 		return "", nil
 	}
-	text, err := os.ReadFile(f.passwordFile)
-	if err != nil {
-		return "", err
-	}
-	password := strings.TrimSpace(string(text))
-	if password == "" || strings.ContainsAny(password, "\r\n") {
-		return "", fmt.Errorf("%s must contain a password on one line", f.passwordFile)
-	}
-	return password, nil
+	return app.ReadPassword(f.passwordFile)
 }
 
 func (f *redisFlags) tls() (*tls.Config, error) {

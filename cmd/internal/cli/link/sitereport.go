@@ -155,10 +155,7 @@ func (v failoversView) warnings() (lines []string) {
 // someNames lists the first few of some names.
 func someNames(names []string) string {
 	const most = 5
-	if len(names) > most {
-		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
-	}
-	return strings.Join(names, ", ")
+	return units.Some(names, most)
 }
 
 func (v failoversView) Table() render.Table {

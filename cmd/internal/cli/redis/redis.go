@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"os"
 	"runtime"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -157,7 +156,7 @@ func (p *plan) complete(a *app.App, timeout time.Duration) (err error) {
 		return err
 	}
 	if p.passwordFile != "" {
-		if p.Password, err = readPassword(p.passwordFile); err != nil {
+		if p.Password, err = app.ReadPassword(p.passwordFile); err != nil {
 			return app.Preconditionf("--password-file: %w", err)
 		}
 	}
@@ -236,18 +235,6 @@ func (p *plan) checkExposure(flag, listen string, secured bool) error {
 			"add --tls-cert and --tls-key, or accept that with --insecure", flag, listen)
 	}
 	return nil
-}
-
-func readPassword(file string) (string, error) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return "", err
-	}
-	password := strings.TrimSpace(string(text))
-	if password == "" || strings.ContainsAny(password, "\r\n") {
-		return "", fmt.Errorf("%s must contain a password on one line", file)
-	}
-	return password, nil
 }
 
 // Bounds of the listener of --http-listen.
