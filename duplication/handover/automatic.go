@@ -38,15 +38,17 @@ func (f *failover) checkAutomatic(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	loads, err := f.runningLoads(ctx)
+	loads, err := f.unfinishedLoads(ctx)
 	switch {
 	case err != nil:
 		return err
 	case f.missingEarlierWrites != "":
 		return refusef("%s", f.missingEarlierWrites)
 	case report.LacksLoad() || len(loads) > 0 || report.Kafka.Loads > 0:
+		// The load has begun here without its rows, is being ingested, or is still in Kafka.
 		return refusef("a bulk load of %s is not ingested yet", f.source.Name)
-	// Repeated: an earlier failover has ended the streams, and no resync has restarted them.
+	// Seeding: a partition is being resynced. Repeated: an earlier failover has ended the streams,
+	// and no resync has restarted them.
 	case slices.ContainsFunc(report.Partitions, func(o Origin) bool { return o.Seeding }) || report.Repeated:
 		return refusef("a resync is unfinished")
 	case report.Kafka.Forked() || sourceLostHistory(link):

@@ -16,6 +16,11 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// To drain means here that a failover's target applies the backlog in Kafka, unlike the drain of a
+// switchover, in which the source refuses writes. heads are the headers of the target's partitions.
+// A backlog's Unknown says why Kafka could not be read, and Uncounted how many records were not
+// read.
+
 // A failover decides by positions (handover.T5). Its own clock only measures how long it has waited.
 const (
 	// stallLimit is how long a failover waits for a backlog that makes no progress.
@@ -69,6 +74,7 @@ func (f *failover) drain(ctx context.Context) error {
 		if err := f.awaitProgress(ctx, backlog, &lastProgress, stallTimeout); errors.Is(err, errAwaitsClock) {
 			return nil // a dry run may not accept the backlog's timestamps, so it cannot drain further
 		} else if err != nil || f.since(lastProgress.at) >= stallTimeout {
+			// The drain has failed or stalled. A stall is no error: the caller judges what is left.
 			if f.automatic() && backlog.Unknown != "" { // the report need not wait for Kafka again
 				f.finalBacklog = backlog
 			}
@@ -123,7 +129,8 @@ func (f *failover) awaitProgress(ctx context.Context, b *KafkaBacklog, last *pro
 		counter, reachedEnd := progressOnBacklog(b, f.lostTable.appliedPositions(heads), link)
 		slowestCounter, slowestThrottled := f.slowestLink.progress(ctx)
 		counter += slowestCounter
-		waitsForQuota := (slowestThrottled || delayedByQuota(link)) && b.Unknown == "" && !reachedEnd // which is no stall
+		// Waiting for a Kafka quota is no stall, provided that known records are still to arrive.
+		waitsForQuota := (slowestThrottled || delayedByQuota(link)) && b.Unknown == "" && !reachedEnd
 		if counter != last.counter || waitsForQuota {
 			last.counter, last.at = counter, f.now()
 		}
@@ -196,6 +203,7 @@ func (f *failover) drainByReports(ctx context.Context) error {
 		}
 		link, counter := &f.target.Link, uint64(0)
 		for _, r := range applierReports(link) {
+			// Once is enough, or a source that still publishes could prolong the failover.
 			f.caughtUp[r.Partition] = f.caughtUp[r.Partition] || applierIsAtEnd(link, r)
 			if !f.caughtUp[r.Partition] {
 				counter += r.Index + r.ReadIndex + r.ScannedIndex + r.Bytes
@@ -296,15 +304,16 @@ func (f *failover) describeUnapplied(ctx context.Context, b *KafkaBacklog, appli
 		return fmt.Sprintf("the table is at no consistent point, and Kafka has writes of %s (%s) that lead to none: "+
 			"to keep them, apply link %s here with mode: fresh", f.source.Name, b, k.Name), nil
 	}
-	loads, err := f.runningLoads(ctx)
+	loads, err := f.unfinishedLoads(ctx)
 	if err != nil || len(loads) == 0 {
 		return "", err
 	}
 	return fmt.Sprintf("a bulk load of %s is not ingested yet: see pegasus job watch %s", f.source.Name, loads[0].ID), nil
 }
 
-// runningLoads returns the jobs that are ingesting bulk loads of the source.
-func (f *failover) runningLoads(ctx context.Context) ([]admin.Job, error) {
+// unfinishedLoads returns the jobs that ingest bulk loads of the source and have not ended. Their
+// Phase is "running" or "cancelling".
+func (f *failover) unfinishedLoads(ctx context.Context) ([]admin.Job, error) {
 	jobs, err := f.target.control.Jobs(ctx)
 	return slices.DeleteFunc(jobs, func(j admin.Job) bool { return j.Ended() || f.LoadLink(j.Kind, j.Spec) != f.Link }), err
 }

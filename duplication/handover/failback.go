@@ -68,7 +68,7 @@ func (f *failback) reload(ctx context.Context) (err error) {
 	}
 	// Each may have failed over from the other. The later failover counts, unless the job has already stored who
 	// serves.
-	here, there := f.returned, f.serving
+	here, there := f.returned, f.serving // Sites has returned the job's own cluster first
 	tookOverHere := here.Link.HasFencedPeer() &&
 		(!there.Link.HasFencedPeer() || admin.Overrules(here.failoverID(), here.ID, there.failoverID(), there.ID))
 	if f.State.Serving == here.ID || f.State.Serving == 0 && tookOverHere {
@@ -91,16 +91,18 @@ func (f *failback) checkNotSuperseded() error {
 // check refuses a failback that has no failover to revert or cannot finish, and records the failover's id.
 func (f *failback) check(ctx context.Context) error {
 	returned, serving := f.returned, f.serving
-	if f.resumed && f.Reverts == 0 { // the latest failover may be another one by now
+	if f.resumed && f.Reverts == 0 { // the latest failover may not be the one that the operator meant
 		return stopf("the failback was interrupted before it changed anything: repeat it")
 	}
+	// Follows names a third cluster that has failed over from one of the two ends. Only that
+	// cluster has a fence to lift.
 	if thirdCluster := cmp.Or(serving.Link.Roles().Follows, returned.Link.Roles().Follows); thirdCluster != "" && !serving.Link.HasFencedPeer() {
 		return refusef("cluster %s has failed over, and link %s only follows it: run pegasus site failback there", thirdCluster, f.Link)
 	}
 	if !serving.Link.HasFencedPeer() {
 		return refusef("link %s has not failed over at %s or %s: there is nothing to fail back", f.Link, returned.Name, serving.Name)
 	}
-	if returned.Link.Inbound == nil {
+	if returned.Link.Inbound == nil { // the rollback is a resync into the returned cluster
 		return refusef("link %s is one-way: reverse it in the links file (from: %s, to: %s, direction: standby, mode: fresh, on_existing: merge), apply that with --all, and repeat the failback",
 			f.Link, serving.Name, returned.Name)
 	}
@@ -122,6 +124,8 @@ func (f *failback) checkReconciled(ctx context.Context) error {
 			return refusef("cluster %s has failed over from %s since, and may have more of the writes: first run pegasus site failback --link %s", n.Remote, f.serving.Name, n.Link)
 		}
 	}
+	// Unreconciled lists the standbys from which the serving cluster has yet to request those
+	// writes.
 	if len(roles.Unreconciled) > 0 {
 		return refusef("cluster %s may still be applying writes of %s: check that it reaches %s, is healthy and ingests no bulk load, and repeat the command",
 			roles.Unreconciled[0], f.returned.Name, f.serving.Name)
@@ -192,9 +196,11 @@ func (f *failback) rollBack(ctx context.Context) error {
 	if f.failbackWasForgotten() {
 		return nil
 	}
+	// The returned cluster may not have heard of the failover, so the redirect tells it. The id
+	// must exceed that of its last failback, or it would not count as a new failover.
 	var peerFailoverID int64
 	if !f.rollbackHasBegun() {
-		peerFailoverID = max(f.State.Fence, f.returned.failbackID()+1) // an earlier rollback may have had a higher id
+		peerFailoverID = max(f.State.Fence, f.returned.failbackID()+1)
 	}
 	if err := f.returned.redirect(ctx, peerFailoverID); err != nil {
 		return err
@@ -262,8 +268,10 @@ func (f *failback) awaitResync(ctx context.Context, to, from *Site, failbackID i
 			}
 		}
 		f.Journal.Progress(int64(done), int64(len(heads)), "partitions", resyncText(to, from))
-		// Either state means that the resync waits for an operator. Without a failbackID, rejoin has already lifted the
-		// fence.
+		// In either state the resync waits for an operator's decision about lost rows, so polling
+		// would never end. LinkPeerDiverged means that the decision is due in the opposite
+		// direction. It counts only for the resync after the fence was lifted, whose failbackID is
+		// 0.
 		if in := to.Link.In; done < len(heads) && in != nil && in.State == metaapi.LinkDiverged {
 			return false, refusef("%s has rows that %s has lost: resolve that as pegasus link status %s says, and repeat the failback", to.Name, from.Name, f.Link)
 		}
@@ -299,7 +307,7 @@ func hasResynced(h *export.Header, to, from *Site, failbackID int64) bool {
 		in, record := h.Received(source.partition(p)), h.SeedOf(source.partition(p))
 		applies := in.Source.Cluster != 0 && !in.Position.Ended()     // it has a position, which no failover has ended
 		synced := record != nil && record.Done && !record.MissedSplit // a missed split needs another sync
-		if !applies || !synced || record.Yield < failbackID {
+		if !applies || !synced || record.Yield < failbackID {         // Yield is the id of the sync's failback
 			return false
 		}
 	}

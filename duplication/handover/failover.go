@@ -182,7 +182,9 @@ func (f *failover) check(ctx context.Context) (err error) {
 		return err
 	}
 	limits := reportLimits
-	if link := &f.target.Link; f.Now || link.PeerIsLost() || link.Paused != "" { // no drain is wanted, or the appliers are stopped
+	link := &f.target.Link
+	appliersAreStopped := link.PeerIsLost() || link.Paused != "" // by an earlier failover, or an operator
+	if f.Now || appliersAreStopped {                             // the backlog is only counted
 		limits, err = hurriedLimits, f.awaitRecordsInFlight(ctx)
 	} else if err = f.drain(ctx); err == nil {
 		err = f.awaitStablePoint(ctx)
@@ -255,12 +257,14 @@ func (f *failover) report(ctx context.Context, limits measureLimits) (*FailoverR
 		return nil, err
 	}
 	r.Repeated = link.PeerIsLost() || f.lostTable.appliedPositions(heads).anyEndedByFailover()
-	if !link.PeerIsLost() {
+	if !link.PeerIsLost() { // after an earlier fence, nothing in Kafka can be applied any more
 		if err := f.addBacklogToReport(ctx, r, heads, limits); err != nil {
 			return nil, err
 		}
 	}
 	r.KafkaUnreachable = link.In != nil && link.In.States[string(applier.SourceUnreachable)] > 0
+	// Closed is the source's timestamp up to which a partition's writes are here. If the source's
+	// clock was ahead, those timestamps would understate the loss, so no recovery point is shown.
 	oldest, latest := hlc.MaxTimestamp, hlc.Timestamp(0)
 	for _, partition := range r.Partitions {
 		oldest, latest = min(oldest, partition.Closed), max(latest, partition.Closed)
@@ -381,15 +385,16 @@ func (f *failover) beforeFence(ctx context.Context) (err error) {
 	return err
 }
 
-// overruleSource tells the target of a failover that the source has made, so that a forced failover
-// gets a higher id whatever their clocks say.
+// overruleSource is for a forced failover from a source that has itself failed over from the
+// target. The failover with the higher id wins, and ids are times. So it tells the target the
+// source's id, above which the target then chooses its own, whatever their clocks say.
 func (f *failover) overruleSource(ctx context.Context) error {
 	sourceFailoverID, warnings := f.sourceFailover(ctx)
 	f.State.Failover.Others = append(f.State.Failover.Others, warnings...)
 	if sourceFailoverID <= max(f.target.failoverID(), f.target.failbackID()) { // the target's next id is higher anyway
 		return nil
 	}
-	return f.target.redirect(ctx, sourceFailoverID) // which also records the source's failover
+	return f.target.redirect(ctx, sourceFailoverID) // the only request that carries the id
 }
 
 // sourceFailover returns the id of the source's own failover, which Force is to overrule, or 0 if none is known. Only
@@ -502,7 +507,7 @@ func (f *failover) promote(ctx context.Context) error {
 
 // stopSource ends the source's streams and bulk loads, and waits until its write lease has expired.
 func (f *failover) stopSource(ctx context.Context) error {
-	f.lostTable.Seed = f.target.Link.Seed // the id of the newest requested sync, whose late rows must be refused too
+	f.lostTable.Seed = f.target.Link.Seed // Seed is the id of the newest requested sync, whose late rows must be refused too
 	if err := f.lostTable.end(ctx, f.target.nodes, f.target.Table.ID, f.target.Table.Partitions, !f.isSimulated()); err != nil {
 		return err
 	}
@@ -533,13 +538,14 @@ func pendingLease(k *admin.Link) (string, error) {
 	return "waiting for the write lease of cluster " + k.Remote + " to expire (fence: strict)", nil
 }
 
-// cancelLoads cancels the jobs that ingest bulk loads of the source, which would change rows when the source returns.
-// pending names a job that has not ended yet. A refused cancellation is no error: the caller waits for that job.
+// cancelLoads cancels the jobs that ingest bulk loads of the source, which would change rows when
+// the source returns. The caller repeats it until pending, which names a job that has not ended
+// yet, is "". A refused cancellation is no error: the caller waits for that job.
 func (f *failover) cancelLoads(ctx context.Context) (pending string, err error) {
-	loads, err := f.runningLoads(ctx)
+	loads, err := f.unfinishedLoads(ctx)
 	for _, load := range loads {
 		pending = "waiting for bulk load " + load.ID + " to end"
-		if load.Phase == "running" {
+		if load.Phase == "running" { // any other is "cancelling" already, and is only waited for
 			if cancelErr := f.target.control.CancelJob(ctx, load.ID, "failover from cluster "+f.source.Name); !IsRefused(cancelErr) {
 				err = errors.Join(err, cancelErr)
 			}

@@ -58,7 +58,8 @@ type Fencer interface {
 	Fence(ctx context.Context, q admin.Fence) (admin.Fenced, error)
 }
 
-// group runs the jobs of several links step by step. Its own Job stores their states.
+// group runs the jobs of several links step by step. Its own Job stores their states. It consists
+// of the links that the job names (Site.Links), which need not be a group of the links file.
 type group struct {
 	*Job
 	members []*member
@@ -171,6 +172,7 @@ func (g *group) advance(ctx context.Context, i int, isLastStep bool) error {
 		g.allCaughtUp.leave(m.Link, err)
 		return err
 	})
+	// An interruption is no failure of a link, because the job resumes at this step.
 	if i == 0 || ctx.Err() != nil {
 		return cmp.Or(summarize(errs), ctx.Err())
 	}
@@ -314,7 +316,9 @@ func (g *group) prepareRendezvous(ctx context.Context) error {
 	g.allReadOnly = newRendezvous(g.Site.Links)
 	g.allCaughtUp = newRendezvous(g.Site.Links)
 	for _, m := range g.members {
-		if r := m.State.Switchover; !g.resumed || r == nil || r.Unneeded { // no earlier attempt can have drained this link
+		// No earlier attempt can have drained the link if there was none, if the link has no report
+		// of its check, or if its target was the writer already (Unneeded).
+		if r := m.State.Switchover; !g.resumed || r == nil || r.Unneeded {
 			continue
 		}
 		s := &switchover{Job: &m.Job}

@@ -160,7 +160,9 @@ func Run(ctx context.Context, opts Options) (Report, error) {
 			err = opts.beforeDrain(ctx)
 		}
 		if err != nil {
-			if before == metaapi.TurnLeaving { // clients wait for an interrupted run: take its drain over, and undo it
+			if before == metaapi.TurnLeaving {
+				// An interrupted run has left the source refusing writes. Only the run that owns a
+				// drain may undo it, so this run first takes the drain over.
 				err = errors.Join(err, beginDrain(ctx, &opts, before), reopenSource(ctx, &opts, before))
 			}
 			return Report{}, err
@@ -360,6 +362,7 @@ func checkNoBulkLoad(source []export.Header) error {
 // partition.
 func checkCaughtUp(source, target []export.Header) error {
 	return eachPartitionPair(source, target, func(publisher, receiver *export.Header, applied hlc.Timestamp) error {
+		// applied is 0 if the target has nothing of that source partition.
 		if applied == 0 || applied < publisher.Closed {
 			return fmt.Errorf("target partition %d has not caught up with source partition %d", receiver.Partition, publisher.Partition)
 		}

@@ -93,6 +93,7 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 	if m.Gap = first >= m.End; m.Gap { // Kafka has no record left before the end
 		return nil
 	}
+	// The scan may stop early, so the topic's last record (tail) is read separately.
 	tail, _, err := t.Read(ctx, m.End-1, m.End)
 	offset := first
 	if err == nil {
@@ -107,7 +108,9 @@ func (m *measurement) read(ctx context.Context, t Topic) error {
 		return err
 	}
 	readSomeOffsets := m.End-m.Uncounted > offset
-	if m.save != nil && !m.sawSource && readSomeOffsets { // only records of the source's successor are left to save
+	// The topic has records, but none of the lost source: Kafka has discarded those that were to be
+	// saved, and has only those of a table that has replaced the source.
+	if m.save != nil && !m.sawSource && readSomeOffsets {
 		m.Gap = true
 	}
 	for i := range tail {
@@ -174,6 +177,7 @@ func (m *measurement) checkHistory(r *stream.Record) history.Verdict {
 // records of the topic's last lookBack offsets, and then judges the stray record as Same.
 func (m *measurement) ranBesideSource(ctx context.Context, t Topic, first int64, stray *stream.Record) bool {
 	log := history.New([]stream.Trail{{Timelines: m.log.Timelines(), Index: m.seen.Index}}, 0)
+	// Only a stray record of an earlier generation can be explained in this way.
 	for offset := max(first, m.End-lookBack); offset < m.End && stray.Generation < m.seen.Generation; {
 		records, next, err := t.Read(ctx, offset, m.End)
 		if err != nil {

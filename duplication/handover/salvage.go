@@ -32,7 +32,8 @@ func (f *failover) drainsAfterFence(r *FailoverReport) bool {
 	if f.Salvage.KeepApplying == nil || f.Now || f.target.isConsistent() || historiesDiffer {
 		return false
 	}
-	// More than half of the source's write lease is left. That shows it to be running, sooner than a request could.
+	// More than half of the source's write lease is left (GrantedMS of RoleMS). That shows the
+	// source to be running, sooner than a request could. Role is nil without a strict fence.
 	leaseJustRenewed := link.Role != nil && 2*link.Role.GrantedMS > link.RoleMS
 	return f.Force || leaseJustRenewed // --force is for a source that answers
 }
@@ -71,7 +72,7 @@ func (f *failover) saveBacklog(ctx context.Context) error {
 	case err != nil && !IsRefused(err):
 		return err
 	case r == nil: // no report: this link is only fenced to complete another link's takeover
-	case err != nil:
+	case err != nil: // a refusal must not keep the table from opening
 		f.note("WARNING: writes that are left in Kafka, or arrive later, are not saved: %v.", err)
 	case r.Kafka != nil:
 		r.Kafka.SavedBy = job

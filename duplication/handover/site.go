@@ -217,13 +217,15 @@ func (s *Site) redirect(ctx context.Context, peerFailoverID int64) error {
 	return s.moveToken(ctx, peerFailoverID, metaapi.TurnGone, metaapi.AnyTurn)
 }
 
-// moveToken asks the site's control plane to change the link's switchover state to next, if it is now one of from.
-// peerFailoverID is as for redirect.
+// moveToken asks the site's control plane to change the link's switchover state to next, if it is
+// now one of from. peerFailoverID is as for redirect. The link's Epoch is a number that changes
+// whenever the site gives up its token. It is 0 below cluster version 4, where the control plane
+// may refuse the request's newer fields.
 func (s *Site) moveToken(ctx context.Context, peerFailoverID int64, next metaapi.Turn, from []metaapi.Turn) error {
 	q := s.request
 	q.Turn, q.Owed = next, peerFailoverID
 	switch epoch := s.Link.Roles().Epoch; {
-	case epoch == 0 || q.Claim: // an earlier release has no epoch, and refuses unknown fields; a claim needs neither field
+	case epoch == 0 || q.Claim: // a claim is protected by its own marks, and hands no writes over
 	case next == metaapi.TurnServing: // taking the token
 		q.Epoch = epoch // the request is refused if the site has given up the token since it was read (linkrole.R1)
 	case next == metaapi.TurnLeft: // drained

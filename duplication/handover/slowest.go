@@ -27,6 +27,8 @@ func (f *failover) measureWithSlowestLink(ctx context.Context, heads []export.He
 	slowest, point := f.slowestLink, f.target.Link.Point
 	f.slowestLink = nil // so that mayStillApply judges only the link's own backlog
 	b, err := f.measure(ctx, heads, limits)
+	// The slowest link matters only to a consistent link in a group, whose own backlog is known and
+	// has a point to advance to.
 	if err != nil || point == nil || point.WaitsFor == "" || b.Unknown != "" || !f.mayStillApply(b) {
 		return b, err
 	}

@@ -96,13 +96,13 @@ func direction(a, b *Site, to string) (source, target *Site, err error) {
 	if to != "" && to != a.Name && to != b.Name {
 		return nil, nil, refusef("link %s connects %s and %s, not %s: correct --to", a.Link.Name, a.Name, b.Name, to)
 	}
-	if b.Link.IsHandingOver() {
+	if b.Link.IsHandingOver() { // from here on, a is the presumed source
 		a, b = b, a
 	}
 	switch {
 	case a.Link.IsHandingOver() && to == a.Name:
 		return nil, nil, refusef("a switchover to %s is unfinished: finish it first, with --to %s", b.Name, b.Name)
-	case a.Link.IsHandingOver():
+	case a.Link.IsHandingOver(): // finish that switchover
 	case to == "" && a.Link.Writable() && b.Link.Writable():
 		return nil, nil, fmt.Errorf("%w: choose the one that continues to, with --to %s or --to %s", ErrNoDirection, a.Name, b.Name)
 	case to == a.Name || to == "" && b.Link.Writable():
@@ -130,7 +130,9 @@ func (s *switchover) check(ctx context.Context) (err error) {
 	if s.source.Link.Inbound == nil || s.target.Link.Inbound == nil || s.source.Link.Stream == nil || s.target.Link.Stream == nil {
 		return refusef("link %s is one-way, so writes at %s would not be duplicated back: apply it with direction: standby first", s.Link, s.target.Name)
 	}
-	// RoleMS is the length of the write lease.
+	// RoleMS is the length of the write lease, and 0 without a strict fence. This check and those
+	// of pauses and lag do not stop a switchover that has begun, because clients are waiting for
+	// its end.
 	if s.target.Link.RoleMS > 0 && s.source.Link.RoleMS == 0 && !s.source.Link.IsHandingOver() {
 		return refusef("only %s has the strict fence, so it would get no write lease: first run pegasus link apply -f FILE --all", s.target.Name)
 	}
@@ -152,8 +154,8 @@ func (s *switchover) check(ctx context.Context) (err error) {
 			return refusef("the link is paused at %s: run pegasus link resume %s there", end.Name, s.Link)
 		}
 	}
-	r.Behind, r.BackBehind, err = Check(ctx, s.options())
-	if s.source.Link.IsHandingOver() { // clients are waiting: Run finishes or undoes the earlier switchover
+	r.Behind, r.BackBehind, err = Check(ctx, s.options()) // err is returned below, after any better reason
+	if s.source.Link.IsHandingOver() {                    // clients are waiting: Run finishes or undoes the earlier switchover
 		return nil
 	}
 	// Could the two differ in rows, or a third cluster write too?
@@ -167,6 +169,7 @@ func (s *switchover) check(ctx context.Context) (err error) {
 		return err
 	}
 	r.AtTarget = true
+	// Only the target may act on its own links with third clusters.
 	if s.Here.ID != s.target.ID && !s.dryRun {
 		return refusef("the table has links with a third cluster, so the switchover must run at %s: repeat the command there", s.target.Name)
 	}
@@ -235,7 +238,9 @@ func (s *switchover) askForCut(ctx context.Context) error {
 // switchOver ends when one of the two clusters accepts the writes. It never starts to drain the
 // source on a later attempt (handover.T4).
 func (s *switchover) switchOver(ctx context.Context) error {
-	if !s.resumed && !s.source.Link.IsHandingOver() { // while the source still accepts writes
+	// The target gets the tokens of its other links before the drain, so that clients do not wait
+	// for that, and a failure leaves the source writable.
+	if !s.resumed && !s.source.Link.IsHandingOver() {
 		if err := s.takeOtherTokens(ctx, s.target, admin.NeedClaim, admin.NeedFence); err != nil {
 			return err
 		}

@@ -19,6 +19,11 @@ import (
 
 // A writer needs the write tokens of all links of its table. So with a third cluster, a switchover or
 // failover also acts on the target's other links, as package linkrole plans it.
+//
+// In the Roles of a link's status, Needs lists what its cluster lacks on those other links: a token
+// to claim from a standby (NeedClaim), or one to take by fencing a lost cluster off (NeedFence).
+// Sources lists the links by which it receives rows of third clusters. A source's WroteUntil is
+// when it stopped being the writer, or zero.
 
 // forLink returns a job like j for another link of the table at a cluster.
 func (j *Job) forLink(at *Site, link string) *Job {
@@ -213,7 +218,9 @@ func (s *switchover) awaitReconciled(ctx context.Context) error {
 func (s *switchover) pendingResync(target []export.Header) string {
 	if linkrole.Unreconciled(&s.source.Link, &s.target.Link) {
 		why := fmt.Sprintf("%s and %s have yet to exchange the last writes of a lost cluster", s.source.Name, s.target.Name)
-		if s.target.Link.Roles().Epoch == 0 { // below cluster version 4
+		// Only cluster version 4 reports an Epoch, and only from then on does a standby stop
+		// applying a lost cluster, which the exchange waits for.
+		if s.target.Link.Roles().Epoch == 0 {
 			return why + ", which needs cluster version 4 at " + s.target.Name + ": finish its upgrade or fail back first"
 		}
 		return why + ": check that they reach each other"

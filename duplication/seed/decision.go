@@ -50,15 +50,16 @@ func (s *seeder) checkDecision(ctx context.Context) error {
 	if !s.removesByDecision() {
 		return nil
 	}
-	// A source that has taken over has received a table from this cluster. If it has none (0), it has lost that
-	// history.
+	// A failback assumes that the source has the target's writes from before the failover. If the
+	// source receives no table from the target's cluster (0), it has lost them, and the rollback
+	// would remove their last copy. Only an operator's discard may do that.
 	if s.rollbackOrigin != 0 && !s.discards() && l.source.Receives(s.rollbackOrigin) == 0 {
 		return errDecisionOutdated
 	}
 	if s.discards() && slices.ContainsFunc(l.holderHeads, s.begunOnLostHistory) {
 		return errDecisionOutdated
 	}
-	if s.opts.DecidedFor == nil {
+	if s.opts.DecidedFor == nil { // the caller stores no histories with its decisions
 		return nil
 	}
 	history, err := s.opts.DecidedFor(ctx)
@@ -67,7 +68,7 @@ func (s *seeder) checkDecision(ctx context.Context) error {
 		return fmt.Errorf("read the decision that allows this resync to remove rows: %w", err)
 	case history == nil: // unknown, as with an older release
 		return nil
-	case history.Incarnation == admin.Unconfirmed:
+	case history.Incarnation == admin.Unconfirmed: // the operator keeps the rows, or has not agreed to lose them
 		return errUnconfirmed
 	case l.source.Incarnation != "" && !l.source.Is(history.Incarnation): // the source has replaced its table
 		return errDecisionOutdated
@@ -84,6 +85,7 @@ func (s *seeder) checkDecision(ctx context.Context) error {
 	if p == l.source.Partition && !currentHead.Continues(l.source) {
 		return fmt.Errorf("the source was rolled back: %w", export.ErrChanged)
 	}
+	// The source must still have the log entry that was its last when the decision was made.
 	decided := history.Partitions[p]
 	decidedHead := &export.Header{Incarnation: history.Incarnation, HLC: decided.Timestamp, Trail: stream.Trail{Timelines: decided.Timeline, Index: decided.Index}}
 	if currentHead.Applied < decided.Index || !currentHead.Continues(decidedHead) {

@@ -105,16 +105,17 @@ func (s *seeder) ofEarlierLink(k *stream.Seeding) bool { return k.Number < s.opt
 // superseded reports whether a holder's record does not count, because the link was added again and starts over.
 func (s *seeder) superseded(k *stream.Seeding) bool { return s.relinked && s.ofEarlierLink(k) }
 
-// wasEmpty reports whether no holder had ever had a row before it was first synced from the source's table. A holder
-// shows that by never having had a row (Fillable), or by the record of an earlier attempt. The answer is false if the
-// source has replaced its table since, and below cluster version 5, where records cannot store it.
+// wasEmpty reports whether no holder had ever had a row before it was first synced from the
+// source's table. A holder shows that by never having had a row (Fillable), or by the record of an
+// earlier attempt. The answer is false if the source has replaced its table since, and if records
+// cannot store it yet.
 func (s *seeder) wasEmpty() bool {
 	recordsEmptyStart := func(record stream.Seeding) bool {
 		return record.WasEmpty && record.Source.Cluster == s.opts.Of.Cluster && record.Source.Table == s.opts.Of.Table
 	}
 	hadRows := func(h *export.Header) bool { return !h.Fillable && !slices.ContainsFunc(h.Seeds, recordsEmptyStart) }
-	atVersion5 := s.opts.Loads != nil
-	return atVersion5 && !s.lineage.sourceReplaced && !slices.ContainsFunc(s.lineage.holderHeads, hadRows)
+	recordsCanStoreIt := s.opts.Loads != nil // both loads and the field WasEmpty need cluster version 5
+	return recordsCanStoreIt && !s.lineage.sourceReplaced && !slices.ContainsFunc(s.lineage.holderHeads, hadRows)
 }
 
 // writtenHere counts the live rows whose origin is the target's cluster.

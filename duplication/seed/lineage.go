@@ -36,7 +36,10 @@ var errForkUnseen = errors.New("the source was rolled back, and has logged nothi
 //	h.Histories()               the holes that h knows, by origin partition; those of its own log are first
 //	a.Forks(b)                  two trails, each the timelines of a log up to an index, are of different histories
 //
-// A sync record's Number is the sync's id, and its Closed, Position and Trail describe the source's snapshots.
+// A sync record's Number is the sync's id, and its Closed, Position and Trail describe the source's
+// snapshots. Lost says that this sync has found lost history at its source, and LostAt when any
+// sync last did. A holder is a target partition that can get rows of the source partition. A hole
+// is a period of which a log may have lost writes (S6).
 
 // lineage is how the history of the source relates to the history that the target holds.
 type lineage struct {
@@ -68,6 +71,9 @@ func compareLineage(opts *Options, source *export.Header, heads []*export.Header
 	// "replace" may be left in the file from the day on which the link was made, so it counts only
 	// for a link that was added again.
 	policyPrefersRestore := opts.Existing == Restored || opts.Existing == Replace && readded
+	// Restored is when the source's table was restored, or 0. An operator's explicit decision
+	// precedes the policy. A restore that wins has dropped its later history on purpose, which is
+	// no loss.
 	l.restoreWins = l.sourceReplaced && source.Restored != 0 && policyPrefersRestore && l.resolution == ""
 	l.sourceLostHistory = l.sourceLostHistory && !l.restoreWins
 	return l
@@ -254,6 +260,8 @@ func (l *lineage) replacedTableHoles() (all stream.Histories) {
 			known := h.LastSeed(origin)
 			targetIsSuccessor := h.Cluster == origin.Cluster && l.source.HoldsPredecessor(h)
 			targetKnowsSuccessor := known != nil && known.Replaced != 0 && known.Incarnation != record.Incarnation
+			// The target knows that the origin has a new table: it is that table, or has synced
+			// from it.
 			if targetIsSuccessor || targetKnowsSuccessor {
 				holeEnd = max(holeEnd, l.source.HLC) // the source has yet to notice, so the hole lasts until now
 			}
@@ -365,6 +373,7 @@ func (s *seeder) receivedLostHistoryAt(h *export.Header) *stream.Former {
 	case last == nil || s.lineage.restoreWins || last.Partitions != source.Partitions || !last.Brings(s.opts.Prefixes):
 		return nil // no earlier sync has covered the same keys, or the restored table is to win
 	case !replaced && (!h.Outlived(source) || last.Lost && !last.Done):
+		// Former is what an earlier sync has stored as the result of this function.
 		return last.Former // there is no new loss, or an interrupted attempt has already recorded it
 	}
 	received := &stream.Former{UpTo: h.Received(last.Source).Closed}

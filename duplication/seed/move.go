@@ -274,7 +274,7 @@ func (s *seeder) addTargetOnlyRows(ctx context.Context, holder int, c *export.Cu
 // holder's; one of them may be nil.
 func (s *seeder) addChange(ctx context.Context, holder int, w *changes, src, dst *export.Row) error {
 	verdict, err := s.rules.decide(src, dst)
-	if verdict == remove && s.rules.holes != nil {
+	if verdict == remove && s.rules.holes != nil { // holes is nil if a restore decides, whatever was lost
 		// Another sync may have brought the row since this one began, together with the hole that it is in.
 		current := s.rules
 		current.holes = s.holderRows[holder].Newest().Histories()
@@ -283,12 +283,13 @@ func (s *seeder) addChange(ctx context.Context, holder int, w *changes, src, dst
 	// rollbackOrigin is the target's cluster in a failback, else 0. The source has that cluster's writes up to
 	// sourceHasUpTo.
 	unreplicated := dst != nil && s.rollbackOrigin != 0 && dst.Timetag.Cluster() == s.rollbackOrigin && dst.Timetag.Timestamp() > s.sourceHasUpTo
-	if verdict != leave && unreplicated {
+	if verdict != leave && unreplicated { // this is the row's only copy, so it is saved first
 		w.rolledBack = append(w.rolledBack, dst.Key)
 	}
 	switch verdict {
 	case put:
 		w.puts = append(w.puts, putOf(src))
+		// The holder would drop the put if another of its sync records (Seeds) covers the row.
 		if s.rules.needsRepair(src, dst, s.holderRows[holder].Newest().Seeds) {
 			w.repairs = append(w.repairs, repairOf(src, dst))
 		}

@@ -68,6 +68,7 @@ func (r *rules) isOverruled(row *export.Row) bool {
 // have deleted the row. Rows from before a restore of the third cluster's table stay dropped.
 func (r *rules) needsRepair(src, dst *export.Row, targetRecords []stream.Seeding) bool {
 	// A tombstone of an absent row needs no repair: the partition has collected it.
+	// mayHaveRemoved is also true if the target is no standby, because standbyToRefill is then nil.
 	if r.standbyToRefill.mayHaveRemoved(src) || dst == nil && src.Timetag.Deleted() {
 		return false
 	}
@@ -75,7 +76,9 @@ func (r *rules) needsRepair(src, dst *export.Row, targetRecords []stream.Seeding
 	for i := range targetRecords {
 		if record := &targetRecords[i]; record.Done && record.Source.Cluster != r.sourceCluster && record.Covers(src.Key, src.Timetag) {
 			if origin := src.Timetag.Cluster(); record.Source.Cluster == origin && slices.Contains(r.sourceResyncsFrom, origin) {
-				return false // the target has synced from the origin itself, and the source is about to
+				// The origin itself lacked the row, perhaps after a rollback. The source is
+				// resyncing from the origin too, and may be about to remove the row.
+				return false
 			}
 			dropped, restoredAt = true, max(restoredAt, record.Restored)
 		}
@@ -117,7 +120,7 @@ func (r *rules) decide(src, dst *export.Row) (action, error) {
 			return leave, err
 		}
 		return replace, nil
-	case r.isOverruled(dst):
+	case r.isOverruled(dst): // from here on, the target's row is the newer one
 		return replace, nil
 	case dst.Timetag.Cluster() == r.sourceCluster && r.sourceRemoved(dst, nil):
 		return replace, nil // the source made this write and has an older row, so its failback has rolled the write back

@@ -92,7 +92,7 @@ func TestWhenAbsenceRemovesARow(t *testing.T) {
 			holes:          stream.Histories{{Cluster: 2, Holes: stream.Holes{{Before: upTo[inHole || merged] + 1}}}},
 		}
 		if fromStandby {
-			r.sourceStandby = &standby{rolledBack: map[bool]uint8{true: 2}[rolledBack]}
+			r.sourceStandby = &standby{rolledBackOrigin: map[bool]uint8{true: 2}[rolledBack]}
 		}
 		want := failback
 		switch {

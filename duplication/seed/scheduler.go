@@ -27,6 +27,11 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/fill"
 )
 
+// In an applier's JobStatus, Seed is the id of the requested sync, Yield that of the latest
+// failback, and Withdrawn says that a later failover has cancelled that failback. The state
+// Unseeded means that the applier waits for its initial sync, and Regression that it has seen a
+// rollback of the source. A holder is a target partition that can get rows of a source partition.
+
 // Scheduler runs the syncs that a node's appliers wait for: the initial sync of a link, and a resync
 // after a gap in its stream. Set all exported fields before Run.
 type Scheduler struct {
@@ -159,7 +164,7 @@ func (s *Scheduler) step(ctx context.Context, jobs []applier.JobStatus, run sync
 			t.backoff = retry.Backoff{}
 			if t.cancel != nil {
 				t.cancel()
-				active++
+				active++ // the cancelled attempt counts until it has returned
 			}
 		case isWanted && t.cancel != nil:
 			active++

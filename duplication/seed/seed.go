@@ -28,6 +28,11 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/fill"
 )
 
+// A holder is a target partition that can get rows of the source partition. heads are the holders'
+// headers. In a header, Seeds are the partition's sync records, and ReadOnly is "" if clients may
+// write. A position's Generation and Epoch change when the source restarts its stream, or is
+// recovered by force.
+
 // Reader reads partitions. A *export.Client is one.
 type Reader interface {
 	Rows(ctx context.Context, q export.RowsQuery) (*export.Rows, error)
@@ -333,7 +338,9 @@ func (s *seeder) planRollback(source *export.Header, heads []*export.Header) err
 			s.rollbackOrigin, s.sourceHasUpTo = h.Cluster, s.sourceVector(source, h.Cluster)[h.Cluster]
 		}
 	}
-	if s.rollbackOrigin != 0 && source.Follows { // the load's rows would be rolled back here, and then arrive at the source
+	// Follows says that the source is still ingesting another cluster's bulk load. The load's rows
+	// would be rolled back here, and then appear at the source.
+	if s.rollbackOrigin != 0 && source.Follows {
 		return fmt.Errorf("source partition %s is still ingesting a bulk load that the target already has: wait for it, or cancel it", s.sourcePartition().ID())
 	}
 	for _, h := range heads {
@@ -395,13 +402,14 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 	if err := s.checkLineage(ctx, at); err != nil {
 		return err
 	}
-	first := s.isFirstSync(heads) || s.lineage.restoreWins
-	var restored hlc.Timestamp // when the source's table was restored, if that decides this sync
+	first := s.isFirstSync(heads) || s.lineage.restoreWins // a restored table starts the link anew
+	var restored hlc.Timestamp                             // when the source's table was restored, if that decides this sync
 	if first && !s.rejoinsAfterLoss() && s.opts.Existing == Restored {
 		if restored = source.Restored; restored == 0 && heads[0].Restored == 0 {
 			return ErrNotRestored
 		}
 	}
+	// An attempt for another restore has judged its rows by another time, and is not resumed.
 	interrupted := s.interruptedRecord(heads)
 	if interrupted != nil && interrupted.Restored == restored && s.mayResume(interrupted, at) {
 		s.record, s.resumed = *interrupted, true
@@ -417,7 +425,9 @@ func (s *seeder) begin(ctx context.Context, source *export.Header, heads []*expo
 		Yield: s.opts.Yield, Yielded: s.finishedFailback, Number: s.opts.Number, Lineage: s.lineageRecord(), WasEmpty: first && s.wasEmpty(),
 	}
 	if begun := s.initialSyncStart(heads); begun != 0 && !s.rejoinsAfterLoss() {
-		s.record.Begun = begun // all rows since then are from this link's unfinished attempts
+		// An earlier attempt of the initial sync has checked on_existing. Its start stays, so that
+		// the rows which it has copied are not mistaken for rows from before the link.
+		s.record.Begun = begun
 		s.setRules(heads)
 		return nil
 	}
@@ -523,10 +533,11 @@ func (s *seeder) setRules(heads []*export.Header) {
 		s.rules.salvaged = stream.Origin{Cluster: s.rollbackOrigin, Closed: min(s.sourceHasUpTo, s.lineage.source.Salvaged)}
 	}
 	switch {
-	case !initial:
+	case !initial: // a resync: a row that the source has had, and now lacks, was deleted
 		s.rules.sourceRecords = s.lineage.source.Witnesses(heads...) // the records that may prove that the source has had a row
 	case s.opts.Existing == Merge && s.record.WasEmpty && s.lineage.source.ReadOnly == "":
-		// There is nothing to merge, and the source may have deleted rows since an earlier attempt has brought them.
+		// The target began empty, so it has no earlier rows to keep. The writer may have deleted
+		// rows since an earlier attempt copied them, so sourceSeenUpTo stays, and removes those.
 	case s.opts.Existing == Merge: // the source's lack of a row removes nothing
 		s.rules.sourceSeenUpTo = seenNothing
 	case s.opts.Existing == Restored: // a restored side decides about all writes up to its restore, whatever its predecessor had seen
@@ -542,7 +553,9 @@ func (s *seeder) setRules(heads []*export.Header) {
 		s.rules.standbyToRefill, s.rules.sourceResyncsFrom = standbyOf(heads, source), resyncingFrom(s.lineage.source)
 	}
 	if initial || discards || s.opts.OneWay || s.rollbackOrigin != 0 {
-		return // the target has deleted nothing, or nothing that counts
+		// No row that the target lacks counts as deleted, so all are copied: the target has not had
+		// the source's rows yet, has no clients that delete, or is to become a copy of the source.
+		return
 	}
 	s.rules.sourceStandby, s.rules.targetStandby = standbyOf(source, heads), s.rules.standbyToRefill
 	targetSeen := commonVector(heads, s.opts.Prefixes)
@@ -561,7 +574,7 @@ func (s *seeder) overruledUpTo(origin, target uint8, initial, discards bool) hlc
 	switch {
 	case slices.Contains(s.opts.Keep, origin): // the source of another link
 		return 0
-	case discards:
+	case discards: // the rows from before this sync, and those that the source's snapshot covers
 		return max(s.record.Begun, s.record.Bound(origin))
 	case !initial || s.opts.Existing == Merge || s.opts.Existing == Restored: // timetags decide
 		return 0

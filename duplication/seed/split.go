@@ -24,7 +24,8 @@ func (s *seeder) headers(ctx context.Context) (source *export.Header, heads []*e
 		return nil, nil, err
 	}
 	original, count := source.OriginalPartitions, source.Partitions
-	// The table has split, and the link's count is its original one or a later one.
+	// hasSplit says that the source table has split, and that the link's count (Sources) is one
+	// that the table has had. original is 0 for a table that has never split.
 	hasSplit := stream.SplitsTo(original, s.opts.Sources)
 	switch {
 	case source.Cluster != s.opts.Of.Cluster || !hasSplit && count != s.opts.Sources:

@@ -8,6 +8,16 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// This file applies the links file at one cluster. It keeps invariant R3 of doc.go: no edit may
+// leave two writers under a strict fence. The two clusters apply a file at different times, so the
+// peer may still have the old settings.
+//
+// A link's RoleMS is the length of its write lease, and 0 without a strict fence. Its ReadOnly is
+// "" if the file gives this end the write token. In the peer's answer, Fence is set if the peer has
+// fenced this cluster off, and Link is nil if the peer lacks the link. Link.Holds says that the
+// peer has the token, and Link.Released that its failovers no longer rely on this end's strict
+// fence.
+
 // Edit describes an operator's request to change or remove links.
 type Edit struct {
 	Since   time.Time // when it arrived; older answers of peers prove nothing
@@ -27,7 +37,7 @@ type Edit struct {
 func (t *Table) Apply(part admin.LinkPart, table int32, open *admin.OpenFailover, e Edit) error {
 	old := t.Named(part.Name)
 	if old == nil {
-		t.setUnlinkedFailover(part.Remote, 0)
+		t.setUnlinkedFailover(part.Remote, 0) // the new link continues or ends a removed link's failover
 		old = new(Link)
 		if open != nil && e.resumes(&part, open) {
 			old.State = stateAfter(open, t.Now)
@@ -36,30 +46,37 @@ func (t *Table) Apply(part admin.LinkPart, table int32, open *admin.OpenFailover
 	}
 	k := t.put(Link{LinkPart: part, State: old.State})
 	k.TableID, k.ChangedUnix = table, t.Now.Unix()
-	k.LongestLeaseMS = max(k.LongestLeaseMS, k.RoleMS)
+	k.LongestLeaseMS = max(k.LongestLeaseMS, k.RoleMS) // the peer may still hold a longer lease
+	// A new target needs an initial sync.
 	if k.receives() && !old.receives() {
 		k.SyncID = t.NextSyncID()
 		k.FirstSyncID = k.SyncID
 	}
+	// A new witness must hear from both clusters before it takes part (writelease.W2).
 	if k.Witness != nil && old.LeaseTerms().Witness != k.Witness.ID {
 		k.WitnessEnrolment = t.NextSyncID()
 	}
 	sameSource := k.receives() && old.receives() && old.Remote == k.Remote && (old.Inbound.Source == k.Inbound.Source || e.SameSources)
-	if !sameSource {
+	if !sameSource { // the point, and any third cluster's failover, were about the former source
 		k.Point, k.ReachedPointMicros = nil, 0
 		k.ThirdFailover = nil
 	}
-	if !sameSource || k.ReadOnly != old.ReadOnly { // there may be rows that the decision did not cover
+	// An operator's decision to keep or discard rows was made for the former source and role. The
+	// table may now have rows that the decision did not cover.
+	if !sameSource || k.ReadOnly != old.ReadOnly {
 		k.Resolution = ""
 	}
 	t.applyFence(old, k, e)
 	if old.LeaseTerms() != k.LeaseTerms() {
 		t.forgetFailoverOrder()
 	}
-	if old.HasFencedPeer() && !old.HoldsToken() && old.receives() && !k.receives() {
+	failoverIsUnfinished := old.HasFencedPeer() && !old.HoldsToken()
+	if failoverIsUnfinished && old.receives() && !k.receives() {
 		return fmt.Errorf("link %q: its failover is unfinished, and needs this cluster to be a target: first repeat pegasus site failover --link %[1]s", k.Name)
 	}
-	if k.isPromoted() && !k.HasFencedPeer() && old.publishes() && !k.publishes() && t.Writer() {
+	// After a failover, the peer applies nothing from here anyway, so the stream may be removed.
+	isPromotedWriter := k.isPromoted() && t.Writer()
+	if isPromotedWriter && !k.HasFencedPeer() && old.publishes() && !k.publishes() {
 		return fmt.Errorf("link %q: this cluster accepts the table's writes, and would stop duplicating them: "+
 			"first run pegasus site switch --link %s --to %s", k.Name, k.Name, old.Remote)
 	}
@@ -73,14 +90,17 @@ func (t *Table) applyFence(old, k *Link, e Edit) {
 	case old.isStrict() && !k.isStrict():
 		k.FenceDoubt = peerStillStrict
 	case k.isStrict() && (!old.isStrict() || old.Remote != k.Remote || dropsWitness(old, k)):
+		// The fence is new, or has a new peer, or the peer may still get leases from the dropped
+		// witness. In each case, withholding leases is not yet known to stop the peer.
 		k.FenceDoubt = peerNotStrict
-		if !e.DryRun {
+		if !e.DryRun { // answers that were requested before now cannot confirm the fence
 			t.Session(k.Name).changedAt = t.Now
 		}
 	}
 	if k.Token == AwaitsFenceRemoval { // the new file decides again, below or in EndEdit
 		k.Token, k.TokenReason = AsConfigured, ""
 	}
+	// If the file moved the token, both ends would hold it until the peer had applied the file too.
 	if old.fenceIsReliedOn() && k.isStrict() && old.HoldsToken() != k.HoldsToken() {
 		kept := Claimed
 		if old.HoldsToken() {
@@ -94,6 +114,7 @@ func (t *Table) applyFence(old, k *Link, e Edit) {
 // change their order (R2).
 func (t *Table) forgetFailoverOrder() {
 	for _, k := range t.Links {
+		// Defers lists the clusters to which the peer of k has agreed to leave a failover.
 		if k.PeerFacts != nil && len(k.PeerFacts.Defers) > 0 {
 			facts := *k.PeerFacts
 			facts.Defers = nil
@@ -136,10 +157,14 @@ func (t *Table) EndEdit(before Links, e Edit) (refusals []*RiskError) {
 			k = t.awaitFenceRemoval(k)
 		}
 		risk, awaitsPeer := t.riskOfEdit(old, k, e)
+		// The file adds the opposite one-way link, and so opens this cluster, while the strict link
+		// k of an earlier file still makes the peer the writer.
 		if becomesWritable() && k.isStrict() && !slices.Contains(e.Applied, k.Name) {
 			risk, awaitsPeer = "with a one-way link in each direction, this cluster would write beside "+k.Remote, false
 		}
-		// A writer whose peer has removed the link first gets no lease, and may have been replaced.
+		// Removing a link that has kept this cluster from writing may open it. That includes a
+		// writer whose peer has removed the link first: it gets no lease, and may have been
+		// replaced. A peer that this cluster has fenced off is no risk.
 		peer := t.Session(old.Name).answer
 		wasBlocked := !before.Writer() || peer.Link == nil && !peer.isStrict()
 		if risk == "" && k == nil && !old.HasFencedPeer() && wasBlocked {
@@ -162,7 +187,9 @@ func (t *Table) awaitFenceRemoval(k *Link) *Link {
 	return k
 }
 
-// openAfterFenceRemoval ends AwaitsFenceRemoval once the peer has the link without a strict fence, and without a failover.
+// openAfterFenceRemoval ends AwaitsFenceRemoval once the peer has the link without a strict fence.
+// It does not after a failover by either end, which decides about the token itself. Nor does it if
+// the peer has removed the link, because that peer has not agreed to a second writer.
 func (t *Table) openAfterFenceRemoval(k *Link, peer PeerState) {
 	if k.Token == AwaitsFenceRemoval && !k.hasFailedOver() && !peer.isStrict() && peer.Fence == nil && !k.peerHasRemoved(peer) {
 		t.setToken(k.Name, AsConfigured, "", "cluster "+k.Remote+" has dropped the strict fence")
@@ -179,6 +206,8 @@ func (k *Link) peerHasRemoved(peer PeerState) bool {
 // the peer is stopped, so a weakened fence leaves no doubt.
 func (t *Table) override(old, k *Link, risk string) {
 	t.Changes = append(t.Changes, admin.LinkChange{Kind: "link", Name: old.Name, Action: "override", What: "risks TWO WRITERS: " + risk})
+	// The fence is dropped, or a standby drops its witness. A stopped peer could never confirm
+	// that.
 	if k != nil && (!k.isStrict() || dropsWitness(old, k) && !k.HoldsToken()) {
 		t.put(*k).FenceDoubt = noDoubt
 	}
@@ -200,24 +229,31 @@ func (t *Table) riskOfOpening(removed *Link) string {
 func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, awaitsPeer bool) {
 	session, remote := t.Session(old.Name), "cluster "+old.Remote
 	peer, removed := session.answer, k == nil
-	// If neither end has the token or is about to, either may remove the link first.
+	// If neither end has the token or is about to get it, either may remove the link first.
 	nobodyHolds := peer.Link != nil && !peer.Link.Holds && !mayWrite(peer.Link.Role) && peer.Fence == nil && !old.isHandingOver()
-	// The peer confirms by Released that its failover no longer relies on this end's strict fence.
+	// The peer must confirm (Released) that it no longer relies on the strict fence if this end
+	// could then write without the peer's leases: it has the token, can regain it by undoing its
+	// drain, has a witness, or has no link any more.
 	peerMustRelease := old.HoldsToken() || old.IsDraining() || old.Witness != nil || removed
 	switch {
-	case !removed && k.isStrict() && (!dropsWitness(old, k) || old.HoldsToken()): // the fence stays
-	case old.HasFencedPeer() && (old.HoldsToken() || t.PeerLeaseLeft(old) == 0): // the peer gets no lease any more
+	case !removed && k.isStrict() && (!dropsWitness(old, k) || old.HoldsToken()):
+		// The fence stays. A writer that drops its witness only loses a grantor of leases, whereas
+		// a standby could then fail over while the witness still grants them.
+	case old.HasFencedPeer() && (old.HoldsToken() || t.PeerLeaseLeft(old) == 0):
+		// This cluster has failed over, and the peer's last lease has ended.
 	case old.HasFencedPeer():
 		return "the failover is unfinished, and " + remote + " may still have a write lease", false
 	case !removed && t.blocksWrites(k) && old.Witness == nil && t.riskOfFencing(old) == "" && !old.HoldsToken():
-		// This end stays a standby, whose failover would still wait for the last lease.
-	case session.askedAt.Before(e.Since):
+		// This end stays a standby, and is the writer's only grantor of leases. Its failover would
+		// still wait for the last lease, so the peer need not answer.
+	case session.askedAt.Before(e.Since): // all later cases need an answer from after the request
 		return remote + " does not answer, and may accept writes or take over", true
 	case old.HoldsToken() && (peer.ActiveSource && old.publishes() || peer.Fence != nil):
 		return remote + " is set to accept writes too; see pegasus link status " + old.Name, false
 	case old.HoldsToken() && !removed && old.peerHasRemoved(peer):
 		return remote + " has removed the link, and may have taken over; apply the file there first", false
 	case !old.HoldsToken() && peer.isStrict() && removed && !nobodyHolds:
+		// Without the link, this standby could accept writes while the peer still has its lease.
 		return remote + " still has the link; run pegasus link rm " + old.Name + " there first", false
 	case peerMustRelease && peer.isStrict() && peer.Link != nil && !peer.Link.Released && !e.DryRun:
 		return remote + " has not confirmed the change, so its failover would still rely on the fence", true
@@ -228,7 +264,9 @@ func (t *Table) riskOfEdit(old, k *Link, e Edit) (risk string, awaitsPeer bool) 
 // CheckOlderRemoval keeps R3 for a cluster of release 0.3.0 or earlier, which removes any link. It refuses to remove
 // the standby's end k of a strict link while the peer may still write under its own.
 func CheckOlderRemoval(k *admin.Link, override bool, listPeer func() (links []admin.Link, answers bool)) error {
-	if override || k.TableRole != nil || k.RoleMS == 0 || k.HoldsToken() || k.HasFencedPeer() { // newer releases have a TableRole
+	checksItself := k.TableRole != nil // only newer releases report a TableRole
+	isStrictStandby := k.RoleMS != 0 && !k.HoldsToken() && !k.HasFencedPeer()
+	if override || checksItself || !isStrictStandby {
 		return nil
 	}
 	isWritingEnd := func(end admin.Link) bool {

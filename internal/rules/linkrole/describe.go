@@ -6,6 +6,10 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// The admin API has released names for the stored state: Turn is the switchover state, GivenUp the
+// reason for a fence, GivenUps a failover's id, Yield a failback's id, and Seed a sync's id. Role
+// is the write lease, and TableRole the table's role, such as writer or standby.
+
 // Describe returns the part of a link's status that follows from the stored state, the leases and the
 // peers' answers.
 func (t *Table) Describe(name string) admin.Link {
@@ -20,7 +24,7 @@ func (t *Table) Describe(name string) admin.Link {
 	if len(k.EarlierFailoverIDs)+len(k.failbacks()) > 0 {
 		out.Failovers = &admin.Failovers{Repeats: k.EarlierFailoverIDs, Reverted: k.failbacks()}
 	}
-	if granted := t.PeerLeaseLeft(k); k.isStrict() || granted > 0 {
+	if granted := t.PeerLeaseLeft(k); k.isStrict() || granted > 0 { // a lease outlives a dropped fence
 		until := t.Session(name).Leases.LeaseEnd()
 		out.Role = &admin.Role{ // the API's word for the write lease
 			Serving: k.NeedsLease() && t.Writer(), Until: until.UTC(), Holds: until.After(t.Now),
@@ -49,8 +53,10 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 		PeerDifference:  peer.Difference,
 	}
 	k.addDifferences(r)
+	// A job sends the epoch back in its requests. Below cluster version 4, a node of an earlier
+	// release could become the leader, and would refuse that field.
 	if t.Version4 {
-		r.Epoch = k.epoch()
+		r.Epoch = k.tokenEpoch()
 	}
 	if t.Session(k.Name).answerIsFresh() { // an answer from before a switchover would show two writers
 		r.Peer, r.PeerThirdSite = peer.Role, len(peer.Partners) > 0
@@ -60,8 +66,9 @@ func (t *Table) describeRole(k *Link) *admin.TableRole {
 	} else if writer := t.find(t.peerIsWriter); writer != nil {
 		r.Writer = writer.Remote
 	}
-	if k.receives() && !t.Writer() {
+	if k.receives() && !t.Writer() { // only a standby could fail over by this link
 		r.Obstacle = t.FailoverObstacle(k)
+		// The peer is a standby too, and names a writer from which this cluster receives nothing.
 		if w := peer.Writer; w != nil && r.Writer == "" && t.linkWith(w.ID) == nil {
 			r.UnlinkedWriter = w.Name
 		}
@@ -94,7 +101,7 @@ func (t *Table) thirdSources(k *Link) (list []admin.ThirdSource) {
 			Holds: third.HoldsToken(), Fences: third.HasFencedPeer(), Follows: third.ThirdFailover != nil,
 			Unreconciled: third.HasFencedPeer() && k.needsReconciling(third.FailoverID),
 		}
-		if third.PeerFacts != nil && !third.PeerIsLost() {
+		if third.PeerFacts != nil && !third.PeerIsLost() { // nobody can wait for a lost cluster's last writes
 			s.WroteUntil = fromMicros(third.PeerFacts.WroteMicros)
 		}
 		list = append(list, s)
@@ -102,7 +109,10 @@ func (t *Table) thirdSources(k *Link) (list []admin.ThirdSource) {
 	return list
 }
 
-// writesBesideSource reports whether this cluster is the target of one-way link k, and is meant to accept writes all the same.
+// writesBesideSource reports whether this cluster is the target of one-way link k, and is meant to
+// accept writes all the same: the links file says so, as in a chain, or this cluster has replaced
+// one source of a fan-in. An exemption from the token that only an upgrade has left
+// (writesWithoutToken) is temporary, and does not count.
 func (t *Table) writesBesideSource(k *Link) bool {
 	return k.configuredReadOnly() && (t.configuredWriter() || k.ExemptFromToken && !t.writesWithoutToken(k))
 }

@@ -111,7 +111,9 @@ func (t *Table) Fence(name, reason string, override bool) error {
 		k.LastStepEnded = false
 	}
 	k.FailoverID = id
-	k.RollbackCancelled = k.FailbackID != 0 // also for a repetition: an earlier release may have made the first failover
+	// An unfinished rollback must stop, because this cluster's rows now win. That is also set for a
+	// repetition: an earlier release may have made the first failover.
+	k.RollbackCancelled = k.FailbackID != 0
 	return nil
 }
 
@@ -125,7 +127,9 @@ func (t *Table) nextFailoverID() int64 {
 	return id
 }
 
-// SetFence fences the peer off without an override, or lifts the fence, which is the last step of a failback.
+// SetFence fences the peer off without an override, or lifts the fence, which is the last step of a
+// failback. q.Number, unless 0, is the id of the failover to end, so that a delayed request cannot
+// lift a later fence.
 func (t *Table) SetFence(name string, q *admin.GiveUp) error {
 	k := t.Named(name)
 	switch {
@@ -153,8 +157,12 @@ func (t *Table) resumeFromPeer(k *Link) {
 	k.SyncID = t.NextSyncID()
 }
 
-// applyPeerFence acts on the peer's report that it has fenced this cluster off: the table's clients are redirected
-// there. No rows are rolled back before an operator's failback.
+// applyPeerFence acts on the peer's report that it has fenced this cluster off, in the failover
+// with the id fence.Number: the table's clients are redirected to the peer. No rows are rolled back
+// before an operator's failback.
+//
+// It ignores the report if this cluster is a plain standby or already redirects, if it has rolled
+// back for that failover before, or if both have failed over and this cluster's failover wins.
 func (t *Table) applyPeerFence(k *Link, fence *admin.GivenUp) {
 	mayHaveWritten := k.IsActiveSource() || k.isHandingOver() || k.HasFencedPeer()
 	ownFailoverWins := k.HasFencedPeer() && admin.Overrules(k.FailoverID, t.ID, fence.Number, t.RemoteID(k.Remote))
@@ -193,7 +201,9 @@ func (t *Table) recordPeerFailover(k *Link, id int64) {
 	}
 }
 
-// RollBack begins a failback: this cluster rolls back the writes that the peer, which had fenced it off, never received.
+// RollBack begins a failback: this cluster rolls back the writes that the peer, which had fenced it
+// off, never received. q.Number is the id of the peer's failover. The rollback is a resync, so this
+// end must receive from the peer, and its clients must have stopped writing.
 func (t *Table) RollBack(name string, q *admin.Yield) error {
 	old := t.Named(name)
 	if !old.receives() || old.Token.SwitchoverState() != admin.TurnGone { // gone: the peer has the token
@@ -210,6 +220,7 @@ func (t *Table) RollBack(name string, q *admin.Yield) error {
 	if id <= k.FailbackID { // the rollback for a higher id covers this failover
 		return nil
 	}
+	// The new id makes the nodes roll back. The failback replaces any earlier decision about rows.
 	k.FailbackID = id
 	k.RollbackCancelled = false
 	k.Resolution, k.DecidedFor = "", nil

@@ -46,7 +46,7 @@ const (
 	peerStillStrict   FenceDoubt = "lingering"   // this end has dropped the strict fence, on which the peer may still rely
 )
 
-// isStrict reports whether this end has a strict fence.
+// isStrict reports whether this end has a strict fence. RoleMS is the length of its write lease.
 func (k *Link) isStrict() bool { return k.RoleMS > 0 }
 
 // requestsLease reports whether this end keeps renewing its write lease. A standby does so too,
@@ -93,6 +93,7 @@ func (k *Link) LeaseLink(peerID uint8) writelease.Link {
 		link.Enrolment = k.WitnessEnrolment
 		link.MaxLoss = millis(k.Witness.MaxLossMS)
 		link.TermsDiffer = k.peerTermsDiffer()
+		// Until the peer has cluster version 4, it can be rolled back to release 0.3.0.
 		link.OldPeer = k.PeerFacts == nil || !k.PeerFacts.Version4
 	}
 	return link
@@ -127,14 +128,15 @@ func (t *Table) BeginLeases(before Links, wasWritable bool) {
 	for _, k := range t.Links {
 		old := before.Named(k.Name)
 		becameStrict := k.isStrict() && (old == nil || !old.isStrict())
-		if becameStrict && (wasWritable || !k.HoldsToken()) {
+		if becameStrict && (wasWritable || !k.HoldsToken()) { // without the token, a lease permits no writes
 			t.Session(k.Name).Leases.Begin(t.leaseLink(k), t.Now)
 		}
 	}
 }
 
-// applyPeerTerms stores what the peer's answer says about its fence (R2, writelease.W5). fresh says that the
-// answer was requested after the link's last change here.
+// applyPeerTerms stores what the peer's answer says about its fence (R2, writelease.W5). The peer's
+// Terms are its lease length and its witness. fresh says that the answer was requested after the
+// link's last change here.
 func (t *Table) applyPeerTerms(old *Link, peer PeerState, fresh bool) {
 	doubt := old.doubtAfter(peer, fresh)
 	newTerms := old.Witness != nil && peer.Terms != nil && (old.PeerLeaseTerms == nil || *old.PeerLeaseTerms != *peer.Terms)
@@ -146,6 +148,8 @@ func (t *Table) applyPeerTerms(old *Link, peer PeerState, fresh bool) {
 	if newTerms {
 		k.PeerLeaseTerms = peer.Terms
 	}
+	// The peer may have written without this cluster's leases until now. A failover must therefore
+	// wait as if the peer had just been granted one.
 	if newTerms || old.FenceDoubt == peerNotStrict {
 		if peer.Terms != nil { // the peer has given itself a first lease of its own length
 			k.LongestLeaseMS = max(k.LongestLeaseMS, min(peer.Terms.LeaseMS, MaxLease.Milliseconds()))
@@ -158,21 +162,25 @@ func (t *Table) applyPeerTerms(old *Link, peer PeerState, fresh bool) {
 // after the link's last change here, lessens the doubt of a strict link.
 func (k *Link) doubtAfter(peer PeerState, fresh bool) FenceDoubt {
 	terms := peer.Terms
+	// The peer has no strict fence, or could get leases from a witness that this end does not ask.
 	otherFence := terms != nil && (terms.LeaseMS == 0 || terms.Witness != "" && terms.Witness != k.LeaseTerms().Witness)
+	peerIsDroppingFence := peer.Link != nil && peer.Link.Releasing
 	switch {
-	case !k.isStrict() && peer.isStrict():
+	case !k.isStrict() && peer.isStrict(): // the peer may still rely on a fence that this end has dropped
 		return k.FenceDoubt
 	case !k.isStrict():
 		return noDoubt
-	case otherFence || peer.Link != nil && peer.Link.Releasing:
+	case otherFence || peerIsDroppingFence:
 		return peerNotStrict
-	case peer.Fence != nil:
+	case peer.Fence != nil: // the peer has failed over from this cluster, and so needs no lease
 		return cmp.Or(k.FenceDoubt, holderUnconfirmed)
-	case !fresh || peer.Lease == 0:
+	case !fresh || peer.Lease == 0: // only a fresh answer with a lease proves that the peer has the fence
 		return k.FenceDoubt
-	case !k.HoldsToken() && (peer.ActiveSource || terms == nil): // a release without terms does not say whether it has the token
+	case !k.HoldsToken() && (peer.ActiveSource || terms == nil):
+		// The peer has the token. A release without terms does not say so, and is assumed to have
+		// it.
 		return noDoubt
-	case k.FenceDoubt == peerNotStrict:
+	case k.FenceDoubt == peerNotStrict: // the peer has the fence, but is not known to be the only holder
 		return holderUnconfirmed
 	}
 	return k.FenceDoubt
@@ -197,8 +205,8 @@ func (e *RiskError) Error() string {
 func (t *Table) riskOfFencing(k *Link) string {
 	switch {
 	case !k.isStrict() || k.HasFencedPeer() || !k.receives():
-		return ""
-	case k.IsActiveSource():
+		return "" // the link promises no single writer, has failed over already, or cannot fail over
+	case k.IsActiveSource(): // this end has the token, so it is the peer that has the right to fail over
 		return "cluster " + k.Remote + " may take over without this one, and cannot be asked whether it has"
 	case k.FenceDoubt == peerNotStrict:
 		return "cluster " + k.Remote + " is not known to have the same fence, so it may write without a lease from here"
@@ -211,6 +219,8 @@ func (t *Table) riskOfFencing(k *Link) string {
 	if k.PeerFacts == nil {
 		return ""
 	}
+	// Rivals are third clusters that may take over from the peer too. Only the token of a link with
+	// such a cluster could keep both from becoming writers.
 	for _, rival := range k.PeerFacts.Rivals {
 		if t.linkWith(rival.ID) == nil {
 			return "cluster " + rival.Name + " may take over from " + k.Remote + " too, and has no link with this one"

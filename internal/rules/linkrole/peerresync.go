@@ -62,20 +62,30 @@ func merged(old, newer map[uint8]int64) map[uint8]int64 {
 // its target's rows back, and so may need an operator's decision.
 func (t *Table) exchangeLastWrites(removed *Link) {
 	hadWrites := t.receivesFromWriter(removed) || removed.PeerIsLost()
-	if !hadWrites || t.receivingFrom(removed.Remote) != nil {
+	stillReceives := t.receivingFrom(removed.Remote) != nil // by another link with that writer
+	if !hadWrites || stillReceives {
 		return
 	}
 	writerID := t.RemoteID(removed.Remote)
 	reason := "the link with cluster " + removed.Remote + " was removed"
 	for _, k := range t.Links {
+		// A peer that receives neither from here nor from the removed writer, like another source
+		// of a fan-in, is not meant to have that writer's rows.
 		if k.Remote == removed.Remote || !k.publishes() && !t.peersMayBeLinked(k, removed) {
 			continue
 		}
-		// A read-only target may keep rows that it cannot send back: this cluster, or an older peer that would not notice.
-		if !k.publishes() && !t.Writer() || !k.receives() && t.peerMayBeOlder(k) {
+		// The read-only target of a one-way link may keep rows that it cannot send back. A newer
+		// peer records that itself, but an older one would not notice.
+		isReadOnlyTarget := !k.publishes() && !t.Writer()
+		peerIsOlderTarget := !k.receives() && t.peerMayBeOlder(k)
+		if isReadOnlyTarget || peerIsOlderTarget {
 			t.addUnresolved(k, admin.Unresolved{There: !k.receives(), Unlinked: true, Why: reason}, writerID)
 		}
-		if t.peerMayBeOlder(k) || t.receivesFromWriter(removed) || removed.HasFencedPeer() && k.needsReconciling(removed.FailoverID) {
+		// After a failover, the survivors resync by themselves (third.go). That does not happen
+		// with an older peer or without a failover, and may not once the failover's link is
+		// removed.
+		failoverIsUnreconciled := removed.HasFencedPeer() && k.needsReconciling(removed.FailoverID)
+		if t.peerMayBeOlder(k) || t.receivesFromWriter(removed) || failoverIsUnreconciled {
 			t.Session(k.Name).linkRemovedAt = t.Now
 			t.requirePeerResync(k, PeerResync{Reason: reason, RemovedWriters: []int{int(writerID)}})
 		}
@@ -138,15 +148,21 @@ func (t *Table) ApplyPeerLinks(name string, peer PeerLinks) (resyncReason string
 		t.put(*k).PeerResync = &p
 		t.resyncFrom(k.Remote, p.Reason)
 	case !p.Due && (p.Repeat && appliesRemovedWriter || t.rowsMayStillChange(k)):
-	case !p.Due && peerReceives && !isRunning(peerEnd): // a request would cancel an operator's decision there
+		// Wait: rows may still change at the peer or here, and a resync now would miss those
+		// changes.
+	case !p.Due && peerReceives && !isRunning(peerEnd):
+		// Wait: the peer's current resync may carry out an operator's decision, which a new request
+		// would cancel.
 	case !p.Due:
 		p.Due = true
 		p.PeerSyncID = peerEnd.Seed
 		p.Repeat = appliesRemovedWriter
 		t.edit(name, "resync peer", "it is due").PeerResync = &p
 	case peerReceives && peerEnd.Seed == p.PeerSyncID:
-		return p.Reason
-	case !peerReceives || isRunning(peerEnd): // so the peer's leaders know of its removed links too
+		return p.Reason // the peer's sync id is unchanged, so it has not got the request yet
+	case !peerReceives || isRunning(peerEnd):
+		// The peer needs no resync, or has finished it. In the latter case its partition leaders
+		// have a recent descriptor, and so apply no link that the peer has removed.
 		t.endPeerResync(name, p)
 	}
 	return ""
@@ -181,8 +197,9 @@ func (t *Table) endPeerResync(name string, p PeerResync) {
 
 func (t *Table) isSyncing(k *Link) bool { return t.Syncing != nil && t.Syncing(k) }
 
-// mayBeRollingBack reports whether this cluster has begun a failback on link k, and has not seen that the peer has
-// lifted its fence, which ends the failback.
+// mayBeRollingBack reports whether this cluster has begun a failback on link k, and has not seen
+// that the peer has lifted its fence, which ends the failback. Only a fresh answer without a Fence
+// shows that. A cluster that holds the token again is not rolling back either.
 func (t *Table) mayBeRollingBack(k *Link) bool {
 	s := t.Session(k.Name)
 	return k.FailbackID != 0 && !k.HoldsToken() && (s.askedAt.IsZero() || !s.answerIsFresh() || s.answer.Fence != nil)
@@ -191,7 +208,10 @@ func (t *Table) mayBeRollingBack(k *Link) bool {
 // isRunning reports whether every partition of a link's target has ended its latest resync, and applies the stream.
 func isRunning(k *admin.Link) bool { return k.In.All(metaapi.LinkRunning) }
 
-// resyncAfterOlderFailback resyncs from a peer of an older release once it has rolled writes back in a failback with a third cluster.
+// resyncAfterOlderFailback resyncs from a peer of an older release once that peer has rolled writes
+// back in a failback with a third cluster. No stream carries a rollback, so this cluster would keep
+// those writes. It waits until the peer's link with the third cluster runs again, because the
+// rollback has then ended.
 func (t *Table) resyncAfterOlderFailback(k *Link, peer PeerLinks) {
 	var failbackID int64
 	for _, other := range peer.Links {

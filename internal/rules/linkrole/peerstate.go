@@ -14,6 +14,11 @@ import (
 //	the peer     AnswerPeer       describes its end, and grants a write lease
 //	this end     ApplyPeerState   makes the transitions that follow, if it WouldChange anything
 //	             RecordPeerState  takes the lease, once those transitions are durable
+//
+// The answer has released names. An admin.PeerWord is the whole answer: by link, GivenUp has the
+// fences and Roles the write leases, and Serving lists the links of which the answering cluster is
+// the active source. An admin.LinkWord is the report on one link. A link's RoleMS is the length of
+// its write lease.
 
 // PeerState is the part of a peer's answer that is about one link.
 type PeerState struct {
@@ -64,6 +69,9 @@ func (p PeerState) AddTo(answer *admin.PeerWord, link string) {
 // AnswerPeer describes this end of a link to its peer. It also grants the peer a write lease, unless the peer is lost.
 func (t *Table) AnswerPeer(name string) PeerState {
 	k, session := t.Named(name), t.Session(name)
+	// Claims asks the peer for a token without which an upgrade has left this cluster writing.
+	// Releasing says that this end is about to drop its strict fence, and Released that it does not
+	// rely on the peer's.
 	report := &admin.LinkWord{
 		Role: t.Role(), Holds: k.HoldsToken(), Shared: t.writesBesideSource(k), Claims: t.writesWithoutToken(k),
 		Releasing: session.Releasing > 0, Released: k.FenceDoubt == peerNotStrict,
@@ -80,6 +88,7 @@ func (t *Table) AnswerPeer(name string) PeerState {
 	if k.HasFencedPeer() {
 		answer.Fence = &admin.GivenUp{Number: k.FailoverID, Why: k.FenceReason}
 	}
+	// Grant itself refuses if this cluster has fenced the peer off.
 	if k.ThirdFailover == nil && session.Leases.Grant(t.leaseLink(k), t.Now) {
 		answer.Lease, answer.ActiveSource = millis(k.RoleMS), k.IsActiveSource()
 	}
@@ -104,25 +113,31 @@ func (t *Table) reportThirdCluster(report *admin.LinkWord, k, third *Link) {
 	if third.receives() || third.isStrict() || k.isStrict() { // a mere target matters only under a strict fence
 		report.Partners = append(report.Partners, cluster)
 	}
+	// The third cluster is a rival of the peer if it could write in this cluster's place: it has
+	// the token already, or is a target that has not agreed to leave a failover to the peer. The
+	// peer may then fail over only if it has a link with that rival (R2).
 	if third.isStrict() && (t.blocksWrites(third) || third.publishes() && !t.leavesFailoverTo(third, k)) {
-		report.Rivals = append(report.Rivals, cluster) // it may take over from this cluster too (R2)
+		report.Rivals = append(report.Rivals, cluster)
 	}
+	// A standby names its writer, so that the peer notices if it has no link from that writer.
 	if third.receives() && !third.PeerIsLost() && t.peerIsWriter(third) && report.Role != admin.RoleWriter {
 		report.Writer = &cluster
 	}
 	if third.HasFencedPeer() {
 		set(&report.Fences, third.FailoverID)
 	} else if ended := max(third.FailoverID, k.RelayedFailbacks[cluster.ID]); ended != 0 {
-		set(&report.Lifted, ended) // its failback is done
+		set(&report.Lifted, ended) // the third cluster has rolled back, so the peer must resync from it
 	}
 	if third.FailbackID != 0 {
 		set(&report.Reverted, third.FailbackID) // this cluster has rolled back for the third one's failover
 	}
-	// Until all partitions refuse the lost cluster's rows, the new writer's resync could miss late ones.
+	// Follows confirms that this cluster has stopped applying the third one, from which the peer
+	// has failed over. The peer then resyncs from here. Until all partitions refuse the third
+	// cluster's rows, that resync could miss late ones.
 	if f := third.ThirdFailover; f != nil && f.By == k.Remote && t.RefusesRows(third) {
 		set(&report.Follows, f.ID)
 	} else if t.stopsAtThirdFailover(third) {
-		set(&report.Follows, 0) // it would stop if the peer failed over from the third
+		set(&report.Follows, 0) // this cluster has not stopped, but would after such a failover
 	}
 }
 
@@ -142,8 +157,11 @@ func (ls Links) lastHandoverToThird(k *Link) (micros int64) {
 // A target of release 0.3.0 knows no rivals, and keeps its right.
 func (t *Table) leavesFailoverTo(second, first *Link) bool {
 	if second.PeerFacts == nil {
+		// Even an older target clears this doubt with its first lease, so this one has not
+		// answered.
 		return failsOverBefore(first, second) && second.FenceDoubt == peerNotStrict
 	}
+	// Defers lists the clusters to which that target has agreed to leave a failover.
 	return failsOverBefore(first, second) && hasCluster(second.PeerFacts.Defers, t.RemoteID(first.Remote))
 }
 
@@ -163,8 +181,10 @@ func (t *Table) ApplyPeerState(name string, peer PeerState, askedAt time.Time) {
 		return
 	}
 	fresh := !askedAt.Before(session.changedAt)
-	// Each step may replace the link, so each looks it up again. The fence of a link that the peer has removed names
-	// the end that it is for, by its time of creation.
+	// Each step may replace the link, so each looks it up again.
+	//
+	// A fence has a CreatedUnix only if the peer has removed its link since. It then applies only
+	// to the end that was created at that time, and not to a later link with the same name.
 	if peer.Fence != nil && (peer.Fence.CreatedUnix == 0 || peer.Fence.CreatedUnix == t.Named(name).CreatedUnix) {
 		t.applyPeerFence(t.Named(name), peer.Fence)
 	}
@@ -179,7 +199,7 @@ func (t *Table) ApplyPeerState(name string, peer PeerState, askedAt time.Time) {
 	if k := t.Named(name); k.PeerFacts == nil || !sameFacts(k.PeerFacts, &peer.Link.PeerFacts) {
 		t.edit(name, "hear", "the other links of cluster "+k.Remote).PeerFacts = &peer.Link.PeerFacts
 	}
-	if fresh {
+	if fresh { // this may move the token, which an answer from before its last move must not do
 		t.endExemption(t.Named(name), peer.Link)
 	}
 }

@@ -37,7 +37,9 @@ func (k *Link) PublishesCuts() bool {
 	return k.publishes() && k.Stream.CutEveryMS > 0 && k.Paused == ""
 }
 
-// CutGroup returns the group with whose tables this source cuts the link's table, or "". Groups need cluster version 4.
+// CutGroup returns the name of the group whose tables this source cuts together with the link's
+// table. It is "" if the table is cut by itself, or not at all. version4 says that the cluster has
+// version 4, below which it cuts every table by itself.
 func (k *Link) CutGroup(version4 bool) string {
 	if !version4 || !k.PublishesCuts() {
 		return ""

@@ -31,22 +31,36 @@ type Relink struct {
 	PeerIsEmpty      bool // only this cluster has rows
 }
 
-// Resumes reports whether the link continues failover f, so that this cluster keeps the writes and the peer must fail back.
+// Resumes reports whether the link continues failover f, so that this cluster keeps the writes and
+// the peer must fail back. Otherwise the link begins anew, with the writer that the links file
+// names. f.PeerCreatedUnix is when the fenced-off end was created, or 0 if that is unknown.
 func (r Relink) Resumes(f *admin.OpenFailover) bool {
-	fileGivesToken := r.Part.HoldsIn("")
+	fileGivesToken := r.Part.HoldsIn("") // "" is the switchover state in which the links file decides
 	peerLostItsEnd := r.PeerAnswered && (r.PeerLink == nil || f.PeerCreatedUnix != 0 && !r.peerHasSameEnd(f))
 	switch {
-	case peerLostItsEnd: // it has removed the link too, or was rebuilt
+	case peerLostItsEnd:
+		// If both clusters have removed the link, the operator has ended the failover. But a
+		// rebuilt peer lacks this cluster's rows, and must not become the writer merely because the
+		// old file names it.
 		rebuilt := r.PeerIsEmpty || f.PeerCreatedUnix != 0 && r.PeerTableCreated.Unix() > f.PeerCreatedUnix
 		return rebuilt && !fileGivesToken && !r.PeerRowsWin
-	case fileGivesToken: // the writes stay here anyway
-		peerKeepsStrictToken := r.Part.RoleMS > 0 && (!r.PeerAnswered || r.PeerLink.HoldsToken())
-		return peerKeepsStrictToken || r.PeerAnswered && r.PeerLink.NeedsFailback() && !r.PeerRowsWin
+	case fileGivesToken:
+		// The writes stay here anyway, but the fence is still needed in two cases. Under a strict
+		// fence no file takes the peer's token away, so both ends would hold it. And a peer that
+		// knows of the failover applies nothing until a failback, which needs the fence.
+		isStrict := r.Part.RoleMS > 0 // RoleMS is the length of the write lease
+		peerKeepsStrictToken := isStrict && (!r.PeerAnswered || r.PeerLink.HoldsToken())
+		peerAwaitsFailback := r.PeerAnswered && r.PeerLink.NeedsFailback()
+		return peerKeepsStrictToken || peerAwaitsFailback && !r.PeerRowsWin
 	}
+	// The file would give the writes back to the lost cluster, which lacks all writes since the
+	// failover. That may happen only if the operator has chosen the peer's rows.
 	return !r.PeerRowsWin
 }
 
-// MayHaveRestarted reports whether the peer may have rows from a time as an independent writer, after failover f.
+// MayHaveRestarted reports whether the peer may have rows from a time as an independent writer,
+// after failover f: it has rows, and has no end of the link, or a new one that knows of no
+// failover. A failback would roll those rows back, so the operator is asked first.
 func (r Relink) MayHaveRestarted(f *admin.OpenFailover) bool {
 	return r.PeerAnswered && !r.PeerIsEmpty && (r.PeerLink == nil || !r.peerHasSameEnd(f) && !r.PeerLink.NeedsFailback())
 }
@@ -61,6 +75,7 @@ func (e Edit) resumes(part *admin.LinkPart, f *admin.OpenFailover) bool {
 	if resumes, decided := e.Resume[part.Name]; decided {
 		return resumes
 	}
+	// An entry in DecidedFor means on_existing: replace. It removes no rows if it is Unconfirmed.
 	history, replaces := e.DecidedFor[part.Name]
 	return Relink{Part: part, PeerRowsWin: replaces && history.Incarnation != admin.Unconfirmed}.Resumes(f)
 }

@@ -16,6 +16,8 @@ import (
 //	Resolve                     new     the Resolution, for this sync only
 //	RollBack                    same    the failback, whose history the nodes have yet to Bind
 //	Bind                        same    DecidedFor gets the history that the nodes have found
+//
+// To bind a decision is to store the source's present history with it.
 
 // Resync is the initial sync or resync that the target of a link needs. See metaapi.Inbound.
 type Resync struct {
@@ -27,9 +29,20 @@ type Resync struct {
 	Resolution metaapi.Resolution `json:"resolution,omitempty"`
 	// ResolutionSyncID identifies the only resync for which Resolution is valid.
 	ResolutionSyncID int64 `json:"resolution_seed,omitempty"`
-	// DecidedFor is the source's history for which the newest decision to remove rows was made: a
-	// discard, a failback, or on_existing. While it is nil, or has no partitions, the nodes have yet to Bind it. With
-	// the incarnation admin.Unconfirmed, which no source has, it forbids all removals.
+	// DecidedFor is the state of the source for which the newest decision to remove rows here was
+	// made: a discard, a failback, or on_existing: replace. If the source is rebuilt or rolled back
+	// afterwards, the sync stops, instead of removing rows that the operator expected the source to
+	// have. It has four forms:
+	//
+	// A complete history has the source table's incarnation, and each partition's last log entry.
+	//
+	// nil means that there is no decision, or that its history was not read yet. The first sync
+	// that would remove rows reads the history, and stores it by Table.Bind.
+	//
+	// An incarnation without partitions names only the table. Bind adds the partitions.
+	//
+	// The incarnation admin.Unconfirmed matches no table, and so lets no decision remove rows. It
+	// is stored if the operator keeps the rows, or if on_existing is not confirmed for them.
 	DecidedFor *admin.SourceHistory `json:"decided_for,omitempty"`
 }
 
@@ -41,7 +54,8 @@ func (r *Resync) currentResolution() metaapi.Resolution {
 	return r.Resolution
 }
 
-// Resync requests an operator's resync of a link, in addition to its normal stream.
+// Resync requests an operator's resync of a link, in addition to its normal stream. That also
+// clears the warning about two earlier writers (TwoWritersUnix).
 func (t *Table) Resync(name string, q *admin.Because) error {
 	if k := t.Named(name); !k.receives() {
 		return notATarget(k)
@@ -80,7 +94,9 @@ func (t *Table) Resolve(name string, q *admin.Resolve) error {
 	if !k.publishes() { // a PeerResync would only end in a resync here, which would cancel the decision
 		k.PeerResync = nil
 	}
-	k.PeerFailoverID = min(k.PeerFailoverID, k.FailbackID) // a source that has forgotten its failover never asks for the failback
+	// End any wait for a failback, which keeps this end from applying the source. A source that has
+	// lost its state has forgotten its failover, and would never ask for the failback.
+	k.PeerFailoverID = min(k.PeerFailoverID, k.FailbackID)
 	return nil
 }
 
@@ -93,8 +109,9 @@ func (t *Table) Decide(name string, history admin.SourceHistory) {
 	}
 }
 
-// Bind stores the source's history for a decision that has none yet, or only an incarnation. Nodes request
-// that before they remove a row. A complete history is never replaced.
+// Bind stores the source's history for a decision that has none yet, or only an incarnation. Nodes
+// request that before they remove a row. A complete history is never replaced. Nor is a decision
+// that names another table or is Unconfirmed, which must stop the sync.
 func (t *Table) Bind(name string, q *admin.Bind) error {
 	switch k := t.Named(name); {
 	case q.History.Incarnation == "" || len(q.History.Partitions) == 0:

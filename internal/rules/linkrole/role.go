@@ -42,14 +42,17 @@ func (ls Links) publishesTo(remote string) bool {
 // standby of none. So the middle of a best-effort one-way chain writes, as do both ends of two opposite one-way links.
 func (ls Links) configuredWriter() bool {
 	isSource := func(k *Link) bool { return !k.configuredReadOnly() }
+	// A target is a standby if its link is two-way. The target of a strict one-way link is one too,
+	// unless another link leads back to its source.
 	isStandby := func(k *Link) bool {
 		return k.configuredReadOnly() && (k.publishes() || k.isStrict() && !ls.publishesTo(k.Remote))
 	}
 	return ls.any(isSource) && !ls.any(isStandby)
 }
 
-// blocksWrites reports whether the table refuses writes here because this cluster lacks the token of link k. A writer
-// needs no token that the file has given to the peer and that has never moved, if the file or an exemption lets both write.
+// blocksWrites reports whether the table refuses writes here because this cluster lacks the token
+// of link k. A token that has never moved (AsConfigured) is not needed if both ends are meant to
+// write: by the links file, as in a chain, or by an exemption, as after a failover in a fan-in.
 func (ls Links) blocksWrites(k *Link) bool {
 	return !k.HoldsToken() && (k.Token != AsConfigured || !k.ExemptFromToken && !ls.configuredWriter())
 }
@@ -77,8 +80,10 @@ func (ls Links) Role() admin.SiteRole {
 	return admin.RoleStandby
 }
 
-// UpdateDescriptor sets the fields of a table's descriptor that follow from its links: whether nodes accept
-// writes, and what they receive.
+// UpdateDescriptor sets the fields of a table's descriptor that follow from its links: whether
+// nodes accept writes, and what they receive. In the descriptor's released names, Turn is the
+// switchover state (TurnGone = redirecting, TurnLeaving = draining), and NeedsRole says that writes
+// need a write lease.
 func (t *Table) UpdateDescriptor(d *metaapi.Table) {
 	switch {
 	case t.any((*Link).isRedirecting):
@@ -116,7 +121,10 @@ func (ls Links) readOnlyReason() string {
 
 // StopReason says why this cluster applies nothing of a link, or returns "".
 func (ls Links) StopReason(k *Link) string {
-	// Another link's failback stops k too: a third cluster's rows would overwrite writes that it has yet to save.
+	// Another link's pending failback stops k too, because the rows of k could overwrite writes
+	// that the failback has yet to save. That needs a link which receives, since no other can roll
+	// back. If this cluster redirects by k, k keeps running: it may be carrying out its own
+	// failback.
 	failback := ls.find(func(other *Link) bool { return other.NeedsFailback() && other.receives() && !k.isRedirecting() })
 	if k.NeedsFailback() {
 		failback = k

@@ -51,7 +51,9 @@ type Table struct {
 	Now  time.Time
 	// NextSyncID returns a number above all that it has returned before. Only transitions call it.
 	NextSyncID func() int64
-	// Version4 is set from that cluster version on.
+	// Version4 says that this cluster has cluster version 4 or later, so that none of its nodes can
+	// run release 0.3.0. It may then store third clusters' failovers, report the token's epoch, and
+	// cut the tables of a group together.
 	Version4 bool
 	// RefusesRows reports whether all partitions are known to refuse the rows of a link that has a ThirdFailover.
 	// Only AnswerPeer calls it.
@@ -117,8 +119,10 @@ func hasCluster(list []admin.ClusterRef, id uint8) bool {
 	return slices.ContainsFunc(list, func(c admin.ClusterRef) bool { return c.ID == id })
 }
 
-// peerMayBeOlder reports whether the peer of k may run release 0.3.0 or earlier, which reports nothing about third
-// clusters. A peer that was upgraded can be rolled back until it has cluster version 4.
+// peerMayBeOlder reports whether the peer of k may run release 0.3.0 or earlier, which reports
+// nothing about third clusters. That is so if it has never sent a report (PeerFacts). A peer that
+// was upgraded can be rolled back until it has cluster version 4, so below that version its latest
+// answer must have a report too.
 func (t *Table) peerMayBeOlder(k *Link) bool {
 	s := t.Session(k.Name)
 	return k.PeerFacts == nil || !k.PeerFacts.Version4 && s.answer.Link == nil

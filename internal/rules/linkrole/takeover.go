@@ -10,7 +10,18 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// A switchover or failover moves the token of one link. This file says what the new writer needs on its other links.
+// A switchover or failover moves the token of one link. This file says what the new writer needs on
+// its other links. The kind of an admin.Need says what it needs of such a link's peer:
+//
+//	NeedClaim        that peer is a standby, and must give up the link's token
+//	NeedFence        it is known to be lost, and must be fenced off here too
+//	NeedFailback     it has failed over from this cluster, which must fail back first
+//	NeedUpstream     it is the source of a one-way link, and would get none of the new writes
+//	NeedLease        it must grant write leases, or be fenced off
+//	NeedTargetLease  it must grant write leases, and as a mere target cannot be fenced off
+//
+// In a link's status, TableRole is nil for release 0.3.0 or earlier. Roles().Sources lists the
+// links by which that end's cluster receives rows of third clusters.
 
 // needsOnOtherLinks lists what this cluster lacks on its other links to become the writer by link k.
 func (t *Table) needsOnOtherLinks(k *Link) (list []admin.Need) {
@@ -34,9 +45,9 @@ func (t *Table) needOn(other, k *Link) admin.NeedKind {
 	switch {
 	case other.ThirdFailover != nil || other.HasFencedPeer() && blocks: // its peer is lost, and must be fenced off here too
 		return admin.NeedFence
-	case !blocks && other.NeedsLease() && other.receives():
+	case !blocks && other.NeedsLease() && other.receives(): // the token is here already
 		return admin.NeedLease
-	case !blocks || t.isIndependentSource(other, k):
+	case !blocks || t.isIndependentSource(other, k): // another source of a fan-in keeps its token
 		return ""
 	case other.NeedsFailback():
 		return admin.NeedFailback
@@ -93,9 +104,14 @@ func (x Takeover) Plan(needs []admin.Need) (steps []admin.Need, refusal error) {
 			continue
 		}
 		var peer Peer
+		// A failover must not wait for clusters that are known to be lost. A switchover does ask
+		// them, because one may have returned.
 		if !lost && (need.Kind != admin.NeedFence || !x.isFailover()) {
 			peer = x.Ask(need)
 		}
+		// A third cluster is the writer, so a switchover from there is the remedy. That advice
+		// would be wrong for an older release or a link that needs a failback, which checkNeed
+		// explains.
 		if peer.Role == admin.RoleWriter && peer.HoldsToken && !peer.OlderRelease && !peer.FailedOver {
 			return nil, &OtherWriterError{Writer: need.Remote, Link: need.Link, Here: x.Here}
 		}
@@ -116,10 +132,12 @@ func (x Takeover) checkNeed(n admin.Need, peer Peer) error {
 		return fmt.Errorf("cluster %s has returned, and link %s does not run yet: finish its failback first, and see pegasus link status %[2]s", n.Remote, n.Link)
 	case n.Kind == admin.NeedFence && n.Risk != "" && !x.Override:
 		return &RiskError{Link: n.Link, Risk: n.Risk}
-	case n.Kind == admin.NeedFence:
+	case n.Kind == admin.NeedFence: // the takeover can fence that cluster off
 	case peer.LacksLink:
 		return fmt.Errorf("cluster %s lacks link %s: apply the links file there, or run pegasus link rm %[2]s at %s", n.Remote, n.Link, x.Here)
 	case !answers && (slices.Contains(x.Lost, n.Remote) || !x.isFailover() || n.Kind == admin.NeedTargetLease):
+		// Adding the silent cluster to a failover is no remedy: the failover names it already, this
+		// is a switchover, or the cluster cannot be fenced off.
 		return fmt.Errorf("%s cannot accept writes without cluster %s, which does not answer. If that is lost, run pegasus link rm %s at %[1]s, "+
 			"and add %[4]s if its fence is strict", x.Here, n.Remote, n.Link, OverrideFlag)
 	case !answers:
@@ -131,7 +149,7 @@ func (x Takeover) checkNeed(n admin.Need, peer Peer) error {
 			"which %[3]s then follows. To fence off %[1]s too, run %[4]s --force", n.Remote, n.Link, x.Here, failOverFromAll)
 	case n.Kind == admin.NeedUpstream:
 		return fmt.Errorf("link %s is one-way, so cluster %s would get none of the writes: apply it with direction: standby first", n.Link, n.Remote)
-	case n.Kind != admin.NeedClaim:
+	case n.Kind != admin.NeedClaim: // only a lease is needed, and its grantor answers
 	case peer.OlderRelease:
 		return fmt.Errorf("cluster %s runs an earlier release, in which it may accept writes as well: upgrade it first, or move the writes there", n.Remote)
 	case peer.Switching || peer.HoldsToken && mayWrite(peer.Role):
@@ -178,9 +196,11 @@ func MissingWrites(sources []admin.ThirdSource, reached func(admin.ThirdSource) 
 func CheckSwitchover(source, target *admin.Link) error {
 	for _, third := range source.Roles().Sources {
 		targetIsLinked := slices.ContainsFunc(target.Roles().Sources, func(s admin.ThirdSource) bool { return s.RemoteID == third.RemoteID })
-		// Fences says that the source has fenced the third cluster off, and Holds that the source has their link's token.
+		// The switchover's source has not fenced the third cluster off (Fences). Under a strict
+		// fence, the third cluster could then take over at any time. Otherwise it matters only if
+		// it has their link's token (the source Holds none), and so keeps the source from writing.
 		thirdMayWrite := !third.Fences && (third.Strict || !third.Holds && !source.Writable())
-		if thirdMayWrite && !targetIsLinked && target.TableRole != nil {
+		if thirdMayWrite && !targetIsLinked && target.TableRole != nil { // an older target lists no Sources
 			return fmt.Errorf("cluster %s has no link from %s, so both could accept writes. Add one with pegasus link apply -f FILE --all, "+
 				"or run pegasus link rm %s at %s", source.Remote, third.Remote, third.Link, target.Remote)
 		}
@@ -188,8 +208,11 @@ func CheckSwitchover(source, target *admin.Link) error {
 	return checkSameRows(source.Name, source.Roles(), target.Roles())
 }
 
-// checkSameRows refuses a switchover while its target may have other rows than its source: that could hide writes, or bring
-// rolled-back ones back (R4). A decision that the source itself awaits is no obstacle, because only a standby can discard rows.
+// checkSameRows refuses a switchover while its target may have other rows than its source: that
+// could hide writes, or bring rolled-back ones back (R4). PeerResync is the reason for a resync
+// that is still due. Unresolved describes extra rows that await an operator's decision: at the
+// other end if There is set, and otherwise at the reporting end. Extra rows at the source are no
+// obstacle, because only a standby can discard rows.
 func checkSameRows(link string, source, target admin.TableRole) error {
 	reason := cmp.Or(source.PeerResync, target.PeerResync)
 	if u := source.Unresolved; u != nil && u.There {
@@ -207,6 +230,7 @@ func checkSameRows(link string, source, target admin.TableRole) error {
 // other end. A switchover must wait for that: its target would fence the lost cluster off, and then request nothing (R4).
 func Unreconciled(source, target *admin.Link) bool {
 	for _, lost := range source.Roles().Sources {
+		// Only a target that has yet to fence the lost cluster off (Fences) is affected.
 		isUnfenced := func(s admin.ThirdSource) bool { return s.RemoteID == lost.RemoteID && !s.Fences }
 		if lost.Unreconciled && source.Writable() && slices.ContainsFunc(target.Roles().Sources, isUnfenced) {
 			return true

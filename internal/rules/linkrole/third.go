@@ -24,15 +24,23 @@ type ThirdClusters struct {
 	PeerFacts *admin.PeerFacts `json:"peer,omitempty"`
 	// ThirdFailover is set while a third cluster has failed over from the peer. It needs cluster version 4.
 	ThirdFailover *ThirdFailover `json:"follows,omitempty"`
-	// ReconciledFailoverID identifies the newest failover from a third cluster for which this end has requested a
-	// resync from the peer, to get the lost cluster's writes that only the peer had. That resync may still be running.
+	// ReconciledFailoverID identifies the newest failover from a third cluster for which this end
+	// has requested a resync from the peer, to get the lost cluster's writes that only the peer
+	// had. It records only the request, so that there is one for each failover. The resync may
+	// still be running, so a failback or switchover also checks the sync records of the partitions.
 	ReconciledFailoverID int64 `json:"reconciled,omitempty"`
 	// UnlinkedFailovers has the ids of this cluster's failovers whose links were removed without a failback,
 	// by the id of the lost cluster. This end keeps reporting them, because the peer may not know of them yet.
 	UnlinkedFailovers map[uint8]int64 `json:"abandoned,omitempty"`
-	// RelayedFailbacks has the ids of other clusters' failovers that have ended in a failback, by the id of the cluster
-	// that has rolled back. The peer may have copied the rolled-back rows from here. An entry is added once the peer has
-	// resynced from here, and is then reported as Lifted, so that the peer resyncs from that cluster too (relayFailback).
+	// RelayedFailbacks has the failbacks between two other clusters that this end reports to its
+	// peer. The key is the id of the cluster that has rolled back, and the value the failover's id.
+	//
+	// For example, A, B, C and this cluster are active-active, and C is the peer. Only B fails over
+	// from A, and A later rolls its last writes back. This cluster and C have those writes, hear of
+	// the failback from B, and remove them by resyncing from A. But until this cluster has done so,
+	// C may copy them from here again. So this cluster first finishes its resync from A, and has C
+	// resync from here. It then adds the entry for A and reports it as Lifted, which makes C resync
+	// from A once more (relayFailback).
 	RelayedFailbacks map[uint8]int64 `json:"relayed,omitempty"`
 	// HandledPeerFailbackID is the peer's newest failback with a third cluster for which this end has requested a resync.
 	// It is kept only for a peer of release 0.3.0 or earlier, whose failbacks show only in its list of links.
@@ -49,7 +57,9 @@ type ThirdFailover struct {
 	ID int64  `json:"number"`
 }
 
-// stopsAtThirdFailover reports whether this cluster would stop applying link k if a third cluster failed over from its peer.
+// stopsAtThirdFailover reports whether this cluster would stop applying link k if a third cluster
+// failed over from its peer. Only a standby stops, and only if no failover between the link's own
+// ends has stopped it already. Storing a ThirdFailover needs cluster version 4.
 func (t *Table) stopsAtThirdFailover(k *Link) bool {
 	return t.Version4 && !t.Writer() && k.receives() && !k.hasFailedOver()
 }
@@ -70,25 +80,31 @@ func (t *Table) applyThirdFailovers(k *Link, report *admin.LinkWord) {
 	}
 }
 
-// applyThirdFailover stops link third when the peer of k reports a failover from that link's cluster, and resyncs
-// it after the failback.
+// applyThirdFailover acts on the report of N, the peer of k, about L, the peer of link third. It
+// stops that link when N reports a failover from L, and resyncs it after the failback.
 func (t *Table) applyThirdFailover(k, third *Link, report *admin.LinkWord) {
 	thirdID := t.RemoteID(third.Remote)
 	open := ThirdFailover{By: k.Remote, ID: report.Fences[thirdID]}
 	endedID := report.Lifted[thirdID]
 	switch {
 	case open.ID != 0:
-		// A peer that has returned to old disks reports a failover whose failback is long done.
+		// If N has returned to old disks, it reports a failover whose failback is long done. L then
+		// says that it has rolled back for that failover, and is the writer again.
 		outdated := t.peerIsWriter(third) && t.recentReport(third).Reverted[t.RemoteID(k.Remote)] >= open.ID
+		// The failover counts once N is the writer, unless a later one from L is known here.
 		if report.Role == admin.RoleWriter && !outdated && t.stopsAtThirdFailover(third) && t.supersedes(open, third.ThirdFailover) {
 			t.edit(third.Name, "follow", "cluster "+k.Remote+" has taken over from "+third.Remote).ThirdFailover = &open
 			t.resyncFrom(k.Remote, "failover from cluster "+third.Remote)
 		}
 	case third.ThirdFailover != nil && third.ThirdFailover.By == k.Remote:
-		if hasCluster(report.Partners, thirdID) { // otherwise the peer has lost that link, and no failback will roll the lost cluster back
+		// N no longer reports the failover. That means a failback only if N still has its link with
+		// L. Otherwise L has rolled nothing back, and must stay stopped.
+		if hasCluster(report.Partners, thirdID) {
 			t.resumeFromPeer(t.edit(third.Name, "follow", "no more: cluster "+k.Remote+" applies "+third.Remote+" again"))
 		}
-	case endedID != 0 && k.PeerFacts != nil && endedID != k.PeerFacts.Lifted[thirdID]: // this cluster has not stopped for that failover
+	case endedID != 0 && k.PeerFacts != nil && endedID != k.PeerFacts.Lifted[thirdID]:
+		// N reports a failback that its last stored report (PeerFacts) lacked. This cluster has not
+		// stopped for that failover, and so may have writes that L has rolled back.
 		t.resyncFrom(third.Remote, "failback at cluster "+k.Remote)
 		t.relayFailback(k, third, endedID)
 	}
@@ -101,6 +117,7 @@ func (t *Table) relayFailback(reporter, rolledBack *Link, failoverID int64) {
 	id := t.RemoteID(rolledBack.Remote)
 	for _, k := range t.Links {
 		isOtherTarget := k.publishes() && k.Remote != reporter.Remote && k.Remote != rolledBack.Remote
+		// A cluster that has fenced the third one off itself reports its own failback later.
 		if t.Writer() && !rolledBack.HasFencedPeer() && isOtherTarget && k.RelayedFailbacks[id] < failoverID {
 			t.requirePeerResync(k, PeerResync{Reason: rollbackReason(rolledBack), Failbacks: map[uint8]int64{id: failoverID}})
 		}
@@ -174,7 +191,8 @@ func (t *Table) newestFailoverWithoutLink(k *Link, report *admin.LinkWord) (newe
 	return newest
 }
 
-// needsReconciling reports whether this end can resync from its peer, and has not done so since a failover from a third cluster.
+// needsReconciling reports whether this end can resync from its peer, and has not requested that
+// since a failover from a third cluster.
 func (k *Link) needsReconciling(failoverID int64) bool {
 	return k.receives() && !k.PeerIsLost() && k.ReconciledFailoverID < failoverID
 }

@@ -26,6 +26,9 @@ import (
 //	the file would move a strict token  AsConfigured              Promoted or Claimed, whichever keeps it
 //	the file drops a strict fence       a standby that it opens   AwaitsFenceRemoval
 //	the peer drops that fence too       AwaitsFenceRemoval        AsConfigured
+//
+// The admin API calls the switchover state Turn: TurnServing is Promoted, TurnLeaving is draining,
+// TurnLeft is Drained, TurnGone is Redirecting or Claimed, and "" is AsConfigured.
 
 // TokenState says where the write token is, as one end of a link knows it.
 type TokenState uint8
@@ -50,13 +53,25 @@ type WriteToken struct {
 	TokenReason      string     `json:"turn_why,omitempty"`  // who changed Token last, and why
 	TokenChangedUnix int64      `json:"turn_unix,omitempty"` // when; clients follow the latest handover
 	TokenRunID       string     `json:"turn_run,omitempty"`  // the job that changed it, so that a job notices a competing one
-	// Handovers rises with each transition to Drained, Redirecting or Claimed, so twice in a switchover. It changes the
-	// epoch, so that a late request cannot take the token back (R1).
+	// Handovers counts this end's transitions to Drained, Redirecting or Claimed, so it rises twice
+	// in a switchover. A job reads the count (as tokenEpoch), and sends it with its request to take
+	// the token. If this end has given the token up in between, the count differs and the request
+	// is refused. A delayed request of an earlier job thus cannot make a second writer (R1).
 	Handovers int64 `json:"handovers,omitempty"`
 	// LastWriteMicros is at or after the timestamp of this cluster's last write before it handed the token over. A third
 	// cluster may take over only once it has the writes up to then.
 	LastWriteMicros int64 `json:"wrote_micros,omitempty"`
-	// ExemptFromToken lets a cluster that has taken over by another link write without this link's token.
+	// ExemptFromToken lets this cluster write without this link's token, after it has taken over by
+	// another link. It is cleared when this link's token moves, or this cluster gives up any token.
+	// It is set in two cases:
+	//
+	// In a fan-in, sources A and B both write, and this cluster takes over from A. It is then
+	// exempt on the link from B. That adds no writer, because B was meant to write beside A
+	// (isIndependentSource).
+	//
+	// An upgrade finds that release 0.3.0 has promoted this cluster by only one of its links. The
+	// exemption keeps the table writable until the peer has released the token. If the peer turns
+	// out to be a writer too, this cluster stops instead (upgrade.go).
 	ExemptFromToken bool `json:"waived,omitempty"`
 	// Replaced is set while the peer is linked with another cluster in place of this one (R6).
 	Replaced bool `json:"replaced,omitempty"`
@@ -114,9 +129,10 @@ func (k *Link) isHandingOver() bool { return k.IsDraining() || k.Token == Draine
 func (k *Link) isPromoted() bool    { return k.Token == Promoted }
 func (k *Link) isRedirecting() bool { return k.Token == Redirecting }
 
-// epoch changes whenever this end gives the token up, or is added again. A request names the epoch that
-// its job has seen (R1). The number is small enough to be exact in JSON.
-func (k *Link) epoch() int64 { return k.CreatedUnix<<20 + k.Handovers + 1 }
+// tokenEpoch is a number that changes whenever this end gives the token up, or is added again. A
+// request names the number that its job has seen, as q.Epoch (R1). It is unrelated to the epoch of
+// a raft group or a stream, and is small enough to be exact in JSON.
+func (k *Link) tokenEpoch() int64 { return k.CreatedUnix<<20 + k.Handovers + 1 }
 
 // MoveToken carries out one step of a switchover, a claim or a failover: it takes the link to the switchover state q.Turn
 // (see storedTokens). q.Run identifies the job. q.Owed, unless 0, is the id of a failover by the peer that this end has
@@ -131,7 +147,7 @@ func (t *Table) MoveToken(name string, q *admin.TurnQuery) error {
 	case q.Turn == metaapi.TurnLeaving && q.WroteMicros != 0: // the drain has found the last write
 		return t.requestFinalCut(old, q.Run)
 	case old.hasCarriedOut(q):
-		if old.isPromoted() {
+		if old.isPromoted() { // the table's other links may have changed since the first request
 			t.takeOtherTokens(old)
 		}
 		return nil
@@ -141,13 +157,16 @@ func (t *Table) MoveToken(name string, q *admin.TurnQuery) error {
 	if err := t.checkMove(old, q); err != nil {
 		return err
 	}
+	// A request to a draining end undoes its switchover, unless this cluster has failed over since.
 	undoesSwitchover := old.IsDraining() && !old.HasFencedPeer()
 	next := old.stateFor(q.Turn)
 	if next == Promoted && undoesSwitchover && old.Token == DrainingWithoutToken { // the undo must not create a token (R1)
 		next = Redirecting
 	}
 	k := t.setToken(name, next, q.Run, Attribution(q.By, q.Why))
-	if next == Drained { // below cluster version 4, the job does not send the time
+	if next == Drained {
+		// WroteMicros bounds the last write. Below cluster version 4 the job sends none, and the
+		// clock plus a margin stands in for it.
 		k.LastWriteMicros = cmp.Or(q.WroteMicros, t.Now.Add(time.Second).UnixMicro())
 	}
 	if q.Owed > 0 {
@@ -186,24 +205,29 @@ func (t *Table) requestFinalCut(k *Link, run string) error {
 	return nil
 }
 
-// checkMove refuses a request that is invalid or outdated, or that could make a second writer. q.If lists the states that
-// the job expects, and q.Turn == "" asks for AsConfigured.
+// checkMove refuses a request that is invalid or outdated, or that could make a second writer. q.If
+// lists the states that the job expects. q.Epoch is the tokenEpoch that the job has seen, and q.Run
+// identifies the job; either may be absent.
 func (t *Table) checkMove(k *Link, q *admin.TurnQuery) error {
 	current := k.Token.SwitchoverState()
-	outdated := !slices.Contains(q.If, current) && current != q.Turn || q.Epoch != 0 && q.Epoch != k.epoch()
+	outdated := !slices.Contains(q.If, current) && current != q.Turn || q.Epoch != 0 && q.Epoch != k.tokenEpoch()
 	// The state of the file would give this end a token that it has neither now, nor had before its drain.
 	gainsToken := !k.configuredReadOnly() && !k.HoldsToken() && k.Token != Draining
 	switch {
 	case !slices.Contains(metaapi.AnyTurn, q.Turn):
 		return invalidf("turn %q: want leaving, left, gone or serving", q.Turn)
 	case k.IsDraining() && q.Turn != metaapi.TurnLeaving && q.Run != "" && q.Run != k.TokenRunID:
+		// Another job may take a drain over, by requesting TurnLeaving. Only the job that owns the
+		// drain may finish or undo it.
 		return fmt.Errorf("another switchover of link %q has started since (%s) and is in progress", k.Name, k.TokenReason)
 	case outdated:
 		return fmt.Errorf("link %q is %s here since %s (%s): another switchover or failover has changed it", k.Name,
 			cmp.Or(string(current), "as it was applied"), time.Unix(k.TokenChangedUnix, 0).UTC().Format(time.DateTime), k.TokenReason)
 	case q.Turn == "" && k.fenceIsReliedOn() && gainsToken:
 		return fmt.Errorf("link %q has a strict fence, so only one of its clusters accepts writes: apply it with direction: both first", k.Name)
-	case q.Turn == metaapi.TurnLeaving && t.Writer(): // a job of release 0.3.0 does not check that itself
+	case q.Turn == metaapi.TurnLeaving && t.Writer():
+		// A drain must not begin while the copies may differ. A job of release 0.3.0 does not check
+		// that.
 		return checkSameRows(k.Name, *t.describeRole(k), admin.TableRole{})
 	case q.Turn == metaapi.TurnServing && k.InLastStep():
 		return fmt.Errorf("link %q: %w", k.Name, ErrFinishing)
@@ -223,7 +247,7 @@ func (t *Table) setToken(name string, next TokenState, run, reason string) *Link
 		}
 	}
 	k := t.edit(name, "turn", cmp.Or(string(state), "as applied")+", "+reason)
-	if k.HoldsToken() {
+	if k.HoldsToken() { // a former holder may fail over only after the peer has confirmed that it has the token
 		k.requireConfirmation()
 	}
 	if state == metaapi.TurnLeft || state == metaapi.TurnGone {
@@ -257,11 +281,13 @@ func (t *Table) claim(k *Link, q *admin.TurnQuery) error {
 	case k.hasFailedOver():
 		return fmt.Errorf("link %q has failed over: run pegasus site failback --link %s first", k.Name, k.Name)
 	case takesToken && k.TokenRunID != q.Run:
+		// The peer's own claim has overwritten this claim's mark.
 		return fmt.Errorf("cluster %q is taking over too (%s): see pegasus link status %s", k.Remote, k.TokenReason, k.Name)
 	case takesToken:
 		t.setToken(k.Name, Promoted, q.Run, reason)
 		t.Session(k.Name).Leases.TookOver()
 	case k.isHandingOver() || k.HoldsToken() && mayWrite(t.Role()):
+		// A claim drains nothing, so taking the token from a possible writer could lose writes.
 		return fmt.Errorf("link %q: the role of this cluster is %s, so cluster %q cannot take over: see pegasus link status %s",
 			k.Name, t.Role(), k.Remote, k.Name)
 	default:
@@ -303,9 +329,14 @@ func (t *Table) takeOtherTokens(k *Link) {
 func (t *Table) isIndependentSource(source, k *Link) bool {
 	switch {
 	case source.Token != AsConfigured || source.Remote == k.Remote || t.publishesTo(source.Remote):
+		// The source has taken part in a handover, is the former writer itself, or receives from
+		// here and so can give up its token.
 		return false
-	case source.PeerFacts == nil: // its release does not report its other links
+	case source.PeerFacts == nil:
+		// Its release does not report its other links. Under a strict fence, do not risk two
+		// writers.
 		return !source.isStrict()
 	}
+	// A source that is linked with the former writer may be its standby, and could take over too.
 	return !t.peerIsLinkedWith(source, k.Remote)
 }

@@ -74,27 +74,35 @@ func (t *Table) endResolved(k *Link, peer PeerLinks) {
 	}
 }
 
-// peerHasResolved reports whether the peer of k has carried out a decision that ends record u. If not, it may update u
-// with the peer's link that needs the decision: its link from the rows' origin, or else its end of k.
+// peerHasResolved reports whether the peer of k has carried out a decision that ends record u. The
+// decision is needed on the peer's link from the rows' origin, or else on its end of k. If there is
+// none yet, peerHasResolved may store that link and its sync id (Seed) in u, so that only a later
+// resync counts.
 func (t *Table) peerHasResolved(k *Link, u *Unresolved, peer PeerLinks) bool {
 	deciding := peer.find(func(other *admin.Link) bool { return other.RemoteID == u.Origin && other.Inbound != nil })
 	if deciding == nil {
 		deciding = peer.named(k.Name)
 	}
-	if deciding == nil || u.Link == "" && t.any(t.mayBeRollingBack) { // a discard now would copy rows that are yet to be rolled back
+	// The status advises a discard once u.Link is set. During a rollback here, that discard would
+	// copy rows that are yet to be rolled back.
+	if deciding == nil || u.Link == "" && t.any(t.mayBeRollingBack) {
 		return false
 	}
 	switch {
-	case u.Unlinked && deciding.Name != k.Name: // a decision on that link would not compare the peer with this cluster
+	case u.Unlinked && deciding.Name != k.Name:
+		// The peer still has its link from the removed writer. A decision on that link would not
+		// compare the peer with this cluster.
 		if !t.peerMayBeOlder(k) {
 			return true // the peer keeps a record of its own when it removes that link
 		}
-	case u.Link == deciding.Name && u.CreatedUnix == deciding.Created.Unix():
+	case u.Link == deciding.Name && u.CreatedUnix == deciding.Created.Unix(): // u is about this very link
 		resolvedID, known := peer.Resolved[deciding.Name]
 		if !known {
 			return false
 		}
-		kept := deciding.DecidedFor != nil && deciding.DecidedFor.Incarnation == admin.Unconfirmed // only a discard rolls writes back
+		// Unconfirmed marks a decision to keep the rows. That settles the rows of a removed writer,
+		// but writes that were rolled back must be discarded.
+		kept := deciding.DecidedFor != nil && deciding.DecidedFor.Incarnation == admin.Unconfirmed
 		if resolvedID > u.SyncID && (u.Unlinked || !kept) {
 			// The decision on a link with a third cluster may be unreadable here, and its source must then vouch for it.
 			return deciding.Name == k.Name || deciding.DecidedFor != nil || t.originAcceptsDecision(u)
@@ -105,8 +113,9 @@ func (t *Table) peerHasResolved(k *Link, u *Unresolved, peer PeerLinks) bool {
 	return false
 }
 
-// originAcceptsDecision reports whether the origin of the rows says that it awaits no discard any more. In a secured
-// cluster, only the origin may read which decision its target has made.
+// originAcceptsDecision reports whether the origin of the rows says that it awaits no discard any
+// more. In a secured cluster, only the origin may read which decision its target has made. A report
+// without a Role means that the origin has not answered recently.
 func (t *Table) originAcceptsDecision(u *Unresolved) bool {
 	origin := t.linkWith(u.Origin)
 	return origin != nil && !u.OlderOrigin && t.recentReport(origin).Role != "" && !t.recentReport(origin).AwaitsDiscard
@@ -137,6 +146,8 @@ func (t *Table) warnTargetsOfRollback(failback *Link) {
 		case t.peerMayBeOlder(k):
 			t.addUnresolved(k, admin.Unresolved{There: true, Why: reason}, 0)
 		case t.peerMayBeOlder(failback) || !t.peerIsLinkedWith(k, failback.Remote):
+			// The new writer reports no failbacks, or this target has no link on which to hear
+			// them.
 			t.requirePeerResync(k, PeerResync{Reason: reason})
 		}
 	}

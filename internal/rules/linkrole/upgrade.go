@@ -9,7 +9,7 @@ import (
 // of any one link was enough. A cluster that an operator has promoted keeps the writes, and asks its peers for the
 // tokens. Any other was a second writer, and becomes read-only.
 func (t *Table) Upgrade(stored *metaapi.Table) {
-	if stored.ReadOnly != "" {
+	if stored.ReadOnly != "" { // the earlier release has not let this cluster write
 		return
 	}
 	for _, k := range t.Links {
@@ -39,12 +39,17 @@ func (t *Table) writesWithoutToken(k *Link) bool {
 func (t *Table) endExemption(k *Link, peer *admin.LinkWord) {
 	const reason = "an upgrade: the writer holds the tokens of all its links"
 	switch {
-	case peer.Claims && k.HoldsToken() && !k.HasFencedPeer() && !mayWrite(t.Role()): // Claims: the peer is exempt, and asks for the token
+	case peer.Claims && k.HoldsToken() && !k.HasFencedPeer() && !mayWrite(t.Role()):
+		// The peer is exempt, and asks for the token (Claims). This cluster gives it up unless it
+		// may write itself, or has fenced that peer off.
 		t.releaseToken(k, "", reason)
 	case !t.writesWithoutToken(k) || k.HasFencedPeer():
+		// The remaining cases are for the exempt writer. If that has fenced the peer off, its
+		// failover takes the token.
 	case peer.Role == admin.RoleWriter:
 		t.stopSecondWriter(k)
 	case !peer.Holds && peer.Role != admin.RoleDraining:
+		// The peer has released the token, and cannot regain it by undoing a drain.
 		t.setToken(k.Name, Promoted, "", reason)
 		t.Session(k.Name).Leases.TookOver()
 	}

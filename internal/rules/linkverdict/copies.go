@@ -8,6 +8,10 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
+// A Direction's Near is its end at the cluster that is judged, and Outbound reports whether that is
+// the source. An end has a Stream if it publishes. Its Out and In sum up the reports of its
+// partitions, and In.Reached is the source's time up to which all writes have arrived.
+
 // Copy says what the other end of a direction holds of the table at the cluster that is judged.
 type Copy struct {
 	Kind   string // admin.CopyLink or admin.CopySource; "" = the direction is not meant to protect the table
@@ -31,7 +35,8 @@ func (d *Direction) Copy(tableCreated time.Time) Copy {
 		}
 	}
 	switch outbound := d.Outbound(); {
-	case outbound && othersWroteAllRows: // no cluster forwards the rows of another
+	case outbound && othersWroteAllRows:
+		// No cluster forwards the rows of another, so the target gets none of these rows from here.
 	case outbound && d.filtered():
 		return Copy{Excuse: "duplicates only some hash key prefixes to " + d.Target.Cluster}
 	case outbound:
@@ -42,8 +47,9 @@ func (d *Direction) Copy(tableCreated time.Time) Copy {
 		}
 		return Copy{Kind: admin.CopyLink, Rows: rows}
 	case othersWroteAllRows:
-		// The source is the copy, if it has reported. A link that is newer than all rows here may be that of a rebuilt
-		// source.
+		// This cluster only receives, so the source has the other copy, if it has reported (Out).
+		// If nothing has arrived since the source created its end of the link, the source may have
+		// been rebuilt, and lack the rows that are here.
 		if rows != Intact || d.Source.Out == nil || !d.Target.In.Reached.After(d.Source.Created) {
 			rows = Unclear
 		}

@@ -30,17 +30,32 @@ func adviseFeed(f *Finding, feed *End) {
 	}
 }
 
-// RestartCommand returns the advice for restarting a feed that has stopped. A resync below cluster version 3 puts the
-// missing deletes out of reach.
+// RestartCommand returns the advice for restarting a feed that has stopped, and so has not
+// published some deletes.
+//
+// From cluster version 3 on, a resync makes up for those: it reads the topic, and publishes a
+// delete for each row that the table lacks. Below that version it publishes only a snapshot, and no
+// later resync publishes the missing deletes either. So the upgrade must come first.
 func RestartCommand(k admin.Link, clusterFlag string) string {
 	resync := strings.TrimSpace("pegasus link resync " + k.Name + " --yes " + clusterFlag)
 	const sole = ". Rows from below cluster version 3 get a delete only with --sole-publisher. " +
 		"Never add it if another cluster has used the topic: consumers could lose that cluster's rows"
-	switch f := k.FeedStatus; {
-	case f == nil: // the feed's status is unknown
-	case f.ResyncLoss == "" || errcode.OfCondition(f.ResyncLossCode, f.ResyncLoss) == errcode.NotFinalized: // release 0.2.0 names no loss
+	f := k.FeedStatus
+	if f == nil { // the feed's status is unknown
+		return resync
+	}
+	// ResyncLoss says which deletes a resync would not publish. A stopped feed always has such a
+	// text, except in release 0.2.0, which lacks the field and is below cluster version 3 too.
+	isOlderRelease := f.ResyncLoss == ""
+	awaitsFinalize := errcode.OfCondition(f.ResyncLossCode, f.ResyncLoss) == errcode.NotFinalized
+	// Records from below cluster version 3 do not name the cluster that has published them, so a
+	// resync cannot tell whether their rows are this table's. UnnamedGeneration is the feed's last
+	// stream generation with such records, or 0.
+	hasUnnamedRecords := f.UnnamedGeneration != 0
+	switch {
+	case isOlderRelease || awaitsFinalize:
 		return "first run pegasus cluster upgrade finalize, because an earlier resync loses deletes for good; then " + resync + sole
-	case f.UnnamedGeneration != 0: // records from below cluster version 3 do not say which cluster has published them
+	case hasUnnamedRecords:
 		return resync + sole
 	}
 	return resync

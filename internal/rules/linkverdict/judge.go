@@ -125,7 +125,7 @@ func judge(t *table, near, source, target *End) *Direction {
 // judgeWriterLink is for a direction between two standbys. A failover to its target can be no better than that
 // target's link from the writer allows.
 func (w *world) judgeWriterLink(d *Direction) {
-	if d.Writer() == d.Source.Cluster || !d.ToStandby() {
+	if d.Writer() == d.Source.Cluster || !d.ToStandby() { // d is itself from the writer, or leads to it
 		return
 	}
 	for _, k := range w.byTable[place{d.Target.Cluster, d.Target.Table}] {
@@ -178,8 +178,9 @@ func (d *Direction) ends(yield func(end, other *End) bool) {
 // Outbound reports whether the cluster that is judged is the source.
 func (d *Direction) Outbound() bool { return d.Source == d.Near }
 
-// ToStandby reports whether a failover would follow this direction. That holds for one direction of a
-// link, or for both if both ends write.
+// ToStandby reports whether the target of this direction could take over from its source. A two-way
+// link has two directions, and that holds for the one from the writer to the standby, or for both
+// if both ends write. It always holds for the only direction of a one-way link.
 func (d *Direction) ToStandby() bool {
 	if d.Outbound() {
 		oneWay := d.Near.Inbound == nil
@@ -236,7 +237,7 @@ func (d *Direction) judgeMissingEnd() {
 		f.Fix, f.Summary = "start cluster "+end.Cluster+", or run this where its control plane can be reached", f.What
 		otherIsSoleWriter := other.Writable() && !bothMayWrite(&other.Link, end)
 		switch err := end.site.Err; {
-		case err == nil:
+		case err == nil: // the cluster has answered, so it lacks the link
 			f.Code = LinkMissing
 			f.TakeOver = No
 			f.Fix = applyAll
@@ -256,6 +257,8 @@ func (d *Direction) judgeMissingEnd() {
 			f.Fix += ". If it is lost: pegasus link rm {link} {here}"
 		case end == d.Source:
 			f.Fix += ". If it is lost: pegasus site failover --link {link} --dry-run {target}"
+			// The summary advises a failover of all tables only if the silent cluster is the
+			// writer.
 			if d.ToStandby() && !d.failedOver() && d.Writer() == end.Cluster {
 				f.Summary += ". If it is lost: pegasus site failover --peer " + end.Cluster + " --dry-run {target}"
 			}

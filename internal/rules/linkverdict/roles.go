@@ -56,6 +56,7 @@ func (d *Direction) judgeLease(t *table) {
 		if d.paired() {
 			f.Fix, f.Summary = d.leaseFixOfPair(end, other), ""
 		}
+		// The other end answers and is a writer too, so the remedy is to choose one.
 		if t.at(other.Cluster).writes() && !d.failedOver() {
 			f.What, f.Fix = f.What+"; both clusters are set to accept writes", d.switchoverFix(d.preferredWriter())
 		}
@@ -90,8 +91,9 @@ func (d *Direction) judgeOtherLeases(t *table, end *End) {
 func (d *Direction) judgeWriters(t *table) {
 	inRole := func(role admin.SiteRole) *member { return t.find(func(m *member) bool { return m.role == role }) }
 	noKnownWriter := len(d.Writers) == 0
-	// Without a known writer, any cluster that has not reported may be one. Beside a known one, only a missing answer
-	// counts.
+	// A cluster's role is "" if it is unknown. Without a known writer, any such cluster may be the
+	// writer, and so may a cluster beyond one with unknown links. Beside a known writer, only a
+	// source that was asked and has not answered (askedInVain) raises the doubt of a second one.
 	possibleWriter := t.find(func(m *member) bool {
 		return noKnownWriter && (m.role == "" || m.mayHaveUnknownLinks) || m.role == "" && m.askedInVain
 	})
@@ -112,7 +114,7 @@ func (d *Direction) judgeWriters(t *table) {
 		f := Finding{Code: Switchover, Severity: Warning, TakeOver: No, Stage: StageWrite, Fix: "wait for its job"}
 		f.What = "a switchover from " + draining.cluster + " is unfinished, and writes there wait"
 		for end, other := range d.ends {
-			if end.Cluster == draining.cluster && d.twoWay() {
+			if end.Cluster == draining.cluster && d.twoWay() { // only a two-way link can finish the switchover
 				f.Fix += ". If none runs, " + d.switchoverFix(other)
 			} else if end.IsHandingOver() {
 				f.Fix += ". If none runs, " + makeTwoWayFix
@@ -123,7 +125,9 @@ func (d *Direction) judgeWriters(t *table) {
 		if !d.failedOver() { // else judgeFailingOver says more
 			d.add(Finding{Code: FailingOver, Severity: Warning, TakeOver: Unknown, What: "a failover to " + inRole(admin.RolePromoting).cluster + " is unfinished"})
 		}
-	case possibleWriter != nil && !(noKnownWriter && d.tokenIsLost()): // no other cluster's role could make up for a lost token
+	case possibleWriter != nil && !(noKnownWriter && d.tokenIsLost()):
+		// If neither end has the token, both are read-only whatever other clusters do. That is
+		// reported as no writer, in the next case.
 		if d.Source.Known && d.Target.Known { // else judgeMissingEnd says so, if the other end was asked
 			d.add(Finding{
 				Code: WriterUnknown, Severity: Notice, TakeOver: Unknown,
@@ -191,7 +195,8 @@ func (d *Direction) preferredWriter() *End {
 // twoWritersFix returns the remedy for two writers. Releases up to 0.3.0, which report no TableRole, let a cluster
 // write with the token of any one of its links.
 func (d *Direction) twoWritersFix(t *table) string {
-	if older := t.find(func(m *member) bool { return m.writes() && len(m.links) > 1 && m.links[0].TableRole == nil }); older != nil {
+	isOlderWriter := func(m *member) bool { return m.writes() && len(m.links) > 1 && m.links[0].TableRole == nil }
+	if older := t.find(isOlderWriter); older != nil {
 		return "upgrade cluster " + older.cluster + ", whose release lets a standby with several links accept writes"
 	}
 	for _, k := range t.at(d.Near.Cluster).links {
@@ -250,7 +255,7 @@ func (d *Direction) judgeFailingOver() {
 			if d.paired() {
 				f.Fix = "nothing while that partition advances. To give up the consistent point: " + d.repeatPairCommand() + " --set mode=fresh --risk-two-writers"
 			}
-		case end.Automatic != nil && end.Automatic.Unconfirmable != "":
+		case end.Automatic != nil && end.Automatic.Unconfirmable != "": // why the witness cannot confirm the fence
 			f.TakeOver, f.What = No, f.What+" waits for the witness, and "+end.Automatic.Unconfirmable
 			f.Fix = cmp.Or(d.witnessFix(end), f.Fix)
 		case end.Role != nil && end.Role.GrantedMS > 0: // the time left on the peer's lease

@@ -69,11 +69,15 @@ func likelyLinkFromWriter(links []*admin.Link) (best *admin.Link) {
 func writerSilent(k *admin.Link, pair *admin.Pair) bool {
 	olderRelease, oneWay := k.TableRole == nil, k.Stream == nil
 	switch roles := k.Roles(); {
-	case olderRelease || oneWay: // the former hears no roles, and the target of the latter is only a copy
+	case olderRelease || oneWay:
+		// An older release hears no roles from its peers, so their absence proves nothing. The
+		// target of a one-way link is only a copy, and no standby.
 		return false
 	case roles.Peer != "" || roles.Writer != "" || roles.Replaced: // the peer or a writer answers
 		return false
-	case k.Pair != "" && pair != nil && (pair.Unheard == "" || pair.UnheardMS > 0): // an earlier release lacks UnheardMS
+	case k.Pair != "" && pair != nil && (pair.Unheard == "" || pair.UnheardMS > 0):
+		// UnheardMS is the time since the last answer, and 0 if that is recent. An earlier release
+		// sets only Unheard, so that the time is unknown.
 		return millis(pair.UnheardMS) >= silentAfter
 	}
 	return k.In != nil && k.In.States[StateSilent] > 0
@@ -89,7 +93,8 @@ func (s Standby) Finding(here *Site, pair *admin.Pair, allTables bool) admin.Fin
 		Command: "pegasus site status --peer " + s.Writer,
 	}
 	scope := "--peer " + s.Writer
-	if !slices.ContainsFunc(s.Links, func(k admin.Link) bool { return !k.Joining }) { // a pair's failover would leave all out
+	if !slices.ContainsFunc(s.Links, func(k admin.Link) bool { return !k.Joining }) {
+		// All tables are still joining their pair, and a failover of the pair would leave them out.
 		scope = "--link " + s.Links[0].Name
 	}
 	failover := strings.TrimSpace("pegasus site failover " + scope + " --dry-run " + here.Flag)

@@ -17,7 +17,7 @@ import (
 // strict fence, and so withholds the lease that the writer still needs.
 func (d *Direction) judgeFenceMismatch() {
 	for end, other := range d.ends {
-		otherNeedsNoLease := other.Known && other.RoleMS == 0
+		otherNeedsNoLease := other.Known && other.RoleMS == 0 // RoleMS is the length of its write lease
 		if !end.Roles().WithholdsLease || d.failedOver() || otherNeedsNoLease {
 			continue
 		}
@@ -65,6 +65,8 @@ func (d *Direction) judgeStandby(t *table) {
 	receivesFromWriter := func(k *admin.Link) bool { return k.Remote == writer && k.Inbound != nil }
 	switch {
 	case writer == source.Cluster:
+		// Risk says why a failover could leave two writers, which is moot if the target writes
+		// already. Obstacle has any reason for a refusal.
 		if risk := target.Roles().Risk; risk != "" && !target.Writable() {
 			limit(FailoverRisky, Partly, "a failover to "+target.Cluster+" would need --risk-two-writers, because "+risk, "")
 		} else if obstacle := target.Roles().Obstacle; obstacle != "" {

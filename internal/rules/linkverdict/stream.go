@@ -154,6 +154,7 @@ func (d *Direction) measureLag() {
 	if out != nil && d.Source.Feed || sourceIsStuck || onlySourceReportsLag {
 		side = out
 	}
+	// A lag of 0 is a measurement only if the side has reached some time of the source.
 	if d.LagUnknown = side == nil || side.LagMS == 0 && side.Reached.IsZero(); !d.LagUnknown {
 		d.LagMS = side.LagMS
 	}

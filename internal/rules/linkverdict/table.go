@@ -136,7 +136,8 @@ func bothMayWrite(k *admin.Link, far *End) bool {
 	}
 	// A one-way target of release 0.3.0 or earlier does not report Shared, and so may be meant to write.
 	olderTarget := func(k *admin.Link) bool { return k.TableRole == nil && k.Stream == nil && !k.Writable() }
-	return k.ReadOnly == "" && far.ReadOnly == "" || olderTarget(k) || olderTarget(&far.Link)
+	fileLetsBothWrite := k.ReadOnly == "" && far.ReadOnly == ""
+	return fileLetsBothWrite || olderTarget(k) || olderTarget(&far.Link)
 }
 
 // spec is what the rules need of a link's entry in the links file.
@@ -186,6 +187,8 @@ func (t *table) writersWithoutLease() []string {
 // targets that have both taken the place of their source. The sources of a fan-in are independent.
 func (t *table) hasConflictingWriters() bool {
 	for _, e := range t.edges {
+		// Edge o leads from the same source to another writer, which may not write beside that
+		// source or beside the target of e.
 		toRivalWriter := func(o edge) bool {
 			return o.from == e.from && !o.bothMayWrite && o.to != e.to && o.to.writes() && !t.mayBothWrite(e.to, o.to)
 		}
@@ -196,7 +199,8 @@ func (t *table) hasConflictingWriters() bool {
 	return false
 }
 
-// mayBothWrite reports whether a link lets two clusters write. Two that both have unknown links may have such a one.
+// mayBothWrite reports whether a link lets two clusters write. Two that both have unknown links may
+// have such a link, and so raise no alarm.
 func (t *table) mayBothWrite(a, b *member) bool {
 	return a.mayHaveUnknownLinks && b.mayHaveUnknownLinks || slices.ContainsFunc(t.edges, func(e edge) bool {
 		return e.bothMayWrite && (e.from == a && e.to == b || e.from == b && e.to == a)

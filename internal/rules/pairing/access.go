@@ -162,6 +162,8 @@ func (s *Site) newlyEnded(all map[string]int64) map[string]bool {
 	if s.isSoleOwner() {
 		maps.DeleteFunc(records, func(record string, _ int64) bool {
 			peerTerm, ownTerm := s.LastPeerCatalog.Fenced[record], s.Fenced[s.ownRecordOf(rightOf(record))] // 0 = not proven
+			// The peer revoked the right in an earlier term, and this cluster did so in the present
+			// one.
 			return peerTerm != 0 && peerTerm < s.Term && ownTerm == s.Term
 		})
 	}

@@ -109,6 +109,9 @@ func (s *Site) Configure(part admin.PairPart, adopt []int32) (*State, error) {
 	for name, value := range after {
 		_, inCatalog := s.Settings[name]
 		newlyCovered := before[name] == nil
+		// Other exclusions change which tables a schedule shares, and may bring a schedule or feed
+		// into the pair. One that was covered before and is not in the catalog is this cluster's
+		// own.
 		if s.Owns() && !bytes.Equal(before[name], value) && (inCatalog || newlyCovered) {
 			next.putSetting(name, value)
 		}

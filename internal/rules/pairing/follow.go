@@ -79,6 +79,8 @@ func (s *Site) membersAfter(peer *admin.Catalog) (members []Member) {
 		if !m.hasTable() {
 			m.ID, m.Joining = s.adoptedTable(&t)
 		}
+		// A rename that this cluster made as the owner is settled once the table here has the name
+		// that the owner's catalog gives it.
 		m.RenameUnconfirmed = m.RenameUnconfirmed && s.Tables[m.ID].Name != m.Name
 		members = append(members, m)
 	}
@@ -86,6 +88,8 @@ func (s *Site) membersAfter(peer *admin.Catalog) (members []Member) {
 	for _, m := range s.Members {
 		if m.hasTable() && listed[m.ID] == nil {
 			m.DroppedByOwner = m.DroppedByOwner || wasDropped(peer.Dropped, m.Key)
+			// Without a record of a drop, the owner has lost the table or never got it. The table
+			// stays, but no longer takes part in the pair's failovers.
 			if m.UnknownToOwner = !m.DroppedByOwner; m.UnknownToOwner {
 				m.markLostByWriter()
 			}
@@ -95,8 +99,10 @@ func (s *Site) membersAfter(peer *admin.Catalog) (members []Member) {
 	return members
 }
 
-// adoptedTable returns the id of the table here that becomes the copy of one in the owner's catalog, or 0. It is the
-// table with the same link, or one of the same name that the operator has allowed the pair to adopt.
+// adoptedTable returns the id of the table here that becomes the copy of one in the owner's
+// catalog, or 0. It is the table with the same link, or one of the same name that the operator has
+// allowed the pair to adopt. Only the former can have joined already, because any other still needs
+// a link.
 func (s *Site) adoptedTable(peerEntry *admin.CatalogTable) (id int32, joining bool) {
 	if isLinked(*peerEntry) {
 		for _, t := range s.Tables {

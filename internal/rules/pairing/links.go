@@ -28,12 +28,15 @@ func (s *Site) linkSteps() (steps []Step) {
 		if step := s.linkStep(m, t, peerEntry.Copy, configHash); step != nil {
 			steps = append(steps, *step)
 		}
-		// The other tables have moved here. This one was joining at the peer, and its writes have stayed there.
+		// A switchover has moved the other tables here. It has left this one out, which was joining
+		// at the peer: either the peer still writes it, or at least this cluster does not.
 		leftOut := writesMovedHere && peerEntry.Joining && peerEntry.Copy != nil && (peerEntry.Copy.Writes || !t.Links.Writer())
+		// A running switchover from here does not cover the table, so it must not count as joined.
 		wouldStayBehind := writesAreLeaving && t.Links.Writer()
 		switch k := s.pairLink(t); {
-		case k == nil:
+		case k == nil: // a table needs its link before it can join
 		case !m.Joining && !t.Links.Writer() && s.peerHasRemovedLink(k):
+			// The writer no longer has the table, so the pair must be able to fail over without it.
 			steps = append(steps, Step{Name: "set table " + t.Name + " apart", Run: func(_ Cluster, next *State) error {
 				next.memberByKey(m.Key).markLostByWriter()
 				return nil
@@ -43,7 +46,7 @@ func (s *Site) linkSteps() (steps []Step) {
 				next.memberByKey(m.Key).Joining = true
 				return nil
 			}})
-		case !m.Joining:
+		case !m.Joining: // it has joined, and nothing is due
 		case k.HasFencedPeer(): // a failover of its own link lets it join, once that has finished
 			if t.Links.Writer() {
 				readyToJoin = append(readyToJoin, m)
@@ -51,6 +54,7 @@ func (s *Site) linkSteps() (steps []Step) {
 		case !leftOut && !wouldStayBehind && s.mayJoin(t, peerEntry):
 			readyToJoin = append(readyToJoin, m)
 		case mayChangeCatalog && (leftOut || !t.Links.Writer()) && isLinked(peerEntry):
+			// This cluster is the owner, and the table can join only once its writes are here too.
 			steps = append(steps, s.switchStep(t, k))
 		}
 	}
@@ -82,6 +86,8 @@ func (s *Site) isHandingOver() bool {
 // (P4).
 func (s *Site) peerHasRemovedLink(k *linkrole.Link) bool {
 	peerLacksLink := k.PeerLeaseTerms != nil && k.PeerLeaseTerms.LeaseMS == 0 // it reports no lease for it
+	// If the peer lacks all links, as after a rebuild, leaving each out would leave nothing to fail
+	// over.
 	peerHasLink := func(m Member) bool {
 		other := s.pairLink(s.Tables[m.ID])
 		return other != nil && other.PeerLeaseTerms != nil && other.PeerLeaseTerms.LeaseMS > 0
@@ -94,7 +100,11 @@ func (s *Site) peerHasRemovedLink(k *linkrole.Link) bool {
 // for a first lease.
 func (s *Site) linkStep(m *Member, t *Table, peerCopy *admin.TableCopy, configHash string) *Step {
 	k := s.pairLink(t)
-	if peerCopy == nil || !peerCopy.Available || !t.Available || k == nil && peerCopy.Route == nil && m.AddedBy == s.Site {
+	if peerCopy == nil || !peerCopy.Available || !t.Available {
+		return nil
+	}
+	neitherHasLink := k == nil && peerCopy.Route == nil
+	if neitherHasLink && m.AddedBy == s.Site { // the peer adds its end first
 		return nil
 	}
 	inputHash := Hash(configHash, t.Name, peerCopy.Name, peerCopy.ID, peerCopy.CreateUnix)
@@ -107,9 +117,13 @@ func (s *Site) linkStep(m *Member, t *Table, peerCopy *admin.TableCopy, configHa
 			q.Name, q.Route = k.Name, *s.routeOf(k)
 		} else if peerCopy.Route != nil {
 			q.Route = *peerCopy.Route
-			// The peer's link may name this cluster as its source although the rows are there, as after a rebuild here.
+			// The peer's link may name this cluster as its source although only the peer has the
+			// rows, as after a rebuild here. The new end must then give up the token at once, or an
+			// empty table would accept writes.
 			q.WritesAtPeer = peerCopy.Route.From == s.Site && (peerCopy.Writes || m.CreatedAsCopy) && !s.ActiveActive
 		}
+		// After a switchover of an active-active pair, a new copy here is read-only like the
+		// others.
 		q.WritesAtPeer = q.WritesAtPeer || k == nil && m.CreatedAsCopy && s.switchedAway()
 		next.memberByKey(m.Key).LinkInputHash = inputHash
 		return c.PutLink(q)
@@ -129,7 +143,7 @@ func (s *Site) mayJoin(t *Table, peerEntry admin.CatalogTable) bool {
 	case !isLinked(peerEntry):
 		return false
 	case s.Owns():
-		return t.Links.Writer() && !peerEntry.Joining
+		return t.Links.Writer() && !peerEntry.Joining // the standby has let it join
 	}
 	return peerEntry.Copy.Writes && s.peerOwns(s.LastPeerCatalog)
 }

@@ -11,6 +11,12 @@ import (
 // This file decides which cluster owns the catalog (P1, P5). s.Site names this cluster, and s.Remote the peer. Each stores
 // the last Owner that it knows of, a Term that rises with each new owner, and in Received the other's revision that it has
 // applied. A member is a table of the pair, and is Joining until it takes part in the pair's failovers.
+//
+// A Term of 0 means that a cluster knows of no owner: the pair has not begun, or that cluster has
+// lost its catalog. Resigned says that a cluster is the last owner that it knows of, and has given
+// the catalog up. recentPeerCatalog returns the peer's catalog if that was read within the last
+// seconds, and otherwise nil. compatiblePeerCatalog is also nil if the two clusters have different
+// settings for the pair.
 
 // tablesDecidingOwner returns the linked tables whose writer owns the catalog. Tables that are still joining count only if
 // there are no others, and joined is then false.
@@ -21,12 +27,14 @@ func (s *Site) tablesDecidingOwner() (tables []*Table, joined bool) {
 		switch m := members[t.ID]; {
 		case s.pairLink(t) == nil:
 		case m != nil && m.LostByWriter && !m.DroppedByOwner && s.pairLink(t).HasFencedPeer():
-			// An operator has failed over to keep the table.
+			// The writer had lost the table, and an operator has failed its link over to keep it.
 			tables = append(tables, t)
-		case m != nil && !m.inCatalog():
+		case m != nil && !m.inCatalog(): // the owner has dropped the table, or does not know it
 		case m == nil || !m.Joining: // a table that is linked before it becomes a member is never joining
 			tables = append(tables, t)
-		case m.AddedBy == s.Owner && !(m.CreatedAsCopy && m.AddedBy == s.Site): // any other table has never been written at the owner
+		case m.AddedBy == s.Owner && !(m.CreatedAsCopy && m.AddedBy == s.Site):
+			// A joining table counts only if its writes began at the owner: the owner has added it,
+			// and has not just got it back as a copy, as after a rebuild.
 			joining = append(joining, t)
 		}
 	}
@@ -80,8 +88,8 @@ func (s *Site) Refusal() string {
 	return fmt.Sprintf("cluster %s owns the catalog of pair %s: make the change there", s.Remote, s.Name)
 }
 
-// writesAllTables reports whether this cluster is the only writer of all deciding tables, so that the catalog is or
-// will be here.
+// writesAllTables reports whether this cluster is the only writer of all deciding tables, so that
+// the catalog is or will be here. In an active-active pair the peer may write them too.
 func (s *Site) writesAllTables() bool {
 	tables, _ := s.tablesDecidingOwner()
 	return len(tables) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && !s.ActiveActive
@@ -126,6 +134,7 @@ func (s *Site) hasLostRevisions() bool {
 // here, that cluster has a later term, or it could fail over by a table that was dropped here.
 func (s *Site) peerMayHaveTakenOver() bool {
 	tables, joined := s.tablesDecidingOwner()
+	// A later term at the peer does not count if this cluster's failover has overruled it.
 	if slices.ContainsFunc(tables, func(t *Table) bool { return t.LeaseLapsed }) || s.peerIsLaterOwner() && !s.isWriterByFailover() {
 		return true
 	}
@@ -133,7 +142,8 @@ func (s *Site) peerMayHaveTakenOver() bool {
 	// lease of a remaining table rules that out, and so does a recent answer without a fence.
 	hasLease := joined && slices.ContainsFunc(tables, func(t *Table) bool { return s.pairLink(t).NeedsLease() })
 	peer := s.recentPeerCatalog()
-	return s.Strict && !hasLease && s.UnconfirmedDrop != 0 && (peer == nil || peer.Fences)
+	peerMayHaveFailedOver := peer == nil || peer.Fences // Fences: it has fenced this cluster off
+	return s.Strict && !hasLease && s.UnconfirmedDrop != 0 && peerMayHaveFailedOver
 }
 
 // isSoleOwner reports whether this cluster owns the catalog, and a strict fence keeps the other one from owning it.
@@ -184,30 +194,46 @@ func (s *Site) isWriterByFailover() bool {
 	return len(fenced) > 0 && !slices.ContainsFunc(tables, writtenElsewhere) && peerWritesNone
 }
 
-// takesOver reports whether this cluster, which is not the owner, becomes it now. That needs the writes of all deciding
-// tables, and then the start of the pair, a failover, a silent owner, or the last catalog of an owner that has
-// resigned.
+// takesOver reports whether this cluster, which is not the owner, becomes it now. It must be the
+// writer of all deciding tables, and one of five things must have happened:
+//
+//  1. The pair begins here.
+//  2. This cluster has failed over.
+//  3. A switchover has moved the writes here, and the owner has fallen silent.
+//  4. The owner has resigned, and this cluster has applied its last catalog.
+//  5. Neither cluster is the owner, and the peer has no catalog for this one to follow.
 func (s *Site) takesOver() (takes, byFailover bool) {
 	tables, joined := s.tablesDecidingOwner()
-	peer := s.compatiblePeerCatalog()
+	peer := s.recentPeerCatalog()
+	sameSettings := s.compatiblePeerCatalog() != nil // implies that peer is not nil
 	switch {
 	case slices.ContainsFunc(tables, writtenElsewhere):
 		return false, false
-	case !s.hasBegun(): // the cluster that is named First begins, unless the peer knows of an owner (P5)
-		return s.First == s.Site && peer != nil && peer.Term == 0, false
-	case s.isWriterByFailover():
+	case !s.hasBegun():
+		// (1) The settings name the First owner. If the peer already knows of an owner, this
+		// cluster was rebuilt, and its empty catalog must not replace the peer's (P5).
+		return s.First == s.Site && sameSettings && peer.Term == 0, false
+	case s.isWriterByFailover(): // (2)
 		return true, true
-	case s.recentPeerCatalog() == nil: // the writes have moved here, and the owner is silent
-		return joined && s.writesAllTables() && s.Now.Sub(s.PeerAskedAt) > takeoverDelay, false
-	case peer == nil || s.peerOwns(peer): // the settings differ, or the owner has yet to resign
+	case peer == nil:
+		// (3) The owner's last changes may be missing here, so it gets takeoverDelay to answer
+		// again. Tables that are still joining are no evidence of a switchover.
+		silentFor := s.Now.Sub(s.PeerAskedAt) // since the last request that the peer answered
+		return joined && s.writesAllTables() && silentFor > takeoverDelay, false
+	case !sameSettings || s.peerOwns(peer): // wait for an operator, or for the owner to resign
 		return false, false
-	case peer.Owner == s.Site && peer.Term > s.Term: // that cluster is about to hand the catalog back
+	case peer.Owner == s.Site && peer.Term > s.Term:
+		// This cluster is on old disks, and has forgotten that it became the owner. The peer has
+		// the newer catalog, and is about to hand it back.
 		return false, false
-	case s.ownersCatalog() != nil: // the owner has resigned, and its last catalog must be applied here first
+	case s.ownersCatalog() != nil: // (4)
 		return s.Term == peer.Term && s.Received == peer.Revision && s.Owner == s.Remote, false
 	}
-	// There is no catalog to wait for: the writes have come back after this cluster resigned, or disks were rolled back.
-	return len(tables) > 0 && (s.Resigned || peer.Term != 0), false
+	// (5) The writes have come back after this cluster resigned, or disks were rolled back. Without
+	// a linked table, nothing shows that the writes are here. If the peer has lost its whole
+	// catalog, only a former owner takes over by itself, and a standby waits for an operator.
+	peerHasCatalog := peer.Term != 0
+	return len(tables) > 0 && (s.Resigned || peerHasCatalog), false
 }
 
 // ownersCatalog returns the other cluster's catalog if this cluster follows it, and nil if that cluster is not the
@@ -217,7 +243,8 @@ func (s *Site) ownersCatalog() *admin.Catalog {
 	switch {
 	case peer == nil || s.Owns() || peer.Owner != s.Remote || hasLostRevision(&peer.CatalogState, s.Received):
 		return nil
-	case peer.Resigned && s.Resigned && admin.Overrules(s.Term, s.ClusterID, peer.Term, s.RemoteID): // this cluster was the later owner
+	case peer.Resigned && s.Resigned && admin.Overrules(s.Term, s.ClusterID, peer.Term, s.RemoteID):
+		// Both have resigned, and this cluster was the later owner, so the peer's catalog is older.
 		return nil
 	}
 	return peer
@@ -274,10 +301,12 @@ func (s *Site) ownershipStep() *Step {
 // MayHandOver refuses a switchover while the other cluster lacks a table, a drop or a rename. Clients would find
 // no writer there, or the wrong table. peer is the last answer.
 func (s *State) MayHandOver(peer *admin.Catalog) error {
-	if !s.Owns() || peer == nil && len(s.Pending) == 0 { // Pending has the changes that the peer has not confirmed
+	// Pending has the changes that the peer has not confirmed. If there are none, a leader that has
+	// had no answer yet knows that the peer lacks nothing.
+	if !s.Owns() || peer == nil && len(s.Pending) == 0 {
 		return nil
 	}
-	if peer != nil && hasLostRevision(&s.CatalogState, peer.Received) { // it may not know of all tables
+	if peer != nil && hasLostRevision(&s.CatalogState, peer.Received) { // this owner may not know of all tables
 		return errors.New(lostChangesText(s.Site, s.Remote))
 	}
 	peerTables := tablesByKey(peer)

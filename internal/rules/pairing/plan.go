@@ -77,6 +77,7 @@ func (s *Site) ownerSteps() (steps []Step) {
 		}})
 	}
 	peer := s.compatiblePeerCatalog()
+	// The remaining steps trust the peer's catalog, so that must be a copy of this owner's.
 	peerFollows := peer != nil && peer.Owner == s.Site && peer.Term == s.Term
 	if !peerFollows || s.hasLostRevisions() {
 		return steps
@@ -85,11 +86,13 @@ func (s *Site) ownerSteps() (steps []Step) {
 	peerTables := tablesByKey(peer)
 	pending := unconfirmedChanges(&s.CatalogState, peer.Received) // Received is the revision that the peer has applied
 	history := historySince(&s.CatalogState, peer.Received)
+	// Neither cluster has a table for these members, so no copy could ever be made.
 	for _, m := range filter(s.Members, func(m Member) bool { return !m.hasTable() && peerTables[m.Key].Copy == nil }) {
 		steps = append(steps, Step{Name: "forget table " + m.Name, Run: func(_ Cluster, next *State) error { next.abandon(m); return nil }})
 	}
 	renamesConfirmed := len(pending) == 0 && slices.ContainsFunc(s.Members, func(m Member) bool { return m.RenameUnconfirmed })
 	confirmedMore := len(pending) != len(s.Pending) || !slices.Equal(history, s.History)
+	// TookOverByFailover lasts only until the peer follows, which it now does.
 	if !s.TookOverByFailover && !confirmedMore && !renamesConfirmed {
 		return steps
 	}

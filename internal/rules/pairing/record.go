@@ -107,7 +107,9 @@ func (r *recorder) recordTables() {
 		}
 	}
 	for _, t := range r.After.nonMembers(r.State) {
-		// A standby may recall, restore and rename tables of its own. They join once it is the owner.
+		// Creating a table is always a change of the catalog, which a standby refuses. A standby
+		// may recall, restore and rename tables of its own, which become members once it is the
+		// owner. So those count as changes only where the catalog may be changed (no Refusal).
 		before := r.Tables[t.ID]
 		created, newName := before == nil && !t.Recalled, before == nil || before.Name != t.Name
 		if created || r.Refusal() == "" && newName {
@@ -124,7 +126,7 @@ func (r *recorder) requireFreeName(name string) {
 		return m.inCatalog() && m.Name == name && (!m.hasTable() || r.Tables[m.ID].Name != name)
 	})
 	switch {
-	case m == nil || !r.Owns():
+	case m == nil || !r.Owns(): // the name is free, or finish refuses the change anyway
 	case !m.hasTable() && r.TookOverByFailover:
 		r.next.abandon(*m)
 	default:
@@ -152,7 +154,7 @@ func (r *recorder) recordMember(m *Member, t, after *Table) {
 		if m.inCatalog() {
 			r.next.Dropped = append(r.next.Dropped, m.TableIdentity)
 			if k := r.pairLink(t); k != nil && k.IsActiveSource() && !k.HasFencedPeer() { // the peer could fail over by this link
-				r.next.UnconfirmedDrop = r.Revision + 1 // no later than the revision of this change
+				r.next.UnconfirmedDrop = r.Revision + 1 // a lower bound on the revision that finish gives this change
 			}
 			r.noteChange("drop table %s", t.Name)
 		}
@@ -168,6 +170,8 @@ func (r *recorder) recordMember(m *Member, t, after *Table) {
 			"wait for that cluster, or first run pegasus site failover --link %s", t.Name, r.Remote, m.Link)
 	default:
 		r.requireFreeName(after.Name)
+		// A failover would leave a joining table writable here, under a name that the peer may give
+		// to another table. RenameUnconfirmed prevents that; see State.LeaseEnd.
 		r.next.memberByKey(m.Key).Name, r.next.memberByKey(m.Key).RenameUnconfirmed = after.Name, m.Joining
 		r.noteChange("rename table %s to %s", t.Name, after.Name)
 	}
@@ -266,7 +270,11 @@ func (r *recorder) recordSchedulesAndFeeds() {
 	before, after := r.localSettings(&r.PairPart), r.After.localSettings(&r.PairPart)
 	for _, name := range sortedKeys(r.Settings) {
 		ranHere := before[name] != nil
-		if after[name] == nil && (ranHere && r.followsCatalog(name) || !ranHere && name == SchedulePrefix+r.RemovedSchedule) {
+		// Removing this cluster's own schedule or feed of the same name does not affect the
+		// catalog's.
+		catalogsRanHere := ranHere && r.followsCatalog(name)
+		removedByName := !ranHere && name == SchedulePrefix+r.RemovedSchedule
+		if after[name] == nil && (catalogsRanHere || removedByName) {
 			r.next.deleteSetting(name)
 			r.noteChange("remove %s", name)
 		}

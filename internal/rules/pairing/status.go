@@ -23,9 +23,11 @@ func (s *Site) Status() *admin.Pair {
 		PairPart: s.PairPart, Refusal: s.Refusal(), PendingRevocations: s.pendingRevocations(), Pending: s.Pending, Unsent: s.Unsent,
 		Tables: s.tableStatuses(), Problems: append(s.problems(plan), s.disagreements()...),
 	}
+	// The status names no owner while the catalog moves: after the owner has resigned, and before
+	// its successor has begun a term.
 	if s.isReplaced() { // the peer is linked with another cluster in place of this one
 		out.Owner = s.Remote
-	} else if s.Owns() || s.Owner == s.Remote && (peer == nil || s.peerOwns(peer)) { // otherwise the catalog is moving
+	} else if s.Owns() || s.Owner == s.Remote && (peer == nil || s.peerOwns(peer)) {
 		out.Owner = s.Owner
 	}
 	if peer == nil {
@@ -86,12 +88,13 @@ func (s *Site) peerSilenceText() string {
 func (s *Site) disagreements() []string {
 	switch peer := s.recentPeerCatalog(); {
 	case peer == nil:
-	case peer.Terms != s.Terms:
+	case peer.Terms != s.Terms: // Terms is a hash of the pair's settings, and unrelated to Term
 		return []string{"the clusters have different settings for the pair, so only revocations travel: repeat pegasus site pair"}
 	case s.Owns() && s.hasLostRevisions():
 		return []string{lostChangesText(s.Site, s.Remote)}
 	case s.peerOwns(peer) && hasLostRevision(&peer.CatalogState, s.Received), peer.Term == 0 && s.Owner == s.Remote:
-		// The owner has lost some changes, or all.
+		// The peer is the owner, and has lost changes that this cluster has applied, or its whole
+		// catalog.
 		return []string{lostChangesText(s.Remote, s.Site)}
 	case !s.hasBegun() && peer.Owner == s.Site: // this cluster was the owner, and has lost the whole catalog
 		return []string{lostChangesText(s.Site, s.Remote)}

@@ -19,11 +19,12 @@ func (s *Site) readOnlySteps() (steps []Step) {
 	isOwner, members := s.Owns() && !s.peerMayHaveTakenOver(), s.membersByID()
 	for _, t := range s.sortedTables() {
 		m, readOnly := members[t.ID], ""
+		// A table that this cluster has added can be a copy too, if it was rebuilt since.
 		if m != nil && (m.AddedBy != s.Site || m.CreatedAsCopy || !isOwner) {
 			readOnly = UnlinkedReason
 		}
 		hasOtherReason := t.ReadOnly != "" && t.ReadOnly != UnlinkedReason
-		if len(t.Links) == 0 && t.ReadOnly != readOnly && !hasOtherReason {
+		if len(t.Links) == 0 && t.ReadOnly != readOnly && !hasOtherReason { // otherwise its links decide
 			steps = append(steps, Step{Name: "set the role of table " + t.Name, Chore: true, Run: func(c Cluster, _ *State) error {
 				c.SetReadOnly(t.ID, readOnly)
 				return nil
@@ -72,7 +73,10 @@ func (s *Site) dropSteps() (steps []Step) {
 			continue
 		}
 		steps = append(steps, Step{Name: "drop table " + t.Name, Run: func(c Cluster, next *State) error {
-			expectsRows := k != nil && (s.ActiveActive || !k.IsActiveSource()) // a former writer must stop at once
+			// The owner's last writes should arrive first, because the table can be recalled. A
+			// former writer does not wait for them, or it would go on accepting writes of a dropped
+			// table.
+			expectsRows := k != nil && (s.ActiveActive || !k.IsActiveSource())
 			if expectsRows && !s.LinkIsDrained(k) {
 				return ErrLater
 			}

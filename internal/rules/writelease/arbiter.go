@@ -11,6 +11,10 @@ import (
 // A cluster's report says whether it is the active source (Serving), has seen that its peer is not (Alone), has fenced
 // the peer off (Fencing), or has asked the witness for that (Claiming). A claim is a standby's request for an automatic
 // failover, and a promise the witness's stored agreement, before the standby has a failover id.
+//
+// Each verdict has the record's Round and a Stamp of the witness's clock. A cluster repeats both in
+// its next report, which proves that the report was made after that verdict. A cluster's Enrolment
+// is a number that changes whenever its link is given another witness.
 
 // Ledger is the durable state of a witness; see docs/formats/witness.md.
 type Ledger struct {
@@ -180,7 +184,7 @@ func (l *linkReport) isFromThisStart() bool { return l.Stamp.Start == l.startID(
 // that round. The witness takes part in the link when both have (W2).
 func (l *linkReport) enrol() {
 	r := l.record
-	if l.end.Enrolment != l.Enrolment {
+	if l.end.Enrolment != l.Enrolment { // the link may have had another witness, so the record is outdated
 		*r = Record{Round: r.Round + 1, LongestMS: r.LongestMS, Ends: [2]End{{Enrolment: r.Ends[0].Enrolment}, {Enrolment: r.Ends[1].Enrolment}}}
 		l.end.Enrolment = l.Enrolment
 	}
@@ -199,11 +203,15 @@ func (l *linkReport) enrol() {
 func (l *linkReport) applyFence() {
 	switch r := l.record; {
 	case l.Fencing && l.Failover > max(l.end.Lifted, r.Failover) && r.Fenced != l.from.ID:
+		// A delayed report must not restore a lifted fence. And a cluster that is fenced off itself
+		// cannot fence its peer, so the witness confirms the failover of only one.
 		r.Fenced = l.Peer.ID
 		r.Failover = l.Failover
 		r.Writer = l.from.ID
 		l.logDecision("fenced", "cluster %s has fenced off %s in failover %d", l.from.Name, l.Peer.Name, l.Failover)
 	case r.Fenced == l.Peer.ID && !l.Fencing && !l.Claiming && l.isFromThisStart() && l.Round == r.Round && l.Failover >= r.Failover:
+		// The cluster has failed back, or abandoned its claim. A report from before the promise has
+		// an earlier round, and one from before the fence a lower failover id.
 		r.Fenced = 0
 		r.Failover = 0
 		l.end.Lifted = l.Failover
@@ -222,6 +230,8 @@ func (l *linkReport) recordStatus() {
 	if stamped := l.start.Add(millis(l.Stamp.MS)); l.isFromThisStart() && !stamped.Before(l.own.clockBoundAt) {
 		l.own.clockBound, l.own.clockBoundAt = time.UnixMicro(l.NewestMicros), stamped
 	}
+	// Without a stored writer, the witness can also see for itself that only one cluster is the
+	// active source. That needs a report of the peer since the start.
 	firstWriter := l.record.Writer == 0 && l.peer.reportedAt.After(l.start) && !l.peer.activeSource
 	if l.Serving && (l.Alone || firstWriter) && l.record.Fenced != l.from.ID {
 		l.record.Writer = l.from.ID
@@ -275,6 +285,8 @@ func (l *linkReport) loss() (_ time.Duration, refused string) {
 		return 0, unknownLoss(l.Peer.Name)
 	}
 	lease := millis(l.LeaseMS)
+	// The peer's last write is at most one lease after its last grant, by the witness or the
+	// standby.
 	granted := later(l.peer.grantedAt, l.now.Add(-millis(l.Claim.GrantedAgoMS)))
 	loss := max(0, l.peer.clockAt(granted).Add(lease).Sub(time.UnixMicro(l.Claim.RecoveryMicros)))
 	return loss, excessiveLoss(loss, millis(l.Claim.MaxLossMS))

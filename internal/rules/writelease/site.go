@@ -22,6 +22,12 @@ const (
 	reportLifetime = 4 * Every
 )
 
+// A cluster sends the witness a report every second, and gets a verdict. In a verdict, LeaseMS is a
+// lease for this cluster, and RenewMS one that may only extend a valid lease. Fenced is the id of
+// the cluster that gets no leases, and Failover the id of the failover from it. PeerLeaseMS is the
+// time left on the peer's lease from the witness. A claim is a standby's request for an automatic
+// failover, and not the claim of a token in package linkrole.
+
 // Link is a cluster's durable state of a link.
 type Link struct {
 	Name            string
@@ -50,7 +56,7 @@ type Site struct {
 	ownLeaseEnd  time.Time // until when this cluster may accept writes; only grows
 	peerLeaseEnd time.Time // until when the peer may, by a lease from here; only grows
 	peerAskedAt  time.Time // when the peer last asked for one
-	// Both clusters claim to be the active source if one has lost a switchover with its disks. Only the
+	// Both clusters report being the active source if one has lost a switchover with its disks. Only the
 	// soleWriter, which has been so while the other was not, renews its lease; the other is contested.
 	soleWriter, contested bool
 	openClaims            int // requests to the witness for a failover; nothing is granted meanwhile
@@ -107,8 +113,9 @@ func (s *Site) Grant(k Link, now time.Time) bool {
 	return true
 }
 
-// FromPeer takes the lease in the peer's answer to a request that was sent at asked. If both clusters claim to be the
-// active source, only the one that has been so alone takes it.
+// FromPeer takes the lease in the peer's answer to a request that was sent at asked. peerServes
+// says that the peer reports being the active source. If both clusters are, only the one that has
+// been so alone takes the lease, because the other has returned to disks from before a switchover.
 func (s *Site) FromPeer(k Link, asked time.Time, lease time.Duration, peerServes bool) {
 	if lease <= 0 {
 		return
@@ -129,11 +136,11 @@ func (s *Site) PeerLeaseLeft(k Link, now time.Time) (left time.Duration, confirm
 		left = max(0, s.peerLeaseEnd.Add(k.Longest/driftDivisor).Sub(now))
 	}
 	switch {
-	case k.Enrolment == 0:
+	case k.Enrolment == 0: // there is no witness, so only this cluster grants leases
 		return left, true
 	case k.Fencing && s.confirmedFailover != k.Failover:
-		return max(left, k.Longest), false
-	case k.Fencing:
+		return max(left, k.Longest), false // the witness may be granting a lease right now
+	case k.Fencing: // the witness has confirmed that its last lease has ended
 		return left, true
 	}
 	return max(left, s.peerWitnessLeaseEnd.Sub(now)), true
@@ -157,7 +164,7 @@ func (s *Site) Report(k Link, down string, newest time.Time) admin.WitnessReport
 // notes when the peer's lease from the witness ends, and counts this cluster's failover as confirmed once all the
 // peer's leases have ended (W6).
 func (s *Site) FromWitness(k Link, r *admin.WitnessReport, asked, now time.Time, v admin.WitnessVerdict) {
-	if r.Enrolment != k.Enrolment {
+	if r.Enrolment != k.Enrolment { // the link has got another witness since the report
 		return
 	}
 	s.verdict = v
@@ -168,12 +175,16 @@ func (s *Site) FromWitness(k Link, r *admin.WitnessReport, asked, now time.Time,
 	if !k.OldPeer && now.Before(s.ownLeaseEnd) && now.Round(0).Before(s.ownLeaseEnd) {
 		s.verdict.LeaseMS = max(v.LeaseMS, v.RenewMS)
 	}
+	// The witness's lease is no protection if the peer may be the true writer (contested), or may
+	// fail over without this witness (W5).
 	if s.verdict.LeaseMS > 0 && !s.contested && !k.TermsDiffer {
 		s.ownLeaseEnd = later(s.ownLeaseEnd, asked.Add(min(k.Length, millis(s.verdict.LeaseMS))))
 	}
 	if v.PeerLeaseMS > 0 {
 		s.peerWitnessLeaseEnd = later(s.peerWitnessLeaseEnd, now.Add(millis(v.PeerLeaseMS)))
 	}
+	// The verdict confirms the failover only if both grantors' leases had ended, and the witness
+	// still has this fence. A witness on an old ledger then finds no lease left to renew.
 	expired := v.PeerLeaseMS == 0 && !asked.Before(s.peerLeaseEnd.Add(k.Longest/driftDivisor))
 	if expired && r.Fencing && v.Fenced == k.Peer.ID && v.Failover >= r.Failover {
 		s.confirmedFailover = max(s.confirmedFailover, r.Failover)

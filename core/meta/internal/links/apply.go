@@ -12,7 +12,9 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
-// An edit that removes or weakens a strict fence needs new answers of the peer (linkrole.R3).
+// An edit that removes or weakens a strict fence needs new answers of the peer (linkrole.R3). The
+// peer must first release the fence, which means that its failovers no longer rely on it. While a
+// link's Session.Releasing is above 0, this cluster's answers to the peer's polls ask for that.
 
 const (
 	// releaseWithin is how long such an edit waits. The peer must ask this cluster once, and store the answer.
@@ -48,7 +50,8 @@ func (e *edit) checkFences(request linkrole.Edit) (r refusedFences, refusal erro
 // agreed, so while the edit lacks only such answers, Apply polls the peers and tries again. The operator's override,
 // q.RiskTwoWriters, counts only in the last attempt, so that every peer that answers releases its fence.
 func (s *Service) Apply(ctx context.Context, queue Caller, q *ApplyRequest) ([]admin.LinkChange, error) {
-	since, releasing := s.Now(), map[*linkrole.Session]bool{}
+	arrivedAt := s.Now() // only answers to later polls show what a peer is doing now
+	releasing := map[*linkrole.Session]bool{}
 	// The peers are asked to release a fence until Apply returns. This command runs after the edit's write,
 	// even if ctx has ended first.
 	defer queue(func(*Tx) error {
@@ -61,11 +64,12 @@ func (s *Service) Apply(ctx context.Context, queue Caller, q *ApplyRequest) ([]a
 	defer cancel()
 	override := q.RiskTwoWriters
 	q.RiskTwoWriters = false
-	for pause := time.Duration(0); ; pause = releasePoll { // 0 only in the first attempt
+	canPollPeers := s.AskPeer != nil // PollPeer sends its request by AskPeer
+	for firstAttempt := true; ; firstAttempt = false {
 		var changes []admin.LinkChange
 		var refused refusedFences
 		ended := queue(func(tx *Tx) (err error) {
-			changes, refused, err = tx.applyLinks(q, since)
+			changes, refused, err = tx.applyLinks(q, arrivedAt)
 			for _, name := range refused.awaiting {
 				if session := tx.Leases.Session(name); !q.DryRun && !releasing[session] {
 					session.Releasing++
@@ -80,9 +84,20 @@ func (s *Service) Apply(ctx context.Context, queue Caller, q *ApplyRequest) ([]a
 		case <-ctx.Done(): // the command may still write to changes and refused
 			return nil, timedOut(ctx)
 		}
-		dryRunHasPolled := override && q.DryRun && pause > 0 // it releases no fence, so one round of polls is enough
-		answersCannotHelp := len(refused.awaiting) == 0 || refused.final && !override || dryRunHasPolled
-		if answersCannotHelp || s.AskPeer == nil || wake.Pause(asking, pause) != nil {
+		// With the override, the edit succeeds whatever the peers answer, and waiting only lets
+		// them release their fences. A dry run asks for no release, so one round of polls is
+		// enough. Without the override it keeps polling, because a late answer may still lift its
+		// refusal.
+		overriddenDryRunHasPolled := override && q.DryRun && !firstAttempt
+		failsAnyway := refused.final && !override
+		worthPolling := len(refused.awaiting) > 0 && !failsAnyway && !overriddenDryRunHasPolled
+		pause := releasePoll
+		if firstAttempt {
+			pause = 0
+		}
+		if !worthPolling || !canPollPeers || wake.Pause(asking, pause) != nil {
+			// The wait is over. If a fence still refuses the edit, one last attempt uses the
+			// override.
 			fenceRefused := refused.final || len(refused.awaiting) > 0
 			overrideIsUnused := override && !q.RiskTwoWriters
 			if !fenceRefused || !overrideIsUnused {
@@ -92,8 +107,11 @@ func (s *Service) Apply(ctx context.Context, queue Caller, q *ApplyRequest) ([]a
 			continue
 		}
 		var requests sync.WaitGroup
-		for _, p := range s.Peers() { // all at first, because the links of third clusters count too
-			if pause == 0 || slices.ContainsFunc(p.Links, func(name string) bool { return slices.Contains(refused.awaiting, name) }) {
+		for _, p := range s.Peers() {
+			// The first round polls every peer, because a refusal may depend on a third cluster's
+			// links.
+			isAwaited := slices.ContainsFunc(p.Links, func(name string) bool { return slices.Contains(refused.awaiting, name) })
+			if firstAttempt || isAwaited {
 				requests.Go(func() { s.PollPeer(asking, p) })
 			}
 		}

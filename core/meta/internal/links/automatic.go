@@ -16,7 +16,7 @@ import (
 
 // This file decides on automatic failovers. In an admin.Automatic, Lost says why the writer counts as lost, Why what
 // prevents an automatic failover, and Unconfirmable why the witness could confirm none. Each is "" if there is no such
-// reason.
+// reason. A claim is the standby's request that the witness agree to such a failover.
 
 // groupOf names the links that fail over together: those of one group, remote cluster and witness.
 func groupOf(k *Link) string {
@@ -45,6 +45,8 @@ func (ws *Witnesses) judgeLink(k *Link, in *admin.LinkSide) *admin.Automatic {
 		return auto
 	}
 	recovery, obstacle := ws.RecoveryPoint(k, in)
+	// The first obstacle counts. Only without any is the loss estimated, which may exceed its
+	// limit.
 	if auto.Why = cmp.Or(terms.Disagreement(), auto.Unconfirmable, obstacle, ws.monitor.RolesOf(k.TableID).FailoverObstacle(k)); auto.Why == "" {
 		var loss time.Duration
 		loss, auto.Why = lease.Loss(terms, recovery, now)
@@ -147,6 +149,8 @@ func (ws *Witnesses) judgeGroup(g *failoverGroup) (all admin.Automatic, obstacle
 			a.Lost = ""
 		}
 		all.Lost = cmp.Or(all.Lost, a.Lost)
+		// judgeLink also reports the failure of an earlier job, which must not prevent the next
+		// one.
 		if all.Why == "" && a.Why != "" && a.Why != ws.jobFailures[g.name] {
 			all.Why = "link " + k.Name + ": " + a.Why
 		}
@@ -253,7 +257,7 @@ func (ws *Witnesses) LogStateChanges(now time.Time, loggedState func(group strin
 		}
 		states[g.name] = state
 		switch steady := now.Sub(state.since) >= steadyFor; {
-		case loggedState(g.name) == a.State:
+		case loggedState(g.name) == a.State: // nothing has changed since the last event
 		case a.State == admin.AutoRefused:
 			event(WitnessEvent, g.name, a.State, g.tables(), "no automatic failover, although %s: %s", a.Lost, a.Why)
 		case a.State == admin.AutoNotReady && steady:

@@ -40,6 +40,7 @@ func (lm *Monitor) wantsFinalCut(t *metaapi.Table) bool {
 	}
 	return slices.ContainsFunc(t.Streams, func(s metaapi.Stream) bool {
 		hasWholeLog, hasFinalCut := lm.DrainProgress(t, &s)
+		// Draining marks a stream that still publishes the log of a dropped table.
 		return s.Draining && (age < FinalCutUntil || hasWholeLog && !hasFinalCut)
 	})
 }
@@ -76,19 +77,28 @@ func (s *Service) CutTables() (list []checkpoint.Table) {
 	return list
 }
 
-// CutGroups lists the tables that this source cuts together for the links of a group, at their shortest interval and with
-// their latest request for a cut. A link without a group forms its own, once its switchover has asked for a cut.
-// The list is empty on members that do not lead.
+// CutGroups lists the sets of tables that this source cuts together: one for each remote cluster
+// and group of links. A set has the shortest interval of its links, and their latest request for a
+// cut. The list is empty on members that do not lead.
+//
+// A table without a group is normally cut through CutTables. It is listed here, by itself, only
+// while its switchover asks for a cut, because only a checkpoint.Group can carry that request.
 func (s *Service) CutGroups() (list []checkpoint.Group) {
 	groups := map[string]checkpoint.Group{}
 	s.Host.View(func(l *Leader) {
 		for _, k := range l.Links {
-			t, group := l.Tables[k.TableID], k.CutGroup(l.Version4())
-			asked := l.Leases.Session(k.Name).CutAsked
+			t := l.Tables[k.TableID]
+			// Below cluster version 4 every table is cut by itself, so group is "" for all links.
+			group := k.CutGroup(l.Version4())
+			asked := l.Leases.Session(k.Name).CutAsked // zero unless a switchover waits for a cut
 			if t == nil || t.Status != metaapi.TableAvailable || !k.PublishesCuts() || group == "" && asked.IsZero() {
 				continue
 			}
-			name, every := k.Remote+"/"+cmp.Or(group, "/"+k.Name), time.Duration(k.Stream.CutEveryMS)*time.Millisecond
+			name := k.Remote + "/" + group
+			if group == "" { // the second slash keeps the link apart from a group with its name
+				name = k.Remote + "//" + k.Name
+			}
+			every := time.Duration(k.Stream.CutEveryMS) * time.Millisecond
 			g := groups[name]
 			if g.Asked.After(asked) {
 				asked = g.Asked

@@ -172,6 +172,7 @@ func (e *edit) putLink(k *Link, request linkrole.Edit) error {
 // the rows of links. A paused link syncs anyway, because its source may be fenced off.
 func (e *edit) keepSyncAfterRebuild(t *metaapi.Table, k *Link) {
 	i := slices.IndexFunc(t.Inbound, func(in metaapi.Inbound) bool { return in.Link == k.Name && in.Cluster == e.RemoteID(k.Remote) })
+	// A link that still has a stored row was removed by this edit, and is added again on purpose.
 	if i >= 0 && k.Inbound != nil && e.tx.Links[k.Name] == nil && t.Inbound[i].Paused == "" {
 		k.SyncID, k.FirstSyncID = t.Inbound[i].Seed, t.Inbound[i].FirstSeed
 	}
@@ -306,7 +307,7 @@ func (e *edit) stage(tables []*metaapi.Table) {
 			tx.write.PutTable(t)
 		}
 	}
-	if e.lastNumber != tx.LastGeneration() || e.removed != nil {
+	if e.lastNumber != tx.LastGeneration() || e.removed != nil { // the two share one record
 		tx.write.PutRecords(e.lastNumber, e.removedLinks())
 		tx.lastGeneration = e.lastNumber
 	}

@@ -170,8 +170,10 @@ func (tx *Tx) PauseFeed(name, by string) error {
 	return nil
 }
 
-// resyncLoss says which deletes a resync of a feed would not publish, or is "". A partition stops when it has lost log, and
-// when it is recovered by force, which it may not have reported yet.
+// resyncLoss says which deletes a resync of a feed would not publish, or is "". A partition stops
+// when it has lost log. It also stops when it is recovered by force, which Feed.Recovered shows
+// before any report does. Unless the resync continues to publish the log, it drops all unpublished
+// deletes.
 func (l *Leader) resyncLoss(s *metaapi.Stream, out *admin.LinkSide) (string, errcode.Code) {
 	stopped, continuesLog := max(out.States[metaapi.FeedStopped], len(s.Feed.Recovered)), l.hasVersion3()
 	switch {
@@ -206,7 +208,7 @@ func (tx *Tx) ResyncFeed(name string, q *admin.FeedResync) error {
 	feed.Resync = ""
 	feed.SolePublisher = q.SolePublisher
 	switch {
-	case q.SolePublisher && !tx.hasVersion3():
+	case q.SolePublisher && !tx.hasVersion3(): // the flag needs a resync that reads the topic
 		return refuse(wire.ErrInvalidVersion, "feed %q: %s", name, admin.SolePublisherNeedsVersion3)
 	case q.AcceptLoss != 0 && q.AcceptLoss != s.Generation:
 		return fmt.Errorf("feed %q is in generation %d, but the loss was accepted for generation %d: see pegasus link status %[1]s",
@@ -215,7 +217,7 @@ func (tx *Tx) ResyncFeed(name string, q *admin.FeedResync) error {
 		return fmt.Errorf("feed %q: %s: run pegasus link resync %[1]s --yes, or send accept_loss: %[3]d",
 			name, loss, s.Generation)
 	case !tx.hasVersion3(): // the new generation begins at the end of the log
-	case loss != "":
+	case loss != "": // the operator has accepted the loss, so stopped partitions skip their lost log
 		feed.Resync, feed.Accepted = metaapi.ResyncSkip, s.Generation
 	default:
 		feed.Resync = metaapi.ResyncContinue

@@ -20,7 +20,9 @@ func (s *Service) Fence(ctx context.Context, queue Caller, q *admin.Fence) (answ
 	if len(q.Links) == 0 {
 		return answer, invalid("name at least one link")
 	}
-	var claim *witnessClaim // nil for an operator's failover
+	// The claim asks the witness to agree, and this cluster grants no leases while it lasts. It is
+	// nil for an operator's failover.
+	var claim *witnessClaim
 	var leader *Leader
 	if notLeading := s.Host.View(func(l *Leader) {
 		leader = l
@@ -51,7 +53,9 @@ func (s *Service) Fence(ctx context.Context, queue Caller, q *admin.Fence) (answ
 	firstWrite := true
 	for some := range slices.Chunk(names, PerWrite) { // a job that finds only some of them fenced fences the rest
 		err = <-queue(func(tx *Tx) error {
-			if claim != nil && tx.Leader != leader { // the witness may have been told that the claim has ended
+			// A new leader does not know the claim. Its reports may have made the witness withdraw
+			// its agreement, and grant leases again.
+			if claim != nil && tx.Leader != leader {
 				return refuse(wire.ErrServiceNotActive, "the control plane's leader has changed")
 			}
 			err := tx.Transition(func(t *linkrole.Table, link string) error { return t.Fence(link, why+notes[link], q.RiskTwoWriters) }, some...)

@@ -27,7 +27,7 @@ func (tx *Tx) RenewStreams(name string, q *admin.Renew) error {
 	case !slices.ContainsFunc(old.Streams, func(s metaapi.Stream) bool {
 		return s.Name == k.Stream.Name && s.Generation <= q.Generation
 	}):
-		return nil
+		return nil // the link's stream is past that generation already
 	}
 	e := tx.editLinks()
 	e.lastNumber = max(e.lastNumber, q.Generation)

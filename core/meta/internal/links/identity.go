@@ -11,9 +11,15 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 )
 
-// A new cluster may get the name and id of a lost one, which may then return. Polls therefore name the identity of
-// their cluster, and only the remote's current one gets leases and the catalog. The others learn why with the
-// members, which need no credentials: their certificates may no longer count here.
+// A new cluster may get the name and id of a lost one, which may then return. Each poll therefore
+// names the caller's identity, a hash of its UUID. A remote's row stores the current identity
+// (Identity.Cluster) and those that it has replaced. Only the current one gets write leases and the
+// pair's catalog.
+//
+// A replaced cluster must learn that it was replaced, so that it gives up its tokens. Its polls
+// cannot tell it, because its certificate may no longer be trusted here. But every linked cluster
+// also requests the list of this control plane's members, which needs no credentials. That answer
+// includes the caller's standing: linked, replaced, or "" for unknown.
 
 // maxCallers bounds sightings.firstPollAt.
 const maxCallers = 16
@@ -91,7 +97,8 @@ func (l *Leader) Identify(r *admin.Remote, answeredBy string, asked time.Time) a
 	return r.Identity.Answered(answeredBy, hasPolled)
 }
 
-// storeStanding stores in the links with a remote cluster whether that one has replaced this one.
+// storeStanding stores in the links with a remote cluster whether that cluster is now linked with a
+// successor of this one. standing is from its answer, and "" changes nothing.
 func (s *Service) storeStanding(ctx context.Context, remote string, standing roster.Standing) {
 	replaced, changed := standing == roster.Replaced, []string(nil)
 	s.Host.View(func(l *Leader) {

@@ -29,7 +29,7 @@ func (lm *Monitor) SideStatus(t *metaapi.Table, side metaapi.LinkSide, name stri
 	for i := range partitions {
 		r := reports[i]
 		if r == nil && side == metaapi.SideIn && ancestorOf(reports, i, partitions) != nil {
-			continue
+			continue // no report is missing: the child of a split has no applier until the split is applied
 		}
 		if r == nil {
 			r = &admin.LinkReport{Partition: i, Side: string(side), Name: name, State: admin.LinkUnreported, Why: "no node has reported it recently"}

@@ -169,6 +169,7 @@ func (tx *Tx) unpair() {
 	tx.write.DeletePair(func() { tx.PairWatch = newPairWatch(tx.now) })
 	tx.write.Event("link", st.Pair.Name, "unpaired", nil, "pair %s with cluster %s was ended", st.Pair.Name, st.Pair.Remote)
 	for _, id := range st.tableIDs() {
+		// A table whose row is staged already has got its descriptor from this command.
 		if t := *st.Tables[id]; t.ReadOnly == pairing.UnlinkedReason && !tx.write.HasTable(id) {
 			if m := st.Pair.Member(id); m != nil && m.CreatedAsCopy && !t.Linked {
 				t.Status = metaapi.TableDropped
@@ -186,7 +187,9 @@ func (tx *Tx) unpair() {
 func (tx *Tx) RecordInPair(by string) error {
 	q, next := &tx.PairRequest, tx.Pair
 	configuresPair := q.part != nil
-	if next == nil && !configuresPair || tx.pairStaged || tx.write.Empty() && !configuresPair {
+	hasNoPair := next == nil && !configuresPair
+	changesNothing := tx.write.Empty() && !configuresPair
+	if hasNoPair || tx.pairStaged || changesNothing { // pairStaged: a step of the pair, or its end
 		return nil
 	}
 	var err error

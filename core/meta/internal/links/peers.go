@@ -17,6 +17,10 @@ import (
 // While a cluster was unreachable, the other end of a link may have failed over and fenced it off.
 // The meta leader therefore polls the remote clusters. After a start of the whole cluster, linked
 // tables refuse writes until the reply arrives or startupFenceTimeout passes: an isolated cluster must work.
+//
+// The answer to a poll is an admin.PeerWord. By link, its GivenUp has the fences against the
+// caller, Roles the caller's write leases, Terms the lease length and witness, and Tables the
+// link's state.
 
 const (
 	PollEvery = time.Second
@@ -208,6 +212,8 @@ func (l *Leader) addRemovedFences(answer *admin.PeerWord, cluster uint8) {
 		if f == nil || f.Link == "" || f.PeerCreatedUnix == 0 || remote == nil || remote.ID != cluster {
 			continue
 		}
+		// A link that was added again reports for itself, and a dropped table has no place for
+		// clients.
 		if _, linked := answer.Tables[f.Link]; !linked && t != nil && t.Status != metaapi.TableDropped {
 			answer.GivenUp[f.Link] = admin.GivenUp{Number: f.Number, Why: f.Why, CreatedUnix: f.PeerCreatedUnix}
 		}

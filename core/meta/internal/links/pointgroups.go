@@ -57,7 +57,8 @@ func (lm *Monitor) planPoints() (all []pointGroup) {
 	return all
 }
 
-// sourceCutsGroups reports whether the source has cluster version 4, below which it cuts each table by itself.
+// sourceCutsGroups reports whether the source can cut the tables of a group together. Below cluster
+// version 4 it cuts each table by itself, so the links would wait for a common cut for ever.
 func (p *pointPlan) sourceCutsGroups() bool {
 	return p.link.PeerFacts != nil && p.link.PeerFacts.Version4
 }
@@ -87,6 +88,8 @@ func (g pointGroup) where(is func(*pointPlan) bool) pointGroup {
 // plan replaces the steps that the links would take alone: the core takes a common one, and the others stop at its cut.
 func (g pointGroup) plan() {
 	core := g.core()
+	// The anchor is the link whose point is the group's cut. If the core has none, as when all
+	// links trail after a failover, it is chosen among the links that are not optional.
 	anchor := cmp.Or(core.anchor(), g.where(func(p *pointPlan) bool { return !p.optional }).anchor())
 	// The slowest first.
 	slices.SortStableFunc(core, func(a, b *pointPlan) int { return cmp.Compare(a.reachableMicros(), b.reachableMicros()) })

@@ -78,7 +78,9 @@ func (lm *Monitor) pointOf(k *Link) (s pointState) {
 		r, ancestor := reports[i], ancestorOf(reports, i, partitions)
 		s.changedByResync = s.changedByResync || r != nil && (r.Ahead || r.State == metaapi.LinkUnseeded)
 		switch {
-		case ancestor != nil && (point == nil || ancestor.Point == point.ID): // its parent is at the point, and has yet to split
+		case ancestor != nil && (point == nil || ancestor.Point == point.ID):
+			// Partition i is the child of a split that is not applied yet. Its parent still covers
+			// its keys, and is at the point.
 			if r != nil {
 				cuts[i] = r.Cuts
 			}
@@ -86,9 +88,13 @@ func (lm *Monitor) pointOf(k *Link) (s pointState) {
 			s.stepEnded = false
 			s.isConsistent = false
 			s.waitReason = fmt.Sprintf("no node reports partition %d", i)
-		case point != nil && int(i) >= len(point.Places): // a resync has skipped its split
+		case point != nil && int(i) >= len(point.Places):
+			// The point is from before partition i was split off, and a resync has skipped that
+			// split. The partition can never reach the point, so it is not waited for.
 			cuts[i], s.isConsistent = r.Cuts, false
-		case k.InLastStep() && r.State == metaapi.LinkUnseeded: // its resync needs the lost source
+		case k.InLastStep() && r.State == metaapi.LinkUnseeded:
+			// Its resync needs the lost source, so waiting for it would block the failover for
+			// ever.
 			s.isConsistent = false
 		case point != nil && r.Point != point.ID:
 			s.stepEnded = false
@@ -152,7 +158,7 @@ func (lm *Monitor) AdvancePoints(put func(*Link), full func() bool, limit int) (
 			switch next := *p.link; {
 			case p.stepEnded && next.InLastStep() && len(finished) < limit:
 				finished = append(finished, next.Name)
-			case p.next != nil && !next.HasFencedPeer():
+			case p.next != nil && !next.HasFencedPeer(): // no new step begins after a fence
 				next.Point, next.ReachedPointMicros = p.next, p.consistentMicros()
 				put(&next)
 			}

@@ -40,7 +40,7 @@ func (s *Service) followRemote(ctx context.Context, r *admin.Remote, self roster
 	asked := s.Now()
 	members, err := control.MembersFor(ctx, r.Meta, self)
 	if err != nil || members.ID != r.ID {
-		members.Cluster = "" // the identity that has answered
+		members.Cluster = "" // Cluster is the identity that has answered, and "" stands for no answer
 	}
 	followed := *r
 	s.Host.View(func(l *Leader) {
@@ -50,8 +50,10 @@ func (s *Service) followRemote(ctx context.Context, r *admin.Remote, self roster
 	})
 	next, answered := r.Roster(), false
 	if members.Cluster != "" && followed.CheckAnswer(members.Cluster) == nil { // the answer is not that of a replaced cluster
-		if known := followed.Identity.Cluster; known == "" || known == members.Cluster { // a stranger must not stop the writes here
-			s.storeStanding(ctx, r.Name, members.Caller) // whether the remote cluster has replaced this one
+		// Caller says whether the remote cluster has replaced this one, which would stop the writes
+		// here. An unknown cluster that has inherited the address must not be able to do that.
+		if known := followed.Identity.Cluster; known == "" || known == members.Cluster {
+			s.storeStanding(ctx, r.Name, members.Caller)
 		}
 		next, answered = control.FollowAnswer(ctx, r.Roster(), members)
 	}
@@ -80,7 +82,7 @@ func (s *Service) keepFollowed(r, old *admin.Remote) {
 		r.Identity = old.Identity
 	}
 	if old == nil || old.Followed == nil || !slices.Equal(r.Meta, old.Applied()) {
-		return
+		return // no addresses were learned, or the operator has given new ones
 	}
 	applied := r.Meta
 	r.Meta, r.Followed = old.Meta, old.Followed

@@ -28,7 +28,7 @@ func (e *edit) rememberRemoved(k *Link) {
 	}
 	if k.Inbound != nil {
 		r.Config = k.Inbound.Config
-	} else if r.Failover == nil {
+	} else if r.Failover == nil { // it has neither received rows nor failed over
 		return
 	}
 	list := slices.DeleteFunc(slices.Clone(e.removedLinks()), func(o admin.RemovedLink) bool { return o.Table == r.Table && o.Remote == r.Remote })

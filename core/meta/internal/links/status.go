@@ -15,7 +15,9 @@ func (l *Leader) Status(k *Link, detail bool) admin.Link {
 	out := l.Monitor.RolesOf(k.TableID).Describe(k.Name)
 	l.describePair(k, &out)
 	out.Point = l.Monitor.Point(k)
-	if lease := out.Role; lease != nil { // a new leader shows its predecessor's lease as valid
+	// Role is the write lease, and Holds says that it is valid. A new leader has no lease of its
+	// own yet, and shows its predecessor's, which the nodes still use.
+	if lease := out.Role; lease != nil {
 		lease.Holds = l.Leases.EstimatedEnd(k.Name).After(l.Now())
 	}
 	if detail {
@@ -55,6 +57,8 @@ const caughtUpLag = 5 * time.Second
 // SitePeer tells clients about the other cluster of a link: whether it is fenced off, serves the table, or has been caught up with.
 func (l *Leader) SitePeer(t *metaapi.Table, roles *linkrole.Table, k *Link) wire.SitePeer {
 	remote := l.Remotes[k.Remote]
+	// Clients compare the ids of the sites' failovers (Fence) and failbacks (Reverted) to find the
+	// writer.
 	peer := wire.SitePeer{Cluster: remote.Name, ClusterID: int32(remote.ID), Reverted: k.FailbackID}
 	if k.HasFencedPeer() {
 		peer.Fence = k.FailoverID
@@ -65,6 +69,7 @@ func (l *Leader) SitePeer(t *metaapi.Table, roles *linkrole.Table, k *Link) wire
 	if k.Inbound != nil && k.IsActiveSource() && roles.Writer() { // only a writer has clients that could return here
 		in := l.Monitor.inboundStatus(t, k.Name)
 		peer.CaughtUp = in.State == metaapi.LinkRunning && !in.Reached.IsZero() && in.LagMS <= caughtUpLag.Milliseconds()
+		// No partition has reported yet, or one has not finished its sync.
 		peer.Syncing = in.Partitions == 0 || in.States[metaapi.LinkUnseeded] > 0
 	}
 	return peer
@@ -79,7 +84,8 @@ func (l *Leader) LacksPairLease(table int32, now time.Time) bool {
 	case k.NeedsLease():
 		return l.Leases.LeaseState(k.Name).LeaseEnd().Before(now)
 	}
-	return l.Startup.Pending[k.Remote] && !k.HasFencedPeer() // it has not answered since this cluster started
+	// Without a lease, the only doubt is a peer that has not answered since this cluster started.
+	return l.Startup.Pending[k.Remote] && !k.HasFencedPeer()
 }
 
 // CopyIsCurrent reports whether all partitions of a link are receiving. At a standby, nothing may prevent a failover either.

@@ -50,7 +50,9 @@ func StreamsWithoutLink(t *metaapi.Table) []metaapi.Stream {
 func (e *edit) deriveDescriptor(t *metaapi.Table) (*metaapi.Table, error) {
 	next, roles := *t, e.rolesOf(t.ID)
 	next.Streams, next.Linked = StreamsWithoutLink(t), t.Linked || len(roles.Links) > 0
-	if len(roles.Links)+len(e.tx.TableLinks(t.ID)) > 0 { // after a rebuild, a table keeps its role until its links are applied
+	// A rebuilt control plane has lost the rows of links. A table without any, before and after
+	// this edit, therefore keeps the role in its descriptor, or a standby would become writable.
+	if len(roles.Links)+len(e.tx.TableLinks(t.ID)) > 0 {
 		roles.UpdateDescriptor(&next)
 	}
 	linksByStream := map[string][]*Link{}
@@ -99,7 +101,8 @@ func (e *edit) sharedStream(t *metaapi.Table, name string, users []*Link) (metaa
 		s.RetainSeconds = longest(s.RetainSeconds, k.Stream.RetainSeconds)
 		s.CutEveryMS = ShortestInterval(s.CutEveryMS, k.Stream.CutEveryMS)
 	}
-	// If all readers advance from cut to cut, they need no closed timestamps in between.
+	// If all readers advance from cut to cut, they need no closed timestamps in between. The field
+	// for that needs cluster version 4.
 	s.OnlyCuts = e.tx.Version4() && !slices.ContainsFunc(users, func(k *Link) bool { return k.Stream.CutEveryMS == 0 })
 	s.Generation = e.streamGeneration(t, &s)
 	return s, nil

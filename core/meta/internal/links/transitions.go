@@ -72,7 +72,9 @@ func (tx *Tx) Transition(step Transition, names ...string) error {
 // MoveToken runs one step of a switchover. A link of the pair is drained only if the pair allows a handover.
 func (tx *Tx) MoveToken(name string, q *admin.TurnQuery) error {
 	return tx.Transition(func(t *linkrole.Table, link string) error {
-		// TurnLeaving begins the drain. One that has begun is exempt, because only a job that takes it over can undo it.
+		// TurnLeaving asks this end to refuse writes (drain). A job also sends it to take over a
+		// drain that has begun, in order to finish or undo that. Refusing it then would leave no
+		// writer.
 		if k := t.Named(link); q.Turn == admin.TurnLeaving && !k.IsDraining() && k == tx.PairLink(k.TableID) {
 			if err := tx.Pair.MayHandOver(tx.PairWatch.Peer.Catalog); err != nil {
 				return err
