@@ -99,7 +99,7 @@ func (f *failover) reloadHeads(ctx context.Context) ([]export.Header, error) {
 	if err := f.target.reload(ctx); err != nil {
 		return nil, err
 	}
-	heads, err := f.target.Heads(ctx, false)
+	heads, err := f.target.Heads(ctx, false) // current headers; only the nodes' descriptor of the table is not refreshed
 	if err == nil {
 		_, err = f.lostTable.Held(heads) // only for that check
 	}

@@ -240,7 +240,7 @@ func (f *failback) rejoin(ctx context.Context) error {
 	}
 	err := f.awaitResync(ctx, f.serving, f.returned, 0)
 	if err == nil {
-		f.awaitWriterHeard(ctx, f.returned)
+		f.awaitWriterHeard(ctx, f.returned) // best effort: the new standby can take over only once it has heard its writer
 	}
 	return err
 }

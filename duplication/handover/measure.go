@@ -21,7 +21,8 @@ type Topic interface {
 	Bounds(ctx context.Context) (first, end int64, err error)
 	// Locate returns an offset at or before the first record above the position that it was opened at.
 	Locate(ctx context.Context, first, end int64) (int64, error)
-	// Read returns the next records of [offset, end), and the higher offset that follows them.
+	// Read returns the next records of [offset, end), and the higher offset that follows them. It skips the records
+	// of other source tables.
 	Read(ctx context.Context, offset, end int64) (records []stream.Record, next int64, err error)
 }
 
@@ -63,7 +64,7 @@ type measurement struct {
 	seen      stream.Position // records up to here are applied or counted
 	log       *history.Log    // the source's timelines, as the target and those records know them
 	bytes     int64           // of the records counted
-	sawSource bool            // a record of the source was read
+	sawSource bool            // a record of the lost source's table was read
 	entry     mutation.Entry  // a buffer for decoding
 
 	save    func([]export.Row) error

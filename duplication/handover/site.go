@@ -238,7 +238,8 @@ func (s *Site) moveToken(ctx context.Context, peerFailoverID int64, next metaapi
 	return nil
 }
 
-// Heads implements Side. It also notes the newest closed timestamp, which bounds the last write of a draining source.
+// Heads returns the header of each partition, with its positions and its closed timestamp. With refresh, the nodes first
+// fetch the table's descriptor, so that the headers show a change that was just made. Heads also notes the newest closed timestamp, which bounds the last write of a draining source.
 func (s *Site) Heads(ctx context.Context, refresh bool) ([]export.Header, error) {
 	heads, err := s.nodes.Heads(ctx, s.Table, refresh)
 	for i := range heads {

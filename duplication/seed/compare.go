@@ -64,9 +64,10 @@ func (s *seeder) differingRanges(ctx context.Context) ([]difference, error) {
 	if empty, err := s.holdsNothing(ctx, remaining, shared); empty || err != nil {
 		loaded := bytes.Equal(remaining.from, keys.OwnPrefix) // the key after all rows: a load has brought them
 		if s.progress.Total == 0 && !loaded {                 // everything is copied, so the source's size is the estimate
-			s.progress.Total, s.progress.Partitions = s.lineage.source.Bytes, 1
+			s.progress.Total = s.lineage.source.Bytes // as the source partition's header reports it
+			s.progress.Partitions = 1                 // the number of source partitions that the estimate covers
 		}
-		return []difference{{span: remaining}}, err
+		return []difference{{span: remaining}}, err // after a load, that span has no rows
 	}
 	found, same, err := s.compareAll(ctx, remaining, shared)
 	s.progress.Same += same

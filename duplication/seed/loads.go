@@ -51,8 +51,9 @@ func (l localLoads) Leaders(int32) ([]keys.NodeID, error) {
 	return append(make([]keys.NodeID, l.partition), l.node), nil
 }
 
-// Stage implements fill.Loads: it has the load's files made and copied to the partition's replicas, and returns the
-// load's summary of the snapshots that were read. It shows trouble that lasts as a stall of the sync.
+// Stage implements fill.Loads: it has the load's files made and copied to the partition's replicas, and shows trouble that
+// lasts as a stall of the sync. The result encodes the snapshot that the load has read of each source partition
+// (fill.Decode), from which the sync learns where the streams must continue.
 func (l localLoads) Stage(ctx context.Context, p keys.PartitionID, id string, o *fill.Order, progress func(int64)) (string, error) {
 	spec, err := json.Marshal(o)
 	if err != nil {

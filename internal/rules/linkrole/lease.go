@@ -30,7 +30,8 @@ type Lease struct {
 	FenceDoubt FenceDoubt `json:"doubt,omitempty"`
 	// LongestLeaseMS is the longest lease that the link has ever had: the peer may still hold such a lease.
 	LongestLeaseMS int64 `json:"longest_role_ms,omitempty"`
-	// WitnessEnrolment is a new number whenever the link is given another witness (writelease.W2).
+	// WitnessEnrolment is a new number whenever the link is given another witness. The witness compares it, and grants
+	// nothing until both clusters have reported since the change, so it first learns of any fence (writelease.W2).
 	WitnessEnrolment int64 `json:"enrolment,omitempty"`
 	// PeerLeaseTerms are the lease length and witness that the peer last reported, if the link has a witness (writelease.W5).
 	PeerLeaseTerms *admin.LeaseTerms `json:"peer_terms,omitempty"`

@@ -39,8 +39,9 @@ type ThirdClusters struct {
 	// from A, and A later rolls its last writes back. This cluster and C have those writes, hear of
 	// the failback from B, and remove them by resyncing from A. But until this cluster has done so,
 	// C may copy them from here again. So this cluster first finishes its resync from A, and has C
-	// resync from here. It then adds the entry for A and reports it as Lifted, which makes C resync
-	// from A once more (relayFailback).
+	// resync from here. Nobody can now give C those writes again, but C may still have the ones that
+	// it copied. So this cluster adds the entry for A and reports it as Lifted, which makes C remove
+	// them by one more resync from A (relayFailback).
 	RelayedFailbacks map[uint8]int64 `json:"relayed,omitempty"`
 	// HandledPeerFailbackID is the peer's newest failback with a third cluster for which this end has requested a resync.
 	// It is kept only for a peer of release 0.3.0 or earlier, whose failbacks show only in its list of links.

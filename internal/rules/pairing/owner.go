@@ -131,7 +131,7 @@ func (s *Site) hasLostRevisions() bool {
 }
 
 // peerMayHaveTakenOver reports whether the other cluster may have become the owner by now: a write lease has lapsed
-// here, that cluster has a later term, or it could fail over by a table that was dropped here.
+// here, that cluster has a later term, or it could fail over using the link of a table that was dropped here.
 func (s *Site) peerMayHaveTakenOver() bool {
 	tables, joined := s.tablesDecidingOwner()
 	// A later term at the peer does not count if this cluster's failover has overruled it.
@@ -143,6 +143,7 @@ func (s *Site) peerMayHaveTakenOver() bool {
 	hasLease := joined && slices.ContainsFunc(tables, func(t *Table) bool { return s.pairLink(t).NeedsLease() })
 	peer := s.recentPeerCatalog()
 	peerMayHaveFailedOver := peer == nil || peer.Fences // Fences: it has fenced this cluster off
+	// Only a strict fence promises a single owner. Without one, this doubt does not stop changes.
 	return s.Strict && !hasLease && s.UnconfirmedDrop != 0 && peerMayHaveFailedOver
 }
 

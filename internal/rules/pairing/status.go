@@ -16,7 +16,8 @@ import (
 const maxProblems = 20
 
 // Status describes the pair for operators. It is InStep only if both clusters report the same owner and revision, and
-// neither has a step or a problem left.
+// neither has a step or a problem left. Pending has the owner's changes that the other cluster has not confirmed.
+// Unsent has the changes that a former owner had not sent when it was replaced.
 func (s *Site) Status() *admin.Pair {
 	plan, peer := s.Plan(), s.recentPeerCatalog()
 	out := &admin.Pair{
@@ -32,15 +33,16 @@ func (s *Site) Status() *admin.Pair {
 	}
 	if peer == nil {
 		out.Unheard = s.peerSilenceText()
-		out.UnheardMS = max(1, s.Now.Sub(s.PeerAskedAt).Milliseconds())
-		out.Rejected = s.Rejected
+		out.UnheardMS = max(1, s.Now.Sub(s.PeerAskedAt).Milliseconds()) // 0 would mean that the peer is heard
+		out.Rejected = s.Rejected                                       // the peer answers, but refuses the request for its catalog
 		return out
 	}
 	out.Problems = append(out.Problems, peer.Problems...)
 	confirmed := s.Received == peer.Revision
-	out.Pending = unconfirmedChanges(&peer.CatalogState, s.Received)
+	peerChangesMissingHere := unconfirmedChanges(&peer.CatalogState, s.Received)
+	out.Pending = peerChangesMissingHere
 	if s.Owns() {
-		out.Unsent = slices.Concat(peer.Unsent, out.Pending) // what the peer changed as the owner, and this cluster never got
+		out.Unsent = slices.Concat(peer.Unsent, peerChangesMissingHere) // the peer made those while it was the owner
 		out.Pending, confirmed = unconfirmedChanges(&s.CatalogState, peer.Received), peer.Received == s.Revision
 	}
 	out.InStep = confirmed && out.Owner != "" && peer.Owner == s.Owner && peer.Term == s.Term && peer.Settled && s.isSettled(plan) && len(out.Problems) == 0

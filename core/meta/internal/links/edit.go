@@ -234,7 +234,7 @@ func direction(k *Link) string {
 	return "from " + k.Remote
 }
 
-// linkDifferences describes the changes from k to n, or returns "".
+// linkDifferences describes the changes from old to next, or returns "".
 func linkDifferences(old, next *Link) string {
 	var list []string
 	add := func(differs bool, what string) {
@@ -250,6 +250,7 @@ func linkDifferences(old, next *Link) string {
 		add(a.RetainBytes != b.RetainBytes || a.RetainSeconds != b.RetainSeconds, "log retention")
 		add(a.CutEveryMS != b.CutEveryMS, "interval of consistent cuts")
 	}
+	// An apply changes the switchover state only to keep a strict fence's token here or there, when the file would move it.
 	add(old.Token.SwitchoverState() != next.Token.SwitchoverState(), "from and to are swapped, but the writes stay: under a strict fence, move them with pegasus site switch")
 	add(old.WitnessEnrolment != next.WitnessEnrolment, "enrol the witness")
 	if len(list) == 0 {

@@ -14,7 +14,8 @@ type fencedDrain struct {
 }
 
 // KeepApplying lets the appliers of a link run despite the fence of one failover, until stop is called. The table must not
-// open for writes before that.
+// open for writes before that. KeepApplying does nothing unless this member leads, and stop acts on the same Leader,
+// even if that leadership has ended.
 func (s *Service) KeepApplying(link string, failoverID int64) (stop func()) {
 	d, stop := &fencedDrain{link, failoverID}, func() {}
 	s.Host.View(func(l *Leader) {

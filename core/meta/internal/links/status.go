@@ -88,13 +88,14 @@ func (l *Leader) LacksPairLease(table int32, now time.Time) bool {
 	return l.Startup.Pending[k.Remote] && !k.HasFencedPeer()
 }
 
-// CopyIsCurrent reports whether all partitions of a link are receiving. At a standby, nothing may prevent a failover either.
+// CopyIsCurrent tells the pair whether a new table's copy here is complete, so that the table can take part in failovers.
+// All partitions of its link must be receiving. At a standby, nothing may prevent a failover either.
 func (l *Leader) CopyIsCurrent(k *Link) bool {
 	in := l.Monitor.inboundStatus(l.Tables[k.TableID], k.Name)
-	// With a witness, a.Why says why automatic failover is not ready.
+	// a is nil without a witness. Its Why says why a standby would not fail over automatically, or a writer has no lease.
 	if a := l.Witnesses.judgeLink(k, in); !in.All(metaapi.LinkRunning) || a != nil && a.Why != "" {
 		return false
 	}
-	_, obstacle := l.Witnesses.RecoveryPoint(k, in)
-	return k.IsActiveSource() || obstacle == "" && l.Monitor.RolesOf(k.TableID).FailoverObstacle(k) == ""
+	_, whyNoRecoveryPoint := l.Witnesses.RecoveryPoint(k, in)
+	return k.IsActiveSource() || whyNoRecoveryPoint == "" && l.Monitor.RolesOf(k.TableID).FailoverObstacle(k) == ""
 }
