@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/units"
 )
 
 // This file has what a cluster can say by itself about the sites that it depends on. In a link's Roles, Peer is the role
@@ -111,9 +112,14 @@ func (s Standby) Finding(here *Site, pair *admin.Pair, allTables bool) admin.Fin
 }
 
 // ReadOnlyText returns the sentence that says which tables the cluster does not write. allTables says that it has no
-// others.
+// others. A former writer serves no reads either: it sends its clients to the writer.
 func (s Standby) ReadOnlyText(allTables bool) string {
+	redirects := !slices.ContainsFunc(s.Links, func(k admin.Link) bool { return k.SiteRole() == admin.RoleStandby })
 	switch {
+	case redirects && allTables:
+		return "this cluster redirects its clients"
+	case redirects:
+		return "this cluster redirects the clients of " + units.Plural(len(s.Links), "table")
 	case allTables:
 		return "this cluster serves reads only"
 	case len(s.Links) == 1:

@@ -147,6 +147,7 @@ func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.
 	if o.Refusal != "" && wait && (!spec.Latest || o.Folder != "") {
 		return errors.New(o.Refusal) // with the status of a job that has failed, as scripts expect
 	}
+	warnOfOtherWriter(ctx, c, spec, o)
 	if err := accept(a, o); err != nil {
 		return err
 	}
@@ -255,6 +256,7 @@ func source(ctx context.Context, a *app.App, c app.Cluster, s *store.Store, spec
 	if err != nil {
 		return nil, want, err
 	}
+	warnOfOtherWriter(ctx, c, spec, o)
 	if err := accept(a, o); err != nil {
 		return nil, want, err
 	}

@@ -41,6 +41,7 @@ func TestWhatASiteSaysOfTheOther(t *testing.T) {
 	const (
 		silent   = linkverdict.StateSilent
 		unknown  = "this cluster serves reads only, and the writer paris is silent, so writes may be refused everywhere"
+		former   = "this cluster redirects its clients, and the writer paris is silent, so writes may be refused everywhere"
 		standby  = "this cluster serves reads only, as a standby of paris"
 		failover = "pegasus site failover --peer paris --dry-run --context r"
 	)
@@ -54,7 +55,7 @@ func TestWhatASiteSaysOfTheOther(t *testing.T) {
 		"a healthy standby":        {pairedAs(admin.RoleStandby, admin.RoleWriter, admin.LinkRunning, admin.Pair{}), standby, "", ""},
 		"an election":              {pairedAs(admin.RoleStandby, "", admin.LinkRunning, unheard(5000)), standby, admin.SeverityBlocked, "start cluster paris"},
 		"a dead writer":            {pairedAs(admin.RoleStandby, "", silent, unheard(60_000)), unknown, admin.SeverityCritical, failover},
-		"after a switchover":       {pairedAs(admin.RoleRedirecting, "", silent, unheard(60_000)), unknown, admin.SeverityCritical, failover},
+		"after a switchover":       {pairedAs(admin.RoleRedirecting, "", silent, unheard(60_000)), former, admin.SeverityCritical, failover},
 		"only rows arrive":         {pairedAs(admin.RoleStandby, "", admin.LinkRunning, unheard(60_000)), unknown, admin.SeverityCritical, failover},
 		"an older leader":          {pairedAs(admin.RoleStandby, "", silent, unheard(0)), unknown, admin.SeverityCritical, failover},
 		"a rebuilt writer":         {pairedAs(admin.RoleStandby, "", silent, rebuilt), unknown, admin.SeverityCritical, "--force"},
