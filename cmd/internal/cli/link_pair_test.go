@@ -268,3 +268,13 @@ func TestRevokingAllNeedsToKnowOfThePair(t *testing.T) {
 	})
 	l.Run("security revoke eve --all", app.ExitFailed, "nothing was revoked", "the connection was reset")
 }
+
+// Both clusters have a node 1, so a command that is silent about its cluster can remove the wrong one.
+func TestCommandsAboutNodesNameTheirSite(t *testing.T) {
+	l := inStep(pairable(t), "rome")
+	for _, command := range []string{"node ls", "cluster member ls"} {
+		if stdout := l.Run(command, app.ExitOK, "addressing site paris, the first", "--context rome"); strings.Contains(stdout, "addressing") {
+			t.Errorf("%s: scripts would read the notice: %s", command, stdout)
+		}
+	}
+}

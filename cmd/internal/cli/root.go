@@ -91,6 +91,7 @@ start with docs/install.md.`,
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return kv.FlagError(err) })
 	followOwner(root, app.OnlyOwner, "table", "backup", "restore", "archive", "bulkload", "link")
 	followOwner(root, app.OrSurvivor, "status", "site", "security", "events", "job")
+	followOwner(root, app.FirstSite, "node", "cluster", "partition", "unsafe")
 	hideCommands(root)
 	groupFlags(root)
 	walk(root, func(cmd *cobra.Command) {

@@ -17,6 +17,10 @@ import (
 // of its context are a pair. With the value OrSurvivor, it addresses the other site while the owner does not answer.
 const FollowsOwner, OnlyOwner, OrSurvivor = "follows-owner", "only", "or-survivor"
 
+// FirstSite is the value of FollowsOwner for commands about nodes. They always address the first site of their
+// context, and say so, because each site has nodes with the same ids.
+const FirstSite = "first-site"
+
 const (
 	// findOwnerWithin bounds the wait for a site that may be lost.
 	findOwnerWithin = 3 * time.Second
@@ -38,10 +42,14 @@ func (a *App) addressOwner(cmd *cobra.Command) int {
 	for top.HasParent() && top.Annotations[FollowsOwner] == "" {
 		top = top.Parent()
 	}
-	if len(a.Sites) != 2 || top.Annotations[FollowsOwner] == "" {
+	how := top.Annotations[FollowsOwner]
+	if how == FirstSite && len(a.Sites) > 1 {
+		fmt.Fprintf(a.Stderr, "pegasus: addressing site %s, the first of this context; for the nodes of %s, add --context %[2]s\n", a.Sites[0].Name, a.Sites[1].Name)
+	}
+	if len(a.Sites) != 2 || how == "" || how == FirstSite {
 		return 0
 	}
-	i := chooseSite(a.askSites(cmd.Context()), top.Annotations[FollowsOwner] == OrSurvivor)
+	i := chooseSite(a.askSites(cmd.Context()), how == OrSurvivor)
 	a.Client = a.Sites[i].ClientKeys
 	if i > 0 {
 		fmt.Fprintf(a.Stderr, "pegasus: addressing site %s of the pair\n", a.Sites[i].Name)

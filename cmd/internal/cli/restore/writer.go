@@ -20,7 +20,7 @@ func warnOfOtherWriter(ctx context.Context, c app.Cluster, spec *restore.Spec, o
 	links, _ := c.Links(ctx) // the warning is advice, and must not prevent a restore
 	if other := otherWriter(links, o.Source, time.UnixMicro(int64(spec.AtMicros))); other != "" {
 		o.Warnings = append(o.Warnings, fmt.Sprintf("cluster %s may have been the writer of table %s at that time. A backup folder has only "+
-			"the rows that its own cluster had then, so restore from the folder of the cluster that was the writer: pegasus events shows which", other, o.Source))
+			"the rows that its own cluster had then, so check that this is the folder of the cluster that was the writer", other, o.Source))
 	}
 }
 
