@@ -31,28 +31,22 @@ type action = func(*sandbox)
 var preconditions = map[string][]action{
 	"docs/getting-started.md":           nil,
 	"docs/security.md":                  {initOnFreePorts},
-	"docs/guides/deploy.md":             {configure(3), useDocumentedConfig},
 	"docs/guides/three-sites.md":        {threeSites},
 	"docs/guides/tables.md":             {paris},
-	"docs/guides/clients.md":            {paris, users},
-	"docs/guides/duplication.md":        {paris, rome},
-	"docs/guides/site-failover.md":      {paris, rome, users, gatewayOnFreePorts, witnessOnAFreePort},
 	"docs/guides/change-feeds.md":       {paris, users},
-	"docs/guides/feed-consumers.md":     {paris, users},
-	"docs/guides/backup.md":             {paris, users},
-	"docs/guides/restore.md":            {paris, rome, users, archived},
 	"docs/guides/bulkload.md":           {paris, users},
 	"docs/guides/migrate.md":            {paris, apacheFolders, oldRedis, gatewayOnFreePorts},
 	"docs/guides/spark.md":              {paris, users},
 	"docs/guides/balancing.md":          {paris, users},
 	"docs/guides/split.md":              {paris},
 	"docs/guides/space.md":              {paris, users},
-	"docs/guides/monitoring.md":         {paris, users, traffic},
 	"docs/guides/console.md":            {paris, users},
 	"docs/guides/redis.md":              {paris, gatewayOnFreePorts},
 	"docs/guides/hashes.md":             {paris, gatewayOnFreePorts},
 	"docs/guides/http.md":               {paris, gatewayOnFreePorts},
 	"docs/guides/geo.md":                {paris, gatewayOnFreePorts},
+	"docs/reference/links.md":           {paris, rome},
+	"docs/reference/backups.md":         {paris, rome, users, archived},
 	"docs/runbooks/README.md":           {paris, users},
 	"docs/runbooks/site-lost.md":        {paris, rome, users, linked("standby"), paired},
 	"docs/runbooks/cluster-lost.md":     {securedAndLost},
@@ -66,6 +60,13 @@ var preconditions = map[string][]action{
 // events are what pages ask for with <!-- test: EVENT -->.
 var events = map[string]action{
 	"time passes": noteTime,
+	"alice is overwritten": func(s *sandbox) {
+		noteTime(s)
+		s.sh("pegasus kv set users alice name Mistake")
+	},
+	"machine 3 is lost":              onHosts("kill", "10.1.0.3"),
+	"the machines in paris are lost": onHosts("kill", "10.1.0.1", "10.1.0.2", "10.1.0.4"),
+	"the machines in paris return":   onHosts("start", "10.1.0.1", "10.1.0.2", "10.1.0.4"),
 	"the restored tables are dropped": func(s *sandbox) {
 		s.sh("pegasus table drop users_back --yes", "pegasus table drop users_then --yes")
 	},
@@ -199,8 +200,6 @@ func awaitOldNodes(n int) action {
 	}
 }
 
-func useDocumentedConfig(s *sandbox) { s.sh("ln -sf node.yaml node1.yaml") }
-
 // initOnFreePorts keeps pegasus security init from choosing the default ports.
 func initOnFreePorts(s *sandbox) {
 	s.writeConfig(1, 1)
@@ -233,13 +232,6 @@ func gatewayOnFreePorts(s *sandbox) {
 	s.replace[":6379"], s.replace["-p 6379"] = ":34610", "-p 34610"
 	s.replace[":6381"] = ":34612"
 	s.replace["0.0.0.0:6380"], s.replace["gateway.example.com -p 6380"] = "127.0.0.1:34611", "127.0.0.1 -p 34611"
-}
-
-// witnessOnAFreePort moves the witness and the router to loopback ports of the sandbox.
-func witnessOnAFreePort(s *sandbox) {
-	s.replace["witness.oslo:34900"] = "127.0.0.1:34711"
-	s.replace["--listen :34900"], s.replace["--listen :34600"] = "--listen 127.0.0.1:34711", "--listen 127.0.0.1:34600"
-	s.replace["--data-dir /var/lib/pegasus-witness"] = "--data-dir witness"
 }
 
 // replaceBySecured starts a secured cluster in place of paris.
@@ -291,11 +283,6 @@ func users(s *sandbox) {
 	s.sh("pegasus table create users --partitions 4", "pegasus kv set users alice name Alice")
 }
 
-// traffic keeps a client reading, because pegasus top shows only the last seconds.
-func traffic(s *sandbox) {
-	s.sh("while sleep 0.5; do pegasus kv get users alice name; done >/dev/null 2>&1 &")
-}
-
 func archived(s *sandbox) {
 	s.sh("pegasus archive start users --to hdfs://namenode:8020/backups/paris --cut-every 1s",
 		"pegasus backup create --cluster --to hdfs://namenode:8020/backups/paris --wait")
@@ -342,10 +329,17 @@ func TestCommands(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	manual := files(t, `^docs/(getting-started|security|guides/.*|runbooks/.*)\.md$`)
+	manual := files(t, `^docs/(getting-started|security|guides/.*|runbooks/.*|reference/(links|backups))\.md$`)
+	maps.DeleteFunc(manual, func(page, text string) bool {
+		return slices.Contains(onMachines, page) || !strings.Contains(text, "```sh\n")
+	})
 	var pages errgroup.Group
 	pages.SetLimit(5) // pages mostly wait, so more of them run at once than t.Parallel would allow
 	ran, skipped := 0, 0
+	pages.Go(func() error {
+		t.Run("path", func(t *testing.T) { followPath(t, binary) })
+		return nil
+	})
 	// The runbooks take longest, and sort last.
 	for _, page := range slices.Backward(slices.Sorted(maps.Keys(manual))) {
 		steps, n, err := script.Parse(strings.ReplaceAll(manual[page], "prints "+documentedVersion, "prints "+oldVersion))

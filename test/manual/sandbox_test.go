@@ -56,9 +56,8 @@ func newSandbox(t *testing.T, binary string) *sandbox {
 	s.must(err)
 	t.Cleanup(func() { s.must(broker.Close()) })
 	s.replace = map[string]string{
-		"kafka1.rome:9092":  broker.Addresses[0],
-		"/etc/pegasus":      s.dir,
-		"/var/lib/pegasus,": s.dir + "/node1,", // the data_dir of the deploy guide
+		"kafka1.rome:9092": broker.Addresses[0],
+		"/etc/pegasus":     s.dir,
 	}
 	// Never the CLI's default, where a developer's own cluster may run.
 	s.shell = script.NewShell(t, s.dir, s.localize("PEGASUS_CLIENT_META=10.1.0.1:34601,10.1.0.2:34601,10.1.0.3:34601"))
@@ -105,7 +104,7 @@ search:
 var (
 	hostAddress = regexp.MustCompile(`10\.1\.0\.(\d):34([678])01`)
 	defaultPort = regexp.MustCompile(`\b34[678][01](\d\b|\$)`)
-	hdfsURL     = regexp.MustCompile(`hdfs://(\w+)(:8020)?`)
+	hdfsURL     = regexp.MustCompile(`hdfs://([\w-]+)(:8020)?`)
 )
 
 // localize replaces the addresses and paths of the manual with those of the sandbox.

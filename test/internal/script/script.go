@@ -63,12 +63,14 @@ func Parse(text string) (steps []Step, skipped int, err error) {
 	return steps, skipped, nil
 }
 
-// Commands splits a block. A command continues after a backslash, and through a here-document or subshell.
+// Commands splits a block. A command continues after a backslash, and through a here-document, subshell or loop.
 func Commands(lines []string, firstLine int) (steps []Step, _ error) {
 	for i := 0; i < len(lines); i++ {
 		start, end := i, ""
 		if lines[i] == "(" {
 			end = ")"
+		} else if strings.HasSuffix(lines[i], "; do") {
+			end = "done"
 		} else if _, word, ok := strings.Cut(lines[i], "<<"); ok {
 			end = word
 		}
