@@ -8,40 +8,51 @@ import (
 	"time"
 )
 
-// Feed publishes the changes of one table to a topic, as JSON.
+// Feed publishes the changes of one table to a topic, as JSON. Parse stores FormatDebezium as "", so that the feeds of
+// earlier releases keep their Spec.
 type Feed struct {
-	Name  string `yaml:"name"`
+	// The feed's name. Links and feeds share one set of names. Required.
+	Name string `yaml:"name"`
+	// The table to publish. Required.
 	Table string `yaml:"table"`
-	From  string `yaml:"from"`
+	// The table's cluster, as named under `clusters`. Required.
+	From string `yaml:"from"`
+	// The Kafka to publish to, as named under `kafka`. Required.
 	Kafka string `yaml:"kafka"`
-	Topic string `yaml:"topic"` // default pegasus.feed.NAME
-	// Snapshot says whether the feed begins with the existing rows.
+	// The topic, which no other feed or link may use.
+	Topic string `yaml:"topic"`
+	// `initial` begins with the existing rows, and `never` does not. The key is read only when the feed is added.
 	Snapshot Snapshot `yaml:"snapshot"`
-	// Format of the records; "" = FormatDebezium, so that the feeds of earlier releases keep their Spec.
-	Format   Format   `yaml:"format,omitempty"`
+	// The [format](../formats/feed.md) of the records: `debezium`, `flat` or `connect`. Default: `debezium`.
+	Format Format `yaml:"format,omitempty"`
+	// How keys and values are [encoded](../formats/feed.md#encodings): `base64` or `text`.
 	Encoding Encoding `yaml:"encoding"`
-	// Resolved is the interval of resolved timestamps. 0 = none are published.
+	// The time between [resolved timestamps](../formats/feed.md#resolved-timestamps), from `1s` to `24h`. Default:
+	// never.
 	Resolved time.Duration `yaml:"resolved,omitempty"`
-	// ResolvedTopic takes the resolved timestamps. "" = they are among the changes, which only
-	// FormatDebezium allows; the others default to TOPIC.resolved.
+	// A separate topic for the resolved timestamps. Default: none for `debezium`, otherwise `TOPIC.resolved`.
 	ResolvedTopic   string   `yaml:"resolved_topic,omitempty"`
 	HashKeyPrefixes []string `yaml:"hash_key_prefixes,omitempty"`
 
-	// Partitions of the topic that the feed writes to; it must divide the table's count. 0 = the
-	// table's count when the feed is added.
+	// How many of the topic's partitions the feed writes to. The number must divide the table's partition count.
+	// Default: the table's count when the feed is added.
 	Partitions int `yaml:"partitions,omitempty"`
-	// Cleanup, ReplicationFactor and MinInSync of a topic that does not exist yet.
-	Cleanup           Cleanup `yaml:"cleanup"`
-	ReplicationFactor int     `yaml:"replication_factor"`
-	MinInSync         int     `yaml:"min_in_sync"`
+	// The `cleanup.policy` of a new topic: `delete` or `compact`. Default: `delete` for `debezium`, otherwise
+	// `compact`.
+	Cleanup Cleanup `yaml:"cleanup"`
 
-	// These are as in a Link.
-	BatchBytes  Size          `yaml:"batch_bytes"`
-	Linger      time.Duration `yaml:"linger"`
-	Compression Compression   `yaml:"compression"`
-	RetainBytes Size          `yaml:"retain_bytes"`
-	RetainTime  time.Duration `yaml:"retain_time"`
-	RateBytes   Size          `yaml:"rate_bytes"`
+	// The fields without a comment are as in a Link.
+
+	ReplicationFactor int           `yaml:"replication_factor"`
+	MinInSync         int           `yaml:"min_in_sync"`
+	BatchBytes        Size          `yaml:"batch_bytes"`
+	Linger            time.Duration `yaml:"linger"`
+	Compression       Compression   `yaml:"compression"`
+	RetainBytes       Size          `yaml:"retain_bytes"`
+	RetainTime        time.Duration `yaml:"retain_time"`
+	// The most bytes of rows that each node publishes per second, counted before encoding. JSON adds about 350 bytes
+	// to a row: 130 with `flat`, and 600 with `connect`. Default: unlimited.
+	RateBytes Size `yaml:"rate_bytes"`
 }
 
 // The settings of a feed that choose from words.

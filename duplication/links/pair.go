@@ -16,21 +16,34 @@ import (
 // Pair links all tables of two clusters, also future ones. It stays as it was written: File.PairLink
 // fills in the defaults.
 type Pair struct {
-	Name      string    `yaml:"name"`
-	From      string    `yaml:"from"` // the writer when the pair begins
-	To        string    `yaml:"to"`
-	Direction Direction `yaml:"direction,omitempty"` // Standby, the default, or Both
-	// Exclude has the tables to leave out: names, or prefixes followed by *.
+	// The pair's name, which is also the `group` of its links. It cannot change. Required.
+	Name string `yaml:"name"`
+	// The cluster that is the writer when the pair begins. Leave `from` and `to` as they are after a switchover.
+	// Required.
+	From string `yaml:"from"`
+	// The other cluster. Required.
+	To string `yaml:"to"`
+	// `standby`, or `both` for [active-active](links.md#active-active). Before you change `both` to `standby`, switch
+	// over to one cluster.
+	Direction Direction `yaml:"direction,omitempty"`
+	// The tables to leave out: names, or prefixes followed by `*`. A table that leaves the pair keeps its link, as a
+	// single link.
 	Exclude []string `yaml:"exclude,omitempty"`
-	// BackupTo has, by cluster, the folder of the backup schedules that it gets from the other one.
+	// For each cluster, the folder in which it runs its copies of the other's backup schedules, as in `{rome: URL}`.
 	BackupTo map[string]string `yaml:"backup_to,omitempty"`
 
-	// These are as in a Link, except that a witness makes Strict the default fence.
-	Kafka             string        `yaml:"kafka"`
-	ReverseKafka      string        `yaml:"reverse_kafka,omitempty"`
-	Mode              Mode          `yaml:"mode,omitempty"`
-	CutEvery          time.Duration `yaml:"cut_every,omitempty"`
-	OnExisting        OnExisting    `yaml:"on_existing,omitempty"`
+	// The fields without a comment are as in a Link.
+
+	Kafka string `yaml:"kafka"`
+	// The Kafka that carries the writes of `to`. Default: the value of `kafka`.
+	ReverseKafka string        `yaml:"reverse_kafka,omitempty"`
+	Mode         Mode          `yaml:"mode,omitempty"`
+	CutEvery     time.Duration `yaml:"cut_every,omitempty"`
+	// `refuse` or `merge`: what happens if a table has rows at both clusters. `merge` keeps the newer version of each
+	// row.
+	OnExisting OnExisting `yaml:"on_existing,omitempty"`
+	// `best-effort`, or [`strict`](links.md#strict-fencing), with which the writer needs a write lease. Default:
+	// `strict` with a witness, otherwise `best-effort`.
 	Fence             Fence         `yaml:"fence,omitempty"`
 	FenceTimeout      time.Duration `yaml:"fence_timeout,omitempty"`
 	Witness           string        `yaml:"witness,omitempty"`

@@ -19,26 +19,39 @@ const (
 // SASL is how to log in. The zero value is no login. A field that names a file, a variable or a URL
 // must be listed by Kafka.References.
 type SASL struct {
+	// `PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `GSSAPI` (Kerberos) or `OAUTHBEARER`. `PLAIN` and `OAUTHBEARER` need
+	// `tls`. Required.
 	Mechanism Mechanism `yaml:"mechanism" json:"mechanism"`
 
-	// For PLAIN and SCRAM.
-	User     string `yaml:"user" json:"user,omitempty"`
+	// The user, for `PLAIN` and SCRAM.
+	User string `yaml:"user" json:"user,omitempty"`
+	// The password, for `PLAIN` and SCRAM.
 	Password Secret `yaml:"password" json:"password,omitzero"`
 
-	// For GSSAPI. A Principal without @REALM is in the default realm.
-	Principal    string `yaml:"principal" json:"principal,omitempty"`
-	KeytabFile   string `yaml:"keytab_file" json:"keytab_file,omitempty"`
-	Krb5ConfFile string `yaml:"krb5_conf_file" json:"krb5_conf_file,omitempty"` // see Krb5Conf
-	ServiceName  string `yaml:"service_name" json:"service_name,omitempty"`     // see Service
+	// The principal, for `GSSAPI`. Without `@REALM`, it is in the default realm.
+	Principal string `yaml:"principal" json:"principal,omitempty"`
+	// The keytab of `principal`.
+	KeytabFile string `yaml:"keytab_file" json:"keytab_file,omitempty"`
+	// The file that lists the Kerberos realms and their KDCs. Default: `/etc/krb5.conf`.
+	Krb5ConfFile string `yaml:"krb5_conf_file" json:"krb5_conf_file,omitempty"`
+	// The first part of the brokers' principals, `SERVICE_NAME/HOST`. Default: `kafka`.
+	ServiceName string `yaml:"service_name" json:"service_name,omitempty"`
 
-	// For OAUTHBEARER: either Token, which something else keeps fresh, or TokenURL and what follows it.
-	Token        Secret `yaml:"token" json:"token,omitzero"`
-	TokenURL     string `yaml:"token_url" json:"token_url,omitempty"`
-	TokenCAFile  string `yaml:"token_ca_file" json:"token_ca_file,omitempty"` // "" = the system's CAs
-	ClientID     string `yaml:"client_id" json:"client_id,omitempty"`
+	// An access token for `OAUTHBEARER`, which another program keeps fresh. Replace its file by renaming a new one
+	// over it.
+	Token Secret `yaml:"token" json:"token,omitzero"`
+	// In place of `token`: an `https` endpoint from which nodes get tokens with the client credentials grant. Nodes
+	// honour `HTTPS_PROXY`, and follow no redirects.
+	TokenURL string `yaml:"token_url" json:"token_url,omitempty"`
+	// A PEM file with the CAs of `token_url`. Default: the operating system's CAs.
+	TokenCAFile string `yaml:"token_ca_file" json:"token_ca_file,omitempty"`
+	// The client's id at `token_url`.
+	ClientID string `yaml:"client_id" json:"client_id,omitempty"`
+	// The client's secret at `token_url`, which is sent with HTTP Basic authentication.
 	ClientSecret Secret `yaml:"client_secret" json:"client_secret,omitzero"`
-	Scope        string `yaml:"scope" json:"scope,omitempty"`
-	// Extensions accompany either kind of token: NAME=VALUE, separated by commas.
+	// The scopes to request from `token_url`, separated by spaces.
+	Scope string `yaml:"scope" json:"scope,omitempty"`
+	// SASL extensions for `OAUTHBEARER`, as `"NAME=VALUE,NAME=VALUE"`.
 	Extensions string `yaml:"extensions" json:"extensions,omitempty"`
 }
 

@@ -13,6 +13,9 @@ import (
 )
 
 // File is a file of links. Its names are unique within their kind.
+//
+// The comments on the fields of its entries are for users: "make docs" copies them to docs/reference/links-file.md. A
+// comment may end with "Required.", or with "Default: TEXT." where the value that Parse fills in would not say enough.
 type File struct {
 	Clusters  []Cluster `yaml:"clusters"`
 	Kafka     []Kafka   `yaml:"kafka"`
@@ -24,37 +27,51 @@ type File struct {
 
 // Cluster is one of the clusters that links connect.
 type Cluster struct {
+	// The cluster's `cluster.name`. Required.
 	Name string `yaml:"name" json:"name"`
-	// ID is the cluster's id, 1..127: it stands in the timetag of every row that it wrote.
+	// The cluster's `cluster.id`, from 1 to 127. Every row records the id of the cluster that wrote it. Required.
 	ID uint8 `yaml:"id" json:"id"`
-	// Meta are the addresses of its control plane, host:port.
+	// The members of its control plane, as `HOST:PORT`. Once applied, the stored addresses follow changes of the
+	// members. Required.
 	Meta []string `yaml:"meta" json:"meta"`
-	// TLS and Token are how other clusters show who they are on the direct path: for seeds, verification and switching.
-	TLS   TLS    `yaml:"tls" json:"tls,omitzero"`
+	// How other clusters' nodes connect to its data listeners, for resyncs, verification and switchovers. Needs
+	// `ca_file`.
+	TLS TLS `yaml:"tls" json:"tls,omitzero"`
+	// The token that other clusters' nodes present to this cluster.
 	Token Secret `yaml:"token" json:"token,omitzero"`
-	// Secured extends TLS and Token to its control plane, which a cluster that authorizes requests needs.
+	// Uses `tls` and `token` for its control plane too. A cluster that enforces roles needs this key or `node_ca`.
 	Secured bool `yaml:"secured,omitempty" json:"secured,omitempty"`
-	// NodeCA has the CAs of its nodes, in PEM. It implies Secured, and replaces the token and the files of TLS: nodes present their own certificates.
+	// The CAs of its nodes, in PEM. Nodes then present their own certificates, so this key implies `secured`, and
+	// replaces `token` and the files of `tls`.
 	NodeCA string `yaml:"node_ca,omitempty" json:"node_ca,omitempty"`
 }
 
 // Kafka is a Kafka cluster that streams go through.
 type Kafka struct {
-	Name    string   `yaml:"name" json:"name"`
-	Brokers []string `yaml:"brokers" json:"brokers"` // host:port
-	// At is the cluster at whose site it runs, or "third-site"; "" = unknown. Nodes need not know.
-	At   string `yaml:"at" json:"-"`
-	TLS  TLS    `yaml:"tls" json:"tls,omitzero"`
-	SASL SASL   `yaml:"sasl" json:"sasl,omitzero"`
+	// The name by which pairs, links and feeds refer to this entry. Required.
+	Name string `yaml:"name" json:"name"`
+	// The bootstrap brokers, as `HOST:PORT`. Required.
+	Brokers []string `yaml:"brokers" json:"brokers"`
+	// The cluster at whose site the brokers run, or `third-site`. `mode: consistent` needs this key, and relies on it
+	// without a check.
+	At string `yaml:"at" json:"-"`
+	// Encrypts the connections. Needs `ca_file` or `system_roots`.
+	TLS TLS `yaml:"tls" json:"tls,omitzero"`
+	// How to log in to the brokers.
+	SASL SASL `yaml:"sasl" json:"sasl,omitzero"`
 }
 
 // TLS names PEM files. The zero value is no TLS.
 type TLS struct {
-	CAFile     string `yaml:"ca_file" json:"ca_file,omitempty"`
-	CertFile   string `yaml:"cert_file" json:"cert_file,omitempty"` // with KeyFile: the certificate to show
-	KeyFile    string `yaml:"key_file" json:"key_file,omitempty"`
-	ServerName string `yaml:"server_name" json:"server_name,omitempty"` // expected in the certificate, "" = the host that is dialled
-	// SystemRoots trusts the operating system's CAs, besides those of CAFile. It is for Kafka only.
+	// A PEM file with the CAs that sign the server's certificate.
+	CAFile string `yaml:"ca_file" json:"ca_file,omitempty"`
+	// A PEM file with the client certificate to present. Needs `key_file`.
+	CertFile string `yaml:"cert_file" json:"cert_file,omitempty"`
+	// A PEM file with the private key of `cert_file`.
+	KeyFile string `yaml:"key_file" json:"key_file,omitempty"`
+	// The name to expect in the server's certificate. Default: the host that is dialled.
+	ServerName string `yaml:"server_name" json:"server_name,omitempty"`
+	// Trusts the operating system's CAs, besides those of `ca_file`. Only for Kafka.
 	SystemRoots bool `yaml:"system_roots" json:"system_roots,omitempty"`
 }
 
@@ -63,56 +80,77 @@ func (t TLS) On() bool { return t != TLS{} }
 
 // Link duplicates one table from one cluster to another.
 type Link struct {
-	Name        string `yaml:"name"`
-	Table       string `yaml:"table"`
-	RemoteTable string `yaml:"remote_table"` // "" = Table
-	From        string `yaml:"from"`
-	To          string `yaml:"to"`
-	// Direction both and standby make a second link the other way, with the same settings.
+	// The link's name. Links and feeds share one set of names. Required.
+	Name string `yaml:"name"`
+	// The table's name at `from`. Required.
+	Table string `yaml:"table"`
+	// The table's name at `to`.
+	RemoteTable string `yaml:"remote_table"`
+	// The source, as named under `clusters`. Required.
+	From string `yaml:"from"`
+	// The target, as named under `clusters`. Required.
+	To string `yaml:"to"`
+	// `one-way`, `standby` or `both`. The last two also replicate from `to` to `from`, and with `standby` only one
+	// cluster accepts writes at a time.
 	Direction Direction `yaml:"direction"`
-	Mode      Mode      `yaml:"mode"`
-	// CutEvery is how often the source's table is cut for Consistent: the target follows in such steps. Default 5 s; 0 with Fresh.
+	// `fresh` applies writes as they arrive. [`consistent`](links.md#consistent-mode) advances all partitions from one
+	// consistent cut to the next.
+	Mode Mode `yaml:"mode"`
+	// The time between two cuts, from `1s` to `1h`. Only for `mode: consistent`.
 	CutEvery time.Duration `yaml:"cut_every,omitempty"`
-	// OnExisting says what becomes of rows that the target has before the link's seed.
+	// What happens to the target's [existing rows](links.md#existing-rows): `refuse`, `merge`, `replace` or
+	// `restored`.
 	OnExisting OnExisting `yaml:"on_existing"`
-	Fence      Fence      `yaml:"fence"`
-	// FenceTimeout is how long a cluster with a strict fence takes writes without having renewed its role at the other. Default 10 s.
+	// `best-effort`, or [`strict`](links.md#strict-fencing), with which the writer needs a write lease.
+	Fence Fence `yaml:"fence"`
+	// How long a write lease lasts, from `5s` to `1h`.
 	FenceTimeout time.Duration `yaml:"fence_timeout"`
 
-	// Witness names the witness that makes failovers automatic, "" = there is none.
+	// The witness that makes failovers [automatic](links.md#automatic-failover), as named under `witnesses`. Needs
+	// `fence: strict`.
 	Witness string `yaml:"witness,omitempty"`
-	// MaxLoss is how much of the writer's last writes such a failover may lose. Default: FenceTimeout, 20 s and three CutEvery.
+	// How much of the last writes an automatic failover may lose. The minimum is `fence_timeout` plus 5s, and one
+	// `cut_every` more in consistent mode. Default: `fence_timeout` plus 20s, and three `cut_every` more in consistent mode.
 	MaxLoss time.Duration `yaml:"max_loss,omitempty"`
-	// Group names links that fail over together. Those without one are a group too.
+	// A name for links that fail over together, and that `--group` selects. The links without a group fail over
+	// together too.
 	Group string `yaml:"group,omitempty"`
 
+	// The Kafka that carries the writes of `from`, as named under `kafka`. Required.
 	Kafka string `yaml:"kafka"`
-	// Topic defaults to pegasus.FROM.TABLE. Links of a table that name the same topic are published once.
+	// The topic for the writes of `from`. Links of one table that name the same topic publish each write only once.
 	Topic string `yaml:"topic"`
-	// ReverseKafka and ReverseTopic are those of the way back, with Direction both. They default to Kafka and to pegasus.TO.REMOTE_TABLE.
+	// The Kafka that carries the writes of `to`, unless the link is one-way. Default: the value of `kafka`.
 	ReverseKafka string `yaml:"reverse_kafka"`
+	// The topic for the writes of `to`, unless the link is one-way. Default: `pegasus.TO.REMOTE_TABLE`.
 	ReverseTopic string `yaml:"reverse_topic"`
-	// ReplicationFactor and MinInSync of a topic that does not exist yet. Defaults 3 and 2.
+	// The replication factor of a new topic. Kafka must have that many brokers.
 	ReplicationFactor int `yaml:"replication_factor"`
-	MinInSync         int `yaml:"min_in_sync"`
+	// The `min.insync.replicas` of a new topic. The default is lowered to a smaller `replication_factor`.
+	MinInSync int `yaml:"min_in_sync"`
 
-	BatchBytes  Size          `yaml:"batch_bytes"` // of one produce request and partition. Default 1 MiB
-	Linger      time.Duration `yaml:"linger"`      // time between two requests of a node while rows are written, but for full ones. Default 20 ms
-	Compression Compression   `yaml:"compression"`
+	// The most that one partition sends in one produce request, from `1KiB` to `64MiB`.
+	BatchBytes Size `yaml:"batch_bytes"`
+	// The time between a node's produce requests, up to `1s`. A shorter time costs more CPU, and a longer time
+	// compresses better.
+	Linger time.Duration `yaml:"linger"`
+	// `none`, `gzip`, `snappy`, `lz4` or `zstd`. Tiny or incompressible batches are sent uncompressed.
+	Compression Compression `yaml:"compression"`
 
-	// RetainBytes and RetainTime bound what a source keeps of its log for a link that does not come on. Past either the link is seeded
-	// anew. Defaults 10 GiB for a node, and 24 h.
-	RetainBytes Size          `yaml:"retain_bytes"`
-	RetainTime  time.Duration `yaml:"retain_time"`
+	// How much unpublished log each node keeps [while Kafka is down](kafka.md#failures).
+	RetainBytes Size `yaml:"retain_bytes"`
+	// How long a node keeps unpublished log while Kafka is down.
+	RetainTime time.Duration `yaml:"retain_time"`
 
-	// HashKeyPrefixes are the rows that are taken: those whose hash key begins with one of them. Empty = all.
+	// Publishes only the rows whose hash key begins with one of these prefixes. Default: all rows.
 	HashKeyPrefixes []string `yaml:"hash_key_prefixes"`
-	// RateBytes bounds what is published per second and node. 0 = unbounded.
+	// The most bytes that each node publishes per second. Default: unlimited.
 	RateBytes Size `yaml:"rate_bytes"`
 
-	// SeedFrom is the address of a folder with backups of From, as the nodes of To see it: their first seed takes from there what has not changed since.
+	// The URL of a folder with backups of `from`, as the nodes of `to` see it. The
+	// [initial sync](links.md#initial-sync-from-a-backup) reads unchanged values from there.
 	SeedFrom string `yaml:"seed_from,omitempty"`
-	// VerifyEvery is the pause between two comparisons of the tables, which To makes in the background. 0 = there are none.
+	// The pause between two background [verifications](links.md#verification), from `1m` to `120h`. Default: never.
 	VerifyEvery time.Duration `yaml:"verify_every,omitempty"`
 }
 
@@ -121,8 +159,10 @@ func (l *Link) BothWays() bool { return l.Direction == Both || l.Direction == St
 
 // Secret names where a secret is; at most one of the two is set.
 type Secret struct {
+	// A file that holds the secret. A line break at its end is ignored.
 	File string `yaml:"file" json:"file,omitempty"`
-	Env  string `yaml:"env" json:"env,omitempty"`
+	// An environment variable that holds the secret.
+	Env string `yaml:"env" json:"env,omitempty"`
 }
 
 // Set says whether a secret is named.

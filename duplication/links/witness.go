@@ -12,12 +12,17 @@ import (
 
 // Witness is a pegasus witness at a third site.
 type Witness struct {
-	Name    string `yaml:"name" json:"name"`
-	Address string `yaml:"address" json:"address"` // host:port
-	// TLS and Token are the credentials of the clusters' control planes.
-	TLS   TLS    `yaml:"tls" json:"tls,omitzero"`
+	// The name by which pairs and links refer to this entry. Required.
+	Name string `yaml:"name" json:"name"`
+	// The witness's `HOST:PORT`. Required.
+	Address string `yaml:"address" json:"address"`
+	// How the clusters' control planes connect to the witness. `cert_file` and `key_file` are for a witness with
+	// `--client-ca`.
+	TLS TLS `yaml:"tls" json:"tls,omitzero"`
+	// The secret in the witness's `--token-file`. Needs `ca_file` under `tls`.
 	Token Secret `yaml:"token" json:"token,omitzero"`
-	// CA is that of a witness that has set itself up, in PEM. It replaces TLS and Token: nodes present their own certificates.
+	// The CA of a witness that has made its own certificate, in PEM, as `site pair --witness` stores it. It replaces
+	// `tls` and `token`, because nodes present their own certificates.
 	CA string `yaml:"ca,omitempty" json:"ca,omitempty"`
 }
 

@@ -23,7 +23,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/harness"
 )
 
-const guide = "../../docs/guides/feed-consumers.md"
+const guide = "../../docs/guides/change-feeds.md"
 
 // recipe returns the guide's block in a language, with some texts replaced by those after them.
 func recipe(t *testing.T, language string, replacements ...string) string {
@@ -80,7 +80,11 @@ func TestFlinkAndConnectFollowTheTable(t *testing.T) {
 	c := start(t, kafka.Addresses[0], 2)
 	c.fill("old", 1500, "first")
 	c.fillOdd()
-	feeds := regexp.MustCompile(`(?m)^feeds:\n( .*\n)+`).FindString(recipe(t, "sh")) + `  - name: user-bytes
+	ofRecipes := regexp.MustCompile(`(?m)^  - name: user-rows\n( .*\n)+`).FindString(testenv.ReadFile(t, guide))
+	if !strings.Contains(ofRecipes, "name: user-schema") {
+		t.Fatalf("%s lacks the feeds user-rows and user-schema in one block", guide)
+	}
+	feeds := "feeds:\n" + ofRecipes + `  - name: user-bytes
     table: users
     from: paris
     kafka: main
