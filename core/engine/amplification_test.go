@@ -14,7 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
 )
 
-// The node of docs/reference/sizing.md, and the factor by which the model shrinks all sizes but a row's.
+// The node of docs/design/measurements.md, and the factor by which the model shrinks all sizes but a row's.
 const (
 	modelReplicas = 307
 	modelRowBytes = 1000
