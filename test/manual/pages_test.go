@@ -107,14 +107,48 @@ func TestLinks(t *testing.T) {
 	}
 }
 
+// pointers are pages of one sentence, which exist because a released message prints their path.
+var pointers = []string{
+	"docs/config.md", "docs/duplication.md", "docs/envs.md", "docs/operations.md", "docs/guides/duplication.md", "docs/guides/restore.md",
+}
+
+// printedPlaces are the pages and headings that the messages, help texts and alerts of some release name.
+var printedPlaces = strings.Fields(`
+	containers.md install.md formats/engine.md
+	guides/backup.md guides/bulkload.md guides/change-feeds.md guides/console.md guides/deploy.md guides/http.md
+	guides/migrate.md guides/redis.md guides/site-failover.md guides/tables.md#compare-replicas guides/three-sites.md
+	reference/backups.md#pacing reference/config.md reference/envs.md reference/failures.md#a-damaged-raft-log
+	reference/links-file.md#pairs reference/links.md#states reference/openapi.yaml
+	runbooks/README.md runbooks/bad-write.md runbooks/damage.md runbooks/node-replacement.md runbooks/quorum-lost.md
+	runbooks/site-lost.md runbooks/upgrade.md
+	security.md#link-secured-clusters security.md#pair-secured-clusters security.md#rotate-credentials security.md#secure-a-running-cluster`)
+
+func TestPrintedPathsLeadToAPage(t *testing.T) {
+	if broken, _ := brokenLinks("docs/README.md", "]("+strings.Join(printedPlaces, ") ](")+")"); len(broken) > 0 {
+		t.Errorf("released messages name %q", broken)
+	}
+	for _, page := range pointers {
+		if _, targets := brokenLinks(page, read(t, page)); len(targets) == 0 {
+			t.Errorf("%s leads nowhere", page)
+		}
+	}
+	for name, text := range files(t, `\.(go|java|js|yaml|txt|service)$`) {
+		for _, page := range captures(`\b(docs/[\w/-]+\.md)\b`, text) {
+			if _, err := os.Stat(path.Join(root, page)); err != nil && !strings.HasSuffix(name, "_test.go") {
+				t.Errorf("%s names %s, which does not exist", name, page)
+			}
+		}
+	}
+}
+
 func TestEveryPageIsInAnIndex(t *testing.T) {
 	var listed []string
-	for _, index := range []string{"docs/README.md", "docs/formats/README.md"} {
+	for _, index := range []string{"docs/README.md", "docs/contributors.md", "docs/formats/README.md"} {
 		_, targets := brokenLinks(index, read(t, index))
 		listed = append(listed, targets...)
 	}
 	for page := range files(t, `^docs/.*\.md$`) {
-		if page != "docs/README.md" && !slices.Contains(listed, page) {
+		if page != "docs/README.md" && !slices.Contains(listed, page) && !slices.Contains(pointers, page) {
 			t.Errorf("%s is in no index", page)
 		}
 	}
@@ -155,7 +189,7 @@ func TestConfigurationKeys(t *testing.T) {
 	for page, text := range pages(t) {
 		for _, key := range captures("`([a-z]+\\.[a-z_]+)(?:: [^`]*)?`", text) {
 			section, name, _ := strings.Cut(key, ".")
-			if _, ok := keys[key]; !ok && sections[section] && !slices.Contains([]string{"md", "go", "json"}, name) {
+			if _, ok := keys[key]; !ok && sections[section] && !slices.Contains([]string{"md", "go", "json", "yaml", "crt"}, name) {
 				t.Errorf("%s: %s is no configuration key", page, key)
 			}
 		}

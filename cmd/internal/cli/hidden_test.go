@@ -65,7 +65,7 @@ func TestNothingSuggestsAnOlderSpelling(t *testing.T) {
 			return fs.SkipDir
 		}
 		if !slices.Contains([]string{".go", ".md", ".js", ".yaml"}, path.Ext(name)) || strings.HasSuffix(name, "_test.go") ||
-			slices.Contains([]string{"CHANGELOG.md", "cli.md", "openapi.yaml", "upgrade-from-0.1.md"}, entry.Name()) {
+			slices.Contains([]string{"CHANGELOG.md", "cli.md", "openapi.yaml"}, entry.Name()) {
 			return nil
 		}
 		text, err := fs.ReadFile(tree, name)

@@ -38,7 +38,7 @@ and links. Apply the same file to each cluster: apply does so for the cluster at
 The file can also define change feeds, which publish a table to a topic as JSON. status, pause,
 resume, resync and rm take the name of a feed as well.
 
-See docs/guides/duplication.md, docs/guides/change-feeds.md, and
+See docs/reference/links.md, docs/guides/change-feeds.md, and
 docs/runbooks/site-lost.md for failover.`
 	cmd.Example = `  pegasus link lint -f links.yaml           # validate the file
   pegasus link plan -f links.yaml --all     # preview changes and errors

@@ -56,7 +56,7 @@ machine first converts it to a dataset under --via, which is deleted when the jo
 interrupted command to continue. Give the table's envs with --env. See docs/guides/migrate.md.
 
 The command starts a job and returns. Follow it with pegasus job watch, or stop it with pegasus
-job cancel. See docs/guides/restore.md.`,
+job cancel. See docs/guides/backup.md.`,
 		Example: `  pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --wait
   pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --partitions 64 --dry-run
   pegasus restore start --table users2 --source users --from hdfs://namenode:8020/backups/east --at 2026-12-01T10:14:59Z

@@ -27,7 +27,7 @@ site, until SIGINT or SIGTERM. Give the clients the addresses of routers in plac
 servers. A router keeps no data, and rows do not pass through it, so run one or more at each site.
 
 It needs a context of several sites. It shows the addresses of nodes to anyone who can connect, and
-serves no administrative requests. docs/guides/site-failover.md lists the clients that follow a
+serves no administrative requests. docs/reference/compatibility.md lists the clients that follow a
 failover without a restart.`,
 		Example: "  pegasus context set shop --sites east,west\n  pegasus router --context shop --listen :34600",
 		Args:    cobra.NoArgs,

@@ -76,7 +76,7 @@ func newTableCreateCmd(a *app.App) *cobra.Command {
 		Use:   "create NAME",
 		Short: "Create a table and wait until it is available",
 		Long: `Create a table and wait until all its partitions serve requests. The partition count
-is a power of two; about eight partitions per node spread the load well. NAME has 1 to 256
+is a power of two; choose one that gives each node four to eight. NAME has 1 to 256
 ASCII letters, digits, underscores, dots and colons.`,
 		Example: `  pegasus table create users --partitions 16
   pegasus table create sessions --partitions 8 --env default_ttl=3600
