@@ -9,7 +9,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-// documented reads the retry table from its reference page: code -> columns.
+// documented reads the retry table from its reference page: code -> columns. A row may list several codes.
 func documented(t *testing.T) map[string][]string {
 	t.Helper()
 	page := testenv.ReadFile(t, "../../docs/reference/client-errors.md")
@@ -29,7 +29,9 @@ func documented(t *testing.T) map[string][]string {
 		if n < 7 {
 			break
 		}
-		rows[strings.Join(fields[:n-6], " ")] = fields[n-6:]
+		for code := range strings.SplitSeq(strings.Join(fields[:n-6], " "), ", ") {
+			rows[code] = fields[n-6:]
+		}
 	}
 	return rows
 }

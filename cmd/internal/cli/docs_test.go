@@ -50,6 +50,28 @@ bash, fish, powershell or zsh.
   and the others with status 1.
 - An empty flag value is a usage error, except for free text, keys and optional paths.
 - A leading '~' in a local path is the home directory, also in '--flag=~/path'.
+
+## Addresses
+
+A command takes the addresses of the control plane from '--meta', from a [context](#pegasus-context), from
+the variable 'PEGASUS_CLIENT_META', or from the key 'client.meta' in the [configuration
+file](config.md#client). A command fails after a second if no member is reachable, and waits up to '--timeout' for
+the members to elect a leader. The [OpenAPI description](openapi.yaml) has the HTTP API behind the commands.
+
+## Dry runs
+
+A dry run exits with the status that its command would have with '--yes'. The control plane checks the
+change with the code that would make it, and a dry run of 'kv' evaluates its condition. These
+dry runs differ from their commands:
+
+| dry run of | difference |
+|---|---|
+| a job, with '--wait' | It does not foresee a failure during the job, and only warns if it cannot read the folder that the nodes use. |
+| 'backup rehearse', 'restore' | It fails for an unusable folder, even where the command would start a job that fails later. |
+| 'link verify --repair' | It exits with 10 while rows differ, because it has not repaired them. |
+| 'redis', 'router', 'witness' | It checks the address but takes no port or lock, so it can run beside the process that it checks. |
+| 'server' | It checks only the configuration, which may be for another machine. |
+| 'kv set', 'kv mset', 'kv del' | If the caller lacks the role 'read', it checks only the grants. |
 `
 
 // reference renders the command tree as one Markdown page.

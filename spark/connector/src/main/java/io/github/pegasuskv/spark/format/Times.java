@@ -14,7 +14,7 @@ import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
-/** Parses the values of time options. docs/reference/spark.md lists the spellings. */
+/** Parses the values of time options. docs/guides/spark.md lists the spellings. */
 public final class Times {
     private static final String REGION = "[A-Za-z]+/[\\w/+-]+";
     /** Date, time of day, and either an offset, which overrules a zone name after it, or a zone name. */

@@ -58,7 +58,7 @@ public final class SetWriter {
         this.data = data;
     }
 
-    /** Writes the set that the options describe; docs/reference/spark.md lists them. */
+    /** Writes the set that the options describe; docs/guides/spark.md lists them. */
     public static void write(SaveMode mode, Map<String, String> options, Dataset<Row> data) throws IOException {
         Configuration conf = data.sparkSession().sessionState().newHadoopConf();
         WriteRequest request = new WriteRequest(options, conf);
