@@ -16,7 +16,7 @@ import (
 var (
 	// manualCommand finds commands in code blocks and in code spans, where "pegasus" may be left out.
 	manualCommand = regexp.MustCompile("(?m)^ *pegasus (.*)$|`pegasus ([^`]*)`|" +
-		"`((?:archive|backup|bulkload|cluster|security|job|kv|link|node|partition|restore|table|unsafe) [a-z][^`]*)`")
+		"`((?:archive|backup|bulkload|cluster|config|context|debug|security|job|kv|link|node|partition|restore|site|table|unsafe) [a-z][^`]*)`")
 	// shellSyntax begins a comment, a redirection or a second command.
 	shellSyntax = regexp.MustCompile(`\s[#>&|].*`)
 )
