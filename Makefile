@@ -142,20 +142,22 @@ lint: vet ## vet and staticcheck
 PYTHON_SOURCE := bulkload/rowfile/testdata/generate.py
 PYTHON_TESTS  := test/redis/testdata/client.py test/redis/testdata/libraries.py test/redis/testdata/feature_store.py cmd/internal/cli/scenarios/testdata/smoke.py \
 	test/redis/testdata/models.py $(wildcard test/redis/testdata/generated_*.py)
+PYTHON_DOCS   := $(wildcard docs/examples/*/*.py deploy/site/*.py)
 PYTHON_TOOLS  := .cache/python-lint
 
 .PHONY: lint-python
 lint-python: tools ## ruff and mypy, in a virtual environment
 	@[ -x $(PYTHON_TOOLS)/bin/mypy ] || { python3 -m venv $(PYTHON_TOOLS) && $(PYTHON_TOOLS)/bin/pip -q install ruff==0.17.8 mypy==2.5.0; }
-	$(PYTHON_TOOLS)/bin/ruff check --no-cache --target-version py314 --line-length 120 $(PYTHON_SOURCE) $(PYTHON_TESTS)
-	$(PYTHON_TOOLS)/bin/mypy --cache-dir /dev/null --no-namespace-packages --ignore-missing-imports --disallow-untyped-defs $(PYTHON_SOURCE)
+	$(PYTHON_TOOLS)/bin/ruff check --no-cache --target-version py314 --line-length 120 $(PYTHON_SOURCE) $(PYTHON_TESTS) $(PYTHON_DOCS)
+	$(PYTHON_TOOLS)/bin/mypy --cache-dir /dev/null --no-namespace-packages --ignore-missing-imports --disallow-untyped-defs $(PYTHON_SOURCE) $(PYTHON_DOCS)
 
 .PHONY: lint-shell
 lint-shell: tools ## shellcheck
-	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/profile deploy/dist/version deploy/dist/debian/p* internal/server/console/lint/lint.sh
+	shellcheck deploy/dev/tools deploy/dist/build deploy/dist/profile deploy/dist/version deploy/dist/debian/p* internal/server/console/lint/lint.sh \
+		docs/examples/setup.sh docs/examples/*/run
 
 .PHONY: lint-js
-lint-js: tools ## prettier, tsc and eslint on the console
+lint-js: tools ## prettier, tsc and eslint on the console and the examples
 	internal/server/console/lint/lint.sh
 
 .PHONY: layers

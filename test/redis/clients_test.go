@@ -93,8 +93,10 @@ func (s servers) testGoRedis(t *testing.T) {
 func python(t *testing.T) string { return pythonWith(t, "requirements") }
 
 // pythonWith returns a Python that has the packages of a list in testdata.
-func pythonWith(t *testing.T, name string) string {
-	list := "testdata/" + name + ".txt"
+func pythonWith(t *testing.T, name string) string { return pythonFor(t, "testdata/"+name+".txt") }
+
+// pythonFor returns a Python that has the packages of a requirements file.
+func pythonFor(t *testing.T, list string) string {
 	dir := installed(t, "python", list, "PyPI, and Python with venv: sudo apt-get install python3-venv", func(dir string) [][]string {
 		return [][]string{
 			{"python3", "-m", "venv", "--clear", dir},

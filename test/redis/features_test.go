@@ -5,6 +5,7 @@ package redis
 import (
 	"context"
 	"net/http"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,9 +29,10 @@ func TestFeast(t *testing.T) {
 	}
 }
 
-// The recipe of docs/guides/hashes.md, on a secured pair whose writer is then killed.
+// The programs of docs/examples/feature-store, on a secured pair whose writer is then killed.
 func TestFeaturesFromSpark(t *testing.T) {
-	ctx, dir, python := t.Context(), t.TempDir(), pythonWith(t, "features")
+	example := absolute(t, "../../docs/examples/feature-store")
+	ctx, dir, python := t.Context(), t.TempDir(), pythonFor(t, example+"/requirements.txt")
 	kafka, err := embedded.Start(embedded.Options{})
 	testenv.Must(t, err)
 	t.Cleanup(func() { kafka.Close() })
@@ -41,19 +43,13 @@ func TestFeaturesFromSpark(t *testing.T) {
 		_, err := harness.Output(sites.Command(ctx, append(args, "--context", twosites.Names[0])...))
 		return err
 	}
-	testenv.Must(t, pegasus("table", "create", "features", "--partitions", "8", "--replicas", "1"))
+	testenv.Must(t, pegasus("table", "create", "features", "--partitions", "4", "--replicas", "1"))
 	caFile, certFile, keyFile := gatewayCertificate(t)
 	addr, set := testenv.FreeAddr(t), "file://"+filepath.Join(dir, "set")
-	host, port, _ := strings.Cut(addr, ":")
-	here := strings.NewReplacer("hdfs://namenode/sets/features", set, "gateway.example.com", host, "6380", port,
-		"gateway-ca.crt", caFile, "shop.token", sites.TokenFile(twosites.Application))
-	recipe := examples(t, "hashes.md", "python")
 
 	output(t, exec.CommandContext(ctx, "make", "-C", "../..", "spark"))
-	job := filepath.Join(dir, "job.py")
-	testenv.Must(t, os.WriteFile(job, []byte(here.Replace(recipe[0])), 0o600))
 	submit := exec.CommandContext(ctx, filepath.Join(filepath.Dir(python), "spark-submit"), "--conf", "spark.ui.enabled=false",
-		"--jars", absolute(t, "../../spark/connector/target/pegasus-spark.jar"), job)
+		"--jars", absolute(t, "../../spark/connector/target/pegasus-spark.jar"), example+"/compute_features.py", set)
 	submit.Dir, submit.Env = dir, append(os.Environ(), "SPARK_LOCAL_IP=127.0.0.1", "PYSPARK_PYTHON="+python, "PYSPARK_DRIVER_PYTHON="+python)
 	output(t, submit)
 	testenv.Must(t, sites.AwaitReady(ctx, 1))
@@ -71,13 +67,15 @@ func TestFeaturesFromSpark(t *testing.T) {
 		"--listen", addr, "--rows-listen", rowsAddr, "--tls-cert", certFile, "--tls-key", keyFile), addr)
 	read := func() {
 		testenv.Eventually(t, "read", func(ctx context.Context) error {
-			out, err := harness.Output(exec.CommandContext(ctx, python, "-c", here.Replace(recipe[1])))
-			if err == nil && string(out) != "[b'7', b'21', None]\n" {
+			reader := exec.CommandContext(ctx, python, example+"/read_features.py", "7")
+			reader.Env = append(os.Environ(), "FEATURES_URL=rediss://:"+url.QueryEscape(token)+"@"+addr+"?ssl_ca_certs="+caFile)
+			out, err := harness.Output(reader)
+			if err == nil && string(out) != "user 7: {'orders': 10, 'spent': 450}\n" {
 				t.Errorf("it printed %q", out)
 			}
 			return err
 		})
-		rows.want(t, "GET", "/row?hash_key=user:7&sort_key=spent", "", http.StatusOK, "21")
+		rows.want(t, "GET", "/row?hash_key=user:7&sort_key=spent", "", http.StatusOK, "450")
 	}
 	read()
 	sites.Clusters[0].Kill()

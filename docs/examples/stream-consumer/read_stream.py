@@ -14,6 +14,7 @@ import json
 import struct
 import sys
 import time
+from collections.abc import Iterator
 
 from confluent_kafka import Consumer, KafkaError, TopicPartition
 from crc32c import crc32c
@@ -34,7 +35,7 @@ class Gap(Exception):
     pass
 
 
-def checked(data, what):
+def checked(data: bytes, what: str) -> bytes:
     """Returns data without the CRC32C at its end."""
     body, (stored,) = data[:-4], struct.unpack(">I", data[-4:])
     if crc32c(body) != stored:
@@ -45,7 +46,7 @@ def checked(data, what):
 class Record:
     """One message: a place in the log, the place before it, and a mutation entry."""
 
-    def __init__(self, data):
+    def __init__(self, data: bytes) -> None:
         if len(data) < RECORD.size + 4 or data[0] != 0x9D:
             raise Unreadable("no stream record")
         header = checked(data[: RECORD.size + 4], "the header")
@@ -86,16 +87,16 @@ class Fragments:
 class Reader:
     """The rule of docs/formats/stream.md for one partition. It begins with the first record that it sees."""
 
-    def __init__(self):
-        self.last = None
-        self.timeline = None  # of the last record: its id, and the index at which it began
+    def __init__(self) -> None:
+        self.last: tuple[int, int, int, int] | None = None
+        self.timeline: tuple[int, ...] | None = None  # of the last record: its id, and the index at which it began
 
-    def takes(self, r, timelines):
+    def takes(self, r: Record, timelines: list[tuple[int, ...]]) -> bool:
         if self.last is not None:
             shared = min(r.at[2], self.last[2])
-            if self.timeline and r.at[:2] == self.last[:2] and shared >= max(self.timeline[1], r.prev[2]):
-                if [t for t in timelines if t[1] <= shared][-1:] != [self.timeline]:
-                    raise Gap(f"partition {r.partition}: record {r.at} is from another history than {self.last}: the source was rolled back")
+            comparable = self.timeline and r.at[:2] == self.last[:2] and shared >= max(self.timeline[1], r.prev[2])
+            if comparable and [t for t in timelines if t[1] <= shared][-1:] != [self.timeline]:
+                raise Gap(f"partition {r.partition}: record {r.at} is from another history than {self.last}: the source was rolled back")
             if r.at <= self.last:
                 return False
             new_epoch = r.at[1] != self.last[1] and r.kind != HAND_OVER_KIND
@@ -106,7 +107,7 @@ class Reader:
         return True
 
 
-def uvarint(data, at):
+def uvarint(data: bytes, at: int) -> tuple[int, int]:
     value = shift = 0
     while True:
         b = data[at]
@@ -117,7 +118,7 @@ def uvarint(data, at):
             return value, at
 
 
-def mutations(entry):
+def mutations(entry: bytes) -> Iterator[tuple[int, int, int, bytes, bytes]]:
     """Yields (op, expiry, timetag, key, value) of a mutation entry."""
     data = checked(entry, "the entry")
     magic, version, _, _, _, _, batches = ENTRY.unpack_from(data)
@@ -139,7 +140,7 @@ def mutations(entry):
             yield op, expiry, timetag, key, value
 
 
-def text(data):
+def text(data: bytes) -> str | dict[str, str]:
     """Bytes as text where they are text, else in base64."""
     try:
         return data.decode()
@@ -147,7 +148,7 @@ def text(data):
         return {"base64": base64.b64encode(data).decode()}
 
 
-def lines(r):
+def lines(r: Record) -> Iterator[dict[str, object]]:
     """The JSON objects of a record."""
     if r.kind in (HAND_OVER_KIND, CUT_KIND):  # they hold no row
         return
@@ -169,13 +170,13 @@ def lines(r):
         yield out
 
 
-def main():
-    args = argparse.ArgumentParser(description="Prints the writes of a table that is published to a Kafka topic.")
-    args.add_argument("--brokers", required=True, help="HOST:PORT,...")
-    args.add_argument("--topic", required=True)
-    args.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of librdkafka: security.protocol=SASL_SSL")
-    args.add_argument("--stop-when-idle", type=float, metavar="SECONDS", help="end when nothing has come for so long")
-    args = args.parse_args()
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Prints the writes of a table that is published to a Kafka topic.")
+    parser.add_argument("--brokers", required=True, help="HOST:PORT,...")
+    parser.add_argument("--topic", required=True)
+    parser.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="a setting of librdkafka: security.protocol=SASL_SSL")
+    parser.add_argument("--stop-when-idle", type=float, metavar="SECONDS", help="end when nothing has come for so long")
+    args = parser.parse_args()
     # No consumer group: the place is kept by position, here in memory only. A program that must not lose its place keeps the position
     # of each partition with what it makes of the records, and looks for it in the topic when it starts.
     settings = {"bootstrap.servers": args.brokers, "group.id": "unused", "enable.auto.commit": False, "enable.partition.eof": False}
