@@ -31,13 +31,13 @@ func TestEveryKeyIsClassified(t *testing.T) {
 }
 
 func TestComparedKeysAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/reference/links.md")
+	page, err := os.ReadFile("../../../docs/design/links.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, key := range slices.AppendSeq(slices.Clone(checkedApart), maps.Keys(Values(nil))) {
 		if !strings.Contains(string(page), "`"+key+"`") {
-			t.Errorf("docs/reference/links.md lacks %s", key)
+			t.Errorf("docs/design/links.md lacks %s", key)
 		}
 	}
 }
