@@ -22,8 +22,10 @@ const (
 
 // The states that only the publisher of a change feed has.
 const (
-	StateBackfilling = "backfilling" // running, and also publishing a snapshot or a bulk load
-	StateStopped     = "stopped"     // a part of its log or of its topic is lost
+	// Link state: A change feed runs, and also publishes a snapshot or a bulk load.
+	StateBackfilling = "backfilling"
+	// Link state: A change feed has stopped, because a part of its log or of its topic is lost.
+	StateStopped = "stopped"
 )
 
 // RowLog is a Log whose stored rows can be read. A replica.Group is one.

@@ -93,11 +93,13 @@ type PublisherOptions struct {
 // The states of a publisher.
 const (
 	StateRunning = "running"
-	StatePaused  = "paused"  // by an operator
-	StateWaiting = "waiting" // this replica is not the leader, or has not started the stream
+	StatePaused  = "paused" // by an operator
+	// Link state: A replica of the source is not the leader, or has not started the stream yet.
+	StateWaiting = "waiting"
+	// Link state: The source cannot publish its records, and retries.
 	StateFailing = "failing" // retrying; Status.Why has the error
 	StateGap     = "gap"     // running, but log was discarded: readers stop there and need a resync
-	// StateCatchingUp means that the publisher reads released entries from a log archive.
+	// Link state: The source publishes writes from its log archive, because its log has released them.
 	StateCatchingUp = "catching-up"
 )
 

@@ -20,6 +20,7 @@ import (
 )
 
 // Misconfigured is the state of a job that cannot run as its link says.
+// Link state: The target cannot run the link as it is configured.
 const Misconfigured State = "misconfigured"
 
 // ManagerOptions configure a Manager. Zero values take the default named behind the field; what has none is required.

@@ -15,29 +15,45 @@ type State string
 
 // The states. An applier leaves each of them by itself once its reason is gone.
 const (
-	Running  State = "running"
-	Starting State = "starting" // reads the target's positions, or searches the topic after a sync
-	Paused   State = "paused"   // by an operator
+	Running State = "running"
+	// Link state: A partition of the target is reading its stored position, or searching the topic after a sync.
+	Starting State = "starting"
+	// Link state: An operator has paused the link.
+	Paused State = "paused"
 
-	Unseeded   State = metaapi.LinkUnseeded // a target partition holds no position for the source: it waits for a seed
-	Gap        State = "gap"                // records are missing: it needs a seed
-	Recreated  State = "recreated"          // the topic, the stream or the source's table was made anew: it needs a seed
-	Regression State = "regression"         // the source's log went back and on in another way: it needs a seed
-	Unreadable State = "unreadable"         // a record cannot be read: an upgrade may help, else a seed
-	WrongShape State = "wrong-shape"        // the source's table has another partition count than the link says
-	NoTopic    State = "no-topic"
+	// Link state: A partition of the target has no position in the source's stream, and waits for its initial sync.
+	Unseeded State = metaapi.LinkUnseeded
+	// Link state: Records are missing, because the source or Kafka has discarded them.
+	Gap State = "gap"
+	// Link state: The topic, the stream or the source's table was recreated.
+	Recreated State = "recreated"
+	// Link state: The source's log was rolled back, and has continued with other writes.
+	Regression State = "regression"
+	// Link state: The target cannot read a record, which is damaged, foreign or in a newer format.
+	Unreadable State = "unreadable"
+	// Link state: The source's table has another number of partitions than the link says.
+	WrongShape State = "wrong-shape"
+	// Link state: The link's topic does not exist in Kafka.
+	NoTopic State = "no-topic"
 
-	Loading State = "loading" // a bulk load of the source is to be taken in here too, and has not been yet
-	// Splitting: a partition of this table has yet to split, or the source's has split off another one
-	// whose earlier writes come first.
+	// Link state: The source has run a bulk load, which the target has yet to repeat.
+	Loading State = "loading"
+	// Link state: The target has yet to split a partition, or is waiting for the writes from before a split of the
+	// source.
 	Splitting State = "splitting"
 
-	Silent            State = "silent" // nothing has come for silentAfter: the source is away, paused, or has lost the link
+	// Link state: No records arrive, because the source is down, is paused or has lost the link.
+	Silent State = "silent"
+	// Link state: The target cannot read from Kafka.
 	SourceUnreachable State = "source-unreachable"
-	TargetUnreachable State = "target-unreachable" // a target partition has no leader, or its node does not answer
-	TargetBusy        State = "target-busy"
-	NotLinked         State = "not-linked" // the table here does not keep tombstones yet
-	ClockSkew         State = "clock-skew" // the source's clock is too far ahead of this cluster's
+	// Link state: A partition of the target has no leader, or its node does not answer.
+	TargetUnreachable State = "target-unreachable"
+	// Link state: The target stores rows more slowly than they arrive.
+	TargetBusy State = "target-busy"
+	// Link state: The target's table has not learned of the link yet, and so keeps no tombstones.
+	NotLinked State = "not-linked"
+	// Link state: The source's clock is too far ahead of the target's.
+	ClockSkew State = "clock-skew"
 )
 
 // Errors of a Target that are told apart.

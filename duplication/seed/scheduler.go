@@ -476,6 +476,7 @@ func failureCode(err error) errcode.Code {
 const errorOutdated = 5 * time.Second
 
 // stateSeeding is the state of a partition that is being synced.
+// Link state: An initial sync or a resync is copying rows.
 const stateSeeding = "seeding"
 
 // Report adds the state of a partition's sync to its applier's report.

@@ -37,10 +37,19 @@ const (
 
 // Why a table refuses writes: the codes of those events, and of outages.
 const (
-	CodeDiskFull     = "disk-full"
-	CodeNoLeader     = "no-leader"
-	CodeDenied       = "denied"
-	CodeNodeDenies   = "node-denies"
+	// Finding: A node's disk is full. The finding is critical for a table that refuses writes because of that. Remedy:
+	// Free space on the disk, or enlarge it. Writes resume by themselves. Severity: degraded or critical.
+	CodeDiskFull = "disk-full"
+	// Finding: Partitions of a table have no leader, so their rows are unavailable. About a standby, the finding is a
+	// notice, and that standby cannot take over. Remedy: Start the dead nodes with their disks. If those disks are
+	// gone, see docs/runbooks/quorum-lost.md. Severity: notice or critical.
+	CodeNoLeader = "no-leader"
+	// Finding: A table setting denies reads or writes, or throttles them to 0. Remedy: If you no longer want that, run
+	// `pegasus table env unset TABLE NAME`. Severity: warning.
+	CodeDenied     = "denied"
+	CodeNodeDenies = "node-denies"
+	// Finding: A table is not open yet, because a restore or an import is filling it. Remedy: Wait for the job.
+	// Severity: warning.
 	CodeFilling      = "filling"
 	CodeLeaseLapsed  = "lease-lapsed"
 	CodeStartupFence = "startup-fence"

@@ -19,7 +19,9 @@ const (
 
 // The codes of findings that several judges share.
 const (
-	CodePair           = "pair"            // the two clusters of a pair are not in step
+	// Finding: The two clusters of a pair are not in step: a change is pending or has failed, or a failover would leave
+	// out a table. Remedy: Run `pegasus site status`, which lists the tables and changes. Severity: warning or at-risk.
+	CodePair           = "pair"
 	CodeArchiveStopped = "archive-stopped" // the log of a table does not reach its archive
 	CodeNotRestorable  = "not-restorable"  // a folder cannot restore the latest writes of a table
 )

@@ -25,10 +25,11 @@ const (
 
 // States of a LinkSide that do not come from a feature.
 const (
-	LinkRunning    = metaapi.LinkRunning
-	LinkPaused     = metaapi.LinkPaused
-	LinkUnreported = "unreported" // no node reports the partition
-	// LinkPeerDiverged is the state of a cluster that has lost rows while its standby is diverged.
+	LinkRunning = metaapi.LinkRunning
+	LinkPaused  = metaapi.LinkPaused
+	// Link state: No node reports on a partition.
+	LinkUnreported = "unreported"
+	// Link state: This cluster has lost rows, and the opposite direction of the link is `diverged`.
 	LinkPeerDiverged = "peer-diverged"
 	// StreamNoTable is the state of a stream that waits for the next table with its table's name.
 	StreamNoTable = "no table"

@@ -168,8 +168,8 @@ const (
 	LinkPaused  = "paused"
 	// LinkCatchingUp means that the partition is publishing entries that its log no longer retains.
 	LinkCatchingUp = "catching-up"
-	// LinkDiverged means that the target's source has lost history. The target waits for a
-	// Resolution.
+	// LinkDiverged makes the target wait for a Resolution.
+	// Link state: The source has lost writes that the target has. The link has stopped, and the target keeps its rows.
 	LinkDiverged = "diverged"
 	// LinkUnseeded means that the target applies nothing until an initial sync or resync has
 	// finished.

@@ -53,10 +53,10 @@ func TestAlertSparesTheExpectedStates(t *testing.T) {
 }
 
 func TestEveryCodeIsDocumented(t *testing.T) {
-	documented := captured(t, "docs/reference/links.md", "`([a-z-]+)`")
+	documented := captured(t, "docs/reference/findings.md", "`([a-z-]+)`")
 	for _, code := range slices.AppendSeq(captured(t, "internal/rules/linkverdict/finding.go", `\t\w+ += "([a-z-]+)"`), maps.Keys(States)) {
 		if !slices.Contains(documented, code) {
-			t.Errorf("docs/reference/links.md lacks %s", code)
+			t.Errorf("docs/reference/findings.md lacks %s", code)
 		}
 	}
 }

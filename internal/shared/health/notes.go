@@ -8,10 +8,21 @@ import (
 
 // The codes of the findings about stopping nodes.
 const (
-	codeNoQuorum   = "no-quorum"
-	codeOnlyCopy   = "only-copy"
+	// Finding: Without the nodes, a partition or the control plane would have no working majority. Remedy: Repair the
+	// other nodes first, or stop fewer nodes at once. Severity: at-risk.
+	codeNoQuorum = "no-quorum"
+	// Finding: A node may have the only copy of some writes. Remedy: Keep the node's disk, and follow the finding's
+	// message before you empty it. Severity: warning or at-risk.
+	codeOnlyCopy = "only-copy"
+	// Finding: The replicas that would remain have not been verified yet. Remedy: Repeat the command with `--wait`.
+	// Severity: warning or at-risk.
 	codeUnverified = "unverified"
+	// Finding: A node has not reported which replicas it has. Remedy: Repeat the command once the node has reported.
+	// Severity: warning or at-risk.
 	codeUnreported = "unreported"
+	// Finding: A node that is to leave for good is still a member of the control plane, has replicas, or can get new
+	// ones. Remedy: Run `pegasus cluster member remove NODE` for a member, and `pegasus node drain NODE --wait`.
+	// Severity: at-risk.
 	codeNotDrained = "not-drained"
 )
 

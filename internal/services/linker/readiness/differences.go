@@ -19,8 +19,33 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/takeover"
 )
 
-// Kinds of Difference.
-var Kinds = []string{"tables", "envs", "grants", "schedules", "archives", "feeds", "settings", "certificates"}
+// Kinds of Difference. The code of its finding is "standby-" and the kind.
+var Kinds = []string{
+	// Finding: A table of the writer has no link to the standby. Remedy: Add a link for the table, or pair the
+	// clusters. Severity: at-risk.
+	"tables",
+	// Finding: A table has other settings at the standby than at the writer. Remedy: Run the command that the finding
+	// prints. Severity: at-risk.
+	"envs",
+	// Finding: The writer and the standby differ in their grants or tokens. Remedy: Run the command that the finding
+	// prints. Severity: at-risk.
+	"grants",
+	// Finding: The standby lacks a backup schedule that the writer has. Remedy: Run the command that the finding
+	// prints. Severity: at-risk.
+	"schedules",
+	// Finding: The standby lacks a log archive that the writer has. Remedy: Run the command that the finding prints.
+	// Severity: at-risk.
+	"archives",
+	// Finding: Only the writer has a change feed of a table. Remedy: Give the standby a feed too. Severity: at-risk.
+	"feeds",
+	// Finding: The standby's nodes are configured differently from the writer's, in a key that matters after a
+	// takeover. Remedy: Configure the key alike at both clusters, and restart the nodes that you change. See
+	// docs/reference/links.md#settings-that-a-takeover-needs. Severity: warning or at-risk.
+	"settings",
+	// Finding: Nodes of the standby lack a client CA that an application uses at the writer. Remedy: Append that CA to
+	// the `tls.client_ca_file` of those nodes. Severity: at-risk.
+	"certificates",
+}
 
 // Difference is something that no link copies, and in which a writer and its standby differ.
 type Difference struct {

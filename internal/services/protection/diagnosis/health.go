@@ -14,6 +14,11 @@ import (
 	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
 
+// Finding: The job that saves the writes which a failover has left in Kafka is stuck, so those writes may expire
+// unsaved. Remedy: Correct the error that `pegasus job ls` shows, before the topic's retention ends. Severity:
+// warning.
+const codeBacklogUnsaved = "backlog-unsaved"
+
 // Health explains a survey, with the findings about the cluster's links, feeds and log archives. It asks
 // no other cluster. Only a critical finding changes the verdict, and a silent writer does not.
 func Health(ctx context.Context, survey *health.Survey, c admin.Observed) admin.Health {
@@ -59,7 +64,7 @@ func HealthFor(ctx context.Context, survey *health.Survey, c admin.Observed, fla
 	restoring, _ := Restoring(ctx, c, jobs) // Explain has warned if the tables cannot be listed
 	found = append(found, restoring...)
 	for _, line := range stuckBacklogs(jobs) {
-		found = append(found, warning("backlog-unsaved", "", "link "+line))
+		found = append(found, warning(codeBacklogUnsaved, "", "link "+line))
 	}
 	return withStandbys(health.With(h, found...), here, standbys, pair)
 }

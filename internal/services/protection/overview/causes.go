@@ -12,15 +12,31 @@ import (
 
 // The codes of the findings that only a status has.
 const (
-	codeNodeLoss      = "node-loss"
+	// Finding: The loss of one node would lose writes, or would leave a partition or the control plane without a
+	// majority. Remedy: Keep three members of the control plane, and three working replicas of each partition.
+	// Severity: at-risk.
+	codeNodeLoss = "node-loss"
+	// Finding: A table may not survive the loss of one rack. Remedy: Spread the data nodes and the members of the
+	// control plane over at least three racks. Severity: at-risk.
+	codeRackLoss = "rack-loss"
+	// Finding: A table of a cluster over several sites may not survive the loss of one site. Remedy: See
+	// docs/guides/three-sites.md#check-that-a-table-survives. Severity: at-risk.
+	codeSiteLoss = "site-loss"
+	// Finding: Some tables have a usable backup, and others have none. Remedy: Create a schedule for all tables, with
+	// `--cluster`. See docs/guides/backup.md. Severity: warning.
+	codeNoBackup = "no-backup"
+	// Finding: A backup folder, or the backups of a table, need attention. Remedy: Run `pegasus backup status`, which
+	// has the details. Severity: warning.
 	codeBackupWarning = "backup-warning"
-	codeKafka         = "kafka"
+	// Finding: Links cannot publish to Kafka or read from it. This finding is shown as the common cause of theirs.
+	// Remedy: Start the brokers, or make them reachable from the nodes. Severity: blocked.
+	codeKafka = "kafka"
 )
 
 const kafkaSubject = "Kafka"
 
 // needVoters are the codes of findings that a faulty node explains.
-var needVoters = []string{codeNodeLoss, "rack-loss", "site-loss", admin.ProblemSites, admin.CodeNoLeader}
+var needVoters = []string{codeNodeLoss, codeRackLoss, codeSiteLoss, admin.ProblemSites, admin.CodeNoLeader}
 
 // needFlow are the codes of findings that follow once rows stop flowing to a linked cluster.
 var needFlow = []string{admin.CodePair, "silent", linkverdict.Lagging, linkverdict.NotAutomatic, "backlog-unsaved", "copy-unconfirmed", "recovery-point-missed"}

@@ -409,7 +409,7 @@ func (f *Facts) restore() Answer {
 	}
 	if len(without) > 0 {
 		a.worsen(Warning)
-		a.add(admin.Finding{Code: "no-backup", Severity: admin.SeverityWarning, What: "there is no usable backup of " + tables(without)})
+		a.add(admin.Finding{Code: codeNoBackup, Severity: admin.SeverityWarning, What: "there is no usable backup of " + tables(without)})
 	}
 	return a
 }
