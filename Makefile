@@ -342,5 +342,20 @@ services-down: ## stop them
 	@go run ./deploy/dev/services/cmd down
 
 .PHONY: docs
-docs: ## regenerate the reference pages
-	go test ./cmd/internal/cli ./internal/services/config ./internal/server/envs ./internal/server/metrics ./test/openapi -run Docs -update
+docs: ## regenerate the reference pages, and then build the manual as a site
+	go test ./cmd/internal/cli ./duplication/links ./internal/services/config ./internal/server/envs ./internal/server/metrics \
+		./test/openapi ./test/reference -run Docs -update
+	@$(MAKE) --no-print-directory site
+
+SITE_TOOLS := .cache/site-tools
+# More flags of `mkdocs build`, such as MKDOCS="--site-dir /tmp/manual".
+MKDOCS     ?=
+
+.PHONY: site
+site: $(SITE_TOOLS)/installed.txt ## only build that site: open site/index.html; needs Python
+	NO_MKDOCS_2_WARNING=1 $(SITE_TOOLS)/bin/python3 -B -m mkdocs build $(MKDOCS)
+
+$(SITE_TOOLS)/installed.txt: deploy/site/requirements.txt
+	python3 -m venv --clear $(SITE_TOOLS)
+	$(SITE_TOOLS)/bin/pip install --quiet --disable-pip-version-check --requirement $<
+	cp $< $@
