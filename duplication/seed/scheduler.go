@@ -491,6 +491,7 @@ func failureCode(err error) errcode.Code {
 const errorOutdated = 5 * time.Second
 
 // stateSyncing is the state of a partition that is being synced.
+// Link state: An initial sync or a resync is copying rows.
 const stateSyncing = "seeding"
 
 // Report adds the state of a partition's sync to its applier's report.

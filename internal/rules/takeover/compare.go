@@ -16,13 +16,23 @@ import (
 
 // The codes of findings.
 const (
+	// Finding: The standby could not take over, because it has an outage of its own. Remedy: Run `pegasus cluster
+	// health` at the standby, and repair it. Severity: blocked.
 	CodeStopped      = "standby-stopped"
 	CodeSettings     = "standby-settings"
 	CodeCertificates = "standby-certificates"
-	codeReplicas     = "standby-replicas"
-	codePartitions   = "standby-partitions"
-	codeMirrors      = "standby-mirrors"
-	codeUncompared   = "standby-uncompared"
+	// Finding: A table has fewer replicas at the standby than at the writer. Remedy: Run `pegasus table replicas` at
+	// the standby. Severity: warning.
+	codeReplicas = "standby-replicas"
+	// Finding: Only the writer has split a table, which makes a resync slower. Remedy: Run `pegasus table split` at
+	// the standby. Severity: warning.
+	codePartitions = "standby-partitions"
+	// Finding: The writer mirrors its backups, and the standby does not. Remedy: Run `pegasus backup mirror start` at
+	// the standby. Severity: warning.
+	codeMirrors = "standby-mirrors"
+	// Finding: The settings of the two clusters cannot be compared, because nodes do not report theirs. Remedy: Start
+	// those nodes, or upgrade them. Severity: warning.
+	codeUncompared = "standby-uncompared"
 )
 
 // Compare lists what a standby lacks. A finding is at-risk if applications would be refused there, or rows would be
