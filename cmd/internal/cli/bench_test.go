@@ -66,7 +66,7 @@ func TestBenchOnOneNode(t *testing.T) {
 	pegasus, _ := clitest.OnANode(t)
 	pegasus("bench mixed --dry-run -c 7", app.ExitOK, "would: run workload mixed on table bench: 7 clients")
 	pegasus("bench --table odd --partitions 3 --dry-run", app.ExitPrecondition, "want a power of two")
-	pegasus("bench --duration 200ms --warm-up 0s --partitions 2", app.ExitOK, "write")
+	pegasus("bench --duration 2s --warm-up 0s --partitions 2", app.ExitOK, "write") // on a busy machine, a write can take 500 ms
 	pegasus("bench --table odd --partitions 3", app.ExitPrecondition, "want a power of two")
 	pegasus("bench read --keys 10 --duration 1us --warm-up 0s", app.ExitOK, "") // only fills
 	pegasus("table create denied --partitions 2 --env replica.deny_client_request=reconfig*write", app.ExitOK, "")
