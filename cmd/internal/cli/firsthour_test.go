@@ -88,8 +88,8 @@ func TestGuideAndInitAgreeOnTheDataDirectory(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "secure")
 	mustSay(t, "security init "+out+" --install-dir /etc/pegasus", app.ExitOK, "")
 	dir := dataDir(out + "/node1/node.yaml")
-	if guide := dataDir("../../../docs/guides/deploy.md"); guide != dir {
-		t.Errorf("the guide has %s, and security init writes %s", guide, dir)
+	if guide := testenv.ReadFile(t, "../../../docs/guides/deploy.md"); !strings.Contains(guide, "`"+dir+"`") {
+		t.Errorf("the guide does not name %s, which security init writes", dir)
 	}
 	for file, want := range map[string]string{
 		"systemd/pegasus.service": "StateDirectory=" + strings.TrimPrefix(dir, "/var/lib/") + "\n",
