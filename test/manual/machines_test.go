@@ -40,9 +40,13 @@ from=$(path ${@: -2:1}) to=$(path ${@: -1})
 if [[ $from == */ ]]; then mkdir -p $to && cp -a $from. $to; else cp -a $from $to; fi
 `
 
-// followPath deploys two secured clusters of three nodes, and does all else that the pages say, as a reader would.
-func followPath(t *testing.T, binary string) {
-	s := newSandbox(t, binary)
+// TestPath deploys two secured clusters of three nodes, and does all else that the pages say, as a reader would.
+// The pages show statuses without a finding, which an overloaded machine would not give.
+//
+//suite:alone
+func TestPath(t *testing.T) {
+	s := newSandbox(t, binaryToTest(t))
+	s.replace["--partitions 16"] = "--partitions 4" // all six nodes share this machine
 	delete(s.replace, "/etc/pegasus")
 	for site := 1; site <= 3; site++ {
 		s.replace[fmt.Sprintf("10.%d.0.", site)] = fmt.Sprintf("127.0.%d.", site)

@@ -321,14 +321,17 @@ func paired(s *sandbox) {
 	s.sh("pegasus context set paris --meta 10.1.0.1:34601", "pegasus context set rome --meta 10.2.0.1:34601", "pegasus site pair paris rome --yes")
 }
 
-func TestCommands(t *testing.T) {
-	binary := *prebuilt
-	if binary == "" {
-		var err error
-		if binary, err = harness.Build(t.Context(), t.TempDir()); err != nil {
-			t.Fatal(err)
-		}
+func binaryToTest(t *testing.T) string {
+	if *prebuilt != "" {
+		return *prebuilt
 	}
+	binary, err := harness.Build(t.Context(), t.TempDir())
+	testenv.Must(t, err)
+	return binary
+}
+
+func TestCommands(t *testing.T) {
+	binary := binaryToTest(t)
 	manual := files(t, `^docs/(getting-started|security|guides/.*|runbooks/.*|reference/(links|backups))\.md$`)
 	maps.DeleteFunc(manual, func(page, text string) bool {
 		return slices.Contains(onMachines, page) || !strings.Contains(text, "```sh\n")
@@ -336,10 +339,6 @@ func TestCommands(t *testing.T) {
 	var pages errgroup.Group
 	pages.SetLimit(5) // pages mostly wait, so more of them run at once than t.Parallel would allow
 	ran, skipped := 0, 0
-	pages.Go(func() error {
-		t.Run("path", func(t *testing.T) { followPath(t, binary) })
-		return nil
-	})
 	// The runbooks take longest, and sort last.
 	for _, page := range slices.Backward(slices.Sorted(maps.Keys(manual))) {
 		steps, n, err := script.Parse(strings.ReplaceAll(manual[page], "prints "+documentedVersion, "prints "+oldVersion))
