@@ -196,11 +196,25 @@ func (t *Table) ApplyPeerState(name string, peer PeerState, askedAt time.Time) {
 	}
 	t.applyThirdFailovers(t.Named(name), peer.Link)
 	t.reconcile(t.Named(name), peer.Link)
-	if k := t.Named(name); k.PeerFacts == nil || !sameFacts(k.PeerFacts, &peer.Link.PeerFacts) {
-		t.edit(name, "hear", "the other links of cluster "+k.Remote).PeerFacts = &peer.Link.PeerFacts
-	}
+	t.applyPeerFacts(t.Named(name), peer.Link.PeerFacts, askedAt)
 	if fresh { // this may move the token, which an answer from before its last move must not do
 		t.endExemption(t.Named(name), peer.Link)
+	}
+}
+
+// applyPeerFacts stores what the peer says about its other links, in an answer that was requested at askedAt.
+//
+// Just after a link of the table was applied, the peer's agreement to leave a failover to others (Defers) may be
+// outdated: an answer from before the change may still be on its way, and give the peer the right to fail over. A peer
+// waits less than answerLifetime for an answer, so no new agreement counts until then (R2).
+func (t *Table) applyPeerFacts(k *Link, facts admin.PeerFacts, askedAt time.Time) {
+	justApplied := func(other *Link) bool { return askedAt.Sub(time.Unix(other.ChangedUnix, 0)).Abs() < answerLifetime }
+	if len(facts.Defers) > 0 && t.any(justApplied) {
+		isNew := func(c admin.ClusterRef) bool { return k.PeerFacts == nil || !hasCluster(k.PeerFacts.Defers, c.ID) }
+		facts.Defers = slices.DeleteFunc(slices.Clone(facts.Defers), isNew)
+	}
+	if k.PeerFacts == nil || !sameFacts(k.PeerFacts, &facts) {
+		t.edit(k.Name, "hear", "the other links of cluster "+k.Remote).PeerFacts = &facts
 	}
 }
 

@@ -1,0 +1,60 @@
+package linkrole_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
+)
+
+// Cluster 2 is about to learn that it has no rival when cluster 3 gets a witness, and so goes first. What cluster 2
+// confirms until that answer arrives is outdated, and must not give cluster 3 the right to fail over as well (R2).
+func TestOutdatedConfirmationGivesNoRightToFailOver(t *testing.T) {
+	now := time.Unix(1000, 0)
+	clock := func() time.Time { return now }
+	writer, second, third := linkplane.New(1, clock), linkplane.New(2, clock), linkplane.New(3, clock)
+	link := func(name string, target *linkplane.Plane, witness *admin.LinkWitness) {
+		part := admin.LinkPart{Name: name, Stream: new(admin.LinkStream), Inbound: new(admin.LinkInbound), RoleMS: lease.Milliseconds(), Witness: witness}
+		part.Remote = linkplane.Name(target.ID)
+		testenv.Must(t, writer.Edit(linkrole.Edit{}, nil, part))
+		part.Remote, part.ReadOnly = "1", "a copy"
+		testenv.Must(t, target.Edit(linkrole.Edit{}, nil, part))
+	}
+	talk := func(target *linkplane.Plane, seconds int) {
+		for range seconds {
+			now = now.Add(time.Second)
+			writer.Ask(target)
+			target.Ask(writer)
+		}
+	}
+	mayFailOver := func(target *linkplane.Plane, name string) bool {
+		return target.Table().Trial().Fence(name, "lost", false) == nil
+	}
+	link("l12", second, nil)
+	link("l13", third, nil)
+	writer.Ask(third)
+	talk(second, 10) // cluster 2 has a rival, which has confirmed nothing yet
+	talk(third, 3)
+	if mayFailOver(second, "l12") || mayFailOver(third, "l13") {
+		t.Fatal("a target may fail over before it has heard of the other's confirmation")
+	}
+
+	asked, delayed := now, writer.Answer("l12")
+	link("l13", third, &admin.LinkWitness{ID: "w"})
+	now = now.Add(time.Second)
+	writer.Ask(second)
+	second.Hear("l12", delayed, asked)
+	talk(third, 10) // cluster 2 is cut off
+	if !mayFailOver(second, "l12") || mayFailOver(third, "l13") {
+		t.Errorf("cluster 2 may fail over: %t, and cluster 3: %t; want only cluster 2", mayFailOver(second, "l12"), mayFailOver(third, "l13"))
+	}
+
+	talk(second, 3)
+	talk(third, 3)
+	if mayFailOver(second, "l12") || !mayFailOver(third, "l13") {
+		t.Errorf("cluster 2 may fail over: %t, and cluster 3: %t; want only cluster 3", mayFailOver(second, "l12"), mayFailOver(third, "l13"))
+	}
+}
