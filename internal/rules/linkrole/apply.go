@@ -110,8 +110,8 @@ func (t *Table) applyFence(old, k *Link, e Edit) {
 	}
 }
 
-// forgetFailoverOrder forgets which targets have agreed to leave a failover to others, because a new fence may
-// change their order (R2).
+// forgetFailoverOrder forgets which targets have agreed to leave a failover to others (R2). Any change of a link's lease
+// terms calls for that, because the target with a witness goes first (failsOverBefore).
 func (t *Table) forgetFailoverOrder() {
 	for _, k := range t.Links {
 		// Defers lists the clusters to which the peer of k has agreed to leave a failover.

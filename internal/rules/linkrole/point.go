@@ -15,7 +15,7 @@ import (
 //	the fence is lifted                     LastStepEnded   steps continue, after a resync
 //	the file changes the link's source      any             no Point
 
-// ConsistentPoint is the progress of a target in consistent mode.
+// ConsistentPoint is the progress of a target in consistent mode. A step is the table's advance from one cut to the next.
 type ConsistentPoint struct {
 	// Point is the cut that the table is advancing to, or has last reached; nil before the first.
 	Point *metaapi.LinkPoint `json:"point,omitempty"`

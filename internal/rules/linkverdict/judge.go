@@ -204,6 +204,7 @@ func (d *Direction) Reversed() bool {
 	if !d.Target.Known { // the source may have heard of the failover
 		return !d.twoWay() && d.Source.NeedsFailback()
 	}
+	// PeerIsLost also holds if the target has got the writes from a third cluster that had failed over.
 	return !d.twoWay() && d.Target.PeerIsLost() && d.Target.Writable()
 }
 

@@ -76,7 +76,8 @@ func (m *Member) hasTable() bool { return m.ID != 0 }
 // inCatalog reports whether the owner's catalog has the table.
 func (m *Member) inCatalog() bool { return !m.DroppedByOwner && !m.UnknownToOwner }
 
-// Clone returns a copy that may be changed.
+// Clone returns a copy that may be changed. History, FormerMembers and the slices of PairPart stay shared, and may only
+// be replaced.
 func (s *State) Clone() *State {
 	c := *s
 	c.Members = slices.Clone(s.Members)

@@ -101,7 +101,7 @@ func (e *edit) putAll(q *ApplyRequest, request linkrole.Edit) error {
 			return err
 		}
 	}
-	e.forgetFailovers()
+	e.forgetFailoversOfReaddedLinks()
 	for i := range q.Feeds {
 		if slices.ContainsFunc(q.Feeds[:i], func(o admin.FeedPart) bool { return o.Name == q.Feeds[i].Name }) {
 			return invalid("feed %q is named twice", q.Feeds[i].Name)

@@ -30,7 +30,7 @@ func (tx *Tx) PutPairLink(q pairing.LinkOrder, table int32, by string) error {
 	if err := e.putLink(&Link{LinkPart: part}, request); err != nil {
 		return err
 	}
-	e.forgetFailovers()
+	e.forgetFailoversOfReaddedLinks()
 	if len(e.links) > maxLinks {
 		return fmt.Errorf("a cluster has at most %d links: exclude tables from the pair", maxLinks)
 	}

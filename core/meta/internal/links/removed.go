@@ -51,8 +51,8 @@ func (e *edit) openFailover(t *metaapi.Table, remote string) *admin.OpenFailover
 	return nil
 }
 
-// forgetFailovers drops the open failovers that new links have continued or ended.
-func (e *edit) forgetFailovers() {
+// forgetFailoversOfReaddedLinks drops the open failovers of removed links, which new links have continued or ended.
+func (e *edit) forgetFailoversOfReaddedLinks() {
 	for _, c := range e.changes {
 		if k := e.links[c.Name]; c.Kind == "link" && c.Action == "add" && admin.FailedOverLink(e.removedLinks(), k.TableID, k.Remote) != nil {
 			e.removed = slices.Clone(e.removedLinks())

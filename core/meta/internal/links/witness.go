@@ -49,7 +49,7 @@ func (ws *Witnesses) newCall(w *admin.LinkWitness) *WitnessCall {
 	return &WitnessCall{owner: ws, Witness: w, asked: ws.Now(), query: admin.WitnessQuery{Witness: w.ID, From: from}}
 }
 
-// calls returns the reports that are due, by witness.
+// calls returns the reports that are due, by witness. It marks each witness in asking, which the caller clears after the call.
 func (ws *Witnesses) calls() (list []*WitnessCall) {
 	for _, name := range sortedKeys(ws.Links) {
 		k := ws.Links[name]
