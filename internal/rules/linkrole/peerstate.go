@@ -196,26 +196,30 @@ func (t *Table) ApplyPeerState(name string, peer PeerState, askedAt time.Time) {
 	}
 	t.applyThirdFailovers(t.Named(name), peer.Link)
 	t.reconcile(t.Named(name), peer.Link)
-	t.applyPeerFacts(t.Named(name), peer.Link.PeerFacts, askedAt)
+	facts := peer.Link.PeerFacts
+	facts.Defers = reliableDefers(t.Links, name, facts.Defers, askedAt)
+	if k := t.Named(name); k.PeerFacts == nil || !sameFacts(k.PeerFacts, &facts) {
+		t.edit(name, "hear", "the other links of cluster "+k.Remote).PeerFacts = &facts
+	}
 	if fresh { // this may move the token, which an answer from before its last move must not do
 		t.endExemption(t.Named(name), peer.Link)
 	}
 }
 
-// applyPeerFacts stores what the peer says about its other links, in an answer that was requested at askedAt.
+// reliableDefers returns the clusters to which the peer of a link has reliably agreed to leave a failover, of those that it
+// has reported in an answer that was requested at askedAt.
 //
-// Just after a link of the table was applied, the peer's agreement to leave a failover to others (Defers) may be
-// outdated: an answer from before the change may still be on its way, and give the peer the right to fail over. A peer
-// waits less than answerLifetime for an answer, so no new agreement counts until then (R2).
-func (t *Table) applyPeerFacts(k *Link, facts admin.PeerFacts, askedAt time.Time) {
-	justApplied := func(other *Link) bool { return askedAt.Sub(time.Unix(other.ChangedUnix, 0)).Abs() < answerLifetime }
-	if len(facts.Defers) > 0 && t.any(justApplied) {
-		isNew := func(c admin.ClusterRef) bool { return k.PeerFacts == nil || !hasCluster(k.PeerFacts.Defers, c.ID) }
-		facts.Defers = slices.DeleteFunc(slices.Clone(facts.Defers), isNew)
+// Just after a link of the table was applied, a new agreement may be outdated: this cluster's answer from before the change
+// may still be on its way to the peer, and give it the right to fail over. A peer waits less than answerLifetime for an
+// answer, so until then only the stored agreements count (R2).
+func reliableDefers(links Links, name string, reported []admin.ClusterRef, askedAt time.Time) []admin.ClusterRef {
+	justApplied := func(k *Link) bool { return askedAt.Sub(time.Unix(k.ChangedUnix, 0)).Abs() < answerLifetime }
+	if !links.any(justApplied) {
+		return reported
 	}
-	if k.PeerFacts == nil || !sameFacts(k.PeerFacts, &facts) {
-		t.edit(k.Name, "hear", "the other links of cluster "+k.Remote).PeerFacts = &facts
-	}
+	stored := links.Named(name).PeerFacts
+	isNew := func(c admin.ClusterRef) bool { return stored == nil || !hasCluster(stored.Defers, c.ID) }
+	return slices.DeleteFunc(slices.Clone(reported), isNew)
 }
 
 // forgetCutGroup is for a link that the peer lacks. The other tables of its group must not wait for its cuts.
