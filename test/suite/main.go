@@ -17,8 +17,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/pegasuskv/pegasus/internal/basics/diskusage"
 )
 
@@ -106,12 +104,7 @@ func compile(stages []stage) error {
 func runStages(stages []stage, out io.Writer, command func(job) *exec.Cmd) error {
 	start, r := time.Now(), &report{out: out, jobs: len(jobsOf(stages))}
 	for _, s := range stages {
-		var jobs errgroup.Group
-		jobs.SetLimit(s.width)
-		for _, j := range s.jobs {
-			jobs.Go(func() error { r.add(runJob(j, command(j))); return nil })
-		}
-		_ = jobs.Wait() // the report has the failures
+		s.run(func(j job) { r.add(runJob(j, command(j))) })
 	}
 	return r.finish(time.Since(start))
 }

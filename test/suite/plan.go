@@ -3,6 +3,7 @@ package main
 import (
 	"runtime"
 	"slices"
+	"sync"
 )
 
 // mode is a way to compile tests, as a flag of go test.
@@ -21,17 +22,47 @@ type job struct {
 	tests []string
 }
 
-// stage runs its jobs in order, width of them at a time. Stages run one after the other.
+// stage runs its jobs, width of them at a time. Stages run one after the other.
 type stage struct {
 	width int
 	jobs  []job
 }
 
+// run calls do for each job. Half of the workers begin with the jobs that wait for processes, and half with the others.
+// Each such job starts many nodes, and too many of those starve each other until their elections fail.
+func (s stage) run(do func(job)) {
+	waiting, others := make(chan job, len(s.jobs)), make(chan job, len(s.jobs))
+	for _, j := range s.jobs {
+		if j.pkg.waits {
+			waiting <- j
+		} else {
+			others <- j
+		}
+	}
+	close(waiting)
+	close(others)
+	var workers sync.WaitGroup
+	for i := range s.width {
+		queues := []chan job{waiting, others}
+		if i%2 == 1 {
+			slices.Reverse(queues)
+		}
+		workers.Go(func() {
+			for _, queue := range queues {
+				for j := range queue {
+					do(j)
+				}
+			}
+		})
+	}
+	workers.Wait()
+}
+
 // crowded is how many tests that mostly wait run at once.
 var crowded = runtime.NumCPU() + 1
 
-// plan puts each test into one job. The tests that wait for processes start first, and then those of very
-// many steps, so that the processors are busy to the end. Release tests start large programs, such as
+// plan puts each test into one job. The tests that wait for processes and those of very
+// many steps start first, so that the processors are busy to the end. Release tests start large programs, such as
 // Spark and Kubernetes, and so get a narrower stage.
 func plan(packages []pkg) []stage {
 	var waiting, stepping, others, release, solitary []job

@@ -9,8 +9,10 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"unicode"
 
 	"github.com/pegasuskv/pegasus/internal/testenv"
@@ -98,6 +100,27 @@ func TestTestsChooseHowTheyRun(t *testing.T) {
 	if last := plan(packages)[2]; last.width != 1 || len(last.jobs) != 1 || last.jobs[0].pkg.dir != "./d" {
 		t.Errorf("the last stage is %v, want only ./d", last)
 	}
+}
+
+func TestJobsThatWaitShareAStageWithOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := stage{width: 4, jobs: append(slices.Repeat([]job{{pkg: pkg{waits: true}}}, 6), job{}, job{})}
+		started, proceed := make(chan bool, len(s.jobs)), make(chan struct{})
+		go s.run(func(j job) {
+			started <- j.pkg.waits
+			<-proceed
+		})
+		synctest.Wait()
+		first := map[bool]int{}
+		for len(started) > 0 {
+			first[<-started]++
+		}
+		close(proceed)
+		synctest.Wait()
+		if first[true] != 2 || first[false] != 2 || len(started) != 4 {
+			t.Errorf("%v jobs ran first, and %d later; want 2 of each kind, and 4", first, len(started))
+		}
+	})
 }
 
 func TestMisplacedDirectivesAreRefused(t *testing.T) {
