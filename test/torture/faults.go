@@ -267,8 +267,11 @@ func crashMove(ctx context.Context, r *run, rng *rand.Rand) string {
 	return did + "; " + said
 }
 
-// leadingMeta is the node whose control plane leads, nil when none is known.
+// leadingMeta is the node whose control plane leads, nil when none is known. It does not wait long for a leader: the
+// members may have died at a crash point, and only the caller starts them again.
 func (r *run) leadingMeta(ctx context.Context) *node {
+	ctx, cancel := context.WithTimeout(ctx, operatorTime)
+	defer cancel()
 	info, err := r.cluster.admin.Info(ctx)
 	if err != nil {
 		return nil
