@@ -174,7 +174,7 @@ func (s surveyed) Partitions(context.Context, string) ([]admin.Partition, error)
 
 func (s surveyed) at(addr string) *Process {
 	for _, n := range s.run.c.All() {
-		if n.ClientAddr() == addr {
+		if n.ClientAddr() == addr || n.metaAddr() == addr {
 			return n.Process
 		}
 	}
