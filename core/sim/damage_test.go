@@ -38,8 +38,9 @@ func TestDamage(t *testing.T) {
 		return failed < maxFailures
 	}))
 	t.Logf("%d seeds: %v", count, total.Faults)
+	hasEveryKind := count >= 100 || count >= 12 && *seedFlag == 1 // as the seeds of make test-all do
 	for _, what := range []string{"drain", "replace", "refused to stop", "split", "shrink", "rebuild-meta", "renamed log", "recovered", "repaired", "salvaged"} {
-		if count >= 100 && total.Faults[what] == 0 {
+		if hasEveryKind && total.Faults[what] == 0 {
 			t.Errorf("no seed had %q", what)
 		}
 	}
