@@ -247,7 +247,7 @@ site-drill: build ## lose sites ROUNDS times in each way, and time the pause: of
 	go run ./test/sitedrill -pegasus $(BIN) -sites $(SITES) -rounds $(ROUNDS) $(DRILL)
 
 .PHONY: mutants
-mutants: ## plant faults in a copy of the tree, and verify that the checkers catch them (MUTANTS="skip-the-sync")
+mutants: tools ## plant faults in a copy of the tree, and verify that the checkers catch them (MUTANTS="skip-the-sync")
 	go run ./test/mutants $(MUTANTS)
 
 .PHONY: bench-failover
