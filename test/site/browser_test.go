@@ -40,7 +40,9 @@ func testInBrowser(t *testing.T, dir string) {
 			p.do(chromedp.KeyEvent("rotate credentials"))
 			p.until(`document.querySelector('.md-search-result__link')?.href.includes('/security.html')`)
 			p.shoot("search")
-			p.do(chromedp.Click(chromedp.CSS(".md-search-result__item:first-child .md-search-result__link[href*='#']")))
+			// Each key replaces the results, so one script both recognizes the link and follows it.
+			p.until(`((link) => link?.hash === '#rotate-credentials' && (link.click(), true))(
+				document.querySelector(".md-search-result__item:first-child .md-search-result__link[href*='#']"))`)
 			p.until(`location.hash === '#rotate-credentials' && document.querySelector('article h1')?.innerText.startsWith('Security')`)
 
 			for _, page := range []string{ // an anchor only places the screenshot
