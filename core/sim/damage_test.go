@@ -22,9 +22,12 @@ import (
 
 var damageFlag = flag.Bool("sim.damage", false, "a worker runs the seeds of TestDamage")
 
+// coveringDamageSeeds is how many seeds, from 1 on, have every kind of operation between them.
+const coveringDamageSeeds = 12
+
 // As long as each row is intact on some replica, no row is lost, whatever the operator does by the runbooks.
 func TestDamage(t *testing.T) {
-	total, failed, count := report{Faults: map[string]int{}}, 0, cmp.Or(*seedsFlag, testenv.Count(2, testenv.Soak(12, 500)))
+	total, failed, count := report{Faults: map[string]int{}}, 0, cmp.Or(*seedsFlag, testenv.Count(2, testenv.Soak(coveringDamageSeeds, 500)))
 	if *traceFlag {
 		testenv.Must(t, runDamage(*seedFlag, t.Output()).Err)
 		return
@@ -38,7 +41,7 @@ func TestDamage(t *testing.T) {
 		return failed < maxFailures
 	}))
 	t.Logf("%d seeds: %v", count, total.Faults)
-	hasEveryKind := count >= 100 || count >= 12 && *seedFlag == 1 // as the seeds of make test-all do
+	hasEveryKind := count >= 100 || count >= coveringDamageSeeds && *seedFlag == 1
 	for _, what := range []string{"drain", "replace", "refused to stop", "split", "shrink", "rebuild-meta", "renamed log", "recovered", "repaired", "salvaged"} {
 		if hasEveryKind && total.Faults[what] == 0 {
 			t.Errorf("no seed had %q", what)
