@@ -173,6 +173,8 @@ type Outline struct {
 	// Damaged says that the refusal is due to damage in the folder.
 	Damaged bool   `json:"damaged,omitempty"`
 	Folder  string `json:"folder,omitempty"` // the folder's identity
+	// Cluster is the name of the cluster whose backups the folder has. Releases up to 0.4.0 omit it.
+	Cluster string `json:"cluster,omitempty"`
 
 	Backup      manifest.ID     `json:"backup,omitempty"` // the base
 	Source      string          `json:"source,omitempty"` // the table's name in the base
@@ -221,6 +223,7 @@ func (s *Spec) Outline(ctx context.Context, from *store.Store, known Known) *Out
 		LogBytes: plan.LogBytes, Objects: plan.Objects, Segments: len(plan.Segments), Keys: plan.Keys,
 		VerifiedUntil: plan.VerifiedUntil, LastVerified: plan.LastVerified, Warnings: plan.Warnings,
 	}
+	o.Cluster = from.Root().ClusterName
 	o.TableBytes = new(Spec).Bytes(t)
 	_, o.PartitionBytes = s.downloads(t)
 	if o.Partitions == 0 {

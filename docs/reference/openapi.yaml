@@ -5442,6 +5442,18 @@ components:
       - number
       - why
       type: object
+    OtherWriter:
+      description: "OtherWriter is a cluster that is the writer of a table, or that may have been. It limits what a backup folder restores: a folder has only the rows that its own cluster had at each time. The log archive of a cluster that was down has no gap, and yet lacks what its successor acknowledged meanwhile."
+      properties:
+        cluster:
+          type: string
+        until:
+          description: When this cluster last became the writer. It is absent while this cluster is not the writer. Earlier handovers are not stored, so either cluster may have been the writer before.
+          format: date-time
+          type: string
+      required:
+      - cluster
+      type: object
     Outage:
       description: Outage is something that clients cannot do now.
       properties:
@@ -5994,6 +6006,8 @@ components:
           type: string
         mirror:
           $ref: "#/components/schemas/Mirror"
+        other_writer:
+          $ref: "#/components/schemas/OtherWriter"
         since:
           description: There is no gap from this time on. Without a retention limit, only the last 35 days are checked.
           format: date-time
@@ -7359,6 +7373,8 @@ components:
         bytes:
           format: int64
           type: integer
+        cluster:
+          type: string
         damaged:
           type: boolean
         folder:

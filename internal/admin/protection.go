@@ -102,6 +102,8 @@ type Recoverable struct {
 	Since time.Time `json:"since,omitzero"`
 	// The other ranges that can be restored, oldest first.
 	Earlier []TimeRange `json:"earlier,omitempty"`
+	// Absent unless another cluster may have been the writer at one of those times.
+	OtherWriter *OtherWriter `json:"other_writer,omitempty"`
 	// The base and the log were read back up to here. Absent if the base has not been.
 	VerifiedUntil time.Time `json:"verified_until,omitzero"`
 	LastVerified  time.Time `json:"last_verified,omitzero"` // when any backup of the table last was

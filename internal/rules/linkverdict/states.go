@@ -34,7 +34,7 @@ type State struct {
 
 const (
 	applyAll   = "pegasus link apply -f FILE --all"
-	autoResync = "nothing: a resync starts by itself"
+	autoResync = "nothing to do: a resync starts by itself"
 	// Correcting the clock is not enough: the timestamps that it has given stay ahead.
 	acceptClock = "synchronize the clocks of both clusters, then: pegasus link accept-clock {link} {target}"
 )
@@ -46,11 +46,11 @@ var States = map[string]State{
 	"unreported": {Blocked, Unclear, Unknown, false, stageLog, "wait for a node that has just started, and start those that cluster health shows as down"},
 
 	// Of a publisher.
-	"waiting": {Blocked, Unclear, Unknown, true, stageLog, "nothing: this state passes by itself, as after a change of the leader"},
+	"waiting": {Blocked, Unclear, Unknown, true, stageLog, "nothing to do: this state passes by itself, as after a change of the leader"},
 	"failing": {Blocked, Unclear, Unknown, false, stageBroker, "make the Kafka brokers reachable from the source's nodes, or correct the topic, " +
 		"depending on the error: pegasus link status {link} {source}"},
 	"catching-up": {Blocked, Unclear, Unknown, true, stageLog, "nothing while the lag falls. Otherwise check the log archive: pegasus backup status {source}"},
-	"backfilling": {Blocked, Unclear, Unknown, true, stageLog, "nothing: the feed is publishing a snapshot or a bulk load"},
+	"backfilling": {Blocked, Unclear, Unknown, true, stageLog, "nothing to do: the feed is publishing a snapshot or a bulk load"},
 	"stopped":     {Blocked, Unclear, Unknown, false, stageLog, "restart the feed with a snapshot"}, // see RestartCommand
 
 	// Of a target that cannot read.
@@ -68,20 +68,20 @@ var States = map[string]State{
 	"regression":    {Blocked, Incomplete, No, false, stageSeed, autoResync},
 	"recreated":     {Blocked, Incomplete, No, false, stageSeed, autoResync},
 	"gap":           {Blocked, Intact, No, false, stageSeed, autoResync + ". If this recurs, raise retain_bytes, retain_time or the topic's retention"},
-	"seeding":       {Blocked, Incomplete, No, true, stageSeed, "nothing: rows are being copied, within export.bytes_per_second of the source's nodes"},
+	"seeding":       {Blocked, Incomplete, No, true, stageSeed, "nothing to do: rows are being copied, within export.bytes_per_second of the source's nodes"},
 	"diverged":      {Blocked, Incomplete, No, false, stageSeed, "keep or discard the rows that the source has lost"}, // see DivergedChoices
 	"peer-diverged": {Blocked, Incomplete, No, false, stageSeed, "resolve the opposite direction of the link"},
-	"loading": {Blocked, Unclear, No, true, stageLoad, "nothing: the target repeats a bulk load, within load.bytes_per_second. " +
+	"loading": {Blocked, Unclear, No, true, stageLoad, "nothing to do: the target repeats a bulk load, within load.bytes_per_second. " +
 		"Follow it with pegasus job ls {target}"},
 
 	// Of a target that cannot store.
-	"starting":   {Blocked, Unclear, No, true, stageApply, "nothing: the partition is reading its stored position"},
-	"not-linked": {Blocked, Incomplete, No, false, stageApply, "nothing: the table's partitions learn of the link within seconds"},
+	"starting":   {Blocked, Unclear, No, true, stageApply, "nothing to do: the partition is reading its stored position"},
+	"not-linked": {Blocked, Incomplete, No, false, stageApply, "nothing to do: the table's partitions learn of the link within seconds"},
 	"target-busy": {Blocked, Intact, Partly, false, stageApply, "the target's nodes do not keep up: check their disks, CPU and limits.link_bytes_per_second, " +
 		"beginning with pegasus cluster health {target}"},
 	"target-unreachable": {Blocked, Unclear, No, false, stageApply, "see which nodes of the target are down or out of disk space: pegasus cluster health {target}"},
 	"clock-skew":         {Blocked, Intact, No, false, stageApply, acceptClock},
-	"splitting": {Blocked, Intact, Partly, false, stageApply, "nothing: the link continues once the target has split, or has applied the writes " +
+	"splitting": {Blocked, Intact, Partly, false, stageApply, "nothing to do: the link continues once the target has split, or has applied the writes " +
 		"from before the source's split. Follow a split at the target with: pegasus job ls {target}"},
 }
 
@@ -146,7 +146,7 @@ var syncFixes = map[errcode.Code]string{
 		"old files out of removed/ and lost/ in its data directory. The resync is retried automatically",
 	errcode.ExistingRows: "set on_existing in the links file as the error describes, then: " + applyAll,
 	errcode.LinkOutdated: applyAll,
-	errcode.Splitting:    "nothing: the resync starts again once the table's partitions have split",
+	errcode.Splitting:    "nothing to do: the resync starts again once the table's partitions have split",
 	errcode.Other:        "fix the reported error; the target's nodes must be able to reach the source's. The resync is retried automatically",
 }
 

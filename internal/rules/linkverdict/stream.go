@@ -106,7 +106,7 @@ func (d *Direction) stateFinding(end *End, side *admin.LinkSide, state string) F
 		}
 		f.Summary += ": " + f.Fix
 	} else if state == admin.LinkPaused && end.TableRole != nil { // no operator has paused it, so a resume would change nothing
-		f.Fix = "nothing: the link continues within seconds of a resume, or of its cluster's start"
+		f.Fix = "nothing to do: the link continues within seconds of a resume, or of its cluster's start"
 		f.Summary += seeLinkStatus
 	} else if state == StateSilent && d.paired() {
 		f.Summary += ": " + firstLine(f.Fix)

@@ -2,12 +2,10 @@ package protection
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
-	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -24,6 +22,7 @@ const slack = time.Minute
 const startsWithin = 15 * time.Second
 
 func (v *verdict) judgeBackups(plans []plan) {
+	planned := false
 	for i := range v.facts.folders {
 		d := &v.facts.folders[i]
 		if d.mirror != nil && !v.facts.plansFor(d, v.table) {
@@ -32,6 +31,7 @@ func (v *verdict) judgeBackups(plans []plan) {
 		}
 		scheduled := v.judgeSchedules(d, plans)
 		archived := v.judgeArchive(d)
+		planned = planned || scheduled || archived
 		v.renewed = v.renewed || (scheduled || archived) && !d.Local
 		if d.State == admin.FolderOK {
 			v.countFolder(d, archived)
@@ -46,25 +46,30 @@ func (v *verdict) judgeBackups(plans []plan) {
 			v.Recoverable = append(v.Recoverable, v.facts.recoverableIn(d, v.TableID))
 		}
 	}
+	if !planned && v.renewed && len(v.Recoverable) > 0 { // without the link, conclude complains
+		r := &v.Recoverable[0]
+		r.Warnings = append(r.Warnings, "no schedule or log archive keeps its backups up to date, and a linked cluster does not "+
+			"protect against mistakes: see pegasus backup schedule set")
+	}
 	v.Verified = v.verified()
 	v.judgeRestoreTests()
+	v.noteOtherWriter()
 }
 
-// judgeRestoreTests reports a failed test that no successful one has followed.
-func (v *verdict) judgeRestoreTests() {
-	since := latest(v.Verified, v.table.Created).Unix()
-	for _, j := range v.facts.jobs {
-		if j.Kind != restore.RehearsalKind || j.Phase != "failed" || j.EndUnix < since {
-			continue
+// noteOtherWriter marks the folders whose restorable times include some at which another cluster may have been the writer.
+func (v *verdict) noteOtherWriter() {
+	var links []admin.Link
+	for _, d := range v.facts.flows {
+		links = append(links, d.Near.Link)
+	}
+	for i := range v.Recoverable {
+		r := &v.Recoverable[i]
+		oldest := cmp.Or(r.Since, r.Until)
+		if len(r.Earlier) > 0 {
+			oldest = r.Earlier[0].From
 		}
-		own := func(d folder) bool { return d.URL == rehearsedFolder(&j) && d.mayHold(v.table) }
-		if j.EndUnix < v.facts.others[v.Table].Unix() && !slices.ContainsFunc(v.facts.folders, own) {
-			continue // it was of another table with this name, which has passed since
-		}
-		if why := restore.FailureOf(j.Data, v.Table); why != "" {
-			v.complain(restoreTestFailed, v.facts.command("backup", "rehearse", "--tables", v.Table, "--from", rehearsedFolder(&j), "--wait"),
-				"its last restore test failed: %s (job %s); fix the cause, for example with a new backup, and repeat the test", why, j.ID)
-			return
+		if !oldest.IsZero() {
+			r.OtherWriter = admin.OtherWriterOf(links, v.Table, oldest)
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
-	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/retention"
 )
@@ -126,12 +125,6 @@ func (f *facts) backupPlans() (plans []plan) {
 func backupSpec(kind string, raw json.RawMessage) (spec create.Spec, is bool) {
 	is = kind == create.Kind && json.Unmarshal(raw, &spec) == nil
 	return spec, is
-}
-
-func rehearsedFolder(j *admin.Job) string {
-	var spec restore.RehearsalSpec
-	_ = json.Unmarshal(j.Spec, &spec) // as it was checked
-	return spec.From
 }
 
 // archiveFolder returns the folder of a stream, if it is a log archive.

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"sort"
-	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -99,26 +97,4 @@ func (v *verdict) scheduleCommand() string {
 	})
 	return v.facts.command("backup", "schedule", "set", name, "--cron", "0 3 * * *", "--keep", "7",
 		"--tables", v.Table, "--to", v.facts.originOf(v.Survivor.Where))
-}
-
-// verified returns the time of the table's last restore test. The control plane records tests by
-// name, so those of an earlier table with the name are ruled out here (R2).
-func (v *verdict) verified() time.Time {
-	at := v.facts.verified[v.Table]
-	if at.Before(v.table.Created) || v.Restorable == nil {
-		return time.Time{}
-	}
-	own, other := false, false
-	for _, d := range v.facts.folders {
-		entries := d.byName[v.Table]
-		end := at.Add(time.Second) // the time of the test is rounded down
-		tested := sort.Search(len(entries), func(i int) bool { return !entries[i].ID.Time().Before(end) })
-		if tested > 0 {
-			own, other = own || entries[tested-1].Table == v.TableID, other || entries[tested-1].Table != v.TableID
-		}
-	}
-	if other && !own {
-		return time.Time{}
-	}
-	return at.UTC()
 }

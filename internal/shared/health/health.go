@@ -212,7 +212,7 @@ func (s *Survey) judgeConfigs(h *report) {
 			"update it and send SIGHUP, or change the members with pegasus cluster member")
 	}
 	if h.Metas%2 == 0 && h.Metas > 0 {
-		h.warn(codeMembersEven, "", fmt.Sprintf("the control plane has %d voters, which tolerate no more failures than %d", h.Metas, h.Metas-1),
+		h.warn(codeMembersEven, "", fmt.Sprintf("the control plane has %d voters, and survives no more failures than it would with %d", h.Metas, h.Metas-1),
 			"add or remove one with pegasus cluster member")
 	}
 	if len(timeouts) > 1 {

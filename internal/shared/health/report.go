@@ -56,7 +56,7 @@ const (
 	// Finding: A node's `meta.members` names a node that is not in the control plane. Remedy: Run
 	// `pegasus cluster member add NODE`, or correct `meta.members`. Severity: degraded.
 	codeMemberMissing = "member-missing"
-	// Finding: The control plane has an even number of members, which tolerates no more failures than one member fewer.
+	// Finding: The control plane has an even number of members, and survives no more failures than with one member fewer.
 	// Remedy: Add or remove a member with `pegasus cluster member`. Severity: warning.
 	codeMembersEven = "members-even"
 	// Finding: The control plane has no leader, or cannot store changes. Clients that know their routes keep working,

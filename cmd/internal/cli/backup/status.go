@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -53,6 +54,7 @@ func (s *backupStatus) Table() render.Table {
 		return app.Stamp(at)
 	}
 	var notes strings.Builder
+	caveats := map[string][]string{} // the tables of each
 	for _, b := range s.Tables {
 		if len(b.Recoverable) == 0 {
 			t.Rows = append(t.Rows, []string{b.Table, "-", "no backup", "-", "-", "-"})
@@ -61,6 +63,10 @@ func (s *backupStatus) Table() render.Table {
 			t.Rows = append(t.Rows, []string{b.Table, r.Folder, r.State, stamp(r.Since), stamp(r.Until), stamp(r.VerifiedUntil)})
 			for _, earlier := range slices.Backward(r.Earlier) {
 				t.Rows = append(t.Rows, []string{b.Table, r.Folder, "earlier range", stamp(earlier.From), stamp(earlier.To), "-"})
+			}
+			if r.OtherWriter != nil {
+				text := r.OtherWriter.Caveat(app.Stamp)
+				caveats[text] = slices.Compact(append(caveats[text], b.Table))
 			}
 			for _, text := range r.Warnings {
 				fmt.Fprintf(&notes, "%s: warning: %s\n", b.Table, text)
@@ -75,6 +81,9 @@ func (s *backupStatus) Table() render.Table {
 	}
 	if len(s.Tables) > 0 && len(s.Folders) == 0 && notes.Len() == 0 && !s.OK {
 		fmt.Fprintln(&notes, "no table has a backup\n  next: pegasus backup schedule set nightly --cron \"0 2 * * *\" --cluster --archive --keep 14 --to URL")
+	}
+	for _, text := range slices.Sorted(maps.Keys(caveats)) {
+		fmt.Fprintf(&notes, "%s: %s\n", strings.Join(caveats[text], ", "), text)
 	}
 	for _, d := range s.Folders {
 		if d.State != admin.FolderOK {

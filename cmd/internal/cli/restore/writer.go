@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -11,28 +12,41 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-// warnOfOtherWriter adds a warning to the plan of a restore if another cluster may have been the table's writer at the
-// requested time. The log archive of a cluster that was down has no gap, but lacks what its successor accepted meanwhile.
+// warnOfOtherWriter adds a warning to the plan of a restore unless the folder is known to be that of the cluster that
+// was the table's writer at the requested time. See admin.OtherWriter.
 func warnOfOtherWriter(ctx context.Context, c app.Cluster, spec *restore.Spec, o *restore.Outline) {
-	if o.Refusal != "" || spec.AtMicros == 0 {
+	at := cmp.Or(spec.AtMicros, o.UntilMicros)
+	if o.Refusal != "" || at == 0 {
 		return
 	}
 	links, _ := c.Links(ctx) // the warning is advice, and must not prevent a restore
-	if other := otherWriter(links, o.Source, time.UnixMicro(int64(spec.AtMicros))); other != "" {
-		o.Warnings = append(o.Warnings, fmt.Sprintf("cluster %s may have been the writer of table %s at that time. A backup folder has only "+
-			"the rows that its own cluster had then, so check that this is the folder of the cluster that was the writer", other, o.Source))
+	if doubt := doubtAboutWriter(links, o.Source, o.Cluster, time.UnixMicro(int64(at))); doubt != "" {
+		o.Warnings = append(o.Warnings, doubt+". A backup folder has only the writes that had reached its own cluster, so restore "+
+			"from the folder of the cluster that was the writer. pegasus job ls at each cluster lists the switchovers and failovers")
 	}
 }
 
-// otherWriter returns the remote cluster of a link by which a table receives rows, unless this cluster has been the
-// table's writer ever since a time. It is "" if there is no such link.
-func otherWriter(links []admin.Link, table string, since time.Time) string {
-	i := slices.IndexFunc(links, func(k admin.Link) bool {
-		writesMoved := !k.TurnedAt.Before(since.Truncate(time.Second)) // TurnedAt has whole seconds
-		return k.Table == table && k.Inbound != nil && (k.SiteRole() != admin.RoleWriter || writesMoved)
-	})
-	if i < 0 {
+// doubtAboutWriter says why the cluster that has made a backup may not have been a table's writer at a time, or returns "".
+func doubtAboutWriter(links []admin.Link, table, backupOf string, at time.Time) string {
+	other := admin.OtherWriterOf(links, table, at)
+	i := slices.IndexFunc(links, func(k admin.Link) bool { return k.Table == table && k.Remote == backupOf })
+	switch {
+	case i < 0 && other == nil:
+		return ""
+	case i < 0:
+		return fmt.Sprintf("cluster %s may have been the writer of table %s at that time, and this is not its folder", other.Cluster, table)
+	case other == nil && links[i].Created.After(at):
+		return ""
+	case other == nil:
+		return fmt.Sprintf("this cluster was the writer of table %s at that time, and this is the folder of cluster %s", table, backupOf)
+	case isWriterSince(&links[i], at):
 		return ""
 	}
-	return links[i].Remote
+	return fmt.Sprintf("this is the folder of cluster %s, which is the right one only if %[1]s was the writer of table %s at that time", backupOf, table)
+}
+
+// isWriterSince reports whether the remote cluster of a link is known to have been the writer ever since a time.
+func isWriterSince(k *admin.Link, at time.Time) bool {
+	roles := k.Roles()
+	return roles.Role != admin.RoleWriter && !roles.ThirdSite && !roles.PeerThirdSite && k.TurnedAt.Before(at.Truncate(time.Second))
 }

@@ -18,30 +18,37 @@ type withLink struct {
 
 func (c withLink) Links(context.Context) ([]admin.Link, error) { return []admin.Link{c.link}, nil }
 
-func TestRestoreWarnsIfAnotherClusterMayHaveBeenTheWriter(t *testing.T) {
+func TestRestoreWarnsUnlessTheFolderIsThatOfTheWriter(t *testing.T) {
+	const wrong, standbys, unsure = "cluster rome may have been the writer", "this cluster was the writer", "only if rome was the writer"
 	at := time.Unix(1000, 5e8)
 	for name, c := range map[string]struct {
-		table string
-		role  admin.SiteRole
-		moved time.Time
-		warns bool
+		table       string
+		role        admin.TableRole
+		moved       int64
+		paris, rome string // the warning about each cluster's folder
 	}{
-		"always the writer":              {"users", admin.RoleWriter, time.Time{}, false},
-		"the writer since before":        {"users", admin.RoleWriter, time.Unix(999, 0), false},
-		"the writer since that second":   {"users", admin.RoleWriter, time.Unix(1000, 0), true},
-		"the writer again after a loss":  {"users", admin.RoleWriter, time.Unix(2000, 0), true},
-		"returned, and not failed back":  {"users", admin.RoleAwaitsFailback, time.Unix(2000, 0), true},
-		"a standby that was never moved": {"users", admin.RoleStandby, time.Time{}, true},
-		"the standby of another table":   {"orders", admin.RoleStandby, time.Time{}, false},
+		"always the writer":              {"users", admin.TableRole{Role: admin.RoleWriter}, 0, "", standbys},
+		"the writer since before":        {"users", admin.TableRole{Role: admin.RoleWriter}, 999, "", standbys},
+		"the writer since that second":   {"users", admin.TableRole{Role: admin.RoleWriter}, 1000, wrong, unsure},
+		"the writer again after a loss":  {"users", admin.TableRole{Role: admin.RoleWriter}, 2000, wrong, unsure},
+		"returned, and not failed back":  {"users", admin.TableRole{Role: admin.RoleAwaitsFailback}, 2000, wrong, unsure},
+		"redirecting since before":       {"users", admin.TableRole{Role: admin.RoleRedirecting}, 999, wrong, ""},
+		"a standby that was never moved": {"users", admin.TableRole{Role: admin.RoleStandby}, 0, wrong, ""},
+		"a standby among three sites":    {"users", admin.TableRole{Role: admin.RoleStandby, PeerThirdSite: true}, 0, wrong, unsure},
+		"the standby of another table":   {"orders", admin.TableRole{Role: admin.RoleStandby}, 0, "", ""},
 	} {
-		link := admin.Link{
-			LinkPart: admin.LinkPart{Table: c.table, Remote: "rome", Inbound: &admin.LinkInbound{}},
-			TurnedAt: c.moved, TableRole: &admin.TableRole{Role: c.role},
+		link := admin.Link{LinkPart: admin.LinkPart{Table: c.table, Remote: "rome", Inbound: &admin.LinkInbound{}}, TableRole: &c.role}
+		if c.moved != 0 {
+			link.TurnedAt = time.Unix(c.moved, 0)
 		}
-		o := &restore.Outline{Source: "users"}
-		warnOfOtherWriter(t.Context(), withLink{link: link}, &restore.Spec{AtMicros: uint64(at.UnixMicro())}, o)
-		if got := strings.Join(o.Warnings, "\n"); strings.Contains(got, "cluster rome may have been the writer") != c.warns {
-			t.Errorf("%s: got %q", name, got)
+		for folder, want := range map[string]string{"paris": c.paris, "": c.paris, "rome": c.rome} {
+			for _, spec := range []*restore.Spec{{AtMicros: uint64(at.UnixMicro())}, {Latest: true}} {
+				o := &restore.Outline{Source: "users", Cluster: folder, UntilMicros: uint64(at.UnixMicro())}
+				warnOfOtherWriter(t.Context(), withLink{link: link}, spec, o)
+				if got := strings.Join(o.Warnings, "\n"); !strings.Contains(got, want) || want == "" && got != "" {
+					t.Errorf("%s, from the folder of %q: got %q, want %q", name, folder, got, want)
+				}
+			}
 		}
 	}
 }

@@ -266,6 +266,8 @@ func (f *Facts) siteLoss() Answer {
 		a.Summary = "the copies of " + tables(unknown) + " cannot be checked"
 	case age > 0:
 		a.Summary = fmt.Sprintf("you would lose up to the last %s of writes", (age + time.Second - 1).Truncate(time.Second))
+	case a.Fails():
+		a.Summary = "you would lose nothing now, but a copy is at risk"
 	case a.Verdict != None:
 		a.Summary = "you would lose nothing"
 	}
@@ -349,6 +351,7 @@ func (f *Facts) restore() Answer {
 	}
 	var since, until []time.Time
 	var without []string
+	var otherWriter *admin.OtherWriter // the one that limits the times most
 	var warnings []admin.Finding
 	warn := func(subject, what string) {
 		warnings = append(warnings, admin.Finding{Code: codeBackupWarning, Severity: admin.SeverityWarning, Subject: subject, What: what})
@@ -369,6 +372,7 @@ func (f *Facts) restore() Answer {
 			if t.Restorable != nil && r.Folder == t.Restorable.Where && !r.Since.IsZero() {
 				since = append(since, r.Since)
 			}
+			otherWriter = laterWriter(otherWriter, r.OtherWriter)
 			for _, text := range r.Warnings {
 				warn(admin.TableSubject(t.Table), "table "+t.Table+": "+text)
 			}
@@ -407,9 +411,22 @@ func (f *Facts) restore() Answer {
 	} else {
 		a.Summary += ", each to " + f.Stamp(end) + " or later"
 	}
+	if a.Fails() {
+		a.Summary += ", but the backups need attention"
+	} else if otherWriter != nil {
+		a.Summary += "; " + otherWriter.Caveat(f.Stamp)
+	}
 	if len(without) > 0 {
 		a.worsen(Warning)
 		a.add(admin.Finding{Code: codeNoBackup, Severity: admin.SeverityWarning, What: "there is no usable backup of " + tables(without)})
+	}
+	return a
+}
+
+// laterWriter returns the one of two that has been the writer more recently. Either may be nil.
+func laterWriter(a, b *admin.OtherWriter) *admin.OtherWriter {
+	if a == nil || b != nil && !a.Until.IsZero() && (b.Until.IsZero() || b.Until.After(a.Until)) {
+		return b
 	}
 	return a
 }

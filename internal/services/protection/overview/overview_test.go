@@ -63,3 +63,16 @@ func TestNoAnswerIsBetterThanItsVerdict(t *testing.T) {
 		}
 	}
 }
+
+func TestRangeNamesTheLatestOtherWriter(t *testing.T) {
+	f := wellProtected()
+	first, second := &f.Protection.Tables[0].Recoverable[0], &f.Protection.Tables[1].Recoverable[0]
+	first.OtherWriter = &admin.OtherWriter{Cluster: "rome", Until: time.Unix(30, 0)}
+	second.OtherWriter = &admin.OtherWriter{Cluster: "rome", Until: time.Unix(20, 0)}
+	if a := f.restore(); a.Verdict != OK || !strings.Contains(a.Summary, "until 30, cluster rome may have been the writer") {
+		t.Errorf("after a failback: %+v", a)
+	}
+	if second.OtherWriter.Until = (time.Time{}); !strings.Contains(f.restore().Summary, "cluster rome is the writer") {
+		t.Errorf("at a standby: %+v", f.restore())
+	}
+}

@@ -1,0 +1,95 @@
+package protection
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/restore"
+	"github.com/pegasuskv/pegasus/internal/admin"
+)
+
+func TestFolderIsUnknownUntilItPassesARestoreTestItself(t *testing.T) {
+	const mirrorURL = "hdfs://far:8020/backups"
+	now := time.Now()
+	test := func(from, failure string, ago time.Duration, tables ...string) admin.Job {
+		spec, _ := json.Marshal(restore.RehearsalSpec{From: from, Tables: tables})
+		j := admin.Job{Kind: restore.RehearsalKind, Phase: "done", Spec: spec, EndUnix: now.Add(-ago).Unix()}
+		if failure != "" {
+			j.Phase, j.Data = "failed", []byte(`{"failed": ["table `+failure+`: digests differ"]}`)
+		}
+		return j
+	}
+	failed := test(remoteURL, "users", time.Minute)
+	for name, c := range map[string]struct {
+		jobs     []admin.Job // newest first
+		passed   bool        // after the failure
+		state    string
+		problems int
+	}{
+		"failed":                       {[]admin.Job{failed}, false, admin.RecoverableUnknown, 1},
+		"failed twice":                 {[]admin.Job{test(remoteURL, "users", 0), failed}, false, admin.RecoverableUnknown, 1},
+		"passed before":                {[]admin.Job{failed, test(remoteURL, "", time.Hour)}, false, admin.RecoverableUnknown, 1},
+		"its mirror passed":            {[]admin.Job{test(mirrorURL, "", 0), failed}, true, admin.RecoverableUnknown, 1},
+		"another table passed":         {[]admin.Job{test(mirrorURL, "", 0), test(remoteURL, "", 0, "orders"), failed}, true, admin.RecoverableUnknown, 1},
+		"passed":                       {[]admin.Job{test(remoteURL+"/", "", 0), failed}, true, admin.RecoverableOK, 0},
+		"passed, and another failed":   {[]admin.Job{test(remoteURL, "orders", 0), failed}, true, admin.RecoverableOK, 0},
+		"an unused folder failed":      {[]admin.Job{test(mirrorURL, "users", time.Minute)}, false, admin.RecoverableOK, 1},
+		"and then the used one passed": {[]admin.Job{test(remoteURL, "", 0), test(mirrorURL, "users", time.Minute)}, true, admin.RecoverableOK, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.scheduled()
+			w.jobs = c.jobs
+			if c.passed {
+				w.verified = map[string]time.Time{"users": now}
+			}
+			if got := w.ask(w.monitor()).Tables[0]; got.Recoverable[0].State != c.state || len(got.Problems) != c.problems {
+				t.Errorf("got %+v and %+v, want %s and %d problems", got.Recoverable, got.Problems, c.state, c.problems)
+			}
+		})
+	}
+}
+
+func TestLinkDoesNotHideThatBackupsHaveStopped(t *testing.T) {
+	w := newWorld(t)
+	w.link(admin.LinkRunning, 0)
+	w.scheduled()
+	warnings := func() string { return strings.Join(w.ask(w.monitor()).Tables[0].Recoverable[0].Warnings, "\n") }
+	if got := warnings(); got != "" {
+		t.Errorf("with a schedule: %s", got)
+	}
+	w.schedules = nil
+	if got := warnings(); !strings.Contains(got, "no schedule or log archive") {
+		t.Errorf("without one: %q", got)
+	}
+}
+
+func TestRangeSaysThatAnotherClusterMayHaveBeenTheWriter(t *testing.T) {
+	for name, c := range map[string]struct {
+		role  admin.SiteRole
+		moved time.Duration // from now, or 0 for never
+		want  string
+	}{
+		"always the writer":           {admin.RoleWriter, 0, ""},
+		"the writer before the range": {admin.RoleWriter, -time.Minute, ""},
+		"the writer again":            {admin.RoleWriter, time.Minute, "cluster rome may have been the writer"},
+		"a standby":                   {admin.RoleStandby, 0, "cluster rome is the writer"},
+		"not failed back":             {admin.RoleAwaitsFailback, -time.Minute, "cluster rome is the writer"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.scheduled()
+			w.receive(admin.LinkRunning)
+			w.links[0].TableRole = &admin.TableRole{Role: c.role}
+			if c.moved != 0 {
+				w.links[0].TurnedAt = time.Now().Add(c.moved)
+			}
+			got := w.ask(w.monitor()).Tables[0].Recoverable[0].OtherWriter
+			if (got == nil) != (c.want == "") || got != nil && !strings.Contains(got.Caveat(stamp), c.want) {
+				t.Errorf("got %+v, want %q", got, c.want)
+			}
+		})
+	}
+}
