@@ -32,7 +32,7 @@ func Witness(ctx context.Context, text string, dryRun bool, clusters ...*links.C
 	}
 	if slices.ContainsFunc(clusters, func(c *links.Cluster) bool { return c.Secured && c.NodeCA == "" }) {
 		return links.Witness{}, errors.New("the clusters are linked with credential files, and a witness knows clusters by their node_ca: " +
-			"first put that in place of token and tls, as docs/security.md#pair-secured-clusters describes")
+			"first put that in place of token and tls, as docs/security.md#link-secured-clusters describes")
 	}
 	if slices.ContainsFunc(clusters, func(c *links.Cluster) bool { return c.NodeCA == "" }) {
 		return plainWitness(ctx, text)
