@@ -28,6 +28,9 @@ const (
 	TopicDiverged  Code = "topic-diverged"
 )
 
+// NoLink is the code of a link peer's request for a link that the cluster does not have.
+const NoLink Code = "no-link"
+
 // Why a backup folder cannot be used.
 const (
 	PermissionDenied Code = "permission-denied"

@@ -22,6 +22,7 @@ var (
 		{"the folder belongs to another cluster", ForeignFolder},
 		{"no space is left, or a quota is reached", StorageFull},
 		{"no such bucket", NoBucket},
+		{"permission denied: this cluster has no link ", NoLink},
 		{"permission denied", PermissionDenied},
 		{"unsupported operation", Unsupported},
 		{" run pegasus link resync ", TopicReplaced},

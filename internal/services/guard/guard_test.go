@@ -277,3 +277,17 @@ func FuzzRules(f *testing.F) {
 		}
 	})
 }
+
+func TestOnlyALinkPeerHearsThatALinkIsMissing(t *testing.T) {
+	for want, grant := range map[string]access.Grant{
+		`"no-link"`:                {Role: access.LinkPeer, Cluster: "east"},
+		"lacks the role link-peer": {Role: access.Read, Table: "mine"},
+	} {
+		r, w := httptest.NewRequest("GET", "https://node/api/v1/links/dropped", nil), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+secret)
+		guarded(config.ModeEnforce, discard, grant).HTTP("meta", http.NotFoundHandler()).ServeHTTP(w, r)
+		if w.Code != http.StatusForbidden || !strings.Contains(w.Body.String(), want) {
+			t.Errorf("%s: %d %s", grant.Role, w.Code, w.Body)
+		}
+	}
+}

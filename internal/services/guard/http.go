@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
 	"github.com/pegasuskv/pegasus/internal/basics/audit"
+	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/serving"
 	"github.com/pegasuskv/pegasus/internal/services/config"
 )
@@ -158,7 +159,11 @@ func refuse(w http.ResponseWriter, r *http.Request, refusal error) {
 	if status == http.StatusForbidden && !errors.Is(refusal, ErrNotAllowed) { // a command may send several requests
 		text += fmt.Sprintf(" (the request was %s %.256s)", r.Method, r.URL.Path)
 	}
-	serving.JSON(w, status, admin.Failure{Error: text, Code: string(codeOf(refusal))})
+	failure := admin.Failure{Error: text, Code: string(codeOf(refusal))}
+	if errcode.Of(refusal) == errcode.NoLink {
+		failure.Cause = errcode.NoLink
+	}
+	serving.JSON(w, status, failure)
 }
 
 func answerWhoAmI(w http.ResponseWriter, q *request) {

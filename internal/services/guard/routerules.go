@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/basics/access"
+	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
@@ -130,8 +131,10 @@ func peerOfLink(q *request) error {
 		return nil
 	} else if known {
 		return lacks(q, fmt.Sprintf("%s for cluster %s", access.LinkPeer, k.Remote))
+	} else if !q.caller.has(access.LinkPeer) {
+		return lacks(q, string(access.LinkPeer))
 	}
-	return fmt.Errorf("permission denied: this cluster has no link %.64q: apply the link here too", name)
+	return errcode.Errorf(errcode.NoLink, "permission denied: this cluster has no link %.64q: apply the link here too", name)
 }
 
 func peerOfID(q *request) error {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/duplication/direct"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/pki"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 )
@@ -113,7 +114,8 @@ func refusalIn(err error, secured bool) error {
 		if e.Status == http.StatusUnauthorized && !secured {
 			return errors.New("it authenticates callers, and its entry in the links file lacks secured: true")
 		}
-		if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden {
+		// A peer can drop a link at any time, and then refuses requests for it whatever the credentials.
+		if e.Status == http.StatusUnauthorized || e.Status == http.StatusForbidden && e.ErrorCode() != errcode.NoLink {
 			return e
 		}
 	case *tls.CertificateVerificationError:
@@ -137,7 +139,7 @@ func refusalIn(err error, secured bool) error {
 	return nil
 }
 
-// accepted reports whether a request that was not refused got past the cluster's authorization.
+// accepted reports whether a request that was not refused got past the cluster's check of credentials.
 func accepted(err error) bool {
 	refused, ok := errors.AsType[*admin.RefusedError](err)
 	return err == nil || ok && refused.Status < http.StatusInternalServerError

@@ -1,6 +1,7 @@
 package linker
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -22,7 +23,8 @@ import (
 // linkedPeer is the control plane of another cluster, and what this one knows of it.
 type linkedPeer struct {
 	*httptest.Server
-	status   atomic.Int32 // of its responses; 0 = it drops connections
+	status   atomic.Int32                  // of its responses; 0 = it drops connections
+	failure  atomic.Pointer[admin.Failure] // their body
 	entry    links.Cluster
 	refusals Refusals
 }
@@ -41,7 +43,7 @@ func newLinkedPeer(t *testing.T, configure func(*tls.Config)) *linkedPeer {
 			panic(http.ErrAbortHandler)
 		}
 		w.WriteHeader(status)
-		_, _ = w.Write([]byte("{}"))
+		_ = json.NewEncoder(w).Encode(cmp.Or(p.failure.Load(), new(admin.Failure)))
 	}))
 	p.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelInfo)
 	own, theirs := issueFiles(t, ca), issueFiles(t, ca)
@@ -170,5 +172,20 @@ func TestPeerRefusalOutlastsAnOutage(t *testing.T) {
 	p.await(t, "401")
 	if found, changed := p.refusals.check(t.Context(), nil); len(found) > 0 || !changed {
 		t.Errorf("without links the reasons are %v, changed: %t", found, changed)
+	}
+}
+
+// A peer may drop a table, and its link, just before the check asks for that link.
+func TestMissingLinkIsNoRefusalOfCredentials(t *testing.T) {
+	p := newLinkedPeer(t, func(*tls.Config) {})
+	p.status.Store(http.StatusForbidden)
+	for _, missing := range []admin.Failure{
+		{Error: "reworded", Cause: "no-link"},
+		{Error: `permission denied: this cluster has no link "users": apply the link here too`}, // of an older release
+	} {
+		p.failure.Store(&admin.Failure{Error: "permission denied: east lacks the role link-peer"})
+		p.await(t, "lacks the role")
+		p.failure.Store(&missing)
+		p.await(t, "")
 	}
 }
