@@ -234,6 +234,18 @@ func TestFailoverLeavesOutUnprotectedTables(t *testing.T) {
 	l.Run("site failover --yes --link dropped", app.ExitPrecondition, "table recall")
 }
 
+func TestFailbackSaysWhatItWaitsFor(t *testing.T) {
+	l := inStep(pairable(t), "rome")
+	l.Paris.Paired.Owner = "paris"
+	l.Rome.LinkList = []admin.Link{{LinkPart: admin.LinkPart{Name: "t", Table: "t", Remote: "paris"}, Pair: "eu", GivenUp: "paris is lost"}}
+	l.Run("site failback --yes --context rome", app.ExitFailed, "waiting: cluster paris does not follow the catalog of rome yet")
+
+	l.Rome.Paired.Terms = "changed while paris was lost"
+	for _, at := range []string{"paris", "rome"} {
+		l.Run("site failback --yes --context "+at, app.ExitPrecondition, "different settings", "pegasus site pair rome paris")
+	}
+}
+
 func TestRevokingAllCoversWhatOnlyTheOtherSiteKnows(t *testing.T) {
 	l := inStep(pairable(t), "paris")
 	var got access.Change

@@ -21,7 +21,20 @@ const (
 	joinPolls    = 10 // for new tables, before a switchover
 	catalogPolls = 20 // for the catalog to follow the writes
 	followPolls  = 60 // for a cluster that has returned
+	noticePolls  = 2  // before a wait is announced, and between two announcements
 )
+
+// waitNotice returns a function that prints why the command waits, once the wait is noticeable, and
+// again when the reason changes.
+func (s *siteCmd) waitNotice() func(reason string) {
+	since, printed := time.Now(), ""
+	return func(reason string) {
+		if reason != "" && reason != printed && time.Since(since) >= noticePolls*s.a.Poll {
+			since, printed = time.Now(), reason
+			fmt.Fprintln(s.a.Stderr, "waiting:", strings.ReplaceAll(reason, "\n", "\n  "))
+		}
+	}
+}
 
 // briefly calls done until it holds, and reports whether that happened in time.
 func (s *siteCmd) briefly(ctx context.Context, polls time.Duration, done func() bool) bool {
@@ -86,7 +99,7 @@ func (s *siteCmd) inPair(ctx context.Context, action string, selected *selection
 	case action == handover.KindFailback:
 		err = s.awaitReturn(ctx)
 	case action == handover.KindSwitchover && s.Link == "":
-		s.briefly(ctx, joinPolls, func() bool { err = refreshPair(ctx, s.ends); return err != nil || len(s.joining()) == 0 })
+		err = s.awaitJoining(ctx)
 	}
 	if err != nil {
 		return err
@@ -102,6 +115,19 @@ func (s *siteCmd) inPair(ctx context.Context, action string, selected *selection
 	if err != nil && s.Link == "" && s.ends[0].pair != nil && s.tables().noun(s.Site.Links) == "table" {
 		return rewordedError{err, s.wording().reword}
 	}
+	return err
+}
+
+// awaitJoining gives new tables a short time to become protected.
+func (s *siteCmd) awaitJoining(ctx context.Context) (err error) {
+	notice := s.waitNotice()
+	s.briefly(ctx, joinPolls, func() bool {
+		if err = refreshPair(ctx, s.ends); err != nil || len(s.joining()) == 0 {
+			return true
+		}
+		notice("the copies of these links are not current yet: " + someNames(s.joining()))
+		return false
+	})
 	return err
 }
 
@@ -176,8 +202,11 @@ func (s *siteCmd) switchLatecomers(ctx context.Context) error {
 
 // awaitCatalog waits until the only writer of all tables accepts changes of the catalog.
 func (s *siteCmd) awaitCatalog(ctx context.Context) {
-	why := ""
+	why, notice := "", s.waitNotice()
 	if !s.briefly(ctx, catalogPolls, func() bool {
+		if why != "" {
+			notice("the catalog has not followed the writes yet")
+		}
 		if err := refreshPair(ctx, s.ends); err != nil {
 			why = err.Error()
 			return false
@@ -200,6 +229,7 @@ func (s *siteCmd) awaitCatalog(ctx context.Context) {
 // awaitReturn waits until a cluster that was lost follows the catalog, and has the links to fail back. It then lists the
 // changes that this has undone.
 func (s *siteCmd) awaitReturn(ctx context.Context) error {
+	notice := s.waitNotice()
 	err := s.a.Await(ctx, s.a.Poll/4, followPolls*s.a.Poll, func() (string, error) {
 		if err := refreshPair(ctx, s.ends); err != nil {
 			return "", err
@@ -207,9 +237,17 @@ func (s *siteCmd) awaitReturn(ctx context.Context) error {
 		for i, e := range s.ends {
 			if survivor := s.ends[1-i]; len(survivor.fenced()) > 0 && len(e.fenced()) == 0 { // of two failovers, the failback chooses one
 				s.unsent = e.pair.Unsent
-				if e.lagsBehind(survivor) != "" {
-					return strings.Join(append([]string{e.lagsBehind(survivor)}, e.pair.Troubles()...), "\n"), nil
+				lag := e.lagsBehind(survivor)
+				if lag == "" {
+					continue
 				}
+				if e.pair.Terms != survivor.pair.Terms { // e does not follow the catalog until an operator acts
+					return "", app.Preconditionf("cannot fail back: the clusters have different settings for the pair, so %s cannot follow the catalog of %s: "+
+						"run pegasus site pair %[2]s %[1]s, and then repeat the failback", e.pair.Site, survivor.pair.Site)
+				}
+				pending := strings.Join(append([]string{lag}, e.pair.Troubles()...), "\n")
+				notice(pending)
+				return pending, nil
 			}
 		}
 		return "", nil
