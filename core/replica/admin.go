@@ -12,6 +12,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
+	"github.com/pegasuskv/pegasus/core/load"
 )
 
 // ErrStaleOrder: the order was made for a configuration other than the applied one, or another
@@ -36,6 +37,7 @@ func (g *Group) Promote(member, confIndex uint64) error {
 }
 
 // RemoveMember proposes to remove a member. A leader does not remove itself: transfer the leadership first.
+// The error wraps load.ErrMissing while the leader may need the member's staged files.
 func (g *Group) RemoveMember(member, confIndex uint64) error {
 	return g.changeConf(confRemove, Member{Number: member}, confIndex)
 }
@@ -45,10 +47,19 @@ func (g *Group) RemoveMember(member, confIndex uint64) error {
 const promoteLag = 256
 
 func (g *Group) changeConf(kind confKind, m Member, confIndex uint64) error {
+	active, _ := g.ActiveLoad()
+	staged := g.loads.staging.complete(&active) // before mu is taken, because it reads the disk
 	defer g.host.wakeRaft(g)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if err := g.checkChange(kind, &m, confIndex); err != nil {
+	err := g.checkChange(kind, &m, confIndex)
+	if err == nil && kind == confRemove && errors.Is(staged, load.ErrMissing) {
+		answers := g.lease.promisedBy(m.Number) > g.host.opts.Lease() || g.rn.Status().Progress[m.Number].RecentActive
+		if g.conf.mayProvideFiles(m, answers) {
+			err = fmt.Errorf("the leader is still copying load %s: %w", active.ID, staged)
+		}
+	}
+	if err != nil {
 		return fmt.Errorf("%s member %d of %s: %w", kind, m.Number, g.id.Partition, err)
 	}
 	change := confChange{Kind: kind, Member: m, Term: g.soft.Load().term}
@@ -99,6 +110,13 @@ func (g *Group) checkChange(kind confKind, m *Member, confIndex uint64) error {
 		return g.quorumWithout(m.Number)
 	}
 	return nil
+}
+
+// mayProvideFiles reports whether a leader that lacks staged files must keep a member. A snapshot has no
+// staged files, so a move could delete their last copy (load.L2). A silent voter is not kept, or a
+// repair would wait for a lost node. The only other voter is always kept: its removal needs its answer anyway.
+func (c conf) mayProvideFiles(m Member, answers bool) bool {
+	return !m.Learner && (answers || len(c.state().GetVoters()) == 2)
 }
 
 // quorumWithout refuses to remove a member unless a majority of the remaining voters is active.

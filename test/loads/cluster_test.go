@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -51,6 +52,8 @@ type cluster struct {
 	id         uint8
 	linked     bool // the table publishes what its clients write, and keeps tombstones
 
+	noCopies atomic.Bool // staged files cannot be read over the network
+
 	mu       sync.Mutex // guards what follows, and what says whether machines run
 	far      intake.Far // the cluster that this one follows
 	machines map[keys.NodeID]*machine
@@ -76,14 +79,8 @@ func newCluster(t *testing.T, partitions int32, makers map[string]load.Maker) *c
 func startCluster(c *cluster, size int) *cluster {
 	t := c.t
 	c.machines = map[keys.NodeID]*machine{}
-	for i := range size {
-		m := &machine{c: c, id: keys.NodeID(i + 1), disk: vfs.NewStrictMem()}
-		must(t, m.disk.MkdirAll("node", 0o755))
-		root, err := m.disk.OpenDir("")
-		must(t, err)
-		must(t, errors.Join(root.Sync(), root.Close()))
-		c.machines[m.id] = m
-		m.start()
+	for range size {
+		c.addMachine()
 	}
 	t.Cleanup(func() {
 		for _, m := range c.machines {
@@ -92,6 +89,20 @@ func startCluster(c *cluster, size int) *cluster {
 	})
 	c.makeTable()
 	return c
+}
+
+// addMachine starts a node without replicas.
+func (c *cluster) addMachine() *machine {
+	m := &machine{c: c, id: keys.NodeID(len(c.machines) + 1), disk: vfs.NewStrictMem()}
+	must(c.t, m.disk.MkdirAll("node", 0o755))
+	root, err := m.disk.OpenDir("")
+	must(c.t, err)
+	must(c.t, errors.Join(root.Sync(), root.Close()))
+	c.mu.Lock()
+	c.machines[m.id] = m
+	c.mu.Unlock()
+	m.start()
+	return m
 }
 
 func (c *cluster) descriptor() []byte {
@@ -314,7 +325,7 @@ func (n network) CallBytes(ctx context.Context, addr, path string, body []byte) 
 		return nil, err
 	}
 	m := n.c.endpoint(id)
-	if m == nil {
+	if m == nil || path == load.PathRead && n.c.noCopies.Load() {
 		return nil, errors.New("unreachable")
 	}
 	answer := httptest.NewRecorder()
