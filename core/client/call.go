@@ -285,7 +285,8 @@ func timeoutMS(left time.Duration) int32 {
 func (t *Table) failed(q *request, f *failure, v verdict, why error) error {
 	e := &Error{
 		Op: q.op, Table: t.name, Partition: q.partition, Attempt: q.attempt,
-		Code: f.code, Hint: cmp.Or(pki.Remedy(f.cause), v.hint), Outcome: v.outcome, Unknown: q.unknown, Cause: f.cause,
+		Code: f.code, Hint: cmp.Or(f.redirectionHint(t.client), pki.Remedy(f.cause), v.hint),
+		Outcome: v.outcome, Unknown: q.unknown, Cause: f.cause,
 	}
 	if q.node != nil {
 		e.Addr = q.node.addr

@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/rpc"
@@ -144,6 +146,23 @@ func redirection(site *wire.TableSite) *wire.SitePeer {
 		}
 	}
 	return nil
+}
+
+// redirectionHint returns the remedy if a client of one cluster was redirected to another, which its
+// credentials do not fit. Otherwise it returns "".
+func (f *failure) redirectionHint(c *Client) string {
+	r := f.route
+	if len(c.opts.Sites) > 0 || r == nil || r.from == nil || r.from.metas != c.metas {
+		return ""
+	}
+	to := redirection(r.answer.Site)
+	_, untrusted := errors.AsType[x509.UnknownAuthorityError](f.cause)
+	if to == nil || !untrusted && f.code != Code(wire.ErrUnauthenticated) {
+		return ""
+	}
+	return fmt.Sprintf("cluster %s redirects the table to cluster %s at %s, which needs its own CA file and credentials: "+
+		"use a context of both clusters, from pegasus context set NAME --sites CONTEXT,CONTEXT; in the Go SDK, use Options.Sites",
+		r.answer.Site.Cluster, to.Cluster, strings.Join(to.Metas, ","))
 }
 
 // Location is where a table's requests go.

@@ -60,8 +60,7 @@ func handshakeHint(err error) string {
 		return ` (unless a clock is wrong, renew it: see "Rotate credentials" in docs/security.md)`
 	}
 	if _, bad := errors.AsType[*tls.CertificateVerificationError](err); bad {
-		return " (the CA file must be that of the node's cluster, which after a switchover is the other one, and its " +
-			"certificate must be current and name this address)"
+		return " (the CA file must be that of the node's cluster, and its certificate must be current and name this address)"
 	}
 	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		return ""

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -113,6 +114,23 @@ func (p *pair) checkNoDenials(since time.Time) {
 	}
 }
 
+// wantRedirectionBlamed checks the error of a context of east alone, whose credentials do not fit the writer west.
+func (p *pair) wantRedirectionBlamed(at string) {
+	p.t.Helper()
+	var out []byte
+	testenv.Eventually(p.t, "a rejected certificate", func(ctx context.Context) error {
+		out, _ = p.Command(ctx, strings.Fields("kv get t0 k s --timeout 500ms --context "+at)...).CombinedOutput()
+		if !bytes.Contains(out, []byte("x509")) {
+			return errors.New(string(out))
+		}
+		return nil
+	})
+	if text := string(out); !strings.Contains(text, "east redirects the table to cluster west") || !strings.Contains(text, "--sites") ||
+		strings.Contains(text, "Rotate credentials") {
+		p.t.Errorf("context %s: %s", at, text)
+	}
+}
+
 // The paths between the sites are tried after the rotation, when no connection from before is of use.
 func TestSecuredPairOutlivesItsCertificates(t *testing.T) {
 	testenv.Slow(t)
@@ -154,6 +172,9 @@ func TestSecuredPairOutlivesItsCertificates(t *testing.T) {
 	p.want("west", "job wait compare", 0)
 	p.want("east", "site switch --to west", 0)
 	testenv.Must(t, p.open(p.As(twosites.Application, east).SDK()).Set(t.Context(), []byte("redirected"), nil, nil))
+	p.wantRedirectionBlamed("east") // west refuses east's admin
+	p.want("east", "context set lone --meta "+p.Clusters[east].Metas()[0]+" --ca "+bundle+" --token-file "+p.TokenFile(twosites.Application), 0)
+	p.wantRedirectionBlamed("lone") // it lacks west's CA
 	p.await("east", "site status", 0)
 	p.want("west", "site unpair --yes", 0)
 	p.awaitRefusal(p.asNode(east, west))
