@@ -242,7 +242,7 @@ func TestFailbackSaysWhatItWaitsFor(t *testing.T) {
 
 	l.Rome.Paired.Terms = "changed while paris was lost"
 	for _, at := range []string{"paris", "rome"} {
-		l.Run("site failback --yes --context "+at, app.ExitPrecondition, "different settings", "pegasus site pair rome paris")
+		l.Run("site failback --yes --context "+at, app.ExitFailed, "different settings", "pegasus site pair rome paris")
 	}
 }
 

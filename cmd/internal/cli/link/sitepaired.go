@@ -242,7 +242,7 @@ func (s *siteCmd) awaitReturn(ctx context.Context) error {
 					continue
 				}
 				if e.pair.Terms != survivor.pair.Terms { // e does not follow the catalog until an operator acts
-					return "", app.Preconditionf("cannot fail back: the clusters have different settings for the pair, so %s cannot follow the catalog of %s: "+
+					return "", fmt.Errorf("cannot fail back: the clusters have different settings for the pair, so %s cannot follow the catalog of %s: "+
 						"run pegasus site pair %[2]s %[1]s, and then repeat the failback", e.pair.Site, survivor.pair.Site)
 				}
 				pending := strings.Join(append([]string{lag}, e.pair.Troubles()...), "\n")
