@@ -23,7 +23,8 @@
 //
 // (load.L2) Once all partitions are Sealed, only the loss of the table, or of all copies of a file, can stop
 // the load from finishing. Before that, cancelling it leaves no trace. A move of a replica loses no
-// file: the old replica stays a member until the leader has them all.
+// file: the old replica stays a member until the leader has them all, also those that only a log archive
+// still needs.
 //
 // (load.L3) A load id that was ingested is never ingested again.
 //

@@ -12,7 +12,6 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/pegasuskv/pegasus/core/hlc"
-	"github.com/pegasuskv/pegasus/core/load"
 )
 
 // ErrStaleOrder: the order was made for a configuration other than the applied one, or another
@@ -47,16 +46,15 @@ func (g *Group) RemoveMember(member, confIndex uint64) error {
 const promoteLag = 256
 
 func (g *Group) changeConf(kind confKind, m Member, confIndex uint64) error {
-	active, _ := g.ActiveLoad()
-	staged := g.loads.staging.complete(&active) // before mu is taken, because it reads the disk
+	copying := g.loads.stillCopying() // before mu is taken, because it reads the disk
 	defer g.host.wakeRaft(g)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	err := g.checkChange(kind, &m, confIndex)
-	if err == nil && kind == confRemove && errors.Is(staged, load.ErrMissing) {
+	if err == nil && kind == confRemove && copying != nil {
 		answers := g.lease.promisedBy(m.Number) > g.host.opts.Lease() || g.rn.Status().Progress[m.Number].RecentActive
 		if g.conf.mayProvideFiles(m, answers) {
-			err = fmt.Errorf("the leader is still copying load %s: %w", active.ID, staged)
+			err = copying
 		}
 	}
 	if err != nil {

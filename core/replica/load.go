@@ -395,8 +395,9 @@ func (a *applier) breakStreams(l *load.State) {
 
 // AwaitsFiles reports whether a log archive has yet to reach a load's ingest, and so still needs
 // its files. The wait is bounded: a stalled stream gets a gap once it exceeds its log retention.
-func (g *Group) AwaitsFiles(id string) bool {
-	p := g.meta.Load()
+func (g *Group) AwaitsFiles(id string) bool { return g.meta.Load().awaitsFiles(id) }
+
+func (p *metadata) awaitsFiles(id string) bool {
 	s, known := p.loads.get(id)
 	return known && s.Phase == load.Ingested && slices.ContainsFunc(p.streams, func(st stream.State) bool {
 		return p.standing(st.Name) && st.Progress.Scanned < s.Index

@@ -27,6 +27,7 @@ type loader struct {
 	touched touchedSet
 	ingest  ingestState
 	listed  atomic.Bool // the group is in Host.loading
+	gone    sync.Map    // has the ids of the loads that lack a file on every member
 
 	partition        keys.PartitionID
 	eng              *guardedEngine
@@ -47,6 +48,39 @@ func (l *loader) watch() {
 	if !l.closed() && (active || ingested || lacking) && l.listed.CompareAndSwap(false, true) {
 		l.list()
 	}
+}
+
+// NeededLoads returns the loads whose files every member should have: the active one, and those
+// that a log archive has yet to read. A snapshot has none of those files.
+func (g *Group) NeededLoads() []load.State { return g.loads.needed() }
+
+func (l *loader) needed() (all []load.State) {
+	p := l.meta.Load()
+	if s, active := p.loads.active(); active {
+		all = append(all, s)
+	}
+	for _, id := range p.loads.ingested {
+		if s, _ := p.loads.get(id); p.awaitsFiles(id) {
+			all = append(all, s)
+		}
+	}
+	return all
+}
+
+// NoteFilesGone records that no member has some file of a load, so that RemoveMember does not wait for it.
+func (g *Group) NoteFilesGone(id string) { g.loads.noteGone(id) }
+
+func (l *loader) noteGone(id string) { l.gone.Store(id, true) }
+
+// stillCopying returns an error that wraps load.ErrMissing if a needed load lacks a file that another member may have.
+func (l *loader) stillCopying() error {
+	for _, s := range l.needed() {
+		_, gone := l.gone.Load(s.ID)
+		if err := l.staging.complete(&s); !gone && errors.Is(err, load.ErrMissing) {
+			return fmt.Errorf("the leader is still copying load %s: %w", s.ID, err)
+		}
+	}
+	return nil
 }
 
 // outcome returns the callback of a proposed step, which compares it with the applied state.
@@ -179,6 +213,9 @@ func (l *loader) stage(id string, want *load.File, write func(path string) (load
 		return load.File{}, err
 	}
 	f, err := l.staging.put(id, want, write)
+	if err == nil {
+		l.gone.Delete(id) // the files may have been built again
+	}
 	if _, waits := l.ingest.lackingLoad(); err == nil && waits {
 		l.wakeApply()
 	}

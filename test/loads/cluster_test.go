@@ -51,6 +51,7 @@ type cluster struct {
 	makers     map[string]load.Maker
 	id         uint8
 	linked     bool // the table publishes what its clients write, and keeps tombstones
+	archived   bool // the table has a log archive that never reads anything
 
 	noCopies atomic.Bool // staged files cannot be read over the network
 
@@ -113,6 +114,9 @@ func (c *cluster) describe(status metaapi.TableStatus) []byte {
 	table := metaapi.Table{ID: tableID, Name: "users", Status: status, PartitionCount: c.partitions, ReplicaCount: int32(len(c.machines)), Linked: c.linked}
 	if c.linked {
 		table.Streams = []metaapi.Stream{{Name: "kafka/k/users", Generation: 1}}
+	}
+	if c.archived {
+		table.Streams = append(table.Streams, metaapi.Stream{Name: "archive/a", Generation: 1, Standing: true})
 	}
 	raw, err := json.Marshal(table)
 	must(c.t, err)

@@ -325,7 +325,7 @@ func (c *cluster) clean() {
 		for _, m := range c.machines {
 			for i := range c.partitions {
 				g := m.group(i)
-				names, _ := m.disk.List(filepath.Join("node/replicas", g.ID().String(), "loads"))
+				names, _ := m.disk.List(filepath.Join("node/replicas", fmt.Sprintf("%s.%d", g.ID().Partition, g.ID().Member), "loads"))
 				if s, active := g.ActiveLoad(); active || len(names) > 0 || g.TouchedBytes() > 0 {
 					_ = s
 					return false
