@@ -182,9 +182,8 @@ func (c *Coverage) readIndexes(ctx context.Context, s *store.Store, segments []s
 				damage[i] = fmt.Errorf("%s/%s: %w: %s", s, segment.name, ErrDamaged, foundEarlier)
 			} else if segment.index, err = c.indexes.of(ctx, s, segment.named); errors.Is(err, ErrDamaged) {
 				damage[i], err = err, nil
-				if c.detailed { // a reader may not write
-					_ = s.NoteFinding(ctx, store.Finding{File: segment.name, Part: segment.part(indexPart)}, damage[i].Error())
-				}
+				// A repair from another folder replaces only files with findings. A reader may not be allowed to write one.
+				_ = s.NoteFinding(ctx, store.Finding{File: segment.name, Part: segment.part(indexPart)}, damage[i].Error())
 			}
 			return err
 		})

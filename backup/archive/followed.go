@@ -235,6 +235,9 @@ func (t *followed) settle(ctx context.Context, batch []named, errs []error) erro
 				failed = cmp.Or(failed, errs[i])
 				break
 			}
+			if isDamage(unread) { // so that the origin's status shows it too; the origin may be read-only
+				_, _ = (&logVerifier{store: t.f.mirror.From, read: map[string]bool{}}).check(ctx, segment)
+			}
 			t.done[segment.name], t.skipped = true, fmt.Errorf("a segment is left out: %w", errs[i])
 		default:
 			failed = cmp.Or(failed, errs[i])

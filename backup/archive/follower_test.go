@@ -121,6 +121,18 @@ func TestDamageDoesNotReachAMirror(t *testing.T) {
 	m.wantRows("with a damaged origin", want)
 }
 
+func TestMirrorRecordsDamageAtItsOrigin(t *testing.T) {
+	m := newMirrored(t)
+	m.write(2)
+	m.origin.spoil(0)
+	if err := m.pass(); !errors.Is(err, ErrDamaged) {
+		t.Errorf("the damage is not reported: %v", err)
+	}
+	if plan := m.origin.plan(Query{At: Newest, Exact: true}); plan.Refusal == nil {
+		t.Errorf("the origin still offers the log up to %s", plan.Until)
+	}
+}
+
 func TestReplacedSegmentDoesNotReachAMirror(t *testing.T) {
 	m := newMirrored(t)
 	before := m.disk.snapshot()
@@ -133,6 +145,26 @@ func TestReplacedSegmentDoesNotReachAMirror(t *testing.T) {
 	m.restart()
 	must(t, m.pass())
 	m.wantRows("with a forged origin", want)
+}
+
+// A status reads the indexes incrementally, and prints the command that repeats the comparison.
+func TestMirrorRepairsAnIndexThatAStatusFoundDamaged(t *testing.T) {
+	m := newMirrored(t)
+	want := m.write(2)
+	must(t, m.pass())
+	name := m.mirror.segmentFiles()[0]
+	data, err := os.ReadFile(name)
+	must(t, err)
+	data[len(data)-30] ^= 1
+	must(t, os.WriteFile(name, data, 0o644))
+	status := &Planner{Incremental: true}
+	must(t, status.Refresh(t.Context(), m.mirror.store))
+	if plan, err := status.Plan(t.Context(), Query{Table: 1, At: Newest, Exact: true}); err != nil || plan.Refusal == nil {
+		t.Fatalf("the status does not notice the damage: %v", err)
+	}
+	m.follower.Recheck()
+	must(t, m.pass())
+	m.wantRows("repaired", want)
 }
 
 func TestMirrorIsRepairedFromItsOrigin(t *testing.T) {

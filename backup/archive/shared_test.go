@@ -695,6 +695,9 @@ func TestDamagedSharedFileReachesAMirrorInParts(t *testing.T) {
 		t.Errorf("the mirror says %v", err)
 	}
 	m.wantAll("copied", m.to, 1)
+	if found, err := m.store.Findings(t.Context(), Folder); len(found) != 1 {
+		t.Errorf("the origin has the findings %v, want one: %v", found, err)
+	}
 }
 
 func TestMirrorRepairsASharedFile(t *testing.T) {

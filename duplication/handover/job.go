@@ -152,7 +152,7 @@ func (j *Job) Run(ctx context.Context) error {
 		}
 	}
 	j.State.Step = stepDone
-	j.Journal.Progress(0, 0, "", j.subject()+" is complete")
+	j.Journal.Progress(0, 0, "", j.subject()+j.destination()+" is complete")
 	return j.Journal.Enter(ctx, stepDone, stepWithin, "complete", &j.State)
 }
 
@@ -176,6 +176,25 @@ func (j *Job) subject() string {
 		return j.Site.Action + " of " + units.Plural(len(j.Site.Links), "link")
 	}
 	return j.Kind + " of link " + j.Link
+}
+
+// destination names the cluster that the job has made the writer, so that the list of jobs shows who wrote when.
+func (j *Job) destination() string {
+	action := j.Kind
+	if j.Site != nil {
+		action = j.Site.Action
+	}
+	switch {
+	case action == KindFailover:
+		return " to " + j.Here.Name
+	case action != KindSwitchover:
+		return ""
+	case j.State.Switchover != nil:
+		return " to " + j.State.Switchover.To
+	case j.To != "":
+		return " to " + j.To
+	}
+	return ""
 }
 
 // run stores that a step begins, and then carries it out.

@@ -418,3 +418,23 @@ func TestJobOfAnUnknownKindIsNotComplete(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 }
+
+// telling is a journal that keeps the last text of a job.
+type telling struct {
+	journal
+	last string
+}
+
+func (j *telling) Progress(_, _ int64, _, why string) { j.last = why }
+
+func TestFinishedJobNamesTheNewWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for kind, p := range map[string]*pair{KindSwitchover: newPair(), KindFailover: sourceDown(t)} {
+			said := &telling{}
+			j := &Job{Kind: kind, Spec: Spec{Link: "k"}, Here: p.b.self, Network: p, Journal: said}
+			if err := j.Run(t.Context()); err != nil || said.last != kind+" of link k to b is complete" {
+				t.Errorf("%s: %q, %v", kind, said.last, err)
+			}
+		}
+	})
+}

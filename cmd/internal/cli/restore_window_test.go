@@ -669,3 +669,35 @@ func TestStatusWithoutBackupsNamesACommand(t *testing.T) {
 	pegasus("table create t --partitions 2", app.ExitOK, "")
 	pegasus("backup status", app.ExitUnhealthy, "next: pegasus backup schedule set")
 }
+
+// A status notices a damaged index, but no damaged rows. The remedy of the one must also repair the other.
+//
+//suite:norace
+func TestRemedyReplacesDamagedLog(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	mirror, a := "file://"+t.TempDir(), newArchived(t)
+	a.ok("backup schedule set s --cluster --keep-for 1h --to "+a.url+never, "")
+	whole := a.awaitFolder(a.url, admin.RecoverableOK)
+	a.write("k", "early")
+	badIndex, badRows := a.newSegments(), a.newSegments()
+	a.backUp()
+	started := time.Now()
+	a.ok("backup mirror start --every 200ms "+a.url+" "+mirror, "")
+	a.awaitCopy(mirror, func(r admin.Recoverable) bool {
+		return r.Since.After(whole.Since.Add(time.Second)) || r.Until.Before(started)
+	})
+
+	spoil := func(names []string, at func(size int) int) {
+		for _, name := range names {
+			data, err := os.ReadFile(name)
+			testenv.Must(t, err)
+			data[at(len(data))] ^= 1
+			testenv.Must(t, os.WriteFile(name, data, 0o644))
+		}
+	}
+	spoil(badIndex, func(size int) int { return size - 30 })
+	spoil(badRows, func(int) int { return 20 })
+	a.ok("backup copy "+mirror+" "+whole.Base+" "+a.url+" --log", "")
+	a.ok("backup verify "+a.url+" "+whole.Base, "")
+}

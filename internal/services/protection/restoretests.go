@@ -26,13 +26,19 @@ func (v *verdict) judgeRestoreTests() {
 			continue
 		}
 		reported = append(reported, from)
-		repeat := v.facts.command("backup", "rehearse", "--tables", v.Table, "--from", from, "--wait")
-		v.complain(restoreTestFailed, repeat,
+		fix := v.facts.command("backup", "rehearse", "--tables", v.Table, "--from", from, "--wait")
+		if inUse >= 0 {
+			d := v.facts.folderAt(v.Recoverable[inUse].Folder)
+			if d.State == admin.FolderOK && d.mirror == nil && v.facts.lastBackedUp(d.byID[v.TableID]).Unix() < j.CreateUnix {
+				fix = v.backUpTo(d) // another test would read the same backup
+			}
+		}
+		v.complain(restoreTestFailed, fix,
 			"its last restore test failed: %s (job %s); fix the cause, for example with a new backup, and repeat the test", why, j.ID)
 		if inUse >= 0 && v.Recoverable[inUse].State == admin.RecoverableOK {
 			r := &v.Recoverable[inUse]
 			r.State = admin.RecoverableUnknown
-			r.Why, r.Fix = "the last restore test of that folder failed", repeat
+			r.Why, r.Fix = "the last restore test of that folder failed", fix
 		}
 	}
 }

@@ -93,3 +93,18 @@ func TestRangeSaysThatAnotherClusterMayHaveBeenTheWriter(t *testing.T) {
 		})
 	}
 }
+
+func TestFailedRestoreTestAsksForABackupAndThenForATest(t *testing.T) {
+	w := newWorld(t)
+	w.scheduled()
+	spec, _ := json.Marshal(restore.RehearsalSpec{From: remoteURL})
+	for want, ended := range map[string]time.Duration{"backup create": time.Minute, "backup rehearse": -time.Minute} {
+		w.jobs = []admin.Job{{
+			Kind: restore.RehearsalKind, Phase: "failed", Spec: spec, Data: []byte(`{"failed": ["table users: digests differ"]}`),
+			CreateUnix: time.Now().Add(ended).Unix(), EndUnix: time.Now().Add(ended).Unix(),
+		}}
+		if got := w.ask(w.monitor()).Tables[0]; !strings.Contains(got.Problems[0].Fix, want) || got.Recoverable[0].Fix != got.Problems[0].Fix {
+			t.Errorf("want %s: %+v", want, got)
+		}
+	}
+}
