@@ -321,9 +321,20 @@ func (w windows) judge(r *admin.Recoverable, table int32, copyBack func(*retenti
 		r.State = admin.RecoverableIncomplete
 		r.Why, r.Fix = remedyOf(r.Folder, table, gap, copyBack(gap))
 	case len(own.Gaps) > 0:
-		r.Warnings = append(r.Warnings, describeGap(r.Folder, &own.Gaps[len(own.Gaps)-1])+"; this gap is accepted, and needs no action")
+		r.Warnings = append(r.Warnings, describeGap(r.Folder, lastGap(own.Gaps))+"; this gap is accepted, and needs no action")
 	}
 	r.Since, r.Warnings = wholeSecond(own.Since, r.Until), append(r.Warnings, w.withoutBackup(r.Folder, own)...)
+}
+
+// lastGap returns the last of some gaps, joined with those that lead up to it.
+func lastGap(gaps []retention.Gap) *retention.Gap {
+	last := gaps[len(gaps)-1]
+	for _, gap := range slices.Backward(gaps[:len(gaps)-1]) {
+		if gap.To.Equal(last.From) && gap.Table == last.Table {
+			last.From = gap.From
+		}
+	}
+	return &last
 }
 
 func describeGap(folder string, gap *retention.Gap) string {

@@ -4,8 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/create"
@@ -105,5 +107,19 @@ func TestWaitingArchivePromisesNoMoreLog(t *testing.T) {
 	f := facts{schedules: []admin.Schedule{{Name: "nightly", Cron: "0 0 * * *", Kind: create.Kind, Spec: spec}}, streams: []admin.Stream{waiting}}
 	if p, promised := f.promisedIn(remoteURL, nil, nil)[retention.AllTables]; !promised || p.archived {
 		t.Errorf("the promise for dropped tables is %+v", p)
+	}
+}
+
+func TestWarningNamesAllOfAnAcceptedGap(t *testing.T) {
+	at := func(second int64) time.Time { return time.Unix(second, 0) }
+	var gaps []retention.Gap
+	for _, span := range [][2]int64{{1, 2}, {10, 20}, {20, 30}} {
+		gaps = append(gaps, retention.Gap{From: at(span[0]), To: at(span[1]), Accepted: true})
+	}
+	w := windows{byID: map[int32]retention.Window{1: {Gaps: gaps}}, promises: map[int32]promised{1: {}}}
+	r := admin.Recoverable{State: admin.RecoverableOK, Until: at(40)}
+	w.judge(&r, 1, nil)
+	if want := "from " + stamp(at(10)) + " to " + stamp(at(30)); !strings.Contains(r.Warnings[0], want) {
+		t.Errorf("got %q, want %s", r.Warnings, want)
 	}
 }
