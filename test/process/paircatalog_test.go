@@ -274,19 +274,7 @@ func TestPairReturnsTheCatalogToARebuiltControlPlane(t *testing.T) {
 			p.want("east", "security grant alice --role monitor", 0)
 			p.applyPair("fence: strict")
 			p.protects(east, "t0")
-			lost := p.Clusters[site].Nodes[1:]
-			for _, n := range lost {
-				n.Kill()
-				testenv.Must(t, os.RemoveAll(n.DataDir))
-			}
-			for _, n := range lost {
-				testenv.Must(t, n.Start())
-			}
-			p.await(name, "unsafe rebuild-meta --dry-run", 0, "t0")
-			p.want(name, "unsafe rebuild-meta --yes", 0)
-			p.await(name, "unsafe recover --dry-run", 0, "t0")
-			p.await(name, "unsafe recover --yes", 0)
-			p.await(name, "partition ls --down", 0, "no matching")
+			p.rebuildControlPlane(site)
 			p.applyPair("fence: strict")
 			p.awaitPair(east, func(s *admin.Pair) bool { return s.InStep && s.Refusal == "" })
 			p.wantGrants(site, "alice")
@@ -295,6 +283,53 @@ func TestPairReturnsTheCatalogToARebuiltControlPlane(t *testing.T) {
 			p.await("west", "kv get t0 k new", 0, "v")
 			p.protects(east, "t0")
 		})
+	}
+}
+
+// rebuildControlPlane takes the disks of all nodes of a site but one, and recovers from that.
+func (p *pair) rebuildControlPlane(site int) {
+	p.t.Helper()
+	name := twosites.Names[site]
+	lost := p.Clusters[site].Nodes[1:]
+	for _, n := range lost {
+		n.Kill()
+		testenv.Must(p.t, os.RemoveAll(n.DataDir))
+	}
+	for _, n := range lost {
+		testenv.Must(p.t, n.Start())
+	}
+	p.await(name, "unsafe rebuild-meta --dry-run", 0, "t0")
+	p.want(name, "unsafe rebuild-meta --yes", 0)
+	p.await(name, "unsafe recover --dry-run", 0, "t0")
+	p.await(name, "unsafe recover --yes", 0)
+	p.await(name, "partition ls --down", 0, "no matching")
+}
+
+// The rebuild forgets the failover, so the old writer's pair counts.
+func TestPairKeepsTheWritesOfAForgottenFailover(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 3, Tables: 1, Manual: true})
+	p.want("east", "kv set t0 k changed old", 0)
+	p.want("east", "kv set t0 k deleted old", 0)
+	p.applyPair("")
+	p.protects(east, "t0")
+	for _, n := range p.Clusters[east].Nodes {
+		n.Kill()
+	}
+	p.await("west", "site failover --yes", 0)
+	p.await("west", "kv set t0 k changed new", 0)
+	p.await("west", "kv del t0 k deleted", 0)
+	p.rebuildControlPlane(west)
+	for _, n := range p.Clusters[east].Nodes {
+		testenv.Must(t, n.Start())
+	}
+	p.await("east", "table ls", 0, "t0")
+	p.applyPair("")
+	p.protects(east, "t0")
+	for _, name := range twosites.Names {
+		p.await(name, "kv get t0 k changed", 0, "new")
+		p.await(name, "kv count t0", 0, "1")
 	}
 }
 

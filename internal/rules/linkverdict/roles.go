@@ -250,10 +250,11 @@ func (d *Direction) judgeFailingOver() {
 		switch {
 		case end.Point != nil && end.Point.Ending: // a consistent link is in its last step
 			f.What += " waits for the table to reach its consistent point: " + end.Point.Waits
-			f.Fix = "nothing while that partition advances. To give up the consistent point, set mode: fresh in the file, then: " +
+			f.Fix = "nothing while that partition advances. To give up the consistent point, set mode: fresh in the file, without cut_every, then: " +
 				strings.TrimSpace("pegasus link apply -f FILE "+end.clusterFlag())
 			if d.paired() {
-				f.Fix = "nothing while that partition advances. To give up the consistent point: " + d.repeatPairCommand() + " --set mode=fresh --risk-two-writers"
+				f.Fix = "nothing while that partition advances. To give up the consistent point: " + d.repeatPairCommand() +
+					" --set mode=fresh --set cut_every= --risk-two-writers"
 			}
 		case end.Automatic != nil && end.Automatic.Unconfirmable != "": // why the witness cannot confirm the fence
 			f.TakeOver, f.What = No, f.What+" waits for the witness, and "+end.Automatic.Unconfirmable
