@@ -11,8 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
-// judgeRestoreTests reports, for each folder, a failed test that no successful one has followed. The folder's state is
-// then unknown: its plan may fall back to an older backup that nobody has read since.
+// judgeRestoreTests reports, for each folder, a failed test that no successful one has followed.
 func (v *verdict) judgeRestoreTests() {
 	var reported []string
 	for i := range v.facts.jobs {
@@ -28,19 +27,32 @@ func (v *verdict) judgeRestoreTests() {
 		reported = append(reported, from)
 		fix := v.facts.command("backup", "rehearse", "--tables", v.Table, "--from", from, "--wait")
 		if inUse >= 0 {
-			d := v.facts.folderAt(v.Recoverable[inUse].Folder)
-			if d.State == admin.FolderOK && d.mirror == nil && v.facts.lastBackedUp(d.byID[v.TableID]).Unix() < j.CreateUnix {
-				fix = v.backUpTo(d) // another test would read the same backup
-			}
+			fix = v.doubtFolder(&v.Recoverable[inUse], j, fix)
 		}
 		v.complain(restoreTestFailed, fix,
 			"its last restore test failed: %s (job %s); fix the cause, for example with a new backup, and repeat the test", why, j.ID)
-		if inUse >= 0 && v.Recoverable[inUse].State == admin.RecoverableOK {
-			r := &v.Recoverable[inUse]
-			r.State = admin.RecoverableUnknown
-			r.Why, r.Fix = "the last restore test of that folder failed", fix
-		}
 	}
+}
+
+// doubtFolder makes a folder's state unknown until it has a backup from after a failed test. Until then its plan rests on
+// what has failed, or on an older backup that nobody has read since. It returns the next command.
+func (v *verdict) doubtFolder(r *admin.Recoverable, failed *admin.Job, repeatTest string) (fix string) {
+	d := v.facts.folderAt(r.Folder)
+	if d.State != admin.FolderOK {
+		return repeatTest
+	}
+	if v.facts.lastBackedUp(d.byID[v.TableID]).Unix() >= failed.CreateUnix && len(d.planOf(v.TableID).Skipped) == 0 {
+		return repeatTest
+	}
+	fix = repeatTest
+	if d.mirror == nil {
+		fix = v.backUpTo(d) // another test would read the same backup
+	}
+	if r.State == admin.RecoverableOK {
+		r.State = admin.RecoverableUnknown
+		r.Why, r.Fix = "the last restore test of that folder failed", fix
+	}
+	return fix
 }
 
 // isOutdated reports whether a failed test says nothing about the table any more. If the table's backups rely on the

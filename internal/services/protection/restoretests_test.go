@@ -10,12 +10,12 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
 
-func TestFolderIsUnknownUntilItPassesARestoreTestItself(t *testing.T) {
+func TestOnlyATestOfTheSameFolderClearsAFailure(t *testing.T) {
 	const mirrorURL = "hdfs://far:8020/backups"
-	now := time.Now()
+	now := time.Now().Add(time.Hour) // after the backup
 	test := func(from, failure string, ago time.Duration, tables ...string) admin.Job {
 		spec, _ := json.Marshal(restore.RehearsalSpec{From: from, Tables: tables})
-		j := admin.Job{Kind: restore.RehearsalKind, Phase: "done", Spec: spec, EndUnix: now.Add(-ago).Unix()}
+		j := admin.Job{Kind: restore.RehearsalKind, Phase: "done", Spec: spec, CreateUnix: now.Add(-ago).Unix(), EndUnix: now.Add(-ago).Unix()}
 		if failure != "" {
 			j.Phase, j.Data = "failed", []byte(`{"failed": ["table `+failure+`: digests differ"]}`)
 		}
@@ -103,7 +103,8 @@ func TestFailedRestoreTestAsksForABackupAndThenForATest(t *testing.T) {
 			Kind: restore.RehearsalKind, Phase: "failed", Spec: spec, Data: []byte(`{"failed": ["table users: digests differ"]}`),
 			CreateUnix: time.Now().Add(ended).Unix(), EndUnix: time.Now().Add(ended).Unix(),
 		}}
-		if got := w.ask(w.monitor()).Tables[0]; !strings.Contains(got.Problems[0].Fix, want) || got.Recoverable[0].Fix != got.Problems[0].Fix {
+		got := w.ask(w.monitor()).Tables[0]
+		if !strings.Contains(got.Problems[0].Fix, want) || (got.Recoverable[0].State == admin.RecoverableOK) != (ended < 0) {
 			t.Errorf("want %s: %+v", want, got)
 		}
 	}
