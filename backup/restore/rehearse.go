@@ -136,6 +136,14 @@ func FailureOf(data json.RawMessage, table string) string {
 	return ""
 }
 
+// HasPassed reports whether a rehearsal has restored a table, given the data of its job.
+func HasPassed(data json.RawMessage, table string) bool {
+	var s saved
+	_ = json.Unmarshal(data, &s) // a job that has not begun has no data
+	i := slices.Index(s.Rehearse, table)
+	return i >= 0 && i < s.Done && FailureOf(data, table) == ""
+}
+
 func failurePrefix(table string) string { return "table " + table + ": " }
 
 // scratchName is the same for a table of a job whoever asks, and valid as the name of a table.

@@ -1,6 +1,7 @@
 package protection
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"sort"
@@ -11,20 +12,25 @@ import (
 	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
-// judgeRestoreTests reports, for each folder, a failed test that no successful one has followed.
+// judgeRestoreTests reports, for each folder, a failed test that no successful one has followed. If the table's backups
+// rely on the folder, only a test of that folder counts, and not one of its mirror.
 func (v *verdict) judgeRestoreTests() {
-	var reported []string
-	for i := range v.facts.jobs {
-		j := &v.facts.jobs[i]
-		if j.Kind != restore.RehearsalKind || j.Phase != "failed" {
+	var settled []string // folders whose older tests no longer matter
+	for _, j := range v.endedTests() {
+		from := rehearsedFolder(j)
+		if slices.ContainsFunc(settled, func(url string) bool { return mirror.Same(url, from) }) {
 			continue
 		}
-		from, why := rehearsalOf(j).From, restore.FailureOf(j.Data, v.Table)
 		inUse := slices.IndexFunc(v.Recoverable, func(r admin.Recoverable) bool { return mirror.Same(r.Folder, from) })
-		if why == "" || slices.Contains(reported, from) || v.isOutdated(j, inUse >= 0) {
+		if inUse < 0 && j.EndUnix < v.Verified.Unix() || v.hasPassed(j) {
+			settled = append(settled, from)
 			continue
 		}
-		reported = append(reported, from)
+		why := restore.FailureOf(j.Data, v.Table)
+		if j.Phase != "failed" || why == "" || v.wasOfAnotherTable(j, from) {
+			continue
+		}
+		settled = append(settled, from)
 		fix := v.facts.command("backup", "rehearse", "--tables", v.Table, "--from", from, "--wait")
 		if inUse >= 0 {
 			fix = v.doubtFolder(&v.Recoverable[inUse], j, fix)
@@ -32,6 +38,29 @@ func (v *verdict) judgeRestoreTests() {
 		v.complain(restoreTestFailed, fix,
 			"its last restore test failed: %s (job %s); fix the cause, for example with a new backup, and repeat the test", why, j.ID)
 	}
+}
+
+// endedTests returns the restore tests that have ended since the table was created, the last to end first.
+func (v *verdict) endedTests() (tests []*admin.Job) {
+	for i := range v.facts.jobs {
+		if j := &v.facts.jobs[i]; j.Kind == restore.RehearsalKind && j.EndUnix >= v.table.Created.Unix() {
+			tests = append(tests, j)
+		}
+	}
+	slices.SortStableFunc(tests, func(a, b *admin.Job) int { return cmp.Compare(b.EndUnix, a.EndUnix) })
+	return tests
+}
+
+// hasPassed reports whether a test has restored the live table. A job knows only names, so the control plane's record
+// of the last pass must not be older than the job.
+func (v *verdict) hasPassed(test *admin.Job) bool {
+	return v.Verified.Unix() >= test.CreateUnix && restore.HasPassed(test.Data, v.Table)
+}
+
+// wasOfAnotherTable reports whether a failed test was of another table with this name, which has passed since.
+func (v *verdict) wasOfAnotherTable(failed *admin.Job, from string) bool {
+	own := func(d folder) bool { return d.URL == from && d.mayHold(v.table) }
+	return failed.EndUnix < v.facts.others[v.Table].Unix() && !slices.ContainsFunc(v.facts.folders, own)
 }
 
 // doubtFolder makes a folder's state unknown until it has a backup from after a failed test. Until then its plan rests on
@@ -55,31 +84,10 @@ func (v *verdict) doubtFolder(r *admin.Recoverable, failed *admin.Job, repeatTes
 	return fix
 }
 
-// isOutdated reports whether a failed test says nothing about the table any more. If the table's backups rely on the
-// tested folder, only a test of that folder outdates the failure, and not one of its mirror.
-func (v *verdict) isOutdated(failed *admin.Job, folderInUse bool) bool {
-	from := rehearsalOf(failed).From
-	own := func(d folder) bool { return d.URL == from && d.mayHold(v.table) }
-	passedThere := func(j admin.Job) bool {
-		if j.Kind != restore.RehearsalKind || j.Phase != "done" && j.Phase != "failed" || j.EndUnix < failed.EndUnix {
-			return false
-		}
-		spec := rehearsalOf(&j)
-		covered := len(spec.Tables) == 0 || slices.Contains(spec.Tables, v.Table)
-		return covered && mirror.Same(spec.From, from) && restore.FailureOf(j.Data, v.Table) == ""
-	}
-	switch {
-	case failed.EndUnix < v.table.Created.Unix():
-		return true
-	case failed.EndUnix < v.facts.others[v.Table].Unix() && !slices.ContainsFunc(v.facts.folders, own):
-		return true // it was of another table with this name, which has passed since
-	}
-	return failed.EndUnix < v.Verified.Unix() && (!folderInUse || slices.ContainsFunc(v.facts.jobs, passedThere))
-}
-
-func rehearsalOf(j *admin.Job) (spec restore.RehearsalSpec) {
+func rehearsedFolder(j *admin.Job) string {
+	var spec restore.RehearsalSpec
 	_ = json.Unmarshal(j.Spec, &spec) // as it was checked
-	return spec
+	return spec.From
 }
 
 // verified returns the time of the table's last restore test. The control plane records tests by

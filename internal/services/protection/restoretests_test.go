@@ -16,12 +16,20 @@ func TestOnlyATestOfTheSameFolderClearsAFailure(t *testing.T) {
 	test := func(from, failure string, ago time.Duration, tables ...string) admin.Job {
 		spec, _ := json.Marshal(restore.RehearsalSpec{From: from, Tables: tables})
 		j := admin.Job{Kind: restore.RehearsalKind, Phase: "done", Spec: spec, CreateUnix: now.Add(-ago).Unix(), EndUnix: now.Add(-ago).Unix()}
-		if failure != "" {
-			j.Phase, j.Data = "failed", []byte(`{"failed": ["table `+failure+`: digests differ"]}`)
+		if tables == nil {
+			tables = []string{"orders", "users"}
 		}
+		data := map[string]any{"rehearse": tables, "done": len(tables)}
+		if failure != "" {
+			j.Phase, data["failed"] = "failed", []string{"table " + failure + ": digests differ"}
+		}
+		j.Data, _ = json.Marshal(data)
 		return j
 	}
 	failed := test(remoteURL, "users", time.Minute)
+	// The first cannot list the folder, and the second loses the folder after one table.
+	neverBegan, stopped := test(remoteURL, "orders", 0), test(remoteURL, "orders", 0)
+	neverBegan.Data, stopped.Data = nil, []byte(`{"rehearse": ["orders", "users"], "done": 1}`)
 	for name, c := range map[string]struct {
 		jobs     []admin.Job // newest first
 		passed   bool        // after the failure
@@ -33,6 +41,9 @@ func TestOnlyATestOfTheSameFolderClearsAFailure(t *testing.T) {
 		"passed before":                {[]admin.Job{failed, test(remoteURL, "", time.Hour)}, false, admin.RecoverableUnknown, 1},
 		"its mirror passed":            {[]admin.Job{test(mirrorURL, "", 0), failed}, true, admin.RecoverableUnknown, 1},
 		"another table passed":         {[]admin.Job{test(mirrorURL, "", 0), test(remoteURL, "", 0, "orders"), failed}, true, admin.RecoverableUnknown, 1},
+		"a later test never began":     {[]admin.Job{test(mirrorURL, "", 0), neverBegan, failed}, true, admin.RecoverableUnknown, 1},
+		"a later test stopped":         {[]admin.Job{test(mirrorURL, "", 0), stopped, failed}, true, admin.RecoverableUnknown, 1},
+		"passed during the failed one": {[]admin.Job{test(remoteURL, "", 2*time.Minute), failed}, true, admin.RecoverableUnknown, 1},
 		"passed":                       {[]admin.Job{test(remoteURL+"/", "", 0), failed}, true, admin.RecoverableOK, 0},
 		"passed, and another failed":   {[]admin.Job{test(remoteURL, "orders", 0), failed}, true, admin.RecoverableOK, 0},
 		"an unused folder failed":      {[]admin.Job{test(mirrorURL, "users", time.Minute)}, false, admin.RecoverableOK, 1},
