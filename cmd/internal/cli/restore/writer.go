@@ -34,7 +34,11 @@ func doubtAboutWriter(links []admin.Link, table, backupOf string, at time.Time) 
 	case i < 0 && other == nil:
 		return ""
 	case i < 0:
-		return fmt.Sprintf("cluster %s may have been the writer of table %s at that time, and this is not its folder", other.Cluster, table)
+		doubt := fmt.Sprintf("cluster %s may have been the writer of table %s at that time", other.Cluster, table)
+		if backupOf != "" { // release 0.4.0 does not say
+			doubt += ", and this is the folder of cluster " + backupOf
+		}
+		return doubt
 	case other == nil && links[i].Created.After(at):
 		return ""
 	case other == nil:
@@ -47,6 +51,7 @@ func doubtAboutWriter(links []admin.Link, table, backupOf string, at time.Time) 
 
 // isWriterSince reports whether the remote cluster of a link is known to have been the writer ever since a time.
 func isWriterSince(k *admin.Link, at time.Time) bool {
-	roles := k.Roles()
-	return roles.Role != admin.RoleWriter && !roles.ThirdSite && !roles.PeerThirdSite && k.TurnedAt.Before(at.Truncate(time.Second))
+	roles, at := k.Roles(), at.Truncate(time.Second)
+	unchanged := k.Created.Before(at) && k.TurnedAt.Before(at) // a link has no record of the writers before it
+	return unchanged && roles.Role != admin.RoleWriter && !roles.ThirdSite && !roles.PeerThirdSite
 }

@@ -52,3 +52,16 @@ func TestRestoreWarnsUnlessTheFolderIsThatOfTheWriter(t *testing.T) {
 		}
 	}
 }
+
+func TestRestoreWarningClaimsNothingUnknown(t *testing.T) {
+	links := []admin.Link{{
+		LinkPart:  admin.LinkPart{Table: "users", Remote: "rome", Inbound: &admin.LinkInbound{}},
+		TableRole: &admin.TableRole{Role: admin.RoleStandby}, Created: time.Unix(2000, 0),
+	}}
+	if got := doubtAboutWriter(links, "users", "rome", time.Unix(1000, 0)); !strings.Contains(got, "only if rome was the writer") {
+		t.Errorf("for a time before the link, which has no record of earlier writers: %q", got)
+	}
+	if got := doubtAboutWriter(links, "users", "", time.Unix(3000, 0)); got == "" || strings.Contains(got, "folder") {
+		t.Errorf("for a plan of release 0.4.0, which does not name the folder's cluster: %q", got)
+	}
+}
