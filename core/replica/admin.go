@@ -46,12 +46,15 @@ func (g *Group) RemoveMember(member, confIndex uint64) error {
 const promoteLag = 256
 
 func (g *Group) changeConf(kind confKind, m Member, confIndex uint64) error {
-	copying := g.loads.stillCopying() // before mu is taken, because it reads the disk
+	var copying error
+	if kind == confRemove {
+		copying = g.loads.stillCopying() // before mu is taken, because it reads the disk
+	}
 	defer g.host.wakeRaft(g)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	err := g.checkChange(kind, &m, confIndex)
-	if err == nil && kind == confRemove && copying != nil {
+	if err == nil && copying != nil {
 		answers := g.lease.promisedBy(m.Number) > g.host.opts.Lease() || g.rn.Status().Progress[m.Number].RecentActive
 		if g.conf.mayProvideFiles(m, answers) {
 			err = copying

@@ -277,6 +277,16 @@ func (a *archived) awaitCopy(url string, lacks func(admin.Recoverable) bool) {
 	})
 }
 
+// mirrorSince starts a mirror, and waits until it has all times from one on.
+func (a *archived) mirrorSince(mirror string, since time.Time) {
+	a.t.Helper()
+	started := time.Now()
+	a.ok("backup mirror start --every 200ms "+a.url+" "+mirror, "")
+	a.awaitCopy(mirror, func(r admin.Recoverable) bool {
+		return r.Since.After(since.Add(time.Second)) || r.Until.Before(started)
+	})
+}
+
 // followRemedy waits for a status of the table in a folder, and runs the command that it prints.
 func (a *archived) followRemedy(url, what string, wanted func(admin.Recoverable) bool) {
 	a.t.Helper()
@@ -321,11 +331,7 @@ func TestLostFilesAreCopiedBackFromAMirror(t *testing.T) {
 	a.write("k", "early")
 	lost := a.newSegments()
 	a.backUp()
-	started := time.Now()
-	a.ok("backup mirror start --every 200ms "+a.url+" "+mirror, "")
-	a.awaitCopy(mirror, func(r admin.Recoverable) bool {
-		return r.Since.After(whole.Since.Add(time.Second)) || r.Until.Before(started)
-	})
+	a.mirrorSince(mirror, whole.Since)
 	for i, files := range [][]string{lost, {a.dir + "/backups/" + whole.Base + ".json"}} {
 		a.remove(files...)
 		r := a.awaitFolder(a.url, admin.RecoverableIncomplete)
@@ -682,11 +688,7 @@ func TestRemedyReplacesDamagedLog(t *testing.T) {
 	a.write("k", "early")
 	badIndex, badRows := a.newSegments(), a.newSegments()
 	a.backUp()
-	started := time.Now()
-	a.ok("backup mirror start --every 200ms "+a.url+" "+mirror, "")
-	a.awaitCopy(mirror, func(r admin.Recoverable) bool {
-		return r.Since.After(whole.Since.Add(time.Second)) || r.Until.Before(started)
-	})
+	a.mirrorSince(mirror, whole.Since)
 
 	spoil := func(names []string, at func(size int) int) {
 		for _, name := range names {

@@ -60,7 +60,9 @@ func (v *verdict) judgeBackups(plans []plan) {
 func (v *verdict) noteOtherWriter() {
 	var links []admin.Link
 	for _, d := range v.facts.flows {
-		links = append(links, d.Near.Link)
+		if d.Near.Table == v.Table {
+			links = append(links, d.Near.Link)
+		}
 	}
 	for i := range v.Recoverable {
 		r := &v.Recoverable[i]

@@ -23,7 +23,7 @@ func copyWithLog(ctx context.Context, a *app.App, from *store.Store, id manifest
 			return err
 		}
 		if err := recordLogDamage(ctx, to, id); err != nil {
-			a.Warn(fmt.Sprintf("the log in %s was not checked for damage, so damaged files may remain: %v", url, err))
+			a.Warn(fmt.Sprintf("the log in %s was not fully checked for damage, so damaged files may remain: %v", url, err))
 		}
 		horizon, err := archive.MirrorHorizon(ctx, from, to, nil)
 		if err != nil {
@@ -48,8 +48,17 @@ func recordLogDamage(ctx context.Context, s *store.Store, id manifest.ID) error 
 		return err
 	}
 	p, err := archive.NewPlanner(ctx, s)
-	for i := 0; err == nil && i < len(m.Tables); i++ {
-		_, err = p.VerifyLog(ctx, archive.BackupOf(m, &m.Tables[i]), store.VerifyOptions{})
+	if err != nil {
+		return err
 	}
-	return err
+	for i := range m.Tables {
+		check, err := p.VerifyLog(ctx, archive.BackupOf(m, &m.Tables[i]), store.VerifyOptions{})
+		if err != nil {
+			return err
+		}
+		if check.Unrecorded != nil {
+			return check.Unrecorded
+		}
+	}
+	return nil
 }
