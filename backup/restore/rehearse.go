@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/job"
+	"github.com/pegasuskv/pegasus/internal/rules/restoretest"
 )
 
 // RehearsalKind is that of jobs that restore backups only to see whether that works.
@@ -126,25 +127,8 @@ func (p *planning) endsByReuse(ctx context.Context, b *archive.Backup, gap *arch
 // FailureOf says why a rehearsal could not restore a table, given the data of its job. It is "" if the
 // rehearsal has restored the table or has not tried it.
 func FailureOf(data json.RawMessage, table string) string {
-	var s saved
-	_ = json.Unmarshal(data, &s) // a job that has not begun has no data
-	for _, failure := range s.Failed {
-		if why, found := strings.CutPrefix(failure, failurePrefix(table)); found {
-			return why
-		}
-	}
-	return ""
+	return restoretest.Of(data).FailureOf(table)
 }
-
-// HasPassed reports whether a rehearsal has restored a table, given the data of its job.
-func HasPassed(data json.RawMessage, table string) bool {
-	var s saved
-	_ = json.Unmarshal(data, &s) // a job that has not begun has no data
-	i := slices.Index(s.Rehearse, table)
-	return i >= 0 && i < s.Done && FailureOf(data, table) == ""
-}
-
-func failurePrefix(table string) string { return "table " + table + ": " }
 
 // scratchName is the same for a table of a job whoever asks, and valid as the name of a table.
 func scratchName(job string, table int) string {
@@ -205,7 +189,7 @@ func (w *Rehearser) all(ctx context.Context, r *run, spec *RehearsalSpec, s *sto
 		}
 		failed := r.saved.Failed
 		if unlike != nil {
-			failed = append(failed, failurePrefix(r.saved.Rehearse[r.saved.Done])+unlike.Error())
+			failed = append(failed, restoretest.FailurePrefix(r.saved.Rehearse[r.saved.Done])+unlike.Error())
 		} else if err := w.passed(ctx, r, s); err != nil {
 			return err
 		}

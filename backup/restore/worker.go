@@ -22,6 +22,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
+	"github.com/pegasuskv/pegasus/internal/rules/restoretest"
 )
 
 // Table is what a new table is to be like.
@@ -83,11 +84,8 @@ type saved struct {
 	// Equal says that the digests were: only the table is to be opened.
 	Equal bool `json:"equal,omitempty"`
 
-	// Rehearse are the tables of a rehearsal, of which Done are through, Failed of them with these errors.
-	Rehearse []string `json:"rehearse,omitempty"`
-	Done     int      `json:"done,omitempty"`
-	Failed   []string `json:"failed,omitempty"`
-	// Replaced are those that passed, but whose names belong to other tables of this cluster now.
+	restoretest.Progress
+	// Replaced are the tables of a restore test that passed, but whose names belong to other tables of this cluster now.
 	Replaced []string `json:"replaced,omitempty"`
 	// Unreported says that the live history of the current one is unknown. Uncertain have passed like that.
 	Unreported bool     `json:"unreported,omitempty"`

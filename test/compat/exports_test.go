@@ -88,7 +88,6 @@ func TestNewExportedNamesAreListed(t *testing.T) {
 
 // A released type sometimes needs a new field or method. Anything else that is new can be internal.
 func TestNewDeclarationsAreForTheSDK(t *testing.T) {
-	testenv.Slow(t)
 	// The alias test/torture.NetCounts restores a name of 0.3.0, and core/wire.ClusterView is a message of the SDK.
 	// Lower this when a release empties the list.
 	const exceptions = 2

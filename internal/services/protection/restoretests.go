@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/restoretest"
 	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 )
 
@@ -54,7 +55,7 @@ func (v *verdict) endedTests() (tests []*admin.Job) {
 // hasPassed reports whether a test has restored the live table. A job knows only names, so the control plane's record
 // of the last pass must not be older than the job.
 func (v *verdict) hasPassed(test *admin.Job) bool {
-	return v.Verified.Unix() >= test.CreateUnix && restore.HasPassed(test.Data, v.Table)
+	return v.Verified.Unix() >= test.CreateUnix && restoretest.Of(test.Data).HasPassed(v.Table)
 }
 
 // wasOfAnotherTable reports whether a failed test was of another table with this name, which has passed since.
