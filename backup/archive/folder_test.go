@@ -21,6 +21,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/rules/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
@@ -79,6 +80,7 @@ func newFullFolder(t *testing.T) *fullFolder {
 	f.list = store.TableListSum(list)
 	f.put(object(8)+".trash-x", "garbage")
 	must(t, s.NoteMirror(ctx, "file:///mirror"))
+	must(t, s.NoteOtherWriters(ctx, map[int32]writers.Other{1: {Cluster: "rome", Since: time.Now()}}))
 	must(t, errors.Join(err, s.PutTableList(ctx, list, 0), s.NoteHolder(ctx, "users", 1), s.ReleaseLog(ctx, f.second),
 		s.NoteDamaged(ctx, s.Problem(&manifest.File{Object: "00/" + path.Base(object(9))}, "a test")),
 		s.NoteFinding(ctx, store.RecheckFinding(f.second), "a test"),

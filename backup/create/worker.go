@@ -20,6 +20,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 // Cluster is what a job needs of the cluster.
@@ -224,6 +225,13 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 		if err := s.ReleaseLog(ctx, m.ID); err != nil {
 			return err
 		}
+	}
+	others := map[int32]writers.Other{}
+	for _, t := range stored.Tables {
+		others[t.ID] = t.OtherWriter
+	}
+	if err := s.NoteOtherWriters(ctx, others); err != nil {
+		return err
 	}
 	if err := s.WithKey(w.Key).Commit(ctx, h.ID(), m); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 // Known is what a cluster adds to the contents of a folder. The zero value knows nothing.
@@ -14,6 +15,8 @@ type Known struct {
 	Tables      map[string]int32 // the ids of the tables that exist, by name
 	// Incarnations are those of the tables that exist, by id.
 	Incarnations map[int32]archive.Incarnation
+	// OtherWriters are those of the tables that exist, by name. They also count for the folders of other clusters.
+	OtherWriters map[string]writers.Other
 	// Live returns the history of a table, and its partitions that have not reported theirs.
 	// It may be nil.
 	Live func(table int32) (live archive.Live, silent []int32)

@@ -84,8 +84,12 @@ func (p *planning) plan(ctx context.Context) (_ *Plan, err error) {
 		return nil, fmt.Errorf("%w: %w", archive.ErrOutside, errOtherCut)
 	case found.Refusal == nil:
 		more, err := p.warningsOf(ctx, found)
+		if err != nil {
+			return nil, err
+		}
+		ofWriter, err := p.otherWriter(ctx, found)
 		unknown, unchecked := doubt.About(found)
-		return &Plan{*found, slices.Concat(warnings, unknown, unchecked, more, p.overtaken(ctx, q, found))}, err
+		return &Plan{*found, slices.Concat(warnings, unknown, unchecked, more, ofWriter, p.overtaken(ctx, q, found))}, err
 	case errors.Is(found.Refusal, store.ErrNoKey):
 		return nil, fmt.Errorf("%w; add the key's file to backup.decryption_key_files on every node", found.Refusal)
 	case !p.timed():
@@ -173,8 +177,6 @@ type Outline struct {
 	// Damaged says that the refusal is due to damage in the folder.
 	Damaged bool   `json:"damaged,omitempty"`
 	Folder  string `json:"folder,omitempty"` // the folder's identity
-	// Cluster is the name of the cluster whose backups the folder has. Releases up to 0.4.0 omit it.
-	Cluster string `json:"cluster,omitempty"`
 
 	Backup      manifest.ID     `json:"backup,omitempty"` // the base
 	Source      string          `json:"source,omitempty"` // the table's name in the base
@@ -223,7 +225,6 @@ func (s *Spec) Outline(ctx context.Context, from *store.Store, known Known) *Out
 		LogBytes: plan.LogBytes, Objects: plan.Objects, Segments: len(plan.Segments), Keys: plan.Keys,
 		VerifiedUntil: plan.VerifiedUntil, LastVerified: plan.LastVerified, Warnings: plan.Warnings,
 	}
-	o.Cluster = from.Root().ClusterName
 	o.TableBytes = new(Spec).Bytes(t)
 	_, o.PartitionBytes = s.downloads(t)
 	if o.Partitions == 0 {

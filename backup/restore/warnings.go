@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/backup/archive"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 // oldCut is how far before the requested time a cut may be without a warning: three default intervals.
@@ -59,6 +60,31 @@ func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings
 			"This restore may omit them; --exact latest includes them", ahead)
 	}
 	return warnings, err
+}
+
+// otherWriter warns if another cluster than the folder's may have accepted the table's writes at the restored time.
+func (p *planning) otherWriter(ctx context.Context, plan *archive.Plan) ([]string, error) {
+	base, root := plan.Base, p.from.Root()
+	noted, err := p.from.OtherWriters(ctx, base.Table)
+	if err != nil {
+		return nil, err
+	}
+	r := writers.Restore{At: base.At().Time(), Owner: root.ClusterName, Noted: noted[base.Table], IsOwn: p.known.ClusterUUID == root.ClusterUUID}
+	if plan.Moment != nil {
+		r.At = plan.Moment.At.Time()
+	}
+	if !r.IsOwn {
+		r.Local = p.known.OtherWriters[base.Name]
+	}
+	for name, id := range p.known.Tables { // empty for another cluster's folder
+		if id == base.Table {
+			r.Local = p.known.OtherWriters[name]
+		}
+	}
+	if text := r.Warning(); text != "" {
+		return []string{text}, nil
+	}
+	return nil, nil
 }
 
 // overtaken warns of a backup that is restored without log, if the folder alone shows that the table

@@ -52,6 +52,9 @@ func copyBackup(ctx context.Context, from *Store, id manifest.ID, to *Store, job
 	if err != nil {
 		return Uploaded{}, fmt.Errorf("copy backup %s to %s: %w", id, to, source.Explain(ctx, err))
 	}
+	if err := copyOtherWriters(ctx, from, to); err != nil {
+		return Uploaded{}, err
+	}
 	m.ForgetPartitionKeys()
 	for i := range m.Tables {
 		m.Tables[i].Archived = m.Tables[i].Archived && mirror // else the log is not copied

@@ -176,12 +176,12 @@ func (s *Store) LockBackup(ctx context.Context, until time.Time, id manifest.ID,
 }
 
 func (l locks) lockBackup(ctx context.Context, until time.Time, id manifest.ID, objects iter.Seq[string]) error {
-	var holders []string
-	for info, err := range l.folder.list(ctx, namesFolder) {
+	var notes []string
+	for info, err := range l.folder.emptyNotes(ctx) {
 		if err != nil {
 			return err
 		}
-		holders = append(holders, info.Name)
+		notes = append(notes, info.Name)
 	}
 	if err := l.lockRoot(ctx, until); err != nil {
 		return err
@@ -196,7 +196,7 @@ func (l locks) lockBackup(ctx context.Context, until time.Time, id manifest.ID, 
 	if err != nil {
 		return err
 	}
-	if err := l.lock(ctx, until, slices.Values(holders), false); err != nil {
+	if err := l.lock(ctx, until, slices.Values(notes), false); err != nil {
 		return err
 	}
 	return l.lock(ctx, until, slices.Values([]string{backupName(id)}), true)

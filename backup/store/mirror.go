@@ -144,10 +144,10 @@ func asBackup(k *manifest.Kept) *manifest.Manifest {
 	return &manifest.Manifest{Tables: []manifest.Table{{Partitions: []manifest.Partition{{Files: k.Files}}}}}
 }
 
-// Notes copies the holders of names, accepted gaps, and the table lists that the log after a time may name. It does not
+// Notes copies the holders of names, other writers, accepted gaps, and the table lists that the log after a time may name. It does not
 // compare the files in done again, but for the newest list, and adds to it.
 func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]bool) error {
-	for info, err := range m.From.List(ctx, namesFolder) {
+	for info, err := range m.From.folder.emptyNotes(ctx) {
 		if err == nil && !done[info.Name] {
 			_, err = m.To.folder.files.Create(ctx, info.Name, blob.Bytes(nil))
 		}

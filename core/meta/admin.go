@@ -20,6 +20,7 @@ func newAPITable(t *metaapi.Table) admin.Table {
 	out := admin.Table{
 		ID: t.ID, Name: t.Name, Status: string(t.Status), Partitions: int(t.PartitionCount), Replicas: int(t.ReplicaCount), Envs: t.Envs,
 		Created: time.Unix(t.CreateUnix, 0).UTC(), Linked: t.Linked, ReadOnly: t.ReadOnly, OriginalPartitions: int(t.OriginalPartitionCount),
+		OtherWriter: t.OtherWriter,
 	}
 	if t.Status == metaapi.TableDropped {
 		dropped, expires := time.Unix(t.DropUnix, 0).UTC(), time.Unix(t.DropExpireUnix, 0).UTC()

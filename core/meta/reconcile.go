@@ -37,7 +37,7 @@ func (l *leading) reconcile(now time.Time) {
 			l.log.Debug("reconcile was not written", "err", err)
 		}
 	}
-	if tx.links().UpgradeRoles() || l.splits.undoSplit(tx) { // alone, because the rest may change the same tables
+	if tx.links().UpgradeRoles() || tx.links().RecordOtherWriters() || l.splits.undoSplit(tx) { // alone, because the rest may change the same tables
 		l.s.write(tx)
 		return
 	}

@@ -267,6 +267,7 @@ func (tx *tx) recallTable(id int32, newName string) (*metaapi.Table, outcome) {
 	t.Turn = ""
 	t.NeedsRole = false
 	t.Inbound = nil
+	t.OtherWriter = t.OtherWriter.Next("", tx.now)
 	// Streams restart in a new generation: an archive must not span the time in which the table was
 	// dropped, when another table may have had its name.
 	t.Streams = nil

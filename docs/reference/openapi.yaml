@@ -5442,18 +5442,6 @@ components:
       - number
       - why
       type: object
-    OtherWriter:
-      description: "OtherWriter is a cluster that is the writer of a table, or that may have been. It limits what a backup folder restores: a folder has only the rows that its own cluster had at each time. The log archive of a cluster that was down has no gap, and yet lacks what its successor acknowledged meanwhile."
-      properties:
-        cluster:
-          type: string
-        until:
-          description: When this cluster last became the writer. It is absent while this cluster is not the writer. Earlier handovers are not stored, so either cluster may have been the writer before.
-          format: date-time
-          type: string
-      required:
-      - cluster
-      type: object
     Outage:
       description: Outage is something that clients cannot do now.
       properties:
@@ -6007,7 +5995,7 @@ components:
         mirror:
           $ref: "#/components/schemas/Mirror"
         other_writer:
-          $ref: "#/components/schemas/OtherWriter"
+          $ref: "#/components/schemas/writers.Other"
         since:
           description: There is no gap from this time on. Without a retention limit, only the last 35 days are checked.
           format: date-time
@@ -6615,6 +6603,8 @@ components:
           description: The count before the first split; absent if there was none.
           format: int64
           type: integer
+        other_writer:
+          $ref: "#/components/schemas/writers.Other"
         partitions:
           format: int64
           type: integer
@@ -7373,8 +7363,6 @@ components:
         bytes:
           format: int64
           type: integer
-        cluster:
-          type: string
         damaged:
           type: boolean
         folder:
@@ -7531,6 +7519,19 @@ components:
       properties:
         link:
           type: string
+      type: object
+    writers.Other:
+      properties:
+        cluster:
+          type: string
+        since:
+          format: date-time
+          type: string
+        until:
+          format: date-time
+          type: string
+      required:
+      - cluster
       type: object
   securitySchemes:
     token:

@@ -8,6 +8,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 // The bodies of /api/v1, for both core/meta and the client. Their comments become the descriptions
@@ -142,6 +143,8 @@ type Table struct {
 	Split string `json:"split,omitempty"`
 	// Up to when the nodes accept timestamps that a fast clock has left ahead.
 	ClockAccepted time.Time `json:"clock_accepted,omitzero"`
+	// Absent if no other cluster has been a writer, and below cluster version 5.
+	OtherWriter writers.Other `json:"other_writer,omitzero"`
 }
 
 // Create describes a new table.

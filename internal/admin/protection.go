@@ -7,6 +7,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 // The statuses of a TableProtection, from good to bad.
@@ -103,7 +104,7 @@ type Recoverable struct {
 	// The other ranges that can be restored, oldest first.
 	Earlier []TimeRange `json:"earlier,omitempty"`
 	// Absent unless another cluster may have been the writer at one of those times.
-	OtherWriter *OtherWriter `json:"other_writer,omitempty"`
+	OtherWriter writers.Other `json:"other_writer,omitzero"`
 	// The base and the log were read back up to here. Absent if the base has not been.
 	VerifiedUntil time.Time `json:"verified_until,omitzero"`
 	LastVerified  time.Time `json:"last_verified,omitzero"` // when any backup of the table last was

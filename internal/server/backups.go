@@ -111,7 +111,7 @@ func (b *backups) Tables(names []string) (owner manifest.Cluster, tables []creat
 			created = archive.LiveIncarnation(inv.Cluster.CreateUnix, t.CreateUnix).Created
 			archives = archiveFolders(t.Streams)
 		}
-		tables = append(tables, create.Table{Voters: t.Voters, Dividing: t.Dividing(), Archives: archives, Table: manifest.Table{
+		tables = append(tables, create.Table{Voters: t.Voters, Dividing: t.Dividing(), Archives: archives, OtherWriter: t.OtherWriter, Table: manifest.Table{
 			ID: t.ID, Name: t.Name, PartitionCount: t.PartitionCount, ReplicaCount: t.ReplicaCount, Envs: envs, Linked: t.Linked,
 			CreatedUnix: created,
 		}})

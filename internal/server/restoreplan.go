@@ -17,6 +17,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 const (
@@ -65,11 +66,12 @@ func (h histories) known(ctx context.Context) (restore.Known, error) {
 	}
 	known := h.reported(rings)
 	known.ClusterUUID = inv.Cluster.UUID
-	known.Tables = map[string]int32{}
+	known.Tables, known.OtherWriters = map[string]int32{}, map[string]writers.Other{}
 	known.Incarnations = map[int32]archive.Incarnation{}
 	for i := range inv.Tables {
 		t := &inv.Tables[i]
 		known.Tables[t.Name], known.Incarnations[t.ID] = t.ID, archive.LiveIncarnation(inv.Cluster.CreateUnix, t.CreateUnix)
+		known.OtherWriters[t.Name] = t.OtherWriter
 	}
 	deadline := time.Now().Add(historyWithin)
 	known.Live = func(table int32) (archive.Live, []int32) {

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/damagelog"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/basics/refusallog"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/shared/salvage"
 )
 
@@ -248,6 +249,8 @@ type Table struct {
 	Turn Turn `json:"turn,omitempty"`
 	// NeedsRole means that clients may write only during a write lease from HeartbeatReply.Roles.
 	NeedsRole bool `json:"needs_role,omitempty"`
+	// OtherWriter limits what the table's backups have. It stays when the links are removed, and needs cluster version 5.
+	OtherWriter writers.Other `json:"other_writer,omitzero"`
 	// OriginalPartitionCount is the count before the first split, 0 if there was none.
 	OriginalPartitionCount int32 `json:"original_partition_count,omitempty"`
 	// Split is the partition split in progress, nil if there is none.

@@ -11,6 +11,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/rules/retention"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/services/protection/recoverable"
 )
 
@@ -58,20 +59,17 @@ func (v *verdict) judgeBackups(plans []plan) {
 
 // noteOtherWriter marks the folders whose restorable times include some at which another cluster may have been the writer.
 func (v *verdict) noteOtherWriter() {
-	var links []admin.Link
-	for _, d := range v.facts.flows {
-		if d.Near.Table == v.Table {
-			links = append(links, d.Near.Link)
-		}
-	}
 	for i := range v.Recoverable {
 		r := &v.Recoverable[i]
 		oldest := cmp.Or(r.Since, r.Until)
 		if len(r.Earlier) > 0 {
 			oldest = r.Earlier[0].From
 		}
-		if !oldest.IsZero() {
-			r.OtherWriter = admin.OtherWriterOf(links, v.Table, oldest)
+		if oldest.IsZero() {
+			continue
+		}
+		if other := writers.Later(v.facts.folderAt(r.Folder).otherWriters[v.TableID], v.table.OtherWriter); other.Affects(oldest) {
+			r.OtherWriter = other
 		}
 	}
 }

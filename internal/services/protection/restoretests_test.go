@@ -8,6 +8,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 func TestOnlyATestOfTheSameFolderClearsAFailure(t *testing.T) {
@@ -78,28 +79,22 @@ func TestLinkDoesNotHideThatBackupsHaveStopped(t *testing.T) {
 }
 
 func TestRangeSaysThatAnotherClusterMayHaveBeenTheWriter(t *testing.T) {
-	for name, c := range map[string]struct {
-		role  admin.SiteRole
-		moved time.Duration // from now, or 0 for never
-		want  string
-	}{
-		"always the writer":           {admin.RoleWriter, 0, ""},
-		"the writer before the range": {admin.RoleWriter, -time.Minute, ""},
-		"the writer again":            {admin.RoleWriter, time.Minute, "cluster rome may have been the writer"},
-		"a standby":                   {admin.RoleStandby, 0, "cluster rome is the writer"},
-		"not failed back":             {admin.RoleAwaitsFailback, -time.Minute, "cluster rome is the writer"},
+	standby := writers.Other{}.Next("rome", time.Now().Add(-time.Hour))
+	before, within := standby.Next("", time.Now().Add(-time.Minute)), standby.Next("", time.Now().Add(time.Minute))
+	for name, c := range map[string]struct{ table, folder, want writers.Other }{
+		"always the writer":           {},
+		"the writer before the range": {table: before, folder: standby},
+		"the writer again":            {table: within, want: within},
+		"a standby":                   {table: standby, want: standby},
+		"only the folder knows":       {table: before, folder: within, want: within},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			w.scheduled()
-			w.receive(admin.LinkRunning)
-			w.links[0].TableRole = &admin.TableRole{Role: c.role}
-			if c.moved != 0 {
-				w.links[0].TurnedAt = time.Now().Add(c.moved)
-			}
-			got := w.ask(w.monitor()).Tables[0].Recoverable[0].OtherWriter
-			if (got == nil) != (c.want == "") || got != nil && !strings.Contains(got.Caveat(stamp), c.want) {
-				t.Errorf("got %+v, want %q", got, c.want)
+			w.tables[0].OtherWriter = c.table
+			must(t, w.store().NoteOtherWriters(t.Context(), map[int32]writers.Other{1: c.folder}))
+			if got := w.ask(w.monitor()).Tables[0].Recoverable[0].OtherWriter; got != c.want {
+				t.Errorf("got %+v, want %+v", got, c.want)
 			}
 		})
 	}

@@ -10,23 +10,25 @@ import (
 	"github.com/pegasuskv/pegasus/backup/archive"
 	"github.com/pegasuskv/pegasus/backup/restore"
 	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/services/protection/recoverable"
 )
 
 // contents is the result of reading a folder. It is never changed.
 type contents struct {
-	identity  string
-	scheduled bool // a schedule has made one of the backups
-	backups   int
-	byName    map[string][]archive.Backup // oldest first
-	byID      map[int32][]archive.Backup  // likewise; of the live tables only
-	plans     map[int32]*archive.Plan     // for the latest state of the live tables that have a backup
-	lacking   map[int32][]string          // says of each key that their older backups need and a node lacks, or may
-	doubts    map[int32][]string          // why their plans may not hold
-	locks     map[int32]immutability
-	expiries  expiries
-	windows   windows
-	unlisted  error // why the tables of the newest cut are unknown
+	identity     string
+	scheduled    bool // a schedule has made one of the backups
+	backups      int
+	byName       map[string][]archive.Backup // oldest first
+	byID         map[int32][]archive.Backup  // likewise; of the live tables only
+	plans        map[int32]*archive.Plan     // for the latest state of the live tables that have a backup
+	lacking      map[int32][]string          // says of each key that their older backups need and a node lacks, or may
+	doubts       map[int32][]string          // why their plans may not hold
+	locks        map[int32]immutability
+	expiries     expiries
+	windows      windows
+	otherWriters map[int32]writers.Other
+	unlisted     error // why the tables of the newest cut are unknown
 }
 
 // planOf returns the plan for a table, which is empty if the folder has no backup of it.
@@ -68,6 +70,9 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 		if live, exists := known.Incarnations[b.Table]; exists && live.Is(b.Incarnation) {
 			c.byID[b.Table] = append(c.byID[b.Table], b)
 		}
+	}
+	if c.otherWriters, err = s.OtherWriters(ctx, 0); err != nil {
+		return nil, err
 	}
 	_ = s.CheckClaimed(ctx) // both for their warnings
 	if _, err := s.Missing(ctx); err != nil {

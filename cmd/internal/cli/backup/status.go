@@ -13,6 +13,7 @@ import (
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/cmd/internal/render"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 // ArchiveStates presents log archives, and reports whether all of them run.
@@ -64,7 +65,7 @@ func (s *backupStatus) Table() render.Table {
 			for _, earlier := range slices.Backward(r.Earlier) {
 				t.Rows = append(t.Rows, []string{b.Table, r.Folder, "earlier range", stamp(earlier.From), stamp(earlier.To), "-"})
 			}
-			if r.OtherWriter != nil {
+			if r.OtherWriter != (writers.Other{}) {
 				text := r.OtherWriter.Caveat(app.Stamp)
 				caveats[text] = slices.Compact(append(caveats[text], b.Table))
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/admin/routes"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/services/protection/recoverable"
 )
 
@@ -106,9 +107,12 @@ func planHere(ctx context.Context, c app.Cluster, s *store.Store, spec *restore.
 	if err != nil {
 		return nil, err
 	}
-	known := restore.Known{ClusterUUID: info.UUID, Tables: map[string]int32{}, Incarnations: map[int32]archive.Incarnation{}}
+	known := restore.Known{
+		ClusterUUID: info.UUID, Tables: map[string]int32{}, Incarnations: map[int32]archive.Incarnation{}, OtherWriters: map[string]writers.Other{},
+	}
 	for _, t := range tables {
 		known.Tables[t.Name], known.Incarnations[t.ID] = t.ID, archive.LiveIncarnation(info.Created.Unix(), t.Created.Unix())
+		known.OtherWriters[t.Name] = t.OtherWriter
 	}
 	return spec.Outline(ctx, s, known), nil
 }
@@ -147,7 +151,6 @@ func startRestore(ctx context.Context, a *app.App, c app.Cluster, spec *restore.
 	if o.Refusal != "" && wait && (!spec.Latest || o.Folder != "") {
 		return errors.New(o.Refusal) // with the status of a job that has failed, as scripts expect
 	}
-	warnOfOtherWriter(ctx, c, spec, o)
 	if err := accept(a, o); err != nil {
 		return err
 	}
@@ -256,7 +259,6 @@ func source(ctx context.Context, a *app.App, c app.Cluster, s *store.Store, spec
 	if err != nil {
 		return nil, want, err
 	}
-	warnOfOtherWriter(ctx, c, spec, o)
 	if err := accept(a, o); err != nil {
 		return nil, want, err
 	}

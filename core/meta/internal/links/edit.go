@@ -363,6 +363,7 @@ func (tx *Tx) UnlinkTable(name string) error {
 	t.NeedsRole = false
 	t.Streams = StreamsWithoutLink(old)
 	t.Inbound = nil
+	t.OtherWriter = t.OtherWriter.Next("", tx.now)
 	tx.write.PutTable(&t)
 	tx.log.Info("table unlinked", "table", name)
 	return nil

@@ -84,8 +84,9 @@ type Leader struct {
 	sightings map[string]*sightings // by remote cluster
 	drains    []*fencedDrain        // see KeepApplying
 
-	rolesUpgraded bool // see UpgradeRoles
-	keepFollowed  func(r, old *admin.Remote)
+	rolesUpgraded   bool // see UpgradeRoles
+	writersRecorded bool // see RecordOtherWriters
+	keepFollowed    func(r, old *admin.Remote)
 }
 
 // NewLeader begins a leadership.

@@ -14,6 +14,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
 	"github.com/pegasuskv/pegasus/internal/rules/spread"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/services/linker/readiness"
 	"github.com/pegasuskv/pegasus/internal/shared/health"
 )
@@ -351,7 +352,7 @@ func (f *Facts) restore() Answer {
 	}
 	var since, until []time.Time
 	var without []string
-	var otherWriter *admin.OtherWriter // the one that limits the times most
+	var otherWriter writers.Other // the one that limits the times most
 	var warnings []admin.Finding
 	warn := func(subject, what string) {
 		warnings = append(warnings, admin.Finding{Code: codeBackupWarning, Severity: admin.SeverityWarning, Subject: subject, What: what})
@@ -372,7 +373,7 @@ func (f *Facts) restore() Answer {
 			if t.Restorable != nil && r.Folder == t.Restorable.Where && !r.Since.IsZero() {
 				since = append(since, r.Since)
 			}
-			otherWriter = laterWriter(otherWriter, r.OtherWriter)
+			otherWriter = writers.Wider(otherWriter, r.OtherWriter)
 			for _, text := range r.Warnings {
 				warn(admin.TableSubject(t.Table), "table "+t.Table+": "+text)
 			}
@@ -413,20 +414,12 @@ func (f *Facts) restore() Answer {
 	}
 	if a.Fails() {
 		a.Summary += ", but the backups need attention"
-	} else if otherWriter != nil {
+	} else if otherWriter != (writers.Other{}) {
 		a.Summary += "; " + otherWriter.Caveat(f.Stamp)
 	}
 	if len(without) > 0 {
 		a.worsen(Warning)
 		a.add(admin.Finding{Code: codeNoBackup, Severity: admin.SeverityWarning, What: "there is no usable backup of " + tables(without)})
-	}
-	return a
-}
-
-// laterWriter returns the one of two that has been the writer more recently. Either may be nil.
-func laterWriter(a, b *admin.OtherWriter) *admin.OtherWriter {
-	if a == nil || b != nil && !a.Until.IsZero() && (b.Until.IsZero() || b.Until.After(a.Until)) {
-		return b
 	}
 	return a
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/services/linker/readiness"
 )
 
@@ -67,12 +68,12 @@ func TestNoAnswerIsBetterThanItsVerdict(t *testing.T) {
 func TestRangeNamesTheLatestOtherWriter(t *testing.T) {
 	f := wellProtected()
 	first, second := &f.Protection.Tables[0].Recoverable[0], &f.Protection.Tables[1].Recoverable[0]
-	first.OtherWriter = &admin.OtherWriter{Cluster: "rome", Until: time.Unix(30, 0)}
-	second.OtherWriter = &admin.OtherWriter{Cluster: "rome", Until: time.Unix(20, 0)}
+	first.OtherWriter = writers.Other{Cluster: "rome", Until: time.Unix(30, 0)}
+	second.OtherWriter = writers.Other{Cluster: "rome", Until: time.Unix(20, 0)}
 	if a := f.restore(); a.Verdict != OK || !strings.Contains(a.Summary, "until 30, cluster rome may have been the writer") {
 		t.Errorf("after a failback: %+v", a)
 	}
-	if second.OtherWriter.Until = (time.Time{}); !strings.Contains(f.restore().Summary, "cluster rome is the writer") {
+	if second.OtherWriter = second.OtherWriter.Next("rome", time.Unix(25, 0)); !strings.Contains(f.restore().Summary, "may go to cluster rome") {
 		t.Errorf("at a standby: %+v", f.restore())
 	}
 }

@@ -1,0 +1,48 @@
+package linkrole
+
+import (
+	"cmp"
+	"encoding/json"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
+)
+
+// OtherWriter returns the record of a table's other writer, updated for these links. Without a record it relies on the
+// links' last handover, which is all that release 0.4.0 has stored.
+func (ls Links) OtherWriter(recorded writers.Other, now time.Time) writers.Other {
+	if recorded == (writers.Other{}) {
+		for _, k := range ls {
+			if k.TokenChangedUnix != 0 {
+				recorded = writers.Later(recorded, writers.Other{Cluster: k.Remote, Until: fromUnix(k.TokenChangedUnix)})
+			}
+		}
+	}
+	return recorded.Next(ls.presentOtherWriter(), now)
+}
+
+// presentOtherWriter returns another cluster that may accept the table's writes now, or "". Of several, it returns the one
+// that has got a token last.
+func (ls Links) presentOtherWriter() string {
+	var last *Link
+	for _, k := range ls {
+		writes := ls.blocksWrites(k) || k.receives() && !k.isSoleWritersEnd()
+		if writes && (last == nil || k.TokenChangedUnix > last.TokenChangedUnix) {
+			last = k
+		}
+	}
+	if last == nil {
+		return ""
+	}
+	return cmp.Or(cmp.Or(last.ThirdFailover, new(ThirdFailover)).By, last.Remote)
+}
+
+// isSoleWritersEnd reports whether a link that receives has a peer which accepts no writes. Only Spec tells the writer's
+// end of a standby link from an end of one with direction: both.
+func (k *Link) isSoleWritersEnd() bool {
+	var spec struct {
+		Direction string `json:"direction"`
+	}
+	_ = json.Unmarshal(k.Spec, &spec) // a client of the admin API may omit it
+	return k.HoldsToken() && (k.publishes() || k.isPromoted()) && spec.Direction != "both"
+}

@@ -1,0 +1,73 @@
+package writers
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Each history has four steps. A step sets the other writer, and the clock stands still, advances or goes back.
+func TestNoTimeWithAnotherWriterIsForgotten(t *testing.T) {
+	var walk func(states []Other, affected []time.Time, now time.Time)
+	walk = func(states []Other, affected []time.Time, now time.Time) {
+		last := states[len(states)-1]
+		for _, at := range affected {
+			if !last.Affects(at) {
+				t.Fatalf("%+v do not affect %v", states, at)
+			}
+		}
+		for _, earlier := range states {
+			if Later(earlier, last) != last || Later(last, earlier) != last {
+				t.Fatalf("%+v are not in order", states)
+			}
+		}
+		if len(states) == 5 {
+			return
+		}
+		for _, cluster := range []string{"", "rome", "oslo"} {
+			for _, step := range []time.Duration{0, 1500 * time.Millisecond, -time.Hour} {
+				now, affected := now.Add(step), slices.Clone(affected)
+				next := last.Next(cluster, now)
+				if next.Continues() != (cluster != "") || cluster != "" && next.Cluster != cluster {
+					t.Fatalf("%+v, and then %q: %+v", states, cluster, next)
+				}
+				if step < 0 { // the times that follow were seen before
+					affected = nil
+				} else if last.Continues() {
+					affected = append(affected, now)
+				}
+				walk(append(slices.Clone(states), next), affected, now)
+			}
+		}
+	}
+	walk([]Other{{}}, nil, time.Unix(1e6, 5e8))
+}
+
+func TestRestoreWarnsUnlessTheFolderIsThatOfTheWriter(t *testing.T) {
+	const noted, unsure = "may have been the writer", "may not have been the writer"
+	since := func(cluster string, at int64) Other { return Other{Cluster: cluster, Since: time.Unix(at, 0)} }
+	until := func(cluster string, at int64) Other { return Other{Cluster: cluster, Until: time.Unix(at, 0)} }
+	for name, c := range map[string]struct {
+		Restore
+		want string
+	}{
+		"always the writer":                     {Restore{IsOwn: true}, ""},
+		"the writer since before":               {Restore{IsOwn: true, Noted: until("rome", 999)}, ""},
+		"the writer since that second":          {Restore{IsOwn: true, Noted: until("rome", 1000)}, noted},
+		"the folder has missed a failover":      {Restore{IsOwn: true, Local: until("rome", 2000)}, noted},
+		"the folder has missed the switch back": {Restore{IsOwn: true, Noted: since("rome", 5), Local: until("rome", 999)}, ""},
+		"a disk rollback has undone the record": {Restore{IsOwn: true, Noted: until("rome", 2000), Local: until("rome", 5)}, noted},
+		"in a new cluster":                      {Restore{}, ""},
+		"in a new cluster, from a standby":      {Restore{Noted: since("rome", 5)}, noted},
+		"at the owner's standby":                {Restore{Local: since("paris", 5)}, ""},
+		"before a failover from the owner":      {Restore{Local: until("paris", 2000)}, ""},
+		"after a failover that it has missed":   {Restore{Local: until("paris", 999)}, unsure},
+		"after a third site's failover":         {Restore{Local: since("oslo", 999)}, unsure},
+	} {
+		c.At, c.Owner = time.Unix(1000, 5e8), "paris"
+		if got := c.Warning(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
+		}
+	}
+}

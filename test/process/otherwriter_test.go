@@ -1,0 +1,85 @@
+package process
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/pegasuskv/pegasus/internal/testenv"
+	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
+)
+
+const wentToWest = "cluster west may have been the writer"
+
+// restoreWarns waits until a restore is possible, and checks whether its plan says that the folder may lack writes.
+func (p *pair) restoreWarns(at, flags string, want bool) {
+	p.t.Helper()
+	line := "restore start --table back --source t0 --dry-run " + flags
+	p.await(at, line, 0)
+	if err := p.try(at, line, 0, "only the writes that had"); (err == nil) != want {
+		p.t.Errorf("%s at %s: want a warning: %t; %v", line, at, want, err)
+	}
+}
+
+func exactlyNow() string { return " --exact " + time.Now().UTC().Format(time.RFC3339Nano) }
+
+func TestBackupsRememberAnotherWriterWithoutTheLink(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true})
+	folder, copied, mirror := "file://"+t.TempDir(), "file://"+t.TempDir(), "file://"+t.TempDir()
+	p.applyPair("")
+	p.protects(east, "t0")
+	p.want("east", "archive start t0 --to "+folder, 0)
+	p.want("east", "backup create --tables t0 --wait --to "+folder, 0)
+	p.restoreWarns("east", "--from "+folder+exactlyNow(), false)
+
+	p.node(east).Kill()
+	p.await("west", "site failover --yes", 0)
+	p.await("west", "kv set t0 k s acknowledged", 0)
+	outage := exactlyNow()
+	testenv.Must(t, p.node(east).Start())
+	p.await("west", "site failback --yes", 0)
+	p.protects(west, "t0")
+	p.want("west", "site switch --to east", 0)
+	p.protects(east, "t0")
+	p.want("east", "site unpair --yes", 0)
+
+	p.await("east", "backup status", 0, wentToWest)
+	p.restoreWarns("east", "--from "+folder+outage, true)
+	p.want("east", "link unlink t0 --yes", 0)
+	p.restoreWarns("east", "--from "+folder+outage, true)
+
+	// Another cluster has only the folder, or a copy of it.
+	p.want("west", "table drop t0 --yes", 0)
+	p.restoreWarns("west", "--from "+folder+outage, true)
+	p.want("east", "backup copy "+folder+" latest "+copied, 0)
+	p.want("east", "backup copy --log "+folder+" latest "+copied, 0)
+	p.restoreWarns("west", "--from "+copied+outage, true)
+	p.want("east", "backup mirror start "+folder+" "+mirror, 0)
+	p.restoreWarns("west", "--from "+mirror+outage, true)
+
+	testenv.Must(t, p.Await(t.Context(), func() error { // later times are complete
+		line := "restore start --table back --source t0 --dry-run --from " + folder + " --at latest"
+		if p.try("west", line, 0, wentToWest) == nil {
+			return errors.New("the restore still warns")
+		}
+		return p.try("west", line, 0)
+	}))
+}
+
+func TestBackupOfAClusterThatIsNotTheOnlyWriterSaysSo(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	for direction, eastWarns := range map[string]bool{"standby": false, "both": true} {
+		t.Run(direction, func(t *testing.T) {
+			p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true, Direction: direction})
+			for site, warns := range map[string]bool{"east": eastWarns, "west": true} {
+				folder := "file://" + t.TempDir()
+				p.await(site, "backup create --tables t0 --wait --to "+folder, 0)
+				p.restoreWarns("east", "--from "+folder, warns)
+				p.restoreWarns("west", "--from "+folder, warns)
+			}
+		})
+	}
+}
