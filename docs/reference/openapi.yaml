@@ -7521,13 +7521,16 @@ components:
           type: string
       type: object
     writers.Other:
+      description: Other is the last other cluster that may have accepted a table's writes. It is empty if there was none. Its times are whole seconds by the clock of the cluster that has recorded it, and only one of them is set.
       properties:
         cluster:
           type: string
         since:
+          description: When this cluster learned that it is not the only writer. The other one may have begun earlier.
           format: date-time
           type: string
         until:
+          description: When this cluster became the only writer again.
           format: date-time
           type: string
       required:

@@ -234,16 +234,17 @@ func (g *generator) object(t reflect.Type) *openapi3.Schema {
 	return s
 }
 
-// comment returns the Go comment of a type or field. Only the packages admin and spread, and handover.Spec, have
+// comment returns the Go comment of a type or field. Only the packages admin and spread, handover.Spec and writers.Other have
 // comments that are written for API users.
 func (g *generator) comment(t reflect.Type, field string) string {
-	documented := t.PkgPath() == module+"internal/admin" || t.PkgPath() == module+"internal/rules/spread" || t.String() == "handover.Spec"
+	documented := t.PkgPath() == module+"internal/admin" || t.PkgPath() == module+"internal/rules/spread" ||
+		t.String() == "handover.Spec" || t.String() == "writers.Other"
 	if !documented || field == "" && strings.Contains(t.Name(), "[") {
 		return ""
 	}
 	if len(g.comments) == 0 {
 		files, _ := filepath.Glob(root + "/internal/admin/*.go")
-		for _, file := range append([]string{root + "/duplication/handover/job.go", root + "/internal/rules/spread/spread.go", root + "/internal/rules/spread/survival.go", root + "/internal/rules/spread/quorum.go"}, files...) { // admin's names win
+		for _, file := range append([]string{root + "/internal/rules/writers/writers.go", root + "/duplication/handover/job.go", root + "/internal/rules/spread/spread.go", root + "/internal/rules/spread/survival.go", root + "/internal/rules/spread/quorum.go"}, files...) { // admin's names win
 			g.readComments(file)
 		}
 	}
