@@ -80,7 +80,7 @@ func newFullFolder(t *testing.T) *fullFolder {
 	f.list = store.TableListSum(list)
 	f.put(object(8)+".trash-x", "garbage")
 	must(t, s.NoteMirror(ctx, "file:///mirror"))
-	must(t, s.NoteOtherWriters(ctx, map[int32]writers.Other{1: {Cluster: "rome", Since: time.Now()}}))
+	must(t, s.NoteWriters(ctx, map[int32]writers.Live{1: {Silent: "rome"}}))
 	must(t, errors.Join(err, s.PutTableList(ctx, list, 0), s.NoteHolder(ctx, "users", 1), s.ReleaseLog(ctx, f.second),
 		s.NoteDamaged(ctx, s.Problem(&manifest.File{Object: "00/" + path.Base(object(9))}, "a test")),
 		s.NoteFinding(ctx, store.RecheckFinding(f.second), "a test"),

@@ -12,7 +12,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/job"
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/internal/rules/retention"
-	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 // Kind is that of the job.
@@ -80,8 +79,6 @@ type Table struct {
 	Dividing bool `json:"-"`
 	// Archives are the addresses of the folders that its log goes to.
 	Archives []string `json:"-"`
-	// OtherWriter is that of the table's descriptor.
-	OtherWriter writers.Other `json:"other_writer,omitzero"`
 }
 
 // Settings are what a cluster has beside tables: see manifest.Manifest.

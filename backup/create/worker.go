@@ -69,6 +69,8 @@ type Worker struct {
 	Archives Archives
 	// Compact reports whether the cluster may write manifest format 6, with packs and unknown digests. nil = no.
 	Compact func() bool
+	// Writers, if set, says by table id what the folder should note about other writers.
+	Writers func() (map[int32]writers.Live, error)
 	Logger  *slog.Logger
 }
 
@@ -226,11 +228,7 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 			return err
 		}
 	}
-	others := map[int32]writers.Other{}
-	for _, t := range stored.Tables {
-		others[t.ID] = t.OtherWriter
-	}
-	if err := s.NoteOtherWriters(ctx, others); err != nil {
+	if err := w.noteWriters(ctx, s, m); err != nil {
 		return err
 	}
 	if err := s.WithKey(w.Key).Commit(ctx, h.ID(), m); err != nil {
@@ -241,6 +239,21 @@ func (w *Worker) attempt(ctx context.Context, h *job.Handle, spec *Spec, state *
 		said += "; it lacks some of the links, schedules and grants: " + unsettled.Error()
 	}
 	return w.finish(ctx, h, spec, s, state, said)
+}
+
+// noteWriters records in a folder which other clusters may have accepted the writes of a backup's tables.
+func (w *Worker) noteWriters(ctx context.Context, s *store.Store, m *manifest.Manifest) error {
+	if w.Writers == nil {
+		return nil
+	}
+	live, err := w.Writers()
+	if err != nil {
+		return fmt.Errorf("%w: %w", blob.ErrUnavailable, err) // the job is repeated
+	}
+	maps.DeleteFunc(live, func(id int32, _ writers.Live) bool {
+		return !slices.ContainsFunc(m.Tables, func(t manifest.Table) bool { return t.ID == id })
+	})
+	return s.NoteWriters(ctx, live)
 }
 
 // pack moves the small files of a manifest into packs, if the cluster may. It returns what the whole backup has stored.

@@ -65,7 +65,7 @@ func (p *planning) warningsOf(ctx context.Context, plan *archive.Plan) (warnings
 // otherWriter warns if another cluster than the folder's may have accepted the table's writes at the restored time.
 func (p *planning) otherWriter(ctx context.Context, plan *archive.Plan) ([]string, error) {
 	base, root := plan.Base, p.from.Root()
-	noted, err := p.from.OtherWriters(ctx, base.Table)
+	noted, err := p.from.Writers(ctx, base.Table)
 	if err != nil {
 		return nil, err
 	}

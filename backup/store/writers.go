@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"maps"
 	"regexp"
 	"slices"
@@ -15,7 +16,7 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
-// writersFolder has an empty file for each state of a table's writers.Other. The states carry their own order, so they
+// writersFolder has an empty file for each state of a table's writers.Notes. The states carry their own order, so they
 // may be written and copied in any order.
 const writersFolder = "writers"
 
@@ -24,39 +25,55 @@ const allTables = 0
 // A note has the first maxNotedName bytes of a cluster's name, without those that a file name cannot have.
 const maxNotedName = 64
 
-var unsafeInName = regexp.MustCompile(`[^\w.-]`)
+var (
+	unsafeInName     = regexp.MustCompile(`[^\w.-]`)
+	writerNoteFields = regexp.MustCompile(`/(\d+)/(\d+)_(.+)_(since|until|silent|answers)$`)
+)
 
-func writerNote(table int32, o writers.Other) string {
-	event, name := "until", unsafeInName.ReplaceAllString(o.Cluster, "-")
-	if o.Continues() {
-		event = "since"
+// writerNotes returns the files of a table's notes. The other writer comes first, because it may be the outcome of a silence.
+func writerNotes(table int32, n writers.Notes) (files []string) {
+	add := func(o writers.Other, continues, ended string) {
+		event, name := ended, unsafeInName.ReplaceAllString(o.Cluster, "-")
+		if o.Continues() {
+			event = continues
+		}
+		if o != (writers.Other{}) {
+			files = append(files, fmt.Sprintf("%s/%d/%d_%.*s_%s", writersFolder, table, o.Changed().Unix(), maxNotedName, name, event))
+		}
 	}
-	return fmt.Sprintf("%s/%d/%d_%.*s_%s", writersFolder, table, o.Changed().Unix(), maxNotedName, name, event)
+	add(n.Other, "since", "until")
+	add(n.Silence, "silent", "answers")
+	return files
 }
 
-var writerNoteFields = regexp.MustCompile(`/(\d+)/(\d+)_(.+)_(since|until)$`)
-
-func parseWriterNote(file string) (table int32, o writers.Other, ok bool) {
+func parseWriterNote(file string) (table int32, n writers.Notes, ok bool) {
 	fields := writerNoteFields.FindStringSubmatch(file)
 	if fields == nil {
-		return 0, o, false
+		return 0, n, false
 	}
 	id, idErr := strconv.ParseInt(fields[1], 10, 32)
 	seconds, timeErr := strconv.ParseInt(fields[2], 10, 64)
-	o = writers.Other{Cluster: fields[3], Until: time.Unix(seconds, 0).UTC()}
-	if fields[4] == "since" {
-		o.Since, o.Until = o.Until, time.Time{}
+	cluster, at := fields[3], time.Unix(seconds, 0).UTC()
+	switch fields[4] {
+	case "since":
+		n.Other = writers.Other{Cluster: cluster, Since: at}
+	case "until":
+		n.Other = writers.Other{Cluster: cluster, Until: at}
+	case "silent":
+		n.Silence = writers.Other{Cluster: cluster, Since: at}
+	case "answers":
+		n.Silence = writers.Other{Cluster: cluster, Until: at}
 	}
-	return int32(id), o, idErr == nil && timeErr == nil
+	return int32(id), n, idErr == nil && timeErr == nil
 }
 
-// OtherWriters returns the latest state that NoteOtherWriters has recorded for a table, or for each if table is 0.
-func (s *Store) OtherWriters(ctx context.Context, table int32) (map[int32]writers.Other, error) {
-	return s.folder.otherWriters(ctx, table)
+// Writers returns what NoteWriters has recorded for a table, or for each if table is 0.
+func (s *Store) Writers(ctx context.Context, table int32) (map[int32]writers.Notes, error) {
+	return s.folder.writers(ctx, table)
 }
 
-func (f folder) otherWriters(ctx context.Context, table int32) (map[int32]writers.Other, error) {
-	noted, below := map[int32]writers.Other{}, writersFolder
+func (f folder) writers(ctx context.Context, table int32) (map[int32]writers.Notes, error) {
+	noted, below := map[int32]writers.Notes{}, writersFolder
 	if table != allTables {
 		below = fmt.Sprintf("%s/%d", writersFolder, table)
 	}
@@ -64,50 +81,43 @@ func (f folder) otherWriters(ctx context.Context, table int32) (map[int32]writer
 		if err != nil {
 			return nil, err
 		}
-		if id, o, ok := parseWriterNote(info.Name); ok {
-			noted[id] = writers.Later(noted[id], o)
+		if id, n, ok := parseWriterNote(info.Name); ok {
+			noted[id] = noted[id].Merge(n)
 		}
 	}
 	return noted, nil
 }
 
-// NoteOtherWriters records the other writers of some tables, by table id, unless the folder has those states or later ones.
-func (s *Store) NoteOtherWriters(ctx context.Context, others map[int32]writers.Other) error {
-	return s.folder.noteOtherWriters(ctx, others)
+// NoteWriters records which other clusters may have accepted the writes of some tables, given by id.
+func (s *Store) NoteWriters(ctx context.Context, live map[int32]writers.Live) error {
+	return s.folder.updateWriters(ctx, maps.Keys(live), func(table int32, n writers.Notes) writers.Notes { return n.Next(live[table], time.Now()) })
 }
 
-func (f folder) noteOtherWriters(ctx context.Context, others map[int32]writers.Other) error {
-	others = maps.Clone(others)
-	maps.DeleteFunc(others, func(_ int32, o writers.Other) bool { return o == writers.Other{} })
-	tables := slices.Sorted(maps.Keys(others))
-	if len(tables) == 0 {
-		return nil
+// copyWriters gives a copy of a folder the latest notes of its origin.
+func copyWriters(ctx context.Context, from, to *Store) error {
+	origin, err := from.Writers(ctx, allTables)
+	if err != nil || len(origin) == 0 {
+		return err
 	}
-	listed := int32(allTables)
-	if len(tables) == 1 {
-		listed = tables[0]
-	}
-	noted, err := f.otherWriters(ctx, listed)
+	return to.folder.updateWriters(ctx, maps.Keys(origin), func(table int32, n writers.Notes) writers.Notes { return n.Merge(origin[table]) })
+}
+
+// updateWriters creates the files that the next notes of some tables add.
+func (f folder) updateWriters(ctx context.Context, tables iter.Seq[int32], next func(int32, writers.Notes) writers.Notes) error {
+	noted, err := f.writers(ctx, allTables)
 	if err != nil {
 		return err
 	}
-	for _, table := range tables {
-		name := writerNote(table, writers.Later(noted[table], others[table]))
-		if name == writerNote(table, noted[table]) {
-			continue
-		}
-		if _, err := f.files.Create(ctx, name, blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
-			return err
+	for table := range tables {
+		there := writerNotes(table, noted[table])
+		for _, name := range writerNotes(table, next(table, noted[table])) {
+			if slices.Contains(there, name) {
+				continue
+			}
+			if _, err := f.files.Create(ctx, name, blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
+				return err
+			}
 		}
 	}
 	return nil
-}
-
-// copyOtherWriters gives a copy of a folder the latest notes of its origin.
-func copyOtherWriters(ctx context.Context, from, to *Store) error {
-	noted, err := from.OtherWriters(ctx, allTables)
-	if err != nil {
-		return err
-	}
-	return to.NoteOtherWriters(ctx, noted)
 }

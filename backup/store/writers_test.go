@@ -17,8 +17,8 @@ func TestGoldenOtherWriters(t *testing.T) {
 	standby := writers.Other{}.Next("rome_2", time.Unix(1800000000, 0))
 	writer := standby.Next("", time.Unix(1800000060, 0))
 	odd := writers.Other{}.Next("../"+strings.Repeat("x", 250), time.Unix(7, 0))
-	for _, others := range []map[int32]writers.Other{{1: standby, 2: {}}, {1: writer}, {1: standby, 10: odd}} {
-		must(t, s.NoteOtherWriters(t.Context(), others))
+	for _, live := range []map[int32]writers.Live{{1: {Other: standby}, 2: {}}, {1: {Other: writer}}, {1: {Other: standby}, 10: {Other: odd}}} {
+		must(t, s.NoteWriters(t.Context(), live))
 	}
 	odd.Cluster = "..-" + strings.Repeat("x", 61)
 	files, err := filepath.Glob(filepath.Join(root, "writers/*/*"))
@@ -31,8 +31,12 @@ func TestGoldenOtherWriters(t *testing.T) {
 		t.Errorf("the files are %q", files)
 	}
 	must(t, os.WriteFile(filepath.Join(root, "writers/1/1900000000_rome_2_since.bak"), nil, 0o644))
-	for table, want := range map[int32]map[int32]writers.Other{0: {1: writer, 10: odd}, 1: {1: writer}, 2: {}} {
-		if got, err := s.OtherWriters(t.Context(), table); err != nil || !maps.Equal(got, want) {
+	for _, name := range []string{"1800000100_oslo_silent", "1800000200_oslo_answers", "1800000300_oslo_silent"} {
+		must(t, os.WriteFile(filepath.Join(root, "writers/1", name), nil, 0o644))
+	}
+	first := writers.Notes{Other: writer, Silence: writers.Other{}.Next("oslo", time.Unix(1800000300, 0))}
+	for table, want := range map[int32]map[int32]writers.Notes{0: {1: first, 10: {Other: odd}}, 1: {1: first}, 2: {}} {
+		if got, err := s.Writers(t.Context(), table); err != nil || !maps.Equal(got, want) {
 			t.Errorf("table %d: got %v, %v, want %v", table, got, err, want)
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"github.com/pegasuskv/pegasus/core/keys"
 	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
-	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 // StandingStream is a stream that belongs to no link, with its table.
@@ -15,7 +14,6 @@ type StandingStream struct {
 	Table     int32
 	TableName string
 	metaapi.Stream
-	OtherWriter writers.Other // of the table
 }
 
 // StandingStreams lists the standing streams of available tables. It is empty on members that do
@@ -24,7 +22,7 @@ func (s *Service) StandingStreams() (list []StandingStream) {
 	s.view(func(l *leading) outcome {
 		for _, t := range l.state.availableTables() {
 			for _, stream := range links.StandingStreams(t) {
-				list = append(list, StandingStream{t.ID, t.Name, stream, t.OtherWriter})
+				list = append(list, StandingStream{t.ID, t.Name, stream})
 			}
 		}
 		return done

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/checkpoint"
+	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
 )
@@ -105,6 +106,9 @@ func (s *Service) NoteFailedFailover(group, why string) { s.links.NoteFailedFail
 
 // AutomaticStates returns the state of automatic failover by link. It is empty on members that do not lead.
 func (s *Service) AutomaticStates() map[string]string { return s.links.AutomaticStates() }
+
+// Writers says by table id what backup folders should note about other writers. It fails on a member that does not lead.
+func (s *Service) Writers() (map[int32]links.TableWriters, error) { return s.links.Writers() }
 
 // KeepApplying lets the appliers of a link run despite the fence with that number, until stop is
 // called. The table must not open for writes before that.

@@ -86,3 +86,27 @@ func TestGoldenOtherWriter(t *testing.T) {
 		}
 	}
 }
+
+func TestLinkThatIsRemovedInSilenceLeavesTheDoubt(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, standby))
+	live := func() writers.Live {
+		all, err := c.leader().Writers()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return all[c.table("u").ID].Live
+	}
+	if got := live(); got != (writers.Live{}) {
+		t.Errorf("before the first answer is due: %+v", got)
+	}
+	c.step(time.Minute)
+	if got := live(); got != (writers.Live{Silent: "rome"}) {
+		t.Errorf("without an answer: %+v", got)
+	}
+	silent := c.now
+	c.ok("DELETE", "/api/v1/links/a", "")
+	if got := live(); got.Silent != "" || got.Other.Continues() || !got.Other.Affects(silent) {
+		t.Errorf("without the link: %+v", got)
+	}
+}

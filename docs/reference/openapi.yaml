@@ -7525,6 +7525,9 @@ components:
       properties:
         cluster:
           type: string
+        silent:
+          description: The other cluster has stopped answering at since, so it is unknown whether it has taken over.
+          type: boolean
         since:
           description: When this cluster learned that it is not the only writer. The other one may have begun earlier.
           format: date-time

@@ -54,6 +54,7 @@ func (b *backups) jobs(patience time.Duration) *job.BackgroundRunner {
 		Reopen: b.remote.reopen, Expected: b.folders.scheduled, Remembered: b.folders.remembered, Live: b.histories.live,
 		Incarnations: b.histories.incarnations, Schedules: b.folders.schedules, Archives: b.scheduledArchives(),
 		Compact:  func() bool { return b.identity.ClusterVersion() >= metaapi.Version5 },
+		Writers:  b.writers,
 		IsMirror: func(url, identity string) bool { return b.folders.mirrorInto(url, identity, "") != "" },
 		Identified: func(ctx context.Context, url, identity string) error {
 			return b.meta.NoteBackupFolderIdentity(ctx, url, identity)
@@ -111,7 +112,7 @@ func (b *backups) Tables(names []string) (owner manifest.Cluster, tables []creat
 			created = archive.LiveIncarnation(inv.Cluster.CreateUnix, t.CreateUnix).Created
 			archives = archiveFolders(t.Streams)
 		}
-		tables = append(tables, create.Table{Voters: t.Voters, Dividing: t.Dividing(), Archives: archives, OtherWriter: t.OtherWriter, Table: manifest.Table{
+		tables = append(tables, create.Table{Voters: t.Voters, Dividing: t.Dividing(), Archives: archives, Table: manifest.Table{
 			ID: t.ID, Name: t.Name, PartitionCount: t.PartitionCount, ReplicaCount: t.ReplicaCount, Envs: envs, Linked: t.Linked,
 			CreatedUnix: created,
 		}})

@@ -11,23 +11,21 @@ import (
 	"github.com/pegasuskv/pegasus/core/meta"
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
-	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 const (
-	// identifyEvery is the pause between two looks for archives that are new, or whose table has changed.
+	// identifyEvery is the pause between two looks for archives that are new, or have a new name.
 	identifyEvery = 250 * time.Millisecond
 	// identifyWithin bounds the work on one of them, and is the pause before a failed folder is retried.
 	identifyWithin = 3 * time.Second
 )
 
 // identifyArchives runs on the control plane's leader, until ctx ends. It records which folder each
-// archive writes to, so that every node recognises it, and in that folder which table has the name, and its other writer.
+// archive writes to, so that every node recognises it, and in that folder which table has the name.
 func (b *backups) identifyArchives(ctx context.Context) error {
 	type archived struct {
 		table                     int32
 		name, stream, destination string
-		otherWriter               writers.Other
 	}
 	done, failed := map[archived]bool{}, map[string]time.Time{}
 	for retry.Sleep(ctx, identifyEvery) == nil {
@@ -35,7 +33,7 @@ func (b *backups) identifyArchives(ctx context.Context) error {
 		done, failed = map[archived]bool{}, map[string]time.Time{}
 		for _, stream := range b.meta.StandingStreams() {
 			url, is := strings.CutPrefix(stream.Name, archive.StreamPrefix)
-			key := archived{stream.Table, stream.TableName, stream.Name, stream.Destination, stream.OtherWriter}
+			key := archived{stream.Table, stream.TableName, stream.Name, stream.Destination}
 			switch {
 			case !is || !failed[url].IsZero() && !before[key]:
 			case before[key]:
@@ -69,8 +67,7 @@ func (b *backups) identifyArchive(ctx context.Context, url string, stream *meta.
 		if err != nil {
 			return err
 		}
-		return errors.Join(folder.NoteHolder(ctx, stream.TableName, stream.Table),
-			folder.NoteOtherWriters(ctx, map[int32]writers.Other{stream.Table: stream.OtherWriter}))
+		return folder.NoteHolder(ctx, stream.TableName, stream.Table)
 	}
 	self, err := b.meta.owner()
 	if err != nil {

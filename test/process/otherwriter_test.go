@@ -9,16 +9,26 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv/twosites"
 )
 
-const wentToWest = "cluster west may have been the writer"
+const wentToWest, mayLack = "cluster west may have been the writer", "may lack acknowledged writes"
 
 // restoreWarns waits until a restore is possible, and checks whether its plan says that the folder may lack writes.
 func (p *pair) restoreWarns(at, flags string, want bool) {
 	p.t.Helper()
 	line := "restore start --table back --source t0 --dry-run " + flags
 	p.await(at, line, 0)
-	if err := p.try(at, line, 0, "only the writes that had"); (err == nil) != want {
+	if err := p.try(at, line, 0, mayLack); (err == nil) != want {
 		p.t.Errorf("%s at %s: want a warning: %t; %v", line, at, want, err)
 	}
+}
+
+func (p *pair) awaitNoWarning(at, line string) {
+	p.t.Helper()
+	testenv.Must(p.t, p.Await(p.t.Context(), func() error {
+		if p.try(at, line, 0, mayLack) == nil {
+			return errors.New("the restore still warns")
+		}
+		return p.try(at, line, 0)
+	}))
 }
 
 func exactlyNow() string { return " --exact " + time.Now().UTC().Format(time.RFC3339Nano) }
@@ -53,19 +63,59 @@ func TestBackupsRememberAnotherWriterWithoutTheLink(t *testing.T) {
 	// Another cluster has only the folder, or a copy of it.
 	p.want("west", "table drop t0 --yes", 0)
 	p.restoreWarns("west", "--from "+folder+outage, true)
+	p.want("west", "restore cluster --dry-run --from "+folder, 0, mayLack)
 	p.want("east", "backup copy "+folder+" latest "+copied, 0)
 	p.want("east", "backup copy --log "+folder+" latest "+copied, 0)
 	p.restoreWarns("west", "--from "+copied+outage, true)
 	p.want("east", "backup mirror start "+folder+" "+mirror, 0)
 	p.restoreWarns("west", "--from "+mirror+outage, true)
 
-	testenv.Must(t, p.Await(t.Context(), func() error { // later times are complete
-		line := "restore start --table back --source t0 --dry-run --from " + folder + " --at latest"
-		if p.try("west", line, 0, wentToWest) == nil {
-			return errors.New("the restore still warns")
-		}
-		return p.try("west", line, 0)
-	}))
+	p.awaitNoWarning("west", "restore start --table back --source t0 --dry-run --at latest --from "+folder)
+}
+
+func TestBackupsOfAClusterThatHasNotHeardOfAFailoverSaySo(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true})
+	folder := "file://" + t.TempDir()
+	p.applyPair("")
+	p.protects(east, "t0")
+	p.want("east", "archive start t0 --to "+folder, 0)
+	p.want("east", "backup create --tables t0 --wait --to "+folder, 0)
+	plan := "restore start --table back --source t0 --dry-run --from " + folder
+
+	// A silence without a failover leaves no doubt behind.
+	p.node(west).Kill()
+	p.await("east", plan, 0, "west did not answer")
+	testenv.Must(t, p.node(west).Start())
+	p.awaitNoWarning("east", plan)
+
+	// The table is dropped during the outage, so its link never tells of the failover.
+	p.protects(east, "t0")
+	p.node(east).Kill()
+	p.await("west", "site failover --yes", 0)
+	p.await("west", "kv set t0 k s acknowledged", 0)
+	outage := exactlyNow()
+	p.want("west", "table drop t0 --yes", 0)
+	p.node(west).Kill()
+	testenv.Must(t, p.node(east).Start())
+	p.await("east", plan+outage, 0, "west did not answer")
+	p.await("east", "backup status", 0, "west did not answer")
+	testenv.Must(t, p.node(west).Start())
+	p.await("west", "site failback --yes", 0)
+	p.await("east", "table recall t0 --dry-run", 0, "this copy may lack writes")
+	p.await("west", plan+outage, 0, wentToWest)
+}
+
+func TestCleanUnpairLeavesNoDoubtAtTheWriter(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Paired: true})
+	folder := "file://" + t.TempDir()
+	p.protects(east, "t0")
+	p.want("east", "backup create --tables t0 --wait --to "+folder, 0)
+	p.want("east", "site unpair --yes", 0)
+	p.restoreWarns("east", "--from "+folder, false)
 }
 
 func TestBackupOfAClusterThatIsNotTheOnlyWriterSaysSo(t *testing.T) {

@@ -46,3 +46,20 @@ func (k *Link) isSoleWritersEnd() bool {
 	_ = json.Unmarshal(k.Spec, &spec) // a client of the admin API may omit it
 	return k.HoldsToken() && (k.publishes() || k.isPromoted()) && spec.Direction != "both"
 }
+
+// silentAfter is for how long a peer's report shows that it has not taken over.
+const silentAfter = 10 * time.Second
+
+// SilentLinks returns the links of a table whose peers may have taken it over without this cluster's knowledge. A peer that
+// has removed its end is silent too.
+func SilentLinks(t *Table) (silent Links) {
+	for _, k := range t.Links {
+		s := t.Session(k.Name)
+		hasLease := k.NeedsLease() && s.Leases.LeaseEnd().After(t.Now)
+		silence := min(t.Now.Sub(s.reportedAt), t.Now.Sub(time.Unix(k.CreatedUnix, 0)))
+		if t.MayBeTakenOver(k) && !hasLease && silence > silentAfter {
+			silent = append(silent, k)
+		}
+	}
+	return silent
+}

@@ -265,6 +265,9 @@ func (t *Table) RecordPeerState(name string, peer PeerState, askedAt time.Time) 
 		return
 	}
 	session.answer, session.askedAt = peer, askedAt
+	if peer.Link != nil || t.peerMayBeOlder(k) {
+		session.reportedAt = askedAt
+	}
 	if k.requestsLease() {
 		session.Leases.FromPeer(t.leaseLink(k), askedAt, peer.Lease, peer.ActiveSource)
 	}

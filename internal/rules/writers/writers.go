@@ -3,6 +3,9 @@
 // A backup folder has only the rows that its own cluster had at each time. The log archive of a cluster that was down has
 // no gap, and yet lacks what its successor acknowledged meanwhile. A table's descriptor therefore records the last other
 // writer. That record outlives the table's links, and each of its states is copied to the table's backup folders.
+//
+// A cluster that is cut off does not learn of a failover. Its folders therefore also note a peer's silence, which counts
+// until the peer answers or the link is removed.
 package writers
 
 import (
@@ -19,6 +22,8 @@ type Other struct {
 	Since time.Time `json:"since,omitzero"`
 	// When this cluster became the only writer again.
 	Until time.Time `json:"until,omitzero"`
+	// The other cluster has stopped answering at since, so it is unknown whether it has taken over.
+	Silent bool `json:"silent,omitempty"`
 }
 
 // Continues reports whether the other cluster may still accept writes.
@@ -62,38 +67,18 @@ func (o Other) Affects(at time.Time) bool {
 	return o.Continues() || !o.Until.IsZero() && at.Unix() <= o.Until.Unix()
 }
 
+// describe says which cluster may have been the writer, and when.
+func (o Other) describe(stamp func(time.Time) string) string {
+	switch {
+	case o.Silent:
+		return fmt.Sprintf("cluster %s did not answer at %s and may have taken over", o.Cluster, stamp(o.Since))
+	case o.Continues():
+		return fmt.Sprintf("the writes may go to cluster %s", o.Cluster)
+	}
+	return fmt.Sprintf("until %s, cluster %s may have been the writer", stamp(o.Until), o.Cluster)
+}
+
 // Caveat says for which times the backups may lack acknowledged writes.
 func (o Other) Caveat(stamp func(time.Time) string) string {
-	const lacking = ", and these backups have only the writes that had arrived from it"
-	if o.Continues() {
-		return fmt.Sprintf("the writes may go to cluster %s%s", o.Cluster, lacking)
-	}
-	return fmt.Sprintf("until %s, cluster %s may have been the writer%s", stamp(o.Until), o.Cluster, lacking)
-}
-
-// Restore is what is known about the writers of a table that is restored.
-type Restore struct {
-	At    time.Time // the state that is restored
-	Owner string    // the cluster whose folder is read
-	Noted Other     // in the folder
-	Local Other     // in the restoring cluster, for its own table
-	IsOwn bool      // the restoring cluster is the Owner
-}
-
-// Warning says why the folder may lack writes that were acknowledged up to r.At, or returns "".
-func (r Restore) Warning() string {
-	const advice = ". A backup folder has only the writes that had reached its own cluster, so restore from the folder of the cluster " +
-		"that was the writer. pegasus job ls at each cluster lists the switchovers and failovers"
-	owners := r.Noted
-	if r.IsOwn { // the folder may have been unavailable since the last change
-		owners = Later(owners, r.Local)
-	}
-	switch {
-	case owners.Affects(r.At):
-		return fmt.Sprintf("this is the folder of cluster %s, and cluster %s may have been the writer at that time%s", r.Owner, owners.Cluster, advice)
-	case r.IsOwn, r.Local == Other{}, r.Local.Cluster == r.Owner && r.Local.Affects(r.At):
-		return ""
-	}
-	// An owner that is cut off does not learn of a failover, and so notes nothing.
-	return fmt.Sprintf("this is the folder of cluster %s, which may not have been the writer at that time%s", r.Owner, advice)
+	return o.describe(stamp) + ", and these backups have only the writes that had arrived from it"
 }

@@ -53,13 +53,15 @@ func TestRestoreWarnsUnlessTheFolderIsThatOfTheWriter(t *testing.T) {
 		want string
 	}{
 		"always the writer":                     {Restore{IsOwn: true}, ""},
-		"the writer since before":               {Restore{IsOwn: true, Noted: until("rome", 999)}, ""},
-		"the writer since that second":          {Restore{IsOwn: true, Noted: until("rome", 1000)}, noted},
+		"the writer since before":               {Restore{IsOwn: true, Noted: Notes{Other: until("rome", 999)}}, ""},
+		"the writer since that second":          {Restore{IsOwn: true, Noted: Notes{Other: until("rome", 1000)}}, noted},
 		"the folder has missed a failover":      {Restore{IsOwn: true, Local: until("rome", 2000)}, noted},
-		"the folder has missed the switch back": {Restore{IsOwn: true, Noted: since("rome", 5), Local: until("rome", 999)}, ""},
-		"a disk rollback has undone the record": {Restore{IsOwn: true, Noted: until("rome", 2000), Local: until("rome", 5)}, noted},
+		"the folder has missed the switch back": {Restore{IsOwn: true, Noted: Notes{Other: since("rome", 5)}, Local: until("rome", 999)}, ""},
+		"a disk rollback has undone the record": {Restore{IsOwn: true, Noted: Notes{Other: until("rome", 2000)}, Local: until("rome", 5)}, noted},
+		"while a peer is silent":                {Restore{Noted: Notes{Other: until("rome", 5), Silence: since("rome", 2000)}}, "may have taken over"},
+		"after its answer":                      {Restore{Noted: Notes{Other: until("rome", 5), Silence: until("rome", 2000)}}, ""},
 		"in a new cluster":                      {Restore{}, ""},
-		"in a new cluster, from a standby":      {Restore{Noted: since("rome", 5)}, noted},
+		"in a new cluster, from a standby":      {Restore{Noted: Notes{Other: since("rome", 5)}}, "may go to cluster rome"},
 		"at the owner's standby":                {Restore{Local: since("paris", 5)}, ""},
 		"before a failover from the owner":      {Restore{Local: until("paris", 2000)}, ""},
 		"after a failover that it has missed":   {Restore{Local: until("paris", 999)}, unsure},
@@ -69,5 +71,19 @@ func TestRestoreWarnsUnlessTheFolderIsThatOfTheWriter(t *testing.T) {
 		if got := c.Warning(); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestNewLeaderLeavesTheSilenceAsItIs(t *testing.T) {
+	now := time.Unix(1000, 0)
+	silent := Notes{}.Next(Live{Silent: "rome"}, now)
+	for _, n := range []Notes{{}, silent} {
+		if next := n.Next(Live{Silent: "rome", Undecided: true}, now); next != n {
+			t.Errorf("%+v became %+v", n, next)
+		}
+	}
+	answered := silent.Next(Live{}, now)
+	if !silent.Limit(Other{}).Silent || answered.Merge(silent).Limit(Other{}) != (Other{}) {
+		t.Errorf("%+v, and then %+v", silent, answered)
 	}
 }

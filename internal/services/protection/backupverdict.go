@@ -11,7 +11,6 @@ import (
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/errcode"
 	"github.com/pegasuskv/pegasus/internal/rules/retention"
-	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/services/protection/recoverable"
 )
 
@@ -68,7 +67,7 @@ func (v *verdict) noteOtherWriter() {
 		if oldest.IsZero() {
 			continue
 		}
-		if other := writers.Later(v.facts.folderAt(r.Folder).otherWriters[v.TableID], v.table.OtherWriter); other.Affects(oldest) {
+		if other := v.facts.folderAt(r.Folder).otherWriters[v.TableID].Limit(v.table.OtherWriter); other.Affects(oldest) {
 			r.OtherWriter = other
 		}
 	}

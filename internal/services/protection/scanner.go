@@ -27,7 +27,7 @@ type contents struct {
 	locks        map[int32]immutability
 	expiries     expiries
 	windows      windows
-	otherWriters map[int32]writers.Other
+	otherWriters map[int32]writers.Notes
 	unlisted     error // why the tables of the newest cut are unknown
 }
 
@@ -71,7 +71,7 @@ func (r *scanner) scan(ctx context.Context, s *store.Store, known *restore.Known
 			c.byID[b.Table] = append(c.byID[b.Table], b)
 		}
 	}
-	if c.otherWriters, err = s.OtherWriters(ctx, 0); err != nil {
+	if c.otherWriters, err = s.Writers(ctx, 0); err != nil {
 		return nil, err
 	}
 	_ = s.CheckClaimed(ctx) // both for their warnings

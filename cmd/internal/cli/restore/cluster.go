@@ -132,9 +132,10 @@ func (f *clusterFlags) fromBackup(ctx context.Context, a *app.App, c app.Cluster
 	if err != nil {
 		return err
 	}
+	refused := checkPlans(ctx, a, c, f.from, m.ID, names) // without a dry run, each job reports its own refusal
 	if *f.dryRun {
 		err := a.Change(true, fmt.Sprintf("restore %s of %s%s", cmp.Or(strings.Join(names, ", "), "no table"), m.ID, set.said), nil)
-		return errors.Join(err, refusals(ctx, a, c, f.from, m.ID, names), f.checkSettings(ctx, a, c, set), checkJobs(ctx, a, c, specs))
+		return errors.Join(err, refused, f.checkSettings(ctx, a, c, set), checkJobs(ctx, a, c, specs))
 	}
 	if err := f.restoreSettings(ctx, a, c, set); err != nil {
 		return err
@@ -171,8 +172,8 @@ func (f *clusterFlags) start(ctx context.Context, a *app.App, c app.Cluster, spe
 	return nil
 }
 
-// refusals returns why the jobs of some tables would fail, or nil.
-func refusals(ctx context.Context, a *app.App, c app.Cluster, from string, backup manifest.ID, names []string) (all error) {
+// checkPlans prints the warnings about restoring some tables, and returns why their jobs would fail, or nil.
+func checkPlans(ctx context.Context, a *app.App, c app.Cluster, from string, backup manifest.ID, names []string) (all error) {
 	for _, name := range names {
 		switch o, err := askPlan(ctx, a, c, &restore.Spec{From: from, Backup: backup, Source: name, Table: name}); {
 		case errors.Is(err, errNoPlan):
@@ -181,6 +182,10 @@ func refusals(ctx context.Context, a *app.App, c app.Cluster, from string, backu
 			return errors.Join(all, err)
 		case o.Refusal != "":
 			all = errors.Join(all, app.Preconditionf("table %s cannot be restored: %s", name, o.Refusal))
+		default:
+			for _, w := range o.Warnings {
+				fmt.Fprintf(a.Stderr, "pegasus: warning: table %s: %s\n", name, w)
+			}
 		}
 	}
 	return all

@@ -281,8 +281,11 @@ made after the recall.`,
 		if err != nil {
 			return err
 		}
-		name := as
-		name = cmp.Or(name, dropped.Name)
+		if other := dropped.OtherWriter; dropped.Dropped != nil && other.Affects(*dropped.Dropped) {
+			a.Warn(fmt.Sprintf("cluster %s may have been the writer of table %s until the drop, so this copy may lack writes. "+
+				"If that cluster still has the dropped table, recall it there instead", other.Cluster, dropped.Name))
+		}
+		name := cmp.Or(as, dropped.Name)
 		return a.Request(ctx, c, *dryRun, fmt.Sprintf("recall table %d as %s", dropped.ID, name), func(ctx context.Context) error {
 			return admin.RecallTableRoute.Do(ctx, c, admin.Recall{ID: dropped.ID, Name: as})
 		})

@@ -16,6 +16,11 @@ func (tx *Tx) otherWriter(t *metaapi.Table, next linkrole.Links) writers.Other {
 	if stored := tx.TableLinks(t.ID); len(stored) > 0 {
 		recorded = stored.OtherWriter(recorded, tx.now)
 	}
+	for _, k := range linkrole.SilentLinks(tx.Leases.RolesOf(t.ID)) {
+		if kept := next.Named(k.Name); kept == nil || kept.CreatedUnix != k.CreatedUnix { // no answer can settle the doubt any more
+			recorded = recorded.Next(k.Remote, tx.now)
+		}
+	}
 	return next.OtherWriter(recorded, tx.now)
 }
 
@@ -36,4 +41,29 @@ func (tx *Tx) RecordOtherWriters() bool {
 	}
 	tx.writersRecorded = staged == 0
 	return staged > 0
+}
+
+// TableWriters is what the backup folders of a table should note.
+type TableWriters struct {
+	writers.Live
+	Archives []metaapi.Stream
+}
+
+// Writers describes each table by its id, even a dropped one. It is empty below cluster version 5, and fails on a member
+// that does not lead.
+func (s *Service) Writers() (all map[int32]TableWriters, _ error) {
+	err := s.Host.View(func(l *Leader) {
+		if l.Acknowledged() < metaapi.Version5 {
+			return
+		}
+		all = map[int32]TableWriters{}
+		for id, t := range l.Tables {
+			live := writers.Live{Other: t.OtherWriter}
+			if silent := linkrole.SilentLinks(l.Leases.RolesOf(id)); len(silent) > 0 {
+				live.Silent, live.Undecided = silent[0].Remote, s.Now().Sub(l.Since) < PollEvery+requestTimeout
+			}
+			all[id] = TableWriters{live, StandingStreams(t)}
+		}
+	})
+	return all, err
 }

@@ -255,6 +255,9 @@ func (r *run) readLink(ctx context.Context) error {
 	if err != nil && !admin.Refused(err, http.StatusNotFound) {
 		return err
 	}
+	if k.TableID != 0 && k.TableID != r.spec.TableID { // a later link has the name
+		k = admin.Link{}
+	}
 	r.link = k
 	if k.Inbound != nil {
 		r.graceFrom = time.Now()
@@ -323,7 +326,7 @@ func (r *run) saveStreams(ctx context.Context) error {
 	defer nodes.Close()
 	table, err := nodes.Table(ctx, r.spec.Table)
 	if err == nil && table.ID != r.spec.TableID {
-		err = fmt.Errorf("table %s is no longer the one that has failed over: cancel this job", table.Name)
+		err = fmt.Errorf("%w: another table has replaced %s since the failover", client.ErrTableNotFound, table.Name)
 	}
 	var heads []export.Header // once the link applies its source again
 	for err == nil && r.Done < len(r.streams()) {

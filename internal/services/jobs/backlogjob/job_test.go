@@ -265,6 +265,19 @@ func (r renamed) Table(_ context.Context, name string) (direct.Table, error) {
 	return direct.Table{ID: 7, Partitions: 2}, nil
 }
 
+func TestJobEndsWhenAnotherTableHasItsNameAndLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWatched(func(*watched, *export.BacklogQuery) {})
+		w.k.Table, w.k.TableID = "orders", 8
+		w.run.Open = func(context.Context) (Nodes, error) { return renamed{w}, nil }
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := w.run.finish(ctx); err == nil || !strings.Contains(err.Error(), "another table has replaced") {
+			t.Error(err)
+		}
+	})
+}
+
 func TestJobFollowsARenamedTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatched(func(w *watched, _ *export.BacklogQuery) { w.k.GivenUp = "" })

@@ -414,7 +414,8 @@ func (f *Facts) restore() Answer {
 	}
 	if a.Fails() {
 		a.Summary += ", but the backups need attention"
-	} else if otherWriter != (writers.Other{}) {
+	}
+	if otherWriter != (writers.Other{}) {
 		a.Summary += "; " + otherWriter.Caveat(f.Stamp)
 	}
 	if len(without) > 0 {

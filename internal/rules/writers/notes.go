@@ -1,0 +1,73 @@
+package writers
+
+import (
+	"fmt"
+	"time"
+)
+
+// Live is what a control plane knows of a table now.
+type Live struct {
+	Other     Other
+	Silent    string // a cluster that could take the table over, and does not report on it
+	Undecided bool   // the control plane's leader is too new to tell that
+}
+
+// Notes is what a backup folder has recorded of a table.
+type Notes struct {
+	Other Other
+	// Silence continues while a cluster does not answer. Afterwards it has no effect, because Other has the outcome.
+	Silence Other
+}
+
+// Next returns the notes that a folder should have now.
+func (n Notes) Next(live Live, now time.Time) Notes {
+	n.Other = Later(n.Other, live.Other)
+	if !live.Undecided && n.Silence.Continues() != (live.Silent != "") {
+		n.Silence = n.Silence.Next(live.Silent, now)
+	}
+	return n
+}
+
+// Merge returns the later of two states of each note.
+func (n Notes) Merge(other Notes) Notes {
+	return Notes{Other: Later(n.Other, other.Other), Silence: Later(n.Silence, other.Silence)}
+}
+
+// Limit returns the other writer that limits a folder's backups. recorded is that of the table's descriptor, if the folder's
+// cluster asks: the folder may have been unavailable since the last change.
+func (n Notes) Limit(recorded Other) Other {
+	limit := Later(n.Other, recorded)
+	if n.Silence.Continues() && !limit.Continues() {
+		limit = n.Silence
+		limit.Silent = true
+	}
+	return limit
+}
+
+// Restore is what is known about the writers of a table that is restored.
+type Restore struct {
+	At    time.Time // of the state that is restored
+	Owner string    // the cluster whose folder is read
+	Noted Notes     // in the folder
+	Local Other     // in the restoring cluster, for its own table
+	IsOwn bool      // the restoring cluster is the Owner
+}
+
+// Warning says why the folder may lack writes that were acknowledged up to r.At, or returns "".
+func (r Restore) Warning() string {
+	limit := r.Noted.Limit(Other{})
+	if r.IsOwn {
+		limit = r.Noted.Limit(r.Local)
+	}
+	var doubt string
+	switch {
+	case limit.Affects(r.At):
+		doubt = "and " + limit.describe(func(t time.Time) string { return t.UTC().Format(time.RFC3339) })
+	case r.IsOwn, r.Local == Other{}, r.Local.Cluster == r.Owner && r.Local.Affects(r.At):
+		return ""
+	default: // the owner may have been lost before it could note a failover
+		doubt = "which may not have been the writer"
+	}
+	return fmt.Sprintf("this is the folder of cluster %s, %s. Unless %[1]s was the only writer at the restored time, the folder may "+
+		"lack acknowledged writes. pegasus events lists the switchovers and failovers", r.Owner, doubt)
+}
