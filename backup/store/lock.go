@@ -177,11 +177,13 @@ func (s *Store) LockBackup(ctx context.Context, until time.Time, id manifest.ID,
 
 func (l locks) lockBackup(ctx context.Context, until time.Time, id manifest.ID, objects iter.Seq[string]) error {
 	var notes []string
-	for info, err := range l.folder.emptyNotes(ctx) {
-		if err != nil {
-			return err
+	for _, below := range []string{namesFolder, writersFolder} {
+		for info, err := range l.folder.list(ctx, below) {
+			if err != nil {
+				return err
+			}
+			notes = append(notes, info.Name)
 		}
-		notes = append(notes, info.Name)
 	}
 	if err := l.lockRoot(ctx, until); err != nil {
 		return err

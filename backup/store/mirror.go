@@ -147,7 +147,7 @@ func asBackup(k *manifest.Kept) *manifest.Manifest {
 // Notes copies the holders of names, other writers, accepted gaps, and the table lists that the log after a time may name. It does not
 // compare the files in done again, but for the newest list, and adds to it.
 func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]bool) error {
-	for info, err := range m.From.folder.emptyNotes(ctx) {
+	for info, err := range m.From.List(ctx, namesFolder) {
 		if err == nil && !done[info.Name] {
 			_, err = m.To.folder.files.Create(ctx, info.Name, blob.Bytes(nil))
 		}
@@ -155,6 +155,9 @@ func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]boo
 			return err
 		}
 		done[info.Name] = true
+	}
+	if err := mirrorWriters(ctx, m.From, m.To, done); err != nil {
+		return err
 	}
 	if err := m.acceptedGaps(ctx, done); err != nil {
 		return err

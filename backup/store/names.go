@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
 	"path"
 	"strings"
 
@@ -64,17 +63,4 @@ func (s *Store) NoteHolder(ctx context.Context, name string, table int32) error 
 		return err
 	}
 	return nil
-}
-
-// emptyNotes lists the empty files that say how to read the backups, and so are copied and locked with them.
-func (f folder) emptyNotes(ctx context.Context) iter.Seq2[blob.Info, error] {
-	return func(yield func(blob.Info, error) bool) {
-		for _, below := range []string{namesFolder, writersFolder} {
-			for info, err := range f.list(ctx, below) {
-				if !yield(info, err) {
-					return
-				}
-			}
-		}
-	}
 }

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
@@ -21,6 +23,9 @@ import (
 const writersFolder = "writers"
 
 const allTables = 0
+
+// parallelNotes is how many tables get their notes at a time. A failover changes those of all tables.
+const parallelNotes = 16
 
 // A note has the first maxNotedName bytes of a cluster's name, without those that a file name cannot have.
 const maxNotedName = 64
@@ -102,22 +107,44 @@ func copyWriters(ctx context.Context, from, to *Store) error {
 	return to.folder.updateWriters(ctx, maps.Keys(origin), func(table int32, n writers.Notes) writers.Notes { return n.Merge(origin[table]) })
 }
 
+// mirrorWriters is copyWriters for a mirror's frequent passes. It skips the copy if done has all notes, and adds to done.
+func mirrorWriters(ctx context.Context, from, to *Store, done map[string]bool) error {
+	origin, err := from.Writers(ctx, allTables)
+	var files []string
+	for table, n := range origin {
+		files = append(files, writerNotes(table, n)...)
+	}
+	if err != nil || !slices.ContainsFunc(files, func(name string) bool { return !done[name] }) {
+		return err
+	}
+	if err := copyWriters(ctx, from, to); err != nil {
+		return err
+	}
+	for _, name := range files {
+		done[name] = true
+	}
+	return nil
+}
+
 // updateWriters creates the files that the next notes of some tables add.
 func (f folder) updateWriters(ctx context.Context, tables iter.Seq[int32], next func(int32, writers.Notes) writers.Notes) error {
 	noted, err := f.writers(ctx, allTables)
 	if err != nil {
 		return err
 	}
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(parallelNotes)
 	for table := range tables {
 		there := writerNotes(table, noted[table])
-		for _, name := range writerNotes(table, next(table, noted[table])) {
-			if slices.Contains(there, name) {
-				continue
+		added := slices.DeleteFunc(writerNotes(table, next(table, noted[table])), func(name string) bool { return slices.Contains(there, name) })
+		g.Go(func() error {
+			for _, name := range added {
+				if _, err := f.files.Create(ctx, name, blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
+					return err
+				}
 			}
-			if _, err := f.files.Create(ctx, name, blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
-				return err
-			}
-		}
+			return nil
+		})
 	}
-	return nil
+	return g.Wait()
 }

@@ -110,3 +110,16 @@ func TestLinkThatIsRemovedInSilenceLeavesTheDoubt(t *testing.T) {
 		t.Errorf("without the link: %+v", got)
 	}
 }
+
+func TestClusterThatIsFencedOffIsNotSilent(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, standby))
+	c.ok("POST", "/api/v1/links/a/turn", `{"turn":"gone","if":[""]}`)
+	c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"rome burns"}`)
+	c.turn("serving")
+	c.step(time.Minute)
+	all, err := c.leader().Writers()
+	if got := all[c.table("u").ID]; err != nil || got.Silent != "" || got.Other.Affects(c.now) {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

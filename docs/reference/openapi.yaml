@@ -7526,7 +7526,7 @@ components:
         cluster:
           type: string
         silent:
-          description: The other cluster has stopped answering at since, so it is unknown whether it has taken over.
+          description: The other cluster has not reported on the table since then, so it is unknown whether it has taken over.
           type: boolean
         since:
           description: When this cluster learned that it is not the only writer. The other one may have begun earlier.

@@ -15,8 +15,9 @@ import (
 )
 
 const (
-	// noteWritersEvery is the pause between two looks at the tables' writers. It is below the age of an archive's segments.
-	noteWritersEvery = 500 * time.Millisecond
+	// noteWritersEvery is the pause between two looks at the tables' writers. A cluster that returns thus notes a silent
+	// peer seconds before its archive closes the first segment.
+	noteWritersEvery = 250 * time.Millisecond
 	// noteWritersWithin bounds the work on one folder. The next attempt continues where that one stopped.
 	noteWritersWithin = 10 * time.Second
 )

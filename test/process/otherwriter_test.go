@@ -86,7 +86,7 @@ func TestBackupsOfAClusterThatHasNotHeardOfAFailoverSaySo(t *testing.T) {
 
 	// A silence without a failover leaves no doubt behind.
 	p.node(west).Kill()
-	p.await("east", plan, 0, "west did not answer")
+	p.await("east", plan, 0, "west did not confirm")
 	testenv.Must(t, p.node(west).Start())
 	p.awaitNoWarning("east", plan)
 
@@ -99,12 +99,14 @@ func TestBackupsOfAClusterThatHasNotHeardOfAFailoverSaySo(t *testing.T) {
 	p.want("west", "table drop t0 --yes", 0)
 	p.node(west).Kill()
 	testenv.Must(t, p.node(east).Start())
-	p.await("east", plan+outage, 0, "west did not answer")
-	p.await("east", "backup status", 0, "west did not answer")
+	p.await("east", plan+outage, 0)
+	p.want("east", plan+outage, 0, "west did not confirm")
+	p.await("east", "backup status", 0, "west did not confirm")
 	testenv.Must(t, p.node(west).Start())
 	p.await("west", "site failback --yes", 0)
 	p.await("east", "table recall t0 --dry-run", 0, "this copy may lack writes")
-	p.await("west", plan+outage, 0, wentToWest)
+	p.await("west", plan+outage, 0, "may go to cluster west")
+	p.want("west", plan+" --exact latest", 0, mayLack)
 }
 
 func TestCleanUnpairLeavesNoDoubtAtTheWriter(t *testing.T) {

@@ -51,13 +51,13 @@ func (k *Link) isSoleWritersEnd() bool {
 const silentAfter = 10 * time.Second
 
 // SilentLinks returns the links of a table whose peers may have taken it over without this cluster's knowledge. A peer that
-// has removed its end is silent too.
+// has removed its end is silent too. So is each peer of a new leader at first, whose cluster may have been down for long.
 func SilentLinks(t *Table) (silent Links) {
 	for _, k := range t.Links {
 		s := t.Session(k.Name)
 		hasLease := k.NeedsLease() && s.Leases.LeaseEnd().After(t.Now)
 		silence := min(t.Now.Sub(s.reportedAt), t.Now.Sub(time.Unix(k.CreatedUnix, 0)))
-		if t.MayBeTakenOver(k) && !hasLease && silence > silentAfter {
+		if t.MayBeTakenOver(k) && !k.PeerIsLost() && !hasLease && silence > silentAfter {
 			silent = append(silent, k)
 		}
 	}

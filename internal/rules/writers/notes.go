@@ -7,9 +7,8 @@ import (
 
 // Live is what a control plane knows of a table now.
 type Live struct {
-	Other     Other
-	Silent    string // a cluster that could take the table over, and does not report on it
-	Undecided bool   // the control plane's leader is too new to tell that
+	Other  Other
+	Silent string // a cluster that could take the table over, and does not report on it
 }
 
 // Notes is what a backup folder has recorded of a table.
@@ -22,7 +21,7 @@ type Notes struct {
 // Next returns the notes that a folder should have now.
 func (n Notes) Next(live Live, now time.Time) Notes {
 	n.Other = Later(n.Other, live.Other)
-	if !live.Undecided && n.Silence.Continues() != (live.Silent != "") {
+	if n.Silence.Continues() != (live.Silent != "") {
 		n.Silence = n.Silence.Next(live.Silent, now)
 	}
 	return n

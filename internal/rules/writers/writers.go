@@ -22,7 +22,7 @@ type Other struct {
 	Since time.Time `json:"since,omitzero"`
 	// When this cluster became the only writer again.
 	Until time.Time `json:"until,omitzero"`
-	// The other cluster has stopped answering at since, so it is unknown whether it has taken over.
+	// The other cluster has not reported on the table since then, so it is unknown whether it has taken over.
 	Silent bool `json:"silent,omitempty"`
 }
 
@@ -71,7 +71,7 @@ func (o Other) Affects(at time.Time) bool {
 func (o Other) describe(stamp func(time.Time) string) string {
 	switch {
 	case o.Silent:
-		return fmt.Sprintf("cluster %s did not answer at %s and may have taken over", o.Cluster, stamp(o.Since))
+		return fmt.Sprintf("cluster %s did not confirm its role at %s and may have taken over", o.Cluster, stamp(o.Since))
 	case o.Continues():
 		return fmt.Sprintf("the writes may go to cluster %s", o.Cluster)
 	}

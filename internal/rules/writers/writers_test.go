@@ -74,14 +74,9 @@ func TestRestoreWarnsUnlessTheFolderIsThatOfTheWriter(t *testing.T) {
 	}
 }
 
-func TestNewLeaderLeavesTheSilenceAsItIs(t *testing.T) {
+func TestAnswerCancelsASilence(t *testing.T) {
 	now := time.Unix(1000, 0)
 	silent := Notes{}.Next(Live{Silent: "rome"}, now)
-	for _, n := range []Notes{{}, silent} {
-		if next := n.Next(Live{Silent: "rome", Undecided: true}, now); next != n {
-			t.Errorf("%+v became %+v", n, next)
-		}
-	}
 	answered := silent.Next(Live{}, now)
 	if !silent.Limit(Other{}).Silent || answered.Merge(silent).Limit(Other{}) != (Other{}) {
 		t.Errorf("%+v, and then %+v", silent, answered)

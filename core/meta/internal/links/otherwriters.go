@@ -6,22 +6,28 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
-// otherWriter returns a table's OtherWriter for its next links. The stored links count first, because RecordOtherWriters
-// may not have reached the table yet.
+// otherWriter returns a table's OtherWriter for its next links.
 func (tx *Tx) otherWriter(t *metaapi.Table, next linkrole.Links) writers.Other {
 	if tx.Acknowledged() < metaapi.Version5 {
 		return t.OtherWriter
 	}
-	recorded := t.OtherWriter
-	if stored := tx.TableLinks(t.ID); len(stored) > 0 {
-		recorded = stored.OtherWriter(recorded, tx.now)
+	return next.OtherWriter(tx.writerSoFar(t, next), tx.now)
+}
+
+// writerSoFar returns a table's OtherWriter just before its links change. A silent peer whose link goes counts as a
+// writer, because no answer can settle that any more.
+func (tx *Tx) writerSoFar(t *metaapi.Table, next linkrole.Links) writers.Other {
+	recorded, stored := t.OtherWriter, tx.Leases.RolesOf(t.ID)
+	if tx.Acknowledged() < metaapi.Version5 || len(stored.Links) == 0 {
+		return recorded
 	}
-	for _, k := range linkrole.SilentLinks(tx.Leases.RolesOf(t.ID)) {
-		if kept := next.Named(k.Name); kept == nil || kept.CreatedUnix != k.CreatedUnix { // no answer can settle the doubt any more
+	recorded = stored.OtherWriter(recorded, tx.now) // RecordOtherWriters may not have reached the table yet
+	for _, k := range linkrole.SilentLinks(stored) {
+		if kept := next.Named(k.Name); kept == nil || kept.CreatedUnix != k.CreatedUnix {
 			recorded = recorded.Next(k.Remote, tx.now)
 		}
 	}
-	return next.OtherWriter(recorded, tx.now)
+	return recorded
 }
 
 // RecordOtherWriters sets OtherWriter for the tables whose links are from before cluster version 5, as many as fit into a
@@ -60,7 +66,7 @@ func (s *Service) Writers() (all map[int32]TableWriters, _ error) {
 		for id, t := range l.Tables {
 			live := writers.Live{Other: t.OtherWriter}
 			if silent := linkrole.SilentLinks(l.Leases.RolesOf(id)); len(silent) > 0 {
-				live.Silent, live.Undecided = silent[0].Remote, s.Now().Sub(l.Since) < PollEvery+requestTimeout
+				live.Silent = silent[0].Remote
 			}
 			all[id] = TableWriters{live, StandingStreams(t)}
 		}

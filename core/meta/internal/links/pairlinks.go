@@ -77,7 +77,7 @@ func (tx *Tx) DropPairLink(t *metaapi.Table) {
 	t.Streams = StreamsWithoutLink(t)
 	t.Inbound = nil
 	t.Turn = ""
-	t.OtherWriter = tx.otherWriter(t, nil)
+	t.OtherWriter = tx.writerSoFar(t, nil) // the table never catches up, so the record continues
 	tx.write.DeleteLink(k.Name, func() {
 		tx.Leases.Forget(k.Name)
 		delete(tx.PairWatch.arrivals, k.Name)
