@@ -18,8 +18,8 @@ import (
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
-// writersFolder has an empty file for each state of a table's writers.Notes. The states carry their own order, so they
-// may be written and copied in any order.
+// writersFolder has an empty file for each state of a table's writers.Notes. The names have the order of the
+// states, so a writer with an outdated state does no harm.
 const writersFolder = "writers"
 
 const allTables = 0

@@ -123,3 +123,15 @@ func TestClusterThatIsFencedOffIsNotSilent(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
+
+func TestRebuiltControlPlaneKeepsTheDoubt(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, standby))
+	c.step(5 * time.Second)
+	c.rebuild(1, 2, 3)
+	c.step(5 * time.Second)
+	all, err := c.leader().Writers()
+	if err != nil || all[c.table("u").ID].Silent == "" || all[c.table("v").ID].Silent != "" {
+		t.Errorf("%+v, %v", all, err)
+	}
+}

@@ -67,6 +67,8 @@ func (s *Service) Writers() (all map[int32]TableWriters, _ error) {
 			live := writers.Live{Other: t.OtherWriter}
 			if silent := linkrole.SilentLinks(l.Leases.RolesOf(id)); len(silent) > 0 {
 				live.Silent = silent[0].Remote
+			} else if len(l.TableLinks(id)) == 0 && len(t.Streams) > len(StreamsWithoutLink(t)) {
+				live.Silent = "unknown" // a rebuilt control plane has lost the table's links, and so asks no peer
 			}
 			all[id] = TableWriters{live, StandingStreams(t)}
 		}
