@@ -32,6 +32,8 @@ var moved = strings.NewReplacer(
 	"json-field linkplan tls", "json-field links tls",
 	"json-field linkplan token", "json-field links token",
 	"json-field linkplan secured", "json-field links secured",
+	"json-field restore failed", "json-field restoretest failed",
+	"json-field restore rehearse", "json-field restoretest rehearse",
 )
 
 // diagnosisFields are those of `link why` whose type has moved to package admin.
