@@ -90,6 +90,12 @@ type LinkPart struct {
 	Witness     *LinkWitness `json:"witness,omitempty"`
 }
 
+// IsActiveActive reports whether a link was applied with direction: both.
+func IsActiveActive(k *LinkPart) bool {
+	var spec struct{ Direction string }
+	return json.Unmarshal(k.Spec, &spec) == nil && spec.Direction == "both" // a link that was made through the API may have no Spec
+}
+
 // LinkStream is a stream that a table publishes. Links that name the same stream share it.
 type LinkStream struct {
 	Name          string          `json:"name"`

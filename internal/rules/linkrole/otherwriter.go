@@ -2,9 +2,9 @@ package linkrole
 
 import (
 	"cmp"
-	"encoding/json"
 	"time"
 
+	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
@@ -40,11 +40,7 @@ func (ls Links) presentOtherWriter() string {
 // isSoleWritersEnd reports whether a link that receives has a peer which accepts no writes. Only Spec tells the writer's
 // end of a standby link from an end of one with direction: both.
 func (k *Link) isSoleWritersEnd() bool {
-	var spec struct {
-		Direction string `json:"direction"`
-	}
-	_ = json.Unmarshal(k.Spec, &spec) // a client of the admin API may omit it
-	return k.HoldsToken() && (k.publishes() || k.isPromoted()) && spec.Direction != "both"
+	return k.HoldsToken() && (k.publishes() || k.isPromoted()) && !admin.IsActiveActive(&k.LinkPart)
 }
 
 // silentAfter is for how long a peer's report shows that it has not taken over.

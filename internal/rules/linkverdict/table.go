@@ -129,7 +129,7 @@ func bothMayWrite(k *admin.Link, far *End) bool {
 	switch {
 	case k.HasFencedPeer() || far.HasFencedPeer():
 		return false
-	case k.Roles().Shared || far.Roles().Shared || specOf(k).Direction == "both": // Shared: a one-way target that writes too
+	case k.Roles().Shared || far.Roles().Shared || admin.IsActiveActive(&k.LinkPart): // Shared: a one-way target that writes too
 		return true
 	case !far.Known:
 		return false
@@ -142,8 +142,8 @@ func bothMayWrite(k *admin.Link, far *End) bool {
 
 // spec is what the rules need of a link's entry in the links file.
 type spec struct {
-	From, To, Direction string
-	CutEvery            string `json:"cut_every"`
+	From, To string
+	CutEvery string `json:"cut_every"`
 }
 
 func specOf(k *admin.Link) (s spec) {

@@ -3,7 +3,6 @@ package link
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/pegasuskv/pegasus/cmd/internal/cli/app"
 	"github.com/pegasuskv/pegasus/duplication/handover"
-	"github.com/pegasuskv/pegasus/duplication/links"
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/basics/units"
 	"github.com/pegasuskv/pegasus/internal/rules/linkverdict"
@@ -97,12 +95,6 @@ func (s *selection) links(ctx context.Context, c app.Cluster) (admin.Remote, []a
 		return admin.Remote{}, nil, cmp.Or(err, app.Preconditionf("cluster %s is not linked with this one any more", list[0].Remote))
 	}
 	return remotes[i], slices.DeleteFunc(list, func(k admin.Link) bool { return k.Name == "" }), nil
-}
-
-// activeActive reports whether a link was applied with direction: both.
-func activeActive(k *admin.Link) bool {
-	var spec struct{ Direction links.Direction }
-	return json.Unmarshal(k.Spec, &spec) == nil && spec.Direction == links.Both
 }
 
 // siteCmd is a site command with its links.
@@ -233,7 +225,7 @@ func (s *siteCmd) switchOver(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.To == handover.Both && !slices.ContainsFunc(s.links, func(k admin.Link) bool { return activeActive(&k) }) {
+	if s.To == handover.Both && !slices.ContainsFunc(s.links, func(k admin.Link) bool { return admin.IsActiveActive(&k.LinkPart) }) {
 		return app.Preconditionf("--to both needs links with direction: both")
 	}
 	if !s.chooseUnmoved(far) {
@@ -262,7 +254,7 @@ func (s *siteCmd) chooseUnmoved(far map[string]admin.Link) bool {
 		there := far[here.Name]
 		to, from := here, &there
 		if s.To == handover.Both {
-			return activeActive(here) && (here.TokenHasMoved() || there.TokenHasMoved())
+			return admin.IsActiveActive(&here.LinkPart) && (here.TokenHasMoved() || there.TokenHasMoved())
 		} else if s.To == s.peer.Name {
 			to, from = from, to
 		}
@@ -330,7 +322,7 @@ func (s *siteCmd) failOver(ctx context.Context, yes bool) error {
 			elsewhere = other.Error()
 			return false
 		}
-		return k.Inbound != nil && (!k.Writable() || activeActive(k) && !k.TokenHasMoved() && !k.HasFencedPeer())
+		return k.Inbound != nil && (!k.Writable() || admin.IsActiveActive(&k.LinkPart) && !k.TokenHasMoved() && !k.HasFencedPeer())
 	}) {
 		return s.nothing("of %s, none has writes to take over from %s; %s", s.counted(), s.peer.Name, elsewhere)
 	}
