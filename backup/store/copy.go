@@ -52,7 +52,7 @@ func copyBackup(ctx context.Context, from *Store, id manifest.ID, to *Store, job
 	if err != nil {
 		return Uploaded{}, fmt.Errorf("copy backup %s to %s: %w", id, to, source.Explain(ctx, err))
 	}
-	if err := copyWriters(ctx, from, to); err != nil {
+	if err := copyWriters(ctx, from, to, map[string]bool{}); err != nil {
 		return Uploaded{}, err
 	}
 	m.ForgetPartitionKeys()

@@ -156,7 +156,7 @@ func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]boo
 		}
 		done[info.Name] = true
 	}
-	if err := mirrorWriters(ctx, m.From, m.To, done); err != nil {
+	if err := copyWriters(ctx, m.From, m.To, done); err != nil {
 		return err
 	}
 	if err := m.acceptedGaps(ctx, done); err != nil {

@@ -19,7 +19,7 @@ import (
 )
 
 // writersFolder has an empty file for each state of a table's writers.Notes. The names have the order of the
-// states, so a writer with an outdated state does no harm.
+// states, so storing an outdated state does no harm.
 const writersFolder = "writers"
 
 const allTables = 0
@@ -98,17 +98,8 @@ func (s *Store) NoteWriters(ctx context.Context, live map[int32]writers.Live) er
 	return s.folder.updateWriters(ctx, maps.Keys(live), func(table int32, n writers.Notes) writers.Notes { return n.Next(live[table], time.Now()) })
 }
 
-// copyWriters gives a copy of a folder the latest notes of its origin.
-func copyWriters(ctx context.Context, from, to *Store) error {
-	origin, err := from.Writers(ctx, allTables)
-	if err != nil || len(origin) == 0 {
-		return err
-	}
-	return to.folder.updateWriters(ctx, maps.Keys(origin), func(table int32, n writers.Notes) writers.Notes { return n.Merge(origin[table]) })
-}
-
-// mirrorWriters is copyWriters for a mirror's frequent passes. It skips the copy if done has all notes, and adds to done.
-func mirrorWriters(ctx context.Context, from, to *Store, done map[string]bool) error {
+// copyWriters gives a copy of a folder the latest notes of its origin, unless done has all their files. It adds to done.
+func copyWriters(ctx context.Context, from, to *Store, done map[string]bool) error {
 	origin, err := from.Writers(ctx, allTables)
 	var files []string
 	for table, n := range origin {
@@ -117,7 +108,8 @@ func mirrorWriters(ctx context.Context, from, to *Store, done map[string]bool) e
 	if err != nil || !slices.ContainsFunc(files, func(name string) bool { return !done[name] }) {
 		return err
 	}
-	if err := copyWriters(ctx, from, to); err != nil {
+	merge := func(table int32, n writers.Notes) writers.Notes { return n.Merge(origin[table]) }
+	if err := to.folder.updateWriters(ctx, maps.Keys(origin), merge); err != nil {
 		return err
 	}
 	for _, name := range files {
