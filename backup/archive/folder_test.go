@@ -80,8 +80,8 @@ func newFullFolder(t *testing.T) *fullFolder {
 	f.list = store.TableListSum(list)
 	f.put(object(8)+".trash-x", "garbage")
 	must(t, s.NoteMirror(ctx, "file:///mirror"))
-	must(t, s.NoteWriters(ctx, map[int32]writers.Live{1: {Silent: "rome"}}))
-	must(t, errors.Join(err, s.PutTableList(ctx, list, 0), s.NoteHolder(ctx, "users", 1), s.ReleaseLog(ctx, f.second),
+	_, noteErr := s.NoteWriters(ctx, map[int32]writers.Live{1: {Silent: "rome"}}, time.Now())
+	must(t, errors.Join(err, noteErr, s.PutTableList(ctx, list, 0), s.NoteHolder(ctx, "users", 1), s.ReleaseLog(ctx, f.second),
 		s.NoteDamaged(ctx, s.Problem(&manifest.File{Object: "00/" + path.Base(object(9))}, "a test")),
 		s.NoteFinding(ctx, store.RecheckFinding(f.second), "a test"),
 		s.NoteVerified(ctx, store.Verification{Table: 1, Backup: f.first, Until: f.cut.Time(), At: time.Now()})))

@@ -94,6 +94,9 @@ func (a *Archive) writeShared(ctx context.Context, g *group, identity string, se
 	if g.store.Identity() != identity { // a merge has opened another folder meanwhile
 		return store.ErrNotMounted
 	}
+	if err := a.noteWriters(ctx, g.store, slices.Collect(maps.Values(segments))...); err != nil {
+		return err
+	}
 	var tables []tableRuns
 	for t, s := range segments {
 		tables = append(tables, tableRuns{t.id, s.runs})

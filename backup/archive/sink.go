@@ -24,6 +24,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/stream"
 	"github.com/pegasuskv/pegasus/internal/basics/retry"
 	"github.com/pegasuskv/pegasus/internal/basics/wake"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 // StreamPrefix begins the name of every stream whose sink is an archive. The folder's address follows.
@@ -74,6 +75,9 @@ type Options struct {
 
 	// MayShare reports whether tables may share files, which needs cluster version 5. nil = never.
 	MayShare func() bool
+
+	// Writers, if set, says what the folder should note about the other writers of some tables. It omits those that get no notes.
+	Writers func(ctx context.Context, tables []int32) map[int32]writers.Live
 
 	Every        time.Duration // a segment is closed so long after its first record: 2 s
 	SegmentBytes int           // or when it has so many bytes: 16 MiB
@@ -268,6 +272,7 @@ type sink struct {
 	a         *Archive
 	t         *table
 	partition int32
+	noted     *noted // nil before its session's first segment; guarded by Archive.mu
 }
 
 var _ stream.Flusher = (*sink)(nil)
@@ -338,6 +343,7 @@ func (s *sink) Flush() {
 func (s *sink) Reset() {
 	s.a.mu.Lock()
 	t := s.t
+	s.noted = nil // another node may lead the partition next
 	if t.writing != nil {
 		t.writing.reset[s.partition] = true
 	}
@@ -566,6 +572,9 @@ func (a *Archive) try(ctx context.Context, t *table, s *segment) error {
 		return err
 	}
 	if err := a.keepLoads(ctx, t, s); err != nil {
+		return err
+	}
+	if err := a.noteWriters(ctx, t.store, s); err != nil {
 		return err
 	}
 	if s.name == "" {

@@ -70,7 +70,7 @@ type Worker struct {
 	// Compact reports whether the cluster may write manifest format 6, with packs and unknown digests. nil = no.
 	Compact func() bool
 	// Writers, if set, says by table id what the folder should note about other writers.
-	Writers func() (map[int32]writers.Live, error)
+	Writers func(tables []int32) (map[int32]writers.Live, error)
 	Logger  *slog.Logger
 }
 
@@ -246,14 +246,22 @@ func (w *Worker) noteWriters(ctx context.Context, s *store.Store, m *manifest.Ma
 	if w.Writers == nil {
 		return nil
 	}
-	live, err := w.Writers()
+	var ids []int32
+	for _, t := range m.Tables {
+		ids = append(ids, t.ID)
+	}
+	asked := time.Now()
+	live, err := w.Writers(ids)
 	if err != nil {
 		return fmt.Errorf("%w: %w", blob.ErrUnavailable, err) // the job is repeated
 	}
-	maps.DeleteFunc(live, func(id int32, _ writers.Live) bool {
-		return !slices.ContainsFunc(m.Tables, func(t manifest.Table) bool { return t.ID == id })
-	})
-	return s.NoteWriters(ctx, live)
+	for _, t := range m.Tables {
+		if _, exists := live[t.ID]; !exists && t.Linked { // purged since the cut
+			live[t.ID] = writers.Live{Silent: writers.Unnamed}
+		}
+	}
+	_, err = s.NoteWriters(ctx, live, asked)
+	return err
 }
 
 // pack moves the small files of a manifest into packs, if the cluster may. It returns what the whole backup has stored.

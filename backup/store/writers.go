@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"iter"
 	"maps"
 	"regexp"
 	"slices"
@@ -32,7 +31,7 @@ const maxNotedName = 64
 
 var (
 	unsafeInName     = regexp.MustCompile(`[^\w.-]`)
-	writerNoteFields = regexp.MustCompile(`/(\d+)/(\d+)_(.+)_(since|until|silent|answers)$`)
+	writerNoteFields = regexp.MustCompile(`/(\d+)/(\d+)_(.+)_(since|until|silent|answers|unanswered)$`)
 )
 
 // writerNotes returns the files of a table's notes. The other writer comes first, because it may be the outcome of a silence.
@@ -47,7 +46,10 @@ func writerNotes(table int32, n writers.Notes) (files []string) {
 		}
 	}
 	add(n.Other, "since", "until")
-	add(n.Silence, "silent", "answers")
+	add(n.Unanswered, "", "unanswered")
+	if n.Silence != n.Unanswered {
+		add(n.Silence, "silent", "answers")
+	}
 	return files
 }
 
@@ -68,6 +70,9 @@ func parseWriterNote(file string) (table int32, n writers.Notes, ok bool) {
 		n.Silence = writers.Other{Cluster: cluster, Since: at}
 	case "answers":
 		n.Silence = writers.Other{Cluster: cluster, Until: at}
+	case "unanswered":
+		n.Unanswered = writers.Other{Cluster: cluster, Until: at}
+		n.Silence = n.Unanswered
 	}
 	return int32(id), n, idErr == nil && timeErr == nil
 }
@@ -93,9 +98,11 @@ func (f folder) writers(ctx context.Context, table int32) (map[int32]writers.Not
 	return noted, nil
 }
 
-// NoteWriters records which other clusters may have accepted the writes of some tables, given by id.
-func (s *Store) NoteWriters(ctx context.Context, live map[int32]writers.Live) error {
-	return s.folder.updateWriters(ctx, maps.Keys(live), func(table int32, n writers.Notes) writers.Notes { return n.Next(live[table], time.Now()) })
+// NoteWriters records which other clusters may have accepted the writes of some tables, given by id. asked is when live was
+// requested. It returns the notes that these tables have afterwards.
+func (s *Store) NoteWriters(ctx context.Context, live map[int32]writers.Live, asked time.Time) (map[int32]writers.Notes, error) {
+	next := func(table int32, n writers.Notes) writers.Notes { return n.Next(live[table], asked) }
+	return s.folder.updateWriters(ctx, slices.Collect(maps.Keys(live)), next)
 }
 
 // copyWriters gives a copy of a folder the latest notes of its origin, unless done has all their files. It adds to done.
@@ -109,7 +116,7 @@ func copyWriters(ctx context.Context, from, to *Store, done map[string]bool) err
 		return err
 	}
 	merge := func(table int32, n writers.Notes) writers.Notes { return n.Merge(origin[table]) }
-	if err := to.folder.updateWriters(ctx, maps.Keys(origin), merge); err != nil {
+	if _, err := to.folder.updateWriters(ctx, slices.Collect(maps.Keys(origin)), merge); err != nil {
 		return err
 	}
 	for _, name := range files {
@@ -118,17 +125,26 @@ func copyWriters(ctx context.Context, from, to *Store, done map[string]bool) err
 	return nil
 }
 
-// updateWriters creates the files that the next notes of some tables add.
-func (f folder) updateWriters(ctx context.Context, tables iter.Seq[int32], next func(int32, writers.Notes) writers.Notes) error {
-	noted, err := f.writers(ctx, allTables)
+// updateWriters creates the files that the next notes of some tables add, and returns those notes.
+func (f folder) updateWriters(ctx context.Context, tables []int32, next func(int32, writers.Notes) writers.Notes) (map[int32]writers.Notes, error) {
+	listed := int32(allTables)
+	switch len(tables) {
+	case 0:
+		return nil, nil
+	case 1:
+		listed = tables[0]
+	}
+	noted, err := f.writers(ctx, listed)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(parallelNotes)
-	for table := range tables {
+	updated := map[int32]writers.Notes{}
+	for _, table := range tables {
+		updated[table] = next(table, noted[table])
 		there := writerNotes(table, noted[table])
-		added := slices.DeleteFunc(writerNotes(table, next(table, noted[table])), func(name string) bool { return slices.Contains(there, name) })
+		added := slices.DeleteFunc(writerNotes(table, updated[table]), func(name string) bool { return slices.Contains(there, name) })
 		g.Go(func() error {
 			for _, name := range added {
 				if _, err := f.files.Create(ctx, name, blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -138,5 +154,5 @@ func (f folder) updateWriters(ctx context.Context, tables iter.Seq[int32], next 
 			return nil
 		})
 	}
-	return g.Wait()
+	return updated, g.Wait()
 }

@@ -4,9 +4,9 @@ import (
 	"time"
 
 	"github.com/pegasuskv/pegasus/core/checkpoint"
-	"github.com/pegasuskv/pegasus/core/meta/internal/links"
 	"github.com/pegasuskv/pegasus/core/wire"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
 
 // GivenUp records that another cluster has fenced this one off.
@@ -108,7 +108,9 @@ func (s *Service) NoteFailedFailover(group, why string) { s.links.NoteFailedFail
 func (s *Service) AutomaticStates() map[string]string { return s.links.AutomaticStates() }
 
 // Writers says by table id what backup folders should note about other writers. It fails on a member that does not lead.
-func (s *Service) Writers() (map[int32]links.TableWriters, error) { return s.links.Writers() }
+func (s *Service) Writers(tables []int32) (map[int32]writers.Live, error) {
+	return s.links.Writers(tables)
+}
 
 // KeepApplying lets the appliers of a link run despite the fence with that number, until stop is
 // called. The table must not open for writes before that.

@@ -1,6 +1,8 @@
 package meta
 
 import (
+	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -87,27 +89,83 @@ func TestGoldenOtherWriter(t *testing.T) {
 	}
 }
 
-func TestLinkThatIsRemovedInSilenceLeavesTheDoubt(t *testing.T) {
+func (c linkCluster) live(table string) writers.Live {
+	c.t.Helper()
+	id := c.table(table).ID
+	all, err := c.leader().Writers([]int32{id})
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return all[id]
+}
+
+// report is the answer of a peer that has created its end of link a at a time.
+func report(created int64) (word PeerWord) {
+	_ = json.Unmarshal(fmt.Appendf(nil, `{"tables":{"a":{"created_unix":%d,"version4":true}}}`, created), &word)
+	return word
+}
+
+func TestOnlyAnAnswerEndsTheDoubtAboutASilentPeer(t *testing.T) {
+	remove := func(c linkCluster) { c.ok("DELETE", "/api/v1/links/a", "") }
+	unlink := func(c linkCluster) { c.ok("DELETE", "/api/v1/tables/u/linked", "") }
+	relink := func(c linkCluster) { c.ok("PUT", "/api/v1/links", set(rome, standby)) }
+	rebuild := func(c linkCluster) { c.rebuild(1, 2, 3); c.step(5 * time.Second) }
+	answer := func(c linkCluster) { c.hear(report(7)) }
+	fence := func(c linkCluster) { c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"rome burns"}`) }
+	recall := func(c linkCluster) {
+		id := c.table("u").ID
+		c.command(cmd("drop u"))
+		c.command(cmd(fmt.Sprint("recall ", id)))
+		c.step(5 * time.Second)
+	}
+	for name, steps := range map[string][]func(linkCluster){
+		"an answer":                  {answer},
+		"the link is removed":        {remove},
+		"the link is replaced":       {remove, relink, answer},
+		"the peer replaces its end":  {func(c linkCluster) { c.hear(report(8)) }},
+		"the peer is fenced off":     {fence},
+		"a rebuild and an unlink":    {rebuild, unlink},
+		"a rebuild and a new link":   {rebuild, relink, answer},
+		"a rebuild, drop and recall": {rebuild, recall},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newLinkCluster(t)
+			relink(c)
+			if got := c.live("u"); got.Silent != "" {
+				t.Errorf("before the first answer is due: %+v", got)
+			}
+			answer(c)
+			c.step(time.Minute)
+			silent, present := c.now, writers.Notes{}.Next(c.live("u"), c.now)
+			if got := present.Limit(writers.Other{}); !got.Silent || got.Cluster != "rome" {
+				t.Fatalf("without an answer: %+v", got)
+			}
+			c.step(time.Second)
+			for _, step := range steps {
+				step(c)
+				present = present.Next(c.live("u"), c.now)
+			}
+			absent := writers.Notes{}.Next(c.live("u"), c.now) // of a folder that was unavailable until now
+			for _, notes := range []writers.Notes{present, absent} {
+				if got := notes.Limit(writers.Other{}); got.Affects(silent) != (name != "an answer") || got.Affects(c.now.Add(5*time.Second)) {
+					t.Errorf("%+v", notes)
+				}
+			}
+			if got := c.live("v"); got != (writers.Live{}) {
+				t.Errorf("a table without links: %+v", got)
+			}
+		})
+	}
+}
+
+func TestStrictPeerIsSilentOnceTheLeaseHasEnded(t *testing.T) {
 	c := newLinkCluster(t)
-	c.ok("PUT", "/api/v1/links", set(rome, standby))
-	live := func() writers.Live {
-		all, err := c.leader().Writers()
-		if err != nil {
-			t.Fatal(err)
+	c.ok("PUT", "/api/v1/links", set(rome, strings.Replace(strictSource, "10000", "4000", 1)))
+	for _, want := range []string{"", "rome"} {
+		c.step(2500 * time.Millisecond)
+		if got := c.live("u").Silent; got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
-		return all[c.table("u").ID].Live
-	}
-	if got := live(); got != (writers.Live{}) {
-		t.Errorf("before the first answer is due: %+v", got)
-	}
-	c.step(time.Minute)
-	if got := live(); got != (writers.Live{Silent: "rome"}) {
-		t.Errorf("without an answer: %+v", got)
-	}
-	silent := c.now
-	c.ok("DELETE", "/api/v1/links/a", "")
-	if got := live(); got.Silent != "" || got.Other.Continues() || !got.Other.Affects(silent) {
-		t.Errorf("without the link: %+v", got)
 	}
 }
 
@@ -118,20 +176,22 @@ func TestClusterThatIsFencedOffIsNotSilent(t *testing.T) {
 	c.ok("POST", "/api/v1/links/a/given-up", `{"given_up":true,"why":"rome burns"}`)
 	c.turn("serving")
 	c.step(time.Minute)
-	all, err := c.leader().Writers()
-	if got := all[c.table("u").ID]; err != nil || got.Silent != "" || got.Other.Affects(c.now) {
-		t.Errorf("%+v, %v", got, err)
+	if got := c.live("u"); got.Silent != "" || got.Other.Affects(c.now) {
+		t.Errorf("%+v", got)
 	}
 }
 
-func TestRebuiltControlPlaneKeepsTheDoubt(t *testing.T) {
+func TestLinksThatARebuildHasLostCountOnceTheUpgradeIsFinalized(t *testing.T) {
 	c := newLinkCluster(t)
 	c.ok("PUT", "/api/v1/links", set(rome, standby))
 	c.step(5 * time.Second)
 	c.rebuild(1, 2, 3)
 	c.step(5 * time.Second)
-	all, err := c.leader().Writers()
-	if err != nil || all[c.table("u").ID].Silent == "" || all[c.table("v").ID].Silent != "" {
-		t.Errorf("%+v, %v", all, err)
+	lead := c.leader().lead
+	lead.state.tables[c.table("u").ID].OtherWriter = writers.Other{} // as below cluster version 5
+	lead.links = c.leader().links.NewLeader(lead.linkEnv())
+	c.step(5 * time.Second)
+	if got := c.live("u"); !got.Other.Continues() {
+		t.Errorf("%+v", got)
 	}
 }

@@ -209,6 +209,9 @@ func (r *rebuilder) links(t *metaapi.Table) {
 	for i := range t.Inbound {
 		r.state.settings.LastGeneration = max(r.state.settings.LastGeneration, uint32(t.Inbound[i].Seed))
 	}
+	if r.state.version.Acknowledged >= metaapi.Version5 {
+		t.OtherWriter = links.WriterWithoutLinks(t, r.now)
+	}
 	if len(t.Streams)+len(t.Inbound) > len(links.StreamsWithoutLink(t)) {
 		r.problem("table %q is duplicated, and its link definitions are lost: duplication continues; run pegasus link apply to restore them", t.Name)
 	}

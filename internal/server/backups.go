@@ -19,6 +19,7 @@ import (
 	"github.com/pegasuskv/pegasus/core/metagroup"
 	"github.com/pegasuskv/pegasus/core/node"
 	"github.com/pegasuskv/pegasus/core/replica"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/services/jobs/mirror"
 	"github.com/pegasuskv/pegasus/internal/services/linker/linkplan"
 	"github.com/pegasuskv/pegasus/internal/shared/endpoint"
@@ -54,7 +55,7 @@ func (b *backups) jobs(patience time.Duration) *job.BackgroundRunner {
 		Reopen: b.remote.reopen, Expected: b.folders.scheduled, Remembered: b.folders.remembered, Live: b.histories.live,
 		Incarnations: b.histories.incarnations, Schedules: b.folders.schedules, Archives: b.scheduledArchives(),
 		Compact:  func() bool { return b.identity.ClusterVersion() >= metaapi.Version5 },
-		Writers:  b.writers,
+		Writers:  func(tables []int32) (map[int32]writers.Live, error) { return b.meta.Writers(tables) },
 		IsMirror: func(url, identity string) bool { return b.folders.mirrorInto(url, identity, "") != "" },
 		Identified: func(ctx context.Context, url, identity string) error {
 			return b.meta.NoteBackupFolderIdentity(ctx, url, identity)

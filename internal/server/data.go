@@ -104,7 +104,6 @@ func (s *Server) runControl(ctx context.Context, g *errgroup.Group) {
 		g.Go(func() error { s.findings.Run(ctx); return nil })
 		g.Go(func() error { s.protection.Watch(ctx, s.hasObjectives); return nil })
 		g.Go(func() error { return s.backups.identifyArchives(ctx) })
-		g.Go(func() error { return s.backups.noteWriters(ctx) })
 		s.backups.runFirsts(ctx, g, s.protection)
 		g.Go(func() error { s.tableLists.Run(ctx); return nil })
 		g.Go(func() error { return s.compactions.runTriggers(ctx) })

@@ -2,6 +2,8 @@ package process
 
 import (
 	"errors"
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -107,6 +109,37 @@ func TestBackupsOfAClusterThatHasNotHeardOfAFailoverSaySo(t *testing.T) {
 	p.await("east", "table recall t0 --dry-run", 0, "this copy may lack writes")
 	p.await("west", plan+outage, 0, "may go to cluster west")
 	p.want("west", plan+" --exact latest", 0, mayLack)
+}
+
+func TestArchiveCoversNoOutageBeforeItsNote(t *testing.T) {
+	testenv.Slow(t)
+	t.Parallel()
+	p := startPair(t, twosites.Options{Nodes: 1, Tables: 1, Manual: true})
+	dir := t.TempDir()
+	p.applyPair("")
+	p.protects(east, "t0")
+	p.want("east", "archive start t0 --to file://"+dir, 0)
+	p.want("east", "backup create --tables t0 --wait --to file://"+dir, 0)
+	p.node(east).Kill()
+	p.await("west", "site failover --yes", 0)
+	p.await("west", "kv set t0 k s acknowledged", 0)
+	plan := "restore start --table back --source t0 --dry-run --from file://" + dir + exactlyNow()
+	p.node(west).Kill()
+
+	obstacle := filepath.Join(dir, "writers", "1") // a file, where the notes need a folder
+	testenv.Must(t, os.RemoveAll(obstacle))
+	testenv.Must(t, os.MkdirAll(filepath.Dir(obstacle), 0o755))
+	testenv.Must(t, os.WriteFile(obstacle, nil, 0o644))
+	testenv.Must(t, p.node(east).Start())
+	testenv.Must(t, p.Await(t.Context(), func() error {
+		if p.try("east", plan, 0) == nil {
+			t.Fatal("the archive covers the outage without a note")
+		}
+		return p.try("east", "archive status", 10, "writers/1")
+	}))
+	testenv.Must(t, os.Remove(obstacle))
+	p.await("east", plan, 0)
+	p.want("east", plan, 0, mayLack)
 }
 
 func TestCleanUnpairLeavesNoDoubtAtTheWriter(t *testing.T) {

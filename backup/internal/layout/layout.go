@@ -65,7 +65,7 @@ var rules = []rule{
 	{"finding", "checks", whole(`damaged/[\w./-]+@[0-9A-Za-z-]+`)},
 	{"verification", "checks", whole(`verified/` + backupID + `_\d+_-?\d+_-?\d+`)},
 	{"holder", "names", whole(`[0-9a-f]{32}/\d+_\d+(_` + backupID + `)?`)},
-	{"other writer", "writers", whole(`\d+/\d+_[\w.-]+_(since|until|silent|answers)`)},
+	{"other writer", "writers", whole(`\d+/\d+_[\w.-]+_(since|until|silent|answers|unanswered)`)},
 	{"log release", "log-released", whole(backupID)},
 	{"table list", TableLists, whole(`\d{8}/[0-9a-f]{32}\.json`)},
 }

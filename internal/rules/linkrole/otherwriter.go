@@ -43,19 +43,48 @@ func (k *Link) isSoleWritersEnd() bool {
 	return k.HoldsToken() && (k.publishes() || k.isPromoted()) && !admin.IsActiveActive(&k.LinkPart)
 }
 
-// silentAfter is for how long a peer's report shows that it has not taken over.
+// silentAfter is for how long a peer's report shows that it has not taken over. Under a strict fence, that time ends with
+// the write lease at the latest.
 const silentAfter = 10 * time.Second
 
 // SilentLinks returns the links of a table whose peers may have taken it over without this cluster's knowledge. A peer that
 // has removed its end is silent too. So is each peer of a new leader at first, whose cluster may have been down for long.
 func SilentLinks(t *Table) (silent Links) {
 	for _, k := range t.Links {
-		s := t.Session(k.Name)
+		s, limit := t.Session(k.Name), silentAfter
+		if k.NeedsLease() {
+			limit = min(limit, millis(k.RoleMS))
+		}
 		hasLease := k.NeedsLease() && s.Leases.LeaseEnd().After(t.Now)
 		silence := min(t.Now.Sub(s.reportedAt), t.Now.Sub(time.Unix(k.CreatedUnix, 0)))
-		if t.MayBeTakenOver(k) && !k.PeerIsLost() && !hasLease && silence > silentAfter {
+		if t.MayBeTakenOver(k) && !k.PeerIsLost() && !hasLease && silence > limit {
 			silent = append(silent, k)
 		}
 	}
 	return silent
+}
+
+// MayStillAnswer reports whether these links can tell what the peer of their earlier link k has done. That needs both ends
+// of the same link, and a peer that is not fenced off.
+func (ls Links) MayStillAnswer(k *Link) bool {
+	next := ls.Named(k.Name)
+	if next == nil || next.CreatedUnix != k.CreatedUnix || next.PeerIsLost() {
+		return false
+	}
+	peerCreated := func(k *Link) int64 { return cmp.Or(k.PeerFacts, new(admin.PeerFacts)).CreatedUnix }
+	return peerCreated(k) == 0 || peerCreated(next) == peerCreated(k)
+}
+
+// LiveWriters returns what is known of a table's other writers, of which its descriptor has recorded one.
+func LiveWriters(t *Table, recorded writers.Other) writers.Live {
+	live := writers.Live{Other: recorded}
+	if silent := SilentLinks(t); len(silent) > 0 {
+		live.Silent = silent[0].Remote
+	}
+	for _, k := range t.Links {
+		if created := time.Unix(k.CreatedUnix, 0).UTC(); created.After(live.Linked) {
+			live.Linked = created
+		}
+	}
+	return live
 }

@@ -5,37 +5,49 @@ import (
 	"time"
 )
 
-// Live is what a control plane knows of a table now.
+// Live is what a cluster knows of a table now.
 type Live struct {
-	Other  Other
-	Silent string // a cluster that could take the table over, and does not report on it
+	Other  Other  `json:"other,omitzero"`
+	Silent string `json:"silent,omitempty"` // a cluster that could take the table over, and does not report on it
+	// Linked is when the table got its newest link, zero if it has none. Unless a peer is Silent, Other shows each takeover
+	// since then.
+	Linked time.Time `json:"linked,omitzero"`
 }
 
 // Notes is what a backup folder has recorded of a table.
 type Notes struct {
 	Other Other
-	// Silence continues while a cluster does not answer. Afterwards it has no effect, because Other has the outcome.
+	// Silence continues while a cluster does not answer. After an answer it has no effect, because Other has the outcome.
 	Silence Other
+	// Unanswered is the end of the last Silence that got no answer.
+	Unanswered Other
 }
 
-// Next returns the notes that a folder should have now.
-func (n Notes) Next(live Live, now time.Time) Notes {
+// Next returns the notes that a folder should have, given what was live at a time. That time is by the clock of the node
+// that asked, and live.Linked is by that of the control plane's leader.
+func (n Notes) Next(live Live, asked time.Time) Notes {
 	n.Other = Later(n.Other, live.Other)
-	if n.Silence.Continues() != (live.Silent != "") {
-		n.Silence = n.Silence.Next(live.Silent, now)
+	switch {
+	case !n.Silence.Continues():
+		n.Silence = n.Silence.Next(live.Silent, asked)
+	case live.Silent == "" && !asked.Before(n.Silence.Since):
+		answered := !live.Linked.IsZero() && !live.Linked.After(n.Silence.Since)
+		if n.Silence = n.Silence.Next("", asked); !answered {
+			n.Unanswered = n.Silence
+		}
 	}
 	return n
 }
 
 // Merge returns the later of two states of each note.
 func (n Notes) Merge(other Notes) Notes {
-	return Notes{Other: Later(n.Other, other.Other), Silence: Later(n.Silence, other.Silence)}
+	return Notes{Other: Later(n.Other, other.Other), Silence: Later(n.Silence, other.Silence), Unanswered: Later(n.Unanswered, other.Unanswered)}
 }
 
 // Limit returns the other writer that limits a folder's backups. recorded is that of the table's descriptor, if the folder's
 // cluster asks: the folder may have been unavailable since the last change.
 func (n Notes) Limit(recorded Other) Other {
-	limit := Later(n.Other, recorded)
+	limit := Wider(Later(n.Other, recorded), n.Unanswered)
 	if n.Silence.Continues() && !limit.Continues() {
 		limit = n.Silence
 		limit.Silent = true

@@ -4,8 +4,8 @@
 // no gap, and yet lacks what its successor acknowledged meanwhile. A table's descriptor therefore records the last other
 // writer. That record outlives the table's links, and each of its states is copied to the table's backup folders.
 //
-// A cluster that is cut off does not learn of a failover. Its folders therefore also note a peer's silence, which counts
-// until the peer answers or the link is removed.
+// A cluster that is cut off does not learn of a failover. Its folders therefore also note a peer's silence, which only that
+// peer's answer cancels. An archive stores these notes before the log that they limit.
 package writers
 
 import (
@@ -13,6 +13,9 @@ import (
 	"fmt"
 	"time"
 )
+
+// Unnamed stands for a linked cluster when only a table's descriptor is at hand, which does not have the name.
+const Unnamed = "unknown"
 
 // Other is the last other cluster that may have accepted a table's writes. It is empty if there was none. Its times are
 // whole seconds by the clock of the cluster that has recorded it, and only one of them is set.
@@ -69,13 +72,17 @@ func (o Other) Affects(at time.Time) bool {
 
 // describe says which cluster may have been the writer, and when.
 func (o Other) describe(stamp func(time.Time) string) string {
+	cluster := "cluster " + o.Cluster
+	if o.Cluster == Unnamed {
+		cluster = "a linked cluster"
+	}
 	switch {
 	case o.Silent:
-		return fmt.Sprintf("cluster %s did not confirm its role at %s and may have taken over", o.Cluster, stamp(o.Since))
+		return fmt.Sprintf("%s did not confirm its role at %s and may have taken over", cluster, stamp(o.Since))
 	case o.Continues():
-		return fmt.Sprintf("the writes may go to cluster %s", o.Cluster)
+		return "the writes may go to " + cluster
 	}
-	return fmt.Sprintf("until %s, cluster %s may have been the writer", stamp(o.Until), o.Cluster)
+	return fmt.Sprintf("until %s, %s may have been the writer", stamp(o.Until), cluster)
 }
 
 // Caveat says for which times the backups may lack acknowledged writes.

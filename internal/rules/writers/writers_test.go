@@ -74,11 +74,28 @@ func TestRestoreWarnsUnlessTheFolderIsThatOfTheWriter(t *testing.T) {
 	}
 }
 
-func TestAnswerCancelsASilence(t *testing.T) {
-	now := time.Unix(1000, 0)
-	silent := Notes{}.Next(Live{Silent: "rome"}, now)
-	answered := silent.Next(Live{}, now)
-	if !silent.Limit(Other{}).Silent || answered.Merge(silent).Limit(Other{}) != (Other{}) {
-		t.Errorf("%+v, and then %+v", silent, answered)
+func TestOnlyAnAnswerCancelsASilence(t *testing.T) {
+	at := func(seconds int64) time.Time { return time.Unix(seconds, 0).UTC() }
+	silent := Notes{}.Next(Live{Silent: "rome", Linked: at(5)}, at(1000))
+	for name, c := range map[string]struct {
+		live  Live
+		asked int64
+		want  Other
+	}{
+		"an answer":                 {Live{Linked: at(5)}, 2000, Other{}},
+		"an answer from before":     {Live{Linked: at(5)}, 999, Other{Cluster: "rome", Since: at(1000), Silent: true}},
+		"another cluster is silent": {Live{Silent: "oslo", Linked: at(5)}, 2000, Other{Cluster: "rome", Since: at(1000), Silent: true}},
+		"a newer link":              {Live{Linked: at(1001)}, 2000, Other{Cluster: "rome", Until: at(2000)}},
+		"no link":                   {Live{}, 2000, Other{Cluster: "rome", Until: at(2000)}},
+		"no link, and a writer":     {Live{Other: Other{Cluster: "oslo", Since: at(7)}}, 2000, Other{Cluster: "oslo", Since: at(7)}},
+	} {
+		next := silent.Next(c.live, at(c.asked))
+		if got := next.Merge(silent).Limit(Other{}); got != c.want || next.Next(c.live, at(c.asked)) != next {
+			t.Errorf("%s: %+v limit to %+v", name, next, got)
+		}
+		later := next.Next(Live{Silent: "rome"}, at(3000)).Next(Live{Linked: at(5)}, at(4000))
+		if got := later.Limit(Other{}); !c.want.Silent && got != c.want {
+			t.Errorf("%s, and an answer to the next silence: %+v", name, got)
+		}
 	}
 }

@@ -31,6 +31,7 @@ import (
 	"github.com/pegasuskv/pegasus/duplication/kafka"
 	"github.com/pegasuskv/pegasus/duplication/seed"
 	"github.com/pegasuskv/pegasus/internal/admin"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/services/linker/changefeed"
 )
 
@@ -46,8 +47,10 @@ type Options struct {
 	Control func(timeout time.Duration) *admin.HTTP
 	// Self says how syncs reach the nodes of this cluster.
 	Self func() direct.Options
-	// Archive configures the log archives. New sets its Identity.
+	// Archive configures the log archives. New sets its Identity and Writers.
 	Archive archive.Options
+	// Writers asks the control plane's leader about the other writers of some tables.
+	Writers func(ctx context.Context, tables []int32) (map[int32]writers.Live, error)
 	// Backups are read by the syncs of links that have seed_from.
 	Backups Backups
 	// Loads and Pace are for the initial syncs that make files, see seed.Scheduler.
@@ -84,7 +87,7 @@ func New(opts Options) *Linker {
 	l := &Linker{opts: opts, topics: topics{log: opts.Logger}}
 	l.tables.Store(&[]metaapi.Table{})
 	l.firstTables.Store(&[]metaapi.Table{})
-	opts.Archive.Identity = l.destination
+	opts.Archive.Identity, opts.Archive.Writers = l.destination, l.liveWriters
 	l.archive = archive.New(opts.Archive)
 	topics := kafka.NewFeeds(opts.Logger.With("part", "streams"))
 	topics.ClusterVersion, l.topics.feeds = opts.ClusterVersion, topics

@@ -92,7 +92,8 @@ func TestRangeSaysThatAnotherClusterMayHaveBeenTheWriter(t *testing.T) {
 			w := newWorld(t)
 			w.scheduled()
 			w.tables[0].OtherWriter = c.table
-			must(t, w.store().NoteWriters(t.Context(), map[int32]writers.Live{1: {Other: c.folder}}))
+			_, err := w.store().NoteWriters(t.Context(), map[int32]writers.Live{1: {Other: c.folder}}, time.Now())
+			must(t, err)
 			if got := w.ask(w.monitor()).Tables[0].Recoverable[0].OtherWriter; got != c.want {
 				t.Errorf("got %+v, want %+v", got, c.want)
 			}

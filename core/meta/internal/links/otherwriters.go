@@ -1,6 +1,8 @@
 package links
 
 import (
+	"time"
+
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
@@ -14,8 +16,8 @@ func (tx *Tx) otherWriter(t *metaapi.Table, next linkrole.Links) writers.Other {
 	return next.OtherWriter(tx.writerSoFar(t, next), tx.now)
 }
 
-// writerSoFar returns a table's OtherWriter just before its links change. A silent peer whose link goes counts as a
-// writer, because no answer can settle that any more.
+// writerSoFar returns a table's OtherWriter just before its links change. A silent peer counts as a writer if no answer can
+// settle that afterwards.
 func (tx *Tx) writerSoFar(t *metaapi.Table, next linkrole.Links) writers.Other {
 	recorded, stored := t.OtherWriter, tx.Leases.RolesOf(t.ID)
 	if tx.Acknowledged() < metaapi.Version5 || len(stored.Links) == 0 {
@@ -23,11 +25,20 @@ func (tx *Tx) writerSoFar(t *metaapi.Table, next linkrole.Links) writers.Other {
 	}
 	recorded = stored.OtherWriter(recorded, tx.now) // RecordOtherWriters may not have reached the table yet
 	for _, k := range linkrole.SilentLinks(stored) {
-		if kept := next.Named(k.Name); kept == nil || kept.CreatedUnix != k.CreatedUnix {
+		if !next.MayStillAnswer(k) {
 			recorded = recorded.Next(k.Remote, tx.now)
 		}
 	}
 	return recorded
+}
+
+// WriterWithoutLinks returns the OtherWriter of a table for which the control plane has no links. If the table still has
+// their streams, a rebuild has lost the links, and so no peer is asked whether it has taken over.
+func WriterWithoutLinks(t *metaapi.Table, now time.Time) writers.Other {
+	if t.OtherWriter.Continues() || len(t.Streams)+len(t.Inbound) == len(StreamsWithoutLink(t)) {
+		return t.OtherWriter
+	}
+	return t.OtherWriter.Next(writers.Unnamed, now)
 }
 
 // RecordOtherWriters sets OtherWriter for the tables whose links are from before cluster version 5, as many as fit into a
@@ -38,8 +49,12 @@ func (tx *Tx) RecordOtherWriters() bool {
 	}
 	staged := 0
 	for _, id := range tx.tableIDs() {
-		t, stored := *tx.Tables[id], tx.TableLinks(id)
-		if next := tx.otherWriter(&t, stored); len(stored) > 0 && next != t.OtherWriter && staged < PerWrite {
+		t := *tx.Tables[id]
+		next := WriterWithoutLinks(&t, tx.now)
+		if stored := tx.TableLinks(id); len(stored) > 0 {
+			next = tx.otherWriter(&t, stored)
+		}
+		if next != t.OtherWriter && staged < PerWrite {
 			t.OtherWriter = next
 			tx.write.PutTable(&t)
 			staged++
@@ -49,29 +64,18 @@ func (tx *Tx) RecordOtherWriters() bool {
 	return staged > 0
 }
 
-// TableWriters is what the backup folders of a table should note.
-type TableWriters struct {
-	writers.Live
-	Archives []metaapi.Stream
-}
-
-// Writers describes each table by its id, even a dropped one. It is empty below cluster version 5, and fails on a member
-// that does not lead.
-func (s *Service) Writers() (all map[int32]TableWriters, _ error) {
+// Writers says what backup folders should note about some tables, by id. It omits purged tables, and fails on a member
+// that does not lead. Below cluster version 5 there is nothing to note.
+func (s *Service) Writers(tables []int32) (map[int32]writers.Live, error) {
+	live := map[int32]writers.Live{}
 	err := s.Host.View(func(l *Leader) {
-		if l.Acknowledged() < metaapi.Version5 {
-			return
-		}
-		all = map[int32]TableWriters{}
-		for id, t := range l.Tables {
-			live := writers.Live{Other: t.OtherWriter}
-			if silent := linkrole.SilentLinks(l.Leases.RolesOf(id)); len(silent) > 0 {
-				live.Silent = silent[0].Remote
-			} else if len(l.TableLinks(id)) == 0 && len(t.Streams) > len(StreamsWithoutLink(t)) {
-				live.Silent = "unknown" // a rebuilt control plane has lost the table's links, and so asks no peer
+		for _, id := range tables {
+			if l.Acknowledged() < metaapi.Version5 {
+				live[id] = writers.Live{}
+			} else if t := l.Tables[id]; t != nil {
+				live[id] = linkrole.LiveWriters(l.Leases.RolesOf(id), t.OtherWriter)
 			}
-			all[id] = TableWriters{live, StandingStreams(t)}
 		}
 	})
-	return all, err
+	return live, err
 }

@@ -1,0 +1,68 @@
+package archive
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/pegasuskv/pegasus/backup/store"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
+)
+
+// rereadNotes is for how long a sink relies on what it has read of a linked table's notes. A backup, or the partition's
+// previous leader, may add one.
+const rereadNotes = time.Minute
+
+// noted is what a sink has last seen of its table's notes on other writers.
+type noted struct {
+	writers.Notes
+	folder string // its identity
+	at     time.Time
+}
+
+// suffices reports whether a folder needs no further note.
+func (n *noted) suffices(folder string, live writers.Live, asked time.Time) bool {
+	if n == nil || n.folder != folder {
+		return false
+	}
+	return n.Next(live, asked) == n.Notes && (live.Linked.IsZero() && live.Silent == "" || asked.Sub(n.at) < rereadNotes)
+}
+
+// noteWriters stores the notes on other writers that must precede some segments. No time is restorable without the log of
+// partition 0, so only the segments with that log wait.
+func (a *Archive) noteWriters(ctx context.Context, to *store.Store, segments ...*segment) error {
+	sinks := map[int32]*sink{}
+	for _, s := range segments {
+		for _, w := range s.waiting {
+			if w.sink.partition == 0 {
+				sinks[w.sink.t.id] = w.sink
+			}
+		}
+	}
+	if a.opts.Writers == nil || len(sinks) == 0 {
+		return nil
+	}
+	asked := time.Now()
+	live := a.opts.Writers(ctx, slices.Collect(maps.Keys(sinks)))
+	a.mu.Lock()
+	upToDate := true
+	for id := range live {
+		upToDate = upToDate && sinks[id].noted.suffices(to.Identity(), live[id], asked)
+	}
+	a.mu.Unlock()
+	if upToDate {
+		return nil
+	}
+	notes, err := to.NoteWriters(ctx, live, asked) // for all tables, so that one listing serves them
+	if err != nil {
+		return fmt.Errorf("note which cluster accepts the writes: %w", err)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	for id, n := range notes {
+		sinks[id].noted = &noted{Notes: n, folder: to.Identity(), at: asked}
+	}
+	return nil
+}
