@@ -391,3 +391,22 @@ func TestOwnerAddsCopiesToAReleasedFolder(t *testing.T) {
 	f.wantBackup()
 	f.wantFiles(slices.DeleteFunc(whole.names(), func(name string) bool { return !strings.Contains(name, "-cop") }))
 }
+
+// A file system answers that a name exists if a file has the name of one of its folders.
+func TestSegmentBelowAStrayFileIsNotConfirmed(t *testing.T) {
+	m := newManyTables(t, 1, nil)
+	stray := filepath.Join(m.dir, Folder)
+	must(t, os.WriteFile(stray, nil, 0o644))
+	attempts := 0
+	files := &noting{Store: m.files, beforeLog: func() {
+		if attempts++; attempts == 3 {
+			must(t, os.Remove(stray))
+		}
+	}}
+	n := m.node(1, files, false, oneFolder)
+	n.publish(func(*stream.Record) {})
+	m.wantAll("after the confirmation", m.store)
+	if _, err := n.LastError(1, StreamPrefix+"a"); err == nil || !strings.Contains(err.Error(), "move that") {
+		t.Errorf("the archive has reported %v", err)
+	}
+}

@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -276,7 +277,7 @@ func (t *followed) copySegment(ctx context.Context, segment named) error {
 	}
 	to := t.f.mirror.To
 	for replaced := false; ; replaced = true {
-		if _, err := to.Files().Create(t.table.locking(ctx), segment.name, blob.Bytes(data)); err != nil && !errors.Is(err, fs.ErrExist) {
+		if err := layout.Create(t.table.locking(ctx), to.Files(), segment.name, blob.Bytes(data)); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 		copied, err := blob.ReadAll(ctx, to.Files(), segment.name, max(segment.bytes, 4*mergedBytes))

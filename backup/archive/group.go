@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -105,7 +106,7 @@ func (a *Archive) writeShared(ctx context.Context, g *group, identity string, se
 	if err != nil {
 		return err
 	}
-	if _, err := g.store.Files().Create(g.locking(ctx), name, data.content()); err != nil {
+	if err := layout.Create(g.locking(ctx), g.store.Files(), name, data.content()); err != nil {
 		return err
 	}
 	return g.present.Check(ctx, g.store) // (A8)

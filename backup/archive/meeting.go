@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/store"
 )
 
@@ -131,7 +132,7 @@ func (t *followed) storeParts(ctx context.Context, node uint32, parts []wholeSeg
 	if err != nil || data == nil {
 		return err
 	}
-	if _, err := to.Files().Create(t.table.locking(ctx), segment.name, data.content()); err != nil {
+	if err := layout.Create(t.table.locking(ctx), to.Files(), segment.name, data.content()); err != nil {
 		return err
 	}
 	if _, err = readWhole(ctx, to, segment); isDamage(err) {

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/stream"
@@ -186,7 +187,7 @@ func merge(ctx context.Context, s *store.Store, table int32, some []named) (name
 	if err := new(store.Recognizer).Check(ctx, s); err != nil {
 		return named{}, err
 	}
-	_, err = s.Files().Create(ctx, merged.name, data.content())
+	err = layout.Create(ctx, s.Files(), merged.name, data.content())
 	return merged, err
 }
 

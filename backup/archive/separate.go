@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -114,7 +115,7 @@ func (p *separator) separate(ctx context.Context, batch []named) error {
 		if err == nil && data == nil {
 			continue
 		} else if err == nil {
-			_, err = p.store.Files().Create(lockingFor(ctx, locks[table]), segment.name, data.content())
+			err = layout.Create(lockingFor(ctx, locks[table]), p.store.Files(), segment.name, data.content())
 		}
 		if err != nil { // in a full folder, each pass would leave more copies
 			return errors.Join(err, p.remove(ctx, record.Into))
@@ -122,7 +123,7 @@ func (p *separator) separate(ctx context.Context, batch []named) error {
 		record.Into = append(record.Into, segment.name)
 	}
 	content := encoded{[]byte(sharedMagic), record.encode()}.content()
-	_, err := p.store.Files().Create(lockingFor(ctx, record.Lock), sharedName(batch[0].node, 0, from, to), content)
+	err := layout.Create(lockingFor(ctx, record.Lock), p.store.Files(), sharedName(batch[0].node, 0, from, to), content)
 	return cmp.Or(err, cmp.Or(errs...))
 }
 

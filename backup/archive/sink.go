@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/backup/store"
 	"github.com/pegasuskv/pegasus/core/blob"
@@ -584,7 +585,7 @@ func (a *Archive) try(ctx context.Context, t *table, s *segment) error {
 		}
 		s.name, s.data = made.name, data
 	}
-	if _, err := t.store.Files().Create(t.locking(ctx), s.name, s.data.content()); err != nil && !errors.Is(err, fs.ErrExist) {
+	if err := layout.Create(t.locking(ctx), t.store.Files(), s.name, s.data.content()); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return withRemedy(t.present.Check(ctx, t.store)) // it may have been unmounted meanwhile

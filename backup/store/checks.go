@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -107,7 +108,7 @@ func (s *Store) NoteVerified(ctx context.Context, done ...Verification) error {
 	}
 	for _, v := range done {
 		err := unlessReadOnly(ctx, func(ctx context.Context) error {
-			_, err := s.folder.files.Create(ctx, v.name(), blob.Bytes(nil))
+			err := layout.Create(ctx, s.folder.files, v.name(), blob.Bytes(nil))
 			return err
 		})
 		if err != nil && !errors.Is(err, fs.ErrExist) {

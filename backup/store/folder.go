@@ -48,7 +48,7 @@ func (f folder) write(ctx context.Context, name string, content manifest.Documen
 	if err != nil {
 		return err
 	}
-	_, err = f.files.Create(ctx, name, blob.Bytes(data))
+	err = layout.Create(ctx, f.files, name, blob.Bytes(data))
 	return err
 }
 
@@ -61,7 +61,7 @@ func (f folder) ensure(ctx context.Context, name string, data []byte) error {
 		}
 	}
 	if errors.Is(err, fs.ErrNotExist) {
-		_, err = f.files.Create(ctx, name, blob.Bytes(data))
+		err = layout.Create(ctx, f.files, name, blob.Bytes(data))
 	}
 	if errors.Is(err, fs.ErrExist) {
 		return nil

@@ -15,7 +15,7 @@ import (
 func (s *Store) copyKept(ctx context.Context, name string) error {
 	data, err := s.folder.readBytes(ctx, path.Join(KeptFolder, name), manifest.MaxBytes, new(manifest.Kept))
 	if err == nil {
-		_, err = s.folder.files.Create(ctx, path.Join(layout.KeptCopies, name), blob.Bytes(data))
+		err = layout.Create(ctx, s.folder.files, path.Join(layout.KeptCopies, name), blob.Bytes(data))
 	}
 	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrExist) || errors.Is(err, manifest.ErrInvalid) {
 		return nil

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -149,7 +150,7 @@ func asBackup(k *manifest.Kept) *manifest.Manifest {
 func (m *Mirror) Notes(ctx context.Context, since time.Time, done map[string]bool) error {
 	for info, err := range m.From.List(ctx, namesFolder) {
 		if err == nil && !done[info.Name] {
-			_, err = m.To.folder.files.Create(ctx, info.Name, blob.Bytes(nil))
+			err = layout.Create(ctx, m.To.folder.files, info.Name, blob.Bytes(nil))
 		}
 		if err != nil && !errors.Is(err, fs.ErrExist) {
 			return err

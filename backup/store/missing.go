@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -39,7 +40,7 @@ func (s *Store) copyManifests(ctx context.Context) error {
 	for _, id := range slices.Backward(without(listed, copied)) {
 		data, err := s.folder.readBytes(ctx, backupName(id), manifest.MaxBytes, new(manifest.Manifest))
 		if err == nil {
-			_, err = s.folder.files.Create(ctx, copyName(id), blob.Bytes(data))
+			err = layout.Create(ctx, s.folder.files, copyName(id), blob.Bytes(data))
 		}
 		if err == nil {
 			if _, err = s.StatManifest(ctx, id); errors.Is(err, ErrNoBackup) { // it was removed meanwhile

@@ -9,6 +9,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -59,7 +60,7 @@ func (s *Store) NoteHolder(ctx context.Context, name string, table int32) error 
 	if len(ids) > 0 {
 		file += "_" + string(ids[len(ids)-1])
 	}
-	if _, err := s.folder.files.Create(ctx, file, blob.Bytes(nil)); !errors.Is(err, fs.ErrExist) {
+	if err := layout.Create(ctx, s.folder.files, file, blob.Bytes(nil)); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return nil

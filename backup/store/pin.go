@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -32,7 +33,7 @@ func (s *Store) Pin(ctx context.Context, name, why string, backups ...manifest.I
 	if err != nil {
 		return err
 	}
-	if _, err = s.folder.files.Create(ctx, pinName(name), blob.Bytes(data)); errors.Is(err, fs.ErrExist) {
+	if err = layout.Create(ctx, s.folder.files, pinName(name), blob.Bytes(data)); errors.Is(err, fs.ErrExist) {
 		return nil
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -15,7 +16,7 @@ const releasedFolder = "log-released"
 
 // ReleaseLog lets the log after a backup expire while the backup stays.
 func (s *Store) ReleaseLog(ctx context.Context, id manifest.ID) error {
-	if _, err := s.folder.files.Create(ctx, path.Join(releasedFolder, string(id)), blob.Bytes(nil)); !errors.Is(err, fs.ErrExist) {
+	if err := layout.Create(ctx, s.folder.files, path.Join(releasedFolder, string(id)), blob.Bytes(nil)); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/rules/retention"
@@ -43,7 +44,7 @@ func spanName(s retention.Span) string {
 
 func (s *Store) record(ctx context.Context, r *removal) error {
 	if r.log != nil {
-		if _, err := s.folder.files.Create(ctx, spanName(*r.log), blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
+		if err := layout.Create(ctx, s.folder.files, spanName(*r.log), blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
 			return err
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/basics/dirowner"
@@ -128,7 +129,7 @@ func (s *Store) commit(ctx context.Context, pin string, m *manifest.Manifest, si
 		return err
 	}
 	defer cancel()
-	_, err = s.folder.files.Create(ctx, backupName(m.ID), blob.Bytes(data))
+	err = layout.Create(ctx, s.folder.files, backupName(m.ID), blob.Bytes(data))
 	if errors.Is(err, fs.ErrExist) {
 		err = s.sameBackup(ctx, m)
 	}

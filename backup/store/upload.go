@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/backup/manifest"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/core/pace"
@@ -211,7 +212,7 @@ func (w *Writer) place(ctx context.Context, f manifest.File, content blob.Conten
 			return "", err
 		}
 		if !there {
-			_, err := w.store.folder.files.Create(ctx, path.Join(objectsFolder, object), w.store.sealed(content))
+			err := layout.Create(ctx, w.store.folder.files, path.Join(objectsFolder, object), w.store.sealed(content))
 			if !errors.Is(err, fs.ErrExist) {
 				w.mu.Lock()
 				w.made[object] = true

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/pegasuskv/pegasus/backup/internal/layout"
 	"github.com/pegasuskv/pegasus/core/blob"
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
 )
@@ -147,7 +148,7 @@ func (f folder) updateWriters(ctx context.Context, tables []int32, next func(int
 		added := slices.DeleteFunc(writerNotes(table, updated[table]), func(name string) bool { return slices.Contains(there, name) })
 		g.Go(func() error {
 			for _, name := range added {
-				if _, err := f.files.Create(ctx, name, blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
+				if err := layout.Create(ctx, f.files, name, blob.Bytes(nil)); err != nil && !errors.Is(err, fs.ErrExist) {
 					return err
 				}
 			}
