@@ -102,8 +102,12 @@ func (f folder) writers(ctx context.Context, table int32) (map[int32]writers.Not
 // NoteWriters records which other clusters may have accepted the writes of some tables, given by id. asked is when live was
 // requested. It returns the notes that these tables have afterwards.
 func (s *Store) NoteWriters(ctx context.Context, live map[int32]writers.Live, asked time.Time) (map[int32]writers.Notes, error) {
+	return s.folder.noteWriters(ctx, live, asked)
+}
+
+func (f folder) noteWriters(ctx context.Context, live map[int32]writers.Live, asked time.Time) (map[int32]writers.Notes, error) {
 	next := func(table int32, n writers.Notes) writers.Notes { return n.Next(live[table], asked) }
-	return s.folder.updateWriters(ctx, slices.Collect(maps.Keys(live)), next)
+	return f.updateWriters(ctx, slices.Collect(maps.Keys(live)), next)
 }
 
 // copyWriters gives a copy of a folder the latest notes of its origin, unless done has all their files. It adds to done.

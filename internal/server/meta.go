@@ -119,7 +119,7 @@ func (s *Server) serveMetaCalls() {
 		reply, err := s.meta.Leaders(q)
 		return reply, misdirected(err)
 	})
-	writersCall.Serve(s.transport, s.serveWriters)
+	writersCall.Serve(s.transport, s.plane.serveWriters)
 	endpoint.Join.Serve(s.transport, func(ctx context.Context, q *metaapi.Join) (*metaapi.JoinReply, error) {
 		reply, err := s.member.Join(ctx, q)
 		if err == nil && reply.Joined {

@@ -32,7 +32,8 @@ func (n Notes) Next(live Live, asked time.Time) Notes {
 		n.Silence = n.Silence.Next(live.Silent, asked)
 	case live.Silent == "" && !asked.Before(n.Silence.Since):
 		answered := !live.Linked.IsZero() && !live.Linked.After(n.Silence.Since)
-		if n.Silence = n.Silence.Next("", asked); !answered {
+		n.Silence = n.Silence.Next("", asked)
+		if !answered {
 			n.Unanswered = n.Silence
 		}
 	}
