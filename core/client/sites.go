@@ -161,7 +161,8 @@ func (f *failure) redirectionHint(c *Client) string {
 		return ""
 	}
 	return fmt.Sprintf("cluster %s redirects the table to cluster %s at %s, which needs its own CA file and credentials: "+
-		"use a context of both clusters, from pegasus context set NAME --sites CONTEXT,CONTEXT; in the Go SDK, use Options.Sites",
+		"use a context of both clusters, which pegasus site pair saves, or pegasus context set NAME --sites CONTEXT,CONTEXT; "+
+		"in the Go SDK, use Options.Sites",
 		r.answer.Site.Cluster, to.Cluster, strings.Join(to.Metas, ","))
 }
 

@@ -396,7 +396,8 @@ func (s *siteCmd) failBack(ctx context.Context, yes bool) error {
 	if s.dryRun {
 		return s.a.Out.Print(failbacksView{app.Done{DryRun: true, What: question}, s.unsent})
 	}
-	what := fmt.Sprintf("resynced %s. Writes that were rolled back are saved there: pegasus link undelete TABLE --dry-run counts them", strings.Join(parts, " and "))
+	what := fmt.Sprintf("resynced %s, which has saved the writes that it rolled back. To count them, run pegasus link undelete TABLE --dry-run "+
+		"with that cluster's --context or --meta. pegasus site status shows when that cluster could take over", strings.Join(parts, " and "))
 	if err := s.a.Confirm(ctx, yes, question, s.peer.Name); err != nil {
 		return err
 	}

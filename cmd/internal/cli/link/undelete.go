@@ -87,6 +87,9 @@ func (v undeleteView) skipped() string {
 			text += " (see --overwrite)"
 		}
 	}
+	if v.DryRun && !v.overwrite { // a dry run does not read the table
+		text += ", and any whose key has a value (see --overwrite)"
+	}
 	if v.Superseded > 0 {
 		text += fmt.Sprintf(", %d whose key has been written, deleted or restored since (see --into)", v.Superseded)
 	}

@@ -253,7 +253,8 @@ func source(ctx context.Context, a *app.App, c app.Cluster, s *store.Store, spec
 	o, err := askPlan(ctx, a, c, spec)
 	if errors.Is(err, errNoPlan) || err == nil && (o.Unreadable || o.Folder != s.Identity()) {
 		if o, err = planHere(ctx, c, s, spec); err == nil && o.Moment != nil {
-			o.Warnings = append(o.Warnings, "the control plane made no plan, so the log is not compared with the live history")
+			o.Warnings = append(o.Warnings, "the control plane made no plan, for example because its nodes cannot read this folder. "+
+				"This machine reads the log, and does not check whether the cluster has since lost some of those writes")
 		}
 	}
 	if err != nil {

@@ -46,7 +46,8 @@ func (w writtenBack) Table() render.Table {
 	}
 	switch {
 	case w.Written == restore.Written{} && w.NotLost == 0:
-		t.Note = "The backup has no matching rows. If it was made after they were lost, choose an older one: --backup ID"
+		t.Note = "The backup has no matching rows. If it was made after they were lost, choose an older one: --backup ID.\n" +
+			"If another cluster was the writer at that time, give its folder in --from"
 	case w.Kept > 0:
 		t.Note = "To also roll back rows that were changed, add --overwrite"
 	}
