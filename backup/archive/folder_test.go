@@ -406,7 +406,7 @@ func TestSegmentBelowAStrayFileIsNotConfirmed(t *testing.T) {
 	n := m.node(1, files, false, oneFolder)
 	n.publish(func(*stream.Record) {})
 	m.wantAll("after the confirmation", m.store)
-	if _, err := n.LastError(1, StreamPrefix+"a"); err == nil || !strings.Contains(err.Error(), "move that") {
+	if _, err := n.LastError(1, StreamPrefix+"a"); err == nil || !strings.Contains(err.Error(), "stray file archive is in the way") {
 		t.Errorf("the archive has reported %v", err)
 	}
 }

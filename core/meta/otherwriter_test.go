@@ -9,6 +9,7 @@ import (
 
 	"github.com/pegasuskv/pegasus/core/meta/metaapi"
 	"github.com/pegasuskv/pegasus/internal/rules/writers"
+	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
 func (c linkCluster) turn(to string) {
@@ -158,14 +159,51 @@ func TestOnlyAnAnswerEndsTheDoubtAboutASilentPeer(t *testing.T) {
 	}
 }
 
-func TestStrictPeerIsSilentOnceTheLeaseHasEnded(t *testing.T) {
-	c := newLinkCluster(t)
-	c.ok("PUT", "/api/v1/links", set(rome, strings.Replace(strictSource, "10000", "4000", 1)))
-	for _, want := range []string{"", "rome"} {
-		c.step(2500 * time.Millisecond)
-		if got := c.live("u").Silent; got != want {
-			t.Errorf("got %q, want %q", got, want)
+func TestWhenAPeerBecomesSilent(t *testing.T) {
+	for name, c := range map[string]struct {
+		link    string
+		answers bool // but without the link, as during its removal
+		after   time.Duration
+	}{
+		"without an answer":     {link: standby, after: 4 * time.Second},
+		"without its end":       {link: standby, answers: true, after: 10 * time.Second},
+		"without a write lease": {link: strings.Replace(strictSource, "10000", "3000", 1), after: 3 * time.Second},
+	} {
+		cluster := newLinkCluster(t)
+		cluster.ok("PUT", "/api/v1/links", set(rome, c.link))
+		cluster.step(time.Minute)
+		cluster.hear(report(7))
+		for heard := cluster.now; cluster.now.Sub(heard) < 12*time.Second; cluster.step(700 * time.Millisecond) {
+			if c.answers {
+				cluster.hear(PeerWord{})
+			}
+			if got := cluster.live("u").Silent; (got != "") != (cluster.now.Sub(heard) > c.after) {
+				t.Errorf("%s, after %v: %q is silent", name, cluster.now.Sub(heard), got)
+			}
 		}
+	}
+}
+
+// This cluster has missed a failover to oslo, and has no link with oslo any more.
+func TestStandbyThatNamesAnotherWriterLeavesADoubt(t *testing.T) {
+	c := newLinkCluster(t)
+	c.ok("PUT", "/api/v1/links", set(rome, standby))
+	var word PeerWord
+	testenv.Must(t, json.Unmarshal([]byte(`{"tables":{"a":{"created_unix":7,"version4":true,"writer":{"name":"oslo","id":3}}}}`), &word))
+	var notes writers.Notes
+	for range 3 {
+		c.step(2 * time.Second)
+		c.hear(word)
+		notes = notes.Next(c.live("u"), c.now)
+		if got := notes.Limit(writers.Other{}); got.Cluster != "oslo" || !got.Continues() {
+			t.Fatalf("%+v", got)
+		}
+	}
+	named := c.now
+	c.step(time.Second)
+	c.hear(report(7))
+	if got := notes.Next(c.live("u"), c.now).Limit(writers.Other{}); got.Continues() || !got.Affects(named) {
+		t.Errorf("afterwards: %+v", got)
 	}
 }
 

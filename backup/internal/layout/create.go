@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 
 	"github.com/pegasuskv/pegasus/core/blob"
 )
@@ -23,6 +24,11 @@ func Create(ctx context.Context, files blob.Store, name string, content blob.Con
 			return statErr
 		}
 	}
-	return fmt.Errorf("cannot create %s/%s: a stray file has the name of one of its folders, or a stray folder has its name: "+
-		"move that out of the backup folder", files, name)
+	stray := "folder " + name
+	for above := path.Dir(name); above != "."; above = path.Dir(above) {
+		if _, err := files.Stat(ctx, above); err == nil {
+			stray = "file " + above
+		}
+	}
+	return fmt.Errorf("cannot create %s: the stray %s is in the way: move that out of %s", name, stray, files)
 }

@@ -2,6 +2,7 @@ package linkrole
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
@@ -43,25 +44,45 @@ func (k *Link) isSoleWritersEnd() bool {
 	return k.HoldsToken() && (k.publishes() || k.isPromoted()) && !admin.IsActiveActive(&k.LinkPart)
 }
 
-// silentAfter is for how long a peer's report shows that it has not taken over. Under a strict fence, that time ends with
-// the write lease at the latest.
-const silentAfter = 10 * time.Second
+// missingEndGrace is for how long a peer that answers may lack its end of a link: the ends are added or removed one after the other.
+const missingEndGrace = 10 * time.Second
 
-// SilentLinks returns the links of a table whose peers may have taken it over without this cluster's knowledge. A peer that
-// has removed its end is silent too. So is each peer of a new leader at first, whose cluster may have been down for long.
+// SilentLinks returns the links of a table whose peers do not confirm that this cluster is the only writer. A new leader has
+// no confirmation at first, because its cluster may have been down for long.
 func SilentLinks(t *Table) (silent Links) {
 	for _, k := range t.Links {
-		s, limit := t.Session(k.Name), silentAfter
-		if k.NeedsLease() {
-			limit = min(limit, millis(k.RoleMS))
-		}
-		hasLease := k.NeedsLease() && s.Leases.LeaseEnd().After(t.Now)
-		silence := min(t.Now.Sub(s.reportedAt), t.Now.Sub(time.Unix(k.CreatedUnix, 0)))
-		if t.MayBeTakenOver(k) && !k.PeerIsLost() && !hasLease && silence > limit {
+		if t.MayBeTakenOver(k) && !k.PeerIsLost() && !t.Session(k.Name).confirms(k, t.Now) {
 			silent = append(silent, k)
 		}
 	}
 	return silent
+}
+
+// confirms reports whether the peer of an active source was recently known not to have replaced this cluster. Under a
+// strict fence, that knowledge ends with the write lease at the latest.
+func (s *Session) confirms(k *Link, now time.Time) bool {
+	if s.namedWriter(k) != "" {
+		return false
+	}
+	lifetime := answerLifetime
+	if k.NeedsLease() {
+		if s.Leases.LeaseEnd().After(now) {
+			return true
+		}
+		lifetime = min(lifetime, millis(k.RoleMS))
+	}
+	age := now.Sub(time.Unix(k.CreatedUnix, 0)) // the first answer takes time too
+	hasEnd := min(now.Sub(s.reportedAt), age) <= missingEndGrace
+	return age <= lifetime || now.Sub(s.askedAt) <= lifetime && hasEnd
+}
+
+// namedWriter returns the third cluster that a standby of this one has last reported as its writer, or "".
+func (s *Session) namedWriter(k *Link) string {
+	report := s.answer.Link
+	if !k.receives() || report == nil || report.Writer == nil {
+		return ""
+	}
+	return report.Writer.Name
 }
 
 // MayStillAnswer reports whether these links can tell what the peer of their earlier link k has done. That needs both ends
@@ -79,12 +100,10 @@ func (ls Links) MayStillAnswer(k *Link) bool {
 func LiveWriters(t *Table, recorded writers.Other) writers.Live {
 	live := writers.Live{Other: recorded}
 	if silent := SilentLinks(t); len(silent) > 0 {
-		live.Silent = silent[0].Remote
+		live.Silent = cmp.Or(t.Session(silent[0].Name).namedWriter(silent[0]), silent[0].Remote)
 	}
 	for _, k := range t.Links {
-		if created := time.Unix(k.CreatedUnix, 0).UTC(); created.After(live.Linked) {
-			live.Linked = created
-		}
+		live.Linked = slices.MaxFunc([]time.Time{live.Linked, time.Unix(k.CreatedUnix, 0), t.Session(k.Name).namedWriterAt}, time.Time.Compare).UTC()
 	}
 	return live
 }

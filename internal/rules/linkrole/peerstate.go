@@ -268,6 +268,9 @@ func (t *Table) RecordPeerState(name string, peer PeerState, askedAt time.Time) 
 	if peer.Link != nil || t.peerMayBeOlder(k) {
 		session.reportedAt = askedAt
 	}
+	if session.namedWriter(k) != "" {
+		session.namedWriterAt = askedAt
+	}
 	if k.requestsLease() {
 		session.Leases.FromPeer(t.leaseLink(k), askedAt, peer.Lease, peer.ActiveSource)
 	}

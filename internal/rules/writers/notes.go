@@ -9,8 +9,8 @@ import (
 type Live struct {
 	Other  Other  `json:"other,omitzero"`
 	Silent string `json:"silent,omitempty"` // a cluster that could take the table over, and does not report on it
-	// Linked is when the table got its newest link, zero if it has none. Unless a peer is Silent, Other shows each takeover
-	// since then.
+	// Linked is when the table got its newest link, or when a standby last named another writer. It is zero without links.
+	// Unless a peer is Silent, Other shows each takeover since then.
 	Linked time.Time `json:"linked,omitzero"`
 }
 

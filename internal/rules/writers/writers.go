@@ -70,12 +70,17 @@ func (o Other) Affects(at time.Time) bool {
 	return o.Continues() || !o.Until.IsZero() && at.Unix() <= o.Until.Unix()
 }
 
+// Who names the other cluster in a message.
+func (o Other) Who() string {
+	if o.Cluster == Unnamed {
+		return "a linked cluster"
+	}
+	return "cluster " + o.Cluster
+}
+
 // describe says which cluster may have been the writer, and when.
 func (o Other) describe(stamp func(time.Time) string) string {
-	cluster := "cluster " + o.Cluster
-	if o.Cluster == Unnamed {
-		cluster = "a linked cluster"
-	}
+	cluster := o.Who()
 	switch {
 	case o.Silent:
 		return fmt.Sprintf("%s did not confirm its role at %s and may have taken over", cluster, stamp(o.Since))

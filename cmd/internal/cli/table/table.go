@@ -282,8 +282,8 @@ made after the recall.`,
 			return err
 		}
 		if other := dropped.OtherWriter; dropped.Dropped != nil && other.Affects(*dropped.Dropped) {
-			a.Warn(fmt.Sprintf("cluster %s may have been the writer of table %s until the drop, so this copy may lack writes. "+
-				"If that cluster still has the dropped table, recall it there instead", other.Cluster, dropped.Name))
+			a.Warn(fmt.Sprintf("%s may have been the writer of table %s until the drop, so this copy may lack writes. "+
+				"If that cluster still has the dropped table, recall it there instead", other.Who(), dropped.Name))
 		}
 		name := cmp.Or(as, dropped.Name)
 		return a.Request(ctx, c, *dryRun, fmt.Sprintf("recall table %d as %s", dropped.ID, name), func(ctx context.Context) error {
