@@ -57,7 +57,7 @@ func (a *Archive) noteWriters(ctx context.Context, to *store.Store, segments ...
 	}
 	notes, err := to.NoteWriters(ctx, live, asked) // for all tables, so that one listing serves them
 	if err != nil {
-		return fmt.Errorf("note which cluster accepts the writes: %w", err)
+		return fmt.Errorf("cannot record whether another cluster accepts the writes: %w", err)
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -5003,6 +5003,9 @@ components:
         shared:
           description: see TableRole
           type: boolean
+        successor:
+          description: The third cluster that has taken over from the asking one, until the failback.
+          type: string
         switching:
           description: Its switchover by this link is unfinished.
           type: boolean

@@ -150,6 +150,8 @@ type LinkWord struct {
 	Difference string `json:"difference,omitempty"`
 	// The third cluster whose writes it receives as a standby.
 	Writer *ClusterRef `json:"writer,omitempty"`
+	// The third cluster that has taken over from the asking one, until the failback.
+	Successor string `json:"successor,omitempty"`
 	PeerFacts
 }
 

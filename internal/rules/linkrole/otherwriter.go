@@ -76,13 +76,16 @@ func (s *Session) confirms(k *Link, now time.Time) bool {
 	return age <= lifetime || now.Sub(s.askedAt) <= lifetime && hasEnd
 }
 
-// namedWriter returns the third cluster that a standby of this one has last reported as its writer, or "".
+// namedWriter returns the third cluster that a target of this one has last reported as the writer, or "".
 func (s *Session) namedWriter(k *Link) string {
 	report := s.answer.Link
-	if !k.receives() || report == nil || report.Writer == nil {
+	switch {
+	case report == nil:
 		return ""
+	case report.Writer != nil && k.receives(): // a one-way target may have several sources
+		return report.Writer.Name
 	}
-	return report.Writer.Name
+	return report.Successor
 }
 
 // MayStillAnswer reports whether these links can tell what the peer of their earlier link k has done. That needs both ends

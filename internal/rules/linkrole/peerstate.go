@@ -81,6 +81,9 @@ func (t *Table) AnswerPeer(name string) PeerState {
 			WroteMicros: t.lastHandoverToThird(k), CreatedUnix: k.CreatedUnix, Version4: t.Version4, CutGroup: k.CutGroup(t.Version4),
 		},
 	}
+	if k.ThirdFailover != nil {
+		report.Successor = k.ThirdFailover.By
+	}
 	if k.PeerFacts != nil {
 		report.Defers = k.PeerFacts.Rivals // confirms that this cluster leaves a failover to those (R2)
 	}

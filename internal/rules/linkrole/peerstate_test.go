@@ -1,11 +1,13 @@
 package linkrole_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/pegasuskv/pegasus/internal/admin"
 	"github.com/pegasuskv/pegasus/internal/rules/linkrole"
+	"github.com/pegasuskv/pegasus/internal/rules/writers"
 	"github.com/pegasuskv/pegasus/internal/testenv"
 	"github.com/pegasuskv/pegasus/internal/testenv/linkplane"
 )
@@ -56,5 +58,38 @@ func TestOutdatedConfirmationGivesNoRightToFailOver(t *testing.T) {
 	talk(third, 3)
 	if mayFailOver(second, "l12") || !mayFailOver(third, "l13") {
 		t.Errorf("cluster 2 may fail over: %t, and cluster 3: %t; want only cluster 3", mayFailOver(second, "l12"), mayFailOver(third, "l13"))
+	}
+}
+
+// Cluster 2 has taken over from cluster 1, which removes their link without having heard of that.
+func TestTargetTellsItsSourceOfASuccessor(t *testing.T) {
+	now := time.Unix(1000, 0)
+	clock := func() time.Time { return now }
+	first, second, third := linkplane.New(1, clock), linkplane.New(2, clock), linkplane.New(3, clock)
+	link := func(name string, source, target *linkplane.Plane) {
+		part := admin.LinkPart{Name: name, Remote: linkplane.Name(target.ID), Stream: new(admin.LinkStream), Inbound: new(admin.LinkInbound)}
+		testenv.Must(t, source.Edit(linkrole.Edit{}, nil, part))
+		part.Remote, part.ReadOnly = linkplane.Name(source.ID), "a copy"
+		testenv.Must(t, target.Edit(linkrole.Edit{}, nil, part))
+	}
+	talk := func(a, b *linkplane.Plane) {
+		for range 10 {
+			now = now.Add(time.Second)
+			a.Ask(b)
+			b.Ask(a)
+		}
+	}
+	link("l12", first, second)
+	link("l13", first, third)
+	link("l23", second, third)
+	talk(second, third)
+	testenv.Must(t, second.Run(func(table *linkrole.Table) error {
+		return errors.Join(table.Fence("l12", "lost", false), table.MoveToken("l12", &admin.TurnQuery{Turn: "serving", If: []admin.Turn{"", "gone"}}))
+	}))
+	talk(second, third)
+	testenv.Must(t, first.Edit(linkrole.Edit{}, []string{"l12"}))
+	talk(first, third) // cluster 2 is silent meanwhile
+	if got := linkrole.LiveWriters(first.Table(), writers.Other{}); got.Silent != "2" {
+		t.Errorf("%+v", got)
 	}
 }

@@ -154,7 +154,7 @@ func undelete(ctx context.Context, a *app.App, c app.Cluster, name string, r *sa
 	}
 	if v.Unchecked > 0 {
 		a.Warn(fmt.Sprintf("later deletes are unknown for %s, so keys that clients have deleted since may COME BACK: "+
-			"to review them first, use --into", units.Plural(v.Unchecked, "row")))
+			"to review them first, create a table and give it in --into", units.Plural(v.Unchecked, "row")))
 	}
 	if !v.DryRun && v.Rows > 0 {
 		v.Report, err = writeBack(ctx, a, r, to, v.Rows, *f.yes)
