@@ -15,11 +15,15 @@ import (
 	"github.com/pegasuskv/pegasus/internal/testenv"
 )
 
-// awaitRemedy waits until a new reading of a folder has a remedy with a text, or none if the text is "".
-func (a *archived) awaitRemedy(url, text string) (fix string) {
+// awaitRemedy waits until a new reading of a folder has a remedy with a text, or none if the text is "". It
+// repeats some faults while it waits.
+func (a *archived) awaitRemedy(url, text string, faults ...func()) (fix string) {
 	a.t.Helper()
 	since := time.Now()
 	testenv.Eventually(a.t, fmt.Sprintf("the remedy %q in %s", text, url), func(ctx context.Context) error {
+		for _, fault := range faults {
+			fault()
+		}
 		p, err := a.look.Protection(ctx)
 		i := slices.IndexFunc(p.Folders, func(d admin.BackupFolder) bool { return d.URL == url && d.State == admin.FolderOK })
 		if err != nil || i < 0 || p.Folders[i].Checked.Before(since) {
@@ -114,7 +118,8 @@ func TestStatusShowsTheLostLogOfATableThatHasLeft(t *testing.T) {
 			lose(a.dir)
 			lose(dir)
 			for _, url := range []string{mirror, a.url} {
-				a.ok(a.awaitRemedy(url, "accept-gap"), "")
+				// The mirror may still store a repaired segment that it has read before the origin lost it again.
+				a.ok(a.awaitRemedy(url, "accept-gap", func() { lose(dir) }), "")
 				a.awaitRemedy(url, "")
 			}
 		})
